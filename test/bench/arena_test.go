@@ -109,7 +109,7 @@ func (a *arena) enrol(c *contender, directory string, nodes ...*site.Site) {
 		account := &acme.Client{Key: newP256(), DirectoryURL: s.URL(directory), HTTPClient: s.Client(),
 			RetryBackoff: func(int, *http.Request, *http.Response) time.Duration { return 5 * time.Millisecond }}
 		if _, err := account.Register(a.b.Context(), &acme.Account{}, acme.AcceptTOS); err != nil {
-			a.b.Fatalf("%s: %v", c.name, err)
+			a.b.Fatalf("registering at %s: %v", c.name, err)
 		}
 		c.accounts = append(c.accounts, account)
 	}
@@ -146,7 +146,7 @@ func (a *arena) compare(b *testing.B, way string, clients int, all ...*contender
 				}
 				return c.certificate(caller, name)
 			}); err != nil {
-				b.Fatalf("%s: %v", c.name, err)
+				b.Fatalf("a turn of %s: %v", c.name, err)
 			}
 
 			disk[i] += meter.Disk(os.TempDir())

@@ -74,8 +74,11 @@ func BenchmarkOCSP(b *testing.B) {
 
 	answer, err := io.ReadAll(resp.Body)
 	resp.Body.Close()
-	if _, bad := ocsp.ParseResponse(answer, nil); err != nil || bad != nil {
-		b.Fatal(err, bad)
+	if err != nil {
+		b.Fatalf("reading the OCSP response: %v", err)
+	}
+	if _, err := ocsp.ParseResponse(answer, nil); err != nil {
+		b.Fatalf("parsing the OCSP response: %v", err)
 	}
 
 	bare := exec.Command(os.Args[0])

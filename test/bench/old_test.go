@@ -31,7 +31,7 @@ func BenchmarkOldOrders(b *testing.B) {
 	account := func(key *ecdsa.PrivateKey) *acme.Client {
 		c := &acme.Client{Key: key, DirectoryURL: s.URL("/acme/directory"), HTTPClient: s.Client()}
 		if _, err := c.Register(context.Background(), &acme.Account{}, acme.AcceptTOS); err != nil && err != acme.ErrAccountAlreadyExists {
-			b.Fatal(err)
+			b.Fatalf("registering an account: %v", err)
 		}
 		return c
 	}

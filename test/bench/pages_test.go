@@ -43,7 +43,7 @@ func BenchmarkPages(b *testing.B) {
 
 		text, err := io.ReadAll(resp.Body)
 		if err != nil || resp.StatusCode != 200 {
-			b.Errorf("%s: %d %v", path, resp.StatusCode, err)
+			b.Errorf("GET %s = %d, %v; want 200", path, resp.StatusCode, err)
 		}
 
 		return string(text), time.Since(began)
@@ -52,7 +52,7 @@ func BenchmarkPages(b *testing.B) {
 	serverCPU := func() time.Duration {
 		var ts unix.Timespec
 		if err := unix.ClockGettime(int32(^s.Cmd.Process.Pid<<3|2), &ts); err != nil { // as clock_getcpuclockid(3) does on Linux
-			b.Fatal(err)
+			b.Fatalf("reading the server's CPU time: %v", err)
 		}
 		return time.Duration(ts.Nano())
 	}

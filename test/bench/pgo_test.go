@@ -54,7 +54,7 @@ func withoutPaths(t testing.TB, file string) (profile []byte, paths []string) {
 	for len(rest) > 0 {
 		number, _, length := protowire.ConsumeField(rest)
 		if length < 0 {
-			t.Fatal(protowire.ParseError(length))
+			t.Fatalf("parsing the profile: %v", protowire.ParseError(length))
 		}
 
 		field := rest[:length]

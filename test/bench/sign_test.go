@@ -106,7 +106,7 @@ func BenchmarkSignFile(b *testing.B) {
 	run := func(b *testing.B, args ...string) time.Duration {
 		start := time.Now()
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			b.Fatalf("%v: %v\n%s", args, err, out)
+			b.Fatalf("running %v: %v\n%s", args, err, out)
 		}
 		return time.Since(start)
 	}
@@ -150,7 +150,7 @@ func BenchmarkSignFile(b *testing.B) {
 			answer, err := io.ReadAll(resp.Body)
 			resp.Body.Close()
 			if err != nil || resp.StatusCode != http.StatusCreated {
-				b.Fatalf("%s %.300s %v", resp.Status, answer, err)
+				b.Fatalf("signing = %s %.300s, %v; want 201", resp.Status, answer, err)
 			}
 		}
 

@@ -28,7 +28,7 @@ func main() {
 	if len(os.Args) != 2 {
 		log.Fatal("usage: certmanager KUBECONFIG")
 	}
-	log.Fatal(run(context.Background(), os.Args[1]))
+	log.Fatalf("a controller has ended: %v", run(context.Background(), os.Args[1]))
 }
 
 // run returns when a controller ends.

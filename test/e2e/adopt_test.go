@@ -14,6 +14,7 @@ import (
 
 	"chancery/audit"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -114,7 +115,7 @@ func (o *oldCA) adoptKey(s *site.Site) {
 		"--token", "chancery-dev-alpha", "--label", "corp", "--id", "c0ffee", "--pin", strings.TrimSpace(s.Read("hsm", "alpha", "pin")))
 	bring.Env = append(os.Environ(), "SOFTHSM2_CONF="+filepath.Join(s.Dir, "hsm", "alpha", "softhsm2.conf"))
 	if out, err := bring.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("importing the key with softhsm2-util: %v\n%s", err, out)
 	}
 
 	key := []string{
@@ -163,7 +164,7 @@ func (o *oldCA) found(cli site.CommandLine, s *site.Site, good, gone, late strin
 		out := cli.Run(0, "cert", "list", " "+search) // a PEM looks like a flag
 		for _, file := range []string{good, gone, late} {
 			if has := strings.Contains(out, "\n"+serialIn(t, file)+" "); has != slices.Contains(want, file) {
-				t.Errorf("%.40q finds %s: %v\n%s", search, filepath.Base(file), has, out)
+				t.Errorf("the search %.40q finds %s: %v, want the opposite:\n%s", search, filepath.Base(file), has, out)
 			}
 		}
 	}
@@ -172,16 +173,13 @@ func (o *oldCA) found(cli site.CommandLine, s *site.Site, good, gone, late strin
 	}
 	if out := cli.Run(0, "cert", "show", serialIn(t, good)); !strings.Contains(out, "another CA") ||
 		!strings.Contains(out, strings.TrimSpace(string(pasted))) {
-		t.Errorf("show:\n%s", out)
+		t.Errorf("cert show must name another CA and print the certificate:\n%s", out)
 	}
 	cli.Run(0, "cert", "hold", serialIn(t, good))
-	if out := cli.Run(0, "cert", "list", "issuer:corp state:held"); !strings.Contains(out, "good.corp.example") {
-		t.Errorf("held:\n%s", out)
-	}
+	expect.Contains(t, "the list of held certificates: output", cli.Run(0, "cert", "list", "issuer:corp state:held"),
+		"good.corp.example")
 	cli.Run(0, "cert", "release", serialIn(t, good))
-	if out := cli.Run(0, "cert", "show", serialIn(t, good)); strings.Contains(out, "revoked") {
-		t.Errorf("released:\n%s", out)
-	}
+	expect.Lacks(t, "cert show after the release: output", cli.Run(0, "cert", "show", serialIn(t, good)), "revoked")
 
 	// One key in an old certificate and in a new one.
 	shared := o.issue("shared.corp.example")
@@ -226,7 +224,7 @@ func TestAdoptCA(whole *testing.T) {
 		// Side by side: what the profile would have made of the same requests.
 		if out := cli.Run(0, "ca", "shadow", "--profile", "tls-server", "--from", "openssl", old.dir); !strings.Contains(out,
 			`validity "90d", was "300d"`) || !strings.Contains(out, "0 would be the same, 3 would differ, 0 would be refused") {
-			t.Errorf("shadow:\n%s", out)
+			t.Errorf("ca shadow must report three certificates that would differ in their validity:\n%s", out)
 		}
 	})
 
@@ -254,7 +252,7 @@ func TestAdoptCA(whole *testing.T) {
 		t.Helper()
 		if out, code := program.Run(t, nil, "openssl", "verify", "-CAfile", old.in("ca.pem"), "-CRLfile", old.in("now.pem"),
 			"-crl_check", file); (code == 0) != want {
-			t.Errorf("%s: %s", filepath.Base(file), out)
+			t.Errorf("openssl verify of %s exits with %d, want it valid: %t\n%s", filepath.Base(file), code, want, out)
 		}
 	}
 	t.Step("the adopted issuer continues its CRL", func() {
@@ -282,20 +280,18 @@ func TestAdoptCA(whole *testing.T) {
 	t.Step("old certificates are imported and revoked", func() {
 		// What was issued comes in, twice without harm, and is revoked by its serial.
 		bringAll := []string{"ca", "import-certificates", "corp", "--from", "openssl", old.dir}
-		if out := cli.Run(0, append(bringAll, "--dry-run")...); !strings.Contains(out, "3 records can be imported, 0 cannot") {
-			t.Errorf("dry run: %s", out)
-		}
+		expect.Contains(t, "the dry run of the import: output", cli.Run(0, append(bringAll, "--dry-run")...),
+			"3 records can be imported, 0 cannot")
 		for range 2 {
-			if out := cli.Run(0, bringAll...); !strings.Contains(out, "3 records imported: 0 revocations are new, 1 were known") {
-				t.Errorf("import: %s", out)
-			}
+			expect.Contains(t, "the import: output", cli.Run(0, bringAll...),
+				"3 records imported: 0 revocations are new, 1 were known")
 		}
 		cli.Run(0, "cert", "revoke", serialIn(t, late), "--reason", "keyCompromise")
 		await.Until(t, "the late certificate is on the CRL", func() bool { return site.Revokes(crl(), serialIn(t, late)) })
 		verifies(good, true)
 		verifies(late, false)
 		if last := crl(); last.Number.Cmp(first.Number) <= 0 {
-			t.Errorf("CRL %v follows %v", last.Number, first.Number)
+			t.Errorf("CRL %v follows %v, want a higher number", last.Number, first.Number)
 		}
 
 		old.found(cli, s, good, gone, late)
@@ -428,7 +424,7 @@ func TestAdoptCA(whole *testing.T) {
 		block, _ := pem.Decode(b)
 		theirs, err := x509.ParseRevocationList(block.Bytes)
 		if err != nil || theirs.Number.Cmp(last.Number) <= 0 || len(theirs.RevokedCertificateEntries) != 5 {
-			t.Errorf("the CRL of the next CA: %v %+v", err, theirs)
+			t.Errorf("the CRL of the next CA = %v, %+v; want a higher number and 5 entries", err, theirs)
 		}
 
 		for _, e := range last.RevokedCertificateEntries {
@@ -443,7 +439,7 @@ func TestAdoptCA(whole *testing.T) {
 			"certificates/elsewhere.jsonl",
 		} {
 			if info, err := os.Stat(filepath.Join(out, name)); err != nil || info.Size() == 0 && name != "acme-accounts.jsonl" {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("the export's %s is missing or empty: %v", name, err)
 			}
 		}
 	})
@@ -461,7 +457,7 @@ func TestBootstrap(t *testing.T) {
 	for _, base := range []string{"http://" + s.HTTP, "https://" + s.HTTPS} {
 		program.Must(t, nil, program.Chancery, "bootstrap", "--url", base, "--fingerprint", fingerprint, "--out", file)
 		if b, err := os.ReadFile(file); err != nil || string(b) != s.Read("root.pem") {
-			t.Errorf("by %s: %v\n%s", base, err, b)
+			t.Errorf("the root by %s = %v, want root.pem:\n%s", base, err, b)
 		}
 	}
 	wrong := strings.Replace(fingerprint, fingerprint[:2], "00", 1)
@@ -509,7 +505,7 @@ func TestBootstrap(t *testing.T) {
 	write(t, dir, "roots.p7c", s.Published("/roots.p7c"))
 	if out := program.Must(t, nil, "openssl", "pkcs7", "-inform", "DER", "-in", filepath.Join(dir, "roots.p7c"),
 		"-print_certs"); !strings.Contains(out, "BEGIN CERTIFICATE") {
-		t.Errorf("roots.p7c: %s", out)
+		t.Errorf("openssl must find a certificate in roots.p7c: %s", out)
 	}
 	if text := string(s.Published("/roots.mobileconfig")); !strings.Contains(text, "com.apple.security.root") {
 		t.Errorf("roots.mobileconfig: %s", text)

@@ -22,7 +22,7 @@ func TestAlgorithms(t *testing.T) {
 	line.Run(0, "cert", "revoke", "--search", "gone.corp", "--reason", "superseded")
 	tables := line.Run(0, "algorithms")
 	if !regexp.MustCompile(`issuing +mtls +P-256 +ECDSA-SHA256 +no +2 `).MatchString(tables) {
-		t.Error(tables)
+		t.Errorf("want a row of two mtls certificates with P-256 in:\n%s", tables)
 	}
 
 	t.Log(tables)
@@ -30,6 +30,6 @@ func TestAlgorithms(t *testing.T) {
 	line.Run(0, "algorithms", "--cbom", "--out", file)
 	bill, err := os.ReadFile(file)
 	if err != nil || !strings.Contains(string(bill), `"bom-ref": "key/issuing"`) {
-		t.Errorf("%s, %v", bill, err)
+		t.Errorf("the CBOM is %s, %v; want the key issuing in it", bill, err)
 	}
 }

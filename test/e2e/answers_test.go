@@ -22,7 +22,7 @@ func wantOutage(t *testing.T, c *http.Client, door string, r *http.Request, caus
 	t.Helper()
 	resp, err := c.Do(r)
 	if err != nil {
-		t.Fatalf("%s: %v", door, err)
+		t.Fatalf("the request to %s: %v", door, err)
 	}
 	defer resp.Body.Close()
 

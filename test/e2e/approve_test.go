@@ -62,11 +62,11 @@ func TestApprove(whole *testing.T) {
 		if out := cli(0, "approve", "list"); !strings.Contains(out, id) ||
 			!strings.Contains(out, "generate key contracts document P-256") ||
 			!strings.Contains(out, "0 of 2") {
-			t.Errorf("list:\n%s", out)
+			t.Errorf("approve list must show the request for the key contracts, with 0 of 2:\n%s", out)
 		}
 		if out := cli(0, "approve", "show", id); !strings.Contains(out, "would      generate-key contracts document P-256") ||
 			!strings.Contains(out, "asked by   admin-token") {
-			t.Errorf("show:\n%s", out)
+			t.Errorf("approve show must have the act and the requester:\n%s", out)
 		}
 
 		cli(0, append([]string{"approve", "sign", id}, key("officer-1")...)...)
@@ -87,8 +87,12 @@ func TestApprove(whole *testing.T) {
 		if _, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/approvals/"+id, nil, &shown); err != nil {
 			t.Fatal(err)
 		}
-		if shown.State != "done" || shown.Result.Key != "contracts" || !usable("contracts") {
-			t.Fatalf("%+v", shown)
+
+		if shown.State != "done" || shown.Result.Key != "contracts" {
+			t.Fatalf("the approved request is %+v, want it done, with the key contracts", shown)
+		}
+		if !usable("contracts") {
+			t.Fatal("the approved request: the key contracts is not usable")
 		}
 	})
 
@@ -109,7 +113,7 @@ func TestApprove(whole *testing.T) {
 		cli(0, append([]string{"approve", "reject", other, "--reason", "use the old key"}, key("officer-2")...)...)
 		if out := cli(0, "approve", "show", other); !strings.Contains(out, ", rejected") ||
 			!strings.Contains(out, "because: use the old key") {
-			t.Errorf("after a rejection:\n%s", out)
+			t.Errorf("approve show must have the rejection and its reason:\n%s", out)
 		}
 
 		third = propose("third")
@@ -138,7 +142,7 @@ func TestApprove(whole *testing.T) {
 		list := struct{ Approvals []struct{ State string } }{}
 		if err := json.Unmarshal([]byte(cli(0, "approve", "list", "--state", "all", "--json")), &list); err != nil ||
 			len(list.Approvals) != 4 {
-			t.Errorf("list: %+v %v", list, err)
+			t.Errorf("approve list = %+v, %v; want 4 requests", list, err)
 		}
 
 		s.AuditVerify()
@@ -183,7 +187,7 @@ func TestApprove(whole *testing.T) {
 		cli(0, append([]string{"approve", "sign", awaited}, key("officer-2")...)...)
 		cli(0, append([]string{"approve", "sign", awaited}, key("officer-1")...)...)
 		if out := <-waiting; !strings.Contains(out, awaited+": done") {
-			t.Errorf("--wait printed %q", out)
+			t.Errorf("--wait printed %q, want the request done", out)
 		}
 	})
 

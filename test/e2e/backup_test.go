@@ -31,6 +31,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -80,7 +81,7 @@ func TestBackupAndRestore(whole *testing.T) {
 		cli.Approve(nil, "hsm", "backup", "far", "--designate")
 		if result := cli.Approve(nil, "hsm", "backup", "far"); !strings.Contains(result, "issuing") ||
 			!strings.Contains(result, "document") {
-			t.Fatalf("backup: %s", result)
+			t.Fatalf("the backup must have the keys issuing and document: %s", result)
 		}
 		cli.Approve(nil, "key", "generate", "late", "--purpose", "document", "--algorithm", "RSA-3072") // wrapped at generation
 		cli.Run(0, "key", "disable", "late", "--reason", "not now")
@@ -110,7 +111,7 @@ func TestBackupAndRestore(whole *testing.T) {
 		printed := cli.Run(0, "hsm", "backup", "far", "--out", out, "--verify")
 		files, err := filepath.Glob(filepath.Join(out, "far-*.manifest.json"))
 		if err != nil || len(files) != 1 {
-			t.Fatalf("manifests %v %v\n%s", files, err, printed)
+			t.Fatalf("got the manifests %v, %v; want one:\n%s", files, err, printed)
 		}
 		manifest = files[0]
 		for path := range unsaved {
@@ -178,12 +179,12 @@ func TestBackupAndRestore(whole *testing.T) {
 		}
 		b, err := os.ReadFile(report)
 		if err != nil || json.Unmarshal(b, &r) != nil || !r.OK || len(r.Keys) != 5 {
-			t.Errorf("report: %v\n%s", err, b)
+			t.Errorf("reading the report = %v, want it OK, with 5 keys:\n%s", err, b)
 		}
 		if text := bare(0, append([]string{"hsm", "rehearse", "--manifest", manifest, "--config", config},
 			id...)...); !strings.Contains(text,
 			"can be fully restored") {
-			t.Errorf("report:\n%s", text)
+			t.Errorf("the rehearsal must say that it can be fully restored:\n%s", text)
 		}
 		original, err := os.ReadFile(manifest)
 		if err != nil {
@@ -210,10 +211,8 @@ func TestBackupAndRestore(whole *testing.T) {
 				append([]string{"rehearse", "--config", config}, id...),
 				append([]string{"restore", "--request", filepath.Join(out, "no")}, id...),
 			} {
-				if text := bare(7, append([]string{"hsm", args[0], "--manifest", bad}, args[1:]...)...); !strings.Contains(text,
-					"manifest") {
-					t.Errorf("%s: %s", what, text)
-				}
+				text := bare(7, append([]string{"hsm", args[0], "--manifest", bad}, args[1:]...)...)
+				expect.Contains(t, "hsm "+args[0]+" with "+what, text, "manifest")
 			}
 		}
 
@@ -263,9 +262,7 @@ func TestBackupAndRestore(whole *testing.T) {
 			}
 		}
 
-		if text := bare(0, restore...); !strings.Contains(text, before.Origin) {
-			t.Errorf("restore: %s", text)
-		}
+		expect.Contains(t, "the restore: output", bare(0, restore...), before.Origin)
 	})
 
 	t.Step("a warrant restores once", func() {
@@ -346,7 +343,7 @@ func TestBackupAndRestore(whole *testing.T) {
 
 		ends := n.CRL("unsaved").NextUpdate.Format(time.DateOnly)
 		if text, _ := n.Try("status"); !strings.Contains(text, "unsaved.crl was not restored. From "+ends) {
-			t.Errorf("status: %s", text)
+			t.Errorf("status must say when unsaved.crl ends: %s", text)
 		}
 
 		write(t, out, "again.yaml", []byte("ceremony: Again\nsteps:\n- root: {name: unsaved, subject: {CN: Another}}\n"))
@@ -384,7 +381,7 @@ func TestBackupAndRestore(whole *testing.T) {
 				"superseded", foreignCertificate(t, kept.Serial)),
 		} {
 			if code < 400 || code >= 500 {
-				t.Errorf("%s: status %d", what, code)
+				t.Errorf("%s: status %d, want a refusal from 400 to 499", what, code)
 			}
 		}
 
@@ -490,7 +487,7 @@ func TestBackupAndRestore(whole *testing.T) {
 			if res, err := db.Exec(change); err != nil {
 				t.Fatal(err)
 			} else if rows, _ := res.RowsAffected(); rows != 1 {
-				t.Fatalf("%s: %d rows changed", what, rows)
+				t.Fatalf("%s: %d rows changed, want 1", what, rows)
 			}
 
 			db.Close()
@@ -610,13 +607,13 @@ func leftovers(t testing.TB, out string) {
 			n++
 			if !strings.HasPrefix(line, "unknown") ||
 				!strings.Contains(line, "chancery:checkpoint:") && !strings.Contains(line, "chancery:probe:") {
-				t.Errorf("finding: %s", line)
+				t.Errorf("got the finding %q, want only unknown keys of checkpoints and probes", line)
 			}
 		}
 	}
 
 	if n != 4 {
-		t.Errorf("%d findings:\n%s", n, out)
+		t.Errorf("got %d findings, want 4:\n%s", n, out)
 	}
 }
 

@@ -3,12 +3,14 @@ package e2e
 import (
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -40,12 +42,12 @@ func TestCeremony(whole *testing.T) {
 
 	t.Step("a plan and a rehearsal change nothing", func() {
 		if out := s.Command(0, "ceremony", "plan", file); strings.Count(out, "to do") != 6 || !strings.Contains(out, "sign-root lab-root") {
-			t.Errorf("plan:\n%s", out)
+			t.Errorf("the plan must have 6 steps to do, with sign-root lab-root:\n%s", out)
 		}
 		kept := filepath.Join(dir, "new", "rehearsal")
 		if out := program.Must(t, nil, program.Chancery, "ceremony", "rehearse", file, "--keep", kept); !strings.Contains(out,
 			"OK: 6 steps rehearsed") {
-			t.Errorf("rehearsal:\n%s", out)
+			t.Errorf("the rehearsal must end with 6 steps OK:\n%s", out)
 		}
 	})
 
@@ -66,7 +68,7 @@ func TestCeremony(whole *testing.T) {
 	t.Step("the transcript verifies, and a changed one does not", func() {
 		text := program.Must(t, nil, program.Chancery, "ceremony", "verify", out)
 		if strings.Count(text, "signed by     officer-2") != 6 || !strings.Contains(text, "Lab Root") {
-			t.Errorf("transcript:\n%s", text)
+			t.Errorf("the transcript must name Lab Root, and have 6 signatures of officer-2:\n%s", text)
 		}
 
 		b, err := os.ReadFile(out)
@@ -208,15 +210,14 @@ func TestAttack_CFG_07(t *testing.T) {
 			s.Approve(s.Waiting("ceremony", "run", file))
 		}
 
-		if out := s.Command(0, "ceremony", "run", file,
-			"--transcript", filepath.Join(t.TempDir(), "t.json")); !strings.Contains(out, "already done") {
-			t.Errorf("%s:\n%s", point, out)
-		}
+		out := s.Command(0, "ceremony", "run", file,
+			"--transcript", filepath.Join(t.TempDir(), "t.json"))
+		expect.Contains(t, fmt.Sprintf("the ceremony after a crash at %v: output", point), out, "already done")
 	}
 
 	issuers, err := s.Database().CA().Issuers(t.Context())
 	if err != nil || len(issuers) != 4 {
-		t.Errorf("%d issuers, %v", len(issuers), err)
+		t.Errorf("got %d issuers, %v; want 4", len(issuers), err)
 	}
 	if n := orphans(s); n != 0 {
 		t.Errorf("%d signatures may exist that nobody has", n)

@@ -22,6 +22,7 @@ import (
 
 	"chancery/hsmstore/softhsm"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -217,7 +218,7 @@ func configure(s *site.Site, name, more string) {
 	init := exec.Command("softhsm2-util", "--init-token", "--free", "--label", m.TokenLabel, "--pin", pin, "--so-pin", so)
 	init.Env = append(os.Environ(), m.Env...)
 	if out, err := init.CombinedOutput(); err != nil {
-		s.T.Fatalf("%v\n%s", err, out)
+		s.T.Fatalf("creating a token with softhsm2-util: %v\n%s", err, out)
 	}
 
 	member := fmt.Sprintf(
@@ -382,9 +383,8 @@ func (w *outsider) entries(c seen) {
 		}
 	}
 
-	if _, err := w.fetch("/ledger/" + tilePath("entries", c.size/256+40, 256)); err == nil {
-		w.t.Error("a tile that the ledger does not have is served")
-	}
+	_, err := w.fetch("/ledger/" + tilePath("entries", c.size/256+40, 256))
+	expect.Error(w.t, "a tile that the ledger does not have", err, "status 404")
 }
 
 // consistent proves that a checkpoint is a prefix of a later one.

@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"chancery/test/kit/browse"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 )
@@ -76,9 +77,7 @@ func provenInBrowser(t *testing.T, s *site.Site, b *site.Browser, cert site.Issu
 	base := site.ConsoleURL(s)
 	b.Do(browse.Open(base+"ledger/find?certificate="+cert.Serial+"&outcome=done"), browse.Shown(`table[data-rows="1"]`),
 		browse.Click(`td:nth-child(2) a`), browse.Click("#show-way"), browse.Shown("svg.way"))
-	if text := b.Text("#main"); !strings.Contains(text, "matches the signed root") {
-		t.Errorf("the proof:\n%s", text)
-	}
+	expect.Contains(t, "the proof: page", b.Text("#main"), "matches the signed root")
 
 	bundle := b.Script(`fetch(document.getElementById('bundle').href).then(r => r.text())`)
 	dir := t.TempDir()
@@ -90,7 +89,7 @@ func provenInBrowser(t *testing.T, s *site.Site, b *site.Browser, cert site.Issu
 	}
 
 	if v := program.VerifyExport(t, 0, proof, pem); len(v.Files) != 1 || v.Files[0].Index != cert.Receipt.Index {
-		t.Errorf("%+v", v)
+		t.Errorf("the verifier found the files %+v, want one at entry %d", v.Files, cert.Receipt.Index)
 	}
 
 	broken(t, cert.Receipt.Index, "does not record it", proof, s.Dir+"/root.pem")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"path"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"golang.org/x/crypto/acme"
 
 	"chancery/test/kit/browse"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
 )
 
@@ -34,14 +36,17 @@ func explained(t *testing.T, s *site.Site, b *site.Browser) {
 			}
 		}
 	}
-	if _, err := c.WaitAuthorization(ctx, o.AuthzURLs[0]); err == nil {
-		t.Fatal("a name is proved that nobody answers for")
+
+	_, err = c.WaitAuthorization(ctx, o.AuthzURLs[0])
+	if _, invalid := errors.AsType[*acme.AuthorizationError](err); !invalid {
+		t.Fatalf("WaitAuthorization for a name that nobody answers for = %v, want an invalid authorization", err)
 	}
+
 	line := site.CommandLine{T: t, S: s}
-	if out := line.Run(0, "acme", "order", "list", "--status", "invalid"); !strings.Contains(out, path.Base(o.URI)) ||
-		!strings.Contains(out, "why.localhost") {
-		t.Errorf("%s", out)
-	}
+	invalid := line.Run(0, "acme", "order", "list", "--status", "invalid")
+	expect.Contains(t, "acme order list: output", invalid, path.Base(o.URI))
+	expect.Contains(t, "acme order list: output", invalid, "why.localhost")
+
 	want := []string{"why.localhost", "web@lab.example", "http-01", "connection refused", "127.0.0.1:", "Open port 80"}
 	shown := map[string]string{
 		"order show": line.Run(0, "acme", "order", "show", o.URI), "order test": line.Run(1, "acme", "order", "test", o.URI),
@@ -69,9 +74,7 @@ func explained(t *testing.T, s *site.Site, b *site.Browser) {
 	if !ok || instance.Instance == "" {
 		t.Fatalf("no instance in %v", err)
 	}
-	if out := line.Run(0, "acme", "order", "show", instance.Instance); !strings.Contains(out, path.Base(o.URI)) {
-		t.Errorf("%s", out)
-	}
+	expect.Contains(t, "acme order show: output", line.Run(0, "acme", "order", "show", instance.Instance), path.Base(o.URI))
 
 	var made struct {
 		KID string
@@ -89,11 +92,11 @@ func explained(t *testing.T, s *site.Site, b *site.Browser) {
 		acme.AcceptTOS); err != nil {
 		t.Errorf("the binding lets nobody in: %v", err)
 	}
-	if out := line.Run(0, "acme", "eab", "list"); !strings.Contains(out, "used") || strings.Contains(out, made.Key) {
-		t.Errorf("%s", out)
-	}
-	if out := line.Run(0, "acme", "renew-early", "--search", "state:good", "--within", "1h"); !strings.Contains(out,
-		" certificates: to be renewed") {
-		t.Errorf("%s", out)
-	}
+
+	keys := line.Run(0, "acme", "eab", "list")
+	expect.Contains(t, "acme eab list: output", keys, "used")
+	expect.Lacks(t, "acme eab list: output", keys, made.Key)
+
+	early := line.Run(0, "acme", "renew-early", "--search", "state:good", "--within", "1h")
+	expect.Contains(t, "acme renew-early: output", early, " certificates: to be renewed")
 }

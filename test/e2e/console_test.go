@@ -16,6 +16,7 @@ import (
 
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
 	"chancery/test/released"
@@ -115,7 +116,7 @@ func TestQuorumInBrowsers(t *testing.T) {
 	alice.Do(browse.Shown("#own")) // the requester has no vote
 	var list struct{ Approvals []struct{ ID string } }
 	if err := json.Unmarshal([]byte(line.Run(0, "approve", "list", "--json")), &list); err != nil || len(list.Approvals) != 1 {
-		t.Fatalf("%v %v", list, err)
+		t.Fatalf("approve list = %v, %v; want one request", list, err)
 	}
 	id = list.Approvals[0].ID
 	shown := line.Run(0, "approve", "show", id)
@@ -130,17 +131,13 @@ func TestQuorumInBrowsers(t *testing.T) {
 	bob.Do(browse.Click("#approve"), browse.Shown(`#vote-rows[data-votes="1"]`))
 	line.Run(0, append([]string{"approve", "sign", id}, line.Officer("officer-1")...)...)
 	await.Until(t, "the proposal is done", func() bool { return strings.Contains(line.Run(0, "approve", "show", id), ", done") })
-	if out := line.Run(0, "key", "list"); !strings.Contains(out, "contracts") {
-		t.Errorf("%s", out)
-	}
+	expect.Contains(t, "key list", line.Run(0, "key", "list"), "contracts")
 	for _, b := range []*site.Browser{alice, bob} { // both pages notice that the request is done
 		b.Do(browse.Shown("#progress:not([hx-get])"))
 	}
 	alice.Do(browse.Open(base+"keys/contracts/copies"), browse.Shown(`#copy-rows [data-member="alpha"] .badge.ok`),
 		browse.Shown(`#copy-rows [data-member="beta"] .badge.ok`))
-	if rep := s.AuditVerify(); rep.Grants != 4 {
-		t.Errorf("%d grants", rep.Grants)
-	}
+	expect.Equal(t, "the ledger: Grants", s.AuditVerify().Grants, 4)
 
 	// bob approves one more, then leaves: his session ends, and his vote is void.
 	waits, _, _ := strings.Cut(line.Run(5, "key", "generate", "waits"), " ")

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"chancery/test/kit/expect"
 	"cmp"
 	"crypto"
 	"crypto/rand"
@@ -234,7 +235,8 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 		for way, ask := range ways {
 			for place, r := range greedyRequests() {
 				if c, err := ask(r); err == nil {
-					t.Errorf("%s, %s: it got %v %v", way, place, c.Subject, san.Of(c))
+					t.Errorf("%s, with another name in %s: got a certificate for %v %v, want a refusal",
+						way, place, c.Subject, san.Of(c))
 				}
 			}
 			f.named(own)(ask(device.Named(ownHost))) // so it was refused for what it asked, and has spent nothing
@@ -291,10 +293,11 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 			f.refused(want)(device.EST(f.holding(f.key, c), f.estURL("net")+"/simpleenroll", "", device.CSR(f.key, device.Named(""), "")))
 		}
 
-		for token, serial := range map[string]string{account.Token: "A", jamf.Token: "a.b", "": "A"} {
-			if password, err := webhook(token, serial); err == nil {
-				t.Errorf("the webhook gave %s for %s", password, serial)
-			}
+		for _, c := range []struct{ token, serial, reason string }{
+			{account.Token, "A", "does not list machine:a"}, {jamf.Token, "a.b", "cannot be made with"}, {"", "A", "send an API token"},
+		} {
+			_, err := webhook(c.token, c.serial)
+			f.refused(c.reason)(&x509.Certificate{}, err)
 		}
 
 		_, err := device.Send(f.web, f.scepURL("net")+"/jamf", jamf.Token, []byte("{}"))
@@ -310,9 +313,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 		} {
 			wish := api.InvitationRequest{Names: []string{name}, Provisioner: "net"}
 			_, err := f.API(f.web, officer.Token, "POST", "/api/v1/enrol/invitations", wish, nil)
-			if !strings.Contains(fmt.Sprint(err), want) {
-				t.Errorf("%s: %v", name, err)
-			}
+			expect.Error(t, "an invitation for "+name, err, want)
 		}
 
 		var list api.RefusalList
@@ -328,11 +329,9 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 	})
 	t.Step("the audit log says how each got its names, and both verifiers accept it", func() {
 		f.AwaitCheckpoint()
-		if why := f.Command(0, "audit", "why", hexSerial(old)); !strings.Contains(why, "password of invitation") {
-			t.Errorf("%s", why)
-		}
+		expect.Contains(t, "audit why", f.Command(0, "audit", "why", hexSerial(old)), "password of invitation")
 		if list := f.Command(0, "cert", "list", "acct:est:net/manufacturer"); strings.Count(list, ownHost) != 1 {
-			t.Errorf("%s", list)
+			t.Errorf("cert list must have one certificate of %s from the manufacturer's:\n%s", ownHost, list)
 		}
 		f.AuditVerify()
 		f.ExportVerify()
@@ -347,7 +346,8 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 		credential, _, _ := strings.Cut(advised, " ")
 		found := f.Command(0, "trace", credential)
 		if strings.Count(found, lost) != 2 || !strings.Contains(found, hexSerial(renewed)) {
-			t.Errorf("%s\n%s", advice, found)
+			t.Errorf("trace must find the first certificate and its renewal; the advice was:\n%s\nand trace says:\n%s",
+				advice, found)
 		}
 	})
 	t.Step("the end of a manufacturer's root is announced", func() {
@@ -414,13 +414,11 @@ func TestDevices_Protocols(whole *testing.T) {
 		issued := must1(device.Certificates(must1(base64.StdEncoding.DecodeString(string(answer)))))
 		f.named("CN="+ownHost+" [dns:"+ownHost+" ip:10.0.0.1]")(issued[0], nil)
 		caps := must1(device.Send(f.web, i.SCEPURL+"/cgi-bin/pkiclient.exe?operation=GetCACaps", "", nil))
-		if !strings.Contains(string(caps), "AES") {
-			t.Errorf("%s", caps)
-		}
+		expect.Contains(t, "GetCACaps", string(caps), "AES")
 
 		_, err = f.enrol("scep", "default", i.Password, nil, device.Named(ownHost))
 		if why := f.Command(0, "enrol", "refusals", requestID.FindString(fmt.Sprint(err))); !strings.Contains(why, i.ID+" is used") {
-			t.Errorf("%v\n%s", err, why)
+			t.Errorf("after %v, enrol refusals must say that the invitation is used:\n%s", err, why)
 		}
 
 		f.Generate("fips", "secret", "HMAC-256")
@@ -440,7 +438,7 @@ func TestDevices_Protocols(whole *testing.T) {
 		} {
 			_, err := device.Send(f.web, f.estURL(path), "", nil)
 			if r, _ := errors.AsType[*device.Refused](err); cmp.Or(r, &device.Refused{Status: 200}).Status != want {
-				t.Errorf("%s: %v", path, err)
+				t.Errorf("GET %s = %v, want the status %d", path, err, want)
 			}
 		}
 
@@ -449,9 +447,8 @@ func TestDevices_Protocols(whole *testing.T) {
 			"/.well-known/est/simpleenroll":              "crossed the network in clear",
 			"/cgi-bin/pkiclient.exe?operation=GetCACert": "/scep/PROVISIONER",
 		} {
-			if _, err := device.Send(f.web, "http://"+f.HTTP+at, "x", nil); !strings.Contains(fmt.Sprint(err), hint) {
-				t.Errorf("%s: %v", at, err)
-			}
+			_, err := device.Send(f.web, "http://"+f.HTTP+at, "x", nil)
+			expect.Error(t, "plain HTTP to "+at, err, hint)
 		}
 
 		f.refused("serves only")(device.EST(f.web, strings.Replace(f.estURL("whoami"), ".well-known/est", "api/v1", 1), "", nil))
@@ -493,7 +490,7 @@ func TestDevices_Protocols(whole *testing.T) {
 		_, wrongPassword := f.enrol("scep", "default", "WRONG", nil, device.Named(ownHost))
 		answers = append(answers, requestID.ReplaceAllString(fmt.Sprint(wrongPassword), ""))
 		if len(slices.Compact(answers)) != 1 {
-			t.Errorf("%q", answers)
+			t.Errorf("the refusals differ, want them all the same: %q", answers)
 		}
 	})
 	t.Step("a renewal that is sent again gives no second certificate", func() {
@@ -538,18 +535,21 @@ func TestDevices_Protocols(whole *testing.T) {
 		c, err := f.enrol("scep", "intune", "blob", nil, user)
 		f.named("CN=jane [sid:"+aSID+"]")(c, err)
 		thumbprint := fmt.Sprintf("%X", sha1.Sum(c.Raw)) //nolint:gosec // Intune's
-		if r := intune.Last("successNotification"); r.Thumbprint != thumbprint || !r.Expires.Equal(c.NotAfter) {
-			t.Errorf("%+v", r)
-		}
+		success := intune.Last("successNotification")
+		expect.Equal(t, "the notification of success: Thumbprint", success.Thumbprint, thumbprint)
+		expect.Equal(t, "the notification of success: Expires", success.Expires, c.NotAfter)
 
 		f.refused("SubjectNameMismatch")(f.enrol("scep", "intune", "", c, device.Named("john")))
 		unseen := device.Named("jane")
 		unseen.ExtraExtensions = san.AccountExtensions([]san.Name{{Kind: san.SID, Value: aSID}}, false)
 		f.refused("does not check")(f.enrol("scep", "intune", "blob", nil, unseen))
 		f.refused("does not allow")(f.enrol("scep", "intune", "blob", nil, device.Named("jane", ownHost)))
-		if r := intune.Last("failureNotification"); !strings.Contains(r.Description, ownHost) || r.Result == 0 {
-			t.Errorf("%+v", r)
+		failure := intune.Last("failureNotification")
+		expect.Contains(t, "the notification of failure: Description", failure.Description, ownHost)
+		if failure.Result == 0 {
+			t.Error("the notification of failure: Result is 0, want it set")
 		}
+
 		intune.Expect("jane", false)
 
 		f.refused("try again")(f.enrol("scep", "intune", "blob", nil, user))

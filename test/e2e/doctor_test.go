@@ -10,6 +10,7 @@ import (
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/softhsm"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -25,7 +26,7 @@ func TestDoctor(whole *testing.T) {
 	pins := map[string]string{}
 	all, err := filepath.Glob(filepath.Join(s.Dir, "hsm", "*", "*pin"))
 	if err != nil || len(all) < 4 {
-		t.Fatalf("%d PIN files, %v", len(all), err)
+		t.Fatalf("got %d PIN files, %v; want at least 4", len(all), err)
 	}
 	for _, p := range all {
 		b, err := os.ReadFile(p)
@@ -69,13 +70,23 @@ func TestDoctor(whole *testing.T) {
 			OK      bool               `json:"ok"`
 			Members []doctor.Diagnosis `json:"members"`
 		}
-		if err := json.Unmarshal([]byte(runDoctor(0, "--dir", s.Dir, "--json", "--member", "beta")), &got); err != nil || !got.OK ||
-			len(got.Members) != 1 || got.Members[0].Member != "beta" || len(got.Members[0].Steps) < 15 {
-			t.Errorf("%v: %+v", err, got)
+
+		if err := json.Unmarshal([]byte(runDoctor(0, "--dir", s.Dir, "--json", "--member", "beta")), &got); err != nil {
+			t.Fatalf("the doctor's report on beta: %v", err)
 		}
-		if out := runDoctor(0, "--dir", s.Dir, "--no-login"); !strings.Contains(out, "--no-login") {
-			t.Errorf("without login:\n%s", out)
+		if !got.OK {
+			t.Errorf("the doctor's report on beta is not OK: %+v", got)
 		}
+		if len(got.Members) != 1 {
+			t.Fatalf("the doctor's report on beta: got %d members, want 1: %+v", len(got.Members), got.Members)
+		}
+		expect.Equal(t, "the doctor's report on beta: name", got.Members[0].Member, "beta")
+		if len(got.Members[0].Steps) < 15 {
+			t.Errorf("the doctor's report on beta: got %d steps, want at least 15: %+v",
+				len(got.Members[0].Steps), got.Members[0].Steps)
+		}
+
+		expect.Contains(t, "the doctor without a login: output", runDoctor(0, "--dir", s.Dir, "--no-login"), "--no-login")
 	})
 
 	t.Step("a wrong PIN is named", func() {
@@ -88,9 +99,7 @@ func TestDoctor(whole *testing.T) {
 		for _, want := range []string{
 			"✗ login", "C_Login: CKR_PIN_INCORRECT", "used one try", "cause:", "next:", "HSM beta", "✓ signature",
 		} {
-			if !strings.Contains(out, want) {
-				t.Errorf("%q is missing:\n%s", want, out)
-			}
+			expect.Contains(t, "the doctor: output", out, want)
 		}
 
 		t.Logf("%s", out)
@@ -142,9 +151,8 @@ func TestDoctor(whole *testing.T) {
 			!strings.Contains(out, "chancery:issuer:root") {
 			t.Errorf("without the database:\n%s", out)
 		}
-		if _, err := os.Stat(filepath.Join(s.Dir, "chancery.db")); err == nil {
-			t.Error("the doctor made a database")
-		}
+		_, err := os.Stat(filepath.Join(s.Dir, "chancery.db"))
+		expect.ErrorIs(t, "the database after the doctor", err, os.ErrNotExist)
 	})
 }
 
@@ -169,15 +177,21 @@ func TestQualify(t *testing.T) {
 	out := program.Must(t, nil, program.Chancery, append(args, "--so-pin", "file:"+filepath.Join(home, "so-pin"), "--out", report,
 		"--json")...)
 	var q doctor.Qualification
-	if err := json.Unmarshal([]byte(out), &q); err != nil || q.Verdict != doctor.VerdictWrap ||
-		len(q.Facts.Algorithms) != len(keyalg.Names())+1 { // and HMAC-256
-		t.Errorf("%v: %s", err, out)
+	if err := json.Unmarshal([]byte(out), &q); err != nil {
+		t.Fatalf("the qualification: %v", err)
+	}
+	expect.Equal(t, "the qualification: Verdict", q.Verdict, doctor.VerdictWrap)
+	if len(q.Facts.Algorithms) != len(keyalg.Names())+1 { // and HMAC-256
+		t.Errorf("the qualification: got %d algorithms, want %d: %+v",
+			len(q.Facts.Algorithms), len(keyalg.Names())+1, q.Facts.Algorithms)
 	}
 
 	b, err := os.ReadFile(report)
-	if err != nil || !strings.Contains(string(b), "**"+string(doctor.VerdictWrap)+"**") || !strings.Contains(string(b), "| RSA-4096 |") {
-		t.Errorf("%v: %s", err, b)
+	if err != nil {
+		t.Fatalf("the report: %v", err)
 	}
+	expect.Contains(t, "the report: text", string(b), "**"+string(doctor.VerdictWrap)+"**")
+	expect.Contains(t, "the report: text", string(b), "| RSA-4096 |")
 
 	t.Logf("%s", b)
 	for _, name := range []string{"pin", "so-pin"} {

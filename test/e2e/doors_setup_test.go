@@ -116,7 +116,7 @@ func (c *fullCA) enact(args ...string) {
 	}
 
 	if outcome := c.Approve(request[1]); outcome.State != "done" {
-		c.t.Fatalf("%v: %s: %s", args, outcome.State, outcome.Reason)
+		c.t.Fatalf("the request of %v is %s, want done: %s", args, outcome.State, outcome.Reason)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"chancery/ca/drill"
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -65,7 +66,7 @@ func TestFireDrill(whole *testing.T) {
 		if i == 0 {
 			if code, err := s.API(client, token, "POST", "/api/v1/blocked-keys",
 				map[string]string{"key": c.Certificate, "reason": "found in a repository"}, nil); code != 200 {
-				t.Fatal(code, err)
+				t.Fatalf("blocking a key = %d, %v; want 200", code, err)
 			}
 		}
 	}
@@ -137,7 +138,7 @@ func TestFireDrill(whole *testing.T) {
 
 		proof := downloaded("#proof", "*proof*.json")
 		if v := program.VerifyExport(t, 0, proof, file); len(v.Files) != 1 {
-			t.Errorf("%+v", v)
+			t.Errorf("the verifier found the files %+v, want the report", v.Files)
 		}
 
 		text, err = os.ReadFile(file)
@@ -146,10 +147,15 @@ func TestFireDrill(whole *testing.T) {
 		}
 
 		d = report(string(text))
-		if !d.Rehearsal || d.Reason != "yearly exercise" || len(d.Toll.Cases) != asked || d.Pace.PerSecond <= 0 ||
-			d.Steps[0].State != "next" {
-			t.Errorf("%.2000s", text)
+		expect.Equal(t, "the rehearsal's report: Rehearsal", d.Rehearsal, true)
+		expect.Equal(t, "the rehearsal's report: Reason", d.Reason, "yearly exercise")
+		if len(d.Toll.Cases) != asked {
+			t.Errorf("the rehearsal's report: got %d cases, want %d: %+v", len(d.Toll.Cases), asked, d.Toll.Cases)
 		}
+		if d.Pace.PerSecond <= 0 {
+			t.Errorf("the rehearsal's report: signatures a second is %v, want more than 0", d.Pace.PerSecond)
+		}
+		expect.Equal(t, "the rehearsal's report: state of the first step", d.Steps[0].State, "next")
 
 		broken(t, entry, "does not record it", proof,
 			s.TempFile("other.json", strings.Replace(string(text), "found in a", "found in no", 1)))
@@ -161,9 +167,7 @@ func TestFireDrill(whole *testing.T) {
 		rotate := []string{"ca", "rotate", "issuing", "--compromised"}
 		s.Decided(rotate...) // the successor
 		s.Decided(rotate...) // which takes over
-		if out := s.Command(0, append(rotate, "--waves", "4", "--every", "2h")...); !strings.Contains(out, "waves: 4, each of 2h") {
-			t.Errorf("%s", out)
-		}
+		expect.Contains(t, "ca rotate", s.Command(0, append(rotate, "--waves", "4", "--every", "2h")...), "waves: 4, each of 2h")
 
 		enrol(accounts[:quick])
 		var now struct {
@@ -178,14 +182,12 @@ func TestFireDrill(whole *testing.T) {
 		})
 
 		all = clients*each + asked + own
-		if now.Left != all-quick*each || now.Window.Waves != 4 {
-			t.Errorf("%+v", now)
-		}
-		if out := s.Command(0, rotate...); !strings.Contains(out,
-			fmt.Sprintf("certificates in use are replaced: %d of %d", quick*each, all)) ||
-			!strings.Contains(out, "chancery ca revoke issuing --cause cACompromise") {
-			t.Errorf("%s", out)
-		}
+		expect.Equal(t, "the replacement: Left", now.Left, all-quick*each)
+		expect.Equal(t, "the replacement: Window.Waves", now.Window.Waves, 4)
+
+		out := s.Command(0, rotate...)
+		expect.Contains(t, "ca rotate: output", out, fmt.Sprintf("certificates in use are replaced: %d of %d", quick*each, all))
+		expect.Contains(t, "ca rotate: output", out, "chancery ca revoke issuing --cause cACompromise")
 	})
 
 	t.Step("the issuer is revoked, with a provable report", func() {
@@ -197,8 +199,11 @@ func TestFireDrill(whole *testing.T) {
 		}
 
 		d = report(string(text))
-		if d.Rehearsal || d.Toll.Certificates != all-quick*each || d.Steps[len(d.Steps)-1].State != "done" || len(d.Entries) < 6 {
-			t.Errorf("%.3000s", text)
+		expect.Equal(t, "the final report: Rehearsal", d.Rehearsal, false)
+		expect.Equal(t, "the final report: Toll.Certificates", d.Toll.Certificates, all-quick*each)
+		expect.Equal(t, "the final report: state of the last step", d.Steps[len(d.Steps)-1].State, "done")
+		if len(d.Entries) < 6 {
+			t.Errorf("the final report: got %d entries, want at least 6: %+v", len(d.Entries), d.Entries)
 		}
 
 		s.AuditVerify()
@@ -212,7 +217,7 @@ func TestFireDrill(whole *testing.T) {
 		folder := filepath.Join(dir, "export")
 		s.Command(0, "audit", "export", "--config", s.OverlayFile, "--out", folder)
 		if v := program.VerifyExport(t, 0, folder, final); len(v.Files) != 1 || fmt.Sprint(v.Files[0].Index) != last[1] {
-			t.Errorf("%+v", v.Files)
+			t.Errorf("the verifier found the files %+v, want one at entry %s", v.Files, last[1])
 		}
 	})
 }

@@ -38,7 +38,7 @@ func TestDumpIsPutBack(t *testing.T) {
 	for _, officer := range []string{"officer-1", "officer-2"} {
 		if out, code := program.Run(t, nil, program.Chancery, "approve", "sign", "--file", request, "--officer", officer,
 			"--key", filepath.Join(s.Dir, "officers", officer+".pem")); code != 0 {
-			t.Fatalf("%d: %s", code, out)
+			t.Fatalf("approve sign exits with %d, want 0: %s", code, out)
 		}
 	}
 	s.Command(0, "audit", "recover", "--config", s.OverlayFile, "--warrant", request)

@@ -24,6 +24,7 @@ import (
 	"chancery/kms"
 	"chancery/kms/blob"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/loopback"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
@@ -63,7 +64,7 @@ func TestEncryption(t *testing.T) {
 	})
 
 	if rep := s.Settled(); rep.Uses < 400 {
-		t.Errorf("%+v", rep)
+		t.Errorf("the ledger has %d uses, want at least 400", rep.Uses)
 	}
 
 	s.Stop()
@@ -77,12 +78,10 @@ func TestEncryption(t *testing.T) {
 func awsOperations(s *site.KMS, app site.KMSClient) {
 	t, sealed := s.T, app.Do("Encrypt", site.ToEncrypt)
 	id := blob.IDOf("orders").String()
-	if sealed.KeyID != "arn:aws:kms:eu-west-1:000000000000:key/"+id {
-		t.Errorf("ARN %s", sealed.KeyID)
-	}
+	expect.Equal(t, "Encrypt: KeyID", sealed.KeyID, "arn:aws:kms:eu-west-1:000000000000:key/"+id)
 	for _, name := range []string{id, sealed.KeyID, "alias/orders", "arn:aws:kms:eu-west-1:000000000000:alias/orders"} {
 		if got := app.Do("Decrypt", site.ButWith(site.ToDecrypt(sealed.CiphertextBlob), "KeyId", name)); got.KeyID != sealed.KeyID {
-			t.Errorf("%s: %s", name, got.Raw)
+			t.Errorf("Decrypt with the KeyId %s = %s, want the key %s", name, got.Raw, sealed.KeyID)
 		}
 	}
 	open := func(blob []byte) []byte {
@@ -90,11 +89,11 @@ func awsOperations(s *site.KMS, app site.KMSClient) {
 	}
 	if k := app.Do("GenerateDataKey", members{"KeyId": id, "KeySpec": "AES_128"}); len(k.Plaintext) != 16 ||
 		!bytes.Equal(open(k.CiphertextBlob), k.Plaintext) {
-		t.Errorf("data key: %s", k.Raw)
+		t.Errorf("GenerateDataKey = %s, want 16 bytes and a ciphertext of them", k.Raw)
 	}
 	if k := app.Do("GenerateDataKeyWithoutPlaintext", members{"KeyId": id, "NumberOfBytes": 1024}); k.Plaintext != nil ||
 		len(open(k.CiphertextBlob)) != 1024 {
-		t.Errorf("wrapped key: %s", k.Raw)
+		t.Errorf("GenerateDataKeyWithoutPlaintext = %s, want only a ciphertext of 1024 bytes", k.Raw)
 	}
 	pair := app.Do("GenerateDataKeyPair", members{"KeyId": id, "KeyPairSpec": "ECC_NIST_P256"})
 	_, err := x509.ParsePKCS8PrivateKey(open(pair.PrivateKeyCiphertextBlob))
@@ -109,7 +108,7 @@ func awsOperations(s *site.KMS, app site.KMSClient) {
 	first := app.Do("ListKeys", members{"Limit": 2})
 	if rest := app.Do("ListAliases", members{"Marker": first.NextMarker}).Raw; !strings.Contains(first.Raw, id) ||
 		strings.Contains(rest, id) || !strings.Contains(rest, "alias/wallet") {
-		t.Errorf("pages: %s %s", first.Raw, rest)
+		t.Errorf("the pages of aliases are %s and %s; want orders on the first alone, and wallet on the second", first.Raw, rest)
 	}
 
 	sign := members{"KeyId": "alias/wallet", "Message": site.Plaintext, "SigningAlgorithm": "ECDSA_SHA_256"}
@@ -119,7 +118,7 @@ func awsOperations(s *site.KMS, app site.KMSClient) {
 		var numbers struct{ R, S *big.Int }
 		sig = app.Do("Sign", sign).Signature
 		if _, err := asn1.Unmarshal(sig, &numbers); err != nil || numbers.S.BitLen() > 255 || public.KeySpec != "ECC_SECG_P256K1" {
-			t.Errorf("%s signs %x", public.KeySpec, sig)
+			t.Errorf("a key of %s signs %x, want ECC_SECG_P256K1 and a low S", public.KeySpec, sig)
 		}
 	}
 	s.Check(errors.Join(os.WriteFile(dir+"/key", public.PublicKey, 0o600), os.WriteFile(dir+"/sig", sig, 0o600),
@@ -179,10 +178,10 @@ func vaultOperations(s *site.KMS, app, backup site.KMSClient) {
 	item = site.ButWith(item, "ciphertext", results[1].(members)["ciphertext"])
 	item["ciphertext"] = backup.Do("transit/rewrap/orders", item).Data["ciphertext"]
 	if got := app.Do("transit/decrypt/orders", item); got.Data["plaintext"] != "aGk=" {
-		s.T.Error(got.Raw)
+		s.T.Errorf("decrypt after rewrap = %s, want the plaintext aGk=", got.Raw)
 	}
 	if got := app.Do("transit/datakey/wrapped/orders", members{}); got.Data["plaintext"] != nil {
-		s.T.Error(got.Raw)
+		s.T.Errorf("a wrapped data key = %s, want no plaintext", got.Raw)
 	}
 
 	app.Fails("400", "transit/decrypt/orders", site.ButWith(item, "associated_data", "Yg=="))
@@ -207,7 +206,7 @@ func provesWhoOpened(s *site.KMS, app, backup site.KMSClient) {
 		story += fmt.Sprintln(e.Action, e.Outcome, strings.TrimSuffix(e.Requester, "/"+admin.AdminToken))
 	}
 	if story != "open refused machine:app\n"+strings.Repeat("open done machine:app\n", 8)+"seal done machine:backup\n" {
-		s.T.Fatal(story)
+		s.T.Fatalf("the history must be one refusal, eight decryptions by app and one encryption by backup, but is:\n%s", story)
 	}
 
 	prove(s, events[0], 0, "released: false")
@@ -344,17 +343,15 @@ func rotatesAndRetires(s *site.KMS, app, backup site.KMSClient) {
 		strings.Count(pending, "\n") < 205 {
 		s.T.Errorf("to be sealed again:\n%.1000s", pending)
 	}
-	if out := s.Command(1, "key", "destroy", "orders"); !strings.Contains(out, "waiting time begins") ||
-		!strings.Contains(out, "machine:backup") {
-		s.T.Error(out)
-	}
+
+	out := s.Command(1, "key", "destroy", "orders")
+	expect.Contains(s.T, "key destroy of a key in use: output", out, "waiting time begins")
+	expect.Contains(s.T, "key destroy of a key in use: output", out, "machine:backup")
 
 	s.Command(0, "key", "disable", "orders", "--reason", "test")
 	app.Fails("Disabled", "Encrypt", site.ToEncrypt)
 	app.Fails("Disabled", "Decrypt", site.ToDecrypt(moved))
-	if out := s.Command(1, "key", "destroy", "orders"); !strings.Contains(out, "waiting time ends") {
-		s.T.Error(out)
-	}
+	expect.Contains(s.T, "key destroy of a disabled key", s.Command(1, "key", "destroy", "orders"), "waiting time ends")
 
 	s.PutInForce(map[string]string{"sealing/other": `{"per_hour": 3}`, "xks/aws": `{"keys": ["orders"], "machines": ["aws-1"]}`,
 		"sealing/orders": `{"oldest_version": 2, "sealers": ["machine:app/*"], "context": {"customer": ["jane-*"]}}`})
@@ -398,7 +395,7 @@ func TestSealingSurvives(t *testing.T) {
 	})
 	if events := history(s, first); len(events) != 1 ||
 		!strings.Contains(s.Command(0, "sealing", "pending", "orders"), events[0].Ciphertext) {
-		t.Errorf("%+v", events)
+		t.Errorf("the history is %+v, want one event, whose ciphertext is listed as pending", events)
 	}
 	s.PutInForce(map[string]string{"sealing/orders": `{"per_hour": 3}`})
 	spendsQuota(s, app, "orders")

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -80,10 +81,22 @@ func TestExport(whole *testing.T) {
 	t.Step("an export verifies", func() {
 		export()
 		first = program.VerifyExport(t, 0, append([]string{out, doc + ".p7s"}, certs...)...)
-		if first.Grants != 1 || first.Certificates < 5 || first.Revocations != 1 || first.CRLs != 2 || len(first.Files) != 4 ||
-			first.Files[0].Index == 0 || len(first.Notes) > 0 {
-			t.Errorf("%+v", first)
+		expect.Equal(t, "the verdict: Grants", first.Grants, 1)
+		if first.Certificates < 5 {
+			t.Errorf("the verdict: Certificates is %v, want at least 5", first.Certificates)
 		}
+		expect.Equal(t, "the verdict: Revocations", first.Revocations, 1)
+		expect.Equal(t, "the verdict: CRLs", first.CRLs, 2)
+		if len(first.Files) != 4 {
+			t.Fatalf("the verdict: got %d files, want 4: %+v", len(first.Files), first.Files)
+		}
+		if first.Files[0].Index == 0 {
+			t.Error("the verdict: entry of the first file is 0, want it set")
+		}
+		if len(first.Notes) > 0 {
+			t.Errorf("the verdict: got the notes %+v, want none", first.Notes)
+		}
+
 		if rep := s.AuditVerify(); rep.Ledger != first.Ledger || rep.Origin != first.Origin || rep.Certificates != first.Certificates {
 			t.Errorf("audit verify says %+v, chancery-verify %+v", rep, first)
 		}
@@ -128,15 +141,15 @@ func TestExport(whole *testing.T) {
 		full := program.VerifyExport(t, 0, "--trusted-checkpoint", trusted, out)
 		if second.From != first.Size || second.Size <= 256 || full.Size != second.Size || full.Root != second.Root ||
 			full.Certificates != second.Certificates || full.Revocations != second.Revocations {
-			t.Errorf("incremental %+v\nwhole       %+v", second, full)
+			t.Errorf("the incremental run must continue the first beyond entry 256, and agree:\nincremental %+v\nwhole       %+v",
+				second, full)
 		}
 		if v := program.VerifyExport(t, 0, "--state", state, "--trusted-checkpoint", trusted, out); v.From != second.Size { // nothing new
-			t.Errorf("%+v", v)
+			t.Errorf("with nothing new the verifier begins at entry %d, want %d", v.From, second.Size)
 		}
 
-		if _, err := os.Stat(filepath.Join(out, "tile", "entries", fmt.Sprintf("000.p/%d", first.Size))); err == nil {
-			t.Error("the partial bundle of the older export is still there")
-		}
+		_, err := os.Stat(filepath.Join(out, "tile", "entries", fmt.Sprintf("000.p/%d", first.Size)))
+		expect.ErrorIs(t, "the partial bundle of the older export", err, os.ErrNotExist)
 
 		newer := filepath.Join(t.TempDir(), "newer")
 		site.CopyFile(t, filepath.Join(out, "checkpoint"), newer)
@@ -460,7 +473,7 @@ func tamperExport(t *testing.T, dir string, size uint64, entry func(uint64) []by
 		t.Fatal(err)
 	}
 	if v := program.VerifyExport(t, 7, dir, stray); v.Violation != nil && v.Violation.File != stray {
-		t.Errorf("%+v", v.Violation)
+		t.Errorf("got the violation %+v, want one about %s", v.Violation, stray)
 	}
 
 	program.VerifyExport(t, 1, dir, filepath.Join(dir, "checkpoint"))
@@ -510,10 +523,10 @@ func exportLines(t testing.TB, s *site.Site, size uint64) {
 
 		h := sha256.Sum256(append([]byte{0}, entry(n)...))
 		if l.Index != n || l.TreeSize < size || l.Time.IsZero() || l.Kind == "" || l.Op == "" || l.LeafHash != hex.EncodeToString(h[:]) {
-			t.Fatalf("line %d: %s", n, sc.Text())
+			t.Fatalf("line %d must have that index, a tree, a time, a kind, an operation and the entry's hash: %s", n, sc.Text())
 		}
 		if n == 0 && (l.Kind != "genesis" || l.Fields["mode"] != 1.0 || l.Fields["acts"] == nil) {
-			t.Errorf("genesis: %s", sc.Text())
+			t.Errorf("the first line must be the genesis, with its mode and acts: %s", sc.Text())
 		}
 	}
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -90,7 +91,7 @@ func TestFailoverLosesEntries(t *testing.T) {
 	for _, name := range []string{"officer-1", "officer-2"} {
 		if out, code := program.Run(t, nil, program.Chancery,
 			append([]string{"approve", "sign", "--file", request}, line.Officer(name)...)...); code != 0 {
-			t.Fatalf("%d: %s", code, out)
+			t.Fatalf("approve sign exits with %d, want 0: %s", code, out)
 		}
 	}
 	line.Run(0, "audit", "recover", "--config", s.OverlayFile, "--warrant", request)
@@ -99,7 +100,5 @@ func TestFailoverLosesEntries(t *testing.T) {
 	if _, err := s.Issue(s.Client(), s.Token(), "after.example.lab"); err != nil {
 		t.Error(err)
 	}
-	if rep := s.AuditVerify(); rep.Recovered != 1 {
-		t.Errorf("%+v", rep)
-	}
+	expect.Equal(t, "recoveries in the ledger", s.AuditVerify().Recovered, 1)
 }

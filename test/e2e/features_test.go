@@ -135,7 +135,7 @@ func TestOnlySigning(whole *testing.T) {
 	t.Step("the other features are off", func() { othersAreOff(s, "signing") })
 	t.Step("the start page does not offer ACME", func() {
 		if status, page := s.Get(s.Client(), "/"); status != http.StatusOK || strings.Contains(page, "/acme/") {
-			t.Errorf("GET / = %d:\n%s", status, page)
+			t.Errorf("GET / = %d, want 200 and no link to ACME:\n%s", status, page)
 		}
 	})
 	t.Step("the audit log verifies", func() { s.Settled() })

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json/v2"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -15,6 +16,7 @@ import (
 
 	"chancery/api"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -28,7 +30,7 @@ func findings(s *site.Site, code int) (out []string) {
 	text := s.Command(code, "status", "--json")
 	var status api.Status
 	if err := json.Unmarshal([]byte(text[strings.Index(text, "{"):strings.LastIndex(text, "}")+1]), &status); err != nil {
-		s.T.Fatalf("%v: %s", err, text)
+		s.T.Fatalf("decoding status --json: %v: %s", err, text)
 	}
 
 	for _, f := range status.Findings {
@@ -51,7 +53,7 @@ func TestHealth(test *testing.T) {
 	s.Start()
 
 	client := s.Client()
-	expect := func(code int, want ...string) {
+	wantFindings := func(code int, want ...string) {
 		t.Helper()
 		if got := findings(s, code); !slices.Equal(got, want) {
 			t.Fatalf("findings %q, want %q", got, want)
@@ -59,55 +61,55 @@ func TestHealth(test *testing.T) {
 	}
 
 	t.Step("a new CA lacks only a backup, which strangers are not told", func() {
-		expect(0, "no-backup backup")
+		wantFindings(0, "no-backup backup")
 		if _, text := s.Get(client, "/readyz"); text != "ready\n" {
-			t.Errorf("readyz: %s", text)
+			t.Errorf("/readyz says %q, want ready", text)
 		}
 	})
 
 	t.Step("a restore needs the keys and a manifest", func() {
 		s.Decided("hsm", "backup", "far", "--designate")
-		expect(0, "backup-keys-missing far", "backup-manifest far")
+		wantFindings(0, "backup-keys-missing far", "backup-manifest far")
 		s.Decided("hsm", "backup", "far", "--out", t.TempDir())
-		expect(0, "backup-manifest far")
+		wantFindings(0, "backup-manifest far")
 		s.Command(0, "hsm", "backup", "far", "--out", t.TempDir())
-		expect(0)
+		wantFindings(0)
 	})
 
 	t.Step("a new encryption key waits for the next manifest", func() {
 		s.Decided("key", "generate", "orders", "--purpose", "sealing", "--algorithm", "HMAC-256")
-		expect(0, "key-needs-backup orders", "backup-manifest far")
+		wantFindings(0, "key-needs-backup orders", "backup-manifest far")
 		s.Command(0, "hsm", "backup", "far", "--out", t.TempDir())
 		s.Stop()
 		s.Start() // which must find the manifest in the ledger
-		expect(0)
+		wantFindings(0)
 	})
 
 	t.Step("a disabled issuing key breaks issuance, and the node stays in service", func() {
 		s.Command(0, "key", "disable", "issuing", "--reason", "test")
-		expect(1, "issuer-stopped issuing", "crl-old issuing.crl", "key-certificate document")
+		wantFindings(1, "issuer-stopped issuing", "crl-old issuing.crl", "key-certificate document")
 		if text := s.Command(1, "status"); !strings.Contains(text, "cure: chancery key enable issuing") ||
 			!strings.Contains(text, "provisioner default") {
-			t.Errorf("status: %s", text)
+			t.Errorf("status must name the provisioner and the cure: %s", text)
 		}
 
 		await.Until(t, "/readyz is 200 and names the issuer", func() bool {
 			status, text := s.Get(client, "/readyz")
 			return status == http.StatusOK && strings.Contains(text, "alarm: the issuer issuing signs no certificates\n")
 		})
-		if _, err := s.Issue(client, s.Token(), "refused.example.org"); err == nil {
-			t.Error("a certificate was issued")
-		}
+		_, err := s.Issue(client, s.Token(), "refused.example.org")
+		expect.Error(t, "issuing with a disabled key", err, ": 503 ")
 
 		m := scrape(t, monitor)
 		if m.total("chancery_health_state", "area", "certificates") != 2 || m.total("chancery_http_requests_total", "code", "5xx") != 1 {
-			t.Errorf("metrics: %v\n%v", m["chancery_health_state"], m["chancery_http_requests_total"])
+			t.Errorf("want the state 2 for certificates and one request with 5xx, got:\n%v\n%v",
+				m["chancery_health_state"], m["chancery_http_requests_total"])
 		}
 	})
 
 	t.Step("its cure works", func() {
 		s.Command(0, "key", "enable", "issuing", "--reason", "test")
-		expect(0)
+		wantFindings(0)
 		if _, err := s.Issue(client, s.Token(), "issued.example.org"); err != nil {
 			t.Error(err)
 		}
@@ -122,9 +124,7 @@ func TestHealth(test *testing.T) {
 			if err := os.CopyFS(dir, fstest.MapFS{"provisioners/web.json": {Data: []byte(text)}}); err != nil {
 				t.Fatal(err)
 			}
-			if out := s.Command(1, "apply", "-f", dir); !strings.Contains(out, why) {
-				t.Errorf("%s: %s", text, out)
-			}
+			expect.Contains(t, "applying the provisioner "+text, s.Command(1, "apply", "-f", dir), why)
 		}
 	})
 
@@ -134,7 +134,7 @@ func TestHealth(test *testing.T) {
 		s.PutInForce(map[string]string{
 			"profiles/web": fmt.Sprintf(profile, "a.lab"), "provisioners/web": `{"profile": "web", "names": {"permit": ["a.lab"]}}`,
 		})
-		expect(0)
+		wantFindings(0)
 
 		for name, want := range map[string]string{
 			"web":        "provisioner web would refuse every order with profile web: profile web is not for ACME accounts",
@@ -154,7 +154,7 @@ func TestHealth(test *testing.T) {
 		}
 
 		s.PutInForce(map[string]string{"profiles/web": fmt.Sprintf(profile, "b.lab")})
-		expect(1, "policy-unusable provisioner web")
+		wantFindings(1, "policy-unusable provisioner web")
 		s.PutInForce(map[string]string{"provisioners/web": `{"profile": "web"}`})
 	})
 
@@ -162,14 +162,13 @@ func TestHealth(test *testing.T) {
 		const profile = `{"keys": ["P-256"], "validity": "9d", "key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"], ` +
 			`"names": {"kinds": ["dns", "ip"]}, "requesters": ["api:*", "server:*", "%s"]}`
 		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "machine:*")})
-		if out := s.Command(0, "status"); !strings.Contains(out, "provisioner default is off: profile tls-server is not for ACME") {
-			t.Errorf("without clients:\n%s", out)
-		}
+		expect.Contains(t, "status without clients: output", s.Command(0, "status"),
+			"provisioner default is off: profile tls-server is not for ACME")
 
 		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "acme:*")})
 		s.OneOrder()
 		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "nobody")})
-		expect(1, "policy-unusable provisioner default")
+		wantFindings(1, "policy-unusable provisioner default")
 		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "acme:*")})
 	})
 
@@ -184,13 +183,13 @@ func TestHealth(test *testing.T) {
 		})
 
 		s.PutInForce(map[string]string{"sealing/orders": `{"per_hour": 2}`})
-		expect(0)
+		wantFindings(0)
 	})
 
 	t.Step("judging signs nothing, not even a certificate that a key lacks", func() {
 		before := scrape(t, monitor).total("chancery_certificates_issued_total", "", "")
 		s.Decided("key", "generate", "stamps", "--purpose", "timestamp", "--algorithm", "P-256")
-		expect(0, "backup-manifest far")
+		wantFindings(0, "backup-manifest far")
 		if n := scrape(t, monitor).total("chancery_certificates_issued_total", "", ""); n != before || n == 0 {
 			t.Errorf("%v certificates were issued, and %v before", n, before)
 		}
@@ -223,14 +222,14 @@ exec unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=2m none %[1]s
 	}
 	defer inside.Close()
 
-	if err := inside.WriteFile("ballast", make([]byte, 2<<20), 0o600); err == nil {
-		t.Fatal("the disk is not full")
+	if err := inside.WriteFile("ballast", make([]byte, 2<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("writing the ballast = %v, want a full disk", err)
 	}
 
 	told := func(what, text string) {
 		t.Helper()
 		if !strings.Contains(text, "disk") || !strings.Contains(text, "is full") {
-			t.Errorf("%s: %s", what, text)
+			t.Errorf("%s says %q, want it to say that a disk is full", what, text)
 		}
 	}
 
@@ -263,7 +262,7 @@ exec unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=2m none %[1]s
 	_, text := s.Get(client, "/readyz")
 	told("/readyz says", text)
 	if got := findings(s, 1); got[0] != "disk-full journal" || slices.Contains(got, "no-hsm HSMs") {
-		t.Errorf("findings: %q", got)
+		t.Errorf("the findings are %q, want disk-full first and no no-hsm", got)
 	}
 	if err := inside.Remove("ballast"); err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 	"chancery/ca"
 	"chancery/kms/blob"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -243,8 +244,12 @@ func (p *past) accountDeactivated() incident {
 			if _, err := good.AuthorizeOrder(p.T.Context(), acme.DomainIDs("a.localhost")); err != nil {
 				p.T.Errorf("an ACME account is lost: %v", err)
 			}
-			if _, err := bad.AuthorizeOrder(p.T.Context(), acme.DomainIDs("a.localhost")); err == nil {
-				p.T.Error("a deactivated ACME account orders again")
+
+			// A recovery brings the account back as deactivated, and a restore may leave it out.
+			_, err := bad.AuthorizeOrder(p.T.Context(), acme.DomainIDs("a.localhost"))
+			told := fmt.Sprint(err)
+			if !strings.Contains(told, "cannot be used any more") && !strings.Contains(told, "accountDoesNotExist") {
+				p.T.Errorf("an order of a deactivated ACME account = %v, want the account refused as deactivated or unknown", err)
 			}
 		}
 	}
@@ -264,9 +269,8 @@ func (p *past) bindingRevoked() incident {
 		return func(*site.KMS) {
 			c := &acme.Client{Key: newECDSA(p.T), DirectoryURL: p.URL("/acme/directory"), HTTPClient: p.Client()}
 			bound := &acme.Account{ExternalAccountBinding: &acme.ExternalAccountBinding{KID: made.KID, Key: key}}
-			if _, err := c.Register(p.T.Context(), bound, acme.AcceptTOS); err == nil {
-				p.T.Error("a revoked external account key works again")
-			}
+			_, err := c.Register(p.T.Context(), bound, acme.AcceptTOS)
+			expect.Error(p.T, "registering with a revoked external account key", err, "externalAccountBinding: ")
 		}
 	}
 }
@@ -290,9 +294,8 @@ func (p *past) compromise() incident {
 				}
 			}
 
-			if _, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/certificates", request, nil); err == nil {
-				p.T.Error("a compromised key is certified again")
-			}
+			_, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/certificates", request, nil)
+			expect.Error(p.T, "certifying a compromised key again", err, "blocked")
 		}
 	}
 }
@@ -321,9 +324,8 @@ func (p *past) denial(on *site.KMS) check {
 
 	on.PutInForce(map[string]string{"profiles/tls-server": string(text)})
 	return func(s *site.KMS) {
-		if _, err := s.Issue(s.Client(), s.Token(), "www.bank.localhost"); err == nil {
-			p.T.Error("a denied name is certified again")
-		}
+		_, err := s.Issue(s.Client(), s.Token(), "www.bank.localhost")
+		expect.Error(p.T, "certifying a denied name", err, "the rule deny dns:bank.localhost")
 	}
 }
 

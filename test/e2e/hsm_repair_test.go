@@ -28,7 +28,7 @@ func TestHSMRepair(t *testing.T) {
 	cli.Run(0, "hsm", "verify")
 	var k struct{ ID string }
 	if err := json.Unmarshal([]byte(cli.Run(0, "key", "show", "document", "--json")), &k); err != nil || k.ID == "" {
-		t.Fatalf("key show: %+v %v", k, err)
+		t.Fatalf("key show = %+v, %v; want an ID", k, err)
 	}
 
 	home := filepath.Join(s.Dir, "hsm", "beta")
@@ -37,7 +37,7 @@ func TestHSMRepair(t *testing.T) {
 		"--delete-object", "--type", "privkey", "--id", k.ID)
 	remove.Env = append(os.Environ(), "SOFTHSM2_CONF="+filepath.Join(home, "softhsm2.conf"))
 	if out, err := remove.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("deleting the key with pkcs11-tool: %v\n%s", err, out)
 	}
 
 	// The server's own proof of the key may meet the stale handle first, and then the worker starts again.
@@ -111,7 +111,7 @@ func TestCompletionOfNames(t *testing.T) {
 	var asked struct{ ID string }
 	if err := json.Unmarshal([]byte(site.LastObject(cli.Run(5, "key", "generate", "contracts", "--json"))), &asked); err != nil ||
 		asked.ID == "" {
-		t.Fatal(err)
+		t.Fatalf("key generate --json = %+v, %v; want the ID of a request", asked, err)
 	}
 
 	for _, tc := range []struct {
@@ -159,7 +159,7 @@ func TestCompletionOfNames(t *testing.T) {
 		}
 
 		if !tc.more && len(got) != len(tc.want) {
-			t.Errorf("%q offers %q", tc.typed, got)
+			t.Errorf("%q offers %q, want %q", tc.typed, got, tc.want)
 		}
 	}
 	// On a terminal a waiting command says for what, on a line that is gone at its end.
@@ -177,7 +177,7 @@ func TestCompletionOfNames(t *testing.T) {
 		out, err = c.CombinedOutput()
 		if text := string(out); err != nil || !strings.Contains(text, "\r\x1b[Kchecking every key on every HSM … 0s") ||
 			!strings.Contains(text, "\r\x1b[Klooked at") {
-			t.Errorf("hsm verify on a terminal: %v\n%q", err, out)
+			t.Errorf("hsm verify on a terminal = %v, want its progress drawn and then cleared:\n%q", err, out)
 		}
 	}
 	text := s.Read("chancery.yaml")
@@ -206,7 +206,7 @@ func TestCompletionGivesUp(t *testing.T) {
 		began := time.Now()
 		if got := completed(t, "hsm", "drain", "--server", server, "--token-file", filepath.Join(s.Dir, "admin.token"),
 			"--roots", filepath.Join(s.Dir, "root.pem"), ""); len(got) != 0 {
-			t.Errorf("%s offers %q", server, got)
+			t.Errorf("the server %s offers %q, want nothing", server, got)
 		}
 		await.Within(t, "completion without "+server, time.Since(began), 15*time.Second)
 	}

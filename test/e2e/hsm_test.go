@@ -20,6 +20,7 @@ import (
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/softhsm"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -49,7 +50,7 @@ func TestHSMLife(whole *testing.T) {
 	}
 	issue()
 	if out := cli.Run(0, "hsm", "list"); !strings.Contains(out, "alpha") || !strings.Contains(out, "beta") {
-		t.Errorf("hsm list:\n%s", out)
+		t.Errorf("hsm list must have alpha and beta:\n%s", out)
 	}
 
 	var (
@@ -74,7 +75,7 @@ func TestHSMLife(whole *testing.T) {
 		init := exec.Command("softhsm2-util", "--init-token", "--free", "--label", m.TokenLabel, "--pin", pin, "--so-pin", so)
 		init.Env = append(os.Environ(), m.Env...)
 		if out, err := init.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("creating a token with softhsm2-util: %v\n%s", err, out)
 		}
 
 		config = filepath.Join(s.Dir, "chancery.yaml")
@@ -90,7 +91,7 @@ func TestHSMLife(whole *testing.T) {
 			t.Errorf("result of adding: %s", out)
 		}
 		if out := cli.Run(0, "hsm", "info", "gamma"); !strings.Contains(out, "up") || !strings.Contains(out, m.TokenLabel) {
-			t.Errorf("hsm info:\n%s", out)
+			t.Errorf("hsm info must show gamma as up, with its label:\n%s", out)
 		}
 		cli.Run(1, "hsm", "add", "gamma") // it is there
 	})
@@ -125,14 +126,14 @@ func TestHSMLife(whole *testing.T) {
 			"--keypairgen", "--key-type", "EC:prime256v1", "--label", "old key", "--id", "0badc0de", "--usage-sign")
 		gen.Env = append(os.Environ(), "SOFTHSM2_CONF="+filepath.Join(alpha, "softhsm2.conf"))
 		if out, err := gen.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("generating a key with pkcs11-tool: %v\n%s", err, out)
 		}
 
 		adopt := []string{"key", "adopt", "old", "--member", "alpha", "--cka-id", "0badc0de", "--purpose", "document", "--algorithm",
 			"P-256"}
 		var report struct{ Weak []string }
 		if err := json.Unmarshal([]byte(cli.Run(0, append(adopt, "--dry-run")...)), &report); err != nil || len(report.Weak) == 0 {
-			t.Fatalf("dry run: %+v %v", report, err)
+			t.Fatalf("the dry run = %+v, %v; want weak attributes reported", report, err)
 		}
 
 		cli.Run(1, adopt...) // its weaknesses are not accepted
@@ -146,15 +147,13 @@ func TestHSMLife(whole *testing.T) {
 		cli.Run(0, "key", "disable", "old", "--reason", "to be replaced")
 		cli.Run(1, "sign", doc, "--key", "old", "--out", doc+".2")
 		if out := cli.Run(0, "key", "show", "old"); !strings.Contains(out, "disabled") || !strings.Contains(out, "MODIFIABLE=true") {
-			t.Errorf("key show:\n%s", out)
+			t.Errorf("key show must say disabled and MODIFIABLE=true:\n%s", out)
 		}
 
 		cli.Run(0, "key", "describe", "old", "--reason", "from the old CA")
 		cli.Run(1, "key", "destroy", "issuing")
 		cli.Approve(nil, "key", "destroy", "old")
-		if out := cli.Run(0, "key", "list"); !strings.Contains(out, "destroyed") {
-			t.Errorf("key list:\n%s", out)
-		}
+		expect.Contains(t, "key list: output", cli.Run(0, "key", "list"), "destroyed")
 	})
 
 	t.Step("a key wrapped by openssl is imported", func() {
@@ -288,7 +287,7 @@ func TestHSMLife(whole *testing.T) {
 		}
 		if m2.total("chancery_hsm_worker_starts_total", "", "") < 4 || m2.count("chancery_hsm_sign_seconds") == 0 ||
 			m2["chancery_hsm_queue_waiting"] == nil || m2["chancery_hsm_failovers_total"] == nil {
-			t.Errorf("metrics: %v", m2)
+			t.Errorf("want at least 4 starts of workers, and metrics of signing, the queue and failovers, got: %v", m2)
 		}
 	})
 }
@@ -377,7 +376,7 @@ func wrapForImport(s *site.Site) []string {
 	openssl := func(args ...string) {
 		t.Helper()
 		if out, code := program.Run(t, nil, "openssl", args...); code != 0 {
-			t.Fatalf("openssl %s:\n%s", strings.Join(args, " "), out)
+			t.Fatalf("openssl %s exits with %d, want 0:\n%s", strings.Join(args, " "), code, out)
 		}
 	}
 

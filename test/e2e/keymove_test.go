@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"chancery/api"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
 	"chancery/test/kit/tier"
@@ -127,9 +128,7 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		says(1, "is for checkpoint and never leaves", "key", "export", "checkpoint-alpha", "--to", in("wrap.pem"))
 	})
 	t.Step("a new CA does not take an imported key of its name", func() {
-		if out := to.Command(1, "ca", "rotate", "issuing", "--to", "former"); !strings.Contains(out, "key former was imported") {
-			t.Error(out)
-		}
+		expect.Contains(t, "ca rotate", to.Command(1, "ca", "rotate", "issuing", "--to", "former"), "key former was imported")
 	})
 	t.Step("both verifiers name the keys that have left", func() {
 		from.AwaitCheckpoint()

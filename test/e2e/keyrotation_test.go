@@ -9,6 +9,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/json"
 	"encoding/pem"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -25,6 +26,7 @@ import (
 	"chancery/ops/keys"
 	"chancery/signing/signapi"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -88,7 +90,8 @@ func TestKeysRotate(whole *testing.T) {
 		now := must1(certfile.Parse(must1(certfile.Certificates([]byte(after.Chain)))[0]))
 		if after.SPKI == before.SPKI || after.SPKI != current("release").SPKI || now.Subject.String() != was.Subject.String() ||
 			now.URIs[0].String() != was.URIs[0].String() {
-			t.Errorf("%s %s became %s %s", before.SPKI, was.Subject, after.SPKI, now.Subject)
+			t.Errorf("%s %s became %s %s, want the current version's key under the same subject and URI",
+				before.SPKI, was.Subject, after.SPKI, now.Subject)
 		}
 
 		csr := filepath.Join(t.TempDir(), "release.csr")
@@ -111,9 +114,8 @@ func TestKeysRotate(whole *testing.T) {
 		says(0, "key activity issuing --csv", "key:release.v2,certificate,1,")
 	})
 	t.Step("an old version is retired before it is destroyed, which revokes its certificate", func() {
-		if out, _ := s.Try("key", "destroy", "release"); !strings.Contains(out, "retire it") {
-			t.Error(out)
-		}
+		out, _ := s.Try("key", "destroy", "release")
+		expect.Contains(t, "key destroy: output", out, "retire it")
 
 		old := "key:" + key("release").Versions[0].SPKI
 		decided("key retire release --version 1")
@@ -142,9 +144,12 @@ func TestKeysRotate(whole *testing.T) {
 		decided("key generate packages --purpose openpgp")
 		one := signingKey("packages").OpenPGP
 		decided("key rotate packages --ahead 1")
-		if two := signingKey("packages").OpenPGP; len(two) < len(one)*3/2 || current("packages").Number != 1 {
-			t.Errorf("%s\n%s", one, two)
+		two := signingKey("packages").OpenPGP
+		if len(two) < len(one)*3/2 {
+			t.Errorf("the prepared version: the OpenPGP key must grow by a version, but was:\n%s\nand is:\n%s", one, two)
 		}
+		expect.Equal(t, "the prepared version: the current version", current("packages").Number, 1)
+
 		says(0, "key find packages --state prepared", "packages.v2 openpgp P-256 prepared")
 		decided("key rotate packages")
 		says(0, "sign "+first+" --key packages --format openpgp")
@@ -155,7 +160,7 @@ func TestKeysRotate(whole *testing.T) {
 		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/sign/digest", request, &struct{}{}))
 		decided("key rotate tls")
 		if status, _ := s.API(s.Client(), s.Token(), "POST", "/api/v1/sign/digest", request, &struct{}{}); status < http.StatusBadRequest {
-			t.Error(status)
+			t.Errorf("signing for the earlier public key: status %d, want a refusal", status)
 		}
 	})
 	t.Step("key verify refuses another file, and a retired version", func() {
@@ -171,8 +176,14 @@ func TestKeysRotate(whole *testing.T) {
 		var asked api.Approval
 		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/keys/tls/rotate", members{"all_hsms": true}, &asked))
 		s.Approve(asked.ID)
-		if k := key("tls"); k.Current != 4 || len(k.Versions[2].Confined) != 1 || len(k.InUse().Confined) != 0 {
-			t.Errorf("%+v", k)
+		k := key("tls")
+		expect.Equal(t, "the key tls: Current", k.Current, 4)
+		if len(k.Versions[2].Confined) != 1 {
+			t.Errorf("the key tls: got %d HSMs to which version 3 is confined, want 1: %+v",
+				len(k.Versions[2].Confined), k.Versions[2].Confined)
+		}
+		if len(k.InUse().Confined) != 0 {
+			t.Errorf("the key tls: the new version is confined to %v, want it on all HSMs", k.InUse().Confined)
 		}
 	})
 	t.Step("a new version inherits a certificate once, so that a revocation lasts", func() {
@@ -189,7 +200,7 @@ func TestKeysRotate(whole *testing.T) {
 		chain := signingKey("modules").Chain
 		inherited := must1(certfile.Parse(must1(certfile.Certificates([]byte(chain)))[0]))
 		if inherited.Subject.CommonName != "Modules" || inherited.NotAfter.Format(time.RFC3339) != end {
-			t.Errorf("%s until %s", inherited.Subject, inherited.NotAfter)
+			t.Errorf("the certificate is for %s until %s, want Modules until %s", inherited.Subject, inherited.NotAfter, end)
 		}
 		says(0, "cert revoke "+serialIn(s.T, s.TempFile("inherited.pem", chain))+" --reason superseded")
 		if chain := signingKey("modules").Chain; chain != "" {
@@ -229,16 +240,15 @@ func TestKeysRotate(whole *testing.T) {
 			s.SetClock(time.Now().Add(time.Duration(days) * day))
 			await.Until(t, "the server answers at that time", func() bool { _, code := s.Try("whoami"); return code == 0 })
 			if got := current("orders"); got.Number != want {
-				t.Fatalf("day %d: %+v", days, got)
+				t.Fatalf("on day %d the current version is %+v, want version %d", days, got, want)
 			}
 		}
 
 		turn(19, 1)
 		turn(41, 3)
 		says(0, "seal "+first+" --key orders --out "+sealed)
-		if out, _ := s.Try("status"); !strings.Contains(out, "key rotate orders --ahead") {
-			t.Error(out)
-		}
+		out, _ := s.Try("status")
+		expect.Contains(t, "status: output", out, "key rotate orders --ahead")
 
 		turn(0, 1)
 		says(0, "open "+sealed+" --out -", "one")
@@ -246,9 +256,7 @@ func TestKeysRotate(whole *testing.T) {
 	t.Step("the ledger verifies, and self-tests are not uses", func() {
 		var r activity.Report
 		must1(s.API(s.Client(), s.Token(), "GET", "/api/v1/keys/document/activity?period=all", nil, &r))
-		if r.Total != 0 {
-			t.Errorf("%+v", r)
-		}
+		expect.Equal(t, "uses of the key document", r.Total, 0)
 		s.Stop()
 		s.AuditVerify()
 		s.ExportVerify()
@@ -281,9 +289,14 @@ func TestUsesAreCountedOnce(t *testing.T) {
 		await.Until(t, "uses are counted "+when, counted)
 		var r activity.Report
 		must1(s.API(client, s.Token(), "GET", "/api/v1/keys/orders/activity", nil, &r))
-		if r.Total != uses || len(r.Uses) != 1 || r.Uses[0].Count != uses || r.Uses[0].Action != "encrypt" {
-			t.Errorf("%s: %+v", when, r)
+		what := fmt.Sprintf("the uses %v", when)
+		expect.Equal(t, what+": Total", r.Total, uses)
+		if len(r.Uses) != 1 {
+			t.Fatalf("the uses %v: got %d kinds of use, want 1: %+v", when, len(r.Uses), r.Uses)
 		}
+		expect.Equal(t, what+": Uses[0].Count", r.Uses[0].Count, uses)
+		expect.Equal(t, what+": Uses[0].Action", r.Uses[0].Action, "encrypt")
+
 		sql("WITH gone AS (DELETE FROM key_use_day) UPDATE key_use_mark SET counted = 0")
 	}
 }

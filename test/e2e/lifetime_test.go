@@ -19,6 +19,7 @@ import (
 	"chancery/api"
 	"chancery/internal/certfile"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
 )
@@ -334,7 +335,7 @@ func TestCertificatesThatNoVoteRenews(t *testing.T) {
 	l.PutInForce(map[string]string{"server/server": `{"issuer": "lab"}`})
 	l.restartAt(l.born.Add(100 * day))
 	if out := l.Command(0, "status", "--json"); !strings.Contains(out, `"client-certificate"`) || strings.Contains(out, "https-cert") {
-		t.Errorf("status:\n%s", out)
+		t.Errorf("status must have the finding client-certificate, and not https-cert:\n%s", out)
 	}
 }
 
@@ -351,9 +352,7 @@ func TestStartWithADisabledIssuerKey(t *testing.T) {
 	}
 
 	s.Start()
-	if out := s.Command(1, "status"); !strings.Contains(out, "chancery key enable issuing") {
-		t.Errorf("status:\n%s", out)
-	}
+	expect.Contains(t, "status: output", s.Command(1, "status"), "chancery key enable issuing")
 
 	s.Command(0, "key", "enable", "issuing", "--reason", "unfounded")
 	await.Until(t, "the stopgap is replaced", func() bool {

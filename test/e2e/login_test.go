@@ -21,6 +21,7 @@ import (
 	"chancery/api"
 	"chancery/internal/certfile"
 	"chancery/test/kit/browse"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -62,9 +63,7 @@ func TestLoginInTheBrowser(t *testing.T) {
 	}
 	root := sha256.Sum256(must1(certfile.Certificates([]byte(s.Read("root.pem"))))[0])
 	first := []string{s.URL(""), "--fingerprint", hex.EncodeToString(root[:])}
-	if err := login(program.Chancery, "#deny", first...); err == nil {
-		t.Fatal("a denied login succeeded")
-	}
+	expect.Error(t, "a denied login", login(program.Chancery, "#deny", first...), "exit status 4")
 	if err := login(program.Chancery, "#confirm", first...); err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +82,7 @@ func TestLoginInTheBrowser(t *testing.T) {
 	run(0, "hers", program.Chancery, "key", "list")
 
 	if err := login(program.Signer(t), "#confirm"); err != nil { // it replaces the previous one
-		t.Fatal(err)
+		t.Fatalf("the login of chancery-sign: %v", err)
 	}
 	run(4, "revoked", program.Chancery, "whoami", "--token-file", s.TempFile("token", token))
 	run(0, "(this one)", program.Chancery, "logins", "list")
@@ -147,7 +146,7 @@ func (p *past) signedIn(c *pgcluster.Cluster, on *site.KMS, name string) func(ur
 
 		page := string(must1(io.ReadAll(resp.Body)))
 		if resp.StatusCode != http.StatusOK {
-			p.T.Fatalf("%s\n%s", resp.Status, page)
+			p.T.Fatalf("POST /console/cli = %s, want 200:\n%s", resp.Status, page)
 		}
 
 		return page

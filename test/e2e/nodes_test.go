@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
@@ -54,9 +55,8 @@ func TestNodes(t *testing.T) {
 	// What one decides.
 	ca, cb := site.CommandLine{T: t, S: a}, site.CommandLine{T: t, S: b}
 	ca.Run(0, "key", "disable", "issuing", "--reason", "test")
-	if _, err := b.Issue(client, token, "disabled.example.lab"); err == nil {
-		t.Error("a key that one node disabled signs on the other")
-	}
+	_, err := b.Issue(client, token, "disabled.example.lab")
+	expect.Error(t, "issuing with a key that the other node disabled", err, ": 503 ")
 	cb.Run(0, "key", "enable", "issuing", "--reason", "test")
 	await.Until(t, "the key that was enabled signs", func() bool {
 		_, err := a.Issue(a.Client(), token, "enabled.example.lab")

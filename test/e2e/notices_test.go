@@ -23,6 +23,7 @@ import (
 
 	"chancery/internal/event"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
 )
@@ -192,11 +193,13 @@ publish:
 
 		letter := next(t, post.got)
 		text, err := io.ReadAll(quotedprintable.NewReader(letter.Body))
-		if err != nil || letter.Header.Get("Subject") != "[chancery] certificate.issued: till-1.pay.example.lab" ||
-			letter.Header.Get("To") != "<pay@example.lab>" ||
-			!strings.Contains(string(text), cert.Serial) || !strings.Contains(string(text), "Proof:") {
-			t.Errorf("%v %v\n%s", err, letter.Header, text)
+		if err != nil {
+			t.Fatalf("the mail: %v", err)
 		}
+		expect.Equal(t, "the mail: Subject", letter.Header.Get("Subject"), "[chancery] certificate.issued: till-1.pay.example.lab")
+		expect.Equal(t, "the mail: To", letter.Header.Get("To"), "<pay@example.lab>")
+		expect.Contains(t, "the mail: text", string(text), cert.Serial)
+		expect.Contains(t, "the mail: text", string(text), "Proof:")
 	})
 
 	t.Step("a webhook is delivered after a crash, and the mail not again", func() {
@@ -213,9 +216,18 @@ publish:
 
 		n := next(t, pay.Got)
 		c := n.Data.Certificate
-		if n.Type != event.Issued || n.Data.Subject != "till-1.pay.example.lab" || c == nil || c.Serial != cert.Serial ||
-			c.PEM != cert.Certificate || c.Receipt.Index == 0 || !strings.HasSuffix(c.Receipt.ProofURL, cert.Serial+"/proof") {
-			t.Errorf("%+v %+v", n, c)
+		expect.Equal(t, "the webhook: Type", n.Type, event.Issued)
+		expect.Equal(t, "the webhook: Data.Subject", n.Data.Subject, "till-1.pay.example.lab")
+		if c == nil {
+			t.Fatal("the webhook: the certificate is missing")
+		}
+		expect.Equal(t, "the webhook: Serial", c.Serial, cert.Serial)
+		expect.Equal(t, "the webhook: PEM", c.PEM, cert.Certificate)
+		if c.Receipt.Index == 0 {
+			t.Error("the webhook: Receipt.Index is 0, want it set")
+		}
+		if !strings.HasSuffix(c.Receipt.ProofURL, cert.Serial+"/proof") {
+			t.Errorf("the webhook: Receipt.ProofURL is %q, want it to end with %q", c.Receipt.ProofURL, cert.Serial+"/proof")
 		}
 	})
 
@@ -247,13 +259,11 @@ publish:
 	t.Step("a channel can be tested", func() {
 		cmd.Run(0, "notices", "test", "ops")
 		if n := next(t, ops.Got); n.Type != event.Test {
-			t.Errorf("%+v", n)
+			t.Errorf("the channel got %+v, want a test notice", n)
 		}
 
 		ops.Down.Store(true)
-		if out := cmd.Run(1, "notices", "test", "ops"); !strings.Contains(out, "status 503") {
-			t.Errorf("%s", out)
-		}
+		expect.Contains(t, "notices test of a channel that is down", cmd.Run(1, "notices", "test", "ops"), "status 503")
 
 		cmd.Run(1, "notices", "test", "nobody")
 		if len(pay.Got)+len(post.got) > 0 {

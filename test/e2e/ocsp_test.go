@@ -1,12 +1,14 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
@@ -63,9 +65,9 @@ func TestOCSP(t *testing.T) {
 	}
 	for _, i := range []site.Issued{old, fresh} {
 		for _, more := range [][]string{{"-no_nonce"}, nil} {
-			if out := asks(i, more...); !strings.Contains(out, "verify OK") || !strings.Contains(out, ".pem: good") {
-				t.Errorf("%v: %s", more, out)
-			}
+			out := asks(i, more...)
+			expect.Contains(t, fmt.Sprintf("openssl ocsp %v: output", more), out, "verify OK")
+			expect.Contains(t, fmt.Sprintf("openssl ocsp %v: output", more), out, ".pem: good")
 		}
 	}
 	if _, err := s.API(c, token, "POST", "/api/v1/certificates/"+old.Serial+"/revoke", map[string]any{"reason": "superseded"},

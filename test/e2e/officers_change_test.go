@@ -84,7 +84,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 		})
 
 		if shown.State != want {
-			t.Fatalf("%s: %s", shown.State, shown.Reason)
+			t.Fatalf("the request is %s, want %s: %s", shown.State, want, shown.Reason)
 		}
 
 		return shown.Reason

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -66,9 +67,10 @@ func TestOfficers(t *testing.T) {
 	}
 	approve(add, "officer-1", "officer-2")
 	state(add, "done")
-	if out := line.Run(0, "officer", "list"); !strings.Contains(out, "roster version 1") || !strings.Contains(out, "dan") {
-		t.Errorf("%s", out)
-	}
+	list := line.Run(0, "officer", "list")
+	expect.Contains(t, "officer list: output", list, "roster version 1")
+	expect.Contains(t, "officer list: output", list, "dan")
+
 	state(dead, "cancelled")
 
 	// Two of three now, in two groups that must both agree.
@@ -102,13 +104,11 @@ func TestOfficers(t *testing.T) {
 	}
 
 	// Anyone who starts again, or verifies offline, gets the same result.
-	if rep := s.AuditVerify(); rep.Grants != 5 {
-		t.Errorf("%d grants", rep.Grants)
-	}
+	expect.Equal(t, "the ledger: Grants", s.AuditVerify().Grants, 5)
 	s.Kill()
 	s.Start()
 	if out := line.Run(0, "officer", "list"); !strings.Contains(out, "roster version 3") || strings.Contains(out, "officer-2") {
-		t.Errorf("after a restart:\n%s", out)
+		t.Errorf("after a restart officer list must have version 3, without officer-2:\n%s", out)
 	}
 	s.AuditVerify()
 }
@@ -178,9 +178,9 @@ func TestMachineToken(t *testing.T) {
 		return out
 	}
 
-	if out := as(0, "whoami"); !strings.Contains(out, "machine:build/admin-token") || !strings.Contains(out, "signer,key=document") {
-		t.Errorf("%s", out)
-	}
+	out := as(0, "whoami")
+	expect.Contains(t, "whoami: output", out, "machine:build/admin-token")
+	expect.Contains(t, "whoami: output", out, "signer,key=document")
 
 	as(0, "sign", doc)
 	as(4, "sign", doc, "--key", "other")
@@ -193,16 +193,20 @@ func TestMachineToken(t *testing.T) {
 			LastUsed *time.Time `json:"last_used"`
 		}
 	}
-	if _, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/machines", nil, &list); err != nil || len(list.Machines) != 1 ||
-		list.Machines[0].LastUsed == nil {
-		t.Fatalf("%+v %v", list, err)
+
+	if _, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/machines", nil, &list); err != nil {
+		t.Fatalf("the service accounts: %v", err)
+	}
+	if len(list.Machines) != 1 {
+		t.Fatalf("the service accounts: got %d accounts, want 1: %+v", len(list.Machines), list.Machines)
+	}
+	if list.Machines[0].LastUsed == nil {
+		t.Fatal("the service accounts: the time of its last use is missing")
 	}
 
 	line.Run(0, "machine", "revoke", list.Machines[0].ID, "--reason", "test")
 	as(4, "sign", doc)
-	if out := line.Run(0, "machine", "list"); !strings.Contains(out, "revoked") {
-		t.Errorf("%s", out)
-	}
+	expect.Contains(t, "machine list", line.Run(0, "machine", "list"), "revoked")
 	s.AuditVerify()
 }
 
@@ -272,7 +276,7 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 		with := []string{"--server", url, "--roots", filepath.Join(s.Dir, "root.pem"), "--client-cert", certFile, "--client-key", keyFile}
 		if out, code := program.Run(t, nil, program.Chancery, append([]string{"key", "list"}, with...)...); code != 0 ||
 			!strings.Contains(out, "issuing") {
-			t.Fatalf("%d %s", code, out)
+			t.Fatalf("key list exits with %d, want 0 and the key issuing: %s", code, out)
 		}
 		if out, code := program.Run(t, nil, program.Chancery,
 			append([]string{"key", "disable", "issuing", "--reason", "x"}, with...)...); code != 4 {
@@ -413,7 +417,7 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 		}
 
 		if got := get(); got != 200 {
-			t.Fatalf("before: %d", got)
+			t.Fatalf("before the change: status %d, want 200", got)
 		}
 		if _, err := s.API(client, token, "POST", "/api/v1/certificates/"+serial+"/revoke", map[string]string{"reason": "superseded"},
 			nil); err != nil {

@@ -84,7 +84,7 @@ func pin(c site.CommandLine) string {
 
 	set, _, err := c.S.Database().Cluster().Shares(c.T.Context(), "vault", hsmstore.PINOfUser)
 	if err != nil || set == nil {
-		c.T.Fatalf("shares: %v %v", set, err)
+		c.T.Fatalf("Shares = %v, %v; want a set", set, err)
 	}
 
 	var shares []secretsharing.Share
@@ -184,13 +184,13 @@ func TestOfflineRoot(whole *testing.T) {
 		// Fewer officers than are needed, one of them twice, and a forged share open nothing.
 		file, out = s.TempFile("deep.yaml", offlineCeremony), filepath.Join(t.TempDir(), "deep.json")
 		if text := cli.Run(0, "ceremony", "plan", file); strings.Count(text, "offline member vault") != 1 {
-			t.Errorf("plan:\n%s", text)
+			t.Errorf("the plan must name the offline member vault once:\n%s", text)
 		}
 
 		cli.Run(5, "ceremony", "run", file, "--transcript", out, "--no-wait")
 		var waits struct{ Ceremonies []hsmstore.Collection }
 		if err := json.Unmarshal([]byte(cli.Run(0, "hsm", "ceremonies", "--json")), &waits); err != nil || len(waits.Ceremonies) != 1 {
-			t.Fatalf("%+v %v", waits, err)
+			t.Fatalf("hsm ceremonies = %+v, %v; want one that waits", waits, err)
 		}
 
 		one := waits.Ceremonies[0]
@@ -204,7 +204,7 @@ func TestOfflineRoot(whole *testing.T) {
 		_, err = s.API(c, token, "POST", "/api/v1/hsm/ceremonies/"+one.ID+"/shares",
 			map[string]any{"officer": "officer-2", "set": one.Sets[0].ID, "box": forged}, nil)
 		if err == nil || !strings.Contains(err.Error(), "not a share of this user PIN") {
-			t.Errorf("a forged share: %v", err)
+			t.Errorf("a forged share = %v, want it refused as not a share of this user PIN", err)
 		}
 
 		give(cli, "officer-1", "officer-1")
@@ -229,7 +229,7 @@ func TestOfflineRoot(whole *testing.T) {
 
 		cli.Run(0, "ceremony", "run", file, "--transcript", out)
 		if text := program.Must(t, nil, program.Chancery, "ceremony", "verify", out); strings.Count(text, "signed by     officer-2") != 4 {
-			t.Errorf("transcript:\n%s", text)
+			t.Errorf("the transcript must have 4 signatures of officer-2:\n%s", text)
 		}
 		if m := member(cli, "vault"); m.State != "inactive" {
 			t.Fatalf("after the ceremony: %+v", m)
@@ -253,10 +253,10 @@ func TestOfflineRoot(whole *testing.T) {
 	t.Step("issuance continues without the root", func() {
 		// Nothing else needs the root, and the root refuses with a hint about who can help.
 		if leaf := issueLeaf(t, s, "www.lab.internal"); leaf.Issuer.CommonName != "Deep Issuing" {
-			t.Errorf("issued by %s", leaf.Issuer)
+			t.Errorf("issued by %s, want Deep Issuing", leaf.Issuer)
 		}
 		if code, text := s.Get(c, "/readyz"); code != 200 {
-			t.Errorf("readyz: %d %s", code, text)
+			t.Errorf("/readyz = %d %s, want 200", code, text)
 		}
 		refused()
 	})
@@ -286,7 +286,7 @@ func TestOfflineRoot(whole *testing.T) {
 		s.Kill()
 		s.Start()
 		if m := member(cli, "vault"); m.State != "inactive" {
-			t.Errorf("after a restart: %+v", m)
+			t.Errorf("after a restart the member is %+v, want it inactive", m)
 		}
 		activate()
 	})
@@ -346,7 +346,7 @@ func TestOfflineRoot(whole *testing.T) {
 			return err
 		})
 		if err != nil || begun != 3 || ended != 3 {
-			t.Errorf("the ledger has %d activations and %d ends: %v", begun, ended, err)
+			t.Errorf("the ledger has %d activations and %d ends, %v; want 3 of each", begun, ended, err)
 		}
 
 		s.AuditVerify()

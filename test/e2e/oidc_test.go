@@ -74,10 +74,10 @@ func TestOIDC(t *testing.T) {
 		t.Fatalf("the page offers no provider:\n%s", page)
 	}
 	if code, page := get("oidc/start?to=certificates"); code != 200 || !strings.Contains(page, `id="continue"`) {
-		t.Fatalf("%d\n%s", code, page)
+		t.Fatalf("oidc/start: status %d, want 200 and a link to continue:\n%s", code, page)
 	}
 	if code, page := get("signed-in?to=certificates"); code != 200 || !strings.Contains(page, "oidc.example.lab") {
-		t.Fatalf("%d\n%s", code, page)
+		t.Fatalf("signed-in: status %d, want 200 and the certificate oidc.example.lab:\n%s", code, page)
 	}
 
 	for _, path := range []string{"keys", "approvals", "officers", "officers/invite", "machines/new", "keys/new"} {
@@ -108,7 +108,7 @@ func TestOIDC(t *testing.T) {
 	s.AwaitRevoked(issued.Serial)
 	if out, code := program.Run(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile,
 		"--format", "jsonl", "--out", filepath.Join(t.TempDir(), "log")); code != 0 {
-		t.Fatalf("%d %s", code, out)
+		t.Fatalf("audit export exits with %d, want 0: %s", code, out)
 	}
 	s.AuditVerify()
 }

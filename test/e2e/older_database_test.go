@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
 )
 
@@ -66,10 +67,14 @@ func TestPutBack(t *testing.T) {
 		Serial  string
 		Revoked *struct{ Reason string }
 	}
-	if err := json.Unmarshal([]byte(s.Command(0, "cert", "show", lost.Serial, "--json")), &c); err != nil || c.Revoked == nil ||
-		c.Revoked.Reason != "keyCompromise" {
-		t.Errorf("%+v %v", c, err)
+
+	if err := json.Unmarshal([]byte(s.Command(0, "cert", "show", lost.Serial, "--json")), &c); err != nil {
+		t.Fatalf("cert show: %v", err)
 	}
+	if c.Revoked == nil {
+		t.Fatal("cert show: the revocation is missing")
+	}
+	expect.Equal(t, "cert show: Revoked.Reason", c.Revoked.Reason, "keyCompromise")
 
 	crl := filepath.Join(dir, "last.crl")
 	for _, step := range [][]string{
@@ -102,6 +107,6 @@ func TestPutBack(t *testing.T) {
 func copyAll(t *testing.T, from, to string) {
 	t.Helper()
 	if out, err := exec.Command("cp", "-a", from, to).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("copying with cp: %v: %s", err, out)
 	}
 }

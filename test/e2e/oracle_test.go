@@ -430,7 +430,7 @@ func (d *tde) isExported() {
 		for _, value := range values {
 			for _, form := range []string{string(value), hex.EncodeToString(value), base64.RawStdEncoding.EncodeToString(value)} {
 				if strings.Contains(text, form) {
-					d.T.Errorf("%s has %q", path, form)
+					d.T.Errorf("%s has the secret value %q", path, form)
 				}
 			}
 		}

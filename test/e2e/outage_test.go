@@ -104,7 +104,7 @@ func TestDatabaseComesBack(t *testing.T) {
 			t.Errorf("%s: a certificate: %d after %v, Retry-After %t: %s", what, status, took, later, text)
 		}
 		if status, later, text := answer(s, client, "GET", s.URL("/readyz"), ""); status != http.StatusServiceUnavailable || !later {
-			t.Errorf("%s: readyz: %d %s", what, status, text)
+			t.Errorf("%s: /readyz = %d %s, want 503 with Retry-After", what, status, text)
 		}
 
 		began = time.Now()
@@ -112,11 +112,11 @@ func TestDatabaseComesBack(t *testing.T) {
 		await.Within(t, what+": the metrics", time.Since(began), 10*time.Second)
 		if m["chancery_database_up"] == nil || m.total("chancery_database_up", "", "") != 0 ||
 			m.total("chancery_hsm_member_state", "state", "up") != 2 || m.total("chancery_end_timestamp_seconds", "kind", "crl") == 0 {
-			t.Errorf("%s: metrics: %v", what, m)
+			t.Errorf("%s: want the database down, two HSMs up and the ends of CRLs in the metrics: %v", what, m)
 		}
 
 		if text := s.Command(1, "status", "--token-file", watcher); !strings.Contains(text, "the CRL issuing.crl is not being renewed") {
-			t.Errorf("%s: status: %s", what, text)
+			t.Errorf("%s: status must say that issuing.crl is not being renewed: %s", what, text)
 		}
 		if l := s.CRL("issuing"); l.Number.Cmp(known.Number) != 0 {
 			t.Errorf("%s: CRL %v, was %v", what, l.Number, known.Number)

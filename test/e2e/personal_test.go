@@ -33,6 +33,7 @@ import (
 
 	"chancery/audit"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -170,7 +171,7 @@ func erasing(t *testing.T, s *site.Site) {
 	}
 	intent := regexp.MustCompile(`(?m)^intent +entry (\d+)`).FindStringSubmatch(account)[1]
 	if out := cmd("audit", "open", "--entry", intent); !strings.Contains(out, jane) || !strings.Contains(out, "127.0.0.1") {
-		t.Errorf("audit open:\n%s", out)
+		t.Errorf("audit open must show the name and the address:\n%s", out)
 	}
 
 	// Exports: without personal values, unless they are asked for.
@@ -184,7 +185,7 @@ func erasing(t *testing.T, s *site.Site) {
 		}
 	}
 	if st, err := os.Stat(filepath.Join(opened, "chancery", "openings.bin")); err != nil || st.Mode().Perm() != 0o600 {
-		t.Errorf("openings.bin: %v %v", st.Mode(), err)
+		t.Errorf("openings.bin is %v, %v; want the mode 0600", st, err)
 	}
 	tamperBeside(t, opened, site.MustUint(t, intent))
 
@@ -206,17 +207,16 @@ func erasing(t *testing.T, s *site.Site) {
 	erase := exec.Command(program.Chancery, "audit", "erase", "--dir", s.Dir, "--value", "-", "--reason", "asked for by the subject")
 	erase.Stdin = strings.NewReader(jane + "\n") // not on the command line, which others see
 	if out, err := erase.CombinedOutput(); err != nil || !strings.Contains(string(out), "1 personal values erased") {
-		t.Errorf("%v %s", err, out)
+		t.Errorf("audit erase = %v, want one value erased: %s", err, out)
 	}
 	if out, code := program.Run(t, nil, program.Chancery, "audit", "erase", "--dir", s.Dir, "--value", "-", "--reason", "x"); code != 1 ||
 		!strings.Contains(out, "either entry") {
 		t.Errorf("a value of nothing: %d %s", code, out)
 	}
 	junes := regexp.MustCompile(`(?m)^intent +entry (\d+)`).FindStringSubmatch(acmes)[1]
-	if out := program.Must(t, nil, program.Chancery, "audit", "erase", "--dir", s.Dir, "--entry", junes,
-		"--reason", "asked for by the subject"); !strings.Contains(out, "2 personal values erased") {
-		t.Error(out)
-	}
+	erased := program.Must(t, nil, program.Chancery, "audit", "erase", "--dir", s.Dir, "--entry", junes,
+		"--reason", "asked for by the subject")
+	expect.Contains(t, "audit erase --entry: output", erased, "2 personal values erased")
 	await.Until(s.T, "nothing holds the erased values", func() bool { return !holds(s, jane) && !holds(s, june) })
 	if !holds(s, john) {
 		t.Error("another subject's value is gone")
@@ -234,7 +234,7 @@ func erasing(t *testing.T, s *site.Site) {
 	for _, i := range []site.Issued{janes, johns} {
 		if text := proof(i.Serial); !strings.HasPrefix(text, "c2sp.org/tlog-proof@v1\n") ||
 			!strings.Contains(text, fmt.Sprintf("\nindex %d\n", i.Receipt.Index)) {
-			t.Errorf("proof of %s:\n%s", i.Serial, text)
+			t.Errorf("the proof of %s must be a tlog-proof with the index of its receipt:\n%s", i.Serial, text)
 		}
 	}
 	s.AuditVerify()
@@ -263,9 +263,8 @@ func erasing(t *testing.T, s *site.Site) {
 		t.Errorf("openings from before the erasure, after an earlier run: %+v", v)
 	}
 	cmd("audit", "export", "--out", opened)
-	if _, err := os.Stat(stale); err == nil {
-		t.Error("an export without openings leaves those of an older one")
-	}
+	_, err = os.Stat(stale)
+	expect.ErrorIs(t, "the openings of an older export, after one without openings", err, os.ErrNotExist)
 	program.VerifyExport(t, 0, opened)
 
 	// Nothing comes back with a restart.
@@ -463,9 +462,8 @@ func TestAttack_AUD_17(whole *testing.T) {
 		if _, err := site.NewResponder(t, s.Challenge).Certificate(c, "canary.localhost", asking("canary.localhost", contact)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.AuthorizeOrder(t.Context(), acme.DomainIDs("canary_not_a_name")); err == nil {
-			t.Fatal("an odd name was accepted")
-		}
+		_, err := c.AuthorizeOrder(t.Context(), acme.DomainIDs("canary_not_a_name"))
+		expect.Error(t, "an order for an invalid name", err, "rejectedIdentifier")
 		if len(sent.parts) < 8 {
 			t.Fatalf("%d parts of JWS", len(sent.parts))
 		}
@@ -528,12 +526,12 @@ func TestAttack_AUD_17(whole *testing.T) {
 		places["lines"] = []byte(program.Must(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile,
 			"--format", "jsonl"))
 		if len(places) < 8 || len(places["leaves"]) < 10_000 || len(places["server log"]) < 1000 {
-			t.Fatalf("%d places", len(places))
+			t.Fatalf("got %d places to search, want at least 8, with many entries and a long log", len(places))
 		}
 
 		for what, secret := range secrets {
 			if len(secret) < 4 {
-				t.Fatalf("%s is %q", what, secret)
+				t.Fatalf("the secret %s is %q, want at least 4 bytes to search for", what, secret)
 			}
 
 			sum := sha256.Sum256([]byte(secret)) // nor an unsalted hash, which can be guessed

@@ -17,6 +17,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/test/fake/pqhsm"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/repo"
 	"chancery/test/kit/site"
@@ -44,7 +45,7 @@ func TestPostQuantum_WithoutAnHSM(t *testing.T) {
 
 	s.Command(0, "cert", "issue", "jo@example.lab", "--profile", "smime", "--key", out+".key", "--out", out+"-mail")
 	if usage := site.Certificate(t, out+"-mail.pem").KeyUsage; usage != x509.KeyUsageDigitalSignature { // RFC 9881 §5
-		t.Errorf("key usage %b", usage)
+		t.Errorf("the key usage is %b, want digitalSignature alone", usage)
 	}
 
 	file := s.TempFile("pq.yaml", postQuantumCeremony(t))
@@ -65,7 +66,7 @@ func TestPostQuantum_WithoutAnHSM(t *testing.T) {
 	}
 
 	if out := program.Must(t, nil, program.Chancery, "ceremony", "rehearse", file); !strings.Contains(out, "P-384 keys stand in") {
-		t.Errorf("rehearsal:\n%s", out)
+		t.Errorf("the rehearsal must say that P-384 keys stand in:\n%s", out)
 	}
 
 	shown := s.RunCeremony(s.TempFile("wider.yaml", `ceremony: Wider
@@ -86,7 +87,7 @@ steps:
 		config.CurvePreferences, config.ServerName = []tls.CurveID{group}, "localhost"
 		conn, err := tls.Dial("tcp", s.HTTPS, config)
 		if err != nil {
-			t.Fatalf("%v: %v", group, err)
+			t.Fatalf("a handshake with %v: %v", group, err)
 		}
 		conn.Close()
 	}
@@ -150,7 +151,7 @@ func TestPostQuantum(whole *testing.T) {
 
 	t.Step("HSMs join with and without ML-DSA, and the copies sign", func() {
 		if steps := fmt.Sprint(join("delta", site.NewBackupToken(t, "delta"))); strings.Contains(steps, "pq-") {
-			t.Errorf("delta: %s", steps)
+			t.Errorf("delta joins with the steps %s, want none for pq- keys", steps)
 		}
 		says(fmt.Sprint(join("gamma", site.WithMLDSA(t, site.NewBackupToken(t, "gamma")))), "key pq-root passed its key proof")
 		s.Command(0, "hsm", "drain", "alpha", "--reason", "the copy is to sign")
@@ -169,7 +170,7 @@ func TestPostQuantum(whole *testing.T) {
 			return strings.Contains(out, "The issuer pq-issuing signs no") && strings.Contains(out, "need pq-root are refused")
 		})
 		if status, body := s.Get(s.Client(), "/readyz"); status != http.StatusOK {
-			t.Errorf("/readyz: %d %s", status, body)
+			t.Errorf("/readyz = %d %s, want 200", status, body)
 		}
 
 		for _, name := range []string{"alpha", "gamma"} {
@@ -184,9 +185,7 @@ func TestPostQuantum(whole *testing.T) {
 		beta, others, _ := strings.Cut(after, "name: delta")
 		write(t, s.Dir, "chancery.yaml", []byte(before+"name: beta"+site.WithMLDSA(t, beta)+"name: delta"+others))
 		s.Start()
-		if out := s.Command(0, "hsm", "list"); strings.Contains(out, "lacks keys") {
-			t.Errorf("hsm list:\n%s", out)
-		}
+		expect.Lacks(t, "hsm list: output", s.Command(0, "hsm", "list"), "lacks keys")
 		says(fmt.Sprint(s.Decided("hsm", "add", "beta")), "key pq-issuing passed its key proof")
 	})
 
@@ -238,7 +237,7 @@ func TestPostQuantum(whole *testing.T) {
 			return site.Certificate(t, in(path+"/certificates/localhost.crt"))
 		}
 		if c := lego("old"); c.SignatureAlgorithm != x509.ECDSAWithSHA256 {
-			t.Errorf("without a profile: %v", c.SignatureAlgorithm)
+			t.Errorf("without a profile it is signed with %v, want ECDSA with SHA-256", c.SignatureAlgorithm)
 		}
 
 		c := lego("new", "--profile", "tls-server-pq", "--key-type", "MLDSA65")
@@ -246,7 +245,7 @@ func TestPostQuantum(whole *testing.T) {
 			t.Errorf("with the profile: a key of %v, signed with %v", c.PublicKeyAlgorithm, c.SignatureAlgorithm)
 		}
 		if out, code := verify("new/certificates/localhost.crt"); code != 0 {
-			t.Error(out)
+			t.Errorf("verifying lego's certificate exits with %d, want 0: %s", code, out)
 		}
 	})
 
@@ -294,7 +293,7 @@ func TestPostQuantum(whole *testing.T) {
 		s.Approve(id)
 		s.Command(0, "key", "export", "large", "--request", id, "--out", in("exported"))
 		if size := len(s.ReadFile(in("exported"))); size < 4896 {
-			t.Errorf("%d bytes", size)
+			t.Errorf("the exported key has %d bytes, want at least 4896", size)
 		}
 
 		for _, args := range [][]string{{"key", "rotate", "large"}, {"ca", "rotate", "pq-issuing", "--one-vote"}} {

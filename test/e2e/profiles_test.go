@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -43,17 +44,17 @@ func TestProfiles(whole *testing.T) {
 	t.Step("a draft is previewed and planned", func() {
 		if out := s.Command(0, "profile", "preview", "web", "--file", file, "--csr", csr); !strings.Contains(out, "O=Lab") ||
 			!strings.Contains(out, "www.lab.internal") || !strings.Contains(out, "BEGIN CERTIFICATE") {
-			t.Errorf("preview:\n%s", out)
+			t.Errorf("the preview must have the subject, the name and a certificate:\n%s", out)
 		}
 		if out := s.Command(2, "profile", "preview", "web", "--file", write("bad.json", strings.Replace(web, "key_usage", "key_usages", 1)),
 			"--csr", csr); !strings.Contains(out, "key_usages") {
-			t.Errorf("a misspelt member:\n%s", out)
+			t.Errorf("the preview must name the misspelt member key_usages:\n%s", out)
 		}
 
 		write("policies/server/server.yaml", "issuer: issuing\n")
 		if out := s.Command(0, "apply", "-f", filepath.Join(dir, "policies"), "--plan"); !strings.Contains(out, "+ profile web") ||
 			!strings.Contains(out, "+ server server") {
-			t.Errorf("plan:\n%s", out)
+			t.Errorf("the plan must add the profile web and the policy server:\n%s", out)
 		}
 	})
 
@@ -83,10 +84,10 @@ func TestProfiles(whole *testing.T) {
 			t.Errorf("after it was put into force:\n%s", out)
 		}
 		if status, out := ask("web", "a.lab.internal"); status != 201 {
-			t.Errorf("%d %v", status, out)
+			t.Errorf("a permitted name = %d %v, want 201", status, out)
 		}
 		if status, out := ask("web", "a.evil.example"); status != 400 || !strings.Contains(out["problem"].(string), "dns:lab.internal") {
-			t.Errorf("%d %v", status, out)
+			t.Errorf("another name = %d %v, want 400 and the rule dns:lab.internal", status, out)
 		}
 	})
 
@@ -95,33 +96,36 @@ func TestProfiles(whole *testing.T) {
 		s.Decided("profile", "activate", "grave", "--file", grave)
 		status, out := ask("grave", "vault.lab.internal")
 		if status != 202 || out["state"] != "pending" {
-			t.Fatalf("%d %v", status, out)
+			t.Fatalf("a certificate that needs approval = %d %v, want 202 and pending", status, out)
 		}
 
 		id := out["id"].(string)
 		result := s.Approve(id)
-		if _, err := s.API(c, token, "GET", "/api/v1/certificate-requests/"+id, nil, &out); err != nil || out["state"] != "done" ||
-			out["certificate"] != result["certificate"] {
-			t.Errorf("%v %v", out, err)
+		if _, err := s.API(c, token, "GET", "/api/v1/certificate-requests/"+id, nil, &out); err != nil {
+			t.Fatalf("the approved request: %v", err)
 		}
+		expect.Equal(t, "the approved request: state", out["state"], "done")
+		expect.Equal(t, "the approved request: certificate", out["certificate"], result["certificate"])
 
 		var issued struct{ Serial, Profile string }
-		if status, err := s.API(c, token, "GET", "/api/v1/certificates/"+result["serial"].(string), nil, &issued); err != nil ||
-			status != 200 || issued.Profile != "grave" {
-			t.Errorf("%d %+v %v", status, issued, err)
+		code, err := s.API(c, token, "GET", "/api/v1/certificates/"+result["serial"].(string), nil, &issued)
+		if err != nil {
+			t.Fatalf("the approved certificate: %v", err)
 		}
+		expect.Equal(t, "the approved certificate: status", code, 200)
+		expect.Equal(t, "the approved certificate: Profile", issued.Profile, "grave")
 	})
 
 	t.Step("a profile survives a restart and can be retired", func() {
 		s.Stop()
 		s.Start()
 		if status, out := ask("web", "b.lab.internal"); status != 201 {
-			t.Errorf("%d %v", status, out)
+			t.Errorf("a permitted name after the restart = %d %v, want 201", status, out)
 		}
 
 		s.Decided("profile", "retire", "web")
 		if status, _ := ask("web", "c.lab.internal"); status != 400 {
-			t.Errorf("a retired profile: %d", status)
+			t.Errorf("a retired profile: status %d, want 400", status)
 		}
 		s.AuditVerify()
 	})

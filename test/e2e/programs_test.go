@@ -25,6 +25,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -209,7 +210,7 @@ func (p *programs) namesStayInTheirNamespace() {
 					strings.Contains(fmt.Sprint(a.certificate().IPAddresses), "192.")):
 					p.T.Errorf("ATTACK WORKED: %s, %s:\n%s", role, name, a.Data.Certificate)
 				case a.Status != 200 && a.Status != 400:
-					p.T.Errorf("%s, %s: %v", role, name, a.failure())
+					p.T.Errorf("%s, %s: got %v, want the status 200 or 400", role, name, a.failure())
 				}
 			}
 		}
@@ -318,7 +319,7 @@ func (p *programs) meshGetsANarrowCA() {
 	a := p.write(200, token, path, ask("spiffe://example.org"))
 	mesh := a.certificate()
 	if !mesh.IsCA || !mesh.MaxPathLenZero || time.Until(mesh.NotAfter) > 2*day {
-		p.T.Errorf("%s", a.Data.Certificate)
+		p.T.Errorf("want a CA with a path length of 0 that ends within two days, got:\n%s", a.Data.Certificate)
 	}
 
 	for name, leaf := range map[string]x509.Certificate{
@@ -333,9 +334,12 @@ func (p *programs) meshGetsANarrowCA() {
 		_, err := signed.Verify(x509.VerifyOptions{
 			Roots: certfile.Pool([]byte(a.Data.Chain[len(a.Data.Chain)-1])), Intermediates: certfile.Pool([]byte(a.Data.Certificate)),
 		})
-		if (err == nil) != (name == "within") {
-			p.T.Errorf("%s: %v", name, err)
+
+		reason := "not authorized to sign for this name"
+		if name == "within" {
+			reason = ""
 		}
+		expect.Outcome(p.T, "verifying a certificate for "+name, err, reason)
 	}
 
 	serial := strings.ReplaceAll(a.Data.Serial, ":", "")
@@ -362,9 +366,8 @@ func (p *programs) oneTokenForAllAPIs() {
 	p.Command(1, "auth", "revoke", "machine:nobody", "--reason", "leaked")
 	p.Command(0, "auth", "revoke", "login:k8s/web", "--reason", "leaked")
 	p.write(403, token, "transit/encrypt/orders", members{"plaintext": "aGk="})
-	if _, err := client.Send("Encrypt", members{"KeyId": "orders", "Plaintext": "aGk="}); err == nil {
-		p.T.Error("a revoked token works at the AWS API")
-	}
+	_, err := client.Send("Encrypt", members{"KeyId": "orders", "Plaintext": "aGk="})
+	expect.Error(p.T, "a revoked token at the AWS API", err, "revoked")
 
 	token = p.logIn("shop", "api")
 	for _, namespaces := range []string{`"blog"`, `"*"`} { // it stays ended when the change is undone

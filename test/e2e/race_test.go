@@ -74,7 +74,7 @@ func mixedLoad(t *testing.T, database string) {
 	l.end()
 
 	for _, report := range must1(filepath.Glob(filepath.Join(reports, "*"))) {
-		t.Errorf("%s", must1(os.ReadFile(report)))
+		t.Errorf("the server met a race:\n%s", must1(os.ReadFile(report)))
 	}
 	if _, report, found := strings.Cut(s.Log.String(), "DATA RACE"); found {
 		t.Errorf("a worker met a race: %.4000s", report)

@@ -46,7 +46,7 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 		out := s.Command(5, append(args, "--reason", "ticket 4711", "--json")...)
 		_, out, _ = strings.Cut("\n"+out, "\n{")
 		if err := json.Unmarshal([]byte(site.LastObject("{"+out)), &asked); err != nil {
-			t.Fatalf("%s: %v", args, err)
+			t.Fatalf("decoding the request of %s: %v", args, err)
 		}
 		if !strings.Contains(string(asked.Parameters), "ticket 4711") {
 			t.Errorf("%s: the officers sign %s", args, asked.Parameters)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -88,7 +89,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 			t.Helper()
 			if out, code := program.Run(t, nil, program.Chancery,
 				append([]string{"approve", "sign", "--file", request}, c.Officer(name)...)...); code != 0 {
-				t.Fatalf("%d: %s", code, out)
+				t.Fatalf("approve sign exits with %d, want 0: %s", code, out)
 			}
 		}
 
@@ -134,9 +135,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 		// Its key is known to be stolen later: the certificate itself says what the database has lost.
 		c.Run(0, "cert", "revoke", stolen, "--reason", "keyCompromise")
 		s.CheckReconciled()
-		if rep := s.Settled(); rep.Recovered != 1 {
-			t.Errorf("%+v", rep)
-		}
+		expect.Equal(t, "recoveries in the ledger", s.Settled().Recovered, 1)
 
 		// the workers sign smaller trees again
 		await.Until(s.T, "the workers sign a new checkpoint", func() bool { return s.SignedHead() != note })
@@ -152,7 +151,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 		write(t, filepath.Dir(kp), "kept.txt", []byte(note))
 		v := program.VerifyExport(t, 0, "--trusted-checkpoint", kp, out)
 		if len(v.Recoveries) != 1 {
-			t.Errorf("chancery-verify: %+v", v)
+			t.Errorf("chancery-verify found the recoveries %+v, want one", v.Recoveries)
 		}
 	})
 

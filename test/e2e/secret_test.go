@@ -19,7 +19,7 @@ func TestNonceSecret(t *testing.T) {
 	cli := site.CommandLine{T: t, S: s}
 	cli.Approve(nil, "key", "generate", "server-secrets", "--purpose", "secret", "--algorithm", "AES-256")
 	if out := cli.Run(0, "key", "show", "server-secrets"); !strings.Contains(out, "AES-256") || !strings.Contains(out, "secret") {
-		t.Errorf("key show:\n%s", out)
+		t.Errorf("key show must say AES-256 and secret:\n%s", out)
 	}
 
 	s.Stop()
@@ -28,7 +28,7 @@ func TestNonceSecret(t *testing.T) {
 	nonce := func() string {
 		resp, err := s.Client().Head(s.URL("/acme/new-nonce"))
 		if err != nil || resp.StatusCode != http.StatusOK {
-			t.Fatalf("%v %v", resp, err)
+			t.Fatalf("HEAD new-nonce = %v, %v; want 200", resp, err)
 		}
 		resp.Body.Close()
 		return resp.Header.Get("Replay-Nonce")
@@ -57,7 +57,7 @@ func TestNonceSecret(t *testing.T) {
 		return err
 	})
 	if err != nil || secrets[audit.KindIntent] != 4 || secrets[audit.KindDone] != 4 {
-		t.Errorf("leaves %v %v", secrets, err)
+		t.Errorf("the entries about secrets are %v, %v; want 4 intents and 4 that are done", secrets, err)
 	}
 
 	s.Start()

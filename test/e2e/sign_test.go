@@ -32,11 +32,11 @@ func TestSignDocument(t *testing.T) {
 			"-CAfile", root, "-purpose", "any", "-out", "/dev/null")
 	}
 	if out, code := verify(doc); code != 0 {
-		t.Errorf("openssl: %s", out)
+		t.Errorf("openssl refuses the signature: %s", out)
 	}
 	if out := program.Must(t, nil, program.Chancery, "verify", doc, "--dir", s.Dir); !strings.Contains(out, "OK") ||
 		!strings.Contains(out, "Document signing") {
-		t.Errorf("verify: %s", out)
+		t.Errorf("verify must say OK and name the signer: %s", out)
 	}
 
 	changed := filepath.Join(dir, "changed.txt")
@@ -89,7 +89,7 @@ func TestSignDocument(t *testing.T) {
 
 	before := s.AuditVerify()
 	if before.Orphans != 0 || before.Failed != 0 {
-		t.Errorf("audit: %+v", before)
+		t.Errorf("audit verify = %+v, want no orphans and no failures", before)
 	}
 
 	// The certificate of the document key is one of this CA: revoked, the next signature has a new one.

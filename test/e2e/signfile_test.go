@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"chancery/test/fake/idp"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -70,7 +71,7 @@ func TestBuildSignsFiles(whole *testing.T) {
 	err = json.NewDecoder(resp.Body).Decode(&pass)
 	resp.Body.Close()
 	if err != nil || pass.Token == "" {
-		t.Fatal(resp.Status, err)
+		t.Fatalf("the exchange of tokens = %s, %v; want an access token", resp.Status, err)
 	}
 	send := func(path, kind, again string, body []byte) (int, http.Header, []byte) {
 		t.Helper()
@@ -108,7 +109,7 @@ func TestBuildSignsFiles(whole *testing.T) {
 		var code int
 		code, _, signed = send("/api/v1/sign/file?field.reason=Release", octets, "pdf-1", smallPDF())
 		if code != 201 || !bytes.HasPrefix(signed, smallPDF()) {
-			t.Fatalf("%d %.300s", code, signed)
+			t.Fatalf("signing a PDF = %d %.300s, want 201 and the PDF with more behind it", code, signed)
 		}
 		if _, _, again := send("/api/v1/sign/file?field.reason=Release", octets, "pdf-1", smallPDF()); !bytes.Equal(again, signed) {
 			t.Errorf("the same request signs again: %.300s", again)
@@ -128,9 +129,12 @@ func TestBuildSignsFiles(whole *testing.T) {
 		var code int
 		var h http.Header
 		code, h, sig = send("/api/v1/sign/file?key=release&timestamp=false", octets, "", []byte("what is new\n"))
-		if code != 201 || !strings.Contains(h.Get("Chancery-Receipt"), `"proof_url"`) || h.Get("Chancery-Format") != "cms" {
-			t.Fatalf("%d %v %.300s", code, h, sig)
+		if code != 201 {
+			t.Fatalf("signing a text = %d %.300s, want 201", code, sig)
 		}
+		expect.Contains(t, "Chancery-Receipt", h.Get("Chancery-Receipt"), `"proof_url"`)
+		expect.Equal(t, "Chancery-Format", h.Get("Chancery-Format"), "cms")
+
 		if err := os.WriteFile(text+".p7s", sig, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -140,11 +144,11 @@ func TestBuildSignsFiles(whole *testing.T) {
 			"-purpose", "any", "-out", "/dev/null")
 		if code, h, b := send("/api/v1/sign/file?key=release&name=setup.ps1", octets, "", []byte("Write-Output 1\r\n")); code != 201 ||
 			h.Get("Chancery-Format") != "powershell" || !bytes.Contains(b, []byte("# SIG # Begin")) {
-			t.Errorf("%d %v %.300s", code, h, b)
+			t.Errorf("signing a script = %d %v %.300s, want 201 and the format powershell with its signature block", code, h, b)
 		}
 		if code, _, b := send("/api/v1/sign/file?format=pdf", octets, "", []byte("no PDF")); code != 400 ||
 			strings.Contains(string(b), os.TempDir()) {
-			t.Errorf("%d %s", code, b)
+			t.Errorf("signing what is not a PDF = %d %s, want 400 without a path of the server", code, b)
 		}
 	})
 
@@ -161,7 +165,7 @@ func TestBuildSignsFiles(whole *testing.T) {
 		t.Helper()
 		code, _, b := send("/api/v1/verify"+query, kind, "", body)
 		if err := json.Unmarshal(b, &r); err != nil || code != 200 {
-			t.Fatalf("%d %s", code, b)
+			t.Fatalf("verifying = %d %s, want 200 with a report", code, b)
 		}
 		return r
 	}

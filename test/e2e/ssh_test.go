@@ -26,6 +26,7 @@ import (
 	"chancery/test/fake/device"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
 )
@@ -147,9 +148,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 
 	t.Step("one vote makes the CA and its keys", func() {
 		id := d.Asked("ssh", "create", "--file", d.TempFile("ssh.json", sshPolicy))
-		if shown := d.Command(0, "approve", "show", id); !strings.Contains(shown, "lets group:ops log in as root") {
-			t.Errorf("%s", shown)
-		}
+		expect.Contains(t, "approve show", d.Command(0, "approve", "show", id), "lets group:ops log in as root")
 		d.Approve(id)
 		jane = person(map[string]any{"email": "Jane@net.example", "groups": []string{"staff", "sales"}})
 		account = d.Machine("a", "enroller").Token
@@ -178,7 +177,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 			for _, other := range []string{"root", "john", "ci-b", otherHost, "*", "*.net.example", own + ",root", "", " ", "{user}"} {
 				for _, names := range [][]string{{other}, {own, other}} {
 					if c, err := ask(names...); err == nil {
-						t.Errorf("%s got %q", own, c.ValidPrincipals)
+						t.Errorf("%s got a certificate for %q, want a refusal", own, c.ValidPrincipals)
 					}
 				}
 			}
@@ -197,9 +196,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		ops := person(map[string]any{"email": "kim@net.example", "groups": []string{"ops"}})
 		c := must1(d.sign(ops, key.PublicKey(), sshapi.SignRequest{Principals: []string{"root"}}))
 		got := fmt.Sprint(c.KeyId, c.ValidPrincipals, c.Extensions, c.CriticalOptions, c.ValidBefore-c.ValidAfter)
-		if got != "oidc:u-17[root] map[permit-pty:] map[source-address:10.0.0.0/8] 3900" {
-			t.Error(got)
-		}
+		expect.Equal(t, "the certificate", got, "oidc:u-17[root] map[permit-pty:] map[source-address:10.0.0.0/8] 3900")
 	})
 	t.Step("a password works once, and for its protocol", func() {
 		i := must1(d.invite("", ownHost))
@@ -238,17 +235,13 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		}
 
 		d.refused("30 times within an hour")(d.renew(eager, key))
-		if why := d.Command(0, "ssh", "refusals"); !strings.Contains(why, "the clock of "+ownHost) {
-			t.Errorf("%s", why)
-		}
+		expect.Contains(t, "ssh refusals", d.Command(0, "ssh", "refusals"), "the clock of "+ownHost)
 	})
 	t.Step("a revocation reaches all renewals, also of a later key, and needs its role", func() {
 		folder := t.TempDir()
 		onHost := func(code int, says string) {
 			t.Helper()
-			if out := d.Command(code, "ssh", "renew", folder+"/key"); !strings.Contains(out, says) {
-				t.Errorf("no %q in %s", says, out)
-			}
+			expect.Contains(t, "ssh renew: output", d.Command(code, "ssh", "renew", folder+"/key"), says)
 		}
 
 		private := newECDSA(t)
@@ -259,15 +252,12 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		d.Decided("key", "rotate", "ssh-host", "--now")
 		onHost(0, "host certificate for timely")
 		onHost(0, "not due")
-		if out := d.Command(1, "ssh", "revoke", "0x1", fmt.Sprintf("%#x", timely.Serial)); !strings.Contains(out, "1 of 2 are not") {
-			t.Error(out)
-		}
+		expect.Contains(t, "ssh revoke with one unknown serial: output",
+			d.Command(1, "ssh", "revoke", "0x1", fmt.Sprintf("%#x", timely.Serial)), "1 of 2 are not")
 
 		onHost(4, "has been revoked")
 		unknown := ssh.FingerprintSHA256(newSSHKey().PublicKey())
-		if out := d.Command(0, "ssh", "revoke", "--key", unknown); !strings.Contains(out, "Warning") {
-			t.Error(out)
-		}
+		expect.Contains(t, "ssh revoke of an unknown key", d.Command(0, "ssh", "revoke", "--key", unknown), "Warning")
 
 		first := must1(d.enrolled("", "lost.net.example", key))
 		second := must1(d.renew(first, key))
@@ -296,17 +286,17 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		d.Command(0, "ssh", "revoke", fmt.Sprint(first.Serial))
 		d.refused("has been revoked")(d.renew(second, key))
 		if list := d.Command(0, "ssh", "list", "LOST"); strings.Count(list, " revoked ") != 2 || strings.Contains(list, ownHost) {
-			t.Errorf("%s", list)
+			t.Errorf("ssh list LOST must have two revoked certificates, and none of %s:\n%s", ownHost, list)
 		}
 
 		d.Decided("key", "retire", "ssh-host", "--version", "1")
 		d.refused("that is in use")(d.renew(host, key))
 		list := d.Command(0, "ssh", "list", ssh.FingerprintSHA256(host.Key)[:17], "--type", "host", "--limit", "99")
 		if !regexp.MustCompile(fmt.Sprint(host.Serial, ".* untrusted ")).MatchString(list) {
-			t.Error(list)
+			t.Errorf("ssh list must show the serial %d as untrusted:\n%s", host.Serial, list)
 		}
 		if _, lines := d.Get(d.web, "/ssh/default/known_hosts"); strings.Count(lines, "@cert-authority *.net.example ") != 1 {
-			t.Errorf("%s", lines)
+			t.Errorf("known_hosts must have one CA for *.net.example:\n%s", lines)
 		}
 	})
 	t.Step("status names a key that stops the CA", func() {
@@ -324,7 +314,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		d.Command(0, "ssh", "setup", "--out", folder)
 		if lines := d.ReadFile(folder+"/known_hosts") + d.ReadFile(folder+"/user_ca.pub"); strings.Count(lines, "\n") != 1 ||
 			!strings.Contains(lines, "*.lab.example") {
-			t.Error(lines)
+			t.Errorf("the files must have one line in all, for *.lab.example:\n%s", lines)
 		}
 
 		d.PutInForce(map[string]string{"ssh/lab": strings.Replace(sshPolicy, `{"users": {`, `{"users": {"key": "later", `, 1)})

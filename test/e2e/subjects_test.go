@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/crypto/acme"
 
+	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
 )
@@ -56,9 +57,11 @@ func TestSubjectsAsPeopleTypeThem(whole *testing.T) {
 		request := &x509.CertificateRequest{DNSNames: []string{"a.localhost"}, Subject: pkix.Name{Organization: []string{"A &amp; B"}}}
 		_, err := site.NewResponder(t, s.Challenge).Certificate(s.AcmeClient(), "a.localhost", request)
 		problem, ok := errors.AsType[*acme.Error](err)
-		if !ok || problem.StatusCode != http.StatusBadRequest || !strings.HasSuffix(problem.ProblemType, ":badCSR") ||
-			!strings.Contains(problem.Detail, "e_subj_contains_html_entities") {
-			t.Errorf("%v", err)
+		if !ok {
+			t.Fatalf("the order = %v, want an ACME problem", err)
 		}
+		expect.Equal(t, "its status", problem.StatusCode, http.StatusBadRequest)
+		expect.Equal(t, "its type", problem.ProblemType, "urn:ietf:params:acme:error:badCSR")
+		expect.Contains(t, "its detail", problem.Detail, "e_subj_contains_html_entities")
 	})
 }

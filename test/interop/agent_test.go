@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -113,7 +114,7 @@ func TestAgent(t *testing.T) {
 				cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 			}
 			if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "User not logged in") {
-				t.Errorf("%s: %v %s", key, err, out)
+				t.Errorf("using the key %s = %v, want a failure with User not logged in: %s", key, err, out)
 			}
 			log.Await(t, "key="+key+` err="refused: the user may not use this key`)
 		}
@@ -152,9 +153,7 @@ func TestAgent(t *testing.T) {
 		}
 		command := strings.NewReplacer("chancery-sign sign", program.Chancery+" sign --dir "+s.Dir, "chancery-sign verify",
 			program.Chancery+" verify", "root.pem", filepath.Join(s.Dir, "root.pem"))
-		if out := p.Do(command.Replace(p.Block("module"))); !strings.Contains(out, "OK: hello.ko signed by CN=Build") {
-			t.Error(out)
-		}
+		expect.Contains(t, "signing a module", p.Do(command.Replace(p.Block("module"))), "OK: hello.ko signed by CN=Build")
 	})
 	t.Run("jsign", func(t *testing.T) { jsign(p, t) })
 	for _, m := range tested.FindAllStringSubmatch(p.Text, -1) {
@@ -204,7 +203,7 @@ func nginx(p *site.PKCS11Page, t *testing.T) {
 	for i := range handshakes {
 		conn, err := tls.Dial("tcp", addrs[i%2], &tls.Config{RootCAs: roots, ServerName: "www.example.internal"})
 		if err != nil {
-			t.Fatalf("%v\n%s", err, log)
+			t.Fatalf("a handshake with nginx: %v\n%s", err, log)
 		}
 		fmt.Fprint(conn, "GET / HTTP/1.0\r\n\r\n")
 		_, _ = io.Copy(io.Discard, conn)
@@ -232,10 +231,12 @@ func jsign(p *site.PKCS11Page, t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.CheckSignature(x509.SHA256WithRSA, []byte("signed attributes"), answer.Data); err != nil ||
-		c.Subject.CommonName != "Build" {
-		t.Errorf("%s: %v", c.Subject, err)
+
+	if err := c.CheckSignature(x509.SHA256WithRSA, []byte("signed attributes"), answer.Data); err != nil {
+		t.Fatalf("the signature for jsign: %v", err)
 	}
+	expect.Equal(t, "the signature for jsign: the signer", c.Subject.CommonName, "Build")
+
 	if status, _ := p.API(p.Client(), p.Token(), "POST", "/signserver/rest/v1/workers/web/process", request, nil); status != 403 {
 		t.Errorf("a key without a certificate to sign programs with: %d", status)
 	}

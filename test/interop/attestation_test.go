@@ -122,7 +122,7 @@ func (d deviceDesk) finalize(order *acme.Order, key crypto.Signer, subject pkix.
 	csr := must1(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: subject}, key))
 	chain, _, err := d.client.CreateOrderCert(d.T.Context(), order.FinalizeURL, csr, false)
 	if err != nil {
-		d.T.Fatalf("%v\n%s", err, d.Command(0, "acme", "order", "show", path.Base(order.URI)))
+		d.T.Fatalf("finalizing the order: %v\n%s", err, d.Command(0, "acme", "order", "show", path.Base(order.URI)))
 	}
 	return d.TempFile("device.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: chain[0]})))
 }

@@ -106,7 +106,7 @@ func certbot(h *host) {
 	}
 	h.do("hook", "dns")
 	if n := site.Certificate(h.T, live("apps")).DNSNames; len(n) != 2 {
-		h.T.Errorf("dns-01: %q", n)
+		h.T.Errorf("the certificate by dns-01 has the names %q, want two", n)
 	}
 	h.binds()
 	h.do("account", "eab")
@@ -298,7 +298,7 @@ func auto(h *host) {
 	check := func(what string, err error) {
 		h.T.Helper()
 		if err != nil {
-			h.T.Fatalf("%s: %v", what, err)
+			h.T.Fatalf("%s failed: %v", what, err)
 		}
 	}
 	_, err = c.Register(ctx, &acme.Account{Contact: []string{"mailto:web@example.org"}}, acme.AcceptTOS)

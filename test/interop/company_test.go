@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"encoding/asn1"
+	"fmt"
 	"io"
 	"math/big"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/test/kit/expect"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -45,12 +47,12 @@ func TestCompanyNetwork(t *testing.T) {
 	t.Run("server and commands use the proxy", func(t *testing.T) {
 		out, _ := s.Try("notices", "test", "chat")
 		if len(asked) != 1 || <-asked != "CONNECT chat.localhost:443 Basic Y2E6d29yZA==" || !strings.Contains(out, "403 Forbidden") {
-			t.Errorf("the server: %s", out)
+			t.Errorf("the server must ask the proxy once, with its password, and pass its 403 on: %s", out)
 		}
 		out, _ = program.Run(t, []string{"HTTPS_PROXY=" + proxy.URL, "NO_PROXY=other.test"}, program.Chancery, "whoami",
 			"--server", "https://ca.localhost", "--roots", root, "--token-file", password)
 		if len(asked) != 1 || !strings.Contains(out, "list the host in NO_PROXY") {
-			t.Errorf("the command: %s", out)
+			t.Errorf("the command must ask the proxy once, and advise NO_PROXY: %s", out)
 		}
 	})
 	t.Run("Java keeps two PKCS #12 files apart", func(t *testing.T) {
@@ -58,9 +60,7 @@ func TestCompanyNetwork(t *testing.T) {
 			program.Must(t, nil, "keytool", "-importkeystore", "-noprompt", "-srckeystore", at(name+".p12"), "-srcstorepass", "changeit",
 				"-destkeystore", at("all.p12"), "-deststorepass", "changeit", "-srcalias", name+".corp.test")
 			out := program.Must(t, nil, "openssl", "pkcs12", "-in", at(name+".p12"), "-passin", "pass:changeit", "-nodes")
-			if !strings.Contains(out, "friendlyName: "+name+".corp.test") {
-				t.Error(out)
-			}
+			expect.Contains(t, "openssl pkcs12", out, "friendlyName: "+name+".corp.test")
 		}
 	})
 	t.Run("certificates of servers renew themselves, and identify nobody", func(t *testing.T) {
@@ -73,10 +73,10 @@ func TestCompanyNetwork(t *testing.T) {
 				"--cert", at("www.pem"), "--key", at("www.key"), "https://localhost:"+port+"/api/v1/"+path)...)
 		}
 		if out := curl("renew", "--json", "@"+body); !strings.HasSuffix(out, "201") {
-			t.Error(out)
+			t.Errorf("renew with a server's certificate = %s, want 201", out)
 		}
 		if out := curl("whoami"); !strings.HasSuffix(out, "401") {
-			t.Error(out)
+			t.Errorf("whoami with a server's certificate = %s, want 401", out)
 		}
 	})
 	t.Run("an endpoint without its intermediate", func(t *testing.T) {
@@ -87,9 +87,7 @@ func TestCompanyNetwork(t *testing.T) {
 			host.StartTLS()
 			out := s.Command(2-sent, "cert", "look", s.TempFile("list", host.Listener.Addr().String()+" mail.corp.test\n"))
 			host.Close()
-			if !strings.Contains(out, want) {
-				t.Error(out)
-			}
+			expect.Contains(t, fmt.Sprintf("cert look at a host that sends %d certificates", sent), out, want)
 		}
 	})
 	t.Run("Go reads the policy of timestamps", func(t *testing.T) {
@@ -107,7 +105,7 @@ func TestCompanyNetwork(t *testing.T) {
 		program.Must(t, nil, "openssl", "asn1parse", "-genstr", "OID:"+policy, "-out", at("oid"))
 		var arcs asn1.ObjectIdentifier
 		if _, err := asn1.Unmarshal([]byte(s.ReadFile(at("oid"))), &arcs); err != nil || len(arcs) != 14 {
-			t.Fatalf("%s: %v", policy, err)
+			t.Fatalf("the policy %s has %d arcs, %v; want 14", policy, len(arcs), err)
 		}
 
 		uuid := new(big.Int)
@@ -133,9 +131,7 @@ func TestCompanyNetwork(t *testing.T) {
 			"key_usage": ["digitalSignature"], "ext_key_usage": ["clientAuth"]}`})
 		s.Command(0, "cert", "issue", "--profile", "laptops", "--subject", "CN=laptop-jane", "--out", at("jane"))
 		for _, command := range []string{"list", "export"} {
-			if out := s.Command(0, "cert", command, "profile:laptops"); !strings.Contains(out, "laptop-jane") {
-				t.Error(out)
-			}
+			expect.Contains(t, "cert "+command, s.Command(0, "cert", command, "profile:laptops"), "laptop-jane")
 		}
 	})
 }

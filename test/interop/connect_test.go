@@ -18,6 +18,7 @@ import (
 
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/loopback"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -327,9 +328,7 @@ func TestKeysInTheBrowser(t *testing.T) {
 	d.Do(site.Enter("#text", "<b>héllo</b>\n世界"), site.Enter("#context", "customer = 42"), browse.Click("#do-encrypt"))
 	ciphertext := d.Text("#encrypted")
 	d.Do(browse.Click("#do-decrypt"))
-	if got := d.Text("#decrypted"); got != "<b>héllo</b>\n世界" {
-		t.Errorf("decrypted %q", got)
-	}
+	expect.Equal(t, "the console: decrypted text", d.Text("#decrypted"), "<b>héllo</b>\n世界")
 	s.Command(0, "cert", "issue", "first.example.lab", "--out", filepath.Join(t.TempDir(), "first"))
 	await.Until(t, "the checklist is gone", func() bool { return !strings.Contains(d.Fetch(""), `id="checklist"`) })
 	d.Clean()

@@ -18,6 +18,7 @@ import (
 	"chancery/test/fake/hsmfault"
 	"chancery/test/fake/lookalike"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 )
@@ -89,9 +90,7 @@ func encryption(p *site.OnDevices, possible bool) {
 		return program.Must(p.T, nil, p.Bin, args...)
 	}
 	asApp("seal", site.SecretFile(p.T, p.Dir, "order", "two crates"), "--key", "orders")
-	if out := asApp("open", at("order.sealed"), "--out", "-"); !strings.Contains(out, "two crates") {
-		p.T.Errorf("opened: %s", out)
-	}
+	expect.Contains(p.T, "open: output", asApp("open", at("order.sealed"), "--out", "-"), "two crates")
 	if out := asApp("machine", "aws-key"); !strings.Contains(out, "CHANCERY") {
 		p.T.Errorf("the access key: %s", out)
 	}
@@ -212,7 +211,7 @@ func TestInitOnSmallTwins(t *testing.T) {
 	p.Hsm, p.Others = twin("left"), twin("right").Member("another")
 	p.Reconfigure()
 	if out := p.Init(); !regexp.MustCompile(`Key root +P-256 on one\n`).MatchString(out) {
-		t.Errorf("init:\n%s", out)
+		t.Errorf("init must report the key root on the HSM one:\n%s", out)
 	}
 
 	p.Start()

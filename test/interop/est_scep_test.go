@@ -112,7 +112,7 @@ func (a *appliance) shell(password, script string) (string, error) {
 func (a *appliance) do(script string) {
 	a.T.Helper()
 	if out, err := a.shell(a.invitation.Password, script); err != nil {
-		a.T.Fatalf("%s%v\n%s\n%s", script, err, out, a.Command(0, "enrol", "refusals"))
+		a.T.Fatalf("%sfailed: %v\n%s\n%s", script, err, out, a.Command(0, "enrol", "refusals"))
 	}
 }
 

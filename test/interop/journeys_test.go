@@ -29,6 +29,7 @@ import (
 
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 )
@@ -282,7 +283,7 @@ func expiredInTheNight(d *site.Desk) {
 			if _, err := d.S.API(d.S.Client(), d.S.Token(), "POST", "/api/v1/certificates", ask, nil); err == nil {
 				break
 			} else if life > time.Minute {
-				d.T.Fatal(err)
+				d.T.Fatalf("issuing a certificate that lives for %v: %v", life, err)
 			}
 		}
 	}
@@ -382,7 +383,7 @@ func hopelessRequests(d *site.Desk) {
 		ask := map[string]any{"action": action, "parameters": json.RawMessage(parameters)}
 		if status, err := d.S.API(d.S.Client(), d.S.Token(), "POST", "/api/v1/approvals", ask, nil); status/100 != 4 ||
 			!strings.Contains(fmt.Sprint(err), c[1]) {
-			d.T.Errorf("%s: %d %v", c[0], status, err)
+			d.T.Errorf("the request %s = %d %v, want a refusal that says %q", c[0], status, err, c[1])
 		}
 	}
 
@@ -450,9 +451,8 @@ func endpoints(d *site.Desk) {
 }
 
 func refusedOrder(d *site.Desk) {
-	if _, err := d.S.AcmeClient().AuthorizeOrder(d.T.Context(), acme.DomainIDs("bad..example.lab")); err == nil {
-		d.T.Fatal("an order for an invalid name was accepted")
-	}
+	_, err := d.S.AcmeClient().AuthorizeOrder(d.T.Context(), acme.DomainIDs("bad..example.lab"))
+	expect.Error(d.T, "an order for an invalid name", err, "rejectedIdentifier")
 	await.Until(d.T, "the refusal is listed under Failed", func() bool { return strings.Contains(d.Fetch("acme/orders"), `id="refusals"`) })
 	if strings.Contains(d.Fetch("acme/orders?name=other.example.lab"), `id="refusals"`) {
 		d.T.Error("a search for another name finds the refusal")

@@ -19,6 +19,7 @@ import (
 
 	"chancery/admin"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
@@ -138,9 +139,7 @@ func testProduction(t *testing.T, p *site.Production) {
 	refused(p, 3, "chancery init")
 
 	configure(p, true)
-	if out := p.Init(); !strings.Contains(out, "BEGIN CERTIFICATE") {
-		t.Errorf("init: %s", out)
-	}
+	expect.Contains(t, "init: output", p.Init(), "BEGIN CERTIFICATE")
 	refused(p, 3, "SO PIN") // still readable
 
 	configure(p, false)
@@ -182,17 +181,17 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 	}
 	if out, code := cli("admin.token", "machine", "new-token", "early", "--role", "auditor", "--out",
 		filepath.Join(p.Dir, "early.token")); code != 0 {
-		t.Fatalf("%d %s", code, out)
+		t.Fatalf("machine new-token exits with %d, want 0: %s", code, out)
 	}
 	if out, code := cli("early.token", "officer", "list"); code != 0 {
-		t.Fatalf("%d %s", code, out)
+		t.Fatalf("officer list with the new token exits with %d, want 0: %s", code, out)
 	}
 
 	// alice gets a passkey.
 	out, code := cli("admin.token", "officer", "list", "--json")
 	var v struct{ Roster admin.Roster }
 	if err := json.Unmarshal([]byte(out), &v); code != 0 || err != nil {
-		t.Fatalf("%d %v %s", code, err, out)
+		t.Fatalf("officer list --json exits with %d, %v; want 0 and a roster: %s", code, err, out)
 	}
 
 	next := v.Roster.Successor()
@@ -216,14 +215,14 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 
 	out, code = cli("admin.token", "officer", "change", "--file", p.Write("roster.json", string(b)))
 	if code != 5 {
-		t.Fatalf("%d %s", code, out)
+		t.Fatalf("officer change exits with %d, want 5: %s", code, out)
 	}
 
 	id, _, _ := strings.Cut(out, " ")
 	for _, name := range []string{"alice", "bob"} {
 		if out, code := cli("admin.token", "approve", "sign", id, "--officer", name,
 			"--key", filepath.Join(p.Dir, name+".pem")); code != 0 {
-			t.Fatalf("%d %s", code, out)
+			t.Fatalf("approve sign exits with %d, want 0: %s", code, out)
 		}
 	}
 
@@ -237,7 +236,7 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 		args = append(args, "--server", s.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"),
 			"--as", "bob", "--as-key", filepath.Join(p.Dir, "bob.pem"))
 		if out, code := program.Run(t, nil, p.Bin, args...); code != 0 || args[0] == "whoami" && !strings.Contains(out, "officer:bob") {
-			t.Errorf("%v: %d %s", args, code, out)
+			t.Errorf("%v as bob exits with %d; want 0, and officer:bob from whoami: %s", args, code, out)
 		}
 	}
 
@@ -245,7 +244,7 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 		t.Errorf("what the token made continues: %d %s", code, out)
 	}
 	if out, code := program.Run(t, nil, p.Bin, "audit", "verify", "--config", p.Config); code != 0 {
-		t.Errorf("audit verify: %d %s", code, out)
+		t.Errorf("audit verify exits with %d, want 0: %s", code, out)
 	}
 }
 

@@ -180,7 +180,7 @@ func comesBack(s *site.Site, ledger string) {
 
 	found, err := filepath.Glob(filepath.Join(s.Dir, "backups", "far-*.manifest.json"))
 	if err != nil || len(found) != 1 {
-		s.T.Fatalf("manifests: %v, %v", found, err)
+		s.T.Fatalf("got the manifests %v, %v; want one", found, err)
 	}
 
 	n := site.New(s.T)

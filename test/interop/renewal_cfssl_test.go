@@ -19,6 +19,7 @@ import (
 	"github.com/cloudflare/cfssl/api/client"
 	"github.com/cloudflare/cfssl/signer"
 
+	"chancery/test/kit/expect"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -172,7 +173,7 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 		}
 
 		if status, next := renew("host.example.lab"); status != http.StatusCreated || next.Serial == own.Serial {
-			t.Errorf("renewal: %d %+v", status, next)
+			t.Errorf("the renewal = %d %+v, want 201 and a new serial", status, next)
 		}
 		if status, _ := renew("other.example.lab"); status != http.StatusBadRequest {
 			t.Errorf("renewal for another name: %d", status)
@@ -195,10 +196,14 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 
 		block, _ := pem.Decode([]byte(answer.Cert))
 		got, err := x509.ParseCertificate(block.Bytes)
-		if err != nil || len(got.DNSNames) != 1 || got.DNSNames[0] != "cfssl.example.lab" ||
-			got.Issuer.CommonName != "Chancery Issuing CA" {
-			t.Errorf("%v %v", got, err)
+		if err != nil {
+			t.Fatalf("the certificate from cfssl: %v", err)
 		}
+		if len(got.DNSNames) != 1 {
+			t.Fatalf("the certificate from cfssl: got %d DNS names, want 1: %+v", len(got.DNSNames), got.DNSNames)
+		}
+		expect.Equal(t, "the certificate from cfssl: its name", got.DNSNames[0], "cfssl.example.lab")
+		expect.Equal(t, "the certificate from cfssl: its issuer", got.Issuer.CommonName, "Chancery Issuing CA")
 	}
 	t.Step("the cfssl of Debian gets certificates", func() {
 		cert := file("client.pem", []byte(own.Certificate+own.Chain))
@@ -220,7 +225,7 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 				Result  struct{ Certificate string }
 			}
 			if err := json.Unmarshal([]byte(out), &answer); err != nil || !answer.Success {
-				t.Fatalf("%v: %s", err, out)
+				t.Fatalf("cfssl's sign: %v; want an answer of success: %s", err, out)
 			}
 
 			cert, _ := json.Marshal(map[string]string{"cert": answer.Result.Certificate})
@@ -254,7 +259,7 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 		}
 		if out := program.Must(t, trusted, current, "info", "-remote", "https://"+s.HTTPS,
 			"-profile", "tls-client"); !strings.Contains(out, "client auth") {
-			t.Errorf("info: %s", out)
+			t.Errorf("cfssl info must list client auth: %s", out)
 		}
 
 		order, err := json.Marshal(signer.SignRequest{

@@ -17,6 +17,7 @@ import (
 
 	"chancery/test/fake/idp"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 )
@@ -205,7 +206,7 @@ func TestSignFiles(t *testing.T) {
 
 		st.file("deed.pdf", onePage())
 		if out := st.says("README", "level", "OK: deed.pdf"); strings.Count(out, "OK:") != 2 { // the signature, and the time-stamp over all
-			t.Error(out)
+			t.Errorf("want two lines of OK, for the signature and the time-stamp:\n%s", out)
 		}
 
 		order := st.file("order.xml", []byte("<?xml version=\"1.0\"?>\n<order>\n  <sum>100</sum>\n</order>\n"))
@@ -237,10 +238,8 @@ func TestSignFiles(t *testing.T) {
 				"-storepass", "changeit")
 		}
 
-		if out := program.Must(t, st.env, "jarsigner", quick, "-verify", "-strict", "-keystore", store,
-			"-storepass", "changeit", jar); !strings.Contains(out, "jar verified.") {
-			t.Error(out)
-		}
+		out := program.Must(t, st.env, "jarsigner", quick, "-verify", "-strict", "-keystore", store, "-storepass", "changeit", jar)
+		expect.Contains(t, "jarsigner", out, "jar verified.")
 
 		st.run(0, "verify", jar)
 		st.tampered(jar, bytes.Index(st.read(jar), []byte("hello.txt"))+len("hello.txt")+3)
@@ -283,9 +282,7 @@ func TestSignFiles(t *testing.T) {
 
 		program.Must(t, st.env, "dpkg-deb", "--build", "--root-owner-group", filepath.Join(st.dir, "hello"))
 		st.do("packages", "key")
-		if out := st.says("packages", "rpm", "RSA/SHA256 Signature"); strings.Contains(out, "NOKEY") {
-			t.Error(out)
-		}
+		expect.Lacks(t, "rpm", st.says("packages", "rpm", "RSA/SHA256 Signature"), "NOKEY")
 		st.says("packages", "deb", "OK: hello.deb")
 		st.says("packages", "apt", "Good signature")
 		st.says("packages", "file", "Good signature")
@@ -299,14 +296,12 @@ func TestSignFiles(t *testing.T) {
 		st := st.with(t)
 		st.file("policies/signing/document.yaml", []byte("approval: true\nstamp: always\n"))
 		s.Decided("apply", "-f", filepath.Join(st.dir, "policies"))
-		if out := st.run(0, "policy", "explain", "document"); !strings.Contains(out, "Officers must approve each file.") {
-			t.Error(out)
-		}
+		expect.Contains(t, "policy explain", st.run(0, "policy", "explain", "document"), "Officers must approve each file.")
 		doc := st.file("law.pdf", onePage())
 		out := st.run(5, "sign", doc, "--key", "document", "--reason", "the new law")
 		asked := regexp.MustCompile(`(\S+) waits .* (--request) (\S+)`).FindStringSubmatch(out)
 		if asked == nil {
-			t.Fatal(out)
+			t.Fatalf("sign must name a request that waits:\n%s", out)
 		}
 		st.run(5, "sign", doc, "--key", "document", asked[2], asked[3])
 		s.Approve(asked[1])
@@ -333,7 +328,7 @@ func TestSignFiles(t *testing.T) {
 			Timestamped bool
 		}
 		if err := waits.Wait(); err != nil || json.Unmarshal(result.Bytes(), &made) != nil || made.File != second || !made.Timestamped {
-			t.Errorf("--wait-approval: %v %s %s", err, said, &result)
+			t.Errorf("--wait-approval = %v, want the second file signed, with a time-stamp: %s %s", err, said, &result)
 		}
 		st.run(0, "verify", second)
 	})
@@ -357,9 +352,7 @@ func TestSignFiles(t *testing.T) {
 			st.file("release.pem", []byte(st.run(0, "policy", "explain", "release", "--public")))).SerialNumber.Text(16)
 		s.Command(0, "cert", "revoke", serial, "--reason", "superseded")
 		s.AwaitRevoked(serial)
-		if out := st.run(7, "verify", notes); !strings.Contains(out, "revoked") { // no time-stamp shows that it was made before
-			t.Error(out)
-		}
+		expect.Contains(t, "verify", st.run(7, "verify", notes), "revoked") // no time-stamp shows that it was made before
 
 		st.run(0, "verify", notes, "--offline")
 		st.run(0, "sign", notes, "--key", "release") // with the key's next certificate
@@ -379,7 +372,7 @@ func TestSignFiles(t *testing.T) {
 	s.Command(0, "ca", "csr", "release", "--subject", "O=Example,CN=Releases", "--out", filepath.Join(st.dir, "release.csr"))
 	program.Must(t, nil, "openssl", "req", "-verify", "-noout", "-in", filepath.Join(st.dir, "release.csr"))
 	if rep := s.AuditVerify(); rep.Orphans != 0 || rep.Failed != 0 {
-		t.Errorf("audit: %+v", rep)
+		t.Errorf("audit verify = %+v, want no orphans and no failures", rep)
 	}
 }
 

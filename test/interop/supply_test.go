@@ -152,7 +152,7 @@ func TestAttack_CFG_14(t *testing.T) {
 			cmd.Env = append(cmd.Env, "GOCACHE="+t.TempDir())
 		}
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("make build: %v\n%s", err, out)
 		}
 
 		program := filepath.Join(dir, "bin", "chancery")

@@ -193,7 +193,7 @@ func (p *vaultPeer) must(line, body string) any {
 	p.t.Helper()
 	status, answer := p.send(vaultRequest{line: line, body: body})
 	if status/100 != 2 {
-		p.t.Fatalf("%s: %d %v", line, status, answer)
+		p.t.Fatalf("%s = %d %v, want success", line, status, answer)
 	}
 	return answer
 }
@@ -207,7 +207,7 @@ func (p *vaultPeer) exchange(in vaultRequest) (*http.Response, []byte) {
 	check := func(err error) {
 		p.t.Helper()
 		if err != nil {
-			p.t.Fatalf("%s: %v", in.line, err)
+			p.t.Fatalf("sending %s: %v", in.line, err)
 		}
 	}
 
@@ -243,7 +243,7 @@ func (p *vaultPeer) send(in vaultRequest) (status int, answer any) {
 		return resp.StatusCode, nil
 	}
 	if err := json.Unmarshal(text, &answer); err != nil {
-		p.t.Fatalf("%s: %v", in.line, err)
+		p.t.Fatalf("decoding the answer to %s: %v", in.line, err)
 	}
 
 	if m := returned.FindStringSubmatch(string(text)); m != nil && m[1] == "ciphertext" {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -37,12 +38,12 @@ func feed(t *testing.T, r *report, groups ...[]event) {
 }
 
 func TestOnlyCIFailsOnAnUnexpectedSkip(t *testing.T) {
-	for message, fails := range map[string]bool{"gcc is missing": true, "SQLite has one node": false, tier.Deferred + "full": false} {
+	for message, reason := range map[string]string{
+		"gcc is missing": "a test was skipped", "SQLite has one node": "", tier.Deferred + "full": "",
+	} {
 		r := &report{out: &strings.Builder{}}
 		feed(t, r, outcome("TestA/part", "skip", message))
-		if err := r.summarize(true); (err != nil) != fails {
-			t.Errorf("in CI, the skip %q gives %v", message, err)
-		}
+		expect.Outcome(t, "in CI, the skip "+message, r.summarize(true), reason)
 		if err := r.summarize(false); err != nil {
 			t.Errorf("outside CI, the skip %q gives %v", message, err)
 		}
@@ -77,9 +78,7 @@ func TestUnracedTestRunsOnceWithoutTheDetector(t *testing.T) {
 	}
 
 	feed(t, r, outcome("TestWalk", "skip", tier.Unraced+"\ngcc is missing\n--- SKIP: TestWalk"))
-	if r.summarize(true) == nil {
-		t.Error("a skip for another reason passes")
-	}
+	expect.Error(t, "the summary after a skip for another reason", r.summarize(true), "a test was skipped")
 }
 
 func TestOutputIsShownForFailuresOnly(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -63,11 +64,11 @@ func TestBuildIsSafeAndCached(t *testing.T) {
 	st, err := os.Stat(lib)
 	must(t, err)
 	if st.Mode().Perm() != 0o755 {
-		t.Errorf("mode %v", st.Mode())
+		t.Errorf("the library has the mode %v, want 0755", st.Mode())
 	}
 
 	if dir, err := os.Stat(filepath.Dir(lib)); err != nil || dir.Mode().Perm() != 0o700 {
-		t.Errorf("folder %v: %v", dir, err)
+		t.Errorf("its folder is %v, %v; want the mode 0700", dir, err)
 	}
 	if again := hsmfault.Build(t); again != lib {
 		t.Errorf("built again as %s", again)
@@ -171,7 +172,7 @@ func TestMemoRSA(t *testing.T) {
 
 			must(t, k.VerifyInit(k.s, m, pub))
 			if err := k.Verify(k.s, digest("x"), sig); err != nil || !bytes.Equal(sig, first) {
-				t.Errorf("mechanism %x: %v", m[0].Mechanism, err)
+				t.Errorf("verifying with the mechanism %x = %v, want the same valid signature as the first", m[0].Mechanism, err)
 			}
 		}
 	}
@@ -196,9 +197,7 @@ func TestSessionCap(t *testing.T) {
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "open\n" {
 		t.Fatalf("other process: %q %v", line, err)
 	}
-	if n := k.ctl.Sessions(); n != 3 {
-		t.Errorf("%d sessions", n)
-	}
+	expect.Equal(t, "the token: sessions", k.ctl.Sessions(), 3)
 
 	_, err = k.OpenSession(k.slot, pkcs11.CKF_SERIAL_SESSION)
 	wants(t, err, pkcs11.CKR_SESSION_COUNT)
@@ -242,7 +241,7 @@ func TestFail(t *testing.T) {
 		_, err := k.sign(p, digest("x"))
 		wants(t, err, pkcs11.CKR_DEVICE_MEMORY)
 		if !strings.HasPrefix(err.Error(), "C_Sign:") {
-			t.Error(err)
+			t.Errorf("got the error %q, want it from C_Sign", err)
 		}
 	}
 	k.good(t, p)
@@ -261,9 +260,7 @@ func TestFail(t *testing.T) {
 	_, err = k.OpenSession(k.slot, pkcs11.CKF_SERIAL_SESSION)
 	wants(t, err, pkcs11.CKR_DEVICE_ERROR)
 	must(t, k.CloseSession(k.open(t)))
-	if n := k.ctl.Sessions(); n != 1 {
-		t.Errorf("%d sessions", n)
-	}
+	expect.Equal(t, "the token: sessions", k.ctl.Sessions(), 1)
 }
 
 func TestFailLoginCountsTries(t *testing.T) {
@@ -275,9 +272,7 @@ func TestFailLoginCountsTries(t *testing.T) {
 	}
 
 	must(t, k.Login(k.s, pkcs11.CKU_USER, pin))
-	if n := k.ctl.Count(hsmfault.Login); n != 3 {
-		t.Errorf("%d tries", n)
-	}
+	expect.Equal(t, "the token: logins", k.ctl.Count(hsmfault.Login), 3)
 	if info, err := k.GetTokenInfo(k.slot); err != nil || info.Flags&pkcs11.CKF_USER_PIN_COUNT_LOW != 0 {
 		t.Errorf("a try reached the token: %v", err)
 	}
@@ -293,7 +288,7 @@ func TestCrash(t *testing.T) {
 		out, err := k.other(t, "sign", "k").CombinedOutput()
 		var exit *exec.ExitError
 		if !errors.As(err, &exit) || !bytes.Contains(out, []byte(word)) {
-			t.Errorf("%s: %v\n%s", word, err, out)
+			t.Errorf("the process ended with %v, want it to die of %s:\n%s", err, word, out)
 		}
 		if out, err := k.other(t, "sign", "k").CombinedOutput(); err != nil {
 			t.Errorf("after %s: %v\n%s", word, err, out)
@@ -362,7 +357,7 @@ func TestWrongSignatures(t *testing.T) {
 				sig, err := k.sign(p, d)
 				must(t, err)
 				if p.verify(d, sig) || !tc.ok(sig) {
-					t.Errorf("lazy %t: %x", lazy, sig)
+					t.Errorf("with lazy %t the signature is %x, want the wrong one of this case", lazy, sig)
 				}
 				k.good(t, p)
 			}
@@ -372,7 +367,7 @@ func TestWrongSignatures(t *testing.T) {
 	k.ctl.WrongSignatures(hsmfault.FlippedBit, hsmfault.Always)
 	for range 3 {
 		if sig, err := k.sign(p, d); err != nil || p.verify(d, sig) {
-			t.Errorf("%x: %v", sig, err)
+			t.Errorf("sign = %x, %v; want a signature that does not verify", sig, err)
 		}
 	}
 }
@@ -386,22 +381,20 @@ func TestForge(t *testing.T) {
 	k.ctl.Forge(t, two, bytes.Repeat([]byte{8}, 64))
 	for range 2 {
 		if sig, err := k.sign(p, one); err != nil || !bytes.Equal(sig, forged) {
-			t.Errorf("%x: %v", sig, err)
+			t.Errorf("sign = %x, %v; want the forgery %x", sig, err, forged)
 		}
 	}
 
 	if sig, err := k.sign(p, two); err != nil || sig[0] != 8 {
-		t.Errorf("%x: %v", sig, err)
+		t.Errorf("sign of the second digest = %x, %v; want its own forgery", sig, err)
 	}
 
 	k.good(t, p)
-	if n := k.ctl.Forged(); n != 3 {
-		t.Errorf("%d forged signatures", n)
-	}
+	expect.Equal(t, "the token: forged signatures", k.ctl.Forged(), 3)
 
 	k.ctl.ForgetForgeries()
 	if sig, err := k.sign(p, one); err != nil || !p.verify(one, sig) {
-		t.Errorf("%x: %v", sig, err)
+		t.Errorf("sign after ForgetForgeries = %x, %v; want a true signature", sig, err)
 	}
 }
 
@@ -420,9 +413,7 @@ func TestFailover(t *testing.T) {
 		}
 
 		k.s = k.open(t)
-		if n := k.ctl.Sessions(); n != 1 {
-			t.Errorf("%d sessions", n)
-		}
+		expect.Equal(t, "the token: sessions", k.ctl.Sessions(), 1)
 		if found := k.search(t, k.s, "k"); len(found) != 1 { // the public key
 			t.Errorf("%d objects are seen without a login", len(found))
 		}
@@ -511,7 +502,7 @@ func TestStall(t *testing.T) {
 	k.ctl.Stall(60 * time.Millisecond)
 	k.good(t, p)
 	if d := time.Since(began); d < 60*time.Millisecond {
-		t.Errorf("took %v", d)
+		t.Errorf("it took %v, want at least 60ms", d)
 	}
 }
 
@@ -520,15 +511,12 @@ func TestCloseSessions(t *testing.T) {
 	p := k.signer(t, "k")
 	k.open(t)
 	k.ctl.CloseSessions()
-	if _, err := k.sign(p, digest("x")); err == nil {
-		t.Error("signed")
-	}
-
-	_, err := k.GetSessionInfo(k.s)
+	_, err := k.sign(p, digest("x"))
 	wants(t, err, pkcs11.CKR_SESSION_HANDLE_INVALID)
-	if n := k.ctl.Sessions(); n != 0 {
-		t.Errorf("%d sessions", n)
-	}
+
+	_, err = k.GetSessionInfo(k.s)
+	wants(t, err, pkcs11.CKR_SESSION_HANDLE_INVALID)
+	expect.Equal(t, "the token: sessions", k.ctl.Sessions(), 0)
 
 	k.s = k.open(t)
 	must(t, k.Login(k.s, pkcs11.CKU_USER, pin))
@@ -574,7 +562,7 @@ func TestReadsOnce(t *testing.T) {
 	k.ctl.SetReadsOnce(true)
 	k.good(t, k.signer(t, "fresh"))
 	if out, err := k.other(t, "generate", "others").CombinedOutput(); err != nil {
-		t.Fatalf("%v %s", err, out)
+		t.Fatalf("generating a key in another process: %v %s", err, out)
 	}
 	if found := k.search(t, k.s, "others"); len(found) != 0 {
 		t.Errorf("a key of another process is seen")
@@ -633,15 +621,21 @@ func TestIdentity(t *testing.T) {
 	must(t, err)
 	k.ctl.SetSerial("foreign")
 	k.ctl.SetLabel("another label")
-	if info, err := k.GetTokenInfo(k.slot); err != nil || info.SerialNumber != "foreign" || info.Label != "another label" {
-		t.Errorf("%+v: %v", info, err)
+	info, err := k.GetTokenInfo(k.slot)
+	if err != nil {
+		t.Fatalf("the changed token: %v", err)
 	}
+	expect.Equal(t, "the changed token: SerialNumber", info.SerialNumber, "foreign")
+	expect.Equal(t, "the changed token: Label", info.Label, "another label")
 
 	k.ctl.SetSerial("")
 	k.ctl.SetLabel("")
-	if info, err := k.GetTokenInfo(k.slot); err != nil || info.SerialNumber != own.SerialNumber || info.Label != own.Label {
-		t.Errorf("%+v: %v", info, err)
+	again, err := k.GetTokenInfo(k.slot)
+	if err != nil {
+		t.Fatalf("the token as it was: %v", err)
 	}
+	expect.Equal(t, "the token as it was: SerialNumber", again.SerialNumber, own.SerialNumber)
+	expect.Equal(t, "the token as it was: Label", again.Label, own.Label)
 }
 
 func TestAbsent(t *testing.T) {
@@ -649,7 +643,7 @@ func TestAbsent(t *testing.T) {
 	p := k.signer(t, "k")
 	k.ctl.SetAbsent(true)
 	if slots, err := k.GetSlotList(true); err != nil || len(slots) != 0 {
-		t.Errorf("slots %v: %v", slots, err)
+		t.Errorf("GetSlotList = %v, %v; want no slots", slots, err)
 	}
 
 	_, err := k.GetTokenInfo(k.slot)
@@ -674,21 +668,19 @@ func TestRandom(t *testing.T) {
 
 	k.ctl.ConstantRandom(0)
 	if b := draw(); !bytes.Equal(b, make([]byte, 32)) {
-		t.Errorf("%x", b)
+		t.Errorf("the constant random bytes are %x, want zeros", b)
 	}
 
 	k.ctl.RepeatRandom(5)
 	if a, b := draw(), draw(); !bytes.Equal(a, b) || bytes.Count(a, a[:1]) > 8 {
-		t.Errorf("%x, then %x", a, b)
+		t.Errorf("got %x, then %x; want the same varied bytes twice", a, b)
 	}
 
 	k.ctl.TrueRandom()
 	if a, b := draw(), draw(); bytes.Equal(a, b) {
-		t.Errorf("%x twice", a)
+		t.Errorf("got %x twice, want different bytes", a)
 	}
-	if n := k.ctl.Count(hsmfault.GenerateRandom); n != 5 {
-		t.Errorf("%d calls", n)
-	}
+	expect.Equal(t, "the token: calls of C_GenerateRandom", k.ctl.Count(hsmfault.GenerateRandom), 5)
 }
 
 func TestHideMechanisms(t *testing.T) {
@@ -768,7 +760,7 @@ func TestInitializeAgain(t *testing.T) {
 	for _, h := range k.search(t, k.s, "k") {
 		p.priv = h
 		if sig, err := k.sign(p, digest("x")); err == nil && !p.verify(digest("x"), sig) {
-			t.Errorf("%x", sig)
+			t.Errorf("the signature %x does not verify", sig)
 		}
 	}
 

@@ -15,9 +15,9 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/fake/hsmfault"
-
 	"github.com/miekg/pkcs11"
+
+	"chancery/test/fake/hsmfault"
 )
 
 const pin = "1234"
@@ -64,7 +64,7 @@ func newToken(t testing.TB) *token {
 	k.Ctx = load(t, lib)
 	slots, err := k.GetSlotList(true)
 	if err != nil || len(slots) == 0 {
-		t.Fatal(slots, err)
+		t.Fatalf("GetSlotList = %v, %v; want a slot", slots, err)
 	}
 
 	must(t, k.InitToken(slots[0], pin, "fault"))
@@ -190,7 +190,7 @@ func (k *token) good(t testing.TB, p key) {
 	t.Helper()
 	d := digest(t.Name())
 	if sig, err := k.sign(p, d); err != nil || !p.verify(d, sig) {
-		t.Fatalf("signature %x: %v", sig, err)
+		t.Fatalf("sign = %x, %v; want a signature that verifies", sig, err)
 	}
 }
 

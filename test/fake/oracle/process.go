@@ -91,7 +91,7 @@ func Call[Result any](p *Process, method string, argument any) Result {
 	p.t.Helper()
 	result, err := Begin[Result](p, method, argument)()
 	if err != nil {
-		p.t.Fatalf("%s %+v: %v", method, argument, err)
+		p.t.Fatalf("calling %s with %+v: %v", method, argument, err)
 	}
 	return result
 }

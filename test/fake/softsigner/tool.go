@@ -34,7 +34,7 @@ func Must(t testing.TB, dir, program string, args ...string) string {
 	t.Helper()
 	out, err := Run(t, dir, program, args...)
 	if err != nil {
-		t.Fatalf("%s %q: %v\n%s", program, args, err, out)
+		t.Fatalf("running %s %q: %v\n%s", program, args, err, out)
 	}
 	return out
 }

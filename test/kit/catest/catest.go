@@ -442,7 +442,7 @@ func (h *CA) FreshCRLs(t testing.TB, a *Node) {
 		h.Advance(2 * time.Second)
 		err := a.Publisher.FreshCRLs(t.Context())
 		if err != nil && !errors.Is(err, audit.ErrConflict) { // that one is not fatal for a server's loop either: it retries
-			t.Fatal(err)
+			t.Fatalf("FreshCRLs: %v", err)
 		}
 		return err == nil
 	})

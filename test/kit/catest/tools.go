@@ -36,7 +36,7 @@ func RunTool(t *testing.T, ok bool, name string, args ...string) string {
 	tier.Real(t)
 	out, err := exec.Command(name, args...).CombinedOutput()
 	if (err == nil) != ok {
-		t.Errorf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
+		t.Errorf("%s %s = %v, want success: %t\n%s", name, strings.Join(args, " "), err, ok, out)
 	}
 	return string(out)
 }

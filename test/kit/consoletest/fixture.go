@@ -708,7 +708,7 @@ func (f *Fixture) Session(t testing.TB, board signin.Board, into kit.SessionStor
 	o, ok := h.Current().Officer(officer)
 	entry, err := sessions.EntryDigest(h.Current(), o)
 	if err != nil || !ok {
-		t.Fatalf("officer %s: %v", officer, err)
+		t.Fatalf("looking up the officer %s = %v, want them on the roster", officer, err)
 	}
 
 	now := f.Backend.Now()

@@ -108,7 +108,7 @@ func (v *Visitor) Challenge(t testing.TB, path string) []byte {
 		UserVerification string `json:"userVerification"`
 	}
 	if err := json.Unmarshal(w.Body.Bytes(), &o); err != nil || o.UserVerification != "required" {
-		t.Fatalf("%s: %d %s", path, w.Code, w.Body)
+		t.Fatalf("GET %s = %d %s, want options that require user verification", path, w.Code, w.Body)
 	}
 
 	c, err := b64.DecodeString(o.Challenge)

@@ -229,7 +229,7 @@ func (n *Network) Shell(dir, script string) string {
 	cmd.Stderr = out.File()
 	check(n.t, n.inside(cmd.Start))
 	if err := cmd.Wait(); err != nil {
-		n.t.Fatalf("%v:\n%s\n%s", err, script, out.String())
+		n.t.Fatalf("the script failed: %v:\n%s\n%s", err, script, out.String())
 	}
 
 	return out.String()

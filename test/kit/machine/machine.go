@@ -110,7 +110,7 @@ func (m *Machine) Run(script string) (string, int) {
 	cmd.Stderr = out.File()
 	err := cmd.Run()
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
-		m.t.Fatal(err)
+		m.t.Fatalf("starting the script: %v", err)
 	}
 
 	return out.String(), cmd.ProcessState.ExitCode()

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"chancery/test/kit/expect"
 	"chancery/test/kit/manual"
 )
 
@@ -30,7 +31,7 @@ func TestReaderComparesOutput(t *testing.T) {
 		{"a-rather-long-key-name", "another-long-key-named", false},
 	} {
 		if err := new(manual.Reader).Check(c.shown, c.printed); (err == nil) != c.same {
-			t.Errorf("%q beside %q: %v", c.shown, c.printed, err)
+			t.Errorf("Check of %q against %q = %v, want them the same: %t", c.shown, c.printed, err, c.same)
 		}
 	}
 }
@@ -40,7 +41,5 @@ func TestReaderTypesTheIDThatWasPrinted(t *testing.T) {
 	if err := r.Check("d3e1cb1b303335f2 waits", "00112233aabbccdd waits"); err != nil {
 		t.Fatal(err)
 	}
-	if got := r.Type("approve sign d3e1cb1b303335f2"); got != "approve sign 00112233aabbccdd" {
-		t.Error(got)
-	}
+	expect.Equal(t, "what is typed", r.Type("approve sign d3e1cb1b303335f2"), "approve sign 00112233aabbccdd")
 }

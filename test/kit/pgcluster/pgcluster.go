@@ -204,7 +204,7 @@ func (c *Cluster) run(name string, args ...string) string {
 	cmd.Dir = c.dir
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		c.t.Fatalf("%s: %v\n%s", name, err, out)
+		c.t.Fatalf("running %s: %v\n%s", name, err, out)
 	}
 	return string(out)
 }
@@ -428,6 +428,6 @@ func (c *Cluster) pipe(name string, in *os.File, out string, args ...string) {
 	}
 
 	if err := cmd.Run(); err != nil {
-		c.t.Fatalf("%s: %v\n%s", name, err, said.String())
+		c.t.Fatalf("running %s: %v\n%s", name, err, said.String())
 	}
 }

@@ -45,7 +45,7 @@ func Run(t testing.TB, env []string, name string, args ...string) (out string, c
 	cmd.Env = append(os.Environ(), env...)
 	b, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
-		t.Fatalf("%s: %v", name, err)
+		t.Fatalf("starting %s: %v", name, err)
 	}
 
 	return string(b), cmd.ProcessState.ExitCode()

@@ -106,7 +106,7 @@ func (p *PKCS11Page) Do(text string) string {
 	p.T.Helper()
 	out, err := p.Shell(text).CombinedOutput()
 	if err != nil {
-		p.T.Fatalf("%s: %v\n%s", text, err, out)
+		p.T.Fatalf("running %s: %v\n%s", text, err, out)
 	}
 	return string(out)
 }

@@ -120,7 +120,7 @@ func (s *Site) Published(path string) []byte {
 
 	b, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != 200 {
-		s.T.Fatalf("%s: %d %v %s", path, resp.StatusCode, err, b)
+		s.T.Fatalf("GET %s = %d, %v; want 200: %s", path, resp.StatusCode, err, b)
 	}
 
 	return b

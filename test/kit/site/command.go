@@ -75,7 +75,7 @@ func (c CommandLine) Approve(meanwhile func(), args ...string) (result string) {
 	})
 
 	if shown.State != "done" {
-		c.T.Fatalf("%s: %s: %s", strings.Join(args, " "), shown.State, shown.Reason)
+		c.T.Fatalf("the request of %s is %s, want done: %s", strings.Join(args, " "), shown.State, shown.Reason)
 	}
 
 	return string(shown.Result)
@@ -154,7 +154,7 @@ func (s *Site) Approve(id string) map[string]any {
 	})
 
 	if shown.State != "done" {
-		s.T.Fatalf("proposal %s: %+v", id, shown)
+		s.T.Fatalf("the request %s is %+v, want it done", id, shown)
 	}
 
 	return shown.Result

@@ -129,7 +129,7 @@ func (p *OnDevices) Start() {
 func (p *OnDevices) Certificate(after string) {
 	p.T.Helper()
 	if _, err := p.S.Issue(p.S.Client(), p.S.Token(), after+".example.lab"); err != nil {
-		p.T.Fatalf("%s: %v", after, err)
+		p.T.Fatalf("issuing a certificate for %s.example.lab: %v", after, err)
 	}
 }
 
@@ -207,7 +207,7 @@ func (p *OnDevices) Act(args ...string) string {
 	p.T.Helper()
 	shown := p.Decide(args...)
 	if shown.State != "done" {
-		p.T.Fatalf("%v: %s", args, shown.Reason)
+		p.T.Fatalf("the request of %v is %s, want done: %s", args, shown.State, shown.Reason)
 	}
 	return shown.ID
 }

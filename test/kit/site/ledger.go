@@ -59,7 +59,7 @@ func (s *Site) SignedHead() string {
 
 	b, err := io.ReadAll(r.Body)
 	if err != nil || r.StatusCode != http.StatusOK {
-		s.T.Fatalf("%d, %v", r.StatusCode, err)
+		s.T.Fatalf("GET /ledger/checkpoint = %d, %v; want 200", r.StatusCode, err)
 	}
 
 	return string(b)

@@ -40,7 +40,7 @@ func (s *Site) Launch() (ready <-chan struct{}) {
 	s.Cmd.Env = append(os.Environ(), s.Env...)
 	if err := s.Cmd.Start(); err != nil {
 		s.Cmd = nil // there is nothing to stop
-		s.T.Fatal(err)
+		s.T.Fatalf("starting the server: %v", err)
 	}
 
 	is := make(chan struct{})
