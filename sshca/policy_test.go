@@ -1,11 +1,13 @@
 package sshca
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"chancery/admin"
+	"chancery/test/kit/expect"
 )
 
 func users(settings string) string {
@@ -77,14 +79,17 @@ func TestHostsAreJudgedAsSSHComparesThem(t *testing.T) {
 	r := role(t, hosts(`"principals": ["dns:**.corp.example", "ip:10.1.0.0/20", "ip:fd00::/8", "ip:10.9.0.7"],
 		"deny": ["dns:ca.corp.example"]`))
 	got, err := r.judge([]string{"Web1.Corp.Example", "web1.corp.example", "10.1.0.7", "FD00:0::1"}, nil)
-	if !slices.Equal(got, []string{"web1.corp.example", "10.1.0.7", "fd00::1"}) {
-		t.Errorf("%q, %v", got, err)
+	if want := []string{"web1.corp.example", "10.1.0.7", "fd00::1"}; !slices.Equal(got, want) {
+		t.Errorf("judge = %q, %v; want %q", got, err, want)
 	}
 
-	for _, name := range []string{"*.corp.example", "a?.corp.example", "x,a.corp.example", "CA.corp.example", "10.2.0.1", "web1", ""} {
-		if _, err := r.judge([]string{name}, nil); err == nil {
-			t.Errorf("%q is allowed", name)
-		}
+	const notOneHost, notGiven = "is not the name or address of one host", "does not give the principal"
+	for name, reason := range map[string]string{
+		"*.corp.example": notOneHost, "a?.corp.example": notOneHost, "x,a.corp.example": notOneHost, "": notOneHost,
+		"CA.corp.example": notGiven, "10.2.0.1": notGiven, "web1": notGiven,
+	} {
+		_, err := r.judge([]string{name}, nil)
+		expect.Error(t, fmt.Sprintf("judge(%q)", name), err, reason)
 	}
 
 	if got := r.Signer.HostPatterns(); !slices.Equal(got, []string{"*.corp.example", "*:*:*", "10.1.*.*", "10.9.0.7"}) {

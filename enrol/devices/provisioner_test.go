@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"chancery/enrol/devices"
+	"chancery/test/kit/expect"
 )
 
 const intune = `"intune": {"tenant": "corp.example", "client_id": "1"`
@@ -32,9 +33,8 @@ var mistakes = map[string]string{
 
 func TestMistakesAreNamed(t *testing.T) {
 	for members, want := range mistakes {
-		if _, err := devices.Read("p", []byte("{"+members+"}")); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", members, err)
-		}
+		_, err := devices.Read("p", []byte("{"+members+"}"))
+		expect.Error(t, "Read of "+members, err, want)
 	}
 }
 
@@ -64,7 +64,7 @@ func FuzzIdentity(f *testing.F) {
 		}
 		again, err := devices.ReadIdentity(strings.Split(strings.Join(id.Texts(), "\n"), "\n"))
 		if err != nil || !slices.Equal(again.Texts(), id.Texts()) {
-			t.Errorf("%q becomes %q: %v", id.Texts(), again.Texts(), err)
+			t.Errorf("the identity %q is read again as %q, %v; want it unchanged", id.Texts(), again.Texts(), err)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"chancery/ca/san"
 	"chancery/internal/dn"
+	"chancery/test/kit/expect"
 )
 
 // allows reads a name as a rule is written.
@@ -80,21 +81,38 @@ func TestValuesStayText(t *testing.T) {
 	}
 }
 
-const badRules = "example.org dns: dns:Example.org dns:a..b dns:a.**.b dns:{namespace}.** dns:{namespace}-*.svc dns:{a}-{b}.svc " +
-	"dns:{a.svc dns:***.a ip:10.0.0.1/8 uri:spiffe://a/**/b uri:spiffe://a/{a}.{b} subject:XY=a subject:CN= subject:CN={a}-* upn:a"
+// badRules has the reason for which each is refused.
+var badRules = map[string]string{
+	"example.org":            "a rule begins with dns:",
+	"dns:":                   "it matches no valid name",
+	"dns:Example.org":        "write it as certificates do",
+	"dns:a..b":               "it matches no valid name",
+	"dns:a.**.b":             "** must be the first label",
+	"dns:{namespace}.**":     "** must be the first label",
+	"dns:{namespace}-*.svc":  "cannot share its label or segment",
+	"dns:{a}-{b}.svc":        "cannot share its label or segment",
+	"dns:{a.svc":             "the signs of a rule are",
+	"dns:***.a":              "the signs of a rule are",
+	"ip:10.0.0.1/8":          "write a network",
+	"uri:spiffe://a/**/b":    "the last segment of a path",
+	"uri:spiffe://a/{a}.{b}": "cannot share its label or segment",
+	"subject:XY=a":           "write an attribute and its value",
+	"subject:CN=":            "write an attribute and its value",
+	"subject:CN={a}-*":       "cannot share its label or segment",
+	"upn:a":                  "it matches no valid name",
+}
 
 func TestRulesThatAreRefused(t *testing.T) {
-	for rule := range strings.FieldsSeq(badRules) {
-		if _, err := Read([]string{rule}); err == nil {
-			t.Errorf("%s was accepted", rule)
-		}
+	for rule, reason := range badRules {
+		_, err := Read([]string{rule})
+		expect.Error(t, "Read of "+rule, err, reason)
 	}
 }
 
 // Whatever the rule, a host that it gives by the namespace belongs to one namespace.
 func FuzzRules(f *testing.F) {
 	f.Add("dns:*.{namespace}.svc", "api.shop.svc")
-	for rule := range strings.FieldsSeq(badRules) {
+	for rule := range badRules {
 		f.Add(rule, "a-b-c.svc")
 	}
 
@@ -113,7 +131,7 @@ func FuzzRules(f *testing.F) {
 		}
 
 		if len(holders) > 1 {
-			t.Errorf("%s gives %s to %v", rule, host, holders)
+			t.Errorf("%s gives %s to %v, want at most one holder", rule, host, holders)
 		}
 	})
 }

@@ -25,7 +25,7 @@ func FuzzJamfEvent(f *testing.F) {
 		host, user := id.Names[0].Value, id.Names[1].Value
 		if len(id.Texts()) != 2 || strings.Count(host, ".") != 1 || strings.Count(user, "@") != 1 ||
 			!strings.HasSuffix(user, "@corp.example") {
-			t.Errorf("%v", id)
+			t.Errorf("the names are %v, want one host directly below example and one user at corp.example", id)
 		}
 	})
 }

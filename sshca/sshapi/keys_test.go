@@ -1,11 +1,13 @@
 package sshapi_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"unicode/utf16"
 
 	"chancery/sshca/sshapi"
+	"chancery/test/kit/expect"
 )
 
 const (
@@ -32,9 +34,13 @@ var spellings = map[string]string{
 
 func TestEverySpellingOfAKeyIsTheSameKey(t *testing.T) {
 	for name, file := range spellings {
-		if key, err := sshapi.ReadKey([]byte(file)); err != nil || sshapi.Line(key) != line {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			key, err := sshapi.ReadKey([]byte(file))
+			if err != nil {
+				t.Fatalf("ReadKey: %v", err)
+			}
+			expect.Equal(t, "the key", sshapi.Line(key), line)
+		})
 	}
 }
 
@@ -44,9 +50,8 @@ func TestWrongFilesAreNamed(t *testing.T) {
 		line + "\n" + line: "several", `command="ls" ` + line: "options", "": "not an SSH public key", line[:40]: "not an SSH public key",
 		strings.Repeat("A", sshapi.MaxKeyFile+1): "more than",
 	} {
-		if _, err := sshapi.ReadKey([]byte(file)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%.40q: %v", file, err)
-		}
+		_, err := sshapi.ReadKey([]byte(file))
+		expect.Error(t, fmt.Sprintf("ReadKey(%.40q)", file), err, want)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"chancery/enrol/scep/message"
 	"chancery/test/fake/device"
+	"chancery/test/kit/expect"
 )
 
 func must[T any](v T, err error) T {
@@ -48,9 +49,8 @@ func TestNoByteOfARequestChangesUnnoticed(t *testing.T) {
 }
 
 func TestDeepNestingIsRefused(t *testing.T) {
-	if _, err := message.Parse(slices.Repeat([]byte{0x30, 0x80}, 30_000)); err == nil {
-		t.Error("it was read")
-	}
+	_, err := message.Parse(slices.Repeat([]byte{0x30, 0x80}, 30_000))
+	expect.Error(t, "Parse", err, "it is not a SCEP message")
 }
 
 func FuzzParse(f *testing.F) {
