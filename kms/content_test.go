@@ -50,9 +50,8 @@ func TestARotationChangesNoContentKey(t *testing.T) {
 	}
 
 	for _, key := range []string{"videos.v0", "videos.v3", "videos.v2.v1"} {
-		if _, err := contentKeys(t, f, administrator, key, film); refusal.As(err) == nil {
-			t.Errorf("%s: %v", key, err)
-		}
+		_, err := contentKeys(t, f, administrator, key, film)
+		want(t, "content keys of "+key, refusal.NoSuchItem, err)
 	}
 
 	f.SetPolicies(kmstest.Policy("videos", `{"vendor_backup": true, "oldest_version": 2}`))

@@ -14,6 +14,7 @@ import (
 	"chancery/kms"
 	"chancery/kms/blob"
 	"chancery/kms/tenant"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/kmstest"
 )
 
@@ -42,21 +43,21 @@ func cbc(key string) p11object.Use {
 func (f family) keep(in p11object.New) string {
 	f.t.Helper()
 	o, err := f.Objects.Create(f.t.Context(), maker, in)
-	f.is("", err)
+	f.succeeds(err)
 	return o.Key
 }
 
 func (f family) compute(c kms.Caller, in p11object.Use) []byte {
 	f.t.Helper()
 	r, err := f.Objects.Use(f.t.Context(), c, in)
-	f.is("", err)
+	f.succeeds(err)
 	return r.Data
 }
 
 func (f family) labels(c kms.Caller, label string) (labels []string) {
 	f.t.Helper()
 	list, err := f.Objects.List(f.t.Context(), c.Principal, "customers", label)
-	f.is("", err)
+	f.succeeds(err)
 	for _, o := range list.Objects {
 		labels = append(labels, o.Label)
 	}
@@ -74,16 +75,16 @@ func TestObjectsDetectChangedData(t *testing.T) {
 		t.Errorf("%q from %d bytes", got, len(gcm.Data))
 	}
 	gcm.AAD = nil
-	f.is(refusal.BadCiphertext, errOf(f.Objects.Use(ctx, user, gcm)))
+	f.refuses(refusal.BadCiphertext, errOf(f.Objects.Use(ctx, user, gcm)))
 
 	mac := p11object.Use{Key: f.keep(secretKey(p11object.HMAC, "h")), Action: p11object.Sign, Mode: "SHA-384", Data: []byte("hello")}
 	mac.MAC = f.compute(user, mac)
 	mac.Action = p11object.Verify
 	f.compute(user, mac)
 	mac.MAC = mac.MAC[:47]
-	f.is(refusal.BadCiphertext, errOf(f.Objects.Use(ctx, user, mac)))
+	f.refuses(refusal.BadCiphertext, errOf(f.Objects.Use(ctx, user, mac)))
 	mac.DryRun = true
-	f.is(refusal.Invalid, errOf(f.Objects.Use(ctx, user, mac)))
+	f.refuses(refusal.Invalid, errOf(f.Objects.Use(ctx, user, mac)))
 }
 
 func TestWhoMayUseAnObject(t *testing.T) {
@@ -93,29 +94,29 @@ func TestWhoMayUseAnObject(t *testing.T) {
 	for i := range 2 { // one role is not enough for AES
 		half := program("maker", "customers")
 		half.Assignments = half.Assignments[i : i+1]
-		f.is(refusal.Denied, errOf(f.Objects.Use(ctx, half, cbc(key))))
+		f.refuses(refusal.Denied, errOf(f.Objects.Use(ctx, half, cbc(key))))
 		if half.Assignments[0].Role == admin.Sealer {
-			f.is(refusal.Denied, errOf(f.Objects.Read(ctx, half, p11object.Read{Key: note})))
+			f.refuses(refusal.Denied, errOf(f.Objects.Read(ctx, half, p11object.Read{Key: note})))
 		}
 	}
-	f.is(refusal.NoSuchItem, errOf(f.Objects.Use(ctx, confined, cbc(key))))
-	f.is(refusal.NoSuchItem, errOf(f.Objects.Read(ctx, confined, p11object.Read{Key: note})))
-	f.is(refusal.NoSuchItem, errOf(f.Objects.Use(ctx, program("maker", "other"), cbc(key))))
-	f.is(refusal.Denied, errOf(f.Objects.Create(ctx, confined, secretKey(p11object.AES, "b"))))
-	f.is(refusal.Denied, errOf(f.Objects.Create(ctx, user, dataObject("note", "changed"))))
+	f.refuses(refusal.NoSuchItem, errOf(f.Objects.Use(ctx, confined, cbc(key))))
+	f.refuses(refusal.NoSuchItem, errOf(f.Objects.Read(ctx, confined, p11object.Read{Key: note})))
+	f.refuses(refusal.NoSuchItem, errOf(f.Objects.Use(ctx, program("maker", "other"), cbc(key))))
+	f.refuses(refusal.Denied, errOf(f.Objects.Create(ctx, confined, secretKey(p11object.AES, "b"))))
+	f.refuses(refusal.Denied, errOf(f.Objects.Create(ctx, user, dataObject("note", "changed"))))
 	if seen := f.labels(confined, ""); seen != nil {
 		t.Errorf("a confined program lists %v", seen)
 	}
 
 	oneWay := secretKey(p11object.AES, "one-way")
 	oneWay.Flags = map[p11object.Flag]bool{p11object.Encrypt: false}
-	f.is(refusal.Denied, errOf(f.Objects.Use(ctx, maker, cbc(f.keep(oneWay)))))
+	f.refuses(refusal.Denied, errOf(f.Objects.Use(ctx, maker, cbc(f.keep(oneWay)))))
 
-	f.is("", errOf(f.Tenants.Disable(ctx, cryptoOfficer, key, "")))
+	f.succeeds(errOf(f.Tenants.Disable(ctx, cryptoOfficer, key, "")))
 	dry := cbc(key)
 	dry.DryRun = true
-	f.is(refusal.KeyDisabled, errOf(f.Objects.Use(ctx, maker, dry)))
-	f.is(refusal.NameTaken, errOf(f.Objects.Create(ctx, maker, secretKey(p11object.AES, "a"))))
+	f.refuses(refusal.KeyDisabled, errOf(f.Objects.Use(ctx, maker, dry)))
+	f.refuses(refusal.NameTaken, errOf(f.Objects.Create(ctx, maker, secretKey(p11object.AES, "a"))))
 	if seen := f.labels(maker, "a"); len(seen) != 1 {
 		t.Errorf("a disabled key is listed as %v", seen)
 	}
@@ -135,19 +136,19 @@ func TestEachUseOfAnObjectIsRecordedButNoDryRun(t *testing.T) {
 func TestOtherAPIsLeaveObjectsAlone(t *testing.T) {
 	f, ctx := newToken(t), t.Context()
 	key := f.keep(secretKey(p11object.AES, "a"))
-	f.is(refusal.WrongUsage, errOf(f.Seal(ctx, maker, key, []byte("x"), blob.Binding{})))
+	f.refuses(refusal.WrongUsage, errOf(f.Seal(ctx, maker, key, []byte("x"), blob.Binding{})))
 	_, _, err := f.MACs.Generate(ctx, maker, kms.MAC{Key: key})
-	f.is(refusal.WrongUsage, err)
-	f.is(refusal.WrongUsage, errOf(f.Tenants.Rotate(ctx, maker, key)))
-	f.is(refusal.WrongUsage, errOf(f.Tenants.Configure(ctx, maker, key, func(*tenant.Settings, *int) {})))
-	f.is(refusal.WrongUsage, f.Tenants.AddName(ctx, maker, key, "customers/b"))
-	f.is(refusal.WrongUsage, f.Tenants.RemoveName(ctx, maker, "customers/a"))
+	f.refuses(refusal.WrongUsage, err)
+	f.refuses(refusal.WrongUsage, errOf(f.Tenants.Rotate(ctx, maker, key)))
+	f.refuses(refusal.WrongUsage, errOf(f.Tenants.Configure(ctx, maker, key, func(*tenant.Settings, *int) {})))
+	f.refuses(refusal.WrongUsage, f.Tenants.AddName(ctx, maker, key, "customers/b"))
+	f.refuses(refusal.WrongUsage, f.Tenants.RemoveName(ctx, maker, "customers/a"))
 
-	f.is("", errOf(f.Tenants.Create(ctx, maker, kms.NewTenant{Name: "customers/plain"})))
-	f.is(refusal.WrongUsage, errOf(f.Objects.Use(ctx, maker, cbc("customers/plain"))))
-	f.is(refusal.WrongUsage, errOf(f.Objects.Use(ctx, maker, cbc("customers"))))
-	f.is(refusal.WrongUsage, errOf(f.Objects.Use(ctx, maker, cbc(f.keep(secretKey(p11object.HMAC, "h"))))))
-	f.is(refusal.NameTaken, errOf(f.Objects.Create(ctx, maker, dataObject("plain", ""))))
+	f.succeeds(errOf(f.Tenants.Create(ctx, maker, kms.NewTenant{Name: "customers/plain"})))
+	f.refuses(refusal.WrongUsage, errOf(f.Objects.Use(ctx, maker, cbc("customers/plain"))))
+	f.refuses(refusal.WrongUsage, errOf(f.Objects.Use(ctx, maker, cbc("customers"))))
+	f.refuses(refusal.WrongUsage, errOf(f.Objects.Use(ctx, maker, cbc(f.keep(secretKey(p11object.HMAC, "h"))))))
+	f.refuses(refusal.NameTaken, errOf(f.Objects.Create(ctx, maker, dataObject("plain", ""))))
 }
 
 func TestAKeyFollowsFromItsLabelButNeverRepeats(t *testing.T) {
@@ -158,20 +159,20 @@ func TestAKeyFollowsFromItsLabelButNeverRepeats(t *testing.T) {
 	kmstest.Exec(t, f.Fixture, "DELETE FROM tenant_name", "DELETE FROM tenant_key") // as after a restore
 	mistake := secretKey(p11object.AES, "a")
 	mistake.Size = 16
-	f.is("", errOf(f.Tenants.Destroy(ctx, maker, f.keep(mistake), kms.Destruction{})))
+	f.succeeds(errOf(f.Tenants.Destroy(ctx, maker, f.keep(mistake), kms.Destruction{})))
 	if got := f.compute(user, cbc(f.keep(secretKey(p11object.AES, "a")))); !bytes.Equal(got, want) {
 		t.Error("the key did not come back with its label")
 	}
 
-	f.is("", errOf(f.Tenants.Destroy(ctx, maker, first, kms.Destruction{})))
-	f.is(refusal.WrongState, errOf(f.Objects.Use(ctx, user, cbc(first))))
+	f.succeeds(errOf(f.Tenants.Destroy(ctx, maker, first, kms.Destruction{})))
+	f.refuses(refusal.WrongState, errOf(f.Objects.Use(ctx, user, cbc(first))))
 	second := f.keep(secretKey(p11object.AES, "a"))
 	if got := f.compute(user, cbc(second)); bytes.Equal(got, want) {
 		t.Error("a destroyed key came back with its label")
 	}
 
-	f.is("", errOf(f.Tenants.Destroy(ctx, maker, second, kms.Destruction{})))
-	f.is("", errOf(f.Tenants.Enable(ctx, cryptoOfficer, first, "", true)))
+	f.succeeds(errOf(f.Tenants.Destroy(ctx, maker, second, kms.Destruction{})))
+	f.succeeds(errOf(f.Tenants.Enable(ctx, cryptoOfficer, first, "", true)))
 	if got := f.compute(user, cbc("customers/a")); !bytes.Equal(got, want) {
 		t.Error("the officer did not bring the first key back")
 	}
@@ -182,27 +183,27 @@ func TestDataObjectsAreStoredEncryptedAndReplaced(t *testing.T) {
 	const label = "my note: ü"
 	key := f.keep(dataObject(label, "first value"))
 	if again := f.keep(dataObject(label, "second value")); again != key {
-		t.Errorf("%s became %s", key, again)
+		t.Errorf("the object %s became %s, want it to keep its name", key, again)
 	}
 	r, err := f.Objects.Read(ctx, user, p11object.Read{Key: key})
-	f.is("", err)
+	f.succeeds(err)
 	k, err := f.Key(ctx, user.Principal, key)
-	f.is("", err)
+	f.succeeds(err)
 	if string(r.Data) != "second value" || bytes.Contains(k.Tenant.Object.Sealed, r.Data) {
 		t.Errorf("read %q, stored %q", r.Data, k.Tenant.Object.Sealed)
 	}
 	f.keep(dataObject("my_note: ü", ""))
 	if seen := f.labels(user, label); !slices.Equal(seen, []string{label}) {
-		t.Errorf("found %q", seen)
+		t.Errorf("found the labels %q, want %q", seen, label)
 	}
 
 	fixed := dataObject("fixed", "x")
 	fixed.Flags = map[p11object.Flag]bool{p11object.Modifiable: false}
 	f.keep(fixed)
-	f.is(refusal.Denied, errOf(f.Objects.Create(ctx, maker, fixed)))
-	f.is(refusal.NameTaken, errOf(f.Objects.Create(ctx, maker, secretKey(p11object.AES, label))))
-	f.is(refusal.Invalid, errOf(f.Objects.Create(ctx, maker, dataObject("large", strings.Repeat("x", p11object.MaxValue+1)))))
-	f.is(refusal.Invalid, errOf(f.Objects.Create(ctx, maker, dataObject("", "x"))))
+	f.refuses(refusal.Denied, errOf(f.Objects.Create(ctx, maker, fixed)))
+	f.refuses(refusal.NameTaken, errOf(f.Objects.Create(ctx, maker, secretKey(p11object.AES, label))))
+	f.refuses(refusal.Invalid, errOf(f.Objects.Create(ctx, maker, dataObject("large", strings.Repeat("x", p11object.MaxValue+1)))))
+	f.refuses(refusal.Invalid, errOf(f.Objects.Create(ctx, maker, dataObject("", "x"))))
 }
 
 func TestSessionKeysBelongToTheirRequesterAndVersion(t *testing.T) {
@@ -210,11 +211,11 @@ func TestSessionKeysBelongToTheirRequesterAndVersion(t *testing.T) {
 	use := cbc("customers")
 	use.Session = &p11object.SessionKey{Seed: make([]byte, p11object.SeedSize), Kind: p11object.AES, Size: 16}
 	first, err := f.Objects.Use(t.Context(), maker, use)
-	f.is("", err)
+	f.succeeds(err)
 	if bytes.Equal(first.Data, f.compute(confined, use)) {
 		t.Error("two programs have one key")
 	}
-	f.is(refusal.Denied, errOf(f.Objects.Use(t.Context(), user, use)))
+	f.refuses(refusal.Denied, errOf(f.Objects.Use(t.Context(), user, use)))
 
 	for version, same := range map[int]bool{first.Version: true, first.Version - 1: false} {
 		use.Session.Version = version
@@ -228,20 +229,18 @@ func TestRetiringAVersionWarnsOfItsObjects(t *testing.T) {
 	f := newToken(t)
 	key := f.keep(secretKey(p11object.AES, "a"))
 	kmstest.Exec(t, f.Fixture, `UPDATE tenant_key SET record = replace(record, '"family_version":2', '"family_version":1')`)
-	f.is("", errOf(f.Tenants.Disable(t.Context(), maker, key, ""))) // it could be enabled again
+	f.succeeds(errOf(f.Tenants.Disable(t.Context(), maker, key, ""))) // it could be enabled again
 
 	retiring := fmt.Sprintf(tokenPolicy, `"oldest_version": 2,`)
 	change := policy.Change{Kind: kms.PolicyKind, Name: "customers", Document: []byte(retiring)}
 	warnings, err := f.Warnings(t.Context(), cryptoOfficer.Principal, change)
-	f.is("", err)
-	if !strings.Contains(strings.Join(warnings, "\n"), "objects such as customers/a would stop") {
-		t.Errorf("warnings: %q", warnings)
-	}
-	f.is("", errOf(f.Tenants.Enable(t.Context(), maker, key, "", false)))
+	f.succeeds(err)
+	expect.Contains(t, "the change: its warnings", strings.Join(warnings, "\n"), "objects such as customers/a would stop")
+	f.succeeds(errOf(f.Tenants.Enable(t.Context(), maker, key, "", false)))
 
 	f.compute(user, cbc(key))
 	f.SetPolicies(kmstest.Policy("customers", retiring))
-	f.is(refusal.WrongState, errOf(f.Objects.Use(t.Context(), user, cbc(key))))
+	f.refuses(refusal.WrongState, errOf(f.Objects.Use(t.Context(), user, cbc(key))))
 	if shown, _, err := f.Tenants.List(t.Context(), user.Principal, kms.TenantQuery{Limit: 1}); err != nil || !shown[0].Stopped {
 		t.Errorf("it is listed as %+v: %v", shown, err)
 	}
@@ -253,10 +252,8 @@ func TestAPolicyThatStopsObjectsSaysSo(t *testing.T) {
 	withContext := fmt.Sprintf(tokenPolicy, `"context": {"customer": ["*"]},`)
 	change := policy.Change{Kind: kms.PolicyKind, Name: "customers", Document: []byte(withContext)}
 	warnings, err := f.Warnings(t.Context(), cryptoOfficer.Principal, change)
-	f.is("", err)
-	if !strings.Contains(strings.Join(warnings, "\n"), "PKCS #11 objects such as customers/a") {
-		t.Errorf("warnings: %q", warnings)
-	}
+	f.succeeds(err)
+	expect.Contains(t, "the change: its warnings", strings.Join(warnings, "\n"), "PKCS #11 objects such as customers/a")
 
 	for _, x := range []struct {
 		policy string
@@ -270,7 +267,7 @@ func TestAPolicyThatStopsObjectsSaysSo(t *testing.T) {
 	} {
 		f.SetPolicies(kmstest.Policy("customers", x.policy))
 		list, err := f.Objects.List(t.Context(), x.caller.Principal, "customers", "")
-		f.is("", err)
+		f.succeeds(err)
 		if got := strings.Join(list.Warnings, "\n"); !strings.Contains(got, x.want) || (got == "") != (x.want == "") {
 			t.Errorf("the agent of %s is told %q, want %q", x.caller.Name, got, x.want)
 		}

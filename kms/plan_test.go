@@ -8,6 +8,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/internal/refusal"
 	"chancery/kms"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/kmstest"
 )
 
@@ -29,9 +30,7 @@ func TestAPolicyThatCannotWorkIsRefused(t *testing.T) {
 		`{"oldest_version": 2}`:                         "oldest_version 2 would stop", // it has no backup yet
 	} {
 		err := f.CheckChange(t.Context(), change(kms.PolicyKind, "orders", document))
-		if (err == nil) != (says == "") || err != nil && !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: %v; want %q", document, err, says)
-		}
+		expect.Outcome(t, "CheckChange of "+document, err, says)
 	}
 }
 
@@ -76,7 +75,7 @@ func TestDroppingTheOnlyBackupWarns(t *testing.T) {
 	for document, warns := range map[string]bool{`{"wait_days": 14}`: true, `{"wait_days": 14, "vendor_backup": true}`: false} {
 		got := must(f.Warnings(t.Context(), administrator.Principal, change(kms.PolicyKind, "orders", document)))
 		if strings.Contains(strings.Join(got, ""), "key orders would stop encrypting") != warns {
-			t.Errorf("%s: %q", document, got)
+			t.Errorf("Warnings for %s = %q, want one that the key would stop encrypting: %t", document, got, warns)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (f family) wantPages(who kms.Caller, want ...string) {
 		var page []kms.TenantDescription
 		var err error
 		page, more, err = f.Tenants.List(f.t.Context(), who.Principal, q)
-		f.is("", err)
+		f.succeeds(err)
 
 		for _, k := range page {
 			if k.Name == k.ID {
@@ -53,8 +53,8 @@ func TestPagesFollowEveryChange(t *testing.T) {
 	f.wantPages(confined, "-", "t-b", "t-shop-1", "t-shop-2")
 
 	// The entry of a move names only the key that gets the name.
-	f.is("", f.Tenants.MoveName(ctx, maker, "t-shop-1", "t-z"))
-	f.is("", f.Tenants.AddName(ctx, maker, "t-b", "t-shop-3"))
+	f.succeeds(f.Tenants.MoveName(ctx, maker, "t-shop-1", "t-z"))
+	f.succeeds(f.Tenants.AddName(ctx, maker, "t-b", "t-shop-3"))
 	f.wantPages(user, "-", "-", "-", "t-a", "t-b", "t-c", "t-shop-2", "t-z")
 	f.wantPages(confined, "-", "t-b", "t-z", "t-shop-2")
 

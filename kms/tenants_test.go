@@ -49,10 +49,18 @@ func newFamily(t *testing.T) family {
 	return f
 }
 
-// is fails unless an error is the refusal with a code; "": unless there is none.
-func (f family) is(code refusal.Code, err error) {
+// succeeds ends the test if there is an error.
+func (f family) succeeds(err error) {
 	f.t.Helper()
-	if code == "" && err != nil || code != "" && !refusal.Is(err, code) {
+	if err != nil {
+		f.t.Fatalf("got %v, want no error", err)
+	}
+}
+
+// refuses ends the test unless the error is the refusal with that code.
+func (f family) refuses(code refusal.Code, err error) {
+	f.t.Helper()
+	if !refusal.Is(err, code) {
 		f.t.Fatalf("got %v, want the refusal %q", err, code)
 	}
 }
@@ -62,14 +70,14 @@ func errOf[T any](_ T, err error) error { return err }
 func (f family) create(c kms.Caller, name string) *kms.Key {
 	f.t.Helper()
 	k, err := f.Tenants.Create(f.t.Context(), c, kms.NewTenant{Name: name})
-	f.is("", err)
+	f.succeeds(err)
 	return k
 }
 
 func (f family) seal(c kms.Caller, key string) []byte {
 	f.t.Helper()
 	r, err := f.Seal(f.t.Context(), c, key, []byte("hi"), blob.Binding{})
-	f.is("", err)
+	f.succeeds(err)
 	return r.Ciphertext
 }
 
@@ -95,12 +103,13 @@ func TestAFamilyBoundsWhoCreatesWhat(t *testing.T) {
 		{maker, "t-1", ""}, {maker, "t-1", refusal.NameTaken}, {confined, "t-shop-1", ""}, {maker, "t-EU/2", ""},
 		{maker, "t-3", refusal.Denied},
 	} {
-		f.is(row.code, errOf(f.Tenants.Create(ctx, row.who, kms.NewTenant{Name: row.name})))
+		_, err := f.Tenants.Create(ctx, row.who, kms.NewTenant{Name: row.name})
+		want(t, row.who.Requester()+" creates "+row.name, row.code, err)
 	}
 
-	f.is(refusal.Denied, errOf(f.Tenants.Rotate(ctx, user, "t-1")))
-	f.is(refusal.Denied, errOf(f.Tenants.Rotate(ctx, maker, "customers")))
-	f.is(refusal.WrongUsage, errOf(f.DeriveKey(ctx, maker, "t-1", 0, "1")))
+	f.refuses(refusal.Denied, errOf(f.Tenants.Rotate(ctx, user, "t-1")))
+	f.refuses(refusal.Denied, errOf(f.Tenants.Rotate(ctx, maker, "customers")))
+	f.refuses(refusal.WrongUsage, errOf(f.DeriveKey(ctx, maker, "t-1", 0, "1")))
 }
 
 func TestAProgramThatIsKeptToSomeNamesReachesNoOtherKey(t *testing.T) {
@@ -108,17 +117,17 @@ func TestAProgramThatIsKeptToSomeNamesReachesNoOtherKey(t *testing.T) {
 	other, nameless, own := f.create(maker, "t-1"), f.create(maker, ""), f.create(confined, "")
 	for _, k := range []*kms.Key{other, nameless} {
 		sealed := f.seal(user, k.Reference())
-		f.is(refusal.Denied, f.open(confined, "", sealed))
-		f.is(refusal.Denied, f.open(confined, own.Reference(), sealed))
-		f.is(refusal.NoSuchItem, f.open(confined, k.Name, sealed))
-		f.is(refusal.NoSuchItem, f.Tenants.AddName(ctx, confined, k.Reference(), "t-shop-1"))
-		f.is(refusal.Denied, errOf(f.Reseal(ctx, confined, kms.Sealed{Blob: sealed}, own.Reference(), blob.Binding{})))
+		f.refuses(refusal.Denied, f.open(confined, "", sealed))
+		f.refuses(refusal.Denied, f.open(confined, own.Reference(), sealed))
+		f.refuses(refusal.NoSuchItem, f.open(confined, k.Name, sealed))
+		f.refuses(refusal.NoSuchItem, f.Tenants.AddName(ctx, confined, k.Reference(), "t-shop-1"))
+		f.refuses(refusal.Denied, errOf(f.Reseal(ctx, confined, kms.Sealed{Blob: sealed}, own.Reference(), blob.Binding{})))
 		copy(sealed[4:], own.ID[:])
-		f.is(refusal.BadCiphertext, f.open(confined, "", sealed))
+		f.refuses(refusal.BadCiphertext, f.open(confined, "", sealed))
 	}
 
-	f.is(refusal.Denied, f.Tenants.AddName(ctx, confined, own.Reference(), "t-2"))
-	f.is(refusal.NoSuchItem, f.Tenants.MoveName(ctx, confined, "t-1", own.Reference()))
+	f.refuses(refusal.Denied, f.Tenants.AddName(ctx, confined, own.Reference(), "t-2"))
+	f.refuses(refusal.NoSuchItem, f.Tenants.MoveName(ctx, confined, "t-1", own.Reference()))
 	if keys, err := f.Tenants.Keys(ctx, confined.Principal, ""); err != nil || len(keys) != 1 {
 		t.Errorf("it lists %d keys: %v", len(keys), err)
 	}
@@ -129,29 +138,29 @@ func TestATenantKeyHasItsOwnVersionsStateAndActivity(t *testing.T) {
 	f.create(maker, "t-1")
 	f.create(maker, "t-2")
 	first, beside := f.seal(user, "t-1"), f.seal(user, "t-2")
-	f.is(refusal.WrongKey, f.open(user, "t-2", first))
-	f.is(refusal.WrongKey, f.open(user, "t-all", first))
-	f.is("", errOf(f.Tenants.Rotate(ctx, maker, "t-1")))
+	f.refuses(refusal.WrongKey, f.open(user, "t-2", first))
+	f.refuses(refusal.WrongKey, f.open(user, "t-all", first))
+	f.succeeds(errOf(f.Tenants.Rotate(ctx, maker, "t-1")))
 	second := f.seal(user, "t-1")
 	if h, _ := blob.Parse(first); h.Version != 1 || h.HSMVersion() != 2 || !strings.HasPrefix(blob.VaultText(second), "vault:v2:") {
 		t.Errorf("the first header is %+v, the second ciphertext %s", h, blob.VaultText(second))
 	}
-	f.is("", f.open(user, "t-1", first))
-	f.is("", errOf(f.Tenants.Configure(ctx, maker, "t-1", func(_ *tenant.Settings, oldest *int) { *oldest = 2 })))
-	f.is(refusal.WrongState, f.open(user, "t-1", first))
+	f.succeeds(f.open(user, "t-1", first))
+	f.succeeds(errOf(f.Tenants.Configure(ctx, maker, "t-1", func(_ *tenant.Settings, oldest *int) { *oldest = 2 })))
+	f.refuses(refusal.WrongState, f.open(user, "t-1", first))
 
-	f.is("", errOf(f.Tenants.Disable(ctx, cryptoOfficer, "t-1", "misused")))
-	f.is(refusal.KeyDisabled, f.open(user, "t-1", second))
-	f.is(refusal.Denied, errOf(f.Tenants.Enable(ctx, maker, "t-1", "", true)))
-	f.is(refusal.Denied, f.Tenants.RemoveName(ctx, maker, "t-1"))
-	f.is(refusal.Denied, f.Tenants.AddName(ctx, maker, "t-1", "t-shop-1"))
-	f.is(refusal.Denied, f.Tenants.MoveName(ctx, maker, "t-2", "t-1"))
-	f.is("", f.open(user, "t-2", beside))
-	f.is("", errOf(f.Tenants.Enable(ctx, cryptoOfficer, "t-1", "", true)))
-	f.is("", f.open(user, "", second))
+	f.succeeds(errOf(f.Tenants.Disable(ctx, cryptoOfficer, "t-1", "misused")))
+	f.refuses(refusal.KeyDisabled, f.open(user, "t-1", second))
+	f.refuses(refusal.Denied, errOf(f.Tenants.Enable(ctx, maker, "t-1", "", true)))
+	f.refuses(refusal.Denied, f.Tenants.RemoveName(ctx, maker, "t-1"))
+	f.refuses(refusal.Denied, f.Tenants.AddName(ctx, maker, "t-1", "t-shop-1"))
+	f.refuses(refusal.Denied, f.Tenants.MoveName(ctx, maker, "t-2", "t-1"))
+	f.succeeds(f.open(user, "t-2", beside))
+	f.succeeds(errOf(f.Tenants.Enable(ctx, cryptoOfficer, "t-1", "", true)))
+	f.succeeds(f.open(user, "", second))
 
 	shown, err := f.Tenants.Show(ctx, cryptoOfficer.Principal, "t-1", activity.Period{To: activity.DayOf(time.Now()) + 1})
-	f.is("", err)
+	f.succeeds(err)
 	if len(shown.Uses) != 2 || shown.Uses[0].Action != "decrypt" || shown.Uses[0].Count != 2 || shown.Uses[1].Count != 2 {
 		t.Errorf("its uses are %+v", shown.Uses)
 	}
@@ -165,55 +174,55 @@ func TestATenantKeyHasItsOwnVersionsStateAndActivity(t *testing.T) {
 		t.Errorf("the officers read %q", warnings)
 	}
 	f.SetPolicies(kmstest.Policy("customers", kmstest.OpenPolicy))
-	f.is(refusal.Denied, f.open(maker, "t-2", beside))
-	f.is(refusal.NoSuchItem, f.open(confined, "t-2", beside))
+	f.refuses(refusal.Denied, f.open(maker, "t-2", beside))
+	f.refuses(refusal.NoSuchItem, f.open(confined, "t-2", beside))
 	if keys, err := f.Tenants.Keys(ctx, confined.Principal, ""); err != nil || len(keys) > 0 {
 		t.Errorf("without the family, a confined program lists %d keys: %v", len(keys), err)
 	}
-	f.is("", errOf(f.Tenants.Show(ctx, cryptoOfficer.Principal, "t-2", activity.Period{})))
+	f.succeeds(errOf(f.Tenants.Show(ctx, cryptoOfficer.Principal, "t-2", activity.Period{})))
 }
 
 func TestDestructionWaitsAndThenIsFinal(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
 	k := f.create(maker, "t-1")
 	sealed := f.seal(user, "t-1")
-	destroy := func() { f.is("", errOf(f.Tenants.Destroy(ctx, maker, "t-1", kms.Destruction{}))) }
+	destroy := func() { f.succeeds(errOf(f.Tenants.Destroy(ctx, maker, "t-1", kms.Destruction{}))) }
 	destroy()
-	f.is(refusal.WrongState, f.open(user, "t-1", sealed))
-	f.is(refusal.NameTaken, errOf(f.Tenants.Create(ctx, maker, kms.NewTenant{Name: "t-1"})))
+	f.refuses(refusal.WrongState, f.open(user, "t-1", sealed))
+	f.refuses(refusal.NameTaken, errOf(f.Tenants.Create(ctx, maker, kms.NewTenant{Name: "t-1"})))
 	f.Ahead = week - time.Minute
-	f.is("", errOf(f.Tenants.Enable(ctx, cryptoOfficer, "t-1", "", true)))
-	f.is("", f.open(user, "t-1", sealed))
+	f.succeeds(errOf(f.Tenants.Enable(ctx, cryptoOfficer, "t-1", "", true)))
+	f.succeeds(f.open(user, "t-1", sealed))
 
 	destroy()
 	f.Ahead += week + time.Minute
-	f.is(refusal.WrongState, errOf(f.Tenants.Enable(ctx, cryptoOfficer, k.Reference(), "", true)))
-	f.is(refusal.WrongState, errOf(f.Tenants.Recover(ctx, cryptoOfficer, kms.LostTenant{Family: "customers", Ciphertext: sealed})))
+	f.refuses(refusal.WrongState, errOf(f.Tenants.Enable(ctx, cryptoOfficer, k.Reference(), "", true)))
+	f.refuses(refusal.WrongState, errOf(f.Tenants.Recover(ctx, cryptoOfficer, kms.LostTenant{Family: "customers", Ciphertext: sealed})))
 	f.create(maker, "t-1")
-	f.is(refusal.WrongKey, f.open(user, "t-1", sealed))
-	f.is(refusal.WrongState, f.open(user, "", sealed))
+	f.refuses(refusal.WrongKey, f.open(user, "t-1", sealed))
+	f.refuses(refusal.WrongState, f.open(user, "", sealed))
 
 	f.Ahead = 0 // the clock had jumped: nothing is lost, although the name is taken
-	f.is("", errOf(f.Tenants.Enable(ctx, cryptoOfficer, k.Reference(), "", true)))
-	f.is("", f.open(user, "t-1", sealed))
+	f.succeeds(errOf(f.Tenants.Enable(ctx, cryptoOfficer, k.Reference(), "", true)))
+	f.succeeds(f.open(user, "t-1", sealed))
 }
 
 func TestAKeyWithoutARecordComesBackFromACiphertext(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
 	f.create(maker, "t-1")
 	sealed := f.seal(user, "t-1")
-	f.is("", errOf(f.Tenants.Rotate(ctx, maker, "t-1")))
+	f.succeeds(errOf(f.Tenants.Rotate(ctx, maker, "t-1")))
 	newer := f.seal(user, "t-1")
 	kmstest.Exec(t, f.Fixture, "DELETE FROM tenant_name", "DELETE FROM tenant_key")
-	f.is(refusal.Denied, f.open(user, "", sealed))
+	f.refuses(refusal.Denied, f.open(user, "", sealed))
 	f.create(maker, "t-1") // as its program does at its next start
 	meanwhile := f.seal(user, "t-1")
 
 	lost := kms.LostTenant{Family: "customers", Name: "t-1", Ciphertext: sealed[:blob.HeaderSize]}
-	f.is(refusal.Denied, errOf(f.Tenants.Recover(ctx, maker, lost)))
-	f.is("", errOf(f.Tenants.Recover(ctx, cryptoOfficer, lost)))
+	f.refuses(refusal.Denied, errOf(f.Tenants.Recover(ctx, maker, lost)))
+	f.succeeds(errOf(f.Tenants.Recover(ctx, cryptoOfficer, lost)))
 	for _, one := range [][]byte{sealed, newer, meanwhile} {
-		f.is("", f.open(user, "t-1", one))
+		f.succeeds(f.open(user, "t-1", one))
 	}
 }
 
@@ -223,20 +232,20 @@ func TestAFormerNameHoldsOnlyWithinItsFamily(t *testing.T) {
 		`{"vendor_backup": true, "openers": ["machine:*"], "family": {"names": ["t-*"], "creators": ["machine:other"]}}`))
 	other, reader := program("other", "t-officers"), program("reader", "")
 	k, err := f.Tenants.Create(ctx, other, kms.NewTenant{Name: "t-1", Settings: tenant.Settings{DeletionAllowed: true}})
-	f.is("", err)
+	f.succeeds(err)
 	foreign := f.seal(other, "t-1")
-	f.is("", errOf(f.Tenants.Destroy(ctx, other, "t-1", kms.Destruction{AsVault: true})))
+	f.succeeds(errOf(f.Tenants.Destroy(ctx, other, "t-1", kms.Destruction{AsVault: true})))
 
 	f.create(maker, "t-1")
-	f.is("", errOf(f.Tenants.Enable(ctx, other, k.Reference(), "", true)))
-	f.is("", f.open(reader, "", foreign))
-	f.is(refusal.WrongKey, f.open(reader, "t-1", foreign))
+	f.succeeds(errOf(f.Tenants.Enable(ctx, other, k.Reference(), "", true)))
+	f.succeeds(f.open(reader, "", foreign))
+	f.refuses(refusal.WrongKey, f.open(reader, "t-1", foreign))
 }
 
 func TestConcurrentRotationsAreAllKeptAndAPeriodRotatesOnce(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
 	_, err := f.Tenants.Create(ctx, maker, kms.NewTenant{Name: "t-1", Settings: tenant.Settings{RotateAfter: int64(week / time.Second)}})
-	f.is("", err)
+	f.succeeds(err)
 
 	together := func(do func() error) {
 		var all sync.WaitGroup
@@ -262,13 +271,13 @@ func TestEachVersionOfEachKeyHasItsOwnHMAC(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
 	f.create(maker, "t-1")
 	f.create(maker, "t-2")
-	f.is("", errOf(f.Tenants.Rotate(ctx, maker, "t-1")))
+	f.succeeds(errOf(f.Tenants.Rotate(ctx, maker, "t-1")))
 
 	seen := map[string]bool{}
 	for _, in := range []kms.MAC{{Key: "customers", Version: 1}, {Key: "customers"}, {Key: "t-1", Version: 1}, {Key: "t-1"}, {Key: "t-2"}} {
 		in.Hash = sha256.New
 		mac, _, err := f.MACs.Generate(ctx, user, in)
-		f.is("", err)
+		f.succeeds(err)
 		valid, err := f.MACs.Verify(ctx, user, in, mac)
 		if err != nil || !valid || seen[string(mac)] {
 			t.Errorf("%s, version %d: valid %v, repeated %v, %v", in.Key, in.Version, valid, seen[string(mac)], err)
@@ -281,9 +290,9 @@ func TestEachVersionOfEachKeyHasItsOwnHMAC(t *testing.T) {
 func (f family) deleted(name string) (id string, sealed []byte) {
 	f.t.Helper()
 	k, err := f.Tenants.Create(f.t.Context(), maker, kms.NewTenant{Name: name, Settings: tenant.Settings{DeletionAllowed: true}})
-	f.is("", err)
+	f.succeeds(err)
 	sealed = f.seal(user, name)
-	f.is("", errOf(f.Tenants.Destroy(f.t.Context(), maker, name, kms.Destruction{AsVault: true})))
+	f.succeeds(errOf(f.Tenants.Destroy(f.t.Context(), maker, name, kms.Destruction{AsVault: true})))
 	return k.Reference(), sealed
 }
 
@@ -298,12 +307,12 @@ func TestDisablingANameStopsAllThatOpensUnderIt(t *testing.T) {
 	}
 
 	f.create(maker, "t-1")
-	f.is("", errOf(f.Tenants.Enable(ctx, cryptoOfficer, old, "", true)))
-	f.is("", f.open(user, "t-1", sealed))
-	f.is("", errOf(f.Tenants.Do(ctx, cryptoOfficer, kms.DisableAct, kms.TenantRequest{Key: "alias/t-1"})))
-	f.is(refusal.KeyDisabled, f.open(user, "t-1", sealed))
-	f.is("", f.open(user, old, sealed))
-	f.is("", errOf(f.Tenants.Show(ctx, cryptoOfficer.Principal, "alias/t-1", activity.Period{})))
+	f.succeeds(errOf(f.Tenants.Enable(ctx, cryptoOfficer, old, "", true)))
+	f.succeeds(f.open(user, "t-1", sealed))
+	f.succeeds(errOf(f.Tenants.Do(ctx, cryptoOfficer, kms.DisableAct, kms.TenantRequest{Key: "alias/t-1"})))
+	f.refuses(refusal.KeyDisabled, f.open(user, "t-1", sealed))
+	f.succeeds(f.open(user, old, sealed))
+	f.succeeds(errOf(f.Tenants.Show(ctx, cryptoOfficer.Principal, "alias/t-1", activity.Period{})))
 }
 
 func TestBringingAKeyBackCanLoseItsNameToANewOne(t *testing.T) {
@@ -326,7 +335,7 @@ func TestBringingAKeyBackCanLoseItsNameToANewOne(t *testing.T) {
 
 		for _, err := range errs {
 			if err != nil {
-				f.is(refusal.NameTaken, err)
+				f.refuses(refusal.NameTaken, err)
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/kmstest"
 )
 
@@ -29,9 +30,9 @@ func TestEveryVersionOfAnRSAKeyDecrypts(t *testing.T) {
 		t.Errorf("version %d is handed out", newest.Number)
 	}
 	for _, name := range []string{"mail", "mail.v1"} {
-		if r := must(f.Decrypt(ctx, administrator, name, old, oaep)); string(r.Plaintext) != "text" || r.Version != 1 {
-			t.Errorf("%s: %+v", name, r)
-		}
+		r := must(f.Decrypt(ctx, administrator, name, old, oaep))
+		expect.Equal(t, fmt.Sprintf("Decrypt with %v: Plaintext", name), string(r.Plaintext), "text")
+		expect.Equal(t, fmt.Sprintf("Decrypt with %v: Version", name), r.Version, 1)
 	}
 	_, err := f.Decrypt(ctx, administrator, "mail.v2", old, oaep)
 	want(t, "another version", refusal.BadCiphertext, err)

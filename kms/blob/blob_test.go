@@ -8,12 +8,14 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"chancery/kms/blob"
+	"chancery/test/kit/expect"
 )
 
 // The vectors were computed from docs/reference/encodings.md with Python's cryptography package. They must never change.
@@ -27,7 +29,7 @@ func TestVectors(t *testing.T) {
 
 	text, err := os.ReadFile("testdata/vectors.json")
 	if err = cmp.Or(err, json.Unmarshal(text, &vectors)); err != nil || len(vectors) == 0 {
-		t.Fatal(err)
+		t.Fatalf("reading the vectors: got %d, %v; want some", len(vectors), err)
 	}
 
 	for _, v := range vectors {
@@ -40,12 +42,20 @@ func TestVectors(t *testing.T) {
 		h := blob.Header{Key: blob.IDOf(v.Name), Version: v.Version, Nonce: [20]byte(v.Nonce)}
 		key := derive(h.Message())
 		sealed, err := blob.Seal(key, h, v.Binding, v.Plaintext)
-		if err != nil || !bytes.Equal(sealed, v.Blob) || h.ID() != v.ID ||
-			!bytes.Equal(derive(blob.NamedMessage(h.Key, "1")), v.KeyNamed1) {
-			t.Errorf("%s: %x, %v", h.ID(), sealed, err)
+		if err != nil {
+			t.Fatalf("Seal for %v: %v", v.Name, err)
 		}
+		if !bytes.Equal(sealed, v.Blob) {
+			t.Errorf("Seal for %v: the blob is %x, want %x", v.Name, sealed, v.Blob)
+		}
+		expect.Equal(t, fmt.Sprintf("Seal for %v: the ID of the key", v.Name), h.ID(), v.ID)
+		if !bytes.Equal(derive(blob.NamedMessage(h.Key, "1")), v.KeyNamed1) {
+			t.Errorf("Seal for %v: the derived key named 1 is %x, want %x",
+				v.Name, derive(blob.NamedMessage(h.Key, "1")), v.KeyNamed1)
+		}
+
 		if got, err := blob.Open(key, v.Blob, v.Binding); err != nil || !bytes.Equal(got, v.Plaintext) {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("Open for %s = %q, %v; want %q", v.Name, got, err, v.Plaintext)
 		}
 
 		for i := range sealed {
@@ -60,7 +70,7 @@ func TestVectors(t *testing.T) {
 		nested = base64.StdEncoding.EncodeToString([]byte(nested))
 		for _, container := range []string{"head" + string(sealed), blob.VaultText(sealed), nested, strings.ToUpper(v.ID) + "\n"} {
 			if got := blob.Find([]byte(container)); !slices.Equal(got, []string{v.ID}) {
-				t.Errorf("found %v in %q", got, container)
+				t.Errorf("found %v in %q, want %s", got, container, v.ID)
 			}
 		}
 	}
@@ -77,7 +87,7 @@ func TestVectorOfATenantKey(t *testing.T) {
 	raw, _ := hex.DecodeString(header)
 	h, _ := blob.Parse(raw)
 	if h.Version != 3 || h.HSMVersion() != 2 || hex.EncodeToString(h.Message()) != message {
-		t.Errorf("%+v gives %x", h, h.Message())
+		t.Errorf("the header %+v has the message %x; want version 3, HSM version 2 and %s", h, h.Message(), message)
 	}
 	if got := hex.EncodeToString(blob.MACMessage(h.Key, h.Version)); got != macKey {
 		t.Errorf("the HMAC key is derived from %s", got)

@@ -22,6 +22,7 @@ import (
 
 	"chancery/internal/refusal"
 	"chancery/kms/cpix"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 )
 
@@ -185,7 +186,7 @@ func TestTheContentIDStaysText(t *testing.T) {
 	equal(t, "contentId", []byte(got.Content), `",URI=</content>&%s映画`)
 	equal(t, "PlayReady", got.Systems[3].Smooth, playReadyObject("4.3.0.0", withCBC, escaped))
 	if !bytes.Contains(got.Systems[4].HLS, []byte(`?content=%22%2CURI%3D%3C%2Fcontent%3E%26%25s%E6%98%A0%E7%94%BB&period=7",`)) {
-		t.Errorf("FairPlay: %s", got.Systems[4].HLS)
+		t.Errorf("FairPlay's HLS data is %s, want the content escaped in its URI", got.Systems[4].HLS)
 	}
 }
 
@@ -205,7 +206,7 @@ func TestOtherSpellingsGiveTheSameAnswer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := fmt.Sprint(decode(t, answer(t, document, "2.0"))); got != want {
-				t.Errorf("got %s", got)
+				t.Errorf("got %s, want %s", got, want)
 			}
 		})
 	}
@@ -230,12 +231,14 @@ func TestPeriods(t *testing.T) {
 		"none":                   {changed(systems, "", rules, "", periods, ""), 0, 0},
 		"zero, which none names": {changed(filters, "", `"7"`, `"0"`), 0, 0},
 	} {
-		r, err := cpix.Read([]byte(c.document), "")
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-		} else if r.Keys[0].Period != c.video || r.Keys[1].Period != c.audio {
-			t.Errorf("%s: the periods are %d and %d", name, r.Keys[0].Period, r.Keys[1].Period)
-		}
+		t.Run(name, func(t *testing.T) {
+			r, err := cpix.Read([]byte(c.document), "")
+			if err != nil {
+				t.Fatalf("Read: %v", err)
+			}
+			expect.Equal(t, "period of the video key", r.Keys[0].Period, c.video)
+			expect.Equal(t, "period of the audio key", r.Keys[1].Period, c.audio)
+		})
 	}
 }
 
@@ -396,7 +399,7 @@ func FuzzRead(f *testing.F) {
 		r, err := cpix.Read(document, map[bool]string{true: "2.0"}[speke])
 		if err != nil {
 			if _, standard := errors.AsType[*cpix.SPEKEError](err); !standard && !refusal.Is(err, refusal.Invalid) {
-				t.Fatal(err)
+				t.Fatalf("Read = %v, want an error of SPEKE or the refusal of invalid input", err)
 			}
 			return
 		}

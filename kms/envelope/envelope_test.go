@@ -3,11 +3,11 @@ package envelope_test
 import (
 	"bytes"
 	"encoding/hex"
-	"errors"
 	"slices"
 	"testing"
 
 	"chancery/kms/envelope"
+	"chancery/test/kit/expect"
 )
 
 var key = make([]byte, 32)
@@ -29,9 +29,8 @@ func open(sealed []byte) ([]byte, error) {
 const head = "chancery-sealed/v1\n{\"key\":\"aw==\"}\n"
 
 func TestFormat(t *testing.T) {
-	if body, _ := bytes.CutPrefix(seal(t, []byte("hi")), []byte(head)); hex.EncodeToString(body) != "41a8ba26d870f474585a07999fa7ded4b4c2" {
-		t.Errorf("%x", body)
-	}
+	body, _ := bytes.CutPrefix(seal(t, []byte("hi")), []byte(head))
+	expect.Equal(t, "what follows the header", hex.EncodeToString(body), "41a8ba26d870f474585a07999fa7ded4b4c2")
 }
 
 func TestChunks(t *testing.T) {
@@ -41,7 +40,7 @@ func TestChunks(t *testing.T) {
 		content := bytes.Repeat([]byte{7}, size)
 		sealed = seal(t, content)
 		if got, err := open(sealed); err != nil || !bytes.Equal(got, content) {
-			t.Errorf("%d bytes: %v", size, err)
+			t.Errorf("opening %d bytes = %v, want the content as it was", size, err)
 		}
 	}
 
@@ -50,9 +49,10 @@ func TestChunks(t *testing.T) {
 		"extended":          slices.Concat(sealed, []byte{0}),
 		"reordered":         slices.Concat([]byte(head), sealed[first:second], sealed[len(head):first], sealed[second:]),
 	} {
-		if _, err := open(changed); !errors.Is(err, envelope.ErrDamaged) {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := open(changed)
+			expect.ErrorIs(t, "open", err, envelope.ErrDamaged)
+		})
 	}
 }
 

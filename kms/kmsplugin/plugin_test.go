@@ -47,7 +47,7 @@ func TestCalls(t *testing.T) {
 		{"Version", frame(""), "12", ""},
 	} {
 		if status, answer := call(c.method, c.body); status != c.status || answer != c.answer {
-			t.Errorf("%s %q: %s %q", c.method, c.body, status, answer)
+			t.Errorf("%s(%q) = status %s, %q; want status %s, %q", c.method, c.body, status, answer, c.status, c.answer)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func FuzzRequest(f *testing.F) {
 	f.Add("\x0a\x01x\x12\x01u")
 	f.Fuzz(func(t *testing.T, message string) {
 		if status, _ := call("Encrypt", frame(message)); status != "0" && status != "3" {
-			t.Errorf("status %q", status)
+			t.Errorf("status %q, want 0 or 3", status)
 		}
 	})
 }
