@@ -11,7 +11,7 @@ import (
 
 // Several nodes that start at once bring one schema up to date once (SQLite is for one node: the others may be
 // refused, without harm); an older program does not touch a newer schema.
-func TestAttack_CFG_06(t *testing.T) {
+func TestAttack_CFG_06_ConcurrentMigrationAndNewerSchema(t *testing.T) {
 	url := database(t)
 	const nodes = 3
 	ends := make(chan error, nodes)

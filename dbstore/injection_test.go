@@ -17,7 +17,7 @@ import (
 )
 
 // WEB-08: what someone sends in place of an ID, a name or a search stays a value: it finds nothing, and changes nothing.
-func TestAttack_WEB_08(t *testing.T) {
+func TestAttack_WEB_08_SQLInjection(t *testing.T) {
 	r := newACMERoom(t)
 	ctx := t.Context()
 	account := r.account()

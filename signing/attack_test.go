@@ -38,7 +38,7 @@ func (h *fixture) foreign(t testing.TB, key string, c x509.Certificate) string {
 }
 
 // SIG-14: a certificate that is not valid signs nothing, and nothing is recorded in the ledger.
-func TestAttack_SIG_14(t *testing.T) {
+func TestAttack_SIG_14_InvalidCertificate(t *testing.T) {
 	h := useFixture(t)
 	o, _, _ := h.order(t, "release", "cms", []byte("release 1"))
 	now := time.Now()
@@ -85,7 +85,7 @@ func TestAttack_SIG_14(t *testing.T) {
 }
 
 // SIG-19: an idempotency key is valid for what it was first used for, and nothing else.
-func TestAttack_SIG_19(t *testing.T) {
+func TestAttack_SIG_19_ReusedIdempotencyKey(t *testing.T) {
 	h := useFixture(t)
 	o, _, _ := h.order(t, "document", "cms", []byte("one"))
 	rand.Read(o.ID[:])
@@ -114,7 +114,7 @@ const approvedFiles = 8
 var runs atomic.Int64
 
 // SIG-20: officers approve bytes. A file that changes afterwards, however little, is another one.
-func TestAttack_SIG_20(t *testing.T) {
+func TestAttack_SIG_20_FileChangedAfterApproval(t *testing.T) {
 	h := useFixture(t)
 	h.policy(t, "document", `{"approval": true}`)
 	seen := approved(int(runs.Add(1)-1) % approvedFiles)

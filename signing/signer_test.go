@@ -128,7 +128,7 @@ func TestSign(t *testing.T) {
 }
 
 // SIG-13: bare digests are signed by keys that were generated for them, if they are as long as their hash.
-func TestAttack_SIG_13(t *testing.T) {
+func TestAttack_SIG_13_BareDigest(t *testing.T) {
 	h := useFixture(t)
 	sum := sha256.Sum256([]byte("client hello"))
 	bare := func(key, hash string, digest []byte) (*signing.Signature, error) {
@@ -164,7 +164,7 @@ func TestAttack_SIG_13(t *testing.T) {
 
 // SIG-18, SIG-19: a request that comes again gets the same signature, even while the first one runs, and another one under
 // its name is refused.
-func TestAttack_SIG_18(t *testing.T) {
+func TestAttack_SIG_18_RepeatedRequest(t *testing.T) {
 	h := useFixture(t)
 	o, _, _ := h.order(t, "document", "cms", []byte("once"))
 	rand.Read(o.ID[:])

@@ -68,7 +68,7 @@ func TestStamp(t *testing.T) {
 }
 
 // SIG-15: what a request may not ask for is refused with the right bit, so that nothing comes to be signed.
-func TestAttack_SIG_15(t *testing.T) {
+func TestAttack_SIG_15_BadTimestampRequest(t *testing.T) {
 	h := useFixture(t)
 	good := must(timestamp.Request{Imprint: timestamp.Imprint{Hash: crypto.SHA256, Digest: make([]byte, 32)}}.Encode())
 	edit := func(at int, b byte) []byte { c := append([]byte(nil), good...); c[at] = b; return c }
@@ -100,7 +100,7 @@ func TestAttack_SIG_15(t *testing.T) {
 }
 
 // SIG-16: with a clock that jumps nothing is stamped, and time never goes back.
-func TestAttack_SIG_16(t *testing.T) {
+func TestAttack_SIG_16_ClockJump(t *testing.T) {
 	h := useFixture(t)
 	sum := sha256.Sum256(nil)
 	stamp := func() (time.Time, error) {

@@ -35,7 +35,7 @@ var fillPath = strings.NewReplacer("/sign/keys/{name}", "/sign/keys/document", "
 
 // WEB-06: who may do what, over every route of the table, is the golden file. With UPDATE_GOLDEN=1 it is rewritten: then read
 // the diff.
-func TestAttack_WEB_06(t *testing.T) {
+func TestAttack_WEB_06_WhoMayUseWhichRoute(t *testing.T) {
 	f := NewFixture(t)
 	who := []struct{ name, token string }{{"anonymous", ""}, {"unknown token", "expired"}, {"admin token", Token}}
 	for _, r := range admin.Roles {
@@ -106,7 +106,7 @@ func difference(want, got string) (out []string) {
 
 // WEB-05: whatever belongs to others is not found, or refused, over every route that has a name in its path; lists leave it
 // out.
-func TestAttack_WEB_05(t *testing.T) {
+func TestAttack_WEB_05_ObjectsOfOthers(t *testing.T) {
 	f := NewFixture(t)
 	others := []string{
 		"role:registration-officer,issuer=other", "role:registration-officer,profile=other",

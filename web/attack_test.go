@@ -15,7 +15,7 @@ import (
 )
 
 // A page of another site, or a form, cannot change anything; GET changes nothing.
-func TestAttack_WEB_02(t *testing.T) {
+func TestAttack_WEB_02_CrossSiteRequest(t *testing.T) {
 	f := NewFixture(t)
 	for name, h := range map[string]map[string]string{
 		"origin null":    {"Origin": "null"},
@@ -58,7 +58,7 @@ func TestAttack_WEB_02(t *testing.T) {
 
 // Members that are not the client's to set are refused, not ignored; nor does a case
 // variant or a second copy of a member get through.
-func TestAttack_WEB_07(t *testing.T) {
+func TestAttack_WEB_07_MassAssignment(t *testing.T) {
 	f := NewFixture(t)
 	for name, body := range map[string]string{
 		"role":          `{"csr": "x", "profile": "tls-server", "role": "admin"}`,
@@ -81,7 +81,7 @@ func TestAttack_WEB_07(t *testing.T) {
 }
 
 // Nothing that a client writes into a header makes it someone else.
-func TestAttack_WEB_10(t *testing.T) {
+func TestAttack_WEB_10_IdentityInHeaders(t *testing.T) {
 	f := NewFixture(t)
 	forged := map[string]string{
 		"X-Forwarded-For": "203.0.113.66", "X-Real-Ip": "203.0.113.66", "Forwarded": "for=203.0.113.66", "X-Forwarded-Host": "evil.example",
@@ -146,7 +146,7 @@ func TestAttack_WEB_10_Tokens(t *testing.T) {
 }
 
 // There is no redirect at all, so none that leads away.
-func TestAttack_WEB_12(t *testing.T) {
+func TestAttack_WEB_12_OpenRedirect(t *testing.T) {
 	f := NewFixture(t)
 	for _, plain := range []bool{false, true} {
 		for _, path := range []string{
@@ -170,7 +170,7 @@ func TestAttack_WEB_12(t *testing.T) {
 	}
 }
 
-func TestAttack_WEB_15(t *testing.T) {
+func TestAttack_WEB_15_HugeOrAmbiguousBody(t *testing.T) {
 	f := NewFixture(t)
 	deep := strings.Repeat("[", 10000) + strings.Repeat("]", 10000)
 	bad := map[string]string{
@@ -227,7 +227,7 @@ func TestAttack_WEB_15(t *testing.T) {
 }
 
 // What is downloaded says what it is and is interpreted as nothing else.
-func TestAttack_WEB_17(t *testing.T) {
+func TestAttack_WEB_17_ContentSniffing(t *testing.T) {
 	f := NewFixture(t, func(c *Parts) { c.Dev = true })
 	for path, want := range map[string]string{
 		"/crl/issuing.crl": "application/pkix-crl", "/ca/issuing.cer": "application/pkix-cert", "/roots.pem": "application/x-pem-file",
@@ -265,7 +265,7 @@ func TestAttack_WEB_17(t *testing.T) {
 }
 
 // Nothing for developers is open, and errors do not say what runs here.
-func TestAttack_WEB_23(t *testing.T) {
+func TestAttack_WEB_23_DebugRoutesAndBanners(t *testing.T) {
 	f := NewFixture(t)
 	for _, plain := range []bool{false, true} {
 		for _, path := range []string{

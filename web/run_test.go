@@ -46,7 +46,7 @@ func TestRunServesBothDoors(t *testing.T) {
 }
 
 // No client gets an old version of TLS, or a cipher suite without AEAD.
-func TestAttack_CFG_04(t *testing.T) {
+func TestAttack_CFG_04_WeakTLS(t *testing.T) {
 	r := run(t)
 	for name, edit := range map[string]func(*tls.Config){
 		"TLS 1.1": func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS10, tls.VersionTLS11 },

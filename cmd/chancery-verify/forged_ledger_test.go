@@ -1296,7 +1296,7 @@ func follow(edit func(p *admin.Proposal)) func(old *made) {
 
 // CFG-09: someone who has the export on a medium that cannot be written, and neither network nor HSM nor database, verifies
 // it.
-func TestAttack_CFG_09(t *testing.T) {
+func TestAttack_CFG_09_OfflineReadOnlyExport(t *testing.T) {
 	program.NeedNamespaces(t, "--net")
 	l := newMade(t, nil)
 	l.root()

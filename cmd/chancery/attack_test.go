@@ -11,7 +11,7 @@ import (
 
 // No command takes a secret as an argument, where everybody on the machine reads it: secrets come from
 // files, credentials and the environment.
-func TestAttack_CFG_03(t *testing.T) {
+func TestAttack_CFG_03_SecretAsArgument(t *testing.T) {
 	names := regexp.MustCompile(`(^|-)(pin|password|passphrase|passwd|secret|token|hmac|credential)$`)
 	n := 0
 	var walk func(c *cobra.Command)

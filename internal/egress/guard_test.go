@@ -91,7 +91,7 @@ func TestGuardMixedAddresses(t *testing.T) {
 // WEB-20: whatever way someone writes it, an address of this host, of its network's own services or of the metadata of a
 // cloud is not reached: not by webhooks, OpenID providers, hosts for CRLs or time-stamping authorities, which all go through
 // the guard.
-func TestAttack_WEB_20(t *testing.T) {
+func TestAttack_WEB_20_RequestsToInternalAddresses(t *testing.T) {
 	s := httptest.NewServer(http.NotFoundHandler())
 	defer s.Close()
 

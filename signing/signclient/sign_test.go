@@ -163,7 +163,7 @@ func TestServerIsChecked(t *testing.T) {
 }
 
 // SIG-20: a file that changes while officers or the server take their time gets no signature, neither in it nor beside it.
-func TestAttack_SIG_20(t *testing.T) {
+func TestAttack_SIG_20_FileChangedWhileWaiting(t *testing.T) {
 	own := softsigner.New(t, "P-256")
 	for _, flags := range [][]string{nil, {"--detached"}} {
 		path := filepath.Join(t.TempDir(), "hello.ps1")

@@ -177,7 +177,7 @@ func TestCeremony(whole *testing.T) {
 
 // A crash between the generation of a root's key and the end of its certificate leaves one key and one root (CFG-07): the
 // same bytes are signed again under the same intent, or the key is used.
-func TestAttack_CFG_07(t *testing.T) {
+func TestAttack_CFG_07_CrashDuringRootCeremony(t *testing.T) {
 	t.Parallel()
 
 	s := site.New(t)

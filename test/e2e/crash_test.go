@@ -266,7 +266,7 @@ func TestCrashDuringGenesis(t *testing.T) {
 }
 
 // At SIGTERM what is in flight is finished, and within ten seconds.
-func TestAttack_CFG_10(t *testing.T) {
+func TestAttack_CFG_10_SIGTERMUnderLoad(t *testing.T) {
 	tier.Alone(t)
 
 	s := site.New(t)

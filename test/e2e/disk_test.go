@@ -54,7 +54,7 @@ SYNC(fdatasync)
 // AUD-14: the disk under the database says EIO at an fsync. The kernel may have dropped
 // the pages, and a second fsync would say "fine": the server ends, gives nothing out,
 // and its next start reads what is really there.
-func TestAttack_AUD_14(t *testing.T) {
+func TestAttack_AUD_14_FailedFsync(t *testing.T) {
 	t.Parallel()
 
 	gcc, err := exec.LookPath("gcc")

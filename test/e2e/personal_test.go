@@ -95,9 +95,9 @@ func holds(s *site.Site, value string) bool {
 	return false
 }
 
-// TestAttack_AUD_18 has persons' values erased from a real server: they are gone from the
+// TestAttack_AUD_18_ErasureOfPersonalValues has persons' values erased from a real server: they are gone from the
 // database, and every proof and check stays as it was.
-func TestAttack_AUD_18(t *testing.T) {
+func TestAttack_AUD_18_ErasureOfPersonalValues(t *testing.T) {
 	t.Parallel()
 	t.Run("sqlite", func(t *testing.T) { erasing(t, site.New(t)) })
 	t.Run("postgres", func(t *testing.T) {
@@ -383,9 +383,9 @@ func twice(b []byte, index uint64) (out []byte) {
 	return out
 }
 
-// TestAttack_AUD_17 looks for secrets in everything that is meant to be read: entries, logs,
+// TestAttack_AUD_17_SecretsInLogsAndExports looks for secrets in everything that is meant to be read: entries, logs,
 // witnesses and exports.
-func TestAttack_AUD_17(whole *testing.T) {
+func TestAttack_AUD_17_SecretsInLogsAndExports(whole *testing.T) {
 	whole.Parallel()
 	t := story.Of(whole)
 	s := site.New(t)

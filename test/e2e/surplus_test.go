@@ -107,7 +107,7 @@ func behind(c *site.Counted, member, key string) {
 
 // AUD-22: a signature that an insider makes straight on the HSM is a surplus over what
 // the ledger records.
-func TestAttack_AUD_22(t *testing.T) {
+func TestAttack_AUD_22_SignatureDirectlyOnHSM(t *testing.T) {
 	t.Parallel()
 	c := site.NewCounted(t, "", func(string) string { return "" })
 	c.Start()

@@ -29,7 +29,7 @@ func inRepository(t *testing.T, env []string, name string, args ...string) (stri
 
 // A dependency with a known vulnerability, one with content that differs from go.sum, and one that is replaced by something
 // local fail the checks that each submission must pass.
-func TestAttack_CFG_13(t *testing.T) {
+func TestAttack_CFG_13_VulnerableOrReplacedDependency(t *testing.T) {
 	out, err := inRepository(t, nil, "go", "mod", "edit", "-json")
 	var mod struct{ Replace []any }
 	if err != nil || json.Unmarshal([]byte(out), &mod) != nil || len(mod.Replace) > 0 {
@@ -124,7 +124,7 @@ func TestFailureOfGovulncheckFailsTheCheck(t *testing.T) {
 
 // The same source gives the same program in any folder, and the program itself lists all modules in it with their sums (go
 // version -m).
-func TestAttack_CFG_14(t *testing.T) {
+func TestAttack_CFG_14_ReproducibleBuild(t *testing.T) {
 	files, err := inRepository(t, nil, "git", "ls-files", "-co", "--exclude-standard")
 	if err != nil {
 		t.Skipf("no git checkout: %s", files)

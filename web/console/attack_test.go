@@ -92,7 +92,7 @@ func poisonedPaths(f *Fixture, s string) []string {
 }
 
 // Whatever appears in a name, label, reason or error text, it stays text.
-func TestAttack_WEB_01(t *testing.T) {
+func TestAttack_WEB_01_CrossSiteScripting(t *testing.T) {
 	tier.WithoutRace(t)
 
 	clean := map[string][]string{}
@@ -139,7 +139,7 @@ func TestAttack_WEB_01(t *testing.T) {
 }
 
 // Only a POST of this session's own pages changes anything.
-func TestAttack_WEB_02(t *testing.T) {
+func TestAttack_WEB_02_CrossSiteRequest(t *testing.T) {
 	f := Filled(t)
 	v, other := f.SignedIn(t), f.SignedIn(t)
 	c := f.CA.Certs[0]
@@ -206,7 +206,7 @@ func TestAttack_WEB_02(t *testing.T) {
 
 // A session begins at sign-in with a new id and ends permanently: even when its officer leaves the roster, or changes there,
 // and at step-up, where the old id is invalid at once.
-func TestAttack_WEB_03(t *testing.T) {
+func TestAttack_WEB_03_SessionFixation(t *testing.T) {
 	f := Filled(t)
 	ada := Passkeys()["ada"]
 	v := f.NewVisitor()
@@ -367,7 +367,7 @@ func TestSessionTimes(t *testing.T) {
 }
 
 // Fields that a form does not have are refused, not ignored; so are duplicates.
-func TestAttack_WEB_07(t *testing.T) {
+func TestAttack_WEB_07_UnknownAndDuplicateFields(t *testing.T) {
 	f := Filled(t)
 	v := f.SignedIn(t)
 	c := f.CA.Certs[0]
@@ -395,7 +395,7 @@ func TestAttack_WEB_07(t *testing.T) {
 }
 
 // Every redirect leads to a page of the console.
-func TestAttack_WEB_12(t *testing.T) {
+func TestAttack_WEB_12_OpenRedirect(t *testing.T) {
 	f := Filled(t)
 	v := f.SignedIn(t)
 	ours := regexp.MustCompile(`^/console/[a-z0-9/?=%&-]*$`)
@@ -438,7 +438,7 @@ func TestAttack_WEB_12(t *testing.T) {
 }
 
 // Every answer says what it is and may do nothing else.
-func TestAttack_WEB_17(t *testing.T) {
+func TestAttack_WEB_17_ContentSniffing(t *testing.T) {
 	f := Filled(t)
 	v := f.SignedIn(t)
 	c := "/console/certificates/" + f.CA.Certs[0].Serial
@@ -490,7 +490,7 @@ func TestAttack_WEB_17(t *testing.T) {
 }
 
 // No page can be framed, and the form revokes what its page showed or nothing.
-func TestAttack_WEB_18(t *testing.T) {
+func TestAttack_WEB_18_FramingAndSwappedForms(t *testing.T) {
 	tier.WithoutRace(t)
 
 	f := Filled(t)
@@ -529,7 +529,7 @@ func TestAttack_WEB_18(t *testing.T) {
 }
 
 // Names that look like others, turn the line around or never end are shown for what they are.
-func TestAttack_WEB_19(t *testing.T) {
+func TestAttack_WEB_19_DeceptiveNames(t *testing.T) {
 	tier.WithoutRace(t)
 
 	for in, want := range map[string]string{

@@ -16,7 +16,7 @@ import (
 
 // WEB-05, WEB-06: every route of the table, with every kind of person: someone who has the permission gets in, nobody else
 // does, and a refusal says which role would do.
-func TestAttack_WEB_06(t *testing.T) {
+func TestAttack_WEB_06_WhoMayOpenWhichPage(t *testing.T) {
 	tier.WithoutRace(t)
 	tier.Slow(t)
 
@@ -73,7 +73,7 @@ func TestAttack_WEB_06(t *testing.T) {
 }
 
 // Someone who has a role for one issuer sees and revokes the certificates of that one alone.
-func TestAttack_WEB_05(t *testing.T) {
+func TestAttack_WEB_05_CertificatesOfAnotherIssuer(t *testing.T) {
 	f := Busy(t)
 	mine, others := f.CA.Certs[1], f.CA.Certs[2]
 	others.Issuer = "external"

@@ -179,7 +179,7 @@ func TestRevokeAlone(t *testing.T) {
 }
 
 // A configuration with a mistake is refused with its position; a secret that others can read is not a secret.
-func TestAttack_CFG_01(t *testing.T) {
+func TestAttack_CFG_01_BadConfigurationOrOpenSecret(t *testing.T) {
 	dir := t.TempDir()
 	put := func(name string, b []byte, mode os.FileMode) string {
 		t.Helper()

@@ -124,7 +124,7 @@ func TestMetricsAreConsistent(t *testing.T) {
 
 // WEB-22: outsiders cannot create series: labels are names of the configuration and words of the program. All that is counted
 // is turned into metrics when someone asks, so that no request can add one.
-func TestAttack_WEB_22(t *testing.T) {
+func TestAttack_WEB_22_OutsidersCreateSeries(t *testing.T) {
 	r := prometheus.NewPedanticRegistry()
 	r.MustRegister(hsmMetrics{sampleStats}, ledgerMetrics{func() verify.Sweep {
 		return verify.Sweep{Alarms: []verify.Alarm{{Promise: "<img src=x>"}, {Promise: "/path/of/a/request"}}}

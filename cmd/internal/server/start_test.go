@@ -21,7 +21,7 @@ import (
 )
 
 // The server does not start with a clock that the ledger shows to be wrong, unless someone says that it is right.
-func TestAttack_CFG_11(t *testing.T) {
+func TestAttack_CFG_11_WrongClockAtStart(t *testing.T) {
 	last := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
 	for _, x := range []struct {
 		now, newest time.Time

@@ -32,7 +32,7 @@ func TestAttack_HSM_LooksAtOnce(t *testing.T) {
 }
 
 // An invalid configuration that is reread while the server runs changes nothing.
-func TestAttack_CFG_05(t *testing.T) {
+func TestAttack_CFG_05_InvalidReload(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "chancery.yaml")
 	write := func(text string) {
 		t.Helper()

@@ -15,7 +15,7 @@ import (
 
 // Programs that other readers would see in two ways are refused; what is outside the digest is
 // exactly checksum, directory entry and certificate table.
-func TestAttack_SIG_06(t *testing.T) {
+func TestAttack_SIG_06_AmbiguousProgram(t *testing.T) {
 	s := softsigner.New(t, "P-256")
 	plain := program{}.build()
 	for name, change := range map[string]func(b []byte) []byte{
@@ -90,7 +90,7 @@ func TestAttack_SIG_06(t *testing.T) {
 }
 
 // Directories of packages and sizes in cabinets that lie are refused, without a loop.
-func TestAttack_SIG_08(t *testing.T) {
+func TestAttack_SIG_08_MalformedInstallerOrCabinet(t *testing.T) {
 	msi, cab := read(t, "testdata/hello.msi"), read(t, "testdata/hello.cab")
 	directory := 512 * (int(le.Uint32(msi[48:])) + 1)
 	fat := 512 * (int(le.Uint32(msi[76:])) + 1)
@@ -121,7 +121,7 @@ func TestAttack_SIG_08(t *testing.T) {
 }
 
 // A signature block that is not the end of a script, or a text that has two readings, is refused.
-func TestAttack_SIG_21(t *testing.T) {
+func TestAttack_SIG_21_AmbiguousScript(t *testing.T) {
 	s := softsigner.New(t, "P-256")
 	script := "Write-Output 'hello'\r\n"
 	good := string(read(t, signed(t, s, sample{"a.ps1", authenticode.PowerShell, []byte(script)}, artefact.Options{}, false)))

@@ -50,7 +50,7 @@ func write(t testing.TB, b []byte) string {
 }
 
 // Archives in which two readers find different files, or too much, are neither signed nor valid.
-func TestAttack_SIG_09(t *testing.T) {
+func TestAttack_SIG_09_AmbiguousArchive(t *testing.T) {
 	good := pack(t, "META-INF/MANIFEST.MF", "Manifest-Version: 1.0\r\n\r\n", "a.txt", "a", "b.txt", "b")
 	directory := bytes.Index(good, []byte("PK\x01\x02"))
 	second := directory + 46 + len("META-INF/MANIFEST.MF") // the record of a.txt

@@ -29,7 +29,7 @@ func annotated(signed []byte, more string) string {
 }
 
 // Visible changes after a signature are not covered by it, and are reported.
-func TestAttack_SIG_01(t *testing.T) {
+func TestAttack_SIG_01_ChangeAfterSignature(t *testing.T) {
 	s := softsigner.New(t, "P-256")
 	form := "<</FT /Tx /Subtype /Widget /Rect [0 0 90 9] /T (amount) %s>>"
 	signed := sign(t, s, document(with(map[int]string{
@@ -106,7 +106,7 @@ func TestAttack_SIG_01(t *testing.T) {
 }
 
 // Only one /ByteRange is right: all but the bytes of /Contents.
-func TestAttack_SIG_02(t *testing.T) {
+func TestAttack_SIG_02_WrongByteRange(t *testing.T) {
 	signed := sign(t, softsigner.New(t, "P-256"), document(base()))
 	var a, b, c, d int
 	at := bytes.Index(signed, []byte("/ByteRange ")) + len("/ByteRange ")
@@ -152,7 +152,7 @@ func TestAttack_SIG_02(t *testing.T) {
 }
 
 // Files built to exhaust or confuse readers are refused at once.
-func TestAttack_SIG_03(t *testing.T) {
+func TestAttack_SIG_03_PDFThatExhaustsReaders(t *testing.T) {
 	tier.Real(t)
 
 	var bomb bytes.Buffer
@@ -211,7 +211,7 @@ func TestAttack_SIG_03(t *testing.T) {
 }
 
 // What the author certified stays as it was allowed.
-func TestAttack_SIG_04(t *testing.T) {
+func TestAttack_SIG_04_ChangeOfCertifiedDocument(t *testing.T) {
 	s := softsigner.New(t, "P-256")
 	for p, test := range map[string]struct{ sign, draw, annotate bool }{
 		"1": {false, false, false},
@@ -254,7 +254,7 @@ func TestAttack_SIG_04(t *testing.T) {
 }
 
 // Documents that act, or fetch what they show, are listed and refused where that is wanted.
-func TestAttack_SIG_05(t *testing.T) {
+func TestAttack_SIG_05_ActiveContent(t *testing.T) {
 	for want, objects := range map[string]map[int]string{
 		"JavaScript (object 20)":                    {20: "<</S /JavaScript /JS (app.alert\\(1\\))>>"},
 		"OpenAction (object 1)":                     {1: "<</Pages 2 0 R /OpenAction <</S /URI /URI (https://example.com)>>>>"},

@@ -90,7 +90,7 @@ func TestXMLBesideFile(t *testing.T) {
 }
 
 // XML that could be read in two ways is neither signed nor trusted, and nothing is fetched for it.
-func TestAttack_SIG_11(t *testing.T) {
+func TestAttack_SIG_11_AmbiguousXML(t *testing.T) {
 	s := signers()["P-256"]
 	secret := write(t, "secret", []byte("secret"))
 	for name, document := range map[string]string{

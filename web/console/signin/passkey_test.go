@@ -16,7 +16,7 @@ var requestID = regexp.MustCompile(`[0-9a-f-]{36}`)
 
 // WEB-09: all rejected passkeys get the same answer, whether known or not and whatever is wrong. A challenge is accepted
 // once, for its purpose, in its time, and from our pages.
-func TestAttack_WEB_09(t *testing.T) {
+func TestAttack_WEB_09_RejectedAndReplayedPasskeys(t *testing.T) {
 	f := NewFixture(t)
 	ada, unknown := Passkeys()["ada"], NewAuthenticator("ada")
 	v := f.NewVisitor()

@@ -50,7 +50,7 @@ func TestSignFile(t *testing.T) {
 }
 
 // SIG-22: a name is not a path, and is in no header.
-func TestAttack_SIG_22(t *testing.T) {
+func TestAttack_SIG_22_PathInFileName(t *testing.T) {
 	f := NewFixture(t)
 	w := f.Do(Call{
 		Method: "POST", Path: "/api/v1/sign/file?name=..%2F..%2Fetc%2Fcron.d%2Fx%0d%0aSet-Cookie:a", Body: "text", Header: Octets,
@@ -62,7 +62,7 @@ func TestAttack_SIG_22(t *testing.T) {
 }
 
 // SIG-18, SIG-23: an upload that is cut off, or finds no room, signs nothing and leaves nothing behind.
-func TestAttack_SIG_23(t *testing.T) {
+func TestAttack_SIG_23_InterruptedUpload(t *testing.T) {
 	f := NewFixture(t)
 	ends := []func(){holdUpload(f, "/api/v1/sign/file"), holdUpload(f, "/api/v1/sign/file")}
 	again := Call{Method: "POST", Path: "/api/v1/sign/file", Body: "text", Header: Octets}
