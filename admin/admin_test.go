@@ -14,6 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 func TestGenesisOnlyWhileEmpty(t *testing.T) {
@@ -47,9 +48,7 @@ func TestSpendOnce(t *testing.T) {
 	}
 
 	for name, bad := range map[string]*admin.Grant{"nil": nil, "zero": {}, "other act": g} {
-		if err := bad.Spend(admin.AddMemberAct("m9", "0001", "")); !errors.Is(err, admin.ErrNotGranted) {
-			t.Errorf("%s: %v", name, err)
-		}
+		expect.ErrorIs(t, "Spend with the grant "+name, bad.Spend(admin.AddMemberAct("m9", "0001", "")), admin.ErrNotGranted)
 	}
 }
 
@@ -78,18 +77,15 @@ func TestResumeGenesis(t *testing.T) {
 	if again.Hash() != g.Hash() || g.Hash() == ([32]byte{}) {
 		t.Error("the resumed grant has another name")
 	}
-	if again.Spend(acts[0]) == nil {
-		t.Error("what is done was granted again")
-	}
+	expect.ErrorIs(t, "Spend of an act that is done", again.Spend(acts[0]), admin.ErrNotGranted)
 
 	if err := again.Spend(acts[1]); err != nil {
 		t.Error(err)
 	}
 
 	leaf.Kind = audit.KindEvent
-	if _, err := admin.ResumeGenesis(leaf, nil); err == nil {
-		t.Error("an event made a grant")
-	}
+	_, err = admin.ResumeGenesis(leaf, nil)
+	expect.Error(t, "ResumeGenesis from an event", err, "is not a genesis")
 }
 
 func TestOfficerFile(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"math/big"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,6 +23,7 @@ import (
 	"chancery/dbstore/tables"
 	"chancery/internal/refusal"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 )
 
@@ -209,38 +209,45 @@ func TestApprove(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()
 	a := r.propose("k1")
-	if a.State != admin.Pending || a.Asked.Requester != admin.AdminToken ||
-		!slices.Equal(a.Asked.Acts, []string{"generate-key k1 code P-256"}) || a.Leaf == 0 {
-		t.Fatalf("%+v", a)
+	if a.State != admin.Pending {
+		t.Fatalf("a new request is %v, want %v", a.State, admin.Pending)
 	}
-	if a.Asked.Expires.Sub(a.Asked.NotBefore) != admin.DefaultLifetime {
-		t.Errorf("it lives %s", a.Asked.Expires.Sub(a.Asked.NotBefore))
+	expect.Equal(t, "the requester", a.Asked.Requester, admin.AdminToken)
+	expect.Equal(t, "the acts", a.Asked.Acts, []string{"generate-key k1 code P-256"})
+	expect.Equal(t, "the lifetime", a.Asked.Expires.Sub(a.Asked.NotBefore), admin.DefaultLifetime)
+	if a.Leaf == 0 {
+		t.Error("the request names entry 0, want an entry of its own")
 	}
 
 	if err := r.approve(0, a.ID, a.Proposal); err != nil {
 		t.Fatal(err)
 	}
 	if s := r.wait(a.ID, admin.Pending); len(s.Votes) != 1 || r.ran.Load() != 0 {
-		t.Fatalf("after one vote: %+v", s)
+		t.Fatalf("after one vote: %d votes and %d executions, want 1 and 0", len(s.Votes), r.ran.Load())
 	}
 	if err := r.approve(2, a.ID, a.Proposal); err != nil {
 		t.Fatal(err)
 	}
 
 	s := r.wait(a.ID, admin.Done)
-	if string(s.Result) != `{"key":"made"}` || s.Grant == ([32]byte{}) || r.spends.Load() != 1 || s.EndLeaf <= s.GrantLeaf {
-		t.Errorf("%+v", s)
+	expect.Equal(t, "the result", string(s.Result), `{"key":"made"}`)
+	expect.Equal(t, "how often the grant was spent", r.spends.Load(), 1)
+	if s.Grant == ([32]byte{}) {
+		t.Error("the request that is done names no grant")
+	}
+	if s.EndLeaf <= s.GrantLeaf {
+		t.Errorf("the result is entry %d, want it after the grant in entry %d", s.EndLeaf, s.GrantLeaf)
 	}
 	if g, e := r.leaves(audit.OpGrant), r.leaves(audit.OpGrantResult); g != 1 || e != 1 {
-		t.Errorf("%d grants, %d results", g, e)
+		t.Errorf("the ledger has %d grants and %d results, want one of each", g, e)
 	}
 
 	// A spent proposal has no further effect, even after a late vote.
 	if err := r.approve(1, a.ID, a.Proposal); !refused(err, refusal.Closed, "done") {
-		t.Error(err)
+		t.Errorf("a late vote: got %v, want the refusal that the request is done", err)
 	}
-	if l, err := r.board.List(t.Context(), admin.Done); err != nil || len(l) != 1 || l[0].ID != a.ID || len(l[0].Votes) != 2 {
-		t.Errorf("list: %v %v", l, err)
+	if l := must(r.board.List(t.Context(), admin.Done)); len(l) != 1 || l[0].ID != a.ID || len(l[0].Votes) != 2 {
+		t.Errorf("List(Done) = %v, want only request %s, with 2 votes", l, a.ID)
 	}
 	r.verify()
 }
@@ -414,9 +421,7 @@ func TestHSM11Quorum(t *testing.T) {
 			_, err := admin.NewBoard(admin.Config{
 				Ledger: r.ledger, Storage: r.db.People(), Rosters: lowered, Actions: map[string]admin.Action{"x": {}},
 			})
-			if err == nil {
-				t.Error("a board with a quorum of one")
-			}
+			expect.Error(t, "NewBoard with a quorum of one", err, "a quorum of 1 of")
 			if err := vote(r, a.ID, "ada", 0, a.Proposal); !errors.Is(err, audit.ErrTampered) {
 				t.Errorf("a vote with a lowered quorum: %v", err)
 			}
@@ -451,7 +456,7 @@ func TestHSM11Quorum(t *testing.T) {
 			r.run()
 			a := r.propose("k1")
 			if err := r.approve(0, a.ID, a.Proposal); err != nil { // M-1
-				t.Fatal(err)
+				t.Fatalf("the first vote: %v", err)
 			}
 
 			if err := c.attack(r, a); !refused(err, c.code, c.says) {
@@ -533,12 +538,12 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := r.approve(0, a.ID, a.Proposal); !refused(err, refusal.VoteRefused, "is the requester") {
-		t.Error(err)
+		t.Errorf("the requester approves: got %v, want the refusal that ada is the requester", err)
 	}
 
 	_, err = r.board.Vote(t.Context(), a.ID, admin.Ballot{Officer: "ada", Decision: admin.Approve, Signature: good.Signature})
 	if !refused(err, refusal.VoteRefused, "is the requester") {
-		t.Error(err)
+		t.Errorf("the request's signature as a vote: got %v, want the refusal that ada is the requester", err)
 	}
 	if _, err := r.board.Propose(t.Context(), good); !refused(err, refusal.Closed, "already submitted") {
 		t.Errorf("the same request again: %v", err)
@@ -570,9 +575,10 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 		"refused parameters": {admin.Ask{Action: testAction, Parameters: []byte("{}")}, "name is missing"},
 		"for a month":        {admin.Ask{Action: testAction, Parameters: []byte(`{"name":"k"}`), Lifetime: 31 * 24 * time.Hour}, "at most"},
 	} {
-		if _, err := r.board.Propose(t.Context(), c.ask); err == nil || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v; want %q", name, err, c.says)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := r.board.Propose(t.Context(), c.ask)
+			expect.Error(t, "Propose", err, c.says)
+		})
 	}
 
 	for i := 1; i < 3; i++ {
@@ -588,7 +594,7 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 	two := newRoom(t, 2, "ada", "bob")
 	r = two
 	if _, err := r.board.Propose(t.Context(), ask(0, same)); !refused(err, refusal.VoteRefused, "not possible") {
-		t.Error(err)
+		t.Errorf("one of two officers asks: got %v, want the refusal that a quorum is not possible", err)
 	}
 }
 
@@ -644,7 +650,7 @@ func TestHSM12Crash(t *testing.T) {
 	a, b, c := r.propose("k1"), r.propose("k2"), r.propose("k3")
 	for i := range 2 {
 		if err := r.approve(i, a.ID, a.Proposal); err != nil { // granted, but Run never ran
-			t.Fatal(err)
+			t.Fatalf("vote %d: %v", i, err)
 		}
 	}
 
@@ -658,17 +664,17 @@ func TestHSM12Crash(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := r.approve(1, b.ID, b.Proposal); err != nil { // before Run, in this process
-		t.Fatal(err)
+		t.Fatalf("the second vote after the restart: %v", err)
 	}
 
 	stop := r.run()
 	if s := r.wait(a.ID, admin.Failed); !strings.Contains(s.Reason, "interrupted") {
-		t.Errorf("%+v", s)
+		t.Errorf("the request from before the restart failed with %q, want that it was interrupted", s.Reason)
 	}
 
 	r.wait(b.ID, admin.Done)
 	if r.ran.Load() != 1 {
-		t.Errorf("executed %d times", r.ran.Load())
+		t.Errorf("executed %d times, want once", r.ran.Load())
 	}
 
 	// An executor that fails.
@@ -680,7 +686,7 @@ func TestHSM12Crash(t *testing.T) {
 	}
 
 	if s := r.wait(c.ID, admin.Failed); !strings.Contains(s.Reason, "unplugged") || s.Result != nil {
-		t.Errorf("%+v", s)
+		t.Errorf("the request failed with %q and the result %q, want the executor's error and no result", s.Reason, s.Result)
 	}
 	stop()
 
@@ -812,7 +818,7 @@ func TestOneRequesterCannotFillTheBoard(t *testing.T) {
 	}
 
 	if err := ask("machine:build", 100); made == 0 || made > 20 || !refused(err, refusal.Closed, "machine:build") {
-		t.Errorf("%d proposals, then %v", made, err)
+		t.Errorf("%d proposals, then %v; want 1 to 20, then a refusal that names the requester", made, err)
 	}
 	if err := ask("", 101); err != nil {
 		t.Errorf("others: %v", err)

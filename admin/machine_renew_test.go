@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 const aDay = 24 * time.Hour
@@ -52,17 +53,22 @@ func TestRenewalOfMachines(t *testing.T) {
 
 	until := m.Now().Add(365 * aDay)
 	p := admin.RenewMachinesParameters{Machines: []admin.RenewedMachine{shop.Renewed(), gone.Renewed()}, Until: until}
-	for what, change := range map[string]func(*admin.RenewMachinesParameters){
-		"other roles than it has": func(p *admin.RenewMachinesParameters) { p.Machines[0].Roles = []string{"auditor"} },
-		"another name":            func(p *admin.RenewMachinesParameters) { p.Machines[0].Name = "harmless" },
-		"two years":               func(p *admin.RenewMachinesParameters) { p.Until = until.Add(365 * aDay) },
-		"an earlier end":          func(p *admin.RenewMachinesParameters) { p.Until = m.Now().Add(aDay) },
+	for what, c := range map[string]struct {
+		change func(*admin.RenewMachinesParameters)
+		reason string
+	}{
+		"other roles than it has": {
+			func(p *admin.RenewMachinesParameters) { p.Machines[0].Roles = []string{"auditor"} }, "no service account with this id",
+		},
+		"another name":   {func(p *admin.RenewMachinesParameters) { p.Machines[0].Name = "harmless" }, "no service account with this id"},
+		"two years":      {func(p *admin.RenewMachinesParameters) { p.Until = until.Add(365 * aDay) }, "access must last"},
+		"an earlier end": {func(p *admin.RenewMachinesParameters) { p.Until = m.Now().Add(aDay) }, "already has access until"},
 	} {
-		wrong := admin.RenewMachinesParameters{Machines: slices.Clone(p.Machines), Until: until}
-		change(&wrong)
-		if m.MayRenew(ctx, wrong) == nil {
-			t.Errorf("%s: accepted", what)
-		}
+		t.Run(what, func(t *testing.T) {
+			wrong := admin.RenewMachinesParameters{Machines: slices.Clone(p.Machines), Until: until}
+			c.change(&wrong)
+			expect.Error(t, "MayRenew", m.MayRenew(ctx, wrong), c.reason)
+		})
 	}
 	if _, err := m.Renew(ctx, nil, p); m.MayRenew(ctx, p) != nil || !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("without officers: %v", err)
@@ -79,9 +85,12 @@ func TestRenewalOfMachines(t *testing.T) {
 		t.Errorf("due after their end: %s", got)
 	}
 	for name, token := range tokens {
-		if _, err := m.ByToken(ctx, token); (err == nil) != (name == "shop") {
-			t.Errorf("%s: %v", name, err)
+		want := admin.ErrUnknownMachine
+		if name == "shop" {
+			want = nil
 		}
+		_, err := m.ByToken(ctx, token)
+		expect.ErrorIs(t, "ByToken of "+name, err, want)
 	}
 }
 

@@ -39,8 +39,12 @@ func (s *shop) wait(d time.Duration) { s.now.Add(int64(d / time.Second)) }
 func (s *shop) works(when string, tokens ...string) {
 	s.t.Helper()
 	for _, token := range tokens {
-		if p, err := s.m.ByToken(s.t.Context(), token); err != nil || p.Requester() != "machine:shop/officer:dan" {
-			s.t.Fatalf("%s: %s, %v", when, p.Requester(), err)
+		p, err := s.m.ByToken(s.t.Context(), token)
+		if err != nil {
+			s.t.Fatalf("%s: ByToken: %v", when, err)
+		}
+		if got, want := p.Requester(), "machine:shop/officer:dan"; got != want {
+			s.t.Fatalf("%s: the token is that of %s, want %s", when, got, want)
 		}
 	}
 }

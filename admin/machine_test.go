@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 )
 
 // machines is where machines of a room get access. Its officers are ada and bob by their
@@ -72,21 +73,26 @@ func TestMachine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(token) != len("chy_")+16+1+64 || !strings.HasPrefix(token, "chy_"+one.ID+"_") || one.Owner != "officer:dan" ||
-		one.Expires.Sub(one.Created) != time.Hour {
-		t.Errorf("%s %+v", token, one)
+	if prefix := "chy_" + one.ID + "_"; len(token) != len("chy_")+16+1+64 || !strings.HasPrefix(token, prefix) {
+		t.Errorf("the token is %s, want %s and 64 characters, with an ID of 16", token, prefix)
 	}
+	expect.Equal(t, "the owner", one.Owner, "officer:dan")
+	expect.Equal(t, "the lifetime", one.Expires.Sub(one.Created), time.Hour)
 
 	p, err := m.ByToken(ctx, token)
-	if err != nil || p.Kind != admin.ByMachine || p.Requester() != "machine:build.ci-1/officer:dan" || !slices.Equal(p.Assignments, only) {
-		t.Fatalf("%+v %v", p, err)
+	if err != nil {
+		t.Fatalf("ByToken: %v", err)
 	}
+	expect.Equal(t, "the kind of principal", p.Kind, admin.ByMachine)
+	expect.Equal(t, "the requester", p.Requester(), "machine:build.ci-1/officer:dan")
+	expect.Equal(t, "the roles", p.Assignments, only)
 
 	// Of the secret, only its digest is kept.
 	kept := must(r.db.ServiceAccounts().Machine(ctx, one.ID))
-	if _, secret, _ := strings.Cut(strings.TrimPrefix(token, "chy_"), "_"); kept.Secret != sha256.Sum256([]byte(secret)) ||
-		strings.Contains(fmt.Sprintf("%+v", kept), secret) {
-		t.Errorf("%+v", kept)
+	_, secret, _ := strings.Cut(strings.TrimPrefix(token, "chy_"), "_")
+	expect.Equal(t, "the stored digest of the secret", kept.Secret, sha256.Sum256([]byte(secret)))
+	if strings.Contains(fmt.Sprintf("%+v", kept), secret) {
+		t.Errorf("the stored machine contains its secret: %+v", kept)
 	}
 
 	// A use is noted at most once a minute.
@@ -199,9 +205,7 @@ func TestMachineCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p, err := m.ByCertificate(ctx, issuer, spki); err != nil || p.Name != "robot" {
-		t.Errorf("%+v %v", p, err)
-	}
+	expect.Equal(t, "the name that ByCertificate finds", must(m.ByCertificate(ctx, issuer, spki)).Name, "robot")
 
 	tok, _, err := m.NewToken(ctx, officer("dan", adm), "token", role(admin.Auditor), time.Hour)
 	if err != nil {
@@ -356,9 +360,12 @@ func TestAttack_WEB_06_MachineOfWhoLeft(t *testing.T) {
 			t.Errorf("ATTACK WORKED: its owner %s: it has %v, %v", step.name, has, err)
 		}
 
-		if _, err := m.ByCertificate(ctx, [32]byte{1}, [32]byte{2}); (err == nil) != step.certIn {
-			t.Errorf("ATTACK WORKED: its owner %s: the certificate: %v", step.name, err)
+		want := admin.ErrUnknownMachine
+		if step.certIn {
+			want = nil
 		}
+		_, err = m.ByCertificate(ctx, [32]byte{1}, [32]byte{2})
+		expect.ErrorIs(t, "ByCertificate, "+step.name, err, want)
 	}
 }
 
@@ -463,7 +470,7 @@ func TestMachinesAtOnce(t *testing.T) {
 			case err == nil:
 				made++
 			case !refused(err, refusal.Closed, "revoke that first"):
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("the same %s at once: got %v, want success or the refusal to revoke the other first", name, err)
 			}
 		}
 
@@ -493,12 +500,15 @@ func TestRestoredMachineLearnsItsSecret(t *testing.T) {
 		return err
 	}
 	for _, wrong := range []string{strings.Repeat("3", 64), fmt.Sprintf("%x", one.Verifier)} {
-		if _, err := m.ByToken(ctx, "chy_"+id+"_"+wrong); !errors.Is(err, admin.ErrUnknownMachine) || byMAC() == nil {
-			t.Fatalf("%s: %v", wrong, err)
-		}
+		_, err := m.ByToken(ctx, "chy_"+id+"_"+wrong)
+		expect.ErrorIs(t, "ByToken with the secret "+wrong, err, admin.ErrUnknownMachine)
+		expect.ErrorIs(t, "ByMACKey after the secret "+wrong, byMAC(), admin.ErrUnknownMachine)
 	}
 
-	if _, err := m.ByToken(ctx, token); err != nil || byMAC() != nil {
-		t.Errorf("%v, %v", err, byMAC())
+	if _, err := m.ByToken(ctx, token); err != nil {
+		t.Fatalf("ByToken with the right secret: %v", err)
+	}
+	if err := byMAC(); err != nil {
+		t.Errorf("ByMACKey once the secret is known: %v", err)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
+	"fmt"
 	"os"
 	"reflect"
 	"slices"
@@ -15,6 +15,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 // vectors is what testdata/make_vectors.py wrote, which knows nothing of this code.
@@ -69,48 +70,50 @@ func TestVectors(t *testing.T) {
 	for _, p := range all.Policies {
 		r := admin.Roster{Officers: make([]admin.Officer, p.Officers), Quorum: p.Quorum}
 		if got := r.PolicyDigest(); hex.EncodeToString(got[:]) != p.Digest {
-			t.Errorf("policy %d of %d: %x", p.Quorum, p.Officers, got)
+			t.Errorf("policy %d of %d: digest %x, want %s", p.Quorum, p.Officers, got, p.Digest)
 		}
 	}
 
 	for _, p := range all.Parameters {
-		c, err := admin.CanonicalParameters([]byte(p.Given))
-		if got := admin.ParametersDigest(c); err != nil || string(c) != p.Canonical || hex.EncodeToString(got[:]) != p.Digest {
-			t.Errorf("parameters %s: %s %x %v", p.Given, c, got, err)
-		}
+		c := must(admin.CanonicalParameters([]byte(p.Given)))
+		digest := admin.ParametersDigest(c)
+		expect.Equal(t, "the canonical form of "+p.Given, string(c), p.Canonical)
+		expect.Equal(t, "the digest of "+p.Given, hex.EncodeToString(digest[:]), p.Digest)
 	}
 
 	for _, v := range all.Proposals {
-		b, err := v.proposal().Encode()
-		if err != nil || hex.EncodeToString(b) != v.Proposal {
-			t.Errorf("%s: %x %v", v.Name, b, err)
-			continue
-		}
-
-		back, err := admin.DecodeProposal(b)
-		if err != nil || !reflect.DeepEqual(back, v.proposal()) {
-			t.Errorf("%s: decoded as %+v %v", v.Name, back, err)
-		}
-
-		h := admin.ProposalHash(b)
-		if hex.EncodeToString(h[:]) != v.Hash || admin.ProposalID(h) != v.ID {
-			t.Errorf("%s: hash %x", v.Name, h)
-		}
-
-		for d := range v.Approvals {
-			digest := admin.ApprovalDigest(admin.Decision(d), b)
-			if hex.EncodeToString(digest[:]) != v.Approvals[d] || string(admin.VoteText(admin.Decision(d), b)) != v.Texts[d] {
-				t.Errorf("%s: decision %d: %x", v.Name, d, digest)
+		t.Run(v.Name, func(t *testing.T) {
+			b, err := v.proposal().Encode()
+			if err != nil {
+				t.Fatalf("Encode: %v", err)
 			}
-		}
+			expect.Equal(t, "the encoding", hex.EncodeToString(b), v.Proposal)
 
-		var votes []uint64
-		for _, s := range v.Votes {
-			votes = append(votes, must(strconv.ParseUint(s, 10, 64)))
-		}
-		if g := admin.GrantHash(h, votes); hex.EncodeToString(g[:]) != v.Grant {
-			t.Errorf("%s: grant %x", v.Name, g)
-		}
+			back, err := admin.DecodeProposal(b)
+			if err != nil {
+				t.Fatalf("DecodeProposal: %v", err)
+			}
+			if !reflect.DeepEqual(back, v.proposal()) {
+				t.Errorf("DecodeProposal = %+v, want %+v", back, v.proposal())
+			}
+
+			h := admin.ProposalHash(b)
+			expect.Equal(t, "the hash", hex.EncodeToString(h[:]), v.Hash)
+			expect.Equal(t, "the ID", admin.ProposalID(h), v.ID)
+
+			for d := range v.Approvals {
+				digest := admin.ApprovalDigest(admin.Decision(d), b)
+				expect.Equal(t, fmt.Sprint("the digest of decision ", d), hex.EncodeToString(digest[:]), v.Approvals[d])
+				expect.Equal(t, fmt.Sprint("the text of decision ", d), string(admin.VoteText(admin.Decision(d), b)), v.Texts[d])
+			}
+
+			var votes []uint64
+			for _, s := range v.Votes {
+				votes = append(votes, must(strconv.ParseUint(s, 10, 64)))
+			}
+			grant := admin.GrantHash(h, votes)
+			expect.Equal(t, "the grant", hex.EncodeToString(grant[:]), v.Grant)
+		})
 	}
 }
 
@@ -136,18 +139,18 @@ func TestDecodeProposalIsStrict(t *testing.T) {
 		"never expires":    edit(func(b []byte) []byte { binary.BigEndian.PutUint64(b[len(b)-8:], 1<<63); return b }),
 		"too long":         make([]byte, 17<<10),
 	} {
-		if bytes.Equal(b, good) {
-			t.Fatalf("%s changes nothing", name)
-		}
-		if _, err := admin.DecodeProposal(b); !errors.Is(err, admin.ErrProposal) {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			if bytes.Equal(b, good) {
+				t.Fatal("the case changes nothing")
+			}
+			_, err := admin.DecodeProposal(b)
+			expect.ErrorIs(t, "DecodeProposal", err, admin.ErrProposal)
+		})
 	}
 
 	for _, j := range []string{``, `{`, `{"a":1,"a":2}`, `{"a":1} {}`, "{\"a\":\"\xff\"}"} {
-		if _, err := admin.CanonicalParameters([]byte(j)); err == nil {
-			t.Errorf("parameters %q were taken", j)
-		}
+		_, err := admin.CanonicalParameters([]byte(j))
+		expect.Error(t, fmt.Sprintf("CanonicalParameters(%q)", j), err, "not valid JSON")
 	}
 }
 

@@ -24,6 +24,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -88,7 +89,7 @@ func TestAssertion(t *testing.T) {
 	for name, key := range map[string]crypto.Signer{"ES256": p256(), "EdDSA": ed, "RS256": must(rsa.GenerateKey(rand.Reader, 2048))} {
 		a := newAuthenticator(key)
 		if err := a.Passkey.Check(); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("checking a passkey of %s: %v", name, err)
 		}
 
 		back, err := admin.DecodeAssertion(a.assert(challenge, nil).Encode())
@@ -96,7 +97,7 @@ func TestAssertion(t *testing.T) {
 			err = back.Verify(a.SPKI, rpID, []string{origin}, challenge)
 		}
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("verifying an assertion of %s: %v", name, err)
 		}
 	}
 
@@ -142,9 +143,9 @@ func TestAssertion(t *testing.T) {
 		}, "not valid JSON"},
 		"no JSON": {func() admin.Assertion { x := a.assert(challenge, nil); x.ClientDataJSON = []byte("{"); return x }, "not valid JSON"},
 	} {
-		if err := c.make().Verify(a.SPKI, rpID, []string{origin}, challenge); err == nil || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v; want %q", name, err, c.says)
-		}
+		t.Run(name, func(t *testing.T) {
+			expect.Error(t, "Verify", c.make().Verify(a.SPKI, rpID, []string{origin}, challenge), c.says)
+		})
 	}
 }
 
@@ -232,9 +233,13 @@ func TestEnrolment(t *testing.T) {
 		t.Errorf("a passkey twice: %v", err)
 	}
 	en, a, err := e.Finish(ctx, secret, 2)
-	if err != nil || a == nil || len(en.Passkeys) != 2 {
-		t.Fatalf("%+v %+v %v", en, a, err)
+	if err != nil {
+		t.Fatalf("Finish: %v", err)
 	}
+	if a == nil {
+		t.Fatal("Finish made no request")
+	}
+	expect.Equal(t, "the number of passkeys of the enrolment", len(en.Passkeys), 2)
 	if _, err := e.Find(ctx, secret); !refused(err, refusal.NoSuchItem, "was used") {
 		t.Errorf("a used link: %v", err)
 	}
@@ -246,15 +251,17 @@ func TestEnrolment(t *testing.T) {
 	r.wait(a.ID, admin.Done)
 	h := must(r.board.Rosters(ctx))
 	now := h.Current()
-	if dan, _ := now.Officer("dan"); now.Version != 1 || len(dan.Passkeys) != 2 || now.RPID != rpID || !now.Enrolled() {
-		t.Fatalf("%+v", now)
-	}
+	dan, _ := now.Officer("dan")
+	expect.Equal(t, "the roster's version", now.Version, 1)
+	expect.Equal(t, "the number of dan's passkeys", len(dan.Passkeys), 2)
+	expect.Equal(t, "the relying party", now.RPID, rpID)
+	expect.Equal(t, "Enrolled", now.Enrolled(), true)
 	if err := h.Check(ctx, r.ledger.Leaf); err != nil {
 		t.Error(err)
 	}
 	// Proposals pending under the old roster are void.
 	if s := r.wait(old.ID, admin.Cancelled); !strings.Contains(s.Reason, "roster") {
-		t.Errorf("%+v", s.Reason)
+		t.Errorf("the older request was cancelled with %q, want a reason that names the roster", s.Reason)
 	}
 	if err := r.approve(1, old.ID, old.Proposal); !refused(err, refusal.Closed, "cancelled") {
 		t.Errorf("a vote on it: %v", err)
@@ -331,17 +338,20 @@ func TestAttack_WEB_09_PasskeyOfAnother(t *testing.T) {
 	if _, _, err := e.Finish(ctx, secret, 2); !refused(err, refusal.Closed, "in the meantime") {
 		t.Errorf("ATTACK WORKED: finished while another passkey came: %v", err)
 	}
-	if en, err = e.Named(ctx, en.ID); err != nil || en.State != admin.EnrolmentOpen || len(en.Passkeys) != 3 {
-		t.Fatalf("%+v %v", en, err)
+	if en, err = e.Named(ctx, en.ID); err != nil {
+		t.Fatal(err)
 	}
-	if en, _, err = e.Finish(ctx, secret, 3); err != nil || len(en.Passkeys) != 3 {
-		t.Fatalf("%+v %v", en, err)
+	expect.Equal(t, "the state after the refusals", en.State, admin.EnrolmentOpen)
+	expect.Equal(t, "the number of passkeys after the refusals", len(en.Passkeys), 3)
+
+	if en, _, err = e.Finish(ctx, secret, 3); err != nil {
+		t.Fatalf("Finish with all three passkeys shown: %v", err)
 	}
+	expect.Equal(t, "the number of passkeys at the end", len(en.Passkeys), 3)
 
 	m.then = nil
-	if _, err := e.AddPasskey(ctx, secret, newAuthenticator(p256()).Passkey); err == nil {
-		t.Error("ATTACK WORKED: a passkey came after the end")
-	}
+	_, err = e.AddPasskey(ctx, secret, newAuthenticator(p256()).Passkey)
+	expect.Error(t, "AddPasskey after the end", err, "this link was used")
 }
 
 // Passkeys that the officers took off the roster do not come back by their old link.
@@ -569,9 +579,7 @@ func TestRosterRefused(t *testing.T) {
 				admin.Officer{Name: "a/officer:ada", SPKI: must(must(admin.NewOfficerKey("x")).Officer()).SPKI, Roles: co})
 		}, "must not contain a slash"},
 	} {
-		if err := r.change(c.edit); err == nil || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v; want %q", name, err, c.says)
-		}
+		expect.Error(t, "changing the roster: "+name, r.change(c.edit), c.says)
 	}
 
 	if r.leaves(audit.OpProposal) != 0 {
@@ -592,7 +600,7 @@ func TestHSM11ForgedRoster(t *testing.T) {
 
 	r.run()
 	if err := r.change(func(n *admin.Roster) { n.Officers = n.Officers[:2] }); err != nil { // cyd leaves
-		t.Fatal(err)
+		t.Fatalf("removing cyd from the roster: %v", err)
 	}
 
 	good := must(r.board.Rosters(t.Context()))
@@ -610,19 +618,17 @@ func TestHSM11ForgedRoster(t *testing.T) {
 			h.Changes = nil
 		},
 	} {
-		var h admin.History
-		if err := json.Unmarshal(must(json.Marshal(good)), &h); err != nil {
-			t.Fatal(err)
-		}
-		edit(&h)
-		if err := h.Check(t.Context(), r.ledger.Leaf); !errors.Is(err, audit.ErrTampered) {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			var h admin.History
+			if err := json.Unmarshal(must(json.Marshal(good)), &h); err != nil {
+				t.Fatal(err)
+			}
+			edit(&h)
+			expect.ErrorIs(t, "Check", h.Check(t.Context(), r.ledger.Leaf), audit.ErrTampered)
+		})
 	}
 
-	if after, err := good.CheckChain(zero); err != nil || len(after) != 1 {
-		t.Errorf("the good one: %v, %d", err, len(after))
-	}
+	expect.Equal(t, "the number of changes in the true history", len(must(good.CheckChain(zero))), 1)
 
 	a := r.propose("k1")
 	exec(r, "DELETE FROM roster_change")
@@ -676,7 +682,7 @@ func TestRoles(t *testing.T) {
 		{admin.ReadHSM, admin.Resource{}, false},
 	} {
 		if got := limited.May(c.p, c.on); got != c.want {
-			t.Errorf("%s on %+v: %t", c.p, c.on, got)
+			t.Errorf("May(%s, %+v) = %t, want %t", c.p, c.on, got, c.want)
 		}
 	}
 
@@ -692,13 +698,21 @@ func TestRoles(t *testing.T) {
 		}
 	}
 
-	for text, ok := range map[string]bool{
-		"signer,key=release": true, "registration-officer,issuer=issuing,profile=tls-server": true, "auditor": true, "god": false,
-		"signer,key=": false, "signer,key=a,key=b": false, "administrator,key=a": true, "signer,issuer=x": false, "": false,
+	for _, text := range []string{
+		"signer,key=release", "registration-officer,issuer=issuing,profile=tls-server", "auditor", "administrator,key=a",
 	} {
-		if a, err := admin.ParseAssignment(text); (err == nil) != ok || ok && a.String() != text {
-			t.Errorf("%q: %v %v", text, a, err)
-		}
+		expect.Equal(t, "the role, parsed and written again", must(admin.ParseAssignment(text)).String(), text)
+	}
+
+	for text, reason := range map[string]string{
+		"god":                "there is no role",
+		"":                   "there is no role",
+		"signer,key=":        `"key=" is not a limit`,
+		"signer,key=a,key=b": `"key=b" is not a limit`,
+		"signer,issuer=x":    "has no permission that can be limited",
+	} {
+		_, err := admin.ParseAssignment(text)
+		expect.Error(t, fmt.Sprintf("ParseAssignment(%q)", text), err, reason)
 	}
 }
 
@@ -750,14 +764,13 @@ func TestRosterChangesMeanwhile(t *testing.T) {
 func TestReason(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	with := must(admin.WithReason([]byte(`{"name": "k1"}`), `for "builds" of <2027>`))
-	if again := must(admin.WithReason(with, "")); string(again) != string(with) ||
-		string(must(admin.WithReason([]byte(`{"name":"k1"}`), ""))) != `{"name":"k1"}` {
-		t.Errorf("%s %s", with, again)
-	}
+	expect.Equal(t, "parameters with a reason, after an empty one", string(must(admin.WithReason(with, ""))), string(with))
+	expect.Equal(t, "parameters with an empty reason", string(must(admin.WithReason([]byte(`{"name":"k1"}`), ""))), `{"name":"k1"}`)
 
 	a := must(r.board.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: with}))
-	if admin.ParametersDigest(with) != a.Asked.Parameters || !strings.Contains(string(a.Parameters), `for \"builds\" of <2027>`) {
-		t.Errorf("%s", a.Parameters)
+	expect.Equal(t, "the digest of the parameters", a.Asked.Parameters, admin.ParametersDigest(with))
+	if want := `for \"builds\" of <2027>`; !strings.Contains(string(a.Parameters), want) {
+		t.Errorf("the request's parameters are %s, want the reason %s", a.Parameters, want)
 	}
 
 	for _, bad := range []string{`"a\nb"`, `7`, `"` + strings.Repeat("x", 501) + `"`} {
@@ -836,7 +849,7 @@ func TestNobodyIsLockedOut(t *testing.T) {
 // Anyone who changes the rows of an enrolment that is done gets nothing on the roster by it.
 func TestAttack_HSM_11_EnrolmentSwapped(t *testing.T) {
 	for what, sql := range map[string]string{
-		"":        "",
+		"nothing": "",
 		"the key": "UPDATE enrolment_passkey SET spki = x'00'",
 		"one more passkey": "INSERT INTO enrolment_passkey (credential, enrolment, spki, label, made) SELECT x'01', enrolment, x'00', " +
 			"'', 1 FROM enrolment_passkey",
@@ -845,29 +858,38 @@ func TestAttack_HSM_11_EnrolmentSwapped(t *testing.T) {
 		"the entry":         "UPDATE enrolment SET leaf = 1",
 		"another enrolment": "UPDATE enrolment SET id = '0000000000000001'",
 	} {
-		r := newRoom(t, 2, "ada", "bob")
-		if !strings.HasPrefix(r.url, "sqlite:") {
-			t.Skip("writes past the server into a SQLite file")
-		}
+		t.Run(what, func(t *testing.T) {
+			r := newRoom(t, 2, "ada", "bob")
+			if !strings.HasPrefix(r.url, "sqlite:") {
+				t.Skip("writes past the server into a SQLite file")
+			}
 
-		e := r.enrolments()
-		secret, en, err := e.Open(t.Context(), "dan", []admin.Assignment{{Role: admin.CryptoOfficer}}, "officer:ada", 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+			e := r.enrolments()
+			secret, _, err := e.Open(t.Context(), "dan", []admin.Assignment{{Role: admin.CryptoOfficer}}, "officer:ada", 0)
+			if err != nil {
+				t.Fatal(err)
+			}
 
-		must(e.AddPasskey(t.Context(), secret, newAuthenticator(p256()).Passkey))
-		if _, _, err := e.Finish(t.Context(), secret, 1); err != nil {
-			t.Fatal(err)
-		}
-		if sql != "" {
-			exec(r, "PRAGMA foreign_keys = OFF; "+sql)
-		}
+			must(e.AddPasskey(t.Context(), secret, newAuthenticator(p256()).Passkey))
+			if _, _, err := e.Finish(t.Context(), secret, 1); err != nil {
+				t.Fatal(err)
+			}
+			if sql != "" {
+				exec(r, "PRAGMA foreign_keys = OFF; "+sql)
+			}
 
-		all := must(e.List(t.Context()))
-		if _, err := e.Parameters(t.Context(), all[0]); (err == nil) != (sql == "") || len(all) != 1 {
-			t.Errorf("%s of %s: %v", what, en.ID, err)
-		}
+			all := must(e.List(t.Context()))
+			if len(all) != 1 {
+				t.Fatalf("List returns %d enrolments, want 1", len(all))
+			}
+
+			_, err = e.Parameters(t.Context(), all[0])
+			if sql != "" {
+				expect.Error(t, "Parameters", err, "has different passkeys or roles")
+			} else if err != nil {
+				t.Errorf("Parameters of an enrolment that is unchanged: %v", err)
+			}
+		})
 	}
 }
 
@@ -972,7 +994,7 @@ func TestAttack_WEB_18_HiddenDifference(t *testing.T) {
 	}
 
 	if d := group("ada").Differences(group("bob", "ada")); len(d) != 1 || d[0].After != "1 of ada, bob" {
-		t.Errorf("%+v", d)
+		t.Errorf("Differences = %+v, want one that ends as 1 of ada, bob", d)
 	}
 }
 

@@ -8,7 +8,30 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/test/kit/expect"
 )
+
+// assertionReasons says why each bad assertion of the vectors is refused. The file, which other verifiers read too, has no reasons.
+var assertionReasons = map[string]string{
+	"another key":                  "its signature does not verify",
+	"a new credential":             `of type "webauthn.create"`,
+	"another challenge":            "a different challenge",
+	"a padded challenge":           "a different challenge",
+	"another origin":               "comes from the origin",
+	"http":                         "comes from the origin",
+	"an origin longer than ours":   "comes from the origin",
+	"in another site's frame":      "comes from the origin",
+	"another relying party":        "a relying party other than",
+	"nobody there":                 "did not verify its user",
+	"nobody verified":              "did not verify its user",
+	"short data":                   "a relying party other than",
+	"a member twice":               "not valid JSON",
+	"a member twice, once escaped": "not valid JSON",
+	"a member of another case":     `of type ""`,
+	"something behind the object":  "not valid JSON",
+	"no UTF-8":                     "not valid JSON",
+	"a list":                       "not valid JSON",
+}
 
 // The digests of rosters and the votes of passkeys are those of a second implementation,
 // testdata/make_vectors.py; chancery-verify reads the same file.
@@ -30,31 +53,38 @@ func TestRosterVectors(t *testing.T) {
 		} `json:"assertions"`
 	}
 
-	if err := json.Unmarshal(must(os.ReadFile("testdata/vectors.json")), &all); err != nil || len(all.Rosters) == 0 ||
-		len(all.Assertions) == 0 {
-		t.Fatalf("%d rosters, %d assertions: %v", len(all.Rosters), len(all.Assertions), err)
+	if err := json.Unmarshal(must(os.ReadFile("testdata/vectors.json")), &all); err != nil {
+		t.Fatal(err)
+	}
+	if len(all.Rosters) == 0 || len(all.Assertions) == 0 {
+		t.Fatalf("the vectors have %d rosters and %d assertions, want some of each", len(all.Rosters), len(all.Assertions))
 	}
 
 	for _, v := range all.Rosters {
-		var r admin.Roster
-		if err := json.Unmarshal(v.Roster, &r, json.RejectUnknownMembers(true)); err != nil {
-			t.Fatalf("%s: %v", v.Name, err)
-		}
-		if err := r.Check(); err != nil {
-			t.Errorf("%s: %v", v.Name, err)
-		}
-		if got := r.Digest(); hex.EncodeToString(got[:]) != v.Digest {
-			t.Errorf("%s: digest %x", v.Name, got)
-		}
+		t.Run(v.Name, func(t *testing.T) {
+			var r admin.Roster
+			if err := json.Unmarshal(v.Roster, &r, json.RejectUnknownMembers(true)); err != nil {
+				t.Fatal(err)
+			}
+			if err := r.Check(); err != nil {
+				t.Errorf("Check: %v", err)
+			}
+			digest := r.Digest()
+			expect.Equal(t, "the digest", hex.EncodeToString(digest[:]), v.Digest)
+		})
 	}
 
 	for _, v := range all.Assertions {
-		a, err := admin.DecodeAssertion(unhex(v.Vote))
-		if err == nil {
-			err = a.Verify(unhex(v.SPKI), v.RPID, v.Origins, hash32(v.Challenge))
-		}
-		if (err == nil) != v.Good {
-			t.Errorf("%s: %v", v.Name, err)
-		}
+		t.Run(v.Name, func(t *testing.T) {
+			a, err := admin.DecodeAssertion(unhex(v.Vote))
+			if err == nil {
+				err = a.Verify(unhex(v.SPKI), v.RPID, v.Origins, hash32(v.Challenge))
+			}
+			if !v.Good {
+				expect.Error(t, "Verify", err, assertionReasons[v.Name])
+			} else if err != nil {
+				t.Errorf("Verify: %v", err)
+			}
+		})
 	}
 }

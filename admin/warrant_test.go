@@ -10,6 +10,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 // college is a roster with its private keys.
@@ -172,13 +173,12 @@ func TestCheckRoster(t *testing.T) {
 	}
 
 	lowered := admin.Roster{Officers: c.roster.Officers, Quorum: 1}
-	for _, r := range []admin.Roster{{}, lowered, newCollege(2, "eve", "mal").roster} {
-		if _, err := (admin.History{Base: r}).CheckChain(first); err == nil {
-			t.Errorf("%+v passes for the roster of leaf 0", r)
-		}
+	for name, r := range map[string]admin.Roster{
+		"no officers": {}, "a lowered quorum": lowered, "other officers": newCollege(2, "eve", "mal").roster,
+	} {
+		_, err := (admin.History{Base: r}).CheckChain(first)
+		expect.ErrorIs(t, "CheckChain with "+name, err, audit.ErrTampered)
 	}
 
-	if err := lowered.Check(); err == nil {
-		t.Error("a quorum of one")
-	}
+	expect.Error(t, "Check of a lowered quorum", lowered.Check(), "a quorum of 1 of 2 officers is not possible")
 }

@@ -15,6 +15,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/oidc"
 	"chancery/test/fake/idp"
+	"chancery/test/kit/expect"
 )
 
 var now = time.Now().Truncate(time.Second)
@@ -57,13 +58,17 @@ func TestSignIn(t *testing.T) {
 	authorize(t, i, to)
 	flow = must(oidc.DecodeFlow(flow.Encode()))
 	who, err := p.Finish(t.Context(), now, flow, url.Values{"state": {flow.State}, "code": {"good"}, "iss": {i.URL}})
-	if err != nil || who.Subject != "u-17" || len(who.Roles) != 1 || !who.At.Equal(now) {
-		t.Fatalf("%+v %v", who, err)
+	if err != nil {
+		t.Fatalf("Finish: %v", err)
 	}
-	if pr := who.Principal(); pr.Requester() != "oidc:u-17" || !pr.May(admin.IssueCertificates, admin.Resource{}) ||
-		pr.May(admin.Vote, admin.Resource{}) {
-		t.Errorf("%+v", pr)
-	}
+	expect.Equal(t, "the subject", who.Subject, "u-17")
+	expect.Equal(t, "the number of roles", len(who.Roles), 1)
+	expect.Equal(t, "the time of the sign-in", who.At, now)
+
+	pr := who.Principal()
+	expect.Equal(t, "the requester", pr.Requester(), "oidc:u-17")
+	expect.Equal(t, "May(IssueCertificates)", pr.May(admin.IssueCertificates, admin.Resource{}), true)
+	expect.Equal(t, "May(Vote)", pr.May(admin.Vote, admin.Resource{}), false)
 
 	to, _, _ = p.Start(t.Context(), now, true)
 	if q := must(url.Parse(to)).Query(); q.Get("prompt") != "login" || q.Get("max_age") != "120" {
@@ -92,20 +97,24 @@ func finish(t *testing.T, change func(*idp.Issuer)) (oidc.Person, error) {
 func TestTokenThatHasJustEnded(t *testing.T) {
 	for ago, good := range map[time.Duration]bool{0: true, 30 * time.Second: true, 2 * time.Minute: false} {
 		_, err := finish(t, func(i *idp.Issuer) { i.Claims = map[string]any{"exp": time.Now().Add(-ago).Unix()} })
-		if (err == nil) != good {
-			t.Errorf("ended %s ago: %v", ago, err)
+		if !good {
+			expect.Error(t, fmt.Sprintf("a token that ended %s ago", ago), err, "expired")
+		} else if err != nil {
+			t.Errorf("a token that ended %s ago: got %v, want a sign-in", ago, err)
 		}
 	}
 }
 
 // A subject may have 255 characters (OpenID Connect Core 1.0 §2).
 func TestLongSubject(t *testing.T) {
-	for n, good := range map[int]bool{255: true, 256: false} {
-		who, err := finish(t, func(i *idp.Issuer) { i.Claims = map[string]any{"sub": strings.Repeat("s", n)} })
-		if (err == nil) != good || good && len(who.Subject) != n {
-			t.Errorf("%d: %v", n, err)
-		}
+	who, err := finish(t, func(i *idp.Issuer) { i.Claims = map[string]any{"sub": strings.Repeat("s", 255)} })
+	if err != nil {
+		t.Fatalf("a subject of 255 bytes: %v", err)
 	}
+	expect.Equal(t, "the length of the subject", len(who.Subject), 255)
+
+	_, err = finish(t, func(i *idp.Issuer) { i.Claims = map[string]any{"sub": strings.Repeat("s", 256)} })
+	expect.Error(t, "a subject of 256 bytes", err, "its subject is not plain text of 1 to 255 bytes")
 }
 
 // Okta and Authelia name groups at UserInfo alone; Entra names none for a user who is in too many.
@@ -131,11 +140,19 @@ func TestGroupsElsewhere(t *testing.T) {
 			"_claim_sources": map[string]any{"src1": map[string]any{"endpoint": "https://graph.example/x"}},
 		}, map[string]any{"sub": "u-17"}, "too many for its token"},
 	} {
-		who, err := finish(t, func(i *idp.Issuer) { i.Claims, i.Info = c.claims, c.info })
-		if c.says == "" && (err != nil || len(who.Roles) != 1) ||
-			c.says != "" && (!errors.Is(err, oidc.ErrRefused) || !strings.Contains(err.Error(), c.says)) {
-			t.Errorf("%s: %+v %v", name, who, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			who, err := finish(t, func(i *idp.Issuer) { i.Claims, i.Info = c.claims, c.info })
+			if c.says != "" {
+				expect.ErrorIs(t, "Finish", err, oidc.ErrRefused)
+				expect.Error(t, "Finish", err, c.says)
+				return
+			}
+
+			if err != nil {
+				t.Fatalf("Finish: %v", err)
+			}
+			expect.Equal(t, "the number of roles", len(who.Roles), 1)
+		})
 	}
 }
 
@@ -256,28 +273,34 @@ func TestAttack_WEB_21(t *testing.T) {
 
 func TestConfig(t *testing.T) {
 	i := idp.New(t)
-	for name, edit := range map[string]func(*oidc.Config){
-		"http":           func(c *oidc.Config) { c.Loopback = false },
-		"no issuer":      func(c *oidc.Config) { c.Issuer = "" },
-		"user in issuer": func(c *oidc.Config) { c.Issuer = "https://u@idp.example" },
-		"no secret":      func(c *oidc.Config) { c.ClientSecret = "" },
-		"no roles":       func(c *oidc.Config) { c.Roles = nil },
-		"empty role":     func(c *oidc.Config) { c.Roles = map[string][]admin.Assignment{"g": nil} },
-		"odd role":       func(c *oidc.Config) { c.Roles = map[string][]admin.Assignment{"g": {{Role: "god"}}} },
+	for name, c := range map[string]struct {
+		edit   func(*oidc.Config)
+		reason string
+	}{
+		"http":           {func(c *oidc.Config) { c.Loopback = false }, "must be an https URL"},
+		"no issuer":      {func(c *oidc.Config) { c.Issuer = "" }, "must be an https URL"},
+		"user in issuer": {func(c *oidc.Config) { c.Issuer = "https://u@idp.example" }, "must be an https URL"},
+		"no secret":      {func(c *oidc.Config) { c.ClientSecret = "" }, "client_secret and roles must be set"},
+		"no roles":       {func(c *oidc.Config) { c.Roles = nil }, "client_secret and roles must be set"},
+		"empty role":     {func(c *oidc.Config) { c.Roles = map[string][]admin.Assignment{"g": nil} }, "name at least one role"},
+		"odd role":       {func(c *oidc.Config) { c.Roles = map[string][]admin.Assignment{"g": {{Role: "god"}}} }, "there is no role"},
 	} {
-		c := config(i)
-		edit(&c)
-		if _, err := oidc.New(c); err == nil {
-			t.Errorf("%s: accepted", name)
-		}
+		t.Run(name, func(t *testing.T) {
+			cfg := config(i)
+			c.edit(&cfg)
+			_, err := oidc.New(cfg)
+			expect.Error(t, "New", err, c.reason)
+		})
 	}
 
 	// A provider that is down is not a refusal: it may come back.
 	away := idp.New(t)
 	c := config(away)
 	away.Close()
-	if _, _, err := must(oidc.New(c)).Start(t.Context(), now, false); err == nil || errors.Is(err, oidc.ErrRefused) {
-		t.Errorf("away: %v", err)
+	_, _, err := must(oidc.New(c)).Start(t.Context(), now, false)
+	expect.Error(t, "Start with a provider that is down", err, "contacting the OpenID provider")
+	if errors.Is(err, oidc.ErrRefused) {
+		t.Errorf("Start with a provider that is down: got the refusal %v, want a failure", err)
 	}
 }
 
@@ -287,7 +310,7 @@ func FuzzDecodeFlow(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		flow, err := oidc.DecodeFlow(text)
 		if err == nil && (flow.State == "" || flow.Nonce == "" || flow.Verifier == "") {
-			t.Errorf("%q: %+v", text, flow)
+			t.Errorf("DecodeFlow(%q) = %+v, want an error or a state, a nonce and a verifier", text, flow)
 		}
 	})
 }
@@ -297,28 +320,32 @@ func FuzzDecodeFlow(f *testing.F) {
 func TestAttack_WEB_21_PlainKeys(t *testing.T) {
 	for name, c := range map[string]struct {
 		auth, token, keys string
-		good              bool
+		refused           string // the endpoint that the error names; "": no error
 	}{
-		"all https":      {"https", "https", "https", true},
-		"sign-in page":   {"http", "https", "https", false},
-		"token endpoint": {"https", "http", "https", false},
-		"keys":           {"https", "https", "http", false},
-		"keys in a file": {"https", "https", "file", false},
+		"all https":      {"https", "https", "https", ""},
+		"sign-in page":   {"http", "https", "https", "http://idp.example/a"},
+		"token endpoint": {"https", "http", "https", "http://idp.example/t"},
+		"keys":           {"https", "https", "http", "http://idp.example/k"},
+		"keys in a file": {"https", "https", "file", "file://idp.example/k"},
 	} {
-		var srv *httptest.Server
-		srv = httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", "application/json")
-			fmt.Fprintf(w,
-				`{"issuer":%q,"authorization_endpoint":"%s://idp.example/a","token_endpoint":"%s://idp.example/t",`+
-					`"jwks_uri":"%s://idp.example/k"}`, srv.URL, c.auth, c.token, c.keys)
-		}))
-		defer srv.Close()
+		t.Run(name, func(t *testing.T) {
+			var srv *httptest.Server
+			srv = httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Content-Type", "application/json")
+				fmt.Fprintf(w,
+					`{"issuer":%q,"authorization_endpoint":"%s://idp.example/a","token_endpoint":"%s://idp.example/t",`+
+						`"jwks_uri":"%s://idp.example/k"}`, srv.URL, c.auth, c.token, c.keys)
+			}))
+			defer srv.Close()
 
-		cfg := config(idp.New(t))
-		cfg.Issuer, cfg.Loopback, cfg.Client = srv.URL, false, srv.Client()
-		_, _, err := must(oidc.New(cfg)).Start(t.Context(), now, false)
-		if (err == nil) != c.good {
-			t.Errorf("%s: %v", name, err)
-		}
+			cfg := config(idp.New(t))
+			cfg.Issuer, cfg.Loopback, cfg.Client = srv.URL, false, srv.Client()
+			_, _, err := must(oidc.New(cfg)).Start(t.Context(), now, false)
+			if c.refused != "" {
+				expect.Error(t, "Start", err, fmt.Sprintf("%q, which is not https", c.refused))
+			} else if err != nil {
+				t.Errorf("Start: %v", err)
+			}
+		})
 	}
 }

@@ -2,7 +2,6 @@ package policy_test
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"testing"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 )
 
 // slowStorage has no policies, and takes a while to say so.
@@ -86,7 +86,5 @@ func TestInForceWhileAReloadHangs(t *testing.T) {
 
 	failed := make(chan error, 1)
 	go func() { _, err := book.InForce(ctx); failed <- err }()
-	if err := await.Receive(t, "the second caller", failed); !errors.Is(err, context.DeadlineExceeded) {
-		t.Error(err)
-	}
+	expect.ErrorIs(t, "InForce while the reload hangs", await.Receive(t, "the second caller", failed), context.DeadlineExceeded)
 }

@@ -15,6 +15,7 @@ import (
 	"chancery/admin/oidc"
 	"chancery/admin/workload"
 	"chancery/test/fake/idp"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/logintest"
 )
 
@@ -58,15 +59,13 @@ func TestExchange(t *testing.T) {
 
 	who := must(w.Principal(t.Context(), must(w.Exchange(t.Context(), i.Token()))))
 	host := strings.TrimPrefix(i.URL, "http://")
-	if who.Requester() != "oidc:"+host+"/repo:example/app:ref:refs/tags/v1" || who.Claims["ref"] != "refs/tags/v1" ||
-		who.Claims["run_attempt"] != "1" || who.Claims["exp"] != "" {
-		t.Errorf("%+v", who)
-	}
+	expect.Equal(t, "the requester", who.Requester(), "oidc:"+host+"/repo:example/app:ref:refs/tags/v1")
+	expect.Equal(t, "the claim ref", who.Claims["ref"], "refs/tags/v1")
+	expect.Equal(t, "the claim run_attempt", who.Claims["run_attempt"], "1")
+	expect.Equal(t, "the claim exp, which policies do not see", who.Claims["exp"], "")
 
 	for key, want := range map[string]bool{"release": true, "nightly": true, "document": false} {
-		if who.May(admin.SignDocuments, admin.Resource{Key: key}) != want {
-			t.Errorf("key %s: want %v", key, want)
-		}
+		expect.Equal(t, "may sign with the key "+key, who.May(admin.SignDocuments, admin.Resource{Key: key}), want)
 	}
 }
 
@@ -150,26 +149,35 @@ func TestAttack_WEB_21_IssuersOfOneHost(t *testing.T) {
 func TestWorkloadRules(t *testing.T) {
 	i := idp.New(t)
 	claims := map[string][]string{"repository": {"example/app"}}
-	for name, w := range map[string]workload.Build{
-		"no issuer":       {Audience: audience, Claims: claims, Roles: release},
-		"plain http":      {Issuer: "http://ci.example", Audience: audience, Claims: claims, Roles: release},
-		"no audience":     {Issuer: i.URL, Claims: claims, Roles: release},
-		"everybody":       {Issuer: i.URL, Audience: audience, Roles: release},
-		"everybody, by *": {Issuer: i.URL, Audience: audience, Claims: map[string][]string{"repository": {"*"}}, Roles: release},
-		"no role":         {Issuer: i.URL, Audience: audience, Claims: claims},
+	for name, c := range map[string]struct {
+		build  workload.Build
+		reason string
+	}{
+		"no issuer": {workload.Build{Audience: audience, Claims: claims, Roles: release}, "issuer is missing"},
+		"plain http": {
+			workload.Build{Issuer: "http://ci.example", Audience: audience, Claims: claims, Roles: release}, "must be an https URL",
+		},
+		"no audience": {workload.Build{Issuer: i.URL, Claims: claims, Roles: release}, "audience is missing"},
+		"everybody":   {workload.Build{Issuer: i.URL, Audience: audience, Roles: release}, "claims is empty"},
+		"everybody, by *": {
+			workload.Build{Issuer: i.URL, Audience: audience, Claims: map[string][]string{"repository": {"*"}}, Roles: release},
+			"* is allowed only at the end of a value",
+		},
+		"no role": {workload.Build{Issuer: i.URL, Audience: audience, Claims: claims}, "must have the role signer"},
 		"more than sign": {
-			Issuer: i.URL, Audience: audience, Claims: claims, Roles: []admin.Assignment{{Role: admin.RegistrationOfficer}},
+			workload.Build{Issuer: i.URL, Audience: audience, Claims: claims, Roles: []admin.Assignment{{Role: admin.RegistrationOfficer}}},
+			"must have the role signer",
 		},
 	} {
-		if _, err := workload.New(workload.Config{Builds: []workload.Build{w}, Loopback: true}); err == nil {
-			t.Errorf("%s: accepted", name)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := workload.New(workload.Config{Builds: []workload.Build{c.build}, Loopback: true})
+			expect.Error(t, "New", err, c.reason)
+		})
 	}
 
 	away := logintest.New(t, workload.Build{Issuer: "http://127.0.0.1:1", Audience: audience, Claims: claims, Roles: release})
 	job(i)
 	i.Claims["iss"] = "http://127.0.0.1:1"
-	if _, err := away.Exchange(t.Context(), i.Token()); !errors.Is(err, oidc.ErrAway) {
-		t.Errorf("away: %v", err)
-	}
+	_, err := away.Exchange(t.Context(), i.Token())
+	expect.ErrorIs(t, "Exchange with an issuer that is down", err, oidc.ErrAway)
 }

@@ -19,6 +19,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/logintest"
 )
 
@@ -51,21 +52,25 @@ func (c *cluster) expect(what string, token *workload.Token, works bool) {
 	c.t.Helper()
 	otherNode := must(workload.New(c.Config))
 	_, err := otherNode.Authenticate(c.t.Context(), token.Text)
-	if _, denied := errors.AsType[*workload.Denial](err); err != nil && !denied || denied == works {
-		c.t.Errorf("%s: %v", what, err)
+	_, denied := errors.AsType[*workload.Denial](err)
+	switch {
+	case works && err != nil:
+		c.t.Errorf("%s: Authenticate = %v, want that the token works", what, err)
+	case !works && !denied:
+		c.t.Errorf("%s: Authenticate = %v, want a denial", what, err)
 	}
 }
 
 func TestPodLogsIn(t *testing.T) {
 	c := newCluster(t)
 	who := must(c.Principal(t.Context(), must(c.logIn()).Text))
-	if who.Requester() != "login:k8s/web/shop/api" || !strings.Contains(string(who.Evidence().Record()), "workload pod=api-1\n") {
-		t.Errorf("%+v", who)
+	expect.Equal(t, "the requester", who.Requester(), "login:k8s/web/shop/api")
+	if record := string(who.Evidence().Record()); !strings.Contains(record, "workload pod=api-1\n") {
+		t.Errorf("the evidence is %q, want a line that names the pod api-1", record)
 	}
 	for _, p := range admin.Permissions() {
-		if who.May(p, admin.Resource{Key: "orders"}) != (p == admin.EnrolCertificates || p == admin.SealData) {
-			t.Errorf("a pod and %s", p)
-		}
+		want := p == admin.EnrolCertificates || p == admin.SealData
+		expect.Equal(t, fmt.Sprintf("May(%s) of a pod", p), who.May(p, admin.Resource{Key: "orders"}), want)
 	}
 }
 
@@ -93,9 +98,18 @@ func TestLoginsThatAreRefused(t *testing.T) {
 		maps.Copy(c.issuer.Claims, one.claims)
 		token, err := c.logIn()
 		denied, ok := errors.AsType[*workload.Denial](err)
-		if !ok || token != nil || !strings.Contains(denied.Told, one.told) || !strings.Contains(denied.Cause, one.cause) {
-			t.Errorf("%v: %+v %v", one.claims, denied, err)
-		} else if one.cause != "" && strings.Contains(denied.Told, one.cause) {
+		if !ok || token != nil {
+			t.Errorf("claims %v: LogIn = %v, %v; want a denial and no token", one.claims, token, err)
+			continue
+		}
+
+		if !strings.Contains(denied.Told, one.told) {
+			t.Errorf("claims %v: the caller is told %q, want %q in it", one.claims, denied.Told, one.told)
+		}
+		if !strings.Contains(denied.Cause, one.cause) {
+			t.Errorf("claims %v: the cause is %q, want %q in it", one.claims, denied.Cause, one.cause)
+		}
+		if one.cause != "" && strings.Contains(denied.Told, one.cause) {
 			t.Errorf("a stranger is told what is expected: %s", denied.Told)
 		}
 	}
@@ -118,11 +132,10 @@ func TestSourcesOfKeys(t *testing.T) {
 		c.SetLogins(map[string]string{
 			"k8s": fmt.Sprintf(`{"method": "kubernetes", "issuer": %q, %s, "roles": {%s}}`, c.issuer.URL, members, webRole),
 		})
-		if _, err := c.logIn(); !errors.Is(err, want) {
-			t.Errorf("%s: %v", members, err)
-		}
+		_, err := c.logIn()
+		expect.ErrorIs(t, "LogIn with "+members, err, want)
 		if failures := must(c.Failures(t.Context())); (failures["k8s"] != nil) != (want != nil) {
-			t.Errorf("%s: health has %v", members, failures)
+			t.Errorf("with %s health has the failures %v; want one of k8s: %t", members, failures, want != nil)
 		}
 	}
 }
@@ -134,9 +147,8 @@ func TestIssuerReplacesItsKey(t *testing.T) {
 	c.issuer.Key = c.issuer.Other
 	c.Ahead = 11 * time.Second
 	must(c.logIn())
-	if _, err := c.LogIn(t.Context(), "k8s", workload.Proof{Role: "web", JWT: old}); err == nil {
-		t.Error("the key that was withdrawn still works")
-	}
+	_, err := c.LogIn(t.Context(), "k8s", workload.Proof{Role: "web", JWT: old})
+	expect.Error(t, "LogIn with the key that was withdrawn", err, "no key of its issuer made its signature")
 
 	c.issuer.Close()
 	c.Ahead = 30 * time.Minute
@@ -208,14 +220,13 @@ func TestChildren(t *testing.T) {
 	c := newCluster(t)
 	parent := must(c.logIn())
 	child := must(c.Child(t.Context(), parent, workload.Child{TTL: 20 * time.Hour, Roles: []string{"enroller"}, Renewable: true}))
-	if child.MaySome(admin.SealData) || !child.MaySome(admin.EnrolCertificates) || !child.Expires.Equal(parent.Expires) {
-		t.Errorf("%+v", child)
-	}
+	expect.Equal(t, "the child's MaySome(SealData)", child.MaySome(admin.SealData), false)
+	expect.Equal(t, "the child's MaySome(EnrolCertificates)", child.MaySome(admin.EnrolCertificates), true)
+	expect.Equal(t, "the child's end", child.Expires, parent.Expires)
 
 	for _, role := range []string{"encrypt,key=orders", "encrypt", "administrator", "root"} {
-		if _, err := c.Child(t.Context(), child, workload.Child{Roles: []string{role}}); err == nil {
-			t.Errorf("ATTACK WORKED: a grandchild with %s", role)
-		}
+		_, err := c.Child(t.Context(), child, workload.Child{Roles: []string{role}})
+		expect.Error(t, "a grandchild with "+role, err, "must be subset of parent")
 	}
 
 	grandchild, sibling := must(c.Child(t.Context(), child, workload.Child{})), must(c.Child(t.Context(), parent, workload.Child{}))
@@ -239,10 +250,8 @@ func TestChildren(t *testing.T) {
 
 func TestChildOfTheAdminTokenCannotLookWeaker(t *testing.T) {
 	parent := &workload.Token{Principal: admin.Principal{Kind: admin.ByAdminToken}}
-	if _, err := logintest.New(t).Child(t.Context(), parent, workload.Child{Roles: []string{}}); err == nil ||
-		!strings.Contains(err.Error(), "all its rights") {
-		t.Errorf("a child without roles: %v", err)
-	}
+	_, err := logintest.New(t).Child(t.Context(), parent, workload.Child{Roles: []string{}})
+	expect.Error(t, "a child without roles", err, "all its rights")
 }
 
 func TestWithdrawal(t *testing.T) {
@@ -267,9 +276,8 @@ func TestWithdrawal(t *testing.T) {
 	}
 
 	for _, scope := range []string{"", "k8s", "login:k9s", "login:k8s/wbe", "login:k8s/w*", "login:k8s/web/shop/*"} {
-		if c.RevokeScope(t.Context(), admin.Principal{Kind: admin.ByAdminToken}, scope, "leaked") == nil {
-			t.Errorf("%q ends nothing, and was accepted", scope)
-		}
+		err := c.RevokeScope(t.Context(), admin.Principal{Kind: admin.ByAdminToken}, scope, "leaked")
+		expect.Error(t, fmt.Sprintf("RevokeScope(%q), which ends nothing", scope), err, "name a login, role or service account that exists")
 	}
 }
 
@@ -281,7 +289,7 @@ func TestTheClockJumps(t *testing.T) {
 	c.Ahead = 365 * 24 * time.Hour
 	early := must(c.logIn())
 	if err := errors.Join(err, c.Revoke(t.Context(), must(c.logIn()))); err != nil { // which removes rows that seem old
-		t.Fatal(err)
+		t.Fatalf("revoking a token now, and one a year ahead: %v", err)
 	}
 
 	c.Ahead = 0
@@ -296,18 +304,20 @@ func TestAppRole(t *testing.T) {
 		Assignments: []admin.Assignment{{Role: admin.Signer}, {Role: admin.Sealer}}}
 	c.Accounts["secret"] = account
 	for _, p := range []workload.Proof{{RoleID: "deploy"}, {RoleID: "other", SecretID: "secret"}, {SecretID: "secret"}} {
-		if token, err := c.LogIn(t.Context(), "approle", p); err == nil || token != nil {
-			t.Errorf("%+v logs in", p)
+		token, err := c.LogIn(t.Context(), "approle", p)
+		expect.Error(t, fmt.Sprintf("LogIn with %+v", p), err, "invalid role or secret ID")
+		if token != nil {
+			t.Errorf("LogIn with %+v returns a token, want none", p)
 		}
 	}
 
 	token := must(c.LogIn(t.Context(), "approle", workload.Proof{RoleID: "deploy", SecretID: "secret\n"}))
-	if token.Requester() != account.Requester() || token.Expires.After(account.Expires) {
-		t.Errorf("%+v", token)
+	expect.Equal(t, "the token's requester", token.Requester(), account.Requester())
+	if token.Expires.After(account.Expires) {
+		t.Errorf("the token ends at %s, want no later than its account at %s", token.Expires, account.Expires)
 	}
-	if _, err := c.LogIn(t.Context(), "approle", workload.Proof{RoleID: "deploy", SecretID: token.Text}); err == nil {
-		t.Error("ATTACK WORKED: a short token logs in again")
-	}
+	_, err := c.LogIn(t.Context(), "approle", workload.Proof{RoleID: "deploy", SecretID: token.Text})
+	expect.Error(t, "LogIn with a short token as the secret", err, "invalid role or secret ID")
 
 	account.Assignments = account.Assignments[:1]
 	c.Accounts["secret"] = account
@@ -338,9 +348,8 @@ var badLogins = map[string]string{
 
 func TestLoginsThatCannotWork(t *testing.T) {
 	for text, want := range badLogins {
-		if _, err := workload.ReadLogin("x", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", text, err)
-		}
+		_, err := workload.ReadLogin("x", []byte(text))
+		expect.Error(t, "ReadLogin of "+text, err, want)
 	}
 }
 
