@@ -24,6 +24,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/dbstore/tables"
 	"chancery/ops/archiver"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -438,8 +439,15 @@ func TestAttack_AUD_20_inventedSummary(t *testing.T) {
 
 		a := b.archiver()
 		err = a.Pass(ctx)
-		if closed := b.ledger.Broken() != nil; err == nil || closed != withFiles || !withFiles && len(a.State().Damaged) != 1 {
-			t.Errorf("with its files: %v; the pass: %v; the ledger: %v; %+v", withFiles, err, b.ledger.Broken(), a.State())
+		if withFiles {
+			if _, ok := errors.AsType[*audit.Violation](err); !ok {
+				t.Errorf("Pass with the files = %v, want a violation", err)
+			}
+			expect.ErrorIs(t, "the ledger, with the files", b.ledger.Broken(), audit.ErrTampered)
+		} else {
+			expect.Error(t, "Pass without the files", err, archive.ErrMissing.Error())
+			expect.ErrorIs(t, "the ledger, without the files", b.ledger.Broken(), nil)
+			expect.Equal(t, "the number of damaged stretches", len(a.State().Damaged), 1)
 		}
 		if b.rows("ledger_leaf WHERE idx < 256") != 256 {
 			t.Error("entries have left")
@@ -488,9 +496,8 @@ func TestAttack_AUD_20_stretchWithoutFiles(t *testing.T) {
 			if !pass(fresh) || pass(old) || b.ledger.Broken() != nil {
 				t.Errorf("later: %+v; the node that has read it: %+v; the ledger: %v", fresh.State(), old.State(), b.ledger.Broken())
 			}
-			if _, err := b.verify(); err == nil {
-				t.Error("the ledger was verified")
-			}
+			_, err := b.verify()
+			expect.ErrorIs(t, "verify without the files", err, archive.ErrUnreadable)
 
 			fresh.Files = whole
 			if pass(fresh) {
@@ -611,8 +618,9 @@ func TestTrimming(t *testing.T) {
 		}
 
 		err := trim(1280, func([]byte) error { return io.ErrShortWrite })
-		if err == nil || !bytes.Equal(must(os.ReadFile(b.path(name))), before) {
-			t.Errorf("%s: changed although its piece was not kept: %v", name, err)
+		expect.ErrorIs(t, "trimming the "+name+" without keeping its piece", err, io.ErrShortWrite)
+		if !bytes.Equal(must(os.ReadFile(b.path(name))), before) {
+			t.Errorf("the %s changed although its piece was not kept", name)
 		}
 
 		var left []byte
@@ -639,12 +647,11 @@ func TestTrimming(t *testing.T) {
 		t.Errorf("alarms: %v", alarms)
 	}
 
-	if rep, err := b.verify(); err != nil || rep.Journaled < rep.Size-1282 {
-		t.Errorf("verify: %+v, %v", rep, err)
+	if rep := b.report(); rep.Journaled < rep.Size-1282 {
+		t.Errorf("verify compared %d of %d entries with the journal, want all but at most 1282", rep.Journaled, rep.Size)
 	}
-	if _, err := audit.FindLoss(context.Background(), b.db, b.journal, "", 100, nil); err == nil {
-		t.Error("a loss was judged without the beginning of the journal")
-	}
+	_, err := audit.FindLoss(context.Background(), b.db, b.journal, "", 100, nil)
+	expect.Error(t, "FindLoss without the beginning of the journal", err, "which are archived")
 
 	must(0, b.journal.Extend(100, func(digest [32]byte) ([]byte, error) { return pieces[digest], nil }))
 	must(audit.FindLoss(context.Background(), b.db, b.journal, "", 100, nil))

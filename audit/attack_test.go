@@ -17,6 +17,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/dbstore/tables"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/tier"
 )
@@ -370,7 +371,7 @@ func (b *bench) untilFull() uint64 {
 				}
 				if err != nil {
 					if !errors.Is(err, audit.ErrUnavailable) {
-						b.Error(err)
+						b.Errorf("an operation on a full disk: got %v, want ErrUnavailable", err)
 					}
 					refused.Add(1)
 					return
@@ -394,10 +395,11 @@ func TestAttack_AUD_13(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
 	b := newLedger(t)
-	if j, err := audit.OpenJournal(b.path("journal")); err == nil {
+	j, err := audit.OpenJournal(b.path("journal"))
+	if err == nil {
 		j.Close()
-		t.Error("a second process got the journal")
 	}
+	expect.Error(t, "opening the journal a second time", err, "is another server using it?")
 }
 
 // The tail is cut with all that belongs to it, as a DBA would: the witnesses outside the database reveal it.
@@ -535,15 +537,13 @@ func TestAnchor(t *testing.T) {
 	f.Close()
 	b.fill(1)
 	b.checkpoint()
-	if rep, err := b.verify(); err != nil || rep.Anchored != 2 || rep.Signed != 5 {
-		t.Errorf("verify: %+v, %v", rep, err)
-	}
+	rep := b.report()
+	expect.Equal(t, "the number of anchored checkpoints", rep.Anchored, 2)
+	expect.Equal(t, "the number of signed entries", rep.Signed, 5)
 
 	c := audit.NewCheckpointer(b.ledger, b.db, b.signer, filepath.Join(b.dir, "later", "anchor"))
 	b.fill(1)
-	if err := c.Sign(context.Background()); err == nil {
-		t.Error("signed without an anchor and did not tell")
-	}
+	expect.Error(t, "Sign without a folder for the anchor", c.Sign(context.Background()), "writing anchor")
 
 	if err := os.Mkdir(b.path("later"), 0o700); err != nil {
 		t.Fatal(err)
@@ -551,8 +551,8 @@ func TestAnchor(t *testing.T) {
 	if err := c.Sign(context.Background()); err != nil {
 		t.Error(err)
 	}
-	if got, err := os.ReadFile(b.path("later/anchor")); err != nil || !strings.Contains(string(got), "\n7\n") {
-		t.Errorf("anchor: %q, %v", got, err)
+	if got := string(must(os.ReadFile(b.path("later/anchor")))); !strings.Contains(got, "\n7\n") {
+		t.Errorf("the anchor is %q, want a checkpoint of 7 entries", got)
 	}
 }
 
@@ -613,14 +613,14 @@ func TestGenesisOnce(t *testing.T) {
 			if err == nil {
 				won.Add(1)
 			} else if !errors.Is(err, audit.ErrExists) {
-				t.Error(err)
+				t.Errorf("Genesis = %v, want success or ErrExists", err)
 			}
 		})
 	}
 
 	wg.Wait()
 	if won.Load() != 1 || b.ledger.Head().Size != 1 {
-		t.Errorf("%d genesis leaves, size %d", won.Load(), b.ledger.Head().Size)
+		t.Errorf("Genesis succeeded %d times and left %d entries, want 1 and 1", won.Load(), b.ledger.Head().Size)
 	}
 	if _, err := b.ledger.Append(context.Background(),
 		audit.Entry{Kind: audit.KindGenesis, Op: audit.OpGenesis, Closes: audit.NoIndex}); !errors.Is(err, audit.ErrLeaf) {
@@ -637,8 +637,10 @@ func TestPanickingProjectionFailsAlone(t *testing.T) {
 		wg.Go(func() {
 			ctx := context.Background()
 			if i%8 == 0 {
-				if err := b.ledger.Write(ctx, ca.ReserveSerial{Serial: []byte{1}}); err == nil || errors.Is(err, audit.ErrUnavailable) {
-					t.Errorf("without a leaf: %v", err)
+				err := b.ledger.Write(ctx, ca.ReserveSerial{Serial: []byte{1}})
+				expect.Error(t, "a projection that lacks its entry", err, "panicked")
+				if errors.Is(err, audit.ErrUnavailable) {
+					t.Errorf("a projection that lacks its entry: got %v, want that the ledger stays available", err)
 				}
 			} else if _, err := b.ledger.Append(ctx, audit.Event(audit.OpConfig, nil)); err != nil {
 				t.Error(err)
@@ -647,9 +649,7 @@ func TestPanickingProjectionFailsAlone(t *testing.T) {
 	}
 
 	wg.Wait()
-	if rep, err := b.verify(); err != nil || rep.Size != 57 {
-		t.Errorf("verify: %+v, %v", rep, err)
-	}
+	expect.Equal(t, "the number of entries", b.report().Size, 57)
 }
 
 // Anyone who calls while the sequencer ends is answered, once, and correctly.
@@ -666,7 +666,7 @@ func TestShutdownAnswersAll(t *testing.T) {
 					_, err := b.ledger.Begin(context.Background(), intent(1))
 					if err != nil {
 						if !errors.Is(err, audit.ErrUnavailable) {
-							t.Error(err)
+							t.Errorf("Begin during the shutdown = %v, want ErrUnavailable", err)
 						}
 						return
 					}

@@ -6,6 +6,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/verify"
+	"chancery/test/kit/expect"
 )
 
 // The root of a batch as in docs/reference/encodings.md, step by step.
@@ -34,30 +35,38 @@ func TestBatchRoot(t *testing.T) {
 func TestBatchesAreBounded(t *testing.T) {
 	onlySQLite(t)
 	for name, tc := range map[string]struct {
-		op    audit.Op
-		n     uint64
-		tries uint32
-		good  bool
+		op     audit.Op
+		n      uint64
+		tries  uint32
+		reason string // "": it verifies
 	}{
-		"good": {audit.OpOCSP, 3, 3, true}, "tried again": {audit.OpOCSP, 3, 9, true}, "fewer": {audit.OpOCSP, 3, 2, false},
-		"more":      {audit.OpOCSP, 3, 10, false},
-		"documents": {audit.OpCMS, 3, 3, false}, "endless": {audit.OpOCSP, 1 << 40, 3, false},
+		"good":        {audit.OpOCSP, 3, 3, ""},
+		"tried again": {audit.OpOCSP, 3, 9, ""},
+		"fewer":       {audit.OpOCSP, 3, 2, "2 attempts for a batch of 3 messages"},
+		"more":        {audit.OpOCSP, 3, 10, "10 attempts for a batch of 3 messages"},
+		"documents":   {audit.OpCMS, 3, 3, "only OCSP responses are signed in batches"},
+		"endless":     {audit.OpOCSP, 1 << 40, 3, "a batch of 1099511627776 messages"},
 	} {
-		b := newLedger(t)
-		in := intent(0)
-		in.Op, in.MaxAttempts, in.Batch, in.Issuer, in.Serial = tc.op, 3, tc.n, [32]byte{}, nil
+		t.Run(name, func(t *testing.T) {
+			b := newLedger(t)
+			in := intent(0)
+			in.Op, in.MaxAttempts, in.Batch, in.Issuer, in.Serial = tc.op, 3, tc.n, [32]byte{}, nil
 
-		o, err := b.ledger.Begin(t.Context(), in)
-		if err == nil {
-			_, err = b.ledger.Done(t.Context(), o,
-				audit.Done{Signature: [32]byte{1}, Artefact: [32]byte{1}, Attempts: []audit.Attempt{{Member: "m1", Count: tc.tries}}})
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+			o, err := b.ledger.Begin(t.Context(), in)
+			if err == nil {
+				_, err = b.ledger.Done(t.Context(), o,
+					audit.Done{Signature: [32]byte{1}, Artefact: [32]byte{1}, Attempts: []audit.Attempt{{Member: "m1", Count: tc.tries}}})
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
 
-		if _, err := verify.Ledger(t.Context(), b.db.VerifySource(), nil); (err == nil) != tc.good {
-			t.Errorf("%s: %v", name, err)
-		}
+			_, err = verify.Ledger(t.Context(), b.db.VerifySource(), nil)
+			if tc.reason != "" {
+				expect.Error(t, "verifying the ledger", err, tc.reason)
+			} else if err != nil {
+				t.Errorf("verifying the ledger: %v", err)
+			}
+		})
 	}
 }

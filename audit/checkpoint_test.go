@@ -14,6 +14,7 @@ import (
 
 	"chancery/audit"
 	"chancery/dbstore/tables"
+	"chancery/test/kit/expect"
 )
 
 // severalSigner has lines of other keys beside that of the ledger's.
@@ -100,18 +101,22 @@ func TestCheckpointLines(t *testing.T) {
 		bad = step.bad
 		b.fill(1)
 		if err := c.Sign(t.Context()); err != nil {
-			t.Fatalf("%s: %v", step.what, err)
+			t.Fatalf("Sign, with a second line that is %s: %v", step.what, err)
 		}
 
-		note, err := c.Latest(t.Context())
-		if err != nil || strings.Count(note, "\n— ") != step.lines {
-			t.Errorf("%s: %v\n%s", step.what, err, note)
+		note := must(c.Latest(t.Context()))
+		if lines := strings.Count(note, "\n— "); lines != step.lines {
+			t.Errorf("%s: the checkpoint has %d signatures, want %d:\n%s", step.what, lines, step.lines, note)
 		}
 		if _, err := audit.OpenCheckpoint(note, b.ledger.Origin(), [][]byte{b.spki}); err != nil {
-			t.Errorf("%s: %v", step.what, err)
+			t.Errorf("%s: opening the checkpoint with the first key: %v", step.what, err)
 		}
-		if _, err := audit.OpenCheckpoint(note, b.ledger.Origin(), [][]byte{spki}); (err == nil) != (step.lines == 2) {
-			t.Errorf("%s: the other key alone: %v", step.what, err)
+
+		_, err := audit.OpenCheckpoint(note, b.ledger.Origin(), [][]byte{spki})
+		if step.lines == 1 {
+			expect.Error(t, step.what+": opening the checkpoint with the other key", err, "no verifiable signatures")
+		} else if err != nil {
+			t.Errorf("%s: opening the checkpoint with the other key: %v", step.what, err)
 		}
 	}
 	if n := strings.Count(log.String(), "lacks signatures from some keys"); n != 1 {
@@ -181,8 +186,9 @@ func TestCheckpointOfNewKeyWaits(t *testing.T) {
 	}
 
 	c := audit.NewCheckpointer(b.ledger, b.db, signer, "")
-	if err := c.Sign(ctx); err == nil || !strings.Contains(err.Error(), "waits for an older key") || b.ledger.Broken() != nil {
-		t.Fatalf("%v, ledger %v", err, b.ledger.Broken())
+	expect.Error(t, "Sign with the new key alone", c.Sign(ctx), "waits for an older key")
+	if err := b.ledger.Broken(); err != nil {
+		t.Fatalf("waiting for the older key closed the ledger: %v", err)
 	}
 
 	before := latest(c, false)
@@ -229,8 +235,9 @@ func TestCheckpointerLeavesTheServerUp(t *testing.T) {
 	err := audit.NewCheckpointer(b.ledger, contradicted{b.db}, b.signer, "").Sign(t.Context())
 	close(release)
 	<-written
-	if !errors.Is(err, audit.ErrTampered) || b.ledger.Broken() == nil {
-		t.Errorf("Sign: %v; the ledger: %v", err, b.ledger.Broken())
+	expect.ErrorIs(t, "Sign", err, audit.ErrTampered)
+	if b.ledger.Broken() == nil {
+		t.Error("the ledger is still open, want it closed")
 	}
 
 	b.stop()

@@ -25,7 +25,7 @@ func TestRanAhead(t *testing.T) {
 		t.Helper()
 		got, err := b.ledger.RanAhead(t.Context(), b.ledger.Head().Size-1, born.Add(now), born.Add(dated))
 		if err != nil || got != want {
-			t.Errorf("%s: %t, %v", what, got, err)
+			t.Errorf("%s: RanAhead = %t, %v; want %t", what, got, err, want)
 		}
 	}
 

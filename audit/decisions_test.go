@@ -4,6 +4,8 @@ import (
 	"context"
 	"path/filepath"
 	"testing"
+
+	"chancery/test/kit/expect"
 )
 
 type storedRecords []DecisionRecord
@@ -33,7 +35,9 @@ func TestP13DamagedDecisionDoesNotStopStart(t *testing.T) {
 	if err := d.reconcile(t.Context(), 4); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := readDecisionsOf(j); err != nil || len(got.Entries) != 3 {
-		t.Errorf("%+v, %v", got, err)
+	got, err := readDecisionsOf(j)
+	if err != nil {
+		t.Fatalf("reading the decisions: %v", err)
 	}
+	expect.Equal(t, "the number of decisions", len(got.Entries), 3)
 }

@@ -193,11 +193,11 @@ func TestAttack_AUD_16(t *testing.T) {
 		l := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpConfig, Time: time.UnixMicro(1), Closes: audit.NoIndex, Fields: f}
 		b, err := l.Encode()
 		if err != nil {
-			t.Errorf("%.20q: %v", s, err)
+			t.Errorf("encoding an entry with the text %.20q: %v", s, err)
 			continue
 		}
 		if _, err := audit.DecodeLeaf(b); err != nil || len(b) > 2000 {
-			t.Errorf("%.20q: %d bytes, %v", s, len(b), err)
+			t.Errorf("decoding an entry with the text %.20q: %d bytes, %v; want at most 2000 and no error", s, len(b), err)
 		}
 	}
 }

@@ -32,6 +32,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/dbstore/tables"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/tier"
 )
@@ -206,6 +207,17 @@ func (b *bench) verify() (verify.Report, error) {
 	return verify.Ledger(context.Background(), db.VerifySource(), journal, anchors...)
 }
 
+// report verifies the ledger, and ends the test if it does not verify.
+func (b *bench) report() verify.Report {
+	b.Helper()
+
+	rep, err := b.verify()
+	if err != nil {
+		b.Fatalf("verifying the ledger: %v", err)
+	}
+	return rep
+}
+
 func intent(i int) audit.Intent {
 	sum := sha256.Sum256(fmt.Append(nil, i))
 	return audit.Intent{
@@ -344,7 +356,7 @@ func TestPoisonedItemFailsAlone(t *testing.T) {
 			case errors.Is(err, audit.ErrExists):
 				exists.Add(1)
 			default:
-				t.Error(err)
+				t.Errorf("Append of the setting %s = %v, want success or ErrExists", name, err)
 			}
 		})
 	}
@@ -353,9 +365,7 @@ func TestPoisonedItemFailsAlone(t *testing.T) {
 	if ok.Load() != 160 || exists.Load() != 40 {
 		t.Errorf("%d stored, %d refused; want 160 and 40", ok.Load(), exists.Load())
 	}
-	if rep, err := b.verify(); err != nil || rep.Size != 161 {
-		t.Errorf("verify: %+v, %v", rep, err)
-	}
+	expect.Equal(t, "the number of entries", b.report().Size, 161)
 }
 
 func TestIntentIsClosedOnce(t *testing.T) {
@@ -379,19 +389,19 @@ func TestIntentIsClosedOnce(t *testing.T) {
 			if err == nil {
 				won.Add(1)
 			} else if !errors.Is(err, audit.ErrIntentClosed) {
-				t.Error(err)
+				t.Errorf("closing the intent: got %v, want success or ErrIntentClosed", err)
 			}
 		})
 	}
 
 	wg.Wait()
 	if won.Load() != 1 {
-		t.Errorf("closed %d times", won.Load())
+		t.Errorf("the intent was closed %d times, want once", won.Load())
 	}
 
 	open, err := b.ledger.OpenIntents(ctx)
 	if err != nil || len(open) != 0 {
-		t.Errorf("open intents %v, %v", open, err)
+		t.Errorf("OpenIntents = %v, %v; want none", open, err)
 	}
 }
 
@@ -512,12 +522,16 @@ func TestAttack_AUD_05(t *testing.T) {
 
 	origin := b.ledger.Origin()
 	forged := body + "\n\u2014 " + origin + " " + base64.StdEncoding.EncodeToString(append(bytes.Clone(id[:4]), sig[0].Signature...)) + "\n"
-	for name, n := range map[string]string{
-		"other key": forged, "other origin": strings.ReplaceAll(good, "ca.example", "ca.other"), "no signature": body, "empty": "",
+	for name, c := range map[string]struct{ note, reason string }{
+		"other key":    {forged, "invalid signature"},
+		"other origin": {strings.ReplaceAll(good, "ca.example", "ca.other"), "no verifiable signatures"},
+		"no signature": {body, "malformed note"},
+		"empty":        {"", "malformed note"},
 	} {
-		if _, err := audit.OpenCheckpoint(n, origin, [][]byte{b.spki}); err == nil {
-			t.Errorf("%s: accepted", name)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := audit.OpenCheckpoint(c.note, origin, [][]byte{b.spki})
+			expect.Error(t, "OpenCheckpoint", err, c.reason)
+		})
 	}
 
 	if _, err := audit.OpenCheckpoint(good, origin, [][]byte{b.spki}); err != nil {

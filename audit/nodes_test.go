@@ -15,6 +15,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -222,9 +223,8 @@ func TestStillAsked(t *testing.T) {
 	}
 
 	size := a.ledger.Head().Size
-	if _, err := b.ledger.Begin(t.Context(), in); err == nil || !strings.Contains(err.Error(), "the key is disabled") {
-		t.Errorf("an intent behind the entry that forbids it: %v", err)
-	}
+	_, err = b.ledger.Begin(t.Context(), in)
+	expect.Error(t, "an intent after the entry that forbids it", err, "the key is disabled")
 	if err := a.ledger.Write(t.Context()); err != nil || a.ledger.Head().Size != size {
 		t.Errorf("the refused intent is on the ledger: %d entries, %v", a.ledger.Head().Size, err)
 	}

@@ -21,6 +21,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/dbstore/tables"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -113,19 +114,19 @@ func TestOpeningsFailAlone(t *testing.T) {
 
 			a, err := b.ledger.Append(ctx, e)
 			switch {
-			case i%8 == 0 && !errors.Is(err, audit.ErrConflict), i%8 != 0 && err != nil:
-				t.Errorf("%d: %v", i, err)
-			case err == nil && len(b.stored(a.Index)) != 1:
-				t.Errorf("%d: its openings are not stored", i)
+			case i%8 == 0:
+				expect.ErrorIs(t, fmt.Sprintf("append %d, which closes a closed intent", i), err, audit.ErrConflict)
+			case err != nil:
+				t.Errorf("append %d: %v", i, err)
+			case len(b.stored(a.Index)) != 1:
+				t.Errorf("append %d: its openings are not stored", i)
 			}
 		})
 	}
 
 	wg.Wait()
 	b.checkpoint()
-	if rep, err := b.verify(); err != nil || rep.Size != 59 {
-		t.Errorf("%+v %v", rep, err)
-	}
+	expect.Equal(t, "the number of entries", b.report().Size, 59)
 }
 
 func TestOpeningIs(t *testing.T) {
@@ -181,32 +182,34 @@ func TestAttack_AUD_18(t *testing.T) {
 	}
 
 	if n, err := b.ledger.Erase(ctx, audit.OpeningsOf("nobody@subject.example"), "a test", "test", ""); n != 0 || err != nil {
-		t.Errorf("%d %v", n, err)
+		t.Errorf("Erase of a value that is nowhere = %d, %v; want 0", n, err)
 	}
 	size := b.ledger.Head().Size
 	n, err := b.ledger.Erase(ctx, audit.OpeningsOf(jane), "the subject asked for it", "test", "")
 	if n != 5 || err != nil || b.ledger.Head().Size != size+1 {
-		t.Fatalf("erased %d, %v, %d entries more", n, err, b.ledger.Head().Size-size)
+		t.Fatalf("Erase = %d, %v, in %d entries; want 5 in one entry", n, err, b.ledger.Head().Size-size)
 	}
 	leaf := must(b.ledger.Leaf(ctx, size))
 	list := slices.IndexFunc(leaf.Fields, func(f audit.Field) bool { return f.Tag == audit.TagErased })
-	if want := fmt.Sprintf("%d asked", of[0].Index); leaf.Op != audit.OpErase ||
-		!strings.Contains(fmt.Sprint(leaf.Fields[list].Show()), want) {
-		t.Errorf("%+v", leaf)
+	if leaf.Op != audit.OpErase || list < 0 {
+		t.Fatalf("the last entry is %+v, want an erasure with a list", leaf)
+	}
+	if got, want := fmt.Sprint(leaf.Fields[list].Show()), fmt.Sprintf("%d asked", of[0].Index); !strings.Contains(got, want) {
+		t.Errorf("the erasure lists %s, want %q in it", got, want)
 	}
 	for _, a := range of { // what did not hold it is left
 		if open := b.stored(a.Index); len(open) != 1 || open[0].Tag != audit.TagAddress {
-			t.Errorf("entry %d: %v", a.Index, open)
+			t.Errorf("entry %d has the openings %v, want only its address", a.Index, open)
 		}
 	}
 	if n, err := b.ledger.Erase(ctx, audit.EntryOpenings(of[0].Index), "a test", "test", ""); n != 1 || err != nil {
-		t.Errorf("%d %v", n, err)
+		t.Errorf("Erase of what is left of one entry = %d, %v; want 1", n, err)
 	}
 	if open := b.stored(of[0].Index); open != nil {
-		t.Errorf("%v", open)
+		t.Errorf("the erased entry has the openings %v, want none", open)
 	}
 	if open := b.stored(other.Index); len(open) != 1 {
-		t.Errorf("another subject's: %v", open)
+		t.Errorf("another subject's entry has the openings %v, want one", open)
 	}
 	b.checkpoint()
 	if _, err := b.verify(); err != nil {
@@ -246,7 +249,7 @@ func TestEraseMany(t *testing.T) {
 	size := b.ledger.Head().Size
 	if n, err := b.ledger.Erase(context.Background(), audit.OpeningsOf("Jane Roe"), "a test", "test", ""); n != 1200 || err != nil ||
 		b.ledger.Head().Size != size+3 {
-		t.Errorf("%d erased by %d entries, %v", n, b.ledger.Head().Size-size, err)
+		t.Errorf("Erase = %d, %v, in %d entries; want 1200 in 3", n, err, b.ledger.Head().Size-size)
 	}
 
 	var erased atomic.Int64 // by several at once: each is erased once
@@ -259,14 +262,12 @@ func TestEraseMany(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if erased.Load() != 600 {
-		t.Errorf("%d erased", erased.Load())
-	}
+	expect.Equal(t, "the number of values that all erased together", erased.Load(), 600)
 	b.checkpoint()
 
-	if rep, err := b.verify(); err != nil || rep.Opened != 600 || rep.Erased != 1800 {
-		t.Errorf("%+v %v", rep, err)
-	}
+	rep := b.report()
+	expect.Equal(t, "the number of opened values", rep.Opened, 600)
+	expect.Equal(t, "the number of erased values", rep.Erased, 1800)
 }
 
 // However many are erased in whatever order: no file has any of them, not even a copy that
@@ -298,9 +299,7 @@ func TestEraseLeavesNoCopies(t *testing.T) {
 	}
 
 	b.checkpoint()
-	if rep, err := b.verify(); err != nil || rep.Erased != 8*each {
-		t.Errorf("%+v %v", rep, err)
-	}
+	expect.Equal(t, "the number of erased values", b.report().Erased, 8*each)
 }
 
 // The address of whoever requests an erasure is in the ledger, unless that is what is to be erased.
@@ -313,7 +312,7 @@ func TestEraseNamesWhoAsks(t *testing.T) {
 
 	must(b.ledger.Erase(context.Background(), audit.EntryOpenings(a.Index), "a test", "test", "192.0.2.3"))
 	if open := b.stored(b.ledger.Head().Size - 1); len(open) != 1 || string(open[0].Value) != "192.0.2.3" {
-		t.Errorf("%v", open)
+		t.Errorf("the erasure has the openings %v, want only its requester's address 192.0.2.3", open)
 	}
 	if n := must(b.ledger.Erase(context.Background(), audit.OpeningsOf("192.0.2.2"), "a test", "test", "192.0.2.2")); n != 2 ||
 		b.stored(b.ledger.Head().Size-1) != nil {
@@ -321,9 +320,9 @@ func TestEraseNamesWhoAsks(t *testing.T) {
 	}
 	b.checkpoint()
 
-	if rep, err := b.verify(); err != nil || rep.Erased != 3 || rep.Opened != 1 {
-		t.Errorf("%+v %v", rep, err)
-	}
+	rep := b.report()
+	expect.Equal(t, "the number of erased values", rep.Erased, 3)
+	expect.Equal(t, "the number of opened values", rep.Opened, 1)
 }
 
 // scrubbed fails from the second transaction on, once it is armed, and counts the scrubs.
@@ -397,9 +396,7 @@ func TestEraseNodes(t *testing.T) {
 		wg.Go(func() { n.operations(t, 50, 4) })
 	}
 	wg.Wait()
-	if erased.Load() != 600 {
-		t.Errorf("%d erased", erased.Load())
-	}
+	expect.Equal(t, "the number of values that all erased together", erased.Load(), 600)
 
 	for _, n := range all {
 		n.close()
@@ -409,9 +406,9 @@ func TestEraseNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.checkpoint()
-	if rep, err := b.verify(); err != nil || rep.Opened != 0 || rep.Erased != 600 {
-		t.Errorf("%+v %v", rep, err)
-	}
+	rep := b.report()
+	expect.Equal(t, "the number of opened values", rep.Opened, 0)
+	expect.Equal(t, "the number of erased values", rep.Erased, 600)
 }
 
 // absent expects a value to be in no file of the database, or in no row of it.
@@ -579,17 +576,17 @@ func TestRetention(t *testing.T) {
 		select {
 		case line = <-log:
 		case err := <-done:
-			t.Fatal(err)
+			t.Fatalf("the ledger or its retention ended before anything was erased: %v", err)
 		}
 	}
 
 	if b.stored(old.Index) != nil || len(b.stored(kept.Index)) != 1 {
-		t.Errorf("openings %v and %v", b.stored(old.Index), b.stored(kept.Index))
+		t.Errorf("the old entry has the openings %v and the new one %v, want none and one", b.stored(old.Index), b.stored(kept.Index))
 	}
 
 	last := must(l.Leaf(ctx, l.Head().Size-1))
 	if why, _ := last.Get(audit.TagReason); last.Op != audit.OpErase || string(why) != "retention ended" {
-		t.Errorf("%+v", last)
+		t.Errorf("the last entry is %s with the reason %q, want an erasure because retention ended", last.Op, why)
 	}
 
 	cancel()
@@ -662,7 +659,7 @@ func TestRefusalsWhileUnavailable(t *testing.T) {
 
 	fails(&f.before, "%w: down", audit.ErrUnavailable)
 	if err := b.ledger.FlushRefusals(ctx); !errors.Is(err, audit.ErrUnavailable) {
-		t.Fatal(err)
+		t.Fatalf("FlushRefusals while the database is down = %v, want ErrUnavailable", err)
 	}
 
 	f.before.Store(nil)
@@ -677,7 +674,7 @@ func TestRefusalsWhileUnavailable(t *testing.T) {
 	l := must(b.ledger.Leaf(ctx, index))
 	open := b.stored(index)
 	if n, _ := l.Uint(audit.TagCount); n != 5 || len(open) != 1 || string(open[0].Value) != "192.0.2.1\n192.0.2.2\n192.0.2.3" {
-		t.Errorf("%d counted, %s", n, open)
+		t.Errorf("the entry counts %d refusals from %s, want 5 from three addresses", n, open)
 	}
 	if since, _ := l.Uint(audit.TagSince); since > began {
 		t.Errorf("counted since %d, the first came before %d", since, began)
@@ -691,26 +688,26 @@ func TestRefusalsWhileUnavailable(t *testing.T) {
 func TestEvidence(t *testing.T) {
 	e := audit.Evidence{{Name: "order", Value: "x y"}, {Name: "proof", Value: "a\nb"}, {Name: "proof", Value: "c"}}
 	record := e.Record()
-	if want := "chancery/evidence/v1\norder x y\nproof a\uFFFDb\nproof c\n"; string(record) != want {
-		t.Errorf("%q", record)
-	}
+	expect.Equal(t, "the record", string(record), "chancery/evidence/v1\norder x y\nproof a\uFFFDb\nproof c\n")
 
-	back, err := audit.ParseEvidence(record)
-	if err != nil || !bytes.Equal(back.Record(), record) || len(back.All("proof")) != 2 {
-		t.Errorf("%v %v", back, err)
-	}
+	back := must(audit.ParseEvidence(record))
+	expect.Equal(t, "the record, parsed and written again", string(back.Record()), string(record))
+	expect.Equal(t, "the number of proofs", len(back.All("proof")), 2)
 	if d := audit.EvidenceDigest(record); hex.EncodeToString(d[:]) == strings.Repeat("0", 64) ||
 		d == audit.EvidenceDigest(record[:len(record)-1]) {
-		t.Errorf("digest %x", d)
+		t.Errorf("EvidenceDigest = %x, want one that is not zero and depends on the last byte", d)
 	}
 
-	for _, bad := range []string{
-		"", "order x\n", "chancery/evidence/v1\norder x", "chancery/evidence/v1\norder\n", "chancery/evidence/v1\n\n",
-		"chancery/evidence/v2\n",
+	for bad, reason := range map[string]string{
+		"":                              "not an evidence record",
+		"order x\n":                     "not an evidence record",
+		"chancery/evidence/v1\norder x": "not an evidence record",
+		"chancery/evidence/v1\norder\n": "has no value",
+		"chancery/evidence/v1\n\n":      "has no value",
+		"chancery/evidence/v2\n":        "not an evidence record",
 	} {
-		if _, err := audit.ParseEvidence([]byte(bad)); err == nil {
-			t.Errorf("%q is taken", bad)
-		}
+		_, err := audit.ParseEvidence([]byte(bad))
+		expect.Error(t, fmt.Sprintf("ParseEvidence(%q)", bad), err, reason)
 	}
 }
 

@@ -2,12 +2,14 @@ package audit_test
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 // proofOf makes a small signed ledger and the proof of one of its leaves.
@@ -43,12 +45,15 @@ func TestOpenProof(t *testing.T) {
 	b, proof, index := proofOf(t)
 	keys := [][]byte{b.spki}
 	p, err := audit.OpenProof(proof, b.ledger.Origin(), keys)
-	if err != nil || p.Index != index || p.Leaf.Op != audit.OpBackup || p.Checkpoint.Size != b.ledger.Head().Size {
-		t.Fatalf("%+v %v", p, err)
+	if err != nil {
+		t.Fatalf("OpenProof: %v", err)
 	}
-	if _, err := audit.OpenProof(proof, "other/ledger/00", keys); err == nil {
-		t.Error("opened with another origin")
-	}
+	expect.Equal(t, "the index", p.Index, index)
+	expect.Equal(t, "the entry's operation", p.Leaf.Op, audit.OpBackup)
+	expect.Equal(t, "the checkpoint's size", p.Checkpoint.Size, b.ledger.Head().Size)
+
+	_, err = audit.OpenProof(proof, "other/ledger/00", keys)
+	expect.Error(t, "OpenProof with another origin", err, "no verifiable signatures")
 
 	// Whatever is changed, it does not open, or is the same proof.
 	lines := strings.SplitAfter(string(proof), "\n")
@@ -68,9 +73,8 @@ func TestOpenProof(t *testing.T) {
 		}
 	}
 
-	if _, err := audit.OpenProof([]byte(strings.Replace(string(proof), "index ", "index 0", 1)), b.ledger.Origin(), keys); err == nil {
-		t.Error("opened with a number of another form")
-	}
+	_, err = audit.OpenProof([]byte(strings.Replace(string(proof), "index ", "index 0", 1)), b.ledger.Origin(), keys)
+	expect.Error(t, "OpenProof with a leading zero in the index", err, "is not a decimal number")
 }
 
 func FuzzOpenProof(f *testing.F) {
@@ -128,9 +132,8 @@ func TestProofPath(t *testing.T) {
 			if node != root || covered != uint64(size) {
 				t.Errorf("entry %d of %d: the path covers %d entries and leads to %x", i, size, covered, node)
 			}
-			if _, err := p.Path(uint64(4 * size)); err == nil {
-				t.Errorf("entry %d: a path to a tree of another size", i)
-			}
+			_, err = p.Path(uint64(4 * size))
+			expect.Error(t, fmt.Sprintf("the path of entry %d of %d in a larger tree", i, size), err, "hashes for a path of")
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/dbstore/tables"
+	"chancery/test/kit/expect"
 )
 
 // lateKey is a checkpoint key of a member that joined later.
@@ -87,13 +89,12 @@ func TestAnchorOfLostKey(t *testing.T) {
 	k, origin := newLateKey(t), b.ledger.Origin()
 	for _, c := range []struct {
 		size uint64
-		ok   bool
-	}{{size + 5, true}, {size + 20, true}, {size + 21, false}} {
+		want error
+	}{{size + 5, nil}, {size + 20, nil}, {size + 21, audit.ErrTampered}} {
 		b.stop()
 		b.anchor(k.note(origin, c.size))
-		if err := b.open(); (err == nil) != c.ok || err != nil && !errors.Is(err, audit.ErrTampered) {
-			t.Errorf("checkpoint of %d entries, %d to %d were given up: %v", c.size, size, size+20, err)
-		}
+		what := fmt.Sprintf("a start with a checkpoint of %d entries, after %d to %d were given up", c.size, size, size+20)
+		expect.ErrorIs(t, what, b.open(), c.want)
 	}
 }
 
@@ -150,15 +151,15 @@ func TestStartAfterOfficersChanged(t *testing.T) {
 		voters func(b *predecessor) []*admin.OfficerKey
 		old    bool // the warrant is of the officers before
 		rows   func(c *admin.RosterChange)
-		ok     bool
+		want   error
 	}{
-		"of those in force": {func(b *predecessor) []*admin.OfficerKey { return b.officers[:2] }, false, nil, true},
-		"of who left":       {func(b *predecessor) []*admin.OfficerKey { return b.officers[1:] }, false, nil, false},
-		"of those before":   {func(b *predecessor) []*admin.OfficerKey { return b.officers[1:] }, true, nil, false},
+		"of those in force": {func(b *predecessor) []*admin.OfficerKey { return b.officers[:2] }, false, nil, nil},
+		"of who left":       {func(b *predecessor) []*admin.OfficerKey { return b.officers[1:] }, false, nil, audit.ErrTampered},
+		"of those before":   {func(b *predecessor) []*admin.OfficerKey { return b.officers[1:] }, true, nil, audit.ErrTampered},
 		"of those whom nobody decided on": {func(b *predecessor) []*admin.OfficerKey { return b.officers[:2] }, false,
 			func(c *admin.RosterChange) {
 				c.Warrant.Votes = c.Warrant.Votes[:1]
-			}, false},
+			}, audit.ErrTampered},
 	} {
 		t.Run(what, func(t *testing.T) {
 			b := newPredecessor(t)
@@ -185,9 +186,7 @@ func TestStartAfterOfficersChanged(t *testing.T) {
 			b.recoverBy(size, size+20, c.voters(b))
 			b.stop()
 			b.anchor(newLateKey(t).note(b.ledger.Origin(), size+5))
-			if err := b.open(); (err == nil) != c.ok || err != nil && !errors.Is(err, audit.ErrTampered) {
-				t.Errorf("the start: %v", err)
-			}
+			expect.ErrorIs(t, "the start", b.open(), c.want)
 		})
 	}
 }

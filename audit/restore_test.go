@@ -21,6 +21,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/hsmstore/record"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -228,9 +229,7 @@ func TestVerifyRestoredWithLaterOfficers(t *testing.T) {
 	s.follow(s.from.change(s.from.ledger.ID()))
 	s.make()
 	id := s.from.ledger.ID()
-	if rep, err := s.verify(); err != nil || rep.Succeeds != hex.EncodeToString(id[:]) {
-		t.Errorf("%+v %v", rep, err)
-	}
+	expect.Equal(t, "the ledger that it succeeds", s.report().Succeeds, hex.EncodeToString(id[:]))
 }
 
 // A restored ledger relies on the id of its predecessor, which the report names.
@@ -253,11 +252,10 @@ func TestVerifyRestored(t *testing.T) {
 	}
 	s.checkpoint()
 
-	rep, err := s.verify()
+	rep := s.report()
 	id := s.from.ledger.ID()
-	if err != nil || rep.Revocations != 4 || rep.Succeeds != hex.EncodeToString(id[:]) {
-		t.Errorf("%+v %v", rep, err)
-	}
+	expect.Equal(t, "the number of revocations", rep.Revocations, 4)
+	expect.Equal(t, "the ledger that it succeeds", rep.Succeeds, hex.EncodeToString(id[:]))
 }
 
 // TestAttackRestored changes what a restored ledger says of its restore, as someone with all files of a backup could, or ends

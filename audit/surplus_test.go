@@ -9,6 +9,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/verify"
+	"chancery/test/kit/expect"
 )
 
 const (
@@ -19,25 +20,30 @@ const (
 func TestReadCounts(t *testing.T) {
 	got, err := verify.ReadCounts(strings.NewReader("to,count,from,key_spki_sha256,token_serial\n2026-07-01T12:00:00+02:00,7,,AA" +
 		someKey[2:] + ",T1\n2026-07-01T12:00:00.5Z,0,2026-06-01T00:00:00Z," + someKey + ",T1\n"))
-	if err != nil || len(got) != 2 || got[0].Token != "T1" || got[0].Count != 7 || !got[0].From.IsZero() || got[0].To.Hour() != 12 ||
-		got[0].Key[31] != 0xaa || got[1].Line != 3 {
-		t.Errorf("%+v, %v", got, err)
+	if err != nil || len(got) != 2 {
+		t.Fatalf("ReadCounts = %+v, %v; want two counts", got, err)
 	}
+	expect.Equal(t, "the token", got[0].Token, "T1")
+	expect.Equal(t, "the count", got[0].Count, 7)
+	expect.Equal(t, "the beginning", got[0].From, time.Time{})
+	expect.Equal(t, "the hour of the end", got[0].To.Hour(), 12)
+	expect.Equal(t, "the key's last byte", got[0].Key[31], 0xaa)
+	expect.Equal(t, "the line of the second count", got[1].Line, 3)
 
 	for _, to := range []string{"2026-07-01 10:00:00Z", "2026-07-01T12:00:00+0200", "2026-07-01 12:00:00+02"} {
-		same, err := verify.ReadCounts(strings.NewReader(countsHeader + "T1," + someKey + ",7,," + to))
-		if err != nil || same[0].To.UTC().Hour() != 10 {
-			t.Errorf("%s: %+v, %v", to, same, err)
-		}
+		same := must(verify.ReadCounts(strings.NewReader(countsHeader + "T1," + someKey + ",7,," + to)))
+		expect.Equal(t, "the hour in UTC of "+to, same[0].To.UTC().Hour(), 10)
 	}
 
 	// by a spreadsheet
 	saved := "Uses in July;;;;;\r\nToken serial;Key SPKI SHA256;Count;From;To;Remarks\r\nT1;" + someKey +
 		";7;;2026-07-01T12:00:00Z;\r\n;;;;;\r\n"
-	if got, err := verify.ReadCounts(strings.NewReader("\ufeff" + saved)); err != nil || len(got) != 1 || got[0].Count != 7 ||
-		got[0].Line != 3 {
-		t.Errorf("%+v, %v", got, err)
+	got, err = verify.ReadCounts(strings.NewReader("\ufeff" + saved))
+	if err != nil || len(got) != 1 {
+		t.Fatalf("ReadCounts of a spreadsheet = %+v, %v; want one count", got, err)
 	}
+	expect.Equal(t, "the spreadsheet's count", got[0].Count, 7)
+	expect.Equal(t, "the spreadsheet's line", got[0].Line, 3)
 
 	for name, c := range map[string]struct{ text, says string }{
 		"empty":          {"", "the header"},
@@ -55,9 +61,10 @@ func TestReadCounts(t *testing.T) {
 		"key twice": {countsHeader + "T1," + someKey + ",1,,2026-07-01T12:00:00Z\nT1," + someKey + ",1,,2026-07-01T12:00:00Z\n",
 			"line 3: line 2"},
 	} {
-		if _, err := verify.ReadCounts(strings.NewReader(c.text)); err == nil || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v, want %q", name, err, c.says)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := verify.ReadCounts(strings.NewReader(c.text))
+			expect.Error(t, "ReadCounts", err, c.says)
+		})
 	}
 }
 
@@ -68,7 +75,7 @@ func FuzzReadCounts(f *testing.F) {
 		counts, err := verify.ReadCounts(strings.NewReader(text))
 		for _, c := range counts {
 			if err == nil && (c.Token == "" || !c.From.Before(c.To)) {
-				t.Errorf("%+v", c)
+				t.Errorf("ReadCounts accepted %+v, want a token and a period that ends after it begins", c)
 			}
 		}
 	})

@@ -3,6 +3,7 @@ package audit_test
 import (
 	"bufio"
 	"encoding/base64"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"testing"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/ports"
 )
 
@@ -118,8 +120,7 @@ func TestSyslogAnchor(t *testing.T) {
 
 func TestSyslogPlaces(t *testing.T) {
 	for _, where := range []string{"", "unix:", "unix:log", "udp:", "udp:host", "tcp::514", "tcp:host:", "tls:host:6514", "http://x"} {
-		if _, err := audit.NewSyslog(where); err == nil || !strings.Contains(err.Error(), "allowed: unix:/dev/log") {
-			t.Errorf("%q: %v", where, err)
-		}
+		_, err := audit.NewSyslog(where)
+		expect.Error(t, fmt.Sprintf("NewSyslog(%q)", where), err, "allowed: unix:/dev/log")
 	}
 }

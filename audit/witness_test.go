@@ -2,7 +2,6 @@ package audit_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -74,18 +74,17 @@ func TestLongRecoveryCutShort(t *testing.T) {
 			})
 		}
 		wg.Wait()
-
-		st, err := os.Stat(b.path("journal"))
-		if err != nil || t.Failed() {
-			t.Fatal(err)
+		if t.Failed() {
+			t.FailNow()
 		}
-		size = int(st.Size())
+
+		size = int(must(os.Stat(b.path("journal"))).Size())
 	}
 
 	b.stop()
-	if err := b.open(); !errors.Is(err, audit.ErrTampered) || !strings.Contains(err.Error(), "not finished") {
-		t.Fatalf("a ledger starts in the middle of a recovery: %v", err)
-	}
+	err := b.open()
+	expect.ErrorIs(t, "a start in the middle of a recovery", err, audit.ErrTampered)
+	expect.Error(t, "a start in the middle of a recovery", err, "not finished")
 }
 
 // FuzzWitnesses feeds the readers of journal and anchor: no panic, and a note that
@@ -98,7 +97,7 @@ func FuzzWitnesses(f *testing.F) {
 		_, _ = audit.ReadJournal(bytes.NewReader(b), func(uint64, tlog.Hash) {}, func(uint64, bool) {})
 		_ = audit.ReadAnchor(bytes.NewReader(b), "o", func(note string) error {
 			if !strings.HasPrefix(note, "o\n") || strings.Count(note, "\n\n") > 1 {
-				t.Errorf("%q", note)
+				t.Errorf("ReadAnchor returned %q, want a single checkpoint of the origin o", note)
 			}
 			return nil
 		})
@@ -112,8 +111,6 @@ func TestFilesAreOurs(t *testing.T) {
 	b := newLedger(t)
 	b.checkpoint()
 	for _, name := range []string{"x.db", "x.db-wal", "x.db-shm", "journal", "anchor"} {
-		if st, err := os.Stat(b.path(name)); err != nil || st.Mode().Perm() != 0o600 {
-			t.Errorf("%s: %v, %v", name, st.Mode(), err)
-		}
+		expect.Equal(t, "the permissions of "+name, must(os.Stat(b.path(name))).Mode().Perm(), 0o600)
 	}
 }

@@ -23,7 +23,7 @@ func TestPeriods(t *testing.T) {
 	} {
 		p, err := activity.ParsePeriod(in[0], in[1], in[2], endOfMarch)
 		if got := fmt.Sprint(p.From, p.To, err); !strings.Contains(got, want) {
-			t.Errorf("%q: %s", in, got)
+			t.Errorf("ParsePeriod(%q) = %s, want %q in it", in, got, want)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"chancery/audit/archive"
+	"chancery/test/kit/expect"
 )
 
 func TestFolderReadsOnlyPlainFilesOfLimitedSize(t *testing.T) {
@@ -19,17 +20,14 @@ func TestFolderReadsOnlyPlainFilesOfLimitedSize(t *testing.T) {
 	}
 
 	for _, name := range []string{"huge", "pipe"} {
-		if _, err := archive.Folder(dir).Get(t.Context(), name); !archive.IsDamage(err) {
-			t.Fatalf("%s: %v", name, err)
-		}
+		_, err := archive.Folder(dir).Get(t.Context(), name)
+		expect.ErrorIs(t, "Get of the file "+name, err, archive.ErrAltered)
 	}
 }
 
 func TestFolderIsNotCreated(t *testing.T) {
 	away := archive.Folder(filepath.Join(t.TempDir(), "not mounted"))
 	for _, name := range []string{"file", "a/b/file"} {
-		if err := away.Put(t.Context(), name, nil); err == nil {
-			t.Errorf("%s was written", name)
-		}
+		expect.Error(t, "Put of "+name, away.Put(t.Context(), name, nil), "does not exist; create or mount it")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 // A grant is for its own acts, each generation once, and for nothing after its result.
@@ -64,25 +65,31 @@ func TestGrantIsForItsActs(t *testing.T) {
 			audit.TagKeyName, "k"), "generate-key k document P-256", false, true},
 		"restore": {audit.OpRestore, fields(audit.TagManifest, key), "restore " + hash, false, true},
 	} {
-		a := newApprovals()
-		var g audit.Fields
-		g.List(audit.TagActs, []byte("some other-act"), []byte(c.act))
-		a.genesis(audit.Leaf{Kind: audit.KindGenesis, Fields: g})
-		p := audit.Digest("proposal", g[0].Value)
-		grant := audit.Digest("grant", p[:])
-		c.f.Hash(audit.TagGrant, grant)
+		t.Run(what, func(t *testing.T) {
+			a := newApprovals()
+			var g audit.Fields
+			g.List(audit.TagActs, []byte("some other-act"), []byte(c.act))
+			a.genesis(audit.Leaf{Kind: audit.KindGenesis, Fields: g})
+			p := audit.Digest("proposal", g[0].Value)
+			grant := audit.Digest("grant", p[:])
+			c.f.Hash(audit.TagGrant, grant)
 
-		leaf := audit.Leaf{Kind: audit.KindEvent, Op: c.op, Fields: c.f.Sorted()}
-		if err := a.checkNamedGrant(5, leaf); (err == nil) != c.ok {
-			t.Errorf("%s: %v", what, err)
-		}
-		if err := a.checkNamedGrant(6, leaf); c.ok && (err == nil) == c.once {
-			t.Errorf("%s, a second time: %v", what, err)
-		}
+			leaf := audit.Leaf{Kind: audit.KindEvent, Op: c.op, Fields: c.f.Sorted()}
+			check := func(when string, index uint64, allowed bool) {
+				t.Helper()
+				err := a.checkNamedGrant(index, leaf)
+				if !allowed {
+					expect.Error(t, "naming the grant "+when, err, "is for something else, or is used up")
+				} else if err != nil {
+					t.Errorf("naming the grant %s: %v", when, err)
+				}
+			}
 
-		a.grants[grant].ended = true
-		if err := a.checkNamedGrant(7, leaf); err == nil {
-			t.Errorf("%s, after the result: accepted", what)
-		}
+			check("the first time", 5, c.ok)
+			check("a second time", 6, c.ok && !c.once)
+
+			a.grants[grant].ended = true
+			check("after its result", 7, false)
+		})
 	}
 }

@@ -7,12 +7,12 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/binary"
-	"strings"
 	"testing"
 
 	"golang.org/x/mod/sumdb/note"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 // softNote is a ledger in miniature: keys, events and notes.
@@ -148,8 +148,10 @@ func TestSigners(t *testing.T) {
 			if err == nil {
 				err = s.checkNotes()
 			}
-			if (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
-				t.Errorf("%v, want %q", err, c.says)
+			if c.says != "" {
+				expect.Error(t, "checking the checkpoints", err, c.says)
+			} else if err != nil {
+				t.Errorf("checking the checkpoints: %v", err)
 			}
 		})
 	}
@@ -186,8 +188,11 @@ func TestSignersLostNotes(t *testing.T) {
 		if err := s.event(10, n.birth(1, 7), [32]byte{1}); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.checkNotes(); (err != nil) != lost {
-			t.Errorf("the checkpoint that covers the birth is lost: %v; %v", lost, err)
+		err = s.checkNotes()
+		if lost {
+			expect.Error(t, "checkNotes without the checkpoint that covers the new key", err, "no earlier checkpoint covers")
+		} else if err != nil {
+			t.Errorf("checkNotes with the checkpoint that covers the new key: %v", err)
 		}
 	}
 }
@@ -215,8 +220,7 @@ func TestVerifierKey(t *testing.T) {
 	for what, spki := range map[string][]byte{
 		"nothing": nil, "no key": {1}, "trailing octet": append(append([]byte(nil), n.spkis[0]...), 0),
 	} {
-		if _, err := audit.VerifierKey(n.origin, spki); err == nil {
-			t.Errorf("%s is a checkpoint key", what)
-		}
+		_, err := audit.VerifierKey(n.origin, spki)
+		expect.Error(t, "VerifierKey of "+what, err, "checkpoint key: ")
 	}
 }

@@ -74,15 +74,15 @@ func TestSurplusAfterTheClockRanAhead(t *testing.T) {
 		return w.alarms(tally, CountsReading{Counts: counts, Witness: noWitness{}})
 	}
 	if a := append(read(4, 0), read(5, 1)...); len(a) != 0 {
-		t.Errorf("as many as are recorded: %v", a)
+		t.Errorf("as many signatures as are recorded raise the alarms %v, want none", a)
 	}
 
 	total := SignatureCount{Token: "T1", Key: key, Count: 5, To: begin.Add(61 * time.Minute)}
 	if c := tally.Compare(total, noWitness{}, watchSkew); c.Surplus {
-		t.Error(c)
+		t.Errorf("Compare of the total = %+v, want no surplus", c)
 	}
 	if a := read(7, 2); len(a) != 1 {
-		t.Errorf("one more: %v", a)
+		t.Errorf("one signature more raises the alarms %v, want one", a)
 	}
 }
 
@@ -94,7 +94,7 @@ func TestSurplusKeepsTimesAfterAnEntryOfAFrozenNode(t *testing.T) {
 	for count, to := range []time.Time{noon.Add(-time.Minute), noon.Add(time.Minute)} {
 		counts := []SignatureCount{{Token: "T1", Key: key, Count: uint64(count), From: begin, To: to}}
 		if a := w.alarms(tally, CountsReading{Counts: counts, Witness: noWitness{}}); len(a) != 0 {
-			t.Error(a)
+			t.Errorf("a count of %d until %s raises the alarms %v, want none", count, to, a)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"chancery/audit"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 )
 
 // rowsOf are rows of checkpoints.
@@ -59,14 +60,14 @@ func TestSweeperReadsLateNotes(t *testing.T) {
 
 	body := func(size uint64) string { return string(audit.Head{Size: size}.Body(n.origin)) }
 	for name, c := range map[string]struct {
-		note string // what is there later
-		ok   bool
+		note   string // what is there later
+		reason string // "": it verifies
 	}{
-		"signed":          {n.note(11, 0), true},
-		"not signed":      {"", false},
-		"by a stranger":   {n.note(11, 1), false},
-		"another's note":  {n.note(12, 0), false},
-		"what is no note": {"x", false},
+		"signed":          {n.note(11, 0), ""},
+		"not signed":      {"", "no earlier checkpoint covers"},
+		"by a stranger":   {n.note(11, 1), "no earlier checkpoint covers"},
+		"another's note":  {n.note(12, 0), "contains a different checkpoint"},
+		"what is no note": {"x", "contains a different checkpoint"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			src := &rowsOf{}
@@ -78,7 +79,7 @@ func TestSweeperReadsLateNotes(t *testing.T) {
 			src.put(11, body(11), "")
 			v.unsigned = []unsignedRow{{11, body(11)}}
 			if err := v.loadLateNotes(t.Context(), Source{Ranges: src}); err != nil || len(v.unsigned) != 1 { // still being signed
-				t.Fatalf("%v, %d wait", err, len(v.unsigned))
+				t.Fatalf("loadLateNotes = %v, and %d rows wait; want that one waits", err, len(v.unsigned))
 			}
 
 			src.put(11, body(11), c.note)
@@ -90,8 +91,10 @@ func TestSweeperReadsLateNotes(t *testing.T) {
 				}
 				err = v.signers.checkNotes()
 			}
-			if (err == nil) != c.ok {
-				t.Error(err)
+			if c.reason != "" {
+				expect.Error(t, "checking the late checkpoint", err, c.reason)
+			} else if err != nil {
+				t.Errorf("checking the late checkpoint: %v", err)
 			}
 		})
 	}
