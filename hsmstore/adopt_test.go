@@ -21,6 +21,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/test/kit/expect"
 )
 
 // pkcs11Tool runs OpenSC's tool on a member's token, as operators of other CAs do.
@@ -61,39 +62,51 @@ func TestAdopt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(report.Weak, []string{
-		"DECRYPT=true", "MODIFIABLE=true", "UNWRAP=true", "WRAP=true",
-	}) || len(report.Never) != 0 || report.Object.Bits != 2048 || report.Object.Found != "public key object" ||
-		!slices.Equal(report.Algorithms, []string{"RSA-2048", "RSA-PSS-2048"}) {
-		t.Fatalf("report %+v", report)
+	expect.Equal(t, "the weak attributes", report.Weak, []string{"DECRYPT=true", "MODIFIABLE=true", "UNWRAP=true", "WRAP=true"})
+	expect.Equal(t, "the key's bits", report.Object.Bits, 2048)
+	expect.Equal(t, "where the public key was found", report.Object.Found, "public key object")
+	expect.Equal(t, "the algorithms", report.Algorithms, []string{"RSA-2048", "RSA-PSS-2048"})
+	if len(report.Never) != 0 {
+		t.Errorf("the key can never be adopted because of %q, want no such reason", report.Never)
 	}
+	if t.Failed() {
+		t.FailNow()
+	}
+
 	spec := hsmstore.AdoptSpec{
 		Name: "old-document", Purpose: audit.PurposeDocument, Algorithm: "RSA-2048", Member: "m1", Label: "signKey",
 		Attestation: []byte("vendor evidence"),
 	}
 	size := c.DB.Size()
-	for what, change := range map[string]func(*hsmstore.AdoptSpec){
-		"nothing is accepted":          func(*hsmstore.AdoptSpec) {},
-		"less is accepted":             func(s *hsmstore.AdoptSpec) { s.AcceptWeak = report.Weak[1:] },
-		"more is accepted":             func(s *hsmstore.AdoptSpec) { s.AcceptWeak = append(slices.Clone(report.Weak), "SENSITIVE=false") },
-		"another algorithm":            func(s *hsmstore.AdoptSpec) { s.Algorithm, s.AcceptWeak = "P-256", report.Weak },
-		"a name that is taken":         func(s *hsmstore.AdoptSpec) { s.Name, s.AcceptWeak = "document", report.Weak },
-		"an issuer without a subject":  func(s *hsmstore.AdoptSpec) { s.Purpose, s.AcceptWeak = audit.PurposeIssuer, report.Weak },
-		"a checkpoint key":             func(s *hsmstore.AdoptSpec) { s.Purpose, s.AcceptWeak = audit.PurposeCheckpoint, report.Weak },
-		"too much evidence":            func(s *hsmstore.AdoptSpec) { s.Attestation, s.AcceptWeak = make([]byte, 1<<16), report.Weak },
-		"no member of that name":       func(s *hsmstore.AdoptSpec) { s.Member, s.AcceptWeak = "m9", report.Weak },
-		"neither CKA_ID nor label":     func(s *hsmstore.AdoptSpec) { s.Label, s.AcceptWeak = "", report.Weak },
-		"a label that nothing has":     func(s *hsmstore.AdoptSpec) { s.Label, s.AcceptWeak = "signKey2", report.Weak },
-		"one of our own keys":          func(s *hsmstore.AdoptSpec) { s.Label = "chancery:ocsp:ocsp" },
-		"a grant that accepts nothing": func(s *hsmstore.AdoptSpec) { s.AcceptWeak = report.Weak },
+	type adoptSpec = hsmstore.AdoptSpec
+	for what, tc := range map[string]struct {
+		change func(*adoptSpec)
+		reason string
+	}{
+		"nothing is accepted":          {func(s *adoptSpec) { s.AcceptWeak = nil }, "but they accepted nothing"},
+		"less is accepted":             {func(s *adoptSpec) { s.AcceptWeak = report.Weak[1:] }, "accept exactly"},
+		"more is accepted":             {func(s *adoptSpec) { s.AcceptWeak = append(s.AcceptWeak, "SENSITIVE=false") }, "accept exactly"},
+		"another algorithm":            {func(s *adoptSpec) { s.Algorithm = "P-256" }, "is not for P-256"},
+		"a name that is taken":         {func(s *adoptSpec) { s.Name = "document" }, "is already in the cluster"},
+		"an issuer without a subject":  {func(s *adoptSpec) { s.Purpose = audit.PurposeIssuer }, "issuer keys have a subject"},
+		"a checkpoint key":             {func(s *adoptSpec) { s.Purpose = audit.PurposeCheckpoint }, "must be generated here"},
+		"too much evidence":            {func(s *adoptSpec) { s.Attestation = make([]byte, 1<<16) }, "attestation evidence of 65536 bytes"},
+		"no member of that name":       {func(s *adoptSpec) { s.Member = "m9" }, `"m9" is not a member`},
+		"neither CKA_ID nor label":     {func(s *adoptSpec) { s.Label = "" }, "give the CKA_ID or the label"},
+		"a label that nothing has":     {func(s *adoptSpec) { s.Label = "signKey2" }, "has no private key"},
+		"one of our own keys":          {func(s *adoptSpec) { s.Label, s.AcceptWeak = "chancery:ocsp:ocsp", nil }, "is one of ours"},
+		"a grant that accepts nothing": {func(*adoptSpec) {}, "is not in the grant"},
 	} {
-		bad := spec
-		change(&bad)
-		g := granting(admin.AdoptKeyAct(bad.Name, bad.Purpose.String(), bad.Algorithm, bad.Subject, sha256.Sum256(report.Object.SPKI)))
-		if _, err := c.Store.Lifecycle.Adopt(ctx, g, bad); err == nil {
-			t.Errorf("%s: adopted", what)
-		}
+		t.Run(what, func(t *testing.T) {
+			bad := spec
+			bad.AcceptWeak = slices.Clone(report.Weak)
+			tc.change(&bad)
+			act := admin.AdoptKeyAct(bad.Name, bad.Purpose.String(), bad.Algorithm, bad.Subject, sha256.Sum256(report.Object.SPKI))
+			_, err := c.Store.Lifecycle.Adopt(ctx, granting(act), bad)
+			expect.Error(t, "Adopt", err, tc.reason)
+		})
 	}
+
 	spec.AcceptWeak = report.Weak
 	grant := adopting(t, c, spec)
 	if c.DB.Size() != size {
@@ -184,9 +197,8 @@ func TestAdoptFindsPublicHalf(t *testing.T) {
 	}
 
 	_, err = c.Store.Lifecycle.InspectKey(ctx, "m1", nil, "twin")
-	if err == nil || !strings.Contains(err.Error(), "CKA_ID 03") || !strings.Contains(err.Error(), "CKA_ID 04") {
-		t.Errorf("two keys with one label: %v", err)
-	}
+	expect.Error(t, "InspectKey of two keys with one label", err, "CKA_ID 03")
+	expect.Error(t, "InspectKey of two keys with one label", err, "CKA_ID 04")
 	report, err = c.Store.Lifecycle.InspectKey(ctx, "m1", []byte{4}, "twin")
 	must(err)
 	spec = hsmstore.AdoptSpec{
@@ -212,8 +224,9 @@ func TestAttack_HSM_06(t *testing.T) {
 		id := [16]byte{0xad, byte(i)}
 		rec := plant(t, c.Members[0], "other ca", hsmstore.KeyRecord{ID: id}, tc.change)
 		report, err := c.Store.Lifecycle.InspectKey(t.Context(), "m1", id[:], "")
-		if err != nil || !slices.Contains(report.Never, tc.want) {
-			t.Errorf("%s: %+v, %v", tc.want, report, err)
+		must(err)
+		if !slices.Contains(report.Never, tc.want) {
+			t.Errorf("the key can never be adopted because of %q, want %q among them", report.Never, tc.want)
 		}
 
 		spec := hsmstore.AdoptSpec{
@@ -221,9 +234,8 @@ func TestAttack_HSM_06(t *testing.T) {
 			AcceptWeak: append(report.Weak, tc.want),
 		}
 		g := granting(admin.AdoptKeyAct(spec.Name, spec.Purpose.String(), spec.Algorithm, nil, sha256.Sum256(rec.SPKI), spec.AcceptWeak...))
-		if _, err := c.Store.Lifecycle.Adopt(t.Context(), g, spec); !errors.Is(err, hsmstore.ErrWeak) {
-			t.Errorf("%s: %v", tc.want, err)
-		}
+		_, err = c.Store.Lifecycle.Adopt(t.Context(), g, spec)
+		expect.ErrorIs(t, "Adopt of a key with "+tc.want, err, hsmstore.ErrWeak)
 	}
 }
 
@@ -305,9 +317,7 @@ func TestAttack_HSM_06_RelabelledByTheDatabase(t *testing.T) {
 		must(err)
 
 		k := c.Key(t, "docs")
-		if err := once(t.Context(), k, issue(t, k)); err == nil {
-			t.Errorf("ATTACK WORKED: a document key %s signs a certificate", what)
-		}
+		noMemberSigns(t, "a certificate by a document key "+what, once(t.Context(), k, issue(t, k)))
 		stop()
 	}
 }

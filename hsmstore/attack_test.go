@@ -13,6 +13,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/test/kit/expect"
 )
 
 // The caller's slice changes after Begin: what was checked and recorded is signed,
@@ -58,7 +59,7 @@ func TestOperationUnderConcurrency(t *testing.T) {
 				if _, err := op.SignMessage(nil, req.Message, k.Hash()); err == nil {
 					signed.Add(1)
 				} else if !errors.Is(err, hsmstore.ErrUsed) {
-					t.Error(err)
+					t.Errorf("SignMessage = %v, want a signature or ErrUsed", err)
 				}
 			})
 
@@ -106,9 +107,8 @@ func TestPlacesComeBack(t *testing.T) {
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	req := issue(t, k)
-	if _, err := k.Begin(gone, req); err == nil {
-		t.Error("began for a caller that has gone")
-	}
+	_, err := k.Begin(gone, req)
+	expect.ErrorIs(t, "Begin for a caller that has gone", err, context.Canceled)
 
 	ctx, leave := context.WithCancel(t.Context())
 	op, err := k.Begin(ctx, req)
@@ -159,14 +159,12 @@ func TestSweepClosesWhatStayedOpen(t *testing.T) {
 	}
 
 	c.DB.FailWith(errors.New("disk full"))
-	if err := op.Close(); err == nil {
-		t.Error("Close tells nothing")
-	}
+	expect.ErrorIs(t, "Close while the ledger cannot be written", op.Close(), audit.ErrUnavailable)
 
 	c.DB.FailWith(nil)
 	c.Store.Sweep(t.Context())
 	if got := c.DB.Closing(op.Index()); got != audit.KindOrphan || len(c.DB.Orphans()) != 1 {
-		t.Errorf("closed as %s, %v", got, c.DB.Orphans())
+		t.Errorf("the sweep closed the intent as %s, with the orphans %v; want one orphan", got, c.DB.Orphans())
 	}
 	if got := c.DB.Closing(alive.Index()); got != 0 {
 		t.Errorf("an operation that is alive was closed as %s", got)
@@ -286,7 +284,7 @@ func TestHugeMessage(t *testing.T) {
 
 	time.Sleep(50 * time.Millisecond)
 	if m := c.status("m1"); m.Starts != 1 || m.State != hsmstore.Up {
-		t.Errorf("%+v", m)
+		t.Errorf("m1 is %s after %d starts, want that its first worker is still up", m.State, m.Starts)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -28,12 +29,10 @@ func TestBatch(t *testing.T) {
 	}
 	defer op.Close()
 
-	if _, err := op.SignMessage(nil, messages[0], k.Hash()); err == nil {
-		t.Error("a message of a batch is signed on its own")
-	}
-	if _, err := op.SignMessage(nil, nil, k.Hash()); err == nil {
-		t.Error("nothing is signed")
-	}
+	_, err = op.SignMessage(nil, messages[0], k.Hash())
+	expect.ErrorIs(t, "SignMessage of one message of a batch", err, hsmstore.ErrOtherMessage)
+	_, err = op.SignMessage(nil, nil, k.Hash())
+	expect.ErrorIs(t, "SignMessage of nothing, in a batch", err, hsmstore.ErrUsed)
 
 	sigs, err := op.SignAll()
 	if err != nil {
@@ -68,7 +67,7 @@ func TestBatch(t *testing.T) {
 		tries += a.Count
 	}
 	if tries != 3 {
-		t.Errorf("attempts: %v", op.Attempts())
+		t.Errorf("the attempts are %v, want 3 in all", op.Attempts())
 	}
 
 	size := c.DB.Size()
@@ -84,9 +83,7 @@ func TestBatch(t *testing.T) {
 			return err
 		},
 	} {
-		if err := try(); !errors.Is(err, hsmstore.ErrRefused) {
-			t.Errorf("%s: %v", what, err)
-		}
+		expect.ErrorIs(t, "BeginBatch of "+what, try(), hsmstore.ErrRefused)
 	}
 
 	if c.DB.Size() != size {

@@ -17,6 +17,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/storetest"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -140,19 +141,18 @@ func TestCheckpointLines(t *testing.T) {
 	must(c.Store.Membership.Admit(ctx, "m1", "back"))
 	for _, name := range []string{"checkpoint-m1", "checkpoint-m2-2"} {
 		k := c.Key(t, name)
-		if a, err := c.Store.Lifecycle.Attributes(ctx, name); err != nil || len(a) != 1 ||
-			!strings.Contains(fmt.Sprint(a), "EXTRACTABLE=false") {
-			t.Errorf("%s: %v: %v", name, a, err)
+		a, err := c.Store.Lifecycle.Attributes(ctx, name)
+		must(err)
+		if len(a) != 1 || !strings.Contains(fmt.Sprint(a), "EXTRACTABLE=false") {
+			t.Errorf("%s has the attributes %v, want one copy with EXTRACTABLE=false", name, a)
 		}
 
-		if _, err := c.Store.Lifecycle.GenerateKey(ctx, granting("x"), hsmstore.KeySpec{
-			Name: "more", Purpose: audit.PurposeCheckpoint, Algorithm: "P-256",
-		}); err == nil || !strings.Contains(err.Error(), "never leaves") {
-			t.Errorf("a checkpoint key for all members: %v", err)
-		}
-		if err := c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct(name, k.Members()[0])), name, k.Members()[0]); err == nil {
-			t.Errorf("%s was repaired", name)
-		}
+		spec := hsmstore.KeySpec{Name: "more", Purpose: audit.PurposeCheckpoint, Algorithm: "P-256"}
+		_, err = c.Store.Lifecycle.GenerateKey(ctx, granting("x"), spec)
+		expect.Error(t, "a checkpoint key for all members", err, "never leaves")
+
+		err = c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct(name, k.Members()[0])), name, k.Members()[0])
+		expect.Error(t, "Repair of "+name, err, "is a member's own and has no copy")
 	}
 }
 
@@ -191,17 +191,13 @@ func TestRoleCheckpoint(t *testing.T) {
 	}
 	for op := range 2 {
 		spec := hsmstore.KeySpec{Name: "more", Purpose: audit.PurposeDocument, Algorithm: "P-256", Members: []string{"m2"}}
-		if _, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec); err == nil ||
-			!strings.Contains(err.Error(), "has the role checkpoint") {
-			t.Errorf("a document key for m2: %v", err)
-		}
+		_, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
+		expect.Error(t, "a document key for m2", err, "has the role checkpoint")
 
 		if op == 1 { // copied there
 			spec.Members = []string{"m1", "m2"}
-			if _, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec); err == nil ||
-				!strings.Contains(err.Error(), "has the role checkpoint") {
-				t.Errorf("a copy of a document key for m2: %v", err)
-			}
+			_, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
+			expect.Error(t, "a copy of a document key for m2", err, "has the role checkpoint")
 		}
 
 		c.Store.SetRole("m2", hsmstore.RoleAll) // a server that lies: the token's own account decides
@@ -244,9 +240,7 @@ func TestRoleCheckpoint(t *testing.T) {
 	must(err)
 	defer stop()
 	await.Until(t, "m3 is fenced", func() bool { return fresh.status("m3").State == hsmstore.Fenced })
-	if st := fresh.status("m3"); st.Err == nil || !strings.Contains(st.Err.Error(), "a token of its own") {
-		t.Errorf("m3 is %s: %v", st.State, st.Err)
-	}
+	expect.Error(t, "why m3 is fenced", fresh.status("m3").Err, "a token of its own")
 }
 
 // A ledger that began with one checkpoint key for all members continues as it is; members

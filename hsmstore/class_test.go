@@ -64,7 +64,7 @@ func TestQueueBoundsBulk(t *testing.T) {
 			if err := q.Acquire(ctx, hsmstore.ClassBulk); err == nil {
 				got.Add(1)
 			} else if !errors.Is(err, context.Canceled) {
-				t.Error(err)
+				t.Errorf("Acquire = %v, want a place or context.Canceled", err)
 			}
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"errors"
 	"math/big"
 	"os"
 	"sync"
@@ -133,4 +134,12 @@ func once(ctx context.Context, k *hsmstore.Key, req hsmstore.SignRequest) error 
 
 	_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(sig)})
 	return err
+}
+
+// noMemberSigns fails the test unless err says that no member can use the key, or that a worker refused the message.
+func noMemberSigns(t *testing.T, what string, err error) {
+	t.Helper()
+	if !errors.Is(err, hsmstore.ErrUnavailable) && !errors.Is(err, hsmstore.ErrRefused) {
+		t.Errorf("%s: got the error %v, want ErrUnavailable or ErrRefused", what, err)
+	}
 }

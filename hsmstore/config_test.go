@@ -3,10 +3,10 @@ package hsmstore_test
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"chancery/hsmstore/hsmconfig"
+	"chancery/test/kit/expect"
 )
 
 // A PIN file that others can read or replace is refused; one that systemd made for this process is accepted, although its
@@ -17,15 +17,14 @@ func TestSecretFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if pin, err := hsmconfig.FileSecret(path)(); pin != "1234" || err != nil {
-		t.Errorf("got %q, %v", pin, err)
+		t.Errorf("FileSecret = %q, %v; want 1234", pin, err)
 	}
 
 	if err := os.Chmod(path, 0o440); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := hsmconfig.FileSecret(path)(); err == nil || !strings.Contains(err.Error(), "mode 0440") {
-		t.Errorf("a file that the group can read: %v", err)
-	}
+	_, err := hsmconfig.FileSecret(path)()
+	expect.Error(t, "a file that the group can read", err, "mode 0440")
 
 	if pin, err := hsmconfig.CredentialSecret(path)(); pin != "1234" || err != nil {
 		t.Errorf("a credential with mode 0440: got %q, %v", pin, err)
@@ -40,7 +39,6 @@ func TestSecretFiles(t *testing.T) {
 	if err := os.Chown(path, 65534, 65534); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := hsmconfig.FileSecret(path)(); err == nil || !strings.Contains(err.Error(), "belongs to nobody") {
-		t.Errorf("a file of another user: %v", err)
-	}
+	_, err = hsmconfig.FileSecret(path)()
+	expect.Error(t, "a file of another user", err, "belongs to nobody")
 }

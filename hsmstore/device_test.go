@@ -17,6 +17,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/cloudhsm"
 	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -187,10 +188,8 @@ func TestReadsOnce(t *testing.T) {
 
 			spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
 			if what == "others" { // a key of two members is copied by a process that began before its generation
-				if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err == nil ||
-					!strings.Contains(err.Error(), "CKNFAST_ASSUME_SINGLE_PROCESS") {
-					t.Errorf("a key that is to be copied: %v", err)
-				}
+				_, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+				expect.Error(t, "a key that is to be copied", err, "CKNFAST_ASSUME_SINGLE_PROCESS")
 				spec.Name, spec.Members = "single", []string{"m1"}
 			}
 
@@ -227,9 +226,7 @@ func TestJoinNative(t *testing.T) {
 	}
 
 	everywhere := hsmstore.KeySpec{Name: "everywhere", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
-	if err := f.Store.Lifecycle.MayGenerate(everywhere); err == nil || !strings.Contains(err.Error(), "name the one member") {
-		t.Errorf("a key for all members, before officers are asked: %v", err)
-	}
+	expect.Error(t, "MayGenerate of a key for all members", f.Store.Lifecycle.MayGenerate(everywhere), "name the one member")
 
 	spec := everywhere
 	spec.Name, spec.Members = "mine", []string{"m3"}
@@ -252,10 +249,8 @@ func TestUncopiable(t *testing.T) {
 		ctl.SetNoExport(true)
 	}
 	spec := hsmstore.KeySpec{Name: "papers", Purpose: audit.PurposeDocument, Algorithm: "P-256", Members: []string{"m1"}}
-	if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err == nil ||
-		!strings.Contains(err.Error(), "replication: native") {
-		t.Errorf("a key that may be copied: %v", err)
-	}
+	_, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	expect.Error(t, "a key that may be copied", err, "replication: native")
 }
 
 // What a module writes explains its return codes.
@@ -264,7 +259,6 @@ func TestModulesWords(t *testing.T) {
 	f := newFaulty(t)
 	m := f.Members[0]
 	m.Name, m.Env = "m3", []string{"HSMFAULT_CONTROL=" + f.Dir + "/nothing"}
-	if _, err := f.Store.Membership.Inspect(t.Context(), m); err == nil || !strings.Contains(err.Error(), "is missing or of another size") {
-		t.Errorf("a module that does not start: %v", err)
-	}
+	_, err := f.Store.Membership.Inspect(t.Context(), m)
+	expect.Error(t, "Inspect of a module that does not start", err, "is missing or of another size")
 }

@@ -19,6 +19,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -174,8 +175,13 @@ func TestDoctorBrokenSetups(t *testing.T) {
 			if !bad || d.OK {
 				t.Fatalf("no trouble: %+v", d)
 			}
-			if s.Call != tc.call || s.Code != tc.code || s.Cause == "" || s.Next == "" || !strings.Contains(s.Detail+s.Cause, tc.says) {
-				t.Errorf("%+v", s)
+			expect.Equal(t, "the call that failed", s.Call, tc.call)
+			expect.Equal(t, "its code", s.Code, tc.code)
+			if s.Cause == "" || s.Next == "" {
+				t.Errorf("the cause is %q and the next step %q, want both", s.Cause, s.Next)
+			}
+			if !strings.Contains(s.Detail+s.Cause, tc.says) {
+				t.Errorf("the detail is %q and the cause %q, want %q in one of them", s.Detail, s.Cause, tc.says)
 			}
 			if n := x.ctl["m2"].Count(hsmfault.Login); n != tc.logins {
 				t.Errorf("C_Login was called %d times, %d expected", n, tc.logins)
@@ -189,8 +195,11 @@ func TestDoctorBrokenSetups(t *testing.T) {
 				}
 			}
 
-			if strings.Contains(string(j), wrong) || strings.Contains(s.Next, "MEMBER") || strings.Contains(s.Next, "MODULE") {
-				t.Errorf("%s", j)
+			if strings.Contains(string(j), wrong) {
+				t.Errorf("the wrong PIN is in the result: %s", j)
+			}
+			if strings.Contains(s.Next, "MEMBER") || strings.Contains(s.Next, "MODULE") {
+				t.Errorf("the next step still has a placeholder: %s", s.Next)
 			}
 		})
 	}
@@ -207,7 +216,7 @@ func TestDoctorHealthy(t *testing.T) {
 		before := x.files(t)
 		d := doctor.Diagnose(t.Context(), x.m, o)
 		if !d.OK || d.Member != "m2" {
-			t.Errorf("%s: %+v", name, d)
+			t.Errorf("%s: Diagnose = %+v, want that m2 is healthy", name, d)
 		}
 
 		logins := uint64(1)
@@ -216,7 +225,7 @@ func TestDoctorHealthy(t *testing.T) {
 		}
 
 		if n := x.ctl["m2"].Count(hsmfault.Login); n != logins {
-			t.Errorf("%s: %d logins", name, n)
+			t.Errorf("%s: %d logins, want %d", name, n, logins)
 		}
 		if after := x.files(t); after != before {
 			t.Errorf("%s: files before %s, after %s", name, before, after)
@@ -302,7 +311,7 @@ func withoutDependency(t *testing.T) string {
 		{"-shared", "-fPIC", "-Wl,--no-as-needed", "-o", lib, src, needed},
 	} {
 		if out, err := exec.Command(gcc, args...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("gcc %q: %v: %s", args, err, out)
 		}
 	}
 
@@ -332,7 +341,7 @@ func TestDoctorInterrupted(t *testing.T) {
 
 	d := doctor.Diagnose(ctx, x.m, x.o)
 	if s, bad := d.Trouble(); !bad || s.Code != "INTERRUPTED" || s.Call != "C_GetSlotList" {
-		t.Errorf("%+v", d)
+		t.Errorf("Diagnose = %+v, want INTERRUPTED in C_GetSlotList", d)
 	}
 
 	await.Within(t, "ending the doctor", time.Since(began), 10*time.Second) // it would hang forever

@@ -18,6 +18,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/record"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -146,9 +147,8 @@ func TestOperationSignsOneMessageOnce(t *testing.T) {
 	if _, err := op.SignMessage(nil, req.Message, crypto.SHA384); !errors.Is(err, hsmstore.ErrOtherMessage) {
 		t.Errorf("other hash: %v", err)
 	}
-	if _, err := op.Commit(t.Context(), audit.Done{}); err == nil {
-		t.Error("committed without a signature")
-	}
+	_, err = op.Commit(t.Context(), audit.Done{})
+	expect.Error(t, "Commit before signing", err, "has no signature to commit")
 
 	digest := sha256.Sum256(req.Message)
 	if _, err := op.Sign(nil, digest[:], crypto.SHA256); err != nil {
@@ -168,7 +168,7 @@ func TestOperationSignsOneMessageOnce(t *testing.T) {
 	o := c.DB.Orphans()
 	if len(o) != 1 || o[0].Intent != op.Index() || o[0].Issuer != k.SPKIHash() || string(o[0].Serial) != string(req.Serial) ||
 		time.Since(o[0].At) > time.Minute {
-		t.Errorf("orphaned: %+v", o)
+		t.Errorf("the orphans are %+v, want only the serial %x of intent %d, dated now", o, req.Serial, op.Index())
 	}
 }
 
@@ -188,11 +188,10 @@ func TestCloseWithoutSignature(t *testing.T) {
 		t.Fatal(err)
 	}
 	if kind := c.DB.Closing(op.Index()); kind != audit.KindFailed || len(c.DB.Orphans()) != 0 {
-		t.Errorf("closed as %v", kind)
+		t.Errorf("the intent was closed as %v with %d orphans, want as failed with none", kind, len(c.DB.Orphans()))
 	}
-	if _, err := op.SignMessage(nil, nil, k.Hash()); err == nil {
-		t.Error("a closed operation signs")
-	}
+	_, err = op.SignMessage(nil, op.Message(), k.Hash())
+	expect.ErrorIs(t, "SignMessage after Close", err, hsmstore.ErrUsed)
 }
 
 // What Begin refuses leaves no intent in the ledger; it is counted there.
@@ -217,9 +216,10 @@ func TestBeginRefuses(t *testing.T) {
 		"TBS, document key":  {document, good},
 		"code, document key": {document, hsmstore.SignRequest{Op: audit.OpCode, Message: attributes(oidData, 32)}},
 	} {
-		if _, err := tc.key.Begin(t.Context(), tc.req); !errors.Is(err, hsmstore.ErrRefused) {
-			t.Errorf("%s: %v", what, err)
-		}
+		t.Run(what, func(t *testing.T) {
+			_, err := tc.key.Begin(t.Context(), tc.req)
+			expect.ErrorIs(t, "Begin", err, hsmstore.ErrRefused)
+		})
 	}
 
 	if c.DB.Size() != size {
@@ -229,7 +229,7 @@ func TestBeginRefuses(t *testing.T) {
 	ended, end := context.WithCancel(t.Context())
 	end()
 	if err := c.Ledger.RunRefusals(ended); err != nil { // writes what is counted
-		t.Fatal(err)
+		t.Fatalf("recording the refusals: %v", err)
 	}
 
 	l, err := c.Ledger.Leaf(t.Context(), size)
@@ -239,7 +239,7 @@ func TestBeginRefuses(t *testing.T) {
 
 	kind, _ := l.Get(audit.TagRefusal)
 	if n, _ := l.Uint(audit.TagCount); l.Op != audit.OpRefusals || string(kind) != "hsm:door" || n != 7 {
-		t.Errorf("counted %d of %s by a leaf of %s", n, kind, l.Op)
+		t.Errorf("an entry of %s counts %d of %s, want that one of refusals counts 7 of hsm:door", l.Op, n, kind)
 	}
 }
 
@@ -274,12 +274,10 @@ func TestLedgerFails(t *testing.T) {
 	if _, err := op.Commit(t.Context(), audit.Done{}); !errors.Is(err, audit.ErrUnavailable) {
 		t.Errorf("Commit: %v", err)
 	}
-	if err := op.Close(); err == nil {
-		t.Error("Close tells nothing")
-	}
+	expect.ErrorIs(t, "Close while the ledger cannot be written", op.Close(), audit.ErrUnavailable)
 	c.DB.FailWith(nil)
 	if n, err := c.Store.Reconcile(t.Context()); n != 1 || err != nil {
-		t.Errorf("reconciled %d: %v", n, err)
+		t.Errorf("Reconcile = %d, %v; want 1", n, err)
 	}
 	if o := c.DB.Orphans(); c.DB.Closing(op.Index()) != audit.KindOrphan || len(o) != 1 || string(o[0].Serial) != string(req.Serial) {
 		t.Errorf("closed as %v with %v", c.DB.Closing(op.Index()), o)
@@ -349,8 +347,7 @@ func TestCheckpointSigner(t *testing.T) {
 	k := c.Key(t, "checkpoint-m1")
 	text := hsmstore.ProofText(c.Ledger.ID(), k.SPKIHash(), c.status("m1").Serial, [32]byte{1})
 	for what, body := range map[string][]byte{"other origin": checkpoint("x", 41, 1), "key proof": text} {
-		if _, err := s.SignCheckpoint(t.Context(), body); !errors.Is(err, hsmstore.ErrRefused) {
-			t.Errorf("%s: %v", what, err)
-		}
+		_, err := s.SignCheckpoint(t.Context(), body)
+		expect.ErrorIs(t, "SignCheckpoint of "+what, err, hsmstore.ErrRefused)
 	}
 }

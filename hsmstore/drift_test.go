@@ -16,6 +16,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -188,13 +189,9 @@ func TestAttack_HSM_13(t *testing.T) {
 	must(err)
 	defer stop()
 
-	found := c.verify(t)
-	if !slices.Equal(found, []string{"absent/late/m2", "returned/tsa/m2"}) {
-		t.Errorf("findings %v", found)
-	}
-	if _, err := c.Store.SignOn(ctx, c.Store.AnyKey("tsa"), "m2", 1, attributes(oidTSTInfo, 32)); err == nil {
-		t.Error("a destroyed key signed")
-	}
+	expect.Equal(t, "the findings", c.verify(t), []string{"absent/late/m2", "returned/tsa/m2"})
+	_, err = c.Store.SignOn(ctx, c.Store.AnyKey("tsa"), "m2", 1, attributes(oidTSTInfo, 32))
+	noMemberSigns(t, "a timestamp by the destroyed key", err)
 	if !strings.Contains(c.Log.String(), "returned") {
 		t.Error("no alarm in the log")
 	}
@@ -267,8 +264,8 @@ func TestCallersWhoGoAway(t *testing.T) {
 		_, _ = c.Store.Drift.Verify(ctx)
 		_, _ = c.Store.Lifecycle.Attributes(ctx, "ocsp")
 		cancel()
-		if err := once(t.Context(), k, issue(t, k)); err == nil {
-			t.Fatal("ATTACK WORKED: a key without a birth signs after a check that was cut short")
+		if err := once(t.Context(), k, issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
+			t.Fatalf("signing with a key of unknown origin, after a check that was cut short: got %v, want ErrUnavailable", err)
 		}
 	}
 

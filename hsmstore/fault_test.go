@@ -16,6 +16,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -171,7 +172,7 @@ func (c *cluster) away(t *testing.T, member string) (back func()) {
 
 	found, err := filepath.Glob(filepath.Join(c.Dir, "hsm", member, "tokens", "*"))
 	if err != nil || len(found) != 1 {
-		t.Fatal(found, err)
+		t.Fatalf("the token folders of %s are %q, %v; want one", member, found, err)
 	}
 
 	pocket := filepath.Join(c.Dir, member+".away")
@@ -279,15 +280,15 @@ func TestOpenSaysWhy(t *testing.T) {
 			if err == nil {
 				stop()
 			}
-			if !errors.Is(err, tc.want) || strings.Contains(err.Error(), "\n") {
-				t.Errorf("%v", err)
+			expect.ErrorIs(t, "Open", err, tc.want)
+			if err != nil && strings.Contains(err.Error(), "\n") {
+				t.Errorf("Open = %q, want an error of one line", err)
 			}
 		})
 	}
 
-	if _, err := hsmstore.Open(t.Context(), hsmstore.Config{Members: copyCluster(t).Members}); err == nil {
-		t.Error("opened without a ledger")
-	}
+	_, err := hsmstore.Open(t.Context(), hsmstore.Config{Members: copyCluster(t).Members})
+	expect.Error(t, "Open without a ledger", err, "a ledger is required")
 }
 
 func TestAllMembersDown(t *testing.T) {
@@ -406,7 +407,7 @@ func TestAttack_HSM_19_TenThousandCallers(t *testing.T) {
 			case errors.Is(err, hsmstore.ErrBusy):
 				busy.Add(1)
 			default:
-				t.Error(err)
+				t.Errorf("signing: got %v, want success or ErrBusy", err)
 			}
 		})
 	}

@@ -21,6 +21,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -372,9 +373,9 @@ func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
 	if n := ctl.Count(hsmfault.Login); n != 1 {
 		t.Errorf("the PIN was tried %d times", n)
 	}
-	if st := f.status("m2"); st.State != hsmstore.Fenced || !errors.Is(st.Err, hsmstore.ErrPIN) {
-		t.Errorf("%+v", st)
-	}
+	st := f.status("m2")
+	expect.Equal(t, "the state of m2", st.State, hsmstore.Fenced)
+	expect.ErrorIs(t, "why m2 is fenced", st.Err, hsmstore.ErrPIN)
 
 	alarm := false
 	for line := range strings.Lines(f.Log.String()) {
@@ -458,12 +459,12 @@ func TestOneWrongSignature(t *testing.T) {
 
 	for _, m := range []string{"m1", "m2"} {
 		if st := f.status(m); !isUp(st) {
-			t.Errorf("%+v", st)
+			t.Errorf("after one wrong signature %s is %+v, want it up", m, st)
 		}
 	}
 
 	if n := strings.Count(f.Log.String(), "signature that does not verify"); n != 2 {
-		t.Errorf("%d wrong signatures were seen", n)
+		t.Errorf("the log has %d wrong signatures, want 2", n)
 	}
 	f.settled(t)
 }

@@ -52,7 +52,7 @@ func TestGenesisWithAWrongSOPINGeneratesNothing(t *testing.T) {
 
 	for _, soPIN := range []func() (string, error){nil, func() (string, error) { return "so-4712", nil }} {
 		if err := genesis(soPIN); !errors.Is(err, hsmstore.ErrPIN) {
-			t.Fatal(err)
+			t.Fatalf("Genesis without the right SO PIN = %v, want ErrPIN", err)
 		}
 	}
 

@@ -25,6 +25,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/test/kit/expect"
 )
 
 // wrapFor wraps a private key to an import session with the openssl command, as AWS
@@ -104,6 +105,9 @@ func TestImport(t *testing.T) {
 	p256, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
 
+	another, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	must(err)
+
 	for _, tc := range []struct {
 		name, algorithm, mechanism string
 		key                        crypto.Signer
@@ -121,7 +125,7 @@ func TestImport(t *testing.T) {
 		before := c.DB.Size()
 		k, err := i.Finish(ctx, granting(spec.Act()), spec)
 		if err != nil {
-			t.Fatalf("%s: %v", tc.name, err)
+			t.Fatalf("importing %s: %v", tc.name, err)
 		}
 
 		l := c.DB.Leaf(before)
@@ -133,7 +137,7 @@ func TestImport(t *testing.T) {
 
 		t.Logf("%s", how)
 		if want := max(1, 2-len(tc.members)); len(k.Members()) != want {
-			t.Errorf("%s is on %v", tc.name, k.Members())
+			t.Errorf("%s is on %v, want it on %d members", tc.name, k.Members(), want)
 		}
 
 		message := responseData(t, ocsp.Good)
@@ -150,9 +154,10 @@ func TestImport(t *testing.T) {
 			}
 		}
 
-		if _, err := i.Finish(ctx, granting(spec.Act()), spec); err == nil {
-			t.Error("a session took two blobs")
-		}
+		// The second blob names another key, because the same one would be refused as a duplicate before the session is asked.
+		spec.Name, spec.Algorithm, spec.SPKI = "another", "P-256", marshalSPKI(another.Public())
+		_, err = i.Finish(ctx, granting(spec.Act()), spec)
+		expect.ErrorIs(t, "a second blob in the session of "+tc.name, err, hsmstore.ErrUsed)
 	}
 
 	if found := c.verify(t); found != nil {
@@ -233,7 +238,7 @@ func TestAttack_HSM_09(t *testing.T) {
 
 		_, err := i.Finish(ctx, granting(spec.Act()), spec)
 		if !errors.Is(err, hsmstore.ErrImport) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: Finish = %v, want ErrImport", what, err)
 			continue
 		}
 		if _, err := c.Store.KeyInAnyState(spec.Name); !errors.Is(err, hsmstore.ErrNoKey) {
@@ -242,13 +247,12 @@ func TestAttack_HSM_09(t *testing.T) {
 
 		text := strings.ReplaceAll(err.Error(), spec.Name, "NAME")
 		answers[text] = append(answers[text], what)
-		if _, err := i.Finish(ctx, granting(spec.Act()), spec); err == nil || errors.Is(err, hsmstore.ErrImport) {
-			t.Errorf("%s: the session took another blob: %v", what, err)
-		}
+		_, err = i.Finish(ctx, granting(spec.Act()), spec)
+		expect.ErrorIs(t, what+": a second blob in the session", err, hsmstore.ErrUsed)
 	}
 
 	if len(answers) != 1 {
-		t.Errorf("%d answers: %v", len(answers), answers)
+		t.Errorf("the bad blobs got %d different answers, want one: %v", len(answers), answers)
 	}
 
 	for _, m := range c.Members {
@@ -291,25 +295,27 @@ func TestImportRefuses(t *testing.T) {
 	}
 	inClear := x509.MarshalPKCS1PrivateKey(key)
 	inClear = append(inClear, make([]byte, 8-len(inClear)%8)...) // as long as a blob can be
-	for what, change := range map[string]func(*hsmstore.ImportSpec){
-		"an RSA key by OAEP alone": func(s *hsmstore.ImportSpec) { s.Mechanism = hsmstore.ImportRSAOAEP },
-		"an unknown mechanism":     func(s *hsmstore.ImportSpec) { s.Mechanism = "PKCS1" },
-		"a name that is taken":     func(s *hsmstore.ImportSpec) { s.Name = "ocsp" },
-		"a key that is here":       func(s *hsmstore.ImportSpec) { s.SPKI = c.Key(t, "document").SPKI() },
-		"another algorithm":        func(s *hsmstore.ImportSpec) { s.Algorithm = "P-256" },
-		"no members of the kind":   func(s *hsmstore.ImportSpec) { s.Members = []string{"m2"} },
-		"a blob that is too short": func(s *hsmstore.ImportSpec) { s.Blob = s.Blob[:100] },
-		"a key in clear":           func(s *hsmstore.ImportSpec) { s.Blob = inClear },
-		"the exponent 3":           func(s *hsmstore.ImportSpec) { s.SPKI = marshalSPKI(&rsa.PublicKey{N: key.N, E: 3}) },
-		"a checkpoint key":         func(s *hsmstore.ImportSpec) { s.Purpose = audit.PurposeCheckpoint },
-		"an issuer sans subject":   func(s *hsmstore.ImportSpec) { s.Purpose = audit.PurposeIssuer },
+	type spec = hsmstore.ImportSpec
+	for what, tc := range map[string]struct {
+		change func(*spec)
+		reason string
+	}{
+		"an RSA key by OAEP alone": {func(s *spec) { s.Mechanism = hsmstore.ImportRSAOAEP }, "does not fit into RSA-OAEP"},
+		"an unknown mechanism":     {func(s *spec) { s.Mechanism = "PKCS1" }, `mechanism "PKCS1" cannot be unwrapped`},
+		"a name that is taken":     {func(s *spec) { s.Name = "ocsp" }, `key "ocsp" with SPKI`},
+		"a key that is here":       {func(s *spec) { s.SPKI = c.Key(t, "document").SPKI() }, `key "document" with SPKI`},
+		"another algorithm":        {func(s *spec) { s.Algorithm = "P-256" }, "is not of algorithm P-256"},
+		"no members of the kind":   {func(s *spec) { s.Members = []string{"m2"} }, "the session's m1 one of them"},
+		"a blob that is too short": {func(s *spec) { s.Blob = s.Blob[:100] }, "not a wrapped key"},
+		"a key in clear":           {func(s *spec) { s.Blob = inClear }, "not a wrapped key"},
+		"the exponent 3":           {func(s *spec) { s.SPKI = marshalSPKI(&rsa.PublicKey{N: key.N, E: 3}) }, "its RSA exponent is 3"},
+		"a checkpoint key":         {func(s *spec) { s.Purpose = audit.PurposeCheckpoint }, "must be generated here"},
+		"an issuer sans subject":   {func(s *spec) { s.Purpose = audit.PurposeIssuer }, "issuer keys have a subject"},
 	} {
 		bad := good
-		change(&bad)
-		if _, err := i.Finish(ctx, granting(bad.Act()), bad); err == nil || errors.Is(err, hsmstore.ErrImport) ||
-			errors.Is(err, hsmstore.ErrUsed) {
-			t.Errorf("%s: %v", what, err)
-		}
+		tc.change(&bad)
+		_, err := i.Finish(ctx, granting(bad.Act()), bad)
+		expect.Error(t, "importing "+what, err, tc.reason)
 	}
 
 	if _, err := i.Finish(ctx, nil, good); !errors.Is(err, admin.ErrNotGranted) {
@@ -343,9 +349,8 @@ func TestUnfinishedImport(t *testing.T) {
 	}
 
 	away.Store(true)
-	if _, err := bring(spec); err == nil {
-		t.Fatal("it was copied without the SO PIN")
-	}
+	_, err = bring(spec)
+	expect.Error(t, "an import without the SO PIN of m3", err, "no shares")
 
 	away.Store(false)
 	c.halfway(t, spec.Name)
@@ -356,9 +361,8 @@ func TestUnfinishedImport(t *testing.T) {
 
 	fewer := spec
 	fewer.Members = []string{"m1", "m3"}
-	if _, err := bring(fewer); err == nil || !strings.Contains(err.Error(), "left it on m2") {
-		t.Errorf("without an HSM that has a copy: %v", err)
-	}
+	_, err = bring(fewer)
+	expect.Error(t, "an import without an HSM that has a copy", err, "left it on m2")
 
 	k, err := bring(spec)
 	if err != nil {
@@ -374,9 +378,8 @@ func TestUnfinishedGeneration(t *testing.T) {
 	c, away := withThirdHSM(t)
 	own := hsmstore.KeySpec{Name: "corp", Purpose: audit.PurposeCode, Algorithm: "P-256", Members: []string{"m1", "m2", "m3"}}
 	away.Store(true)
-	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own); err == nil {
-		t.Fatal("it was copied without the SO PIN")
-	}
+	_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own)
+	expect.Error(t, "GenerateKey without the SO PIN of m3", err, "no shares")
 
 	away.Store(false)
 	first := c.halfway(t, own.Name)
@@ -384,11 +387,8 @@ func TestUnfinishedGeneration(t *testing.T) {
 		changed := own
 		changed.Members = members
 		_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(changed.Act()), changed)
-		for _, err := range []error{c.Store.Lifecycle.MayGenerate(changed), err} {
-			if err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("for %v: %v; want %q", members, err, want)
-			}
-		}
+		expect.Error(t, fmt.Sprint("GenerateKey for ", members), err, want)
+		expect.Error(t, fmt.Sprint("MayGenerate for ", members), c.Store.Lifecycle.MayGenerate(changed), want)
 	}
 
 	other, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -12,7 +12,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -20,6 +19,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/test/kit/expect"
 )
 
 // An AES key leaves by RSA-OAEP, and by RSA-AES in one step and in two, but only to the key that the officers named.
@@ -103,8 +103,6 @@ func TestExportKey(t *testing.T) {
 	} {
 		bad := p
 		change(&bad)
-		if err := f.Store.Lifecycle.MayExport(bad); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
-		}
+		expect.Error(t, "MayExport", f.Store.Lifecycle.MayExport(bad), want)
 	}
 }

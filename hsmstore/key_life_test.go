@@ -27,6 +27,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -125,7 +126,7 @@ func TestEveryAlgorithm(t *testing.T) {
 		message := responseData(t, ocsp.Good)
 		sig, err := use(t.Context(), k, hsmstore.SignRequest{Op: audit.OpOCSP, Message: message})
 		if err != nil {
-			t.Errorf("%s: %v", k.Algorithm(), err)
+			t.Errorf("signing with %s: %v", k.Algorithm(), err)
 			continue
 		}
 		if !verifyGo(k, message, sig) {
@@ -171,9 +172,8 @@ func TestKeysThatCannotSpread(t *testing.T) {
 		{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m2", "m1"}},
 	} {
 		g := granting(spec.Act())
-		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), g, spec); err == nil || !strings.Contains(err.Error(), "one of m1, m2") {
-			t.Errorf("%+v: %v", spec, err)
-		}
+		_, err := c.Store.Lifecycle.GenerateKey(t.Context(), g, spec)
+		expect.Error(t, fmt.Sprintf("generating %s on %v", spec.Algorithm, spec.Members), err, "one of m1, m2")
 		if err := g.Spend(spec.Act()); err != nil {
 			t.Errorf("the act was spent: %v", err)
 		}
@@ -252,10 +252,8 @@ func TestPaddingIsBoundOnToken(t *testing.T) {
 	defer stop()
 
 	for _, n := range []string{"pss", "v15"} {
-		if _, err := use(t.Context(), c.Key(t, n),
-			hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}); !errors.Is(err, hsmstore.ErrUnavailable) {
-			t.Errorf("%s: %v", n, err)
-		}
+		_, err := use(t.Context(), c.Key(t, n), hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)})
+		expect.ErrorIs(t, "signing with the other padding by "+n, err, hsmstore.ErrUnavailable)
 	}
 
 	if !strings.Contains(c.Log.String(), "CKA_ALLOWED_MECHANISMS") {
@@ -295,14 +293,11 @@ func TestDisableEnableDescribeFind(t *testing.T) {
 		t.Errorf("enabled twice: %v", err)
 	}
 	for _, n := range []string{hsmstore.CheckpointKeyName("m1"), hsmstore.ProbeKeyName("m1")} {
-		if err := c.Store.Lifecycle.Disable(ctx, n, "no"); err == nil {
-			t.Errorf("%s was disabled", n)
-		}
+		expect.Error(t, "Disable of "+n, c.Store.Lifecycle.Disable(ctx, n, "no"), "without it nothing else is signed")
 	}
 	c.DB.FailWith(audit.ErrUncertain)
-	if err := c.Store.Lifecycle.Disable(ctx, "ocsp", "ledger is down"); err == nil || k.State() != hsmstore.KeyUsable {
-		t.Errorf("without a leaf: %v, %s", err, k.State())
-	}
+	expect.Error(t, "Disable while the ledger is down", c.Store.Lifecycle.Disable(ctx, "ocsp", "ledger is down"), "recording that key")
+	expect.Equal(t, "the key's state, without an entry", k.State(), hsmstore.KeyUsable)
 	c.DB.FailWith(nil)
 
 	must(c.Store.Lifecycle.Describe(ctx, "document", "invoices of the Osaka office"))
@@ -317,9 +312,7 @@ func TestDisableEnableDescribeFind(t *testing.T) {
 			t.Errorf("key %s is described as %q", r.Name, r.Description)
 		}
 	}
-	if d := c.Store.Find("document")[0].Description; d != "invoices of the Osaka office" {
-		t.Errorf("description %q", d)
-	}
+	expect.Equal(t, "the description", c.Store.Find("document")[0].Description, "invoices of the Osaka office")
 	if found := c.Store.Find(""); found != nil {
 		t.Errorf("nothing finds %v", found)
 	}
@@ -383,16 +376,17 @@ func TestDestroy(t *testing.T) {
 		t.Errorf("destroyed twice: %v", err)
 	}
 
-	for _, n := range []string{hsmstore.CheckpointKeyName("m1"), hsmstore.ProbeKeyName("m1")} {
-		k := c.Store.AnyKey(n)
-		if _, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct(n, k.SPKIHash())), n); err == nil {
-			t.Errorf("%s was destroyed", n)
-		}
+	for n, reason := range map[string]string{
+		hsmstore.CheckpointKeyName("m1"): "signs the checkpoints",
+		hsmstore.ProbeKeyName("m1"):      "is the probe key",
+	} {
+		_, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct(n, c.Store.AnyKey(n).SPKIHash())), n)
+		expect.Error(t, "Destroy of "+n, err, reason)
 	}
 
 	for _, r := range c.DB.Keys() {
 		if r.Name == "document" && (r.State != hsmstore.KeyDestroyed || len(r.Members) != 0) {
-			t.Errorf("record %+v", r)
+			t.Errorf("the key's record is %s on %v, want destroyed and on no member", r.State, r.Members)
 		}
 	}
 }
@@ -410,18 +404,17 @@ func TestDestroyIsRepeatable(t *testing.T) {
 	pin := filepath.Join(c.Dir, "hsm", "m2", "pin")
 	must(os.Rename(pin, pin+".away"))
 	report, err := c.Store.Lifecycle.Destroy(ctx, granting(act), "tsa")
-	if err == nil || !slices.Equal(report.Left, []string{"m2"}) || !strings.Contains(err.Error(), "m2") {
-		t.Fatalf("%+v: %v", report, err)
-	}
-	if k.State() != hsmstore.KeyDisabled || fmt.Sprint(k.Members()) != "[m2]" {
-		t.Errorf("key is %s on %v", k.State(), k.Members())
-	}
+	expect.Error(t, "Destroy without the PIN of m2", err, "its copies on m2 could not be destroyed")
+	expect.Equal(t, "the members that keep a copy", report.Left, []string{"m2"})
+	expect.Equal(t, "the key's state", k.State(), hsmstore.KeyDisabled)
+	expect.Equal(t, "the key's members", k.Members(), []string{"m2"})
 
 	must(os.Rename(pin+".away", pin))
-	if report, err = c.Store.Lifecycle.Destroy(ctx, granting(act), "tsa"); err != nil || len(report.Copies) != 1 ||
-		k.State() != hsmstore.KeyDestroyed {
-		t.Errorf("%+v: %v, key is %s", report, err, k.State())
+	if report, err = c.Store.Lifecycle.Destroy(ctx, granting(act), "tsa"); err != nil {
+		t.Fatalf("the second Destroy: %v", err)
 	}
+	expect.Equal(t, "the number of copies that it destroyed", len(report.Copies), 1)
+	expect.Equal(t, "the key's state at the end", k.State(), hsmstore.KeyDestroyed)
 }
 
 // A token whose random source is constant, or starts from one state every time, is fenced before it signs; the others

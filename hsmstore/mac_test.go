@@ -17,6 +17,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/test/kit/expect"
 )
 
 // opensslCMAC is AES-256-CMAC by the openssl command.
@@ -84,7 +85,7 @@ func TestSecretKey(t *testing.T) {
 		for _, a := range attributes {
 			if len(a.Objects) != 1 || a.Objects[0].Class != "secret-key" || a.Objects[0].KeyType != "AES" ||
 				!slices.Contains(a.Objects[0].Attributes, "WRAP_WITH_TRUSTED=true") {
-				t.Errorf("%+v", a)
+				t.Errorf("the attributes are %+v, want one secret AES key with WRAP_WITH_TRUSTED=true", a)
 			}
 		}
 	})
@@ -139,14 +140,14 @@ func TestSecretsAreTheSameOnEveryMember(t *testing.T) {
 	}
 
 	if leaves[audit.KindIntent] != 2 || leaves[audit.KindDone] != 2 {
-		t.Errorf("leaves %v", leaves)
+		t.Errorf("the entries by kind are %v, want two intents and two done", leaves)
 	}
 
 	seen := map[[32]byte]bool{a: true}
 	for _, label := range []string{"nonces/2", "nonces"} {
 		s, err := k.Secret(ctx, label, "test")
 		if err != nil || seen[s] {
-			t.Errorf("%s: %x %v", label, s, err)
+			t.Errorf("Secret(%q) = %x, %v; want one that no other label has", label, s, err)
 		}
 		seen[s] = true
 	}
@@ -188,9 +189,8 @@ func TestSecretKeySignsNothingElse(t *testing.T) {
 	for _, bad := range []hsmstore.KeySpec{
 		{Name: "x", Purpose: audit.PurposeSecret, Algorithm: "P-256"}, {Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "AES-256"},
 	} {
-		if _, err := c.Store.Lifecycle.GenerateKey(ctx, granting(bad.Act()), bad); err == nil {
-			t.Errorf("%s key of %s", bad.Algorithm, bad.Purpose)
-		}
+		_, err := c.Store.Lifecycle.GenerateKey(ctx, granting(bad.Act()), bad)
+		expect.Error(t, fmt.Sprintf("generating %s for %s", bad.Algorithm, bad.Purpose), err, "the purpose secret needs AES-256")
 	}
 }
 
@@ -270,7 +270,7 @@ func TestImportSecretKey(t *testing.T) {
 		rand.Read(value)
 		k, err := c.importAES(t, name, hsmstore.ImportRSAAES, value)
 		if err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("importing the key %s: %v", name, err)
 		}
 
 		got, err := k.Secret(t.Context(), "x", "test")
@@ -295,10 +295,12 @@ func TestImportSecretKey(t *testing.T) {
 	}
 
 	i.Close()
-	for _, mechanism := range []string{hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP} {
-		if _, err := c.importAES(t, "short", mechanism, value[:16]); err == nil {
-			t.Errorf("AES-128 came in by %s", mechanism)
-		}
+	for mechanism, reason := range map[string]string{
+		hsmstore.ImportRSAAES:  "must have 32 bytes",
+		hsmstore.ImportRSAOAEP: "does not show how long an AES key is",
+	} {
+		_, err := c.importAES(t, "short", mechanism, value[:16])
+		expect.Error(t, "importing AES-128 by "+mechanism, err, reason)
 	}
 
 	inToken(t, c.Members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {

@@ -114,7 +114,7 @@ func TestManyMembers(t *testing.T) {
 	t.Logf("%d members started in %v", manyMembers, time.Since(began))
 	for _, st := range f.Store.Members() {
 		if !isUp(st) || len(st.Bad) != 0 {
-			t.Fatalf("%+v", st)
+			t.Fatalf("a member is %+v, want it up and without bad keys", st)
 		}
 	}
 	f.slow()

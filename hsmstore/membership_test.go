@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -116,13 +117,11 @@ func TestAddMemberRefused(t *testing.T) {
 		"a token that is taken": {sameToken, granting(cand.Acts...), audit.ErrExists},
 		"a wrong PIN":           {wrongPIN, granting(cand.Acts...), hsmstore.ErrPIN},
 	} {
-		if err := c.Store.Membership.AddMember(t.Context(), tc.grant, tc.cfg, nil); !errors.Is(err, tc.want) {
-			t.Errorf("%s: %v", what, err)
-		}
+		expect.ErrorIs(t, "AddMember with "+what, c.Store.Membership.AddMember(t.Context(), tc.grant, tc.cfg, nil), tc.want)
 	}
 
 	if n := len(c.Store.Members()); n != 2 || c.DB.Size() != size {
-		t.Errorf("%d members, %d new leaves", n, c.DB.Size()-size)
+		t.Errorf("the refusals left %d members and %d new entries, want 2 and 0", n, c.DB.Size()-size)
 	}
 	c.join(t, m3)
 }

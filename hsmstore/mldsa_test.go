@@ -26,6 +26,7 @@ import (
 	"chancery/hsmstore/rollback"
 	"chancery/internal/certfile"
 	"chancery/test/fake/pqhsm"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 )
 
@@ -51,18 +52,15 @@ func TestMLDSA(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !slices.Equal(k.Members(), want) {
-			t.Errorf("%s is on %v", name, k.Members())
-		}
+		expect.Equal(t, "the members of "+name, k.Members(), want)
 
 		message := responseData(t, ocsp.Good)
 		sig, err := use(t.Context(), k, hsmstore.SignRequest{Op: audit.OpOCSP, Message: message})
 		if err != nil || mldsa.Verify(k.Public().(*mldsa.PublicKey), message, sig, nil) != nil {
 			t.Errorf("%s: no valid signature: %v", name, err)
 		}
-		if _, err := use(t.Context(), k, hsmstore.SignRequest{Op: audit.OpOCSP, Message: []byte("anything")}); err == nil {
-			t.Errorf("%s signed what is not an OCSP response", name)
-		}
+		_, err = use(t.Context(), k, hsmstore.SignRequest{Op: audit.OpOCSP, Message: []byte("anything")})
+		expect.ErrorIs(t, "signing what is not an OCSP response with "+name, err, hsmstore.ErrRefused)
 	}
 
 	if found := c.verify(t); found != nil {
@@ -126,9 +124,7 @@ func TestMLDSA_Export(t *testing.T) {
 	if err != nil || !key.(*mldsa.PrivateKey).PublicKey().Equal(k.Public()) {
 		t.Errorf("another key was exported: %v", err)
 	}
-	if protocol.CheckWrapped(der) == nil {
-		t.Error("the key in clear would pass for a wrapped one")
-	}
+	expect.ErrorIs(t, "CheckWrapped of the key in clear", protocol.CheckWrapped(der), protocol.ErrNotWrapped)
 }
 
 func TestMLDSA_Adopt(t *testing.T) {
@@ -144,9 +140,9 @@ func TestMLDSA_Adopt(t *testing.T) {
 
 	c.Start(t)
 	report, err := c.Store.Lifecycle.InspectKey(t.Context(), "m1", nil, "theirs")
-	if err != nil || !slices.Equal(report.Algorithms, []string{keyalg.MLDSA65}) || report.Object.KeyType != "ML-DSA" {
-		t.Fatalf("%v: %+v", err, report)
-	}
+	must(err)
+	expect.Equal(t, "the key's algorithms", report.Algorithms, []string{keyalg.MLDSA65})
+	expect.Equal(t, "the key's type", report.Object.KeyType, "ML-DSA")
 
 	spec := hsmstore.AdoptSpec{
 		Name: "old", Purpose: audit.PurposeOCSP, Algorithm: keyalg.MLDSA65, Member: "m1", Label: "theirs", AcceptWeak: report.Weak,
@@ -167,12 +163,13 @@ func TestMLDSA_Qualify(t *testing.T) {
 	q := qualify(t, withMLDSA(t).Members[1], keyalg.MLDSA...)
 	for _, a := range q.Facts.Algorithms {
 		if a.OK == (a.Name == keyalg.MLDSA44) {
-			t.Errorf("%+v", a)
+			t.Errorf("the examination found %+v, want that all but ML-DSA-44 work", a)
 		}
 	}
 
 	copied := slices.ContainsFunc(q.Wrapping.Keys, func(j doctor.Journey) bool { return j.Algorithm == keyalg.MLDSA65 && j.Way != "" })
-	if !copied || q.Verdict != doctor.VerdictWrap {
-		t.Errorf("%s: %+v", q.Verdict, q.Wrapping)
+	if !copied {
+		t.Errorf("the wrapping is %+v, want that an ML-DSA-65 key was copied", q.Wrapping)
 	}
+	wantVerdict(t, q, doctor.VerdictWrap)
 }

@@ -24,6 +24,7 @@ import (
 	"chancery/hsmstore/record"
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/tier"
 )
@@ -187,9 +188,8 @@ func TestAttack_CA_26_NonceReuse(t *testing.T) {
 		t.Error("the signatures did not come from the module")
 	}
 
-	if _, err := op.Commit(t.Context(), audit.Done{}); err == nil {
-		t.Error("the second message was committed")
-	}
+	_, err = op.Commit(t.Context(), audit.Done{})
+	expect.Error(t, "Commit of the second message", err, "has no signature to commit")
 	if err := op.Close(); err != nil || f.DB.Closing(op.Index()) != audit.KindOrphan {
 		t.Errorf("closed as %v: %v", f.DB.Closing(op.Index()), err)
 	}

@@ -3,6 +3,8 @@ package hsmstore
 import (
 	"testing"
 	"time"
+
+	"chancery/test/kit/expect"
 )
 
 // An activation is over when either clock says so: the monotonic one stops in a suspended machine.
@@ -18,8 +20,8 @@ func TestActivationPast(t *testing.T) {
 		"suspended till":   {now.Add(2 * time.Hour).Round(0), true}, // no monotonic reading
 		"wall clock alone": {now.Add(time.Minute).Round(0), false},
 	} {
-		if expired(until, c.now) != c.want {
-			t.Errorf("%s: %v", name, !c.want)
-		}
+		t.Run(name, func(t *testing.T) {
+			expect.Equal(t, "expired", expired(until, c.now), c.want)
+		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 )
 
 // offline is a cluster with the offline member "vault", whose PIN three officers hold.
@@ -83,9 +84,8 @@ func TestOfflineMemberKeepsItsKeys(t *testing.T) {
 	c.activate(t, time.Hour)
 	both := deepSpec
 	both.Members = []string{"m1", "vault"}
-	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(both.Act()), both); err == nil {
-		t.Error("ATTACK WORKED: a key is on an offline member and on another one")
-	}
+	_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(both.Act()), both)
+	expect.Error(t, "a key on an offline member and on another one", err, "member vault is offline")
 
 	everywhere := hsmstore.KeySpec{Name: "shallow", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: issuerSpec.Subject}
 	if k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(everywhere.Act()), everywhere); err != nil || len(k.Members()) != 2 {

@@ -44,7 +44,7 @@ func TestOneHop(t *testing.T) {
 		{Name: "aes", Purpose: audit.PurposeSecret, Algorithm: "AES-256"},
 	} {
 		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
-			t.Fatalf("%v\n%s", err, c.Log)
+			t.Fatalf("generating the key %s: %v\n%s", spec.Name, err, c.Log)
 		}
 	}
 

@@ -14,6 +14,7 @@ import (
 	"chancery/hsmstore/protocol/pintries"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 )
 
 // restarted is a server with one member, which a supervisor starts whatever its exit code.
@@ -135,7 +136,7 @@ func TestOutageOfTheHSMIsNotARejection(t *testing.T) {
 	r.control.FailLogin(pkcs11.CKR_DEVICE_ERROR, hsmfault.Always)
 	for range 5 {
 		if _, err := r.Open(t.Context()); !errors.Is(err, hsmstore.ErrUnavailable) || errors.Is(err, hsmstore.ErrPIN) {
-			t.Fatal(err)
+			t.Fatalf("Open while the device fails = %v, want ErrUnavailable and not ErrPIN", err)
 		}
 	}
 	r.control.Heal(hsmfault.Login)
@@ -159,9 +160,7 @@ func TestFailedLoginThatTheTokenCountedIsARejection(t *testing.T) {
 			await.Until(t, "the login", func() bool { return r.control.Count(hsmfault.Login) == 1 })
 			r.control.AddTokenFlags(flag)
 			r.control.Release()
-			if err := await.Receive(t, "the end of the start", ended); !errors.Is(err, hsmstore.ErrPIN) {
-				t.Error(err)
-			}
+			expect.ErrorIs(t, "the start", await.Receive(t, "the end of the start", ended), hsmstore.ErrPIN)
 			r.withheld(r.starts(2, 1))
 		})
 	}
@@ -180,7 +179,7 @@ func TestOutageAfterAnothersWrongPINIsNotARejection(t *testing.T) {
 	r.control.AddTokenFlags(pkcs11.CKF_USER_PIN_COUNT_LOW)
 	r.control.FailLogin(pkcs11.CKR_DEVICE_ERROR, 1)
 	if _, err := r.Open(t.Context()); !errors.Is(err, hsmstore.ErrUnavailable) {
-		t.Fatal(err)
+		t.Fatalf("Open while the device fails = %v, want ErrUnavailable", err)
 	}
 	r.start(t)
 }
@@ -222,7 +221,5 @@ func TestOneOfSeveralNodesLeavesTheLastAttempt(t *testing.T) {
 	r := newRestarted(t)
 	r.control.AddTokenFlags(pkcs11.CKF_USER_PIN_FINAL_TRY)
 	several := func(cfg *hsmstore.Config) { cfg.Nodes = &hsmstore.Nodes{} }
-	if err := r.starts(1, 0, several); !errors.Is(err, hsmstore.ErrPIN) {
-		t.Error(err)
-	}
+	expect.ErrorIs(t, "a start with one attempt left", r.starts(1, 0, several), hsmstore.ErrPIN)
 }

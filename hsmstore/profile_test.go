@@ -20,6 +20,7 @@ import (
 	"chancery/test/fake/hsmfault"
 	"chancery/test/fake/lookalike"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -54,9 +55,8 @@ func TestProfileIsAdvice(t *testing.T) {
 		"has no RSA-2048 keys": &profile, "write a new one": &other, "replication: native": &closed,
 	} {
 		m.Profile = p
-		if _, err := c.Store.Membership.Inspect(t.Context(), m); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
-		}
+		_, err := c.Store.Membership.Inspect(t.Context(), m)
+		expect.Error(t, "Inspect with a profile that does not fit", err, want)
 	}
 }
 
@@ -73,12 +73,10 @@ func TestShortIDs(t *testing.T) {
 	f.vendor(t, 0)
 
 	spec := hsmstore.KeySpec{Name: "cut", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
-	if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err == nil ||
-		!strings.Contains(err.Error(), "shows 2 bytes") {
-		t.Errorf("generating: %v", err)
-	}
+	_, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	expect.Error(t, "GenerateKey on a device that shortens IDs", err, "shows 2 bytes")
 	if d, err := f.Store.Drift.Verify(t.Context()); err != nil || len(d.Findings) > 0 {
-		t.Errorf("afterwards: %v, %v", d.Findings, err)
+		t.Errorf("Verify afterwards = %v, %v; want no findings", d.Findings, err)
 	}
 }
 
@@ -91,7 +89,7 @@ func TestReadsOfACluster(t *testing.T) {
 	read := func() {
 		t.Helper()
 		if got, err := f.Store.Lifecycle.Attributes(t.Context(), "issuing"); err != nil || len(got[0].Objects) != 1 {
-			t.Fatalf("%+v, %v", got, err)
+			t.Fatalf("Attributes = %+v, %v; want one object", got, err)
 		}
 	}
 

@@ -18,6 +18,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -74,9 +75,7 @@ func TestQualifySoftHSM(t *testing.T) {
 	x := newExamination(t)
 	before := x.objects(t)
 	q := qualify(t, x.m)
-	if q.Verdict != doctor.VerdictWrap {
-		t.Errorf("%s: %v", q.Verdict, q.Why)
-	}
+	wantVerdict(t, q, doctor.VerdictWrap)
 	if len(q.Facts.Algorithms) != len(keyalg.Names())+1 || // and HMAC-256
 		slices.ContainsFunc(q.Facts.Algorithms, func(a protocol.AlgorithmFacts) bool {
 			return keyalg.IsMLDSA(a.Name) == (a.OK && a.Generate > 0 && a.Sign > 0) // SoftHSM 2.6 has all others
@@ -86,18 +85,38 @@ func TestQualifySoftHSM(t *testing.T) {
 
 	for _, c := range q.Facts.Checks {
 		if !c.Known || !c.Honoured {
-			t.Errorf("%+v", c)
+			t.Errorf("the check is %+v, want it known and honoured", c)
 		}
 	}
 
 	if len(q.Wrapping.Keys) != 3 || q.Wrapping.Keys[2].Weak || q.Wrapping.Keys[0].Weak || q.Wrapping.Keys[1].Weak {
-		t.Errorf("wrapping: %+v", q.Wrapping)
+		t.Errorf("the wrapping is %+v, want three keys, none of them weak", q.Wrapping)
 	}
-	if q.Facts.Sessions.Opened < 200 || q.Facts.Latency == 0 || len(q.Facts.Rates) != 3 || q.Facts.Rates[2].PerSecond == 0 {
-		t.Errorf("%+v %+v", q.Facts.Sessions, q.Facts.Rates)
+	if q.Facts.Sessions.Opened < 200 {
+		t.Errorf("the sessions are %+v, want at least 200", q.Facts.Sessions)
+	}
+	if q.Facts.Latency == 0 {
+		t.Error("no latency was measured")
+	}
+	if len(q.Facts.Rates) != 3 || q.Facts.Rates[2].PerSecond == 0 {
+		t.Errorf("the rates are %+v, want three, the last above zero", q.Facts.Rates)
 	}
 	if after := x.objects(t); after != before {
 		t.Errorf("%d objects on the token before, %d after", before, after)
+	}
+}
+
+// wantVerdict fails the test unless the examination has that verdict, and at least these weaknesses.
+func wantVerdict(t *testing.T, q doctor.Qualification, verdict doctor.Verdict, weaknesses ...string) {
+	t.Helper()
+
+	if q.Verdict != verdict {
+		t.Errorf("the verdict is %s because of %q, want %s", q.Verdict, q.Why, verdict)
+	}
+	for _, want := range weaknesses {
+		if !weak(q, want) {
+			t.Errorf("the weaknesses are %+v, want %q among them", q.Weaknesses, want)
+		}
 	}
 }
 
@@ -110,12 +129,13 @@ func TestQualifyWithoutSO(t *testing.T) {
 	x.ctl["m2"].SetSessionCap(20)
 
 	q := qualify(t, x.m, quickAlgorithms...)
-	if q.Verdict != doctor.VerdictNative || q.Wrapping.Tried ||
-		!slices.ContainsFunc(q.Why, func(s string) bool { return strings.Contains(s, "--so-pin") }) {
-		t.Errorf("%s: %v", q.Verdict, q.Why)
+	wantVerdict(t, q, doctor.VerdictNative)
+	expect.Equal(t, "whether wrapping was tried", q.Wrapping.Tried, false)
+	if !slices.ContainsFunc(q.Why, func(s string) bool { return strings.Contains(s, "--so-pin") }) {
+		t.Errorf("the reasons are %q, want one that names --so-pin", q.Why)
 	}
 	if q.Facts.Sessions.Opened != 20 || !strings.Contains(q.Facts.Sessions.Limit, "CKR_SESSION_COUNT") {
-		t.Errorf("%+v", q.Facts.Sessions)
+		t.Errorf("the sessions are %+v, want 20, limited by CKR_SESSION_COUNT", q.Facts.Sessions)
 	}
 }
 
@@ -126,9 +146,7 @@ func TestQualifyNative(t *testing.T) {
 	x.ctl["m2"].SetNoExport(true)
 	x.ctl["m2"].HideMechanisms(t, 0x2109, 0x210A, 0x210B)
 	q := qualify(t, x.m, quickAlgorithms...)
-	if q.Verdict != doctor.VerdictNative || !weak(q, protocol.CheckWrapTemplate) {
-		t.Errorf("%s: %v", q.Verdict, q.Why)
-	}
+	wantVerdict(t, q, doctor.VerdictNative, protocol.CheckWrapTemplate)
 }
 
 // An algorithm that the HSM does not have is a weakness, not a failure.
@@ -137,9 +155,7 @@ func TestQualifyFewAlgorithms(t *testing.T) {
 	x := newExamination(t)
 	x.ctl["m2"].HideMechanisms(t, 0x1055, pkcs11.CKM_RSA_PKCS_PSS)
 	q := qualify(t, x.m, append(quickAlgorithms, "Ed25519", "RSA-PSS-3072")...)
-	if q.Verdict != doctor.VerdictWrap || !weak(q, "Ed25519") || !weak(q, "RSA-PSS-3072") {
-		t.Errorf("%s: %v: %+v", q.Verdict, q.Why, q.Weaknesses)
-	}
+	wantVerdict(t, q, doctor.VerdictWrap, "Ed25519", "RSA-PSS-3072")
 }
 
 // NSS lets its user take out a key that may not leave, on its own or as a copy that may.
@@ -147,11 +163,8 @@ func TestQualifyNSS(t *testing.T) {
 	m := newNSS(t, copyCluster(t), "nss")
 	m.WeakUnwrap = false
 	q := qualify(t, m)
-	if q.Verdict != doctor.VerdictNone || !weak(q, protocol.CheckUnextractable) || !weak(q, protocol.CheckCopy) || !weak(q,
-		"the private key can be extracted") || !weak(q, protocol.CheckTrusted) || !weak(q, protocol.CheckWrapTrusted) ||
-		!weak(q, protocol.CheckAllowed) || !weak(q, "Ed25519") {
-		t.Errorf("%s: %v", q.Verdict, q.Why)
-	}
+	wantVerdict(t, q, doctor.VerdictNone, protocol.CheckUnextractable, protocol.CheckCopy, "the private key can be extracted",
+		protocol.CheckTrusted, protocol.CheckWrapTrusted, protocol.CheckAllowed, "Ed25519")
 }
 
 // What crashes or hangs in the middle is not usable; what was found out before is kept.
@@ -171,8 +184,9 @@ func TestQualifyCrashAndHang(t *testing.T) {
 			tc.change(x.ctl["m2"])
 			began := time.Now()
 			q := qualifyWithin(t, await.Scaled(3*time.Second), x.m, keyalg.AES256)
-			if q.Verdict != doctor.VerdictNone || !strings.Contains(q.Why[0], tc.why) || !weak(q, tc.why) {
-				t.Errorf("%s: %v", q.Verdict, q.Why)
+			wantVerdict(t, q, doctor.VerdictNone, tc.why)
+			if len(q.Why) == 0 || !strings.Contains(q.Why[0], tc.why) {
+				t.Errorf("the reasons are %q, want %q in the first", q.Why, tc.why)
 			}
 			if name != "wrong" && len(q.Facts.Algorithms) == 0 {
 				t.Error("what was known before is lost")
@@ -192,10 +206,11 @@ func TestQualifyWrongSOPIN(t *testing.T) {
 	x := newExamination(t)
 	x.m.SOPIN = func() (string, error) { return "wrong-so-4711", nil }
 	q := qualify(t, x.m, quickAlgorithms...)
-	if q.Verdict != doctor.VerdictNative || !strings.Contains(q.Wrapping.Error, "PIN") || !weak(q, "wrapping") {
-		t.Errorf("%s: %v: %+v", q.Verdict, q.Why, q.Wrapping)
+	wantVerdict(t, q, doctor.VerdictNative, "wrapping")
+	if !strings.Contains(q.Wrapping.Error, "PIN") {
+		t.Errorf("wrapping failed with %q, want that it names the PIN", q.Wrapping.Error)
 	}
 	if n := x.ctl["m2"].Count(hsmfault.Login); n != 2 { // the user's, and this one
-		t.Errorf("C_Login was called %d times", n)
+		t.Errorf("C_Login was called %d times, want 2", n)
 	}
 }

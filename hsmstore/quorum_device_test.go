@@ -15,6 +15,7 @@ import (
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -100,7 +101,7 @@ func TestVendorQuorum(t *testing.T) {
 				seen[one.Member] = true
 				ctl, before := f.ctl[one.Member], f.ctl[one.Member].SOLogins()
 				if left := time.Until(one.Expires); one.Token == "" || left < 4*time.Minute || left > 5*time.Minute {
-					t.Errorf("%+v", one)
+					t.Errorf("the collection is %+v, want one that names a token and has 4 to 5 minutes left", one)
 				}
 				if err := f.Store.Custody.GiveShare(t.Context(), one.ID, "alice", "x", []byte("x")); !errors.Is(err, hsmstore.ErrNoMember) {
 					t.Errorf("a share for a device: %v", err)
@@ -213,7 +214,7 @@ func TestVendorQuorumNoDevice(t *testing.T) {
 	logins := f.ctl["m1"].Count(hsmfault.Login) + f.ctl["m2"].Count(hsmfault.Login)
 	err := <-f.bearing(t.Context(), "none")
 	if !errors.Is(err, hsmstore.ErrPIN) {
-		t.Fatalf("%v", err)
+		t.Fatalf("generating a key without a device for the quorum: got %v, want ErrPIN", err)
 	}
 
 	for _, says := range []string{"ceremony on member m", "serial number", "CKF_PROTECTED_AUTHENTICATION_PATH is not set", "file:PATH"} {
@@ -265,7 +266,6 @@ func TestVendorQuorumNoPIN(t *testing.T) {
 
 	both := f.Members[1]
 	both.DeviceSO = true
-	if _, err := f.Store.Membership.Inspect(t.Context(), both); err == nil || !strings.Contains(err.Error(), "only one of device") {
-		t.Errorf("device and file: %v", err)
-	}
+	_, err = f.Store.Membership.Inspect(t.Context(), both)
+	expect.Error(t, "Inspect with an SO at the device and in a file", err, "only one of device")
 }

@@ -8,6 +8,7 @@ import (
 	"chancery/admin"
 	"chancery/hsmstore"
 	"chancery/hsmstore/record"
+	"chancery/test/kit/expect"
 )
 
 // A retired cluster signs nothing any more, whatever the database says later: workers
@@ -61,10 +62,7 @@ func TestRetire(t *testing.T) {
 		err = once(t.Context(), c.Key(t, "issuing"), issue(t, nil))
 		stop()
 	}
-	if err == nil {
-		t.Error("ATTACK WORKED: it signs again")
-	}
+	expect.ErrorIs(t, "signing after the database has forgotten the retirement", err, hsmstore.ErrUnavailable)
 
 	c.Store = old // for the cleanup
-	t.Log(err)
 }

@@ -93,7 +93,7 @@ func TestSealingKey(t *testing.T) {
 		t.Errorf("the adopted key: %v", err)
 	}
 	if drift, err := c.Store.Drift.Verify(ctx); err != nil || len(drift.Findings) > 0 {
-		t.Errorf("%+v, %v", drift, err)
+		t.Errorf("Verify = %+v, %v; want no findings", drift, err)
 	}
 }
 
@@ -151,7 +151,7 @@ func TestSealingBatches(t *testing.T) {
 		}
 		await.Until(t, "late attempts have ended too", func() bool { c := compare(); return c.Count+4 >= c.Most })
 		if c := compare(); c.Surplus || c.Note != "" {
-			t.Error(c)
+			t.Errorf("the counts of %s compare as %+v, want no surplus and no note", m.Name, c)
 		}
 
 		for range 3 {

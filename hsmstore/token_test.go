@@ -22,6 +22,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/record"
 	"chancery/hsmstore/softhsm"
+	"chancery/test/kit/expect"
 )
 
 // inToken opens a member's token in this process, with its user logged in.
@@ -136,16 +137,22 @@ func TestGenerateNeedsGrant(t *testing.T) {
 		t.Errorf("a name that is taken: %v", err)
 	}
 
-	for what, bad := range map[string]hsmstore.KeySpec{
-		"no purpose":              {Name: "x", Algorithm: "P-256"},
-		"no algorithm":            {Name: "x", Purpose: audit.PurposeOCSP},
-		"issuer without subject":  {Name: "x", Purpose: audit.PurposeIssuer, Algorithm: "P-256"},
-		"name with a colon":       {Name: "x:y", Purpose: audit.PurposeOCSP, Algorithm: "P-256"},
-		"member that is not here": {Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m9"}},
+	for what, tc := range map[string]struct {
+		spec   hsmstore.KeySpec
+		reason string
+	}{
+		"no purpose":             {hsmstore.KeySpec{Name: "x", Algorithm: "P-256"}, "sign nothing"},
+		"no algorithm":           {hsmstore.KeySpec{Name: "x", Purpose: audit.PurposeOCSP}, `algorithm "" is unknown`},
+		"issuer without subject": {hsmstore.KeySpec{Name: "x", Purpose: audit.PurposeIssuer, Algorithm: "P-256"}, "have a subject"},
+		"name with a colon":      {hsmstore.KeySpec{Name: "x:y", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}, `key name "x:y"`},
+		"member that is not here": {
+			hsmstore.KeySpec{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m9"}}, "are not all members",
+		},
 	} {
-		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant(bad.Act()), bad); err == nil {
-			t.Errorf("%s: a key was generated", what)
-		}
+		t.Run(what, func(t *testing.T) {
+			_, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant(tc.spec.Act()), tc.spec)
+			expect.Error(t, "GenerateKey", err, tc.reason)
+		})
 	}
 
 	if c.DB.Size() != size {
@@ -277,12 +284,10 @@ func TestSoftHSMLayoutIsPrivate(t *testing.T) {
 	}
 
 	must(os.Chmod(dir+"/hsm/m1/pin", 0o644))
-	if _, err := a.PIN(); err == nil {
-		t.Error("a PIN file that others may read was used")
-	}
-	if _, err := softhsm.WriteConfig(dir, "../x"); err == nil {
-		t.Error("a member name climbed out")
-	}
+	_, err = a.PIN()
+	expect.Error(t, "a PIN file that others may read", err, "has mode 0644")
+	_, err = softhsm.WriteConfig(dir, "../x")
+	expect.Error(t, "a member whose name leaves the folder", err, `member name "../x"`)
 }
 
 // plant puts a key pair on a token as someone with the user PIN could, and gives its record.
@@ -390,9 +395,8 @@ func TestDatabaseCannotChangePurpose(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if _, err := op.SignMessage(nil, op.Message(), crypto.SHA256); !errors.Is(err, hsmstore.ErrRefused) {
-			t.Errorf("%s: %v", n, err)
-		}
+		_, err = op.SignMessage(nil, op.Message(), crypto.SHA256)
+		expect.ErrorIs(t, "SignMessage with the key "+n, err, hsmstore.ErrRefused)
 		if err := op.Close(); err != nil || c.DB.Closing(op.Index()) != audit.KindFailed {
 			t.Errorf("%s: closed as %v: %v", n, c.DB.Closing(op.Index()), err)
 		}
@@ -435,9 +439,9 @@ func TestResumeGenesis(t *testing.T) {
 
 	c.Store.ProbeNow(t.Context())
 	if n := c.Store.TakeCounts(); n[0].Probes != 1 || n[1].Probes != 1 {
-		t.Errorf("probes: %+v", n)
+		t.Errorf("the counts are %+v, want one probe on each member", n)
 	}
-	if again, err := admin.ResumeGenesis(c.DB.Leaf(0), c.Store.Bootstrap.ActDone); err != nil || again.Spend(issuerSpec.Act()) == nil {
-		t.Errorf("a birth was granted twice (%v)", err)
-	}
+	again, err := admin.ResumeGenesis(c.DB.Leaf(0), c.Store.Bootstrap.ActDone)
+	must(err)
+	expect.ErrorIs(t, "spending the generation of the issuer's key again", again.Spend(issuerSpec.Act()), admin.ErrNotGranted)
 }

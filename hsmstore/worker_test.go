@@ -18,6 +18,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/journal"
+	"chancery/test/kit/expect"
 )
 
 func checkpoint(origin string, size uint64, root byte) []byte {
@@ -226,15 +227,14 @@ func TestProbe(t *testing.T) {
 	c.Store.ProbeNow(t.Context())
 	for _, n := range c.Store.TakeCounts() {
 		if n.Probes != 1 {
-			t.Errorf("member %s: %d probes", n.Member, n.Probes)
+			t.Errorf("member %s counts %d probes, want 1", n.Member, n.Probes)
 		}
 	}
 
 	k := c.Store.AnyKey(hsmstore.ProbeKeyName("m1"))
 	for what, text := range map[string][]byte{"other token": hsmstore.ProbeText("1"), "certificate": tbs(t, "Issuing CA", newSerial())} {
-		if _, err := c.Store.SignExempt(t.Context(), k, text); !errors.Is(err, hsmstore.ErrRefused) {
-			t.Errorf("%s: %v", what, err)
-		}
+		_, err := c.Store.SignExempt(t.Context(), k, text)
+		expect.ErrorIs(t, "the probe key signs: "+what, err, hsmstore.ErrRefused)
 	}
 
 	c.Store.HourlyCounts(t.Context())
@@ -268,11 +268,12 @@ func TestJournal(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(after) != len(before)+1 {
-		t.Fatalf("%d records more", len(after)-len(before))
+		t.Fatalf("the journal has %d records more, want 1", len(after)-len(before))
 	}
 
 	r := after[len(after)-1]
-	if r.Kind != journal.KindIntent || r.Number != 4711 || r.Key != k.SPKIHash() || r.SHA256 != sha256.Sum256(cert) {
-		t.Errorf("%+v", r)
-	}
+	expect.Equal(t, "the record's kind", r.Kind, journal.KindIntent)
+	expect.Equal(t, "the record's intent", r.Number, 4711)
+	expect.Equal(t, "the record's key", r.Key, k.SPKIHash())
+	expect.Equal(t, "the record's digest", r.SHA256, sha256.Sum256(cert))
 }

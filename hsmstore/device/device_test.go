@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"chancery/hsmstore/device"
+	"chancery/test/kit/expect"
 )
 
 // A profile cannot ask to do without what keeps a key secret, and each mistake names its place.
@@ -43,12 +44,9 @@ func TestProfileLimits(t *testing.T) {
 	}
 
 	noSealing := device.Profile{Lacks: []string{"HMAC-256"}}
-	if err := noSealing.CheckKey("orders", "HMAC-256"); err == nil || strings.Contains(err.Error(), "another algorithm") {
-		t.Errorf("sealing has one algorithm: %v", err)
-	}
-	if p.CheckKey("issuing", "P-256") == nil {
-		t.Error("a name of 7 characters is accepted with name_length 4")
-	}
+	err = noSealing.CheckKey("orders", "HMAC-256")
+	expect.Error(t, "an encryption key, for which there is no other algorithm", err, "cannot hold encryption keys; choose another member")
+	expect.Error(t, "a name of 7 characters with name_length 4", p.CheckKey("issuing", "P-256"), "key names of 4 characters")
 	if got := p.SigningSessions(); got != 4 {
 		t.Errorf("%d of 16 sessions sign, want 4", got)
 	}

@@ -13,6 +13,7 @@ import (
 	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/worker"
 	"chancery/hsmstore/worker/attacktest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -250,7 +251,7 @@ func TestBackupRecipientAway(t *testing.T) {
 	c.Designate(t, far)
 	if done, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil ||
 		!slices.Contains(done, "late") {
-		t.Errorf("%v %v", done, err)
+		t.Errorf("Backup = %q, %v; want the key late among them", done, err)
 	}
 }
 
@@ -271,9 +272,8 @@ func TestAttack_HSM_BackupKEKExchanged(t *testing.T) {
 	}
 
 	attacktest.ExchangeKEK(t, tokens["far"], rec.Serial, before[0].KEK)
-	if checks, err := c.Store.Backups.VerifyBackup(t.Context(), "far"); err == nil || !strings.Contains(err.Error(), "check value") {
-		t.Errorf("nobody noticed: %+v %v", checks, err)
-	}
+	_, err = c.Store.Backups.VerifyBackup(t.Context(), "far")
+	expect.Error(t, "VerifyBackup after the KEK was exchanged", err, "check value")
 
 	for _, name := range []string{"first", "second"} {
 		spec := hsmstore.KeySpec{Name: name, Purpose: audit.PurposeOCSP, Algorithm: "P-256"}

@@ -21,6 +21,7 @@ import (
 	"chancery/hsmstore/worker"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -152,18 +153,14 @@ func TestWorkWithoutApprovalTriesAWrongPINOnce(t *testing.T) {
 	right := b.token.PIN
 	node := b.newNode()
 	b.control.FailLogin(pkcs11.CKR_DEVICE_ERROR, 1)
-	if node.Admit(t.Context(), b.token) == nil {
-		t.Error("admitted without a login")
-	}
+	expect.Error(t, "Admit while the device fails", node.Admit(t.Context(), b.token), "CKR_DEVICE_ERROR")
 	if err := node.Admit(t.Context(), b.token); err != nil {
 		t.Errorf("after a passing failure: %v", err)
 	}
 
 	b.token.PIN = func() (string, error) { return "wrong", nil }
 	for _, c := range []*Checker{node, node, b.newNode()} {
-		if err := c.Admit(t.Context(), b.token); !errors.Is(err, protocol.ErrPIN) {
-			t.Error(err)
-		}
+		expect.ErrorIs(t, "Admit with a wrong PIN", c.Admit(t.Context(), b.token), protocol.ErrPIN)
 	}
 
 	b.token.Outside, b.token.SO = true, false

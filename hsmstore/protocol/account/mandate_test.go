@@ -2,7 +2,6 @@ package account
 
 import (
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
+	"chancery/test/kit/expect"
 )
 
 // A ceremony process checks each mandate against its own account, whatever the server
@@ -34,9 +34,7 @@ func TestAttack_HSM_11_CeremonyChecksTheWarrant(t *testing.T) {
 	}
 	accept := func(what string, m protocol.Mandate, at time.Time, ok bool) {
 		t.Helper()
-		if err := Accept(m, at); ok && err != nil || !ok && !errors.Is(err, admin.ErrNotGranted) {
-			t.Errorf("%s: %v", what, err)
-		}
+		expect.ErrorIs(t, "Accept of "+what, Accept(m, at), refusalUnless(ok))
 	}
 	accept("genesis", base, c.Now, true)
 	accept("genesis continues", base, c.Now, true)
@@ -70,9 +68,15 @@ func TestAttack_HSM_11_CeremonyChecksTheWarrant(t *testing.T) {
 	if err := os.WriteFile(account, []byte("rosster x\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := Accept(good, c.Now); err == nil {
-		t.Error("a damaged account was accepted")
+	expect.Error(t, "Accept with a damaged account", Accept(good, c.Now), "line 1 is damaged")
+}
+
+// refusalUnless returns the error that Accept must give: none if ok.
+func refusalUnless(ok bool) error {
+	if ok {
+		return nil
 	}
+	return admin.ErrNotGranted
 }
 
 // The account of a token follows the roster, by the officers' decisions alone: an officer who left has no vote there any
@@ -90,9 +94,7 @@ func TestAttack_HSM_11_RosterOfTheToken(t *testing.T) {
 	}
 	accept := func(what string, m protocol.Mandate, ok bool) {
 		t.Helper()
-		if err := Accept(m, c.Now); ok && err != nil || !ok && !errors.Is(err, admin.ErrNotGranted) {
-			t.Errorf("%s: %v", what, err)
-		}
+		expect.ErrorIs(t, "Accept of "+what, Accept(m, c.Now), refusalUnless(ok))
 	}
 	accept("the first roster", of(c, 1), true)
 
@@ -150,11 +152,12 @@ func TestAccountWithATornLine(t *testing.T) {
 
 	a, err := Read(path)
 	check(t, err)
-	if !a.Sealed || len(a.spent) != 1 {
-		t.Errorf("%+v", a)
-	}
+	expect.Equal(t, "Sealed", a.Sealed, true)
+	expect.Equal(t, "the number of spent warrants", len(a.spent), 1)
+
 	check(t, a.Append("spent cc two 6"))
-	if a, err = Read(path); err != nil || len(a.spent) != 2 || a.spent["cc"].session != "two" {
-		t.Errorf("%+v %v", a, err)
-	}
+	a, err = Read(path)
+	check(t, err)
+	expect.Equal(t, "the number of spent warrants after one more", len(a.spent), 2)
+	expect.Equal(t, "the session of the last one", a.spent["cc"].session, "two")
 }

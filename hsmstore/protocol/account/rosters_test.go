@@ -2,7 +2,6 @@ package account
 
 import (
 	"encoding/hex"
-	"errors"
 	"path/filepath"
 	"testing"
 
@@ -10,6 +9,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
+	"chancery/test/kit/expect"
 )
 
 // rosterAccount returns an account that knows a roster, or a fresh one.
@@ -95,17 +95,15 @@ func TestAttack_HSM_11_RosterInTheCeremony(t *testing.T) {
 		{"the revoked decide about the next", [][32]byte{first, b.Roster.Digest()}, []admin.RosterChange{ab, byRevoked}, c,
 			false, hexOf(b.Roster)},
 	} {
-		account := rosterAccount(t, x.known...)
-		m := protocol.Mandate{
-			Acts: []string{act}, Session: "one", Account: account, Warrant: x.by.Warrant(t, 9, act),
-			RosterChain: protocol.NewRosterChain(a.Ledger, first, x.changes),
-		}
-		if err := Accept(m, a.Now); x.ok && err != nil || !x.ok && !errors.Is(err, admin.ErrNotGranted) {
-			t.Errorf("%s: %v", x.what, err)
-		}
-		if got := knows(t, account); got != x.then {
-			t.Errorf("%s: the account knows %.16s, want %.16s", x.what, got, x.then)
-		}
+		t.Run(x.what, func(t *testing.T) {
+			account := rosterAccount(t, x.known...)
+			m := protocol.Mandate{
+				Acts: []string{act}, Session: "one", Account: account, Warrant: x.by.Warrant(t, 9, act),
+				RosterChain: protocol.NewRosterChain(a.Ledger, first, x.changes),
+			}
+			expect.ErrorIs(t, "Accept", Accept(m, a.Now), refusalUnless(x.ok))
+			expect.Equal(t, "the roster that the account knows", knows(t, account), x.then)
+		})
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/test/kit/expect"
 )
 
 // Each size and hash has one name, and the identifier and padding that the standard library uses for it.
@@ -18,12 +19,12 @@ func TestVariants(t *testing.T) {
 		t.Errorf("names: %v", names)
 	}
 
-	for _, name := range []string{
-		"RSA-2048-SHA256", "RSA-1792", "RSA-2100", "RSA-4352", "P-256-SHA1", "RSA-2048-SHA224", "Ed25519-SHA512",
+	for name, reason := range map[string]string{
+		"RSA-2048-SHA256": "is unknown", "RSA-1792": "is unknown", "RSA-2100": "is unknown", "RSA-4352": "is unknown",
+		"Ed25519-SHA512": "is unknown", "P-256-SHA1": "only verify", "RSA-2048-SHA224": "only verify",
 	} {
-		if _, err := keyalg.ByName(name); err == nil {
-			t.Errorf("%s is accepted", name)
-		}
+		_, err := keyalg.ByName(name)
+		expect.Error(t, "ByName of "+name, err, reason)
 	}
 
 	key, err := rsa.GenerateKey(rand.Reader, 2048)

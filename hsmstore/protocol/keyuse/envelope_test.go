@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 func attributesWith(messageType string) []byte {
@@ -17,22 +18,28 @@ func attributesWith(messageType string) []byte {
 func TestEnvelopeKeysOpenContentKeysAndSignReplies(t *testing.T) {
 	ciphertext := make([]byte, 256)
 	envelope := Envelope{OAEP: crypto.SHA1, KeySize: 16, Ciphertext: ciphertext}.Message()
+	const neither = "an encrypted content key is expected, or the signed attributes of a SCEP reply"
 	for name, c := range map[string]struct {
 		purpose audit.Purpose
 		message []byte
-		allowed bool
+		reason  string // "": it is allowed
 	}{
-		"a content key":     {audit.PurposeEnvelope, envelope, true},
-		"a reply":           {audit.PurposeEnvelope, attributesWith("33"), true},
-		"other attributes":  {audit.PurposeEnvelope, attributesWith("34"), false},
-		"a whole block":     {audit.PurposeEnvelope, DecryptMessage(ciphertext), false},
-		"a long key":        {audit.PurposeEnvelope, Envelope{KeySize: 245, Ciphertext: ciphertext}.Message(), false},
-		"a digest to sign":  {audit.PurposeEnvelope, Envelope{KeySize: 16, Ciphertext: ciphertext[:32]}.Message(), false},
-		"another padding":   {audit.PurposeEnvelope, Envelope{OAEP: crypto.MD5, KeySize: 16, Ciphertext: ciphertext}.Message(), false},
-		"a key for decrypt": {audit.PurposeDecrypt, envelope, false},
+		"a content key":     {audit.PurposeEnvelope, envelope, ""},
+		"a reply":           {audit.PurposeEnvelope, attributesWith("33"), ""},
+		"other attributes":  {audit.PurposeEnvelope, attributesWith("34"), neither},
+		"a whole block":     {audit.PurposeEnvelope, DecryptMessage(ciphertext), neither},
+		"a long key":        {audit.PurposeEnvelope, Envelope{KeySize: 245, Ciphertext: ciphertext}.Message(), neither},
+		"a digest to sign":  {audit.PurposeEnvelope, Envelope{KeySize: 16, Ciphertext: ciphertext[:32]}.Message(), neither},
+		"another padding":   {audit.PurposeEnvelope, Envelope{OAEP: crypto.MD5, KeySize: 16, Ciphertext: ciphertext}.Message(), neither},
+		"a key for decrypt": {audit.PurposeDecrypt, envelope, "an RSA ciphertext is expected"},
 	} {
-		if _, err := (&Binding{Purpose: c.purpose}).Parse(c.message); (err == nil) != c.allowed {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := (&Binding{Purpose: c.purpose}).Parse(c.message)
+			if c.reason != "" {
+				expect.Error(t, "Parse", err, c.reason)
+			} else if err != nil {
+				t.Errorf("Parse: %v", err)
+			}
+		})
 	}
 }

@@ -4,13 +4,24 @@ import (
 	"bytes"
 	"crypto"
 	"crypto/sha256"
+	"fmt"
 	"testing"
 
 	"chancery/audit"
+	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/pgptrailer"
 	"chancery/internal/signedtext"
+	"chancery/test/kit/expect"
 )
+
+// refusalUnless returns the error that Parse must give: none if the message fits the key's purpose.
+func refusalUnless(fits bool) error {
+	if fits {
+		return nil
+	}
+	return protocol.ErrRefused
+}
 
 // What a key for files signs depends on its purpose, and no message is good for two of them.
 func TestFilePurposes(t *testing.T) {
@@ -36,12 +47,12 @@ func TestFilePurposes(t *testing.T) {
 		audit.PurposeCode, audit.PurposeDocument, audit.PurposeOpenPGP, audit.PurposeDigest, audit.PurposeTimestamp, audit.PurposeIssuer,
 	} {
 		b := Binding{Purpose: purpose, Hash: crypto.SHA256}
-		if _, err := b.Parse(info); (err == nil) != (purpose == audit.PurposeCode || purpose == audit.PurposeDocument) {
-			t.Errorf("a key for %s and an XML signature: %v", purpose, err)
-		}
-		if _, err := b.Parse(statement); err == nil && purpose != audit.PurposeCode {
-			t.Errorf("a key for %s signs DSSE", purpose)
-		}
+		_, err := b.Parse(info)
+		signsXML := purpose == audit.PurposeCode || purpose == audit.PurposeDocument
+		expect.ErrorIs(t, fmt.Sprintf("a key for %s and an XML signature", purpose), err, refusalUnless(signsXML))
+
+		_, err = b.Parse(statement)
+		expect.ErrorIs(t, fmt.Sprintf("a key for %s and DSSE", purpose), err, refusalUnless(purpose == audit.PurposeCode))
 	}
 
 	digest := DigestMessage(make([]byte, 32))
@@ -56,13 +67,12 @@ func TestFilePurposes(t *testing.T) {
 		b := Binding{Purpose: purpose, Hash: crypto.SHA256}
 		for _, message := range [][]byte{statement, pgp, digest} {
 			_, err := b.Parse(message)
-			if is := bytes.Equal(message, own); (err == nil) != is {
-				t.Errorf("a key for %s and %.20q: %v", purpose, message, err)
-			}
+			expect.ErrorIs(t, fmt.Sprintf("a key for %s and %.20q", purpose, message), err, refusalUnless(bytes.Equal(message, own)))
 		}
 
-		if _, err := b.Parse(append(bytes.Clone(own), 0)); err == nil && purpose != audit.PurposeCode { // a payload may end with anything
-			t.Errorf("a key for %s signs with an octet behind", purpose)
+		if purpose != audit.PurposeCode { // a payload may end with anything
+			_, err := b.Parse(append(bytes.Clone(own), 0))
+			expect.ErrorIs(t, fmt.Sprintf("a key for %s and a trailing byte", purpose), err, protocol.ErrRefused)
 		}
 		if got := DigestToSign(alg, purpose, own, sha256.Sum256(own)); len(got) != 32 {
 			t.Errorf("a key for %s signs %x", purpose, got)
@@ -80,7 +90,5 @@ func TestProofTextVector(t *testing.T) {
 	got := ProofText(audit.LedgerID{0xaa}, [32]byte{0xbb}, "5e4a", [32]byte{0xcc})
 	const zeros = "00000000000000000000000000000000000000000000000000000000000000"
 	want := "chancery/key-proof/v1\naa" + zeros + "\nbb" + zeros + "\n5e4a\ncc" + zeros + "\n"
-	if string(got) != want {
-		t.Errorf("%q", got)
-	}
+	expect.Equal(t, "the text", string(got), want)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto"
 	"encoding/asn1"
+	"fmt"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"chancery/signing/artefact/cms"
 	"chancery/signing/artefact/timestamp"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 )
 
 // An ML-DSA key signs the attributes that package cms writes for it, and no others.
@@ -53,17 +55,21 @@ func TestMLDSAAttributes(t *testing.T) {
 	}
 
 	small, own := binding(keyalg.MLDSA44, 0).Identifier[1:], binding(keyalg.MLDSA65, 0).Identifier[1:]
-	for name, message := range map[string][]byte{
-		"a text":                info,
-		"Authenticode":          draft(keyalg.MLDSA65, crypto.SHA512, asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 311, 2, 1, 4}),
-		"no protection":         draft("P-256", crypto.SHA512, cms.OIDData),
-		"another parameter set": draft(keyalg.MLDSA44, crypto.SHA512, cms.OIDData),
-		"a weak digest":         bytes.Replace(draft(keyalg.MLDSA44, crypto.SHA256, cms.OIDData), small, own, 1),
+	for name, c := range map[string]struct {
+		message []byte
+		reason  string
+	}{
+		"a text": {info, "CMS signed attributes are expected"},
+		"Authenticode": {
+			draft(keyalg.MLDSA65, crypto.SHA512, asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 311, 2, 1, 4}), "contentType is not one",
+		},
+		"no protection":         {draft("P-256", crypto.SHA512, cms.OIDData), "CMSAlgorithmProtection must name"},
+		"another parameter set": {draft(keyalg.MLDSA44, crypto.SHA512, cms.OIDData), "CMSAlgorithmProtection must name"},
+		"a weak digest":         {bytes.Replace(draft(keyalg.MLDSA44, crypto.SHA256, cms.OIDData), small, own, 1), "Digest of at least"},
 	} {
 		for _, purpose := range []audit.Purpose{audit.PurposeCode, audit.PurposeDocument} {
-			if _, err := binding(keyalg.MLDSA65, purpose).Parse(message); err == nil {
-				t.Errorf("a key for %s signs %s", purpose, name)
-			}
+			_, err := binding(keyalg.MLDSA65, purpose).Parse(c.message)
+			expect.Error(t, fmt.Sprintf("a key for %s and %s", purpose, name), err, c.reason)
 		}
 	}
 }

@@ -4,11 +4,13 @@ import (
 	"crypto/ed25519"
 	"crypto/sha256"
 	"crypto/x509"
+	"fmt"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 func sshKey(seed byte) (ssh.PublicKey, [32]byte) {
@@ -38,8 +40,11 @@ func TestSSHKeysSignCertificatesOfTheirType(t *testing.T) {
 	for purpose := range audit.Purpose(16) {
 		b := &Binding{Purpose: purpose, SPKIHash: sshCAHash}
 		for want, message := range map[audit.Purpose][]byte{audit.PurposeSSHUser: user, audit.PurposeSSHHost: host} {
-			if p, err := b.Parse(message); (err == nil) != (purpose == want) || err == nil && p.SSHSerial != 7 {
-				t.Errorf("a key for %s, a certificate for %s: %+v, %v", purpose, want, p, err)
+			what := fmt.Sprintf("a key for %s and a certificate for %s", purpose, want)
+			p, err := b.Parse(message)
+			expect.ErrorIs(t, what, err, refusalUnless(purpose == want))
+			if err == nil {
+				expect.Equal(t, what+": the serial", p.SSHSerial, 7)
 			}
 		}
 	}
@@ -47,21 +52,29 @@ func TestSSHKeysSignCertificatesOfTheirType(t *testing.T) {
 	principals := func(names ...string) []byte {
 		return sshMessage(func(c *ssh.Certificate) { c.ValidPrincipals = names })
 	}
-	for name, message := range map[string][]byte{
-		"no principal": principals(), "an empty one": principals("jane", ""), "a comma": principals("jane,root"),
-		"a wildcard": principals("*"), "a NUL": principals("root\x00x"),
-		"no serial":           sshMessage(func(c *ssh.Certificate) { c.Serial = 0 }),
-		"forever":             sshMessage(func(c *ssh.Certificate) { c.ValidBefore = ssh.CertTimeInfinity }),
-		"a short nonce":       sshMessage(func(c *ssh.Certificate) { c.Nonce = nil }),
-		"reserved bytes":      sshMessage(func(c *ssh.Certificate) { c.Reserved = []byte{1} }),
-		"another CA":          sshMessage(func(c *ssh.Certificate) { c.SignatureKey = c.Key }),
-		"bytes after it":      append(user[:len(user):len(user)], 0),
-		"a file's signature":  []byte("SSHSIG\x00\x00\x00\x04file"),
-		"a key exchange hash": make([]byte, 32),
+	const oneName, noCertificate = "a principal must be one name", "an SSH certificate without its signature is expected"
+	for name, tc := range map[string]struct {
+		message []byte
+		reason  string
+	}{
+		"no principal":        {principals(), "has no principal"},
+		"an empty one":        {principals("jane", ""), oneName},
+		"a comma":             {principals("jane,root"), oneName},
+		"a wildcard":          {principals("*"), oneName},
+		"a NUL":               {principals("root\x00x"), oneName},
+		"no serial":           {sshMessage(func(c *ssh.Certificate) { c.Serial = 0 }), "has no serial"},
+		"forever":             {sshMessage(func(c *ssh.Certificate) { c.ValidBefore = ssh.CertTimeInfinity }), "must begin and end"},
+		"a short nonce":       {sshMessage(func(c *ssh.Certificate) { c.Nonce = nil }), "the nonce must have 32 bytes"},
+		"reserved bytes":      {sshMessage(func(c *ssh.Certificate) { c.Reserved = []byte{1} }), "the reserved field none"},
+		"another CA":          {sshMessage(func(c *ssh.Certificate) { c.SignatureKey = c.Key }), "names another key as its CA"},
+		"bytes after it":      {append(user[:len(user):len(user)], 0), noCertificate},
+		"a file's signature":  {[]byte("SSHSIG\x00\x00\x00\x04file"), noCertificate},
+		"a key exchange hash": {make([]byte, 32), noCertificate},
 	} {
-		if _, err := (&Binding{Purpose: audit.PurposeSSHUser, SPKIHash: sshCAHash}).Parse(message); err == nil {
-			t.Errorf("%s is signed", name)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := (&Binding{Purpose: audit.PurposeSSHUser, SPKIHash: sshCAHash}).Parse(tc.message)
+			expect.Error(t, "Parse", err, tc.reason)
+		})
 	}
 }
 
@@ -71,7 +84,7 @@ func FuzzSSH(f *testing.F) {
 		asUser, _ := (&Binding{Purpose: audit.PurposeSSHUser, SPKIHash: sshCAHash}).Parse(message)
 		asHost, _ := (&Binding{Purpose: audit.PurposeSSHHost, SPKIHash: sshCAHash}).Parse(message)
 		if asUser.Kind == KindSSH && (asHost.Kind == KindSSH || asUser.SSHSerial == 0) {
-			t.Errorf("%+v, %+v", asUser, asHost)
+			t.Errorf("parsed as %+v for users and as %+v for hosts, want one type only, and a serial", asUser, asHost)
 		}
 	})
 }

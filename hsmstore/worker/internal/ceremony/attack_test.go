@@ -20,6 +20,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/hsmstore/worker/internal/keyops"
 	"chancery/hsmstore/worker/internal/token"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -160,9 +161,8 @@ func extractionAttacks(t *testing.T, s *stage) {
 	transport, modulus, err := src.NewTransport(3072)
 	check(t, err)
 	s.so(t, dst)
-	if _, err := dst.ImportTransport(modulus[:min(3072, keyops.TransportBits)/8-1]); err == nil {
-		t.Error("a transport key that is too short is trusted")
-	}
+	_, err = dst.ImportTransport(modulus[:min(3072, keyops.TransportBits)/8-1])
+	expect.Error(t, "ImportTransport of a key that is too short", err, "bits; at least")
 	imported, err := dst.ImportTransport(modulus)
 	check(t, err)
 	s.user(t, dst)

@@ -3,6 +3,7 @@ package ceremony
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
+	"chancery/test/kit/expect"
 )
 
 // A worker is told once of each recovery: an earlier one does not let it sign small checkpoints again after a later one.
@@ -82,11 +84,8 @@ func TestAttack_HSM_11_SharesForOfficersOnly(t *testing.T) {
 
 	// After a ceremony for something else that used the shares.
 	cer.open.Acts, shares = []string{"other"}, &pinShares{ceremony: cer, joined: &protocol.ShareSet{Threshold: 3}}
-	for threshold, ok := range map[int]bool{2: false, 3: true} {
-		if _, err := shares.newShares(protocol.NewShares{
-			Member: "m1", Officers: c.Roster.Officers, Threshold: threshold,
-		}); (err == nil) != ok {
-			t.Errorf("ATTACK WORKED: %d of 3 are enough: %v", threshold, err)
-		}
+	for threshold, want := range map[int]error{2: admin.ErrNotGranted, 3: nil} {
+		_, err := shares.newShares(protocol.NewShares{Member: "m1", Officers: c.Roster.Officers, Threshold: threshold})
+		expect.ErrorIs(t, fmt.Sprintf("new shares of which %d are enough, where 3 were needed", threshold), err, want)
 	}
 }

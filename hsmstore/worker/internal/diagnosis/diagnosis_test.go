@@ -44,7 +44,7 @@ func TestReturnCodesExplained(t *testing.T) {
 			t.Errorf("%s (%#x) is explained as %q", m[1], rv, x.Name)
 		}
 		if known && (x.Meaning == "" || x.Cause == "" || x.Next == "") {
-			t.Errorf("%s: %+v", m[1], x)
+			t.Errorf("%s is explained as %+v, want a meaning, a cause and a next step", m[1], x)
 		}
 	}
 
@@ -56,7 +56,7 @@ func TestReturnCodesExplained(t *testing.T) {
 		0x80000000: "CKR_VENDOR_DEFINED+0x0", 0x80000123: "CKR_VENDOR_DEFINED+0x123", 0xFFFF: "0xffff",
 	} {
 		if x := token.Explain(rv); x.Name != want || x.Meaning == "" || x.Cause == "" || x.Next == "" {
-			t.Errorf("%#x: %+v", uint(rv), x)
+			t.Errorf("Explain(%#x) = %+v, want the name %s, a meaning, a cause and a next step", uint(rv), x, want)
 		}
 	}
 }

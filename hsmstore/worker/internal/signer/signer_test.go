@@ -16,6 +16,7 @@ import (
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -63,9 +64,8 @@ func TestJournalChain(t *testing.T) {
 	if err != nil || len(recs) != 3*journalTail+1 || recs[len(recs)-1].Seq != uint64(len(recs)) {
 		t.Fatalf("%d records: %v", len(recs), err)
 	}
-	if _, err := openJournal(path, "s2"); err == nil {
-		t.Error("opened the journal of another token")
-	}
+	_, err = openJournal(path, "s2")
+	expect.Error(t, "openJournal for another token", err, "belongs to a token other than s2")
 	whole, err = os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -115,7 +115,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 		t.Errorf("a change without a quorum: status %d", got)
 	}
 	if got := tell(protocol.NewRosterChain(a.Ledger, first, []admin.RosterChange{ab})); got != protocol.StatusOK {
-		t.Errorf("status %d", got)
+		t.Errorf("a change with a quorum: status %d, want %d", got, protocol.StatusOK)
 	}
 
 	if err := account.Accept(old, a.Now); !errors.Is(err, admin.ErrNotGranted) ||
@@ -130,7 +130,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 	now.Warrant, now.Changes = b.Warrant(t, 10, act), []admin.RosterChange{ab}
 	check(t, account.Accept(now, a.Now))
 	if lines, _ := os.ReadFile(w.account); strings.Count(string(lines), "roster ") != 2 {
-		t.Errorf("%s", lines)
+		t.Errorf("the account is %q, want two rosters in it", lines)
 	}
 }
 
