@@ -14,7 +14,8 @@
 // none was released). Everything else, such as a vote or a revocation, is a single entry called an event.
 //
 // A [Projection] is a change to the database's rows that commits in the same transaction as its entry. So a certificate is
-// stored if and only if its done entry is. Personal data enters a leaf only as a salted hash, and can be erased ([Private]).
+// stored if and only if its done entry is. Clients' addresses, the names that they ask for and the notes on their uses enter a
+// leaf only as salted hashes, and can be erased ([Private]). The requester's name is in the clear, and stays.
 //
 // # Witnesses
 //
@@ -23,7 +24,7 @@
 //   - The intent journal ([Journal]) has the hash of every entry, and the serial numbers that were assigned or revoked.
 //   - The decision journal ([Decisions]) has a full copy of the few entries that must survive the loss of the database: new
 //     keys, the officers' decisions and withdrawals of access.
-//   - The anchor has every checkpoint, which is the tree's size and root, signed by HSM keys that do nothing else. Checkpoints
+//   - The anchor has the checkpoints. Each is the tree's size and root, signed by HSM keys that serve nothing else. Checkpoints
 //     can also go to another machine ([Syslog]).
 //
 // [Open] refuses a database that is older than the intent journal or the anchor, or that contradicts them.
@@ -43,7 +44,7 @@
 //  5. It answers the callers. Only now may the HSM be called for an intent, or the result of a done entry be released.
 //
 // A crash between an intent and its closing entry leaves the intent open. The next start closes it as an orphan, and revokes
-// its serial number if it has one (see hsmstore). A crash after the done entry loses nothing.
+// its serial number if it has one (hsmstore has one exception). A crash after the done entry loses nothing.
 //
 // The [Checkpointer] follows within about a second. It stores the text of a checkpoint, has the HSMs sign it, stores the
 // signed note, and appends that to the anchor. A crash in between leaves an unsigned or unanchored checkpoint, and the next

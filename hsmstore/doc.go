@@ -3,7 +3,7 @@
 // It runs in the server and imports no PKCS#11 library. The vendors' code runs in child processes, where a crash or a
 // hang costs only that process:
 //
-//	server ─┬─ socket pair ── worker alpha ── vendor module ── HSM    signs, and can do nothing else
+//	server ─┬─ socket pair ── worker alpha ── vendor module ── HSM    uses keys, and cannot create or copy any
 //	        ├─ socket pair ── worker beta  ── vendor module ── HSM
 //	        └─ socket pair ── ceremony process                        short-lived; creates, copies and destroys keys
 //
@@ -28,11 +28,12 @@
 //     signature leave the process, so a later crash loses nothing that a client was told.
 //
 // [Operation.Close] closes an intent that was not committed: as failed if no HSM can have signed, and otherwise as an
-// orphan, whose serial number is revoked. After a crash, [Store.Reconcile] closes the open intents as orphans.
+// orphan, whose serial number is revoked. After a crash, [Store.Reconcile] closes the open intents as orphans, except those
+// of a new issuer's own certificate, which [Store.Resume] signs again.
 //
 // One intent can also cover a batch ([Key.BeginBatch], [Key.BeginUses]). Checkpoints of the ledger and probes, the test
-// signatures of a member, have no intent and are counted instead. A hash of every ECDSA nonce is kept permanently, and a key
-// that repeats one is quarantined: a broken random source reveals the key, and no PKCS#11 call reports it.
+// signatures of a member, have no intent and are counted instead. A hash of the ECDSA nonce of every released signature is kept
+// permanently, and a key that repeats one is quarantined: a broken random source reveals the key, and no PKCS#11 call reports it.
 //
 // # A new key
 //
