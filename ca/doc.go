@@ -24,12 +24,15 @@
 //  4. Validity: fit it within the issuer's, and check the result against the constraints of the whole chain.
 //  5. Serial: generate 126 random bits.
 //  6. TBS: encode the TBSCertificate. These very bytes are linted, recorded, signed and delivered.
-//  7. Lint: under a placeholder signature, parse the bytes back, compare them with the decisions, and run zlint.
+//  7. Lint: under a placeholder signature, parse the bytes back, compare them with the decisions, and run zlint. If another CA
+//     chose the issuer's or the subject's name, zlint gets a copy in which that name is replaced.
 //
 // The result, a [Prepared], is the permission to issue exactly these bytes. Only this package can make one, and
-// [Authority.Issue] accepts it once. That checks again that the issuer is in service, and then takes the durable steps:
+// [Authority.Issue] accepts it once. That checks again that the issuer has not expired and is neither revoked nor halted, and
+// then takes the durable steps:
 //
-//  8. Intent: one transaction records the intent, and reserves the serial together with the evidence for the decision.
+//  8. Intent: one transaction records the intent, and reserves the serial together with the evidence for the decision. If
+//     the serial is taken, steps 5 to 7 are repeated with another.
 //  9. Signature: an HSM signs, and package hsmstore verifies the signature.
 //  10. Assembly: the bytes and the signature are joined, and checked against the issuer's certificate.
 //  11. Done: one transaction records the done entry, the certificate and the caller's rows. Only then is it released.
@@ -46,8 +49,8 @@
 // # Revocation and CRLs
 //
 // A revocation is one transaction, with an entry and a row. A background loop signs a new CRL from the rows, by steps like 6
-// to 11, so a crash only delays it. An issuer's certificates are divided into shards, each with its own CRL. A key that is
-// revoked as compromised is blocked, which both step 2 and step 11 check. Package revocation tells the rest.
+// to 11, so a crash only delays it. An issuer's certificates are divided into shards, each with its own CRL. An end
+// entity's key that is revoked as compromised is blocked, which both step 2 and step 11 check. Package revocation tells the rest.
 //
 // # The life of an issuer
 //

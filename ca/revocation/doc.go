@@ -7,8 +7,9 @@
 //
 // # Revoking
 //
-// A revocation is one transaction, so a crash leaves all of it or nothing. A key that is compromised is blocked in the same
-// entry. The row names the last entry that changed it, so verifiers can compare rows and entries page by page.
+// A revocation is one transaction, so a crash leaves all of it or nothing. The compromised key of an end entity or a
+// short-lived CA is blocked in the same entry, unless only the certificate's serial is known. The row names the last entry that
+// changed it, so verifiers can compare rows and entries page by page.
 //
 // Many certificates are revoked concurrently, each with an entry of its own. If officers decide on them, they decide on a stored
 // list and not on a search ([ChosenList]). After a database has lost entries, [Recover] and [Revoker.ImportCRL] put the
