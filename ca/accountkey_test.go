@@ -8,12 +8,12 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"log/slog"
-	"strings"
 	"testing"
 
 	"chancery/ca"
 	"chancery/ca/internal/csrtest"
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 )
 
 // The key of an ACME account gets no certificate, except to renew one that it has.
@@ -36,15 +36,14 @@ func TestKeyOfAccountIsRefused(t *testing.T) {
 		r.Profile, r.CSR, r.Requester = "tls-server", csr, "test"
 		return func() error { _, err := a.Prepare(t.Context(), r); return err }
 	}
-	if r := h.Refuses(t, "the key of an account", ask(ca.Request{}), refusal.BadPublicKey); !strings.Contains(r.Detail, "ACME account") {
-		t.Error(r)
-	}
+	denial := h.Refuses(t, "the key of an account", ask(ca.Request{}), refusal.BadPublicKey)
+	expect.Error(t, "the key of an account", denial, "ACME account")
 
 	for what, r := range map[string]ca.Request{
 		"renewal": {Renews: must(x509.ParseCertificate(old.DER))}, "ACME, which has compared it": {AccountKeysChecked: true},
 	} {
 		if err := ask(r)(); err != nil {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("Prepare for %s: %v", what, err)
 		}
 	}
 

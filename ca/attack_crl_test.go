@@ -21,6 +21,7 @@ import (
 	"chancery/internal/refusal"
 	"chancery/test/kit/await"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 )
 
 // crl is the newest CRL of the issuing CA as its readers see it.
@@ -100,7 +101,7 @@ func TestAttack_CA_29(t *testing.T) {
 						h.Advance(time.Second)
 						// the other node was faster
 						if err := a.Publisher.FreshCRLs(context.Background()); err != nil && !errors.Is(err, audit.ErrConflict) {
-							t.Error(err)
+							t.Errorf("FreshCRLs = %v, want success or ErrConflict", err)
 						}
 						l, _ := h.crl(t)
 						mu.Lock()
@@ -227,7 +228,7 @@ func TestAttack_CA_29_expiry(t *testing.T) {
 	h.Advance(24 * time.Hour)
 	repair := catest.BreakOn[ca.PutCRL](t, h.CA, audit.ErrConflict)
 	if err := h.Authority.Publisher.FreshCRLs(t.Context()); !errors.Is(err, audit.ErrConflict) {
-		t.Fatal(err)
+		t.Fatalf("FreshCRLs while no CRL can be stored = %v, want ErrConflict", err)
 	}
 
 	repair()
@@ -278,7 +279,7 @@ func TestAttack_CA_30(t *testing.T) {
 		c := h.Issue(t, h.Authority, csrtest.GoodWithNewKey("late.lab.example"))
 		h.Revoke(t, c.Serial, ca.Superseded)
 		if err := late.Publisher.FreshCRLs(t.Context()); err != nil {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("FreshCRLs on a node that is %s behind: %v", what, err)
 		}
 
 		l, entries := h.crl(t)
@@ -299,10 +300,8 @@ func TestAttack_CA_30(t *testing.T) {
 		"same time":   {Number: before.Number.Uint64() + 9, ThisUpdate: before.ThisUpdate},
 		"older":       {Number: before.Number.Uint64() - 1, ThisUpdate: before.ThisUpdate.Add(-time.Hour)},
 	} {
-		if _, err := h.Ledger.Append(t.Context(), audit.Event(audit.OpConfig, nil),
-			ca.BeginCRL{Issuer: issuing, Scope: scope}); !errors.Is(err, audit.ErrConflict) {
-			t.Errorf("%s: %v", what, err)
-		}
+		_, err := h.Ledger.Append(t.Context(), audit.Event(audit.OpConfig, nil), ca.BeginCRL{Issuer: issuing, Scope: scope})
+		expect.ErrorIs(t, "beginning a CRL: "+what, err, audit.ErrConflict)
 	}
 
 	if err := h.Ledger.Write(t.Context(),
@@ -393,12 +392,9 @@ func TestCRLFromTheFutureIsReplaced(t *testing.T) {
 
 			h.Revoke(t, late.Serial, ca.Superseded)
 			repair := catest.BreakOn[ca.PutCRL](t, h.CA, audit.ErrUnavailable)
-			if err := h.Authority.Publisher.FreshCRLs(t.Context()); err == nil {
-				t.Error("a CRL that could not be recorded")
-			}
-			if _, err := h.Authority.Publisher.FromFuture(); err == nil {
-				t.Error("it could not be replaced, and nobody is told")
-			}
+			expect.ErrorIs(t, "FreshCRLs while no CRL can be stored", h.Authority.Publisher.FreshCRLs(t.Context()), audit.ErrUnavailable)
+			_, err := h.Authority.Publisher.FromFuture()
+			expect.Error(t, "FromFuture while no CRL can be stored", err, "ahead of the clock, and cannot be replaced")
 
 			repair()
 			h.fresh(t)
@@ -414,7 +410,7 @@ func TestCRLFromTheFutureIsReplaced(t *testing.T) {
 			}
 
 			if notes, err := h.Authority.Publisher.FromFuture(); err != nil || len(notes) == 0 {
-				t.Errorf("alarms %q, %v", notes, err)
+				t.Errorf("FromFuture = %q, %v; want a note about the replaced CRL", notes, err)
 			}
 
 			h.Untouched(t, func() { h.fresh(t) })
@@ -472,8 +468,9 @@ func TestAttack_CA_32(t *testing.T) {
 	orphan := prepare()
 	repair := catest.BreakOn[ca.PutCertificate](t, h.CA, audit.ErrConflict)
 	mine := ca.PutSetting{Name: "done-" + orphan.Serial(), Value: []byte{1}}
-	if c, err := h.Authority.Issue(t.Context(), orphan, ca.Projections{Done: []audit.Projection{mine}}); err == nil || c != nil {
-		t.Fatalf("issued %v although its row cannot be written: %v", c, err)
+	if c, err := h.Authority.Issue(t.Context(), orphan, ca.Projections{Done: []audit.Projection{mine}}); c != nil ||
+		!errors.Is(err, audit.ErrConflict) {
+		t.Fatalf("Issue while its row cannot be written = %v, %v; want no certificate and ErrConflict", c, err)
 	}
 
 	repair()
@@ -572,8 +569,8 @@ func TestRunMakesCRLs(t *testing.T) {
 	h.DB.Fail.Store(&lose)
 	defer h.DB.Fail.Store(nil)
 
-	if _, err := h.Authority.Issue(t.Context(), p, ca.Projections{}); err == nil {
-		t.Fatal("issued")
+	if _, err := h.Authority.Issue(t.Context(), p, ca.Projections{}); !errors.Is(err, audit.ErrConflict) {
+		t.Fatalf("Issue while its row cannot be written = %v, want ErrConflict", err)
 	}
 	listed(p.Serial())
 }

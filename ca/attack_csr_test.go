@@ -28,6 +28,7 @@ import (
 	"chancery/ca/san"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -119,7 +120,7 @@ func TestAttack_CA_03(t *testing.T) {
 	} {
 		r := h.Refuses(t, what, func() error { return h.Prepare(tc.csr) }, refusal.BadCSR)
 		if tc.offset != strings.Contains(r.Detail, "at byte") {
-			t.Errorf("%s: %v", what, r)
+			t.Errorf("%s: the refusal is %q; want that it names a byte: %t", what, r, tc.offset)
 		}
 	}
 	if err := h.Prepare(der); err != nil {
@@ -156,11 +157,11 @@ func TestAttack_CA_04(t *testing.T) {
 	} {
 		p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Asking(name, e).DER()})
 		if err != nil {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("Prepare with %s: %v", what, err)
 			continue
 		}
 		if c := parseTBS(t, p.TBS()); c.IsCA || c.KeyUsage != x509.KeyUsageDigitalSignature {
-			t.Errorf("%s: CA %v, usage %b", what, c.IsCA, c.KeyUsage)
+			t.Errorf("%s: the certificate has CA %t and the usage %b, want no CA and only digitalSignature", what, c.IsCA, c.KeyUsage)
 		}
 	}
 
@@ -270,7 +271,7 @@ func TestAttack_CA_07(t *testing.T) {
 		strings.Repeat("a", 63) + ".lab", strings.Repeat("a.", 126) + "a", "localhost", "a-b.lab", "1a.lab", "0.a",
 	} {
 		if err := h.Prepare(csrtest.Good(name)); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Prepare for %s: %v", name, err)
 		}
 	}
 
@@ -309,7 +310,7 @@ func TestAttack_CA_08(t *testing.T) {
 		"xn--bcher-kva.lab", a("пример") + ".lab", a("日本語example") + ".lab", a("αβγ") + ".lab", "*.xn--bcher-kva.lab",
 	} {
 		if err := h.Prepare(csrtest.Good(name)); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Prepare for %s: %v", name, err)
 		}
 	}
 }
@@ -338,9 +339,8 @@ func TestAttack_CA_09(t *testing.T) {
 			r = csrtest.Request{}
 		}
 		r.Subject = csrtest.Subject(tc.cns...)
-		if got := h.Refuses(t, what, func() error { return h.Prepare(r.DER()) }, refusal.BadCSR); got.Field != "csr.subject.commonName" {
-			t.Errorf("%s: %v", what, got)
-		}
+		got := h.Refuses(t, what, func() error { return h.Prepare(r.DER()) }, refusal.BadCSR)
+		expect.Equal(t, what+": the field that is refused", got.Field, "csr.subject.commonName")
 	}
 
 	for what, r := range map[string]csrtest.Request{
@@ -356,7 +356,7 @@ func TestAttack_CA_09(t *testing.T) {
 	} {
 		p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: r.DER()})
 		if err != nil {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: Prepare: %v", what, err)
 			continue
 		}
 		if c := parseTBS(t, p.TBS()); !slices.Contains([]string{"CN=ok.lab", "CN=192.0.2.1"}, c.Subject.String()) != (what == "empty") {
@@ -514,14 +514,10 @@ func TestAttack_CA_18(t *testing.T) {
 
 	r := h.Refuses(t, "close primes",
 		func() error { return h.Prepare(csrtest.WithKey(csrtest.RSASPKI(new(big.Int).Mul(p, q), 65537))) }, refusal.BadPublicKey)
-	if !strings.Contains(r.Detail, "close together") {
-		t.Error(r)
-	}
+	expect.Error(t, "close primes", r, "close together")
 
 	r = h.Refuses(t, "ROCA", func() error { return h.Prepare(csrtest.WithKey(csrtest.RSASPKI(roca, 65537))) }, refusal.BadPublicKey)
-	if !strings.Contains(r.Detail, "ROCA") {
-		t.Error(r)
-	}
+	expect.Error(t, "a ROCA key", r, "ROCA")
 
 	sane := csrtest.Asking(csrtest.DNS("www.lab.example"))
 	sane.Signer = csrtest.RSAKey()
@@ -556,9 +552,11 @@ func TestAttack_CA_20(t *testing.T) {
 		"element behind": append([]byte{0x30, spki[1] + 2}, append(bytes.Clone(spki[2:]), 5, 0)...),
 	} {
 		r := h.Refuses(t, what, func() error { return h.Prepare(csrtest.WithKey(key)) }, refusal.BadPublicKey)
-		if what != "element behind" && !strings.Contains(r.Detail, "P-256") && !strings.Contains(r.Detail, "point") ||
-			strings.ContainsAny(r.Detail, "*<") {
-			t.Errorf("%s: %v", what, r)
+		if what != "element behind" && !strings.Contains(r.Detail, "P-256") && !strings.Contains(r.Detail, "point") {
+			t.Errorf("%s: the refusal is %q, want that it names the allowed keys or the point", what, r)
+		}
+		if strings.ContainsAny(r.Detail, "*<") {
+			t.Errorf("%s: the refusal is %q, want one without a type or value of Go", what, r)
 		}
 	}
 }

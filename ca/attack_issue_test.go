@@ -25,6 +25,7 @@ import (
 	"chancery/hsmstore/journal"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 )
 
 // parseTBS reads a TBSCertificate by wrapping it into a certificate with an empty signature.
@@ -46,10 +47,8 @@ func TestAttack_CA_14(t *testing.T) {
 		return func() error { _, err := h.Authority.Hierarchy.PrepareIssuer(context.Background(), g, spec); return err }
 	}
 	change := func(f func(*ca.IssuerSpec)) ca.IssuerSpec { s := catest.SpareSpec; f(&s); return s }
-	if r := h.Refuses(t, "below pathLen 0", issuer(h.Grant, change(func(s *ca.IssuerSpec) { s.Parent = "issuing" })),
-		refusal.IssuerUnavailable); !strings.Contains(r.Detail, "pathLen") {
-		t.Error(r)
-	}
+	tooDeep := change(func(s *ca.IssuerSpec) { s.Parent = "issuing" })
+	expect.Error(t, "a CA too deep", h.Refuses(t, "below pathLen 0", issuer(h.Grant, tooDeep), refusal.IssuerUnavailable), "pathLen")
 
 	for what, s := range map[string]ca.IssuerSpec{
 		"leaf profile":              change(func(s *ca.IssuerSpec) { s.Profile = "tls-server" }),
@@ -69,13 +68,10 @@ func TestAttack_CA_14(t *testing.T) {
 	h.Refuses(t, "no such parent", issuer(h.Grant, change(func(s *ca.IssuerSpec) { s.Parent = "nobody" })), refusal.NotFound)
 	h.Untouched(t, func() {
 		for what, g := range map[string]*admin.Grant{"no grant": nil, "empty grant": {}, "other acts": h.Grant} {
-			if err := issuer(g, catest.SpareSpec)(); !errors.Is(err, admin.ErrNotGranted) {
-				t.Errorf("%s: %v", what, err)
-			}
+			expect.ErrorIs(t, "PrepareIssuer with "+what, issuer(g, catest.SpareSpec)(), admin.ErrNotGranted)
 		}
-		if err := issuer(h.Grant, change(func(s *ca.IssuerSpec) { s.KeyName = "nothing" }))(); !errors.Is(err, hsmstore.ErrNoKey) {
-			t.Error(err)
-		}
+		keyless := change(func(s *ca.IssuerSpec) { s.KeyName = "nothing" })
+		expect.ErrorIs(t, "PrepareIssuer with an unknown key", issuer(h.Grant, keyless)(), hsmstore.ErrNoKey)
 	})
 
 	// After 21 years the root of 20 covers no CA.
@@ -119,7 +115,7 @@ func TestAttack_CA_15(t *testing.T) {
 		if already := new(refusal.Error); errors.As(err, &already) && strings.Contains(already.Detail, "revoked") {
 			t.Skip("revoked by an earlier run of this test in the same fixture")
 		}
-		t.Fatal(err)
+		t.Fatalf("Prepare before the revocation: %v", err)
 	}
 	serial := hex.EncodeToString(must(x509.ParseCertificate(must(odd.Registry.IssuerCertificate("odd")))).SerialNumber.Bytes())
 	if err := odd.Revoker.Revoke(t.Context(),
@@ -200,13 +196,13 @@ func TestAttack_CA_16(t *testing.T) {
 		a := h.Another(t, "issuing", func() time.Time { return tc.now }, st)
 		p, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 		if err != nil {
-			t.Errorf("%v: %v", tc.now, err)
+			t.Errorf("Prepare at %v: %v", tc.now, err)
 			continue
 		}
 
 		c := parseTBS(t, p.TBS())
 		if got := c.NotAfter.Sub(c.NotBefore); got != 90*24*time.Hour-time.Second {
-			t.Errorf("%v: valid for %v", tc.now, got)
+			t.Errorf("at %v: the certificate is valid for %v, want a second less than 90 days", tc.now, got)
 		}
 		if want := tc.now.UTC().Truncate(time.Second).Add(-5 * time.Minute); !c.NotBefore.Equal(want) || !p.NotBefore().Equal(want) ||
 			!p.NotAfter().Equal(c.NotAfter) {
@@ -257,9 +253,11 @@ func TestAttack_CA_17(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := p.Reencode(change); err == nil {
-				t.Errorf("%s: sealed", what)
+			reason := "unexpected validity"
+			if what == "year 10000" {
+				reason = "as a GeneralizedTime"
 			}
+			expect.Error(t, "encoding a wrong validity: "+what, p.Reencode(change), reason)
 		})
 	}
 }
@@ -360,9 +358,8 @@ func TestAttack_CA_23(t *testing.T) {
 	// A random source that only repeats itself ends in an error.
 	repair := catest.BreakOn[ca.ReserveSerial](t, h.CA, ca.ErrSerialTaken)
 	h.Untouched(t, func() {
-		if _, err := h.Authority.Issue(t.Context(), prepare(), ca.Projections{}); !errors.Is(err, ca.ErrSerialTaken) {
-			t.Error(err)
-		}
+		_, err := h.Authority.Issue(t.Context(), prepare(), ca.Projections{})
+		expect.ErrorIs(t, "Issue while every serial is taken", err, ca.ErrSerialTaken)
 	})
 
 	repair()
@@ -522,7 +519,7 @@ func TestAttack_CA_28(t *testing.T) {
 	h.Revoke(t, c.Serial, ca.Superseded)
 	first, err := a.Inventory.Certificate(t.Context(), c.Serial)
 	if err != nil || first.Revoked == nil || first.Revoked.Reason != ca.Superseded {
-		t.Fatalf("%+v, %v", first, err)
+		t.Fatalf("Certificate = %+v, %v; want it revoked as superseded", first, err)
 	}
 
 	h.Advance(time.Hour)
@@ -533,9 +530,11 @@ func TestAttack_CA_28(t *testing.T) {
 	h.Refuses(t, "the compromise again", revoke(revocation.Request{Serial: c.Serial, Reason: ca.KeyCompromise}), refusal.AlreadyRevoked)
 
 	last, err := a.Inventory.Certificate(t.Context(), c.Serial)
-	if err != nil || last.Revoked.Reason != ca.KeyCompromise || !last.Revoked.At.Equal(first.Revoked.At) {
-		t.Errorf("%+v, %v", last.Revoked, err)
+	if err != nil || last.Revoked == nil {
+		t.Fatalf("Certificate = %+v, %v; want it revoked", last, err)
 	}
+	expect.Equal(t, "the reason at the end", last.Revoked.Reason, ca.KeyCompromise)
+	expect.Equal(t, "the time of the revocation at the end", last.Revoked.At, first.Revoked.At)
 }
 
 // Names outside of an issuer's constraints are refused before anything is signed; one inside, however it is written, makes a

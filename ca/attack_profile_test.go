@@ -23,6 +23,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 )
 
 func (h *fixture) asks(r ca.Request) func() error {
@@ -87,7 +88,7 @@ func TestDeniedNamesWrittenOtherwise(t *testing.T) {
 	for _, u := range []string{"https://lab.internal/administration", "https://lab.internal:8443/a%2Fb?c=%20"} {
 		if err := h.asks(ca.Request{Profile: "tls-client",
 			CSR: csrtest.Asking([]csrtest.GeneralName{{Tag: 6, Value: u}}).DER()})(); err != nil {
-			t.Errorf("%s: %v", u, err)
+			t.Errorf("a request for %s: %v", u, err)
 		}
 	}
 }
@@ -206,10 +207,9 @@ func TestPathLengthOfIssuerAbove(t *testing.T) {
 	a := h.Another(t, "issuing", h.Now, parted{h.DB.CA(), []ca.IssuerRecord{certificate("root", 1), certificate("issuing", -1)}})
 	below := catest.SpareSpec
 	below.Parent = "issuing"
-	if r := h.Refuses(t, "a CA too deep", func() error {
+	r := h.Refuses(t, "a CA too deep", func() error {
 		_, err := a.Hierarchy.PrepareIssuer(context.Background(), h.Grant, below)
 		return err
-	}, refusal.IssuerUnavailable); !strings.Contains(r.Detail, "pathLen") {
-		t.Error(r)
-	}
+	}, refusal.IssuerUnavailable)
+	expect.Error(t, "a CA too deep", r, "pathLen")
 }

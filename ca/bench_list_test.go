@@ -57,7 +57,7 @@ func BenchmarkRevokeList(b *testing.B) {
 						}
 					})
 				if err != nil || res.Revoked != n {
-					b.Fatalf("%+v, %v", res, err)
+					b.Fatalf("RevokeMany = %+v, %v; want %d revoked", res, err, n)
 				}
 				serials = serials[n:]
 			}

@@ -118,7 +118,7 @@ func BenchmarkRevoked(b *testing.B) {
 				}
 			})
 		if err != nil || res.Revoked != b.N {
-			b.Fatalf("%+v, %v", res, err)
+			b.Fatalf("RevokeMany = %+v, %v; want %d revoked", res, err, b.N)
 		}
 	})
 	h.FreshCRLs(b, a)

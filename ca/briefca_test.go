@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"chancery/ca"
 	"chancery/internal/certfile"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 )
 
 func TestBriefCAs(t *testing.T) {
@@ -42,7 +42,6 @@ func TestBriefCAs(t *testing.T) {
 	if verify.IsBriefCA(must(certfile.Parse(voted.DER))) {
 		t.Error("a CA without limits needs no vote")
 	}
-	if _, err := brief("plant ca"); err == nil || !strings.Contains(err.Error(), "subject of CA mesh") {
-		t.Errorf("the subject of another CA: %v", err)
-	}
+	_, err := brief("plant ca")
+	expect.Error(t, "the subject of another CA", err, "subject of CA mesh")
 }

@@ -19,6 +19,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 )
 
 // A serial is a number: whatever openssl, a browser or a spreadsheet makes of it, it identifies the same certificate.
@@ -45,7 +46,7 @@ func TestRevokeBySpelling(t *testing.T) {
 		c := h.Issue(t, h.Authority, csrtest.Good())
 		text := spell(c)
 		if found, err := h.Authority.Inventory.Certificate(t.Context(), text); err != nil || found.Serial != c.Serial {
-			t.Errorf("%q: %+v %v", text, found, err)
+			t.Errorf("Certificate(%q) = %+v, %v; want the serial %s", text, found, err, c.Serial)
 		}
 		list = append(list, text)
 	}
@@ -59,10 +60,11 @@ func TestRevokeBySpelling(t *testing.T) {
 				}
 			}
 		})
-	if err != nil || res.Revoked != len(list)-1 || len(res.Failed) != 1 ||
-		!strings.Contains(res.Failed[0].Err.Error(), `"o" is not a hexadecimal digit`) {
-		t.Errorf("%+v %v", res, err)
+	if err != nil || len(res.Failed) != 1 {
+		t.Fatalf("RevokeMany = %+v, %v; want one failure", res, err)
 	}
+	expect.Equal(t, "the number of revoked certificates", res.Revoked, len(list)-1)
+	expect.Error(t, "the serial with a letter O", res.Failed[0].Err, `"o" is not a hexadecimal digit`)
 }
 
 // Where the same digits, or the same serial of two issuers, mean two certificates, nobody guesses.
@@ -78,7 +80,7 @@ func TestSerialOfTwo(t *testing.T) {
 			r.Certificates = append(r.Certificates, ca.ForeignCertificate{Serial: big.NewInt(s).Bytes(), NotAfter: end})
 		}
 		if res, err := h.Adoptions.ImportCertificates(t.Context(), r); err != nil || res.Kept != len(serials) {
-			t.Fatalf("%+v %v", res, err)
+			t.Fatalf("ImportCertificates = %+v, %v; want %d kept", res, err, len(serials))
 		}
 	}
 
@@ -87,20 +89,19 @@ func TestSerialOfTwo(t *testing.T) {
 	find := func(text string) func() error {
 		return func() error { _, err := a.Inventory.Certificate(context.Background(), text); return err }
 	}
-	if r := h.Refuses(t, "a serial with two readings", find("7654321"), refusal.BadSerial); !strings.Contains(r.Detail, "0x07654321") ||
-		!strings.Contains(r.Detail, fmt.Sprintf("0x%x", 7654321)) {
-		t.Error(r)
-	}
+	r := h.Refuses(t, "a serial with two readings", find("7654321"), refusal.BadSerial)
+	expect.Error(t, "its hexadecimal reading", r, "0x07654321")
+	expect.Error(t, "its decimal reading", r, fmt.Sprintf("0x%x", 7654321))
 
 	for text, want := range map[string]string{"0x7654321": "07654321", fmt.Sprintf("%x", 7654321): fmt.Sprintf("%x", 7654321)} {
 		if c, err := a.Inventory.Certificate(t.Context(), text); err != nil || c.Serial != want {
-			t.Errorf("%s: %+v %v", text, c, err)
+			t.Errorf("Certificate(%q) = %+v, %v; want the serial %s", text, c, err, want)
 		}
 	}
 
 	c, err := a.Inventory.Certificate(t.Context(), "0x55512")
 	if err != nil || len(c.Namesakes) != 1 {
-		t.Fatalf("%+v %v", c, err)
+		t.Fatalf("Certificate of a serial of two issuers = %+v, %v; want one namesake", c, err)
 	}
 	h.Refuses(t, "a serial of two issuers", c.Unique, refusal.BadSerial)
 }
@@ -125,25 +126,25 @@ func TestSameKey(t *testing.T) {
 	}
 
 	if res := revoke(revocation.BulkRequest{Reason: ca.Superseded}, first.Serial); res.Revoked != 1 || len(res.SameKey) != 0 {
-		t.Errorf("superseded: %+v", res)
+		t.Errorf("revoking as superseded = %+v, want one revoked and no others named", res)
 	}
 
 	res := revoke(revocation.BulkRequest{Reason: ca.KeyCompromise}, first.Serial)
 	if len(res.SameKey) != 2 || res.SameKey[0].Serial != second.Serial || res.SameKey[1].Serial != third.Serial {
-		t.Errorf("compromised: %+v", res)
+		t.Errorf("revoking as compromised = %+v, want that it names %s and %s", res, second.Serial, third.Serial)
 	}
 
 	res = revoke(revocation.BulkRequest{Reason: ca.KeyCompromise, SameKey: true}, second.Serial)
 	if res.Revoked != 2 || len(res.SameKey) != 0 {
-		t.Errorf("with the others: %+v", res)
+		t.Errorf("revoking with the others of its key = %+v, want two revoked and none left", res)
 	}
 
 	if c, err := h.Authority.Inventory.Certificate(t.Context(), third.Serial); err != nil || c.Revoked == nil ||
 		c.Revoked.Reason != ca.KeyCompromise {
-		t.Errorf("%+v %v", c, err)
+		t.Errorf("the third certificate is %+v, %v; want it revoked as compromised", c, err)
 	}
 	if others, err := h.Authority.Inventory.SameKey(t.Context(), first); err != nil || len(others) != 0 {
-		t.Errorf("%d others, %v", len(others), err)
+		t.Errorf("SameKey finds %d others, %v; want none", len(others), err)
 	}
 }
 
@@ -176,8 +177,13 @@ func TestSameKeyAfterStop(t *testing.T) {
 					yield("", errors.New(name))
 				}
 			})
-			if err == nil || len(res.SameKey) != 1 || res.SameKey[0].Serial != second.Serial {
-				t.Errorf("%d are named: %v", len(res.SameKey), err)
+			if name == "the list breaks" {
+				expect.Error(t, "RevokeMany", err, name)
+			} else if err == nil { // which step notices the context's end varies
+				t.Error("RevokeMany succeeded after its context had ended")
+			}
+			if len(res.SameKey) != 1 || res.SameKey[0].Serial != second.Serial {
+				t.Errorf("RevokeMany names %+v, want only %s", res.SameKey, second.Serial)
 			}
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	"chancery/ca/internal/csrtest"
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 )
 
 // choose is what someone asks officers to revoke.
@@ -24,10 +25,10 @@ func (h *fixture) choose(t *testing.T, search, cause string, want int) admin.Rev
 	}
 	found := find(100)
 	if found.Number != want || found.More || len(found.First) != want {
-		t.Fatalf("%q: %+v", search, found)
+		t.Fatalf("Choose(%q) = %+v, want %d and no more", search, found, want)
 	}
 	if c := find(want - 1); !c.More || c.Digest != [32]byte{} {
-		t.Errorf("one less: %+v", c)
+		t.Errorf("Choose with a limit of one less = %+v, want that there are more, and no digest", c)
 	}
 
 	p := admin.RevokeManyParameters{Search: search, Cause: cause}
@@ -55,23 +56,30 @@ func TestRevokeChosen(t *testing.T) {
 	}
 	if l := must(revocation.ReadChosen(must(a.Archive.Report(t.Context(), p.List)))); len(l.Certificates) != 3 ||
 		l.Certificates[0] != "issuing/"+all[2].Serial {
-		t.Errorf("%+v", l)
+		t.Errorf("the list is %+v, want 3 that begin with issuing/%s", l, all[2].Serial)
 	}
 
 	report := must(a.Drills.KeepReport(t.Context(), &drill.Report{Issuer: "issuing"}, ""))
-	for what, change := range map[string]func(*admin.RevokeManyParameters){
-		"a report":       func(p *admin.RevokeManyParameters) { p.List = report.Entry },
-		"no list":        func(p *admin.RevokeManyParameters) { p.List = 0 },
-		"one less":       func(p *admin.RevokeManyParameters) { p.Number-- },
-		"another digest": func(p *admin.RevokeManyParameters) { p.Digest = strings.Repeat("00", 32) },
-		"no reason":      func(p *admin.RevokeManyParameters) { p.Cause = "cACompromise" },
+	type parameters = admin.RevokeManyParameters
+	for what, tc := range map[string]struct {
+		change func(*parameters)
+		reason string
+	}{
+		"a report":       {func(p *parameters) { p.List = report.Entry }, "does not record a list"},
+		"no list":        {func(p *parameters) { p.List = 0 }, "does not record a report"},
+		"one less":       {func(p *parameters) { p.Number-- }, "has different certificates"},
+		"another digest": {func(p *parameters) { p.Digest = strings.Repeat("00", 32) }, "has different certificates"},
+		"no reason":      {func(p *parameters) { p.Cause = "cACompromise" }, "cACompromise is for CA certificates"},
 	} {
-		q := p
-		change(&q)
-		var denial *refusal.Error
-		if _, err := a.Revoker.RevokeChosen(t.Context(), nil, q); !errors.As(err, &denial) {
-			t.Errorf("%s: %v", what, err)
-		}
+		t.Run(what, func(t *testing.T) {
+			q := p
+			tc.change(&q)
+			_, err := a.Revoker.RevokeChosen(t.Context(), nil, q)
+			if refusal.As(err) == nil {
+				t.Fatalf("RevokeChosen = %v, want a refusal", err)
+			}
+			expect.Error(t, "RevokeChosen", err, tc.reason)
+		})
 	}
 
 	if c, err := a.Inventory.Certificate(t.Context(), all[0].Serial); err != nil || c.Revoked != nil {
@@ -83,15 +91,9 @@ func TestRevokeChosen(t *testing.T) {
 func TestOfCA(t *testing.T) {
 	h := home(t)
 	leaf := h.Issue(t, h.Authority, csrtest.Good())
-	if of, err := leaf.OfCA(); of || err != nil {
-		t.Error(of, err)
-	}
-	if of, err := (&ca.Certificate{DER: leaf.Chain[0]}).OfCA(); !of || err != nil {
-		t.Error(of, err)
-	}
-	if of, err := (&ca.Certificate{DER: h.Authority.Registry.Roots()[0]}).OfCA(); !of || err != nil {
-		t.Error(of, err)
-	}
+	expect.Equal(t, "OfCA of an end entity", must(leaf.OfCA()), false)
+	expect.Equal(t, "OfCA of its issuer", must((&ca.Certificate{DER: leaf.Chain[0]}).OfCA()), true)
+	expect.Equal(t, "OfCA of the root", must((&ca.Certificate{DER: h.Authority.Registry.Roots()[0]}).OfCA()), true)
 }
 
 // The holder of one of the certificates cannot stop the officers by revoking or renewing it while they decide, whatever the

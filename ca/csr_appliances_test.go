@@ -3,14 +3,13 @@ package ca_test
 import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
-	"slices"
-	"strings"
 	"testing"
 
 	"chancery/ca"
 	"chancery/ca/internal/csrtest"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 )
 
 // What IIS Manager, certreq, OPNsense and old openssl.cnf files write into each request.
@@ -33,14 +32,12 @@ func TestRequestsOfWindowsAndAppliances(t *testing.T) {
 	} {
 		p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: r.DER()})
 		if err != nil {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("Prepare with %s: %v", what, err)
 			continue
 		}
 
 		c := parseTBS(t, p.TBS())
-		if !slices.Equal(c.DNSNames, []string{"a.lab.example", "b.lab.example"}) {
-			t.Errorf("%s: %q", what, c.DNSNames)
-		}
+		expect.Equal(t, what+": the certificate's names", c.DNSNames, []string{"a.lab.example", "b.lab.example"})
 
 		for _, e := range c.Extensions {
 			if (e.Id[0] != 2 || e.Id[1] != 5) && !e.Id.Equal(asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 1}) {
@@ -55,9 +52,7 @@ func TestUnreadableRequests(t *testing.T) {
 	h := home(t)
 	for says, names := range map[string][]csrtest.GeneralName{"xn--": {{Tag: 2, Value: "b\xfccher.lab"}},
 		"bytes": {{Tag: 7, Value: "\x01\x02\x03"}}} {
-		if r := h.Refuses(t, says, func() error { return h.Prepare(csrtest.Asking(names).DER()) },
-			refusal.BadCSR); !strings.Contains(r.Detail, says) {
-			t.Error(r)
-		}
+		r := h.Refuses(t, says, func() error { return h.Prepare(csrtest.Asking(names).DER()) }, refusal.BadCSR)
+		expect.Error(t, "a name that cannot be read", r, says)
 	}
 }

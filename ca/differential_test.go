@@ -340,7 +340,7 @@ func TestVerifiersAgreeOnHostileRequests(t *testing.T) {
 		}
 		refused.Add(1)
 		if why, ok := errors.AsType[*refusal.Error](err); !ok || why.Field == "" || why.Detail == "" {
-			t.Errorf("request %d: %v", i, err)
+			t.Errorf("request %d: got %v, want a refusal with a field and a detail", i, err)
 		}
 	})
 

@@ -17,6 +17,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 )
 
 // A fire drill over 200 certificates reports which would renew automatically, who must reapply, and which rule refuses what;
@@ -74,17 +75,23 @@ func TestDrill(t *testing.T) {
 	if got := h.Ledger.Head().Size; got != before {
 		t.Errorf("a rehearsal wrote %d entries", got-before)
 	}
-	if toll.Waiting < 20 || toll.Refused < 1 || toll.Certificates != toll.Renewing+toll.Waiting+toll.Refused || toll.Certificates < 199 ||
-		toll.Replaced != 0 {
-		t.Errorf("%+v %+v %+v",
-			toll.Rules, toll.People, [...]int{toll.Certificates, toll.Renewing, toll.Waiting, toll.Refused, toll.Replaced})
+	if toll.Certificates < 199 || toll.Certificates != toll.Renewing+toll.Waiting+toll.Refused {
+		t.Errorf("the drill counts %d certificates, want at least 199, and the sum of %d renewing, %d waiting and %d refused",
+			toll.Certificates, toll.Renewing, toll.Waiting, toll.Refused)
 	}
+	if toll.Waiting < 20 {
+		t.Errorf("%d certificates wait for people, want at least 20: %+v", toll.Waiting, toll.People)
+	}
+	if toll.Refused < 1 {
+		t.Errorf("no certificate is refused, want at least one: %+v", toll.Rules)
+	}
+	expect.Equal(t, "the number of replaced certificates", toll.Replaced, 0)
 	at := slices.IndexFunc(toll.Cases, func(c drill.TollOfCase) bool { return c.Serial == blocked.Serial })
 	if at < 0 || toll.Cases[at].Rule != "csr.subjectPublicKeyInfo" || !strings.Contains(toll.Cases[at].Why, "found in a repository") {
 		t.Errorf("the blocked key is not listed: %+v", toll.Rules)
 	}
 	if !slices.ContainsFunc(toll.People, func(c drill.TollCount) bool { return c.What == "machine:build" && c.Certificates == 20 }) {
-		t.Errorf("people: %+v", toll.People)
+		t.Errorf("the people are %+v, want machine:build with 20 certificates", toll.People)
 	}
 
 	r, err := h.Authority.Drills.KeepReport(t.Context(), &drill.Report{
@@ -105,12 +112,12 @@ func TestDrill(t *testing.T) {
 	if sum, _ := leaf.Hash(audit.TagArtefact); sum != sha256.Sum256(kept.Body) {
 		t.Error("the ledger has another hash than the report that is kept")
 	}
-	if d, err := drill.ReadReport(kept); err != nil || d.Toll.Certificates != toll.Certificates || d.Pace.Signing < 3 {
-		t.Errorf("%+v %v", d, err)
+	d := must(drill.ReadReport(kept))
+	expect.Equal(t, "the report's number of certificates", d.Toll.Certificates, toll.Certificates)
+	if d.Pace.Signing < 3 {
+		t.Errorf("the report's pace is %+v, want at least 3 for signing", d.Pace)
 	}
-	if list, err := h.Authority.Archive.Reports(t.Context(), "limited", 5); err != nil || len(list) != 1 || list[0] != r.Entry {
-		t.Errorf("reports: %v %v", list, err)
-	}
+	expect.Equal(t, "the reports of the issuer", must(h.Authority.Archive.Reports(t.Context(), "limited", 5)), []uint64{r.Entry})
 	h.Refuses(t, "no report", func() error { _, err := h.Authority.Archive.Report(t.Context(), 0); return err }, refusal.NotFound)
 }
 

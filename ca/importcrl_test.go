@@ -2,7 +2,6 @@ package ca_test
 
 import (
 	"context"
-	"errors"
 	"testing"
 
 	"chancery/ca"
@@ -25,7 +24,7 @@ func TestImportCRL(t *testing.T) {
 	ask := revocation.CRLRequest{Issuer: "issuing", DER: published.DER, Requester: "test"}
 	res, err := h.Authority.Revoker.ImportCRL(t.Context(), ask)
 	if err != nil || res.Entries == 0 || res.Already != res.Entries || res.Revoked != 0 {
-		t.Errorf("%+v %v", res, err)
+		t.Errorf("ImportCRL of our own CRL = %+v, %v; want entries that are all revoked already", res, err)
 	}
 
 	next, err := h.Authority.Publisher.CRL(t.Context(), "issuing", 0, false)
@@ -39,9 +38,9 @@ func TestImportCRL(t *testing.T) {
 		h.Refuses(t, what, func() error { _, err := h.Authority.Revoker.ImportCRL(context.Background(), r); return err }, refusal.BadCSR)
 	}
 
-	var denial *refusal.Error
-	if _, err := h.Authority.Revoker.ImportCRL(t.Context(), revocation.CRLRequest{Issuer: "nobody"}); !errors.As(err, &denial) {
-		t.Error(err)
-	}
+	h.Refuses(t, "no such issuer", func() error {
+		_, err := h.Authority.Revoker.ImportCRL(t.Context(), revocation.CRLRequest{Issuer: "nobody"})
+		return err
+	}, refusal.NotFound)
 	h.Verify(t)
 }

@@ -92,7 +92,7 @@ func TestInventory(t *testing.T) {
 
 	if n, err := h.Authority.Inventory.Expiry(t.Context(), now, now.AddDate(0, 0, 95), []ca.Scope{{Profile: "tls-server"}}); err != nil ||
 		len(n) == 0 || n[0].Issuer != "issuing" || n[0].Renewed == 0 {
-		t.Errorf("%+v %v", n, err)
+		t.Errorf("Expiry = %+v, %v; want renewed certificates of the issuer issuing first", n, err)
 	}
 	if _, err := h.Authority.Inventory.Certificates(t.Context(), ca.Query{
 		Limit: 1, Terms: []certsearch.Term{{Key: certsearch.ByIssuer, Text: "nobody"}},

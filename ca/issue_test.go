@@ -26,6 +26,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -51,14 +52,15 @@ func TestGoldenPath(t *testing.T) {
 		if _, err := leaf.Verify(x509.VerifyOptions{
 			DNSName: name, Roots: roots, Intermediates: between, CurrentTime: h.Now(),
 		}); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("verifying the certificate for %s: %v", name, err)
 		}
 	}
-	if !leaf.NotBefore.Equal(c.NotBefore) || !leaf.NotAfter.Equal(c.NotAfter) || len(leaf.CRLDistributionPoints) != 1 ||
-		leaf.CRLDistributionPoints[0] != "http://ca.example:8080/crl/issuing.crl" ||
-		len(leaf.IssuingCertificateURL) != 1 || leaf.IssuingCertificateURL[0] != "http://ca.example:8080/ca/issuing.cer" ||
-		!leaf.IPAddresses[0].Equal(net.IPv4(192, 0, 2, 7)) {
-		t.Errorf("%+v", leaf)
+	expect.Equal(t, "notBefore", leaf.NotBefore, c.NotBefore)
+	expect.Equal(t, "notAfter", leaf.NotAfter, c.NotAfter)
+	expect.Equal(t, "the CRL's URL", leaf.CRLDistributionPoints, []string{"http://ca.example:8080/crl/issuing.crl"})
+	expect.Equal(t, "the issuer's URL", leaf.IssuingCertificateURL, []string{"http://ca.example:8080/ca/issuing.cer"})
+	if len(leaf.IPAddresses) == 0 || !leaf.IPAddresses[0].Equal(net.IPv4(192, 0, 2, 7)) {
+		t.Errorf("the addresses are %v, want 192.0.2.7 first", leaf.IPAddresses)
 	}
 
 	root, issuing := catest.WritePEM(t, "root.pem", "CERTIFICATE", rootDER), catest.WritePEM(t, "issuing.pem", "CERTIFICATE", issuingDER)
@@ -92,10 +94,11 @@ func TestGoldenPath(t *testing.T) {
 			t.Errorf("CRL of %s: %s", name, out)
 		}
 	}
-	got, err := h.Authority.Inventory.CertificateByDER(t.Context(), c.DER)
-	if err != nil || got.Serial != c.Serial || got.Done != c.Done || c.Receipt.Index != c.Done || c.Receipt.Origin != h.Ledger.Origin() {
-		t.Errorf("%+v, %v", got, err)
-	}
+	got := must(h.Authority.Inventory.CertificateByDER(t.Context(), c.DER))
+	expect.Equal(t, "the serial that CertificateByDER finds", got.Serial, c.Serial)
+	expect.Equal(t, "its done entry", got.Done, c.Done)
+	expect.Equal(t, "the receipt's entry", c.Receipt.Index, c.Done)
+	expect.Equal(t, "the receipt's origin", c.Receipt.Origin, h.Ledger.Origin())
 	other := must(x509.CreateCertificate(rand.Reader, leaf, leaf, csrtest.ECKey().Public(), csrtest.ECKey())) // same serial, other bytes
 	for what, der := range map[string][]byte{
 		"trailing byte": append(bytes.Clone(c.DER), 0), "nothing": nil, "no certificate": csrtest.Good(), "same serial": other,
@@ -138,7 +141,7 @@ func TestAllowedRequestsPassLint(t *testing.T) {
 
 	for _, n := range names {
 		if err := h.Prepare(csrtest.Asking(n).DER()); err != nil {
-			t.Errorf("%v: %v", n, err)
+			t.Errorf("Prepare for %v: %v", n, err)
 		}
 	}
 
@@ -146,7 +149,7 @@ func TestAllowedRequestsPassLint(t *testing.T) {
 		r := csrtest.Asking(names[1])
 		r.Signer = must(ecdsa.GenerateKey(k, rand.Reader))
 		if err := h.Prepare(r.DER()); err != nil {
-			t.Errorf("%s: %v", k.Params().Name, err)
+			t.Errorf("Prepare with a key on %s: %v", k.Params().Name, err)
 		}
 	}
 
@@ -162,7 +165,7 @@ func TestAllowedRequestsPassLint(t *testing.T) {
 		csr := must(x509.CreateCertificateRequest(rand.Reader,
 			&x509.CertificateRequest{SignatureAlgorithm: alg, DNSNames: []string{"a.lab"}}, csrtest.RSAKey()))
 		if err := h.Prepare(csr); err != nil {
-			t.Errorf("%v: %v", alg, err)
+			t.Errorf("Prepare of a request signed with %v: %v", alg, err)
 		}
 	}
 }
@@ -171,28 +174,28 @@ func TestAllowedRequestsPassLint(t *testing.T) {
 // by the lints, before there is an intent.
 func TestLintCatchesBadTemplate(t *testing.T) {
 	h := home(t)
-	for what, change := range map[string]func(*x509.Certificate){
-		"CN beside the names": func(c *x509.Certificate) { c.RawSubject = csrtest.Subject("evil.com") },
-		"underscore":          func(c *x509.Certificate) { c.DNSNames = []string{"a_b.lab"} },
-		"AIA without scheme":  func(c *x509.Certificate) { c.IssuingCertificateURL = []string{"ca.example/ca.cer"} },
-		"no usage":            func(c *x509.Certificate) { c.KeyUsage = 0 },
-		"certSign":            func(c *x509.Certificate) { c.KeyUsage |= x509.KeyUsageCertSign },
-		"CA":                  func(c *x509.Certificate) { c.IsCA = true },
-		"any usage":           func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageAny} },
-		"another name":        func(c *x509.Certificate) { c.DNSNames = append(c.DNSNames, "evil.com") },
-		"e-mail":              func(c *x509.Certificate) { c.EmailAddresses = []string{"a@b.c"} },
-		"no key id":           func(c *x509.Certificate) { c.AuthorityKeyId = nil },
+	const lints, names, usage = "would fail these lints", "unexpected names", "unexpected usage"
+	for what, tc := range map[string]struct {
+		change func(*x509.Certificate)
+		reason string
+	}{
+		"CN beside the names": {func(c *x509.Certificate) { c.RawSubject = csrtest.Subject("evil.com") }, lints},
+		"underscore":          {func(c *x509.Certificate) { c.DNSNames = []string{"a_b.lab"} }, names},
+		"AIA without scheme":  {func(c *x509.Certificate) { c.IssuingCertificateURL = []string{"ca.example/ca.cer"} }, lints},
+		"no usage":            {func(c *x509.Certificate) { c.KeyUsage = 0 }, usage},
+		"certSign":            {func(c *x509.Certificate) { c.KeyUsage |= x509.KeyUsageCertSign }, usage},
+		"CA":                  {func(c *x509.Certificate) { c.IsCA = true }, usage},
+		"any usage":           {func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageAny} }, usage},
+		"another name":        {func(c *x509.Certificate) { c.DNSNames = append(c.DNSNames, "evil.com") }, names},
+		"e-mail":              {func(c *x509.Certificate) { c.EmailAddresses = []string{"a@b.c"} }, names},
+		"no key id":           {func(c *x509.Certificate) { c.AuthorityKeyId = nil }, lints},
 	} {
 		h.Untouched(t, func() {
 			p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 			if err != nil {
 				t.Fatal(err)
 			}
-			err = p.Reencode(change)
-			if err == nil {
-				t.Errorf("%s: sealed", what)
-			}
-			t.Logf("%s: %v", what, err)
+			expect.Error(t, "encoding a bad template: "+what, p.Reencode(tc.change), tc.reason)
 		})
 	}
 }
@@ -230,8 +233,10 @@ func TestPreparedIsSpentOnce(t *testing.T) {
 	}
 
 	// A request that is refused gives nothing that could be issued.
-	if p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good("a..b")}); p != nil || err == nil {
-		t.Errorf("%v, %v", p, err)
+	p, err = h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good("a..b")})
+	expect.Error(t, "Prepare for a..b", err, "an empty label")
+	if p != nil {
+		t.Errorf("Prepare for a..b returns %v, want nothing", p)
 	}
 }
 
@@ -293,9 +298,8 @@ func TestLedgerAway(t *testing.T) {
 	repair := catest.BreakOn[ca.RevokeSerial](t, h.CA, audit.ErrUnavailable)
 	c := h.Issue(t, h.Authority, csrtest.Good())
 	h.Untouched(t, func() {
-		if err := h.Authority.Revoker.Revoke(t.Context(), revocation.Request{Serial: c.Serial}); !errors.Is(err, audit.ErrUnavailable) {
-			t.Error(err)
-		}
+		err := h.Authority.Revoker.Revoke(t.Context(), revocation.Request{Serial: c.Serial})
+		expect.ErrorIs(t, "Revoke while the ledger is away", err, audit.ErrUnavailable)
 	})
 
 	repair()
@@ -303,9 +307,7 @@ func TestLedgerAway(t *testing.T) {
 	repair = catest.BreakOn[ca.BeginCRL](t, h.CA, audit.ErrUnavailable)
 	h.Advance(2 * time.Second)
 	h.Untouched(t, func() {
-		if err := h.Authority.Publisher.FreshCRLs(t.Context()); !errors.Is(err, audit.ErrUnavailable) {
-			t.Error(err)
-		}
+		expect.ErrorIs(t, "FreshCRLs while the ledger is away", h.Authority.Publisher.FreshCRLs(t.Context()), audit.ErrUnavailable)
 	})
 
 	repair()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"chancery/dbstore/certificates"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 )
 
 const aDay = 24 * time.Hour
@@ -102,9 +102,9 @@ func TestAnIssuerThatDoesNotLoadStopsOnlyItself(t *testing.T) {
 		}
 
 		unusable := a.Registry.Unusable()
-		if len(unusable) != 1 || !strings.Contains(unusable["limited"].Error(), why) || !a.Registry.HasIssuer("limited") {
-			t.Errorf("%s: %v", why, unusable)
-		}
+		expect.Equal(t, why+": the number of unusable issuers", len(unusable), 1)
+		expect.Error(t, "why the issuer limited is unusable", unusable["limited"], why)
+		expect.Equal(t, why+": HasIssuer", a.Registry.HasIssuer("limited"), true)
 
 		h.Refuses(t, why, func() error {
 			_, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", Issuer: "limited", CSR: csrtest.Good()})

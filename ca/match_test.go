@@ -55,10 +55,10 @@ func TestSearchByPEM(t *testing.T) {
 		for _, in := range forms {
 			terms, err := certsearch.Parse(in, searchNow)
 			if err != nil {
-				t.Fatalf("%s: %v", kind, err)
+				t.Fatalf("parsing a %s as a search: %v", kind, err)
 			}
 			if last := terms[len(terms)-1]; last.Key != certsearch.ByKey || hex.EncodeToString(last.Octets) != hex.EncodeToString(hash[:]) {
-				t.Errorf("%s: %+v", kind, terms)
+				t.Errorf("a %s is parsed as %+v, want that it ends with the key %x", kind, terms, hash)
 			}
 			if q := (ca.Query{Terms: terms}); !q.Matches(c) {
 				t.Errorf("%s does not find its certificate", kind)
@@ -81,14 +81,14 @@ func FuzzParseSearch(f *testing.F) {
 		if err != nil {
 			var e *certsearch.Error
 			if !errors.As(err, &e) || len(err.Error()) > 1000 {
-				t.Fatalf("%v", err)
+				t.Fatalf("Parse(%q) = %v, want a certsearch.Error of at most 1000 bytes", s, err)
 			}
 			return
 		}
 
 		for _, term := range terms {
 			if (term.Key == certsearch.BySerial || term.Key == certsearch.ByKey) != (len(term.Octets) > 0) || len(term.Octets) > 32 {
-				t.Errorf("%+v", term)
+				t.Errorf("Parse(%q) has the term %+v, want 1 to 32 bytes in serials and keys, and none in others", s, term)
 			}
 		}
 

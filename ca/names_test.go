@@ -23,6 +23,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 )
 
 const aSID = "S-1-5-21-1-2-3-1104"
@@ -86,19 +87,21 @@ func TestSubjectsAndNames(t *testing.T) {
 		p, err := h.Authority.Preview(t.Context(), "draft", draft(forClients+c.members), r)
 		if c.refused != "" {
 			if refusal.As(err) == nil || !strings.Contains(err.Error(), c.refused) {
-				t.Errorf("%s: %v", what, err)
+				t.Errorf("%s: Preview = %v, want a refusal that says %q", what, err, c.refused)
 			}
 			continue
 		}
 		if err != nil {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: Preview: %v", what, err)
 			continue
 		}
 
 		got := must(x509.ParseCertificate(p.DER))
 		left := strings.Join(certprofile.LeftOut(r.CSR, p.DER).Texts(), " ")
-		if subjectOf(got) != c.want || left != c.leftOut || !slices.Equal(san.Of(got), must(csr.Names(c.names))) {
-			t.Errorf("%s: subject %q, names %v, left out %q", what, subjectOf(got), san.Of(got), left)
+		expect.Equal(t, what+": the subject", subjectOf(got), c.want)
+		expect.Equal(t, what+": what was left out", left, c.leftOut)
+		if want := must(csr.Names(c.names)); !slices.Equal(san.Of(got), want) {
+			t.Errorf("%s: the names are %v, want %v", what, san.Of(got), want)
 		}
 	}
 }
@@ -200,9 +203,8 @@ func TestEveryCommonNameIsShownAndFound(t *testing.T) {
 func TestPartialWildcardAsCommonName(t *testing.T) {
 	h := home(t)
 	r := ca.Request{Profile: "service", CSR: typed("", "CN=w*.bank.test"), Requester: "api:test"}
-	if _, err := h.Authority.Prepare(t.Context(), r); err == nil || !strings.Contains(err.Error(), "take it for a wildcard") {
-		t.Error(err)
-	}
+	_, err := h.Authority.Prepare(t.Context(), r)
+	expect.Error(t, "Prepare", err, "take it for a wildcard")
 }
 
 // Some tools write _ into a PrintableString.
@@ -213,9 +215,7 @@ func TestLooseSubjectIsKept(t *testing.T) {
 	h := home(t)
 	p := must(h.Authority.Prepare(t.Context(), ca.Request{Profile: "person", CSR: csr, Requester: "api:test"}))
 	issued := must(h.Authority.Issue(t.Context(), p, ca.Projections{}))
-	if got := subjectOf(must(x509.ParseCertificate(issued.DER))); got != "/O=My_Corp/CN=jane" {
-		t.Error(got)
-	}
+	expect.Equal(t, "the subject", subjectOf(must(x509.ParseCertificate(issued.DER))), "/O=My_Corp/CN=jane")
 }
 
 func TestOtherNamesDropTheCommonName(t *testing.T) {
@@ -305,7 +305,7 @@ func TestLintsAreFoundBeforeTheVote(t *testing.T) {
 	h := home(t)
 	for _, p := range certprofile.Builtin() {
 		if err := h.Authority.TryProfile(t.Context(), p); err != nil {
-			t.Errorf("%s: %v", p.Name, err)
+			t.Errorf("TryProfile of %s: %v", p.Name, err)
 		}
 	}
 
@@ -321,11 +321,15 @@ func TestLintsAreFoundBeforeTheVote(t *testing.T) {
 		ownKeys + `"ext_key_usage": ["any"], "ext_key_usage_critical": true`:              "w_eku_critical",
 	} {
 		err := h.Authority.TryProfile(t.Context(), must(certprofile.Read("draft", draft(members))))
-		if lint == "" && err == nil {
-			continue
-		}
-		if r := refusal.As(err); lint == "" || r == nil || !strings.Contains(r.Detail, lint) || !strings.Contains(r.Detail, "lints.skip") {
-			t.Errorf("%s: %v", members, err)
+		switch {
+		case lint == "" && err != nil:
+			t.Errorf("TryProfile with %s: %v", members, err)
+		case lint == "":
+		case refusal.As(err) == nil:
+			t.Errorf("TryProfile with %s = %v, want a refusal", members, err)
+		default:
+			expect.Error(t, "TryProfile with "+members, err, lint)
+			expect.Error(t, "TryProfile with "+members, err, "lints.skip")
 		}
 	}
 }
@@ -338,7 +342,7 @@ func TestSubjectsOfCAsAreTriedBeforeTheVote(t *testing.T) {
 			return h.Authority.Hierarchy.MayMakeIssuer(t.Context(), spec, "P-384")
 		}
 		if err := try("E=pki@corp.test,CN=CA,OU=a,OU=b,DC=corp,DC=test"); err != nil {
-			t.Errorf("%s: %v", profile, err)
+			t.Errorf("MayMakeIssuer with the profile %s: %v", profile, err)
 		}
 		h.Refuses(t, profile, func() error { return try("CN=CA,serialNumber=a_b") }, refusal.BadProfile)
 	}

@@ -27,6 +27,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -195,20 +196,19 @@ func TestChainsUnderOutsideRoots(t *testing.T) {
 		}, policy, []string{"tls-client dns:a.test"}, []string{"tls-server dns:a.test"}},
 	} {
 		if err := o.moveBelow(c.root, oldKey, c.middle, c.own); err != nil {
-			t.Fatalf("%s: %v", about, err)
+			t.Fatalf("%s: adopting the issuer: %v", about, err)
 		}
 
 		for _, request := range c.refused {
-			if _, err := o.issue(request); err == nil || !strings.Contains(err.Error(), "issuer ") {
-				t.Errorf("%s: %s: %v", about, request, err)
-			}
+			_, err := o.issue(request)
+			expect.Error(t, about+": issuing "+request, err, "issuer ")
 		}
 
 		issued := map[string][]byte{}
 		for _, request := range c.issued {
 			der, err := o.issue(request)
 			if err != nil {
-				t.Fatalf("%s: %s: %v", about, request, err)
+				t.Fatalf("%s: issuing %s: %v", about, request, err)
 			}
 			issued[request] = der
 			paths = append(paths, catest.WritePEM(t, about, "CERTIFICATE", slices.Concat([][]byte{der}, o.chain)...))
@@ -272,7 +272,7 @@ func TestWhateverIsIssuedVerifies(t *testing.T) {
 	for range 40 {
 		middle, own := some(3, rules), some(3, rules)
 		if err := o.moveBelow(nil, nil, constrained(middle...), constrained(own...)); err != nil {
-			t.Fatalf("%v %v: %v", middle, own, err)
+			t.Fatalf("adopting an issuer with %v below %v: %v", own, middle, err)
 		}
 
 		issued := map[string][]byte{}

@@ -17,6 +17,7 @@ import (
 	"chancery/ca/csr"
 	"chancery/ca/internal/csrtest"
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 )
 
 // Each shipped profile can be read, and what it certifies passes its own lints with every kind of
@@ -83,14 +84,12 @@ func TestShippedProfiles(t *testing.T) {
 
 			prep, err := h.Authority.Prepare(t.Context(), request)
 			if err != nil {
-				t.Errorf("%s %s: %v", p.Name, alg, err)
+				t.Errorf("Prepare under %s with a key of %s: %v", p.Name, alg, err)
 				continue
 			}
 
 			c := parseTBS(t, prep.TBS())
-			if got := c.Subject.CommonName; got != r.Subject.CommonName {
-				t.Errorf("%s: CN %q", p.Name, got)
-			}
+			expect.Equal(t, "the common name under "+p.Name, c.Subject.CommonName, r.Subject.CommonName)
 			if len(c.CRLDistributionPoints) == 0 != (p.Revocation != certprofile.ByCRL) {
 				t.Errorf("%s: CRL at %v", p.Name, c.CRLDistributionPoints)
 			}
@@ -126,7 +125,7 @@ func TestNameRules(t *testing.T) {
 		{uri("spiffe://lab.internal/build")}, {uri("SPIFFE://LAB.internal/build/7")},
 	} {
 		if err := ask(good...); err != nil {
-			t.Errorf("%v: %v", good, err)
+			t.Errorf("Prepare for %v: %v", good, err)
 		}
 	}
 
@@ -142,7 +141,7 @@ func TestNameRules(t *testing.T) {
 	} {
 		var r *refusal.Error
 		if err := ask(bad...); !errors.As(err, &r) || r.Code != refusal.BadName || !strings.Contains(r.Detail, strings.TrimSpace(rule)) {
-			t.Errorf("%s: %v", rule, err)
+			t.Errorf("Prepare for %v = %v, want the refusal of a name that says %q", bad, err, strings.TrimSpace(rule))
 		}
 	}
 }
@@ -158,9 +157,9 @@ func TestTemplateProfile(t *testing.T) {
 
 	c := parseTBS(t, must(h.Authority.Prepare(t.Context(),
 		ca.Request{Profile: "tls-server", CSR: csrtest.Good("a.lab"), Requester: "test"})).TBS())
-	if c.Subject.String() != "CN=a.lab,O=Lab" || len(c.UnknownExtKeyUsage) != 1 || c.DNSNames[0] != "a.lab" {
-		t.Errorf("%v %v %v", c.Subject, c.UnknownExtKeyUsage, c.DNSNames)
-	}
+	expect.Equal(t, "the subject", c.Subject.String(), "CN=a.lab,O=Lab")
+	expect.Equal(t, "the number of other key usages", len(c.UnknownExtKeyUsage), 1)
+	expect.Equal(t, "the names", c.DNSNames, []string{"a.lab"})
 
 	// Text from the requester cannot break out of the template.
 	csr := must(x509.CreateCertificateRequest(rand.Reader,

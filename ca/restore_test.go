@@ -18,6 +18,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 )
 
 // A second restore from one manifest reuses no CRL number of the first restore or of the predecessor.
@@ -113,14 +114,16 @@ func TestRevokePredecessors(t *testing.T) {
 		h.Refuses(t, what, f, refusal.NotFound)
 	}
 	for what, der := range map[string][]byte{"a CA": issuing, "a stranger": foreign, "nothing": nil} {
-		if found, err := a.Inventory.CertificateByDER(t.Context(), der); err == nil {
-			t.Errorf("found the certificate of %s: %+v", what, found)
-		}
+		_, err := a.Inventory.CertificateByDER(t.Context(), der)
+		expect.Error(t, "CertificateByDER of "+what, err, "this CA did not issue that certificate")
 	}
 	found, err := a.Inventory.CertificateByDER(t.Context(), c.DER)
-	if err != nil || !found.Predecessor || found.Issuer != "issuing" || found.Serial != c.Serial {
-		t.Errorf("%+v %v", found, err)
+	if err != nil {
+		t.Fatalf("CertificateByDER of the predecessor's certificate: %v", err)
 	}
+	expect.Equal(t, "Predecessor", found.Predecessor, true)
+	expect.Equal(t, "its issuer", found.Issuer, "issuing")
+	expect.Equal(t, "its serial", found.Serial, c.Serial)
 	spki := sha256.Sum256(must(x509.ParseCertificate(issuing)).RawSubjectPublicKeyInfo)
 	for _, predecessor := range []string{origin, ""} { // "": an older database was rolled back
 		carried = ca.CarryRevocation{}

@@ -10,6 +10,7 @@ import (
 
 	"chancery/ca/internal/csrtest"
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 )
 
 // A profile in the shadow of another CA says what it would refuse and what it would do differently.
@@ -31,21 +32,27 @@ func TestShadow(t *testing.T) {
 	}
 
 	s, err := h.Authority.Shadow(t.Context(), "tls-server", nil, "", issue(func(*x509.Certificate) {}))
+	if err != nil || s.Refused != nil {
+		t.Fatalf("Shadow of another CA's certificate = %+v, %v; want no refusal", s, err)
+	}
+
 	var members []string
 	for _, d := range s.Differs {
 		members = append(members, d.Member)
 	}
-	if err != nil || s.Refused != nil || !strings.Contains(strings.Join(members, " "), "validity ext_key_usage") {
-		t.Errorf("%+v %v", s, err)
+	if !strings.Contains(strings.Join(members, " "), "validity ext_key_usage") {
+		t.Errorf("it differs in %q, want validity and ext_key_usage among them", members)
 	}
 
-	for what, change := range map[string]func(*x509.Certificate){
-		"a name that is none": func(c *x509.Certificate) { c.DNSNames = []string{"a_b.example.org"} },
-		"a CA":                func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true },
+	for reason, change := range map[string]func(*x509.Certificate){
+		"underscores":             func(c *x509.Certificate) { c.DNSNames = []string{"a_b.example.org"} },
+		"the certificate of a CA": func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true },
 	} {
-		if s, err := h.Authority.Shadow(t.Context(), "tls-server", nil, "", issue(change)); err != nil || s.Refused == nil {
-			t.Errorf("%s: %+v %v", what, s, err)
+		s, err := h.Authority.Shadow(t.Context(), "tls-server", nil, "", issue(change))
+		if err != nil || s.Refused == nil {
+			t.Fatalf("Shadow = %+v, %v; want a refusal that says %q", s, err, reason)
 		}
+		expect.Error(t, "Shadow", s.Refused, reason)
 	}
 
 	h.Refuses(t, "no profile", func() error {

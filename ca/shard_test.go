@@ -21,6 +21,7 @@ import (
 	"chancery/dbstore/certificates"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -275,14 +276,29 @@ func TestRevokeMany(t *testing.T) {
 	}
 
 	res, err := a.Revoker.RevokeMany(t.Context(), ask, given)
-	if err != nil || res.Revoked != 28 || res.Already != 1 || len(res.Failed) != 3 {
-		t.Fatalf("%+v, %v", res, err)
+	if err != nil {
+		t.Fatalf("RevokeMany: %v", err)
 	}
-	if n := h.Leaves(t, from)["revoke event"]; n != 28 {
-		t.Errorf("%d entries", n)
+	expect.Equal(t, "the number of revoked certificates", res.Revoked, 28)
+	expect.Equal(t, "the number that were already revoked", res.Already, 1)
+	expect.Equal(t, "the number of entries", h.Leaves(t, from)["revoke event"], 28)
+
+	failed := map[string]error{}
+	for _, f := range res.Failed {
+		failed[f.Serial] = f.Err
 	}
+	if len(res.Failed) != 3 {
+		t.Fatalf("RevokeMany failed for %+v, want the two unknown serials and the forbidden one", res.Failed)
+	}
+	expect.ErrorIs(t, "the forbidden certificate", failed[serials[1]], forbidden)
+	for _, unknown := range []string{"4f2a", "no serial"} {
+		if !refusal.Is(failed[unknown], refusal.NotFound) {
+			t.Errorf("the serial %q: got %v, want that it is not found", unknown, failed[unknown])
+		}
+	}
+
 	if res, err := a.Revoker.RevokeMany(t.Context(), ask, given); err != nil || res.Revoked != 0 || res.Already != 29 {
-		t.Errorf("again: %+v, %v", res, err)
+		t.Errorf("the second RevokeMany = %+v, %v; want none revoked, and 29 that already were", res, err)
 	}
 
 	// What a search finds, page by page.
@@ -343,7 +359,7 @@ func TestBlockedKeys(t *testing.T) {
 
 	res, err := a.Revoker.RevokeKey(t.Context(), revocation.BulkRequest{Reason: ca.Superseded, Requester: "test"}, key)
 	if err != nil || res.Revoked != 2 {
-		t.Fatalf("%+v, %v", res, err)
+		t.Fatalf("RevokeKey = %+v, %v; want two revoked", res, err)
 	}
 
 	for _, c := range []*ca.Certificate{one, two} {
@@ -380,7 +396,7 @@ func TestBlockedKeys(t *testing.T) {
 
 	blocked, err := a.Revoker.BlockedKeys(t.Context(), 0, 1)
 	if err != nil || len(blocked) != 1 || blocked[0].SPKI != key || blocked[0].Reason != "keyCompromise" {
-		t.Errorf("%+v, %v", blocked, err)
+		t.Errorf("BlockedKeys = %+v, %v; want only %x, for keyCompromise", blocked, err, key)
 	}
 
 	issuing := h.spki(t, "issuing")
@@ -391,8 +407,8 @@ func TestBlockedKeys(t *testing.T) {
 	for _, bad := range []string{
 		"", "abcd", "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n", "-----BEGIN X-----\nMAA=\n-----END X-----\n",
 	} {
-		if _, err := certsearch.KeyOf(bad); !errors.As(err, &denial) {
-			t.Errorf("%q: %v", bad, err)
+		if _, err := certsearch.KeyOf(bad); !refusal.Is(err, refusal.BadPublicKey) {
+			t.Errorf("KeyOf(%q) = %v, want the refusal of a bad public key", bad, err)
 		}
 	}
 

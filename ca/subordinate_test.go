@@ -10,7 +10,6 @@ import (
 	"errors"
 	"net/url"
 	"slices"
-	"strings"
 	"testing"
 
 	"chancery/admin"
@@ -21,6 +20,7 @@ import (
 	"chancery/ca/san"
 	"chancery/internal/certfile"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 )
 
 func meshRequest(csr []byte) admin.SubordinateParameters {
@@ -53,7 +53,7 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 		last.Permit, last.Deny = []string{"dns:corp.test", "uri:corp.test"}, []string{"dns:x.corp.test"}
 		p, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), grantOf(last.Act()), last)
 		if err != nil {
-			t.Fatalf("%s: %v", about, err)
+			t.Fatalf("PrepareSubordinate with %s: %v", about, err)
 		}
 
 		c := must(certfile.Parse(must(h.Authority.Issue(t.Context(), p, ca.Projections{})).DER))
@@ -80,16 +80,13 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 	} {
 		r := last
 		change(&r)
-		if _, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), nil, r); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("want %q: %v", want, err)
-		}
+		_, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), nil, r)
+		expect.Error(t, "PrepareSubordinate", err, want)
 	}
 
 	revocation := admin.RevokeIssuerParameters{Name: "mesh", Cause: "cACompromise"}
 	err := h.Authority.Revoker.MayRevokeIssuer(t.Context(), revocation.Name, revocation.Cause)
-	if err == nil || !strings.Contains(err.Error(), "by their serials") {
-		t.Errorf("without serials: %v", err)
-	}
+	expect.Error(t, "MayRevokeIssuer without serials", err, "by their serials")
 	issuers := must(h.Authority.Registry.Issuers(t.Context()))
 	for n, s := range issuers[slices.IndexFunc(issuers, ca.IssuerInfo.IsRoot)].Subordinates {
 		revocation.Serials = append(revocation.Serials, s.Serial())
@@ -108,10 +105,8 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 	if len(crl.RevokedCertificateEntries) != 5 {
 		t.Errorf("%d of its certificates are on the CRL", len(crl.RevokedCertificateEntries))
 	}
-	if _, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), nil, last); err == nil ||
-		!strings.Contains(err.Error(), "compromised") {
-		t.Errorf("its key again: %v", err)
-	}
+	_, err = h.Authority.Hierarchy.PrepareSubordinate(t.Context(), nil, last)
+	expect.Error(t, "PrepareSubordinate for its key again", err, "compromised")
 }
 
 func TestSubordinatesThatAreRefused(t *testing.T) {
@@ -155,9 +150,8 @@ func TestSubordinatesThatAreRefused(t *testing.T) {
 	} {
 		r := meshRequest(asking())
 		change(&r)
-		if _, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), nil, r); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("want %q: %v", want, err)
-		}
+		_, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), nil, r)
+		expect.Error(t, "PrepareSubordinate", err, want)
 	}
 }
 

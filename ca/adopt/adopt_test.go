@@ -23,6 +23,7 @@ import (
 	"chancery/dbstore/certificates"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -37,9 +38,11 @@ func TestAdoptable(t *testing.T) {
 	}
 
 	r := must(x509.ParseCertificateRequest(der))
-	if err := r.CheckSignature(); err != nil || r.Subject.CommonName != "Spare" || len(r.Extensions) > 0 {
-		t.Errorf("%v %v", r.Subject, err)
+	if err := r.CheckSignature(); err != nil {
+		t.Errorf("the request's signature: %v", err)
 	}
+	expect.Equal(t, "the request's common name", r.Subject.CommonName, "Spare")
+	expect.Equal(t, "the number of its extensions", len(r.Extensions), 0)
 
 	root, other := csrtest.NewExternalCA(h.Now()), csrtest.NewExternalCA(h.Now())
 	as := func(*x509.Certificate) {}
@@ -126,27 +129,33 @@ func TestRenewable(t *testing.T) {
 		t.Fatal(err)
 	}
 	if act, err := good.Act(); err != nil || !strings.HasPrefix(act, "renew-issuer outer ") {
-		t.Errorf("%q %v", act, err)
+		t.Errorf("Act = %q, %v; want renew-issuer outer", act, err)
 	}
-	for what, change := range map[string]func(s *adopt.Issuer){
-		"as a new one":         func(s *adopt.Issuer) { s.Renews = false },
-		"the same certificate": func(s *adopt.Issuer) { s.DER, s.Above = was, rec.Adoption.Above },
-		"another key identifier": func(s *adopt.Issuer) {
+
+	for what, tc := range map[string]struct {
+		change func(*adopt.Issuer)
+		reason string
+	}{
+		"as a new one":         {func(s *adopt.Issuer) { s.Renews = false }, "issuer outer exists"},
+		"the same certificate": {func(s *adopt.Issuer) { s.DER, s.Above = was, rec.Adoption.Above }, "already has it"},
+		"another key identifier": {func(s *adopt.Issuer) {
 			s.DER = next.Sign(r, func(c *x509.Certificate) { c.SubjectKeyId = []byte{9} })
-		},
-		"no root":             func(s *adopt.Issuer) { s.Above = nil },
-		"the key of another":  func(s *adopt.Issuer) { s.KeyName = "issuing" },
-		"a local issuer":      func(s *adopt.Issuer) { s.Name = "issuing" },
-		"a CRL number":        func(s *adopt.Issuer) { s.CRLNumber = 7 },
-		"an issuer of nobody": func(s *adopt.Issuer) { s.Name = "none" },
+		}, "its subject key identifier is 09"},
+		"no root":             {func(s *adopt.Issuer) { s.Above = nil }, "does not end with a root"},
+		"the key of another":  {func(s *adopt.Issuer) { s.KeyName = "issuing" }, "for a key other than issuing"},
+		"a local issuer":      {func(s *adopt.Issuer) { s.Name = "issuing" }, "issuer issuing signs with key"},
+		"a CRL number":        {func(s *adopt.Issuer) { s.CRLNumber = 7 }, "do not supply a CRL"},
+		"an issuer of nobody": {func(s *adopt.Issuer) { s.Name = "none" }, `there is no issuer "none"`},
 	} {
-		s := good
-		change(&s)
-		_, err := adoptions.Adoptable(t.Context(), s)
-		var denial *refusal.Error
-		if !errors.As(err, &denial) {
-			t.Errorf("%s: %v", what, err)
-		}
+		t.Run(what, func(t *testing.T) {
+			s := good
+			tc.change(&s)
+			_, err := adoptions.Adoptable(t.Context(), s)
+			if refusal.As(err) == nil {
+				t.Fatalf("Adoptable = %v, want a refusal", err)
+			}
+			expect.Error(t, "Adoptable", err, tc.reason)
+		})
 	}
 
 	rec.DER, rec.Adoption = good.DER, &ca.Adoption{Above: good.Above}
@@ -225,9 +234,8 @@ func TestConstraintsThatCannotBeApplied(t *testing.T) {
 		Value: must(hex.DecodeString("3017a0153013a40e300c310a3008060355040a0c0143810101"))}
 	bound := root.Sign(r, func(c *x509.Certificate) { c.ExtraExtensions = []pkix.Extension{directory} })
 	in := adopt.Issuer{Name: "outer", KeyName: "spare", DER: bound, Above: [][]byte{root.Cert.Raw}}
-	if _, err := h.Adoptions.Adoptable(t.Context(), in); err == nil || !strings.Contains(err.Error(), "minimum or maximum") {
-		t.Errorf("before the vote: %v", err)
-	}
+	_, err := h.Adoptions.Adoptable(t.Context(), in)
+	expect.Error(t, "Adoptable, before the vote", err, "minimum or maximum")
 
 	rec := ca.IssuerRecord{
 		SPKI: sha256.Sum256(r.RawSubjectPublicKeyInfo), Name: "outer", KeyName: "spare", Parent: "outer", DER: bound,

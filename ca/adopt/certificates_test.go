@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"crypto/x509"
-	"strings"
+	"fmt"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"chancery/ca/internal/csrtest"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -35,17 +38,29 @@ func TestImportCertificates(t *testing.T) {
 			{Serial: []byte{0x73}, NotAfter: end, Revoked: &ca.Revocation{At: h.Now().Add(time.Hour)}},
 			{Serial: []byte{0x74}, NotAfter: end, Revoked: &ca.Revocation{At: time.Unix(1, 0)}}, // no CRL could be made any more
 		}})
-	if err != nil || res.Kept != 1 || res.Revoked != 1 || len(res.Refused) != 6 {
-		t.Errorf("%+v %v", res, err)
+	if err != nil {
+		t.Fatalf("ImportCertificates: %v", err)
 	}
+	expect.Equal(t, "the number of kept certificates", res.Kept, 1)
+	expect.Equal(t, "the number of revoked certificates", res.Revoked, 1)
+	wantRefusals(t, res, map[int]string{
+		1: "the certificate's expiry is required",
+		2: "serial: it must be positive",
+		3: "another CA issued it",
+		4: "it cannot be read as a certificate",
+		5: "revoked_at: it must be between 1999-01-01 and now",
+		6: "revoked_at: it must be between 1999-01-01 and now",
+	})
 
 	res, err = h.Adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
 		Issuer: "spare", Requester: "test", Evidence: [32]byte{1},
 		Certificates: []ca.ForeignCertificate{{Serial: []byte{0x71}, Revoked: revoked}},
 	})
-	if err != nil || res.Already != 1 || res.Revoked != 0 {
-		t.Errorf("again: %+v %v", res, err)
+	if err != nil {
+		t.Fatalf("importing the revoked certificate again: %v", err)
 	}
+	expect.Equal(t, "the number that were already revoked", res.Already, 1)
+	expect.Equal(t, "the number that were revoked again", res.Revoked, 0)
 
 	serial := csrtest.Unhex(t, c.Serial)
 	h.Untouched(t, func() {
@@ -53,24 +68,38 @@ func TestImportCertificates(t *testing.T) {
 			Issuer: "issuing", Requester: "test",
 			Certificates: []ca.ForeignCertificate{{Serial: serial, NotAfter: end, Revoked: revoked}, {DER: c.DER}},
 		})
-		if err != nil || len(res.Refused) != 2 {
-			t.Errorf("what was issued here: %+v %v", res, err)
+		if err != nil {
+			t.Fatalf("importing what was issued here: %v", err)
 		}
+		wantRefusals(t, res, map[int]string{0: "the issuer was created here", 1: "was issued here"})
 	})
 
 	negative := bytes.Replace(c.DER, serial, append([]byte{0x80}, serial[1:]...), 1)
 	res, err = h.Adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
 		Issuer: "issuing", Requester: "test", Certificates: []ca.ForeignCertificate{{DER: negative}},
 	})
-	if err != nil || len(res.Refused) != 1 || !strings.Contains(res.Refused[0].Why.Error(), "must be positive") {
-		t.Errorf("a negative serial: %+v %v", res, err)
+	if err != nil {
+		t.Fatalf("importing a negative serial: %v", err)
 	}
+	wantRefusals(t, res, map[int]string{0: "must be positive"})
 
 	h.Refuses(t, "no issuer", func() error {
 		_, err := h.Adoptions.ImportCertificates(context.Background(), adopt.ImportRequest{Issuer: "nobody"})
 		return err
 	}, refusal.NotFound)
 	h.Verify(t)
+}
+
+// wantRefusals checks that the certificates at these places of the request were refused, each for its reason, and no others.
+func wantRefusals(t *testing.T, res adopt.ImportResult, reasons map[int]string) {
+	t.Helper()
+
+	var places []int
+	for _, r := range res.Refused {
+		places = append(places, r.Place)
+		expect.Error(t, fmt.Sprint("the certificate at place ", r.Place), r.Why, reasons[r.Place])
+	}
+	expect.Equal(t, "the places that were refused", places, slices.Sorted(maps.Keys(reasons)))
 }
 
 // Someone who may revoke certificates but is not an officer cannot revoke a CA by its serial alone, or put unissued serials
@@ -115,7 +144,7 @@ func TestAttackForeignEndsEarly(t *testing.T) {
 			},
 		})
 		if err != nil || len(res.Refused) > 0 {
-			t.Fatalf("%+v %v", res, err)
+			t.Fatalf("ImportCertificates of serial %x = %+v, %v; want no refusal", serial, res, err)
 		}
 
 		return res

@@ -9,6 +9,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/internal/csrtest"
+	"chancery/test/kit/expect"
 )
 
 // An issuer that was adopted comes back with the certificates above it, and not without them.
@@ -18,11 +19,10 @@ func TestCheckRestoredAdoption(t *testing.T) {
 		csrtest.ECKey()))))
 	r := adopt.RestoredIssuer{Name: "inner", Parent: "inner", DER: root.Sign(request, func(*x509.Certificate) {})}
 	self := must(x509.ParseCertificate(r.DER))
-	for what, above := range map[string][][]byte{"none": nil, "another root": {other.Cert.Raw}} {
+	for reason, above := range map[string][][]byte{"does not end with a root": nil, "was not signed with the key": {other.Cert.Raw}} {
 		r.Adoption = &ca.Adoption{Above: above}
-		if _, err := r.Check(self); err == nil {
-			t.Errorf("restored with %s above it", what)
-		}
+		_, err := r.Check(self)
+		expect.Error(t, "Check without the issuer's own root", err, reason)
 	}
 
 	r.Adoption = &ca.Adoption{Above: [][]byte{root.Cert.Raw}}

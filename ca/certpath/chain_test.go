@@ -15,6 +15,7 @@ import (
 	"chancery/ca/certpath"
 	"chancery/ca/internal/csrtest"
 	"chancery/internal/certfile"
+	"chancery/test/kit/expect"
 )
 
 func must[T any](v T, err error) T {
@@ -72,8 +73,10 @@ func TestEachRefusalHasItsCause(t *testing.T) {
 		root := authority{}.sign("Root CA", c.root)
 		middle := root.sign("Middle CA", c.middle)
 		err := certpath.Check(middle.sign("Issuing CA", c.issuer).cert, []*x509.Certificate{middle.cert, root.cert}, time.Now())
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
-			t.Errorf("want %q: %v", c.want, err)
+		if c.want != "" {
+			expect.Error(t, "Check", err, c.want)
+		} else if err != nil {
+			t.Errorf("Check of a good chain: %v", err)
 		}
 	}
 }
@@ -84,7 +87,7 @@ func TestSHA1IsNotCalledAnUnknownAuthority(t *testing.T) {
 	trust := x509.VerifyOptions{Roots: certfile.Pool(root.cert.Raw)}
 	_, err := certfile.Verify(middle.sign("Signer", plain).cert, []*x509.Certificate{middle.cert}, trust)
 	if err == nil || !strings.HasPrefix(err.Error(), "CN=Middle is signed with ECDSA-SHA1") {
-		t.Error(err)
+		t.Errorf("Verify = %v, want an error that begins with the certificate that is signed with SHA-1", err)
 	}
 }
 
@@ -112,9 +115,7 @@ func TestChainsInAnyOrder(t *testing.T) {
 		"was not signed with the key":    certpath.CheckSignatures(middle.cert, certpath.Above(middle.cert, wrong)),
 		"cannot be checked here":         certpath.CheckSignatures(&unknown, above),
 	} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("want %q: %v", want, err)
-		}
+		expect.Error(t, "CheckSignatures", err, want)
 	}
 }
 

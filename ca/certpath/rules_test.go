@@ -2,11 +2,13 @@ package certpath_test
 
 import (
 	"crypto/x509"
+	"fmt"
 	"net"
 	"testing"
 
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
+	"chancery/test/kit/expect"
 )
 
 func TestNamesThatACABelowCouldNeverUse(t *testing.T) {
@@ -19,8 +21,11 @@ func TestNamesThatACABelowCouldNeverUse(t *testing.T) {
 		"dns:a.corp.test": true, "dns:corp.test": true, "ip:10.1.0.0/16": true, "ip:0.0.0.0/0": true, "email:other.test": true,
 		"dns:other.test": false, "dns:xcorp.test": false, "dns:a.hr.corp.test": false, "ip:11.0.0.0/8": false, "ip:fd00::/8": false,
 	} {
-		if err := path.AllowsRules([]string{"dns:b.corp.test", rule}); (err == nil) != usable {
-			t.Errorf("%s: %v", rule, err)
+		err := path.AllowsRules([]string{"dns:b.corp.test", rule})
+		if !usable {
+			expect.Error(t, "AllowsRules with "+rule, err, fmt.Sprintf("of issuer root do not allow %q", rule))
+		} else if err != nil {
+			t.Errorf("AllowsRules with %s: %v", rule, err)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
+	"chancery/test/kit/expect"
 )
 
 // The profiles of a cfssl configuration become ours; what has no counterpart is reported, and nothing that the configuration
@@ -23,7 +24,7 @@ func TestImportCFSSL(t *testing.T) {
 
 	found, notes, err := certprofile.ImportCFSSL([]byte(text))
 	if err != nil || len(found) != 3 {
-		t.Fatalf("%v %v", found, err)
+		t.Fatalf("ImportCFSSL = %v, %v; want three profiles", found, err)
 	}
 
 	all := map[string]*certprofile.Profile{}
@@ -44,11 +45,12 @@ func TestImportCFSSL(t *testing.T) {
 	}
 
 	if p := all["ca"].PathLen; p == nil || *p != 0 {
-		t.Errorf("path length %v", p)
+		t.Errorf("the path length is %v, want 0", p)
 	}
-	if p := all["default"]; !p.Takes("CN") || p.CheckNamesOf([]san.Name{{Kind: san.UPN, Value: "a@b.example"}}) == nil {
-		t.Errorf("subject %v, names %v", p.Subject, p.Names.Kinds)
-	}
+	p := all["default"]
+	expect.Equal(t, "whether the default profile takes CN", p.Takes("CN"), true)
+	expect.Error(t, "a UPN under the default profile", p.CheckNamesOf([]san.Name{{Kind: san.UPN, Value: "a@b.example"}}),
+		"it allows no names of kind")
 
 	told := strings.Join(notes, "\n")
 	for _, want := range []string{
@@ -60,15 +62,19 @@ func TestImportCFSSL(t *testing.T) {
 	}
 
 	if len(notes) != 4 {
-		t.Errorf("%q", notes)
+		t.Errorf("the notes are %q, want 4", notes)
 	}
 
-	for _, bad := range []string{
-		``, `{}`, `[]`, `{"signing": {"default": {"usages": "signing"}}}`, `{"signing": {"default": {"expiry": "soon"}}}`,
-		`{"signing": {"profiles": {"x": null}}}`, `{"signing": {"profiles": {"x": 1}}}`,
+	for bad, reason := range map[string]string{
+		``:   "it is not JSON",
+		`{}`: "it has no signing.profiles",
+		`[]`: "the document: ",
+		`{"signing": {"default": {"usages": "signing"}}}`: "signing.default",
+		`{"signing": {"default": {"expiry": "soon"}}}`:    `expiry: "soon" is not a duration`,
+		`{"signing": {"profiles": {"x": null}}}`:          "profile x: it is null",
+		`{"signing": {"profiles": {"x": 1}}}`:             "signing.profiles.x",
 	} {
-		if _, _, err := certprofile.ImportCFSSL([]byte(bad)); err == nil {
-			t.Errorf("%s was taken", bad)
-		}
+		_, _, err := certprofile.ImportCFSSL([]byte(bad))
+		expect.Error(t, "ImportCFSSL of "+bad, err, reason)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"chancery/ca/certprofile"
+	"chancery/test/kit/expect"
 )
 
 // With t1 = 0 the challenge drops out of the verification, so signing needs no private key.
@@ -15,7 +16,5 @@ func TestZeroMLDSAKeyIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if certprofile.CheckKey("key", key, []certprofile.KeyAlgorithm{"ML-DSA-44"}) == nil {
-		t.Error("it is accepted")
-	}
+	expect.Error(t, "CheckKey", certprofile.CheckKey("key", key, []certprofile.KeyAlgorithm{"ML-DSA-44"}), "anyone can sign for this key")
 }

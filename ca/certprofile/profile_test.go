@@ -9,15 +9,15 @@ import (
 
 	"chancery/ca/certprofile"
 	"chancery/ca/internal/csrtest"
+	"chancery/test/kit/expect"
 )
 
 // Officers see all of a subject, or nobody asks them.
 func TestAskedIsWhole(t *testing.T) {
 	hidden := csrtest.WithSubject(pkix.Name{CommonName: "Mallory", OrganizationalUnit: []string{strings.Repeat("x", 1100)}},
 		x509.CertificateRequest{})
-	if asked, err := certprofile.RequestedNames(hidden); err == nil {
-		t.Errorf("%.40q", asked)
-	}
+	_, err := certprofile.RequestedNames(hidden)
+	expect.Error(t, "RequestedNames of a long subject", err, "it has more than 1024 bytes")
 }
 
 // An error in a profile is refused with the member and the remedy.
@@ -62,8 +62,9 @@ func TestProfileMistakes(t *testing.T) {
 
 		rest := string(must(json.Marshal(all)))
 		_, err := certprofile.Read("x", []byte("{"+change+","+rest[1:]))
-		if err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 900 {
-			t.Errorf("%s: %v", change, err)
+		expect.Error(t, "a profile with "+change, err, want)
+		if err != nil && len(err.Error()) > 900 {
+			t.Errorf("a profile with %s: the error has %d bytes, want at most 900: %v", change, len(err.Error()), err)
 		}
 	}
 }

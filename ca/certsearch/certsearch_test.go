@@ -73,9 +73,12 @@ func TestParseSearch(t *testing.T) {
 		"CN = Kim": "subject", "O=Corp": "subject", "status=good": "key",
 	} {
 		_, err := certsearch.Parse(in, searchNow)
-		var e *certsearch.Error
-		if !errors.As(err, &e) || e.Fault != fault || strings.Contains(err.Error(), "%") || len(err.Error()) < 20 {
-			t.Errorf("%.30q: %v", in, err)
+		e, ok := errors.AsType[*certsearch.Error](err)
+		switch {
+		case !ok || e.Fault != fault:
+			t.Errorf("Parse(%.30q) = %#v, want the fault %q", in, err, fault)
+		case strings.Contains(err.Error(), "%") || len(err.Error()) < 20:
+			t.Errorf("Parse(%.30q) = %q, want a whole sentence without formatting verbs", in, err)
 		}
 	}
 }

@@ -161,8 +161,11 @@ func (n *node) servesAll(want ...uint64) {
 	for _, crl := range all {
 		got = append(got, crl.Number)
 	}
-	if !slices.Equal(got, want) || (err == nil) != (want != nil) {
+	if !slices.Equal(got, want) || want != nil && err != nil {
 		n.t.Errorf("want CRLs %v, got %v, %v", want, got, err)
+	}
+	if want == nil && !crlcache.IsUnreachable(err) {
+		n.t.Errorf("ServeAll = %v, want that the database is unreachable", err)
 	}
 }
 
@@ -240,8 +243,8 @@ func TestFewReadsAtATime(t *testing.T) {
 		for s := range uint64(10) {
 			n.store(shard(s), 1+s)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-			if _, err := n.Serve(ctx, shard(s)); err == nil {
-				t.Error("served without a read")
+			if _, err := n.Serve(ctx, shard(s)); !crlcache.IsUnreachable(err) {
+				t.Errorf("Serve while reads hang = %v, want that the database is unreachable", err)
 			}
 			cancel()
 		}

@@ -11,6 +11,7 @@ import (
 	"chancery/ca/csr"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 )
 
 func TestInfoIsWhatTheKeyWouldSign(t *testing.T) {
@@ -28,15 +29,14 @@ func TestInfoIsWhatTheKeyWouldSign(t *testing.T) {
 	}
 
 	const want = "CN=www.example.test,O=Lab [www.example.test] [10.0.0.1 fd00::1] [a@example.test] [spiffe://lab/db]"
-	if got := fmt.Sprint(whole.Subject, whole.DNSNames, whole.IPAddresses, whole.EmailAddresses, whole.URIs); got != want {
-		t.Error(got)
-	}
+	got := fmt.Sprint(whole.Subject, whole.DNSNames, whole.IPAddresses, whole.EmailAddresses, whole.URIs)
+	expect.Equal(t, "the request's subject and names", got, want)
 	if info, err := csr.Info(tmpl, whole.RawSubjectPublicKeyInfo); err != nil || !bytes.Equal(info, whole.RawTBSCertificateRequest) {
-		t.Errorf("%x, %v", info, err)
+		t.Errorf("Info = %x, %v; want %x", info, err, whole.RawTBSCertificateRequest)
 	}
-	if _, err := csr.Info(tmpl, []byte{0x30, 0}); err == nil {
-		t.Error("an empty key is accepted")
-	}
+
+	_, err = csr.Info(tmpl, []byte{0x30, 0})
+	expect.Error(t, "Info with an empty key", err, "it is not a public key")
 }
 
 // Any text gives a request, or a refusal that a person can read.
@@ -51,7 +51,7 @@ func FuzzTemplate(f *testing.F) {
 			_, err = csr.Sample(tmpl)
 		}
 		if err != nil && refusal.As(err) == nil {
-			t.Error(err)
+			t.Errorf("a request for %q: got %v, want success or a refusal", names, err)
 		}
 	})
 }

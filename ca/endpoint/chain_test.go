@@ -65,8 +65,11 @@ func TestChains(t *testing.T) {
 		found, err := endpoint.Assess(results, now, certfile.PoolOf(c.roots), func(*x509.Certificate) (endpoint.Record, error) {
 			return endpoint.Record{Ours: c.ours != nil, Issuers: c.ours}, nil
 		})
-		if err != nil || found[0].Status != c.want {
-			t.Errorf("%s: %s, %s, %v", name, found[0].Status, found[0].Problem, err)
+		if err != nil {
+			t.Fatalf("%s: Assess: %v", name, err)
+		}
+		if found[0].Status != c.want {
+			t.Errorf("%s: the status is %s (%s), want %s", name, found[0].Status, found[0].Problem, c.want)
 		}
 	}
 }

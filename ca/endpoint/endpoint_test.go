@@ -15,14 +15,16 @@ import (
 
 	"chancery/ca/endpoint"
 	"chancery/internal/egress"
+	"chancery/test/kit/expect"
 )
 
 func TestParse(t *testing.T) {
 	list, err := endpoint.Parse(
 		[]byte("\ufeff# shops\r\nWWW.example.test:443\r\n\r\n[fd00::1]:8443  shop.test # one\nwww.example.test:443"))
-	if got := fmt.Sprint(list); err != nil || got != "[www.example.test:443 [fd00::1]:8443 shop.test]" {
-		t.Errorf("%s, %v", got, err)
+	if err != nil {
+		t.Fatalf("Parse: %v", err)
 	}
+	expect.Equal(t, "the endpoints", fmt.Sprint(list), "[www.example.test:443 [fd00::1]:8443 shop.test]")
 	if list, err := endpoint.Parse([]byte("# saved on a Mac\ra.test:443\rb.test:443\r")); err != nil || len(list) != 2 {
 		t.Errorf("lines that end in CR: %v, %v", list, err)
 	}
@@ -31,7 +33,7 @@ func TestParse(t *testing.T) {
 		"a.test", "a.test:0", "a.test:1-9", ":443", "10.0.0.0/8:443", "*.test:443", "https://a.test", "a.test:1 b c",
 	} {
 		if _, err := endpoint.Parse([]byte("\n" + bad)); err == nil || !strings.HasPrefix(err.Error(), "line 2: ") {
-			t.Errorf("%q: %v", bad, err)
+			t.Errorf("Parse(%q) = %v, want an error that begins with line 2", bad, err)
 		}
 	}
 }

@@ -36,13 +36,13 @@ func TestEasyRSA(t *testing.T) {
 	got := map[string]bool{}
 	err := oldca.Read(oldca.OpenSSL, pki, func(c *oldca.Certificate, m *oldca.Mistake) error {
 		if m != nil || c.DER == nil {
-			t.Errorf("%+v %+v", c, m)
+			t.Errorf("Read yields %+v and the mistake %+v, want a whole certificate", c, m)
 			return nil
 		}
 		got[map[bool]string{true: "good", false: "gone"}[c.RevokedAt.IsZero()]] = true
 		return nil
 	})
 	if err != nil || len(got) != 2 {
-		t.Errorf("%v %v", got, err)
+		t.Errorf("Read found %v, %v; want a good certificate and one that is gone", got, err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"chancery/ca/oldca"
+	"chancery/test/kit/expect"
 )
 
 // The serial number in a subject or an issuer does not replace the certificate's own.
@@ -56,7 +57,5 @@ func TestRecordsThatDisagree(t *testing.T) {
 	}
 
 	nullTime := `{"serial_number": "4267", "status": "good", "revoked_at": {"Time": "0001-01-01T00:00:00Z", "Valid": false}}`
-	if got := said(t, oldca.CFSSL, fileOf(t, nullTime)); got != "x, record 1: 10ab\n" {
-		t.Error(got)
-	}
+	expect.Equal(t, "a record with a null time", said(t, oldca.CFSSL, fileOf(t, nullTime)), "x, record 1: 10ab\n")
 }

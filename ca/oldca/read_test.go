@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"chancery/ca/oldca"
+	"chancery/test/kit/expect"
 )
 
 var ends = time.Date(2031, 2, 3, 4, 5, 6, 0, time.UTC)
@@ -83,7 +84,7 @@ func said(t *testing.T, kind, path string) string {
 		return nil
 	})
 	if err != nil {
-		t.Errorf("%s: %v", kind, err)
+		t.Errorf("reading records of the kind %s: %v", kind, err)
 	}
 
 	return b.String()
@@ -161,9 +162,7 @@ func TestRead(t *testing.T) {
 		})
 	}
 
-	if err := oldca.Read("word", t.TempDir(), nil); err == nil {
-		t.Error("an unknown kind was read")
-	}
+	expect.Error(t, "Read of an unknown kind", oldca.Read("word", t.TempDir(), nil), `records of kind "word" are not known`)
 }
 
 // What people and other CAs write into tables is read as it was meant, or refused with the reason: a revocation that is
@@ -320,9 +319,12 @@ func TestReadFiles(t *testing.T) {
 		}
 		return nil
 	})
-	if err != nil || len(got) != 3 || got[0] != "1001" || got[1] != "1001" || !strings.Contains(got[2], "line ") ||
-		!strings.Contains(got[2], "serial -fff") {
-		t.Errorf("%q %v", got, err)
+	if err != nil || len(got) != 3 {
+		t.Fatalf("Read yields %q, %v; want three records", got, err)
+	}
+	expect.Equal(t, "the serials that can be read", got[:2], []string{"1001", "1001"})
+	if !strings.Contains(got[2], "line ") || !strings.Contains(got[2], "serial -fff") {
+		t.Errorf("the third record is %q, want a mistake that names its line and the serial -fff", got[2])
 	}
 }
 
@@ -382,7 +384,7 @@ func FuzzRead(f *testing.F) {
 				t.Error("neither a certificate nor a mistake, or both")
 			case c != nil && (c.Where == "" || c.DER == nil && len(c.Serial) == 0 ||
 				len(c.Serial) > 0 && (len(c.Serial) > 20 && c.DER == nil || c.Serial[0] == 0)):
-				t.Errorf("%+v", c)
+				t.Errorf("Read yields %+v, want its place, and a certificate or a serial of 1 to 20 bytes without a leading zero", c)
 			}
 			return nil
 		})

@@ -32,6 +32,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -184,8 +185,8 @@ func (r *testResponder) orphan(t testing.TB) string {
 	p := must(r.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.GoodWithNewKey("orphan.example"), Requester: "test"}))
 	repair := catest.BreakOn[ca.PutCertificate](t, r.h, audit.ErrConflict)
 	defer repair()
-	if _, err := r.Issue(t.Context(), p, ca.Projections{}); err == nil {
-		t.Fatal("it was issued")
+	if _, err := r.Issue(t.Context(), p, ca.Projections{}); !errors.Is(err, audit.ErrConflict) {
+		t.Fatalf("Issue while its row cannot be written = %v, want ErrConflict", err)
 	}
 	return p.Serial()
 }
@@ -256,16 +257,15 @@ func TestOCSPExtensionsOfOtherPrograms(t *testing.T) {
 	} {
 		a := r.OCSP(t.Context(), r.with(t, c.Serial, nonce,
 			pkix.Extension{Id: asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 48, 1, 4}, Critical: true, Value: basic}), someone)
-		if got := r.read(t, a); got.Status != ocsp.Good || !bytes.Contains(a.DER, must(asn1.Marshal(nonce))) {
-			t.Errorf("%s: %+v", what, got)
+		expect.Equal(t, what+": the status", r.read(t, a).Status, ocsp.Good)
+		if !bytes.Contains(a.DER, must(asn1.Marshal(nonce))) {
+			t.Errorf("%s: the response %x does not repeat the nonce", what, a.DER)
 		}
 	}
 
 	for oid, hash := range map[int]crypto.Hash{1: crypto.SHA256, 2: crypto.SHA384, 3: crypto.SHA512} {
 		request := r.requested(t, asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 2, oid}, hash, nil, c.Serial)
-		if got := r.read(t, r.OCSP(t.Context(), request, someone)); got.Status != ocsp.Good {
-			t.Errorf("%s: %+v", hash, got)
-		}
+		expect.Equal(t, "the status, asked with "+hash.String(), r.read(t, r.OCSP(t.Context(), request, someone)).Status, ocsp.Good)
 	}
 
 	h.Verify(t)
@@ -303,7 +303,7 @@ func TestAttack_CA_33_OCSP(t *testing.T) {
 	c := h.Issue(t, r.Node, csrtest.GoodWithNewKey("replayed.example"))
 	before := r.status(t, c.Serial)
 	if before.Status != ocsp.Good || before.NextUpdate.Sub(before.ThisUpdate) != time.Minute {
-		t.Fatalf("%+v", before)
+		t.Fatalf("the status is %d from %v to %v, want good for a minute", before.Status, before.ThisUpdate, before.NextUpdate)
 	}
 
 	r.revoke(t, c.Serial, ca.Superseded)
@@ -335,7 +335,7 @@ func TestOCSPAfterRevocation(t *testing.T) {
 	c := h.Issue(t, one.Node, csrtest.GoodWithNewKey("soon.example"))
 	for _, r := range []*testResponder{one, other} {
 		if got := r.status(t, c.Serial); got.Status != ocsp.Good {
-			t.Fatalf("%+v", got)
+			t.Fatalf("the status before the revocation is %d, want good", got.Status)
 		}
 	}
 
@@ -435,7 +435,7 @@ func TestOCSPRefuses(t *testing.T) {
 			"issuer that is mute": {root.ask(t, nil, "01"), unauthorized},
 		} {
 			if a := r.OCSP(t.Context(), tc.request, someone); !bytes.Equal(a.DER, tc.want) || !a.ThisUpdate.IsZero() {
-				t.Errorf("%s: %x", what, a.DER)
+				t.Errorf("%s: the response is %x of %v, want %x and no time", what, a.DER, a.ThisUpdate, tc.want)
 			}
 		}
 	})
@@ -447,10 +447,8 @@ func TestOCSPResponderCertificate(t *testing.T) {
 	r := newResponder(t, h, ca.OCSPSettings{Key: "ocsp-later", Validity: certprofile.Duration(10 * 24 * time.Hour)})
 	c := h.Issue(t, r.Node, csrtest.GoodWithNewKey("long.example"))
 	first := r.status(t, c.Serial)
-	if !bytes.Equal(first.Certificate.RawIssuer, r.issuer.RawSubject) || len(first.Certificate.ExtKeyUsage) != 1 ||
-		first.Certificate.ExtKeyUsage[0] != x509.ExtKeyUsageOCSPSigning {
-		t.Errorf("%+v", first.Certificate)
-	}
+	expect.Equal(t, "the issuer of the responder's certificate", first.Certificate.RawIssuer, r.issuer.RawSubject)
+	expect.Equal(t, "its key usages", first.Certificate.ExtKeyUsage, []x509.ExtKeyUsage{x509.ExtKeyUsageOCSPSigning})
 
 	r.ahead.Add(int64(19 * 24 * time.Hour)) // 10 of 30 days are left at 20
 	late := r.status(t, c.Serial)
@@ -461,7 +459,7 @@ func TestOCSPResponderCertificate(t *testing.T) {
 	r.ahead.Add(int64(6 * 24 * time.Hour))
 	repair := catest.BreakOn[ca.ReserveSerial](t, h, audit.ErrConflict) // it cannot be renewed, and continues
 	if same := r.status(t, c.Serial); same.Certificate.SerialNumber.Cmp(first.Certificate.SerialNumber) != 0 {
-		t.Errorf("%+v", same)
+		t.Errorf("the responder's certificate is %x, want still %x", same.Certificate.SerialNumber, first.Certificate.SerialNumber)
 	}
 
 	repair()
@@ -486,9 +484,7 @@ func TestOCSPOfAdoptedIssuer(t *testing.T) {
 	h := catest.Shared(t)
 	r := newResponderOn(t, h, ca.OCSPSettings{}, catest.Adopted{Rows: h.DB.CA(), Issuer: "issuing"}, h.DB.CA())
 	c := r.h.Issue(t, r.Node, csrtest.GoodWithNewKey("here.example"))
-	if got := r.status(t, c.Serial); got.Status != ocsp.Good {
-		t.Errorf("%+v", got)
-	}
+	expect.Equal(t, "the status of a certificate issued here", r.status(t, c.Serial).Status, ocsp.Good)
 	if a := r.OCSP(t.Context(), r.ask(t, nil, "4711"), someone); !bytes.Equal(a.DER, ocsp.UnauthorizedErrorResponse) {
 		t.Errorf("issued earlier: %x", a.DER)
 	}
@@ -507,15 +503,13 @@ func TestOCSPWithoutHSM(t *testing.T) {
 	}
 	defer func() {
 		if err := h.HSM.Lifecycle.Enable(context.Background(), "ocsp", "test"); err != nil && !errors.Is(err, hsmstore.ErrNoKey) {
-			t.Error(err)
+			t.Errorf("enabling the key again: %v", err)
 		}
 	}()
 
-	if got := r.status(t, c.Serial); got.Status != ocsp.Good {
-		t.Errorf("%+v", got)
-	}
+	expect.Equal(t, "the status of a response that is kept", r.status(t, c.Serial).Status, ocsp.Good)
 	if a := r.OCSP(t.Context(), r.ask(t, nil, other.Serial), someone); !bytes.Equal(a.DER, ocsp.TryLaterErrorResponse) {
-		t.Errorf("%x", a.DER)
+		t.Errorf("the response for another certificate is %x, want tryLater", a.DER)
 	}
 }
 
@@ -525,7 +519,7 @@ func TestOCSPInAdvance(t *testing.T) {
 	h := catest.Shared(t)
 	quiet := newResponder(t, h, ca.OCSPSettings{Presign: true})
 	if err := quiet.Presign(t.Context()); err != nil { // what other tests left there
-		t.Fatal(err)
+		t.Fatalf("the first Presign: %v", err)
 	}
 
 	r := newResponder(t, h, ca.OCSPSettings{Presign: true})
@@ -548,18 +542,14 @@ func TestOCSPInAdvance(t *testing.T) {
 
 	h.Untouched(t, func() {
 		for _, c := range all[:4] {
-			if got := r.status(t, c.Serial); got.Status != ocsp.Good {
-				t.Errorf("%+v", got)
-			}
+			expect.Equal(t, "the status of "+c.Serial, r.status(t, c.Serial).Status, ocsp.Good)
 		}
 		if err := r.Presign(t.Context()); err != nil {
 			t.Error(err)
 		}
 	})
 
-	if got := r.status(t, all[4].Serial); got.Status != ocsp.Revoked {
-		t.Errorf("%+v", got)
-	}
+	expect.Equal(t, "the status of the revoked certificate", r.status(t, all[4].Serial).Status, ocsp.Revoked)
 
 	// After a revocation the response that is stored is no longer used, on any node.
 	r.revoke(t, all[0].Serial, ca.KeyCompromise)

@@ -13,7 +13,7 @@ func FuzzAddressIn(f *testing.F) {
 		"": "", "1104": "", "1.2.3.4.5": "", "256.1": "", "1_0.1": "", "v1.2": "", "1..2": "",
 	} {
 		if n, ok := san.AddressIn(text); n.Value != want || ok != (want != "") {
-			f.Errorf("%q: %v", text, n)
+			f.Errorf("AddressIn(%q) = %q, %t; want %q", text, n.Value, ok, want)
 		}
 		f.Add(text)
 	}

@@ -3,18 +3,20 @@ package san_test
 import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"chancery/ca/san"
+	"chancery/test/kit/expect"
 )
 
 func TestDevices(t *testing.T) {
 	for _, text := range []string{"C02XK1JHJG5H", "00008112-000A68263C06201E", "urn:ek:sha256:aB+c=", "ABC/1.2.3.4"} {
 		n, err := san.Typed("device:" + text)
 		if err != nil || n.Value != text || n.Typed() != "device:"+text {
-			t.Fatalf("%s: %v, %v", text, n, err)
+			t.Fatalf("Typed(device:%s) = %v, %v; want the same text", text, n, err)
 		}
 
 		extensions := san.AccountExtensions([]san.Name{n}, false)
@@ -27,9 +29,8 @@ func TestDevices(t *testing.T) {
 	}
 
 	for _, text := range []string{"", "a,dns:b", "a b", "a*", "-a", "a\n", "ä", "a/", "a/b", "a/1.02", "/1.2", strings.Repeat("a", 65)} {
-		if n, err := san.Parse(san.Device, text); err == nil {
-			t.Errorf("%q is read as %v", text, n)
-		}
+		_, err := san.Parse(san.Device, text)
+		expect.Error(t, fmt.Sprintf("Parse(%q)", text), err, "is not a device identifier")
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery/ca/san"
+	"chancery/test/kit/expect"
 )
 
 // A name whose last label is a number is an IPv4 address for browsers and everything that
@@ -17,8 +18,11 @@ func TestNamesThatAreAddresses(t *testing.T) {
 		"a.0x": false, "*.0177": false,
 		"1.2.3.4x": true, "0x7f.lab": true, "4.3.2.1.in-addr.arpa": true, "host-1": true, "a.0xg": true, "a.b1": true,
 	} {
-		if _, err := san.Parse(san.DNS, name); (err == nil) != fine {
-			t.Errorf("%s: %v", name, err)
+		_, err := san.Parse(san.DNS, name)
+		if !fine {
+			expect.Error(t, "Parse of "+name, err, "its last label is a number")
+		} else if err != nil {
+			t.Errorf("Parse of %s: %v", name, err)
 		}
 	}
 }
