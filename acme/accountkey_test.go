@@ -13,9 +13,7 @@ func TestKeyOfCertificateHasNoAccount(t *testing.T) {
 	o := owner.ready("a.lab")
 	key := newKey(t)
 	owner.post(o.Finalize, header{"csr": csr(t, key, &x509.CertificateRequest{DNSNames: []string{"a.lab"}})}).into(t, 200, &o)
-	if o.Status != "valid" {
-		t.Fatalf("%+v", o)
-	}
+	o.mustBe(t, "valid")
 	host := &client{h: h, key: key, http: owner.http}
 	host.post(h.url+"/acme/new-account", header{}).wants(t, 400, "badPublicKey")
 

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/expect"
 )
 
 // Clients keep their accounts when the server gets another address.
@@ -20,16 +22,17 @@ func TestEarlierAddress(t *testing.T) {
 	h.cfg.EarlierURLs = []string{here, old, "https://older.example"}
 	h.restart()
 	if o := c.ready("a.localhost"); !strings.HasPrefix(o.url, here) {
-		t.Errorf("the order is at %s", o.url)
+		t.Errorf("the order is at %s, want it below %s", o.url, here)
 	}
 
 	// The account's own URL is requested at the address that the client knows; the response names the current one.
 	asked := func(url, host string) answer {
 		return c.send(here+"/acme/account/"+id, body(sign(c.key, c.header(url), nil)), func(r *http.Request) { r.Host = host })
 	}
-	if a := asked(c.kid, "OLD.example:8443"); a.status != 200 || a.header.Get("Location") != here+"/acme/account/"+id {
-		t.Errorf("%d %v %s", a.status, a.header, a.body)
-	}
+	a := asked(c.kid, "OLD.example:8443")
+	a.wantStatus(t, 200)
+	expect.Equal(t, "the account's Location", a.header.Get("Location"), here+"/acme/account/"+id)
+
 	// What was signed for one host is not valid at another.
 	for _, pair := range [][2]string{
 		{c.kid, "other.example:8443"}, {c.kid, strings.TrimPrefix(here, "http://")},
@@ -53,12 +56,8 @@ func TestEarlierAddress(t *testing.T) {
 	h.restart()
 	h.dns.Add(t, `b.lab. CAA 0 issue "ca.example; accounturi=`+mine+`"`,
 		`c.lab. CAA 0 issue "ca.example; accounturi=https://other.example/acme/account/`+id+`"`)
-	if z := c.prove(c.order("b.lab").Authorizations[0]); z.Status != "valid" {
-		t.Errorf("%+v", z)
-	}
-	if z := c.prove(c.order("c.lab").Authorizations[0]); z.Status != "invalid" {
-		t.Errorf("%+v", z)
-	}
+	c.prove(c.order("b.lab").Authorizations[0]).mustBe(t, "valid")
+	c.prove(c.order("c.lab").Authorizations[0]).failure(t).wantKind(t, "a CAA record for an account elsewhere", "caa")
 
 	// With a new key, the account is what the request's kid says (RFC 8555 §7.3.5).
 	next, link := newKey(t), here+"/acme/key-change"
@@ -67,7 +66,5 @@ func TestEarlierAddress(t *testing.T) {
 			body(header{"account": account, "oldKey": jwk(c.key.Public())})))
 	}
 	change(here+"/acme/account/"+id).wants(t, 400, "malformed")
-	if a := change(mine); a.status != 200 {
-		t.Errorf("%d %s", a.status, a.body)
-	}
+	change(mine).wantStatus(t, 200)
 }

@@ -23,6 +23,7 @@ import (
 
 	"chancery/acme"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -130,28 +131,29 @@ func TestWeakAccountKeys(t *testing.T) {
 	n2048 := new(big.Int).Lsh(big.NewInt(1), 2047)
 	n2048.Add(n2048, big.NewInt(1))
 
-	for name, key := range map[string]string{
-		"RSA-1024":   string(jwk(&rsa.PublicKey{N: big1024, E: 65537})),
-		"RSA e=3":    string(jwk(&rsa.PublicKey{N: n2048, E: 3})),
-		"RSA e even": string(jwk(&rsa.PublicKey{N: n2048, E: 65538})),
-		"RSA even n": string(jwk(&rsa.PublicKey{N: new(big.Int).Add(n2048, big.NewInt(1)), E: 65537})),
-		"RSA huge":   string(jwk(&rsa.PublicKey{N: new(big.Int).Lsh(big.NewInt(1), 16383), E: 65537})),
-		"off curve":  string(off),
-		"zero point": `{"kty":"EC","crv":"P-256","x":"` + strings.Repeat("A", 43) + `","y":"` + strings.Repeat("A", 43) + `"}`,
-		"P-224":      `{"kty":"EC","crv":"P-224","x":"` + strings.Repeat("A", 38) + `","y":"` + strings.Repeat("A", 38) + `"}`,
-		"oct":        `{"kty":"oct","k":"c2VjcmV0"}`,
-		"private": string(body(map[string]any{
+	const length, weak, invalid = "has the wrong length", "modulus or exponent of jwk is weak", "jwk is not a valid public key"
+	const secret, noObject = "contains a private or symmetric key", "jwk is not a JSON object"
+	for name, tc := range map[string]struct{ key, reason string }{
+		"RSA-1024":   {string(jwk(&rsa.PublicKey{N: big1024, E: 65537})), length},
+		"RSA e=3":    {string(jwk(&rsa.PublicKey{N: n2048, E: 3})), weak},
+		"RSA e even": {string(jwk(&rsa.PublicKey{N: n2048, E: 65538})), weak},
+		"RSA even n": {string(jwk(&rsa.PublicKey{N: new(big.Int).Add(n2048, big.NewInt(1)), E: 65537})), weak},
+		"RSA huge":   {string(jwk(&rsa.PublicKey{N: new(big.Int).Lsh(big.NewInt(1), 16383), E: 65537})), length},
+		"off curve":  {string(off), invalid},
+		"zero point": {`{"kty":"EC","crv":"P-256","x":"` + strings.Repeat("A", 43) + `","y":"` + strings.Repeat("A", 43) + `"}`, invalid},
+		"P-224":      {`{"kty":"EC","crv":"P-224","x":"` + strings.Repeat("A", 38) + `","y":"` + strings.Repeat("A", 38) + `"}`, invalid},
+		"oct":        {`{"kty":"oct","k":"c2VjcmV0"}`, secret},
+		"private": {string(body(map[string]any{
 			"kty": "EC", "crv": "P-256", "x": b64(make([]byte, 32)), "y": b64(make([]byte, 32)), "d": b64(make([]byte, 32)),
-		})),
-		"Ed25519 bad":  `{"kty":"OKP","crv":"Ed25519","x":"AAAA"}`,
-		"unknown type": `{"kty":"XYZ"}`,
-		"no object":    `[1]`,
-		"twice":        `{"kty":"EC","kty":"EC"}`,
+		})), secret},
+		"Ed25519 bad":  {`{"kty":"OKP","crv":"Ed25519","x":"AAAA"}`, invalid},
+		"unknown type": {`{"kty":"XYZ"}`, invalid},
+		"no object":    {`[1]`, noObject},
+		"twice":        {`{"kty":"EC","kty":"EC"}`, noObject},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if err := acme.ParseKey([]byte(key)); err == nil {
-				t.Error("accepted")
-			}
+			key := tc.key
+			expect.Error(t, "ParseKey", acme.ParseKey([]byte(key)), tc.reason)
 
 			c := h.client()
 			url := h.url + "/acme/new-account"
@@ -161,9 +163,11 @@ func TestWeakAccountKeys(t *testing.T) {
 
 			jws := sign(c.key, header{}, []byte("{}"))
 			jws["protected"] = b64(buf.Bytes())
-			if a := c.send(url, body(jws)); a.status != 400 {
-				t.Errorf("%d %s", a.status, a.body)
+			want := "badPublicKey"
+			if tc.reason == noObject {
+				want = "malformed"
 			}
+			c.send(url, body(jws)).wants(t, 400, want)
 		})
 	}
 }
@@ -212,9 +216,7 @@ func TestAttack_ACME_02(t *testing.T) {
 		a := c.post("/acme/new-order", dnsNames("a.lab"), func(h header) {
 			h["jku"], h["x5u"] = "https://other.lab/keys", "https://other.lab/chain.pem"
 		})
-		if a.status != 201 {
-			t.Errorf("%d %s", a.status, a.body)
-		}
+		a.wantStatus(t, 201)
 	})
 
 	t.Run("kid for newAccount", func(t *testing.T) { c.post("/acme/new-account", header{}).wants(t, 400, "malformed") })
@@ -282,7 +284,7 @@ func TestAttack_ACME_05(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := use(n).wants(t, 400, "badNonce")
 			if strings.Contains(p.Detail, "AAAA") {
-				t.Error(p.Detail)
+				t.Errorf("the problem repeats the nonce: %s", p.Detail)
 			}
 		})
 	}
@@ -334,9 +336,7 @@ func TestAttack_ACME_05(t *testing.T) {
 		head := c.header(url)
 		head["nonce"] = n
 		c.send(url, body(sign(newKey(t), head, []byte("{}")))).wants(t, 400, "malformed")
-		if a := use(n); a.status != 201 {
-			t.Errorf("%s", a.body)
-		}
+		use(n).wantStatus(t, 201)
 	})
 }
 
@@ -438,7 +438,7 @@ func FuzzJWS(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		err := acme.ParseJWS(b)
 		if p, ok := err.(*acme.Problem); err != nil && (!ok || p.Detail == "" || p.Status == 0) {
-			t.Fatalf("%T %v", err, err)
+			t.Fatalf("ParseJWS = %T %v, want a problem with a detail and a status", err, err)
 		}
 	})
 }

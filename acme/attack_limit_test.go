@@ -20,6 +20,7 @@ import (
 	"chancery/acme"
 	"chancery/audit"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -125,9 +126,9 @@ func TestAttack_ACME_31_Finalize(t *testing.T) {
 	}
 
 	c.post(o.Finalize, csrFor(t, "a.lab")).limited(t)
-	if p := c.fails(strings.Repeat("a.", 100) + "lab"); kind(p) != "caa" || !strings.Contains(p.Detail, "labels") {
-		t.Errorf("%+v", p)
-	}
+	p := c.fails(strings.Repeat("a.", 100) + "lab")
+	p.wantKind(t, "a name of 101 labels", "caa")
+	p.wantDetail(t, "labels")
 }
 
 // Orders, repetitions of the same names and failures of one account have limits of their own, which survive a restart. A
@@ -250,9 +251,10 @@ func TestSweep(t *testing.T) {
 	}
 
 	c.get(used.url, &used)
-	if z := c.authz(used.Authorizations[0]); used.Status != "valid" || z.Status != "expired" || len(z.Challenges) != 1 {
-		t.Errorf("%+v %+v", used, z)
-	}
+	used.mustBe(t, "valid")
+	z := c.authz(used.Authorizations[0])
+	z.mustBe(t, "expired")
+	expect.Equal(t, "the number of its challenges", len(z.Challenges), 1)
 	if c.post(used.Certificate, nil).status != 200 || c.prove(open.Authorizations[0]).Status != "valid" {
 		t.Error("a living object was deleted")
 	}
@@ -319,9 +321,7 @@ func TestAttack_ACME_07_NotAnObject(t *testing.T) {
 		fresh.post("/acme/new-account", payload).wants(t, 400, "malformed")
 	}
 
-	if z := c.authz(o.Authorizations[0]); z.Status != "valid" {
-		t.Errorf("%+v", z)
-	}
+	c.authz(o.Authorizations[0]).mustBe(t, "valid")
 	if z := c.authz(waiting); z.Challenges[0].Status != "pending" {
 		t.Errorf("a validation was started: %+v", z)
 	}
@@ -414,7 +414,7 @@ func TestAttack_ACME_13_Storm(t *testing.T) {
 
 		ok := func(a answer) {
 			if a.status >= 500 {
-				t.Errorf("%d %s", a.status, a.body)
+				t.Errorf("got the status %d, want none of 500 or more: %s", a.status, a.body)
 			}
 		}
 
@@ -467,8 +467,10 @@ func TestPanicDoesNotEndTheProcess(t *testing.T) {
 		return next(ctx, "tcp", addr)
 	})
 	armed.Store(true)
-	if p := c.fails("a.lab"); kind(p) != "serverInternal" || strings.Contains(p.Detail, "bug") {
-		t.Errorf("%+v", p)
+	p := c.fails("a.lab")
+	p.wantKind(t, "a validation that panics", "serverInternal")
+	if strings.Contains(p.Detail, "bug") {
+		t.Errorf("the client is told the panic's text: %s", p.Detail)
 	}
 	armed.Store(false)
 
@@ -479,7 +481,7 @@ func TestPanicDoesNotEndTheProcess(t *testing.T) {
 	h.restart()
 	c.until(&o, "invalid")
 	if o.Error == nil || kind(*o.Error) != "serverInternal" {
-		t.Errorf("%+v", o)
+		t.Errorf("after an issuance that panics the order is %s, want the error serverInternal", body(o))
 	}
 	h.ca.afterIntent.Store(nil)
 	o = c.order("b.lab")

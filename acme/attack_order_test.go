@@ -18,6 +18,7 @@ import (
 
 	"chancery/acme"
 	"chancery/ca"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -38,23 +39,24 @@ func TestAttack_ACME_10(t *testing.T) {
 
 	nextClient := &client{h: h, key: next}
 	same := func(_, _ header) {}
-	for name, in := range map[string]map[string]any{
-		"signed by old key":   inner(same, c),
-		"account of other":    inner(func(_, p header) { p["account"] = other.kid }, nextClient),
-		"account missing":     inner(func(_, p header) { delete(p, "account") }, nextClient),
-		"old key wrong":       inner(func(_, p header) { p["oldKey"] = jwk(other.key.Public()) }, nextClient),
-		"old key missing":     inner(func(_, p header) { delete(p, "oldKey") }, nextClient),
-		"nonce inside":        inner(func(h, _ header) { h["nonce"] = c.nonce() }, nextClient),
-		"url differs":         inner(func(h, _ header) { h["url"] = link + "x" }, nextClient),
-		"kid instead of jwk":  inner(func(h, _ header) { delete(h, "jwk"); h["kid"] = c.kid }, nextClient),
-		"payload no JWS":      {"x": 1},
-		"inner unprotected":   {"protected": "e30", "header": header{}, "payload": "", "signature": ""},
-		"inner with bad body": {"protected": "e30", "payload": "=", "signature": ""},
+	for name, tc := range map[string]struct {
+		inner  map[string]any
+		reason string
+	}{
+		"signed by old key":   {inner(same, c), "the signature does not verify"},
+		"account of other":    {inner(func(_, p header) { p["account"] = other.kid }, nextClient), "account in the inner payload"},
+		"account missing":     {inner(func(_, p header) { delete(p, "account") }, nextClient), "account in the inner payload"},
+		"old key wrong":       {inner(func(_, p header) { p["oldKey"] = jwk(other.key.Public()) }, nextClient), "oldKey in the inner"},
+		"old key missing":     {inner(func(_, p header) { delete(p, "oldKey") }, nextClient), "jwk is not a JSON object"},
+		"nonce inside":        {inner(func(h, _ header) { h["nonce"] = c.nonce() }, nextClient), "must have no nonce"},
+		"url differs":         {inner(func(h, _ header) { h["url"] = link + "x" }, nextClient), "url of the inner JWS"},
+		"kid instead of jwk":  {inner(func(h, _ header) { delete(h, "jwk"); h["kid"] = c.kid }, nextClient), "the new key as jwk"},
+		"payload no JWS":      {header{"x": 1}, "needs the string members"},
+		"inner unprotected":   {header{"protected": "e30", "header": header{}, "payload": "", "signature": ""}, "no unprotected header"},
+		"inner with bad body": {header{"protected": "e30", "payload": "=", "signature": ""}, "base64url"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if p := c.post(link, in); p.status != 400 {
-				t.Errorf("%d %s", p.status, p.body)
-			}
+			c.post(link, tc.inner).wants(t, 400, "malformed").wantDetail(t, tc.reason)
 		})
 	}
 
@@ -63,9 +65,7 @@ func TestAttack_ACME_10(t *testing.T) {
 			body(header{"account": c.kid, "oldKey": jwk(c.key.Public())}))
 		a := c.post(link, in)
 		a.wants(t, 409, "malformed")
-		if a.header.Get("Location") != other.kid {
-			t.Errorf("Location %q", a.header.Get("Location"))
-		}
+		expect.Equal(t, "the Location", a.header.Get("Location"), other.kid)
 	})
 
 	t.Run("race", func(t *testing.T) {
@@ -83,14 +83,14 @@ func TestAttack_ACME_10(t *testing.T) {
 					winner.Store(&client{h: h, key: k, kid: c.kid, http: c.http})
 				case 409, 400:
 				default:
-					t.Errorf("%d %s", a.status, a.body)
+					t.Errorf("a concurrent key change got the status %d, want 200, 400 or 409: %s", a.status, a.body)
 				}
 			})
 		}
 
 		wg.Wait()
 		if won.Load() != 1 {
-			t.Fatalf("%d roll-overs won", won.Load())
+			t.Fatalf("%d key changes succeeded, want 1", won.Load())
 		}
 		c.post("/acme/new-order", dnsNames("a.lab")).wants(t, 400, "malformed") // the old key no longer works
 		winner.Load().order("a.lab")
@@ -158,7 +158,7 @@ func TestAttack_ACME_12(t *testing.T) {
 	var acct struct{ Status string }
 	c.post(c.kid, header{"status": "deactivated"}).into(t, 200, &acct)
 	if acct.Status != "deactivated" {
-		t.Fatal(acct)
+		t.Fatalf("the account is %s, want deactivated", acct.Status)
 	}
 
 	for _, u := range []string{c.kid, c.kid + "/orders", o.url, o.Authorizations[0], done.Certificate} {
@@ -201,19 +201,17 @@ func TestAttack_ACME_13(t *testing.T) {
 
 	wg.Wait()
 	if n := h.ca.count(); n != 1 {
-		t.Fatalf("%d certificates", n)
+		t.Fatalf("%d certificates were issued, want 1", n)
 	}
 	if ok.Load() < 1 {
 		t.Fatal("nobody got an answer")
 	}
 
 	c.get(o.url, &o)
-	if o.Status != "valid" {
-		t.Fatalf("%+v", o)
-	}
+	o.mustBe(t, "valid")
 	c.post(o.Finalize, csrFor(t, "a.lab")).wants(t, 403, "orderNotReady")
 	if n := h.ca.count(); n != 1 {
-		t.Fatalf("%d certificates", n)
+		t.Fatalf("%d certificates were issued in the end, want 1", n)
 	}
 }
 
@@ -248,14 +246,12 @@ func TestFinalizeOnTwoNodes(t *testing.T) {
 
 	for _, req := range reqs { // the two meet different servers
 		wg.Go(func() {
-			if a := c.send(o.Finalize, req); a.status != 200 {
-				t.Errorf("%d %s", a.status, a.body)
-			}
+			c.send(o.Finalize, req).wantStatus(t, 200)
 		})
 	}
 	wg.Wait()
 	if n, m := h.ca.count(), h.ca.intents.Load(); n != 1 || m != 1 {
-		t.Fatalf("%d certificates after %d intents", n, m)
+		t.Fatalf("%d certificates after %d intents, want one of each", n, m)
 	}
 }
 
@@ -291,13 +287,17 @@ func TestAttack_ACME_14(t *testing.T) {
 		c.post(o.Finalize, header{"csr": csr(t, h.member().key, &x509.CertificateRequest{DNSNames: names})}).wants(t, 400, "badCSR")
 	})
 
-	for name, in := range map[string]any{
-		"no CSR": header{}, "padded": header{"csr": "AA=="}, "garbage": header{"csr": "AAAA"}, "empty": "",
+	for name, tc := range map[string]struct {
+		payload any
+		kind    string
+	}{
+		"no CSR":  {header{}, "badCSR"},
+		"padded":  {header{"csr": "AA=="}, "malformed"},
+		"garbage": {header{"csr": "AAAA"}, "badCSR"},
+		"empty":   {"", "malformed"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if a := c.post(o.Finalize, in); a.status != 400 {
-				t.Errorf("%d %s", a.status, a.body)
-			}
+			c.post(o.Finalize, tc.payload).wants(t, 400, tc.kind)
 		})
 	}
 
@@ -313,9 +313,7 @@ func TestAttack_ACME_14(t *testing.T) {
 	})
 
 	a.into(t, 200, &o)
-	if o.Status != "valid" {
-		t.Errorf("%+v", o)
-	}
+	o.mustBe(t, "valid")
 }
 
 // Every name is checked, not one name N times; and one proven name is not enough.
@@ -340,16 +338,16 @@ func TestAttack_ACME_15(t *testing.T) {
 
 			o := c.order(names...)
 			if len(o.Authorizations) != n {
-				t.Fatalf("%d authorizations", len(o.Authorizations))
+				t.Fatalf("the order has %d authorizations, want %d", len(o.Authorizations), n)
 			}
 
 			for i, u := range o.Authorizations {
 				if i == n-1 {
 					c.post(o.Finalize, csrFor(t, names...)).wants(t, 403, "orderNotReady")
 				}
-				if z := c.prove(u); z.Status != "valid" || z.Identifier.Value != names[i] {
-					t.Fatalf("%+v", z)
-				}
+				z := c.prove(u)
+				z.mustBe(t, "valid")
+				expect.Equal(t, "the authorization's name", z.Identifier.Value, names[i])
 			}
 
 			after := h.dns.Asked()
@@ -360,9 +358,7 @@ func TestAttack_ACME_15(t *testing.T) {
 			}
 
 			c.post(o.Finalize, csrFor(t, names...)).into(t, 200, &o)
-			if o.Status != "valid" {
-				t.Errorf("%+v", o)
-			}
+			o.mustBe(t, "valid")
 		})
 	}
 
@@ -405,7 +401,7 @@ func TestAttack_ACME_26(t *testing.T) {
 			a := c.post("/acme/new-order", dnsNames(name))
 			p := a.wants(t, 400, kind)
 			if len(p.Subproblems) != 1 || p.Subproblems[0].Identifier == nil || p.Subproblems[0].Detail == "" {
-				t.Errorf("%s", a.body)
+				t.Errorf("the problem is %s, want one subproblem, with an identifier and a detail", a.body)
 			}
 			plain(t, a.body)
 		})
@@ -422,18 +418,14 @@ func TestAttack_ACME_26(t *testing.T) {
 
 	t.Run("each has its subproblem", func(t *testing.T) {
 		p := c.post("/acme/new-order", dnsNames("ok.lab", "com", "*.lab", "secret.lab")).wants(t, 400, "rejectedIdentifier")
-		if len(p.Subproblems) != 3 {
-			t.Errorf("%+v", p)
-		}
+		expect.Equal(t, "the number of subproblems", len(p.Subproblems), 3)
 	})
 
 	t.Run("not before", func(t *testing.T) {
 		c.post("/acme/new-order", header{"identifiers": dnsNames("a.lab")["identifiers"], "notAfter": "2020-01-01T00:00:00Z"}).
 			wants(t, 400, "malformed")
 	})
-	if o := c.order("10.1.2.3", "fd00::1", "printer1", "xn--bcher-kva.lab"); o.Status != "pending" {
-		t.Errorf("%+v", o)
-	}
+	c.order("10.1.2.3", "fd00::1", "printer1", "xn--bcher-kva.lab").mustBe(t, "pending")
 }
 
 // plain checks that a response is safe to print anywhere.
@@ -455,7 +447,7 @@ func TestAccounts(t *testing.T) {
 	a := c.post("/acme/new-account", header{})
 	a.wants(t, 403, "userActionRequired")
 	if !strings.Contains(strings.Join(a.header.Values("Link"), " "), `<https://ca.example/terms>;rel="terms-of-service"`) {
-		t.Errorf("%v", a.header)
+		t.Errorf("the links are %q, want one to the terms of service", a.header.Values("Link"))
 	}
 	for contact, kind := range map[string]string{
 		"tel:+1": "unsupportedContact", "x": "unsupportedContact", "mailto:": "invalidContact", "mailto:a": "invalidContact",
@@ -474,25 +466,23 @@ func TestAccounts(t *testing.T) {
 	a = c.post("/acme/new-account", header{"termsOfServiceAgreed": true, "contact": []string{"mailto:a@b.c"}, "unknown": 1})
 	a.into(t, 201, &acct)
 	kid := a.header.Get("Location")
-	if acct.Status != "valid" || acct.Orders != kid+"/orders" || len(acct.Contact) != 1 {
-		t.Errorf("%s", a.body)
-	}
+	expect.Equal(t, "the account's status", acct.Status, "valid")
+	expect.Equal(t, "the URL of its orders", acct.Orders, kid+"/orders")
+	expect.Equal(t, "its contacts", acct.Contact, []string{"mailto:a@b.c"})
+
 	// The same key again, and certbot's way to ask for an account.
 	for _, again := range []any{
 		header{}, header{"onlyReturnExisting": true, "contact": []string{}, "status": "valid", "orders": "x", "termsOfServiceAgreed": true},
 	} {
 		a = c.post("/acme/new-account", again)
 		a.into(t, 200, &acct)
-		if a.header.Get("Location") != kid || len(acct.Contact) != 1 {
-			t.Errorf("%v %s", a.header, a.body)
-		}
+		expect.Equal(t, "the Location of the existing account", a.header.Get("Location"), kid)
+		expect.Equal(t, "the contacts of the existing account", acct.Contact, []string{"mailto:a@b.c"})
 	}
 	c.kid = kid
 	c.post(kid, header{"contact": []string{"mailto:new@b.c"}}).into(t, 200, &acct)
 	c.get(kid, &acct)
-	if len(acct.Contact) != 1 || acct.Contact[0] != "mailto:new@b.c" {
-		t.Errorf("%+v", acct)
-	}
+	expect.Equal(t, "the contacts after their change", acct.Contact, []string{"mailto:new@b.c"})
 	c.post(kid, header{"contact": []string{"x"}}).wants(t, 400, "unsupportedContact")
 	c.post(kid, header{"contact": []string{}}).into(t, 200, &acct)
 
@@ -506,7 +496,7 @@ func TestAccounts(t *testing.T) {
 				created.Add(1)
 			case 200:
 			default:
-				t.Errorf("%d %s", a.status, a.body)
+				t.Errorf("a concurrent newAccount got the status %d, want 200 or 201: %s", a.status, a.body)
 			}
 		})
 	}
@@ -539,16 +529,12 @@ func TestRevocation(t *testing.T) {
 	owner.post("/acme/revoke-cert", header{"certificate": one, "reason": 7}).wants(t, 400, "badRevocationReason")
 
 	for _, odd := range []any{1.5, "1"} {
-		if p := owner.post("/acme/revoke-cert", header{"certificate": one, "reason": odd}).
-			wants(t, 400, "badRevocationReason"); !strings.Contains(p.Detail, "whole number") {
-			t.Error(p.Detail)
-		}
+		owner.post("/acme/revoke-cert", header{"certificate": one, "reason": odd}).
+			wants(t, 400, "badRevocationReason").wantDetail(t, "whole number")
 	}
 
-	if p := owner.post("/acme/revoke-cert", header{"certificate": one, "reason": 6}).
-		wants(t, 400, "badRevocationReason"); !strings.Contains(p.Detail, "allowed: 0, 1") {
-		t.Error(p.Detail)
-	}
+	owner.post("/acme/revoke-cert", header{"certificate": one, "reason": 6}).
+		wants(t, 400, "badRevocationReason").wantDetail(t, "allowed: 0, 1")
 	owner.post("/acme/revoke-cert", header{"certificate": b64(h.ca.cert.Raw)}).wants(t, 404, "malformed")
 	owner.post("/acme/revoke-cert", header{"certificate": "AAAA"}).wants(t, 404, "malformed")
 	owner.post("/acme/revoke-cert", header{"certificate": "!"}).wants(t, 400, "malformed")
@@ -588,9 +574,7 @@ func TestRevocationOfOddName(t *testing.T) {
 	h.ca.old = map[string]*ca.Certificate{"4f2a": {Serial: "4f2a", Issuer: "soft", DER: der, Predecessor: true}}
 	h.ca.mu.Unlock()
 	h.client().post("/acme/revoke-cert", header{"certificate": b64(der)}).wants(t, 403, "unauthorized")
-	if a := holder.post("/acme/revoke-cert", header{"certificate": b64(der), "reason": 1}); a.status != 200 {
-		t.Errorf("%d %s", a.status, a.body)
-	}
+	holder.post("/acme/revoke-cert", header{"certificate": b64(der), "reason": 1}).wantStatus(t, 200)
 }
 
 // After a restore nobody is known to have ordered an earlier certificate. Its key can revoke it, and so can accounts that are

@@ -11,6 +11,7 @@ import (
 
 	"chancery/acme"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 )
 
 // What a stranger's host sends back can always be stored: a result that cannot be would be fetched again forever.
@@ -28,9 +29,7 @@ func TestAttack_ACME_22_NotText(t *testing.T) {
 		})
 
 		p := c.fails("a.lab")
-		if kind(p) != "connection" && kind(p) != "incorrectResponse" {
-			t.Errorf("%q: %+v", target, p)
-		}
+		p.wantKind(t, fmt.Sprintf("a redirect to %q", target), "connection", "incorrectResponse")
 		plain(t, []byte(p.Detail))
 	}
 }
@@ -53,7 +52,7 @@ func TestAttack_ACME_22_Steps(t *testing.T) {
 	c.prove(o.Authorizations[0])
 	steps := fmt.Sprint(authzOf(t, h, o).Challenges)
 	if !strings.Contains(steps, "/admin") || strings.Contains(steps, "sesame") {
-		t.Error(steps)
+		t.Errorf("the steps are %s, want the redirect to /admin, and nothing of its body", steps)
 	}
 }
 
@@ -69,14 +68,11 @@ func TestAttack_ACME_26_Wildcard(t *testing.T) {
 		c.post("/acme/new-order", dnsNames(name)).wants(t, 400, "rejectedIdentifier")
 	}
 
-	if o := c.order("*.web.corp.lab", "corp.lab"); o.Status != "ready" {
-		t.Errorf("%+v", o)
-	}
+	c.order("*.web.corp.lab", "corp.lab").mustBe(t, "ready")
 
 	for _, rule := range []string{"*.secret.lab", "::ffff:10.0.0.0/104"} { // they would deny next to nothing
-		if _, err := acme.ReadProvisioner("web", []byte(`{"names": {"deny": ["`+rule+`"]}}`)); err == nil {
-			t.Errorf("%s is a rule", rule)
-		}
+		_, err := acme.ReadProvisioner("web", []byte(`{"names": {"deny": ["`+rule+`"]}}`))
+		expect.Error(t, "a provisioner that denies "+rule, err, "is neither a lower-case domain")
 	}
 }
 
@@ -103,18 +99,14 @@ func TestPolicyTakenBack(t *testing.T) {
 			ids["profile"] = "short-lived"
 			var o order
 			cl.post("/acme/new-order", ids).into(t, 201, &o)
-			if z := cl.prove(o.Authorizations[0]); z.Status != "valid" {
-				t.Fatalf("%+v", z)
-			}
+			cl.prove(o.Authorizations[0]).mustBe(t, "valid")
 
 			text = strings.Replace(all, c.from, c.to, 1)
 			if name == "group" {
 				text = `{"profiles": {"short-lived": "six days"}}`
 			}
 
-			if a := cl.post(o.Finalize, csrFor(t, "a.example.com")); a.status != 403 {
-				t.Errorf("finalize: %d %s", a.status, a.body)
-			}
+			cl.post(o.Finalize, csrFor(t, "a.example.com")).wantStatus(t, 403)
 			if a := cl.post("/acme/new-order", dnsNames("a.example.com")); name != "profile" &&
 				strings.Contains(string(a.body), `"ready"`) {
 				t.Errorf("the earlier proof is used: %s", a.body)
@@ -211,13 +203,9 @@ func TestRevocationInAnotherZone(t *testing.T) {
 
 	var o order
 	c.post("/acme/plant/new-order", dnsNames("a.lab")).into(t, 201, &o)
-	if z := c.prove(o.Authorizations[0]); z.Status != "valid" {
-		t.Fatalf("%+v", z)
-	}
+	c.prove(o.Authorizations[0]).mustBe(t, "valid")
 	c.post("/acme/plant/revoke-cert", header{"certificate": b64(cert.Raw)}).wants(t, 403, "unauthorized")
 
 	neighbour.ready("a.lab")
-	if a := neighbour.post("/acme/revoke-cert", header{"certificate": b64(cert.Raw)}); a.status != 200 {
-		t.Errorf("%d %s", a.status, a.body)
-	}
+	neighbour.post("/acme/revoke-cert", header{"certificate": b64(cert.Raw)}).wantStatus(t, 200)
 }

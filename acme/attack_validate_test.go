@@ -118,11 +118,7 @@ func (d *dials) all() []string {
 // fails orders a name, answers its challenge and returns the error of the challenge.
 func (c *client) fails(name string) problem {
 	c.h.t.Helper()
-	z := c.prove(c.order(name).Authorizations[0])
-	if z.Status != "invalid" || z.Challenges[0].Error == nil {
-		c.h.t.Fatalf("%s: %+v", name, z)
-	}
-	p := *z.Challenges[0].Error
+	p := c.prove(c.order(name).Authorizations[0]).failure(c.h.t)
 	if t, ok := c.h.t.(*testing.T); ok {
 		plain(t, []byte(p.Detail))
 	}
@@ -154,14 +150,14 @@ func TestAttack_ACME_17(t *testing.T) {
 	} {
 		name := fmt.Sprintf("t%d.lab", i)
 		h.dns.Set(name, list...)
-		if p := c.fails(name); kind(p) != "connection" || strings.Contains(p.Detail, list[0]) {
-			t.Errorf("%v: %+v", list, p)
+		p := c.fails(name)
+		p.wantKind(t, fmt.Sprint("a name with the addresses ", list), "connection")
+		if strings.Contains(p.Detail, list[0]) {
+			t.Errorf("the client is told the address %s: %s", list[0], p.Detail)
 		}
 	}
 
-	if p := c.fails("nobody.localhost"); kind(p) != "connection" {
-		t.Errorf("%+v", p)
-	}
+	c.fails("nobody.localhost").wantKind(t, "a name below localhost", "connection")
 
 	for _, ip := range []string{"127.0.0.1", "::1", "169.254.169.254", "0.0.0.0", "fd00:ec2::254", "64:ff9b::7f00:1", "10.66.1.1"} {
 		c.post("/acme/new-order", dnsNames(ip)).wants(t, 400, "rejectedIdentifier")
@@ -172,24 +168,18 @@ func TestAttack_ACME_17(t *testing.T) {
 
 	for name, code := range map[string]string{"gone.lab": "NXDOMAIN", "broken.lab": "SERVFAIL"} {
 		h.dns.Set(name, code)
-		if p := c.fails(name); kind(p) != "dns" {
-			t.Errorf("%s: %+v", name, p)
-		}
+		c.fails(name).wantKind(t, "a name with "+code, "dns")
 	}
 
 	h.dns.Set("empty.lab")
-	if p := c.fails("empty.lab"); kind(p) != "dns" {
-		t.Errorf("%+v", p)
-	}
+	c.fails("empty.lab").wantKind(t, "a name without addresses", "dns")
 }
 
 // The server's own listener, reachable by every rule but one.
 func TestOwnListenerIsNeverReached(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t, func(c *acme.Config) { c.Validation.DenyAddrs = []string{fmt.Sprintf(":%d", c.Validation.HTTPPort)} })
-	if p := h.member().fails("a.lab"); kind(p) != "connection" {
-		t.Errorf("%+v", p)
-	}
+	h.member().fails("a.lab").wantKind(t, "a name of our own listener", "connection")
 	if h.web.conns.Load() != 0 {
 		t.Error("it was reached")
 	}
@@ -204,24 +194,20 @@ func TestAttack_ACME_18(t *testing.T) {
 	d.watch(h)
 	c := h.member()
 	h.dns.Turns("a.lab", "127.0.0.1", "169.254.169.254")
-	if z := c.prove(c.order("a.lab").Authorizations[0]); z.Status != "valid" {
-		t.Fatalf("%+v", z)
-	}
+	c.prove(c.order("a.lab").Authorizations[0]).mustBe(t, "valid")
 
 	want := fmt.Sprintf("127.0.0.1:%d", h.web.port)
 	if got := d.all(); len(got) != 1 || got[0] != want || h.dns.Asked()["a.lab A"] != 1 {
-		t.Errorf("dialed %v after %d lookups", got, h.dns.Asked()["a.lab A"])
+		t.Errorf("dialed %v after %d lookups, want only %s after one", got, h.dns.Asked()["a.lab A"], want)
 	}
 
 	h.dns.Turns("b.lab", "127.0.0.1", "169.254.169.254")
 	h.web.with(func(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, fmt.Sprintf("http://b.lab:%d/other", h.web.port), http.StatusFound)
 	})
-	if p := c.fails("b.lab"); kind(p) != "connection" {
-		t.Errorf("%+v", p)
-	}
+	c.fails("b.lab").wantKind(t, "a redirect to a name that was rebound", "connection")
 	if got := d.all(); len(got) != 2 || got[1] != want {
-		t.Errorf("dialed %v", got)
+		t.Errorf("dialed %v, want %s twice", got, want)
 	}
 }
 
@@ -249,13 +235,11 @@ func TestRedirects(t *testing.T) {
 		})
 
 		before := len(d.all())
-		if p := c.fails("a.lab"); kind(p) != "connection" && kind(p) != "dns" {
-			t.Errorf("%s: %+v", name, p)
-		}
+		c.fails("a.lab").wantKind(t, "the redirect "+name, "connection", "dns")
 
 		hops := len(d.all()) - before
 		if name == "loop" && hops != 6 || name != "loop" && hops != 1 {
-			t.Errorf("%s: %d hops", name, hops)
+			t.Errorf("the redirect %s took %d hops, want 6 for a loop and 1 for all others", name, hops)
 		}
 	}
 
@@ -269,9 +253,7 @@ func TestRedirects(t *testing.T) {
 		io.WriteString(w, h.web.keys[r.URL.Query().Get("t")])
 	})
 
-	if z := c.prove(c.order("ok.lab").Authorizations[0]); z.Status != "valid" {
-		t.Errorf("%+v", z.Challenges[0].Error)
-	}
+	c.prove(c.order("ok.lab").Authorizations[0]).mustBe(t, "valid")
 }
 
 // Bodies that are endless, slow, compressed, or hold more than the key authorization.
@@ -360,9 +342,7 @@ func TestAttack_ACME_20(t *testing.T) {
 			began := time.Now()
 			p := c.fails("a.lab")
 			await.Within(t, "the validation", time.Since(began), 4*time.Second)
-			if k := kind(p); k != "incorrectResponse" && k != "connection" {
-				t.Errorf("%+v", p)
-			}
+			p.wantKind(t, "the validation", "incorrectResponse", "connection")
 			if n := sent.Load(); n > 32<<20 { // what fits into the sockets' buffers
 				t.Errorf("%d bytes were taken", n)
 			}
@@ -394,7 +374,7 @@ func TestAttack_ACME_21(t *testing.T) {
 			u := h.url + "/acme/" + what + "/" + id
 			a := c.post(u, nil)
 			if a.status != 404 && a.status != 401 { // 401: the client's library wrote the URL in another way
-				t.Errorf("%s: %d %s", u, a.status, a.body)
+				t.Errorf("%s: got the status %d, want 404 or 401: %s", u, a.status, a.body)
 			}
 			plain(t, a.body)
 		}
@@ -435,7 +415,7 @@ func TestAttack_ACME_22(t *testing.T) {
 		a := c.post(o.url, nil)
 		for _, text := range []string{string(a.body), fmt.Sprint(z.Challenges[0].Error), string(c.post(o.Authorizations[0], nil).body)} {
 			if strings.Contains(text, secret) || strings.Contains(randomID.ReplaceAllString(text, ""), "SSH") {
-				t.Errorf("%s: %s", name, text)
+				t.Errorf("%s: the client is shown the target's response: %s", name, text)
 			}
 		}
 
@@ -475,9 +455,7 @@ func TestAttack_ACME_31(t *testing.T) {
 	for range 8 {
 		wg.Go(func() {
 			for range 125 {
-				if a := c.post(z.Challenges[0].URL, header{}); a.status != 200 {
-					t.Errorf("%d %s", a.status, a.body)
-				}
+				c.post(z.Challenges[0].URL, header{}).wantStatus(t, 200)
 			}
 		})
 	}
@@ -507,7 +485,5 @@ func TestAttack_ACME_31(t *testing.T) {
 	}
 
 	close(hold)
-	if z := slow.settle(last); z.Status != "invalid" {
-		t.Errorf("%+v", z)
-	}
+	slow.settle(last).mustBe(t, "invalid")
 }

@@ -16,6 +16,7 @@ import (
 	"chancery/acme/attest"
 	"chancery/ca/san"
 	"chancery/test/fake/attester"
+	"chancery/test/kit/expect"
 )
 
 var (
@@ -270,9 +271,10 @@ func TestRefusedDeviceIsNamedWithItsReason(t *testing.T) {
 			t.Fatalf("%s: %d refusals, %v", id, len(found), err)
 		}
 		detail, remedy := found[0].Problem.Detail, found[0].Remedy()
-		if !strings.Contains(detail, id) || !strings.Contains(detail, why) || remedy.Code != "device-rejectedIdentifier" {
-			t.Errorf("%s: %s; %+v", id, detail, remedy)
+		if !strings.Contains(detail, id) || !strings.Contains(detail, why) {
+			t.Errorf("the refusal of %s says %q, want its ID and %q", id, detail, why)
 		}
+		expect.Equal(t, "the remedy for "+id, remedy.Code, "device-rejectedIdentifier")
 	}
 }
 
@@ -283,8 +285,12 @@ func TestRefusedCSROfADeviceHasItsOwnRemedy(t *testing.T) {
 		e := h.member().orderDevice("MINE")
 		e.passes(asApple(e, appleCA, "MINE")).finalize(request).wants(t, 400, "badCSR")
 		got, err := h.srv.Office.Inspect(t.Context(), path.Base(e.order.url))
-		if err != nil || got.Order.Status != acme.Ready || !strings.Contains(got.Remedy.Text, "SubjectAltName") {
-			t.Errorf("%+v, %v", got, err)
+		if err != nil {
+			t.Fatalf("Inspect: %v", err)
+		}
+		expect.Equal(t, "the order's status", got.Order.Status, acme.Ready)
+		if !strings.Contains(got.Remedy.Text, "SubjectAltName") {
+			t.Errorf("the remedy is %q, want one that names SubjectAltName", got.Remedy.Text)
 		}
 	}
 }
@@ -344,8 +350,7 @@ func TestAttestationSettings(t *testing.T) {
 		rooted(`"apple": "MIIB"`):                             "whole certificates in PEM",
 		rooted(fmt.Sprintf(`"android-key": %q`, tpmCA.PEM())): `"android-key" is not a supported format`,
 	} {
-		if _, err := acme.ReadProvisioner("devices", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
-		}
+		_, err := acme.ReadProvisioner("devices", []byte(text))
+		expect.Error(t, fmt.Sprintf("ReadProvisioner of %.60s", text), err, want)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"chancery/acme"
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 const printers = `{"external_account_required": true, "names": {"permit": ["lab", "10.0.0.0/8"]},
@@ -54,7 +55,7 @@ func (c *client) enrol(b acme.Binding) {
 	c.h.t.Helper()
 	a := c.post("/acme/new-account", header{"externalAccountBinding": c.bind(b, nil, nil)})
 	if a.status != 201 {
-		c.h.t.Fatalf("%d %s", a.status, a.body)
+		c.h.t.Fatalf("newAccount with a binding got the status %d, want 201: %s", a.status, a.body)
 	}
 	c.kid = a.header.Get("Location")
 }
@@ -128,7 +129,7 @@ func TestAttack_ACME_09(t *testing.T) {
 	h.client().enrol(many)
 	h.client().enrol(many)
 	if b, err := h.store.ACME().ACMEBinding(t.Context(), many.ID); err != nil || b.Accounts != 2 {
-		t.Errorf("%+v %v", b, err)
+		t.Errorf("the reusable binding is %+v, %v; want two accounts", b, err)
 	}
 }
 
@@ -147,20 +148,17 @@ func TestPreapproved(t *testing.T) {
 		"a.hall.print.lab": "ready", "hall.print.lab": "ready", "*.hall.print.lab": "ready", "10.7.7.1": "ready", "b.print.lab": "pending",
 		"10.7.1.1": "pending",
 	} {
-		if o := c.order(name); o.Status != status {
-			t.Errorf("%s: %+v", name, o)
-		}
+		expect.Equal(t, "the status of an order for "+name, c.order(name).Status, status)
 	}
 
 	c.post("/acme/new-order", dnsNames("c.lab")).wants(t, 400, "rejectedIdentifier")
-	if o := outsider.order("a.hall.print.lab"); o.Status != "pending" {
-		t.Errorf("who is in no group: %+v", o)
-	}
+	outsider.order("a.hall.print.lab").mustBe(t, "pending")
 
 	o := c.order("a.hall.print.lab")
 	c.post(o.Finalize, csrFor(t, "a.hall.print.lab")).into(t, 200, &o)
-	if o.Status != "valid" || !strings.Contains(evidence(h.ca.order[0].Evidence), "approved beforehand for group printers") {
-		t.Errorf("%+v %s", o, evidence(h.ca.order[0].Evidence))
+	o.mustBe(t, "valid")
+	if got := evidence(h.ca.order[0].Evidence); !strings.Contains(got, "approved beforehand for group printers") {
+		t.Errorf("the evidence is %q, want that it names the group's approval", got)
 	}
 
 	late := c.order("b.hall.print.lab")
@@ -190,18 +188,14 @@ func TestPreauthorization(t *testing.T) {
 	a := ask("a.lab", false)
 	var z authz
 	a.into(t, 201, &z)
-	if z.Status != "pending" || len(z.Challenges) != 3 || c.prove(a.header.Get("Location")).Status != "valid" {
-		t.Fatalf("%s", a.body)
-	}
-	if o := c.order("a.lab"); o.Status != "ready" {
-		t.Errorf("%+v", o)
-	}
+	z.mustBe(t, "pending")
+	z.wantChallenges(t, 3, "http-01")
+	c.prove(a.header.Get("Location")).mustBe(t, "valid")
+	c.order("a.lab").mustBe(t, "ready")
 
 	a = ask("zone.lab", true)
 	c.proveByDNS(a.header.Get("Location"))
-	if o := c.order("x.y.zone.lab"); o.Status != "ready" {
-		t.Errorf("%+v", o)
-	}
+	c.order("x.y.zone.lab").mustBe(t, "ready")
 	ask("*.lab.lab", false).wants(t, 400, "malformed")
 	ask("com", false).wants(t, 403, "rejectedIdentifier")
 
@@ -209,7 +203,7 @@ func TestPreauthorization(t *testing.T) {
 	ask("d.lab", false).limited(t)
 	h.clock.advance(40 * 24 * time.Hour)
 	if n, err := h.srv.SweepOnce(t.Context()); err != nil || n == 0 {
-		t.Errorf("%d deleted, %v", n, err)
+		t.Errorf("SweepOnce = %d, %v; want that it deletes some", n, err)
 	}
 }
 
@@ -223,7 +217,7 @@ func TestEmptyBinding(t *testing.T) {
 		var account map[string]any
 		a := h.client().post("/acme/new-account", `{"externalAccountBinding": `+empty+`}`)
 		if a.into(t, 201, &account); account["externalAccountBinding"] != nil {
-			t.Errorf("%s: %s", empty, a.body)
+			t.Errorf("the account made with the binding %s is %s, want one without a binding", empty, a.body)
 		}
 		closed.client().post("/acme/new-account", `{"externalAccountBinding": `+empty+`}`).wants(t, 403, "externalAccountRequired")
 	}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"chancery/acme"
+	"chancery/test/kit/expect"
 )
 
 // Each line of docs/reference/acme-conformance.md names a requirement and tests that exist.
@@ -88,20 +89,19 @@ func TestUnsignedRequests(t *testing.T) {
 		h.url + "/acme/new-account", h.url + "/acme/new-order", h.url + "/acme/new-authz", h.url + "/acme/key-change",
 		h.url + "/acme/revoke-cert"} {
 		a := c.send(url, nil, get)
-		if a.wants(t, 405, "malformed"); a.header.Get("Allow") != "POST" {
-			t.Errorf("%s: Allow %q", url, a.header.Get("Allow"))
-		}
+		a.wants(t, 405, "malformed")
+		expect.Equal(t, "Allow of "+url, a.header.Get("Allow"), "POST")
 	}
 
 	for path, status := range map[string]int{"/acme/directory": 200, "/acme/new-nonce": 204} {
 		signed, plain := c.post(path, nil), c.send(h.url+path, nil, get)
 		if status == 200 && !strings.Contains(string(plain.body), `"renewalInfo":"`+h.url+`/acme/renewal-info"`) {
-			t.Errorf("%s", plain.body)
+			t.Errorf("the directory is %s, want renewalInfo in it", plain.body)
 		}
-		if signed.status != status || plain.status != status || string(signed.body) != string(plain.body) ||
-			signed.header.Get("Access-Control-Allow-Origin") != "*" {
-			t.Errorf("%s: %d %s, %d %s", path, signed.status, signed.body, plain.status, plain.body)
-		}
+		signed.wantStatus(t, status)
+		plain.wantStatus(t, status)
+		expect.Equal(t, "the body of POST-as-GET "+path, string(signed.body), string(plain.body))
+		expect.Equal(t, "Access-Control-Allow-Origin of "+path, signed.header.Get("Access-Control-Allow-Origin"), "*")
 		c.post(path, header{}).wants(t, 400, "malformed")
 		c.send(h.url+path, nil).wants(t, 400, "malformed")
 		c.send(h.url+path, body(sign(newKey(t), c.header(h.url+path), nil))).wants(t, 400, "malformed")
@@ -122,9 +122,11 @@ func TestAccountObject(t *testing.T) {
 	}
 	a := c.post("/acme/new-account", wish)
 	a.wants(t, 403, "userActionRequired")
-	if !strings.Contains(string(a.body), `"instance":"`+terms+`"`) ||
-		!strings.Contains(strings.Join(a.header.Values("Link"), ""), "<"+terms+`>;rel="terms-of-service"`) {
-		t.Errorf("%v %s", a.header, a.body)
+	if !strings.Contains(string(a.body), `"instance":"`+terms+`"`) {
+		t.Errorf("the problem is %s, want the instance %s", a.body, terms)
+	}
+	if links := a.header.Values("Link"); !strings.Contains(strings.Join(links, ""), "<"+terms+`>;rel="terms-of-service"`) {
+		t.Errorf("the links are %q, want one to the terms of service", links)
 	}
 
 	wish["termsOfServiceAgreed"] = true
@@ -138,14 +140,14 @@ func TestAccountObject(t *testing.T) {
 		"externalAccountBinding": bound,
 	}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%v instead of %v", got, want)
+		t.Errorf("the new account is %v, want %v", got, want)
 	}
 
 	delete(want, "externalAccountBinding")
 	got = nil
 	c.post(c.kid, header{"orders": "x", "termsOfServiceAgreed": false, "status": "revoked", "surprise": 1}).into(t, 200, &got)
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%v instead of %v", got, want)
+		t.Errorf("the updated account is %v, want %v", got, want)
 	}
 
 	var dir struct {
@@ -154,9 +156,9 @@ func TestAccountObject(t *testing.T) {
 			ExternalAccountRequired bool
 		}
 	}
-	if c.get(h.url+"/acme/directory", &dir); dir.Meta.TermsOfService != terms || !dir.Meta.ExternalAccountRequired {
-		t.Errorf("%+v", dir)
-	}
+	c.get(h.url+"/acme/directory", &dir)
+	expect.Equal(t, "the directory's termsOfService", dir.Meta.TermsOfService, terms)
+	expect.Equal(t, "the directory's externalAccountRequired", dir.Meta.ExternalAccountRequired, true)
 }
 
 // An account key is changed and nothing else; an Ed25519 key is as good as another. Deactivating an account does not revoke
@@ -176,15 +178,14 @@ func TestNewKeyOfAccount(t *testing.T) {
 	inner := sign(next, header{"alg": "EdDSA", "url": link, "jwk": jwk(next.Public())},
 		body(header{"account": c.kid, "oldKey": jwk(c.key.Public())}))
 	if a := c.post(link, inner); a.status != 200 {
-		t.Fatalf("%d %s", a.status, a.body)
+		t.Fatalf("keyChange got the status %d, want 200: %s", a.status, a.body)
 	}
 
 	c.key = next
 	c.prove(pending.Authorizations[0])
 	for name, o := range map[string]order{"ready.lab": ready, "pending.lab": pending} {
-		if c.post(o.Finalize, csrFor(t, name)).into(t, 200, &o); o.Status != "valid" {
-			t.Errorf("%+v", o)
-		}
+		c.post(o.Finalize, csrFor(t, name)).into(t, 200, &o)
+		o.mustBe(t, "valid")
 	}
 
 	c.post(c.kid, header{"status": "deactivated"})
@@ -216,16 +217,14 @@ func TestMLDSAAccount(t *testing.T) {
 		inner := sign(next, header{"alg": "ML-DSA-87", "url": link, "jwk": jwk(next.Public())},
 			body(header{"account": c.kid, "oldKey": jwk(c.key.Public())}))
 		if a := c.post(link, inner); a.status != 200 {
-			t.Fatalf("%d %s", a.status, a.body)
+			t.Fatalf("keyChange got the status %d, want 200: %s", a.status, a.body)
 		}
 		previous, c.key = c.key, next
 	}
 
 	c.ready("pq.lab")
 	c.key = previous
-	if a := c.post(c.kid, header{}); a.status < 400 {
-		t.Errorf("the previous key: %d %s", a.status, a.body)
-	}
+	c.post(c.kid, header{}).wants(t, 400, "malformed").wantDetail(t, "the signature does not verify")
 }
 
 // Orders, authorizations and challenges at each stage, member by member.
@@ -244,18 +243,18 @@ func TestOrderObjects(t *testing.T) {
 	expires := func(object header) {
 		t.Helper()
 		if at, err := time.Parse(time.RFC3339, object["expires"].(string)); err != nil || !at.After(time.Now()) {
-			t.Errorf("%v", object)
+			t.Errorf("the object is %v, want that it expires in the future", object)
 		}
 	}
 	expires(o)
 	z := show(c.post(link, nil), 200)
 	if _, there := z["wildcard"]; there || len(z["challenges"].([]any)) != 3 {
-		t.Errorf("%v", z)
+		t.Errorf("the authorization is %v, want three challenges and no member wildcard", z)
 	}
 	for _, ch := range z["challenges"].([]any) {
 		ch := ch.(header)
 		if !regexp.MustCompile(`^[A-Za-z0-9_-]{43}$`).MatchString(ch["token"].(string)) || ch["status"] != "pending" || len(ch) != 4 {
-			t.Errorf("%v", ch)
+			t.Errorf("a challenge is %v, want it pending, with four members and a token of 43 characters", ch)
 		}
 	}
 	first := c.authz(link).Challenges[0]
@@ -266,48 +265,48 @@ func TestOrderObjects(t *testing.T) {
 		t.Fatal(err)
 	}
 	a = c.post(first.URL, header{}) // a second response starts nothing
-	if ch := show(a, 200); ch["status"] != "processing" || ch["error"] != nil || a.header.Get("Retry-After") != "1" ||
-		a.header.Values("Link")[1] != "<"+link+`>;rel="up"` {
-		t.Errorf("%v %v", a.header, ch)
-	}
+	ch := show(a, 200)
+	expect.Equal(t, "the challenge's status", ch["status"], "processing")
+	expect.Equal(t, "the challenge's error", ch["error"], nil)
+	expect.Equal(t, "Retry-After", a.header.Get("Retry-After"), "1")
+	expect.Equal(t, "the second Link", a.header.Values("Link")[1], "<"+link+`>;rel="up"`)
 	show(c.post(link, nil), 200)
 
 	good, failed := c.order("good.lab"), c.order("failed.lab")
 	challenge := c.authz(good.Authorizations[0]).Challenges[0]
 	c.provision(challenge)
 	c.post(challenge.URL, header{"keyAuthorization": "x", "status": "invalid", "type": 5}) // members that it does not have
-	if z := c.settle(good.Authorizations[0]); z.Status != "valid" || len(z.Challenges) != 1 {
-		t.Errorf("%+v", z)
-	}
+	proved := c.settle(good.Authorizations[0])
+	proved.mustBe(t, "valid")
+	proved.wantChallenges(t, 1, challenge.Type)
 	z = show(c.post(good.Authorizations[0], nil), 200)
 	expires(z)
 	if at, err := time.Parse(time.RFC3339, z["challenges"].([]any)[0].(header)["validated"].(string)); err != nil ||
 		time.Since(at) > time.Minute {
-		t.Errorf("%v", z)
+		t.Errorf("the authorization is %v, want a challenge that was validated just now", z)
 	}
 	c.post(c.authz(failed.Authorizations[0]).Challenges[0].URL, header{})
-	if z := c.settle(failed.Authorizations[0]); z.Status != "invalid" || len(z.Challenges) != 1 || z.Challenges[0].Error == nil {
-		t.Errorf("%+v", z)
-	}
+	invalid := c.settle(failed.Authorizations[0])
+	invalid.failure(t)
+	invalid.wantChallenges(t, 1, "http-01")
+
 	var list struct{ Orders []string }
-	if c.get(c.kid+"/orders", &list); !reflect.DeepEqual(list.Orders, []string{good.url, url}) {
-		t.Errorf("%v", list)
-	}
+	c.get(c.kid+"/orders", &list)
+	expect.Equal(t, "the account's orders", list.Orders, []string{good.url, url})
 
 	// An address is named in one way, and no DNS record proves it.
 	ip := c.authz(c.order("FD00:0::0:1").Authorizations[0])
-	if ip.Identifier != (acme.Identifier{Type: "ip", Value: "fd00::1"}) || len(ip.Challenges) != 2 || ip.Challenges[0].Type != "http-01" ||
-		ip.Challenges[1].Type != "tls-alpn-01" {
-		t.Errorf("%+v", ip)
-	}
+	expect.Equal(t, "the address's identifier", ip.Identifier, acme.Identifier{Type: "ip", Value: "fd00::1"})
+	ip.wantChallenges(t, 2, "http-01")
+	expect.Equal(t, "its second challenge", ip.Challenges[1].Type, "tls-alpn-01")
 
 	// The lists of an order never change; its names may appear in the commonName.
 	var done order
-	if c.post(good.Finalize, header{"csr": csr(t, newKey(t), &x509.CertificateRequest{Subject: pkix.Name{CommonName: "good.lab"}})}).
-		into(t, 200, &done); done.Status != "valid" || !reflect.DeepEqual(done.Identifiers, good.Identifiers) ||
-		!reflect.DeepEqual(done.Authorizations, good.Authorizations) {
-		t.Errorf("%+v", done)
-	}
+	c.post(good.Finalize, header{"csr": csr(t, newKey(t), &x509.CertificateRequest{Subject: pkix.Name{CommonName: "good.lab"}})}).
+		into(t, 200, &done)
+	done.mustBe(t, "valid")
+	expect.Equal(t, "the order's identifiers", done.Identifiers, good.Identifiers)
+	expect.Equal(t, "the order's authorizations", done.Authorizations, good.Authorizations)
 	expires(show(c.post(good.url, nil), 200))
 }
 
@@ -412,13 +411,10 @@ func TestAttack_ACME_28(t *testing.T) {
 		}
 
 		c.post("/acme/challenge/"+challenge, json.RawMessage(odd))
-		if z := c.settle(h.url + "/acme/authz/" + authz); z.Status != "invalid" || kind(*z.Challenges[0].Error) != "unauthorized" {
-			t.Errorf("%s: %+v", odd, z)
-		}
+		c.settle(h.url+"/acme/authz/"+authz).failure(t).wantKind(t, "the response "+odd, "unauthorized")
 	}
 
 	provisioner = `{"challenges": ["dns-01"]}` // http-01 is not offered any more
-	if z := c.prove(o.Authorizations[0]); z.Status != "invalid" || h.web.conns.Load() != 0 {
-		t.Errorf("%+v", z)
-	}
+	c.prove(o.Authorizations[0]).mustBe(t, "invalid")
+	expect.Equal(t, "the number of connections to the target", h.web.conns.Load(), 0)
 }

@@ -6,13 +6,13 @@ import (
 	"encoding/pem"
 	"net/http"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	xacme "golang.org/x/crypto/acme"
 
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 )
 
 // The whole journey with the client that half the Go world uses.
@@ -72,9 +72,12 @@ func TestJourneyWithGoClient(t *testing.T) {
 	}
 
 	leaf, err := x509.ParseCertificate(chain[0])
-	if err != nil || !slices.Equal(leaf.DNSNames, names) || len(leaf.IPAddresses) != 1 || len(chain) != 2 {
-		t.Fatalf("certificate: %v %v", leaf.DNSNames, err)
+	if err != nil {
+		t.Fatal(err)
 	}
+	expect.Equal(t, "the certificate's names", leaf.DNSNames, names)
+	expect.Equal(t, "the number of its addresses", len(leaf.IPAddresses), 1)
+	expect.Equal(t, "the length of its chain", len(chain), 2)
 	if !strings.HasPrefix(url, h.url+"/acme/certificate/") {
 		t.Errorf("certificate URL %s", url)
 	}
@@ -83,7 +86,7 @@ func TestJourneyWithGoClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := cl.RevokeCert(ctx, nil, chain[0], xacme.CRLReasonSuperseded); err != nil { // the client takes alreadyRevoked as success
-		t.Fatal(err)
+		t.Fatalf("the second RevokeCert: %v", err)
 	}
 
 	if err := cl.AccountKeyRollover(ctx, newKey(t)); err != nil {
@@ -92,9 +95,8 @@ func TestJourneyWithGoClient(t *testing.T) {
 	if err := cl.DeactivateReg(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := cl.AuthorizeOrder(ctx, xacme.DomainIDs("c.lab")); err == nil {
-		t.Fatal("a deactivated account could order")
-	}
+	_, err = cl.AuthorizeOrder(ctx, xacme.DomainIDs("c.lab"))
+	expect.Error(t, "an order of the deactivated account", err, "error:unauthorized")
 
 	for _, host := range h.web.hosts {
 		if strings.Contains(host, ":") {
@@ -123,10 +125,12 @@ func TestDirectoryAndNonce(t *testing.T) {
 		}
 
 		resp.Body.Close()
-		if resp.StatusCode != c.status || !regexp.MustCompile(`^[A-Za-z0-9_-]{22,}$`).MatchString(resp.Header.Get("Replay-Nonce")) ||
-			resp.Header.Get("Cache-Control") != "no-store" ||
-			resp.Header.Get("Link") != "<"+h.url+`/acme/directory>;rel="index"` {
-			t.Errorf("%s %s: %d %v", c.method, c.path, resp.StatusCode, resp.Header)
+		what := c.method + " " + c.path
+		expect.Equal(t, "the status of "+what, resp.StatusCode, c.status)
+		expect.Equal(t, "Cache-Control of "+what, resp.Header.Get("Cache-Control"), "no-store")
+		expect.Equal(t, "Link of "+what, resp.Header.Get("Link"), "<"+h.url+`/acme/directory>;rel="index"`)
+		if nonce := resp.Header.Get("Replay-Nonce"); !regexp.MustCompile(`^[A-Za-z0-9_-]{22,}$`).MatchString(nonce) {
+			t.Errorf("the nonce of %s is %q, want at least 22 characters of base64url", what, nonce)
 		}
 	}
 }
@@ -171,30 +175,25 @@ func TestAuthzReuse(t *testing.T) {
 	c := h.member()
 	first := c.ready("a.lab")
 	second := c.order("A.LAB", "a.lab")
-	if second.Status != "ready" || len(second.Authorizations) != 1 || second.Authorizations[0] != first.Authorizations[0] {
-		t.Fatalf("%+v", second)
-	}
+	second.mustBe(t, "ready")
+	expect.Equal(t, "the authorizations of the second order", second.Authorizations, first.Authorizations[:1])
 	if other := h.member().order("a.lab"); other.Status != "pending" {
 		t.Fatalf("another account profits: %+v", other)
 	}
 
 	var z authz
 	c.post(first.Authorizations[0], map[string]any{"status": "deactivated"}).into(t, 200, &z)
-	if z.Status != "deactivated" {
-		t.Fatalf("%+v", z)
-	}
+	z.mustBe(t, "deactivated")
 
 	for _, o := range []order{first, second} {
 		c.get(o.url, &o)
 		if o.Status != "invalid" || o.Error == nil {
-			t.Errorf("order after deactivation: %+v", o)
+			t.Errorf("after the deactivation the order is %+v, want it invalid, with an error", o)
 		}
 		c.post(o.Finalize, csrFor(t, "a.lab")).wants(t, 403, "orderNotReady")
 	}
 
-	if third := c.order("a.lab"); third.Status != "pending" {
-		t.Fatalf("%+v", third)
-	}
+	c.order("a.lab").mustBe(t, "pending")
 }
 
 func TestFailedChallengeEndsOrderAtOnce(t *testing.T) {
@@ -206,20 +205,20 @@ func TestFailedChallengeEndsOrderAtOnce(t *testing.T) {
 	z := c.authz(o.Authorizations[0])
 	c.post(z.Challenges[0].URL, map[string]any{})
 	z = c.settle(o.Authorizations[0])
-	if z.Status != "invalid" || z.Challenges[0].Status != "invalid" || z.Challenges[0].Error == nil ||
-		z.Challenges[0].Error.Identifier != nil || z.Challenges[0].Error.Subproblems[0].Identifier.Value != "a.lab" {
-		t.Fatalf("%+v", z)
+	p := z.failure(t)
+	expect.Equal(t, "the challenge's status", z.Challenges[0].Status, "invalid")
+	if p.Identifier != nil || len(p.Subproblems) == 0 || p.Subproblems[0].Identifier.Value != "a.lab" {
+		t.Errorf("the challenge's error is %s, want the identifier a.lab in a subproblem only", body(p))
 	}
 
 	c.get(o.url, &o)
-	if o.Status != "invalid" || o.Error == nil || o.Error.Type != "urn:ietf:params:acme:error:incorrectResponse" {
-		t.Fatalf("%+v", o)
+	o.mustBe(t, "invalid")
+	if o.Error == nil || o.Error.Type != "urn:ietf:params:acme:error:incorrectResponse" {
+		t.Errorf("the order's error is %+v, want incorrectResponse", o.Error)
 	}
 
 	// Its other challenge leads nowhere, but does no harm.
-	if z := c.prove(o.Authorizations[1]); z.Status != "valid" {
-		t.Fatalf("%+v", z)
-	}
+	c.prove(o.Authorizations[1]).mustBe(t, "valid")
 
 	c.get(o.url, &o)
 	if o.Status != "invalid" {
@@ -238,27 +237,19 @@ func TestExpiry(t *testing.T) {
 	for _, o := range []order{pending, ready} {
 		c.get(o.url, &o)
 		if o.Status != "invalid" || o.Error == nil {
-			t.Errorf("%+v", o)
+			t.Errorf("the expired order is %+v, want it invalid, with an error", o)
 		}
 		c.post(o.Finalize, csrFor(t, "r.lab")).wants(t, 403, "orderNotReady")
 	}
 
 	z := c.authz(pending.Authorizations[0])
-	if z.Status != "invalid" {
-		t.Errorf("%+v", z)
-	}
+	z.mustBe(t, "invalid")
 	c.post(z.Challenges[0].URL, map[string]any{}).wants(t, 400, "malformed")
-	if z := c.authz(ready.Authorizations[0]); z.Status != "valid" {
-		t.Errorf("%+v", z)
-	}
+	c.authz(ready.Authorizations[0]).mustBe(t, "valid")
 
 	h.clock.advance(23 * 24 * 60 * 60 * 1e9)
-	if z := c.authz(ready.Authorizations[0]); z.Status != "expired" {
-		t.Errorf("%+v", z)
-	}
-	if o := c.order("r.lab"); o.Status != "pending" {
-		t.Errorf("%+v", o)
-	}
+	c.authz(ready.Authorizations[0]).mustBe(t, "expired")
+	c.order("r.lab").mustBe(t, "pending")
 }
 
 func TestOrdersList(t *testing.T) {
@@ -268,9 +259,7 @@ func TestOrdersList(t *testing.T) {
 	c := h.member()
 	var list struct{ Orders []string }
 	c.get(c.kid+"/orders", &list)
-	if list.Orders == nil || len(list.Orders) != 0 {
-		t.Fatalf("%+v", list)
-	}
+	expect.Equal(t, "the orders of a new account", list.Orders, []string{})
 
 	want := map[string]bool{}
 	for range 230 {
@@ -298,7 +287,7 @@ func TestOrdersList(t *testing.T) {
 	}
 
 	if pages != 3 || len(want) != 0 {
-		t.Fatalf("%d pages, %d orders missing", pages, len(want))
+		t.Fatalf("the list has %d pages and lacks %d orders, want 3 pages with all", pages, len(want))
 	}
 	c.post(c.kid+"/orders?cursor=x", nil).wants(t, 400, "malformed")
 }

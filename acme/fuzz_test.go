@@ -13,7 +13,7 @@ func sane(t *testing.T, status int, body []byte) {
 	t.Helper()
 	var p struct{ Type, Detail string }
 	if err := json.Unmarshal(body, &p); err != nil || status >= 500 || status >= 400 && (p.Type == "" || p.Detail == "") {
-		t.Errorf("%d %s", status, body)
+		t.Errorf("got the status %d and %s; want JSON, a status below 500, and a type and detail in a refusal", status, body)
 	}
 }
 

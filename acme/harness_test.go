@@ -22,6 +22,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -471,13 +472,72 @@ func (c *client) get(url string, into any) answer {
 func (a answer) into(t testing.TB, status int, v any) {
 	t.Helper()
 	if a.status != status {
-		t.Fatalf("status %d instead of %d: %s", a.status, status, a.body)
+		t.Fatalf("got the status %d, want %d: %s", a.status, status, a.body)
 	}
 	if a.header.Get("Replay-Nonce") == "" {
 		t.Error("no nonce")
 	}
 	if err := json.Unmarshal(a.body, v); err != nil {
-		t.Fatalf("%v: %s", err, a.body)
+		t.Fatalf("decoding the response: %v: %s", err, a.body)
+	}
+}
+
+// wantStatus checks the HTTP status. It lets the test continue, so any goroutine may call it.
+func (a answer) wantStatus(t testing.TB, status int) {
+	t.Helper()
+	if a.status != status {
+		t.Errorf("got the status %d, want %d: %s", a.status, status, a.body)
+	}
+}
+
+// mustBe ends the test unless the order has that status.
+func (o order) mustBe(t testing.TB, status string) {
+	t.Helper()
+	if o.Status != status {
+		t.Fatalf("the order is %s, want %s: %s", o.Status, status, body(o))
+	}
+}
+
+// mustBe ends the test unless the authorization has that status.
+func (z authz) mustBe(t testing.TB, status string) {
+	t.Helper()
+	if z.Status != status {
+		t.Fatalf("the authorization is %s, want %s: %s", z.Status, status, body(z))
+	}
+}
+
+// failure ends the test unless the authorization is invalid, and returns the error of its first challenge.
+func (z authz) failure(t testing.TB) problem {
+	t.Helper()
+
+	z.mustBe(t, "invalid")
+	if len(z.Challenges) == 0 || z.Challenges[0].Error == nil {
+		t.Fatalf("the invalid authorization has no challenge with an error: %s", body(z))
+	}
+	return *z.Challenges[0].Error
+}
+
+// wantChallenges ends the test unless the authorization has n challenges, of which the first has that type.
+func (z authz) wantChallenges(t testing.TB, n int, first string) {
+	t.Helper()
+	if len(z.Challenges) != n || z.Challenges[0].Type != first {
+		t.Fatalf("the challenges are %s, want %d, beginning with %s", body(z.Challenges), n, first)
+	}
+}
+
+// wantKind checks that the problem is of one of these kinds.
+func (p problem) wantKind(t testing.TB, what string, kinds ...string) {
+	t.Helper()
+	if !slices.Contains(kinds, kind(p)) {
+		t.Errorf("%s: got the problem %s (%s), want %s", what, kind(p), p.Detail, strings.Join(kinds, " or "))
+	}
+}
+
+// wantDetail checks that the problem gives that reason.
+func (p problem) wantDetail(t testing.TB, reason string) {
+	t.Helper()
+	if !strings.Contains(p.Detail, reason) {
+		t.Errorf("the problem says %q, want %q in it", p.Detail, reason)
 	}
 }
 
@@ -490,11 +550,11 @@ func (a answer) wants(t testing.TB, status int, kind string) problem {
 		t.Errorf("got %d %s, want %d %s", a.status, a.body, status, kind)
 	}
 	if p.Identifier != nil { // only in subproblems (RFC 8555 §6.7.1)
-		t.Errorf("%s", a.body)
+		t.Errorf("the problem has an identifier, which only subproblems may have: %s", a.body)
 	}
 
 	if a.header.Get("Content-Type") != "application/problem+json" {
-		t.Errorf("content type %q", a.header.Get("Content-Type"))
+		t.Errorf("the content type is %q, want application/problem+json", a.header.Get("Content-Type"))
 	}
 	if a.header.Get("Replay-Nonce") == "" || !strings.Contains(a.header.Get("Link"), `rel="index"`) {
 		t.Errorf("no nonce or index link: %v", a.header)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"chancery/acme"
+	"chancery/test/kit/expect"
 )
 
 // Anyone who asks why an order failed sees what this CA did and what to do; the client sees
@@ -38,9 +39,10 @@ func TestInspector(t *testing.T) {
 			t.Errorf("no %q in %s", want, text)
 		}
 	}
-	if tl.Remedy.Text == "" || tl.Account.ID != path.Base(c.kid) {
-		t.Errorf("%+v", tl)
+	if tl.Remedy.Text == "" {
+		t.Errorf("Inspect gives no remedy: %+v", tl)
 	}
+	expect.Equal(t, "the order's account", tl.Account.ID, path.Base(c.kid))
 	if shown, _ := json.Marshal(z); strings.Contains(string(shown), h.dns.Addr) {
 		t.Errorf("the client sees the steps: %s", shown)
 	}
@@ -49,19 +51,26 @@ func TestInspector(t *testing.T) {
 	var p struct{ Instance string }
 	a.into(t, 403, &p)
 	i, err := h.store.ACME().ACMEIncident(t.Context(), path.Base(p.Instance))
-	if err != nil || !strings.HasPrefix(p.Instance, h.url+"/console/acme/problems/") || i.Order != path.Base(o.url) ||
-		i.Problem.Type != acme.OrderNotReady || i.Remedy().Text == "" {
-		t.Errorf("%s: %+v, %v", p.Instance, i, err)
+	if err != nil {
+		t.Fatalf("reading the incident of %s: %v", p.Instance, err)
 	}
-	if tl, err = h.srv.Office.Inspect(t.Context(), path.Base(o.url)); err != nil || len(tl.Incidents) != 1 {
-		t.Errorf("%+v %v", tl, err)
+	expect.Equal(t, "the problem's instance", p.Instance, h.url+"/console/acme/problems/"+path.Base(p.Instance))
+	expect.Equal(t, "the incident's order", i.Order, path.Base(o.url))
+	expect.Equal(t, "the incident's type", i.Problem.Type, acme.OrderNotReady)
+	if i.Remedy().Text == "" {
+		t.Errorf("the incident has no remedy: %+v", i)
 	}
+
+	if tl, err = h.srv.Office.Inspect(t.Context(), path.Base(o.url)); err != nil {
+		t.Fatal(err)
+	}
+	expect.Equal(t, "the number of the order's incidents", len(tl.Incidents), 1)
 
 	h.dns.Set("bad.lab", "127.0.0.1") // fixed: the administrator can see so before the client tries again
 	ch := tl.Authzs[0].Challenges[slices.IndexFunc(tl.Authzs[0].Challenges, func(c acme.Challenge) bool { return c.Type == "http-01" })]
 	c.provision(challenge{Token: ch.Token})
 	if r, err := h.srv.Office.Try(t.Context(), ch.ID); err != nil || r.Failure != nil || len(r.Steps) == 0 {
-		t.Errorf("%+v %v", r, err)
+		t.Errorf("Try = %+v, %v; want steps and no failure", r, err)
 	}
 	if c.authz(o.Authorizations[0]).Status != "invalid" {
 		t.Error("trying again changed the authorization")
@@ -95,7 +104,7 @@ func TestSearchOrders(t *testing.T) {
 	} {
 		list, err := h.store.ACME().ACMESearchOrders(t.Context(), c.f, acme.Cursor{}, 10)
 		if err != nil || len(list) != c.want {
-			t.Errorf("%+v: %d orders, %v", c.f, len(list), err)
+			t.Errorf("the filter %+v finds %d orders, %v; want %d", c.f, len(list), err, c.want)
 		}
 	}
 
@@ -107,9 +116,9 @@ func TestSearchOrders(t *testing.T) {
 	rest, err := h.store.ACME().
 		ACMESearchOrders(t.Context(), acme.OrderFilter{}, acme.Cursor{Created: first[1].Created, ID: first[1].ID}, 10)
 	if err != nil || len(rest) != 1 {
-		t.Errorf("%+v %v", rest, err)
+		t.Errorf("the second page is %+v, %v; want one order", rest, err)
 	}
 	if list, err := h.store.ACME().ACMEAccounts(t.Context(), acme.Cursor{}, 10); err != nil || len(list) != 2 {
-		t.Errorf("%+v %v", list, err)
+		t.Errorf("ACMEAccounts = %+v, %v; want two", list, err)
 	}
 }

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"strings"
 	"testing"
 	"time"
 
 	"chancery/acme"
 	"chancery/audit"
 	"chancery/ca/renewal"
+	"chancery/test/kit/expect"
 )
 
 // What administrators change takes effect immediately and is in the ledger, each act once, however many certificates it is
@@ -34,21 +36,27 @@ func TestOffice(t *testing.T) {
 	now := h.clock.now()
 	w := renewal.Window{Start: now, End: now.Add(time.Hour), Why: "https://status.example/"}
 	if n, err := h.srv.Office.RenewEarly(ctx, w, "officer:ada", "", next); n != 600 || err != nil {
-		t.Errorf("%d %v", n, err)
+		t.Errorf("RenewEarly = %d, %v; want 600", n, err)
 	}
 
 	for _, s := range []string{serials[0], serials[599]} {
 		if got, err := h.store.ACME().ACMEWindow(ctx, s, "issuing", now.Add(-time.Minute)); err != nil || got.Why != w.Why {
-			t.Errorf("%s: %+v %v", s, got, err)
+			t.Errorf("the window of %s is %+v, %v; want the explanation %s", s, got, err, w.Why)
 		}
 	}
 
 	var refused *acme.Problem
-	for _, bad := range []renewal.Window{
-		{Start: now, End: now}, {Start: now.Add(-2 * time.Hour), End: now.Add(-time.Hour)}, {Start: now, End: w.End, Why: "javascript:x"},
+	for _, tc := range []struct {
+		window renewal.Window
+		reason string
+	}{
+		{renewal.Window{Start: now, End: now}, "end must be after start"},
+		{renewal.Window{Start: now.Add(-2 * time.Hour), End: now.Add(-time.Hour)}, "in the future"},
+		{renewal.Window{Start: now, End: w.End, Why: "javascript:x"}, "the explanation must be the URL"},
 	} {
-		if _, err := h.srv.Office.RenewEarly(ctx, bad, "x", "issuing", nil); !errors.As(err, &refused) {
-			t.Errorf("%+v: %v", bad, err)
+		_, err := h.srv.Office.RenewEarly(ctx, tc.window, "x", "issuing", nil)
+		if !errors.As(err, &refused) || !strings.Contains(refused.Detail, tc.reason) {
+			t.Errorf("RenewEarly(%+v) = %v, want a problem that says %q", tc.window, err, tc.reason)
 		}
 	}
 
@@ -58,13 +66,9 @@ func TestOffice(t *testing.T) {
 	}
 	c.post("/acme/new-order", dnsNames("a.lab")).wants(t, 401, "unauthorized")
 	if err := h.srv.Office.Deactivate(ctx, id, "officer:ada"); !errors.As(err, &refused) || refused.Status != 409 {
-		t.Errorf("again: %v", err)
+		t.Errorf("the second Deactivate = %v, want a problem with the status 409", err)
 	}
 
-	if err := h.srv.Office.Deactivate(ctx, "none", "officer:ada"); !errors.Is(err, audit.ErrNotFound) {
-		t.Errorf("none: %v", err)
-	}
-	if n := h.ledger.Head().Size - before; n != 2 {
-		t.Errorf("%d entries", n)
-	}
+	expect.ErrorIs(t, "Deactivate of an unknown account", h.srv.Office.Deactivate(ctx, "none", "officer:ada"), audit.ErrNotFound)
+	expect.Equal(t, "the number of new entries", h.ledger.Head().Size-before, 2)
 }

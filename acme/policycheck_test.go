@@ -26,12 +26,12 @@ func TestFirstDefaultProvisionerKeepsConfiguredNames(t *testing.T) {
 	} {
 		change := policy.Change{Kind: PolicyKind, Name: DefaultProvisioner, Document: []byte(document)}
 		if got := reviewOf(change).droppedNames(); (got != nil) != warns {
-			t.Errorf("%s: %q", document, got)
+			t.Errorf("droppedNames of %s = %q; want a warning: %t", document, got, warns)
 		}
 	}
 
 	if got := reviewOf().droppedNames(); got != nil {
-		t.Errorf("without a change: %q", got)
+		t.Errorf("droppedNames without a change = %q, want none", got)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"chancery/acme"
 	"chancery/acme/validation"
+	"chancery/test/kit/expect"
 )
 
 // with is a fixture whose default provisioner is this JSON.
@@ -28,7 +29,7 @@ func (c *client) proveByDNS(url string) authz {
 	z := c.authz(url)
 	i := slices.IndexFunc(z.Challenges, func(ch challenge) bool { return ch.Type == "dns-01" })
 	if z.Status != "pending" || i < 0 {
-		c.h.t.Fatalf("%+v", z)
+		c.h.t.Fatalf("the authorization is %s, want it pending, with a challenge dns-01", body(z))
 	}
 	sum := sha256.Sum256([]byte(z.Challenges[i].Token + "." + thumbprint(c.key.Public())))
 	c.h.dns.Add(c.h.t, "_acme-challenge."+z.Identifier.Value+". TXT "+b64(sum[:]))
@@ -44,23 +45,22 @@ func TestWildcard(t *testing.T) {
 	c := h.member()
 	o := c.order("*.a.lab", "a.lab")
 	if len(o.Authorizations) != 2 {
-		t.Fatalf("%+v", o)
+		t.Fatalf("the order has the authorizations %q, want two", o.Authorizations)
 	}
 
 	z := c.authz(o.Authorizations[0])
-	if !z.Wildcard || z.Identifier.Value != "a.lab" || len(z.Challenges) != 1 || z.Challenges[0].Type != "dns-01" {
-		t.Fatalf("%+v", z)
-	}
-	if z := c.authz(o.Authorizations[1]); z.Wildcard || len(z.Challenges) != 3 || z.Challenges[0].Type != "http-01" {
-		t.Fatalf("%+v", z)
-	}
+	expect.Equal(t, "wildcard of the first authorization", z.Wildcard, true)
+	expect.Equal(t, "its name", z.Identifier.Value, "a.lab")
+	z.wantChallenges(t, 1, "dns-01")
+
+	z = c.authz(o.Authorizations[1])
+	expect.Equal(t, "wildcard of the second authorization", z.Wildcard, false)
+	z.wantChallenges(t, 3, "http-01")
 
 	c.proveByDNS(o.Authorizations[0])
 	c.prove(o.Authorizations[1])
 	c.post(o.Finalize, csrFor(t, "*.a.lab", "a.lab")).into(t, 200, &o)
-	if o.Status != "valid" {
-		t.Errorf("%+v", o)
-	}
+	o.mustBe(t, "valid")
 }
 
 // An account that proves a domain with its subdomains needs no further proof for any name below.
@@ -81,26 +81,22 @@ func TestSubdomains(t *testing.T) {
 	var o order
 	c.post("/acme/new-order", under("zone.lab", "a.zone.lab", "b.c.zone.lab")).into(t, 201, &o)
 	if len(o.Authorizations) != 1 {
-		t.Fatalf("%+v", o)
+		t.Fatalf("the order has the authorizations %q, want one", o.Authorizations)
 	}
 
 	z := c.authz(o.Authorizations[0])
-	if !z.SubdomainAuthAllowed || z.Identifier.Value != "zone.lab" || len(z.Challenges) != 1 || z.Challenges[0].Type != "dns-01" {
-		t.Fatalf("%+v", z)
-	}
+	expect.Equal(t, "subdomainAuthAllowed", z.SubdomainAuthAllowed, true)
+	expect.Equal(t, "the authorization's name", z.Identifier.Value, "zone.lab")
+	z.wantChallenges(t, 1, "dns-01")
 
 	c.proveByDNS(o.Authorizations[0])
 	c.post(o.Finalize, csrFor(t, "a.zone.lab", "b.c.zone.lab")).into(t, 200, &o)
-	if o.Status != "valid" {
-		t.Fatalf("%+v", o)
-	}
+	o.mustBe(t, "valid")
 
 	for name, status := range map[string]string{
 		"d.zone.lab": "ready", "*.zone.lab": "ready", "zone.lab": "ready", "otherzone.lab": "pending", "lab": "pending",
 	} {
-		if o := c.order(name); o.Status != status {
-			t.Errorf("%s: %+v", name, o)
-		}
+		expect.Equal(t, "the status of an order for "+name, c.order(name).Status, status)
 	}
 
 	if o := h.member().order("d.zone.lab"); o.Status != "pending" {
@@ -118,14 +114,14 @@ func TestSubdomains(t *testing.T) {
 	plainHouse := newHouse(t)
 	c = plainHouse.member()
 	var alone authz
-	if c.post("/acme/new-authz", header{"identifier": header{"type": "dns", "value": "zone.lab", "subdomainAuthAllowed": true}}).
-		into(t, 201, &alone); alone.SubdomainAuthAllowed || len(alone.Challenges) != 3 {
-		t.Errorf("%+v", alone)
-	}
+	c.post("/acme/new-authz", header{"identifier": header{"type": "dns", "value": "zone.lab", "subdomainAuthAllowed": true}}).
+		into(t, 201, &alone)
+	expect.Equal(t, "subdomainAuthAllowed where the provisioner has none", alone.SubdomainAuthAllowed, false)
+	alone.wantChallenges(t, 3, "http-01")
 
 	c.post("/acme/new-order", under("zone.lab", "a.zone.lab")).into(t, 201, &o)
 	if z := authzOf(t, plainHouse, o); z.Name.Value != "a.zone.lab" || z.Subdomains {
-		t.Errorf("%+v", z)
+		t.Errorf("the authorization is %+v, want one for a.zone.lab without subdomains", z)
 	}
 }
 
@@ -147,25 +143,20 @@ func TestCAA(t *testing.T) {
 	var dir struct {
 		Meta struct{ CAAIdentities []string }
 	}
-	if c.get(h.url+"/acme/directory", &dir); !slices.Equal(dir.Meta.CAAIdentities, []string{"ca.example"}) {
-		t.Errorf("%+v", dir)
-	}
+	c.get(h.url+"/acme/directory", &dir)
+	expect.Equal(t, "the directory's caaIdentities", dir.Meta.CAAIdentities, []string{"ca.example"})
 
 	h.dns.Add(t, `no.lab. CAA 0 issue "other.example"`)
-	if z := c.prove(c.order("no.lab").Authorizations[0]); z.Status != "invalid" || kind(*z.Challenges[0].Error) != string(validation.CAA) {
-		t.Errorf("%+v", z)
-	}
+	c.prove(c.order("no.lab").Authorizations[0]).failure(t).wantKind(t, "a name for another CA", string(validation.CAA))
 
 	o := c.ready("a.lab", "b.lab", "c.lab")
 	h.dns.Add(t, `b.lab. CAA 0 issue ";"`)
 	p := c.post(o.Finalize, csrFor(t, "a.lab", "b.lab", "c.lab")).wants(t, 403, "caa")
 	if len(p.Subproblems) != 1 || p.Subproblems[0].Identifier.Value != "b.lab" {
-		t.Errorf("%+v", p)
+		t.Errorf("the problem is %s, want one subproblem, for b.lab", body(p))
 	}
 
 	h.dns.Set("b.lab", "127.0.0.1") // fixed: the order can continue
 	c.post(o.Finalize, csrFor(t, "a.lab", "b.lab", "c.lab")).into(t, 200, &o)
-	if o.Status != "valid" {
-		t.Errorf("%+v", o)
-	}
+	o.mustBe(t, "valid")
 }

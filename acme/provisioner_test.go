@@ -2,12 +2,14 @@ package acme_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 
 	xacme "golang.org/x/crypto/acme"
 
 	"chancery/acme"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 )
 
 // Each provisioner has URLs, accounts and names of its own: the same key is another
@@ -52,17 +54,14 @@ func TestProvisioners(t *testing.T) {
 	c.prove(o.Authorizations[0])
 	var done order
 	c.post(o.Finalize, csrFor(t, "a.web.lab")).into(t, 200, &done)
-	if done.Status != "valid" {
-		t.Errorf("order: %+v", done)
-	}
+	done.mustBe(t, "valid")
 
 	for _, path := range []string{"/acme/other/new-order", "/acme/default/new-order", "/acme/web/web/new-order", "/acme/web"} {
 		c.post(path, dnsNames("a.web.lab")).wants(t, 404, "malformed")
 	}
 
 	for _, name := range []string{"order", "directory", "", "A", "a b", "-a", "a/b"} {
-		if _, err := acme.ReadProvisioner(name, []byte("{}")); err == nil {
-			t.Errorf("provisioner %q", name)
-		}
+		_, err := acme.ReadProvisioner(name, []byte("{}"))
+		expect.Error(t, fmt.Sprintf("a provisioner named %q", name), err, "a provisioner's name appears in its URL")
 	}
 }

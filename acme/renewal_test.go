@@ -1,7 +1,6 @@
 package acme_test
 
 import (
-	"bytes"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
@@ -17,6 +16,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/renewal"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 )
 
 type renewalInfo struct {
@@ -67,7 +67,7 @@ func TestRenewalInfo(t *testing.T) {
 	usual, _ := h.renewal(id)
 	life := cert.NotAfter.Sub(cert.NotBefore)
 	if w := usual.SuggestedWindow; w.Start.Sub(cert.NotBefore) < life/2 || !w.End.After(w.Start) || !w.End.Before(cert.NotAfter) {
-		t.Errorf("%+v of %s to %s", w, cert.NotBefore, cert.NotAfter)
+		t.Errorf("the window is %+v, want one inside the second half of %s to %s", w, cert.NotBefore, cert.NotAfter)
 	}
 
 	set := func(w acme.SetWindow) {
@@ -82,15 +82,14 @@ func TestRenewalInfo(t *testing.T) {
 	set(acme.SetWindow{
 		Issuer: "soft", Window: renewal.Window{Start: now.Add(time.Minute), End: now.Add(2 * time.Minute), Why: "https://ca.example/why"},
 	})
-	if got, _ := h.renewal(id); !got.SuggestedWindow.Start.Equal(now.Add(time.Minute)) || got.ExplanationURL != "https://ca.example/why" {
-		t.Errorf("%+v", got)
-	}
+	got, _ := h.renewal(id)
+	expect.Equal(t, "the start of the issuer's window", got.SuggestedWindow.Start, now.Add(time.Minute))
+	expect.Equal(t, "its explanation", got.ExplanationURL, "https://ca.example/why")
 
 	h.clock.advance(time.Second)
 	set(acme.SetWindow{Serials: []string{cert.SerialNumber.Text(16)}, Window: renewal.Window{Start: now, End: now.Add(time.Minute)}})
-	if got, _ := h.renewal(id); !got.SuggestedWindow.Start.Equal(now) {
-		t.Errorf("%+v", got)
-	}
+	got, _ = h.renewal(id)
+	expect.Equal(t, "the start of the certificate's own window", got.SuggestedWindow.Start, now)
 
 	h.clock.advance(time.Second)
 	set(acme.SetWindow{Serials: []string{cert.SerialNumber.Text(16)}, Window: renewal.Window{Start: now, End: now.Add(time.Millisecond)}})
@@ -145,7 +144,7 @@ func TestAttack_ACME_29(t *testing.T) {
 		strings.Repeat("A", 5000) + "." + serial,
 	} {
 		if _, status := h.renewal(bad); status != 404 {
-			t.Errorf("%.80q: status %d", bad, status)
+			t.Errorf("renewalInfo of %.80q has the status %d, want 404", bad, status)
 		}
 	}
 
@@ -167,9 +166,7 @@ func TestAttack_ACME_29(t *testing.T) {
 	var first wideOrder
 	a := order(c, id, "a.lab")
 	a.into(t, 201, &first)
-	if first.Replaces != id {
-		t.Errorf("%+v", first)
-	}
+	expect.Equal(t, "what the order replaces", first.Replaces, id)
 	order(c, id, "a.lab", "b.lab").wants(t, 409, "alreadyReplaced") // first is about to
 
 	c.post(first.Authorizations[0], header{"status": "deactivated"})
@@ -177,9 +174,8 @@ func TestAttack_ACME_29(t *testing.T) {
 	c.prove(first.Authorizations[0])
 	var done wideOrder
 	c.post(first.Finalize, csrFor(t, "a.lab")).into(t, 200, &done)
-	if done.Status != "valid" || done.Replaces != id {
-		t.Fatalf("%+v", done)
-	}
+	done.mustBe(t, "valid")
+	expect.Equal(t, "what the finalized order replaces", done.Replaces, id)
 	order(c, id, "a.lab").wants(t, 409, "alreadyReplaced")
 }
 
@@ -232,22 +228,20 @@ func TestProfilesAndTimes(t *testing.T) {
 	var o wideOrder
 	a := ask(header{"profile": "short-lived", "notAfter": end.Format(time.RFC3339)})
 	a.into(t, 201, &o)
-	if o.Profile != "short-lived" || o.NotAfter != end.Format(time.RFC3339) {
-		t.Errorf("%s", a.body)
-	}
+	expect.Equal(t, "the order's profile", o.Profile, "short-lived")
+	expect.Equal(t, "the order's notAfter", o.NotAfter, end.Format(time.RFC3339))
 
 	c.prove(o.Authorizations[0])
 	c.post(o.Finalize, csrFor(t, "a.lab")).into(t, 200, &o)
-	if r := h.ca.order[0]; r.Profile != "short-lived" || !r.NotAfter.Equal(end) {
-		t.Errorf("%+v", r)
-	}
+	expect.Equal(t, "the profile that the CA was asked for", h.ca.order[0].Profile, "short-lived")
+	expect.Equal(t, "the end that the CA was asked for", h.ca.order[0].NotAfter, end)
 
 	var dir struct {
 		Meta struct{ Profiles map[string]string }
 	}
 	c.get(h.url+"/acme/directory", &dir)
 	if dir.Meta.Profiles["short-lived"] == "" {
-		t.Errorf("%+v", dir)
+		t.Errorf("the directory has the profiles %q, want short-lived among them", dir.Meta.Profiles)
 	}
 }
 
@@ -276,16 +270,22 @@ func TestAlternateChains(t *testing.T) {
 	}
 
 	alternate := c.post(other, nil).body
-	if count(a.body) != 2 || count(alternate) != 3 || !bytes.Equal(leaf(t, a.body), leaf(t, alternate)) {
-		t.Errorf("%q: %s", other, a.body)
-	}
+	expect.Equal(t, "the length of the usual chain", count(a.body), 2)
+	expect.Equal(t, "the length of the alternate chain", count(alternate), 3)
+	expect.Equal(t, "the first certificate of the alternate chain", leaf(t, alternate), leaf(t, a.body))
 	c.post(o.Certificate+"?chain=2", nil).wants(t, 404, "malformed")
 
 	req, _ := http.NewRequest(http.MethodOptions, h.url+"/acme/new-order", nil)
 	resp, err := await.Client.Do(req)
-	if err != nil || resp.StatusCode != 204 || resp.Header.Get("Access-Control-Allow-Origin") != "*" ||
-		resp.Header.Get("Access-Control-Allow-Headers") == "" {
-		t.Errorf("%v %+v", err, resp)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+
+	expect.Equal(t, "the status of OPTIONS", resp.StatusCode, 204)
+	expect.Equal(t, "Access-Control-Allow-Origin", resp.Header.Get("Access-Control-Allow-Origin"), "*")
+	if resp.Header.Get("Access-Control-Allow-Headers") == "" {
+		t.Errorf("the headers are %v, want Access-Control-Allow-Headers among them", resp.Header)
 	}
 }
 
@@ -315,7 +315,7 @@ func TestRenewalWaves(t *testing.T) {
 		w := got.SuggestedWindow
 		at := w.Start.Sub(now)
 		if w.End.Sub(w.Start) != 2*time.Minute || at%(2*time.Minute) != 0 || at < 0 || at > 4*time.Minute || again.SuggestedWindow != w {
-			t.Errorf("%s to %s, then %+v", w.Start, w.End, again.SuggestedWindow)
+			t.Errorf("the window is %+v and then %+v, want twice the same of three waves from %s", w, again.SuggestedWindow, now)
 		}
 		seen[at] = true
 	}
@@ -325,9 +325,8 @@ func TestRenewalWaves(t *testing.T) {
 	}
 
 	for _, waves := range []int{-1, 1001, 7} { // 7 would have less than a minute each
-		if _, err := h.srv.Office.RenewEarly(t.Context(), renewal.Window{Start: now, End: now.Add(6 * time.Minute), Waves: waves},
-			"x", "soft", nil); err == nil {
-			t.Errorf("%d waves in six minutes", waves)
-		}
+		window := renewal.Window{Start: now, End: now.Add(6 * time.Minute), Waves: waves}
+		_, err := h.srv.Office.RenewEarly(t.Context(), window, "x", "soft", nil)
+		expect.Error(t, fmt.Sprintf("%d waves in six minutes", waves), err, "waves must be at most")
 	}
 }

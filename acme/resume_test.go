@@ -14,6 +14,7 @@ import (
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -45,9 +46,9 @@ func TestResumeOrder(t *testing.T) {
 
 			a := c.post(o.Finalize, csrFor(t, "a.lab"))
 			a.into(t, 200, &o)
-			if o.Status != "processing" || a.header.Get("Retry-After") != "1" || a.header.Get("Location") != o.url {
-				t.Fatalf("%+v %v", o, a.header)
-			}
+			o.mustBe(t, "processing")
+			expect.Equal(t, "Retry-After", a.header.Get("Retry-After"), "1")
+			expect.Equal(t, "the Location", a.header.Get("Location"), o.url)
 			if h.ca.count() != 0 {
 				t.Fatal("a certificate was released")
 			}
@@ -58,13 +59,11 @@ func TestResumeOrder(t *testing.T) {
 			h.ca.afterIntent.Store(nil)
 			h.restart()
 			c.until(&o, "valid")
-			if got := c.post(o.Certificate, nil); got.status != 200 {
-				t.Fatalf("%s", got.body)
-			}
+			c.post(o.Certificate, nil).wantStatus(t, 200)
 
 			last, _ := h.store.ACME().ACMEOrder(t.Context(), first.ID)
 			if last.Serial == first.Serial || h.ca.count() != 1 {
-				t.Errorf("serial %s then %s, %d certificates", first.Serial, last.Serial, h.ca.count())
+				t.Errorf("serial %s then %s, and %d certificates; want a new serial and one", first.Serial, last.Serial, h.ca.count())
 			}
 		})
 	}
@@ -103,9 +102,7 @@ func TestResumeRefused(t *testing.T) {
 			}))
 		},
 		"authorization given up": func(h *fixture, c *client, o order) {
-			if a := c.post(o.Authorizations[0], header{"status": "deactivated"}); a.status != 200 {
-				h.t.Fatalf("%s", a.body)
-			}
+			c.post(o.Authorizations[0], header{"status": "deactivated"}).wantStatus(h.t, 200)
 			h.ca.afterIntent.Store(nil)
 		},
 	} {
@@ -120,7 +117,7 @@ func TestResumeRefused(t *testing.T) {
 			h.restart()
 			c.until(&o, "invalid")
 			if o.Error == nil || h.ca.count() != 0 {
-				t.Errorf("%+v, %d certificates", o, h.ca.count())
+				t.Errorf("the order is %+v, and %d certificates were issued; want an error and none", o, h.ca.count())
 			}
 		})
 	}
@@ -142,13 +139,11 @@ func TestResumeValidation(t *testing.T) {
 		var ch challenge
 		c.post(z.Challenges[0].URL, header{}).into(t, 200, &ch)
 		if ch.Status != "processing" {
-			t.Fatalf("%+v", ch)
+			t.Fatalf("the challenge is %s, want processing", ch.Status)
 		}
 
 		h.restart()
-		if z := c.settle(o.Authorizations[0]); z.Status != "valid" {
-			t.Fatalf("%+v", z)
-		}
+		c.settle(o.Authorizations[0]).mustBe(t, "valid")
 	})
 
 	t.Run("result lost", func(t *testing.T) {
@@ -194,9 +189,9 @@ func TestResumeValidation(t *testing.T) {
 		h.stop()
 		c.get(o.Authorizations[0], &z)
 		c.get(o.url, &o)
-		if z.Status != "deactivated" || z.Challenges[0].Status != "invalid" || o.Status != "invalid" {
-			t.Errorf("%+v %+v", z, o)
-		}
+		z.mustBe(t, "deactivated")
+		expect.Equal(t, "the challenge's status", z.Challenges[0].Status, "invalid")
+		o.mustBe(t, "invalid")
 	})
 }
 
@@ -214,8 +209,9 @@ func TestUnavailable(t *testing.T) {
 	check := func(a answer) {
 		t.Helper()
 		a.wants(t, 503, "serverInternal")
-		if a.header.Get("Retry-After") != "5" || strings.Contains(string(a.body), "secret") {
-			t.Errorf("%v %s", a.header, a.body)
+		expect.Equal(t, "Retry-After", a.header.Get("Retry-After"), "5")
+		if strings.Contains(string(a.body), "secret") {
+			t.Errorf("the client is told the internal error: %s", a.body)
 		}
 	}
 
@@ -231,15 +227,11 @@ func TestUnavailable(t *testing.T) {
 
 	h.ledger.failOn(func(audit.Projection) error { return nil })
 	c.post(o.Finalize, csrFor(t, "a.lab")).into(t, 200, &o)
-	if o.Status != "valid" {
-		t.Errorf("%+v", o)
-	}
+	o.mustBe(t, "valid")
 
 	c.prove(pending.Authorizations[0])
 	c.get(pending.url, &pending)
-	if pending.Status != "ready" {
-		t.Errorf("%+v", pending)
-	}
+	pending.mustBe(t, "ready")
 }
 
 // A client that hangs up does not abort its certificate.
@@ -324,7 +316,7 @@ func TestResumeLeavesOtherNodesAlone(t *testing.T) {
 	id := o.url[strings.LastIndex(o.url, "/")+1:]
 	left, err := h.store.ACME().ACMEOrder(t.Context(), id)
 	if err != nil || left.Status != acme.Processing {
-		t.Fatalf("%+v, %v", left, err)
+		t.Fatalf("the stored order is %+v, %v; want it processing", left, err)
 	}
 
 	await.Until(t, "this node means to finish the order", func() bool { return h.srv.Leftovers() == 1 })

@@ -1,13 +1,14 @@
 package acme_test
 
 import (
+	"fmt"
 	"path"
-	"strings"
 	"testing"
 
 	"chancery/acme"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/test/kit/expect"
 )
 
 func TestRoute(t *testing.T) {
@@ -36,8 +37,10 @@ func TestRoute(t *testing.T) {
 		}
 
 		_, err = p.Route(certprofile.Builtin()[c.profile], func(*certprofile.Profile, string) (ca.Route, error) { return route, nil })
-		if (err == nil) != (c.refused == "") || err != nil && !strings.Contains(err.Error(), c.refused) {
-			t.Errorf("%+v: %v", c, err)
+		if c.refused != "" {
+			expect.Error(t, fmt.Sprintf("Route of %+v", c), err, c.refused)
+		} else if err != nil {
+			t.Errorf("Route of %+v: %v", c, err)
 		}
 	}
 }
@@ -56,13 +59,15 @@ func TestOrderRefusedAtTheLastStep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if tl.Order.Error == nil || tl.Remedy.Code != "order-refused" || tl.Incidents[0].Remedy().Code != "order-refused" {
-		t.Errorf("%+v", tl)
+	if tl.Order.Error == nil || len(tl.Incidents) == 0 {
+		t.Fatalf("Inspect = %+v, want an order with an error, and an incident", tl)
 	}
+	expect.Equal(t, "the order's remedy", tl.Remedy.Code, "order-refused")
+	expect.Equal(t, "the incident's remedy", tl.Incidents[0].Remedy().Code, "order-refused")
 
 	filter := acme.OrderFilter{Status: acme.Invalid, Now: h.clock.now()}
 	failed, err := h.store.ACME().ACMESearchOrders(t.Context(), filter, acme.Cursor{}, 9)
 	if err != nil || len(failed) != 1 {
-		t.Errorf("failed orders: %v, %v", failed, err)
+		t.Errorf("the failed orders are %v, %v; want one", failed, err)
 	}
 }
