@@ -39,7 +39,7 @@ func body(v any) []byte {
 
 // Algorithm confusion: none, MAC with the public key as secret, another key's
 // algorithm, extensions that are not understood.
-func TestAttack_ACME_01(t *testing.T) {
+func TestAttack_ACME_01_AlgorithmConfusion(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)
@@ -138,7 +138,7 @@ func TestWeakAccountKeys(t *testing.T) {
 		"RSA e=3":    {string(jwk(&rsa.PublicKey{N: n2048, E: 3})), weak},
 		"RSA e even": {string(jwk(&rsa.PublicKey{N: n2048, E: 65538})), weak},
 		"RSA even n": {string(jwk(&rsa.PublicKey{N: new(big.Int).Add(n2048, big.NewInt(1)), E: 65537})), weak},
-		"RSA huge":   {string(jwk(&rsa.PublicKey{N: new(big.Int).Lsh(big.NewInt(1), 16383), E: 65537})), length},
+		"RSA huge":   {string(jwk(&rsa.PublicKey{N: new(big.Int).Lsh(big.NewInt(1), 16383), E: 65537})), invalid},
 		"off curve":  {string(off), invalid},
 		"zero point": {`{"kty":"EC","crv":"P-256","x":"` + strings.Repeat("A", 43) + `","y":"` + strings.Repeat("A", 43) + `"}`, invalid},
 		"P-224":      {`{"kty":"EC","crv":"P-224","x":"` + strings.Repeat("A", 38) + `","y":"` + strings.Repeat("A", 38) + `"}`, invalid},
@@ -173,7 +173,7 @@ func TestWeakAccountKeys(t *testing.T) {
 }
 
 // Two signatures, unprotected headers, jwk and kid together or missing.
-func TestAttack_ACME_02(t *testing.T) {
+func TestAttack_ACME_02_AmbiguousJWS(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)
@@ -231,7 +231,7 @@ func TestAttack_ACME_02(t *testing.T) {
 }
 
 // The url header is not the request's URL.
-func TestAttack_ACME_04(t *testing.T) {
+func TestAttack_ACME_04_WrongURL(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)
@@ -260,7 +260,7 @@ func TestAttack_ACME_04(t *testing.T) {
 }
 
 // Nonces: missing, reused in parallel, from another node, old, long.
-func TestAttack_ACME_05(t *testing.T) {
+func TestAttack_ACME_05_BadNonces(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)
@@ -341,7 +341,7 @@ func TestAttack_ACME_05(t *testing.T) {
 }
 
 // A million nonces cost no memory, and the server still answers.
-func TestAttack_ACME_06(t *testing.T) {
+func TestAttack_ACME_06_NonceFlood(t *testing.T) {
 	tier.Slow(t)
 
 	n := acme.NewNonces(make([]byte, 32), time.Now)
@@ -378,7 +378,7 @@ func TestAttack_ACME_06(t *testing.T) {
 }
 
 // Bodies that are not a flattened JWS.
-func TestAttack_ACME_07(t *testing.T) {
+func TestAttack_ACME_07_NotAFlattenedJWS(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)

@@ -23,7 +23,7 @@ import (
 )
 
 // keyChange: who may not, and races.
-func TestAttack_ACME_10(t *testing.T) {
+func TestAttack_ACME_10_KeyChange(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)
@@ -98,7 +98,7 @@ func TestAttack_ACME_10(t *testing.T) {
 }
 
 // Another account's objects, and guessed ids.
-func TestAttack_ACME_11(t *testing.T) {
+func TestAttack_ACME_11_ObjectsOfAnotherAccount(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)
@@ -146,7 +146,7 @@ func TestAttack_ACME_11(t *testing.T) {
 }
 
 // A deactivated account can do nothing.
-func TestAttack_ACME_12(t *testing.T) {
+func TestAttack_ACME_12_DeactivatedAccount(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)
@@ -175,7 +175,7 @@ func TestAttack_ACME_12(t *testing.T) {
 }
 
 // The order's state machine, and exactly one certificate.
-func TestAttack_ACME_13(t *testing.T) {
+func TestAttack_ACME_13_OneCertificatePerOrder(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)
@@ -256,7 +256,7 @@ func TestFinalizeOnTwoNodes(t *testing.T) {
 }
 
 // The names of the CSR are not those of the order.
-func TestAttack_ACME_14(t *testing.T) {
+func TestAttack_ACME_14_CSRForOtherNames(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)
@@ -317,7 +317,7 @@ func TestAttack_ACME_14(t *testing.T) {
 }
 
 // Every name is checked, not one name N times; and one proven name is not enough.
-func TestAttack_ACME_15(t *testing.T) {
+func TestAttack_ACME_15_EveryNameIsValidated(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
 
@@ -372,7 +372,7 @@ func TestAttack_ACME_15(t *testing.T) {
 }
 
 // Names that nobody gets.
-func TestAttack_ACME_26(t *testing.T) {
+func TestAttack_ACME_26_ForbiddenNames(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t, func(c *acme.Config) {

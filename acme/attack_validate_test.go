@@ -128,7 +128,7 @@ func (c *client) fails(name string) problem {
 func kind(p problem) string { return strings.TrimPrefix(p.Type, "urn:ietf:params:acme:error:") }
 
 // Targets inside this host or its cloud: a problem, and no packet.
-func TestAttack_ACME_17(t *testing.T) {
+func TestAttack_ACME_17_InternalTargets(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
 
@@ -186,7 +186,7 @@ func TestOwnListenerIsNeverReached(t *testing.T) {
 }
 
 // Rebinding: only what was checked is dialed, and each hop is checked again.
-func TestAttack_ACME_18(t *testing.T) {
+func TestAttack_ACME_18_DNSRebinding(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)
@@ -257,7 +257,7 @@ func TestRedirects(t *testing.T) {
 }
 
 // Bodies that are endless, slow, compressed, or hold more than the key authorization.
-func TestAttack_ACME_20(t *testing.T) {
+func TestAttack_ACME_20_HostileResponses(t *testing.T) {
 	tier.Alone(t)
 
 	h := newHouse(t, func(c *acme.Config) { c.Validation.Timeout = await.Scaled(500 * time.Millisecond) })
@@ -351,7 +351,7 @@ func TestAttack_ACME_20(t *testing.T) {
 }
 
 // Tokens and ids have one alphabet; paths lead nowhere else.
-func TestAttack_ACME_21(t *testing.T) {
+func TestAttack_ACME_21_TokensAndPaths(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)
@@ -382,7 +382,7 @@ func TestAttack_ACME_21(t *testing.T) {
 }
 
 // Nothing of a target's response is echoed.
-func TestAttack_ACME_22(t *testing.T) {
+func TestAttack_ACME_22_ResponseIsNotEchoed(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)
@@ -425,7 +425,7 @@ func TestAttack_ACME_22(t *testing.T) {
 
 // One challenge answered a thousand times is validated once, and an account with
 // many slow targets does not keep others waiting.
-func TestAttack_ACME_31(t *testing.T) {
+func TestAttack_ACME_31_ValidationFlood(t *testing.T) {
 	tier.Alone(t)
 
 	h := newHouse(t)

@@ -60,7 +60,7 @@ func (c *client) enrol(b acme.Binding) {
 	c.kid = a.header.Get("Location")
 }
 
-func TestAttack_ACME_09(t *testing.T) {
+func TestAttack_ACME_09_ForgedOrReusedBinding(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t, with(printers))

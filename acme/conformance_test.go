@@ -334,7 +334,7 @@ func TestErrorTypes(t *testing.T) {
 }
 
 // A credential for one interface works for no other: a binding's key, bearer tokens, names of policies.
-func TestAttack_ACME_27(t *testing.T) {
+func TestAttack_ACME_27_CredentialOfAnotherInterface(t *testing.T) {
 	t.Parallel()
 
 	two := printers
@@ -374,7 +374,7 @@ func TestAttack_ACME_27(t *testing.T) {
 }
 
 // Challenges that nobody offered or knows, and odd answers, prove nothing and break nothing.
-func TestAttack_ACME_28(t *testing.T) {
+func TestAttack_ACME_28_UnknownChallenges(t *testing.T) {
 	t.Parallel()
 
 	provisioner := `{}`

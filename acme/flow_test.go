@@ -28,7 +28,7 @@ func TestJourneyWithGoClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := cl.GetReg(ctx, ""); err != nil || got.URI != acct.URI {
-		t.Fatalf("GetReg: %v %v", got, err)
+		t.Fatalf("GetReg = %v, %v; want the account %s", got, err, acct.URI)
 	}
 
 	names := []string{"a.lab", "b.lab"}
@@ -143,14 +143,12 @@ func TestDownloadIsPEM(t *testing.T) {
 	o := c.ready("a.lab")
 	a := c.post(o.Finalize, csrFor(t, "a.lab"))
 	a.into(t, 200, &o)
-	if o.Status != "valid" || a.header.Get("Location") != o.url {
-		t.Fatalf("finalize: %+v %v", o, a.header)
-	}
+	o.mustBe(t, "valid")
+	expect.Equal(t, "the Location after finalize", a.header.Get("Location"), o.url)
 
 	got := c.post(o.Certificate, nil)
-	if got.status != 200 || got.header.Get("Content-Type") != "application/pem-certificate-chain" {
-		t.Fatalf("download: %d %v", got.status, got.header)
-	}
+	got.wantStatus(t, 200)
+	expect.Equal(t, "the certificate's Content-Type", got.header.Get("Content-Type"), "application/pem-certificate-chain")
 
 	var chain []*x509.Certificate
 	var strict []byte

@@ -131,7 +131,7 @@ func TestRenewalInfo(t *testing.T) {
 }
 
 // An unknown certificate, someone else's, and one that was replaced.
-func TestAttack_ACME_29(t *testing.T) {
+func TestAttack_ACME_29_ReplacingAnotherCertificate(t *testing.T) {
 	t.Parallel()
 
 	h := newHouse(t)

@@ -739,7 +739,7 @@ func TestTamperApprovals(t *testing.T) {
 			r.wait(a.ID, admin.Done)
 			r.propose("k2")
 			if rep, err := verify.Ledger(t.Context(), r.db.VerifySource(), nil); err != nil || rep.Grants != 1 {
-				t.Fatalf("before: %+v %v", rep, err)
+				t.Fatalf("verifying the unchanged ledger = %+v, %v; want one grant", rep, err)
 			}
 
 			exec(r, change)

@@ -387,7 +387,7 @@ func TestMachineOfTheAdminToken(t *testing.T) {
 		t.Error(err)
 	}
 	if ids, err := m.Ownerless(ctx, []admin.Machine{one}); err != nil || len(ids) > 0 {
-		t.Errorf("ownerless: %v, %v", ids, err)
+		t.Errorf("Ownerless = %v, %v; want none", ids, err)
 	}
 
 	m.TokenOver = func(context.Context) (bool, error) { return true, nil }
@@ -395,7 +395,7 @@ func TestMachineOfTheAdminToken(t *testing.T) {
 		t.Errorf("ATTACK WORKED: %v", err)
 	}
 	if ids, err := m.Ownerless(ctx, []admin.Machine{one}); err != nil || !ids[one.ID] {
-		t.Errorf("ownerless: %v, %v", ids, err)
+		t.Errorf("Ownerless = %v, %v; want %s", ids, err, one.ID)
 	}
 }
 

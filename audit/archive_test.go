@@ -154,7 +154,7 @@ func TestAStartReadsNoArchive(t *testing.T) {
 	}
 
 	if rep, err := b.verify(); err != nil || rep.Archived <= archive.Block || rep.Certificates != 4 {
-		t.Errorf("verify: %+v, %v", rep, err)
+		t.Errorf("verify = %+v, %v; want more than %d archived entries, and 4 certificates", rep, err, archive.Block)
 	}
 }
 
@@ -316,7 +316,7 @@ func TestAnErasureWhileItsStretchIsCopied(t *testing.T) {
 		t.Errorf("at the end of their retention, %d archived values were erased", n)
 	}
 	if rep, err := b.verify(); err != nil || rep.Erased != 2 || rep.Opened != 0 {
-		t.Errorf("verify: %+v, %v", rep, err)
+		t.Errorf("verify = %+v, %v; want 2 erased values and none opened", rep, err)
 	}
 }
 
@@ -375,7 +375,7 @@ func withOneStretch(t testing.TB) *bench {
 }
 
 // What stays of an archived stretch is guarded as it was before, without the archive.
-func TestAttack_AUD_20(t *testing.T) {
+func TestAttack_AUD_20_KeptRowsChanged(t *testing.T) {
 	onlySQLite(t)
 	const drop = "DROP TRIGGER ledger_leaf_keep_u; DROP TRIGGER ledger_leaf_keep_d; DROP TRIGGER ledger_tile_keep_u;"
 	for name, statements := range map[string]string{
@@ -405,7 +405,7 @@ func TestAttack_AUD_20(t *testing.T) {
 			t.Parallel()
 			b := withOneStretch(t)
 			if _, err := b.verify(); errors.Join(err, b.sweepOnce()) != nil {
-				t.Fatalf("before: %v, %v", err, b.sweepOnce())
+				t.Fatalf("the unchanged ledger does not verify: %v; its sweep: %v", err, b.sweepOnce())
 			}
 			b.exec(statements)
 			b.caught()

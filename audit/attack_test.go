@@ -83,7 +83,7 @@ func (b *bench) verified(n, open uint64) {
 }
 
 // The database is down before an intent: 503, nothing is there; then it continues.
-func TestAttack_AUD_07(t *testing.T) {
+func TestAttack_AUD_07_DatabaseDownBeforeIntent(t *testing.T) {
 	b, f := newFaulty(t)
 	fails(&f.before, "%w: connection refused", audit.ErrUnavailable)
 	b.unavailable()
@@ -93,7 +93,7 @@ func TestAttack_AUD_07(t *testing.T) {
 }
 
 // The database goes away between intent and completion: the intent stays open, and the next start finds it.
-func TestAttack_AUD_08(t *testing.T) {
+func TestAttack_AUD_08_DatabaseDownAfterIntent(t *testing.T) {
 	b, f := newFaulty(t)
 	ctx := context.Background()
 	o, err := b.ledger.Begin(ctx, intent(1))
@@ -114,7 +114,7 @@ func TestAttack_AUD_08(t *testing.T) {
 
 	open, err := b.ledger.OpenIntents(ctx)
 	if err != nil || len(open) != 1 || open[0].Index != o.Index {
-		t.Fatalf("open: %v, %v", open, err)
+		t.Fatalf("OpenIntents = %v, %v; want only intent %d", open, err, o.Index)
 	}
 
 	if _, err := b.db.Setting(ctx, "row"); !errors.Is(err, audit.ErrNotFound) {
@@ -127,7 +127,7 @@ func TestAttack_AUD_08(t *testing.T) {
 }
 
 // The answer to COMMIT is lost: the head decides, nothing is written twice.
-func TestAttack_AUD_09(t *testing.T) {
+func TestAttack_AUD_09_CommitAnswerLost(t *testing.T) {
 	b, f := newFaulty(t)
 	ctx := context.Background()
 	fails(&f.after, "%w: connection reset", audit.ErrUncertain)
@@ -193,7 +193,7 @@ func (b *bench) closed(why error) {
 }
 
 // A failed fsync is not tried again: the sequencer ends (fsyncgate).
-func TestAttack_AUD_14(t *testing.T) {
+func TestAttack_AUD_14_FailedFsync(t *testing.T) {
 	t.Run("database", func(t *testing.T) {
 		b, f := newFaulty(t)
 		fails(&f.before, "%w: COMMIT: disk I/O error", audit.ErrDisk)
@@ -220,7 +220,7 @@ func TestAttack_AUD_14(t *testing.T) {
 
 		b.closed(audit.ErrDisk)
 		if open, err := b.ledger.OpenIntents(context.Background()); err != nil || len(open) != 1 {
-			t.Errorf("open: %v, %v", open, err)
+			t.Errorf("OpenIntents = %v, %v; want one", open, err)
 		}
 		b.verified(1, 1)
 	})
@@ -242,7 +242,7 @@ func tmpfs(t *testing.T, dir, size string) (resize func(size string)) {
 
 // A full disk under the database, the journal, or both, as with chancery dev:
 // intents are refused, nothing is half written, and it continues when there is room.
-func TestAttack_AUD_10(t *testing.T) {
+func TestAttack_AUD_10_DiskFull(t *testing.T) {
 	tier.Slow(t)
 
 	onlySQLite(t)
@@ -347,7 +347,7 @@ func (b *bench) fullAndBack(makeRoom func()) {
 
 	before, err := b.verify()
 	if err != nil || before.Open != 0 {
-		b.Fatalf("verify: %+v, %v", before, err)
+		b.Fatalf("verify = %+v, %v; want no open intent", before, err)
 	}
 
 	b.fill(50)
@@ -391,7 +391,7 @@ func (b *bench) untilFull() uint64 {
 }
 
 // Two servers on one ledger: the second does not start.
-func TestAttack_AUD_13(t *testing.T) {
+func TestAttack_AUD_13_SecondServer(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
 	b := newLedger(t)
@@ -403,7 +403,7 @@ func TestAttack_AUD_13(t *testing.T) {
 }
 
 // The tail is cut with all that belongs to it, as a DBA would: the witnesses outside the database reveal it.
-func TestAttack_AUD_03(t *testing.T) {
+func TestAttack_AUD_03_TailCutOff(t *testing.T) {
 	for _, left := range []string{"journal", "anchor"} {
 		t.Run(left, func(t *testing.T) {
 			b := newLedger(t)
@@ -577,9 +577,7 @@ func TestJournalCutOff(t *testing.T) {
 
 	b.fill(2)
 	b.stop()
-	if rep, err := b.verify(); err != nil || rep.Journaled != 9 {
-		t.Errorf("verify: %+v, %v", rep, err)
-	}
+	expect.Equal(t, "the number of entries that the journal confirms", b.report().Journaled, 9)
 }
 
 // A transaction is carried through although its caller gives up, and the write
@@ -702,7 +700,7 @@ func (l *logged) count(what string) int {
 
 // The clock jumps: the order of entries is their index, an alarm reports more than two seconds backwards, and nothing that
 // was proved before becomes wrong.
-func TestAttack_AUD_21(t *testing.T) {
+func TestAttack_AUD_21_ClockJumps(t *testing.T) {
 	b := newLedger(t)
 	b.stop()
 	log := &logged{}
@@ -737,6 +735,6 @@ func TestAttack_AUD_21(t *testing.T) {
 
 	rep, err := b.verify()
 	if err != nil || rep.Backward != 2 || rep.Checkpoints < 6 {
-		t.Errorf("verify: %+v, %v", rep, err)
+		t.Errorf("verify = %+v, %v; want 2 steps backward in time, and at least 6 checkpoints", rep, err)
 	}
 }

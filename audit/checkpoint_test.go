@@ -179,8 +179,11 @@ func TestCheckpointOfNewKeyWaits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := audit.OpenCheckpoint(note, b.ledger.Origin(), [][]byte{b.spki}); (err != nil) != byNew {
-			t.Fatalf("by the new key alone: want %v\n%s", byNew, note)
+		_, err = audit.OpenCheckpoint(note, b.ledger.Origin(), [][]byte{b.spki})
+		if byNew {
+			expect.Error(t, "opening a checkpoint of the new key with the old one", err, "no verifiable signatures")
+		} else if err != nil {
+			t.Fatalf("opening the checkpoint with the old key: %v\n%s", err, note)
 		}
 		return note
 	}

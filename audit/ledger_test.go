@@ -257,7 +257,7 @@ func TestLedgerGrowsAndVerifies(t *testing.T) {
 	b.fill(700)
 	rep, err := b.verify()
 	if err != nil || rep.Intents != 720 || rep.Done != 720 || rep.Open != 0 || rep.Size != 1441 {
-		t.Fatalf("verify: %+v, %v", rep, err)
+		t.Fatalf("verify = %+v, %v; want 1441 entries with 720 intents, all done", rep, err)
 	}
 
 	// The same after a restart, and it continues growing.
@@ -269,7 +269,7 @@ func TestLedgerGrowsAndVerifies(t *testing.T) {
 	b.fill(300)
 	last := b.checkpoint()
 	if rep, err = b.verify(); err != nil || rep.Size != 2041 || rep.Checkpoints != 2 {
-		t.Fatalf("verify: %+v, %v", rep, err)
+		t.Fatalf("verify = %+v, %v; want 2041 entries and 2 checkpoints", rep, err)
 	}
 	b.foreign(first, last)
 }
@@ -406,9 +406,9 @@ func TestIntentIsClosedOnce(t *testing.T) {
 }
 
 // These change what is stored as someone with full access to the database would.
-func TestAttack_AUD_01(t *testing.T) { tamper(t, "AUD-01") }
-func TestAttack_AUD_02(t *testing.T) { tamper(t, "AUD-02") }
-func TestTamper(t *testing.T)        { tamper(t, "other") }
+func TestAttack_AUD_01_EntryEdited(t *testing.T)               { tamper(t, "AUD-01") }
+func TestAttack_AUD_02_EntriesDeletedOrReordered(t *testing.T) { tamper(t, "AUD-02") }
+func TestTamper(t *testing.T)                                  { tamper(t, "other") }
 
 // tamper runs the cases of one row of attacks.
 func tamper(t *testing.T, row string) {
@@ -476,8 +476,8 @@ func tamper(t *testing.T, row string) {
 	}
 }
 
-// TestAttack_AUD_04 starts on yesterday's database: the intent journal knows better.
-func TestAttack_AUD_04(t *testing.T) {
+// TestAttack_AUD_04_OlderDatabase starts on yesterday's database: the intent journal knows better.
+func TestAttack_AUD_04_OlderDatabase(t *testing.T) {
 	onlySQLite(t)
 	b := newLedger(t)
 	b.fill(10)
@@ -503,7 +503,7 @@ func TestAttack_AUD_04(t *testing.T) {
 }
 
 // A checkpoint of another key or origin is refused (AUD-05).
-func TestAttack_AUD_05(t *testing.T) {
+func TestAttack_AUD_05_ForeignCheckpoint(t *testing.T) {
 	b := newLedger(t)
 	b.fill(3)
 	good := b.checkpoint()

@@ -85,7 +85,7 @@ func TestCommitments(t *testing.T) {
 
 	rows, err := audit.DecodeOpenings(audit.EncodeOpenings(open))
 	if err != nil || len(rows) != 1 || !rows[0].Opens(a.Leaf) {
-		t.Errorf("decoded %v, %v", rows, err)
+		t.Errorf("DecodeOpenings = %v, %v; want one that opens the entry", rows, err)
 	}
 
 	enc := audit.EncodeOpenings(open)
@@ -157,9 +157,9 @@ func TestOpeningIs(t *testing.T) {
 	}
 }
 
-// TestAttack_AUD_18 erases what is personal: hashes, proofs and every check stay as they
+// TestAttack_AUD_18_ErasureKeepsProofs erases what is personal: hashes, proofs and every check stay as they
 // are, and the value is in no file of the database any more.
-func TestAttack_AUD_18(t *testing.T) {
+func TestAttack_AUD_18_ErasureKeepsProofs(t *testing.T) {
 	b := newLedger(t)
 	h := newHouse(b)
 	const jane = "jane.roe@subject.example"
@@ -438,9 +438,9 @@ func (b *bench) absent(value string) {
 	}
 }
 
-// TestAttack_AUD_19 tries to find a value from its commitment: the dictionary has it, the
+// TestAttack_AUD_19_GuessingACommitment tries to find a value from its commitment: the dictionary has it, the
 // salt is gone.
-func TestAttack_AUD_19(t *testing.T) {
+func TestAttack_AUD_19_GuessingACommitment(t *testing.T) {
 	b := newLedger(t)
 	a := b.appended(audit.Private{Tag: audit.TagAddress, Value: "10.0.3.77"})
 	salt := b.stored(a.Index)[0].Salt

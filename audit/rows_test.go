@@ -331,7 +331,7 @@ func TestTamperRows(t *testing.T) {
 
 			must(b.ledger.Begin(context.Background(), intent(1)))
 			if rep, err := b.verify(); err != nil || rep.Certificates != 4 || rep.Revocations != 3 || rep.Open != 1 || rep.Anchored != 1 {
-				t.Fatalf("before: %+v, %v", rep, err)
+				t.Fatalf("verify = %+v, %v; want 4 certificates, 3 revocations, 1 open intent and 1 anchored checkpoint", rep, err)
 			}
 
 			s := b.sweeping(verify.SweepOptions{Every: 20 * time.Millisecond})

@@ -62,7 +62,7 @@ func (h *fixture) fresh(t testing.TB) {
 }
 
 // Revocations, CRLs of one node and CRLs of another, all at once.
-func TestAttack_CA_29(t *testing.T) {
+func TestAttack_CA_29_RevocationRacesWithCRL(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
 	var certs []*ca.Certificate
@@ -267,7 +267,7 @@ func TestRevokedAhead(t *testing.T) {
 	}
 }
 
-func TestAttack_CA_30(t *testing.T) {
+func TestAttack_CA_30_ClockSetBackBeforeCRL(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
 
@@ -426,7 +426,7 @@ func TestKeyCompromiseReplacesReasonOnCRL(t *testing.T) {
 	h.fresh(t)
 	before, entries := h.crl(t)
 	if r, ok := entries[c.Serial]; !ok || r != 0 {
-		t.Fatalf("reason %d, %v", r, ok)
+		t.Fatalf("the certificate is listed: %t, with the reason %d; want it listed, with none", ok, r)
 	}
 
 	h.Revoke(t, c.Serial, ca.KeyCompromise)
@@ -452,7 +452,7 @@ func TestKeyCompromiseReplacesReasonOnCRL(t *testing.T) {
 
 // A certificate whose done entry could not be written exists for nobody: the intent is an orphan and the serial is revoked. A
 // certificate that was never signed is not.
-func TestAttack_CA_32(t *testing.T) {
+func TestAttack_CA_32_OrphanIsRevoked(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
 	from := h.Ledger.Head().Size

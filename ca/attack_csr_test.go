@@ -32,7 +32,7 @@ import (
 	"chancery/test/kit/tier"
 )
 
-func TestAttack_CA_01(t *testing.T) {
+func TestAttack_CA_01_BadCSRSignature(t *testing.T) {
 	h := home(t)
 	csr := csrtest.Good()
 	csr[len(csr)-1] ^= 1
@@ -45,7 +45,7 @@ func TestAttack_CA_01(t *testing.T) {
 	h.Refuses(t, "another name under the signature", func() error { return h.Prepare(signed) }, refusal.BadCSR)
 }
 
-func TestAttack_CA_02(t *testing.T) {
+func TestAttack_CA_02_CSRSignedByAnotherKey(t *testing.T) {
 	h := home(t)
 	other := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	for what, spki := range map[string][]byte{
@@ -62,7 +62,7 @@ func TestAttack_CA_02(t *testing.T) {
 		func() error { return h.Prepare(csrtest.WithKey(issuing.RawSubjectPublicKeyInfo)) }, refusal.BadCSR)
 }
 
-func TestAttack_CA_03(t *testing.T) {
+func TestAttack_CA_03_AmbiguousDER(t *testing.T) {
 	h := home(t)
 	der := csrtest.Good()
 	var outer asn1.RawValue
@@ -128,7 +128,7 @@ func TestAttack_CA_03(t *testing.T) {
 	}
 }
 
-func TestAttack_CA_04(t *testing.T) {
+func TestAttack_CA_04_CSRAsksForCARights(t *testing.T) {
 	h := home(t)
 	usage := func(bits byte) pkix.Extension {
 		return csrtest.Ext(csrtest.OIDKeyUsage, must(asn1.Marshal(asn1.BitString{Bytes: []byte{bits}, BitLength: 8})))
@@ -173,7 +173,7 @@ func TestAttack_CA_04(t *testing.T) {
 	}
 }
 
-func TestAttack_CA_05(t *testing.T) {
+func TestAttack_CA_05_EKUOutsideProfile(t *testing.T) {
 	h := home(t)
 	eku := func(ids ...asn1.ObjectIdentifier) []byte {
 		return csrtest.Asking(csrtest.DNS("www.lab.example"), csrtest.Ext(csrtest.OIDEKU, must(asn1.Marshal(ids)))).DER()
@@ -198,7 +198,7 @@ func TestAttack_CA_05(t *testing.T) {
 	}
 }
 
-func TestAttack_CA_06(t *testing.T) {
+func TestAttack_CA_06_UnknownExtension(t *testing.T) {
 	h := home(t)
 	name := csrtest.DNS("www.lab.example")
 	for what, id := range map[string]asn1.ObjectIdentifier{
@@ -249,7 +249,7 @@ func TestAttack_CA_06(t *testing.T) {
 	}
 }
 
-func TestAttack_CA_07(t *testing.T) {
+func TestAttack_CA_07_MalformedNames(t *testing.T) {
 	h := home(t)
 	for _, name := range []string{
 		"good.lab\x00.evil.com", "a\x01b.lab", "a\r\nb.lab", "a\n.lab", "a b.lab", " a.lab", "a.lab ", "a\t.lab", "a.lab.", ".a.lab",
@@ -281,7 +281,7 @@ func TestAttack_CA_07(t *testing.T) {
 	h.Refuses(t, "kind", func() error { _, err := san.Parse("x400", "a@b"); return err }, refusal.BadName)
 }
 
-func TestAttack_CA_08(t *testing.T) {
+func TestAttack_CA_08_UnicodeAndPunycode(t *testing.T) {
 	h := home(t)
 	a := func(u string) string { return must(idna.Punycode.ToASCII(u)) } // encodes anything
 	for what, name := range map[string]string{
@@ -315,7 +315,7 @@ func TestAttack_CA_08(t *testing.T) {
 	}
 }
 
-func TestAttack_CA_09(t *testing.T) {
+func TestAttack_CA_09_MisleadingCommonName(t *testing.T) {
 	h := home(t)
 	long := strings.Repeat("a", 60) + ".lab.example"
 	for what, tc := range map[string]struct {
@@ -365,7 +365,7 @@ func TestAttack_CA_09(t *testing.T) {
 	}
 }
 
-func TestAttack_CA_10(t *testing.T) {
+func TestAttack_CA_10_CaseVariants(t *testing.T) {
 	h := home(t)
 	r := csrtest.Asking(append(csrtest.DNS("OK.Lab", "b.lab", "ok.lab", "B.LAB"), csrtest.IP("192.0.2.1", "192.0.2.1", "2001:db8::1")...))
 	p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: r.DER()})
@@ -375,7 +375,7 @@ func TestAttack_CA_10(t *testing.T) {
 
 	c := parseTBS(t, p.TBS())
 	if strings.Join(c.DNSNames, " ") != "ok.lab b.lab" || len(c.IPAddresses) != 2 {
-		t.Errorf("names %v %v", c.DNSNames, c.IPAddresses)
+		t.Errorf("the names are %v and %v, want ok.lab, b.lab and two addresses", c.DNSNames, c.IPAddresses)
 	}
 
 	// Entitled names: exactly these, in their own order, and a copy of them.
@@ -409,7 +409,7 @@ func TestAttack_CA_10(t *testing.T) {
 	}
 }
 
-func TestAttack_CA_11(t *testing.T) {
+func TestAttack_CA_11_BadWildcards(t *testing.T) {
 	h := home(t)
 	for _, name := range []string{
 		"*", "*.", "*.*.lab", "f*.lab", "*f.lab", "a.*.lab", "**.lab", "*.lab.", "*..lab", "a.*", "*.192.0.2.1", "xn--*.lab",
@@ -464,7 +464,7 @@ func within(t *testing.T, what string, d time.Duration, f func()) {
 	}
 }
 
-func TestAttack_CA_18(t *testing.T) {
+func TestAttack_CA_18_WeakRSAKey(t *testing.T) {
 	tier.Alone(t)
 
 	h := home(t)
@@ -526,7 +526,7 @@ func TestAttack_CA_18(t *testing.T) {
 	}
 }
 
-func TestAttack_CA_20(t *testing.T) {
+func TestAttack_CA_20_KeyTypeOutsideProfile(t *testing.T) {
 	h := home(t)
 	_, ed, _ := ed25519.GenerateKey(rand.Reader)
 	ecdsaID := asn1.ObjectIdentifier{1, 2, 840, 10045, 2, 1}
@@ -573,7 +573,7 @@ func dsaSPKI() []byte {
 	return out.BytesOrPanic()
 }
 
-func TestAttack_CA_34(t *testing.T) {
+func TestAttack_CA_34_HugeOrNestedCSR(t *testing.T) {
 	tier.Alone(t)
 
 	h := home(t)

@@ -41,7 +41,7 @@ func parseTBS(t testing.TB, tbs []byte) *x509.Certificate {
 	return c
 }
 
-func TestAttack_CA_14(t *testing.T) {
+func TestAttack_CA_14_SubCAExceedsParent(t *testing.T) {
 	h := home(t)
 	issuer := func(g *admin.Grant, spec ca.IssuerSpec) func() error {
 		return func() error { _, err := h.Authority.Hierarchy.PrepareIssuer(context.Background(), g, spec); return err }
@@ -82,7 +82,7 @@ func TestAttack_CA_14(t *testing.T) {
 	}, refusal.IssuerUnavailable)
 }
 
-func TestAttack_CA_15(t *testing.T) {
+func TestAttack_CA_15_InvalidIssuer(t *testing.T) {
 	h := home(t)
 	issuing := must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("issuing"))))
 	for what, now := range map[string]time.Time{
@@ -176,7 +176,7 @@ func (h *fixture) lasting(t testing.TB) catest.Rows {
 	return border{h.DB.CA(), "issuing", must(x509.CreateCertificate(nil, tmpl, parent, k.Public(), csrtest.ECKey()))}
 }
 
-func TestAttack_CA_16(t *testing.T) {
+func TestAttack_CA_16_ValidityBoundaries(t *testing.T) {
 	h := home(t)
 	st := h.lasting(t)
 	const utc, generalized = 0x17, 0x18
@@ -225,7 +225,7 @@ func TestAttack_CA_16(t *testing.T) {
 }
 
 // No request carries a validity; that leaves a wrong CA clock and wrong templates.
-func TestAttack_CA_17(t *testing.T) {
+func TestAttack_CA_17_AbsurdDates(t *testing.T) {
 	h := home(t)
 	st := h.lasting(t)
 	for _, now := range []time.Time{
@@ -262,7 +262,7 @@ func TestAttack_CA_17(t *testing.T) {
 	}
 }
 
-func TestAttack_CA_22(t *testing.T) {
+func TestAttack_CA_22_PredictableSerials(t *testing.T) {
 	const n = 100_000
 	seen := make(map[[16]byte]bool, n)
 	var ones [128]int
@@ -308,7 +308,7 @@ func (h *fixture) spki(t testing.TB, name string) [32]byte {
 	return k.SPKIHash()
 }
 
-func TestAttack_CA_23(t *testing.T) {
+func TestAttack_CA_23_DuplicateSerial(t *testing.T) {
 	h := home(t)
 	issuing := h.spki(t, "issuing")
 	prepare := func() *ca.Prepared {
@@ -392,7 +392,7 @@ func TestAttack_CA_23(t *testing.T) {
 	}
 }
 
-func TestAttack_CA_24(t *testing.T) {
+func TestAttack_CA_24_ProfileChangesDuringIssuance(t *testing.T) {
 	h := home(t)
 	p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 	if err != nil {
@@ -451,7 +451,7 @@ func TestAttack_CA_24(t *testing.T) {
 }
 
 // Text from a requester is data, never structure.
-func TestAttack_CA_27(t *testing.T) {
+func TestAttack_CA_27_TemplateInjection(t *testing.T) {
 	h := home(t)
 	h.Ensure(t, catest.OddSpec)
 	k, err := h.HSM.Key("odd")
@@ -485,7 +485,7 @@ func TestAttack_CA_27(t *testing.T) {
 	}
 }
 
-func TestAttack_CA_28(t *testing.T) {
+func TestAttack_CA_28_InvalidOrRepeatedRevocation(t *testing.T) {
 	h := home(t)
 	a := h.Authority
 	c := h.Issue(t, a, csrtest.GoodWithNewKey("lost.lab.example"))
@@ -539,7 +539,7 @@ func TestAttack_CA_28(t *testing.T) {
 
 // Names outside of an issuer's constraints are refused before anything is signed; one inside, however it is written, makes a
 // chain that all verifiers accept.
-func TestAttack_CA_13(t *testing.T) {
+func TestAttack_CA_13_NameConstraints(t *testing.T) {
 	h := home(t)
 	ask := func(profile string, r csrtest.Request) func() error {
 		return func() error {

@@ -12,6 +12,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/internal/csrtest"
 	"chancery/ca/revocation"
+	"chancery/test/kit/expect"
 )
 
 // Each certificate has its evidence stored with the intent, which holds its digest; what was asked for, and by which address,
@@ -71,7 +72,7 @@ func TestEvidence(t *testing.T) {
 	var passed, other, notices int
 	if n, err := fmt.Sscanf(strings.Join(facts.All("lint"), ""), "%d passed, %d not applicable, 0 errors, 0 warnings, %d notices",
 		&passed, &other, &notices); n != 3 || passed < 50 || notices != len(facts.All("lint-notice")) {
-		t.Errorf("lint: %q, %v", facts.All("lint"), err)
+		t.Errorf("the evidence of lints is %q, %v; want at least 50 passed, and each notice listed", facts.All("lint"), err)
 	}
 	linter, set := strings.Join(facts.All("linter"), ""), 0 // of all lints; some are for CRLs
 	if _, text, ok := strings.Cut(linter, " set "); ok {
@@ -94,9 +95,11 @@ func TestEvidence(t *testing.T) {
 		}
 		return nil
 	})
-	if err != nil || opened[audit.TagAddress] != "192.0.2.9" || opened[audit.TagAsked] != "O=Roe Farms\ndns:one.lab\ndns:two.lab" {
-		t.Errorf("opened %q, %v", opened, err)
+	if err != nil {
+		t.Fatal(err)
 	}
+	expect.Equal(t, "the opened address", opened[audit.TagAddress], "192.0.2.9")
+	expect.Equal(t, "the opened names", opened[audit.TagAsked], "O=Roe Farms\ndns:one.lab\ndns:two.lab")
 
 	// A revocation says who asked for it in the same way.
 	before := h.Ledger.Head().Size

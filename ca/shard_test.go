@@ -310,16 +310,14 @@ func TestRevokeMany(t *testing.T) {
 	terms := must(certsearch.Parse("gone.lab.example state:good", h.Now()))
 	if res, err := a.Revoker.RevokeFound(t.Context(), revocation.BulkRequest{Reason: ca.CessationOfOperation},
 		ca.Query{Terms: terms}); err != nil || res.Revoked != 3 {
-		t.Errorf("by a search: %+v, %v", res, err)
+		t.Errorf("RevokeFound = %+v, %v; want three revoked", res, err)
 	}
 	if c := must(a.Inventory.Certificate(t.Context(), hosts[0].Serial)); c.Revoked == nil {
 		t.Error("what was found is not revoked")
 	}
 
-	var denial *refusal.Error
-	if _, err := a.Revoker.RevokeFound(t.Context(), revocation.BulkRequest{}, ca.Query{}); !errors.As(err, &denial) {
-		t.Errorf("by a search for everything: %v", err)
-	}
+	_, err = a.Revoker.RevokeFound(t.Context(), revocation.BulkRequest{}, ca.Query{})
+	expect.Error(t, "RevokeFound without a search", err, "it has no search terms")
 
 	stop := errors.New("the list cannot be read")
 	if _, err := a.Revoker.RevokeMany(t.Context(), ask, func(yield func(string, error) bool) { yield("", stop) }); !errors.Is(err, stop) {
@@ -429,7 +427,7 @@ func (p putBack) CRL(ctx context.Context, k ca.CRLKey, der bool) (*ca.CRLRecord,
 }
 
 // CA-33: a CRL that is older than one already served is never served.
-func TestAttack_CA_33(t *testing.T) {
+func TestAttack_CA_33_OlderCRLIsNotServed(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
 	st := putBack{h.DB.CA(), map[ca.CRLKey]*ca.CRLRecord{}}

@@ -212,7 +212,7 @@ func TestAdoptFindsPublicHalf(t *testing.T) {
 
 // A key whose value the token would give away is never adopted, whatever is accepted:
 // SENSITIVE=false, EXTRACTABLE=true without WRAP_WITH_TRUSTED, a TRUSTED public half.
-func TestAttack_HSM_06(t *testing.T) {
+func TestAttack_HSM_06_ExtractableKeyIsNotAdopted(t *testing.T) {
 	c := newCluster(t)
 	for i, tc := range []struct {
 		change map[uint]bool

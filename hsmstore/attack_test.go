@@ -176,7 +176,7 @@ func TestSweepClosesWhatStayedOpen(t *testing.T) {
 }
 
 // The answer to the commit of a done leaf is lost: the head shows that it was made, and the caller gets its certificate.
-func TestAttack_AUD_09(t *testing.T) {
+func TestAttack_AUD_09_DoneAnswerLost(t *testing.T) {
 	t.Parallel()
 
 	c := newCluster(t)
@@ -227,7 +227,7 @@ func TestWorkerNoticesRollback(t *testing.T) {
 }
 
 // A module in a folder where anyone can put another one (HSM-16).
-func TestAttack_HSM_16(t *testing.T) {
+func TestAttack_HSM_16_ModuleInWritableFolder(t *testing.T) {
 	t.Parallel()
 
 	c := copyCluster(t)

@@ -75,7 +75,7 @@ func TestOnDatabase(t *testing.T) {
 	}
 	if _, revoked, err := db.CA().Revocations(ctx, k.SPKIHash(), 0, time.Now()); err != nil || len(revoked) != 1 ||
 		string(revoked[0].Serial) != string(req.Serial) {
-		t.Errorf("revoked: %v %v", revoked, err)
+		t.Errorf("Revocations = %v, %v; want only the serial %x", revoked, err, req.Serial)
 	}
 	if open, err := ledger.OpenIntents(ctx); len(open) != 0 || err != nil {
 		t.Errorf("open intents: %v %v", open, err)

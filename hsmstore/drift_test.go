@@ -161,7 +161,7 @@ func TestDriftAndRepair(t *testing.T) {
 
 // A token that is restored from a backup shows: a destroyed key is back and is not used, a key that was generated later is
 // gone, and both are alarms.
-func TestAttack_HSM_13(t *testing.T) {
+func TestAttack_HSM_13_TokenRestoredFromBackup(t *testing.T) {
 	t.Parallel()
 
 	c := copyCluster(t)

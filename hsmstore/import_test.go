@@ -167,7 +167,7 @@ func TestImport(t *testing.T) {
 
 // Whatever is wrong with a blob, the answer is the same, the session is over, and
 // nothing stays on the token.
-func TestAttack_HSM_09(t *testing.T) {
+func TestAttack_HSM_09_ImportIsNotAnOracle(t *testing.T) {
 	c := newCluster(t)
 	ctx := t.Context()
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)

@@ -419,7 +419,7 @@ func TestDestroyIsRepeatable(t *testing.T) {
 
 // A token whose random source is constant, or starts from one state every time, is fenced before it signs; the others
 // continue.
-func TestAttack_HSM_15(t *testing.T) {
+func TestAttack_HSM_15_BrokenRandomSource(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
 
@@ -520,7 +520,7 @@ func TestKeyLifeOnDatabase(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d, err := s.Drift.Verify(ctx); err != nil || len(d.Findings) != 0 {
-		t.Errorf("verify: %+v, %v", d.Findings, err)
+		t.Errorf("Verify = %+v, %v; want no findings", d.Findings, err)
 	}
 	if _, err := s.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("theirs", k.SPKIHash())), "theirs"); err != nil {
 		t.Fatal(err)
@@ -533,6 +533,6 @@ func TestKeyLifeOnDatabase(t *testing.T) {
 		t.Errorf("after its end: %+v", k)
 	}
 	if d, err := s.Drift.Verify(ctx); err != nil || len(d.Findings) != 0 {
-		t.Errorf("verify: %+v, %v", d.Findings, err)
+		t.Errorf("the second Verify = %+v, %v; want no findings", d.Findings, err)
 	}
 }

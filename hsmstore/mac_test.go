@@ -75,7 +75,7 @@ func TestSecretKey(t *testing.T) {
 		must(err)
 		checks, err := hsmstore.Rehearse(ctx, tokens["far"], rec, c.Ledger.ID(), backed)
 		if err != nil || len(checks) != 1 || !checks[0].OK || checks[0].Key != "sealing" {
-			t.Errorf("rehearsal: %+v %v", checks, err)
+			t.Errorf("Rehearse = %+v, %v; want one check, of the key sealing, that passes", checks, err)
 		}
 	})
 
@@ -112,7 +112,7 @@ func TestSecretKey(t *testing.T) {
 	t.Run("is destroyed on every member", func(t *testing.T) {
 		report, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("sealing", k.SPKIHash())), "sealing")
 		if err != nil || !slices.Equal(report.Backups, []string{"far"}) || len(report.Copies) != 3 {
-			t.Errorf("destroyed: %+v %v", report, err)
+			t.Errorf("Destroy = %+v, %v; want three copies, and the backup on far", report, err)
 		}
 		inToken(t, m3, func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 			if h := findLabel(p, session, pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing"); h != 0 {

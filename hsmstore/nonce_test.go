@@ -324,7 +324,7 @@ func nonceInDatabase(t *testing.T, url string, together bool) {
 	}
 	if _, revoked, err := b.db.CA().Revocations(ctx, k.SPKIHash(), 0, time.Now()); err != nil || len(revoked) != 1 ||
 		string(revoked[0].Serial) != string(two.Serial) {
-		t.Errorf("revoked: %v %v", revoked, err)
+		t.Errorf("Revocations = %v, %v; want only the serial %x", revoked, err, two.Serial)
 	}
 	if _, err := k.Begin(ctx, issue(t, nil)); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Errorf("Begin of a quarantined key: %v", err)

@@ -129,7 +129,7 @@ func TestRetry(t *testing.T) {
 }
 
 // Only the certificate that RFC 8737 §3 describes proves a name.
-func TestAttack_ACME_23(t *testing.T) {
+func TestAttack_ACME_23_WrongALPNCertificate(t *testing.T) {
 	t.Parallel()
 
 	sum := sha256.Sum256([]byte(keyAuth))
@@ -256,7 +256,7 @@ func newKey(t *testing.T) *ecdsa.PrivateKey {
 }
 
 // Any doubt leads to a refusal.
-func TestAttack_ACME_25(t *testing.T) {
+func TestAttack_ACME_25_DoubtfulCAA(t *testing.T) {
 	t.Parallel()
 
 	b := newBench(t)
@@ -307,8 +307,9 @@ func TestAttack_ACME_25(t *testing.T) {
 			Domain: "host." + domain, Wildcard: c.wild, Issuers: []string{"ca.example"}, Accounts: []string{account},
 			Method: validation.DNS01,
 		})
-		if (r.Failure == nil) != c.ok {
-			t.Errorf("%v above %v, wildcard %v: %v", c.records, c.above, c.wild, r.Failure)
+		refused := r.Failure != nil && r.Failure.Kind == validation.CAA
+		if c.ok && r.Failure != nil || !c.ok && !refused {
+			t.Errorf("CheckCAA of %q below %q, wildcard %t = %v; want a refusal by CAA: %t", c.records, c.above, c.wild, r.Failure, !c.ok)
 		}
 	}
 

@@ -157,7 +157,7 @@ func TestGroupsElsewhere(t *testing.T) {
 }
 
 // WEB-21: whatever is wrong with what comes back, nobody is signed in.
-func TestAttack_WEB_21(t *testing.T) {
+func TestAttack_WEB_21_SpoiledSignIn(t *testing.T) {
 	const evil = "http://127.0.0.1:9/evil"
 	for name, c := range map[string]struct {
 		spoil func(i *idp.Issuer)

@@ -78,7 +78,7 @@ func TestBackupWrapsExistingKeys(t *testing.T) {
 	rec := c.Designate(t, tokens["far"])
 	missing, err := c.Store.Backups.MissingBackups(t.Context(), "far")
 	if err != nil || len(missing) != len(storetest.AllSpecs) {
-		t.Fatalf("missing: %v %v", missing, err)
+		t.Fatalf("MissingBackups = %v, %v; want all %d keys", missing, err, len(storetest.AllSpecs))
 	}
 
 	before := c.DB.Size()
@@ -140,7 +140,7 @@ func TestBackup(t *testing.T) {
 
 	t.Run("holds new keys, but not those that are confined", func(t *testing.T) {
 		if missing, err := c.Store.Backups.MissingBackups(t.Context(), "far"); err != nil || len(missing) != 0 {
-			t.Errorf("missing: %v %v", missing, err)
+			t.Errorf("MissingBackups = %v, %v; want none", missing, err)
 		}
 		if left := c.Store.Backups.LeftOut(); left["alone"] == "" || left["checkpoint-m1"] == "" || left["issuing"] != "" {
 			t.Errorf("left out: %v", left)
@@ -150,7 +150,7 @@ func TestBackup(t *testing.T) {
 	t.Run("is proved on the recipient", func(t *testing.T) {
 		checks, err := c.Store.Backups.VerifyBackup(t.Context(), "far")
 		if err != nil || len(checks) != len(want) {
-			t.Fatalf("verify: %v %v", checks, err)
+			t.Fatalf("VerifyBackup = %v, %v; want %d checks", checks, err, len(want))
 		}
 
 		for _, k := range checks {
@@ -167,7 +167,7 @@ func TestBackup(t *testing.T) {
 	t.Run("is rehearsed without a server", func(t *testing.T) {
 		checks, err := hsmstore.Rehearse(t.Context(), far, rec, c.Ledger.ID(), keys)
 		if err != nil || slices.ContainsFunc(checks, func(k hsmstore.BackupCheck) bool { return !k.OK }) {
-			t.Errorf("rehearsal: %+v %v", checks, err)
+			t.Errorf("Rehearse = %+v, %v; want that every check passes", checks, err)
 		}
 	})
 
@@ -204,7 +204,7 @@ func TestBackup(t *testing.T) {
 		k := c.Key(t, "new-ec")
 		report, err := c.Store.Lifecycle.Destroy(t.Context(), storetest.Granting(admin.DestroyKeyAct("new-ec", k.SPKIHash())), "new-ec")
 		if err != nil || !slices.Equal(report.Backups, []string{"far"}) {
-			t.Errorf("destroyed: %+v %v", report, err)
+			t.Errorf("Destroy = %+v, %v; want that it names the backup on far", report, err)
 		}
 	})
 

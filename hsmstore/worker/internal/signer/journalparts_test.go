@@ -71,7 +71,7 @@ func TestJournalInParts(t *testing.T) {
 	}
 	parts, err := journal.Parts(path)
 	if len(parts) != 2 || err != nil {
-		t.Fatalf("parts %v, %v", parts, err)
+		t.Fatalf("Parts = %v, %v; want two", parts, err)
 	}
 	if reach, err := journal.Reach(parts[0]); reach != journal.PartRecords-5 || err != nil {
 		t.Errorf("the first part reaches %d: %v", reach, err)
