@@ -37,6 +37,9 @@ done
 # Units and settings that version 0.2.0 installed name these two, and outlive an upgrade.
 ln -sf docs/operating/install.md "$manual/production.md"
 ln -sf docs/reference/settings.md "$manual/configuration.md"
+# Settings that were copied from the annotated file of version 0.3.0 name these two.
+install -d "$manual/docs/devices"
+ln -sf ../hsms/README.md ../hsms/qualifying.md "$manual/docs/devices"
 sh deploy/licences.sh ./cmd/chancery ./cmd/chancery-sign ./cmd/chancery-verify >"$manual/third-party.txt"
 install -m 644 deploy/chancery.yaml "$manual/examples"
 install -m 644 deploy/debian/postinst "$manual/examples/prepare.sh"

@@ -122,10 +122,10 @@ hsm:
       # the device.
       replication: native                           # default: wrap
       # The device's profile: the file in which chancery hsm qualify has recorded its quirks and limits.
-      # See docs/devices/qualifying.md
+      # See docs/hsms/qualifying.md
       profile: /etc/chancery/beta.profile
       # After the device of a native HSM was replaced: the serial number of the one that now holds its keys, or the word any.
-      # See docs/devices/README.md#serial-numbers
+      # See docs/hsms/README.md#serial-numbers
       replacement_serial: "7001234"
 
     - name: notary

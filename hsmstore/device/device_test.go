@@ -54,7 +54,7 @@ func TestProfileLimits(t *testing.T) {
 
 // The module that each device's page names is recognized as a kind of its own.
 func TestDocsModulesHaveVendors(t *testing.T) {
-	pages, _ := filepath.Glob("../../docs/devices/*.md")
+	pages, _ := filepath.Glob("../../docs/hsms/*.md")
 	kinds := map[string]string{}
 	for _, page := range pages {
 		text, err := os.ReadFile(page)

@@ -8,7 +8,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// Vendor is what a vendor documents about its devices. The sources are on each device's page in docs/devices.
+// Vendor is what a vendor documents about its devices. The sources are on each device's page in docs/hsms.
 type Vendor struct {
 	Hints   Profile // where a qualification finds something else, it wins
 	Service string  // the daemon without which the module does not start

@@ -12,7 +12,7 @@ import (
 	"chancery/test/kit/tier"
 )
 
-// TestFromVault moves a PKI mount of a real Vault, as docs/certificates/from-vault.md describes.
+// TestFromVault moves a PKI mount of a real Vault, as docs/migrating/from-vault.md describes.
 func TestFromVault(t *testing.T) {
 	tier.Real(t)
 

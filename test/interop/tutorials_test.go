@@ -27,13 +27,19 @@ func TestTutorials(t *testing.T) {
 	}
 
 	// The pages of one journey share a machine. Each of the others has its own, so none can rest on a page that it does not name.
-	journeys := map[string][]string{
-		"two HSMs and their uses": {"two-hsms", "signing-in-ci", "encrypting-data", "yearly-audit"},
-	}
+	sharing := []string{"tutorials/two-hsms", "tutorials/signing-in-ci", "tutorials/encrypting-data", "tutorials/yearly-audit"}
+	journeys := map[string][]string{"two HSMs and their uses": sharing}
 	for _, file := range must1(fs.Glob(manual.Repository, "docs/tutorials/*.md")) {
-		if name := strings.TrimSuffix(path.Base(file), ".md"); !slices.Contains(journeys["two HSMs and their uses"], name) {
-			journeys[name] = []string{name}
+		name := strings.TrimSuffix(path.Base(file), ".md")
+		if page := "tutorials/" + name; !slices.Contains(sharing, page) {
+			journeys[name] = []string{page}
 		}
+	}
+
+	// A guide for migrating is typed if a script supplies the old CA.
+	for _, script := range must1(fs.Glob(manual.Repository, "test/interop/testdata/tutorials/from-*.sh")) {
+		name := strings.TrimSuffix(path.Base(script), ".sh")
+		journeys[name] = []string{"migrating/" + name}
 	}
 
 	for name, pages := range journeys {
@@ -43,8 +49,8 @@ func TestTutorials(t *testing.T) {
 			var reader manual.Reader
 			follow(t, m, &reader, "docs/operating/install.md")
 			for _, page := range pages {
-				prepare(t, m, page)
-				follow(t, m, &reader, "docs/tutorials/"+page+".md")
+				prepare(t, m, path.Base(page))
+				follow(t, m, &reader, "docs/"+page+".md")
 			}
 		})
 	}

@@ -52,7 +52,7 @@ func TestDocsLinks(t *testing.T) {
 // The index lists every page, except those that the first page of their own kind lists.
 func TestDocsIndex(t *testing.T) {
 	index := manual.Read(t, "docs/README.md")
-	listedElsewhere := regexp.MustCompile(`^(README|(clients|devices|signing)/[^A-Z]+|reference/commands-.*)\.md$`)
+	listedElsewhere := regexp.MustCompile(`^(README|(clients|hsms|signing)/[^A-Z]+|reference/commands-.*)\.md$`)
 	for page := range manual.Pages(t) {
 		name, inManual := strings.CutPrefix(page, "docs/")
 		if !inManual {

@@ -10,7 +10,7 @@ import (
 
 // Each settings block of the device pages can replace the hsm section of the packaged example.
 func TestDocsDeviceSettings(t *testing.T) {
-	pages, err := filepath.Glob("../../../docs/devices/*.md")
+	pages, err := filepath.Glob("../../../docs/hsms/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}

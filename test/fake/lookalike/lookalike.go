@@ -1,5 +1,5 @@
 // Package lookalike sets the fault module (package hsmfault) up as one vendor's device, over SoftHSM. The habits come from
-// the documents that each device's page in docs/devices cites. None was compared with a real device.
+// the documents that each device's page in docs/hsms cites. None was compared with a real device.
 package lookalike
 
 import (
