@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/chromedp/cdproto/webauthn"
 	"github.com/chromedp/chromedp"
 
+	"chancery/test/kit/browse"
 	"chancery/test/kit/site"
 )
 
@@ -25,15 +27,23 @@ func TestScreenshots(t *testing.T) {
 	}
 
 	s := site.New(t)
-	s.Start()
+	startWithBackupToken(s)
 	d := &site.Desk{Browser: site.NewBrowser(t), S: s, Base: site.ConsoleURL(s)}
 	d.Authenticator(webauthn.AuthenticatorTransportInternal)
 	d.Admitted(d.Line(), site.LinkIn(t, s.Banner))
-	request := furnish(s)
+	furnish(s)
 	d.SignIn(d.Base)
 	d.StayConfirmed()
 
-	wanted := regexp.MustCompile(os.Getenv("CONSOLE_LOOKS"))
+	// The overview is pictured first, while no request waits for a vote.
+	d.Open("")
+	d.Do(browse.Click("#checklist form button"), browse.Until(`!document.querySelector("#checklist")`))
+	if shown := d.Text("#live"); strings.Contains(shown, "attention") {
+		t.Errorf("the overview shows %q, want a healthy CA", shown)
+	}
+	pictureInAllLooks(d, "", dir)
+
+	request := s.Asked("key", "generate", "billing", "--purpose", "sealing", "--algorithm", "HMAC-256", "--reason", "Invoices in S3")
 	queue := []string{"", "approvals/" + request, "keys/release", "policies/sealing/orders/edit"}
 	seen := map[string]bool{}
 	for ; len(queue) > 0; queue = queue[1:] {
@@ -53,18 +63,37 @@ func TestScreenshots(t *testing.T) {
 			queue = append(queue, link[1])
 		}
 
-		for _, look := range []look{{"light", 1280}, {"dark", 1280}, {"light", 390}} {
-			if file := fmt.Sprintf("%s-%s-%d.png", name, look.scheme, look.width); wanted.MatchString(file) {
-				look.picture(d, page, filepath.Join(dir, file))
-			}
+		if page != "" {
+			pictureInAllLooks(d, page, dir)
+		}
+	}
+}
+
+// pictureInAllLooks writes those pictures of a page whose names match CONSOLE_LOOKS.
+func pictureInAllLooks(d *site.Desk, page, dir string) {
+	wanted := regexp.MustCompile(os.Getenv("CONSOLE_LOOKS"))
+	for _, look := range []look{{"light", 1280}, {"dark", 1280}, {"light", 390}} {
+		if file := fmt.Sprintf("%s-%s-%d.png", pictureName(page), look.scheme, look.width); wanted.MatchString(file) {
+			look.picture(d, page, filepath.Join(dir, file))
 		}
 	}
 }
 
 var consoleLink = regexp.MustCompile(`<a [^>]*href="/console/([^"?#]*)[^"]*"`)
 
-// furnish gives a new CA the things of a small company, and returns a pending request.
-func furnish(s *site.Site) (request string) {
+// startWithBackupToken starts a development CA that has a backup. A start with --approve sets that up, and later starts keep it.
+func startWithBackupToken(s *site.Site) {
+	usual := s.Args
+	s.Args = append(slices.Clone(usual), "--approve")
+	s.Start()
+	s.Stop()
+
+	s.Args = usual
+	s.Start()
+}
+
+// furnish gives a new CA the things of a small company.
+func furnish(s *site.Site) {
 	line, out := site.CommandLine{T: s.T, S: s}, s.T.TempDir()
 	s.PutInForce(map[string]string{
 		"profiles/edge": `{"description": "Load balancers", "keys": ["P-256"], "validity": "21d", "names": {"kinds": ["dns"]},
@@ -86,7 +115,6 @@ func furnish(s *site.Site) (request string) {
 	}
 
 	line.Run(0, "cert", "revoke", "--search", "registry.staging", "--reason", "superseded")
-	return s.Asked("key", "generate", "billing", "--purpose", "sealing", "--algorithm", "HMAC-256", "--reason", "Invoices in S3")
 }
 
 // pictureName makes "certificates-ID-revoke" of a page's path. Pages of one kind get one name.
