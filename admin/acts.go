@@ -188,8 +188,8 @@ func RetireAct() string { return act("retire-cluster") }
 
 func hexHash(h [32]byte) string { return fmt.Sprintf("%x", h) }
 
-// parseHexHash is the inverse of [hexHash].
-func parseHexHash(text string) (hash [32]byte, ok bool) {
+// ParseHash reads a SHA-256 hash as parameters and acts write it, in 64 hex digits.
+func ParseHash(text string) (hash [32]byte, ok bool) {
 	b, err := hex.DecodeString(text)
 	if err != nil {
 		return hash, false

@@ -284,7 +284,7 @@ func RosterActs(parameters []byte) ([]string, error) {
 		return nil, err
 	}
 
-	before, ok := parseHexHash(p.Before)
+	before, ok := ParseHash(p.Before)
 	if !ok {
 		return nil, errors.New("before must be the digest of the roster in force, 64 hex digits")
 	}

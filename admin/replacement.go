@@ -41,8 +41,8 @@ type OwnKey struct {
 
 // Acts returns what the officers grant with these parameters.
 func (p ReplaceParameters) Acts() ([]string, error) {
-	root, rootOK := parseHexHash(p.Root)
-	wrapped, wrappedOK := parseHexHash(p.Wrapped)
+	root, rootOK := ParseHash(p.Root)
+	wrapped, wrappedOK := ParseHash(p.Wrapped)
 	if !rootOK || !wrappedOK {
 		return nil, errors.New("root and keys_sha256 must be 64 hex digits each")
 	}

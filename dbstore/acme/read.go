@@ -235,9 +235,11 @@ func (s *Reader) ACMEStaleAuthzs(ctx context.Context, before time.Time, limit in
 // ACMEProcessingOrders implements [acme.BacklogRows].
 func (s *Reader) ACMEProcessingOrders(ctx context.Context, limit int) ([]acme.Order, error) {
 	var rows []orderRow
-	if err := s.db.ORM(ctx).Where("status = 'processing'").Order("created").Limit(limit).Find(&rows).Error; err != nil ||
-		len(rows) == 0 {
+	if err := s.db.ORM(ctx).Where("status = 'processing'").Order("created").Limit(limit).Find(&rows).Error; err != nil {
 		return nil, dbstore.MapError(err)
+	}
+	if len(rows) == 0 {
+		return nil, nil
 	}
 
 	// Read after the orders: an attempt of theirs that is not open now has ended.

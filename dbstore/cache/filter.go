@@ -8,8 +8,9 @@ import (
 	"sync/atomic"
 )
 
-// Filter knows of most absent keys that a table does not have them, which saves the query. It has one bit for each hash of a
-// key, and never takes one back: with a million keys, a fifth of the absent ones are still looked up.
+// Filter is a Bloom filter with one hash function over the keys of a table. It saves the query for most keys that the table does
+// not have: a clear bit proves that a key is absent, while a set bit proves nothing. Bits are never cleared, and with a million
+// keys a fifth of the absent ones are still looked up.
 type Filter struct {
 	seed    maphash.Seed
 	bits    [filterBits / 32]atomic.Uint32

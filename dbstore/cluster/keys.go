@@ -92,8 +92,11 @@ func seenNonce(t *dbstore.Tx, p record.SeenNonce) error {
 		COALESCE(?, spki_hash)
 		FROM hsm_key WHERE spki_hash = ? AND state <> 'quarantined' ON CONFLICT DO NOTHING`,
 		p.Key[:nonceBytes], p.R[:nonceBytes], p.Message[:nonceBytes], p.Key[:])
-	if err != nil || n == 1 {
+	if err != nil {
 		return err
+	}
+	if n == 1 {
+		return nil
 	}
 
 	var state string

@@ -55,8 +55,11 @@ func (w writer) putForeign(t *dbstore.Tx, p ca.PutForeign) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	if err := insertInventory(t, rows); err != nil || !t.HasTextIndex() {
+	if err := insertInventory(t, rows); err != nil {
 		return err
+	}
+	if !t.HasTextIndex() {
+		return nil
 	}
 
 	if !t.Postgres() {

@@ -38,8 +38,11 @@ func putInventory(t *dbstore.Tx, p ca.PutInventory) error {
 		return err
 	}
 	if err := t.Row([]any{&to}, "SELECT max(done) FROM (SELECT done FROM inventory WHERE done > ? ORDER BY done LIMIT 500) x",
-		from); err != nil || !to.Valid {
+		from); err != nil {
 		return err
+	}
+	if !to.Valid {
+		return nil
 	}
 
 	if err := indexText(t, from.Int64, to.Int64); err != nil {

@@ -69,8 +69,8 @@ func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
 		}
 
 		c.Leaf = uint64(leaf)
-		if err := errors.Join(json.Unmarshal(roster, &c.Roster), json.Unmarshal(warrant, &c.Warrant)); err != nil ||
-			c.Roster.Version != uint64(version) {
+		decoded := errors.Join(json.Unmarshal(roster, &c.Roster), json.Unmarshal(warrant, &c.Warrant)) == nil
+		if !decoded || c.Roster.Version != uint64(version) {
 			return fmt.Errorf("%w: the row of roster %d cannot be read", audit.ErrTampered, version)
 		}
 
@@ -94,8 +94,11 @@ func (s *Reader) firstRoster(ctx context.Context) (r admin.Roster, err error) {
 // RosterRows implements [verify.ApprovalReader].
 func (s *Reader) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
 	h, err := s.Rosters(ctx)
-	if err != nil || len(h.Base.Officers) == 0 && len(h.Changes) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	if len(h.Base.Officers) == 0 && len(h.Changes) == 0 {
+		return nil, nil
 	}
 
 	out := []audit.RosterRow{{Electorate: h.Base}}

@@ -33,8 +33,11 @@ func Spend(t *dbstore.Tx, p gather.Spend) error {
 	// Nearly always both rows exist and have room.
 	changed, err := t.Exec(`UPDATE signing_count SET n = n + ? WHERE key_spki = ? AND (hour = ? AND n <= ? OR hour = -1 AND n <= ?)`,
 		n, p.Counter[:], hour, bound(p.PerHour)-n, bound(p.Total)-n)
-	if err != nil || changed == 2 {
+	if err != nil {
 		return err
+	}
+	if changed == 2 {
+		return nil
 	}
 
 	added, err := t.Exec("INSERT INTO signing_count (key_spki, hour, n) VALUES (?, ?, ?), (?, ?, ?) ON CONFLICT DO NOTHING",

@@ -84,8 +84,12 @@ func (j *dailyJob) run(ctx context.Context, now time.Time) error {
 
 // write makes a manifest unless there is a valid one from today.
 func (j *dailyJob) write(ctx context.Context, name string, now time.Time) (fresh bool, err error) {
-	if _, last, err := newestValid(j.features, j.dir, name, now); err != nil || last != nil && now.Sub(last.Made) < Interval {
+	_, last, err := newestValid(j.features, j.dir, name, now)
+	if err != nil {
 		return false, err
+	}
+	if last != nil && now.Sub(last.Made) < Interval {
+		return false, nil
 	}
 	m, err := j.manifest(ctx, name)
 	if err != nil {

@@ -24,7 +24,7 @@ func (t *Table) DecisionRows(leaf *audit.Leaf, projections []audit.Projection) (
 	if leaf == nil {
 		return nil, t.checkWithoutEntry(projections)
 	}
-	if !t.lasts(leaf, projections) {
+	if !t.isNeededForRecovery(leaf, projections) {
 		return nil, nil
 	}
 
@@ -44,8 +44,8 @@ func (t *Table) DecisionRows(leaf *audit.Leaf, projections []audit.Projection) (
 	return json.Marshal(out)
 }
 
-// lasts reports whether a recovery needs an entry. Of the uses of keys it needs those that make a key usable or a CA.
-func (t *Table) lasts(leaf *audit.Leaf, projections []audit.Projection) bool {
+// isNeededForRecovery reports whether a recovery needs an entry. Of the uses of keys it needs those that make a key usable or a CA.
+func (t *Table) isNeededForRecovery(leaf *audit.Leaf, projections []audit.Projection) bool {
 	switch leaf.Kind {
 	case audit.KindEvent:
 		return t.replayed[leaf.Op]

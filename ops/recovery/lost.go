@@ -128,7 +128,8 @@ func (l *Lost) gatherSerials(table *Table, losses []audit.Loss) {
 
 	for _, kept := range l.Entries {
 		e, err := table.decodeEntry(kept)
-		if err != nil || !e.Has(audit.TagSerial) {
+		namesSerial := err == nil && e.Has(audit.TagSerial)
+		if !namesSerial {
 			continue
 		}
 

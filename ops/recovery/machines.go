@@ -107,7 +107,8 @@ func (r *run) decidedMachine(e *entry) (fate.Change, error) {
 
 func adoptedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 	p, err := admin.DecodeParameters[admin.AdoptMachineParameters](q.Parameters)
-	if err != nil || !q.allows(p.Act()) {
+	approved := err == nil && q.allows(p.Act())
+	if !approved {
 		return fate.Change{}, fate.ErrMismatch
 	}
 	all, err := r.account(p.ID)
@@ -124,7 +125,8 @@ func adoptedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 
 func rotatedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 	p, err := admin.DecodeParameters[admin.RotateMachineParameters](q.Parameters)
-	if err != nil || !q.allows(p.Act()) {
+	approved := err == nil && q.allows(p.Act())
+	if !approved {
 		return fate.Change{}, fate.ErrMismatch
 	}
 	fresh, err := admin.CredentialOf(p.TokenDigest)

@@ -127,9 +127,14 @@ func (r *run) memberRemoved(m *record.MemberRecord, c fate.Change) fate.Change {
 func (r *run) shares(e *entry) (fate.Change, error) {
 	row, _ := fate.First[record.PutShares](e.Rows)
 	hash, err := row.Set.Hash()
+	if err != nil {
+		return fate.Change{}, fate.ErrMismatch
+	}
+
 	recorded := e.Digest(audit.TagSubject)
-	known := row.Set.Of == protocol.PINOfSO || row.Set.Of == protocol.PINOfUser
-	if err != nil || !known || hash != hex.EncodeToString(recorded[:]) || row.Set.Member != e.Text(audit.TagMember) {
+	knownPIN := row.Set.Of == protocol.PINOfSO || row.Set.Of == protocol.PINOfUser
+	matchesEntry := hash == hex.EncodeToString(recorded[:]) && row.Set.Member == e.Text(audit.TagMember)
+	if !knownPIN || !matchesEntry {
 		return fate.Change{}, fate.ErrMismatch
 	}
 	row.Current = true

@@ -2,7 +2,6 @@ package requests
 
 import (
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -128,11 +127,11 @@ func destroyActs(p admin.DestroyParameters) ([]string, error) {
 }
 
 func spkiHash(s string) (h [32]byte, err error) {
-	b, err := hex.DecodeString(s)
-	if err != nil || len(b) != len(h) {
+	h, ok := admin.ParseHash(s)
+	if !ok {
 		return h, fmt.Errorf("spki_sha256 %q must be the 64 hex digits of the SHA-256 of the public key", audit.Text(s, 80))
 	}
-	return [32]byte(b), nil
+	return h, nil
 }
 
 // Members of the HSM cluster.
@@ -185,13 +184,13 @@ func issueActs(p admin.IssueParameters) ([]string, error) {
 }
 
 func revokeManyActs(p admin.RevokeManyParameters) ([]string, error) {
-	digest, err := hex.DecodeString(p.Digest)
-	if err != nil || len(digest) != 32 || p.Number < 1 {
+	digest, ok := admin.ParseHash(p.Digest)
+	if !ok || p.Number < 1 {
 		return nil, errors.New(
 			"number and digest must be those of the certificates that the search found; submit the request in the console, " +
 				"or with chancery cert revoke --search")
 	}
-	return []string{admin.RevokeManyAct(p.Number, [32]byte(digest), p.Cause)}, nil
+	return []string{admin.RevokeManyAct(p.Number, digest, p.Cause)}, nil
 }
 
 // Backups, and what is decided while no server runs.
@@ -210,17 +209,17 @@ var (
 )
 
 func restoreActs(p admin.RestoreParameters) ([]string, error) {
-	manifest, err := hex.DecodeString(p.Manifest)
-	if err != nil || len(manifest) != 32 {
+	manifest, ok := admin.ParseHash(p.Manifest)
+	if !ok {
 		return nil, fmt.Errorf("manifest_sha256 %q must be the 64 hex digits of the SHA-256 of the manifest", audit.Text(p.Manifest, 80))
 	}
-	return []string{admin.RestoreAct([32]byte(manifest))}, nil
+	return []string{admin.RestoreAct(manifest)}, nil
 }
 
 func recoverActs(p admin.RecoverParameters) ([]string, error) {
-	root, err := hex.DecodeString(p.Root)
-	if err != nil || len(root) != 32 {
+	root, ok := admin.ParseHash(p.Root)
+	if !ok {
 		return nil, fmt.Errorf("root %q must be 64 hex digits", audit.Text(p.Root, 80))
 	}
-	return []string{admin.RecoverAct(p.Size, [32]byte(root), p.Common, p.Known)}, nil
+	return []string{admin.RecoverAct(p.Size, root, p.Common, p.Known)}, nil
 }

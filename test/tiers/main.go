@@ -63,8 +63,11 @@ func choosePackages(step string, patterns []string) ([]pkg, error) {
 	}
 
 	all, err := listPackages([]string{"./..."})
-	if err != nil || step != "quick" {
-		return all, err
+	if err != nil {
+		return nil, err
+	}
+	if step != "quick" {
+		return all, nil
 	}
 
 	files, err := changedFiles()

@@ -234,8 +234,14 @@ func (s *storage) membersMissing(ctx context.Context, enrolled []hsmstore.Member
 	if s.ledger.Head().Size == 0 {
 		return true, nil
 	}
-	if whole, err := s.genesisFinished(ctx); whole || err != nil {
-		return false, err // standings count from now on
+
+	// Once the genesis has finished, the recorded standings of the members decide, and no longer entry 0.
+	finished, err := s.genesisFinished(ctx)
+	if err != nil {
+		return false, err
+	}
+	if finished {
+		return false, nil
 	}
 
 	leaf, err := s.ledger.Leaf(ctx, 0)

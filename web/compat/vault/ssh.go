@@ -226,8 +226,11 @@ func (c sshCall) describeRole(context.Context) (any, error) {
 // signerMounts returns a mount for each signer of the SSH CAs, or none while their feature is off.
 func (c *call) signerMounts(ctx context.Context) (all []*mounts.Mount, err error) {
 	cas, err := c.SSH.CAs(ctx)
-	if err != nil || !c.Features.Has(feature.SSH) {
+	if err != nil {
 		return nil, err
+	}
+	if !c.Features.Has(feature.SSH) {
+		return nil, nil
 	}
 
 	for _, ca := range cas {
@@ -242,8 +245,11 @@ func (c *call) signerMounts(ctx context.Context) (all []*mounts.Mount, err error
 // of them one path, but a mount may have that of the SSH CA of development.
 func definedMount(ctx context.Context, b *gateway.Backend, path string) (m *mounts.Mount, signer *sshca.Signer, rest string, err error) {
 	m, rest, err = b.Mounts.Find(ctx, path)
-	if m != nil || err != nil {
-		return m, nil, rest, err
+	if err != nil {
+		return nil, nil, "", err
+	}
+	if m != nil {
+		return m, nil, rest, nil
 	}
 	signer, rest, err = b.SSH.AtPath(ctx, path)
 	if signer == nil {

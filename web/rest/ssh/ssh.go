@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -281,24 +282,25 @@ func (s *Face) revoke(c web.Context) error {
 }
 
 func (s *Face) revokeOne(ctx context.Context, by admin.Principal, body sshapi.RevokeRequest) (none sshca.Revocation, err error) {
-	all := body.Serial + body.Certificate + body.Key
-	switch all {
-	case "":
-	case body.Key:
+	given := slices.DeleteFunc([]string{body.Serial, body.Certificate, body.Key}, func(value string) bool { return value == "" })
+	if len(given) != 1 {
+		return none, refusal.New(refusal.Invalid, "/serial", "give exactly one of serial, certificate and key")
+	}
+
+	switch {
+	case body.Key != "":
 		return s.Inventory.RevokeKey(ctx, by, body.Key, body.Reason)
-	case body.Serial:
+	case body.Serial != "":
 		serial, err := sshca.ParseSerial(body.Serial)
 		if err != nil {
 			return none, err
 		}
 		return s.Inventory.RevokeSerial(ctx, by, serial, body.Reason)
-	case body.Certificate:
+	default:
 		cert, err := readCertificate(body.Certificate)
 		if err != nil {
 			return none, err
 		}
 		return s.Inventory.RevokeCertificate(ctx, by, cert, body.Reason)
 	}
-
-	return none, refusal.New(refusal.Invalid, "/serial", "give exactly one of serial, certificate and key")
 }
