@@ -2,7 +2,6 @@ package kms
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -10,7 +9,6 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
-	"chancery/internal/refusal"
 	"chancery/kms/blob"
 )
 
@@ -74,13 +72,10 @@ func (sw Switch) Disable(ctx context.Context, name, reason string) error {
 		return sw.Lifecycle.Disable(ctx, name, reason)
 	}
 
-	// The key is looked up by its ID, because its name could also be an alias or the name of a tenant key. Keys of most
-	// other purposes are not found.
-	key, err := sw.service.Inventory().keyByID(ctx, blob.IDOf(name))
-	if err != nil && !refusal.Is(err, refusal.NoSuchItem) {
-		return fmt.Errorf("looking up key %s: %w", name, err)
-	}
-	encrypts := key != nil && key.Purpose == audit.PurposeSealing
+	// The key is looked up by its ID, because its name could also be an alias or the name of a tenant key. Keys of most other
+	// purposes are not found. A lookup that fails must not prevent an emergency stop, so every version is then disabled.
+	key, lookupErr := sw.service.Inventory().keyByID(ctx, blob.IDOf(name))
+	encrypts := lookupErr == nil && key.Purpose == audit.PurposeSealing
 
 	for i, version := range usable {
 		_, number := versions.Split(version)
