@@ -194,7 +194,7 @@ func TestPrivateKeysAreSensitive(t *testing.T) {
 		cmd.Env = append(os.Environ(), "SOFTHSM2_CONF="+filepath.Join(s.Dir, "hsm", member, "softhsm2.conf"), "TEST_PIN="+pin)
 		b, err := cmd.CombinedOutput()
 		if err != nil {
-			t.Fatalf("%s: %v\n%s", member, err, b)
+			t.Fatalf("listing the private keys of %s: %v\n%s", member, err, b)
 		}
 
 		out := string(b)

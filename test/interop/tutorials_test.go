@@ -86,7 +86,7 @@ func follow(t *testing.T, m *machine.Machine, reader *manual.Reader, page string
 			continue
 		}
 		if err := reader.Check(step.Output, out); err != nil {
-			t.Errorf("%s:\n%s\n%v", page, commands, err)
+			t.Errorf("%s shows other output than these commands print:\n%s\n%v", page, commands, err)
 		}
 	}
 }
