@@ -11,10 +11,12 @@
 //
 // # Terms
 //
-// A member is one HSM token of the cluster, and a node is one server. The door is the one code path to a signature. An
-// intent is a write-ahead record in the ledger that says what will be signed. A projection is a change of database rows
-// that commits together with an entry. A proof is a signature of a random challenge by one copy of a key, which shows
-// that the copy works and matches the pinned public key, the one that was recorded when the key was created.
+// A member is one HSM token of the cluster, and a node is one server. The door is the one code path to a signature, apart from
+// some tests of keys, such as the proof of a backup; door.go lists them. An intent is a write-ahead record in the ledger that
+// says what will be signed. A projection is a change of database rows, which commits with an entry, or without one through
+// audit.Ledger.Write. A proof is a signature of a random challenge by one copy of a key, which shows that the copy works and
+// matches the pinned public key, the one that was recorded when the key was created. A token's account is not a login, and is
+// not on the token: it is the local file JOURNAL.mandates, beside the worker's journal (protocol/account).
 //
 // # A signature
 //
@@ -39,14 +41,18 @@
 //
 // The officers' approval arrives as an admin.Grant, which lists acts that can each be spent once. A ceremony process does
 // not take the server's word for it. It gets a mandate with the officers' signatures (the warrant), and checks it against
-// the token's account, a file that a writer of the database cannot change. One act runs at a time across all nodes.
-// [Lifecycle.GenerateKeys] takes these steps:
+// the token's account, which a writer of the database cannot change. One act runs at a time across all nodes.
+// [Lifecycle.GenerateKeys] takes these steps, which have the same numbers in generate.go:
 //
-//  1. It spends the act, and generates the key on one member. A crash leaves an object on that token that the database does
-//     not know. It signs nothing, and [DriftChecker] reports it.
-//  2. It records the key as unproved. From here on, another attempt under a new grant continues with the same key.
-//  3. It copies the key, wrapped, to the other members and to the backup recipients, and records each copy.
-//  4. Each member's copy signs a proof through the door. The key becomes usable in the transaction of the last proof.
+//  1. It logs in on the backup recipients, checks the request, and spends the act.
+//  2. It generates the key on one member. A crash leaves an object on that token that the database does not know. It signs
+//     nothing, and [DriftChecker] reports it. Another attempt generates a second object with the same label, except for an
+//     encryption key (the purposes sealing and decrypt), whose name is then refused.
+//  3. It records the key as unproved. From here on, another attempt continues with the same key.
+//  4. It copies the key, wrapped, to the other members and to the backup recipients, and records each copy.
+//  5. Each member's copy signs a proof through the door. The key becomes usable in the transaction of the last proof.
+//
+// The server never makes another attempt automatically: the officers must approve a new request.
 //
 // Import, adoption, repair and the joining of a member also end with proofs. [Bootstrap] starts a ledger, with new keys
 // (genesis) or with those of a predecessor's backup (restore).
@@ -75,4 +81,6 @@
 //	member_join.go, membership.go               how members join and leave
 //	coordinator.go                              the lock on acts, and changes made by other nodes
 //	genesis.go, restore.go                      the start of a ledger; internal/keybackup has the backups
+//
+// The order of startup is in openStorage, in cmd/internal/server/storage.go. Approved requests arrive from package ops/requests.
 package hsmstore

@@ -20,8 +20,16 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// door is the one code path to a signature. It commits the intent, finds a member that signs, and ensures that every intent is
-// closed by exactly one entry (promise P1: every use of a key is recorded first).
+// door is the one code path to a signature, apart from the tests of keys below. It commits the intent, finds a member that signs,
+// and ensures that every intent is closed by exactly one entry (promise P1: every use of a key is recorded first).
+//
+// These tests use a key without the door, and are in no worker's journal. None signs a message that a client chose:
+//
+//   - The proof of a backup is signed in a ceremony process on the recipient. proveBackups, in internal/keybackup/verify.go,
+//     writes and closes its intents itself.
+//   - [Rehearse] makes the same proofs without a ledger, and so without intents.
+//   - To identify a key, as at an import, a child process has a secret key compute its check value, or a throwaway copy of an
+//     EC key sign a fixed text. That has no intent either.
 type door struct {
 	ledger  *audit.Ledger
 	log     *slog.Logger
@@ -33,8 +41,11 @@ type door struct {
 
 	begun           atomic.Int64  // operations between Begin and the end of their signature
 	usedSinceCounts atomic.Bool   // an operation has begun since the last hourly counts
-	ownIntents      sync.Map      // set of the indexes of intents that this process will close; the sweep skips them
 	failovers       atomic.Uint64 // attempts that failed or were too slow
+
+	// ownIntents is the set of the indexes of intents that this process will close. [Store.Reconcile] and the periodic
+	// [door.sweep] close this node's other open intents as orphans.
+	ownIntents sync.Map
 }
 
 // SignRequest is everything that the intent says about one use of a key.
@@ -394,8 +405,11 @@ func (op *Operation) leaveQueue() {
 // An ECDSA signature whose nonce the key has used before is not committed: the key
 // is quarantined.
 //
-// With an error nothing may be released. audit.ErrConflict and audit.ErrExists come from p. After audit.ErrUnavailable it is
-// not known whether the commit succeeded: Close tries to close the intent, else the next start does.
+// With an error nothing may be released. audit.ErrConflict and audit.ErrExists come from p.
+//
+// The door treats the outcome as unknown after any audit.ErrUnavailable. That is more cautious than [audit.Ledger.Append], by
+// which the entry can have been stored only if the error also wraps audit.ErrDisk or audit.ErrTampered. Close tries to close the
+// intent in either case, and the ledger refuses a second closing entry.
 func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Projection) (audit.Appended, error) {
 	op.mu.Lock()
 	defer op.mu.Unlock()
@@ -493,7 +507,7 @@ func (op *Operation) Close() error {
 	return nil
 }
 
-// markClosed ends the operation in memory. If its intent is still open, the sweep may close it from now on.
+// markClosed ends the operation in memory. If its intent is still open, [door.sweep] may close it from now on.
 func (op *Operation) markClosed() {
 	op.closed = true
 	op.leaveQueue()

@@ -83,7 +83,10 @@ func (lc *Lifecycle) GenerateKey(ctx context.Context, grant *admin.Grant, spec K
 
 // GenerateKeys generates keys in one ceremony: it spends the act of each, generates them on one member, copies them to the
 // others of their specs, wraps them to the backup recipients, and proves each copy through the door; each step is recorded in
-// the ledger. Only then are they usable. A key that an interrupted ceremony left unproved is resumed where it stopped.
+// the ledger. Only then are they usable.
+//
+// A key that an interrupted ceremony left unproved stays so until the officers approve a new request for it. The call with that
+// grant continues where the first one stopped.
 //
 // All members of the specs must be up. On a member with native replication a key is non-extractable and can have no other
 // member; a key that no module can wrap (Ed25519) lives on one member too.
@@ -119,7 +122,8 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	}
 
 	// 1. Check what can be checked before a key exists, and spend the acts. That includes logging in on the backup recipients,
-	// because a key must not become usable without its backup.
+	// because a key must not become usable without its backup. So a recipient's ceremony process verifies the warrant, records it
+	// as spent in its token's account and logs in the SO, all before Grant.Spend. No key or KEK is created until after that.
 	recipients, err := lc.backups.hooks.Open(ctx, auth.For(wanted...), slices.ContainsFunc(specs, KeySpec.backedUp))
 	if err != nil {
 		return nil, err
@@ -148,8 +152,13 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 		}
 	}
 
-	// 2. Generate the keys. The sources start first, so that they make their transport keys meanwhile. A crash here leaves
-	// objects on a token that the database does not know, which the drift check reports.
+	// 2. Generate the keys. A source is the ceremony process that sends copies from a key's origin in step 4. It needs a transport
+	// key, a temporary RSA key pair to which each target wraps its key-encryption key (internal/transfer/copy.go). The sources
+	// start first, so that they generate those meanwhile.
+	//
+	// A crash before step 3 leaves objects on a token that the database does not know, which the drift check reports. Another
+	// attempt leaves them there, and generates new ones with the same labels and other CKA_IDs; workers find keys by CKA_ID.
+	// Only for an encryption key does checkNameUnused refuse that.
 	auth = auth.For(acts...)
 	sources, err := openSources(ctx, auth, pending)
 	defer sources.end()

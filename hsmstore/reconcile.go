@@ -12,8 +12,14 @@ import (
 // Reconcile closes every intent of this node that a crash left open, and returns how many. It is not known whether an HSM signed
 // under them, so they become orphans and their serial numbers are revoked. Operations of this process are left alone.
 //
-// Call it at startup, once the node holds its lock and before any key is used. The intents in keep stay open, because their
-// messages are known and [Store.Resume] will sign them.
+// Call it at startup, once the node holds its lock and before any key is handed to a caller. The intents in keep stay open,
+// because their messages are known and [Store.Resume] will sign them.
+//
+// It is not safe beside operations that are just beginning: one whose intent has committed, and is not yet in door.ownIntents,
+// looks as if a crash had left it. The server starts [Store.Run] just before Reconcile, so that can happen to a proof of the first
+// drift check if Reconcile is delayed by firstDriftDelay or more. The proof's Commit then fails, and the check ends with an error
+// in the log until the next one. A proof has no serial number, so nothing is revoked, and the key stays in use. After a delay of
+// sweepInterval, [door.sweep] can also close an intent that was to be kept.
 func (s *Store) Reconcile(ctx context.Context, keep ...uint64) (int, error) {
 	for _, intent := range keep {
 		s.door.ownIntents.Store(intent, struct{}{})
@@ -54,7 +60,8 @@ const (
 )
 
 // sweep closes the intents whose closing entry the ledger rejected at the time, as when the disk was full, and those of dead
-// nodes.
+// nodes. [Store.Run] calls it every sweepInterval. It is unrelated to the sweep of pending requests in package admin, and to the
+// sweeper of package audit/verify, which verifies the ledger.
 func (dr *door) sweep(ctx context.Context, age time.Duration) {
 	n, err := dr.orphanOpenIntents(ctx, "left open when the ledger could not be written; a signature may exist", age)
 	if err != nil && ctx.Err() == nil {

@@ -100,7 +100,8 @@ func newStore(ctx context.Context, cfg Config) *Store {
 // wraps ErrUnavailable and each member's error. A member that fails while another works is logged and shows in [Store.Members].
 // Members are supervised until [Store.Close].
 //
-// The caller must then call [Store.Reconcile] before any key is used, and keep [Store.Run] running.
+// The caller must then call [Store.Reconcile] before it uses any key, and keep [Store.Run] running. Run uses keys too, in the
+// proofs of its first drift check a second after it starts; Reconcile says what happens if the two overlap.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err

@@ -14,8 +14,11 @@ type Report struct {
 	Unreachable []string `json:"unreachable,omitempty"`
 }
 
-// Finding is one difference. All but [Unknown] and [Misplaced] take the key
-// out of use on that member.
+// Finding is one difference. With [Absent], [Changed] and [Unproved] the key is out of use on that member, and with [NoOrigin] on
+// every member that was checked.
+//
+// The other kinds are only reported. In particular, a member with a [Wrapping] key keeps signing until somebody fences it. A
+// [Duplicate] stops a key only if the worker's search for it finds both objects, and then there is a finding of Changed too.
 type Finding struct {
 	Kind   Kind   `json:"kind"`
 	Key    string `json:"key,omitempty"` // name
@@ -44,7 +47,7 @@ type Kind string
 const (
 	Absent    Kind = "absent"    // the token does not hold the key
 	Changed   Kind = "changed"   // attributes, public half or binding are not what they should be
-	Unproved  Kind = "unproved"  // the copy did not sign its challenge
+	Unproved  Kind = "unproved"  // a copy of a usable key failed its proof; not the state record.KeyUnproved of a new key
 	NoOrigin  Kind = "no-birth"  // the ledger has no entry for its generation, adoption or import
 	Returned  Kind = "returned"  // a destroyed key is on the token again
 	Misplaced Kind = "misplaced" // a copy on a member that should have none

@@ -15,7 +15,11 @@ import (
 // KeyState is a key's lifecycle state.
 type KeyState string
 
-// The states. Only a usable key signs.
+// The states. Only a usable key signs for callers. An unproved or a disabled key still signs proofs, the random challenges that
+// test a copy of it.
+//
+// [KeyUnproved] has three names: the code says "unproved", the database and the API "born", and the console "Not yet verified".
+// The finding drift.Unproved is something else: a copy of a usable key that has failed a later proof.
 const (
 	KeyUnproved    KeyState = "born"        // not yet proved on every member
 	KeyUsable      KeyState = "usable"      // every copy has passed its proof

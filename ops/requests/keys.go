@@ -267,7 +267,9 @@ func mayGenerate(hsm *hsmstore.Store, spec hsmstore.KeySpec) error {
 
 func nameFree(hsm *hsmstore.Store, name string) error {
 	for _, k := range hsm.Keys() {
-		if k.Name == name && k.State != hsmstore.KeyUnproved { // one that a crash left unverified is resumed
+		// The name of a key that an interrupted ceremony left unproved may be requested again. If the officers approve that new
+		// request, it finishes the key.
+		if k.Name == name && k.State != hsmstore.KeyUnproved {
 			return fmt.Errorf("name: key %q already exists; choose another name", name)
 		}
 	}

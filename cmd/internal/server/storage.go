@@ -168,7 +168,11 @@ func (s *storage) openCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	// Run starts before the step reconcile, which normally ends within the second that Run waits before its first key proof.
+	// Nothing enforces that; hsmstore.Store.Reconcile says what an overlap costs.
 	s.stopHSM, s.hsmDone = background(s.hsm.Run)
+
 	// A member that is unavailable does not prevent startup: the others serve. A wrong PIN is a configuration error, and
 	// every further start would try it again.
 	for _, m := range s.hsm.Members() {

@@ -68,6 +68,8 @@ func (s *Service) verifyKeys(ctx context.Context, rec record.RecipientRecord, ke
 
 // proveBackups has the key in each blob sign a proof on the recipient. That is a use of the key, but a recipient has no worker
 // and so is not behind the door. This function therefore takes the door's steps itself: intent, signature, closing entry.
+//
+// Its intents name no grant, even within an approved act. There the entry that then records the backup names it.
 func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys []protocol.WrappedKey) ([]transfer.BackupCheck, error) {
 	serial := r.Proc.Token.Serial
 	ask := transfer.NewProof(s.cfg.Ledger.ID(), keys)

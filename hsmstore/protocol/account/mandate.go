@@ -18,6 +18,8 @@ const warrantLifetime = 2 * time.Hour
 
 // Accept checks a mandate against the token's account, and records its warrant as spent. A mandate without acts allows nothing
 // and is accepted unread: a warrant in it is not verified.
+//
+// A spent warrant is accepted again in the same session, for warrantLifetime. Nothing here counts how often an act is carried out.
 func Accept(m protocol.Mandate, now time.Time) error {
 	if len(m.Acts) == 0 {
 		return nil

@@ -1,7 +1,8 @@
 // Package keyuse decides what a key of each purpose may sign, so that a key serves one purpose only (promise P8). It parses the
 // whole message, and refuses anything that it does not recognize. The server asks before it writes an intent. The worker asks
-// again, with the purpose and issuer name that it read from the token, so that a compromised server gains nothing by skipping the
-// check.
+// again, with the purpose and issuer name that it read from the token, so that neither a fault in the server nor a changed
+// database gives a key another use. That does not stop an intruder in the server's process, who has the user PINs and needs no
+// worker (see package worker).
 //
 // Only the form of a message is checked. An issuer key signs any well-formed certificate that has its own issuer name; what a
 // certificate may say is decided by the server.

@@ -5,11 +5,11 @@
 //
 // # What it checks
 //
-// The first command brings a mandate. Package account verifies the officers' signatures on it against the token's own record of
-// who the officers are, and refuses a replay. A later command that creates, copies or destroys a key must then match one of the
-// mandate's acts (permission.go). The process builds the act's text from the command's arguments, and compares a key's label on
-// the token with the name that it was given. Nor does it trust the module: it reads back the attributes of each new key, and
-// tests unwrap templates with throwaway keys.
+// The first command brings a mandate. Package account verifies the officers' signatures on it against the token's account, the
+// local file JOURNAL.mandates that records who the officers are, and refuses a replay in another session. A later command that
+// creates, copies or destroys a key must then match one of the mandate's acts (permission.go), which it does not use up. The
+// process builds the act's text from the command's arguments, and compares a key's label on the token with the name that it was
+// given. Nor does it trust the module: it reads back the attributes of each new key, and tests unwrap templates with throwaway keys.
 //
 // It cannot tell whose transport key the server relays, so an intruder in the server can steal the keys of a ceremony while it
 // runs. Commands that touch only throwaway keys, try a PIN or prove a backup need no act.

@@ -12,7 +12,8 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// checkGranted checks that an act is among those of the mandate, whose signatures account.Accept has verified.
+// checkGranted checks that an act is among those of the mandate, whose signatures account.Accept has verified. It does not use the
+// act up. Only the server sees to it that an act is carried out once, by admin.Grant.Spend.
 func (c *ceremony) checkGranted(act string) error {
 	if !slices.Contains(c.open.Acts, act) {
 		return fmt.Errorf("%w: %q is not in the grant of this ceremony", admin.ErrNotGranted, act)

@@ -6,8 +6,8 @@
 //
 // At startup it checks the module and the token's serial number before it logs in, and then the token's role and its random
 // source. For each key it checks the public half against the pinned one, and that the attributes protect the key. The key's
-// purpose and issuer name come from the token, or from the token's account where the object cannot keep them. So once a key is
-// bound, a changed database cannot give it another use.
+// purpose and issuer name come from the token. Where the object cannot keep them they are checked against the token's account,
+// the local file JOURNAL.mandates. So once a key is bound, a changed database cannot give it another use.
 //
 // A request carries the whole message and the index of its intent. The worker
 //
@@ -21,15 +21,22 @@
 // # What a crash leaves
 //
 // A crash between steps 2 and 3 leaves a record without a signature, so the journal may count too many uses. Records are not
-// flushed: a killed process loses none, but a power cut can lose the newest. The next worker cuts off a torn record, and refuses
-// a journal whose chain is broken. A login is recorded and flushed before the token first sees the PIN, so that a server which
-// crashes again and again does not lock the token.
+// flushed: a killed process loses none, but a power cut can lose the newest. The next worker cuts off a torn record. It checks
+// the journal's head and the chain of its last 4,096 records, and refuses the journal if either is wrong. It does not notice
+// damage further back; "chancery audit verify" and "chancery doctor" do, through journal.Check.
+//
+// A login is recorded and flushed before the token first sees the PIN, so that a server which crashes again and again does not
+// lock the token.
 //
 // # Sessions
 //
-// Each session belongs to one goroutine for life, so there is no pool to poison. Signing uses miekg/pkcs11 and not crypto11,
-// which never evicts a broken session, has no Ed25519, cannot pass settings to C_Initialize, and has a pool that can neither tell
-// throttling from failure nor grow with latency. The two did not differ measurably in speed.
+// Each session belongs to one goroutine for life, so there is no pool to poison. The module is loaded, and sessions are opened,
+// through miekg/pkcs11. For signatures, C_SignInit and C_Sign are called by our own C code in ../token/series.go, which signs all
+// messages of a request in one call from Go.
+//
+// The worker does not use crypto11, which never evicts a broken session, has no Ed25519, cannot pass settings to C_Initialize, and
+// has a pool that can neither tell throttling from failure nor grow with latency. The two libraries did not differ measurably in
+// speed.
 //
 // Begin with [Main] in signer.go, and then read sign.go.
 package signer
