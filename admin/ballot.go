@@ -90,6 +90,7 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o Officer, key []byte,
 		return o, nil, refusal.New(refusal.VoteRefused, "",
 			"the officers or the quorum have changed since the request was made; make a new one")
 	case p.Policy != f.roster.PolicyDigest():
+		// This policy is the rule of the quorum. [Roster.Policy] says what it adds to the roster's digest.
 		return o, nil, refusal.New(refusal.VoteRefused, "", "the policy has changed since the request was made; make a new one")
 	case now.Before(p.NotBefore):
 		return o, nil, refusal.New(refusal.VoteRefused, "", "the request is valid from %s; the server's time is %s",

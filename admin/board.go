@@ -16,6 +16,9 @@ import (
 
 // Executor carries out the acts of a grant, and spends each one just before it does so. The result is stored as JSON of at most
 // 16 KiB, and the text of err is stored too. Anyone who may read requests sees both, so neither may contain a secret.
+//
+// Package ops/requests has the executors that every CA needs, and adds those of the features. Begin with Keys.Actions in its
+// keys.go.
 type Executor func(ctx context.Context, g *Grant, parameters []byte) (result any, err error)
 
 // Action is one kind of operation that officers must approve.
@@ -56,7 +59,8 @@ type Effort int
 const (
 	// Recall touches no HSM token and repeats what the last probe found. It serves anyone who may read a request.
 	Recall Effort = iota
-	// Probe may try PINs on HSM tokens. It is for a request that was just made, has its votes, or has met [ErrUnchecked].
+	// Probe may try PINs on HSM tokens, those of the SO included. It is for a request that was just made, has its votes, or has met
+	// [ErrUnchecked], so it needs no approval. Package hsmstore/internal/pincheck limits the tries, so as not to lock a token.
 	Probe
 )
 

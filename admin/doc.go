@@ -8,29 +8,33 @@
 //
 // An officer is a person with a CLI key ([OfficerKey]) or a [Passkey]. The [Roster] lists the people, their roles, and the
 // quorum. What users call a request is encoded as a [Proposal]. It has one action, such as "make-issuer", whose parameters yield
-// one or more acts: lines of text that each name a single operation. A [Grant] allows each of these acts once, and its [Warrant]
-// is the signed evidence behind it. A [Machine] is a credential of a service account. A projection is a change of rows that
-// commits together with a ledger entry, and a field called Leaf holds the index of such an entry.
+// one or more acts: lines of text that each name a single operation. A [Grant] allows each of these acts once, which the server
+// counts in its memory, and its [Warrant] is the signed evidence behind it. A [Machine] is a credential of a service account. A
+// projection is a change of rows, which commits with a ledger entry, or without one through audit.Ledger.Write. A field called
+// Leaf holds the index of an entry. An HSM token's account is not a login, and is not on the token: it is the local file
+// JOURNAL.mandates, which records the roster in force and the warrants that were used (package hsmstore/protocol/account).
 //
 // # How a vote becomes an act
 //
 // The [Board] takes a request through five steps. Each is durable when its ledger entry commits.
 //
 //  1. [Board.Propose] derives the acts from the parameters, and records the proposal as pending. Its bytes name the ledger, the
-//     roster, the rule of decision, the digest of the parameters, the acts, the requester, a nonce and an expiry.
+//     roster, the rule of decision ([Roster.Policy]), the digest of the parameters, the acts, the requester, a nonce and an
+//     expiry. Propose may also log in to HSMs, before any vote, to check the PINs that the acts will need ([Probe]).
 //  2. [Board.Vote] verifies an officer's signature over all of these bytes, and records it. A vote is final, and the requester
 //     has none. A crash after the last vote loses nothing: a sweep every ten seconds settles pending requests.
 //  3. At the quorum, Board.grant verifies all signatures again and changes the row from pending to approved. That is a
 //     compare-and-swap, so exactly one caller on one node gets the Grant. The Grant exists only in that process's memory.
-//  4. [Board.Run] passes the Grant to the action's [Executor]. Code that does something sensitive takes a Grant as a parameter,
-//     and calls [Grant.Spend] first. The ledger entries of the acts name the grant. An act on an HSM also sends
-//     the Warrant to the ceremony process, which verifies it against the roster that its token's account holds, and records its
-//     nonce against a replay (package hsmstore/protocol/account).
+//  4. [Board.Run] passes the Grant to the action's [Executor], most of which are in package ops/requests. Code that does something
+//     sensitive takes a Grant as a parameter, and calls [Grant.Spend] before it carries out the act. Preparations can come
+//     earlier: generating a key first presents the warrant to the backup recipients, and logs in there. The entries that record
+//     the acts name the grant, but the intents of the proofs of backups do not. An act on an HSM also sends the Warrant to the
+//     ceremony process, which verifies it against the roster in its token's account, and records its nonce there.
 //  5. The result is recorded, as done or failed.
 //
 // A crash between steps 3 and 5 leaves the request approved, with none, some or all of its acts carried out. When that node
 // starts again it records the request as failed. It never resumes it, because a grant is used at most once; the officers look at
-// what exists, and ask again.
+// what exists, and ask again. No other node ends such a request, so it stays approved if its node never returns.
 //
 // The only grant without officers is that of [Genesis], which creates the CA. It can be made only while the ledger is empty, and
 // entry 0 records its acts. If that first start is interrupted, [ResumeGenesis] recreates the grant without the completed acts.
@@ -62,10 +66,12 @@
 //
 // A quorum of officers can do anything. A passkey cannot show what it signs, so a compromised server can mislead an officer who
 // votes in the console; Roster.CLI requires some votes from the command line. Roles and service accounts are enforced by the
-// server alone, from rows of its database. docs/security/limits.md has the rest.
+// server alone, from rows of its database. A ceremony process does not count acts: it refuses a warrant that its account has seen
+// in another session, but the same session can present it again for two hours. docs/security/limits.md has the rest.
 //
 // # Where to begin
 //
 // Read grant.go, proposal.go and warrant.go, and then propose.go, ballot.go, settle.go and run.go, which are the five steps.
-// roster.go and history.go have the officers, access.go the permissions, and machine.go the service accounts.
+// roster.go and history.go have the officers, access.go the permissions, and machine.go the service accounts. Keys.Actions in
+// ops/requests/keys.go leads from a grant to the HSMs, and cmd/internal/server/board.go builds the Board.
 package admin

@@ -20,7 +20,7 @@ type Proposal struct {
 	Action     string   // what is to be done, one word: "generate-key"
 	Parameters [32]byte // digest of all parameters, see [ParametersDigest]
 	Acts       []string // the targets: what the grant will allow, each once per line
-	Policy     [32]byte // digest of the policy in force, see [Policy]
+	Policy     [32]byte // digest of the rule by which the officers decide, see [Roster.Policy]
 	Roster     [32]byte // digest of the roster in force, see [RosterDigest]
 	Requester  string   // [AdminToken] or [OfficerRequester]
 	Nonce      [32]byte

@@ -112,6 +112,8 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 		return b.Show(ctx, ProposalID(rec.Hash))
 	}
 
+	// The answer says what the act still lacks. To find out, Probe may log in to HSMs with the configured PINs, so a requester
+	// can cause a login before any officer has voted. The process that logs in has no warrant, and ends after the login.
 	return b.approval(ctx, Probe, rec, nil)
 }
 

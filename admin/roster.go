@@ -463,7 +463,10 @@ const (
 )
 
 // Policy returns the rule by which a roster decides. Its text is hashed into every proposal: what officers signed under one
-// rule never counts under another.
+// rule never counts under another. It has nothing to do with the policies for certificates.
+//
+// The roster's digest already covers the quorum. The text adds the rules that are fixed in the program: the requester has no vote,
+// a vote is final, and a proposal has a longest lifetime. So it differs for the same roster only if a release changes those.
 func (r Roster) Policy() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "chancery/policy/v1\napprove %d of %d\n", r.Quorum, len(r.voting()))

@@ -54,7 +54,8 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 	case requesterWithdrawn:
 		err = b.endProposal(ctx, rec, Pending, Cancelled, nil, "the service account that made the request was revoked or stopped")
 	case hasQuorum && b.waitsFor(ctx, Probe, p, rec) != "":
-	// The request keeps its votes, and the sweep of every node tries again until the obstacle is gone.
+		// With Probe, waitsFor may have logged in to HSMs to check their PINs, so that a wrong one does not waste the grant. The
+		// request keeps its votes, and the sweep of every node tries again until the obstacle is gone.
 	case hasQuorum:
 		return b.grant(ctx, f, rec, p, deciding)
 	case !f.roster.canStillApprove(p.Requester, rejected):

@@ -28,7 +28,7 @@ type VoteRecord struct {
 // Check verifies a warrant from its bytes alone. It requires that:
 //
 //   - the proposal belongs to this ledger, and is valid at the time now;
-//   - the roster has the digest rosterDigest, and the proposal was made for that roster and its policy;
+//   - the roster has the digest rosterDigest, and the proposal was made for that roster and its rule of decision;
 //   - a quorum of its voting officers, none of whom is the requester, signed their approval of exactly this proposal.
 //
 // It returns the granted acts and the proposal's nonce. Every error wraps [ErrNotGranted].
@@ -57,6 +57,7 @@ func (w *Warrant) Check(ledger audit.LedgerID, rosterDigest [32]byte, now time.T
 	case digest != rosterDigest || p.Roster != rosterDigest:
 		err = fmt.Errorf("the officers or the quorum are not those in force")
 	case p.Policy != roster.PolicyDigest():
+		// This policy is the rule of the quorum. [Roster.Policy] says what it adds to the roster's digest.
 		err = fmt.Errorf("the proposal was made under another policy")
 	case now.Before(p.NotBefore) || !now.Before(p.Expires):
 		err = fmt.Errorf("it is %s; the proposal is valid from %s until before %s",

@@ -14,8 +14,10 @@
 // none was released). Everything else, such as a vote or a revocation, is a single entry called an event.
 //
 // A [Projection] is a change to the database's rows that commits in the same transaction as its entry. So a certificate is
-// stored if and only if its done entry is. Clients' addresses, the names that they ask for and the notes on their uses enter a
-// leaf only as salted hashes, and can be erased ([Private]). The requester's name is in the clear, and stays.
+// stored if and only if its done entry is. [Ledger.Write] commits projections that have no entry, such as an ACME order.
+//
+// Clients' addresses, the names that they ask for and the notes on their uses enter a leaf only as salted hashes, and can be
+// erased ([Private]). The requester's name is in the clear, and stays.
 //
 // # Witnesses
 //

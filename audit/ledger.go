@@ -200,7 +200,8 @@ func (l *Ledger) readGenesis(ctx context.Context) error {
 
 // Append makes an entry durable together with its projections, or does nothing. It returns once the database and the journals are
 // on disk. Errors wrap [ErrUnavailable], [ErrBusy] or [ErrLeaf], or come from a projection or from the entry's precondition. Only
-// after an error that also wraps [ErrDisk] or [ErrTampered] may the entry have been committed.
+// after an error that also wraps [ErrDisk] or [ErrTampered] may the entry have been committed. Package hsmstore is more cautious,
+// and treats the outcome of a done entry as unknown after any ErrUnavailable.
 func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended, error) {
 	leaf := Leaf{Kind: e.Kind, Op: e.Op, Ledger: l.ID(), ID: e.ID, Time: l.opt.Now().UTC().Truncate(time.Microsecond), Closes: e.Closes}
 	switch {

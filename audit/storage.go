@@ -11,7 +11,8 @@ import (
 
 // Errors that callers branch on with [errors.Is]. The errors of this package and of its storage wrap them.
 var (
-	// ErrUnavailable means that the ledger cannot be written now. Nothing was changed; try later.
+	// ErrUnavailable means that the ledger cannot be written now; try later. Nothing was changed, unless the error also wraps
+	// [ErrDisk] or [ErrTampered], or the COMMIT of a [Ledger.Write] gave no clear answer.
 	ErrUnavailable = errors.New("ledger unavailable")
 	// ErrDiskFull says why something is unavailable: the disk of a journal or of the database has no room.
 	ErrDiskFull = errors.New("the disk is full")
