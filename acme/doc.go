@@ -30,14 +30,17 @@
 //  2. Order: the names are checked against the policy, and the order is stored with its new authorizations and their challenges.
 //     A valid authorization of the account is reused. The order is pending, or ready if nothing is left to prove (order.go).
 //  3. Challenge: the client says that its response is in place, and the challenge becomes processing (challenge.go).
-//  4. Validation: package validation fetches the response and checks CAA. The challenge and its authorization become valid, and
-//     the order ready with the last of them; or all three become invalid (run.go). A quick validation commits steps 3 and 4
-//     together. So does a device's attestation, which is in the request itself (attestation.go, package attest).
+//  4. Validation: package validation fetches the response, and checks CAA if it applies. The challenge and its authorization
+//     become valid, and the order ready with the last of them; or all three become invalid (run.go). A quick validation commits
+//     steps 3 and 4 together. So does a device's attestation, which is in the request itself (attestation.go, package attest).
 //  5. Finalization: the CSR must have exactly the order's names, or be for the attested key. The policy and CAA are checked again,
 //     because both may have changed, and ca.Authority.Prepare makes the CA's own checks. ca.Authority.Issue then commits the
 //     intent, which is the ledger's write-ahead entry before a signature. In the same transaction the order goes from ready to
 //     processing and stores the CSR and the serial, provided that the account and all authorizations are still valid (finalize.go).
 //  6. Certificate: an HSM signs. Then one transaction records the certificate and its done entry, and makes the order valid.
+//
+// CAA applies only if the provisioner names this CA's issuer domains ([Provisioner].CAA), and then only to DNS names that are not
+// pre-approved. Otherwise neither step 4 nor step 5 looks it up.
 //
 // Steps 1 to 4 write rows but no ledger entries. The authorizations and challenges go into the certificate's evidence, whose digest
 // is in the intent.

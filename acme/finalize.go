@@ -71,7 +71,8 @@ func (s *Server) finalize(ctx context.Context, req *request) (*reply, error) {
 		return nil, err
 	}
 
-	// Only a refused finalization is charged, at the end. This reads whether the account has had too many.
+	// This reads whether the account has had too many finalizations refused. Only the refusals of Server.issue are charged, at the
+	// end. A CSR that checkCSR refuses is not, so this limit does not bound how often an account sends one.
 	cost := s.limits.finalizeCost(req)
 	if err := s.limits.check(ctx, cost); err != nil {
 		return nil, err
@@ -152,8 +153,8 @@ func (s *Server) finalize(ctx context.Context, req *request) (*reply, error) {
 			"the account or an authorization of the order is no longer valid; create a new order")
 	}
 
-	// Nothing was signed. The order stays ready for another try, unless no CSR could succeed. A refusal is charged to the account,
-	// but a failure of the server is not.
+	// Nothing was signed. The order stays ready for another try, unless no CSR could succeed. A refusal by the policy, by CAA or by
+	// the CA is charged to the account, but a failure of the server is not. Those of checkCSR have returned above, uncharged.
 	p, internal := problemFor(failed)
 	refusedRequest := !internal && p.Status < http.StatusInternalServerError
 	if refusedRequest {
@@ -204,12 +205,12 @@ func (s *Server) checkReady(o Order) error {
 // address of the requester, or "" for a resumed order. It returns the serial that it tried, even with an error, or "" if it did
 // not get that far.
 func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) (serial string, err error) {
-	// The provisioner is read as it is now, and evidence checks the order against it again.
+	// The provisioner is read as it is now, and authorizeIssuance checks the order against it again.
 	dir, err := s.dirs.byName(ctx, o.Provisioner)
 	if err != nil {
 		return "", err
 	}
-	evidence, err := s.evidence(ctx, dir, o)
+	evidence, err := s.authorizeIssuance(ctx, dir, o)
 	if err != nil {
 		return "", err
 	}
@@ -263,10 +264,12 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 // requester returns the name under which the CA and the ledger know an account.
 func requester(account string) string { return "acme:" + account }
 
-// evidence checks that the account is still entitled to the order's names, and returns why: the order and, for each name, the
-// authorization and the challenge that proved it. It refers to a name by its position, because the ledger has commitments to the
-// names (audit.TagAsked) in the same order.
-func (s *Server) evidence(ctx context.Context, dir directory, o Order) (audit.Evidence, error) {
+// authorizeIssuance is the last check of the provisioner's policy and of CAA before the CA is asked. It refuses an order unless
+// the account is still entitled to all its names.
+//
+// It returns the evidence: the order and, for each name, the authorization and the challenge that proved it. That refers to a
+// name by its position, because the ledger has commitments to the names (audit.TagAsked) in the same order.
+func (s *Server) authorizeIssuance(ctx context.Context, dir directory, o Order) (audit.Evidence, error) {
 	authzs, err := s.cfg.Storage.Orders.ACMEAuthzs(ctx, o.Authzs...)
 	if err != nil {
 		return nil, fmt.Errorf("reading authorizations: %w", err)

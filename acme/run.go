@@ -131,6 +131,8 @@ func (s *Server) resume(ctx context.Context) (more bool, err error) {
 		s.validations.start(v)
 	}
 
+	// The storage leaves out orders whose serial has an open intent, so this scan takes none that a node is still signing. Orders
+	// from markLeftover have not passed that filter; resumeOrder says why they cannot get two certificates either.
 	if !s.leftovers.listed {
 		orders, err := s.cfg.Storage.Backlog.ACMEProcessingOrders(ctx, resumePage)
 		if err != nil {
@@ -191,6 +193,10 @@ func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 	}
 
 	// Several nodes may get here at once. OrderProcessing is a compare-and-swap on the old serial, so only one of them signs.
+	//
+	// If serial is "", as after a panic, o.Serial may belong to an attempt that another node is still signing, and this one takes
+	// the order from it. OrderValid is a compare-and-swap on the serial too, so the other attempt cannot commit. Its certificate
+	// is never released, and is revoked as an orphan.
 	var tried string
 	failed := s.recoverPanic("resuming order", func() (err error) { tried, err = s.issue(ctx, o, o.CSR, ""); return err })
 	if failed == nil {

@@ -32,7 +32,8 @@
 // then takes the durable steps:
 //
 //  8. Intent: one transaction records the intent, and reserves the serial together with the evidence for the decision. If
-//     the serial is taken, steps 5 to 7 are repeated with another.
+//     the serial is taken, steps 5 to 7 are repeated with another. But a caller that brings rows of its own, as ACME does, gets
+//     [ErrSerialTaken] and repeats Prepare, because its rows may name the serial.
 //  9. Signature: an HSM signs, and package hsmstore verifies the signature.
 //  10. Assembly: the bytes and the signature are joined, and checked against the issuer's certificate.
 //  11. Done: one transaction records the done entry, the certificate and the caller's rows. Only then is it released.
@@ -44,7 +45,7 @@
 // Before step 8 has committed, nothing. Between steps 8 and 11, an open intent and a serial that is never used again. A valid
 // signature may exist, although nobody has received it, so the next start closes the intent as an orphan, which revokes the
 // serial. After step 11, a valid and recorded certificate, even if the client got no response. An error in place of a crash
-// closes the intent at once, as failed if no HSM was asked and otherwise as an orphan.
+// closes the intent at once: as an orphan if an HSM may have signed, and otherwise as failed, which revokes nothing.
 //
 // # Revocation and CRLs
 //

@@ -20,7 +20,8 @@ var ErrSpent = errors.New("this prepared certificate was already issued")
 
 // Issue has a prepared certificate signed and recorded: steps 8 to 11 of the package comment. When it returns a certificate, its
 // row and its done entry are durable, together with the caller's projections. After an error nothing was released. If the intent
-// had been recorded, the serial is used up, and if an HSM was called it is revoked too.
+// had been recorded, the serial is used up, and if an HSM may have signed it is revoked too. That includes a call that got no
+// answer, but not one that the worker refused, or that the HSM rejected as a fault of the key (hsmstore/sign.go).
 //
 // The errors are:
 //   - a [*refusal.Error] if the issuer expired or was revoked, or the key was blocked, since Prepare

@@ -90,7 +90,7 @@ func (pub *Publisher) Run(ctx context.Context) error {
 }
 
 // FreshCRLs reissues each CRL that needs it: there is none yet, half of its validity has passed, or something was revoked
-// since.
+// since. A closed shard that has had its last CRL needs none; see renewalTime.
 func (pub *Publisher) FreshCRLs(ctx context.Context) error {
 	_, err := pub.reissueDue(ctx, false)
 	return err

@@ -19,8 +19,11 @@
 //
 // The certificates of an issuer are divided into shards, each with a CRL of its own. A shard is open once its first CRL exists,
 // and the publisher opens the next when the last is full. A CRL is due when the ledger has a revocation beyond the size that it
-// covers, or half of its validity has passed. An index finds those, so no history is read. A CRL is then issued like a
-// certificate:
+// covers, or half of its validity has passed. An index finds those, so no history is read. The exception is a closed shard, one
+// that gets no new certificates. Once all its certificates have been expired for a CRL's validity period, its next CRL is the
+// last: that is never due, even after a revocation (Publisher.renewalTime).
+//
+// A CRL that is due is issued like a certificate:
 //
 //  1. Choose thisUpdate, read the shard's revocations and the ledger's size from one snapshot, and reserve a number.
 //  2. Encode the TBSCertList, read it back, and lint it.
