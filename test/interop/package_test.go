@@ -71,11 +71,15 @@ func TestInstallUnderPrefix(t *testing.T) {
 		"bin/chancery-verify", "share/man/man1/chancery.1.gz", "share/bash-completion/completions/chancery",
 		"share/doc/chancery/docs/README.md", "share/doc/chancery/docs/operating/install.md",
 		"share/doc/chancery/production.md", "share/doc/chancery/configuration.md", // files of 0.2.0 name these two
-		"share/doc/chancery/docs/devices/README.md", "share/doc/chancery/docs/devices/qualifying.md", // and of 0.3.0 these
 		"share/doc/chancery/examples/prepare.sh",
 		"share/chancery/monitoring/alerts.yaml", "share/chancery/monitoring/dashboard.json",
 	} {
 		program.Must(t, nil, "test", "-s", filepath.Join(prefix, file))
+	}
+
+	// The annotated settings of 0.3.0 name these pages in their earlier folder.
+	for _, page := range []string{"README.md", "qualifying.md"} {
+		program.Must(t, nil, "test", "-s", filepath.Join(prefix, "share/doc/chancery/docs/devices", page))
 	}
 
 	program.Must(t, nil, "grep", "-qF", "ExecStart="+prefix+"/bin/chancery ", filepath.Join(prefix, "lib/systemd/system/chancery.service"))
