@@ -67,7 +67,7 @@ func TestSweeperReadsLateNotes(t *testing.T) {
 		"not signed":      {"", "no earlier checkpoint covers"},
 		"by a stranger":   {n.note(11, 1), "no earlier checkpoint covers"},
 		"another's note":  {n.note(12, 0), "contains a different checkpoint"},
-		"what is no note": {"x", "contains a different checkpoint"},
+		"text that is not a note": {"x", "contains a different checkpoint"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			src := &rowsOf{}

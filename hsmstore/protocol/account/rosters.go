@@ -90,9 +90,9 @@ func (a *Account) RecordRosters(rosters []string) error {
 }
 
 func parseDigest(text string) (d [32]byte, err error) {
-	b, err := hex.DecodeString(text)
-	if err != nil || len(b) != len(d) {
+	d, ok := admin.ParseHash(text)
+	if !ok {
 		return d, protocol.Faultf(protocol.ExitProtocol, "%.80q is not a digest", text)
 	}
-	return [32]byte(b), nil
+	return d, nil
 }

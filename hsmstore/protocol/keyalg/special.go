@@ -113,7 +113,9 @@ func (k KoblitzKey) verify(digest, der []byte) bool {
 
 // ParseKoblitz reads an uncompressed point on secp256k1.
 func ParseKoblitz(point []byte) (crypto.PublicKey, error) {
-	if _, err := secp256k1.ParsePubKey(point); err != nil || point[0] != 4 {
+	_, err := secp256k1.ParsePubKey(point)
+	isUncompressedPoint := err == nil && point[0] == 4
+	if !isUncompressedPoint {
 		return nil, errors.New("it is not an uncompressed point on secp256k1")
 	}
 	return KoblitzKey(point), nil

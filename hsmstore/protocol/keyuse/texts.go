@@ -31,7 +31,8 @@ func parseCheckpoint(b *Binding, message []byte) (Parsed, error) {
 	}
 
 	root, err := base64.StdEncoding.Strict().DecodeString(lines[2])
-	if err != nil || len(root) != 32 {
+	isHash := err == nil && len(root) == 32
+	if !isHash {
 		return Parsed{}, fmt.Errorf("checkpoint: root hash is not the base64 of 32 bytes")
 	}
 
@@ -66,7 +67,8 @@ func parseProof(b *Binding, message []byte) (Parsed, error) {
 	}
 
 	nonce, err := hex.DecodeString(lines[4])
-	if err != nil || len(nonce) != 32 {
+	isNonce := err == nil && len(nonce) == 32
+	if !isNonce {
 		return Parsed{}, fmt.Errorf("key proof: nonce is not the hex of 32 bytes")
 	}
 

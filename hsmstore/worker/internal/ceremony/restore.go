@@ -26,11 +26,11 @@ var noDataObjects = []pkcs11.Error{
 
 // mayRestore checks the grant for restoring the backup whose manifest has this SHA-256, in hex.
 func (c *ceremony) mayRestore(manifestHash string) error {
-	manifest, err := hex.DecodeString(manifestHash)
-	if err != nil || len(manifest) != 32 {
+	manifest, ok := admin.ParseHash(manifestHash)
+	if !ok {
 		return protocol.Faultf(protocol.ExitProtocol, "restore is malformed")
 	}
-	return c.checkGranted(admin.RestoreAct([32]byte(manifest)))
+	return c.checkGranted(admin.RestoreAct(manifest))
 }
 
 // restoreKeys unwraps the keys of a backup into the token. It can be repeated after an interruption.
