@@ -63,10 +63,10 @@ func TestSweeperReadsLateNotes(t *testing.T) {
 		note   string // what is there later
 		reason string // "": it verifies
 	}{
-		"signed":          {n.note(11, 0), ""},
-		"not signed":      {"", "no earlier checkpoint covers"},
-		"by a stranger":   {n.note(11, 1), "no earlier checkpoint covers"},
-		"another's note":  {n.note(12, 0), "contains a different checkpoint"},
+		"signed":                  {n.note(11, 0), ""},
+		"not signed":              {"", "no earlier checkpoint covers"},
+		"by a stranger":           {n.note(11, 1), "no earlier checkpoint covers"},
+		"another's note":          {n.note(12, 0), "contains a different checkpoint"},
 		"text that is not a note": {"x", "contains a different checkpoint"},
 	} {
 		t.Run(name, func(t *testing.T) {
