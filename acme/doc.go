@@ -55,6 +55,8 @@
 // steps 5 and 6 with the stored CSR and a new serial. If the CA now refuses, the order becomes invalid. After step 6, a valid
 // order, whose certificate the client finds by polling.
 //
+// With several nodes, an open intent does not have to wait for a restart: the other nodes close those of a dead node.
+//
 // What the loss of the whole database leaves is declared in records.go.
 //
 // # What it does not defend against

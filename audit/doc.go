@@ -48,6 +48,8 @@
 // A crash between an intent and its closing entry leaves the intent open. The next start closes it as an orphan, and revokes
 // its serial number if it has one (hsmstore has one exception). A crash after the done entry loses nothing.
 //
+// With several nodes, an open intent does not have to wait for a restart: the other nodes close those of a dead node.
+//
 // The [Checkpointer] follows within about a second. It stores the text of a checkpoint, has the HSMs sign it, stores the
 // signed note, and appends that to the anchor. A crash in between leaves an unsigned or unanchored checkpoint, and the next
 // one covers the same entries.

@@ -47,6 +47,8 @@
 // serial. After step 11, a valid and recorded certificate, even if the client got no response. An error in place of a crash
 // closes the intent at once: as an orphan if an HSM may have signed, and otherwise as failed, which revokes nothing.
 //
+// With several nodes, an open intent does not have to wait for a restart: the other nodes close those of a dead node.
+//
 // # Revocation and CRLs
 //
 // A revocation is one transaction, with an entry and a row. A background loop signs a new CRL from the rows, by steps like 6

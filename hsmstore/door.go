@@ -30,6 +30,8 @@ import (
 //   - [Rehearse] makes the same proofs without a ledger, and so without intents.
 //   - To identify a key, as at an import, a child process has a secret key compute its check value, or a throwaway copy of an
 //     EC key sign a fixed text. That has no intent either.
+//
+// The self-test before a copy, and the diagnosis of a device, also sign without the door, but only with throwaway keys.
 type door struct {
 	ledger  *audit.Ledger
 	log     *slog.Logger
