@@ -75,15 +75,20 @@ func (e Export) Check() (modulus []byte, err error) {
 		return nil, fmt.Errorf("hash: %.40q is unknown; allowed: SHA-256, SHA-1", e.Hash)
 	}
 
-	// Only the modulus is passed to the token, whose template supplies the exponent.
-	pub, _ := x509.ParsePKIXPublicKey(e.WrappingKey) // nil if it is malformed
+	pub, err := x509.ParsePKIXPublicKey(e.WrappingKey)
+	if err != nil {
+		return nil, errUnfitWrappingKey
+	}
 	key, isRSA := pub.(*rsa.PublicKey)
 	if !isRSA || !isFitWrappingKey(key) {
-		return nil, errors.New("wrapping_key: it must be an RSA public key of 2048 to 4096 bits with the exponent 65537")
+		return nil, errUnfitWrappingKey
 	}
 
+	// Only the modulus is passed to the token, whose template supplies the exponent.
 	return key.N.Bytes(), nil
 }
+
+var errUnfitWrappingKey = errors.New("wrapping_key: it must be an RSA public key of 2048 to 4096 bits with the exponent 65537")
 
 func isFitWrappingKey(key *rsa.PublicKey) bool {
 	bits := key.N.BitLen()
