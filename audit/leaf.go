@@ -156,7 +156,7 @@ func (l Leaf) check() error {
 		return fmt.Errorf("%w: time out of range", ErrLeaf)
 	}
 	if l.Kind > KindEvent {
-		return fmt.Errorf("%w: unknown kind %d", ErrLeaf, l.Kind)
+		return fmt.Errorf("%w: unknown kind %d: %w", ErrLeaf, l.Kind, ErrNewer)
 	}
 
 	// Closing entries, and no others, name an intent.
@@ -180,7 +180,7 @@ func (l Leaf) check() error {
 		sh, known := tagShapes[f.Tag]
 		if !known {
 			if f.Tag < tagOptional {
-				return fmt.Errorf("%w: unknown tag %d", ErrLeaf, f.Tag)
+				return fmt.Errorf("%w: unknown tag %d: %w", ErrLeaf, f.Tag, ErrNewer)
 			}
 			continue
 		}

@@ -1,8 +1,11 @@
 package audit
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -156,21 +159,47 @@ func (b Bundle) Encode() ([]byte, error) {
 	text, err := json.Marshal(struct {
 		Version int `json:"version"`
 		Bundle
-	}{1, b})
+	}{b.version(), b})
 	return append(text, '\n'), err
+}
+
+// version returns 1, the only version that the verifiers up to [Format2] read, unless an entry of the bundle needs a later one.
+func (b Bundle) version() int {
+	entries := [][]byte{b.Genesis}
+	if parts, err := ParseProof([]byte(b.Proof)); err == nil {
+		entries = append(entries, parts.Raw)
+	}
+
+	var replacement struct {
+		Entry []byte `json:"entry"`
+	}
+	if json.Unmarshal(b.Replacement, &replacement) == nil {
+		entries = append(entries, replacement.Entry)
+	}
+
+	version := 1
+	for _, raw := range entries {
+		if l, err := DecodeLeaf(raw); err == nil && l.Format() > Format2 {
+			version = max(version, int(l.Format()))
+		}
+	}
+
+	return version
 }
 
 // OpenGenesis decodes an entry 0, and checks that the ledger ID in it is its own hash. It returns the entry with the origin and
 // the checkpoint keys (SPKI DER) of its ledger. Whether that is the expected ledger is for the caller to check.
+// These also accompany an error that wraps [ErrNewer].
 func OpenGenesis(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
-	if l, err = DecodeLeaf(b); err != nil {
-		return l, "", nil, err
+	l, unknown := DecodeLeaf(b)
+	if unknown != nil && !errors.Is(unknown, ErrNewer) {
+		return l, "", nil, unknown
 	}
 
-	zero := l
-	zero.Ledger = LedgerID{}
-	z, err := zero.Encode()
-	idIsOwnHash := err == nil && LedgerID(Digest("ledger", z)) == l.Ledger
+	// The ID follows the magic, the kind and the operation.
+	withoutID := bytes.Clone(b)
+	clear(withoutID[len(leafMagic)+1+2:][:len(l.Ledger)])
+	idIsOwnHash := LedgerID(Digest("ledger", withoutID)) == l.Ledger
 	if l.Kind != KindGenesis || !idIsOwnHash {
 		return l, "", nil, fmt.Errorf("%w: it is not a genesis: the ledger id is not the digest of the leaf", ErrLeaf)
 	}
@@ -178,5 +207,5 @@ func OpenGenesis(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 	domain, _ := l.Get(TagDomain)
 	list, _ := l.Get(TagCheckpointKeys)
 	keys, err = ParseList(list)
-	return l, Origin(string(domain), l.Ledger), keys, err
+	return l, Origin(string(domain), l.Ledger), keys, cmp.Or(err, unknown)
 }

@@ -3,7 +3,8 @@ package audit
 import "fmt"
 
 // The numbers in this file are part of the leaves' encoding. New ones may be added, but none ever changes its meaning.
-// docs/reference/encoding-tables.md lists them for outsiders, and cmd/chancery-verify has its own copy.
+// docs/reference/encoding-tables.md lists them for outsiders, and cmd/chancery-verify has its own copy. A new one also needs a line in
+// [laterForms].
 
 // Kind is the role of an entry in the ledger.
 type Kind uint8

@@ -110,6 +110,8 @@ type verifier struct {
 
 	unsigned  []unsignedRow     // for the sweeper: recent checkpoints that were not signed yet
 	recovered []audit.Recovered // as the database lists them; checkRows confirms them against the entries
+
+	knownOnly bool // an unknown operation or purpose ends the pass; the sweeper passes over those of newer nodes
 }
 
 // pendingCheckpoint is a checkpoint whose root the tree must have when it reaches that size.
@@ -133,9 +135,12 @@ type openIntent struct {
 //   - every commitment has its opening, or an entry that erased it.
 //
 // journal and anchors are the witnesses outside the database, and either may be absent. Only they can expose a ledger that was
-// truncated, or rewritten together with all its rows. A broken promise is a [*audit.Violation].
+// truncated, or rewritten together with all its rows. A broken promise is a [*audit.Violation]. A ledger that a later version has
+// written to gives an error that wraps [audit.ErrNewer].
 func Ledger(ctx context.Context, src Source, journal io.Reader, anchors ...io.Reader) (Report, error) {
 	v := &verifier{src: src, open: map[uint64]openIntent{}, rows: newRows(), openings: openings{missing: map[audit.OpeningRef]struct{}{}}}
+	v.knownOnly = true
+
 	head, err := src.Ledger.Head(ctx)
 	if err != nil {
 		return v.report, fmt.Errorf("reading the head: %w", err)
@@ -173,9 +178,10 @@ func Ledger(ctx context.Context, src Source, journal io.Reader, anchors ...io.Re
 		return v.report, err
 	}
 
+	checkpoints := v.pending
 	for v.edge.Size() < head.Size {
 		if err := v.advance(ctx); err != nil {
-			return v.report, err
+			return v.report, v.declineIfNewer(ctx, err, checkpoints)
 		}
 	}
 
@@ -198,8 +204,9 @@ func (v *verifier) advance(ctx context.Context) error {
 // readGenesis takes the ledger's ID, origin and first checkpoint keys from entry 0.
 func (v *verifier) readGenesis(ctx context.Context) error {
 	return v.src.Ledger.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error {
+		// The pass itself stops at a genesis that is newer.
 		g, origin, keys, err := audit.OpenGenesis(b)
-		if err != nil {
+		if err != nil && !errors.Is(err, audit.ErrNewer) {
 			return violate(0, "%v", err)
 		}
 
@@ -370,11 +377,8 @@ func (v *verifier) checkPage(ctx context.Context, from, to uint64) error {
 func (v *verifier) checkLeaf(ctx context.Context, s audit.StoredLeaf, arts map[uint64]Artefact) error {
 	index := s.Index
 	h := audit.LeafHash(s.Bytes)
-	if index < uint64(len(v.journaled)) && v.journaled[index] != (tlog.Hash{}) {
-		v.report.Journaled++
-		if v.journaled[index] != h {
-			return violate(index, "it is not what the intent journal kept")
-		}
+	if err := v.checkJournaled(index, h); err != nil {
+		return err
 	}
 
 	// A warrant names the root of the entries before its own, so that root is saved before the tree grows.
@@ -392,6 +396,25 @@ func (v *verifier) checkLeaf(ctx context.Context, s audit.StoredLeaf, arts map[u
 		return err
 	}
 
+	return v.checkReached(index)
+}
+
+// checkJournaled compares the leaf hash of an entry with the intent journal, if that has one.
+func (v *verifier) checkJournaled(index uint64, h tlog.Hash) error {
+	if index >= uint64(len(v.journaled)) || v.journaled[index] == (tlog.Hash{}) {
+		return nil
+	}
+
+	v.report.Journaled++
+	if v.journaled[index] != h {
+		return violate(index, "it is not what the intent journal kept")
+	}
+
+	return nil
+}
+
+// checkReached compares the tree with the checkpoints that end with the entry at index.
+func (v *verifier) checkReached(index uint64) error {
 	// A root that differs does not show which entry changed, so the violation names the first since the last good checkpoint.
 	for len(v.pending) > 0 && v.pending[0].Size == index+1 {
 		if m := v.pending[0]; v.edge.Head().Root() != m.Root {
@@ -412,6 +435,9 @@ func (v *verifier) checkLeaf(ctx context.Context, s audit.StoredLeaf, arts map[u
 func (v *verifier) checkEntry(ctx context.Context, s audit.StoredLeaf, h tlog.Hash, arts map[uint64]Artefact) error {
 	index := s.Index
 	l, err := audit.DecodeLeaf(s.Bytes)
+	if err == nil && v.knownOnly {
+		err = l.CheckKnown()
+	}
 	if err != nil {
 		return violate(index, "%v", err)
 	}

@@ -714,7 +714,6 @@ func TestVerifyCheats(t *testing.T) {
 		"a signature without an intent": {"is not of kind event", func(l *made) uint64 {
 			return l.event(audit.OpCMS, func(f *audit.Fields) { f.Hash(audit.TagKey, [32]byte{1}) })
 		}},
-		"an unknown operation": {"unknown", func(l *made) uint64 { return l.event(999, func(*audit.Fields) {}) }},
 		"an entry of another ledger": {"belongs to ledger", func(l *made) uint64 {
 			l.id[0]++
 			return l.event(audit.OpConfig, func(*audit.Fields) {})

@@ -3,7 +3,7 @@
 // that.
 //
 // Exit codes: 0 every promise that the export shows is kept; 1 the export cannot be read,
-// or the command line is wrong; 7 a promise is broken, and the first bad entry is named.
+// is newer than this program, or the command line is wrong; 7 a promise is broken, and the first bad entry is named.
 //
 // The verifier makes one pass over the entries, alongside the certificates, which are sorted by their done
 // entry. It keeps 40 bytes per certificate in memory.
@@ -50,7 +50,8 @@ CRL or CMS signature in PEM or DER, or a report in JSON) must be recorded by exa
 Or verifies the proof bundle of one entry, from the console or the API: that a signed
 checkpoint contains it, and that it records each FILE.
 
-Exit code 0: all is well. 7: a check failed; the first bad entry is named. 1: the input cannot be read.
+Exit code 0: all is well. 7: a check failed; the first bad entry is named. 1: nothing is verified,
+because the input cannot be read, or is newer than this program.
 
 Examples:
   chancery-verify --ledger 4f2a… --signatures ledger-export

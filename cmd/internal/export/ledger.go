@@ -52,6 +52,7 @@ type Snapshot struct {
 	withCRL      map[string]bool   // their names, see [nameOfCRL]
 	issuers      map[[32]byte]bool // issuers' certificates; true once an entry records it
 	intents      map[uint64]string // open intents of CRLs: their names
+	Format       audit.Format      // that the entries and the layout need
 	Certificates uint64
 	LeftOut      []string
 }
@@ -138,13 +139,14 @@ func (e *Snapshot) begin(ctx context.Context) error {
 
 // exportInfo is chancery/export.json.
 type exportInfo struct {
-	Version  int      `json:"version"`
-	Origin   string   `json:"origin"`
-	Ledger   string   `json:"ledger"`
-	Size     uint64   `json:"size"`
-	Made     string   `json:"made"`
-	Complete bool     `json:"complete"` // false while files are being written
-	LeftOut  []string `json:"left_out"` // what is newer than the checkpoint
+	Version  audit.Format `json:"version"`
+	Whole    bool         `json:"whole,omitempty"` // nothing is left to the archive, which goes without saying in version 1
+	Origin   string       `json:"origin"`
+	Ledger   string       `json:"ledger"`
+	Size     uint64       `json:"size"`
+	Made     string       `json:"made"`
+	Complete bool         `json:"complete"` // false while files are being written
+	LeftOut  []string     `json:"left_out"` // what is newer than the checkpoint
 }
 
 // WriteLedger writes the export. Order matters: export.json says that the folder is unfinished before anything else changes,
@@ -155,8 +157,10 @@ func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 	if err := e.checkFolder(ctx, dir, state.Ledger); err != nil {
 		return err
 	}
+
+	e.Format = audit.Format1
 	if e.WithoutArchive {
-		state.Version = 2
+		e.Format = audit.Format2
 	}
 
 	x := tree{dir}
@@ -169,7 +173,7 @@ func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 
 	for _, step := range []func(context.Context, tree) error{
 		e.wantIssuers, e.skipArchive, e.bundles, e.tiles, e.writeCertificates, e.writeOrphans, e.writeEvidence, e.writeOpenings,
-		e.writeIssuers, e.writeRoster, e.writeCheckpoints,
+		e.writeIssuers, e.writeRoster, e.writeCheckpoints, e.writeNoStretches,
 	} {
 		if err := step(ctx, x); err != nil {
 			return err
@@ -180,7 +184,11 @@ func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 		return err
 	}
 
-	state.Complete, state.Made, state.LeftOut = true, time.Now().UTC().Format(time.RFC3339), append(state.LeftOut, e.LeftOut...)
+	state.Version = e.Format
+	state.Whole = e.Format > audit.Format1 && !e.WithoutArchive
+	state.Complete = true
+	state.Made = time.Now().UTC().Format(time.RFC3339)
+	state.LeftOut = append(state.LeftOut, e.LeftOut...)
 	if err := x.json("chancery/export.json", state); err != nil {
 		return err
 	}
@@ -209,6 +217,8 @@ func (e *Snapshot) checkFolder(ctx context.Context, dir, ledger string) error {
 		return err
 	case json.Unmarshal(b, &was) != nil:
 		return errors.New("its chancery/export.json cannot be read; name another folder")
+	case was.Version > audit.Format3:
+		return fmt.Errorf("the folder holds an export of version %d, which is newer than this program; name another", was.Version)
 	case was.Ledger != ledger:
 		return fmt.Errorf("the folder holds an export of another ledger, %s; name another", audit.Text(was.Ledger, 64))
 	case was.Size > e.Size:
@@ -267,6 +277,15 @@ func (e *Snapshot) skipArchive(ctx context.Context, x tree) (err error) {
 	}
 
 	return x.put("chancery/archived", list)
+}
+
+// writeNoStretches writes an empty list of stretches. To chancery-verify 0.3.0, version 2 means that the export leaves out what is
+// archived. With this list, and any folder as its --archive, it verifies an export that leaves out nothing.
+func (e *Snapshot) writeNoStretches(_ context.Context, x tree) error {
+	if e.WithoutArchive || e.Format != audit.Format2 {
+		return nil
+	}
+	return x.put("chancery/archived", nil)
 }
 
 // bundles writes the entries and the hash tiles of level 0.
@@ -348,12 +367,22 @@ func (e *Snapshot) scanBundle(b []byte, index uint64) error {
 	return nil
 }
 
-// scanEntry finds in an entry what decides which issuers and CRLs are exported.
-func (e *Snapshot) scanEntry(raw []byte, index uint64) error {
-	l, err := audit.DecodeLeaf(raw)
-	if err != nil {
-		return fmt.Errorf("%w: entry %d: %w", audit.ErrTampered, index, err)
+// unreadable returns the error for an entry that cannot be decoded.
+func unreadable(index uint64, err error) error {
+	if errors.Is(err, audit.ErrNewer) {
+		return fmt.Errorf("entry %d: %w; export with the version of Chancery that wrote it", index, err)
 	}
+	return fmt.Errorf("%w: entry %d: %w", audit.ErrTampered, index, err)
+}
+
+// scanEntry finds in an entry what decides the export's version, and which issuers and CRLs are exported.
+func (e *Snapshot) scanEntry(raw []byte, index uint64) error {
+	l, err := audit.DecodeKnown(raw)
+	if err != nil {
+		return unreadable(index, err)
+	}
+
+	e.Format = max(e.Format, l.Format())
 
 	artefact, recorded := l.Hash(audit.TagArtefact)
 	if _, issuer := e.issuers[artefact]; issuer && recorded {

@@ -33,7 +33,7 @@ type line struct {
 func newLine(origin string, index, size uint64, raw []byte) (line, audit.Leaf, error) {
 	l, err := audit.DecodeLeaf(raw)
 	if err != nil {
-		return line{}, l, fmt.Errorf("%w: entry %d: %w", audit.ErrTampered, index, err)
+		return line{}, l, unreadable(index, err)
 	}
 
 	h := audit.LeafHash(raw)

@@ -121,6 +121,7 @@ type verifier struct {
 	before       leaf.Hash    // root of the entries before the current one; of a recovery
 	beyond       []checkpoint // larger than the ledger: only a recovery explains them
 	genesisGrant leaf.Hash
+	newer        *newerEntry // nil while all entries are known
 
 	evidence, openings sideFile
 	entitled           int               // names that the evidence of the current entry authorizes
@@ -128,7 +129,7 @@ type verifier struct {
 }
 
 // Run verifies the export in f. A broken promise is a [*Violation]; any other error says
-// that the export cannot be read. State returns what the next verification continues from.
+// that the export cannot be read, or is newer ([leaf.ErrNewer]). State returns what the next verification continues from.
 func Run(f *folder.Folder, opt Options) (Report, *State, error) {
 	v := &verifier{f: f, opt: opt, files: map[leaf.Hash][]*File{}, erased: map[erased]uint64{}}
 	for i := range opt.Files {
@@ -217,8 +218,9 @@ func (v *verifier) begin() error {
 		return bad(0, "it is missing or cut short")
 	}
 
+	// The pass over the entries notices a genesis that is newer.
 	g, origin, keys, err := leaf.GenesisOf(zero)
-	if err != nil {
+	if err != nil && !errors.Is(err, leaf.ErrNewer) {
 		return bad(0, "%v", err)
 	}
 	v.report.Origin, v.report.Ledger = origin, g.Ledger.String()
@@ -416,7 +418,7 @@ func (v *verifier) bundle(n, w uint64) error {
 			}
 		}
 
-		if err := v.entry(index, h, entry); err != nil {
+		if err := v.entryUnlessNewer(index, h, entry); err != nil {
 			return err
 		}
 		if err := v.checkReached(index + 1); err != nil {
@@ -462,6 +464,16 @@ func (v *verifier) tile(level int, n uint64, hashes []leaf.Hash) error {
 	return nil
 }
 
+// checkNothingCutOff requires a recovery for each kept checkpoint that is larger than the ledger.
+func (v *verifier) checkNothingCutOff() error {
+	for _, c := range v.beyond {
+		if !v.s.gaveUp(c.size) {
+			return bad(v.newest.size, "%s has %d entries, but the ledger ends here: entries were cut off", c.from, c.size)
+		}
+	}
+	return nil
+}
+
 // finish runs the checks that need all entries.
 func (v *verifier) finish() error {
 	for level, t := range v.s.Edge.Tiles {
@@ -476,6 +488,10 @@ func (v *verifier) finish() error {
 		if v.s.gaveUp(c.size) {
 			v.dropLostNote(c)
 		}
+	}
+
+	if v.newer != nil {
+		return v.declineNewer()
 	}
 
 	if err := v.checkNotes(); err != nil {
@@ -503,10 +519,8 @@ func (v *verifier) finish() error {
 		return first
 	}
 
-	for _, c := range v.beyond {
-		if !v.s.gaveUp(c.size) {
-			return bad(v.newest.size, "%s has %d entries, but the ledger ends here: entries were cut off", c.from, c.size)
-		}
+	if err := v.checkNothingCutOff(); err != nil {
+		return err
 	}
 
 	for _, r := range v.s.Replaced {

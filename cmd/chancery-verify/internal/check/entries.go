@@ -87,13 +87,7 @@ func (v *verifier) nextCertificate(behind uint64) (err error) {
 }
 
 // entry checks one entry.
-func (v *verifier) entry(index uint64, h leaf.Hash, raw []byte) error {
-	var buf [24]leaf.Field
-	l := &leaf.Leaf{Fields: buf[:0]}
-	if err := leaf.Decode(raw, l); err != nil {
-		return bad(index, "%v", err)
-	}
-
+func (v *verifier) entry(index uint64, h leaf.Hash, l *leaf.Leaf) error {
 	s := v.s
 	signs := l.Kind != leaf.Genesis && l.Kind != leaf.Event
 	switch {
@@ -101,8 +95,6 @@ func (v *verifier) entry(index uint64, h leaf.Hash, raw []byte) error {
 		return bad(index, "it belongs to ledger %s", l.Ledger)
 	case (index == 0) != (l.Kind == leaf.Genesis):
 		return bad(index, "entry 0, and only entry 0, must be a genesis")
-	case !l.Op.Known():
-		return bad(index, "%s is unknown; is this chancery-verify older than the ledger?", l.Op)
 	case l.Op.Signs() != signs:
 		return bad(index, "%s is not of kind %s", l.Op, l.Kind)
 	}

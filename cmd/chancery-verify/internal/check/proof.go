@@ -44,13 +44,21 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 
 		Replacement *replaced
 	}
-	if err := json.Unmarshal(b, &bundle); err != nil || bundle.Version != 1 || len(bundle.Genesis) == 0 {
-		return p, errors.New("it is neither the folder of an export nor a proof bundle of version 1")
+	err = json.Unmarshal(b, &bundle)
+	if bundle.Version > leaf.NewestFormat {
+		return p, fmt.Errorf("the proof bundle has version %d, so it is %w; it is NOT verified: use a newer chancery-verify",
+			bundle.Version, leaf.ErrNewer)
 	}
 
-	g, origin, keys, err := leaf.GenesisOf(bundle.Genesis)
-	if err != nil {
-		return p, bad(0, "%v", err)
+	isBundle := err == nil && bundle.Version >= 1 && len(bundle.Genesis) > 0
+	if !isBundle {
+		return p, errors.New("it is neither the folder of an export nor a proof bundle")
+	}
+
+	// What is newer is declined only once the proof has shown that the ledger's key vouches for it.
+	g, origin, keys, newerGenesis := leaf.GenesisOf(bundle.Genesis)
+	if newerGenesis != nil && !errors.Is(newerGenesis, leaf.ErrNewer) {
+		return p, bad(0, "%v", newerGenesis)
 	}
 	p.Origin, p.Ledger = origin, g.Ledger.String()
 	if opt.Ledger != "" && opt.Ledger != p.Ledger {
@@ -93,8 +101,17 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 	}
 
 	var l leaf.Leaf
-	if err := leaf.Decode(entry, &l); err != nil {
+	switch err := leaf.Decode(entry, &l); {
+	case newerGenesis != nil:
+		return p, &newerEntry{0, newerGenesis}
+	case errors.Is(err, leaf.ErrNewer):
+		return p, &newerEntry{index, err}
+	case err != nil:
 		return p, bad(index, "%v", err)
+	}
+
+	if err := l.CheckKnown(); err != nil {
+		return p, &newerEntry{index, err}
 	}
 	if l.Ledger != g.Ledger {
 		return p, bad(index, "it claims to belong to ledger %s", l.Ledger)

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// An export of version 2 leaves out what is archived. Each line of chancery/archived names a stretch of entries, the digest of its
+// An export that is not whole leaves out what is archived. Each line of chancery/archived names a stretch of entries, the digest of its
 // file SHA256SUMS, and its folder in the archive, which has the files of an export for these entries. The digests only serve to name a
 // damaged file: what the files hold is checked like the rest.
 

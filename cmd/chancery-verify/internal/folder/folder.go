@@ -14,6 +14,8 @@ import (
 	"math"
 	"os"
 	"strings"
+
+	"chancery/cmd/chancery-verify/internal/leaf"
 )
 
 // Width is the number of entries of a full bundle and of hashes of a full tile.
@@ -96,6 +98,7 @@ type About struct {
 	Ledger   string   `json:"ledger"`
 	Size     uint64   `json:"size"`
 	Complete bool     `json:"complete"` // false while the export is being written
+	Whole    bool     `json:"whole"`    // nothing is left to the archive, as always in version 1
 	LeftOut  []string `json:"left_out"`
 }
 
@@ -106,17 +109,23 @@ func (f *Folder) About() (a About, err error) {
 		return a, errors.New("there is no chancery/export.json: name a folder that chancery audit export has written; " +
 			"an archive is given beside it, with --archive")
 	}
+
+	// The other members of a later version may have other types.
+	if a.Version > leaf.NewestFormat {
+		return a, fmt.Errorf("export.json: version %d is not known, so the export is %w; it is NOT verified: use a newer chancery-verify",
+			a.Version, leaf.ErrNewer)
+	}
 	if err != nil {
 		return a, err
 	}
-	if a.Version != 1 && a.Version != 2 {
-		return a, fmt.Errorf("export.json: version %d is not known, only 1 and 2", a.Version)
+	if a.Version < 1 {
+		return a, fmt.Errorf("export.json: version %d is not known", a.Version)
 	}
 
 	if !a.Complete {
 		return a, errors.New("the export was not finished: run chancery audit export again on this folder")
 	}
-	if a.Version == 2 {
+	if a.Version > 1 && !a.Whole {
 		return a, f.readStretches()
 	}
 	if f.archive != nil {

@@ -4,6 +4,7 @@
 package leaf
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -75,7 +76,14 @@ type Leaf struct {
 	Fields []Field
 }
 
-// Decode reads a leaf into l, reusing its memory. Anything but the canonical encoding of a leaf is an error.
+// NewestFormat is the highest version of an export or a proof bundle that this program reads.
+const NewestFormat = 3
+
+// ErrNewer is wrapped by the errors about what a later version may write.
+var ErrNewer = errors.New("newer than this program")
+
+// Decode reads a leaf into l, reusing its memory. Anything but the canonical encoding of a leaf is an error. After an unknown
+// mandatory tag, l has all fields nevertheless.
 func Decode(b []byte, l *Leaf) error {
 	*l = Leaf{Fields: l.Fields[:0]}
 	switch {
@@ -95,7 +103,7 @@ func Decode(b []byte, l *Leaf) error {
 	case us > math.MaxInt64:
 		return errors.New("its time is out of range")
 	case l.Kind > Event:
-		return fmt.Errorf("its kind %d is unknown", l.Kind)
+		return fmt.Errorf("its kind %d is unknown, so it is %w", l.Kind, ErrNewer)
 	case closing && l.Closes == None:
 		return fmt.Errorf("it is of kind %s and closes nothing", l.Kind)
 	case !closing && l.Closes != None:
@@ -110,6 +118,7 @@ func Decode(b []byte, l *Leaf) error {
 
 // fields reads the TLV: tags increase, known ones have their shape, nothing is left over.
 func (l *Leaf) fields(b []byte) error {
+	var unknown error
 	last := -1
 	for len(b) > 0 {
 		if len(b) < 6 {
@@ -133,13 +142,27 @@ func (l *Leaf) fields(b []byte) error {
 				return fmt.Errorf("tag %d: %w", tag, err)
 			}
 		case tag < optional:
-			return fmt.Errorf("tag %d is unknown", tag)
+			unknown = fmt.Errorf("tag %d is unknown, so it is %w", tag, ErrNewer)
 		}
 
 		l.Fields = append(l.Fields, Field{tag, value})
 		last, b = int(tag), b[n:]
 	}
 
+	return unknown
+}
+
+// lastPurpose is the highest purpose of a key that this program knows.
+const lastPurpose = 15
+
+// CheckKnown returns an error that wraps [ErrNewer] if the operation or the purpose is unknown.
+func (l *Leaf) CheckKnown() error {
+	if !l.Op.Known() {
+		return fmt.Errorf("%s is unknown, so it is %w", l.Op, ErrNewer)
+	}
+	if purpose, _ := l.Uint(TagPurpose); purpose > lastPurpose {
+		return fmt.Errorf("purpose %d is unknown, so it is %w", purpose, ErrNewer)
+	}
 	return nil
 }
 
@@ -243,9 +266,11 @@ func List(b []byte) (out [][]byte, err error) {
 
 // GenesisOf reads leaf 0: its ledger id must be the digest of itself with a zero id.
 // It returns the origin of the ledger's checkpoints and the keys (SPKI DER) that sign them.
+// These also accompany an error that wraps [ErrNewer].
 func GenesisOf(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
-	if err = Decode(b, &l); err != nil {
-		return l, "", nil, err
+	unknown := Decode(b, &l)
+	if unknown != nil && !errors.Is(unknown, ErrNewer) {
+		return l, "", nil, unknown
 	}
 
 	var zero Hash
@@ -256,7 +281,7 @@ func GenesisOf(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 		err = errors.New("it names no checkpoint key")
 	}
 
-	return l, fmt.Sprintf("%s/ledger/%x", l.Text(TagDomain), l.Ledger[:8]), keys, err
+	return l, fmt.Sprintf("%s/ledger/%x", l.Text(TagDomain), l.Ledger[:8]), keys, cmp.Or(err, unknown)
 }
 
 // IsText reports whether an item of a list is valid text.
