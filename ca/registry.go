@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -88,12 +87,14 @@ func (i *Issuer) LoadRevoked(ctx context.Context) error {
 		return nil //nolint:nilerr // while its parent is not loaded, it signs no certificates
 	}
 
-	s, err := i.registry.cfg.Storage.Certificates.Certificate(ctx, up.spki, i.cert.SerialNumber.Bytes())
-	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+	// The certificate of a restored or adopted issuer has no row here, but its revocation has.
+	state, err := i.registry.cfg.Storage.Certificates.SerialState(ctx, up.spki, i.cert.SerialNumber.Bytes())
+	if err != nil {
 		return fmt.Errorf("issuer %s: %w", i.name, err)
 	}
 
-	revoked := err == nil && s.Revoked != nil
+	// An issuer at the top has no parent here, and the serial of its certificate may equal one that it has issued itself.
+	revoked := state.Revoked != nil && (state.Issued || !i.IsTop())
 	if revoked && i.revoked.CompareAndSwap(false, true) {
 		i.registry.cfg.Log.Warn("issuer is revoked and issues no more certificates", "issuer", i.name)
 	}

@@ -3,6 +3,7 @@ package revocation
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -76,16 +77,11 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 		return err
 	}
 
-	serial := is.Certificate().SerialNumber.Bytes()
-	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, by.SPKI(), serial)
-	if err != nil {
-		return fmt.Errorf("reading the certificate of issuer %s: %w", name, err)
-	}
 	if err := g.Spend(admin.RevokeIssuerAct(name, cause)); err != nil {
 		return fmt.Errorf("revoking issuer %s: %w", name, err)
 	}
 
-	err = rev.revokeStored(ctx, pendingRevocation{is: by, serial: serial, reason: reason, requester: "officers", grant: g.Hash()}, stored)
+	err = rev.revokeCACertificate(ctx, g, by, is.Certificate(), reason)
 	if errors.Is(err, audit.ErrExists) {
 		return refusal.New(refusal.AlreadyRevoked, "name", "issuer %s is already revoked", name)
 	}
@@ -94,6 +90,25 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 	}
 
 	return rev.requestCRL(by)
+}
+
+// revokeCACertificate records the officers' revocation of a CA's certificate, which the issuer by has signed.
+func (rev *Revoker) revokeCACertificate(ctx context.Context, g *admin.Grant, by *ca.Issuer, cert *x509.Certificate, why ca.Reason) error {
+	w := pendingRevocation{is: by, serial: cert.SerialNumber.Bytes(), reason: why, requester: "officers", grant: g.Hash()}
+	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, by.SPKI(), w.serial)
+	if err == nil {
+		return rev.revokeStored(ctx, w, stored)
+	}
+	if !errors.Is(err, audit.ErrNotFound) {
+		return fmt.Errorf("reading certificate %x: %w", w.serial, err)
+	}
+
+	// It was issued before a restore or an adoption.
+	if err := rev.revokeWithoutRow(ctx, w, cert); err != nil {
+		return err
+	}
+	rev.registry.MarkRevoked(by, w.serial)
+	return nil
 }
 
 // RevokeSubordinate revokes certificates of a CA whose key is elsewhere. The grant must allow one act for each.
@@ -137,18 +152,10 @@ func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r adm
 			return fmt.Errorf("revoking CA %s: %w", r.Name, err)
 		}
 
-		w := pendingRevocation{is: parents[n], serial: s.Cert.SerialNumber.Bytes(), reason: reason, requester: "officers", grant: g.Hash()}
-		stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, w.is.SPKI(), w.serial)
-		if errors.Is(err, audit.ErrNotFound) {
-			// It was issued before a restore.
-			err = rev.revokeWithoutRow(ctx, w, s.Cert)
-		} else if err == nil {
-			err = rev.revokeStored(ctx, w, stored)
-		}
-		if err != nil {
+		if err := rev.revokeCACertificate(ctx, g, parents[n], s.Cert, reason); err != nil {
 			return fmt.Errorf("revoking CA %s: %w", r.Name, err)
 		}
-		unpublished = cmp.Or(rev.requestCRL(w.is), unpublished)
+		unpublished = cmp.Or(rev.requestCRL(parents[n]), unpublished)
 	}
 
 	return unpublished
