@@ -276,9 +276,9 @@ func (m *member) restoreDrift(old map[KeyID]string) {
 	m.publishUnusable()
 }
 
-// clearDrift clears the marks of all keys. They stay out of use until the next load, in which the worker judges them again.
-func (m *member) clearDrift() {
+// clearDrift clears the mark of one key. It stays out of use until the next load, in which the worker judges it again.
+func (m *member) clearDrift(k *Key) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.drift = nil
+	delete(m.drift, k.id)
 }

@@ -182,3 +182,8 @@ func (s *Store) SupervisionEnded(member string) <-chan struct{} {
 	defer m.mu.Unlock()
 	return m.run.ended
 }
+
+// MarkDrift takes a key out of use on a member, as the drift check does when its proof fails.
+func (s *Store) MarkDrift(member, key, why string) {
+	s.cluster.member(member).markDrift(s.keys.lookup(key), why)
+}

@@ -60,7 +60,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 	}
 
 	// 4. Have the worker load the new copy, and prove it. The mark is cleared first, because it would refuse the proof too.
-	m.clearDrift()
+	m.clearDrift(k)
 	if err := lc.cluster.reloadKeys(ctx); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/storetest"
+	"chancery/hsmstore/record"
 	"chancery/hsmstore/worker"
 	"chancery/hsmstore/worker/attacktest"
 	"chancery/test/kit/expect"
@@ -360,4 +361,28 @@ func TestRecipientIsNoMember(t *testing.T) {
 		!strings.Contains(err.Error(), "far") {
 		t.Errorf("it joined: %v", err)
 	}
+}
+
+func TestAProofThatCannotBeRecordedLeavesNoIntentOpen(t *testing.T) {
+	t.Parallel()
+
+	c, tokens := withBackups(t, "far")
+	rec := c.Designate(t, tokens["far"])
+
+	// The done entry of an ECDSA signature comes with its nonce.
+	c.DB.Mu.Lock()
+	c.DB.Refuse = func(p audit.Projection) error {
+		if _, isNonce := p.(record.SeenNonce); isNonce {
+			return errors.New("the row is refused")
+		}
+		return nil
+	}
+	c.DB.Mu.Unlock()
+
+	_, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far")
+	expect.Error(t, "Backup", err, "recording the proof of key")
+
+	open, err := c.Ledger.OpenIntents(t.Context())
+	must(err)
+	expect.Equal(t, "the number of open intents", len(open), 0)
 }

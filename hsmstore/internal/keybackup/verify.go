@@ -128,9 +128,9 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 	}
 
 	for i, o := range opened {
-		finished[o.Index] = true
 		if sigs[i] == nil {
 			s.closeProof(ctx, o, "the backup did not prove itself: "+checks[i].Why)
+			finished[o.Index] = true
 			continue
 		}
 
@@ -149,6 +149,7 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 		if _, err := s.cfg.Ledger.Done(context.WithoutCancel(ctx), o, done, p...); err != nil {
 			return nil, fmt.Errorf("recording the proof of key %s: %w", keys[i].Key.Name, err)
 		}
+		finished[o.Index] = true
 		s.cfg.Cluster.ReleaseIntent(o.Index)
 	}
 
