@@ -287,6 +287,8 @@ func BenchmarkSessions(b *testing.B) {
 func BenchmarkIdle(b *testing.B) {
 	c := newCluster(b)
 	ctx, cancel := context.WithCancel(context.Background())
+	_, err := c.Store.Reconcile(ctx)
+	must(err)
 	var wg sync.WaitGroup
 	wg.Go(func() { must(c.Store.Run(ctx)) })
 	c.signFor(b, "issuing", 24, time.Second, c.Store.SignRaw) // a worker that has worked

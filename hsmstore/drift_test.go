@@ -277,3 +277,33 @@ func TestCallersWhoGoAway(t *testing.T) {
 		t.Errorf("callers who went away ended %d workers", now-starts)
 	}
 }
+
+func TestARepairLeavesOtherDriftedKeysOutOfUse(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.Store.MarkDrift("m2", "issuing", "it failed its proof")
+	c.Store.MarkDrift("m2", "ocsp", "it failed its proof")
+
+	must(c.Store.Lifecycle.Repair(t.Context(), granting(admin.RepairKeyAct("ocsp", "m2")), "ocsp", "m2"))
+
+	ready := map[string][]string{}
+	for _, k := range c.Store.Keys() {
+		ready[k.Name] = k.Ready
+	}
+	expect.Equal(t, "the members that sign with the repaired key", ready["ocsp"], []string{"m1", "m2"})
+	expect.Equal(t, "the members that sign with the other key", ready["issuing"], []string{"m1"})
+}
+
+// The drift check that Run starts uses keys, and Reconcile would take its intents for those of a crash.
+func TestRunWaitsForReconcile(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	ended, end := context.WithCancel(t.Context())
+	end()
+
+	expect.Error(t, "Run before Reconcile", c.Store.Run(ended), "before it is reconciled")
+
+	_, err := c.Store.Reconcile(t.Context())
+	must(err)
+	expect.Outcome(t, "Run after Reconcile", c.Store.Run(ended), "")
+}

@@ -161,6 +161,8 @@ func TestGoneTokenStaysDown(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			c := open(t)
 			ctx, stop := context.WithCancel(t.Context())
+			_, err := c.Store.Reconcile(ctx)
+			must(err)
 			ended := make(chan error)
 			go func() { ended <- c.Store.Run(ctx) }()
 			defer func() { stop(); must(<-ended) }()

@@ -16,15 +16,20 @@ import (
 // because their messages are known and [Store.Resume] will sign them.
 //
 // It is not safe beside operations that are just beginning: one whose intent has committed, and is not yet in door.ownIntents,
-// looks as if a crash had left it. The server starts [Store.Run] just before Reconcile, so that can happen to a proof of the first
-// drift check if Reconcile is delayed by firstDriftDelay or more. The proof's Commit then fails, and the check ends with an error
-// in the log until the next one. A proof has no serial number, so nothing is revoked, and the key stays in use. After a delay of
-// sweepInterval, [door.sweep] can also close an intent that was to be kept.
+// looks as if a crash had left it. And until it is called, [door.sweep] would close the intents that are to be kept. So
+// [Store.Run] refuses to start before it.
 func (s *Store) Reconcile(ctx context.Context, keep ...uint64) (int, error) {
 	for _, intent := range keep {
 		s.door.ownIntents.Store(intent, struct{}{})
 	}
-	return s.door.orphanOpenIntents(ctx, "left open by a crash; a signature may exist", 0)
+
+	n, err := s.door.orphanOpenIntents(ctx, "left open by a crash; a signature may exist", 0)
+	if err != nil {
+		return n, err
+	}
+
+	s.reconciled.Store(true)
+	return n, nil
 }
 
 // orphanOpenIntents closes this node's open intents that are at least age old and that no operation of this process will close.

@@ -39,8 +39,9 @@ type Store struct {
 	door        *door
 	coordinator *coordinator
 
-	closed  atomic.Bool
-	probing sync.WaitGroup // probes and drift checks that Run has started
+	reconciled atomic.Bool
+	closed     atomic.Bool
+	probing    sync.WaitGroup // probes and drift checks that Run has started
 }
 
 // newStore wires the parts together, each from those before it. It starts nothing.
@@ -100,8 +101,7 @@ func newStore(ctx context.Context, cfg Config) *Store {
 // wraps ErrUnavailable and each member's error. A member that fails while another works is logged and shows in [Store.Members].
 // Members are supervised until [Store.Close].
 //
-// The caller must then call [Store.Reconcile] before it uses any key, and keep [Store.Run] running. Run uses keys too, in the
-// proofs of its first drift check a second after it starts; Reconcile says what happens if the two overlap.
+// The caller must then call [Store.Reconcile] before it uses any key, and after that keep [Store.Run] running.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -310,6 +310,10 @@ type KeyInfo struct {
 // When ctx ends, it deactivates offline members and records the last counts. The ledger must still be running then, or those
 // counts are only logged.
 func (s *Store) Run(ctx context.Context) error {
+	if !s.reconciled.Load() {
+		return errors.New("the HSM store cannot run before it is reconciled")
+	}
+
 	s.Custody.recordCrashedActivations(ctx)
 	probes := time.NewTicker(probeInterval)
 	defer probes.Stop()

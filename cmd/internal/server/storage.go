@@ -174,10 +174,6 @@ func (s *storage) openCluster(ctx context.Context) error {
 		return err
 	}
 
-	// Run starts before the step reconcile, which normally ends within the second that Run waits before its first key proof.
-	// Nothing enforces that; hsmstore.Store.Reconcile says what an overlap costs.
-	s.stopHSM, s.hsmDone = background(s.hsm.Run)
-
 	// A member that is unavailable does not prevent startup: the others serve. A wrong PIN is a configuration error, and
 	// every further start would try it again.
 	for _, m := range s.hsm.Members() {
@@ -188,7 +184,7 @@ func (s *storage) openCluster(ctx context.Context) error {
 	return nil
 }
 
-// reconcile closes what a crash left open.
+// reconcile closes what a crash left open, and then starts the cluster's periodic work.
 func (s *storage) reconcile(ctx context.Context) error {
 	pending, err := s.db.CA().PendingIssuers(ctx)
 	if err != nil {
@@ -207,6 +203,8 @@ func (s *storage) reconcile(ctx context.Context) error {
 	if n > 0 {
 		s.log.Warn("a crash left operations open; they are closed and their serials revoked", "count", n)
 	}
+
+	s.stopHSM, s.hsmDone = background(s.hsm.Run)
 
 	return nil
 }

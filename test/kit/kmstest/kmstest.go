@@ -83,6 +83,8 @@ func New(t testing.TB, keys ...hsmstore.KeySpec) *Fixture {
 	f.HSM, err = hsmstore.Open(ctx,
 		hsmstore.Config{Members: []hsmstore.MemberConfig{member}, Ledger: f.ledger, Log: discard, SignTimeout: await.Patience})
 	check(t, err)
+	_, err = f.HSM.Reconcile(ctx)
+	check(t, err)
 	running.Go(func() { _ = f.HSM.Run(ctx) }) // it ends with the test
 	t.Cleanup(func() {
 		running.Wait()
