@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -165,21 +166,29 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	if err != nil {
 		return nil, err
 	}
-	if err := lc.generateAtOrigins(ctx, auth, pending); err != nil {
+	generators, err := lc.generateAtOrigins(ctx, auth, pending)
+	if err != nil {
 		return nil, err
 	}
+	defer generators.end()
 
-	// 3. Record the keys as unproved. From here on, another attempt continues with them and generates no new ones.
-	for _, pk := range pending {
+	// 3. Record the keys as unproved. From here on, another attempt continues with them and generates no new ones. Those that the
+	// ledger does not take are removed, so that no token keeps a key that the ledger lacks.
+	for i, pk := range pending {
 		if !pk.fresh {
 			continue
 		}
-		rec := pk.rec
-		if pk.rec.CreationEntry, err = lc.recordGeneration(ctx, grant, pk, record.PutKey{KeyRecord: rec}); err != nil {
-			return nil, err
+
+		pk.rec.CreationEntry, err = lc.recordGeneration(ctx, grant, pk, record.PutKey{KeyRecord: pk.rec})
+		if mayHaveCommitted(err) {
+			return nil, errors.Join(err, generators.undo(ctx, pending[i+1:]))
+		}
+		if err != nil {
+			return nil, errors.Join(err, generators.undo(ctx, pending[i:]))
 		}
 		defer lc.keepUnfinished(pk)
 	}
+	generators.end()
 
 	// 4. Copy them to the other members and to the backup recipients. Each copy is recorded as soon as it exists.
 	err = lc.copyToMembers(ctx, sources, auth, pending, func(c keyCopy, pk *pendingKey) error {
@@ -389,8 +398,16 @@ func checkCopyable(spec KeySpec, members []*member) error {
 }
 
 // generateAtOrigins generates the fresh keys, with one ceremony process for each origin, and fills in their objects and records.
-// It writes nothing to the ledger.
-func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) error {
+// It writes nothing to the ledger. The caller must end the result. If one origin fails, the keys of the others are removed again.
+func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) (_ generators, err error) {
+	open := generators{}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, open.undo(ctx, pending))
+			open.end()
+		}
+	}()
+
 	for _, m := range lc.cluster.list() {
 		var mine []*pendingKey
 		var objects []protocol.KeyObject
@@ -419,15 +436,28 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 			continue
 		}
 
-		created, err := lc.generateOn(ctx, m, auth, objects)
+		c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, auth, false)
 		if err != nil {
-			return err
+			return nil, err
+		}
+
+		// A process that fails to generate one key removes the others itself, and ends.
+		var created []protocol.CreatedKey
+		if err := c.Do(ctx, protocol.CmdGenerate, objects, &created); err != nil {
+			c.End()
+			return nil, err
+		}
+		open[m] = c
+
+		// The results are paired with the requests by position.
+		if !slices.EqualFunc(created, objects, func(k protocol.CreatedKey, o protocol.KeyObject) bool { return k.ID == o.ID }) {
+			return nil, fmt.Errorf("ceremony on member %s: other keys were generated than were requested", m.cfg.Name)
 		}
 
 		for i, pk := range mine {
 			// This public key is pinned from now on: every later signature is verified with it.
 			if _, _, err := keyalg.ParseSPKI(created[i].SPKI, pk.spec.Algorithm); err != nil {
-				return fmt.Errorf("member %s: key %q was generated as a different kind of key", m.cfg.Name, pk.spec.Name)
+				return nil, fmt.Errorf("member %s: key %q was generated as a different kind of key", m.cfg.Name, pk.spec.Name)
 			}
 
 			pk.created = created[i]
@@ -449,7 +479,7 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 		}
 	}
 
-	return nil
+	return open, nil
 }
 
 // recordGeneration writes the entry of a key's generation and returns its index.
@@ -488,34 +518,6 @@ func keyFields(grant *admin.Grant, pk *pendingKey, m *member, attributes []strin
 	f.Hash(audit.TagGrant, grant.Hash())
 	f.List(audit.TagAttributes, listItems(attributes)...)
 	return f
-}
-
-// generateOn generates keys on one member.
-func (lc *Lifecycle) generateOn(
-	ctx context.Context, m *member, auth protocol.Mandate, keys []protocol.KeyObject,
-) ([]protocol.CreatedKey, error) {
-	c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, auth, false)
-	if err != nil {
-		return nil, err
-	}
-	defer c.End()
-
-	var created []protocol.CreatedKey
-	if err := c.Do(ctx, protocol.CmdGenerate, keys, &created); err != nil {
-		return nil, err
-	}
-	if len(created) != len(keys) {
-		return nil, fmt.Errorf("ceremony on member %s: %d keys were requested, %d were generated", m.cfg.Name, len(keys), len(created))
-	}
-
-	// The caller pairs the results with its requests by position.
-	for i := range created {
-		if created[i].ID != keys[i].ID {
-			return nil, fmt.Errorf("ceremony on member %s: another key was generated", m.cfg.Name)
-		}
-	}
-
-	return created, nil
 }
 
 // WasImported reports whether a key came in from outside, so that somebody may have a copy. A restore forgets this.

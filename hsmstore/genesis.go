@@ -84,7 +84,7 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 
 	// The mandate has no warrant. A ceremony process accepts that until SealGenesis, and learns the first roster from it.
 	auth := protocol.Mandate{Acts: acts, RosterChain: protocol.RosterChain{Roster: hex.EncodeToString(g.Roster[:])}}
-	if err := checkTargets(ctx, auth, pending); err != nil {
+	if err := checkTargets(ctx, pending); err != nil {
 		return err
 	}
 
@@ -122,9 +122,11 @@ func (bs *Bootstrap) generateAndCopy(ctx context.Context, auth protocol.Mandate,
 	if err != nil {
 		return nil, err
 	}
-	if err := bs.lifecycle.generateAtOrigins(ctx, auth, pending); err != nil {
+	generators, err := bs.lifecycle.generateAtOrigins(ctx, auth, pending)
+	if err != nil {
 		return nil, err
 	}
+	generators.end() // the keys are about to have copies, so discard removes them from here on
 
 	copies := map[*pendingKey][]keyCopy{}
 	err = bs.lifecycle.copyToMembers(ctx, sources, auth, pending, func(c keyCopy, pk *pendingKey) error {
@@ -153,8 +155,7 @@ func (bs *Bootstrap) discard(ctx context.Context, auth protocol.Mandate, pending
 
 		// The error is only quoted, so that the cause of the failed genesis still decides the exit code.
 		if err := destroyUnrecorded(ctx, m, auth, keys); err != nil {
-			failures = append(failures, fmt.Errorf("the unused keys of this attempt could not be removed from member %s; "+
-				"remove the objects with the CKA_ID %s, and no others: %v", m.cfg.Name, idsOf(keys), err))
+			failures = append(failures, errKeysLeft(m, keys, err))
 		}
 	}
 
@@ -193,7 +194,8 @@ func destroyUnrecorded(ctx context.Context, m *member, auth protocol.Mandate, ke
 }
 
 // checkTargets logs the SO in on each member that is to receive copies, so that a wrong PIN shows before any key is generated.
-func checkTargets(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) error {
+// That needs no mandate, and so binds no account to the officers of an attempt that ends here.
+func checkTargets(ctx context.Context, pending []*pendingKey) error {
 	checked := map[*member]bool{}
 	for _, pk := range pending {
 		for _, m := range pk.targets() {
@@ -204,7 +206,7 @@ func checkTargets(ctx context.Context, auth protocol.Mandate, pending []*pending
 				continue
 			}
 			checked[m] = true
-			c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, auth, true)
+			c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, protocol.Mandate{}, true)
 			if err != nil {
 				return err
 			}

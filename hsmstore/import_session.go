@@ -287,7 +287,7 @@ func (sess *ImportSession) unwrapAndProve(
 			Origin: sess.member.cfg.Name, Members: []string{sess.member.cfg.Name}, Confined: spec.Members != nil, State: KeyUnproved}}
 	if pk.rec.CreationEntry, err = im.recordImport(ctx, grant, pk,
 		fmt.Sprintf("%s, OAEP %s, %s", spec.Mechanism, sess.pair.Hash, got.How)); err != nil {
-		if errors.Is(err, audit.ErrDisk) || errors.Is(err, audit.ErrTampered) {
+		if mayHaveCommitted(err) {
 			return nil, err
 		}
 		return nil, errors.Join(err, sess.undo(ctx))

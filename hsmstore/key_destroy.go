@@ -63,6 +63,9 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 	}
 
 	// 2. Destroy the copies, one member after the other. A crash leaves the key disabled.
+	if err := lc.destroyUnrecordedCopies(ctx, auth.For(act), k); err != nil {
+		return report, err
+	}
 	var gone []audit.Projection
 	var failed []error
 	for _, member := range k.Members() {
@@ -125,6 +128,27 @@ func (lc *Lifecycle) checkDestroy(k *Key) error {
 		}
 	}
 
+	return nil
+}
+
+// destroyUnrecordedCopies removes an unfinished key from the members that are not known to hold it. Its generation or import may
+// have failed between making a copy and recording it. On a member that is not up, the drift check reports such a copy later.
+func (lc *Lifecycle) destroyUnrecordedCopies(ctx context.Context, auth protocol.Mandate, k *Key) error {
+	if k.State() != KeyUnproved || k.adopted != nil {
+		return nil
+	}
+
+	for _, m := range lc.cluster.list() {
+		getsCopies := m.replicates() && !m.native() && m.mayHold(k.purpose)
+		if k.isOn(m) || !getsCopies || m.worker() == nil {
+			continue
+		}
+
+		if err := lc.destroyOn(ctx, m, auth, k); err != nil {
+			return fmt.Errorf("key %q: looking for an unfinished copy on member %s: %w", k.name, m.cfg.Name, err)
+		}
+		lc.evictFromWorker(ctx, m, k)
+	}
 	return nil
 }
 

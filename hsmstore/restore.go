@@ -51,15 +51,19 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 	if err != nil {
 		return err
 	}
-	if err := bs.lifecycle.generateAtOrigins(ctx, protocol.Mandate{Acts: own, RosterChain: restore.Rosters()}, pending); err != nil {
-		return err
-	}
-
-	// 2. Unwrap the predecessor's keys under its officers' warrant.
-	created, err := restore.Unwrap(ctx)
+	generators, err := bs.lifecycle.generateAtOrigins(ctx, protocol.Mandate{Acts: own, RosterChain: restore.Rosters()}, pending)
 	if err != nil {
 		return err
 	}
+	defer generators.end()
+
+	// 2. Unwrap the predecessor's keys under its officers' warrant. The next attempt would generate other keys of its own, so these
+	// must not stay if that fails.
+	created, err := restore.Unwrap(ctx)
+	if err != nil {
+		return errors.Join(err, generators.undo(ctx, pending))
+	}
+	generators.end()
 
 	var restored []*pendingKey
 	for i, k := range r.Keys {

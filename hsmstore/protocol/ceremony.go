@@ -110,6 +110,8 @@ const (
 	CmdImport      byte = 43 // ImportKey -> Imported
 	CmdImportUndo  byte = 44 // nothing -> nothing: removes the imported key
 	CmdImportTrial byte = 39 // ImportTrial -> why a throwaway key was not imported, or ""
+
+	CmdGenerateUndo byte = 38 // []KeyID -> nothing: removes keys that this process has generated
 )
 
 // DestroyKey names the key whose objects are to be destroyed.

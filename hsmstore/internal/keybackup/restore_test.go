@@ -14,6 +14,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/internal/storetest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -122,4 +123,21 @@ func TestRestoreNeedsTheWarrantForItsManifest(t *testing.T) {
 	if n := c.DB.Size(); n != 0 {
 		t.Errorf("%d entries were written", n)
 	}
+}
+
+// The next attempt generates other checkpoint and probe keys, and the drift check would report the first ones for ever.
+func TestAFailedRestoreRemovesItsOwnKeys(t *testing.T) {
+	p := newPredecessor(t)
+	blob := p.backup.Keys[0].Blob
+
+	p.backup.Keys[0].Blob = make([]byte, len(blob))
+	_, err := p.restore(t, admin.RestoreAct(manifest))
+	expect.Error(t, "Restore from a damaged blob", err, "key issuing")
+
+	p.backup.Keys[0].Blob = blob
+	c, err := p.restore(t, admin.RestoreAct(manifest))
+	must(err)
+	drift, err := c.Store.Drift.Verify(t.Context())
+	must(err)
+	expect.Equal(t, "the findings of the drift check", drift.Findings, []hsmstore.Finding{})
 }

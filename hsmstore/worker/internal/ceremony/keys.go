@@ -39,23 +39,28 @@ func (c *ceremony) generate(keys []protocol.KeyObject) ([]protocol.CreatedKey, e
 				out[i], err = c.generateKey(o)
 			}
 			if err != nil {
-				return nil, errors.Join(fmt.Errorf("key %s: %w", o.Name, err), c.discard(keys, out))
+				return nil, errors.Join(fmt.Errorf("key %s: %w", o.Name, err), c.discard(c.generated))
 			}
+
+			o.SPKI = out[i].SPKI
+			c.generated = append(c.generated, o)
 		}
 	}
 
 	return out, nil
 }
 
-// discard destroys the keys that this process has just generated; the results of the others are empty. Each is known by the public
-// key that its generation gave, so no older key can be taken for it.
-func (c *ceremony) discard(keys []protocol.KeyObject, results []protocol.CreatedKey) error {
-	for i, o := range keys {
-		if results[i].SPKI == nil {
-			continue
-		}
+// undoGenerate destroys keys that the ledger could not record. It needs no act of its own, because it passes over every key that
+// this process has not generated.
+func (c *ceremony) undoGenerate(ids []protocol.KeyID) (struct{}, error) {
+	chosen := slices.DeleteFunc(slices.Clone(c.generated), func(o protocol.KeyObject) bool { return !slices.Contains(ids, o.ID) })
+	return struct{}{}, c.discard(chosen)
+}
 
-		o.SPKI = results[i].SPKI
+// discard destroys keys that this process has just generated. Each is known by the public key that its generation gave, so no older
+// key can be taken for it.
+func (c *ceremony) discard(generated []protocol.KeyObject) error {
+	for _, o := range generated {
 		if err := c.destroyObjects(o.Destruction()); err != nil {
 			// The cause of the failure comes first and decides how the process ends, so this error is only quoted.
 			return fmt.Errorf("the unused key %s (CKA_ID %x) could not be removed from the token: %v", o.Name, o.ID, err)
@@ -135,7 +140,7 @@ func (c *ceremony) generateWithCrypto11(o protocol.KeyObject, alg *keyalg.Algori
 			value = v.Value
 		}
 		if err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_ATTRIBUTE_TYPE_INVALID)) {
-			return protocol.CreatedKey{}, token.Classify("reading "+a.Name, err)
+			return protocol.CreatedKey{}, errors.Join(token.Classify("reading "+a.Name, err), k.Delete())
 		}
 		created.Attributes = append(created.Attributes, token.SnapshotLine(a.Name, value))
 	}

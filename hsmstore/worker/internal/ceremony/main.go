@@ -89,6 +89,8 @@ func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 		return decodeAndRun(f, c.initToken)
 	case protocol.CmdGenerate:
 		return decodeAndRun(f, c.generate)
+	case protocol.CmdGenerateUndo:
+		return decodeAndRun(f, c.undoGenerate)
 	case protocol.CmdSurvey:
 		return decodeAndRun(f, c.survey)
 	case protocol.CmdMarker:
