@@ -101,7 +101,7 @@ type Storage interface {
 	Proposal(ctx context.Context, id string) (Record, error)
 	// Rosters reads all rosters that were ever in force.
 	Rosters(ctx context.Context) (History, error)
-	// RosterVersion returns the version of the latest change to the roster; 0 if there was none.
+	// RosterVersion returns the version of the latest roster.
 	RosterVersion(ctx context.Context) (uint64, error)
 	// Votes lists the votes on a proposal by entry index.
 	Votes(ctx context.Context, proposal [32]byte) ([]VoteRecord, error)

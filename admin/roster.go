@@ -15,9 +15,9 @@ import (
 	"chancery/audit"
 )
 
-// Roster lists the people of a CA, what each may do, and how many must approve a sensitive act. The roster of entry 0 has version
-// 0, in which every officer has a CLI key and a vote. Each later one is approved by the officers of the previous roster and has
-// the next version; see [History].
+// Roster lists the people of a CA, what each may do, and how many must approve a sensitive act. The first roster has version 0, in
+// which every officer has a CLI key and a vote. It has version 1 if it gives roles, since the digest of version 0 covers none. Each
+// later one is approved by the officers of the previous roster and has the next version; see [History].
 type Roster struct {
 	Officers []Officer `json:"officers"`
 	Quorum   int       `json:"quorum"` // M of all who vote

@@ -80,7 +80,7 @@
 //	generate.go, replicate.go, key_proof.go     a new key; internal/transfer has the wrapping
 //	member_join.go, membership.go               how members join and leave
 //	coordinator.go                              the lock on acts, and changes made by other nodes
-//	genesis.go, restore.go                      the start of a ledger; internal/keybackup has the backups
+//	genesis*.go, restore.go                     the start of a ledger; internal/keybackup has the backups
 //
 // The order of startup is in openStorage, in cmd/internal/server/storage.go. Approved requests arrive from package ops/requests.
 package hsmstore

@@ -93,3 +93,30 @@ func TestGrantIsForItsActs(t *testing.T) {
 		})
 	}
 }
+
+// Without a vote, keys are wrapped only as entry 0 says: those that it generates, to the tokens that it designates.
+func TestGenesisBacksUpOnlyWhatItLists(t *testing.T) {
+	for what, c := range map[string]struct{ key, recipient, serial, reason string }{
+		"its key to its token": {"root", "far", "5e71", ""},
+		"a later key":          {"later", "far", "5e71", "is for something else"},
+		"a later token":        {"root", "other", "07e4", "a token that leaf 0 does not name"},
+		"a namesake":           {"root", "far", "07e4", "a token that leaf 0 does not name"},
+	} {
+		t.Run(what, func(t *testing.T) {
+			var zero audit.Fields
+			zero.List(audit.TagActs, []byte("generate-key root issuer P-384"), []byte("backup-recipient far 5e71"))
+			a := newApprovals()
+			a.genesis(audit.Leaf{Kind: audit.KindGenesis, Fields: zero})
+
+			var f audit.Fields
+			f.Hash(audit.TagKey, [32]byte{1})
+			f.Text(audit.TagKeyName, c.key)
+			f.Text(audit.TagRecipient, c.recipient)
+			f.Text(audit.TagSerialNumber, c.serial)
+			f.Hash(audit.TagGrant, a.genesisGrant)
+
+			err := a.event(5, audit.Leaf{Kind: audit.KindEvent, Op: audit.OpBackup, Fields: f.Sorted()})
+			expect.Outcome(t, "the entry of the backup", err, c.reason)
+		})
+	}
+}

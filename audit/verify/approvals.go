@@ -163,6 +163,9 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 		if _, ok := l.Hash(audit.TagGrant); needsGrant && !ok {
 			return violate(index, "it was done without a grant")
 		}
+		if wrapsKey && a.exceedsGenesis(l) {
+			return violate(index, "without a vote, it wraps a key to a token that leaf 0 does not name")
+		}
 		return a.checkNamedGrant(index, l)
 
 	default:
@@ -179,6 +182,18 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 	}
 
 	return a.endProposal(index, l, p)
+}
+
+// exceedsGenesis reports whether an entry wraps a key under the grant of genesis, to a token that entry 0 does not designate. That
+// grant never ends and no officer signed it, so it must not reach the recipients of later years.
+func (a *approvals) exceedsGenesis(l audit.Leaf) bool {
+	if grant, _ := l.Hash(audit.TagGrant); grant != a.genesisGrant {
+		return false
+	}
+
+	recipient, _ := l.Get(audit.TagRecipient)
+	serial, _ := l.Get(audit.TagSerialNumber)
+	return !a.grants[a.genesisGrant].find(actMatch{}, []string{"backup-recipient", string(recipient), string(serial)})
 }
 
 // grantedStates are the changes of state that need a grant. The other changes of a member only protect, and those of a machine

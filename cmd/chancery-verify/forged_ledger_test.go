@@ -287,6 +287,7 @@ func (l *made) root() {
 // genesisActs are what leaf 0 allows.
 var genesisActs = []string{
 	"sign-root root", "generate-key checkpoint-gamma checkpoint Ed25519 on gamma", "restore " + hex.EncodeToString(restored[:]),
+	"generate-key root issuer P-384", "backup-recipient far 5e71",
 }
 
 func genesisGrant() [32]byte {

@@ -18,14 +18,8 @@ func changeRoster(t *dbstore.Tx, p admin.PutRosterChange, at *audit.StoredLeaf) 
 }
 
 func putRoster(t *dbstore.Tx, p admin.PutRoster) error {
-	if _, err := t.Exec("INSERT INTO roster (id, quorum) VALUES (1, ?)", p.Base.Quorum); err != nil {
+	if err := putFirstRoster(t, p.Base); err != nil {
 		return err
-	}
-
-	for _, o := range p.Base.Officers {
-		if _, err := t.Exec("INSERT INTO officer (name, spki) VALUES (?, ?)", o.Name, o.SPKI); err != nil {
-			return err
-		}
 	}
 
 	for _, c := range p.Changes {
@@ -35,6 +29,24 @@ func putRoster(t *dbstore.Tx, p admin.PutRoster) error {
 		}
 	}
 
+	return nil
+}
+
+// putFirstRoster stores the roster that no officers have approved. The tables of version 0 have no place for roles, so a later
+// version is stored like a change, without a warrant.
+func putFirstRoster(t *dbstore.Tx, r admin.Roster) error {
+	if r.Version > 0 {
+		return putRosterChange(t, admin.RosterChange{Roster: r})
+	}
+
+	if _, err := t.Exec("INSERT INTO roster (id, quorum) VALUES (1, ?)", r.Quorum); err != nil {
+		return err
+	}
+	for _, o := range r.Officers {
+		if _, err := t.Exec("INSERT INTO officer (name, spki) VALUES (?, ?)", o.Name, o.SPKI); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -74,6 +86,13 @@ func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
 			return fmt.Errorf("%w: the row of roster %d cannot be read", audit.ErrTampered, version)
 		}
 
+		// Like every first roster, this one counts only if its digest is that of entry 0, or leads to it.
+		isFirst := len(h.Base.Officers) == 0 && len(h.Changes) == 0 && len(c.Warrant.Proposal) == 0
+		if isFirst {
+			h.Base = c.Roster
+			return nil
+		}
+
 		h.Changes = append(h.Changes, c)
 		return nil
 	}, "SELECT version, leaf, roster, warrant FROM roster_change ORDER BY version")
@@ -101,7 +120,7 @@ func (s *Reader) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
 		return nil, nil
 	}
 
-	out := []audit.RosterRow{{Electorate: h.Base}}
+	out := []audit.RosterRow{{Electorate: h.Base, Version: h.Base.Version}}
 	for _, c := range h.Changes {
 		p, err := admin.DecodeProposal(c.Warrant.Proposal)
 		if err != nil {

@@ -601,10 +601,11 @@ func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 	}
 
 	out := struct {
+		Version  uint64          `json:"version,omitzero"`
 		Quorum   int             `json:"quorum"`
 		Officers []admin.Officer `json:"officers"`
 		Changes  []change        `json:"changes,omitempty"`
-	}{Quorum: h.Base.Quorum, Officers: append([]admin.Officer{}, h.Base.Officers...)}
+	}{Version: h.Base.Version, Quorum: h.Base.Quorum, Officers: append([]admin.Officer{}, h.Base.Officers...)}
 	for _, c := range h.Changes {
 		if c.Leaf >= e.Size { // it decided nothing before the checkpoint
 			e.LeftOut = append(e.LeftOut, fmt.Sprintf("roster %d", c.Roster.Version))

@@ -54,8 +54,7 @@ type DevCA struct {
 	// HTTPSSocket and HTTPSocket already listen on HTTPS and HTTP, and Run takes them over; nil: it opens its own.
 	HTTPSSocket, HTTPSocket *os.File
 
-	before     []byte // the configuration before this start; nil: there was none
-	algorithms Algorithms
+	before []byte // the configuration before this start; nil: there was none
 }
 
 // Run makes the CA on the first start, and serves it until ctx is done.
@@ -65,7 +64,6 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 		return err
 	}
 	d.Dir = dir
-	d.algorithms = o.Algorithms
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("cannot create folder %s: %w; name one that this user may write to with --dir", dir, exit.RootCause(err))
 	}
@@ -310,7 +308,7 @@ func (d *DevCA) genesis(ctx context.Context, s *storage, tokenHash [32]byte) (*o
 		done := d.Progress("generating keys, copying them to every member and verifying them")
 		defer done()
 	}
-	return s.genesis(ctx, d.algorithms, roster, tokenHash)
+	return s.genesis(ctx, Founding{Roster: roster, TokenHash: tokenHash})
 }
 
 // tokens creates the SoftHSM tokens. While the ledger is empty nothing in them is of use: what a crash during the very first

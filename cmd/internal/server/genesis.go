@@ -32,14 +32,29 @@ const genesisSetting = "genesis-done"
 // genesisPlan is what genesis makes: it appears in entry 0 as the list of acts, and a start after a crash continues where the
 // ledger ends. Members with their probe and checkpoint keys are added by the store.
 type genesisPlan struct {
-	keys    []hsmstore.KeySpec
-	issuers []ca.IssuerSpec
+	keys       []hsmstore.KeySpec
+	issuers    []ca.IssuerSpec
+	recipients []hsmstore.MemberConfig
 }
 
-func (s *storage) genesisPlan(algorithms Algorithms) (*genesisPlan, error) {
+// Founding is what the operator chooses for a new CA.
+type Founding struct {
+	Algorithms     Algorithms
+	Roster         admin.Roster
+	TokenHash      [32]byte // SHA-256 of the admin token
+	BackupTokens   []string // those of hsm.backups that are designated
+	Administrators []string // who are invited to create a passkey
+}
+
+func (s *storage) genesisPlan(f Founding) (*genesisPlan, error) {
+	recipients, err := s.planRecipients(f.BackupTokens)
+	if err != nil {
+		return nil, err
+	}
 	organization := "Chancery at " + s.cfg.Domain()
 	subject := func(cn string) pkix.Name { return pkix.Name{Organization: []string{organization}, CommonName: cn} }
 	p := &genesisPlan{
+		recipients: recipients,
 		issuers: []ca.IssuerSpec{
 			{
 				Name:    config.RootName,
@@ -64,7 +79,7 @@ func (s *storage) genesisPlan(algorithms Algorithms) (*genesisPlan, error) {
 		root = "P-256"
 	}
 
-	for i, alg := range []string{cmp.Or(algorithms.Root, root), cmp.Or(algorithms.Issuing, "P-256")} {
+	for i, alg := range []string{cmp.Or(f.Algorithms.Root, root), cmp.Or(f.Algorithms.Issuing, "P-256")} {
 		der, err := asn1.Marshal(p.issuers[i].Subject.ToRDNSequence())
 		if err != nil {
 			return nil, fmt.Errorf("encoding the name of issuer %s: %w", p.issuers[i].Name, err)
@@ -133,8 +148,8 @@ func (s *storage) genesisActs(p *genesisPlan) []string {
 
 // genesis makes, on an empty ledger, everything that the plan lists, and finishes what a crash interrupted. Afterwards every sensitive
 // act needs the officers.
-func (s *storage) genesis(ctx context.Context, algorithms Algorithms, roster admin.Roster, tokenHash [32]byte) (*openCA, error) {
-	p, err := s.genesisPlan(algorithms)
+func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
+	p, err := s.genesisPlan(f)
 	if err != nil {
 		return nil, err
 	}
@@ -143,16 +158,16 @@ func (s *storage) genesis(ctx context.Context, algorithms Algorithms, roster adm
 	if s.ledger.Head().Size == 0 {
 		start = s.beginGenesis
 	}
-	g, err := start(ctx, p, roster)
+	g, err := start(ctx, p, f.Roster)
 	if err != nil {
 		return nil, err
 	}
 
-	err = s.ledger.Write(ctx, ca.PutSetting{Name: adminTokenSetting, Value: tokenHash[:]})
+	err = s.ledger.Write(ctx, ca.PutSetting{Name: adminTokenSetting, Value: f.TokenHash[:]})
 	if err != nil && !errors.Is(err, audit.ErrExists) {
 		return nil, fmt.Errorf("storing the hash of the admin token: %w", err)
 	}
-	err = s.ledger.Write(ctx, admin.PutRoster{History: admin.History{Base: roster}})
+	err = s.ledger.Write(ctx, admin.PutRoster{History: admin.History{Base: f.Roster}})
 	if err != nil && !errors.Is(err, audit.ErrExists) {
 		return nil, fmt.Errorf("storing the officers: %w", err)
 	}
@@ -162,6 +177,11 @@ func (s *storage) genesis(ctx context.Context, algorithms Algorithms, roster adm
 		if _, err := s.hsm.Lifecycle.GenerateKeys(ctx, g, missing...); err != nil {
 			return nil, fmt.Errorf("genesis: %w", err)
 		}
+	}
+
+	// The backup comes first, because opening the CA ends the time in which ceremonies need no warrant.
+	if err := s.hsm.Bootstrap.BackUp(ctx, g, p.recipients, p.keys); err != nil {
+		return nil, fmt.Errorf("genesis: %w", err)
 	}
 
 	opened, err := s.openCA(ctx)
@@ -180,7 +200,12 @@ func (s *storage) genesis(ctx context.Context, algorithms Algorithms, roster adm
 
 // beginGenesis writes entry 0, and returns the grant for the acts that it lists.
 func (s *storage) beginGenesis(ctx context.Context, p *genesisPlan, roster admin.Roster) (*admin.Grant, error) {
-	acts := s.genesisActs(p)
+	designations, err := s.tryRecipients(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+
+	acts := append(s.genesisActs(p), designations...)
 	g, err := admin.Genesis(s.ledger.Head(), acts)
 	if err != nil {
 		return nil, err
@@ -199,11 +224,11 @@ func (s *storage) resumeGenesis(ctx context.Context, p *genesisPlan, roster admi
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(notRestored(leaf0), p.checkResumed(leaf0)); err != nil {
+	if err := cmp.Or(notRestored(leaf0), p.checkResumed(leaf0), p.checkResumedRecipients(leaf0)); err != nil {
 		return nil, err
 	}
 	if was, _ := leaf0.Hash(audit.TagRoster); was != roster.Digest() {
-		return nil, exit.Errorf(exit.Config, "the ledger was started with other officers or another quorum; continue with those")
+		return nil, exit.Errorf(exit.Config, "the ledger was started with other officers, roles or another quorum; continue with those")
 	}
 
 	done, err := s.actsDone(ctx, p)
@@ -252,6 +277,15 @@ func (s *storage) actsDone(ctx context.Context, p *genesisPlan) (func(act string
 		done[admin.AddMemberAct(m.Name, m.Serial, string(m.Role))] = true
 	}
 
+	recipients, err := s.hsm.Backups.Recipients(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, r := range recipients {
+		done[admin.BackupRecipientAct(r.Name, r.Serial)] = true
+	}
+
 	issuers, err := s.db.CA().Issuers(ctx)
 	if err != nil {
 		return nil, err
@@ -294,12 +328,16 @@ type Created struct {
 	Root   []byte             // DER
 	Links  []string           // enrolment links of the administrators, in their order
 	Keys   []hsmstore.KeyInfo // of its issuers
+
+	Recipients []hsmstore.RecipientStatus
+	Backups    []string // where its first backup was written
 }
 
-// Init carries out the genesis of a production CA, or finishes one that was interrupted. tokenHash is the SHA-256 of the admin token.
-func Init(
-	ctx context.Context, cfg *config.Config, o Options, roster admin.Roster, tokenHash [32]byte, administrators []string,
-) (made Created, err error) {
+// ErrNoFirstBackup means that [Init] has created the CA, which its result describes, and then failed to back it up.
+var ErrNoFirstBackup = errors.New("the CA has been created, but its first backup failed")
+
+// Init carries out the genesis of a production CA, or finishes one that was interrupted, and writes its first backup.
+func Init(ctx context.Context, cfg *config.Config, o Options, f Founding) (made Created, err error) {
 	n, err := newNode(cfg, o)
 	if err != nil {
 		return made, err
@@ -313,7 +351,7 @@ func Init(
 		if whole {
 			return nil, exit.Errorf(exit.Config, "the database holds a finished CA; run chancery serve, or name another database")
 		}
-		return s.genesis(ctx, o.Algorithms, roster, tokenHash)
+		return s.genesis(ctx, f)
 	})
 	if err != nil {
 		return made, err
@@ -323,14 +361,21 @@ func Init(
 	made.Origin, made.Root = s.ledger.Origin(), s.authority.Registry.Roots()[0]
 	made.Ledger = s.ledger.ID()
 	made.Keys = slices.DeleteFunc(s.hsm.Keys(), func(k hsmstore.KeyInfo) bool { return k.Purpose != audit.PurposeIssuer })
-	for _, name := range administrators {
+	for _, name := range f.Administrators {
 		link, err := s.invite(ctx, name, []admin.Assignment{{Role: admin.Administrator}}, s.cfg.PublicURL)
 		if err != nil {
 			return made, err
 		}
 		made.Links = append(made.Links, link)
 	}
-	return made, s.crls.FreshCRLs(ctx)
+	if err := s.crls.FreshCRLs(ctx); err != nil {
+		return made, err
+	}
+
+	if err := s.firstBackup(ctx, &made); err != nil {
+		return made, fmt.Errorf("%w; the server will try again: %w", ErrNoFirstBackup, err)
+	}
+	return made, nil
 }
 
 // LoadAdminToken reads the token, or creates it.

@@ -16,8 +16,7 @@ import (
 type Options struct {
 	Build        string // names the program in the ledger
 	Log          *slog.Logger
-	ClockIsRight bool       // start although the clock disagrees with the newest entry of the ledger
-	Algorithms   Algorithms // for [Init]
+	ClockIsRight bool // start although the clock disagrees with the newest entry of the ledger
 }
 
 // node is what a server knows before it has opened anything.

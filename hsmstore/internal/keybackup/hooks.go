@@ -6,8 +6,10 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/record"
 )
 
 // Hooks are the steps of backups within other acts of the store. Their caller holds the lock and spends the grant.
@@ -17,6 +19,17 @@ type Hooks struct{ service *Service }
 func (h Hooks) EndVerification() {
 	// The lock is never released, because the cluster is being retired.
 	h.service.verifying.Lock()
+}
+
+// Try is the test of [Service.Designate]. A genesis makes it before there is a ledger.
+func (h Hooks) Try(ctx context.Context, cfg hsmconfig.Member, rec record.RecipientRecord, auth protocol.Mandate) error {
+	return h.service.tryRecipient(ctx, cfg, rec, auth)
+}
+
+// RecordDesignation is the rest of [Service.Designate], for a token that has passed [Hooks.Try].
+func (h Hooks) RecordDesignation(ctx context.Context, grant *admin.Grant, rec record.RecipientRecord) error {
+	_, err := h.service.recordDesignation(ctx, grant, rec)
+	return err
 }
 
 // OpenRecipients are the ceremony processes of all recipients. They must be ended.

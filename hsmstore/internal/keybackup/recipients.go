@@ -144,6 +144,11 @@ func (s *Service) Designate(ctx context.Context, grant *admin.Grant, cfg hsmconf
 		return rec, err
 	}
 
+	return s.recordDesignation(ctx, grant, rec)
+}
+
+// recordDesignation writes the entry that designates a recipient, and returns the recipient with its index.
+func (s *Service) recordDesignation(ctx context.Context, grant *admin.Grant, rec record.RecipientRecord) (record.RecipientRecord, error) {
 	a, err := s.cfg.Ledger.Append(ctx, audit.Event(audit.OpBackup, recipientFields(rec, grant, stateDesignated)),
 		record.PutRecipient{RecipientRecord: rec})
 	if err != nil {

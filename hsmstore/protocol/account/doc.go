@@ -2,7 +2,7 @@
 // enforces that sensitive operations need several people (promise P7) without trusting the database. The account is an
 // append-only text file, JOURNAL.mandates, beside the worker's journal on the node's disk. Messages call it the mandates file. It
 // is not a login, and nothing of it is on the token. The child processes write it. The server reads it, and appends only when an
-// offline member's activation begins and ends.
+// offline member's activation begins and ends, and to seal a backup token that genesis has designated.
 //
 // A grant reaches a ceremony process as a warrant (proposal, votes and roster), together with all rosters since entry 0. [Accept]
 // continues from the roster that the account knows, verifies and records each change, and checks the warrant against the last

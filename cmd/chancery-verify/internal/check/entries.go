@@ -402,6 +402,9 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 		needs = state == "renewed"
 	case leaf.OpBackup: // a manifest alone gives nothing away
 		needs = named || state != ""
+		if named && v.exceedsGenesis(l) {
+			return bad(index, "without a vote, it wraps a key to a token that leaf 0 does not name")
+		}
 	case leaf.OpRestore:
 		needs = true
 		if err := v.restored(index, l); err != nil {

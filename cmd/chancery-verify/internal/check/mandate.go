@@ -41,6 +41,17 @@ func (s *State) checkGrant(index uint64, l *leaf.Leaf, needs bool) error {
 	return nil
 }
 
+// exceedsGenesis reports whether an entry wraps a key under the grant of leaf 0, to a token that leaf 0 does not designate. Nobody
+// voted for that grant, and it never ends.
+func (v *verifier) exceedsGenesis(l *leaf.Leaf) bool {
+	grant, _ := l.Hash(leaf.TagGrant)
+	m := v.s.Grants[grant]
+	if grant != v.genesisGrant || m == nil {
+		return false
+	}
+	return !m.use(act{words: []string{"backup-recipient", l.Text(leaf.TagRecipient), l.Text(leaf.TagSerialNumber)}})
+}
+
 // act is what an entry does in the words of the acts that officers sign: the first says
 // what, the others to whom. The rest of an act, which entries do not repeat, is not compared.
 type act struct {

@@ -94,7 +94,7 @@ func (r *rosters) add(one *roster) {
 		}
 		names[o.Name] = true
 
-		// Crypto officers vote; all officers of the first roster are crypto officers.
+		// Crypto officers vote; all officers of version 0 are crypto officers.
 		votes := one.Version == 0 || slices.Contains(o.Roles, folder.Role{Role: "crypto-officer"})
 		if o.SPKI != nil {
 			put(key{o.Name, votes, true, o.SPKI})
@@ -115,8 +115,8 @@ func (r *rosters) add(one *roster) {
 // maxQuorum bounds every quorum, in [2, 20] overall and [1, 20] for a group.
 const maxQuorum = 20
 
-// flaw reports why a roster is invalid even if its digest matches: the digest covers only names, keys and the quorum of the
-// first roster, and only 16 bits of a number.
+// flaw reports why a roster is invalid even if its digest matches: the digest of version 0 covers only names, keys and the
+// quorum, and every digest only 16 bits of a number.
 func flaw(r folder.Roster) string {
 	more := len(r.Groups) > 0 || r.CLI != 0 || r.RPID != "" || len(r.Origins) > 0
 	for _, o := range r.Officers {
@@ -142,7 +142,7 @@ func flaw(r folder.Roster) string {
 	return ""
 }
 
-// digestOf is, for the first roster, H("roster", quorum u16 ‖ (name, SPKI)*) in the order of the SPKIs; for others
+// digestOf is, for version 0, H("roster", quorum u16 ‖ (name, SPKI)*) in the order of the SPKIs; for others
 // H("people", version u64 ‖ quorum u16 ‖ cli u16 ‖ rp_id ‖ origins ‖ officers ‖ groups), these in the order of their names.
 // Texts are prefixed with u32 lengths, lists with u16 counts.
 func digestOf(r folder.Roster) leaf.Hash {

@@ -1,8 +1,10 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -15,30 +17,36 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 	"chancery/hsmstore"
-	"chancery/internal/certfile"
 	"chancery/internal/exit"
-	"chancery/internal/plaintext"
 	"chancery/ops/requests"
 )
 
 func initCommand() *cobra.Command {
 	var in initCA
 	c := &cobra.Command{
-		Use:     "init --config FILE --officer NAME=FILE.pem --officer NAME=FILE.pem",
-		Short:   "Create a production CA: its keys, certificates, officers and audit log",
-		Example: "  chancery init --config chancery.yaml --officer ada=ada.pem.pub --officer bob=bob.pem.pub",
+		Use:   "init --config FILE --officer NAME=FILE.pem --officer NAME=FILE.pem",
+		Short: "Create a production CA: its keys, certificates, officers, audit log and first backup",
+		Example: "  chancery init --config chancery.yaml --officer ada=ada.pem.pub --officer bob=bob.pem.pub\n" +
+			"  chancery init --designate far --officer ada=ada.pem.pub --officer bob=bob.pem.pub --officer cy=cy.pem.pub \\\n" +
+			"    --role ada=administrator --role ada=registration-officer",
 		Long: "Runs the ceremony that starts a ledger. The tokens must be initialized with user PIN and SO PIN; so_pin must be\n" +
-			"readable now and removed afterwards. The officers' public keys become the roster: later sensitive requests\n" +
-			"need M of them. If interrupted, run it again to resume.",
+			"readable now and removed afterwards. The keys go to every HSM of hsm.members, and are wrapped for each backup\n" +
+			"token. The officers' public keys become the roster: later sensitive requests need M of them. It ends by saying\n" +
+			"what the CA still lacks. If interrupted, run it again to resume.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			in.out, in.build = c.OutOrStdout(), c.Root().Version
+			in.out = c.OutOrStdout()
+			in.errs = c.ErrOrStderr()
+			in.build = c.Root().Version
 			return in.run(c.Context())
 		},
 	}
 
 	c.Flags().StringVar(&in.file, "config", config.InstalledFile, "configuration `FILE`")
 	c.Flags().StringArrayVar(&in.officers, "officer", nil, "officer's name and public key (PEM), at least two")
+	c.Flags().StringArrayVar(&in.roles, "role", nil, "`NAME=ROLE` gives an officer a role besides crypto-officer (repeatable)")
+	c.Flags().StringArrayVar(&in.backupTokens, "designate", nil,
+		"`NAME` in hsm.backups: make it a backup token, and wrap the keys for it (repeatable)")
 	c.Flags().IntVar(&in.quorum, "quorum", 2, "how many officers a request needs, 2 to 20")
 	c.Flags().StringArrayVar(&in.administrators, "administrator", nil,
 		"name of an administrator (repeatable); prints a link for creating a passkey")
@@ -59,11 +67,13 @@ func initCommand() *cobra.Command {
 type initCA struct {
 	file, tokenFile, level string
 	officers               []string
+	roles                  []string
+	backupTokens           []string
 	administrators         []string
 	build                  string
 	quorum                 int
 	algorithms             server.Algorithms
-	out                    io.Writer
+	out, errs              io.Writer
 }
 
 func (in *initCA) run(ctx context.Context) error {
@@ -87,6 +97,40 @@ func (in *initCA) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := cmp.Or(checkFirstMembers(cfg), in.checkBackupTokens(cfg)); err != nil {
+		return err
+	}
+
+	token, err := server.LoadAdminToken(in.tokenFile)
+	if err != nil {
+		return err
+	}
+	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
+		return err
+	}
+
+	command.Stderr.Show("the ceremony: generating keys, copying them to every HSM and verifying them")
+	defer command.Stderr.End()
+
+	made, err := server.Init(ctx, cfg, server.Options{Build: in.build, Log: log}, server.Founding{
+		Algorithms:     in.algorithms,
+		Roster:         roster,
+		TokenHash:      sha256.Sum256([]byte(token)),
+		BackupTokens:   in.backupTokens,
+		Administrators: in.administrators,
+	})
+	command.Stderr.End()
+
+	// A CA without its first backup cannot be created again, so its fingerprint and ledger ID are shown all the same.
+	if created := err == nil || errors.Is(err, server.ErrNoFirstBackup); created {
+		in.report(made)
+		in.reportLacks(cfg, roster, made)
+	}
+	return err
+}
+
+// checkFirstMembers refuses HSMs whose settings do not allow a genesis.
+func checkFirstMembers(cfg *config.Config) error {
 	members, err := cfg.Members()
 	if err != nil {
 		return err
@@ -108,44 +152,26 @@ func (in *initCA) run(ctx context.Context) error {
 				i, m.Name)
 		}
 	}
-
-	token, err := server.LoadAdminToken(in.tokenFile)
-	if err != nil {
-		return err
-	}
-	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
-		return err
-	}
-
-	command.Stderr.Show("the ceremony: generating keys, copying them to every HSM and verifying them")
-	defer command.Stderr.End()
-
-	options := server.Options{Build: in.build, Log: log, Algorithms: in.algorithms}
-	made, err := server.Init(ctx, cfg, options, roster, sha256.Sum256([]byte(token)), in.administrators)
-	if err != nil {
-		return err
-	}
-
-	command.Stderr.End()
-	var keys strings.Builder
-	for _, k := range slices.Backward(made.Keys) {
-		fmt.Fprintf(&keys, "  Key %-9s %s on %s\n", k.Name, k.Algorithm, strings.Join(k.Members, ", "))
-	}
-
-	fmt.Fprintf(in.out,
-		"The CA has been created.\n\n  Root SHA-256  %s\n  Ledger ID     %x\n  Admin token   %s\n%s\n"+
-			"Remove the SO PINs from this machine, then run: chancery serve --config %s\n\n%s",
-		server.Fingerprint(made.Root), made.Ledger[:], in.tokenFile, &keys, plaintext.ShellQuote(in.file), certfile.PEM(made.Root))
-
-	for i, link := range made.Links {
-		fmt.Fprintf(in.out, "\n%s can create passkeys with this link; it works once, within a day, while the server runs:\n\n  %s\n",
-			visible(in.administrators[i]), link)
-	}
-
 	return nil
 }
 
-// roster reads the officers' public keys.
+// checkBackupTokens refuses a backup token that the settings do not describe in full.
+func (in *initCA) checkBackupTokens(cfg *config.Config) error {
+	for n, name := range in.backupTokens {
+		at := slices.IndexFunc(cfg.HSM.Backups, func(m config.MemberConfig) bool { return m.Name == name })
+		switch {
+		case slices.Contains(in.backupTokens[:n], name):
+			return exit.Errorf(exit.Usage, "--designate %q is given twice", name)
+		case at < 0:
+			return exit.Errorf(exit.Config, "--designate: hsm.backups has no %q; add it there (name, module, token, pin, so_pin)", name)
+		case cfg.HSM.Backups[at].SOPIN == "":
+			return exit.Errorf(exit.Config, "config: hsm.backups[%d] (%s): so_pin is missing; the ceremony needs it", at, name)
+		}
+	}
+	return nil
+}
+
+// roster reads the officers' public keys, and gives them their roles.
 func (in *initCA) roster() (r admin.Roster, err error) {
 	r.Quorum = in.quorum
 	for _, o := range in.officers {
@@ -170,5 +196,39 @@ func (in *initCA) roster() (r admin.Roster, err error) {
 		return r, exit.Errorf(exit.Usage, "--officer NAME=FILE.pem, --quorum M: %w", err)
 	}
 
+	if len(in.roles) == 0 {
+		return r, nil
+	}
+	return withRoles(r, in.roles)
+}
+
+// withRoles returns the first roster with further roles, each given as NAME=ROLE.
+func withRoles(officers admin.Roster, roles []string) (admin.Roster, error) {
+	// Only a roster from version 1 on has roles. In it, every officer is a crypto officer by name, and so keeps the vote.
+	r := officers.Successor()
+	for _, text := range roles {
+		name, role, _ := strings.Cut(text, "=")
+		at := slices.IndexFunc(r.Officers, func(o admin.Officer) bool { return o.Name == name })
+		if at < 0 {
+			return r, exit.Errorf(exit.Usage, "--role %q must be NAME=ROLE, with the NAME of an --officer", text)
+		}
+
+		assignment, err := admin.ParseAssignment(role)
+		if err != nil {
+			return r, exit.Errorf(exit.Usage, "--role %q: %w", text, err)
+		}
+		if o := &r.Officers[at]; !slices.Contains(o.Roles, assignment) {
+			o.Roles = append(o.Roles, assignment)
+		}
+	}
+
+	// A repeated init must give the same digest, whatever the order of its flags.
+	for _, o := range r.Officers {
+		slices.SortFunc(o.Roles, func(a, b admin.Assignment) int { return strings.Compare(a.String(), b.String()) })
+	}
+
+	if err := r.Check(); err != nil {
+		return r, exit.Errorf(exit.Usage, "--role: %w", err)
+	}
 	return r, nil
 }

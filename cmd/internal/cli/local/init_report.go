@@ -1,0 +1,75 @@
+package local
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/server"
+	"chancery/hsmstore"
+	"chancery/internal/certfile"
+	"chancery/internal/plaintext"
+)
+
+// report prints what the operator must keep of a new CA.
+func (in *initCA) report(made server.Created) {
+	var parts strings.Builder
+	for _, k := range slices.Backward(made.Keys) {
+		fmt.Fprintf(&parts, "  Key %-9s %s on %s\n", k.Name, k.Algorithm, strings.Join(k.Members, ", "))
+	}
+	for _, r := range made.Recipients {
+		fmt.Fprintf(&parts, "  Backup token  %s, which has proved %d keys\n", r.Name, r.Keys)
+	}
+	for _, where := range made.Backups {
+		fmt.Fprintf(&parts, "  First backup  %s\n", visible(where))
+	}
+
+	fmt.Fprintf(in.out,
+		"The CA has been created.\n\n  Root SHA-256  %s\n  Ledger ID     %x\n  Admin token   %s\n%s\n"+
+			"Remove the SO PINs from this machine, then run: chancery serve --config %s\n\n%s",
+		server.Fingerprint(made.Root), made.Ledger[:], in.tokenFile, &parts, plaintext.ShellQuote(in.file), certfile.PEM(made.Root))
+
+	for i, link := range made.Links {
+		fmt.Fprintf(in.out, "\n%s can create passkeys with this link; it works once, within a day, while the server runs:\n\n  %s\n",
+			visible(in.administrators[i]), link)
+	}
+}
+
+// reportLacks says which losses a new CA would not survive, and what to do about each. It writes to standard error, because
+// scripts read the report.
+func (in *initCA) reportLacks(cfg *config.Config, roster admin.Roster, made server.Created) {
+	var lacks []string
+	if onOneDevice(cfg, made.Keys) {
+		lacks = append(lacks, "a second HSM, so it stops when this one does: add one to hsm.members, then: chancery hsm add NAME")
+	}
+
+	switch {
+	case len(made.Recipients) > 0:
+	case len(cfg.HSM.Backups) > 0:
+		name := cfg.HSM.Backups[0].Name
+		lacks = append(lacks, fmt.Sprintf("a backup of its keys, since --designate was not given: "+
+			"chancery hsm backup %s --designate, then: chancery hsm backup %[1]s", name))
+	default:
+		lacks = append(lacks, "a backup of its keys, so they are lost with the HSMs: see docs/operating/backup.md")
+	}
+
+	if len(roster.Officers) == roster.Quorum {
+		lacks = append(lacks, "a spare officer, so one lost key ends all decisions: chancery people add NAME --role crypto-officer")
+	}
+
+	if len(lacks) > 0 {
+		fmt.Fprintf(in.errs, "\nThis CA still lacks:\n  - %s\n", strings.Join(lacks, "\n  - "))
+	}
+}
+
+// onOneDevice reports whether an issuer's key is on a single HSM. A member with native replication may be a vendor's cluster.
+func onOneDevice(cfg *config.Config, keys []hsmstore.KeyInfo) bool {
+	return slices.ContainsFunc(keys, func(k hsmstore.KeyInfo) bool {
+		isCluster := func(m config.MemberConfig) bool {
+			return slices.Contains(k.Members, m.Name) && m.Replication == string(hsmstore.ReplicateNative)
+		}
+		return len(k.Members) == 1 && !slices.ContainsFunc(cfg.HSM.Members, isCluster)
+	})
+}

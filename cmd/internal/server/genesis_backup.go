@@ -1,0 +1,97 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/cmd/internal/config"
+	"chancery/hsmstore"
+	"chancery/internal/exit"
+)
+
+// planRecipients finds the settings of the backup tokens that a genesis is to designate.
+func (s *storage) planRecipients(names []string) ([]hsmstore.MemberConfig, error) {
+	if first := s.genesisHolders()[0]; len(names) > 0 && first.Replication == hsmstore.ReplicateNative {
+		return nil, exit.Errorf(exit.Config,
+			"--designate: the CA's keys never leave %s, which has replication: native; back them up with its vendor's tools", first.Name)
+	}
+
+	var recipients []hsmstore.MemberConfig
+	for _, name := range names {
+		token, err := s.tokens().backupToken(name)
+		if err != nil {
+			return nil, err
+		}
+		recipients = append(recipients, token)
+	}
+	return recipients, nil
+}
+
+// tryRecipients tests the backup tokens of a plan before anything is created, and returns the acts that designate them.
+func (s *storage) tryRecipients(ctx context.Context, p *genesisPlan) (acts []string, err error) {
+	names := map[string]string{} // by serial number
+	for _, token := range p.recipients {
+		found, err := s.hsm.Bootstrap.TryRecipient(ctx, token)
+		if err != nil {
+			return nil, fmt.Errorf("backup token %s: %w", token.Name, err)
+		}
+
+		if strings.Contains(found.Label, config.DevTokenLabel) {
+			return nil, exit.Errorf(exit.Config, "backup token %s: it was made by chancery dev; create one for production", token.Name)
+		}
+		if other, twice := names[found.Serial]; twice {
+			return nil, exit.Errorf(exit.Config, "the backup tokens %s and %s are the same token, %s", other, token.Name, found.Serial)
+		}
+
+		names[found.Serial] = token.Name
+		acts = append(acts, found.Acts...)
+	}
+	return acts, nil
+}
+
+// checkResumedRecipients refuses to finish a genesis with other backup tokens than entry 0 lists.
+func (p *genesisPlan) checkResumedRecipients(leaf0 audit.Leaf) error {
+	list, _ := leaf0.Get(audit.TagActs)
+	acts, err := audit.ParseList(list)
+	if err != nil {
+		return err
+	}
+
+	var begun, asked []string
+	for _, act := range acts {
+		if words := strings.Fields(string(act)); len(words) > 2 && words[0] == admin.BackupRecipient {
+			begun = append(begun, words[1])
+		}
+	}
+	for _, token := range p.recipients {
+		asked = append(asked, token.Name)
+	}
+
+	slices.Sort(begun)
+	slices.Sort(asked)
+	switch {
+	case slices.Equal(begun, asked):
+		return nil
+	case len(begun) == 0:
+		return exit.Errorf(exit.Config, "the ledger was started without a backup token; continue without --designate, "+
+			"and have the officers designate it afterwards")
+	}
+	return exit.Errorf(exit.Config, "the ledger was started with other backup tokens; continue with --designate %s",
+		strings.Join(begun, " --designate "))
+}
+
+// firstBackup writes what the server would write daily, and notes in made what the backup tokens hold.
+func (s *openCA) firstBackup(ctx context.Context, made *Created) (err error) {
+	if made.Recipients, err = s.hsm.Backups.RecipientStatuses(ctx); err != nil {
+		return err
+	}
+
+	if dir := s.cfg.HSM.BackupDir; dir != "" {
+		made.Backups, err = s.backups().SaveAll(ctx, dir)
+	}
+	return err
+}

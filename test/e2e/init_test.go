@@ -1,0 +1,283 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/hsmstore/protocol/account"
+	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+	"chancery/test/kit/tier"
+)
+
+// founded is a production CA with the HSMs alpha and beta and the backup token far, from before its init.
+type founded struct {
+	*site.OnDevices
+	tokens map[string]string // the settings of each
+}
+
+func newFounded(t *testing.T) *founded {
+	p := &founded{OnDevices: site.NewOnDevices(t), tokens: map[string]string{}}
+	for _, name := range []string{"alpha", "beta", "far"} {
+		p.tokens[name] = site.NewBackupToken(t, name)
+	}
+	program.Must(t, nil, p.Bin, "people", "new-key", "ada", "--out", p.path("ada.pem"))
+	p.configure(p.tokens["far"])
+	return p
+}
+
+func (p *founded) path(name string) string { return filepath.Join(p.Dir, name) }
+
+// configure writes the settings, with these backup tokens.
+func (p *founded) configure(backups string) {
+	p.ConfigureMembers(p.tokens["alpha"] + p.tokens["beta"] + "  backup_dir: " + p.path("manifests") + "\n  backups:\n" + backups)
+}
+
+// safeInit are the flags that make a safe CA, besides those for the officers alice and bob.
+func (p *founded) safeInit() []string {
+	return []string{
+		"--officer", "ada=" + p.path("ada.pem.pub"), "--role", "ada=administrator", "--role", "ada=registration-officer",
+		"--designate", "far",
+	}
+}
+
+// local runs a command that needs no server, and expects an exit code.
+func (p *founded) local(want int, args ...string) string {
+	p.T.Helper()
+	out, code := program.Run(p.T, nil, p.Bin, args...)
+	if code != want {
+		p.T.Fatalf("chancery %s: exit code %d, want %d\n%s", strings.Join(args, " "), code, want, out)
+	}
+	return out
+}
+
+var soPINLine = regexp.MustCompile(`(?m)^ *so_pin: .*\n`)
+
+// serve takes the SO PINs out of the settings, and starts the server.
+func (p *founded) serve() {
+	p.T.Helper()
+	p.Write("chancery.yaml", soPINLine.ReplaceAllString(string(must1(os.ReadFile(p.Config))), ""))
+	p.S = p.Serve()
+	p.Write("root.pem", program.Must(p.T, nil, "curl", "-s", "http://"+p.HTTP+"/roots.pem"))
+}
+
+// asAda runs a command against the server with the key of ada.
+func (p *founded) asAda(want int, args ...string) string {
+	p.T.Helper()
+	login := []string{"--server", p.S.URL(""), "--roots", p.path("root.pem"), "--officer", "ada", "--officer-key", p.path("ada.pem")}
+	return p.local(want, slices.Concat(args, login)...)
+}
+
+// verify has both verifiers check the ledger, and returns how many grants officers have made in it.
+func (p *founded) verify(verifierArgs ...string) (grants int) {
+	p.T.Helper()
+	export := filepath.Join(p.T.TempDir(), "export")
+	p.local(0, "audit", "export", "--config", p.Config, "--out", export)
+	program.VerifyExport(p.T, 0, append(verifierArgs, "--signatures", export)...)
+
+	var report struct{ Grants *int }
+	out := p.local(0, "audit", "verify", "--config", p.Config, "--json")
+	if err := json.Unmarshal([]byte(out), &report); err != nil || report.Grants == nil {
+		p.T.Fatalf("reading the grants in the report of audit verify: %v\n%s", err, out)
+	}
+	return *report.Grants
+}
+
+// findings returns what chancery status reports, apart from the clock of the machine that runs the test.
+func (p *founded) findings() (texts []string) {
+	p.T.Helper()
+	var status struct {
+		Findings []struct{ Check, Text string }
+	}
+	if err := json.Unmarshal([]byte(site.LastObject(p.asAda(0, "status", "--json"))), &status); err != nil {
+		p.T.Fatal(err)
+	}
+
+	for _, f := range status.Findings {
+		if f.Check != "clock-unsynchronized" {
+			texts = append(texts, f.Check+": "+f.Text)
+		}
+	}
+	return texts
+}
+
+// signFile has the officers alice and bob of a CA sign a request.
+func (p *founded) signFile(request string) {
+	for _, name := range []string{"alice", "bob"} {
+		p.local(0, "approve", "sign", "--file", request, "--officer", name, "--officer-key", p.path(name+".pem"))
+	}
+}
+
+var ledgerIDLine = regexp.MustCompile(`Ledger ID +([0-9a-f]{64})`)
+
+// One init gives two HSMs, a backup and an officer who runs the CA, without a vote. Every way back from a loss works from there.
+func TestInitBuildsTheSafeCA(whole *testing.T) {
+	tier.Real(whole)
+	whole.Parallel()
+	p := newFounded(whole)
+	t := story.Of(whole)
+	p.T = t
+
+	var ledger []string
+	t.Step("init backs the keys up, and finds nothing lacking", func() {
+		out := p.Init(p.safeInit()...)
+		expect.Contains(t, "init", out, "Key root      P-384 on alpha, beta\n")
+		expect.Contains(t, "init", out, "Backup token  far, which has proved 3 keys\n")
+		expect.Contains(t, "init", out, "First backup  "+p.path("manifests/far-"))
+		expect.Lacks(t, "init", out, "still lacks")
+		ledger = []string{"--ledger", ledgerIDLine.FindStringSubmatch(out)[1]}
+
+		far := must1(account.Read(p.path("journal/hsm-backup-far.journal.mandates")))
+		expect.Equal(t, "whether ceremonies on the backup token need a warrant", far.Sealed, true)
+	})
+
+	t.Step("ada runs the CA, and nobody has voted", func() {
+		p.serve()
+		p.asAda(0, "cert", "issue", "www.example.lab", "--out", p.path("www"))
+		p.asAda(0, "service-account", "new-token", "reader", "--role", "auditor", "--out", p.path("reader.token"))
+		expect.Equal(t, "the findings", p.findings(), nil)
+		expect.Equal(t, "the grants of officers", p.verify(), 0)
+	})
+
+	t.Step("the officers change the roster that gave the roles", func() {
+		p.local(0, "people", "new-key", "eve", "--out", p.path("eve.pem"))
+		p.Act("people", "add", "eve", "--public-key", p.path("eve.pem.pub"), "--role", "auditor")
+		p.Says(0, "roster version 2", "people", "list")
+		p.Run(0, "hsm", "backup", "far", "--out", p.path("later"))
+		p.S.Stop()
+		expect.Equal(t, "the grants of officers", p.verify(), 1)
+	})
+
+	t.Step("the first backup can be rehearsed", func() {
+		out := p.local(0, append([]string{"hsm", "rehearse", "--config", p.Config, "--manifest", p.path("manifests")}, ledger...)...)
+		expect.Contains(t, "hsm rehearse", out, "can be fully restored")
+	})
+
+	for _, manifests := range []string{"manifests", "later"} {
+		t.Step("a restore from "+manifests+" keeps the roles", func() {
+			restoreFounded(whole, t, p, p.path(manifests), ledger)
+		})
+	}
+
+	t.Step("the backup token replaces both HSMs", func() {
+		p.ConfigureMembers(p.tokens["far"])
+		replace := append([]string{"hsm", "replace", "--config", p.Config, "--member", "far"}, ledger...)
+		said := p.local(0, append(replace, "--request", p.path("replace.json"))...)
+		p.signFile(p.path("replace.json"))
+		p.local(0, append(replace, "--warrant", p.path("replace.json"))...)
+
+		p.serve()
+		p.asAda(0, "cert", "issue", "replaced.example.lab", "--out", p.path("replaced"))
+		p.S.Stop()
+		p.verify("--replacement-key", checkpointKeyIn(said))
+	})
+}
+
+var tokenFolder = regexp.MustCompile(`SOFTHSM2_CONF: (.*)/softhsm2.conf`)
+
+// restoreFounded restores a CA at another site, on a copy of its backup token. There ada issues a certificate, and the officers
+// revoke the restored issuer.
+func restoreFounded(whole *testing.T, t testing.TB, old *founded, manifests string, ledger []string) {
+	from := tokenFolder.FindStringSubmatch(old.tokens["far"])[1]
+	to := filepath.Join(t.TempDir(), "far")
+	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
+		t.Fatal(err)
+	}
+	write(t, to, "softhsm2.conf", fmt.Appendf(nil, "directories.tokendir = %s/tokens\n", to))
+
+	p := &founded{OnDevices: site.NewOnDevices(whole)}
+	p.T = t
+	p.ConfigureMembers(tokenFolder.ReplaceAllString(old.tokens["far"], "SOFTHSM2_CONF: "+to+"/softhsm2.conf"))
+	for _, name := range []string{"alice.pem", "bob.pem", "ada.pem"} {
+		p.Write(name, string(must1(os.ReadFile(old.path(name)))))
+	}
+
+	oldest := must1(filepath.Glob(filepath.Join(manifests, "*.manifest.json")))[0]
+	restore := append([]string{"hsm", "restore", "--manifest", oldest}, ledger...)
+	p.local(0, append(restore, "--request", p.path("restore.json"))...)
+	p.signFile(p.path("restore.json"))
+	p.local(0, append(restore, "--warrant", p.path("restore.json"), "--config", p.Config, "--admin-token", p.path("admin.token"))...)
+
+	p.serve()
+	p.asAda(0, "cert", "issue", "restored.example.lab", "--out", p.path("restored"))
+
+	p.Act("ca", "revoke", "issuing", "--cause", "cessationOfOperation", "--reason", "a test")
+	refused := p.asAda(1, "cert", "issue", "late.example.lab", "--out", p.path("late"))
+	expect.Contains(t, "cert issue under the revoked issuer", refused, "revoked")
+	p.S.Stop()
+	p.verify()
+}
+
+func TestInitRefusesSlipsBeforeItCreatesAnything(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	p := newFounded(t)
+	far := p.tokens["far"]
+	wrongPIN := soPINLine.ReplaceAllString(far, "      so_pin: file:"+site.SecretFile(t, p.Dir, "wrong", "so-4712")+"\n")
+
+	for _, slip := range []struct {
+		backups string
+		flags   string
+		code    int
+		reason  string
+	}{
+		{far, "--role carol=administrator", 2, "with the NAME of an --officer"},
+		{far, "--role alice=admin", 2, `there is no role "admin"`},
+		{far, "--role alice=auditor", 2, "auditor"},
+		{far, "--designate near", 3, `hsm.backups has no "near"`},
+		{far, "--designate far --designate far", 2, "is given twice"},
+		{soPINLine.ReplaceAllString(far, ""), "--designate far", 3, "so_pin is missing"},
+		{wrongPIN, "--designate far", 6, "backup token far"},
+		{strings.Replace(far, "token: far", "token: absent", 1), "--designate far", 8, "backup token far"},
+		{strings.Replace(p.tokens["beta"], "name: beta", "name: far", 1), "--designate far", 1, "is member beta of the cluster"},
+		{far + strings.Replace(far, "name: far", "name: twin", 1), "--designate far --designate twin", 3, "are the same token"},
+	} {
+		p.configure(slip.backups)
+		out, code := program.Run(t, nil, p.Bin, append(p.InitArguments(), strings.Fields(slip.flags)...)...)
+		expect.Contains(t, "init "+slip.flags, out, slip.reason)
+		expect.Equal(t, "the exit code after: "+out, code, slip.code)
+
+		for name, settings := range p.tokens {
+			objects := must1(filepath.Glob(tokenFolder.FindStringSubmatch(settings)[1] + "/tokens/*/*-*.object"))
+			expect.Equal(t, "the objects on "+name+" after init "+slip.flags, objects, nil)
+		}
+	}
+
+	// No attempt has bound the tokens to its officers. Without the flag, a token of hsm.backups is not designated.
+	p.configure(far)
+	out := p.Init("--role", "bob=administrator")
+	expect.Lacks(t, "init", out, "Backup token")
+	expect.Contains(t, "init", out, "This CA still lacks:\n  - a backup of its keys, since --designate was not given")
+	expect.Contains(t, "init", out, "  - a spare officer")
+}
+
+func TestInitContinuesAfterACrashInItsBackup(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	p := newFounded(t)
+	safe := append(p.InitArguments(), p.safeInit()...)
+
+	// The first crash comes while the keys are proved, before the designation. The third comes with the proofs of the backup open.
+	for _, point := range []string{"after-intent:2", "genesis-designated:1", "after-commit:2", "genesis-backed-up:1"} {
+		if out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=" + point}, p.Bin, safe...); code != -1 {
+			t.Fatalf("init with a crash at %s: exit code %d, want it killed\n%s", point, code, out)
+		}
+	}
+
+	expect.Contains(t, "init without the token", p.local(3, safe[:len(safe)-2]...), "continue with --designate far")
+	expect.Contains(t, "init with other roles", p.local(3, append(slices.Clip(safe), "--role", "bob=signer")...), "other officers, roles")
+	expect.Contains(t, "init", p.local(0, safe...), "Backup token  far, which has proved 3 keys\n")
+
+	p.serve()
+	await.Until(t, "the status has no findings", func() bool { return len(p.findings()) == 0 })
+	p.VerifyAll()
+}
