@@ -13,7 +13,7 @@ GOVULNCHECK := bin/govulncheck-v1.9.0/govulncheck
 ACTIONLINT := bin/actionlint-v1.7.12/actionlint
 SBOM := bin/cyclonedx-gomod-v1.10.0/cyclonedx-gomod
 
-.PHONY: run build build-server build-tools clients check vulncheck released soak screenshots docs hsmfault
+.PHONY: run build build-server build-tools clients check vulncheck released soak fuzz screenshots docs hsmfault
 .PHONY: quick test test-all test-rest test-lane-1 test-lane-2 test-machine deps-lane-1 deps-lane-2
 .PHONY: bench bench-all bench-peers bench-growth bench-ledger pgo deps-go deps-run deps-test deps-all install deb dist image
 
@@ -23,7 +23,7 @@ PGO ?= $(PROFILE)
 
 # Compiling is the largest part of a first make run or make test. So these targets optimize C less, write no debugging data and let the
 # compiler collect garbage less often. They all have the same flags, and so share their compiled packages.
-TESTING := quick test test-lane-1 test-lane-2 check released screenshots docs
+TESTING := quick test test-lane-1 test-lane-2 check released fuzz screenshots docs
 run $(TESTING): export CGO_CFLAGS = -O1
 run $(TESTING): export GOGC = 300
 run $(TESTING): QUICKLY = -trimpath -gcflags=all=-dwarf=false
@@ -154,6 +154,11 @@ soak: deps-all
 	CHANCERY_ALL=1 go test -count=1 -timeout 60m -v -run Attack_CFG_14 ./test/interop
 	CHANCERY_ORDERS=100000 go test -count=1 -timeout 80m -v -run ArchiveLevelsOff ./test/e2e
 	CHANCERY_KILLS=2500 CHANCERY_RACE=1 go test -count=1 -timeout 80m -v -run 'Crash' ./test/e2e
+
+# Every fuzz target for FUZZTIME, one on each core. PKGS and RUN, a pattern for names, choose some. RESUME=1 passes over those that passed.
+FUZZTIME ?= 30s
+fuzz: deps-all
+	@go run ./test/fuzz -time $(FUZZTIME) -run '$(RUN)' $(if $(RESUME),-resume) $(PKGS)
 
 # The pages of docs/reference that are generated from the programs. One package at a time, as three of them write to the index.
 docs: deps-run
