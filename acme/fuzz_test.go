@@ -6,6 +6,8 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"testing"
+
+	"chancery/acme"
 )
 
 // sane accepts any response except a server error: an object, or a problem document that says something.
@@ -71,5 +73,17 @@ func FuzzCertID(f *testing.F) {
 		w := httptest.NewRecorder()
 		h.srv.Handler().ServeHTTP(w, r)
 		sane(t, w.Code, w.Body.Bytes())
+	})
+}
+
+// What officers approve as a provisioner is a JSON document, and reading it never ends the server.
+func FuzzProvisioner(f *testing.F) {
+	f.Add([]byte(`{"subdomains": true, "challenges": ["http-01"], "profiles": {"short-lived": ""}, "limits": {"orders_per_hour": -1}}`))
+	f.Add([]byte(`{"external_account_required": true, "caa": ["ca.example"], "names": {"permit": ["lab.internal", "10.0.0.0/8"]}}`))
+
+	f.Fuzz(func(t *testing.T, text []byte) {
+		if _, err := acme.ReadProvisioner("lab", text); err == nil && !json.Valid(text) {
+			t.Errorf("ReadProvisioner(%q) = nil, want an error, as it is not JSON", text)
+		}
 	})
 }

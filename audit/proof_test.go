@@ -10,6 +10,7 @@ import (
 
 	"chancery/audit"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/mask"
 )
 
 // proofOf makes a small signed ledger and the proof of one of its leaves.
@@ -81,10 +82,14 @@ func FuzzOpenProof(f *testing.F) {
 	b, proof, _ := proofOf(f)
 	f.Add(proof)
 	f.Add([]byte("c2sp.org/tlog-proof@v1\nextra \nindex 0\n\n"))
-	f.Fuzz(func(t *testing.T, proof []byte) {
-		p, err := audit.OpenProof(proof, b.ledger.Origin(), [][]byte{b.spki})
-		if err == nil && p.Leaf.Ledger != b.ledger.ID() {
-			t.Error("a leaf of another ledger is proved")
+	f.Add(mask.None(proof))
+
+	f.Fuzz(func(t *testing.T, input []byte) {
+		for _, text := range [][]byte{input, mask.Apply(proof, input)} {
+			p, err := audit.OpenProof(text, b.ledger.Origin(), [][]byte{b.spki})
+			if err == nil && p.Leaf.Ledger != b.ledger.ID() {
+				t.Error("a leaf of another ledger is proved")
+			}
 		}
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"chancery/acme/attest"
 	"chancery/test/fake/attester"
+	"chancery/test/kit/mask"
 )
 
 var (
@@ -142,13 +143,20 @@ func TestRefusals(t *testing.T) {
 }
 
 func FuzzVerify(f *testing.F) {
-	f.Add(apple.Apple(mac, key.Public()))
-	f.Add(signed(func(*attester.TPM) {}))
+	byApple := apple.Apple(mac, key.Public())
+	byTPM := signed(func(*attester.TPM) {})
+	f.Add(byApple)
+	f.Add(byTPM)
+	f.Add(mask.None(byApple))
+	f.Add(mask.None(byTPM))
+
 	hash, _ := attest.KeyHash(key.Public())
-	f.Fuzz(func(t *testing.T, object []byte) {
-		got, err := attest.Verify(object, roots, challenge, time.Now())
-		if err == nil && (got.Key != hash || len(got.Identifiers) == 0) {
-			t.Errorf("accepted %+v", got)
+	f.Fuzz(func(t *testing.T, input []byte) {
+		for _, object := range [][]byte{input, mask.Apply(byApple, input), mask.Apply(byTPM, input)} {
+			got, err := attest.Verify(object, roots, challenge, time.Now())
+			if err == nil && (got.Key != hash || len(got.Identifiers) == 0) {
+				t.Errorf("accepted %+v", got)
+			}
 		}
 	})
 }

@@ -371,8 +371,8 @@ func FuzzRead(f *testing.F) {
 	f.Add(5, []byte("COPY public.certificatedata (serialnumber, status) FROM stdin;\n4098\t40\n\\\\.\n"))
 
 	kinds := oldca.Kinds()
+	path := filepath.Join(f.TempDir(), "x.pem")
 	f.Fuzz(func(t *testing.T, kind int, text []byte) {
-		path := filepath.Join(t.TempDir(), "x.pem")
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/test/kit/mask"
 )
 
 // FuzzReadBackMLDSA: a stored response is served only if it is exactly what a responder of the issuer signed.
@@ -49,15 +50,17 @@ func FuzzReadBackMLDSA(f *testing.F) {
 		f.Fatal(err)
 	}
 
-	f.Add(foreign)
-	f.Add(append(bytes.Clone(good), 0))
+	// The inputs are masks, because a response that another process has signed with the same key is good too.
+	f.Add(mask.Apply(good, foreign))
+	f.Add(make([]byte, len(good)+1))
 	for _, at := range []int{6, 60, len(content.TBS.FullBytes) + 45, 500, len(good) - 1} {
-		changed := bytes.Clone(good)
-		changed[at] ^= 1
-		f.Add(changed)
+		flip := make([]byte, len(good))
+		flip[at] = 1
+		f.Add(flip)
 	}
 
-	f.Fuzz(func(t *testing.T, der []byte) {
+	f.Fuzz(func(t *testing.T, flip []byte) {
+		der := mask.Apply(good, flip)
 		if _, err := (ocspData{}).readBack(der, issuer); err == nil && !bytes.Equal(der, good) {
 			t.Error("a changed response was accepted")
 		}

@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/audit/verify"
+	"chancery/test/kit/mask"
 	"chancery/test/kit/program"
 )
 
@@ -164,10 +165,14 @@ func FuzzReplacement(f *testing.F) {
 	}
 
 	f.Add(r.Entry)
-	f.Fuzz(func(t *testing.T, entry []byte) {
-		named, err := (&admin.Replacement{Entry: entry, Officers: r.Officers}).Open(genesis)
-		if err == nil && string(named.SPKI) != string(k.spki) {
-			t.Errorf("key %q is trusted", named.SPKI)
+	f.Add(mask.None(r.Entry))
+
+	f.Fuzz(func(t *testing.T, input []byte) {
+		for _, entry := range [][]byte{input, mask.Apply(r.Entry, input)} {
+			named, err := (&admin.Replacement{Entry: entry, Officers: r.Officers}).Open(genesis)
+			if err == nil && string(named.SPKI) != string(k.spki) {
+				t.Errorf("key %q is trusted", named.SPKI)
+			}
 		}
 	})
 }

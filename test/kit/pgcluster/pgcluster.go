@@ -5,6 +5,7 @@ package pgcluster
 import (
 	"bytes"
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -48,6 +49,12 @@ func RunTwice(m *testing.M, use func(ready, empty func(t testing.TB) string)) (c
 	if code = m.Run(); code != 0 || !tier.Includes(tier.Full) {
 		return code
 	}
+
+	// No fuzz target needs a database, and each of its processes would start one.
+	if fuzzing := flag.Lookup("test.fuzz").Value.String() != ""; fuzzing {
+		return code
+	}
+
 	c := open(outside{})
 	defer c.remove()
 	fmt.Println("=== once more, on PostgreSQL")
