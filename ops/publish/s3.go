@@ -40,7 +40,8 @@ type Bucket struct {
 // S3 keeps files in a bucket, through AWS's library.
 type S3 struct {
 	client      *s3.Client
-	base        *url.URL // with the bucket and the prefix
+	bucket      *url.URL
+	base        *url.URL // with the prefix too
 	credentials credentialSource
 	mistake     error
 }
@@ -93,7 +94,9 @@ func NewS3(b Bucket, g *egress.Guard) (*S3, error) {
 	}
 
 	base := endpoint.JoinPath(b.Name, b.Prefix)
-	target := &S3{client: newS3Client(endpoint, b.Region, g), base: base, mistake: checkAtAmazon(base, b)}
+	target := &S3{
+		client: newS3Client(endpoint, b.Region, g), bucket: endpoint.JoinPath(b.Name), base: base, mistake: checkAtAmazon(base, b),
+	}
 	if b.AccessKey == "" {
 		target.credentials = awsauth.New(b.Region, g)
 	} else {

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -311,5 +312,29 @@ func TestOnlyWhatAmazonWouldAlwaysRefuseIsAMistake(t *testing.T) {
 			err = s3.Mistake()
 		}
 		expect.Outcome(t, fmt.Sprint("NewS3 of ", c), err, c.refusal)
+	}
+}
+
+func TestListFollowsPagesBelowThePrefix(t *testing.T) {
+	account := fakeaws.New(t)
+	useVariables(t, account)
+	top := bucketOf(t, account)
+	for _, name := range []string{"ca one/a/1", "ca one/a/2", "ca one/b/1", "ca one/c/1", "ca one/file", "ca one-other/d/1"} {
+		expect.Outcome(t, "Put", top.Put(t.Context(), publish.File{Name: name}), "")
+	}
+
+	below := withoutKey(t, publish.Bucket{Endpoint: account.URL, Region: "eu-central-1", Name: "pki", Prefix: "ca one/"}, loopback())
+	for _, c := range []struct {
+		in     *publish.S3
+		folder string
+		want   []string
+	}{
+		{top, "", []string{"ca one", "ca one-other"}}, {below, "", []string{"a", "b", "c", "file"}},
+		{below, "a", []string{"1", "2"}}, {below, "absent", nil},
+	} {
+		got, err := c.in.List(t.Context(), c.folder)
+		expect.Outcome(t, "List", err, "")
+		slices.Sort(got)
+		expect.Equal(t, "List of "+c.folder, got, c.want)
 	}
 }

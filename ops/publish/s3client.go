@@ -83,7 +83,9 @@ func plainRequests(stack *middleware.Stack) error {
 	) {
 		if request, ok := in.Request.(*smithyhttp.Request); ok {
 			request.Header.Del("Accept-Encoding")
-			request.URL.RawQuery = ""
+			query := request.URL.Query()
+			query.Del("x-id")
+			request.URL.RawQuery = query.Encode()
 		}
 		return next.HandleFinalize(ctx, in)
 	}

@@ -54,11 +54,49 @@ func (a *Account) serveObject(w http.ResponseWriter, r *http.Request) {
 		refuse(http.StatusBadRequest, "InvalidRequest")
 	case r.Method == http.MethodPut:
 		a.objects[r.URL.Path] = body
+	case r.URL.Query().Get("list-type") == "2":
+		a.list(w, r)
 	case exists:
 		_, _ = w.Write(object)
 	default:
 		refuse(http.StatusNotFound, "NoSuchKey")
 	}
+}
+
+// listPage is small, so that a client must follow the pages. Amazon may return fewer keys than were asked for.
+const listPage = 2
+
+// list answers ListObjectsV2 (S3 API reference) for the bucket in the path.
+func (a *Account) list(w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	prefix, delimiter := query.Get("prefix"), query.Get("delimiter")
+
+	var found []string
+	for name := range a.objects {
+		rest, ok := strings.CutPrefix(name, strings.TrimSuffix(r.URL.Path, "/")+"/"+prefix)
+		if folder, _, below := strings.Cut(rest, delimiter); below && delimiter != "" {
+			rest = folder + delimiter
+		}
+		if ok && prefix+rest > query.Get("continuation-token") {
+			found = append(found, prefix+rest)
+		}
+	}
+	slices.Sort(found)
+	found = slices.Compact(found)
+
+	fmt.Fprint(w, "<ListBucketResult>")
+	if len(found) > listPage {
+		found = found[:listPage]
+		fmt.Fprintf(w, "<IsTruncated>true</IsTruncated><NextContinuationToken>%s</NextContinuationToken>", found[listPage-1])
+	}
+	for _, key := range found {
+		if delimiter != "" && strings.HasSuffix(key, delimiter) {
+			fmt.Fprintf(w, "<CommonPrefixes><Prefix>%s</Prefix></CommonPrefixes>", key)
+		} else {
+			fmt.Fprintf(w, "<Contents><Key>%s</Key></Contents>", key)
+		}
+	}
+	fmt.Fprint(w, "</ListBucketResult>")
 }
 
 var authorization = regexp.MustCompile(`^AWS4-HMAC-SHA256 Credential=([^/]+)/([^,]+), ?SignedHeaders=([^,]+), ?Signature=(\w+)$`)
