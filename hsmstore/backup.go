@@ -14,6 +14,9 @@ import (
 // ErrNoRecipient means that no backup recipient has that name.
 var ErrNoRecipient = keybackup.ErrNoRecipient
 
+// ErrTokenAway means that a backup token or its PIN is not on this machine.
+var ErrTokenAway = keybackup.ErrTokenAway
+
 // Backups wraps keys to recipients, which are tokens outside the cluster, and verifies that they can be restored there.
 type Backups struct {
 	*keybackup.Service

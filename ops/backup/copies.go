@@ -100,7 +100,7 @@ func (c *Copies) send(ctx context.Context, features feature.List, dir string, re
 
 // copyTo stores a manifest at a site, its proof first, and opens what comes back.
 func copyTo(ctx context.Context, features feature.List, site publish.Target, path string, m *Manifest) error {
-	proof, err := roundTrip(ctx, site, strings.TrimSuffix(path, ManifestSuffix)+ProofSuffix)
+	proof, err := roundTrip(ctx, site, ProofOf(path))
 	if err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ func (j *dailyJob) run(ctx context.Context, now time.Time) error {
 
 	all = slices.DeleteFunc(all, func(r hsmstore.RecipientRecord) bool { return r.Removed })
 	if len(all) == 0 {
-		return errors.New("hsm.backup_dir is set, but no backup recipient is designated: chancery hsm backup NAME --designate")
+		return errors.New("no backup token is designated, so no backup has the keys: chancery hsm backup NAME --designate")
 	}
 	if j.unwritten = os.MkdirAll(j.dir, 0o700); j.unwritten != nil {
 		return fmt.Errorf("hsm.backup_dir: %w", j.unwritten)
@@ -108,8 +108,7 @@ func (j *dailyJob) prune(name string) error {
 
 	for _, path := range old[:max(0, len(old)-backupsKept)] {
 		// The proof is deleted last, so that every existing manifest has one.
-		if err := errors.Join(os.Remove(path), os.Remove(strings.TrimSuffix(path, ManifestSuffix)+ProofSuffix)); err != nil &&
-			!errors.Is(err, fs.ErrNotExist) {
+		if err := errors.Join(os.Remove(path), os.Remove(ProofOf(path))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("removing old manifests: %w", err)
 		}
 	}
@@ -117,7 +116,8 @@ func (j *dailyJob) prune(name string) error {
 	return nil
 }
 
-// verifyKeys checks that a recipient has every key that it should have, and that each can be restored.
+// verifyKeys checks that a recipient has every key that it should have, and that each can be restored. A token in its safe is
+// normal: each key was proved when it was wrapped, and rehearsals at its site prove it again.
 func (j *dailyJob) verifyKeys(ctx context.Context, name string) error {
 	missing, err := j.keys.MissingBackups(ctx, name)
 	if err != nil {
@@ -128,6 +128,10 @@ func (j *dailyJob) verifyKeys(ctx context.Context, name string) error {
 	}
 
 	checks, err := j.keys.VerifyBackup(ctx, name)
+	if errors.Is(err, hsmstore.ErrTokenAway) {
+		j.log.Info("the backup token is not connected, so its keys are not verified today", "recipient", name)
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("the keys could not be verified: %w", err)
 	}

@@ -44,6 +44,11 @@ func Read(features feature.List, path string) (*Manifest, error) {
 	return m, nil
 }
 
+// ProofOf returns the path of a manifest's proof.
+func ProofOf(manifest string) string {
+	return strings.TrimSuffix(manifest, ManifestSuffix) + ProofSuffix
+}
+
 // Save writes manifest and proof, so that every existing manifest has its proof beside it.
 func Save(dir string, b api.BackupManifest) (path string, err error) {
 	if b.Name != filepath.Base(b.Name) || strings.HasPrefix(b.Name, ".") {

@@ -79,7 +79,7 @@ func (s *Service) openRecipient(
 		return nil, err
 	}
 	if cfg.TokenSerial != "" && cfg.TokenSerial != rec.Serial {
-		return nil, fmt.Errorf("%w: token %s is designated, the configuration names %s", protocol.ErrToken, rec.Serial, cfg.TokenSerial)
+		return nil, fmt.Errorf("%w: token %s is designated, the configuration names %s", protocol.ErrForeign, rec.Serial, cfg.TokenSerial)
 	}
 
 	// Work that needs the SO is an approved request, whose PINs were checked before it ran. A verification runs unattended, and

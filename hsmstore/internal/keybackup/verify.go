@@ -3,7 +3,9 @@ package keybackup
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"chancery/audit"
@@ -46,6 +48,9 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 	switch {
 	case ctx.Err() != nil:
 		// A caller who gave up has learned nothing about the token.
+	case isAway(err):
+		// Nor has one who asked while it was in its safe.
+		return nil, awayError{err}
 	case err != nil:
 		s.failures.Store(rec.Leaf, err.Error())
 	case failed >= 0:
@@ -55,6 +60,21 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 	}
 
 	return checks, err
+}
+
+// ErrTokenAway means that a backup token or its PIN is not on this machine.
+var ErrTokenAway = errors.New("the backup token is not connected")
+
+// awayError is an [ErrTokenAway] with the words of its cause.
+type awayError struct{ error }
+
+func (e awayError) Unwrap() []error { return []error{ErrTokenAway, e.error} }
+
+// isAway reports whether a verification failed only because the token, its PIN or its entry in the settings is absent. Another token
+// in its place is a fault.
+func isAway(err error) bool {
+	noToken := errors.Is(err, protocol.ErrToken) && !errors.Is(err, protocol.ErrForeign)
+	return noToken || errors.Is(err, ErrNoRecipient) || errors.Is(err, fs.ErrNotExist)
 }
 
 func (s *Service) verifyKeys(ctx context.Context, rec record.RecipientRecord, keys []Key) ([]transfer.BackupCheck, error) {
