@@ -1,6 +1,8 @@
 package api
 
 import (
+	"time"
+
 	"chancery/hsmstore"
 )
 
@@ -30,4 +32,18 @@ type BackupManifest struct {
 // BackupChecks reports for each key whether it could be restored.
 type BackupChecks struct {
 	Keys []hsmstore.BackupCheck `json:"keys"`
+}
+
+// BackupSet is a backup of the database at one destination, or why there is none.
+type BackupSet struct {
+	To    string    `json:"to"` // the name in backup.to
+	Name  string    `json:"name,omitempty"`
+	Made  time.Time `json:"made,omitzero"`
+	Bytes int64     `json:"bytes,omitzero"`
+	Error string    `json:"error,omitempty"`
+}
+
+// BackupSets is the response to POST /api/v1/backups.
+type BackupSets struct {
+	Sets []BackupSet `json:"sets"`
 }

@@ -490,6 +490,7 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"backup candidate not configured", Call{Path: "/api/v1/hsm/backup-candidates/far"}, hsmstore.ErrNoRecipient, 404, "not-found"},
 		{"manifest", Call{Method: post, Path: "/api/v1/hsm/backups/far/manifest", Body: `{}`}, nil, 200, ""},
 		{"verify a backup", Call{Method: post, Path: "/api/v1/hsm/backups/far/verify", Body: `{}`}, nil, 200, ""},
+		{"back up the database", Call{Method: post, Path: "/api/v1/backups", Body: `{}`}, nil, 200, ""},
 		{"verify", Call{Method: post, Path: "/api/v1/hsm/verify", Body: `{}`}, nil, 200, ""},
 		{"ceremonies", Call{Path: "/api/v1/hsm/ceremonies"}, nil, 200, ""},
 		{"share", Call{Method: post, Path: "/api/v1/hsm/ceremonies/x/shares", Body: `{"officer": "ada", "set": "y", "box": "MAA="}`}, nil,

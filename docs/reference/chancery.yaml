@@ -164,8 +164,8 @@ hsm:
       pin: credential:far-pin
       so_pin: file:/run/chancery-so-pins/far-so-pin
 
-  # A folder that gets a manifest, the file with the encrypted keys, every day. The last 30 are kept. With this setting, the server
-  # also proves every key once a day.
+  # A folder that gets a manifest, the file with the encrypted keys, every day. The last 30 are kept. The server also proves every
+  # key once a day, if the backup token is connected. With backup.to, the default is the folder manifests beside the journals.
   backup_dir: /var/lib/chancery/backups
 
   # Other sites that get each daily manifest. They are written like publish.targets, and publish.allow_networks applies to them.
@@ -176,6 +176,36 @@ hsm:
 
   # Let the officers export the keys of CAs, OCSP responders and timestamps. See docs/operating/import-export.md#export-a-wrapped-key
   export_ca_keys: false                             # default: false
+
+# The daily backup of the database, the journals, the settings and the wrapped keys. See docs/operating/backup.md
+backup:
+  # The recovery keys that can open a backup: the .pub files of chancery backup new-key, or public keys of age themselves.
+  encrypt_to: [/etc/chancery/recovery.key.pub]
+
+  # Where backups go. A folder must exist. A bucket is written like that of the archive, and must allow writing, reading and listing.
+  to:
+    - name: other-site
+      folder: /var/backups/chancery
+    - name: osaka
+      s3:
+        endpoint: https://s3.ap-northeast-3.amazonaws.com
+        region: ap-northeast-3
+        bucket: ca-backups
+        prefix: chancery
+        access_key: AKIAEXAMPLE
+        secret_key: credential:backup-secret-key
+
+  # How long a folder keeps a backup. The newest seven always stay, and nothing is deleted from a bucket.
+  keep: 30d                                         # default: 30d
+
+  # Where the database is copied to while a backup is written. By default that is beside a SQLite database, or else in TMPDIR.
+  work_dir: /var/lib/chancery
+
+  # Networks of special purpose, such as loopback, in which a bucket may be.
+  allow_networks: []
+
+  # Other tools back up the database and the journals, so chancery status does not ask for backup.to.
+  external: false                                   # default: false
 
 # --- Certificates ---
 

@@ -16,6 +16,7 @@ type backupEntries struct {
 	low, top          uint64
 	manifest, wrapped map[string]Entry
 	dataObject        Entry // the last one that needs a manifest
+	revoked           Entry // the last revocation of a certificate
 
 	needsManifest func(audit.Leaf) bool
 }
@@ -69,6 +70,9 @@ func (b *backupEntries) readPage(ctx context.Context, entries audit.FindStorage,
 		if e.Index > b.dataObject.Index && b.needsManifest(l) {
 			b.dataObject = Entry{e.Index, l.Time}
 		}
+		if e.Index > b.revoked.Index && l.Op == audit.OpRevoke {
+			b.revoked = Entry{e.Index, l.Time}
+		}
 		if l.Op != audit.OpBackup {
 			continue
 		}
@@ -113,6 +117,7 @@ func (p *Parts) readRecipients(ctx context.Context, s *Stored) error {
 		r.Searching = p.backups.searching(*r)
 		r.Wrapped = p.backups.wrapped[r.Name]
 		r.DataObject = p.backups.dataObject
+		r.Revoked = p.backups.revoked
 		if m := p.backups.manifest[r.Name]; m.Index > r.Leaf { // an older one was for another token of that name
 			r.Manifest = m
 		}

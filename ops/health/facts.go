@@ -14,6 +14,7 @@ import (
 	"chancery/hsmstore/drift"
 	"chancery/ops/archiver"
 	"chancery/ops/backup"
+	"chancery/ops/backup/sets"
 	"chancery/ops/jobs"
 	"chancery/ops/successors"
 )
@@ -42,6 +43,8 @@ type Live struct {
 	Keys            []hsmstore.KeyInfo
 	Drift           []drift.Finding
 	Copies          []backup.CopyState
+	Sets            []sets.State
+	WantsSets       bool             // nothing else backs the database up
 	Uploads         map[string]error // why this node's uploads of CRLs fail, by the keys of their jobs
 	Archive         archiver.State
 	UnwrittenBackup error            // why the daily manifest was not written
@@ -113,8 +116,9 @@ type Recipient struct {
 	Manifest   Entry     // its newest manifest
 	Wrapped    Entry     // the last key that it got
 	DataObject Entry     // the last data object of PKCS #11, which nothing but a manifest brings back
+	Revoked    Entry     // the last revocation of a certificate
 	Searching  bool      // older entries are still being searched for a manifest
-	Daily      bool      // hsm.backup_dir is set
+	Daily      bool      // the server writes its manifests
 	NewestFile time.Time // when the newest manifest in that folder was made; zero: there is none
 }
 

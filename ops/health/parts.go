@@ -23,6 +23,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/ops/archiver"
 	"chancery/ops/backup"
+	"chancery/ops/backup/sets"
 	"chancery/ops/jobs"
 	"chancery/ops/notices"
 	"chancery/ops/publish"
@@ -40,6 +41,7 @@ type Parts struct {
 	Publisher *revocation.Publisher
 	Policies  *policy.Book
 	Copies    *backup.Copies
+	Sets      *sets.Keeper
 	Uploads   *publish.Publisher
 	Keyless   keyless.Issuers
 	Endpoints *endpoint.Watcher
@@ -54,6 +56,7 @@ type Parts struct {
 
 	Disks        []Disk
 	BackupDir    string
+	WantsSets    bool // nothing else backs the database up
 	HTTPS        func() OwnCertificate
 	Archive      func() archiver.State
 	Needs        func() []successors.Need
@@ -91,6 +94,8 @@ func (p *Parts) Live(all bool) Live {
 	l.Keys = p.HSM.Keys()
 	l.Off = p.Features.off()
 	l.Copies = p.Copies.States()
+	l.Sets = p.Sets.States()
+	l.WantsSets = p.WantsSets
 	l.Uploads = p.Uploads.Failures()
 
 	if err := p.UnwrittenBackup.Load(); err != nil {

@@ -107,6 +107,8 @@ func (j *judge) restore() {
 	if left := j.Unsavable(); len(left) > 0 {
 		j.summarize(checkup.Restore, "%s; these need their vendor's backup: %s", j.report.Summary[checkup.Restore], someOf(left))
 	}
+
+	j.databaseBackups()
 }
 
 func (j *judge) recipient(r Recipient) {
@@ -119,6 +121,8 @@ func (j *judge) recipient(r Recipient) {
 			command+" --out DIR")
 	}
 
+	// A revocation may wait a day for its manifest, as it does for a daily one.
+	lacksRevocations := r.Revoked.Index > r.Manifest.Index && j.Now.Sub(r.Manifest.At) > backup.Interval
 	switch {
 	case r.Searching:
 	case r.Manifest.Index == 0:
@@ -129,7 +133,7 @@ func (j *judge) recipient(r Recipient) {
 	case r.DataObject.Index > r.Manifest.Index:
 		warn(NoManifest, checkup.Say("The newest PKCS #11 data objects cannot be restored from %s, because its last manifest is from %s",
 			r.Name, checkup.Date(r.Manifest.At)), command+" --out DIR")
-	case j.Now.Sub(r.Manifest.At) > checkup.Horizon && !r.Daily:
+	case !r.Daily && (lacksRevocations || j.Now.Sub(r.Manifest.At) > checkup.Horizon):
 		warn(BackupOld, checkup.Say("A restore from %s would lose all revocations and decisions since %s",
 			r.Name, checkup.Date(r.Manifest.At)),
 			checkup.Say("Set hsm.backup_dir for daily manifests, or: %s", command+" --out DIR"))

@@ -108,7 +108,7 @@ func (c *ArchiveConfig) Open(g *egress.Guard) (*archive.Archive, error) {
 		return archive.New(nil), nil
 	}
 
-	target, err := c.S3.target(g)
+	target, err := c.S3.open(g)
 	if err != nil {
 		return nil, fmt.Errorf("archive.%w", err)
 	}

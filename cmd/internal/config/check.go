@@ -116,6 +116,9 @@ func (c *Config) Check() error {
 	if err := c.Archive.check(); err != nil {
 		return bad("%v", err)
 	}
+	if err := c.Backup.check(); err != nil {
+		return bad("%v", err)
+	}
 	if err := c.Sealing.check(); err != nil {
 		return err
 	}

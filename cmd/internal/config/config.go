@@ -42,6 +42,7 @@ type Config struct {
 	DatabaseWithout []string      `yaml:"database_without,omitempty"`
 	Ledger          LedgerConfig  `yaml:"ledger"`
 	Archive         ArchiveConfig `yaml:"archive,omitempty"`
+	Backup          BackupConfig  `yaml:"backup,omitempty"`
 	HSM             struct {
 		Members []MemberConfig `yaml:"members"`
 		// Tokens outside the cluster that keys are wrapped to: designate each, hsm backup --designate.

@@ -37,7 +37,7 @@ type S3Config struct {
 	SecretKey string `yaml:"secret_key,omitempty"` // file:PATH, env:NAME, credential:NAME
 }
 
-func (c *S3Config) target(g *egress.Guard) (publish.Target, error) {
+func (c *S3Config) open(g *egress.Guard) (*publish.S3, error) {
 	bucket := publish.Bucket{Endpoint: c.Endpoint, Region: c.Region, Name: c.Bucket, Prefix: c.Prefix, AccessKey: c.AccessKey}
 	if c.AccessKey != "" || c.SecretKey != "" {
 		secret, err := Secret(c.SecretKey)
@@ -103,7 +103,7 @@ func (t PublishTargetConfig) target(g *egress.Guard) (publish.Target, error) {
 	case t.Folder != "":
 		return publish.Folder(t.Folder), nil
 	case t.S3 != nil:
-		return t.S3.target(g)
+		return t.S3.open(g)
 	}
 
 	authorize, err := t.authorization()

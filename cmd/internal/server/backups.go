@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"chancery/cmd/features"
@@ -18,10 +19,10 @@ func (s *openCA) backups() *backup.Service {
 }
 
 func (s *servingCA) runBackups(ctx context.Context) error {
-	return s.backups().RunDaily(ctx, s.cfg.HSM.BackupDir, s.outbound.copies, &s.unwrittenBackup, s.log)
+	return s.backups().RunDaily(ctx, s.cfg.ManifestDir(), s.outbound.copies, &s.unwrittenBackup, s.log)
 }
 
-// saveManifests writes manifests to hsm.backup_dir, if that is set. Health reports the keys that a failure leaves without one.
+// saveManifests writes manifests, if the settings give them a folder. Health reports the keys that a failure leaves without one.
 func (s *openCA) saveManifests(ctx context.Context) {
 	dir := s.backupDir()
 	if dir == "" {
@@ -32,11 +33,11 @@ func (s *openCA) saveManifests(ctx context.Context) {
 	}
 }
 
-// backupDir returns hsm.backup_dir as the configuration has it now, like the backup tokens.
+// backupDir returns the folder of the manifests as the configuration has it now, like the backup tokens.
 func (n *node) backupDir() string {
 	cfg, err := n.reload()
 	if err != nil {
-		return n.cfg.HSM.BackupDir
+		return n.cfg.ManifestDir()
 	}
-	return cfg.HSM.BackupDir
+	return cmp.Or(cfg.ManifestDir(), n.cfg.ManifestDir())
 }

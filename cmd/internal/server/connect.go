@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"path/filepath"
 
 	"chancery/cmd/features"
 	"chancery/ops/requests"
@@ -18,7 +17,7 @@ func (s *servingCA) newConnections(keys requests.Keys) *setup.Service {
 			if dir := s.backupDir(); dir != "" {
 				return dir, nil
 			}
-			dir := filepath.Join(filepath.Dir(s.cfg.Ledger.Journal), "manifests") // on the disk that is to outlive the machine
+			dir := s.cfg.DefaultManifestDir()
 			written, err := s.backups().SaveAll(ctx, dir)
 			if len(written) == 0 {
 				return "", err

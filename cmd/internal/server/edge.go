@@ -82,7 +82,7 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 			Drills: s.drills,
 		},
 		&algorithms.Face{Report: s.algorithms.Report},
-		&backups.Face{Backups: s.backups(), BackupCandidate: tokens.recipientParameters},
+		&backups.Face{Backups: s.backups(), BackupCandidate: tokens.recipientParameters, WriteSets: s.writeSets},
 		&policies.Face{
 			Authority: s.authority, Book: s.policies, Plan: s.policyActs().Plan,
 			Withheld: features.All().WithheldProfiles(s.on), DefaultProvisioner: s.impliedProvisioner,

@@ -25,7 +25,8 @@ func (s *servingCA) newHealth() healthViews {
 		Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority, Publisher: s.crls, Policies: s.policies,
 		Copies: s.outbound.copies, Uploads: s.outbound.publish, Keyless: s.keyless, Endpoints: s.endpoints,
 		Rows: s.db.CA(), Quotas: s.db.Uses(), Entries: s.db, Jobs: s.db.Jobs(), Machines: s.machines,
-		Disks: disksOf(s.cfg, s.on), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,
+		Disks: disksOf(s.cfg, s.on), BackupDir: s.cfg.ManifestDir(), UnwrittenBackup: &s.unwrittenBackup,
+		Sets: s.sets, WantsSets: !s.dev && !s.cfg.Backup.External,
 		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts, Archive: s.archiver.State,
 	}
 	if !s.dev { // whose machine often has no time service

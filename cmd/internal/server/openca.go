@@ -21,6 +21,7 @@ import (
 	"chancery/feature"
 	"chancery/kms"
 	"chancery/ops/archiver"
+	"chancery/ops/backup/sets"
 	"chancery/ops/cas"
 	"chancery/ops/requests"
 )
@@ -34,6 +35,7 @@ type openCA struct {
 	checkpoint *audit.Checkpointer
 	sweeper    *verify.Sweeper
 	archiver   *archiver.Archiver
+	sets       *sets.Keeper
 	clock      *clockWatch
 	outbound   *outbound
 
@@ -59,7 +61,9 @@ func (s *storage) openCA(ctx context.Context) (*openCA, error) {
 	}
 
 	opened := &openCA{storage: s, started: time.Now(), clock: newClockWatch(s.db, s.log)}
-	steps := []func(context.Context) error{opened.buildOutbound, opened.readPolicies, opened.buildAuthority, opened.buildLedgerCare}
+	steps := []func(context.Context) error{
+		opened.buildOutbound, opened.readPolicies, opened.buildAuthority, opened.buildLedgerCare, opened.buildSets,
+	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return nil, err

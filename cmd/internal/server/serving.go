@@ -168,6 +168,7 @@ func (s *servingCA) loops() []feature.Loop {
 		s.successors.Run,
 		s.clock.run,
 		s.runBackups,
+		s.sets.Run,
 		s.health.Run,
 		s.awaitLedger,
 	}
@@ -183,7 +184,7 @@ func (s *servingCA) loops() []feature.Loop {
 			return serveMetrics(ctx, s.listeners.metrics, s.log,
 				buildMetric(s.build), hsmMetrics{s.hsm.Stats}, ledgerMetrics{s.sweeper.State}, copyMetrics{s.outbound.copies.States},
 				healthMetrics{s.health.Report, s.outbound.jobs.Counts, s.db.Inventory().Expiry, s.log},
-				trafficMetrics{s.edge.Traffic, s.authority.Issued}, archiveMetrics{s.archiver.State})
+				trafficMetrics{s.edge.Traffic, s.authority.Issued}, archiveMetrics{s.archiver.State}, setMetrics{s.sets.States})
 		})
 	}
 	return loops

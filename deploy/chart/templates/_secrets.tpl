@@ -4,6 +4,7 @@ only after it has gone into the ConfigMap. TestChartKnowsEverySecretSetting comp
 */}}
 {{- define "chancery.secretSettings" -}}
 archive.s3.secret_key
+backup.to.*.s3.secret_key
 enrol.intune_secrets.*
 hsm.backup_copies.*.bearer
 hsm.backup_copies.*.password

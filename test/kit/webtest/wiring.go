@@ -191,7 +191,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&cas.Face{Registry: role[cas.Registry](p.CA), Importer: role[cas.Importer](p.CA), Archive: p.Drills, Drills: p.Drills},
 		&descendants.Face{Find: fakeDescendants},
 		&algorithmsrest.Face{Report: algorithmsOf(p).Report},
-		&backups.Face{Backups: p.Backup, BackupCandidate: p.BackupCandidate},
+		&backups.Face{Backups: p.Backup, BackupCandidate: p.BackupCandidate, WriteSets: writeSets},
 		&signingrest.Signing{
 			Board:   p.Approvals,
 			Keys:    role[signingrest.Keys](p.Files),

@@ -1,4 +1,4 @@
-// Package backups serves the routes of backup recipients and their manifests.
+// Package backups serves the routes of backups: those of the database, the backup tokens and their manifests.
 package backups
 
 import (
@@ -17,11 +17,14 @@ type Face struct {
 	Backups Backups
 	// BackupCandidate inspects a token that hsm.backups names.
 	BackupCandidate func(ctx context.Context, name string) (admin.RecipientParameters, error)
+	// WriteSets backs the database up to each destination of the settings.
+	WriteSets func(ctx context.Context) []api.BackupSet
 }
 
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
+		web.Post("/api/v1/backups", admin.ManageBackups, s.writeSets),
 		web.Get("/api/v1/hsm/backups", admin.ReadBackups, s.listBackups),
 		web.Get("/api/v1/hsm/backup-candidates/{name}", admin.ManageBackups, s.backupCandidate),
 		web.Post("/api/v1/hsm/backups/{name}/manifest", admin.ManageBackups, s.makeManifest),
@@ -92,4 +95,21 @@ func (s *Face) verifyBackup(c web.Context) error {
 	}
 
 	return web.WriteJSON(c, http.StatusOK, api.BackupChecks{Keys: checks})
+}
+
+// writeSets handles POST /api/v1/backups.
+func (s *Face) writeSets(c web.Context) error {
+	var body struct{}
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+
+	ctx, cancel := web.DetachSlow(c)
+	defer cancel()
+
+	written := s.WriteSets(ctx)
+	if len(written) == 0 {
+		return problem.New(problem.HSMConflict, "the server's settings have no backup.to; add it and restart, see chancery backup --help")
+	}
+	return web.WriteJSON(c, http.StatusOK, api.BackupSets{Sets: written})
 }

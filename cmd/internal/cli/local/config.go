@@ -78,8 +78,10 @@ func configCheck() *cobra.Command {
 				}
 			}
 
-			if risk := cfg.Archive.Risk(); risk != "" {
-				fmt.Fprintln(c.ErrOrStderr(), "warning:", risk)
+			for _, risk := range append(cfg.Backup.Risks(), cfg.Archive.Risk()) {
+				if risk != "" {
+					fmt.Fprintln(c.ErrOrStderr(), "warning:", risk)
+				}
 			}
 
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is good\n", file)

@@ -1,0 +1,112 @@
+// Package backup has the commands for the backups of the database: chancery backup, and the key that opens them.
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+	"chancery/ops/backup/sets"
+)
+
+// Command returns chancery backup.
+func Command() *cobra.Command {
+	r := client.Remote{Slow: true}
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "backup", Short: "Back up the database, the journals and the wrapped keys now",
+		Example: "  chancery backup",
+		Long: "Has the server write a backup to each folder or bucket of backup.to, as it does every day. A backup is encrypted to the\n" +
+			"recovery keys of backup.encrypt_to, and is read back before it counts. Exit code 1 if a destination did not get it.\n" +
+			"To set backups up, run chancery backup new-key and add to the settings:\n\n" +
+			"  backup:\n" +
+			"    encrypt_to: [/etc/chancery/recovery.key.pub]\n" +
+			"    to: [{name: other-site, folder: /var/backups/chancery}]",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			progress := command.ProgressOf(c)
+			progress.Show("writing the backup")
+			var answer api.BackupSets
+			err := r.Post(c.Context(), "/api/v1/backups", struct{}{}, &answer)
+			progress.End()
+			if err != nil {
+				return err
+			}
+			return report(c, answer, asJSON)
+		},
+	}
+
+	r.Flags(c)
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	c.AddCommand(newKeyCommand())
+	return command.Needs(c, admin.ManageBackups)
+}
+
+// report prints the sets that were written, and returns the failures.
+func report(c *cobra.Command, answer api.BackupSets, asJSON bool) error {
+	var text strings.Builder
+	var failures []error
+	for _, set := range answer.Sets {
+		to := plaintext.Visible(set.To)
+		if set.Error != "" {
+			failures = append(failures, fmt.Errorf("%s did not get the backup: %s", to, plaintext.Visible(set.Error)))
+			continue
+		}
+		fmt.Fprintf(&text, "%s: %s, %.1f MB\n", to, plaintext.Visible(set.Name), max(float64(set.Bytes)/1e6, 0.1))
+	}
+
+	var err error
+	if asJSON {
+		err = plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(answer)
+	} else {
+		_, err = fmt.Fprint(c.OutOrStdout(), text.String())
+	}
+	return errors.Join(append(failures, err)...)
+}
+
+func newKeyCommand() *cobra.Command {
+	var out string
+	c := &cobra.Command{
+		Use: "new-key --out FILE", Short: "Generate the recovery key, to which backups are encrypted",
+		Example: "  chancery backup new-key --out recovery.key",
+		Long: "Writes the private key to FILE (0600), and the public key to FILE.pub. The server gets only the public key, in\n" +
+			"backup.encrypt_to. Keep the private key away from the server and from the backups: no backup opens without it.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if out == "" {
+				return exit.Errorf(exit.Usage, "give --out FILE")
+			}
+			private, public, err := sets.NewKey()
+			if err != nil {
+				return err
+			}
+
+			err = safefile.WriteNew(out, private, 0o600)
+			if errors.Is(err, fs.ErrExist) {
+				return exit.Errorf(exit.Usage, "%s exists, and backups may need the key in it; name another file", out)
+			}
+			if err != nil {
+				return err
+			}
+			if err := safefile.Write(out+".pub", public, 0o644); err != nil {
+				return err
+			}
+
+			_, err = fmt.Fprintf(c.OutOrStdout(), "private key %s (keep it off the server), public key %s.pub\n", out, out)
+			return err
+		},
+	}
+
+	command.OutFlag(c, &out, "file for the private key")
+	return command.NeedsNone(c, "generates a key on this machine")
+}

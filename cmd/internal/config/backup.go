@@ -1,0 +1,210 @@
+package config
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/internal/egress"
+	"chancery/internal/period"
+	"chancery/internal/textfile"
+	"chancery/ops/backup/sets"
+	"chancery/ops/publish"
+)
+
+// BackupConfig says where the daily backup of the database and the journals goes.
+type BackupConfig struct {
+	EncryptTo     []string            `yaml:"encrypt_to,omitempty"` // public halves of recovery keys, or their files
+	To            []DestinationConfig `yaml:"to,omitempty"`
+	Keep          string              `yaml:"keep,omitempty"`           // how long a folder keeps a set: 30d (default)
+	WorkDir       string              `yaml:"work_dir,omitempty"`       // holds a copy of the database while a set is written
+	AllowNetworks []string            `yaml:"allow_networks,omitempty"` // special-purpose CIDRs allowed for buckets: loopback, link-local
+	External      bool                `yaml:"external,omitempty"`       // other tools back up the database, so status does not ask for it
+}
+
+// DestinationConfig is a folder or a bucket.
+type DestinationConfig struct {
+	Name   string    `yaml:"name"`
+	Folder string    `yaml:"folder,omitempty"`
+	S3     *S3Config `yaml:"s3,omitempty"`
+}
+
+const defaultKeep = 30 * 24 * time.Hour
+
+// Retention returns the typed form of keep.
+func (c *BackupConfig) Retention() (time.Duration, error) {
+	if c.Keep == "" {
+		return defaultKeep, nil
+	}
+
+	keep, err := period.Parse(c.Keep)
+	if err != nil {
+		return 0, fmt.Errorf("backup.keep: %w", err)
+	}
+	if keep.Std() < sets.Interval {
+		return 0, fmt.Errorf("backup.keep: %s is less than a day; m stands for minutes, so write three months as 90d", c.Keep)
+	}
+	return keep.Std(), nil
+}
+
+// check does not read the files of keys, so that a CA starts and can be recovered without them.
+func (c *BackupConfig) check() error {
+	hasDetails := len(c.EncryptTo) > 0 || c.Keep != "" || c.WorkDir != ""
+	switch {
+	case len(c.To) == 0 && hasDetails:
+		return errors.New("backup.to is missing; name a folder or a bucket for the backups")
+	case len(c.To) > 0 && len(c.EncryptTo) == 0:
+		return errors.New("backup.encrypt_to is missing; name the .pub file of chancery backup new-key")
+	case c.WorkDir != "" && !filepath.IsAbs(c.WorkDir):
+		return fmt.Errorf("backup.work_dir: %q must begin with /", c.WorkDir)
+	}
+
+	for i, key := range c.EncryptTo {
+		if filepath.IsAbs(key) {
+			continue
+		}
+		if _, err := sets.ParsePublicKeys(key); err != nil {
+			return fmt.Errorf("backup.encrypt_to[%d] is not a path that begins with /, and %w", i, err)
+		}
+	}
+
+	if _, err := c.Retention(); err != nil {
+		return err
+	}
+	if _, err := networksAt("backup.allow_networks", c.AllowNetworks); err != nil {
+		return err
+	}
+	_, err := c.destinations(&egress.Guard{})
+	return err
+}
+
+// Keys reads the keys of encrypt_to.
+func (c *BackupConfig) Keys() (keys sets.Keys, err error) {
+	for i, entry := range c.EncryptTo {
+		text := entry
+		if filepath.IsAbs(entry) {
+			if text, err = ReadKeyFile(entry); err != nil {
+				return keys, fmt.Errorf("backup.encrypt_to[%d]: %w", i, err)
+			}
+		}
+
+		parsed, err := sets.ParsePublicKeys(text)
+		if err != nil {
+			return keys, fmt.Errorf("backup.encrypt_to[%d]: %w", i, err)
+		}
+		keys.Recipients = append(keys.Recipients, parsed...)
+		keys.Text += text + "\n"
+	}
+	return keys, nil
+}
+
+// Risks say why no backup could be written on this machine, though a server starts.
+func (c *BackupConfig) Risks() (out []string) {
+	if _, err := c.Keys(); err != nil {
+		out = append(out, err.Error())
+	}
+	for i, d := range c.To {
+		if _, err := os.Stat(d.Folder + "/"); err != nil { // with the slash, a file fails too
+			out = append(out, fmt.Sprintf("backup.to[%d] (%s): folder %q cannot be used: %v", i, d.Name, d.Folder, errors.Unwrap(err)))
+		}
+	}
+	return out
+}
+
+// BackupDestinations returns the typed form of backup.to. Buckets are reached as all other hosts are.
+func (c *Config) BackupDestinations(network *egress.Network) ([]sets.Destination, error) {
+	g, err := Guard(network, "backup.allow_networks", c.Backup.AllowNetworks)
+	if err != nil {
+		return nil, err
+	}
+	return c.Backup.destinations(g)
+}
+
+func (c *BackupConfig) destinations(g *egress.Guard) (out []sets.Destination, err error) {
+	for i, d := range c.To {
+		at := fmt.Sprintf("backup.to[%d] (%s)", i, d.Name)
+		taken := slices.ContainsFunc(out, func(other sets.Destination) bool { return other.Name == d.Name })
+		if !shortName(d.Name) || taken {
+			return nil, fmt.Errorf("%s: name must be a short, unique word", at)
+		}
+
+		destination, err := d.open(g)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", at, err)
+		}
+		out = append(out, destination)
+	}
+	return out, nil
+}
+
+func (d DestinationConfig) open(g *egress.Guard) (sets.Destination, error) {
+	switch {
+	case (d.Folder == "") == (d.S3 == nil):
+		return sets.Destination{}, errors.New("give either folder or s3")
+	case d.S3 == nil && !filepath.IsAbs(d.Folder):
+		return sets.Destination{}, fmt.Errorf("folder: %q must begin with /", d.Folder)
+	case d.S3 == nil:
+		return sets.Destination{Name: d.Name, Address: d.Folder, Place: sets.InFolder(d.Folder)}, nil
+	}
+
+	target, err := d.S3.open(g)
+	if err != nil {
+		return sets.Destination{}, err
+	}
+	address := strings.Join([]string{d.S3.Endpoint, d.S3.Bucket, d.S3.Prefix}, "/")
+	return sets.Destination{Name: d.Name, Address: address, Place: listedBucket{bucket{target}, target}}, nil
+}
+
+// listedBucket is a [sets.Place].
+type listedBucket struct {
+	bucket
+	s3 *publish.S3
+}
+
+func (b listedBucket) List(ctx context.Context, folder string) ([]string, error) {
+	return b.s3.List(ctx, folder)
+}
+
+// BackupWorkDir returns where the database is copied to while a set is written. The copy is in clear, so it stays beside a SQLite
+// database.
+func (c *Config) BackupWorkDir() string {
+	if c.Backup.WorkDir != "" {
+		return c.Backup.WorkDir
+	}
+	if file, ok := strings.CutPrefix(c.Database, "sqlite:"); ok {
+		return filepath.Dir(file)
+	}
+	return os.TempDir()
+}
+
+// ManifestDir returns the folder of the daily manifests, or "" if none are written. Sets need them, so they are then kept beside the
+// journals unless hsm.backup_dir says where.
+func (c *Config) ManifestDir() string {
+	if c.HSM.BackupDir == "" && len(c.Backup.To) > 0 {
+		return c.DefaultManifestDir()
+	}
+	return c.HSM.BackupDir
+}
+
+// DefaultManifestDir is on the disk that is to outlive the machine.
+func (c *Config) DefaultManifestDir() string {
+	return filepath.Join(filepath.Dir(c.Ledger.Journal), "manifests")
+}
+
+// ReadKeyFile returns the text of a file with recovery keys or their public halves.
+func ReadKeyFile(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+
+	text, err := io.ReadAll(textfile.Lines(io.LimitReader(f, maxConfig)))
+	return string(text), err
+}

@@ -1,0 +1,124 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chancery/api"
+	"chancery/dbstore"
+	"chancery/hsmstore/protocol"
+	"chancery/ops/backup"
+	"chancery/ops/backup/sets"
+)
+
+// buildSets builds what backs up the database and the journals.
+func (s *openCA) buildSets(context.Context) error {
+	destinations, err := s.cfg.BackupDestinations(s.network)
+	if err != nil {
+		return err
+	}
+	keep, err := s.cfg.Backup.Retention()
+	if err != nil {
+		return err
+	}
+	anchor, _, err := s.cfg.Anchors()
+	if err != nil {
+		return err
+	}
+
+	source := sets.Source{
+		Ledger:       fmt.Sprintf("%x", [32]byte(s.ledger.ID())),
+		Node:         s.cfg.NodeID,
+		Intents:      s.cfg.Ledger.Journal,
+		Anchor:       anchor,
+		Files:        s.filesOfSet,
+		CopyDatabase: func(ctx context.Context, file string) error { return dbstore.Copy(ctx, s.cfg.Database, file) },
+		WorkDir:      s.cfg.BackupWorkDir(),
+		Disasters:    s.disasters,
+	}
+	s.sets = sets.NewKeeper(sets.Config{
+		Source:       source,
+		Destinations: destinations,
+		Keys:         s.cfg.Backup.Keys,
+		Keep:         keep,
+		StateDir:     filepath.Dir(s.cfg.Ledger.Journal),
+		Log:          s.log,
+	})
+	return nil
+}
+
+func (s *openCA) disasters(ctx context.Context) (sets.Disasters, error) {
+	recoveries, err := s.db.Recoveries(ctx)
+	return sets.Disasters{Recoveries: len(recoveries), Replaced: s.ledger.Replaced()}, err
+}
+
+// filesOfSet writes new manifests, and returns them with the settings and the workers' journals.
+func (s *openCA) filesOfSet(ctx context.Context) map[string]string {
+	files := map[string]string{}
+	add := func(folder, file string) { files[path.Join(folder, filepath.Base(file))] = file }
+
+	for _, file := range slices.DeleteFunc(slices.Clone(s.settings), func(file string) bool { return file == "" }) {
+		add(sets.Settings, file)
+	}
+	for _, m := range s.cfg.HSM.Members {
+		add(sets.Journals, s.cfg.WorkerJournal(m.Name))
+		add(sets.Journals, s.cfg.WorkerJournal(m.Name)+protocol.AccountSuffix)
+	}
+
+	// A manifest needs an HSM, and a set must be written without one too. Its database has the wrapped keys all the same.
+	manifests, err := s.backups().SaveAll(ctx, s.backupDir())
+	if err != nil {
+		s.log.Warn("the backup gets no new manifest", "err", err)
+	}
+	for _, file := range manifests {
+		add(sets.Manifests, file)
+		add(sets.Manifests, backup.ProofOf(file))
+	}
+	return files
+}
+
+// writeSets writes a set to each destination now, and says for each how it went.
+func (s *openCA) writeSets(ctx context.Context) (out []api.BackupSet) {
+	for _, st := range s.sets.WriteNow(ctx) {
+		if st.Err != nil {
+			out = append(out, api.BackupSet{To: st.Name, Error: st.Err.Error()})
+			continue
+		}
+		out = append(out, api.BackupSet{To: st.Name, Name: st.Set, Made: st.Made, Bytes: st.Size})
+	}
+	return out
+}
+
+// writeBackup is [openCA.writeSets] with the failures as an error. Without backup.to it does nothing.
+func (s *openCA) writeBackup(ctx context.Context) (written []api.BackupSet, err error) {
+	for _, set := range s.writeSets(ctx) {
+		if set.Error != "" {
+			err = errors.Join(err, fmt.Errorf("backup to %s: %s", set.To, set.Error))
+			continue
+		}
+		written = append(written, set)
+	}
+	return written, err
+}
+
+// setMetrics show how old the backups are.
+type setMetrics struct{ states func() []sets.State }
+
+var setTime = prometheus.NewDesc("chancery_backup_set_timestamp_seconds",
+	"When the newest backup of the database at a destination was made; 0 if there is none.", []string{"to"}, nil)
+
+// Describe implements prometheus.Collector.
+func (m setMetrics) Describe(ch chan<- *prometheus.Desc) { ch <- setTime }
+
+// Collect implements prometheus.Collector.
+func (m setMetrics) Collect(ch chan<- prometheus.Metric) {
+	for _, st := range m.states() {
+		ch <- prometheus.MustNewConstMetric(setTime, prometheus.GaugeValue, float64(max(st.Made.Unix(), 0)), st.Name)
+	}
+}

@@ -1,0 +1,273 @@
+package sets
+
+import (
+	"archive/zip"
+	"bytes"
+	"compress/flate"
+	"context"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"time"
+
+	"filippo.io/age"
+
+	"chancery/audit"
+)
+
+// The files and folders in a set.
+const (
+	Database  = "chancery.db"
+	Journals  = "journal"
+	Intents   = Journals + "/intents"
+	Decisions = Intents + audit.DecisionsSuffix
+	Anchor    = Journals + "/checkpoints"
+	Manifests = "manifests"
+	Settings  = "settings"
+)
+
+// Source is where a server has what goes into its sets.
+type Source struct {
+	Ledger string // ID, hex
+	Node   string
+
+	Intents, Anchor string // paths; there may be no anchor
+	// Files returns the other files of a set: their paths, by their names in it. Those that do not exist are left out.
+	Files func(ctx context.Context) map[string]string
+
+	// CopyDatabase writes a snapshot into a new file below WorkDir.
+	CopyDatabase func(ctx context.Context, file string) error
+	WorkDir      string
+
+	// Disasters returns what the ledger has gone through.
+	Disasters func(ctx context.Context) (Disasters, error)
+}
+
+// Disasters are the events after which the earlier sets no longer lead to the present.
+type Disasters struct {
+	Recoveries int    `json:"recoveries"`
+	Replaced   uint64 `json:"replaced"` // see [audit.Ledger.Replaced]
+}
+
+// followed is a file that updates keep current.
+type followed struct{ name, path string }
+
+// followed lists them in the order in which they are read. The decision journal is last, so that it has every decision that the
+// copy of the intent journal names.
+func (s Source) followed() []followed {
+	return []followed{{Anchor, s.Anchor}, {Intents, s.Intents}, {Decisions, s.Intents + audit.DecisionsSuffix}}
+}
+
+// innerLabel is the label inside a set.
+type innerLabel struct {
+	Label
+	Secret string `json:"secret"` // which each update repeats
+}
+
+// pack writes the encrypted set, and returns how much of each followed file it has.
+func (s Source) pack(ctx context.Context, to io.Writer, label innerLabel, keys []age.Recipient) (map[string]position, error) {
+	encrypted, err := age.Encrypt(to, keys...)
+	if err != nil {
+		return nil, fmt.Errorf("encrypting to the recovery keys: %w", err)
+	}
+
+	// Most of a database is signatures and hashes, on which a higher level would only spend the server's time.
+	z := packer{zip.NewWriter(encrypted), label.Made}
+	z.RegisterCompressor(zip.Deflate, func(w io.Writer) (io.WriteCloser, error) { return flate.NewWriter(w, flate.BestSpeed) })
+
+	text, err := json.Marshal(label)
+	if err != nil {
+		return nil, err
+	}
+	if err := z.add(labelFile, bytes.NewReader(text)); err != nil {
+		return nil, err
+	}
+
+	// The manifests come before the database, so that it has their entries, and the journals after it.
+	for name, file := range s.Files(ctx) {
+		if err := z.addFile(name, file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	if err := s.packDatabase(ctx, z); err != nil {
+		return nil, err
+	}
+	positions, err := s.packJournals(z)
+	if err != nil {
+		return nil, err
+	}
+
+	if err := z.Close(); err != nil {
+		return nil, err
+	}
+	return positions, encrypted.Close()
+}
+
+func (s Source) packDatabase(ctx context.Context, z packer) error {
+	// The name is fixed, so that what a crash left is removed the next time.
+	work := filepath.Join(s.WorkDir, fmt.Sprintf("chancery-backup-%.8s-%s.tmp", s.Ledger, path.Base(s.Node)))
+	if err := os.RemoveAll(work); err != nil {
+		return err
+	}
+	if err := os.Mkdir(work, 0o700); err != nil {
+		return fmt.Errorf("making room for a copy of the database: %w", err)
+	}
+	defer os.RemoveAll(work)
+
+	file := filepath.Join(work, Database)
+	if err := s.CopyDatabase(ctx, file); err != nil {
+		return fmt.Errorf("copying the database: %w", err)
+	}
+	return z.addFile(Database, file)
+}
+
+func (s Source) packJournals(z packer) (map[string]position, error) {
+	positions := map[string]position{}
+	for _, f := range s.followed() {
+		journal, err := openJournal(f.path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		defer journal.Close()
+
+		if err := z.add(f.name, io.NewSectionReader(journal, 0, journal.size)); err != nil {
+			return nil, err
+		}
+		if positions[f.name], err = journal.positionAt(journal.size); err != nil {
+			return nil, err
+		}
+	}
+	return positions, nil
+}
+
+// packer adds files to a ZIP file.
+type packer struct {
+	*zip.Writer
+	made time.Time
+}
+
+func (z packer) add(name string, content io.Reader) error {
+	header := &zip.FileHeader{Name: name, Method: zip.Deflate, Modified: z.made}
+	header.SetMode(0o600)
+	w, err := z.CreateHeader(header)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(w, content)
+	return err
+}
+
+func (z packer) addFile(name, path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return z.add(name, f)
+}
+
+// Unpacked says what [Set.Unpack] found.
+type Unpacked struct {
+	Label
+	Updated time.Time // when the last update that was applied was written; Made if there is none
+	Lacks   []error   // why updates were not applied
+}
+
+// Unpack decrypts a set into an empty folder, and brings its journals up to date.
+func (s Set) Unpack(ctx context.Context, keys []age.Identity, folder string) (Unpacked, error) {
+	root, err := os.OpenRoot(folder)
+	if err != nil {
+		return Unpacked{}, err
+	}
+	defer root.Close()
+
+	if err := s.extract(ctx, keys, root); err != nil {
+		return Unpacked{}, err
+	}
+
+	text, err := root.ReadFile(labelFile)
+	if err != nil {
+		return Unpacked{}, err
+	}
+	var inner innerLabel
+	if err := json.Unmarshal(text, &inner); err != nil {
+		return Unpacked{}, fmt.Errorf("the label inside it cannot be read: %w", err)
+	}
+
+	// Otherwise an old set could be passed off as the newest.
+	sameSet := inner.Ledger == s.Ledger && inner.Node == s.Node && inner.Made.Equal(s.Made) && inner.Recoveries == s.Recoveries
+	if !sameSet {
+		return Unpacked{}, errors.New("its label belongs to another set")
+	}
+
+	unpacked := Unpacked{Label: inner.Label, Updated: inner.Made}
+	return unpacked, s.applyUpdates(ctx, keys, inner.Secret, root, &unpacked)
+}
+
+// extract writes the files of the set. age authenticates each piece and the end, so nothing is extracted from a damaged set.
+func (s Set) extract(ctx context.Context, keys []age.Identity, root *os.Root) error {
+	fetch := func(n int) ([]byte, error) {
+		part, err := s.Place.Get(ctx, partName(s.Name, n))
+		if err != nil {
+			return nil, fmt.Errorf("part %d of %d: %w", n+1, s.Parts, err)
+		}
+		return part, ctx.Err()
+	}
+	plain, err := decrypt(&partReader{fetch: fetch, parts: s.Parts}, keys)
+	if err != nil {
+		return err
+	}
+
+	// A ZIP file is read from its end.
+	const spoolName = "set.zip"
+	spool, err := root.OpenFile(spoolName, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	defer spool.Close()
+	if err := root.Remove(spoolName); err != nil {
+		return err
+	}
+	size, err := io.Copy(spool, plain)
+	if err != nil {
+		return err
+	}
+
+	z, err := zip.NewReader(spool, size)
+	if err != nil {
+		return err
+	}
+	for _, f := range z.File {
+		if err := extractFile(f, root); err != nil {
+			return fmt.Errorf("extracting %q: %w", f.Name, err)
+		}
+	}
+	return nil
+}
+
+// extractFile makes a regular file whatever the entry says, and root keeps it inside the folder.
+func extractFile(f *zip.File, root *os.Root) error {
+	content, err := f.Open()
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+
+	if err := root.MkdirAll(path.Dir(f.Name), 0o700); err != nil {
+		return err
+	}
+	out, err := root.OpenFile(f.Name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, content)
+	return errors.Join(err, out.Close())
+}

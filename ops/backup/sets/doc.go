@@ -1,0 +1,20 @@
+// Package sets writes and reads backup sets: all that a CA keeps outside its HSMs, encrypted, in a folder or a bucket.
+//
+// A set is a ZIP file with a snapshot of the database, the journals, the manifests and the settings. It is encrypted with age
+// (age-encryption.org/v1) to keys whose private halves the server never has, and cut into parts that any object store accepts:
+//
+//	000042-20261230T120000Z-9f3a/part-00000          the parts, in order
+//	000042-20261230T120000Z-9f3a/set.json            the [Label], in clear; it is written last, so a set without it is incomplete
+//	000042-20261230T120000Z-9f3a/update-000000-5c1e  what the journals have gained since
+//
+// The number counts the sets of a place, so that a wrong clock cannot hide the newest. No file is ever changed.
+//
+// The database is copied before the journals. So the journals know all that the copy has and more, and a recovery treats the rest as
+// it treats any database that is behind. Updates keep the journals current between two sets, which is how a withdrawal of access
+// survives the loss of the site.
+//
+// Anybody who knows the public key can encrypt, so age does not show who wrote a file. A recovery therefore verifies the database
+// against the ledger's ID, and an update must repeat a secret that is inside its set.
+//
+// [Keeper] is the server's side. [Find] and [Set.Unpack] are the side of a recovery.
+package sets

@@ -1,0 +1,288 @@
+package sets
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path"
+	"slices"
+	"sync"
+	"time"
+
+	"filippo.io/age"
+)
+
+const (
+	// Interval is the time between two sets.
+	Interval = 24 * time.Hour
+	// checkInterval is how often a place is looked at, and a set that has failed is tried again.
+	checkInterval = 10 * time.Minute
+	// alwaysKept is how many sets outlast their age, so that a clock which jumps ahead does not delete them all.
+	alwaysKept = 7
+)
+
+// Destination is a place of the settings.
+type Destination struct {
+	Name    string
+	Address string // the folder, or the bucket with its prefix
+	Place   Place
+}
+
+// Keys are the public halves of the recovery keys.
+type Keys struct {
+	Recipients []age.Recipient
+	Text       string // changes whenever they do
+}
+
+// Config of a [Keeper].
+type Config struct {
+	Source       Source
+	Destinations []Destination
+	Keys         func() (Keys, error) // reads them again
+	Keep         time.Duration        // how long a folder keeps a set
+	StateDir     string               // where the keeper notes what each destination has
+	Log          *slog.Logger
+}
+
+// Keeper writes the sets of one node, and keeps their journals current. It is safe for concurrent use.
+type Keeper struct {
+	cfg   Config
+	sites []*site
+
+	writing sync.Mutex // one set at a time
+}
+
+// NewKeeper returns a keeper that continues the sets which it wrote before a restart. It contacts nothing.
+func NewKeeper(cfg Config) *Keeper {
+	k := &Keeper{cfg: cfg}
+	for _, d := range cfg.Destinations {
+		k.sites = append(k.sites, openSite(d, cfg.StateDir, cfg.Log))
+	}
+	return k
+}
+
+// States lists the destinations in the order of the settings. k may be nil.
+func (k *Keeper) States() (out []State) {
+	if k == nil {
+		return nil
+	}
+	for _, s := range k.sites {
+		out = append(out, s.state())
+	}
+	return out
+}
+
+// Run writes a set whenever one is due, and sends updates in between, until ctx is done. Failures are logged and tried again.
+func (k *Keeper) Run(ctx context.Context) error {
+	// Each destination has its own updates, so that neither a long set nor a slow place delays a withdrawal.
+	var running sync.WaitGroup
+	defer running.Wait()
+	for _, s := range k.sites {
+		running.Go(func() { k.follow(ctx, s) })
+	}
+
+	for len(k.sites) > 0 {
+		k.writeDue(ctx, time.Now())
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(checkInterval):
+		}
+	}
+	return nil
+}
+
+// WriteNow writes a set to every destination. Their states say how it went.
+func (k *Keeper) WriteNow(ctx context.Context) []State {
+	k.writing.Lock()
+	defer k.writing.Unlock()
+
+	k.write(ctx, k.sites)
+	return k.States()
+}
+
+func (k *Keeper) writeDue(ctx context.Context, now time.Time) {
+	k.writing.Lock()
+	defer k.writing.Unlock()
+
+	var due []*site
+	for _, s := range k.sites {
+		isDue, err := k.isDue(ctx, s, now)
+		if isDue {
+			due = append(due, s)
+			continue
+		}
+		k.noteOutcome(ctx, s, err)
+	}
+	k.write(ctx, due)
+}
+
+// isDue reports whether a destination needs a new set.
+func (k *Keeper) isDue(ctx context.Context, s *site, now time.Time) (bool, error) {
+	keys, err := k.cfg.Keys()
+	if err != nil {
+		return false, err
+	}
+	disasters, err := k.cfg.Source.Disasters(ctx)
+	if err != nil {
+		return false, err
+	}
+	if err := s.check(ctx); err != nil {
+		return false, err
+	}
+
+	has := s.newest()
+	age := now.Sub(has.Made)
+	current := age >= 0 && age < Interval && !has.Stale
+	sameTerms := has.Keys == keys.Text && has.Ledger == k.cfg.Source.Ledger && has.Disasters == disasters
+	return has.Set == "" || !current || !sameTerms, nil
+}
+
+// noteOutcome records why a destination could not be given a set or be looked at, or that all is well.
+func (k *Keeper) noteOutcome(ctx context.Context, s *site, err error) {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return
+	}
+	s.setFailure(err)
+	if err != nil {
+		k.cfg.Log.Error("ALARM: backup failed", "to", s.Name, "err", err)
+	}
+}
+
+// delivery is one set on its way to one destination.
+type delivery struct {
+	*site
+	set string
+	err error
+}
+
+// write sends one set to several destinations. One that fails does not keep the others from theirs.
+func (k *Keeper) write(ctx context.Context, to []*site) {
+	made := time.Now().UTC().Truncate(time.Second)
+	var all []*delivery
+	for _, s := range to {
+		d := &delivery{site: s}
+		d.set, d.err = nextName(ctx, s.Place, made)
+		all = append(all, d)
+	}
+
+	written, err := k.send(ctx, all, made)
+	for _, d := range all {
+		if d.err == nil {
+			d.err = err
+		}
+		if d.err == nil {
+			d.err = d.begin(d.set, written)
+		}
+		k.noteOutcome(ctx, d.site, d.err)
+		k.cleanUp(ctx, d, made)
+	}
+}
+
+// errNowhere ends a set that no destination accepts any more. Each has its own error by then.
+var errNowhere = errors.New("no destination accepts the set")
+
+// send packs a set, and stores its parts and then its label.
+func (k *Keeper) send(ctx context.Context, all []*delivery, made time.Time) (progress, error) {
+	accepts := func(d *delivery) bool { return d.err == nil }
+	if !slices.ContainsFunc(all, accepts) {
+		return progress{}, errNowhere
+	}
+	store := func(name func(set string) string, data []byte) error {
+		for _, d := range all {
+			if accepts(d) {
+				d.err = putChecked(ctx, d.Place, name(d.set), data)
+			}
+		}
+		if !slices.ContainsFunc(all, accepts) {
+			return errNowhere
+		}
+		return ctx.Err()
+	}
+
+	source := k.cfg.Source
+	keys, err := k.cfg.Keys()
+	if err != nil {
+		return progress{}, err
+	}
+	disasters, err := source.Disasters(ctx)
+	if err != nil {
+		return progress{}, err
+	}
+
+	label := Label{Version: version, Ledger: source.Ledger, Node: source.Node, Made: made, Recoveries: disasters.Recoveries}
+	secret := rand.Text()
+	parts := &partWriter{store: func(n int, part []byte) error {
+		return store(func(set string) string { return partName(set, n) }, part)
+	}}
+	positions, err := source.pack(ctx, parts, innerLabel{Label: label, Secret: secret}, keys.Recipients)
+	if err != nil {
+		return progress{}, err
+	}
+	if err := parts.flush(); err != nil {
+		return progress{}, err
+	}
+
+	label.Parts = parts.parts
+	label.Size = parts.size
+	text, err := json.Marshal(label)
+	if err != nil {
+		return progress{}, err
+	}
+	if err := store(func(set string) string { return path.Join(set, labelFile) }, text); err != nil {
+		return progress{}, err
+	}
+
+	return progress{
+		Made: made, Size: parts.size, Ledger: source.Ledger, Disasters: disasters, Keys: keys.Text, Secret: secret, Sent: positions,
+	}, nil
+}
+
+// cleanUp removes from a folder the set that has failed, or else those that are too old. Nothing is ever deleted from a bucket.
+func (k *Keeper) cleanUp(ctx context.Context, d *delivery, now time.Time) {
+	if d.err == nil {
+		k.cfg.Log.Info("a backup was written", "to", d.Name, "set", d.set)
+	}
+
+	folder, isFolder := d.Place.(Folder)
+	var err error
+	switch {
+	case !isFolder, d.set == "":
+	case d.err != nil:
+		err = folder.remove(d.set)
+	default:
+		err = k.prune(ctx, folder, now)
+	}
+	if err != nil {
+		k.cfg.Log.Warn("a backup that is not needed could not be removed", "from", d.Name, "err", err)
+	}
+}
+
+// prune removes this node's sets that are too old, and the incomplete ones before them. Other nodes and CAs keep theirs.
+func (k *Keeper) prune(ctx context.Context, folder Folder, now time.Time) error {
+	all, err := names(ctx, folder)
+	if err != nil {
+		return err
+	}
+
+	own, tooOld := 0, false
+	for _, name := range all {
+		set, err := Read(ctx, folder, name)
+		isOwn := err == nil && set.Ledger == k.cfg.Source.Ledger && set.Node == k.cfg.Source.Node
+		if isOwn {
+			own++
+			tooOld = own > alwaysKept && now.Sub(set.Made) > k.cfg.Keep
+		}
+
+		if tooOld && (isOwn || errors.Is(err, fs.ErrNotExist)) {
+			if err := folder.remove(name); err != nil {
+				return fmt.Errorf("set %s: %w", name, err)
+			}
+		}
+	}
+	return nil
+}

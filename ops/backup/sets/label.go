@@ -1,0 +1,136 @@
+package sets
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// Label says what a set is, to somebody who lacks the key. Only the copy inside the set can be believed.
+type Label struct {
+	Version    int       `json:"version"`
+	Ledger     string    `json:"ledger"` // ID, hex
+	Node       string    `json:"node"`
+	Made       time.Time `json:"made"`
+	Recoveries int       `json:"recoveries"` // that the ledger had gone through
+
+	Parts int   `json:"parts,omitzero"`
+	Size  int64 `json:"size,omitzero"` // of all parts, in bytes
+}
+
+const (
+	version   = 1
+	labelFile = "set.json"
+)
+
+// ErrNewer means that a later version of Chancery wrote a set in a form that this one does not know.
+var ErrNewer = errors.New("it was written by a newer version of Chancery; use that one")
+
+func parseLabel(text []byte) (l Label, err error) {
+	if err := json.Unmarshal(text, &l); err != nil {
+		return l, fmt.Errorf("%s cannot be read: %w", labelFile, err)
+	}
+
+	switch {
+	case l.Version > version:
+		return l, ErrNewer
+	case l.Version < 1, l.Parts < 1:
+		return l, fmt.Errorf("%s is not the label of a set", labelFile)
+	}
+	return l, nil
+}
+
+// Set is a complete set in a place.
+type Set struct {
+	Label
+	Name  string
+	Place Place
+}
+
+var setName = regexp.MustCompile(`^(\d{6,15})-\d{8}T\d{6}Z-[0-9a-f]{4}$`)
+
+// numberOf returns the number in the name of a set, or 0 if it is another name.
+func numberOf(name string) int {
+	match := setName.FindStringSubmatch(name)
+	if match == nil {
+		return 0
+	}
+	number, _ := strconv.Atoi(match[1])
+	return number
+}
+
+// IsName reports whether a folder is named like a set.
+func IsName(name string) bool { return numberOf(name) > 0 }
+
+// names lists the sets of a place, complete or not, newest first.
+func names(ctx context.Context, place Place) ([]string, error) {
+	all, err := place.List(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+
+	all = slices.DeleteFunc(all, func(name string) bool { return !IsName(name) })
+	slices.SortFunc(all, func(a, b string) int { return cmp.Or(cmp.Compare(numberOf(b), numberOf(a)), cmp.Compare(b, a)) })
+	return all, nil
+}
+
+// nextName returns a name for a new set. Its end is random, because several nodes may choose the same number.
+func nextName(ctx context.Context, place Place, made time.Time) (string, error) {
+	all, err := names(ctx, place)
+	if err != nil {
+		return "", err
+	}
+
+	number := 1
+	if len(all) > 0 {
+		number = numberOf(all[0]) + 1
+	}
+	return fmt.Sprintf("%06d-%s-%s", number, made.UTC().Format("20060102T150405Z"), randomSuffix()), nil
+}
+
+func randomSuffix() string {
+	var b [2]byte
+	rand.Read(b[:])
+	return fmt.Sprintf("%x", b)
+}
+
+// Read returns the set of a name. The error wraps [fs.ErrNotExist] if the set is incomplete.
+func Read(ctx context.Context, place Place, name string) (Set, error) {
+	text, err := place.Get(ctx, path.Join(name, labelFile))
+	if err != nil {
+		return Set{}, err
+	}
+	label, err := parseLabel(text)
+	return Set{Label: label, Name: name, Place: place}, err
+}
+
+// searched is how many of the newest sets [Find] looks at. A bucket may keep those of years.
+const searched = 256
+
+// Find returns the complete sets of a place, newest first, and why it could not read the labels of others.
+func Find(ctx context.Context, place Place) (found []Set, unread []error, err error) {
+	all, err := names(ctx, place)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	for _, name := range all[:min(len(all), searched)] {
+		set, err := Read(ctx, place, name)
+		switch {
+		case err == nil:
+			found = append(found, set)
+		case !errors.Is(err, fs.ErrNotExist):
+			unread = append(unread, fmt.Errorf("set %s: %w", name, err))
+		}
+	}
+	return found, unread, ctx.Err()
+}

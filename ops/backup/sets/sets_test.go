@@ -1,0 +1,315 @@
+package sets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"chancery/test/kit/expect"
+)
+
+// node is a server's files, with a keeper that writes to one folder.
+type node struct {
+	*testing.T
+	cfg      Config
+	keeper   *Keeper
+	keys     []age.Identity
+	folder   string
+	database []byte
+	past     Disasters
+}
+
+func newNode(t *testing.T) *node {
+	private, public, err := NewKey()
+	expect.Outcome(t, "NewKey", err, "")
+	n := &node{T: t, folder: t.TempDir(), database: []byte("rows")}
+	n.keys, err = ParseKeys(string(private))
+	expect.Outcome(t, "ParseKeys", err, "")
+
+	dir := t.TempDir()
+	n.cfg = Config{
+		Source: Source{
+			Ledger: "4f2a", Node: "ca-1", Intents: filepath.Join(dir, "intents"), Anchor: filepath.Join(dir, "checkpoints"), WorkDir: dir,
+			Files: func(context.Context) map[string]string {
+				return map[string]string{"settings/absent.yaml": dir + "/absent.yaml"}
+			},
+			CopyDatabase: func(_ context.Context, file string) error { return os.WriteFile(file, n.database, 0o600) },
+			Disasters:    func(context.Context) (Disasters, error) { return n.past, nil },
+		},
+		Destinations: []Destination{{Name: "share", Address: n.folder, Place: InFolder(n.folder)}},
+		Keys: func() (Keys, error) {
+			recipients, err := ParsePublicKeys(string(public))
+			return Keys{Recipients: recipients, Text: string(public)}, err
+		},
+		Keep: 30 * Interval, StateDir: dir, Log: slog.New(slog.DiscardHandler),
+	}
+
+	n.write("intents", "intent 1\n")
+	n.write("intents.decisions", "decision 1\n")
+	n.restart()
+	return n
+}
+
+func (n *node) restart() { n.keeper = NewKeeper(n.cfg) }
+
+func (n *node) write(file, text string) {
+	f, err := os.OpenFile(filepath.Join(n.cfg.StateDir, file), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	expect.Outcome(n, "opening "+file, err, "")
+	_, err = f.WriteString(text)
+	expect.Outcome(n, "writing "+file, errors.Join(err, f.Close()), "")
+}
+
+func (n *node) backUp() Set {
+	n.Helper()
+	expect.Outcome(n, "the set", n.keeper.WriteNow(n.Context())[0].Err, "")
+	return n.found()[0]
+}
+
+func (n *node) follow() { n.keeper.update(n.Context(), n.keeper.sites[0], false) }
+
+func (n *node) decide(text string) {
+	n.write("intents.decisions", text)
+	n.follow()
+}
+
+func (n *node) found() []Set {
+	n.Helper()
+	found, unread, err := Find(n.Context(), InFolder(n.folder))
+	expect.Outcome(n, "Find", errors.Join(append(unread, err)...), "")
+	return found
+}
+
+func (n *node) isDue(after time.Duration) bool {
+	n.Helper()
+	due, err := n.keeper.isDue(n.Context(), n.keeper.sites[0], time.Now().Add(after))
+	expect.Outcome(n, "isDue", err, "")
+	return due
+}
+
+// unpacked returns one file of a set.
+func (n *node) unpacked(set Set, name string) (string, Unpacked) {
+	n.Helper()
+	into := n.TempDir()
+	unpacked, err := set.Unpack(n.Context(), n.keys, into)
+	expect.Outcome(n, "Unpack", err, "")
+	text, err := os.ReadFile(filepath.Join(into, name))
+	expect.Outcome(n, "reading "+name, err, "")
+	return string(text), unpacked
+}
+
+func (n *node) updates(set Set) []string {
+	files, err := filepath.Glob(filepath.Join(n.folder, set.Name, updatePrefix+"*"))
+	expect.Outcome(n, "listing the updates", err, "")
+	return files
+}
+
+func TestLargeSetComesBackWholeOrNotAtAll(t *testing.T) {
+	n := newNode(t)
+	n.database = make([]byte, partSize+1000)
+	_, _ = rand.NewChaCha8([32]byte{1}).Read(n.database)
+	set := n.backUp()
+	expect.Equal(t, "parts", set.Parts, 2)
+
+	got, _ := n.unpacked(set, Database)
+	expect.Equal(t, "the database is unchanged", got == string(n.database), true)
+
+	last := filepath.Join(n.folder, partName(set.Name, 1))
+	expect.Outcome(t, "cutting the last part", os.Truncate(last, 100), "")
+	_, err := set.Unpack(t.Context(), n.keys, t.TempDir())
+	expect.Error(t, "Unpack of a cut set", err, "decrypt")
+
+	expect.Outcome(t, "removing the last part", os.Remove(last), "")
+	_, err = set.Unpack(t.Context(), n.keys, t.TempDir())
+	expect.Error(t, "Unpack without a part", err, "part 2 of 2")
+}
+
+func TestSetOpensOnlyWithItsKey(t *testing.T) {
+	set := newNode(t).backUp()
+	_, err := set.Unpack(t.Context(), newNode(t).keys, t.TempDir())
+	expect.ErrorIs(t, "Unpack with another key", err, ErrOtherKey)
+}
+
+func TestOldSetCannotPassAsNew(t *testing.T) {
+	n := newNode(t)
+	set := n.backUp()
+	set.Made = set.Made.Add(Interval)
+	_, err := set.Unpack(t.Context(), n.keys, t.TempDir())
+	expect.Error(t, "Unpack under a later label", err, "belongs to another set")
+}
+
+func TestDecisionsFollowAtOnceAndOtherLinesLater(t *testing.T) {
+	n := newNode(t)
+	set := n.backUp()
+
+	n.write("intents", "intent 2\n")
+	n.follow()
+	expect.Equal(t, "updates after an intent", len(n.updates(set)), 0)
+
+	n.decide("decision 2\nhalf a li")
+	n.restart()
+	n.decide("ne\n")
+
+	decisions, _ := n.unpacked(set, Decisions)
+	expect.Equal(t, "the decisions", decisions, "decision 1\ndecision 2\nhalf a line\n")
+	intents, _ := n.unpacked(set, Intents)
+	expect.Equal(t, "the intents", intents, "intent 1\nintent 2\n")
+	expect.Equal(t, "a set is due after a restart", n.isDue(0), false)
+}
+
+func TestMissingUpdateIsReported(t *testing.T) {
+	n := newNode(t)
+	set := n.backUp()
+	n.decide("decision 2\n")
+	n.decide("decision 3\n")
+	expect.Outcome(t, "removing an update", os.Remove(n.updates(set)[0]), "")
+
+	decisions, unpacked := n.unpacked(set, Decisions)
+	expect.Equal(t, "the decisions", decisions, "decision 1\n")
+	expect.Error(t, "what it lacks", errors.Join(unpacked.Lacks...), "is missing")
+}
+
+// The public key is no secret, so it must not be enough to add lines to a journal.
+func TestForeignUpdateIsNotApplied(t *testing.T) {
+	n := newNode(t)
+	set := n.backUp()
+	keys, err := n.cfg.Keys()
+	expect.Outcome(t, "the keys", err, "")
+	forged, err := update{Secret: "guess", Tails: []tail{{File: Decisions, Bytes: []byte("nothing\n")}}}.encrypt(keys.Recipients)
+	expect.Outcome(t, "encrypting", err, "")
+	expect.Outcome(t, "Put", set.Place.Put(t.Context(), updateName(set.Name, 0), forged), "")
+
+	decisions, unpacked := n.unpacked(set, Decisions)
+	expect.Equal(t, "the decisions", decisions, "decision 1\n")
+	expect.Error(t, "what it lacks", errors.Join(unpacked.Lacks...), "does not belong to this set")
+}
+
+func TestWhenASetIsDue(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(n *node, set Set)
+		after  time.Duration
+		want   bool
+	}{
+		"within the day":             {func(*node, Set) {}, Interval - time.Hour, false},
+		"after a day":                {func(*node, Set) {}, Interval, true},
+		"when the clock went back":   {func(*node, Set) {}, -time.Hour, true},
+		"after a recovery":           {func(n *node, _ Set) { n.past.Recoveries++ }, 0, true},
+		"after a replacement":        {func(n *node, _ Set) { n.past.Replaced = 70 }, 0, true},
+		"when the set has vanished":  {func(n *node, _ Set) { _ = InFolder(n.folder).remove(n.backUp().Name) }, 0, true},
+		"when the place has changed": {func(n *node, _ Set) { n.cfg.Destinations[0].Address = "other"; n.restart() }, 0, true},
+		"with other keys":            {func(n *node, _ Set) { n.cfg.Keys = newNode(n.T).cfg.Keys; n.restart() }, 0, true},
+		"when the node was put back": {func(n *node, set Set) { _ = set.Place.Put(n.Context(), updateName(set.Name, 0), nil) }, 0, true},
+		"when a journal was trimmed": {func(n *node, _ Set) {
+			_ = os.WriteFile(n.cfg.Source.Intents, []byte("archived\nintent 9\n"), 0o600)
+			n.follow()
+		}, 0, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			c.change(n, n.backUp())
+			expect.Equal(t, "a set is due", n.isDue(c.after), c.want)
+		})
+	}
+}
+
+func TestOneFailingPlaceDoesNotStopAnother(t *testing.T) {
+	n := newNode(t)
+	unmounted := Destination{Name: "away", Place: InFolder(filepath.Join(n.folder, "absent"))}
+	n.cfg.Destinations = append([]Destination{unmounted}, n.cfg.Destinations...)
+	n.restart()
+
+	states := n.keeper.WriteNow(t.Context())
+	expect.Error(t, "the folder that is not mounted", states[0].Err, "create or mount it")
+	expect.Outcome(t, "the other folder", states[1].Err, "")
+	expect.Equal(t, "sets", len(n.found()), 1)
+}
+
+func TestUpdatesCatchUpAfterAnOutage(t *testing.T) {
+	n := newNode(t)
+	set := n.backUp()
+	expect.Outcome(t, "unmounting", os.Rename(n.folder, n.folder+".away"), "")
+	n.decide("decision 2\n")
+	expect.Error(t, "the update", n.keeper.States()[0].UpdateErr, "create or mount it")
+
+	// An empty mount point must get neither the update nor a new set.
+	expect.Outcome(t, "making the mount point", os.Mkdir(n.folder, 0o700), "")
+	n.follow()
+	n.keeper.writeDue(t.Context(), time.Now().Add(Interval))
+	expect.Error(t, "the next set", n.keeper.States()[0].Err, "has lost all its backups")
+	expect.Outcome(t, "removing the empty mount point", os.Remove(n.folder), "")
+
+	expect.Outcome(t, "mounting", os.Rename(n.folder+".away", n.folder), "")
+	n.follow()
+	expect.Outcome(t, "the next update", n.keeper.States()[0].UpdateErr, "")
+	decisions, _ := n.unpacked(set, Decisions)
+	expect.Equal(t, "the decisions", decisions, "decision 1\ndecision 2\n")
+}
+
+func TestPruningKeepsTheNewestAndThoseOfOthers(t *testing.T) {
+	n := newNode(t)
+	n.cfg.Source.Node = "ca-2"
+	n.restart()
+	other := n.backUp()
+
+	n.cfg.Source.Node = "ca-1"
+	n.restart()
+	for range alwaysKept + 2 {
+		n.backUp()
+	}
+	expect.Equal(t, "sets within their age", len(n.found()), alwaysKept+3)
+
+	expect.Outcome(t, "prune", n.keeper.prune(t.Context(), InFolder(n.folder), time.Now().AddDate(1, 0, 0)), "")
+	left := n.found()
+	expect.Equal(t, "sets a year later", len(left), alwaysKept+1)
+	expect.Equal(t, "the oldest", left[alwaysKept].Name, other.Name)
+}
+
+func TestKeysAsPeopleBringThem(t *testing.T) {
+	private, public, err := NewKey()
+	expect.Outcome(t, "NewKey", err, "")
+
+	_, err = ParseKeys("  " + strings.ToLower(string(private)) + " \n\n")
+	expect.Outcome(t, "a key typed in lower case", err, "")
+	_, err = ParseKeys(string(public))
+	expect.Error(t, "the public half as the key", err, "without .pub")
+	_, err = ParseKeys(string(private[:len(private)-2]))
+	expect.Error(t, "a cut key", err, "mistyped")
+	_, err = ParsePublicKeys(string(private))
+	expect.Error(t, "the key as its public half", err, "must not be on this machine")
+}
+
+func FuzzLabel(f *testing.F) {
+	f.Add(`{"version":1,"ledger":"4f2a","node":"ca-1","made":"2026-01-02T03:04:05Z","parts":1}`, "000001-20260102T030405Z-9f3a")
+	f.Fuzz(func(t *testing.T, text, name string) {
+		if label, err := parseLabel([]byte(text)); err == nil && (label.Version != version || label.Parts < 1) {
+			t.Errorf("parseLabel accepts %+v", label)
+		}
+		if IsName(name) && !filepath.IsLocal(name) {
+			t.Errorf("IsName accepts %q, which leaves its folder", name)
+		}
+	})
+}
+
+func FuzzKeys(f *testing.F) {
+	private, public, _ := NewKey()
+	f.Add(string(private))
+	f.Add(string(public))
+	f.Fuzz(func(t *testing.T, text string) {
+		_, asPrivate := ParseKeys(text)
+		_, asPublic := ParsePublicKeys(text)
+		if asPrivate == nil && asPublic == nil {
+			t.Errorf("%q is both a private and a public key", text)
+		}
+		if said := fmt.Sprint(asPrivate, asPublic); strings.Contains(said, privatePrefix+"1") {
+			t.Errorf("an error repeats a key: %s", said)
+		}
+	})
+}

@@ -1,0 +1,201 @@
+package sets
+
+import (
+	"context"
+	"encoding/json/v2"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"chancery/internal/safefile"
+)
+
+// progress is what a destination has. It is kept in a file, so that a restart continues the set.
+type progress struct {
+	Address   string    `json:"address"`
+	Set       string    `json:"set"` // "": there is none to continue
+	Made      time.Time `json:"made"`
+	Size      int64     `json:"size"`
+	Ledger    string    `json:"ledger"`
+	Disasters Disasters `json:"disasters"`
+	Keys      string    `json:"keys"`
+	Secret    string    `json:"secret"`
+
+	Updates int                 `json:"updates"` // attempts so far
+	Updated time.Time           `json:"updated"`
+	Sent    map[string]position `json:"sent"`
+	Stale   bool                `json:"stale"` // a journal can no longer be continued
+}
+
+// State is how a destination stands, as far as this node knows.
+type State struct {
+	Name string
+	Set  string    // the newest; "": there is none
+	Made time.Time // of that set
+	Size int64     // in bytes
+
+	Err error // why the last set could not be written, or the place not be read
+
+	UpdateErr error     // why the last update could not be sent
+	Behind    time.Time // since when updates have failed
+}
+
+// site is a destination with what it has.
+type site struct {
+	Destination
+	file string // of its progress
+	log  *slog.Logger
+
+	sending sync.Mutex // is held by whoever changes the progress
+
+	mu       sync.Mutex
+	has      progress
+	checked  bool // the place was compared with the progress since the start
+	failures State
+}
+
+// openSite reads the progress of a destination. If that is missing, damaged or about another place, a new set is due.
+func openSite(d Destination, stateDir string, log *slog.Logger) *site {
+	s := &site{Destination: d, file: filepath.Join(stateDir, "backup-"+d.Name+".json"), log: log}
+	text, err := os.ReadFile(s.file)
+	if err == nil {
+		err = json.Unmarshal(text, &s.has)
+	}
+	if err != nil || s.has.Address != d.Address {
+		s.has = progress{}
+	}
+	return s
+}
+
+func (s *site) newest() progress {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.has
+}
+
+// save replaces the progress. The caller holds s.sending.
+func (s *site) save(p progress) error {
+	text, err := json.Marshal(p)
+	if err != nil {
+		return err
+	}
+	if err := safefile.Write(s.file, text, 0o600); err != nil {
+		return fmt.Errorf("noting what the backup has: %w", err)
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.has = p
+	return nil
+}
+
+// begin has the updates go to a new set.
+func (s *site) begin(set string, p progress) error {
+	s.sending.Lock()
+	defer s.sending.Unlock()
+
+	p.Address = s.Address
+	p.Set = set
+	p.Updated = p.Made
+	return s.save(p)
+}
+
+// check gives up a set that is gone from its place. It also gives up one that has updates which this node does not know of: then the
+// node's files were put back from a copy, and its journals have taken another course than the set's.
+func (s *site) check(ctx context.Context) error {
+	s.sending.Lock()
+	defer s.sending.Unlock()
+	return s.checkWhileSending(ctx)
+}
+
+func (s *site) checkWhileSending(ctx context.Context) error {
+	has := s.newest()
+	if has.Set != "" {
+		files, err := s.Place.List(ctx, has.Set)
+		if err != nil {
+			return fmt.Errorf("looking at set %s: %w", has.Set, err)
+		}
+
+		gone := !slices.Contains(files, labelFile)
+		if gone {
+			if err := s.checkMounted(ctx); err != nil {
+				return err
+			}
+		}
+
+		next := fmt.Sprintf("%s%06d", updatePrefix, has.Updates)
+		ahead := slices.ContainsFunc(updatesAmong(files), func(name string) bool { return name >= next })
+		if ahead {
+			s.log.Error("ALARM: the backup has later journals than this node; if the node was put back from a copy, stop it and run "+
+				"chancery recover with that set", "to", s.Name, "set", has.Set)
+		}
+		if ahead || gone {
+			if err := s.save(progress{}); err != nil {
+				return err
+			}
+		}
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.checked = true
+	return nil
+}
+
+// checkMounted refuses a folder that has lost all its sets. That is how a share looks which is not mounted, and a new set would
+// then stay on this machine.
+func (s *site) checkMounted(ctx context.Context) error {
+	if _, isFolder := s.Place.(Folder); !isFolder {
+		return nil
+	}
+
+	all, err := names(ctx, s.Place)
+	if err == nil && len(all) == 0 {
+		return fmt.Errorf("the folder %s has lost all its backups; mount it, unless it was emptied on purpose", s.Address)
+	}
+	return err
+}
+
+func (s *site) wasChecked() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.checked
+}
+
+func (s *site) setFailure(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failures.Err = err
+}
+
+// setUpdateFailure notes the outcome of an update, and reports whether it is the first failure in a row.
+func (s *site) setUpdateFailure(err error) (first bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	first = err != nil && s.failures.UpdateErr == nil
+	s.failures.UpdateErr = err
+	switch {
+	case first:
+		s.failures.Behind = time.Now()
+	case err == nil:
+		s.failures.Behind = time.Time{}
+	}
+	return first
+}
+
+func (s *site) state() State {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	st := s.failures
+	st.Name = s.Name
+	st.Set = s.has.Set
+	st.Made = s.has.Made
+	st.Size = s.has.Size
+	return st
+}

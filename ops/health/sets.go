@@ -1,0 +1,70 @@
+package health
+
+import (
+	"time"
+
+	"chancery/feature/checkup"
+	"chancery/internal/event"
+	"chancery/ops/backup/sets"
+)
+
+// What would be lost with the database. All are warnings, because nothing has stopped yet.
+var (
+	NoSets = &checkup.Kind{Name: "database-not-backed-up", Job: checkup.Restore, Event: event.BackupIncomplete}
+	SetOld = &checkup.Kind{
+		Name: "backup-failed", Job: checkup.Restore, Event: event.BackupOld, NoticeSubject: "backup from {node} to {subject}",
+	}
+	SetBehind = &checkup.Kind{
+		Name: "backup-behind", Job: checkup.Restore, Event: event.BackupOld, NoticeSubject: "updates from {node} to {subject}",
+	}
+)
+
+// withdrawalsFollow is how soon a backup must have a withdrawal of access.
+const withdrawalsFollow = time.Minute
+
+// databaseBackups judges the backups of the database, and adds the age of the newest to the summary.
+func (j *judge) databaseBackups() {
+	if j.WantsSets && len(j.Sets) == 0 {
+		j.add(checkup.Finding{
+			Kind: NoSets, Severity: checkup.Warning, Subject: "database",
+			Text: checkup.Say("The database and the journals are not backed up"),
+			Cure: checkup.Say("Set backup.to and backup.encrypt_to, or backup.external if other tools do it: %s", "chancery backup --help"),
+		})
+	}
+
+	var newest sets.State
+	for _, st := range j.Sets {
+		j.destination(st)
+		if st.Made.After(newest.Made) {
+			newest = st
+		}
+	}
+
+	if newest.Set != "" {
+		age := max(j.Now.Sub(newest.Made), 0).Truncate(time.Minute)
+		j.summarize(checkup.Restore, "%s; the last backup is %d h %d min old, in %s",
+			j.report.Summary[checkup.Restore], int(age.Hours()), int(age.Minutes())%60, newest.Name)
+	}
+}
+
+func (j *judge) destination(st sets.State) {
+	warn := func(kind *checkup.Kind, text, cure string) {
+		j.add(checkup.Finding{Kind: kind, Severity: checkup.Warning, Subject: st.Name, Text: text, Cure: cure})
+	}
+	mend := checkup.Say("Mend that, and then: %s", "chancery backup")
+
+	// A set that is due is begun at the start, and a large one takes its time.
+	overdue := j.Now.Sub(st.Made) > 2*sets.Interval && j.Uptime > time.Hour
+	switch {
+	case st.Err != nil && st.Set == "":
+		warn(SetOld, checkup.Say("No backup can be written to %s: %s", st.Name, st.Err), bucketCure(st.Err, mend))
+	case st.Err != nil:
+		warn(SetOld, checkup.Say("The last backup in %s is from %s, and the next one fails: %s", st.Name, checkup.Date(st.Made), st.Err),
+			bucketCure(st.Err, mend))
+	case overdue:
+		warn(SetOld, checkup.Say("No backup has reached %s for two days", st.Name), "chancery backup")
+	case st.UpdateErr != nil && j.Now.Sub(st.Behind) > withdrawalsFollow:
+		warn(SetBehind, checkup.Say("The backup in %s lacks what was decided or withdrawn since %s: %s",
+			st.Name, checkup.Date(st.Behind), st.UpdateErr), bucketCure(st.UpdateErr, mend))
+	}
+}
