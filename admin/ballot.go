@@ -37,6 +37,13 @@ func (b *Board) Vote(ctx context.Context, id string, v Ballot) (*Approval, error
 		return nil, err
 	}
 
+	// An older node may have come back since the request was made, and would spend the votes as soon as they are stored.
+	if p, err := DecodeProposal(rec.Proposal); err == nil && v.Decision == Approve {
+		if err := b.cfg.CheckOlderNodes(ctx, p.Action, rec.Parameters); err != nil {
+			return nil, err
+		}
+	}
+
 	var fields audit.Fields
 	fields.Hash(audit.TagProposalHash, rec.Hash)
 	fields.Hash(audit.TagOfficer, sha256.Sum256(key))

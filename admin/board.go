@@ -27,6 +27,9 @@ type Action struct {
 	// could not be carried out, with an error that the requester will read.
 	Acts func(ctx context.Context, parameters []byte) ([]string, error)
 
+	// Read reports whether this version can decode the parameters. If it cannot, the request is left to other nodes. It may be nil.
+	Read func(parameters []byte) error
+
 	// Execute runs once, after the officers have approved.
 	Execute Executor
 
@@ -80,6 +83,10 @@ type Config struct {
 	// RequesterWithdrawn reports whether a proposal was made by a service account that has since been revoked, or stopped by
 	// the revocation of its key; it may be nil.
 	RequesterWithdrawn func(ctx context.Context, p Proposal) (bool, error)
+	// CheckOlderNodes refuses a request that a running node of an older version would take and fail; it may be nil.
+	CheckOlderNodes func(ctx context.Context, action string, parameters []byte) error
+	// HoldStoppedNode reports whether a node is not running, and then keeps it from writing until release; it may be nil.
+	HoldStoppedNode func(ctx context.Context, node string) (release func(), stopped bool, err error)
 	// AwaitOtherNodes returns when this node knows what others have carried out; it may be nil.
 	AwaitOtherNodes func(ctx context.Context)
 	Log             *slog.Logger     // nil: slog.Default
@@ -115,6 +122,9 @@ func NewBoard(cfg Config) (*Board, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
+	if cfg.CheckOlderNodes == nil {
+		cfg.CheckOlderNodes = func(context.Context, string, []byte) error { return nil }
+	}
 	if cfg.AwaitOtherNodes == nil {
 		cfg.AwaitOtherNodes = func(context.Context) {}
 	}
@@ -125,7 +135,11 @@ func NewBoard(cfg Config) (*Board, error) {
 	b.cfg.Actions = map[string]Action{}
 	maps.Copy(b.cfg.Actions, cfg.Actions)
 	rosterActs := func(_ context.Context, parameters []byte) ([]string, error) { return RosterActs(parameters) }
-	b.cfg.Actions[ChangeRoster] = Action{Acts: rosterActs, Execute: b.changeRoster}
+	readRoster := func(parameters []byte) error {
+		_, err := RosterActs(parameters)
+		return err
+	}
+	b.cfg.Actions[ChangeRoster] = Action{Acts: rosterActs, Read: readRoster, Execute: b.changeRoster}
 	return b, nil
 }
 

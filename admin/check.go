@@ -70,6 +70,9 @@ func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []strin
 	if err := f.mayChange(a.Action, parameters); err != nil {
 		return nil, nil, err
 	}
+	if err := b.cfg.CheckOlderNodes(ctx, a.Action, parameters); err != nil {
+		return nil, nil, err
+	}
 
 	return parameters, acts, nil
 }

@@ -87,9 +87,6 @@ func (b *Board) executeQueued(ctx context.Context) {
 var errInterrupted = errors.New("interrupted by the end of the server; look at what is there, then ask again")
 
 // failInterrupted fails the grants of this node that have no result.
-//
-// Nothing ends those of another node: an approved request neither expires nor can be cancelled. If no node with that ID starts
-// again, it stays approved for good. It allows nothing more, because its grant ended with the process.
 func (b *Board) failInterrupted(ctx context.Context) error {
 	recs, err := b.cfg.Storage.Proposals(ctx, Approved, maxPending)
 	if err != nil {
@@ -129,6 +126,10 @@ func (b *Board) sweep(ctx context.Context) {
 			b.cfg.Log.Warn("proposal not settled", "id", ProposalID(rec.Hash), "err", err)
 		}
 		b.probeUnchecked(ctx, rec)
+	}
+
+	if err := b.failAbandoned(ctx); err != nil && ctx.Err() == nil {
+		b.cfg.Log.Warn("the requests of stopped nodes are not ended yet", "err", err)
 	}
 }
 

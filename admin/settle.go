@@ -67,17 +67,35 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 	return err
 }
 
-// waitsFor returns the text of a pending proposal's [Action.Obstacle], or "".
+// waitsFor returns why this node would not carry out a pending proposal now, or "".
 func (b *Board) waitsFor(ctx context.Context, effort Effort, p Proposal, rec Record) string {
-	obstacle := b.cfg.Actions[p.Action].Obstacle
-	if obstacle == nil || rec.State != Pending {
+	if rec.State != Pending {
 		return ""
 	}
-	if err := obstacle(ctx, effort, rec.Parameters); err != nil {
+	if err := b.obstacle(ctx, effort, p.Action, rec.Parameters); err != nil {
 		return audit.Text(strings.ReplaceAll(err.Error(), "\n", "; "), 1000)
 	}
 	return ""
 }
+
+func (b *Board) obstacle(ctx context.Context, effort Effort, name string, parameters []byte) error {
+	action, known := b.cfg.Actions[name]
+	if !known || !action.reads(parameters) {
+		return errors.New("this node does not know the request, and leaves it to a node of the version that made it")
+	}
+
+	// An older node could neither load a new policy nor read the entries of a new kind of key.
+	if err := b.cfg.CheckOlderNodes(ctx, name, parameters); err != nil {
+		return err
+	}
+
+	if action.Obstacle == nil {
+		return nil
+	}
+	return action.Obstacle(ctx, effort, parameters)
+}
+
+func (a Action) reads(parameters []byte) bool { return a.Read == nil || a.Read(parameters) == nil }
 
 // grant turns a proposal that has its quorum into a grant, and queues it for [Board.Run]. If several callers race, on one node or
 // on several, the database lets exactly one succeed.
@@ -165,15 +183,19 @@ func (b *Board) endProposal(ctx context.Context, rec Record, from, to State, res
 	return nil
 }
 
-// Cancel ends a pending proposal, no matter who made it; the caller checks the permission. It returns a *refusal.Error if the
-// proposal is not pending, and otherwise the errors of the ledger.
+// Cancel ends a pending proposal, no matter who made it; the caller checks the permission. An approved one whose node has stopped
+// ends as failed. It returns a *refusal.Error for any other proposal, and otherwise the errors of the ledger.
 func (b *Board) Cancel(ctx context.Context, id string) (*Approval, error) {
 	rec, err := b.readRecord(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 
-	err = b.endProposal(ctx, rec, Pending, Cancelled, nil, "")
+	if rec.State == Approved {
+		err = b.failIfNodeStopped(ctx, rec)
+	} else {
+		err = b.endProposal(ctx, rec, Pending, Cancelled, nil, "")
+	}
 	if errors.Is(err, audit.ErrConflict) {
 		return nil, refusal.New(refusal.Closed, "", "the request is no longer pending; only pending requests can be cancelled")
 	}

@@ -91,7 +91,7 @@ func (a Action) obsolete(ctx context.Context, rec Record) error {
 			return err
 		}
 	}
-	if a.Recheck == nil {
+	if a.Recheck == nil || !a.reads(rec.Parameters) {
 		return nil
 	}
 	return a.Recheck(ctx, rec.Parameters)

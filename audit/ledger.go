@@ -58,6 +58,8 @@ type Ledger struct {
 
 	onForeign []func(uint64, Leaf) // see [Ledger.OnForeign]
 
+	failedGrants map[[32]byte]bool // used only by the sequencer; see [Ledger.noteFailedGrant]
+
 	edge    *Edge         // used only by the sequencer
 	newest  newestEntry   // used only by the sequencer
 	changed chan struct{} // wakes the checkpointer

@@ -134,10 +134,34 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 		for _, fn := range subscribers {
 			fn(recs[i].index, leaf)
 		}
+		l.noteFailedGrant(leaf)
 		l.newest = newestEntry{at: leaf.Time, foreign: true}
 	}
 
 	l.advance(next)
+	return nil
+}
+
+// noteFailedGrant remembers a grant that another node has ended as failed. It may be one of this node, which the other took for dead.
+func (l *Ledger) noteFailedGrant(leaf Leaf) {
+	outcome, _ := leaf.Get(TagOutcome)
+	grant, named := leaf.Hash(TagGrant)
+	if leaf.Op != OpGrantResult || string(outcome) != "failed" || !named {
+		return
+	}
+
+	if l.failedGrants == nil {
+		l.failedGrants = map[[32]byte]bool{}
+	}
+	l.failedGrants[grant] = true
+}
+
+// checkGrantNotFailed refuses an act under such a grant, which both verifiers would report as a violation.
+func (l *Ledger) checkGrantNotFailed(leaf Leaf) error {
+	grant, _ := leaf.Hash(TagGrant)
+	if leaf.Kind == KindEvent && l.failedGrants[grant] {
+		return fmt.Errorf("%w: another node has ended the request", ErrConflict)
+	}
 	return nil
 }
 

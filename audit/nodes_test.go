@@ -465,3 +465,21 @@ func TestAttack_AUD_12_RestartWhileOldNodeCommits(t *testing.T) {
 		t.Errorf("the new server finds %d open intents, %v; want the one of the old backend", len(open), err)
 	}
 }
+
+// A node may come back with a grant in its memory that the others have ended. An act under it would be a violation.
+func TestNoActUnderAGrantThatAnotherNodeHasEnded(t *testing.T) {
+	_, all := nodes(t, "a", "b")
+	underGrant := func(op audit.Op, outcome string) audit.Entry {
+		var f audit.Fields
+		f.Hash(audit.TagGrant, [32]byte{1})
+		f.Text(audit.TagOutcome, outcome)
+		return audit.Event(op, f)
+	}
+
+	if _, err := all[0].ledger.Append(t.Context(), underGrant(audit.OpGrantResult, "failed")); err != nil {
+		t.Fatal(err)
+	}
+
+	_, err := all[1].ledger.Append(t.Context(), underGrant(audit.OpKeyGenerate, ""))
+	expect.Error(t, "an act under the ended grant", err, "another node has ended the request")
+}

@@ -337,8 +337,8 @@ func (l *Ledger) addToBatch(tx Tx, w *pendingBatch, it *item) error {
 
 	// The precondition runs under the lock on the head. So no entry, such as one that disables the key, can come between the
 	// check and the intent.
-	it.err = nil
-	if it.precondition != nil {
+	it.err = l.checkGrantNotFailed(it.content)
+	if it.err == nil && it.precondition != nil {
 		it.err = it.precondition()
 	}
 	if it.err != nil {

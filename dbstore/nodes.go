@@ -39,7 +39,7 @@ func (s *Store) EachDeadNode(ctx context.Context, self string, fn func(node stri
 	}
 
 	ifDead := func(node string) error {
-		release, dead, err := s.lockDead(ctx, node)
+		release, dead, err := s.HoldStoppedNode(ctx, node)
 		if err != nil || !dead {
 			return err
 		}
@@ -59,8 +59,8 @@ func (s *Store) EachDeadNode(ctx context.Context, self string, fn func(node stri
 	return nil
 }
 
-// lockDead takes the lock of another node if that node is not running.
-func (s *Store) lockDead(ctx context.Context, node string) (release func(), dead bool, err error) {
+// HoldStoppedNode takes the lock of another node if that node is not running.
+func (s *Store) HoldStoppedNode(ctx context.Context, node string) (release func(), dead bool, err error) {
 	if !s.db.Postgres() { // this process holds the lock of the intent journal: there is no other
 		return func() {}, true, nil
 	}
@@ -138,15 +138,16 @@ func (s *Store) takeNodeLock(ctx context.Context) error {
 
 // OlderNodes counts the running nodes that know fewer migrations than this one. Versions up to 0.2.0 do not say, and count too.
 func (s *Store) OlderNodes(ctx context.Context) (int, error) {
-	return s.nodesBelow(ctx, slices.Max(s.schema))
+	return s.NodesBelow(ctx, slices.Max(s.schema))
 }
 
 // RunningNodes counts the nodes that use a PostgreSQL database now.
 func (s *Store) RunningNodes(ctx context.Context) (int, error) {
-	return s.nodesBelow(ctx, math.MaxInt32)
+	return s.NodesBelow(ctx, math.MaxInt32)
 }
 
-func (s *Store) nodesBelow(ctx context.Context, migration int64) (n int, err error) {
+// NodesBelow counts the running nodes that do not know a migration.
+func (s *Store) NodesBelow(ctx context.Context, migration int64) (n int, err error) {
 	if !s.db.Postgres() {
 		return 0, nil
 	}

@@ -23,7 +23,7 @@ type Handler[P any] struct {
 // Bind returns the action that a board takes.
 func (r Request[P]) Bind(h Handler[P]) admin.Action {
 	b := bound[P]{r, h}
-	action := admin.Action{Acts: b.acts, Execute: b.execute}
+	action := admin.Action{Acts: b.acts, Read: b.read, Execute: b.execute}
 
 	if h.MayAsk != nil {
 		action.MayAsk = b.mayAsk
@@ -44,6 +44,11 @@ func (r Request[P]) Bind(h Handler[P]) admin.Action {
 type bound[P any] struct {
 	request Request[P]
 	handler Handler[P]
+}
+
+func (b bound[P]) read(parameters []byte) error {
+	_, err := b.request.Decode(parameters)
+	return err
 }
 
 func (b bound[P]) permitted(ctx context.Context, parameters []byte) (P, error) {
@@ -94,11 +99,10 @@ func (b bound[P]) mayAsk(requester string, parameters []byte) error {
 	return b.handler.MayAsk(requester, p)
 }
 
-// obstacle has a request wait for nothing if its parameters cannot be read: the act fails instead.
 func (b bound[P]) obstacle(ctx context.Context, effort admin.Effort, parameters []byte) error {
 	p, err := b.request.Decode(parameters)
 	if err != nil {
-		return nil
+		return err
 	}
 	return b.handler.Obstacle(ctx, effort, p)
 }

@@ -28,8 +28,6 @@ type Issuers struct {
 	Adoptions *adopt.Service
 	Log       *slog.Logger
 	PublicURL string // base of the link to an issued certificate
-	// OlderNodes counts the running nodes that have an older version than this one.
-	OlderNodes func(context.Context) (int, error)
 }
 
 // Actions implements [Group].

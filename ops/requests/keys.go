@@ -28,8 +28,6 @@ type Keys struct {
 	Life      keys.Service
 	On        feature.Set
 	InUse     func(key string) string // why a key must not be destroyed, or ""
-	// OlderNodes counts the running nodes that have an older version than this one.
-	OlderNodes func(context.Context) (int, error)
 }
 
 // Actions implements [Group].

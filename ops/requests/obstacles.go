@@ -2,36 +2,12 @@ package requests
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"chancery/admin"
-	"chancery/audit"
-	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/refusal"
 )
 
-// This file has what requests wait for; see [admin.Action]. Parameters that cannot be read are no obstacle: the act fails.
-
-// nodesUpgraded keeps keys of later purposes and algorithms from older nodes, which know neither them nor the entries of their uses.
-func nodesUpgraded(ctx context.Context, olderNodes func(context.Context) (int, error), purpose, algorithm string) error {
-	known, _ := audit.ParsePurpose(purpose) // an unknown one is refused elsewhere
-	if known < audit.PurposeSealing && !keyalg.IsMLDSA(algorithm) {
-		return nil
-	}
-	return allUpgraded(ctx, olderNodes)
-}
-
-func allUpgraded(ctx context.Context, olderNodes func(context.Context) (int, error)) error {
-	older, err := olderNodes(ctx)
-	if err != nil {
-		return err
-	}
-	if older > 0 {
-		return fmt.Errorf("an older version of Chancery runs on %d of the nodes; upgrade or stop them", older)
-	}
-	return nil
-}
+// This file has what requests wait for; see [admin.Action]. Parameters that make no sense are no obstacle: the act fails.
 
 // ReadyToGenerate returns what the generation of a key waits for.
 func (a Keys) ReadyToGenerate(ctx context.Context, effort admin.Effort, p admin.KeyParameters) error {
@@ -39,8 +15,7 @@ func (a Keys) ReadyToGenerate(ctx context.Context, effort admin.Effort, p admin.
 	if err != nil {
 		return nil
 	}
-	nodes := nodesUpgraded(ctx, a.OlderNodes, spec.Purpose.String(), spec.Algorithm)
-	return errors.Join(nodes, a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, spec))
+	return a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, spec)
 }
 
 func (a Keys) readyToImport(ctx context.Context, effort admin.Effort, p admin.ImportParameters) error {
@@ -48,12 +23,11 @@ func (a Keys) readyToImport(ctx context.Context, effort admin.Effort, p admin.Im
 	if err != nil {
 		return nil
 	}
-	nodes := nodesUpgraded(ctx, a.OlderNodes, spec.Purpose.String(), spec.Algorithm)
-	return errors.Join(nodes, a.HSM.Imports.ReadyToImport(ctx, effort, p.Session, spec))
+	return a.HSM.Imports.ReadyToImport(ctx, effort, p.Session, spec)
 }
 
-func (a Keys) readyToAdopt(ctx context.Context, _ admin.Effort, p admin.AdoptParameters) error {
-	return errors.Join(nodesUpgraded(ctx, a.OlderNodes, p.Purpose, p.Algorithm), a.HSM.Lifecycle.ReadyToAdopt(p.Member))
+func (a Keys) readyToAdopt(_ context.Context, _ admin.Effort, p admin.AdoptParameters) error {
+	return a.HSM.Lifecycle.ReadyToAdopt(p.Member)
 }
 
 func (a Keys) readyToExport(ctx context.Context, effort admin.Effort, p admin.ExportParameters) error {
@@ -96,8 +70,7 @@ func (a Issuers) readyToMake(ctx context.Context, effort admin.Effort, p admin.I
 		return nil
 	}
 
-	nodes := nodesUpgraded(ctx, a.OlderNodes, key.Purpose.String(), key.Algorithm)
-	return errors.Join(nodes, a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, key))
+	return a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, key)
 }
 
 func (a Members) readyToAdd(ctx context.Context, effort admin.Effort, p admin.MemberParameters) error {

@@ -26,8 +26,6 @@ type RotationParameters struct {
 type Rotations struct {
 	Issuers  Issuers
 	Policies Policies
-	// OlderNodes counts the running nodes that have an older version than this one.
-	OlderNodes func(context.Context) (int, error)
 	// HandOver returns the changes that the policies in force need for a rotation, and refuses one that does not fit the issuers.
 	HandOver func(ctx context.Context, p RotationParameters) ([]policy.Change, error)
 }
@@ -87,12 +85,8 @@ func (a Rotations) check(ctx context.Context, p RotationParameters) error {
 	return a.Issuers.mayMake(ctx, *p.Issuer)
 }
 
-// ready returns what an approved rotation waits for. An older node would not read the settings that close the old issuer.
+// ready returns what an approved rotation waits for.
 func (a Rotations) ready(ctx context.Context, effort admin.Effort, p RotationParameters) error {
-	if err := allUpgraded(ctx, a.OlderNodes); err != nil {
-		return err
-	}
-
 	if p.CrossSign {
 		if err := a.Issuers.readyToSign(ctx, p.Name); err != nil {
 			return err

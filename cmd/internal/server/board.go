@@ -26,6 +26,10 @@ func (s *servingCA) buildBoard(ctx context.Context) error {
 	cfg.Actions = s.actions()
 	cfg.Ended = s.proposalEnded
 	cfg.RequesterWithdrawn = s.machines.RequesterWithdrawn
+	cfg.HoldStoppedNode = s.db.HoldStoppedNode
+	cfg.CheckOlderNodes = func(ctx context.Context, action string, parameters []byte) error {
+		return requests.CheckOlderNodes(ctx, s.db, action, parameters)
+	}
 	if s.shortcuts != nil && s.shortcuts.approveAll {
 		cfg.Proposed = func(ctx context.Context, id string) { s.shortcuts.approveOrWarn(ctx, id) }
 	}
@@ -72,11 +76,10 @@ func (s *storage) boardConfig(ctx context.Context) (admin.Config, error) {
 func (s *servingCA) actions() map[string]admin.Action {
 	issuers := requests.Issuers{
 		HSM: s.hsm, Authority: s.authority, Revoker: s.revoker, Publisher: s.crls, Adoptions: s.adoptions,
-		Log: s.log, PublicURL: s.cfg.PublicURL, OlderNodes: s.db.OlderNodes,
+		Log: s.log, PublicURL: s.cfg.PublicURL,
 	}
 	keys := requests.Keys{
-		HSM: s.hsm, Authority: s.authority, Revoker: s.revoker, Life: s.keyLife(), InUse: s.keyInUse, OlderNodes: s.db.OlderNodes,
-		On: s.on,
+		HSM: s.hsm, Authority: s.authority, Revoker: s.revoker, Life: s.keyLife(), InUse: s.keyInUse, On: s.on,
 	}
 	s.connections = s.newConnections(keys)
 
@@ -87,7 +90,7 @@ func (s *servingCA) actions() map[string]admin.Action {
 		requests.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.People().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
 		requests.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
 		issuers,
-		requests.Rotations{Issuers: issuers, Policies: s.policyActs(), OlderNodes: s.db.OlderNodes, HandOver: s.planner.HandOver},
+		requests.Rotations{Issuers: issuers, Policies: s.policyActs(), HandOver: s.planner.HandOver},
 		requests.Machines{Service: s.machines},
 		requests.Certificates{Authority: s.authority, Revoker: s.revoker, PublicURL: s.cfg.PublicURL},
 		s.policyActs(),

@@ -1,0 +1,111 @@
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/test/kit/expect"
+)
+
+// anotherBoard returns the board of another node of the room.
+func (r *room) anotherBoard(change func(*admin.Config)) *admin.Board {
+	cfg := admin.Config{
+		Ledger: otherNode{r.ledger}, Storage: r.db.People(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
+		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
+		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute}},
+	}
+	change(&cfg)
+	return must(admin.NewBoard(cfg))
+}
+
+// approveFully has two officers approve.
+func (r *room) approveFully(a *admin.Approval) {
+	r.t.Helper()
+	if err := errors.Join(r.approve(0, a.ID, a.Proposal), r.approve(1, a.ID, a.Proposal)); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func TestANodeLeavesAloneWhatItDoesNotKnow(t *testing.T) {
+	unreadable := func([]byte) error { return errors.New("unknown member") }
+	for name, actions := range map[string]map[string]admin.Action{
+		"the action":  nil,
+		"a parameter": {testAction: {Read: unreadable}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRoom(t, 2, "ada", "bob")
+			a := r.propose("k1")
+			newer := r.board
+
+			r.board = r.anotherBoard(func(cfg *admin.Config) { cfg.Actions = actions })
+			r.approveFully(a)
+			shown := must(r.board.Show(t.Context(), a.ID))
+			expect.Equal(t, "the state after all votes", shown.State, admin.Pending)
+			expect.Contains(t, "what it waits for", shown.WaitsFor, "this node does not know the request")
+
+			r.board = newer
+			r.run()
+			r.wait(a.ID, admin.Done)
+		})
+	}
+}
+
+func TestOlderNodesStopRequestsAndApprovals(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	a := r.propose("k1")
+
+	older := errors.New("an older node runs")
+	r.board = r.anotherBoard(func(cfg *admin.Config) {
+		cfg.CheckOlderNodes = func(context.Context, string, []byte) error { return older }
+	})
+
+	_, err := r.board.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: []byte(`{"name": "k2"}`)})
+	expect.ErrorIs(t, "a new request", err, older)
+	expect.ErrorIs(t, "an approval", r.approve(0, a.ID, a.Proposal), older)
+	expect.Equal(t, "the recorded votes", r.leaves(audit.OpVote), 0)
+
+	older = nil
+	r.approveFully(a)
+	r.run()
+	r.wait(a.ID, admin.Done)
+}
+
+// abandonedRequest returns an approved request that its node does not carry out, and gives the room the board of another node.
+func (r *room) abandonedRequest(stopped *bool) *admin.Approval {
+	a := r.propose("k1")
+	r.approveFully(a)
+
+	r.board = r.anotherBoard(func(cfg *admin.Config) {
+		cfg.HoldStoppedNode = func(context.Context, string) (func(), bool, error) { return func() {}, *stopped, nil }
+	})
+	return a
+}
+
+func TestCancelEndsTheApprovedRequestOfAStoppedNode(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	stopped := false
+	a := r.abandonedRequest(&stopped)
+
+	_, err := r.board.Cancel(t.Context(), a.ID)
+	expect.Error(t, "cancelling while the node runs", err, "no longer pending")
+
+	stopped = true
+	expect.Equal(t, "the state after cancelling", must(r.board.Cancel(t.Context(), a.ID)).State, admin.Failed)
+	r.verify()
+}
+
+func TestSweepEndsTheApprovedRequestOfAStoppedNode(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	stopped := true
+	a := r.abandonedRequest(&stopped)
+
+	r.now.Add(int64(time.Hour.Seconds()))
+	r.run()
+	expect.Contains(t, "the reason", r.wait(a.ID, admin.Failed).Reason, "interrupted")
+	expect.Equal(t, "the executions", r.ran.Load(), 0)
+}

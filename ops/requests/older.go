@@ -1,0 +1,149 @@
+package requests
+
+import (
+	"context"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/refusal"
+)
+
+// A node of a released version takes any pending request that has its votes, also one that it cannot carry out, and so spends the
+// votes. Nothing that a newer node stores can make it wait. So such a request must not be made, or get votes, while it runs.
+
+// Nodes counts the running nodes by the newest migration that they know.
+type Nodes interface {
+	// OlderNodes counts those that know fewer migrations than this one.
+	OlderNodes(ctx context.Context) (int, error)
+	// NodesBelow counts those that do not know a migration.
+	NodesBelow(ctx context.Context, migration int64) (int, error)
+}
+
+// migrationOf030 is the newest migration of release 0.3.0.
+const migrationOf030 = 200
+
+// The actions that a release carries out, each with the members that its parameters may have besides "reason". These are facts about
+// released programs, so they never change, and whatever is added later is refused without a line here.
+//
+// The actions that put a requester's policies into force are left out on purpose. An older node must load each of them, and
+// nothing short of its own code can tell whether it does.
+var (
+	actionsOf020 = map[string]string{
+		admin.AddMember: "checkpoint_algorithm checkpoint_key firmware label manufacturer model module name probe_key replication " +
+			"role serial weak_unwrap",
+		admin.AdoptIssuer:      "certificate chain crl_number crl_sha256 crl_time crl_urls key name renews revoked",
+		admin.AdoptKey:         "accept_weak algorithm attestation cka_id label member name purpose spki_sha256 subject",
+		admin.Backup:           "recipient serial",
+		admin.BackupRecipient:  "name serial",
+		admin.ChangeRoster:     "before roster",
+		admin.CrossSign:        "by of profile",
+		admin.DestroyKey:       "name spki_sha256",
+		admin.ExportKey:        "hash mechanism name spki_sha256 wrapping_key",
+		admin.GenerateKey:      "algorithm members name purpose subject",
+		admin.ImportKey:        "algorithm blob mechanism members name purpose session spki subject",
+		admin.IssueCertificate: "asked csr issuer profile requester",
+		admin.MakeIssuer:       "algorithm deny key_there members name parent permit profile subject",
+		admin.RemoveMember:     "name serial",
+		admin.RemoveRecipient:  "name serial",
+		admin.RepairKey:        "member name",
+		admin.RetireCluster:    "",
+		admin.RevokeIssuer:     "cause name",
+		admin.RevokeMany:       "cause digest list number search",
+		admin.SignFile:         "claims key request requester statement timestamp",
+		admin.SplitSOPIN:       "member threshold",
+	}
+	changesOf030 = map[string]string{
+		admin.AdoptAccount:    "id name owner roles",
+		admin.RenewMachines:   "machines until",
+		admin.RevokeIssuer:    "cause name serials",
+		admin.RotateAccount:   "id name overlap_seconds owner roles token_digest token_lifetime_seconds",
+		admin.RotateIssuer:    "changes cross_sign exists issuer name successor",
+		admin.RotateKey:       "algorithm current_version generate members name planned_at purpose schedule wish",
+		admin.SignSubordinate: "csr deny issuer name path_len permit profile validity",
+	}
+)
+
+// CheckOlderNodes refuses a request that a running node of an older version would fail.
+func CheckOlderNodes(ctx context.Context, nodes Nodes, action string, parameters []byte) error {
+	older, err := nodes.OlderNodes(ctx)
+	if err != nil {
+		return err
+	}
+	if older == 0 || isKnownTo020(action, parameters) {
+		return nil
+	}
+
+	if isKnownTo030(action, parameters) {
+		if older, err = nodes.NodesBelow(ctx, migrationOf030); err != nil {
+			return err
+		}
+	}
+	if older == 0 {
+		return nil
+	}
+
+	return refusal.New(refusal.WrongState, "",
+		"an older version of Chancery runs on %d of the nodes, and might fail this request; upgrade or stop them first", older)
+}
+
+// laterValues are the members of parameters whose values have grown from release to release.
+type laterValues struct {
+	Purpose   string `json:"purpose"`
+	Algorithm string `json:"algorithm"`
+	Roster    struct {
+		Officers []struct {
+			Roles []admin.Assignment `json:"roles"`
+		} `json:"officers"`
+	} `json:"roster"`
+}
+
+func isKnownTo020(action string, parameters []byte) bool {
+	var values laterValues
+	if !hasOnlyMembers(actionsOf020, action, parameters) || json.Unmarshal(parameters, &values) != nil {
+		return false
+	}
+
+	for _, o := range values.Roster.Officers {
+		if slices.ContainsFunc(o.Roles, func(a admin.Assignment) bool { return a.Role == admin.Enroller }) {
+			return false
+		}
+	}
+
+	// A node of 0.2.0 cannot be told from one of 0.1.0, which lacks the keys for encryption too.
+	purpose, _ := audit.ParsePurpose(values.Purpose) // an unknown one is refused elsewhere
+	return purpose < audit.PurposeSealing && !keyalg.IsMLDSA(values.Algorithm)
+}
+
+func isKnownTo030(action string, parameters []byte) bool {
+	var values laterValues
+	listed := hasOnlyMembers(actionsOf020, action, parameters) || hasOnlyMembers(changesOf030, action, parameters)
+	if !listed || json.Unmarshal(parameters, &values) != nil {
+		return false
+	}
+
+	purpose, _ := audit.ParsePurpose(values.Purpose)
+	return purpose <= audit.PurposeSSHHost
+}
+
+// hasOnlyMembers reports whether a table has the action, and lists every member of its parameters.
+func hasOnlyMembers(table map[string]string, action string, parameters []byte) bool {
+	list, listed := table[action]
+	var members map[string]jsontext.Value
+	if !listed || json.Unmarshal(parameters, &members) != nil {
+		return false
+	}
+
+	known := append(strings.Fields(list), "reason")
+	for name := range members {
+		if !slices.Contains(known, name) {
+			return false
+		}
+	}
+
+	return true
+}
