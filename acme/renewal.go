@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/ca"
 	"chancery/ca/renewal"
 	"chancery/ca/san"
@@ -152,8 +153,9 @@ func (rn *renewals) replacedCertificate(ctx context.Context, req *request, id st
 		return "", nil
 	}
 
+	// A certificate that has left for the archive has expired, and a new order must not depend on reading it.
 	c, _, err := rn.byCertID(ctx, id)
-	if errors.As(err, new(*Problem)) {
+	if errors.As(err, new(*Problem)) || errors.Is(err, archive.ErrUnreadable) {
 		return "", nil
 	}
 	if err != nil {

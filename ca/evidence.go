@@ -6,8 +6,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"time"
 
 	"chancery/audit"
+	"chancery/audit/archive"
 )
 
 // evidence returns what the decision to issue is based on: the caller's facts, followed by those established here. The intent has
@@ -52,18 +54,8 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 		return nil, fmt.Errorf("%w: certificate %s was issued elsewhere", audit.ErrNotFound, c.Serial)
 	}
 
-	i, err := inv.registry.Issuer(c.Issuer)
-	if err != nil {
-		return nil, err
-	}
-
-	serial, err := ParseSerial(c.Serial)
-	if err != nil {
-		return nil, err
-	}
-
 	// A missing record is judged below, once the intent has shown whether there should be one.
-	record, err := inv.cfg.Storage.Certificates.Evidence(ctx, i.spki, serial)
+	record, err := inv.storedEvidence(ctx, c)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return nil, fmt.Errorf("reading the evidence of certificate %s: %w", c.Serial, err)
 	}
@@ -96,6 +88,83 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 	}
 
 	return audit.ParseEvidence(record)
+}
+
+// storedEvidence returns the record of a certificate's evidence without a check.
+func (inv *Inventory) storedEvidence(ctx context.Context, c *Certificate) ([]byte, error) {
+	i, err := inv.registry.Issuer(c.Issuer)
+	if err != nil {
+		return nil, err
+	}
+	serial, err := ParseSerial(c.Serial)
+	if err != nil {
+		return nil, err
+	}
+	return inv.cfg.Storage.Certificates.Evidence(ctx, i.spki, serial)
+}
+
+// A renewal waits archiveWait for the archive. After it has waited in vain, those of the next archivePause do not ask.
+const (
+	archiveWait  = 3 * time.Second
+	archivePause = time.Minute
+)
+
+var errArchiveHangs = fmt.Errorf("%w: it does not answer", archive.ErrUnreadable)
+
+// LiveEvidence is [Inventory.Evidence] for daily work, which must not depend on the archive. The record of a valid certificate is
+// in the database, but the entries that commit to it may be archived. If they cannot be read, the record is taken as it is stored.
+// Only then would a change to it go unnoticed. A record that is missing is never excused.
+func (inv *Inventory) LiveEvidence(ctx context.Context, c *Certificate) (audit.Evidence, error) {
+	archived, err := inv.cfg.Storage.Certificates.ArchivedEntries(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("reading the end of the archive: %w", err)
+	}
+	if c.Done >= archived {
+		return inv.Evidence(ctx, c)
+	}
+
+	evidence, away := inv.archivedEvidence(ctx, c)
+	if !errors.Is(away, archive.ErrUnreadable) {
+		return evidence, away
+	}
+
+	record, err := inv.storedEvidence(ctx, c)
+	if errors.Is(err, audit.ErrNotFound) {
+		return nil, away
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading the evidence of certificate %s: %w", c.Serial, err)
+	}
+
+	inv.cfg.Log.Warn("the evidence of a certificate is used unchecked, because its entries cannot be read", "serial", c.Serial, "err", away)
+	return audit.ParseEvidence(record)
+}
+
+// archivedEvidence is [Inventory.Evidence] with a time limit. It needs a goroutine, because no context ends a read from a network
+// file system that hangs.
+func (inv *Inventory) archivedEvidence(ctx context.Context, c *Certificate) (audit.Evidence, error) {
+	if time.Since(time.Unix(inv.archiveHungAt.Load(), 0)).Abs() < archivePause {
+		return nil, errArchiveHangs
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	var evidence audit.Evidence
+	read := make(chan error, 1)
+	go func() {
+		var err error
+		evidence, err = inv.Evidence(ctx, c)
+		read <- err
+	}()
+
+	select {
+	case err := <-read:
+		return evidence, err
+	case <-time.After(archiveWait):
+		inv.archiveHungAt.Store(time.Now().Unix())
+		return nil, errArchiveHangs
+	}
 }
 
 // personalData returns the values that the intent commits to by a salted hash. They are stored outside the ledger, so that they

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"chancery/admin"
@@ -26,6 +27,8 @@ import (
 type Inventory struct {
 	cfg      *Config
 	registry *Registry
+
+	archiveHungAt atomic.Int64 // when a renewal last gave up waiting for the archive, in seconds since 1970
 }
 
 // InventoryRow is a certificate as searches see it.

@@ -108,7 +108,44 @@ func (reg *Registry) ServingIssuer(ctx context.Context, name string) (string, er
 	return reg.inPlaceOf(name), nil
 }
 
-// PathToRoot returns the certificates from an issuer up to and including its root, without cross-certificates.
+// ChainWithRoot returns the chain that comes with an issuer's certificates, and the root at its end. Each certificate is signed by
+// the next, and there is one root, as clients of Vault's API require. While a new root is being distributed, that is the old one.
+func (reg *Registry) ChainWithRoot(name string) ([][]byte, error) {
+	is, err := reg.Issuer(name)
+	if err != nil {
+		return nil, err
+	}
+
+	detour, oldRoot := is.detour()
+	if detour == nil {
+		return reg.PathToRoot(name)
+	}
+	return slices.Concat(is.chain(), detour, [][]byte{oldRoot}), nil
+}
+
+// CACertificates returns what a device needs to verify an issuer's certificates, the issuer first. A device takes its trust anchor
+// from this set, so while a new root is being distributed it has both roots, the issuer's own last.
+func (reg *Registry) CACertificates(name string) ([][]byte, error) {
+	is, err := reg.Issuer(name)
+	if err != nil {
+		return nil, err
+	}
+
+	// A root that signs for devices itself stays first, where they look for the issuer.
+	detour, oldRoot := is.detour()
+	ownRoot := [][]byte{is.top().rootCertificate()}
+	switch {
+	case detour == nil:
+		return reg.PathToRoot(name)
+	case is.IsTop():
+		return slices.Concat(ownRoot, detour, [][]byte{oldRoot}), nil
+	}
+
+	return slices.Concat(is.chain(), detour, [][]byte{oldRoot}, ownRoot), nil
+}
+
+// PathToRoot returns the certificates from an issuer up to and including its root, without cross-certificates. What is handed to
+// clients comes from [Registry.ChainWithRoot] or [Registry.CACertificates].
 func (reg *Registry) PathToRoot(name string) ([][]byte, error) {
 	is, err := reg.Issuer(name)
 	if err != nil {

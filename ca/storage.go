@@ -38,6 +38,8 @@ type CertificateRows interface {
 	SerialState(ctx context.Context, issuer [32]byte, serial []byte) (SerialState, error)
 	// Evidence returns the record of what a certificate is based on, or audit.ErrNotFound if none was kept.
 	Evidence(ctx context.Context, issuer [32]byte, serial []byte) ([]byte, error)
+	// ArchivedEntries returns how many entries of the ledger are in the archive.
+	ArchivedEntries(ctx context.Context) (uint64, error)
 	// Repeated finds the request that was made with an idempotency key since a time, or returns audit.ErrNotFound.
 	Repeated(ctx context.Context, key [32]byte, since time.Time) (*Repeated, error)
 }

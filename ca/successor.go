@@ -71,21 +71,27 @@ func (reg *Registry) inPlaceOf(name string) string {
 // defaultChain is the chain that comes with an issuer's certificates. While a new root is being distributed, it continues
 // through the root's cross-certificate: clients then accept it whichever of the two roots they trust.
 func (i *Issuer) defaultChain() [][]byte {
-	chain := i.chain()
+	detour, _ := i.detour()
+	return slices.Concat(i.chain(), detour)
+}
+
+// detour returns the cross-certificate that the setting chain_via asks for, followed by the chain of its signer, and the root at
+// which that chain ends. Both are nil if there is none.
+func (i *Issuer) detour() (chain [][]byte, root []byte) {
 	top := i.top()
 	via := top.settings().ChainVia
 	if via == "" {
-		return chain
+		return nil, nil
 	}
 
 	by, err := i.registry.Issuer(via)
 	if err != nil {
-		return chain
+		return nil, nil
 	}
 
 	// The detour must not lead through a revoked CA, and cannot be appended to a chain that continues at an external one.
 	if by.chainRevoked() || len(top.externalChain) > 0 {
-		return chain
+		return nil, nil
 	}
 
 	i.registry.mu.RLock()
@@ -94,11 +100,11 @@ func (i *Issuer) defaultChain() [][]byte {
 
 	for _, c := range slices.Backward(cross) {
 		if c.By == via && !c.expired(i.registry.cfg.Now()) {
-			return slices.Concat(chain, [][]byte{c.DER}, by.chain())
+			return slices.Concat([][]byte{c.DER}, by.chain()), by.top().rootCertificate()
 		}
 	}
 
-	return chain
+	return nil, nil
 }
 
 // top returns the highest local issuer above an issuer, which may be itself.

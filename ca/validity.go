@@ -187,7 +187,7 @@ func (a *Authority) lifetimeToRenew(ctx context.Context, old *x509.Certificate) 
 	if err != nil {
 		return 0, err
 	}
-	evidence, err := a.Inventory.Evidence(ctx, c)
+	evidence, err := a.Inventory.LiveEvidence(ctx, c)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return 0, err
 	}

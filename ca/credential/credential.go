@@ -68,8 +68,8 @@ type Inventory interface {
 	// Certificate and CertificateByDER refuse with a *refusal.Error if there is none.
 	Certificate(ctx context.Context, serial string) (*ca.Certificate, error)
 	CertificateByDER(ctx context.Context, der []byte) (*ca.Certificate, error)
-	// Evidence returns audit.ErrNotFound if none was kept, and ca.ErrEvidenceGone if it was removed.
-	Evidence(ctx context.Context, c *ca.Certificate) (audit.Evidence, error)
+	// LiveEvidence returns audit.ErrNotFound if none was kept, and ca.ErrEvidenceGone if it was removed.
+	LiveEvidence(ctx context.Context, c *ca.Certificate) (audit.Evidence, error)
 	// BlockedKey returns audit.ErrNotFound for a key that is not blocked.
 	BlockedKey(ctx context.Context, spki [32]byte, key crypto.PublicKey) (*ca.BlockedKey, error)
 }
@@ -243,7 +243,7 @@ func (c *Checker) checkDoor(ctx context.Context, doors []Door, proof *Proof) (er
 
 // evidenceOf returns the evidence of a certificate, or nil if its issuance kept none.
 func (c *Checker) evidenceOf(ctx context.Context, record *ca.Certificate) (audit.Evidence, error) {
-	evidence, err := c.Inventory.Evidence(ctx, record)
+	evidence, err := c.Inventory.LiveEvidence(ctx, record)
 	if errors.Is(err, audit.ErrNotFound) && !errors.Is(err, ca.ErrEvidenceGone) {
 		return nil, nil
 	}

@@ -76,7 +76,7 @@ func (r *records) CertificateByDER(_ context.Context, der []byte) (*ca.Certifica
 	return r.find(func(c *ca.Certificate) bool { return slices.Equal(c.DER, der) })
 }
 
-func (r *records) Evidence(_ context.Context, c *ca.Certificate) (audit.Evidence, error) {
+func (r *records) LiveEvidence(_ context.Context, c *ca.Certificate) (audit.Evidence, error) {
 	if r.evidence[c.Serial] == nil {
 		return nil, audit.ErrNotFound
 	}

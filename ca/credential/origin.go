@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/ca"
 	"chancery/internal/refusal"
 )
@@ -147,14 +148,16 @@ func (c *Checker) traceOrigin(ctx context.Context, record *ca.Certificate, evide
 // findLink reads an earlier certificate of a line, for [Link.Follow]. The prefix 0x keeps its serial from being read as decimal.
 func (c *Checker) findLink(ctx context.Context, serial string) (Link, error) {
 	record, err := c.Inventory.Certificate(ctx, "0x"+serial)
-	if refusal.As(err) != nil {
+
+	// An expired certificate may have left for the archive, without which a renewal must still work.
+	if refusal.As(err) != nil || errors.Is(err, archive.ErrUnreadable) {
 		return Link{}, audit.ErrNotFound
 	}
 	if err != nil {
 		return Link{}, err
 	}
 
-	evidence, err := c.Inventory.Evidence(ctx, record)
+	evidence, err := c.Inventory.LiveEvidence(ctx, record)
 	return linkOf(record, evidence), err
 }
 

@@ -41,6 +41,18 @@ func (s *Reader) Evidence(ctx context.Context, issuer [32]byte, serial []byte) (
 	return record, dbstore.MapError(err)
 }
 
+// ArchivedEntries implements [ca.CertificateRows].
+func (s *Reader) ArchivedEntries(ctx context.Context) (n uint64, err error) {
+	if !s.db.HasArchive() {
+		return 0, nil
+	}
+	ends, err := s.db.Numbers(ctx, "SELECT ends FROM archive_stretch ORDER BY begins DESC LIMIT 1")
+	if len(ends) == 0 {
+		return 0, err
+	}
+	return uint64(ends[0]), err
+}
+
 // CertificatesAfter returns certificates whose done entry is above after, in that order, at most limit.
 func (s *Reader) CertificatesAfter(ctx context.Context, after uint64, limit int) ([]ca.StoredCertificate, error) {
 	page, err := s.stored(s.certificates(ctx).Where("certificate.done > ?", int64(after)).Order("certificate.done").Limit(limit))

@@ -125,9 +125,9 @@ func (s *Service) Issuer(ctx context.Context, p *Provisioner) string {
 	return s.cfg.CA.Registry.IssuerFor(ctx, p.Profile, p.Issuer)
 }
 
-// Path returns the certificates from a provisioner's issuer up to its root.
+// Path returns the CA certificates that a provisioner's devices need, its issuer's first.
 func (s *Service) Path(ctx context.Context, p *Provisioner) ([][]byte, error) {
-	return s.cfg.CA.Registry.PathToRoot(s.Issuer(ctx, p))
+	return s.cfg.CA.Registry.CACertificates(s.Issuer(ctx, p))
 }
 
 // Resource returns what a role must cover to act on a provisioner.

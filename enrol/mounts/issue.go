@@ -215,7 +215,7 @@ func (s *Service) issue(
 		out.Warnings = append(out.Warnings, fmt.Sprintf("TTL %q is longer than permitted maxTTL %q, so maxTTL is being used",
 			asked.Sub(now), cert.NotAfter.Sub(now)))
 	}
-	if out.Path, err = s.cfg.CA.Registry.PathToRoot(cert.Issuer); err != nil {
+	if out.Path, err = s.cfg.CA.Registry.ChainWithRoot(cert.Issuer); err != nil {
 		return nil, err
 	}
 

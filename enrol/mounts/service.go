@@ -137,7 +137,7 @@ func (s *Service) Path(ctx context.Context, m *Mount) (issuer string, path [][]b
 		return "", nil, err
 	}
 
-	path, err = s.cfg.CA.Registry.PathToRoot(issuer)
+	path, err = s.cfg.CA.Registry.ChainWithRoot(issuer)
 	return issuer, path, err
 }
 
