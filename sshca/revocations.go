@@ -25,7 +25,7 @@ type Revocation struct {
 	KeyID  string    `json:"key_id,omitzero"` // of a host; see [Role.lineage]
 	Key    string    `json:"key,omitzero"`    // its SHA-256 fingerprint
 	CAs    [][]byte  `json:"cas,omitzero"`    // the SPKI of each key that has signed with that serial or key ID, or can
-	Ends   time.Time `json:"ends,omitzero"`   // when the last such certificate does; zero for a key
+	Ends   time.Time `json:"ends,omitzero"`   // when the last such certificate does; zero for a key, or if that is not known
 
 	At     time.Time `json:"at"`
 	By     string    `json:"by"`
@@ -155,6 +155,7 @@ type Revocations struct {
 	known  map[revoked]Revocation
 	list   []byte    // the KRL of known, or nil
 	listed time.Time // when it was made
+	ever   []byte    // the same with those that have expired, or nil
 }
 
 // RevocationsIn only reads, from a ledger that does not grow.
@@ -197,6 +198,7 @@ func (v *Revocations) note(l audit.Leaf) error {
 
 	v.known[r.index()] = r
 	v.list = nil
+	v.ever = nil
 	return nil
 }
 
@@ -298,6 +300,7 @@ func (v *Revocations) All(ctx context.Context, now time.Time) ([]Revocation, err
 	return v.all(now), nil
 }
 
+// all is [Revocations.All] under the lock. At the zero time, none has expired.
 func (v *Revocations) all(now time.Time) []Revocation {
 	all := slices.DeleteFunc(slices.Collect(maps.Values(v.known)), func(r Revocation) bool {
 		return !r.Ends.IsZero() && now.Sub(r.Ends) > KeptAfterEnd
@@ -324,16 +327,45 @@ func (v *Revocations) KRL(ctx context.Context, now time.Time) ([]byte, error) {
 		return v.list, nil
 	}
 
-	var list krl.List
-	var newest uint64
-	for _, r := range v.all(now) {
-		if err := r.addTo(&list); err != nil {
-			return nil, err
-		}
-		newest = uint64(r.At.Unix())
+	list, newest, err := listOf(v.all(now))
+	if err != nil {
+		return nil, err
 	}
 
 	v.list = list.Marshal(newest)
 	v.listed = now
 	return v.list, nil
+}
+
+// KRLWithExpired is [Revocations.KRL] with all that were ever recorded. By it a machine tells a revocation that has expired from one
+// that this CA has lost.
+func (v *Revocations) KRLWithExpired(ctx context.Context) ([]byte, error) {
+	if err := v.read(ctx); err != nil {
+		return nil, err
+	}
+
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.ever != nil {
+		return v.ever, nil
+	}
+
+	list, newest, err := listOf(v.all(time.Time{}))
+	if err != nil {
+		return nil, err
+	}
+	v.ever = list.Marshal(newest)
+	return v.ever, nil
+}
+
+// listOf returns the list of some revocations, oldest first, and the time of the newest.
+func listOf(all []Revocation) (list *krl.List, newest uint64, err error) {
+	list = new(krl.List)
+	for _, r := range all {
+		if err := r.addTo(list); err != nil {
+			return nil, 0, err
+		}
+		newest = uint64(r.At.Unix())
+	}
+	return list, newest, nil
 }

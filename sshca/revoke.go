@@ -98,18 +98,39 @@ func (s *Service) RevokeKey(ctx context.Context, by admin.Principal, fingerprint
 		return Revocation{}, refusal.New(refusal.Invalid, "key", "write the fingerprint as ssh-keygen -l does: SHA256: and 43 characters")
 	}
 
-	if k, ours := s.ownKey(fingerprint); ours && k.State == hsmstore.KeyUsable {
-		set, err := s.cfg.Policies(ctx)
-		if err != nil {
-			return Revocation{}, err
-		}
-		if _, inUse := isInUse(set, k); inUse {
-			return Revocation{}, refusal.New(refusal.WrongState, "key",
-				"that is key %s of an SSH CA, and would end all its certificates; to do so, disable or retire it first", k.Name)
-		}
+	if err := s.checkNotKeyInUse(ctx, fingerprint); err != nil {
+		return Revocation{}, err
 	}
 
 	return s.revoke(ctx, by.Requester(), Revocation{Key: fingerprint}, reason)
+}
+
+// checkNotKeyInUse refuses the fingerprint of a key with which an SSH CA signs.
+func (s *Service) checkNotKeyInUse(ctx context.Context, fingerprint string) error {
+	k, ours := s.ownKey(fingerprint)
+	if !ours || k.State != hsmstore.KeyUsable {
+		return nil
+	}
+
+	set, err := s.cfg.Policies(ctx)
+	if err != nil {
+		return err
+	}
+	if _, inUse := isInUse(set, k); inUse {
+		return refusal.New(refusal.WrongState, "key",
+			"that is key %s of an SSH CA, and would end all its certificates; to do so, disable or retire it first", k.Name)
+	}
+
+	return nil
+}
+
+// checkNodesKnowSSH refuses while a node might not know the entry of a revocation. Once a key of an SSH CA exists, every node does,
+// and no later upgrade must hold up a revocation.
+func (s *Service) checkNodesKnowSSH(ctx context.Context) error {
+	if slices.ContainsFunc(s.cfg.Keys.Keys(), isOfSSH) {
+		return nil
+	}
+	return s.cfg.Invitations.CheckUpgraded(ctx)
 }
 
 // maxReason is in bytes: the 400 characters that the console takes, in any script.
@@ -125,11 +146,8 @@ func (s *Service) revoke(ctx context.Context, by string, r Revocation, reason st
 		return *earlier, nil
 	}
 
-	// Once a key of an SSH CA exists, every node knows these entries, and no later upgrade must hold up a revocation.
-	if !slices.ContainsFunc(s.cfg.Keys.Keys(), isOfSSH) {
-		if err := s.cfg.Invitations.CheckUpgraded(ctx); err != nil {
-			return Revocation{}, err
-		}
+	if err := s.checkNodesKnowSSH(ctx); err != nil {
+		return Revocation{}, err
 	}
 
 	r.At = s.cfg.Now().UTC().Truncate(time.Second)
@@ -139,9 +157,12 @@ func (s *Service) revoke(ctx context.Context, by string, r Revocation, reason st
 }
 
 // KRL returns the list of all revocations for OpenSSH. A ledger that is closed gives none, so that machines keep theirs.
-func (s *Service) KRL(ctx context.Context) ([]byte, error) {
+func (s *Service) KRL(ctx context.Context, withExpired bool) ([]byte, error) {
 	if err := s.cfg.Ledger.Broken(); err != nil {
 		return nil, fmt.Errorf("%w: %w", audit.ErrUnavailable, err)
+	}
+	if withExpired {
+		return s.cfg.Revocations.KRLWithExpired(ctx)
 	}
 	return s.cfg.Revocations.KRL(ctx, s.cfg.Now())
 }

@@ -18,6 +18,7 @@ const (
 	RolesPath        = "/api/v1/ssh/roles"
 	InvitationsPath  = "/api/v1/ssh/invitations"
 	RevokePath       = "/api/v1/ssh/revoke"
+	ImportPath       = "/api/v1/ssh/import-krl"
 	KRLPath          = "/ssh/revoked.krl"
 )
 
@@ -104,6 +105,20 @@ type Revocation struct {
 	Reason string    `json:"reason,omitzero"`
 	// Unknown, in the answer to the revocation of a key: no certificate in the list has it.
 	Unknown bool `json:"unknown_key,omitzero"`
+}
+
+// WithExpired is the parameter of [KRLPath] that adds the revocations of certificates that have long ended.
+const WithExpired = "expired"
+
+// ImportRequest is the body of POST [ImportPath].
+type ImportRequest struct {
+	KRL    []byte `json:"krl"`
+	Reason string `json:"reason,omitzero"`
+}
+
+// Imported is its answer.
+type Imported struct {
+	Revocations []Revocation `json:"revocations"` // those that were not recorded before
 }
 
 // InvitationRequest is the body of POST [InvitationsPath].

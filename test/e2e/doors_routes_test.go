@@ -65,6 +65,7 @@ var routeFamilies = []routeFamily{
 		"/api/v1/certificates/{serial}*", "/api/v1/descendants",
 		"/api/v1/revocations", "/api/v1/renewals", "/api/v1/blocked-keys*", "/api/v1/acme/*",
 		"/api/v1/auth*", "/api/v1/enrol/invitations/{id}/revoke", "/api/v1/ssh/revoke", "/api/v1/logins/{id}/revoke", "vault pki revoke",
+		"/api/v1/ssh/import-krl",
 		"vault auth/token/revoke-self", "/console/certificates/*", "/console/logins", "/console/auth/revoke", "/console/sign-out"),
 	noDoor("it administers the CA, and the credentials that it creates are tried at the doors that take them",
 		"/api/v1/hsm/*", "/api/v1/keys*", "/api/v1/approvals*", "/api/v1/officers", "/api/v1/enrolments*", "/api/v1/issuers*",

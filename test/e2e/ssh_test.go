@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -22,6 +23,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/api"
+	"chancery/sshca/krl"
 	"chancery/sshca/sshapi"
 	"chancery/test/fake/device"
 	"chancery/test/fake/idp"
@@ -388,6 +390,29 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		if out := d.Command(1, "ssh", "setup", "--out", folder); d.ReadFile(folder+"/revoked.krl") == before {
 			t.Errorf("the machine of a retired CA gets no revocations: %s", out)
 		}
+	})
+	t.Step("a machine keeps a revocation that the CA lacks, until that is imported", func() {
+		folder := t.TempDir()
+		file := filepath.Join(folder, "revoked.krl")
+		d.Command(0, "ssh", "setup", "--out", folder, "--ca", "default")
+
+		ca := string(newSSHKey().PublicKey().Marshal())
+		lost := []krl.Entry{{CA: ca, Serial: 7}, {CA: ca, KeyID: "web1"}, {Key: [32]byte{7}}}
+		d.Check(os.WriteFile(file, krl.Of(lost...).Marshal(1), 0o600))
+		expect.Contains(t, "the timer's output", d.Command(1, "ssh", "setup", "--out", folder), "lacks 3 of the revocations")
+
+		expect.Contains(t, "the plan", d.Command(0, "ssh", "import-krl", file, "--plan"), "certificate 7: would be revoked")
+		expect.Contains(t, "the import", d.Command(0, "ssh", "import-krl", file), "7: revoked since")
+		expect.Contains(t, "a second import", d.Command(0, "ssh", "import-krl", file), "has all revocations")
+
+		d.Command(0, "ssh", "setup", "--out", folder)
+		expect.Equal(t, "what the new list lacks", krl.Of(lost...).Without(must1(krl.Parse([]byte(d.ReadFile(file))))), nil)
+	})
+	t.Step("an export with SSH has the version that 0.2.0 declines", func() {
+		folder := filepath.Join(t.TempDir(), "export")
+		d.Command(0, "audit", "export", "--config", d.OverlayFile, "--out", folder)
+		expect.Contains(t, "export.json", d.ReadFile(filepath.Join(folder, "chancery", "export.json")), `"version": 2`)
+		program.VerifyExport(t, 0, folder)
 	})
 	t.Step("a name that is used again brings back no invitation", func() {
 		i := must1(d.invite("", ownHost))

@@ -92,7 +92,7 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 			return err
 		}
 		s.ca = cmp.Or(s.ca, earlier)
-		if err := s.fetchKRL(c, folder); err != nil { // first, so that revocations arrive also when the CA is retired
+		if err := s.send.updateKRL(c.Context(), folder); err != nil { // first, so that revocations arrive also when the CA is retired
 			return err
 		}
 	}
@@ -159,21 +159,6 @@ func writeKeys(folder string, trust sshapi.Trust) error {
 	}
 
 	return errors.Join(users, hosts)
-}
-
-func (s *setup) fetchKRL(c *cobra.Command, folder string) error {
-	list, err := s.send.read(c.Context(), http.MethodGet, sshapi.KRLPath, nil)
-	if err != nil {
-		return err
-	}
-	if !bytes.HasPrefix(list, []byte("SSHKRL\n\x00")) { // with a file that it cannot read, sshd refuses every key
-		return errors.New("the response is not a list of revocations; is this the address of a Chancery server?")
-	}
-	if err := makeFolder(folder); err != nil {
-		return err
-	}
-
-	return replace(filepath.Join(folder, krlFile), list)
 }
 
 // makeFolder ignores the umask: the ssh of a user who cannot read the list refuses every host.

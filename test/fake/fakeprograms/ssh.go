@@ -107,7 +107,12 @@ func (SSH) TrustLines(_ context.Context, signer *sshca.Signer) ([]string, error)
 }
 
 // KRL is empty.
-func (SSH) KRL(context.Context) ([]byte, error) { return new(krl.List).Marshal(0), nil }
+func (SSH) KRL(context.Context, bool) ([]byte, error) { return new(krl.List).Marshal(0), nil }
+
+// Import finds nothing new in a list.
+func (SSH) Import(_ context.Context, by admin.Principal, _ *krl.List, _ string) ([]sshca.Revocation, error) {
+	return nil, lacksRole(by, admin.RevokeCertificates, admin.Resource{})
+}
 
 func lacksRole(by admin.Principal, needs admin.Permission, on admin.Resource) error {
 	if !by.May(needs, on) {

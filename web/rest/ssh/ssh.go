@@ -18,6 +18,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
 	"chancery/sshca"
+	"chancery/sshca/krl"
 	"chancery/sshca/sshapi"
 	"chancery/web"
 	"chancery/web/problem"
@@ -40,6 +41,7 @@ type Inventory interface {
 	RevokeSerial(ctx context.Context, by admin.Principal, serial sshca.Serial, reason string) (sshca.Revocation, error)
 	RevokeCertificate(ctx context.Context, by admin.Principal, cert *ssh.Certificate, reason string) (sshca.Revocation, error)
 	RevokeKey(ctx context.Context, by admin.Principal, fingerprint, reason string) (sshca.Revocation, error)
+	Import(ctx context.Context, by admin.Principal, list *krl.List, reason string) ([]sshca.Revocation, error)
 }
 
 // Face holds what these routes need.
@@ -57,9 +59,9 @@ func (s *Face) Routes(site web.Site) []web.Route {
 	s.base = site.Base
 
 	// A revocation reaches the hosts only by this list, so it stays for as long as they may trust a key of ours.
-	krl := web.Get(sshapi.KRLPath, web.Public, s.krl)
+	revoked := web.Get(sshapi.KRLPath, web.Public, s.krl)
 	if s.HasKeys {
-		krl = krl.EvenIfOff()
+		revoked = revoked.EvenIfOff()
 	}
 
 	return []web.Route{
@@ -69,9 +71,10 @@ func (s *Face) Routes(site web.Site) []web.Route {
 		web.Post(sshapi.InvitationsPath, admin.IssueCertificates, s.invite),
 		web.Get(sshapi.CertificatesPath, admin.ReadCertificates, s.list).EvenIfOff(),
 		web.Post(sshapi.RevokePath, admin.RevokeCertificates, s.revoke).EvenIfOff(),
+		web.Post(sshapi.ImportPath, admin.RevokeCertificates, s.importKRL).EvenIfOff(),
 		web.Get(sshapi.RolesPath, web.Authenticated, s.roles),
 		web.Get(sshapi.TrustPath, web.Public, s.trust),
-		krl,
+		revoked,
 		web.Get("/ssh/{name}/user_ca.pub", web.Public, s.lines(sshca.User)),
 		web.Get("/ssh/{name}/known_hosts", web.Public, s.lines(sshca.Host)),
 	}
@@ -281,6 +284,32 @@ func (s *Face) revoke(c web.Context) error {
 		out.Unknown = err == nil && len(found) == 0
 	}
 
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// importKRL handles POST /api/v1/ssh/import-krl.
+func (s *Face) importKRL(c web.Context) error {
+	var body sshapi.ImportRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	list, err := krl.Parse(body.KRL)
+	if err != nil {
+		return refusal.New(refusal.Invalid, "/krl", "%v", err)
+	}
+
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+
+	added, err := s.Inventory.Import(ctx, web.Principal(c), list, body.Reason)
+	if err != nil {
+		return err
+	}
+
+	out := sshapi.Imported{Revocations: []sshapi.Revocation{}}
+	for _, r := range added {
+		out.Revocations = append(out.Revocations, *r.Shown())
+	}
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 

@@ -18,7 +18,7 @@ type CAs interface {
 	CAs(ctx context.Context) ([]*sshca.CA, error)
 	Find(ctx context.Context, name string) (*sshca.CA, error)
 	TrustLines(ctx context.Context, signer *sshca.Signer) ([]string, error)
-	KRL(ctx context.Context) ([]byte, error)
+	KRL(ctx context.Context, withExpired bool) ([]byte, error)
 }
 
 // roles handles GET /api/v1/ssh/roles. Anyone who cannot read policies sees those that list them.
@@ -115,7 +115,7 @@ func (s *Face) lines(t sshca.Type) web.Handler {
 
 // krl handles GET /ssh/revoked.krl. Nothing signs it, so plain HTTP does not serve it.
 func (s *Face) krl(c web.Context) error {
-	list, err := s.CAs.KRL(c.Request().Context())
+	list, err := s.CAs.KRL(c.Request().Context(), c.Request().URL.Query().Get(sshapi.WithExpired) == "true")
 	if err != nil {
 		return err
 	}

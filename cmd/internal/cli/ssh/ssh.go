@@ -44,7 +44,7 @@ func Command() *cobra.Command {
 		command.NeedsNone(sshclient.EnrolCommand(reach), public),
 		command.NeedsNone(sshclient.RenewCommand(reach), public),
 		createCommand(), retireCommand(), rolesCommand(), inviteCommand(), listCommand(), revokeCommand(),
-		refusals)
+		importCommand(), refusals)
 
 	return c
 }
@@ -205,8 +205,7 @@ func revoke(c *cobra.Command, r *client.Remote, body sshapi.RevokeRequest) error
 		return err
 	}
 
-	what := cmp.Or(done.Serial, done.Key, "host "+done.KeyID+" with all its renewals")
-	fmt.Fprintf(c.OutOrStdout(), "%s: revoked since %s\n", plaintext.Visible(what), done.At.UTC().Format(time.RFC3339))
+	printRevoked(c, done)
 	if done.Key != "" {
 		fmt.Fprintln(c.ErrOrStderr(), "The key is blocked for X.509 too. If it has such certificates, revoke them: "+
 			"chancery cert revoke --of-key FILE.pub --cause keyCompromise")
@@ -216,6 +215,11 @@ func revoke(c *cobra.Command, r *client.Remote, body sshapi.RevokeRequest) error
 	}
 
 	return nil
+}
+
+func printRevoked(c *cobra.Command, r sshapi.Revocation) {
+	what := cmp.Or(r.Serial, r.Key, "host "+r.KeyID+" with all its renewals")
+	fmt.Fprintf(c.OutOrStdout(), "%s: revoked since %s\n", plaintext.Visible(what), r.At.UTC().Format(time.RFC3339))
 }
 
 // revocations reads all arguments before anything is revoked.

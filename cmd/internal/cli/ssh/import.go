@@ -1,0 +1,99 @@
+package ssh
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/sshclient"
+	"chancery/internal/exit"
+	"chancery/sshca/krl"
+	"chancery/sshca/sshapi"
+)
+
+// importedAtOnce keeps a request small, even if each entry has a long key ID or another CA.
+const importedAtOnce = 10
+
+// maxKRLFile is in bytes. A list has 8 for each certificate.
+const maxKRLFile = 64 << 20
+
+func importCommand() *cobra.Command {
+	var r client.Remote
+	var reason string
+	var plan bool
+	c := &cobra.Command{
+		Use: "import-krl FILE", Short: "Take back the revocations that a machine's list has and this CA has lost",
+		Long: "After a restore, ssh setup --out fails on machines that know later revocations. FILE is the revoked.krl of such a\n" +
+			"machine. Nobody signs that file, and nothing can be undone: take it from a machine that you trust, and look first with --plan.",
+		Example: "  chancery ssh import-krl revoked.krl --plan\n  chancery ssh import-krl revoked.krl",
+		Args:    cobra.ExactArgs(1),
+	}
+
+	c.RunE = func(c *cobra.Command, args []string) error {
+		list, err := readKRL(args[0])
+		if err != nil {
+			return exit.With(exit.Usage, err)
+		}
+		unknown, err := sshclient.Send(r.Send).Unknown(c.Context(), list)
+		if err != nil {
+			return err
+		}
+
+		if len(unknown) == 0 {
+			_, err := fmt.Fprintln(c.OutOrStdout(), "This CA has all revocations of the list.")
+			return err
+		}
+		if plan {
+			for _, e := range unknown {
+				fmt.Fprintf(c.OutOrStdout(), "%s: would be revoked\n", e)
+			}
+			return nil
+		}
+
+		for part := range slices.Chunk(unknown, importedAtOnce) {
+			var done sshapi.Imported
+			body := sshapi.ImportRequest{KRL: krl.Of(part...).Marshal(0), Reason: reason}
+			if err := r.Post(c.Context(), sshapi.ImportPath, body, &done); err != nil {
+				return err
+			}
+			for _, one := range done.Revocations {
+				printRevoked(c, one)
+			}
+		}
+
+		return nil
+	}
+
+	r.Flags(c)
+	c.Flags().StringVar(&reason, "reason", "imported from a machine's list", "why, for the audit log")
+	c.Flags().BoolVar(&plan, "plan", false, "only show what would be revoked")
+	return command.Needs(c, admin.RevokeCertificates)
+}
+
+func readKRL(file string) (*krl.List, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	raw, err := io.ReadAll(io.LimitReader(f, maxKRLFile+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(raw) > maxKRLFile {
+		return nil, fmt.Errorf("%s has more than %d bytes", file, maxKRLFile)
+	}
+
+	list, err := krl.Parse(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return list, nil
+}
