@@ -13,6 +13,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/drift"
+	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 )
@@ -54,6 +55,7 @@ func (dc *DriftChecker) LastDrift() (d Drift, ok bool) { return dc.latest.Get() 
 //   - Each copy must be present, with the pinned public key and the right attributes and binding.
 //   - Each copy must sign a proof, unless the key signs in ceremonies only.
 //   - No other object on a token may have one of our labels, or be able to extract keys.
+//   - Each token must still accept its user PIN.
 //
 // A key that differs on a member is not used there until it is repaired or a later Verify finds it intact. The findings are in
 // the result, and are recorded in the ledger when they change. An error means that the check could not be made.
@@ -105,6 +107,9 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 		}
 
 		d.Asked = append(d.Asked, m.cfg.Name)
+		if err := dc.checkPIN(ctx, m, within > 0); err != nil {
+			d.Findings = append(d.Findings, Finding{Kind: drift.PIN, Member: m.cfg.Name, Detail: err.Error()})
+		}
 	}
 
 	for _, name := range d.Unasked {
@@ -121,6 +126,28 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 
 	slices.SortFunc(d.Findings, func(a, b Finding) int { return strings.Compare(a.String(), b.String()) })
 	return d, dc.latest.Record(ctx, dc.ledger, dc.log, d)
+}
+
+// checkPIN logs in as the next start would. A worker stays logged in when the PIN is changed, so nothing else would notice. A PIN
+// that was rejected is not tried again, and neither is a token's last attempt used.
+func (dc *DriftChecker) checkPIN(ctx context.Context, m *member, periodic bool) error {
+	st := m.status()
+	hasJustLoggedIn := periodic && time.Since(st.Since) < driftInterval/2
+	launcher := m.cfg.Current()
+	if hasJustLoggedIn || st.Role == RoleOffline || launcher.PIN == nil {
+		return nil
+	}
+
+	if _, err := launcher.PIN(); err != nil {
+		return fmt.Errorf("the user PIN of %s is needed, and cannot be read: %w", st.Name, err)
+	}
+
+	// A token that admits no second process says nothing about its PIN.
+	err := dc.cluster.logins.Admit(ctx, pincheck.Token{Launcher: launcher, Serial: st.Serial})
+	if errors.Is(err, ErrPIN) {
+		return err
+	}
+	return nil
 }
 
 // verifyOrigins looks for the entry that records each key's creation, and returns the keys that have one. A key without one

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -137,8 +136,9 @@ type Query struct {
 	Type       Type
 	EndsAfter  time.Time
 	EndsBefore time.Time // and no later certificate of a host has the same principals
-	OverdueAt  time.Time // likewise; see [Certificate.OverdueAt]
-	Before     uint64    // an entry
+	OverdueAt  time.Time // likewise, and it is one that should be renewed; see [Certificate.OverdueAt]
+	Serials    []Serial
+	Before     uint64 // an entry
 	Limit      int
 
 	Within []admin.Resource // set by the service; see [admin.Principal.Reach]
@@ -237,12 +237,4 @@ func (c Certificate) OverdueAt() time.Time {
 		return until
 	}
 	return until.Add(-min(life/4, 30*24*time.Hour))
-}
-
-// Overdue lists the certificates of hosts that are past [Certificate.OverdueAt], and neither replaced, revoked nor expired.
-func (s *Service) Overdue(ctx context.Context) ([]Certificate, error) {
-	now := s.cfg.Now()
-	q := Query{Type: Host, EndsAfter: now, OverdueAt: now, Limit: math.MaxInt32 - 1}
-	list, _, err := s.page(ctx, q)
-	return slices.DeleteFunc(list, func(c Certificate) bool { return c.Revoked != nil }), err
 }

@@ -48,6 +48,11 @@ func (s *Service) gatherHealth(ctx context.Context, _ *checkup.Setup) (checkup.F
 	}
 	var hosts overdueHosts
 	for _, c := range overdue {
+		// Retiring a CA ends its hosts on purpose.
+		if !slices.ContainsFunc(all, func(inForce *CA) bool { return inForce.Name == c.CA }) {
+			continue
+		}
+
 		_, ends := Validity(c.Certificate)
 		hosts = append(hosts, overdueHost{name: c.ValidPrincipals[0], ends: ends})
 	}
@@ -65,21 +70,40 @@ type overdueHost struct {
 // overdueHosts are sorted by their ends.
 type overdueHosts []overdueHost
 
-// judge makes one finding of them all, as one cause often stops many.
-func (hosts overdueHosts) judge(*checkup.Present) (v checkup.Verdict) {
+// judge makes one finding of them all, as one cause often stops many. A host whose certificate has expired stays in it until it has
+// enrolled again or is revoked.
+func (hosts overdueHosts) judge(now *checkup.Present) (v checkup.Verdict) {
 	if len(hosts) == 0 {
 		return v
 	}
 
+	expired := slices.IndexFunc(hosts, func(h overdueHost) bool { return h.ends.After(now.Now) })
+	if expired < 0 {
+		expired = len(hosts)
+	}
+
+	f := checkup.Finding{Kind: HostEnds, Subject: "ssh", Ends: hosts[0].ends}
+	if expired == 0 {
+		f.Severity = checkup.Warning
+		f.Text = checkup.Say("SSH hosts that have not renewed their certificates: %d. From %s on, these end first: %s",
+			len(hosts), checkup.Date(hosts[0].ends), hosts.firstNames())
+		f.Cure = checkup.Say("Renew on the hosts, or revoke those that are gone: %s", "chancery ssh list --type host --ends-within 30d")
+	} else {
+		f.Severity = checkup.Broken
+		f.Text = checkup.Say("SSH hosts whose certificates have expired: %d, among them %s. Others that have not renewed: %d",
+			expired, hosts[:expired].firstNames(), len(hosts)-expired)
+		f.Cure = checkup.Say("Invite them again, or revoke those that are gone: %s",
+			"chancery ssh list --type host --expired --ends-within 30d")
+	}
+
+	v.Add(f)
+	return v
+}
+
+func (hosts overdueHosts) firstNames() string {
 	var first []string
 	for _, h := range hosts[:min(len(hosts), 5)] {
 		first = append(first, h.name)
 	}
-	v.Add(checkup.Finding{
-		Kind: HostEnds, Severity: checkup.Warning, Subject: "ssh", Ends: hosts[0].ends,
-		Text: checkup.Say("SSH hosts that have not renewed their certificates: %d. From %s on, these end first: %s",
-			len(hosts), checkup.Date(hosts[0].ends), strings.Join(first, ", ")),
-		Cure: checkup.Say("Renew on the hosts, or revoke those that are gone: %s", "chancery ssh list --type host --ends-within 30d"),
-	})
-	return v
+	return strings.Join(first, ", ")
 }

@@ -126,7 +126,8 @@ func (s *Service) Import(ctx context.Context, by admin.Principal, list *krl.List
 
 	// A range of a few bytes could otherwise fill the ledger.
 	if len(missing) > maxImported {
-		return nil, refusal.New(refusal.Invalid, "krl", "the list has %d new revocations; send at most %d at once", len(missing), maxImported)
+		return nil, refusal.New(refusal.Invalid, "krl", "the list has %d new revocations; send at most %d at once",
+			len(missing), maxImported)
 	}
 	for _, r := range missing {
 		if err := s.checkNotKeyInUse(ctx, r.Key); err != nil {

@@ -58,6 +58,7 @@ type Service struct {
 	cfg      Config
 	current  atomic.Pointer[inForce]
 	renewals ratelimit.Hourly // by lineage
+	overdue  overdueWatch
 }
 
 type inForce struct {

@@ -191,7 +191,7 @@ func checkStatus(record *ca.Certificate) error {
 		return &Denial{Why: "it or its issuer is revoked"}
 	}
 	if record.Predecessor {
-		return &Denial{Why: "this CA has no record of issuing it, and cannot know that it is good"}
+		return &Denial{Why: "this CA has no record of issuing it, which a recovery or restore may have lost"}
 	}
 	return nil
 }

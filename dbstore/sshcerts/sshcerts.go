@@ -116,7 +116,15 @@ func (r *Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, 
 		add("ends <= ? AND "+notReplaced, q.EndsBefore.Unix())
 	}
 	if !q.OverdueAt.IsZero() {
-		add("overdue <= ? AND "+notReplaced, q.OverdueAt.Unix())
+		add("overdue <= ? AND overdue < ends AND "+notReplaced, q.OverdueAt.Unix())
+	}
+
+	if len(q.Serials) > 0 {
+		var values []any
+		for _, serial := range q.Serials {
+			values = append(values, int64(serial))
+		}
+		add("serial IN (?"+strings.Repeat(", ?", len(values)-1)+")", values...)
 	}
 
 	return r.where(ctx, strings.Join(conditions, " AND ")+" ORDER BY entry DESC LIMIT ?", append(args, q.Limit)...)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"chancery/audit"
@@ -17,6 +18,9 @@ import (
 // NoESTListener is the kind of finding about devices that cannot renew.
 var NoESTListener = &checkup.Kind{Name: "no-est-listener", Job: checkup.Certificates, Event: event.IssuanceStopped}
 
+// Lapsed is the kind of finding about devices whose certificates have expired.
+var Lapsed = &checkup.Kind{Name: "device-lapsed", Job: checkup.Certificates, Event: event.Expiring}
+
 // Node is what the health check must know of the server that it runs in.
 type Node struct {
 	ESTListener bool // it has one that asks for client certificates
@@ -25,6 +29,8 @@ type Node struct {
 	Key func(name string) (*hsmstore.Key, error)
 	// CheckRA tries what a request by SCEP does first, without signing; see scep.Server.CheckRA.
 	CheckRA func(ctx context.Context, p *Provisioner, issuer string) error
+	// Lapsed counts the certificates of some requesters that have expired without a successor or a revocation, and names a few.
+	Lapsed func(ctx context.Context, requesters []string, now time.Time) (count int, first []string, err error)
 }
 
 // health checks the provisioners on one node.
@@ -32,11 +38,12 @@ type health struct {
 	node   Node
 	intune *intune.Client
 	dev    bool // there is a built-in provisioner
+	now    func() time.Time
 }
 
 func (s *Service) healthCheck(node Node) checkup.Check {
 	return checkup.Check{
-		Gather: health{node: node, intune: s.cfg.Intune, dev: s.cfg.Dev}.gather,
+		Gather: health{node: node, intune: s.cfg.Intune, dev: s.cfg.Dev, now: s.cfg.Now}.gather,
 	}
 }
 
@@ -54,7 +61,46 @@ func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts
 	for i := range routes {
 		routes[i].Cure = cureOf(routes[i].Err)
 	}
-	return checkup.Facts{Routes: routes, Judge: stranded.judge}, nil
+
+	lapsed, err := h.lapsedDevices(ctx, setup)
+	if err != nil {
+		return checkup.Facts{}, err
+	}
+
+	judge := func(now *checkup.Present) checkup.Verdict {
+		v := stranded.judge(now)
+		v.Findings = append(v.Findings, lapsed...)
+		return v
+	}
+	return checkup.Facts{Routes: routes, Judge: judge}, nil
+}
+
+// lapsedDevices returns a finding for each provisioner in force whose devices have let their certificates expire. Such a device
+// cannot renew, so it stays in the finding until it has enrolled again, or its certificate is revoked or dismissed.
+func (h health) lapsedDevices(ctx context.Context, setup *checkup.Setup) (all []checkup.Finding, err error) {
+	for _, p := range ProvisionersOf(setup.Policies, h.dev) {
+		if p.Broken != nil {
+			continue
+		}
+
+		count, first, err := h.node.Lapsed(ctx, p.Requesters(), h.now())
+		if err != nil {
+			return nil, fmt.Errorf("looking for devices whose certificates have expired: %w", err)
+		}
+		if count == 0 {
+			continue
+		}
+
+		all = append(all, checkup.Finding{
+			Kind: Lapsed, Severity: checkup.Broken, Subject: routeName(p),
+			Text: checkup.Say("Devices of %s whose certificates have expired: %d, among them %s",
+				routeName(p), count, audit.Text(strings.Join(first, ", "), 500)),
+			Cure: checkup.Say("Enrol them again, and revoke the certificates of those that are gone, or dismiss them in the console: %s",
+				"chancery cert list state:lapsed"),
+		})
+	}
+
+	return all, nil
 }
 
 func routeName(p *Provisioner) string { return "enrolment " + p.Name }

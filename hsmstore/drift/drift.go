@@ -31,7 +31,7 @@ func (f Finding) String() string {
 	s := string(f.Kind)
 	if f.Key != "" {
 		s += " key " + f.Key
-	} else if f.Member != "" {
+	} else if f.Member != "" && f.Kind != PIN {
 		s += " object on"
 	}
 	if f.Member != "" {
@@ -54,6 +54,7 @@ const (
 	Unknown   Kind = "unknown"   // an object with a label of ours that no key explains
 	Duplicate Kind = "duplicate" // one CKA_ID for several private keys
 	Wrapping  Kind = "wrapping"  // a stored key that could extract others: TRUSTED, or wrapping and decrypting
+	PIN       Kind = "pin"       // the worker is logged in, but the next one could not
 )
 
 // Cures gives the remedy for each kind of finding. None advises destroying a key unless officers have: it may hold data.
@@ -67,6 +68,7 @@ var Cures = map[Kind]string{
 	Misplaced: "an interrupted ceremony left it: repeat that ceremony, and keep the object until then",
 	Unknown: "keep it: if an older database was restored, it may hold data, and a newer backup of the database knows it. " +
 		"Otherwise a ceremony was interrupted, or someone created it",
+	PIN:       "make the PIN of the token and that of the settings the same before the server restarts, then run chancery hsm verify",
 	Duplicate: "keep both: give the one that is not ours another CKA_ID with the vendor's tool, then repair the key on this member",
 	Wrapping:  "find out who created it and what it protects; it does not belong on this token, so fence the member until it has moved",
 }

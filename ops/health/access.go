@@ -73,62 +73,155 @@ func (j *judge) https() {
 	j.add(f)
 }
 
-// credentials warns of programs that will lose access, or lost it while they were using it. A database or an API server that
-// has its key in memory notices nothing until its next start fails.
+// credentials warns of programs that will lose access. One that lost it while using it stays a finding until it has access again or
+// is revoked: a database or an API server that has its key in memory notices nothing until its next start fails.
 func (j *judge) credentials() {
-	newest := map[string]time.Time{}
-	for _, m := range j.Machines {
-		if m.Replaced.IsZero() && m.Expires.After(newest[m.Name]) {
-			newest[m.Name] = m.Expires
-		}
-	}
+	accounts := accountsOf(j.Machines)
 
 	valid := 0
 	for _, m := range j.Machines {
-		if m.IsCurrent(j.Now) && j.within(min(checkup.Horizon, m.End().Sub(m.Created)/3), m.End()) { // no new token helps with that
-			m.Expires, m.TokenLife = m.End(), 0
-		}
-
-		f := checkup.Finding{Kind: CredentialEnds, Severity: checkup.Warning, Subject: m.Name, Ends: m.Expires, Cure: j.credentialCure(m)}
-		if !m.Replaced.IsZero() {
-			j.superseded(m)
-			continue
-		}
-
-		if j.Ownerless[m.ID] {
-			j.ownerless(m)
-			continue
-		}
-		if m.KeyProblem != "" {
-			j.add(keyFinding(m))
-			continue
-		}
-
-		life := cmp.Or(m.TokenLife, m.Expires.Sub(m.Created))
-		if j.Now.Before(m.Expires) {
+		account := accounts[m.AccountID()]
+		hasAccess := j.Now.Before(m.Expires)
+		switch {
+		case !m.Replaced.IsZero() && account.current == nil:
+			j.withoutCredential(m, account)
+		case !m.Replaced.IsZero():
+			j.superseded(m, *account.current)
+		case j.Ownerless[m.ID] && hasAccess:
+			j.add(ownerlessFinding(m, j.severityOfLoss(m, account)))
+		case m.KeyProblem != "":
+			j.add(keyFinding(m, j.severityOfLoss(m, account)))
+		case hasAccess:
 			valid++
 			j.addEnd(checkup.End{Kind: EndOfCredential, Name: m.Name, At: m.End()})
 			j.clientCertificate(m)
-		}
-
-		switch {
-		case m.Expires.Before(newest[m.Name]), m.End().Sub(m.Created) <= day: // replaced, or made for one task
-			continue
-		case !j.within(min(checkup.Horizon, life/3), m.Expires):
-			continue
-		case j.Now.Before(m.Expires):
-			f.Text = checkup.Say("The program %s loses its access at %s", m.Name, checkup.Date(m.Expires))
-			f.Public = "the credential of a program ends within 30 days"
-		case m.LastUsed.IsZero() || j.within(-checkup.Horizon, m.Expires):
-			continue
+			j.restoredToken(m, account)
+			j.endingCredential(m, account)
 		default:
-			f.Text = checkup.Say("The program %s lost its access at %s", m.Name, checkup.Date(m.Expires))
+			j.expiredCredential(m, account)
 		}
-
-		j.add(f)
 	}
 
 	j.summarize(checkup.Access, "valid credentials of programs: %d", valid)
+}
+
+// account is what the credentials of a service account show together.
+type account struct {
+	current  *admin.Machine // nil if a recovery has lost it
+	last     admin.Machine  // the one that ends last
+	used     bool
+	outlived bool // another account of its name ends later
+}
+
+func accountsOf(machines []admin.Machine) map[string]*account {
+	accounts := map[string]*account{}
+	lastEnd := map[string]time.Time{} // of the current credentials, by name
+	for i, m := range machines {
+		a := accounts[m.AccountID()]
+		if a == nil {
+			a = &account{last: m}
+			accounts[m.AccountID()] = a
+		}
+
+		a.used = a.used || !m.LastUsed.IsZero() || m.RenewedItself
+		if m.Expires.After(a.last.Expires) {
+			a.last = m
+		}
+		if m.Replaced.IsZero() {
+			a.current = &machines[i]
+		}
+		if m.Replaced.IsZero() && m.Expires.After(lastEnd[m.Name]) {
+			lastEnd[m.Name] = m.Expires
+		}
+	}
+
+	for _, a := range accounts {
+		newest := cmp.Or(a.current, &a.last)
+		a.outlived = newest.Expires.Before(lastEnd[newest.Name])
+	}
+	return accounts
+}
+
+// isMeantToEnd reports whether an account has a successor, or was made for one task.
+func (a *account) isMeantToEnd(m admin.Machine) bool {
+	return a.outlived || m.End().Sub(m.Created) <= day
+}
+
+// isRestored reports whether an account came from a backup, which does not say when it was used.
+func (j *judge) isRestored(m admin.Machine) bool { return m.Created.Before(j.Begun.Add(-time.Minute)) }
+
+// severityOfLoss is Broken unless no program has ever used the account.
+func (j *judge) severityOfLoss(m admin.Machine, a *account) checkup.Severity {
+	if a.used || j.isRestored(m) {
+		return checkup.Broken
+	}
+	return checkup.Warning
+}
+
+func (j *judge) endingCredential(m admin.Machine, a *account) {
+	// No new token helps when the account itself ends.
+	if j.within(min(checkup.Horizon, m.End().Sub(m.Created)/3), m.End()) {
+		m.Expires = m.End()
+		m.TokenLife = 0
+	}
+
+	life := cmp.Or(m.TokenLife, m.Expires.Sub(m.Created))
+	if a.isMeantToEnd(m) || !j.within(min(checkup.Horizon, life/3), m.Expires) {
+		return
+	}
+
+	j.add(checkup.Finding{
+		Kind: CredentialEnds, Severity: checkup.Warning, Subject: m.Name, Ends: m.Expires,
+		Text:   checkup.Say("The program %s loses its access at %s", m.Name, checkup.Date(m.Expires)),
+		Cure:   j.credentialCure(m),
+		Public: "the credential of a program ends within 30 days",
+	})
+}
+
+func (j *judge) expiredCredential(m admin.Machine, a *account) {
+	if a.isMeantToEnd(m) || j.severityOfLoss(m, a) != checkup.Broken {
+		return
+	}
+
+	j.add(checkup.Finding{
+		Kind: CredentialEnds, Severity: checkup.Broken, Subject: m.Name, Ends: m.Expires,
+		Text: checkup.Say("The program %s lost its access at %s", m.Name, checkup.Date(m.Expires)),
+		Cure: checkup.Say("Give it access again with %s or, if it is gone: %s", j.credentialCure(m), revokeCommand(m)),
+	})
+}
+
+func revokeCommand(m admin.Machine) string {
+	return "chancery service-account revoke " + m.ID + " --reason TEXT"
+}
+
+// withoutCredential reports, once for the account, that a recovery has repeated the end of its old credential. The new one did not
+// come back, because only the journal vouched for it.
+func (j *judge) withoutCredential(m admin.Machine, a *account) {
+	if m.ID != a.last.ID || a.isMeantToEnd(m) {
+		return
+	}
+
+	j.add(checkup.Finding{
+		Kind: CredentialEnds, Severity: checkup.Broken, Subject: m.Name,
+		Text: checkup.Say("The program %s is locked out, because a recovery has lost its newest credential", m.Name),
+		Cure: checkup.Say("Give it access again with %s or, if it is gone: %s",
+			"chancery service-account rotate "+m.Name, revokeCommand(m)),
+	})
+}
+
+// restoredToken warns of a program that renews its own token, and has not been seen with the one from the backup.
+func (j *judge) restoredToken(m admin.Machine, a *account) {
+	isFromBackup := j.isRestored(m) && m.Expires.Add(-m.TokenLife).Before(j.Begun)
+	if m.TokenLife == 0 || !isFromBackup || !m.LastUsed.IsZero() || a.outlived {
+		return
+	}
+
+	j.add(checkup.Finding{
+		Kind: Superseded, Severity: checkup.Warning, Subject: m.Name,
+		Text: checkup.Say("The program %s has not been seen since the restore. If it renewed its token after the backup, it is locked out",
+			m.Name),
+		Cure: "chancery service-account rotate " + m.Name,
+	})
 }
 
 // clientCertificate reports a program that has not renewed its certificate, which no vote can do for it.
@@ -144,29 +237,52 @@ func (j *judge) clientCertificate(m admin.Machine) {
 			ends, profile = until, c.Profile
 		}
 	}
-	if ends.IsZero() { // the database has no unrevoked certificate for its key, so there is no end to announce
-		return
-	}
+
+	f := checkup.Finding{Kind: ClientCertificate, Severity: checkup.Broken, Subject: m.Name, Ends: ends}
+	f.Text = checkup.Say("The program %s has no valid client certificate from %s on", m.Name, checkup.Date(ends))
+	f.Cure = checkup.Say("Certify its key again with %s or, if it is gone: %s",
+		"chancery cert issue NAME --profile "+cmp.Or(profile, "tls-client")+" --key FILE --out FILE", revokeCommand(m))
 
 	at := slices.IndexFunc(j.Routes, func(r checkup.Route) bool { return r.Profile == profile })
-	if at < 0 || !ends.Before(m.Expires) || !j.within(min(checkup.Horizon, j.Routes[at].Validity/4), ends) {
+	switch {
+	case ends.IsZero():
+		// A restore has lost them, or they are revoked or archived. A certificate without a record gives no access.
+		f.Text = checkup.Say("The program %s is locked out, because this CA has no record of a valid certificate for its key", m.Name)
+	case j.Now.After(ends):
+	case at >= 0 && ends.Before(m.Expires) && j.within(min(checkup.Horizon, j.Routes[at].Validity/4), ends):
+		f.Severity = checkup.Warning
+	default:
 		return
 	}
 
-	j.add(checkup.Finding{
-		Kind: ClientCertificate, Severity: checkup.Warning, Subject: m.Name, Ends: ends,
-		Text: checkup.Say("The program %s has no valid client certificate from %s on", m.Name, checkup.Date(ends)),
-		Cure: checkup.Say("Certify its key again: %s", "chancery cert issue NAME --profile "+profile+" --key FILE --out FILE"),
-	})
+	j.add(f)
 }
 
 // superseded reports a program that has not taken up its new credential. If nobody gave it one, somebody else has renewed its token.
-func (j *judge) superseded(old admin.Machine) {
-	at := slices.IndexFunc(j.Machines, func(m admin.Machine) bool { return m.AccountID() == old.AccountID() && m.Replaced.IsZero() })
-	untouched := at < 0 || j.Machines[at].LastUsed.IsZero()
+func (j *judge) superseded(old, current admin.Machine) {
+	// Once the new one has expired too, that is the finding.
+	if !j.Now.Before(current.Expires) {
+		return
+	}
+
+	untouched := current.LastUsed.IsZero()
 	halfway := old.Replaced.Add(max(old.Expires.Sub(old.Replaced)/2, time.Minute))
 	forgotten := untouched && !old.LastUsed.IsZero() && j.Now.After(halfway)
 	if !forgotten && !old.LastUsed.After(halfway) {
+		return
+	}
+
+	// A program that has renewed its own token may simply not have needed the new one yet.
+	hasEnded := !j.Now.Before(old.Expires)
+	if hasEnded && untouched && !current.RenewedItself {
+		j.add(checkup.Finding{
+			Kind: Superseded, Severity: checkup.Broken, Subject: old.Name, Ends: old.Expires,
+			Text: checkup.Say("The program %s has not switched to its new credential, and its old one ended at %s",
+				old.Name, checkup.Date(old.Expires)),
+			Cure: checkup.Say("Switch it or, if it is gone: %s", revokeCommand(current)),
+		})
+	}
+	if hasEnded {
 		return
 	}
 
@@ -187,22 +303,20 @@ func (j *judge) credentialCure(m admin.Machine) string {
 	return cmp.Or(vote, "chancery service-account renew "+m.Name)
 }
 
-// ownerless reports a credential that lost its roles when its owner did, until it is revoked or would have ended anyway.
-func (j *judge) ownerless(m admin.Machine) {
-	if j.Now.Before(m.Expires) {
-		j.add(checkup.Finding{
-			Kind: Ownerless, Severity: checkup.Warning, Subject: m.Name,
-			Text: checkup.Say("The program %s has lost access, because its owner %s may no longer give it", m.Name, m.Owner),
-			Cure: checkup.Say("Keep it with %s, or give it a new credential, then: %s",
-				"chancery service-account adopt "+m.Name, "chancery service-account revoke "+m.ID+" --reason TEXT"),
-		})
+// ownerlessFinding reports a credential that lost its roles when its owner did.
+func ownerlessFinding(m admin.Machine, severity checkup.Severity) checkup.Finding {
+	return checkup.Finding{
+		Kind: Ownerless, Severity: severity, Subject: m.Name,
+		Text: checkup.Say("The program %s has lost access, because its owner %s may no longer give it", m.Name, m.Owner),
+		Cure: checkup.Say("Keep it with %s, or give it a new credential, then: %s",
+			"chancery service-account adopt "+m.Name, revokeCommand(m)),
 	}
 }
 
 // keyFinding reports an account whose key is blocked, or whose client certificate was revoked, until it gets another key or is revoked.
-func keyFinding(m admin.Machine) checkup.Finding {
+func keyFinding(m admin.Machine, severity checkup.Severity) checkup.Finding {
 	return checkup.Finding{
-		Kind: AccountKey, Severity: checkup.Warning, Subject: m.Name,
+		Kind: AccountKey, Severity: severity, Subject: m.Name,
 		Text: checkup.Say("The program %s has lost access: %s", m.Name, m.KeyProblem),
 		Cure: checkup.Say("Release the hold or unblock the key, or give it a certificate for a new key with %s, or end it: %s",
 			"chancery service-account rotate "+m.Name+" --cert FILE", "chancery service-account revoke "+m.Name+" --reason TEXT"),

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/feature/checkup"
 	"chancery/hsmstore"
+	"chancery/hsmstore/drift"
 	"chancery/hsmstore/gather"
 	"chancery/internal/awsauth"
 	"chancery/internal/event"
@@ -111,7 +113,8 @@ func certificate(key, profile string) ca.KeyCertificate {
 }
 
 func machine(f *facts, name string, age, left time.Duration) *admin.Machine {
-	f.Machines = append(f.Machines, admin.Machine{Name: name, Created: f.Now.Add(-age), Expires: f.Now.Add(left)})
+	id := strconv.Itoa(len(f.Machines))
+	f.Machines = append(f.Machines, admin.Machine{ID: id, Name: name, Created: f.Now.Add(-age), Expires: f.Now.Add(left)})
 	return &f.Machines[len(f.Machines)-1]
 }
 
@@ -235,7 +238,37 @@ func TestJudge(t *testing.T) {
 			machine(f, "lapsed", 300*day, -day).LastUsed = start
 			machine(f, "replaced", 300*day, -day).LastUsed = start
 			machine(f, "replaced", day, 300*day)
-		}, "credential-ends due, credential-ends lapsed"},
+			machine(f, "long-ago", 3*year, -2*year).LastUsed = start
+			machine(f, "one-task", 3*day, -2*day).LastUsed = start
+		}, "credential-ends lapsed!, credential-ends long-ago!, credential-ends due"},
+		{"a token that ran out unused after it renewed itself", func(f *facts) {
+			m := machine(f, "shop", 300*day, -day)
+			m.TokenLife, m.AccountEnds, m.RenewedItself = 7*day, f.Now.Add(60*day), true
+		}, "credential-ends shop!"},
+		{"a recovery has lost the newest token", func(f *facts) {
+			for i, left := range []time.Duration{-2 * day, -day} {
+				m := machine(f, "shop", 300*day, left)
+				m.ID, m.Account, m.Replaced, m.LastUsed = strconv.Itoa(i), "shop", f.Now.Add(-3*day), start
+			}
+		}, "credential-ends shop!"},
+		{"tokens from a backup", func(f *facts) {
+			f.Begun = f.Now.Add(-time.Hour)
+			for _, name := range []string{"seen", "unseen"} {
+				m := machine(f, name, 100*day, 6*day)
+				m.TokenLife, m.AccountEnds = 7*day, f.Now.Add(200*day)
+			}
+			f.Machines[0].LastUsed = f.Now
+			machine(f, "plain", 100*day, year)
+		}, "credential-replaced unseen"},
+		{"an old credential has ended, and the new one was never used", func(f *facts) {
+			old := machine(f, "shop", 100*day, -day)
+			old.ID, old.Replaced, old.LastUsed = "shop", f.Now.Add(-2*day), f.Now.Add(-3*day)
+			machine(f, "shop", 100*day, year).Account = "shop"
+		}, "credential-replaced shop!"},
+		{"settings no longer load", func(f *facts) { f.Settings = errors.New("unknown key") }, "settings n1"},
+		{"PIN changed", func(f *facts) {
+			f.Drift = []drift.Finding{{Kind: drift.PIN, Member: "beta", Detail: "rejected", Cure: drift.Cures[drift.PIN]}}
+		}, "hsm-pin beta"},
 		{"accounts that renew their tokens", func(f *facts) {
 			renewing := func(name string, tokenLeft, accountLeft time.Duration) {
 				m := machine(f, name, 300*day, tokenLeft)
@@ -264,8 +297,21 @@ func TestJudge(t *testing.T) {
 		{"accounts beside routes without a profile", func(f *facts) {
 			f.Routes = append(f.Routes, checkup.Route{Policy: "ssh default users", KeyAlone: true, Key: "release"})
 			machine(f, "token", day, year)
-			machine(f, "no-certificate", day, year).Kind = admin.MachineCertificate
 		}, ""},
+		{"no client certificate, as after a restore", func(f *facts) {
+			machine(f, "shop", day, year).Kind = admin.MachineCertificate
+		}, "client-certificate shop!"},
+		{"client certificate expired", func(f *facts) {
+			m := machine(f, "shop", 100*day, year)
+			m.Kind = admin.MachineCertificate
+			m.Secret = certificate("shop", "tls-server").Key
+			f.KeyCertificates[certificate("shop", "tls-server")] = f.Now.Add(-day)
+		}, "client-certificate shop!"},
+		{"owner of a program in use left", func(f *facts) {
+			m := machine(f, "shop", day, year)
+			m.LastUsed = start
+			f.Ownerless = map[string]bool{m.ID: true}
+		}, "credential-ownerless shop!"},
 		{"client certificate not renewed", func(f *facts) {
 			m := machine(f, "shop", day, year)
 			m.Kind = admin.MachineCertificate

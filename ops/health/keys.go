@@ -7,6 +7,7 @@ import (
 	"chancery/audit"
 	"chancery/feature/checkup"
 	"chancery/hsmstore"
+	"chancery/hsmstore/drift"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/event"
 )
@@ -79,6 +80,13 @@ func (j *judge) keys() {
 	}
 
 	for _, d := range j.Drift {
+		if d.Kind == drift.PIN {
+			j.add(checkup.Finding{
+				Kind: HSMPIN, Severity: checkup.Warning, Subject: d.Member, Cure: d.Cure,
+				Text: checkup.Say("This server would not start again, because it could not log in on HSM %s: %s", d.Member, d.Detail),
+			})
+			continue
+		}
 		j.add(checkup.Finding{
 			Kind: KeyDrift, Severity: checkup.Warning, Subject: d.Key + " on " + d.Member, Cure: d.Cure,
 			Text: checkup.Say("An HSM differs from what the ledger records: %s", d),

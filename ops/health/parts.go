@@ -62,6 +62,7 @@ type Parts struct {
 	Needs        func() []successors.Need
 	Clock        func() (jump, mismatch string)
 	Synchronized func() error // nil: the clock is not judged
+	LoadSettings func() error // reads the settings file as a start would
 
 	UnwrittenBackup *atomic.Pointer[error] // see [backup.Service.RunDaily]
 
@@ -130,9 +131,16 @@ func (p *Parts) Probe(ctx context.Context) (out Probed) {
 
 // Stored implements [Sources].
 func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
-	if s.Machines, err = p.Machines.Storage.LiveMachines(ctx, time.Now().Add(-checkup.Horizon)); err != nil {
+	if s.Machines, err = p.Machines.Storage.LiveMachines(ctx, time.Unix(0, 0)); err != nil {
 		return s, fmt.Errorf("reading machines: %w", err)
 	}
+
+	genesis, err := p.Ledger.Leaf(ctx, 0)
+	if err != nil {
+		return s, fmt.Errorf("reading entry 0: %w", err)
+	}
+	s.Begun = genesis.Time
+	s.Settings = p.LoadSettings()
 
 	for _, read := range []func(context.Context, *Stored) error{
 		p.readIssuers, p.readRecipients, p.readSetup, p.readRetried, p.readSchedules, p.readPolicyMistakes,

@@ -220,3 +220,24 @@ func (j *judge) members() {
 
 	j.summarize(checkup.Server, "%d of %d HSMs are up", up, len(j.Members))
 }
+
+// What a running server can live with, but not the next start.
+var (
+	SettingsInvalid = &checkup.Kind{Name: "settings", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "settings of {node}"}
+	HSMPIN          = &checkup.Kind{
+		Name: "hsm-pin", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "PIN of {subject} on {node}",
+	}
+)
+
+// settings warns of a mistake that would otherwise show only when the server next starts, perhaps unattended.
+func (j *judge) settings() {
+	if j.Settings == nil {
+		return
+	}
+
+	j.add(checkup.Finding{
+		Kind: SettingsInvalid, Severity: checkup.Warning, Subject: j.Node,
+		Text: checkup.Say("This server would not start again, because its settings no longer load: %s", j.Settings.Error()),
+		Cure: "chancery config check",
+	})
+}

@@ -15,7 +15,7 @@ import (
 )
 
 func sample() *krl.List {
-	return krl.Of(krl.Entry{CA: "a", Serial: 7}, krl.Entry{CA: "a", KeyID: "host"}, krl.Entry{CA: "b", Serial: 7}, krl.Entry{Key: [32]byte{1}})
+	return krl.Of([]krl.Entry{{CA: "a", Serial: 7}, {CA: "a", KeyID: "host"}, {CA: "b", Serial: 7}, {Key: [32]byte{1}}}...)
 }
 
 func TestParseReadsWhatMarshalWrites(t *testing.T) {

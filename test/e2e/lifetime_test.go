@@ -334,7 +334,7 @@ func TestCertificatesThatNoVoteRenews(t *testing.T) {
 		"ceremony: Lab\nsteps:\n- intermediate: {name: lab, issuer: root, subject: {CN: Lab}, permit: ['dns:lab.internal']}\n")))
 	l.PutInForce(map[string]string{"server/server": `{"issuer": "lab"}`})
 	l.restartAt(l.born.Add(100 * day))
-	if out := l.Command(0, "status", "--json"); !strings.Contains(out, `"client-certificate"`) || strings.Contains(out, "https-cert") {
+	if out := l.Command(1, "status", "--json"); !strings.Contains(out, `"client-certificate"`) || strings.Contains(out, "https-cert") {
 		t.Errorf("status must have the finding client-certificate, and not https-cert:\n%s", out)
 	}
 }

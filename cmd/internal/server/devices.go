@@ -45,7 +45,9 @@ func (s *servingCA) buildDevices(context.Context) (servedFeature, error) {
 		api := []web.Face{&devicesrest.Face{Devices: s.devices}}
 		return api, []console.Face{&devicespages.Pages{Devices: s.devices, Planner: s.connections, Drafts: parts.drafts}}
 	}
-	node := devices.Node{ESTListener: s.hasESTListener(), Key: s.hsm.KeyInAnyState, CheckRA: scepServer.CheckRA}
+	node := devices.Node{
+		ESTListener: s.hasESTListener(), Key: s.hsm.KeyInAnyState, CheckRA: scepServer.CheckRA, Lapsed: s.db.Inventory().LapsedDevices,
+	}
 	return servedFeature{Running: s.devices.Running(estServer, scepServer, node), faces: faces}, nil
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -45,7 +46,7 @@ func newNode(cfg *config.Config, o Options) (*node, error) {
 		on:         on,
 		build:      o.Build,
 		clockRight: o.ClockIsRight,
-		log:        o.Log,
+		log:        withoutRepeats(cmp.Or(o.Log, slog.Default())),
 	}, nil
 }
 

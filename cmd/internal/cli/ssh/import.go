@@ -30,7 +30,8 @@ func importCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "import-krl FILE", Short: "Take back the revocations that a machine's list has and this CA has lost",
 		Long: "After a restore, ssh setup --out fails on machines that know later revocations. FILE is the revoked.krl of such a\n" +
-			"machine. Nobody signs that file, and nothing can be undone: take it from a machine that you trust, and look first with --plan.",
+			"machine. Nobody signs that file, and nothing can be undone: take it from a machine that you trust,\n" +
+			"and look first with --plan.",
 		Example: "  chancery ssh import-krl revoked.krl --plan\n  chancery ssh import-krl revoked.krl",
 		Args:    cobra.ExactArgs(1),
 	}
