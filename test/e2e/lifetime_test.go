@@ -242,9 +242,9 @@ func TestTwentyFiveYearsWithoutOfficers(t *testing.T) {
 	l.restartAt(l.born.Add(340 * day))
 	l.warns(0, "credential-ends shop")
 	l.restartAt(issuer.NotAfter.Add(-600 * day))
-	l.warns(0, "successor-due issuing")
+	l.warns(1, "successor-due issuing") // the program has lost its access by now
 	l.restartAt(issuer.NotAfter.Add(-29 * day))
-	l.warns(0, "issuer-shortens issuing", "issuer-ends issuing", "https-certificate dev")
+	l.warns(1, "issuer-shortens issuing", "issuer-ends issuing", "https-certificate dev")
 	l.token = filepath.Join(l.Dir, "admin.token")
 	if leaf, out := l.byAPI(); !leaf.NotAfter.Equal(issuer.NotAfter) || !strings.Contains(out, "warning: the certificate is shortened") {
 		t.Errorf("in the issuer's last month, a certificate until %s:\n%s", leaf.NotAfter, out)
@@ -275,6 +275,7 @@ func TestTwentyFiveYearsWithoutOfficers(t *testing.T) {
 func TestTheRequestForASuccessor(t *testing.T) {
 	t.Parallel()
 	l := newLife(t)
+	l.Command(0, "machine", "revoke", "shop", "--reason", "it would lose its access")
 	l.restartAt(l.born.AddDate(4, 0, 0))
 	first := l.waiting()
 	l.restartAt(l.Now().Add(day))

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/hsmstore/softhsm"
 	"chancery/internal/certfile"
 	"chancery/test/fake/device"
 	"chancery/test/kit/await"
@@ -27,7 +26,7 @@ import (
 )
 
 // awaitSeverity waits until the status has a finding of a check with a severity, or none if that is "".
-func awaitSeverity(s *site.Site, check, want string) {
+func awaitSeverity(s *site.KMS, check, want string) {
 	s.T.Helper()
 	await.Until(s.T, fmt.Sprintf("the check %s is %q", check, want), func() bool {
 		out, _ := s.Try("status", "--json")
@@ -71,12 +70,12 @@ func lockedOut(t *testing.T, database string) {
 	s.Command(0, "cert", "list", "--token-file", token)
 
 	travel(25 * day)
-	awaitSeverity(s.Site, "ssh-host-ends", "warning")
-	awaitSeverity(s.Site, "device-lapsed", "")
+	awaitSeverity(s, "ssh-host-ends", "warning")
+	awaitSeverity(s, "device-lapsed", "")
 
 	travel(350 * day)
 	for _, check := range []string{"ssh-host-ends", "device-lapsed", "credential-ends"} {
-		awaitSeverity(s.Site, check, "broken")
+		awaitSeverity(s, check, "broken")
 	}
 
 	must1(sshAt(s).enrolled("lab", "back.lab.example", newSSHKey()))
@@ -90,7 +89,7 @@ func lockedOut(t *testing.T, database string) {
 	s.Command(0, "cert", "revoke", "0x"+hexSerial(goneDevice))
 	s.Command(0, "service-account", "revoke", "app", "--reason", "retired")
 	for _, check := range []string{"ssh-host-ends", "device-lapsed", "credential-ends"} {
-		awaitSeverity(s.Site, check, "")
+		awaitSeverity(s, check, "")
 	}
 }
 
@@ -150,7 +149,7 @@ func (f *fleet) fetch(url string) []byte {
 
 func TestWhatWouldStopTheNextStartIsFound(t *testing.T) {
 	t.Parallel()
-	s := site.New(t)
+	s := &site.KMS{Site: site.New(t)}
 	s.Start()
 
 	settings := s.ReadFile(s.OverlayFile)
@@ -162,7 +161,7 @@ func TestWhatWouldStopTheNextStartIsFound(t *testing.T) {
 	pinFile := filepath.Join(s.Dir, "hsm", "alpha", "pin")
 	changePIN := func(pin string) {
 		program.Must(t, []string{"SOFTHSM2_CONF=" + filepath.Join(s.Dir, "hsm", "alpha", "softhsm2.conf")}, "pkcs11-tool",
-			"--module", must1(softhsm.Module()), "--token-label", "chancery-dev-alpha", "--login", "--change-pin",
+			"--module", site.SoftHSMModule, "--token-label", "chancery-dev-alpha", "--login", "--change-pin",
 			"--pin", strings.TrimSpace(s.ReadFile(pinFile)), "--new-pin", pin)
 	}
 
