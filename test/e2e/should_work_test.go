@@ -96,7 +96,8 @@ func lockedOut(t *testing.T, database string) {
 func TestDevicesRenewWithoutTheArchive(t *testing.T) {
 	t.Parallel()
 	a := newArchiving(t, "")
-	old := newFleet(a.KMS).enrolled("scep", "default", "switch.lab.example")
+	f := newFleet(a.KMS)
+	old := f.enrolled("scep", "default", "switch.lab.example")
 	a.archiveAll(a.app())
 
 	a.Stop()
@@ -104,7 +105,7 @@ func TestDevicesRenewWithoutTheArchive(t *testing.T) {
 	a.Start()
 
 	for _, protocol := range []string{"est", "scep"} {
-		if _, err := newFleet(a.KMS).enrol(protocol, "default", "", old, device.Named("switch.lab.example")); err != nil {
+		if _, err := f.enrol(protocol, "default", "", old, device.Named("switch.lab.example")); err != nil {
 			t.Errorf("a renewal by %s without the archive: %v", protocol, err)
 		}
 	}
