@@ -2,6 +2,7 @@ package webtest
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"chancery/api"
 	"chancery/feature/tracing"
 	"chancery/internal/refusal"
+	"chancery/sshca/krl"
 	"chancery/sshca/sshapi"
 	"chancery/test/fake/fakeprograms"
 )
@@ -98,6 +100,7 @@ var SignatureID = "01" + strings.Repeat("00", 31)
 // ValidBodies are good enough to get past the permission.
 var ValidBodies = map[string]string{
 	sshapi.CertificatesPath:                `{"public_key": "` + sshapi.Line(fakeprograms.SSHCertificates()[0].Key) + `"}`,
+	sshapi.ImportPath:                      `{"krl": "` + base64.StdEncoding.EncodeToString(new(krl.List).Marshal(0)) + `"}`,
 	sshapi.RevokePath:                      `{"serial": "` + fakeprograms.SSHSerial.String() + `"}`,
 	"/api/v1/renewals":                     `{"serials": ["4f2a"], "start": "2027-01-02T03:04:05Z", "end": "2027-01-03T03:04:05Z"}`,
 	"/api/v1/sign/cms":                     `{"sha256": "` + strings.Repeat("00", 32) + `"}`,

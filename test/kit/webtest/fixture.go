@@ -232,6 +232,10 @@ func (f *FakeCA) Evidence(context.Context, *ca.Certificate) (audit.Evidence, err
 	return audit.Evidence{{Name: "request", Value: "a test"}}, f.Fail
 }
 
+func (f *FakeCA) LiveEvidence(ctx context.Context, c *ca.Certificate) (audit.Evidence, error) {
+	return f.Evidence(ctx, c)
+}
+
 func (f *FakeCA) Renewal(_ context.Context, c *ca.Certificate) (ca.Renewal, error) {
 	if c.Serial == "4f2a" {
 		return ca.Renewal{Renews: "4f2b"}, nil
