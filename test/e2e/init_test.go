@@ -31,15 +31,16 @@ func newFounded(t *testing.T) *founded {
 		p.tokens[name] = site.NewBackupToken(t, name)
 	}
 	program.Must(t, nil, p.Bin, "people", "new-key", "ada", "--out", p.path("ada.pem"))
-	p.configure(p.tokens["far"])
+	program.Must(t, nil, p.Bin, "backup", "new-key", "--out", p.path("recovery.key"))
+	p.configure(p.tokens["far"], "backup:\n  encrypt_to: ["+p.path("recovery.key.pub")+"]\n  to: [{name: site, folder: "+t.TempDir()+"}]\n")
 	return p
 }
 
 func (p *founded) path(name string) string { return filepath.Join(p.Dir, name) }
 
-// configure writes the settings, with these backup tokens.
-func (p *founded) configure(backups string) {
-	p.ConfigureMembers(p.tokens["alpha"] + p.tokens["beta"] + "  backup_dir: " + p.path("manifests") + "\n  backups:\n" + backups)
+// configure writes the settings, with these backup tokens and further sections.
+func (p *founded) configure(backups, more string) {
+	p.ConfigureMembers(p.tokens["alpha"] + p.tokens["beta"] + "  backup_dir: " + p.path("manifests") + "\n  backups:\n" + backups + more)
 }
 
 // safeInit are the flags that make a safe CA, besides those for the officers alice and bob.
@@ -132,7 +133,7 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 		out := p.Init(p.safeInit()...)
 		expect.Contains(t, "init", out, "Key root      P-384 on alpha, beta\n")
 		expect.Contains(t, "init", out, "Backup token  far, which has proved 3 keys\n")
-		expect.Contains(t, "init", out, "First backup  "+p.path("manifests/far-"))
+		expect.Contains(t, "init", out, "First backup  site: ")
 		expect.Lacks(t, "init", out, "still lacks")
 		ledger = []string{"--ledger", ledgerIDLine.FindStringSubmatch(out)[1]}
 
@@ -155,6 +156,13 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 		p.Run(0, "hsm", "backup", "far", "--out", p.path("later"))
 		p.S.Stop()
 		expect.Equal(t, "the grants of officers", p.verify(), 1)
+	})
+
+	t.Step("the roles of the first roster cannot be changed in the database", func() {
+		const swap = "UPDATE roster_change SET roster = CAST(replace(roster, ?, ?) AS BLOB) WHERE version = 1"
+		p.S.SQL(swap, "registration-officer", "signer")
+		expect.Contains(t, "audit verify", p.local(7, "audit", "verify", "--config", p.Config), "officers")
+		p.S.SQL(swap, "signer", "registration-officer")
 	})
 
 	t.Step("the first backup can be rehearsed", func() {
@@ -224,8 +232,12 @@ func TestInitRefusesSlipsBeforeItCreatesAnything(t *testing.T) {
 	far := p.tokens["far"]
 	wrongPIN := soPINLine.ReplaceAllString(far, "      so_pin: file:"+site.SecretFile(t, p.Dir, "wrong", "so-4712")+"\n")
 
+	sets := func(key, folder string) string {
+		return far + "backup:\n  encrypt_to: [" + p.path(key) + "]\n  to: [{name: site, folder: " + folder + "}]\n"
+	}
+
 	for _, slip := range []struct {
-		backups string
+		backups string // and the settings after them
 		flags   string
 		code    int
 		reason  string
@@ -236,12 +248,14 @@ func TestInitRefusesSlipsBeforeItCreatesAnything(t *testing.T) {
 		{far, "--designate near", 3, `hsm.backups has no "near"`},
 		{far, "--designate far --designate far", 2, "is given twice"},
 		{soPINLine.ReplaceAllString(far, ""), "--designate far", 3, "so_pin is missing"},
+		{sets("absent.pub", p.Dir), "--designate far", 3, "backup.encrypt_to[0]"},
+		{sets("recovery.key.pub", p.path("unmounted")), "--designate far", 3, "create or mount it"},
 		{wrongPIN, "--designate far", 6, "backup token far"},
 		{strings.Replace(far, "token: far", "token: absent", 1), "--designate far", 8, "backup token far"},
 		{strings.Replace(p.tokens["beta"], "name: beta", "name: far", 1), "--designate far", 1, "is member beta of the cluster"},
 		{far + strings.Replace(far, "name: far", "name: twin", 1), "--designate far --designate twin", 3, "are the same token"},
 	} {
-		p.configure(slip.backups)
+		p.configure(slip.backups, "")
 		out, code := program.Run(t, nil, p.Bin, append(p.InitArguments(), strings.Fields(slip.flags)...)...)
 		expect.Contains(t, "init "+slip.flags, out, slip.reason)
 		expect.Equal(t, "the exit code after: "+out, code, slip.code)
@@ -253,10 +267,11 @@ func TestInitRefusesSlipsBeforeItCreatesAnything(t *testing.T) {
 	}
 
 	// No attempt has bound the tokens to its officers. Without the flag, a token of hsm.backups is not designated.
-	p.configure(far)
+	p.configure(far, "")
 	out := p.Init("--role", "bob=administrator")
 	expect.Lacks(t, "init", out, "Backup token")
 	expect.Contains(t, "init", out, "This CA still lacks:\n  - a backup of its keys, since --designate was not given")
+	expect.Contains(t, "init", out, "  - daily backups of its database")
 	expect.Contains(t, "init", out, "  - a spare officer")
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/egress"
 	"chancery/ops/publish"
 )
@@ -35,6 +36,8 @@ type S3Config struct {
 	Prefix    string `yaml:"prefix,omitempty"`
 	AccessKey string `yaml:"access_key,omitempty"` // without it and secret_key: a role, or AWS's variables and files
 	SecretKey string `yaml:"secret_key,omitempty"` // file:PATH, env:NAME, credential:NAME
+
+	held hsmconfig.Secret // the secret key, if it was read while the process still had access; see [Config.BecomeServiceUser]
 }
 
 func (c *S3Config) open(g *egress.Guard) (*publish.S3, error) {
@@ -43,6 +46,9 @@ func (c *S3Config) open(g *egress.Guard) (*publish.S3, error) {
 		secret, err := Secret(c.SecretKey)
 		if err != nil {
 			return nil, fmt.Errorf("s3.secret_key: %w", err)
+		}
+		if c.held != nil {
+			secret = c.held
 		}
 		bucket.SecretKey = secret
 	}

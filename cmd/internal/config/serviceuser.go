@@ -37,6 +37,7 @@ func (c *Config) BecomeServiceUser(needs ...func(MemberConfig) string) error {
 	}
 
 	c.preloadPINs(needs)
+	c.preloadBucketKeys()
 	if err := switchUser(strconv.Itoa(int(owner.Uid))); err != nil {
 		return fmt.Errorf("%s belongs to another user, but the command cannot switch to that user: %w", folder, err)
 	}
@@ -58,16 +59,40 @@ func (c *Config) preloadPINs(needs []func(MemberConfig) string) {
 		for _, m := range list {
 			for _, need := range needs {
 				source := need(m)
-				read, err := Secret(source)
-				if err != nil {
-					continue // shares:, device, or a mistake that members() names
-				}
-				if pin, err := read(); err == nil {
-					c.held[source] = func() (string, error) { return pin, nil }
+				if pin, ok := preload(source); ok {
+					c.held[source] = pin
 				}
 			}
 		}
 	}
+}
+
+// preloadBucketKeys reads the secret keys of the buckets that hold the backups and the archive.
+func (c *Config) preloadBucketKeys() {
+	buckets := []*S3Config{c.Archive.S3}
+	for _, d := range c.Backup.To {
+		buckets = append(buckets, d.S3)
+	}
+
+	for _, b := range buckets {
+		if b != nil {
+			b.held, _ = preload(b.SecretKey)
+		}
+	}
+}
+
+// preload reads a secret now, if it can.
+func preload(source string) (held hsmconfig.Secret, ok bool) {
+	read, err := Secret(source)
+	if err != nil {
+		return nil, false // shares:, device, or a mistake that the check of the settings names
+	}
+
+	secret, err := read()
+	if err != nil {
+		return nil, false
+	}
+	return func() (string, error) { return secret, nil }, true
 }
 
 // pin returns the secret that source names.

@@ -23,12 +23,16 @@ func TestBecomeServiceUser(t *testing.T) {
 		c.Ledger.Journal = filepath.Join(dir, "journal", "intents")
 		pin, so := "file:"+filepath.Join(dir, "pin"), "file:"+filepath.Join(dir, "so-pin")
 		c.HSM.Members = []MemberConfig{{Name: "alpha", PIN: pin, SOPIN: so}}
+		bucket := &S3Config{SecretKey: pin}
+		c.Backup.To = []DestinationConfig{{Name: "site", S3: bucket}}
 		if err := c.BecomeServiceUser(UserPIN); err != nil {
 			t.Fatal(err)
 		}
 		if len(c.held) != 1 {
 			t.Errorf("%d PINs are held; a command that is no ceremony needs one", len(c.held))
 		}
+
+		expect.Equal(t, "whether the secret key of the backups' bucket is held", bucket.held != nil, true)
 
 		read, err := c.pin(pin)
 		if err != nil {

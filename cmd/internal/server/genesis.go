@@ -44,6 +44,7 @@ type Founding struct {
 	TokenHash      [32]byte // SHA-256 of the admin token
 	BackupTokens   []string // those of hsm.backups that are designated
 	Administrators []string // who are invited to create a passkey
+	SettingsFile   string   // goes into the first backup
 }
 
 func (s *storage) genesisPlan(f Founding) (*genesisPlan, error) {
@@ -341,6 +342,11 @@ func Init(ctx context.Context, cfg *config.Config, o Options, f Founding) (made 
 	n, err := newNode(cfg, o)
 	if err != nil {
 		return made, err
+	}
+
+	n.settings = []string{f.SettingsFile}
+	if err := n.checkDestinations(ctx); err != nil {
+		return made, exit.Errorf(exit.Config, "config: %w", err)
 	}
 
 	s, err := n.open(ctx, func(s *storage) (*openCA, error) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/cmd/internal/config"
@@ -84,14 +86,53 @@ func (p *genesisPlan) checkResumedRecipients(leaf0 audit.Leaf) error {
 		strings.Join(begun, " --designate "))
 }
 
+// checkDestinations refuses settings under which the first backup could not be written. Of a bucket it shows only that it can be
+// reached and listed.
+func (n *node) checkDestinations(ctx context.Context) error {
+	if _, err := n.cfg.Backup.Keys(); err != nil {
+		return err
+	}
+
+	network, err := n.cfg.Network(n.dev)
+	if err != nil {
+		return err
+	}
+	destinations, err := n.cfg.BackupDestinations(network)
+	if err != nil {
+		return err
+	}
+
+	for i, d := range destinations {
+		if _, err := d.Place.List(ctx, ""); err != nil {
+			return fmt.Errorf("backup.to[%d] (%s): %w", i, d.Name, err)
+		}
+
+		folder := n.cfg.Backup.To[i].Folder
+		if folder == "" {
+			continue
+		}
+		if err := unix.Access(folder, unix.W_OK); err != nil {
+			return fmt.Errorf("backup.to[%d] (%s): the service's user cannot write to %s: %w", i, d.Name, folder, err)
+		}
+	}
+	return nil
+}
+
 // firstBackup writes what the server would write daily, and notes in made what the backup tokens hold.
 func (s *openCA) firstBackup(ctx context.Context, made *Created) (err error) {
 	if made.Recipients, err = s.hsm.Backups.RecipientStatuses(ctx); err != nil {
 		return err
 	}
 
-	if dir := s.cfg.HSM.BackupDir; dir != "" {
+	// A set includes the manifests, so they are written alone only where there are no sets.
+	if dir := s.cfg.HSM.BackupDir; dir != "" && len(s.cfg.Backup.To) == 0 {
 		made.Backups, err = s.backups().SaveAll(ctx, dir)
+		return err
+	}
+
+	written, err := s.writeBackup(ctx)
+	for _, set := range written {
+		made.Backups = append(made.Backups, set.To+": "+set.Name)
 	}
 	return err
 }

@@ -118,6 +118,7 @@ func (in *initCA) run(ctx context.Context) error {
 		TokenHash:      sha256.Sum256([]byte(token)),
 		BackupTokens:   in.backupTokens,
 		Administrators: in.administrators,
+		SettingsFile:   in.file,
 	})
 	command.Stderr.End()
 

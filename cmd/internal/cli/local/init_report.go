@@ -55,6 +55,9 @@ func (in *initCA) reportLacks(cfg *config.Config, roster admin.Roster, made serv
 		lacks = append(lacks, "a backup of its keys, so they are lost with the HSMs: see docs/operating/backup.md")
 	}
 
+	if len(cfg.Backup.To) == 0 && !cfg.Backup.External {
+		lacks = append(lacks, "daily backups of its database: see chancery backup --help")
+	}
 	if len(roster.Officers) == roster.Quorum {
 		lacks = append(lacks, "a spare officer, so one lost key ends all decisions: chancery people add NAME --role crypto-officer")
 	}
