@@ -10,6 +10,10 @@ hsm:
       pin: credential:alpha-pin                     # the file /etc/chancery/credentials/alpha-pin
       so_pin: file:/root/alpha-so-pin               # the security officer's PIN; the server must not be able to read it,
       #                                             # or "shares:" (officers hold it), or device (the vendor's quorum)
+    # - name: beta                                  # a second HSM, which takes over when the first fails
+    #   uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-beta
+    #   pin: credential:beta-pin
+    #   so_pin: file:/root/beta-so-pin
     # - name: notary                                # a token that only signs the audit log, with a PIN of its own
     #   uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-notary
     #   pin: credential:notary-pin
@@ -19,6 +23,17 @@ hsm:
     #   pin: "shares:"
     #   so_pin: "shares:"
     #   role: offline
+  # backups:                                        # tokens that can restore the keys: chancery init --designate far
+  #   - name: far
+  #     uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-far
+  #     pin: credential:far-pin
+  #     so_pin: file:/root/far-so-pin
+
+# backup:                                           # the database, the journals and the wrapped keys, every day
+#   encrypt_to: [/etc/chancery/recovery.key.pub]    # from chancery backup new-key
+#   to:
+#     - name: other-site
+#       folder: /var/backups/chancery               # mount another site here; the unit must allow any other folder (ReadWritePaths)
 
 # database: postgres://chancery@/chancery?host=/run/postgresql   # default: SQLite in /var/lib/chancery
 

@@ -4,11 +4,12 @@
 set -e
 prefix=$1
 root=${2:-}$prefix
-folders="bin lib/systemd/system share/man/man1 share/bash-completion/completions share/zsh/vendor-completions share/fish/vendor_completions.d share/doc/chancery/examples share/chancery/monitoring"
+folders="bin sbin lib/systemd/system share/man/man1 share/bash-completion/completions share/zsh/vendor-completions share/fish/vendor_completions.d share/doc/chancery/examples share/chancery/monitoring"
 for folder in $folders; do
 	mkdir -p "$root/$folder"
 done
 install -m 755 bin/chancery bin/chancery-sign bin/chancery-verify "$root/bin"
+install -m 755 deploy/softhsm-token.sh "$root/sbin/chancery-softhsm-token"
 
 pages="$root/share/man/man1"
 bin/chancery manual-pages "$pages"
@@ -19,6 +20,16 @@ bin/chancery-verify --help >"$pages/usage" 2>&1
 	sed 's/\\/\\e/g; s/-/\\-/g; s/^[.]/\\\&./' "$pages/usage"
 } >"$pages/chancery-verify.1"
 rm "$pages/usage"
+cat >"$pages/chancery-softhsm-token.1" <<'END'
+.TH CHANCERY-SOFTHSM-TOKEN 1 "" Chancery
+.SH NAME
+chancery-softhsm-token \- create a SoftHSM token for Chancery
+.SH SYNOPSIS
+sudo chancery-softhsm-token NAME
+.SH DESCRIPTION
+Creates the token ca-NAME for the user chancery, with two random PINs. The user PIN goes to /etc/chancery/credentials/NAME-pin, and the
+SO PIN to /root/NAME-so-pin. It overwrites neither file.
+END
 gzip -9nf "$pages"/chancery*.1
 
 for program in chancery chancery-sign; do

@@ -68,7 +68,7 @@ func TestInstallUnderPrefix(t *testing.T) {
 	}
 
 	for _, file := range []string{
-		"bin/chancery-verify", "share/man/man1/chancery.1.gz", "share/bash-completion/completions/chancery",
+		"bin/chancery-verify", "sbin/chancery-softhsm-token", "share/man/man1/chancery.1.gz", "share/bash-completion/completions/chancery",
 		"share/doc/chancery/docs/README.md", "share/doc/chancery/docs/operating/install.md",
 		"share/doc/chancery/production.md", "share/doc/chancery/configuration.md", // files of 0.2.0 name these two
 		"share/doc/chancery/examples/prepare.sh",

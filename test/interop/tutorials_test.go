@@ -1,13 +1,16 @@
 package interop
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"chancery/test/kit/expect"
 	"chancery/test/kit/machine"
 	"chancery/test/kit/manual"
 	"chancery/test/kit/repo"
@@ -27,7 +30,7 @@ func TestTutorials(t *testing.T) {
 	}
 
 	// The pages of one journey share a machine. Each of the others has its own, so none can rest on a page that it does not name.
-	sharing := []string{"tutorials/two-hsms", "tutorials/signing-in-ci", "tutorials/encrypting-data", "tutorials/yearly-audit"}
+	sharing := []string{"tutorials/signing-in-ci", "tutorials/encrypting-data", "tutorials/two-hsms", "tutorials/yearly-audit"}
 	journeys := map[string][]string{"two HSMs and their uses": sharing}
 	for _, file := range must1(fs.Glob(manual.Repository, "docs/tutorials/*.md")) {
 		name := strings.TrimSuffix(path.Base(file), ".md")
@@ -47,12 +50,54 @@ func TestTutorials(t *testing.T) {
 			t.Parallel()
 			m := machine.Boot(t, []string{"ca.lab.internal", "www.lab.internal"}, deb)
 			var reader manual.Reader
-			follow(t, m, &reader, "docs/operating/install.md")
+			follow(t, m, &reader, installation)
+			checkInstalled(t, m)
 			for _, page := range pages {
 				prepare(t, m, path.Base(page))
 				follow(t, m, &reader, "docs/"+page+".md")
 			}
 		})
+	}
+}
+
+const installation = "docs/operating/install.md"
+
+// checkInstalled checks what the installation promises and cannot show: nothing is to be done, and nobody has voted.
+func checkInstalled(t *testing.T, m *machine.Machine) {
+	t.Helper()
+
+	// The machine has no time service.
+	findings, _ := m.Run(`chancery status --json | jq -c '[.findings[] | select(.check != "clock-unsynchronized") | .text]'`)
+	expect.Equal(t, "the findings after the installation", findings, "[]\n")
+
+	requests, _ := m.Run(`chancery approve list --state done --json | jq '.approvals | length'`)
+	expect.Equal(t, "the approved requests", requests, "0\n")
+
+	again, _ := m.Run("sudo chancery-softhsm-token alpha")
+	expect.Contains(t, "creating a token again", again, "alpha-pin exists, and a token may need it")
+}
+
+// A command is a line, with the lines that continue it and the text that it is given.
+var (
+	continuation = regexp.MustCompile(`(?s)\\\n| <<'END'\n.*?\nEND`)
+	packing      = regexp.MustCompile(`[;&]| \| |\bfor \w+ in\b`)
+)
+
+// The installation has as many commands as it says, and none is several in one.
+func TestInstallationIsShort(t *testing.T) {
+	page := manual.Read(t, installation)
+
+	count := 0
+	for _, step := range manual.Steps(page) {
+		for command := range strings.Lines(continuation.ReplaceAllString(step.Commands, "")) {
+			expect.Equal(t, "what joins commands in "+command, packing.FindString(command), "")
+			count++
+		}
+	}
+
+	expect.Contains(t, "the page", strings.Join(strings.Fields(page), " "), fmt.Sprintf("That takes %d commands", count))
+	if count > 20 {
+		t.Errorf("the installation has %d commands, want at most 20", count)
 	}
 }
 

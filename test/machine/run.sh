@@ -61,10 +61,9 @@ as_admin() { in_machine runuser -l admin -c "$1"; }
 blocks() { awk -v want="$1" '/^```/ { if (on) { on = 0; printf "%c", 0 } else on = ($0 ~ "^```" want "( exit=5)?$"); next } on' "docs/operating/${2:-install.md}"; }
 type_in() {
 	while IFS= read -r -d '' block; do
-		# As a reader does, type the fingerprint and the request's ID that were printed in place of the examples.
+		# As a reader does, type the fingerprint that was printed in place of the example.
 		fingerprint=$(sed -n 's/^ *Root SHA-256 *//p' "$log")
-		request=$(sed -n 's/ waits for 2 officers.*//p' "$log")
-		block=$(sed -E "s/([0-9A-F]{2}:){31}[0-9A-F]{2}/$fingerprint/; s/approve sign [0-9a-f]{16}/approve sign $request/" <<<"$block")
+		block=$(sed -E "s/([0-9A-F]{2}:){31}[0-9A-F]{2}/$fingerprint/" <<<"$block")
 		printf '\n$ %s\n' "$block" | tee -a "$log"
 		as_admin "set -e -o pipefail; $block" </dev/null 2>&1 | tee -a "$log" || [ $? = 5 ] || { in_machine journalctl --no-pager -n 40; exit 1; }
 	done
@@ -102,7 +101,7 @@ type_in <"$layer/blocks"
 check "the certificate verifies" "openssl verify -CAfile root.pem -untrusted www.pem www.pem"
 check "root checks the ledger as the service's user" "sudo chancery audit verify --config /etc/chancery/chancery.yaml"
 check "root examines the HSM as the service's user" "sudo chancery doctor --config /etc/chancery/chancery.yaml"
-check "nothing of it belongs to root" '! sudo find /var/lib/chancery /var/lib/chancery-journal /var/lib/softhsm/tokens -mindepth 1 -user root | grep .'
+check "nothing of it belongs to root" '! sudo find /var/lib/chancery /var/lib/chancery-journal /var/backups/chancery /var/lib/softhsm/tokens -mindepth 1 -user root | grep .'
 if [ "$database" = postgres ]; then
 	blocks "sh backup" backup.md | type_in
 	as_admin "chancery cert issue lost.lab.internal --out late | sed -n 's/^serial *//p' >lost"

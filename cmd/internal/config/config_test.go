@@ -54,9 +54,11 @@ func TestExampleConfig(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v in\n%s", err, text)
 	}
-	if c.Listen.Metrics == "" || len(c.ACME.Validation.Resolvers) != 1 || len(c.HSM.Members) != 3 || len(c.Ledger.Anchors) != 2 {
+	if c.Listen.Metrics == "" || len(c.ACME.Validation.Resolvers) != 1 || len(c.HSM.Members) != 4 || len(c.Ledger.Anchors) != 2 {
 		t.Errorf("with comments: %+v", c)
 	}
+	expect.Equal(t, "with comments: the backup tokens", len(c.HSM.Backups), 1)
+	expect.Equal(t, "with comments: the destinations of backups", len(c.Backup.To), 1)
 }
 
 func TestRetainPersonal(t *testing.T) {
