@@ -20,8 +20,8 @@ type cutOff struct {
 	serial []byte
 }
 
-func (s cutOff) Certificate(ctx context.Context, issuer [32]byte, serial []byte) (*ca.StoredCertificate, error) {
-	c, err := s.Reader.Certificate(ctx, issuer, serial)
+func (s cutOff) SerialState(ctx context.Context, issuer [32]byte, serial []byte) (ca.SerialState, error) {
+	c, err := s.Reader.SerialState(ctx, issuer, serial)
 	if err == nil && bytes.Equal(serial, s.serial) {
 		c.Revoked = &ca.Revocation{Reason: ca.CACompromise, At: time.Now()}
 	}

@@ -596,8 +596,8 @@ func reasonOf(l *x509.RevocationList, serial string) int {
 	return -1
 }
 
-// leftovers expects no findings but the keys that interrupted restores made for their own ledgers: the token has them until
-// someone destroys them.
+// leftovers expects no findings but the two keys that the killed restore made for its own ledger: the token has them until
+// someone destroys them. The restore that was refused has removed its own.
 func leftovers(t testing.TB, out string) {
 	t.Helper()
 
@@ -612,8 +612,8 @@ func leftovers(t testing.TB, out string) {
 		}
 	}
 
-	if n != 4 {
-		t.Errorf("got %d findings, want 4:\n%s", n, out)
+	if n != 2 {
+		t.Errorf("got %d findings, want 2:\n%s", n, out)
 	}
 }
 
