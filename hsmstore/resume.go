@@ -92,7 +92,7 @@ func (dr *door) journalledAttempts(spki [32]byte, intent uint64) (tries []audit.
 
 		n, known := uses.Under(m.status().Serial, spki, intent)
 
-		// A part of the journal is no longer here, so the member may have been tried.
+		// A part of the journal is no longer here or was lost in a power cut, so the member may have been tried.
 		if !known {
 			n++
 		}

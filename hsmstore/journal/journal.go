@@ -25,9 +25,11 @@ import (
 //	chain  = SHA-256(chain of the previous record ‖ the first 88 bytes)
 //
 // Record 0 is the head: seq 0, kind 0, key = the text "chancery/worker-journal/v1\n",
-// sha256 = SHA-256(token serial), and a chain that starts from 32 zeros. A record
-// costs one write(2) and no fsync: the journal is evidence beside the ledger, and
-// after a power failure the ledger is the authority.
+// sha256 = SHA-256(token serial), and a chain that starts from 32 zeros.
+//
+// Checkpoints and probes are counted nowhere else, so their records are flushed before the HSM is called. A use under an intent
+// costs one write(2) and no fsync, and a power cut can lose its record. The next worker then finds no [KindEnded], and says so
+// with [KindInterrupted]. For the intents up to there, the ledger alone is the authority.
 
 // RecordSize is the size of every record in bytes.
 const (
@@ -48,6 +50,10 @@ const (
 	KindContinues  Kind = 6 // number is that of the records in earlier parts, sha256 the chain of the last of them
 	KindReached    Kind = 7 // number is the [Reach] of the earlier parts
 	KindCounted    Kind = 8 // number is how often they say that the key signed checkpoints and probes
+
+	KindStarted     Kind = 9  // a worker has started; it is flushed, so that a KindEnded before it is never the last record again
+	KindEnded       Kind = 10 // that worker has ended, and all its records are before this one
+	KindInterrupted Kind = 11 // a worker has ended without saying so, and its last records may be lost
 )
 
 // Record is one use of a key.

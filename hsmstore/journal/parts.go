@@ -126,5 +126,9 @@ func Carry(path string, givenUp, size uint64) ([]Record, error) {
 		out = append(out, Record{Kind: KindCounted, Key: key, Number: n})
 	}
 
+	if u.interrupted {
+		out = append(out, Record{Kind: KindInterrupted})
+	}
+
 	return append(out, random...), nil
 }

@@ -22,7 +22,8 @@ type Uses struct {
 	before      uint64       // records in earlier parts
 	continues   [32]byte     // the chain of the last of them
 	joined      bool         // under includes the previous part
-	unreadBelow uint64       // intents below this one may have records in parts that were not read
+	unreadBelow uint64       // intents below this one may have records that are lost, or in parts that were not read
+	interrupted bool         // no intent has followed the last KindInterrupted, so any intent may have lost records
 	reach       uint64       // see [Reach]
 	visit       func(Record) // may be nil
 }
@@ -161,10 +162,18 @@ func (u *Uses) add(raw []byte, lost map[uint64]bool) bool {
 		}
 	case r.Kind == KindCounted:
 		u.exempt[r.Key] += r.Number
+	case r.Kind == KindInterrupted:
+		u.interrupted = true
 	}
 
 	if r.Kind == KindIntent {
 		u.reach = max(u.reach, r.Number+1)
+	}
+
+	// A power cut also ends the server, so the first intent after it is later than all whose records were lost.
+	if r.Kind == KindIntent && u.interrupted {
+		u.unreadBelow = max(u.unreadBelow, r.Number)
+		u.interrupted = false
 	}
 	if u.visit != nil {
 		u.visit(r)
@@ -183,11 +192,11 @@ func (u *Uses) Exempt(token string, key [32]byte) (n uint64, known bool) {
 	return u.exempt[key], true
 }
 
-// Under reports how often a key was used under an intent that was among lost; known is false if a part that is no longer here
-// may have some of these uses.
+// Under reports how often a key was used under an intent that was among lost; known is false if some of these uses may be in a
+// part that is no longer here, or may have been lost in a power cut.
 func (u *Uses) Under(token string, key [32]byte, intent uint64) (n uint64, known bool) {
 	if u.token != sha256.Sum256([]byte(token)) {
 		return 0, true
 	}
-	return u.under[underIntent{key, intent}], intent >= u.unreadBelow
+	return u.under[underIntent{key, intent}], intent >= u.unreadBelow && !u.interrupted
 }

@@ -27,12 +27,12 @@
 //
 // They keep three write-ahead records for each member, in files outside the database:
 //
-//	JOURNAL            hsmstore/journal    every use of a key, before the HSM is called; not flushed
+//	JOURNAL            hsmstore/journal    every use of a key, before the HSM is called; flushed unless it has an intent
 //	JOURNAL.mandates   protocol/account    the token's account: a warrant is spent before it is used; flushed
 //	JOURNAL.logins     protocol/pintries   a worker's login, before the PIN is first tried; flushed
 //
 // So a crash can leave a record of a signature, a ceremony or a first login that never happened, but not the reverse. The
-// exception is a power cut, which can lose the end of the journal; the ledger's intents are then the authority. A child exits
+// exception is a power cut, which can lose the journal's last uses under intents; the ledger is then the authority. A child exits
 // when its socket closes, and so ends with the server.
 //
 // Read internal/child first, then internal/signer, then internal/ceremony with internal/keyops.

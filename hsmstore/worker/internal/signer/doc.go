@@ -20,8 +20,9 @@
 //
 // # What a crash leaves
 //
-// A crash between steps 2 and 3 leaves a record without a signature, so the journal may count too many uses. Records are not
-// flushed: a killed process loses none, but a power cut can lose the newest. The next worker cuts off a torn record. It checks
+// A crash between steps 2 and 3 leaves a record without a signature, so the journal may count too many uses. Records of intents
+// are not flushed: a killed process loses none, but a power cut can lose the newest. So a worker records its end, and the next one
+// notes if that record is missing. Those of checkpoints and probes are flushed. The next worker cuts off a torn record. It checks
 // the journal's head and the chain of its last 4,096 records, and refuses the journal if either is wrong. It does not notice
 // damage further back; "chancery audit verify" and "chancery doctor" do, through journal.Check.
 //

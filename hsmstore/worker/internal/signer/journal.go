@@ -2,13 +2,16 @@ package signer
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"syscall"
 	"time"
 
 	"chancery/hsmstore/journal"
+	"chancery/internal/safefile"
 )
 
 // journalTail is how many records are verified when a journal is opened.
@@ -24,6 +27,7 @@ type journalWriter struct {
 	account string                   // path of the token's account if the journal is kept in parts, else ""
 	fullAt  uint64                   // the Seq at which this file is closed as a part
 	probes  map[[32]byte]probeCredit // by key; see appendProbe
+	stopped error                    // why nothing more may be appended
 }
 
 // openJournal opens or creates the journal of one token and takes its lock, so that two workers never write one journal. The
@@ -160,6 +164,9 @@ func (j *journalWriter) readRecords(from, n int64) ([]journal.Record, error) {
 // append writes one record, and sets its Seq and Chain. It does not flush, so the record survives the end of this process but not
 // necessarily a power cut.
 func (j *journalWriter) append(r journal.Record) error {
+	if j.stopped != nil {
+		return j.stopped
+	}
 	if err := j.closePartIfFull(); err != nil {
 		return fmt.Errorf("closing a part of the worker journal: %w", err)
 	}
@@ -167,11 +174,45 @@ func (j *journalWriter) append(r journal.Record) error {
 	r.Seq = j.last.Seq + 1
 	b := r.Encode(j.last.Chain)
 	if _, err := j.f.Write(b[:]); err != nil {
-		return fmt.Errorf("writing worker journal: %w", err)
+		// A part of the record may be written. The next worker can cut that off only if nothing follows it.
+		j.stopped = fmt.Errorf("writing worker journal: %w", err)
+		return j.stopped
 	}
 	r.Chain = [32]byte(b[88:])
 	j.last = r
 	return nil
+}
+
+// flush makes the records of a journal's file durable. It needs no lock, so other signatures do not wait for the disk.
+func flush(f *os.File) error {
+	err := f.Sync()
+	closedAsPart := errors.Is(err, os.ErrClosed) // it was flushed then
+	if err != nil && !closedAsPart {
+		return fmt.Errorf("flushing worker journal: %w", err)
+	}
+	return nil
+}
+
+// begin records the start of a worker, and whether the previous one may have lost records. It also closes a full part: that takes
+// seconds, so it is best done now, while no request waits.
+func (j *journalWriter) begin() error {
+	isNew := j.last.Seq == 0
+	if !isNew && j.last.Kind != journal.KindEnded {
+		if err := j.append(journal.Record{Kind: journal.KindInterrupted}); err != nil {
+			return err
+		}
+	}
+
+	if err := j.append(journal.Record{Kind: journal.KindStarted}); err != nil {
+		return err
+	}
+	return errors.Join(flush(j.f), safefile.SyncFolder(filepath.Dir(j.path)))
+}
+
+// end records that this worker has lost no record, and refuses further ones. If that fails, the next worker assumes a loss.
+func (j *journalWriter) end() {
+	_ = j.append(journal.Record{Kind: journal.KindEnded})
+	j.stopped = errors.New("the worker is ending")
 }
 
 // recordRandom reports whether these random bytes of the token are in the journal's tail, and records their hash if not.

@@ -149,6 +149,9 @@ func (j *journalWriter) appendProbe(r journal.Record) error {
 		if err := j.append(r); err != nil {
 			return err
 		}
+		if err := flush(j.f); err != nil {
+			return err
+		}
 	}
 	j.probes[r.Key] = probeCredit{left: credit.left - 1, used: min(credit.used+1, maxProbesAhead)}
 	return nil

@@ -275,14 +275,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 	}
 
 	// The record is written ahead of the signature. A worker that cannot write its journal ends without signing.
-	w.journalMu.Lock()
-	if rec.Kind == journal.KindProbe && rec.More == 0 {
-		err = w.journal.appendProbe(rec)
-	} else {
-		err = w.journal.append(rec)
-	}
-	w.journalMu.Unlock()
-	if err != nil {
+	if err := w.recordUse(rec); err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
 		return
 	}
@@ -303,6 +296,28 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		// A handle, a session or the device has failed. A new process is the only remedy that works for every module.
 		w.fail(token.Classify("signing", err))
 	}
+}
+
+// recordUse writes a use of a key to the journal. One without an intent is flushed, because nothing else counts it: if a power cut
+// lost its record, the HSM's own count would show a signature that nobody accounts for.
+func (w *worker) recordUse(rec journal.Record) error {
+	w.journalMu.Lock()
+	if rec.Kind == journal.KindProbe && rec.More == 0 {
+		defer w.journalMu.Unlock()
+		return w.journal.appendProbe(rec)
+	}
+
+	err := w.journal.append(rec)
+	file := w.journal.f
+	w.journalMu.Unlock()
+	if err != nil {
+		return err
+	}
+
+	if rec.Kind == journal.KindIntent {
+		return nil
+	}
+	return flush(file)
 }
 
 // keyFaults are the return codes that concern only one key, so that the worker can continue with the others.

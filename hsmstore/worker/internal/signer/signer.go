@@ -89,6 +89,7 @@ func Main(c *child.Process) error {
 		keys:     map[protocol.KeyID]*workerKey{},
 	}
 	defer func() { w.token.Release() }()
+	defer w.endJournal()
 
 	if err := w.open(load, c.Secrets[0]); err != nil {
 		return err
@@ -207,8 +208,16 @@ func (w *worker) openJournal(load protocol.LoadRequest) (err error) {
 		w.journal.account = w.account
 	}
 
-	// Closing a large journal takes seconds, so it is done now, while no request waits.
-	return w.journal.closePartIfFull()
+	return w.journal.begin()
+}
+
+// endJournal is the last step of a worker, whatever has ended it.
+func (w *worker) endJournal() {
+	w.journalMu.Lock()
+	defer w.journalMu.Unlock()
+	if w.journal != nil {
+		w.journal.end()
+	}
 }
 
 // handleControl handles one request other than signing.
