@@ -203,7 +203,8 @@ func (s *Reader) CertificateOfKey(ctx context.Context, issuer, spki [32]byte, pr
 	return &c, nil
 }
 
-// putOnce replaces an earlier attempt only if that one failed.
+// putOnce replaces an earlier attempt only if that one failed. An attempt of this same transaction is beyond the head: on
+// PostgreSQL it is not in ledger_open yet.
 func putOnce(t *dbstore.Tx, p ca.PutOnce, at *audit.StoredLeaf) error {
 	if _, err := t.Exec("DELETE FROM api_request WHERE created < ?", p.Expired.Unix()); err != nil {
 		return err
@@ -212,7 +213,8 @@ func putOnce(t *dbstore.Tx, p ca.PutOnce, at *audit.StoredLeaf) error {
 		ON CONFLICT (key) DO UPDATE SET body = excluded.body, issuer = excluded.issuer, serial = excluded.serial, intent =
 		excluded.intent, created = excluded.created
 		WHERE NOT EXISTS (SELECT 1 FROM certificate AS c WHERE c.issuer = api_request.issuer AND c.serial = api_request.serial)
-		AND NOT EXISTS (SELECT 1 FROM ledger_open AS o WHERE o.idx = api_request.intent)`,
+		AND NOT EXISTS (SELECT 1 FROM ledger_open AS o WHERE o.idx = api_request.intent)
+		AND api_request.intent < (SELECT size FROM ledger_head WHERE id = 1)`,
 		p.Key[:], p.Body[:], p.Issuer[:], p.Serial, int64(at.Index), p.At.Unix())
 }
 

@@ -45,9 +45,12 @@ func beginSignature(t *dbstore.Tx, p signing.Begin, at *audit.StoredLeaf) error 
 		return audit.ErrConflict
 	}
 
+	// An earlier attempt is replaced only if it failed. One of this same transaction is beyond the head: on PostgreSQL it is not
+	// in ledger_open yet.
 	if err := t.CAS(`INSERT INTO signing_request (request, wanted, intent) VALUES (?, ?, ?)
 		ON CONFLICT (request) DO UPDATE SET wanted = excluded.wanted, intent = excluded.intent
-		WHERE NOT EXISTS (SELECT 1 FROM ledger_open AS o WHERE o.idx = signing_request.intent)`,
+		WHERE NOT EXISTS (SELECT 1 FROM ledger_open AS o WHERE o.idx = signing_request.intent)
+		AND signing_request.intent < (SELECT size FROM ledger_head WHERE id = 1)`,
 		p.ID[:], p.Order[:], int64(at.Index)); err != nil {
 		return err
 	}

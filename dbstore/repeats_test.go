@@ -1,0 +1,43 @@
+package dbstore_test
+
+import (
+	"testing"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/dbstore/tables"
+	"chancery/signing"
+	"chancery/test/kit/expect"
+)
+
+// Requests that come at the same moment share a transaction. Each of two would otherwise get a certificate or a signature.
+func TestAnIdempotencyKeyBeginsOneAttemptInATransaction(t *testing.T) {
+	for name, attempt := range map[string]audit.Projection{
+		"certificate": ca.PutOnce{Once: ca.Once{Key: [32]byte{1}}, Serial: []byte{1}, At: benchNow},
+		"signature":   signing.Begin{ID: [32]byte{1}, At: benchNow},
+	} {
+		s, err := tables.Open(t.Context(), ready(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+
+		var outcomes []error
+		err = s.Update(t.Context(), func(tx audit.Tx) error {
+			for index := range uint64(2) {
+				intent := audit.StoredLeaf{Index: index, Kind: audit.KindIntent, Closes: audit.NoIndex, Node: "one", Bytes: []byte{1}}
+				if err := tx.Append(intent); err != nil {
+					return err
+				}
+				outcomes = append(outcomes, tx.Apply(attempt, &intent))
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		expect.Outcome(t, "the first attempt at a "+name, outcomes[0], "")
+		expect.ErrorIs(t, "the second attempt at a "+name, outcomes[1], audit.ErrConflict)
+	}
+}
