@@ -26,6 +26,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/internal/refusal"
 	"chancery/internal/safefile"
 	"chancery/web/landing"
 )
@@ -509,7 +510,9 @@ func (s *openCA) firstLink(ctx context.Context) (string, error) {
 
 	for _, old := range before {
 		if old.Name == firstPerson && old.State == admin.EnrolmentOpen {
-			if err := e.Withdraw(ctx, old.ID, admin.AdminToken); err != nil {
+			err := e.Withdraw(ctx, old.ID, admin.AdminToken)
+			closedByAnotherNode := refusal.Is(err, refusal.Closed) // which starts at the same time
+			if err != nil && !closedByAnotherNode {
 				return "", err
 			}
 		}
