@@ -14,7 +14,7 @@ ACTIONLINT := bin/actionlint-v1.7.12/actionlint
 SBOM := bin/cyclonedx-gomod-v1.10.0/cyclonedx-gomod
 
 .PHONY: run build build-server build-tools clients check vulncheck released soak fuzz screenshots docs hsmfault
-.PHONY: quick test test-all test-rest test-lane-1 test-lane-2 test-machine deps-lane-1 deps-lane-2
+.PHONY: faults faults-planted quick test test-all test-rest test-lane-1 test-lane-2 test-machine deps-lane-1 deps-lane-2
 .PHONY: bench bench-all bench-peers bench-growth bench-ledger pgo deps-go deps-run deps-test deps-all install deb dist image
 
 # The CPU profile that guides the compiler. With it every package is compiled again, so only what is released has it.
@@ -24,6 +24,7 @@ PGO ?= $(PROFILE)
 # Compiling is the largest part of a first make run or make test. So these targets optimize C less, write no debugging data and let the
 # compiler collect garbage less often. They all have the same flags, and so share their compiled packages.
 TESTING := quick test test-lane-1 test-lane-2 check released fuzz screenshots docs
+TESTING := faults faults-planted quick test test-lane-1 test-lane-2 check released screenshots docs
 run $(TESTING): export CGO_CFLAGS = -O1
 run $(TESTING): export GOGC = 300
 run $(TESTING): QUICKLY = -trimpath -gcflags=all=-dwarf=false
@@ -159,6 +160,15 @@ soak: deps-all
 FUZZTIME ?= 30s
 fuzz: deps-all
 	@go run ./test/fuzz -time $(FUZZTIME) -run '$(RUN)' $(if $(RESUME),-resume) $(PKGS)
+# The search for faults: docs/developing/testing.md. It goes on until it has reached FAULTS, POWER_CUTS and DURATION.
+faults: SEED := $(shell date +%s)
+faults: deps-test
+	go test -count=1 -timeout 0 -v -run TestSearch ./test/faults -seed $(SEED) -nodes $(or $(NODES),0) \
+		-faults $(or $(FAULTS),0) -power-cuts $(or $(POWER_CUTS),0) -duration $(or $(DURATION),0s)
+
+# The search must find each fault of test/faults/planted.
+faults-planted: deps-test
+	go test -count=1 -timeout 0 -v -run TestPlanted ./test/faults -planted -seed $(or $(SEED),1)
 
 # The pages of docs/reference that are generated from the programs. One package at a time, as three of them write to the index.
 docs: deps-run

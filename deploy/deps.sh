@@ -40,6 +40,7 @@ if [ "$what" = test ] || [ "$what" = all ]; then
 	have softhsm2-util softhsm2
 	have curl curl
 	have jq jq
+	have mkfs.ext4 e2fsprogs # for the disks whose power the search for faults cuts
 	ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || need="$need postgresql"
 	have chromium chromium
 fi

@@ -24,11 +24,11 @@ type pkg struct {
 
 // startsPrograms reports whether all tests of the package start the assembled server.
 func (p pkg) startsPrograms() bool {
-	return slices.Contains([]string{"test/e2e", "test/interop", "test/bench"}, strings.TrimPrefix(p.path, module))
+	return slices.Contains([]string{"test/e2e", "test/interop", "test/bench", "test/faults"}, strings.TrimPrefix(p.path, module))
 }
 
 // slowest are started first, so that no core idles at the end.
-var slowest = []string{"test/e2e", "test/interop", "hsmstore", "web/console", "dbstore", "audit", "ca", "admin"}
+var slowest = []string{"test/e2e", "test/interop", "test/faults", "hsmstore", "web/console", "dbstore", "audit", "ca", "admin"}
 
 func listPackages(patterns []string) ([]pkg, error) {
 	const format = `{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Name}} ` +

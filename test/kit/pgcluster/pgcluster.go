@@ -107,6 +107,27 @@ func (c *Cluster) Standby(t testing.TB, synchronous bool) *Cluster {
 	return s
 }
 
+// MoveTo moves the cluster's files into a folder, such as that of another disk, and starts it again.
+func (c *Cluster) MoveTo(folder string) {
+	c.t.Helper()
+	c.Stop(syscall.SIGINT)
+
+	moved := filepath.Join(folder, "data")
+	if out, err := exec.Command("mv", c.data(), moved).CombinedOutput(); err != nil {
+		c.t.Fatalf("moving the cluster: %v\n%s", err, out)
+	}
+	if err := os.Symlink(moved, c.data()); err != nil {
+		c.t.Fatal(err)
+	}
+	c.Start()
+}
+
+// Running reports whether the cluster was started and not stopped.
+func (c *Cluster) Running() bool { return c.cmd != nil }
+
+// Socket returns the path of the socket at which the cluster listens.
+func (c *Cluster) Socket() string { return filepath.Join(c.dir, ".s.PGSQL.5432") }
+
 // Promote makes a standby the primary.
 func (c *Cluster) Promote() { c.t.Helper(); c.SQL("postgres", "SELECT pg_promote(true, 300)") }
 

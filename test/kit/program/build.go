@@ -2,7 +2,9 @@
 package program
 
 import (
+	"encoding/json/v2"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -53,14 +55,26 @@ func Racing(t testing.TB) string { return built(t, "chancery-race", racing) }
 // WithMovableClock returns the path of chancery with testdata/movedclock.go.
 func WithMovableClock(t testing.TB) string { return built(t, "chancery-clock", movable) }
 
-var movable = sync.OnceValue(func() error {
-	overlay := fmt.Appendf(nil, `{"Replace": {%q: %q}}`,
-		repo.Path("cmd/chancery/movedclock.go"), repo.Path("test/kit/program/testdata/movedclock.go"))
-	if err := safefile.Write(path("clock.json"), overlay, 0o644); err != nil {
+var movable = sync.OnceValue(func() error { return BuildWithMovableClock("chancery-clock", nil) })
+
+// BuildWithMovableClock builds such a program as bin/test/NAME. replaced gives other files for source files, as go build -overlay does.
+func BuildWithMovableClock(name string, replaced map[string]string) error {
+	files := map[string]string{repo.Path("cmd/chancery/movedclock.go"): repo.Path("test/kit/program/testdata/movedclock.go")}
+	maps.Copy(files, replaced)
+	text, err := json.Marshal(struct{ Replace map[string]string }{files})
+	if err != nil {
 		return err
 	}
-	return build("chancery-clock", nil, tags, "-overlay="+path("clock.json"), "-ldflags=-w -checklinkname=0", "./cmd/chancery")
-})
+
+	overlay := path(name + ".json")
+	if err := os.MkdirAll(filepath.Dir(overlay), 0o755); err != nil {
+		return err
+	}
+	if err := safefile.Write(overlay, text, 0o644); err != nil {
+		return err
+	}
+	return build(name, nil, tags, "-overlay="+overlay, "-ldflags=-w -checklinkname=0", "./cmd/chancery")
+}
 
 // Verifier returns the path of chancery-verify.
 func Verifier(t testing.TB) string { return built(t, "chancery-verify", verifier) }

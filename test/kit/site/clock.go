@@ -12,8 +12,14 @@ import (
 // UseMovableClock gives the server and the commands of the site a clock of their own, for [Site.SetClock].
 func (s *Site) UseMovableClock() {
 	s.T.Helper()
+	s.UseMovableClockOf(program.WithMovableClock(s.T))
+}
+
+// UseMovableClockOf is [Site.UseMovableClock] with another build that has such a clock. The site runs its own copy of it.
+func (s *Site) UseMovableClockOf(build string) {
+	s.T.Helper()
 	s.clockProgram = filepath.Join(s.T.TempDir(), "chancery")
-	program.Must(s.T, nil, "cp", program.WithMovableClock(s.T), s.clockProgram)
+	program.Must(s.T, nil, "cp", build, s.clockProgram)
 	s.Program = s.clockProgram
 	s.SetClock(time.Now())
 }

@@ -1,0 +1,287 @@
+package faults
+
+import (
+	"crypto/x509"
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/faults/clients"
+	"chancery/test/faults/model"
+	"chancery/test/faults/planted"
+	"chancery/test/kit/disk"
+	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/ports"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
+)
+
+var (
+	members  = []string{"alpha", "beta"}
+	officers = [2]string{"officer-1", "officer-2"}
+)
+
+// cluster is the CA of one run, with its clients. It is in development mode, because only that archives after seconds.
+type cluster struct {
+	t   *testing.T
+	dir string // has all that a failure keeps
+
+	nodes    []*node
+	postgres *pgcluster.Cluster // nil: SQLite
+	database string             // its URL, past the links
+	hsms     map[string]*hsmfault.Control
+	disks    map[string]*disk.Disk // of each node, the database and the archive; none if the machine cannot make any
+
+	history *model.History
+	clients *clients.Clients
+	report  *report
+
+	lostSignatures map[keyOnHSM]uint64 // made in times that a recovery gave up
+}
+
+func (c *cluster) hasPostgres() bool { return c.postgres != nil }
+
+func (c *cluster) hasDisks() bool { return len(c.disks) > 0 }
+
+func (c *cluster) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func newCluster(t *testing.T, nodes int) *cluster {
+	c := &cluster{t: t, history: model.NewHistory(), hsms: map[string]*hsmfault.Control{}, lostSignatures: map[keyOnHSM]uint64{}}
+	c.report = newReport(c, nodes)
+
+	// PostgreSQL has a user of its own, who must get through to its disk.
+	var err error
+	c.dir, err = os.MkdirTemp("", "chancery-faults-")
+	c.check(err)
+	c.check(os.Chmod(c.dir, 0o711))
+	t.Cleanup(c.report.close)
+
+	c.makeDisks(nodes)
+	c.check(os.Mkdir(filepath.Join(c.dir, "archive", "files"), 0o700))
+	c.linkArchive("files")
+	if nodes > 1 {
+		c.postgres = pgcluster.New(t, fmt.Sprint("max_connections=", 50*nodes))
+		c.postgres.MoveTo(filepath.Join(c.dir, "database"))
+		c.database = c.postgres.Database()
+	}
+	for i := range nodes {
+		c.addNode(nodeName(i))
+	}
+
+	ca := c.create()
+	for _, n := range c.nodes[1:] {
+		c.copyFirstNodeTo(n)
+	}
+	c.syncDisks()
+
+	c.startAll()
+	c.clients = clients.Start(t, ca, c.history)
+	return c
+}
+
+func nodeName(index int) string { return fmt.Sprint("node-", index+1) }
+
+// makeDisks makes a folder for each machine, on a disk of its own if that is possible.
+func (c *cluster) makeDisks(nodes int) {
+	names := []string{"archive"}
+	if nodes > 1 {
+		names = append(names, "database")
+	}
+	for i := range nodes {
+		names = append(names, nodeName(i))
+	}
+	for _, name := range names {
+		c.check(os.Mkdir(filepath.Join(c.dir, name), 0o755))
+	}
+
+	disks := map[string]*disk.Disk{}
+	for _, name := range names {
+		d, err := disk.New(c.t, filepath.Join(c.dir, name))
+		if err != nil && *minPowerCuts > 0 {
+			c.t.Fatalf("this machine cannot make power cuts: %v", err)
+		}
+		if err != nil {
+			tier.Warn(c.t, "the search for faults makes no power cuts on this machine: %v", err)
+			return
+		}
+		disks[name] = d
+	}
+	c.disks = disks
+}
+
+func (c *cluster) syncDisks() {
+	for _, d := range c.disks {
+		d.Sync()
+	}
+}
+
+// linkArchive makes the archive's path lead to a folder of its disk.
+func (c *cluster) linkArchive(folder string) {
+	path := filepath.Join(c.dir, "archive-link")
+	c.check(os.Symlink(filepath.Join("archive", folder), path+".new"))
+	c.check(os.Rename(path+".new", path))
+}
+
+func (c *cluster) addNode(name string) {
+	n := &node{Site: site.NewOn(c.t, c.database), c: c, name: name, est: ports.Addr(c.t)}
+	n.Dir = filepath.Join(c.dir, name, "data")
+	n.OwnGenesis = true
+	n.Args = []string{"--clock-is-right"} // the newest entry may be from a clock that had jumped
+	if *otherProgram == "" {
+		n.UseMovableClock()
+	} else {
+		n.UseMovableClockOf(*otherProgram)
+		c.check(os.WriteFile(n.Program+planted.Suffix, []byte(*plant), 0o600))
+	}
+
+	if c.hasPostgres() {
+		n.link = newLink(c.t, c.postgres.Socket())
+	} else {
+		n.DatabaseURL = "sqlite:" + filepath.Join(n.Dir, "chancery.db")
+	}
+
+	c.nodes = append(c.nodes, n)
+	c.t.Cleanup(n.killAll)
+}
+
+const settings = `node_id: %[1]s
+listen: {https: '%[2]s', http: '%[3]s', est: '%[4]s'}
+public_url: %[5]s
+public_http_url: %[6]s
+database: %[7]s
+ledger: {journal: %[8]s/journal/intents, sweep: 1s}
+archive: {after: 5s, folder: %[9]s/archive-link}
+sealing: {timeout: 30s}
+hsm:
+  members:
+`
+
+const memberSettings = `    - name: %[1]s
+      module: %[2]s
+      token: chancery-dev-%[1]s
+      pin: file:%[3]s/pin
+      so_pin: file:%[3]s/so-pin
+      env: {SOFTHSM2_CONF: %[3]s/softhsm2.conf, %[4]s}
+`
+
+// databaseSetting returns the URL by which a node reaches the database.
+func (n *node) databaseSetting() string {
+	if n.link == nil {
+		return n.DatabaseURL
+	}
+	through, err := url.Parse(n.DatabaseURL)
+	n.c.check(err)
+	through.Host = n.link.address
+	through.RawQuery = "sslmode=disable"
+	return through.String()
+}
+
+// create has the first node create the CA, with all that the clients need, and stops it.
+func (c *cluster) create() clients.CA {
+	first := c.nodes[0]
+	plainURL := "http://" + strings.Replace(first.HTTP, "127.0.0.1", "localhost", 1)
+	text := fmt.Sprintf(settings,
+		first.name, first.HTTPS, first.HTTP, first.est, first.URL(""), plainURL, first.databaseSetting(), first.Dir, c.dir)
+	for _, name := range members {
+		c.hsms[name] = hsmfault.New(c.t, filepath.Join(c.dir, name+".control"))
+		control := strings.Replace(c.hsms[name].Env()[0], "=", ": ", 1)
+		text += fmt.Sprintf(memberSettings, name, hsmfault.Build(c.t), filepath.Join(first.Dir, "hsm", name), control)
+	}
+	c.check(os.Mkdir(first.Dir, 0o700))
+	c.check(os.WriteFile(filepath.Join(first.Dir, "chancery.yaml"), []byte(text), 0o600))
+
+	// Until the clients come, the development officers approve everything.
+	usual := first.Args
+	first.Args = []string{"--approve"}
+	first.Start()
+	c.setUpFeatures(first)
+	ca := c.describe(first)
+	first.Stop()
+	first.Args = usual
+
+	// The tokens leave the node's disk, as HSMs are machines of their own.
+	tokens := filepath.Join(c.dir, "hsm")
+	program.Must(c.t, nil, "mv", filepath.Join(first.Dir, "hsm"), tokens)
+	c.check(os.Symlink(tokens, filepath.Join(first.Dir, "hsm")))
+	site.ReplacePath(c.t, first.Dir, filepath.Join(first.Dir, "hsm"), tokens)
+	return ca
+}
+
+func (c *cluster) setUpFeatures(n *node) {
+	for _, name := range slices.Sorted(maps.Keys(clients.Keys)) {
+		n.Command(0, "key", "generate", name, "--purpose", clients.Keys[name][0], "--algorithm", clients.Keys[name][1])
+	}
+	n.Command(0, "ssh", "create", "--file", n.TempFile("ssh.json", clients.SSHPolicy))
+	n.Published("/scep/default?operation=GetCACert") // development mode generates that key at its first use
+
+	policies := c.t.TempDir()
+	for name, text := range clients.Policies {
+		file := filepath.Join(policies, name+".json")
+		c.check(os.MkdirAll(filepath.Dir(file), 0o700))
+		c.check(os.WriteFile(file, []byte(text), 0o600))
+	}
+	n.Command(0, "apply", "-f", policies)
+}
+
+// describe collects what the clients must know, and gives them a service account.
+func (c *cluster) describe(n *node) clients.CA {
+	const year = 365 * 86400
+	var app api.Machine
+	account := api.MachineRequest{Name: "app", Roles: []string{"encrypt", "decrypt"}, Lifetime: year}
+	_, err := n.API(n.Client(), n.Token(), "POST", "/api/v1/machines", account, &app)
+	c.check(err)
+
+	ca := clients.CA{URL: n.URL(""), AdminToken: n.Token(), AppToken: app.Token}
+	ca.Root = site.Certificate(c.t, filepath.Join(n.Dir, "root.pem"))
+	ca.Issuer, err = x509.ParseCertificate(n.Published("/ca/issuing.cer"))
+	c.check(err)
+
+	for i, name := range officers {
+		ca.Officers[i], err = admin.LoadOfficerKey(name, filepath.Join(n.Dir, "officers", name+".pem"))
+		c.check(err)
+	}
+	for _, each := range c.nodes {
+		ca.Nodes = append(ca.Nodes, clients.Addresses{HTTPS: each.HTTPS, HTTP: each.HTTP})
+	}
+	return ca
+}
+
+// copyFirstNodeTo gives another node the first one's settings, with its own name, addresses and folder.
+func (c *cluster) copyFirstNodeTo(n *node) {
+	first := c.nodes[0]
+	c.check(os.Mkdir(n.Dir, 0o700))
+	for _, name := range []string{"admin.token", "officers", "hsm", "backups"} {
+		program.Must(c.t, nil, "cp", "-a", filepath.Join(first.Dir, name), n.Dir)
+	}
+
+	own := strings.NewReplacer(first.name, n.name, first.HTTPS, n.HTTPS, first.HTTP, n.HTTP, first.est, n.est,
+		first.databaseSetting(), n.databaseSetting())
+	c.check(os.WriteFile(filepath.Join(n.Dir, "chancery.yaml"), []byte(own.Replace(first.Read("chancery.yaml"))), 0o600))
+}
+
+func (c *cluster) killPostgres() {
+	if c.postgres.Running() {
+		c.postgres.Stop(syscall.SIGKILL)
+	}
+}
+
+func (c *cluster) startPostgres() {
+	if c.hasPostgres() && !c.postgres.Running() {
+		c.postgres.Start()
+	}
+}

@@ -1,0 +1,126 @@
+package faults
+
+import (
+	"os"
+	"path/filepath"
+
+	"chancery/hsmstore/journal"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+)
+
+// loseDatabase copies the database under load. Once the other faults of the episode have come and gone, it kills all nodes, puts the
+// copy back, and has the officers approve a recovery.
+func loseDatabase(c *cluster, d drawn) (heal func()) {
+	from := c.history.Now()
+	signedBefore := c.signatures()
+	sizeBefore := c.ledgerSize()
+	copied := filepath.Join(c.dir, "database.copy")
+	c.copyDatabase(copied)
+
+	// A recovery is refused if nothing is lost.
+	first := c.nodes[0]
+	c.await(func() error {
+		web := first.Client()
+		defer web.CloseIdleConnections()
+		_, err := first.Issue(web, first.Token(), "lost.example.org")
+		return err
+	})
+
+	return func() {
+		for _, n := range c.nodes {
+			n.kill()
+		}
+		c.putDatabaseBack(copied)
+		c.recover(c.nodes[d.node], choose(d, "", "recovery-begun:1", "recovery-recorded:1"))
+		c.history.Lost(from, c.history.Now())
+
+		// The manual says to start counting again after a recovery. Leaving out the lost time does that, and keeps the rest. Of the
+		// keys for checkpoints and probes only the proofs are lost: the journals, which stay, count all their other uses.
+		for key, count := range c.signatures() {
+			if key.exempt {
+				c.lostSignatures[key] += c.journalledFrom(sizeBefore, key)
+			} else {
+				c.lostSignatures[key] += count - signedBefore[key]
+			}
+		}
+	}
+}
+
+func (c *cluster) ledgerSize() uint64 {
+	db := c.nodes[0].Database()
+	defer db.Close()
+	head, err := db.Head(c.t.Context())
+	c.check(err)
+	return head.Size
+}
+
+// journalledFrom counts the uses of a key under intents from an index on, by the journals of all nodes.
+func (c *cluster) journalledFrom(index uint64, key keyOnHSM) (uses uint64) {
+	for _, n := range c.nodes {
+		files, err := journal.Parts(n.workerJournal(key.member))
+		c.check(err)
+
+		for _, file := range append(files, n.workerJournal(key.member)) {
+			records, err := journal.Read(file)
+			c.check(err)
+			for _, r := range records {
+				if r.Kind == journal.KindIntent && r.Key == key.key && r.Number >= index {
+					uses++
+				}
+			}
+		}
+	}
+	return uses
+}
+
+func (c *cluster) copyDatabase(file string) {
+	if c.hasPostgres() {
+		c.postgres.Dump(c.database, file)
+		return
+	}
+	c.check(os.RemoveAll(file))
+	c.nodes[0].SQL("VACUUM INTO ?", file)
+}
+
+func (c *cluster) putDatabaseBack(file string) {
+	if c.hasPostgres() {
+		c.postgres.Restore(c.database, file)
+		return
+	}
+	site.CopyDatabase(c.t, file, filepath.Join(c.nodes[0].Dir, "chancery.db"))
+	c.syncDisks()
+}
+
+// recover is the operator's procedure of docs/operating/recovery.md, begun on one node. With a failpoint, its last command is
+// killed once and repeated.
+func (c *cluster) recover(on *node, failpoint string) {
+	request := filepath.Join(c.dir, "request.json")
+	c.check(os.RemoveAll(request))
+
+	ask := []string{"audit", "recover", "--request", request, "--reason", "the database was lost"}
+	for _, other := range c.nodes {
+		if other != on {
+			ask = append(ask, "--journal", filepath.Join(other.Dir, "journal", "intents"))
+		}
+	}
+	on.Command(0, ask...)
+
+	for _, name := range officers {
+		key := filepath.Join(on.Dir, "officers", name+".pem")
+		program.Must(c.t, nil, on.Program, "approve", "sign", "--file", request, "--officer", name, "--officer-key", key)
+	}
+
+	carryOut := []string{"audit", "recover", "--warrant", request}
+	if failpoint != "" {
+		c.report.note("the recovery is killed at %s", failpoint)
+		program.Run(c.t, []string{"CHANCERY_FAILPOINT=" + failpoint}, on.Program, append(carryOut, "--dir", on.Dir)...)
+	}
+
+	c.report.note("%s", on.Command(0, carryOut...))
+	for _, other := range c.nodes {
+		if other != on {
+			other.Command(0, carryOut...)
+		}
+	}
+}

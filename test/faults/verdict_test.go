@@ -1,0 +1,150 @@
+package faults
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"chancery/api"
+	"chancery/audit"
+	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
+	"chancery/test/kit/program"
+)
+
+// judge ends a run. The last fault is a calm ago.
+func (c *cluster) judge() {
+	c.report.note("the verdict begins")
+	finished := c.clients.Finish()
+	c.checkHistory()
+	c.check(finished)
+
+	c.checkSurplus()
+	c.checkLedger()
+	c.checkLogs()
+	if c.t.Failed() {
+		return
+	}
+
+	c.writeManifest() // a fault may have interrupted the last one, or a recovery lost its record
+	c.await(c.findings)
+	for _, n := range c.nodes {
+		n.Stop()
+	}
+	c.report.note("the verdict has ended")
+}
+
+func (c *cluster) checkHistory() {
+	objects, violations := c.history.Check(await.Patience / 10)
+	c.report.objects = objects
+	for _, v := range violations {
+		c.t.Error(v)
+	}
+	if len(violations) > 0 {
+		c.t.FailNow()
+	}
+}
+
+// checkLedger runs audit verify on every node, since each has its own journals, and the second verifier on an export.
+func (c *cluster) checkLedger() {
+	for _, n := range c.nodes {
+		n.Command(0, "audit", "verify")
+	}
+
+	first := c.nodes[0]
+	first.AwaitCheckpoint()
+	export := filepath.Join(c.dir, "export")
+	first.Command(0, "audit", "export", "--out", export)
+	c.report.entries = program.VerifyExport(c.t, 0, "--signatures", export).Size
+}
+
+// keyOnHSM is what an HSM counts signatures for.
+type keyOnHSM struct {
+	member string
+	token  string
+	key    [32]byte // SHA-256 of the SPKI
+	exempt bool     // its uses have no intents, so only the workers' journals count them
+}
+
+// signatures returns the HSMs' own counts, which the fault module keeps.
+func (c *cluster) signatures() map[keyOnHSM]uint64 {
+	db := c.nodes[0].Database()
+	defer db.Close()
+
+	hsms, err := db.Cluster().Members(c.t.Context())
+	c.check(err)
+	keys, err := db.Cluster().Keys(c.t.Context())
+	c.check(err)
+
+	counts := map[keyOnHSM]uint64{}
+	for _, hsm := range hsms {
+		for _, key := range keys {
+			exempt := key.Purpose == audit.PurposeCheckpoint || key.Purpose == audit.PurposeProbe
+			counts[keyOnHSM{hsm.Name, hsm.Serial, sha256.Sum256(key.SPKI), exempt}] = c.hsms[hsm.Name].Signatures(key.ID[:])
+		}
+	}
+	return counts
+}
+
+// checkSurplus has audit surplus compare these counts with the ledger. Nobody has bypassed the server, so it must accuse nobody.
+func (c *cluster) checkSurplus() {
+	signatures := c.signatures()
+	until := time.Now().Add(time.Hour).UTC().Format(time.RFC3339) // later than any entry, whatever its node's clock said
+	counts := "token_serial,key_spki_sha256,count,from,to\n"
+	for key, count := range signatures {
+		count -= min(count, c.lostSignatures[key])
+		c.report.signatures += count
+		counts += fmt.Sprintf("%s,%x,%d,,%s\n", key.token, key.key, count, until)
+	}
+
+	file := filepath.Join(c.dir, "counts.csv")
+	c.check(os.WriteFile(file, []byte(counts), 0o600))
+	command := []string{"audit", "surplus", "--counts", file}
+	for _, other := range c.nodes[1:] {
+		for _, name := range members {
+			command = append(command, "--journal", other.workerJournal(name))
+		}
+	}
+
+	out, code := c.nodes[0].Try(command...)
+	if code != 0 {
+		c.t.Errorf("audit surplus exits with %d, want 0:\n%s", code, regexp.MustCompile(`(?m)^(ok|note): .*\n`).ReplaceAllString(out, ""))
+	}
+	expect.Lacks(c.t, "audit surplus", out, "not compared")
+}
+
+// crash matches what Go prints when a server or a worker crashes, and what the server logs for a request that has panicked.
+var crash = regexp.MustCompile(`(?m)^.*(panic|fatal error).*$`)
+
+// checkLogs looks for crashes. Package site looks for alarms of the sweeper.
+func (c *cluster) checkLogs() {
+	for _, n := range c.nodes {
+		if line := crash.FindString(n.Log.String()); line != "" {
+			c.t.Errorf("the log of %s has a crash: %.2000s", n, line)
+		}
+	}
+}
+
+// findings returns what status says on any node, except that a clock has jumped, if one has: that is reported for an hour.
+func (c *cluster) findings() (all error) {
+	for _, n := range c.nodes {
+		var status api.Status
+		web := n.Client()
+		_, err := n.API(web, n.Token(), "GET", "/api/v1/status", nil, &status)
+		web.CloseIdleConnections()
+		all = errors.Join(all, err)
+
+		for _, f := range status.Findings {
+			recallsJump := f.Check == "clock-jumped" || f.Check == "clock-ran-ahead"
+			if !recallsJump || c.report.byKind[clockJump] == 0 {
+				all = errors.Join(all, fmt.Errorf("status of %s: %s", n, strings.Join([]string{f.Check, f.Text, f.Cure}, ": ")))
+			}
+		}
+	}
+	return all
+}
