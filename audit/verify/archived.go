@@ -301,7 +301,7 @@ func (v *verifier) skipTiles(ctx context.Context, s archive.Stretch) error {
 func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
 	c, err := v.src.Archive.Contents(ctx, s.Record)
 	if err != nil {
-		return err
+		return v.passUnread(ctx, s, err)
 	}
 	if err := CheckCopy(ctx, v.src.Ledger, v.head.Size, s.Record, c); err != nil {
 		return err

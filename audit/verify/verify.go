@@ -108,6 +108,9 @@ type verifier struct {
 	horizon   time.Time // [archive.Record.Horizon] of the last of them
 	announced uint64    // where the archive ends according to the entries so far
 
+	mayLackHistory bool // see [WhatIsLeft]
+	unread         []Unread
+
 	unsigned  []unsignedRow     // for the sweeper: recent checkpoints that were not signed yet
 	recovered []audit.Recovered // as the database lists them; checkRows confirms them against the entries
 
@@ -138,9 +141,18 @@ type openIntent struct {
 // truncated, or rewritten together with all its rows. A broken promise is a [*audit.Violation]. A ledger that a later version has
 // written to gives an error that wraps [audit.ErrNewer].
 func Ledger(ctx context.Context, src Source, journal io.Reader, anchors ...io.Reader) (Report, error) {
+	return newVerifier(src).verifyAll(ctx, journal, anchors)
+}
+
+func newVerifier(src Source) *verifier {
 	v := &verifier{src: src, open: map[uint64]openIntent{}, rows: newRows(), openings: openings{missing: map[audit.OpeningRef]struct{}{}}}
 	v.knownOnly = true
+	return v
+}
 
+// verifyAll makes the whole pass.
+func (v *verifier) verifyAll(ctx context.Context, journal io.Reader, anchors []io.Reader) (Report, error) {
+	src := v.src
 	head, err := src.Ledger.Head(ctx)
 	if err != nil {
 		return v.report, fmt.Errorf("reading the head: %w", err)
