@@ -15,6 +15,11 @@ type ReplaceParameters struct {
 	Size uint64 `json:"entries"`
 	Root string `json:"root"` // of these, hex
 
+	// WithRecovery says that a recovery comes first. It continues from the same entries; see [audit.StateWithRecovery].
+	WithRecovery bool `json:"with_recovery,omitempty"`
+	// Unread is the history that could not be verified, because the archive does not have it.
+	Unread []string `json:"history_not_read,omitempty"`
+
 	Member     string `json:"member"`    // the token's name from now on
 	Recipient  string `json:"recipient"` // its name as a backup token
 	Designated bool   `json:"designated"`

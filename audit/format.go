@@ -27,6 +27,7 @@ var laterForms = []struct {
 	{Format2, hasPurposeOfFormat2},
 	{Format2, isSignedWithMLDSA},
 	{Format2, isAboutMount},
+	{Format3, Leaf.ReplacesWithRecovery},
 }
 
 // Format returns the oldest format that has the entry.

@@ -89,6 +89,18 @@ func ReplacementWarrant(index uint64, l Leaf, ledger LedgerID, root, roster [32]
 	return readWarrant(index, l, ledger, roster, "replace-hsms", fmt.Sprintf("%d %x %x", index, root, sha256.Sum256(spki)))
 }
 
+// StateWithRecovery is the TagState of a replacement that the officers signed together with a recovery.
+//
+// The entry of a recovery holds their signatures, so they cannot sign the tree that follows it at the same time. The replacement
+// therefore names the tree that the recovery names, and its entry must come directly after the recovery's.
+const StateWithRecovery = "with-recovery"
+
+// ReplacesWithRecovery reports whether the entry is a replacement with [StateWithRecovery].
+func (l Leaf) ReplacesWithRecovery() bool {
+	state, _ := l.Get(TagState)
+	return l.Op == OpReplace && string(state) == StateWithRecovery
+}
+
 // readWarrant reads the warrant in an entry, and checks everything but its signatures. The proposal must be for action, and
 // contain the act that consists of action and words.
 func readWarrant(index uint64, l Leaf, ledger LedgerID, roster [32]byte, action, words string) (*Warrant, error) {

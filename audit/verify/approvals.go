@@ -36,9 +36,10 @@ type approvals struct {
 	// is retired.
 	mounted bool
 
-	recoveries   map[uint64]*audit.Warrant // by the index of their entry
-	replacements []*audit.Warrant
-	root         [32]byte // of the entries before the current recovery or replacement
+	recoveries    map[uint64]*audit.Warrant // by the index of their entry
+	replacements  []*audit.Warrant
+	root          [32]byte // of the entries before the current recovery or replacement
+	recoveredRoot [32]byte // of the entries before the last recovery
 
 	succeeds string // hex of the predecessor's ID, once its warrant is verified
 }

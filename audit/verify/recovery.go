@@ -28,13 +28,22 @@ func (a *approvals) recovery(index uint64, l audit.Leaf) error {
 		return err
 	}
 	a.recoveries[index] = w
+	a.recoveredRoot = a.root
 	a.grantByWarrant(l)
 	return nil
 }
 
 // replacement is [approvals.recovery] for the entry that begins a replacement of lost HSMs.
 func (a *approvals) replacement(index uint64, l audit.Leaf) error {
-	w, err := audit.ReplacementWarrant(index, l, a.ledger, a.root, a.inForce)
+	size, root := index, a.root
+	if l.ReplacesWithRecovery() {
+		if a.recoveries[index-1] == nil {
+			return violate(index, "it was approved together with a recovery, and does not follow one")
+		}
+		size, root = index-1, a.recoveredRoot
+	}
+
+	w, err := audit.ReplacementWarrant(size, l, a.ledger, root, a.inForce)
 	if err != nil {
 		return err
 	}

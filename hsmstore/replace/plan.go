@@ -40,6 +40,7 @@ type Plan struct {
 	lost      []record.MemberRecord
 	keys      []record.KeyRecord // all, by age
 	backed    []keybackup.Key    // the keys whose backups have passed a proof on the token
+	failed    int                // how many backups have failed it
 	notBack   []string           // the keys that do not come back, each with the reason
 }
 
@@ -71,6 +72,9 @@ func (p *Plan) Recipient() string { return p.recipient.Name }
 
 // NotBack names the keys that are lost, and why.
 func (p *Plan) NotBack() []string { return slices.Clone(p.notBack) }
+
+// Proved counts the keys that have signed a proof on the token, and those that the token should have had and failed it.
+func (p *Plan) Proved() (passed, failed int) { return len(p.backed), p.failed }
 
 // Label returns the token's label.
 func (p *Plan) Label() string { return p.token.Label }
@@ -168,6 +172,7 @@ func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) 
 		if c.OK {
 			p.backed = append(p.backed, wrapped[i])
 		} else {
+			p.failed++
 			p.notBack = append(p.notBack, audit.Text(fmt.Sprintf("key %s (%s): %s", c.Key, wrapped[i].Purpose, c.Why), 240))
 		}
 	}

@@ -26,37 +26,45 @@ type event struct {
 // Record writes the replacement into the ledger, whose sequencer must not be running. The error wraps admin.ErrNotGranted if the
 // ledger is not the one that the officers signed.
 func (u *Unwrapped) Record(ledger *audit.Ledger) error {
+	return ledger.Replay(func(tx *audit.Replay) error { return u.Append(tx, ledger.ID(), tx.Head()) })
+}
+
+// Append is [Unwrapped.Record] within a transaction. signed is the tree that the officers must have signed: the transaction's, or the
+// one before the recovery that it has just appended.
+func (u *Unwrapped) Append(tx *audit.Replay, ledger audit.LedgerID, signed audit.Head) error {
+	// The officers signed one size and root of the ledger. That is checked inside the transaction, so no entry can slip in between.
+	p := u.decided.Parameters
+	root := signed.Root()
+	sameTree := signed.Size == p.Size && hex.EncodeToString(root[:]) == p.Root
+	next := p.Size
+	if p.WithRecovery {
+		next++
+	}
+	if !sameTree || tx.Head().Size != next {
+		return fmt.Errorf("%w: the ledger has changed since the request; stop every node and make a new one", admin.ErrNotGranted)
+	}
+
 	generated, err := u.generationEvents()
 	if err != nil {
 		return err
 	}
-
-	events := slices.Concat([]event{u.warrantEvent()}, generated, u.joinEvents(), u.lostKeyEvents(), u.removalEvents())
-	signed := u.decided.Parameters
-	return ledger.Replay(func(tx *audit.Replay) error {
-		// The officers signed one size and root of the ledger. That is checked inside the transaction, so no entry can slip in
-		// between.
-		if root := tx.Head().Root(); tx.Head().Size != signed.Size || hex.EncodeToString(root[:]) != signed.Root {
-			return fmt.Errorf("%w: the ledger has changed since the request; stop every node and make a new one", admin.ErrNotGranted)
+	for _, e := range slices.Concat([]event{u.warrantEvent()}, generated, u.joinEvents(), u.lostKeyEvents(), u.removalEvents()) {
+		e.fields.Hash(audit.TagGrant, u.decided.Warrant.Grant())
+		leaf := audit.Leaf{
+			Kind: audit.KindEvent, Op: e.op, Ledger: ledger, ID: audit.NewOpID(), Time: time.Now(), Closes: audit.NoIndex, Fields: e.fields,
 		}
-
-		for _, e := range events {
-			e.fields.Hash(audit.TagGrant, u.decided.Warrant.Grant())
-			leaf := audit.Leaf{
-				Kind: audit.KindEvent, Op: e.op, Ledger: ledger.ID(), ID: audit.NewOpID(), Time: time.Now(), Closes: audit.NoIndex,
-				Fields: e.fields,
-			}
-			if _, err := tx.Append(leaf, nil, e.rows...); err != nil {
-				return fmt.Errorf("recording the replacement (%s): %w", e.op, err)
-			}
+		if _, err := tx.Append(leaf, nil, e.rows...); err != nil {
+			return fmt.Errorf("recording the replacement (%s): %w", e.op, err)
 		}
-
-		return nil
-	})
+	}
+	return nil
 }
 
 func (u *Unwrapped) warrantEvent() event {
 	var f audit.Fields
+	if u.decided.Parameters.WithRecovery {
+		f.Text(audit.TagState, audit.StateWithRecovery)
+	}
 	f.List(audit.TagWarrant, u.decided.Warrant.Evidence()...)
 	f.Bytes(audit.TagSPKI, u.decided.Parameters.Checkpoint.SPKI)
 	f.Bytes(audit.TagCheckpoint, []byte(u.decided.Checkpoint))

@@ -119,6 +119,7 @@ type verifier struct {
 	}
 	rosters      rosters
 	before       leaf.Hash    // root of the entries before the current one; of a recovery
+	recovered    tree         // that the last recovery continued from
 	beyond       []checkpoint // larger than the ledger: only a recovery explains them
 	genesisGrant leaf.Hash
 	newer        *newerEntry // nil while all entries are known

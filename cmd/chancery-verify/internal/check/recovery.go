@@ -17,6 +17,12 @@ type Recovery struct {
 	Why   string `json:"why,omitempty"`
 }
 
+// tree is the size and the root of the entries that a warrant names.
+type tree struct {
+	size uint64
+	root leaf.Hash
+}
+
 // signsRoot reports whether an encoded entry records a recovery or a replacement, whose warrants name the tree before them.
 func signsRoot(entry []byte) bool {
 	if len(entry) <= 7 {
@@ -42,6 +48,7 @@ func (v *verifier) recovery(index uint64, l *leaf.Leaf) error {
 		return err
 	}
 
+	v.recovered = tree{size: index, root: v.before}
 	v.s.Recoveries = append(v.s.Recoveries, Recovery{Entry: index, Kept: kept, Known: known, Why: l.Text(leaf.TagReason)})
 	return nil
 }

@@ -33,7 +33,18 @@ const replaceHSMs = "replace-hsms"
 // replacement checks that the officers named this key for continuing from exactly the preceding entries.
 func (v *verifier) replacement(index uint64, l *leaf.Leaf) error {
 	spki := l.Get(leaf.TagSPKI)
-	act := fmt.Sprintf("%s %d %s %s", replaceHSMs, index, v.before, leaf.Sum(spki))
+	signed := tree{size: index, root: v.before}
+
+	// Officers who sign a recovery at the same time cannot know its entry, so they name the tree before that one.
+	if l.Text(leaf.TagState) == "with-recovery" {
+		followsRecovery := v.recovered.size > 0 && v.recovered.size+1 == index
+		if !followsRecovery {
+			return bad(index, "it was approved together with a recovery, and does not follow one")
+		}
+		signed = v.recovered
+	}
+
+	act := fmt.Sprintf("%s %d %s %s", replaceHSMs, signed.size, signed.root, leaf.Sum(spki))
 	err := v.fileWarrant(index, l, func(q request) bool {
 		return q.action == replaceHSMs && len(q.targets) > 0 && string(q.targets[0]) == act
 	})
