@@ -2,8 +2,10 @@ package backup
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -81,6 +83,25 @@ func List(dir, name string) ([]string, error) {
 	}
 
 	return out, nil
+}
+
+// manifestName has the recipient as its group; see [Service.Manifest].
+var manifestName = regexp.MustCompile(`^(.+)-\d{8}T\d{6}Z-[0-9a-f]+` + regexp.QuoteMeta(ManifestSuffix) + `$`)
+
+// NewestOfEach returns the newest manifest of each recipient in a folder, going by their names.
+func NewestOfEach(dir string) ([]string, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+
+	newest := map[string]string{}
+	for _, e := range entries { // sorted by name, which holds the time
+		if match := manifestName.FindStringSubmatch(e.Name()); match != nil {
+			newest[match[1]] = filepath.Join(dir, e.Name())
+		}
+	}
+	return slices.Sorted(maps.Values(newest)), nil
 }
 
 // madeAt returns the time in the name of a file, if it is a manifest for the recipient.

@@ -28,6 +28,7 @@ import (
 	"chancery/internal/event"
 	"chancery/kms"
 	"chancery/ops/backup"
+	"chancery/ops/backup/sets"
 	"chancery/ops/health"
 	"chancery/ops/jobs"
 	"chancery/ops/notices"
@@ -221,6 +222,19 @@ func TestJudge(t *testing.T) {
 		{"total used", func(f *facts) { quota(f, 0, 100, 0) }, "quota-spent release"},
 		{"version without backup", func(f *facts) { f.Encryption[0].Waiting = "orders.v2" }, "key-needs-backup orders"},
 		{"no backup", func(f *facts) { f.Recipients = nil }, "no-backup backup"},
+		{"database not backed up", func(f *facts) { f.WantsSets = true }, "database-not-backed-up database"},
+		{"backup fails", func(f *facts) { f.Sets = []sets.State{{Name: "osaka", Err: errors.New("403")}} }, "backup-failed osaka"},
+		{"backup three days old", func(f *facts) {
+			f.Uptime = day
+			f.Sets = []sets.State{{Name: "osaka", Set: "000001", Made: f.Now.Add(-3 * day)}}
+		}, "backup-failed osaka"},
+		{"updates fail", func(f *facts) {
+			f.Sets = []sets.State{{Name: "osaka", Set: "000001", Made: f.Now, UpdateErr: errors.New("403"), Behind: f.Now.Add(-time.Hour)}}
+		}, "backup-behind osaka"},
+		{"revocations in no manifest", func(f *facts) {
+			f.Recipients[0].Manifest.At = f.Now.Add(-2 * day)
+			f.Recipients[0].Revoked.Index = 10
+		}, "backup-old far"},
 		{"keys missing", func(f *facts) { f.Recipients[0].Missing = []string{"root"} }, "backup-keys-missing far"},
 		{"data object newer than the manifest", func(f *facts) { f.Recipients[0].DataObject.Index = 10 }, "backup-manifest far"},
 		{"key newer than the manifest", func(f *facts) { f.Recipients[0].Wrapped.Index = 10 }, "backup-manifest far"},

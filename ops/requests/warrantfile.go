@@ -15,6 +15,17 @@ type WarrantFile struct {
 	Parameters json.RawMessage `json:"parameters"`
 	Warrant    admin.Warrant   `json:"warrant"`
 	Lost       []byte          `json:"lost,omitempty"` // of a recovery: the entries and serials that its parameters name by digest
+
+	// Replacement is the request to replace lost HSMs directly after this recovery. The officers sign both in one step.
+	Replacement *WarrantFile `json:"replacement,omitempty"`
+}
+
+// Parts returns the requests in the file, in the order in which they are carried out.
+func (w *WarrantFile) Parts() []*WarrantFile {
+	if w.Replacement == nil {
+		return []*WarrantFile{w}
+	}
+	return []*WarrantFile{w, w.Replacement}
 }
 
 // Save replaces the file at path.
@@ -41,7 +52,7 @@ func ReadWarrantFile(path string) (*WarrantFile, error) {
 	var w WarrantFile
 	if err := json.Unmarshal(b, &w); err != nil {
 		return nil, exit.Errorf(exit.Usage,
-			"%s is not a request file from chancery hsm restore, hsm replace or audit recover", path)
+			"%s is not a request file from chancery recover, hsm restore, hsm replace or audit recover", path)
 	}
 	return &w, nil
 }

@@ -68,6 +68,7 @@ var routeFamilies = []routeFamily{
 		"/api/v1/ssh/import-krl",
 		"vault auth/token/revoke-self", "/console/certificates/*", "/console/logins", "/console/auth/revoke", "/console/sign-out"),
 	noDoor("it administers the CA, and the credentials that it creates are tried at the doors that take them",
+		"/api/v1/backups",
 		"/api/v1/hsm/*", "/api/v1/keys*", "/api/v1/approvals*", "/api/v1/officers", "/api/v1/enrolments*", "/api/v1/issuers*",
 		"/api/v1/policies*", "/api/v1/connections/*", "/api/v1/machines*", "/api/v1/ledger/*", "/api/v1/notices/*",
 		"/console/account*", "/console/acme/*", "/console/approvals/*", "/console/backups/*", "/console/cas/*", "/console/connect*",

@@ -105,9 +105,11 @@ check "nothing of it belongs to root" '! sudo find /var/lib/chancery /var/lib/ch
 if [ "$database" = postgres ]; then
 	blocks "sh backup" backup.md | type_in
 	as_admin "chancery cert issue lost.lab.internal --out late | sed -n 's/^serial *//p' >lost"
-	blocks "sh restore" recovery.md | type_in
+	blocks "sh empty-database" recovery.md | type_in
+	blocks "sh restore" recovery.md | sed "s/--ledger ID/--ledger $(sed -n 's/^ *Ledger ID *//p' "$log")/" | type_in
+	as_admin "sudo systemctl start chancery"
 	check "after the restore it serves" 'for i in $(seq 100); do curl -fs --cacert root.pem https://ca.lab.internal/readyz && exit 0; sleep 0.2; done; exit 1'
-	check "what was issued after the dump is revoked" 'for i in $(seq 50); do curl -fsS http://ca.lab.internal/crl/issuing.crl | openssl crl -inform DER -noout -text | grep -qi "$(cat lost)" && exit 0; sleep 0.2; done; exit 1'
+	check "what was issued after the backup is revoked" 'for i in $(seq 50); do curl -fsS http://ca.lab.internal/crl/issuing.crl | openssl crl -inform DER -noout -text | grep -qi "$(cat lost)" && exit 0; sleep 0.2; done; exit 1'
 fi
 if [ "$from" = archive ]; then # the rest is about the package
 	echo "$release from the archive: 1 passed, 0 failed"

@@ -40,7 +40,7 @@ var Groups = []cmdline.Group{
 	{Title: "Keys, encryption and signing", Names: "key encrypt decrypt reencrypt encryption sign verify"},
 	{Title: "Certificates", Names: "cert ca profile acme enrol ssh bootstrap algorithms"},
 	{Title: "Approvals and access", Names: "approve policy apply people service-account auth logins trace whoami context logout"},
-	{Title: "Running a server", Names: "init serve config doctor backup hsm ceremony audit notices export"},
+	{Title: "Running a server", Names: "init serve config doctor backup recover hsm ceremony audit notices export"},
 	{Title: "For other programs", Names: "agent agent-relay kms-plugin"},
 }
 
@@ -50,6 +50,8 @@ func AddCommands(root *cobra.Command) {
 	hsmGroup.AddCommand(local.HSMCommands()...)
 	auditGroup := audit.Command()
 	auditGroup.AddCommand(local.AuditCommands()...)
+	backupGroup := backup.Command()
+	backupGroup.AddCommand(local.BackupCommands()...)
 	policyGroup := signing.PolicyCommand()
 	policyGroup.Short = "List and show policies, and explain what a signing key may sign"
 	policyGroup.AddCommand(policies.PolicyCommands()...)
@@ -60,7 +62,7 @@ func AddCommands(root *cobra.Command) {
 		officer.Command(), logins.Command(), auth.Command(), serviceaccounts.Command(), approve.Command(), trace.Command(),
 		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(), devices.Command(), ssh.Command(),
 		policies.Command(), policies.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
-		status.Command(), algorithms.Command(), notices.Command(), auditGroup, backup.Command(),
+		status.Command(), algorithms.Command(), notices.Command(), auditGroup, backupGroup,
 		signing.SignCommand(), signing.VerifyCommand(), policyGroup, signing.AgentCommand(), signing.AgentRelayCommand(),
 		encryption.SealCommand(), encryption.OpenCommand(), encryption.ResealCommand(), encryption.Command(), encryption.KMSPluginCommand(),
 		command.NeedsNone(signclient.ManualCommand(), "writes files of this program"),

@@ -74,7 +74,8 @@ type Config struct {
 	Publish     PublishConfig `yaml:"publish,omitempty"`
 	Owners      []OwnerConfig `yaml:"owners,omitempty"` // name owners: each is notified of every certificate for their names
 
-	held map[string]hsmconfig.Secret // PINs that were read while the process still had access, see [Config.BecomeServiceUser]
+	files []string                    // see [Config.Files]
+	held  map[string]hsmconfig.Secret // PINs that were read while the process still had access, see [Config.BecomeServiceUser]
 }
 
 // OIDCConfig is an OpenID provider with which people sign in at the console.

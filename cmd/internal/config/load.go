@@ -28,7 +28,7 @@ func Load(path, overlay string) (*Config, error) {
 		return nil, err
 	}
 	if overlay == "" {
-		return c.complete()
+		return c.complete(path)
 	}
 
 	over, err := readConfig(overlay)
@@ -52,11 +52,15 @@ func Load(path, overlay string) (*Config, error) {
 		return nil, err
 	}
 
-	return c.complete()
+	return c.complete(path, overlay)
 }
 
+// Files returns the files that the configuration was read from. Later ones override earlier ones.
+func (c *Config) Files() []string { return c.files }
+
 // complete fills in what the file leaves to the environment or to defaults. Replicas that share one file differ only in node_id.
-func (c *Config) complete() (*Config, error) {
+func (c *Config) complete(files ...string) (*Config, error) {
+	c.files = files
 	if variable, ok := strings.CutPrefix(c.NodeID, "env:"); ok {
 		c.NodeID = os.Getenv(variable)
 		if c.NodeID == "" {

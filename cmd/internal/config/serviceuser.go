@@ -18,31 +18,58 @@ import (
 // command needs are read first, as only root may have access; the SO PIN is read for ceremonies only (P5). It does nothing
 // for other users, and where the files are root's own.
 func (c *Config) BecomeServiceUser(needs ...func(MemberConfig) string) error {
-	if os.Geteuid() != 0 {
-		return nil
-	}
-
-	folder := filepath.Dir(c.Ledger.Journal)
-	st, err := os.Stat(folder)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it will be created, owned by root
-	}
-	if err != nil {
-		return fmt.Errorf("folder of ledger.journal: %w", err)
-	}
-
-	owner, ok := st.Sys().(*syscall.Stat_t)
-	if !ok || owner.Uid == 0 {
-		return nil
+	uid, err := c.serviceUser()
+	if err != nil || uid == 0 {
+		return err
 	}
 
 	c.preloadPINs(needs)
 	c.preloadBucketKeys()
-	if err := switchUser(strconv.Itoa(int(owner.Uid))); err != nil {
-		return fmt.Errorf("%s belongs to another user, but the command cannot switch to that user: %w", folder, err)
+	if err := switchUser(strconv.Itoa(uid)); err != nil {
+		return fmt.Errorf("%s belongs to another user, but the command cannot switch to that user: %w", filepath.Dir(c.Ledger.Journal), err)
 	}
 
 	return nil
+}
+
+// serviceUser returns the user to whom root must switch, or 0 if there is none or this is not root.
+func (c *Config) serviceUser() (uid int, err error) {
+	if os.Geteuid() != 0 {
+		return 0, nil
+	}
+
+	st, err := os.Stat(filepath.Dir(c.Ledger.Journal))
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil // it will be created, owned by root
+	}
+	if err != nil {
+		return 0, fmt.Errorf("folder of ledger.journal: %w", err)
+	}
+
+	if owner, ok := st.Sys().(*syscall.Stat_t); ok {
+		return int(owner.Uid), nil
+	}
+	return 0, nil
+}
+
+// GiveToServiceUser hands a private folder of this process to the user of [Config.BecomeServiceUser]. The folder itself changes its
+// owner last, so that the user cannot put a link in root's way.
+func (c *Config) GiveToServiceUser(folder string) error {
+	uid, err := c.serviceUser()
+	if err != nil || uid == 0 {
+		return err
+	}
+
+	err = filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || path == folder {
+			return err
+		}
+		return os.Lchown(path, uid, -1)
+	})
+	if err != nil {
+		return err
+	}
+	return os.Lchown(folder, uid, -1)
 }
 
 // UserPIN selects the user PINs for [Config.BecomeServiceUser].

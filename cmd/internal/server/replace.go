@@ -25,18 +25,8 @@ func Replace(ctx context.Context, cfg *config.Config, o Options, u *replace.Unwr
 		return err
 	}
 
-	if err := n.signFirstCheckpoint(ctx); err != nil {
+	if _, err := FinishRecovery(ctx, cfg, o, KeptLists{}); err != nil {
 		return fmt.Errorf("the replacement is recorded; fix this, then start the server: %w", err)
 	}
 	return nil
-}
-
-func (n *node) signFirstCheckpoint(ctx context.Context) error {
-	opened, err := n.open(ctx, func(s *storage) (*openCA, error) { return s.openCA(ctx) })
-	if err != nil {
-		return err
-	}
-
-	err = opened.checkpoint.Sign(ctx)
-	return errors.Join(err, opened.close())
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
-	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -63,12 +62,16 @@ func (s *openCA) filesOfSet(ctx context.Context) map[string]string {
 	files := map[string]string{}
 	add := func(folder, file string) { files[path.Join(folder, filepath.Base(file))] = file }
 
-	for _, file := range slices.DeleteFunc(slices.Clone(s.settings), func(file string) bool { return file == "" }) {
+	for _, file := range s.cfg.Files() {
 		add(sets.Settings, file)
 	}
 	for _, m := range s.cfg.HSM.Members {
 		add(sets.Journals, s.cfg.WorkerJournal(m.Name))
 		add(sets.Journals, s.cfg.WorkerJournal(m.Name)+protocol.AccountSuffix)
+	}
+
+	for _, m := range s.cfg.HSM.Backups {
+		add(sets.Journals, s.cfg.BackupJournal(m.Name)+protocol.AccountSuffix)
 	}
 
 	// A manifest needs an HSM, and a set must be written without one too. Its database has the wrapped keys all the same.

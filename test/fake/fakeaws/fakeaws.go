@@ -87,6 +87,17 @@ func (a *Account) SetLifetime(d time.Duration) {
 	a.lifetime = d
 }
 
+// NewUserKey returns the access key of a user, which has no session token.
+func (a *Account) NewUserKey() Key {
+	key := a.NewKey()
+	key.Token = ""
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.keys[key.ID] = &key
+	return key
+}
+
 // NewKey returns new temporary credentials.
 func (a *Account) NewKey() Key {
 	a.mu.Lock()

@@ -27,7 +27,6 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
-	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
@@ -250,7 +249,7 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 
 	if d == admin.Approve {
 		c.Flags().StringVar(&file, "file", "",
-			"instead of ID: a request of hsm restore, hsm replace or audit recover, which is signed without a server")
+			"instead of ID: a request of recover, hsm restore, hsm replace or audit recover, which is signed without a server")
 		c.Flags().BoolVar(&wait, "wait", false, "wait until the request is approved and carried out; exit code 1 if it fails")
 		c.MarkFlagsMutuallyExclusive("file", "wait")
 	} else {
@@ -514,7 +513,11 @@ func (a *Proposal) printReplacement(b *bytes.Buffer) error {
 	}
 
 	line := func(format string, args ...any) { fmt.Fprintln(b, plaintext.Visible(fmt.Sprintf(format, args...))) }
-	line("continues  the same ledger, after its %d entries, with the new checkpoint key %x", p.Size, sha256.Sum256(p.Checkpoint.SPKI))
+	after := fmt.Sprintf("its %d entries", p.Size)
+	if p.WithRecovery {
+		after += " and their recovery"
+	}
+	line("continues  the same ledger, after %s, with the new checkpoint key %x", after, sha256.Sum256(p.Checkpoint.SPKI))
 	line("joins      the backup token %s (token %s), as HSM %s; it takes no more backups", p.Recipient, p.Serial, p.Member)
 	line("come back  the keys on that token (%d)", p.Keys)
 
@@ -526,6 +529,9 @@ func (a *Proposal) printReplacement(b *bytes.Buffer) error {
 	}
 	if len(p.NotBack) == 0 {
 		line("lost       no key")
+	}
+	for _, history := range p.Unread {
+		line("lost       %s", history)
 	}
 
 	return nil
@@ -601,83 +607,6 @@ func needsWholeYes(d admin.Decision, action string) bool {
 
 // signedInFiles are the actions for which no server can run.
 var signedInFiles = []string{admin.Restore, admin.RecoverLedger, admin.ReplaceHSMs}
-
-// signWarrantFile adds an officer's vote to a request in a file. There is no ledger that would count
-// the votes: their position in the file stands for the entry index.
-func signWarrantFile(c *cobra.Command, args []string, file, officer, key string, yes bool) error {
-	if len(args) > 0 || officer == "" || key == "" {
-		return exit.Errorf(exit.Usage, "with --file give --officer NAME and --officer-key FILE, and no ID")
-	}
-
-	k, err := admin.LoadOfficerKey(officer, key)
-	if err != nil {
-		return exit.With(exit.Auth, err)
-	}
-
-	w, err := requests.ReadWarrantFile(file)
-	if err != nil {
-		return err
-	}
-
-	p, err := admin.DecodeProposal(w.Warrant.Proposal)
-	if err != nil {
-		return exit.With(exit.Verify, err)
-	}
-	if !slices.Contains(signedInFiles, p.Action) {
-		return exit.Errorf(exit.Verify, "%s asks for %q; only a restore, a recovery or a replacement of HSMs is signed from a file",
-			file, audit.Text(p.Action, 64))
-	}
-
-	a := Proposal{
-		ID:         admin.ProposalID(admin.ProposalHash(w.Warrant.Proposal)),
-		State:      admin.Pending,
-		Action:     p.Action,
-		Acts:       p.Acts,
-		Requester:  p.Requester,
-		Parameters: w.Parameters,
-		Proposal:   w.Warrant.Proposal,
-		Expires:    p.Expires,
-		Quorum:     w.Warrant.Roster.Quorum,
-	}
-
-	if _, err := a.check(a.ID); err != nil {
-		return err
-	}
-
-	roster := w.Warrant.Roster
-	o, err := k.Officer()
-	if err != nil {
-		return err
-	}
-
-	on, known := roster.Officer(officer)
-	switch {
-	case !known || !bytes.Equal(on.SPKI, o.SPKI) || roster.Digest() != p.Roster:
-		return exit.Errorf(exit.Auth, "officer %s with this key is not on the roster of the CA", plaintext.Visible(officer))
-	case slices.ContainsFunc(w.Warrant.Votes, func(v admin.VoteRecord) bool { return v.Officer == officer }):
-		return exit.Errorf(exit.Auth, "officer %s has already signed", plaintext.Visible(officer))
-	}
-
-	if err := a.print(c.ErrOrStderr(), p); err != nil {
-		return err
-	}
-	if !yes && !confirmed(c, admin.Approve, p.Action) {
-		return errors.New("nothing was signed")
-	}
-
-	sig, err := k.SignVote(admin.Approve, w.Warrant.Proposal)
-	if err != nil {
-		return err
-	}
-	w.Warrant.Votes = append(w.Warrant.Votes,
-		admin.VoteRecord{Officer: officer, SPKI: o.SPKI, Decision: admin.Approve, Signature: sig, Leaf: uint64(len(w.Warrant.Votes))})
-	if err := w.Save(file); err != nil {
-		return err
-	}
-
-	_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d of %d approvals\n", file, len(w.Warrant.Votes), w.Warrant.Roster.Quorum)
-	return err
-}
 
 func oneID(c *cobra.Command, args []string) (string, error) {
 	if len(args) != 1 {

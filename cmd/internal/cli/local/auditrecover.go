@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,9 +17,11 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
+	"chancery/cmd/internal/remains"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
+	"chancery/hsmstore/replace"
 	"chancery/hsmstore/rollback"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -27,7 +30,8 @@ import (
 
 func auditRecoverCommand() *cobra.Command {
 	var at snapshotFlags
-	var r recoverer
+	var journals []string
+	r := recoverer{requestFiles: &requestFiles{}}
 	c := &cobra.Command{
 		Use:   "recover [--dir DIR | --config FILE] (--request FILE --reason TEXT [--journal FILE]… | --warrant FILE)",
 		Short: "Continue from a database that lost its newest entries",
@@ -40,11 +44,19 @@ func auditRecoverCommand() *cobra.Command {
 			"--officer-key FILE.\n" +
 			"Then --warrant FILE puts back keys, the officers' decisions and withdrawals of access, revokes every certificate of the\n" +
 			"lost time, and lets CRLs and checkpoints resume.\n" +
-			"With several nodes, run it with the same warrant on each before starting any server.",
+			"With several nodes, run it with the same warrant on each before starting any server.\n" +
+			"chancery recover does all this too, and also finds the backup and replaces lost HSMs.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if (r.request == "") == (r.warrant == "") || (r.request != "") != (r.reason != "") || r.warrant != "" && r.others != nil {
+			if (r.request == "") == (r.warrant == "") || (r.request != "") != (r.reason != "") || r.warrant != "" && journals != nil {
 				return exit.Errorf(exit.Usage, "give either --request FILE, --reason TEXT and any --journal FILE, or --warrant FILE")
+			}
+			if r.oldCopy && r.request == "" {
+				return exit.Errorf(exit.Usage, "--old-copy belongs to --request")
+			}
+
+			for _, path := range journals {
+				r.others = append(r.others, remains.Journals{Intents: path, From: "--journal " + path})
 			}
 			return r.onDatabase(c, at, r.run)
 		},
@@ -52,7 +64,8 @@ func auditRecoverCommand() *cobra.Command {
 
 	at.flags(c)
 	c.Flags().StringVar(&r.reason, "reason", "", "what happened; the officers sign it and it is recorded in the audit log")
-	c.Flags().StringArrayVar(&r.others, "journal", nil, "intent journal of another node, with its FILE.decisions beside it; repeatable")
+	c.Flags().StringArrayVar(&journals, "journal", nil, "intent journal of another node, with its FILE.decisions beside it; repeatable")
+	c.Flags().BoolVar(&r.oldCopy, "old-copy", false, "the database and the journals are both from a backup, so nothing shows the loss")
 	r.flags(c)
 	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
 }
@@ -68,10 +81,16 @@ func fates() *recovery.Table { return recovery.NewTable(features.All()) }
 // sizes and no other. Workers keep their own account of sizes and do not take the server's word: a ceremony process, which
 // checks the warrant itself, records there that smaller sizes may come again.
 type recoverer struct {
-	reason string
-	others []string // intent journals
-	cfg    *config.Config
-	requestFiles
+	reason   string
+	others   []remains.Journals
+	oldCopy  bool     // go on even if the journals know nothing that the database lacks
+	followed bool     // the journals are of a backup that was kept current, and lacks says up to when
+	lacks    []string // what the officers must know besides what the journals show
+	cfg      *config.Config
+	*requestFiles
+
+	// replacement is recorded with the recovery; nil: the HSMs stay.
+	replacement *replace.Unwrapped
 
 	db       *tables.Store
 	journal  *audit.Journal
@@ -80,31 +99,44 @@ type recoverer struct {
 	replayer *recovery.Replayer
 }
 
-func (r *recoverer) run(ctx context.Context, cfg *config.Config) (err error) {
+func (r *recoverer) run(ctx context.Context, cfg *config.Config) error {
+	if r.request != "" {
+		return r.opened(ctx, cfg, r.writeRequest)
+	}
+
+	return r.opened(ctx, cfg, func(ctx context.Context) error {
+		report, err := r.recover(ctx)
+		if err != nil {
+			return err
+		}
+		_, err = io.WriteString(r.out, report)
+		return err
+	})
+}
+
+// opened calls work while the database and the intent journal of a configuration are open and locked.
+func (r *recoverer) opened(ctx context.Context, cfg *config.Config, work func(context.Context) error) (err error) {
 	r.cfg = cfg
 	if r.anchor, _, err = r.cfg.Anchors(); err != nil {
 		return err
 	}
+
 	if r.db, err = database.OpenForCommand(ctx, r.cfg); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.db.Close()) }()
-
 	if err := r.db.LockNode(ctx, r.cfg.NodeID); err != nil {
 		return err
 	}
+
 	if r.journal, err = audit.OpenJournal(r.cfg.Ledger.Journal); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.journal.Close()) }()
 
-	if r.request != "" {
-		return r.writeRequest(ctx)
-	}
-	if err = r.recover(ctx); errors.Is(err, context.Canceled) {
+	if err = work(ctx); errors.Is(err, context.Canceled) && r.warrant != "" {
 		return fmt.Errorf("the recovery is not complete, so run the same command again: %w", err)
 	}
-
 	return err
 }
 
@@ -203,6 +235,10 @@ func (r *recoverer) findKeys(ctx context.Context, keys []hsmstore.KeyRecord, enr
 
 // members returns those of the configuration that are enrolled.
 func (r *recoverer) members(enrolled []hsmstore.MemberRecord) (out []hsmstore.MemberConfig, err error) {
+	if len(r.cfg.HSM.Members) == 0 { // as in a rehearsal
+		return nil, nil
+	}
+
 	configured, err := r.cfg.Members()
 	if err != nil {
 		return nil, err

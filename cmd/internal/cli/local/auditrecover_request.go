@@ -6,88 +6,129 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/exit"
+	"chancery/ops/recovery"
 	"chancery/ops/requests"
 )
 
+// plannedRecovery is a recovery that has been rehearsed.
+type plannedRecovery struct {
+	*recovery.Outcome
+	loss    audit.Loss // according to all journals
+	lost    *recovery.Lost
+	notBack []string
+}
+
+// provesLoss reports whether the journals or the anchor know anything that the database lacks.
+func (p plannedRecovery) provesLoss() bool {
+	return p.loss.Known > p.loss.Size || p.loss.Common < p.loss.Size || p.loss.Begun
+}
+
 // writeRequest rehearses the recovery, and writes the request for exactly that.
 func (r *recoverer) writeRequest(ctx context.Context) error {
+	plan, err := r.plan(ctx)
+	if err != nil {
+		return err
+	}
+	w, err := r.draft(plan)
+	if err != nil {
+		return err
+	}
+	if err := r.save(w); err != nil {
+		return err
+	}
+
+	_, err = fmt.Fprintf(r.out, "%s\nRequest %s\n", plan.inWords(), r.howToSign(plan.Rosters.Current()))
+	return err
+}
+
+// unknownLoss is what the officers are told about a database that no journal contradicts.
+const unknownLoss = "WARNING: no journal knows more than the database. If it is a copy, nobody can tell what happened after it was " +
+	"made: repeat later revocations and withdrawals of access before serving"
+
+// plan finds out what is lost, and rehearses putting it back.
+func (r *recoverer) plan(ctx context.Context) (p plannedRecovery, err error) {
 	losses, err := r.allLosses(ctx)
 	if err != nil {
-		return err
+		return p, err
 	}
-
-	loss := losses[0]
+	p.loss = losses[0]
 	for _, other := range losses[1:] {
-		loss.Common, loss.Known = min(loss.Common, other.Common), max(loss.Known, other.Known)
+		p.loss.Common = min(p.loss.Common, other.Common)
+		p.loss.Known = max(p.loss.Known, other.Known)
 	}
 
-	if loss.Known <= loss.Size && loss.Common == loss.Size && !loss.Begun {
-		return exit.Errorf(exit.Failure,
-			"nothing is lost: the database holds the %d entries known to the intent journal and anchor; start the server", loss.Size)
+	if !p.provesLoss() && !r.oldCopy {
+		return p, exit.Errorf(exit.Failure, "nothing is lost: the database holds the %d entries known to the intent journal and "+
+			"anchor; start the server. If all of these were put back from a backup, add --old-copy", p.loss.Size)
 	}
 	if err := r.openLedger(ctx, false); err != nil {
-		return err
+		return p, err
 	}
 
-	lost := fates().Gather(losses...)
-	plan, err := r.replayer.Plan(ctx, lost, r.findKeys)
-	if err != nil {
-		return err
-	}
-	if err := r.checkOfficers(loss, plan); err != nil {
-		return err
+	p.lost = fates().Gather(losses...)
+	if p.Outcome, err = r.replayer.Plan(ctx, p.lost, r.findKeys); err != nil {
+		return p, err
 	}
 
+	p.notBack = slices.Concat(r.lacks, blindSpots(p.loss.Common, losses), p.NotBack)
+	if !p.provesLoss() && !r.followed {
+		p.notBack = append(p.notBack, unknownLoss)
+	}
+	return p, r.checkOfficers(p.loss, p.Outcome)
+}
+
+// draft returns the request for a plan.
+func (r *recoverer) draft(plan plannedRecovery) (w *requests.WarrantFile, err error) {
 	root := plan.Head.Root()
-	notBack := append(blindSpots(loss.Common, losses), plan.NotBack...)
 	decided := admin.RecoverParameters{
 		Size:     plan.Head.Size,
 		Root:     hex.EncodeToString(root[:]),
-		Common:   loss.Common,
-		Known:    loss.Known,
+		Common:   plan.loss.Common,
+		Known:    plan.loss.Known,
 		Serials:  plan.Revoked,
 		Reason:   audit.Text(r.reason, 500),
 		Replayed: plan.Replayed,
 		Back:     shortened(plan.Back),
-		NotBack:  append(shortened(notBack), fates().GoneInRecovery()...),
+		NotBack:  append(shortened(plan.notBack), fates().GoneInRecovery()...),
 	}
 
-	var w requests.WarrantFile
-	if w.Lost, decided.Lost, err = lost.Encode(); err != nil {
-		return err
+	w = &requests.WarrantFile{}
+	if w.Lost, decided.Lost, err = plan.lost.Encode(); err != nil {
+		return nil, err
 	}
-
 	text, err := json.Marshal(decided)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if w.Parameters, err = admin.CanonicalParameters(text); err != nil {
-		return err
+		return nil, err
 	}
 
-	roster := plan.Rosters.Current()
-	if err := r.propose(w, admin.RecoverLedger, loss.Ledger, roster); err != nil {
-		return err
-	}
-
-	var b strings.Builder
-	fmt.Fprintf(&b, "The database holds %d entries. From entry %d on, the journals and anchor record other entries, which would be "+
-		"abandoned; %d certificates that they issued or revoked would be revoked.\n", loss.Size, loss.Common, plan.Revoked)
-	writeList(&b, "Comes back", plan.Back)
-	writeList(&b, "Does not come back from the lost time", append(notBack, fates().GoneInRecovery()...))
-	fmt.Fprintf(&b, "\nRequest %s\n", r.howToSign(roster))
-	_, err = io.WriteString(r.out, b.String())
-	return err
+	return w, r.propose(w, admin.RecoverLedger, plan.loss.Ledger, plan.Rosters.Current())
 }
 
-// allLosses returns what this node knows to be lost, and then what the journals of --journal know.
+// inWords says what would come back, and what would not.
+func (p plannedRecovery) inWords() string {
+	var b strings.Builder
+	if p.provesLoss() {
+		fmt.Fprintf(&b, "The database holds %d entries. From entry %d on, the journals and anchor record other entries, which would be "+
+			"abandoned; %d certificates that they issued or revoked would be revoked.\n", p.loss.Size, p.loss.Common, p.Revoked)
+	} else {
+		fmt.Fprintf(&b, "The database holds %d entries, and the journals record no others.\n", p.loss.Size)
+	}
+
+	writeList(&b, "Comes back", p.Back)
+	writeList(&b, "Does not come back from the lost time", slices.Concat(p.notBack, fates().GoneInRecovery()))
+	return b.String()
+}
+
+// allLosses returns what this node knows to be lost, and then what the other journals know.
 func (r *recoverer) allLosses(ctx context.Context) ([]audit.Loss, error) {
 	own, err := r.loss(ctx, r.journal, r.anchor, 0)
 	if err != nil {
@@ -95,18 +136,18 @@ func (r *recoverer) allLosses(ctx context.Context) ([]audit.Loss, error) {
 	}
 
 	losses := []audit.Loss{own}
-	for _, path := range r.others {
-		j, err := audit.InspectJournal(path)
+	for _, other := range r.others {
+		j, err := audit.InspectJournal(other.Intents)
 		if err != nil {
 			return nil, exit.With(exit.Usage, err)
 		}
 
-		loss, err := r.loss(ctx, j, "", own.Size)
+		loss, err := r.loss(ctx, j, other.Anchor, own.Size)
 		if err := errors.Join(err, j.Close()); err != nil {
-			return nil, fmt.Errorf("--journal %s: %w", path, err)
+			return nil, fmt.Errorf("%s: %w", other.From, err)
 		}
 		if loss.Common == 0 {
-			return nil, exit.Errorf(exit.Usage, "--journal %s belongs to another ledger", path)
+			return nil, exit.Errorf(exit.Usage, "%s belongs to another ledger", other.From)
 		}
 		losses = append(losses, loss)
 	}

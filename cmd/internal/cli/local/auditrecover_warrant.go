@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -21,56 +20,71 @@ import (
 // approved is a recovery that the officers have signed, as one node carries it out.
 type approved struct {
 	*recoverer
-	decided admin.RecoverParameters
-	digest  [32]byte       // of the parameters
-	signed  *recovery.Lost // what the request carries
-	grant   [32]byte
-	loss    audit.Loss // as this node knows it
-	report  strings.Builder
+	decided  admin.RecoverParameters
+	digest   [32]byte       // of the parameters
+	signed   *recovery.Lost // what the request carries
+	grant    [32]byte
+	loss     audit.Loss        // as this node knows it
+	recorded bool              // the ledger has the recovery already
+	state    *recovery.Outcome // the officers and members after it
+	report   strings.Builder
 }
 
-// recover carries out the officers' decision. If interrupted, it can be called again.
-func (r *recoverer) recover(ctx context.Context) error {
+// checkWarrant checks the officers' decision against what the ledger will be. It changes nothing.
+func (r *recoverer) checkWarrant(ctx context.Context) (*approved, error) {
 	a, err := r.readWarrant()
 	if err != nil {
-		return exit.Errorf(exit.Verify, "warrant %s: %w", r.warrant, err)
+		return nil, exit.Errorf(exit.Verify, "warrant %s: %w", r.warrant, err)
 	}
 	if a.loss, err = r.loss(ctx, r.journal, r.anchor, a.decided.Size-a.decided.Replayed); err != nil {
-		return err
+		return nil, err
 	}
-
-	recorded, err := a.isRecorded(ctx)
-	if err != nil {
-		return err
+	if a.recorded, err = a.isRecorded(ctx); err != nil {
+		return nil, err
 	}
 
 	// Once it is recorded, another node's server may run; before that, nobody else may write.
-	if err := r.openLedger(ctx, recorded && r.db.Shared()); err != nil {
-		return err
+	if err := r.openLedger(ctx, a.recorded && r.db.Shared()); err != nil {
+		return nil, err
 	}
 
-	// 1. Check the warrant against what the ledger will be.
-	state, err := a.check(ctx, recorded)
+	a.state, err = a.check(ctx, a.recorded)
+	return a, err
+}
+
+// recover carries out the officers' decision, and returns what it did in words. If interrupted, it can be called again.
+func (r *recoverer) recover(ctx context.Context) (report string, err error) {
+	// 1. Check the warrant.
+	a, err := r.checkWarrant(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
 
-	if a.loss.Recovered[a.grant] { // once is enough: another loss needs another decision
-		if err := a.tellMembers(ctx, state); err != nil {
-			return err
-		}
-		_, err = fmt.Fprintln(r.out, "This recovery was already carried out here; the HSMs were told again.")
-		return err
+	// Once is enough: another loss needs another decision.
+	if a.loss.Recovered[a.grant] {
+		return "This recovery was already carried out here; the HSMs were told again.\n", a.tellMembers(ctx)
 	}
 
+	lacksReplacement := r.file.Replacement != nil && r.replacement == nil
+	if lacksReplacement && !a.recorded {
+		return "", exit.Errorf(exit.Usage, "%s also replaces the HSMs; carry it out with chancery recover", r.warrant)
+	}
+
+	if err := a.carryOut(ctx); err != nil {
+		return "", err
+	}
+	return a.report.String(), nil
+}
+
+func (a *approved) carryOut(ctx context.Context) error {
 	// 2. From here on no server starts on this journal until the end is marked.
-	if err := r.journal.BeginRecovery(a.decided.Common, a.grant); err != nil {
+	if err := a.journal.BeginRecovery(a.decided.Common, a.grant); err != nil {
 		return err
 	}
 	audit.Failpoint("recovery-begun")
 
-	// 3. The entries that come back and the recovery's own entry, in one transaction.
-	if !recorded {
+	// 3. The entries that come back, the recovery's own entry and any replacement of the HSMs, in one transaction.
+	if !a.recorded {
 		if err := a.record(ctx); err != nil {
 			return err
 		}
@@ -90,17 +104,16 @@ func (r *recoverer) recover(ctx context.Context) error {
 	if err := a.setAsideAnchors(ctx); err != nil {
 		return err
 	}
-	if err := a.tellMembers(ctx, state); err != nil {
+	if err := a.tellMembers(ctx); err != nil {
 		return err
 	}
-	if err := r.journal.EndRecovery(r.ledger.Head().Size, a.grant); err != nil {
+	if err := a.journal.EndRecovery(a.ledger.Head().Size, a.grant); err != nil {
 		return err
 	}
 
 	a.report.WriteString("\nOn other nodes run it with the same warrant, then start the servers. Tell your auditors: " +
 		"checkpoints that cover lost entries are no longer a prefix of the ledger.\n")
-	_, err = io.WriteString(r.out, a.report.String())
-	return err
+	return nil
 }
 
 func (r *recoverer) readWarrant() (*approved, error) {
@@ -276,8 +289,14 @@ func (a *approved) record(ctx context.Context) error {
 
 		writeList(&a.report, "Came back", done.Back)
 		writeList(&a.report, "Did not come back from the lost time", append(done.NotBack, fates().GoneInRecovery()...))
-		_, err = tx.Append(leaf, nil, audit.PutRecovery{Replayed: done.Replayed})
-		return err
+		if _, err := tx.Append(leaf, nil, audit.PutRecovery{Replayed: done.Replayed}); err != nil {
+			return err
+		}
+
+		if a.replacement == nil {
+			return nil
+		}
+		return a.replacement.Append(tx, a.loss.Ledger, done.Head)
 	})
 	if err != nil {
 		return fmt.Errorf("recording the recovery: %w", err)
@@ -350,8 +369,8 @@ func (a *approved) setAsideAnchors(ctx context.Context) error {
 }
 
 // tellMembers lets this node's workers sign checkpoints of the shorter ledger.
-func (a *approved) tellMembers(ctx context.Context, state *recovery.Outcome) error {
-	members, err := a.members(state.Members)
+func (a *approved) tellMembers(ctx context.Context) error {
+	members, err := a.members(a.state.Members)
 	if err != nil {
 		return err
 	}
@@ -362,7 +381,7 @@ func (a *approved) tellMembers(ctx context.Context, state *recovery.Outcome) err
 	err = rollback.Record(ctx, members, rollback.Decision{
 		Ledger:  a.loss.Ledger,
 		First:   first,
-		Rosters: state.Rosters,
+		Rosters: a.state.Rosters,
 		Size:    a.decided.Size,
 		Act:     a.act(),
 		Warrant: &a.file.Warrant,

@@ -118,7 +118,37 @@ func checkWorkerJournals(cfg *config.Config) error {
 }
 
 // verifiedSnapshot opens a snapshot of a database and verifies it. name says whose it is.
-func verifiedSnapshot(ctx context.Context, cfg *config.Config, name string) (st *tables.Store, rep verify.Report, err error) {
+func verifiedSnapshot(ctx context.Context, cfg *config.Config, name string) (*tables.Store, verify.Report, error) {
+	return snapshotVerifiedBy(ctx, cfg, name, verify.Ledger)
+}
+
+// verifiedRemains is [verifiedSnapshot] for a disaster. It goes on without archived history that cannot be read, and names that.
+func verifiedRemains(
+	ctx context.Context, cfg *config.Config, name string,
+) (st *tables.Store, rep verify.Report, unread []string, err error) {
+	whatIsLeft := func(ctx context.Context, src verify.Source, journal io.Reader, anchors ...io.Reader) (verify.Report, error) {
+		rep, stretches, err := verify.WhatIsLeft(ctx, src, journal, anchors...)
+		unread = unreadInWords(stretches)
+		return rep, err
+	}
+	st, rep, err = snapshotVerifiedBy(ctx, cfg, name, whatIsLeft)
+	return st, rep, unread, err
+}
+
+func unreadInWords(stretches []verify.Unread) (lines []string) {
+	for _, s := range stretches {
+		lines = append(lines, fmt.Sprintf("the audit log's entries %d to %d, which the archive cannot supply: they are not verified",
+			s.From, s.To-1))
+	}
+	return lines
+}
+
+// verification is [verify.Ledger], or a function like it.
+type verification func(ctx context.Context, src verify.Source, journal io.Reader, anchors ...io.Reader) (verify.Report, error)
+
+func snapshotVerifiedBy(
+	ctx context.Context, cfg *config.Config, name string, check verification,
+) (st *tables.Store, rep verify.Report, err error) {
 	// The witnesses outside the database, if present. Their length is fixed before the database snapshot is taken,
 	// because a running server keeps writing.
 	var intents io.Reader
@@ -145,7 +175,7 @@ func verifiedSnapshot(ctx context.Context, cfg *config.Config, name string) (st 
 	if st, err = database.OpenSnapshot(ctx, cfg); err != nil {
 		return nil, rep, err
 	}
-	if rep, err = verify.Ledger(ctx, st.VerifySource(), intents, anchors...); err != nil {
+	if rep, err = check(ctx, st.VerifySource(), intents, anchors...); err != nil {
 		return nil, rep, errors.Join(fmt.Errorf("ledger of %s: %w", name, err), st.Close())
 	}
 

@@ -18,13 +18,18 @@ import (
 
 // Commands returns those at the top of the tree.
 func Commands() []*cobra.Command {
-	return []*cobra.Command{devCommand(), initCommand(), serveCommand(), configCommand(), doctorCommand(), exportCommand()}
+	return []*cobra.Command{
+		devCommand(), initCommand(), serveCommand(), configCommand(), doctorCommand(), recoverCommand(), exportCommand(),
+	}
 }
 
 // HSMCommands returns those that belong below chancery hsm.
 func HSMCommands() []*cobra.Command {
 	return []*cobra.Command{hsmQualifyCommand(), hsmRehearseCommand(), hsmReplaceCommand(), hsmRestoreCommand(), hsmRetryPINCommand()}
 }
+
+// BackupCommands returns those that belong below chancery backup.
+func BackupCommands() []*cobra.Command { return []*cobra.Command{backupSettingsCommand()} }
 
 // AuditCommands returns those that belong below chancery audit.
 func AuditCommands() []*cobra.Command {

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,7 +17,6 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/audit/verify"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
@@ -32,7 +30,7 @@ import (
 
 func hsmReplaceCommand() *cobra.Command {
 	var at snapshotFlags
-	var r replacer
+	r := replacer{requestFiles: &requestFiles{}}
 	c := &cobra.Command{
 		Use:   "replace --hsm NAME --ledger ID [--dir DIR | --config FILE] (--request FILE | --warrant FILE)",
 		Short: "Replace lost HSMs with the backup token, and keep the database",
@@ -43,15 +41,16 @@ func hsmReplaceCommand() *cobra.Command {
 			"the token, generates a checkpoint key there, and writes the request. A quorum of officers signs it with\n" +
 			"chancery approve sign --file FILE --officer NAME --officer-key FILE. Then --warrant FILE unwraps the keys, makes " +
 			"the token a\n" +
-			"member and removes the lost ones. Keys that the token lacks stay lost. If interrupted, run it again.",
+			"member and removes the lost ones. Keys that the token lacks stay lost. If interrupted, run it again.\n" +
+			"chancery recover does all this too, also if the database is lost or behind its journals.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			r.name = at.name(c)
 			if r.member == "" || r.ledger == "" || (r.request == "") == (r.warrant == "") {
 				return exit.Errorf(exit.Usage, "give --hsm NAME, --ledger ID, and either --request FILE or --warrant FILE")
 			}
-			if len(r.ledger) != 64 || strings.Trim(strings.ToLower(r.ledger), "0123456789abcdef") != "" {
-				return exit.Errorf(exit.Usage, "--ledger is the %s", ledgerUsage)
+			if err := checkLedgerID(r.ledger); err != nil {
+				return err
 			}
 
 			err := r.onDatabase(c, at, r.run)
@@ -71,16 +70,27 @@ func hsmReplaceCommand() *cobra.Command {
 	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
 }
 
+func checkLedgerID(id string) error {
+	if len(id) != 64 || strings.Trim(strings.ToLower(id), "0123456789abcdef") != "" {
+		return exit.Errorf(exit.Usage, "--ledger is the %s", ledgerUsage)
+	}
+	return nil
+}
+
 // replacer runs hsm replace; see package replace.
 type replacer struct {
 	member, ledger string
 
 	cfg  *config.Config
 	name string // of cfg, for messages
-	requestFiles
+	*requestFiles
+
+	withRecovery bool // see [admin.ReplaceParameters]
 
 	// From the verified database.
-	verified   verify.Report
+	size       uint64
+	root       string // hex
+	unread     []string
 	id         audit.LedgerID
 	roster     admin.Roster
 	officers   protocol.RosterChain
@@ -137,14 +147,20 @@ func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store) error
 }
 
 // read verifies the database and makes the plan.
-func (r *replacer) read(ctx context.Context) (err error) {
-	var db *tables.Store
-	if db, r.verified, err = verifiedSnapshot(ctx, r.cfg, r.name); err != nil {
+func (r *replacer) read(ctx context.Context) error {
+	db, verified, unread, err := verifiedRemains(ctx, r.cfg, r.name)
+	if _, violated := errors.AsType[*audit.Violation](err); violated {
+		return fmt.Errorf("%w. If the database is a copy, it needs a recovery too; chancery recover does both with one vote", err)
+	}
+	if err != nil {
 		return err
 	}
 	defer db.Close()
 
-	if !strings.EqualFold(r.ledger, r.verified.Ledger) {
+	r.size = verified.Size
+	r.root = verified.Root
+	r.unread = unread
+	if !strings.EqualFold(r.ledger, verified.Ledger) {
 		return exit.Errorf(exit.Verify, "the database holds another ledger than %s; check both against your records", r.ledger)
 	}
 	if err := r.checkNotReplaced(ctx, db); err != nil {
@@ -159,10 +175,16 @@ func (r *replacer) read(ctx context.Context) (err error) {
 		return exit.Errorf(exit.Failure, "%d nodes are still running on this database, and would lose their HSMs; stop every node", running)
 	}
 
+	return r.makePlan(ctx, db)
+}
+
+// makePlan reads the officers and the cluster from a database that was verified, and proves the keys on the token.
+func (r *replacer) makePlan(ctx context.Context, db *tables.Store) error {
 	var genesis audit.Leaf
+	var origin string
 	var firstKeys [][]byte
-	err = db.Leaves(ctx, 0, 1, func(_ uint64, b []byte) (err error) {
-		genesis, _, firstKeys, err = audit.OpenGenesis(slices.Clone(b))
+	err := db.Leaves(ctx, 0, 1, func(_ uint64, b []byte) (err error) {
+		genesis, origin, firstKeys, err = audit.OpenGenesis(slices.Clone(b))
 		return err
 	})
 	if err != nil {
@@ -180,7 +202,7 @@ func (r *replacer) read(ctx context.Context) (err error) {
 		return err
 	}
 	r.id, r.roster, r.officers = genesis.Ledger, history.Current(), protocol.NewRosterChain(genesis.Ledger, first, changes)
-	if r.checkpoint, err = newestSignedBy(ctx, db, r.verified.Origin, firstKeys); err != nil {
+	if r.checkpoint, err = newestSignedBy(ctx, db, origin, firstKeys); err != nil {
 		return err
 	}
 
@@ -217,10 +239,12 @@ func newestSignedBy(ctx context.Context, db *tables.Store, origin string, keys [
 
 // parameters returns what the officers decide on, also as canonical JSON.
 func (r *replacer) parameters(checkpoint, probe admin.OwnKey) (p admin.ReplaceParameters, text []byte, err error) {
-	if p, err = r.plan.Parameters(r.verified.Size, r.verified.Root, checkpoint, probe); err != nil {
+	if p, err = r.plan.Parameters(r.size, r.root, checkpoint, probe); err != nil {
 		return p, nil, err
 	}
 	p.NotBack = shortened(p.NotBack)
+	p.Unread = shortened(r.unread)
+	p.WithRecovery = r.withRecovery
 	if text, err = json.Marshal(p); err != nil {
 		return p, nil, err
 	}
@@ -229,49 +253,64 @@ func (r *replacer) parameters(checkpoint, probe admin.OwnKey) (p admin.ReplacePa
 }
 
 func (r *replacer) writeRequest(ctx context.Context) error {
-	checkpoint, probe, err := r.plan.Generate(ctx, r.officers)
+	w, p, err := r.draft(ctx)
 	if err != nil {
 		return err
 	}
-
-	p, text, err := r.parameters(checkpoint, probe)
-	if err != nil {
+	if err := r.save(w); err != nil {
 		return err
 	}
-	if err := r.propose(requests.WarrantFile{Parameters: text}, admin.ReplaceHSMs, r.id, r.roster); err != nil {
-		return err
-	}
-
 	return r.report(p, "would become", "request "+r.howToSign(r.roster))
 }
 
-func (r *replacer) replace(ctx context.Context) error {
-	p, err := r.approved()
+// draft generates the token's own keys, and returns the request.
+func (r *replacer) draft(ctx context.Context) (w *requests.WarrantFile, p admin.ReplaceParameters, err error) {
+	checkpoint, probe, err := r.plan.Generate(ctx, r.officers)
 	if err != nil {
-		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
+		return nil, p, err
 	}
 
-	command.Stderr.Show("unwrapping the keys")
-	unwrapped, err := r.plan.Unwrap(ctx, replace.Decision{
-		Parameters: p, Warrant: &r.file.Warrant, Officers: r.officers, Checkpoint: r.checkpoint,
-		Journal: r.cfg.BackupJournal(r.plan.Recipient()),
-	})
+	w = &requests.WarrantFile{}
+	if p, w.Parameters, err = r.parameters(checkpoint, probe); err != nil {
+		return nil, p, err
+	}
+	return w, p, r.propose(w, admin.ReplaceHSMs, r.id, r.roster)
+}
+
+func (r *replacer) replace(ctx context.Context) error {
+	unwrapped, p, err := r.unwrap(ctx, r.file)
 	if err != nil {
 		return err
 	}
 	if err := server.Replace(ctx, r.cfg, server.Options{Build: r.build, Log: r.log}, unwrapped); err != nil {
 		return err
 	}
+	return r.report(p, "is now", afterReplacement)
+}
 
-	return r.report(p, "is now",
-		"Keep the checkpoint key with the ledger ID: audits, rehearsals and restores now need it as --replacement-key. Start the\n"+
-			"server, add HSMs, designate a new backup token, and back up the database: until then this token has the only copy\n"+
-			"of the keys.")
+const afterReplacement = "" +
+	"Keep the checkpoint key with the ledger ID: audits, rehearsals and restores now need it as --replacement-key. Start the\n" +
+	"server, add HSMs, designate a new backup token, and back up the database: until then this token has the only copy\n" +
+	"of the keys."
+
+// unwrap checks a signed request, and stores the keys on the token.
+func (r *replacer) unwrap(ctx context.Context, file *requests.WarrantFile) (*replace.Unwrapped, admin.ReplaceParameters, error) {
+	p, err := r.approved(file)
+	if err != nil {
+		return nil, p, exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
+	}
+
+	command.Stderr.Show("unwrapping the keys")
+	unwrapped, err := r.plan.Unwrap(ctx, replace.Decision{
+		Parameters: p, Warrant: &file.Warrant, Officers: r.officers, Checkpoint: r.checkpoint,
+		Journal: r.cfg.BackupJournal(r.plan.Recipient()),
+	})
+	return unwrapped, p, err
 }
 
 // approved checks that the officers signed exactly what would be done now.
-func (r *replacer) approved() (p admin.ReplaceParameters, err error) {
-	w := &r.file.Warrant
+func (r *replacer) approved(file *requests.WarrantFile) (p admin.ReplaceParameters, err error) {
+	w := &file.Warrant
 	signed, _, err := w.Check(r.id, r.roster.Digest(), time.Now())
 	if err != nil {
 		return p, err
@@ -288,9 +327,12 @@ func (r *replacer) approved() (p admin.ReplaceParameters, err error) {
 		return p, err
 	}
 
-	asked, err := admin.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
+	asked, err := admin.DecodeParameters[admin.ReplaceParameters](file.Parameters)
 	if err != nil {
 		return p, err
+	}
+	if len(r.unread) == 0 { // an archive that has come back meanwhile spoils nothing
+		r.unread = asked.Unread
 	}
 	p, text, err := r.parameters(asked.Checkpoint, asked.Probe)
 	if err != nil {
@@ -311,6 +353,11 @@ func (r *replacer) approved() (p admin.ReplaceParameters, err error) {
 // report prints a replacement, and what to do next.
 func (r *replacer) report(p admin.ReplaceParameters, becomes, next string) error {
 	command.Stderr.End()
+	_, err := fmt.Fprintf(r.out, "%s\n%s\n", replacementInWords(p, becomes), next)
+	return err
+}
+
+func replacementInWords(p admin.ReplaceParameters, becomes string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "The backup token %s HSM %s with its keys (%d).\n", becomes, p.Member, p.Keys)
 	var lost []string
@@ -319,8 +366,8 @@ func (r *replacer) report(p admin.ReplaceParameters, becomes, next string) error
 	}
 
 	writeList(&b, "Lost HSMs", lost)
-	writeList(&b, "Lost keys, which can never be used again", r.plan.NotBack())
-	fmt.Fprintf(&b, "\nCheckpoint key %x\n\n%s\n", sha256.Sum256(p.Checkpoint.SPKI), next)
-	_, err := io.WriteString(r.out, b.String())
-	return err
+	writeList(&b, "Lost keys, which can never be used again", p.NotBack)
+	writeList(&b, "Lost history", p.Unread)
+	fmt.Fprintf(&b, "\nCheckpoint key %x\n", sha256.Sum256(p.Checkpoint.SPKI))
+	return b.String()
 }

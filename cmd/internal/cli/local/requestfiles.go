@@ -113,10 +113,8 @@ func (r *requestFiles) onDatabase(c *cobra.Command, at snapshotFlags, run func(c
 		return err
 	}
 
-	if r.request != "" && os.Geteuid() == 0 { // the service user may have no access to it
-		if r.into, err = openRequest(r.request); err != nil {
-			return err
-		}
+	if err := r.openAsRoot(); err != nil {
+		return err
 	}
 
 	if err := cfg.BecomeServiceUser(config.UserPIN); err != nil {
@@ -125,6 +123,14 @@ func (r *requestFiles) onDatabase(c *cobra.Command, at snapshotFlags, run func(c
 	defer command.Stderr.End()
 
 	return run(c.Context(), cfg)
+}
+
+// openAsRoot opens the file of --request while the command is still root, because the service user may have no access to it.
+func (r *requestFiles) openAsRoot() (err error) {
+	if r.request != "" && os.Geteuid() == 0 {
+		r.into, err = openRequest(r.request)
+	}
+	return err
 }
 
 // openRequest follows no symbolic link: the service user may own the folder, and would choose which file root writes.
@@ -136,8 +142,8 @@ func openRequest(path string) (*os.File, error) {
 	return f, err
 }
 
-// propose completes a request that has its canonical parameters, and saves it.
-func (r *requestFiles) propose(w requests.WarrantFile, action string, ledger audit.LedgerID, roster admin.Roster) error {
+// propose completes a request that has its canonical parameters.
+func (r *requestFiles) propose(w *requests.WarrantFile, action string, ledger audit.LedgerID, roster admin.Roster) error {
 	list, err := requests.Declared(features.All()).Derive(action, w.Parameters)
 	if err != nil {
 		return err
@@ -149,6 +155,11 @@ func (r *requestFiles) propose(w requests.WarrantFile, action string, ledger aud
 		return err
 	}
 	w.Warrant = admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: roster}
+	return nil
+}
+
+// save writes the file of --request.
+func (r *requestFiles) save(w *requests.WarrantFile) error {
 	if r.into == nil {
 		return w.Save(r.request)
 	}

@@ -29,7 +29,7 @@ import (
 )
 
 func hsmRestoreCommand() *cobra.Command {
-	var r restore
+	r := restore{requestFiles: &requestFiles{}}
 	var replacements command.ReplacementKeys
 	c := &cobra.Command{
 		Use:   "restore --manifest FILE --ledger ID (--request FILE | --config NEW.yaml --warrant FILE)",
@@ -101,7 +101,10 @@ type restore struct {
 	manifest, ledger, config, tokenFile string
 
 	oldOK bool
-	requestFiles
+	*requestFiles
+
+	token      string // the new admin token
+	tokenIsNew bool
 }
 
 // notRestored says what a restore from this manifest does not bring back.
@@ -149,7 +152,11 @@ func (r *restore) writeRequest(m *backup.Manifest) error {
 	}
 
 	roster := m.Rosters.Current()
-	if err := r.propose(requests.WarrantFile{Parameters: parameters}, admin.Restore, m.LedgerID, roster); err != nil {
+	w := &requests.WarrantFile{Parameters: parameters}
+	if err := r.propose(w, admin.Restore, m.LedgerID, roster); err != nil {
+		return err
+	}
+	if err := r.save(w); err != nil {
 		return err
 	}
 
@@ -164,55 +171,72 @@ func (r *restore) writeRequest(m *backup.Manifest) error {
 
 // run restores.
 func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
+	if err := r.checkWarrant(m); err != nil {
+		return err
+	}
+	cfg, err := config.LoadChecked(r.config)
+	if err != nil {
+		return err
+	}
+
+	if err := r.loadAdminToken(); err != nil {
+		return err
+	}
+	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
+		return err
+	}
+	return r.restoreInto(ctx, cfg, m)
+}
+
+// checkWarrant checks that the officers signed for restoring exactly this manifest.
+func (r *restore) checkWarrant(m *backup.Manifest) error {
 	w := r.file
 	parameters, want, err := restoreParameters(m)
 	if err != nil {
 		return err
 	}
 
-	list, _, err := w.Warrant.Check(m.LedgerID, m.Rosters.Current().Digest(), time.Now())
-	if err == nil {
-		var p admin.Proposal
-		if p, err = admin.DecodeProposal(w.Warrant.Proposal); err == nil &&
-			(!slices.Equal(list, want) || p.Action != admin.Restore || p.Parameters != admin.ParametersDigest(parameters)) {
-			err = fmt.Errorf("%w: the officers signed %s %s, this restore is %s",
-				admin.ErrNotGranted, audit.Text(p.Action, 64), audit.Text(string(w.Parameters), 1000), parameters)
-		}
-	}
+	signed, _, err := w.Warrant.Check(m.LedgerID, m.Rosters.Current().Digest(), time.Now())
 	if err != nil {
 		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
 	}
-
-	cfg, err := config.Load(r.config, "")
+	p, err := admin.DecodeProposal(w.Warrant.Proposal)
 	if err != nil {
-		return err
+		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
 	}
-	if err := cfg.Check(); err != nil {
-		return err
+	if !slices.Equal(signed, want) || p.Action != admin.Restore || p.Parameters != admin.ParametersDigest(parameters) {
+		return exit.Errorf(exit.Auth, "warrant %s: %w: the officers signed %s %s, this restore is %s",
+			r.warrant, admin.ErrNotGranted, audit.Text(p.Action, 64), audit.Text(string(w.Parameters), 1000), parameters)
 	}
+
 	if strings.Contains(m.Recipient.Label, config.DevTokenLabel) && !m.Dev() {
 		return exit.Errorf(exit.Config,
 			"the recipient's token was made by chancery dev, which stores the PINs next to it; a production CA cannot be restored onto it")
 	}
+	return nil
+}
 
-	_, absent := os.Lstat(r.tokenFile)
-	token, err := server.LoadAdminToken(r.tokenFile)
-	if err != nil {
+// loadAdminToken reads or makes the new admin token. It comes before the command leaves root, who owns the file.
+func (r *restore) loadAdminToken() (err error) {
+	_, err = os.Lstat(r.tokenFile)
+	r.tokenIsNew = errors.Is(err, fs.ErrNotExist)
+
+	if r.token, err = server.LoadAdminToken(r.tokenFile); err != nil {
 		return err
 	}
-	if token == "" {
+	if r.token == "" {
 		return exit.Errorf(exit.Usage, "--admin-token %s is empty; remove it, and a new token is made", r.tokenFile)
 	}
+	return nil
+}
 
-	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
-		return err
-	}
-
+// restoreInto builds the new CA, and reports it.
+func (r *restore) restoreInto(ctx context.Context, cfg *config.Config, m *backup.Manifest) error {
 	command.Stderr.Show("restoring and verifying the keys in the backup")
-	made, err := server.Restore(ctx, cfg, server.Options{Build: r.build, Log: r.log}, m, &w.Warrant, sha256.Sum256([]byte(token)))
+	made, err := server.Restore(ctx, cfg, server.Options{Build: r.build, Log: r.log}, m, &r.file.Warrant, sha256.Sum256([]byte(r.token)))
 	command.Stderr.End()
 
-	if refused := made.Origin == "" && !errors.Is(err, server.ErrHalfRestored); refused && errors.Is(absent, fs.ErrNotExist) {
+	if refused := made.Origin == "" && !errors.Is(err, server.ErrHalfRestored); refused && r.tokenIsNew {
 		if os.Remove(r.tokenFile) != nil { // root made it, and this is the server's user by now
 			err = fmt.Errorf("%w; the token in %s opens nothing until a restore succeeds with it", err, r.tokenFile)
 		}

@@ -68,7 +68,7 @@ func TestSignFile(t *testing.T) {
 		return c.Execute()
 	}
 
-	if err := (&restore{request: file, lifetime: time.Hour, out: &out}).writeRequest(m); err != nil {
+	if err := (&restore{requestFiles: &requestFiles{request: file, lifetime: time.Hour, out: &out}}).writeRequest(m); err != nil {
 		t.Fatal(err)
 	}
 	if err := sign("ada"); err != nil {

@@ -1,0 +1,107 @@
+package approve
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/ops/requests"
+)
+
+// signWarrantFile adds an officer's vote to a request in a file. There is no ledger that would count the votes: their position in the
+// file stands for the entry index. A recovery may come with a replacement of the HSMs; the officer then reads both, and confirms once.
+func signWarrantFile(c *cobra.Command, args []string, file, officer, key string, yes bool) error {
+	if len(args) > 0 || officer == "" || key == "" {
+		return exit.Errorf(exit.Usage, "with --file give --officer NAME and --officer-key FILE, and no ID")
+	}
+
+	k, err := admin.LoadOfficerKey(officer, key)
+	if err != nil {
+		return exit.With(exit.Auth, err)
+	}
+	signer, err := k.Officer()
+	if err != nil {
+		return err
+	}
+	w, err := requests.ReadWarrantFile(file)
+	if err != nil {
+		return err
+	}
+
+	var shown bytes.Buffer
+	for _, part := range w.Parts() {
+		if shown.Len() > 0 {
+			shown.WriteString("\nand with the same vote:\n\n")
+		}
+		if err := showPart(&shown, file, part, signer); err != nil {
+			return err
+		}
+	}
+	if _, err := shown.WriteTo(c.ErrOrStderr()); err != nil {
+		return err
+	}
+	if !yes && !confirmed(c, admin.Approve, admin.RecoverLedger) { // all actions in files ask in the same way
+		return errors.New("nothing was signed")
+	}
+
+	for _, part := range w.Parts() {
+		signature, err := k.SignVote(admin.Approve, part.Warrant.Proposal)
+		if err != nil {
+			return err
+		}
+		part.Warrant.Votes = append(part.Warrant.Votes, admin.VoteRecord{
+			Officer: officer, SPKI: signer.SPKI, Decision: admin.Approve, Signature: signature, Leaf: uint64(len(part.Warrant.Votes)),
+		})
+	}
+	if err := w.Save(file); err != nil {
+		return err
+	}
+
+	_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d of %d approvals\n", file, len(w.Warrant.Votes), w.Warrant.Roster.Quorum)
+	return err
+}
+
+// showPart checks one request of a file, and that the officer may sign it, and describes it.
+func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer admin.Officer) error {
+	p, err := admin.DecodeProposal(w.Warrant.Proposal)
+	if err != nil {
+		return exit.With(exit.Verify, err)
+	}
+	if !slices.Contains(signedInFiles, p.Action) {
+		return exit.Errorf(exit.Verify, "%s asks for %q; only a restore, a recovery or a replacement of HSMs is signed from a file",
+			file, audit.Text(p.Action, 64))
+	}
+
+	a := Proposal{
+		ID:         admin.ProposalID(admin.ProposalHash(w.Warrant.Proposal)),
+		State:      admin.Pending,
+		Action:     p.Action,
+		Acts:       p.Acts,
+		Requester:  p.Requester,
+		Parameters: w.Parameters,
+		Proposal:   w.Warrant.Proposal,
+		Expires:    p.Expires,
+		Quorum:     w.Warrant.Roster.Quorum,
+	}
+	if _, err := a.check(a.ID); err != nil {
+		return err
+	}
+
+	roster := w.Warrant.Roster
+	listed, known := roster.Officer(signer.Name)
+	switch {
+	case !known || !bytes.Equal(listed.SPKI, signer.SPKI) || roster.Digest() != p.Roster:
+		return exit.Errorf(exit.Auth, "officer %s with this key is not on the roster of the CA", plaintext.Visible(signer.Name))
+	case slices.ContainsFunc(w.Warrant.Votes, func(v admin.VoteRecord) bool { return v.Officer == signer.Name }):
+		return exit.Errorf(exit.Auth, "officer %s has already signed", plaintext.Visible(signer.Name))
+	}
+
+	return a.print(shown, p)
+}

@@ -1,0 +1,254 @@
+package local
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/audit"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/database"
+	"chancery/dbstore"
+	"chancery/internal/exit"
+	"chancery/internal/safefile"
+)
+
+// leftDatabase is a database that a recovery could continue from.
+type leftDatabase struct {
+	from string // in words
+	file string // of a copy in the work folder; "": it is the database of the settings
+
+	size       uint64
+	recoveries []uint64 // the indexes of their entries
+	running    int      // nodes
+	unread     []string // history that its verification could not read
+}
+
+func (db *leftDatabase) inPlace() bool { return db.file == "" }
+
+// in returns settings that name this database.
+func (db *leftDatabase) in(cfg *config.Config) *config.Config {
+	changed := *cfg
+	if !db.inPlace() {
+		changed.Database = "sqlite:" + db.file
+		changed.DatabaseWithout = nil
+	}
+	return &changed
+}
+
+var errNoLedger = errors.New("it has no ledger")
+
+// measure reads how far the database goes. It refuses that of another CA.
+func (db *leftDatabase) measure(ctx context.Context, cfg *config.Config, ledger string) error {
+	snapshot, err := database.OpenSnapshot(ctx, db.in(cfg))
+	if errors.Is(err, fs.ErrNotExist) && !isPostgres(db.in(cfg)) {
+		return errNoLedger
+	}
+	if err != nil {
+		return err
+	}
+	defer snapshot.Close()
+
+	if db.running, err = snapshot.RunningNodes(ctx); err != nil {
+		return err
+	}
+	head, err := snapshot.Head(ctx)
+	switch {
+	case errors.Is(err, audit.ErrSchema), err == nil && head.Size == 0:
+		return errNoLedger
+	case err != nil:
+		return err
+	}
+	db.size = head.Size
+
+	id, _, _, err := audit.CheckpointKeys(ctx, snapshot, nil)
+	if err != nil {
+		return err
+	}
+	if fmt.Sprintf("%x", id[:]) != ledger {
+		return exit.Errorf(exit.Verify, "%s holds %w than --ledger names; check the ID against your records. If a new CA was created "+
+			"here by mistake, move its database and journals away", db.from, errOtherLedger)
+	}
+
+	db.recoveries, err = snapshot.Recoveries(ctx)
+	return err
+}
+
+var errOtherLedger = errors.New("another ledger")
+
+func isPostgres(cfg *config.Config) bool { return !strings.HasPrefix(cfg.Database, "sqlite:") }
+
+// verify checks the database on its own. Its journals are expected to be ahead of it.
+func (db *leftDatabase) verify(ctx context.Context, cfg *config.Config) error {
+	alone := db.in(cfg)
+	alone.Ledger.Journal = ""
+	alone.Ledger.Anchors = nil
+
+	command.Stderr.Show("verifying %s", db.from)
+	snapshot, _, unread, err := verifiedRemains(ctx, alone, db.from)
+	if err != nil {
+		return err
+	}
+	db.unread = unread
+	return snapshot.Close()
+}
+
+// databases lists those that have a ledger, the one to prefer first. occupied says that the database of the settings is not empty.
+func (d *disaster) databases(ctx context.Context) (all []*leftDatabase, occupied bool, err error) {
+	var found []*leftDatabase
+	if !d.rehearse {
+		found = append(found, &leftDatabase{from: "the database of the settings"})
+	}
+	if b := d.left.Backup; b != nil {
+		found = append(found, &leftDatabase{from: b.From, file: b.Path})
+	}
+	for _, c := range d.left.Copies {
+		found = append(found, &leftDatabase{from: c.From, file: c.Path})
+	}
+
+	for _, db := range found {
+		err := db.measure(ctx, d.cfg, d.ledger)
+		unreachable := db.inPlace() && isPostgres(d.cfg) && db.size == 0
+		switch {
+		case err == nil:
+			all = append(all, db)
+		case errors.Is(err, errNoLedger) && db.inPlace():
+			continue
+		case errors.Is(err, errOtherLedger), ctx.Err() != nil:
+			return nil, false, err
+		case unreachable:
+			return nil, false, fmt.Errorf("%w. If PostgreSQL has lost the database, create an empty one", err)
+		default:
+			d.warnings = append(d.warnings, fmt.Sprintf("%s cannot be read: %v", db.from, err))
+		}
+		occupied = occupied || db.inPlace()
+	}
+
+	// A recovery abandons entries, so the database that has gone through more of them is the newer one, even if it is shorter.
+	slices.SortStableFunc(all, func(a, b *leftDatabase) int {
+		return cmp.Or(cmp.Compare(len(b.recoveries), len(a.recoveries)), cmp.Compare(b.size, a.size))
+	})
+	return all, occupied, nil
+}
+
+// chooseDatabase returns the newest database that verifies, or nil if there is none at all.
+//
+// recordedAt is the index that the entry of the warrant's recovery has; 0 if there is no warrant. A database that has this entry is
+// taken as it is, because it still has the open intents of the disaster, which only a server closes.
+func (d *disaster) chooseDatabase(ctx context.Context, recordedAt uint64) (*leftDatabase, error) {
+	all, occupied, err := d.databases(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	var failure error
+	for _, db := range all {
+		if db.inPlace() && slices.Contains(db.recoveries, recordedAt) {
+			return db, nil
+		}
+		if db.running > 0 {
+			return nil, exit.Errorf(exit.Failure, "%d nodes are still running on the database; stop every node", db.running)
+		}
+
+		err := db.verify(ctx, d.cfg)
+		if err == nil {
+			return db, d.checkFits(ctx, db, occupied)
+		}
+		failure = cmp.Or(failure, err)
+		d.warnings = append(d.warnings, fmt.Sprintf("%s is damaged, and is not used: %v", db.from, err))
+	}
+
+	if failure != nil {
+		return nil, fmt.Errorf("%w. Name an older backup or another copy", failure)
+	}
+	return nil, ctx.Err()
+}
+
+// checkFits refuses a copy that could not be put in place after the vote.
+func (d *disaster) checkFits(ctx context.Context, db *leftDatabase, occupied bool) error {
+	if db.inPlace() || d.rehearse {
+		return nil
+	}
+
+	fromPostgres, err := dbstore.CopiedFromPostgres(ctx, db.file)
+	switch {
+	case err != nil:
+		return err
+	case fromPostgres && !isPostgres(d.cfg):
+		return exit.Errorf(exit.Config, "%s is of a PostgreSQL database; name an empty one in the setting database", db.from)
+	case !fromPostgres && isPostgres(d.cfg):
+		return exit.Errorf(exit.Config, "%s is of a SQLite database; write sqlite:PATH in the setting database", db.from)
+	case fromPostgres && occupied:
+		return exit.Errorf(exit.Config, "the PostgreSQL database of the settings is damaged or older than %s, and nothing in it is ever "+
+			"overwritten. Rename it, create an empty one in its place, and run this again", db.from)
+	}
+	return nil
+}
+
+// installDatabase puts a copy in the place of the settings, and says what it did.
+func (d *disaster) installDatabase(ctx context.Context, db *leftDatabase) (done []string, err error) {
+	if db.inPlace() {
+		return nil, nil
+	}
+
+	command.Stderr.Show("putting the database in place")
+	done = []string{"The database is that of " + db.from + "."}
+	target, isSQLite := strings.CutPrefix(d.cfg.Database, "sqlite:")
+	if !isSQLite {
+		return done, dbstore.LoadPostgres(ctx, d.cfg.Database, db.file, d.cfg.DatabaseWithout...)
+	}
+
+	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
+		return nil, err
+	}
+	fresh, err := safefile.Temp(target)
+	if err != nil {
+		return nil, err
+	}
+	defer os.Remove(fresh.Name())
+	defer fresh.Close()
+	if err := dbstore.Copy(ctx, "sqlite:"+db.file, fresh.Name()); err != nil {
+		return nil, err
+	}
+
+	aside, err := setAsideSQLite(target)
+	if err != nil {
+		return nil, err
+	}
+	if aside != "" {
+		done = append(done, "The previous database is in "+aside+".")
+	}
+	return done, safefile.Commit(fresh, target, 0o600)
+}
+
+// setAsideSQLite takes the write-ahead log too, because SQLite would apply an old one to the next database of that name.
+func setAsideSQLite(file string) (folder string, err error) {
+	return setAside(filepath.Dir(file), file, file+"-wal", file+"-shm")
+}
+
+// setAside moves those of the files that exist into a new folder, and returns that; "" if none did. A recovery deletes nothing.
+func setAside(below string, files ...string) (folder string, err error) {
+	for _, file := range files {
+		if _, err := os.Lstat(file); err != nil {
+			continue
+		}
+
+		if folder == "" {
+			if folder, err = os.MkdirTemp(below, "before-recovery-"+time.Now().UTC().Format("20060102")+"-"); err != nil {
+				return "", err
+			}
+		}
+		if err := os.Rename(file, filepath.Join(folder, filepath.Base(file))); err != nil {
+			return "", err
+		}
+	}
+	return folder, nil
+}

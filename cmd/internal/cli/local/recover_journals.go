@@ -1,0 +1,152 @@
+package local
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"io"
+	"os"
+	"path/filepath"
+
+	"chancery/audit"
+	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/remains"
+	"chancery/internal/safefile"
+	"chancery/ops/backup/sets"
+)
+
+// leftJournals are the journals that a recovery reads.
+type leftJournals struct {
+	local  bool              // this node still has its own
+	own    *remains.Journals // a backup of them, to be put in their place; nil: none
+	others []remains.Journals
+}
+
+// chooseJournals sorts what was found.
+func (d *disaster) chooseJournals(db *leftDatabase) (j leftJournals) {
+	intents := d.cfg.Ledger.Journal
+	j.local = !d.rehearse && (hasContent(intents) || hasContent(intents+audit.DecisionsSuffix))
+
+	for _, found := range d.left.Journals {
+		ofBackup := found.Label != nil
+		ofThisNode := ofBackup && (found.Label.Node == d.cfg.NodeID || d.rehearse)
+		switch {
+		case ofBackup && found.Label.Recoveries < len(db.recoveries):
+			// What it knows and the database lacks was abandoned by an earlier recovery.
+		case ofThisNode && !j.local && j.own == nil:
+			j.own = &found
+		case j.local && journalsBeginWith(intents, found.Intents):
+			// It adds nothing, and lacks the marks of any recovery since.
+		default:
+			j.others = append(j.others, found)
+		}
+	}
+	return j
+}
+
+func hasContent(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Size() > 0
+}
+
+func journalsBeginWith(intents, copied string) bool {
+	return beginsWith(intents, copied) && beginsWith(intents+audit.DecisionsSuffix, copied+audit.DecisionsSuffix)
+}
+
+// beginsWith reports whether one file is the beginning of another. One that cannot be read is not.
+func beginsWith(whole, beginning string) bool {
+	info, err := os.Stat(beginning)
+	if err != nil {
+		return false
+	}
+
+	a, errA := hashOfFirst(whole, info.Size())
+	b, errB := hashOfFirst(beginning, info.Size())
+	return errA == nil && errB == nil && bytes.Equal(a, b)
+}
+
+func hashOfFirst(path string, size int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	hash := sha256.New()
+	_, err = io.CopyN(hash, f, size)
+	return hash.Sum(nil), err
+}
+
+// staged returns settings with which a recovery can be tried before anything is put in place.
+func (d *disaster) staged(cfg *config.Config, db *leftDatabase, j leftJournals) (*config.Config, error) {
+	staged := db.in(cfg)
+	if j.local {
+		return staged, nil
+	}
+	if j.own == nil {
+		return staged, d.withoutJournals(staged)
+	}
+
+	staged.Ledger.Journal = j.own.Intents
+	if anchor, _, _ := cfg.Anchors(); d.rehearse || !hasContent(anchor) {
+		staged.Ledger.Anchors = []string{"file:" + j.own.Anchor}
+	}
+	return staged, nil
+}
+
+// withoutJournals gives settings an empty folder for their journals.
+func (d *disaster) withoutJournals(cfg *config.Config) error {
+	empty, err := d.left.NewFolder()
+	cfg.Ledger.Journal = filepath.Join(empty, filepath.Base(sets.Intents))
+	return err
+}
+
+// installJournals puts back the files of a backup's journals that this node has lost. The intent journal is last, because its presence
+// stands for all.
+func (d *disaster) installJournals(j leftJournals) (done []string, err error) {
+	if j.own == nil {
+		return nil, nil
+	}
+
+	ofWorkers, err := filepath.Glob(filepath.Join(filepath.Dir(j.own.Intents), "hsm-*"))
+	if err != nil {
+		return nil, err
+	}
+	anchor, _, err := d.cfg.Anchors()
+	if err != nil {
+		return nil, err
+	}
+
+	type move struct{ from, to string }
+	intents := d.cfg.Ledger.Journal
+	var moves []move
+	for _, file := range ofWorkers {
+		moves = append(moves, move{file, filepath.Join(filepath.Dir(intents), filepath.Base(file))})
+	}
+	moves = append(moves,
+		move{j.own.Anchor, anchor},
+		move{j.own.Intents + audit.DecisionsSuffix, intents + audit.DecisionsSuffix},
+		move{j.own.Intents, intents})
+
+	for _, m := range moves {
+		if m.to == "" || !hasContent(m.from) || hasContent(m.to) {
+			continue
+		}
+		if err := installFile(m.from, m.to); err != nil {
+			return nil, err
+		}
+	}
+	return []string{"The journals are those of " + j.own.From + "."}, nil
+}
+
+func installFile(from, to string) error {
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+
+	return safefile.Stream(to, 0o600, func(w io.Writer) error {
+		_, err := io.Copy(w, in)
+		return err
+	})
+}

@@ -1,0 +1,248 @@
+package local
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/command"
+	"chancery/dbstore/tables"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/ops/requests"
+)
+
+// writeRequest says what would happen, and writes the one request for it.
+func (d *disaster) writeRequest(ctx context.Context) error {
+	if err := d.leaveRoot(); err != nil {
+		return err
+	}
+	db, err := d.chooseDatabase(ctx, 0)
+	if err != nil {
+		return err
+	}
+	tokens, err := askTokens(ctx, d.cfg)
+	if err != nil {
+		return err
+	}
+	if db == nil {
+		return d.requestRestore(tokens)
+	}
+
+	journals := d.chooseJournals(db)
+	staged, err := d.staged(d.cfg, db, journals)
+	if err != nil {
+		return err
+	}
+
+	r := d.newRecoverer(db, journals)
+	return r.opened(ctx, staged, func(ctx context.Context) error {
+		plan, err := r.plan(ctx)
+		if err != nil {
+			return err
+		}
+		issuers, err := issuersIn(ctx, r.db)
+		if err != nil {
+			return err
+		}
+		_, lists, err := d.keptLists(issuers)
+		if err != nil {
+			return err
+		}
+
+		w, err := r.draft(plan)
+		if err != nil {
+			return err
+		}
+		working := workingHSMs(tokens, plan.Members)
+		takeover := ""
+		if len(working) == 0 {
+			if w.Replacement, takeover, err = d.draftReplacement(ctx, r, plan, tokens); err != nil {
+				return err
+			}
+		}
+		if err := d.save(w); err != nil {
+			return err
+		}
+
+		var b strings.Builder
+		writeList(&b, "Found", slices.Concat(d.found(db, journals), hsmsInWords(working, tokens), lists))
+		fmt.Fprintf(&b, "\n%s%s", plan.inWords(), takeover)
+		if nothingLost := db.inPlace() && journals.local && !plan.provesLoss() && takeover == ""; nothingLost {
+			b.WriteString("\nNothing shows a loss. If the database and the journals are current, just start the server.\n" +
+				"Continue if they were put back from a copy.\n")
+		}
+		return d.printRequest(strings.TrimPrefix(b.String(), "\n"), plan.Rosters.Current())
+	})
+}
+
+// newRecoverer returns one that always goes on: the operator has called this a disaster, even if no journal proves it.
+func (d *disaster) newRecoverer(db *leftDatabase, journals leftJournals) *recoverer {
+	r := &recoverer{requestFiles: d.requestFiles, others: journals.others, oldCopy: true}
+	r.reason = cmp.Or(d.reason, "recovery from "+db.from)
+	for _, warning := range d.warnings {
+		r.lacks = append(r.lacks, "WARNING: "+warning)
+	}
+	r.lacks = append(r.lacks, db.unread...)
+
+	if b := d.left.Backup; b != nil && !journals.local {
+		r.followed = true
+		r.lacks = append(r.lacks, "any decision that had not reached the backup, whose last update is from "+b.Updated.Format(time.RFC3339))
+	}
+	return r
+}
+
+// found describes the database and the journals that are used.
+func (d *disaster) found(db *leftDatabase, journals leftJournals) []string {
+	lines := []string{fmt.Sprintf("%s: %d entries, verified", db.from, db.size)}
+	if journals.local {
+		lines = append(lines, "the journals of this node")
+	}
+	if journals.own != nil {
+		lines = append(lines, "the journals in "+journals.own.From)
+	}
+	for _, other := range journals.others {
+		lines = append(lines, "the journals in "+other.From)
+	}
+	return lines
+}
+
+func hsmsInWords(working []string, tokens []token) []string {
+	if len(working) == 0 {
+		return append([]string{"no working HSM"}, silent(tokens)...)
+	}
+	return append([]string{"working HSMs: " + strings.Join(working, ", ")}, silent(tokens)...)
+}
+
+// draftReplacement returns the request that lets the backup token take over, and what that means.
+func (d *disaster) draftReplacement(
+	ctx context.Context, r *recoverer, plan plannedRecovery, tokens []token,
+) (w *requests.WarrantFile, inWords string, err error) {
+	replacement, err := d.findReplacement(ctx, r, plan, tokens)
+	if err != nil {
+		return nil, "", err
+	}
+	if replacement == nil {
+		return nil, "", errNoToken("none of the CA's HSMs answers, and no backup token of it does", tokens)
+	}
+
+	w, p, err := replacement.draft(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	return w, "\n" + replacementInWords(p, "would become") +
+		"\nThe lost HSMs are removed for good. If they are only out of reach, connect them and run this again instead.\n", nil
+}
+
+// findReplacement plans the replacement by a backup token that answers. It returns nil if none does.
+func (d *disaster) findReplacement(ctx context.Context, r *recoverer, plan plannedRecovery, tokens []token) (found *replacer, err error) {
+	err = d.afterReplay(ctx, r, plan.lost, plan.Replayed, func(db *tables.Store) error {
+		serials, err := backupSerials(ctx, db)
+		if err != nil {
+			return err
+		}
+		if name := tokenWith(tokens, serials...); name != "" {
+			found, err = d.planReplacement(ctx, db, name, plan.Head)
+		}
+		return err
+	})
+	return found, err
+}
+
+func (d *disaster) printRequest(plan string, roster admin.Roster) error {
+	command.Stderr.End()
+	_, err := fmt.Fprintf(d.out, "%s\nRequest %s\n\n%s", plan, d.howToSign(roster), d.howToCarryOut())
+	return err
+}
+
+func (d *disaster) howToCarryOut() string {
+	return fmt.Sprintf("Then:\n\n  %s --warrant %s\n", d.again, plaintext.ShellQuote(d.request))
+}
+
+// rehearsal goes through a recovery from the newest backup as far as is possible without the officers. It reads neither the database
+// nor the journals of the settings, and asks no HSM.
+func (d *disaster) rehearsal(ctx context.Context) error {
+	if d.left.Backup == nil && len(d.left.Copies) == 0 {
+		return d.errNoBackup()
+	}
+	if err := d.leaveRoot(); err != nil {
+		return err
+	}
+	db, err := d.chooseDatabase(ctx, 0)
+	if err != nil {
+		return err
+	}
+	if db == nil {
+		return d.errNoBackup()
+	}
+
+	withoutHSMs := *d.cfg
+	withoutHSMs.HSM.Members = nil
+	withoutHSMs.NodeID = "rehearsal"
+	tokens, err := askTokens(ctx, &withoutHSMs)
+	if err != nil {
+		return err
+	}
+	journals := d.chooseJournals(db)
+	staged, err := d.staged(&withoutHSMs, db, journals)
+	if err != nil {
+		return err
+	}
+
+	var plan plannedRecovery
+	var replacement *replacer
+	r := d.newRecoverer(db, journals)
+	err = r.opened(ctx, staged, func(ctx context.Context) (err error) {
+		if plan, err = r.plan(ctx); err != nil {
+			return err
+		}
+		replacement, err = d.findReplacement(ctx, r, plan, tokens)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	var b strings.Builder
+	writeList(&b, "Found", slices.Concat(d.found(db, journals), silent(tokens)))
+	fmt.Fprintf(&b, "\n%s", plan.inWords())
+	verdict := d.judgeRehearsal(&b, db, replacement)
+
+	command.Stderr.End()
+	if _, err := io.WriteString(d.out, strings.TrimPrefix(b.String(), "\n")); err != nil {
+		return err
+	}
+	return verdict
+}
+
+// judgeRehearsal ends the report, and returns an error if a recovery would lose what the backup should hold.
+func (d *disaster) judgeRehearsal(report *strings.Builder, db *leftDatabase, replacement *replacer) error {
+	keys := "The keys were not tested, because no backup token is connected."
+	if replacement != nil {
+		passed, failed := replacement.plan.Proved()
+		writeList(report, "Keys that would be lost with the HSMs", replacement.plan.NotBack())
+		if failed > 0 {
+			return exit.Errorf(exit.Verify, "the backup token cannot restore %d of its keys", failed)
+		}
+		keys = fmt.Sprintf("The backup token %s has proved its keys (%d).", replacement.member, passed)
+	}
+
+	if b := d.left.Backup; b != nil && d.maxAge > 0 && time.Since(b.Made).Abs() > d.maxAge {
+		return exit.Errorf(exit.Verify, "the newest backup is dated %s, not within --max-age %v; check that backups still arrive",
+			b.Made.Format(time.RFC3339), d.maxAge)
+	}
+	if len(d.warnings) > 0 {
+		return exit.Errorf(exit.Verify, "the CA could be recovered, but not with all that it should: %s", d.warnings[0])
+	}
+
+	if len(db.unread) > 0 {
+		report.WriteString("\nThe archive was not tested in full; --config names settings that say where it is.")
+	}
+	fmt.Fprintf(report, "\nThe CA could be recovered from this backup. %s\n", keys)
+	return nil
+}

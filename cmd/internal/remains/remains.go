@@ -1,0 +1,162 @@
+// Package remains collects what is left of a CA after a disaster: backups, copies of the database, journals, manifests, and the lists
+// of revocations that clients have kept. It recognizes each by its content, and copies it into one work folder.
+//
+// So the originals are never changed, and a command that was started by root can read them all before it becomes the server's user.
+// Nothing here is believed: the recovery verifies what it uses.
+package remains
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"filippo.io/age"
+
+	"chancery/ops/backup/sets"
+)
+
+// Search says where to look.
+type Search struct {
+	Ledger string   // ID, hex in lower case
+	Paths  []string // that the operator has named
+
+	// These are of the settings. They are looked at unless Paths has backups or manifests.
+	Destinations []sets.Destination
+	ManifestDir  string
+
+	Keys []age.Identity // none if the operator has given no recovery key
+}
+
+// Remains are what was found. All paths are in Dir.
+type Remains struct {
+	Dir string
+
+	Backup    *Backup    // the newest that could be opened; nil: none
+	Copies    []Copy     // of a SQLite database
+	Journals  []Journals // of each node
+	Manifests []Copy
+	CRLs      []List
+	KRLs      []List
+
+	// Unused says what is there and could not be used. The officers read it before they sign.
+	Unused []string
+	// Locked is set if there are backups, and no key to open them.
+	Locked bool
+
+	folders int
+}
+
+// Copy is a file that was copied.
+type Copy struct {
+	Path string
+	From string // where it was found, in words
+}
+
+// Backup is an unpacked set.
+type Backup struct {
+	Copy    // its database
+	Dir     string
+	Made    time.Time
+	Updated time.Time // the journals reach up to here
+}
+
+// Journals are those of one node.
+type Journals struct {
+	Intents, Anchor string // there may be no anchor
+	From            string
+
+	Label *sets.Label // of their backup; nil: the operator has named them
+}
+
+// List is a CRL in DER, or an SSH host's list of revoked keys.
+type List struct {
+	From  string
+	Bytes []byte
+}
+
+// Gather looks in all places. The caller must call [Remains.Remove].
+func Gather(ctx context.Context, s Search) (*Remains, error) {
+	dir, err := os.MkdirTemp("", "chancery-recover-")
+	if err != nil {
+		return nil, fmt.Errorf("making a work folder: %w; TMPDIR names another place", err)
+	}
+
+	r := &Remains{Dir: dir}
+	if err := r.gather(ctx, s); err != nil {
+		return nil, errors.Join(err, r.Remove())
+	}
+	return r, nil
+}
+
+func (r *Remains) gather(ctx context.Context, s Search) error {
+	var named []candidate
+	for _, path := range s.Paths {
+		found, err := r.recognize(ctx, path)
+		if err != nil {
+			return err
+		}
+		named = append(named, found...)
+	}
+
+	if len(r.Manifests) == 0 && s.ManifestDir != "" {
+		if err := r.addManifestsIn(s.ManifestDir); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+
+	if len(named) > 0 {
+		return r.openNamed(ctx, s, named)
+	}
+	return r.openConfigured(ctx, s)
+}
+
+// Remove deletes the work folder, which holds the database in clear.
+func (r *Remains) Remove() error { return os.RemoveAll(r.Dir) }
+
+// NewFolder makes an empty folder in the work folder.
+func (r *Remains) NewFolder() (string, error) {
+	r.folders++
+	dir := filepath.Join(r.Dir, fmt.Sprint(r.folders))
+	return dir, os.Mkdir(dir, 0o700)
+}
+
+func (r *Remains) noteUnused(format string, args ...any) {
+	r.Unused = append(r.Unused, fmt.Sprintf(format, args...))
+}
+
+// copyFiles copies a file into a new folder, together with those of its companions that exist, and returns the path of the copy.
+// companions maps the paths of these to their names beside the copy.
+func (r *Remains) copyFiles(path, name string, companions map[string]string) (string, error) {
+	dir, err := r.NewFolder()
+	if err != nil {
+		return "", err
+	}
+
+	for from, to := range companions {
+		if err := copyFile(from, filepath.Join(dir, to)); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return "", err
+		}
+	}
+
+	copied := filepath.Join(dir, name)
+	return copied, copyFile(path, copied)
+}
+
+func copyFile(from, to string) error {
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+
+	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, in)
+	return errors.Join(err, out.Close())
+}

@@ -1,0 +1,69 @@
+package remains
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/ops/backup/sets"
+	"chancery/test/kit/expect"
+)
+
+func TestFilesAreKnownByTheirContent(t *testing.T) {
+	hash := strings.Repeat("4f", 32)
+	for content, c := range map[string]struct {
+		found  func(*Remains) int
+		reason string
+	}{
+		"SQLite format 3\x00…":     {found: func(r *Remains) int { return len(r.Copies) }},
+		"SSHKRL\n\x00…":            {found: func(r *Remains) int { return len(r.KRLs) }},
+		"0 0 " + hash + " - -\n":   {found: func(r *Remains) int { return len(r.Journals) }},
+		"PGDMP\x01":                {reason: "pg_restore"},
+		"# key\nAGE-SECRET-KEY-1X": {reason: "give it as --key"},
+		"\x1f\x8b\x08":             {reason: "unpack it first"},
+		"":                         {reason: "is not a backup"},
+	} {
+		file := filepath.Join(t.TempDir(), "any name")
+		expect.Outcome(t, "writing", os.WriteFile(file, []byte(content), 0o600), "")
+
+		r, err := Gather(t.Context(), Search{Paths: []string{file}})
+		expect.Outcome(t, "Gather of "+content, err, c.reason)
+		if err == nil {
+			expect.Equal(t, "things found in "+content, c.found(r), 1)
+			expect.Outcome(t, "Remove", r.Remove(), "")
+		}
+	}
+}
+
+func TestNewestSetComesFirst(t *testing.T) {
+	set := func(name, in string, recoveries, day int) candidate {
+		label := sets.Label{Recoveries: recoveries, Made: time.Date(2026, 1, day, 0, 0, 0, 0, time.UTC)}
+		return candidate{Set: sets.Set{Name: name, Label: label}, in: in}
+	}
+
+	var order []string
+	for _, c := range newestFirst([]candidate{
+		set("a2", "a", 0, 5), set("a1 of a wrong clock", "a", 0, 30), set("b2 after a recovery", "b", 1, 3), set("b1", "b", 0, 2),
+	}) {
+		order = append(order, c.Name)
+	}
+	expect.Equal(t, "the order", order, []string{"b2 after a recovery", "a2", "a1 of a wrong clock", "b1"})
+}
+
+func FuzzRecognize(f *testing.F) {
+	f.Add([]byte("SQLite format 3\x00"))
+	f.Add([]byte("-----BEGIN X509 CRL-----\nMAA=\n-----END X509 CRL-----\n"))
+	f.Fuzz(func(t *testing.T, content []byte) {
+		dir := t.TempDir()
+		file := filepath.Join(dir, "file")
+		expect.Outcome(t, "writing", os.WriteFile(file, content, 0o600), "")
+
+		r := &Remains{Dir: dir}
+		err := r.recognizeFile(file)
+		if found := len(r.Copies) + len(r.Journals) + len(r.CRLs) + len(r.KRLs); (err == nil) != (found > 0) {
+			t.Errorf("recognizeFile = %v, and has found %d things: a file is either used or refused", err, found)
+		}
+	})
+}

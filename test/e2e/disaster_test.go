@@ -1,0 +1,338 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/api"
+	"chancery/ops/requests"
+	"chancery/test/fake/fakeaws"
+	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
+	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+	"chancery/test/kit/tier"
+)
+
+// backedUp is a [past] that writes backups.
+type backedUp struct {
+	*past
+	key, ledger, request string
+}
+
+// newBackedUp takes an entry of backup.to.
+func newBackedUp(t testing.TB, database string, nodes int, destination string) *backedUp {
+	dir := t.TempDir()
+	b := &backedUp{key: filepath.Join(dir, "recovery.key"), request: filepath.Join(dir, "recovery.json")}
+	program.Must(t, nil, program.Chancery, "backup", "new-key", "--out", b.key)
+
+	b.past = newPast(t, database, nodes, fmt.Sprintf("backup:\n  encrypt_to: [%s.pub]\n  to: [%s]\n", b.key, destination))
+	b.ledger = b.AuditVerify().Ledger
+	return b
+}
+
+func toFolder(folder string) string { return fmt.Sprintf("{name: other-site, folder: %s}", folder) }
+
+// recoverOn runs chancery recover with a node's settings.
+func (b *backedUp) recoverOn(node *site.KMS, want int, args ...string) string {
+	b.T.Helper()
+	return node.Command(want, slices.Concat([]string{"recover", "--config", node.OverlayFile, "--ledger", b.ledger}, args)...)
+}
+
+// plan writes the request, and returns what it says.
+func (b *backedUp) plan(args ...string) string {
+	b.T.Helper()
+	said := b.recoverOn(b.KMS, 0, append(args, "--key", b.key, "--request", b.request)...)
+	b.T.Log(said)
+	return said
+}
+
+func (b *backedUp) carryOut(want int, args ...string) string {
+	b.T.Helper()
+	return b.recoverOn(b.KMS, want, append(args, "--key", b.key, "--warrant", b.request)...)
+}
+
+// awaitFollowed waits until the backup has a withdrawal that is made now, and so all that came before it.
+func (b *backedUp) awaitFollowed() {
+	b.Command(0, "key", "disable", "document", "--reason", "it is the last decision")
+	await.Until(b.T, "the backup has the last decision", func() bool {
+		said, _ := b.Try("recover", "--config", b.OverlayFile, "--ledger", b.ledger, "--key", b.key, "--rehearse")
+		return strings.Contains(said, "key document")
+	})
+	b.checks = append(b.checks, b.neverSigns("document"))
+}
+
+func (b *backedUp) remove(node *site.KMS, patterns ...string) {
+	for _, pattern := range patterns {
+		for _, path := range must1(filepath.Glob(filepath.Join(node.Dir, pattern))) {
+			b.Check(os.RemoveAll(path))
+		}
+	}
+}
+
+func TestP12SiteLost(whole *testing.T) {
+	tier.Journey(whole)
+	whole.Parallel()
+	t := story.Of(whole)
+	folder := t.TempDir()
+	b := newBackedUp(t, "", 1, toFolder(folder))
+
+	t.Step("a backup is written on request, and status has its age", func() {
+		b.happen(b.rotation, b.responder, b.listedAndGood)
+		expect.Contains(t, "backup", b.Command(0, "backup"), "other-site: 0000")
+		b.statusComes(0, func(out string) bool { return strings.Contains(out, "the last backup is 0 h 0 min old, in other-site") })
+
+		settings := program.Must(t, nil, program.Chancery, "backup", "settings", folder, "--ledger", b.ledger, "--key", b.key)
+		expect.Contains(t, "the settings in the backup", settings, "encrypt_to")
+	})
+
+	t.Step("later decisions follow it, and a rehearsal proves the keys", func() {
+		b.happen(b.rotation, b.signingKey, b.denial, b.machineRevoked(), b.compromise(), b.joining)
+		b.awaitFollowed()
+
+		said := b.recoverOn(b.KMS, 0, "--key", b.key, "--rehearse")
+		expect.Contains(t, "the rehearsal", said, "The backup token far has proved its keys")
+		b.recoverOn(b.KMS, 7, "--key", b.key, "--rehearse", "--max-age", "1s")
+
+		elsewhere := program.Must(t, nil, program.Chancery, "recover", folder, "--ledger", b.ledger, "--key", b.key, "--rehearse")
+		expect.Contains(t, "a rehearsal without settings", elsewhere, "no backup token is connected")
+	})
+
+	t.Step("slips are refused with their cause", func() {
+		b.Kill()
+		b.remove(b.KMS, "chancery.db*", "journal", "hsm/*/tokens/*")
+
+		other := filepath.Join(t.TempDir(), "other.key")
+		program.Must(t, nil, program.Chancery, "backup", "new-key", "--out", other)
+		request := []string{"--request", b.request}
+		expect.Contains(t, "no key", b.recoverOn(b.KMS, 2, request...), "--key FILE")
+		expect.Contains(t, "another key", b.recoverOn(b.KMS, 4, append(request, "--key", other)...), "another recovery key")
+		expect.Contains(t, "the public half", b.recoverOn(b.KMS, 2, append(request, "--key", b.key+".pub")...), "without .pub")
+		expect.Contains(t, "an empty folder", b.recoverOn(b.KMS, 2, append(request, t.TempDir())...), "is it mounted?")
+	})
+
+	t.Step("one vote recovers the database and replaces the HSMs", func() {
+		said := b.plan()
+		expect.Contains(t, "the plan", said, "The backup token would become HSM far")
+		b.AuditorArgs = append(b.AuditorArgs, "--replacement-key", checkpointKeyIn(said))
+
+		b.carryOut(4)
+		b.signFile(b.request)
+
+		// Neither half of the request counts without the other's signatures.
+		signed := b.ReadFile(b.request)
+		w := must1(requests.ReadWarrantFile(b.request))
+		w.Replacement.Warrant.Votes = w.Replacement.Warrant.Votes[:1]
+		b.Check(w.Save(b.request))
+		b.carryOut(4)
+		w.Replacement = nil
+		b.Check(w.Save(b.request))
+		expect.Contains(t, "without the replacement", b.carryOut(6), "does not replace them")
+		if _, err := os.Stat(filepath.Join(b.Dir, "chancery.db")); err == nil {
+			t.Error("a refused warrant has put the database in place")
+		}
+		b.Check(os.WriteFile(b.request, []byte(signed), 0o600))
+
+		for _, point := range []string{"recovery-begun:1", "recovery-recorded:1"} {
+			out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=" + point}, program.Chancery,
+				"recover", "--dir", b.Dir, "--config", b.OverlayFile, "--ledger", b.ledger, "--key", b.key, "--warrant", b.request)
+			if code == 0 {
+				t.Fatalf("%s was not reached:\n%s", point, out)
+			}
+		}
+		t.Log(b.carryOut(0))
+		expect.Contains(t, "a repetition", b.carryOut(0), "already carried out")
+	})
+
+	t.Step("everything holds, and both verifiers agree", func() {
+		b.Start()
+		b.holds(b.KMS)
+		report := b.AuditVerify()
+		expect.Equal(t, "recoveries and replacements", []int{report.Recovered, report.Replaced}, []int{1, 1})
+		b.provesEntry(b.ledger, "Checkpoint key "+b.AuditorArgs[len(b.AuditorArgs)-1])
+	})
+
+	t.Step("the next loss continues from the backup that followed", func() {
+		await.Until(t, "the server has written a backup", func() bool { return strings.Contains(b.Log.String(), "a backup was written") })
+		b.Stop()
+		b.remove(b.KMS, "chancery.db*")
+		expect.Contains(t, "the plan", b.plan(), "working HSMs: far")
+		b.signFile(b.request)
+		b.carryOut(0)
+		b.Start()
+		b.holds(b.KMS)
+	})
+}
+
+// Two nodes on PostgreSQL lose their database, and the one that recovers has lost its journals too. The backups are in a bucket.
+func TestP12RecoverPostgresFromBucket(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	account := fakeaws.Start(t)
+	key := account.NewUserKey()
+	secret := "file:" + site.SecretFile(t, t.TempDir(), "secret", key.Secret)
+	bucket := fmt.Sprintf("{name: osaka, s3: {endpoint: %q, region: eu, bucket: ca, prefix: prod, access_key: %s, secret_key: %q}}",
+		account.URL, key.ID, secret)
+
+	c := pgcluster.New(t)
+	b := newBackedUp(t, c.Database(), 2, bucket)
+	all := b.incidents()
+	b.happen(append(all[:len(all)/2:len(all)/2], b.listedAndGood, b.ordersAgain)...)
+	for _, n := range b.nodes {
+		n.Command(0, "backup")
+	}
+	b.happen(all[len(all)/2:]...)
+
+	second := b.nodes[1]
+	b.Stop()
+	expect.Contains(t, "beside a running node", b.recoverOn(b.KMS, 1, "--key", b.key, "--request", b.request), "stop every node")
+	second.Stop()
+	b.remove(b.KMS, "journal")
+
+	empty := c.Database()
+	for _, n := range b.nodes {
+		file := filepath.Join(n.Dir, "chancery.yaml")
+		for _, path := range []string{file, n.OverlayFile} {
+			b.Check(os.WriteFile(path, []byte(strings.ReplaceAll(n.ReadFile(path), n.DatabaseURL, empty)), 0o600))
+		}
+		n.DatabaseURL = empty
+	}
+
+	b.plan()
+	b.signFile(b.request)
+	b.carryOut(0)
+	b.recoverOn(second, 0, "--warrant", b.request)
+	for _, n := range b.nodes {
+		n.Start()
+	}
+	for _, n := range b.nodes {
+		b.holds(n)
+	}
+}
+
+// A machine is put back from an image, so its database and journals agree. Only the backup knows better.
+func TestP12MachinePutBack(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	b := newBackedUp(t, "", 1, toFolder(t.TempDir()))
+	revoked := b.machineRevoked()
+	b.Command(0, "backup")
+	b.Stop()
+
+	image := t.TempDir()
+	copyAll(t, filepath.Join(b.Dir, "journal"), filepath.Join(image, "journal"))
+	site.CopyDatabase(t, filepath.Join(b.Dir, "chancery.db"), filepath.Join(image, "chancery.db"))
+	putBack := func() {
+		b.remove(b.KMS, "journal")
+		copyAll(t, filepath.Join(image, "journal"), filepath.Join(b.Dir, "journal"))
+		site.CopyDatabase(t, filepath.Join(image, "chancery.db"), filepath.Join(b.Dir, "chancery.db"))
+	}
+
+	b.Start()
+	b.happen(revoked)
+	b.Stop()
+	putBack()
+
+	said := b.recoverOn(b.KMS, 0, "--request", b.request)
+	for _, want := range []string{"were not opened, because --key is missing", "Nothing shows a loss"} {
+		expect.Contains(t, "the plan without the key", said, want)
+	}
+	released := []string{"audit", "recover", "--config", b.OverlayFile, "--request", b.request, "--reason", "it is an image"}
+	expect.Contains(t, "audit recover", b.Command(1, released...), "--old-copy")
+	b.Command(0, append(released, "--old-copy")...)
+
+	expect.Contains(t, "the plan", b.plan(), "is revoked")
+	b.signFile(b.request)
+	b.carryOut(0)
+	b.Start()
+	b.holds(b.KMS)
+}
+
+// With nothing but a manifest, the same command restores. What was revoked after it comes back from the lists that clients have kept.
+func TestP12RecoverFromManifestAndLists(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	b := &backedUp{past: newPast(t, "", 1), request: filepath.Join(t.TempDir(), "recovery.json")}
+	b.ledger = b.AuditVerify().Ledger
+	later := must1(b.Issue(b.Client(), b.Token(), "later.localhost"))
+	manifests := filepath.Dir(b.manifest())
+
+	stolen := filepath.Join(t.TempDir(), "stolen")
+	program.Must(t, nil, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", stolen)
+	list := filepath.Join(t.TempDir(), "revoked.krl")
+	program.Must(t, nil, "ssh-keygen", "-q", "-k", "-f", list, b.TempFile("spec", "sha256: "+b.ReadFile(stolen+".pub")))
+	b.Command(0, "cert", "revoke", later.Serial)
+	b.AwaitRevoked(later.Serial)
+	crl := b.TempFile("last.crl", string(b.CRL("issuing").Raw))
+
+	b.Stop()
+	b.remove(b.KMS, "chancery.db*", "hsm/*/tokens/*", "admin.token")
+	left := []string{manifests, crl, list, "--admin-token", filepath.Join(b.Dir, "admin.token")}
+	expect.Contains(t, "the plan", b.recoverOn(b.KMS, 0, append(left, "--request", b.request)...), "No database is left")
+	b.signFile(b.request)
+	said := b.recoverOn(b.KMS, 0, append(left, "--warrant", b.request)...)
+	expect.Contains(t, "the result", said, "The lists had 2 revocations that were missing")
+	expect.Contains(t, "the result", said, "The previous journals are in")
+
+	b.Start()
+	b.AwaitRevoked(later.Serial)
+	b.holds(b.KMS)
+}
+
+// History that is lost for good must not take the replacement of HSMs away.
+func TestP12ReplaceWithoutWholeArchive(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	folder := t.TempDir()
+	p := newPast(t, "", 1, "ledger:\n  sweep: 200ms\n"+fmt.Sprintf(archiveSettings, folder))
+	a := &archiving{KMS: p.KMS, folder: folder}
+	p.happen(p.responder, p.listedAndGood)
+	a.archiveAll(p.app)
+	p.Stop()
+	b := &backedUp{past: p, ledger: p.AuditVerify().Ledger, request: filepath.Join(t.TempDir(), "recovery.json")}
+
+	file := a.file("tile/entries/000")
+	p.Check(os.Rename(file, file+".lost"))
+	b.remove(p.KMS, "hsm/*/tokens/*")
+	said := b.recoverOn(p.KMS, 0, "--request", b.request)
+	expect.Contains(t, "the plan", said, "which the archive cannot supply")
+	p.signFile(b.request)
+	b.recoverOn(p.KMS, 0, "--warrant", b.request)
+
+	p.Start()
+	p.Check(os.Rename(file+".lost", file))
+	p.AuditorArgs = append(p.AuditorArgs, "--replacement-key", checkpointKeyIn(said))
+	p.holds(p.KMS)
+}
+
+func TestBackupTokenInItsSafeIsNormal(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	folder := t.TempDir()
+	b := newBackedUp(t, "", 1, toFolder(folder))
+	b.Stop()
+
+	_, rest, _ := strings.Cut(b.token, "SOFTHSM2_CONF: ")
+	tokens := filepath.Join(filepath.Dir(strings.TrimSuffix(strings.TrimSpace(rest), "}")), "tokens")
+	b.Check(os.Rename(tokens, tokens+".safe"))
+	b.Check(os.Mkdir(tokens, 0o700))
+	b.Start()
+	await.Until(t, "the daily job has looked for the token", func() bool { return strings.Contains(b.Log.String(), "is not connected") })
+	b.Command(0, "backup")
+
+	var status api.Status
+	must1(b.API(b.Client(), b.Token(), "GET", "/api/v1/status", nil, &status))
+	for _, f := range status.Findings {
+		expect.Lacks(t, "a finding", f.Check, "backup")
+	}
+
+	b.Check(os.Rename(folder, folder+".unmounted"))
+	expect.Contains(t, "backup", b.Command(1, "backup"), "create or mount it")
+	b.statusComes(0, func(out string) bool { return strings.Contains(out, "and the next one fails") })
+}
