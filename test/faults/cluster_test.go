@@ -14,10 +14,12 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
+	"chancery/test/fake/device"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/faults/clients"
 	"chancery/test/faults/model"
 	"chancery/test/faults/planted"
+	"chancery/test/kit/await"
 	"chancery/test/kit/disk"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/ports"
@@ -227,7 +229,12 @@ func (c *cluster) setUpFeatures(n *node) {
 		n.Command(0, "key", "generate", name, "--purpose", clients.Keys[name][0], "--algorithm", clients.Keys[name][1])
 	}
 	n.Command(0, "ssh", "create", "--file", n.TempFile("ssh.json", clients.SSHPolicy))
-	n.Published("/scep/default?operation=GetCACert") // development mode generates that key at its first use
+
+	// Development mode generates the key of SCEP at its first use, which may take longer than a request is allowed.
+	c.await(func() error {
+		_, err := device.RA(await.Client, "http://"+n.HTTP+"/scep/default")
+		return err
+	})
 
 	policies := c.t.TempDir()
 	for name, text := range clients.Policies {

@@ -4,7 +4,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"chancery/hsmstore/journal"
+	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 )
@@ -31,6 +32,7 @@ func loseDatabase(c *cluster, d drawn) (heal func()) {
 		for _, n := range c.nodes {
 			n.kill()
 		}
+		attempts := c.attemptsFrom(sizeBefore)
 		c.putDatabaseBack(copied)
 		c.recover(c.nodes[d.node], choose(d, "", "recovery-begun:1", "recovery-recorded:1"))
 		c.history.Lost(from, c.history.Now())
@@ -39,7 +41,7 @@ func loseDatabase(c *cluster, d drawn) (heal func()) {
 		// keys for checkpoints and probes only the proofs are lost: the journals, which stay, count all their other uses.
 		for key, count := range c.signatures() {
 			if key.exempt {
-				c.lostSignatures[key] += c.journalledFrom(sizeBefore, key)
+				c.lostSignatures[key] += attempts[key.key]
 			} else {
 				c.lostSignatures[key] += count - signedBefore[key]
 			}
@@ -55,23 +57,24 @@ func (c *cluster) ledgerSize() uint64 {
 	return head.Size
 }
 
-// journalledFrom counts the uses of a key under intents from an index on, by the journals of all nodes.
-func (c *cluster) journalledFrom(index uint64, key keyOnHSM) (uses uint64) {
-	for _, n := range c.nodes {
-		files, err := journal.Parts(n.workerJournal(key.member))
-		c.check(err)
+// attemptsFrom returns how many attempts the ledger's intents from an index on allow, by key.
+func (c *cluster) attemptsFrom(index uint64) map[[32]byte]uint64 {
+	size := c.ledgerSize()
+	db := c.nodes[0].Database()
+	defer db.Close()
+	db.SetArchive(archive.New(archive.Folder(filepath.Join(c.dir, "archive", "files"))))
 
-		for _, file := range append(files, n.workerJournal(key.member)) {
-			records, err := journal.Read(file)
-			c.check(err)
-			for _, r := range records {
-				if r.Kind == journal.KindIntent && r.Key == key.key && r.Number >= index {
-					uses++
-				}
-			}
+	attempts := map[[32]byte]uint64{}
+	c.check(db.Leaves(c.t.Context(), index, size, func(_ uint64, encoded []byte) error {
+		entry, err := audit.DecodeLeaf(encoded)
+		if entry.Kind == audit.KindIntent {
+			key, _ := entry.Hash(audit.TagKey)
+			allowed, _ := entry.Uint(audit.TagMaxAttempts)
+			attempts[key] += allowed
 		}
-	}
-	return uses
+		return err
+	}))
+	return attempts
 }
 
 func (c *cluster) copyDatabase(file string) {

@@ -65,7 +65,6 @@ func (c *cluster) checkLedger() {
 
 // keyOnHSM is what an HSM counts signatures for.
 type keyOnHSM struct {
-	member string
 	token  string
 	key    [32]byte // SHA-256 of the SPKI
 	exempt bool     // its uses have no intents, so only the workers' journals count them
@@ -85,7 +84,7 @@ func (c *cluster) signatures() map[keyOnHSM]uint64 {
 	for _, hsm := range hsms {
 		for _, key := range keys {
 			exempt := key.Purpose == audit.PurposeCheckpoint || key.Purpose == audit.PurposeProbe
-			counts[keyOnHSM{hsm.Name, hsm.Serial, sha256.Sum256(key.SPKI), exempt}] = c.hsms[hsm.Name].Signatures(key.ID[:])
+			counts[keyOnHSM{hsm.Serial, sha256.Sum256(key.SPKI), exempt}] = c.hsms[hsm.Name].Signatures(key.ID[:])
 		}
 	}
 	return counts
