@@ -48,6 +48,10 @@ func search(c *cluster) {
 			if decks > 1 && enough() {
 				break
 			}
+			// A short history is quickly checked, and a gross fault then ends the run at once.
+			if decks == 1 {
+				c.checkHistory()
+			}
 			c.play(next)
 		}
 
