@@ -46,8 +46,9 @@ type Journal struct {
 	grant      [32]byte // of the recovery that this process carries out
 	lastMarkAt int64    // offset of the last recovery mark in the file
 
-	earlier [][]byte      // archived pieces, oldest first
-	trims   atomic.Uint64 // see [Journal.Trims]
+	earlier    [][]byte      // archived pieces, oldest first
+	unreadable uint64        // see [Journal.Disregard]
+	trims      atomic.Uint64 // see [Journal.Trims]
 }
 
 // journalRecord is what the intent journal keeps of one entry.

@@ -127,12 +127,20 @@ func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, 
 	if err := l.readJournal(ctx, r, head, j); err != nil {
 		return Loss{}, err
 	}
-	if err := l.readAnchors(ctx, r, head, anchor, origin, keys); err != nil {
+	if err := l.readAnchors(ctx, r, head, anchor, origin, keys, j.unreadable); err != nil {
 		return Loss{}, err
 	}
 
 	l.Decided.Entries = slices.DeleteFunc(l.Decided.Entries, func(e DecisionRecord) bool { return e.Index < l.Common })
 	return l, nil
+}
+
+// Disregard has [FindLoss] compare nothing below a size with this journal and its anchor. It is for entries that the database has
+// archived and that the archive has lost. Any difference among them would show in the later entries too.
+func (j *Journal) Disregard(size uint64) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.unreadable = size
 }
 
 // serialLine is a line of the intent journal that names a serial number.
@@ -233,6 +241,9 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 		first = min(first, i)
 	}
 
+	first = max(first, j.unreadable)
+	maps.DeleteFunc(lines, func(i uint64, _ []serialLine) bool { return i < j.unreadable })
+
 	// A line whose entry the database has is not lost. The first confirmed entry that differs ends the common history.
 	err := r.Leaves(ctx, first, head.Size, func(i uint64, b []byte) error {
 		h := LeafHash(b)
@@ -281,8 +292,8 @@ func parseJournalSerial(issuerField, serialField string) (s LostSerial, ok bool)
 	return LostSerial{Issuer: [32]byte(issuer), Serial: serial, Shard: shard}, true
 }
 
-// readAnchors looks in the anchor file for checkpoints that the database does not continue.
-func (l *Loss) readAnchors(ctx context.Context, r RecoveryReader, head Head, path, origin string, keys [][]byte) error {
+// readAnchors looks in the anchor file for checkpoints that the database does not continue. It leaves out those up to the size above.
+func (l *Loss) readAnchors(ctx context.Context, r RecoveryReader, head Head, path, origin string, keys [][]byte, above uint64) error {
 	if path == "" {
 		return nil
 	}
@@ -311,7 +322,7 @@ func (l *Loss) readAnchors(ctx context.Context, r RecoveryReader, head Head, pat
 		if err != nil {
 			return nil // a note without a valid signature proves nothing
 		}
-		if c.Size == 0 || GaveUp(before, c.Size) {
+		if c.Size <= above || GaveUp(before, c.Size) {
 			return nil
 		}
 

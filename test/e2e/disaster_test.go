@@ -77,7 +77,7 @@ func (b *backedUp) remove(node *site.KMS, patterns ...string) {
 }
 
 func TestP12SiteLost(whole *testing.T) {
-	tier.Journey(whole)
+	tier.Real(whole)
 	whole.Parallel()
 	t := story.Of(whole)
 	folder := t.TempDir()

@@ -149,6 +149,17 @@ func (r *recoverer) loss(ctx context.Context, j *audit.Journal, anchor string, a
 	if err := r.extend(ctx, j, at); err != nil {
 		return audit.Loss{}, err
 	}
+	loss, err := audit.FindLoss(ctx, r.db, j, anchor, at, hsmstore.CheckpointKeyEntries(keys))
+	if !errors.Is(err, archive.ErrUnreadable) {
+		return loss, err
+	}
+
+	// A journal is trimmed later than its entries are archived, so it may name some that the archive has lost.
+	archived, err := r.db.History().Size(ctx)
+	if err != nil {
+		return audit.Loss{}, err
+	}
+	j.Disregard(archived)
 	return audit.FindLoss(ctx, r.db, j, anchor, at, hsmstore.CheckpointKeyEntries(keys))
 }
 
