@@ -30,6 +30,8 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/ops/requests"
+	"chancery/sshca/krl"
+	"chancery/sshca/sshapi"
 	"chancery/web"
 	"chancery/web/landing"
 	"chancery/web/repository"
@@ -110,7 +112,7 @@ var arguments = map[string]string{
 	"enrol invite": "a.example", "enrol revoke": "4f2a9c07d1e35b68", "enrol setup": "network --names net.example",
 	"enrol retire": "network",
 	"ssh sign":     "PUB --out -", "ssh login": "--key PUB", "ssh invite": "a.example", "ssh revoke": "7", "ssh retire": "lab",
-	"ssh create": "--hosts lab.example",
+	"ssh create": "--hosts lab.example", "ssh import-krl": "LIST",
 }
 
 // aProfile is one that can be read.
@@ -143,6 +145,8 @@ func answers(t *testing.T, roster admin.Roster) (id string, out map[string]strin
 		"enrolments/4f2a9c07d1e35b68": text(map[string]any{
 			"id": "4f2a9c07d1e35b68", "state": "done", "parameters": json.RawMessage(parameters),
 		}),
+		sshapi.KRLPath: string(krl.Of().Marshal(0)),
+
 		"keys/k":       text(map[string]any{"spki_sha256": strings.Repeat("ab", 32)}),
 		"keys/inspect": text(map[string]any{"member": "alpha", "cka_id": "ab", "spki_sha256": strings.Repeat("ab", 32)}),
 		"hsm/backups": text(map[string]any{
@@ -293,6 +297,7 @@ func newRecordingServer(t *testing.T) *recordingServer {
 		"POLICIES", policies, "CEREMONY", file("lab.yaml", []byte("ceremony: Lab\nsteps:\n- root: {name: lab, subject: {CN: Lab Root}}\n")),
 		"OUT", filepath.Join(dir, "out"), "WRAPPED", file("wrapped", make([]byte, 400)),
 		"CERT", file("old.pem", certfile.PEM(caCert.Raw)), "CRL", file("old.crl", crl),
+		"LIST", file("revoked.krl", krl.Of(krl.Entry{Key: [32]byte{1}}).Marshal(0)),
 		"ROSTER", file("roster", must(json.Marshal(changed))))
 
 	server.flags = []string{
@@ -355,7 +360,7 @@ func TestEveryCommandNamesItsPermission(t *testing.T) {
 		left := slices.DeleteFunc(slices.Clone(permissions), func(p admin.Permission) bool { return slices.Contains(notAsked[path], p) })
 		for _, a := range all {
 			p, ok := permissionOf(a)
-			if !ok || p != web.Authenticated && !slices.Contains(permissions, p) {
+			if !ok || p != web.Authenticated && p != web.Public && !slices.Contains(permissions, p) {
 				t.Errorf("%s asks %s, which needs %q; it declares %v", path, a, p, permissions)
 			}
 			left = slices.DeleteFunc(left, func(l admin.Permission) bool { return l == p })
@@ -407,7 +412,10 @@ var routes = web.Routes(
 func permissionOf(asked string) (admin.Permission, bool) {
 	for _, r := range routes {
 		if slices.EqualFunc(strings.Split(r.Method+" "+r.Path, "/"), strings.Split(asked, "/"), fitsSegment) {
-			return r.Permission, !r.Public
+			if r.Public {
+				return web.Public, true
+			}
+			return r.Permission, true
 		}
 	}
 	return "", false
