@@ -220,6 +220,9 @@ type RestoreParameters struct {
 	Replaced string `json:"hsms_replaced,omitempty"` // the manifest is proved by the key of this replacement
 
 	NotBack []string `json:"does_not_come_back,omitempty"`
+
+	Lists    []string `json:"revocations_from,omitempty"` // as in [RecoverParameters]
+	Warnings []string `json:"warnings,omitempty"`         // about what is left and is not used
 }
 
 // RecoverParameters are the parameters of [RecoverLedger].
@@ -235,6 +238,9 @@ type RecoverParameters struct {
 	Lost     string   `json:"lost_sha256,omitzero"`      // digest of the lost entries and serials, which the request's file holds
 	Back     []string `json:"comes_back,omitempty"`      // in words
 	NotBack  []string `json:"does_not_come_back,omitempty"`
+
+	// Lists describe the CRLs and SSH lists whose revocations are put into force, each with its SHA-256.
+	Lists []string `json:"revocations_from,omitempty"`
 }
 
 // IssuerParameters are the parameters of [MakeIssuer].

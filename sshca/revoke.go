@@ -52,7 +52,12 @@ func isOfSSH(k hsmstore.KeyInfo) bool {
 
 // ownKey returns the key of an SSH CA in the cluster that has a fingerprint.
 func (s *Service) ownKey(fingerprint string) (hsmstore.KeyInfo, bool) {
-	for _, k := range s.cfg.Keys.Keys() {
+	return KeyWith(s.cfg.Keys.Keys(), fingerprint)
+}
+
+// KeyWith returns the one among keys that is of an SSH CA and has a fingerprint.
+func KeyWith(keys []hsmstore.KeyInfo, fingerprint string) (hsmstore.KeyInfo, bool) {
+	for _, k := range keys {
 		if !isOfSSH(k) {
 			continue
 		}

@@ -139,7 +139,7 @@ func TestP12SiteLost(whole *testing.T) {
 		}
 		b.Check(os.WriteFile(b.request, []byte(signed), 0o600))
 
-		for _, point := range []string{"recovery-begun:1", "recovery-recorded:1"} {
+		for _, point := range []string{"recovery-installed:1", "recovery-begun:1", "recovery-recorded:1"} {
 			out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=" + point}, program.Chancery,
 				"recover", "--dir", b.Dir, "--config", b.OverlayFile, "--ledger", b.ledger, "--key", b.key, "--warrant", b.request)
 			if code == 0 {
@@ -148,6 +148,11 @@ func TestP12SiteLost(whole *testing.T) {
 		}
 		t.Log(b.carryOut(0))
 		expect.Contains(t, "a repetition", b.carryOut(0), "already carried out")
+
+		// The file decides which checkpoint key the operator is told to keep, so it must be the ledger's on every repetition.
+		other := strings.Replace(signed, `"keys": `, `"keys": 1`, 1)
+		b.Check(os.WriteFile(b.request, []byte(other), 0o600))
+		expect.Contains(t, "a changed replacement", b.carryOut(4), "not the replacement of HSMs that it names")
 	})
 
 	t.Step("everything holds, and both verifiers agree", func() {
@@ -276,6 +281,8 @@ func TestP12RecoverFromManifestAndLists(t *testing.T) {
 	left := []string{manifests, crl, list, "--admin-token", filepath.Join(b.Dir, "admin.token")}
 	expect.Contains(t, "the plan", b.recoverOn(b.KMS, 0, append(left, "--request", b.request)...), "No database is left")
 	b.signFile(b.request)
+	expect.Contains(t, "without a list", b.recoverOn(b.KMS, 2, append(slices.Delete(slices.Clone(left), 1, 2), "--warrant", b.request)...),
+		"the officers signed for a CRL of issuing")
 	said := b.recoverOn(b.KMS, 0, append(left, "--warrant", b.request)...)
 	expect.Contains(t, "the result", said, "The lists had 2 revocations that were missing")
 	expect.Contains(t, "the result", said, "The previous journals are in")

@@ -93,23 +93,25 @@ func newestFirst(all []candidate) (out []candidate) {
 	return out
 }
 
-// otherNodesWithin is how much older than the newest set that of another node may be. An older one is of a node that had stopped.
+// otherNodesWithin is how much older than the newest set that of another node or place may be. An older one is of a node that had
+// stopped, and all nodes have all decisions in their journals.
 const otherNodesWithin = 3 * 24 * time.Hour
 
-// open unpacks the newest set that is whole, and for the journals also the newest of each other node.
+// open unpacks the newest set that is whole. For their journals it also unpacks the newest of each node in each place, because one place
+// may have missed updates that another has.
 func (r *Remains) open(ctx context.Context, s Search, all []candidate) error {
-	opened := map[string]bool{} // by node
+	opened := map[[2]string]bool{} // by place and node
 	var failure error
 	for _, c := range newestFirst(all) {
 		tooOld := r.Backup != nil && r.Backup.Made.Sub(c.Made) > otherNodesWithin
-		if opened[c.Node] || tooOld {
+		if opened[[2]string{c.in, c.Node}] || tooOld {
 			continue
 		}
 
 		err := r.unpack(ctx, s, c)
 		switch {
 		case err == nil:
-			opened[c.Node] = true
+			opened[[2]string{c.in, c.Node}] = true
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case errors.Is(err, sets.ErrOtherKey) && r.Backup == nil:
@@ -124,6 +126,8 @@ func (r *Remains) open(ctx context.Context, s Search, all []candidate) error {
 	if r.Backup == nil {
 		return exit.Errorf(exit.Verify, "no backup can be opened. The newest: %w", failure)
 	}
+
+	slices.SortStableFunc(r.Journals, func(a, b Journals) int { return b.Updated.Compare(a.Updated) })
 	return nil
 }
 
@@ -141,13 +145,14 @@ func (r *Remains) unpack(ctx context.Context, s Search, c candidate) error {
 		r.noteUnused("%s lacks what was decided after %s: %v", c, unpacked.Updated.Format(time.RFC3339), why)
 	}
 	r.Journals = append(r.Journals, Journals{
-		Intents: filepath.Join(dir, sets.Intents), Anchor: filepath.Join(dir, sets.Anchor), From: c.String(), Label: &unpacked.Label,
+		Intents: filepath.Join(dir, sets.Intents), Anchor: filepath.Join(dir, sets.Anchor), From: c.String(),
+		Label: &unpacked.Label, Updated: unpacked.Updated,
 	})
 
 	database := filepath.Join(dir, sets.Database)
 	if r.Backup != nil {
 		return os.Remove(database)
 	}
-	r.Backup = &Backup{Copy: Copy{Path: database, From: c.String()}, Dir: dir, Made: unpacked.Made, Updated: unpacked.Updated}
+	r.Backup = &Backup{Copy: Copy{Path: database, From: c.String()}, Dir: dir, Made: unpacked.Made}
 	return nil
 }

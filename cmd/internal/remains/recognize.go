@@ -92,7 +92,7 @@ func (r *Remains) recognizeFolder(ctx context.Context, dir string) ([]candidate,
 	}
 
 	before := len(r.Manifests) + len(r.Journals)
-	if err := r.addManifestsIn(dir); err != nil {
+	if err := r.AddManifestsIn(dir); err != nil {
 		return nil, err
 	}
 	if err := r.addJournals(filepath.Join(dir, filepath.Base(sets.Intents))); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -149,7 +149,7 @@ func (r *Remains) recognizeFile(path string) error {
 }
 
 func readUpTo(path string, limit int64) ([]byte, error) {
-	f, err := os.Open(path)
+	f, err := openRegular(path)
 	if err != nil {
 		return nil, err
 	}
@@ -200,8 +200,8 @@ func (r *Remains) addManifest(path string) error {
 	return err
 }
 
-// addManifestsIn takes the newest manifest of each backup token.
-func (r *Remains) addManifestsIn(dir string) error {
+// AddManifestsIn takes the newest manifest of each backup token.
+func (r *Remains) AddManifestsIn(dir string) error {
 	newest, err := backup.NewestOfEach(dir)
 	if err != nil {
 		return err

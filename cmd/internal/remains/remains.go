@@ -12,10 +12,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"filippo.io/age"
 
+	"chancery/internal/exit"
 	"chancery/ops/backup/sets"
 )
 
@@ -24,9 +26,8 @@ type Search struct {
 	Ledger string   // ID, hex in lower case
 	Paths  []string // that the operator has named
 
-	// These are of the settings. They are looked at unless Paths has backups or manifests.
+	// Destinations are those of the settings. They are looked at unless Paths has backups.
 	Destinations []sets.Destination
-	ManifestDir  string
 
 	Keys []age.Identity // none if the operator has given no recovery key
 }
@@ -37,7 +38,7 @@ type Remains struct {
 
 	Backup    *Backup    // the newest that could be opened; nil: none
 	Copies    []Copy     // of a SQLite database
-	Journals  []Journals // of each node
+	Journals  []Journals // those that reach furthest come first
 	Manifests []Copy
 	CRLs      []List
 	KRLs      []List
@@ -58,10 +59,9 @@ type Copy struct {
 
 // Backup is an unpacked set.
 type Backup struct {
-	Copy    // its database
-	Dir     string
-	Made    time.Time
-	Updated time.Time // the journals reach up to here
+	Copy // its database
+	Dir  string
+	Made time.Time
 }
 
 // Journals are those of one node.
@@ -69,7 +69,8 @@ type Journals struct {
 	Intents, Anchor string // there may be no anchor
 	From            string
 
-	Label *sets.Label // of their backup; nil: the operator has named them
+	Label   *sets.Label // of their backup; nil: the operator has named them
+	Updated time.Time   // when that was last brought up to date
 }
 
 // List is a CRL in DER, or an SSH host's list of revoked keys.
@@ -100,12 +101,6 @@ func (r *Remains) gather(ctx context.Context, s Search) error {
 			return err
 		}
 		named = append(named, found...)
-	}
-
-	if len(r.Manifests) == 0 && s.ManifestDir != "" {
-		if err := r.addManifestsIn(s.ManifestDir); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
 	}
 
 	if len(named) > 0 {
@@ -146,8 +141,25 @@ func (r *Remains) copyFiles(path, name string, companions map[string]string) (st
 	return copied, copyFile(path, copied)
 }
 
+// openRegular follows no symbolic link. The server's user may own the folder and will get the copy, so a link would let that user read
+// any file of root's. Without O_NONBLOCK, opening a named pipe would wait forever.
+func openRegular(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
+	if errors.Is(err, syscall.ELOOP) {
+		return nil, exit.Errorf(exit.Usage, "%s is a symbolic link; name the file itself", path)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		return nil, errors.Join(exit.Errorf(exit.Usage, "%s is not a regular file", path), f.Close())
+	}
+	return f, nil
+}
+
 func copyFile(from, to string) error {
-	in, err := os.Open(from)
+	in, err := openRegular(from)
 	if err != nil {
 		return err
 	}

@@ -37,6 +37,17 @@ func TestFilesAreKnownByTheirContent(t *testing.T) {
 	}
 }
 
+// Root copies what it finds for the server's user, who may own the folder.
+func TestLinksAreNotFollowed(t *testing.T) {
+	folder := t.TempDir()
+	secret := filepath.Join(t.TempDir(), "so-pin")
+	expect.Outcome(t, "writing", os.WriteFile(secret, []byte("4711"), 0o600), "")
+	expect.Outcome(t, "linking", os.Symlink(secret, filepath.Join(folder, "far-20260102T030405Z-00.manifest.json")), "")
+
+	_, err := Gather(t.Context(), Search{Paths: []string{folder}})
+	expect.Error(t, "Gather", err, "is a symbolic link")
+}
+
 func TestNewestSetComesFirst(t *testing.T) {
 	set := func(name, in string, recoveries, day int) candidate {
 		label := sets.Label{Recoveries: recoveries, Made: time.Date(2026, 1, day, 0, 0, 0, 0, time.UTC)}

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"chancery/admin"
 	"chancery/ca/revocation"
 	"chancery/cmd/internal/config"
+	"chancery/hsmstore"
+	"chancery/sshca"
 	"chancery/sshca/krl"
 )
 
@@ -51,15 +55,32 @@ func (s *openCA) importLists(ctx context.Context, lists KeptLists) (revoked int,
 		revoked += result.Revoked
 	}
 
+	// Nobody signs a host's list, and the revocation of a CA's key would end all its certificates for good.
+	var ownKeys []string
 	for _, list := range lists.KRLs {
 		missing, err := s.otherKinds.revoked.Missing(ctx, list)
-		if err == nil {
-			missing, err = s.otherKinds.revoked.AddAll(ctx, missing, time.Now(), requester, "from a host's list, after a disaster")
+		if err != nil {
+			return revoked, fmt.Errorf("reading a host's list: %w", err)
 		}
+
+		others := slices.DeleteFunc(missing, func(r sshca.Revocation) bool {
+			k, ours := sshca.KeyWith(s.hsm.Keys(), r.Key)
+			inService := ours && k.State == hsmstore.KeyUsable
+			if inService {
+				ownKeys = append(ownKeys, k.Name)
+			}
+			return inService
+		})
+		added, err := s.otherKinds.revoked.AddAll(ctx, others, time.Now(), requester, "from a host's list, after a disaster")
+		revoked += len(added)
 		if err != nil {
 			return revoked, fmt.Errorf("importing a host's list: %w", err)
 		}
-		revoked += len(missing)
+	}
+
+	if len(ownKeys) > 0 {
+		return revoked, fmt.Errorf("a host's list revokes the SSH CA's own key %s, which was left out. If that key was stolen, disable it",
+			strings.Join(ownKeys, " and "))
 	}
 	return revoked, nil
 }

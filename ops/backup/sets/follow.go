@@ -85,7 +85,7 @@ func (k *Keeper) sendUpdate(ctx context.Context, s *site, all bool) (more bool, 
 	}
 
 	// An update that went into the empty folder of an unmounted share would leave a gap.
-	if _, err := Read(ctx, s.Place, has.Set); err != nil {
+	if _, err := Read(ctx, s.place, has.Set); err != nil {
 		return false, fmt.Errorf("looking for set %s: %w", has.Set, err)
 	}
 
@@ -95,7 +95,7 @@ func (k *Keeper) sendUpdate(ctx context.Context, s *site, all bool) (more bool, 
 	if err := s.save(has); err != nil {
 		return false, err
 	}
-	if err := putChecked(ctx, s.Place, name, encrypted); err != nil {
+	if err := putChecked(ctx, s.place, name, encrypted); err != nil {
 		return false, err
 	}
 

@@ -60,7 +60,7 @@ type Keeper struct {
 func NewKeeper(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg}
 	for _, d := range cfg.Destinations {
-		k.sites = append(k.sites, openSite(d, cfg.StateDir, cfg.Log))
+		k.sites = append(k.sites, openSite(d, cfg.StateDir, cfg.Source.Node))
 	}
 	return k
 }
@@ -131,6 +131,11 @@ func (k *Keeper) isDue(ctx context.Context, s *site, now time.Time) (bool, error
 	if err != nil {
 		return false, err
 	}
+
+	// After a recovery or a restore, the place is expected to know another history.
+	if before := s.newest(); before.Ledger != k.cfg.Source.Ledger || before.Disasters != disasters {
+		return true, nil
+	}
 	if err := s.check(ctx); err != nil {
 		return false, err
 	}
@@ -138,8 +143,7 @@ func (k *Keeper) isDue(ctx context.Context, s *site, now time.Time) (bool, error
 	has := s.newest()
 	age := now.Sub(has.Made)
 	current := age >= 0 && age < Interval && !has.Stale
-	sameTerms := has.Keys == keys.Text && has.Ledger == k.cfg.Source.Ledger && has.Disasters == disasters
-	return has.Set == "" || !current || !sameTerms, nil
+	return has.Set == "" || !current || has.Keys != keys.Text, nil
 }
 
 // noteOutcome records why a destination could not be given a set or be looked at, or that all is well.
@@ -166,7 +170,10 @@ func (k *Keeper) write(ctx context.Context, to []*site) {
 	var all []*delivery
 	for _, s := range to {
 		d := &delivery{site: s}
-		d.set, d.err = nextName(ctx, s.Place, made)
+		d.set, d.err = nextName(ctx, s.place, made)
+		if d.err == nil {
+			d.err = s.distrust()
+		}
 		all = append(all, d)
 	}
 
@@ -195,7 +202,7 @@ func (k *Keeper) send(ctx context.Context, all []*delivery, made time.Time) (pro
 	store := func(name func(set string) string, data []byte) error {
 		for _, d := range all {
 			if accepts(d) {
-				d.err = putChecked(ctx, d.Place, name(d.set), data)
+				d.err = putChecked(ctx, d.place, name(d.set), data)
 			}
 		}
 		if !slices.ContainsFunc(all, accepts) {
@@ -251,7 +258,7 @@ func (k *Keeper) cleanUp(ctx context.Context, d *delivery, now time.Time) {
 	folder, isFolder := d.Place.(Folder)
 	var err error
 	switch {
-	case !isFolder, d.set == "":
+	case !isFolder, d.set == "", errors.Is(d.err, errNoAnswer):
 	case d.err != nil:
 		err = folder.remove(d.set)
 	default:

@@ -112,7 +112,7 @@ func (w *partWriter) flush() error {
 
 	w.parts++
 	w.size += int64(len(w.buffer))
-	w.buffer = w.buffer[:0]
+	w.buffer = nil // a destination that was given up may still be reading it
 	return nil
 }
 

@@ -206,7 +206,10 @@ func TestWhenASetIsDue(t *testing.T) {
 		"when the set has vanished":  {func(n *node, _ Set) { _ = InFolder(n.folder).remove(n.backUp().Name) }, 0, true},
 		"when the place has changed": {func(n *node, _ Set) { n.cfg.Destinations[0].Address = "other"; n.restart() }, 0, true},
 		"with other keys":            {func(n *node, _ Set) { n.cfg.Keys = newNode(n.T).cfg.Keys; n.restart() }, 0, true},
-		"when the node was put back": {func(n *node, set Set) { _ = set.Place.Put(n.Context(), updateName(set.Name, 0), nil) }, 0, true},
+		"after a failed attempt": {func(n *node, _ Set) {
+			n.keeper.cfg.Source.CopyDatabase = func(context.Context, string) error { return errors.New("no room") }
+			n.keeper.WriteNow(n.Context())
+		}, 0, true},
 		"when a journal was trimmed": {func(n *node, _ Set) {
 			_ = os.WriteFile(n.cfg.Source.Intents, []byte("archived\nintent 9\n"), 0o600)
 			n.follow()
@@ -218,6 +221,58 @@ func TestWhenASetIsDue(t *testing.T) {
 			expect.Equal(t, "a set is due", n.isDue(c.after), c.want)
 		})
 	}
+}
+
+func TestNodeThatWasPutBackDoesNotBuryTheLaterHistory(t *testing.T) {
+	for name, later := range map[string]func(*node){
+		"an update": func(n *node) { n.decide("decision 2\n") },
+		"a set":     func(n *node) { n.backUp() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			n.backUp()
+			file := n.keeper.sites[0].file
+			image, err := os.ReadFile(file)
+			expect.Outcome(t, "copying the state", err, "")
+			later(n)
+			newest := n.found()[0].Name
+
+			expect.Outcome(t, "putting the state back", os.WriteFile(file, image, 0o600), "")
+			n.restart()
+			n.decide("another history\n")
+			n.keeper.writeDue(t.Context(), time.Now().Add(Interval))
+			expect.Error(t, "the state", n.keeper.States()[0].Err, newest+" knows more than this node")
+			expect.Equal(t, "the newest set", n.found()[0].Name, newest)
+			decisions, _ := n.unpacked(n.found()[0], Decisions)
+			expect.Lacks(t, "its decisions", decisions, "another history")
+
+			n.past.Recoveries++
+			expect.Equal(t, "a set is due after the recovery", n.isDue(0), true)
+		})
+	}
+}
+
+// hung is a mount whose server has gone.
+type hung struct {
+	Place
+	until chan struct{}
+}
+
+func (h hung) List(context.Context, string) ([]string, error) {
+	<-h.until
+	return nil, nil
+}
+
+func TestHungFolderIsAFailure(t *testing.T) {
+	mount := hung{until: make(chan struct{})}
+	defer close(mount.until)
+
+	place := &impatient{place: mount, limit: time.Millisecond}
+	for range 2 {
+		_, err := place.List(t.Context(), "")
+		expect.ErrorIs(t, "List", err, errNoAnswer)
+	}
+	expect.Equal(t, "calls that are left waiting", place.abandoned.Load(), 1)
 }
 
 func TestOneFailingPlaceDoesNotStopAnother(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json/v2"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,7 +27,7 @@ type progress struct {
 	Updates int                 `json:"updates"` // attempts so far
 	Updated time.Time           `json:"updated"`
 	Sent    map[string]position `json:"sent"`
-	Stale   bool                `json:"stale"` // a journal can no longer be continued
+	Stale   bool                `json:"stale"` // a new set is due
 }
 
 // State is how a destination stands, as far as this node knows.
@@ -47,8 +46,9 @@ type State struct {
 // site is a destination with what it has.
 type site struct {
 	Destination
-	file string // of its progress
-	log  *slog.Logger
+	file  string // of its progress
+	node  string
+	place Place // the destination's, with a limit on the time
 
 	sending sync.Mutex // is held by whoever changes the progress
 
@@ -59,8 +59,9 @@ type site struct {
 }
 
 // openSite reads the progress of a destination. If that is missing, damaged or about another place, a new set is due.
-func openSite(d Destination, stateDir string, log *slog.Logger) *site {
-	s := &site{Destination: d, file: filepath.Join(stateDir, "backup-"+d.Name+".json"), log: log}
+func openSite(d Destination, stateDir, node string) *site {
+	s := &site{Destination: d, node: node, place: &impatient{place: d.Place, limit: answerTime}}
+	s.file = filepath.Join(stateDir, "backup-"+d.Name+".json")
 	text, err := os.ReadFile(s.file)
 	if err == nil {
 		err = json.Unmarshal(text, &s.has)
@@ -104,8 +105,21 @@ func (s *site) begin(set string, p progress) error {
 	return s.save(p)
 }
 
-// check gives up a set that is gone from its place. It also gives up one that has updates which this node does not know of: then the
-// node's files were put back from a copy, and its journals have taken another course than the set's.
+// distrust notes that a new set is begun. If that fails half way, the place may have a newer set than the one that gets the updates,
+// so a set stays due until one has succeeded.
+func (s *site) distrust() error {
+	s.sending.Lock()
+	defer s.sending.Unlock()
+
+	has := s.newest()
+	if has.Set == "" || has.Stale {
+		return nil
+	}
+	has.Stale = true
+	return s.save(has)
+}
+
+// check compares the place with what this node has sent there. It gives up a set that is gone.
 func (s *site) check(ctx context.Context) error {
 	s.sending.Lock()
 	defer s.sending.Unlock()
@@ -113,30 +127,9 @@ func (s *site) check(ctx context.Context) error {
 }
 
 func (s *site) checkWhileSending(ctx context.Context) error {
-	has := s.newest()
-	if has.Set != "" {
-		files, err := s.Place.List(ctx, has.Set)
-		if err != nil {
-			return fmt.Errorf("looking at set %s: %w", has.Set, err)
-		}
-
-		gone := !slices.Contains(files, labelFile)
-		if gone {
-			if err := s.checkMounted(ctx); err != nil {
-				return err
-			}
-		}
-
-		next := fmt.Sprintf("%s%06d", updatePrefix, has.Updates)
-		ahead := slices.ContainsFunc(updatesAmong(files), func(name string) bool { return name >= next })
-		if ahead {
-			s.log.Error("ALARM: the backup has later journals than this node; if the node was put back from a copy, stop it and run "+
-				"chancery recover with that set", "to", s.Name, "set", has.Set)
-		}
-		if ahead || gone {
-			if err := s.save(progress{}); err != nil {
-				return err
-			}
+	if has := s.newest(); has.Set != "" {
+		if err := s.compare(ctx, has); err != nil {
+			return err
 		}
 	}
 
@@ -146,6 +139,57 @@ func (s *site) checkWhileSending(ctx context.Context) error {
 	return nil
 }
 
+func (s *site) compare(ctx context.Context, has progress) error {
+	files, err := s.place.List(ctx, has.Set)
+	if err != nil {
+		return fmt.Errorf("looking at set %s: %w", has.Set, err)
+	}
+
+	later, err := s.laterSet(ctx, has)
+	if err != nil {
+		return err
+	}
+	next := fmt.Sprintf("%s%06d", updatePrefix, has.Updates)
+	if later == "" && slices.ContainsFunc(updatesAmong(files), func(name string) bool { return name >= next }) {
+		later = has.Set
+	}
+
+	// The node's files were put back from a copy. A new set would bury the only record of what happened after that copy.
+	if later != "" {
+		return fmt.Errorf("backup %s knows more than this node, which seems to have been put back from a copy, with revoked access "+
+			"working again. Stop the server and run chancery recover; only chancery backup would give that history up", later)
+	}
+
+	if slices.Contains(files, labelFile) {
+		return nil
+	}
+	if err := s.checkMounted(ctx); err != nil {
+		return err
+	}
+	return s.save(progress{})
+}
+
+// laterSet returns the newest set that this node has written after the one that it knows of, or "".
+func (s *site) laterSet(ctx context.Context, has progress) (string, error) {
+	if has.Stale {
+		return "", nil // an attempt that seemed to fail may have left one
+	}
+	all, err := names(ctx, s.place)
+	if err != nil {
+		return "", err
+	}
+
+	for _, name := range all {
+		if numberOf(name) <= numberOf(has.Set) {
+			break
+		}
+		if set, err := Read(ctx, s.place, name); err == nil && set.Ledger == has.Ledger && set.Node == s.node {
+			return name, nil
+		}
+	}
+	return "", nil
+}
+
 // checkMounted refuses a folder that has lost all its sets. That is how a share looks which is not mounted, and a new set would
 // then stay on this machine.
 func (s *site) checkMounted(ctx context.Context) error {
@@ -153,7 +197,7 @@ func (s *site) checkMounted(ctx context.Context) error {
 		return nil
 	}
 
-	all, err := names(ctx, s.Place)
+	all, err := names(ctx, s.place)
 	if err == nil && len(all) == 0 {
 		return fmt.Errorf("the folder %s has lost all its backups; mount it, unless it was emptied on purpose", s.Address)
 	}

@@ -96,6 +96,7 @@ func (r *recoverer) draft(plan plannedRecovery) (w *requests.WarrantFile, err er
 		Replayed: plan.Replayed,
 		Back:     shortened(plan.Back),
 		NotBack:  append(shortened(plan.notBack), fates().GoneInRecovery()...),
+		Lists:    r.lists,
 	}
 
 	w = &requests.WarrantFile{}

@@ -218,9 +218,7 @@ func (d *disaster) gather(ctx context.Context) error {
 	}
 
 	command.Stderr.Show("looking at what is left")
-	d.left, err = remains.Gather(ctx, remains.Search{
-		Ledger: d.ledger, Paths: d.paths, Destinations: destinations, ManifestDir: d.cfg.ManifestDir(), Keys: keys,
-	})
+	d.left, err = remains.Gather(ctx, remains.Search{Ledger: d.ledger, Paths: d.paths, Destinations: destinations, Keys: keys})
 	if err != nil {
 		return err
 	}

@@ -151,7 +151,7 @@ func (d *disaster) chooseDatabase(ctx context.Context, recordedAt uint64) (*left
 
 	var failure error
 	for _, db := range all {
-		if db.inPlace() && slices.Contains(db.recoveries, recordedAt) {
+		if recordedAt > 0 && db.inPlace() && slices.Contains(db.recoveries, recordedAt) {
 			return db, nil
 		}
 		if db.running > 0 {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"chancery/audit"
 	"chancery/cmd/internal/config"
@@ -19,6 +20,9 @@ type leftJournals struct {
 	local  bool              // this node still has its own
 	own    *remains.Journals // a backup of them, to be put in their place; nil: none
 	others []remains.Journals
+
+	notes    []string // for the officers
+	followed bool     // a backup that was kept current is among them
 }
 
 // chooseJournals sorts what was found.
@@ -29,9 +33,18 @@ func (d *disaster) chooseJournals(db *leftDatabase) (j leftJournals) {
 	for _, found := range d.left.Journals {
 		ofBackup := found.Label != nil
 		ofThisNode := ofBackup && (found.Label.Node == d.cfg.NodeID || d.rehearse)
+		if ofBackup && found.Label.Recoveries < len(db.recoveries) {
+			j.notes = append(j.notes, "WARNING: "+found.From+" is from before the last recovery, and is not used. If that recovery "+
+				"lacked it, repeat the withdrawals of access that a rehearsal of it lists")
+			continue
+		}
+		if ofBackup && !j.followed {
+			j.followed = true
+			updated := found.Updated.Format(time.RFC3339)
+			j.notes = append(j.notes, "any decision that no journal has; the backup's last update is from "+updated)
+		}
+
 		switch {
-		case ofBackup && found.Label.Recoveries < len(db.recoveries):
-			// What it knows and the database lacks was abandoned by an earlier recovery.
 		case ofThisNode && !j.local && j.own == nil:
 			j.own = &found
 		case j.local && journalsBeginWith(intents, found.Intents):

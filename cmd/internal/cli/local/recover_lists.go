@@ -2,6 +2,7 @@ package local
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +17,8 @@ import (
 	"chancery/sshca/krl"
 )
 
+func (d *disaster) hasLists() bool { return len(d.left.CRLs)+len(d.left.KRLs) > 0 }
+
 // keptLists checks the CRLs and the lists of SSH hosts that the operator has named, and describes them. issuers are the certificates
 // of the CAs, by name.
 func (d *disaster) keptLists(issuers map[string][]byte) (lists server.KeptLists, found []string, err error) {
@@ -25,7 +28,7 @@ func (d *disaster) keptLists(issuers map[string][]byte) (lists server.KeptLists,
 			return lists, nil, exit.With(exit.Usage, err)
 		}
 		lists.CRLs = append(lists.CRLs, revocation.CRLRequest{Issuer: issuer, DER: crl.Bytes})
-		found = append(found, fmt.Sprintf("%s: a CRL of %s, whose revocations (%d) will be in force", crl.From, issuer, entries))
+		found = append(found, fmt.Sprintf("a CRL of %s with %d revocations, SHA-256 %x", issuer, entries, sha256.Sum256(crl.Bytes)))
 	}
 
 	for _, file := range d.left.KRLs {
@@ -35,9 +38,31 @@ func (d *disaster) keptLists(issuers map[string][]byte) (lists server.KeptLists,
 		}
 		lists.KRLs = append(lists.KRLs, list)
 		entries := len(list.Entries())
-		found = append(found, fmt.Sprintf("%s: an SSH host's list, whose revocations (%d) will be in force", file.From, entries))
+		found = append(found, fmt.Sprintf("an SSH host's list with %d revocations, SHA-256 %x", entries, sha256.Sum256(file.Bytes)))
 	}
+
+	slices.Sort(found)
 	return lists, found, nil
+}
+
+// signedLists is [disaster.keptLists] for the lists of a warrant. They must be exactly those that the officers saw.
+func (d *disaster) signedLists(issuers map[string][]byte, signed []string) (server.KeptLists, error) {
+	lists, found, err := d.keptLists(issuers)
+	if err != nil {
+		return lists, err
+	}
+
+	for _, line := range signed {
+		if !slices.Contains(found, line) {
+			return lists, exit.Errorf(exit.Usage, "the officers signed for %s; name that file again, as for the request", line)
+		}
+	}
+	for _, line := range found {
+		if !slices.Contains(signed, line) {
+			return lists, exit.Errorf(exit.Auth, "the officers did not sign for %s; leave it out, or make a new request", line)
+		}
+	}
+	return lists, nil
 }
 
 // signerOfCRL returns the CA that signed a CRL, and the number of its entries.
@@ -74,7 +99,7 @@ func (d *disaster) finish(ctx context.Context, lists server.KeptLists) (done []s
 			"with chancery ca import-crl and chancery ssh import-krl", err)
 	}
 
-	if len(lists.CRLs)+len(lists.KRLs) > 0 {
+	if d.hasLists() {
 		done = append(done, fmt.Sprintf("The lists had %d revocations that were missing; they are in force again.", revoked))
 	}
 	return done, nil

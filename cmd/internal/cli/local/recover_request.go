@@ -50,8 +50,7 @@ func (d *disaster) writeRequest(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		_, lists, err := d.keptLists(issuers)
-		if err != nil {
+		if _, r.lists, err = d.keptLists(issuers); err != nil {
 			return err
 		}
 
@@ -71,7 +70,7 @@ func (d *disaster) writeRequest(ctx context.Context) error {
 		}
 
 		var b strings.Builder
-		writeList(&b, "Found", slices.Concat(d.found(db, journals), hsmsInWords(working, tokens), lists))
+		writeList(&b, "Found", slices.Concat(d.found(db, journals), hsmsInWords(working, tokens), r.lists))
 		fmt.Fprintf(&b, "\n%s%s", plan.inWords(), takeover)
 		if nothingLost := db.inPlace() && journals.local && !plan.provesLoss() && takeover == ""; nothingLost {
 			b.WriteString("\nNothing shows a loss. If the database and the journals are current, just start the server.\n" +
@@ -85,16 +84,17 @@ func (d *disaster) writeRequest(ctx context.Context) error {
 func (d *disaster) newRecoverer(db *leftDatabase, journals leftJournals) *recoverer {
 	r := &recoverer{requestFiles: d.requestFiles, others: journals.others, oldCopy: true}
 	r.reason = cmp.Or(d.reason, "recovery from "+db.from)
-	for _, warning := range d.warnings {
-		r.lacks = append(r.lacks, "WARNING: "+warning)
-	}
-	r.lacks = append(r.lacks, db.unread...)
-
-	if b := d.left.Backup; b != nil && !journals.local {
-		r.followed = true
-		r.lacks = append(r.lacks, "any decision that had not reached the backup, whose last update is from "+b.Updated.Format(time.RFC3339))
-	}
+	r.lacks = slices.Concat(d.warningLines(), db.unread, journals.notes)
+	r.followed = journals.followed
 	return r
+}
+
+// warningLines returns the warnings as the officers read them.
+func (d *disaster) warningLines() (lines []string) {
+	for _, warning := range d.warnings {
+		lines = append(lines, "WARNING: "+warning)
+	}
+	return lines
 }
 
 // found describes the database and the journals that are used.

@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
@@ -29,6 +31,13 @@ type leftManifest struct {
 func (d *disaster) chooseManifest(tokens []token) (newest leftManifest, err error) {
 	if d.left.Locked && len(d.paths) == 0 {
 		return newest, d.errNoBackup()
+	}
+
+	// The server writes to this folder, so it is read as the server's user.
+	if dir := d.cfg.ManifestDir(); dir != "" && len(d.left.Manifests) == 0 {
+		if err := d.left.AddManifestsIn(dir); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return newest, err
+		}
 	}
 	if len(d.left.Manifests) == 0 {
 		return newest, fmt.Errorf("there is no database and no manifest, and %w", d.errNoBackup())
@@ -74,9 +83,13 @@ func (d *disaster) requestRestore(tokens []token) error {
 		return err
 	}
 
+	if age := time.Since(m.Made); age > oldManifest {
+		d.warnings = append(d.warnings, fmt.Sprintf("the manifest is %d days old; look for a newer one", int(age.Hours()/24)))
+	}
+
 	var b strings.Builder
 	writeList(&b, "Found", slices.Concat([]string{"the manifest " + m.from, "its backup token " + m.token}, lists))
-	writeList(&b, "Not used", d.warnings)
+	writeList(&b, "Warnings", d.warnings)
 	fmt.Fprintf(&b, "\nNo database is left, so the manifest would be restored into a new installation, with a new audit log and\n"+
 		"%s as its only HSM. If you have a backup or a copy of the database, name it instead: much more comes back.\n\n", m.token)
 
@@ -84,7 +97,7 @@ func (d *disaster) requestRestore(tokens []token) error {
 	if _, err := io.WriteString(d.out, strings.TrimPrefix(b.String(), "\n")); err != nil {
 		return err
 	}
-	r := restore{requestFiles: d.requestFiles}
+	r := restore{requestFiles: d.requestFiles, lists: lists, warnings: shortened(d.warnings)}
 	if err := r.writeRequest(m.Manifest); err != nil {
 		return err
 	}
@@ -140,11 +153,19 @@ func (d *disaster) checkRestore(ctx context.Context, r *restore) (m leftManifest
 	if m, err = d.chooseManifest(tokens); err != nil {
 		return m, lists, err
 	}
+
+	// These two are not facts of the manifest, so they are taken from the file, and then checked with the rest of the parameters.
+	asked, err := admin.DecodeParameters[admin.RestoreParameters](d.file.Parameters)
+	if err != nil {
+		return m, lists, exit.With(exit.Verify, err)
+	}
+	r.lists = asked.Lists
+	r.warnings = asked.Warnings
 	if err := r.checkWarrant(m.Manifest); err != nil {
 		return m, lists, err
 	}
 
-	lists, _, err = d.keptLists(m.issuers())
+	lists, err = d.signedLists(m.issuers(), asked.Lists)
 	return m, lists, err
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore/tables"
@@ -35,6 +36,9 @@ func (d *disaster) carryOut(ctx context.Context) error {
 type checkedRecovery struct {
 	lists       server.KeptLists
 	replacement *replacer // nil: there is none, or the ledger has it already
+
+	// begin marks a journal, so that no server starts on it. It is nil if the ledger has the recovery already.
+	begin func(*audit.Journal) error
 }
 
 func (d *disaster) carryOutRecovery(ctx context.Context) error {
@@ -65,15 +69,21 @@ func (d *disaster) carryOutRecovery(ctx context.Context) error {
 		return err
 	}
 
-	// 3. The journals come first. They keep a server from starting on the copy, should this be interrupted.
+	// 3. The journals come first, with a mark that keeps a server from starting on the copy, should this be interrupted.
 	done, err := d.installJournals(journals)
 	if err != nil {
 		return err
+	}
+	if checked.begin != nil && !db.inPlace() {
+		if err := d.markJournal(checked.begin); err != nil {
+			return err
+		}
 	}
 	installed, err := d.installDatabase(ctx, db)
 	if err != nil {
 		return err
 	}
+	audit.Failpoint("recovery-installed")
 	done = append(done, installed...)
 
 	// 4. The recovery, with the replacement in its transaction.
@@ -93,10 +103,18 @@ func (d *disaster) carryOutRecovery(ctx context.Context) error {
 		report += "\n" + replacementInWords(*takeover, "is now") + "\n" + afterReplacement + "\n"
 	}
 	var finished []string
-	if hasLists := len(d.left.CRLs)+len(d.left.KRLs) > 0; hasLists || takeover != nil {
+	if d.hasLists() || takeover != nil {
 		finished, err = d.finish(ctx, checked.lists)
 	}
 	return errors.Join(d.printDone(append(done, finished...), report), err)
+}
+
+func (d *disaster) markJournal(mark func(*audit.Journal) error) error {
+	journal, err := audit.OpenJournal(d.cfg.Ledger.Journal)
+	if err != nil {
+		return err
+	}
+	return errors.Join(mark(journal), journal.Close())
 }
 
 // readDecision returns the parameters in the file, which are not verified yet. takeover is nil if the HSMs stay.
@@ -135,13 +153,18 @@ func (d *disaster) checkStaged(
 		if err != nil {
 			return err
 		}
-		if checked.lists, _, err = d.keptLists(issuers); err != nil {
-			return err
+
+		// The node that records the recovery imports the lists, so the others need not have them.
+		if !a.recorded || d.hasLists() || !a.db.Shared() {
+			if checked.lists, err = d.signedLists(issuers, a.decided.Lists); err != nil {
+				return err
+			}
 		}
 
 		if a.recorded {
-			return checkRecordedTakeover(a, takeover)
+			return d.checkRecordedTakeover(ctx, a)
 		}
+		checked.begin = func(j *audit.Journal) error { return j.BeginRecovery(a.decided.Common, a.grant) }
 		if err := d.checkHSMsAsPlanned(tokens, a, takeover); err != nil {
 			return err
 		}
@@ -154,18 +177,36 @@ func (d *disaster) checkStaged(
 	return checked, err
 }
 
-// checkRecordedTakeover keeps a file whose replacement never happened from changing the settings.
-func checkRecordedTakeover(a *approved, takeover *admin.ReplaceParameters) error {
-	if takeover == nil {
+// checkRecordedTakeover checks that the replacement in the file is the one that the ledger has. Its parameters decide how the settings
+// are changed, and which checkpoint key the operator is told to keep.
+func (d *disaster) checkRecordedTakeover(ctx context.Context, a *approved) error {
+	w := d.file.Replacement
+	if w == nil {
 		return nil
 	}
 
-	for _, m := range a.state.Members {
-		if m.Name == takeover.Member && m.Serial == takeover.Serial {
-			return nil
+	proposal, err := admin.DecodeProposal(w.Warrant.Proposal)
+	if err != nil {
+		return exit.With(exit.Verify, err)
+	}
+	parameters, err := admin.CanonicalParameters(w.Parameters)
+	if err != nil {
+		return exit.With(exit.Verify, err)
+	}
+
+	var entry audit.Leaf
+	if at := a.decided.Size + 1; at < a.ledger.Head().Size {
+		if entry, err = a.ledger.Leaf(ctx, at); err != nil {
+			return err
 		}
 	}
-	return exit.Errorf(exit.Auth, "warrant %s: its recovery was carried out without its replacement; make a new request", a.warrant)
+
+	grant, _ := entry.Hash(audit.TagGrant)
+	recorded := entry.ReplacesWithRecovery() && grant == w.Warrant.Grant()
+	if !recorded || proposal.Parameters != admin.ParametersDigest(parameters) {
+		return exit.Errorf(exit.Auth, "warrant %s: the ledger has its recovery, but not the replacement of HSMs that it names", d.warrant)
+	}
+	return nil
 }
 
 // checkHSMsAsPlanned refuses if the HSMs have come back or gone since the request.

@@ -103,6 +103,8 @@ type restore struct {
 	oldOK bool
 	*requestFiles
 
+	lists, warnings []string // see [admin.RestoreParameters]
+
 	token      string // the new admin token
 	tokenIsNew bool
 }
@@ -112,8 +114,8 @@ func notRestored(m *backup.Manifest) []string {
 	return append(shortened(m.Lacks()), fates().GoneInRestore()...)
 }
 
-// restoreParameters returns what the officers decide on.
-func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, err error) {
+// parameters returns what the officers decide on.
+func (r *restore) parameters(m *backup.Manifest) (parameters []byte, list []string, err error) {
 	issuers, _ := m.RestorableIssuers()
 	j, err := json.Marshal(admin.RestoreParameters{
 		Manifest:    hex.EncodeToString(m.Hash[:]),
@@ -131,6 +133,8 @@ func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, er
 		ACMEAccounts:    m.Count(feature.ACME),
 		Replaced:        m.Replaced,
 		NotBack:         notRestored(m),
+		Lists:           r.lists,
+		Warnings:        r.warnings,
 	})
 	if err != nil {
 		return nil, nil, err
@@ -146,7 +150,7 @@ func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, er
 
 // writeRequest writes the request.
 func (r *restore) writeRequest(m *backup.Manifest) error {
-	parameters, _, err := restoreParameters(m)
+	parameters, _, err := r.parameters(m)
 	if err != nil {
 		return err
 	}
@@ -191,7 +195,7 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 // checkWarrant checks that the officers signed for restoring exactly this manifest.
 func (r *restore) checkWarrant(m *backup.Manifest) error {
 	w := r.file
-	parameters, want, err := restoreParameters(m)
+	parameters, want, err := r.parameters(m)
 	if err != nil {
 		return err
 	}
