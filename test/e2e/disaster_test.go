@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -167,7 +168,14 @@ func TestP12SiteLost(whole *testing.T) {
 		await.Until(t, "the server has written a backup", func() bool { return strings.Contains(b.Log.String(), "a backup was written") })
 		b.Stop()
 		b.remove(b.KMS, "chancery.db*")
-		expect.Contains(t, "the plan", b.plan(), "working HSMs: far")
+
+		// A share that is not mounted must not turn this into a restore.
+		b.Check(os.Rename(folder, folder+".unmounted"))
+		b.Check(os.Mkdir(folder, 0o700))
+		expect.Contains(t, "without the share", b.recoverOn(b.KMS, 7, "--key", b.key, "--request", b.request), "is it mounted?")
+		b.Check(errors.Join(os.Remove(folder), os.Rename(folder+".unmounted", folder)))
+
+		expect.Contains(t, "the plan", b.plan(), "HSMs that answer: far")
 		b.signFile(b.request)
 		b.carryOut(0)
 		b.Start()
@@ -245,12 +253,15 @@ func TestP12MachinePutBack(t *testing.T) {
 	putBack()
 
 	said := b.recoverOn(b.KMS, 0, "--request", b.request)
-	for _, want := range []string{"were not opened, because --key is missing", "Nothing shows a loss"} {
-		expect.Contains(t, "the plan without the key", said, want)
-	}
+	expect.Contains(t, "the plan without the key", said, "were not opened, because --key is missing")
 	released := []string{"audit", "recover", "--config", b.OverlayFile, "--request", b.request, "--reason", "it is an image"}
 	expect.Contains(t, "audit recover", b.Command(1, released...), "--old-copy")
 	b.Command(0, append(released, "--old-copy")...)
+
+	// An enabled service starts at boot. That must not bury the backup that knows better.
+	b.Start()
+	b.statusComes(0, func(out string) bool { return strings.Contains(out, "knows more than this node") })
+	b.Stop()
 
 	expect.Contains(t, "the plan", b.plan(), "is revoked")
 	b.signFile(b.request)

@@ -46,13 +46,22 @@ func (r *Remains) openNamed(ctx context.Context, s Search, all []candidate) erro
 	return r.open(ctx, s, ours)
 }
 
-// openConfigured opens the backups at the destinations of the settings. These may be lost with the rest, which is no error.
-func (r *Remains) openConfigured(ctx context.Context, s Search) error {
+// AddDestinations opens the backups at the destinations of the settings, unless the operator has named others. They may be lost with
+// the rest, which is no error.
+func (r *Remains) AddDestinations(ctx context.Context, destinations []sets.Destination) error {
+	if r.Backup != nil {
+		return nil
+	}
+
+	s := r.search
 	var all []candidate
-	for _, d := range s.Destinations {
+	for _, d := range destinations {
 		found, err := r.find(ctx, d.Place, d.Name)
-		if err != nil {
+		switch {
+		case err != nil:
 			r.noteUnused("the backups in %s cannot be read: %v", d.Name, err)
+		case len(found) == 0:
+			r.noteUnused("%s (%s) holds no backup; if it is a share, is it mounted?", d.Name, d.Address)
 		}
 		all = append(all, found...)
 	}

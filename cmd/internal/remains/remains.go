@@ -23,13 +23,9 @@ import (
 
 // Search says where to look.
 type Search struct {
-	Ledger string   // ID, hex in lower case
-	Paths  []string // that the operator has named
-
-	// Destinations are those of the settings. They are looked at unless Paths has backups.
-	Destinations []sets.Destination
-
-	Keys []age.Identity // none if the operator has given no recovery key
+	Ledger string         // ID, hex in lower case
+	Paths  []string       // that the operator has named
+	Keys   []age.Identity // none if the operator has given no recovery key
 }
 
 // Remains are what was found. All paths are in Dir.
@@ -48,6 +44,7 @@ type Remains struct {
 	// Locked is set if there are backups, and no key to open them.
 	Locked bool
 
+	search  Search
 	folders int
 }
 
@@ -79,14 +76,14 @@ type List struct {
 	Bytes []byte
 }
 
-// Gather looks in all places. The caller must call [Remains.Remove].
+// Gather takes what the operator has named. The caller must call [Remains.Remove].
 func Gather(ctx context.Context, s Search) (*Remains, error) {
 	dir, err := os.MkdirTemp("", "chancery-recover-")
 	if err != nil {
 		return nil, fmt.Errorf("making a work folder: %w; TMPDIR names another place", err)
 	}
 
-	r := &Remains{Dir: dir}
+	r := &Remains{Dir: dir, search: s}
 	if err := r.gather(ctx, s); err != nil {
 		return nil, errors.Join(err, r.Remove())
 	}
@@ -103,10 +100,10 @@ func (r *Remains) gather(ctx context.Context, s Search) error {
 		named = append(named, found...)
 	}
 
-	if len(named) > 0 {
-		return r.openNamed(ctx, s, named)
+	if len(named) == 0 {
+		return nil
 	}
-	return r.openConfigured(ctx, s)
+	return r.openNamed(ctx, s, named)
 }
 
 // Remove deletes the work folder, which holds the database in clear.

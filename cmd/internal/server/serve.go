@@ -86,10 +86,11 @@ func (n *node) openForProduction(ctx context.Context) (*openCA, error) {
 	}
 	if known := journaledSize(n.cfg.Ledger.Journal); empty && known > 0 {
 		return nil, exit.Errorf(exit.Config, "the database is empty, but the intent journal records %d entries: the database was lost. "+
-			"Put a copy of it back, or restore from a backup token (docs/operating/recovery.md)", known)
+			"Bring it back with chancery recover (docs/operating/recovery.md)", known)
 	}
 	if empty {
-		return nil, exit.Errorf(exit.Config, "the database holds no ledger yet; create the CA first: chancery init --config FILE")
+		return nil, exit.Errorf(exit.Config, "the database holds no ledger yet; create the CA first: chancery init --config FILE. "+
+			"If the CA was lost, bring it back with chancery recover instead")
 	}
 
 	return n.open(ctx, func(s *storage) (*openCA, error) {

@@ -116,7 +116,7 @@ func Read(ctx context.Context, place Place, name string) (Set, error) {
 // searched is how many of the newest sets [Find] looks at. A bucket may keep those of years.
 const searched = 256
 
-// Find returns the complete sets of a place, newest first, and why it could not read the labels of others.
+// Find returns the complete sets of a place, newest first, and why it could not read the labels of newer ones.
 func Find(ctx context.Context, place Place) (found []Set, unread []error, err error) {
 	all, err := names(ctx, place)
 	if err != nil {
@@ -128,9 +128,19 @@ func Find(ctx context.Context, place Place) (found []Set, unread []error, err er
 		switch {
 		case err == nil:
 			found = append(found, set)
+		case len(found) > 0:
+			// A newer set has made it needless.
 		case !errors.Is(err, fs.ErrNotExist):
 			unread = append(unread, fmt.Errorf("set %s: %w", name, err))
+		case hasUpdates(ctx, place, name):
+			unread = append(unread, fmt.Errorf("set %s has lost its %s, so its updates are lost too", name, labelFile))
 		}
 	}
 	return found, unread, ctx.Err()
+}
+
+// hasUpdates tells a set that has lost its label from one that was never finished.
+func hasUpdates(ctx context.Context, place Place, set string) bool {
+	files, err := place.List(ctx, set)
+	return err != nil || len(updatesAmong(files)) > 0
 }

@@ -177,6 +177,19 @@ func TestMissingUpdateIsReported(t *testing.T) {
 	expect.Error(t, "what it lacks", errors.Join(unpacked.Lacks...), "is missing")
 }
 
+func TestLostLabelIsReported(t *testing.T) {
+	n := newNode(t)
+	n.backUp()
+	set := n.backUp()
+	n.decide("decision 2\n")
+	expect.Outcome(t, "removing the label", os.Remove(filepath.Join(n.folder, set.Name, labelFile)), "")
+
+	found, unread, err := Find(t.Context(), set.Place)
+	expect.Outcome(t, "Find", err, "")
+	expect.Equal(t, "complete sets", len(found), 1)
+	expect.Error(t, "the other", errors.Join(unread...), "has lost its set.json")
+}
+
 // The public key is no secret, so it must not be enough to add lines to a journal.
 func TestForeignUpdateIsNotApplied(t *testing.T) {
 	n := newNode(t)

@@ -15,6 +15,7 @@ import (
 	"filippo.io/age"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
 
 	"chancery/admin"
 	"chancery/cmd/internal/cli/command"
@@ -200,30 +201,16 @@ func (d *disaster) loadSettings(c *cobra.Command, optional bool) (err error) {
 	return d.cfg.Check()
 }
 
-// gather collects what is left. It runs before the command leaves root, who may be the only one to read the key and the backups.
+// gather collects what the operator has named. It runs before the command leaves root, who may be the only one to read that.
 func (d *disaster) gather(ctx context.Context) error {
 	keys, err := readRecoveryKeys(d.keyFiles)
 	if err != nil {
 		return err
 	}
 
-	// An operator's command reaches no more than the operator can, so a bucket may be on this machine.
-	network, err := d.cfg.Network(true)
-	if err != nil {
-		return err
-	}
-	destinations, err := d.cfg.BackupDestinations(network)
-	if err != nil {
-		return err
-	}
-
 	command.Stderr.Show("looking at what is left")
-	d.left, err = remains.Gather(ctx, remains.Search{Ledger: d.ledger, Paths: d.paths, Destinations: destinations, Keys: keys})
-	if err != nil {
-		return err
-	}
-	d.warnings = slices.Clone(d.left.Unused)
-	return nil
+	d.left, err = remains.Gather(ctx, remains.Search{Ledger: d.ledger, Paths: d.paths, Keys: keys})
+	return err
 }
 
 func readRecoveryKeys(files []string) (keys []age.Identity, err error) {
@@ -245,25 +232,66 @@ func readRecoveryKeys(files []string) (keys []age.Identity, err error) {
 	return keys, nil
 }
 
-// leaveRoot continues as the server's user, who then owns the work folder.
-func (d *disaster) leaveRoot() error {
+// leaveRoot continues as the server's user, who then owns the work folder. The destinations of the settings are read as that user, as
+// the server reads them.
+func (d *disaster) leaveRoot(ctx context.Context) error {
 	if err := d.openAsRoot(); err != nil {
 		return err
 	}
+	if d.request != "" || d.warrant != "" {
+		if err := d.makeJournalFolder(); err != nil {
+			return fmt.Errorf("ledger.journal: %w", err)
+		}
+	}
+
 	if err := d.cfg.GiveToServiceUser(d.left.Dir); err != nil {
 		return err
 	}
 	if err := d.cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
 		return err
 	}
-	if d.rehearse {
+	if _, err := os.ReadDir(d.left.Dir); err != nil {
+		return exit.Errorf(exit.Usage, "the server's user cannot reach the work folder: %w; name another place in TMPDIR", err)
+	}
+
+	// An operator's command reaches no more than the operator can, so a bucket may be on this machine.
+	network, err := d.cfg.Network(true)
+	if err != nil {
+		return err
+	}
+	destinations, err := d.cfg.BackupDestinations(network)
+	if err != nil {
+		return err
+	}
+
+	err = d.left.AddDestinations(ctx, destinations)
+	d.warnings = slices.Clone(d.left.Unused)
+	return err
+}
+
+// makeJournalFolder makes the folder again if it was lost with the machine. Its owner is the server's user for all commands, so root
+// gives it to the owner of the database's folder.
+func (d *disaster) makeJournalFolder() error {
+	folder := filepath.Dir(d.cfg.Ledger.Journal)
+	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := os.MkdirAll(folder, 0o700); err != nil {
+		return err
+	}
+	if os.Geteuid() != 0 {
 		return nil
 	}
 
-	// The folder may have been lost with the machine.
-	if err := os.MkdirAll(filepath.Dir(d.cfg.Ledger.Journal), 0o700); err != nil {
-		return fmt.Errorf("ledger.journal: %w", err)
+	if file, isSQLite := strings.CutPrefix(d.cfg.Database, "sqlite:"); isSQLite {
+		var owner unix.Stat_t
+		if unix.Stat(filepath.Dir(file), &owner) == nil {
+			return os.Lchown(folder, int(owner.Uid), int(owner.Gid))
+		}
 	}
+
+	d.log.Warn("the folder of the journals was missing, and now belongs to root; if the server runs as another user, give the folder "+
+		"to that user before the next command", "folder", folder)
 	return nil
 }
 
@@ -285,9 +313,8 @@ func backupSettingsCommand() *cobra.Command {
 			}
 
 			d.paths = args
-			err := d.gather(c.Context())
-			command.Stderr.End()
-			if err != nil {
+			defer command.Stderr.End()
+			if err := d.gather(c.Context()); err != nil {
 				return err
 			}
 			return errors.Join(d.printSettings(c), d.left.Remove())
@@ -300,6 +327,10 @@ func backupSettingsCommand() *cobra.Command {
 }
 
 func (d *disaster) printSettings(c *cobra.Command) error {
+	if err := d.leaveRoot(c.Context()); err != nil {
+		return err
+	}
+	command.Stderr.End()
 	if d.left.Backup == nil {
 		return d.errNoBackup()
 	}

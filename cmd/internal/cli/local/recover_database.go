@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
@@ -177,6 +179,9 @@ func (d *disaster) checkFits(ctx context.Context, db *leftDatabase, occupied boo
 	if db.inPlace() || d.rehearse {
 		return nil
 	}
+	if err := d.makeDatabaseFolder(); err != nil {
+		return err
+	}
 
 	fromPostgres, err := dbstore.CopiedFromPostgres(ctx, db.file)
 	switch {
@@ -189,6 +194,24 @@ func (d *disaster) checkFits(ctx context.Context, db *leftDatabase, occupied boo
 	case fromPostgres && occupied:
 		return exit.Errorf(exit.Config, "the PostgreSQL database of the settings is damaged or older than %s, and nothing in it is ever "+
 			"overwritten. Rename it, create an empty one in its place, and run this again", db.from)
+	}
+	return nil
+}
+
+// makeDatabaseFolder sees to it that a SQLite database can be written, so that this does not fail after the vote.
+func (d *disaster) makeDatabaseFolder() error {
+	file, isSQLite := strings.CutPrefix(d.cfg.Database, "sqlite:")
+	if !isSQLite {
+		return nil
+	}
+
+	folder := filepath.Dir(file)
+	err := os.MkdirAll(folder, 0o700)
+	if err == nil {
+		err = unix.Access(folder, unix.W_OK)
+	}
+	if err != nil {
+		return exit.Errorf(exit.Config, "the database's folder %s cannot be written: %w; create it for the server's user", folder, err)
 	}
 	return nil
 }
@@ -206,9 +229,6 @@ func (d *disaster) installDatabase(ctx context.Context, db *leftDatabase) (done 
 		return done, dbstore.LoadPostgres(ctx, d.cfg.Database, db.file, d.cfg.DatabaseWithout...)
 	}
 
-	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
-		return nil, err
-	}
 	fresh, err := safefile.Temp(target)
 	if err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ import (
 
 // writeRequest says what would happen, and writes the one request for it.
 func (d *disaster) writeRequest(ctx context.Context) error {
-	if err := d.leaveRoot(); err != nil {
+	if err := d.leaveRoot(ctx); err != nil {
 		return err
 	}
 	db, err := d.chooseDatabase(ctx, 0)
@@ -72,7 +72,7 @@ func (d *disaster) writeRequest(ctx context.Context) error {
 		var b strings.Builder
 		writeList(&b, "Found", slices.Concat(d.found(db, journals), hsmsInWords(working, tokens), r.lists))
 		fmt.Fprintf(&b, "\n%s%s", plan.inWords(), takeover)
-		if nothingLost := db.inPlace() && journals.local && !plan.provesLoss() && takeover == ""; nothingLost {
+		if nothingLost := db.inPlace() && journals.local && !plan.provesLoss() && takeover == ""; nothingLost && len(d.warnings) == 0 {
 			b.WriteString("\nNothing shows a loss. If the database and the journals are current, just start the server.\n" +
 				"Continue if they were put back from a copy.\n")
 		}
@@ -114,9 +114,9 @@ func (d *disaster) found(db *leftDatabase, journals leftJournals) []string {
 
 func hsmsInWords(working []string, tokens []token) []string {
 	if len(working) == 0 {
-		return append([]string{"no working HSM"}, silent(tokens)...)
+		return append([]string{"no HSM that answers"}, silent(tokens)...)
 	}
-	return append([]string{"working HSMs: " + strings.Join(working, ", ")}, silent(tokens)...)
+	return append([]string{"HSMs that answer: " + strings.Join(working, ", ")}, silent(tokens)...)
 }
 
 // draftReplacement returns the request that lets the backup token take over, and what that means.
@@ -167,10 +167,7 @@ func (d *disaster) howToCarryOut() string {
 // rehearsal goes through a recovery from the newest backup as far as is possible without the officers. It reads neither the database
 // nor the journals of the settings, and asks no HSM.
 func (d *disaster) rehearsal(ctx context.Context) error {
-	if d.left.Backup == nil && len(d.left.Copies) == 0 {
-		return d.errNoBackup()
-	}
-	if err := d.leaveRoot(); err != nil {
+	if err := d.leaveRoot(ctx); err != nil {
 		return err
 	}
 	db, err := d.chooseDatabase(ctx, 0)

@@ -15,6 +15,7 @@ import (
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
 	"chancery/ops/backup"
@@ -29,8 +30,13 @@ type leftManifest struct {
 
 // chooseManifest returns the newest manifest that can be restored.
 func (d *disaster) chooseManifest(tokens []token) (newest leftManifest, err error) {
-	if d.left.Locked && len(d.paths) == 0 {
-		return newest, d.errNoBackup()
+	// A restore gives up much, so it is never chosen just because the backups are out of reach.
+	if len(d.cfg.Backup.To) > 0 && len(d.left.Manifests) == 0 {
+		return newest, fmt.Errorf("there is no database, and %w. If all backups are lost for good, name a manifest or its folder, "+
+			"such as %s", d.errNoBackup(), d.cfg.ManifestDir())
+	}
+	if err := d.makeDatabaseFolder(); err != nil {
+		return newest, err
 	}
 
 	// The server writes to this folder, so it is read as the server's user.
@@ -87,6 +93,17 @@ func (d *disaster) requestRestore(tokens []token) error {
 		d.warnings = append(d.warnings, fmt.Sprintf("the manifest is %d days old; look for a newer one", int(age.Hours()/24)))
 	}
 
+	for _, t := range tokens {
+		isMember := slices.ContainsFunc(d.cfg.HSM.Members, func(c config.MemberConfig) bool { return c.Name == t.name })
+		if isMember && t.err == nil && t.name != m.token {
+			d.warnings = append(d.warnings, "HSM "+t.name+" still answers, but the new installation will not use it")
+		}
+	}
+	if hasContent(d.cfg.Ledger.Journal + audit.DecisionsSuffix) {
+		d.warnings = append(d.warnings, "the journals have survived, but a restore cannot use them: what was revoked or withdrawn after "+
+			"the manifest works again. With any copy of the database, however old, it would not")
+	}
+
 	var b strings.Builder
 	writeList(&b, "Found", slices.Concat([]string{"the manifest " + m.from, "its backup token " + m.token}, lists))
 	writeList(&b, "Warnings", d.warnings)
@@ -111,7 +128,7 @@ func (d *disaster) carryOutRestore(ctx context.Context) error {
 		return err
 	}
 	d.settings.open()
-	if err := d.leaveRoot(); err != nil {
+	if err := d.leaveRoot(ctx); err != nil {
 		return err
 	}
 
@@ -208,9 +225,6 @@ func (d *disaster) makeRoomForRestore() (done []string, err error) {
 	}
 
 	if file, isSQLite := strings.CutPrefix(d.cfg.Database, "sqlite:"); isSQLite {
-		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-			return nil, err
-		}
 		if folder, err = setAsideSQLite(file); err != nil {
 			return nil, err
 		}

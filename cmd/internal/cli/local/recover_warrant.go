@@ -50,7 +50,7 @@ func (d *disaster) carryOutRecovery(ctx context.Context) error {
 	if takeover != nil {
 		d.settings.open()
 	}
-	if err := d.leaveRoot(); err != nil {
+	if err := d.leaveRoot(ctx); err != nil {
 		return err
 	}
 

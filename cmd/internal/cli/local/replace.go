@@ -289,7 +289,7 @@ func (r *replacer) replace(ctx context.Context) error {
 }
 
 const afterReplacement = "" +
-	"Keep the checkpoint key with the ledger ID: audits, rehearsals and restores now need it as --replacement-key. Start the\n" +
+	"Keep the checkpoint key with the ledger ID: audits and manifests now need it as --replacement-key. Start the\n" +
 	"server, add HSMs, designate a new backup token, and back up the database: until then this token has the only copy\n" +
 	"of the keys."
 
