@@ -101,10 +101,12 @@ type Board struct {
 	awaited atomic.Uint64
 
 	mu     sync.Mutex
-	roster inForce           // the newest roster that this process has verified
-	queue  []job             // grants that wait for [Board.Run]; they exist only here, so a crash loses them
-	made   map[[32]byte]bool // proposals whose grant this process made, or tried to make
-	queued chan struct{}     // wakes [Board.Run]
+	roster inForce          // the newest roster that this process has verified
+	queue  []job            // grants that wait for [Board.Run]; they exist only here, so a crash loses them
+	made   map[[32]byte]int // by proposal: the grants that this process has made, or is making
+
+	unrecorded []outcome     // of grants that have ended while the ledger took no entries; only Run uses it
+	queued     chan struct{} // wakes [Board.Run]
 }
 
 // NewBoard checks cfg.
@@ -129,7 +131,7 @@ func NewBoard(cfg Config) (*Board, error) {
 		cfg.AwaitOtherNodes = func(context.Context) {}
 	}
 
-	b := &Board{cfg: cfg, roster: inForceOf(cfg.Rosters), made: map[[32]byte]bool{}, queued: make(chan struct{}, 1)}
+	b := &Board{cfg: cfg, roster: inForceOf(cfg.Rosters), made: map[[32]byte]int{}, queued: make(chan struct{}, 1)}
 
 	// The board owns the roster, so it adds that action itself, to a copy of the caller's map.
 	b.cfg.Actions = map[string]Action{}

@@ -48,6 +48,8 @@ type room struct {
 	spends atomic.Int32 // acts that could be spent
 	fail   error        // of the executor
 	close  func()
+
+	wrap func(admin.Ledger) admin.Ledger // what the next board sees of the ledger; nil: all
 }
 
 const testAction = "generate-key"
@@ -93,9 +95,14 @@ func (r *room) open() {
 func (r *room) build(roster admin.Roster) {
 	r.t.Helper()
 
+	var ledger admin.Ledger = r.ledger
+	if r.wrap != nil {
+		ledger = r.wrap(ledger)
+	}
+
 	var err error
 	r.board, err = admin.NewBoard(admin.Config{
-		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: roster}, Log: slog.New(slog.DiscardHandler),
+		Ledger: ledger, Storage: r.db.People(), Rosters: admin.History{Base: roster}, Log: slog.New(slog.DiscardHandler),
 		Now: func() time.Time { return time.Unix(r.now.Load(), 0) }, Actions: map[string]admin.Action{
 			testAction: {Acts: checkTestAction, Execute: r.execute}, admin.SignFile: {Acts: checkTestAction, Execute: r.execute},
 		},

@@ -5,6 +5,7 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/audit"
@@ -48,15 +49,11 @@ func (b *Board) Run(ctx context.Context) error {
 	tick := time.NewTicker(sweepEvery)
 	defer tick.Stop()
 
-	crashHandled := false
 	for {
-		// This is repeated until the database answers. If it never does, the next start tries again.
-		if !crashHandled {
-			if err := b.failInterrupted(ctx); err == nil {
-				crashHandled = true
-			} else if ctx.Err() == nil {
-				b.cfg.Log.Warn("grants interrupted by the last shutdown are not recorded yet", "err", err)
-			}
+		// Both are repeated, because an outage of the database can interrupt a grant at any time.
+		b.recordOutcomesAgain(ctx)
+		if err := b.failInterrupted(ctx); err != nil && ctx.Err() == nil {
+			b.cfg.Log.Warn("interrupted grants are not recorded yet", "err", err)
 		}
 
 		// Queued grants go first, because the sweep may wait for HSM tokens that these acts do not need.
@@ -111,7 +108,13 @@ func (b *Board) failInterrupted(ctx context.Context) error {
 func (b *Board) madeHere(proposal [32]byte) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.made[proposal]
+	return b.made[proposal] > 0
+}
+
+func (b *Board) countMade(proposal [32]byte, change int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.made[proposal] += change
 }
 
 // sweep settles every pending proposal that can be settled. It is what expires requests, and what grants those whose last vote
@@ -211,7 +214,24 @@ func (b *Board) recordOutcome(j job, out []byte, failure error) {
 	}
 
 	if err := b.endProposal(ctx, j.rec, Approved, to, out, reason); err != nil {
-		b.cfg.Log.Error("the outcome of an approved act is not recorded; the next start records it as interrupted",
+		b.cfg.Log.Error("the outcome of an approved act is not recorded yet; after a restart it counts as interrupted",
 			"id", ProposalID(j.rec.Hash), "err", err)
+		b.unrecorded = append(b.unrecorded, outcome{j.rec, to, out, reason})
 	}
+}
+
+// outcome is how a grant has ended.
+type outcome struct {
+	rec    Record
+	state  State
+	result []byte
+	reason string
+}
+
+// recordOutcomesAgain repeats what [Board.recordOutcome] could not do. A conflict means that the request has ended meanwhile.
+func (b *Board) recordOutcomesAgain(ctx context.Context) {
+	b.unrecorded = slices.DeleteFunc(b.unrecorded, func(o outcome) bool {
+		err := b.endProposal(ctx, o.rec, Approved, o.state, o.result, o.reason)
+		return err == nil || errors.Is(err, audit.ErrConflict)
+	})
 }

@@ -123,13 +123,14 @@ func (b *Board) grant(ctx context.Context, f inForce, rec Record, p Proposal, vo
 	fields.Bytes(audit.TagVotes, voteIndexes(spend.Votes))
 
 	// The mark comes before the commit. Otherwise failInterrupted could find the approved row, and take it for one that a crash left.
-	b.mu.Lock()
-	b.made[rec.Hash] = true
-	b.mu.Unlock()
+	b.countMade(rec.Hash, 1)
 
 	// This commit spends the proposal: it changes the row from pending to approved. A conflict means that another caller has
 	// granted or ended it, or that the roster has changed.
 	_, err = b.cfg.Ledger.Append(ctx, audit.Event(audit.OpGrant, fields), spend)
+	if err != nil {
+		b.countMade(rec.Hash, -1) // if it was stored all the same, nothing carries it out, and failInterrupted must end it
+	}
 	if errors.Is(err, audit.ErrConflict) {
 		return nil
 	}
