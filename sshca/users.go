@@ -94,8 +94,8 @@ func denies(rule, name string) bool {
 		forms = append(forms, rest, beforeDomain)
 	}
 
-	matches := func(form string) bool { return patterns.Glob.Match(rule, form) }
-	return slices.ContainsFunc(forms, matches) || matchesInDomain(rule, name)
+	matches := func(form string) bool { return patterns.Glob.Match(rule, form) || matchesInDomain(rule, form) }
+	return slices.ContainsFunc(forms, matches)
 }
 
 // matchesInDomain reports whether a rule with a domain matches another spelling of a name: jane@corp.example, corp.example\jane and

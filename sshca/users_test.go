@@ -48,6 +48,7 @@ func TestRulesAndDomains(t *testing.T) {
 		{`"principals": ["*"], "deny": ["corp\\administrator"]`, "corp/administrator", notGiven},
 		{`"principals": ["*"], "deny": ["adm*"]`, `corp\adm+jane`, notGiven},
 		{`"principals": ["*"], "deny": ["ops+admin"]`, `corp\ops+admin`, notGiven},
+		{`"principals": ["*"], "deny": ["corp\\*"]`, "a+b@corp.example", notGiven},
 		{`"principals": ["*"], "deny": ["lab\\bob"]`, "bob@lab.example", notGiven},
 		{`"principals": ["*"], "deny": ["corp\\svc-*"]`, `corp.example\svc-a`, notGiven},
 		{`"principals": ["*"], "deny": ["bob@lab.example"]`, `LAB\bob`, notGiven},
