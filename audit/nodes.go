@@ -156,10 +156,13 @@ func (l *Ledger) noteFailedGrant(leaf Leaf) {
 	l.failedGrants[grant] = true
 }
 
-// checkGrantNotFailed refuses an act under such a grant, which both verifiers would report as a violation.
+// checkGrantNotFailed refuses an act or a signature under such a grant.
 func (l *Ledger) checkGrantNotFailed(leaf Leaf) error {
 	grant, _ := leaf.Hash(TagGrant)
-	if leaf.Kind == KindEvent && l.failedGrants[grant] {
+
+	// A key that exists is still proved, and an intent that is open is still closed.
+	acts := leaf.Kind == KindEvent || leaf.Kind == KindIntent && leaf.Op != OpKeyProof
+	if acts && l.failedGrants[grant] {
 		return fmt.Errorf("%w: another node has ended the request", ErrConflict)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +31,10 @@ type DriftChecker struct {
 	latest         drift.Latest
 	checkedVersion atomic.Uint64             // the [Store.KeysVersion] of the last check
 	lastProof      map[keyOnWorker]time.Time // when each copy last passed a proof; guarded by the coordinator's lock
+
+	// unclearLogins names the members whose last login failed for another reason than the PIN. A module may have a code of its own for a
+	// wrong PIN, and would lock if that were tried every hour. So only hsm verify tries these again.
+	unclearLogins sync.Map
 }
 
 const (
@@ -134,7 +139,8 @@ func (dc *DriftChecker) checkPIN(ctx context.Context, m *member, periodic bool) 
 	st := m.status()
 	hasJustLoggedIn := periodic && time.Since(st.Since) < driftInterval/2
 	launcher := m.cfg.Current()
-	if hasJustLoggedIn || st.Role == RoleOffline || launcher.PIN == nil {
+	_, failedBefore := dc.unclearLogins.Load(st.Name)
+	if hasJustLoggedIn || periodic && failedBefore || st.Role == RoleOffline || launcher.PIN == nil {
 		return nil
 	}
 
@@ -144,8 +150,13 @@ func (dc *DriftChecker) checkPIN(ctx context.Context, m *member, periodic bool) 
 
 	// A token that admits no second process says nothing about its PIN.
 	err := dc.cluster.logins.Admit(ctx, pincheck.Token{Launcher: launcher, Serial: st.Serial})
-	if errors.Is(err, ErrPIN) {
+	switch {
+	case errors.Is(err, ErrPIN):
 		return err
+	case err != nil:
+		dc.unclearLogins.Store(st.Name, true)
+	default:
+		dc.unclearLogins.Delete(st.Name)
 	}
 	return nil
 }
