@@ -233,7 +233,7 @@ func (j *Journal) compareSize(h Head) error {
 	switch {
 	case j.recovering:
 		return fmt.Errorf(
-			"%w: the intent journal %s says that a recovery was started and not finished; resume it: chancery audit recover --warrant FILE",
+			"%w: the intent journal %s says that a recovery was started and not finished; run the command with --warrant again",
 			ErrTampered, j.path)
 	case h.Size < j.base:
 		return fmt.Errorf(

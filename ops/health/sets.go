@@ -1,6 +1,8 @@
 package health
 
 import (
+	"cmp"
+	"errors"
 	"time"
 
 	"chancery/feature/checkup"
@@ -55,7 +57,11 @@ func (j *judge) destination(st sets.State) {
 
 	// A set that is due is begun at the start, and a large one takes its time.
 	overdue := j.Now.Sub(st.Made) > 2*sets.Interval && j.Uptime > time.Hour
+	putBack := cmp.Or(st.Err, st.UpdateErr)
 	switch {
+	case errors.Is(putBack, sets.ErrPutBack):
+		warn(SetOld, checkup.Say("Revoked access may work again, because in %s %s", st.Name, putBack),
+			checkup.Say("Stop the server, and then: %s", "chancery recover --help"))
 	case st.Err != nil && st.Set == "":
 		warn(SetOld, checkup.Say("No backup can be written to %s: %s", st.Name, st.Err), bucketCure(st.Err, mend))
 	case st.Err != nil:

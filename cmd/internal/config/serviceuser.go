@@ -34,7 +34,7 @@ func (c *Config) BecomeServiceUser(needs ...func(MemberConfig) string) error {
 
 // serviceUser returns the user to whom root must switch, or 0 if there is none or this is not root.
 func (c *Config) serviceUser() (uid int, err error) {
-	if os.Geteuid() != 0 {
+	if os.Geteuid() != 0 || c.Ledger.Journal == "" { // a machine may have no settings
 		return 0, nil
 	}
 

@@ -48,12 +48,6 @@ func (k *Keeper) update(ctx context.Context, s *site, all bool) {
 }
 
 func (k *Keeper) sendUpdate(ctx context.Context, s *site, all bool) (more bool, err error) {
-	if !s.wasChecked() {
-		if err := s.checkWhileSending(ctx); err != nil {
-			return false, err
-		}
-	}
-
 	has := s.newest()
 	if has.Set == "" || has.Ledger != k.cfg.Source.Ledger {
 		return false, nil
@@ -84,9 +78,13 @@ func (k *Keeper) sendUpdate(ctx context.Context, s *site, all bool) (more bool, 
 		return false, err
 	}
 
-	// An update that went into the empty folder of an unmounted share would leave a gap.
-	if _, err := Read(ctx, s.place, has.Set); err != nil {
-		return false, fmt.Errorf("looking for set %s: %w", has.Set, err)
+	// An update that went into the empty folder of an unmounted share would leave a gap. One from a machine that was reverted to a
+	// snapshot would overwrite the true lines.
+	if err := s.compare(ctx, has); err != nil {
+		return false, err
+	}
+	if s.newest().Set == "" {
+		return false, fmt.Errorf("set %s is gone", has.Set)
 	}
 
 	// The attempt is counted first. So the place never has an update that this node does not know of, unless its files were put back.

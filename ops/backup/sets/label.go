@@ -116,7 +116,7 @@ func Read(ctx context.Context, place Place, name string) (Set, error) {
 // searched is how many of the newest sets [Find] looks at. A bucket may keep those of years.
 const searched = 256
 
-// Find returns the complete sets of a place, newest first, and why it could not read the labels of newer ones.
+// Find returns the complete sets of a place, newest first, and why it could not read the labels of recent ones.
 func Find(ctx context.Context, place Place) (found []Set, unread []error, err error) {
 	all, err := names(ctx, place)
 	if err != nil {
@@ -128,8 +128,8 @@ func Find(ctx context.Context, place Place) (found []Set, unread []error, err er
 		switch {
 		case err == nil:
 			found = append(found, set)
-		case len(found) > 0:
-			// A newer set has made it needless.
+		case allRenewed(found):
+			// Newer sets have made it needless.
 		case !errors.Is(err, fs.ErrNotExist):
 			unread = append(unread, fmt.Errorf("set %s: %w", name, err))
 		case hasUpdates(ctx, place, name):
@@ -137,6 +137,12 @@ func Find(ctx context.Context, place Place) (found []Set, unread []error, err er
 		}
 	}
 	return found, unread, ctx.Err()
+}
+
+// allRenewed reports whether the sets that were found reach back far enough to have the newest of every node. Each node writes one a
+// day, and a damaged set does not say whose it is.
+func allRenewed(found []Set) bool {
+	return len(found) > 0 && found[0].Made.Sub(found[len(found)-1].Made) >= Interval
 }
 
 // hasUpdates tells a set that has lost its label from one that was never finished.

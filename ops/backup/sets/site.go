@@ -3,6 +3,7 @@ package sets
 import (
 	"context"
 	"encoding/json/v2"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -54,7 +55,6 @@ type site struct {
 
 	mu       sync.Mutex
 	has      progress
-	checked  bool // the place was compared with the progress since the start
 	failures State
 }
 
@@ -105,6 +105,9 @@ func (s *site) begin(set string, p progress) error {
 	return s.save(p)
 }
 
+// ErrPutBack means that a destination has a later history of this node than the node itself. Only [Keeper.WriteNow] gives that up.
+var ErrPutBack = errors.New("knows more than this node, which seems to have been put back from a copy")
+
 // distrust notes that a new set is begun. If that fails half way, the place may have a newer set than the one that gets the updates,
 // so a set stays due until one has succeeded.
 func (s *site) distrust() error {
@@ -123,22 +126,15 @@ func (s *site) distrust() error {
 func (s *site) check(ctx context.Context) error {
 	s.sending.Lock()
 	defer s.sending.Unlock()
-	return s.checkWhileSending(ctx)
-}
 
-func (s *site) checkWhileSending(ctx context.Context) error {
-	if has := s.newest(); has.Set != "" {
-		if err := s.compare(ctx, has); err != nil {
-			return err
-		}
+	has := s.newest()
+	if has.Set == "" {
+		return nil
 	}
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.checked = true
-	return nil
+	return s.compare(ctx, has)
 }
 
+// compare is [site.check] for a caller who holds s.sending.
 func (s *site) compare(ctx context.Context, has progress) error {
 	files, err := s.place.List(ctx, has.Set)
 	if err != nil {
@@ -156,8 +152,7 @@ func (s *site) compare(ctx context.Context, has progress) error {
 
 	// The node's files were put back from a copy. A new set would bury the only record of what happened after that copy.
 	if later != "" {
-		return fmt.Errorf("backup %s knows more than this node, which seems to have been put back from a copy, with revoked access "+
-			"working again. Stop the server and run chancery recover; only chancery backup would give that history up", later)
+		return fmt.Errorf("backup %s %w", later, ErrPutBack)
 	}
 
 	if slices.Contains(files, labelFile) {
@@ -183,7 +178,11 @@ func (s *site) laterSet(ctx context.Context, has progress) (string, error) {
 		if numberOf(name) <= numberOf(has.Set) {
 			break
 		}
-		if set, err := Read(ctx, s.place, name); err == nil && set.Ledger == has.Ledger && set.Node == s.node {
+
+		// A higher number alone is not enough: the known set may have been written while the share was not mounted.
+		set, err := Read(ctx, s.place, name)
+		ofThisNode := err == nil && set.Ledger == has.Ledger && set.Node == s.node
+		if ofThisNode && set.Recoveries >= has.Disasters.Recoveries && !set.Made.Before(has.Made) {
 			return name, nil
 		}
 	}
@@ -202,12 +201,6 @@ func (s *site) checkMounted(ctx context.Context) error {
 		return fmt.Errorf("the folder %s has lost all its backups; mount it, unless it was emptied on purpose", s.Address)
 	}
 	return err
-}
-
-func (s *site) wasChecked() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.checked
 }
 
 func (s *site) setFailure(err error) {

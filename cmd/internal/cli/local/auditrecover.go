@@ -90,6 +90,9 @@ type recoverer struct {
 	cfg      *config.Config
 	*requestFiles
 
+	// doesTheRest says that the caller carries out what a request of chancery recover has besides the recovery.
+	doesTheRest bool
+
 	// replacement is recorded with the recovery; nil: the HSMs stay.
 	replacement *replace.Unwrapped
 

@@ -65,9 +65,8 @@ func (r *recoverer) recover(ctx context.Context) (report string, err error) {
 		return "This recovery was already carried out here; the HSMs were told again.\n", a.tellMembers(ctx)
 	}
 
-	lacksReplacement := r.file.Replacement != nil && r.replacement == nil
-	if lacksReplacement && !a.recorded {
-		return "", exit.Errorf(exit.Usage, "%s also replaces the HSMs; carry it out with chancery recover", r.warrant)
+	if hasMore := r.file.Replacement != nil || len(a.decided.Lists) > 0; hasMore && !r.doesTheRest {
+		return "", exit.Errorf(exit.Usage, "%s also replaces HSMs or imports lists; carry it out with chancery recover", r.warrant)
 	}
 
 	if err := a.carryOut(ctx); err != nil {

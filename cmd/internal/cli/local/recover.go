@@ -276,8 +276,8 @@ func (d *disaster) makeJournalFolder() error {
 	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := os.MkdirAll(folder, 0o700); err != nil {
-		return err
+	if err := os.Mkdir(folder, 0o700); err != nil {
+		return fmt.Errorf("%w; create the folder for the server's user", err)
 	}
 	if os.Geteuid() != 0 {
 		return nil

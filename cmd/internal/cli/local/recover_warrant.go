@@ -155,7 +155,8 @@ func (d *disaster) checkStaged(
 		}
 
 		// The node that records the recovery imports the lists, so the others need not have them.
-		if !a.recorded || d.hasLists() || !a.db.Shared() {
+		onFurtherNode := a.recorded && a.db.Shared() && !a.loss.Begun && !a.loss.Recovered[a.grant]
+		if !onFurtherNode || d.hasLists() {
 			if checked.lists, err = d.signedLists(issuers, a.decided.Lists); err != nil {
 				return err
 			}
@@ -240,7 +241,7 @@ func (d *disaster) checkReplacement(ctx context.Context, a *approved, token stri
 
 // record carries the recovery out on the database and the journals of the settings.
 func (d *disaster) record(ctx context.Context, replacement *replacer) (report string, err error) {
-	r := &recoverer{requestFiles: d.requestFiles}
+	r := &recoverer{requestFiles: d.requestFiles, doesTheRest: true}
 	if replacement != nil {
 		if r.replacement, _, err = replacement.unwrap(ctx, d.file.Replacement); err != nil {
 			return "", err
