@@ -50,7 +50,7 @@ func (s *Reader) ArchivedEntries(ctx context.Context) (n uint64, err error) {
 	if len(ends) == 0 {
 		return 0, err
 	}
-	return uint64(ends[0]), err
+	return ends[0], err
 }
 
 // CertificatesAfter returns certificates whose done entry is above after, in that order, at most limit.

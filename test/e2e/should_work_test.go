@@ -37,7 +37,7 @@ func awaitSeverity(s *site.KMS, check, want string) {
 		if at < 0 {
 			return want == ""
 		}
-		return string(status.Findings[at].Severity) == want
+		return status.Findings[at].Severity == want
 	})
 }
 
