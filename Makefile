@@ -160,7 +160,7 @@ soak: deps-all
 FUZZTIME ?= 30s
 fuzz: deps-all
 	@go run ./test/fuzz -time $(FUZZTIME) -run '$(RUN)' $(if $(RESUME),-resume) $(PKGS)
-# The search for faults: docs/developing/testing.md. It goes on until it has reached FAULTS, POWER_CUTS and DURATION.
+# The search for faults: docs/developing/testing.md. It continues until it has reached FAULTS, POWER_CUTS and DURATION.
 faults: SEED := $(shell date +%s)
 faults: deps-test
 	go test -count=1 -timeout 0 -v -run TestSearch ./test/faults -seed $(SEED) -nodes $(or $(NODES),0) \

@@ -17,7 +17,7 @@ const (
 	Format3 Format = 3 // 0.4.0
 )
 
-// laterForms lists each form of entry that a released verifier would call a violation. Whoever adds an operation, a mandatory tag
+// laterForms lists each form of entry that a released verifier would call a violation. Anyone who adds an operation, a mandatory tag
 // or a purpose, or relaxes a rule of the verifiers, adds a line here.
 var laterForms = []struct {
 	format Format

@@ -9,7 +9,7 @@ import (
 	"chancery/test/kit/tier"
 )
 
-// The options of a run, which make faults passes on. It goes on until it has reached all three minimums.
+// The options of a run, which make faults passes on. It continues until it has reached all three minimums.
 var (
 	seed         = flag.Uint64("seed", 1, "decides which faults come, and in what order")
 	minFaults    = flag.Int("faults", 0, "at least so many faults; with no minimum at all, one deck of them")

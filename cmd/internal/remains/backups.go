@@ -47,7 +47,7 @@ func (r *Remains) openNamed(ctx context.Context, s Search, all []candidate) erro
 }
 
 // AddDestinations opens the backups at the destinations of the settings, unless the operator has named others. They may be lost with
-// the rest, which is no error.
+// the rest, which is not an error.
 func (r *Remains) AddDestinations(ctx context.Context, destinations []sets.Destination) error {
 	if r.Backup != nil {
 		return nil

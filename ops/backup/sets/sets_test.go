@@ -190,7 +190,7 @@ func TestLostLabelIsReported(t *testing.T) {
 	expect.Error(t, "the other", errors.Join(unread...), "has lost its set.json")
 }
 
-// The public key is no secret, so it must not be enough to add lines to a journal.
+// The public key is not a secret, so it must not be enough to add lines to a journal.
 func TestForeignUpdateIsNotApplied(t *testing.T) {
 	n := newNode(t)
 	set := n.backUp()

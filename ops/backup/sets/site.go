@@ -51,7 +51,7 @@ type site struct {
 	node  string
 	place Place // the destination's, with a limit on the time
 
-	sending sync.Mutex // is held by whoever changes the progress
+	sending sync.Mutex // is held while the progress changes
 
 	mu       sync.Mutex
 	has      progress

@@ -83,7 +83,7 @@ func fates() *recovery.Table { return recovery.NewTable(features.All()) }
 type recoverer struct {
 	reason   string
 	others   []remains.Journals
-	oldCopy  bool     // go on even if the journals know nothing that the database lacks
+	oldCopy  bool     // continue even if the journals know nothing that the database lacks
 	lists    []string // see [admin.RecoverParameters]
 	followed bool     // the journals are of a backup that was kept current, and lacks says up to when
 	lacks    []string // what the officers must know besides what the journals show

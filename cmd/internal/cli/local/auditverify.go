@@ -122,7 +122,7 @@ func verifiedSnapshot(ctx context.Context, cfg *config.Config, name string) (*ta
 	return snapshotVerifiedBy(ctx, cfg, name, verify.Ledger)
 }
 
-// verifiedRemains is [verifiedSnapshot] for a disaster. It goes on without archived history that cannot be read, and names that.
+// verifiedRemains is [verifiedSnapshot] for a disaster. It continues without archived history that cannot be read, and names that.
 func verifiedRemains(
 	ctx context.Context, cfg *config.Config, name string,
 ) (st *tables.Store, rep verify.Report, unread []string, err error) {

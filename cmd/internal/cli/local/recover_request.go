@@ -80,7 +80,7 @@ func (d *disaster) writeRequest(ctx context.Context) error {
 	})
 }
 
-// newRecoverer returns one that always goes on: the operator has called this a disaster, even if no journal proves it.
+// newRecoverer returns one that always continues: the operator has called this a disaster, even if no journal proves it.
 func (d *disaster) newRecoverer(db *leftDatabase, journals leftJournals) *recoverer {
 	r := &recoverer{requestFiles: d.requestFiles, others: journals.others, oldCopy: true}
 	r.reason = cmp.Or(d.reason, "recovery from "+db.from)
