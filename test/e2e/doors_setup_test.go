@@ -128,6 +128,7 @@ public_http_url: http://localhost@HTTP@
 database: @DATABASE@
 cfssl_auth: true
 archive: {after: 90d, folder: @DIR@/archive}
+backup: {encrypt_to: [@DIR@/recovery.key.pub], to: [{name: other-site, folder: @DIR@/backups}]}
 sealing: {timeout: 30s}
 signing:
   allow_networks: [127.0.0.0/8]
@@ -161,6 +162,8 @@ func (c *fullCA) startNodes(database string) {
 	c.Write("oidc.secret", idp.Secret)
 	c.Env = []string{"SSL_CERT_FILE=" + c.Write("provider.pem", string(certfile.PEM(c.provider.Certificate().Raw)))}
 	c.check(os.Mkdir(filepath.Join(c.Dir, "archive"), 0o700))
+	c.check(os.Mkdir(filepath.Join(c.Dir, "backups"), 0o700))
+	program.Must(c.t, nil, c.Bin, "backup", "new-key", "--out", filepath.Join(c.Dir, "recovery.key"))
 	configure := func(node string, at listenerAddresses) {
 		c.check(os.MkdirAll(filepath.Join(c.Dir, node, "manifests"), 0o700))
 		settings := fmt.Sprintf(fullSettings, node, at.https, at.http, at.admin, at.programs, at.est, at.metrics)
