@@ -23,8 +23,7 @@ PGO ?= $(PROFILE)
 
 # Compiling is the largest part of a first make run or make test. So these targets optimize C less, write no debugging data and let the
 # compiler collect garbage less often. They all have the same flags, and so share their compiled packages.
-TESTING := quick test test-lane-1 test-lane-2 check released fuzz screenshots docs
-TESTING := faults faults-planted quick test test-lane-1 test-lane-2 check released screenshots docs
+TESTING := faults faults-planted fuzz quick test test-lane-1 test-lane-2 check released screenshots docs
 run $(TESTING): export CGO_CFLAGS = -O1
 run $(TESTING): export GOGC = 300
 run $(TESTING): QUICKLY = -trimpath -gcflags=all=-dwarf=false
