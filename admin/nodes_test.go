@@ -99,6 +99,22 @@ func TestCancelEndsTheApprovedRequestOfAStoppedNode(t *testing.T) {
 	r.verify()
 }
 
+func TestANodeThatReturnsDoesNotCarryOutWhatWasCancelled(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	returning := r.board
+	stopped := true
+	cancelled := r.abandonedRequest(&stopped)
+	must(r.board.Cancel(t.Context(), cancelled.ID))
+
+	// Grants are carried out in their order.
+	r.board = returning
+	next := r.propose("k2")
+	r.approveFully(next)
+	r.run()
+	r.wait(next.ID, admin.Done)
+	expect.Equal(t, "the executions", r.ran.Load(), 1)
+}
+
 func TestSweepEndsTheApprovedRequestOfAStoppedNode(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	stopped := true

@@ -156,6 +156,10 @@ const maxResult = 16 << 10
 // and the next start records the request as interrupted.
 func (b *Board) execute(ctx context.Context, j job) {
 	result, err := b.carryOut(ctx, j)
+	if errors.Is(err, errEndedElsewhere) {
+		b.cfg.Log.Warn("an approved act is not carried out", "id", ProposalID(j.rec.Hash), "err", err)
+		return
+	}
 	if err != nil {
 		b.recordOutcome(j, nil, err)
 		return
@@ -168,6 +172,8 @@ func (b *Board) execute(ctx context.Context, j job) {
 	b.recordOutcome(j, out, err)
 }
 
+var errEndedElsewhere = errors.New("another node has ended the request")
+
 // carryOut calls the executor of the action. A panic in it fails only that grant.
 func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 	defer func() {
@@ -176,6 +182,16 @@ func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 			err = errors.New("the server failed in a way that it did not foresee; its log has the cause")
 		}
 	}()
+
+	// If this node was away meanwhile, another may have ended the request. The ledger would refuse its entries, but a key is erased
+	// before its entry is written.
+	current, err := b.cfg.Storage.Proposal(ctx, ProposalID(j.rec.Hash))
+	if err != nil {
+		return nil, fmt.Errorf("reading the request again: %w", err)
+	}
+	if current.State != Approved {
+		return nil, errEndedElsewhere
+	}
 
 	// The grant may have waited in the queue behind one that replaced the officers who approved it.
 	f, err := b.refresh(ctx)

@@ -482,4 +482,14 @@ func TestNoActUnderAGrantThatAnotherNodeHasEnded(t *testing.T) {
 
 	_, err := all[1].ledger.Append(t.Context(), underGrant(audit.OpKeyGenerate, ""))
 	expect.Error(t, "an act under the ended grant", err, "another node has ended the request")
+
+	signature := intent(1)
+	signature.Grant = [32]byte{1}
+	_, err = all[1].ledger.Begin(t.Context(), signature)
+	expect.Error(t, "a signature under it", err, "another node has ended the request")
+
+	proof := signature
+	proof.Op = audit.OpKeyProof
+	_, err = all[1].ledger.Begin(t.Context(), proof)
+	expect.Outcome(t, "the proof of a key that exists", err, "")
 }
