@@ -84,6 +84,10 @@ func (k *Keeper) sendUpdate(ctx context.Context, s *site, all bool) (more bool, 
 		return false, err
 	}
 	if s.newest().Set == "" {
+		select {
+		case k.setGone <- struct{}{}:
+		default:
+		}
 		return false, fmt.Errorf("set %s is gone", has.Set)
 	}
 

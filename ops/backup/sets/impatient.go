@@ -54,10 +54,15 @@ func inTime[T any](ctx context.Context, p *impatient, call func() (T, error)) (T
 	return none, errNoAnswer
 }
 
+// do is [inTime] for a call without a result.
+func (p *impatient) do(ctx context.Context, call func() error) error {
+	_, err := inTime(ctx, p, func() (struct{}, error) { return struct{}{}, call() })
+	return err
+}
+
 // Put implements [Place]. data must not be changed after an error.
 func (p *impatient) Put(ctx context.Context, name string, data []byte) error {
-	_, err := inTime(ctx, p, func() (struct{}, error) { return struct{}{}, p.place.Put(ctx, name, data) })
-	return err
+	return p.do(ctx, func() error { return p.place.Put(ctx, name, data) })
 }
 
 // Get implements [Place].

@@ -53,12 +53,13 @@ type Keeper struct {
 	cfg   Config
 	sites []*site
 
-	writing sync.Mutex // one set at a time
+	writing sync.Mutex    // one set at a time
+	setGone chan struct{} // wakes Run, because updates have nowhere to go until there is a new set
 }
 
 // NewKeeper returns a keeper that continues the sets which it wrote before a restart. It contacts nothing.
 func NewKeeper(cfg Config) *Keeper {
-	k := &Keeper{cfg: cfg}
+	k := &Keeper{cfg: cfg, setGone: make(chan struct{}, 1)}
 	for _, d := range cfg.Destinations {
 		k.sites = append(k.sites, openSite(d, cfg.StateDir, cfg.Source.Node))
 	}
@@ -90,6 +91,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-k.setGone:
 		case <-time.After(checkInterval):
 		}
 	}
@@ -256,15 +258,17 @@ func (k *Keeper) cleanUp(ctx context.Context, d *delivery, now time.Time) {
 	}
 
 	folder, isFolder := d.Place.(Folder)
-	var err error
-	switch {
-	case !isFolder, d.set == "", errors.Is(d.err, errNoAnswer):
-	case d.err != nil:
-		err = folder.remove(d.set)
-	default:
-		err = k.prune(ctx, folder, now)
+	if !isFolder || d.set == "" {
+		return
 	}
-	if err != nil {
+
+	err := d.place.do(ctx, func() error {
+		if d.err != nil {
+			return folder.remove(d.set)
+		}
+		return k.prune(ctx, folder, now)
+	})
+	if err != nil && ctx.Err() == nil {
 		k.cfg.Log.Warn("a backup that is not needed could not be removed", "from", d.Name, "err", err)
 	}
 }

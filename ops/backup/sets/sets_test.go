@@ -9,11 +9,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"filippo.io/age"
 
+	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 )
 
@@ -263,6 +265,28 @@ func TestNodeThatWasPutBackDoesNotBuryTheLaterHistory(t *testing.T) {
 			expect.Equal(t, "a set is due after the recovery", n.isDue(0), true)
 		})
 	}
+}
+
+// A withdrawal must not wait for the next look at the place, ten minutes later.
+func TestVanishedSetIsReplacedAtOnce(t *testing.T) {
+	n := newNode(t)
+	n.backUp()
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { expect.Outcome(t, "Run", n.keeper.Run(ctx), "") })
+	defer running.Wait()
+	defer stop()
+
+	vanished := n.backUp()
+	expect.Outcome(t, "removing the set", InFolder(n.folder).remove(vanished.Name), "")
+	n.decide("decision 2\n")
+	await.Until(t, "there is a new set", func() bool {
+		set := n.keeper.States()[0].Set
+		return set != "" && set != vanished.Name
+	})
+
+	decisions, _ := n.unpacked(n.found()[0], Decisions)
+	expect.Equal(t, "its decisions", decisions, "decision 1\ndecision 2\n")
 }
 
 // hung is a mount whose server has gone.

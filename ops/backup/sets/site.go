@@ -49,7 +49,7 @@ type site struct {
 	Destination
 	file  string // of its progress
 	node  string
-	place Place // the destination's, with a limit on the time
+	place *impatient // the destination's, with a limit on the time
 
 	sending sync.Mutex // is held while the progress changes
 
