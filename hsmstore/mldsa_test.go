@@ -89,7 +89,9 @@ func TestMLDSA_FindKeys(t *testing.T) {
 			members[0] = c.Members[1]
 			members[0].Name = "m1"
 		}
-		if got := rollback.FindKeys(t.Context(), members, keys)["new"]; got != want {
+		found, err := rollback.FindKeys(t.Context(), members, keys)
+		must(err)
+		if got := found["new"]; got != want {
 			t.Errorf("with m1 as %q: %d, want %d", m1, got, want)
 		}
 	}

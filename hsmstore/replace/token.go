@@ -145,9 +145,8 @@ func (p *Plan) findOwn(ctx context.Context, k admin.OwnKey, purpose audit.Purpos
 		ID: protocol.KeyID(id), Name: k.Name, Purpose: purpose, Algorithm: k.Algorithm, SPKI: k.SPKI,
 		Origin: p.member.Name, Members: []string{p.member.Name}, Confined: true, State: record.KeyUsable,
 	}
-	found := rollback.FindKeys(ctx, []hsmconfig.Member{p.member}, []record.KeyRecord{rec})
-
-	if err := ctx.Err(); err != nil {
+	found, err := rollback.FindKeys(ctx, []hsmconfig.Member{p.member}, []record.KeyRecord{rec})
+	if err != nil {
 		return ownKey{}, fmt.Errorf("nothing was changed, so run the same command again: %w", err)
 	}
 	if found[k.Name] != rollback.Present {

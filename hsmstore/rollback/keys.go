@@ -2,6 +2,7 @@ package rollback
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"chancery/hsmstore/doctor"
@@ -21,7 +22,9 @@ const (
 )
 
 // FindKeys looks for keys on their members, and returns the answers by name. It changes nothing.
-func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.KeyRecord) map[string]Presence {
+//
+// It ends at a wrong PIN. That HSM is not away, and every further attempt would bring its token closer to being locked.
+func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.KeyRecord) (map[string]Presence, error) {
 	found := map[string]Presence{}
 
 	// A member that lacks a key's algorithm says nothing about the others. The key is absent only if all its members lack it.
@@ -40,9 +43,13 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 			}
 		}
 
+		steps := doctor.Diagnose(ctx, m, o).Steps
+		if slices.ContainsFunc(steps, func(s protocol.Step) bool { return s.Code == "CKR_PIN_INCORRECT" }) {
+			return nil, fmt.Errorf("HSM member %s: %w, which used one try; put the right one in place", m.Name, protocol.ErrPIN)
+		}
+
 		// The diagnosis has a step for each key that it got to. A key without a step stays as it was, because the member could
 		// not be asked.
-		steps := doctor.Diagnose(ctx, m, o).Steps
 		for _, k := range o.Keys {
 			i := slices.IndexFunc(steps, func(s protocol.Step) bool { return s.Name == "key "+k.Name })
 			switch {
@@ -59,5 +66,5 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 		}
 	}
 
-	return found
+	return found, ctx.Err()
 }

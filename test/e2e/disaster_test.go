@@ -59,6 +59,16 @@ func (b *backedUp) carryOut(want int, args ...string) string {
 	return b.recoverOn(b.KMS, want, append(args, "--key", b.key, "--warrant", b.request)...)
 }
 
+// interrupt is [backedUp.carryOut] with a command that kills itself at a failpoint.
+func (b *backedUp) interrupt(point string, args ...string) {
+	b.T.Helper()
+	command := []string{"recover", "--dir", b.Dir, "--config", b.OverlayFile, "--ledger", b.ledger, "--key", b.key, "--warrant", b.request}
+	out, code := program.Run(b.T, []string{"CHANCERY_FAILPOINT=" + point + ":1"}, program.Chancery, append(command, args...)...)
+	if code == 0 {
+		b.T.Fatalf("%s was not reached:\n%s", point, out)
+	}
+}
+
 // awaitFollowed waits until the backup has a withdrawal that is made now, and so all that came before it.
 func (b *backedUp) awaitFollowed() {
 	b.Command(0, "key", "disable", "document", "--reason", "it is the last decision")
@@ -140,12 +150,8 @@ func TestP12SiteLost(whole *testing.T) {
 		}
 		b.Check(os.WriteFile(b.request, []byte(signed), 0o600))
 
-		for _, point := range []string{"recovery-installed:1", "recovery-begun:1", "recovery-recorded:1"} {
-			out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=" + point}, program.Chancery,
-				"recover", "--dir", b.Dir, "--config", b.OverlayFile, "--ledger", b.ledger, "--key", b.key, "--warrant", b.request)
-			if code == 0 {
-				t.Fatalf("%s was not reached:\n%s", point, out)
-			}
+		for _, point := range []string{"recovery-installed", "recovery-begun", "recovery-recorded"} {
+			b.interrupt(point)
 		}
 		t.Log(b.carryOut(0))
 		expect.Contains(t, "a repetition", b.carryOut(0), "already carried out")
@@ -268,6 +274,56 @@ func TestP12MachinePutBack(t *testing.T) {
 	b.carryOut(0)
 	b.Start()
 	b.holds(b.KMS)
+}
+
+func TestP12RecoveryWithLists(whole *testing.T) {
+	tier.Real(whole)
+	whole.Parallel()
+	t := story.Of(whole)
+	b := newBackedUp(t, "", 1, toFolder(t.TempDir()))
+
+	b.Decided("ssh", "create", "lab", "--hosts", "lab.example", "--users", "officer:*")
+	b.Command(0, "backup")
+	b.happen(b.signingKey)
+
+	// Anybody can write a host's list, even one that revokes the CA itself.
+	stolen := filepath.Join(t.TempDir(), "stolen")
+	program.Must(t, nil, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", stolen)
+	_, own := b.Get(b.Client(), "/ssh/lab/user_ca.pub")
+	list := filepath.Join(t.TempDir(), "revoked.krl")
+	program.Must(t, nil, "ssh-keygen", "-q", "-k", "-f", list, b.TempFile("spec", "sha256: "+b.ReadFile(stolen+".pub")+"key: "+own))
+	b.Stop()
+	b.remove(b.KMS, "chancery.db*")
+
+	t.Step("a wrong PIN is named, and its HSM is not taken to be away", func() {
+		file := filepath.Join(b.Dir, "hsm", "alpha", "pin")
+		right := b.ReadFile(file)
+		b.Check(os.WriteFile(file, []byte("mistyped"), 0o600))
+		said := b.recoverOn(b.KMS, 6, list, "--key", b.key, "--request", b.request)
+		expect.Contains(t, "the plan", said, "HSM member alpha: PIN was not accepted")
+		b.Check(os.WriteFile(file, []byte(right), 0o600))
+	})
+
+	t.Step("no server starts without the lists, wherever the command is interrupted", func() {
+		b.plan(list)
+		b.signFile(b.request)
+
+		b.interrupt("recovery-recorded", list)
+		withoutLists := b.Command(2, "audit", "recover", "--config", b.OverlayFile, "--warrant", b.request)
+		expect.Contains(t, "audit recover", withoutLists, "carry it out with chancery recover")
+
+		b.interrupt("recovery-before-lists", list)
+		fail(b.Site, 7, "chancery recover has not imported its lists")
+	})
+
+	t.Step("a repetition imports them, except for the CA's own key", func() {
+		said := b.carryOut(0, list)
+		expect.Contains(t, "the result", said, "The lists had 1 revocations that were missing")
+		expect.Contains(t, "the result", said, "revokes the SSH CA's own key")
+
+		b.Start()
+		b.holds(b.KMS)
+	})
 }
 
 // With nothing but a manifest, the same command restores. What was revoked after it comes back from the lists that clients have kept.

@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"chancery/admin"
+	"chancery/audit"
 	"chancery/ca/revocation"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
+	"chancery/internal/exit"
+	"chancery/internal/safefile"
 	"chancery/sshca"
 	"chancery/sshca/krl"
 )
@@ -22,27 +26,64 @@ type KeptLists struct {
 	KRLs []*krl.List
 }
 
+// IsEmpty reports whether there is no list.
+func (l KeptLists) IsEmpty() bool { return len(l.CRLs)+len(l.KRLs) == 0 }
+
+// Imported is what came of [KeptLists].
+type Imported struct {
+	Revoked int      // how many revocations were missing
+	OwnKeys []string // keys of the SSH CA that a host's list revokes; these revocations were left out
+}
+
+// listsPending names the file that exists from the beginning of a recovery with lists until [FinishRecovery] has imported them.
+func listsPending(cfg *config.Config) string { return cfg.Ledger.Journal + ".lists-pending" }
+
+// ExpectLists keeps the server from starting until [FinishRecovery] has imported these lists. The journal's own mark cannot do that,
+// because the import needs a CA that opens.
+func ExpectLists(cfg *config.Config, lists KeptLists) error {
+	if lists.IsEmpty() {
+		return nil
+	}
+	return safefile.Write(listsPending(cfg), []byte("chancery recover has not yet imported its lists of revocations.\n"), 0o600)
+}
+
+func checkNoListsPending(cfg *config.Config) error {
+	file := listsPending(cfg)
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return exit.Errorf(exit.Verify, "chancery recover has not imported its lists, so revoked certificates would count as valid. Run it "+
+		"again with --warrant. If it refuses, delete %s, start the server, and at once run chancery ca import-crl and chancery ssh "+
+		"import-krl", file)
+}
+
 // FinishRecovery opens a recovered CA once. It revokes what the lists have and the database lacks, so that the server never answers
-// without that, and has a checkpoint signed. It returns how many revocations were missing.
-func FinishRecovery(ctx context.Context, cfg *config.Config, o Options, lists KeptLists) (revoked int, err error) {
+// without that, and has a checkpoint signed.
+func FinishRecovery(ctx context.Context, cfg *config.Config, o Options, lists KeptLists) (imported Imported, err error) {
 	n, err := newNode(cfg, o)
 	if err != nil {
-		return 0, err
+		return imported, err
 	}
 
 	opened, err := n.open(ctx, func(s *storage) (*openCA, error) { return s.openCA(ctx) })
 	if err != nil {
-		return 0, err
+		return imported, err
 	}
 	defer func() { err = errors.Join(err, opened.close()) }()
 
-	if revoked, err = opened.importLists(ctx, lists); err != nil {
-		return revoked, err
+	if !lists.IsEmpty() {
+		audit.Failpoint("recovery-before-lists")
+		if imported, err = opened.importLists(ctx, lists); err != nil {
+			return imported, err
+		}
+		if err := os.Remove(listsPending(cfg)); err != nil {
+			return imported, err
+		}
 	}
-	return revoked, opened.checkpoint.Sign(ctx)
+	return imported, opened.checkpoint.Sign(ctx)
 }
 
-func (s *openCA) importLists(ctx context.Context, lists KeptLists) (revoked int, err error) {
+func (s *openCA) importLists(ctx context.Context, lists KeptLists) (imported Imported, err error) {
 	// Nobody has authenticated, as for the request of the recovery itself.
 	const requester = admin.AdminToken
 
@@ -50,37 +91,32 @@ func (s *openCA) importLists(ctx context.Context, lists KeptLists) (revoked int,
 		crl.Requester = requester
 		result, err := s.revoker.ImportCRL(ctx, crl)
 		if err != nil {
-			return revoked, fmt.Errorf("importing a CRL of %s: %w", crl.Issuer, err)
+			return imported, fmt.Errorf("importing a CRL of %s: %w", crl.Issuer, err)
 		}
-		revoked += result.Revoked
+		imported.Revoked += result.Revoked
 	}
 
 	// Nobody signs a host's list, and the revocation of a CA's key would end all its certificates for good.
-	var ownKeys []string
 	for _, list := range lists.KRLs {
 		missing, err := s.otherKinds.revoked.Missing(ctx, list)
 		if err != nil {
-			return revoked, fmt.Errorf("reading a host's list: %w", err)
+			return imported, fmt.Errorf("reading a host's list: %w", err)
 		}
 
 		others := slices.DeleteFunc(missing, func(r sshca.Revocation) bool {
 			k, ours := sshca.KeyWith(s.hsm.Keys(), r.Key)
 			inService := ours && k.State == hsmstore.KeyUsable
 			if inService {
-				ownKeys = append(ownKeys, k.Name)
+				imported.OwnKeys = append(imported.OwnKeys, k.Name)
 			}
 			return inService
 		})
 		added, err := s.otherKinds.revoked.AddAll(ctx, others, time.Now(), requester, "from a host's list, after a disaster")
-		revoked += len(added)
+		imported.Revoked += len(added)
 		if err != nil {
-			return revoked, fmt.Errorf("importing a host's list: %w", err)
+			return imported, fmt.Errorf("importing a host's list: %w", err)
 		}
 	}
 
-	if len(ownKeys) > 0 {
-		return revoked, fmt.Errorf("a host's list revokes the SSH CA's own key %s, which was left out. If that key was stolen, disable it",
-			strings.Join(ownKeys, " and "))
-	}
-	return revoked, nil
+	return imported, nil
 }

@@ -66,6 +66,10 @@ type servingCA struct {
 
 // serve runs the CA until ctx is done, then finishes what is in flight. It calls ready when the listeners answer.
 func (s *openCA) serve(ctx context.Context, l listeners, page landing.Page, shortcuts *devShortcuts, ready func()) error {
+	if err := checkNoListsPending(s.cfg); err != nil {
+		return err
+	}
+
 	shell := s.shell(page)
 	page.Program = shell.Program("chancery")
 	if !s.dev {

@@ -245,7 +245,7 @@ func (r *recoverer) findKeys(ctx context.Context, keys []hsmstore.KeyRecord, enr
 	}
 	command.Stderr.Show("looking for the lost keys on the HSMs")
 	defer command.Stderr.End()
-	return rollback.FindKeys(ctx, members, keys), ctx.Err()
+	return rollback.FindKeys(ctx, members, keys)
 }
 
 // members returns those of the configuration that are enrolled.

@@ -93,14 +93,18 @@ func issuersIn(ctx context.Context, db *tables.Store) (map[string][]byte, error)
 
 // finish opens the CA once, for the lists and the first checkpoint of a new HSM, and says what it did.
 func (d *disaster) finish(ctx context.Context, lists server.KeptLists) (done []string, err error) {
-	revoked, err := server.FinishRecovery(ctx, d.cfg, d.options(), lists)
+	imported, err := server.FinishRecovery(ctx, d.cfg, d.options(), lists)
 	if err != nil {
-		return nil, fmt.Errorf("the CA is back, but the last step has failed: %w. Mend that and start the server. Then import any lists, "+
-			"with chancery ca import-crl and chancery ssh import-krl", err)
+		return nil, fmt.Errorf("the CA is back, but the last step has failed: %w. Mend that and start the server, which says if lists are "+
+			"still to be imported", err)
 	}
 
 	if d.hasLists() {
-		done = append(done, fmt.Sprintf("The lists had %d revocations that were missing; they are in force again.", revoked))
+		done = append(done, fmt.Sprintf("The lists had %d revocations that were missing; they are in force again.", imported.Revoked))
+	}
+	for _, key := range imported.OwnKeys {
+		done = append(done, fmt.Sprintf("WARNING: a host's list revokes the SSH CA's own key %s, which was left out. If that key was "+
+			"stolen, disable it.", key))
 	}
 	return done, nil
 }

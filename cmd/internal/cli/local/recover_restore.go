@@ -144,6 +144,9 @@ func (d *disaster) carryOutRestore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := server.ExpectLists(d.cfg, lists); err != nil {
+		return errors.Join(d.printDone(done, ""), err)
+	}
 	if err := r.restoreInto(ctx, d.cfg, m.Manifest); err != nil {
 		return errors.Join(d.printDone(done, ""), err)
 	}

@@ -79,6 +79,9 @@ func (d *disaster) carryOutRecovery(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := server.ExpectLists(d.cfg, checked.lists); err != nil {
+		return err
+	}
 	installed, err := d.installDatabase(ctx, db)
 	if err != nil {
 		return err
