@@ -7,6 +7,7 @@ import (
 	"chancery/admin"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
+	"chancery/internal/textfile"
 )
 
 // WarrantFile is a request for a restore, a recovery or a replacement with the officers' votes: they sign without a
@@ -49,10 +50,23 @@ func ReadWarrantFile(path string) (*WarrantFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	var w WarrantFile
-	if err := json.Unmarshal(b, &w); err != nil {
+
+	w, ok := ParseWarrantFile(b)
+	if !ok {
 		return nil, exit.Errorf(exit.Usage,
 			"%s is not a request file from chancery recover, hsm restore, hsm replace or audit recover", path)
 	}
-	return &w, nil
+	return w, nil
+}
+
+// ParseWarrantFile is [ReadWarrantFile] for a file's content. Officers pass that around by mail, so an editor may have saved it.
+func ParseWarrantFile(b []byte) (w *WarrantFile, ok bool) {
+	w = &WarrantFile{}
+	if err := json.Unmarshal(textfile.Text(b), w); err != nil {
+		return nil, false
+	}
+
+	// A third request would be neither shown nor carried out.
+	hasThird := w.Replacement != nil && w.Replacement.Replacement != nil
+	return w, !hasThird
 }

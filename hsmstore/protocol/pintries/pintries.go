@@ -77,7 +77,7 @@ func Failed(journal string) bool {
 func parse(b []byte) (r Record, ok bool) {
 	line, _, _ := bytes.Cut(b, []byte("\n"))
 	err := json.Unmarshal(line, &r)
-	return r, err == nil
+	return r, err == nil && r.Rejected >= 0 && r.Unanswered >= 0
 }
 
 // Clean reports whether no login has failed.

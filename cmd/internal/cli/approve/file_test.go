@@ -1,0 +1,87 @@
+package approve
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf16"
+
+	"chancery/admin"
+	"chancery/cmd/features"
+	"chancery/ops/requests"
+	"chancery/test/kit/expect"
+)
+
+// recoveryFile returns a request that nobody has signed yet, and an officer who may.
+func recoveryFile() (*requests.WarrantFile, admin.Officer) {
+	roster := admin.Roster{Quorum: 2}
+	for _, name := range []string{"ada", "bob"} {
+		roster.Officers = append(roster.Officers, must(must(admin.NewOfficerKey(name)).Officer()))
+	}
+
+	text := fmt.Appendf(nil, `{"entries_left": 9, "root": "%064x", "entries_kept": 9, "entries_known": 12, "reason": "a fire"}`, 1)
+	parameters := must(admin.CanonicalParameters(text))
+	acts := must(requests.Declared(features.All()).Derive(admin.RecoverLedger, parameters))
+	terms := admin.Terms{Roster: roster, RosterDigest: roster.Digest()}
+	proposal := must(terms.Draft(admin.RecoverLedger, acts, parameters, admin.AdminToken, time.Now(), 0).Encode())
+
+	return &requests.WarrantFile{Parameters: parameters, Warrant: admin.Warrant{Proposal: proposal, Roster: roster}}, roster.Officers[0]
+}
+
+func TestRequestFileAsEditorsSaveIt(t *testing.T) {
+	w, officer := recoveryFile()
+	clean := string(must(w.Text()))
+
+	for name, text := range map[string][]byte{
+		"clean":        []byte(clean),
+		"BOM and CRLF": []byte("\ufeff" + strings.ReplaceAll(clean, "\n", "\r\n")),
+		"UTF-16":       must(binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune("\ufeff"+clean)))),
+	} {
+		t.Run(name, func(t *testing.T) {
+			read, ok := requests.ParseWarrantFile(text)
+			if !ok {
+				t.Fatal("the file is refused")
+			}
+
+			var shown bytes.Buffer
+			expect.Outcome(t, "showPart", showPart(&shown, "recovery.json", read, officer), "")
+			expect.Contains(t, "what the officer reads", shown.String(), "a fire")
+		})
+	}
+}
+
+func TestRequestFileWithAThirdRequestIsRefused(t *testing.T) {
+	w, _ := recoveryFile()
+	w.Replacement = &requests.WarrantFile{Replacement: &requests.WarrantFile{}}
+	_, ok := requests.ParseWarrantFile(must(w.Text()))
+	expect.Equal(t, "the file is accepted", ok, false)
+}
+
+// Whatever a file holds, an officer is shown only parameters that the signature covers, and nothing that a terminal would obey.
+func FuzzRequestFile(f *testing.F) {
+	w, officer := recoveryFile()
+	f.Add(must(w.Text()))
+
+	f.Fuzz(func(t *testing.T, text []byte) {
+		read, ok := requests.ParseWarrantFile(text)
+		if !ok {
+			return
+		}
+
+		for _, part := range read.Parts() {
+			// Each process of the fuzzer has its own keys, so the signer is taken from the file.
+			signer, listed := part.Warrant.Roster.Officer(officer.Name)
+			var shown bytes.Buffer
+			if !listed || showPart(&shown, "recovery.json", part, signer) != nil {
+				continue
+			}
+
+			signed := must(admin.DecodeProposal(part.Warrant.Proposal)).Parameters
+			expect.Equal(t, "the digest of the parameters", admin.ParametersDigest(must(admin.CanonicalParameters(part.Parameters))), signed)
+			expect.Lacks(t, "what the officer reads", shown.String(), "\x1b")
+		}
+	})
+}
