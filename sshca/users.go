@@ -101,30 +101,42 @@ func denies(rule, name string) bool {
 // matchesInDomain reports whether a rule with a domain matches another spelling of a name: jane@corp.example, corp.example\jane and
 // corp\jane are mostly the same account.
 func matchesInDomain(rule, name string) bool {
-	ruleDomain, ruleAccount, ruleHasDomain := cutDomain(rule)
-	domain, account, hasDomain := cutDomain(name)
-	if !ruleHasDomain || !hasDomain || !patterns.Glob.Match(ruleAccount, account) {
+	for _, denied := range readings(rule) {
+		if slices.ContainsFunc(readings(name), denied.matches) {
+			return true
+		}
+	}
+	return false
+}
+
+// domainAccount is an account in a domain, or a pattern for some.
+type domainAccount struct{ domain, account string }
+
+// readings takes corp\jane or jane@corp.example apart. A name with both signs has two readings, because its backslash may have been
+// the plus of jane+ops@corp.example.
+func readings(name string) (all []domainAccount) {
+	if domain, account, found := strings.Cut(name, `\`); found {
+		all = append(all, domainAccount{domain, account})
+	}
+	if account, domain, found := strings.Cut(name, "@"); found {
+		all = append(all, domainAccount{domain, account})
+	}
+	return all
+}
+
+func (rule domainAccount) matches(name domainAccount) bool {
+	if !patterns.Glob.Match(rule.account, name.account) {
 		return false
 	}
 
 	// The first label of *.lab.example is no short name: it would stand for every domain.
-	ruleLabel, _, _ := strings.Cut(ruleDomain, ".")
+	ruleLabel, _, _ := strings.Cut(rule.domain, ".")
 	if ruleLabel == "*" {
-		return patterns.Glob.Match(ruleDomain, domain)
+		return patterns.Glob.Match(rule.domain, name.domain)
 	}
 
-	label, _, _ := strings.Cut(domain, ".")
+	label, _, _ := strings.Cut(name.domain, ".")
 	return patterns.Glob.Match(ruleLabel, label)
-}
-
-// cutDomain takes corp\jane or jane@corp.example apart.
-func cutDomain(name string) (domain, account string, found bool) {
-	if domain, account, found = strings.Cut(name, `\`); found {
-		return domain, account, true
-	}
-
-	account, domain, found = strings.Cut(name, "@")
-	return domain, account, found
 }
 
 func (r *Role) allowsUser(name string, values map[string]string) bool {
