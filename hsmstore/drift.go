@@ -139,8 +139,7 @@ func (dc *DriftChecker) checkPIN(ctx context.Context, m *member, periodic bool) 
 	st := m.status()
 	hasJustLoggedIn := periodic && time.Since(st.Since) < driftInterval/2
 	launcher := m.cfg.Current()
-	_, failedBefore := dc.unclearLogins.Load(st.Name)
-	if hasJustLoggedIn || periodic && failedBefore || st.Role == RoleOffline || launcher.PIN == nil {
+	if hasJustLoggedIn || st.Role == RoleOffline || launcher.PIN == nil {
 		return nil
 	}
 
@@ -148,17 +147,20 @@ func (dc *DriftChecker) checkPIN(ctx context.Context, m *member, periodic bool) 
 		return fmt.Errorf("the user PIN of %s is needed, and cannot be read: %w", st.Name, err)
 	}
 
+	if _, failedBefore := dc.unclearLogins.Load(st.Name); failedBefore && periodic {
+		return nil
+	}
+
 	// A token that admits no second process says nothing about its PIN.
 	err := dc.cluster.logins.Admit(ctx, pincheck.Token{Launcher: launcher, Serial: st.Serial})
-	switch {
-	case errors.Is(err, ErrPIN):
-		return err
-	case err != nil:
+	if err != nil && !errors.Is(err, ErrPIN) {
+		dc.log.Warn("the PIN could not be checked, and is not checked again until chancery hsm verify", "member", st.Name, "err", err)
 		dc.unclearLogins.Store(st.Name, true)
-	default:
-		dc.unclearLogins.Delete(st.Name)
+		return nil
 	}
-	return nil
+
+	dc.unclearLogins.Delete(st.Name)
+	return err
 }
 
 // verifyOrigins looks for the entry that records each key's creation, and returns the keys that have one. A key without one

@@ -52,6 +52,15 @@ func (s *Store) ProbeNow(ctx context.Context) {
 	s.probing.Wait()
 }
 
+// CheckPINHourly is the periodic check of the PIN of a member that logged in long ago.
+func (s *Store) CheckPINHourly(ctx context.Context, member string) error {
+	m := s.cluster.member(member)
+	m.mu.Lock()
+	m.since = m.since.Add(-driftInterval)
+	m.mu.Unlock()
+	return s.Drift.checkPIN(ctx, m, true)
+}
+
 // WorkerProcess returns the process of a member's worker.
 func (s *Store) WorkerProcess(member string) *os.Process {
 	m := s.cluster.member(member)

@@ -198,6 +198,22 @@ func TestVendorsCodeIsARejectionOfAPINThatWasOnceAccepted(t *testing.T) {
 	}
 }
 
+func TestHourlyCheckRepeatsNoUnclearLoginAndForgetsNoWrongPIN(t *testing.T) {
+	r := newRestarted(t)
+	r.start(t)
+	r.control.FailLogin(pkcs11.CKR_DEVICE_ERROR, 1)
+	before := r.control.Count(hsmfault.Login)
+	for range 2 {
+		expect.Outcome(t, "the check while the device fails", r.Store.CheckPINHourly(t.Context(), "m1"), "")
+	}
+	expect.Equal(t, "its logins", r.control.Count(hsmfault.Login)-before, 1)
+
+	r.control.FailLogin(pkcs11.CKR_PIN_INCORRECT, hsmfault.Always)
+	expect.Equal(t, "the findings of hsm verify", r.verify(t), []string{"pin//m1"})
+	expect.ErrorIs(t, "the next check", r.Store.CheckPINHourly(t.Context(), "m1"), hsmstore.ErrPIN)
+	expect.Equal(t, "all logins", r.control.Count(hsmfault.Login)-before, 2)
+}
+
 func TestAcceptedPINOutlastsCrashesOfTheModule(t *testing.T) {
 	r := newRestarted(t)
 	r.start(t)
