@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -16,6 +17,7 @@ var ErrNotGranted = errors.New("act is not granted")
 type Grant struct {
 	hash    [32]byte
 	warrant *Warrant // nil at genesis
+	storage Storage  // of its request; nil at genesis
 
 	mu   sync.Mutex
 	left map[string]int // how often an act may still be spent
@@ -109,6 +111,26 @@ func (g *Grant) Spend(act string) error {
 	}
 
 	g.left[act] = n - 1
+	return nil
+}
+
+// errEndedElsewhere means that another node took this one for dead.
+var errEndedElsewhere = fmt.Errorf("%w: another node has ended the request", ErrNotGranted)
+
+// CheckStanding refuses a grant whose request has ended while this node was away. The ledger would refuse its entries too, but some
+// acts cannot be undone and come before their entry, as the erasure of a key does.
+func (g *Grant) CheckStanding(ctx context.Context) error {
+	if g == nil || g.storage == nil {
+		return nil
+	}
+
+	rec, err := g.storage.Proposal(ctx, ProposalID(ProposalHash(g.warrant.Proposal)))
+	if err != nil {
+		return fmt.Errorf("reading the request again: %w", err)
+	}
+	if rec.State != Approved {
+		return errEndedElsewhere
+	}
 	return nil
 }
 

@@ -172,8 +172,6 @@ func (b *Board) execute(ctx context.Context, j job) {
 	b.recordOutcome(j, out, err)
 }
 
-var errEndedElsewhere = errors.New("another node has ended the request")
-
 // carryOut calls the executor of the action. A panic in it fails only that grant.
 func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 	defer func() {
@@ -183,14 +181,8 @@ func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 		}
 	}()
 
-	// If this node was away meanwhile, another may have ended the request. The ledger would refuse its entries, but a key is erased
-	// before its entry is written.
-	current, err := b.cfg.Storage.Proposal(ctx, ProposalID(j.rec.Hash))
-	if err != nil {
-		return nil, fmt.Errorf("reading the request again: %w", err)
-	}
-	if current.State != Approved {
-		return nil, errEndedElsewhere
+	if err := j.grant.CheckStanding(ctx); err != nil {
+		return nil, err
 	}
 
 	// The grant may have waited in the queue behind one that replaced the officers who approved it.

@@ -141,13 +141,13 @@ func (b *Board) grant(ctx context.Context, f inForce, rec Record, p Proposal, vo
 	// The grant itself exists only in memory. After a crash from here on, the next start records the request as failed.
 	rec.Grant = spend.Grant
 	rec.State = Approved
-	b.enqueue(job{rec: rec, p: p, grant: officersGrant(w, acts)})
+	b.enqueue(job{rec: rec, p: p, grant: officersGrant(w, acts, b.cfg.Storage)})
 	return nil
 }
 
 // officersGrant makes the grant of a warrant that was checked and spent.
-func officersGrant(w *Warrant, acts []string) *Grant {
-	g := &Grant{hash: w.Grant(), warrant: w, left: make(map[string]int)}
+func officersGrant(w *Warrant, acts []string, storage Storage) *Grant {
+	g := &Grant{hash: w.Grant(), warrant: w, storage: storage, left: make(map[string]int)}
 	for _, a := range acts {
 		g.left[a]++
 	}

@@ -44,6 +44,10 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 		return report, err
 	}
 
+	// The wait for the lock may have been long.
+	if err := grant.CheckStanding(ctx); err != nil {
+		return report, fmt.Errorf("key %q: %w", name, err)
+	}
 	act := admin.DestroyKeyAct(name, k.spkiHash)
 	if err := grant.Spend(act); err != nil {
 		return report, fmt.Errorf("key %q: %w", name, err)
