@@ -258,11 +258,11 @@ func (k *Keeper) cleanUp(ctx context.Context, d *delivery, now time.Time) {
 	}
 
 	folder, isFolder := d.Place.(Folder)
-	if !isFolder || d.set == "" {
+	if !isFolder || d.set == "" || errors.Is(d.err, errNoAnswer) {
 		return
 	}
 
-	err := d.place.do(ctx, func() error {
+	err := d.removing.do(ctx, func() error {
 		if d.err != nil {
 			return folder.remove(d.set)
 		}
