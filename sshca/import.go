@@ -76,6 +76,16 @@ func revocationOf(e krl.Entry) (Revocation, error) {
 	return Revocation{Serial: Serial(e.Serial), KeyID: e.KeyID, CAs: [][]byte{spki}}, nil
 }
 
+// CheckImportable refuses a list that [Revocations.Missing] would refuse.
+func CheckImportable(list *krl.List) error {
+	for _, e := range list.Entries() {
+		if _, err := revocationOf(e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // spkiOfWire converts a public key from SSH's format. It refuses a key that would not be written back the same, as that of a FIDO token.
 func spkiOfWire(wire []byte) (spki []byte, ok bool) {
 	key, _ := ssh.ParsePublicKey(wire) // nil is of no type

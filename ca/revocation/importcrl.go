@@ -46,7 +46,7 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 	if err != nil {
 		return res, err
 	}
-	l, err := rev.checkImported(is, r.DER)
+	l, err := ReadImportable(r.DER, is.Certificate(), rev.cfg.Now())
 	if err != nil {
 		return res, err
 	}
@@ -100,8 +100,8 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 	return res, rev.publisher.raiseCRLs(ctx, is, res.Number)
 }
 
-// checkImported reads a complete CRL that an issuer's key has signed.
-func (rev *Revoker) checkImported(is *ca.Issuer, der []byte) (*x509.RevocationList, error) {
+// ReadImportable reads a complete CRL that an issuer's key has signed. It refuses what [Revoker.ImportCRL] refuses.
+func ReadImportable(der []byte, issuer *x509.Certificate, now time.Time) (*x509.RevocationList, error) {
 	bad := func(format string, args ...any) (*x509.RevocationList, error) {
 		return nil, refusal.New(refusal.BadCSR, "crl", format, args...)
 	}
@@ -110,7 +110,7 @@ func (rev *Revoker) checkImported(is *ca.Issuer, der []byte) (*x509.RevocationLi
 	if err != nil {
 		return bad("it cannot be read as a CRL (RFC 5280 §5.1)")
 	}
-	if err := certpath.CheckCRL(l, is.Certificate()); err != nil {
+	if err := certpath.CheckCRL(l, issuer); err != nil {
 		return nil, err
 	}
 
@@ -120,7 +120,7 @@ func (rev *Revoker) checkImported(is *ca.Issuer, der []byte) (*x509.RevocationLi
 		}
 	}
 
-	if l.ThisUpdate.After(rev.cfg.Now().Add(MaxClockSkew)) {
+	if l.ThisUpdate.After(now.Add(MaxClockSkew)) {
 		return bad("it is dated %s, which is in the future: correct the clock", l.ThisUpdate.Format(time.RFC3339))
 	}
 

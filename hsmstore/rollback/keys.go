@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/hsmconfig"
@@ -44,7 +45,7 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 		}
 
 		steps := doctor.Diagnose(ctx, m, o).Steps
-		if slices.ContainsFunc(steps, func(s protocol.Step) bool { return s.Code == "CKR_PIN_INCORRECT" }) {
+		if slices.ContainsFunc(steps, isWrongPIN) {
 			return nil, fmt.Errorf("HSM member %s: %w, which used one try; put the right one in place", m.Name, protocol.ErrPIN)
 		}
 
@@ -67,4 +68,9 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 	}
 
 	return found, ctx.Err()
+}
+
+// isWrongPIN leaves out a locked token, which no other PIN would open.
+func isWrongPIN(s protocol.Step) bool {
+	return strings.HasPrefix(s.Code, "CKR_PIN_") && s.Code != "CKR_PIN_LOCKED"
 }

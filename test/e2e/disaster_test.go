@@ -283,8 +283,9 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 	b := newBackedUp(t, "", 1, toFolder(t.TempDir()))
 
 	b.Decided("ssh", "create", "lab", "--hosts", "lab.example", "--users", "officer:*")
+	lost := must1(b.Issue(b.Client(), b.Token(), "lost.localhost"))
 	b.Command(0, "backup")
-	b.happen(b.signingKey)
+	b.Generate("later", "code", "P-256")
 
 	// Anybody can write a host's list, even one that revokes the CA itself.
 	stolen := filepath.Join(t.TempDir(), "stolen")
@@ -292,6 +293,12 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 	_, own := b.Get(b.Client(), "/ssh/lab/user_ca.pub")
 	list := filepath.Join(t.TempDir(), "revoked.krl")
 	program.Must(t, nil, "ssh-keygen", "-q", "-k", "-f", list, b.TempFile("spec", "sha256: "+b.ReadFile(stolen+".pub")+"key: "+own))
+
+	// The CRL is newer than the backup, and its CA cannot sign another.
+	b.Command(0, "cert", "revoke", lost.Serial)
+	b.AwaitRevoked(lost.Serial)
+	crl := b.TempFile("last.crl", string(b.CRL("issuing").Raw))
+	b.Command(0, "key", "disable", "issuing", "--reason", "it may be stolen")
 	b.Stop()
 	b.remove(b.KMS, "chancery.db*")
 
@@ -305,24 +312,28 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 	})
 
 	t.Step("no server starts without the lists, wherever the command is interrupted", func() {
-		b.plan(list)
+		b.plan(crl, list)
 		b.signFile(b.request)
 
-		b.interrupt("recovery-recorded", list)
+		b.interrupt("recovery-recorded", crl, list)
 		withoutLists := b.Command(2, "audit", "recover", "--config", b.OverlayFile, "--warrant", b.request)
 		expect.Contains(t, "audit recover", withoutLists, "carry it out with chancery recover")
 
-		b.interrupt("recovery-before-lists", list)
+		b.interrupt("recovery-before-lists", crl, list)
+		expect.Contains(t, "a repetition without a list", b.carryOut(2, crl), "name that file again")
 		fail(b.Site, 7, "chancery recover has not imported its lists")
 	})
 
 	t.Step("a repetition imports them, except for the CA's own key", func() {
-		said := b.carryOut(0, list)
+		said := b.carryOut(0, crl, list)
 		expect.Contains(t, "the result", said, "The lists had 1 revocations that were missing")
 		expect.Contains(t, "the result", said, "revokes the SSH CA's own key")
+		expect.Contains(t, "a further repetition, which needs no lists", b.carryOut(0), "already carried out")
 
 		b.Start()
-		b.holds(b.KMS)
+		b.Command(0, "key", "enable", "issuing", "--reason", "it was not stolen")
+		b.AwaitRevoked(lost.Serial)
+		b.AuditVerify()
 	})
 }
 

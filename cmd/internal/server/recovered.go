@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/revocation"
 	"chancery/cmd/internal/config"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
@@ -22,8 +23,9 @@ import (
 
 // KeptLists are revocations that were published before a disaster, as clients have kept them.
 type KeptLists struct {
-	CRLs []revocation.CRLRequest
-	KRLs []*krl.List
+	CRLs  []revocation.CRLRequest
+	KRLs  []*krl.List
+	Grant [32]byte // of the request that names them
 }
 
 // IsEmpty reports whether there is no list.
@@ -31,20 +33,24 @@ func (l KeptLists) IsEmpty() bool { return len(l.CRLs)+len(l.KRLs) == 0 }
 
 // Imported is what came of [KeptLists].
 type Imported struct {
-	Revoked int      // how many revocations were missing
-	OwnKeys []string // keys of the SSH CA that a host's list revokes; these revocations were left out
+	Revoked  int      // how many revocations were missing
+	Warnings []string // what was left undone
 }
 
 // listsPending names the file that exists from the beginning of a recovery with lists until [FinishRecovery] has imported them.
 func listsPending(cfg *config.Config) string { return cfg.Ledger.Journal + ".lists-pending" }
 
-// ExpectLists keeps the server from starting until [FinishRecovery] has imported these lists. The journal's own mark cannot do that,
-// because the import needs a CA that opens.
+// ExpectLists keeps this node's server from starting until [FinishRecovery] has imported these lists. The journal's own mark cannot
+// do that, because the import needs a CA that opens. Without lists, it lifts the ban that an earlier attempt has left.
 func ExpectLists(cfg *config.Config, lists KeptLists) error {
-	if lists.IsEmpty() {
-		return nil
+	if !lists.IsEmpty() {
+		return safefile.Write(listsPending(cfg), []byte("chancery recover has not yet imported its lists of revocations.\n"), 0o600)
 	}
-	return safefile.Write(listsPending(cfg), []byte("chancery recover has not yet imported its lists of revocations.\n"), 0o600)
+
+	if err := os.Remove(listsPending(cfg)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 func checkNoListsPending(cfg *config.Config) error {
@@ -53,8 +59,20 @@ func checkNoListsPending(cfg *config.Config) error {
 		return nil
 	}
 	return exit.Errorf(exit.Verify, "chancery recover has not imported its lists, so revoked certificates would count as valid. Run it "+
-		"again with --warrant. If it refuses, delete %s, start the server, and at once run chancery ca import-crl and chancery ssh "+
-		"import-krl", file)
+		"again with --warrant, unless it has restored a manifest. In that case delete %s, start the server where clients cannot reach "+
+		"it, and run chancery ca import-crl and chancery ssh import-krl", file)
+}
+
+// listsSetting names the setting that exists once the lists of a request are imported.
+func listsSetting(grant [32]byte) string { return fmt.Sprintf("lists-imported-%x", grant[:16]) }
+
+// HasImportedLists reports whether any node has imported the lists of a request.
+func HasImportedLists(ctx context.Context, db *tables.Store, grant [32]byte) (bool, error) {
+	_, err := db.Setting(ctx, listsSetting(grant))
+	if errors.Is(err, audit.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // FinishRecovery opens a recovered CA once. It revokes what the lists have and the database lacks, so that the server never answers
@@ -72,51 +90,73 @@ func FinishRecovery(ctx context.Context, cfg *config.Config, o Options, lists Ke
 	defer func() { err = errors.Join(err, opened.close()) }()
 
 	if !lists.IsEmpty() {
-		audit.Failpoint("recovery-before-lists")
-		if imported, err = opened.importLists(ctx, lists); err != nil {
-			return imported, err
-		}
-		if err := os.Remove(listsPending(cfg)); err != nil {
+		if err := opened.importLists(ctx, lists, &imported); err != nil {
 			return imported, err
 		}
 	}
 	return imported, opened.checkpoint.Sign(ctx)
 }
 
-func (s *openCA) importLists(ctx context.Context, lists KeptLists) (imported Imported, err error) {
-	// Nobody has authenticated, as for the request of the recovery itself.
-	const requester = admin.AdminToken
-
+// importLists lets servers start once all lists are imported. One that fails does not keep the others out.
+func (s *openCA) importLists(ctx context.Context, lists KeptLists, imported *Imported) (err error) {
+	audit.Failpoint("recovery-before-lists")
 	for _, crl := range lists.CRLs {
-		crl.Requester = requester
-		result, err := s.revoker.ImportCRL(ctx, crl)
-		if err != nil {
-			return imported, fmt.Errorf("importing a CRL of %s: %w", crl.Issuer, err)
-		}
-		imported.Revoked += result.Revoked
+		err = errors.Join(err, s.importCRL(ctx, crl, imported))
+	}
+	for _, list := range lists.KRLs {
+		err = errors.Join(err, s.importKRL(ctx, list, imported))
+	}
+	if err != nil {
+		return err
+	}
+
+	if _, err := s.setting(ctx, listsSetting(lists.Grant), func() ([]byte, error) { return []byte{1}, nil }); err != nil {
+		return err
+	}
+	return os.Remove(listsPending(s.cfg))
+}
+
+// listsRequester is recorded for the revocations. Nobody has authenticated, as for the request of the recovery itself.
+const listsRequester = admin.AdminToken
+
+func (s *openCA) importCRL(ctx context.Context, crl revocation.CRLRequest, imported *Imported) error {
+	crl.Requester = listsRequester
+	result, err := s.revoker.ImportCRL(ctx, crl)
+	imported.Revoked += result.Revoked
+
+	// Only the last step needs the key, which a recovery leaves disabled.
+	if errors.Is(err, hsmstore.ErrNoKey) {
+		imported.Warnings = append(imported.Warnings, fmt.Sprintf("the key of %s is disabled, so it has signed no CRL above number %d. "+
+			"When you have enabled it, give that CRL to chancery ca import-crl.", crl.Issuer, result.Number))
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("importing a CRL of %s: %w", crl.Issuer, err)
+	}
+	return nil
+}
+
+func (s *openCA) importKRL(ctx context.Context, list *krl.List, imported *Imported) error {
+	missing, err := s.otherKinds.revoked.Missing(ctx, list)
+	if err != nil {
+		return fmt.Errorf("reading a host's list: %w", err)
 	}
 
 	// Nobody signs a host's list, and the revocation of a CA's key would end all its certificates for good.
-	for _, list := range lists.KRLs {
-		missing, err := s.otherKinds.revoked.Missing(ctx, list)
-		if err != nil {
-			return imported, fmt.Errorf("reading a host's list: %w", err)
+	others := slices.DeleteFunc(missing, func(r sshca.Revocation) bool {
+		k, ours := sshca.KeyWith(s.hsm.Keys(), r.Key)
+		inService := ours && k.State == hsmstore.KeyUsable
+		if inService {
+			imported.Warnings = append(imported.Warnings, fmt.Sprintf("a host's list revokes the SSH CA's own key %s, which was left out. "+
+				"If that key was stolen, disable it.", k.Name))
 		}
+		return inService
+	})
 
-		others := slices.DeleteFunc(missing, func(r sshca.Revocation) bool {
-			k, ours := sshca.KeyWith(s.hsm.Keys(), r.Key)
-			inService := ours && k.State == hsmstore.KeyUsable
-			if inService {
-				imported.OwnKeys = append(imported.OwnKeys, k.Name)
-			}
-			return inService
-		})
-		added, err := s.otherKinds.revoked.AddAll(ctx, others, time.Now(), requester, "from a host's list, after a disaster")
-		imported.Revoked += len(added)
-		if err != nil {
-			return imported, fmt.Errorf("importing a host's list: %w", err)
-		}
+	added, err := s.otherKinds.revoked.AddAll(ctx, others, time.Now(), listsRequester, "from a host's list, after a disaster")
+	imported.Revoked += len(added)
+	if err != nil {
+		return fmt.Errorf("importing a host's list: %w", err)
 	}
-
-	return imported, nil
+	return nil
 }

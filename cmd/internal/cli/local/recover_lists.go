@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"chancery/ca/certpath"
 	"chancery/ca/revocation"
@@ -14,6 +15,7 @@ import (
 	"chancery/dbstore/tables"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
+	"chancery/sshca"
 	"chancery/sshca/krl"
 )
 
@@ -33,6 +35,9 @@ func (d *disaster) keptLists(issuers map[string][]byte) (lists server.KeptLists,
 
 	for _, file := range d.left.KRLs {
 		list, err := krl.Parse(file.Bytes)
+		if err == nil {
+			err = sshca.CheckImportable(list)
+		}
 		if err != nil {
 			return lists, nil, exit.Errorf(exit.Usage, "%s: %w", file.From, err)
 		}
@@ -62,10 +67,12 @@ func (d *disaster) signedLists(issuers map[string][]byte, signed []string) (serv
 			return lists, exit.Errorf(exit.Auth, "the officers did not sign for %s; leave it out, or make a new request", line)
 		}
 	}
+
+	lists.Grant = d.file.Warrant.Grant()
 	return lists, nil
 }
 
-// signerOfCRL returns the CA that signed a CRL, and the number of its entries.
+// signerOfCRL returns the CA that signed a CRL, and the number of its entries. It refuses one that could not be imported.
 func signerOfCRL(crl remains.List, issuers map[string][]byte) (name string, entries int, err error) {
 	list, err := certfile.ParseCRL(crl.Bytes)
 	if err != nil {
@@ -74,9 +81,14 @@ func signerOfCRL(crl remains.List, issuers map[string][]byte) (name string, entr
 
 	for _, name := range slices.Sorted(maps.Keys(issuers)) {
 		cert, err := certfile.Parse(issuers[name])
-		if err == nil && certpath.CheckCRL(list, cert) == nil {
-			return name, len(list.RevokedCertificateEntries), nil
+		if err != nil || certpath.CheckCRL(list, cert) != nil {
+			continue
 		}
+
+		if _, err := revocation.ReadImportable(crl.Bytes, cert, time.Now()); err != nil {
+			return "", 0, fmt.Errorf("%s: %w", crl.From, err)
+		}
+		return name, len(list.RevokedCertificateEntries), nil
 	}
 	return "", 0, fmt.Errorf("%s has a CRL that no CA in the backup has signed. If that CA is newer than the backup, leave the file out, "+
 		"and use chancery ca import-crl afterwards", crl.From)
@@ -102,9 +114,8 @@ func (d *disaster) finish(ctx context.Context, lists server.KeptLists) (done []s
 	if d.hasLists() {
 		done = append(done, fmt.Sprintf("The lists had %d revocations that were missing; they are in force again.", imported.Revoked))
 	}
-	for _, key := range imported.OwnKeys {
-		done = append(done, fmt.Sprintf("WARNING: a host's list revokes the SSH CA's own key %s, which was left out. If that key was "+
-			"stolen, disable it.", key))
+	for _, warning := range imported.Warnings {
+		done = append(done, "WARNING: "+warning)
 	}
 	return done, nil
 }

@@ -106,7 +106,7 @@ func (d *disaster) carryOutRecovery(ctx context.Context) error {
 		report += "\n" + replacementInWords(*takeover, "is now") + "\n" + afterReplacement + "\n"
 	}
 	var finished []string
-	if d.hasLists() || takeover != nil {
+	if !checked.lists.IsEmpty() || takeover != nil {
 		finished, err = d.finish(ctx, checked.lists)
 	}
 	return errors.Join(d.printDone(append(done, finished...), report), err)
@@ -157,9 +157,12 @@ func (d *disaster) checkStaged(
 			return err
 		}
 
-		// The node that records the recovery imports the lists, so the others need not have them.
-		onFurtherNode := a.recorded && a.db.Shared() && !a.loss.Begun && !a.loss.Recovered[a.grant]
-		if !onFurtherNode || d.hasLists() {
+		// Once one node has imported the lists, the others need not have them.
+		imported, err := server.HasImportedLists(ctx, r.db, a.grant)
+		if err != nil {
+			return err
+		}
+		if !imported || d.hasLists() {
 			if checked.lists, err = d.signedLists(issuers, a.decided.Lists); err != nil {
 				return err
 			}
