@@ -34,6 +34,12 @@ type BackupChecks struct {
 	Keys []hsmstore.BackupCheck `json:"keys"`
 }
 
+// WriteBackup is the body of POST /api/v1/backups.
+type WriteBackup struct {
+	// StartOver also writes to a destination that has lost all its backups, or knows a later history than the server.
+	StartOver bool `json:"start_over,omitzero"`
+}
+
 // BackupSet is a backup of the database at one destination, or why there is none.
 type BackupSet struct {
 	To    string    `json:"to"` // the name in backup.to

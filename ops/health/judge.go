@@ -33,7 +33,8 @@ func Judge(f *Facts) *Report {
 	return j.report
 }
 
-// judge is a report in the making.
+// judge is a report in the making. Its many methods are not a design to hold in mind: each is one check, which reads the facts and
+// only adds findings.
 type judge struct {
 	*Facts
 	report       *Report

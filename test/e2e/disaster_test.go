@@ -267,6 +267,7 @@ func TestP12MachinePutBack(t *testing.T) {
 	// An enabled service starts at boot. That must not bury the backup that knows better.
 	b.Start()
 	b.statusComes(0, func(out string) bool { return strings.Contains(out, "knows more than this node") })
+	expect.Contains(t, "backup", b.Command(1, "backup"), "Stop the server and run chancery recover")
 	b.Stop()
 
 	expect.Contains(t, "the plan", b.plan(), "is revoked")
@@ -396,6 +397,23 @@ func TestP12ReplaceWithoutWholeArchive(t *testing.T) {
 	p.holds(p.KMS)
 }
 
+func TestRehearsalFailsOnATokenWithoutKeys(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	folder := t.TempDir()
+	b := newBackedUp(t, "", 1, toFolder(folder))
+	b.Command(0, "backup")
+
+	// An HSM answers too, but was never designated.
+	hsm := filepath.Join(b.Dir, "hsm", "alpha")
+	settings := b.TempFile("site.yaml", fmt.Sprintf("hsm:\n  backups:\n    - {name: other, module: /usr/lib/softhsm/libsofthsm2.so, "+
+		"token: chancery-dev-alpha, pin: 'file:%s/pin', env: {SOFTHSM2_CONF: %[1]s/softhsm2.conf}}\n", hsm))
+	said, code := program.Run(t, nil, program.Chancery,
+		"recover", folder, "--config", settings, "--ledger", b.ledger, "--key", b.key, "--rehearse")
+	expect.Equal(t, "the exit code", code, 7)
+	expect.Contains(t, "the rehearsal", said, "other is not a backup token of this CA")
+}
+
 func TestBackupTokenInItsSafeIsNormal(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
@@ -420,4 +438,8 @@ func TestBackupTokenInItsSafeIsNormal(t *testing.T) {
 	b.Check(os.Rename(folder, folder+".unmounted"))
 	expect.Contains(t, "backup", b.Command(1, "backup"), "create or mount it")
 	b.statusComes(0, func(out string) bool { return strings.Contains(out, "and the next one fails") })
+
+	b.Check(os.Mkdir(folder, 0o700))
+	expect.Contains(t, "backup to the empty mount point", b.Command(1, "backup"), "has lost all its backups")
+	b.Command(0, "backup", "--start-over")
 }

@@ -87,8 +87,11 @@ func (s *openCA) filesOfSet(ctx context.Context) map[string]string {
 }
 
 // writeSets writes a set to each destination now, and says for each how it went.
-func (s *openCA) writeSets(ctx context.Context) (out []api.BackupSet) {
-	for _, st := range s.sets.WriteNow(ctx) {
+func (s *openCA) writeSets(ctx context.Context, startOver bool) (out []api.BackupSet) {
+	for _, st := range s.sets.WriteNow(ctx, startOver) {
+		if errors.Is(st.Err, sets.ErrPutBack) {
+			st.Err = fmt.Errorf("%w. Stop the server and run chancery recover; --start-over would give that history up", st.Err)
+		}
 		if st.Err != nil {
 			out = append(out, api.BackupSet{To: st.Name, Error: st.Err.Error()})
 			continue
@@ -100,7 +103,7 @@ func (s *openCA) writeSets(ctx context.Context) (out []api.BackupSet) {
 
 // writeBackup is [openCA.writeSets] with the failures as an error. Without backup.to it does nothing.
 func (s *openCA) writeBackup(ctx context.Context) (written []api.BackupSet, err error) {
-	for _, set := range s.writeSets(ctx) {
+	for _, set := range s.writeSets(ctx, false) {
 		if set.Error != "" {
 			err = errors.Join(err, fmt.Errorf("backup to %s: %s", set.To, set.Error))
 			continue

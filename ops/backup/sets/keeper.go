@@ -99,11 +99,24 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 // WriteNow writes a set to every destination. Their states say how it went.
-func (k *Keeper) WriteNow(ctx context.Context) []State {
+//
+// Unless startOver is set, it leaves out a place that knows a later history, and a folder that has lost all its sets.
+func (k *Keeper) WriteNow(ctx context.Context, startOver bool) []State {
 	k.writing.Lock()
 	defer k.writing.Unlock()
 
-	k.write(ctx, k.sites)
+	var to []*site
+	for _, s := range k.sites {
+		_, err := k.isDue(ctx, s, time.Now())
+		givenUp := errors.Is(err, ErrPutBack) || errors.Is(err, errEmptied)
+		if err == nil || givenUp && startOver {
+			to = append(to, s)
+			continue
+		}
+		k.noteOutcome(ctx, s, err)
+	}
+
+	k.write(ctx, to)
 	return k.States()
 }
 

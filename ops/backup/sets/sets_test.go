@@ -72,7 +72,7 @@ func (n *node) write(file, text string) {
 
 func (n *node) backUp() Set {
 	n.Helper()
-	expect.Outcome(n, "the set", n.keeper.WriteNow(n.Context())[0].Err, "")
+	expect.Outcome(n, "the set", n.keeper.WriteNow(n.Context(), false)[0].Err, "")
 	return n.found()[0]
 }
 
@@ -223,8 +223,9 @@ func TestWhenASetIsDue(t *testing.T) {
 		"with other keys":            {func(n *node, _ Set) { n.cfg.Keys = newNode(n.T).cfg.Keys; n.restart() }, 0, true},
 		"after a failed attempt": {func(n *node, _ Set) {
 			n.keeper.cfg.Source.CopyDatabase = func(context.Context, string) error { return errors.New("no room") }
-			n.keeper.WriteNow(n.Context())
+			n.keeper.WriteNow(n.Context(), false)
 		}, 0, true},
+		"when a part has vanished": {func(n *node, set Set) { _ = os.Remove(filepath.Join(n.folder, partName(set.Name, 0))) }, 0, true},
 		"when a journal was trimmed": {func(n *node, _ Set) {
 			_ = os.WriteFile(n.cfg.Source.Intents, []byte("archived\nintent 9\n"), 0o600)
 			n.follow()
@@ -257,12 +258,16 @@ func TestNodeThatWasPutBackDoesNotBuryTheLaterHistory(t *testing.T) {
 			n.decide("another history\n")
 			n.keeper.writeDue(t.Context(), time.Now().Add(Interval))
 			expect.Error(t, "the state", n.keeper.States()[0].Err, newest+" knows more than this node")
+			expect.ErrorIs(t, "a set on request", n.keeper.WriteNow(t.Context(), false)[0].Err, ErrPutBack)
 			expect.Equal(t, "the newest set", n.found()[0].Name, newest)
 			decisions, _ := n.unpacked(n.found()[0], Decisions)
 			expect.Lacks(t, "its decisions", decisions, "another history")
 
 			n.past.Recoveries++
 			expect.Equal(t, "a set is due after the recovery", n.isDue(0), true)
+
+			n.past.Recoveries--
+			expect.Outcome(t, "starting over", n.keeper.WriteNow(t.Context(), true)[0].Err, "")
 		})
 	}
 }
@@ -318,7 +323,7 @@ func TestOneFailingPlaceDoesNotStopAnother(t *testing.T) {
 	n.cfg.Destinations = append([]Destination{unmounted}, n.cfg.Destinations...)
 	n.restart()
 
-	states := n.keeper.WriteNow(t.Context())
+	states := n.keeper.WriteNow(t.Context(), false)
 	expect.Error(t, "the folder that is not mounted", states[0].Err, "create or mount it")
 	expect.Outcome(t, "the other folder", states[1].Err, "")
 	expect.Equal(t, "sets", len(n.found()), 1)
@@ -336,6 +341,7 @@ func TestUpdatesCatchUpAfterAnOutage(t *testing.T) {
 	n.follow()
 	n.keeper.writeDue(t.Context(), time.Now().Add(Interval))
 	expect.Error(t, "the next set", n.keeper.States()[0].Err, "has lost all its backups")
+	expect.ErrorIs(t, "a set on request", n.keeper.WriteNow(t.Context(), false)[0].Err, errEmptied)
 	expect.Outcome(t, "removing the empty mount point", os.Remove(n.folder), "")
 
 	expect.Outcome(t, "mounting", os.Rename(n.folder+".away", n.folder), "")

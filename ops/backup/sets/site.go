@@ -31,6 +31,16 @@ type progress struct {
 	Stale   bool                `json:"stale"` // a new set is due
 }
 
+// isAmong reports whether the files in the set's folder include its label and all its parts.
+func (p progress) isAmong(files []string) bool {
+	for n := 0; int64(n)*partSize < p.Size; n++ {
+		if !slices.Contains(files, partName("", n)) {
+			return false
+		}
+	}
+	return slices.Contains(files, labelFile)
+}
+
 // State is how a destination stands, as far as this node knows.
 type State struct {
 	Name string
@@ -109,7 +119,10 @@ func (s *site) begin(set string, p progress) error {
 	return s.save(p)
 }
 
-// ErrPutBack means that a destination has a later history of this node than the node itself. Only [Keeper.WriteNow] gives that up.
+// errEmptied means that a folder has none of its sets.
+var errEmptied = errors.New("has lost all its backups; mount it, or run chancery backup --start-over if it was emptied on purpose")
+
+// ErrPutBack means that a destination has a later history of this node than the node itself.
 var ErrPutBack = errors.New("knows more than this node, which seems to have been put back from a copy")
 
 // distrust notes that a new set is begun. If that fails half way, the place may have a newer set than the one that gets the updates,
@@ -126,7 +139,7 @@ func (s *site) distrust() error {
 	return s.save(has)
 }
 
-// check compares the place with what this node has sent there. It gives up a set that is gone.
+// check compares the place with what this node has sent there. It gives up a set that is gone, or lacks a part.
 func (s *site) check(ctx context.Context) error {
 	s.sending.Lock()
 	defer s.sending.Unlock()
@@ -159,7 +172,7 @@ func (s *site) compare(ctx context.Context, has progress) error {
 		return fmt.Errorf("backup %s %w", later, ErrPutBack)
 	}
 
-	if slices.Contains(files, labelFile) {
+	if has.isAmong(files) {
 		return nil
 	}
 	if err := s.checkMounted(ctx); err != nil {
@@ -202,7 +215,7 @@ func (s *site) checkMounted(ctx context.Context) error {
 
 	all, err := names(ctx, s.place)
 	if err == nil && len(all) == 0 {
-		return fmt.Errorf("the folder %s has lost all its backups; mount it, unless it was emptied on purpose", s.Address)
+		return fmt.Errorf("the folder %s %w", s.Address, errEmptied)
 	}
 	return err
 }

@@ -981,7 +981,7 @@ func (t fakeTokens) Doctor(_ context.Context, name string) (doctor.Diagnosis, er
 }
 
 // writeSets has one destination that works, and one that does not.
-func writeSets(context.Context) []api.BackupSet {
+func writeSets(context.Context, bool) []api.BackupSet {
 	return []api.BackupSet{
 		{To: "osaka", Name: "000001-20260102T030405Z-9f3a", Made: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Bytes: 4096},
 		{To: "share", Error: "the folder does not exist"},

@@ -18,7 +18,7 @@ type Face struct {
 	// BackupCandidate inspects a token that hsm.backups names.
 	BackupCandidate func(ctx context.Context, name string) (admin.RecipientParameters, error)
 	// WriteSets backs the database up to each destination of the settings.
-	WriteSets func(ctx context.Context) []api.BackupSet
+	WriteSets func(ctx context.Context, startOver bool) []api.BackupSet
 }
 
 // Routes implements [web.Face].
@@ -99,7 +99,7 @@ func (s *Face) verifyBackup(c web.Context) error {
 
 // writeSets handles POST /api/v1/backups.
 func (s *Face) writeSets(c web.Context) error {
-	var body struct{}
+	var body api.WriteBackup
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (s *Face) writeSets(c web.Context) error {
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
 
-	written := s.WriteSets(ctx)
+	written := s.WriteSets(ctx, body.StartOver)
 	if len(written) == 0 {
 		return problem.New(problem.HSMConflict, "the server's settings have no backup.to; add it and restart, see chancery backup --help")
 	}

@@ -22,6 +22,7 @@ import (
 // Command returns chancery backup.
 func Command() *cobra.Command {
 	r := client.Remote{Slow: true}
+	var asked api.WriteBackup
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "backup", Short: "Back up the database, the journals and the wrapped keys now",
@@ -37,7 +38,7 @@ func Command() *cobra.Command {
 			progress := command.ProgressOf(c)
 			progress.Show("writing the backup")
 			var answer api.BackupSets
-			err := r.Post(c.Context(), "/api/v1/backups", struct{}{}, &answer)
+			err := r.Post(c.Context(), "/api/v1/backups", asked, &answer)
 			progress.End()
 			if err != nil {
 				return err
@@ -48,6 +49,7 @@ func Command() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	c.Flags().BoolVar(&asked.StartOver, "start-over", false, "also write to a folder that was emptied, or over a later history")
 	c.AddCommand(newKeyCommand())
 	return command.Needs(c, admin.ManageBackups)
 }

@@ -319,6 +319,11 @@ func errorOf(resp *http.Response, body []byte) error {
 		p.Detail = "the response is not a problem document"
 	}
 
+	// A command asks only for routes that its own version has.
+	if strings.HasPrefix(p.Detail, "there is nothing at this URL; openapi.yaml") {
+		p.Detail = "there is nothing at this URL; check the server's address, and that the server is not older than this program"
+	}
+
 	code := exit.Failure
 	kind := problem.Slug(path.Base(p.Type))
 	switch {

@@ -205,6 +205,13 @@ func (d *disaster) rehearsal(ctx context.Context) error {
 		return err
 	}
 
+	// If tokens answer and none was chosen, they hold none of the keys, although the operator counts on them.
+	for _, t := range tokens {
+		if t.err == nil && replacement == nil {
+			d.warnings = append(d.warnings, t.name+" is not a backup token of this CA; see chancery hsm backup --designate")
+		}
+	}
+
 	var b strings.Builder
 	writeList(&b, "Found", slices.Concat(d.found(db, journals), silent(tokens)))
 	fmt.Fprintf(&b, "\n%s", plan.inWords())
