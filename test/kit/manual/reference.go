@@ -68,13 +68,18 @@ func (ch Chapter) commands(t *testing.T, root *cobra.Command) (all []*cobra.Comm
 	return all
 }
 
-// leaves returns the commands that the help shows and that are not groups.
+// leaves returns the commands that the help shows and that do something themselves.
 func leaves(c *cobra.Command) (all []*cobra.Command) {
 	if c.Hidden {
 		return nil
 	}
 	if !c.HasSubCommands() {
 		return []*cobra.Command{c}
+	}
+
+	// A group may be a command too, as chancery backup is.
+	if c.HasParent() && c.LocalNonPersistentFlags().Lookup("json") != nil {
+		all = append(all, c)
 	}
 	for _, sub := range c.Commands() {
 		all = append(all, leaves(sub)...)

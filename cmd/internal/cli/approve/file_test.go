@@ -80,7 +80,8 @@ func FuzzRequestFile(f *testing.F) {
 			}
 
 			signed := must(admin.DecodeProposal(part.Warrant.Proposal)).Parameters
-			expect.Equal(t, "the digest of the parameters", admin.ParametersDigest(must(admin.CanonicalParameters(part.Parameters))), signed)
+			parameters := must(admin.CanonicalParameters(part.Parameters))
+			expect.Equal(t, "the digest of the parameters", admin.ParametersDigest(parameters), signed)
 			expect.Lacks(t, "what the officer reads", shown.String(), "\x1b")
 		}
 	})
