@@ -100,7 +100,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // WriteNow writes a set to every destination. Their states say how it went.
 //
-// Unless startOver is set, it leaves out a place that knows a later history, and a folder that has lost all its sets.
+// Unless startOver is set, it leaves out a place that cannot be read or knows a later history, and a folder that has lost all its sets.
 func (k *Keeper) WriteNow(ctx context.Context, startOver bool) []State {
 	k.writing.Lock()
 	defer k.writing.Unlock()
@@ -108,8 +108,7 @@ func (k *Keeper) WriteNow(ctx context.Context, startOver bool) []State {
 	var to []*site
 	for _, s := range k.sites {
 		_, err := k.isDue(ctx, s, time.Now())
-		givenUp := errors.Is(err, ErrPutBack) || errors.Is(err, errEmptied)
-		if err == nil || givenUp && startOver {
+		if err == nil || startOver {
 			to = append(to, s)
 			continue
 		}
@@ -147,9 +146,14 @@ func (k *Keeper) isDue(ctx context.Context, s *site, now time.Time) (bool, error
 		return false, err
 	}
 
-	// After a recovery or a restore, the place is expected to know another history.
-	if before := s.newest(); before.Ledger != k.cfg.Source.Ledger || before.Disasters != disasters {
+	// After a restore or a recovery, the place is expected to know another history.
+	before := s.newest()
+	if before.Ledger != k.cfg.Source.Ledger {
 		return true, nil
+	}
+	if before.Disasters != disasters {
+		err := s.checkMounted(ctx)
+		return err == nil, err
 	}
 	if err := s.check(ctx); err != nil {
 		return false, err

@@ -272,6 +272,21 @@ func TestNodeThatWasPutBackDoesNotBuryTheLaterHistory(t *testing.T) {
 	}
 }
 
+func TestImageFromDuringABackupDoesNotBuryIt(t *testing.T) {
+	n := newNode(t)
+	n.backUp()
+	file := n.keeper.sites[0].file
+	expect.Outcome(t, "beginning a set", n.keeper.sites[0].distrust(), "")
+	image, err := os.ReadFile(file)
+	expect.Outcome(t, "copying the state", err, "")
+	n.backUp()
+	n.decide("decision 2\n")
+
+	expect.Outcome(t, "putting the state back", os.WriteFile(file, image, 0o600), "")
+	n.restart()
+	expect.ErrorIs(t, "the next set", n.keeper.WriteNow(t.Context(), false)[0].Err, ErrPutBack)
+}
+
 // A withdrawal must not wait for the next look at the place, ten minutes later.
 func TestVanishedSetIsReplacedAtOnce(t *testing.T) {
 	n := newNode(t)
@@ -342,6 +357,8 @@ func TestUpdatesCatchUpAfterAnOutage(t *testing.T) {
 	n.keeper.writeDue(t.Context(), time.Now().Add(Interval))
 	expect.Error(t, "the next set", n.keeper.States()[0].Err, "has lost all its backups")
 	expect.ErrorIs(t, "a set on request", n.keeper.WriteNow(t.Context(), false)[0].Err, errEmptied)
+	n.past.Recoveries++
+	expect.ErrorIs(t, "a set after a recovery", n.keeper.WriteNow(t.Context(), false)[0].Err, errEmptied)
 	expect.Outcome(t, "removing the empty mount point", os.Remove(n.folder), "")
 
 	expect.Outcome(t, "mounting", os.Rename(n.folder+".away", n.folder), "")

@@ -183,9 +183,6 @@ func (s *site) compare(ctx context.Context, has progress) error {
 
 // laterSet returns the newest set that this node has written after the one that it knows of, or "".
 func (s *site) laterSet(ctx context.Context, has progress) (string, error) {
-	if has.Stale {
-		return "", nil // an attempt that seemed to fail may have left one
-	}
 	all, err := names(ctx, s.place)
 	if err != nil {
 		return "", err
@@ -199,7 +196,10 @@ func (s *site) laterSet(ctx context.Context, has progress) (string, error) {
 		// A higher number alone is not enough: the known set may have been written while the share was not mounted.
 		set, err := Read(ctx, s.place, name)
 		ofThisNode := err == nil && set.Ledger == has.Ledger && set.Node == s.node
-		if ofThisNode && set.Recoveries >= has.Disasters.Recoveries && !set.Made.Before(has.Made) {
+		isLater := ofThisNode && set.Recoveries >= has.Disasters.Recoveries && !set.Made.Before(has.Made)
+
+		// An attempt that seemed to fail may have left a set, but has sent no updates there.
+		if isLater && (!has.Stale || hasUpdates(ctx, s.place, name)) {
 			return name, nil
 		}
 	}
