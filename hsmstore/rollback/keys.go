@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/hsmconfig"
@@ -70,7 +69,7 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 	return found, ctx.Err()
 }
 
-// isWrongPIN leaves out a locked token, which no other PIN would open.
+// isWrongPIN leaves out a PIN that is locked or has expired, because another one would not help.
 func isWrongPIN(s protocol.Step) bool {
-	return strings.HasPrefix(s.Code, "CKR_PIN_") && s.Code != "CKR_PIN_LOCKED"
+	return slices.Contains([]string{"CKR_PIN_INCORRECT", "CKR_PIN_INVALID", "CKR_PIN_LEN_RANGE"}, s.Code)
 }

@@ -323,12 +323,15 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 		b.interrupt("recovery-before-lists", crl, list)
 		expect.Contains(t, "a repetition without a list", b.carryOut(2, crl), "name that file again")
 		fail(b.Site, 7, "chancery recover has not imported its lists")
+		another := b.recoverOn(b.KMS, 0, "--key", b.key, "--request", b.request+".new")
+		expect.Contains(t, "a new request without them", another, "an earlier attempt has not imported its CRLs or SSH lists")
 	})
 
 	t.Step("a repetition imports them, except for the CA's own key", func() {
 		said := b.carryOut(0, crl, list)
 		expect.Contains(t, "the result", said, "The lists had 1 revocations that were missing")
 		expect.Contains(t, "the result", said, "revokes the SSH CA's own key")
+		expect.Contains(t, "the result", said, "the key of issuing is disabled")
 		expect.Contains(t, "a further repetition, which needs no lists", b.carryOut(0), "already carried out")
 
 		b.Start()

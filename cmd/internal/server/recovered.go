@@ -53,14 +53,19 @@ func ExpectLists(cfg *config.Config, lists KeptLists) error {
 	return nil
 }
 
+// ExpectsLists reports whether the ban of [ExpectLists] is in force.
+func ExpectsLists(cfg *config.Config) bool {
+	_, err := os.Stat(listsPending(cfg))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
 func checkNoListsPending(cfg *config.Config) error {
-	file := listsPending(cfg)
-	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+	if !ExpectsLists(cfg) {
 		return nil
 	}
 	return exit.Errorf(exit.Verify, "chancery recover has not imported its lists, so revoked certificates would count as valid. Run it "+
-		"again with --warrant, unless it has restored a manifest. In that case delete %s, start the server where clients cannot reach "+
-		"it, and run chancery ca import-crl and chancery ssh import-krl", file)
+		"again with --warrant, or make a new request with the same lists. If it has restored a manifest, delete %s instead, start the "+
+		"server where clients cannot reach it, and run chancery ca import-crl and chancery ssh import-krl", listsPending(cfg))
 }
 
 // listsSetting names the setting that exists once the lists of a request are imported.
@@ -125,15 +130,26 @@ func (s *openCA) importCRL(ctx context.Context, crl revocation.CRLRequest, impor
 	imported.Revoked += result.Revoked
 
 	// Only the last step needs the key, which a recovery leaves disabled.
-	if errors.Is(err, hsmstore.ErrNoKey) {
-		imported.Warnings = append(imported.Warnings, fmt.Sprintf("the key of %s is disabled, so it has signed no CRL above number %d. "+
-			"When you have enabled it, give that CRL to chancery ca import-crl.", crl.Issuer, result.Number))
+	if s.hasDisabledKey(crl.Issuer) && (err == nil || errors.Is(err, hsmstore.ErrNoKey)) {
+		imported.Warnings = append(imported.Warnings, fmt.Sprintf("the key of %s is disabled, so the server publishes the CRL of the "+
+			"backup, which lacks later revocations. Once the key is enabled, give your CRL to chancery ca import-crl.", crl.Issuer))
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("importing a CRL of %s: %w", crl.Issuer, err)
 	}
 	return nil
+}
+
+// hasDisabledKey reports whether a CA's key is stopped, in whatever way.
+func (s *openCA) hasDisabledKey(issuer string) bool {
+	is, err := s.authority.Registry.Issuer(issuer)
+	if err != nil {
+		return false
+	}
+
+	isStopped := func(k hsmstore.KeyInfo) bool { return k.Name == is.KeyName() && k.State != hsmstore.KeyUsable }
+	return slices.ContainsFunc(s.hsm.Keys(), isStopped)
 }
 
 func (s *openCA) importKRL(ctx context.Context, list *krl.List, imported *Imported) error {

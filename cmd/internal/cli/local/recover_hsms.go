@@ -91,9 +91,8 @@ func silent(tokens []token) (lines []string) {
 }
 
 func errNoToken(what string, tokens []token) error {
-	var b strings.Builder
-	writeList(&b, "Of the tokens in the settings", silent(tokens))
-	return exit.Errorf(exit.HSM, "%s. Connect the backup token, list it in hsm.backups with its PIN, and run this again\n%s", what, &b)
+	cure := what + ". Connect the backup token, list it in hsm.backups with its PIN, and run this again"
+	return exit.Errorf(exit.HSM, "%s", strings.Join(append([]string{cure}, silent(tokens)...), "; "))
 }
 
 // backupSerials returns the serial numbers of a CA's backup tokens. Those that still get keys come first.

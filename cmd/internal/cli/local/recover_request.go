@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/server"
 	"chancery/dbstore/tables"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -22,6 +23,11 @@ func (d *disaster) writeRequest(ctx context.Context) error {
 	if err := d.leaveRoot(ctx); err != nil {
 		return err
 	}
+	if server.ExpectsLists(d.cfg) && !d.hasLists() {
+		d.warnings = append(d.warnings, "an earlier attempt has not imported its CRLs or SSH lists, and this request names none: "+
+			"what only they revoke would be valid again")
+	}
+
 	db, err := d.chooseDatabase(ctx, 0)
 	if err != nil {
 		return err
