@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 )
 
@@ -180,6 +181,6 @@ func (off *Office) IsOrphaned(ctx context.Context, b Binding) (bool, error) {
 	}
 
 	// A key that officers approved as part of a request has no origin. Its creator only had to be able to ask them.
-	byRequest := b.Origin.Kind == "" && creator.May(admin.Propose, admin.Resource{})
-	return !creator.May(admin.IssueCertificates, admin.Resource{}) && !byRequest, nil
+	byRequest := b.Origin.Kind == "" && creator.May(rbac.Propose, rbac.Resource{})
+	return !creator.May(rbac.IssueCertificates, rbac.Resource{}) && !byRequest, nil
 }

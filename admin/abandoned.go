@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 )
 
@@ -25,7 +26,7 @@ func (b *Board) failAbandoned(ctx context.Context) error {
 	for _, rec := range recs {
 		grant, err := b.cfg.Ledger.Leaf(ctx, rec.GrantLeaf)
 		if err != nil {
-			return fmt.Errorf("reading the grant of %s: %w", ProposalID(rec.Hash), err)
+			return fmt.Errorf("reading the grant of %s: %w", quorum.ProposalID(rec.Hash), err)
 		}
 		if b.cfg.Now().Sub(grant.Time) < abandonedAfter {
 			continue

@@ -4,13 +4,14 @@ import (
 	"crypto/sha256"
 	"strings"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 )
 
 // KeyOwners returns the name of the officer behind each key that was ever on the roster, by the SHA-256 of its SPKI.
 func (h History) KeyOwners() map[[32]byte]string {
 	owners := map[[32]byte]string{}
-	for _, c := range append([]RosterChange{{Roster: h.Base}}, h.Changes...) {
+	for _, c := range append([]quorum.RosterChange{{Roster: h.Base}}, h.Changes...) {
 		for _, o := range c.Roster.Officers {
 			if o.SPKI != nil {
 				owners[sha256.Sum256(o.SPKI)] = o.Name
@@ -30,11 +31,11 @@ func (h History) ActedIn(actor string) func(*audit.Leaf) bool {
 	actor = strings.ToLower(actor)
 	return func(l *audit.Leaf) bool {
 		if raw, ok := l.Get(audit.TagProposal); ok {
-			p, err := DecodeProposal(raw)
+			p, err := quorum.DecodeProposal(raw)
 			return err == nil && strings.Contains(strings.ToLower(p.Requester), actor)
 		}
 		key, ok := l.Hash(audit.TagOfficer)
-		return ok && strings.Contains(strings.ToLower(OfficerRequester(owners[key])), actor)
+		return ok && strings.Contains(strings.ToLower(quorum.OfficerRequester(owners[key])), actor)
 	}
 }
 

@@ -13,22 +13,23 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/test/kit/expect"
 )
 
 func TestGenesisOnlyWhileEmpty(t *testing.T) {
-	if _, err := admin.Genesis(audit.Head{Size: 1}, []string{admin.SignRootAct("root")}); !errors.Is(err, admin.ErrNotGranted) {
+	if _, err := admin.Genesis(audit.Head{Size: 1}, []string{quorum.SignRootAct("root")}); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Fatalf("grant beside a ledger with a leaf: %v", err)
 	}
-	if _, err := admin.Genesis(audit.Head{}, nil); !errors.Is(err, admin.ErrNotGranted) {
+	if _, err := admin.Genesis(audit.Head{}, nil); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Fatalf("grant without acts: %v", err)
 	}
 }
 
 func TestSpendOnce(t *testing.T) {
-	act := admin.GenerateKeyAct("root", "issuer", "P-384", []byte{0x30, 0})
-	g, err := admin.Genesis(audit.Head{}, []string{act, admin.SignRootAct("root")})
+	act := quorum.GenerateKeyAct("root", "issuer", "P-384", []byte{0x30, 0})
+	g, err := admin.Genesis(audit.Head{}, []string{act, quorum.SignRootAct("root")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,18 +49,19 @@ func TestSpendOnce(t *testing.T) {
 	}
 
 	for name, bad := range map[string]*admin.Grant{"nil": nil, "zero": {}, "other act": g} {
-		expect.ErrorIs(t, "Spend with the grant "+name, bad.Spend(admin.AddMemberAct("m9", "0001", "")), admin.ErrNotGranted)
+		expect.ErrorIs(t, "Spend with the grant "+name, bad.Spend(quorum.AddMemberAct("m9", "0001", "")), quorum.ErrNotGranted)
 	}
 }
 
 func TestActsCannotPassForAnother(t *testing.T) {
-	if admin.GenerateKeyAct("a b", "c", "d", nil) == admin.GenerateKeyAct("a", "b", "c d", nil) || admin.SignRootAct("") == "sign-root " {
+	ambiguous := quorum.GenerateKeyAct("a b", "c", "d", nil) == quorum.GenerateKeyAct("a", "b", "c d", nil)
+	if ambiguous || quorum.SignRootAct("") == "sign-root " {
 		t.Fatal("two acts have one text")
 	}
 }
 
 func TestResumeGenesis(t *testing.T) {
-	acts := []string{admin.GenerateKeyAct("a", "issuer", "P-256", []byte{0x30, 0}), admin.SignRootAct("a")}
+	acts := []string{quorum.GenerateKeyAct("a", "issuer", "P-256", []byte{0x30, 0}), quorum.SignRootAct("a")}
 	g, err := admin.Genesis(audit.Head{}, acts)
 	if err != nil {
 		t.Fatal(err)
@@ -77,7 +79,7 @@ func TestResumeGenesis(t *testing.T) {
 	if again.Hash() != g.Hash() || g.Hash() == ([32]byte{}) {
 		t.Error("the resumed grant has another name")
 	}
-	expect.ErrorIs(t, "Spend of an act that is done", again.Spend(acts[0]), admin.ErrNotGranted)
+	expect.ErrorIs(t, "Spend of an act that is done", again.Spend(acts[0]), quorum.ErrNotGranted)
 
 	if err := again.Spend(acts[1]); err != nil {
 		t.Error(err)
@@ -122,9 +124,9 @@ func TestOfficerFile(t *testing.T) {
 
 // The vector pins the encoding: a roster's digest is recorded in leaf 0 forever.
 func TestRosterDigestVector(t *testing.T) {
-	a, b := admin.Officer{Name: "ada", SPKI: []byte{1, 2}}, admin.Officer{Name: "bob", SPKI: []byte{3}}
-	d := admin.RosterDigest([]admin.Officer{b, a}, 2)
-	if d != admin.RosterDigest([]admin.Officer{a, b}, 2) || d == admin.RosterDigest([]admin.Officer{a, b}, 1) {
+	a, b := quorum.Officer{Name: "ada", SPKI: []byte{1, 2}}, quorum.Officer{Name: "bob", SPKI: []byte{3}}
+	d := quorum.RosterDigest([]quorum.Officer{b, a}, 2)
+	if d != quorum.RosterDigest([]quorum.Officer{a, b}, 2) || d == quorum.RosterDigest([]quorum.Officer{a, b}, 1) {
 		t.Error("order matters, or the quorum does not")
 	}
 	if got := hex.EncodeToString(d[:]); got != rosterVector {

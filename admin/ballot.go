@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
@@ -16,8 +17,8 @@ import (
 type Ballot struct {
 	Officer   string
 	Passkey   []byte // ID of the credential that signed; nil: the officer's CLI key
-	Decision  Decision
-	Signature []byte // of the CLI key, see [VoteText], or an encoded [Assertion]
+	Decision  quorum.Decision
+	Signature []byte // of the CLI key, see [quorum.VoteText], or an encoded [quorum.Assertion]
 	Reason    string // of a rejection. The ledger records it with the vote, but the signature does not cover it.
 	Checked   bool   // the voter has derived the digests of a release from its files; see [Conditions]
 }
@@ -40,7 +41,7 @@ func (b *Board) Vote(ctx context.Context, id string, v Ballot) (*Approval, error
 	}
 
 	// An older node may have come back since the request was made, and would spend the votes as soon as they are stored.
-	if p, err := DecodeProposal(rec.Proposal); err == nil && v.Decision == Approve {
+	if p, err := quorum.DecodeProposal(rec.Proposal); err == nil && v.Decision == quorum.Approve {
 		if err := b.cfg.CheckOlderNodes(ctx, p.Action, rec.Parameters); err != nil {
 			return nil, err
 		}
@@ -75,10 +76,10 @@ func (b *Board) Vote(ctx context.Context, id string, v Ballot) (*Approval, error
 }
 
 // mayVote checks a vote against the rules and verifies its signature. It returns the officer, and the public key that signed.
-func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o Officer, key []byte, err error) {
-	p, err := DecodeProposal(rec.Proposal)
+func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key []byte, err error) {
+	p, err := quorum.DecodeProposal(rec.Proposal)
 	if err != nil {
-		return o, nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, ProposalID(rec.Hash), err)
+		return o, nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
 	}
 
 	// The signature is verified last. The checks before it give a precise reason for a vote that could not count anyway.
@@ -87,9 +88,9 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o Officer, key []byte,
 	deciding := f.roster.Deciding(conditions.Panel)
 	o, onRoster := deciding.Officer(v.Officer)
 	switch {
-	case v.Decision != Approve && v.Decision != Reject:
+	case v.Decision != quorum.Approve && v.Decision != quorum.Reject:
 		return o, nil, refusal.New(refusal.BadProposal, "decision", "a vote must be approve or reject")
-	case v.Reason != "" && v.Decision != Reject:
+	case v.Reason != "" && v.Decision != quorum.Reject:
 		return o, nil, refusal.New(refusal.BadProposal, "reason", "only a rejection has a reason")
 	case audit.Text(v.Reason, maxReason) != v.Reason:
 		return o, nil, refusal.New(refusal.BadProposal, "reason", "reason must be plain text of at most %d bytes", maxReason)
@@ -101,7 +102,7 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o Officer, key []byte,
 		return o, nil, refusal.New(refusal.VoteRefused, "",
 			"the officers or the quorum have changed since the request was made; make a new one")
 	case p.Policy != f.roster.PolicyDigest():
-		// This policy is the rule of the quorum. [Roster.Policy] says what it adds to the roster's digest.
+		// This policy is the rule of the quorum. [quorum.Roster.Policy] says what it adds to the roster's digest.
 		return o, nil, refusal.New(refusal.VoteRefused, "", "the policy has changed since the request was made; make a new one")
 	case now.Before(p.NotBefore):
 		return o, nil, refusal.New(refusal.VoteRefused, "", "the request is valid from %s; the server's time is %s",
@@ -113,16 +114,34 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o Officer, key []byte,
 			audit.Text(v.Officer, 64), strings.Join(conditions.Panel.People, ", "))
 	case !onRoster || !deciding.Votes(o):
 		return o, nil, refusal.New(refusal.VoteRefused, "officer", "%q is not a voting officer of this CA", audit.Text(v.Officer, 64))
-	case isOwnRequest(p.Requester, o.Name):
+	case quorum.IsOwnRequest(p.Requester, o.Name):
 		return o, nil, refusal.New(refusal.VoteRefused, "officer", "officer %s is the requester; others must decide", o.Name)
-	case v.Decision == Approve && conditions.NeedsCheck && !v.Checked:
+	case v.Decision == quorum.Approve && conditions.NeedsCheck && !v.Checked:
 		return o, nil, refusal.New(refusal.VoteRefused, "checked",
 			"check the files before you approve: choose them in the console, or give them to chancery approve sign with --file")
 	}
 
-	if key, err = f.roster.verifyBallot(o, v.Passkey, v.Decision, rec.Proposal, v.Signature); err != nil {
+	if key, err = f.roster.VerifyBallot(o, v.Passkey, v.Decision, rec.Proposal, v.Signature); err != nil {
 		return o, nil, refusal.New(refusal.VoteRefused, "signature", "%v", err)
 	}
 
 	return o, key, nil
+}
+
+// objections reads the reasons of rejections from their ledger entries.
+func (b *Board) objections(ctx context.Context, votes []quorum.VoteRecord) (map[string]string, error) {
+	reasons := map[string]string{}
+	for _, v := range votes {
+		if v.Decision != quorum.Reject {
+			continue
+		}
+		entry, err := b.cfg.Ledger.Leaf(ctx, v.Leaf)
+		if err != nil {
+			return nil, fmt.Errorf("reading the vote of %s: %w", v.Officer, err)
+		}
+		reason, _ := entry.Get(audit.TagReason)
+		reasons[v.Officer] = string(reason)
+	}
+
+	return reasons, nil
 }

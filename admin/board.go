@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 )
 
@@ -72,7 +73,7 @@ type Config struct {
 	Ledger  Ledger
 	Storage Storage
 	Rosters History           // up to the one in force; the caller checked it against the ledger, see [History.Check]
-	Actions map[string]Action // by Proposal.Action; the board adds [ChangeRoster]
+	Actions map[string]Action // by Proposal.Action; the board adds [quorum.ChangeRoster]
 	// RosterChanged notifies others of a roster that came into force; it may be nil. What it returns appears in the result of
 	// the act.
 	RosterChanged func(ctx context.Context, h History) error
@@ -82,7 +83,7 @@ type Config struct {
 	Proposed func(ctx context.Context, id string)
 	// RequesterWithdrawn reports whether a proposal was made by a service account that has since been revoked, or stopped by
 	// the revocation of its key; it may be nil.
-	RequesterWithdrawn func(ctx context.Context, p Proposal) (bool, error)
+	RequesterWithdrawn func(ctx context.Context, p quorum.Proposal) (bool, error)
 	// CheckOlderNodes refuses a request that a running node of an older version would take and fail; it may be nil.
 	CheckOlderNodes func(ctx context.Context, action string, parameters []byte) error
 	// HoldStoppedNode reports whether a node is not running, and then keeps it from writing until release; it may be nil.
@@ -141,14 +142,14 @@ func NewBoard(cfg Config) (*Board, error) {
 		_, err := RosterActs(parameters)
 		return err
 	}
-	b.cfg.Actions[ChangeRoster] = Action{Acts: rosterActs, Read: readRoster, Execute: b.changeRoster}
+	b.cfg.Actions[quorum.ChangeRoster] = Action{Acts: rosterActs, Read: readRoster, Execute: b.changeRoster}
 	return b, nil
 }
 
 // Terms are what a proposal is bound to: the ledger, the roster in force, and the rule by which that roster decides.
 type Terms struct {
 	Ledger       audit.LedgerID
-	Roster       Roster
+	Roster       quorum.Roster
 	RosterDigest [32]byte
 	PolicyDigest [32]byte
 }
@@ -161,16 +162,18 @@ func (b *Board) Terms(ctx context.Context) (Terms, error) {
 }
 
 // Draft makes an unsigned proposal. An officer calls it on their own machine and signs the result; for other requesters
-// [Board.Propose] calls it. The parameters must be canonical, and a lifetime of 0 means [DefaultLifetime].
-func (t Terms) Draft(action string, acts []string, parameters []byte, requester string, now time.Time, lifetime time.Duration) Proposal {
+// [Board.Propose] calls it. The parameters must be canonical, and a lifetime of 0 means [quorum.DefaultLifetime].
+func (t Terms) Draft(
+	action string, acts []string, parameters []byte, requester string, now time.Time, lifetime time.Duration,
+) quorum.Proposal {
 	if lifetime == 0 {
-		lifetime = DefaultLifetime
+		lifetime = quorum.DefaultLifetime
 	}
 
-	p := Proposal{
+	p := quorum.Proposal{
 		Ledger:     t.Ledger,
 		Action:     action,
-		Parameters: ParametersDigest(parameters),
+		Parameters: quorum.ParametersDigest(parameters),
 		Acts:       acts,
 		Policy:     t.PolicyDigest,
 		Roster:     t.RosterDigest,

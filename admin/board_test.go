@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/dbstore/tables"
@@ -92,7 +93,7 @@ func (r *room) open() {
 }
 
 // build recreates the board, as a start does.
-func (r *room) build(roster admin.Roster) {
+func (r *room) build(roster quorum.Roster) {
 	r.t.Helper()
 
 	var ledger admin.Ledger = r.ledger
@@ -121,7 +122,7 @@ func testActs(parameters []byte) ([]string, error) {
 	if err := json.Unmarshal(parameters, &p); err != nil || p.Name == "" {
 		return nil, errors.New("name is missing")
 	}
-	return []string{admin.GenerateKeyAct(p.Name, "code", "P-256", nil)}, nil
+	return []string{quorum.GenerateKeyAct(p.Name, "code", "P-256", nil)}, nil
 }
 
 func (r *room) execute(_ context.Context, g *admin.Grant, parameters []byte) (any, error) {
@@ -175,7 +176,7 @@ func (r *room) propose(name string) *admin.Approval {
 // approve has officer i approve exactly what raw says, for the proposal id.
 func (r *room) approve(i int, id string, raw []byte) error {
 	_, err := r.board.Vote(r.t.Context(), id,
-		admin.Ballot{Officer: r.keys[i].Name, Decision: admin.Approve, Signature: must(r.keys[i].SignVote(admin.Approve, raw))})
+		admin.Ballot{Officer: r.keys[i].Name, Decision: quorum.Approve, Signature: must(r.keys[i].SignVote(quorum.Approve, raw))})
 	return err
 }
 
@@ -219,9 +220,9 @@ func TestApprove(t *testing.T) {
 	if a.State != admin.Pending {
 		t.Fatalf("a new request is %v, want %v", a.State, admin.Pending)
 	}
-	expect.Equal(t, "the requester", a.Asked.Requester, admin.AdminToken)
+	expect.Equal(t, "the requester", a.Asked.Requester, quorum.AdminToken)
 	expect.Equal(t, "the acts", a.Asked.Acts, []string{"generate-key k1 code P-256"})
-	expect.Equal(t, "the lifetime", a.Asked.Expires.Sub(a.Asked.NotBefore), admin.DefaultLifetime)
+	expect.Equal(t, "the lifetime", a.Asked.Expires.Sub(a.Asked.NotBefore), quorum.DefaultLifetime)
 	if a.Leaf == 0 {
 		t.Error("the request names entry 0, want an entry of its own")
 	}
@@ -345,7 +346,7 @@ func otherS(t *testing.T, sig []byte) []byte {
 func TestHSM11Quorum(t *testing.T) {
 	vote := func(r *room, id, officer string, key int, raw []byte) error {
 		_, err := r.board.Vote(t.Context(), id,
-			admin.Ballot{Officer: officer, Decision: admin.Approve, Signature: must(r.keys[key].SignVote(admin.Approve, raw))})
+			admin.Ballot{Officer: officer, Decision: quorum.Approve, Signature: must(r.keys[key].SignVote(quorum.Approve, raw))})
 		return err
 	}
 
@@ -360,8 +361,8 @@ func TestHSM11Quorum(t *testing.T) {
 			says: "has already voted",
 		},
 		"same signature in its other form": {attack: func(r *room, a *admin.Approval) error {
-			s := must(r.keys[0].SignVote(admin.Approve, a.Proposal))
-			_, err := r.board.Vote(t.Context(), a.ID, admin.Ballot{Officer: "ada", Decision: admin.Approve, Signature: otherS(t, s)})
+			s := must(r.keys[0].SignVote(quorum.Approve, a.Proposal))
+			_, err := r.board.Vote(t.Context(), a.ID, admin.Ballot{Officer: "ada", Decision: quorum.Approve, Signature: otherS(t, s)})
 			return err
 		}, code: refusal.VoteRefused, says: "has already voted"},
 		"same person under a second name": {
@@ -377,7 +378,7 @@ func TestHSM11Quorum(t *testing.T) {
 		"somebody else": {attack: func(r *room, a *admin.Approval) error {
 			k := must(admin.NewOfficerKey("eve"))
 			_, err := r.board.Vote(t.Context(), a.ID,
-				admin.Ballot{Officer: "eve", Decision: admin.Approve, Signature: must(k.SignVote(admin.Approve, a.Proposal))})
+				admin.Ballot{Officer: "eve", Decision: quorum.Approve, Signature: must(k.SignVote(quorum.Approve, a.Proposal))})
 			return err
 		}, code: refusal.VoteRefused, says: "not a voting officer"},
 		"nobody": {
@@ -396,17 +397,17 @@ func TestHSM11Quorum(t *testing.T) {
 		},
 		"altered payload": {attack: func(r *room, a *admin.Approval) error {
 			p := a.Asked
-			p.Acts = []string{admin.SignRootAct("evil")}
+			p.Acts = []string{quorum.SignRootAct("evil")}
 			return vote(r, a.ID, "bob", 1, must(p.Encode()))
 		}, code: refusal.VoteRefused, says: "not by officer bob"},
 		"rejection passed off as approval": {attack: func(r *room, a *admin.Approval) error {
 			_, err := r.board.Vote(t.Context(), a.ID,
-				admin.Ballot{Officer: "bob", Decision: admin.Approve, Signature: must(r.keys[1].SignVote(admin.Reject, a.Proposal))})
+				admin.Ballot{Officer: "bob", Decision: quorum.Approve, Signature: must(r.keys[1].SignVote(quorum.Reject, a.Proposal))})
 			return err
 		}, code: refusal.VoteRefused, says: "not by officer bob"},
 		"request as a vote": {attack: func(r *room, a *admin.Approval) error {
 			_, err := r.board.Vote(t.Context(), a.ID,
-				admin.Ballot{Officer: "bob", Decision: admin.Request, Signature: must(r.keys[1].SignVote(admin.Request, a.Proposal))})
+				admin.Ballot{Officer: "bob", Decision: quorum.Request, Signature: must(r.keys[1].SignVote(quorum.Request, a.Proposal))})
 			return err
 		}, code: refusal.BadProposal, says: "approve or reject"},
 		"expired": {attack: func(r *room, a *admin.Approval) error {
@@ -442,14 +443,14 @@ func TestHSM11Quorum(t *testing.T) {
 		}, code: refusal.Closed, says: "cancelled", dead: true},
 		"rejected by too many": {attack: func(r *room, a *admin.Approval) error {
 			must(r.board.Vote(t.Context(), a.ID,
-				admin.Ballot{Officer: "bob", Decision: admin.Reject, Signature: must(r.keys[1].SignVote(admin.Reject, a.Proposal))}))
+				admin.Ballot{Officer: "bob", Decision: quorum.Reject, Signature: must(r.keys[1].SignVote(quorum.Reject, a.Proposal))}))
 			must(r.board.Vote(t.Context(), a.ID,
-				admin.Ballot{Officer: "cyd", Decision: admin.Reject, Signature: must(r.keys[2].SignVote(admin.Reject, a.Proposal))}))
+				admin.Ballot{Officer: "cyd", Decision: quorum.Reject, Signature: must(r.keys[2].SignVote(quorum.Reject, a.Proposal))}))
 			return r.approve(1, a.ID, a.Proposal)
 		}, code: refusal.Closed, says: "rejected", dead: true},
 		"reject after approval": {attack: func(r *room, a *admin.Approval) error {
 			_, err := r.board.Vote(t.Context(), a.ID,
-				admin.Ballot{Officer: "ada", Decision: admin.Reject, Signature: must(r.keys[0].SignVote(admin.Reject, a.Proposal))})
+				admin.Ballot{Officer: "ada", Decision: quorum.Reject, Signature: must(r.keys[0].SignVote(quorum.Reject, a.Proposal))})
 			return err
 		}, code: refusal.VoteRefused, says: "has already voted"},
 		"no such proposal": {
@@ -526,19 +527,19 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()
 
-	ask := func(i int, edit func(*admin.Proposal)) admin.Ask {
-		params := must(admin.CanonicalParameters([]byte(`{"name":"k1"}`)))
-		p := must(r.board.Terms(t.Context())).Draft(testAction, must(testActs(params)), params, admin.OfficerRequester(r.keys[i].Name),
+	ask := func(i int, edit func(*quorum.Proposal)) admin.Ask {
+		params := must(quorum.CanonicalParameters([]byte(`{"name":"k1"}`)))
+		p := must(r.board.Terms(t.Context())).Draft(testAction, must(testActs(params)), params, quorum.OfficerRequester(r.keys[i].Name),
 			time.Unix(r.now.Load(), 0), 0)
 		edit(&p)
 		raw := must(p.Encode())
 		return admin.Ask{
 			Action: testAction, Parameters: params, Officer: r.keys[i].Name, Proposal: raw,
-			Signature: must(r.keys[i].SignVote(admin.Request, raw)),
+			Signature: must(r.keys[i].SignVote(quorum.Request, raw)),
 		}
 	}
 
-	same := func(*admin.Proposal) {}
+	same := func(*quorum.Proposal) {}
 	good := ask(0, same)
 	a, err := r.board.Propose(t.Context(), good)
 	if err != nil {
@@ -548,7 +549,7 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 		t.Errorf("the requester approves: got %v, want the refusal that ada is the requester", err)
 	}
 
-	_, err = r.board.Vote(t.Context(), a.ID, admin.Ballot{Officer: "ada", Decision: admin.Approve, Signature: good.Signature})
+	_, err = r.board.Vote(t.Context(), a.ID, admin.Ballot{Officer: "ada", Decision: quorum.Approve, Signature: good.Signature})
 	if !refused(err, refusal.VoteRefused, "is the requester") {
 		t.Errorf("the request's signature as a vote: got %v, want the refusal that ada is the requester", err)
 	}
@@ -564,15 +565,15 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 		"without signature": {func() admin.Ask { x := ask(0, same); x.Signature = nil; return x }(), "not by officer ada"},
 		"other parameters": {func() admin.Ask { x := ask(0, same); x.Parameters = []byte(`{"name":"k2"}`); return x }(),
 			"not for this ledger"},
-		"other acts":         {ask(0, func(p *admin.Proposal) { p.Acts = []string{"sign-root root"} }), "not for this ledger"},
-		"other ledger":       {ask(0, func(p *admin.Proposal) { p.Ledger[0]++ }), "not for this ledger"},
-		"other roster":       {ask(0, func(p *admin.Proposal) { p.Roster[0]++ }), "not for this ledger"},
-		"other policy":       {ask(0, func(p *admin.Proposal) { p.Policy[0]++ }), "not for this ledger"},
-		"as the admin token": {ask(0, func(p *admin.Proposal) { p.Requester = admin.AdminToken }), "not for this ledger"},
-		"long over": {ask(0, func(p *admin.Proposal) {
+		"other acts":         {ask(0, func(p *quorum.Proposal) { p.Acts = []string{"sign-root root"} }), "not for this ledger"},
+		"other ledger":       {ask(0, func(p *quorum.Proposal) { p.Ledger[0]++ }), "not for this ledger"},
+		"other roster":       {ask(0, func(p *quorum.Proposal) { p.Roster[0]++ }), "not for this ledger"},
+		"other policy":       {ask(0, func(p *quorum.Proposal) { p.Policy[0]++ }), "not for this ledger"},
+		"as the admin token": {ask(0, func(p *quorum.Proposal) { p.Requester = quorum.AdminToken }), "not for this ledger"},
+		"long over": {ask(0, func(p *quorum.Proposal) {
 			p.NotBefore, p.Expires = time.Unix(1700000000, 0), time.Unix(1700000060, 0)
 		}), "set the clock"},
-		"not yet": {ask(0, func(p *admin.Proposal) {
+		"not yet": {ask(0, func(p *quorum.Proposal) {
 			p.NotBefore, p.Expires = p.NotBefore.Add(time.Hour), p.Expires.Add(time.Hour)
 		}), "set the clock"},
 		"no officer":         {func() admin.Ask { x := ask(0, same); x.Officer = "eve"; return x }(), "not an officer"},
@@ -625,10 +626,10 @@ func TestHSM12ParallelApprovals(t *testing.T) {
 	var wg sync.WaitGroup
 	var counted atomic.Int32
 	for i := range 100 { // each officer five times
-		sig := must(r.keys[i%20].SignVote(admin.Approve, a.Proposal))
+		sig := must(r.keys[i%20].SignVote(quorum.Approve, a.Proposal))
 		wg.Go(func() {
 			<-start
-			_, err := boards[i/20%2].Vote(t.Context(), a.ID, admin.Ballot{Officer: names[i%20], Decision: admin.Approve, Signature: sig})
+			_, err := boards[i/20%2].Vote(t.Context(), a.ID, admin.Ballot{Officer: names[i%20], Decision: quorum.Approve, Signature: sig})
 			var denial *refusal.Error
 			switch {
 			case err == nil:
@@ -770,7 +771,7 @@ func TestForgedDecisions(t *testing.T) {
 		},
 		"grant without votes": func(_ *room, f *audit.Fields, a *admin.Approval) audit.Op {
 			f.Hash(audit.TagProposalHash, a.Hash)
-			f.Hash(audit.TagGrant, admin.GrantHash(a.Hash, nil))
+			f.Hash(audit.TagGrant, quorum.GrantHash(a.Hash, nil))
 			return audit.OpGrant
 		},
 		"vote that nobody signed": func(r *room, f *audit.Fields, a *admin.Approval) audit.Op {

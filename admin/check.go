@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
@@ -20,9 +21,9 @@ func (b *Board) Check(ctx context.Context, a Ask) error {
 	}
 
 	panel := conditionsOf(a.Action, a.Parameters).Panel
-	if !f.roster.Deciding(panel).canStillApprove(a.Requester, nil) {
+	if !f.roster.Deciding(panel).CanStillApprove(a.Requester, nil) {
 		if panel != nil {
-			return panel.errTooFew(a.Requester)
+			return errTooFew(panel, a.Requester)
 		}
 		return refusal.New(refusal.VoteRefused, "", "too few other officers can vote to reach %d approvals; someone else must submit it",
 			f.roster.Quorum)
@@ -47,7 +48,7 @@ func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []strin
 	}
 
 	// Only the canonical form is hashed, stored and carried out, so what officers sign has a single reading.
-	parameters, err := CanonicalParameters(a.Parameters)
+	parameters, err := quorum.CanonicalParameters(a.Parameters)
 	if err != nil {
 		return nil, nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
 	}
@@ -85,7 +86,7 @@ func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []strin
 // requester returns who asks, as a proposal names them.
 func (a Ask) requester() string {
 	if a.Officer != "" {
-		return OfficerRequester(a.Officer)
+		return quorum.OfficerRequester(a.Officer)
 	}
-	return cmp.Or(a.Requester, AdminToken)
+	return cmp.Or(a.Requester, quorum.AdminToken)
 }

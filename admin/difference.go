@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"chancery/admin/quorum"
 )
 
 // Difference is one difference between a roster and its predecessor; "" means absent.
@@ -18,7 +20,7 @@ type Difference struct {
 
 // Differences lists how next differs from r, officers and groups by name: what officers review before they sign. Keys are
 // named by the SHA-256 of their SPKI.
-func (r Roster) Differences(next Roster) (out []Difference) {
+func Differences(r, next quorum.Roster) (out []Difference) {
 	differ := func(what, before, after string) {
 		if before != after {
 			out = append(out, Difference{what, before, after})
@@ -30,19 +32,19 @@ func (r Roster) Differences(next Roster) (out []Difference) {
 	differ("relying party of passkeys", r.RPID, next.RPID)
 	differ("origins of passkeys", strings.Join(r.Origins, " "), strings.Join(next.Origins, " "))
 
-	for _, name := range namesInEither(r.Officers, next.Officers, func(o Officer) string { return o.Name }) {
+	for _, name := range namesInEither(r.Officers, next.Officers, func(o quorum.Officer) string { return o.Name }) {
 		a, was := r.Officer(name)
 		b, is := next.Officer(name)
 		differ("officer "+name, presence(was), presence(is))
 		differ("roles of officer "+name, rolesOf(r, a, was), rolesOf(next, b, is))
 		differ("CLI key of officer "+name, keyName(a.SPKI), keyName(b.SPKI))
-		for _, key := range namesInEither(a.Passkeys, b.Passkeys, func(k Passkey) string { return string(k.ID) }) {
+		for _, key := range namesInEither(a.Passkeys, b.Passkeys, func(k quorum.Passkey) string { return string(k.ID) }) {
 			x, y := passkeyOf(a, key), passkeyOf(b, key)
 			differ("passkey of officer "+name, x, y)
 		}
 	}
 
-	group := func(r Roster, name string) string {
+	group := func(r quorum.Roster, name string) string {
 		for _, g := range r.Groups {
 			if g.Name == name {
 				return fmt.Sprintf("%d of %s", g.Quorum, joinQuoted(slices.Sorted(slices.Values(g.Members)), ", "))
@@ -51,7 +53,7 @@ func (r Roster) Differences(next Roster) (out []Difference) {
 		return ""
 	}
 
-	for _, name := range namesInEither(r.Groups, next.Groups, func(g Group) string { return g.Name }) {
+	for _, name := range namesInEither(r.Groups, next.Groups, func(g quorum.Group) string { return g.Name }) {
 		differ("group "+name, group(r, name), group(next, name))
 	}
 
@@ -85,12 +87,12 @@ func presence(is bool) string {
 	return ""
 }
 
-func rolesOf(r Roster, o Officer, is bool) string {
+func rolesOf(r quorum.Roster, o quorum.Officer, is bool) string {
 	if !is {
 		return ""
 	}
 	var out []string
-	for _, a := range r.Principal(o).Assignments {
+	for _, a := range PrincipalOf(r, o).Assignments {
 		out = append(out, a.String())
 	}
 	return joinQuoted(out, " ")
@@ -106,7 +108,7 @@ func keyName(spki []byte) string {
 
 // passkeyOf names a passkey by its hash, then by its label in quotes: the owner chooses the label and could make it look like
 // another passkey's hash.
-func passkeyOf(o Officer, id string) string {
+func passkeyOf(o quorum.Officer, id string) string {
 	for _, k := range o.Passkeys {
 		if string(k.ID) == id {
 			if k.Label == "" {

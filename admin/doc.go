@@ -6,10 +6,10 @@
 //
 // # Terms
 //
-// An officer is a person with a CLI key ([OfficerKey]) or a [Passkey]. The [Roster] lists the people, their roles, and the
-// quorum. What users call a request is encoded as a [Proposal]. It has one action, such as "make-issuer", whose parameters yield
+// An officer is a person with a CLI key ([OfficerKey]) or a [quorum.Passkey]. The [quorum.Roster] lists the people, their roles, and the
+// quorum. What users call a request is encoded as a [quorum.Proposal]. It has one action, such as "make-issuer", whose parameters yield
 // one or more acts: lines of text that each name a single operation. A [Grant] allows each of these acts once, which the server
-// counts in its memory, and its [Warrant] is the signed evidence behind it. A [Machine] is a credential of a service account. A
+// counts in its memory, and its [quorum.Warrant] is the signed evidence behind it. A [Machine] is a credential of a service account. A
 // projection is a change of rows, which commits with a ledger entry, or without one through audit.Ledger.Write. A field called
 // Leaf holds the index of an entry. An HSM token's account is not a login, and is not on the token: it is the local file
 // JOURNAL.mandates, which records the roster in force and the warrants that were used (package hsmstore/protocol/account).
@@ -19,7 +19,7 @@
 // The [Board] takes a request through five steps. Each is durable when its ledger entry commits.
 //
 //  1. [Board.Propose] derives the acts from the parameters, and records the proposal as pending. Its bytes name the ledger, the
-//     roster, the rule of decision ([Roster.Policy]), the digest of the parameters, the acts, the requester, a nonce and an
+//     roster, the rule of decision ([quorum.Roster.Policy]), the digest of the parameters, the acts, the requester, a nonce and an
 //     expiry. Propose may also log in to HSMs, before any vote, to check the PINs that the acts will need ([Probe]).
 //  2. [Board.Vote] verifies an officer's signature over all of these bytes, and records it. A vote is final, and the requester
 //     has none. A crash after the last vote loses nothing: a sweep every ten seconds settles pending requests.
@@ -42,16 +42,16 @@
 // # Releases
 //
 // A request to sign a release differs in two ways, which release.go and permit.go have. The officers may have named approvers in
-// the key's policy, and this [Panel] then decides in their place; its warrant opens no ceremony. And the act only ends the
+// the key's policy, and this [quorum.Panel] then decides in their place; its warrant opens no ceremony. And the act only ends the
 // request: the requester collects the signatures afterwards, under a [Permit] that is verified from the votes each time.
 //
 // # Rosters
 //
-// Entry 0 holds the digest of the first roster. The officers in force replace it as a whole ([ChangeRosterAct]), so there is
+// Entry 0 holds the digest of the first roster. The officers in force replace it as a whole ([quorum.ChangeRosterAct]), so there is
 // always one thing to sign, show and compare. The digest covers a version number, so returning to an earlier set of people yields
 // a new roster. A request is bound to its roster, and is cancelled when that changes. The ledger records digests, not names.
 //
-// Each [RosterChange] carries its warrant, so the [History] is a chain of signatures from entry 0. The server checks the chain at
+// Each [quorum.RosterChange] carries its warrant, so the [History] is a chain of signatures from entry 0. The server checks the chain at
 // startup, and against its own memory at each use, so that it never shrinks. The tokens' accounts, "audit verify" (through
 // audit.Electorate) and chancery-verify check it too.
 //
@@ -61,8 +61,8 @@
 //
 // # Permissions
 //
-// Everything that needs no vote is decided by roles, and access.go has the only table of them. A route or page names one
-// [Permission]. If that can be limited to an issuer, a profile or a key, the handler checks again with the [Resource]. A
+// Everything that needs no vote is decided by roles, and package rbac has the only table of them. A route or page names one
+// [rbac.Permission]. If that can be limited to an issuer, a profile or a key, the handler checks again with the [rbac.Resource]. A
 // [Principal] is an officer, a service account, a workload, a user of an OpenID provider, or the admin token.
 //
 // Some things are denied by the way of authentication, whatever the roles. A person who signed in without a passkey can neither
@@ -77,7 +77,7 @@
 //
 // # Where to begin
 //
-// Read grant.go, proposal.go and warrant.go, and then propose.go, ballot.go, settle.go and run.go, which are the five steps.
-// roster.go and history.go have the officers, access.go the permissions, and machine.go the service accounts. Keys.Actions in
+// Read package quorum for the formats, then grant.go, and then propose.go, ballot.go, settle.go and run.go, which are the five
+// steps. history.go has the rosters, access.go the callers, and machine.go the service accounts. Keys.Actions in
 // ops/requests/keys.go leads from a grant to the HSMs, and cmd/internal/server/board.go builds the Board.
 package admin

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
@@ -19,15 +21,15 @@ import (
 // Enrolment is an invitation to register passkeys for an officer through a single-use link. It changes nothing on its own:
 // the passkeys come into force with a roster that the officers approve.
 type Enrolment struct {
-	ID       string       // 16 hex digits
-	Name     string       // of the officer
-	Roles    []Assignment // the officer's new roles; empty keeps the current ones
-	By       string       // who made the link, as [Principal.Requester] writes it
+	ID       string            // 16 hex digits
+	Name     string            // of the officer
+	Roles    []rbac.Assignment // the officer's new roles; empty keeps the current ones
+	By       string            // who made the link, as [Principal.Requester] writes it
 	Created  time.Time
 	Expires  time.Time
-	Passkeys []Passkey // registered so far
-	State    string    // open, done or withdrawn
-	Leaf     uint64    // index of the OpEnrol entry that ended it
+	Passkeys []quorum.Passkey // registered so far
+	State    string           // open, done or withdrawn
+	Leaf     uint64           // index of the OpEnrol entry that ended it
 }
 
 // The states of an enrolment. They are recorded in the database.
@@ -60,7 +62,7 @@ type PutEnrolment struct {
 // credential that an enrolment has already is audit.ErrExists.
 type AddPasskey struct {
 	ID      string
-	Passkey Passkey
+	Passkey quorum.Passkey
 	At      time.Time
 }
 
@@ -112,7 +114,7 @@ func (e *Enrolments) now() time.Time {
 // Open makes a link; its secret is 64 hex digits, and shown only once. roles may be nil for someone who is on the roster.
 // lifetime 0 is [DefaultEnrolment]. Errors: *refusal.Error, and those of the ledger.
 func (e *Enrolments) Open(
-	ctx context.Context, name string, roles []Assignment, by string, lifetime time.Duration,
+	ctx context.Context, name string, roles []rbac.Assignment, by string, lifetime time.Duration,
 ) (secret string, en Enrolment, err error) {
 	if lifetime == 0 {
 		lifetime = DefaultEnrolment
@@ -168,19 +170,19 @@ func randomHex(n int) string {
 }
 
 // check rejects an enrolment that could never be added to the roster.
-func (en Enrolment) check(r Roster) error {
+func (en Enrolment) check(r quorum.Roster) error {
 	if _, known := r.Officer(en.Name); !known && len(en.Roles) == 0 {
 		return refusal.New(refusal.BadProposal, "roles", "%q is not on the roster: name at least one role; allowed: %v",
-			audit.Text(en.Name, 64), Roles)
+			audit.Text(en.Name, 64), rbac.Roles)
 	}
 
 	// The name is checked on a stand-in officer, who lacks only a key.
-	standIn := Officer{Name: en.Name, Roles: []Assignment{{Role: Auditor}}}
-	err := Roster{Version: 1}.checkOfficer(standIn)
-	if err != nil && !errors.Is(err, errNoKey) {
+	standIn := quorum.Officer{Name: en.Name, Roles: []rbac.Assignment{{Role: rbac.Auditor}}}
+	err := quorum.Roster{Version: 1}.CheckOfficer(standIn)
+	if err != nil && !errors.Is(err, quorum.ErrNoKey) {
 		return refusal.New(refusal.BadProposal, "name", "%v", err)
 	}
-	if err := CheckAssignments(en.Roles); err != nil {
+	if err := rbac.CheckAssignments(en.Roles); err != nil {
 		return refusal.New(refusal.BadProposal, "roles", "%v", err)
 	}
 
@@ -231,7 +233,7 @@ func (e *Enrolments) Find(ctx context.Context, secret string) (Enrolment, error)
 }
 
 // AddPasskey stores a passkey that the link's holder registered. Errors: *refusal.Error, and those of the ledger.
-func (e *Enrolments) AddPasskey(ctx context.Context, secret string, k Passkey) (Enrolment, error) {
+func (e *Enrolments) AddPasskey(ctx context.Context, secret string, k quorum.Passkey) (Enrolment, error) {
 	en, err := e.Find(ctx, secret)
 	if err != nil {
 		return en, err
@@ -282,14 +284,14 @@ func (e *Enrolments) Finish(ctx context.Context, secret string, seen int) (Enrol
 			"more passkeys were registered with this link in the meantime; review them first")
 	}
 
-	if en.Leaf, err = e.close(ctx, en, EnrolmentDone, OfficerRequester(en.Name)); err != nil {
+	if en.Leaf, err = e.close(ctx, en, EnrolmentDone, quorum.OfficerRequester(en.Name)); err != nil {
 		return en, nil, err
 	}
 
 	en.State = EnrolmentDone
 
 	// The server can ask the officers in the name of the admin token, but not in that of a person, who must sign the request.
-	if en.By != AdminToken {
+	if en.By != quorum.AdminToken {
 		return en, nil, nil
 	}
 
@@ -303,19 +305,19 @@ func (e *Enrolments) Ask(ctx context.Context, en Enrolment) (*Approval, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.Board.Propose(ctx, Ask{Action: ChangeRoster, Parameters: parameters, Requester: AdminToken})
+	return e.Board.Propose(ctx, Ask{Action: quorum.ChangeRoster, Parameters: parameters, Requester: quorum.AdminToken})
 }
 
 // Used reports whether passkeys of the enrolment are on the roster, or were: once the officers have removed them, a new link
 // is needed.
 func (en Enrolment) Used(h History) bool {
-	on := func(r Roster) bool {
-		return slices.ContainsFunc(en.Passkeys, func(k Passkey) bool { _, _, found := r.ByPasskey(k.ID); return found })
+	on := func(r quorum.Roster) bool {
+		return slices.ContainsFunc(en.Passkeys, func(k quorum.Passkey) bool { _, _, found := r.ByPasskey(k.ID); return found })
 	}
-	return on(h.Base) || slices.ContainsFunc(h.Changes, func(c RosterChange) bool { return on(c.Roster) })
+	return on(h.Base) || slices.ContainsFunc(h.Changes, func(c quorum.RosterChange) bool { return on(c.Roster) })
 }
 
-// Parameters returns the parameters of [ChangeRoster] for a completed enrolment, in canonical JSON. Errors: *refusal.Error
+// Parameters returns the parameters of [quorum.ChangeRoster] for a completed enrolment, in canonical JSON. Errors: *refusal.Error
 // for one that is used.
 func (e *Enrolments) Parameters(ctx context.Context, en Enrolment) ([]byte, error) {
 	rosters, err := e.Board.Rosters(ctx)
@@ -337,14 +339,14 @@ func (e *Enrolments) Parameters(ctx context.Context, en Enrolment) ([]byte, erro
 	return ChangeParameters(now, e.Next(now, en))
 }
 
-// ChangeParameters returns the parameters of [ChangeRoster] from one roster to the next, in canonical JSON.
-func ChangeParameters(now, next Roster) ([]byte, error) {
+// ChangeParameters returns the parameters of [quorum.ChangeRoster] from one roster to the next, in canonical JSON.
+func ChangeParameters(now, next quorum.Roster) ([]byte, error) {
 	digest := now.Digest()
 	j, err := json.Marshal(RosterParameters{Before: hex.EncodeToString(digest[:]), Roster: next}, json.Deterministic(true))
 	if err != nil {
 		return nil, err
 	}
-	return CanonicalParameters(j)
+	return quorum.CanonicalParameters(j)
 }
 
 func (e *Enrolments) close(ctx context.Context, en Enrolment, to, by string) (leaf uint64, err error) {
@@ -366,7 +368,7 @@ func (e *Enrolments) checkRecorded(ctx context.Context, en Enrolment) error {
 		return fmt.Errorf("reading the entry of an enrolment: %w", err)
 	}
 
-	want := en.event(EnrolmentDone, OfficerRequester(en.Name))
+	want := en.event(EnrolmentDone, quorum.OfficerRequester(en.Name))
 	differs := func(f audit.Field) bool {
 		v, _ := leaf.Get(f.Tag)
 		return !bytes.Equal(v, f.Value)
@@ -428,22 +430,22 @@ func (e *Enrolments) RP(ctx context.Context) (rpID string, origins []string, err
 }
 
 // Next returns the roster that follows r, with the passkeys and roles of an enrolment.
-func (e *Enrolments) Next(r Roster, en Enrolment) Roster {
+func (e *Enrolments) Next(r quorum.Roster, en Enrolment) quorum.Roster {
 	r = r.Successor()
 	if r.RPID == "" {
 		r.RPID = e.RPID
 		r.Origins = slices.Clone(e.Origins)
 	}
 
-	i := slices.IndexFunc(r.Officers, func(o Officer) bool { return o.Name == en.Name })
+	i := slices.IndexFunc(r.Officers, func(o quorum.Officer) bool { return o.Name == en.Name })
 	if i < 0 {
 		i = len(r.Officers)
-		r.Officers = append(r.Officers, Officer{Name: en.Name})
+		r.Officers = append(r.Officers, quorum.Officer{Name: en.Name})
 	}
 
 	o := &r.Officers[i]
 	for _, k := range en.Passkeys {
-		if !slices.ContainsFunc(o.Passkeys, func(have Passkey) bool { return bytes.Equal(have.ID, k.ID) }) {
+		if !slices.ContainsFunc(o.Passkeys, func(have quorum.Passkey) bool { return bytes.Equal(have.ID, k.ID) }) {
 			o.Passkeys = append(slices.Clip(o.Passkeys), k)
 		}
 	}

@@ -12,8 +12,3 @@ type ExportParameters struct {
 	Mechanism   string `json:"mechanism"`      // RSA-AES or RSA-OAEP
 	Hash        string `json:"hash,omitempty"` // of OAEP and MGF1; "": the best that the device has
 }
-
-// ExportKeyAct allows one key to be wrapped to one public key. Both are named by the SHA-256 of their SPKI DER.
-func ExportKeyAct(name string, key, wrappingKey [32]byte, mechanism string) string {
-	return act("export-key", name, hexHash(key), hexHash(wrappingKey), mechanism)
-}

@@ -2,22 +2,19 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 )
-
-// ErrNotGranted is wrapped by every refusal of an act.
-var ErrNotGranted = errors.New("act is not granted")
 
 // Grant is a capability: it allows a list of acts, each of them once. Only this package can make one, and the zero value and nil
 // allow nothing. It is never stored, so it ends with the process. It is safe for concurrent use.
 type Grant struct {
 	hash    [32]byte
-	warrant *Warrant // nil at genesis
-	storage Storage  // of its request; nil at genesis
+	warrant *quorum.Warrant // nil at genesis
+	storage Storage         // of its request; nil at genesis
 
 	mu   sync.Mutex
 	left map[string]int // how often an act may still be spent
@@ -28,7 +25,7 @@ type Grant struct {
 func Genesis(head audit.Head, acts []string) (*Grant, error) {
 	if head.Size != 0 {
 		return nil, fmt.Errorf("%w: the ledger has %d entries; the genesis grant exists only while it is empty, ask the officers",
-			ErrNotGranted, head.Size)
+			quorum.ErrNotGranted, head.Size)
 	}
 	return genesis(acts, nil)
 }
@@ -37,12 +34,12 @@ func Genesis(head audit.Head, acts []string) (*Grant, error) {
 // the ledger shows that an act was carried out. Such acts are not granted a second time.
 func ResumeGenesis(leaf0 audit.Leaf, done func(act string) bool) (*Grant, error) {
 	if leaf0.Kind != audit.KindGenesis {
-		return nil, fmt.Errorf("%w: an entry of the kind %s is not a genesis", ErrNotGranted, leaf0.Kind)
+		return nil, fmt.Errorf("%w: an entry of the kind %s is not a genesis", quorum.ErrNotGranted, leaf0.Kind)
 	}
 
 	list, ok := leaf0.Get(audit.TagActs)
 	if !ok {
-		return nil, fmt.Errorf("%w: the genesis entry lists no acts", ErrNotGranted)
+		return nil, fmt.Errorf("%w: the genesis entry lists no acts", quorum.ErrNotGranted)
 	}
 
 	items, err := audit.ParseList(list)
@@ -60,13 +57,13 @@ func ResumeGenesis(leaf0 audit.Leaf, done func(act string) bool) (*Grant, error)
 
 func genesis(acts []string, done func(string) bool) (*Grant, error) {
 	if len(acts) == 0 {
-		return nil, fmt.Errorf("%w: a grant needs at least one act", ErrNotGranted)
+		return nil, fmt.Errorf("%w: a grant needs at least one act", quorum.ErrNotGranted)
 	}
 
 	g := &Grant{left: make(map[string]int), hash: genesisHash(acts)}
 	for _, a := range acts {
 		if a == "" || audit.Text(a, 1024) != a {
-			return nil, fmt.Errorf("%w: act %q is not plain text of at most 1,024 bytes", ErrNotGranted, a)
+			return nil, fmt.Errorf("%w: act %q is not plain text of at most 1,024 bytes", quorum.ErrNotGranted, a)
 		}
 
 		// The hash covers all acts, as entry 0 lists them, but only the outstanding ones can be spent.
@@ -92,10 +89,10 @@ func genesisHash(acts []string) [32]byte {
 }
 
 // Spend uses up one act. Call it before carrying the act out, so that a failure halfway cannot be retried without a new vote. The
-// error for an act that was not granted, or was spent before, wraps [ErrNotGranted].
+// error for an act that was not granted, or was spent before, wraps [quorum.ErrNotGranted].
 func (g *Grant) Spend(act string) error {
 	if g == nil {
-		return fmt.Errorf("%w: %q: there is no grant", ErrNotGranted, act)
+		return fmt.Errorf("%w: %q: there is no grant", quorum.ErrNotGranted, act)
 	}
 
 	g.mu.Lock()
@@ -105,9 +102,9 @@ func (g *Grant) Spend(act string) error {
 	n, listed := g.left[act]
 	switch {
 	case !listed:
-		return fmt.Errorf("%w: %q is not in the grant", ErrNotGranted, act)
+		return fmt.Errorf("%w: %q is not in the grant", quorum.ErrNotGranted, act)
 	case n == 0:
-		return fmt.Errorf("%w: %q was already spent", ErrNotGranted, act)
+		return fmt.Errorf("%w: %q was already spent", quorum.ErrNotGranted, act)
 	}
 
 	g.left[act] = n - 1
@@ -115,7 +112,7 @@ func (g *Grant) Spend(act string) error {
 }
 
 // errEndedElsewhere means that another node took this one for dead.
-var errEndedElsewhere = fmt.Errorf("%w: another node has ended the request", ErrNotGranted)
+var errEndedElsewhere = fmt.Errorf("%w: another node has ended the request", quorum.ErrNotGranted)
 
 // CheckStanding refuses a grant whose request has ended while this node was away. The ledger would refuse its entries too, but some
 // acts cannot be undone and come before their entry, as the erasure of a key does.
@@ -124,7 +121,7 @@ func (g *Grant) CheckStanding(ctx context.Context) error {
 		return nil
 	}
 
-	rec, err := g.storage.Proposal(ctx, ProposalID(ProposalHash(g.warrant.Proposal)))
+	rec, err := g.storage.Proposal(ctx, quorum.ProposalID(quorum.ProposalHash(g.warrant.Proposal)))
 	if err != nil {
 		return fmt.Errorf("reading the request again: %w", err)
 	}
@@ -135,7 +132,7 @@ func (g *Grant) CheckStanding(ctx context.Context) error {
 }
 
 // Warrant returns the officers' evidence for the grant; a grant of genesis has none.
-func (g *Grant) Warrant() (*Warrant, bool) {
+func (g *Grant) Warrant() (*quorum.Warrant, bool) {
 	if g == nil || g.warrant == nil {
 		return nil, false
 	}

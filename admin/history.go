@@ -6,68 +6,30 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
 
-// RosterChange is a roster that followed another one, with the officers' decision. Anyone who knows the previous roster can
-// verify it.
-type RosterChange struct {
-	Roster  Roster  `json:"roster"`
-	Warrant Warrant `json:"warrant"`       // from the previous officers
-	Leaf    uint64  `json:"leaf,omitzero"` // its OpRoster entry; 0: it belongs to an earlier ledger
-}
-
 // History is every roster that was ever in force: the first, and each that followed.
 type History struct {
-	Base    Roster         `json:"base"`
-	Changes []RosterChange `json:"changes,omitempty"`
+	Base    quorum.Roster         `json:"base"`
+	Changes []quorum.RosterChange `json:"changes,omitempty"`
 }
 
 // Current returns the roster in force.
-func (h History) Current() Roster {
+func (h History) Current() quorum.Roster {
 	if n := len(h.Changes); n > 0 {
 		return h.Changes[n-1].Roster
 	}
 	return h.Base
 }
 
-// Follows checks that the previous officers approved this roster as their successor. before is the digest of their roster, and
-// the warrant must grant exactly this change. The current time is not checked, because the decision may be years old.
-func (c RosterChange) Follows(before [32]byte) error {
-	if err := c.Roster.Check(); err != nil {
-		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
-	}
-
-	p, err := DecodeProposal(c.Warrant.Proposal)
-	if err != nil {
-		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
-	}
-
-	// The ledger and the time are the proposal's own: a restored CA keeps the rosters that were decided in its predecessor's
-	// ledger.
-	acts, _, err := c.Warrant.Check(p.Ledger, before, p.NotBefore)
-	if err != nil {
-		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
-	}
-
-	want := ChangeRosterAct(c.Roster.Version, before, c.Roster.Digest())
-	switch {
-	case p.Action != ChangeRoster || !slices.Equal(acts, []string{want}):
-		return fmt.Errorf("%w: roster %d: the officers did not sign %q", ErrNotGranted, c.Roster.Version, want)
-	case c.Roster.Version != c.Warrant.Roster.Version+1:
-		return fmt.Errorf("%w: roster %d cannot follow roster %d", ErrNotGranted, c.Roster.Version, c.Warrant.Roster.Version)
-	}
-
-	return nil
-}
-
 // CheckChain checks that each roster was approved by the previous one, and that one of them is the roster of entry 0, whose
 // digest is first. It returns the changes after that one. Every error wraps audit.ErrTampered.
-func (h History) CheckChain(first [32]byte) (after []RosterChange, err error) {
+func (h History) CheckChain(first [32]byte) (after []quorum.RosterChange, err error) {
 	digest := h.Base.Digest()
 	begun := digest == first
 	after = h.Changes
@@ -110,7 +72,7 @@ func (h History) Check(ctx context.Context, leaf func(ctx context.Context, index
 	}
 
 	for _, c := range after {
-		if err := c.checkRecorded(ctx, leaf); err != nil {
+		if err := checkRecorded(ctx, c, leaf); err != nil {
 			return err
 		}
 	}
@@ -119,7 +81,7 @@ func (h History) Check(ctx context.Context, leaf func(ctx context.Context, index
 }
 
 // checkRecorded checks a change against its entry.
-func (c RosterChange) checkRecorded(ctx context.Context, leaf func(ctx context.Context, index uint64) (audit.Leaf, error)) error {
+func checkRecorded(ctx context.Context, c quorum.RosterChange, leaf func(ctx context.Context, index uint64) (audit.Leaf, error)) error {
 	l, err := leaf(ctx, c.Leaf)
 	if err != nil {
 		return fmt.Errorf("reading the entry of roster %d: %w", c.Roster.Version, err)
@@ -137,7 +99,7 @@ func (c RosterChange) checkRecorded(ctx context.Context, leaf func(ctx context.C
 // inForce is the roster in force, with values derived from it.
 type inForce struct {
 	history History
-	roster  Roster
+	roster  quorum.Roster
 	digest  [32]byte
 
 	reusedNames map[string]time.Time // see [History.reusedNames]
@@ -163,7 +125,7 @@ func (h History) reusedNames() map[string]time.Time {
 
 		for _, o := range change.Roster.Officers {
 			if _, stayed := previous.Officer(o.Name); known[o.Name] && !stayed {
-				request, _ := DecodeProposal(change.Warrant.Proposal) // [RosterChange.Follows] has read it
+				request, _ := quorum.DecodeProposal(change.Warrant.Proposal) // [quorum.RosterChange.Follows] has read it
 				returned[o.Name] = request.NotBefore
 			}
 		}
@@ -185,10 +147,10 @@ func (b *Board) returnedAt(name string) time.Time {
 
 // currentRoster returns the roster in force cheaply, for the paths that every API call takes. The roster in memory was verified, so the
 // stored ones are read only if the stored version differs from it.
-func (b *Board) currentRoster(ctx context.Context) (Roster, error) {
+func (b *Board) currentRoster(ctx context.Context) (quorum.Roster, error) {
 	version, err := b.cfg.Storage.RosterVersion(ctx)
 	if err != nil {
-		return Roster{}, fmt.Errorf("reading the roster: %w", err)
+		return quorum.Roster{}, fmt.Errorf("reading the roster: %w", err)
 	}
 
 	b.mu.Lock()
@@ -236,7 +198,7 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 		if err := c.Follows(next.digest); err != nil {
 			return inForce{}, fmt.Errorf("%w: %w", audit.ErrTampered, err)
 		}
-		if err := c.checkRecorded(ctx, b.cfg.Ledger.Leaf); err != nil {
+		if err := checkRecorded(ctx, c, b.cfg.Ledger.Leaf); err != nil {
 			return inForce{}, err
 		}
 		h := next.history
@@ -260,7 +222,7 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 }
 
 // quorumOf returns the quorum of the roster that a proposal was made under, 0 if it is not known.
-func (b *Board) quorumOf(p Proposal) int {
+func (b *Board) quorumOf(p quorum.Proposal) int {
 	b.mu.Lock()
 	h := b.roster.history
 	b.mu.Unlock()
@@ -277,14 +239,14 @@ func (b *Board) quorumOf(p Proposal) int {
 	return 0
 }
 
-// RosterActs derives the act of [ChangeRoster] from its parameters (canonical JSON).
+// RosterActs derives the act of [quorum.ChangeRoster] from its parameters (canonical JSON).
 func RosterActs(parameters []byte) ([]string, error) {
 	p, err := rosterParameters(parameters)
 	if err != nil {
 		return nil, err
 	}
 
-	before, ok := ParseHash(p.Before)
+	before, ok := quorum.ParseHash(p.Before)
 	if !ok {
 		return nil, errors.New("before must be the digest of the roster in force, 64 hex digits")
 	}
@@ -295,7 +257,7 @@ func RosterActs(parameters []byte) ([]string, error) {
 		return nil, errors.New("roster.version must be one more than that of the roster in force")
 	}
 
-	return []string{ChangeRosterAct(p.Roster.Version, before, p.Roster.Digest())}, nil
+	return []string{quorum.ChangeRosterAct(p.Roster.Version, before, p.Roster.Digest())}, nil
 }
 
 func rosterParameters(parameters []byte) (p RosterParameters, err error) {
@@ -307,7 +269,7 @@ func rosterParameters(parameters []byte) (p RosterParameters, err error) {
 
 // mayChange refuses a change of the roster that does not begin at the one in force.
 func (f inForce) mayChange(action string, parameters []byte) error {
-	if action != ChangeRoster {
+	if action != quorum.ChangeRoster {
 		return nil
 	}
 
@@ -324,7 +286,7 @@ func (f inForce) mayChange(action string, parameters []byte) error {
 	return nil
 }
 
-// changeRoster is the [Executor] of [ChangeRoster]. It verifies the officers' signatures once more, and then commits the new
+// changeRoster is the [Executor] of [quorum.ChangeRoster]. It verifies the officers' signatures once more, and then commits the new
 // roster together with its entry.
 func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (any, error) {
 	f, err := b.refresh(ctx)
@@ -333,7 +295,7 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 	}
 
 	// Another change may have come into force since this one was requested.
-	if err := f.mayChange(ChangeRoster, parameters); err != nil {
+	if err := f.mayChange(quorum.ChangeRoster, parameters); err != nil {
 		return nil, err
 	}
 
@@ -344,16 +306,16 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 
 	w, ok := g.Warrant()
 	if !ok {
-		return nil, fmt.Errorf("%w: only the officers can change the roster", ErrNotGranted)
+		return nil, fmt.Errorf("%w: only the officers can change the roster", quorum.ErrNotGranted)
 	}
 
-	c := RosterChange{Roster: p.Roster, Warrant: *w}
+	c := quorum.RosterChange{Roster: p.Roster, Warrant: *w}
 	if err := c.Follows(f.digest); err != nil {
 		return nil, err
 	}
 
 	digest := c.Roster.Digest()
-	if err := g.Spend(ChangeRosterAct(c.Roster.Version, f.digest, digest)); err != nil {
+	if err := g.Spend(quorum.ChangeRosterAct(c.Roster.Version, f.digest, digest)); err != nil {
 		return nil, err
 	}
 

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
@@ -36,7 +38,7 @@ type Machine struct {
 	Secret   [32]byte // SHA-256 of the token's secret, or of the certificate's SPKI
 	Issuer   [32]byte // of a certificate: SHA-256 of the SPKI of its issuer
 	Verifier [32]byte // if not zero, the Subject of a restored or planned token; Secret is random until the token is next presented
-	Roles    []Assignment
+	Roles    []rbac.Assignment
 	Owner    string    // requester who made it; until it is adopted, it can do no more than they can give
 	Created  time.Time // of the account
 	Expires  time.Time // of this credential
@@ -288,7 +290,7 @@ func (m *Machines) principalWithoutUse(ctx context.Context, one Machine) (Princi
 
 // rolesOf returns those of a machine's roles that its owner could still give. They are derived at every use, so an account loses
 // a role at the moment when its owner does, and nothing has to be revoked.
-func (m *Machines) rolesOf(ctx context.Context, one Machine) (roles []Assignment, err error) {
+func (m *Machines) rolesOf(ctx context.Context, one Machine) (roles []rbac.Assignment, err error) {
 	if one.OfOrganisation() {
 		return one.Roles, nil
 	}
@@ -324,7 +326,7 @@ func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]boo
 			owners[one.Owner] = owner
 		}
 
-		lostRole := slices.ContainsFunc(one.Roles, func(a Assignment) bool { return !owner.mayGive(a) })
+		lostRole := slices.ContainsFunc(one.Roles, func(a rbac.Assignment) bool { return !owner.mayGive(a) })
 		ownerFallsShort := lostRole || m.isNamesake(owner, one)
 		if ownerFallsShort && !one.OfOrganisation() {
 			ids[one.ID] = true
@@ -348,7 +350,7 @@ func (m *Machines) isNamesake(person Principal, one Machine) bool {
 // owner returns the creator of a machine with their current roles. For a creator who no longer has access it returns the zero
 // Principal, which may do nothing.
 func (m *Machines) owner(ctx context.Context, requester string) (Principal, error) {
-	if requester == AdminToken {
+	if requester == quorum.AdminToken {
 		if m.TokenOver != nil {
 			over, err := m.TokenOver(ctx)
 			if err != nil {
@@ -367,8 +369,8 @@ func (m *Machines) owner(ctx context.Context, requester string) (Principal, erro
 	}
 
 	for _, o := range roster.Officers {
-		if OfficerRequester(o.Name) == requester {
-			return roster.Principal(o), nil
+		if quorum.OfficerRequester(o.Name) == requester {
+			return PrincipalOf(roster, o), nil
 		}
 	}
 
@@ -376,19 +378,19 @@ func (m *Machines) owner(ctx context.Context, requester string) (Principal, erro
 }
 
 // machineRoles are the roles that an administrator can give without having them.
-var machineRoles = []Role{RegistrationOfficer, Enroller, Signer, Sealer, Opener, Auditor}
+var machineRoles = []rbac.Role{rbac.RegistrationOfficer, rbac.Enroller, rbac.Signer, rbac.Sealer, rbac.Opener, rbac.Auditor}
 
 // mayGive reports whether a principal can give a role to a machine. To prevent an escalation of privileges, the principal must
 // have every permission of that role. The exception is that administrators can give [machineRoles].
-func (p Principal) mayGive(a Assignment) bool {
-	if !p.May(ManageMachines, Resource{}) {
+func (p Principal) mayGive(a rbac.Assignment) bool {
+	if !p.May(rbac.ManageMachines, rbac.Resource{}) {
 		return false
 	}
 	if p.isAdministrator() && slices.Contains(machineRoles, a.Role) {
 		return true
 	}
-	on := Resource{Issuer: a.Issuer, Profile: a.Profile, Key: a.Key}
-	return !slices.ContainsFunc(Permissions(), func(perm Permission) bool { return a.allowsAny(perm) && !p.May(perm, on) })
+	on := rbac.Resource{Issuer: a.Issuer, Profile: a.Profile, Key: a.Key}
+	return !slices.ContainsFunc(rbac.Permissions(), func(perm rbac.Permission) bool { return a.AllowsAny(perm) && !p.May(perm, on) })
 }
 
 // noteUse notes a use, at most once a minute. A failure to record it does not deny access.
@@ -416,14 +418,14 @@ var machineName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
 // NewToken creates a token, which is shown only once. Errors: *refusal.Error, and those of the ledger.
 func (m *Machines) NewToken(
-	ctx context.Context, by Principal, name string, roles []Assignment, lifetime time.Duration,
+	ctx context.Context, by Principal, name string, roles []rbac.Assignment, lifetime time.Duration,
 ) (token string, one Machine, err error) {
 	return m.NewRenewableToken(ctx, by, name, roles, lifetime, 0)
 }
 
 // NewRenewableToken is NewToken for an account whose tokens last tokenLife each, if that is not 0: see [Machines.RenewOwnToken].
 func (m *Machines) NewRenewableToken(
-	ctx context.Context, by Principal, name string, roles []Assignment, lifetime, tokenLife time.Duration,
+	ctx context.Context, by Principal, name string, roles []rbac.Assignment, lifetime, tokenLife time.Duration,
 ) (token string, one Machine, err error) {
 	if err := checkTokenLife(tokenLife); err != nil {
 		return "", one, err
@@ -439,7 +441,7 @@ func (m *Machines) NewRenewableToken(
 // AddCertificate gives access to a client certificate, identified by the SHA-256 of its issuer's SPKI and of its own.
 // Errors: as for NewToken.
 func (m *Machines) AddCertificate(
-	ctx context.Context, by Principal, name string, issuer, spki [32]byte, roles []Assignment, lifetime time.Duration,
+	ctx context.Context, by Principal, name string, issuer, spki [32]byte, roles []rbac.Assignment, lifetime time.Duration,
 ) (Machine, error) {
 	return m.create(ctx, by, Machine{Name: name, Kind: MachineCertificate, Secret: spki, Issuer: issuer, Roles: roles}, lifetime)
 }
@@ -454,11 +456,11 @@ func (m *Machines) checkNew(ctx context.Context, by Principal, one Machine, life
 		return refusal.New(refusal.BadProposal, "lifetime", "a service account's access must last 1m to %s", MaxMachineLife)
 	}
 
-	if err := CheckAssignments(one.Roles); err != nil {
+	if err := rbac.CheckAssignments(one.Roles); err != nil {
 		return refusal.New(refusal.BadProposal, "roles", "%v", err)
 	}
-	if len(one.Roles) == 0 || len(one.Roles) > maxRoles {
-		return refusal.New(refusal.BadProposal, "roles", "name 1 to %d roles; allowed: %v", maxRoles, Roles)
+	if len(one.Roles) == 0 || len(one.Roles) > quorum.MaxRoles {
+		return refusal.New(refusal.BadProposal, "roles", "name 1 to %d roles; allowed: %v", quorum.MaxRoles, rbac.Roles)
 	}
 
 	for _, a := range one.Roles {

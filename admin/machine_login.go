@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 )
 
@@ -22,16 +24,16 @@ func (m *Machines) ByID(ctx context.Context, id string) (Principal, error) {
 }
 
 // CheckProgramRoles checks the roles that a login policy gives: those that use keys or read, and none that administers.
-func CheckProgramRoles(roles []Assignment) error {
+func CheckProgramRoles(roles []rbac.Assignment) error {
 	for _, a := range roles {
 		if !slices.Contains(machineRoles, a.Role) {
 			return fmt.Errorf("a program that logs in cannot have the role %s", a.Role)
 		}
 	}
-	if len(roles) > maxRoles {
-		return fmt.Errorf("name at most %d roles", maxRoles)
+	if len(roles) > quorum.MaxRoles {
+		return fmt.Errorf("name at most %d roles", quorum.MaxRoles)
 	}
-	return CheckAssignments(roles)
+	return rbac.CheckAssignments(roles)
 }
 
 // placeClaims say which pod or job asked. None of them names a person. Sources: the manuals of Kubernetes ("Managing Service Accounts"),

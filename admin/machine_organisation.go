@@ -7,12 +7,14 @@ import (
 	"slices"
 	"time"
 
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
 
 // An account of the organisation keeps its Owner, and so the requester name that policies list, but no longer depends on that
-// person. Its entries say "renewed" and its acts begin like [RenewMachineAct], since verifiers of earlier releases accept no other
+// person. Its entries say "renewed" and its acts begin like [quorum.RenewMachineAct], since verifiers of earlier releases accept no other
 // grant for a machine.
 
 // OfOrganisation reports whether the officers have adopted the account.
@@ -30,7 +32,7 @@ type AdoptMachineParameters struct {
 
 // Act returns what officers sign.
 func (p AdoptMachineParameters) Act() string {
-	return act("renew-machine", p.ID, p.Name, "owner", organisation)
+	return quorum.Act("renew-machine", p.ID, p.Name, "owner", organisation)
 }
 
 // AdoptMachine gives an account to the organisation with its OpMachine entry. One that is revoked or adopted is audit.ErrConflict.
@@ -55,7 +57,7 @@ func (m *Machines) adoptable(ctx context.Context, p AdoptMachineParameters) (Mac
 		return one, refusal.New(refusal.Closed, "id", "service account %s is already revoked", one.Name)
 	case one.OfOrganisation():
 		return one, refusal.New(refusal.Closed, "id", "service account %s already belongs to the organisation", one.Name)
-	case slices.ContainsFunc(one.Roles, func(a Assignment) bool { return !slices.Contains(machineRoles, a.Role) }):
+	case slices.ContainsFunc(one.Roles, func(a rbac.Assignment) bool { return !slices.Contains(machineRoles, a.Role) }):
 		// Without an owner nothing limits its roles any more, so it may have none that administers.
 		return one, refusal.New(refusal.NotAllowed, "roles", "an account of the organisation can have only the roles %v", machineRoles)
 	}
@@ -109,7 +111,8 @@ func (p RotateMachineParameters) Rotation() Rotation {
 // Act returns what officers sign.
 func (p RotateMachineParameters) Act() string {
 	how := p.Rotation()
-	return act("renew-machine", p.ID, p.Name, "token", p.TokenDigest, "overlap", how.Overlap.String(), "life", how.TokenLife.String())
+	return quorum.Act("renew-machine", p.ID, p.Name, "token", p.TokenDigest,
+		"overlap", how.Overlap.String(), "life", how.TokenLife.String())
 }
 
 func (m *Machines) plannedRotation(ctx context.Context, p RotateMachineParameters) (RotateMachine, error) {

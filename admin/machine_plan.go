@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/internal/refusal"
 )
 
@@ -19,7 +21,7 @@ import (
 type PlannedMachine struct {
 	Name, Owner string
 	Token       string // its digest
-	Roles       []Assignment
+	Roles       []rbac.Assignment
 	Lifetime    time.Duration
 }
 
@@ -29,7 +31,7 @@ func PlanToken() string { return tokenPrefix + randomHex(8) + "_" + randomHex(32
 // TokenDigest returns the ID of a token's machine and, after a hyphen, its [Machine.Subject].
 func TokenDigest(token string) string {
 	id, secret, _ := strings.Cut(strings.TrimPrefix(token, tokenPrefix), "_")
-	return id + "-" + hexHash(Machine{ID: id, Secret: sha256.Sum256([]byte(secret))}.Subject())
+	return id + "-" + quorum.HexHash(Machine{ID: id, Secret: sha256.Sum256([]byte(secret))}.Subject())
 }
 
 var tokenDigest = regexp.MustCompile(`^([0-9a-f]{16})-([0-9a-f]{64})$`)
@@ -40,7 +42,7 @@ func (p PlannedMachine) Act() string {
 	for _, a := range p.Roles {
 		words = append(words, a.String())
 	}
-	return act(words...)
+	return quorum.Act(words...)
 }
 
 // CredentialOf returns the credential that recognizes the token with a [TokenDigest]. Errors: *refusal.Error.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
@@ -64,7 +66,7 @@ func (one Machine) dueForRenewal(now time.Time) bool {
 	}
 
 	nearItsEnd := one.End().Sub(now) <= min(renewalWindow, life/3)
-	decrypts := slices.ContainsFunc(one.Roles, func(a Assignment) bool { return a.Role == Opener })
+	decrypts := slices.ContainsFunc(one.Roles, func(a rbac.Assignment) bool { return a.Role == rbac.Opener })
 	used := one.LastUsed.After(one.End().Add(-MaxMachineLife))
 	needed := used || decrypts
 	return nearItsEnd && needed
@@ -212,7 +214,7 @@ func (m *Machines) renew(ctx context.Context, g *Grant, asked RenewedMachine, un
 	if err != nil {
 		return err
 	}
-	if err := g.Spend(RenewMachineAct(asked.ID, one.Name, until)); err != nil {
+	if err := g.Spend(quorum.RenewMachineAct(asked.ID, one.Name, until)); err != nil {
 		return err
 	}
 

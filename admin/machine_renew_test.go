@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/test/kit/expect"
 )
@@ -17,10 +19,10 @@ const aDay = 24 * time.Hour
 func TestRenewalOfMachines(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
-	ctx, adm := t.Context(), role(admin.Administrator)
+	ctx, adm := t.Context(), role(rbac.Administrator)
 	m, dan := r.machines(adm...), officer("dan", adm)
 	tokens := map[string]string{}
-	create := func(name string, given admin.Role, life time.Duration, used bool) admin.Machine {
+	create := func(name string, given rbac.Role, life time.Duration, used bool) admin.Machine {
 		token, one, err := m.NewToken(ctx, dan, name, role(given), life)
 		if err != nil {
 			t.Fatal(err)
@@ -40,10 +42,10 @@ func TestRenewalOfMachines(t *testing.T) {
 		slices.Sort(names)
 		return strings.Join(names, " ")
 	}
-	shop, gone := create("shop", admin.Signer, 90*aDay, true), create("gone", admin.Signer, 90*aDay, true)
-	create("idle", admin.Signer, 90*aDay, false)
-	create("restore", admin.Opener, 90*aDay, false)
-	create("task", admin.Signer, 7*aDay, true)
+	shop, gone := create("shop", rbac.Signer, 90*aDay, true), create("gone", rbac.Signer, 90*aDay, true)
+	create("idle", rbac.Signer, 90*aDay, false)
+	create("restore", rbac.Opener, 90*aDay, false)
+	create("task", rbac.Signer, 7*aDay, true)
 	if got := due(6*aDay) + due(53*aDay); got != "" {
 		t.Errorf("due too early: %s", got)
 	}
@@ -70,14 +72,14 @@ func TestRenewalOfMachines(t *testing.T) {
 			expect.Error(t, "MayRenew", m.MayRenew(ctx, wrong), c.reason)
 		})
 	}
-	if _, err := m.Renew(ctx, nil, p); m.MayRenew(ctx, p) != nil || !errors.Is(err, admin.ErrNotGranted) {
+	if _, err := m.Renew(ctx, nil, p); m.MayRenew(ctx, p) != nil || !errors.Is(err, quorum.ErrNotGranted) {
 		t.Errorf("without officers: %v", err)
 	}
 	if err := m.Revoke(ctx, dan, gone.ID, "leaked"); err != nil {
 		t.Fatal(err)
 	}
 	g := must(admin.Genesis(audit.Head{},
-		[]string{admin.RenewMachineAct(shop.ID, "shop", until), admin.RenewMachineAct(gone.ID, "gone", until)}))
+		[]string{quorum.RenewMachineAct(shop.ID, "shop", until), quorum.RenewMachineAct(gone.ID, "gone", until)}))
 	if result := must(m.Renew(ctx, g, p)); !slices.Equal(result.Renewed, []string{"shop"}) || len(result.Skipped) != 1 {
 		t.Errorf("one was revoked before the vote: %+v", result)
 	}
@@ -106,18 +108,18 @@ func (lineage) Predecessors(spki [32]byte) [][32]byte {
 func TestAccessFollowsAnIssuer(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
-	adm := role(admin.Administrator)
+	adm := role(rbac.Administrator)
 	m := r.machines(adm...)
 	m.Lineage = lineage{}
 	key := [32]byte{9}
-	limited := []admin.Assignment{{Role: admin.RegistrationOfficer, Issuer: "old", Profile: "mtls"}}
+	limited := []rbac.Assignment{{Role: rbac.RegistrationOfficer, Issuer: "old", Profile: "mtls"}}
 	must(m.AddCertificate(t.Context(), officer("dan", adm), "shop", [32]byte{1}, key, limited, time.Hour))
 
 	p := must(m.ByCertificate(t.Context(), [32]byte{2}, key))
-	for on, want := range map[admin.Resource]bool{
+	for on, want := range map[rbac.Resource]bool{
 		{Issuer: "new", Profile: "mtls"}: true, {Issuer: "new", Profile: "smime"}: false, {Issuer: "other", Profile: "mtls"}: false,
 	} {
-		if p.May(admin.IssueCertificates, on) != want {
+		if p.May(rbac.IssueCertificates, on) != want {
 			t.Errorf("%+v: want %v", on, want)
 		}
 	}

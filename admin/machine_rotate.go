@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
@@ -123,7 +124,7 @@ func newTokenCredential() (token string, one Machine) {
 // RotatableBy reports whether someone may get a new credential of this account without a vote. An administrator may not: policies
 // trust the account's name, and only its owner is barred from approving its requests.
 func (one Machine) RotatableBy(p Principal) bool {
-	return one.ownedBy(p) && p.May(ManageMachines, Resource{})
+	return one.ownedBy(p) && p.May(rbac.ManageMachines, rbac.Resource{})
 }
 
 // RotateToken gives the owner of an account a new token for it, which is shown only once. Errors: as for NewToken.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
@@ -22,11 +24,11 @@ type shop struct {
 }
 
 func newShop(t *testing.T, tokenLife time.Duration) *shop {
-	s := &shop{room: newRoom(t, 2, "ada", "bob"), dan: officer("dan", role(admin.Administrator))}
+	s := &shop{room: newRoom(t, 2, "ada", "bob"), dan: officer("dan", role(rbac.Administrator))}
 	s.run()
-	s.m = s.machines(admin.Assignment{Role: admin.Administrator})
+	s.m = s.machines(rbac.Assignment{Role: rbac.Administrator})
 	var err error
-	s.first, s.one, err = s.m.NewRenewableToken(t.Context(), s.dan, "shop", role(admin.Opener), 90*aDay, tokenLife)
+	s.first, s.one, err = s.m.NewRenewableToken(t.Context(), s.dan, "shop", role(rbac.Opener), 90*aDay, tokenLife)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +141,7 @@ func TestRevokingAnAccountEndsAllItsCredentials(t *testing.T) {
 
 func TestWhoGetsANewCredential(t *testing.T) {
 	s := newShop(t, 0)
-	_, _, err := s.m.RotateToken(t.Context(), officer("eve", role(admin.Administrator)), s.one.ID, admin.Rotation{})
+	_, _, err := s.m.RotateToken(t.Context(), officer("eve", role(rbac.Administrator)), s.one.ID, admin.Rotation{})
 	s.refused(err, "only its owner")
 	_, _, err = s.m.RenewOwnToken(t.Context(), s.first, 0)
 	s.refused(err, "may not renew")
@@ -190,7 +192,7 @@ func TestOnlyOfficersExtendAnAccountThatRenewsItself(t *testing.T) {
 
 	p := admin.RenewMachinesParameters{Machines: []admin.RenewedMachine{due[0].Renewed()}, Until: s.m.Now().Add(365 * aDay)}
 	token = s.renewOwn(s.renewOwn(token)) // while the request waits
-	must(s.m.Renew(t.Context(), grantOf(admin.RenewMachineAct(s.one.ID, "shop", p.Until)), p))
+	must(s.m.Renew(t.Context(), grantOf(quorum.RenewMachineAct(s.one.ID, "shop", p.Until)), p))
 	s.wait(39 * aDay)
 	s.works("after the first end", token)
 	s.wait(aDay)
@@ -200,7 +202,7 @@ func TestOnlyOfficersExtendAnAccountThatRenewsItself(t *testing.T) {
 func TestAnAccountOfTheOrganisation(t *testing.T) {
 	s := newShop(t, 7*aDay)
 	ctx := t.Context()
-	_, voter, _ := s.m.NewToken(ctx, s.dan, "voter", role(admin.Administrator), aDay)
+	_, voter, _ := s.m.NewToken(ctx, s.dan, "voter", role(rbac.Administrator), aDay)
 	s.refused(s.m.MayAdopt(ctx, admin.AdoptMachineParameters{RenewedMachine: voter.Renewed()}), "only the roles")
 	planned := admin.PlanToken()
 	rotation := admin.RotateMachineParameters{RenewedMachine: s.one.Renewed(), TokenDigest: admin.TokenDigest(planned), Overlap: 60}
@@ -209,7 +211,7 @@ func TestAnAccountOfTheOrganisation(t *testing.T) {
 	s.roles()
 	s.ended("its owner has left", s.first)
 	p := admin.AdoptMachineParameters{RenewedMachine: s.one.Renewed()}
-	if err := s.m.Adopt(ctx, nil, p); !errors.Is(err, admin.ErrNotGranted) {
+	if err := s.m.Adopt(ctx, nil, p); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Fatalf("without officers: %v", err)
 	}
 	if err := s.m.Adopt(ctx, grantOf(p.Act()), p); err != nil {
@@ -222,7 +224,7 @@ func TestAnAccountOfTheOrganisation(t *testing.T) {
 	}
 	who := must(s.m.ByToken(ctx, second))
 	s.refused(s.board.Room(ctx, who.Proposer()), "cannot ask the officers")
-	if !slices.Equal(who.Assignments, role(admin.Opener)) {
+	if !slices.Equal(who.Assignments, role(rbac.Opener)) {
 		t.Errorf("roles: %v", who.Assignments)
 	}
 

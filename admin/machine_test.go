@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/test/kit/expect"
@@ -18,13 +20,13 @@ import (
 
 // machines is where machines of a room get access. Its officers are ada and bob by their
 // CLI keys, and dan, by a passkey, with the roles.
-func (r *room) machines(roles ...admin.Assignment) *admin.Machines {
+func (r *room) machines(roles ...rbac.Assignment) *admin.Machines {
 	r.t.Helper()
 
 	dan := newAuthenticator(p256())
-	err := r.change(func(n *admin.Roster) {
+	err := r.change(func(n *quorum.Roster) {
 		n.RPID, n.Origins = rpID, []string{origin}
-		n.Officers = append(n.Officers, admin.Officer{Name: "dan", Passkeys: []admin.Passkey{dan.Passkey}, Roles: roles})
+		n.Officers = append(n.Officers, quorum.Officer{Name: "dan", Passkeys: []quorum.Passkey{dan.Passkey}, Roles: roles})
 	})
 	if err != nil {
 		r.t.Fatal(err)
@@ -36,10 +38,10 @@ func (r *room) machines(roles ...admin.Assignment) *admin.Machines {
 }
 
 // roles gives dan other roles; none: dan leaves.
-func (r *room) roles(roles ...admin.Assignment) {
+func (r *room) roles(roles ...rbac.Assignment) {
 	r.t.Helper()
-	err := r.change(func(n *admin.Roster) {
-		i := slices.IndexFunc(n.Officers, func(o admin.Officer) bool { return o.Name == "dan" })
+	err := r.change(func(n *quorum.Roster) {
+		i := slices.IndexFunc(n.Officers, func(o quorum.Officer) bool { return o.Name == "dan" })
 		if n.Officers[i].Roles = roles; len(roles) == 0 {
 			n.Officers = slices.Delete(n.Officers, i, i+1)
 		}
@@ -49,14 +51,14 @@ func (r *room) roles(roles ...admin.Assignment) {
 	}
 }
 
-func role(rs ...admin.Role) (out []admin.Assignment) {
+func role(rs ...rbac.Role) (out []rbac.Assignment) {
 	for _, one := range rs {
-		out = append(out, admin.Assignment{Role: one})
+		out = append(out, rbac.Assignment{Role: one})
 	}
 	return out
 }
 
-func officer(name string, roles []admin.Assignment) admin.Principal {
+func officer(name string, roles []rbac.Assignment) admin.Principal {
 	return admin.Principal{Kind: admin.ByOfficer, Name: name, Assignments: roles}
 }
 
@@ -65,10 +67,10 @@ func TestMachine(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 
-	ctx, adm := t.Context(), role(admin.Administrator)
+	ctx, adm := t.Context(), role(rbac.Administrator)
 	m := r.machines(adm...)
 	before := r.leaves(audit.OpMachine)
-	only := []admin.Assignment{{Role: admin.Signer, Key: "release"}}
+	only := []rbac.Assignment{{Role: rbac.Signer, Key: "release"}}
 	token, one, err := m.NewToken(ctx, officer("dan", adm), "build.ci-1", only, time.Hour)
 	if err != nil {
 		t.Fatal(err)
@@ -153,20 +155,20 @@ func TestMachine(t *testing.T) {
 func TestAttack_WEB_06_Tokens(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
-	ctx, adm := t.Context(), role(admin.Administrator)
+	ctx, adm := t.Context(), role(rbac.Administrator)
 	m := r.machines(adm...)
-	token, one, err := m.NewToken(ctx, officer("dan", adm), "one", role(admin.Signer), time.Hour)
+	token, one, err := m.NewToken(ctx, officer("dan", adm), "one", role(rbac.Signer), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	other, _, err := m.NewToken(ctx, officer("dan", adm), "two", role(admin.Auditor), time.Hour)
+	other, _, err := m.NewToken(ctx, officer("dan", adm), "two", role(rbac.Auditor), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	spki := sha256.Sum256([]byte("k"))
-	cert, err := m.AddCertificate(ctx, officer("dan", adm), "three", [32]byte{1}, spki, role(admin.Auditor), time.Hour)
+	cert, err := m.AddCertificate(ctx, officer("dan", adm), "three", [32]byte{1}, spki, role(rbac.Auditor), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,16 +200,16 @@ func TestAttack_WEB_06_Tokens(t *testing.T) {
 func TestMachineCertificate(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
-	ctx, adm := t.Context(), role(admin.Administrator)
+	ctx, adm := t.Context(), role(rbac.Administrator)
 	m := r.machines(adm...)
 	issuer, spki := [32]byte{1}, [32]byte{2}
-	one, err := m.AddCertificate(ctx, officer("dan", adm), "robot", issuer, spki, role(admin.Auditor), time.Hour)
+	one, err := m.AddCertificate(ctx, officer("dan", adm), "robot", issuer, spki, role(rbac.Auditor), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
 	expect.Equal(t, "the name that ByCertificate finds", must(m.ByCertificate(ctx, issuer, spki)).Name, "robot")
 
-	tok, _, err := m.NewToken(ctx, officer("dan", adm), "token", role(admin.Auditor), time.Hour)
+	tok, _, err := m.NewToken(ctx, officer("dan", adm), "token", role(rbac.Auditor), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -222,7 +224,7 @@ func TestMachineCertificate(t *testing.T) {
 		}
 	}
 
-	if _, err := m.AddCertificate(ctx, officer("dan", adm), "second", issuer, spki, role(admin.Signer), time.Hour); !refused(err,
+	if _, err := m.AddCertificate(ctx, officer("dan", adm), "second", issuer, spki, role(rbac.Signer), time.Hour); !refused(err,
 		refusal.Closed, "revoke that first") {
 		t.Errorf("one certificate, two machines: %v", err)
 	}
@@ -233,7 +235,7 @@ func TestMachineCertificate(t *testing.T) {
 	if _, err := m.ByCertificate(ctx, issuer, spki); !errors.Is(err, admin.ErrUnknownMachine) {
 		t.Errorf("ATTACK WORKED: revoked: %v", err)
 	}
-	if _, err := m.AddCertificate(ctx, officer("dan", adm), "second", issuer, spki, role(admin.Signer), time.Hour); err != nil {
+	if _, err := m.AddCertificate(ctx, officer("dan", adm), "second", issuer, spki, role(rbac.Signer), time.Hour); err != nil {
 		t.Error(err)
 	}
 }
@@ -243,10 +245,10 @@ func TestAttack_WEB_07_Machines(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	ctx := t.Context()
-	m := r.machines(role(admin.Administrator)...)
-	both := role(admin.Administrator, admin.CryptoOfficer)
-	limited := []admin.Assignment{{Role: admin.Administrator, Key: "release"}}
-	refusedFor := func(name string, by admin.Principal, roles []admin.Assignment, code refusal.Code) {
+	m := r.machines(role(rbac.Administrator)...)
+	both := role(rbac.Administrator, rbac.CryptoOfficer)
+	limited := []rbac.Assignment{{Role: rbac.Administrator, Key: "release"}}
+	refusedFor := func(name string, by admin.Principal, roles []rbac.Assignment, code refusal.Code) {
 		t.Helper()
 		token, _, err := m.NewToken(ctx, by, "robot", roles, time.Hour)
 		if !refused(err, code, "") {
@@ -257,56 +259,56 @@ func TestAttack_WEB_07_Machines(t *testing.T) {
 		}
 	}
 	for _, by := range []admin.Principal{
-		{}, officer("cyd", role(admin.RegistrationOfficer)), officer("eve", role(admin.Auditor)), officer("fay", limited),
+		{}, officer("cyd", role(rbac.RegistrationOfficer)), officer("eve", role(rbac.Auditor)), officer("fay", limited),
 		{Kind: admin.ByMachine, Name: "robot", Owner: "officer:dan", Assignments: both},
 		{Kind: admin.ByOIDC, Name: "gil", Assignments: both},
 	} {
-		for _, want := range admin.Roles {
+		for _, want := range rbac.Roles {
 			refusedFor(by.Requester()+" gives "+string(want), by, role(want), refusal.NotAllowed)
 		}
 	}
 	// A crypto officer makes machines of that kind, to vote at the command line, and no others.
-	bob := officer("bob", role(admin.CryptoOfficer))
-	for _, want := range []admin.Role{admin.Administrator, admin.RegistrationOfficer, admin.Signer} {
+	bob := officer("bob", role(rbac.CryptoOfficer))
+	for _, want := range []rbac.Role{rbac.Administrator, rbac.RegistrationOfficer, rbac.Signer} {
 		refusedFor("a crypto officer gives "+string(want), bob, role(want), refusal.NotAllowed)
 	}
-	_, own, err := m.NewToken(ctx, bob, "bobs", role(admin.CryptoOfficer), time.Hour)
+	_, own, err := m.NewToken(ctx, bob, "bobs", role(rbac.CryptoOfficer), time.Hour)
 	if err != nil {
 		t.Error(err)
 	}
-	if err := m.Revoke(ctx, officer("fay", role(admin.CryptoOfficer)), own.ID, "x"); !refused(err, refusal.NotAllowed,
+	if err := m.Revoke(ctx, officer("fay", role(rbac.CryptoOfficer)), own.ID, "x"); !refused(err, refusal.NotAllowed,
 		"belongs to officer:bob") {
 		t.Errorf("ATTACK WORKED: a crypto officer revokes another's machine: %v", err)
 	}
 	if err := m.Revoke(ctx, bob, own.ID, "x"); err != nil {
 		t.Error(err)
 	}
-	dan := officer("dan", role(admin.Administrator))
-	refusedFor("an administrator makes a crypto officer", dan, role(admin.CryptoOfficer), refusal.NotAllowed)
-	refusedFor("besides others", dan, role(admin.Signer, admin.CryptoOfficer), refusal.NotAllowed)
-	refusedFor("one with a limit", dan, []admin.Assignment{{Role: admin.CryptoOfficer, Key: "release"}}, refusal.NotAllowed)
-	refusedFor("an auditor with another role", dan, role(admin.Auditor, admin.Signer), refusal.BadProposal)
+	dan := officer("dan", role(rbac.Administrator))
+	refusedFor("an administrator makes a crypto officer", dan, role(rbac.CryptoOfficer), refusal.NotAllowed)
+	refusedFor("besides others", dan, role(rbac.Signer, rbac.CryptoOfficer), refusal.NotAllowed)
+	refusedFor("one with a limit", dan, []rbac.Assignment{{Role: rbac.CryptoOfficer, Key: "release"}}, refusal.NotAllowed)
+	refusedFor("an auditor with another role", dan, role(rbac.Auditor, rbac.Signer), refusal.BadProposal)
 	refusedFor("no role", dan, nil, refusal.BadProposal)
 	refusedFor("a role that there is not", dan, role("root"), refusal.BadProposal)
-	refusedFor("twice the same", dan, role(admin.Signer, admin.Signer), refusal.BadProposal)
-	refusedFor("a limit that means nothing", dan, []admin.Assignment{{Role: admin.Signer, Issuer: "issuing"}}, refusal.BadProposal)
+	refusedFor("twice the same", dan, role(rbac.Signer, rbac.Signer), refusal.BadProposal)
+	refusedFor("a limit that means nothing", dan, []rbac.Assignment{{Role: rbac.Signer, Issuer: "issuing"}}, refusal.BadProposal)
 
 	for name, lifetime := range map[string]time.Duration{
 		"none": 0, "less": -time.Hour, "a second": time.Second, "for ever": 1 << 62, "two years": 2 * 365 * 24 * time.Hour,
 	} {
-		if _, _, err := m.NewToken(ctx, dan, "robot", role(admin.Signer), lifetime); !refused(err, refusal.BadProposal, "must last") {
+		if _, _, err := m.NewToken(ctx, dan, "robot", role(rbac.Signer), lifetime); !refused(err, refusal.BadProposal, "must last") {
 			t.Errorf("lifetime %s: %v", name, err)
 		}
 	}
 	for _, name := range []string{"", "Robot", "a b", "../x", "röbot", "-x", "x/officer:dan", "x\ny", strings.Repeat("x", 64)} {
-		if _, _, err := m.NewToken(ctx, dan, name, role(admin.Signer), time.Hour); !refused(err, refusal.BadProposal, "name") {
+		if _, _, err := m.NewToken(ctx, dan, name, role(rbac.Signer), time.Hour); !refused(err, refusal.BadProposal, "name") {
 			t.Errorf("name %q: %v", name, err)
 		}
 	}
-	if _, _, err := m.NewToken(ctx, dan, "robot", role(admin.Signer, admin.RegistrationOfficer), time.Hour); err != nil {
+	if _, _, err := m.NewToken(ctx, dan, "robot", role(rbac.Signer, rbac.RegistrationOfficer), time.Hour); err != nil {
 		t.Error(err)
 	}
-	if _, _, err := m.NewToken(ctx, dan, "robot", role(admin.Signer), time.Hour); !refused(err, refusal.Closed, "already has access") {
+	if _, _, err := m.NewToken(ctx, dan, "robot", role(rbac.Signer), time.Hour); !refused(err, refusal.Closed, "already has access") {
 		t.Errorf("the same name: %v", err)
 	}
 	for _, reason := range []string{"", "x\ny", strings.Repeat("x", 257)} {
@@ -323,28 +325,28 @@ func TestAttack_WEB_06_MachineOfWhoLeft(t *testing.T) {
 	r.run()
 
 	ctx := t.Context()
-	both := role(admin.Administrator, admin.CryptoOfficer)
+	both := role(rbac.Administrator, rbac.CryptoOfficer)
 	m := r.machines(both...)
 	dan := officer("dan", both)
-	token, _, err := m.NewToken(ctx, dan, "robot", role(admin.CryptoOfficer, admin.Signer), time.Hour)
+	token, _, err := m.NewToken(ctx, dan, "robot", role(rbac.CryptoOfficer, rbac.Signer), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.AddCertificate(ctx, dan, "vault", [32]byte{1}, [32]byte{2}, role(admin.CryptoOfficer), time.Hour); err != nil {
+	if _, err := m.AddCertificate(ctx, dan, "vault", [32]byte{1}, [32]byte{2}, role(rbac.CryptoOfficer), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 
 	for _, step := range []struct {
 		name   string
-		owner  []admin.Assignment
-		has    []admin.Role
+		owner  []rbac.Assignment
+		has    []rbac.Role
 		certIn bool
 	}{
-		{"as it was made", both, []admin.Role{admin.CryptoOfficer, admin.Signer}, true},
-		{"its owner is no crypto officer any more", role(admin.Administrator), []admin.Role{admin.Signer}, false},
-		{"is one again", both, []admin.Role{admin.CryptoOfficer, admin.Signer}, true},
-		{"is no administrator any more", role(admin.CryptoOfficer), []admin.Role{admin.CryptoOfficer}, true},
-		{"is an auditor now", role(admin.Auditor), nil, false},
+		{"as it was made", both, []rbac.Role{rbac.CryptoOfficer, rbac.Signer}, true},
+		{"its owner is no crypto officer any more", role(rbac.Administrator), []rbac.Role{rbac.Signer}, false},
+		{"is one again", both, []rbac.Role{rbac.CryptoOfficer, rbac.Signer}, true},
+		{"is no administrator any more", role(rbac.CryptoOfficer), []rbac.Role{rbac.CryptoOfficer}, true},
+		{"is an auditor now", role(rbac.Auditor), nil, false},
 		{"has left", nil, nil, false},
 	} {
 		if step.name != "as it was made" {
@@ -352,7 +354,7 @@ func TestAttack_WEB_06_MachineOfWhoLeft(t *testing.T) {
 		}
 
 		p, err := m.ByToken(ctx, token)
-		var has []admin.Role
+		var has []rbac.Role
 		for _, a := range p.Assignments {
 			has = append(has, a.Role)
 		}
@@ -374,12 +376,12 @@ func TestMachineOfTheAdminToken(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	ctx := t.Context()
-	m := r.machines(role(admin.Administrator)...)
-	token, one, err := m.NewToken(ctx, admin.Principal{Kind: admin.ByAdminToken}, "robot", role(admin.CryptoOfficer), time.Hour)
+	m := r.machines(role(rbac.Administrator)...)
+	token, one, err := m.NewToken(ctx, admin.Principal{Kind: admin.ByAdminToken}, "robot", role(rbac.CryptoOfficer), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if one.Owner != admin.AdminToken {
+	if one.Owner != quorum.AdminToken {
 		t.Errorf("owner %q", one.Owner)
 	}
 
@@ -418,16 +420,16 @@ func (m many) LiveMachines(ctx context.Context, at time.Time) ([]admin.Machine, 
 func TestManyMachines(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
-	ctx, adm := t.Context(), role(admin.Administrator)
+	ctx, adm := t.Context(), role(rbac.Administrator)
 	m := r.machines(adm...)
 	m.Storage = many{MachineStorage: r.db.ServiceAccounts(), ended: 5000}
-	_, one, err := m.NewToken(ctx, officer("dan", adm), "build", role(admin.Signer), time.Hour)
+	_, one, err := m.NewToken(ctx, officer("dan", adm), "build", role(rbac.Signer), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	m.Storage = many{MachineStorage: r.db.ServiceAccounts(), live: 1000}
-	if _, _, err := m.NewToken(ctx, officer("dan", adm), "more", role(admin.Signer), time.Hour); !refused(err,
+	if _, _, err := m.NewToken(ctx, officer("dan", adm), "more", role(rbac.Signer), time.Hour); !refused(err,
 		refusal.Closed, "revoke some") {
 		t.Errorf("of 1000 that live: %v", err)
 	}
@@ -435,7 +437,7 @@ func TestManyMachines(t *testing.T) {
 	// Nor do they block their name.
 	m.Storage = r.db.ServiceAccounts()
 	r.now.Store(one.Expires.Unix())
-	if _, two, err := m.NewToken(ctx, officer("dan", adm), "build", role(admin.Signer), time.Hour); err != nil ||
+	if _, two, err := m.NewToken(ctx, officer("dan", adm), "build", role(rbac.Signer), time.Hour); err != nil ||
 		len(must(r.db.ServiceAccounts().LiveMachines(ctx, time.Unix(r.now.Load(), 0)))) != 1 || two.ID == one.ID {
 		t.Errorf("the name of one that has expired: %v", err)
 	}
@@ -445,16 +447,16 @@ func TestManyMachines(t *testing.T) {
 func TestMachinesAtOnce(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
-	ctx, adm := t.Context(), role(admin.Administrator)
+	ctx, adm := t.Context(), role(rbac.Administrator)
 	m := r.machines(adm...)
 	for name, ask := range map[string]func(i int) error{
 		"name": func(int) error {
-			_, _, err := m.NewToken(ctx, officer("dan", adm), "build", role(admin.Signer), time.Hour)
+			_, _, err := m.NewToken(ctx, officer("dan", adm), "build", role(rbac.Signer), time.Hour)
 			return err
 		},
 		"certificate": func(i int) error {
 			_, err := m.AddCertificate(ctx, officer("dan", adm), fmt.Sprint("robot-", i), [32]byte{1}, [32]byte{2},
-				role(admin.Auditor), time.Hour)
+				role(rbac.Auditor), time.Hour)
 			return err
 		},
 	} {
@@ -486,11 +488,11 @@ func TestMachinesAtOnce(t *testing.T) {
 func TestRestoredMachineLearnsItsSecret(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
-	ctx, m := t.Context(), r.machines(role(admin.Administrator)...)
+	ctx, m := t.Context(), r.machines(role(rbac.Administrator)...)
 	id, secret := strings.Repeat("1", 16), strings.Repeat("2", 64)
 	token, now := "chy_"+id+"_"+secret, time.Unix(r.now.Load(), 0)
 	one := admin.Machine{
-		ID: id, Name: "app", Kind: admin.MachineToken, Secret: [32]byte{9}, Roles: role(admin.Signer), Owner: "officer:dan",
+		ID: id, Name: "app", Kind: admin.MachineToken, Secret: [32]byte{9}, Roles: role(rbac.Signer), Owner: "officer:dan",
 		Verifier: admin.Machine{ID: id, Secret: sha256.Sum256([]byte(secret))}.Subject(), Created: now, Expires: now.Add(time.Hour),
 	}
 	must(r.ledger.Append(ctx, one.RestoredFrom("old"), admin.PutMachine{Machine: one}))

@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 )
 
 // An invitation or an external account key is a credential that another credential has made. It carries its origin, and works only
@@ -76,7 +79,7 @@ var ErrAccessEnded = errors.New("the access of its creator has ended")
 func (m *Machines) Creator(ctx context.Context, c Creator) (Principal, error) {
 	kind, name, _ := strings.Cut(c.Requester, ":")
 	switch {
-	case c.Requester == AdminToken || c.Requester == "api:"+AdminToken:
+	case c.Requester == quorum.AdminToken || c.Requester == "api:"+quorum.AdminToken:
 		return m.adminTokenAsCreator(ctx)
 	case kind == "officer":
 		return m.personAsCreator(ctx, name, c.Origin.Roster)
@@ -85,14 +88,14 @@ func (m *Machines) Creator(ctx context.Context, c Creator) (Principal, error) {
 	case kind == "oidc":
 		// The provider names a person's roles only at a sign-in, and never says that somebody has left. So what such a person created
 		// lasts until it expires or is revoked, and this role stands for the one with which it was created.
-		return Principal{Kind: ByOIDC, Name: name, Assignments: []Assignment{{Role: RegistrationOfficer}}}, nil
+		return Principal{Kind: ByOIDC, Name: name, Assignments: []rbac.Assignment{{Role: rbac.RegistrationOfficer}}}, nil
 	}
 
 	return Principal{}, ErrAccessEnded
 }
 
 func (m *Machines) adminTokenAsCreator(ctx context.Context) (Principal, error) {
-	token, err := m.owner(ctx, AdminToken)
+	token, err := m.owner(ctx, quorum.AdminToken)
 	if err != nil {
 		return Principal{}, err
 	}
@@ -123,7 +126,7 @@ func (m *Machines) personAsCreator(ctx context.Context, name string, since uint6
 	if !listed {
 		return Principal{}, ErrAccessEnded
 	}
-	return roster.Principal(person).Following(m.Lineage), nil
+	return PrincipalOf(roster, person).Following(m.Lineage), nil
 }
 
 // accountAsCreator finds a service account that has a credential with access. That need not be the one it had: tokens are replaced as a
@@ -156,7 +159,7 @@ func (m *Machines) credentialsOfCreator(ctx context.Context, c Creator) ([]Machi
 
 // RequesterWithdrawn implements [Config.RequesterWithdrawn]. An account that has merely expired does not count: it may have been created
 // for this one request. Nor does one whose credential was replaced, which is routine.
-func (m *Machines) RequesterWithdrawn(ctx context.Context, p Proposal) (bool, error) {
+func (m *Machines) RequesterWithdrawn(ctx context.Context, p quorum.Proposal) (bool, error) {
 	if !strings.HasPrefix(p.Requester, "machine:") {
 		return false, nil
 	}
@@ -187,7 +190,7 @@ func (m *Machines) RequesterWithdrawn(ctx context.Context, p Proposal) (bool, er
 }
 
 // credentialsOfRequester finds the account that had the requester's name when a request was made.
-func (m *Machines) credentialsOfRequester(ctx context.Context, p Proposal) ([]Machine, error) {
+func (m *Machines) credentialsOfRequester(ctx context.Context, p quorum.Proposal) ([]Machine, error) {
 	existedThen := func(one Machine) bool {
 		revokedBefore := !one.Revoked.IsZero() && one.Revoked.Before(p.NotBefore)
 		return one.Requester() == p.Requester && !one.Created.After(p.NotBefore) && !revokedBefore

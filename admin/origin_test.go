@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 )
 
 func creatorOf(who admin.Principal) admin.Creator {
@@ -25,10 +27,10 @@ func TestAnAccountStaysTheCreatorUntilItIsRevoked(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	ctx := t.Context()
-	dan := officer("dan", role(admin.Administrator))
+	dan := officer("dan", role(rbac.Administrator))
 	m := r.machines(dan.Assignments...)
 
-	token, account, err := m.NewToken(ctx, dan, "desk", role(admin.RegistrationOfficer), time.Hour)
+	token, account, err := m.NewToken(ctx, dan, "desk", role(rbac.RegistrationOfficer), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +51,7 @@ func TestAnAccountStaysTheCreatorUntilItIsRevoked(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.now.Add(1)
-	if _, _, err := m.NewToken(ctx, dan, "desk", role(admin.RegistrationOfficer), time.Hour); err != nil {
+	if _, _, err := m.NewToken(ctx, dan, "desk", role(rbac.RegistrationOfficer), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	wantCreator(t, m, "after its name was given again", creator, admin.ErrAccessEnded)
@@ -59,26 +61,26 @@ func TestAnAccountStaysTheCreatorUntilItIsRevoked(t *testing.T) {
 func TestAPersonWhoIsAddedAgainIsAnotherCreator(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
-	m := r.machines(role(admin.RegistrationOfficer)...)
+	m := r.machines(role(rbac.RegistrationOfficer)...)
 	roster := must(r.board.Rosters(t.Context())).Current()
 	dan, _ := roster.Officer("dan")
-	creator := creatorOf(roster.Principal(dan))
+	creator := creatorOf(admin.PrincipalOf(roster, dan))
 
-	r.roles(role(admin.RegistrationOfficer, admin.Administrator)...)
+	r.roles(role(rbac.RegistrationOfficer, rbac.Administrator)...)
 	wantCreator(t, m, "with another role", creator, nil)
 	r.roles()
 	wantCreator(t, m, "after leaving", creator, admin.ErrAccessEnded)
-	r.machines(role(admin.RegistrationOfficer)...)
+	r.machines(role(rbac.RegistrationOfficer)...)
 	wantCreator(t, m, "after the name was given again", creator, admin.ErrAccessEnded)
 }
 
 func TestAPersonWhoIsAddedAgainRevivesNoAccount(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
-	dan := officer("dan", role(admin.Administrator))
+	dan := officer("dan", role(rbac.Administrator))
 	m := r.machines(dan.Assignments...)
 	create := func(name string) string {
-		token, _, err := m.NewToken(t.Context(), dan, name, role(admin.Signer), time.Hour)
+		token, _, err := m.NewToken(t.Context(), dan, name, role(rbac.Signer), time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -119,10 +121,10 @@ func FuzzParseOrigin(f *testing.F) {
 func TestWhoseRequestsEndWithARevocation(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
-	dan := officer("dan", role(admin.Administrator))
+	dan := officer("dan", role(rbac.Administrator))
 	m := r.machines(dan.Assignments...)
 	create := func() admin.Machine {
-		_, account, err := m.NewToken(t.Context(), dan, "desk", role(admin.Signer), time.Hour)
+		_, account, err := m.NewToken(t.Context(), dan, "desk", role(rbac.Signer), time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -136,7 +138,7 @@ func TestWhoseRequestsEndWithARevocation(t *testing.T) {
 	}
 	check := func(when string, asked time.Time, want bool) {
 		t.Helper()
-		got, err := m.RequesterWithdrawn(t.Context(), admin.Proposal{Requester: "machine:desk/officer:dan", NotBefore: asked})
+		got, err := m.RequesterWithdrawn(t.Context(), quorum.Proposal{Requester: "machine:desk/officer:dan", NotBefore: asked})
 		if got != want || err != nil {
 			t.Errorf("%s: RequesterWithdrawn = %v, %v; want %v", when, got, err, want)
 		}
@@ -161,7 +163,7 @@ func TestRequestsEndWithAKeyThatCouldHaveMadeThem(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
 	ctx := t.Context()
-	dan := officer("dan", role(admin.Administrator))
+	dan := officer("dan", role(rbac.Administrator))
 	m := r.machines(dan.Assignments...)
 
 	var stopped [32]byte
@@ -173,14 +175,14 @@ func TestRequestsEndWithAKeyThatCouldHaveMadeThem(t *testing.T) {
 	}
 	check := func(when string, asked time.Time, want bool) {
 		t.Helper()
-		got, err := m.RequesterWithdrawn(ctx, admin.Proposal{Requester: "machine:desk/officer:dan", NotBefore: asked})
+		got, err := m.RequesterWithdrawn(ctx, quorum.Proposal{Requester: "machine:desk/officer:dan", NotBefore: asked})
 		if got != want || err != nil {
 			t.Errorf("%s: RequesterWithdrawn = %v, %v; want %v", when, got, err, want)
 		}
 	}
 
 	issuer, oldKey, newKey := [32]byte{9}, [32]byte{1}, [32]byte{2}
-	account := must(m.AddCertificate(ctx, dan, "desk", issuer, oldKey, role(admin.Signer), time.Hour))
+	account := must(m.AddCertificate(ctx, dan, "desk", issuer, oldKey, role(rbac.Signer), time.Hour))
 	check("it has access", account.Created, false)
 	stopped = oldKey
 	check("it is stopped", account.Created, true)

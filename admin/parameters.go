@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/dn"
 	"chancery/internal/period"
@@ -30,7 +31,6 @@ const (
 	Restore          = "restore"                 // a predecessor's keys are restored elsewhere: [RestoreParameters]
 	RecoverLedger    = "recover-ledger"          // the ledger continues from an older database: [RecoverParameters]
 	ReplaceHSMs      = "replace-hsms"            // a backup token takes the place of lost HSMs: [ReplaceParameters]
-	ChangeRoster     = "change-roster"           // officers, their roles or keys, or the quorum change: [RosterParameters]
 	ChangePolicy     = "change-policy"           // profiles, issuers' settings, provisioners come into force: policy.Parameters
 	MakeIssuer       = "make-issuer"             // a CA with its key and certificate: [IssuerParameters]
 	CrossSign        = "cross-sign"              // one more certificate of a CA, by another: [CrossParameters]
@@ -62,7 +62,7 @@ const maxReason = 500
 // WithReason adds the reason to parameters, in canonical JSON; "" adds none.
 func WithReason(parameters []byte, reason string) ([]byte, error) {
 	if reason == "" {
-		return CanonicalParameters(parameters)
+		return quorum.CanonicalParameters(parameters)
 	}
 
 	var all map[string]jsontext.Value
@@ -79,7 +79,7 @@ func WithReason(parameters []byte, reason string) ([]byte, error) {
 		return nil, fmt.Errorf("parameters: %w", err)
 	}
 
-	return CanonicalParameters(b)
+	return quorum.CanonicalParameters(b)
 }
 
 // checkReason refuses a reason that a page or a terminal could display misleadingly.
@@ -346,9 +346,9 @@ type RetireParameters struct {
 	Reason string `json:"reason"` // is recorded in the ledger
 }
 
-// RosterParameters are the parameters of [ChangeRoster].
+// RosterParameters are the parameters of [quorum.ChangeRoster].
 type RosterParameters struct {
 	Why
-	Before string `json:"before"` // digest of the roster in force, hex
-	Roster Roster `json:"roster"` // the complete new roster
+	Before string        `json:"before"` // digest of the roster in force, hex
+	Roster quorum.Roster `json:"roster"` // the complete new roster
 }

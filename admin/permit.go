@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
@@ -38,7 +39,7 @@ func (b *Board) Permit(ctx context.Context, id string) (*Permit, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := DecodeProposal(rec.Proposal)
+	p, err := quorum.DecodeProposal(rec.Proposal)
 	if err != nil {
 		return nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, id, err)
 	}
@@ -67,7 +68,7 @@ func (b *Board) Permit(ctx context.Context, id string) (*Permit, error) {
 }
 
 // verifyGrant returns the hash of a request's grant, once the stored votes have given the same hash as the grant's entry.
-func (b *Board) verifyGrant(ctx context.Context, f inForce, rec Record, p Proposal) ([32]byte, error) {
+func (b *Board) verifyGrant(ctx context.Context, f inForce, rec Record, p quorum.Proposal) ([32]byte, error) {
 	entry, err := b.cfg.Ledger.Leaf(ctx, rec.GrantLeaf)
 	if err != nil {
 		return [32]byte{}, fmt.Errorf("reading the grant: %w", err)
@@ -78,8 +79,8 @@ func (b *Board) verifyGrant(ctx context.Context, f inForce, rec Record, p Propos
 	}
 
 	// These are the votes that the grant counted. Their time was checked when it was made.
-	approvals := slices.DeleteFunc(slices.Clone(votes), func(v VoteRecord) bool { return v.Decision != Approve })
-	deciding, _ := f.roster.Deciding(conditionsOf(p.Action, rec.Parameters).Panel).decidingVotes(approvals)
+	approvals := slices.DeleteFunc(slices.Clone(votes), func(v quorum.VoteRecord) bool { return v.Decision != quorum.Approve })
+	deciding, _ := f.roster.Deciding(conditionsOf(p.Action, rec.Parameters).Panel).DecidingVotes(approvals)
 	w, err := b.warrantOf(f, rec, p, deciding, p.NotBefore)
 	if err != nil {
 		return [32]byte{}, err
@@ -87,7 +88,7 @@ func (b *Board) verifyGrant(ctx context.Context, f inForce, rec Record, p Propos
 
 	grant, _ := entry.Hash(audit.TagGrant)
 	if entry.Op != audit.OpGrant || grant != w.Grant() {
-		return [32]byte{}, fmt.Errorf("%w: proposal %s: the ledger has no such grant", audit.ErrTampered, ProposalID(rec.Hash))
+		return [32]byte{}, fmt.Errorf("%w: proposal %s: the ledger has no such grant", audit.ErrTampered, quorum.ProposalID(rec.Hash))
 	}
 	return grant, nil
 }

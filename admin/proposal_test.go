@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/test/kit/expect"
 )
@@ -56,8 +56,8 @@ func load(t testing.TB) (v vectors) {
 	return v
 }
 
-func (v vector) proposal() admin.Proposal {
-	return admin.Proposal{
+func (v vector) proposal() quorum.Proposal {
+	return quorum.Proposal{
 		Ledger: audit.LedgerID(hash32(v.Ledger)), Action: v.Action, Parameters: hash32(v.Parameters), Acts: v.Acts,
 		Policy: hash32(v.Policy),
 		Roster: hash32(v.Roster), Requester: v.Requester, Nonce: hash32(v.Nonce), NotBefore: time.Unix(v.NotBefore, 0).UTC(),
@@ -68,15 +68,15 @@ func (v vector) proposal() admin.Proposal {
 func TestVectors(t *testing.T) {
 	all := load(t)
 	for _, p := range all.Policies {
-		r := admin.Roster{Officers: make([]admin.Officer, p.Officers), Quorum: p.Quorum}
+		r := quorum.Roster{Officers: make([]quorum.Officer, p.Officers), Quorum: p.Quorum}
 		if got := r.PolicyDigest(); hex.EncodeToString(got[:]) != p.Digest {
 			t.Errorf("policy %d of %d: digest %x, want %s", p.Quorum, p.Officers, got, p.Digest)
 		}
 	}
 
 	for _, p := range all.Parameters {
-		c := must(admin.CanonicalParameters([]byte(p.Given)))
-		digest := admin.ParametersDigest(c)
+		c := must(quorum.CanonicalParameters([]byte(p.Given)))
+		digest := quorum.ParametersDigest(c)
 		expect.Equal(t, "the canonical form of "+p.Given, string(c), p.Canonical)
 		expect.Equal(t, "the digest of "+p.Given, hex.EncodeToString(digest[:]), p.Digest)
 	}
@@ -89,7 +89,7 @@ func TestVectors(t *testing.T) {
 			}
 			expect.Equal(t, "the encoding", hex.EncodeToString(b), v.Proposal)
 
-			back, err := admin.DecodeProposal(b)
+			back, err := quorum.DecodeProposal(b)
 			if err != nil {
 				t.Fatalf("DecodeProposal: %v", err)
 			}
@@ -97,21 +97,21 @@ func TestVectors(t *testing.T) {
 				t.Errorf("DecodeProposal = %+v, want %+v", back, v.proposal())
 			}
 
-			h := admin.ProposalHash(b)
+			h := quorum.ProposalHash(b)
 			expect.Equal(t, "the hash", hex.EncodeToString(h[:]), v.Hash)
-			expect.Equal(t, "the ID", admin.ProposalID(h), v.ID)
+			expect.Equal(t, "the ID", quorum.ProposalID(h), v.ID)
 
 			for d := range v.Approvals {
-				digest := admin.ApprovalDigest(admin.Decision(d), b)
+				digest := quorum.ApprovalDigest(quorum.Decision(d), b)
 				expect.Equal(t, fmt.Sprint("the digest of decision ", d), hex.EncodeToString(digest[:]), v.Approvals[d])
-				expect.Equal(t, fmt.Sprint("the text of decision ", d), string(admin.VoteText(admin.Decision(d), b)), v.Texts[d])
+				expect.Equal(t, fmt.Sprint("the text of decision ", d), string(quorum.VoteText(quorum.Decision(d), b)), v.Texts[d])
 			}
 
 			var votes []uint64
 			for _, s := range v.Votes {
 				votes = append(votes, must(strconv.ParseUint(s, 10, 64)))
 			}
-			grant := admin.GrantHash(h, votes)
+			grant := quorum.GrantHash(h, votes)
 			expect.Equal(t, "the grant", hex.EncodeToString(grant[:]), v.Grant)
 		})
 	}
@@ -143,13 +143,13 @@ func TestDecodeProposalIsStrict(t *testing.T) {
 			if bytes.Equal(b, good) {
 				t.Fatal("the case changes nothing")
 			}
-			_, err := admin.DecodeProposal(b)
-			expect.ErrorIs(t, "DecodeProposal", err, admin.ErrProposal)
+			_, err := quorum.DecodeProposal(b)
+			expect.ErrorIs(t, "DecodeProposal", err, quorum.ErrProposal)
 		})
 	}
 
 	for _, j := range []string{``, `{`, `{"a":1,"a":2}`, `{"a":1} {}`, "{\"a\":\"\xff\"}"} {
-		_, err := admin.CanonicalParameters([]byte(j))
+		_, err := quorum.CanonicalParameters([]byte(j))
 		expect.Error(t, fmt.Sprintf("CanonicalParameters(%q)", j), err, "not valid JSON")
 	}
 }
@@ -161,7 +161,7 @@ func FuzzDecodeProposal(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, b []byte) {
-		p, err := admin.DecodeProposal(b)
+		p, err := quorum.DecodeProposal(b)
 		if err != nil {
 			return
 		}
@@ -177,29 +177,29 @@ func TestActTexts(t *testing.T) {
 	name := []byte{0x30, 0}
 
 	for got, want := range map[string]string{
-		admin.GenerateKeyAct("k", "code", "P-256", nil):           "generate-key k code P-256",
-		admin.GenerateKeyAct("k", "code", "P-256", nil, "b", "a"): "generate-key k code P-256 on a,b",
-		admin.GenerateKeyAct("k", "code", "P-256", nil, "a,b"):    `generate-key k code P-256 on "\"a,b\""`,
-		admin.AdoptKeyAct("k", "code", "P-256", nil, h):           "adopt-key k code P-256 " + hex,
-		admin.ImportKeyAct("k", "code", "P-256", nil, h):          "import-key k code P-256 " + hex,
-		admin.DestroyKeyAct("k", h):                               "destroy-key k " + hex,
-		admin.RepairKeyAct("k", "m"):                              "repair-key k m",
-		admin.AddMemberAct("m", "0a1b", ""):                       "add-member m 0a1b",
-		admin.AddMemberAct("m", "0a1b", "checkpoint"):             "add-member m 0a1b checkpoint",
-		admin.RemoveMemberAct("m", "0a1b"):                        "remove-member m 0a1b",
-		admin.RotateSOPINAct("m", 3):                              "rotate-so-pin m 3",
-		admin.BackupRecipientAct("r", "0a1b"):                     "backup-recipient r 0a1b",
-		admin.RemoveRecipientAct("r", "0a1b"):                     "remove-backup-recipient r 0a1b",
-		admin.RetireAct():                                         "retire-cluster",
-		admin.BackupAct("r", "0a1b"):                              "backup r 0a1b",
-		admin.RestoreAct(h):                                       "restore " + hex,
+		quorum.GenerateKeyAct("k", "code", "P-256", nil):           "generate-key k code P-256",
+		quorum.GenerateKeyAct("k", "code", "P-256", nil, "b", "a"): "generate-key k code P-256 on a,b",
+		quorum.GenerateKeyAct("k", "code", "P-256", nil, "a,b"):    `generate-key k code P-256 on "\"a,b\""`,
+		quorum.AdoptKeyAct("k", "code", "P-256", nil, h):           "adopt-key k code P-256 " + hex,
+		quorum.ImportKeyAct("k", "code", "P-256", nil, h):          "import-key k code P-256 " + hex,
+		quorum.DestroyKeyAct("k", h):                               "destroy-key k " + hex,
+		quorum.RepairKeyAct("k", "m"):                              "repair-key k m",
+		quorum.AddMemberAct("m", "0a1b", ""):                       "add-member m 0a1b",
+		quorum.AddMemberAct("m", "0a1b", "checkpoint"):             "add-member m 0a1b checkpoint",
+		quorum.RemoveMemberAct("m", "0a1b"):                        "remove-member m 0a1b",
+		quorum.RotateSOPINAct("m", 3):                              "rotate-so-pin m 3",
+		quorum.BackupRecipientAct("r", "0a1b"):                     "backup-recipient r 0a1b",
+		quorum.RemoveRecipientAct("r", "0a1b"):                     "remove-backup-recipient r 0a1b",
+		quorum.RetireAct():                                         "retire-cluster",
+		quorum.BackupAct("r", "0a1b"):                              "backup r 0a1b",
+		quorum.RestoreAct(h):                                       "restore " + hex,
 	} {
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 
-	if admin.AdoptKeyAct("k", "issuer", "P-256", name, h) == admin.AdoptKeyAct("k", "issuer", "P-256", nil, h) {
+	if quorum.AdoptKeyAct("k", "issuer", "P-256", name, h) == quorum.AdoptKeyAct("k", "issuer", "P-256", nil, h) {
 		t.Error("the subject is not in the act")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
@@ -17,7 +18,7 @@ import (
 type Ask struct {
 	Action     string
 	Parameters []byte        // JSON
-	Lifetime   time.Duration // 0: [DefaultLifetime]; not with Proposal
+	Lifetime   time.Duration // 0: [quorum.DefaultLifetime]; not with Proposal
 
 	// A requesting officer created the proposal and signed it, with decision Request, so that nobody can ask in that name. If
 	// these are unset, the admin token is the requester.
@@ -28,7 +29,7 @@ type Ask struct {
 
 	Requester string // with Officer "": the requester, see [Principal.Requester]; "": the admin token
 	Vouched   bool   // the server wrote the parameters, from what it knows of the requester
-	// PanelPolicy is the policy in force that names the [Panel] of the request, if it has one. The ledger records it, so that
+	// PanelPolicy is the policy in force that names the [quorum.Panel] of the request, if it has one. The ledger records it, so that
 	// verifiers can see that the officers appointed these approvers.
 	PanelPolicy []byte
 }
@@ -47,7 +48,7 @@ const maxPendingOfRequester = 10
 // countRequestsOf counts the proposals of a requester.
 func countRequestsOf(waiting []Record, requester string) (n int) {
 	for _, rec := range waiting {
-		if p, err := DecodeProposal(rec.Proposal); err == nil && p.Requester == requester {
+		if p, err := quorum.DecodeProposal(rec.Proposal); err == nil && p.Requester == requester {
 			n++
 		}
 	}
@@ -84,7 +85,7 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 	}
 
 	rec := Record{
-		Hash:       ProposalHash(raw),
+		Hash:       quorum.ProposalHash(raw),
 		Proposal:   raw,
 		Parameters: parameters,
 		Signature:  a.Signature,
@@ -112,8 +113,8 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 
 	rec.Leaf = leaf.Index
 	if b.cfg.Proposed != nil {
-		b.cfg.Proposed(ctx, ProposalID(rec.Hash))
-		return b.Show(ctx, ProposalID(rec.Hash))
+		b.cfg.Proposed(ctx, quorum.ProposalID(rec.Hash))
+		return b.Show(ctx, quorum.ProposalID(rec.Hash))
 	}
 
 	// The answer says what the act still lacks. To find out, Probe may log in to HSMs with the configured PINs, so a requester
@@ -137,7 +138,7 @@ func (b *Board) Room(ctx context.Context, requester string) error {
 		return refusal.New(refusal.Closed, "", "%d requests are already waiting for the officers; decide or cancel some", maxPending)
 	}
 
-	hasOwnLimit := requester != "" && requester != AdminToken
+	hasOwnLimit := requester != "" && requester != quorum.AdminToken
 	if hasOwnLimit && countRequestsOf(waiting, requester) >= maxPendingOfRequester {
 		return refusal.New(refusal.Closed, "", "%d requests from %s are already waiting for the officers; let them decide first",
 			maxPendingOfRequester, requester)
@@ -147,7 +148,7 @@ func (b *Board) Room(ctx context.Context, requester string) error {
 }
 
 // proposalOf returns the proposal of a request, with its encoding. If an officer has signed it, key is the public key that signed.
-func (b *Board) proposalOf(f inForce, a Ask, parameters []byte, acts []string) (p Proposal, raw, key []byte, err error) {
+func (b *Board) proposalOf(f inForce, a Ask, parameters []byte, acts []string) (p quorum.Proposal, raw, key []byte, err error) {
 	if a.Officer != "" {
 		return b.verifySignedProposal(f, a, parameters, acts)
 	}
@@ -157,16 +158,16 @@ func (b *Board) proposalOf(f inForce, a Ask, parameters []byte, acts []string) (
 }
 
 // draftUnsignedProposal writes the proposal of a requester who has no key to sign with, such as a service account.
-func (b *Board) draftUnsignedProposal(f inForce, a Ask, parameters []byte, acts []string) (p Proposal, raw []byte, err error) {
+func (b *Board) draftUnsignedProposal(f inForce, a Ask, parameters []byte, acts []string) (p quorum.Proposal, raw []byte, err error) {
 	if len(a.Proposal)+len(a.Signature) > 0 {
 		return p, nil, refusal.New(refusal.BadProposal, "officer", "a signed request must name its officer")
 	}
 
 	// Voters trust a request for the officer whom it names, so only that officer's signature may put the name there.
 	if a.Requester == "" {
-		a.Requester = AdminToken
+		a.Requester = quorum.AdminToken
 	}
-	if strings.HasPrefix(a.Requester, OfficerRequester("")) {
+	if strings.HasPrefix(a.Requester, quorum.OfficerRequester("")) {
 		return p, nil, refusal.New(refusal.VoteRefused, "proposal", "an officer must sign their own request")
 	}
 
@@ -176,9 +177,9 @@ func (b *Board) draftUnsignedProposal(f inForce, a Ask, parameters []byte, acts 
 	}
 
 	panel := conditionsOf(a.Action, parameters).Panel
-	if !f.roster.Deciding(panel).canStillApprove(p.Requester, nil) {
+	if !f.roster.Deciding(panel).CanStillApprove(p.Requester, nil) {
 		if panel != nil {
-			return p, nil, panel.errTooFew(p.Requester)
+			return p, nil, errTooFew(panel, p.Requester)
 		}
 		return p, nil, refusal.New(refusal.VoteRefused, "", "too few officers are left who may approve a request from %s", p.Requester)
 	}
@@ -187,19 +188,19 @@ func (b *Board) draftUnsignedProposal(f inForce, a Ask, parameters []byte, acts 
 }
 
 // verifySignedProposal checks a proposal that an officer wrote and signed on their own machine.
-func (b *Board) verifySignedProposal(f inForce, a Ask, parameters []byte, acts []string) (p Proposal, raw, key []byte, err error) {
+func (b *Board) verifySignedProposal(f inForce, a Ask, parameters []byte, acts []string) (p quorum.Proposal, raw, key []byte, err error) {
 	o, ok := f.roster.Officer(a.Officer)
 	if !ok {
 		return p, nil, nil, refusal.New(refusal.VoteRefused, "officer", "%q is not an officer of this CA", audit.Text(a.Officer, 64))
 	}
-	if p, err = DecodeProposal(a.Proposal); err != nil {
+	if p, err = quorum.DecodeProposal(a.Proposal); err != nil {
 		return p, nil, nil, refusal.New(refusal.BadProposal, "proposal", "%v", err)
 	}
 
 	// The officer chooses only the nonce and the times. The server drafts everything else from what it knows, and requires the same
 	// bytes, so that no field goes unchecked.
 	terms := f.terms(b.cfg.Ledger.ID())
-	want := terms.Draft(a.Action, acts, parameters, OfficerRequester(o.Name), p.NotBefore, p.Expires.Sub(p.NotBefore))
+	want := terms.Draft(a.Action, acts, parameters, quorum.OfficerRequester(o.Name), p.NotBefore, p.Expires.Sub(p.NotBefore))
 	want.Nonce = p.Nonce
 	expected, err := want.Encode()
 	now := b.cfg.Now()
@@ -213,13 +214,13 @@ func (b *Board) verifySignedProposal(f inForce, a Ask, parameters []byte, acts [
 		return p, nil, nil, refusal.New(refusal.BadProposal, "proposal",
 			"it is valid from %s to %s, but the server's time is %s; set the clock",
 			p.NotBefore.Format(time.RFC3339), p.Expires.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
-	case !f.roster.canStillApprove(p.Requester, nil):
+	case !f.roster.CanStillApprove(p.Requester, nil):
 		return p, nil, nil, refusal.New(refusal.VoteRefused, "officer",
 			"officer %s cannot approve a request from officer %s, and without that vote %d approvals are not possible; "+
 				"an administrator who does not vote, or the admin token, must submit it", o.Name, o.Name, f.roster.Quorum)
 	}
 
-	if key, err = f.roster.verifyBallot(o, a.Passkey, Request, a.Proposal, a.Signature); err != nil {
+	if key, err = f.roster.VerifyBallot(o, a.Passkey, quorum.Request, a.Proposal, a.Signature); err != nil {
 		return p, nil, nil, refusal.New(refusal.VoteRefused, "signature", "%v", err)
 	}
 

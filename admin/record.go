@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 )
 
@@ -53,7 +54,7 @@ type PutVote struct {
 	Proposal  [32]byte
 	Officer   string // name
 	SPKI      []byte // of the key that signed
-	Decision  Decision
+	Decision  quorum.Decision
 	Signature []byte
 	At        time.Time
 }
@@ -83,7 +84,7 @@ type EndProposal struct {
 type PutRoster struct{ History }
 
 // PutRosterChange stores the next roster with its OpRoster entry. A version that is already there is audit.ErrExists.
-type PutRosterChange struct{ RosterChange }
+type PutRosterChange struct{ quorum.RosterChange }
 
 // Projection marks the types as audit.Projection; dbstore applies them.
 func (PutProposal) Projection()     {}
@@ -97,14 +98,14 @@ func (PutRosterChange) Projection() {}
 type Storage interface {
 	// Proposals lists the proposals in a state ("": all), newest first, at most limit.
 	Proposals(ctx context.Context, state State, limit int) ([]Record, error)
-	// Proposal finds a proposal by [ProposalID], or returns audit.ErrNotFound.
+	// Proposal finds a proposal by [quorum.ProposalID], or returns audit.ErrNotFound.
 	Proposal(ctx context.Context, id string) (Record, error)
 	// Rosters reads all rosters that were ever in force.
 	Rosters(ctx context.Context) (History, error)
 	// RosterVersion returns the version of the latest roster.
 	RosterVersion(ctx context.Context) (uint64, error)
 	// Votes lists the votes on a proposal by entry index.
-	Votes(ctx context.Context, proposal [32]byte) ([]VoteRecord, error)
+	Votes(ctx context.Context, proposal [32]byte) ([]quorum.VoteRecord, error)
 }
 
 // Ledger is what the board needs from the ledger; *audit.Ledger is one.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 )
 
@@ -46,25 +47,25 @@ type OwnKey struct {
 
 // Acts returns what the officers grant with these parameters.
 func (p ReplaceParameters) Acts() ([]string, error) {
-	root, rootOK := ParseHash(p.Root)
-	wrapped, wrappedOK := ParseHash(p.Wrapped)
+	root, rootOK := quorum.ParseHash(p.Root)
+	wrapped, wrappedOK := quorum.ParseHash(p.Wrapped)
 	if !rootOK || !wrappedOK {
 		return nil, errors.New("root and keys_sha256 must be 64 hex digits each")
 	}
 
 	acts := []string{
-		ReplaceAct(p.Size, root, p.Checkpoint.SPKI),
-		RestoreAct(wrapped),
-		AddMemberAct(p.Member, p.Serial, ""),
-		GenerateKeyAct(p.Checkpoint.Name, audit.PurposeCheckpoint.String(), p.Checkpoint.Algorithm, nil, p.Member),
-		GenerateKeyAct(p.Probe.Name, audit.PurposeProbe.String(), p.Probe.Algorithm, nil, p.Member),
+		quorum.ReplaceAct(p.Size, root, p.Checkpoint.SPKI),
+		quorum.RestoreAct(wrapped),
+		quorum.AddMemberAct(p.Member, p.Serial, ""),
+		quorum.GenerateKeyAct(p.Checkpoint.Name, audit.PurposeCheckpoint.String(), p.Checkpoint.Algorithm, nil, p.Member),
+		quorum.GenerateKeyAct(p.Probe.Name, audit.PurposeProbe.String(), p.Probe.Algorithm, nil, p.Member),
 	}
 	if p.Designated {
-		acts = append(acts, RemoveRecipientAct(p.Recipient, p.Serial))
+		acts = append(acts, quorum.RemoveRecipientAct(p.Recipient, p.Serial))
 	}
 
 	for _, m := range p.Lost {
-		acts = append(acts, RemoveMemberAct(m.Name, m.Serial))
+		acts = append(acts, quorum.RemoveMemberAct(m.Name, m.Serial))
 	}
 
 	return acts, nil
@@ -110,12 +111,12 @@ func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
 		return k, errors.New("the entry records none")
 	}
 
-	p, err := DecodeProposal(items[0])
+	p, err := quorum.DecodeProposal(items[0])
 	if err != nil {
 		return k, err
 	}
 
-	// The first act is a [ReplaceAct], which names the tree that the new key continues.
+	// The first act is a [quorum.ReplaceAct], which names the tree that the new key continues.
 	var size uint64
 	var root []byte
 	_, err = fmt.Sscanf(p.Acts[0], ReplaceHSMs+" %d %x", &size, &root)
@@ -141,17 +142,17 @@ func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
 
 // rosterInLedger returns the roster with a digest, provided that it is the roster of entry 0, or followed that one by decisions in the
 // same ledger.
-func (h History) rosterInLedger(genesis audit.Leaf, digest [32]byte) (Roster, error) {
+func (h History) rosterInLedger(genesis audit.Leaf, digest [32]byte) (quorum.Roster, error) {
 	first, _ := genesis.Hash(audit.TagRoster)
 	after, err := h.CheckChain(first)
 	if err != nil {
-		return Roster{}, err
+		return quorum.Roster{}, err
 	}
 
 	// The candidates are the roster of entry 0, and its successors up to the first one that was decided in another ledger.
-	all := []Roster{History{Base: h.Base, Changes: h.Changes[:len(h.Changes)-len(after)]}.Current()}
+	all := []quorum.Roster{History{Base: h.Base, Changes: h.Changes[:len(h.Changes)-len(after)]}.Current()}
 	for _, c := range after {
-		p, err := DecodeProposal(c.Warrant.Proposal)
+		p, err := quorum.DecodeProposal(c.Warrant.Proposal)
 		decidedHere := err == nil && p.Ledger == genesis.Ledger
 		if !decidedHere {
 			break
@@ -159,9 +160,9 @@ func (h History) rosterInLedger(genesis audit.Leaf, digest [32]byte) (Roster, er
 		all = append(all, c.Roster)
 	}
 
-	at := slices.IndexFunc(all, func(r Roster) bool { return r.Digest() == digest })
+	at := slices.IndexFunc(all, func(r quorum.Roster) bool { return r.Digest() == digest })
 	if at < 0 {
-		return Roster{}, errors.New("its warrant is not from officers of this ledger")
+		return quorum.Roster{}, errors.New("its warrant is not from officers of this ledger")
 	}
 
 	return all[at], nil

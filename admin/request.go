@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"strconv"
 	"time"
+
+	"chancery/admin/quorum"
 )
 
 // RequestTime is how far the time of a signed request may be from the server's.
@@ -40,7 +42,7 @@ func (k *OfficerKey) SignRequest(text []byte) ([]byte, error) {
 }
 
 // VerifyRequest reports whether the officer's CLI key signed a [RequestText].
-func (o Officer) VerifyRequest(text, signature []byte) bool {
+func VerifyRequest(o quorum.Officer, text, signature []byte) bool {
 	if o.SPKI == nil {
 		return false
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/test/kit/await"
@@ -29,7 +29,7 @@ func TestAttack_HSM_11_RosterRolledBack(t *testing.T) {
 			}
 
 			stop := r.run()
-			if err := r.change(func(n *admin.Roster) { n.Officers = n.Officers[:2] }); err != nil {
+			if err := r.change(func(n *quorum.Roster) { n.Officers = n.Officers[:2] }); err != nil {
 				t.Fatal(err)
 			}
 

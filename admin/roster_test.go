@@ -22,6 +22,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/test/kit/expect"
@@ -36,13 +38,13 @@ const (
 // authenticator is a passkey in software.
 type authenticator struct {
 	key crypto.Signer
-	admin.Passkey
+	quorum.Passkey
 }
 
 func newAuthenticator(key crypto.Signer) authenticator {
 	id := make([]byte, 16)
 	rand.Read(id)
-	return authenticator{key, admin.Passkey{ID: id, SPKI: must(x509.MarshalPKIXPublicKey(key.Public())), Label: "phone"}}
+	return authenticator{key, quorum.Passkey{ID: id, SPKI: must(x509.MarshalPKIXPublicKey(key.Public())), Label: "phone"}}
 }
 
 func p256() crypto.Signer { return must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)) }
@@ -56,19 +58,19 @@ type client struct {
 }
 
 // assert signs a challenge; edit may change what is said before it is signed.
-func (a authenticator) assert(challenge [32]byte, edit func(c *client, data []byte)) admin.Assertion {
+func (a authenticator) assert(challenge [32]byte, edit func(c *client, data []byte)) quorum.Assertion {
 	c := client{Type: "webauthn.get", Challenge: base64.RawURLEncoding.EncodeToString(challenge[:]), Origin: origin}
 	rp := sha256.Sum256([]byte(rpID))
 	data := append(rp[:], 0x05, 0, 0, 0, 1)
 	if edit != nil {
 		edit(&c, data)
 	}
-	out := admin.Assertion{AuthenticatorData: data, ClientDataJSON: must(json.Marshal(c))}
+	out := quorum.Assertion{AuthenticatorData: data, ClientDataJSON: must(json.Marshal(c))}
 	out.Signature = a.sign(out)
 	return out
 }
 
-func (a authenticator) sign(of admin.Assertion) []byte {
+func (a authenticator) sign(of quorum.Assertion) []byte {
 	sum := sha256.Sum256(of.ClientDataJSON)
 	message := append(slices.Clone(of.AuthenticatorData), sum[:]...)
 	opts := crypto.SignerOpts(crypto.SHA256)
@@ -79,8 +81,8 @@ func (a authenticator) sign(of admin.Assertion) []byte {
 	return must(a.key.Sign(rand.Reader, digest[:], opts))
 }
 
-func (a authenticator) vote(d admin.Decision, proposal []byte) []byte {
-	return a.assert(admin.ApprovalDigest(d, proposal), nil).Encode()
+func (a authenticator) vote(d quorum.Decision, proposal []byte) []byte {
+	return a.assert(quorum.ApprovalDigest(d, proposal), nil).Encode()
 }
 
 func TestAssertion(t *testing.T) {
@@ -92,7 +94,7 @@ func TestAssertion(t *testing.T) {
 			t.Errorf("checking a passkey of %s: %v", name, err)
 		}
 
-		back, err := admin.DecodeAssertion(a.assert(challenge, nil).Encode())
+		back, err := quorum.DecodeAssertion(a.assert(challenge, nil).Encode())
 		if err == nil {
 			err = back.Verify(a.SPKI, rpID, []string{origin}, challenge)
 		}
@@ -103,45 +105,45 @@ func TestAssertion(t *testing.T) {
 
 	a, other := newAuthenticator(p256()), newAuthenticator(p256())
 	for name, c := range map[string]struct {
-		make func() admin.Assertion
+		make func() quorum.Assertion
 		says string
 	}{
-		"another challenge": {func() admin.Assertion { return a.assert(sha256.Sum256([]byte("y")), nil) }, "different challenge"},
-		"another origin": {func() admin.Assertion {
+		"another challenge": {func() quorum.Assertion { return a.assert(sha256.Sum256([]byte("y")), nil) }, "different challenge"},
+		"another origin": {func() quorum.Assertion {
 			return a.assert(challenge, func(c *client, _ []byte) { c.Origin = "https://evil.example" })
 		}, "origin"},
-		"framed by others": {func() admin.Assertion {
+		"framed by others": {func() quorum.Assertion {
 			return a.assert(challenge, func(c *client, _ []byte) { c.CrossOrigin = true })
 		}, "origin"},
-		"a new credential": {func() admin.Assertion {
+		"a new credential": {func() quorum.Assertion {
 			return a.assert(challenge, func(c *client, _ []byte) { c.Type = "webauthn.create" })
 		}, "of type"},
-		"another RP": {func() admin.Assertion {
+		"another RP": {func() quorum.Assertion {
 			return a.assert(challenge, func(_ *client, d []byte) { d[0] ^= 1 })
 		}, "relying party other than"},
-		"user not verified": {func() admin.Assertion {
+		"user not verified": {func() quorum.Assertion {
 			return a.assert(challenge, func(_ *client, d []byte) { d[32] = 1 })
 		}, "verify its user"},
-		"user not there": {func() admin.Assertion {
+		"user not there": {func() quorum.Assertion {
 			return a.assert(challenge, func(_ *client, d []byte) { d[32] = 4 })
 		}, "verify its user"},
-		"another key": {func() admin.Assertion {
+		"another key": {func() quorum.Assertion {
 			x := a.assert(challenge, nil)
 			x.Signature = other.sign(x)
 			return x
 		}, "does not verify"},
-		"short data": {func() admin.Assertion {
+		"short data": {func() quorum.Assertion {
 			x := a.assert(challenge, nil)
 			x.AuthenticatorData = x.AuthenticatorData[:36]
 			return x
 		}, "relying party other than"},
-		"a member twice": {func() admin.Assertion {
+		"a member twice": {func() quorum.Assertion {
 			x := a.assert(challenge, nil)
 			x.ClientDataJSON = fmt.Appendf(nil, `{"type":"x",%s`, x.ClientDataJSON[1:])
 			x.Signature = a.sign(x)
 			return x
 		}, "not valid JSON"},
-		"no JSON": {func() admin.Assertion { x := a.assert(challenge, nil); x.ClientDataJSON = []byte("{"); return x }, "not valid JSON"},
+		"no JSON": {func() quorum.Assertion { x := a.assert(challenge, nil); x.ClientDataJSON = []byte("{"); return x }, "not valid JSON"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			expect.Error(t, "Verify", c.make().Verify(a.SPKI, rpID, []string{origin}, challenge), c.says)
@@ -150,11 +152,11 @@ func TestAssertion(t *testing.T) {
 }
 
 func FuzzDecodeAssertion(f *testing.F) {
-	f.Add(admin.Assertion{AuthenticatorData: make([]byte, 37), ClientDataJSON: []byte(`{}`), Signature: []byte{1}}.Encode())
+	f.Add(quorum.Assertion{AuthenticatorData: make([]byte, 37), ClientDataJSON: []byte(`{}`), Signature: []byte{1}}.Encode())
 	f.Add([]byte{})
 
 	f.Fuzz(func(t *testing.T, b []byte) {
-		a, err := admin.DecodeAssertion(b)
+		a, err := quorum.DecodeAssertion(b)
 		if err != nil {
 			return
 		}
@@ -176,13 +178,13 @@ func (r *room) enrolments() *admin.Enrolments {
 }
 
 // change carries a change of the roster out, approved by officers 0 and 1 with CLI keys.
-func (r *room) change(edit func(*admin.Roster)) error {
+func (r *room) change(edit func(*quorum.Roster)) error {
 	r.t.Helper()
 
 	now := must(r.board.Rosters(r.t.Context())).Current()
 	next := now.Successor()
 	edit(&next)
-	a, err := r.board.Propose(r.t.Context(), admin.Ask{Action: admin.ChangeRoster, Parameters: must(admin.ChangeParameters(now, next))})
+	a, err := r.board.Propose(r.t.Context(), admin.Ask{Action: quorum.ChangeRoster, Parameters: must(admin.ChangeParameters(now, next))})
 	if err != nil {
 		return err
 	}
@@ -199,7 +201,7 @@ func (r *room) change(edit func(*admin.Roster)) error {
 
 func (r *room) ballot(id string, o string, a authenticator, proposal []byte) error {
 	_, err := r.board.Vote(r.t.Context(), id,
-		admin.Ballot{Officer: o, Passkey: a.ID, Decision: admin.Approve, Signature: a.vote(admin.Approve, proposal)})
+		admin.Ballot{Officer: o, Passkey: a.ID, Decision: quorum.Approve, Signature: a.vote(quorum.Approve, proposal)})
 	return err
 }
 
@@ -213,7 +215,7 @@ func TestEnrolment(t *testing.T) {
 	if err := r.approve(2, old.ID, old.Proposal); err != nil {
 		t.Fatal(err)
 	}
-	secret, en, err := e.Open(ctx, "dan", []admin.Assignment{{Role: admin.CryptoOfficer}, {Role: admin.Administrator}}, admin.AdminToken, 0)
+	secret, en, err := e.Open(ctx, "dan", []rbac.Assignment{{Role: rbac.CryptoOfficer}, {Role: rbac.Administrator}}, quorum.AdminToken, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -316,7 +318,7 @@ func TestAttack_WEB_09_PasskeyOfAnother(t *testing.T) {
 	e, ctx := r.enrolments(), t.Context()
 	m := &meddling{EnrolmentStorage: r.db.People()}
 	e.Storage = m
-	secret, en, err := e.Open(ctx, "dan", []admin.Assignment{{Role: admin.CryptoOfficer}}, admin.OfficerRequester("ada"), 0)
+	secret, en, err := e.Open(ctx, "dan", []rbac.Assignment{{Role: rbac.CryptoOfficer}}, quorum.OfficerRequester("ada"), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -359,7 +361,7 @@ func TestAttack_WEB_09_UsedLink(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()
 	e, ctx := r.enrolments(), t.Context()
-	secret, _, err := e.Open(ctx, "dan", []admin.Assignment{{Role: admin.CryptoOfficer}}, admin.OfficerRequester("ada"), 0)
+	secret, _, err := e.Open(ctx, "dan", []rbac.Assignment{{Role: rbac.CryptoOfficer}}, quorum.OfficerRequester("ada"), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -374,12 +376,12 @@ func TestAttack_WEB_09_UsedLink(t *testing.T) {
 	if _, err := e.Parameters(ctx, en); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.change(func(n *admin.Roster) { *n = e.Next(must(r.board.Rosters(ctx)).Current(), en) }); err != nil {
+	if err := r.change(func(n *quorum.Roster) { *n = e.Next(must(r.board.Rosters(ctx)).Current(), en) }); err != nil {
 		t.Fatal(err)
 	}
 
-	err = r.change(func(n *admin.Roster) {
-		n.Officers = slices.DeleteFunc(n.Officers, func(o admin.Officer) bool { return o.Name == "dan" })
+	err = r.change(func(n *quorum.Roster) {
+		n.Officers = slices.DeleteFunc(n.Officers, func(o quorum.Officer) bool { return o.Name == "dan" })
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -395,23 +397,23 @@ func TestAttack_WEB_09_HiddenLink(t *testing.T) {
 
 	r := newRoom(t, 2, "ada", "bob")
 	e, ctx := r.enrolments(), t.Context()
-	_, hidden, err := e.Open(ctx, "ada", nil, admin.OfficerRequester("bob"), admin.MaxEnrolment)
+	_, hidden, err := e.Open(ctx, "ada", nil, quorum.OfficerRequester("bob"), admin.MaxEnrolment)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	for range 200 {
 		r.now.Add(1)
-		_, en, err := e.Open(ctx, "bob", nil, admin.OfficerRequester("bob"), time.Minute)
+		_, en, err := e.Open(ctx, "bob", nil, quorum.OfficerRequester("bob"), time.Minute)
 		if err == nil {
-			err = e.Withdraw(ctx, en.ID, admin.OfficerRequester("bob"))
+			err = e.Withdraw(ctx, en.ID, quorum.OfficerRequester("bob"))
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	if err := e.Withdraw(ctx, hidden.ID, admin.AdminToken); err != nil {
+	if err := e.Withdraw(ctx, hidden.ID, quorum.AdminToken); err != nil {
 		t.Errorf("ATTACK WORKED: a link that is open cannot be withdrawn: %v", err)
 	}
 }
@@ -421,24 +423,25 @@ func TestOwnRequest(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()
 	ctx, dan := t.Context(), newAuthenticator(p256())
-	err := r.change(func(n *admin.Roster) {
+	err := r.change(func(n *quorum.Roster) {
 		n.RPID, n.Origins = rpID, []string{origin}
 		n.Officers = append(n.Officers,
-			admin.Officer{Name: "dan", Passkeys: []admin.Passkey{dan.Passkey}, Roles: []admin.Assignment{{Role: admin.CryptoOfficer}}})
+			quorum.Officer{Name: "dan", Passkeys: []quorum.Passkey{dan.Passkey}, Roles: []rbac.Assignment{{Role: rbac.CryptoOfficer}}})
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	parameters := []byte(`{"name":"k1"}`)
-	p := must(r.board.Terms(ctx)).Draft(testAction, must(testActs(parameters)), parameters, admin.OfficerRequester("dan"),
+	p := must(r.board.Terms(ctx)).Draft(testAction, must(testActs(parameters)), parameters, quorum.OfficerRequester("dan"),
 		time.Unix(r.now.Load(), 0), 0)
 	raw := must(p.Encode())
 	ask := admin.Ask{
-		Action: testAction, Parameters: parameters, Officer: "dan", Passkey: dan.ID, Proposal: raw, Signature: dan.vote(admin.Request, raw),
+		Action: testAction, Parameters: parameters, Officer: "dan", Passkey: dan.ID,
+		Proposal: raw, Signature: dan.vote(quorum.Request, raw),
 	}
 	forged := ask
-	forged.Signature = dan.vote(admin.Approve, raw)
+	forged.Signature = dan.vote(quorum.Approve, raw)
 	if _, err := r.board.Propose(ctx, forged); !refused(err, refusal.VoteRefused, "different challenge") {
 		t.Errorf("asked with an approval: %v", err)
 	}
@@ -474,16 +477,16 @@ func TestGroups(t *testing.T) {
 	r.run()
 
 	dan, eve := newAuthenticator(p256()), newAuthenticator(p256())
-	co := []admin.Assignment{{Role: admin.CryptoOfficer}}
-	err := r.change(func(n *admin.Roster) {
+	co := []rbac.Assignment{{Role: rbac.CryptoOfficer}}
+	err := r.change(func(n *quorum.Roster) {
 		n.RPID, n.Origins, n.CLI = rpID, []string{origin}, 1
-		n.Officers = append(n.Officers, admin.Officer{Name: "dan", Passkeys: []admin.Passkey{dan.Passkey}, Roles: co},
-			admin.Officer{Name: "eve", Passkeys: []admin.Passkey{eve.Passkey}, Roles: co},
-			admin.Officer{
-				Name: "aud", Passkeys: []admin.Passkey{newAuthenticator(p256()).Passkey}, Roles: []admin.Assignment{{Role: admin.Auditor}},
+		n.Officers = append(n.Officers, quorum.Officer{Name: "dan", Passkeys: []quorum.Passkey{dan.Passkey}, Roles: co},
+			quorum.Officer{Name: "eve", Passkeys: []quorum.Passkey{eve.Passkey}, Roles: co},
+			quorum.Officer{
+				Name: "aud", Passkeys: []quorum.Passkey{newAuthenticator(p256()).Passkey}, Roles: []rbac.Assignment{{Role: rbac.Auditor}},
 			})
 
-		n.Groups = []admin.Group{
+		n.Groups = []quorum.Group{
 			{Name: "security", Quorum: 1, Members: []string{"ada", "dan"}},
 			{Name: "operations", Quorum: 1, Members: []string{"bob", "eve"}},
 		}
@@ -527,9 +530,9 @@ func TestGroups(t *testing.T) {
 	// Both members of a group reject, so it can no longer be approved.
 	c := r.propose("k3")
 	must(r.board.Vote(t.Context(), c.ID,
-		admin.Ballot{Officer: "bob", Decision: admin.Reject, Signature: must(r.keys[1].SignVote(admin.Reject, c.Proposal))}))
+		admin.Ballot{Officer: "bob", Decision: quorum.Reject, Signature: must(r.keys[1].SignVote(quorum.Reject, c.Proposal))}))
 	must(r.board.Vote(t.Context(), c.ID,
-		admin.Ballot{Officer: "eve", Passkey: eve.ID, Decision: admin.Reject, Signature: eve.vote(admin.Reject, c.Proposal)}))
+		admin.Ballot{Officer: "eve", Passkey: eve.ID, Decision: quorum.Reject, Signature: eve.vote(quorum.Reject, c.Proposal)}))
 	r.wait(c.ID, admin.Rejected)
 }
 
@@ -538,45 +541,45 @@ func TestRosterRefused(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()
 	k := newAuthenticator(p256())
-	co := []admin.Assignment{{Role: admin.CryptoOfficer}}
+	co := []rbac.Assignment{{Role: rbac.CryptoOfficer}}
 	for name, c := range map[string]struct {
-		edit func(*admin.Roster)
+		edit func(*quorum.Roster)
 		says string
 	}{
-		"a policy of one": {func(n *admin.Roster) { n.Quorum = 1 }, "quorum of 1"},
-		"too few voters":  {func(n *admin.Roster) { n.Officers = n.Officers[:1] }, "quorum of 2 of 1"},
-		"voting is closed": {func(n *admin.Roster) {
-			n.Officers[0].Roles[0].Role, n.Officers[1].Roles[0].Role = admin.Auditor, admin.Auditor
+		"a policy of one": {func(n *quorum.Roster) { n.Quorum = 1 }, "quorum of 1"},
+		"too few voters":  {func(n *quorum.Roster) { n.Officers = n.Officers[:1] }, "quorum of 2 of 1"},
+		"voting is closed": {func(n *quorum.Roster) {
+			n.Officers[0].Roles[0].Role, n.Officers[1].Roles[0].Role = rbac.Auditor, rbac.Auditor
 		}, "quorum of 2 of 1"},
-		"limited crypto officers": {func(n *admin.Roster) {
+		"limited crypto officers": {func(n *quorum.Roster) {
 			n.Officers[0].Roles[0].Key, n.Officers[1].Roles[0].Key = "k", "k"
 		}, "quorum of 2 of 1"},
-		"no role":      {func(n *admin.Roster) { n.Officers[2].Roles = nil }, "at least one role"},
-		"unknown role": {func(n *admin.Roster) { n.Officers[2].Roles[0].Role = "god" }, "there is no role"},
-		"an auditor who acts": {func(n *admin.Roster) {
-			n.Officers[2].Roles = append(n.Officers[2].Roles, admin.Assignment{Role: admin.Auditor})
+		"no role":      {func(n *quorum.Roster) { n.Officers[2].Roles = nil }, "at least one role"},
+		"unknown role": {func(n *quorum.Roster) { n.Officers[2].Roles[0].Role = "god" }, "there is no role"},
+		"an auditor who acts": {func(n *quorum.Roster) {
+			n.Officers[2].Roles = append(n.Officers[2].Roles, rbac.Assignment{Role: rbac.Auditor})
 		}, "must not change anything"},
-		"no key":              {func(n *admin.Roster) { n.Officers[2].SPKI = nil }, "at least one key"},
-		"one key for two":     {func(n *admin.Roster) { n.Officers[2].SPKI = n.Officers[1].SPKI }, "twice"},
-		"a name twice":        {func(n *admin.Roster) { n.Officers[2].Name = "ada" }, "twice"},
-		"passkeys without rp": {func(n *admin.Roster) { n.Officers[2].Passkeys = []admin.Passkey{k.Passkey} }, "rp_id"},
-		"an IP as rp":         {func(n *admin.Roster) { n.RPID, n.Origins = "127.0.0.1", []string{"https://127.0.0.1"} }, "rp_id"},
-		"an origin elsewhere": {func(n *admin.Roster) { n.RPID, n.Origins = rpID, []string{"https://evil.example"} }, "origin"},
-		"an origin in clear":  {func(n *admin.Roster) { n.RPID, n.Origins = rpID, []string{"http://ca.example"} }, "origin"},
-		"a group of strangers": {func(n *admin.Roster) {
-			n.Groups = []admin.Group{{Name: "g", Quorum: 1, Members: []string{"eve"}}}
+		"no key":              {func(n *quorum.Roster) { n.Officers[2].SPKI = nil }, "at least one key"},
+		"one key for two":     {func(n *quorum.Roster) { n.Officers[2].SPKI = n.Officers[1].SPKI }, "twice"},
+		"a name twice":        {func(n *quorum.Roster) { n.Officers[2].Name = "ada" }, "twice"},
+		"passkeys without rp": {func(n *quorum.Roster) { n.Officers[2].Passkeys = []quorum.Passkey{k.Passkey} }, "rp_id"},
+		"an IP as rp":         {func(n *quorum.Roster) { n.RPID, n.Origins = "127.0.0.1", []string{"https://127.0.0.1"} }, "rp_id"},
+		"an origin elsewhere": {func(n *quorum.Roster) { n.RPID, n.Origins = rpID, []string{"https://evil.example"} }, "origin"},
+		"an origin in clear":  {func(n *quorum.Roster) { n.RPID, n.Origins = rpID, []string{"http://ca.example"} }, "origin"},
+		"a group of strangers": {func(n *quorum.Roster) {
+			n.Groups = []quorum.Group{{Name: "g", Quorum: 1, Members: []string{"eve"}}}
 		}, "not a voting officer"},
-		"a group that cannot": {func(n *admin.Roster) {
-			n.Groups = []admin.Group{{Name: "g", Quorum: 2, Members: []string{"ada"}}}
+		"a group that cannot": {func(n *quorum.Roster) {
+			n.Groups = []quorum.Group{{Name: "g", Quorum: 2, Members: []string{"ada"}}}
 		}, "not possible"},
-		"a member twice": {func(n *admin.Roster) {
-			n.Groups = []admin.Group{{Name: "g", Quorum: 2, Members: []string{"ada", "ada"}}}
+		"a member twice": {func(n *quorum.Roster) {
+			n.Groups = []quorum.Group{{Name: "g", Quorum: 2, Members: []string{"ada", "ada"}}}
 		}, "twice"},
-		"more CLI votes than keys": {func(n *admin.Roster) { n.CLI = 4 }, "have a CLI key"},
-		"a version too many":       {func(n *admin.Roster) { n.Version = 2 }, "the next one must have version 1"},
-		"a slash in a name": {func(n *admin.Roster) {
+		"more CLI votes than keys": {func(n *quorum.Roster) { n.CLI = 4 }, "have a CLI key"},
+		"a version too many":       {func(n *quorum.Roster) { n.Version = 2 }, "the next one must have version 1"},
+		"a slash in a name": {func(n *quorum.Roster) {
 			n.Officers = append(n.Officers,
-				admin.Officer{Name: "a/officer:ada", SPKI: must(must(admin.NewOfficerKey("x")).Officer()).SPKI, Roles: co})
+				quorum.Officer{Name: "a/officer:ada", SPKI: must(must(admin.NewOfficerKey("x")).Officer()).SPKI, Roles: co})
 		}, "must not contain a slash"},
 	} {
 		expect.Error(t, "changing the roster: "+name, r.change(c.edit), c.says)
@@ -585,7 +588,7 @@ func TestRosterRefused(t *testing.T) {
 	if r.leaves(audit.OpProposal) != 0 {
 		t.Error("something of it was asked for")
 	}
-	if err := r.change(func(n *admin.Roster) { n.Quorum = 3 }); err != nil {
+	if err := r.change(func(n *quorum.Roster) { n.Quorum = 3 }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -599,7 +602,7 @@ func TestHSM11ForgedRoster(t *testing.T) {
 	}
 
 	r.run()
-	if err := r.change(func(n *admin.Roster) { n.Officers = n.Officers[:2] }); err != nil { // cyd leaves
+	if err := r.change(func(n *quorum.Roster) { n.Officers = n.Officers[:2] }); err != nil { // cyd leaves
 		t.Fatalf("removing cyd from the roster: %v", err)
 	}
 
@@ -639,60 +642,60 @@ func TestHSM11ForgedRoster(t *testing.T) {
 
 // The permission table gives each role something, and nothing to a principal without a role.
 func TestRoles(t *testing.T) {
-	has := func(role admin.Role, p admin.Permission) bool {
-		return admin.Principal{Kind: admin.ByOfficer, Name: "x", Assignments: []admin.Assignment{{Role: role}}}.May(p, admin.Resource{})
+	has := func(role rbac.Role, p rbac.Permission) bool {
+		return admin.Principal{Kind: admin.ByOfficer, Name: "x", Assignments: []rbac.Assignment{{Role: role}}}.May(p, rbac.Resource{})
 	}
-	for _, p := range admin.Permissions() {
-		if (admin.Principal{Kind: admin.ByOfficer, Name: "x"}).May(p, admin.Resource{}) || (admin.Principal{}).MaySome(p) {
+	for _, p := range rbac.Permissions() {
+		if (admin.Principal{Kind: admin.ByOfficer, Name: "x"}).May(p, rbac.Resource{}) || (admin.Principal{}).MaySome(p) {
 			t.Errorf("%s without a role", p)
 		}
-		if reads := strings.HasSuffix(string(p), ".read"); has(admin.Auditor, p) != reads {
-			t.Errorf("an auditor and %s: %t", p, has(admin.Auditor, p))
+		if reads := strings.HasSuffix(string(p), ".read"); has(rbac.Auditor, p) != reads {
+			t.Errorf("an auditor and %s: %t", p, has(rbac.Auditor, p))
 		}
-		if !slices.ContainsFunc(admin.Roles, func(r admin.Role) bool { return has(r, p) }) {
+		if !slices.ContainsFunc(rbac.Roles, func(r rbac.Role) bool { return has(r, p) }) {
 			t.Errorf("nobody has %s", p)
 		}
-		if !(admin.Principal{Kind: admin.ByAdminToken}).May(p, admin.Resource{}) {
+		if !(admin.Principal{Kind: admin.ByAdminToken}).May(p, rbac.Resource{}) {
 			t.Errorf("the admin token lacks %s", p)
 		}
 	}
 
-	if (admin.Roster{Version: 1}).Votes(admin.Officer{Roles: []admin.Assignment{{Role: admin.Administrator}}}) ||
-		has(admin.CryptoOfficer, admin.ManageOfficers) || has(admin.Administrator, admin.SignDocuments) {
+	if (quorum.Roster{Version: 1}).Votes(quorum.Officer{Roles: []rbac.Assignment{{Role: rbac.Administrator}}}) ||
+		has(rbac.CryptoOfficer, rbac.ManageOfficers) || has(rbac.Administrator, rbac.SignDocuments) {
 		t.Error("duties are not separated")
 	}
 
 	limited := admin.Principal{
-		Kind: admin.ByMachine, Name: "x", Assignments: []admin.Assignment{
-			{Role: admin.RegistrationOfficer, Issuer: "issuing", Profile: "tls-server"}, {Role: admin.Signer, Key: "release"},
+		Kind: admin.ByMachine, Name: "x", Assignments: []rbac.Assignment{
+			{Role: rbac.RegistrationOfficer, Issuer: "issuing", Profile: "tls-server"}, {Role: rbac.Signer, Key: "release"},
 		},
 	}
 
 	for _, c := range []struct {
-		p    admin.Permission
-		on   admin.Resource
+		p    rbac.Permission
+		on   rbac.Resource
 		want bool
 	}{
-		{admin.IssueCertificates, admin.Resource{Issuer: "issuing", Profile: "tls-server"}, true},
-		{admin.IssueCertificates, admin.Resource{Issuer: "issuing", Profile: "code"}, false},
-		{admin.IssueCertificates, admin.Resource{Issuer: "other", Profile: "tls-server"}, false},
-		{admin.IssueCertificates, admin.Resource{}, false},
-		{admin.SignDocuments, admin.Resource{Key: "release"}, true},
-		{admin.SignDocuments, admin.Resource{Key: "other"}, false},
-		{admin.ReadHSM, admin.Resource{}, false},
+		{rbac.IssueCertificates, rbac.Resource{Issuer: "issuing", Profile: "tls-server"}, true},
+		{rbac.IssueCertificates, rbac.Resource{Issuer: "issuing", Profile: "code"}, false},
+		{rbac.IssueCertificates, rbac.Resource{Issuer: "other", Profile: "tls-server"}, false},
+		{rbac.IssueCertificates, rbac.Resource{}, false},
+		{rbac.SignDocuments, rbac.Resource{Key: "release"}, true},
+		{rbac.SignDocuments, rbac.Resource{Key: "other"}, false},
+		{rbac.ReadHSM, rbac.Resource{}, false},
 	} {
 		if got := limited.May(c.p, c.on); got != c.want {
 			t.Errorf("May(%s, %+v) = %t, want %t", c.p, c.on, got, c.want)
 		}
 	}
 
-	everything := []admin.Assignment{{Role: admin.Administrator}, {Role: admin.CryptoOfficer}}
-	for kind, denied := range map[admin.PrincipalKind][]admin.Permission{
-		admin.ByOIDC:    {admin.Propose, admin.Vote, admin.ManageOfficers, admin.ManageMachines},
-		admin.ByMachine: {admin.ManageOfficers, admin.ManageMachines},
+	everything := []rbac.Assignment{{Role: rbac.Administrator}, {Role: rbac.CryptoOfficer}}
+	for kind, denied := range map[admin.PrincipalKind][]rbac.Permission{
+		admin.ByOIDC:    {rbac.Propose, rbac.Vote, rbac.ManageOfficers, rbac.ManageMachines},
+		admin.ByMachine: {rbac.ManageOfficers, rbac.ManageMachines},
 	} {
 		for _, p := range denied {
-			if who := (admin.Principal{Kind: kind, Name: "x", Assignments: everything}); who.May(p, admin.Resource{}) || who.MaySome(p) {
+			if who := (admin.Principal{Kind: kind, Name: "x", Assignments: everything}); who.May(p, rbac.Resource{}) || who.MaySome(p) {
 				t.Errorf("%s has %s", kind, p)
 			}
 		}
@@ -701,7 +704,7 @@ func TestRoles(t *testing.T) {
 	for _, text := range []string{
 		"signer,key=release", "registration-officer,issuer=issuing,profile=tls-server", "auditor", "administrator,key=a",
 	} {
-		expect.Equal(t, "the role, parsed and written again", must(admin.ParseAssignment(text)).String(), text)
+		expect.Equal(t, "the role, parsed and written again", must(rbac.ParseAssignment(text)).String(), text)
 	}
 
 	for text, reason := range map[string]string{
@@ -711,7 +714,7 @@ func TestRoles(t *testing.T) {
 		"signer,key=a,key=b": `"key=b" is not a limit`,
 		"signer,issuer=x":    "has no permission that can be limited",
 	} {
-		_, err := admin.ParseAssignment(text)
+		_, err := rbac.ParseAssignment(text)
 		expect.Error(t, fmt.Sprintf("ParseAssignment(%q)", text), err, reason)
 	}
 }
@@ -750,7 +753,7 @@ func TestRosterChangesMeanwhile(t *testing.T) {
 	}()
 	<-s.asked
 	r.run()
-	if err := r.change(func(n *admin.Roster) { n.Officers = n.Officers[:2] }); err != nil {
+	if err := r.change(func(n *quorum.Roster) { n.Officers = n.Officers[:2] }); err != nil {
 		t.Fatal(err)
 	}
 
@@ -768,7 +771,7 @@ func TestReason(t *testing.T) {
 	expect.Equal(t, "parameters with an empty reason", string(must(admin.WithReason([]byte(`{"name":"k1"}`), ""))), `{"name":"k1"}`)
 
 	a := must(r.board.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: with}))
-	expect.Equal(t, "the digest of the parameters", a.Asked.Parameters, admin.ParametersDigest(with))
+	expect.Equal(t, "the digest of the parameters", a.Asked.Parameters, quorum.ParametersDigest(with))
 	if want := `for \"builds\" of <2027>`; !strings.Contains(string(a.Parameters), want) {
 		t.Errorf("the request's parameters are %s, want the reason %s", a.Parameters, want)
 	}
@@ -789,25 +792,25 @@ func TestNobodyIsLockedOut(t *testing.T) {
 	next.RPID, next.Origins = rpID, []string{origin}
 
 	phone := newAuthenticator(p256()).Passkey
-	for role, administered := range map[admin.Role]bool{
-		admin.Auditor: false, admin.CryptoOfficer: true, admin.RegistrationOfficer: false, admin.Signer: false, admin.Administrator: true,
+	for role, administered := range map[rbac.Role]bool{
+		rbac.Auditor: false, rbac.CryptoOfficer: true, rbac.RegistrationOfficer: false, rbac.Signer: false, rbac.Administrator: true,
 	} {
 		with := next.Successor()
 		with.Officers = append(with.Officers,
-			admin.Officer{Name: "cyd", Passkeys: []admin.Passkey{phone}, Roles: []admin.Assignment{{Role: role}}})
+			quorum.Officer{Name: "cyd", Passkeys: []quorum.Passkey{phone}, Roles: []rbac.Assignment{{Role: role}}})
 		if err := with.Check(); err != nil {
 			t.Fatal(err)
 		}
-		if with.Administered() != administered {
-			t.Errorf("a passkey of one %s: %t", role, with.Administered())
+		if admin.Administered(with) != administered {
+			t.Errorf("a passkey of one %s: %t", role, admin.Administered(with))
 		}
 	}
 
 	r.run()
-	if err := r.change(func(n *admin.Roster) {
+	if err := r.change(func(n *quorum.Roster) {
 		n.RPID, n.Origins = rpID, []string{origin}
 		n.Officers = append(n.Officers,
-			admin.Officer{Name: "cyd", Passkeys: []admin.Passkey{phone}, Roles: []admin.Assignment{{Role: admin.Administrator}}})
+			quorum.Officer{Name: "cyd", Passkeys: []quorum.Passkey{phone}, Roles: []rbac.Assignment{{Role: rbac.Administrator}}})
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -820,22 +823,23 @@ func TestNobodyIsLockedOut(t *testing.T) {
 		Now:       func() time.Time { return time.Unix(r.now.Load(), 0) },
 	}
 
-	var roles []admin.Permission
-	for _, role := range admin.Roles {
-		token, _, err := m.NewToken(t.Context(), now.Principal(cyd), "desk-"+string(role), []admin.Assignment{{Role: role}}, time.Hour)
+	var roles []rbac.Permission
+	for _, role := range rbac.Roles {
+		token, _, err := m.NewToken(t.Context(), admin.PrincipalOf(now, cyd), "desk-"+string(role),
+			[]rbac.Assignment{{Role: role}}, time.Hour)
 		if err != nil {
 			continue
 		}
 
 		p := must(m.ByToken(t.Context(), token))
-		for _, perm := range admin.Permissions() {
-			if p.May(perm, admin.Resource{}) {
+		for _, perm := range rbac.Permissions() {
+			if p.May(perm, rbac.Resource{}) {
 				roles = append(roles, perm)
 			}
 		}
 	}
 
-	for _, perm := range []admin.Permission{admin.Propose, admin.ReadApprovals, admin.Vote} {
+	for _, perm := range []rbac.Permission{rbac.Propose, rbac.ReadApprovals, rbac.Vote} {
 		if !slices.Contains(roles, perm) {
 			t.Errorf("no machine of the only administrator has %s: nobody can hand in what ada and bob sign", perm)
 		}
@@ -865,7 +869,7 @@ func TestAttack_HSM_11_EnrolmentSwapped(t *testing.T) {
 			}
 
 			e := r.enrolments()
-			secret, _, err := e.Open(t.Context(), "dan", []admin.Assignment{{Role: admin.CryptoOfficer}}, "officer:ada", 0)
+			secret, _, err := e.Open(t.Context(), "dan", []rbac.Assignment{{Role: rbac.CryptoOfficer}}, "officer:ada", 0)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -897,7 +901,7 @@ func TestAttack_HSM_11_EnrolmentSwapped(t *testing.T) {
 func TestEnrolmentsOfBefore(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	e := r.enrolments()
-	_, en, err := e.Open(t.Context(), "ada", nil, admin.AdminToken, admin.MaxEnrolment)
+	_, en, err := e.Open(t.Context(), "ada", nil, quorum.AdminToken, admin.MaxEnrolment)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -908,7 +912,7 @@ func TestEnrolmentsOfBefore(t *testing.T) {
 		now := time.Unix(r.now.Load(), 0)
 		rows = append(rows, admin.PutEnrolment{
 			Enrolment: admin.Enrolment{
-				ID: fmt.Sprintf("%016x", i), Name: "bob", By: admin.AdminToken, Created: now, Expires: now.Add(time.Hour),
+				ID: fmt.Sprintf("%016x", i), Name: "bob", By: quorum.AdminToken, Created: now, Expires: now.Add(time.Hour),
 			}, Hash: [32]byte{byte(i), 1},
 		})
 	}
@@ -916,7 +920,7 @@ func TestEnrolmentsOfBefore(t *testing.T) {
 	if err := r.ledger.Write(t.Context(), rows...); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.Withdraw(t.Context(), en.ID, admin.AdminToken); err != nil {
+	if err := e.Withdraw(t.Context(), en.ID, quorum.AdminToken); err != nil {
 		t.Error(err)
 	}
 }
@@ -927,7 +931,7 @@ func TestMachinesOfBefore(t *testing.T) {
 	m := &admin.Machines{
 		Ledger: r.ledger, Storage: r.db.ServiceAccounts(), Board: r.board, Now: func() time.Time { return time.Unix(r.now.Load(), 0) },
 	}
-	by, signer := admin.Principal{Kind: admin.ByAdminToken}, []admin.Assignment{{Role: admin.Signer}}
+	by, signer := admin.Principal{Kind: admin.ByAdminToken}, []rbac.Assignment{{Role: rbac.Signer}}
 	old, _, err := m.NewToken(t.Context(), by, "old", signer, 24*time.Hour)
 	if err != nil {
 		t.Fatal(err)
@@ -938,7 +942,7 @@ func TestMachinesOfBefore(t *testing.T) {
 	for i := range 1000 {
 		now := time.Unix(r.now.Load(), 0)
 		one := admin.Machine{
-			ID: fmt.Sprintf("%016x", i), Name: fmt.Sprintf("m%d", i), Kind: admin.MachineToken, Roles: signer, Owner: admin.AdminToken,
+			ID: fmt.Sprintf("%016x", i), Name: fmt.Sprintf("m%d", i), Kind: admin.MachineToken, Roles: signer, Owner: quorum.AdminToken,
 			Created: now, Expires: now.Add(time.Hour),
 		}
 		rows = append(rows, admin.PutMachine{Machine: one}, admin.RevokeMachine{ID: one.ID, At: now})
@@ -965,16 +969,16 @@ func TestMachinesOfBefore(t *testing.T) {
 // WEB-18: two rosters that are not the same always differ in something that the page shows,
 // whatever names and limits hold.
 func TestAttack_WEB_18_HiddenDifference(t *testing.T) {
-	key := func(name string) admin.Assignment { return admin.Assignment{Role: admin.Signer, Key: name} }
-	officers := func(roles ...admin.Assignment) admin.Roster {
-		return admin.Roster{Version: 1, Quorum: 2, Officers: []admin.Officer{{Name: "mallory", Roles: roles}}}
+	key := func(name string) rbac.Assignment { return rbac.Assignment{Role: rbac.Signer, Key: name} }
+	officers := func(roles ...rbac.Assignment) quorum.Roster {
+		return quorum.Roster{Version: 1, Quorum: 2, Officers: []quorum.Officer{{Name: "mallory", Roles: roles}}}
 	}
 
-	group := func(members ...string) admin.Roster {
-		return admin.Roster{Version: 1, Quorum: 2, Groups: []admin.Group{{Name: "night", Quorum: 1, Members: members}}}
+	group := func(members ...string) quorum.Roster {
+		return quorum.Roster{Version: 1, Quorum: 2, Groups: []quorum.Group{{Name: "night", Quorum: 1, Members: members}}}
 	}
-	for name, c := range map[string][2]admin.Roster{
-		"a vote":             {officers(key("x crypto-officer")), officers(key("x"), admin.Assignment{Role: admin.CryptoOfficer})},
+	for name, c := range map[string][2]quorum.Roster{
+		"a vote":             {officers(key("x crypto-officer")), officers(key("x"), rbac.Assignment{Role: rbac.CryptoOfficer})},
 		"a limit less":       {officers(key(`x "y`)), officers(key("x"), key(`"y`))},
 		"member of a group":  {group("ada, bob"), group("ada", "bob")},
 		"quoted":             {group(`"ada, bob"`), group("ada, bob")},
@@ -982,18 +986,18 @@ func TestAttack_WEB_18_HiddenDifference(t *testing.T) {
 	} {
 		for _, r := range c {
 			for _, o := range r.Officers {
-				if err := admin.CheckAssignments(o.Roles); err != nil {
+				if err := rbac.CheckAssignments(o.Roles); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
 
-		if d := c[0].Differences(c[1]); len(d) != 1 || d[0].Before == d[0].After {
+		if d := admin.Differences(c[0], c[1]); len(d) != 1 || d[0].Before == d[0].After {
 			t.Errorf("ATTACK WORKED: %s: the officers are shown %+v", name, d)
 		}
 	}
 
-	if d := group("ada").Differences(group("bob", "ada")); len(d) != 1 || d[0].After != "1 of ada, bob" {
+	if d := admin.Differences(group("ada"), group("bob", "ada")); len(d) != 1 || d[0].After != "1 of ada, bob" {
 		t.Errorf("Differences = %+v, want one that ends as 1 of ada, bob", d)
 	}
 }
@@ -1001,18 +1005,18 @@ func TestAttack_WEB_18_HiddenDifference(t *testing.T) {
 // WEB-19: a label that reads as the hash of another passkey does not appear where officers look for the hash.
 func TestAttack_WEB_19_Label(t *testing.T) {
 	ada, mallory := newAuthenticator(p256()).Passkey, newAuthenticator(p256()).Passkey
-	hash := func(k admin.Passkey) string { return fmt.Sprintf("SHA-256 %x", sha256.Sum256(k.SPKI)) }
+	hash := func(k quorum.Passkey) string { return fmt.Sprintf("SHA-256 %x", sha256.Sum256(k.SPKI)) }
 	mallory.Label = hash(ada)[:64]
 	if err := mallory.Check(); err != nil {
 		t.Fatal(err)
 	}
 
-	before := admin.Roster{
-		Version: 1, Quorum: 2, Officers: []admin.Officer{{Name: "ada", Roles: []admin.Assignment{{Role: admin.CryptoOfficer}}}},
+	before := quorum.Roster{
+		Version: 1, Quorum: 2, Officers: []quorum.Officer{{Name: "ada", Roles: []rbac.Assignment{{Role: rbac.CryptoOfficer}}}},
 	}
 	next := before.Successor()
-	next.Officers[0].Passkeys = []admin.Passkey{mallory}
-	if d := before.Differences(next); len(d) != 1 || d[0].After != fmt.Sprintf("%s %q", hash(mallory), mallory.Label) {
+	next.Officers[0].Passkeys = []quorum.Passkey{mallory}
+	if d := admin.Differences(before, next); len(d) != 1 || d[0].After != fmt.Sprintf("%s %q", hash(mallory), mallory.Label) {
 		t.Errorf("ATTACK WORKED: %+v", d)
 	}
 }

@@ -8,13 +8,14 @@ import (
 	"slices"
 	"time"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 )
 
 // job is a grant waiting to be executed.
 type job struct {
 	rec   Record
-	p     Proposal
+	p     quorum.Proposal
 	grant *Grant
 }
 
@@ -126,7 +127,7 @@ func (b *Board) sweep(ctx context.Context) {
 	}
 	for _, rec := range recs {
 		if err := b.settle(ctx, rec); err != nil && ctx.Err() == nil {
-			b.cfg.Log.Warn("proposal not settled", "id", ProposalID(rec.Hash), "err", err)
+			b.cfg.Log.Warn("proposal not settled", "id", quorum.ProposalID(rec.Hash), "err", err)
 		}
 		b.probeUnchecked(ctx, rec)
 	}
@@ -138,7 +139,7 @@ func (b *Board) sweep(ctx context.Context) {
 
 // probeUnchecked checks PINs that were supplied after a request was made, so that officers see the result before they vote.
 func (b *Board) probeUnchecked(ctx context.Context, rec Record) {
-	p, err := DecodeProposal(rec.Proposal)
+	p, err := quorum.DecodeProposal(rec.Proposal)
 	if err != nil {
 		return
 	}
@@ -157,7 +158,7 @@ const maxResult = 16 << 10
 func (b *Board) execute(ctx context.Context, j job) {
 	result, err := b.carryOut(ctx, j)
 	if errors.Is(err, errEndedElsewhere) {
-		b.cfg.Log.Warn("an approved act is not carried out", "id", ProposalID(j.rec.Hash), "err", err)
+		b.cfg.Log.Warn("an approved act is not carried out", "id", quorum.ProposalID(j.rec.Hash), "err", err)
 		return
 	}
 	if err != nil {
@@ -176,7 +177,7 @@ func (b *Board) execute(ctx context.Context, j job) {
 func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			b.cfg.Log.Error("an approved act panicked", "id", ProposalID(j.rec.Hash), "panic", r)
+			b.cfg.Log.Error("an approved act panicked", "id", quorum.ProposalID(j.rec.Hash), "panic", r)
 			err = errors.New("the server failed in a way that it did not foresee; its log has the cause")
 		}
 	}()
@@ -201,7 +202,7 @@ func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 		}
 	}
 
-	b.cfg.Log.Info("officers approved; acting", "id", ProposalID(j.rec.Hash), "action", j.p.Action)
+	b.cfg.Log.Info("officers approved; acting", "id", quorum.ProposalID(j.rec.Hash), "action", j.p.Action)
 	return action.Execute(ctx, j.grant, j.rec.Parameters)
 }
 
@@ -218,12 +219,12 @@ func (b *Board) recordOutcome(j job, out []byte, failure error) {
 	if failure != nil {
 		to = Failed
 		reason = audit.Text(failure.Error(), 500)
-		b.cfg.Log.Warn("an approved act failed", "id", ProposalID(j.rec.Hash), "err", failure)
+		b.cfg.Log.Warn("an approved act failed", "id", quorum.ProposalID(j.rec.Hash), "err", failure)
 	}
 
 	if err := b.endProposal(ctx, j.rec, Approved, to, out, reason); err != nil {
 		b.cfg.Log.Error("the outcome of an approved act is not recorded yet; after a restart it counts as interrupted",
-			"id", ProposalID(j.rec.Hash), "err", err)
+			"id", quorum.ProposalID(j.rec.Hash), "err", err)
 		b.unrecorded = append(b.unrecorded, outcome{j.rec, to, out, reason})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
@@ -18,9 +19,9 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 	if err != nil {
 		return err
 	}
-	p, err := DecodeProposal(rec.Proposal)
+	p, err := quorum.DecodeProposal(rec.Proposal)
 	if err != nil {
-		return fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, ProposalID(rec.Hash), err)
+		return fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
 	}
 	votes, err := b.cfg.Storage.Votes(ctx, rec.Hash)
 	if err != nil {
@@ -28,9 +29,9 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 	}
 
 	var rejected []string
-	var approvals []VoteRecord
+	var approvals []quorum.VoteRecord
 	for _, v := range votes {
-		if v.Decision == Approve {
+		if v.Decision == quorum.Approve {
 			approvals = append(approvals, v)
 		} else {
 			rejected = append(rejected, v.Officer)
@@ -47,7 +48,7 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 
 	// The reasons for ending a request come before the quorum: votes that are complete grant nothing once one of them holds.
 	voters := f.roster.Deciding(conditionsOf(p.Action, rec.Parameters).Panel)
-	deciding, hasQuorum := voters.decidingVotes(approvals)
+	deciding, hasQuorum := voters.DecidingVotes(approvals)
 	switch {
 	case !b.cfg.Now().Before(p.Expires):
 		err = b.endProposal(ctx, rec, Pending, Expired, nil, "")
@@ -60,7 +61,7 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 		// request keeps its votes, and the sweep of every node tries again until the obstacle is gone.
 	case hasQuorum:
 		return b.grant(ctx, f, rec, p, deciding)
-	case !voters.canStillApprove(p.Requester, rejected):
+	case !voters.CanStillApprove(p.Requester, rejected):
 		err = b.endProposal(ctx, rec, Pending, Rejected, nil, "")
 	}
 	if errors.Is(err, audit.ErrConflict) {
@@ -70,7 +71,7 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 }
 
 // waitsFor returns why this node would not carry out a pending proposal now, or "".
-func (b *Board) waitsFor(ctx context.Context, effort Effort, p Proposal, rec Record) string {
+func (b *Board) waitsFor(ctx context.Context, effort Effort, p quorum.Proposal, rec Record) string {
 	if rec.State != Pending {
 		return ""
 	}
@@ -101,7 +102,7 @@ func (a Action) reads(parameters []byte) bool { return a.Read == nil || a.Read(p
 
 // grant turns a proposal that has its quorum into a grant, and queues it for [Board.Run]. If several callers race, on one node or
 // on several, the database lets exactly one succeed.
-func (b *Board) grant(ctx context.Context, f inForce, rec Record, p Proposal, votes []VoteRecord) error {
+func (b *Board) grant(ctx context.Context, f inForce, rec Record, p quorum.Proposal, votes []quorum.VoteRecord) error {
 	now := b.cfg.Now()
 	w, err := b.warrantOf(f, rec, p, votes, now)
 	if err != nil {
@@ -116,7 +117,7 @@ func (b *Board) grant(ctx context.Context, f inForce, rec Record, p Proposal, vo
 	var fields audit.Fields
 	fields.Hash(audit.TagGrant, spend.Grant)
 	fields.Hash(audit.TagProposalHash, rec.Hash)
-	fields.Bytes(audit.TagVotes, voteIndexes(spend.Votes))
+	fields.Bytes(audit.TagVotes, quorum.VoteIndexes(spend.Votes))
 
 	// The mark comes before the commit. Otherwise failInterrupted could find the approved row, and take it for one that a crash left.
 	b.countMade(rec.Hash, 1)
@@ -143,21 +144,21 @@ func (b *Board) grant(ctx context.Context, f inForce, rec Record, p Proposal, vo
 
 // warrantOf returns the warrant that votes make at a time. The votes and the parameters were read from the database, which is not
 // trusted to decide. So the parameters are checked against the digest that was signed, and every signature is verified again.
-func (b *Board) warrantOf(f inForce, rec Record, p Proposal, votes []VoteRecord, at time.Time) (*Warrant, error) {
-	if ParametersDigest(rec.Parameters) != p.Parameters {
+func (b *Board) warrantOf(f inForce, rec Record, p quorum.Proposal, votes []quorum.VoteRecord, at time.Time) (*quorum.Warrant, error) {
+	if quorum.ParametersDigest(rec.Parameters) != p.Parameters {
 		return nil, fmt.Errorf("%w: proposal %s: the stored parameters are not those that were signed",
-			audit.ErrTampered, ProposalID(rec.Hash))
+			audit.ErrTampered, quorum.ProposalID(rec.Hash))
 	}
 
-	w := &Warrant{Proposal: rec.Proposal, Votes: votes, Roster: f.roster}
-	if _, err := w.checkFor(conditionsOf(p.Action, rec.Parameters).Panel, b.cfg.Ledger.ID(), f.digest, at); err != nil {
-		return nil, fmt.Errorf("%w: proposal %s: %w", audit.ErrTampered, ProposalID(rec.Hash), err)
+	w := &quorum.Warrant{Proposal: rec.Proposal, Votes: votes, Roster: f.roster}
+	if _, err := w.CheckFor(conditionsOf(p.Action, rec.Parameters).Panel, b.cfg.Ledger.ID(), f.digest, at); err != nil {
+		return nil, fmt.Errorf("%w: proposal %s: %w", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
 	}
 	return w, nil
 }
 
 // officersGrant makes the grant of a warrant that was checked and spent.
-func officersGrant(w *Warrant, acts []string, storage Storage) *Grant {
+func officersGrant(w *quorum.Warrant, acts []string, storage Storage) *Grant {
 	g := &Grant{hash: w.Grant(), warrant: w, storage: storage, left: make(map[string]int)}
 	for _, a := range acts {
 		g.left[a]++
@@ -189,7 +190,7 @@ func (b *Board) endProposal(ctx context.Context, rec Record, from, to State, res
 
 	_, err := b.cfg.Ledger.Append(ctx, audit.Event(op, f), commit...)
 	if err != nil {
-		return fmt.Errorf("recording that proposal %s is %s: %w", ProposalID(rec.Hash), to, err)
+		return fmt.Errorf("recording that proposal %s is %s: %w", quorum.ProposalID(rec.Hash), to, err)
 	}
 
 	return nil
@@ -224,7 +225,7 @@ func (b *Board) readRecord(ctx context.Context, id string) (Record, error) {
 	if errors.Is(err, audit.ErrNotFound) {
 		return rec, ErrNoRequest
 	}
-	if err == nil && ProposalHash(rec.Proposal) != rec.Hash {
+	if err == nil && quorum.ProposalHash(rec.Proposal) != rec.Hash {
 		err = fmt.Errorf("%w: proposal %s does not match its hash", audit.ErrTampered, id)
 	}
 	return rec, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
@@ -14,8 +15,8 @@ import (
 type Approval struct {
 	Record
 	ID     string
-	Asked  Proposal // Record.Proposal, decoded
-	Votes  []VoteRecord
+	Asked  quorum.Proposal // Record.Proposal, decoded
+	Votes  []quorum.VoteRecord
 	Quorum int // of its panel, or of the roster that the proposal was made under; 0 if it is not known
 	Conditions
 	// WaitsFor is what a pending proposal lacks on this node besides votes, or "".
@@ -26,14 +27,15 @@ type Approval struct {
 	Objections map[string]string
 }
 
-func (b *Board) approval(ctx context.Context, effort Effort, rec Record, votes []VoteRecord) (*Approval, error) {
-	p, err := DecodeProposal(rec.Proposal)
+func (b *Board) approval(ctx context.Context, effort Effort, rec Record, votes []quorum.VoteRecord) (*Approval, error) {
+	p, err := quorum.DecodeProposal(rec.Proposal)
 	if err != nil {
-		return nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, ProposalID(rec.Hash), err)
+		return nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
 	}
 
 	a := &Approval{
-		Record: rec, ID: ProposalID(rec.Hash), Asked: p, Votes: votes, Quorum: b.quorumOf(p), WaitsFor: b.waitsFor(ctx, effort, p, rec),
+		Record: rec, ID: quorum.ProposalID(rec.Hash), Asked: p, Votes: votes, Quorum: b.quorumOf(p),
+		WaitsFor:   b.waitsFor(ctx, effort, p, rec),
 		Conditions: conditionsOf(p.Action, rec.Parameters),
 	}
 	if a.Panel != nil {

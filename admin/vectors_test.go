@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/test/kit/expect"
 )
 
@@ -62,7 +62,7 @@ func TestRosterVectors(t *testing.T) {
 
 	for _, v := range all.Rosters {
 		t.Run(v.Name, func(t *testing.T) {
-			var r admin.Roster
+			var r quorum.Roster
 			if err := json.Unmarshal(v.Roster, &r, json.RejectUnknownMembers(true)); err != nil {
 				t.Fatal(err)
 			}
@@ -76,7 +76,7 @@ func TestRosterVectors(t *testing.T) {
 
 	for _, v := range all.Assertions {
 		t.Run(v.Name, func(t *testing.T) {
-			a, err := admin.DecodeAssertion(unhex(v.Vote))
+			a, err := quorum.DecodeAssertion(unhex(v.Vote))
 			if err == nil {
 				err = a.Verify(unhex(v.SPKI), v.RPID, v.Origins, hash32(v.Challenge))
 			}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 )
 
 // Approval is a proposal with its votes and what became of it.
@@ -46,10 +47,10 @@ type ApprovalList struct {
 
 // Terms is what a client needs to know to make a proposal.
 type Terms struct {
-	Ledger       string       `json:"ledger"` // hex
-	Roster       admin.Roster `json:"roster"`
-	RosterDigest string       `json:"roster_digest"` // hex
-	PolicyDigest string       `json:"policy_digest"` // hex
+	Ledger       string        `json:"ledger"` // hex
+	Roster       quorum.Roster `json:"roster"`
+	RosterDigest string        `json:"roster_digest"` // hex
+	PolicyDigest string        `json:"policy_digest"` // hex
 }
 
 // AskedBy is what every request for a sensitive act may have besides its own members: the requester, if that is an officer.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 )
 
 // Machine is a machine as the API shows it.
@@ -67,7 +68,7 @@ type Whoami struct {
 	Name        string              `json:"name"`
 	Requester   string              `json:"requester"` // as the ledger names it
 	Roles       []string            `json:"roles"`
-	Permissions []admin.Permission  `json:"permissions"`      // on at least one resource
+	Permissions []rbac.Permission   `json:"permissions"`      // on at least one resource
 	Expires     time.Time           `json:"expires,omitzero"` // of the credential
 	Login       string              `json:"login,omitempty"`  // the ID of a person's login at the command line
 }

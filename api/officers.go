@@ -4,16 +4,16 @@ import (
 	"encoding/json/jsontext"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 )
 
 // OfficerList is the response to GET /api/v1/officers.
 type OfficerList struct {
-	Version      uint64       `json:"version"`
-	Entry        uint64       `json:"entry"`         // that put the roster into force
-	RosterDigest string       `json:"roster_digest"` // hex
-	Roster       admin.Roster `json:"roster"`
-	Enrolments   []Enrolment  `json:"enrolments"`
+	Version      uint64        `json:"version"`
+	Entry        uint64        `json:"entry"`         // that put the roster into force
+	RosterDigest string        `json:"roster_digest"` // hex
+	Roster       quorum.Roster `json:"roster"`
+	Enrolments   []Enrolment   `json:"enrolments"`
 }
 
 // Enrolment is a link as the API shows it.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+
+	"chancery/audit/base"
 )
 
 // Format says which verifier an entry needs. An export states the highest format of its entries as its version, so that an older
@@ -94,7 +96,7 @@ func (l Leaf) CheckKnown() error {
 	if _, known := opNames[l.Op]; !known {
 		return fmt.Errorf("unknown operation %d: %w", l.Op, ErrNewer)
 	}
-	if purpose, _ := l.Uint(TagPurpose); purpose >= uint64(len(purposeNames)) {
+	if purpose, _ := l.Uint(TagPurpose); purpose > uint64(base.LastPurpose) {
 		return fmt.Errorf("unknown purpose %d: %w", purpose, ErrNewer)
 	}
 	return nil

@@ -3,34 +3,26 @@ package audit
 import (
 	"bytes"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
 	"sort"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"golang.org/x/mod/sumdb/tlog"
-	"golang.org/x/text/unicode/norm"
+
+	"chancery/audit/base"
 )
 
 // MaxLeaf is the largest leaf in bytes: a tlog-tiles entry carries its length in
 // a uint16 (C2SP tlog-tiles, "Log entries").
 const MaxLeaf = 65535
 
-// NoIndex stands for no entry at all, as in the field Closes of an entry that closes nothing.
-const NoIndex = math.MaxUint64
-
 const leafMagic = "CHL1"
 
 // leafHeader is the length of a leaf's fixed part: magic, kind, op, ledger_id, op_id, time_us and closes.
 const leafHeader = 4 + 1 + 2 + 32 + 16 + 8 + 8
-
-// LedgerID identifies a ledger. It is H("ledger", entry 0 with a zero ID); see [Digest] for H.
-type LedgerID [32]byte
 
 // OpID identifies one operation. An intent and its closing entry share it.
 type OpID [16]byte
@@ -40,20 +32,6 @@ func NewOpID() OpID {
 	var id OpID
 	rand.Read(id[:]) // never fails (crypto/rand, since Go 1.24)
 	return id
-}
-
-// Digest returns the domain-separated hash of docs/reference/encodings.md:
-// SHA-256(u8 len(ctx) ‖ ctx ‖ x) with ctx = "chancery/<name>/v1".
-func Digest(name string, x []byte) [32]byte {
-	ctx := "chancery/" + name + "/v1"
-	if len(ctx) > 255 {
-		panic("audit: digest name too long")
-	}
-	h := sha256.New()
-	h.Write([]byte{byte(len(ctx))})
-	h.Write([]byte(ctx))
-	h.Write(x)
-	return [32]byte(h.Sum(nil))
 }
 
 // LeafHash returns the Merkle leaf hash SHA-256(0x00 ‖ leaf) of RFC 6962 §2.1.
@@ -216,67 +194,10 @@ func (s shape) check(v []byte) error {
 			return errors.New("not 1..20 bytes without a leading zero")
 		}
 	case s == shapeText:
-		return checkText(v)
+		return base.CheckText(v)
 	}
 
 	return nil
-}
-
-// printableASCII reports whether s is printable ASCII. Nearly all text is, and can then skip the Unicode checks.
-func printableASCII(s string) bool {
-	for i := range len(s) {
-		if s[i] < 0x20 || s[i] > 0x7e {
-			return false
-		}
-	}
-	return true
-}
-
-// isControl reports whether r is a control character, or one of Unicode's separators of lines and paragraphs.
-func isControl(r rune) bool {
-	isSeparator := r == '\u2028' || r == '\u2029'
-	return isSeparator || unicode.IsControl(r)
-}
-
-// checkText checks the value of a text field: UTF-8 in NFC, without control characters.
-func checkText(v []byte) error {
-	if printableASCII(string(v)) {
-		return nil
-	}
-	if !utf8.Valid(v) || !norm.NFC.IsNormal(v) {
-		return errors.New("not UTF-8 in NFC")
-	}
-
-	for _, r := range string(v) {
-		if isControl(r) {
-			return fmt.Errorf("control character %U", r)
-		}
-	}
-
-	return nil
-}
-
-// Text makes s fit for a text field: it normalizes s to NFC, replaces control characters and invalid UTF-8 by U+FFFD, and
-// truncates the result to max bytes.
-func Text(s string, max int) string {
-	if len(s) <= max && printableASCII(s) {
-		return s
-	}
-
-	s = norm.NFC.String(string([]rune(s))) // []rune replaces invalid UTF-8
-	out := make([]rune, 0, len(s))
-	n := 0
-	for _, r := range s {
-		if isControl(r) {
-			r = '\uFFFD'
-		}
-		if n += utf8.RuneLen(r); n > max {
-			break
-		}
-		out = append(out, r)
-	}
-
-	return norm.NFC.String(string(out))
 }
 
 // Get returns the value of a tag.
@@ -337,30 +258,15 @@ func (f *Fields) Uint8(t Tag, n uint8) { f.Bytes(t, []byte{n}) }
 func (f *Fields) Uint64(t Tag, n uint64) { f.Bytes(t, binary.BigEndian.AppendUint64(nil, n)) }
 
 // List sets a field to u16-length-prefixed items.
-func (f *Fields) List(t Tag, items ...[]byte) {
-	var b []byte
-	for _, it := range items {
-		if len(it) > math.MaxUint16 {
-			it = it[:math.MaxUint16]
-		}
-		b = binary.BigEndian.AppendUint16(b, uint16(len(it)))
-		b = append(b, it...)
-	}
-	f.Bytes(t, b)
-}
+func (f *Fields) List(t Tag, items ...[]byte) { f.Bytes(t, base.EncodeList(items...)) }
 
-// ParseList reads what [Fields.List] wrote.
+// ParseList reads what [Fields.List] wrote. Its errors wrap [ErrLeaf].
 func ParseList(b []byte) ([][]byte, error) {
-	var out [][]byte
-	for len(b) > 0 {
-		if len(b) < 2 || len(b) < 2+int(binary.BigEndian.Uint16(b)) {
-			return nil, fmt.Errorf("%w: list is truncated", ErrLeaf)
-		}
-		n := int(binary.BigEndian.Uint16(b))
-		out = append(out, b[2:2+n])
-		b = b[2+n:]
+	items, err := base.ParseList(b)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrLeaf, err)
 	}
-	return out, nil
+	return items, nil
 }
 
 // Sorted sorts the fields in place by tag, as a leaf needs them, and returns them.

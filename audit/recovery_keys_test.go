@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/expect"
@@ -112,13 +113,13 @@ func (p *predecessor) recoverBy(common, known uint64, voters []*admin.OfficerKey
 	ctx := context.Background()
 	head := p.ledger.Head()
 	terms := admin.Terms{Ledger: p.ledger.ID(), Roster: p.roster, RosterDigest: p.roster.Digest(), PolicyDigest: p.roster.PolicyDigest()}
-	proposal := must(terms.Draft(admin.RecoverLedger, []string{admin.RecoverAct(head.Size, head.Root(), common, known)}, []byte("{}"),
-		admin.AdminToken, time.Now(), time.Hour).Encode())
-	w := &admin.Warrant{Proposal: proposal}
+	proposal := must(terms.Draft(admin.RecoverLedger, []string{quorum.RecoverAct(head.Size, head.Root(), common, known)}, []byte("{}"),
+		quorum.AdminToken, time.Now(), time.Hour).Encode())
+	w := &quorum.Warrant{Proposal: proposal}
 	for i, k := range voters {
-		w.Votes = append(w.Votes, admin.VoteRecord{
-			Officer: k.Name, SPKI: must(k.Officer()).SPKI, Decision: admin.Approve,
-			Signature: must(k.SignVote(admin.Approve, proposal)), Leaf: uint64(i),
+		w.Votes = append(w.Votes, quorum.VoteRecord{
+			Officer: k.Name, SPKI: must(k.Officer()).SPKI, Decision: quorum.Approve,
+			Signature: must(k.SignVote(quorum.Approve, proposal)), Leaf: uint64(i),
 		})
 	}
 
@@ -150,14 +151,14 @@ func TestStartAfterOfficersChanged(t *testing.T) {
 	for what, c := range map[string]struct {
 		voters func(b *predecessor) []*admin.OfficerKey
 		old    bool // the warrant is of the officers before
-		rows   func(c *admin.RosterChange)
+		rows   func(c *quorum.RosterChange)
 		want   error
 	}{
 		"of those in force": {func(b *predecessor) []*admin.OfficerKey { return b.officers[:2] }, false, nil, nil},
 		"of who left":       {func(b *predecessor) []*admin.OfficerKey { return b.officers[1:] }, false, nil, audit.ErrTampered},
 		"of those before":   {func(b *predecessor) []*admin.OfficerKey { return b.officers[1:] }, true, nil, audit.ErrTampered},
 		"of those whom nobody decided on": {func(b *predecessor) []*admin.OfficerKey { return b.officers[:2] }, false,
-			func(c *admin.RosterChange) {
+			func(c *quorum.RosterChange) {
 				c.Warrant.Votes = c.Warrant.Votes[:1]
 			}, audit.ErrTampered},
 	} {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
@@ -29,7 +30,7 @@ import (
 type predecessor struct {
 	*bench
 	officers []*admin.OfficerKey
-	roster   admin.Roster
+	roster   quorum.Roster
 	leaf0    []byte
 	last     string // checkpoint
 }
@@ -41,7 +42,7 @@ func newPredecessor(t *testing.T) *predecessor {
 	p := &predecessor{
 		bench: &bench{
 			TB: t, dir: t.TempDir(), signer: softSigner{key}, spki: must(x509.MarshalPKIXPublicKey(key.Public())), url: database(t),
-		}, roster: admin.Roster{Quorum: 2},
+		}, roster: quorum.Roster{Quorum: 2},
 	}
 	for _, name := range []string{"ada", "bob", "cyd"} {
 		k := must(admin.NewOfficerKey(name))
@@ -71,19 +72,19 @@ type successor struct {
 	acts     []string
 	asked    time.Time // when the officers were asked
 	voters   []*admin.OfficerKey
-	roster   admin.Roster // that of leaf 0
+	roster   quorum.Roster // that of leaf 0
 	history  admin.History
-	signed   admin.Roster // that of the proposal
-	count    uint64       // revocations, as the end says
-	order    string       // of the leaves: warrant, issuer, end
-	spki     [32]byte     // of the issuer
+	signed   quorum.Roster // that of the proposal
+	count    uint64        // revocations, as the end says
+	order    string        // of the leaves: warrant, issuer, end
+	spki     [32]byte      // of the issuer
 }
 
 func newSuccessor(t *testing.T, from *predecessor) *successor {
 	s := &successor{from: from, manifest: [32]byte{7}, leaf0: from.leaf0, last: from.last, action: admin.Restore, asked: time.Now(),
 		voters: from.officers[:2], roster: from.roster, history: admin.History{Base: from.roster}, signed: from.roster, count: 2,
 		order: "warrant issuer end"}
-	s.acts = []string{admin.RestoreAct(s.manifest)}
+	s.acts = []string{quorum.RestoreAct(s.manifest)}
 	s.bench = &bench{TB: t, dir: t.TempDir(), signer: from.signer, spki: from.bench.spki, url: database(t)}
 	return s
 }
@@ -167,11 +168,11 @@ func (s *successor) warrant() [][]byte {
 	terms := admin.Terms{
 		Ledger: s.from.ledger.ID(), Roster: s.signed, RosterDigest: s.signed.Digest(), PolicyDigest: s.signed.PolicyDigest(),
 	}
-	proposal := must(terms.Draft(s.action, s.acts, []byte("{}"), admin.AdminToken, s.asked, time.Hour).Encode())
+	proposal := must(terms.Draft(s.action, s.acts, []byte("{}"), quorum.AdminToken, s.asked, time.Hour).Encode())
 	items := [][]byte{proposal}
 	for _, k := range s.voters {
 		officer := sha256.Sum256(must(k.Officer()).SPKI)
-		items = append(items, append(officer[:], must(k.SignVote(admin.Approve, proposal))...))
+		items = append(items, append(officer[:], must(k.SignVote(quorum.Approve, proposal))...))
 	}
 	return items
 }
@@ -201,16 +202,16 @@ func (s *successor) issuer() {
 }
 
 // change returns a roster without cyd, decided by ada and bob in a ledger.
-func (p *predecessor) change(in audit.LedgerID) admin.RosterChange {
+func (p *predecessor) change(in audit.LedgerID) quorum.RosterChange {
 	next := p.roster.Successor()
 	next.Officers = next.Officers[:2]
 	t := admin.Terms{Ledger: in, Roster: p.roster, RosterDigest: p.roster.Digest(), PolicyDigest: p.roster.PolicyDigest()}
-	raw := must(t.Draft(admin.ChangeRoster, []string{admin.ChangeRosterAct(next.Version, p.roster.Digest(), next.Digest())}, []byte("{}"),
-		admin.AdminToken, time.Now(), time.Hour).Encode())
-	c := admin.RosterChange{Roster: next, Warrant: admin.Warrant{Proposal: raw, Roster: p.roster}, Leaf: 7}
+	raw := must(t.Draft(quorum.ChangeRoster, []string{quorum.ChangeRosterAct(next.Version, p.roster.Digest(), next.Digest())}, []byte("{}"),
+		quorum.AdminToken, time.Now(), time.Hour).Encode())
+	c := quorum.RosterChange{Roster: next, Warrant: quorum.Warrant{Proposal: raw, Roster: p.roster}, Leaf: 7}
 	for i, k := range p.officers[:2] {
-		c.Warrant.Votes = append(c.Warrant.Votes, admin.VoteRecord{
-			Officer: k.Name, SPKI: must(k.Officer()).SPKI, Decision: admin.Approve, Signature: must(k.SignVote(admin.Approve, raw)),
+		c.Warrant.Votes = append(c.Warrant.Votes, quorum.VoteRecord{
+			Officer: k.Name, SPKI: must(k.Officer()).SPKI, Decision: quorum.Approve, Signature: must(k.SignVote(quorum.Approve, raw)),
 			Leaf: uint64(i + 1),
 		})
 	}
@@ -219,8 +220,8 @@ func (p *predecessor) change(in audit.LedgerID) admin.RosterChange {
 }
 
 // follow has a ledger begin with the officers who followed those of its predecessor.
-func (s *successor) follow(c admin.RosterChange) {
-	s.roster, s.signed, s.history.Changes = c.Roster, c.Roster, []admin.RosterChange{c}
+func (s *successor) follow(c quorum.RosterChange) {
+	s.roster, s.signed, s.history.Changes = c.Roster, c.Roster, []quorum.RosterChange{c}
 }
 
 // The officers of a restored ledger followed those of its predecessor's leaf 0.
@@ -298,7 +299,7 @@ func TestAttackRestored(t *testing.T) {
 		}, "is a duplicate"},
 		"a stranger's vote":              {func(s *successor) { s.voters = other.officers[:2] }, "not from an officer"},
 		"a warrant for another act":      {func(s *successor) { s.action = admin.GenerateKey }, "for something else"},
-		"a warrant for another manifest": {func(s *successor) { s.acts = []string{admin.RestoreAct([32]byte{8})} }, "for something else"},
+		"a warrant for another manifest": {func(s *successor) { s.acts = []string{quorum.RestoreAct([32]byte{8})} }, "for something else"},
 		"a warrant that had ended":       {func(s *successor) { s.asked = time.Now().Add(-3 * time.Hour) }, "not in force"},
 		"a warrant of tomorrow":          {func(s *successor) { s.asked = time.Now().Add(24 * time.Hour) }, "not in force"},
 		"no warrant":                     {func(s *successor) { s.order = "issuer end" }, "exactly one warrant"},

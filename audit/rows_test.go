@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca"
@@ -74,7 +74,7 @@ func newHouse(b *bench) *house {
 var webProfiles = [][]byte{[]byte(`{"validity":"90d"}`), []byte(`{"approval":true,"validity":"90d"}`)}
 
 func webProfileAct(i int) string {
-	return admin.ChangePolicyAct("profile", "web", "active", policy.Digest("profile", "web", webProfiles[i]))
+	return quorum.ChangePolicyAct("profile", "web", "active", policy.Digest("profile", "web", webProfiles[i]))
 }
 
 func (h *house) policies() {
@@ -158,7 +158,7 @@ func (h *house) backups() {
 var genesisActs = []string{
 	"sign-root root", "generate-key root issuer P-256", "add-member m1 abc", "backup-recipient far 5e71",
 	"backup far 5e71", "retire-cluster",
-	admin.RestoreAct([32]byte{7}), admin.RestoreAct([32]byte{8}), webProfileAct(0), webProfileAct(1),
+	quorum.RestoreAct([32]byte{7}), quorum.RestoreAct([32]byte{8}), webProfileAct(0), webProfileAct(1),
 }
 
 // genesisGrant returns the grant of the genesis that [bench.genesis] makes.

@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"syscall"
 
 	"golang.org/x/mod/sumdb/tlog"
+
+	"chancery/audit/base"
 )
 
 // Errors that callers branch on with [errors.Is]. The errors of this package and of its storage wrap them.
@@ -15,7 +16,7 @@ var (
 	// [ErrDisk] or [ErrTampered], or the COMMIT of a [Ledger.Write] gave no clear answer.
 	ErrUnavailable = errors.New("ledger unavailable")
 	// ErrDiskFull says why something is unavailable: the disk of a journal or of the database has no room.
-	ErrDiskFull = errors.New("the disk is full")
+	ErrDiskFull = base.ErrDiskFull
 	// ErrBusy means that the ledger's queue is full. Nothing was changed; try later.
 	ErrBusy = errors.New("ledger queue is full")
 	// ErrConflict means that a projection found a state other than the one it expects.
@@ -118,8 +119,3 @@ type Probe struct{ Node string }
 
 // Projection implements [Projection].
 func (Probe) Projection() {}
-
-// IsDiskFull reports whether an error is [ErrDiskFull], or the same from the kernel.
-func IsDiskFull(err error) bool {
-	return errors.Is(err, ErrDiskFull) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}

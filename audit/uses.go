@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/mod/sumdb/tlog"
+
+	"chancery/audit/base"
 )
 
 // Frequent uses of a key, such as encryptions, timestamps and OCSP responses, do not get two entries each. One intent stands for
@@ -161,7 +163,7 @@ func (l Leaf) Uses() (u Uses, err error) {
 	callers := make([]Use, len(texts))
 	var ok bool
 	for i, text := range texts {
-		if callers[i].Action, callers[i].Requester, ok = strings.Cut(string(text), " "); !ok || checkText(text) != nil {
+		if callers[i].Action, callers[i].Requester, ok = strings.Cut(string(text), " "); !ok || base.CheckText(text) != nil {
 			return u, fmt.Errorf("%w: a caller is not an action and a requester", ErrLeaf)
 		}
 	}
@@ -215,7 +217,7 @@ func (u Uses) Record(position int) []byte {
 func (u Uses) hashes() []tlog.Hash {
 	hs := make([]tlog.Hash, len(u.List))
 	for i := range hs {
-		hs[i] = batchItemHash(u.Record(i))
+		hs[i] = base.BatchItemHash(u.Record(i))
 	}
 	return hs
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -68,7 +69,7 @@ func TestAttack_CA_14_SubCAExceedsParent(t *testing.T) {
 	h.Refuses(t, "no such parent", issuer(h.Grant, change(func(s *ca.IssuerSpec) { s.Parent = "nobody" })), refusal.NotFound)
 	h.Untouched(t, func() {
 		for what, g := range map[string]*admin.Grant{"no grant": nil, "empty grant": {}, "other acts": h.Grant} {
-			expect.ErrorIs(t, "PrepareIssuer with "+what, issuer(g, catest.SpareSpec)(), admin.ErrNotGranted)
+			expect.ErrorIs(t, "PrepareIssuer with "+what, issuer(g, catest.SpareSpec)(), quorum.ErrNotGranted)
 		}
 		keyless := change(func(s *ca.IssuerSpec) { s.KeyName = "nothing" })
 		expect.ErrorIs(t, "PrepareIssuer with an unknown key", issuer(h.Grant, keyless)(), hsmstore.ErrNoKey)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
 	"chancery/internal/refusal"
@@ -78,7 +79,7 @@ func (c *Certificate) IsBriefCA() bool {
 	// The profile is not enough, because in a ceremony officers can give the same profile to a CA of their own.
 	kind, _, _ := strings.Cut(c.Requester, ":")
 	byProgram := kind == "login" || kind == "machine"
-	return byProgram || c.Requester == "api:"+admin.AdminToken
+	return byProgram || c.Requester == "api:"+quorum.AdminToken
 }
 
 // MaySignBriefCAs refuses an approval under which no CA could be signed.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/ca"
 	"chancery/ca/drill"
 	"chancery/ca/internal/csrtest"
@@ -111,7 +112,7 @@ func TestNobodyStopsRevocation(t *testing.T) {
 		h.Issue(t, h.Authority, csrtest.Good("b."+name))
 
 		// only the grant is missing
-		if _, err := h.Authority.Revoker.RevokeChosen(t.Context(), nil, p); !errors.Is(err, admin.ErrNotGranted) {
+		if _, err := h.Authority.Revoker.RevokeChosen(t.Context(), nil, p); !errors.Is(err, quorum.ErrNotGranted) {
 			t.Errorf("%q: ATTACK WORKED: %v", state, err)
 		}
 	}

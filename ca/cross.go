@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/internal/certfile"
@@ -128,7 +129,7 @@ func (h *Hierarchy) prepareCross(g *admin.Grant, is, target *Issuer, prof *certp
 	if err := p.encode(); err != nil {
 		return nil, err
 	}
-	if err := g.Spend(admin.CrossSignAct(is.name, target.name)); err != nil {
+	if err := g.Spend(quorum.CrossSignAct(is.name, target.name)); err != nil {
 		return nil, fmt.Errorf("cross-signing %s: %w", target.name, err)
 	}
 

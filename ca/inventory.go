@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca/certsearch"
 	"chancery/ca/san"
@@ -190,12 +191,12 @@ func (inv *Inventory) RunInventory(ctx context.Context) error {
 }
 
 // Readable returns the scope of the certificates that someone may read.
-func Readable(who admin.Principal) []Scope { return scopesOf(who, admin.ReadCertificates) }
+func Readable(who admin.Principal) []Scope { return scopesOf(who, rbac.ReadCertificates) }
 
 // Revocable returns the scope of those that someone may revoke.
-func Revocable(who admin.Principal) []Scope { return scopesOf(who, admin.RevokeCertificates) }
+func Revocable(who admin.Principal) []Scope { return scopesOf(who, rbac.RevokeCertificates) }
 
-func scopesOf(who admin.Principal, p admin.Permission) []Scope {
+func scopesOf(who admin.Principal, p rbac.Permission) []Scope {
 	on, everything := who.Reach(p)
 	if everything {
 		return nil

@@ -12,6 +12,7 @@ import (
 	"fmt"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
@@ -47,9 +48,9 @@ func (h *Hierarchy) PrepareIssuer(ctx context.Context, g *admin.Grant, spec Issu
 	}
 
 	// A root signs its own certificate. Its signer is an Issuer that has no certificate yet, and is not in the registry.
-	act := admin.SignCAAct(spec.Parent, spec.Name)
+	act := quorum.SignCAAct(spec.Parent, spec.Name)
 	if spec.Parent == spec.Name {
-		act = admin.SignRootAct(spec.Name)
+		act = quorum.SignRootAct(spec.Name)
 		p.issuer = &Issuer{name: spec.Name, parent: spec.Name, key: key, spki: key.SPKIHash(), issuerState: &issuerState{}}
 	} else if p.issuer, err = h.registry.issuerFor(prof, spec.Parent); err != nil {
 		return nil, err

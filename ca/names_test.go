@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/certsearch"
@@ -272,7 +272,7 @@ func TestEntitledAccountsAreKeptAndRenewed(t *testing.T) {
 	asking := typed("upn:j@a.lab sid:"+aSID, subject)
 	for what, r := range map[string]ca.Request{
 		"entitled":    {CSR: asking, Requester: "machine:mdm/admin-token"},
-		"admin token": {CSR: asking, Requester: "api:" + admin.AdminToken},
+		"admin token": {CSR: asking, Requester: "api:" + quorum.AdminToken},
 		"vouched for": {CSR: typed("", subject), Names: accounts, Requester: "test"},
 	} {
 		r.Profile = "smartcard-logon"

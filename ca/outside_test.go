@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
@@ -95,7 +96,7 @@ func (o *outside) moveBelow(root []byte, rootKey crypto.Signer, middle, own limi
 // issue returns a certificate, or nil and the refusal. A request is a profile, then names and attributes of the subject.
 func (o *outside) issue(request string) ([]byte, error) {
 	words := strings.Fields(request)
-	r := ca.Request{Profile: words[0], Issuer: "outer", Requester: admin.AdminToken, OverrideNames: true}
+	r := ca.Request{Profile: words[0], Issuer: "outer", Requester: quorum.AdminToken, OverrideNames: true}
 	ids := map[string][]int{"O": {2, 5, 4, 10}, "OU": {2, 5, 4, 11}, "CN": {2, 5, 4, 3}, "E": {1, 2, 840, 113549, 1, 9, 1}}
 
 	var subject pkix.Name

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
@@ -317,7 +317,7 @@ func (p *Prepared) checkEntitled() error {
 	prof := p.profile
 
 	// Any name is allowed if officers approve each certificate or have entitled the requester, and to the admin token.
-	byAdminToken := r.Requester == "api:"+admin.AdminToken
+	byAdminToken := r.Requester == "api:"+quorum.AdminToken
 	if prof.Approval || byAdminToken {
 		return nil
 	}

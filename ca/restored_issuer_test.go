@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
@@ -65,7 +65,7 @@ func TestARestoredIssuerCanBeRevoked(t *testing.T) {
 	cfg := restoreIssuers(t, home(t).CA)
 	node := must(catest.NewNode(t.Context(), cfg))
 
-	err := node.Revoker.RevokeIssuer(t.Context(), grantOf(admin.RevokeIssuerAct("issuing", "cACompromise")), "issuing", "cACompromise")
+	err := node.Revoker.RevokeIssuer(t.Context(), grantOf(quorum.RevokeIssuerAct("issuing", "cACompromise")), "issuing", "cACompromise")
 	if err != nil {
 		t.Fatalf("RevokeIssuer = %v, want nil", err)
 	}

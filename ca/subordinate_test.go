@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -70,7 +71,7 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 	}
 	wider := last
 	wider.Permit = nil
-	if _, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), grantOf(last.Act()), wider); !errors.Is(err, admin.ErrNotGranted) {
+	if _, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), grantOf(last.Act()), wider); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Errorf("with other limits than the officers signed: %v", err)
 	}
 
@@ -94,7 +95,7 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 			t.Errorf("certificate %d: below %s, renewed %t", n, s.Parent, s.Renewed)
 		}
 	}
-	if err := h.Authority.Revoker.RevokeSubordinate(t.Context(), nil, revocation); !errors.Is(err, admin.ErrNotGranted) {
+	if err := h.Authority.Revoker.RevokeSubordinate(t.Context(), nil, revocation); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Errorf("without officers: %v", err)
 	}
 	if err := h.Authority.Revoker.RevokeSubordinate(t.Context(), grantOf(revocation.Acts()...), revocation); err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/sshca"
 )
 
@@ -64,7 +64,7 @@ func TestSSHCertificatesAreFoundAndSwept(t *testing.T) {
 
 	expect(sshca.Query{EndsAfter: now, EndsBefore: day(7)}, "[4 2]")
 	expect(sshca.Query{Type: sshca.Host, OverdueAt: now}, "[4]")
-	expect(sshca.Query{Within: []admin.Resource{{Issuer: "key-1"}, {Issuer: "key-2", Profile: "other"}}}, "[2 1]")
+	expect(sshca.Query{Within: []rbac.Resource{{Issuer: "key-1"}, {Issuer: "key-2", Profile: "other"}}}, "[2 1]")
 
 	put(16, ssh.UserCert, "sweeps", 0)
 	expect(sshca.Query{Type: sshca.User}, "[16 2]")

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/adoption"
 	"chancery/hsmstore/protocol"
@@ -56,7 +57,7 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte
 // is pinned. Its purpose is bound by the act of the grant, by the ledger entry, and by the worker's own journal. It is usable
 // once it has signed a proof.
 //
-// The report is complete even with an error. Errors wrap admin.ErrNotGranted, audit.ErrExists, ErrNoKey, ErrUnavailable, ErrWeak.
+// The report is complete even with an error. Errors wrap quorum.ErrNotGranted, audit.ErrExists, ErrNoKey, ErrUnavailable, ErrWeak.
 func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSpec) (AdoptReport, error) {
 	unlock, err := lc.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
@@ -124,7 +125,7 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 	}
 
 	hash := sha256.Sum256(report.Object.SPKI)
-	report.Act = admin.AdoptKeyAct(spec.Name, spec.Purpose.String(), spec.Algorithm, spec.Subject, hash, report.Weak...)
+	report.Act = quorum.AdoptKeyAct(spec.Name, spec.Purpose.String(), spec.Algorithm, spec.Subject, hash, report.Weak...)
 
 	// Names are never reused, and one key must not serve under two names. The exception is this same adoption, if it was
 	// interrupted before its proof.

@@ -19,6 +19,7 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/test/kit/expect"
@@ -101,7 +102,7 @@ func TestAdopt(t *testing.T) {
 			bad := spec
 			bad.AcceptWeak = slices.Clone(report.Weak)
 			tc.change(&bad)
-			act := admin.AdoptKeyAct(bad.Name, bad.Purpose.String(), bad.Algorithm, bad.Subject, sha256.Sum256(report.Object.SPKI))
+			act := quorum.AdoptKeyAct(bad.Name, bad.Purpose.String(), bad.Algorithm, bad.Subject, sha256.Sum256(report.Object.SPKI))
 			_, err := c.Store.Lifecycle.Adopt(ctx, granting(act), bad)
 			expect.Error(t, "Adopt", err, tc.reason)
 		})
@@ -233,7 +234,8 @@ func TestAttack_HSM_06_ExtractableKeyIsNotAdopted(t *testing.T) {
 			Name: "leaky", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Member: "m1", CKAID: id[:],
 			AcceptWeak: append(report.Weak, tc.want),
 		}
-		g := granting(admin.AdoptKeyAct(spec.Name, spec.Purpose.String(), spec.Algorithm, nil, sha256.Sum256(rec.SPKI), spec.AcceptWeak...))
+		act := quorum.AdoptKeyAct(spec.Name, spec.Purpose.String(), spec.Algorithm, nil, sha256.Sum256(rec.SPKI), spec.AcceptWeak...)
+		g := granting(act)
 		_, err = c.Store.Lifecycle.Adopt(t.Context(), g, spec)
 		expect.ErrorIs(t, "Adopt of a key with "+tc.want, err, hsmstore.ErrWeak)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/protocol"
@@ -30,7 +31,7 @@ func (bk *Backups) InspectRecipient(ctx context.Context, cfg MemberConfig) (Cand
 	if err != nil {
 		return cand, err
 	}
-	cand.Acts = []string{admin.BackupRecipientAct(cfg.Name, cand.Serial)}
+	cand.Acts = []string{quorum.BackupRecipientAct(cfg.Name, cand.Serial)}
 	if err := bk.CheckDevice(cfg.Name, cand.profile); err != nil {
 		return cand, fmt.Errorf("%w: %w", ErrStanding, err)
 	}

@@ -98,7 +98,7 @@ func (k *Key) BeginUses(ctx context.Context, req SignRequest, messages [][]byte,
 			return nil, fmt.Errorf("%w: the notes of a batch have at most %d bytes", ErrRefused, audit.MaxNotes)
 		}
 		req.batch = append(req.batch, bytes.Clone(m))
-		uses[i].Subject = keyuse.Subject(req.Op, req.batch[i])
+		uses[i].Subject = keyuse.Subject(k.purpose, req.batch[i])
 	}
 
 	req.uses = audit.Uses{Key: k.spkiHash, List: uses}

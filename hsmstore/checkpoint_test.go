@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/storetest"
@@ -116,13 +117,13 @@ func TestCheckpointLines(t *testing.T) {
 
 	serial := c.status("m2").Serial
 	must(c.Store.Membership.Drain(ctx, "m2", "test", false))
-	must(c.Store.Membership.RemoveMember(ctx, granting(admin.RemoveMemberAct("m2", serial)), "m2"))
+	must(c.Store.Membership.RemoveMember(ctx, granting(quorum.RemoveMemberAct("m2", serial)), "m2"))
 	if s := c.Store.AnyKey("checkpoint-m2").State(); s != hsmstore.KeyDestroyed {
 		t.Errorf("the key of a member that left is %s", s)
 	}
 	c.lines(t, 13, "checkpoint-m1")
 	must(c.Store.Membership.Drain(ctx, "m1", "test", true))
-	if err := c.Store.Membership.RemoveMember(ctx, granting(admin.RemoveMemberAct("m1", c.status("m1").Serial)), "m1"); !errors.Is(err,
+	if err := c.Store.Membership.RemoveMember(ctx, granting(quorum.RemoveMemberAct("m1", c.status("m1").Serial)), "m1"); !errors.Is(err,
 		hsmstore.ErrStanding) {
 		t.Errorf("the last member left: %v", err)
 	}
@@ -134,7 +135,7 @@ func TestCheckpointLines(t *testing.T) {
 	c.lines(t, 14, "checkpoint-m1", "checkpoint-m2-2")
 	must(c.Store.Membership.Drain(ctx, "m1", "test", false))
 	c.lines(t, 15, "checkpoint-m2-2")
-	if err := c.Store.Membership.RemoveMember(ctx, granting(admin.RemoveMemberAct("m1", c.status("m1").Serial)), "m1"); !errors.Is(err,
+	if err := c.Store.Membership.RemoveMember(ctx, granting(quorum.RemoveMemberAct("m1", c.status("m1").Serial)), "m1"); !errors.Is(err,
 		hsmstore.ErrStanding) {
 		t.Errorf("the last key of leaf 0 left: %v", err)
 	}
@@ -151,7 +152,7 @@ func TestCheckpointLines(t *testing.T) {
 		_, err = c.Store.Lifecycle.GenerateKey(ctx, granting("x"), spec)
 		expect.Error(t, "a checkpoint key for all members", err, "never leaves")
 
-		err = c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct(name, k.Members()[0])), name, k.Members()[0])
+		err = c.Store.Lifecycle.Repair(ctx, granting(quorum.RepairKeyAct(name, k.Members()[0])), name, k.Members()[0])
 		expect.Error(t, "Repair of "+name, err, "is a member's own and has no copy")
 	}
 }
@@ -252,7 +253,7 @@ func TestOldCheckpointKey(t *testing.T) {
 	c := begin(t, func(c *cluster) error {
 		acts := []string{old.Act(), ocspSpec.Act()}
 		for _, m := range c.Store.Members() {
-			acts = append(acts, admin.AddMemberAct(m.Name, m.Serial, ""), c.Store.ProbeSpec(m.Name).Act())
+			acts = append(acts, quorum.AddMemberAct(m.Name, m.Serial, ""), c.Store.ProbeSpec(m.Name).Act())
 		}
 		grant, err := admin.Genesis(c.Ledger.Head(), acts)
 		must(err)
@@ -272,7 +273,7 @@ func TestOldCheckpointKey(t *testing.T) {
 	c.lines(t, 22, "checkpoint", "checkpoint-m3")
 	for _, m := range []string{"m1", "m2"} {
 		must(c.Store.Membership.Drain(t.Context(), m, "test", false))
-		must(c.Store.Membership.RemoveMember(t.Context(), granting(admin.RemoveMemberAct(m, c.status(m).Serial)), m))
+		must(c.Store.Membership.RemoveMember(t.Context(), granting(quorum.RemoveMemberAct(m, c.status(m).Serial)), m))
 	}
 
 	c.lines(t, 23, "checkpoint", "checkpoint-m3")

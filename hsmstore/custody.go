@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/shares"
@@ -29,7 +30,7 @@ func (cu *Custody) GiveShare(ctx context.Context, id, officer, set string, box [
 }
 
 // SplitSOPIN changes the SO PIN of a member to one that M of the officers hold in shares. It needs the current PIN, or the
-// current shares. The act is admin.RotateSOPINAct.
+// current shares. The act is quorum.RotateSOPINAct.
 func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name string, threshold int) error {
 	unlock, err := cu.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
@@ -48,7 +49,7 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 		return fmt.Errorf("%w: there are no officers to split the SO PIN of member %s among", ErrStanding, name)
 	}
 
-	act := admin.RotateSOPINAct(name, threshold)
+	act := quorum.RotateSOPINAct(name, threshold)
 	if err := grant.Spend(act); err != nil {
 		return fmt.Errorf("member %s: %w", name, err)
 	}

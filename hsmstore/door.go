@@ -220,7 +220,7 @@ func (k *Key) countRefusal(op audit.Op, err error) error {
 // checkRequest applies the same rules as the worker, before anything is written: a message that cannot be signed must not get
 // an intent.
 func (k *Key) checkRequest(req SignRequest) error {
-	want, known := keyuse.OpKinds[req.Op]
+	want, known := opKinds[req.Op]
 	if !known {
 		return fmt.Errorf("%w: operation %s signs no message", ErrRefused, req.Op)
 	}
@@ -537,4 +537,30 @@ func orphanRows(o audit.Opened) []audit.Projection {
 	}
 	issuer, _ := o.Leaf.Hash(audit.TagIssuer)
 	return []audit.Projection{record.Orphaned{Intent: o.Index, Issuer: issuer, Serial: serial, At: time.Now().UTC()}}
+}
+
+// opKinds says which kinds of messages an operation may carry. An operation that
+// is not here has no message to sign.
+var opKinds = map[audit.Op]keyuse.Kind{
+	audit.OpCertificate: keyuse.KindCertificate,
+	audit.OpCRL:         keyuse.KindCRL,
+	audit.OpOCSP:        keyuse.KindOCSP,
+	audit.OpCMS:         keyuse.KindAttributes,
+	audit.OpCode:        keyuse.KindAttributes,
+	audit.OpTimestamp:   keyuse.KindTimestamp,
+	audit.OpKeyProof:    keyuse.KindProof,
+	audit.OpSecret:      keyuse.KindSecret,
+	audit.OpRequest:     keyuse.KindRequest,
+	audit.OpDigest:      keyuse.KindDigest,
+	audit.OpOpenPGP:     keyuse.KindOpenPGP,
+	audit.OpXML:         keyuse.KindText,
+	audit.OpSSHUser:     keyuse.KindSSH,
+	audit.OpSSHHost:     keyuse.KindSSH,
+
+	audit.OpSeal:           keyuse.KindSeal,
+	audit.OpDecrypt:        keyuse.KindDecrypt,
+	audit.OpEnvelope:       keyuse.KindEnvelope,
+	audit.OpDigestBatch:    keyuse.KindDigest,
+	audit.OpTimestampBatch: keyuse.KindTimestamp,
+	audit.OpOCSPBatch:      keyuse.KindOCSP,
 }

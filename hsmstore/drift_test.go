@@ -13,7 +13,7 @@ import (
 	"github.com/miekg/pkcs11"
 	"golang.org/x/crypto/ocsp"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/test/kit/expect"
@@ -126,11 +126,11 @@ func TestDriftAndRepair(t *testing.T) {
 		}
 	}
 
-	act := admin.RepairKeyAct("ocsp", "m2")
+	act := quorum.RepairKeyAct("ocsp", "m2")
 	for what, try := range map[string]error{
 		"without a grant":  c.Store.Lifecycle.Repair(ctx, nil, "ocsp", "m2"),
 		"another member":   c.Store.Lifecycle.Repair(ctx, granting(act), "ocsp", "m9"),
-		"no good copy":     c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct("ocsp", "m1")), "ocsp", "m1"),
+		"no good copy":     c.Store.Lifecycle.Repair(ctx, granting(quorum.RepairKeyAct("ocsp", "m1")), "ocsp", "m1"),
 		"a probe key":      c.Store.Lifecycle.Repair(ctx, granting(act), hsmstore.ProbeKeyName("m2"), "m2"),
 		"an unknown key":   c.Store.Lifecycle.Repair(ctx, granting(act), "nobody", "m2"),
 		"grant for others": c.Store.Lifecycle.Repair(ctx, granting(act), "issuing", "m2"),
@@ -141,7 +141,7 @@ func TestDriftAndRepair(t *testing.T) {
 	}
 
 	for _, n := range []string{"ocsp", "issuing"} {
-		if err := c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct(n, "m2")), n, "m2"); err != nil {
+		if err := c.Store.Lifecycle.Repair(ctx, granting(quorum.RepairKeyAct(n, "m2")), n, "m2"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -173,7 +173,7 @@ func TestAttack_HSM_13_TokenRestoredFromBackup(t *testing.T) {
 	backup := filepath.Join(t.TempDir(), "tokens")
 	must(os.CopyFS(backup, os.DirFS(home)))
 	k := c.Key(t, "tsa")
-	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("tsa", k.SPKIHash())), "tsa"); err != nil {
+	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(quorum.DestroyKeyAct("tsa", k.SPKIHash())), "tsa"); err != nil {
 		t.Fatal(err)
 	}
 
@@ -284,7 +284,7 @@ func TestARepairLeavesOtherDriftedKeysOutOfUse(t *testing.T) {
 	c.Store.MarkDrift("m2", "issuing", "it failed its proof")
 	c.Store.MarkDrift("m2", "ocsp", "it failed its proof")
 
-	must(c.Store.Lifecycle.Repair(t.Context(), granting(admin.RepairKeyAct("ocsp", "m2")), "ocsp", "m2"))
+	must(c.Store.Lifecycle.Repair(t.Context(), granting(quorum.RepairKeyAct("ocsp", "m2")), "ocsp", "m2"))
 
 	ready := map[string][]string{}
 	for _, k := range c.Store.Keys() {

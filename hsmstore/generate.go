@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/process"
@@ -33,7 +34,7 @@ type KeySpec struct {
 
 // Act returns the act that a grant must list for the key.
 func (p KeySpec) Act() string {
-	return admin.GenerateKeyAct(p.Name, p.Purpose.String(), p.Algorithm, p.Subject, p.Members...)
+	return quorum.GenerateKeyAct(p.Name, p.Purpose.String(), p.Algorithm, p.Subject, p.Members...)
 }
 
 func (p KeySpec) validate() error {
@@ -92,7 +93,7 @@ func (lc *Lifecycle) GenerateKey(ctx context.Context, grant *admin.Grant, spec K
 // All members of the specs must be up. On a member with native replication a key is non-extractable and can have no other
 // member; a key that no module can wrap (Ed25519) lives on one member too.
 //
-// Errors wrap admin.ErrNotGranted, ErrUnavailable, ErrPIN, audit.ErrExists for a name
+// Errors wrap quorum.ErrNotGranted, ErrUnavailable, ErrPIN, audit.ErrExists for a name
 // that is taken.
 func (lc *Lifecycle) GenerateKeys(ctx context.Context, grant *admin.Grant, specs ...KeySpec) ([]*Key, error) {
 	for _, p := range specs {

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/internal/process"
@@ -62,7 +63,7 @@ func (bs *Bootstrap) Genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 	}
 	for _, a := range bs.GenesisActs(more...) {
 		if !slices.Contains(g.Acts, a) {
-			return fmt.Errorf("genesis: %w: entry 0 must list %q", admin.ErrNotGranted, a)
+			return fmt.Errorf("genesis: %w: entry 0 must list %q", quorum.ErrNotGranted, a)
 		}
 	}
 	return bs.genesis(ctx, grant, g, append(bs.checkpointSpecs(), more...))
@@ -175,7 +176,7 @@ func idsOf(keys []protocol.KeyObject) string {
 func destroyUnrecorded(ctx context.Context, m *member, auth protocol.Mandate, keys []protocol.KeyObject) error {
 	auth.Acts = nil
 	for _, o := range keys {
-		auth.Acts = append(auth.Acts, admin.DestroyKeyAct(o.Name, sha256.Sum256(o.SPKI)))
+		auth.Acts = append(auth.Acts, quorum.DestroyKeyAct(o.Name, sha256.Sum256(o.SPKI)))
 	}
 
 	c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, auth, false)
@@ -312,7 +313,7 @@ func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) erro
 // ActDone reports whether the generation that an act allows is done: its key is usable. Other acts are not known here.
 func (bs *Bootstrap) ActDone(act string) bool {
 	for _, k := range bs.keys.all() {
-		onAllMembers := admin.GenerateKeyAct(k.name, k.purpose.String(), k.alg.Name, k.subject)
+		onAllMembers := quorum.GenerateKeyAct(k.name, k.purpose.String(), k.alg.Name, k.subject)
 		generatesKey := act == onAllMembers || strings.HasPrefix(act, onAllMembers+" on ")
 		if generatesKey && k.usable() {
 			return true
@@ -324,8 +325,8 @@ func (bs *Bootstrap) ActDone(act string) bool {
 // enrol records the members; those whose act is spent were enrolled before a crash.
 func (bs *Bootstrap) enrol(ctx context.Context, grant *admin.Grant) error {
 	for _, m := range bs.cluster.list() {
-		err := grant.Spend(admin.AddMemberAct(m.cfg.Name, m.status().Serial, string(m.cfg.Role)))
-		if errors.Is(err, admin.ErrNotGranted) {
+		err := grant.Spend(quorum.AddMemberAct(m.cfg.Name, m.status().Serial, string(m.cfg.Role)))
+		if errors.Is(err, quorum.ErrNotGranted) {
 			continue
 		}
 		st := m.status()

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
@@ -16,7 +17,7 @@ import (
 // that entry 0 lists. The caller adds the acts of the result to those of the genesis.
 func (bs *Bootstrap) TryRecipient(ctx context.Context, cfg MemberConfig) (Candidate, error) {
 	if head := bs.ledger.Head(); head.Size != 0 {
-		return Candidate{}, fmt.Errorf("%w: the ledger has begun; ask the officers to designate %s", admin.ErrNotGranted, cfg.Name)
+		return Candidate{}, fmt.Errorf("%w: the ledger has begun; ask the officers to designate %s", quorum.ErrNotGranted, cfg.Name)
 	}
 
 	backups := bs.lifecycle.backups
@@ -37,7 +38,7 @@ func (c Candidate) asRecipient() RecipientRecord {
 // when the keys are usable, and before [Bootstrap.SealGenesis]. After a crash it does what is left, and needs no token if
 // nothing is.
 //
-// The keys are wrapped under the acts that generated them, like all later keys. Entry 0 has no admin.BackupAct, which would
+// The keys are wrapped under the acts that generated them, like all later keys. Entry 0 has no quorum.BackupAct, which would
 // cover every key that the CA will ever have.
 func (bs *Bootstrap) BackUp(ctx context.Context, grant *admin.Grant, recipients []MemberConfig, keys []KeySpec) error {
 	unlock, err := bs.coordinator.lock(ctx, lockTimeout(grant))
@@ -89,7 +90,7 @@ func (bs *Bootstrap) designate(ctx context.Context, grant *admin.Grant, cfg Memb
 	if err != nil {
 		return err
 	}
-	if err := grant.Spend(admin.BackupRecipientAct(cand.Name, cand.Serial)); err != nil {
+	if err := grant.Spend(quorum.BackupRecipientAct(cand.Name, cand.Serial)); err != nil {
 		return fmt.Errorf("%w: the ledger was started with another token than %s; continue with that one", ErrToken, cand.Serial)
 	}
 

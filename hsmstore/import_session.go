@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/internal/process"
@@ -49,7 +50,7 @@ type ImportSpec struct {
 
 // Act returns the act that a grant must list for the import.
 func (p ImportSpec) Act() string {
-	return admin.ImportKeyAct(p.Name, p.Purpose.String(), p.Algorithm, p.Subject, sha256.Sum256(p.SPKI))
+	return quorum.ImportKeyAct(p.Name, p.Purpose.String(), p.Algorithm, p.Subject, sha256.Sum256(p.SPKI))
 }
 
 // ImportSession holds a one-time wrapping key on one member. The key lives in the
@@ -141,7 +142,7 @@ func (sess *ImportSession) Close() error {
 // other members and the backup recipients, and makes it usable.
 //
 // A spec that is refused leaves the session open; everything else ends it. The error is ErrImport for whatever is wrong with the
-// blob. Others wrap admin.ErrNotGranted, audit.ErrExists, ErrUnavailable, or ErrUsed if the session is over.
+// blob. Others wrap quorum.ErrNotGranted, audit.ErrExists, ErrUnavailable, or ErrUsed if the session is over.
 func (sess *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec ImportSpec) (*Key, error) {
 	im := sess.imports
 	unlock, err := im.coordinator.lock(ctx, lockTimeout(grant))

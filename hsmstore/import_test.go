@@ -22,7 +22,7 @@ import (
 
 	"golang.org/x/crypto/ocsp"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/test/kit/expect"
@@ -318,7 +318,7 @@ func TestImportRefuses(t *testing.T) {
 		expect.Error(t, "importing "+what, err, tc.reason)
 	}
 
-	if _, err := i.Finish(ctx, nil, good); !errors.Is(err, admin.ErrNotGranted) {
+	if _, err := i.Finish(ctx, nil, good); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Errorf("without a grant: %v", err)
 	}
 	if _, err := i.Finish(ctx, granting(good.Act()), good); err != nil {

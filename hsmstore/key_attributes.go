@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"chancery/audit"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 )
@@ -30,7 +31,9 @@ func (lc *Lifecycle) Attributes(ctx context.Context, name string) ([]MemberAttri
 		if member == k.origin {
 			// A missing entry is not an error here, because the drift check reports it.
 			if l, err := lc.ledger.Leaf(ctx, k.creationEntry); err == nil {
-				a.GivenUp = protocol.GivenUp(l)
+				list, _ := l.Get(audit.TagAttributes)
+				attributes, _ := audit.ParseList(list) // an entry without a list gave up nothing
+				a.GivenUp = protocol.GivenUp(attributes)
 			}
 		}
 

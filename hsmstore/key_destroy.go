@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
@@ -26,7 +27,7 @@ type DestroyReport struct {
 // again, and [DriftChecker.Verify] then raises an alarm.
 //
 // If a copy cannot be destroyed the key stays disabled, the report and the error name the member, and Destroy may be called
-// again with a new grant. Errors wrap ErrNoKey, admin.ErrNotGranted, ErrUnavailable; a key that Config.InUse says is needed,
+// again with a new grant. Errors wrap ErrNoKey, quorum.ErrNotGranted, ErrUnavailable; a key that Config.InUse says is needed,
 // and checkpoint and probe keys, which end with their member, are refused.
 func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name string) (DestroyReport, error) {
 	unlock, err := lc.coordinator.lock(ctx, lockTimeout(grant))
@@ -48,7 +49,7 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 	if err := grant.CheckStanding(ctx); err != nil {
 		return report, fmt.Errorf("key %q: %w", name, err)
 	}
-	act := admin.DestroyKeyAct(name, k.spkiHash)
+	act := quorum.DestroyKeyAct(name, k.spkiHash)
 	if err := grant.Spend(act); err != nil {
 		return report, fmt.Errorf("key %q: %w", name, err)
 	}

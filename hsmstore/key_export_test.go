@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
@@ -39,7 +40,7 @@ func TestExportKey(t *testing.T) {
 		t.Helper()
 
 		p.Mechanism = mechanism
-		act := admin.ExportKeyAct("mine", k.SPKIHash(), sha256.Sum256(p.WrappingKey), mechanism)
+		act := quorum.ExportKeyAct("mine", k.SPKIHash(), sha256.Sum256(p.WrappingKey), mechanism)
 		out, err := f.Store.Lifecycle.Export(t.Context(), granting(act), p, allowed)
 		if err != nil {
 			t.Fatal(err)
@@ -76,8 +77,8 @@ func TestExportKey(t *testing.T) {
 		}
 	}
 
-	elsewhere := granting(admin.ExportKeyAct("mine", k.SPKIHash(), [32]byte{1}, p.Mechanism))
-	if _, err := f.Store.Lifecycle.Export(t.Context(), elsewhere, p, allowed); !errors.Is(err, admin.ErrNotGranted) {
+	elsewhere := granting(quorum.ExportKeyAct("mine", k.SPKIHash(), [32]byte{1}, p.Mechanism))
+	if _, err := f.Store.Lifecycle.Export(t.Context(), elsewhere, p, allowed); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Errorf("to another key than the approved one: %v", err)
 	}
 
@@ -90,7 +91,7 @@ func TestExportKey(t *testing.T) {
 		return nil
 	}
 
-	grant := granting(admin.ExportKeyAct("mine", k.SPKIHash(), sha256.Sum256(p.WrappingKey), p.Mechanism))
+	grant := granting(quorum.ExportKeyAct("mine", k.SPKIHash(), sha256.Sum256(p.WrappingKey), p.Mechanism))
 	if out, err := f.Store.Lifecycle.Export(t.Context(), grant, p, onlyAtFirst); out != nil || !errors.Is(err, disabled) {
 		t.Errorf("a key that was stopped meanwhile: %v, %v", out, err)
 	}

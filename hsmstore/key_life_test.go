@@ -21,6 +21,7 @@ import (
 	"golang.org/x/crypto/ocsp"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
@@ -328,15 +329,15 @@ func TestDestroy(t *testing.T) {
 	})
 	ctx := t.Context()
 	k := c.Key(t, "document")
-	act := admin.DestroyKeyAct("document", k.SPKIHash())
+	act := quorum.DestroyKeyAct("document", k.SPKIHash())
 	inUse = "it signs for the console"
 	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(act), "document"); err == nil || !strings.Contains(err.Error(), inUse) {
 		t.Errorf("a key in use: %v", err)
 	}
 
 	inUse = ""
-	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("document", [32]byte{})), "document"); !errors.Is(err,
-		admin.ErrNotGranted) {
+	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(quorum.DestroyKeyAct("document", [32]byte{})), "document"); !errors.Is(err,
+		quorum.ErrNotGranted) {
 		t.Errorf("a grant for another key: %v", err)
 	}
 	if k.State() != hsmstore.KeyUsable {
@@ -380,7 +381,7 @@ func TestDestroy(t *testing.T) {
 		hsmstore.CheckpointKeyName("m1"): "signs the checkpoints",
 		hsmstore.ProbeKeyName("m1"):      "is the probe key",
 	} {
-		_, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct(n, c.Store.AnyKey(n).SPKIHash())), n)
+		_, err := c.Store.Lifecycle.Destroy(ctx, granting(quorum.DestroyKeyAct(n, c.Store.AnyKey(n).SPKIHash())), n)
 		expect.Error(t, "Destroy of "+n, err, reason)
 	}
 
@@ -398,7 +399,7 @@ func TestDestroyIsRepeatable(t *testing.T) {
 	c := newCluster(t)
 	ctx := t.Context()
 	k := c.Key(t, "tsa")
-	act := admin.DestroyKeyAct("tsa", k.SPKIHash())
+	act := quorum.DestroyKeyAct("tsa", k.SPKIHash())
 
 	// The PIN of m2 is unavailable for a moment: its worker is up, its ceremony fails.
 	pin := filepath.Join(c.Dir, "hsm", "m2", "pin")
@@ -522,7 +523,7 @@ func TestKeyLifeOnDatabase(t *testing.T) {
 	if d, err := s.Drift.Verify(ctx); err != nil || len(d.Findings) != 0 {
 		t.Errorf("Verify = %+v, %v; want no findings", d.Findings, err)
 	}
-	if _, err := s.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("theirs", k.SPKIHash())), "theirs"); err != nil {
+	if _, err := s.Lifecycle.Destroy(ctx, granting(quorum.DestroyKeyAct("theirs", k.SPKIHash())), "theirs"); err != nil {
 		t.Fatal(err)
 	}
 	stop()

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
@@ -16,7 +17,7 @@ import (
 // from a member with a good copy in the usual way, proved, and used there again. Other members keep signing with it
 // meanwhile.
 //
-// Errors wrap ErrNoKey, admin.ErrNotGranted, ErrUnavailable (no other member has a
+// Errors wrap ErrNoKey, quorum.ErrNotGranted, ErrUnavailable (no other member has a
 // good copy, or this one is not up), ErrPIN.
 func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, memberName string) error {
 	unlock, err := lc.coordinator.lock(ctx, lockTimeout(grant))
@@ -30,7 +31,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 		return err
 	}
 
-	act := admin.RepairKeyAct(name, memberName)
+	act := quorum.RepairKeyAct(name, memberName)
 	if err := grant.Spend(act); err != nil {
 		return fmt.Errorf("key %q: %w", name, err)
 	}

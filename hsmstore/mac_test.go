@@ -13,7 +13,7 @@ import (
 	"github.com/miekg/pkcs11"
 	"golang.org/x/crypto/ocsp"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
@@ -110,7 +110,7 @@ func TestSecretKey(t *testing.T) {
 	})
 
 	t.Run("is destroyed on every member", func(t *testing.T) {
-		report, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("sealing", k.SPKIHash())), "sealing")
+		report, err := c.Store.Lifecycle.Destroy(ctx, granting(quorum.DestroyKeyAct("sealing", k.SPKIHash())), "sealing")
 		if err != nil || !slices.Equal(report.Backups, []string{"far"}) || len(report.Copies) != 3 {
 			t.Errorf("Destroy = %+v, %v; want three copies, and the backup on far", report, err)
 		}
@@ -241,7 +241,7 @@ func TestSecretKeyIsRepaired(t *testing.T) {
 	if found := c.verify(t); !slices.Equal(found, []string{"absent/sealing/m2"}) {
 		t.Errorf("findings %v", found)
 	}
-	must(c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct("sealing", "m2")), "sealing", "m2"))
+	must(c.Store.Lifecycle.Repair(ctx, granting(quorum.RepairKeyAct("sealing", "m2")), "sealing", "m2"))
 
 	// Exchanged by someone with the PIN: its check value reveals it.
 	destroyObjects(t, c.Members[1], pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
@@ -256,7 +256,7 @@ func TestSecretKeyIsRepaired(t *testing.T) {
 		}
 	}
 
-	must(c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct("sealing", "m2")), "sealing", "m2"))
+	must(c.Store.Lifecycle.Repair(ctx, granting(quorum.RepairKeyAct("sealing", "m2")), "sealing", "m2"))
 	if found := c.verify(t); found != nil {
 		t.Errorf("findings %v", found)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/internal/process"
@@ -96,7 +97,7 @@ func (cl *cluster) ownSpecs(cfg MemberConfig, t protocol.TokenInfo) []KeySpec {
 
 // joinActs returns the acts under which a member joins: first its enrolment, then the generation of each of its own keys.
 func joinActs(name, serial string, role Role, own []KeySpec) []string {
-	acts := []string{admin.AddMemberAct(name, serial, string(role))}
+	acts := []string{quorum.AddMemberAct(name, serial, string(role))}
 	for _, p := range own {
 		acts = append(acts, p.Act())
 	}
@@ -108,7 +109,7 @@ func joinActs(name, serial string, role Role, own []KeySpec) []string {
 // other members and that its role allows, proves each copy, and only then sends it requests. progress, if not nil, is called
 // for each step. If interrupted, it can be called again with a new grant and resumes where it stopped.
 //
-// The grant must list the acts of [Membership.Inspect]. Errors wrap admin.ErrNotGranted,
+// The grant must list the acts of [Membership.Inspect]. Errors wrap quorum.ErrNotGranted,
 // audit.ErrExists, ErrToken, ErrPIN, ErrModule, ErrUnavailable.
 func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg MemberConfig, progress func(string)) (err error) {
 	if progress == nil {
@@ -310,7 +311,7 @@ func (ms *Membership) openSourcesFor(
 	ctx context.Context, auth protocol.Mandate, m *member,
 ) (sources, map[*member][]protocol.KeyObject, error) {
 	out, keys := sources{}, map[*member][]protocol.KeyObject{}
-	act := admin.AddMemberAct(m.cfg.Name, m.cfg.TokenSerial, string(m.cfg.Role))
+	act := quorum.AddMemberAct(m.cfg.Name, m.cfg.TokenSerial, string(m.cfg.Role))
 	for _, k := range ms.missingOn(m) {
 		from := ms.cluster.wrappingSource(k)
 		if from == nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/protocol"
@@ -208,7 +209,7 @@ func (ms *Membership) proveKeysOn(ctx context.Context, m *member) error {
 
 // RemoveMember removes a member from the cluster permanently. It must be drained or fenced. The keys on its token are not
 // touched: destroy them with the vendor's tools, or wipe the token. Its probe and checkpoint keys count as destroyed from
-// then on; the last member with a checkpoint key of entry 0 cannot leave. The act is admin.RemoveMemberAct.
+// then on; the last member with a checkpoint key of entry 0 cannot leave. The act is quorum.RemoveMemberAct.
 func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name string) error {
 	unlock, err := ms.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
@@ -225,7 +226,7 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 	if err != nil {
 		return err
 	}
-	if err := grant.Spend(admin.RemoveMemberAct(name, m.status().Serial)); err != nil {
+	if err := grant.Spend(quorum.RemoveMemberAct(name, m.status().Serial)); err != nil {
 		return fmt.Errorf("member %s: %w", name, err)
 	}
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/test/kit/expect"
@@ -110,9 +111,9 @@ func TestAddMemberRefused(t *testing.T) {
 		grant *admin.Grant
 		want  error
 	}{
-		"no grant": {m3, nil, admin.ErrNotGranted},
-		"grant for another": {m3, granting(admin.AddMemberAct("m3", "0000000000000000", ""), cand.Acts[1], cand.Acts[2]),
-			admin.ErrNotGranted},
+		"no grant": {m3, nil, quorum.ErrNotGranted},
+		"grant for another": {m3, granting(quorum.AddMemberAct("m3", "0000000000000000", ""), cand.Acts[1], cand.Acts[2]),
+			quorum.ErrNotGranted},
 		"a name that is taken":  {twice, granting(cand.Acts...), audit.ErrExists},
 		"a token that is taken": {sameToken, granting(cand.Acts...), audit.ErrExists},
 		"a wrong PIN":           {wrongPIN, granting(cand.Acts...), hsmstore.ErrPIN},
@@ -164,10 +165,11 @@ func TestMemberLife(t *testing.T) {
 	}
 
 	serial := c.status("m2").Serial
-	if err := c.Store.Membership.RemoveMember(ctx, granting(admin.RemoveMemberAct("m2", "x")), "m2"); !errors.Is(err, admin.ErrNotGranted) {
+	ofOtherToken := granting(quorum.RemoveMemberAct("m2", "x"))
+	if err := c.Store.Membership.RemoveMember(ctx, ofOtherToken, "m2"); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Errorf("removing with a grant for another token: %v", err)
 	}
-	if err := c.Store.Membership.RemoveMember(ctx, granting(admin.RemoveMemberAct("m2", serial)), "m2"); err != nil {
+	if err := c.Store.Membership.RemoveMember(ctx, granting(quorum.RemoveMemberAct("m2", serial)), "m2"); err != nil {
 		t.Fatal(err)
 	}
 	if n := len(c.Store.Members()); n != 1 {

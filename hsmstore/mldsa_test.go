@@ -18,6 +18,7 @@ import (
 	"golang.org/x/crypto/ocsp"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
@@ -109,7 +110,7 @@ func TestMLDSA_Export(t *testing.T) {
 	to, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(err)
 	p := admin.ExportParameters{Name: "mine", WrappingKey: marshalSPKI(to.Public()), Mechanism: hsmstore.ImportRSAAES}
-	act := admin.ExportKeyAct("mine", k.SPKIHash(), sha256.Sum256(p.WrappingKey), p.Mechanism)
+	act := quorum.ExportKeyAct("mine", k.SPKIHash(), sha256.Sum256(p.WrappingKey), p.Mechanism)
 	out, err := c.Store.Lifecycle.Export(t.Context(), granting(act), p, func() error { return nil })
 	must(err)
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/test/kit/await"
@@ -34,7 +35,7 @@ func newOffline(t *testing.T) *offline {
 	c.Start(t, func(cfg *hsmstore.Config) {
 		cfg.Shares = sharesOf{c.DB}
 		cfg.Rosters = func(context.Context) (admin.History, error) {
-			return admin.History{Base: admin.Roster{Officers: officers, Quorum: c.quorum}}, nil
+			return admin.History{Base: quorum.Roster{Officers: officers, Quorum: c.quorum}}, nil
 		}
 	})
 
@@ -56,7 +57,7 @@ func (c *offline) ask(t *testing.T, lasts time.Duration) hsmstore.Collection {
 func (c *offline) give(t *testing.T, one hsmstore.Collection) {
 	t.Helper()
 	for _, k := range c.keys[:one.Sets[0].Threshold] {
-		box, err := one.Sets[0].OpenFor(k, one.Key)
+		box, err := one.Sets[0].OpenFor(k.Name, k, one.Key)
 		if err != nil {
 			t.Fatal(err)
 		}

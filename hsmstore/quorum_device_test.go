@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
@@ -247,17 +247,17 @@ func TestVendorQuorumNoPIN(t *testing.T) {
 		cfg.Shares, cfg.Rosters = sharesOf{f.DB}, rosterOf(officers)
 	})
 
-	grant := granting(admin.RotateSOPINAct("m1", 2))
+	grant := granting(quorum.RotateSOPINAct("m1", 2))
 	err = f.Store.Custody.SplitSOPIN(t.Context(), grant, "m1", 2)
 	if !errors.Is(err, hsmstore.ErrStanding) || !strings.Contains(err.Error(), "member m1") ||
 		!strings.Contains(err.Error(), "the vendor's tools") {
 		t.Errorf("splitting: %v", err)
 	}
-	if err := grant.Spend(admin.RotateSOPINAct("m1", 2)); err != nil {
+	if err := grant.Spend(quorum.RotateSOPINAct("m1", 2)); err != nil {
 		t.Errorf("the grant was spent: %v", err)
 	}
 
-	if err := f.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m2", 2)), "m2", 2); !errors.Is(err, hsmstore.ErrPIN) {
+	if err := f.Store.Custody.SplitSOPIN(t.Context(), granting(quorum.RotateSOPINAct("m2", 2)), "m2", 2); !errors.Is(err, hsmstore.ErrPIN) {
 		t.Errorf("a PIN for a device: %v", err)
 	}
 	if n := f.soLogins(); n != 0 {

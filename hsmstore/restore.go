@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/protocol"
@@ -21,7 +22,7 @@ import (
 // predecessor's last checkpoint, g.Roster its roster, and g.Acts must list the acts of [Bootstrap.RestoreActs].
 //
 // The CA cannot start before [Bootstrap.FinishRestore]. After a crash, begin again with an empty database and journal; keys that
-// are on the token by then are taken as they are. Errors wrap admin.ErrNotGranted, ErrToken, audit.ErrExists.
+// are on the token by then are taken as they are. Errors wrap quorum.ErrNotGranted, ErrToken, audit.ErrExists.
 func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Genesis, r Restoration) error {
 	if head := bs.ledger.Head(); head.Size != 0 {
 		return fmt.Errorf("restore: %w: the ledger has %d entries; restore into an empty database", audit.ErrExists, head.Size)
@@ -38,7 +39,7 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 
 	for _, a := range bs.RestoreActs(r.Manifest) {
 		if !slices.Contains(g.Acts, a) {
-			return fmt.Errorf("restore: %w: entry 0 must list %q", admin.ErrNotGranted, a)
+			return fmt.Errorf("restore: %w: entry 0 must list %q", quorum.ErrNotGranted, a)
 		}
 	}
 
@@ -111,7 +112,7 @@ func (bs *Bootstrap) FinishRestore(ctx context.Context, carried uint64, done ...
 
 // RestoreActs lists the acts of [Bootstrap.Restore].
 func (bs *Bootstrap) RestoreActs(manifest [32]byte) []string {
-	return append(bs.GenesisActs(), admin.RestoreAct(manifest))
+	return append(bs.GenesisActs(), quorum.RestoreAct(manifest))
 }
 
 // restoreMember returns the recipient as the only member of the new cluster.

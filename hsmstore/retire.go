@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
@@ -29,7 +30,7 @@ func (dr *door) awaitIdle(ctx context.Context) {
 	}
 }
 
-// Retire permanently ends the use of every key here, because another cluster continues with them. The act is admin.RetireAct.
+// Retire permanently ends the use of every key here, because another cluster continues with them. The act is quorum.RetireAct.
 // last, if not nil, is called when the entries are written and the members can still sign, to make the checkpoint that covers
 // them.
 //
@@ -41,7 +42,7 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 	}
 	defer unlock()
 
-	if err := grant.Spend(admin.RetireAct()); err != nil {
+	if err := grant.Spend(quorum.RetireAct()); err != nil {
 		return err
 	}
 

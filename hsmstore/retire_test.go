@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/hsmstore"
 	"chancery/hsmstore/record"
 	"chancery/test/kit/expect"
@@ -18,18 +18,19 @@ func TestRetire(t *testing.T) {
 
 	c, tokens := withBackups(t, "far")
 	rec := c.Designate(t, tokens["far"])
-	if _, err := c.Store.Backups.Backup(t.Context(), granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil {
+	if _, err := c.Store.Backups.Backup(t.Context(), granting(quorum.BackupAct("far", rec.Serial)), "far"); err != nil {
 		t.Fatal(err)
 	}
 
 	key := c.Key(t, "issuing")
-	if err := c.Store.Retire(t.Context(), granting(admin.BackupAct("far", rec.Serial)), "test", nil); !errors.Is(err, admin.ErrNotGranted) {
+	forBackup := granting(quorum.BackupAct("far", rec.Serial))
+	if err := c.Store.Retire(t.Context(), forBackup, "test", nil); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Fatalf("retired without a grant: %v", err)
 	}
 
 	must(once(t.Context(), key, issue(t, nil)))
 	signed := false
-	must(c.Store.Retire(t.Context(), granting(admin.RetireAct()), "elsewhere", func(context.Context) error { signed = true; return nil }))
+	must(c.Store.Retire(t.Context(), granting(quorum.RetireAct()), "elsewhere", func(context.Context) error { signed = true; return nil }))
 	size := c.DB.Size()
 	if err := once(t.Context(), key, issue(t, nil)); !errors.Is(err, hsmstore.ErrUnavailable) || !signed {
 		t.Errorf("a retired cluster signs: %v", err)

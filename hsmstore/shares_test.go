@@ -14,6 +14,7 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/storetest"
@@ -44,7 +45,7 @@ func (s sharesOf) Shares(_ context.Context, member string, of hsmstore.PINOf) (c
 }
 
 // people makes officers with keys.
-func people(t testing.TB, n int) (keys []*admin.OfficerKey, officers []admin.Officer) {
+func people(t testing.TB, n int) (keys []*admin.OfficerKey, officers []quorum.Officer) {
 	t.Helper()
 
 	for i := range n {
@@ -63,9 +64,9 @@ func people(t testing.TB, n int) (keys []*admin.OfficerKey, officers []admin.Off
 }
 
 // rosterOf returns a roster of officers that never changed.
-func rosterOf(officers []admin.Officer) func(context.Context) (admin.History, error) {
+func rosterOf(officers []quorum.Officer) func(context.Context) (admin.History, error) {
 	return func(context.Context) (admin.History, error) {
-		return admin.History{Base: admin.Roster{Officers: officers, Quorum: 2}}, nil
+		return admin.History{Base: quorum.Roster{Officers: officers, Quorum: 2}}, nil
 	}
 }
 
@@ -101,12 +102,12 @@ func splitPINs(t *testing.T) (*cluster, []*admin.OfficerKey) {
 		t.Fatal(err)
 	}
 
-	if err := c.Store.Custody.SplitSOPIN(t.Context(), nil, "m1", 2); !errors.Is(err, admin.ErrNotGranted) {
+	if err := c.Store.Custody.SplitSOPIN(t.Context(), nil, "m1", 2); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Errorf("without a grant: %v", err)
 	}
 
 	for _, m := range []string{"m1", "m2"} {
-		if err := c.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct(m, 2)), m, 2); err != nil {
+		if err := c.Store.Custody.SplitSOPIN(t.Context(), granting(quorum.RotateSOPINAct(m, 2)), m, 2); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.Remove(filepath.Join(c.Dir, "hsm", m, "so-pin")); err != nil {
@@ -147,7 +148,7 @@ func (c *cluster) generate(t *testing.T, name string, give func(one hsmstore.Col
 }
 
 func (c *cluster) give(t *testing.T, one hsmstore.Collection, k *admin.OfficerKey, set hsmstore.ShareSet) error {
-	box, err := set.OpenFor(k, one.Key)
+	box, err := set.OpenFor(k.Name, k, one.Key)
 	if err != nil {
 		return err
 	}
@@ -190,8 +191,8 @@ func TestSplitSOPIN(t *testing.T) {
 		forged.ID = "forged"
 		c.DB.Applied = append(c.DB.Applied, record.PutShares{Set: forged, Current: true})
 		c.DB.Mu.Unlock()
-		if err := c.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m1", 2)), "m1", 2); !errors.Is(err,
-			admin.ErrNotGranted) || !strings.Contains(err.Error(), "not those that were made") {
+		if err := c.Store.Custody.SplitSOPIN(t.Context(), granting(quorum.RotateSOPINAct("m1", 2)), "m1", 2); !errors.Is(err,
+			quorum.ErrNotGranted) || !strings.Contains(err.Error(), "not those that were made") {
 			t.Errorf("ATTACK WORKED: a ceremony takes shares of a forged set: %v", err)
 		}
 	})
@@ -201,7 +202,8 @@ func generateWithShares(t *testing.T, c *cluster, keys []*admin.OfficerKey) {
 	err := c.generate(t, "shared", func(one hsmstore.Collection) {
 		set := one.Sets[0]
 		// An invalid share costs nothing: it is refused before any login.
-		forged, err := admin.SealTo(one.Key, "chancery/so-share/v1 ceremony "+one.Member+" "+set.ID, append([]byte{1}, make([]byte, 32)...))
+		forged, err := quorum.SealTo(one.Key, "chancery/so-share/v1 ceremony "+one.Member+" "+set.ID,
+			append([]byte{1}, make([]byte, 32)...))
 		if err != nil {
 			t.Error(err)
 		}
@@ -293,7 +295,7 @@ func TestSharesMayUseTheLastAttempt(t *testing.T) {
 		cfg.Shares, cfg.Rosters = sharesOf{f.DB}, rosterOf(officers)
 	}
 	split := func() error {
-		return f.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m1", 2)), "m1", 2)
+		return f.Store.Custody.SplitSOPIN(t.Context(), granting(quorum.RotateSOPINAct("m1", 2)), "m1", 2)
 	}
 
 	stop, err := f.Open(t.Context(), change)
@@ -326,7 +328,7 @@ func TestShareOfWhoHangsUp(t *testing.T) {
 	}
 	stop, err := c.Open(t.Context(), change)
 	must(err)
-	must(c.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m1", 2)), "m1", 2))
+	must(c.Store.Custody.SplitSOPIN(t.Context(), granting(quorum.RotateSOPINAct("m1", 2)), "m1", 2))
 	stop()
 	c.Members[0].SplitSO, c.Members[0].SOPIN = true, nil
 
@@ -349,7 +351,7 @@ func TestShareOfWhoHangsUp(t *testing.T) {
 	}
 
 	for _, k := range keys[:2] {
-		box, err := one.Sets[0].OpenFor(k, one.Key)
+		box, err := one.Sets[0].OpenFor(k.Name, k, one.Key)
 		must(err)
 		must(c.Store.Custody.GiveShare(gone, one.ID, k.Name, one.Sets[0].ID, box))
 	}

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/record"
@@ -121,7 +122,7 @@ func TestGenerateNeedsGrant(t *testing.T) {
 	c := newCluster(t)
 	spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
 	size := c.DB.Size()
-	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), nil, spec); !errors.Is(err, admin.ErrNotGranted) {
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), nil, spec); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Errorf("without a grant: %v", err)
 	}
 
@@ -130,7 +131,7 @@ func TestGenerateNeedsGrant(t *testing.T) {
 		must(err)
 		return g
 	}
-	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant(ocspSpec.Act()), spec); !errors.Is(err, admin.ErrNotGranted) {
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant(ocspSpec.Act()), spec); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Errorf("with a grant for another key: %v", err)
 	}
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant(ocspSpec.Act()), ocspSpec); !errors.Is(err, audit.ErrExists) {
@@ -443,5 +444,5 @@ func TestResumeGenesis(t *testing.T) {
 	}
 	again, err := admin.ResumeGenesis(c.DB.Leaf(0), c.Store.Bootstrap.ActDone)
 	must(err)
-	expect.ErrorIs(t, "spending the generation of the issuer's key again", again.Spend(issuerSpec.Act()), admin.ErrNotGranted)
+	expect.ErrorIs(t, "spending the generation of the issuer's key again", again.Spend(issuerSpec.Act()), quorum.ErrNotGranted)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
@@ -61,7 +62,7 @@ func TestModuleIgnoresTheHash(t *testing.T) {
 	allowed := func() error { return nil }
 	for _, mechanism := range []string{hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP} {
 		p := admin.ExportParameters{Name: "mine", WrappingKey: marshalSPKI(to.Public()), Mechanism: mechanism}
-		act := admin.ExportKeyAct("mine", k.SPKIHash(), sha256.Sum256(p.WrappingKey), mechanism)
+		act := quorum.ExportKeyAct("mine", k.SPKIHash(), sha256.Sum256(p.WrappingKey), mechanism)
 		out, err := f.Store.Lifecycle.Export(t.Context(), granting(act), p, allowed)
 		must(err)
 

@@ -4,7 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/feature/connect"
 	"chancery/hsmstore/protocol/keyalg"
@@ -19,7 +20,7 @@ const (
 )
 
 func offers() []connect.Offer {
-	offer := func(use connect.Use, place int, roles ...admin.Role) connect.Offer {
+	offer := func(use connect.Use, place int, roles ...rbac.Role) connect.Offer {
 		o := connect.Offer{
 			Use: use, Place: place, Gives: connect.Token, PolicyKind: PolicyKind, Example: "shop",
 			Roles: roles, Purposes: []string{audit.PurposeSealing.String()}, Algorithm: keyalg.HMAC256,
@@ -32,14 +33,14 @@ func offers() []connect.Offer {
 	}
 
 	return []connect.Offer{
-		offer(encryptAndDecrypt, 1, admin.Sealer, admin.Opener),
-		offer(encryptOnly, 2, admin.Sealer),
-		offer(decryptOnly, 3, admin.Opener),
+		offer(encryptAndDecrypt, 1, rbac.Sealer, rbac.Opener),
+		offer(encryptOnly, 2, rbac.Sealer),
+		offer(decryptOnly, 3, rbac.Opener),
 	}
 }
 
 // people are the requesters that their roles alone let use a key without a policy. Naming a program must not lock them out.
-var people = []string{admin.OfficerRequester("*"), "oidc:*", admin.AdminToken}
+var people = []string{quorum.OfficerRequester("*"), "oidc:*", quorum.AdminToken}
 
 // planConnection adds the program to the lists that would keep it out, and takes nobody's access away.
 func (s *Service) planConnection(ctx context.Context, p *connect.Plan) (err error) {

@@ -6,6 +6,7 @@ import (
 	"uuid"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/hsmstore/gather"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -61,10 +62,10 @@ func TestARotationChangesNoContentKey(t *testing.T) {
 
 func TestWhoGetsAContentKey(t *testing.T) {
 	f := withOrders(t, backedUp)
-	with := func(roles ...admin.Role) kms.Caller {
+	with := func(roles ...rbac.Role) kms.Caller {
 		p := admin.Principal{Kind: admin.ByMachine, Name: "packager"}
 		for _, role := range roles {
-			p.Assignments = append(p.Assignments, admin.Assignment{Role: role})
+			p.Assignments = append(p.Assignments, rbac.Assignment{Role: role})
 		}
 		return kms.Caller{Principal: p}
 	}
@@ -75,13 +76,13 @@ func TestWhoGetsAContentKey(t *testing.T) {
 		}
 		return errOf(contentKeys(t, f, c, "orders", asked))
 	}
-	packager := with(admin.Sealer, admin.Opener)
+	packager := with(rbac.Sealer, rbac.Opener)
 	want(t, "before a vote", refusal.Denied, fetch(packager, "news/1"))
 
 	f.SetPolicies(kmstest.Policy("orders",
 		`{"vendor_backup": true, "openers": ["machine:*"], "context": {"content": ["news/*"]}, "per_hour": 2}`))
-	want(t, "with the role to encrypt", refusal.Denied, fetch(with(admin.Sealer), "news/1"))
-	want(t, "with the role to decrypt", refusal.Denied, fetch(with(admin.Opener), "news/1"))
+	want(t, "with the role to encrypt", refusal.Denied, fetch(with(rbac.Sealer), "news/1"))
+	want(t, "with the role to decrypt", refusal.Denied, fetch(with(rbac.Opener), "news/1"))
 	want(t, "other content among the allowed", refusal.Denied, fetch(packager, "news/1", "film", "news/2"))
 	want(t, "allowed content", "", fetch(packager, "news/1"))
 	want(t, "more than is left of the quota", refusal.QuotaSpent, fetch(packager, "news/2", "news/3"))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -120,7 +121,7 @@ func (s *Service) List(ctx context.Context, p admin.Principal) ([]Description, e
 		if err != nil {
 			return nil, err
 		}
-		if err := k.checkRequester(Caller{Principal: p}, admin.OpenData); err != nil {
+		if err := k.checkRequester(Caller{Principal: p}, rbac.OpenData); err != nil {
 			d.OpenRefused = err.Error()
 		}
 		out = append(out, d)
@@ -168,7 +169,7 @@ func (s *Service) Show(ctx context.Context, p admin.Principal, name string) (Des
 	if err != nil {
 		return Description{}, err
 	}
-	if !k.Allows(p, admin.ReadKeys) {
+	if !k.Allows(p, rbac.ReadKeys) {
 		return Description{}, errNoKeyToRead
 	}
 	return s.Inventory().describeWithUses(ctx, k)

@@ -11,6 +11,7 @@ import (
 	"uuid"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
@@ -165,7 +166,7 @@ func (k *Key) showsTenant(p admin.Principal, t *tenant.Key) bool {
 	}
 
 	// The policy no longer has a family, and so no [Family.Only] that would keep tenants apart.
-	return t.Creator == p.Requester() || k.Allows(p, admin.ReadKeys)
+	return t.Creator == p.Requester() || k.Allows(p, rbac.ReadKeys)
 }
 
 // officersKey finds a key of the cluster by its name or an alias. These come before the names that programs choose.

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
@@ -134,16 +135,16 @@ func (k *Key) Enabled() bool {
 }
 
 // Allows reports whether a principal has a permission on the key.
-func (k *Key) Allows(p admin.Principal, permission admin.Permission) bool {
-	return p.May(permission, admin.Resource{Key: k.governing().Name})
+func (k *Key) Allows(p admin.Principal, permission rbac.Permission) bool {
+	return p.May(permission, rbac.Resource{Key: k.governing().Name})
 }
 
 func (k *Key) visibleTo(p admin.Principal) bool {
-	uses := k.Allows(p, admin.SealData) || k.Allows(p, admin.OpenData)
+	uses := k.Allows(p, rbac.SealData) || k.Allows(p, rbac.OpenData)
 	if k.Purpose == audit.PurposeDigest {
-		uses = k.Allows(p, admin.SignDocuments)
+		uses = k.Allows(p, rbac.SignDocuments)
 	}
-	return (uses || k.Allows(p, admin.ReadKeys)) && k.isProved()
+	return (uses || k.Allows(p, rbac.ReadKeys)) && k.isProved()
 }
 
 // isProved reports whether the newest version has proved that it works. Until then the key does not exist for anyone.

@@ -6,7 +6,7 @@ import (
 	"crypto/hmac"
 	"hash"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
@@ -30,7 +30,7 @@ func (ms MACs) prepare(ctx context.Context, c Caller, in MAC) (*use, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := k.checkAccess(c, audit.PurposeSealing, admin.SealData, nil); err != nil {
+	if err := k.checkAccess(c, audit.PurposeSealing, rbac.SealData, nil); err != nil {
 		return nil, err
 	}
 	if err := k.checkNotObject(); err != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/p11object"
 	"chancery/internal/refusal"
@@ -190,7 +191,7 @@ func (o Objects) fill(ctx context.Context, c Caller, family *Key, t *tenant.Key,
 	}
 
 	k := family.tenantKey(*t)
-	if err := k.checkAccess(c, audit.PurposeSealing, admin.SealData, nil); err != nil {
+	if err := k.checkAccess(c, audit.PurposeSealing, rbac.SealData, nil); err != nil {
 		return err
 	}
 
@@ -244,7 +245,7 @@ func (o Objects) Read(ctx context.Context, c Caller, in p11object.Read) (p11obje
 	}
 
 	sealed := k.Tenant.Object.Sealed
-	u, err := o.service.prepareOpen(ctx, c, Sealed{Key: k.Reference(), Blob: sealed}, admin.OpenData)
+	u, err := o.service.prepareOpen(ctx, c, Sealed{Key: k.Reference(), Blob: sealed}, rbac.OpenData)
 	if err != nil {
 		return p11object.Result{}, err
 	}

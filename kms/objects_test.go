@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/internal/p11object"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -95,7 +95,7 @@ func TestWhoMayUseAnObject(t *testing.T) {
 		half := program("maker", "customers")
 		half.Assignments = half.Assignments[i : i+1]
 		f.refuses(refusal.Denied, errOf(f.Objects.Use(ctx, half, cbc(key))))
-		if half.Assignments[0].Role == admin.Sealer {
+		if half.Assignments[0].Role == rbac.Sealer {
 			f.refuses(refusal.Denied, errOf(f.Objects.Read(ctx, half, p11object.Read{Key: note})))
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	_ "crypto/sha512"
 	"encoding/hex"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/p11object"
 	"chancery/internal/refusal"
@@ -51,7 +51,7 @@ func (o Objects) Use(ctx context.Context, c Caller, in p11object.Use) (p11object
 	if in.Kind() == p11object.AES {
 		err = k.key.checkBoth(c, nil)
 	} else {
-		err = k.key.checkAccess(c, audit.PurposeSealing, admin.SealData, nil)
+		err = k.key.checkAccess(c, audit.PurposeSealing, rbac.SealData, nil)
 	}
 	if err != nil {
 		return p11object.Result{}, err

@@ -10,6 +10,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
@@ -73,7 +74,7 @@ func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy
 	if change.Kind == StoreKind && change.Document != nil {
 		return s.storeWarnings(ctx, p, change)
 	}
-	if change.Kind != PolicyKind || !p.May(admin.ReadKeys, admin.Resource{Key: change.Name}) {
+	if change.Kind != PolicyKind || !p.May(rbac.ReadKeys, rbac.Resource{Key: change.Name}) {
 		return nil, nil
 	}
 
@@ -152,7 +153,7 @@ func (s *Service) storeWarnings(ctx context.Context, p admin.Principal, change p
 	}
 
 	for _, name := range store.Keys {
-		if c.keys[blob.IDOf(name)] == nil && p.May(admin.ReadKeys, admin.Resource{Key: name}) {
+		if c.keys[blob.IDOf(name)] == nil && p.May(rbac.ReadKeys, rbac.Resource{Key: name}) {
 			warnings = append(warnings, noSuchKey(name))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/test/kit/expect"
@@ -13,7 +14,7 @@ import (
 )
 
 var shop = kms.Caller{Principal: admin.Principal{
-	Kind: admin.ByMachine, Name: "shop", Owner: "officer:ada", Assignments: []admin.Assignment{{Role: admin.Sealer}, {Role: admin.Opener}},
+	Kind: admin.ByMachine, Name: "shop", Owner: "officer:ada", Assignments: []rbac.Assignment{{Role: rbac.Sealer}, {Role: rbac.Opener}},
 }}
 
 func change(kind, name, document string) policy.Change {

@@ -10,6 +10,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/patterns"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/admin/requesters"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
@@ -33,10 +35,10 @@ func (ps Patterns) Match(value string) bool {
 }
 
 // whoamiOfAdminToken is the admin token as chancery whoami prints it, and as the policies of profiles name it.
-const whoamiOfAdminToken = "api:" + admin.AdminToken
+const whoamiOfAdminToken = "api:" + quorum.AdminToken
 
 func (ps Patterns) matchRequester(requester string) bool {
-	return ps.Match(requester) || requester == admin.AdminToken && slices.Contains(ps, whoamiOfAdminToken)
+	return ps.Match(requester) || requester == quorum.AdminToken && slices.Contains(ps, whoamiOfAdminToken)
 }
 
 // Policy narrows what the roles allow with a key. Outside development, machines open only if it names them.
@@ -131,11 +133,11 @@ func ReadPolicy(text []byte) (Policy, error) {
 const maxContext = 8 << 10
 
 // checkRequester checks the permission, and that the policy lists the caller.
-func (k *Key) checkRequester(c Caller, permission admin.Permission) error {
-	role := admin.Sealer
+func (k *Key) checkRequester(c Caller, permission rbac.Permission) error {
+	role := rbac.Sealer
 	allowed := k.Policy.Sealers
-	if permission == admin.OpenData {
-		role = admin.Opener
+	if permission == rbac.OpenData {
+		role = rbac.Opener
 		allowed = k.Policy.Openers
 	}
 
@@ -148,7 +150,7 @@ func (k *Key) checkRequester(c Caller, permission admin.Permission) error {
 	case !allowed.matchRequester(c.Requester()):
 		return Refuse(refusal.Denied, "the policy of key %s does not list %s among its %ss", k.Name, c.Requester(), role)
 	// An administrator creates machines alone, and unlike a signature a disclosure cannot be revoked.
-	case permission == admin.OpenData && allowed == nil && c.Kind == admin.ByMachine && !k.dev && !c.InStore:
+	case permission == rbac.OpenData && allowed == nil && c.Kind == admin.ByMachine && !k.dev && !c.InStore:
 		return Refuse(refusal.Denied,
 			"a service account decrypts only after a vote: list %s under openers in sealing/%s.json, and run chancery apply -f DIR",
 			c.Requester(), k.Name)
@@ -158,7 +160,7 @@ func (k *Key) checkRequester(c Caller, permission admin.Permission) error {
 }
 
 // checkAccess checks purpose, permission and policy.
-func (k *Key) checkAccess(c Caller, purpose audit.Purpose, permission admin.Permission, context map[string]string) error {
+func (k *Key) checkAccess(c Caller, purpose audit.Purpose, permission rbac.Permission, context map[string]string) error {
 	if k.Purpose != purpose {
 		return Refuse(refusal.WrongUsage, "key %s has the purpose %s; this needs one for %s", k.Name, k.Purpose, purpose)
 	}
@@ -187,14 +189,14 @@ func (k *Key) checkAccess(c Caller, purpose audit.Purpose, permission admin.Perm
 
 // checkBoth checks the access of a caller who gets a key, or could decrypt by encrypting.
 func (k *Key) checkBoth(c Caller, context map[string]string) error {
-	if k.Allows(c.Principal, admin.SealData) != k.Allows(c.Principal, admin.OpenData) {
+	if k.Allows(c.Principal, rbac.SealData) != k.Allows(c.Principal, rbac.OpenData) {
 		return Refuse(refusal.Denied, "this needs both roles, encrypt,key=%s and decrypt,key=%[1]s; %s has only one",
 			k.governing().Name, c.Requester())
 	}
-	if err := k.checkAccess(c, audit.PurposeSealing, admin.SealData, context); err != nil {
+	if err := k.checkAccess(c, audit.PurposeSealing, rbac.SealData, context); err != nil {
 		return err
 	}
-	return k.checkAccess(c, audit.PurposeSealing, admin.OpenData, context)
+	return k.checkAccess(c, audit.PurposeSealing, rbac.OpenData, context)
 }
 
 // Store is an external key store of AWS KMS.

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
@@ -131,7 +132,7 @@ func (u *use) explain(err error, lane gather.Lane, message []byte) error {
 		err = cmp.Or(u.checkState(), err)
 	case errors.Is(err, blob.ErrInvalid), errors.Is(err, hsmstore.ErrRefused):
 		err = Refuse(refusal.BadCiphertext, "%v; chancery encryption trace %x shows its uses with their contexts",
-			blob.ErrInvalid, keyuse.Subject(lane.Op, message))
+			blob.ErrInvalid, keyuse.Subject(lane.Key.Purpose(), message))
 	}
 
 	return err
@@ -163,7 +164,7 @@ func (s *Service) prepareSeal(ctx context.Context, c Caller, key string, b blob.
 	if err != nil {
 		return nil, err
 	}
-	if err := k.checkAccess(c, audit.PurposeSealing, admin.SealData, b.Context); err != nil {
+	if err := k.checkAccess(c, audit.PurposeSealing, rbac.SealData, b.Context); err != nil {
 		return nil, err
 	}
 
@@ -331,7 +332,7 @@ func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Sealed) (k
 }
 
 // prepareOpen accepts a version of a tenant key that its record lacks, as after a restore: only a ciphertext that was made opens.
-func (s *Service) prepareOpen(ctx context.Context, c Caller, in Sealed, permission admin.Permission) (*use, error) {
+func (s *Service) prepareOpen(ctx context.Context, c Caller, in Sealed, permission rbac.Permission) (*use, error) {
 	k, h, err := keyToOpen(ctx, s, c.Principal, in)
 	if err != nil {
 		return nil, err
@@ -377,7 +378,7 @@ func (s *Service) open(ctx context.Context, u *use, action string, sealed []byte
 
 // Open decrypts. An attempt with a changed ciphertext or another context is recorded too, as one that released nothing.
 func (s *Service) Open(ctx context.Context, c Caller, in Sealed) (Result, error) {
-	u, err := s.prepareOpen(ctx, c, in, admin.OpenData)
+	u, err := s.prepareOpen(ctx, c, in, rbac.OpenData)
 	if err != nil {
 		return Result{}, err
 	}
@@ -392,9 +393,9 @@ func (s *Service) Reseal(ctx context.Context, c Caller, in Sealed, key string, b
 		return Result{}, err
 	}
 
-	needs := admin.OpenData
+	needs := rbac.OpenData
 	if h, _ := blob.Parse(in.Blob); h.Key == to.key.ID && maps.Equal(in.Context, b.Context) && bytes.Equal(in.AAD, b.AAD) {
-		needs = admin.SealData
+		needs = rbac.SealData
 	}
 
 	from, err := s.prepareOpen(ctx, c, in, needs)
@@ -494,7 +495,7 @@ func (s *Service) Decrypt(ctx context.Context, c Caller, key string, ciphertext 
 	if err != nil {
 		return Result{}, err
 	}
-	if err := k.checkAccess(c, audit.PurposeDecrypt, admin.OpenData, nil); err != nil {
+	if err := k.checkAccess(c, audit.PurposeDecrypt, rbac.OpenData, nil); err != nil {
 		return Result{}, err
 	}
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/hsmstore/worker"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -109,7 +110,7 @@ func TestAMachineOpensOnlyAfterAVote(t *testing.T) {
 	} {
 		f.SetPolicies(kmstest.Policy("orders", c.policy))
 		machine := admin.Principal{Kind: admin.ByMachine, Name: "app", Owner: c.owner,
-			Assignments: []admin.Assignment{{Role: admin.Opener}}}
+			Assignments: []rbac.Assignment{{Role: rbac.Opener}}}
 		_, err := f.Open(t.Context(), kms.Caller{Principal: machine, InStore: c.inStore}, kms.Sealed{Blob: sealed})
 		want(t, c.what, c.code, err)
 	}

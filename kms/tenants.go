@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
@@ -45,7 +46,7 @@ var ErrNoCreator = Refuse(refusal.Denied, "no family lets you create a key of th
 // creates reports whether a principal is among the creators of a key's family.
 func (k *Key) creates(p admin.Principal) bool {
 	f := k.Policy.Family
-	return f != nil && k.Purpose == audit.PurposeSealing && k.policyErr == nil && k.Allows(p, admin.SealData) &&
+	return f != nil && k.Purpose == audit.PurposeSealing && k.policyErr == nil && k.Allows(p, rbac.SealData) &&
 		f.Creators.matchRequester(p.Requester())
 }
 
@@ -232,7 +233,7 @@ func (ts Tenants) editable(ctx context.Context, c Caller, key string, ch change)
 		return nil, nil, ErrOfficersKey
 	}
 
-	asOfficer := ch.byOfficer && k.Allows(c.Principal, admin.ManageKeys)
+	asOfficer := ch.byOfficer && k.Allows(c.Principal, rbac.ManageKeys)
 	if err := k.checkCreator(c.Principal); err != nil && !asOfficer {
 		return nil, nil, err
 	}
@@ -364,7 +365,7 @@ func (ts Tenants) Configure(ctx context.Context, c Caller, key string, edit func
 
 // heldFrom reports whether a crypto officer has disabled the key, and the caller is not one.
 func (k *Key) heldFrom(c Caller) bool {
-	return k.Tenant.Held && !k.Allows(c.Principal, admin.ManageKeys)
+	return k.Tenant.Held && !k.Allows(c.Principal, rbac.ManageKeys)
 }
 
 func errHeld(k *Key) error {
@@ -375,7 +376,7 @@ func errHeld(k *Key) error {
 func (ts Tenants) Disable(ctx context.Context, c Caller, key, reason string) (*Key, error) {
 	edit := func(k *Key, t *tenant.Key) error {
 		t.Disabled = true
-		t.Held = t.Held || k.Allows(c.Principal, admin.ManageKeys)
+		t.Held = t.Held || k.Allows(c.Principal, rbac.ManageKeys)
 		return nil
 	}
 	return ts.apply(ctx, c, key, change{event: tenant.Stopped, reason: reason, byOfficer: true, whenDoomed: true, edit: edit})
@@ -569,7 +570,7 @@ func (ts Tenants) Recover(ctx context.Context, c Caller, in LostTenant) (*Key, e
 	h, _ := blob.Parse(in.Ciphertext) // without a header, the ID is not a tenant key's
 	_, derivable := family.Version(h.HSMVersion())
 	switch {
-	case !family.Allows(c.Principal, admin.ManageKeys):
+	case !family.Allows(c.Principal, rbac.ManageKeys):
 		return nil, Refuse(refusal.Denied, "only a crypto officer recovers a tenant key")
 	case family.Policy.Family == nil:
 		return nil, errNoFamily(family.Name)

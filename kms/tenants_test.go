@@ -10,6 +10,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/audit/activity"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -25,7 +26,7 @@ const (
 )
 
 func program(name, key string) kms.Caller {
-	roles := []admin.Assignment{{Role: admin.Sealer, Key: key}, {Role: admin.Opener, Key: key}}
+	roles := []rbac.Assignment{{Role: rbac.Sealer, Key: key}, {Role: rbac.Opener, Key: key}}
 	return kms.Caller{Principal: admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: roles}}
 }
 
@@ -33,7 +34,7 @@ var (
 	maker, confined, user = program("maker", "customers"), program("shop", "customers"), program("user", "customers")
 
 	cryptoOfficer = kms.Caller{
-		Principal: admin.Principal{Kind: admin.ByOfficer, Name: "ada", Assignments: []admin.Assignment{{Role: admin.CryptoOfficer}}},
+		Principal: admin.Principal{Kind: admin.ByOfficer, Name: "ada", Assignments: []rbac.Assignment{{Role: rbac.CryptoOfficer}}},
 	}
 )
 

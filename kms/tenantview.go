@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit/activity"
 	"chancery/internal/p11object"
 	"chancery/internal/refusal"
@@ -72,7 +73,7 @@ func (ts Tenants) Show(ctx context.Context, p admin.Principal, key string, perio
 	if err != nil && !refusal.Is(err, refusal.NoSuchItem) {
 		return TenantDescription{}, err
 	}
-	if k == nil || k.Tenant == nil || !k.Allows(p, admin.ReadKeys) {
+	if k == nil || k.Tenant == nil || !k.Allows(p, rbac.ReadKeys) {
 		return TenantDescription{}, Refuse(refusal.NoSuchItem,
 			"there is no such tenant key that you may read; name a deleted key by its ID, which chancery encryption tenant list shows")
 	}
@@ -103,11 +104,11 @@ const (
 )
 
 // Permission returns what the API and the console ask for. The family's policy must also list those who need only the role encrypt.
-func (a TenantAct) Permission() admin.Permission {
+func (a TenantAct) Permission() rbac.Permission {
 	if a == CreateAct || a == RotateAct || a == DestroyAct {
-		return admin.SealData
+		return rbac.SealData
 	}
-	return admin.ManageKeys
+	return rbac.ManageKeys
 }
 
 // TenantRequest has the parameters of an act.

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
@@ -137,7 +137,7 @@ func TestAttack_SIG_20_FileChangedAfterApproval(t *testing.T) {
 		if name == "changed, with the old name" {
 			expect.Error(t, "Sign, "+name, err, "but they differ")
 		} else {
-			expect.ErrorIs(t, "Sign, "+name, err, admin.ErrNotGranted)
+			expect.ErrorIs(t, "Sign, "+name, err, quorum.ErrNotGranted)
 		}
 		expect.Equal(t, name+": size of the ledger", h.ledger.Head().Size, before)
 	}
@@ -145,7 +145,7 @@ func TestAttack_SIG_20_FileChangedAfterApproval(t *testing.T) {
 	if _, err := h.signer.Sign(t.Context(), o); err != nil {
 		t.Errorf("what was approved: %v", err)
 	}
-	if _, err := h.signer.Sign(t.Context(), o); !errors.Is(err, admin.ErrNotGranted) {
+	if _, err := h.signer.Sign(t.Context(), o); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Errorf("ATTACK WORKED: one approval, two signatures: %v", err)
 	}
 

@@ -4,7 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/feature/connect"
 	"chancery/internal/plaintext"
@@ -25,7 +26,7 @@ const offerPlace = 4
 func accountOffer() connect.Offer {
 	return connect.Offer{
 		Use: "signing", Place: offerPlace, Gives: connect.Token, PolicyKind: PolicyKind, Example: "ci", TakesApproval: true,
-		Roles: []admin.Role{admin.Signer},
+		Roles: []rbac.Role{rbac.Signer},
 		Purposes: []string{
 			audit.PurposeCode.String(), audit.PurposeDocument.String(), audit.PurposeDigest.String(), audit.PurposeOpenPGP.String(),
 		},
@@ -67,7 +68,7 @@ func (s *Signer) planConnection(ctx context.Context, p *connect.Plan) error {
 	}
 
 	if len(rules.Requesters) == 0 && p.HasNewKey() {
-		rules.Requesters = []string{admin.OfficerRequester("*"), "api:" + admin.AdminToken} // as signatures name them
+		rules.Requesters = []string{quorum.OfficerRequester("*"), "api:" + quorum.AdminToken} // as signatures name them
 	}
 
 	addsRequester := !rules.Admits(requester)

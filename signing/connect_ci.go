@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/oidc"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/feature/connect"
@@ -68,7 +69,7 @@ const (
 func (c ciSystem) offer() connect.Offer {
 	return connect.Offer{
 		Use: c.use, Place: offerPlace, Gives: connect.Login, PolicyKind: PolicyKind, Example: "release", TakesApproval: true,
-		Roles:     []admin.Role{admin.Signer},
+		Roles:     []rbac.Role{rbac.Signer},
 		Purposes:  []string{audit.PurposeCode.String(), audit.PurposeDocument.String(), audit.PurposeOpenPGP.String()},
 		Algorithm: "RSA-3072", // NuGet and older versions of rpm take no other
 		NewKey:    newKeyForJobs,
@@ -95,7 +96,7 @@ func (c ciSystem) planLogin(p *connect.Plan) error {
 		return err
 	}
 
-	role := &workload.Role{Claims: c.claims(p.Repository, refs), Grants: []string{string(admin.Signer) + ",key=" + p.Key}}
+	role := &workload.Role{Claims: c.claims(p.Repository, refs), Grants: []string{string(rbac.Signer) + ",key=" + p.Key}}
 	login := workload.Login{Method: workload.JWT, Trust: oidc.Trust{Issuer: p.Issuer}, Roles: map[string]*workload.Role{jobRole: role}}
 	text, err := json.Marshal(login)
 	if err != nil {

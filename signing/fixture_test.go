@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/revocation"
@@ -188,7 +189,7 @@ func (h *fixture) genesis(ctx context.Context, log *slog.Logger, more []hsmstore
 	}
 
 	keys = append(keys, more...)
-	acts := append(h.hsm.Bootstrap.GenesisActs(keys...), admin.SignRootAct("root"), admin.SignCAAct("root", "issuing"))
+	acts := append(h.hsm.Bootstrap.GenesisActs(keys...), quorum.SignRootAct("root"), quorum.SignCAAct("root", "issuing"))
 	for i := range approvedFiles {
 		sum := sha256.Sum256(approved(i))
 		acts = append(acts, must(signing.Order{

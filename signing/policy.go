@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
 	"chancery/admin/oidc"
 	"chancery/admin/patterns"
+	"chancery/admin/quorum"
 	"chancery/admin/requesters"
 	"chancery/audit"
 	"chancery/internal/certfile"
@@ -55,7 +55,7 @@ type Policy struct {
 	// Checked requires that somebody other than the requester has derived the digest from the file.
 	Checked bool `json:"checked,omitzero"`
 	// Approvers approve in place of the officers. They imply Approval.
-	Approvers *admin.Panel `json:"approvers,omitzero"`
+	Approvers *quorum.Panel `json:"approvers,omitzero"`
 	// Builders are independent requesters, written like Requesters. A file is signed, without a vote, when two of them have sent it.
 	Builders []string `json:"builders,omitzero"`
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/signing/artefact"
@@ -189,7 +190,7 @@ func (r *Releases) draft(ctx context.Context, key *KeyView, o ReleaseOrder, enco
 
 	parameters, err := json.Marshal(p)
 	if err == nil {
-		parameters, err = admin.CanonicalParameters(parameters)
+		parameters, err = quorum.CanonicalParameters(parameters)
 	}
 	if err != nil {
 		return admin.Ask{}, fmt.Errorf("encoding the request for the approvers: %w", err)

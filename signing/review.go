@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/patterns"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/feature"
@@ -60,7 +61,7 @@ func (s *Signer) checkApprovers(ctx context.Context, r *feature.Review) error {
 		roster := rosters.Current()
 		for _, name := range panel.People {
 			person, listed := roster.Officer(name)
-			if !listed || !roster.Principal(person).MaySome(admin.Vote) {
+			if !listed || !admin.PrincipalOf(roster, person).MaySome(rbac.Vote) {
 				return fmt.Errorf("key %s: %q cannot approve; chancery people list must show that name, with the role approver",
 					c.Name, name)
 			}
@@ -99,7 +100,7 @@ func shutOutLogins(set *policy.Set) (warnings []string) {
 		for _, role := range slices.Sorted(maps.Keys(l.Roles)) {
 			for _, a := range l.Roles[role].Assignments() {
 				jobs := JobsOf(l.Name, role)
-				if a.Role == admin.Signer && a.Key != "" && !policyIn(set, a.Key).AdmitsSome(jobs) {
+				if a.Role == rbac.Signer && a.Key != "" && !policyIn(set, a.Key).AdmitsSome(jobs) {
 					warnings = append(warnings, fmt.Sprintf(
 						"role %s of login %s could not sign with key %s; add %s to the key's requesters", role, l.Name, a.Key, jobs))
 				}

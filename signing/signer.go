@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/answer"
@@ -254,7 +255,7 @@ func (o Order) digest() ([32]byte, error) {
 // Act returns what officers sign to allow an order.
 func (o Order) Act() (string, error) {
 	d, err := o.digest()
-	return admin.SignFileAct(o.Key, o.Statement.Format, [32]byte(o.Statement.Artefact), d), err
+	return quorum.SignFileAct(o.Key, o.Statement.Format, [32]byte(o.Statement.Artefact), d), err
 }
 
 // Sign makes one signature. When it returns nil, signature and done leaf are durable. Errors: ErrNoKey,

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/signing/artefact"
@@ -200,4 +201,4 @@ func (r *Releases) HasReviewedAll(ctx context.Context, a *admin.Approval, approv
 	return err == nil && !slices.Contains(reviewed, false), err
 }
 
-func reviewer(name string) string { return admin.OfficerRequester(name) }
+func reviewer(name string) string { return quorum.OfficerRequester(name) }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/sshca/sshapi"
@@ -92,8 +93,8 @@ func (c Certificate) State(now time.Time) string {
 }
 
 // Resource returns what a role of Chancery must cover to see or revoke it.
-func (c Certificate) Resource() admin.Resource {
-	return admin.Resource{Issuer: c.Issuer, Profile: c.Role}
+func (c Certificate) Resource() rbac.Resource {
+	return rbac.Resource{Issuer: c.Issuer, Profile: c.Role}
 }
 
 // Shown returns a certificate as the API and exports have it.
@@ -141,7 +142,7 @@ type Query struct {
 	Before     uint64 // an entry
 	Limit      int
 
-	Within []admin.Resource // set by the service; see [admin.Principal.Reach]
+	Within []rbac.Resource // set by the service; see [admin.Principal.Reach]
 }
 
 // Storage reads certificates.
@@ -155,7 +156,7 @@ type Storage interface {
 // List returns a page of certificates, without those that a principal may not see. next is [Query.Before] of the next page, or 0.
 func (s *Service) List(ctx context.Context, by admin.Principal, q Query) (list []Certificate, next uint64, err error) {
 	var everything bool
-	if q.Within, everything = by.Reach(admin.ReadCertificates); q.Within == nil && !everything {
+	if q.Within, everything = by.Reach(rbac.ReadCertificates); q.Within == nil && !everything {
 		return nil, 0, nil
 	}
 	return s.page(ctx, q)
@@ -207,7 +208,7 @@ func (s *Service) addStates(ctx context.Context, list []Certificate) error {
 }
 
 // Get returns a certificate on which a principal has a permission.
-func (s *Service) Get(ctx context.Context, by admin.Principal, needs admin.Permission, serial Serial) (Certificate, error) {
+func (s *Service) Get(ctx context.Context, by admin.Principal, needs rbac.Permission, serial Serial) (Certificate, error) {
 	c, err := s.cfg.Storage.BySerial(ctx, serial)
 	if errors.Is(err, audit.ErrNotFound) || err == nil && !by.May(needs, c.Resource()) {
 		return Certificate{}, refusal.New(refusal.NotFound, "serial",

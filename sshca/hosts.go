@@ -12,6 +12,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca/credential"
 	"chancery/enrol/devices"
@@ -50,10 +51,10 @@ func (s *Service) hostRole(ctx context.Context, text string) (*Role, error) {
 
 // InvitationResource returns what a role of Chancery must cover for the invitations of a provisioner. If that is gone, only an
 // unlimited role does.
-func (s *Service) InvitationResource(ctx context.Context, provisioner string) admin.Resource {
+func (s *Service) InvitationResource(ctx context.Context, provisioner string) rbac.Resource {
 	r, err := s.hostRole(ctx, provisioner)
 	if err != nil {
-		return admin.Resource{}
+		return rbac.Resource{}
 	}
 	return r.Resource()
 }
@@ -63,9 +64,9 @@ func (s *Service) Invite(
 	ctx context.Context, by admin.Principal, signer *Signer, role string, hosts []string, lifetime time.Duration,
 ) (devices.Invited, error) {
 	admit := func(r *Role) error {
-		if on := r.Resource(); !by.May(admin.IssueCertificates, on) {
+		if on := r.Resource(); !by.May(rbac.IssueCertificates, on) {
 			return refusal.New(refusal.NotAllowed, "", "%s lacks the role %s for issuer %s and profile %s",
-				by.Requester(), admin.RegistrationOfficer, on.Issuer, on.Profile)
+				by.Requester(), rbac.RegistrationOfficer, on.Issuer, on.Profile)
 		}
 		return nil
 	}

@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
 	"chancery/admin/patterns"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/admin/requesters"
 	"chancery/audit"
 	"chancery/enrol/namerules"
@@ -195,8 +195,8 @@ func (s *Signer) SortedRoles() []*Role {
 }
 
 // Resource returns what a role of Chancery must cover: the key counts as the issuer, and this role as the profile.
-func (r *Role) Resource() admin.Resource {
-	return admin.Resource{Issuer: r.Signer.Key, Profile: r.Name}
+func (r *Role) Resource() rbac.Resource {
+	return rbac.Resource{Issuer: r.Signer.Key, Profile: r.Name}
 }
 
 // Renews reports whether invited hosts renew their certificates.

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
@@ -17,7 +18,7 @@ import (
 
 // RevokeSerial revokes a certificate of the list. That of an invited host takes all its renewals with it, earlier and later ones.
 func (s *Service) RevokeSerial(ctx context.Context, by admin.Principal, serial Serial, reason string) (Revocation, error) {
-	c, err := s.Get(ctx, by, admin.RevokeCertificates, serial)
+	c, err := s.Get(ctx, by, rbac.RevokeCertificates, serial)
 	if err != nil {
 		return Revocation{}, err
 	}
@@ -26,7 +27,7 @@ func (s *Service) RevokeSerial(ctx context.Context, by admin.Principal, serial S
 
 // RevokeCertificate is [Service.RevokeSerial] also for what a key of the cluster signed and the list does not have.
 func (s *Service) RevokeCertificate(ctx context.Context, by admin.Principal, cert *ssh.Certificate, reason string) (Revocation, error) {
-	listed, err := s.Get(ctx, by, admin.RevokeCertificates, Serial(cert.Serial))
+	listed, err := s.Get(ctx, by, rbac.RevokeCertificates, Serial(cert.Serial))
 	if err != nil && refusal.As(err) == nil {
 		return Revocation{}, err
 	}
@@ -39,9 +40,9 @@ func (s *Service) RevokeCertificate(ctx context.Context, by admin.Principal, cer
 }
 
 func mayRevokeAnything(by admin.Principal) error {
-	if !by.May(admin.RevokeCertificates, admin.Resource{}) {
+	if !by.May(rbac.RevokeCertificates, rbac.Resource{}) {
 		return refusal.New(refusal.NotAllowed, "", "%s needs the role %s without limits for this",
-			by.Requester(), admin.RegistrationOfficer)
+			by.Requester(), rbac.RegistrationOfficer)
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
@@ -38,9 +39,9 @@ type Order struct {
 // Sign certifies a key for a caller whom a role lists. Such a certificate does not renew itself: it would outlast the caller's access.
 func (s *Service) Sign(ctx context.Context, c Caller, signer *Signer, o Order) (Certificate, error) {
 	admit := func(r *Role) error {
-		if on := r.Resource(); !c.May(admin.EnrolCertificates, on) {
+		if on := r.Resource(); !c.May(rbac.EnrolCertificates, on) {
 			return refusal.New(refusal.NotAllowed, "", "%s lacks the role %s for issuer %s and profile %s",
-				c.Requester(), admin.Enroller, on.Issuer, on.Profile)
+				c.Requester(), rbac.Enroller, on.Issuer, on.Profile)
 		}
 		if c.Kind == admin.ByOIDC && c.User == "" {
 			return refusal.New(refusal.NotAllowed, "",

@@ -6,14 +6,16 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/logins"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/internal/plaintext"
 	"chancery/web/problem"
 )
 
 // What a route may need besides the permissions of admin: nothing, or just authentication.
 const (
-	Public        admin.Permission = "public"
-	Authenticated admin.Permission = "somebody" // any authenticated caller, whatever their roles
+	Public        rbac.Permission = "public"
+	Authenticated rbac.Permission = "somebody" // any authenticated caller, whatever their roles
 )
 
 const keyPrincipal = "chancery.principal"
@@ -30,7 +32,7 @@ func Requester(c Context) string {
 	if p := Principal(c); p.Kind != admin.ByAdminToken {
 		return p.Requester()
 	}
-	return "api:" + admin.AdminToken
+	return "api:" + quorum.AdminToken
 }
 
 // allow wraps a route's handler in its permission check.
@@ -67,7 +69,7 @@ func basicAsBearer(next Handler) Handler {
 
 // authorized authenticates the caller and checks whether they have the permission on anything. A handler whose permission can
 // be limited checks again, with [Require].
-func (s *Server) authorized(needs admin.Permission, next Handler) Handler {
+func (s *Server) authorized(needs rbac.Permission, next Handler) Handler {
 	return func(c Context) error {
 		p, err := s.authenticate(c)
 		if err != nil {
@@ -92,7 +94,7 @@ func (s *Server) authorized(needs admin.Permission, next Handler) Handler {
 }
 
 // Forbidden is the problem for an authenticated caller who lacks a permission.
-func Forbidden(p admin.Principal, needs admin.Permission) error {
+func Forbidden(p admin.Principal, needs rbac.Permission) error {
 	if p.NeedsPasskey(needs) {
 		return problem.New(problem.Forbidden, "with single sign-on you cannot submit requests, vote or grant access, whatever your roles; "+
 			"log in with a passkey, or ask an administrator to invite you: chancery people invite NAME")
@@ -103,7 +105,7 @@ func Forbidden(p admin.Principal, needs admin.Permission) error {
 	atConsole.Stale = false
 
 	if !p.MaySome(needs) && atConsole.MaySome(needs) {
-		if needs == admin.Vote {
+		if needs == rbac.Vote {
 			return problem.New(problem.Forbidden, "a command-line login cannot vote; vote in the console, or with a CLI key")
 		}
 		return problem.New(problem.Forbidden,
@@ -120,7 +122,7 @@ func Forbidden(p admin.Principal, needs admin.Permission) error {
 }
 
 // Require checks the permission on one resource.
-func Require(c Context, needs admin.Permission, on admin.Resource) error {
+func Require(c Context, needs rbac.Permission, on rbac.Resource) error {
 	if p := Principal(c); !p.May(needs, on) {
 		return Forbidden(p, needs)
 	}
@@ -130,8 +132,8 @@ func Require(c Context, needs admin.Permission, on admin.Resource) error {
 // RequireRequester guards the requests to officers that need no permission to submit them: a certificate, a signature, a large
 // revocation. A user of single sign-on could be one of the officers who then vote.
 func RequireRequester(c Context) error {
-	if p := Principal(c); p.NeedsPasskey(admin.Propose) {
-		return Forbidden(p, admin.Propose)
+	if p := Principal(c); p.NeedsPasskey(rbac.Propose) {
+		return Forbidden(p, rbac.Propose)
 	}
 	return nil
 }
@@ -141,9 +143,9 @@ func ClientAddress(c Context) string { return c.RealIP() }
 
 // Unlimited is for what belongs to no issuer or profile: a role that is limited to one does not
 // suffice.
-func Unlimited(needs admin.Permission, next Handler) Handler {
+func Unlimited(needs rbac.Permission, next Handler) Handler {
 	return func(c Context) error {
-		if err := Require(c, needs, admin.Resource{}); err != nil {
+		if err := Require(c, needs, rbac.Resource{}); err != nil {
 			return err
 		}
 		return next(c)

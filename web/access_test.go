@@ -24,6 +24,8 @@ import (
 	"github.com/cloudflare/cfssl/auth"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
@@ -38,7 +40,7 @@ var fillPath = strings.NewReplacer("/sign/keys/{name}", "/sign/keys/document", "
 func TestAttack_WEB_06_WhoMayUseWhichRoute(t *testing.T) {
 	f := NewFixture(t)
 	who := []struct{ name, token string }{{"anonymous", ""}, {"unknown token", "expired"}, {"admin token", Token}}
-	for _, r := range admin.Roles {
+	for _, r := range rbac.Roles {
 		who = append(who, struct{ name, token string }{string(r), "role:" + string(r)})
 	}
 
@@ -303,7 +305,7 @@ func (m oneCertificate) ByCertificate(_ context.Context, issuer, spki [32]byte) 
 		return admin.Principal{}, admin.ErrUnknownMachine
 	}
 	return admin.Principal{
-		Kind: admin.ByMachine, Name: "robot", Owner: "officer:ada", Assignments: []admin.Assignment{{Role: admin.Auditor}},
+		Kind: admin.ByMachine, Name: "robot", Owner: "officer:ada", Assignments: []rbac.Assignment{{Role: rbac.Auditor}},
 	}, nil
 }
 
@@ -487,7 +489,7 @@ func TestAttack_WEB_09_SignedRequests(t *testing.T) {
 			said["roles"] = []string{"administrator"}
 		},
 		"a vote": func(said map[string]any, _, _, _ *string, _ *time.Time, _ *[]byte) {
-			said["signature"] = Must(CLIKey().SignVote(admin.Approve, []byte("x")))
+			said["signature"] = Must(CLIKey().SignVote(quorum.Approve, []byte("x")))
 		},
 	} {
 		if code, body := ask(drain, signedRequest(drain, e)); code != 401 {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
@@ -92,7 +92,7 @@ func NamesOf(list []san.Name) []api.Name {
 }
 
 // RoleTexts converts roles for a response.
-func RoleTexts(as []admin.Assignment) []string {
+func RoleTexts(as []rbac.Assignment) []string {
 	out := []string{}
 	for _, a := range as {
 		out = append(out, a.String())

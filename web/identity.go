@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/logins"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/api"
 	"chancery/ca"
@@ -184,12 +185,12 @@ func (s *Server) whoami(c Context) error {
 		Name:        p.Name,
 		Requester:   Requester(c),
 		Roles:       RoleTexts(p.Assignments),
-		Permissions: []admin.Permission{},
+		Permissions: []rbac.Permission{},
 		Login:       p.Login,
 		Expires:     p.Expires,
 	}
 
-	for _, perm := range admin.Permissions() {
+	for _, perm := range rbac.Permissions() {
 		if p.MaySome(perm) {
 			out.Permissions = append(out.Permissions, perm)
 		}

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
@@ -108,9 +108,9 @@ func ReadCertificate(text string) ([]byte, error) {
 }
 
 // ReadRoles parses the member "roles" of a request.
-func ReadRoles(texts []string) (out []admin.Assignment, err error) {
+func ReadRoles(texts []string) (out []rbac.Assignment, err error) {
 	for _, t := range texts {
-		a, err := admin.ParseAssignment(t)
+		a, err := rbac.ParseAssignment(t)
 		if err != nil {
 			return nil, problem.New(problem.BadProposal, "%v", err).At("/roles", "")
 		}

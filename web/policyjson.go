@@ -1,7 +1,7 @@
 package web
 
-import "chancery/admin"
+import "chancery/admin/quorum"
 
 // ReadPolicyJSON is [ReadJSON] for requests that can carry policies. It leaves room for indentation, so that what refuses a long
 // policy is its own limit, whose message says how to go on.
-func ReadPolicyJSON(c Context, dst any) error { return ReadLongJSON(c, dst, 4*admin.MaxParameters) }
+func ReadPolicyJSON(c Context, dst any) error { return ReadLongJSON(c, dst, 4*quorum.MaxParameters) }

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/feature"
 	"chancery/templates"
 )
@@ -36,7 +36,7 @@ type Route struct {
 	method, path string
 	moreMethods  []string // with anyMethod: those that HTTP does not define
 	doors        Door
-	needs        admin.Permission // public, authenticated, or an admin permission; the zero value is invalid, so a route must choose
+	needs        rbac.Permission // public, authenticated, or an admin permission; the zero value is invalid, so a route must choose
 	handle       Handler
 	basic        bool
 	feature      feature.Name // "": every CA has it
@@ -45,12 +45,12 @@ type Route struct {
 
 // Get returns a route for GET and HEAD on the HTTPS listener. The edge calls h only for a requester who has the permission on
 // at least one resource; if it can be limited, h checks it again with [Require].
-func Get(path string, needs admin.Permission, h Handler) Route {
+func Get(path string, needs rbac.Permission, h Handler) Route {
 	return Route{method: http.MethodGet, path: path, doors: DoorHTTPS, needs: needs, handle: h}
 }
 
 // Post is like [Get], for POST.
-func Post(path string, needs admin.Permission, h Handler) Route {
+func Post(path string, needs rbac.Permission, h Handler) Route {
 	return Route{method: http.MethodPost, path: path, doors: DoorHTTPS, needs: needs, handle: h}
 }
 
@@ -123,7 +123,7 @@ type RouteInfo struct {
 	Feature    feature.Name // that it belongs to, or ""
 	EvenIfOff  bool         // it is served while its feature is off
 	Public     bool
-	Permission admin.Permission // that it needs, unless it is public; "somebody": only authentication
+	Permission rbac.Permission // that it needs, unless it is public; "somebody": only authentication
 }
 
 // Routes lists the routes that an edge with these faces would have. The faces may be empty values.

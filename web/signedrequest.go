@@ -51,12 +51,13 @@ func (s *Server) byOfficer(c Context, text string) (admin.Principal, error) {
 	roster, at, now := rosters.Current(), time.Unix(h.Time, 0), time.Now()
 	o, ok := roster.Officer(h.Officer)
 	signed := admin.RequestText(strings.ToLower(r.Host), r.Method, r.URL.RequestURI(), at, [16]byte(h.Nonce), body)
-	if !ok || at.Before(now.Add(-admin.RequestTime)) || at.After(now.Add(admin.RequestTime)) || !o.VerifyRequest(signed, h.Signature) ||
+	inTime := now.Sub(at).Abs() <= admin.RequestTime
+	if !ok || !inTime || !admin.VerifyRequest(o, signed, h.Signature) ||
 		!s.nonces.spend([16]byte(h.Nonce), now) {
 		return admin.Principal{}, none
 	}
 
-	return roster.Principal(o), nil
+	return admin.PrincipalOf(roster, o), nil
 }
 
 // nonces are those of signed requests, for as long as such a request could be replayed. Each node keeps its own. A request

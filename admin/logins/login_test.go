@@ -8,6 +8,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/logins"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/admin/sessions"
 	"chancery/test/fake/fakelogins"
 )
@@ -45,7 +47,7 @@ func TestSingleSignOn(t *testing.T) {
 	}
 
 	who, err := s.Principal(t.Context(), "chl_x")
-	if who.Requester() != "oidc:eve" || !who.MaySome(admin.ReadKeys) || who.MaySome(admin.Propose) || who.MaySome(admin.ManageMachines) {
+	if who.Requester() != "oidc:eve" || !who.MaySome(rbac.ReadKeys) || who.MaySome(rbac.Propose) || who.MaySome(rbac.ManageMachines) {
 		t.Errorf("the terminal is %+v, %v", who, err)
 	}
 
@@ -56,10 +58,10 @@ func TestSingleSignOn(t *testing.T) {
 }
 
 func TestEndedLoginStaysEnded(t *testing.T) {
-	ada, bob := admin.Officer{Name: "ada"}, admin.Officer{Name: "bob"}
-	history := admin.History{Base: admin.Roster{Officers: []admin.Officer{ada}}}
-	change := func(officers ...admin.Officer) {
-		history.Changes = append(history.Changes, admin.RosterChange{Roster: admin.Roster{Officers: officers}})
+	ada, bob := quorum.Officer{Name: "ada"}, quorum.Officer{Name: "bob"}
+	history := admin.History{Base: quorum.Roster{Officers: []quorum.Officer{ada}}}
+	change := func(officers ...quorum.Officer) {
+		history.Changes = append(history.Changes, quorum.RosterChange{Roster: quorum.Roster{Officers: officers}})
 	}
 
 	s := fakelogins.New(func(context.Context) (admin.History, error) { return history, nil }, time.Now)

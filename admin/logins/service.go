@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/internal/refusal"
@@ -181,7 +182,7 @@ func (s *Service) officer(ctx context.Context, p Person) (admin.Principal, error
 		return admin.Principal{}, ErrUnknown
 	}
 
-	return roster.Principal(o), nil
+	return admin.PrincipalOf(roster, o), nil
 }
 
 // tenure returns a digest of an officer's entry on the roster, together with the number of the change since which that entry has
@@ -209,13 +210,13 @@ type Active struct {
 
 // RevocableBy reports whether the login is the principal's own, or the principal manages people.
 func (a Active) RevocableBy(p admin.Principal) bool {
-	return a.Requester == p.Requester() || p.May(admin.ManageOfficers, admin.Resource{})
+	return a.Requester == p.Requester() || p.May(rbac.ManageOfficers, rbac.Resource{})
 }
 
 // List returns a principal's own logins, newest first, and those of others if it may see who the people are.
 func (s *Service) List(ctx context.Context, by admin.Principal) ([]Active, error) {
 	return s.list(ctx, func(a Active) bool {
-		return a.Requester == by.Requester() || by.May(admin.ReadOfficers, admin.Resource{})
+		return a.Requester == by.Requester() || by.May(rbac.ReadOfficers, rbac.Resource{})
 	})
 }
 

@@ -27,6 +27,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 )
 
@@ -35,13 +36,13 @@ type Config struct {
 	Issuer       string // URL, https
 	ClientID     string
 	ClientSecret string
-	RedirectURL  string                        // of our callback, as it is registered there
-	GroupsClaim  string                        // "": groups
-	UserClaim    string                        // the name under which people log in by SSH; "": they cannot
-	Roles        map[string][]admin.Assignment // by group
-	Scopes       []string                      // besides openid
-	Client       *http.Client                  // nil: one with a time limit
-	Loopback     bool                          // http://127.0.0.1 and http://localhost are allowed, for tests and dev
+	RedirectURL  string                       // of our callback, as it is registered there
+	GroupsClaim  string                       // "": groups
+	UserClaim    string                       // the name under which people log in by SSH; "": they cannot
+	Roles        map[string][]rbac.Assignment // by group
+	Scopes       []string                     // besides openid
+	Client       *http.Client                 // nil: one with a time limit
+	Loopback     bool                         // http://127.0.0.1 and http://localhost are allowed, for tests and dev
 }
 
 // Limits on a provider's responses and timing.
@@ -85,7 +86,7 @@ func New(cfg Config) (*Provider, error) {
 		if len(roles) == 0 {
 			return nil, fmt.Errorf("oidc: roles of group %q: name at least one role", group)
 		}
-		if err := admin.CheckAssignments(roles); err != nil {
+		if err := rbac.CheckAssignments(roles); err != nil {
 			return nil, fmt.Errorf("oidc: roles of group %q: %w", group, err)
 		}
 	}
@@ -209,7 +210,7 @@ func (p *Provider) Start(ctx context.Context, now time.Time, fresh bool) (to str
 // Person is a user whom the provider has authenticated.
 type Person struct {
 	Subject string // of the ID token; the provider never gives it to someone else
-	Roles   []admin.Assignment
+	Roles   []rbac.Assignment
 	User    string // see [admin.Principal]
 	Groups  []string
 	At      time.Time // of the last authentication at the provider (auth_time); zero: unknown
@@ -328,7 +329,7 @@ func (p *Provider) person(now time.Time, id *oidc.IDToken, more func() (claims, 
 	if len(who.Roles) == 0 {
 		return refuse("%s is in no group that has a role here, of %d that the provider named", id.Subject, len(groups))
 	}
-	if err := admin.CheckAssignments(who.Roles); err != nil {
+	if err := rbac.CheckAssignments(who.Roles); err != nil {
 		return refuse("the groups of %s: %v", id.Subject, err)
 	}
 

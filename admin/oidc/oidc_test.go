@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin"
 	"chancery/admin/oidc"
+	"chancery/admin/rbac"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/expect"
 )
@@ -31,7 +31,7 @@ func config(i *idp.Issuer) oidc.Config {
 	return oidc.Config{
 		Issuer: i.URL, ClientID: idp.ClientID, ClientSecret: idp.Secret,
 		RedirectURL: "https://ca.example/console/oidc/callback", Loopback: true,
-		Roles: map[string][]admin.Assignment{"pki": {{Role: admin.RegistrationOfficer}}, "watch": {{Role: admin.Auditor}}},
+		Roles: map[string][]rbac.Assignment{"pki": {{Role: rbac.RegistrationOfficer}}, "watch": {{Role: rbac.Auditor}}},
 	}
 }
 
@@ -67,8 +67,8 @@ func TestSignIn(t *testing.T) {
 
 	pr := who.Principal()
 	expect.Equal(t, "the requester", pr.Requester(), "oidc:u-17")
-	expect.Equal(t, "May(IssueCertificates)", pr.May(admin.IssueCertificates, admin.Resource{}), true)
-	expect.Equal(t, "May(Vote)", pr.May(admin.Vote, admin.Resource{}), false)
+	expect.Equal(t, "May(IssueCertificates)", pr.May(rbac.IssueCertificates, rbac.Resource{}), true)
+	expect.Equal(t, "May(Vote)", pr.May(rbac.Vote, rbac.Resource{}), false)
 
 	to, _, _ = p.Start(t.Context(), now, true)
 	if q := must(url.Parse(to)).Query(); q.Get("prompt") != "login" || q.Get("max_age") != "120" {
@@ -301,8 +301,8 @@ func TestConfig(t *testing.T) {
 		"user in issuer": {func(c *oidc.Config) { c.Issuer = "https://u@idp.example" }, "must be an https URL"},
 		"no secret":      {func(c *oidc.Config) { c.ClientSecret = "" }, "client_secret and roles must be set"},
 		"no roles":       {func(c *oidc.Config) { c.Roles = nil }, "client_secret and roles must be set"},
-		"empty role":     {func(c *oidc.Config) { c.Roles = map[string][]admin.Assignment{"g": nil} }, "name at least one role"},
-		"odd role":       {func(c *oidc.Config) { c.Roles = map[string][]admin.Assignment{"g": {{Role: "god"}}} }, "there is no role"},
+		"empty role":     {func(c *oidc.Config) { c.Roles = map[string][]rbac.Assignment{"g": nil} }, "name at least one role"},
+		"odd role":       {func(c *oidc.Config) { c.Roles = map[string][]rbac.Assignment{"g": {{Role: "god"}}} }, "there is no role"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := config(i)

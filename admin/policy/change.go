@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/internal/refusal"
 )
 
@@ -78,7 +79,7 @@ func (b *Book) Check(changes []Change) error {
 // Act returns what officers sign for the change.
 func (c Change) Act() string {
 	digest, state := c.digest()
-	return admin.ChangePolicyAct(c.Kind, c.Name, state, digest)
+	return quorum.ChangePolicyAct(c.Kind, c.Name, state, digest)
 }
 
 // digest names the document, and the state that it has afterwards.

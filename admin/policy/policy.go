@@ -26,6 +26,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
@@ -267,7 +268,7 @@ func (b *Book) unknown(kind string) error {
 
 // maxDocument bounds the canonical JSON of a document in bytes, so that it fits into a request beside other changes. It holds
 // the serial numbers of some 8,000 devices.
-const maxDocument = admin.MaxParameters / 2
+const maxDocument = quorum.MaxParameters / 2
 
 // Canonical checks a document and returns its canonical JSON. Errors: *refusal.Error.
 func (b *Book) Canonical(kind, name string, json []byte) ([]byte, error) {

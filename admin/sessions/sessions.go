@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 )
 
@@ -52,7 +52,7 @@ func (s Session) Ended(now time.Time) bool {
 }
 
 // EntryDigest covers an officer's entry on the roster and the relying party. A session ends when it changes.
-func EntryDigest(r admin.Roster, o admin.Officer) ([32]byte, error) {
+func EntryDigest(r quorum.Roster, o quorum.Officer) ([32]byte, error) {
 	b, err := json.Marshal(o, json.Deterministic(true))
 	if err != nil {
 		return [32]byte{}, fmt.Errorf("the entry of officer %s: %w", o.Name, err)

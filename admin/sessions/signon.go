@@ -6,13 +6,14 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 )
 
 // signOn is what an OpenID provider said of a person, besides the subject.
 type signOn struct {
-	Roles  []admin.Assignment `json:"roles"`
-	User   string             `json:"user"`
-	Groups []string           `json:"groups"`
+	Roles  []rbac.Assignment `json:"roles"`
+	User   string            `json:"user"`
+	Groups []string          `json:"groups"`
 }
 
 // EncodeRoles returns [Session.Roles] of a person with single sign-on. Without a user's name it is the list of roles alone, which

@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/oidc"
 	"chancery/admin/patterns"
+	"chancery/admin/rbac"
 	"chancery/internal/period"
 )
 
@@ -21,7 +22,7 @@ type Build struct {
 	Audience string // the only audience that the token may have
 	Claims   map[string][]string
 	Glob     bool // as in a [Role]
-	Roles    []admin.Assignment
+	Roles    []rbac.Assignment
 }
 
 // BuildLife is how long a token of [Service.Exchange] lasts at most. It cannot be renewed.
@@ -46,10 +47,10 @@ func (b Build) check() error {
 	if err := checkClaims(b.Claims, b.Glob); err != nil {
 		return err
 	}
-	if len(b.Roles) == 0 || slices.ContainsFunc(b.Roles, func(a admin.Assignment) bool { return a.Role != admin.Signer }) {
-		return fmt.Errorf("a workload must have the role %s, for all keys or for one: %[1]s,key=release", admin.Signer)
+	if len(b.Roles) == 0 || slices.ContainsFunc(b.Roles, func(a rbac.Assignment) bool { return a.Role != rbac.Signer }) {
+		return fmt.Errorf("a workload must have the role %s, for all keys or for one: %[1]s,key=release", rbac.Signer)
 	}
-	return admin.CheckAssignments(b.Roles)
+	return rbac.CheckAssignments(b.Roles)
 }
 
 // Mistakes returns what no token can match. A server starts with such a rule all the same, as earlier releases did.
@@ -77,7 +78,7 @@ func (s *Service) exchangeBySetting(ctx context.Context, issuer, token string) (
 	return s.issueFirst(ctx, c, Lifetimes{TTL: period.Duration(BuildLife), MaxTTL: period.Duration(BuildLife)})
 }
 
-func (s *Service) rolesOfBuild(issuer string, t *oidc.Token) (roles []admin.Assignment, err error) {
+func (s *Service) rolesOfBuild(issuer string, t *oidc.Token) (roles []rbac.Assignment, err error) {
 	var lastRefusal error
 	for _, b := range s.cfg.Builds {
 		if b.Issuer != issuer {

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin"
 	"chancery/admin/oidc"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/expect"
@@ -28,7 +28,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-var release = []admin.Assignment{{Role: admin.Signer, Key: "release"}}
+var release = []rbac.Assignment{{Role: rbac.Signer, Key: "release"}}
 
 // job makes the issuer's tokens those of a build.
 func job(i *idp.Issuer) {
@@ -50,11 +50,11 @@ func TestExchange(t *testing.T) {
 
 	w := workloads(t, i, workload.Build{
 		Issuer: i.URL, Audience: audience, Claims: map[string][]string{"protected": {"true"}},
-		Roles: []admin.Assignment{{Role: admin.Signer, Key: "nightly"}},
+		Roles: []rbac.Assignment{{Role: rbac.Signer, Key: "nightly"}},
 	},
 		workload.Build{
 			Issuer: i.URL, Audience: audience, Claims: map[string][]string{"repository": {"example/other"}},
-			Roles: []admin.Assignment{{Role: admin.Signer}},
+			Roles: []rbac.Assignment{{Role: rbac.Signer}},
 		})
 
 	who := must(w.Principal(t.Context(), must(w.Exchange(t.Context(), i.Token(), "")).Text))
@@ -65,7 +65,7 @@ func TestExchange(t *testing.T) {
 	expect.Equal(t, "the claim exp, which policies do not see", who.Claims["exp"], "")
 
 	for key, want := range map[string]bool{"release": true, "nightly": true, "document": false} {
-		expect.Equal(t, "may sign with the key "+key, who.May(admin.SignDocuments, admin.Resource{Key: key}), want)
+		expect.Equal(t, "may sign with the key "+key, who.May(rbac.SignDocuments, rbac.Resource{Key: key}), want)
 	}
 }
 
@@ -138,10 +138,10 @@ func TestAttack_WEB_21_IssuersOfOneHost(t *testing.T) {
 
 	w := workloads(t, i, workload.Build{
 		Issuer: i.URL, Audience: audience, Claims: map[string][]string{"project": {"9007199254740992"}},
-		Roles: []admin.Assignment{{Role: admin.Signer, Key: "nightly"}},
+		Roles: []rbac.Assignment{{Role: rbac.Signer, Key: "nightly"}},
 	})
-	nightly := admin.Resource{Key: "nightly"}
-	if who := must(w.Principal(t.Context(), must(w.Exchange(t.Context(), i.Token(), "")).Text)); who.May(admin.SignDocuments, nightly) {
+	nightly := rbac.Resource{Key: "nightly"}
+	if who := must(w.Principal(t.Context(), must(w.Exchange(t.Context(), i.Token(), "")).Text)); who.May(rbac.SignDocuments, nightly) {
 		t.Error("ATTACK WORKED: project …993 is taken for …992")
 	}
 }
@@ -165,7 +165,7 @@ func TestWorkloadRules(t *testing.T) {
 		},
 		"no role": {workload.Build{Issuer: i.URL, Audience: audience, Claims: claims}, "must have the role signer"},
 		"more than sign": {
-			workload.Build{Issuer: i.URL, Audience: audience, Claims: claims, Roles: []admin.Assignment{{Role: admin.RegistrationOfficer}}},
+			workload.Build{Issuer: i.URL, Audience: audience, Claims: claims, Roles: []rbac.Assignment{{Role: rbac.RegistrationOfficer}}},
 			"must have the role signer",
 		},
 	} {

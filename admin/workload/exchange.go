@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin"
 	"chancery/admin/oidc"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/period"
 )
@@ -61,8 +61,8 @@ type loginRole struct {
 func (r loginRole) String() string { return r.login.Name + "/" + r.name }
 
 // signerRoles returns those of its grants that allow signing.
-func (r loginRole) signerRoles() []admin.Assignment {
-	return slices.DeleteFunc(r.login.Roles[r.name].Assignments(), func(a admin.Assignment) bool { return a.Role != admin.Signer })
+func (r loginRole) signerRoles() []rbac.Assignment {
+	return slices.DeleteFunc(r.login.Roles[r.name].Assignments(), func(a rbac.Assignment) bool { return a.Role != rbac.Signer })
 }
 
 // signingRoles lists the roles in which jobs of an issuer may sign, as far as they fit a choice.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/expect"
@@ -29,8 +29,8 @@ func TestExchangeFindsTheLogin(t *testing.T) {
 	token := must(f.Exchange(t.Context(), i.Token(), ""))
 	who := must(f.Principal(t.Context(), token.Text))
 	expect.Equal(t, "the requester", who.Requester(), "login:app/sign/repo:example/app:ref:refs/tags/v1")
-	expect.Equal(t, "may sign", who.May(admin.SignDocuments, admin.Resource{Key: "release"}), true)
-	expect.Equal(t, "may decrypt", who.MaySome(admin.OpenData), false)
+	expect.Equal(t, "may sign", who.May(rbac.SignDocuments, rbac.Resource{Key: "release"}), true)
+	expect.Equal(t, "may decrypt", who.MaySome(rbac.OpenData), false)
 	expect.Equal(t, "the lifetime", token.TTL, 10*time.Minute)
 
 	f.SetLogins(map[string]string{"app": signingLogin(i, "example/other")})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 )
 
@@ -140,7 +141,7 @@ func TestACreatorOfAnEarlierReleaseIsKnownByItsRole(t *testing.T) {
 	c := newCluster(t)
 
 	who, err := c.Creator(t.Context(), admin.Creator{Requester: "login:k8s/web/shop/api"})
-	if err != nil || !who.May(admin.EnrolCertificates, admin.Resource{}) {
+	if err != nil || !who.May(rbac.EnrolCertificates, rbac.Resource{}) {
 		t.Errorf("Creator = %v, %v; want the grants of the role web", who.Assignments, err)
 	}
 	if _, err := c.Creator(t.Context(), admin.Creator{Requester: "login:k8s/gone/shop/api"}); !errors.Is(err, admin.ErrAccessEnded) {

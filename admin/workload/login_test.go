@@ -16,6 +16,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/oidc"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/await"
@@ -68,9 +69,9 @@ func TestPodLogsIn(t *testing.T) {
 	if record := string(who.Evidence().Record()); !strings.Contains(record, "workload pod=api-1\n") {
 		t.Errorf("the evidence is %q, want a line that names the pod api-1", record)
 	}
-	for _, p := range admin.Permissions() {
-		want := p == admin.EnrolCertificates || p == admin.SealData
-		expect.Equal(t, fmt.Sprintf("May(%s) of a pod", p), who.May(p, admin.Resource{Key: "orders"}), want)
+	for _, p := range rbac.Permissions() {
+		want := p == rbac.EnrolCertificates || p == rbac.SealData
+		expect.Equal(t, fmt.Sprintf("May(%s) of a pod", p), who.May(p, rbac.Resource{Key: "orders"}), want)
 	}
 }
 
@@ -220,8 +221,8 @@ func TestChildren(t *testing.T) {
 	c := newCluster(t)
 	parent := must(c.logIn())
 	child := must(c.Child(t.Context(), parent, workload.Child{TTL: 20 * time.Hour, Roles: []string{"enroller"}, Renewable: true}))
-	expect.Equal(t, "the child's MaySome(SealData)", child.MaySome(admin.SealData), false)
-	expect.Equal(t, "the child's MaySome(EnrolCertificates)", child.MaySome(admin.EnrolCertificates), true)
+	expect.Equal(t, "the child's MaySome(SealData)", child.MaySome(rbac.SealData), false)
+	expect.Equal(t, "the child's MaySome(EnrolCertificates)", child.MaySome(rbac.EnrolCertificates), true)
 	expect.Equal(t, "the child's end", child.Expires, parent.Expires)
 
 	for _, role := range []string{"encrypt,key=orders", "encrypt", "administrator", "root"} {
@@ -230,7 +231,7 @@ func TestChildren(t *testing.T) {
 	}
 
 	grandchild, sibling := must(c.Child(t.Context(), child, workload.Child{})), must(c.Child(t.Context(), parent, workload.Child{}))
-	if grandchild.MaySome(admin.SealData) {
+	if grandchild.MaySome(rbac.SealData) {
 		t.Error("ATTACK WORKED: a grandchild got back what its parent gave up")
 	}
 	if err := c.Revoke(t.Context(), child); err != nil {
@@ -301,7 +302,7 @@ func TestTheClockJumps(t *testing.T) {
 func TestAppRole(t *testing.T) {
 	c := newCluster(t)
 	account := admin.Principal{Kind: admin.ByMachine, Name: "deploy", Owner: "officer:ada", Expires: time.Now().Add(10 * time.Minute),
-		Assignments: []admin.Assignment{{Role: admin.Signer}, {Role: admin.Sealer}}}
+		Assignments: []rbac.Assignment{{Role: rbac.Signer}, {Role: rbac.Sealer}}}
 	c.Accounts["secret"] = account
 	for _, p := range []workload.Proof{{RoleID: "deploy"}, {RoleID: "other", SecretID: "secret"}, {SecretID: "secret"}} {
 		token, err := c.LogIn(t.Context(), "approle", p)
@@ -321,7 +322,7 @@ func TestAppRole(t *testing.T) {
 
 	account.Assignments = account.Assignments[:1]
 	c.Accounts["secret"] = account
-	if must(c.Principal(t.Context(), token.Text)).MaySome(admin.SealData) {
+	if must(c.Principal(t.Context(), token.Text)).MaySome(rbac.SealData) {
 		t.Error("the token keeps a role that its account has lost")
 	}
 

@@ -17,6 +17,7 @@ import (
 	"chancery/admin/oidc"
 	"chancery/admin/patterns"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/jsondoc"
 	"chancery/internal/period"
@@ -99,12 +100,12 @@ type Role struct {
 	Grants     []string            `json:"grants,omitzero"` // roles of Chancery; default: enroller
 	Lifetimes
 
-	assignments []admin.Assignment
+	assignments []rbac.Assignment
 	digest      []byte // of everything by which a token got in
 }
 
 // Assignments returns what the role grants.
-func (r *Role) Assignments() []admin.Assignment { return slices.Clone(r.assignments) }
+func (r *Role) Assignments() []rbac.Assignment { return slices.Clone(r.assignments) }
 
 var (
 	// A segment never is . or .., which proxies would resolve.
@@ -239,11 +240,11 @@ func (l *Login) readRole(name string, r *Role) error {
 		return err
 	}
 	if r.Grants == nil {
-		r.Grants = []string{string(admin.Enroller)}
+		r.Grants = []string{string(rbac.Enroller)}
 	}
 
 	for _, text := range r.Grants {
-		a, err := admin.ParseAssignment(text)
+		a, err := rbac.ParseAssignment(text)
 		if err != nil {
 			return fmt.Errorf("grants: %q is not one of enroller, registration-officer, signer, encrypt, decrypt and auditor, "+
 				"or has a wrong limit; write it like signer,key=release", audit.Text(text, 200))

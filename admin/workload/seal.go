@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 )
 
 // prefix marks short tokens, for scanners of leaked secrets and to distinguish them from other tokens.
@@ -59,7 +60,7 @@ func contentOf(who admin.Principal) content {
 	return c
 }
 
-func roleTexts(roles []admin.Assignment) (texts []string) {
+func roleTexts(roles []rbac.Assignment) (texts []string) {
 	for _, a := range roles {
 		texts = append(texts, a.String())
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
@@ -150,7 +151,7 @@ func (s *Service) checkScope(ctx context.Context, scope string) error {
 
 	kind, rest, _ := strings.Cut(scope, ":")
 	parts := strings.SplitN(rest, "/", 3)
-	alwaysExists := scope == everything || scope == admin.AdminToken
+	alwaysExists := scope == everything || scope == quorum.AdminToken
 	namesBuild := kind == "oidc" && rest != ""
 	known := alwaysExists || namesBuild
 	if kind == "machine" {

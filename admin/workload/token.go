@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/internal/refusal"
 )
 
@@ -224,8 +225,8 @@ func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
 }
 
 // narrow returns those of a service account's roles that the token has.
-func (c content) narrow(roles []admin.Assignment) []admin.Assignment {
-	return slices.DeleteFunc(slices.Clone(roles), func(a admin.Assignment) bool { return !slices.Contains(c.Roles, a.String()) })
+func (c content) narrow(roles []rbac.Assignment) []rbac.Assignment {
+	return slices.DeleteFunc(slices.Clone(roles), func(a rbac.Assignment) bool { return !slices.Contains(c.Roles, a.String()) })
 }
 
 // checkLogin returns the path of the login that gave a token, if that would still give it.
@@ -253,7 +254,7 @@ func (s *Service) checkLogin(ctx context.Context, c content) (path string, err e
 
 // buildsMayHave reports whether the setting signing.workloads exists, and gives all of some roles.
 func (s *Service) buildsMayHave(roles []string) bool {
-	var given []admin.Assignment
+	var given []rbac.Assignment
 	for _, b := range s.cfg.Builds {
 		given = append(given, b.Roles...)
 	}
@@ -261,7 +262,7 @@ func (s *Service) buildsMayHave(roles []string) bool {
 }
 
 // gives reports whether some assignments include all the roles of a token. A child may name the successor of an issuer.
-func (s *Service) gives(given []admin.Assignment, roles []string) bool {
+func (s *Service) gives(given []rbac.Assignment, roles []string) bool {
 	texts := roleTexts(admin.Principal{Assignments: given}.Following(s.cfg.Lineage).Assignments)
 	return !slices.ContainsFunc(roles, func(role string) bool { return !slices.Contains(texts, role) })
 }
@@ -290,7 +291,7 @@ func (c content) programPrincipal() (admin.Principal, error) {
 	}
 
 	for _, text := range c.Roles {
-		a, err := admin.ParseAssignment(text)
+		a, err := rbac.ParseAssignment(text)
 		if err != nil {
 			return admin.Principal{}, admin.ErrUnknownMachine
 		}
@@ -338,7 +339,7 @@ func (s *Service) Child(ctx context.Context, parent *Token, asked Child) (*Token
 	if asked.Roles != nil {
 		c.Roles = nil
 		for _, text := range asked.Roles {
-			a, err := admin.ParseAssignment(text)
+			a, err := rbac.ParseAssignment(text)
 			parentHasIt := err == nil && slices.Contains(parent.Assignments, a)
 			if !parentHasIt {
 				return nil, refusal.New(refusal.Invalid, "", "child policies must be subset of parent, which has %s",

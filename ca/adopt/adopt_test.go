@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
@@ -89,7 +90,7 @@ func TestAdoptable(t *testing.T) {
 	}
 
 	h.Untouched(t, func() {
-		if err := h.Adoptions.Adopt(ctx, nil, good); !errors.Is(err, admin.ErrNotGranted) {
+		if err := h.Adoptions.Adopt(ctx, nil, good); !errors.Is(err, quorum.ErrNotGranted) {
 			t.Errorf("without officers: %v", err)
 		}
 	})

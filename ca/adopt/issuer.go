@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certpath"
@@ -40,9 +41,9 @@ func (in Issuer) Act() (string, error) {
 		return "", refusal.New(refusal.BadProfile, "certificate", "it cannot be read as a certificate (RFC 5280 §4.1): %v", err)
 	}
 	if in.Renews {
-		return admin.RenewIssuerAct(in.Name, hashOfSPKI(cert), sha256.Sum256(in.DER)), nil
+		return quorum.RenewIssuerAct(in.Name, hashOfSPKI(cert), sha256.Sum256(in.DER)), nil
 	}
-	return admin.AdoptIssuerAct(in.Name, hashOfSPKI(cert), sha256.Sum256(in.DER), in.CRLNumber), nil
+	return quorum.AdoptIssuerAct(in.Name, hashOfSPKI(cert), sha256.Sum256(in.DER), in.CRLNumber), nil
 }
 
 // Adopt takes over an issuer of another CA, or one whose certificate another CA has signed. Its first CRL here has a higher

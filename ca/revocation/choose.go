@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
@@ -178,7 +179,7 @@ func MayRevokeFor(cause string) error {
 }
 
 // RevokeChosen revokes what officers decided on: exactly the certificates of the list that p names. The act is
-// admin.RevokeManyAct. Those revoked in the meantime are unchanged.
+// quorum.RevokeManyAct. Those revoked in the meantime are unchanged.
 func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.RevokeManyParameters) (BulkResult, error) {
 	reason, err := reasonForEndEntity(p.Cause)
 	if err != nil {
@@ -201,7 +202,7 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 		return BulkResult{}, refusal.New(refusal.NotFound, "list",
 			"the list of entry %d has different certificates, so none was revoked; ask again", p.List)
 	}
-	if err := g.Spend(admin.RevokeManyAct(p.Number, digest, p.Cause)); err != nil {
+	if err := g.Spend(quorum.RevokeManyAct(p.Number, digest, p.Cause)); err != nil {
 		return BulkResult{}, fmt.Errorf("revoking certificates: %w", err)
 	}
 

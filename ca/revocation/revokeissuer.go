@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/internal/refusal"
@@ -70,14 +71,14 @@ func (rev *Revoker) MayRevokeIssuer(ctx context.Context, name, cause string) err
 }
 
 // RevokeIssuer revokes the certificate of an issuer, for a CRLReason (RFC 5280 §5.3.1). From then on the issuer signs only the
-// CRLs for what it has issued. The grant must allow admin.RevokeIssuerAct, and is spent after all checks.
+// CRLs for what it has issued. The grant must allow quorum.RevokeIssuerAct, and is spent after all checks.
 func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, cause string) error {
 	is, by, reason, err := rev.revocableIssuer(name, cause)
 	if err != nil {
 		return err
 	}
 
-	if err := g.Spend(admin.RevokeIssuerAct(name, cause)); err != nil {
+	if err := g.Spend(quorum.RevokeIssuerAct(name, cause)); err != nil {
 		return fmt.Errorf("revoking issuer %s: %w", name, err)
 	}
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/test/kit/program"
 )
@@ -34,7 +34,7 @@ func TestVerifyBatches(t *testing.T) {
 				purpose = audit.PurposeDocument
 			}
 
-			raw := l.proposal(func(p *admin.Proposal) { p.Acts = append(p.Acts, "generate-key docs ocsp P-256") })
+			raw := l.proposal(func(p *quorum.Proposal) { p.Acts = append(p.Acts, "generate-key docs ocsp P-256") })
 			l.propose(raw)
 			_, grant := l.grant(raw, l.approve(raw, 0), l.approve(raw, 2))
 			l.born(grant, key, purpose)

@@ -27,7 +27,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/test/kit/program"
 )
@@ -39,9 +39,9 @@ type made struct {
 	dir      string
 	key      *ecdsa.PrivateKey // of checkpoints
 	officers []*ecdsa.PrivateKey
-	roster   admin.Roster // in force
-	base     admin.Roster // of leaf 0
-	changes  []admin.RosterChange
+	roster   quorum.Roster // in force
+	base     quorum.Roster // of leaf 0
+	changes  []quorum.RosterChange
 	id       audit.LedgerID
 	origin   string
 	now      time.Time
@@ -94,7 +94,7 @@ func newMade(t testing.TB, after *made) *made {
 	for i := range 3 {
 		k := newECDSA(t)
 		l.officers = append(l.officers, k)
-		l.roster.Officers = append(l.roster.Officers, admin.Officer{Name: fmt.Sprintf("officer-%d", i+1), SPKI: spkiOf(t, k)})
+		l.roster.Officers = append(l.roster.Officers, quorum.Officer{Name: fmt.Sprintf("officer-%d", i+1), SPKI: spkiOf(t, k)})
 	}
 
 	l.base = l.roster
@@ -465,15 +465,15 @@ func (l *made) crlOf(s audit.CRLScope, extra []pkix.Extension, serials ...int64)
 }
 
 // proposal is one as the server drafts it.
-func (l *made) proposal(edit func(p *admin.Proposal)) []byte {
+func (l *made) proposal(edit func(p *quorum.Proposal)) []byte {
 	l.t.Helper()
 
-	p := admin.Proposal{
+	p := quorum.Proposal{
 		Ledger: l.id, Action: "generate-key", Parameters: audit.Digest("parameters", madeParameters), Acts: []string{
 			"generate-key docs document P-256", "generate-key docs code P-256", "retire-cluster",
 			"destroy-key docs " + hex.EncodeToString(destroyed[:]),
 		}, Policy: l.roster.PolicyDigest(),
-		Roster: l.roster.Digest(), Requester: admin.AdminToken, NotBefore: l.now.Truncate(time.Second),
+		Roster: l.roster.Digest(), Requester: quorum.AdminToken, NotBefore: l.now.Truncate(time.Second),
 		Expires: l.now.Truncate(time.Second).Add(time.Hour),
 	}
 
@@ -942,10 +942,10 @@ func TestVerifyCheats(t *testing.T) {
 			return i
 		}},
 		"a proposal of another ledger": {"another ledger", func(l *made) uint64 {
-			return l.propose(l.proposal(func(p *admin.Proposal) { p.Ledger[3]++ }))
+			return l.propose(l.proposal(func(p *quorum.Proposal) { p.Ledger[3]++ }))
 		}},
 		"a proposal for other officers": {"other officers", func(l *made) uint64 {
-			return l.propose(l.proposal(func(p *admin.Proposal) { p.Roster[3]++ }))
+			return l.propose(l.proposal(func(p *quorum.Proposal) { p.Roster[3]++ }))
 		}},
 		"a proposal that is none": {"not correctly encoded", func(l *made) uint64 {
 			return l.propose([]byte("\x00\x01\x00\x00\x00\x05abcde"))
@@ -972,7 +972,7 @@ func TestVerifyCheats(t *testing.T) {
 			return i
 		}},
 		"an officer approves the own request": {"has no vote", func(l *made) uint64 {
-			raw := l.proposal(func(p *admin.Proposal) { p.Requester = "officer:officer-1" })
+			raw := l.proposal(func(p *quorum.Proposal) { p.Requester = "officer:officer-1" })
 			l.event(audit.OpProposal, func(f *audit.Fields) {
 				f.Bytes(audit.TagProposal, raw)
 				f.Hash(audit.TagProposalHash, audit.Digest("proposal", raw))
@@ -1087,7 +1087,7 @@ func TestVerifyCheats(t *testing.T) {
 			return l.event(audit.OpMachine, func(f *audit.Fields) { f.Hash(audit.TagGrant, g) })
 		}},
 		"more machines renewed than the officers named": {"used up", func(l *made) uint64 {
-			raw := l.proposal(func(p *admin.Proposal) { p.Acts = []string{admin.RenewMachineAct("01", "app", l.now)} })
+			raw := l.proposal(func(p *quorum.Proposal) { p.Acts = []string{quorum.RenewMachineAct("01", "app", l.now)} })
 			l.propose(raw)
 			_, g := l.grant(raw, l.approve(raw, 0), l.approve(raw, 1))
 			renew := func(f *audit.Fields) { f.Hash(audit.TagGrant, g) }
@@ -1186,7 +1186,7 @@ func TestVerifyCheats(t *testing.T) {
 func briefCA(mounted bool, change func(*x509.Certificate)) func(l *made) uint64 {
 	return func(l *made) uint64 {
 		if digest := [32]byte{7}; mounted {
-			raw := l.proposal(func(p *admin.Proposal) {
+			raw := l.proposal(func(p *quorum.Proposal) {
 				p.Acts = []string{"policy mount mesh active " + hex.EncodeToString(digest[:])}
 			})
 			l.propose(raw)
@@ -1275,20 +1275,20 @@ func (l *made) orphan(serial int64) (intent uint64) {
 }
 
 // follow has two officers decide on a roster with a group, by a proposal that edit changes.
-func follow(edit func(p *admin.Proposal)) func(old *made) {
+func follow(edit func(p *quorum.Proposal)) func(old *made) {
 	return func(old *made) {
 		next := old.roster.Successor()
-		next.Groups = []admin.Group{{Name: "first", Quorum: 1, Members: []string{old.roster.Officers[0].Name}}}
+		next.Groups = []quorum.Group{{Name: "first", Quorum: 1, Members: []string{old.roster.Officers[0].Name}}}
 
-		raw := old.proposal(func(p *admin.Proposal) {
-			p.Action, p.Acts = admin.ChangeRoster, []string{admin.ChangeRosterAct(next.Version, old.roster.Digest(), next.Digest())}
+		raw := old.proposal(func(p *quorum.Proposal) {
+			p.Action, p.Acts = quorum.ChangeRoster, []string{quorum.ChangeRosterAct(next.Version, old.roster.Digest(), next.Digest())}
 			if edit != nil {
 				edit(p)
 			}
 		})
 
 		w, grant, _, _ := old.decide(raw, old.cliVoter(0), old.cliVoter(1))
-		old.changes = append(old.changes, admin.RosterChange{Roster: next, Warrant: w, Leaf: old.follows(next, grant)})
+		old.changes = append(old.changes, quorum.RosterChange{Roster: next, Warrant: w, Leaf: old.follows(next, grant)})
 		old.roster = next
 	}
 }
@@ -1321,7 +1321,7 @@ func TestVerifyRestored(t *testing.T) {
 	manifest := restored
 	act := "restore " + hex.EncodeToString(manifest[:])
 	type change struct {
-		proposal func(p *admin.Proposal)
+		proposal func(p *quorum.Proposal)
 		votes    []int // officers
 		key      *ecdsa.PrivateKey
 		count    uint64
@@ -1339,20 +1339,20 @@ func TestVerifyRestored(t *testing.T) {
 		"one officer":       {change{votes: []int{1}}, 1, "1 approvals of 2"},
 		"one officer twice": {change{votes: []int{1, 1}}, 1, "is a duplicate"},
 		"a stranger":        {change{key: newECDSA(t)}, 1, "not from an officer"},
-		"another manifest allowed": {change{proposal: func(p *admin.Proposal) { p.Acts = []string{act[:len(act)-1] + "f"} }}, 1,
+		"another manifest allowed": {change{proposal: func(p *quorum.Proposal) { p.Acts = []string{act[:len(act)-1] + "f"} }}, 1,
 			"something else"},
-		"another ledger's warrant": {change{proposal: func(p *admin.Proposal) { p.Ledger[0]++ }}, 1, "something else"},
+		"another ledger's warrant": {change{proposal: func(p *quorum.Proposal) { p.Ledger[0]++ }}, 1, "something else"},
 		"a warrant that is over": {change{
-			proposal: func(p *admin.Proposal) { p.NotBefore, p.Expires = time.Unix(1, 0), time.Unix(2, 0) },
+			proposal: func(p *quorum.Proposal) { p.NotBefore, p.Expires = time.Unix(1, 0), time.Unix(2, 0) },
 		}, 1, "not in force"},
 		"another manifest used":   {change{manifest: [32]byte{9}}, 2, "a manifest other than"},
 		"a revocation is missing": {change{count: 5}, 4, "carried over"},
 		"never ended":             {change{unended: true}, 0, "never finished"},
 		"officers who followed":   {change{rosters: follow(nil)}, 0, ""},
-		"previous officers": {change{rosters: follow(nil), proposal: func(p *admin.Proposal) { p.Roster[0]++ }}, 1,
+		"previous officers": {change{rosters: follow(nil), proposal: func(p *quorum.Proposal) { p.Roster[0]++ }}, 1,
 			"other officers"},
-		"officers who followed elsewhere": {change{rosters: follow(func(p *admin.Proposal) { p.Ledger[0]++ })}, 1, "other officers"},
-		"officers who followed others":    {change{rosters: follow(func(p *admin.Proposal) { p.Roster[0]++ })}, 1, "other officers"},
+		"officers who followed elsewhere": {change{rosters: follow(func(p *quorum.Proposal) { p.Ledger[0]++ })}, 1, "other officers"},
+		"officers who followed others":    {change{rosters: follow(func(p *quorum.Proposal) { p.Roster[0]++ })}, 1, "other officers"},
 		"officers whom nobody decided on": {change{rosters: func(old *made) {
 			follow(nil)(old)
 			old.changes[0].Warrant.Votes = old.changes[0].Warrant.Votes[:1]
@@ -1370,7 +1370,7 @@ func TestVerifyRestored(t *testing.T) {
 			l.number = 1 << 40
 
 			spki := sha256.Sum256(spkiOf(t, l.issuerKey))
-			raw := l.proposal(func(p *admin.Proposal) {
+			raw := l.proposal(func(p *quorum.Proposal) {
 				p.Ledger, p.Action, p.Acts = old.id, "restore", []string{act}
 				if x.proposal != nil {
 					x.proposal(p)

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
@@ -23,7 +23,7 @@ func TestVerifyRecovered(t *testing.T) {
 	t.Parallel()
 
 	type change struct {
-		proposal func(p *admin.Proposal)
+		proposal func(p *quorum.Proposal)
 		votes    []int // officers
 		key      *ecdsa.PrivateKey
 		known    uint64 // more than that many entries were known
@@ -45,11 +45,11 @@ func TestVerifyRecovered(t *testing.T) {
 		"one officer":       {change{votes: []int{1}}, 0, "1 approvals of 2"},
 		"one officer twice": {change{votes: []int{1, 1}}, 0, "is a duplicate"},
 		"a stranger":        {change{key: newECDSA(t)}, 0, "not from an officer"},
-		"other entries": {change{proposal: func(p *admin.Proposal) { p.Acts[0] = p.Acts[0][:20] + "x" + p.Acts[0][21:] }}, 0,
+		"other entries": {change{proposal: func(p *quorum.Proposal) { p.Acts[0] = p.Acts[0][:20] + "x" + p.Acts[0][21:] }}, 0,
 			"something else"},
-		"another act":    {change{proposal: func(p *admin.Proposal) { p.Action = "restore" }}, 0, "something else"},
-		"another ledger": {change{proposal: func(p *admin.Proposal) { p.Ledger[0]++ }}, 0, "another ledger"},
-		"a warrant that is over": {change{proposal: func(p *admin.Proposal) { p.NotBefore, p.Expires = time.Unix(1, 0), time.Unix(2, 0) }},
+		"another act":    {change{proposal: func(p *quorum.Proposal) { p.Action = "restore" }}, 0, "something else"},
+		"another ledger": {change{proposal: func(p *quorum.Proposal) { p.Ledger[0]++ }}, 0, "another ledger"},
+		"a warrant that is over": {change{proposal: func(p *quorum.Proposal) { p.NotBefore, p.Expires = time.Unix(1, 0), time.Unix(2, 0) }},
 			0, "not in force"},
 		"another grant":           {change{grant: true}, 0, "its grant is not that"},
 		"more given up":           {change{known: 3}, 0, "something else"},
@@ -87,8 +87,8 @@ func TestVerifyRecovered(t *testing.T) {
 				kept = l.signNote(string(lost.Body(l.origin)))
 			}
 
-			raw := l.proposal(func(p *admin.Proposal) {
-				p.Action, p.Acts = "recover-ledger", []string{admin.RecoverAct(at, root, at, known)}
+			raw := l.proposal(func(p *quorum.Proposal) {
+				p.Action, p.Acts = "recover-ledger", []string{quorum.RecoverAct(at, root, at, known)}
 				if x.proposal != nil {
 					x.proposal(p)
 				}

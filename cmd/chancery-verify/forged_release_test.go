@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/test/kit/expect"
@@ -26,7 +27,7 @@ const (
 // putInForce has the officers approve a policy of the key release.
 func (l *made) putInForce(document string) {
 	digest := policy.Digest("signing", "release", []byte(document))
-	raw := l.proposal(func(p *admin.Proposal) {
+	raw := l.proposal(func(p *quorum.Proposal) {
 		p.Action = admin.ChangePolicy
 		p.Acts = []string{"policy signing release active " + hex.EncodeToString(digest[:])}
 	})
@@ -44,7 +45,7 @@ func (l *made) putInForce(document string) {
 // release returns the proposal of a release.
 func (l *made) release(key string, checked audit.CheckedBy) []byte {
 	spki := fmt.Sprintf("%x", sha256.Sum256([]byte(releaseKey)))
-	return l.proposal(func(p *admin.Proposal) {
+	return l.proposal(func(p *quorum.Proposal) {
 		p.Action = admin.SignRelease
 		parameters := admin.ReleaseParameters{Key: key, SPKI: spki, Signatures: 1, List: spki, CheckedBy: checked}
 		p.Acts = []string{admin.SignReleaseAct(parameters)}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/test/kit/mask"
@@ -18,7 +19,7 @@ import (
 
 // replacing says how a replacement of lost HSMs differs from a right one.
 type replacing struct {
-	proposal  func(p *admin.Proposal)
+	proposal  func(p *quorum.Proposal)
 	votes     []int // officers; nil: two
 	strangers bool  // sign, and are shown as the officers
 	otherKey  bool  // the entry names a key that the officers did not see
@@ -40,8 +41,8 @@ func (l *made) replace(k late, x replacing) admin.Replacement {
 		signed = spkiOf(l.t, newECDSA(l.t))
 	}
 
-	w := admin.Warrant{Proposal: by.proposal(func(p *admin.Proposal) {
-		p.Ledger, p.Action, p.Acts = l.id, admin.ReplaceHSMs, []string{admin.ReplaceAct(l.size, root, signed)}
+	w := quorum.Warrant{Proposal: by.proposal(func(p *quorum.Proposal) {
+		p.Ledger, p.Action, p.Acts = l.id, admin.ReplaceHSMs, []string{quorum.ReplaceAct(l.size, root, signed)}
 		if x.proposal != nil {
 			x.proposal(p)
 		}
@@ -52,7 +53,7 @@ func (l *made) replace(k late, x replacing) admin.Replacement {
 	}
 
 	for i, v := range x.votes {
-		vote := admin.VoteRecord{SPKI: by.roster.Officers[v].SPKI, Signature: l.sign(by.officers[v], 1, w.Proposal), Leaf: uint64(i)}
+		vote := quorum.VoteRecord{SPKI: by.roster.Officers[v].SPKI, Signature: l.sign(by.officers[v], 1, w.Proposal), Leaf: uint64(i)}
 		w.Votes = append(w.Votes, vote)
 	}
 
@@ -81,8 +82,8 @@ func TestAttack_AUD_05_Replacement(t *testing.T) {
 		"strangers":         {replacing{strangers: true}, "other officers", false},
 		"another key":       {replacing{otherKey: true}, "something else", false},
 		"another tree":      {replacing{otherTree: true}, "something else", true},
-		"another action":    {replacing{proposal: func(p *admin.Proposal) { p.Action = admin.Restore }}, "something else", false},
-		"another ledger":    {replacing{proposal: func(p *admin.Proposal) { p.Ledger[0]++ }}, "another ledger", false},
+		"another action":    {replacing{proposal: func(p *quorum.Proposal) { p.Action = admin.Restore }}, "something else", false},
+		"another ledger":    {replacing{proposal: func(p *quorum.Proposal) { p.Ledger[0]++ }}, "another ledger", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, k := newMade(t, nil), newLate(t)

@@ -17,7 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/audit/verify"
@@ -29,12 +30,12 @@ import (
 type voter struct {
 	name string
 	spki []byte
-	sign func(decision admin.Decision, proposal []byte) []byte
+	sign func(decision quorum.Decision, proposal []byte) []byte
 }
 
 // cliVoter is officer i of leaf 0.
 func (l *made) cliVoter(i int) voter {
-	return voter{l.base.Officers[i].Name, l.base.Officers[i].SPKI, func(d admin.Decision, raw []byte) []byte {
+	return voter{l.base.Officers[i].Name, l.base.Officers[i].SPKI, func(d quorum.Decision, raw []byte) []byte {
 		return l.sign(l.officers[i], byte(d), raw)
 	}}
 }
@@ -56,8 +57,8 @@ func passkey(t testing.TB, name string, key crypto.Signer, edit func(c *clientDa
 		t.Fatal(err)
 	}
 
-	return voter{name, spki, func(d admin.Decision, raw []byte) []byte {
-		challenge := admin.ApprovalDigest(d, raw)
+	return voter{name, spki, func(d quorum.Decision, raw []byte) []byte {
+		challenge := quorum.ApprovalDigest(d, raw)
 		c := clientData{Type: "webauthn.get", Challenge: base64.RawURLEncoding.EncodeToString(challenge[:]), Origin: "https://ca.example"}
 		rp := sha256.Sum256([]byte("ca.example"))
 		data := append(rp[:], 5, 0, 0, 0, 1)
@@ -82,12 +83,12 @@ func passkey(t testing.TB, name string, key crypto.Signer, edit func(c *clientDa
 			t.Fatal(err)
 		}
 
-		return admin.Assertion{AuthenticatorData: data, ClientDataJSON: text, Signature: sig}.Encode()
+		return quorum.Assertion{AuthenticatorData: data, ClientDataJSON: text, Signature: sig}.Encode()
 	}}
 }
 
 // ballot writes a vote down.
-func (l *made) ballot(raw []byte, v voter, d admin.Decision) uint64 {
+func (l *made) ballot(raw []byte, v voter, d quorum.Decision) uint64 {
 	l.t.Helper()
 	return l.event(audit.OpVote, func(f *audit.Fields) {
 		f.Hash(audit.TagProposalHash, audit.Digest("proposal", raw))
@@ -98,17 +99,17 @@ func (l *made) ballot(raw []byte, v voter, d admin.Decision) uint64 {
 }
 
 // decide goes the whole way to a grant. last is the entry of the last vote.
-func (l *made) decide(raw []byte, voters ...voter) (w admin.Warrant, grant [32]byte, last, at uint64) {
+func (l *made) decide(raw []byte, voters ...voter) (w quorum.Warrant, grant [32]byte, last, at uint64) {
 	l.t.Helper()
 
 	l.propose(raw)
-	w = admin.Warrant{Proposal: raw, Roster: l.roster}
+	w = quorum.Warrant{Proposal: raw, Roster: l.roster}
 	var leaves []uint64
 	for _, v := range voters {
-		last = l.ballot(raw, v, admin.Approve)
+		last = l.ballot(raw, v, quorum.Approve)
 		leaves = append(leaves, last)
 		w.Votes = append(w.Votes,
-			admin.VoteRecord{Officer: v.name, SPKI: v.spki, Decision: admin.Approve, Signature: v.sign(admin.Approve, raw), Leaf: last})
+			quorum.VoteRecord{Officer: v.name, SPKI: v.spki, Decision: quorum.Approve, Signature: v.sign(quorum.Approve, raw), Leaf: last})
 	}
 
 	at, grant = l.grant(raw, leaves...)
@@ -116,14 +117,14 @@ func (l *made) decide(raw []byte, voters ...voter) (w admin.Warrant, grant [32]b
 }
 
 // changeTo returns a proposal that another roster follows the one in force.
-func (l *made) changeTo(next admin.Roster) []byte {
-	return l.proposal(func(p *admin.Proposal) {
-		p.Action, p.Acts = admin.ChangeRoster, []string{admin.ChangeRosterAct(next.Version, l.roster.Digest(), next.Digest())}
+func (l *made) changeTo(next quorum.Roster) []byte {
+	return l.proposal(func(p *quorum.Proposal) {
+		p.Action, p.Acts = quorum.ChangeRoster, []string{quorum.ChangeRosterAct(next.Version, l.roster.Digest(), next.Digest())}
 	})
 }
 
 // follows writes the entry of a change.
-func (l *made) follows(next admin.Roster, grant [32]byte) uint64 {
+func (l *made) follows(next quorum.Roster, grant [32]byte) uint64 {
 	l.t.Helper()
 	return l.event(audit.OpRoster, func(f *audit.Fields) {
 		f.Hash(audit.TagGrant, grant)
@@ -133,11 +134,11 @@ func (l *made) follows(next admin.Roster, grant [32]byte) uint64 {
 }
 
 // change has officers decide that another roster follows, and puts it into force.
-func (l *made) change(next admin.Roster, voters ...voter) (at uint64, grant [32]byte) {
+func (l *made) change(next quorum.Roster, voters ...voter) (at uint64, grant [32]byte) {
 	l.t.Helper()
 	w, grant, _, _ := l.decide(l.changeTo(next), voters...)
 	at = l.follows(next, grant)
-	l.changes = append(l.changes, admin.RosterChange{Roster: next, Warrant: w, Leaf: at})
+	l.changes = append(l.changes, quorum.RosterChange{Roster: next, Warrant: w, Leaf: at})
 	l.roster = next
 	return at, grant
 }
@@ -148,8 +149,8 @@ func (l *made) rosterFile() any {
 		return l.base
 	}
 	return struct {
-		admin.Roster
-		Changes []admin.RosterChange `json:"changes"`
+		quorum.Roster
+		Changes []quorum.RosterChange `json:"changes"`
 	}{l.base, l.changes}
 }
 
@@ -250,9 +251,9 @@ func (s *rosterSource) VoteRows(_ context.Context, fn func(verify.VoteRow) error
 		r.Decision = uint8(d)
 		r.Signature, _ = l.Get(audit.TagVote)
 
-		for _, roster := range append([]admin.Roster{s.l.base}, rostersOf(s.l.changes)...) {
+		for _, roster := range append([]quorum.Roster{s.l.base}, rostersOf(s.l.changes)...) {
 			for _, o := range roster.Officers {
-				for _, k := range append([]admin.Passkey{{SPKI: o.SPKI}}, o.Passkeys...) {
+				for _, k := range append([]quorum.Passkey{{SPKI: o.SPKI}}, o.Passkeys...) {
 					if sha256.Sum256(k.SPKI) == by {
 						r.Officer, r.SPKI = o.Name, k.SPKI
 					}
@@ -266,7 +267,7 @@ func (s *rosterSource) VoteRows(_ context.Context, fn func(verify.VoteRow) error
 	return err
 }
 
-func rostersOf(changes []admin.RosterChange) (out []admin.Roster) {
+func rostersOf(changes []quorum.RosterChange) (out []quorum.Roster) {
 	for _, c := range changes {
 		out = append(out, c.Roster)
 	}
@@ -377,31 +378,31 @@ func TestHSM11Rosters(t *testing.T) {
 	danKey := newECDSA(t)
 	dan, eve, fay := passkey(t, "dan", danKey, nil), passkey(t, "eve", edKey, nil), passkey(t, "fay", rsaKey, nil)
 	danCLI := newECDSA(t)
-	co := []admin.Assignment{{Role: admin.CryptoOfficer}}
+	co := []rbac.Assignment{{Role: rbac.CryptoOfficer}}
 
-	person := func(v voter, spki []byte, roles []admin.Assignment) admin.Officer {
-		return admin.Officer{
-			Name: v.name, SPKI: spki, Passkeys: []admin.Passkey{{ID: []byte(v.name), SPKI: v.spki, Label: "key"}}, Roles: roles,
+	person := func(v voter, spki []byte, roles []rbac.Assignment) quorum.Officer {
+		return quorum.Officer{
+			Name: v.name, SPKI: spki, Passkeys: []quorum.Passkey{{ID: []byte(v.name), SPKI: v.spki, Label: "key"}}, Roles: roles,
 		}
 	}
 
 	// Officers 1 to 3 of leaf 0 decide on these: dan, eve and fay with passkeys, dan with a
 	// CLI key too; gus looks on.
 	gus := passkey(t, "gus", newECDSA(t), nil)
-	second := func(l *made) admin.Roster {
+	second := func(l *made) quorum.Roster {
 		n := l.roster.Successor()
 		n.RPID, n.Origins = "ca.example", []string{"https://ca.example"}
 		n.Officers = append(n.Officers, person(dan, spkiOf(t, danCLI), co), person(eve, nil, co), person(fay, nil, co),
-			person(gus, nil, []admin.Assignment{{Role: admin.Auditor}}))
+			person(gus, nil, []rbac.Assignment{{Role: rbac.Auditor}}))
 		return n
 	}
 
 	// Then officer-1 leaves, and groups come.
-	third := func(l *made) admin.Roster {
+	third := func(l *made) quorum.Roster {
 		n := l.roster.Successor()
 		n.Officers = n.Officers[1:]
 		n.CLI = 1
-		n.Groups = []admin.Group{
+		n.Groups = []quorum.Group{
 			{Name: "old", Quorum: 1, Members: []string{"officer-2", "officer-3"}},
 			{Name: "new", Quorum: 1, Members: []string{"dan", "eve", "fay"}},
 		}
@@ -426,9 +427,9 @@ func TestHSM11Rosters(t *testing.T) {
 		"pending under officers who are not in force any more": {"", "", func(l *made) uint64 {
 			raw := act(l)
 			l.propose(raw)
-			l.ballot(raw, dan, admin.Approve)
+			l.ballot(raw, dan, quorum.Approve)
 			l.change(l.roster.Successor(), eve, l.cliVoter(1))
-			l.ballot(raw, eve, admin.Approve)
+			l.ballot(raw, eve, quorum.Approve)
 			return none
 		}},
 		"an officer who left": {"no officer signed", "no officer signed", func(l *made) uint64 {
@@ -446,7 +447,7 @@ func TestHSM11Rosters(t *testing.T) {
 		"the officers change before the grant": {"not in force", "other officers", func(l *made) uint64 {
 			raw := act(l)
 			l.propose(raw)
-			a, b := l.ballot(raw, dan, admin.Approve), l.ballot(raw, l.cliVoter(1), admin.Approve)
+			a, b := l.ballot(raw, dan, quorum.Approve), l.ballot(raw, l.cliVoter(1), quorum.Approve)
 			l.change(l.roster.Successor(), eve, l.cliVoter(1))
 			at, _ := l.grant(raw, a, b)
 			return at
@@ -477,8 +478,8 @@ func TestHSM11Rosters(t *testing.T) {
 		}},
 		"a change from another roster than the one in force": {"no officers approved", "no officers approved", func(l *made) uint64 {
 			next := l.roster.Successor()
-			raw := l.proposal(func(p *admin.Proposal) {
-				p.Action, p.Acts = admin.ChangeRoster, []string{admin.ChangeRosterAct(next.Version, l.base.Digest(), next.Digest())}
+			raw := l.proposal(func(p *quorum.Proposal) {
+				p.Action, p.Acts = quorum.ChangeRoster, []string{quorum.ChangeRosterAct(next.Version, l.base.Digest(), next.Digest())}
 			})
 			_, grant, _, _ := l.decide(raw, dan, l.cliVoter(1))
 			return l.follows(next, grant)
@@ -506,7 +507,7 @@ func TestHSM11Rosters(t *testing.T) {
 		}},
 		"one officer with two keys": {"votes again", "votes again", func(l *made) uint64 {
 			_, _, last, _ := l.decide(act(l), l.cliVoter(1), dan,
-				voter{"dan", spkiOf(t, danCLI), func(d admin.Decision, raw []byte) []byte { return l.sign(danCLI, byte(d), raw) }})
+				voter{"dan", spkiOf(t, danCLI), func(d quorum.Decision, raw []byte) []byte { return l.sign(danCLI, byte(d), raw) }})
 			return last
 		}},
 		"a passkey for another origin": {"no officer signed", "no officer signed", func(l *made) uint64 {
@@ -524,17 +525,17 @@ func TestHSM11Rosters(t *testing.T) {
 		}},
 		"a passkey that signed something else": {"no officer signed", "no officer signed", func(l *made) uint64 {
 			_, _, last, _ := l.decide(act(l), l.cliVoter(1),
-				voter{"dan", dan.spki, func(admin.Decision, []byte) []byte { return dan.sign(admin.Approve, []byte("x")) }})
+				voter{"dan", dan.spki, func(quorum.Decision, []byte) []byte { return dan.sign(quorum.Approve, []byte("x")) }})
 			return last
 		}},
 		"a passkey that signs as a CLI key does": {"no officer signed", "no officer signed", func(l *made) uint64 {
 			_, _, last, _ := l.decide(act(l), l.cliVoter(1),
-				voter{"dan", dan.spki, func(d admin.Decision, raw []byte) []byte { return l.sign(danKey, byte(d), raw) }})
+				voter{"dan", dan.spki, func(d quorum.Decision, raw []byte) []byte { return l.sign(danKey, byte(d), raw) }})
 			return last
 		}},
 		"a rejection counted as an approval": {"no officer signed", "no officer signed", func(l *made) uint64 {
 			_, _, last, _ := l.decide(act(l), l.cliVoter(1),
-				voter{"dan", dan.spki, func(_ admin.Decision, raw []byte) []byte { return dan.sign(admin.Reject, raw) }})
+				voter{"dan", dan.spki, func(_ quorum.Decision, raw []byte) []byte { return dan.sign(quorum.Reject, raw) }})
 			return last
 		}},
 		"a vote of who does not vote": {"no officer signed", "no officer signed", func(l *made) uint64 {
@@ -553,28 +554,30 @@ func TestHSM11Rosters(t *testing.T) {
 			return at
 		}},
 		"an own machine's request": {"the requester has no vote", "the requester has no vote", func(l *made) uint64 {
-			_, _, last, _ := l.decide(l.proposal(func(p *admin.Proposal) { p.Requester = "machine:ci/officer:dan" }), l.cliVoter(1), dan)
+			_, _, last, _ := l.decide(l.proposal(func(p *quorum.Proposal) { p.Requester = "machine:ci/officer:dan" }), l.cliVoter(1), dan)
 			return last
 		}},
 		"an officer asks without a signature": {"request has no signature", "request has no signature", func(l *made) uint64 {
-			return l.propose(l.proposal(func(p *admin.Proposal) { p.Requester = "officer:dan" }))
+			return l.propose(l.proposal(func(p *quorum.Proposal) { p.Requester = "officer:dan" }))
 		}},
 		"an officer signs what a machine asks for": {"is not the requester", "is not the requester", func(l *made) uint64 {
-			raw := l.proposal(func(p *admin.Proposal) { p.Requester = "machine:ci/officer:dan" })
+			raw := l.proposal(func(p *quorum.Proposal) { p.Requester = "machine:ci/officer:dan" })
 			return l.event(audit.OpProposal, func(f *audit.Fields) {
 				f.Bytes(audit.TagProposal, raw)
 				f.Hash(audit.TagProposalHash, audit.Digest("proposal", raw))
 				f.Hash(audit.TagOfficer, sha256.Sum256(dan.spki))
-				f.Bytes(audit.TagVote, dan.sign(admin.Request, raw))
+				f.Bytes(audit.TagVote, dan.sign(quorum.Request, raw))
 			})
 		}},
 		"a vote before its time": {"not in force", "not in force", func(l *made) uint64 {
-			raw := l.proposal(func(p *admin.Proposal) { p.NotBefore, p.Expires = p.NotBefore.Add(time.Hour), p.Expires.Add(time.Hour) })
+			raw := l.proposal(func(p *quorum.Proposal) {
+				p.NotBefore, p.Expires = p.NotBefore.Add(time.Hour), p.Expires.Add(time.Hour)
+			})
 			l.propose(raw)
-			return l.ballot(raw, dan, admin.Approve)
+			return l.ballot(raw, dan, quorum.Approve)
 		}},
 		"a grant that was written down a little late": {"", "", func(l *made) uint64 {
-			l.decide(l.proposal(func(p *admin.Proposal) {
+			l.decide(l.proposal(func(p *quorum.Proposal) {
 				p.NotBefore, p.Expires = p.NotBefore.Add(-time.Hour), p.NotBefore.Add(-30*time.Second)
 			}), l.cliVoter(1), dan)
 			return none
@@ -626,7 +629,7 @@ func TestAttack_HSM_11_UnboundRoster(t *testing.T) {
 	mal, mel := passkey(t, "officer-1", newECDSA(t), nil), passkey(t, "officer-2", newECDSA(t), nil)
 	grouped := func(l *made, members ...string) {
 		n := l.roster.Successor()
-		n.CLI, n.Groups = 2, []admin.Group{{Name: "old", Quorum: 2, Members: members}}
+		n.CLI, n.Groups = 2, []quorum.Group{{Name: "old", Quorum: 2, Members: members}}
 		l.change(n, l.cliVoter(0), l.cliVoter(1))
 	}
 
@@ -637,7 +640,7 @@ func TestAttack_HSM_11_UnboundRoster(t *testing.T) {
 		"passkeys for the officers of leaf 0": {"roster 0 has more than its digest covers", func(l *made) {
 			l.base.RPID, l.base.Origins, l.base.Officers = "ca.example", []string{"https://ca.example"}, slices.Clone(l.base.Officers)
 			for i, v := range []voter{mal, mel} {
-				l.base.Officers[i].Passkeys = []admin.Passkey{{ID: []byte{1}, SPKI: v.spki}}
+				l.base.Officers[i].Passkeys = []quorum.Passkey{{ID: []byte{1}, SPKI: v.spki}}
 			}
 			l.decide(l.proposal(nil), mal, mel)
 		}},

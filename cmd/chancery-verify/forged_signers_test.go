@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/test/kit/program"
 )
@@ -68,7 +68,7 @@ func (l *made) joins(k late, grant [32]byte) uint64 {
 // grantFor returns a grant of the officers for exactly these acts.
 func (l *made) grantFor(acts ...string) [32]byte {
 	l.t.Helper()
-	raw := l.proposal(func(p *admin.Proposal) { p.Acts = acts })
+	raw := l.proposal(func(p *quorum.Proposal) { p.Acts = acts })
 	l.propose(raw)
 	_, g := l.grant(raw, l.approve(raw, 0), l.approve(raw, 2))
 	return g

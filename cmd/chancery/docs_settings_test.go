@@ -12,7 +12,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/internal/event"
@@ -173,7 +173,7 @@ func TestDocsSettings(t *testing.T) {
 	for page, text := range manual.Pages(t) {
 		for _, name := range manual.Find("`([a-z]+\\.[a-z0-9_.]+)[`:]", strings.ReplaceAll(text, "[]", "")) {
 			section, _, _ := strings.Cut(name, ".")
-			lookalike := admin.Permission(name).Known() || slices.Contains(event.Subscribable, event.Type(name))
+			lookalike := rbac.Permission(name).Known() || slices.Contains(event.Subscribable, event.Type(name))
 			if exists(section) && !exists(name) && !lookalike {
 				t.Errorf("%s: the setting %s does not exist", page, name)
 			}

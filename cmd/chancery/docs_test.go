@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/cli"
 	"chancery/internal/plaintext"
@@ -31,7 +31,7 @@ func TestDocsGeneratedCommands(t *testing.T) {
 
 func TestDocsGeneratedPermissions(t *testing.T) {
 	table := manual.Heading("Permission", "Roles that have it")
-	for _, permission := range admin.Permissions() {
+	for _, permission := range rbac.Permissions() {
 		var roles []string
 		for _, role := range permission.Roles() {
 			roles = append(roles, plaintext.Roles([]string{string(role)}))

@@ -25,6 +25,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/certfile"
@@ -119,17 +121,17 @@ var arguments = map[string]string{
 const aProfile = `{"keys": ["P-256"], "validity": "1d", "key_usage": ["digitalSignature"]}`
 
 // answers let a command continue, by the path below /api/v1/; id is that of the proposal.
-func answers(t *testing.T, roster admin.Roster) (id string, out map[string]string) {
+func answers(t *testing.T, roster quorum.Roster) (id string, out map[string]string) {
 	t.Helper()
 
 	next := roster.Successor()
 	next.Quorum++
 	parameters := must(admin.ChangeParameters(roster, next))
 	terms := admin.Terms{Ledger: [32]byte{1}, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	p := terms.Draft(admin.ChangeRoster, must(derive(admin.ChangeRoster, parameters)), parameters, admin.AdminToken,
+	p := terms.Draft(quorum.ChangeRoster, must(derive(quorum.ChangeRoster, parameters)), parameters, quorum.AdminToken,
 		time.Now(), time.Hour)
 	raw := must(p.Encode())
-	id = admin.ProposalID(admin.ProposalHash(raw))
+	id = quorum.ProposalID(quorum.ProposalHash(raw))
 
 	text := func(v any) string { return string(must(json.Marshal(v))) }
 	return id, map[string]string{
@@ -171,16 +173,16 @@ func answers(t *testing.T, roster admin.Roster) (id string, out map[string]strin
 
 // notAsked are declared permissions whose requests this test does not reach: a share that can be opened is sealed by a token,
 // and a ceremony's transcript comes after its last step.
-var notAsked = map[string][]admin.Permission{
-	"hsm share": {admin.Vote}, "hsm activate": {admin.ReadHSM}, "ca rotate": {admin.ManageHSM, admin.RevokeCertificates},
-	"ceremony run":  {admin.ReadLedger, admin.ReadOfficers, admin.ManageHSM},
-	"connect":       {},                         // it needs a plan from the server; TestConnectCommand has one
-	"ca from-vault": {admin.RevokeCertificates}, // it needs a Vault; TestFromVault has one
+var notAsked = map[string][]rbac.Permission{
+	"hsm share": {rbac.Vote}, "hsm activate": {rbac.ReadHSM}, "ca rotate": {rbac.ManageHSM, rbac.RevokeCertificates},
+	"ceremony run":  {rbac.ReadLedger, rbac.ReadOfficers, rbac.ManageHSM},
+	"connect":       {},                        // it needs a plan from the server; TestConnectCommand has one
+	"ca from-vault": {rbac.RevokeCertificates}, // it needs a Vault; TestFromVault has one
 	// It needs a plan from the server too; TestDeviceSetupTakesOneVote has one.
-	"enrol setup": {admin.ReadPolicies},
+	"enrol setup": {rbac.ReadPolicies},
 	"ssh create":  {},
 	// These need a program at their socket, or another service; TestEncryptionPrograms has both.
-	"agent": {admin.OpenData}, "kms-plugin": {admin.SealData, admin.OpenData}, "reencrypt": {admin.OpenData},
+	"agent": {rbac.OpenData}, "kms-plugin": {rbac.SealData, rbac.OpenData}, "reencrypt": {rbac.OpenData},
 }
 
 // recordingServer records the requests of commands and refuses them. If reads is set it answers those that change nothing,
@@ -247,14 +249,14 @@ func newRecordingServer(t *testing.T) *recordingServer {
 	}
 
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	roster := admin.Roster{Version: 1, Quorum: 2}
+	roster := quorum.Roster{Version: 1, Quorum: 2}
 	for i, name := range []string{"ada", "bob", "cyd"} {
 		one := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 		if i == 0 {
 			one = key
 		}
-		roster.Officers = append(roster.Officers, admin.Officer{
-			Name: name, SPKI: must(x509.MarshalPKIXPublicKey(one.Public())), Roles: []admin.Assignment{{Role: admin.CryptoOfficer}},
+		roster.Officers = append(roster.Officers, quorum.Officer{
+			Name: name, SPKI: must(x509.MarshalPKIXPublicKey(one.Public())), Roles: []rbac.Assignment{{Role: rbac.CryptoOfficer}},
 		})
 	}
 
@@ -357,24 +359,24 @@ func TestEveryCommandNamesItsPermission(t *testing.T) {
 			}
 		}
 
-		left := slices.DeleteFunc(slices.Clone(permissions), func(p admin.Permission) bool { return slices.Contains(notAsked[path], p) })
+		left := slices.DeleteFunc(slices.Clone(permissions), func(p rbac.Permission) bool { return slices.Contains(notAsked[path], p) })
 		for _, a := range all {
 			p, ok := permissionOf(a)
-			if p == admin.ReviewApprovals && slices.Contains(permissions, admin.ReadApprovals) { // which includes it
-				p = admin.ReadApprovals
+			if p == rbac.ReviewApprovals && slices.Contains(permissions, rbac.ReadApprovals) { // which includes it
+				p = rbac.ReadApprovals
 			}
-			if p == admin.ReadOfficers && strings.HasPrefix(path, "approve ") { // for a change of the roster, which no approver sees
+			if p == rbac.ReadOfficers && strings.HasPrefix(path, "approve ") { // for a change of the roster, which no approver sees
 				continue
 			}
 			if !ok || p != web.Authenticated && p != web.Public && !slices.Contains(permissions, p) {
 				t.Errorf("%s asks %s, which needs %q; it declares %v", path, a, p, permissions)
 			}
-			left = slices.DeleteFunc(left, func(l admin.Permission) bool { return l == p })
+			left = slices.DeleteFunc(left, func(l rbac.Permission) bool { return l == p })
 		}
 
 		// Anyone who may ask may read what waits: an officer who asks does, and --wait.
-		if left = slices.DeleteFunc(left, func(l admin.Permission) bool {
-			return l == admin.ReadApprovals && slices.Contains(permissions, admin.Propose)
+		if left = slices.DeleteFunc(left, func(l rbac.Permission) bool {
+			return l == rbac.ReadApprovals && slices.Contains(permissions, rbac.Propose)
 		}); len(left) > 0 {
 			t.Errorf("%s asks %v and never for what needs %v", path, all, left)
 		}
@@ -415,7 +417,7 @@ var routes = web.Routes(
 	&landing.Face{}, &encryptionrest.Face{}, &devices.Face{}, &ssh.Face{},
 )
 
-func permissionOf(asked string) (admin.Permission, bool) {
+func permissionOf(asked string) (rbac.Permission, bool) {
 	for _, r := range routes {
 		if slices.EqualFunc(strings.Split(r.Method+" "+r.Path, "/"), strings.Split(asked, "/"), fitsSegment) {
 			if r.Public {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/dbstore"
 )
@@ -94,7 +95,7 @@ func (s *Reader) enrolments(ctx context.Context, query string, args ...any) (out
 	for i := range out {
 		e := &out[i]
 		err := s.db.Each(ctx, func(rows *sql.Rows) error {
-			var k admin.Passkey
+			var k quorum.Passkey
 			err := rows.Scan(&k.ID, &k.SPKI, &k.Label)
 			e.Passkeys = append(e.Passkeys, k)
 			return err

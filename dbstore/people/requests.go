@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/dbstore"
@@ -19,7 +20,7 @@ func putProposal(t *dbstore.Tx, p admin.PutProposal, at *audit.StoredLeaf) error
 	_, err := t.Exec(
 		"INSERT INTO proposal (hash, id, leaf, state, expires, proposal, parameters, signature, votes, node, reason) VALUES (?, ?, "+
 			"?, ?, ?, ?, ?, ?, 0, '', '')",
-		p.Hash[:], admin.ProposalID(p.Hash), int64(at.Index), string(admin.Pending), p.Expires.Unix(), p.Proposal,
+		p.Hash[:], quorum.ProposalID(p.Hash), int64(at.Index), string(admin.Pending), p.Expires.Unix(), p.Proposal,
 		p.Parameters, p.Signature)
 	return err
 }
@@ -53,7 +54,7 @@ func spend(t *dbstore.Tx, p admin.SpendProposal, at *audit.StoredLeaf) error {
 	for _, leaf := range p.Votes {
 		var n int
 		if err := t.Row([]any{&n}, "SELECT count(*) FROM vote WHERE leaf = ? AND proposal = ? AND decision = ?",
-			int64(leaf), p.Proposal[:], int(admin.Approve)); err != nil {
+			int64(leaf), p.Proposal[:], int(quorum.Approve)); err != nil {
 			return err
 		}
 		if n != 1 {
@@ -106,9 +107,9 @@ func (s *Reader) Proposal(ctx context.Context, id string) (out admin.Record, err
 }
 
 // Votes implements [admin.Storage].
-func (s *Reader) Votes(ctx context.Context, proposal [32]byte) (out []admin.VoteRecord, err error) {
+func (s *Reader) Votes(ctx context.Context, proposal [32]byte) (out []quorum.VoteRecord, err error) {
 	err = s.db.Each(ctx, func(rows *sql.Rows) error {
-		var v admin.VoteRecord
+		var v quorum.VoteRecord
 		var leaf int64
 		err := rows.Scan(&leaf, &v.Officer, &v.SPKI, &v.Decision, &v.Signature)
 		v.Leaf = uint64(leaf)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/dbstore"
 )
@@ -34,9 +35,9 @@ func putRoster(t *dbstore.Tx, p admin.PutRoster) error {
 
 // putFirstRoster stores the roster that no officers have approved. The tables of version 0 have no place for roles, so a later
 // version is stored like a change, without a warrant.
-func putFirstRoster(t *dbstore.Tx, r admin.Roster) error {
+func putFirstRoster(t *dbstore.Tx, r quorum.Roster) error {
 	if r.Version > 0 {
-		return putRosterChange(t, admin.RosterChange{Roster: r})
+		return putRosterChange(t, quorum.RosterChange{Roster: r})
 	}
 
 	if _, err := t.Exec("INSERT INTO roster (id, quorum) VALUES (1, ?)", r.Quorum); err != nil {
@@ -50,7 +51,7 @@ func putFirstRoster(t *dbstore.Tx, r admin.Roster) error {
 	return nil
 }
 
-func putRosterChange(t *dbstore.Tx, c admin.RosterChange) error {
+func putRosterChange(t *dbstore.Tx, c quorum.RosterChange) error {
 	roster, err := json.Marshal(c.Roster)
 	if err != nil {
 		return err
@@ -73,7 +74,7 @@ func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
 	}
 
 	err = s.db.Each(ctx, func(rows *sql.Rows) error {
-		var c admin.RosterChange
+		var c quorum.RosterChange
 		var version, leaf int64
 		var roster, warrant []byte
 		if err := rows.Scan(&version, &leaf, &roster, &warrant); err != nil {
@@ -100,9 +101,9 @@ func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
 	return h, err
 }
 
-func (s *Reader) firstRoster(ctx context.Context) (r admin.Roster, err error) {
+func (s *Reader) firstRoster(ctx context.Context) (r quorum.Roster, err error) {
 	err = s.db.Each(ctx, func(rows *sql.Rows) error {
-		var o admin.Officer
+		var o quorum.Officer
 		err := rows.Scan(&o.Name, &o.SPKI, &r.Quorum)
 		r.Officers = append(r.Officers, o)
 		return err
@@ -122,7 +123,7 @@ func (s *Reader) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
 
 	out := []audit.RosterRow{{Electorate: h.Base, Version: h.Base.Version}}
 	for _, c := range h.Changes {
-		p, err := admin.DecodeProposal(c.Warrant.Proposal)
+		p, err := quorum.DecodeProposal(c.Warrant.Proposal)
 		if err != nil {
 			return nil, fmt.Errorf("%w: the warrant of roster %d: %w", audit.ErrTampered, c.Roster.Version, err)
 		}

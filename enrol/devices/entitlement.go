@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca/credential"
@@ -59,9 +60,9 @@ func (s *Service) account(ctx context.Context, p *Provisioner, token, part strin
 	}
 
 	who = who.Following(s.cfg.CA.Registry)
-	if on := s.Resource(ctx, p); !who.May(admin.EnrolCertificates, on) {
+	if on := s.Resource(ctx, p); !who.May(rbac.EnrolCertificates, on) {
 		return who, refusal.New(refusal.NotAllowed, "", "%s lacks the role %s for issuer %s and profile %s",
-			who.Requester(), admin.Enroller, on.Issuer, on.Profile)
+			who.Requester(), rbac.Enroller, on.Issuer, on.Profile)
 	}
 	if !workload.Matches(requesters, who.Requester()) {
 		return who, refusal.New(refusal.NotAllowed, "", "provisioner %s does not list %s in %s.requesters", p.Name, who.Requester(), part)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca/answer"
@@ -127,7 +128,7 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 // RefusalsFor picks those of devices and of SSH. Anyone who invites devices needs them, but not the causes of the server's own failures.
 func RefusalsFor(reader admin.Principal, all []workload.Refusal) (out []workload.Refusal) {
 	for _, r := range all {
-		if !reader.MaySome(admin.ReadMachines) {
+		if !reader.MaySome(rbac.ReadMachines) {
 			r.Cause = ""
 		}
 		if strings.HasPrefix(r.Path, "/") { // see [workload.Refusal]

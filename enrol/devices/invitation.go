@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca"
@@ -194,9 +195,9 @@ func (s *Service) Invite(ctx context.Context, by admin.Principal, w Wish) (Invit
 }
 
 func (s *Service) checkRole(ctx context.Context, by admin.Principal, p *Provisioner) error {
-	if on := s.Resource(ctx, p); !by.May(admin.IssueCertificates, on) {
+	if on := s.Resource(ctx, p); !by.May(rbac.IssueCertificates, on) {
 		return refusal.New(refusal.NotAllowed, "", "%s lacks the role %s for issuer %s and profile %s",
-			by.Requester(), admin.RegistrationOfficer, on.Issuer, on.Profile)
+			by.Requester(), rbac.RegistrationOfficer, on.Issuer, on.Profile)
 	}
 	return nil
 }
@@ -348,7 +349,7 @@ func (s *Service) Invitations(
 	if err != nil {
 		return nil, 0, err
 	}
-	hidden := func(i Invitation) bool { return !by.May(admin.ReadCertificates, s.resourceOf(ctx, all, i)) }
+	hidden := func(i Invitation) bool { return !by.May(rbac.ReadCertificates, s.resourceOf(ctx, all, i)) }
 	list = slices.DeleteFunc(list, hidden)
 
 	for at, i := range list {
@@ -382,18 +383,18 @@ func (s *Service) isOrphaned(ctx context.Context, i Invitation) (bool, error) {
 	listsForJamf := func(p *Provisioner) bool {
 		return p.Name == i.Provisioner && p.Jamf != nil && workload.Matches(p.Jamf.Requesters, i.Inviter)
 	}
-	asJamf := slices.ContainsFunc(all, listsForJamf) && creator.May(admin.EnrolCertificates, on)
-	return !creator.May(admin.IssueCertificates, on) && !asJamf, nil
+	asJamf := slices.ContainsFunc(all, listsForJamf) && creator.May(rbac.EnrolCertificates, on)
+	return !creator.May(rbac.IssueCertificates, on) && !asJamf, nil
 }
 
 // resourceOf returns what a role must cover for an invitation. If its provisioner is gone, only an unlimited role does.
-func (s *Service) resourceOf(ctx context.Context, all []*Provisioner, i Invitation) admin.Resource {
+func (s *Service) resourceOf(ctx context.Context, all []*Provisioner, i Invitation) rbac.Resource {
 	if i.IsForSSH() {
 		return s.cfg.SSHResource(ctx, i.Provisioner)
 	}
 	at := slices.IndexFunc(all, func(p *Provisioner) bool { return p.Name == i.Provisioner })
 	if at < 0 {
-		return admin.Resource{}
+		return rbac.Resource{}
 	}
 	return s.Resource(ctx, all[at])
 }
@@ -418,7 +419,7 @@ func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) err
 	if err != nil {
 		return err
 	}
-	if !by.May(admin.IssueCertificates, s.resourceOf(ctx, all, i)) {
+	if !by.May(rbac.IssueCertificates, s.resourceOf(ctx, all, i)) {
 		return unknown
 	}
 

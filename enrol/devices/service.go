@@ -17,6 +17,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca"
@@ -37,7 +38,7 @@ type Config struct {
 	// Since is [policy.Book.Since].
 	Since func(ctx context.Context, kind, name string) (uint64, error)
 	// SSHResource returns what a role must cover for the invitations of SSH hosts that have a provisioner.
-	SSHResource func(ctx context.Context, provisioner string) admin.Resource
+	SSHResource func(ctx context.Context, provisioner string) rbac.Resource
 	// Account returns the holder of an API token, or admin.ErrUnknownMachine.
 	Account func(ctx context.Context, token string) (admin.Principal, error)
 	// Creator returns the creator of an invitation with the roles that it has now, or admin.ErrAccessEnded.
@@ -131,8 +132,8 @@ func (s *Service) Path(ctx context.Context, p *Provisioner) ([][]byte, error) {
 }
 
 // Resource returns what a role must cover to act on a provisioner.
-func (s *Service) Resource(ctx context.Context, p *Provisioner) admin.Resource {
-	return admin.Resource{Issuer: s.Issuer(ctx, p), Profile: p.Profile}
+func (s *Service) Resource(ctx context.Context, p *Provisioner) rbac.Resource {
+	return rbac.Resource{Issuer: s.Issuer(ctx, p), Profile: p.Profile}
 }
 
 // PrepareSCEP gives the built-in provisioner of development its key when that is first needed.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/credential"
@@ -50,7 +50,7 @@ func (s *Service) Issue(ctx context.Context, c Caller, m *Mount, o Order) (*Issu
 
 	what := fmt.Sprintf("role %s of mount %s", o.Role, m.Name)
 	issuer := s.cfg.CA.Registry.IssuerFor(ctx, r.Profile, m.Issuer)
-	if err := c.mayAsk(what, r.Requesters, admin.Resource{Issuer: issuer, Profile: r.Profile}); err != nil {
+	if err := c.mayAsk(what, r.Requesters, rbac.Resource{Issuer: issuer, Profile: r.Profile}); err != nil {
 		return nil, err
 	}
 	if err := o.checkIssuer(issuer, m); err != nil {
@@ -175,7 +175,7 @@ func (s *Service) SignIntermediate(ctx context.Context, c Caller, m *Mount, o Or
 	}
 
 	what := "intermediate of mount " + m.Name
-	if err := c.mayAsk(what, i.Requesters, admin.Resource{Issuer: issuer, Profile: ca.BriefCAProfile}); err != nil {
+	if err := c.mayAsk(what, i.Requesters, rbac.Resource{Issuer: issuer, Profile: ca.BriefCAProfile}); err != nil {
 		return nil, err
 	}
 	if err := o.checkIssuer(issuer, m); err != nil {

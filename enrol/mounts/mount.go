@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	"chancery/admin/requesters"
 	"chancery/admin/workload"
 	"chancery/ca"
@@ -188,7 +188,7 @@ func (r *Role) CheckProfile(p *certprofile.Profile) error {
 
 	overlaps := func(pattern string) bool {
 		return workload.Matches(p.Requesters, pattern) || slices.ContainsFunc(p.Requesters, func(own string) bool {
-			return workload.Matches([]string{pattern}, own) || own == adminRequester && pattern == admin.AdminToken
+			return workload.Matches([]string{pattern}, own) || own == adminRequester && pattern == quorum.AdminToken
 		})
 	}
 	if len(p.Requesters) > 0 && !slices.ContainsFunc(r.Requesters, overlaps) && !slices.Contains(r.Requesters, "nobody") {

@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/patterns"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/ca/certprofile"
 	"chancery/feature"
@@ -158,10 +159,10 @@ func unreachable(role *Role, logins []*workload.Login) string {
 
 		enrols := func(roleName string) bool {
 			who := admin.Principal{Kind: admin.ByLogin, Assignments: logins[at].Roles[roleName].Assignments()}
-			return workload.Matches(parts[1:2], roleName) && who.MaySome(admin.EnrolCertificates)
+			return workload.Matches(parts[1:2], roleName) && who.MaySome(rbac.EnrolCertificates)
 		}
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(logins[at].Roles)), enrols) {
-			return fmt.Sprintf("%s matches nobody, as login %s has no such role that grants %s", pattern, name, admin.Enroller)
+			return fmt.Sprintf("%s matches nobody, as login %s has no such role that grants %s", pattern, name, rbac.Enroller)
 		}
 
 		for _, variable := range role.Variables() {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/internal/certfile"
@@ -21,7 +22,7 @@ func (s *Service) Certificate(ctx context.Context, c Caller, m *Mount, serial st
 	if err != nil && !refusal.Is(err, refusal.NotFound) {
 		return nil, err
 	}
-	if err != nil || len(found.DER) == 0 || !s.covers(ctx, m, found) && !c.May(admin.ReadCertificates, resourceOf(found)) {
+	if err != nil || len(found.DER) == 0 || !s.covers(ctx, m, found) && !c.May(rbac.ReadCertificates, resourceOf(found)) {
 		return nil, refusal.New(refusal.NotFound, "", "certificate with serial %s not found at this mount", refusal.Clip(serial))
 	}
 	if err := found.Unique(); err != nil {
@@ -31,8 +32,8 @@ func (s *Service) Certificate(ctx context.Context, c Caller, m *Mount, serial st
 	return found, nil
 }
 
-func resourceOf(c *ca.Certificate) admin.Resource {
-	return admin.Resource{Issuer: c.Issuer, Profile: c.Profile}
+func resourceOf(c *ca.Certificate) rbac.Resource {
+	return rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}
 }
 
 func (s *Service) covers(ctx context.Context, m *Mount, c *ca.Certificate) bool {
@@ -61,10 +62,10 @@ func (s *Service) Revoke(ctx context.Context, c Caller, m *Mount, serial string)
 		return nil, err
 	}
 
-	own := found.Requester == c.requester() && c.May(admin.EnrolCertificates, resourceOf(found))
-	if !own && !c.May(admin.RevokeCertificates, resourceOf(found)) {
+	own := found.Requester == c.requester() && c.May(rbac.EnrolCertificates, resourceOf(found))
+	if !own && !c.May(rbac.RevokeCertificates, resourceOf(found)) {
 		return nil, refusal.New(refusal.Denied, "", "permission denied: %s did not request this certificate, and lacks the role %s",
-			c.Requester(), admin.RegistrationOfficer)
+			c.Requester(), rbac.RegistrationOfficer)
 	}
 
 	ofCA, err := found.OfCA()
@@ -75,7 +76,7 @@ func (s *Service) Revoke(ctx context.Context, c Caller, m *Mount, serial string)
 		return nil, refusal.New(refusal.Denied, "", "permission denied: officers vote on the revocation of a CA (chancery ca revoke)")
 	}
 
-	if !c.May(admin.RevokeCertificates, resourceOf(found)) {
+	if !c.May(rbac.RevokeCertificates, resourceOf(found)) {
 		if err := s.checkEndsNoOtherAccount(ctx, c, found); err != nil {
 			return nil, err
 		}
@@ -118,7 +119,7 @@ func (s *Service) checkEndsNoOtherAccount(ctx context.Context, c Caller, found *
 	for _, account := range accounts {
 		if account.Kind == admin.MachineCertificate && account.Secret == key && account.Requester() != c.requester() {
 			return refusal.New(refusal.Denied, "", "permission denied: another service account logs in with the key of this certificate, "+
-				"so revoking it needs the role %s", admin.RegistrationOfficer)
+				"so revoking it needs the role %s", rbac.RegistrationOfficer)
 		}
 	}
 	return nil

@@ -12,6 +12,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/ca/revocation"
@@ -84,7 +86,7 @@ type Caller struct {
 }
 
 // adminRequester is the admin token in the ledger's entries of certificates.
-const adminRequester = "api:" + admin.AdminToken
+const adminRequester = "api:" + quorum.AdminToken
 
 func (c Caller) requester() string {
 	if c.Kind == admin.ByAdminToken {
@@ -106,10 +108,10 @@ func (c Caller) values() map[string]string {
 }
 
 // mayAsk checks both the role of Chancery and the list of the mount.
-func (c Caller) mayAsk(what string, requesters []string, on admin.Resource) error {
-	if !c.May(admin.EnrolCertificates, on) {
+func (c Caller) mayAsk(what string, requesters []string, on rbac.Resource) error {
+	if !c.May(rbac.EnrolCertificates, on) {
 		return refusal.New(refusal.Denied, "", "permission denied: %s lacks the role %s for issuer %s and profile %s",
-			c.Requester(), admin.Enroller, on.Issuer, on.Profile)
+			c.Requester(), rbac.Enroller, on.Issuer, on.Profile)
 	}
 	if !c.among(requesters) {
 		return refusal.New(refusal.Denied, "", "permission denied: %s does not list %s among its requesters", what, c.Requester())
@@ -120,7 +122,7 @@ func (c Caller) mayAsk(what string, requesters []string, on admin.Resource) erro
 // RolesOf lists the roles of a mount that a caller may use or read.
 func (m *Mount) RolesOf(c Caller) []string {
 	return slices.DeleteFunc(m.RoleNames(), func(name string) bool {
-		return !c.May(admin.ReadPolicies, admin.Resource{}) && !c.among(m.Roles[name].Requesters)
+		return !c.May(rbac.ReadPolicies, rbac.Resource{}) && !c.among(m.Roles[name].Requesters)
 	})
 }
 

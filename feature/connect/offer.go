@@ -3,6 +3,7 @@ package connect
 import (
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/feature/request"
@@ -26,11 +27,11 @@ type Offer struct {
 	TakesApproval bool
 
 	// These are for a use that gives a [Token] or a [Login].
-	Roles       []admin.Role // that the service account gets for the key
-	Purposes    []string     // that the key may have; the first is the default
-	Algorithm   string       // of a new key, by default
-	Encrypts    bool         // a new key works only once a manifest has it
-	ExistingKey bool         // a new key would be of no use, as it has encrypted nothing
+	Roles       []rbac.Role // that the service account gets for the key
+	Purposes    []string    // that the key may have; the first is the default
+	Algorithm   string      // of a new key, by default
+	Encrypts    bool        // a new key works only once a manifest has it
+	ExistingKey bool        // a new key would be of no use, as it has encrypted nothing
 	Lines       func(Site, Wish, Credential) []Recipe
 
 	// SecretAct is what officers sign for the credential of a use that gives a [Secret].
@@ -64,9 +65,9 @@ func (o Offer) GivesLogin() bool { return o.Gives == Login }
 func (o Offer) IsForKey() bool { return o.Gives == Token || o.Gives == Login }
 
 // Assignments returns the roles that a program needs for a key.
-func (o Offer) Assignments(key string) (list []admin.Assignment) {
+func (o Offer) Assignments(key string) (list []rbac.Assignment) {
 	for _, role := range o.Roles {
-		list = append(list, admin.Assignment{Role: role, Key: key})
+		list = append(list, rbac.Assignment{Role: role, Key: key})
 	}
 	return list
 }

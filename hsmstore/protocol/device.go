@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 
-	"chancery/audit"
 	"chancery/hsmstore/device"
 )
 
@@ -47,18 +46,6 @@ func LeftOut(without []string) []string {
 	return []string{leftOutPrefix + strings.Join(without, ", ")}
 }
 
-// GivenUp returns the protections that the entry of a key's generation or import lists as left out.
-func GivenUp(l audit.Leaf) []string {
-	list, _ := l.Get(audit.TagAttributes)
-	items, _ := audit.ParseList(list) // an entry without a list gave up nothing
-	for _, item := range items {
-		if names, ok := strings.CutPrefix(string(item), leftOutPrefix); ok {
-			return strings.Split(names, ", ")
-		}
-	}
-	return nil
-}
-
 // Cure says what to do about the error that keeps a member down.
 func Cure(member string, err error) string {
 	what := "check the HSM, its network and its client service"
@@ -71,4 +58,14 @@ func Cure(member string, err error) string {
 		what = "repair the PKCS#11 module"
 	}
 	return what + "; the member then returns automatically. For details: chancery doctor --hsm " + member
+}
+
+// GivenUp returns the protections that a key's list of attributes records as left out.
+func GivenUp(attributes [][]byte) []string {
+	for _, item := range attributes {
+		if names, ok := strings.CutPrefix(string(item), leftOutPrefix); ok {
+			return strings.Split(names, ", ")
+		}
+	}
+	return nil
 }

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/audit"
+	"chancery/audit/base"
 )
 
 // Frames between package doctor and the diagnosis process. After the first frame, only the process sends any.
@@ -39,10 +39,10 @@ type ExamineRequest struct {
 
 // NamedKey is an enrolled key that the diagnosis looks for on the token.
 type NamedKey struct {
-	Name     string        `json:"name"`
-	Purpose  audit.Purpose `json:"purpose"`
-	Pin      PinnedKey     `json:"pin"`
-	Labelled bool          `json:"labelled,omitempty"` // its label must be that of this name and purpose
+	Name     string       `json:"name"`
+	Purpose  base.Purpose `json:"purpose"`
+	Pin      PinnedKey    `json:"pin"`
+	Labelled bool         `json:"labelled,omitempty"` // its label must be that of this name and purpose
 }
 
 // Announcement is sent before each call into the module, so that the parent knows which call crashed or hung.

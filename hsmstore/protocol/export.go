@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery/admin"
-	"chancery/audit"
+	"chancery/admin/quorum"
+	"chancery/audit/base"
 	"chancery/hsmstore/protocol/keyalg"
 )
 
@@ -33,20 +33,20 @@ type Exported struct {
 
 // userPurposes are the purposes of keys that belong to the CA's users, which officers may export. The checkpoint keys are neither
 // among these nor among those of [IsCAPurpose], and so never leave: they make changes to the ledger detectable (promise P9).
-var userPurposes = []audit.Purpose{
-	audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP, audit.PurposeDigest, audit.PurposeSecret, audit.PurposeSealing,
-	audit.PurposeDecrypt,
+var userPurposes = []base.Purpose{
+	base.PurposeDocument, base.PurposeCode, base.PurposeOpenPGP, base.PurposeDigest, base.PurposeSecret, base.PurposeSealing,
+	base.PurposeDecrypt,
 }
 
 // IsCAPurpose reports whether everybody who trusts the CA relies on keys of a purpose.
-func IsCAPurpose(p audit.Purpose) bool {
+func IsCAPurpose(p base.Purpose) bool {
 	return slices.Contains(
-		[]audit.Purpose{audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeTimestamp, audit.PurposeSSHUser, audit.PurposeSSHHost}, p)
+		[]base.Purpose{base.PurposeIssuer, base.PurposeOCSP, base.PurposeTimestamp, base.PurposeSSHUser, base.PurposeSSHHost}, p)
 }
 
 // Act returns the act that a grant must list.
 func (e Export) Act() string {
-	return admin.ExportKeyAct(e.Key.Name, sha256.Sum256(e.Key.SPKI), sha256.Sum256(e.WrappingKey), e.Mechanism)
+	return quorum.ExportKeyAct(e.Key.Name, sha256.Sum256(e.Key.SPKI), sha256.Sum256(e.WrappingKey), e.Mechanism)
 }
 
 // Hashes returns the OAEP hashes to try, best first. It is empty if the request names an unknown one.
@@ -58,7 +58,7 @@ func (e Export) Hashes() []OAEPHash {
 // are asked, and the ceremony process again.
 func (e Export) Check() (modulus []byte, err error) {
 	ofCA := IsCAPurpose(e.Key.Purpose)
-	symmetric := e.Key.Purpose == audit.PurposeSecret || e.Key.Purpose == audit.PurposeSealing
+	symmetric := e.Key.Purpose == base.PurposeSecret || e.Key.Purpose == base.PurposeSealing
 	switch {
 	case ofCA && !e.CAKeys:
 		return nil, fmt.Errorf("name: key %s is for %s and never leaves the HSMs, unless the server has hsm.export_ca_keys: true",

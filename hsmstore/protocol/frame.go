@@ -45,7 +45,7 @@ const (
 )
 
 // signHeader is the length of what precedes the message in a signing request, which is key id 16 ‖ intent u64 ‖ message. The
-// intent is the index of the ledger entry that announced the signature, or audit.NoIndex for checkpoints and probes.
+// intent is the index of the ledger entry that announced the signature, or base.NoIndex for checkpoints and probes.
 const signHeader = 16 + 8
 
 // NewFrame allocates a frame with its header; [FinishFrame] sets its length.

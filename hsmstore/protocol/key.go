@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/audit"
+	"chancery/audit/base"
 )
 
 // KeyID is the CKA_ID of a key: 16 random bytes, the same on every member.
@@ -27,12 +27,12 @@ type Adopted struct {
 // PinnedKey identifies a key and its public half, as the database has them. The signing worker uses Purpose and Subject only
 // where the token cannot bind the key to them, and then checks them against the token's account.
 type PinnedKey struct {
-	ID        KeyID         `json:"id"`
-	SPKI      []byte        `json:"spki"`
-	Algorithm string        `json:"algorithm"`
-	Adopted   *Adopted      `json:"adopted,omitempty"`
-	Purpose   audit.Purpose `json:"purpose,omitempty"`
-	Subject   []byte        `json:"subject,omitempty"`
+	ID        KeyID        `json:"id"`
+	SPKI      []byte       `json:"spki"`
+	Algorithm string       `json:"algorithm"`
+	Adopted   *Adopted     `json:"adopted,omitempty"`
+	Purpose   base.Purpose `json:"purpose,omitempty"`
+	Subject   []byte       `json:"subject,omitempty"`
 }
 
 // AcceptedWeaknesses lists the attributes in which this key may be weaker than our own. The officers accept them for an adopted
@@ -101,17 +101,17 @@ func Weaknesses(snapshot, accepted []string) (out []string) {
 }
 
 // KeyLabel binds purpose and name to a key: chancery:<purpose>:<name> in CKA_LABEL.
-func KeyLabel(purpose audit.Purpose, name string) string {
+func KeyLabel(purpose base.Purpose, name string) string {
 	return "chancery:" + purpose.String() + ":" + name
 }
 
 // LabelPurpose returns the purpose that a [KeyLabel] binds.
-func LabelPurpose(label string) (audit.Purpose, error) {
+func LabelPurpose(label string) (base.Purpose, error) {
 	purpose, _, ours := ParseLabel(label)
 	if !ours {
 		return 0, fmt.Errorf("label %q does not bind a purpose", label)
 	}
-	return audit.ParsePurpose(purpose)
+	return base.ParsePurpose(purpose)
 }
 
 // ParseLabel parses the label of a key that was generated here.
@@ -138,7 +138,7 @@ func (o TokenObject) IsCandidate() bool {
 		return false
 	}
 	purpose, _ := LabelPurpose(o.Label) // zero if it has none
-	checkpointOrProbe := purpose == audit.PurposeCheckpoint || purpose == audit.PurposeProbe
+	checkpointOrProbe := purpose == base.PurposeCheckpoint || purpose == base.PurposeProbe
 	if !checkpointOrProbe || o.Class == "secret-key" {
 		return false
 	}
@@ -147,6 +147,6 @@ func (o TokenObject) IsCandidate() bool {
 }
 
 func candidateMark(random []byte) []byte {
-	sum := audit.Digest("candidate", random)
+	sum := base.Digest("candidate", random)
 	return sum[:8]
 }

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"chancery/admin"
-	"chancery/audit"
+	"chancery/admin/quorum"
+	"chancery/audit/base"
 	"chancery/hsmstore/journal"
 )
 
@@ -35,7 +35,7 @@ const (
 	ExitJournal  = 75 // the worker's journal cannot be written
 	ExitDevice   = 76 // the HSM or its module failed
 	ExitRandom   = 77 // ErrRandom
-	ExitGrant    = 78 // admin.ErrNotGranted
+	ExitGrant    = 78 // quorum.ErrNotGranted
 	ExitDamaged  = 79 // journal.ErrDamaged
 	ExitDiskFull = 80 // ExitJournal, for lack of room
 )
@@ -56,9 +56,9 @@ func ExitError(code int) error {
 	case ExitDamaged:
 		return journal.ErrDamaged
 	case ExitGrant:
-		return admin.ErrNotGranted
+		return quorum.ErrNotGranted
 	case ExitDiskFull:
-		return fmt.Errorf("%w: %w", ErrDied, audit.ErrDiskFull)
+		return fmt.Errorf("%w: %w", ErrDied, base.ErrDiskFull)
 	}
 
 	return ErrDied

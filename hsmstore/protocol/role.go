@@ -1,6 +1,6 @@
 package protocol
 
-import "chancery/audit"
+import "chancery/audit/base"
 
 // Role restricts which keys a member may hold. The token's account records it, so that it cannot be lifted by a change of
 // settings.
@@ -17,14 +17,14 @@ const (
 )
 
 // MayHold reports whether a member of the role may have keys of a purpose.
-func (r Role) MayHold(p audit.Purpose) bool {
+func (r Role) MayHold(p base.Purpose) bool {
 	switch r {
 	case RoleAll:
 		return true
 	case RoleCheckpoint:
-		return p == audit.PurposeCheckpoint || p == audit.PurposeProbe
+		return p == base.PurposeCheckpoint || p == base.PurposeProbe
 	case RoleOffline:
-		return p == audit.PurposeIssuer || p == audit.PurposeProbe
+		return p == base.PurposeIssuer || p == base.PurposeProbe
 	}
 	return false
 }

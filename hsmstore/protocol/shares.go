@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 )
 
 // A member's SO PIN, and the user PIN of an offline member, can be split among officers, M of N (Shamir's scheme over the
@@ -69,23 +69,28 @@ func (s ShareSet) CeremonyInfo() string {
 	return "chancery/" + s.Of.Label() + "-share/v1 ceremony " + s.Member + " " + s.ID
 }
 
+// Unsealer is an officer's CLI key, which opens what [quorum.SealTo] has encrypted to it.
+type Unsealer interface {
+	Unseal(info string, box []byte) ([]byte, error)
+}
+
 // OpenFor decrypts an officer's share and encrypts it to the public key of a ceremony process. It runs on the officer's own
 // machine, so the server relays only ciphertext.
-func (s ShareSet) OpenFor(officer *admin.OfficerKey, ceremony []byte) ([]byte, error) {
-	box, ok := s.Boxes[officer.Name]
+func (s ShareSet) OpenFor(officer string, key Unsealer, ceremony []byte) ([]byte, error) {
+	box, ok := s.Boxes[officer]
 	if !ok {
-		return nil, fmt.Errorf("officer %s has no share of the %s of member %s", officer.Name, s.Of, s.Member)
+		return nil, fmt.Errorf("officer %s has no share of the %s of member %s", officer, s.Of, s.Member)
 	}
-	plain, err := officer.Unseal(s.OfficerInfo(), box)
+	plain, err := key.Unseal(s.OfficerInfo(), box)
 	if err != nil {
 		return nil, err
 	}
 	defer clear(plain)
-	return admin.SealTo(ceremony, s.CeremonyInfo(), plain)
+	return quorum.SealTo(ceremony, s.CeremonyInfo(), plain)
 }
 
 // MinShares returns how many officers it takes to activate an offline member: the quorum, or all who can hold a share.
-func MinShares(r admin.Roster) int { return min(r.Quorum, len(r.ShareHolders())) }
+func MinShares(r quorum.Roster) int { return min(r.Quorum, len(r.ShareHolders())) }
 
 // Commands that join and split PINs.
 const (
@@ -116,11 +121,11 @@ type ShareVerdict struct {
 
 // NewShares asks for a new PIN, split among these officers.
 type NewShares struct {
-	Of        PINOf           `json:"of,omitempty"`
-	Member    string          `json:"member"`
-	Officers  []admin.Officer `json:"officers"`
-	Threshold int             `json:"threshold"`
-	Roster    admin.Roster    `json:"roster"` // the current one; used only if there is no warrant
+	Of        PINOf            `json:"of,omitempty"`
+	Member    string           `json:"member"`
+	Officers  []quorum.Officer `json:"officers"`
+	Threshold int              `json:"threshold"`
+	Roster    quorum.Roster    `json:"roster"` // the current one; used only if there is no warrant
 }
 
 // Joined names the set of shares that the current PIN belongs to.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/keybackup"
@@ -23,7 +23,7 @@ type event struct {
 	rows   []audit.Projection
 }
 
-// Record writes the replacement into the ledger, whose sequencer must not be running. The error wraps admin.ErrNotGranted if the
+// Record writes the replacement into the ledger, whose sequencer must not be running. The error wraps quorum.ErrNotGranted if the
 // ledger is not the one that the officers signed.
 func (u *Unwrapped) Record(ledger *audit.Ledger) error {
 	return ledger.Replay(func(tx *audit.Replay) error { return u.Append(tx, ledger.ID(), tx.Head()) })
@@ -41,7 +41,7 @@ func (u *Unwrapped) Append(tx *audit.Replay, ledger audit.LedgerID, signed audit
 		next++
 	}
 	if !sameTree || tx.Head().Size != next {
-		return fmt.Errorf("%w: the ledger has changed since the request; stop every node and make a new one", admin.ErrNotGranted)
+		return fmt.Errorf("%w: the ledger has changed since the request; stop every node and make a new one", quorum.ErrNotGranted)
 	}
 
 	generated, err := u.generationEvents()

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/keybackup"
@@ -56,7 +57,7 @@ func (p *Plan) newObject(purpose audit.Purpose, algorithm string) protocol.KeyOb
 	for n := 2; slices.ContainsFunc(p.keys, func(k record.KeyRecord) bool { return k.Name == o.Name }); n++ {
 		o.Name = fmt.Sprintf("%s-%d", base, n)
 	}
-	o.Act = admin.GenerateKeyAct(o.Name, purpose.String(), algorithm, nil, p.member.Name)
+	o.Act = quorum.GenerateKeyAct(o.Name, purpose.String(), algorithm, nil, p.member.Name)
 	return o
 }
 
@@ -79,7 +80,7 @@ func (p *Plan) Parameters(size uint64, root string, checkpoint, probe admin.OwnK
 // Decision is the officers' approval of the [Plan.Parameters].
 type Decision struct {
 	Parameters admin.ReplaceParameters
-	Warrant    *admin.Warrant
+	Warrant    *quorum.Warrant
 	Officers   protocol.RosterChain
 	// Journal is the token's journal path as a backup token. The account beside it, if it is left, knows the officers.
 	Journal string
@@ -120,7 +121,7 @@ func (p *Plan) Unwrap(ctx context.Context, d Decision) (*Unwrapped, error) {
 	// The session is derived from the warrant, so that the token takes a repetition for the same use of it.
 	grant := d.Warrant.Grant()
 	auth := protocol.Mandate{
-		Acts: []string{admin.RestoreAct(digest)}, Warrant: d.Warrant, Session: hex.EncodeToString(grant[:]), RosterChain: d.Officers,
+		Acts: []string{quorum.RestoreAct(digest)}, Warrant: d.Warrant, Session: hex.EncodeToString(grant[:]), RosterChain: d.Officers,
 	}
 	token := process.Launcher{Member: p.member}
 	token.JournalPath = d.Journal

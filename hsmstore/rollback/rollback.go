@@ -11,6 +11,7 @@ import (
 	"fmt"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/process"
@@ -24,8 +25,8 @@ type Decision struct {
 	First   [32]byte // digest of the roster in entry 0
 	Rosters admin.History
 	Size    uint64 // entries that are left
-	Act     string // admin.RecoverAct
-	Warrant *admin.Warrant
+	Act     string // quorum.RecoverAct
+	Warrant *quorum.Warrant
 }
 
 // Record writes a recovery into the account of each member. A worker refuses checkpoints of a size that it has signed before,
@@ -34,7 +35,7 @@ type Decision struct {
 // No worker may run. Record may be called again within two hours. A member that cannot be reached is named in the error, and
 // signs no checkpoint until the ledger has grown past what was lost.
 func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
-	p, err := admin.DecodeProposal(r.Warrant.Proposal)
+	p, err := quorum.DecodeProposal(r.Warrant.Proposal)
 	if err != nil {
 		return err
 	}
@@ -67,7 +68,7 @@ func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
 }
 
 // CheckRosters checks the rosters of a database that no server uses against what the members of this node know of them. An
-// error that wraps admin.ErrNotGranted means that a member knows later officers, who alone have authority over its token.
+// error that wraps quorum.ErrNotGranted means that a member knows later officers, who alone have authority over its token.
 func CheckRosters(members []hsmconfig.Member, ledger audit.LedgerID, first [32]byte, h admin.History) error {
 	changes, err := h.CheckChain(first)
 	if err != nil {

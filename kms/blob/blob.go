@@ -115,7 +115,9 @@ func (h Header) Message() []byte {
 }
 
 // ID returns the name of the blob in the ledger, in hex. It is the same when the blob is sealed and whenever it is opened.
-func (h Header) ID() string { return hex.EncodeToString(keyuse.Subject(audit.OpSeal, h.Message())) }
+func (h Header) ID() string {
+	return hex.EncodeToString(keyuse.Subject(audit.PurposeSealing, h.Message()))
+}
 
 // Binding is what must be presented again to open a blob.
 type Binding struct {

@@ -36,7 +36,7 @@ func Find(data []byte) (ids []string) {
 	}
 
 	if len(ids) == 0 && slices.Contains([]int{256, 384, 512}, len(data)) { // it may be a bare RSA ciphertext
-		return []string{hex.EncodeToString(keyuse.Subject(audit.OpDecrypt, keyuse.DecryptMessage(data)))}
+		return []string{hex.EncodeToString(keyuse.Subject(audit.PurposeDecrypt, keyuse.DecryptMessage(data)))}
 	}
 
 	return ids

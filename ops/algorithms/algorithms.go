@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
@@ -147,7 +148,7 @@ func (s *Service) Report(ctx context.Context, who admin.Principal) (*Report, err
 
 	r := &Report{CountedAt: counted.at.UTC().Truncate(time.Second)}
 	for _, g := range counted.groups {
-		if who.May(admin.ReadCertificates, admin.Resource{Issuer: g.Issuer, Profile: g.Profile}) {
+		if who.May(rbac.ReadCertificates, rbac.Resource{Issuer: g.Issuer, Profile: g.Profile}) {
 			r.addGroup(g, issuers)
 		}
 	}
@@ -158,7 +159,7 @@ func (s *Service) Report(ctx context.Context, who admin.Principal) (*Report, err
 	})
 
 	for _, i := range issuers {
-		if !who.May(admin.ReadCertificates, admin.Resource{Issuer: i.Name}) {
+		if !who.May(rbac.ReadCertificates, rbac.Resource{Issuer: i.Name}) {
 			continue
 		}
 		if err := r.addIssuer(i, issuers); err != nil {
@@ -253,7 +254,7 @@ func keyGroups(keys []keys.Key, who admin.Principal) (out []KeyGroup) {
 	for _, k := range keys {
 		for _, v := range k.Versions {
 			live := v.Info.State != hsmstore.KeyDestroyed && !v.Info.Lost()
-			visible := who.May(admin.ReadKeys, admin.Resource{Key: k.Name}) || who.May(admin.ReadKeys, admin.Resource{Key: v.ClusterKey})
+			visible := who.May(rbac.ReadKeys, rbac.Resource{Key: k.Name}) || who.May(rbac.ReadKeys, rbac.Resource{Key: v.ClusterKey})
 			if live && visible {
 				kind := [2]string{v.Info.Algorithm, k.Purpose}
 				names[kind] = append(names[kind], v.ClusterKey)

@@ -26,6 +26,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
@@ -161,14 +162,14 @@ root P-256 ECDSA-SHA256 no
 }
 
 func TestLimitedRolesSeeOnlyTheirOwn(t *testing.T) {
-	for want, role := range map[string]admin.Assignment{
-		"1 0 1 2028\n{P-256 no 1 0 0}\n{pq client P-256 ML-DSA-65} partly 1 2028\n": {Role: admin.RegistrationOfficer, Profile: "client"},
+	for want, role := range map[string]rbac.Assignment{
+		"1 0 1 2028\n{P-256 no 1 0 0}\n{pq client P-256 ML-DSA-65} partly 1 2028\n": {Role: rbac.RegistrationOfficer, Profile: "client"},
 		"1 0 1 2030\n{ML-DSA-65 yes 1 1 0}\n{bridge web ML-DSA-65 ML-DSA-65} partly 1 2030\nbridge ML-DSA-65 ECDSA-SHA256 partly\n": {
-			Role: admin.RegistrationOfficer, Issuer: "bridge",
+			Role: rbac.RegistrationOfficer, Issuer: "bridge",
 		},
-		"0 0 0 1\n{HMAC-256 yes 0 0 1}\n{HMAC-256 sealing yes [orders]}\n": {Role: admin.CryptoOfficer, Key: "orders"},
+		"0 0 0 1\n{HMAC-256 yes 0 0 1}\n{HMAC-256 sealing yes [orders]}\n": {Role: rbac.CryptoOfficer, Key: "orders"},
 	} {
-		r := must(estate().Report(t.Context(), admin.Principal{Kind: admin.ByOfficer, Assignments: []admin.Assignment{role}}))
+		r := must(estate().Report(t.Context(), admin.Principal{Kind: admin.ByOfficer, Assignments: []rbac.Assignment{role}}))
 		if got := lines(r); got != want {
 			t.Errorf("%+v: got\n%swant\n%s", role, got, want)
 		}

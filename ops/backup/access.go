@@ -16,6 +16,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca/adopt"
 	"chancery/hsmstore/record"
@@ -48,13 +49,13 @@ func (p manifestPolicy) document() policy.Document {
 
 // manifestMachine is a service account. The hash of a token authenticates some requests by itself, so it is only here encrypted.
 type manifestMachine struct {
-	ID      string             `json:"id"`
-	Name    string             `json:"name"`
-	Kind    admin.MachineKind  `json:"kind"`
-	Roles   []admin.Assignment `json:"roles"`
-	Owner   string             `json:"owner"`
-	Created time.Time          `json:"created"`
-	Expires time.Time          `json:"expires"`
+	ID      string            `json:"id"`
+	Name    string            `json:"name"`
+	Kind    admin.MachineKind `json:"kind"`
+	Roles   []rbac.Assignment `json:"roles"`
+	Owner   string            `json:"owner"`
+	Created time.Time         `json:"created"`
+	Expires time.Time         `json:"expires"`
 
 	Account     string    `json:"account,omitempty"`
 	AccountEnds time.Time `json:"account_ends,omitzero"`

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
@@ -41,7 +42,7 @@ type Document struct {
 	Genesis    []byte            `json:"genesis"`    // leaf 0
 	Checkpoint string            `json:"checkpoint"` // the newest signed one
 	Rosters    admin.History     `json:"rosters"`
-	Roster     *admin.Roster     `json:"roster,omitempty"` // of a manifest from before rosters could change
+	Roster     *quorum.Roster    `json:"roster,omitempty"` // of a manifest from before rosters could change
 	Recipient  ManifestRecipient `json:"recipient"`
 	Keys       []manifestKey     `json:"keys"`
 	LeftOut    map[string]string `json:"left_out"` // keys that no backup holds, and why

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/dn"
 	"chancery/internal/plaintext"
@@ -21,12 +22,12 @@ import (
 // Transcript is the record of a ceremony for people who were not there. It is self-verifying: the officers' signatures appear
 // in it, and each entry comes with its proof against a checkpoint that the HSMs signed.
 type Transcript struct {
-	Title    string       `json:"ceremony"`
-	File     string       `json:"file"`
-	SHA256   string       `json:"file_sha256"`
-	Genesis  string       `json:"genesis"`                  // proof of entry 0, which names the ledger's keys (C2SP tlog-proof)
-	Officers admin.Roster `json:"officers"`                 // in force when it ended
-	Since    string       `json:"officers_since,omitempty"` // proof of the entry that put them into force; absent: entry 0 did
+	Title    string        `json:"ceremony"`
+	File     string        `json:"file"`
+	SHA256   string        `json:"file_sha256"`
+	Genesis  string        `json:"genesis"`                  // proof of entry 0, which names the ledger's keys (C2SP tlog-proof)
+	Officers quorum.Roster `json:"officers"`                 // in force when it ended
+	Since    string        `json:"officers_since,omitempty"` // proof of the entry that put them into force; absent: entry 0 did
 
 	Replacement *admin.Replacement `json:"replacement,omitempty"` // of lost HSMs, which names a later key
 
@@ -38,7 +39,7 @@ type TranscriptStep struct {
 	What        string          `json:"what"`
 	ID          string          `json:"proposal"`
 	Parameters  json.RawMessage `json:"parameters"`
-	Warrant     *admin.Warrant  `json:"warrant"`               // the proposal with the officers' signatures
+	Warrant     *quorum.Warrant `json:"warrant"`               // the proposal with the officers' signatures
 	Asked       string          `json:"asked"`                 // proof of its entry
 	Certificate string          `json:"certificate,omitempty"` // PEM
 	Issued      string          `json:"issued,omitempty"`      // proof of the certificate's entry
@@ -105,7 +106,7 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 
 func (s *TranscriptStep) verify(w io.Writer, ledger audit.LedgerID, t *Transcript, open func(string) (audit.Proven, error)) error {
 	if s.Warrant != nil {
-		p, err := admin.DecodeProposal(s.Warrant.Proposal)
+		p, err := quorum.DecodeProposal(s.Warrant.Proposal)
 		if err != nil {
 			return err
 		}
@@ -114,8 +115,8 @@ func (s *TranscriptStep) verify(w io.Writer, ledger audit.LedgerID, t *Transcrip
 			return err
 		}
 
-		parameters, err := admin.CanonicalParameters(s.Parameters)
-		if err != nil || admin.ParametersDigest(parameters) != p.Parameters {
+		parameters, err := quorum.CanonicalParameters(s.Parameters)
+		if err != nil || quorum.ParametersDigest(parameters) != p.Parameters {
 			return errors.New("the parameters are not those that the officers signed")
 		}
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
@@ -197,12 +198,12 @@ func TestAnAdoptedNamesakeHidesNothing(t *testing.T) {
 
 func TestALaterPersonOfTheSameNameIsListedApart(t *testing.T) {
 	r := newRecords(t)
-	request, err := admin.Terms{}.Draft(admin.ChangeRoster, []string{"x"}, nil, admin.AdminToken, hour(50), 0).Encode()
+	request, err := admin.Terms{}.Draft(quorum.ChangeRoster, []string{"x"}, nil, quorum.AdminToken, hour(50), 0).Encode()
 	r.check(err)
-	withEve := admin.Roster{Officers: []admin.Officer{{Name: "eve"}}}
-	returned := admin.RosterChange{Roster: withEve}
+	withEve := quorum.Roster{Officers: []quorum.Officer{{Name: "eve"}}}
+	returned := quorum.RosterChange{Roster: withEve}
 	returned.Warrant.Proposal = request
-	r.history = admin.History{Base: withEve, Changes: []admin.RosterChange{{}, returned}}
+	r.history = admin.History{Base: withEve, Changes: []quorum.RosterChange{{}, returned}}
 
 	r.accounts = []admin.Machine{r.account("a1", "early", "", 1), r.account("a2", "late", "", 60)}
 	r.issue("c1", "officer:eve", 1, 2)
@@ -230,6 +231,6 @@ func TestALaterAccountOfTheSameNameIsListedApart(t *testing.T) {
 func TestRequestsAreListedAfterARotation(t *testing.T) {
 	r := newRecords(t)
 	r.accounts = r.rotated("desk", "", "", 0)
-	r.requests = []*admin.Approval{{ID: "asked", Asked: admin.Proposal{Requester: r.accounts[0].Requester(), NotBefore: hour(80)}}}
+	r.requests = []*admin.Approval{{ID: "asked", Asked: quorum.Proposal{Requester: r.accounts[0].Requester(), NotBefore: hour(80)}}}
 	r.finds("machine:desk", always, "asked", "")
 }

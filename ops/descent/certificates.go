@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/credential"
@@ -60,7 +60,7 @@ func (f *search) patterns() []string {
 	patterns := slices.Clone(f.ofFeatures)
 	for _, name := range f.requesters {
 		patterns = append(patterns, name, name+"/*")
-		if name == admin.AdminToken {
+		if name == quorum.AdminToken {
 			patterns = append(patterns, "api:"+name)
 		}
 	}

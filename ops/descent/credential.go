@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/feature/tracing"
 	"chancery/internal/refusal"
@@ -28,7 +29,7 @@ func (s *Service) forms() (all []tracing.Form) {
 
 // refuseForm answers a text that has none of the forms.
 func (s *Service) refuseForm(text string) error {
-	names := []string{"machine:NAME", "officer:NAME", "oidc:SUBJECT", "login:NAME/ROLE", admin.AdminToken}
+	names := []string{"machine:NAME", "officer:NAME", "oidc:SUBJECT", "login:NAME/ROLE", quorum.AdminToken}
 	for _, form := range s.forms() {
 		names = append(names, form.Prefix+":"+form.Placeholder)
 	}
@@ -44,8 +45,8 @@ func (s *Service) read(ctx context.Context, text string) (tracing.Start, error) 
 	if !strings.HasPrefix(text, "oidc:") {                   // whose subject can be a URL
 		text = strings.TrimRight(text, "/")
 	}
-	if text == admin.AdminToken || text == "api:"+admin.AdminToken {
-		return tracing.Start{Requester: admin.AdminToken}, nil
+	if text == quorum.AdminToken || text == "api:"+quorum.AdminToken {
+		return tracing.Start{Requester: quorum.AdminToken}, nil
 	}
 
 	kind, name, _ := strings.Cut(text, ":")
@@ -142,8 +143,8 @@ func (s *Service) lineOf(ctx context.Context, serial string) (from tracing.Start
 // covers reports whether a requester has a name, or one that continues it after a slash: machine:ci covers machine:ci/officer:ada, but
 // not machine:cinema.
 func covers(name, requester string) bool {
-	if requester == "api:"+admin.AdminToken { // as certificates name it
-		requester = admin.AdminToken
+	if requester == "api:"+quorum.AdminToken { // as certificates name it
+		requester = quorum.AdminToken
 	}
 	return name != "" && (requester == name || strings.HasPrefix(requester, name+"/"))
 }

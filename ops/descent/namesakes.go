@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/feature/tracing"
 )
 
@@ -40,7 +41,7 @@ func (f *search) noteNamesakes(ctx context.Context, all []admin.Machine) error {
 	}
 
 	givenAgain := f.accountCreatedAgain(all)
-	if person, isPerson := strings.CutPrefix(f.Requester, admin.OfficerRequester("")); isPerson {
+	if person, isPerson := strings.CutPrefix(f.Requester, quorum.OfficerRequester("")); isPerson {
 		history, err := f.Rosters(ctx)
 		if err != nil {
 			return err

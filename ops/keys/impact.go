@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit/activity"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -39,7 +40,7 @@ func (s Service) Impact(ctx context.Context, by admin.Principal, k Key, v Versio
 	out := Impact{Effects: effects(s.Purposes, k, v, stop)}
 	if stop != Retire && s.Purposes.Named(k.Purpose).ServesJobs {
 		others := s.IfDisabled(ctx, v.ClusterKey)
-		if len(others) > 0 && !by.May(admin.ReadSettings, admin.Resource{}) {
+		if len(others) > 0 && !by.May(rbac.ReadSettings, rbac.Resource{}) {
 			others = []string{say("Certificates, CRLs or OCSP responses that depend on the key stop too")}
 		}
 		out.Effects = append(out.Effects, others...)

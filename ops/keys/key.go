@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -149,7 +150,7 @@ func (s Service) FindFor(ctx context.Context, p admin.Principal, name string) (K
 	if err != nil {
 		return Key{}, err
 	}
-	if !p.May(admin.ReadKeys, admin.Resource{Key: k.Name}) {
+	if !p.May(rbac.ReadKeys, rbac.Resource{Key: k.Name}) {
 		return Key{}, errNoKey(name)
 	}
 	return k, nil

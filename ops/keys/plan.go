@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -289,7 +290,7 @@ func (p Rotation) Specs() (specs []hsmstore.KeySpec, err error) {
 // Check refuses a rotation that does not follow from its wish for the key as it is now.
 func (k Key) Check(purposes feature.Purposes, p Rotation) error {
 	stale := fmt.Errorf("key %s has changed since the rotation was planned; ask again: chancery key rotate %s", k.Name, k.Name)
-	earliest := k.At.Add(-admin.MaxLifetime - time.Hour) // no request is older
+	earliest := k.At.Add(-quorum.MaxLifetime - time.Hour) // no request is older
 	if p.At.Before(earliest) || p.At.After(k.At.Add(time.Hour)) || k.started(p.At) != k.started(k.At) {
 		return stale
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
@@ -116,13 +117,13 @@ func (r *run) newIssuer(q *request, name string, cert ca.PutCertificate) (fate.C
 	}
 
 	put := ca.PutIssuer{Name: name, SPKI: cert.SPKI, KeyName: r.keys[own].Name, Parent: name, DER: cert.DER}
-	act := admin.SignRootAct(name)
+	act := quorum.SignRootAct(name)
 	if cert.Issuer != cert.SPKI {
 		parent := r.issuer(cert.Issuer)
 		if parent == nil {
 			return fate.Change{}, fate.ErrMismatch
 		}
-		put.Parent, act = parent.Name, admin.SignCAAct(parent.Name, name)
+		put.Parent, act = parent.Name, quorum.SignCAAct(parent.Name, name)
 	}
 
 	if !q.allows(act) {
@@ -149,7 +150,7 @@ func (r *run) keepsSerial(cert ca.PutCertificate) {
 
 func (r *run) crossCertificate(q *request, cert ca.PutCertificate) (fate.Change, error) {
 	by, of := r.issuer(cert.Issuer), r.issuer(cert.SPKI)
-	if by == nil || of == nil || !q.allows(admin.CrossSignAct(by.Name, of.Name)) {
+	if by == nil || of == nil || !q.allows(quorum.CrossSignAct(by.Name, of.Name)) {
 		return fate.Change{}, fate.ErrMismatch
 	}
 	return fate.Change{

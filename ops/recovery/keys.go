@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/feature/fate"
 	"chancery/hsmstore/protocol/keyalg"
@@ -89,14 +90,14 @@ func (k *key) completeFrom(q *request, row record.KeyRecord) bool {
 	switch k.from.Op {
 	case audit.OpKeyAdopt:
 		k.Confined, k.Adopted = true, row.Adopted
-		return k.Adopted != nil && q.allows(admin.AdoptKeyAct(k.Name, purpose, k.Algorithm, k.Subject, k.hash, k.Adopted.Weak...))
+		return k.Adopted != nil && q.allows(quorum.AdoptKeyAct(k.Name, purpose, k.Algorithm, k.Subject, k.hash, k.Adopted.Weak...))
 	case audit.OpKeyImport:
 		p, err := admin.DecodeParameters[admin.ImportParameters](q.Parameters)
 		k.Confined = len(p.Members) > 0
-		return err == nil && q.allows(admin.ImportKeyAct(k.Name, purpose, k.Algorithm, k.Subject, k.hash))
+		return err == nil && q.allows(quorum.ImportKeyAct(k.Name, purpose, k.Algorithm, k.Subject, k.hash))
 	}
 
-	anywhere := admin.GenerateKeyAct(k.Name, purpose, k.Algorithm, k.Subject)
+	anywhere := quorum.GenerateKeyAct(k.Name, purpose, k.Algorithm, k.Subject)
 	if q.allows(anywhere) {
 		return true
 	}
@@ -234,12 +235,12 @@ func (r *run) keyEnded(e *entry, k *key, to record.KeyState) (fate.Change, error
 	if err != nil {
 		return fate.Change{}, err
 	}
-	if to == k.State && q.allows(admin.DestroyKeyAct(k.Name, k.hash)) {
+	if to == k.State && q.allows(quorum.DestroyKeyAct(k.Name, k.hash)) {
 		return k.withoutCopies(e, fate.Change{Says: fmt.Sprintf("some copies of key %s are destroyed", k.Name)}), nil
 	}
 
 	m := r.member(k.Origin)
-	if to == record.KeyDestroyed && k.Purpose == audit.PurposeCheckpoint && m != nil && q.allows(admin.RemoveMemberAct(m.Name, m.Serial)) {
+	if to == record.KeyDestroyed && k.Purpose == audit.PurposeCheckpoint && m != nil && q.allows(quorum.RemoveMemberAct(m.Name, m.Serial)) {
 		return k.becomes(to, ""), nil
 	}
 

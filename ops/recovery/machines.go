@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/feature/fate"
 )
@@ -170,7 +171,7 @@ func renewedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 
 		m := all[0]
 		isMeant := m.AccountID() == journaled.ID || m.Subject() == e.Digest(audit.TagSubject)
-		if isMeant && q.allows(admin.RenewMachineAct(asked.ID, m.Name, p.Until)) {
+		if isMeant && q.allows(quorum.RenewMachineAct(asked.ID, m.Name, p.Until)) {
 			return fate.Change{
 				Rows:     rows{admin.RenewMachine{ID: m.AccountID(), At: e.Time, Expires: p.Until}},
 				Says:     fmt.Sprintf("service account %s (%s) is renewed until %s", m.Name, asked.ID, p.Until.UTC().Format(time.DateOnly)),

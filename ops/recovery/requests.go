@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/feature/fate"
 )
@@ -18,8 +19,8 @@ import (
 // request is a proposal with its votes, from the database or put back.
 type request struct {
 	admin.Record
-	asked admin.Proposal
-	votes []admin.VoteRecord
+	asked quorum.Proposal
+	votes []quorum.VoteRecord
 	from  *entry // the lost entry that proposed it; nil: the database has it
 }
 
@@ -31,7 +32,7 @@ func (r *run) request(hash [32]byte) (*request, error) {
 	if q := r.requests[hash]; q != nil {
 		return q, nil
 	}
-	return r.storedRequest(admin.ProposalID(hash))
+	return r.storedRequest(quorum.ProposalID(hash))
 }
 
 func (r *run) storedRequest(id string) (*request, error) {
@@ -47,7 +48,7 @@ func (r *run) storedRequest(id string) (*request, error) {
 	}
 
 	q := &request{Record: rec}
-	if q.asked, err = admin.DecodeProposal(rec.Proposal); err != nil {
+	if q.asked, err = quorum.DecodeProposal(rec.Proposal); err != nil {
 		return nil, err
 	}
 	if q.votes, err = r.db.Admin.Votes(r.ctx, rec.Hash); err != nil {
@@ -82,19 +83,19 @@ func (r *run) granted(e *entry) (*request, error) {
 // allows reports whether the officers signed an act.
 func (q *request) allows(act string) bool { return slices.Contains(q.asked.Acts, act) }
 
-func (q *request) warrant(roster admin.Roster) *admin.Warrant {
-	approvals := slices.DeleteFunc(slices.Clone(q.votes), func(v admin.VoteRecord) bool { return v.Decision != admin.Approve })
-	return &admin.Warrant{Proposal: q.Proposal, Votes: approvals, Roster: roster}
+func (q *request) warrant(roster quorum.Roster) *quorum.Warrant {
+	approvals := slices.DeleteFunc(slices.Clone(q.votes), func(v quorum.VoteRecord) bool { return v.Decision != quorum.Approve })
+	return &quorum.Warrant{Proposal: q.Proposal, Votes: approvals, Roster: roster}
 }
 
 // signer returns the officer who signed a decision about a proposal, of the roster that it names.
-func (r *run) signer(e *entry, q *request, d admin.Decision) (string, error) {
-	rosters := []admin.Roster{r.Rosters.Base}
+func (r *run) signer(e *entry, q *request, d quorum.Decision) (string, error) {
+	rosters := []quorum.Roster{r.Rosters.Base}
 	for _, c := range r.Rosters.Changes {
 		rosters = append(rosters, c.Roster)
 	}
 
-	i := slices.IndexFunc(rosters, func(roster admin.Roster) bool { return roster.Digest() == q.asked.Roster })
+	i := slices.IndexFunc(rosters, func(roster quorum.Roster) bool { return roster.Digest() == q.asked.Roster })
 	if i < 0 {
 		return "", errUngranted
 	}
@@ -104,7 +105,7 @@ func (r *run) signer(e *entry, q *request, d admin.Decision) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("no officer signed it: %v", err)
 	}
-	if rosters[i].Asked(q.asked.Requester, name) != (d == admin.Request) {
+	if rosters[i].Asked(q.asked.Requester, name) != (d == quorum.Request) {
 		return "", fate.ErrMismatch
 	}
 
@@ -114,17 +115,17 @@ func (r *run) signer(e *entry, q *request, d admin.Decision) (string, error) {
 func (r *run) proposal(e *entry) (fate.Change, error) {
 	row, _ := fate.First[admin.PutProposal](e.Rows)
 	raw, _ := e.Get(audit.TagProposal)
-	asked, err := admin.DecodeProposal(raw)
-	if err != nil || asked.Ledger != r.id || asked.Parameters != admin.ParametersDigest(row.Parameters) {
+	asked, err := quorum.DecodeProposal(raw)
+	if err != nil || asked.Ledger != r.id || asked.Parameters != quorum.ParametersDigest(row.Parameters) {
 		return fate.Change{}, fate.ErrMismatch
 	}
 
 	q := &request{asked: asked, from: e}
-	q.Record = admin.Record{Hash: admin.ProposalHash(raw), Proposal: raw, Parameters: row.Parameters, Expires: asked.Expires}
+	q.Record = admin.Record{Hash: quorum.ProposalHash(raw), Proposal: raw, Parameters: row.Parameters, Expires: asked.Expires}
 	q.State = admin.Pending
 
 	if e.Has(audit.TagOfficer) {
-		if _, err := r.signer(e, q, admin.Request); err != nil {
+		if _, err := r.signer(e, q, quorum.Request); err != nil {
 			return fate.Change{}, err
 		}
 		q.Signature, _ = e.Get(audit.TagVote)
@@ -141,7 +142,7 @@ func (r *run) vote(e *entry) (fate.Change, error) {
 
 	row, _ := fate.First[admin.PutVote](e.Rows)
 	decision, _ := e.Uint(audit.TagDecision)
-	v := admin.VoteRecord{SPKI: row.SPKI, Decision: admin.Decision(decision)}
+	v := quorum.VoteRecord{SPKI: row.SPKI, Decision: quorum.Decision(decision)}
 	v.Signature, _ = e.Get(audit.TagVote)
 	if v.Officer, err = r.signer(e, q, v.Decision); err != nil {
 		return fate.Change{}, err
@@ -169,7 +170,7 @@ func (r *run) grant(e *entry) (fate.Change, error) {
 	if _, _, err := w.Check(r.id, roster.Digest(), q.asked.NotBefore); err != nil { // the rules check the entry's time
 		return fate.Change{}, err
 	}
-	if admin.ParametersDigest(q.Parameters) != q.asked.Parameters {
+	if quorum.ParametersDigest(q.Parameters) != q.asked.Parameters {
 		return fate.Change{}, fate.ErrMismatch
 	}
 
@@ -209,7 +210,7 @@ func (r *run) skipUngranted() {
 		switch {
 		case q.from == nil || q.Grant != [32]byte{}:
 		case q.State == admin.Pending:
-			r.lost.skip(q.from.hash, fmt.Sprintf("request %s (%s), which was waiting for votes: ask again", admin.ProposalID(q.Hash),
+			r.lost.skip(q.from.hash, fmt.Sprintf("request %s (%s), which was waiting for votes: ask again", quorum.ProposalID(q.Hash),
 				q.asked.Action))
 		default:
 			r.lost.skip(q.from.hash, "")
@@ -228,14 +229,14 @@ func (r *run) roster(e *entry) (fate.Change, error) {
 	}
 
 	before := r.Rosters.Current()
-	c := admin.RosterChange{Roster: p.Roster, Warrant: *q.warrant(before)}
+	c := quorum.RosterChange{Roster: p.Roster, Warrant: *q.warrant(before)}
 	if err := c.Follows(before.Digest()); err != nil {
 		return fate.Change{}, err
 	}
 	c.Warrant.Votes = r.countedVotes(q, c.Warrant.Votes)
 
 	var differences []string
-	for _, d := range before.Differences(c.Roster) {
+	for _, d := range admin.Differences(before, c.Roster) {
 		differences = append(differences, d.What)
 	}
 
@@ -250,7 +251,7 @@ func (r *run) roster(e *entry) (fate.Change, error) {
 }
 
 // countedVotes returns the approvals that a grant is derived from. One in the database may rely on fewer than there are.
-func (r *run) countedVotes(q *request, approvals []admin.VoteRecord) []admin.VoteRecord {
+func (r *run) countedVotes(q *request, approvals []quorum.VoteRecord) []quorum.VoteRecord {
 	if q.GrantLeaf == 0 {
 		return approvals
 	}
@@ -266,7 +267,7 @@ func (r *run) countedVotes(q *request, approvals []admin.VoteRecord) []admin.Vot
 		counted[binary.BigEndian.Uint64(index)] = true
 	}
 
-	return slices.DeleteFunc(approvals, func(v admin.VoteRecord) bool { return !counted[v.Leaf] })
+	return slices.DeleteFunc(approvals, func(v quorum.VoteRecord) bool { return !counted[v.Leaf] })
 }
 
 func (r *run) policy(e *entry) (fate.Change, error) {

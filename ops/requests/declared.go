@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/feature"
@@ -44,7 +45,7 @@ func oneAct[P any](name string, act func(P) string) request.Request[P] {
 var (
 	// The board carries this one out itself, and reads its parameters.
 	changeRoster = request.Request[[]byte]{
-		Name: admin.ChangeRoster,
+		Name: quorum.ChangeRoster,
 		Read: func(parameters []byte) ([]byte, error) { return parameters, nil },
 		Acts: admin.RosterActs,
 	}
@@ -60,7 +61,7 @@ var (
 
 func renewalActs(p admin.RenewMachinesParameters) (acts []string, _ error) {
 	for _, m := range p.Machines {
-		acts = append(acts, admin.RenewMachineAct(m.ID, m.Name, p.Until))
+		acts = append(acts, quorum.RenewMachineAct(m.ID, m.Name, p.Until))
 	}
 	return acts, nil
 }
@@ -68,7 +69,7 @@ func renewalActs(p admin.RenewMachinesParameters) (acts []string, _ error) {
 // Keys. What a new one may be depends on the table of purposes.
 var (
 	exportKey  = request.Request[admin.ExportParameters]{Name: admin.ExportKey, Acts: exportActs}
-	repairKey  = oneAct(admin.RepairKey, func(p admin.RepairParameters) string { return admin.RepairKeyAct(p.Name, p.Member) })
+	repairKey  = oneAct(admin.RepairKey, func(p admin.RepairParameters) string { return quorum.RepairKeyAct(p.Name, p.Member) })
 	destroyKey = request.Request[admin.DestroyParameters]{Name: admin.DestroyKey, Acts: destroyActs}
 )
 
@@ -90,7 +91,7 @@ var adoptKey = request.Request[admin.AdoptParameters]{
 
 func adoptKeyActs(p admin.AdoptParameters) ([]string, error) {
 	hash, err := spkiHash(p.SPKI)
-	return []string{admin.AdoptKeyAct(p.Name, p.Purpose, p.Algorithm, p.Subject, hash, p.AcceptWeak...)}, err
+	return []string{quorum.AdoptKeyAct(p.Name, p.Purpose, p.Algorithm, p.Subject, hash, p.AcceptWeak...)}, err
 }
 
 func importKey(purposes feature.Purposes) request.Request[admin.ImportParameters] {
@@ -118,16 +119,16 @@ func rotateKey(purposes feature.Purposes) request.Request[keys.Rotation] {
 
 func exportActs(p admin.ExportParameters) ([]string, error) {
 	hash, err := spkiHash(p.SPKI)
-	return []string{admin.ExportKeyAct(p.Name, hash, sha256.Sum256(p.WrappingKey), p.Mechanism)}, err
+	return []string{quorum.ExportKeyAct(p.Name, hash, sha256.Sum256(p.WrappingKey), p.Mechanism)}, err
 }
 
 func destroyActs(p admin.DestroyParameters) ([]string, error) {
 	hash, err := spkiHash(p.SPKI)
-	return []string{admin.DestroyKeyAct(p.Name, hash)}, err
+	return []string{quorum.DestroyKeyAct(p.Name, hash)}, err
 }
 
 func spkiHash(s string) (h [32]byte, err error) {
-	h, ok := admin.ParseHash(s)
+	h, ok := quorum.ParseHash(s)
 	if !ok {
 		return h, fmt.Errorf("spki_sha256 %q must be the 64 hex digits of the SHA-256 of the public key", audit.Text(s, 80))
 	}
@@ -137,17 +138,17 @@ func spkiHash(s string) (h [32]byte, err error) {
 // Members of the HSM cluster.
 var (
 	addMember    = request.Request[admin.MemberParameters]{Name: admin.AddMember, Acts: memberActs}
-	removeMember = oneAct(admin.RemoveMember, func(p admin.RemoveParameters) string { return admin.RemoveMemberAct(p.Name, p.Serial) })
-	splitSOPIN   = oneAct(admin.SplitSOPIN, func(p admin.SplitParameters) string { return admin.RotateSOPINAct(p.Member, p.Threshold) })
+	removeMember = oneAct(admin.RemoveMember, func(p admin.RemoveParameters) string { return quorum.RemoveMemberAct(p.Name, p.Serial) })
+	splitSOPIN   = oneAct(admin.SplitSOPIN, func(p admin.SplitParameters) string { return quorum.RotateSOPINAct(p.Member, p.Threshold) })
 )
 
 func memberActs(p admin.MemberParameters) ([]string, error) {
 	acts := []string{
-		admin.AddMemberAct(p.Name, p.Serial, p.Role),
-		admin.GenerateKeyAct(p.ProbeKey, audit.PurposeProbe.String(), keyalg.Probe, nil, p.Name),
+		quorum.AddMemberAct(p.Name, p.Serial, p.Role),
+		quorum.GenerateKeyAct(p.ProbeKey, audit.PurposeProbe.String(), keyalg.Probe, nil, p.Name),
 	}
 	if p.CheckpointKey != "" {
-		acts = append(acts, admin.GenerateKeyAct(p.CheckpointKey, audit.PurposeCheckpoint.String(), p.CheckpointAlgorithm, nil, p.Name))
+		acts = append(acts, quorum.GenerateKeyAct(p.CheckpointKey, audit.PurposeCheckpoint.String(), p.CheckpointAlgorithm, nil, p.Name))
 	}
 	return acts, nil
 }
@@ -156,7 +157,7 @@ func memberActs(p admin.MemberParameters) ([]string, error) {
 var (
 	makeIssuer      = request.Request[admin.IssuerParameters]{Name: admin.MakeIssuer, Acts: issuerActs}
 	rotateIssuer    = request.Request[RotationParameters]{Name: admin.RotateIssuer, Read: readRotation, Acts: rotationActs}
-	crossSign       = oneAct(admin.CrossSign, func(p admin.CrossParameters) string { return admin.CrossSignAct(p.By, p.Of) })
+	crossSign       = oneAct(admin.CrossSign, func(p admin.CrossParameters) string { return quorum.CrossSignAct(p.By, p.Of) })
 	signSubordinate = oneAct(admin.SignSubordinate, admin.SubordinateParameters.Act)
 	adoptIssuer     = request.Request[admin.AdoptIssuerParameters]{Name: admin.AdoptIssuer, Acts: adoptIssuerActs}
 	revokeIssuer    = request.Request[admin.RevokeIssuerParameters]{
@@ -191,42 +192,42 @@ func issueActs(p admin.IssueParameters) ([]string, error) {
 }
 
 func revokeManyActs(p admin.RevokeManyParameters) ([]string, error) {
-	digest, ok := admin.ParseHash(p.Digest)
+	digest, ok := quorum.ParseHash(p.Digest)
 	if !ok || p.Number < 1 {
 		return nil, errors.New(
 			"number and digest must be those of the certificates that the search found; submit the request in the console, " +
 				"or with chancery cert revoke --search")
 	}
-	return []string{admin.RevokeManyAct(p.Number, digest, p.Cause)}, nil
+	return []string{quorum.RevokeManyAct(p.Number, digest, p.Cause)}, nil
 }
 
 // Backups, and what is decided while no server runs.
 var (
 	designateRecipient = oneAct(admin.BackupRecipient, func(p admin.RecipientParameters) string {
-		return admin.BackupRecipientAct(p.Name, p.Serial)
+		return quorum.BackupRecipientAct(p.Name, p.Serial)
 	})
 	removeRecipient = oneAct(admin.RemoveRecipient, func(p admin.RecipientParameters) string {
-		return admin.RemoveRecipientAct(p.Name, p.Serial)
+		return quorum.RemoveRecipientAct(p.Name, p.Serial)
 	})
-	backUp        = oneAct(admin.Backup, func(p admin.BackupParameters) string { return admin.BackupAct(p.Recipient, p.Serial) })
-	retireCluster = oneAct(admin.RetireCluster, func(admin.RetireParameters) string { return admin.RetireAct() })
+	backUp        = oneAct(admin.Backup, func(p admin.BackupParameters) string { return quorum.BackupAct(p.Recipient, p.Serial) })
+	retireCluster = oneAct(admin.RetireCluster, func(admin.RetireParameters) string { return quorum.RetireAct() })
 	restore       = request.Request[admin.RestoreParameters]{Name: admin.Restore, Acts: restoreActs}
 	replaceHSMs   = request.Request[admin.ReplaceParameters]{Name: admin.ReplaceHSMs, Acts: admin.ReplaceParameters.Acts}
 	recoverLedger = request.Request[admin.RecoverParameters]{Name: admin.RecoverLedger, Acts: recoverActs}
 )
 
 func restoreActs(p admin.RestoreParameters) ([]string, error) {
-	manifest, ok := admin.ParseHash(p.Manifest)
+	manifest, ok := quorum.ParseHash(p.Manifest)
 	if !ok {
 		return nil, fmt.Errorf("manifest_sha256 %q must be the 64 hex digits of the SHA-256 of the manifest", audit.Text(p.Manifest, 80))
 	}
-	return []string{admin.RestoreAct(manifest)}, nil
+	return []string{quorum.RestoreAct(manifest)}, nil
 }
 
 func recoverActs(p admin.RecoverParameters) ([]string, error) {
-	root, ok := admin.ParseHash(p.Root)
+	root, ok := quorum.ParseHash(p.Root)
 	if !ok {
 		return nil, fmt.Errorf("root %q must be 64 hex digits", audit.Text(p.Root, 80))
 	}
-	return []string{admin.RecoverAct(p.Size, root, p.Common, p.Known)}, nil
+	return []string{quorum.RecoverAct(p.Size, root, p.Common, p.Known)}, nil
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
@@ -103,7 +104,7 @@ func (a Issuers) notImported(ctx context.Context, key string) error {
 // lacksOnlyGrant takes the result of preparing a certificate without a grant. The grant is spent after all other checks, so
 // its absence means that they passed.
 func lacksOnlyGrant(_ *ca.Prepared, err error) error {
-	if errors.Is(err, admin.ErrNotGranted) {
+	if errors.Is(err, quorum.ErrNotGranted) {
 		return nil
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
@@ -57,9 +58,9 @@ func checkLimitsMatch(permit, deny []string) error {
 // IssuerAct returns the act that allows the certificate of a root or an intermediate to be signed.
 func IssuerAct(i ca.IssuerSpec) string {
 	if i.Parent == i.Name {
-		return admin.SignRootAct(i.Name)
+		return quorum.SignRootAct(i.Name)
 	}
-	return admin.SignCAAct(i.Parent, i.Name)
+	return quorum.SignCAAct(i.Parent, i.Name)
 }
 
 func issuerActs(p admin.IssuerParameters) ([]string, error) {

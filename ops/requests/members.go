@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/feature/request"
 	"chancery/hsmstore"
@@ -110,9 +111,9 @@ func (a Members) checkSplit(ctx context.Context, p admin.SplitParameters) error 
 	}
 
 	holders := rosters.Current().ShareHolders()
-	if p.Threshold < admin.MinQuorum || p.Threshold > admin.MaxQuorum || p.Threshold > len(holders) {
+	if p.Threshold < quorum.MinQuorum || p.Threshold > quorum.MaxQuorum || p.Threshold > len(holders) {
 		return fmt.Errorf("threshold: %d of %d officers with a CLI key is not possible; M must be %d to %d",
-			p.Threshold, len(holders), admin.MinQuorum, admin.MaxQuorum)
+			p.Threshold, len(holders), quorum.MinQuorum, quorum.MaxQuorum)
 	}
 
 	if !slices.ContainsFunc(a.HSM.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == p.Member }) {

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/refusal"
@@ -40,7 +42,7 @@ var (
 		admin.AdoptKey:         "accept_weak algorithm attestation cka_id label member name purpose spki_sha256 subject",
 		admin.Backup:           "recipient serial",
 		admin.BackupRecipient:  "name serial",
-		admin.ChangeRoster:     "before roster",
+		quorum.ChangeRoster:    "before roster",
 		admin.CrossSign:        "by of profile",
 		admin.DestroyKey:       "name spki_sha256",
 		admin.ExportKey:        "hash mechanism name spki_sha256 wrapping_key",
@@ -97,15 +99,15 @@ type laterValues struct {
 	Algorithm string `json:"algorithm"`
 	Roster    struct {
 		Officers []struct {
-			Roles []admin.Assignment `json:"roles"`
+			Roles []rbac.Assignment `json:"roles"`
 		} `json:"officers"`
 	} `json:"roster"`
 }
 
 // givesRole reports whether the parameters have a roster in which somebody has the role.
-func (v laterValues) givesRole(role admin.Role) bool {
+func (v laterValues) givesRole(role rbac.Role) bool {
 	for _, o := range v.Roster.Officers {
-		if slices.ContainsFunc(o.Roles, func(a admin.Assignment) bool { return a.Role == role }) {
+		if slices.ContainsFunc(o.Roles, func(a rbac.Assignment) bool { return a.Role == role }) {
 			return true
 		}
 	}
@@ -117,7 +119,7 @@ func isKnownTo020(action string, parameters []byte) bool {
 	if !hasOnlyMembers(actionsOf020, action, parameters) || json.Unmarshal(parameters, &values) != nil {
 		return false
 	}
-	if values.givesRole(admin.Enroller) || values.givesRole(admin.Approver) {
+	if values.givesRole(rbac.Enroller) || values.givesRole(rbac.Approver) {
 		return false
 	}
 
@@ -134,7 +136,7 @@ func isKnownTo030(action string, parameters []byte) bool {
 	}
 
 	purpose, _ := audit.ParsePurpose(values.Purpose)
-	return purpose <= audit.PurposeSSHHost && !values.givesRole(admin.Approver)
+	return purpose <= audit.PurposeSSHHost && !values.givesRole(rbac.Approver)
 }
 
 // hasOnlyMembers reports whether a table has the action, and lists every member of its parameters.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/ops/requests"
 	"chancery/test/kit/expect"
 )
@@ -28,12 +29,12 @@ func TestRequestsBesideOlderNodes(t *testing.T) {
 		needs              oneNode
 	}{
 		{admin.GenerateKey, `{"name":"k","purpose":"code","algorithm":"P-256","reason":"x"}`, v020},
-		{admin.ChangeRoster, `{"roster":{"officers":[{"name":"ada","roles":[{"role":"auditor"}]}]}}`, v020},
+		{quorum.ChangeRoster, `{"roster":{"officers":[{"name":"ada","roles":[{"role":"auditor"}]}]}}`, v020},
 		{admin.RevokeIssuer, `{"name":"issuing","cause":"cACompromise"}`, v020},
 		{admin.IssueCertificate, `{"profile":"p"}`, v020},
 		{admin.GenerateKey, `{"name":"k","purpose":"ssh-user","algorithm":"P-256"}`, v030},
 		{admin.MakeIssuer, `{"name":"pq","algorithm":"ML-DSA-65"}`, v030},
-		{admin.ChangeRoster, `{"roster":{"officers":[{"name":"ada","roles":[{"role":"enroller"}]}]}}`, v030},
+		{quorum.ChangeRoster, `{"roster":{"officers":[{"name":"ada","roles":[{"role":"enroller"}]}]}}`, v030},
 		{admin.RevokeIssuer, `{"name":"partner","serials":["01"]}`, v030},
 		{admin.RotateIssuer, `{"name":"issuing"}`, v030},
 		{admin.RenewMachines, `{"machines":[]}`, v030},

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	"chancery/feature/request"
 )
 
@@ -58,7 +59,7 @@ func rotationActs(p RotationParameters) (list []string, err error) {
 	}
 
 	if p.CrossSign {
-		list = append(list, admin.CrossSignAct(p.Name, p.Successor))
+		list = append(list, quorum.CrossSignAct(p.Name, p.Successor))
 	}
 
 	for _, c := range p.Changes {

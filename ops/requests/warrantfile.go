@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"os"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
 	"chancery/internal/textfile"
@@ -14,7 +14,7 @@ import (
 // server, as there is none.
 type WarrantFile struct {
 	Parameters json.RawMessage `json:"parameters"`
-	Warrant    admin.Warrant   `json:"warrant"`
+	Warrant    quorum.Warrant  `json:"warrant"`
 	Lost       []byte          `json:"lost,omitempty"` // of a recovery: the entries and serials that its parameters name by digest
 
 	// Replacement is the request to replace lost HSMs directly after this recovery. The officers sign both in one step.

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
 )
@@ -157,7 +158,7 @@ func (s *Service) Check(ctx context.Context) error {
 
 func approvals(a *admin.Approval) (n int) {
 	for _, v := range a.Votes {
-		if v.Decision == admin.Approve {
+		if v.Decision == quorum.Approve {
 			n++
 		}
 	}
@@ -241,7 +242,7 @@ func canonical(parameters any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return admin.CanonicalParameters(j)
+	return quorum.CanonicalParameters(j)
 }
 
 // ask makes the request for a need, or notes the obstacle.
@@ -261,7 +262,8 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 		}
 	}
 
-	a, err := s.board.Propose(ctx, admin.Ask{Action: n.action, Parameters: n.parameters, Lifetime: admin.MaxLifetime, Requester: Requester})
+	ask := admin.Ask{Action: n.action, Parameters: n.parameters, Lifetime: quorum.MaxLifetime, Requester: Requester}
+	a, err := s.board.Propose(ctx, ask)
 	if r := refusal.As(err); r != nil {
 		n.Obstacle = r.Detail
 		return nil

@@ -27,6 +27,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/dbstore/tables"
@@ -640,7 +641,7 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 	defer cancel()
 
 	dir := t.TempDir()
-	roster := admin.Roster{Quorum: 2}
+	roster := quorum.Roster{Quorum: 2}
 	for _, name := range []string{"mallory-1", "mallory-2"} {
 		k, err := admin.NewOfficerKey(name)
 		if err != nil {

@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/kms"
 	"chancery/kms/blob"
 	"chancery/test/kit/await"
@@ -203,7 +203,7 @@ func provesWhoOpened(s *site.KMS, app, backup site.KMSClient) {
 	app.Fails("InvalidCiphertext", "Decrypt", members{"CiphertextBlob": sealed})
 	events, story := history(s, sealed), ""
 	for _, e := range events {
-		story += fmt.Sprintln(e.Action, e.Outcome, strings.TrimSuffix(e.Requester, "/"+admin.AdminToken))
+		story += fmt.Sprintln(e.Action, e.Outcome, strings.TrimSuffix(e.Requester, "/"+quorum.AdminToken))
 	}
 	if story != "open refused machine:app\n"+strings.Repeat("open done machine:app\n", 8)+"seal done machine:backup\n" {
 		s.T.Fatalf("the history must be one refusal, eight decryptions by app and one encryption by backup, but is:\n%s", story)

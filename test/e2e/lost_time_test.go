@@ -15,6 +15,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/kms/blob"
 	"chancery/ops/requests"
@@ -80,7 +81,7 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 		case leaf.Op == audit.OpPolicy:
 			replace([]byte(approved), []byte(wanted))
 			hashes(policy.Digest("sealing", "orders", []byte(approved)), policy.Digest("sealing", "orders", []byte(wanted)))
-		case leaf.Op == audit.OpVote && admin.ProposalID(proposal) == unsigned:
+		case leaf.Op == audit.OpVote && quorum.ProposalID(proposal) == unsigned:
 			other := bytes.Clone(signature)
 			other[len(other)-1] ^= 1
 			replace(signature, other)
@@ -145,12 +146,12 @@ func TestAttack_AUD_04_changedWords(t *testing.T) {
 		text, err := json.Marshal(decided)
 		p.Check(err)
 
-		w.Parameters, err = admin.CanonicalParameters(text)
+		w.Parameters, err = quorum.CanonicalParameters(text)
 		p.Check(err)
-		proposal, err := admin.DecodeProposal(w.Warrant.Proposal)
+		proposal, err := quorum.DecodeProposal(w.Warrant.Proposal)
 		p.Check(err)
 
-		proposal.Parameters = admin.ParametersDigest(w.Parameters)
+		proposal.Parameters = quorum.ParametersDigest(w.Parameters)
 		w.Warrant.Proposal, err = proposal.Encode()
 		p.Check(err)
 		changed := filepath.Join(t.TempDir(), "request.json")

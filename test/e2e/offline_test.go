@@ -18,6 +18,7 @@ import (
 	"github.com/cloudflare/circl/secretsharing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
@@ -194,7 +195,7 @@ func TestOfflineRoot(whole *testing.T) {
 		}
 
 		one := waits.Ceremonies[0]
-		forged, err := admin.SealTo(one.Key, "chancery/user-share/v1 ceremony vault "+one.Sets[0].ID,
+		forged, err := quorum.SealTo(one.Key, "chancery/user-share/v1 ceremony vault "+one.Sets[0].ID,
 			append([]byte{2}, bytes.Repeat([]byte{7}, 32)...))
 		if err != nil {
 			t.Fatal(err)

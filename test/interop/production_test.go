@@ -17,7 +17,8 @@ import (
 	"syscall"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
@@ -189,7 +190,7 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 
 	// alice gets a passkey.
 	out, code := cli("admin.token", "officer", "list", "--json")
-	var v struct{ Roster admin.Roster }
+	var v struct{ Roster quorum.Roster }
 	if err := json.Unmarshal([]byte(out), &v); code != 0 || err != nil {
 		t.Fatalf("officer list --json exits with %d, %v; want 0 and a roster: %s", code, err, out)
 	}
@@ -206,8 +207,8 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 	}
 
 	next.RPID, next.Origins = "localhost", []string{strings.TrimSuffix(s.URL(""), "/")}
-	next.Officers[0].Passkeys = []admin.Passkey{{ID: []byte{1}, SPKI: spki}}
-	next.Officers[0].Roles = append(next.Officers[0].Roles, admin.Assignment{Role: admin.Administrator})
+	next.Officers[0].Passkeys = []quorum.Passkey{{ID: []byte{1}, SPKI: spki}}
+	next.Officers[0].Roles = append(next.Officers[0].Roles, rbac.Assignment{Role: rbac.Administrator})
 	b, err := json.Marshal(next)
 	if err != nil {
 		t.Fatal(err)

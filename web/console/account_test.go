@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	. "chancery/test/kit/consoletest"
 )
 
@@ -20,8 +22,8 @@ func TestOwnPage(t *testing.T) {
 	}
 	now := Must(f.Board.Rosters(t.Context())).Current()
 	next := now.Successor()
-	next.Officers[2].Roles = []admin.Assignment{{Role: admin.Administrator}}
-	Has(t, post("/ask", "action", admin.ChangeRoster, "parameters", hex.EncodeToString(Must(admin.ChangeParameters(now, next)))),
+	next.Officers[2].Roles = []rbac.Assignment{{Role: rbac.Administrator}}
+	Has(t, post("/ask", "action", quorum.ChangeRoster, "parameters", hex.EncodeToString(Must(admin.ChangeParameters(now, next)))),
 		409, "only your own")
 
 	v.Cookies["__Host-chancery-browser-zone"] = "Asia/Tokyo"

@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
@@ -39,7 +40,7 @@ func poisoned(t *testing.T, s string) *Fixture {
 	some := s[:min(len(s), 250)] // what is signed is shown whole
 	f.Board.Put("machine:ci", admin.RevokeMany,
 		string(Must(json.Marshal(admin.RevokeManyParameters{Search: some, List: 8, Number: 1, Digest: some, Cause: some}))),
-		admin.RevokeManyAct(1, [32]byte{}, "superseded"))
+		quorum.RevokeManyAct(1, [32]byte{}, "superseded"))
 
 	f.Members = []hsmstore.MemberStatus{
 		{Name: s, State: hsmstore.State(s), Since: Start, Serial: s, Label: s, Err: fmt.Errorf("%s", s)},
@@ -282,13 +283,13 @@ func TestAttack_WEB_03_SessionFixation(t *testing.T) {
 	expect.Equal(t, "the cookie: Path", ck.Path, "/")
 	expect.Equal(t, "the cookie: Domain", ck.Domain, "")
 
-	for name, edit := range map[string]func(r *admin.Roster){
-		"other roles":    func(r *admin.Roster) { r.Officers[0].Roles = r.Officers[0].Roles[:1] },
-		"a passkey less": func(r *admin.Roster) { r.Officers[0].Passkeys = r.Officers[0].Passkeys[:1] },
-		"a CLI key":      func(r *admin.Roster) { r.Officers[0].SPKI = []byte("x") },
-		"another host":   func(r *admin.Roster) { r.RPID = "example" },
-		"not there":      func(r *admin.Roster) { r.Officers = r.Officers[1:] },
-		"a name like it": func(r *admin.Roster) { r.Officers[0].Name = "Ada" },
+	for name, edit := range map[string]func(r *quorum.Roster){
+		"other roles":    func(r *quorum.Roster) { r.Officers[0].Roles = r.Officers[0].Roles[:1] },
+		"a passkey less": func(r *quorum.Roster) { r.Officers[0].Passkeys = r.Officers[0].Passkeys[:1] },
+		"a CLI key":      func(r *quorum.Roster) { r.Officers[0].SPKI = []byte("x") },
+		"another host":   func(r *quorum.Roster) { r.RPID = "example" },
+		"not there":      func(r *quorum.Roster) { r.Officers = r.Officers[1:] },
+		"a name like it": func(r *quorum.Roster) { r.Officers[0].Name = "Ada" },
 	} {
 		f := Filled(t)
 		v, other := f.As(t, "ada"), f.As(t, "bob")

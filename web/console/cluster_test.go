@@ -5,7 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/expect"
 )
@@ -103,8 +104,8 @@ func TestMemberActs(t *testing.T) {
 // Someone who has a role for one key sees and changes that key alone.
 func TestAttack_WEB_05_Keys(t *testing.T) {
 	f := Filled(t)
-	f.Board.ChangeRoster(func(r *admin.Roster) {
-		r.Officers[4].Roles = []admin.Assignment{{Role: admin.CryptoOfficer, Key: "release-signing"}}
+	f.Board.ChangeRoster(func(r *quorum.Roster) {
+		r.Officers[4].Roles = []rbac.Assignment{{Role: rbac.CryptoOfficer, Key: "release-signing"}}
 	})
 
 	v := f.As(t, "eve")

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
@@ -41,7 +43,7 @@ func newLiveConsole(t *testing.T) *liveConsole {
 	t.Helper()
 
 	h := &liveConsole{t: t, people: map[string]*admin.OfficerKey{}}
-	roster := admin.Roster{Quorum: 2}
+	roster := quorum.Roster{Quorum: 2}
 	for _, name := range []string{"officer-1", "officer-2"} {
 		h.people[name] = Must(admin.NewOfficerKey(name))
 		roster.Officers = append(roster.Officers, Must(h.people[name].Officer()))
@@ -103,7 +105,7 @@ func keyActs(_ context.Context, parameters []byte) ([]string, error) {
 	if err := json.Unmarshal(parameters, &p); err != nil || p.Name == "" {
 		return nil, errors.New("name is missing")
 	}
-	return []string{admin.GenerateKeyAct(p.Name, p.Purpose, p.Algorithm, nil)}, nil
+	return []string{quorum.GenerateKeyAct(p.Name, p.Purpose, p.Algorithm, nil)}, nil
 }
 
 func makeKey(_ context.Context, g *admin.Grant, parameters []byte) (any, error) {
@@ -115,9 +117,9 @@ func makeKey(_ context.Context, g *admin.Grant, parameters []byte) (any, error) 
 }
 
 // invite makes a link as the admin token does.
-func (h *liveConsole) invite(name string, roles ...admin.Assignment) string {
+func (h *liveConsole) invite(name string, roles ...rbac.Assignment) string {
 	h.t.Helper()
-	secret, _, err := h.links.Open(h.t.Context(), name, roles, admin.AdminToken, 0)
+	secret, _, err := h.links.Open(h.t.Context(), name, roles, quorum.AdminToken, 0)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -130,7 +132,7 @@ func (h *liveConsole) approve(id string) {
 	a := Must(h.board.Show(h.t.Context(), id))
 	for name, k := range h.people {
 		a = Must(h.board.Vote(h.t.Context(), id,
-			admin.Ballot{Officer: name, Decision: admin.Approve, Signature: Must(k.SignVote(admin.Approve, a.Proposal))}))
+			admin.Ballot{Officer: name, Decision: quorum.Approve, Signature: Must(k.SignVote(quorum.Approve, a.Proposal))}))
 	}
 	h.settled(id, admin.Done)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/internal/certfile"
 	. "chancery/test/kit/consoletest"
@@ -82,14 +83,14 @@ func TestLinksLeadWhereTheReaderMayGo(t *testing.T) {
 
 	link, roster := regexp.MustCompile(`(?:href|action)="(/console/[^"?#]*)`), Must(f.Board.Rosters(t.Context())).Current()
 	for _, o := range roster.Officers[1:] {
-		v, who, seen := f.As(t, o.Name), roster.Principal(o), map[string]bool{}
+		v, who, seen := f.As(t, o.Name), admin.PrincipalOf(roster, o), map[string]bool{}
 		for queue := []string{"/console/"}; len(queue) > 0; queue = queue[1:] {
 			for _, m := range link.FindAllStringSubmatch(v.Get(queue[0]).Body.String(), -1) {
 				_, pattern := mux.Handler(&http.Request{Method: "GET", URL: &url.URL{Path: m[1]}})
 				r := routes[pattern]
 				switch {
 				case seen[pattern] || r.Public:
-				case !r.SignedIn && !who.MaySome(r.Permission) || r.Unscoped && !who.May(r.Permission, admin.Resource{}):
+				case !r.SignedIn && !who.MaySome(r.Permission) || r.Unscoped && !who.May(r.Permission, rbac.Resource{}):
 					t.Errorf("%s leads %s to %s", queue[0], o.Name, m[1])
 				case r.Get:
 					queue = append(queue, m[1])

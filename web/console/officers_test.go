@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	. "chancery/test/kit/consoletest"
 )
 
@@ -13,10 +14,10 @@ import (
 func TestAttack_WEB_09_Removed(t *testing.T) {
 	f := NewFixture(t)
 	_, _, _ = f.Enrolments.Open(t.Context(), "cyd", nil, "officer:ada", 0)
-	f.Enrolments.Items[0].State, f.Enrolments.Items[0].Passkeys = admin.EnrolmentDone, []admin.Passkey{Passkeys()["cyd"].Passkey}
+	f.Enrolments.Items[0].State, f.Enrolments.Items[0].Passkeys = admin.EnrolmentDone, []quorum.Passkey{Passkeys()["cyd"].Passkey}
 	v := f.As(t, "ada")
 	accept := `class="accept"`
-	f.Board.ChangeRoster(func(r *admin.Roster) { r.Officers = append(r.Officers[:2:2], r.Officers[3:]...) })
+	f.Board.ChangeRoster(func(r *quorum.Roster) { r.Officers = append(r.Officers[:2:2], r.Officers[3:]...) })
 	if strings.Contains(v.Get("/console/officers").Body.String(), accept) {
 		t.Error("ATTACK WORKED: the page offers to take passkeys up that the officers removed")
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/html"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
@@ -251,7 +252,7 @@ func TestCatalogues(t *testing.T) {
 		}
 	}
 
-	for _, p := range admin.Permissions() {
+	for _, p := range rbac.Permissions() {
 		wantKey(t, en, "permission."+string(p))
 	}
 	for p := 1; !strings.HasPrefix(audit.Purpose(p).String(), "purpose("); p++ {

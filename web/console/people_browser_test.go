@@ -9,6 +9,8 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/test/kit/browse"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/expect"
@@ -71,14 +73,14 @@ func TestBrowserEnrolment(t *testing.T) {
 		t.Error("the sign-in page does not say that nobody can sign in")
 	}
 
-	id := tb.enrol(t, h.invite("ada", AllRoles(admin.Auditor)...))
+	id := tb.enrol(t, h.invite("ada", AllRoles(rbac.Auditor)...))
 	page := get(t, tb, browse.Text("main"))
 	if !strings.Contains(page, "chancery approve sign "+id+" --officer officer-1 --officer-key ~/.config/chancery/officers/officer-1.pem") {
 		t.Errorf("the page does not say how to approve:\n%s", page)
 	}
 
 	a := Must(h.board.Show(t.Context(), id))
-	expect.Equal(t, "the request: fingerprint", get(t, tb, browse.Text("#proposal-fingerprint")), admin.Fingerprint(a.Proposal))
+	expect.Equal(t, "the request: fingerprint", get(t, tb, browse.Text("#proposal-fingerprint")), quorum.Fingerprint(a.Proposal))
 
 	// Before the officers have decided, the passkey signs nobody in.
 	tb.open(t, h.base+"/console/")
@@ -109,7 +111,7 @@ func officersEnrolled(t *testing.T, browser func() *tab, names ...string) (*live
 	h, tabs := newLiveConsole(t), map[string]*tab{}
 	for _, name := range names {
 		tb := browser()
-		h.approve(tb.enrol(t, h.invite(name, AllRoles(admin.Auditor)...)))
+		h.approve(tb.enrol(t, h.invite(name, AllRoles(rbac.Auditor)...)))
 		tb.enter(t, h.base)
 		tabs[name] = tb
 	}

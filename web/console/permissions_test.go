@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/tier"
@@ -27,10 +29,10 @@ func TestAttack_WEB_06_WhoMayOpenWhichPage(t *testing.T) {
 	}
 
 	roster := h.Current()
-	seen := map[admin.Permission]bool{}
+	seen := map[rbac.Permission]bool{}
 	for _, name := range []string{"ada", "bob", "cyd", "dan", "eve"} {
 		o, _ := roster.Officer(name)
-		who := roster.Principal(o)
+		who := admin.PrincipalOf(roster, o)
 		for _, r := range f.Routes() {
 			if r.Public || strings.HasSuffix(r.Path, "sign-out") {
 				continue
@@ -46,7 +48,7 @@ func TestAttack_WEB_06_WhoMayOpenWhichPage(t *testing.T) {
 				w := v.Do(method, f.FillPath(r.Path), Form("form_token", token))
 				refused := w.Code == 403 && strings.Contains(w.Body.String(), "Your roles do not allow this")
 				if want := !r.SignedIn && !who.MaySome(r.Permission) ||
-					r.Unscoped && !who.May(r.Permission, admin.Resource{}); refused != want {
+					r.Unscoped && !who.May(r.Permission, rbac.Resource{}); refused != want {
 					t.Errorf("%s %s as %s: %d, may: %v", method, r.Path, name, w.Code, !want)
 				}
 				if refused && !strings.Contains(w.Body.String(), "One of these roles is required: ") {
@@ -57,9 +59,9 @@ func TestAttack_WEB_06_WhoMayOpenWhichPage(t *testing.T) {
 		}
 	}
 
-	for _, p := range []admin.Permission{
-		admin.ReadCertificates, admin.RevokeCertificates, admin.ReadApprovals, admin.Propose, admin.Vote, admin.CancelApprovals,
-		admin.ReadOfficers, admin.ManageOfficers, admin.ReadMachines, admin.ManageMachines, admin.ReadLedger, admin.ReadHSM, admin.ReadKeys,
+	for _, p := range []rbac.Permission{
+		rbac.ReadCertificates, rbac.RevokeCertificates, rbac.ReadApprovals, rbac.Propose, rbac.Vote, rbac.CancelApprovals,
+		rbac.ReadOfficers, rbac.ManageOfficers, rbac.ReadMachines, rbac.ManageMachines, rbac.ReadLedger, rbac.ReadHSM, rbac.ReadKeys,
 	} {
 		if !seen[p] {
 			t.Errorf("no route needs %s", p)
@@ -201,14 +203,14 @@ func TestAttack_WEB_19_People(t *testing.T) {
 
 	for _, s := range append([]string{"ada\u202egnp", "x\u2066\u2069", "a\u200b"}, HostileTexts...) {
 		f := Busy(t)
-		f.Board.ChangeRoster(func(r *admin.Roster) {
+		f.Board.ChangeRoster(func(r *quorum.Roster) {
 			r.Officers[1].Name, r.Officers[1].Passkeys[0].Label, r.Groups[0].Name, r.Groups[0].Members[0] = s, s, s, s
 		})
 
 		name, _ := audit.Text(s, 60), 0
 		p := f.Board.Put("officer:"+name, admin.GenerateKey, fmt.Sprintf(`{"name":%q,"members":[%q]}`, "key", "m"), name)
 		p.Reason, p.Result = s, []byte(s)
-		p.Votes = []admin.VoteRecord{{Officer: s, Decision: admin.Approve, Leaf: 1}}
+		p.Votes = []quorum.VoteRecord{{Officer: s, Decision: quorum.Approve, Leaf: 1}}
 		f.Enrolments.Items[0].Name, f.Enrolments.Items[0].By = s, s
 		f.Machines.Items[0].Name, f.Machines.Items[0].Owner = s, s
 

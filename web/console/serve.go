@@ -10,7 +10,7 @@ import (
 	"strings"
 	"uuid"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/web/bodies"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -108,7 +108,7 @@ func (c *Console) dispatch(rt kit.Route, w http.ResponseWriter, r *kit.Request) 
 	case r.Session == nil:
 		return kit.RedirectPage(w, r, urls.SignIn.Page(urls.ReturnTo(r.URL)))
 	case rt.Permission != kit.SignedIn && !r.Session.Principal.MaySome(rt.Permission),
-		rt.Unscoped && !r.Session.Principal.May(rt.Permission, admin.Resource{}):
+		rt.Unscoped && !r.Session.Principal.May(rt.Permission, rbac.Resource{}):
 		return r.Forbidden(rt.Permission)
 	}
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
 	"chancery/admin/oidc"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/egress"
@@ -107,10 +107,10 @@ func (c *Config) OIDCProvider(network *egress.Network, dev bool) (*oidc.Provider
 		return nil, fmt.Errorf("oidc.client_secret: %w", err)
 	}
 
-	roles := map[string][]admin.Assignment{}
+	roles := map[string][]rbac.Assignment{}
 	for group, texts := range o.Roles {
 		for _, t := range texts {
-			a, err := admin.ParseAssignment(t)
+			a, err := rbac.ParseAssignment(t)
 			if err != nil {
 				return nil, fmt.Errorf("oidc.roles.%s: %w", group, err)
 			}

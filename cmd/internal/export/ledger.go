@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/audit/verify"
@@ -591,21 +591,21 @@ func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 	}
 
 	type warrant struct {
-		Proposal []byte             `json:"proposal"`
-		Votes    []admin.VoteRecord `json:"votes"`
+		Proposal []byte              `json:"proposal"`
+		Votes    []quorum.VoteRecord `json:"votes"`
 	}
 	type change struct {
-		Roster  admin.Roster `json:"roster"`
-		Warrant warrant      `json:"warrant"`
-		Leaf    uint64       `json:"leaf"`
+		Roster  quorum.Roster `json:"roster"`
+		Warrant warrant       `json:"warrant"`
+		Leaf    uint64        `json:"leaf"`
 	}
 
 	out := struct {
-		Version  uint64          `json:"version,omitzero"`
-		Quorum   int             `json:"quorum"`
-		Officers []admin.Officer `json:"officers"`
-		Changes  []change        `json:"changes,omitempty"`
-	}{Version: h.Base.Version, Quorum: h.Base.Quorum, Officers: append([]admin.Officer{}, h.Base.Officers...)}
+		Version  uint64           `json:"version,omitzero"`
+		Quorum   int              `json:"quorum"`
+		Officers []quorum.Officer `json:"officers"`
+		Changes  []change         `json:"changes,omitempty"`
+	}{Version: h.Base.Version, Quorum: h.Base.Quorum, Officers: append([]quorum.Officer{}, h.Base.Officers...)}
 	for _, c := range h.Changes {
 		if c.Leaf >= e.Size { // it decided nothing before the checkpoint
 			e.LeftOut = append(e.LeftOut, fmt.Sprintf("roster %d", c.Roster.Version))

@@ -10,6 +10,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/logins"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/ops/notices"
@@ -156,12 +158,12 @@ func (s *storage) offlineEnrolments(ctx context.Context) (*admin.Enrolments, err
 }
 
 // invite opens an enrolment without a server, for init and dev, and returns its link.
-func (s *storage) invite(ctx context.Context, name string, roles []admin.Assignment, base string) (string, error) {
+func (s *storage) invite(ctx context.Context, name string, roles []rbac.Assignment, base string) (string, error) {
 	enrolments, err := s.offlineEnrolments(ctx)
 	if err != nil {
 		return "", err
 	}
-	secret, _, err := enrolments.Open(ctx, name, roles, admin.AdminToken, 0)
+	secret, _, err := enrolments.Open(ctx, name, roles, quorum.AdminToken, 0)
 	if err != nil {
 		return "", err
 	}
@@ -170,7 +172,7 @@ func (s *storage) invite(ctx context.Context, name string, roles []admin.Assignm
 
 // proposalEnded tells anyone waiting, as for a signature, that the officers have decided.
 func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason string) []audit.Projection {
-	p, err := admin.DecodeProposal(rec.Proposal)
+	p, err := quorum.DecodeProposal(rec.Proposal)
 	if s.successors != nil { // one decision may make the next request possible
 		s.successors.Wake()
 	}
@@ -183,7 +185,7 @@ func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason strin
 		return nil
 	}
 
-	r.ID = admin.ProposalID(rec.Hash)
+	r.ID = quorum.ProposalID(rec.Hash)
 	r.State = string(to)
 	r.URL = s.cfg.PublicURL + "/api/v1/sign/requests/" + url.PathEscape(r.ID)
 	return s.outbound.notices.SigningDecided(r, reason)

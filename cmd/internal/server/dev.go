@@ -20,6 +20,8 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/config"
 	"chancery/feature"
@@ -379,7 +381,7 @@ func removeAll(ctx context.Context, dir string) error {
 }
 
 // officers generates the two officers' keys on the first start and returns the roster. They vote on later sensitive acts.
-func (d *DevCA) officers() (roster admin.Roster, err error) {
+func (d *DevCA) officers() (roster quorum.Roster, err error) {
 	roster.Quorum = devQuorum
 	for _, name := range devOfficerNames {
 		path := d.path("officers", name+".pem")
@@ -510,7 +512,7 @@ func (s *openCA) firstLink(ctx context.Context) (string, error) {
 
 	for _, old := range before {
 		if old.Name == firstPerson && old.State == admin.EnrolmentOpen {
-			err := e.Withdraw(ctx, old.ID, admin.AdminToken)
+			err := e.Withdraw(ctx, old.ID, quorum.AdminToken)
 			closedByAnotherNode := refusal.Is(err, refusal.Closed) // which starts at the same time
 			if err != nil && !closedByAnotherNode {
 				return "", err
@@ -518,14 +520,14 @@ func (s *openCA) firstLink(ctx context.Context) (string, error) {
 		}
 	}
 
-	var roles []admin.Assignment
-	for _, r := range admin.Roles {
-		if r != admin.Auditor { // auditors change nothing
-			roles = append(roles, admin.Assignment{Role: r})
+	var roles []rbac.Assignment
+	for _, r := range rbac.Roles {
+		if r != rbac.Auditor { // auditors change nothing
+			roles = append(roles, rbac.Assignment{Role: r})
 		}
 	}
 
-	secret, _, err := e.Open(ctx, firstPerson, roles, admin.AdminToken, 0)
+	secret, _, err := e.Open(ctx, firstPerson, roles, quorum.AdminToken, 0)
 	if err != nil {
 		return "", err
 	}

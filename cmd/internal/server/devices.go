@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/enrol/devices"
 	"chancery/enrol/est"
@@ -23,7 +24,7 @@ import (
 func (s *servingCA) buildDevices(context.Context) (servedFeature, error) {
 	cfg := devices.Config{
 		Since: s.policies.Since,
-		SSHResource: func(ctx context.Context, provisioner string) admin.Resource { // hosts join by the same invitations
+		SSHResource: func(ctx context.Context, provisioner string) rbac.Resource { // hosts join by the same invitations
 			return s.ssh.InvitationResource(ctx, provisioner)
 		},
 		CA: s.authority, Revoker: s.revoker, Ledger: s.ledger, Storage: s.db.Invitations(), Policies: s.policies.InForce,

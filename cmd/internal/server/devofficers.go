@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/internal/refusal"
 )
 
@@ -30,8 +31,8 @@ func (o devOfficers) Approve(ctx context.Context, id string) error {
 			return err
 		}
 
-		voted := slices.ContainsFunc(a.Votes, func(v admin.VoteRecord) bool { return v.Officer == name })
-		if a.State != admin.Pending || voted || a.Asked.Requester == admin.OfficerRequester(name) {
+		voted := slices.ContainsFunc(a.Votes, func(v quorum.VoteRecord) bool { return v.Officer == name })
+		if a.State != admin.Pending || voted || a.Asked.Requester == quorum.OfficerRequester(name) {
 			continue
 		}
 
@@ -40,11 +41,11 @@ func (o devOfficers) Approve(ctx context.Context, id string) error {
 			return refusal.New(refusal.VoteRefused, "", "%v", err)
 		}
 
-		signature, err := key.SignVote(admin.Approve, a.Proposal)
+		signature, err := key.SignVote(quorum.Approve, a.Proposal)
 		if err != nil {
 			return err
 		}
-		if _, err := o.board.Vote(ctx, id, admin.Ballot{Officer: name, Decision: admin.Approve, Signature: signature}); err != nil {
+		if _, err := o.board.Vote(ctx, id, admin.Ballot{Officer: name, Decision: quorum.Approve, Signature: signature}); err != nil {
 			return err
 		}
 	}

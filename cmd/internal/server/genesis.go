@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/cmd/internal/config"
@@ -40,7 +42,7 @@ type genesisPlan struct {
 // Founding is what the operator chooses for a new CA.
 type Founding struct {
 	Algorithms     Algorithms
-	Roster         admin.Roster
+	Roster         quorum.Roster
 	TokenHash      [32]byte // SHA-256 of the admin token
 	BackupTokens   []string // those of hsm.backups that are designated
 	Administrators []string // who are invited to create a passkey
@@ -200,7 +202,7 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 }
 
 // beginGenesis writes entry 0, and returns the grant for the acts that it lists.
-func (s *storage) beginGenesis(ctx context.Context, p *genesisPlan, roster admin.Roster) (*admin.Grant, error) {
+func (s *storage) beginGenesis(ctx context.Context, p *genesisPlan, roster quorum.Roster) (*admin.Grant, error) {
 	designations, err := s.tryRecipients(ctx, p)
 	if err != nil {
 		return nil, err
@@ -220,7 +222,7 @@ func (s *storage) beginGenesis(ctx context.Context, p *genesisPlan, roster admin
 }
 
 // resumeGenesis returns the grant for those acts of entry 0 that a crash has left undone.
-func (s *storage) resumeGenesis(ctx context.Context, p *genesisPlan, roster admin.Roster) (*admin.Grant, error) {
+func (s *storage) resumeGenesis(ctx context.Context, p *genesisPlan, roster quorum.Roster) (*admin.Grant, error) {
 	leaf0, err := s.ledger.Leaf(ctx, 0)
 	if err != nil {
 		return nil, err
@@ -275,7 +277,7 @@ func (s *storage) actsDone(ctx context.Context, p *genesisPlan) (func(act string
 	}
 
 	for _, m := range members {
-		done[admin.AddMemberAct(m.Name, m.Serial, string(m.Role))] = true
+		done[quorum.AddMemberAct(m.Name, m.Serial, string(m.Role))] = true
 	}
 
 	recipients, err := s.hsm.Backups.Recipients(ctx)
@@ -284,7 +286,7 @@ func (s *storage) actsDone(ctx context.Context, p *genesisPlan) (func(act string
 	}
 
 	for _, r := range recipients {
-		done[admin.BackupRecipientAct(r.Name, r.Serial)] = true
+		done[quorum.BackupRecipientAct(r.Name, r.Serial)] = true
 	}
 
 	issuers, err := s.db.CA().Issuers(ctx)
@@ -368,7 +370,7 @@ func Init(ctx context.Context, cfg *config.Config, o Options, f Founding) (made 
 	made.Ledger = s.ledger.ID()
 	made.Keys = slices.DeleteFunc(s.hsm.Keys(), func(k hsmstore.KeyInfo) bool { return k.Purpose != audit.PurposeIssuer })
 	for _, name := range f.Administrators {
-		link, err := s.invite(ctx, name, []admin.Assignment{{Role: admin.Administrator}}, s.cfg.PublicURL)
+		link, err := s.invite(ctx, name, []rbac.Assignment{{Role: rbac.Administrator}}, s.cfg.PublicURL)
 		if err != nil {
 			return made, err
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 )
 
@@ -22,9 +23,9 @@ func TestOnlyAProductionLedgerIsServed(t *testing.T) {
 
 func TestMembersOfGenesisAreCounted(t *testing.T) {
 	acts := [][]byte{
-		[]byte(admin.AddMemberAct("m1", "5e71a1", "")),
-		[]byte(admin.AddMemberAct("with a blank", "", "offline")),
-		[]byte(admin.SignRootAct(admin.AddMember)),
+		[]byte(quorum.AddMemberAct("m1", "5e71a1", "")),
+		[]byte(quorum.AddMemberAct("with a blank", "", "offline")),
+		[]byte(quorum.SignRootAct(admin.AddMember)),
 	}
 	if n := countAddedMembers(acts); n != 2 {
 		t.Errorf("%d members, want 2", n)

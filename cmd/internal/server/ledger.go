@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/internal/refusal"
@@ -174,7 +175,7 @@ func (v ledgerView) replacement(ctx context.Context) ([]byte, error) {
 		return nil, err
 	}
 
-	r.Officers.Changes = slices.DeleteFunc(slices.Clone(r.Officers.Changes), func(c admin.RosterChange) bool { return c.Leaf > at })
+	r.Officers.Changes = slices.DeleteFunc(slices.Clone(r.Officers.Changes), func(c quorum.RosterChange) bool { return c.Leaf > at })
 	return json.Marshal(r)
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/ca/credential"
 	"chancery/cmd/internal/config"
@@ -40,7 +41,7 @@ func (s *servingCA) adminTokenRefused(ctx context.Context) (bool, error) {
 	if err != nil {
 		return true, err
 	}
-	return rosters.Current().Administered(), nil
+	return admin.Administered(rosters.Current()), nil
 }
 
 // isAdminToken returns what compares a token with the admin token, in constant time.
@@ -145,7 +146,7 @@ func buildRules(cfg *config.Config) ([]workload.Build, error) {
 	for i, w := range cfg.Signing.Workloads {
 		one := workload.Build{Issuer: w.Issuer, Claims: w.Claims, Glob: w.Glob}
 		for _, text := range w.Roles {
-			a, err := admin.ParseAssignment(text)
+			a, err := rbac.ParseAssignment(text)
 			if err != nil {
 				return nil, exit.Errorf(exit.Config, "config: signing.workloads[%d].roles: %w", i, err)
 			}

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca/revocation"
 	"chancery/cmd/internal/config"
@@ -124,7 +124,7 @@ func (s *openCA) importLists(ctx context.Context, lists KeptLists, imported *Imp
 }
 
 // listsRequester is recorded for the revocations. Nobody has authenticated, as for the request of the recovery itself.
-const listsRequester = admin.AdminToken
+const listsRequester = quorum.AdminToken
 
 func (s *openCA) importCRL(ctx context.Context, crl revocation.CRLRequest, imported *Imported) error {
 	crl.Requester = listsRequester

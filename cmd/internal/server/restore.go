@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
@@ -32,7 +33,7 @@ var ErrHalfRestored = errors.New("the restore had begun; run the command again w
 
 // Restore makes a CA from a backup, on an empty database. tokenHash is the SHA-256 of the new admin token.
 func Restore(
-	ctx context.Context, cfg *config.Config, o Options, m *backup.Manifest, w *admin.Warrant, tokenHash [32]byte,
+	ctx context.Context, cfg *config.Config, o Options, m *backup.Manifest, w *quorum.Warrant, tokenHash [32]byte,
 ) (made Created, err error) {
 	fresh := absentFiles(cfg)
 	if empty, err := ledgerIsEmpty(ctx, cfg); err != nil {
@@ -55,7 +56,7 @@ func Restore(
 		return made, s.close()
 	case ctx.Err() != nil:
 		err = errors.New("interrupted")
-	case errors.Is(err, admin.ErrNotGranted):
+	case errors.Is(err, quorum.ErrNotGranted):
 		err = exit.With(exit.Auth, err)
 	}
 
@@ -107,7 +108,7 @@ func removeUnused(ctx context.Context, cfg *config.Config, paths []string) error
 }
 
 // restore begins a ledger with what a manifest and the recipient's token hold.
-func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *admin.Warrant, tokenHash [32]byte) (*openCA, error) {
+func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.Warrant, tokenHash [32]byte) (*openCA, error) {
 	acts := s.hsm.Bootstrap.RestoreActs(m.Hash)
 	g, err := admin.Genesis(s.ledger.Head(), acts)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/transfer"
@@ -40,8 +41,8 @@ func (s *Service) MissingBackups(ctx context.Context, name string) ([]string, er
 }
 
 // Backup wraps every key that a recipient should have and does not, and returns their names. Each blob passes a key proof on
-// the recipient before it counts. The act is admin.BackupAct; members that hold the keys and the recipient must be up, with
-// the SO PINs of both. Errors wrap ErrNoRecipient, admin.ErrNotGranted, ErrUnavailable, ErrPIN.
+// the recipient before it counts. The act is quorum.BackupAct; members that hold the keys and the recipient must be up, with
+// the SO PINs of both. Errors wrap ErrNoRecipient, quorum.ErrNotGranted, ErrUnavailable, ErrPIN.
 func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) ([]string, error) {
 	unlock, err := s.cfg.Cluster.Lock(ctx, grant)
 	if err != nil {
@@ -54,7 +55,7 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 		return nil, err
 	}
 
-	act := admin.BackupAct(name, rec.Serial)
+	act := quorum.BackupAct(name, rec.Serial)
 	if err := grant.Spend(act); err != nil {
 		return nil, fmt.Errorf("backup to %s: %w", name, err)
 	}

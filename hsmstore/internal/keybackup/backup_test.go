@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/storetest"
@@ -50,13 +51,13 @@ func TestBackupNeedsRecipientAndGrant(t *testing.T) {
 
 	c, tokens := withBackups(t, "far")
 	far := tokens["far"]
-	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", "x")), "far"); !errors.Is(err,
+	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(quorum.BackupAct("far", "x")), "far"); !errors.Is(err,
 		hsmstore.ErrNoRecipient) {
 		t.Errorf("a backup to nobody: %v", err)
 	}
 
-	if _, err := c.Store.Backups.Designate(t.Context(), storetest.Granting(admin.BackupAct("far", "x")), far); !errors.Is(err,
-		admin.ErrNotGranted) {
+	if _, err := c.Store.Backups.Designate(t.Context(), storetest.Granting(quorum.BackupAct("far", "x")), far); !errors.Is(err,
+		quorum.ErrNotGranted) {
 		t.Errorf("designated without a grant: %v", err)
 	}
 	if _, err := c.Store.Backups.InspectRecipient(t.Context(), c.Members[0]); !errors.Is(err, audit.ErrExists) {
@@ -64,8 +65,8 @@ func TestBackupNeedsRecipientAndGrant(t *testing.T) {
 	}
 
 	rec := c.Designate(t, far)
-	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("other", rec.Serial)), "far"); !errors.Is(err,
-		admin.ErrNotGranted) {
+	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(quorum.BackupAct("other", rec.Serial)), "far"); !errors.Is(err,
+		quorum.ErrNotGranted) {
 		t.Errorf("a backup without a grant: %v", err)
 	}
 }
@@ -83,7 +84,7 @@ func TestBackupWrapsExistingKeys(t *testing.T) {
 	}
 
 	before := c.DB.Size()
-	done, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far")
+	done, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(quorum.BackupAct("far", rec.Serial)), "far")
 	if err != nil || len(done) != len(storetest.AllSpecs) {
 		t.Fatalf("backed up %v: %v", done, err)
 	}
@@ -114,7 +115,7 @@ func backedUp(t *testing.T) (*storetest.Cluster, map[string]hsmstore.MemberConfi
 
 	c, tokens := withBackups(t, "far", "other")
 	rec := c.Designate(t, tokens["far"])
-	_, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far")
+	_, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(quorum.BackupAct("far", rec.Serial)), "far")
 	must(err)
 
 	for _, spec := range []hsmstore.KeySpec{
@@ -203,7 +204,7 @@ func TestBackup(t *testing.T) {
 
 	t.Run("is named when a key is destroyed", func(t *testing.T) {
 		k := c.Key(t, "new-ec")
-		report, err := c.Store.Lifecycle.Destroy(t.Context(), storetest.Granting(admin.DestroyKeyAct("new-ec", k.SPKIHash())), "new-ec")
+		report, err := c.Store.Lifecycle.Destroy(t.Context(), storetest.Granting(quorum.DestroyKeyAct("new-ec", k.SPKIHash())), "new-ec")
 		if err != nil || !slices.Equal(report.Backups, []string{"far"}) {
 			t.Errorf("Destroy = %+v, %v; want that it names the backup on far", report, err)
 		}
@@ -224,7 +225,7 @@ func TestBackupRecipientAway(t *testing.T) {
 	delete(tokens, "far")
 
 	spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
-	grant := storetest.Granting(spec.Act(), admin.RemoveRecipientAct("far", rec.Serial))
+	grant := storetest.Granting(spec.Act(), quorum.RemoveRecipientAct("far", rec.Serial))
 	before := c.DB.Size()
 	_, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant, spec)
 	if !errors.Is(err, hsmstore.ErrUnavailable) || !strings.Contains(err.Error(), "far") || !strings.Contains(err.Error(), "--remove") ||
@@ -250,7 +251,7 @@ func TestBackupRecipientAway(t *testing.T) {
 	// Designated again it gets everything again.
 	tokens["far"] = far
 	c.Designate(t, far)
-	if done, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil ||
+	if done, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(quorum.BackupAct("far", rec.Serial)), "far"); err != nil ||
 		!slices.Contains(done, "late") {
 		t.Errorf("Backup = %q, %v; want the key late among them", done, err)
 	}
@@ -261,7 +262,7 @@ func TestBackupRecipientAway(t *testing.T) {
 func TestAttack_HSM_BackupKEKExchanged(t *testing.T) {
 	c, tokens := withBackups(t, "far")
 	rec := c.Designate(t, tokens["far"])
-	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil {
+	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(quorum.BackupAct("far", rec.Serial)), "far"); err != nil {
 		t.Fatal(err)
 	}
 
@@ -315,7 +316,7 @@ func TestAttack_HSM_RecipientWithoutDesignation(t *testing.T) {
 			t.Errorf("ATTACK WORKED: %s: %v", what, err)
 		}
 
-		if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct(row.Name, row.Serial)),
+		if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(quorum.BackupAct(row.Name, row.Serial)),
 			row.Name); !errors.Is(err,
 			audit.ErrTampered) {
 			t.Errorf("ATTACK WORKED: %s: %v", what, err)
@@ -329,7 +330,7 @@ func TestBackupWrongPIN(t *testing.T) {
 
 	c, tokens := withBackups(t, "far")
 	rec := c.Designate(t, tokens["far"])
-	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil {
+	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(quorum.BackupAct("far", rec.Serial)), "far"); err != nil {
 		t.Fatal(err)
 	}
 
@@ -379,7 +380,7 @@ func TestAProofThatCannotBeRecordedLeavesNoIntentOpen(t *testing.T) {
 	}
 	c.DB.Mu.Unlock()
 
-	_, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far")
+	_, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(quorum.BackupAct("far", rec.Serial)), "far")
 	expect.Error(t, "Backup", err, "recording the proof of key")
 
 	open, err := c.Ledger.OpenIntents(t.Context())

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/pincheck"
@@ -111,9 +112,9 @@ func (s *Service) openRecipient(
 
 // Designate makes a token a backup recipient: a throwaway key is sent there as a test, and from now on every new key is
 // wrapped to it at generation. Existing keys are wrapped by [Service.Backup]. A recipient that was removed earlier keeps its
-// old backups. The act is admin.BackupRecipientAct.
+// old backups. The act is quorum.BackupRecipientAct.
 //
-// Errors wrap admin.ErrNotGranted, audit.ErrExists for a token of the cluster, ErrToken,
+// Errors wrap quorum.ErrNotGranted, audit.ErrExists for a token of the cluster, ErrToken,
 // ErrPIN, ErrModule.
 func (s *Service) Designate(ctx context.Context, grant *admin.Grant, cfg hsmconfig.Member) (record.RecipientRecord, error) {
 	unlock, err := s.cfg.Cluster.Lock(ctx, grant)
@@ -130,7 +131,7 @@ func (s *Service) Designate(ctx context.Context, grant *admin.Grant, cfg hsmconf
 		return record.RecipientRecord{}, err
 	}
 
-	act := admin.BackupRecipientAct(cfg.Name, token.Serial)
+	act := quorum.BackupRecipientAct(cfg.Name, token.Serial)
 	if err := grant.Spend(act); err != nil {
 		return record.RecipientRecord{}, fmt.Errorf("backup recipient %s: %w", cfg.Name, err)
 	}
@@ -247,7 +248,7 @@ func (s *Service) NotRecipient(ctx context.Context, serial string) error {
 }
 
 // RemoveRecipient ends a designation. Nothing on its token changes: it can still restore
-// what it has. The act is admin.RemoveRecipientAct.
+// what it has. The act is quorum.RemoveRecipientAct.
 func (s *Service) RemoveRecipient(ctx context.Context, grant *admin.Grant, name string) error {
 	unlock, err := s.cfg.Cluster.Lock(ctx, grant)
 	if err != nil {
@@ -259,7 +260,7 @@ func (s *Service) RemoveRecipient(ctx context.Context, grant *admin.Grant, name 
 	if err != nil {
 		return err
 	}
-	if err := grant.Spend(admin.RemoveRecipientAct(name, rec.Serial)); err != nil {
+	if err := grant.Spend(quorum.RemoveRecipientAct(name, rec.Serial)); err != nil {
 		return fmt.Errorf("backup recipient %s: %w", name, err)
 	}
 	if _, err := s.cfg.Ledger.Append(ctx, audit.Event(audit.OpBackup, recipientFields(rec, grant, stateRemoved)),

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
@@ -26,7 +27,7 @@ type Restoration struct {
 	Rosters   admin.History  // of the predecessor, up to the one that the new ledger begins with
 	Recipient record.RecipientRecord
 	Keys      []Key
-	Warrant   *admin.Warrant // of the predecessor's officers, for admin.RestoreAct
+	Warrant   *quorum.Warrant // of the predecessor's officers, for quorum.RestoreAct
 }
 
 // Restore is a restore that the predecessor's officers have approved. The store takes its steps between those of a genesis.
@@ -40,7 +41,7 @@ type Restore struct {
 }
 
 // NewRestore checks that the keys can be restored, and that the officers of the roster with which the new ledger begins have
-// signed for it. m is the recipient, now the only member. Errors wrap admin.ErrNotGranted.
+// signed for it. m is the recipient, now the only member. Errors wrap quorum.ErrNotGranted.
 func NewRestore(ledger *audit.Ledger, log *slog.Logger, grant *admin.Grant, m Member, roster [32]byte, r Restoration) (*Restore, error) {
 	for _, k := range r.Keys {
 		if !slices.Contains([]record.KeyState{record.KeyUsable, record.KeyDisabled, record.KeyQuarantined}, k.State) {
@@ -58,9 +59,9 @@ func NewRestore(ledger *audit.Ledger, log *slog.Logger, grant *admin.Grant, m Me
 		return nil, fmt.Errorf("restore: %w", err)
 	}
 
-	act := admin.RestoreAct(r.Manifest)
+	act := quorum.RestoreAct(r.Manifest)
 	if !slices.Contains(signed, act) {
-		return nil, fmt.Errorf("restore: %w: the officers did not sign %q", admin.ErrNotGranted, act)
+		return nil, fmt.Errorf("restore: %w: the officers did not sign %q", quorum.ErrNotGranted, act)
 	}
 
 	auth := protocol.Mandate{Acts: []string{act}, Warrant: r.Warrant, Session: rand.Text(), RosterChain: rosters}
@@ -82,7 +83,7 @@ func rosterChain(r Restoration, now [32]byte) (protocol.RosterChain, error) {
 	}
 	if r.Rosters.Current().Digest() != now {
 		return protocol.RosterChain{}, fmt.Errorf("%w: the new ledger begins with officers other than those the predecessor ended with",
-			admin.ErrNotGranted)
+			quorum.ErrNotGranted)
 	}
 
 	return protocol.NewRosterChain(r.Ledger, first, changes), nil
@@ -93,13 +94,13 @@ func (rs *Restore) Rosters() protocol.RosterChain { return rs.auth.RosterChain }
 
 // Unwrap spends the act and unwraps the keys into the token. It returns them in the order of the restoration.
 func (rs *Restore) Unwrap(ctx context.Context) ([]protocol.CreatedKey, error) {
-	if err := rs.grant.Spend(admin.RestoreAct(rs.from.Manifest)); err != nil {
+	if err := rs.grant.Spend(quorum.RestoreAct(rs.from.Manifest)); err != nil {
 		return nil, err
 	}
 	return Unwrap(ctx, rs.member.Launcher, rs.from.Recipient, rs.auth, rs.from.Manifest, rs.from.Keys)
 }
 
-// Unwrap has a ceremony process store keys on their recipient's token. The mandate needs the admin.RestoreAct of digest.
+// Unwrap has a ceremony process store keys on their recipient's token. The mandate needs the quorum.RestoreAct of digest.
 func Unwrap(
 	ctx context.Context, token process.Launcher, rec record.RecipientRecord, auth protocol.Mandate, digest [32]byte, keys []Key,
 ) ([]protocol.CreatedKey, error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/officertest"
@@ -44,7 +45,7 @@ func newPredecessor(t *testing.T) *predecessor {
 	acts := c.Store.Bootstrap.GenesisActs(storetest.IssuerSpec)
 	must(c.Store.Bootstrap.Genesis(ctx, storetest.Granting(acts...), p.genesis(1, acts), storetest.IssuerSpec))
 	rec := c.Designate(t, p.far)
-	_, err := c.Store.Backups.Backup(ctx, storetest.Granting(admin.BackupAct("far", rec.Serial)), "far")
+	_, err := c.Store.Backups.Backup(ctx, storetest.Granting(quorum.BackupAct("far", rec.Serial)), "far")
 	must(err)
 
 	keys, err := c.Store.Backups.BackupKeys(ctx, "far")
@@ -79,7 +80,7 @@ func TestRestore(t *testing.T) {
 	tier.Journey(t)
 
 	p := newPredecessor(t)
-	c, err := p.restore(t, admin.RestoreAct(manifest))
+	c, err := p.restore(t, quorum.RestoreAct(manifest))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,15 +110,15 @@ func TestRestore(t *testing.T) {
 
 	t.Run("its warrant restores no second ledger", func(t *testing.T) {
 		must(c.Store.Close())
-		if _, err := p.restore(t, admin.RestoreAct(manifest)); !errors.Is(err, admin.ErrNotGranted) {
+		if _, err := p.restore(t, quorum.RestoreAct(manifest)); !errors.Is(err, quorum.ErrNotGranted) {
 			t.Errorf("got %v, want ErrNotGranted", err)
 		}
 	})
 }
 
 func TestRestoreNeedsTheWarrantForItsManifest(t *testing.T) {
-	c, err := newPredecessor(t).restore(t, admin.RestoreAct([32]byte{8}))
-	if !errors.Is(err, admin.ErrNotGranted) || !strings.Contains(err.Error(), "did not sign") {
+	c, err := newPredecessor(t).restore(t, quorum.RestoreAct([32]byte{8}))
+	if !errors.Is(err, quorum.ErrNotGranted) || !strings.Contains(err.Error(), "did not sign") {
 		t.Errorf("got %v, want ErrNotGranted for the act", err)
 	}
 	if n := c.DB.Size(); n != 0 {
@@ -131,11 +132,11 @@ func TestAFailedRestoreRemovesItsOwnKeys(t *testing.T) {
 	blob := p.backup.Keys[0].Blob
 
 	p.backup.Keys[0].Blob = make([]byte, len(blob))
-	_, err := p.restore(t, admin.RestoreAct(manifest))
+	_, err := p.restore(t, quorum.RestoreAct(manifest))
 	expect.Error(t, "Restore from a damaged blob", err, "key issuing")
 
 	p.backup.Keys[0].Blob = blob
-	c, err := p.restore(t, admin.RestoreAct(manifest))
+	c, err := p.restore(t, quorum.RestoreAct(manifest))
 	must(err)
 	drift, err := c.Store.Drift.Verify(t.Context())
 	must(err)

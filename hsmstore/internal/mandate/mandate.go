@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/protocol"
 )
@@ -43,7 +44,7 @@ func (s *Source) RosterChain(ctx context.Context) (protocol.RosterChain, error) 
 	}
 
 	first, _ := genesis.Hash(audit.TagRoster)
-	var changes []admin.RosterChange
+	var changes []quorum.RosterChange
 	if s.History != nil {
 		h, err := s.History(ctx)
 		if err != nil {

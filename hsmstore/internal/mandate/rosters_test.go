@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/mandate"
@@ -21,7 +22,7 @@ func TestHSM11MemberThatIsAway(t *testing.T) {
 	a := officertest.New(t)
 	first := a.Roster.Digest()
 	ab, b := a.Succeed(t, 1, officertest.Without("ada"))
-	now := protocol.NewRosterChain(a.Ledger, first, []admin.RosterChange{ab})
+	now := protocol.NewRosterChain(a.Ledger, first, []quorum.RosterChange{ab})
 	for what, c := range map[string]struct {
 		known   [][32]byte
 		retired bool
@@ -55,7 +56,7 @@ func TestHSM11MemberThatIsAway(t *testing.T) {
 
 		history := admin.History{Base: a.Roster, Changes: c.chain.Changes}
 		err = rollback.CheckRosters([]hsmconfig.Member{m}, a.Ledger, first, history)
-		if refused := errors.Is(err, admin.ErrNotGranted); refused != (c.want == audit.ErrTampered) {
+		if refused := errors.Is(err, quorum.ErrNotGranted); refused != (c.want == audit.ErrTampered) {
 			t.Errorf("%s: a recovery: %v", what, err)
 		}
 	}

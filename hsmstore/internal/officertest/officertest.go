@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 )
 
 // Officers are a roster with its private keys.
 type Officers struct {
 	Keys   []*admin.OfficerKey
-	Roster admin.Roster
+	Roster quorum.Roster
 	Ledger audit.LedgerID
 	Now    time.Time
 }
@@ -21,7 +22,7 @@ type Officers struct {
 // New creates three officers with a quorum of two.
 func New(t *testing.T) *Officers {
 	t.Helper()
-	c := &Officers{Roster: admin.Roster{Quorum: 2}, Ledger: audit.LedgerID{7}, Now: time.Unix(2e9, 0)}
+	c := &Officers{Roster: quorum.Roster{Quorum: 2}, Ledger: audit.LedgerID{7}, Now: time.Unix(2e9, 0)}
 	for _, name := range []string{"ada", "bob", "eve"} {
 		k, err := admin.NewOfficerKey(name)
 		check(t, err)
@@ -34,15 +35,15 @@ func New(t *testing.T) *Officers {
 }
 
 // Warrant returns a warrant for the acts, signed by two officers.
-func (c *Officers) Warrant(t *testing.T, nonce byte, acts ...string) *admin.Warrant {
+func (c *Officers) Warrant(t *testing.T, nonce byte, acts ...string) *quorum.Warrant {
 	t.Helper()
 	return c.warrantTo(t, "generate-key", nonce, acts...)
 }
 
-func (c *Officers) warrantTo(t *testing.T, action string, nonce byte, acts ...string) *admin.Warrant {
+func (c *Officers) warrantTo(t *testing.T, action string, nonce byte, acts ...string) *quorum.Warrant {
 	t.Helper()
 
-	return c.Signed(t, admin.Proposal{
+	return c.Signed(t, quorum.Proposal{
 		Ledger:     c.Ledger,
 		Action:     action,
 		Parameters: [32]byte{1},
@@ -57,46 +58,47 @@ func (c *Officers) warrantTo(t *testing.T, action string, nonce byte, acts ...st
 }
 
 // Signed returns the warrant for a proposal, by the first two officers.
-func (c *Officers) Signed(t *testing.T, p admin.Proposal) *admin.Warrant {
+func (c *Officers) Signed(t *testing.T, p quorum.Proposal) *quorum.Warrant {
 	t.Helper()
 
 	b, err := p.Encode()
 	check(t, err)
-	w := &admin.Warrant{Proposal: b, Roster: c.Roster}
+	w := &quorum.Warrant{Proposal: b, Roster: c.Roster}
 	for i, k := range c.Keys[:2] {
-		sig, err := k.SignVote(admin.Approve, b)
+		sig, err := k.SignVote(quorum.Approve, b)
 		check(t, err)
 		o, err := k.Officer()
 		check(t, err)
-		w.Votes = append(w.Votes, admin.VoteRecord{Officer: k.Name, SPKI: o.SPKI, Decision: admin.Approve, Signature: sig, Leaf: uint64(i)})
+		vote := quorum.VoteRecord{Officer: k.Name, SPKI: o.SPKI, Decision: quorum.Approve, Signature: sig, Leaf: uint64(i)}
+		w.Votes = append(w.Votes, vote)
 	}
 
 	return w
 }
 
 // Successor has the first two officers approve another roster.
-func (c *Officers) Successor(t *testing.T, nonce byte, edit func(*admin.Roster)) admin.RosterChange {
+func (c *Officers) Successor(t *testing.T, nonce byte, edit func(*quorum.Roster)) quorum.RosterChange {
 	t.Helper()
 	next := c.Roster.Successor()
 	edit(&next)
-	return admin.RosterChange{
+	return quorum.RosterChange{
 		Roster:  next,
-		Warrant: *c.warrantTo(t, admin.ChangeRoster, nonce, admin.ChangeRosterAct(next.Version, c.Roster.Digest(), next.Digest())),
+		Warrant: *c.warrantTo(t, quorum.ChangeRoster, nonce, quorum.ChangeRosterAct(next.Version, c.Roster.Digest(), next.Digest())),
 	}
 }
 
 // Succeed returns the officers' approval of a new roster, and the new officers.
-func (c *Officers) Succeed(t *testing.T, nonce byte, change func(*admin.Roster)) (admin.RosterChange, *Officers) {
+func (c *Officers) Succeed(t *testing.T, nonce byte, change func(*quorum.Roster)) (quorum.RosterChange, *Officers) {
 	t.Helper()
 
 	next := c.Roster.Successor()
 	change(&next)
 
-	p := admin.Proposal{
+	p := quorum.Proposal{
 		Ledger:     c.Ledger,
-		Action:     admin.ChangeRoster,
+		Action:     quorum.ChangeRoster,
 		Parameters: [32]byte{1},
-		Acts:       []string{admin.ChangeRosterAct(next.Version, c.Roster.Digest(), next.Digest())},
+		Acts:       []string{quorum.ChangeRosterAct(next.Version, c.Roster.Digest(), next.Digest())},
 		Policy:     c.Roster.PolicyDigest(),
 		Roster:     c.Roster.Digest(),
 		Requester:  "admin-token",
@@ -112,13 +114,13 @@ func (c *Officers) Succeed(t *testing.T, nonce byte, change func(*admin.Roster))
 		}
 	}
 
-	return admin.RosterChange{Roster: next, Warrant: *c.Signed(t, p), Leaf: 9}, after
+	return quorum.RosterChange{Roster: next, Warrant: *c.Signed(t, p), Leaf: 9}, after
 }
 
 // Without leaves an officer out.
-func Without(name string) func(*admin.Roster) {
-	return func(r *admin.Roster) {
-		r.Officers = slices.DeleteFunc(r.Officers, func(o admin.Officer) bool { return o.Name == name })
+func Without(name string) func(*quorum.Roster) {
+	return func(r *quorum.Roster) {
+		r.Officers = slices.DeleteFunc(r.Officers, func(o quorum.Officer) bool { return o.Name == name })
 	}
 }
 

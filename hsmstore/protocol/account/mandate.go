@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
-	"chancery/audit"
+	"chancery/admin/quorum"
+	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
 )
 
@@ -50,7 +50,7 @@ func Accept(m protocol.Mandate, now time.Time) error {
 	// Genesis needs no warrant, because there are no officers in a ledger yet.
 	if m.Warrant == nil {
 		if a.Sealed {
-			return fmt.Errorf("%w: genesis is over; a ceremony needs the officers' warrant", admin.ErrNotGranted)
+			return fmt.Errorf("%w: genesis is over; a ceremony needs the officers' warrant", quorum.ErrNotGranted)
 		}
 		return a.RecordRosters(learn)
 	}
@@ -98,13 +98,13 @@ func checkWarrant(m protocol.Mandate, a *Account, now time.Time) (string, error)
 
 	// An act may outlast its proposal. So the later processes of a session check the validity at the time of its first one.
 	begun := now
-	if p, err := admin.DecodeProposal(m.Warrant.Proposal); err == nil {
+	if p, err := quorum.DecodeProposal(m.Warrant.Proposal); err == nil {
 		if old, used := a.spent[hex.EncodeToString(p.Nonce[:])]; used && old.session == m.Session {
 			begun = old.at
 		}
 	}
 
-	acts, n, err := m.Warrant.Check(audit.LedgerID(ledger), roster, begun)
+	acts, n, err := m.Warrant.Check(base.LedgerID(ledger), roster, begun)
 	if err != nil {
 		return "", err
 	}
@@ -114,17 +114,17 @@ func checkWarrant(m protocol.Mandate, a *Account, now time.Time) (string, error)
 	if old, used := a.spent[nonce]; used {
 		switch {
 		case old.session != m.Session:
-			return "", fmt.Errorf("%w: this warrant was already used on %s", admin.ErrNotGranted, old.at.UTC().Format(time.RFC3339))
+			return "", fmt.Errorf("%w: this warrant was already used on %s", quorum.ErrNotGranted, old.at.UTC().Format(time.RFC3339))
 		case now.Sub(old.at) > warrantLifetime:
 			return "", fmt.Errorf("%w: this warrant was first used on %s, too long ago",
-				admin.ErrNotGranted, old.at.UTC().Format(time.RFC3339))
+				quorum.ErrNotGranted, old.at.UTC().Format(time.RFC3339))
 		}
 	}
 
 	// From here on the process relies on the mandate's list of acts, so each must be one that the officers signed.
 	for _, act := range m.Acts {
 		if !slices.Contains(acts, act) {
-			return "", fmt.Errorf("%w: the officers did not sign %q", admin.ErrNotGranted, act)
+			return "", fmt.Errorf("%w: the officers did not sign %q", quorum.ErrNotGranted, act)
 		}
 	}
 

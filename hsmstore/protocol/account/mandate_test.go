@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
@@ -21,7 +22,7 @@ import (
 func TestAttack_HSM_11_CeremonyChecksTheWarrant(t *testing.T) {
 	c := officertest.New(t)
 	digest := c.Roster.Digest()
-	act, other := admin.RotateSOPINAct("m1", 2), admin.RotateSOPINAct("m2", 2)
+	act, other := quorum.RotateSOPINAct("m1", 2), quorum.RotateSOPINAct("m2", 2)
 	account := filepath.Join(t.TempDir(), "m1.mandates")
 	base := protocol.Mandate{
 		Acts: []string{act}, Session: "one", Account: account, RosterChain: protocol.NewRosterChain(c.Ledger, digest, nil),
@@ -76,17 +77,17 @@ func refusalUnless(ok bool) error {
 	if ok {
 		return nil
 	}
-	return admin.ErrNotGranted
+	return quorum.ErrNotGranted
 }
 
 // The account of a token follows the roster, by the officers' decisions alone: an officer who left has no vote there any
 // more, whatever the server says, and no old decision counts again.
 func TestAttack_HSM_11_RosterOfTheToken(t *testing.T) {
 	c := officertest.New(t)
-	act := admin.RotateSOPINAct("m1", 2)
+	act := quorum.RotateSOPINAct("m1", 2)
 	first := c.Roster.Digest()
 	account := filepath.Join(t.TempDir(), "m1.mandates")
-	of := func(c *officertest.Officers, nonce byte, changes ...admin.RosterChange) protocol.Mandate {
+	of := func(c *officertest.Officers, nonce byte, changes ...quorum.RosterChange) protocol.Mandate {
 		return protocol.Mandate{
 			Acts: []string{act}, Session: fmt.Sprint(nonce), Account: account, Warrant: c.Warrant(t, nonce, act),
 			RosterChain: protocol.NewRosterChain(c.Ledger, first, changes),
@@ -103,10 +104,10 @@ func TestAttack_HSM_11_RosterOfTheToken(t *testing.T) {
 	check(t, err)
 	o, err := mallory.Officer()
 	check(t, err)
-	change := c.Successor(t, 10, func(n *admin.Roster) { n.Officers[2].Name, n.Officers[2].SPKI = "mallory", o.SPKI })
+	change := c.Successor(t, 10, func(n *quorum.Roster) { n.Officers[2].Name, n.Officers[2].SPKI = "mallory", o.SPKI })
 	after := &officertest.Officers{Keys: []*admin.OfficerKey{c.Keys[0], mallory}, Roster: change.Roster, Ledger: c.Ledger, Now: c.Now}
 	afterEve := &officertest.Officers{Keys: []*admin.OfficerKey{c.Keys[1], c.Keys[2]}, Roster: c.Roster, Ledger: c.Ledger, Now: c.Now}
-	warp := func(edit func(*admin.RosterChange)) admin.RosterChange {
+	warp := func(edit func(*quorum.RosterChange)) quorum.RosterChange {
 		bad := change
 		bad.Warrant.Votes = slices.Clone(change.Warrant.Votes)
 		edit(&bad)
@@ -114,16 +115,16 @@ func TestAttack_HSM_11_RosterOfTheToken(t *testing.T) {
 	}
 	stranger := officertest.New(t)
 	accept("a roster without a decision", of(after, 2), false)
-	accept("one vote", of(after, 2, warp(func(b *admin.RosterChange) { b.Warrant.Votes = b.Warrant.Votes[:1] })), false)
-	accept("a forged vote", of(after, 2, warp(func(b *admin.RosterChange) {
+	accept("one vote", of(after, 2, warp(func(b *quorum.RosterChange) { b.Warrant.Votes = b.Warrant.Votes[:1] })), false)
+	accept("a forged vote", of(after, 2, warp(func(b *quorum.RosterChange) {
 		b.Warrant.Votes[0].Signature = slices.Clone(b.Warrant.Votes[0].Signature)
 		b.Warrant.Votes[0].Signature[9] ^= 1
 	})), false)
-	accept("another roster than was decided", of(stranger, 2, warp(func(b *admin.RosterChange) { b.Roster = stranger.Roster })), false)
+	accept("another roster than was decided", of(stranger, 2, warp(func(b *quorum.RosterChange) { b.Roster = stranger.Roster })), false)
 	otherLedger := *c
 	otherLedger.Ledger = audit.LedgerID{9}
 	accept("a decision for another ledger", of(after, 2,
-		otherLedger.Successor(t, 10, func(n *admin.Roster) { n.Officers[2].Name, n.Officers[2].SPKI = "mallory", o.SPKI })), false)
+		otherLedger.Successor(t, 10, func(n *quorum.Roster) { n.Officers[2].Name, n.Officers[2].SPKI = "mallory", o.SPKI })), false)
 	if a, err := Read(account); err != nil || a.Roster != hex.EncodeToString(first[:]) {
 		t.Fatalf("the account knows %s, %v", a.Roster, err)
 	}
@@ -132,11 +133,11 @@ func TestAttack_HSM_11_RosterOfTheToken(t *testing.T) {
 	accept("who left votes on the old roster, with the change", of(afterEve, 3, change), false)
 
 	// And back again: the change does not count a second time.
-	back := after.Successor(t, 11, func(n *admin.Roster) { n.Officers = slices.Clone(c.Roster.Successor().Officers) })
+	back := after.Successor(t, 11, func(n *quorum.Roster) { n.Officers = slices.Clone(c.Roster.Successor().Officers) })
 	again := &officertest.Officers{Keys: c.Keys, Roster: back.Roster, Ledger: c.Ledger, Now: c.Now}
 	a, err := Read(account)
 	check(t, err)
-	learn, err := a.NewRosters(protocol.NewRosterChain(c.Ledger, first, []admin.RosterChange{change, back}))
+	learn, err := a.NewRosters(protocol.NewRosterChain(c.Ledger, first, []quorum.RosterChange{change, back}))
 	check(t, err)
 	check(t, a.RecordRosters(learn))
 	accept("the previous roster, again", of(again, 4, change, back), true)

@@ -4,8 +4,8 @@ import (
 	"encoding/hex"
 	"fmt"
 
-	"chancery/admin"
-	"chancery/audit"
+	"chancery/admin/quorum"
+	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
 )
 
@@ -44,7 +44,7 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []string, err error)
 		return nil, fmt.Errorf(
 			"%w: the officers in the database are older than those that this token knows (%.16s), or different: "+
 				"the database was rolled back, or someone wrote to it. Use a database that has the newest roster",
-			admin.ErrNotGranted, known)
+			quorum.ErrNotGranted, known)
 	}
 
 	before, err := parseDigest(known)
@@ -60,14 +60,14 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []string, err error)
 
 	for _, change := range c.Changes[at:] {
 		if err := change.Follows(before); err != nil {
-			return nil, fmt.Errorf("%w: %w", admin.ErrNotGranted, err)
+			return nil, fmt.Errorf("%w: %w", quorum.ErrNotGranted, err)
 		}
 
 		// The same officers may serve another CA, whose decisions do not count here.
-		p, err := admin.DecodeProposal(change.Warrant.Proposal)
-		inThisLedger := err == nil && p.Ledger == audit.LedgerID(ledger)
+		p, err := quorum.DecodeProposal(change.Warrant.Proposal)
+		inThisLedger := err == nil && p.Ledger == base.LedgerID(ledger)
 		if !inThisLedger {
-			return nil, fmt.Errorf("%w: roster %d was approved in another ledger", admin.ErrNotGranted, change.Roster.Version)
+			return nil, fmt.Errorf("%w: roster %d was approved in another ledger", quorum.ErrNotGranted, change.Roster.Version)
 		}
 
 		before = change.Roster.Digest()
@@ -90,7 +90,7 @@ func (a *Account) RecordRosters(rosters []string) error {
 }
 
 func parseDigest(text string) (d [32]byte, err error) {
-	d, ok := admin.ParseHash(text)
+	d, ok := quorum.ParseHash(text)
 	if !ok {
 		return d, protocol.Faultf(protocol.ExitProtocol, "%.80q is not a digest", text)
 	}

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
@@ -36,12 +36,12 @@ func knows(t *testing.T, path string) string {
 func TestAttack_HSM_11_RosterInTheCeremony(t *testing.T) {
 	a := officertest.New(t)
 	ab, b := a.Succeed(t, 1, officertest.Without("ada"))
-	bc, c := b.Succeed(t, 2, func(r *admin.Roster) {
-		r.Groups = []admin.Group{{Name: "board", Quorum: 1, Members: []string{"bob"}}}
+	bc, c := b.Succeed(t, 2, func(r *quorum.Roster) {
+		r.Groups = []quorum.Group{{Name: "board", Quorum: 1, Members: []string{"bob"}}}
 	})
 	first := a.Roster.Digest()
-	act := admin.RotateSOPINAct("m1", 2)
-	hexOf := func(r admin.Roster) string { d := r.Digest(); return hex.EncodeToString(d[:]) }
+	act := quorum.RotateSOPINAct("m1", 2)
+	hexOf := func(r quorum.Roster) string { d := r.Digest(); return hex.EncodeToString(d[:]) }
 	foreign := *a
 	foreign.Ledger = audit.LedgerID{8}
 
@@ -53,11 +53,11 @@ func TestAttack_HSM_11_RosterInTheCeremony(t *testing.T) {
 	swapped := ab
 	swapped.Roster = a.Roster.Successor()
 
-	back, _ := c.Succeed(t, 6, func(r *admin.Roster) { r.Version = 1 })
+	back, _ := c.Succeed(t, 6, func(r *quorum.Roster) { r.Version = 1 })
 	byRevoked := bc // the previous officers approve their successors
-	byRevoked.Warrant = *a.Signed(t, admin.Proposal{
-		Ledger: a.Ledger, Action: admin.ChangeRoster, Parameters: [32]byte{1},
-		Acts:   []string{admin.ChangeRosterAct(2, b.Roster.Digest(), c.Roster.Digest())},
+	byRevoked.Warrant = *a.Signed(t, quorum.Proposal{
+		Ledger: a.Ledger, Action: quorum.ChangeRoster, Parameters: [32]byte{1},
+		Acts:   []string{quorum.ChangeRosterAct(2, b.Roster.Digest(), c.Roster.Digest())},
 		Policy: a.Roster.PolicyDigest(), Roster: a.Roster.Digest(), Requester: "admin-token", Nonce: [32]byte{7},
 		NotBefore: a.Now.Add(-1e9), Expires: a.Now.Add(3600e9),
 	})
@@ -66,33 +66,33 @@ func TestAttack_HSM_11_RosterInTheCeremony(t *testing.T) {
 	for _, x := range []struct {
 		what    string
 		known   [][32]byte
-		changes []admin.RosterChange
+		changes []quorum.RosterChange
 		by      *officertest.Officers // who signed the current warrant
 		ok      bool
 		then    string // what the account knows afterwards
 	}{
 		{"no change", [][32]byte{first}, nil, a, true, hexOf(a.Roster)},
-		{"one change", [][32]byte{first}, []admin.RosterChange{ab}, b, true, hexOf(b.Roster)},
-		{"two changes at once", [][32]byte{first}, []admin.RosterChange{ab, bc}, c, true, hexOf(c.Roster)},
-		{"the second change", [][32]byte{first, b.Roster.Digest()}, []admin.RosterChange{ab, bc}, c, true, hexOf(c.Roster)},
-		{"first use", none, []admin.RosterChange{ab, bc}, c, true, hexOf(c.Roster)},
-		{"an old warrant teaches all the same", [][32]byte{first}, []admin.RosterChange{ab}, a, false, hexOf(b.Roster)},
-		{"first use, of a warrant by the revoked", none, []admin.RosterChange{ab}, a, false, ""},
+		{"one change", [][32]byte{first}, []quorum.RosterChange{ab}, b, true, hexOf(b.Roster)},
+		{"two changes at once", [][32]byte{first}, []quorum.RosterChange{ab, bc}, c, true, hexOf(c.Roster)},
+		{"the second change", [][32]byte{first, b.Roster.Digest()}, []quorum.RosterChange{ab, bc}, c, true, hexOf(c.Roster)},
+		{"first use", none, []quorum.RosterChange{ab, bc}, c, true, hexOf(c.Roster)},
+		{"an old warrant teaches all the same", [][32]byte{first}, []quorum.RosterChange{ab}, a, false, hexOf(b.Roster)},
+		{"first use, of a warrant by the revoked", none, []quorum.RosterChange{ab}, a, false, ""},
 		{"rows taken away", [][32]byte{first, b.Roster.Digest()}, nil, a, false, hexOf(b.Roster)},
-		{"the first change again, after the second", [][32]byte{first, b.Roster.Digest(), c.Roster.Digest()}, []admin.RosterChange{ab}, b,
+		{"the first change again, after the second", [][32]byte{first, b.Roster.Digest(), c.Roster.Digest()}, []quorum.RosterChange{ab}, b,
 			false, hexOf(c.Roster)},
-		{"another first change, after the first", [][32]byte{first, b.Roster.Digest()}, []admin.RosterChange{swapped}, a,
+		{"another first change, after the first", [][32]byte{first, b.Roster.Digest()}, []quorum.RosterChange{swapped}, a,
 			false, hexOf(b.Roster)},
-		{"a hole", [][32]byte{first}, []admin.RosterChange{bc}, c, false, hexOf(a.Roster)},
-		{"a hole, first use", none, []admin.RosterChange{bc}, c, false, ""},
-		{"turned round", [][32]byte{first}, []admin.RosterChange{bc, ab}, b, false, hexOf(a.Roster)},
-		{"a forged vote", [][32]byte{first}, []admin.RosterChange{forged}, b, false, hexOf(a.Roster)},
-		{"one vote", [][32]byte{first}, []admin.RosterChange{alone}, b, false, hexOf(a.Roster)},
-		{"another roster under the warrant", [][32]byte{first}, []admin.RosterChange{swapped}, b, false, hexOf(a.Roster)},
-		{"a change of another ledger", [][32]byte{first}, []admin.RosterChange{elsewhere}, b, false, hexOf(a.Roster)},
-		{"a change of another ledger, first use", none, []admin.RosterChange{elsewhere}, b, false, ""},
-		{"the version goes back", [][32]byte{first}, []admin.RosterChange{ab, bc, back}, c, false, hexOf(a.Roster)},
-		{"the revoked decide about the next", [][32]byte{first, b.Roster.Digest()}, []admin.RosterChange{ab, byRevoked}, c,
+		{"a hole", [][32]byte{first}, []quorum.RosterChange{bc}, c, false, hexOf(a.Roster)},
+		{"a hole, first use", none, []quorum.RosterChange{bc}, c, false, ""},
+		{"turned round", [][32]byte{first}, []quorum.RosterChange{bc, ab}, b, false, hexOf(a.Roster)},
+		{"a forged vote", [][32]byte{first}, []quorum.RosterChange{forged}, b, false, hexOf(a.Roster)},
+		{"one vote", [][32]byte{first}, []quorum.RosterChange{alone}, b, false, hexOf(a.Roster)},
+		{"another roster under the warrant", [][32]byte{first}, []quorum.RosterChange{swapped}, b, false, hexOf(a.Roster)},
+		{"a change of another ledger", [][32]byte{first}, []quorum.RosterChange{elsewhere}, b, false, hexOf(a.Roster)},
+		{"a change of another ledger, first use", none, []quorum.RosterChange{elsewhere}, b, false, ""},
+		{"the version goes back", [][32]byte{first}, []quorum.RosterChange{ab, bc, back}, c, false, hexOf(a.Roster)},
+		{"the revoked decide about the next", [][32]byte{first, b.Roster.Digest()}, []quorum.RosterChange{ab, byRevoked}, c,
 			false, hexOf(b.Roster)},
 	} {
 		t.Run(x.what, func(t *testing.T) {

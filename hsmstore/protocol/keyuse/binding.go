@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"chancery/audit"
+	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/pgptrailer"
@@ -26,13 +26,13 @@ import (
 // Binding is what a message is checked against: the key's algorithm, the purpose and issuer name that were fixed at its
 // generation (as CKA_LABEL and CKA_SUBJECT of an object that cannot be modified), and the ledger and token that it belongs to.
 type Binding struct {
-	Purpose    audit.Purpose
+	Purpose    base.Purpose
 	Identifier []byte // AlgorithmIdentifier DER of its signatures
 	Hash       crypto.Hash
 	Subject    []byte // Name DER; issuer keys only
 	SPKIHash   [32]byte
 	Origin     string // checkpoint origin; checkpoint keys only
-	Ledger     audit.LedgerID
+	Ledger     base.LedgerID
 	Serial     string // of the token; "" in the server's own check, which comes before a member is chosen
 }
 
@@ -60,32 +60,6 @@ const (
 	KindSSH      // an SSH certificate
 )
 
-// OpKinds says which kinds of messages an operation may carry. An operation that
-// is not here has no message to sign.
-var OpKinds = map[audit.Op]Kind{
-	audit.OpCertificate: KindCertificate,
-	audit.OpCRL:         KindCRL,
-	audit.OpOCSP:        KindOCSP,
-	audit.OpCMS:         KindAttributes,
-	audit.OpCode:        KindAttributes,
-	audit.OpTimestamp:   KindTimestamp,
-	audit.OpKeyProof:    KindProof,
-	audit.OpSecret:      KindSecret,
-	audit.OpRequest:     KindRequest,
-	audit.OpDigest:      KindDigest,
-	audit.OpOpenPGP:     KindOpenPGP,
-	audit.OpXML:         KindText,
-	audit.OpSSHUser:     KindSSH,
-	audit.OpSSHHost:     KindSSH,
-
-	audit.OpSeal:           KindSeal,
-	audit.OpDecrypt:        KindDecrypt,
-	audit.OpEnvelope:       KindEnvelope,
-	audit.OpDigestBatch:    KindDigest,
-	audit.OpTimestampBatch: KindTimestamp,
-	audit.OpOCSPBatch:      KindOCSP,
-}
-
 // Parsed is what the parser found out.
 type Parsed struct {
 	Kind   Kind
@@ -96,26 +70,26 @@ type Parsed struct {
 }
 
 // parsers is the whole policy: what each purpose may sign besides the key proof. A purpose that is not listed signs nothing.
-var parsers = map[audit.Purpose]func(*Binding, []byte) (Parsed, error){
-	audit.PurposeIssuer:     parseIssuer,
-	audit.PurposeOCSP:       parseOCSP,
-	audit.PurposeCode:       orRequest(parseCode),
-	audit.PurposeDocument:   orRequest(parseDocument),
-	audit.PurposeTimestamp:  orRequest(func(b *Binding, m []byte) (Parsed, error) { return parseAttributes(b, m, oidTSTInfo) }),
-	audit.PurposeCheckpoint: parseCheckpoint,
-	audit.PurposeProbe:      parseProbe,
-	audit.PurposeSecret:     parseSecret,
-	audit.PurposeOpenPGP:    parseOpenPGP,
-	audit.PurposeDigest:     parseDigest,
-	audit.PurposeSealing:    parseSeal,
-	audit.PurposeDecrypt:    parseDecrypt,
-	audit.PurposeEnvelope:   parseEnvelope,
-	audit.PurposeSSHUser:    parseSSH(ssh.UserCert),
-	audit.PurposeSSHHost:    parseSSH(ssh.HostCert),
+var parsers = map[base.Purpose]func(*Binding, []byte) (Parsed, error){
+	base.PurposeIssuer:     parseIssuer,
+	base.PurposeOCSP:       parseOCSP,
+	base.PurposeCode:       orRequest(parseCode),
+	base.PurposeDocument:   orRequest(parseDocument),
+	base.PurposeTimestamp:  orRequest(func(b *Binding, m []byte) (Parsed, error) { return parseAttributes(b, m, oidTSTInfo) }),
+	base.PurposeCheckpoint: parseCheckpoint,
+	base.PurposeProbe:      parseProbe,
+	base.PurposeSecret:     parseSecret,
+	base.PurposeOpenPGP:    parseOpenPGP,
+	base.PurposeDigest:     parseDigest,
+	base.PurposeSealing:    parseSeal,
+	base.PurposeDecrypt:    parseDecrypt,
+	base.PurposeEnvelope:   parseEnvelope,
+	base.PurposeSSHUser:    parseSSH(ssh.UserCert),
+	base.PurposeSSHHost:    parseSSH(ssh.HostCert),
 }
 
 // SignsAnything reports whether keys of a purpose may sign at all.
-func SignsAnything(p audit.Purpose) bool { return parsers[p] != nil }
+func SignsAnything(p base.Purpose) bool { return parsers[p] != nil }
 
 // Parse parses a message as the key's purpose requires, and refuses whatever it does not recognize. Every error wraps
 // protocol.ErrRefused and says what was expected.
@@ -142,21 +116,21 @@ func (b *Binding) Parse(message []byte) (Parsed, error) {
 
 // DigestToSign returns the value that is signed for a message which [Binding.Parse] has accepted. That is the message's digest,
 // except for the purposes whose messages carry a hash state, a digest or a ciphertext. sum is the message's SHA-256.
-func DigestToSign(a *keyalg.Algorithm, purpose audit.Purpose, message []byte, sum [32]byte) []byte {
+func DigestToSign(a *keyalg.Algorithm, purpose base.Purpose, message []byte, sum [32]byte) []byte {
 	// A key proof is hashed like any other message, whatever the purpose.
 	proof := bytes.HasPrefix(message, []byte(proofMagic))
 	switch {
-	case purpose == audit.PurposeOpenPGP && !proof:
+	case purpose == base.PurposeOpenPGP && !proof:
 		digest, _, err := pgptrailer.Digest(message)
 		if err != nil {
 			return nil // no key signs an empty digest; Parse has already refused the message
 		}
 		return digest
-	case purpose == audit.PurposeDigest && !proof:
+	case purpose == base.PurposeDigest && !proof:
 		return message[len(digestMagic):]
-	case purpose == audit.PurposeDecrypt && !proof:
+	case purpose == base.PurposeDecrypt && !proof:
 		return message[len(decryptMagic):]
-	case purpose == audit.PurposeEnvelope && bytes.HasPrefix(message, []byte(envelopeMagic)):
+	case purpose == base.PurposeEnvelope && bytes.HasPrefix(message, []byte(envelopeMagic)):
 		e, _ := EnvelopeIn(purpose, message) // Parse has refused any other
 		return e.Ciphertext
 	case a.Hash == crypto.SHA256:

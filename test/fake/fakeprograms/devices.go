@@ -7,6 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
 )
@@ -26,7 +27,7 @@ var provisioners = policy.NewSet(policy.Document{
 })
 
 // resource is what a role must cover for them.
-var resource = admin.Resource{Issuer: "issuing", Profile: devices.DefaultProfile}
+var resource = rbac.Resource{Issuer: "issuing", Profile: devices.DefaultProfile}
 
 // Provisioners lists the one.
 func (d Devices) Provisioners(context.Context) ([]*devices.Provisioner, error) {
@@ -53,7 +54,7 @@ func invitation(id string, entry uint64, names ...string) devices.Invitation {
 
 // Invite checks the role, the lifetime and the form of the names.
 func (d Devices) Invite(_ context.Context, by admin.Principal, w devices.Wish) (devices.Invited, error) {
-	if !by.May(admin.IssueCertificates, resource) {
+	if !by.May(rbac.IssueCertificates, resource) {
 		return devices.Invited{}, refusal.New(refusal.NotAllowed, "", "%s lacks the role", by.Requester())
 	}
 	if w.Lifetime > devices.MaxLifetime {
@@ -76,7 +77,7 @@ func (d Devices) Invite(_ context.Context, by admin.Principal, w devices.Wish) (
 func (d Devices) Invitations(
 	_ context.Context, by admin.Principal, before uint64, limit int,
 ) (list []devices.Invitation, next uint64, _ error) {
-	if d.None || !by.May(admin.ReadCertificates, resource) {
+	if d.None || !by.May(rbac.ReadCertificates, resource) {
 		return nil, 0, nil
 	}
 
@@ -102,7 +103,7 @@ func (d Devices) Invitations(
 // Revoke accepts any ID except that of the used invitation.
 func (Devices) Revoke(_ context.Context, by admin.Principal, id string) error {
 	switch {
-	case len(id) != 16 || !by.May(admin.IssueCertificates, resource):
+	case len(id) != 16 || !by.May(rbac.IssueCertificates, resource):
 		return refusal.New(refusal.NotFound, "id", "there is no invitation %q; chancery enrol invitations lists the IDs", id)
 	case id == "00112233445566ab":
 		return refusal.New(refusal.WrongState, "id", "invitation %s is already revoked or used", id)

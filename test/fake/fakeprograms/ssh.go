@@ -14,6 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
@@ -111,10 +112,10 @@ func (SSH) KRL(context.Context, bool) ([]byte, error) { return new(krl.List).Mar
 
 // Import finds nothing new in a list.
 func (SSH) Import(_ context.Context, by admin.Principal, _ *krl.List, _ string) ([]sshca.Revocation, error) {
-	return nil, lacksRole(by, admin.RevokeCertificates, admin.Resource{})
+	return nil, lacksRole(by, rbac.RevokeCertificates, rbac.Resource{})
 }
 
-func lacksRole(by admin.Principal, needs admin.Permission, on admin.Resource) error {
+func lacksRole(by admin.Principal, needs rbac.Permission, on rbac.Resource) error {
 	if !by.May(needs, on) {
 		return refusal.New(refusal.NotAllowed, "", "%s lacks the role", by.Requester())
 	}
@@ -123,14 +124,14 @@ func lacksRole(by admin.Principal, needs admin.Permission, on admin.Resource) er
 
 // Sign checks the role, and returns the user's certificate.
 func (SSH) Sign(_ context.Context, c sshca.Caller, signer *sshca.Signer, _ sshca.Order) (sshca.Certificate, error) {
-	return SSHCertificates()[0], lacksRole(c.Principal, admin.EnrolCertificates, signer.SortedRoles()[0].Resource())
+	return SSHCertificates()[0], lacksRole(c.Principal, rbac.EnrolCertificates, signer.SortedRoles()[0].Resource())
 }
 
 // Invite checks the role, and that there are names.
 func (SSH) Invite(
 	_ context.Context, by admin.Principal, signer *sshca.Signer, _ string, hosts []string, _ time.Duration,
 ) (devices.Invited, error) {
-	if err := lacksRole(by, admin.IssueCertificates, signer.SortedRoles()[0].Resource()); err != nil {
+	if err := lacksRole(by, rbac.IssueCertificates, signer.SortedRoles()[0].Resource()); err != nil {
 		return devices.Invited{}, err
 	}
 	if len(hosts) == 0 {
@@ -161,7 +162,7 @@ func (SSH) Report(_ context.Context, _ workload.Refusal, err error) error { retu
 // List selects by role, type, end and text.
 func (s SSH) List(_ context.Context, by admin.Principal, q sshca.Query) (list []sshca.Certificate, next uint64, _ error) {
 	list = slices.DeleteFunc(SSHCertificates(), func(c sshca.Certificate) bool {
-		return s.None || !by.May(admin.ReadCertificates, c.Resource()) || !selects(q, c)
+		return s.None || !by.May(rbac.ReadCertificates, c.Resource()) || !selects(q, c)
 	})
 	if len(list) > q.Limit {
 		return list[:q.Limit], list[q.Limit-1].Entry, nil
@@ -178,7 +179,7 @@ func selects(q sshca.Query, c sshca.Certificate) bool {
 }
 
 // Get finds one of the three.
-func (s SSH) Get(_ context.Context, by admin.Principal, needs admin.Permission, serial sshca.Serial) (sshca.Certificate, error) {
+func (s SSH) Get(_ context.Context, by admin.Principal, needs rbac.Permission, serial sshca.Serial) (sshca.Certificate, error) {
 	for _, c := range SSHCertificates() {
 		if !s.None && c.Serial == uint64(serial) && by.May(needs, c.Resource()) {
 			return c, nil
@@ -189,7 +190,7 @@ func (s SSH) Get(_ context.Context, by admin.Principal, needs admin.Permission, 
 
 // RevokeSerial changes nothing.
 func (s SSH) RevokeSerial(ctx context.Context, by admin.Principal, serial sshca.Serial, reason string) (sshca.Revocation, error) {
-	_, err := s.Get(ctx, by, admin.RevokeCertificates, serial)
+	_, err := s.Get(ctx, by, rbac.RevokeCertificates, serial)
 	return s.note(sshca.Revocation{Serial: serial, At: sshBegin, By: by.Requester(), Reason: reason}, err)
 }
 
@@ -208,7 +209,7 @@ func (s SSH) RevokeCertificate(ctx context.Context, by admin.Principal, cert *ss
 // RevokeKey changes nothing.
 func (s SSH) RevokeKey(_ context.Context, by admin.Principal, fingerprint, reason string) (sshca.Revocation, error) {
 	r := sshca.Revocation{Key: fingerprint, At: sshBegin, By: by.Requester(), Reason: reason}
-	return s.note(r, lacksRole(by, admin.RevokeCertificates, admin.Resource{}))
+	return s.note(r, lacksRole(by, rbac.RevokeCertificates, rbac.Resource{}))
 }
 
 // DevicesAndHost is [Devices] with the used invitation of the SSH host on its first page.

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/feature/connect"
 	"chancery/internal/refusal"
 )
@@ -28,7 +29,7 @@ func (Planner) Collect(context.Context, connect.Site, connect.Parameters, connec
 
 // Connection returns a pending request of the admin token, under any ID.
 func Connection(_ context.Context, id string) (*admin.Approval, error) {
-	a := &admin.Approval{ID: id, Asked: admin.Proposal{Action: admin.ConnectProgram}}
+	a := &admin.Approval{ID: id, Asked: quorum.Proposal{Action: admin.ConnectProgram}}
 	a.State, a.Parameters = admin.Pending, []byte(`{"name": "shop", "use": "encryption", "key": "orders", "owner": "admin-token"}`)
 	return a, nil
 }

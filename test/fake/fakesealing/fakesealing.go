@@ -10,6 +10,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
@@ -69,7 +70,7 @@ func (s Service) List(ctx context.Context, p admin.Principal) (out []kms.Descrip
 
 // Show describes a key with two versions.
 func (s Service) Show(ctx context.Context, p admin.Principal, name string) (kms.Description, error) {
-	if !p.May(admin.ReadKeys, admin.Resource{Key: name}) {
+	if !p.May(rbac.ReadKeys, rbac.Resource{Key: name}) {
 		return kms.Description{}, kms.Refuse(refusal.NoSuchItem, "there is no such key")
 	}
 	return s.Describe(ctx, name)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/api"
 	"chancery/test/faults/model"
 )
@@ -55,8 +56,8 @@ func (c *Clients) askForPolicies(changes ...members) (asked api.Approval, err er
 
 func (c *Clients) vote(asked api.Approval, officer int) error {
 	key := c.ca.Officers[officer]
-	signature := must(key.SignVote(admin.Approve, asked.Proposal))
-	vote := api.VoteRequest{Officer: key.Name, Decision: admin.Approve.String(), Signature: signature}
+	signature := must(key.SignVote(quorum.Approve, asked.Proposal))
+	vote := api.VoteRequest{Officer: key.Name, Decision: quorum.Approve.String(), Signature: signature}
 	call := model.Call{Kind: "request: vote", Object: "request " + asked.ID, Op: model.Vote, Value: key.Name}
 	return c.ask(call, c.asAdmin("/api/v1/approvals/"+asked.ID+"/votes", vote), nil)
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca"
@@ -220,8 +221,8 @@ func (h *CA) genesis(ctx context.Context) (err error) {
 		{Name: "ocsp-later", Purpose: audit.PurposeOCSP, Algorithm: "RSA-2048"},
 	}
 
-	acts := append(h.HSM.Bootstrap.GenesisActs(keys...), admin.SignRootAct("root"), admin.SignCAAct("root", "issuing"),
-		admin.SignCAAct("root", "odd"), admin.SignCAAct("root", "parted"), admin.SignCAAct("root", "limited"))
+	acts := append(h.HSM.Bootstrap.GenesisActs(keys...), quorum.SignRootAct("root"), quorum.SignCAAct("root", "issuing"),
+		quorum.SignCAAct("root", "odd"), quorum.SignCAAct("root", "parted"), quorum.SignCAAct("root", "limited"))
 	if h.Grant, err = admin.Genesis(h.Ledger.Head(), acts); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca/endpoint"
 	"chancery/ca/recall"
@@ -205,7 +206,7 @@ func sealingPages(life opskeys.Service) *encryption.Pages {
 		Proof: func(_ context.Context, done uint64, use int) ([]byte, error) {
 			return fmt.Appendf(nil, "[%d, %d]", done, use), nil
 		},
-		NewToken: func(context.Context, admin.Principal, string, []admin.Assignment, time.Duration) (string, admin.Machine, error) {
+		NewToken: func(context.Context, admin.Principal, string, []rbac.Assignment, time.Duration) (string, admin.Machine, error) {
 			return "chy_0000000000000000_" + strings.Repeat("0", 64), admin.Machine{}, nil
 		},
 	}

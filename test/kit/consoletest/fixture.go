@@ -34,6 +34,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/logins"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
@@ -853,10 +855,10 @@ func Busy(t *testing.T, edit ...func(*Fixture, *Backend)) *Fixture {
 	f := Filled(t, edit...)
 	fakelogins.Fill(f.Logins, "4f2a9c07d1e35b68")
 	f.Board.Put("officer:ada", admin.GenerateKey,
-		`{"name":"release","purpose":"code","algorithm":"P-256"}`, admin.GenerateKeyAct("release", "code", "P-256", nil))
+		`{"name":"release","purpose":"code","algorithm":"P-256"}`, quorum.GenerateKeyAct("release", "code", "P-256", nil))
 	_, _, _ = f.Enrolments.Open(t.Context(), "fay", nil, "officer:ada", 0)
 	_, _, _ = f.Machines.NewToken(t.Context(), admin.Principal{Kind: admin.ByOfficer, Name: "ada"},
-		"builder", []admin.Assignment{{Role: admin.Signer}}, 24*3600e9)
+		"builder", []rbac.Assignment{{Role: rbac.Signer}}, 24*3600e9)
 	return f
 }
 

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/internal/refusal"
@@ -35,7 +37,7 @@ const (
 type Authenticator struct {
 	Key    *ecdsa.PrivateKey
 	Handle []byte
-	admin.Passkey
+	quorum.Passkey
 }
 
 // NewAuthenticator generates a passkey for an officer.
@@ -52,7 +54,7 @@ func NewAuthenticator(officer string) *Authenticator {
 	id := make([]byte, 16)
 	rand.Read(id)
 	handle := audit.Digest("user", append(fakeLedgerID[:], officer...))
-	return &Authenticator{key, handle[:], admin.Passkey{ID: id, SPKI: spki, Label: "phone of " + officer}}
+	return &Authenticator{key, handle[:], quorum.Passkey{ID: id, SPKI: spki, Label: "phone of " + officer}}
 }
 
 // Assertion is what may be wrong about an answer.
@@ -146,44 +148,44 @@ type fakeBoard struct {
 }
 
 // AllRoles returns every role but some.
-func AllRoles(but ...admin.Role) (out []admin.Assignment) {
-	for _, r := range admin.Roles {
+func AllRoles(but ...rbac.Role) (out []rbac.Assignment) {
+	for _, r := range rbac.Roles {
 		if !slices.Contains(but, r) {
-			out = append(out, admin.Assignment{Role: r})
+			out = append(out, rbac.Assignment{Role: r})
 		}
 	}
 	return out
 }
 
 func newFakeBoard() *fakeBoard {
-	officer := func(name string, roles ...admin.Assignment) admin.Officer {
-		return admin.Officer{Name: name, Roles: roles, Passkeys: []admin.Passkey{Passkeys()[name].Passkey}}
+	officer := func(name string, roles ...rbac.Assignment) quorum.Officer {
+		return quorum.Officer{Name: name, Roles: roles, Passkeys: []quorum.Passkey{Passkeys()[name].Passkey}}
 	}
-	ada := officer("ada", AllRoles(admin.Auditor)...)
-	ada.Passkeys = append(ada.Passkeys, admin.Passkey{ID: []byte("second"), SPKI: Passkeys()["ada"].SPKI, Label: "vault"})
+	ada := officer("ada", AllRoles(rbac.Auditor)...)
+	ada.Passkeys = append(ada.Passkeys, quorum.Passkey{ID: []byte("second"), SPKI: Passkeys()["ada"].SPKI, Label: "vault"})
 
-	bob := officer("bob", admin.Assignment{Role: admin.CryptoOfficer})
+	bob := officer("bob", rbac.Assignment{Role: rbac.CryptoOfficer})
 	bob.SPKI = Passkeys()["eve"].SPKI
 	return &fakeBoard{
 		h: admin.History{
-			Base: admin.Roster{
+			Base: quorum.Roster{
 				Version: 1, Quorum: 2, RPID: rpID, Origins: []string{rpOrigin},
-				Groups: []admin.Group{{Name: "night", Quorum: 1, Members: []string{"bob"}}}, Officers: []admin.Officer{
-					ada, bob, officer("cyd", admin.Assignment{Role: admin.Auditor}), officer("dan", admin.Assignment{
-						Role: admin.RegistrationOfficer, Issuer: "issuing",
-					}), officer("eve", admin.Assignment{Role: admin.Signer})},
+				Groups: []quorum.Group{{Name: "night", Quorum: 1, Members: []string{"bob"}}}, Officers: []quorum.Officer{
+					ada, bob, officer("cyd", rbac.Assignment{Role: rbac.Auditor}), officer("dan", rbac.Assignment{
+						Role: rbac.RegistrationOfficer, Issuer: "issuing",
+					}), officer("eve", rbac.Assignment{Role: rbac.Signer})},
 			},
 		},
 	}
 }
 
 // ChangeRoster puts an edited roster into force.
-func (b *fakeBoard) ChangeRoster(edit func(*admin.Roster)) {
+func (b *fakeBoard) ChangeRoster(edit func(*quorum.Roster)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	next := b.h.Current().Successor()
 	edit(&next)
-	b.h.Changes = append(slices.Clone(b.h.Changes), admin.RosterChange{Roster: next, Leaf: 3})
+	b.h.Changes = append(slices.Clone(b.h.Changes), quorum.RosterChange{Roster: next, Leaf: 3})
 }
 
 func (b *fakeBoard) Rosters(context.Context) (admin.History, error) {
@@ -236,7 +238,7 @@ func (b *fakeBoard) Cancel(ctx context.Context, id string) (*admin.Approval, err
 // Put adds a pending proposal.
 func (b *fakeBoard) Put(requester, action, parameters string, acts ...string) *admin.Approval {
 	terms, _ := b.Terms(context.Background())
-	canonical, err := admin.CanonicalParameters([]byte(parameters))
+	canonical, err := quorum.CanonicalParameters([]byte(parameters))
 	if err != nil {
 		panic(err)
 	}
@@ -247,10 +249,10 @@ func (b *fakeBoard) Put(requester, action, parameters string, acts ...string) *a
 		panic(err)
 	}
 
-	hash := admin.ProposalHash(raw)
+	hash := quorum.ProposalHash(raw)
 	a := &admin.Approval{
 		Record: admin.Record{Hash: hash, Proposal: raw, Parameters: canonical, Leaf: 0, Expires: p.Expires, State: admin.Pending},
-		ID:     admin.ProposalID(hash), Asked: p, Quorum: 2,
+		ID:     quorum.ProposalID(hash), Asked: p, Quorum: 2,
 	}
 	b.Proposals = append(b.Proposals, a)
 	return a
@@ -263,7 +265,7 @@ type fakeEnrolments struct {
 }
 
 func (e *fakeEnrolments) Open(
-	_ context.Context, name string, roles []admin.Assignment, by string, _ time.Duration,
+	_ context.Context, name string, roles []rbac.Assignment, by string, _ time.Duration,
 ) (string, admin.Enrolment, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -289,7 +291,7 @@ func (e *fakeEnrolments) Find(_ context.Context, secret string) (admin.Enrolment
 	return admin.Enrolment{}, &refusal.Error{Code: refusal.NoSuchItem, Detail: "this link was used"}
 }
 
-func (e *fakeEnrolments) AddPasskey(ctx context.Context, secret string, k admin.Passkey) (admin.Enrolment, error) {
+func (e *fakeEnrolments) AddPasskey(ctx context.Context, secret string, k quorum.Passkey) (admin.Enrolment, error) {
 	if _, err := e.Find(ctx, secret); err != nil {
 		return admin.Enrolment{}, err
 	}
@@ -341,7 +343,7 @@ type fakeMachines struct {
 func (m *fakeMachines) List(context.Context) ([]admin.Machine, error) { return m.Items, nil }
 
 func (m *fakeMachines) NewToken(
-	_ context.Context, by admin.Principal, name string, roles []admin.Assignment, lifetime time.Duration,
+	_ context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime time.Duration,
 ) (string, admin.Machine, error) {
 	if name == "" || len(roles) == 0 {
 		return "", admin.Machine{}, &refusal.Error{Code: refusal.BadProposal, Detail: "name 1 to 16 roles"}
@@ -355,7 +357,7 @@ func (m *fakeMachines) NewToken(
 }
 
 func (m *fakeMachines) NewRenewableToken(
-	ctx context.Context, by admin.Principal, name string, roles []admin.Assignment, lifetime, _ time.Duration,
+	ctx context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime, _ time.Duration,
 ) (string, admin.Machine, error) {
 	return m.NewToken(ctx, by, name, roles, lifetime)
 }

@@ -6,8 +6,8 @@ import (
 	neturl "net/url"
 	"time"
 
-	"chancery/admin"
 	"chancery/admin/oidc"
+	"chancery/admin/rbac"
 )
 
 // fakeProvider vouches for one person.
@@ -21,7 +21,7 @@ func (p *fakeProvider) Finish(_ context.Context, now time.Time, f oidc.Flow, q n
 	if q.Get("state") != f.State {
 		return oidc.Person{}, fmt.Errorf("%w: the answer belongs to another sign-in", oidc.ErrRefused)
 	}
-	return oidc.Person{Subject: "u-17", Roles: []admin.Assignment{{Role: admin.RegistrationOfficer}}, At: now}, nil
+	return oidc.Person{Subject: "u-17", Roles: []rbac.Assignment{{Role: rbac.RegistrationOfficer}}, At: now}, nil
 }
 
 func (p *fakeProvider) Fingerprint() [32]byte { return [32]byte{1} }

@@ -20,6 +20,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/enrol/mounts"
@@ -92,7 +93,7 @@ const secret = "secret"
 type machines struct{}
 
 func (machines) ByToken(_ context.Context, name string) (admin.Principal, error) {
-	p := admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: []admin.Assignment{{Role: admin.Sealer}}}
+	p := admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: []rbac.Assignment{{Role: rbac.Sealer}}}
 	p.Credential = name
 	p.Created = time.Now()
 	p.Expires = p.Created.Add(time.Hour)
@@ -101,7 +102,7 @@ func (machines) ByToken(_ context.Context, name string) (admin.Principal, error)
 	case "writer":
 		return p, nil
 	case "app":
-		p.Assignments = append(p.Assignments, admin.Assignment{Role: admin.Opener}, admin.Assignment{Role: admin.Signer})
+		p.Assignments = append(p.Assignments, rbac.Assignment{Role: rbac.Opener}, rbac.Assignment{Role: rbac.Signer})
 		return p, nil
 	}
 

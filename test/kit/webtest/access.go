@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/feature/tracing"
 	"chancery/internal/refusal"
@@ -27,7 +28,7 @@ func (m FakeMachines) ByToken(_ context.Context, token string) (admin.Principal,
 	}
 	p := admin.Principal{Kind: admin.ByMachine, Name: "robot", Owner: "officer:ada"}
 	for _, r := range strings.Split(roles, "+") {
-		p.Assignments = append(p.Assignments, Must(admin.ParseAssignment(r)))
+		p.Assignments = append(p.Assignments, Must(rbac.ParseAssignment(r)))
 	}
 	return p, nil
 }
@@ -41,14 +42,14 @@ func (m FakeMachines) ByMACKey(_ context.Context, made func(key []byte) bool) (a
 		return admin.Principal{}, admin.ErrUnknownMachine
 	}
 	return admin.Principal{
-		Kind: admin.ByMachine, Name: "robot", Owner: "officer:ada", Assignments: []admin.Assignment{{Role: admin.RegistrationOfficer}},
+		Kind: admin.ByMachine, Name: "robot", Owner: "officer:ada", Assignments: []rbac.Assignment{{Role: rbac.RegistrationOfficer}},
 	}, *m.fail
 }
 
 func fakeMachine() admin.Machine {
 	at := time.Unix(1790000000, 0).UTC()
 	return admin.Machine{
-		ID: ApprovalID, Name: "ci", Kind: admin.MachineToken, Roles: []admin.Assignment{{Role: admin.Signer, Key: "release"}},
+		ID: ApprovalID, Name: "ci", Kind: admin.MachineToken, Roles: []rbac.Assignment{{Role: rbac.Signer, Key: "release"}},
 		Owner: "officer:ada", Created: at, Expires: at.Add(time.Hour), LastUsed: at,
 	}
 }
@@ -58,7 +59,7 @@ func (m FakeMachines) List(context.Context) ([]admin.Machine, error) {
 }
 
 func (m FakeMachines) NewRenewableToken(
-	_ context.Context, _ admin.Principal, name string, roles []admin.Assignment, _, _ time.Duration,
+	_ context.Context, _ admin.Principal, name string, roles []rbac.Assignment, _, _ time.Duration,
 ) (string, admin.Machine, error) {
 	one := fakeMachine()
 	one.Name, one.Roles = name, roles
@@ -66,7 +67,7 @@ func (m FakeMachines) NewRenewableToken(
 }
 
 func (m FakeMachines) AddCertificate(
-	_ context.Context, _ admin.Principal, name string, _, _ [32]byte, roles []admin.Assignment, _ time.Duration,
+	_ context.Context, _ admin.Principal, name string, _, _ [32]byte, roles []rbac.Assignment, _ time.Duration,
 ) (admin.Machine, error) {
 	one := fakeMachine()
 	one.Name, one.Kind, one.Roles = name, admin.MachineCertificate, roles

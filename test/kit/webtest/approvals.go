@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/internal/refusal"
 )
 
 // ApprovalID is the proposal that the fake board knows.
-var ApprovalID = admin.ProposalID(FakeProposal().Hash)
+var ApprovalID = quorum.ProposalID(FakeProposal().Hash)
 
 // FakeBoard knows one proposal and one officer.
 type FakeBoard struct {
@@ -23,16 +25,16 @@ type FakeBoard struct {
 
 // FakeProposal returns the one request of the board.
 func FakeProposal() *admin.Approval {
-	p := admin.Proposal{Action: admin.GenerateKey, Acts: []string{"generate-key k1 code P-256"}, Requester: admin.AdminToken,
+	p := quorum.Proposal{Action: admin.GenerateKey, Acts: []string{"generate-key k1 code P-256"}, Requester: quorum.AdminToken,
 		NotBefore: time.Unix(1790000000, 0).UTC(), Expires: time.Unix(1790086400, 0).UTC()}
 	raw := Must(p.Encode())
-	hash := admin.ProposalHash(raw)
-	return &admin.Approval{ID: admin.ProposalID(hash), Asked: p, Quorum: 2,
+	hash := quorum.ProposalHash(raw)
+	return &admin.Approval{ID: quorum.ProposalID(hash), Asked: p, Quorum: 2,
 		Record: admin.Record{
 			Hash: hash, Proposal: raw, Parameters: []byte(`{"name":"k1"}`), Leaf: 3, State: admin.Done, Grant: [32]byte{1},
 			Result: []byte(`{"key":"k1"}`),
 		},
-		Votes: []admin.VoteRecord{{Officer: "ada", Decision: admin.Approve, Signature: []byte{0x30, 0}, Leaf: 4}}}
+		Votes: []quorum.VoteRecord{{Officer: "ada", Decision: quorum.Approve, Signature: []byte{0x30, 0}, Leaf: 4}}}
 }
 
 func (b *FakeBoard) one(id string) (*admin.Approval, error) {
@@ -56,7 +58,7 @@ var CLIKey = sync.OnceValue(func() *admin.OfficerKey { return Must(admin.NewOffi
 
 func fakeRosters() admin.History {
 	return admin.History{
-		Base: admin.Roster{Officers: []admin.Officer{{Name: "ada", SPKI: []byte{1}}, {Name: "bob"}, Must(CLIKey().Officer())}, Quorum: 2},
+		Base: quorum.Roster{Officers: []quorum.Officer{{Name: "ada", SPKI: []byte{1}}, {Name: "bob"}, Must(CLIKey().Officer())}, Quorum: 2},
 	}
 }
 
@@ -66,13 +68,13 @@ type fakeOfficers struct{ fail *error }
 func fakeEnrolment(state string) admin.Enrolment {
 	at := time.Unix(1790000000, 0).UTC()
 	return admin.Enrolment{
-		ID: ApprovalID, Name: "ada", Roles: []admin.Assignment{{Role: admin.Signer, Key: "release"}}, By: admin.AdminToken, Created: at,
+		ID: ApprovalID, Name: "ada", Roles: []rbac.Assignment{{Role: rbac.Signer, Key: "release"}}, By: quorum.AdminToken, Created: at,
 		Expires: at.Add(time.Hour), State: state,
 	}
 }
 
 func (o fakeOfficers) Open(
-	_ context.Context, name string, roles []admin.Assignment, by string, _ time.Duration,
+	_ context.Context, name string, roles []rbac.Assignment, by string, _ time.Duration,
 ) (string, admin.Enrolment, error) {
 	e := fakeEnrolment(admin.EnrolmentOpen)
 	e.Name, e.Roles, e.By = name, roles, by

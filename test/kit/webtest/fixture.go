@@ -32,6 +32,7 @@ import (
 	"golang.org/x/crypto/ocsp"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
@@ -848,7 +849,7 @@ func (f FakeFiles) Find(_ context.Context, id [32]byte) (*signing.Signature, err
 		return nil, audit.ErrNotFound
 	}
 	return &signing.Signature{
-		ID: id, Key: "document", Requester: "api:" + admin.AdminToken, Value: []byte{0x30, 0}, Time: time.Unix(1790000000, 0).UTC(),
+		ID: id, Key: "document", Requester: "api:" + quorum.AdminToken, Value: []byte{0x30, 0}, Time: time.Unix(1790000000, 0).UTC(),
 		Chain:   [][]byte{{0x30}},
 		Receipt: audit.Receipt{Origin: "ca.example/ledger/00", Index: 7, Leaf: []byte{1}, ProofURL: PublicURL + "/ledger/proof/7"},
 	}, nil
@@ -1026,7 +1027,7 @@ func (f FakeFiles) CheckUpload(_ context.Context, o signing.CheckOrder, u signin
 }
 
 func (f FakeFiles) Ask(_ context.Context, o signing.ReleaseOrder) (*admin.Approval, error) {
-	a := &admin.Approval{ID: ApprovalID, Asked: admin.Proposal{Action: admin.SignRelease, Expires: time.Unix(1790000000, 0).UTC()}}
+	a := &admin.Approval{ID: ApprovalID, Asked: quorum.Proposal{Action: admin.SignRelease, Expires: time.Unix(1790000000, 0).UTC()}}
 	a.State = admin.Pending
 	return a, f.knows(o.Key)
 }

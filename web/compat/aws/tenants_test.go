@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/kms"
 	"chancery/test/kit/kmstest"
 )
@@ -82,7 +83,7 @@ func TestARecoveredKeyDecryptsUnderItsAlias(t *testing.T) {
 	sealed := c.call("Encrypt", `{"KeyId": "alias/prod/Orders", "Plaintext": "aGk="}`)
 	kmstest.Exec(t, c.Fixture, "DELETE FROM tenant_name", "DELETE FROM tenant_key")
 	meanwhile := create()
-	officer := admin.Principal{Kind: admin.ByOfficer, Name: "ada", Assignments: []admin.Assignment{{Role: admin.CryptoOfficer}}}
+	officer := admin.Principal{Kind: admin.ByOfficer, Name: "ada", Assignments: []rbac.Assignment{{Role: rbac.CryptoOfficer}}}
 	lost := kms.LostTenant{Family: "customers", Name: "prod/Orders", Ciphertext: sealed.Bytes("CiphertextBlob")}
 	if _, err := c.Tenants.Recover(t.Context(), kms.Caller{Principal: officer}, lost); err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca/answer"
@@ -303,7 +304,7 @@ func (b *Backend) Sign(ctx context.Context, c kms.Caller, k *kms.Key, current km
 	if err := b.Features.Require(feature.Signing); err != nil {
 		return nil, err
 	}
-	if !k.Allows(c.Principal, admin.SignDocuments) {
+	if !k.Allows(c.Principal, rbac.SignDocuments) {
 		return nil, kms.Refuse(refusal.Denied, "%s needs the role signer,key=%s", c.Requester(), k.Name)
 	}
 

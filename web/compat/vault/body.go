@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/web/bodies"
@@ -26,7 +27,7 @@ const (
 )
 
 // keyPermissions are those of which a caller needs one to do anything with a key of the transit engine.
-var keyPermissions = []admin.Permission{admin.SealData, admin.OpenData, admin.SignDocuments, admin.ReadKeys}
+var keyPermissions = []rbac.Permission{rbac.SealData, rbac.OpenData, rbac.SignDocuments, rbac.ReadKeys}
 
 // readBody returns the body of a request as JSON.
 func (r route) readBody(request *http.Request, in *bodies.Body, caller admin.Principal) ([]byte, error) {

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/enrol/mounts"
 	"chancery/feature"
 	"chancery/internal/refusal"
@@ -179,7 +179,7 @@ func (c sshCall) currentKey(ctx context.Context) (any, error) {
 }
 
 func (c sshCall) maySee(r *sshca.Role) bool {
-	return c.call.caller.May(admin.ReadPolicies, admin.Resource{}) || r.Lists(c.requester())
+	return c.call.caller.May(rbac.ReadPolicies, rbac.Resource{}) || r.Lists(c.requester())
 }
 
 type sshRoleKind struct {

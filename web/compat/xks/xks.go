@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
@@ -216,10 +216,10 @@ func describe(k *kms.Key, usage []string) metadataAnswer {
 }
 
 func usageOf(k *kms.Key, c kms.Caller) (usage []string) {
-	if k.Allows(c.Principal, admin.SealData) {
+	if k.Allows(c.Principal, rbac.SealData) {
 		usage = append(usage, "ENCRYPT")
 	}
-	if k.Allows(c.Principal, admin.OpenData) {
+	if k.Allows(c.Principal, rbac.OpenData) {
 		usage = append(usage, "DECRYPT")
 	}
 	return usage

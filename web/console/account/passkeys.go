@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/web/console/kit"
 	"chancery/web/console/officers"
 	"chancery/web/console/urls"
@@ -88,7 +89,7 @@ func (pg *Pages) allowedChanges(r *kit.Request) (map[string][]byte, error) {
 
 	for i, row := range officers.PasskeyRows(me.Passkeys) {
 		next := r.Session.Roster.Successor()
-		at := slices.IndexFunc(next.Officers, func(o admin.Officer) bool { return o.Name == me.Name })
+		at := slices.IndexFunc(next.Officers, func(o quorum.Officer) bool { return o.Name == me.Name })
 		next.Officers[at].Passkeys = slices.Delete(slices.Clone(me.Passkeys), i, i+1)
 		if out[row.SPKI], err = admin.ChangeParameters(r.Session.Roster, next); err != nil {
 			return nil, err
@@ -117,7 +118,7 @@ func (pg *Pages) draft(w http.ResponseWriter, r *kit.Request) error {
 		return kit.InvalidRequest(err)
 	}
 
-	return pg.Drafts.SubmittedTo(urls.Account.Submit()).ShowEncoded(w, r, "account", admin.ChangeRoster, acts, parameters)
+	return pg.Drafts.SubmittedTo(urls.Account.Submit()).ShowEncoded(w, r, "account", quorum.ChangeRoster, acts, parameters)
 }
 
 // submit is POST /console/account/ask.
@@ -128,7 +129,7 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	for _, parameters := range allowed {
-		if r.Fields.Get("action") == admin.ChangeRoster && r.Fields.Get("parameters") == hex.EncodeToString(parameters) {
+		if r.Fields.Get("action") == quorum.ChangeRoster && r.Fields.Get("parameters") == hex.EncodeToString(parameters) {
 			if _, err := pg.Drafts.SubmittedTo(urls.Account.Submit()).Submit(r); err != nil {
 				return err
 			}

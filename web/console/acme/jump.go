@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"chancery/acme"
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -13,7 +13,7 @@ import (
 
 // findByID finds an order, an account or a rejected request for Ctrl-K.
 func (pg *Pages) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
-	if !acme.IsID(q) || !v.MayOn(admin.ReadCertificates, admin.Resource{}) {
+	if !acme.IsID(q) || !v.MayOn(rbac.ReadCertificates, rbac.Resource{}) {
 		return nil, nil
 	}
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"chancery/acme"
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca/san"
 	"chancery/web/console/kit"
 )
@@ -164,7 +164,7 @@ func (pg *Pages) order(w http.ResponseWriter, r *kit.Request) error {
 		d.Remedy = remedyText(v, t.Remedy, problems...)
 	}
 
-	may := v.MayOn(admin.IssueCertificates, admin.Resource{})
+	may := v.MayOn(rbac.IssueCertificates, rbac.Resource{})
 	for _, a := range t.Authzs {
 		row := authzRow{
 			Name:       kit.Untrusted(a.Name.Value),

@@ -9,8 +9,8 @@ import (
 
 	"chancery/acme"
 	"chancery/acme/validation"
-	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/feature"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -58,54 +58,54 @@ func (pg *Pages) Table() kit.Table {
 		Feature: feature.ACME,
 		Bundle:  Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/acme/orders", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.orders},
-			{Path: "/console/acme/orders/{id}", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.order},
+			{Path: "/console/acme/orders", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.orders},
+			{Path: "/console/acme/orders/{id}", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.order},
 			{
-				Path: "/console/acme/challenges/{id}/test", Permission: admin.IssueCertificates, Unscoped: true,
+				Path: "/console/acme/challenges/{id}/test", Permission: rbac.IssueCertificates, Unscoped: true,
 				Post: pg.testChallenge, Fields: []string{"order"},
 			},
-			{Path: "/console/acme/problems/{id}", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.problem},
-			{Path: "/console/acme/accounts", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.accounts, EvenIfOff: true},
-			{Path: "/console/acme/accounts/{id}", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.account, EvenIfOff: true},
+			{Path: "/console/acme/problems/{id}", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.problem},
+			{Path: "/console/acme/accounts", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.accounts, EvenIfOff: true},
+			{Path: "/console/acme/accounts/{id}", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.account, EvenIfOff: true},
 			{
-				Path: "/console/acme/accounts/{id}/deactivate", Permission: admin.RevokeCertificates, Unscoped: true, StepUp: true,
+				Path: "/console/acme/accounts/{id}/deactivate", Permission: rbac.RevokeCertificates, Unscoped: true, StepUp: true,
 				EvenIfOff: true,
 				Get:       pg.deactivatePage, Post: pg.deactivate,
 			},
-			{Path: "/console/acme/bindings", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.bindings, EvenIfOff: true},
+			{Path: "/console/acme/bindings", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.bindings, EvenIfOff: true},
 			{
-				Path: "/console/acme/bindings/new", Permission: admin.IssueCertificates, Unscoped: true, StepUp: true,
+				Path: "/console/acme/bindings/new", Permission: rbac.IssueCertificates, Unscoped: true, StepUp: true,
 				Get: pg.newBindingPage, Post: pg.newBinding,
 				Fields: []string{"label", "provisioner", "group", "reusable", "days"},
 			},
 			{
-				Path: "/console/acme/bindings/{id}/revoke", Permission: admin.IssueCertificates, Unscoped: true, StepUp: true,
+				Path: "/console/acme/bindings/{id}/revoke", Permission: rbac.IssueCertificates, Unscoped: true, StepUp: true,
 				EvenIfOff: true,
 				Get:       pg.revokeBindingPage, Post: pg.revokeBinding,
 			},
 			{
-				Path: "/console/acme/accounts/deactivate", Permission: admin.RevokeCertificates, Unscoped: true, StepUp: true,
+				Path: "/console/acme/accounts/deactivate", Permission: rbac.RevokeCertificates, Unscoped: true, StepUp: true,
 				EvenIfOff: true,
 				Get:       pg.deactivateMany, Post: pg.deactivateMany,
 			},
 			{
-				Path: "/console/acme/bindings/revoke", Permission: admin.IssueCertificates, Unscoped: true, StepUp: true,
+				Path: "/console/acme/bindings/revoke", Permission: rbac.IssueCertificates, Unscoped: true, StepUp: true,
 				EvenIfOff: true,
 				Get:       pg.revokeBindings, Post: pg.revokeBindings,
 			},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "acme", Text: "nav.acme", Icon: "acme", Shortcut: "e",
-			AnyOf: []admin.Permission{admin.ReadCertificates}, Unscoped: true, To: urls.ACME.Orders("failed"),
+			AnyOf: []rbac.Permission{rbac.ReadCertificates}, Unscoped: true, To: urls.ACME.Orders("failed"),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "accounts.title", AnyOf: []admin.Permission{admin.ReadCertificates}, Unscoped: true, To: urls.ACME.Accounts()},
-			{Text: "bindings.title", AnyOf: []admin.Permission{admin.ReadCertificates}, Unscoped: true, To: urls.ACME.Bindings()},
+			{Text: "accounts.title", AnyOf: []rbac.Permission{rbac.ReadCertificates}, Unscoped: true, To: urls.ACME.Accounts()},
+			{Text: "bindings.title", AnyOf: []rbac.Permission{rbac.ReadCertificates}, Unscoped: true, To: urls.ACME.Bindings()},
 		},
 		FindByID: pg.findByID,
 		English:  remedyTexts(),
 		PolicyHomes: map[string]kit.PolicyHome{
-			acme.PolicyKind: {Page: "acme", Text: "provisioners.title", Permission: admin.ReadPolicies, To: urls.Policies.Provisioners()},
+			acme.PolicyKind: {Page: "acme", Text: "provisioners.title", Permission: rbac.ReadPolicies, To: urls.Policies.Provisioners()},
 		},
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ops/algorithms"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -28,10 +29,10 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/algorithms", Permission: admin.ReadCertificates, Get: pg.show},
-			{Path: "/console/algorithms/cbom.json", Permission: admin.ReadCertificates, Get: pg.cbom},
+			{Path: "/console/algorithms", Permission: rbac.ReadCertificates, Get: pg.show},
+			{Path: "/console/algorithms/cbom.json", Permission: rbac.ReadCertificates, Get: pg.cbom},
 		},
-		Unlisted: []kit.MenuItem{{Text: "nav.algorithms", AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.Algorithms.Page()}},
+		Unlisted: []kit.MenuItem{{Text: "nav.algorithms", AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.Algorithms.Page()}},
 	}
 }
 

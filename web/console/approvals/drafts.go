@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/web/console/kit"
 	"chancery/web/console/passkey"
 	"chancery/web/console/urls"
@@ -109,7 +110,7 @@ func (dr *Drafts) Submit(r *kit.Request) (*admin.Approval, error) {
 	if errors.Join(err, err2) != nil {
 		return nil, kit.ErrBadForm
 	}
-	if !sameDigest(r, admin.Request, raw) {
+	if !sameDigest(r, quorum.Request, raw) {
 		return nil, kit.Failure{Status: http.StatusConflict, Text: "error.notShownProposal"}
 	}
 
@@ -149,7 +150,7 @@ func (dr *Drafts) Show(w http.ResponseWriter, r *kit.Request, page, action strin
 		return err
 	}
 
-	canonical, err := admin.CanonicalParameters(j)
+	canonical, err := quorum.CanonicalParameters(j)
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -63,7 +64,7 @@ func (pg *Pages) decisionTime(ctx context.Context, a *admin.Approval) (time.Time
 }
 
 // voters lists the officers who voted one way.
-func voters(a *admin.Approval, d admin.Decision) kit.Untrusted {
+func voters(a *admin.Approval, d quorum.Decision) kit.Untrusted {
 	var names []string
 	for _, vote := range a.Votes {
 		if vote.Decision == d {
@@ -78,7 +79,7 @@ func voters(a *admin.Approval, d admin.Decision) kit.Untrusted {
 func (pg *Pages) eachRequest(ctx context.Context, p period, below uint64, visit func(a *admin.Approval, decided time.Time) bool) error {
 	const batch = 100
 	for {
-		ids, err := pg.Expiring(ctx, p.since, p.until.Add(admin.MaxLifetime), below, batch)
+		ids, err := pg.Expiring(ctx, p.since, p.until.Add(quorum.MaxLifetime), below, batch)
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -55,7 +57,7 @@ func (pg *Pages) inbox(w http.ResponseWriter, r *kit.Request) error {
 	d := approvalsData{Tab: r.URL.Query().Get("tab")}
 	if !slices.Contains(tabs, d.Tab) {
 		d.Tab = tabWaiting
-		isApprover := slices.Contains(r.Session.Officer.Roles, admin.Assignment{Role: admin.Approver})
+		isApprover := slices.Contains(r.Session.Officer.Roles, rbac.Assignment{Role: rbac.Approver})
 		if !r.Session.Roster.Votes(r.Session.Officer) && !isApprover { // nothing ever awaits an auditor
 			d.Tab = tabHistory
 		}
@@ -122,14 +124,14 @@ func AwaitsVote(s *kit.Session, a *admin.Approval, now time.Time) bool {
 	isOpen := a.State == admin.Pending && now.Before(a.Expires) && a.Asked.Roster == s.Roster.Digest()
 	deciding := s.Roster.Deciding(a.Panel)
 	user, decides := deciding.Officer(s.Officer.Name)
-	mayVote := s.Principal.MaySome(admin.Vote) && decides && deciding.Votes(user) && !isRequester(s, a)
-	hasVoted := slices.ContainsFunc(a.Votes, func(v admin.VoteRecord) bool { return v.Officer == s.Officer.Name })
+	mayVote := s.Principal.MaySome(rbac.Vote) && decides && deciding.Votes(user) && !isRequester(s, a)
+	hasVoted := slices.ContainsFunc(a.Votes, func(v quorum.VoteRecord) bool { return v.Officer == s.Officer.Name })
 	return isOpen && mayVote && !hasVoted
 }
 
 // countWaiting counts the requests that await the user's vote.
 func (pg *Pages) countWaiting(ctx context.Context, v *kit.View) (n int, err error) {
-	if !v.Session.Principal.MaySome(admin.Vote) {
+	if !v.Session.Principal.MaySome(rbac.Vote) {
 		return 0, nil
 	}
 	all, err := pg.Board.List(ctx, admin.Pending)
@@ -179,7 +181,7 @@ func proposalState(v *kit.View, a *admin.Approval) kit.Badge {
 func NewRow(v *kit.View, a *admin.Approval) Row {
 	approved := 0
 	for _, vote := range a.Votes {
-		if vote.Decision == admin.Approve {
+		if vote.Decision == quorum.Approve {
 			approved++
 		}
 	}
@@ -190,7 +192,7 @@ func NewRow(v *kit.View, a *admin.Approval) Row {
 		Requester: v.Requester(a.Asked.Requester),
 		State:     proposalState(v, a),
 		Votes:     fmt.Sprintf("%d / %d", approved, a.Quorum),
-		Approvers: voters(a, admin.Approve),
+		Approvers: voters(a, quorum.Approve),
 		Made:      v.Timestamp(a.Asked.NotBefore),
 		Expires:   v.Timestamp(a.Asked.Expires),
 	}
@@ -199,7 +201,7 @@ func NewRow(v *kit.View, a *admin.Approval) Row {
 // findByID finds a request for Ctrl-K.
 func (pg *Pages) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
 	id := strings.ToLower(q)
-	if !urls.IsID(id) || !v.MayOn(admin.ReadApprovals, admin.Resource{}) {
+	if !urls.IsID(id) || !v.MayOn(rbac.ReadApprovals, rbac.Resource{}) {
 		return nil, nil
 	}
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
@@ -68,22 +69,22 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/approvals", Permission: admin.ReviewApprovals, Get: pg.inbox},
-			{Path: "/console/approvals/export", Permission: admin.ReadApprovals, Get: pg.export},
-			{Path: "/console/approvals/ask", Permission: admin.Propose, Post: pg.submit, MaxForm: kit.PolicyForm, Fields: SubmitFields},
-			{Path: "/console/approvals/{id}", Permission: admin.ReviewApprovals, Get: pg.proposal},
-			{Path: "/console/approvals/{id}/live", Permission: admin.ReviewApprovals, Polled: true, Get: pg.proposalLive},
-			{Path: "/console/approvals/{id}/proposal.bin", Permission: admin.ReviewApprovals, Get: pg.proposalBytes},
-			{Path: "/console/approvals/{id}/parameters.json", Permission: admin.ReviewApprovals, Get: pg.proposalParameters},
+			{Path: "/console/approvals", Permission: rbac.ReviewApprovals, Get: pg.inbox},
+			{Path: "/console/approvals/export", Permission: rbac.ReadApprovals, Get: pg.export},
+			{Path: "/console/approvals/ask", Permission: rbac.Propose, Post: pg.submit, MaxForm: kit.PolicyForm, Fields: SubmitFields},
+			{Path: "/console/approvals/{id}", Permission: rbac.ReviewApprovals, Get: pg.proposal},
+			{Path: "/console/approvals/{id}/live", Permission: rbac.ReviewApprovals, Polled: true, Get: pg.proposalLive},
+			{Path: "/console/approvals/{id}/proposal.bin", Permission: rbac.ReviewApprovals, Get: pg.proposalBytes},
+			{Path: "/console/approvals/{id}/parameters.json", Permission: rbac.ReviewApprovals, Get: pg.proposalParameters},
 			{
-				Path: "/console/approvals/{id}/vote", Permission: admin.Vote,
+				Path: "/console/approvals/{id}/vote", Permission: rbac.Vote,
 				Post: pg.vote, Fields: []string{"decision", "digest", "fingerprint", "assertion", "reason"},
 			},
-			{Path: "/console/approvals/{id}/cancel", Permission: admin.CancelApprovals, StepUp: true, Get: pg.cancelPage, Post: pg.cancel},
+			{Path: "/console/approvals/{id}/cancel", Permission: rbac.CancelApprovals, StepUp: true, Get: pg.cancelPage, Post: pg.cancel},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "approvals", Text: "nav.approvals", Icon: "approval", Shortcut: "a",
-			AnyOf: []admin.Permission{admin.ReviewApprovals}, To: urls.Approvals.Inbox(), Count: pg.countWaiting,
+			AnyOf: []rbac.Permission{rbac.ReviewApprovals}, To: urls.Approvals.Inbox(), Count: pg.countWaiting,
 		}},
 		FindByID: pg.findByID,
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/ops/requests"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -96,7 +98,7 @@ type proposalData struct {
 }
 
 // describeProposal fills in what follows from the bytes of a request and its parameters.
-func describeProposal(v *kit.View, h admin.History, p admin.Proposal, raw, parameters []byte) proposalData {
+func describeProposal(v *kit.View, h admin.History, p quorum.Proposal, raw, parameters []byte) proposalData {
 	d := proposalData{
 		Title:       v.RequestTitle(p.Action, parameters),
 		Wish:        wish(v, p, parameters),
@@ -109,14 +111,14 @@ func describeProposal(v *kit.View, h admin.History, p admin.Proposal, raw, param
 		JSONHex:     hex.EncodeToString(parameters),
 		Bytes:       hex.EncodeToString(raw),
 		Octets:      len(raw),
-		Fingerprint: admin.Fingerprint(raw),
+		Fingerprint: quorum.Fingerprint(raw),
 	}
 
 	for _, a := range p.Acts {
 		d.Acts = append(d.Acts, kit.Verbatim(a))
 	}
 
-	if p.Action == admin.ChangeRoster {
+	if p.Action == quorum.ChangeRoster {
 		d.Changes = rosterChanges(v, h, parameters)
 	} else {
 		d.Parameters = parameterRows(v, p.Action, parameters)
@@ -184,7 +186,7 @@ func parameterRows(v *kit.View, action string, parameters []byte) (out []changeR
 	return out
 }
 
-// differenceWords are the prefixes that admin.Roster.Differences puts before a name.
+// differenceWords are the prefixes that quorum.Roster.Differences puts before a name.
 var differenceWords = []string{"roles of officer ", "CLI key of officer ", "passkey of officer ", "officer ", "group "}
 
 // rosterChanges lists the differences between a proposed roster and its predecessor.
@@ -198,13 +200,13 @@ func rosterChanges(v *kit.View, h admin.History, parameters []byte) (out []chang
 	}
 
 	before := h.Base
-	for _, r := range append([]admin.RosterChange{{Roster: h.Base}}, h.Changes...) {
+	for _, r := range append([]quorum.RosterChange{{Roster: h.Base}}, h.Changes...) {
 		if digest := r.Roster.Digest(); hex.EncodeToString(digest[:]) == p.Before {
 			before = r.Roster
 		}
 	}
 
-	for _, d := range before.Differences(p.Roster) {
+	for _, d := range admin.Differences(before, p.Roster) {
 		what := v.Label("difference.", strings.ReplaceAll(d.What, " ", "-"))
 		for _, word := range differenceWords {
 			if name, ok := strings.CutPrefix(d.What, word); ok {
@@ -287,12 +289,12 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 	who := r.Session.Principal
 	if res := new(requests.Revoked); a.Asked.Action == admin.RevokeMany && json.Unmarshal(a.Result, res) == nil {
 		d.Exposed = res.SameKey
-		if who.MaySome(admin.RevokeCertificates) {
+		if who.MaySome(rbac.RevokeCertificates) {
 			d.RevokeExposed = urls.Certificates.RevokeSearch(res.Search)
 		}
 	}
 
-	if d.Own && d.Pending && who.MaySome(admin.CancelApprovals) {
+	if d.Own && d.Pending && who.MaySome(rbac.CancelApprovals) {
 		cancel := kit.ActionLink{ID: "cancel", Text: v.Lang.Text("cancelProposal.link"), To: urls.Approvals.Cancel(a.ID), Danger: true}
 		d.Buttons = append(d.Buttons, cancel)
 	}
@@ -317,10 +319,10 @@ func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.App
 	d.Open = d.Pending || a.State == admin.Approved
 	d.Leaf, d.EndLeaf = a.Leaf, a.EndLeaf
 	d.Result, d.Reason = kit.Verbatim(a.Result), kit.Untrusted(a.Reason)
-	d.Approvers, d.Rejecters = voters(a, admin.Approve), voters(a, admin.Reject)
+	d.Approvers, d.Rejecters = voters(a, quorum.Approve), voters(a, quorum.Reject)
 	d.WaitsFor, d.Obsolete = kit.Untrusted(a.WaitsFor), kit.Untrusted(a.Obsolete)
 	d.Own, d.MayVote = isRequester(s, a), AwaitsVote(s, a, v.Now)
-	d.Voted = slices.ContainsFunc(a.Votes, func(v admin.VoteRecord) bool { return v.Officer == s.Officer.Name })
+	d.Voted = slices.ContainsFunc(a.Votes, func(v quorum.VoteRecord) bool { return v.Officer == s.Officer.Name })
 	d.Outdated = d.Pending && a.Asked.Roster != now.Digest()
 
 	roster, known := rosterByDigest(h, a.Asked.Roster)
@@ -345,7 +347,7 @@ func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.App
 }
 
 // rosterByDigest finds the roster of a digest.
-func rosterByDigest(h admin.History, digest [32]byte) (admin.Roster, bool) {
+func rosterByDigest(h admin.History, digest [32]byte) (quorum.Roster, bool) {
 	if h.Base.Digest() == digest {
 		return h.Base, true
 	}
@@ -354,16 +356,16 @@ func rosterByDigest(h admin.History, digest [32]byte) (admin.Roster, bool) {
 			return c.Roster, true
 		}
 	}
-	return admin.Roster{}, false
+	return quorum.Roster{}, false
 }
 
 // byCLI reports whether a vote is by an officer's CLI key.
-func byCLI(r admin.Roster, v admin.VoteRecord) bool {
+func byCLI(r quorum.Roster, v quorum.VoteRecord) bool {
 	o, ok := r.Officer(v.Officer)
 	return ok && o.SPKI != nil && bytes.Equal(o.SPKI, v.SPKI)
 }
 
-func (pg *Pages) voteRows(ctx context.Context, v *kit.View, roster admin.Roster, a *admin.Approval) (out []voteRow, err error) {
+func (pg *Pages) voteRows(ctx context.Context, v *kit.View, roster quorum.Roster, a *admin.Approval) (out []voteRow, err error) {
 	for _, vote := range a.Votes {
 		row := voteRow{
 			Officer:  kit.Untrusted(vote.Officer),
@@ -373,7 +375,7 @@ func (pg *Pages) voteRows(ctx context.Context, v *kit.View, roster admin.Roster,
 			Reason:   kit.Verbatim(a.Objections[vote.Officer]),
 		}
 
-		if vote.Decision != admin.Approve {
+		if vote.Decision != quorum.Approve {
 			row.Decision = v.Badge("bad", "vote.reject")
 		}
 		if byCLI(roster, vote) {
@@ -399,11 +401,11 @@ func (pg *Pages) voteRows(ctx context.Context, v *kit.View, roster admin.Roster,
 }
 
 // requirementRows are the quorum rules of a roster, with the votes so far.
-func requirementRows(v *kit.View, r admin.Roster, votes []admin.VoteRecord) (out []requirementRow) {
+func requirementRows(v *kit.View, r quorum.Roster, votes []quorum.VoteRecord) (out []requirementRow) {
 	var names []string
 	cli := 0
 	for _, vote := range votes {
-		if vote.Decision == admin.Approve {
+		if vote.Decision == quorum.Approve {
 			names = append(names, vote.Officer)
 			if byCLI(r, vote) {
 				cli++

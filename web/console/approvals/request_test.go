@@ -7,6 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	. "chancery/test/kit/consoletest"
 )
 
@@ -53,8 +54,8 @@ func TestDecidedRequestShowsWhatChangedThen(t *testing.T) {
 	for version := 2; version <= 3; version++ {
 		a := f.Board.Put("officer:ada", admin.ChangePolicy,
 			fmt.Sprintf(`{"changes":[{"document":{"total":%d11},"kind":"signing","name":"k"}]}`, version), "x")
-		a.State, a.GrantLeaf, a.Votes = admin.Done, uint64(10*version-1), []admin.VoteRecord{
-			{Officer: "bob", Decision: admin.Approve, Leaf: 5},
+		a.State, a.GrantLeaf, a.Votes = admin.Done, uint64(10*version-1), []quorum.VoteRecord{
+			{Officer: "bob", Decision: quorum.Approve, Leaf: 5},
 		}
 		page := Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, "<dt>Decided</dt><dd><time", "<dt>Approved by</dt><dd>bob",
 			fmt.Sprintf("−   &#34;total&#34;: %d11", version-1), fmt.Sprintf("+   &#34;total&#34;: %d11", version))
@@ -113,7 +114,7 @@ func TestRequestFromWishToOutcome(t *testing.T) {
 		t.Error("the buttons are below the details")
 	}
 
-	a.Votes = []admin.VoteRecord{{Officer: "cyd", Decision: admin.Reject, Leaf: 5}, {Officer: "eve", Decision: admin.Approve, Leaf: 6}}
+	a.Votes = []quorum.VoteRecord{{Officer: "cyd", Decision: quorum.Reject, Leaf: 5}, {Officer: "eve", Decision: quorum.Approve, Leaf: 6}}
 	a.Objections = map[string]string{"cyd": "<b>wrong name"}
 	Lacks(t, Has(t, v.Get(path+"/live?state=pending"), 200, "Approvals: 1 of 2", "<q>&lt;b&gt;wrong name</q>"), "<form")
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -53,7 +55,7 @@ func (t topic) thing() string {
 }
 
 // wish says who wants what: "admin wants to create the encryption key billing."
-func wish(v *kit.View, p admin.Proposal, parameters []byte) string {
+func wish(v *kit.View, p quorum.Proposal, parameters []byte) string {
 	t, who := readTopic(parameters), v.Requester(p.Requester).String()
 	if intent := v.Site.IntentOf(p.Action, parameters); intent.Kind != "" {
 		return v.IntentWish(intent, who)
@@ -82,8 +84,8 @@ func outcome(ctx context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, 
 		out.Text = v.Lang.Text(key, t.thing())
 	}
 
-	link := func(p admin.Permission, name string, to urls.Path) {
-		if v.MayOn(p, admin.Resource{}) {
+	link := func(p rbac.Permission, name string, to urls.Path) {
+		if v.MayOn(p, rbac.Resource{}) {
 			text := v.Lang.Text("outcome.open", kit.Sanitize(name, 64))
 			out.Links = append(out.Links, kit.ActionLink{Text: text, To: to, Main: len(out.Links) == 0})
 		}
@@ -91,26 +93,26 @@ func outcome(ctx context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, 
 
 	switch a.Asked.Action {
 	case admin.GenerateKey, admin.ImportKey, admin.AdoptKey, admin.RepairKey, admin.DestroyKey, admin.SignFile:
-		link(admin.ReadKeys, t.thing(), urls.Keys.Show(t.thing()))
+		link(rbac.ReadKeys, t.thing(), urls.Keys.Show(t.thing()))
 	case admin.AddMember, admin.SplitSOPIN:
-		link(admin.ReadHSM, t.thing(), urls.Members.Show(t.thing()))
+		link(rbac.ReadHSM, t.thing(), urls.Members.Show(t.thing()))
 	case admin.RemoveMember:
-		link(admin.ReadHSM, v.Lang.Text("nav.hsm"), urls.Members.List())
+		link(rbac.ReadHSM, v.Lang.Text("nav.hsm"), urls.Members.List())
 	case admin.BackupRecipient, admin.RemoveRecipient, admin.Backup:
-		link(admin.ReadBackups, v.Lang.Text("nav.backups"), urls.Backups.List())
+		link(rbac.ReadBackups, v.Lang.Text("nav.backups"), urls.Backups.List())
 	case admin.MakeIssuer, admin.RotateIssuer, admin.CrossSign, admin.SignSubordinate, admin.RevokeIssuer, admin.AdoptIssuer:
-		link(admin.ReadCertificates, v.Lang.Text("nav.cas"), urls.CAs.List())
-	case admin.ChangeRoster:
-		link(admin.ReadOfficers, v.Lang.Text("nav.officers"), urls.Officers.List())
+		link(rbac.ReadCertificates, v.Lang.Text("nav.cas"), urls.CAs.List())
+	case quorum.ChangeRoster:
+		link(rbac.ReadOfficers, v.Lang.Text("nav.officers"), urls.Officers.List())
 	case admin.RenewMachines, admin.AdoptAccount, admin.RotateAccount:
-		link(admin.ReadMachines, v.Lang.Text("nav.machines"), urls.Machines.List())
+		link(rbac.ReadMachines, v.Lang.Text("nav.machines"), urls.Machines.List())
 	case admin.IssueCertificate:
-		link(admin.ReadCertificates, t.thing(), urls.Certificates.Show(result.Serial))
+		link(rbac.ReadCertificates, t.thing(), urls.Certificates.Show(result.Serial))
 	case admin.RevokeMany:
-		link(admin.ReadCertificates, v.Lang.Text("nav.certificates"), urls.Certificates.Revoked())
+		link(rbac.ReadCertificates, v.Lang.Text("nav.certificates"), urls.Certificates.Revoked())
 	case admin.ChangePolicy:
 		for _, c := range t.Changes {
-			link(admin.ReadPolicies, c.Name, urls.Policies.Governed(c.Kind, c.Name))
+			link(rbac.ReadPolicies, c.Name, urls.Policies.Governed(c.Kind, c.Name))
 		}
 	}
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/web/console/kit"
 	"chancery/web/console/passkey"
 	"chancery/web/console/urls"
@@ -26,7 +27,7 @@ func (pg *Pages) vote(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Failure{Status: http.StatusForbidden, Text: "error.ownRequest"}
 	}
 
-	decision, err := admin.ParseVote(r.Fields.Get("decision"))
+	decision, err := quorum.ParseVote(r.Fields.Get("decision"))
 	if err != nil {
 		return kit.ErrBadForm
 	}
@@ -58,9 +59,9 @@ func (pg *Pages) vote(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // sameDigest reports whether a form is about the decision and the bytes that the server knows.
-func sameDigest(r *kit.Request, d admin.Decision, proposal []byte) bool {
-	digest := admin.ApprovalDigest(d, proposal)
-	return r.Fields.Get("digest") == hex.EncodeToString(digest[:]) && r.Fields.Get("fingerprint") == admin.Fingerprint(proposal)
+func sameDigest(r *kit.Request, d quorum.Decision, proposal []byte) bool {
+	digest := quorum.ApprovalDigest(d, proposal)
+	return r.Fields.Get("digest") == hex.EncodeToString(digest[:]) && r.Fields.Get("fingerprint") == quorum.Fingerprint(proposal)
 }
 
 // ownRequest finds a request that the user asked for.

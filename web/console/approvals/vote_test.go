@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	. "chancery/test/kit/consoletest"
 )
 
@@ -15,11 +16,11 @@ func TestAttack_WEB_18_Votes(t *testing.T) {
 	f := Busy(t)
 	own := f.Board.Proposals[0]
 	theirs := f.Board.Put("officer:bob", admin.GenerateKey,
-		`{"name":"other","purpose":"code","algorithm":"P-256"}`, admin.GenerateKeyAct("other", "code", "P-256", nil))
+		`{"name":"other","purpose":"code","algorithm":"P-256"}`, quorum.GenerateKeyAct("other", "code", "P-256", nil))
 	v := f.As(t, "ada")
 	token := f.FormTokenOf(v)
-	d := func(decision admin.Decision, a *admin.Approval) string {
-		sum := admin.ApprovalDigest(decision, a.Proposal)
+	d := func(decision quorum.Decision, a *admin.Approval) string {
+		sum := quorum.ApprovalDigest(decision, a.Proposal)
 		return fmt.Sprintf("%x", sum)
 	}
 
@@ -27,8 +28,8 @@ func TestAttack_WEB_18_Votes(t *testing.T) {
 	post := func(on *admin.Approval, pairs ...string) int {
 		return v.Post("/console/approvals/"+on.ID+"/vote", append([]string{"form_token", token, "assertion", answer}, pairs...)...).Code
 	}
-	if code := post(own, "decision", "approve", "digest", d(admin.Approve, own),
-		"fingerprint", admin.Fingerprint(own.Proposal)); code != 403 {
+	if code := post(own, "decision", "approve", "digest", d(quorum.Approve, own),
+		"fingerprint", quorum.Fingerprint(own.Proposal)); code != 403 {
 		t.Errorf("an own request was approved: %d", code)
 	}
 	if body := v.Get("/console/approvals/" + own.ID).Body.String(); strings.Contains(body, `id="approve"`) ||
@@ -37,14 +38,14 @@ func TestAttack_WEB_18_Votes(t *testing.T) {
 	}
 
 	for name, pairs := range map[string][]string{
-		"bytes of another": {"decision", "approve", "digest", d(admin.Approve, own), "fingerprint",
-			admin.Fingerprint(theirs.Proposal)},
-		"fingerprint of another": {"decision", "approve", "digest", d(admin.Approve, theirs), "fingerprint",
-			admin.Fingerprint(own.Proposal)},
-		"shows reject, approves": {"decision", "approve", "digest", d(admin.Reject, theirs), "fingerprint",
-			admin.Fingerprint(theirs.Proposal)},
-		"no digest":      {"decision", "approve", "fingerprint", admin.Fingerprint(theirs.Proposal)},
-		"no fingerprint": {"decision", "approve", "digest", d(admin.Approve, theirs)},
+		"bytes of another": {"decision", "approve", "digest", d(quorum.Approve, own), "fingerprint",
+			quorum.Fingerprint(theirs.Proposal)},
+		"fingerprint of another": {"decision", "approve", "digest", d(quorum.Approve, theirs), "fingerprint",
+			quorum.Fingerprint(own.Proposal)},
+		"shows reject, approves": {"decision", "approve", "digest", d(quorum.Reject, theirs), "fingerprint",
+			quorum.Fingerprint(theirs.Proposal)},
+		"no digest":      {"decision", "approve", "fingerprint", quorum.Fingerprint(theirs.Proposal)},
+		"no fingerprint": {"decision", "approve", "digest", d(quorum.Approve, theirs)},
 	} {
 		if code := post(theirs, pairs...); code != 409 {
 			t.Errorf("a vote with %s: status %d, want 409", name, code)
@@ -52,20 +53,20 @@ func TestAttack_WEB_18_Votes(t *testing.T) {
 	}
 
 	for _, word := range []string{"", "request", "Approve", "1"} {
-		if code := post(theirs, "decision", word, "digest", d(admin.Request, theirs),
-			"fingerprint", admin.Fingerprint(theirs.Proposal)); code != 400 {
+		if code := post(theirs, "decision", word, "digest", d(quorum.Request, theirs),
+			"fingerprint", quorum.Fingerprint(theirs.Proposal)); code != 400 {
 			t.Errorf("the decision %q: status %d, want 400", word, code)
 		}
 	}
 
 	// the board of this fixture takes none
-	if code := post(theirs, "decision", "approve", "digest", d(admin.Approve, theirs),
-		"fingerprint", admin.Fingerprint(theirs.Proposal)); code != 422 {
+	if code := post(theirs, "decision", "approve", "digest", d(quorum.Approve, theirs),
+		"fingerprint", quorum.Fingerprint(theirs.Proposal)); code != 422 {
 		t.Errorf("a signature that the board refuses: %d", code)
 	}
 	if w := v.Post("/console/approvals/ask", "form_token", token, "action", admin.GenerateKey,
-		"parameters", "7b7d", "proposal", fmt.Sprintf("%x", theirs.Proposal), "digest", d(admin.Approve, theirs),
-		"fingerprint", admin.Fingerprint(theirs.Proposal), "assertion", answer); w.Code != 409 {
+		"parameters", "7b7d", "proposal", fmt.Sprintf("%x", theirs.Proposal), "digest", d(quorum.Approve, theirs),
+		"fingerprint", quorum.Fingerprint(theirs.Proposal), "assertion", answer); w.Code != 409 {
 		t.Errorf("asking with the digest of an approval: %d", w.Code)
 	}
 

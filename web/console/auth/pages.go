@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/enrol/devices"
 	"chancery/enrol/mounts"
@@ -45,22 +46,22 @@ func (pg *Pages) Table() kit.Table {
 		Feature: feature.Vault,
 		Bundle:  bundle,
 		Routes: []kit.Route{
-			{Path: "/console/auth", Permission: admin.ReadPolicies, Get: pg.list},
-			{Path: "/console/auth/refusals", Permission: admin.ReadMachines, Get: pg.refusals, EvenIfOff: true},
-			{Path: "/console/devices/refusals", Permission: admin.ReadCertificates, Get: pg.refusalsOfDevices, EvenIfOff: true},
+			{Path: "/console/auth", Permission: rbac.ReadPolicies, Get: pg.list},
+			{Path: "/console/auth/refusals", Permission: rbac.ReadMachines, Get: pg.refusals, EvenIfOff: true},
+			{Path: "/console/devices/refusals", Permission: rbac.ReadCertificates, Get: pg.refusalsOfDevices, EvenIfOff: true},
 			{
-				Path: "/console/auth/revoke", Permission: admin.ManageMachines, StepUp: true,
+				Path: "/console/auth/revoke", Permission: rbac.ManageMachines, StepUp: true,
 				EvenIfOff: true,
 				Get:       revokePage, Post: pg.revoke, Fields: []string{"scope", "reason"},
 			},
 		},
 		Menu: []kit.MenuItem{{
-			Page: "auth", Text: "nav.auth", Icon: "machine", AnyOf: []admin.Permission{admin.ReadPolicies}, To: urls.Auth.List(),
+			Page: "auth", Text: "nav.auth", Icon: "machine", AnyOf: []rbac.Permission{rbac.ReadPolicies}, To: urls.Auth.List(),
 		}},
-		Unlisted: []kit.MenuItem{{Text: "refusals.title", AnyOf: []admin.Permission{admin.ReadMachines}, To: urls.Auth.Refusals()}},
+		Unlisted: []kit.MenuItem{{Text: "refusals.title", AnyOf: []rbac.Permission{rbac.ReadMachines}, To: urls.Auth.Refusals()}},
 		PolicyHomes: map[string]kit.PolicyHome{
-			workload.PolicyKind: {Page: "auth", Text: "nav.auth", Permission: admin.ReadPolicies, To: urls.Auth.List()},
-			mounts.PolicyKind:   {Page: "auth", Text: "nav.auth", Permission: admin.ReadPolicies, To: urls.Auth.List()},
+			workload.PolicyKind: {Page: "auth", Text: "nav.auth", Permission: rbac.ReadPolicies, To: urls.Auth.List()},
+			mounts.PolicyKind:   {Page: "auth", Text: "nav.auth", Permission: rbac.ReadPolicies, To: urls.Auth.List()},
 		},
 		Places: map[*checkup.Kind]kit.Place{
 			mounts.LoginFails: func(string) urls.Path { return urls.Auth.List() },
@@ -197,7 +198,7 @@ func (pg *Pages) refusals(w http.ResponseWriter, r *kit.Request) error {
 
 // refusalsOfDevices is GET /console/devices/refusals. They belong to no issuer or profile, so a limited role does not see them.
 func (pg *Pages) refusalsOfDevices(w http.ResponseWriter, r *kit.Request) error {
-	if !r.Session.Principal.May(admin.ReadCertificates, admin.Resource{}) {
+	if !r.Session.Principal.May(rbac.ReadCertificates, rbac.Resource{}) {
 		return kit.ErrNotFound
 	}
 	return pg.showRefusals(w, r, true)

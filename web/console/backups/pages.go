@@ -7,6 +7,7 @@ import (
 	"embed"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/hsmstore"
 	"chancery/ops/health"
@@ -46,16 +47,16 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/backups", Permission: admin.ReadBackups, PartsPolled: true, Get: pg.list},
-			{Path: "/console/backups/{name}/verify", Permission: admin.ManageBackups, Post: pg.verifyBackup},
-			{Path: "/console/backups/{name}/manifest", Permission: admin.ManageBackups, Post: pg.downloadManifest},
-			{Path: "/console/backups/{name}/ask", Permission: admin.Propose, Post: pg.askBackup, Fields: []string{"reason"}},
-			{Path: "/console/backups/{name}/designate", Permission: admin.Propose, Post: pg.designate},
-			{Path: "/console/backups/{name}/remove", Permission: admin.Propose, Post: pg.askRemoval},
+			{Path: "/console/backups", Permission: rbac.ReadBackups, PartsPolled: true, Get: pg.list},
+			{Path: "/console/backups/{name}/verify", Permission: rbac.ManageBackups, Post: pg.verifyBackup},
+			{Path: "/console/backups/{name}/manifest", Permission: rbac.ManageBackups, Post: pg.downloadManifest},
+			{Path: "/console/backups/{name}/ask", Permission: rbac.Propose, Post: pg.askBackup, Fields: []string{"reason"}},
+			{Path: "/console/backups/{name}/designate", Permission: rbac.Propose, Post: pg.designate},
+			{Path: "/console/backups/{name}/remove", Permission: rbac.Propose, Post: pg.askRemoval},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "backups", Text: "nav.backups", Icon: "box", Shortcut: "b",
-			AnyOf: []admin.Permission{admin.ReadBackups}, To: urls.Backups.List(),
+			AnyOf: []rbac.Permission{rbac.ReadBackups}, To: urls.Backups.List(),
 		}},
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"slices"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/feature/checkup"
 	"chancery/hsmstore"
@@ -70,7 +70,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused
 	d := backupsData{Answer: answer(v, facts), Refused: refused}
 	for _, f := range report.Shown() {
 		if f.Kind.Job == checkup.Restore {
-			d.Findings = append(d.Findings, findingRow{kit.Untrusted(f.Text), kit.Untrusted(v.Advice(admin.ManageBackups, f.Cure))})
+			d.Findings = append(d.Findings, findingRow{kit.Untrusted(f.Text), kit.Untrusted(v.Advice(rbac.ManageBackups, f.Cure))})
 		}
 	}
 

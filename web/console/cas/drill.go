@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ops/cas"
 	"chancery/web/console/kit"
@@ -37,16 +37,16 @@ type wavesRow struct {
 }
 
 // permittedIssuer finds the issuer that the path names, if the user has a permission on it.
-func (pg *Pages) permittedIssuer(r *kit.Request, p admin.Permission) (ca.IssuerInfo, error) {
+func (pg *Pages) permittedIssuer(r *kit.Request, p rbac.Permission) (ca.IssuerInfo, error) {
 	i, _, err := pg.findIssuer(r)
-	if err == nil && !r.Session.Principal.May(p, admin.Resource{Issuer: i.Name}) {
+	if err == nil && !r.Session.Principal.May(p, rbac.Resource{Issuer: i.Name}) {
 		err = r.Forbidden(p)
 	}
 	return i, err
 }
 
 func (pg *Pages) loadDrill(r *kit.Request, v *kit.View) (d drillData, err error) {
-	i, err := pg.permittedIssuer(r, admin.ReadCertificates)
+	i, err := pg.permittedIssuer(r, rbac.ReadCertificates)
 	if err != nil {
 		return d, err
 	}
@@ -73,8 +73,8 @@ func (pg *Pages) loadDrill(r *kit.Request, v *kit.View) (d drillData, err error)
 	if w := now.Window; !w.End.IsZero() {
 		d.Window = &wavesRow{v.Timestamp(w.Start), v.Timestamp(w.End), max(1, w.Waves)}
 	}
-	d.Begin = v.MayOn(admin.RevokeCertificates, admin.Resource{Issuer: i.Name})
-	asks := v.MayOn(admin.Propose, admin.Resource{})
+	d.Begin = v.MayOn(rbac.RevokeCertificates, rbac.Resource{Issuer: i.Name})
+	asks := v.MayOn(rbac.Propose, rbac.Resource{})
 	d.Revoke = asks && !i.Revoked
 
 	for _, s := range now.Steps {
@@ -110,7 +110,7 @@ func (pg *Pages) showDrill(w http.ResponseWriter, r *kit.Request, block string) 
 
 // beginDrill is POST /console/cas/{name}/drill/begin. It signs nothing.
 func (pg *Pages) beginDrill(w http.ResponseWriter, r *kit.Request) error {
-	i, err := pg.permittedIssuer(r, admin.RevokeCertificates)
+	i, err := pg.permittedIssuer(r, rbac.RevokeCertificates)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/renewal"
@@ -65,47 +66,47 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/cas", Permission: admin.ReadCertificates, Get: pg.tree},
-			{Path: "/console/cas/{name}/certificate.pem", Permission: admin.ReadCertificates, Get: pg.certificate},
-			{Path: "/console/cas/new", Permission: admin.Propose, Get: pg.wizardPage, Post: pg.wizardStep, Fields: wizardFields},
-			{Path: "/console/cas/sign", Permission: admin.Propose, Get: pg.signPage, Post: pg.sign, Fields: signFields},
-			{Path: "/console/cas/{name}/renew", Permission: admin.Propose, Get: pg.renewPage},
+			{Path: "/console/cas", Permission: rbac.ReadCertificates, Get: pg.tree},
+			{Path: "/console/cas/{name}/certificate.pem", Permission: rbac.ReadCertificates, Get: pg.certificate},
+			{Path: "/console/cas/new", Permission: rbac.Propose, Get: pg.wizardPage, Post: pg.wizardStep, Fields: wizardFields},
+			{Path: "/console/cas/sign", Permission: rbac.Propose, Get: pg.signPage, Post: pg.sign, Fields: signFields},
+			{Path: "/console/cas/{name}/renew", Permission: rbac.Propose, Get: pg.renewPage},
 			{
-				Path: "/console/cas/{name}/revoke", Permission: admin.Propose,
+				Path: "/console/cas/{name}/revoke", Permission: rbac.Propose,
 				Get: pg.revokeCAPage, Post: pg.revokeCA, Fields: []string{"cause", "reason"},
 			},
 			{
-				Path: "/console/cas/{name}/cross-sign", Permission: admin.Propose,
+				Path: "/console/cas/{name}/cross-sign", Permission: rbac.Propose,
 				Get: pg.crossSignPage, Post: pg.crossSign, Fields: []string{"by", "reason"},
 			},
-			{Path: "/console/cas/{name}/drill", Permission: admin.ReadCertificates, Get: pg.drillPage},
-			{Path: "/console/cas/{name}/drill/live", Permission: admin.ReadCertificates, Polled: true, Get: pg.drillLive},
+			{Path: "/console/cas/{name}/drill", Permission: rbac.ReadCertificates, Get: pg.drillPage},
+			{Path: "/console/cas/{name}/drill/live", Permission: rbac.ReadCertificates, Polled: true, Get: pg.drillLive},
 			{
-				Path: "/console/cas/{name}/drill/begin", Permission: admin.RevokeCertificates,
+				Path: "/console/cas/{name}/drill/begin", Permission: rbac.RevokeCertificates,
 				Post: pg.beginDrill, Fields: []string{"reason"},
 			},
-			{Path: "/console/cas/{name}/drill/ask", Permission: admin.Propose, Post: pg.askReplacement},
+			{Path: "/console/cas/{name}/drill/ask", Permission: rbac.Propose, Post: pg.askReplacement},
 			{
-				Path: "/console/cas/{name}/waves", Permission: admin.RevokeCertificates, StepUp: true,
+				Path: "/console/cas/{name}/waves", Permission: rbac.RevokeCertificates, StepUp: true,
 				Get: pg.wavesPage, Post: pg.scheduleWaves, Fields: []string{"waves", "hours", "page"},
 			},
-			{Path: "/console/reports/{entry}", Permission: admin.ReadCertificates, Get: pg.reportPage},
-			{Path: "/console/reports/{entry}/report.json", Permission: admin.ReadCertificates, Get: pg.reportFile},
+			{Path: "/console/reports/{entry}", Permission: rbac.ReadCertificates, Get: pg.reportPage},
+			{Path: "/console/reports/{entry}/report.json", Permission: rbac.ReadCertificates, Get: pg.reportFile},
 			{
-				Path: "/console/cas/{name}/rotate", Permission: admin.Propose,
+				Path: "/console/cas/{name}/rotate", Permission: rbac.Propose,
 				Get: pg.rotatePage, Post: pg.rotateCA, Fields: []string{"reason"},
 			},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "cas", Text: "nav.cas", Icon: "tree", Shortcut: "i",
-			AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.CAs.List(),
+			AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.CAs.List(),
 		}},
-		Topics:     []kit.Topic{{Name: "drills", Permission: admin.ReadCertificates, State: pg.drillsState}},
+		Topics:     []kit.Topic{{Name: "drills", Permission: rbac.ReadCertificates, State: pg.drillsState}},
 		Explainers: map[string]kit.Explainer{admin.AdoptIssuer: explainAdoption, admin.SignSubordinate: pg.explainSubordinate},
 		English:    phrases,
 		PolicyHomes: map[string]kit.PolicyHome{
-			ca.IssuerPolicy: {Page: "cas", Text: "nav.cas", Permission: admin.ReadCertificates, To: urls.CAs.List()},
-			ca.ServerPolicy: {Page: "cas", Text: "nav.cas", Permission: admin.ReadCertificates, To: urls.CAs.List()},
+			ca.IssuerPolicy: {Page: "cas", Text: "nav.cas", Permission: rbac.ReadCertificates, To: urls.CAs.List()},
+			ca.ServerPolicy: {Page: "cas", Text: "nav.cas", Permission: rbac.ReadCertificates, To: urls.CAs.List()},
 		},
 	}
 }

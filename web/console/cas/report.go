@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/drill"
 	"chancery/internal/refusal"
@@ -67,8 +67,8 @@ func (pg *Pages) findReport(r *kit.Request) (*ca.ReportRecord, error) {
 	if denial := (*refusal.Error)(nil); errors.As(err, &denial) {
 		return nil, kit.ErrNotFound
 	}
-	if err == nil && !r.Session.Principal.May(admin.ReadCertificates, admin.Resource{Issuer: kept.Issuer}) {
-		err = r.Forbidden(admin.ReadCertificates)
+	if err == nil && !r.Session.Principal.May(rbac.ReadCertificates, rbac.Resource{Issuer: kept.Issuer}) {
+		err = r.Forbidden(rbac.ReadCertificates)
 	}
 
 	return kept, err

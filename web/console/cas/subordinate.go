@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
@@ -56,7 +57,7 @@ func subordinateRows(v *kit.View, all []ca.Subordinate) (rows []subordinateRow) 
 			row.State = v.Badge("idle", "subordinate.renewed")
 		}
 
-		if v.MayOn(admin.Propose, admin.Resource{}) && !s.Renewed {
+		if v.MayOn(rbac.Propose, rbac.Resource{}) && !s.Renewed {
 			row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("subordinate.renew"), To: urls.CAs.Act("renew", s.Name)})
 			if s.Revoked == nil && !expired {
 				row.Acts = append(row.Acts,

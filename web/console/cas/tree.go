@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/certpath"
 	"chancery/hsmstore"
@@ -63,7 +63,7 @@ func (pg *Pages) tree(w http.ResponseWriter, r *kit.Request) error {
 
 	// one may see a CA and not the root above it
 	all = slices.DeleteFunc(slices.Clone(all), func(i ca.IssuerInfo) bool {
-		return !v.MayOn(admin.ReadCertificates, admin.Resource{Issuer: i.Name})
+		return !v.MayOn(rbac.ReadCertificates, rbac.Resource{Issuer: i.Name})
 	})
 	hsmKeys := pg.Keys()
 
@@ -115,10 +115,10 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 
 	row.Download = urls.CAs.Certificate(i.Name)
 	row.CRLURL = v.Site.Shell.HTTPURL + "/crl/" + ca.CRLPath(i.Name, 0, false)
-	if v.MayOn(admin.ReadPolicies, admin.Resource{}) {
+	if v.MayOn(rbac.ReadPolicies, rbac.Resource{}) {
 		row.Settings = urls.Policies.Show(ca.IssuerPolicy, i.Name)
 	}
-	if i.OCSP == "" && !i.Revoked && v.MayOn(admin.WritePolicies, admin.Resource{}) {
+	if i.OCSP == "" && !i.Revoked && v.MayOn(rbac.WritePolicies, rbac.Resource{}) {
 		row.OCSPOn = urls.Policies.Edit(ca.IssuerPolicy, i.Name).With("ocsp", "on")
 	}
 	if i.ExternalParent != "" {
@@ -131,7 +131,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 	if whole := cert.NotAfter.Sub(cert.NotBefore); whole > 0 {
 		row.Lived = min(100, max(0, int(100*v.Now.Sub(cert.NotBefore).Seconds()/whole.Seconds())))
 	}
-	if v.MayOn(admin.ReadKeys, admin.Resource{Key: i.Key}) {
+	if v.MayOn(rbac.ReadKeys, rbac.Resource{Key: i.Key}) {
 		row.KeyTo = urls.Keys.Show(i.Key)
 	}
 
@@ -141,7 +141,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 		}
 		row.KeyState = keys.StateBadge(v, k)
 		for _, m := range k.Members {
-			if v.MayOn(admin.ReadHSM, admin.Resource{}) {
+			if v.MayOn(rbac.ReadHSM, rbac.Resource{}) {
 				row.Place = append(row.Place, kit.Untrusted(m))
 			}
 		}
@@ -183,7 +183,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 		row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("drill.button"), To: urls.CAs.Act("drill", i.Name), Danger: false})
 	}
 
-	if v.MayOn(admin.Propose, admin.Resource{}) && !i.Revoked {
+	if v.MayOn(rbac.Propose, rbac.Resource{}) && !i.Revoked {
 		row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("rotate.button"), To: urls.CAs.Act("rotate", i.Name), Danger: false})
 		row.Acts = append(row.Acts, kit.ActionLink{
 			Text:   v.Lang.Text("cross.button"),
@@ -207,7 +207,7 @@ func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 	for _, i := range all {
-		if i.Name == r.PathValue("name") && r.Session.Principal.May(admin.ReadCertificates, admin.Resource{Issuer: i.Name}) {
+		if i.Name == r.PathValue("name") && r.Session.Principal.May(rbac.ReadCertificates, rbac.Resource{Issuer: i.Name}) {
 			return kit.Download(w, "application/x-pem-file", i.Name+".pem", certfile.PEM(i.DER))
 		}
 	}

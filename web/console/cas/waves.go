@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/drill"
 	"chancery/ca/renewal"
@@ -38,7 +38,7 @@ func (pg *Pages) wavesPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 func (pg *Pages) loadWaves(r *kit.Request) (d wavesData, i ca.IssuerInfo, err error) {
-	if i, err = pg.permittedIssuer(r, admin.RevokeCertificates); err != nil {
+	if i, err = pg.permittedIssuer(r, rbac.RevokeCertificates); err != nil {
 		return d, i, err
 	}
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/revocation"
@@ -70,9 +71,9 @@ type bulkFailure struct {
 // revocableCheck returns a function that says, in an error meant for the user, why the user may not revoke a certificate.
 func (pg *Pages) revocableCheck(r *kit.Request) func(*ca.Certificate) error {
 	return func(f *ca.Certificate) error {
-		on := admin.Resource{Issuer: f.Issuer, Profile: f.Profile}
-		if !r.Session.Principal.May(admin.ReadCertificates, on) || !r.Session.Principal.May(admin.RevokeCertificates, on) {
-			return r.Forbidden(admin.RevokeCertificates)
+		on := rbac.Resource{Issuer: f.Issuer, Profile: f.Profile}
+		if !r.Session.Principal.May(rbac.ReadCertificates, on) || !r.Session.Principal.May(rbac.RevokeCertificates, on) {
+			return r.Forbidden(rbac.RevokeCertificates)
 		}
 		if len(f.DER) == 0 { // of another CA: the serial is all that is known
 			return kit.Failure{Status: http.StatusConflict, Text: "error.refused"}
@@ -154,7 +155,7 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if d.CannotRequest { // an OIDC user could be one of the officers who then vote
-		return r.Forbidden(admin.Propose)
+		return r.Forbidden(rbac.Propose)
 	}
 
 	if d.Officers {
@@ -260,7 +261,7 @@ func (pg *Pages) checkListOwner(r *kit.Request) error {
 	}
 	list, err := revocation.ReadChosen(kept)
 	if err == nil && list.By != r.Session.Principal.Requester() {
-		err = r.Forbidden(admin.RevokeCertificates)
+		err = r.Forbidden(rbac.RevokeCertificates)
 	}
 
 	return err
@@ -268,7 +269,7 @@ func (pg *Pages) checkListOwner(r *kit.Request) error {
 
 // showRequested says that officers were asked: not everybody who may revoke may look at requests.
 func (pg *Pages) showRequested(w http.ResponseWriter, r *kit.Request, a *admin.Approval) error {
-	if r.Session.Principal.MaySome(admin.ReadApprovals) {
+	if r.Session.Principal.MaySome(rbac.ReadApprovals) {
 		return kit.Redirect(w, urls.Approvals.Show(a.ID))
 	}
 	return Bundle.Show(w, http.StatusOK, "bulk", r.View("certificates", "bulk.title", bulkData{Asked: a.ID}))

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/ca/san"
@@ -143,7 +144,7 @@ func TestRegistrationOfficerAsks(t *testing.T) {
 	shown := h["shown"]
 	h = HiddenFields(page)
 	raw := Must(hex.DecodeString(h["proposal"]))
-	sum := admin.ApprovalDigest(admin.Request, raw)
+	sum := quorum.ApprovalDigest(quorum.Request, raw)
 
 	to := regexp.MustCompile(`<form method="post" action="([^"]+)" data-passkey="vote"`).FindStringSubmatch(page)[1]
 	ask := func(action string) *httptest.ResponseRecorder {

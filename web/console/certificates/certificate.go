@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
@@ -67,20 +67,20 @@ type name struct {
 }
 
 // load finds the certificate that the path names, if the user has a permission on it.
-func (pg *Pages) load(ctx context.Context, r *kit.Request, may admin.Permission) (*ca.Certificate, error) {
+func (pg *Pages) load(ctx context.Context, r *kit.Request, may rbac.Permission) (*ca.Certificate, error) {
 	serial := r.PathValue("serial")
 	if !urls.IsSerial(serial) {
 		return nil, kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 	}
 	found, err := pg.Inventory.Certificate(ctx, (&ca.Certificate{Serial: serial}).HexSerial())
-	if err == nil && !r.Session.Principal.May(may, admin.Resource{Issuer: found.Issuer, Profile: found.Profile}) {
+	if err == nil && !r.Session.Principal.May(may, rbac.Resource{Issuer: found.Issuer, Profile: found.Profile}) {
 		return nil, r.Forbidden(may)
 	}
 	return found, err
 }
 
 // loadWithDER is load for callers that need the certificate's bytes.
-func (pg *Pages) loadWithDER(ctx context.Context, r *kit.Request, may admin.Permission) (*ca.Certificate, error) {
+func (pg *Pages) loadWithDER(ctx context.Context, r *kit.Request, may rbac.Permission) (*ca.Certificate, error) {
 	found, err := pg.load(ctx, r, may)
 	if err == nil && len(found.DER) == 0 {
 		err = kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
@@ -101,8 +101,8 @@ func (pg *Pages) loadByPEM(ctx context.Context, r *kit.Request, text string) (*c
 		return nil, none
 	}
 	found, err := pg.Inventory.CertificateByDER(ctx, all[0])
-	if err == nil && !r.Session.Principal.May(admin.RevokeCertificates, admin.Resource{Issuer: found.Issuer, Profile: found.Profile}) {
-		return nil, r.Forbidden(admin.RevokeCertificates)
+	if err == nil && !r.Session.Principal.May(rbac.RevokeCertificates, rbac.Resource{Issuer: found.Issuer, Profile: found.Profile}) {
+		return nil, r.Forbidden(rbac.RevokeCertificates)
 	}
 
 	return found, err
@@ -149,7 +149,7 @@ func newCertificateData(v *kit.View, c *ca.Certificate) (certificateData, error)
 	}
 
 	for _, x := range []change{release, hold, revoke, date} {
-		if len(c.DER) > 0 && x.appliesTo(c) && v.MayOn(admin.RevokeCertificates, admin.Resource{Issuer: c.Issuer, Profile: c.Profile}) {
+		if len(c.DER) > 0 && x.appliesTo(c) && v.MayOn(rbac.RevokeCertificates, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}) {
 			d.May = append(d.May, x)
 		}
 	}
@@ -172,7 +172,7 @@ func reasonText(v *kit.View, r ca.Reason) string {
 
 // certificate is GET /console/certificates/{serial}.
 func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
-	found, err := pg.load(r.Context(), r, admin.ReadCertificates)
+	found, err := pg.load(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,7 @@ package certificates
 import (
 	"net/http"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca/pkcs7"
 	"chancery/internal/certfile"
 	"chancery/web/console/kit"
@@ -11,7 +11,7 @@ import (
 
 // certificatePEM is GET /console/certificates/{serial}/certificate.pem.
 func (pg *Pages) certificatePEM(w http.ResponseWriter, r *kit.Request) error {
-	found, err := pg.loadWithDER(r.Context(), r, admin.ReadCertificates)
+	found, err := pg.loadWithDER(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}
@@ -21,7 +21,7 @@ func (pg *Pages) certificatePEM(w http.ResponseWriter, r *kit.Request) error {
 // chainPEM is GET /console/certificates/{serial}/chain.pem: the certificate and what
 // is above it without the root, as servers want it (RFC 8446 §4.4.2).
 func (pg *Pages) chainPEM(w http.ResponseWriter, r *kit.Request) error {
-	found, err := pg.loadWithDER(r.Context(), r, admin.ReadCertificates)
+	found, err := pg.loadWithDER(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (pg *Pages) chainPEM(w http.ResponseWriter, r *kit.Request) error {
 
 // certificateDER is GET /console/certificates/{serial}/certificate.cer (RFC 5280 §4.2.1.13).
 func (pg *Pages) certificateDER(w http.ResponseWriter, r *kit.Request) error {
-	found, err := pg.loadWithDER(r.Context(), r, admin.ReadCertificates)
+	found, err := pg.loadWithDER(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (pg *Pages) certificateDER(w http.ResponseWriter, r *kit.Request) error {
 // certificatePKCS7 is GET /console/certificates/{serial}/certificate.p7c: the same as one
 // file for Windows and Java (RFC 8551 §3.8).
 func (pg *Pages) certificatePKCS7(w http.ResponseWriter, r *kit.Request) error {
-	found, err := pg.loadWithDER(r.Context(), r, admin.ReadCertificates)
+	found, err := pg.loadWithDER(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/web/console/kit"
@@ -13,7 +13,7 @@ import (
 
 func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
 	terms, err := certsearch.Parse(q, v.Now)
-	if err != nil || !v.Session.Principal.MaySome(admin.ReadCertificates) {
+	if err != nil || !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil // not a valid certificate search
 	}
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/internal/certfile"
@@ -54,7 +54,7 @@ func newRow(v *kit.View, c *ca.Certificate) Row {
 	if c.Revoked != nil {
 		row.Reason, row.RevokedAt = reasonText(v, c.Revoked.Reason), v.Timestamp(c.Revoked.At)
 		row.NotAfter.Ago = "" // its end no longer matters
-		row.Replaceable = len(c.DER) > 0 && v.MayOn(admin.IssueCertificates, admin.Resource{Issuer: c.Issuer, Profile: c.Profile})
+		row.Replaceable = len(c.DER) > 0 && v.MayOn(rbac.IssueCertificates, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile})
 	}
 
 	if len(row.Short) > 16 {
@@ -180,7 +180,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	d.Revoke = q != "" && len(d.Rows) > 0 && r.Session.Principal.MaySome(admin.RevokeCertificates)
+	d.Revoke = q != "" && len(d.Rows) > 0 && r.Session.Principal.MaySome(rbac.RevokeCertificates)
 	v.SetEquivalent("cert list", "/api/v1/certificates?q="+neturl.QueryEscape(q), q)
 	v.Data = d
 	return Bundle.ShowBlock(w, http.StatusOK, "certificates", block, v)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
@@ -20,17 +20,17 @@ import (
 // mark is a reversible change to what people have noted about certificates.
 type mark struct {
 	name       string // in paths and in the keys of texts
-	permission admin.Permission
+	permission rbac.Permission
 	state      certsearch.State // that certificates must have; "": any
 }
 
 var (
-	dismissal = mark{"dismiss", admin.RevokeCertificates, certsearch.Lapsed}
-	ownership = mark{"owner", admin.IssueCertificates, ""}
+	dismissal = mark{"dismiss", rbac.RevokeCertificates, certsearch.Lapsed}
+	ownership = mark{"owner", rbac.IssueCertificates, ""}
 )
 
 func (m mark) allows(v *kit.View, c *ca.Certificate) bool {
-	return v.MayOn(m.permission, admin.Resource{Issuer: c.Issuer, Profile: c.Profile}) && (m.state == "" || c.Is(m.state, v.Now))
+	return v.MayOn(m.permission, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}) && (m.state == "" || c.Is(m.state, v.Now))
 }
 
 func (m mark) query(v *kit.View, text string) (ca.Query, error) {
@@ -51,7 +51,7 @@ func putNote(r *kit.Request, c *ca.Certificate, note catalog.Note) catalog.PutNo
 	return catalog.PutNote{
 		NoteKey:   catalog.NoteKey{Lineage: catalog.Lineage(c), Issuer: c.Issuer},
 		Note:      note,
-		AnyIssuer: r.Session.Principal.May(ownership.permission, admin.Resource{Profile: c.Profile}),
+		AnyIssuer: r.Session.Principal.May(ownership.permission, rbac.Resource{Profile: c.Profile}),
 	}
 }
 
@@ -214,7 +214,7 @@ func (pg *Pages) addCare(ctx context.Context, v *kit.View, d *certificateData, c
 		Lapsed:     c.Is(certsearch.Lapsed, v.Now) && d.RenewedBy == "",
 		KeyUnsaved: slices.ContainsFunc(unsaved, func(u *ca.Certificate) bool { return u.Done == c.Done }),
 		MayIssue:   ownership.allows(v, c),
-		MayRevoke:  v.MayOn(admin.RevokeCertificates, admin.Resource{Issuer: c.Issuer, Profile: c.Profile}),
+		MayRevoke:  v.MayOn(rbac.RevokeCertificates, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}),
 		Itself:     serialSearch(c.Serial), OfKey: "key:" + d.SPKI,
 	}
 

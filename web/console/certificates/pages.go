@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
@@ -89,10 +90,10 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/certificates", Permission: admin.ReadCertificates, Get: pg.list},
-			{Path: "/console/certificates/count", Permission: admin.ReadCertificates, Polled: true, Get: pg.count},
-			{Path: "/console/certificates/selected", Permission: admin.ReadCertificates, Get: pg.selected},
-			{Path: "/console/certificates/export", Permission: admin.ReadCertificates, Get: pg.exportEvidence},
+			{Path: "/console/certificates", Permission: rbac.ReadCertificates, Get: pg.list},
+			{Path: "/console/certificates/count", Permission: rbac.ReadCertificates, Polled: true, Get: pg.count},
+			{Path: "/console/certificates/selected", Permission: rbac.ReadCertificates, Get: pg.selected},
+			{Path: "/console/certificates/export", Permission: rbac.ReadCertificates, Get: pg.exportEvidence},
 			{
 				Path: "/console/certificates/dismiss", Permission: dismissal.permission,
 				Get: pg.markPage(dismissal), Post: pg.applyMark(dismissal), Fields: []string{"q", "at"},
@@ -111,46 +112,46 @@ func (pg *Pages) Table() kit.Table {
 				Post:       pg.dismissOne,
 				Fields:     []string{"undo"},
 			},
-			{Path: "/console/certificates/{serial}", Permission: admin.ReadCertificates, Get: pg.certificate},
+			{Path: "/console/certificates/{serial}", Permission: rbac.ReadCertificates, Get: pg.certificate},
 			{
-				Path: "/console/certificates/{serial}/revoke", Permission: admin.RevokeCertificates, StepUp: true,
+				Path: "/console/certificates/{serial}/revoke", Permission: rbac.RevokeCertificates, StepUp: true,
 				Get: pg.changePage(revoke), Post: pg.applyChange(revoke),
 				Fields: []string{"serial", "digest", "reason", "certificate", "same_key", "since"},
 			},
 			{
-				Path: "/console/certificates/{serial}/date", Permission: admin.RevokeCertificates, StepUp: true,
+				Path: "/console/certificates/{serial}/date", Permission: rbac.RevokeCertificates, StepUp: true,
 				Get: pg.changePage(date), Post: pg.applyChange(date), Fields: []string{"serial", "digest", "since"},
 			},
 			{
-				Path: "/console/certificates/{serial}/hold", Permission: admin.RevokeCertificates, StepUp: true,
+				Path: "/console/certificates/{serial}/hold", Permission: rbac.RevokeCertificates, StepUp: true,
 				Get: pg.changePage(hold), Post: pg.applyChange(hold), Fields: []string{"serial", "digest"},
 			},
 			{
-				Path: "/console/certificates/{serial}/release", Permission: admin.RevokeCertificates, StepUp: true,
+				Path: "/console/certificates/{serial}/release", Permission: rbac.RevokeCertificates, StepUp: true,
 				Get: pg.changePage(release), Post: pg.applyChange(release),
 				Fields: []string{"serial", "digest"},
 			},
-			{Path: "/console/certificates/{serial}/certificate.pem", Permission: admin.ReadCertificates, Get: pg.certificatePEM},
-			{Path: "/console/certificates/{serial}/chain.pem", Permission: admin.ReadCertificates, Get: pg.chainPEM},
-			{Path: "/console/certificates/{serial}/certificate.cer", Permission: admin.ReadCertificates, Get: pg.certificateDER},
-			{Path: "/console/certificates/{serial}/certificate.p7c", Permission: admin.ReadCertificates, Get: pg.certificatePKCS7},
-			{Path: "/console/certificates/certificates.csv", Permission: admin.ReadCertificates, Get: pg.certificatesCSV},
+			{Path: "/console/certificates/{serial}/certificate.pem", Permission: rbac.ReadCertificates, Get: pg.certificatePEM},
+			{Path: "/console/certificates/{serial}/chain.pem", Permission: rbac.ReadCertificates, Get: pg.chainPEM},
+			{Path: "/console/certificates/{serial}/certificate.cer", Permission: rbac.ReadCertificates, Get: pg.certificateDER},
+			{Path: "/console/certificates/{serial}/certificate.p7c", Permission: rbac.ReadCertificates, Get: pg.certificatePKCS7},
+			{Path: "/console/certificates/certificates.csv", Permission: rbac.ReadCertificates, Get: pg.certificatesCSV},
 			{
-				Path: "/console/certificates/views", Permission: admin.ReadCertificates,
+				Path: "/console/certificates/views", Permission: rbac.ReadCertificates,
 				Post: pg.saveView, Fields: []string{"name", "q", "forget"},
 			},
 			{
-				Path: "/console/certificates/revoke", Permission: admin.RevokeCertificates, StepUp: true,
+				Path: "/console/certificates/revoke", Permission: rbac.RevokeCertificates, StepUp: true,
 				Get: pg.revokeFoundPage, Post: pg.revokeFound, Fields: []string{"q", "shown", "reason", "why"},
 			},
 			{
-				Path: "/console/certificates/revoke/ask", Permission: admin.RevokeCertificates,
+				Path: "/console/certificates/revoke/ask", Permission: rbac.RevokeCertificates,
 				Post: pg.askRevocation, MaxForm: kit.LongForm, Fields: approvals.SubmitFields,
 			},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "certificates", Text: "nav.certificates", Icon: "certificate", Shortcut: "c",
-			AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.Certificates.List(),
+			AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.Certificates.List(),
 		}},
 		FindByName: pg.findByName,
 		Explainers: map[string]kit.Explainer{admin.RevokeMany: pg.explainRevocation, admin.IssueCertificate: explainIssuance},

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"chancery/acme"
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/internal/certfile"
@@ -61,12 +61,12 @@ func (pg *Pages) evidenceRows(
 		}
 
 		g := evidenceRow{Name: v.Label("evidence.", f.Name), Value: kit.Untrusted(f.Value)}
-		switch everything := v.MayOn(admin.ReadCertificates, admin.Resource{}); {
+		switch everything := v.MayOn(rbac.ReadCertificates, rbac.Resource{}); {
 		case f.Name == "order" && acme.IsID(f.Value) && everything:
 			g.To = urls.ACME.Order(f.Value)
 		case f.Name == "account" && acme.IsID(f.Value) && everything:
 			g.To = urls.ACME.Account(f.Value)
-		case f.Name == "profile" && v.MayOn(admin.ReadPolicies, admin.Resource{}):
+		case f.Name == "profile" && v.MayOn(rbac.ReadPolicies, rbac.Resource{}):
 			if name, _, _ := strings.Cut(f.Value, " "); urls.IsName(name) {
 				g.To = urls.Policies.Show(ca.ProfilePolicy, name)
 			}
@@ -84,7 +84,7 @@ func (pg *Pages) evidenceRows(
 
 // signedBy says which HSM members signed, as the closing entry has it; "" if that cannot be said.
 func (pg *Pages) signedBy(ctx context.Context, v *kit.View, done uint64) (out kit.Untrusted) {
-	if !v.MayOn(admin.ReadLedger, admin.Resource{}) {
+	if !v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
 		return ""
 	}
 
@@ -130,7 +130,7 @@ func (pg *Pages) renewals(ctx context.Context, v *kit.View, found *ca.Certificat
 			}
 
 			// the same names may be another issuer's
-			if !v.MayOn(admin.ReadCertificates, admin.Resource{Issuer: at.Issuer, Profile: at.Profile}) {
+			if !v.MayOn(rbac.ReadCertificates, rbac.Resource{Issuer: at.Issuer, Profile: at.Profile}) {
 				break
 			}
 

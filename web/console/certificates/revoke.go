@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"slices"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/internal/certfile"
@@ -99,7 +99,7 @@ func (pg *Pages) changePage(x change) kit.Handler {
 
 // loadForChange finds the certificate that the path names, or the pasted one if the database has lost it.
 func (pg *Pages) loadForChange(ctx context.Context, r *kit.Request, x change, text string) (*ca.Certificate, error) {
-	found, err := pg.loadWithDER(ctx, r, admin.RevokeCertificates)
+	found, err := pg.loadWithDER(ctx, r, rbac.RevokeCertificates)
 	if err == nil || x != revoke || text == "" {
 		return found, err
 	}
@@ -189,7 +189,7 @@ type versionRow struct {
 // otherVersions lists the other versions of a certificate's key that have signed, for a user who may read the ledger. A failure is
 // only logged, since it must not keep a stolen key valid.
 func (pg *Pages) otherVersions(r *kit.Request, v *kit.View, of *ca.Certificate) (rows []versionRow) {
-	if !r.Session.Principal.May(admin.ReadLedger, admin.Resource{}) {
+	if !r.Session.Principal.May(rbac.ReadLedger, rbac.Resource{}) {
 		return nil
 	}
 

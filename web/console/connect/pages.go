@@ -7,6 +7,7 @@ import (
 	"embed"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/ops/setup"
@@ -37,17 +38,17 @@ func (pg *Pages) Table() kit.Table {
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{
-				Path: "/console/connect", Permission: admin.Propose, Feature: pg.Features.Offering(pg.defaultOffer().Use),
+				Path: "/console/connect", Permission: rbac.Propose, Feature: pg.Features.Offering(pg.defaultOffer().Use),
 				Get: pg.formPage, Post: pg.review, Fields: formFields,
 			},
 			{
-				Path: "/console/connect/ask", Permission: admin.Propose,
+				Path: "/console/connect/ask", Permission: rbac.Propose,
 				Post: pg.submit, MaxForm: kit.LongForm, Fields: approvals.SubmitFields,
 			},
-			{Path: "/console/connect/{id}", Permission: admin.Propose, PartsPolled: true, Get: pg.setup},
-			{Path: "/console/connect/{id}/saved", Permission: admin.Propose, Post: pg.saved},
+			{Path: "/console/connect/{id}", Permission: rbac.Propose, PartsPolled: true, Get: pg.setup},
+			{Path: "/console/connect/{id}/saved", Permission: rbac.Propose, Post: pg.saved},
 		},
-		Unlisted:   []kit.MenuItem{{Text: "connect.title", AnyOf: []admin.Permission{admin.Propose}, To: urls.Connect.New("", "")}},
+		Unlisted:   []kit.MenuItem{{Text: "connect.title", AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Connect.New("", "")}},
 		Explainers: map[string]kit.Explainer{admin.ConnectProgram: pg.explain},
 		Reporters:  map[string]kit.Reporter{admin.ConnectProgram: report},
 	}

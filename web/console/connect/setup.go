@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/feature/connect"
 	"chancery/internal/refusal"
 	"chancery/ops/setup"
@@ -54,7 +55,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	for _, vote := range a.Votes {
-		if vote.Decision == admin.Approve {
+		if vote.Decision == quorum.Approve {
 			d.Have++
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/enrol/devices"
 	"chancery/feature"
 	"chancery/feature/checkup"
@@ -48,30 +49,30 @@ func (pg *Pages) Table() kit.Table {
 		Feature: feature.Devices,
 		Bundle:  bundle,
 		Routes: []kit.Route{
-			{Path: "/console/devices", Permission: admin.ReadCertificates, Get: pg.list, EvenIfOff: true},
-			{Path: "/console/devices/setup", Permission: admin.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
+			{Path: "/console/devices", Permission: rbac.ReadCertificates, Get: pg.list, EvenIfOff: true},
+			{Path: "/console/devices/setup", Permission: rbac.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
 			{
-				Path: "/console/devices/invite", Permission: admin.IssueCertificates, StepUp: true,
+				Path: "/console/devices/invite", Permission: rbac.IssueCertificates, StepUp: true,
 				Get: pg.invitePage, Post: pg.invite, Fields: []string{"names", "provisioner", "days"},
 			},
 			{
-				Path: "/console/devices/invitations/{id}/revoke", Permission: admin.IssueCertificates, StepUp: true,
+				Path: "/console/devices/invitations/{id}/revoke", Permission: rbac.IssueCertificates, StepUp: true,
 				EvenIfOff: true,
 				Get:       revokePage, Post: pg.revoke,
 			},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "devices", Text: "nav.devices", Icon: "device", Shortcut: "d",
-			AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.Devices.List(),
+			AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.Devices.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "devices.setup", AnyOf: []admin.Permission{admin.Propose}, To: urls.Devices.Setup()},
-			{Text: "devices.invite", AnyOf: []admin.Permission{admin.IssueCertificates}, To: urls.Devices.Invite()},
-			{Text: "refusals.devices", AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.Devices.Refusals()},
+			{Text: "devices.setup", AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Devices.Setup()},
+			{Text: "devices.invite", AnyOf: []rbac.Permission{rbac.IssueCertificates}, To: urls.Devices.Invite()},
+			{Text: "refusals.devices", AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.Devices.Refusals()},
 		},
 		Setups: map[connect.Use]kit.Setup{devices.Use: {Intent: "enrol-devices", Explain: explainSetup, Report: reportSetup}},
 		PolicyHomes: map[string]kit.PolicyHome{
-			devices.PolicyKind: {Page: "devices", Text: "nav.devices", Permission: admin.ReadCertificates, To: urls.Devices.List()},
+			devices.PolicyKind: {Page: "devices", Text: "nav.devices", Permission: rbac.ReadCertificates, To: urls.Devices.List()},
 		},
 		Places: map[*checkup.Kind]kit.Place{
 			devices.NoESTListener: func(string) urls.Path { return urls.Settings.Page() },

@@ -6,7 +6,7 @@ import (
 	"context"
 	"net/http"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -21,7 +21,7 @@ type Pages struct {
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Routes: []kit.Route{
-			{Path: "/console/approvals/{id}/approve-in-development", Permission: admin.Vote, Post: pg.approve, Fields: []string{"to"}},
+			{Path: "/console/approvals/{id}/approve-in-development", Permission: rbac.Vote, Post: pg.approve, Fields: []string{"to"}},
 		},
 	}
 }

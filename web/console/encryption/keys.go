@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	opskeys "chancery/ops/keys"
@@ -29,7 +30,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("sealing", "nav.sealing", &d)
 	var err error
 	d.Keys, err = keys.Rows(r.Context(), v, pg.Life, opskeys.Key.Encrypts)
-	if err == nil && v.MayOn(admin.ReadPolicies, admin.Resource{}) {
+	if err == nil && v.MayOn(rbac.ReadPolicies, rbac.Resource{}) {
 		d.Stores, err = pg.Service.Stores(r.Context())
 	}
 
@@ -79,9 +80,9 @@ func (pg *Pages) credential(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	var roles []admin.Assignment
+	var roles []rbac.Assignment
 	for _, key := range store.Keys {
-		roles = append(roles, admin.Assignment{Role: admin.Sealer, Key: key}, admin.Assignment{Role: admin.Opener, Key: key})
+		roles = append(roles, rbac.Assignment{Role: rbac.Sealer, Key: key}, rbac.Assignment{Role: rbac.Opener, Key: key})
 	}
 
 	ctx, cancel := r.Detach()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/feature"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -39,7 +40,7 @@ type Pages struct {
 	Service  Service
 	Tenants  Tenants
 	Proof    func(ctx context.Context, done uint64, position int) ([]byte, error)
-	NewToken func(context.Context, admin.Principal, string, []admin.Assignment, time.Duration) (string, admin.Machine, error)
+	NewToken func(context.Context, admin.Principal, string, []rbac.Assignment, time.Duration) (string, admin.Machine, error)
 }
 
 // Table returns what the face adds to the console.
@@ -48,17 +49,17 @@ func (pg *Pages) Table() kit.Table {
 		Feature: feature.Encryption,
 		Bundle:  bundle,
 		Routes: []kit.Route{
-			{Path: "/console/sealing", Permission: admin.ReadKeys, Get: pg.list},
-			{Path: "/console/sealing/{name}", Permission: admin.ReadKeys, Get: key},
-			{Path: "/console/sealing/{name}/pending", Permission: admin.ReadLedger, Get: pg.pending},
-			{Path: "/console/tenant-keys", Permission: admin.ReadKeys, Get: pg.tenantList},
-			{Path: "/console/tenant-keys/{id}", Permission: admin.ReadKeys, Get: pg.tenantPage},
-			{Path: "/console/tenant-keys/{id}/switch", Permission: admin.ManageKeys, StepUp: true, Get: pg.tenantPage,
+			{Path: "/console/sealing", Permission: rbac.ReadKeys, Get: pg.list},
+			{Path: "/console/sealing/{name}", Permission: rbac.ReadKeys, Get: key},
+			{Path: "/console/sealing/{name}/pending", Permission: rbac.ReadLedger, Get: pg.pending},
+			{Path: "/console/tenant-keys", Permission: rbac.ReadKeys, Get: pg.tenantList},
+			{Path: "/console/tenant-keys/{id}", Permission: rbac.ReadKeys, Get: pg.tenantPage},
+			{Path: "/console/tenant-keys/{id}/switch", Permission: rbac.ManageKeys, StepUp: true, Get: pg.tenantPage,
 				Post: pg.switchTenant, Fields: []string{"act", "reason"}},
-			{Path: "/console/ciphertexts", Permission: admin.ReadLedger, Get: pg.tracePage, Post: pg.trace, Upload: true},
-			{Path: "/console/ciphertexts/{id}", Permission: admin.ReadLedger, Get: pg.history},
-			{Path: "/console/uses/{index}/proof.json", Permission: admin.ReadLedger, Get: pg.proof},
-			{Path: "/console/key-stores/{name}", Permission: admin.ManageMachines, StepUp: true, Get: pg.storePage, Post: pg.credential,
+			{Path: "/console/ciphertexts", Permission: rbac.ReadLedger, Get: pg.tracePage, Post: pg.trace, Upload: true},
+			{Path: "/console/ciphertexts/{id}", Permission: rbac.ReadLedger, Get: pg.history},
+			{Path: "/console/uses/{index}/proof.json", Permission: rbac.ReadLedger, Get: pg.proof},
+			{Path: "/console/key-stores/{name}", Permission: rbac.ManageMachines, StepUp: true, Get: pg.storePage, Post: pg.credential,
 				Fields: []string{"machine"}},
 		},
 		Menu: []kit.MenuItem{{
@@ -66,15 +67,15 @@ func (pg *Pages) Table() kit.Table {
 			Text:     "nav.sealing",
 			Icon:     "lock",
 			Shortcut: "y",
-			AnyOf:    []admin.Permission{admin.ReadKeys},
+			AnyOf:    []rbac.Permission{rbac.ReadKeys},
 			To:       urls.Sealing.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "trace.title", AnyOf: []admin.Permission{admin.ReadLedger}, To: urls.Sealing.Trace()},
-			{Text: "tenant.list", AnyOf: []admin.Permission{admin.ReadKeys}, To: urls.Sealing.Tenants()},
+			{Text: "trace.title", AnyOf: []rbac.Permission{rbac.ReadLedger}, To: urls.Sealing.Trace()},
+			{Text: "tenant.list", AnyOf: []rbac.Permission{rbac.ReadKeys}, To: urls.Sealing.Tenants()},
 		},
 		PolicyHomes: map[string]kit.PolicyHome{
-			kms.StoreKind: {Page: "sealing", Text: "nav.sealing", Permission: admin.ReadKeys, To: urls.Sealing.List()},
+			kms.StoreKind: {Page: "sealing", Text: "nav.sealing", Permission: rbac.ReadKeys, To: urls.Sealing.List()},
 		},
 	}
 }

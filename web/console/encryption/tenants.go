@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit/activity"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -108,7 +109,7 @@ func (pg *Pages) tenantPage(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	switch {
-	case k.State == tenant.Destroyed || !v.MayOn(admin.ManageKeys, admin.Resource{Key: k.Family}):
+	case k.State == tenant.Destroyed || !v.MayOn(rbac.ManageKeys, rbac.Resource{Key: k.Family}):
 	case k.State == tenant.Enabled:
 		d.Act = kms.DisableAct
 	default:

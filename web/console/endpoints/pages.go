@@ -11,7 +11,7 @@ import (
 	"net/http"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca/endpoint"
 	"chancery/web/console/kit"
@@ -34,16 +34,16 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/endpoints", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.list},
+			{Path: "/console/endpoints", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.list},
 			{
-				Path: "/console/endpoints/edit", Permission: admin.WritePolicies, StepUp: true,
+				Path: "/console/endpoints/edit", Permission: rbac.WritePolicies, StepUp: true,
 				Get: pg.editPage, Post: pg.edit, Fields: []string{"list"}, MaxForm: kit.LongForm,
 			},
-			{Path: "/console/endpoints/check", Permission: admin.WritePolicies, Post: pg.check},
+			{Path: "/console/endpoints/check", Permission: rbac.WritePolicies, Post: pg.check},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "endpoints", Text: "nav.endpoints", Icon: "search", Shortcut: "u",
-			AnyOf: []admin.Permission{admin.ReadCertificates}, Unscoped: true, To: urls.Endpoints.List(),
+			AnyOf: []rbac.Permission{rbac.ReadCertificates}, Unscoped: true, To: urls.Endpoints.List(),
 		}},
 	}
 }

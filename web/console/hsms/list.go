@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/hsmstore"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -115,7 +115,7 @@ func (pg *Pages) driftData(v *kit.View) driftData {
 	}
 	for _, f := range d.Findings {
 		out.Findings = append(out.Findings, findingRow{kit.Untrusted(v.Label("drift.", string(f.Kind))), kit.Untrusted(f.Key),
-			kit.Untrusted(f.Member), kit.Untrusted(f.Detail), kit.Untrusted(v.Advice(admin.ManageHSM, f.Cure))})
+			kit.Untrusted(f.Member), kit.Untrusted(f.Detail), kit.Untrusted(v.Advice(rbac.ManageHSM, f.Cure))})
 	}
 
 	return out
@@ -220,7 +220,7 @@ func Rows(v *kit.View, members []hsmstore.MemberStatus, keys []hsmstore.KeyInfo)
 			Name:        kit.Untrusted(m.Name),
 			State:       memberState(v, m.State),
 			Since:       v.Timestamp(m.Since),
-			Cure:        v.Advice(admin.ManageHSM, m.Cure),
+			Cure:        v.Advice(rbac.ManageHSM, m.Cure),
 			Label:       kit.Untrusted(m.Label),
 			Serial:      kit.Untrusted(m.Serial),
 			Starts:      kit.Thousands(m.Starts),
@@ -280,7 +280,7 @@ func (pg *Pages) pollCluster(now time.Time) string {
 
 // findByName finds members for Ctrl-K.
 func (pg *Pages) findByName(_ context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
-	if !v.MayOn(admin.ReadHSM, admin.Resource{}) {
+	if !v.MayOn(rbac.ReadHSM, rbac.Resource{}) {
 		return nil, nil
 	}
 	for _, m := range pg.Cluster.Members() {

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"slices"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -64,12 +64,12 @@ func (pg *Pages) showMember(w http.ResponseWriter, r *kit.Request, block string)
 	}
 
 	for _, a := range availableActs(m) {
-		may := admin.ManageHSM
+		may := rbac.ManageHSM
 		if a == "remove" {
-			may = admin.Propose
+			may = rbac.Propose
 		}
 
-		if v.MayOn(may, admin.Resource{}) {
+		if v.MayOn(may, rbac.Resource{}) {
 			d.Acts = append(d.Acts, kit.ActionLink{
 				Text:   v.Lang.Text(string(a) + "-member.button"),
 				To:     urls.Members.Act(string(a), m.Name),
@@ -79,7 +79,7 @@ func (pg *Pages) showMember(w http.ResponseWriter, r *kit.Request, block string)
 	}
 
 	for _, k := range pg.Cluster.Keys() {
-		if slices.Contains(k.Members, m.Name) && v.MayOn(admin.ReadKeys, admin.Resource{Key: k.Name}) {
+		if slices.Contains(k.Members, m.Name) && v.MayOn(rbac.ReadKeys, rbac.Resource{Key: k.Name}) {
 			row := memberKey{
 				Name:    kit.Untrusted(k.Name),
 				To:      urls.Keys.Show(k.Name),
@@ -97,7 +97,7 @@ func (pg *Pages) showMember(w http.ResponseWriter, r *kit.Request, block string)
 		}
 	}
 
-	if v.MayOn(admin.ReadLedger, admin.Resource{}) {
+	if v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
 		if d.History, err = pg.Ledger.History(r.Context(), v, audit.Filter{Member: m.Name}); err != nil {
 			return err
 		}

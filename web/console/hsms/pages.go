@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/web/console/approvals"
@@ -79,19 +80,19 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/hsm", Permission: admin.ReadHSM, Get: pg.list},
-			{Path: "/console/hsm/live", Permission: admin.ReadHSM, Polled: true, Get: pg.listLive},
-			{Path: "/console/hsm/verify", Permission: admin.ManageHSM, Post: pg.verifyKeys},
-			{Path: "/console/hsm/add", Permission: admin.ManageHSM, Get: pg.candidates},
-			{Path: "/console/hsm/{name}", Permission: admin.ReadHSM, Get: pg.memberPage},
-			{Path: "/console/hsm/{name}/live", Permission: admin.ReadHSM, Polled: true, Get: pg.memberLive},
-			{Path: "/console/hsm/{name}/doctor", Permission: admin.ManageHSM, Post: pg.doctor},
+			{Path: "/console/hsm", Permission: rbac.ReadHSM, Get: pg.list},
+			{Path: "/console/hsm/live", Permission: rbac.ReadHSM, Polled: true, Get: pg.listLive},
+			{Path: "/console/hsm/verify", Permission: rbac.ManageHSM, Post: pg.verifyKeys},
+			{Path: "/console/hsm/add", Permission: rbac.ManageHSM, Get: pg.candidates},
+			{Path: "/console/hsm/{name}", Permission: rbac.ReadHSM, Get: pg.memberPage},
+			{Path: "/console/hsm/{name}/live", Permission: rbac.ReadHSM, Polled: true, Get: pg.memberLive},
+			{Path: "/console/hsm/{name}/doctor", Permission: rbac.ManageHSM, Post: pg.doctor},
 			{
-				Path: "/console/hsm/{name}/join", Permission: admin.ManageHSM,
-				Get: kit.AlsoRequire(admin.Propose, pg.joinPage), Post: kit.AlsoRequire(admin.Propose, pg.join), Fields: []string{"reason"},
+				Path: "/console/hsm/{name}/join", Permission: rbac.ManageHSM,
+				Get: kit.AlsoRequire(rbac.Propose, pg.joinPage), Post: kit.AlsoRequire(rbac.Propose, pg.join), Fields: []string{"reason"},
 			},
 			{
-				Path: "/console/hsm/{name}/remove", Permission: admin.Propose,
+				Path: "/console/hsm/{name}/remove", Permission: rbac.Propose,
 				Get: pg.memberActPage("remove"), Post: pg.removeMember, Fields: []string{"reason"},
 			},
 			pg.actRoute("drain"),
@@ -102,16 +103,16 @@ func (pg *Pages) Table() kit.Table {
 		},
 		Menu: []kit.MenuItem{{
 			Page: "hsm", Text: "nav.hsm", Icon: "hsm", Shortcut: "m",
-			AnyOf: []admin.Permission{admin.ReadHSM}, To: urls.Members.List(),
+			AnyOf: []rbac.Permission{rbac.ReadHSM}, To: urls.Members.List(),
 		}},
-		Topics:     []kit.Topic{{Name: "hsm", Permission: admin.ReadHSM, State: pg.pollCluster}},
+		Topics:     []kit.Topic{{Name: "hsm", Permission: rbac.ReadHSM, State: pg.pollCluster}},
 		FindByName: pg.findByName,
 	}
 }
 
 func (pg *Pages) actRoute(act memberAct) kit.Route {
 	return kit.Route{
-		Path: "/console/hsm/{name}/" + string(act), Permission: admin.ManageHSM, StepUp: true,
+		Path: "/console/hsm/{name}/" + string(act), Permission: rbac.ManageHSM, StepUp: true,
 		Get: pg.memberActPage(act), Post: pg.memberAct(act), Fields: []string{"reason", "force", "minutes"},
 	}
 }

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
@@ -53,7 +55,7 @@ type fixture struct {
 
 	t       *testing.T
 	handler http.Handler
-	roster  admin.Roster
+	roster  quorum.Roster
 
 	request   *admin.Approval
 	revokeErr error
@@ -66,8 +68,8 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	t.Parallel()
 
-	roles := []admin.Assignment{{Role: admin.RegistrationOfficer, Issuer: "issuing"}}
-	f := &fixture{t: t, roster: admin.Roster{Version: 1, Officers: []admin.Officer{{Name: "dan", Roles: roles}}}}
+	roles := []rbac.Assignment{{Role: rbac.RegistrationOfficer, Issuer: "issuing"}}
+	f := &fixture{t: t, roster: quorum.Roster{Version: 1, Officers: []quorum.Officer{{Name: "dan", Roles: roles}}}}
 	rosters := func(context.Context) (admin.History, error) { return admin.History{Base: f.roster}, nil }
 	pages := &issue.Pages{
 		Registry: f, Authority: f, Certificate: certificate, Revoke: f.revoke,

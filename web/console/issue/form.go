@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/certsearch"
@@ -176,7 +176,7 @@ func (pg *Pages) usableIssuers(r *kit.Request, p *certprofile.Profile, all []ca.
 
 	defaultIssuer := pg.Registry.IssuerFor(r.Context(), p.Name, "")
 	for _, i := range all {
-		if i.Revoked || i.Closed || !who.May(admin.IssueCertificates, admin.Resource{Issuer: i.Name, Profile: p.Name}) {
+		if i.Revoked || i.Closed || !who.May(rbac.IssueCertificates, rbac.Resource{Issuer: i.Name, Profile: p.Name}) {
 			continue
 		}
 		switch {
@@ -260,7 +260,7 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues,
 
 func mayRevoke(r *kit.Request, c *ca.Certificate) bool {
 	return !c.Is(certsearch.Revoked, r.Site.Now()) &&
-		r.Session.Principal.May(admin.RevokeCertificates, admin.Resource{Issuer: c.Issuer, Profile: c.Profile})
+		r.Session.Principal.May(rbac.RevokeCertificates, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile})
 }
 
 // formPage is GET /console/certificates/new, and renew and reissue of a certificate.

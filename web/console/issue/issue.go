@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
@@ -164,8 +165,8 @@ func (pg *Pages) checkRequest(ctx context.Context, r *kit.Request, asked ca.Requ
 	req.Requester = who.Requester()
 	req.Client = r.ClientAddr()
 	req.Evidence = audit.Evidence{{Name: "request", Value: "the console, by " + who.Requester()}}
-	if !who.May(admin.IssueCertificates, admin.Resource{Issuer: req.Issuer, Profile: profile}) {
-		return ca.Request{}, false, r.Forbidden(admin.IssueCertificates)
+	if !who.May(rbac.IssueCertificates, rbac.Resource{Issuer: req.Issuer, Profile: profile}) {
+		return ca.Request{}, false, r.Forbidden(rbac.IssueCertificates)
 	}
 
 	all, err := pg.Registry.Profiles(ctx)

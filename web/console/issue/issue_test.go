@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/csr"
 	"chancery/internal/dn"
@@ -34,7 +36,7 @@ func TestFormOffersOnlyWhatTheUserMayIssue(t *testing.T) {
 
 func TestFormOffersRootsThatWereTakenOver(t *testing.T) {
 	f := newFixture(t)
-	f.roster.Officers[0].Roles = []admin.Assignment{{Role: admin.RegistrationOfficer}}
+	f.roster.Officers[0].Roles = []rbac.Assignment{{Role: rbac.RegistrationOfficer}}
 	for _, path := range []string{newPath, renewPath} {
 		f.get(path).has(200, `value="old"`, `data-issuers="issuing old"`, `id="issue"`).lacks(`value="root"`)
 	}
@@ -121,7 +123,7 @@ func TestOnlyItsRequesterFollowsARequest(t *testing.T) {
 	f := newFixture(t)
 	f.request = &admin.Approval{
 		Record: admin.Record{State: admin.Done, Parameters: []byte(`{}`), Result: []byte(`{"serial": "` + newSerial + `"}`)},
-		Asked:  admin.Proposal{Action: admin.IssueCertificate, Requester: "officer:dan"},
+		Asked:  quorum.Proposal{Action: admin.IssueCertificate, Requester: "officer:dan"},
 	}
 	f.get("certificate-requests/" + requestID).leadsTo(downloadPath)
 	f.request.Asked.Requester = "officer:ada"

@@ -13,6 +13,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certprofile"
@@ -57,7 +58,7 @@ type Pages struct {
 
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
-	const may = admin.IssueCertificates
+	const may = rbac.IssueCertificates
 	fields := []string{
 		"once", "profile", "issuer", "names", "subject", "key_type", "csr", "generated", "spki", "revoke", "reason",
 		"lifetime", "not_before", "not_after", "replace_names",
@@ -96,7 +97,7 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/certificates/{serial}/download", Permission: may, Get: pg.downloadPage},
 			{Path: "/console/certificate-requests/{id}", Permission: may, PartsPolled: true, Get: pg.requestPage},
 		},
-		Unlisted: []kit.MenuItem{{Text: "certificates.new", AnyOf: []admin.Permission{may}, To: urls.Issue.New()}},
+		Unlisted: []kit.MenuItem{{Text: "certificates.new", AnyOf: []rbac.Permission{may}, To: urls.Issue.New()}},
 	}
 }
 
@@ -111,8 +112,8 @@ func (pg *Pages) pathCertificate(r *kit.Request) (*ca.Certificate, *x509.Certifi
 	if err != nil {
 		return nil, nil, err
 	}
-	if !r.Session.Principal.May(admin.IssueCertificates, admin.Resource{Issuer: c.Issuer, Profile: c.Profile}) {
-		return nil, nil, r.Forbidden(admin.IssueCertificates)
+	if !r.Session.Principal.May(rbac.IssueCertificates, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}) {
+		return nil, nil, r.Forbidden(rbac.IssueCertificates)
 	}
 
 	x, err := certfile.Parse(c.DER)

@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/feature"
@@ -110,7 +111,7 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 	}
 
 	isOn := v.Site.Features.Has(pg.Life.Purposes.Named(k.Purpose).Feature)
-	if isOn && v.MayOn(admin.WritePolicies, admin.Resource{}) {
+	if isOn && v.MayOn(rbac.WritePolicies, rbac.Resource{}) {
 		text := "access.write"
 		if policy.governed {
 			text = "access.edit"
@@ -118,7 +119,7 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 		d.Edit = append(d.Edit, kit.ActionLink{ID: "edit-policy", Text: v.Lang.Text(text), To: urls.Policies.Edit(policy.kind, k.Name)})
 	}
 
-	if policy.governed && v.MayOn(admin.ReadPolicies, admin.Resource{}) {
+	if policy.governed && v.MayOn(rbac.ReadPolicies, rbac.Resource{}) {
 		d.Edit = append(d.Edit, kit.ActionLink{Text: v.Lang.Text("access.history"), To: urls.Policies.Show(policy.kind, k.Name)})
 	}
 
@@ -146,14 +147,14 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 
 // principals returns the people, the working service accounts and the roles of logins that the user may see.
 func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Principal, partial bool, err error) {
-	people, accounts := v.MayOn(admin.ReadOfficers, admin.Resource{}), v.MayOn(admin.ReadMachines, admin.Resource{})
+	people, accounts := v.MayOn(rbac.ReadOfficers, rbac.Resource{}), v.MayOn(rbac.ReadMachines, rbac.Resource{})
 	if people {
 		history, err := pg.Ledger.Rosters(ctx)
 		if err != nil {
 			return nil, false, err
 		}
 		for _, o := range history.Current().Officers {
-			all = append(all, history.Current().Principal(o))
+			all = append(all, admin.PrincipalOf(history.Current(), o))
 		}
 	}
 
@@ -172,7 +173,7 @@ func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Princ
 		}
 	}
 
-	logins := v.MayOn(admin.ReadPolicies, admin.Resource{})
+	logins := v.MayOn(rbac.ReadPolicies, rbac.Resource{})
 	if logins && v.Site.Features.Has(feature.Vault) {
 		set, err := pg.Life.Policies(ctx)
 		if err != nil {
@@ -197,9 +198,9 @@ func loginRoles(set *policy.Set) (all []admin.Principal) {
 
 // uses lists what the roles of a principal allow with a key, and whether the policy agrees.
 func (r rules) uses(v *kit.View, k keys.Key, p admin.Principal) (out []kit.Badge) {
-	add := func(applies bool, permission admin.Permission, action string, listed bool) {
+	add := func(applies bool, permission rbac.Permission, action string, listed bool) {
 		switch {
-		case !applies || !p.May(permission, admin.Resource{Key: k.Name}):
+		case !applies || !p.May(permission, rbac.Resource{Key: k.Name}):
 		case listed:
 			out = append(out, v.Badge("ok", "use."+action))
 		default:
@@ -207,9 +208,9 @@ func (r rules) uses(v *kit.View, k keys.Key, p admin.Principal) (out []kit.Badge
 		}
 	}
 
-	add(signsFiles(k), admin.SignDocuments, "sign", r.signing.AdmitsSome(p.Requester()))
-	add(k.Is(audit.PurposeSealing), admin.SealData, "encrypt", r.encryption.Lists(p.Requester(), kms.ActionSeal, v.Site.Dev))
-	add(k.Encrypts(), admin.OpenData, "decrypt", r.encryption.Lists(p.Requester(), kms.ActionOpen, v.Site.Dev))
+	add(signsFiles(k), rbac.SignDocuments, "sign", r.signing.AdmitsSome(p.Requester()))
+	add(k.Is(audit.PurposeSealing), rbac.SealData, "encrypt", r.encryption.Lists(p.Requester(), kms.ActionSeal, v.Site.Dev))
+	add(k.Encrypts(), rbac.OpenData, "decrypt", r.encryption.Lists(p.Requester(), kms.ActionOpen, v.Site.Dev))
 	return out
 }
 

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit/activity"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"
@@ -151,7 +151,7 @@ func bars(v *kit.View, r activity.Report) (out []kit.Bar) {
 
 // activityReport is GET /console/keys/{name}/activity-report: the table as CSV, or to print.
 func (pg *Pages) activityReport(w http.ResponseWriter, r *kit.Request) error {
-	k, _, err := pg.findKey(r, admin.ReadKeys)
+	k, _, err := pg.findKey(r, rbac.ReadKeys)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/hsmstore"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"
@@ -92,7 +93,7 @@ func (pg *Pages) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 
 // backupsOf names the backup tokens that have a version, if the user may know.
 func (pg *Pages) backupsOf(ctx context.Context, v *kit.View, version keys.Version) (names []kit.Untrusted, err error) {
-	if !v.MayOn(admin.ReadBackups, admin.Resource{}) {
+	if !v.MayOn(rbac.ReadBackups, rbac.Resource{}) {
 		return nil, nil
 	}
 	tokens, err := pg.Backups(ctx, version.Info.ID)
@@ -132,7 +133,7 @@ func (pg *Pages) copyRows(ctx context.Context, v *kit.View, k hsmstore.KeyInfo) 
 			row.State = v.Badge("ok", "copy.ready")
 		case bad[m] != "":
 			row.State = v.Badge("bad", "copy.bad")
-			if v.MayOn(admin.Propose, admin.Resource{}) {
+			if v.MayOn(rbac.Propose, rbac.Resource{}) {
 				row.Repair = urls.Keys.Repair(k.Name)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/feature/connect"
 	"chancery/hsmstore"
@@ -47,7 +48,7 @@ type exportData struct {
 
 // exportPage is GET /console/keys/{name}/export.
 func (pg *Pages) exportPage(w http.ResponseWriter, r *kit.Request) error {
-	k, version, err := pg.findKey(r, admin.Propose)
+	k, version, err := pg.findKey(r, rbac.Propose)
 	if err != nil {
 		return err
 	}
@@ -68,7 +69,7 @@ func (pg *Pages) showExport(w http.ResponseWriter, v *kit.View, status int, k ke
 
 // exportKey is POST /console/keys/{name}/export: it drafts the request.
 func (pg *Pages) exportKey(w http.ResponseWriter, r *kit.Request) error {
-	k, version, err := pg.findKey(r, admin.Propose)
+	k, version, err := pg.findKey(r, rbac.Propose)
 	if err != nil {
 		return err
 	}
@@ -127,7 +128,7 @@ func (pg *Pages) explainExport(ctx context.Context, v *kit.View, parameters []by
 
 // exportsOf returns the entries by which some versions were exported, if the user may know.
 func (pg *Pages) exportsOf(ctx context.Context, v *kit.View, versions ...[32]byte) ([]ledger.Row, error) {
-	if !v.MayOn(admin.ReadLedger, admin.Resource{}) {
+	if !v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
 		return nil, nil
 	}
 	return pg.Ledger.History(ctx, v, audit.Filter{Op: audit.OpKeyExport, Keys: versions, Events: true})

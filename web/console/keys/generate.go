@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -100,10 +101,10 @@ func (pg *Pages) draftKey(w http.ResponseWriter, r *kit.Request, p admin.KeyPara
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
-	parameters, err := admin.CanonicalParameters(j)
+	parameters, err := quorum.CanonicalParameters(j)
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
 	return pg.Drafts.ShowEncoded(w, r, "keys", admin.GenerateKey,
-		[]string{admin.GenerateKeyAct(p.Name, p.Purpose, p.Algorithm, nil)}, parameters)
+		[]string{quorum.GenerateKeyAct(p.Name, p.Purpose, p.Algorithm, nil)}, parameters)
 }

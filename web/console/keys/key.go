@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"slices"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/audit/activity"
 	"chancery/ca"
@@ -22,7 +22,7 @@ import (
 var errNoKey = kit.Failure{Status: http.StatusNotFound, Text: "error.noKey"}
 
 // findKey finds the key that the path names, and the version of that name, if the user has one of some permissions on the key.
-func (pg *Pages) findKey(r *kit.Request, anyOf ...admin.Permission) (keys.Key, keys.Version, error) {
+func (pg *Pages) findKey(r *kit.Request, anyOf ...rbac.Permission) (keys.Key, keys.Version, error) {
 	name := r.PathValue("name")
 	k, err := pg.Life.Find(r.Context(), name)
 	if refusal.Is(err, refusal.NoSuchItem) {
@@ -31,7 +31,7 @@ func (pg *Pages) findKey(r *kit.Request, anyOf ...admin.Permission) (keys.Key, k
 	if err != nil {
 		return keys.Key{}, keys.Version{}, err
 	}
-	if !slices.ContainsFunc(anyOf, func(p admin.Permission) bool { return r.Session.Principal.May(p, admin.Resource{Key: k.Name}) }) {
+	if !slices.ContainsFunc(anyOf, func(p rbac.Permission) bool { return r.Session.Principal.May(p, rbac.Resource{Key: k.Name}) }) {
 		return keys.Key{}, keys.Version{}, errNoKey
 	}
 
@@ -66,7 +66,7 @@ type tabContent func(r *kit.Request, v *kit.View, k keys.Key, h head) (any, erro
 // tab is GET /console/keys/{name} and the tabs below it. The name of a later version leads to its key.
 func (pg *Pages) tab(name string, content tabContent) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		k, _, err := pg.findKey(r, admin.ReadKeys, admin.SignDocuments)
+		k, _, err := pg.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
 		if err != nil {
 			return err
 		}
@@ -76,7 +76,7 @@ func (pg *Pages) tab(name string, content tabContent) kit.Handler {
 
 		v := r.View("keys", "keys.title", nil)
 		v.Title = kit.Sanitize(k.Name, 64)
-		h := head{Name: kit.Untrusted(k.Name), Slug: k.Name, State: Badge(v, k), Reads: may(v, admin.ReadKeys, k)}
+		h := head{Name: kit.Untrusted(k.Name), Slug: k.Name, State: Badge(v, k), Reads: may(v, rbac.ReadKeys, k)}
 		h.Unsaved = slices.ContainsFunc(k.Versions, func(one keys.Version) bool { return one.State == keys.NeedsBackup })
 
 		for _, t := range tabs {
@@ -101,8 +101,8 @@ func (pg *Pages) tab(name string, content tabContent) kit.Handler {
 	}
 }
 
-func may(v *kit.View, p admin.Permission, k keys.Key) bool {
-	return v.MayOn(p, admin.Resource{Key: k.Name})
+func may(v *kit.View, p rbac.Permission, k keys.Key) bool {
+	return v.MayOn(p, rbac.Resource{Key: k.Name})
 }
 
 func signsFiles(k keys.Key) bool {
@@ -117,19 +117,19 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []
 		}
 	}
 
-	if k.State == keys.Disabled && may(v, admin.ManageKeys, k) {
+	if k.State == keys.Disabled && may(v, rbac.ManageKeys, k) {
 		add("enable-key", "enable-key.button", urls.Keys.Act("enable", k.Name))
 	}
 
 	usable := k.State == keys.Usable
-	if usable && k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP) && may(v, admin.SignDocuments, k) {
+	if usable && k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP) && may(v, rbac.SignDocuments, k) {
 		add("sign-file", "sign.title", urls.Use.Sign(k.Name))
 	}
-	if usable && k.Is(audit.PurposeSealing) && may(v, admin.SealData, k) {
+	if usable && k.Is(audit.PurposeSealing) && may(v, rbac.SealData, k) {
 		add("try-key", "encrypt.title", urls.Use.Encrypt(k.Name))
 	}
 
-	if !may(v, admin.Propose, k) || k.State == keys.Destroyed {
+	if !may(v, rbac.Propose, k) || k.State == keys.Destroyed {
 		return acts, nil
 	}
 	if !v.Site.Features.Has(pg.Life.Purposes.Named(k.Purpose).Feature) { // nothing new is set up for it
@@ -199,7 +199,7 @@ type overviewData struct {
 func (pg *Pages) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	ctx, current := r.Context(), k.InUse()
 	d := &overviewData{
-		head: h, Purpose: v.Label("purpose.", k.Purpose), Algorithm: kit.Untrusted(k.Algorithm), MayDescribe: may(v, admin.ManageKeys, k),
+		head: h, Purpose: v.Label("purpose.", k.Purpose), Algorithm: kit.Untrusted(k.Algorithm), MayDescribe: may(v, rbac.ManageKeys, k),
 		Description: kit.Verbatim(k.Versions[0].Info.Description), More: urls.Ledger.Find(urls.LedgerFilter{Key: k.Name}),
 	}
 	d.Derives = k.Is(audit.PurposeSealing)
@@ -286,7 +286,7 @@ func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keys.Key, d *o
 	if d.Exports, err = pg.exportsOf(ctx, v, k.Hashes()...); err != nil {
 		return err
 	}
-	if v.MayOn(admin.ReadLedger, admin.Resource{}) {
+	if v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
 		d.History, err = pg.Ledger.History(ctx, v, audit.Filter{Keys: k.Hashes(), Events: true})
 	}
 
@@ -295,11 +295,11 @@ func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keys.Key, d *o
 
 // publicKey is GET /console/keys/{name}/public.pem: that of the version with this name in the cluster.
 func (pg *Pages) publicKey(w http.ResponseWriter, r *kit.Request) error {
-	k, version, err := pg.findKey(r, admin.ReadKeys, admin.SignDocuments)
+	k, version, err := pg.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
 	if err != nil {
 		return err
 	}
-	if !hasPublicKey(k) || !signsFiles(k) && !r.Session.Principal.May(admin.ReadKeys, admin.Resource{Key: k.Name}) {
+	if !hasPublicKey(k) || !signsFiles(k) && !r.Session.Principal.May(rbac.ReadKeys, rbac.Resource{Key: k.Name}) {
 		return errNoKey
 	}
 	block := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: version.Info.SPKI})
@@ -308,7 +308,7 @@ func (pg *Pages) publicKey(w http.ResponseWriter, r *kit.Request) error {
 
 // openPGPKey is GET /console/keys/{name}/openpgp.asc.
 func (pg *Pages) openPGPKey(w http.ResponseWriter, r *kit.Request) error {
-	k, _, err := pg.findKey(r, admin.ReadKeys, admin.SignDocuments)
+	k, _, err := pg.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
 	if err != nil {
 		return err
 	}

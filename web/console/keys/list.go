@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -32,7 +32,7 @@ func Rows(ctx context.Context, v *kit.View, life keys.Service, wanted func(keys.
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(k keys.Key) bool { return !may(v, admin.ReadKeys, k) || !wanted(k) })
+	all = slices.DeleteFunc(all, func(k keys.Key) bool { return !may(v, rbac.ReadKeys, k) || !wanted(k) })
 	var hashes [][32]byte
 	for _, k := range all {
 		hashes = append(hashes, k.Hashes()...)
@@ -127,7 +127,7 @@ func (pg *Pages) keysState(time.Time) string {
 func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
 	all, err := pg.Life.List(ctx)
 	for _, k := range all {
-		if len(out) < kit.MaxHits && kit.Matches(k.Name, q) && may(v, admin.ReadKeys, k) {
+		if len(out) < kit.MaxHits && kit.Matches(k.Name, q) && may(v, rbac.ReadKeys, k) {
 			out = append(out, v.Hit("col.key", k.Name, urls.Keys.Show(k.Name)))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"embed"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -73,74 +74,74 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/keys", Permission: admin.ReadKeys, Get: pg.list},
+			{Path: "/console/keys", Permission: rbac.ReadKeys, Get: pg.list},
 			{
-				Path: "/console/keys/new", Permission: admin.Propose,
+				Path: "/console/keys/new", Permission: rbac.Propose,
 				Get: pg.newKeyPage, Post: pg.newKey, Fields: []string{"name", "purpose", "algorithm", "reason"},
 			},
-			{Path: "/console/keys/live", Permission: admin.ReadKeys, Polled: true, Get: pg.listLive},
+			{Path: "/console/keys/live", Permission: rbac.ReadKeys, Polled: true, Get: pg.listLive},
 			{
-				Path: "/console/keys/adopt", Permission: admin.ManageHSM,
-				Get: kit.AlsoRequire(admin.Propose, pg.adoptPage), Post: kit.AlsoRequire(admin.Propose, pg.adopt),
+				Path: "/console/keys/adopt", Permission: rbac.ManageHSM,
+				Get: kit.AlsoRequire(rbac.Propose, pg.adoptPage), Post: kit.AlsoRequire(rbac.Propose, pg.adopt),
 				Fields: []string{"member", "label", "cka_id", "name", "purpose", "algorithm", "accept", "reason"},
 			},
 			{
-				Path: "/console/keys/import", Permission: admin.ManageHSM,
-				Get: kit.AlsoRequire(admin.Propose, pg.importPage), Post: kit.AlsoRequire(admin.Propose, pg.importKey),
+				Path: "/console/keys/import", Permission: rbac.ManageHSM,
+				Get: kit.AlsoRequire(rbac.Propose, pg.importPage), Post: kit.AlsoRequire(rbac.Propose, pg.importKey),
 				Fields: []string{"member", "restart", "session", "hash", "wrapping", "wrapped", "name", "purpose", "reason"},
 			},
-			{Path: "/console/exported-keys/{id}", Permission: admin.ReadApprovals, Get: pg.wrappedKey},
+			{Path: "/console/exported-keys/{id}", Permission: rbac.ReadApprovals, Get: pg.wrappedKey},
 			// Those who sign with a key see these too. The handlers check the permissions on the key.
 			{Path: "/console/keys/{name}", Permission: kit.SignedIn, Get: pg.tab("overview", pg.overview)},
 			{Path: "/console/keys/{name}/access", Permission: kit.SignedIn, Get: pg.tab("access", pg.access)},
 			{Path: "/console/keys/{name}/public.pem", Permission: kit.SignedIn, Get: pg.publicKey},
 			{Path: "/console/keys/{name}/openpgp.asc", Permission: kit.SignedIn, Get: pg.openPGPKey, Feature: feature.Signing},
 
-			{Path: "/console/keys/{name}/versions", Permission: admin.ReadKeys, Get: pg.tab("versions", pg.versions)},
-			{Path: "/console/keys/{name}/activity", Permission: admin.ReadKeys, Get: pg.tab("activity", pg.activity)},
-			{Path: "/console/keys/{name}/activity-report", Permission: admin.ReadKeys, Get: pg.activityReport},
-			{Path: "/console/keys/{name}/copies", Permission: admin.ReadKeys, Get: pg.tab("copies", pg.copies)},
-			{Path: "/console/keys/{name}/describe", Permission: admin.ManageKeys, Post: pg.describeKey, Fields: []string{"text"}},
-			{Path: "/console/keys/{name}/repair", Permission: admin.Propose, Post: pg.repairKey, Fields: []string{"member", "reason"}},
+			{Path: "/console/keys/{name}/versions", Permission: rbac.ReadKeys, Get: pg.tab("versions", pg.versions)},
+			{Path: "/console/keys/{name}/activity", Permission: rbac.ReadKeys, Get: pg.tab("activity", pg.activity)},
+			{Path: "/console/keys/{name}/activity-report", Permission: rbac.ReadKeys, Get: pg.activityReport},
+			{Path: "/console/keys/{name}/copies", Permission: rbac.ReadKeys, Get: pg.tab("copies", pg.copies)},
+			{Path: "/console/keys/{name}/describe", Permission: rbac.ManageKeys, Post: pg.describeKey, Fields: []string{"text"}},
+			{Path: "/console/keys/{name}/repair", Permission: rbac.Propose, Post: pg.repairKey, Fields: []string{"member", "reason"}},
 			{
-				Path: "/console/keys/{name}/rotate", Permission: admin.Propose,
+				Path: "/console/keys/{name}/rotate", Permission: rbac.Propose,
 				Get: pg.rotatePage("rotate"), Post: pg.rotate("rotate"), Fields: []string{"all_hsms", "reason"},
 			},
 			{
-				Path: "/console/keys/{name}/schedule", Permission: admin.Propose,
+				Path: "/console/keys/{name}/schedule", Permission: rbac.Propose,
 				Get: pg.rotatePage("schedule"), Post: pg.rotate("schedule"),
 				Fields: []string{"every", "ahead", "now", "all_hsms", "reason"},
 			},
 			{
-				Path: "/console/keys/{name}/export", Permission: admin.Propose,
+				Path: "/console/keys/{name}/export", Permission: rbac.Propose,
 				Get: pg.exportPage, Post: pg.exportKey, Fields: []string{"recipient", "reason"},
 			},
 			{
-				Path: "/console/keys/{name}/retire", Permission: admin.Propose,
-				Get: pg.stopPage(keys.Retire, admin.Propose), Post: pg.askToStop(keys.Retire), Fields: reason,
+				Path: "/console/keys/{name}/retire", Permission: rbac.Propose,
+				Get: pg.stopPage(keys.Retire, rbac.Propose), Post: pg.askToStop(keys.Retire), Fields: reason,
 			},
 			{
-				Path: "/console/keys/{name}/destroy", Permission: admin.Propose,
-				Get: pg.stopPage(keys.Destroy, admin.Propose), Post: pg.askToStop(keys.Destroy), Fields: reason,
+				Path: "/console/keys/{name}/destroy", Permission: rbac.Propose,
+				Get: pg.stopPage(keys.Destroy, rbac.Propose), Post: pg.askToStop(keys.Destroy), Fields: reason,
 			},
 			{
-				Path: "/console/keys/{name}/disable", Permission: admin.ManageKeys, StepUp: true,
-				Get: pg.stopPage(keys.Disable, admin.ManageKeys), Post: pg.switchKey(keys.Disable, pg.Lifecycle.Disable),
+				Path: "/console/keys/{name}/disable", Permission: rbac.ManageKeys, StepUp: true,
+				Get: pg.stopPage(keys.Disable, rbac.ManageKeys), Post: pg.switchKey(keys.Disable, pg.Lifecycle.Disable),
 				Fields: reason,
 			},
 			{
-				Path: "/console/keys/{name}/enable", Permission: admin.ManageKeys, StepUp: true,
-				Get: pg.stopPage(enable, admin.ManageKeys), Post: pg.switchKey(enable, pg.Lifecycle.Enable), Fields: reason,
+				Path: "/console/keys/{name}/enable", Permission: rbac.ManageKeys, StepUp: true,
+				Get: pg.stopPage(enable, rbac.ManageKeys), Post: pg.switchKey(enable, pg.Lifecycle.Enable), Fields: reason,
 			},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "keys", Text: "nav.keys", Icon: "key", Shortcut: "k",
-			AnyOf: []admin.Permission{admin.ReadKeys}, To: urls.Keys.List(),
+			AnyOf: []rbac.Permission{rbac.ReadKeys}, To: urls.Keys.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "newkey.title", AnyOf: []admin.Permission{admin.Propose}, To: urls.Keys.New()},
+			{Text: "newkey.title", AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Keys.New()},
 		},
-		Topics:     []kit.Topic{{Name: "keys", Permission: admin.ReadKeys, State: pg.keysState}},
+		Topics:     []kit.Topic{{Name: "keys", Permission: rbac.ReadKeys, State: pg.keysState}},
 		FindByName: pg.findByName,
 		Explainers: map[string]kit.Explainer{
 			admin.RotateKey:  pg.withPassedOver(admin.RotateKey, pg.explainRotation),

@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json/v2"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/internal/dn"
 	"chancery/ops/keys"
@@ -20,7 +20,7 @@ func (pg *Pages) withPassedOver(action string, explain kit.Explainer) kit.Explai
 			}
 		}
 
-		if !keys.MakesMLDSA(action, parameters) || !v.Session.Principal.MaySome(admin.ReadHSM) {
+		if !keys.MakesMLDSA(action, parameters) || !v.Session.Principal.MaySome(rbac.ReadHSM) {
 			return all, nil
 		}
 

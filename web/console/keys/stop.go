@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
@@ -64,10 +65,10 @@ func (pg *Pages) addEnds(ctx context.Context, v *kit.View, k keys.Key, d *overvi
 		d.Ends = append(d.Ends, e)
 	}
 
-	if may(v, admin.ManageKeys, k) && k.State != keys.Disabled && offers(keys.Disable, k, k.Versions[0]) {
+	if may(v, rbac.ManageKeys, k) && k.State != keys.Disabled && offers(keys.Disable, k, k.Versions[0]) {
 		add("disable", k.Name, "")
 	}
-	if !may(v, admin.Propose, k) {
+	if !may(v, rbac.Propose, k) {
 		return nil
 	}
 
@@ -130,7 +131,7 @@ type stopData struct {
 const shownUsers = 10
 
 // stopPage is GET /console/keys/{name}/disable, enable, retire and destroy.
-func (pg *Pages) stopPage(act keys.Stop, needs admin.Permission) kit.Handler {
+func (pg *Pages) stopPage(act keys.Stop, needs rbac.Permission) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		k, version, err := pg.findKey(r, needs)
 		if err != nil {
@@ -161,7 +162,7 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 		for _, effect := range impact.Effects {
 			d.Effects = append(d.Effects, kit.Untrusted(v.Lang.Message(effect)))
 		}
-		if may(v, admin.ReadKeys, k) {
+		if may(v, rbac.ReadKeys, k) {
 			d.Users = useRows(v, impact.Users[:min(len(impact.Users), shownUsers)])
 			d.More = len(impact.Users) - len(d.Users)
 		}
@@ -175,12 +176,12 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 		}
 		d.Obstacle = kit.Untrusted(obstacle)
 		if obstacle != "" && k.State == keys.Disabled && one.Info.State == hsmstore.KeyUsable && one.State != keys.Retired &&
-			!k.Is(audit.PurposeSealing) && may(v, admin.ManageKeys, k) {
+			!k.Is(audit.PurposeSealing) && may(v, rbac.ManageKeys, k) {
 			d.Instead = []kit.ActionLink{{Text: v.Lang.Text("destroy-key.start"), To: urls.Keys.Act("disable", one.ClusterKey)}}
 		}
 
 	case keys.Disable:
-		if offers(keys.Retire, k, one) && may(v, admin.Propose, k) {
+		if offers(keys.Retire, k, one) && may(v, rbac.Propose, k) {
 			d.Instead = []kit.ActionLink{{Text: v.Lang.Text("disable-key.retire", one.Number), To: urls.Keys.Act("retire", one.ClusterKey)}}
 		}
 	}
@@ -200,7 +201,7 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 // switchKey is POST /console/keys/{name}/disable and enable.
 func (pg *Pages) switchKey(act keys.Stop, do func(ctx context.Context, name, reason string) error) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		k, version, err := pg.findKey(r, admin.ManageKeys)
+		k, version, err := pg.findKey(r, rbac.ManageKeys)
 		if err != nil {
 			return err
 		}
@@ -225,7 +226,7 @@ func (pg *Pages) switchKey(act keys.Stop, do func(ctx context.Context, name, rea
 // askToStop is POST /console/keys/{name}/retire and destroy: it drafts the request.
 func (pg *Pages) askToStop(act keys.Stop) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		k, version, err := pg.findKey(r, admin.Propose)
+		k, version, err := pg.findKey(r, rbac.Propose)
 		if err != nil {
 			return err
 		}
@@ -259,7 +260,7 @@ func (pg *Pages) draftRetirement(w http.ResponseWriter, r *kit.Request, k keys.K
 
 // describeKey is POST /console/keys/{name}/describe. The description is informational only.
 func (pg *Pages) describeKey(w http.ResponseWriter, r *kit.Request) error {
-	k, _, err := pg.findKey(r, admin.ManageKeys)
+	k, _, err := pg.findKey(r, rbac.ManageKeys)
 	if err != nil {
 		return err
 	}

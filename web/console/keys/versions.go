@@ -12,6 +12,7 @@ import (
 	"golang.org/x/text/width"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
@@ -57,7 +58,7 @@ func (pg *Pages) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 	d := versionsData{head: h, Rotation: scheduleText(v, k)}
 	if err := k.MayRotate(pg.Life.Purposes); err != nil {
 		d.Rotation = v.Lang.Message(refusal.As(err).Detail)
-	} else if may(v, admin.Propose, k) && k.State != keys.Destroyed {
+	} else if may(v, rbac.Propose, k) && k.State != keys.Destroyed {
 		d.Schedule = []kit.ActionLink{{ID: "schedule", Text: v.Lang.Text("schedule.button"), To: urls.Keys.Act("schedule", k.Name)}}
 	}
 
@@ -88,9 +89,9 @@ func (pg *Pages) versionLinks(v *kit.View, k keys.Key, one keys.Version) (links 
 		}
 	}
 
-	asks, several := may(v, admin.Propose, k), len(k.Versions) > 1
+	asks, several := may(v, rbac.Propose, k), len(k.Versions) > 1
 	add(hasPublicKey(k), "version.public", urls.Keys.Act("public.pem", one.ClusterKey))
-	add(k.Is(audit.PurposeSealing) && one.Number < k.Current && v.MayOn(admin.ReadLedger, admin.Resource{}),
+	add(k.Is(audit.PurposeSealing) && one.Number < k.Current && v.MayOn(rbac.ReadLedger, rbac.Resource{}),
 		"version.pending", urls.Sealing.Pending(k.Name, one.Number, 0))
 	add(asks && several && pg.exportObstacle(v, k, one) == "", "export-key.button", urls.Keys.Act("export", one.ClusterKey))
 	add(asks && offers(keys.Retire, k, one), "retire-key.button", urls.Keys.Act("retire", one.ClusterKey))
@@ -116,7 +117,7 @@ type rotateData struct {
 // rotatePage is GET /console/keys/{name}/rotate and schedule.
 func (pg *Pages) rotatePage(page string) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		k, _, err := pg.findKey(r, admin.Propose)
+		k, _, err := pg.findKey(r, rbac.Propose)
 		if err != nil {
 			return err
 		}
@@ -155,7 +156,7 @@ func (pg *Pages) showRotate(w http.ResponseWriter, v *kit.View, page string, k k
 // rotate is POST /console/keys/{name}/rotate and schedule: it drafts the request.
 func (pg *Pages) rotate(page string) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		k, _, err := pg.findKey(r, admin.Propose)
+		k, _, err := pg.findKey(r, rbac.Propose)
 		if err != nil {
 			return err
 		}

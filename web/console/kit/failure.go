@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca/answer"
 	"chancery/hsmstore"
@@ -85,7 +85,7 @@ func AsFailure(err error) Failure {
 }
 
 // Forbidden says which role would allow what was asked for.
-func (r *Request) Forbidden(p admin.Permission) error {
+func (r *Request) Forbidden(p rbac.Permission) error {
 	if r.Session != nil && r.Session.Principal.NeedsPasskey(p) {
 		return Failure{Status: http.StatusForbidden, Text: "error.needsPasskey"}
 	}

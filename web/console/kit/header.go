@@ -3,7 +3,7 @@ package kit
 import (
 	"fmt"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/web/console/urls"
 )
 
@@ -50,7 +50,7 @@ func (v *View) Header(title any, lead string, parts ...any) (Header, error) {
 
 // Action is a button for [View.Header] and [View.Empty], with the ID of its element (or "") and the key of its text. It is left out
 // for users who lack the permission; "" asks for none.
-func (v *View) Action(id string, p admin.Permission, text string, to urls.Path) (ActionLink, error) {
+func (v *View) Action(id string, p rbac.Permission, text string, to urls.Path) (ActionLink, error) {
 	if !v.Site.Serves(to) {
 		return ActionLink{}, nil
 	}

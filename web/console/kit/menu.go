@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/web/console/urls"
 )
 
@@ -13,9 +13,9 @@ type MenuItem struct {
 	Page     string // as its handlers pass it to [Request.View]; menuLayout gives it its place
 	Text     string // key of its text
 	Icon     string
-	Shortcut string             // the key to press after g; unique
-	AnyOf    []admin.Permission // empty: everybody who is signed in
-	Unscoped bool               // a limited role is not enough
+	Shortcut string            // the key to press after g; unique
+	AnyOf    []rbac.Permission // empty: everybody who is signed in
+	Unscoped bool              // a limited role is not enough
 	To       urls.Path
 	// Count, if set, is how many things wait there for the user.
 	Count func(ctx context.Context, v *View) (int, error)
@@ -51,8 +51,8 @@ type MenuLink struct {
 
 // canSee reports whether the user may see a page.
 func (v *View) canSee(e MenuItem) bool {
-	return len(e.AnyOf) == 0 || slices.ContainsFunc(e.AnyOf, func(p admin.Permission) bool {
-		return v.Session != nil && v.Session.Principal.MaySome(p) && (!e.Unscoped || v.MayOn(p, admin.Resource{}))
+	return len(e.AnyOf) == 0 || slices.ContainsFunc(e.AnyOf, func(p rbac.Permission) bool {
+		return v.Session != nil && v.Session.Principal.MaySome(p) && (!e.Unscoped || v.MayOn(p, rbac.Resource{}))
 	})
 }
 

@@ -4,10 +4,11 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 )
 
 // RoleText is a role with its limits, in words.
-func (v *View) RoleText(a admin.Assignment) Untrusted {
+func (v *View) RoleText(a rbac.Assignment) Untrusted {
 	s := v.Label("role.", string(a.Role))
 	for _, limit := range []struct{ key, value string }{{"issuer", a.Issuer}, {"profile", a.Profile}, {"key", a.Key}} {
 		if limit.value != "" {
@@ -18,9 +19,9 @@ func (v *View) RoleText(a admin.Assignment) Untrusted {
 }
 
 // RolesWith are the roles that give a permission.
-func RolesWith(p admin.Permission) (out []admin.Role) {
-	for _, role := range admin.Roles {
-		if (admin.Principal{Kind: admin.ByOfficer, Assignments: []admin.Assignment{{Role: role}}}).MaySome(p) {
+func RolesWith(p rbac.Permission) (out []rbac.Role) {
+	for _, role := range rbac.Roles {
+		if (admin.Principal{Kind: admin.ByOfficer, Assignments: []rbac.Assignment{{Role: role}}}).MaySome(p) {
 			out = append(out, role)
 		}
 	}
@@ -28,7 +29,7 @@ func RolesWith(p admin.Permission) (out []admin.Role) {
 }
 
 // Advice returns what to do about a problem if the user has the permission to do it, and otherwise whom to tell.
-func (v *View) Advice(p admin.Permission, cure string) Verbatim {
+func (v *View) Advice(p rbac.Permission, cure string) Verbatim {
 	if cure == "" || v.Session.Principal.MaySome(p) {
 		return Verbatim(cure)
 	}

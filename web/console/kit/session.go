@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/admin/sessions"
 	"chancery/audit"
 )
@@ -49,8 +50,8 @@ type Session struct {
 	sessions.Session
 	ID        sessions.ID
 	Principal admin.Principal
-	Officer   admin.Officer
-	Roster    admin.Roster
+	Officer   quorum.Officer
+	Roster    quorum.Roster
 }
 
 // randomHex is 256 random bits in hex.
@@ -123,7 +124,7 @@ func (m *Sessions) identify(ctx context.Context, s *Session) (bool, error) {
 	}
 
 	digest, err := sessions.EntryDigest(s.Roster, s.Officer)
-	s.Principal = s.Roster.Principal(s.Officer).Following(m.Lineage)
+	s.Principal = admin.PrincipalOf(s.Roster, s.Officer).Following(m.Lineage)
 	return digest == s.Entry, err
 }
 
@@ -133,7 +134,7 @@ func (s *Session) IsFresh(now time.Time) bool { return now.Sub(s.Authenticated) 
 // OpenForOfficer makes a session for an officer who signed in with a passkey, in place of the one
 // that the browser had.
 func (m *Sessions) OpenForOfficer(
-	ctx context.Context, w http.ResponseWriter, r *Request, roster admin.Roster, o admin.Officer, credential []byte, op audit.OpID,
+	ctx context.Context, w http.ResponseWriter, r *Request, roster quorum.Roster, o quorum.Officer, credential []byte, op audit.OpID,
 ) error {
 	entry, err := sessions.EntryDigest(roster, o)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/feature"
 	"chancery/feature/checkup"
 	"chancery/feature/connect"
@@ -42,7 +43,7 @@ type Table struct {
 type PolicyHome struct {
 	Page       string
 	Text       string // key of the link's text
-	Permission admin.Permission
+	Permission rbac.Permission
 	To         urls.Path
 }
 
@@ -51,8 +52,8 @@ type Place func(subject string) urls.Path
 
 // Two rules besides the permissions of package admin. The zero value allows nobody: a route must say who may use it.
 const (
-	Public   admin.Permission = "(public)"
-	SignedIn admin.Permission = "(signed in)" // the user's own affairs, and pages that show only what the user may see
+	Public   rbac.Permission = "(public)"
+	SignedIn rbac.Permission = "(signed in)" // the user's own affairs, and pages that show only what the user may see
 )
 
 // Handler answers a request, or returns an error that [Fail] turns into a page.
@@ -60,10 +61,10 @@ type Handler func(w http.ResponseWriter, r *Request) error
 
 // Route is one path with its handlers for GET and POST. Only POST changes state.
 type Route struct {
-	Path        string           // a pattern of http.ServeMux
-	Permission  admin.Permission // required on at least one resource; the handler checks the resource that it acts on
-	Unscoped    bool             // a role that is limited to an issuer, profile or key is not enough
-	StepUp      bool             // dangerous: requires a recent passkey confirmation
+	Path        string          // a pattern of http.ServeMux
+	Permission  rbac.Permission // required on at least one resource; the handler checks the resource that it acts on
+	Unscoped    bool            // a role that is limited to an issuer, profile or key is not enough
+	StepUp      bool            // dangerous: requires a recent passkey confirmation
 	Get         Handler
 	Post        Handler
 	Fields      []string // that Post accepts, besides the form token
@@ -82,12 +83,12 @@ type Route struct {
 const LongForm = 128 << 10
 
 // PolicyForm is the MaxForm of routes that can carry whole policies. A form's encoding takes up to three bytes for one.
-const PolicyForm = 3 * admin.MaxParameters
+const PolicyForm = 3 * quorum.MaxParameters
 
 // AlsoRequire guards a handler with a second permission, which must not be limited to some resources.
-func AlsoRequire(p admin.Permission, h Handler) Handler {
+func AlsoRequire(p rbac.Permission, h Handler) Handler {
 	return func(w http.ResponseWriter, r *Request) error {
-		if !r.Session.Principal.May(p, admin.Resource{}) {
+		if !r.Session.Principal.May(p, rbac.Resource{}) {
 			return r.Forbidden(p)
 		}
 		return h(w, r)
@@ -97,7 +98,7 @@ func AlsoRequire(p admin.Permission, h Handler) Handler {
 // Topic is something that live pages subscribe to.
 type Topic struct {
 	Name       string
-	Permission admin.Permission
+	Permission rbac.Permission
 	// State summarizes everything that pages show of the topic. When it changes, they are notified.
 	State func(now time.Time) string
 }

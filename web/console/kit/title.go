@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/ca/certprofile"
 )
 
@@ -54,7 +55,7 @@ func (v *View) RequestTitle(action string, parameters []byte) string {
 	}
 
 	switch {
-	case action == admin.ChangeRoster:
+	case action == quorum.ChangeRoster:
 		return v.Lang.Text("action.rosterVersion", title, p.Roster.Version)
 	case p.Name != "":
 		return title + ": " + Sanitize(p.Name, 60)
@@ -73,7 +74,7 @@ func (v *View) RequestTitle(action string, parameters []byte) string {
 
 // Person shortens a requester that is an officer to the name.
 func Person(requester string) string {
-	return strings.TrimPrefix(requester, admin.OfficerRequester(""))
+	return strings.TrimPrefix(requester, quorum.OfficerRequester(""))
 }
 
 // Requester says in words who a requester of the ledger is: "machine:shop/officer:admin" is "shop (created by admin)".
@@ -91,11 +92,11 @@ func (v *View) Requester(requester string) Untrusted {
 			return Untrusted(v.Lang.Text("requester.owned", name, string(v.Requester(owner))))
 		}
 		return Untrusted(v.Lang.Text("requester.service", name))
-	case kind == "api" && name == admin.AdminToken:
+	case kind == "api" && name == quorum.AdminToken:
 		return v.Requester(name)
 	case requester == "crl", requester == "ocsp":
 		return Untrusted(v.Lang.Text("requester.system"))
-	case requester == "ceremony", requester == admin.AdminToken:
+	case requester == "ceremony", requester == quorum.AdminToken:
 		return Untrusted(v.Lang.Text("requester." + requester))
 	}
 

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/web/console/urls"
 )
 
@@ -54,7 +54,7 @@ func (v *View) FeatureOff() string {
 
 // NeedsPasskey reports whether the user cannot submit requests because they came by single sign-on.
 func (v *View) NeedsPasskey() bool {
-	return v.Session != nil && v.Session.Principal.NeedsPasskey(admin.Propose)
+	return v.Session != nil && v.Session.Principal.NeedsPasskey(rbac.Propose)
 }
 
 // T is a text of the catalogue. A key that is missing is an error, which a test of all
@@ -82,7 +82,7 @@ func (v *View) With(data any) *View {
 }
 
 // May reports whether the user has a permission on at least one resource. An unknown permission is an error.
-func (v *View) May(p admin.Permission) (bool, error) {
+func (v *View) May(p rbac.Permission) (bool, error) {
 	if !p.Known() {
 		return false, fmt.Errorf("there is no permission %q", p)
 	}
@@ -90,13 +90,13 @@ func (v *View) May(p admin.Permission) (bool, error) {
 }
 
 // MayAll is May on everything.
-func (v *View) MayAll(p admin.Permission) (bool, error) {
+func (v *View) MayAll(p rbac.Permission) (bool, error) {
 	some, err := v.May(p)
-	return some && v.MayOn(p, admin.Resource{}), err
+	return some && v.MayOn(p, rbac.Resource{}), err
 }
 
 // MayOn is May on one resource.
-func (v *View) MayOn(p admin.Permission, on admin.Resource) bool {
+func (v *View) MayOn(p rbac.Permission, on rbac.Resource) bool {
 	return v.Session != nil && v.Session.Principal.May(p, on)
 }
 

@@ -12,7 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -33,7 +33,7 @@ func decodeField(v *kit.View, n names, l audit.Leaf, t audit.Tag, value []byte) 
 			return n.requestFact(v, l)
 		}
 	case audit.TagProposal:
-		if p, err := admin.DecodeProposal(value); err == nil {
+		if p, err := quorum.DecodeProposal(value); err == nil {
 			return plain(strings.Join(p.Acts, "; "))
 		}
 	case audit.TagOfficer:

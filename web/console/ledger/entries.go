@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -208,7 +208,7 @@ func (pg *Pages) checkpoint(w http.ResponseWriter, r *kit.Request) error {
 
 // findByID finds an entry for Ctrl-K: #12.
 func (pg *Pages) findByID(_ context.Context, v *kit.View, q string) ([]kit.Hit, error) {
-	if text, ok := strings.CutPrefix(q, "#"); ok && v.MayOn(admin.ReadLedger, admin.Resource{}) {
+	if text, ok := strings.CutPrefix(q, "#"); ok && v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
 		if n, err := strconv.ParseUint(text, 10, 63); err == nil && n < pg.Ledger.Head().Size {
 			return []kit.Hit{v.Hit("entry.title", q, urls.Ledger.Entry(n))}, nil
 		}

@@ -11,6 +11,8 @@ import (
 	"sync"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
@@ -60,12 +62,12 @@ func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 		if !direct {
 			hash, _ = l.Hash(audit.TagGrant)
 		}
-		if a, seen := requests[hash]; seen || hash == [32]byte{} || !v.MayOn(admin.ReadApprovals, admin.Resource{}) {
+		if a, seen := requests[hash]; seen || hash == [32]byte{} || !v.MayOn(rbac.ReadApprovals, rbac.Resource{}) {
 			return a
 		}
 
 		var a *admin.Approval
-		id, err := admin.ProposalID(hash), error(nil)
+		id, err := quorum.ProposalID(hash), error(nil)
 		if !direct {
 			id, err = rd.RequestOfGrant(ctx, hash)
 		}

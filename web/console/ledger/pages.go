@@ -6,7 +6,7 @@ import (
 	"context"
 	"embed"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/hsmstore"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"
@@ -34,19 +34,19 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/ledger", Permission: admin.ReadLedger, Get: pg.list},
-			{Path: "/console/ledger/checkpoint", Permission: admin.ReadLedger, Get: pg.checkpoint},
-			{Path: "/console/ledger/{index}", Permission: admin.ReadLedger, Get: pg.entry},
-			{Path: "/console/ledger/{index}/proof", Permission: admin.ReadLedger, Get: pg.proof},
-			{Path: "/console/ledger/export", Permission: admin.ReadLedger, Get: pg.export},
-			{Path: "/console/ledger/find", Permission: admin.ReadLedger, PartsPolled: true, Get: pg.search},
-			{Path: "/console/ledger/{index}/proof.json", Permission: admin.ReadLedger, Get: pg.bundle},
+			{Path: "/console/ledger", Permission: rbac.ReadLedger, Get: pg.list},
+			{Path: "/console/ledger/checkpoint", Permission: rbac.ReadLedger, Get: pg.checkpoint},
+			{Path: "/console/ledger/{index}", Permission: rbac.ReadLedger, Get: pg.entry},
+			{Path: "/console/ledger/{index}/proof", Permission: rbac.ReadLedger, Get: pg.proof},
+			{Path: "/console/ledger/export", Permission: rbac.ReadLedger, Get: pg.export},
+			{Path: "/console/ledger/find", Permission: rbac.ReadLedger, PartsPolled: true, Get: pg.search},
+			{Path: "/console/ledger/{index}/proof.json", Permission: rbac.ReadLedger, Get: pg.bundle},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "ledger", Text: "nav.ledger", Icon: "ledger", Shortcut: "l",
-			AnyOf: []admin.Permission{admin.ReadLedger}, To: urls.Ledger.List(),
+			AnyOf: []rbac.Permission{rbac.ReadLedger}, To: urls.Ledger.List(),
 		}},
-		Topics:   []kit.Topic{{Name: "ledger", Permission: admin.ReadLedger, State: pg.Ledger.State}},
+		Topics:   []kit.Topic{{Name: "ledger", Permission: rbac.ReadLedger, State: pg.Ledger.State}},
 		FindByID: pg.findByID,
 	}
 }

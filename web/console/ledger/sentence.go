@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -17,13 +18,13 @@ func sentence(v *kit.View, n names, index uint64, l audit.Leaf) (text string, ab
 	about = n.requestFact(v, l)
 	switch l.Op {
 	case audit.OpProposal:
-		if p, err := admin.DecodeProposal([]byte(field(audit.TagProposal))); err == nil {
+		if p, err := quorum.DecodeProposal([]byte(field(audit.TagProposal))); err == nil {
 			text = v.Lang.Text("said.requested", v.Requester(p.Requester))
 			about.Text = cmp.Or(about.Text, kit.Untrusted(v.Label("action.", p.Action)))
 		}
 	case audit.OpVote:
 		text = v.Lang.Text("said.rejected", n.officer(l))
-		if d, _ := l.Uint(audit.TagDecision); admin.Decision(d) == admin.Approve {
+		if d, _ := l.Uint(audit.TagDecision); quorum.Decision(d) == quorum.Approve {
 			text = v.Lang.Text("said.approved", n.officer(l))
 		}
 	case audit.OpGrant:

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin"
 	"chancery/admin/logins"
+	"chancery/admin/rbac"
 	. "chancery/test/kit/consoletest"
 )
 
@@ -47,8 +47,8 @@ func TestAttack_WEB_24_ConfirmingALogin(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if who.Requester() != "officer:ada" || !who.MaySome(admin.Propose) || who.MaySome(admin.Vote) ||
-			who.MaySome(admin.ManageMachines) != grants {
+		if who.Requester() != "officer:ada" || !who.MaySome(rbac.Propose) || who.MaySome(rbac.Vote) ||
+			who.MaySome(rbac.ManageMachines) != grants {
 			t.Errorf("after %s the terminal is %+v", age, who)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/web/console/kit"
 )
 
@@ -17,11 +18,11 @@ func (pg *Pages) draftRoster(w http.ResponseWriter, r *kit.Request, parameters [
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
-	return pg.Drafts.ShowEncoded(w, r, "officers", admin.ChangeRoster, acts, parameters)
+	return pg.Drafts.ShowEncoded(w, r, "officers", quorum.ChangeRoster, acts, parameters)
 }
 
 // draftChange drafts the roster that edit makes of the one in force.
-func (pg *Pages) draftChange(w http.ResponseWriter, r *kit.Request, edit func(next *admin.Roster) error) error {
+func (pg *Pages) draftChange(w http.ResponseWriter, r *kit.Request, edit func(next *quorum.Roster) error) error {
 	now := r.Session.Roster
 	next := now.Successor()
 	err := edit(&next)
@@ -42,9 +43,9 @@ func (pg *Pages) draftChange(w http.ResponseWriter, r *kit.Request, edit func(ne
 
 // removeOfficer is POST /console/officers/remove: it drafts the roster without somebody.
 func (pg *Pages) removeOfficer(w http.ResponseWriter, r *kit.Request) error {
-	return pg.draftChange(w, r, func(next *admin.Roster) error {
+	return pg.draftChange(w, r, func(next *quorum.Roster) error {
 		name, n := r.Fields.Get("name"), len(next.Officers)
-		next.Officers = slices.DeleteFunc(next.Officers, func(o admin.Officer) bool { return o.Name == name })
+		next.Officers = slices.DeleteFunc(next.Officers, func(o quorum.Officer) bool { return o.Name == name })
 		if len(next.Officers) == n {
 			return fmt.Errorf("%q is not on the roster", kit.Sanitize(name, 64))
 		}
@@ -69,15 +70,15 @@ func (pg *Pages) rolesPage(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrNotFound
 	}
 	v := r.View("officers", "roles.title", nil)
-	v.Data = rolesPageData{o.Name, kit.Untrusted(o.Name), NewRolesForm(v, r.Session.Roster.Principal(o).Assignments)}
+	v.Data = rolesPageData{o.Name, kit.Untrusted(o.Name), NewRolesForm(v, admin.PrincipalOf(r.Session.Roster, o).Assignments)}
 	return Bundle.Show(w, http.StatusOK, "roles", v)
 }
 
 // changeRoles is POST /console/officers/roles.
 func (pg *Pages) changeRoles(w http.ResponseWriter, r *kit.Request) error {
-	return pg.draftChange(w, r, func(next *admin.Roster) error {
+	return pg.draftChange(w, r, func(next *quorum.Roster) error {
 		name := r.Fields.Get("name")
-		i := slices.IndexFunc(next.Officers, func(o admin.Officer) bool { return o.Name == name })
+		i := slices.IndexFunc(next.Officers, func(o quorum.Officer) bool { return o.Name == name })
 		if i < 0 {
 			return fmt.Errorf("%q is not on the roster", kit.Sanitize(name, 64))
 		}
@@ -115,7 +116,7 @@ func (pg *Pages) quorumPage(w http.ResponseWriter, r *kit.Request) error {
 
 // changeQuorum is POST /console/officers/quorum.
 func (pg *Pages) changeQuorum(w http.ResponseWriter, r *kit.Request) error {
-	return pg.draftChange(w, r, func(next *admin.Roster) (err error) {
+	return pg.draftChange(w, r, func(next *quorum.Roster) (err error) {
 		var err2 error
 		next.Quorum, err = strconv.Atoi(strings.TrimSpace(r.Fields.Get("quorum")))
 		next.CLI, err2 = strconv.Atoi(strings.TrimSpace(r.Fields.Get("cli")))
@@ -128,7 +129,7 @@ func (pg *Pages) changeQuorum(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // parseGroups reads groups, one a line: "NAME M: member, member".
-func parseGroups(text string) (out []admin.Group, err error) {
+func parseGroups(text string) (out []quorum.Group, err error) {
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line == "" {
 			continue
@@ -140,7 +141,7 @@ func parseGroups(text string) (out []admin.Group, err error) {
 			return nil, fmt.Errorf("%q is not a group; write one per line as NAME M: member, member", kit.Sanitize(line, 100))
 		}
 
-		g := admin.Group{Name: words[0]}
+		g := quorum.Group{Name: words[0]}
 		if g.Quorum, err = strconv.Atoi(words[1]); err != nil {
 			return nil, fmt.Errorf("group %s: %q is not a number", kit.Sanitize(words[0], 64), kit.Sanitize(words[1], 20))
 		}

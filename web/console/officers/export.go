@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -27,7 +28,7 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 			"tag.125", "officers.since", "officers.approvers", "need.quorum", "col.name", "officer.roles", "officer.votes", "officer.keys",
 		},
 		Rows: func(ctx context.Context, add func(...string) bool) error {
-			for _, c := range slices.Backward(append([]admin.RosterChange{{Roster: h.Base}}, h.Changes...)) {
+			for _, c := range slices.Backward(append([]quorum.RosterChange{{Roster: h.Base}}, h.Changes...)) {
 				since, err := pg.Ledger.Time(ctx, c.Leaf) // rosters of an earlier ledger count from this one's first entry
 				if err != nil {
 					return err
@@ -52,9 +53,9 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 	})
 }
 
-func officerCells(v *kit.View, roster admin.Roster, o admin.Officer) []string {
+func officerCells(v *kit.View, roster quorum.Roster, o quorum.Officer) []string {
 	var roles []string
-	for _, a := range roster.Principal(o).Assignments {
+	for _, a := range admin.PrincipalOf(roster, o).Assignments {
 		roles = append(roles, string(v.RoleText(a)))
 	}
 

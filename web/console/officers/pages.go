@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -24,14 +25,14 @@ var Bundle = kit.NewBundle(files)
 type Enrolments interface {
 	// Open makes a link; its secret is shown only once.
 	Open(
-		ctx context.Context, name string, roles []admin.Assignment, by string, lifetime time.Duration,
+		ctx context.Context, name string, roles []rbac.Assignment, by string, lifetime time.Duration,
 	) (secret string, e admin.Enrolment, err error)
 	List(ctx context.Context) ([]admin.Enrolment, error)
 	Named(ctx context.Context, id string) (admin.Enrolment, error)
 	Withdraw(ctx context.Context, id, by string) error
 	// RP is the relying party of passkeys, even before the roster has one.
 	RP(ctx context.Context) (rpID string, origins []string, err error)
-	// Parameters are those of admin.ChangeRoster for an enrolment that is done.
+	// Parameters are those of quorum.ChangeRoster for an enrolment that is done.
 	Parameters(ctx context.Context, e admin.Enrolment) ([]byte, error)
 }
 
@@ -48,34 +49,34 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/officers", Permission: admin.ReadOfficers, Get: pg.rosterPage},
-			{Path: "/console/officers/export", Permission: admin.ReadOfficers, Get: pg.export},
+			{Path: "/console/officers", Permission: rbac.ReadOfficers, Get: pg.rosterPage},
+			{Path: "/console/officers/export", Permission: rbac.ReadOfficers, Get: pg.export},
 			{
-				Path: "/console/officers/invite", Permission: admin.ManageOfficers, StepUp: true,
+				Path: "/console/officers/invite", Permission: rbac.ManageOfficers, StepUp: true,
 				Get: pg.invitePage, Post: pg.invite, Fields: RoleFields("name"),
 			},
 			{
-				Path: "/console/officers/enrolments/{id}/withdraw", Permission: admin.ManageOfficers, StepUp: true,
+				Path: "/console/officers/enrolments/{id}/withdraw", Permission: rbac.ManageOfficers, StepUp: true,
 				Get: pg.withdrawPage, Post: pg.withdraw,
 			},
-			{Path: "/console/officers/accept", Permission: admin.Propose, Post: pg.acceptEnrolment, Fields: []string{"id", "reason"}},
-			{Path: "/console/officers/remove", Permission: admin.Propose, Post: pg.removeOfficer, Fields: []string{"name", "reason"}},
+			{Path: "/console/officers/accept", Permission: rbac.Propose, Post: pg.acceptEnrolment, Fields: []string{"id", "reason"}},
+			{Path: "/console/officers/remove", Permission: rbac.Propose, Post: pg.removeOfficer, Fields: []string{"name", "reason"}},
 			{
-				Path: "/console/officers/roles", Permission: admin.Propose,
+				Path: "/console/officers/roles", Permission: rbac.Propose,
 				Get: pg.rolesPage, Post: pg.changeRoles, Fields: RoleFields("name", "reason"),
 			},
 			{
-				Path: "/console/officers/quorum", Permission: admin.Propose,
+				Path: "/console/officers/quorum", Permission: rbac.Propose,
 				Get: pg.quorumPage, Post: pg.changeQuorum, Fields: []string{"quorum", "cli", "groups", "reason"},
 			},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "officers", Text: "nav.officers", Icon: "people", Shortcut: "o",
-			AnyOf: []admin.Permission{admin.ReadOfficers}, To: urls.Officers.List(),
+			AnyOf: []rbac.Permission{rbac.ReadOfficers}, To: urls.Officers.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "invite.title", AnyOf: []admin.Permission{admin.ManageOfficers}, To: urls.Officers.Invite()},
-			{Text: "quorum.title", AnyOf: []admin.Permission{admin.Propose}, To: urls.Officers.Quorum()},
+			{Text: "invite.title", AnyOf: []rbac.Permission{rbac.ManageOfficers}, To: urls.Officers.Invite()},
+			{Text: "quorum.title", AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Officers.Quorum()},
 		},
 		FindByName: pg.findByName,
 	}

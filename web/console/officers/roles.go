@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/web/console/kit"
 )
 
@@ -18,27 +18,27 @@ type roleChoice struct {
 // RolesForm is the part of a form that asks for roles.
 type RolesForm struct {
 	Choices []roleChoice
-	Limited string // one limited role a line, as admin.ParseAssignment reads it
+	Limited string // one limited role a line, as rbac.ParseAssignment reads it
 }
 
 // RoleFields returns the fields of a [RolesForm], after the others given.
 func RoleFields(others ...string) []string {
-	for _, r := range admin.Roles {
+	for _, r := range rbac.Roles {
 		others = append(others, "role-"+string(r))
 	}
 	return append(others, "limited")
 }
 
 // NewRolesForm is the form with the given roles filled in.
-func NewRolesForm(v *kit.View, have []admin.Assignment) (d RolesForm) {
-	for _, r := range admin.Roles {
+func NewRolesForm(v *kit.View, have []rbac.Assignment) (d RolesForm) {
+	for _, r := range rbac.Roles {
 		d.Choices = append(d.Choices,
-			roleChoice{"role-" + string(r), v.Lang.Text("role." + string(r)), slices.Contains(have, admin.Assignment{Role: r})})
+			roleChoice{"role-" + string(r), v.Lang.Text("role." + string(r)), slices.Contains(have, rbac.Assignment{Role: r})})
 	}
 
 	var limited []string
 	for _, a := range have {
-		if a != (admin.Assignment{Role: a.Role}) {
+		if a != (rbac.Assignment{Role: a.Role}) {
 			limited = append(limited, a.String())
 		}
 	}
@@ -48,10 +48,10 @@ func NewRolesForm(v *kit.View, have []admin.Assignment) (d RolesForm) {
 }
 
 // ParseRoles reads a submitted [RolesForm].
-func ParseRoles(r *kit.Request) (out []admin.Assignment, err error) {
-	for _, role := range admin.Roles {
+func ParseRoles(r *kit.Request) (out []rbac.Assignment, err error) {
+	for _, role := range rbac.Roles {
 		if r.Fields.Get("role-"+string(role)) == "yes" {
-			out = append(out, admin.Assignment{Role: role})
+			out = append(out, rbac.Assignment{Role: role})
 		}
 	}
 
@@ -59,12 +59,12 @@ func ParseRoles(r *kit.Request) (out []admin.Assignment, err error) {
 		if line = strings.TrimSpace(line); line == "" {
 			continue
 		}
-		a, err := admin.ParseAssignment(line)
+		a, err := rbac.ParseAssignment(line)
 		if err != nil {
 			return nil, err
 		}
 		out = append(out, a)
 	}
 
-	return out, admin.CheckAssignments(out)
+	return out, rbac.CheckAssignments(out)
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -84,7 +86,7 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 		Quorum:  roster.Quorum,
 		CLI:     roster.CLI,
 		RPID:    kit.Untrusted(roster.RPID),
-		MayAsk:  r.Session.Principal.MaySome(admin.Propose),
+		MayAsk:  r.Session.Principal.MaySome(rbac.Propose),
 	}
 	if n := len(h.Changes); n > 0 {
 		d.Entry = h.Changes[n-1].Leaf
@@ -100,7 +102,7 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 			Few:      len(o.Passkeys) < 2,
 			Me:       o.Name == r.Session.Officer.Name,
 		}
-		for _, a := range roster.Principal(o).Assignments {
+		for _, a := range admin.PrincipalOf(roster, o).Assignments {
 			row.Roles = append(row.Roles, v.RoleText(a))
 		}
 
@@ -126,16 +128,16 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 
 	// Whose vote counts is decided by the roster, not by a permission.
 	votes := matrixRow{Text: v.Lang.Text("officers.decide")}
-	for _, role := range admin.Roles {
+	for _, role := range rbac.Roles {
 		d.Roles = append(d.Roles, v.Lang.Text("role."+string(role)))
-		votes.Allowed = append(votes.Allowed, admin.Roster{Version: 1}.Votes(admin.Officer{Roles: []admin.Assignment{{Role: role}}}))
+		votes.Allowed = append(votes.Allowed, quorum.Roster{Version: 1}.Votes(quorum.Officer{Roles: []rbac.Assignment{{Role: role}}}))
 	}
 
 	d.Matrix = append(d.Matrix, votes)
-	for _, p := range admin.Permissions() {
+	for _, p := range rbac.Permissions() {
 		row := matrixRow{Permission: string(p), Text: v.Lang.Text("permission." + string(p))}
 		with := kit.RolesWith(p)
-		for _, role := range admin.Roles {
+		for _, role := range rbac.Roles {
 			row.Allowed = append(row.Allowed, slices.Contains(with, role))
 		}
 		d.Matrix = append(d.Matrix, row)
@@ -146,7 +148,7 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, http.StatusOK, "officers", v)
 }
 
-func digestOf(r admin.Roster) []byte { d := r.Digest(); return d[:] }
+func digestOf(r quorum.Roster) []byte { d := r.Digest(); return d[:] }
 
 // newEnrolmentRow is an enrolment that still matters: open, or done and not yet used.
 func newEnrolmentRow(v *kit.View, h admin.History, e admin.Enrolment) (enrolmentRow, bool) {
@@ -185,7 +187,7 @@ type PasskeyRow struct {
 }
 
 // PasskeyRows describes passkeys for a list.
-func PasskeyRows(ks []admin.Passkey) (out []PasskeyRow) {
+func PasskeyRows(ks []quorum.Passkey) (out []PasskeyRow) {
 	for _, k := range ks {
 		sum := kit.SPKIHash(k.SPKI)
 		out = append(out, PasskeyRow{kit.Untrusted(k.Label), hex.EncodeToString(sum[:])})
@@ -195,7 +197,7 @@ func PasskeyRows(ks []admin.Passkey) (out []PasskeyRow) {
 
 // findByName finds officers for Ctrl-K.
 func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
-	if !v.MayOn(admin.ReadOfficers, admin.Resource{}) {
+	if !v.MayOn(rbac.ReadOfficers, rbac.Resource{}) {
 		return nil, nil
 	}
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/feature"
@@ -39,15 +39,15 @@ func (pg *Pages) checklist(r *kit.Request) (steps []firstStep, err error) {
 	for _, step := range []struct {
 		name  string
 		of    feature.Name
-		needs admin.Permission
+		needs rbac.Permission
 		to    urls.Path
 		done  func(context.Context) (bool, error)
 	}{
-		{"certificate", "", admin.IssueCertificates, urls.Issue.New(), pg.hasIssued},
-		{"signature", feature.Signing, admin.SignDocuments, urls.Use.Sign(""), pg.First.Signed},
-		{"encryption", feature.Encryption, admin.Propose, urls.Connect.New("", ""), pg.First.Encrypted},
+		{"certificate", "", rbac.IssueCertificates, urls.Issue.New(), pg.hasIssued},
+		{"signature", feature.Signing, rbac.SignDocuments, urls.Use.Sign(""), pg.First.Signed},
+		{"encryption", feature.Encryption, rbac.Propose, urls.Connect.New("", ""), pg.First.Encrypted},
 	} {
-		if !r.Site.Features.Has(step.of) || !r.Session.Principal.May(step.needs, admin.Resource{}) {
+		if !r.Site.Features.Has(step.of) || !r.Session.Principal.May(step.needs, rbac.Resource{}) {
 			continue
 		}
 
@@ -77,7 +77,7 @@ func (pg *Pages) checklist(r *kit.Request) (steps []firstStep, err error) {
 // canTryEncrypting reports whether there is a key with which the user may encrypt.
 func (pg *Pages) canTryEncrypting(r *kit.Request) bool {
 	return slices.ContainsFunc(pg.Cluster.Keys(), func(k hsmstore.KeyInfo) bool {
-		return k.Purpose == audit.PurposeSealing && r.Session.Principal.May(admin.SealData, admin.Resource{Key: k.Name})
+		return k.Purpose == audit.PurposeSealing && r.Session.Principal.May(rbac.SealData, rbac.Resource{Key: k.Name})
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ops/health"
 	"chancery/web/console/approvals"
@@ -40,7 +41,7 @@ func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	if r.Session.Principal.MaySome(admin.ReadCertificates) {
+	if r.Session.Principal.MaySome(rbac.ReadCertificates) {
 		found, err := pg.Certificates.Certificates(r.Context(), ca.Query{Limit: newestShown, Within: ca.Readable(r.Session.Principal)})
 		if err != nil {
 			return err
@@ -68,8 +69,8 @@ func (pg *Pages) dashboardLive(w http.ResponseWriter, r *kit.Request) error {
 
 func (pg *Pages) dashboardData(ctx context.Context, v *kit.View, report *health.Report) (d dashboardData, err error) {
 	var pending []*admin.Approval
-	readsAll := v.Session.Principal.MaySome(admin.ReadApprovals)
-	if readsAll || v.Session.Principal.MaySome(admin.Vote) {
+	readsAll := v.Session.Principal.MaySome(rbac.ReadApprovals)
+	if readsAll || v.Session.Principal.MaySome(rbac.Vote) {
 		if pending, err = pg.Board.List(ctx, admin.Pending); err != nil {
 			return d, err
 		}

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/feature/checkup"
 	"chancery/hsmstore"
@@ -20,7 +22,7 @@ func TestOverview(t *testing.T) {
 		{Kind: health.IssuerStopped, Severity: checkup.Broken, Text: "no certificates", Affects: []string{"profile smime"}},
 	}
 	f.Board.Put("officer:bob", admin.GenerateKey,
-		`{"name":"x","purpose":"code","algorithm":"P-256"}`, admin.GenerateKeyAct("x", "code", "P-256", nil))
+		`{"name":"x","purpose":"code","algorithm":"P-256"}`, quorum.GenerateKeyAct("x", "code", "P-256", nil))
 
 	v := f.As(t, "ada")
 	page := Has(t, v.Get("/console/"), 200, "HSM member hsm-c is fenced", "CRL issuing.crl is stale", "look at the log", "profile smime",
@@ -60,7 +62,7 @@ func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 	v := f.As(t, "ada")
 	Lacks(t, Has(t, v.Get("/console/"), 200, `href="/console/keys/k1"`), "Approved, and waiting")
 
-	a.Votes = []admin.VoteRecord{{Officer: "bob", Decision: admin.Approve, Leaf: 5}, {Officer: "eve", Decision: admin.Approve, Leaf: 6}}
+	a.Votes = []quorum.VoteRecord{{Officer: "bob", Decision: quorum.Approve, Leaf: 5}, {Officer: "eve", Decision: quorum.Approve, Leaf: 6}}
 	Has(t, v.Get("/console/"), 200, "Approved, and waiting: Generate a key: k2", a.WaitsFor, `href="/console/approvals/`+a.ID)
 	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Approved, waiting")
 }
@@ -71,8 +73,8 @@ func TestAttack_WEB_06_Count(t *testing.T) {
 	f.Keys = append(f.Keys, hsmstore.KeyInfo{
 		KeyRecord: hsmstore.KeyRecord{Name: "release", Purpose: audit.PurposeCode, State: hsmstore.KeyUsable, SPKI: []byte("release")},
 	})
-	f.Board.ChangeRoster(func(r *admin.Roster) {
-		r.Officers[4].Roles = []admin.Assignment{{Role: admin.CryptoOfficer, Key: "release"}}
+	f.Board.ChangeRoster(func(r *quorum.Roster) {
+		r.Officers[4].Roles = []rbac.Assignment{{Role: rbac.CryptoOfficer, Key: "release"}}
 	})
 
 	v := f.As(t, "eve")

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ops/health"
@@ -25,7 +25,7 @@ type figure struct {
 // figures are those that the user may see.
 func (pg *Pages) figures(ctx context.Context, v *kit.View, report *health.Report, pending int) (out []figure, err error) {
 	who := v.Session.Principal
-	if who.MaySome(admin.ReadCertificates) {
+	if who.MaySome(rbac.ReadCertificates) {
 		valid, err := pg.certificateFigure(ctx, v, "valid", "state:valid", v.Now.AddDate(100, 0, 0))
 		if err != nil {
 			return nil, err
@@ -37,10 +37,10 @@ func (pg *Pages) figures(ctx context.Context, v *kit.View, report *health.Report
 		out = append(out, valid, expiring)
 	}
 
-	if who.MaySome(admin.ReadBackups) {
+	if who.MaySome(rbac.ReadBackups) {
 		out = append(out, figure{"backup", lastBackup(v, report.Facts), urls.Backups.List()})
 	}
-	if who.MaySome(admin.ReadApprovals) {
+	if who.MaySome(rbac.ReadApprovals) {
 		out = append(out, figure{"approvals", strconv.Itoa(pending), urls.Approvals.Tab("pending")})
 	}
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/feature/checkup"
 	"chancery/ops/health"
 	"chancery/web/console/approvals"
@@ -67,7 +68,7 @@ func requestNotices(v *kit.View, pending []*admin.Approval) (out []notice) {
 
 // healthNotices shows the report. Someone who may not read it learns only that requests for certificates may fail.
 func healthNotices(v *kit.View, report *health.Report) (out []notice) {
-	if !v.MayOn(admin.ReadSettings, admin.Resource{}) {
+	if !v.MayOn(rbac.ReadSettings, rbac.Resource{}) {
 		if report.State(checkup.Certificates) == checkup.Broken {
 			out = append(out, notice{State: v.Badge("bad", "notice.cannotIssue")})
 		}
@@ -90,7 +91,7 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 			State:   kit.Badge{Tone: tone, Icon: tone, Text: kit.Sanitize(v.Lang.Message(f.Text), kit.MaxRunes)},
 			To:      placeOf(v.Site, f),
 			Affects: kit.Untrusted(strings.Join(f.Affects, ", ")),
-			Cure:    kit.Untrusted(v.Advice(admin.Propose, f.Cure)),
+			Cure:    kit.Untrusted(v.Advice(rbac.Propose, f.Cure)),
 		})
 	}
 

@@ -5,7 +5,7 @@ import (
 	"context"
 	"strconv"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
@@ -21,7 +21,7 @@ const lapsedShown = 3
 
 // lapsedNotices names the certificates that expired most recently without a successor, until somebody dismisses them.
 func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
-	if !v.Session.Principal.MaySome(admin.ReadCertificates) {
+	if !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil
 	}
 
@@ -54,7 +54,7 @@ func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) (out []notice, 
 
 // unsavedKeyNotices names the user's certificates whose key was never downloaded.
 func (pg *Pages) unsavedKeyNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
-	if !v.Session.Principal.MaySome(admin.IssueCertificates) {
+	if !v.Session.Principal.MaySome(rbac.IssueCertificates) {
 		return nil, nil
 	}
 	found, err := pg.Catalog.UnsavedKeys(ctx, v.Session.Principal.Requester(), v.Now)
@@ -68,7 +68,7 @@ func (pg *Pages) unsavedKeyNotices(ctx context.Context, v *kit.View) (out []noti
 
 // enrolmentNotices names the people whose passkeys are not on the roster yet.
 func (pg *Pages) enrolmentNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
-	if !v.MayOn(admin.ReadOfficers, admin.Resource{}) {
+	if !v.MayOn(rbac.ReadOfficers, rbac.Resource{}) {
 		return nil, nil
 	}
 
@@ -106,7 +106,7 @@ func (pg *Pages) overdue(ctx context.Context, v *kit.View) (ca.Page, error) {
 
 // overdueNotices counts the certificates that are overdue for renewal.
 func (pg *Pages) overdueNotices(ctx context.Context, v *kit.View) ([]notice, error) {
-	if !v.Session.Principal.MaySome(admin.ReadCertificates) {
+	if !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil
 	}
 
@@ -128,7 +128,7 @@ func (pg *Pages) overdueNotices(ctx context.Context, v *kit.View) ([]notice, err
 
 // failedOrderNotices counts the ACME orders that failed in the last day.
 func (pg *Pages) failedOrderNotices(ctx context.Context, v *kit.View) ([]notice, error) {
-	if !v.Site.Features.Has(feature.ACME) || !v.MayOn(admin.ReadCertificates, admin.Resource{}) {
+	if !v.Site.Features.Has(feature.ACME) || !v.MayOn(rbac.ReadCertificates, rbac.Resource{}) {
 		return nil, nil
 	}
 

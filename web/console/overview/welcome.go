@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -129,7 +129,7 @@ func (pg *Pages) welcome(w http.ResponseWriter, r *kit.Request) error {
 		d.Steps = append(d.Steps, welcomeStep{state, v.Lang.Text(text), to})
 	}
 
-	if v.MayOn(admin.ManageOfficers, admin.Resource{}) {
+	if v.MayOn(rbac.ManageOfficers, rbac.Resource{}) {
 		h, err := pg.Board.Rosters(r.Context())
 		if err != nil {
 			return err
@@ -146,7 +146,7 @@ func (pg *Pages) welcome(w http.ResponseWriter, r *kit.Request) error {
 		step(withTwo >= 2, "welcome.step.second", urls.Officers.List())
 	}
 
-	if v.MayOn(admin.ManageHSM, admin.Resource{}) {
+	if v.MayOn(rbac.ManageHSM, rbac.Resource{}) {
 		step(len(pg.Cluster.Members()) >= 2, "welcome.step.members", urls.Members.List())
 	}
 

@@ -25,7 +25,7 @@ import (
 	"github.com/go-webauthn/webauthn/protocol/webauthncose"
 	"github.com/go-webauthn/webauthn/webauthn"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 )
 
 // RP is the relying party: who the passkeys are for, and from where they sign.
@@ -50,7 +50,7 @@ func (u User) WebAuthnName() string                       { return u.Name }
 func (u User) WebAuthnDisplayName() string                { return u.Name }
 func (u User) WebAuthnCredentials() []webauthn.Credential { return u.keys }
 
-// parameters are the algorithms that [admin.Passkey.Check] allows, best first.
+// parameters are the algorithms that [quorum.Passkey.Check] allows, best first.
 var parameters = []protocol.CredentialParameter{
 	{Type: protocol.PublicKeyCredentialType, Algorithm: webauthncose.AlgES256},
 	{Type: protocol.PublicKeyCredentialType, Algorithm: webauthncose.AlgEdDSA},
@@ -100,26 +100,26 @@ func (rp RP) CreationOptions(u User, have [][]byte, challenge []byte) ([]byte, e
 }
 
 // VerifyCreation verifies and returns the passkey that a browser created for a challenge (§7.1). It has no label.
-func (rp RP) VerifyCreation(u User, challenge, response []byte) (admin.Passkey, error) {
+func (rp RP) VerifyCreation(u User, challenge, response []byte) (quorum.Passkey, error) {
 	w, err := rp.ceremony()
 	if err != nil {
-		return admin.Passkey{}, err
+		return quorum.Passkey{}, err
 	}
 
 	parsed, err := protocol.ParseCredentialCreationResponseBytes(response)
 	if err != nil {
-		return admin.Passkey{}, err
+		return quorum.Passkey{}, err
 	}
 
 	made, err := w.CreateCredential(u,
 		webauthn.SessionData{Challenge: base64.RawURLEncoding.EncodeToString(challenge), RelyingPartyID: rp.ID, UserID: u.Handle,
 			UserVerification: protocol.VerificationRequired, CredParams: parameters}, parsed)
 	if err != nil {
-		return admin.Passkey{}, err
+		return quorum.Passkey{}, err
 	}
 
 	spki, err := fromCOSE(made.PublicKey)
-	return admin.Passkey{ID: made.ID, SPKI: spki}, err
+	return quorum.Passkey{ID: made.ID, SPKI: spki}, err
 }
 
 // RequestOptions returns what a browser needs to sign a challenge (§5.5). Without allow, the user picks a passkey.
@@ -141,7 +141,7 @@ var errUnknown = errors.New("the credential is not registered")
 
 // VerifyAssertion verifies an assertion (§7.2). find returns the owner of a credential. For an unknown credential the signature is
 // still verified, against a dummy key, so that timing does not reveal it.
-func (rp RP) VerifyAssertion(challenge, response []byte, find func(credential []byte) (User, admin.Passkey, bool)) (id []byte, err error) {
+func (rp RP) VerifyAssertion(challenge, response []byte, find func(credential []byte) (User, quorum.Passkey, bool)) (id []byte, err error) {
 	w, err := rp.ceremony()
 	if err != nil {
 		return nil, err
@@ -161,7 +161,7 @@ func (rp RP) VerifyAssertion(challenge, response []byte, find func(credential []
 			if err != nil {
 				return nil, err
 			}
-			u, k = User{Handle: bytes.Clone(handle), Name: "nobody"}, admin.Passkey{ID: bytes.Clone(raw), SPKI: spki}
+			u, k = User{Handle: bytes.Clone(handle), Name: "nobody"}, quorum.Passkey{ID: bytes.Clone(raw), SPKI: spki}
 		}
 
 		cose, err := toCOSE(k.SPKI)
@@ -211,13 +211,13 @@ func Challenge(response []byte) ([]byte, error) {
 
 // ParseVote parses a response for [admin.Ballot] and [admin.Ask]: which credential signed, and the assertion. The board
 // verifies it.
-func ParseVote(response []byte) (credential []byte, a admin.Assertion, err error) {
+func ParseVote(response []byte) (credential []byte, a quorum.Assertion, err error) {
 	parsed, err := protocol.ParseCredentialRequestResponseBytes(response)
 	if err != nil {
 		return nil, a, err
 	}
 	raw := parsed.Raw.AssertionResponse
-	return parsed.RawID, admin.Assertion{
+	return parsed.RawID, quorum.Assertion{
 		AuthenticatorData: raw.AuthenticatorData,
 		ClientDataJSON:    raw.ClientDataJSON,
 		Signature:         raw.Signature,

@@ -12,7 +12,7 @@ import (
 
 	"github.com/go-webauthn/webauthn/protocol/webauthncbor"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/test/kit/expect"
 	"chancery/web/console/passkey"
 )
@@ -155,8 +155,8 @@ func FuzzResponse(f *testing.F) {
 		}
 
 		_, _ = rp.VerifyCreation(user, make([]byte, 56), response)
-		_, err := rp.VerifyAssertion(make([]byte, 56), response, func([]byte) (passkey.User, admin.Passkey, bool) {
-			return passkey.User{}, admin.Passkey{}, false
+		_, err := rp.VerifyAssertion(make([]byte, 56), response, func([]byte) (passkey.User, quorum.Passkey, bool) {
+			return passkey.User{}, quorum.Passkey{}, false
 		})
 		if err == nil {
 			t.Error("nobody signed in")

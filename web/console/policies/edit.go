@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
@@ -272,8 +272,8 @@ func (pg *Pages) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Redirect(w, urls.Policies.Version(kind, name, kept.Version))
 
 	case "ask":
-		if !r.Session.Principal.MaySome(admin.Propose) {
-			return r.Forbidden(admin.Propose)
+		if !r.Session.Principal.MaySome(rbac.Propose) {
+			return r.Forbidden(rbac.Propose)
 		}
 		err := pg.draftPolicy(w, r, policy.Change{Kind: kind, Name: name, Document: text})
 		if f := kit.AsFailure(err); f.Status == http.StatusUnprocessableEntity {

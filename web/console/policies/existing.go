@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/feature"
@@ -42,13 +43,13 @@ func (pg *Pages) existing(ctx context.Context, v *kit.View) (map[feature.Source]
 	}
 
 	for _, i := range issuers {
-		if !i.Revoked && v.MayOn(admin.ReadCertificates, admin.Resource{Issuer: i.Name}) {
+		if !i.Revoked && v.MayOn(rbac.ReadCertificates, rbac.Resource{Issuer: i.Name}) {
 			add(feature.IssuerNames, i.Name)
 		}
 	}
 
 	for _, k := range pg.Keys() {
-		if k.State == hsmstore.KeyDestroyed || !v.MayOn(admin.ReadKeys, admin.Resource{Key: k.Name}) {
+		if k.State == hsmstore.KeyDestroyed || !v.MayOn(rbac.ReadKeys, rbac.Resource{Key: k.Name}) {
 			continue
 		}
 		switch k.Purpose {
@@ -59,7 +60,7 @@ func (pg *Pages) existing(ctx context.Context, v *kit.View) (map[feature.Source]
 		}
 	}
 
-	if !v.MayOn(admin.ReadMachines, admin.Resource{}) {
+	if !v.MayOn(rbac.ReadMachines, rbac.Resource{}) {
 		return out, nil
 	}
 

@@ -3,13 +3,13 @@ package policies
 import (
 	"context"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
 func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
-	if !v.MayOn(admin.ReadPolicies, admin.Resource{}) {
+	if !v.MayOn(rbac.ReadPolicies, rbac.Resource{}) {
 		return nil, nil
 	}
 	all, err := pg.inForce(ctx)

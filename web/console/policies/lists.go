@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"slices"
 
-	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/feature"
@@ -116,16 +116,16 @@ func (pg *Pages) homeOf(v *kit.View, kind, name string) home {
 	ofKey := pg.kind(kind).OfKey
 	switch {
 	case ofKey:
-		at = kit.PolicyHome{Page: "keys", Text: "nav.keys", Permission: admin.ReadKeys, To: urls.Keys.List()}
+		at = kit.PolicyHome{Page: "keys", Text: "nav.keys", Permission: rbac.ReadKeys, To: urls.Keys.List()}
 	case !declared:
-		at = kit.PolicyHome{Page: "policies", Text: "nav.policies", Permission: admin.ReadPolicies, To: urls.Policies.Profiles()}
+		at = kit.PolicyHome{Page: "policies", Text: "nav.policies", Permission: rbac.ReadPolicies, To: urls.Policies.Profiles()}
 	}
 
 	h := home{Page: at.Page}
 	if v.Session.Principal.MaySome(at.Permission) && v.Site.Serves(at.To) {
 		h.Crumbs = []kit.ActionLink{{Text: v.Lang.Text(at.Text), To: at.To}}
 	}
-	if ofKey && v.MayOn(admin.ReadKeys, admin.Resource{Key: name}) {
+	if ofKey && v.MayOn(rbac.ReadKeys, rbac.Resource{Key: name}) {
 		h.Crumbs = append(h.Crumbs, kit.ActionLink{Text: name, To: urls.Policies.Governed(kind, name)})
 	}
 	return h

@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -57,33 +58,33 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/policies", Permission: admin.ReadPolicies, Get: toProfiles},
-			{Path: "/console/profiles", Permission: admin.ReadPolicies, Get: pg.profiles},
+			{Path: "/console/policies", Permission: rbac.ReadPolicies, Get: toProfiles},
+			{Path: "/console/profiles", Permission: rbac.ReadPolicies, Get: pg.profiles},
 			{
-				Path: "/console/acme/provisioners", Permission: admin.ReadPolicies, Get: pg.provisioners,
+				Path: "/console/acme/provisioners", Permission: rbac.ReadPolicies, Get: pg.provisioners,
 				Feature: feature.ACME, EvenIfOff: true,
 			},
-			{Path: "/console/policies/new", Permission: admin.WritePolicies, Get: pg.newPolicyPage},
-			{Path: "/console/policies/{kind}/{name}", Permission: admin.ReadPolicies, Get: pg.policyPage},
+			{Path: "/console/policies/new", Permission: rbac.WritePolicies, Get: pg.newPolicyPage},
+			{Path: "/console/policies/{kind}/{name}", Permission: rbac.ReadPolicies, Get: pg.policyPage},
 			{
-				Path: "/console/policies/{kind}/{name}/ask", Permission: admin.Propose,
+				Path: "/console/policies/{kind}/{name}/ask", Permission: rbac.Propose,
 				Post: pg.askPolicy, Fields: []string{"version", "act", "reason"},
 			},
 			{
-				Path: "/console/policies/{kind}/{name}/edit", Permission: admin.WritePolicies,
+				Path: "/console/policies/{kind}/{name}/edit", Permission: rbac.WritePolicies,
 				Get: pg.editPolicyPage, Post: pg.editPolicy, MaxForm: kit.PolicyForm, Fields: policyFields,
 			},
 			{
-				Path: "/console/policies/{kind}/{name}/preview", Permission: admin.WritePolicies,
+				Path: "/console/policies/{kind}/{name}/preview", Permission: rbac.WritePolicies,
 				Post: pg.previewPolicy, MaxForm: kit.PolicyForm, Fields: policyFields,
 			},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "policies", Text: "nav.policies", Icon: "policy", Shortcut: "p",
-			AnyOf: []admin.Permission{admin.ReadPolicies}, To: urls.Policies.Profiles(),
+			AnyOf: []rbac.Permission{rbac.ReadPolicies}, To: urls.Policies.Profiles(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "provisioners.title", AnyOf: []admin.Permission{admin.ReadPolicies}, To: urls.Policies.Provisioners()},
+			{Text: "provisioners.title", AnyOf: []rbac.Permission{rbac.ReadPolicies}, To: urls.Policies.Provisioners()},
 		},
 		FindByName: pg.findByName,
 		Explainers: map[string]kit.Explainer{admin.ChangePolicy: pg.explainRequest, admin.RotateIssuer: pg.explainChange},

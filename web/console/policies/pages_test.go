@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	. "chancery/test/kit/consoletest"
 	"chancery/web/console/serviceaccounts"
@@ -180,7 +181,7 @@ type signer struct{ serviceaccounts.Registry }
 
 func (signer) List(context.Context) ([]admin.Machine, error) {
 	return []admin.Machine{
-		{Name: "ci", Owner: "officer:ada", Roles: []admin.Assignment{{Role: admin.Signer}}, Expires: Start.AddDate(1, 0, 0)},
+		{Name: "ci", Owner: "officer:ada", Roles: []rbac.Assignment{{Role: rbac.Signer}}, Expires: Start.AddDate(1, 0, 0)},
 	}, nil
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -54,7 +55,7 @@ func (pg *Pages) draftPolicy(w http.ResponseWriter, r *kit.Request, change polic
 	if err != nil {
 		return fmt.Errorf("encoding a change of policies: %w", err)
 	}
-	parameters, err := admin.CanonicalParameters(j)
+	parameters, err := quorum.CanonicalParameters(j)
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}

@@ -5,13 +5,14 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/web/console/kit"
 )
 
 // refusedSigners names the service accounts that can sign with a key now, and could not after a change of its policy.
 func (pg *Pages) refusedSigners(ctx context.Context, v *kit.View, c policy.Change) (out []kit.Untrusted, err error) {
 	signersOf := pg.kind(c.Kind).Signers
-	if signersOf == nil || c.Document == nil || !v.MayOn(admin.ReadMachines, admin.Resource{}) {
+	if signersOf == nil || c.Document == nil || !v.MayOn(rbac.ReadMachines, rbac.Resource{}) {
 		return nil, nil
 	}
 
@@ -36,7 +37,7 @@ func (pg *Pages) refusedSigners(ctx context.Context, v *kit.View, c policy.Chang
 
 	for _, m := range machines {
 		who := admin.Principal{Kind: admin.ByMachine, Name: m.Name, Owner: m.Owner, Assignments: m.Roles}
-		signs := m.IsCurrent(v.Now) && who.May(admin.SignDocuments, admin.Resource{Key: c.Name})
+		signs := m.IsCurrent(v.Now) && who.May(rbac.SignDocuments, rbac.Resource{Key: c.Name})
 		if signs && admitsNow(who.Requester()) && !admitsNext(who.Requester()) {
 			out = append(out, kit.Untrusted(v.Lang.Text("policy.refusesSigner", v.Requester(who.Requester()), kit.Sanitize(c.Name, 64))))
 		}

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
-	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/feature"
 	acmepages "chancery/web/console/acme"
@@ -199,7 +199,7 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	if kind == feature.ProvisionerPolicy && !isOff {
 		d.Directory = acmepages.DescribeProvisioner(r.Site, name, found[at].JSON).Directory
 	}
-	if kind == feature.ProvisionerPolicy && !isOff && d.Active && v.MayOn(admin.IssueCertificates, admin.Resource{}) {
+	if kind == feature.ProvisionerPolicy && !isOff && d.Active && v.MayOn(rbac.IssueCertificates, rbac.Resource{}) {
 		d.NewKey = urls.ACME.NewBinding().With("provisioner", name)
 	}
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/feature/connect"
 	"chancery/hsmstore"
 	"chancery/web/console/approvals"
@@ -27,7 +28,7 @@ type Registry interface {
 	List(ctx context.Context) ([]admin.Machine, error)
 	// NewRenewableToken and RotateToken make a token, which is shown only once.
 	NewRenewableToken(
-		ctx context.Context, by admin.Principal, name string, roles []admin.Assignment, lifetime, tokenLife time.Duration,
+		ctx context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime, tokenLife time.Duration,
 	) (token string, m admin.Machine, err error)
 	RotateToken(ctx context.Context, by admin.Principal, id string, how admin.Rotation) (token string, m admin.Machine, err error)
 	// Revoke ends an account's access at once, and EndOverlap that of its replaced credential.
@@ -48,34 +49,34 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/machines", Permission: admin.ReadMachines, Get: pg.list},
+			{Path: "/console/machines", Permission: rbac.ReadMachines, Get: pg.list},
 			{
-				Path: "/console/machines/new", Permission: admin.ManageMachines, StepUp: true,
+				Path: "/console/machines/new", Permission: rbac.ManageMachines, StepUp: true,
 				Get: pg.newMachinePage, Post: pg.newMachine, Fields: officers.RoleFields("name", "days", "token_days"),
 			},
 			{
-				Path: "/console/machines/{id}/rotate", Permission: admin.ManageMachines, StepUp: true,
+				Path: "/console/machines/{id}/rotate", Permission: rbac.ManageMachines, StepUp: true,
 				Get: pg.rotatePage, Post: pg.rotate, Fields: []string{"overlap", "token_days", "token_digest", "reason"},
 			},
 			{
-				Path: "/console/machines/{id}/adopt", Permission: admin.Propose,
+				Path: "/console/machines/{id}/adopt", Permission: rbac.Propose,
 				Get: pg.adoptPage, Post: pg.adopt, Fields: []string{"reason"},
 			},
 			{
-				Path: "/console/machines/{id}/revoke", Permission: admin.ManageMachines, StepUp: true,
+				Path: "/console/machines/{id}/revoke", Permission: rbac.ManageMachines, StepUp: true,
 				Get: pg.revokeMachinePage, Post: pg.revokeMachine, Fields: []string{"reason", "replaced"},
 			},
 			{
-				Path: "/console/machines/revoke", Permission: admin.ManageMachines, StepUp: true,
+				Path: "/console/machines/revoke", Permission: rbac.ManageMachines, StepUp: true,
 				Get: pg.revokeMany, Post: pg.revokeMany, Fields: []string{"reason"},
 			},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "machines", Text: "nav.machines", Icon: "machine", Shortcut: "r",
-			AnyOf: []admin.Permission{admin.ReadMachines}, To: urls.Machines.List(),
+			AnyOf: []rbac.Permission{rbac.ReadMachines}, To: urls.Machines.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "newmachine.title", AnyOf: []admin.Permission{admin.ManageMachines}, To: urls.Machines.New()},
+			{Text: "newmachine.title", AnyOf: []rbac.Permission{rbac.ManageMachines}, To: urls.Machines.New()},
 		},
 		FindByName: pg.findByName,
 	}

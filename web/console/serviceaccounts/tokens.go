@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/feature/connect"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
@@ -78,7 +79,7 @@ func newMachineRow(v *kit.View, m admin.Machine) machineRow {
 	row.MayRevoke = m.HasAccess(v.Now) && m.RevocableBy(who)
 
 	if !row.Replaced && m.Revoked.IsZero() && m.End().After(v.Now) {
-		mayAsk := who.May(admin.Propose, admin.Resource{})
+		mayAsk := who.May(rbac.Propose, rbac.Resource{})
 		row.Renews = m.TokenLife > 0
 		row.MayRevoke = m.RevocableBy(who)
 		row.MayRotate = m.RotatableBy(who) || m.OfOrganisation() && mayAsk
@@ -193,7 +194,7 @@ func (pg *Pages) lines(v *kit.View, m admin.Machine, token string) []connect.Rec
 			continue
 		}
 
-		lacks := func(a admin.Assignment) bool { return !slices.Contains(m.Roles, a) }
+		lacks := func(a rbac.Assignment) bool { return !slices.Contains(m.Roles, a) }
 		at := slices.IndexFunc(pg.Offers, func(o connect.Offer) bool {
 			return slices.Contains(o.Purposes, key.Purpose.String()) && !slices.ContainsFunc(o.Assignments(role.Key), lacks)
 		})
@@ -278,7 +279,7 @@ func (pg *Pages) revokeMany(w http.ResponseWriter, r *kit.Request) error {
 
 // findByName finds machines for Ctrl-K.
 func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
-	if !v.MayOn(admin.ReadMachines, admin.Resource{}) {
+	if !v.MayOn(rbac.ReadMachines, rbac.Resource{}) {
 		return nil, nil
 	}
 	all, err := pg.Machines.List(ctx)

@@ -6,7 +6,7 @@ import (
 	"context"
 	"embed"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ops/health"
 	"chancery/ops/notices"
@@ -38,12 +38,12 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/settings", Permission: admin.ReadSettings, Get: pg.settings},
-			{Path: "/console/settings/notices/{target}/test", Permission: admin.TestNotices, Post: pg.testNotice},
+			{Path: "/console/settings", Permission: rbac.ReadSettings, Get: pg.settings},
+			{Path: "/console/settings/notices/{target}/test", Permission: rbac.TestNotices, Post: pg.testNotice},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "settings", Text: "nav.settings", Icon: "settings", Shortcut: "t",
-			AnyOf: []admin.Permission{admin.ReadSettings}, To: urls.Settings.Page(),
+			AnyOf: []rbac.Permission{rbac.ReadSettings}, To: urls.Settings.Page(),
 		}},
 	}
 }

@@ -3,7 +3,7 @@ package settings
 import (
 	"net/http"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/feature/checkup"
 	"chancery/ops/notices"
 	"chancery/web/console/kit"
@@ -62,8 +62,8 @@ func (pg *Pages) showSettings(w http.ResponseWriter, r *kit.Request, d settingsD
 
 // testNotice is POST /console/settings/notices/{target}/test.
 func (pg *Pages) testNotice(w http.ResponseWriter, r *kit.Request) error {
-	if !r.Session.Principal.May(admin.ReadSettings, admin.Resource{}) {
-		return r.Forbidden(admin.ReadSettings)
+	if !r.Session.Principal.May(rbac.ReadSettings, rbac.Resource{}) {
+		return r.Forbidden(rbac.ReadSettings)
 	}
 
 	ctx, cancel := r.Detach()

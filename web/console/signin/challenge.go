@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/web/console/passkey"
@@ -76,24 +76,24 @@ type refusedPasskey struct{ error }
 
 // verifyAssertion verifies an assertion over a challenge for a purpose and spends the challenge. A
 // *refusedPasskey is the visitor's fault.
-func (pg *Pages) verifyAssertion(ctx context.Context, purpose, response string, roster admin.Roster) (admin.Officer, []byte, error) {
+func (pg *Pages) verifyAssertion(ctx context.Context, purpose, response string, roster quorum.Roster) (quorum.Officer, []byte, error) {
 	challenge, err := pg.checkChallenge(purpose, []byte(response))
 	if err != nil {
-		return admin.Officer{}, nil, &refusedPasskey{err}
+		return quorum.Officer{}, nil, &refusedPasskey{err}
 	}
 
 	user, err := pg.userMaker(ctx)
 	if err != nil {
-		return admin.Officer{}, nil, err
+		return quorum.Officer{}, nil, err
 	}
 
 	rp := passkey.RP{ID: roster.RPID, Origins: roster.Origins}
-	id, err := rp.VerifyAssertion(challenge, []byte(response), func(credential []byte) (passkey.User, admin.Passkey, bool) {
+	id, err := rp.VerifyAssertion(challenge, []byte(response), func(credential []byte) (passkey.User, quorum.Passkey, bool) {
 		o, k, ok := roster.ByPasskey(credential)
 		return user(o.Name), k, ok
 	})
 	if err != nil {
-		return admin.Officer{}, nil, &refusedPasskey{err}
+		return quorum.Officer{}, nil, &refusedPasskey{err}
 	}
 
 	o, _, ok := roster.ByPasskey(id)

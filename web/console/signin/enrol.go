@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
@@ -140,7 +141,7 @@ func (pg *Pages) existingCredentials(ctx context.Context, e admin.Enrolment) (ha
 		return nil, err
 	}
 	o, _ := h.Current().Officer(e.Name)
-	return append(credentials(o), credentials(admin.Officer{Passkeys: e.Passkeys})...), nil
+	return append(credentials(o), credentials(quorum.Officer{Passkeys: e.Passkeys})...), nil
 }
 
 // enrolPasskey is POST /console/enrol/passkey: a passkey was made.
@@ -188,20 +189,20 @@ func (pg *Pages) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrolme
 }
 
 // verifyCreation verifies a passkey that was made for an enrolment, and spends the challenge.
-func (pg *Pages) verifyCreation(ctx context.Context, e admin.Enrolment, response string) (admin.Passkey, error) {
+func (pg *Pages) verifyCreation(ctx context.Context, e admin.Enrolment, response string) (quorum.Passkey, error) {
 	challenge, err := pg.checkChallenge(toEnrol+e.ID, []byte(response))
 	if err != nil {
-		return admin.Passkey{}, &refusedPasskey{err}
+		return quorum.Passkey{}, &refusedPasskey{err}
 	}
 
 	user, err := pg.userMaker(ctx)
 	if err != nil {
-		return admin.Passkey{}, err
+		return quorum.Passkey{}, err
 	}
 
 	rp, err := pg.relyingParty(ctx)
 	if err != nil {
-		return admin.Passkey{}, err
+		return quorum.Passkey{}, err
 	}
 	k, err := rp.VerifyCreation(user(e.Name), challenge, []byte(response))
 	if err != nil {
@@ -261,7 +262,7 @@ func (pg *Pages) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 
 // admitsAtOnce reports whether a link is that of the first person on a development server.
 func (pg *Pages) admitsAtOnce(ctx context.Context, e admin.Enrolment) (bool, error) {
-	if pg.Admit == nil || e.By != admin.AdminToken || len(e.Passkeys) > 0 {
+	if pg.Admit == nil || e.By != quorum.AdminToken || len(e.Passkeys) > 0 {
 		return false, nil
 	}
 	h, err := pg.Board.Rosters(ctx)

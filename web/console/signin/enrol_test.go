@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/expect"
 	"chancery/web/console/signin"
@@ -17,7 +19,7 @@ import (
 func TestEnrolmentPage(t *testing.T) {
 	f := NewFixture(t)
 	_, _, _ = f.Enrolments.Open(t.Context(),
-		"fay", []admin.Assignment{{Role: admin.CryptoOfficer}, {Role: admin.Signer, Key: "release"}}, "officer:ada", 0)
+		"fay", []rbac.Assignment{{Role: rbac.CryptoOfficer}, {Role: rbac.Signer, Key: "release"}}, "officer:ada", 0)
 	v := f.NewVisitor()
 	if w := v.Get("/console/enrol?secret=" + LinkOfEve); w.Code != 200 || strings.Contains(w.Body.String(), "fay") ||
 		strings.Contains(w.Body.String(), LinkOfEve) {
@@ -56,7 +58,7 @@ func TestEnrolmentPage(t *testing.T) {
 	}
 
 	// One passkey is enough only if that is confirmed. This one is on the roster already.
-	f.Enrolments.Items[0].Passkeys = []admin.Passkey{Passkeys()["eve"].Passkey}
+	f.Enrolments.Items[0].Passkeys = []quorum.Passkey{Passkeys()["eve"].Passkey}
 	if w := v.Post("/console/enrol/finish", "secret", LinkOfEve, "passkeys", "1"); w.Code != http.StatusUnprocessableEntity ||
 		!strings.Contains(w.Body.String(), "only one passkey") {
 		t.Errorf("finishing with one passkey: status %d, want 422 and a warning", w.Code)
@@ -93,7 +95,7 @@ func TestEnrolmentPage(t *testing.T) {
 func TestAttack_WEB_18_Enrolment(t *testing.T) {
 	f := NewFixture(t)
 	_, _, _ = f.Enrolments.Open(t.Context(), "cyd", nil, "officer:ada", 0)
-	f.Enrolments.Items[0].Passkeys = []admin.Passkey{NewAuthenticator("cyd").Passkey}
+	f.Enrolments.Items[0].Passkeys = []quorum.Passkey{NewAuthenticator("cyd").Passkey}
 	v := f.NewVisitor()
 	page := v.Post("/console/enrol", "secret", LinkOfEve).Body.String()
 	if !strings.Contains(page, `name="passkeys" value="1"`) {

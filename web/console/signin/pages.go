@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/web/console/kit"
 )
@@ -31,7 +32,7 @@ type Board interface {
 type Enrolments interface {
 	// Find is the open enrolment of a secret.
 	Find(ctx context.Context, secret string) (admin.Enrolment, error)
-	AddPasskey(ctx context.Context, secret string, k admin.Passkey) (admin.Enrolment, error)
+	AddPasskey(ctx context.Context, secret string, k quorum.Passkey) (admin.Enrolment, error)
 	// Finish closes the link with as many passkeys as the user saw, and returns the request if the change is asked for at once.
 	Finish(ctx context.Context, secret string, seen int) (admin.Enrolment, *admin.Approval, error)
 	List(ctx context.Context) ([]admin.Enrolment, error)

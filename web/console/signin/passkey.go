@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/web/console/kit"
 	"chancery/web/console/passkey"
@@ -119,10 +119,10 @@ func (pg *Pages) signIn(w http.ResponseWriter, r *kit.Request) error {
 
 // enter records a sign-in and opens its session.
 func (pg *Pages) enter(
-	ctx context.Context, w http.ResponseWriter, r *kit.Request, roster admin.Roster, o admin.Officer, credential []byte, to urls.Return,
+	ctx context.Context, w http.ResponseWriter, r *kit.Request, roster quorum.Roster, o quorum.Officer, credential []byte, to urls.Return,
 ) error {
 	op := audit.NewOpID()
-	if err := pg.Record(ctx, audit.Session{ID: op, Requester: admin.OfficerRequester(o.Name), Client: r.ClientAddr()}); err != nil {
+	if err := pg.Record(ctx, audit.Session{ID: op, Requester: quorum.OfficerRequester(o.Name), Client: r.ClientAddr()}); err != nil {
 		return fmt.Errorf("recording a sign-in: %w", err)
 	}
 	if err := pg.Sessions.OpenForOfficer(ctx, w, r, roster, o, credential, op); err != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/expect"
 	"chancery/web/console/signin"
@@ -50,7 +50,7 @@ func TestAttack_WEB_09_RejectedAndReplayedPasskeys(t *testing.T) {
 		"longer life":      func() string { return ada.Answer(changed(23)) },
 		"for a step-up":    func() string { return ada.Answer(stepUp()) },
 		"a vote": func() string {
-			return ada.Answer(func() []byte { d := admin.ApprovalDigest(admin.Approve, []byte("x")); return d[:] }())
+			return ada.Answer(func() []byte { d := quorum.ApprovalDigest(quorum.Approve, []byte("x")); return d[:] }())
 		},
 		"another's handle": func() string {
 			return (&Authenticator{Key: ada.Key, Handle: unknown.ID, Passkey: ada.Passkey}).Answer(fresh())

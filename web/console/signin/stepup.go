@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/web/console/kit"
@@ -49,7 +49,7 @@ func (pg *Pages) stepUpOptions(w http.ResponseWriter, r *kit.Request) error {
 	return kit.SendJSON(w, b)
 }
 
-func credentials(o admin.Officer) (out [][]byte) {
+func credentials(o quorum.Officer) (out [][]byte) {
 	for _, k := range o.Passkeys {
 		out = append(out, k.ID)
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/web/console/kit"
 	"chancery/web/console/officers"
 	"chancery/web/console/urls"
@@ -80,7 +81,7 @@ func (pg *Pages) showWaiting(w http.ResponseWriter, r *kit.Request, e admin.Enro
 }
 
 // requestFor finds the open request that would put an enrolment's passkeys on the roster, or returns nil.
-func (pg *Pages) requestFor(ctx context.Context, shell kit.Shell, roster admin.Roster, e admin.Enrolment) (*pendingRequest, error) {
+func (pg *Pages) requestFor(ctx context.Context, shell kit.Shell, roster quorum.Roster, e admin.Enrolment) (*pendingRequest, error) {
 	pending, err := pg.Board.List(ctx, admin.Pending)
 	if err != nil {
 		return nil, err
@@ -88,22 +89,22 @@ func (pg *Pages) requestFor(ctx context.Context, shell kit.Shell, roster admin.R
 
 	for _, a := range pending {
 		var p admin.RosterParameters
-		if a.Asked.Action != admin.ChangeRoster || json.Unmarshal(a.Parameters, &p) != nil {
+		if a.Asked.Action != quorum.ChangeRoster || json.Unmarshal(a.Parameters, &p) != nil {
 			continue
 		}
 		if _, _, ok := p.Roster.ByPasskey(e.Passkeys[0].ID); !ok {
 			continue
 		}
 
-		out := &pendingRequest{ID: a.ID, Fingerprint: admin.Fingerprint(a.Proposal), Want: a.Quorum}
+		out := &pendingRequest{ID: a.ID, Fingerprint: quorum.Fingerprint(a.Proposal), Want: a.Quorum}
 		for _, v := range a.Votes {
-			if v.Decision == admin.Approve {
+			if v.Decision == quorum.Approve {
 				out.Have++
 			}
 		}
 
 		for _, o := range roster.ShareHolders() {
-			voted := slices.ContainsFunc(a.Votes, func(v admin.VoteRecord) bool { return v.Officer == o.Name })
+			voted := slices.ContainsFunc(a.Votes, func(v quorum.VoteRecord) bool { return v.Officer == o.Name })
 			if !voted && !roster.Asked(a.Asked.Requester, o.Name) {
 				out.Lines = append(out.Lines, shell.AsOfficer("approve sign "+a.ID, o.Name))
 			}
@@ -122,13 +123,13 @@ func (pg *Pages) waitingEnrolment(ctx context.Context, h admin.History, response
 		return "", err
 	}
 	all = slices.DeleteFunc(slices.Clone(all), func(e admin.Enrolment) bool { return !officers.AwaitsRoster(e, h, pg.Now()) })
-	var waiting admin.Roster
+	var waiting quorum.Roster
 	if waiting.RPID, waiting.Origins, err = pg.Enrolments.RP(ctx); err != nil {
 		return "", err
 	}
 
 	for _, e := range all {
-		waiting.Officers = append(waiting.Officers, admin.Officer{Name: e.Name, Passkeys: e.Passkeys})
+		waiting.Officers = append(waiting.Officers, quorum.Officer{Name: e.Name, Passkeys: e.Passkeys})
 	}
 
 	_, credential, err := pg.verifyAssertion(ctx, toSignIn, response, waiting)
@@ -140,7 +141,7 @@ func (pg *Pages) waitingEnrolment(ctx context.Context, h admin.History, response
 	}
 
 	for _, e := range all {
-		if slices.ContainsFunc(e.Passkeys, func(k admin.Passkey) bool { return hmac.Equal(k.ID, credential) }) {
+		if slices.ContainsFunc(e.Passkeys, func(k quorum.Passkey) bool { return hmac.Equal(k.ID, credential) }) {
 			return e.ID, nil
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	opskeys "chancery/ops/keys"
 	"chancery/signing"
 	"chancery/web/console/approvals"
@@ -29,8 +30,8 @@ type signingKeyRow struct {
 
 // canSeeKey reports whether the user may see a key that signs.
 func canSeeKey(v *kit.View, name string) bool {
-	on := admin.Resource{Key: name}
-	return v.MayOn(admin.ReadKeys, on) || v.MayOn(admin.SignDocuments, on)
+	on := rbac.Resource{Key: name}
+	return v.MayOn(rbac.ReadKeys, on) || v.MayOn(rbac.SignDocuments, on)
 }
 
 func (pg *Pages) signingKeyRows(ctx context.Context, v *kit.View) (out []signingKeyRow, err error) {
@@ -127,7 +128,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 
-		if v.MayOn(admin.ReadLedger, admin.Resource{}) {
+		if v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
 			name, err := pg.FileName(ctx, m.Done)
 			if err != nil {
 				return err
@@ -163,7 +164,7 @@ func signingKey(w http.ResponseWriter, r *kit.Request) error {
 
 // requester returns who asked for the signature that an entry closes, if the user may read the ledger.
 func (pg *Pages) requester(ctx context.Context, v *kit.View, done uint64) (kit.Untrusted, error) {
-	if !v.MayOn(admin.ReadLedger, admin.Resource{}) {
+	if !v.MayOn(rbac.ReadLedger, rbac.Resource{}) {
 		return "", nil
 	}
 	return pg.Ledger.Requester(ctx, v, done)

@@ -8,6 +8,7 @@ import (
 	"embed"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/feature"
 	"chancery/feature/checkup"
 	"chancery/ops/keys"
@@ -52,11 +53,11 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/signing", Permission: kit.SignedIn, Get: pg.list},
 			{Path: "/console/signing/{name}", Permission: kit.SignedIn, Get: signingKey},
 			{Path: "/console/verify", Permission: kit.SignedIn, Get: pg.verifyPage, Post: pg.verify, Upload: true},
-			{Path: "/console/releases/{id}", Permission: admin.ReviewApprovals, Get: pg.releasePage, Post: pg.checkRelease, Upload: true},
+			{Path: "/console/releases/{id}", Permission: rbac.ReviewApprovals, Get: pg.releasePage, Post: pg.checkRelease, Upload: true},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "signing", Text: "nav.signing", Icon: "signing", Shortcut: "s",
-			AnyOf: []admin.Permission{admin.SignDocuments, admin.ReadKeys}, To: urls.Signing.List(),
+			AnyOf: []rbac.Permission{rbac.SignDocuments, rbac.ReadKeys}, To: urls.Signing.List(),
 		}},
 		Unlisted: []kit.MenuItem{
 			{Text: "verify.title", To: urls.Signing.Verify()},

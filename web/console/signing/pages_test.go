@@ -7,7 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	. "chancery/test/kit/consoletest"
 )
 
@@ -32,8 +33,8 @@ func TestSigningPages(t *testing.T) {
 	}
 
 	// Someone who signs with one key sees that one; someone who does neither sees none.
-	f.Board.ChangeRoster(func(r *admin.Roster) {
-		r.Officers[4].Roles = []admin.Assignment{{Role: admin.Signer, Key: "contracts"}}
+	f.Board.ChangeRoster(func(r *quorum.Roster) {
+		r.Officers[4].Roles = []rbac.Assignment{{Role: rbac.Signer, Key: "contracts"}}
 	})
 	if page := Has(t, f.As(t, "eve").Get("/console/signing"), 200, "contracts"); strings.Contains(page, "release-signing") {
 		t.Error("eve sees the other key")

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/enrol/devices"
 	"chancery/sshca"
@@ -37,7 +38,7 @@ type revocation struct {
 }
 
 // load returns the certificate that the path names, if the user has a permission on it.
-func (pg *Pages) load(ctx context.Context, r *kit.Request, needs admin.Permission) (sshca.Certificate, error) {
+func (pg *Pages) load(ctx context.Context, r *kit.Request, needs rbac.Permission) (sshca.Certificate, error) {
 	serial, err := sshca.ParseSerial(r.PathValue("serial"))
 	if err != nil {
 		return sshca.Certificate{}, kit.ErrNotFound
@@ -47,7 +48,7 @@ func (pg *Pages) load(ctx context.Context, r *kit.Request, needs admin.Permissio
 
 // certificate is GET /console/ssh/certificates/{serial}.
 func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
-	c, err := pg.load(r.Context(), r, admin.ReadCertificates)
+	c, err := pg.load(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}
@@ -96,11 +97,11 @@ func revokedPart(c sshca.Certificate) string {
 
 func actsOn(v *kit.View, c sshca.Certificate) (acts []kit.ActionLink) {
 	// An expired certificate of an invited host can have renewals, which its revocation ends.
-	if c.Revoked == nil && (c.State(v.Now) != sshca.Expired || isOfInvitedHost(c)) && v.MayOn(admin.RevokeCertificates, c.Resource()) {
+	if c.Revoked == nil && (c.State(v.Now) != sshca.Expired || isOfInvitedHost(c)) && v.MayOn(rbac.RevokeCertificates, c.Resource()) {
 		text := v.Lang.Text("revoke.button")
 		acts = append(acts, kit.ActionLink{ID: "revoke", Text: text, To: urls.SSH.Revoke(serialOf(c)), Danger: true})
 	}
-	if revokedPart(c) != "key" && v.MayOn(admin.RevokeCertificates, admin.Resource{}) {
+	if revokedPart(c) != "key" && v.MayOn(rbac.RevokeCertificates, rbac.Resource{}) {
 		text := v.Lang.Text("ssh.revokeKey.button")
 		acts = append(acts, kit.ActionLink{ID: "revoke-key", Text: text, To: urls.SSH.RevokeKey(serialOf(c)), Danger: true})
 	}
@@ -113,7 +114,7 @@ func isOfInvitedHost(c sshca.Certificate) bool {
 
 // revokePage is GET /console/ssh/certificates/{serial}/revoke.
 func (pg *Pages) revokePage(w http.ResponseWriter, r *kit.Request) error {
-	c, err := pg.load(r.Context(), r, admin.RevokeCertificates)
+	c, err := pg.load(r.Context(), r, rbac.RevokeCertificates)
 	if err != nil {
 		return err
 	}
@@ -135,7 +136,7 @@ func (pg *Pages) revokePage(w http.ResponseWriter, r *kit.Request) error {
 
 // revokeKeyPage is GET /console/ssh/certificates/{serial}/revoke-key.
 func (pg *Pages) revokeKeyPage(w http.ResponseWriter, r *kit.Request) error {
-	c, err := pg.load(r.Context(), r, admin.RevokeCertificates)
+	c, err := pg.load(r.Context(), r, rbac.RevokeCertificates)
 	if err != nil {
 		return err
 	}
@@ -172,7 +173,7 @@ func (pg *Pages) revoking(revoke func(context.Context, admin.Principal, sshca.Ce
 		ctx, cancel := r.Detach()
 		defer cancel()
 
-		c, err := pg.load(ctx, r, admin.RevokeCertificates)
+		c, err := pg.load(ctx, r, rbac.RevokeCertificates)
 		if err != nil {
 			return err
 		}

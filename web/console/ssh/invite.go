@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
 	"chancery/sshca"
@@ -29,7 +29,7 @@ func hostRoles(v *kit.View, all []*sshca.CA) (choices []kit.Choice) {
 			continue
 		}
 		for _, r := range c.Hosts.SortedRoles() {
-			if v.MayOn(admin.IssueCertificates, r.Resource()) {
+			if v.MayOn(rbac.IssueCertificates, r.Resource()) {
 				value := c.Name + "/" + r.Name
 				choices = append(choices, kit.Choice{Value: value, Text: value, Chosen: value == chosen})
 			}

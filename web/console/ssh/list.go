@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/sshca"
 	"chancery/sshca/sshapi"
 	"chancery/web/console/kit"
@@ -205,7 +205,7 @@ func setEquivalent(v *kit.View, f urls.SSHFilter) {
 
 // find answers Ctrl-K. It reads a whole page, as the service then drops what the user's roles do not cover.
 func (pg *Pages) find(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
-	if !v.Session.Principal.MaySome(admin.ReadCertificates) {
+	if !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil
 	}
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/enrol/devices"
 	"chancery/feature"
 	"chancery/feature/checkup"
@@ -31,7 +32,7 @@ type Service interface {
 	Invite(ctx context.Context, by admin.Principal, signer *sshca.Signer, role string, hosts []string, lifetime time.Duration) (
 		devices.Invited, error)
 	List(ctx context.Context, by admin.Principal, q sshca.Query) (list []sshca.Certificate, next uint64, err error)
-	Get(ctx context.Context, by admin.Principal, needs admin.Permission, serial sshca.Serial) (sshca.Certificate, error)
+	Get(ctx context.Context, by admin.Principal, needs rbac.Permission, serial sshca.Serial) (sshca.Certificate, error)
 	RevokeSerial(ctx context.Context, by admin.Principal, serial sshca.Serial, reason string) (sshca.Revocation, error)
 	RevokeKey(ctx context.Context, by admin.Principal, fingerprint, reason string) (sshca.Revocation, error)
 }
@@ -49,36 +50,36 @@ func (pg *Pages) Table() kit.Table {
 		Feature: feature.SSH,
 		Bundle:  bundle,
 		Routes: []kit.Route{
-			{Path: "/console/ssh", Permission: admin.ReadCertificates, Get: pg.list, EvenIfOff: true},
-			{Path: "/console/ssh/setup", Permission: admin.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
+			{Path: "/console/ssh", Permission: rbac.ReadCertificates, Get: pg.list, EvenIfOff: true},
+			{Path: "/console/ssh/setup", Permission: rbac.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
 			{
-				Path: "/console/ssh/invite", Permission: admin.IssueCertificates, StepUp: true,
+				Path: "/console/ssh/invite", Permission: rbac.IssueCertificates, StepUp: true,
 				Get: pg.invitePage, Post: pg.invite, Fields: []string{"names", "role", "days"},
 			},
-			{Path: "/console/ssh/certificates/{serial}", Permission: admin.ReadCertificates, Get: pg.certificate, EvenIfOff: true},
+			{Path: "/console/ssh/certificates/{serial}", Permission: rbac.ReadCertificates, Get: pg.certificate, EvenIfOff: true},
 			{
-				Path: "/console/ssh/certificates/{serial}/revoke", Permission: admin.RevokeCertificates, StepUp: true,
+				Path: "/console/ssh/certificates/{serial}/revoke", Permission: rbac.RevokeCertificates, StepUp: true,
 				EvenIfOff: true,
 				Get:       pg.revokePage, Post: pg.revoking(pg.revokeSerial), Fields: []string{"reason"},
 			},
 			{
-				Path: "/console/ssh/certificates/{serial}/revoke-key", Permission: admin.RevokeCertificates, Unscoped: true, StepUp: true,
+				Path: "/console/ssh/certificates/{serial}/revoke-key", Permission: rbac.RevokeCertificates, Unscoped: true, StepUp: true,
 				EvenIfOff: true,
 				Get:       pg.revokeKeyPage, Post: pg.revoking(pg.revokeKey), Fields: []string{"reason"},
 			},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "ssh", Text: "nav.ssh", Icon: "terminal", Shortcut: "x",
-			AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.SSH.List(),
+			AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.SSH.List(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "ssh.setup", AnyOf: []admin.Permission{admin.Propose}, To: urls.SSH.Setup()},
-			{Text: "ssh.invite", AnyOf: []admin.Permission{admin.IssueCertificates}, To: urls.SSH.Invite()},
+			{Text: "ssh.setup", AnyOf: []rbac.Permission{rbac.Propose}, To: urls.SSH.Setup()},
+			{Text: "ssh.invite", AnyOf: []rbac.Permission{rbac.IssueCertificates}, To: urls.SSH.Invite()},
 		},
 		FindByName: pg.find,
 		Setups:     map[connect.Use]kit.Setup{sshca.Use: {Intent: "set-up-ssh", Explain: explainSetup, Report: reportSetup}},
 		PolicyHomes: map[string]kit.PolicyHome{
-			sshca.PolicyKind: {Page: "ssh", Text: "nav.ssh", Permission: admin.ReadCertificates, To: urls.SSH.List()},
+			sshca.PolicyKind: {Page: "ssh", Text: "nav.ssh", Permission: rbac.ReadCertificates, To: urls.SSH.List()},
 		},
 		Places: map[*checkup.Kind]kit.Place{
 			sshca.HostEnds: func(string) urls.Path { return urls.SSH.Find(urls.SSHFilter{Type: "host"}, 0) },

@@ -8,6 +8,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/sshca"
 	"chancery/test/fake/fakeprograms"
@@ -86,8 +88,8 @@ func TestRevocationNeedsAConfirmationWithAReason(t *testing.T) {
 
 func TestALimitedRoleReachesOnlyItsOwn(t *testing.T) {
 	f := Filled(t)
-	f.Board.ChangeRoster(func(r *admin.Roster) {
-		r.Officers[3].Roles = []admin.Assignment{{Role: admin.RegistrationOfficer, Issuer: "ssh-host"}}
+	f.Board.ChangeRoster(func(r *quorum.Roster) {
+		r.Officers[3].Roles = []rbac.Assignment{{Role: rbac.RegistrationOfficer, Issuer: "ssh-host"}}
 	})
 
 	dan := f.As(t, "dan")

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -64,7 +64,7 @@ func (pg *Pages) showEncrypt(w http.ResponseWriter, r *kit.Request, v *kit.View,
 
 	var names []string
 	for _, k := range all {
-		if k.Purpose == audit.PurposeSealing.String() && v.MayOn(admin.SealData, admin.Resource{Key: k.Name}) {
+		if k.Purpose == audit.PurposeSealing.String() && v.MayOn(rbac.SealData, rbac.Resource{Key: k.Name}) {
 			names = append(names, k.Name)
 		}
 	}

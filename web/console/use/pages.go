@@ -7,6 +7,7 @@ import (
 	"embed"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/kms"
@@ -48,24 +49,24 @@ func (pg *Pages) Table() kit.Table {
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{
-				Path: "/console/sign", Permission: admin.SignDocuments, Get: pg.signPage, Post: pg.sign, Upload: true,
+				Path: "/console/sign", Permission: rbac.SignDocuments, Get: pg.signPage, Post: pg.sign, Upload: true,
 				Feature: feature.Signing,
 			},
 			{
-				Path: "/console/encrypt", Permission: admin.SealData, MaxForm: kit.LongForm,
+				Path: "/console/encrypt", Permission: rbac.SealData, MaxForm: kit.LongForm,
 				Feature: feature.Encryption,
 				Get:     pg.encryptPage, Post: pg.encrypt, Fields: []string{"key", "text", "context"},
 			},
 			{ // a disclosure cannot be revoked
-				Path: "/console/decrypt", Permission: admin.OpenData, StepUp: true, MaxForm: kit.LongForm,
+				Path: "/console/decrypt", Permission: rbac.OpenData, StepUp: true, MaxForm: kit.LongForm,
 				Feature: feature.Encryption,
 				Get:     pg.decryptPage, Post: pg.decrypt, Fields: []string{"ciphertext", "context"},
 			},
 		},
 		Unlisted: []kit.MenuItem{
-			{Text: "sign.title", AnyOf: []admin.Permission{admin.SignDocuments}, To: urls.Use.Sign("")},
-			{Text: "encrypt.title", AnyOf: []admin.Permission{admin.SealData}, To: urls.Use.Encrypt("")},
-			{Text: "decrypt.title", AnyOf: []admin.Permission{admin.OpenData}, To: urls.Use.Decrypt()},
+			{Text: "sign.title", AnyOf: []rbac.Permission{rbac.SignDocuments}, To: urls.Use.Sign("")},
+			{Text: "encrypt.title", AnyOf: []rbac.Permission{rbac.SealData}, To: urls.Use.Encrypt("")},
+			{Text: "decrypt.title", AnyOf: []rbac.Permission{rbac.OpenData}, To: urls.Use.Decrypt()},
 		},
 	}
 }

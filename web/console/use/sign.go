@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
@@ -56,7 +56,7 @@ func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, status int, v *
 	for _, k := range all {
 		signsFiles := len(k.Formats) > 1 || len(k.Formats) == 1 && k.Formats[0] != signing.Digest
 		switch {
-		case !signsFiles || !v.MayOn(admin.SignDocuments, admin.Resource{Key: k.Name}):
+		case !signsFiles || !v.MayOn(rbac.SignDocuments, rbac.Resource{Key: k.Name}):
 		case k.Policy != nil && (k.Policy.Approval || len(k.Policy.Builders) > 0):
 			d.Elsewhere = append(d.Elsewhere, v.Site.Shell.SignClient("sign FILE --key "+kit.ShellQuote(k.Name)+" --wait"))
 		default:
@@ -71,7 +71,7 @@ func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, status int, v *
 	d.Keys = kit.Choices(names, chosen)
 	d.Stamps = slices.ContainsFunc(pg.Keys(), stamps)
 	listed := slices.ContainsFunc(all, func(k signing.KeyView) bool { return k.Name == chosen })
-	if !listed && !v.Posted && v.MayOn(admin.SignDocuments, admin.Resource{Key: chosen}) {
+	if !listed && !v.Posted && v.MayOn(rbac.SignDocuments, rbac.Resource{Key: chosen}) {
 		_, err := pg.Signer.Show(r.Context(), chosen) // any other error leaves the keys that are listed
 		if stopped, ok := errors.AsType[signing.StoppedError](err); ok {
 			d.Stopped = kit.Untrusted(stopped)
@@ -89,8 +89,8 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	key, name := string(form.Parts["key"]), form.File.Name
-	if !r.Session.Principal.May(admin.SignDocuments, admin.Resource{Key: key}) {
-		return r.Forbidden(admin.SignDocuments)
+	if !r.Session.Principal.May(rbac.SignDocuments, rbac.Resource{Key: key}) {
+		return r.Forbidden(rbac.SignDocuments)
 	}
 
 	refuse := func(why string) error {

@@ -10,7 +10,7 @@ import (
 
 	"chancery/acme"
 	"chancery/acme/validation"
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca/san"
 	"chancery/web"
@@ -29,19 +29,19 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/api/v1/acme/orders", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.acmeOrders)),
-		web.Get("/api/v1/acme/orders/{id}", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.acmeOrder)),
-		web.Post("/api/v1/acme/challenges/{id}/test", admin.IssueCertificates, web.Unlimited(admin.IssueCertificates, s.testChallenge)),
-		web.Get("/api/v1/acme/accounts", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.acmeAccounts)).EvenIfOff(),
-		web.Get("/api/v1/acme/accounts/{id}", admin.ReadCertificates,
-			web.Unlimited(admin.ReadCertificates, s.acmeAccount)).EvenIfOff(),
-		web.Post("/api/v1/acme/accounts/{id}/deactivate", admin.RevokeCertificates,
-			web.Unlimited(admin.RevokeCertificates, changeHandler(s.Office, Office.Deactivate))).EvenIfOff(),
-		web.Get("/api/v1/acme/eab", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.bindings)).EvenIfOff(),
-		web.Post("/api/v1/acme/eab", admin.IssueCertificates, web.Unlimited(admin.IssueCertificates, s.makeBinding)),
-		web.Post("/api/v1/acme/eab/{id}/revoke", admin.IssueCertificates,
-			web.Unlimited(admin.IssueCertificates, changeHandler(s.Office, Office.RevokeBinding))).EvenIfOff(),
-		web.Get("/api/v1/acme/problems/{id}", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.acmeProblem)),
+		web.Get("/api/v1/acme/orders", rbac.ReadCertificates, web.Unlimited(rbac.ReadCertificates, s.acmeOrders)),
+		web.Get("/api/v1/acme/orders/{id}", rbac.ReadCertificates, web.Unlimited(rbac.ReadCertificates, s.acmeOrder)),
+		web.Post("/api/v1/acme/challenges/{id}/test", rbac.IssueCertificates, web.Unlimited(rbac.IssueCertificates, s.testChallenge)),
+		web.Get("/api/v1/acme/accounts", rbac.ReadCertificates, web.Unlimited(rbac.ReadCertificates, s.acmeAccounts)).EvenIfOff(),
+		web.Get("/api/v1/acme/accounts/{id}", rbac.ReadCertificates,
+			web.Unlimited(rbac.ReadCertificates, s.acmeAccount)).EvenIfOff(),
+		web.Post("/api/v1/acme/accounts/{id}/deactivate", rbac.RevokeCertificates,
+			web.Unlimited(rbac.RevokeCertificates, changeHandler(s.Office, Office.Deactivate))).EvenIfOff(),
+		web.Get("/api/v1/acme/eab", rbac.ReadCertificates, web.Unlimited(rbac.ReadCertificates, s.bindings)).EvenIfOff(),
+		web.Post("/api/v1/acme/eab", rbac.IssueCertificates, web.Unlimited(rbac.IssueCertificates, s.makeBinding)),
+		web.Post("/api/v1/acme/eab/{id}/revoke", rbac.IssueCertificates,
+			web.Unlimited(rbac.IssueCertificates, changeHandler(s.Office, Office.RevokeBinding))).EvenIfOff(),
+		web.Get("/api/v1/acme/problems/{id}", rbac.ReadCertificates, web.Unlimited(rbac.ReadCertificates, s.acmeProblem)),
 	}
 }
 

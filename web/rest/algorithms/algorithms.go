@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ops/algorithms"
 	"chancery/web"
 	"chancery/web/problem"
@@ -20,8 +21,8 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/api/v1/algorithms", admin.ReadCertificates, s.show),
-		web.Get("/api/v1/algorithms/cbom", admin.ReadCertificates, s.cbom),
+		web.Get("/api/v1/algorithms", rbac.ReadCertificates, s.show),
+		web.Get("/api/v1/algorithms/cbom", rbac.ReadCertificates, s.cbom),
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/feature"
 	"chancery/internal/refusal"
@@ -32,13 +34,13 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Post("/api/v1/keys", admin.Propose, s.proposeKey),
-		web.Post("/api/v1/keys/{name}/rotate", admin.Propose, s.proposeRotation),
-		web.Get("/api/v1/approvals", admin.ReviewApprovals, s.approvals),
-		web.Post("/api/v1/approvals", admin.Propose, s.proposeAction),
-		web.Get("/api/v1/approvals/{id}", admin.ReviewApprovals, s.approval),
-		web.Post("/api/v1/approvals/{id}/votes", admin.Vote, s.vote),
-		web.Post("/api/v1/approvals/{id}/cancel", admin.CancelApprovals, s.cancelApproval),
+		web.Post("/api/v1/keys", rbac.Propose, s.proposeKey),
+		web.Post("/api/v1/keys/{name}/rotate", rbac.Propose, s.proposeRotation),
+		web.Get("/api/v1/approvals", rbac.ReviewApprovals, s.approvals),
+		web.Post("/api/v1/approvals", rbac.Propose, s.proposeAction),
+		web.Get("/api/v1/approvals/{id}", rbac.ReviewApprovals, s.approval),
+		web.Post("/api/v1/approvals/{id}/votes", rbac.Vote, s.vote),
+		web.Post("/api/v1/approvals/{id}/cancel", rbac.CancelApprovals, s.cancelApproval),
 	}
 }
 
@@ -91,7 +93,7 @@ func (s *Face) proposeRotation(c web.Context) error {
 // propose has an act decided by the officers: every route for a sensitive act ends here. The response is 202 with the
 // proposal and how to approve it.
 func (s *Face) propose(c web.Context, action string, parameters any, by api.AskedBy) error {
-	if limit := int64(admin.MaxLifetime / time.Second); by.Lifetime < 0 || by.Lifetime > limit {
+	if limit := int64(quorum.MaxLifetime / time.Second); by.Lifetime < 0 || by.Lifetime > limit {
 		return problem.New(problem.BadProposal, "lifetime must be a number of seconds from 1 to %d", limit).At("/lifetime", "")
 	}
 
@@ -170,8 +172,8 @@ func (s *Face) approvals(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	if !web.Principal(c).May(admin.ReadApprovals, admin.Resource{}) { // an approver makes no proposals, and need not know all people
-		t.Roster = admin.Roster{}
+	if !web.Principal(c).May(rbac.ReadApprovals, rbac.Resource{}) { // an approver makes no proposals, and need not know all people
+		t.Roster = quorum.Roster{}
 	}
 
 	out := api.ApprovalList{Approvals: []api.Approval{}, Terms: api.Terms{Ledger: hex.EncodeToString(t.Ledger[:]), Roster: t.Roster,
@@ -213,11 +215,11 @@ func (s *Face) vote(c web.Context) error {
 		return err
 	}
 
-	d, err := admin.ParseVote(body.Decision)
+	d, err := quorum.ParseVote(body.Decision)
 	if err != nil {
 		return problem.New(problem.BadProposal, "%v", err).At("/decision", "")
 	}
-	if !web.Principal(c).May(admin.ReadApprovals, admin.Resource{}) {
+	if !web.Principal(c).May(rbac.ReadApprovals, rbac.Resource{}) {
 		if _, err := s.reviewed(c); err != nil {
 			return err
 		}

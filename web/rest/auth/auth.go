@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/api"
 	"chancery/enrol/devices"
@@ -32,11 +33,11 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/api/v1/auth", admin.ReadPolicies, s.list),
-		web.Get("/api/v1/auth/refusals", admin.ReadMachines, s.refusals).EvenIfOff(),
-		web.Get("/api/v1/enrol/refusals", admin.ReadCertificates,
-			web.Unlimited(admin.ReadCertificates, s.refusalsOfDevices)).EvenIfOff(),
-		web.Post("/api/v1/auth/revoke", admin.ManageMachines, s.revoke).EvenIfOff(),
+		web.Get("/api/v1/auth", rbac.ReadPolicies, s.list),
+		web.Get("/api/v1/auth/refusals", rbac.ReadMachines, s.refusals).EvenIfOff(),
+		web.Get("/api/v1/enrol/refusals", rbac.ReadCertificates,
+			web.Unlimited(rbac.ReadCertificates, s.refusalsOfDevices)).EvenIfOff(),
+		web.Post("/api/v1/auth/revoke", rbac.ManageMachines, s.revoke).EvenIfOff(),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/hsmstore"
 	"chancery/web"
@@ -24,11 +25,11 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/api/v1/backups", admin.ManageBackups, s.writeSets),
-		web.Get("/api/v1/hsm/backups", admin.ReadBackups, s.listBackups),
-		web.Get("/api/v1/hsm/backup-candidates/{name}", admin.ManageBackups, s.backupCandidate),
-		web.Post("/api/v1/hsm/backups/{name}/manifest", admin.ManageBackups, s.makeManifest),
-		web.Post("/api/v1/hsm/backups/{name}/verify", admin.ManageBackups, s.verifyBackup),
+		web.Post("/api/v1/backups", rbac.ManageBackups, s.writeSets),
+		web.Get("/api/v1/hsm/backups", rbac.ReadBackups, s.listBackups),
+		web.Get("/api/v1/hsm/backup-candidates/{name}", rbac.ManageBackups, s.backupCandidate),
+		web.Post("/api/v1/hsm/backups/{name}/manifest", rbac.ManageBackups, s.makeManifest),
+		web.Post("/api/v1/hsm/backups/{name}/verify", rbac.ManageBackups, s.verifyBackup),
 	}
 }
 

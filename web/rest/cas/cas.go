@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/adopt"
@@ -38,12 +38,12 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/api/v1/issuers", admin.ReadCertificates, s.issuers),
-		web.Get("/api/v1/issuers/{name}/replacement", admin.ReadCertificates, s.replacement),
-		web.Post("/api/v1/issuers/{name}/reports", admin.RevokeCertificates, s.drill),
-		web.Get("/api/v1/reports/{entry}", admin.ReadCertificates, s.report),
-		web.Post("/api/v1/issuers/{name}/foreign-certificates", admin.RevokeCertificates, s.importCertificates),
-		web.Post("/api/v1/issuers/{name}/crl", admin.RevokeCertificates, s.importCRL),
+		web.Get("/api/v1/issuers", rbac.ReadCertificates, s.issuers),
+		web.Get("/api/v1/issuers/{name}/replacement", rbac.ReadCertificates, s.replacement),
+		web.Post("/api/v1/issuers/{name}/reports", rbac.RevokeCertificates, s.drill),
+		web.Get("/api/v1/reports/{entry}", rbac.ReadCertificates, s.report),
+		web.Post("/api/v1/issuers/{name}/foreign-certificates", rbac.RevokeCertificates, s.importCertificates),
+		web.Post("/api/v1/issuers/{name}/crl", rbac.RevokeCertificates, s.importCRL),
 	}
 }
 
@@ -86,7 +86,7 @@ func (s *Face) issuers(c web.Context) error {
 	out := api.IssuerList{Issuers: []api.Issuer{}}
 	who := web.Principal(c)
 	for _, i := range found {
-		if !who.May(admin.ReadCertificates, admin.Resource{Issuer: i.Name}) {
+		if !who.May(rbac.ReadCertificates, rbac.Resource{Issuer: i.Name}) {
 			continue
 		}
 
@@ -167,7 +167,7 @@ func subordinateOf(s ca.Subordinate) api.Subordinate {
 // importCertificates handles POST /api/v1/issuers/{name}/foreign-certificates. It is safe to repeat.
 func (s *Face) importCertificates(c web.Context) error {
 	name := web.Param(c, "name", "")
-	if err := web.Require(c, admin.RevokeCertificates, admin.Resource{Issuer: name}); err != nil {
+	if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{Issuer: name}); err != nil {
 		return err
 	}
 
@@ -230,7 +230,7 @@ func (s *Face) importCertificates(c web.Context) error {
 // importCRL handles POST /api/v1/issuers/{name}/crl. It is safe to repeat.
 func (s *Face) importCRL(c web.Context) error {
 	name := web.Param(c, "name", "")
-	if err := web.Require(c, admin.RevokeCertificates, admin.Resource{Issuer: name}); err != nil {
+	if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{Issuer: name}); err != nil {
 		return err
 	}
 

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ops/cas"
 	"chancery/web"
@@ -15,9 +15,9 @@ import (
 )
 
 // issuerNamed returns the issuer of the path, if the caller may do that with it.
-func (s *Face) issuerNamed(c web.Context, may admin.Permission) (string, error) {
+func (s *Face) issuerNamed(c web.Context, may rbac.Permission) (string, error) {
 	name := web.Param(c, "name", "")
-	if err := web.Require(c, may, admin.Resource{Issuer: name}); err != nil {
+	if err := web.Require(c, may, rbac.Resource{Issuer: name}); err != nil {
 		return "", err
 	}
 	_, err := s.Registry.IssuerCertificate(name)
@@ -26,7 +26,7 @@ func (s *Face) issuerNamed(c web.Context, may admin.Permission) (string, error) 
 
 // replacement handles GET /api/v1/issuers/{name}/replacement.
 func (s *Face) replacement(c web.Context) error {
-	name, err := s.issuerNamed(c, admin.ReadCertificates)
+	name, err := s.issuerNamed(c, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (s *Face) replacement(c web.Context) error {
 
 // drill handles POST /api/v1/issuers/{name}/reports: it signs nothing, and may take minutes.
 func (s *Face) drill(c web.Context) error {
-	name, err := s.issuerNamed(c, admin.RevokeCertificates)
+	name, err := s.issuerNamed(c, rbac.RevokeCertificates)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (s *Face) report(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := web.Require(c, admin.ReadCertificates, admin.Resource{Issuer: r.Issuer}); err != nil {
+	if err := web.Require(c, rbac.ReadCertificates, rbac.Resource{Issuer: r.Issuer}); err != nil {
 		return err
 	}
 

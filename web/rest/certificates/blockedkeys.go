@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
@@ -32,15 +32,15 @@ type BlockedKeys struct {
 func (s *BlockedKeys) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/api/v1/blocked-keys", admin.ReadCertificates, s.blockedKeys),
-		web.Post("/api/v1/blocked-keys", admin.RevokeCertificates, s.blockKey),
-		web.Post("/api/v1/blocked-keys/{key}/unblock", admin.RevokeCertificates, s.unblockKey),
+		web.Get("/api/v1/blocked-keys", rbac.ReadCertificates, s.blockedKeys),
+		web.Post("/api/v1/blocked-keys", rbac.RevokeCertificates, s.blockKey),
+		web.Post("/api/v1/blocked-keys/{key}/unblock", rbac.RevokeCertificates, s.unblockKey),
 	}
 }
 
 // blockedKeys handles GET /api/v1/blocked-keys.
 func (s *BlockedKeys) blockedKeys(c web.Context) error {
-	if err := web.Require(c, admin.ReadCertificates, admin.Resource{}); err != nil {
+	if err := web.Require(c, rbac.ReadCertificates, rbac.Resource{}); err != nil {
 		return err
 	}
 
@@ -84,7 +84,7 @@ func (s *BlockedKeys) blockedKeys(c web.Context) error {
 // blockKey handles POST /api/v1/blocked-keys. It is safe to repeat. It applies to all issuers and profiles, so a limited role
 // does not suffice.
 func (s *BlockedKeys) blockKey(c web.Context) error {
-	if err := web.Require(c, admin.RevokeCertificates, admin.Resource{}); err != nil {
+	if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{}); err != nil {
 		return err
 	}
 
@@ -103,7 +103,7 @@ func (s *BlockedKeys) blockKey(c web.Context) error {
 
 // unblockKey handles POST /api/v1/blocked-keys/{key}/unblock.
 func (s *BlockedKeys) unblockKey(c web.Context) error {
-	if err := web.Require(c, admin.RevokeCertificates, admin.Resource{}); err != nil {
+	if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{}); err != nil {
 		return err
 	}
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
@@ -124,14 +125,14 @@ func findReadable(ctx context.Context, c web.Context, inventory Inventory, seria
 	if err != nil {
 		return nil, err
 	}
-	if !web.Principal(c).May(admin.ReadCertificates, resourceOf(found)) {
+	if !web.Principal(c).May(rbac.ReadCertificates, resourceOf(found)) {
 		return nil, inventory.Missing(serial)
 	}
 	return found, nil
 }
 
-func resourceOf(c *ca.Certificate) admin.Resource {
-	return admin.Resource{Issuer: c.Issuer, Profile: c.Profile}
+func resourceOf(c *ca.Certificate) rbac.Resource {
+	return rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}
 }
 
 func summaryOf(c *ca.Certificate) api.Summary {

@@ -12,6 +12,7 @@ import (
 	"github.com/cloudflare/cfssl/signer"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/web"
@@ -102,8 +103,8 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester stri
 		NotAfter:  body.NotAfter,
 		Evidence:  audit.Evidence{{Name: "request", Value: "cfssl sign by " + requester}},
 	}
-	if on := (admin.Resource{Issuer: r.Issuer, Profile: r.Profile}); !who.May(admin.IssueCertificates, on) {
-		return web.Forbidden(who, admin.IssueCertificates)
+	if on := (rbac.Resource{Issuer: r.Issuer, Profile: r.Profile}); !who.May(rbac.IssueCertificates, on) {
+		return web.Forbidden(who, rbac.IssueCertificates)
 	}
 
 	if m := body.memberOfProfile(); m != "" {

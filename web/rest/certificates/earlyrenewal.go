@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
@@ -25,7 +25,7 @@ type EarlyRenewal struct {
 // Routes implements [web.Face].
 func (s *EarlyRenewal) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/api/v1/renewals", admin.RevokeCertificates, s.renewEarly).EvenIfOff(), // it is a step of every rotation of a CA
+		web.Post("/api/v1/renewals", rbac.RevokeCertificates, s.renewEarly).EvenIfOff(), // it is a step of every rotation of a CA
 	}
 }
 
@@ -56,7 +56,7 @@ func (s *EarlyRenewal) renewEarly(c web.Context) error {
 	var err error
 	switch {
 	case body.Issuer != "":
-		if err = web.Require(c, admin.RevokeCertificates, admin.Resource{Issuer: body.Issuer}); err == nil {
+		if err = web.Require(c, rbac.RevokeCertificates, rbac.Resource{Issuer: body.Issuer}); err == nil {
 			_, err = s.Registry.IssuerCertificate(body.Issuer)
 		}
 	case body.Query != "":
@@ -93,7 +93,7 @@ func (s *EarlyRenewal) renewNamed(ctx context.Context, c web.Context, serials []
 	for _, serial := range serials {
 		f, err := findReadable(ctx, c, s.Inventory, serial)
 		if err == nil {
-			err = web.Require(c, admin.RevokeCertificates, resourceOf(f))
+			err = web.Require(c, rbac.RevokeCertificates, resourceOf(f))
 		}
 		if err != nil {
 			return nil, err
@@ -126,7 +126,7 @@ func (s *EarlyRenewal) renewFound(c web.Context, query string) (func(context.Con
 			}
 
 			for _, f := range page.Certificates {
-				if f.Revoked == nil && f.NotAfter.After(q.At) && web.Principal(c).May(admin.RevokeCertificates, resourceOf(f)) {
+				if f.Revoked == nil && f.NotAfter.After(q.At) && web.Principal(c).May(rbac.RevokeCertificates, resourceOf(f)) {
 					out = append(out, f.Serial)
 				}
 			}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
@@ -36,12 +37,12 @@ type Issuance struct {
 func (s *Issuance) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Post("/api/v1/certificates", admin.IssueCertificates, s.issue),
+		web.Post("/api/v1/certificates", rbac.IssueCertificates, s.issue),
 		web.Post("/api/v1/renew", web.Public, s.renew).At(web.DoorAdmin),
 		web.Post("/api/v1/cfssl/info", web.Public, s.cfsslInfo),
-		web.Post("/api/v1/cfssl/sign", admin.IssueCertificates, s.cfsslSign),
+		web.Post("/api/v1/cfssl/sign", rbac.IssueCertificates, s.cfsslSign),
 		web.Post("/api/v1/cfssl/authsign", web.Public, s.cfsslAuthSign),
-		web.Get("/api/v1/certificate-requests/{id}", admin.IssueCertificates, s.certificateRequest),
+		web.Get("/api/v1/certificate-requests/{id}", rbac.IssueCertificates, s.certificateRequest),
 	}
 }
 
@@ -60,7 +61,7 @@ func (s *Issuance) issue(c web.Context) error {
 	}
 
 	body.Issuer = s.Registry.IssuerFor(c.Request().Context(), body.Profile, body.Issuer) // the profile may have its own
-	if err := web.Require(c, admin.IssueCertificates, admin.Resource{Issuer: body.Issuer, Profile: body.Profile}); err != nil {
+	if err := web.Require(c, rbac.IssueCertificates, rbac.Resource{Issuer: body.Issuer, Profile: body.Profile}); err != nil {
 		return err
 	}
 
@@ -161,7 +162,7 @@ func (s *Issuance) askOfficers(ctx context.Context, c web.Context, r ca.Request,
 
 // askForCA has the officers decide on a CA whose key is elsewhere, with the limits of its profile and a name from its subject.
 func (s *Issuance) askForCA(ctx context.Context, c web.Context, r ca.Request, profile *certprofile.Profile, reason string) error {
-	if err := web.Require(c, admin.Propose, admin.Resource{}); err != nil {
+	if err := web.Require(c, rbac.Propose, rbac.Resource{}); err != nil {
 		return err
 	}
 

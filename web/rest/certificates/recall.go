@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
@@ -67,8 +67,8 @@ func (s *Revocation) preview(c web.Context) error {
 		KeyName:    body.KeyName,
 		Except:     body.Except,
 		Since:      since,
-		MaySee:     func(f *ca.Certificate) bool { return web.Principal(c).May(admin.ReadCertificates, resourceOf(f)) },
-		Signatures: web.Principal(c).May(admin.ReadLedger, admin.Resource{}),
+		MaySee:     func(f *ca.Certificate) bool { return web.Principal(c).May(rbac.ReadCertificates, resourceOf(f)) },
+		Signatures: web.Principal(c).May(rbac.ReadLedger, rbac.Resource{}),
 		Limit:      body.Limit,
 	}
 	if ask.Limit == 0 {
@@ -111,10 +111,10 @@ func checkSelection(c web.Context, body api.RecallRequest) error {
 		return nil
 	}
 
-	if err := web.Require(c, admin.RevokeCertificates, admin.Resource{}); err != nil {
+	if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{}); err != nil {
 		return err
 	}
-	return web.Require(c, admin.ReadLedger, admin.Resource{})
+	return web.Require(c, rbac.ReadLedger, rbac.Resource{})
 }
 
 func versionOf(v recall.Version) api.RecallVersion {
@@ -136,7 +136,7 @@ func (s *Revocation) keysOf(
 	}
 
 	for _, text := range body.Keys {
-		if err := web.Require(c, admin.RevokeCertificates, admin.Resource{}); err != nil {
+		if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{}); err != nil {
 			return nil, nil, err
 		}
 		key, err := certsearch.KeyOf(text)
@@ -149,7 +149,7 @@ func (s *Revocation) keysOf(
 	for _, text := range body.Serials {
 		found, err := findReadable(ctx, c, s.Inventory, text)
 		if err == nil {
-			err = web.Require(c, admin.RevokeCertificates, resourceOf(found))
+			err = web.Require(c, rbac.RevokeCertificates, resourceOf(found))
 		}
 		if err == nil {
 			err = found.Unique()

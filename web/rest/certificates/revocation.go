@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
@@ -43,10 +44,10 @@ type Revocation struct {
 func (s *Revocation) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Post("/api/v1/certificates/{serial}/revoke", admin.RevokeCertificates, s.revoke),
-		web.Post("/api/v1/certificates/{serial}/release", admin.RevokeCertificates, s.release),
-		web.Post("/api/v1/revocations", admin.RevokeCertificates, s.revokeMany),
-		web.Post("/api/v1/revocations/preview", admin.RevokeCertificates, s.preview),
+		web.Post("/api/v1/certificates/{serial}/revoke", rbac.RevokeCertificates, s.revoke),
+		web.Post("/api/v1/certificates/{serial}/release", rbac.RevokeCertificates, s.release),
+		web.Post("/api/v1/revocations", rbac.RevokeCertificates, s.revokeMany),
+		web.Post("/api/v1/revocations/preview", rbac.RevokeCertificates, s.preview),
 	}
 }
 
@@ -81,7 +82,7 @@ func (s *Revocation) revoke(c web.Context) error {
 
 	found, shown, err := s.revocable(ctx, c, web.Param(c, "serial", ""), body.Certificate)
 	if err == nil {
-		err = web.Require(c, admin.RevokeCertificates, resourceOf(found))
+		err = web.Require(c, rbac.RevokeCertificates, resourceOf(found))
 	}
 	if err != nil {
 		return err
@@ -138,10 +139,10 @@ func (s *Revocation) revoke(c web.Context) error {
 // mayRevoke returns the check of whether the caller may revoke a certificate. One that it may not read seems not to exist.
 func (s *Revocation) mayRevoke(c web.Context) func(*ca.Certificate) error {
 	return func(f *ca.Certificate) error {
-		if !web.Principal(c).May(admin.ReadCertificates, resourceOf(f)) {
+		if !web.Principal(c).May(rbac.ReadCertificates, resourceOf(f)) {
 			return s.Inventory.Missing(f.Serial)
 		}
-		if err := web.Require(c, admin.RevokeCertificates, resourceOf(f)); err != nil {
+		if err := web.Require(c, rbac.RevokeCertificates, resourceOf(f)); err != nil {
 			return err
 		}
 		return requireEndEntity(f)
@@ -151,14 +152,14 @@ func (s *Revocation) mayRevoke(c web.Context) func(*ca.Certificate) error {
 // refuseBySerial checks the permission before the body is read, if the path alone identifies the certificate. It does not
 // replace the check on the certificate that is finally found.
 func (s *Revocation) refuseBySerial(c web.Context) error {
-	if web.Principal(c).May(admin.RevokeCertificates, admin.Resource{}) {
+	if web.Principal(c).May(rbac.RevokeCertificates, rbac.Resource{}) {
 		return nil
 	}
 	found, err := findReadable(c.Request().Context(), c, s.Inventory, web.Param(c, "serial", ""))
 	if identified := err == nil && found.Unique() == nil && len(found.DER) > 0; !identified {
 		return nil
 	}
-	return web.Require(c, admin.RevokeCertificates, resourceOf(found))
+	return web.Require(c, rbac.RevokeCertificates, resourceOf(found))
 }
 
 // revocable finds what is to be revoked: by its serial, and if that does not suffice, by the certificate itself. After a
@@ -212,11 +213,11 @@ func (s *Revocation) sameKey(
 	var declined *refusal.Error
 	var unpublished error
 	for _, o := range others {
-		if !web.Principal(c).May(admin.ReadCertificates, resourceOf(o)) {
+		if !web.Principal(c).May(rbac.ReadCertificates, resourceOf(o)) {
 			continue
 		}
 
-		if all && stop == nil && web.Principal(c).May(admin.RevokeCertificates, resourceOf(o)) && requireEndEntity(o) == nil {
+		if all && stop == nil && web.Principal(c).May(rbac.RevokeCertificates, resourceOf(o)) && requireEndEntity(o) == nil {
 			err := s.Revoker.Revoke(ctx, revocation.Request{
 				Issuer:      o.Issuer,
 				Serial:      o.Serial,
@@ -259,7 +260,7 @@ func (s *Revocation) release(c web.Context) error {
 
 	found, err := findReadable(ctx, c, s.Inventory, web.Param(c, "serial", ""))
 	if err == nil {
-		err = web.Require(c, admin.RevokeCertificates, resourceOf(found))
+		err = web.Require(c, rbac.RevokeCertificates, resourceOf(found))
 	}
 	if err == nil {
 		err = found.Unique()
@@ -292,7 +293,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 	}
 
 	if body.Key != "" { // it blocks the key for everything
-		if err := web.Require(c, admin.RevokeCertificates, admin.Resource{}); err != nil {
+		if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{}); err != nil {
 			return err
 		}
 	}
@@ -394,7 +395,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 	}
 
 	for _, f := range res.SameKey {
-		if web.Principal(c).May(admin.ReadCertificates, resourceOf(f)) {
+		if web.Principal(c).May(rbac.ReadCertificates, resourceOf(f)) {
 			out.SameKey = append(out.SameKey, summaryOf(f))
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/catalog"
@@ -36,17 +36,17 @@ type Search struct {
 func (s *Search) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/api/v1/certificates", admin.ReadCertificates, s.list),
-		web.Get("/api/v1/certificates/{serial}", admin.ReadCertificates, s.show),
-		web.Get("/api/v1/certificates/{serial}/evidence", admin.ReadCertificates, s.evidence),
-		web.Get("/api/v1/certificates.csv", admin.ReadCertificates, s.exportCSV),
-		web.Get("/api/v1/certificates.jsonl", admin.ReadCertificates, s.exportJSONL),
-		web.Get("/api/v1/certificates/expiry", admin.ReadCertificates, s.expiry),
-		web.Get("/api/v1/certificates/{serial}/certificate.pem", admin.ReadCertificates,
+		web.Get("/api/v1/certificates", rbac.ReadCertificates, s.list),
+		web.Get("/api/v1/certificates/{serial}", rbac.ReadCertificates, s.show),
+		web.Get("/api/v1/certificates/{serial}/evidence", rbac.ReadCertificates, s.evidence),
+		web.Get("/api/v1/certificates.csv", rbac.ReadCertificates, s.exportCSV),
+		web.Get("/api/v1/certificates.jsonl", rbac.ReadCertificates, s.exportJSONL),
+		web.Get("/api/v1/certificates/expiry", rbac.ReadCertificates, s.expiry),
+		web.Get("/api/v1/certificates/{serial}/certificate.pem", rbac.ReadCertificates,
 			s.download("application/pem-certificate-chain", ".pem", asPEM)),
-		web.Get("/api/v1/certificates/{serial}/certificate.der", admin.ReadCertificates,
+		web.Get("/api/v1/certificates/{serial}/certificate.der", rbac.ReadCertificates,
 			s.download("application/pkix-cert", ".cer", asDER)),
-		web.Get("/api/v1/certificates/{serial}/certificate.p7c", admin.ReadCertificates,
+		web.Get("/api/v1/certificates/{serial}/certificate.p7c", rbac.ReadCertificates,
 			s.download("application/pkcs7-mime; smime-type=certs-only", ".p7c", asPKCS7)),
 	}
 }

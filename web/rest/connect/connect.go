@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/feature/connect"
 	"chancery/ops/setup"
@@ -24,8 +25,8 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/api/v1/connections/plan", admin.Propose, s.plan),
-		web.Get("/api/v1/connections/{id}", admin.Propose, s.lines),
+		web.Post("/api/v1/connections/plan", rbac.Propose, s.plan),
+		web.Get("/api/v1/connections/{id}", rbac.Propose, s.lines),
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/kms"
 	"chancery/kms/cpix"
@@ -26,7 +26,7 @@ type Face struct{ Service Service }
 
 // Routes implements [web.Face]. SPEKE has packagers outside AWS authenticate by Basic or Digest.
 func (f *Face) Routes(web.Site) []web.Route {
-	return []web.Route{web.Post("/api/v1/cpix/{name}", admin.OpenData, f.deliver).WithBasic()}
+	return []web.Route{web.Post("/api/v1/cpix/{name}", rbac.OpenData, f.deliver).WithBasic()}
 }
 
 const spekeHeader = "X-Speke-Version"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/feature/tracing"
 	"chancery/web"
@@ -21,7 +21,7 @@ type Face struct {
 
 // Routes implements [web.Face]. A role that is limited to some certificates would get an incomplete answer, and so gets none.
 func (s *Face) Routes(web.Site) []web.Route {
-	return []web.Route{web.Get("/api/v1/descendants", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.list))}
+	return []web.Route{web.Get("/api/v1/descendants", rbac.ReadCertificates, web.Unlimited(rbac.ReadCertificates, s.list))}
 }
 
 // list handles GET /api/v1/descendants.
@@ -47,7 +47,7 @@ func (s *Face) list(c web.Context) error {
 		return err
 	}
 
-	if !web.Principal(c).May(admin.ReadMachines, admin.Resource{}) {
+	if !web.Principal(c).May(rbac.ReadMachines, rbac.Resource{}) {
 		isAccount := func(d tracing.Descendant) bool { return d.Kind == tracing.ServiceAccountKind }
 		all := len(found.Descendants) + len(found.Untraced)
 		found.Descendants = slices.DeleteFunc(found.Descendants, isAccount)

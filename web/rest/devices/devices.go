@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/enrol/devices"
 	"chancery/web"
@@ -37,10 +38,10 @@ const invitationsPath = "/api/v1/enrol/invitations"
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.base = site.Base
 	return []web.Route{
-		web.Get("/api/v1/enrol", admin.ReadPolicies, s.provisioners),
-		web.Get(invitationsPath, admin.ReadCertificates, s.list).EvenIfOff(),
-		web.Post(invitationsPath, admin.IssueCertificates, s.invite),
-		web.Post(invitationsPath+"/{id}/revoke", admin.IssueCertificates, s.revoke).EvenIfOff(),
+		web.Get("/api/v1/enrol", rbac.ReadPolicies, s.provisioners),
+		web.Get(invitationsPath, rbac.ReadCertificates, s.list).EvenIfOff(),
+		web.Post(invitationsPath, rbac.IssueCertificates, s.invite),
+		web.Post(invitationsPath+"/{id}/revoke", rbac.IssueCertificates, s.revoke).EvenIfOff(),
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/internal/refusal"
@@ -45,16 +46,16 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return slices.Concat([]web.Route{
-		web.Post("/api/v1/sealing/seal", admin.SealData, keyHandler(admin.SealData, s.seal)),
-		web.Post("/api/v1/sealing/data-key", admin.SealData, keyHandler(admin.SealData, s.dataKey)),
-		web.Post("/api/v1/sealing/reseal", admin.SealData, keyHandler(admin.SealData, s.reseal)),
-		web.Post("/api/v1/sealing/open", admin.OpenData, keyHandler(admin.OpenData, s.open)),
-		web.Post("/api/v1/sealing/decrypt", admin.OpenData, keyHandler(admin.OpenData, s.decrypt)),
+		web.Post("/api/v1/sealing/seal", rbac.SealData, keyHandler(rbac.SealData, s.seal)),
+		web.Post("/api/v1/sealing/data-key", rbac.SealData, keyHandler(rbac.SealData, s.dataKey)),
+		web.Post("/api/v1/sealing/reseal", rbac.SealData, keyHandler(rbac.SealData, s.reseal)),
+		web.Post("/api/v1/sealing/open", rbac.OpenData, keyHandler(rbac.OpenData, s.open)),
+		web.Post("/api/v1/sealing/decrypt", rbac.OpenData, keyHandler(rbac.OpenData, s.decrypt)),
 		web.Get("/api/v1/sealing/access-key", web.Authenticated, s.accessKey),
 		web.Get("/api/v1/sealing/keys", web.Authenticated, s.list),
-		web.Get("/api/v1/sealing/keys/{name}", admin.ReadKeys, s.show),
-		web.Get("/api/v1/sealing/keys/{name}/pending", admin.ReadLedger, s.pending),
-		web.Get("/api/v1/sealing/ciphertexts/{id}", admin.ReadLedger, s.history),
+		web.Get("/api/v1/sealing/keys/{name}", rbac.ReadKeys, s.show),
+		web.Get("/api/v1/sealing/keys/{name}/pending", rbac.ReadLedger, s.pending),
+		web.Get("/api/v1/sealing/ciphertexts/{id}", rbac.ReadLedger, s.history),
 	}, s.tenantRoutes(), s.objectRoutes())
 }
 
@@ -63,7 +64,7 @@ type keyRequest interface{ KeyName() string }
 
 // keyHandler makes the handler of a route that uses a key. A caller without the permission on the named key is refused, whatever
 // else is wrong with the request; the service's own refusals say more, so they are kept.
-func keyHandler[Body keyRequest](needs admin.Permission, do func(context.Context, kms.Caller, Body) (kms.Result, error)) web.Handler {
+func keyHandler[Body keyRequest](needs rbac.Permission, do func(context.Context, kms.Caller, Body) (kms.Result, error)) web.Handler {
 	return func(c web.Context) error {
 		var body Body
 		if err := web.ReadJSON(c, &body); err != nil {
@@ -77,7 +78,7 @@ func keyHandler[Body keyRequest](needs admin.Permission, do func(context.Context
 			if body.KeyName() == "" || saysMore {
 				return err
 			}
-			return cmp.Or(web.Require(c, needs, admin.Resource{Key: body.KeyName()}), err)
+			return cmp.Or(web.Require(c, needs, rbac.Resource{Key: body.KeyName()}), err)
 		}
 
 		return web.WriteJSON(c, http.StatusOK, api.Sealed{
@@ -143,7 +144,7 @@ func (s *Face) list(c web.Context) error {
 
 func (s *Face) show(c web.Context) error {
 	name := web.Param(c, "name", "")
-	if err := web.Require(c, admin.ReadKeys, admin.Resource{Key: name}); err != nil {
+	if err := web.Require(c, rbac.ReadKeys, rbac.Resource{Key: name}); err != nil {
 		return err
 	}
 	key, err := s.Service.Show(c.Request().Context(), web.Principal(c), name)

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/p11object"
 	"chancery/kms"
@@ -25,9 +26,9 @@ const objectsPath = "/api/v1/sealing/objects"
 func (s *Face) objectRoutes() []web.Route {
 	return []web.Route{
 		web.Get(objectsPath, web.Authenticated, s.listObjects),
-		web.Post(objectsPath+"/create", admin.SealData, objectHandler(s, Objects.Create, bodies.Small)),
-		web.Post(objectsPath+"/read", admin.OpenData, objectHandler(s, Objects.Read, bodies.Small)),
-		web.Post(objectsPath+"/use", admin.SealData, objectHandler(s, Objects.Use, 2*p11object.MaxMessage)),
+		web.Post(objectsPath+"/create", rbac.SealData, objectHandler(s, Objects.Create, bodies.Small)),
+		web.Post(objectsPath+"/read", rbac.OpenData, objectHandler(s, Objects.Read, bodies.Small)),
+		web.Post(objectsPath+"/use", rbac.SealData, objectHandler(s, Objects.Use, 2*p11object.MaxMessage)),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/audit/activity"
@@ -27,7 +28,7 @@ const tenantsPath = "/api/v1/sealing/tenant-keys"
 func (s *Face) tenantRoutes() []web.Route {
 	routes := []web.Route{
 		web.Get(tenantsPath, web.Authenticated, s.listTenants).EvenIfOff(),
-		web.Get(tenantsPath+"/show", admin.ReadKeys, s.showTenant).EvenIfOff(),
+		web.Get(tenantsPath+"/show", rbac.ReadKeys, s.showTenant).EvenIfOff(),
 	}
 
 	act := func(act kms.TenantAct) web.Route {
@@ -79,7 +80,7 @@ func (s *Face) showTenant(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := web.Require(c, admin.ReadKeys, admin.Resource{Key: key.Family}); err != nil {
+	if err := web.Require(c, rbac.ReadKeys, rbac.Resource{Key: key.Family}); err != nil {
 		return err
 	}
 
@@ -108,7 +109,7 @@ func (s *Face) actOnTenant(act kms.TenantAct) web.Handler {
 
 // requireOfficer checks the permission of a crypto officer's act on the family that it concerns.
 func (s *Face) requireOfficer(c web.Context, act kms.TenantAct, in kms.TenantRequest) error {
-	if act.Permission() != admin.ManageKeys {
+	if act.Permission() != rbac.ManageKeys {
 		return nil
 	}
 
@@ -121,5 +122,5 @@ func (s *Face) requireOfficer(c web.Context, act kms.TenantAct, in kms.TenantReq
 		family = key.Family
 	}
 
-	return web.Require(c, admin.ManageKeys, admin.Resource{Key: family})
+	return web.Require(c, rbac.ManageKeys, rbac.Resource{Key: family})
 }

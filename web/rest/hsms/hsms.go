@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
@@ -30,22 +31,22 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/api/v1/hsm/members", admin.ReadHSM, s.listMembers),
-		web.Get("/api/v1/hsm/members/{name}", admin.ReadHSM, s.showMember),
-		web.Post("/api/v1/hsm/members/{name}/activate", admin.ManageHSM, s.activateMember),
-		web.Post("/api/v1/hsm/members/{name}/deactivate", admin.ManageHSM,
+		web.Get("/api/v1/hsm/members", rbac.ReadHSM, s.listMembers),
+		web.Get("/api/v1/hsm/members/{name}", rbac.ReadHSM, s.showMember),
+		web.Post("/api/v1/hsm/members/{name}/activate", rbac.ManageHSM, s.activateMember),
+		web.Post("/api/v1/hsm/members/{name}/deactivate", rbac.ManageHSM,
 			web.WithReason(func(ctx context.Context, name, reason string) error { return s.Custody.Deactivate(ctx, name, reason) })),
-		web.Post("/api/v1/hsm/members/{name}/drain", admin.ManageHSM, s.drainMember),
-		web.Post("/api/v1/hsm/members/{name}/fence", admin.ManageHSM,
+		web.Post("/api/v1/hsm/members/{name}/drain", rbac.ManageHSM, s.drainMember),
+		web.Post("/api/v1/hsm/members/{name}/fence", rbac.ManageHSM,
 			web.WithReason(func(ctx context.Context, name, reason string) error { return s.Membership.Fence(ctx, name, reason) })),
-		web.Post("/api/v1/hsm/members/{name}/admit", admin.ManageHSM,
+		web.Post("/api/v1/hsm/members/{name}/admit", rbac.ManageHSM,
 			web.WithReason(func(ctx context.Context, name, reason string) error { return s.Membership.Admit(ctx, name, reason) })),
-		web.Post("/api/v1/hsm/members/{name}/doctor", admin.ManageHSM, s.doctor),
-		web.Get("/api/v1/hsm/candidates", admin.ManageHSM, s.candidates),
-		web.Get("/api/v1/hsm/candidates/{name}", admin.ManageHSM, s.candidate),
-		web.Post("/api/v1/hsm/verify", admin.ManageHSM, s.verifyKeys),
-		web.Get("/api/v1/hsm/ceremonies", admin.ReadHSM, s.ceremonies),
-		web.Post("/api/v1/hsm/ceremonies/{id}/shares", admin.Vote, s.giveShare),
+		web.Post("/api/v1/hsm/members/{name}/doctor", rbac.ManageHSM, s.doctor),
+		web.Get("/api/v1/hsm/candidates", rbac.ManageHSM, s.candidates),
+		web.Get("/api/v1/hsm/candidates/{name}", rbac.ManageHSM, s.candidate),
+		web.Post("/api/v1/hsm/verify", rbac.ManageHSM, s.verifyKeys),
+		web.Get("/api/v1/hsm/ceremonies", rbac.ReadHSM, s.ceremonies),
+		web.Post("/api/v1/hsm/ceremonies/{id}/shares", rbac.Vote, s.giveShare),
 	}
 }
 

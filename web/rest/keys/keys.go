@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"slices"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -37,24 +37,24 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.on = site.Features
 	return []web.Route{
-		web.Get("/api/v1/keys", admin.ReadKeys, s.listKeys),
-		web.Post("/api/v1/keys/inspect", admin.ManageHSM, s.inspectKey),
-		web.Post("/api/v1/keys/import-sessions", admin.ManageHSM, s.openImport),
-		web.Post("/api/v1/keys/import-sessions/close", admin.ManageHSM, s.closeImport),
-		web.Get("/api/v1/keys/{name}", admin.ReadKeys, s.showKey),
-		web.Get("/api/v1/keys/{name}/versions", admin.ReadKeys, s.versions),
-		web.Get("/api/v1/keys/{name}/activity", admin.ReadKeys, s.activity),
-		web.Get("/api/v1/keys/{name}/impact", admin.ReadKeys, s.impact),
-		web.Post("/api/v1/keys/{name}/disable", admin.ManageKeys,
+		web.Get("/api/v1/keys", rbac.ReadKeys, s.listKeys),
+		web.Post("/api/v1/keys/inspect", rbac.ManageHSM, s.inspectKey),
+		web.Post("/api/v1/keys/import-sessions", rbac.ManageHSM, s.openImport),
+		web.Post("/api/v1/keys/import-sessions/close", rbac.ManageHSM, s.closeImport),
+		web.Get("/api/v1/keys/{name}", rbac.ReadKeys, s.showKey),
+		web.Get("/api/v1/keys/{name}/versions", rbac.ReadKeys, s.versions),
+		web.Get("/api/v1/keys/{name}/activity", rbac.ReadKeys, s.activity),
+		web.Get("/api/v1/keys/{name}/impact", rbac.ReadKeys, s.impact),
+		web.Post("/api/v1/keys/{name}/disable", rbac.ManageKeys,
 			s.withExistingKey(web.WithReason(func(ctx context.Context, name, reason string) error {
 				return s.Lifecycle.Disable(ctx, name, reason)
 			}))),
-		web.Post("/api/v1/keys/{name}/enable", admin.ManageKeys,
+		web.Post("/api/v1/keys/{name}/enable", rbac.ManageKeys,
 			s.withExistingKey(web.WithReason(func(ctx context.Context, name, reason string) error {
 				return s.Lifecycle.Enable(ctx, name, reason)
 			}))),
-		web.Post("/api/v1/keys/{name}/describe", admin.ManageKeys, s.withExistingKey(s.describeKey)),
-		web.Post("/api/v1/keys/{name}/certificate-request", admin.ManageKeys, s.certificateRequest),
+		web.Post("/api/v1/keys/{name}/describe", rbac.ManageKeys, s.withExistingKey(s.describeKey)),
+		web.Post("/api/v1/keys/{name}/certificate-request", rbac.ManageKeys, s.certificateRequest),
 	}
 }
 
@@ -96,7 +96,7 @@ func (s *Face) listKeys(c web.Context) error {
 
 	for _, k := range all {
 		for _, v := range k.Versions {
-			if who.May(admin.ReadKeys, admin.Resource{Key: k.Name}) || who.May(admin.ReadKeys, admin.Resource{Key: v.ClusterKey}) {
+			if who.May(rbac.ReadKeys, rbac.Resource{Key: k.Name}) || who.May(rbac.ReadKeys, rbac.Resource{Key: v.ClusterKey}) {
 				one := keyOf(v.Info)
 				one.Of = api.KeyVersion{
 					Key: k.Name, KeyState: string(k.State), Version: v.Number, State: string(v.State), Current: k.Current,
@@ -142,7 +142,7 @@ func (s *Face) withExistingKey(act web.Handler) web.Handler {
 		if _, err := s.key(c, name); err != nil {
 			return err
 		}
-		if err := web.Require(c, admin.ManageKeys, admin.Resource{Key: name}); err != nil {
+		if err := web.Require(c, rbac.ManageKeys, rbac.Resource{Key: name}); err != nil {
 			return err
 		}
 		return act(c)
@@ -211,7 +211,7 @@ func (s *Face) certificateRequest(c web.Context) error {
 	if _, err := s.key(c, name); err != nil {
 		return err
 	}
-	if err := web.Require(c, admin.ManageKeys, admin.Resource{Key: name}); err != nil {
+	if err := web.Require(c, rbac.ManageKeys, rbac.Resource{Key: name}); err != nil {
 		return err
 	}
 
@@ -256,7 +256,7 @@ func (s *Face) requireMember(member string) error {
 func (s *Face) key(c web.Context, name string) (hsmstore.KeyInfo, error) {
 	who := web.Principal(c)
 	for _, k := range s.Cluster.Keys() {
-		if k.Name == name && (who.May(admin.ReadKeys, admin.Resource{Key: name}) || who.May(admin.ManageKeys, admin.Resource{Key: name})) {
+		if k.Name == name && (who.May(rbac.ReadKeys, rbac.Resource{Key: name}) || who.May(rbac.ManageKeys, rbac.Resource{Key: name})) {
 			return k, nil
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/internal/serial"
@@ -54,13 +54,13 @@ func (s *Face) Routes(site web.Site) []web.Route {
 	return []web.Route{
 		web.Get("/api/v1/certificates/{serial}/proof", web.Public, s.proof),
 		web.Get("/api/v1/certificates/{serial}/proof.json", web.Public, s.publicBundle),
-		web.Get("/api/v1/ledger/entries", admin.ReadLedger, s.findEntries),
-		web.Post("/api/v1/ledger/erase", admin.EraseLedger, s.erase),
+		web.Get("/api/v1/ledger/entries", rbac.ReadLedger, s.findEntries),
+		web.Post("/api/v1/ledger/erase", rbac.EraseLedger, s.erase),
 		web.Get("/ledger/checkpoint", web.Public, s.checkpoint),
-		web.Get("/ledger/tile/{path}", admin.ReadLedger, s.tile),
-		web.Get("/ledger/proof/{index}", admin.ReadLedger, s.leafProof),
-		web.Get("/ledger/bundle/{index}", admin.ReadLedger, s.proofBundle),
-		web.Get("/ledger/bundle/{index}/{use}", admin.ReadLedger, s.useBundle),
+		web.Get("/ledger/tile/{path}", rbac.ReadLedger, s.tile),
+		web.Get("/ledger/proof/{index}", rbac.ReadLedger, s.leafProof),
+		web.Get("/ledger/bundle/{index}", rbac.ReadLedger, s.proofBundle),
+		web.Get("/ledger/bundle/{index}/{use}", rbac.ReadLedger, s.useBundle),
 	}
 }
 

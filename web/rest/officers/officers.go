@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/internal/refusal"
 	"chancery/web"
@@ -26,10 +27,10 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/api/v1/officers", admin.ReadOfficers, s.officers),
-		web.Post("/api/v1/enrolments", admin.ManageOfficers, s.invite),
-		web.Get("/api/v1/enrolments/{id}", admin.ReadOfficers, s.enrolmentByID),
-		web.Post("/api/v1/enrolments/{id}/withdraw", admin.ManageOfficers, s.withdrawEnrolment),
+		web.Get("/api/v1/officers", rbac.ReadOfficers, s.officers),
+		web.Post("/api/v1/enrolments", rbac.ManageOfficers, s.invite),
+		web.Get("/api/v1/enrolments/{id}", rbac.ReadOfficers, s.enrolmentByID),
+		web.Post("/api/v1/enrolments/{id}/withdraw", rbac.ManageOfficers, s.withdrawEnrolment),
 	}
 }
 
@@ -43,12 +44,12 @@ type Board interface {
 type Enrolments interface {
 	// Open makes a link; its secret is shown only now.
 	Open(
-		ctx context.Context, name string, roles []admin.Assignment, by string, lifetime time.Duration,
+		ctx context.Context, name string, roles []rbac.Assignment, by string, lifetime time.Duration,
 	) (secret string, e admin.Enrolment, err error)
 	List(ctx context.Context) ([]admin.Enrolment, error)
 	Named(ctx context.Context, id string) (admin.Enrolment, error)
 	Withdraw(ctx context.Context, id, by string) error
-	// Parameters returns those of admin.ChangeRoster for an enrolment that is done; one that is used is refused with
+	// Parameters returns those of quorum.ChangeRoster for an enrolment that is done; one that is used is refused with
 	// admin.Closed.
 	Parameters(ctx context.Context, e admin.Enrolment) ([]byte, error)
 }

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -33,12 +34,12 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/api/v1/policies", admin.ReadPolicies, s.policies),
-		web.Post("/api/v1/policies/plan", admin.Propose, s.plan),
-		web.Get("/api/v1/policies/{kind}/{name}", admin.ReadPolicies, s.policyVersions),
-		web.Post("/api/v1/policies/{kind}/{name}", admin.WritePolicies, s.draftPolicy),
-		web.Post("/api/v1/profiles/{name}/preview", admin.ReadPolicies, s.previewProfile),
-		web.Post("/api/v1/profiles/{name}/shadow", admin.ReadPolicies, s.shadow),
+		web.Get("/api/v1/policies", rbac.ReadPolicies, s.policies),
+		web.Post("/api/v1/policies/plan", rbac.Propose, s.plan),
+		web.Get("/api/v1/policies/{kind}/{name}", rbac.ReadPolicies, s.policyVersions),
+		web.Post("/api/v1/policies/{kind}/{name}", rbac.WritePolicies, s.draftPolicy),
+		web.Post("/api/v1/profiles/{name}/preview", rbac.ReadPolicies, s.previewProfile),
+		web.Post("/api/v1/profiles/{name}/shadow", rbac.ReadPolicies, s.shadow),
 	}
 }
 
@@ -204,7 +205,7 @@ func checkMayPreview(c web.Context, document []byte) error {
 	if document == nil {
 		return nil
 	}
-	return web.Require(c, admin.WritePolicies, admin.Resource{})
+	return web.Require(c, rbac.WritePolicies, rbac.Resource{})
 }
 
 // shadow handles POST /api/v1/profiles/{name}/shadow: what a profile would make of requests that another CA answered. Nothing

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/api"
 	"chancery/ca"
@@ -38,10 +39,10 @@ func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
 		web.Post("/api/v1/token", web.Public, s.token).Of(feature.Signing),
-		web.Get("/api/v1/machines", admin.ReadMachines, s.machines),
-		web.Post("/api/v1/machines", admin.ManageMachines, s.makeMachine),
-		web.Post("/api/v1/machines/{id}/revoke", admin.ManageMachines, s.revokeMachine),
-		web.Post("/api/v1/machines/{id}/rotate", admin.ManageMachines, s.rotate),
+		web.Get("/api/v1/machines", rbac.ReadMachines, s.machines),
+		web.Post("/api/v1/machines", rbac.ManageMachines, s.makeMachine),
+		web.Post("/api/v1/machines/{id}/revoke", rbac.ManageMachines, s.revokeMachine),
+		web.Post("/api/v1/machines/{id}/rotate", rbac.ManageMachines, s.rotate),
 		web.Post("/api/v1/token/renew", web.Authenticated, s.renewOwnToken),
 	}
 }
@@ -51,10 +52,10 @@ type Machines interface {
 	List(ctx context.Context) ([]admin.Machine, error)
 	// NewRenewableToken returns the token, which is shown only now.
 	NewRenewableToken(
-		ctx context.Context, by admin.Principal, name string, roles []admin.Assignment, lifetime, tokenLife time.Duration,
+		ctx context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime, tokenLife time.Duration,
 	) (token string, m admin.Machine, err error)
 	AddCertificate(
-		ctx context.Context, by admin.Principal, name string, issuer, spki [32]byte, roles []admin.Assignment, lifetime time.Duration,
+		ctx context.Context, by admin.Principal, name string, issuer, spki [32]byte, roles []rbac.Assignment, lifetime time.Duration,
 	) (admin.Machine, error)
 	Revoke(ctx context.Context, by admin.Principal, id, reason string) error
 }

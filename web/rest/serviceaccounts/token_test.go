@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/signing"
 	"chancery/test/fake/idp"
@@ -35,7 +35,7 @@ func TestWorkloadSigns(t *testing.T) {
 	rules := []workload.Build{
 		{
 			Issuer: i.URL, Audience: PublicURL, Claims: map[string][]string{"repository": {"example/*"}},
-			Roles: []admin.Assignment{{Role: admin.Signer, Key: "document"}},
+			Roles: []rbac.Assignment{{Role: rbac.Signer, Key: "document"}},
 		},
 	}
 

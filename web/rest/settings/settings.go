@@ -5,7 +5,7 @@ import (
 	"context"
 	"net/http"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/web"
 )
@@ -23,9 +23,9 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/api/v1/status", admin.ReadSettings, s.status),
-		web.Get("/api/v1/settings", admin.ReadSettings, s.settings),
-		web.Post("/api/v1/notices/{target}/test", admin.TestNotices, s.testNotice),
+		web.Get("/api/v1/status", rbac.ReadSettings, s.status),
+		web.Get("/api/v1/settings", rbac.ReadSettings, s.settings),
+		web.Post("/api/v1/notices/{target}/test", rbac.TestNotices, s.testNotice),
 	}
 }
 

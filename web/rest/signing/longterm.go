@@ -4,7 +4,7 @@ import (
 	"crypto/x509"
 	"net/http"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/internal/certfile"
 	"chancery/signing"
 	"chancery/signing/artefact"
@@ -29,7 +29,7 @@ func (s *Signing) validation(c web.Context) error {
 		body.Key = defaultKey
 	}
 
-	if err := web.Require(c, admin.SignDocuments, admin.Resource{Key: body.Key}); err != nil {
+	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: body.Key}); err != nil {
 		return err
 	}
 	if len(body.Certificates) == 0 || len(body.Certificates) > maxProved {

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/artefact/pdf"
@@ -22,7 +22,7 @@ const maxFields = 32
 
 // signFile handles POST /api/v1/sign/file: the file is uploaded and returned signed.
 func (s *Signing) signFile(c web.Context) error {
-	if err := web.Require(c, admin.SignDocuments, admin.Resource{Key: cmp.Or(c.QueryParam("key"), defaultKey)}); err != nil {
+	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: cmp.Or(c.QueryParam("key"), defaultKey)}); err != nil {
 		return err
 	}
 	if err := requireBareFile(c.Request().Header); err != nil {

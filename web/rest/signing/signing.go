@@ -13,6 +13,7 @@ import (
 	"strconv"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/signing"
@@ -38,21 +39,21 @@ type Signing struct {
 func (s *Signing) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Post("/api/v1/sign/cms", admin.SignDocuments, s.signCMS),
-		web.Post("/api/v1/sign/attributes", admin.SignDocuments, s.signAttributes),
-		web.Post("/api/v1/sign/file", admin.SignDocuments, s.signFile),
-		web.Post("/api/v1/sign/checks", admin.SignDocuments, s.checkUpload),
-		web.Post("/api/v1/sign/releases", admin.SignDocuments, s.askForRelease),
-		web.Get("/api/v1/sign/releases/{id}", admin.ReviewApprovals, s.releaseList),
-		web.Post("/api/v1/sign/digest", admin.SignDocuments, s.signDigest),
-		web.Post("/api/v1/sign/batched", admin.SignDocuments, s.signBatched),
-		web.Post("/api/v1/sign/validation", admin.SignDocuments, s.validation),
-		web.Post("/api/v1/sign/timestamp", admin.SignDocuments, s.stampDocument),
-		web.Post(web.SignServerPrefix+"rest/v1/workers/{name}/process", admin.SignDocuments, s.signAsWorker),
-		web.Get("/api/v1/sign/requests", admin.SignDocuments, s.signatures),
-		web.Get("/api/v1/sign/requests/{id}", admin.SignDocuments, s.signingRequest),
-		web.Get("/api/v1/sign/keys", admin.SignDocuments, s.signingKeys),
-		web.Get("/api/v1/sign/keys/{name}", admin.SignDocuments, s.signingKey),
+		web.Post("/api/v1/sign/cms", rbac.SignDocuments, s.signCMS),
+		web.Post("/api/v1/sign/attributes", rbac.SignDocuments, s.signAttributes),
+		web.Post("/api/v1/sign/file", rbac.SignDocuments, s.signFile),
+		web.Post("/api/v1/sign/checks", rbac.SignDocuments, s.checkUpload),
+		web.Post("/api/v1/sign/releases", rbac.SignDocuments, s.askForRelease),
+		web.Get("/api/v1/sign/releases/{id}", rbac.ReviewApprovals, s.releaseList),
+		web.Post("/api/v1/sign/digest", rbac.SignDocuments, s.signDigest),
+		web.Post("/api/v1/sign/batched", rbac.SignDocuments, s.signBatched),
+		web.Post("/api/v1/sign/validation", rbac.SignDocuments, s.validation),
+		web.Post("/api/v1/sign/timestamp", rbac.SignDocuments, s.stampDocument),
+		web.Post(web.SignServerPrefix+"rest/v1/workers/{name}/process", rbac.SignDocuments, s.signAsWorker),
+		web.Get("/api/v1/sign/requests", rbac.SignDocuments, s.signatures),
+		web.Get("/api/v1/sign/requests/{id}", rbac.SignDocuments, s.signingRequest),
+		web.Get("/api/v1/sign/keys", rbac.SignDocuments, s.signingKeys),
+		web.Get("/api/v1/sign/keys/{name}", rbac.SignDocuments, s.signingKey),
 	}
 }
 
@@ -160,7 +161,7 @@ func (s *Signing) order(c web.Context, o signing.Order) (signing.Order, error) {
 	if o.Key == "" {
 		o.Key = defaultKey
 	}
-	if err := web.Require(c, admin.SignDocuments, admin.Resource{Key: o.Key}); err != nil {
+	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: o.Key}); err != nil {
 		return o, err
 	}
 
@@ -259,7 +260,7 @@ func (s *Signing) signingRequest(c web.Context) error {
 		}
 
 		// Anyone who knows the Idempotency-Key of someone else knows the id too.
-		if sig.Requester != audit.Text(web.Requester(c), 1024) || !web.Principal(c).May(admin.SignDocuments, admin.Resource{Key: sig.Key}) {
+		if sig.Requester != audit.Text(web.Requester(c), 1024) || !web.Principal(c).May(rbac.SignDocuments, rbac.Resource{Key: sig.Key}) {
 			return missing
 		}
 
@@ -287,7 +288,7 @@ func (s *Signing) signingRequest(c web.Context) error {
 		if err != nil {
 			return err
 		}
-		if !web.Principal(c).May(admin.SignDocuments, admin.Resource{Key: sig.Key}) { // any more
+		if !web.Principal(c).May(rbac.SignDocuments, rbac.Resource{Key: sig.Key}) { // any more
 			return missing
 		}
 
@@ -307,7 +308,7 @@ func (s *Signing) signingKeys(c web.Context) error {
 
 	out := []signapi.Key[*signing.Policy]{}
 	for _, v := range all {
-		if web.Principal(c).May(admin.SignDocuments, admin.Resource{Key: v.Name}) {
+		if web.Principal(c).May(rbac.SignDocuments, rbac.Resource{Key: v.Name}) {
 			out = append(out, signingKeyOf(v))
 		}
 	}
@@ -318,7 +319,7 @@ func (s *Signing) signingKeys(c web.Context) error {
 // signingKey handles GET /api/v1/sign/keys/{name}, with what a verifier needs of the key.
 func (s *Signing) signingKey(c web.Context) error {
 	name := web.Param(c, "name", "")
-	if err := web.Require(c, admin.SignDocuments, admin.Resource{Key: name}); err != nil {
+	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: name}); err != nil {
 		return err
 	}
 
@@ -362,7 +363,7 @@ func (s *Signing) signatures(c web.Context) error {
 	}
 
 	found, next, err := s.Signer.Newest(c.Request().Context(), before, limit, func(key string) bool {
-		return web.Principal(c).May(admin.SignDocuments, admin.Resource{Key: key})
+		return web.Principal(c).May(rbac.SignDocuments, rbac.Resource{Key: key})
 	})
 	if err != nil {
 		return err

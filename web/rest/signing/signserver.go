@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/artefact"
@@ -38,7 +38,7 @@ type workerAnswer struct {
 // signAsWorker handles POST /signserver/rest/v1/workers/{name}/process, for keys that sign bare digests.
 func (s *Signing) signAsWorker(c web.Context) error {
 	name := web.Param(c, "name", "")
-	if err := web.Require(c, admin.SignDocuments, admin.Resource{Key: name}); err != nil {
+	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: name}); err != nil {
 		return err
 	}
 

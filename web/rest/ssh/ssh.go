@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/api"
 	"chancery/enrol/devices"
@@ -65,13 +66,13 @@ func (s *Face) Routes(site web.Site) []web.Route {
 	}
 
 	return []web.Route{
-		web.Post(sshapi.CertificatesPath, admin.EnrolCertificates, s.issuing(s.sign)),
+		web.Post(sshapi.CertificatesPath, rbac.EnrolCertificates, s.issuing(s.sign)),
 		web.Post(sshapi.EnrolPath, web.Public, s.issuing(s.enrol)),
 		web.Post(sshapi.RenewPath, web.Public, s.issuing(s.renew)),
-		web.Post(sshapi.InvitationsPath, admin.IssueCertificates, s.invite),
-		web.Get(sshapi.CertificatesPath, admin.ReadCertificates, s.list).EvenIfOff(),
-		web.Post(sshapi.RevokePath, admin.RevokeCertificates, s.revoke).EvenIfOff(),
-		web.Post(sshapi.ImportPath, admin.RevokeCertificates, s.importKRL).EvenIfOff(),
+		web.Post(sshapi.InvitationsPath, rbac.IssueCertificates, s.invite),
+		web.Get(sshapi.CertificatesPath, rbac.ReadCertificates, s.list).EvenIfOff(),
+		web.Post(sshapi.RevokePath, rbac.RevokeCertificates, s.revoke).EvenIfOff(),
+		web.Post(sshapi.ImportPath, rbac.RevokeCertificates, s.importKRL).EvenIfOff(),
 		web.Get(sshapi.RolesPath, web.Authenticated, s.roles),
 		web.Get(sshapi.TrustPath, web.Public, s.trust),
 		revoked,

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/internal/refusal"
 	"chancery/sshca"
 	"chancery/sshca/sshapi"
@@ -38,9 +38,9 @@ func (s *Face) roles(c web.Context) error {
 					Principals: r.Principals, TTL: int64(r.TTL.Std() / time.Second), MaxTTL: int64(r.MaxTTL.Std() / time.Second),
 					Extensions: r.Extensions, CriticalOptions: r.CriticalOptions,
 				}
-				if caller.May(admin.ReadPolicies, admin.Resource{}) {
+				if caller.May(rbac.ReadPolicies, rbac.Resource{}) {
 					one.Requesters = r.Requesters
-				} else if !r.Lists(caller) && (signer.Type != sshca.Host || !caller.May(admin.IssueCertificates, r.Resource())) {
+				} else if !r.Lists(caller) && (signer.Type != sshca.Host || !caller.May(rbac.IssueCertificates, r.Resource())) {
 					continue
 				}
 

@@ -14,7 +14,7 @@ import (
 
 	"chancery/acme"
 	"chancery/acme/validation"
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -89,7 +89,7 @@ func orderList() *cobra.Command {
 	c.Flags().StringVar(ask["account"], "account", "", "only orders of the account with this `ID`")
 	c.Flags().StringVar(ask["name"], "name", "", "only orders for exactly this `NAME`")
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 func orderShow() *cobra.Command {
@@ -113,7 +113,7 @@ func orderShow() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 func showOrder(c *cobra.Command, v *client.View, id string) error {
@@ -219,7 +219,7 @@ func orderTest() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadCertificates, admin.IssueCertificates)
+	return command.Needs(c, rbac.ReadCertificates, rbac.IssueCertificates)
 }
 
 // attempt is the outcome of a challenge that was retried.
@@ -310,7 +310,7 @@ func accountList() *cobra.Command {
 
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 func accountShow() *cobra.Command {
@@ -346,14 +346,14 @@ func accountShow() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 func accountDeactivate() *cobra.Command {
 	c := acmeEnd("deactivate ACCOUNT", "Deactivate an account permanently",
 		"Its key can no longer place orders. Its certificates stay valid; revoke them with chancery cert revoke --search acct:ACCOUNT.",
 		"/api/v1/acme/accounts/", "deactivate", "deactivated")
-	return command.Needs(c, admin.RevokeCertificates)
+	return command.Needs(c, rbac.RevokeCertificates)
 }
 
 // acmeEnd builds a command that permanently deactivates or revokes one object.
@@ -441,7 +441,7 @@ func eabCreate() *cobra.Command {
 	c.Flags().BoolVar(&reusable, "reusable", false, "allow any number of accounts instead of one")
 	cmdline.Duration(c.Flags(), &lifetime, "lifetime", lifetime,
 		"how long the key can be used to create accounts, at most 8784h; the accounts do not expire")
-	return command.Needs(c, admin.IssueCertificates)
+	return command.Needs(c, rbac.IssueCertificates)
 }
 
 func eabList() *cobra.Command {
@@ -464,14 +464,14 @@ func eabList() *cobra.Command {
 
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 func eabRevoke() *cobra.Command {
 	c := acmeEnd("revoke KID", "Revoke an external account key",
 		"The key can no longer create accounts. Existing accounts are unaffected: use chancery acme account deactivate for those.",
 		"/api/v1/acme/eab/", "revoke", "revoked")
-	return command.Needs(c, admin.IssueCertificates)
+	return command.Needs(c, rbac.IssueCertificates)
 }
 
 func renewEarly() *cobra.Command {
@@ -546,5 +546,5 @@ func renewEarly() *cobra.Command {
 	c.Flags().StringVar(&why, "why", "", "URL of a page that explains why")
 	cmdline.Duration(c.Flags(), &after, "after", 0, "start of the renewal window, relative to now")
 	cmdline.Duration(c.Flags(), &within, "within", 24*time.Hour, "end of the renewal window, relative to now")
-	return command.Needs(c, admin.RevokeCertificates)
+	return command.Needs(c, rbac.RevokeCertificates)
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/safefile"
@@ -52,7 +52,7 @@ func Command() *cobra.Command {
 	v.Flags(c)
 	c.Flags().BoolVar(&cbom, "cbom", false, "print a cryptographic bill of materials (CycloneDX 1.6, JSON)")
 	command.OutOrStdoutFlag(c, &out, "file to write; default standard output")
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 // show asks until the server has finished counting.

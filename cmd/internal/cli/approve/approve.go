@@ -26,6 +26,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca/certprofile"
 	"chancery/cmd/features"
@@ -44,7 +46,7 @@ import (
 // Proposal is a proposal as the server presents it, which an officer checks before signing.
 type Proposal struct {
 	api.Approval
-	inForce *admin.Roster // as reported by the server; nil: not fetched
+	inForce *quorum.Roster // as reported by the server; nil: not fetched
 }
 
 // Command returns chancery approve.
@@ -54,7 +56,7 @@ func Command() *cobra.Command {
 		Long: "A new key, a new HSM, a backup and the like wait until enough officers have signed exactly what will be\n" +
 			"done. Each signs on their own machine with the key from chancery people new-key.",
 	}
-	c.AddCommand(approveList(), approveShow(), approveVote("sign", admin.Approve), approveVote("reject", admin.Reject), approveCancel())
+	c.AddCommand(approveList(), approveShow(), approveVote("sign", quorum.Approve), approveVote("reject", quorum.Reject), approveCancel())
 	return c
 }
 
@@ -112,12 +114,12 @@ func approveList() *cobra.Command {
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	command.CompleteFlag(c, "state", command.FixedWords(string(admin.Pending), string(admin.Approved), string(admin.Done),
 		string(admin.Failed), string(admin.Rejected), string(admin.Expired), string(admin.Cancelled), "all"))
-	return command.Needs(c, admin.ReviewApprovals)
+	return command.Needs(c, rbac.ReviewApprovals)
 }
 
 func approvalCount(votes []api.Vote) (n int) {
 	for _, v := range votes {
-		if v.Decision == admin.Approve.String() {
+		if v.Decision == quorum.Approve.String() {
 			n++
 		}
 	}
@@ -159,10 +161,10 @@ func approveShow() *cobra.Command {
 	r.Flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	command.CompleteArg(c, requestIDs("all"))
-	return command.Needs(c, admin.ReviewApprovals)
+	return command.Needs(c, rbac.ReviewApprovals)
 }
 
-func approveVote(use string, d admin.Decision) *cobra.Command {
+func approveVote(use string, d quorum.Decision) *cobra.Command {
 	var r client.Remote
 	var officer, key string
 	var yes, wait, asJSON bool
@@ -170,7 +172,7 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 	var files []string
 	c := &cobra.Command{
 		Use:     use + " ID [--officer NAME --officer-key FILE]",
-		Short:   map[admin.Decision]string{admin.Approve: "Approve a request", admin.Reject: "Reject a request"}[d],
+		Short:   map[quorum.Decision]string{quorum.Approve: "Approve a request", quorum.Reject: "Reject a request"}[d],
 		Example: "  chancery approve " + use + " 4f2a9c07d1e35b68 --officer ada --officer-key ada.pem",
 		Long: "Shows what the request would do, derived from the text to sign, asks for confirmation on a terminal, " +
 			"and signs with the officer's\nkey. The private key stays on this machine. A vote is final.",
@@ -219,7 +221,7 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 
 			a.warn(c.Context(), c.ErrOrStderr(), &r)
 			checked := false
-			if d == admin.Approve {
+			if d == quorum.Approve {
 				if checked, err = a.reviewFiles(c.Context(), c.ErrOrStderr(), &r, files); err != nil {
 					return err
 				}
@@ -266,7 +268,7 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 	r.Officer, r.OfficerKey = &officer, &key
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 
-	if d == admin.Approve {
+	if d == quorum.Approve {
 		c.Flags().StringArrayVar(&files, "file", nil, "with ID: your own copy of a `FILE` that the request would sign, or their folder; "+
 			"without: a request of recover, hsm restore, hsm replace or audit recover, which is signed without a server")
 		c.Flags().BoolVar(&wait, "wait", false, "wait until the request is approved and carried out; exit code 1 if it fails")
@@ -276,7 +278,7 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	command.CompleteArg(c, requestIDs(string(admin.Pending)))
-	return command.Needs(c, admin.ReviewApprovals, admin.Vote)
+	return command.Needs(c, rbac.ReviewApprovals, rbac.Vote)
 }
 
 func approveCancel() *cobra.Command {
@@ -302,7 +304,7 @@ func approveCancel() *cobra.Command {
 
 	r.Flags(c)
 	command.CompleteArg(c, requestIDs(string(admin.Pending)))
-	return command.Needs(c, admin.CancelApprovals)
+	return command.Needs(c, rbac.CancelApprovals)
 }
 
 // OfficerFlags has --officer and --officer-key, which [client.Remote.Flags] added, name who signs. They then authenticate only
@@ -327,7 +329,7 @@ func fetchApproval(ctx context.Context, r *client.Remote, id string) (a *Proposa
 		return nil, nil, fmt.Errorf("reading the server's response: %w", err)
 	}
 
-	if a.Action == admin.ChangeRoster {
+	if a.Action == quorum.ChangeRoster {
 		var v api.OfficerList
 		if err := r.Get(ctx, "/api/v1/officers", &v); err != nil {
 			return nil, nil, err
@@ -340,22 +342,22 @@ func fetchApproval(ctx context.Context, r *client.Remote, id string) (a *Proposa
 
 // check recomputes everything that the server says about a proposal from the bytes that would be signed: an officer need not
 // trust the server.
-func (a *Proposal) check(id string) (admin.Proposal, error) {
-	p, err := admin.DecodeProposal(a.Proposal)
+func (a *Proposal) check(id string) (quorum.Proposal, error) {
+	p, err := quorum.DecodeProposal(a.Proposal)
 	if err != nil {
 		return p, exit.With(exit.Verify, err)
 	}
 
-	parameters, err := admin.CanonicalParameters(a.Parameters)
+	parameters, err := quorum.CanonicalParameters(a.Parameters)
 	if err != nil {
 		return p, exit.With(exit.Verify, err)
 	}
 
 	list, err := requests.Declared(features.All()).Derive(p.Action, parameters)
 	switch {
-	case admin.ProposalID(admin.ProposalHash(a.Proposal)) != id:
+	case quorum.ProposalID(quorum.ProposalHash(a.Proposal)) != id:
 		err = errors.New("the server sent a different request")
-	case admin.ParametersDigest(parameters) != p.Parameters:
+	case quorum.ParametersDigest(parameters) != p.Parameters:
 		err = errors.New("the parameters do not match the request")
 	case err != nil:
 	case !slices.Equal(list, p.Acts):
@@ -371,7 +373,7 @@ func (a *Proposal) check(id string) (admin.Proposal, error) {
 }
 
 // print shows a checked proposal to a person.
-func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
+func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "request    %s, %s\naction     %s\n", a.ID, plaintext.Visible(string(a.State)), plaintext.Visible(p.Action))
 	if !slices.Contains(signedInFiles, p.Action) { // nobody authenticates to write a file
@@ -384,7 +386,7 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 	}
 
 	var parameters map[string]json.RawMessage
-	if p.Action == admin.ChangeRoster {
+	if p.Action == quorum.ChangeRoster {
 		if err := a.printRoster(&b); err != nil {
 			return err
 		}
@@ -445,7 +447,7 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 	if a.Reason != "" {
 		fmt.Fprintf(&b, "reason     %s\n", plaintext.Visible(a.Reason))
 	}
-	fmt.Fprintf(&b, "fingerprint %s\n", admin.Fingerprint(a.Proposal))
+	fmt.Fprintf(&b, "fingerprint %s\n", quorum.Fingerprint(a.Proposal))
 
 	_, err := w.Write(b.Bytes())
 	return err
@@ -582,7 +584,7 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 		return nil
 	}
 
-	for _, d := range a.inForce.Differences(next.Roster) {
+	for _, d := range admin.Differences(*a.inForce, next.Roster) {
 		fmt.Fprintf(b, "  %s: %s → %s\n", plaintext.Visible(d.What), orNone(d.Before), orNone(d.After))
 	}
 
@@ -597,7 +599,7 @@ func orNone(s string) string {
 }
 
 // confirmed asks on a terminal; without one, running the command counts as confirmation.
-func confirmed(c *cobra.Command, d admin.Decision, action string) bool {
+func confirmed(c *cobra.Command, d quorum.Decision, action string) bool {
 	in, ok := c.InOrStdin().(*os.File)
 	if !ok {
 		return true
@@ -618,9 +620,9 @@ func confirmed(c *cobra.Command, d admin.Decision, action string) bool {
 }
 
 // needsWholeYes reports whether a vote is for something that cannot be undone, where one letter is typed too easily.
-func needsWholeYes(d admin.Decision, action string) bool {
+func needsWholeYes(d quorum.Decision, action string) bool {
 	final := []string{admin.DestroyKey, admin.ExportKey, admin.RemoveMember, admin.RevokeIssuer, admin.RevokeMany, admin.RetireCluster}
-	return d == admin.Approve && slices.Contains(slices.Concat(final, signedInFiles), action)
+	return d == quorum.Approve && slices.Contains(slices.Concat(final, signedInFiles), action)
 }
 
 // signedInFiles are the actions for which no server can run.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/internal/exit"
 	_ "chancery/test/kit/nocloud"
 )
@@ -22,13 +23,13 @@ import (
 func TestApprovalCheckDoesNotBelieveTheServer(t *testing.T) {
 	params := []byte(`{"algorithm":"P-256","name":"k1","purpose":"document"}`)
 	make1 := func(acts []string, parameters []byte) *Proposal {
-		p := admin.Terms{}.Draft(admin.GenerateKey, acts, parameters, admin.AdminToken, time.Now(), 0)
+		p := admin.Terms{}.Draft(admin.GenerateKey, acts, parameters, quorum.AdminToken, time.Now(), 0)
 		raw, err := p.Encode()
 		if err != nil {
 			t.Fatal(err)
 		}
 		return &Proposal{
-			ID: admin.ProposalID(admin.ProposalHash(raw)), State: admin.Pending, Action: p.Action, Acts: p.Acts, Requester: p.Requester,
+			ID: quorum.ProposalID(quorum.ProposalHash(raw)), State: admin.Pending, Action: p.Action, Acts: p.Acts, Requester: p.Requester,
 			Parameters: parameters, Proposal: raw, Quorum: 2,
 		}
 	}
@@ -58,7 +59,7 @@ func TestApprovalCheckDoesNotBelieveTheServer(t *testing.T) {
 		"kinder acts shown":      {make1(honest, params), func(a *Proposal) { a.Acts = []string{"nothing much"} }},
 		"other action shown":     {make1(honest, params), func(a *Proposal) { a.Action = "rest" }},
 		"other requester":        {make1(honest, params), func(a *Proposal) { a.Requester = "officer:ada" }},
-		"acts beyond parameters": {make1(append(honest, admin.SignRootAct("evil")), params), func(*Proposal) {}},
+		"acts beyond parameters": {make1(append(honest, quorum.SignRootAct("evil")), params), func(*Proposal) {}},
 		"acts of another key":    {make1([]string{"generate-key k2 document P-256"}, params), func(*Proposal) {}},
 		"refused parameters":     {make1(honest, []byte(`{"algorithm":"P-256","name":"k1","purpose":"issuer"}`)), func(*Proposal) {}},
 	} {
@@ -75,7 +76,7 @@ func TestApprovalCheckDoesNotBelieveTheServer(t *testing.T) {
 // A server that says that what a change adds was there before: the digest of the first
 // roster has no passkeys, so that it would still be the one that the proposal names.
 func TestAttack_HSM_11_HiddenChange(t *testing.T) {
-	var now admin.Roster
+	var now quorum.Roster
 	now.Quorum = 2
 
 	for _, name := range []string{"ada", "bob"} {
@@ -102,7 +103,7 @@ func TestAttack_HSM_11_HiddenChange(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	next.Officers[0].Passkeys = []admin.Passkey{{ID: []byte{1}, SPKI: o.SPKI}}
+	next.Officers[0].Passkeys = []quorum.Passkey{{ID: []byte{1}, SPKI: o.SPKI}}
 	parameters, err := admin.ChangeParameters(now, next)
 	if err != nil {
 		t.Fatal(err)
@@ -114,8 +115,8 @@ func TestAttack_HSM_11_HiddenChange(t *testing.T) {
 		t.Fatal("the digests differ")
 	}
 
-	for name, said := range map[string]admin.Roster{"the truth": now, "a lie": lie, "another one": next} {
-		a := Proposal{Action: admin.ChangeRoster, Parameters: parameters, inForce: &said}
+	for name, said := range map[string]quorum.Roster{"the truth": now, "a lie": lie, "another one": next} {
+		a := Proposal{Action: quorum.ChangeRoster, Parameters: parameters, inForce: &said}
 		var out bytes.Buffer
 		err := a.printRoster(&out)
 		if name == "a lie" {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -47,17 +48,17 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 	if _, err := shown.WriteTo(c.ErrOrStderr()); err != nil {
 		return err
 	}
-	if !yes && !confirmed(c, admin.Approve, admin.RecoverLedger) { // all actions in files ask in the same way
+	if !yes && !confirmed(c, quorum.Approve, admin.RecoverLedger) { // all actions in files ask in the same way
 		return errors.New("nothing was signed")
 	}
 
 	for _, part := range w.Parts() {
-		signature, err := k.SignVote(admin.Approve, part.Warrant.Proposal)
+		signature, err := k.SignVote(quorum.Approve, part.Warrant.Proposal)
 		if err != nil {
 			return err
 		}
-		part.Warrant.Votes = append(part.Warrant.Votes, admin.VoteRecord{
-			Officer: officer, SPKI: signer.SPKI, Decision: admin.Approve, Signature: signature, Leaf: uint64(len(part.Warrant.Votes)),
+		part.Warrant.Votes = append(part.Warrant.Votes, quorum.VoteRecord{
+			Officer: officer, SPKI: signer.SPKI, Decision: quorum.Approve, Signature: signature, Leaf: uint64(len(part.Warrant.Votes)),
 		})
 	}
 	if err := w.Save(file); err != nil {
@@ -69,8 +70,8 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 }
 
 // showPart checks one request of a file, and that the officer may sign it, and describes it.
-func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer admin.Officer) error {
-	p, err := admin.DecodeProposal(w.Warrant.Proposal)
+func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer quorum.Officer) error {
+	p, err := quorum.DecodeProposal(w.Warrant.Proposal)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
@@ -80,7 +81,7 @@ func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer 
 	}
 
 	a := Proposal{
-		ID:         admin.ProposalID(admin.ProposalHash(w.Warrant.Proposal)),
+		ID:         quorum.ProposalID(quorum.ProposalHash(w.Warrant.Proposal)),
 		State:      admin.Pending,
 		Action:     p.Action,
 		Acts:       p.Acts,
@@ -99,7 +100,7 @@ func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer 
 	switch {
 	case !known || !bytes.Equal(listed.SPKI, signer.SPKI) || roster.Digest() != p.Roster:
 		return exit.Errorf(exit.Auth, "officer %s with this key is not on the roster of the CA", plaintext.Visible(signer.Name))
-	case slices.ContainsFunc(w.Warrant.Votes, func(v admin.VoteRecord) bool { return v.Officer == signer.Name }):
+	case slices.ContainsFunc(w.Warrant.Votes, func(v quorum.VoteRecord) bool { return v.Officer == signer.Name }):
 		return exit.Errorf(exit.Auth, "officer %s has already signed", plaintext.Visible(signer.Name))
 	}
 

@@ -10,25 +10,26 @@ import (
 	"unicode/utf16"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/cmd/features"
 	"chancery/ops/requests"
 	"chancery/test/kit/expect"
 )
 
 // recoveryFile returns a request that nobody has signed yet, and an officer who may.
-func recoveryFile() (*requests.WarrantFile, admin.Officer) {
-	roster := admin.Roster{Quorum: 2}
+func recoveryFile() (*requests.WarrantFile, quorum.Officer) {
+	roster := quorum.Roster{Quorum: 2}
 	for _, name := range []string{"ada", "bob"} {
 		roster.Officers = append(roster.Officers, must(must(admin.NewOfficerKey(name)).Officer()))
 	}
 
 	text := fmt.Appendf(nil, `{"entries_left": 9, "root": "%064x", "entries_kept": 9, "entries_known": 12, "reason": "a fire"}`, 1)
-	parameters := must(admin.CanonicalParameters(text))
+	parameters := must(quorum.CanonicalParameters(text))
 	acts := must(requests.Declared(features.All()).Derive(admin.RecoverLedger, parameters))
 	terms := admin.Terms{Roster: roster, RosterDigest: roster.Digest()}
-	proposal := must(terms.Draft(admin.RecoverLedger, acts, parameters, admin.AdminToken, time.Now(), 0).Encode())
+	proposal := must(terms.Draft(admin.RecoverLedger, acts, parameters, quorum.AdminToken, time.Now(), 0).Encode())
 
-	return &requests.WarrantFile{Parameters: parameters, Warrant: admin.Warrant{Proposal: proposal, Roster: roster}}, roster.Officers[0]
+	return &requests.WarrantFile{Parameters: parameters, Warrant: quorum.Warrant{Proposal: proposal, Roster: roster}}, roster.Officers[0]
 }
 
 func TestRequestFileAsEditorsSaveIt(t *testing.T) {
@@ -79,9 +80,9 @@ func FuzzRequestFile(f *testing.F) {
 				continue
 			}
 
-			signed := must(admin.DecodeProposal(part.Warrant.Proposal)).Parameters
-			parameters := must(admin.CanonicalParameters(part.Parameters))
-			expect.Equal(t, "the digest of the parameters", admin.ParametersDigest(parameters), signed)
+			signed := must(quorum.DecodeProposal(part.Warrant.Proposal)).Parameters
+			parameters := must(quorum.CanonicalParameters(part.Parameters))
+			expect.Equal(t, "the digest of the parameters", quorum.ParametersDigest(parameters), signed)
 			expect.Lacks(t, "what the officer reads", shown.String(), "\x1b")
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -45,7 +46,7 @@ func votingHint(r *client.Remote, a *Proposal) string {
 	keys, _ := filepath.Glob(filepath.Join(r.Dir, "officers", "*.pem"))
 	lines := ""
 	for _, key := range keys {
-		if name := strings.TrimSuffix(filepath.Base(key), ".pem"); a.Requester != admin.OfficerRequester(name) {
+		if name := strings.TrimSuffix(filepath.Base(key), ".pem"); a.Requester != quorum.OfficerRequester(name) {
 			lines += line + " --officer " + plaintext.ShellQuote(name) + folder + "\n"
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/features"
@@ -50,7 +51,7 @@ func (g *Request) Flags(c *cobra.Command) {
 // CallerFlags is Flags for a request that only the caller can make, and not another officer.
 func (g *Request) CallerFlags(c *cobra.Command) {
 	g.API.Flags(c)
-	cmdline.Duration(c.Flags(), &g.Lifetime, "lifetime", admin.DefaultLifetime, "how long the request may wait, at most 168h")
+	cmdline.Duration(c.Flags(), &g.Lifetime, "lifetime", quorum.DefaultLifetime, "how long the request may wait, at most 168h")
 	c.Flags().StringVar(&g.Reason, "reason", "", "the reason; the officers read and sign it")
 	c.Flags().BoolVar(&g.Wait, "wait", false, "wait until the request is approved and carried out")
 	c.Flags().BoolVar(&g.JSON, "json", false, "print the server's response")
@@ -77,8 +78,8 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	if err != nil {
 		return exit.With(exit.Usage, err)
 	}
-	if g.Lifetime < time.Second || g.Lifetime > admin.MaxLifetime {
-		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", g.Lifetime, admin.MaxLifetime)
+	if g.Lifetime < time.Second || g.Lifetime > quorum.MaxLifetime {
+		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", g.Lifetime, quorum.MaxLifetime)
 	}
 
 	body := map[string]any{"action": action, "parameters": json.RawMessage(canonical)}
@@ -111,7 +112,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	if err != nil {
 		return err
 	}
-	if !slices.Equal(p.Acts, list) || p.Parameters != admin.ParametersDigest(canonical) {
+	if !slices.Equal(p.Acts, list) || p.Parameters != quorum.ParametersDigest(canonical) {
 		return exit.Errorf(exit.Verify, "the server created request %s for something else; cancel it", plaintext.Visible(a.ID))
 	}
 
@@ -162,11 +163,11 @@ func (g *Request) sign(ctx context.Context, action string, acts []string, canoni
 	}
 
 	t := admin.Terms{Ledger: audit.LedgerID(ledger), Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	if proposal, err = t.Draft(action, acts, canonical, admin.OfficerRequester(g.officer), time.Now(), g.Lifetime).Encode(); err != nil {
+	if proposal, err = t.Draft(action, acts, canonical, quorum.OfficerRequester(g.officer), time.Now(), g.Lifetime).Encode(); err != nil {
 		return nil, nil, err
 	}
 
-	sig, err = k.SignVote(admin.Request, proposal)
+	sig, err = k.SignVote(quorum.Request, proposal)
 	return proposal, sig, err
 }
 
@@ -288,7 +289,7 @@ func (g *Request) Resume(cmd *cobra.Command, action string, parameters any) (ask
 		if err != nil {
 			return true, err
 		}
-		if p.Action != action || p.Parameters != admin.ParametersDigest(ours) {
+		if p.Action != action || p.Parameters != quorum.ParametersDigest(ours) {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s has the same reason and asks for something else; it is left alone\n",
 				plaintext.Visible(a.ID))
 			continue

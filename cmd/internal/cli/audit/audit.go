@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -67,5 +67,5 @@ func auditEraseCommand() *cobra.Command {
 	c.Flags().Uint64Var(&entry, "entry", 0, "index of the entry")
 	c.Flags().StringVar(&value, "value", "", "value to erase wherever it occurs; - reads it from standard input")
 	c.Flags().StringVar(&reason, "reason", "", "why; it is recorded in the audit log permanently")
-	return command.Needs(c, admin.EraseLedger)
+	return command.Needs(c, rbac.EraseLedger)
 }

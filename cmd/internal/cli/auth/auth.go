@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
@@ -59,15 +59,15 @@ func listCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadPolicies)
+	return command.Needs(c, rbac.ReadPolicies)
 }
 
 func refusalsOfAll() *cobra.Command {
-	return RefusalsCommand("auth", "Say why logins, tokens and requests to PKI mounts were refused", admin.ReadMachines)
+	return RefusalsCommand("auth", "Say why logins, tokens and requests to PKI mounts were refused", rbac.ReadMachines)
 }
 
 // RefusalsCommand returns the command refusals of a group, which has the same name in the API.
-func RefusalsCommand(group, short string, needs admin.Permission) *cobra.Command {
+func RefusalsCommand(group, short string, needs rbac.Permission) *cobra.Command {
 	var v client.View
 	path := "/api/v1/" + group + "/refusals"
 	c := &cobra.Command{
@@ -147,5 +147,5 @@ func revokeCommand() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().StringVar(&reason, "reason", "", "why; it is recorded in the audit log")
-	return command.Needs(c, admin.ManageMachines)
+	return command.Needs(c, rbac.ManageMachines)
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -51,7 +51,7 @@ func Command() *cobra.Command {
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	c.Flags().BoolVar(&asked.StartOver, "start-over", false, "also write to a folder that was emptied, or over a later history")
 	c.AddCommand(newKeyCommand())
-	return command.Needs(c, admin.ManageBackups)
+	return command.Needs(c, rbac.ManageBackups)
 }
 
 // report prints the sets that were written, and returns the failures.

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca/certpath"
@@ -89,7 +90,7 @@ func caRequestCommand() *cobra.Command {
 	c.Flags().Var(dn.Flag{Name: &subject}, "subject",
 		"subject for a key that signs code, documents or time-stamps; an issuer's key has its own")
 	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.Purpose == audit.PurposeIssuer.String() }))
-	return command.Needs(c, admin.ManageKeys)
+	return command.Needs(c, rbac.ManageKeys)
 }
 
 // adoption is what ca adopt and ca import have in common.
@@ -129,7 +130,7 @@ func caAdoptCommand() *cobra.Command {
 	c.Flags().Uint64Var(&a.p.CRLNumber, "crl-number", 0, "the last CRL number that it used, if higher than that of --crl")
 	c.Flags().StringSliceVar(&a.p.CRLURLs, "crl-url", nil, "URL of the CRL as given in its certificates; publish ours there")
 	command.CompleteFlag(c, "issuer-key", client.KeyNames(func(k api.Key) bool { return k.Purpose == audit.PurposeIssuer.String() }))
-	return command.Needs(c, admin.RevokeCertificates, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.RevokeCertificates, rbac.ReadApprovals, rbac.Propose)
 }
 
 func caImportCommand() *cobra.Command {
@@ -160,7 +161,7 @@ func caImportCommand() *cobra.Command {
 	}
 
 	a.flags(c)
-	return command.Needs(c, admin.ReadCertificates, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadCertificates, rbac.ReadApprovals, rbac.Propose)
 }
 
 func (a *adoption) run(c *cobra.Command, args []string) error {
@@ -317,7 +318,7 @@ func caListCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 func caShowCommand() *cobra.Command {
@@ -369,7 +370,7 @@ func caShowCommand() *cobra.Command {
 
 	v.Flags(c)
 	command.OutFlag(c, &out, "also write its certificate and all above it, with the root, to this file")
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 // writeChain writes a PEM text, and after it the certificates from an issuer up to the root. Without a file it does nothing.
@@ -479,5 +480,5 @@ func caRevokeCommand() *cobra.Command {
 	c.Flags().StringVar(&cause, "cause", "",
 		"reason code for the CRL: keyCompromise, cACompromise, affiliationChanged, superseded, cessationOfOperation, "+
 			"privilegeWithdrawn, unspecified")
-	return command.Needs(c, admin.ReadCertificates, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadCertificates, rbac.ReadApprovals, rbac.Propose)
 }

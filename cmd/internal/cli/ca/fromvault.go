@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/ca/oldca"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -60,7 +60,7 @@ func caFromVaultCommand() *cobra.Command {
 	c.Flags().StringArrayVar(&v.requesters, "requester", nil, "who may use the drafted roles, such as login:k8s/web/*; repeatable")
 	c.Flags().BoolVar(&v.dry, "dry-run", false, "write FOLDER and check the records, but import nothing")
 	c.Flags().BoolVar(&v.lenient, "skip-mistakes", false, "skip records that cannot be imported")
-	return command.Needs(c, admin.ReadCertificates, admin.RevokeCertificates)
+	return command.Needs(c, rbac.ReadCertificates, rbac.RevokeCertificates)
 }
 
 func (v *vaultMove) say(format string, args ...any) {

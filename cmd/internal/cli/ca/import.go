@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca/oldca"
 	"chancery/cmd/internal/cli/client"
@@ -306,7 +306,7 @@ func caCertificatesCommand() *cobra.Command {
 	from.flags(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "check the records, and import nothing")
 	c.Flags().BoolVar(&lenient, "skip-mistakes", false, "skip records that cannot be imported")
-	return command.Needs(c, admin.ReadCertificates, admin.RevokeCertificates)
+	return command.Needs(c, rbac.ReadCertificates, rbac.RevokeCertificates)
 }
 
 // shadowResult is what a profile would have made of one certificate.
@@ -355,7 +355,7 @@ func caShadowCommand() *cobra.Command {
 	c.Flags().BoolVar(&asJSON, "json", false, "one JSON object per certificate")
 	c.Flags().BoolVar(&all, "all", false, "also list certificates that would be the same")
 	command.CompleteFlag(c, "profile", client.ProfileNames)
-	return command.Needs(c, admin.ReadPolicies)
+	return command.Needs(c, rbac.ReadPolicies)
 }
 
 // shadowRun sends batches and counts the results.
@@ -491,7 +491,7 @@ func caImportCRLCommand() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "check the CRLs and count their entries, and import nothing")
-	return command.Needs(c, admin.RevokeCertificates)
+	return command.Needs(c, rbac.RevokeCertificates)
 }
 
 // importCRLs sends the CRLs of a file that have the same issuer as the first: all.pem continues with those of the CAs above.

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/drill"
@@ -112,8 +113,8 @@ func caRotateCommand() *cobra.Command {
 	cmdline.Duration(c.Flags(), &w.every, "every", w.every, "with --compromised: length of each wave")
 	c.MarkFlagsMutuallyExclusive("one-vote", "compromised")
 	c.MarkFlagsMutuallyExclusive("to", "compromised") // the server counts what the issuer with the next number has signed
-	return command.Needs(c, admin.ReadCertificates, admin.RevokeCertificates, admin.ReadHSM, admin.ReadKeys, admin.ReadPolicies,
-		admin.ReadApprovals, admin.Propose, admin.ManageHSM)
+	return command.Needs(c, rbac.ReadCertificates, rbac.RevokeCertificates, rbac.ReadHSM, rbac.ReadKeys, rbac.ReadPolicies,
+		rbac.ReadApprovals, rbac.Propose, rbac.ManageHSM)
 }
 
 // requestSuccession asks the officers to replace an issuer in one vote, unless the server has asked already.
@@ -237,7 +238,7 @@ func caDrillCommand() *cobra.Command {
 	v.Flags(c)
 	command.OutFlag(c, &out, "file for the report, JSON")
 	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log and in the report")
-	return command.Needs(c, admin.RevokeCertificates, admin.ReadCertificates)
+	return command.Needs(c, rbac.RevokeCertificates, rbac.ReadCertificates)
 }
 
 func printDrill(w io.Writer, d *drill.Report, entry uint64) {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -122,7 +123,7 @@ func caSignCommand() *cobra.Command {
 	f.StringVar(&s.p.Validity, "validity", "", "how long it is valid, e.g. 1y or 90d; default: as long as the profile allows")
 	f.StringArrayVar(&s.permit, "permit", nil, "the only names that it may certify: dns:DOMAIN, ip:NETWORK, email:HOST, uri:HOST")
 	f.StringArrayVar(&s.deny, "deny", nil, "names that it may not certify, written as for --permit")
-	return command.Needs(c, admin.ReadCertificates, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadCertificates, rbac.ReadApprovals, rbac.Propose)
 }
 
 func (s *signing) run(c *cobra.Command, args []string) (err error) {

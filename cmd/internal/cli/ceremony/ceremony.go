@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -85,7 +85,7 @@ func ceremonyPlanCommand() *cobra.Command {
 	}
 
 	r.Flags(c)
-	return command.Needs(c, admin.ReadCertificates, admin.ReadKeys, admin.ReadHSM)
+	return command.Needs(c, rbac.ReadCertificates, rbac.ReadKeys, rbac.ReadHSM)
 }
 
 func ceremonyRunCommand() *cobra.Command {
@@ -146,8 +146,8 @@ func ceremonyRunCommand() *cobra.Command {
 	c.Flags().Lookup("reason").Usage = "not allowed: the officers get the ceremony's file as the reason"
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 at each step that waits for the officers; the next run resumes")
 	c.Flags().Var(command.Path(&out), "transcript", "file for the transcript; default: next to FILE")
-	return command.Needs(c, admin.ReadCertificates, admin.ReadKeys, admin.ReadHSM, admin.ManageHSM, admin.ReadApprovals, admin.Propose,
-		admin.ReadLedger, admin.ReadOfficers)
+	return command.Needs(c, rbac.ReadCertificates, rbac.ReadKeys, rbac.ReadHSM, rbac.ManageHSM, rbac.ReadApprovals, rbac.Propose,
+		rbac.ReadLedger, rbac.ReadOfficers)
 }
 
 // runCeremony carries out what is left of a ceremony. A step that is already pending is not requested again.

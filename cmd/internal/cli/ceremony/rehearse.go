@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/api"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
@@ -93,7 +94,7 @@ func rehearseCeremony(cmd *cobra.Command, dir string, c *cas.Ceremony) error {
 		fmt.Fprintln(cmd.ErrOrStderr(), "note: SoftHSM has no ML-DSA, so P-384 keys stand in; ceremony plan checks your own HSMs")
 	}
 
-	g := approve.Request{API: r, Lifetime: admin.DefaultLifetime, Wait: true}
+	g := approve.Request{API: r, Lifetime: quorum.DefaultLifetime, Wait: true}
 	officers, ended := context.WithCancel(ctx)
 	defer ended()
 
@@ -224,7 +225,7 @@ func signAll(ctx context.Context, r client.Remote, dir string) error {
 
 		for _, a := range list.Approvals {
 			for name, k := range keys {
-				sig, err := k.SignVote(admin.Approve, a.Proposal)
+				sig, err := k.SignVote(quorum.Approve, a.Proposal)
 				if err != nil {
 					return err
 				}
@@ -232,7 +233,7 @@ func signAll(ctx context.Context, r client.Remote, dir string) error {
 				var after approve.Proposal
 				if err := r.Post(ctx, "/api/v1/approvals/"+a.ID+"/votes", map[string]any{
 					"officer":   name,
-					"decision":  admin.Approve.String(),
+					"decision":  quorum.Approve.String(),
 					"signature": sig,
 				}, &after); err != nil && ctx.Err() == nil {
 					return fmt.Errorf("officer %s of the rehearsal: %w", name, err)

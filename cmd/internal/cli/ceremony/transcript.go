@@ -12,6 +12,7 @@ import (
 	"golang.org/x/mod/sumdb/note"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -125,18 +126,18 @@ func addCertificate(
 }
 
 // warrantOf joins a proposal with the signatures that approved it.
-func warrantOf(a *api.Approval, roster admin.Roster) *admin.Warrant {
-	w := &admin.Warrant{Proposal: a.Proposal, Roster: roster}
+func warrantOf(a *api.Approval, roster quorum.Roster) *quorum.Warrant {
+	w := &quorum.Warrant{Proposal: a.Proposal, Roster: roster}
 	for _, v := range a.Votes {
 		o, ok := roster.Officer(v.Officer)
-		if v.Decision != admin.Approve.String() || !ok {
+		if v.Decision != quorum.Approve.String() || !ok {
 			continue
 		}
 
 		for _, spki := range o.Keys() { // the vote does not say which key signed it
-			if roster.VerifyVote(o, spki, admin.Approve, a.Proposal, v.Signature) == nil {
+			if roster.VerifyVote(o, spki, quorum.Approve, a.Proposal, v.Signature) == nil {
 				w.Votes = append(w.Votes,
-					admin.VoteRecord{Officer: v.Officer, SPKI: spki, Decision: admin.Approve, Signature: v.Signature, Leaf: v.Leaf})
+					quorum.VoteRecord{Officer: v.Officer, SPKI: spki, Decision: quorum.Approve, Signature: v.Signature, Leaf: v.Leaf})
 				break
 			}
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/cloudflare/cfssl/certinfo"
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
@@ -96,7 +96,7 @@ func certListCommand() *cobra.Command {
 		strings.Join(orders, ", ")+"; default: newest, but a table of a search by expiry begins with what ends first")
 	command.CompleteFlag(c, "sort", command.FixedWords(orders...))
 	command.CompleteArg(c, searchWords)
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 // newest is the order of the API.
@@ -188,7 +188,7 @@ func certShowCommand() *cobra.Command {
 
 	v.Flags(c)
 	command.CompleteArg(c, newestSerials)
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 // subjectIn returns the subject of a certificate in PEM; "" for one that is known by its serial number alone.
@@ -262,7 +262,7 @@ func certExportCommand() *cobra.Command {
 	command.OutOrStdoutFlag(c, &out, "file; default: standard output")
 	command.CompleteArg(c, searchWords)
 	command.CompleteFlag(c, "format", command.FixedWords(slices.Concat(manyFormats, oneFormats)...))
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 // withCertinfo adds to a certificate of the API, as its last member, what the certificate itself says: certinfo, as cfssl

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca/endpoint"
 	"chancery/cmd/internal/cli/client"
@@ -84,7 +84,7 @@ func certLook() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 // findRecord asks the CA about a certificate. Anyone can copy a serial and a key, so the bytes are compared.

@@ -28,6 +28,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
@@ -93,7 +94,7 @@ func certIssue() *cobra.Command {
 	f.StringVar(&is.encryption, "p12-encryption", "compatible", "compatible (3DES) or modern (AES-256)")
 	command.CompleteFlag(c, "key-type", command.FixedWords(csr.EveryKeyType...))
 	command.CompleteFlag(c, "p12-encryption", command.FixedWords("compatible", "modern"))
-	return command.Needs(c, admin.IssueCertificates, admin.ReadCertificates)
+	return command.Needs(c, rbac.IssueCertificates, rbac.ReadCertificates)
 }
 
 func (is *issuance) run(c *cobra.Command, names []string) error {

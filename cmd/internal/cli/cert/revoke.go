@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
@@ -413,7 +413,7 @@ func certRevoke() *cobra.Command {
 	c.Flags().StringVar(&v.reason, "reason", "unspecified", "the released name of --cause")
 	c.Flags().Lookup("reason").Hidden = true
 	c.MarkFlagsMutuallyExclusive("cause", "reason") // beside --cause, people mean a text, as for ca revoke
-	return command.Needs(c, admin.RevokeCertificates)
+	return command.Needs(c, rbac.RevokeCertificates)
 }
 
 func certHold() *cobra.Command {
@@ -426,7 +426,7 @@ func certHold() *cobra.Command {
 	}
 	v.r.Flags(c)
 	c.Flags().StringVar(&v.list, "list", "", "`FILE` with one serial per line; - is standard input")
-	return command.Needs(c, admin.RevokeCertificates)
+	return command.Needs(c, rbac.RevokeCertificates)
 }
 
 func certRelease() *cobra.Command {
@@ -467,7 +467,7 @@ func certRelease() *cobra.Command {
 	}
 
 	r.Flags(c)
-	return command.Needs(c, admin.RevokeCertificates)
+	return command.Needs(c, rbac.RevokeCertificates)
 }
 
 // keyChanger is what blocking and unblocking a key have in common.
@@ -506,7 +506,7 @@ func certBlockKey() *cobra.Command {
 		return err
 	})
 
-	return command.Needs(c, admin.RevokeCertificates)
+	return command.Needs(c, rbac.RevokeCertificates)
 }
 
 func certUnblockKey() *cobra.Command {
@@ -530,7 +530,7 @@ func certUnblockKey() *cobra.Command {
 		return err
 	})
 
-	return command.Needs(c, admin.RevokeCertificates)
+	return command.Needs(c, rbac.RevokeCertificates)
 }
 
 func certBlockedKeys() *cobra.Command {
@@ -563,5 +563,5 @@ func certBlockedKeys() *cobra.Command {
 	}
 
 	r.Flags(c)
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }

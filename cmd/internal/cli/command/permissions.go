@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 )
 
 // The annotations in which a command carries its declaration.
@@ -19,10 +19,10 @@ const (
 
 // Needs declares the permissions that the requests of c need at the server, and returns c. They are listed in its help.
 // If one of them changes something, c gets --dry-run unless it has its own. Call it last, when RunE and the flags are set.
-func Needs(c *cobra.Command, permissions ...admin.Permission) *cobra.Command {
+func Needs(c *cobra.Command, permissions ...rbac.Permission) *cobra.Command {
 	c.Annotations = map[string]string{permissionsKey: JoinPermissions(permissions, " ")}
 	c.Long = cmp.Or(c.Long, c.Short+".") + fmt.Sprintf("\n\nRequired permissions: %s.", JoinPermissions(permissions, ", "))
-	changes := slices.ContainsFunc(permissions, func(p admin.Permission) bool { return !strings.HasSuffix(string(p), ".read") })
+	changes := slices.ContainsFunc(permissions, func(p rbac.Permission) bool { return !strings.HasSuffix(string(p), ".read") })
 	if changes && c.Flags().Lookup("dry-run") == nil {
 		addDryRun(c)
 	}
@@ -36,15 +36,15 @@ func NeedsNone(c *cobra.Command, reason string) *cobra.Command {
 }
 
 // Declared returns the permissions that c has declared, or its reason for needing none.
-func Declared(c *cobra.Command) (permissions []admin.Permission, reason string) {
+func Declared(c *cobra.Command) (permissions []rbac.Permission, reason string) {
 	for name := range strings.FieldsSeq(c.Annotations[permissionsKey]) {
-		permissions = append(permissions, admin.Permission(name))
+		permissions = append(permissions, rbac.Permission(name))
 	}
 	return permissions, c.Annotations[reasonKey]
 }
 
 // JoinPermissions lists permissions with sep between them.
-func JoinPermissions(permissions []admin.Permission, sep string) string {
+func JoinPermissions(permissions []rbac.Permission, sep string) string {
 	var names []string
 	for _, p := range permissions {
 		names = append(names, string(p))

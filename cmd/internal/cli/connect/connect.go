@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/features"
@@ -87,7 +88,7 @@ func Command() *cobra.Command {
 	command.OutFlag(c, &o.out, "new file for the API token; default NAME.token")
 	command.CompleteFlag(c, "for", command.FixedWords("encryption", "encrypt-only", "decrypt-only", "signing", "github", "gitlab", "acme"))
 	command.CompleteFlag(c, "purpose", command.FixedWords(purposeChoices()...))
-	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 
 // purposeChoices returns the purposes of the uses that have more than one.

@@ -14,6 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/auth"
@@ -34,7 +35,7 @@ func Command() *cobra.Command {
 		Use: "enrol", Aliases: []string{"enroll"}, Short: "Enrol devices by EST and SCEP: invite them, and see why one failed",
 	}
 	c.AddCommand(setupCommand(), inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(), retireCommand(),
-		auth.RefusalsCommand("enrol", "Say why devices were refused, and what to do", admin.ReadCertificates))
+		auth.RefusalsCommand("enrol", "Say why devices were refused, and what to do", rbac.ReadCertificates))
 	return c
 }
 
@@ -83,7 +84,7 @@ func inviteCommand() *cobra.Command {
 	v.Flags(c)
 	c.Flags().StringVar(&provisioner, "provisioner", "", "`NAME` of the provisioner; default: the one named default, or the only one")
 	cmdline.Duration(c.Flags(), &lifetime, "lifetime", lifetime, "how long the password can be used, at most 90d")
-	return command.Needs(c, admin.IssueCertificates)
+	return command.Needs(c, rbac.IssueCertificates)
 }
 
 // isSpacedWords reports whether an argument is like "Jane Doe", which is not meant as two hosts.
@@ -111,7 +112,7 @@ func invitationsCommand() *cobra.Command {
 
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 func revokeCommand() *cobra.Command {
@@ -136,7 +137,7 @@ func revokeCommand() *cobra.Command {
 	}
 
 	r.Flags(c)
-	return command.Needs(c, admin.IssueCertificates)
+	return command.Needs(c, rbac.IssueCertificates)
 }
 
 func retireCommand() *cobra.Command {
@@ -157,7 +158,7 @@ func retireCommand() *cobra.Command {
 	}
 
 	g.Flags(c)
-	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 
 func listCommand() *cobra.Command {
@@ -176,5 +177,5 @@ func listCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadPolicies)
+	return command.Needs(c, rbac.ReadPolicies)
 }

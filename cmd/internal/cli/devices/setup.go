@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
@@ -47,7 +48,7 @@ func setupCommand() *cobra.Command {
 	f.BoolVar(&o.softwareKey, "software-key", false, "for HSMs in FIPS mode: SCEP's key is in software, encrypted under a key of the HSMs")
 	f.StringVarP(&o.file, "file", "f", "", "`FILE` with the whole provisioner, in JSON or YAML")
 	command.CompleteFlag(c, "protocols", command.FixedWords("est", "scep"))
-	return command.Needs(c, admin.ReadPolicies, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadPolicies, rbac.ReadApprovals, rbac.Propose)
 }
 
 func (o *setupOptions) run(c *cobra.Command, args []string) error {

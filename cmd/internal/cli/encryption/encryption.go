@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -114,7 +114,7 @@ func sealingShowCommand() *cobra.Command {
 
 	v.Flags(c)
 	command.CompleteArg(c, sealingNames)
-	return command.Needs(c, admin.ReadKeys)
+	return command.Needs(c, rbac.ReadKeys)
 }
 
 // actionWord returns the word that people see for a recorded action.
@@ -198,7 +198,7 @@ func sealingTraceCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadLedger)
+	return command.Needs(c, rbac.ReadLedger)
 }
 
 func sealingPendingCommand() *cobra.Command {
@@ -219,5 +219,5 @@ func sealingPendingCommand() *cobra.Command {
 	v.Flags(c)
 	c.Flags().IntVar(&version, "version", 1, "the version of the key")
 	command.CompleteArg(c, sealingNames)
-	return command.Needs(c, admin.ReadLedger)
+	return command.Needs(c, rbac.ReadLedger)
 }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -66,7 +66,7 @@ func KMSPluginCommand() *cobra.Command {
 	c.Flags().BoolVar(&dry, "dry-run", false, "encrypt and decrypt a test value, show the current key ID, and exit")
 	command.CompleteFlag(c, "log", command.LogLevels)
 	command.CompleteFlag(c, "key", sealingNames)
-	return command.Needs(c, admin.SealData, admin.OpenData)
+	return command.Needs(c, rbac.SealData, rbac.OpenData)
 }
 
 // clusterSealer has the server seal for Kubernetes.

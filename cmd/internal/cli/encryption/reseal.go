@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -80,7 +80,7 @@ func ResealCommand() *cobra.Command {
 	c.Flags().StringVar(&m.out, "out", stdio, "new `FILE`, written only if every ciphertext succeeds")
 	c.Flags().BoolVar(&m.dry, "dry-run", false, "check the form of the input, and send nothing")
 	command.CompleteFlag(c, "to", sealingNames)
-	return command.Needs(c, admin.SealData, admin.OpenData)
+	return command.Needs(c, rbac.SealData, rbac.OpenData)
 }
 
 func isForeign(key string) bool {

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -187,7 +187,7 @@ func SealCommand() *cobra.Command {
 	encryptionContextFlag(c, &q.Context, "`NAME=VALUE` pairs that are recorded with each use, and readable in the encrypted file")
 	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE"+sealedEnding)
 	command.CompleteFlag(c, "key", sealingNames)
-	return command.Needs(c, admin.SealData)
+	return command.Needs(c, rbac.SealData)
 }
 
 // OpenCommand returns chancery decrypt.
@@ -226,5 +226,5 @@ func OpenCommand() *cobra.Command {
 	r.Flags(c)
 	encryptionContextFlag(c, &expected, "`NAME=VALUE` pairs that the file's context must have; exit code 7 if it lacks one")
 	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE without "+sealedEnding)
-	return command.Needs(c, admin.OpenData)
+	return command.Needs(c, rbac.OpenData)
 }

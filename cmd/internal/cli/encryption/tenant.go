@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit/activity"
 	"chancery/cmd/internal/cli/client"
@@ -124,7 +124,7 @@ func tenantShowCommand() *cobra.Command {
 	c.Flags().BoolVar(&asCSV, "csv", false, "print only the uses, as CSV")
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "period", command.FixedWords(activity.Presets...))
-	return command.Needs(c, admin.ReadKeys)
+	return command.Needs(c, rbac.ReadKeys)
 }
 
 func printTenant(w io.Writer, k kms.TenantDescription) {
@@ -179,7 +179,7 @@ func tenantActCommand(act kms.TenantAct, short string, request *kms.TenantReques
 // withWhoMay explains the server's refusal of a creator's act to a caller without the role encrypt, such as a crypto officer.
 func withWhoMay(act kms.TenantAct, err error) error {
 	answer, _ := errors.AsType[client.StatusError](err)
-	lacksRole := answer.Status == http.StatusForbidden && strings.Contains(answer.Error(), string(admin.SealData))
+	lacksRole := answer.Status == http.StatusForbidden && strings.Contains(answer.Error(), string(rbac.SealData))
 	if !lacksRole {
 		return err
 	}

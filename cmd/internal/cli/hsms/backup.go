@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/features"
@@ -51,7 +52,7 @@ func hsmBackupCommand() *cobra.Command {
 	b.out = "."
 	command.OutFlag(c, &b.out, "folder for manifest and proof")
 	command.CompleteArg(c, recipientNames)
-	return command.Needs(c, admin.ReadBackups, admin.ManageBackups, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadBackups, rbac.ManageBackups, rbac.ReadApprovals, rbac.Propose)
 }
 
 type backupRequest struct {
@@ -168,5 +169,5 @@ func hsmRetireCommand() *cobra.Command {
 	}
 
 	g.Flags(c)
-	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }

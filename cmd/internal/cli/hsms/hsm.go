@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -47,7 +48,7 @@ func memberAction(act, short string, names command.Words) *cobra.Command {
 	var r client.Remote
 	c := r.ActCommand(act, "NAME", short, "HSM", "/api/v1/hsm/members/", names)
 	c.Example = "  chancery hsm " + act + ` alpha --reason "ticket 4711"`
-	return command.Needs(c, admin.ManageHSM)
+	return command.Needs(c, rbac.ManageHSM)
 }
 
 // activationEnd returns when an offline member becomes inactive again.
@@ -90,7 +91,7 @@ func hsmListCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadHSM)
+	return command.Needs(c, rbac.ReadHSM)
 }
 
 func hsmInfoCommand() *cobra.Command {
@@ -131,7 +132,7 @@ func hsmInfoCommand() *cobra.Command {
 
 	v.Flags(c)
 	command.CompleteArg(c, client.MemberNames())
-	return command.Needs(c, admin.ReadHSM)
+	return command.Needs(c, rbac.ReadHSM)
 }
 
 func hsmAddCommand() *cobra.Command {
@@ -161,7 +162,7 @@ func hsmAddCommand() *cobra.Command {
 
 	g.Flags(c)
 	command.CompleteArg(c, candidateMembers)
-	return command.Needs(c, admin.ManageHSM, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ManageHSM, rbac.ReadApprovals, rbac.Propose)
 }
 
 func hsmRemoveCommand() *cobra.Command {
@@ -185,7 +186,7 @@ func hsmRemoveCommand() *cobra.Command {
 
 	g.Flags(c)
 	command.CompleteArg(c, client.MemberNames(hsmstore.Out, hsmstore.Fenced, hsmstore.Absent))
-	return command.Needs(c, admin.ReadHSM, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadHSM, rbac.ReadApprovals, rbac.Propose)
 }
 
 func hsmVerifyCommand() *cobra.Command {
@@ -234,7 +235,7 @@ func hsmVerifyCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ManageHSM)
+	return command.Needs(c, rbac.ManageHSM)
 }
 
 func hsmSplitCommand() *cobra.Command {
@@ -258,7 +259,7 @@ func hsmSplitCommand() *cobra.Command {
 	c.Flags().IntVar(&threshold, "threshold", 2, "how many officers a ceremony needs, 2 to 20")
 	command.CompleteArg(c, client.MemberNames())
 	command.CompleteFlag(c, "threshold", command.FixedWords("2", "3"))
-	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 
 func hsmCeremoniesCommand() *cobra.Command {
@@ -281,7 +282,7 @@ func hsmCeremoniesCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadHSM)
+	return command.Needs(c, rbac.ReadHSM)
 }
 
 func hsmShareCommand() *cobra.Command {
@@ -324,7 +325,7 @@ func hsmShareCommand() *cobra.Command {
 			for _, one := range waiting {
 				fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(client.WaitsFor(one)))
 				for _, set := range one.Sets {
-					box, err := set.OpenFor(k, one.Key)
+					box, err := set.OpenFor(k.Name, k, one.Key)
 					if err != nil {
 						return err
 					}
@@ -353,7 +354,7 @@ func hsmShareCommand() *cobra.Command {
 	cmdline.Duration(c.Flags(), &longest, "for", DefaultActivation,
 		"the longest activation of an offline HSM that you agree to; 0: none, the share is for another ceremony")
 	command.CompleteArg(c, collectingMembers)
-	return command.Needs(c, admin.ReadHSM, admin.Vote)
+	return command.Needs(c, rbac.ReadHSM, rbac.Vote)
 }
 
 // wantsShare returns the ceremonies of a member that an officer's share is for. Anybody who may manage HSM members can ask
@@ -427,7 +428,7 @@ func hsmActivateCommand() *cobra.Command {
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 as soon as officers can give their shares")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	command.CompleteArg(c, client.MemberNames(hsmstore.Inactive))
-	return command.Needs(c, admin.ManageHSM, admin.ReadHSM)
+	return command.Needs(c, rbac.ManageHSM, rbac.ReadHSM)
 }
 
 // Activate asks for an activation and waits for the officers.

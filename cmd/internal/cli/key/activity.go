@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit/activity"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -78,7 +78,7 @@ func keyActivityCommand() *cobra.Command {
 	command.CompleteFlag(c, "period", command.FixedWords(activity.Presets...))
 	command.CompleteFlag(c, "from", command.NoWords)
 	command.CompleteFlag(c, "to", command.NoWords)
-	return command.Needs(c, admin.ReadKeys)
+	return command.Needs(c, rbac.ReadKeys)
 }
 
 func cells(u activity.Use) []string {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
@@ -106,7 +107,7 @@ func keyExportCommand() *cobra.Command {
 	command.CompleteFlag(c, "mechanism", command.FixedWords(hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP))
 	command.CompleteFlag(c, "hash", command.FixedWords("SHA-256", "SHA-1"))
 	command.CompleteFlag(c, "request", command.NoWords)
-	return command.Needs(c, admin.ReadKeys, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadKeys, rbac.ReadApprovals, rbac.Propose)
 }
 
 // checkExportFile refuses, before the officers are asked, a place that the wrapped key cannot or must not be written to.

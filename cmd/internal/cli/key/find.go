@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
@@ -96,7 +96,7 @@ func keyFindCommand() *cobra.Command {
 	command.CompleteFlag(c, "algorithm", command.FixedWords(keyalg.Names()...))
 	command.CompleteFlag(c, "state", command.FixedWords("usable", "prepared", "retired", "disabled", "quarantined", "destroyed", "lost"))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
-	return command.Needs(c, admin.ReadKeys)
+	return command.Needs(c, rbac.ReadKeys)
 }
 
 // publicKeyIn returns the SPKI DER in a file that holds a public key or a certificate.
@@ -152,7 +152,7 @@ func keyAttributesCommand() *cobra.Command {
 
 	v.Flags(c)
 	command.CompleteArg(c, client.KeyNames(nil))
-	return command.Needs(c, admin.ReadKeys)
+	return command.Needs(c, rbac.ReadKeys)
 }
 
 func attributeRows(on hsmstore.MemberAttributes) (rows [][2]string) {

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -74,7 +75,7 @@ func keyImportSessionCommand() *cobra.Command {
 	command.OutFlag(c, &out, "file for the wrapping key, PEM")
 	c.Flags().BoolVar(&end, "close", false, "close the open session so that another can start")
 	command.CompleteFlag(c, "hsm", client.MemberNames())
-	return command.Needs(c, admin.ManageHSM)
+	return command.Needs(c, rbac.ManageHSM)
 }
 
 // publicHalf reads the public key of a PEM file, or the check value of an AES key.
@@ -192,7 +193,7 @@ func keyImportCommand() *cobra.Command {
 	command.CompleteFlag(c, "purpose", command.FixedWords(importPurposes()...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
-	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 
 func importPurposes() []string {

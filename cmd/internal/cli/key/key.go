@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/features"
@@ -51,7 +52,7 @@ func keyDescribeCommand() *cobra.Command {
 	c := new(client.Remote).ActCommand("describe", "NAME --reason TEXT", "Set a key's description to TEXT", "key", "/api/v1/keys/",
 		client.KeyNames(nil))
 	c.Example = `  chancery key describe release --reason "signs the installers"`
-	return command.Needs(c, admin.ManageKeys)
+	return command.Needs(c, rbac.ManageKeys)
 }
 
 // switchCommand returns key disable or key enable. Afterwards they say whether a key with several versions works.
@@ -91,7 +92,7 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 		return nil
 	}
 
-	return command.Needs(c, admin.ManageKeys, admin.ReadKeys)
+	return command.Needs(c, rbac.ManageKeys, rbac.ReadKeys)
 }
 
 // defaultAlgorithms are those of the purposes that the default of --algorithm does not suit.
@@ -146,7 +147,7 @@ func keyGenerateCommand() *cobra.Command {
 	command.CompleteFlag(c, "purpose", command.FixedWords(purposeNames()...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
-	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 
 func keyListCommand() *cobra.Command {
@@ -173,7 +174,7 @@ func keyListCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadKeys)
+	return command.Needs(c, rbac.ReadKeys)
 }
 
 func printKeys(w io.Writer, keys []api.Key) {
@@ -267,7 +268,7 @@ func keyShowCommand() *cobra.Command {
 
 	v.Flags(c)
 	command.CompleteArg(c, client.KeyNames(nil))
-	return command.Needs(c, admin.ReadKeys)
+	return command.Needs(c, rbac.ReadKeys)
 }
 
 // printIdentity writes the first lines of key show. k is the version of t.
@@ -344,7 +345,7 @@ func keyDestroyCommand() *cobra.Command {
 	g.Flags(c)
 	c.Flags().IntVar(&number, "version", 0, "the version to destroy")
 	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
-	return command.Needs(c, admin.ReadKeys, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadKeys, rbac.ReadApprovals, rbac.Propose)
 }
 
 func keyRepairCommand() *cobra.Command {
@@ -368,7 +369,7 @@ func keyRepairCommand() *cobra.Command {
 	cmdline.Alias(c.Flags(), "member", "hsm")
 	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
-	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 
 func keyAdoptCommand() *cobra.Command {
@@ -440,7 +441,7 @@ func keyAdoptCommand() *cobra.Command {
 	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
 	command.CompleteFlag(c, "accept", command.FixedWords("MODIFIABLE=true", "DECRYPT=true", "UNWRAP=true", "DERIVE=true"))
-	return command.Needs(c, admin.ManageHSM, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ManageHSM, rbac.ReadApprovals, rbac.Propose)
 }
 
 // subjectOf returns the subject Name, DER, of a certificate in a PEM file; none for "".

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/approve"
@@ -124,7 +125,7 @@ func RotateCommand() *cobra.Command {
 	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
 	command.CompleteFlag(c, "every", command.FixedWords("30d", "90d", "1y", "never"))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
-	return command.Needs(c, admin.ReadKeys, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadKeys, rbac.ReadApprovals, rbac.Propose)
 }
 
 // reportUnchanged lets a script repeat a schedule.
@@ -215,7 +216,7 @@ func keyRetireCommand() *cobra.Command {
 	g.Flags(c)
 	c.Flags().IntVar(&version, "version", 0, "the newest version to retire")
 	command.CompleteArg(c, client.KeyNames(nil))
-	return command.Needs(c, admin.ReadKeys, admin.ReadPolicies, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadKeys, rbac.ReadPolicies, rbac.ReadApprovals, rbac.Propose)
 }
 
 // encryptionPolicy returns the one in force for a key, or nil.
@@ -267,5 +268,5 @@ func keyVersionsCommand() *cobra.Command {
 
 	v.Flags(c)
 	command.CompleteArg(c, client.KeyNames(nil))
-	return command.Needs(c, admin.ReadKeys)
+	return command.Needs(c, rbac.ReadKeys)
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -77,7 +77,7 @@ func keyVerifyCommand() *cobra.Command {
 	c.Flags().StringVar(&hash, "hash", "", "SHA-1, SHA-224, SHA-256, SHA-384 or SHA-512; default the key's own")
 	command.CompleteArg(c, client.KeyNames(nil))
 	command.CompleteFlag(c, "hash", command.FixedWords("SHA-1", "SHA-224", "SHA-256", "SHA-384", "SHA-512"))
-	return command.Needs(c, admin.ReadKeys)
+	return command.Needs(c, rbac.ReadKeys)
 }
 
 // reportSigner says which version made a signature, and refuses one that is retired.

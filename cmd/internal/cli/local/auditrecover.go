@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/cmd/features"
@@ -225,7 +225,7 @@ func (r *recoverer) checkOfficers(loss audit.Loss, state *recovery.Outcome) erro
 
 	first, _ := loss.Genesis.Hash(audit.TagRoster)
 	err = rollback.CheckRosters(members, loss.Ledger, first, state.Rosters)
-	if errors.Is(err, admin.ErrNotGranted) {
+	if errors.Is(err, quorum.ErrNotGranted) {
 		return exit.Errorf(exit.Verify,
 			"the officers changed in the lost entries, the request lacks that change, and the HSMs follow only the later "+
 				"officers: %w. Nothing was changed. Make the request on the node that ran last, or name its journal with --journal. "+

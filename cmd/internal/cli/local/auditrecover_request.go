@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/exit"
 	"chancery/ops/recovery"
@@ -107,7 +108,7 @@ func (r *recoverer) draft(plan plannedRecovery) (w *requests.WarrantFile, err er
 	if err != nil {
 		return nil, err
 	}
-	if w.Parameters, err = admin.CanonicalParameters(text); err != nil {
+	if w.Parameters, err = quorum.CanonicalParameters(text); err != nil {
 		return nil, err
 	}
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca/revocation"
 	"chancery/cmd/internal/cli/command"
@@ -116,19 +117,19 @@ func (a *approved) carryOut(ctx context.Context) error {
 }
 
 func (r *recoverer) readWarrant() (*approved, error) {
-	parameters, err := admin.CanonicalParameters(r.file.Parameters)
+	parameters, err := quorum.CanonicalParameters(r.file.Parameters)
 	if err != nil {
 		return nil, err
 	}
 
-	a := &approved{recoverer: r, digest: admin.ParametersDigest(parameters), grant: r.file.Warrant.Grant()}
+	a := &approved{recoverer: r, digest: quorum.ParametersDigest(parameters), grant: r.file.Warrant.Grant()}
 	if a.decided, err = admin.DecodeParameters[admin.RecoverParameters](parameters); err != nil {
 		return nil, err
 	}
 	if a.decided.Replayed >= a.decided.Size {
 		return nil, errors.New("it leaves no entries")
 	}
-	if _, err := admin.DecodeProposal(r.file.Warrant.Proposal); err != nil {
+	if _, err := quorum.DecodeProposal(r.file.Warrant.Proposal); err != nil {
 		return nil, err
 	}
 
@@ -193,7 +194,7 @@ func (a *approved) act() string {
 	return fmt.Sprintf("%s %d %s %d %d", admin.RecoverLedger, a.decided.Size, a.decided.Root, a.decided.Common, a.decided.Known)
 }
 
-func (a *approved) checkSignatures(roster admin.Roster) error {
+func (a *approved) checkSignatures(roster quorum.Roster) error {
 	w := &a.file.Warrant
 	list, _, err := w.Check(a.loss.Ledger, roster.Digest(), time.Now())
 	if err != nil {
@@ -202,16 +203,16 @@ func (a *approved) checkSignatures(roster admin.Roster) error {
 
 	for i, v := range w.Votes { // the grant is derived from their positions
 		if v.Leaf != uint64(i) {
-			return fmt.Errorf("%w: vote %d is at position %d", admin.ErrNotGranted, v.Leaf, i)
+			return fmt.Errorf("%w: vote %d is at position %d", quorum.ErrNotGranted, v.Leaf, i)
 		}
 	}
 
-	p, err := admin.DecodeProposal(w.Proposal)
+	p, err := quorum.DecodeProposal(w.Proposal)
 	if err != nil {
 		return err
 	}
 	if p.Action != admin.RecoverLedger || p.Parameters != a.digest || !slices.Equal(list, []string{a.act()}) {
-		return fmt.Errorf("%w: the officers signed %q, with other parameters than these", admin.ErrNotGranted, list)
+		return fmt.Errorf("%w: the officers signed %q, with other parameters than these", quorum.ErrNotGranted, list)
 	}
 
 	return nil
@@ -219,9 +220,9 @@ func (a *approved) checkSignatures(roster admin.Roster) error {
 
 // checkHead checks that the officers signed for continuing from exactly this tree.
 func (a *approved) checkHead(head audit.Head) error {
-	if here := admin.RecoverAct(head.Size, head.Root(), a.decided.Common, a.decided.Known); here != a.act() {
+	if here := quorum.RecoverAct(head.Size, head.Root(), a.decided.Common, a.decided.Known); here != a.act() {
 		return fmt.Errorf("%w: the officers signed %q; here it would be %q: this warrant was already used, or the database has changed. "+
-			"Ask them again: --request", admin.ErrNotGranted, a.act(), here)
+			"Ask them again: --request", quorum.ErrNotGranted, a.act(), here)
 	}
 	return nil
 }
@@ -230,11 +231,11 @@ func (a *approved) checkHead(head audit.Head) error {
 func (a *approved) checkWords(plan *recovery.Outcome) error {
 	const again = "Make all HSMs reachable, or ask the officers again: --request"
 	if untold := slices.Concat(notIn(a.decided.Back, plan.Back), notIn(a.decided.NotBack, plan.NotBack)); len(untold) > 0 {
-		return fmt.Errorf("%w: the request does not tell the officers %q. %s", admin.ErrNotGranted, untold[0], again)
+		return fmt.Errorf("%w: the request does not tell the officers %q. %s", quorum.ErrNotGranted, untold[0], again)
 	}
 	for _, line := range a.decided.Back {
 		if !slices.Contains(plan.Back, line) && !isCut(line) && !strings.HasPrefix(line, recovery.NotChecked) {
-			return fmt.Errorf("%w: the request tells the officers %q, which would not come back. %s", admin.ErrNotGranted, line, again)
+			return fmt.Errorf("%w: the request tells the officers %q, which would not come back. %s", quorum.ErrNotGranted, line, again)
 		}
 	}
 	return nil
@@ -257,11 +258,11 @@ func isCut(line string) bool {
 func (a *approved) checkLoss(recorded bool) error {
 	switch done := a.loss.Recovered[a.grant]; {
 	case done && !recorded:
-		return fmt.Errorf("%w: this warrant was already used. Ask the officers again: --request", admin.ErrNotGranted)
+		return fmt.Errorf("%w: this warrant was already used. Ask the officers again: --request", quorum.ErrNotGranted)
 	case !done && (a.loss.Common < a.decided.Common || a.loss.Known > a.decided.Known && !a.db.Shared()):
 		return fmt.Errorf(
 			"%w: the officers signed that entries %d to %d are abandoned; here it would be %d to %d. Ask them again: --request",
-			admin.ErrNotGranted, a.decided.Common, a.decided.Known, a.loss.Common, a.loss.Known)
+			quorum.ErrNotGranted, a.decided.Common, a.decided.Known, a.loss.Common, a.loss.Known)
 	}
 	return nil
 }

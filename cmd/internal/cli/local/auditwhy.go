@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca"
@@ -333,7 +333,7 @@ func (a *why) approvals(ctx context.Context, st *tables.Store, intent audit.Leaf
 	a.Approvals = []string{fmt.Sprintf("request of entry %d, granted by entry %d", found.Leaf, found.GrantLeaf)}
 	votes, err := st.People().Votes(ctx, found.Hash)
 	for _, v := range votes {
-		if v.Decision == admin.Approve {
+		if v.Decision == quorum.Approve {
 			a.Approvals = append(a.Approvals, fmt.Sprintf("%s by entry %d", v.Officer, v.Leaf))
 		}
 	}

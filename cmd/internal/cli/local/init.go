@@ -12,7 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
@@ -173,7 +174,7 @@ func (in *initCA) checkBackupTokens(cfg *config.Config) error {
 }
 
 // roster reads the officers' public keys, and gives them their roles.
-func (in *initCA) roster() (r admin.Roster, err error) {
+func (in *initCA) roster() (r quorum.Roster, err error) {
 	r.Quorum = in.quorum
 	for _, o := range in.officers {
 		name, file, ok := strings.Cut(o, "=")
@@ -186,7 +187,7 @@ func (in *initCA) roster() (r admin.Roster, err error) {
 			return r, fmt.Errorf("officer %s: %w", name, err)
 		}
 
-		off, err := admin.ParseOfficer(name, spki)
+		off, err := quorum.ParseOfficer(name, spki)
 		if err != nil {
 			return r, err
 		}
@@ -204,17 +205,17 @@ func (in *initCA) roster() (r admin.Roster, err error) {
 }
 
 // withRoles returns the first roster with further roles, each given as NAME=ROLE.
-func withRoles(officers admin.Roster, roles []string) (admin.Roster, error) {
+func withRoles(officers quorum.Roster, roles []string) (quorum.Roster, error) {
 	// Only a roster from version 1 on has roles. In it, every officer is a crypto officer by name, and so keeps the vote.
 	r := officers.Successor()
 	for _, text := range roles {
 		name, role, _ := strings.Cut(text, "=")
-		at := slices.IndexFunc(r.Officers, func(o admin.Officer) bool { return o.Name == name })
+		at := slices.IndexFunc(r.Officers, func(o quorum.Officer) bool { return o.Name == name })
 		if at < 0 {
 			return r, exit.Errorf(exit.Usage, "--role %q must be NAME=ROLE, with the NAME of an --officer", text)
 		}
 
-		assignment, err := admin.ParseAssignment(role)
+		assignment, err := rbac.ParseAssignment(role)
 		if err != nil {
 			return r, exit.Errorf(exit.Usage, "--role %q: %w", text, err)
 		}
@@ -225,7 +226,7 @@ func withRoles(officers admin.Roster, roles []string) (admin.Roster, error) {
 
 	// A repeated init must give the same digest, whatever the order of its flags.
 	for _, o := range r.Officers {
-		slices.SortFunc(o.Roles, func(a, b admin.Assignment) int { return strings.Compare(a.String(), b.String()) })
+		slices.SortFunc(o.Roles, func(a, b rbac.Assignment) int { return strings.Compare(a.String(), b.String()) })
 	}
 
 	if err := r.Check(); err != nil {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 	"chancery/hsmstore"
@@ -39,7 +39,7 @@ func (in *initCA) report(made server.Created) {
 
 // reportLacks says which losses a new CA would not survive, and what to do about each. It writes to standard error, because
 // scripts read the report.
-func (in *initCA) reportLacks(cfg *config.Config, roster admin.Roster, made server.Created) {
+func (in *initCA) reportLacks(cfg *config.Config, roster quorum.Roster, made server.Created) {
 	var lacks []string
 	if onOneDevice(cfg, made.Keys) {
 		lacks = append(lacks, "a second HSM, so it stops when this one does: add one to hsm.members, then: chancery hsm add NAME")

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
@@ -54,7 +54,7 @@ func recoverCommand() *cobra.Command {
 			d.paths = args
 			d.again = commandAgain(c, args)
 			err := d.run(c)
-			if errors.Is(err, admin.ErrNotGranted) {
+			if errors.Is(err, quorum.ErrNotGranted) {
 				return exit.With(exit.Auth, err)
 			}
 			return err

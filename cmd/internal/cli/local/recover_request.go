@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore/tables"
@@ -160,7 +160,7 @@ func (d *disaster) findReplacement(ctx context.Context, r *recoverer, plan plann
 	return found, err
 }
 
-func (d *disaster) printRequest(plan string, roster admin.Roster) error {
+func (d *disaster) printRequest(plan string, roster quorum.Roster) error {
 	command.Stderr.End()
 	_, err := fmt.Fprintf(d.out, "%s\nRequest %s\n\n%s", plan, d.howToSign(roster), d.howToCarryOut())
 	return err

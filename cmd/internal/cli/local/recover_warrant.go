@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/server"
@@ -18,7 +19,7 @@ import (
 
 // carryOut does what the officers have signed. The file says which procedure that is, and each checks its own warrant.
 func (d *disaster) carryOut(ctx context.Context) error {
-	proposal, err := admin.DecodeProposal(d.file.Warrant.Proposal)
+	proposal, err := quorum.DecodeProposal(d.file.Warrant.Proposal)
 	if err != nil {
 		return exit.Errorf(exit.Verify, "warrant %s: %w", d.warrant, err)
 	}
@@ -192,11 +193,11 @@ func (d *disaster) checkRecordedTakeover(ctx context.Context, a *approved) error
 		return nil
 	}
 
-	proposal, err := admin.DecodeProposal(w.Warrant.Proposal)
+	proposal, err := quorum.DecodeProposal(w.Warrant.Proposal)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
-	parameters, err := admin.CanonicalParameters(w.Parameters)
+	parameters, err := quorum.CanonicalParameters(w.Parameters)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
@@ -210,7 +211,7 @@ func (d *disaster) checkRecordedTakeover(ctx context.Context, a *approved) error
 
 	grant, _ := entry.Hash(audit.TagGrant)
 	recorded := entry.ReplacesWithRecovery() && grant == w.Warrant.Grant()
-	if !recorded || proposal.Parameters != admin.ParametersDigest(parameters) {
+	if !recorded || proposal.Parameters != quorum.ParametersDigest(parameters) {
 		return exit.Errorf(exit.Auth, "warrant %s: the ledger has its recovery, but not the replacement of HSMs that it names", d.warrant)
 	}
 	return nil

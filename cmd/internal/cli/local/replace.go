@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -54,7 +55,7 @@ func hsmReplaceCommand() *cobra.Command {
 			}
 
 			err := r.onDatabase(c, at, r.run)
-			if errors.Is(err, admin.ErrNotGranted) {
+			if errors.Is(err, quorum.ErrNotGranted) {
 				return exit.With(exit.Auth, err)
 			}
 
@@ -92,7 +93,7 @@ type replacer struct {
 	root       string // hex
 	unread     []string
 	id         audit.LedgerID
-	roster     admin.Roster
+	roster     quorum.Roster
 	officers   protocol.RosterChain
 	checkpoint string // the newest by a key of leaf 0
 	plan       *replace.Plan
@@ -248,7 +249,7 @@ func (r *replacer) parameters(checkpoint, probe admin.OwnKey) (p admin.ReplacePa
 	if text, err = json.Marshal(p); err != nil {
 		return p, nil, err
 	}
-	text, err = admin.CanonicalParameters(text)
+	text, err = quorum.CanonicalParameters(text)
 	return p, text, err
 }
 
@@ -322,7 +323,7 @@ func (r *replacer) approved(file *requests.WarrantFile) (p admin.ReplaceParamete
 		}
 	}
 
-	proposal, err := admin.DecodeProposal(w.Proposal)
+	proposal, err := quorum.DecodeProposal(w.Proposal)
 	if err != nil {
 		return p, err
 	}
@@ -343,7 +344,7 @@ func (r *replacer) approved(file *requests.WarrantFile) (p admin.ReplaceParamete
 	if err != nil {
 		return p, err
 	}
-	if proposal.Action != admin.ReplaceHSMs || proposal.Parameters != admin.ParametersDigest(text) || !slices.Equal(signed, want) {
+	if proposal.Action != admin.ReplaceHSMs || proposal.Parameters != quorum.ParametersDigest(text) || !slices.Equal(signed, want) {
 		return p, errors.New("the officers signed another replacement: the file, the database or the token has changed. Make a new request")
 	}
 

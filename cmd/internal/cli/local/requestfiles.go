@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
@@ -38,7 +39,8 @@ type requestFiles struct {
 
 func (r *requestFiles) flags(c *cobra.Command) {
 	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
-	cmdline.Duration(c.Flags(), &r.lifetime, "lifetime", admin.DefaultLifetime, "how long the request may be signed and used, at most 168h")
+	cmdline.Duration(c.Flags(), &r.lifetime, "lifetime", quorum.DefaultLifetime,
+		"how long the request may be signed and used, at most 168h")
 	c.Flags().StringVar(&r.warrant, "warrant", "", "`FILE` of --request, after the officers have signed it")
 	c.Flags().StringVar(&r.level, "log", "warn", "log level for standard error: debug, info, warn, error")
 	command.CompleteFlag(c, "log", command.LogLevels)
@@ -55,8 +57,8 @@ func (r *requestFiles) begin(c *cobra.Command) (err error) {
 		r.file, err = requests.ReadWarrantFile(r.warrant)
 		return err
 	}
-	if r.lifetime < time.Second || r.lifetime > admin.MaxLifetime {
-		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", r.lifetime, admin.MaxLifetime)
+	if r.lifetime < time.Second || r.lifetime > quorum.MaxLifetime {
+		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", r.lifetime, quorum.MaxLifetime)
 	}
 
 	return makeRoom(r.request, c.ErrOrStderr())
@@ -81,7 +83,7 @@ func makeRoom(path string, notes io.Writer) error {
 		return nil
 	}
 
-	kept := path + ".signed-" + admin.ProposalID(admin.ProposalHash(w.Warrant.Proposal))
+	kept := path + ".signed-" + quorum.ProposalID(quorum.ProposalHash(w.Warrant.Proposal))
 	if err := os.Rename(path, kept); err != nil {
 		return fmt.Errorf("--request: keeping the request that officers have signed: %w", err)
 	}
@@ -143,18 +145,18 @@ func openRequest(path string) (*os.File, error) {
 }
 
 // propose completes a request that has its canonical parameters.
-func (r *requestFiles) propose(w *requests.WarrantFile, action string, ledger audit.LedgerID, roster admin.Roster) error {
+func (r *requestFiles) propose(w *requests.WarrantFile, action string, ledger audit.LedgerID, roster quorum.Roster) error {
 	list, err := requests.Declared(features.All()).Derive(action, w.Parameters)
 	if err != nil {
 		return err
 	}
 
 	t := admin.Terms{Ledger: ledger, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	proposal, err := t.Draft(action, list, w.Parameters, admin.AdminToken, time.Now(), r.lifetime).Encode()
+	proposal, err := t.Draft(action, list, w.Parameters, quorum.AdminToken, time.Now(), r.lifetime).Encode()
 	if err != nil {
 		return err
 	}
-	w.Warrant = admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: roster}
+	w.Warrant = quorum.Warrant{Proposal: proposal, Votes: []quorum.VoteRecord{}, Roster: roster}
 	return nil
 }
 
@@ -176,7 +178,7 @@ func (r *requestFiles) save(w *requests.WarrantFile) error {
 }
 
 // howToSign ends the output of a request.
-func (r *requestFiles) howToSign(roster admin.Roster) string {
+func (r *requestFiles) howToSign(roster quorum.Roster) string {
 	return fmt.Sprintf("%s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --officer-key FILE",
 		r.request, roster.Quorum, command.Program(), plaintext.ShellQuote(r.request))
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/internal/exit"
 	"chancery/ops/requests"
 )
@@ -29,7 +29,7 @@ func TestRequestIsNotWrittenThroughALink(t *testing.T) {
 
 func TestSignedRequestIsKept(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "request.json")
-	signed := requests.WarrantFile{Parameters: []byte("{}"), Warrant: admin.Warrant{Proposal: []byte("x"), Votes: []admin.VoteRecord{{}}}}
+	signed := requests.WarrantFile{Parameters: []byte("{}"), Warrant: quorum.Warrant{Proposal: []byte("x"), Votes: []quorum.VoteRecord{{}}}}
 	var notes strings.Builder
 	if err := errors.Join(signed.Save(path), makeRoom(path, &notes)); err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
@@ -140,7 +141,7 @@ func (r *restore) parameters(m *backup.Manifest) (parameters []byte, list []stri
 		return nil, nil, err
 	}
 
-	if parameters, err = admin.CanonicalParameters(j); err != nil {
+	if parameters, err = quorum.CanonicalParameters(j); err != nil {
 		return nil, nil, err
 	}
 
@@ -204,13 +205,13 @@ func (r *restore) checkWarrant(m *backup.Manifest) error {
 	if err != nil {
 		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
 	}
-	p, err := admin.DecodeProposal(w.Warrant.Proposal)
+	p, err := quorum.DecodeProposal(w.Warrant.Proposal)
 	if err != nil {
 		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
 	}
-	if !slices.Equal(signed, want) || p.Action != admin.Restore || p.Parameters != admin.ParametersDigest(parameters) {
+	if !slices.Equal(signed, want) || p.Action != admin.Restore || p.Parameters != quorum.ParametersDigest(parameters) {
 		return exit.Errorf(exit.Auth, "warrant %s: %w: the officers signed %s %s, this restore is %s",
-			r.warrant, admin.ErrNotGranted, audit.Text(p.Action, 64), audit.Text(string(w.Parameters), 1000), parameters)
+			r.warrant, quorum.ErrNotGranted, audit.Text(p.Action, 64), audit.Text(string(w.Parameters), 1000), parameters)
 	}
 
 	if strings.Contains(m.Recipient.Label, config.DevTokenLabel) && !m.Dev() {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
@@ -43,7 +44,7 @@ func TestOldManifest(t *testing.T) {
 // Officers sign a restore from a file, after they have seen what it restores; nothing else.
 func TestSignFile(t *testing.T) {
 	dir := t.TempDir()
-	roster := admin.Roster{Quorum: 2}
+	roster := quorum.Roster{Quorum: 2}
 	for _, name := range []string{"ada", "bob"} {
 		k := must(admin.NewOfficerKey(name))
 		if err := k.Save(filepath.Join(dir, name)); err != nil {
@@ -98,12 +99,12 @@ func TestSignFile(t *testing.T) {
 	}
 
 	// Another action, perfect in its form.
-	parameters := must(admin.CanonicalParameters([]byte(`{"algorithm":"P-256","name":"k1","purpose":"document"}`)))
+	parameters := must(quorum.CanonicalParameters([]byte(`{"algorithm":"P-256","name":"k1","purpose":"document"}`)))
 	terms := admin.Terms{Ledger: m.LedgerID, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	proposal := must(terms.Draft(admin.GenerateKey, must(derive(admin.GenerateKey, parameters)), parameters, admin.AdminToken,
+	proposal := must(terms.Draft(admin.GenerateKey, must(derive(admin.GenerateKey, parameters)), parameters, quorum.AdminToken,
 		time.Now(), time.Hour).Encode())
 	w := requests.WarrantFile{
-		Parameters: json.RawMessage(parameters), Warrant: admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: roster},
+		Parameters: json.RawMessage(parameters), Warrant: quorum.Warrant{Proposal: proposal, Votes: []quorum.VoteRecord{}, Roster: roster},
 	}
 	if err := w.Save(file); err != nil {
 		t.Fatal(err)

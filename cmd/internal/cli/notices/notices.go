@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -47,5 +47,5 @@ func noticesTest() *cobra.Command {
 	}
 
 	r.Flags(c)
-	return command.Needs(c, admin.TestNotices)
+	return command.Needs(c, rbac.TestNotices)
 }

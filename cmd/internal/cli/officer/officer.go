@@ -16,6 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -66,7 +68,7 @@ func officerList() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
-	return command.Needs(c, admin.ReadOfficers)
+	return command.Needs(c, rbac.ReadOfficers)
 }
 
 func printOfficers(out io.Writer, v *api.OfficerList) error {
@@ -156,19 +158,19 @@ func officerInvite() *cobra.Command {
 	RoleFlags(c, &roles)
 	cmdline.Duration(c.Flags(), &lifetime, "lifetime", admin.DefaultEnrolment, "how long the link works, at most 168h")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
-	return command.Needs(c, admin.ManageOfficers)
+	return command.Needs(c, rbac.ManageOfficers)
 }
 
 // RoleFlags adds --role.
 func RoleFlags(c *cobra.Command, roles *[]string) {
 	c.Flags().StringArrayVar(roles, "role", nil,
-		"`ROLE` (repeatable): "+admin.RoleWords()+"; it can be limited, as in signer,key=release")
+		"`ROLE` (repeatable): "+rbac.RoleWords()+"; it can be limited, as in signer,key=release")
 }
 
 // ParseRoles reads the values of --role.
-func ParseRoles(texts []string) (out []admin.Assignment, err error) {
+func ParseRoles(texts []string) (out []rbac.Assignment, err error) {
 	for _, t := range texts {
-		a, err := admin.ParseAssignment(t)
+		a, err := rbac.ParseAssignment(t)
 		if err != nil {
 			return nil, exit.Errorf(exit.Usage, "--role: %w", err)
 		}
@@ -196,7 +198,7 @@ func officerWithdraw() *cobra.Command {
 	}
 
 	r.Flags(c)
-	return command.Needs(c, admin.ManageOfficers)
+	return command.Needs(c, rbac.ManageOfficers)
 }
 
 func officerAccept() *cobra.Command {
@@ -222,16 +224,16 @@ func officerAccept() *cobra.Command {
 					plaintext.Visible(args[0]))
 			}
 
-			return g.Run(c, admin.ChangeRoster, e.Parameters)
+			return g.Run(c, quorum.ChangeRoster, e.Parameters)
 		},
 	}
 
 	g.Flags(c)
-	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
 // changeRoster asks the officers to approve the current roster as modified by edit.
-func changeRoster(c *cobra.Command, g *approve.Request, edit func(next *admin.Roster) error) error {
+func changeRoster(c *cobra.Command, g *approve.Request, edit func(next *quorum.Roster) error) error {
 	var v api.OfficerList
 	if err := g.API.Get(c.Context(), "/api/v1/officers", &v); err != nil {
 		return err
@@ -247,12 +249,12 @@ func changeRoster(c *cobra.Command, g *approve.Request, edit func(next *admin.Ro
 		return err
 	}
 
-	return g.Run(c, admin.ChangeRoster, json.RawMessage(parameters))
+	return g.Run(c, quorum.ChangeRoster, json.RawMessage(parameters))
 }
 
 // officerIn finds an officer by name.
-func officerIn(r *admin.Roster, name string) (int, error) {
-	i := slices.IndexFunc(r.Officers, func(o admin.Officer) bool { return o.Name == name })
+func officerIn(r *quorum.Roster, name string) (int, error) {
+	i := slices.IndexFunc(r.Officers, func(o quorum.Officer) bool { return o.Name == name })
 	if i < 0 {
 		return i, exit.Errorf(exit.Usage, "%s is not on the roster; chancery people list shows who is", plaintext.Visible(name))
 	}
@@ -282,13 +284,13 @@ func officerAdd() *cobra.Command {
 				return err
 			}
 
-			return changeRoster(c, &g, func(next *admin.Roster) error {
+			return changeRoster(c, &g, func(next *quorum.Roster) error {
 				i, err := officerIn(next, args[0])
 				if err != nil {
 					if len(as) == 0 {
 						return exit.Errorf(exit.Usage, "%s is not on the roster: give at least one --role", plaintext.Visible(args[0]))
 					}
-					i, next.Officers = len(next.Officers), append(next.Officers, admin.Officer{Name: args[0]})
+					i, next.Officers = len(next.Officers), append(next.Officers, quorum.Officer{Name: args[0]})
 				}
 
 				next.Officers[i].SPKI = spki
@@ -305,7 +307,7 @@ func officerAdd() *cobra.Command {
 	c.Flags().StringVar(&public, "public-key", "", "PEM file of the public key (FILE.pub of chancery people new-key)")
 	cmdline.Alias(c.Flags(), "public", "public-key")
 	RoleFlags(c, &roles)
-	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
 func officerRemove() *cobra.Command {
@@ -319,7 +321,7 @@ func officerRemove() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give one NAME")
 			}
 
-			return changeRoster(c, &g, func(next *admin.Roster) error {
+			return changeRoster(c, &g, func(next *quorum.Roster) error {
 				i, err := officerIn(next, args[0])
 				if err != nil {
 					return err
@@ -337,7 +339,7 @@ func officerRemove() *cobra.Command {
 	}
 
 	g.Flags(c)
-	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
 func officerRoles() *cobra.Command {
@@ -356,7 +358,7 @@ func officerRoles() *cobra.Command {
 				return err
 			}
 
-			return changeRoster(c, &g, func(next *admin.Roster) error {
+			return changeRoster(c, &g, func(next *quorum.Roster) error {
 				i, err := officerIn(next, args[0])
 				if err == nil {
 					next.Officers[i].Roles = as
@@ -368,7 +370,7 @@ func officerRoles() *cobra.Command {
 
 	g.Flags(c)
 	RoleFlags(c, &roles)
-	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
 func officerQuorum() *cobra.Command {
@@ -387,7 +389,7 @@ func officerQuorum() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give --approvals, --group or --cli-votes")
 			}
 
-			var made []admin.Group
+			var made []quorum.Group
 			for _, text := range groups {
 				if text == "none" && len(groups) == 1 {
 					break
@@ -399,7 +401,7 @@ func officerQuorum() *cobra.Command {
 				made = append(made, g)
 			}
 
-			return changeRoster(c, &g, func(next *admin.Roster) error {
+			return changeRoster(c, &g, func(next *quorum.Roster) error {
 				if changed("approvals") {
 					next.Quorum = m
 				}
@@ -418,11 +420,11 @@ func officerQuorum() *cobra.Command {
 	c.Flags().IntVar(&m, "approvals", 0, "how many officers must approve, 2 to 20")
 	c.Flags().IntVar(&cli, "cli-votes", 0, "how many of the approvals must be signed with a CLI key")
 	c.Flags().StringArrayVar(&groups, "group", nil, "NAME=M:OFFICER,OFFICER…; repeat for each group")
-	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
 // parseGroup reads NAME=M:OFFICER,OFFICER….
-func parseGroup(text string) (g admin.Group, err error) {
+func parseGroup(text string) (g quorum.Group, err error) {
 	name, rest, _ := strings.Cut(text, "=")
 	m, members, ok := strings.Cut(rest, ":")
 	g.Name, g.Members = name, strings.Split(members, ",")
@@ -453,12 +455,12 @@ func officerChange() *cobra.Command {
 
 			d := json.NewDecoder(textfile.Reader(bytes.NewReader(b)))
 			d.DisallowUnknownFields()
-			var wanted admin.Roster
+			var wanted quorum.Roster
 			if err := d.Decode(&wanted); err != nil {
 				return exit.Errorf(exit.Usage, "%s is not a roster: %w", file, cmp.Or(jsondoc.CheckSpaces(textfile.Text(b)), err))
 			}
 
-			return changeRoster(c, &g, func(next *admin.Roster) error {
+			return changeRoster(c, &g, func(next *quorum.Roster) error {
 				wanted.Version = next.Version
 				*next = wanted
 				return nil
@@ -468,7 +470,7 @@ func officerChange() *cobra.Command {
 
 	g.Flags(c)
 	c.Flags().StringVar(&file, "file", "", "JSON `FILE` of the roster")
-	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
 func officerNew() *cobra.Command {

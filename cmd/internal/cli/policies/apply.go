@@ -19,6 +19,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/cmd/features"
@@ -92,7 +93,7 @@ func ApplyCommand() *cobra.Command {
 	c.Flags().StringVarP(&dir, "file", "f", "", "`FOLDER` containing the documents")
 	c.Flags().BoolVar(&plan, "plan", false, "show what would change, and change nothing")
 	c.Flags().BoolVar(&prune, "prune", false, "deactivate policies that have no file")
-	return command.Needs(c, admin.ReadPolicies, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadPolicies, rbac.ReadApprovals, rbac.Propose)
 }
 
 // policyFolders returns the folders of a tree of policies, each with the kind that is in it.

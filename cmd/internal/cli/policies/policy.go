@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
@@ -57,7 +57,7 @@ func policyListCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadPolicies)
+	return command.Needs(c, rbac.ReadPolicies)
 }
 
 func policyShowCommand() *cobra.Command {
@@ -77,5 +77,5 @@ func policyShowCommand() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().Uint64Var(&version, "version", 0, "an older version or a draft; default: the one in force")
-	return command.Needs(c, admin.ReadPolicies)
+	return command.Needs(c, rbac.ReadPolicies)
 }

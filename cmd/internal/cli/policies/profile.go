@@ -20,6 +20,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -94,7 +95,7 @@ func profileListCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadPolicies)
+	return command.Needs(c, rbac.ReadPolicies)
 }
 
 // fetchPolicy gets a version of a policy; 0: the one in force, or the newest.
@@ -137,7 +138,7 @@ func profileShowCommand() *cobra.Command {
 	r.Flags(c)
 	c.Flags().Uint64Var(&version, "version", 0, "an older version or a draft; default: the one in force")
 	command.CompleteArg(c, client.ProfileNames)
-	return command.Needs(c, admin.ReadPolicies)
+	return command.Needs(c, rbac.ReadPolicies)
 }
 
 // ReadFile reads a profile and checks it before it is sent.
@@ -197,7 +198,7 @@ func profileDraftCommand() *cobra.Command {
 	r.Flags(c)
 	c.Flags().StringVar(&file, "file", "", "`FILE` with the profile, JSON")
 	command.CompleteArg(c, client.ProfileNames)
-	return command.Needs(c, admin.WritePolicies)
+	return command.Needs(c, rbac.WritePolicies)
 }
 
 func profilePreviewCommand() *cobra.Command {
@@ -253,7 +254,7 @@ func profilePreviewCommand() *cobra.Command {
 	c.Flags().StringVar(&issuer, "issuer", "", "issuer to use; default: the profile's")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	command.CompleteArg(c, client.ProfileNames)
-	return command.Needs(c, admin.ReadPolicies)
+	return command.Needs(c, rbac.ReadPolicies)
 }
 
 // readRequest reads a certification request in any form and returns it as PEM.
@@ -346,7 +347,7 @@ func profileActivateCommand() *cobra.Command {
 	c.Flags().StringVar(&file, "file", "", "`FILE` with the profile, JSON")
 	c.Flags().Uint64Var(&version, "version", 0, "activate this draft or older version, instead of --file")
 	command.CompleteArg(c, client.ProfileNames)
-	return command.Needs(c, admin.ReadPolicies, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadPolicies, rbac.ReadApprovals, rbac.Propose)
 }
 
 func profileRetireCommand() *cobra.Command {
@@ -366,7 +367,7 @@ func profileRetireCommand() *cobra.Command {
 
 	g.Flags(c)
 	command.CompleteArg(c, client.ProfileNames)
-	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 
 func profileImportCommand() *cobra.Command {

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -83,9 +84,9 @@ func (m *machineMaker) make(c *cobra.Command, name, certificate string) (one api
 }
 
 // warnOfMissingKeys catches a misspelt key. It refuses nothing, because scripts may create the key later.
-func (m *machineMaker) warnOfMissingKeys(c *cobra.Command, roles []admin.Assignment) {
+func (m *machineMaker) warnOfMissingKeys(c *cobra.Command, roles []rbac.Assignment) {
 	var list api.KeyList
-	limited := slices.ContainsFunc(roles, func(a admin.Assignment) bool { return a.Key != "" })
+	limited := slices.ContainsFunc(roles, func(a rbac.Assignment) bool { return a.Key != "" })
 	if !limited || m.r.Get(c.Context(), "/api/v1/keys", &list) != nil {
 		return
 	}
@@ -122,7 +123,7 @@ func machineNewToken() *cobra.Command {
 	m.flags(c)
 	tokenLifeFlag(c, &m.tokenLife)
 	command.OutOrStdoutFlag(c, &out, "new file for the token; default standard output")
-	return command.Needs(c, admin.ManageMachines)
+	return command.Needs(c, rbac.ManageMachines)
 }
 
 func machineAddCertificate() *cobra.Command {
@@ -159,7 +160,7 @@ func machineAddCertificate() *cobra.Command {
 
 	m.flags(c)
 	c.Flags().StringVar(&file, "cert", "", "the client certificate, PEM")
-	return command.Needs(c, admin.ManageMachines)
+	return command.Needs(c, rbac.ManageMachines)
 }
 
 func machineList() *cobra.Command {
@@ -223,7 +224,7 @@ func machineList() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
-	return command.Needs(c, admin.ReadMachines)
+	return command.Needs(c, rbac.ReadMachines)
 }
 
 func machineCfsslKey() *cobra.Command {
@@ -284,7 +285,7 @@ func machineRevoke() *cobra.Command {
 	r.Flags(c)
 	c.Flags().StringVar(&body.Reason, "reason", "", "the reason, recorded in the audit log")
 	c.Flags().BoolVar(&body.Replaced, "replaced", false, "revoke only the credential that was replaced; otherwise all of them end")
-	return command.Needs(c, admin.ManageMachines, admin.ReadMachines)
+	return command.Needs(c, rbac.ManageMachines, rbac.ReadMachines)
 }
 
 var idPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)

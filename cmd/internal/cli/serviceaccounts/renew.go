@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
@@ -49,7 +50,7 @@ func machineRenew() *cobra.Command {
 
 	g.Flags(c)
 	cmdline.Duration(c.Flags(), &life, "for", 365*24*time.Hour, "how long the access lasts from now, at most 8784h")
-	return command.Needs(c, admin.ReadMachines, admin.Propose, admin.ReadApprovals)
+	return command.Needs(c, rbac.ReadMachines, rbac.Propose, rbac.ReadApprovals)
 }
 
 func machineAdopt() *cobra.Command {
@@ -72,5 +73,5 @@ func machineAdopt() *cobra.Command {
 	}
 
 	g.Flags(c)
-	return command.Needs(c, admin.ReadMachines, admin.Propose, admin.ReadApprovals)
+	return command.Needs(c, rbac.ReadMachines, rbac.Propose, rbac.ReadApprovals)
 }

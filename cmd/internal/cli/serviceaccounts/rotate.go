@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -78,7 +79,7 @@ func machineRotate() *cobra.Command {
 	tokenLifeFlag(c, &r.tokenLife)
 	command.OutOrStdoutFlag(c, &r.out, "new file for the token; default standard output")
 	c.Flags().StringVar(&r.cert, "cert", "", "a client certificate, PEM, as the new credential in place of a token")
-	return command.Needs(c, admin.ManageMachines, admin.ReadMachines)
+	return command.Needs(c, rbac.ManageMachines, rbac.ReadMachines)
 }
 
 func (r *rotation) asOwner(c *cobra.Command, account api.Machine) error {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cijob"
@@ -90,7 +90,7 @@ func SignCommand() *cobra.Command {
 	c := signclient.SignCommand(&s, config.DocumentName)
 	s.Flags(c)
 	command.CompleteFlag(c, "key", client.KeyNames(func(k api.Key) bool { return k.Purpose == audit.PurposeDocument.String() }))
-	return command.Needs(c, admin.SignDocuments)
+	return command.Needs(c, rbac.SignDocuments)
 }
 
 // VerifyCommand returns chancery verify.
@@ -125,7 +125,7 @@ func PolicyCommand() *cobra.Command {
 	c := signclient.PolicyCommand(&s)
 	for _, sub := range c.Commands() {
 		s.Flags(sub)
-		command.Needs(sub, admin.SignDocuments)
+		command.Needs(sub, rbac.SignDocuments)
 	}
 	return c
 }

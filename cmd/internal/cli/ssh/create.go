@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
 	"chancery/feature/connect"
@@ -41,7 +42,7 @@ func createCommand() *cobra.Command {
 	f.StringArrayVar(&o.wish.Hosts, "hosts", nil, "`RULES` for the hosts' names, with commas: a domain, a network or a pattern")
 	f.StringVar(&o.algorithm, "algorithm", "", "of new keys: P-256 (default), P-384, P-521, RSA-3072 or RSA-4096")
 	f.StringVarP(&o.file, "file", "f", "", "`FILE` with the whole CA, in JSON or YAML")
-	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 
 func (o *creation) run(c *cobra.Command, args []string) error {
@@ -102,5 +103,5 @@ func retireCommand() *cobra.Command {
 	}
 
 	g.Flags(c)
-	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/sshclient"
@@ -74,7 +74,7 @@ func importCommand() *cobra.Command {
 	r.Flags(c)
 	c.Flags().StringVar(&reason, "reason", "imported from a machine's list", "why, for the audit log")
 	c.Flags().BoolVar(&plan, "plan", false, "only show what would be revoked")
-	return command.Needs(c, admin.RevokeCertificates)
+	return command.Needs(c, rbac.RevokeCertificates)
 }
 
 func readKRL(file string) (*krl.List, error) {

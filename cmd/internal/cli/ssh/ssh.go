@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/crypto/ssh"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/auth"
 	"chancery/cmd/internal/cli/client"
@@ -33,13 +33,13 @@ import (
 // Command returns chancery ssh.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "ssh", Short: "Issue and revoke SSH certificates for people and hosts"}
-	refusals := auth.RefusalsCommand("enrol", "Say why people, hosts and devices were refused, and what to do", admin.ReadCertificates)
+	refusals := auth.RefusalsCommand("enrol", "Say why people, hosts and devices were refused, and what to do", rbac.ReadCertificates)
 	refusals.Example = strings.ReplaceAll(refusals.Example, " enrol ", " ssh ")
 
 	const public = "its routes are public"
 	c.AddCommand(
-		command.Needs(sshclient.LoginCommand(reach), admin.EnrolCertificates),
-		command.Needs(sshclient.SignCommand(reach), admin.EnrolCertificates),
+		command.Needs(sshclient.LoginCommand(reach), rbac.EnrolCertificates),
+		command.Needs(sshclient.SignCommand(reach), rbac.EnrolCertificates),
 		command.NeedsNone(sshclient.SetupCommand(reach), public),
 		command.NeedsNone(sshclient.EnrolCommand(reach), public),
 		command.NeedsNone(sshclient.RenewCommand(reach), public),
@@ -117,7 +117,7 @@ func inviteCommand() *cobra.Command {
 	sshclient.CAFlag(c, &body.CA)
 	c.Flags().StringVar(&body.Role, "role", "", "`NAME` of the CA's role; default: the one named default, or the only one that fits")
 	cmdline.Duration(c.Flags(), &lifetime, "lifetime", devices.DefaultLifetime, "how long the password can be used, at most 90d")
-	return command.Needs(c, admin.IssueCertificates)
+	return command.Needs(c, rbac.IssueCertificates)
 }
 
 func listCommand() *cobra.Command {
@@ -158,7 +158,7 @@ func listCommand() *cobra.Command {
 	cmdline.Duration(f, &within, "ends-within", 0, "only those that end this soon, without hosts that have a newer one")
 	f.IntVar(&limit, "limit", limit, "maximum number of results")
 	command.CompleteFlag(c, "type", command.FixedWords("user", "host"))
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 func revokeCommand() *cobra.Command {
@@ -196,7 +196,7 @@ func revokeCommand() *cobra.Command {
 	r.Flags(c)
 	c.Flags().StringVar(&key, "key", "", "revoke this `KEY` instead: its fingerprint (SHA256:…), or a file with it or its certificate")
 	c.Flags().StringVar(&reason, "reason", "", "why, for the audit log")
-	return command.Needs(c, admin.RevokeCertificates)
+	return command.Needs(c, rbac.RevokeCertificates)
 }
 
 func revoke(c *cobra.Command, r *client.Remote, body sshapi.RevokeRequest) error {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -49,7 +49,7 @@ func Command() *cobra.Command {
 	}
 
 	v.Flags(c)
-	return command.Needs(c, admin.ReadSettings)
+	return command.Needs(c, rbac.ReadSettings)
 }
 
 // fetch asks for the status. A server without its database cannot check most credentials, and then tells what it tells anyone.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
+	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -53,7 +53,7 @@ func Command() *cobra.Command {
 	c.Flags().BoolVar(&t.revoke, "revoke", false, "revoke all that is listed")
 	c.Flags().StringVar(&t.reason, "reason", "", "with --revoke: why, for the audit log")
 	c.Flags().BoolVar(&t.yes, "yes", false, "with --revoke: do not ask")
-	return command.Needs(c, admin.ReadCertificates)
+	return command.Needs(c, rbac.ReadCertificates)
 }
 
 func (t *tracer) run(c *cobra.Command, args []string) error {

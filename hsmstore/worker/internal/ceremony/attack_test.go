@@ -12,7 +12,7 @@ import (
 	"github.com/ThalesGroup/crypto11"
 	"github.com/miekg/pkcs11"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
@@ -55,7 +55,7 @@ func newStage(t *testing.T, algorithm string) *stage {
 	check(t, err)
 	s := &stage{pins: map[*keyops.Token]string{}, soPINs: map[*keyops.Token]string{}}
 	s.key = protocol.KeyObject{Name: "ca", Purpose: audit.PurposeIssuer, Algorithm: algorithm, Subject: []byte{0x30, 0}, Replicable: true}
-	s.key.Act = admin.GenerateKeyAct(s.key.Name, s.key.Purpose.String(), s.key.Algorithm, s.key.Subject)
+	s.key.Act = quorum.GenerateKeyAct(s.key.Name, s.key.Purpose.String(), s.key.Algorithm, s.key.Subject)
 	rand.Read(s.key.ID[:])
 	ctx, err := crypto11.Configure(&crypto11.Config{Path: cfg.Module, TokenLabel: "source", Pin: pin, MaxSessions: 4})
 	check(t, err)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/miekg/pkcs11"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyalg"
@@ -96,7 +96,7 @@ func (imp *importer) newImportPair(struct{}) (protocol.ImportPair, error) {
 // wrong with the blob, the answer is only Failed.
 func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) {
 	// The process was opened without a mandate, because the blob must exist before the officers can vote. So it is checked now.
-	if q.Act != admin.ImportKeyAct(q.Key.Name, q.Key.Purpose.String(), q.Key.Algorithm, q.Key.Subject, sha256.Sum256(q.Key.SPKI)) {
+	if q.Act != quorum.ImportKeyAct(q.Key.Name, q.Key.Purpose.String(), q.Key.Algorithm, q.Key.Subject, sha256.Sum256(q.Key.SPKI)) {
 		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol, "act %q is not about key %s", q.Act, q.Key.Name)
 	}
 	if err := account.Accept(q.Mandate, time.Now()); err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/ThalesGroup/crypto11"
 	"github.com/miekg/pkcs11"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyalg"
@@ -170,7 +170,7 @@ func attributeSet(as []*pkcs11.Attribute) crypto11.AttributeSet {
 // and the public half where the token shows one. Missing objects are not an error.
 func (c *ceremony) destroy(q protocol.DestroyKey) (struct{}, error) {
 	var none struct{}
-	if err := c.checkGranted(admin.DestroyKeyAct(q.Name, sha256.Sum256(q.Pin.SPKI))); err != nil {
+	if err := c.checkGranted(quorum.DestroyKeyAct(q.Name, sha256.Sum256(q.Pin.SPKI))); err != nil {
 		return none, err
 	}
 	return none, c.destroyObjects(q)
@@ -189,7 +189,7 @@ func (c *ceremony) destroyObjects(q protocol.DestroyKey) error {
 // foreign object may be what is wrong with the copy.
 func (c *ceremony) clearCopy(q protocol.ClearKey) (struct{}, error) {
 	var none struct{}
-	if err := c.checkGranted(admin.RepairKeyAct(q.Name, q.Member)); err != nil {
+	if err := c.checkGranted(quorum.RepairKeyAct(q.Name, q.Member)); err != nil {
 		return none, err
 	}
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin"
-	"chancery/audit"
+	"chancery/admin/quorum"
+	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 )
@@ -16,7 +16,7 @@ import (
 // act up. Only the server sees to it that an act is carried out once, by admin.Grant.Spend.
 func (c *ceremony) checkGranted(act string) error {
 	if !slices.Contains(c.open.Acts, act) {
-		return fmt.Errorf("%w: %q is not in the grant of this ceremony", admin.ErrNotGranted, act)
+		return fmt.Errorf("%w: %q is not in the grant of this ceremony", quorum.ErrNotGranted, act)
 	}
 	return nil
 }
@@ -24,10 +24,10 @@ func (c *ceremony) checkGranted(act string) error {
 // mayGenerate checks the grant for key generation: the act is granted and is about this exact key.
 func (c *ceremony) mayGenerate(o protocol.KeyObject) error {
 	// The act may end with "on" and a list of members, which mayCopy checks.
-	base := admin.GenerateKeyAct(o.Name, o.Purpose.String(), o.Algorithm, o.Subject)
-	aboutThisKey := o.Act == base || strings.HasPrefix(o.Act, base+" on ")
+	onAll := quorum.GenerateKeyAct(o.Name, o.Purpose.String(), o.Algorithm, o.Subject)
+	aboutThisKey := o.Act == onAll || strings.HasPrefix(o.Act, onAll+" on ")
 	if !aboutThisKey {
-		return fmt.Errorf("%w: %q is not about key %s", admin.ErrNotGranted, o.Act, o.Name)
+		return fmt.Errorf("%w: %q is not about key %s", quorum.ErrNotGranted, o.Act, o.Name)
 	}
 	return c.checkGranted(o.Act)
 }
@@ -41,7 +41,7 @@ func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 	// The generation of a key covers its copies and backups, unless the act lists the members that may hold it.
 	if c.mayGenerate(w.Key) == nil {
 		if _, on, named := strings.Cut(w.Key.Act, " on "); named && !slices.Contains(strings.Split(on, ","), w.Target) {
-			return fmt.Errorf("%w: key %s belongs on %s, not on %s", admin.ErrNotGranted, w.Key.Name, on, w.Target)
+			return fmt.Errorf("%w: key %s belongs on %s, not on %s", quorum.ErrNotGranted, w.Key.Name, on, w.Target)
 		}
 		return nil
 	}
@@ -49,25 +49,25 @@ func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 	// So does its import. A member that joins and a backup recipient may get every key, and a repair covers one key on one
 	// member.
 	for _, act := range []string{
-		admin.ImportKeyAct(w.Key.Name, w.Key.Purpose.String(), w.Key.Algorithm, w.Key.Subject, sha256.Sum256(w.Key.SPKI)),
-		admin.AddMemberAct(w.Target, w.Serial, ""), admin.RepairKeyAct(w.Key.Name, w.Target), admin.BackupAct(w.Target, w.Serial),
+		quorum.ImportKeyAct(w.Key.Name, w.Key.Purpose.String(), w.Key.Algorithm, w.Key.Subject, sha256.Sum256(w.Key.SPKI)),
+		quorum.AddMemberAct(w.Target, w.Serial, ""), quorum.RepairKeyAct(w.Key.Name, w.Target), quorum.BackupAct(w.Target, w.Serial),
 	} {
 		if slices.Contains(c.open.Acts, act) {
 			return nil
 		}
 	}
 
-	return fmt.Errorf("%w: a copy of key %s to member %s is not in the grant of this ceremony", admin.ErrNotGranted, w.Key.Name, w.Target)
+	return fmt.Errorf("%w: a copy of key %s to member %s is not in the grant of this ceremony", quorum.ErrNotGranted, w.Key.Name, w.Target)
 }
 
 // mayHold refuses a key that is not for the role which the token was bound to.
-func (c *ceremony) mayHold(p audit.Purpose) error {
+func (c *ceremony) mayHold(p base.Purpose) error {
 	a, err := account.Read(c.open.Account)
 	if err != nil {
 		return err
 	}
 	if !protocol.Role(a.Role).MayHold(p) {
-		return fmt.Errorf("%w: the token has the role %s and accepts no keys for %s", admin.ErrNotGranted, a.Role, p)
+		return fmt.Errorf("%w: the token has the role %s and accepts no keys for %s", quorum.ErrNotGranted, a.Role, p)
 	}
 	return nil
 }
@@ -76,16 +76,16 @@ func (c *ceremony) mayHold(p audit.Purpose) error {
 // designation as a recipient, which tries a backup, and for any key's generation or import, which covers the key's backups. A KEK
 // alone exposes nothing: the source wraps keys to it only under its own check, mayCopy.
 func (c *ceremony) mayBackUp(recipient string) error {
-	creating := []string{firstWord(admin.GenerateKeyAct("", "", "", nil)), firstWord(admin.ImportKeyAct("", "", "", nil, [32]byte{}))}
+	creating := []string{firstWord(quorum.GenerateKeyAct("", "", "", nil)), firstWord(quorum.ImportKeyAct("", "", "", nil, [32]byte{}))}
 	for _, act := range c.open.Acts {
-		backsUpHere := act == admin.BackupAct(recipient, c.serial)
-		designatesThisToken := act == admin.BackupRecipientAct(recipient, c.serial)
+		backsUpHere := act == quorum.BackupAct(recipient, c.serial)
+		designatesThisToken := act == quorum.BackupRecipientAct(recipient, c.serial)
 		createsKey := slices.Contains(creating, firstWord(act))
 		if backsUpHere || designatesThisToken || createsKey {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: a backup to %s, token %s, is not in the grant of this ceremony", admin.ErrNotGranted, recipient, c.serial)
+	return fmt.Errorf("%w: a backup to %s, token %s, is not in the grant of this ceremony", quorum.ErrNotGranted, recipient, c.serial)
 }
 
 func firstWord(act string) string {
@@ -100,7 +100,7 @@ func (c *ceremony) checkNotOffline() error {
 		return err
 	}
 	if protocol.Role(a.Role) == protocol.RoleOffline {
-		return fmt.Errorf("%w: the token has the role %s: its keys are generated there and stay there", admin.ErrNotGranted, a.Role)
+		return fmt.Errorf("%w: the token has the role %s: its keys are generated there and stay there", quorum.ErrNotGranted, a.Role)
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
@@ -25,7 +25,7 @@ func TestAttack_AUD_04_RecoveryToldAgain(t *testing.T) {
 		t.Helper()
 
 		check(t, os.WriteFile(journalPath, bytes.Repeat([]byte{1}, int(records)*journal.RecordSize), 0o600))
-		act := admin.RecoverAct(size, [32]byte{}, size, size+10)
+		act := quorum.RecoverAct(size, [32]byte{}, size, size+10)
 		ceremony := &ceremony{
 			open: protocol.OpenCeremony{Mandate: protocol.Mandate{Acts: []string{act}, Account: path, Warrant: c.Warrant(t, nonce, act)}},
 		}
@@ -53,7 +53,7 @@ func TestAttack_AUD_04_RecoveryToldAgain(t *testing.T) {
 // The server does not choose who gets shares of a new SO PIN, nor that fewer are enough.
 func TestAttack_HSM_11_SharesForOfficersOnly(t *testing.T) {
 	c := officertest.New(t)
-	act := admin.RotateSOPINAct("m1", 2)
+	act := quorum.RotateSOPINAct("m1", 2)
 	cer := &ceremony{
 		open: protocol.OpenCeremony{
 			Mandate: protocol.Mandate{
@@ -64,18 +64,18 @@ func TestAttack_HSM_11_SharesForOfficersOnly(t *testing.T) {
 
 	shares := &pinShares{ceremony: cer}
 	stranger := officertest.New(t).Roster.Officers
-	for what, officers := range map[string][]admin.Officer{
+	for what, officers := range map[string][]quorum.Officer{
 		"strangers": stranger, "too few": c.Roster.Officers[:2], "one twice": {c.Roster.Officers[0], c.Roster.Officers[0],
 			c.Roster.Officers[1]}, "one stranger": {c.Roster.Officers[0], stranger[1]},
 	} {
 		if _, err := shares.newShares(protocol.NewShares{Member: "m1", Officers: officers, Threshold: 2}); !errors.Is(err,
-			admin.ErrNotGranted) {
+			quorum.ErrNotGranted) {
 			t.Errorf("ATTACK WORKED: %s: %v", what, err)
 		}
 	}
 
 	if _, err := shares.newShares(protocol.NewShares{Member: "m1", Officers: c.Roster.Officers, Threshold: 3}); !errors.Is(err,
-		admin.ErrNotGranted) {
+		quorum.ErrNotGranted) {
 		t.Errorf("another threshold than the officers approved: %v", err)
 	}
 	if _, err := shares.newShares(protocol.NewShares{Member: "m1", Officers: c.Roster.Officers, Threshold: 2}); err != nil {
@@ -84,7 +84,7 @@ func TestAttack_HSM_11_SharesForOfficersOnly(t *testing.T) {
 
 	// After a ceremony for something else that used the shares.
 	cer.open.Acts, shares = []string{"other"}, &pinShares{ceremony: cer, joined: &protocol.ShareSet{Threshold: 3}}
-	for threshold, want := range map[int]error{2: admin.ErrNotGranted, 3: nil} {
+	for threshold, want := range map[int]error{2: quorum.ErrNotGranted, 3: nil} {
 		_, err := shares.newShares(protocol.NewShares{Member: "m1", Officers: c.Roster.Officers, Threshold: threshold})
 		expect.ErrorIs(t, fmt.Sprintf("new shares of which %d are enough, where 3 were needed", threshold), err, want)
 	}

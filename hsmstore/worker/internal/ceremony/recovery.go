@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
@@ -20,7 +20,7 @@ func (c *ceremony) recordRecovery(r protocol.Recovery) (struct{}, error) {
 	forThisSize := strings.HasPrefix(r.Act, fmt.Sprintf("recover-ledger %d ", r.Size))
 	signedByOfficers := c.open.Warrant != nil
 	if !granted || !forThisSize || !signedByOfficers {
-		return struct{}{}, &protocol.Fault{Code: protocol.ExitGrant, Err: fmt.Errorf("%w: %q", admin.ErrNotGranted, r.Act)}
+		return struct{}{}, &protocol.Fault{Code: protocol.ExitGrant, Err: fmt.Errorf("%w: %q", quorum.ErrNotGranted, r.Act)}
 	}
 
 	a, err := account.Read(c.open.Account)
@@ -28,7 +28,7 @@ func (c *ceremony) recordRecovery(r protocol.Recovery) (struct{}, error) {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
 
-	p, err := admin.DecodeProposal(c.open.Warrant.Proposal)
+	p, err := quorum.DecodeProposal(c.open.Warrant.Proposal)
 	if err != nil {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitGrant, Err: err}
 	}

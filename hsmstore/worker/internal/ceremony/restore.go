@@ -7,8 +7,8 @@ import (
 
 	"github.com/miekg/pkcs11"
 
-	"chancery/admin"
-	"chancery/audit"
+	"chancery/admin/quorum"
+	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/worker/internal/keyops"
 	"chancery/hsmstore/worker/internal/token"
@@ -26,11 +26,11 @@ var noDataObjects = []pkcs11.Error{
 
 // mayRestore checks the grant for restoring the backup whose manifest has this SHA-256, in hex.
 func (c *ceremony) mayRestore(manifestHash string) error {
-	manifest, ok := admin.ParseHash(manifestHash)
+	manifest, ok := quorum.ParseHash(manifestHash)
 	if !ok {
 		return protocol.Faultf(protocol.ExitProtocol, "restore is malformed")
 	}
-	return c.checkGranted(admin.RestoreAct(manifest))
+	return c.checkGranted(quorum.RestoreAct(manifest))
 }
 
 // restoreKeys unwraps the keys of a backup into the token. It can be repeated after an interruption.
@@ -62,9 +62,9 @@ func (wr *wrapper) restoreKeys(q protocol.RestoreKeys) ([]protocol.CreatedKey, e
 // warrantNonce returns the nonce of the ceremony's warrant, in hex.
 func (wr *wrapper) warrantNonce() (string, error) {
 	if wr.ceremony.open.Warrant == nil {
-		return "", protocol.Faultf(protocol.ExitGrant, "%w: a restore needs the officers' warrant", admin.ErrNotGranted)
+		return "", protocol.Faultf(protocol.ExitGrant, "%w: a restore needs the officers' warrant", quorum.ErrNotGranted)
 	}
-	p, err := admin.DecodeProposal(wr.ceremony.open.Warrant.Proposal)
+	p, err := quorum.DecodeProposal(wr.ceremony.open.Warrant.Proposal)
 	return hex.EncodeToString(p.Nonce[:]), err
 }
 
@@ -92,7 +92,7 @@ func (wr *wrapper) checkWarrantUnused(t *keyops.Token) error {
 		}
 		if was, ledger, _ := strings.Cut(string(v[pkcs11.CKA_VALUE]), " "); was == nonce {
 			return protocol.Faultf(protocol.ExitGrant, "%w: this warrant has already restored ledger %s; ask the officers for another",
-				admin.ErrNotGranted, audit.Text(ledger, 64))
+				quorum.ErrNotGranted, base.Text(ledger, 64))
 		}
 	}
 

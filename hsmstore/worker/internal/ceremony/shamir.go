@@ -10,7 +10,7 @@ import (
 	"github.com/cloudflare/circl/group"
 	"github.com/cloudflare/circl/secretsharing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
 )
 
@@ -49,7 +49,7 @@ func verifyShare(s protocol.ShareSet, share secretsharing.Share) error {
 	}
 
 	// The polynomial has one coefficient for each share that is needed. The library takes its degree, which is one less.
-	wellFormed := s.Threshold >= admin.MinQuorum && len(commitment) == s.Threshold
+	wellFormed := s.Threshold >= quorum.MinQuorum && len(commitment) == s.Threshold
 	if !wellFormed || !secretsharing.Verify(uint(s.Threshold-1), share, commitment) {
 		return fmt.Errorf("it is not a share of this %s", s.Of)
 	}
@@ -59,13 +59,13 @@ func verifyShare(s protocol.ShareSet, share secretsharing.Share) error {
 
 // splitNewPIN generates a secret, splits it among officers, and returns the set of encrypted shares and the PIN that is derived
 // from it.
-func splitNewPIN(of protocol.PINOf, member, serial string, officers []admin.Officer, threshold int) (protocol.ShareSet, string, error) {
-	validQuorum := threshold >= admin.MinQuorum && threshold <= admin.MaxQuorum
+func splitNewPIN(of protocol.PINOf, member, serial string, officers []quorum.Officer, threshold int) (protocol.ShareSet, string, error) {
+	validQuorum := threshold >= quorum.MinQuorum && threshold <= quorum.MaxQuorum
 	enoughOfficers := len(officers) >= threshold
 	idsFitInByte := len(officers) <= 255
 	if !validQuorum || !enoughOfficers || !idsFitInByte {
 		return protocol.ShareSet{}, "", fmt.Errorf("a PIN cannot be split %d of %d; M is %d to %d and at most the number of officers",
-			threshold, len(officers), admin.MinQuorum, admin.MaxQuorum)
+			threshold, len(officers), quorum.MinQuorum, quorum.MaxQuorum)
 	}
 
 	secret := group.P256.RandomNonZeroScalar(rand.Reader)
@@ -84,7 +84,7 @@ func splitNewPIN(of protocol.PINOf, member, serial string, officers []admin.Offi
 		if err != nil {
 			return set, "", err
 		}
-		if set.Boxes[o.Name], err = admin.SealTo(o.SPKI, set.OfficerInfo(), plain); err != nil {
+		if set.Boxes[o.Name], err = quorum.SealTo(o.SPKI, set.OfficerInfo(), plain); err != nil {
 			return set, "", fmt.Errorf("officer %s: %w", o.Name, err)
 		}
 		clear(plain)

@@ -16,7 +16,7 @@ import (
 	"github.com/cloudflare/circl/secretsharing"
 	"github.com/miekg/pkcs11"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/worker/internal/token"
@@ -98,7 +98,7 @@ func (ps *pinShares) acceptShare(q protocol.GivenShare) (v protocol.ShareVerdict
 			continue
 		}
 
-		plain, err := admin.Unseal(ps.key, set.CeremonyInfo(), q.Box)
+		plain, err := quorum.Unseal(ps.key, set.CeremonyInfo(), q.Box)
 		if err != nil {
 			v.Why = err.Error()
 			continue
@@ -210,10 +210,10 @@ func (ps *pinShares) recordSet(what string, set protocol.ShareSet) error {
 // maySplit checks that this ceremony may replace the PIN, and that the new shares go to exactly the current officers. Otherwise
 // anyone who can write to the database could have a PIN split among keys of their own.
 func (ps *pinShares) maySplit(q protocol.NewShares) error {
-	act := admin.RotateSOPINAct(q.Member, q.Threshold)
+	act := quorum.RotateSOPINAct(q.Member, q.Threshold)
 	switch {
 	case q.Of == protocol.PINOfUser:
-		act = admin.AddMemberAct(q.Member, ps.ceremony.serial, string(protocol.RoleOffline))
+		act = quorum.AddMemberAct(q.Member, ps.ceremony.serial, string(protocol.RoleOffline))
 	case ps.ceremony.open.Device:
 		return protocol.DeviceSOError(q.Member)
 	}
@@ -227,7 +227,7 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 		}
 		if q.Threshold < old.Threshold {
 			return protocol.Faultf(protocol.ExitGrant, "%w: %d shares would be enough for the new %s, %d are needed for the current one",
-				admin.ErrNotGranted, q.Threshold, q.Of, old.Threshold)
+				quorum.ErrNotGranted, q.Threshold, q.Of, old.Threshold)
 		}
 	}
 
@@ -248,24 +248,24 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 	// The shares of a user PIN activate an offline member without a vote, so it must take as many officers as a vote does.
 	if least := protocol.MinShares(roster); q.Of == protocol.PINOfUser && q.Threshold < least {
 		return protocol.Faultf(protocol.ExitGrant, "%w: %d shares would be enough for the new %s, the officers' quorum is %d",
-			admin.ErrNotGranted, q.Threshold, q.Of, least)
+			quorum.ErrNotGranted, q.Threshold, q.Of, least)
 	}
 
 	holders := roster.ShareHolders()
-	same := func(a, b admin.Officer) bool { return a.Name == b.Name && bytes.Equal(a.SPKI, b.SPKI) }
+	same := func(a, b quorum.Officer) bool { return a.Name == b.Name && bytes.Equal(a.SPKI, b.SPKI) }
 	for i, o := range q.Officers {
-		onRoster := slices.ContainsFunc(holders, func(r admin.Officer) bool { return same(r, o) })
-		listedTwice := slices.ContainsFunc(q.Officers[:i], func(r admin.Officer) bool { return r.Name == o.Name })
+		onRoster := slices.ContainsFunc(holders, func(r quorum.Officer) bool { return same(r, o) })
+		listedTwice := slices.ContainsFunc(q.Officers[:i], func(r quorum.Officer) bool { return r.Name == o.Name })
 		if !onRoster || listedTwice {
 			return protocol.Faultf(protocol.ExitGrant,
-				"%w: %s with that key is not a current officer, or is listed twice, and gets no share", admin.ErrNotGranted, o.Name)
+				"%w: %s with that key is not a current officer, or is listed twice, and gets no share", quorum.ErrNotGranted, o.Name)
 		}
 	}
 
 	// Nor may an officer be left out.
 	if len(q.Officers) != len(holders) {
 		return protocol.Faultf(protocol.ExitGrant, "%w: the shares are for %d officers, but %d current officers have a CLI key",
-			admin.ErrNotGranted, len(q.Officers), len(holders))
+			quorum.ErrNotGranted, len(q.Officers), len(holders))
 	}
 
 	return nil
@@ -285,7 +285,7 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 	// A process that was opened without acts gets this far without a warrant.
 	if q.Of != protocol.PINOfUser {
 		return true, protocol.Faultf(protocol.ExitGrant, "%w: genesis is over; a new SO PIN needs the officers' warrant",
-			admin.ErrNotGranted)
+			quorum.ErrNotGranted)
 	}
 
 	learn, err := a.NewRosters(ps.ceremony.open.RosterChain)
@@ -297,7 +297,7 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 	}
 	if d := q.Roster.Digest(); hex.EncodeToString(d[:]) != a.Roster {
 		return true, protocol.Faultf(protocol.ExitGrant, "%w: the officers who are to get shares are not those in force",
-			admin.ErrNotGranted)
+			quorum.ErrNotGranted)
 	}
 
 	return true, nil

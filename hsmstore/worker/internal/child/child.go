@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"chancery/audit"
+	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
 )
 
@@ -56,7 +56,7 @@ func Run(run func(*Process) error) int {
 		return protocol.ExitOK
 	case !errors.As(err, &f):
 		f = &protocol.Fault{Code: protocol.ExitProtocol, Err: err}
-	case f.Code == protocol.ExitJournal && audit.IsDiskFull(err):
+	case f.Code == protocol.ExitJournal && base.IsDiskFull(err):
 		f = &protocol.Fault{Code: protocol.ExitDiskFull, Err: err}
 	}
 

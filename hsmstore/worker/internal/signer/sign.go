@@ -12,7 +12,7 @@ import (
 
 	"github.com/miekg/pkcs11"
 
-	"chancery/audit"
+	"chancery/audit/base"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
@@ -98,7 +98,7 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 		return nil, fmt.Errorf("it is for %s, the member has the role %s", k.binding.Purpose, w.role)
 	}
 
-	if k.binding.Purpose == audit.PurposeCheckpoint {
+	if k.binding.Purpose == base.PurposeCheckpoint {
 		if err := w.loadLastCheckpoint(k); err != nil {
 			return nil, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 		}
@@ -159,7 +159,7 @@ func (w *worker) resolveBinding(k *workerKey, p protocol.PinnedKey, changeable b
 
 	adopted := p.Adopted != nil
 	labelUnprotected := w.weak || changeable
-	lacksIssuerName := labelled == audit.PurposeIssuer && len(v[pkcs11.CKA_SUBJECT]) == 0
+	lacksIssuerName := labelled == base.PurposeIssuer && len(v[pkcs11.CKA_SUBJECT]) == 0
 	if adopted || labelUnprotected || lacksIssuerName {
 		w.journalMu.Lock()
 		agrees, err := w.recordBinding(k.binding.SPKIHash, p.BindingDigest())
@@ -218,7 +218,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 	if ok && f.Op == protocol.OpSignSeveral {
 		// Several messages need an intent. That rules out checkpoints, whose sizes are checked one at a time.
 		messages = protocol.SplitItems(message)
-		ok = len(messages) > 0 && intent != audit.NoIndex
+		ok = len(messages) > 0 && intent != base.NoIndex
 	}
 	if !ok {
 		w.fail(protocol.Faultf(protocol.ExitProtocol, "sign request of %d bytes", len(f.Payload)))
@@ -251,7 +251,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 	rec := journal.Record{Kind: journal.KindIntent, Key: b.SPKIHash, SHA256: sha256.Sum256(messages[0]), Number: intent}
 	if len(messages) > 1 {
 		rec.More = uint32(len(messages) - 1)
-		rec.SHA256 = audit.BatchRoot(messages)
+		rec.SHA256 = base.BatchRoot(messages)
 	}
 
 	switch p.Kind {
@@ -399,7 +399,7 @@ func (k *workerKey) contentKey(e keyuse.Envelope, block []byte) []byte {
 // checkIntent enforces that only checkpoints and probes are signed without an intent, and that these never have one.
 func checkIntent(k keyuse.Kind, intent uint64) error {
 	exempt := k == keyuse.KindCheckpoint || k == keyuse.KindProbe
-	if exempt != (intent == audit.NoIndex) {
+	if exempt != (intent == base.NoIndex) {
 		return fmt.Errorf("an intent is needed for everything but checkpoints and probes")
 	}
 	return nil

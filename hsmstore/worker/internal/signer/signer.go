@@ -13,8 +13,8 @@ import (
 
 	"github.com/miekg/pkcs11"
 
-	"chancery/admin"
-	"chancery/audit"
+	"chancery/admin/quorum"
+	"chancery/audit/base"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
@@ -42,7 +42,7 @@ type worker struct {
 	pool     pool
 
 	mu     sync.RWMutex // guards the next three
-	ledger audit.LedgerID
+	ledger base.LedgerID
 	origin string
 	keys   map[protocol.KeyID]*workerKey
 
@@ -433,13 +433,13 @@ func (w *worker) pinLedger(req protocol.LoadRequest) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	pinned := w.ledger != (audit.LedgerID{})
-	differs := w.ledger != audit.LedgerID(id) || w.origin != req.Origin
+	pinned := w.ledger != (base.LedgerID{})
+	differs := w.ledger != base.LedgerID(id) || w.origin != req.Origin
 	if pinned && differs {
 		return fmt.Errorf("load request: this worker serves ledger %x", w.ledger[:8])
 	}
 
-	w.ledger = audit.LedgerID(id)
+	w.ledger = base.LedgerID(id)
 	w.origin = req.Origin
 	return nil
 }
@@ -479,9 +479,9 @@ func (w *worker) learnRosters(f protocol.Frame) {
 	}
 
 	learn, err := a.NewRosters(c)
-	ofOtherLedger := ledger != (audit.LedgerID{}) && c.Ledger != hex.EncodeToString(ledger[:])
+	ofOtherLedger := ledger != (base.LedgerID{}) && c.Ledger != hex.EncodeToString(ledger[:])
 	if err == nil && ofOtherLedger {
-		err = fmt.Errorf("%w: the rosters belong to another ledger", admin.ErrNotGranted)
+		err = fmt.Errorf("%w: the rosters belong to another ledger", quorum.ErrNotGranted)
 	}
 	if err != nil {
 		w.reply(f.ID, protocol.StatusRefused, []byte(err.Error()))

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/journal"
@@ -90,7 +90,7 @@ func TestJournalChain(t *testing.T) {
 // officers gave before, though the database still says what it said.
 func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 	a := officertest.New(t)
-	first, act := a.Roster.Digest(), admin.RotateSOPINAct("m1", 2)
+	first, act := a.Roster.Digest(), quorum.RotateSOPINAct("m1", 2)
 	ab, b := a.Succeed(t, 1, officertest.Without("ada"))
 	w := &worker{ledger: a.Ledger, account: rosterAccount(t, first), out: make(chan []byte, 1), failed: make(chan *protocol.Fault, 1)}
 	tell := func(c protocol.RosterChain) byte {
@@ -111,14 +111,14 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 
 	forged := ab
 	forged.Warrant.Votes = forged.Warrant.Votes[:1]
-	if got := tell(protocol.NewRosterChain(a.Ledger, first, []admin.RosterChange{forged})); got != protocol.StatusRefused {
+	if got := tell(protocol.NewRosterChain(a.Ledger, first, []quorum.RosterChange{forged})); got != protocol.StatusRefused {
 		t.Errorf("a change without a quorum: status %d", got)
 	}
-	if got := tell(protocol.NewRosterChain(a.Ledger, first, []admin.RosterChange{ab})); got != protocol.StatusOK {
+	if got := tell(protocol.NewRosterChain(a.Ledger, first, []quorum.RosterChange{ab})); got != protocol.StatusOK {
 		t.Errorf("a change with a quorum: status %d, want %d", got, protocol.StatusOK)
 	}
 
-	if err := account.Accept(old, a.Now); !errors.Is(err, admin.ErrNotGranted) ||
+	if err := account.Accept(old, a.Now); !errors.Is(err, quorum.ErrNotGranted) ||
 		!strings.Contains(err.Error(), "older than those that this token knows") {
 		t.Errorf("ATTACK WORKED: the warrant of a revoked officer: %v", err)
 	}
@@ -127,7 +127,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 	}
 
 	now := old
-	now.Warrant, now.Changes = b.Warrant(t, 10, act), []admin.RosterChange{ab}
+	now.Warrant, now.Changes = b.Warrant(t, 10, act), []quorum.RosterChange{ab}
 	check(t, account.Accept(now, a.Now))
 	if lines, _ := os.ReadFile(w.account); strings.Count(string(lines), "roster ") != 2 {
 		t.Errorf("the account is %q, want two rosters in it", lines)

@@ -1,11 +1,12 @@
-package admin
+package quorum
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"time"
 
-	"chancery/audit"
+	"chancery/audit/base"
 )
 
 // Warrant is the evidence behind a grant of the officers. It is self-contained: anyone who knows the ledger and the roster
@@ -34,13 +35,13 @@ type VoteRecord struct {
 // It returns the granted acts and the proposal's nonce. Every error wraps [ErrNotGranted].
 //
 // Check cannot know whether the warrant was used before. The caller prevents a replay by refusing nonces that it has seen.
-func (w *Warrant) Check(ledger audit.LedgerID, rosterDigest [32]byte, now time.Time) (acts []string, nonce [32]byte, err error) {
-	p, err := w.checkFor(nil, ledger, rosterDigest, now)
+func (w *Warrant) Check(ledger base.LedgerID, rosterDigest [32]byte, now time.Time) (acts []string, nonce [32]byte, err error) {
+	p, err := w.CheckFor(nil, ledger, rosterDigest, now)
 	return p.Acts, p.Nonce, err
 }
 
-// checkFor is [Warrant.Check] with the votes of a panel, if there is one, in place of the officers' quorum.
-func (w *Warrant) checkFor(panel *Panel, ledger audit.LedgerID, rosterDigest [32]byte, now time.Time) (Proposal, error) {
+// CheckFor is [Warrant.Check] with the votes of a panel, if there is one, in place of the officers' quorum.
+func (w *Warrant) CheckFor(panel *Panel, ledger base.LedgerID, rosterDigest [32]byte, now time.Time) (Proposal, error) {
 	if w == nil {
 		return Proposal{}, fmt.Errorf("%w: there is no warrant", ErrNotGranted)
 	}
@@ -89,7 +90,7 @@ func (w *Warrant) checkVotes(p Proposal, roster Roster) error {
 		switch {
 		case !isVoter || !o.Holds(v.SPKI):
 			return fmt.Errorf("vote %d: no voting officer %q has this key on the roster", i, v.Officer)
-		case isOwnRequest(p.Requester, o.Name):
+		case IsOwnRequest(p.Requester, o.Name):
 			return fmt.Errorf("vote %d: officer %s is the requester and cannot approve it", i, o.Name)
 		case voted[o.Name]:
 			return fmt.Errorf("vote %d: officer %s approved twice", i, o.Name)
@@ -127,3 +128,6 @@ func (w *Warrant) Evidence() [][]byte {
 	}
 	return items
 }
+
+// ErrNotGranted is wrapped by every refusal of an act.
+var ErrNotGranted = errors.New("act is not granted")

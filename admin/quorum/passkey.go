@@ -1,4 +1,4 @@
-package admin
+package quorum
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery/audit"
+	"chancery/audit/base"
 )
 
 // Assertion is what a passkey signs (W3C WebAuthn Level 3 §6.3.3): the signature covers authenticatorData ‖
@@ -32,9 +32,7 @@ const maxAssertion = 8 << 10
 
 // Encode returns the canonical encoding of an assertion, see [Assertion].
 func (a Assertion) Encode() []byte {
-	var f audit.Fields
-	f.List(audit.TagVote, a.AuthenticatorData, a.ClientDataJSON, a.Signature)
-	return f[0].Value
+	return base.EncodeList(a.AuthenticatorData, a.ClientDataJSON, a.Signature)
 }
 
 // DecodeAssertion reads what [Assertion.Encode] wrote.
@@ -42,7 +40,7 @@ func DecodeAssertion(b []byte) (a Assertion, err error) {
 	if len(b) > maxAssertion {
 		return a, fmt.Errorf("an assertion of %d bytes; at most %d are allowed", len(b), maxAssertion)
 	}
-	items, err := audit.ParseList(b)
+	items, err := base.ParseList(b)
 	wellFormed := err == nil && len(items) == 3
 	if !wellFormed {
 		return a, errors.New("not an assertion: expected a list of authenticator data, client data and signature")
@@ -79,11 +77,11 @@ func (a Assertion) Verify(spki []byte, rpID string, origins []string, challenge 
 	fromOurOrigin := slices.Contains(origins, client.Origin) && !client.CrossOrigin
 	switch {
 	case client.Type != "webauthn.get":
-		return fmt.Errorf("it is of type %q", audit.Text(client.Type, 64))
+		return fmt.Errorf("it is of type %q", base.Text(client.Type, 64))
 	case client.Challenge != base64.RawURLEncoding.EncodeToString(challenge[:]):
 		return errors.New("it answers a different challenge")
 	case rpID == "" || !fromOurOrigin:
-		return fmt.Errorf("it comes from the origin %q; allowed: %q", audit.Text(client.Origin, 128), origins)
+		return fmt.Errorf("it comes from the origin %q; allowed: %q", base.Text(client.Origin, 128), origins)
 	case len(a.AuthenticatorData) < minAuthenticatorData || !bytes.HasPrefix(a.AuthenticatorData, rp[:]):
 		return fmt.Errorf("it is for a relying party other than %s", rpID)
 	case a.AuthenticatorData[flagsOffset]&flagUserPresent == 0 || a.AuthenticatorData[flagsOffset]&flagUserVerified == 0:
@@ -98,7 +96,7 @@ func (a Assertion) Verify(spki []byte, rpID string, origins []string, challenge 
 // Check checks that the passkey can be on a roster.
 func (k Passkey) Check() error {
 	validID := len(k.ID) >= 1 && len(k.ID) <= 1023
-	if !validID || audit.Text(k.Label, 64) != k.Label {
+	if !validID || base.Text(k.Label, 64) != k.Label {
 		return errors.New("a passkey must have an ID of 1 to 1023 bytes and a label of at most 64")
 	}
 	_, err := passkeyPublic(k.SPKI)

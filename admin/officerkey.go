@@ -4,34 +4,19 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/x509"
-	"encoding/binary"
 	"encoding/pem"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sort"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/certfile"
 	"chancery/internal/safefile"
 )
-
-// Officer is one person, as the roster knows them.
-type Officer struct {
-	Name     string       `json:"name"`
-	SPKI     []byte       `json:"spki,omitempty"` // of the CLI key: DER of a P-256 public key (RFC 5280 §4.1.2.7); nil: none
-	Passkeys []Passkey    `json:"passkeys,omitempty"`
-	Roles    []Assignment `json:"roles,omitempty"` // none on the roster of entry 0, whose officers are crypto officers
-}
-
-// Passkey is a WebAuthn credential of an officer (W3C WebAuthn Level 3 §4).
-type Passkey struct {
-	ID    []byte `json:"id"`              // credential ID, 1 to 1023 bytes
-	SPKI  []byte `json:"spki"`            // DER of its public key: P-256, Ed25519 or RSA of 2048 bits or more
-	Label string `json:"label,omitempty"` // what its owner calls it
-}
 
 // OfficerKey is the private half of an officer's CLI key: a software key in a
 // file of mode 0600 on the officer's own machine. It signs votes, and requests to the API (admin.RequestText), whose
@@ -54,12 +39,12 @@ func NewOfficerKey(name string) (*OfficerKey, error) {
 }
 
 // Officer returns the public half.
-func (k *OfficerKey) Officer() (Officer, error) {
+func (k *OfficerKey) Officer() (quorum.Officer, error) {
 	spki, err := x509.MarshalPKIXPublicKey(k.key.Public())
 	if err != nil {
-		return Officer{}, fmt.Errorf("encoding the key of officer %s: %w", k.Name, err)
+		return quorum.Officer{}, fmt.Errorf("encoding the key of officer %s: %w", k.Name, err)
 	}
-	return Officer{Name: k.Name, SPKI: spki}, nil
+	return quorum.Officer{Name: k.Name, SPKI: spki}, nil
 }
 
 // Save writes the key as PKCS#8 PEM (RFC 5958) with mode 0600. An existing file
@@ -112,17 +97,21 @@ func LoadOfficerKey(name, path string) (*OfficerKey, error) {
 	return &OfficerKey{Name: name, key: k}, nil
 }
 
-// RosterDigest returns H("roster", quorum u16 ‖ (name, SPKI)*) with the officers in the order of their SPKI and each text
-// prefixed with its u32 length, so that one roster has one digest in whatever order it is given.
-func RosterDigest(officers []Officer, quorum int) [32]byte {
-	sorted := append([]Officer(nil), officers...)
-	sort.Slice(sorted, func(i, j int) bool { return string(sorted[i].SPKI) < string(sorted[j].SPKI) })
-	b := binary.BigEndian.AppendUint16(nil, uint16(quorum))
-	for _, o := range sorted {
-		for _, v := range []string{o.Name, string(o.SPKI)} {
-			b = binary.BigEndian.AppendUint32(b, uint32(len(v)))
-			b = append(b, v...)
-		}
+// SignVote signs a decision about a proposal: ECDSA P-256 with SHA-256, DER.
+func (k *OfficerKey) SignVote(d quorum.Decision, proposal []byte) ([]byte, error) {
+	sum := sha256.Sum256(quorum.VoteText(d, proposal))
+	sig, err := ecdsa.SignASN1(rand.Reader, k.key, sum[:])
+	if err != nil {
+		return nil, fmt.Errorf("signing with the key of officer %s: %w", k.Name, err)
 	}
-	return audit.Digest("roster", b)
+	return sig, nil
+}
+
+// Unseal opens what was sealed to the officer.
+func (k *OfficerKey) Unseal(info string, box []byte) ([]byte, error) {
+	dh, err := k.key.ECDH()
+	if err != nil {
+		return nil, fmt.Errorf("officer %s: %w", k.Name, err)
+	}
+	return quorum.Unseal(dh, info, box)
 }

@@ -1,4 +1,4 @@
-package admin
+package quorum
 
 import (
 	"crypto/ecdh"
@@ -49,13 +49,4 @@ func Unseal(key *ecdh.PrivateKey, info string, box []byte) ([]byte, error) {
 		return nil, fmt.Errorf("opening sealed data: it is for another key or purpose, or was changed")
 	}
 	return plain, nil
-}
-
-// Unseal opens what was sealed to the officer.
-func (k *OfficerKey) Unseal(info string, box []byte) ([]byte, error) {
-	dh, err := k.key.ECDH()
-	if err != nil {
-		return nil, fmt.Errorf("officer %s: %w", k.Name, err)
-	}
-	return Unseal(dh, info, box)
 }

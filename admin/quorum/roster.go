@@ -1,4 +1,4 @@
-package admin
+package quorum
 
 import (
 	"bytes"
@@ -12,12 +12,13 @@ import (
 	"strings"
 	"time"
 
-	"chancery/audit"
+	"chancery/admin/rbac"
+	"chancery/audit/base"
 )
 
 // Roster lists the people of a CA, what each may do, and how many must approve a sensitive act. The first roster has version 0, in
 // which every officer has a CLI key and a vote. It has version 1 if it gives roles, since the digest of version 0 covers none. Each
-// later one is approved by the officers of the previous roster and has the next version; see [History].
+// later one is approved by the officers of the previous roster and has the next version; see [RosterChange].
 type Roster struct {
 	Officers []Officer `json:"officers"`
 	Quorum   int       `json:"quorum"` // M of all who vote
@@ -47,7 +48,7 @@ const (
 	maxOfficers = 64
 	maxGroups   = 16
 	maxPasskeys = 8
-	maxRoles    = 16
+	MaxRoles    = 16
 	maxOrigins  = 4
 )
 
@@ -70,7 +71,7 @@ func (r Roster) Check() error {
 		return was
 	}
 	for _, o := range r.Officers {
-		if err := r.checkOfficer(o); err != nil {
+		if err := r.CheckOfficer(o); err != nil {
 			return err
 		}
 
@@ -103,8 +104,9 @@ func (r Roster) Check() error {
 	return r.checkGroups()
 }
 
-func (r Roster) checkOfficer(o Officer) error {
-	if o.Name == "" || audit.Text(o.Name, 64) != o.Name {
+// CheckOfficer validates one person as an entry of this roster.
+func (r Roster) CheckOfficer(o Officer) error {
+	if o.Name == "" || base.Text(o.Name, 64) != o.Name {
 		return fmt.Errorf("officer name %q: must be 1 to 64 bytes of plain text", o.Name)
 	}
 
@@ -127,9 +129,9 @@ func (r Roster) checkOfficer(o Officer) error {
 		}
 	}
 
-	tooMany := len(o.Passkeys) > maxPasskeys || len(o.Roles) > maxRoles
+	tooMany := len(o.Passkeys) > maxPasskeys || len(o.Roles) > MaxRoles
 	if tooMany || len(o.Roles) == 0 {
-		return fmt.Errorf("officer %s: needs at least one role, at most %d passkeys and %d roles", o.Name, maxPasskeys, maxRoles)
+		return fmt.Errorf("officer %s: needs at least one role, at most %d passkeys and %d roles", o.Name, maxPasskeys, MaxRoles)
 	}
 
 	for _, k := range o.Passkeys {
@@ -138,17 +140,18 @@ func (r Roster) checkOfficer(o Officer) error {
 		}
 	}
 
-	if err := CheckAssignments(o.Roles); err != nil {
+	if err := rbac.CheckAssignments(o.Roles); err != nil {
 		return fmt.Errorf("officer %s: %w", o.Name, err)
 	}
 	if len(o.Keys()) == 0 {
-		return fmt.Errorf("officer %s: %w", o.Name, errNoKey)
+		return fmt.Errorf("officer %s: %w", o.Name, ErrNoKey)
 	}
 
 	return nil
 }
 
-var errNoKey = errors.New("needs at least one key, a CLI key or a passkey")
+// ErrNoKey means that a person has all that a roster needs but a key.
+var ErrNoKey = errors.New("needs at least one key, a CLI key or a passkey")
 
 // checkRelyingParty requires a roster with passkeys to name their relying party, which is a host name, and origins at or below
 // that host (WebAuthn Level 3 §5.1.3).
@@ -158,13 +161,13 @@ func (r Roster) checkRelyingParty() error {
 		return nil
 	}
 	if !isRelyingPartyID(r.RPID) || len(r.Origins) == 0 {
-		return fmt.Errorf("passkeys need rp_id, a host name, and origins; rp_id is %q", audit.Text(r.RPID, 128))
+		return fmt.Errorf("passkeys need rp_id, a host name, and origins; rp_id is %q", base.Text(r.RPID, 128))
 	}
 
 	for _, o := range r.Origins {
 		if !isOriginOf(r.RPID, o) {
 			return fmt.Errorf("origin %q: https://HOST[:PORT] with the host %s or one below it; http://localhost in dev",
-				audit.Text(o, 128), r.RPID)
+				base.Text(o, 128), r.RPID)
 		}
 	}
 
@@ -208,10 +211,10 @@ func (r Roster) checkGroups() error {
 
 	names := map[string]bool{}
 	for _, g := range r.Groups {
-		plain := g.Name != "" && audit.Text(g.Name, 64) == g.Name
+		plain := g.Name != "" && base.Text(g.Name, 64) == g.Name
 		oneWord := plain && !strings.ContainsAny(g.Name, " \n")
 		if !oneWord || names[g.Name] {
-			return fmt.Errorf("group name %q: must be unique, and 1 to 64 bytes without spaces", audit.Text(g.Name, 64))
+			return fmt.Errorf("group name %q: must be unique, and 1 to 64 bytes without spaces", base.Text(g.Name, 64))
 		}
 
 		names[g.Name] = true
@@ -219,7 +222,7 @@ func (r Roster) checkGroups() error {
 			o, onRoster := r.Officer(m)
 			isVoter := onRoster && o.votes(r.Version)
 			if !isVoter || slices.Contains(g.Members[:i], m) {
-				return fmt.Errorf("group %s: %q is not a voting officer, or is listed twice", g.Name, audit.Text(m, 64))
+				return fmt.Errorf("group %s: %q is not a voting officer, or is listed twice", g.Name, base.Text(m, 64))
 			}
 		}
 
@@ -249,7 +252,7 @@ func (o Officer) Holds(spki []byte) bool {
 
 // votes reports whether an officer of a roster of the given version has a vote.
 func (o Officer) votes(version uint64) bool {
-	return version == 0 || slices.ContainsFunc(o.Roles, func(a Assignment) bool { return a == Assignment{Role: CryptoOfficer} })
+	return version == 0 || slices.Contains(o.Roles, rbac.Assignment{Role: rbac.CryptoOfficer})
 }
 
 // Votes reports whether an officer of this roster has a vote: crypto officers without a limit do.
@@ -269,15 +272,6 @@ func (r Roster) ShareHolders() []Officer {
 	return slices.DeleteFunc(r.voting(), func(o Officer) bool { return o.SPKI == nil })
 }
 
-// Principal returns the principal of a signed-in officer.
-func (r Roster) Principal(o Officer) Principal {
-	p := Principal{Kind: ByOfficer, Name: o.Name, Assignments: o.Roles, Roster: r.Version}
-	if r.Version == 0 {
-		p.Assignments = []Assignment{{Role: CryptoOfficer}}
-	}
-	return p
-}
-
 // Successor returns a deep copy of r with the next version, for editing. Officers of version 0 explicitly become crypto
 // officers.
 func (r Roster) Successor() Roster {
@@ -290,7 +284,7 @@ func (r Roster) Successor() Roster {
 		o.Passkeys = slices.Clone(o.Passkeys)
 		o.Roles = slices.Clone(o.Roles)
 		if r.Version == 0 {
-			o.Roles = []Assignment{{Role: CryptoOfficer}}
+			o.Roles = []rbac.Assignment{{Role: rbac.CryptoOfficer}}
 		}
 	}
 
@@ -330,15 +324,6 @@ func (r Roster) Enrolled() bool {
 	return slices.ContainsFunc(r.Officers, func(o Officer) bool { return len(o.Passkeys) > 0 })
 }
 
-// Administered reports whether someone who can admit others can sign in with a passkey: an administrator, or a crypto
-// officer, whose machine submits what others sign.
-func (r Roster) Administered() bool {
-	return slices.ContainsFunc(r.Officers, func(o Officer) bool {
-		p := r.Principal(o)
-		return len(o.Passkeys) > 0 && p.May(ManageMachines, Resource{})
-	})
-}
-
 // checkQuorum returns nil if the approvals of these officers are enough, and otherwise what is missing. cli is how many of them
 // approved with a CLI key.
 func (r Roster) checkQuorum(approved []string, cli int) error {
@@ -364,7 +349,7 @@ func (r Roster) checkQuorum(approved []string, cli int) error {
 	return nil
 }
 
-// Signer implements audit.Electorate.
+// Signer implements base.Electorate.
 func (r Roster) Signer(key [32]byte, decision uint8, proposal, signature []byte) (officer string, cli bool, err error) {
 	for _, o := range r.Officers {
 		for _, k := range o.Keys() {
@@ -381,21 +366,21 @@ func (r Roster) Signer(key [32]byte, decision uint8, proposal, signature []byte)
 	return "", false, errors.New("the key is not on this roster")
 }
 
-// Enough implements audit.Electorate.
+// Enough implements base.Electorate.
 func (r Roster) Enough(officers []string, cli int) error { return r.checkQuorum(officers, cli) }
 
-// Asked implements audit.Electorate.
-func (r Roster) Asked(requester, officer string) bool { return isOwnRequest(requester, officer) }
+// Asked implements base.Electorate.
+func (r Roster) Asked(requester, officer string) bool { return IsOwnRequest(requester, officer) }
 
-var _ audit.Electorate = Roster{}
+var _ base.Electorate = Roster{}
 
-// canStillApprove reports whether the quorum can still be reached without the requester, and without the officers who have
+// CanStillApprove reports whether the quorum can still be reached without the requester, and without the officers who have
 // rejected the proposal.
-func (r Roster) canStillApprove(requester string, rejected []string) bool {
+func (r Roster) CanStillApprove(requester string, rejected []string) bool {
 	var left []string
 	cli := 0
 	for _, o := range r.voting() {
-		if isOwnRequest(requester, o.Name) || slices.Contains(rejected, o.Name) {
+		if IsOwnRequest(requester, o.Name) || slices.Contains(rejected, o.Name) {
 			continue
 		}
 		left = append(left, o.Name)
@@ -453,7 +438,7 @@ func (r Roster) Digest() [32]byte {
 		text(g.Members...)
 	}
 
-	return audit.Digest("people", b)
+	return base.Digest("people", b)
 }
 
 // Lifetimes of a proposal.
@@ -481,4 +466,4 @@ func (r Roster) Policy() string {
 }
 
 // PolicyDigest returns H("policy", text of the policy).
-func (r Roster) PolicyDigest() [32]byte { return audit.Digest("policy", []byte(r.Policy())) }
+func (r Roster) PolicyDigest() [32]byte { return base.Digest("policy", []byte(r.Policy())) }

@@ -1,10 +1,8 @@
-package admin
+package quorum
 
 import (
 	"bytes"
-	"context"
 	"crypto/ecdsa"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/binary"
@@ -13,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/audit"
+	"chancery/audit/base"
 )
 
 // Decision is what an officer's signature says about a proposal.
@@ -48,23 +46,13 @@ func ParseVote(s string) (Decision, error) {
 
 // ApprovalDigest is D = H("approval", decision u8 ‖ proposal) (docs/reference/encodings.md, D).
 func ApprovalDigest(d Decision, proposal []byte) [32]byte {
-	return audit.Digest("approval", append([]byte{byte(d)}, proposal...))
+	return base.Digest("approval", append([]byte{byte(d)}, proposal...))
 }
 
 // VoteText returns the text that an officer's CLI key signs (docs/reference/encodings.md, CLI vote).
 func VoteText(d Decision, proposal []byte) []byte {
 	digest := ApprovalDigest(d, proposal)
 	return []byte("chancery/approval/v1\n" + hex.EncodeToString(digest[:]) + "\n")
-}
-
-// SignVote signs a decision about a proposal: ECDSA P-256 with SHA-256, DER.
-func (k *OfficerKey) SignVote(d Decision, proposal []byte) ([]byte, error) {
-	sum := sha256.Sum256(VoteText(d, proposal))
-	sig, err := ecdsa.SignASN1(rand.Reader, k.key, sum[:])
-	if err != nil {
-		return nil, fmt.Errorf("signing with the key of officer %s: %w", k.Name, err)
-	}
-	return sig, nil
 }
 
 // VerifyVote checks that the officer's key with this SPKI signed a decision about a proposal. A CLI key signs [VoteText], and a
@@ -103,9 +91,9 @@ func (r Roster) VerifyVote(o Officer, spki []byte, d Decision, proposal, signatu
 	return nil
 }
 
-// verifyBallot finds the key that signed a ballot, verifies the vote with it, and returns its SPKI. The key is the passkey with
+// VerifyBallot finds the key that signed a ballot, verifies the vote with it, and returns its SPKI. The key is the passkey with
 // the given ID, or the officer's CLI key if there is no ID.
-func (r Roster) verifyBallot(o Officer, passkey []byte, d Decision, proposal, signature []byte) (spki []byte, err error) {
+func (r Roster) VerifyBallot(o Officer, passkey []byte, d Decision, proposal, signature []byte) (spki []byte, err error) {
 	spki = o.SPKI
 	if passkey != nil {
 		holder, k, ok := r.ByPasskey(passkey)
@@ -122,26 +110,8 @@ func (r Roster) verifyBallot(o Officer, passkey []byte, d Decision, proposal, si
 	return spki, r.VerifyVote(o, spki, d, proposal, signature)
 }
 
-// objections reads the reasons of rejections from their ledger entries.
-func (b *Board) objections(ctx context.Context, votes []VoteRecord) (map[string]string, error) {
-	reasons := map[string]string{}
-	for _, v := range votes {
-		if v.Decision != Reject {
-			continue
-		}
-		entry, err := b.cfg.Ledger.Leaf(ctx, v.Leaf)
-		if err != nil {
-			return nil, fmt.Errorf("reading the vote of %s: %w", v.Officer, err)
-		}
-		reason, _ := entry.Get(audit.TagReason)
-		reasons[v.Officer] = string(reason)
-	}
-
-	return reasons, nil
-}
-
-// decidingVotes returns the earliest approvals that together reach the quorum, if any.
-func (r Roster) decidingVotes(approvals []VoteRecord) ([]VoteRecord, bool) {
+// DecidingVotes returns the earliest approvals that together reach the quorum, if any.
+func (r Roster) DecidingVotes(approvals []VoteRecord) ([]VoteRecord, bool) {
 	for n := range len(approvals) {
 		if r.checkApprovals(approvals[:n+1]) == nil {
 			return approvals[:n+1], true
@@ -181,11 +151,11 @@ func Fingerprint(proposal []byte) string {
 
 // GrantHash returns H("grant", H("proposal", proposal) ‖ vote entry indexes u64, ascending) (docs/reference/encodings.md, grant).
 func GrantHash(proposal [32]byte, votes []uint64) [32]byte {
-	return audit.Digest("grant", append(proposal[:], voteIndexes(votes)...))
+	return base.Digest("grant", append(proposal[:], VoteIndexes(votes)...))
 }
 
-// voteIndexes returns the value of TagVotes.
-func voteIndexes(votes []uint64) []byte {
+// VoteIndexes returns the value of TagVotes.
+func VoteIndexes(votes []uint64) []byte {
 	var b []byte
 	for _, v := range votes {
 		b = binary.BigEndian.AppendUint64(b, v)

@@ -1,4 +1,4 @@
-package admin
+package quorum
 
 import (
 	"bytes"
@@ -8,15 +8,16 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
-	"chancery/audit"
+	"chancery/audit/base"
 )
 
 // Proposal is the request for a sensitive act, exactly as officers sign it. The
 // zero value is not valid.
 type Proposal struct {
-	Ledger     audit.LedgerID
+	Ledger     base.LedgerID
 	Action     string   // what is to be done, one word: "generate-key"
 	Parameters [32]byte // digest of all parameters, see [ParametersDigest]
 	Acts       []string // the targets: what the grant will allow, each once per line
@@ -54,7 +55,7 @@ const (
 const (
 	maxProposal = 16 << 10 // bytes; it appears in an entry
 	maxActs     = 64
-	maxAct      = 1024 // bytes
+	MaxAct      = 1024 // bytes
 	maxText     = 128  // bytes of action and requester
 
 	// latestSecond is some 68,000 years after 1970, far below what would overflow a time.
@@ -73,18 +74,17 @@ func (p Proposal) Encode() ([]byte, error) {
 		return nil, err
 	}
 
-	var targets audit.Fields
 	items := make([][]byte, len(p.Acts))
 	for i, a := range p.Acts {
 		items[i] = []byte(a)
 	}
 
-	targets.List(audit.TagActs, items...)
+	targets := base.EncodeList(items...)
 
 	// The values are listed in the order of their tags, which are consecutive.
 	seconds := func(t time.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(t.Unix())) }
 	var b []byte
-	for i, v := range [][]byte{p.Ledger[:], []byte(p.Action), p.Parameters[:], targets[0].Value, p.Policy[:], p.Roster[:],
+	for i, v := range [][]byte{p.Ledger[:], []byte(p.Action), p.Parameters[:], targets, p.Policy[:], p.Roster[:],
 		[]byte(p.Requester), p.Nonce[:], seconds(p.NotBefore), seconds(p.Expires)} {
 		b = binary.BigEndian.AppendUint16(b, uint16(pLedger+i))
 		b = binary.BigEndian.AppendUint32(b, uint32(len(v)))
@@ -130,7 +130,7 @@ func DecodeProposal(b []byte) (Proposal, error) {
 
 	p.Action = string(values[pAction])
 	p.Requester = string(values[pRequester])
-	acts, err := audit.ParseList(values[pTargets])
+	acts, err := base.ParseList(values[pTargets])
 	if err != nil {
 		return p, fmt.Errorf("%w: targets: %v", ErrProposal, err)
 	}
@@ -184,7 +184,7 @@ func splitProposal(b []byte) (values [pEnd][]byte, err error) {
 // check enforces the rules that the byte layout alone does not.
 func (p Proposal) check() error {
 	for name, s := range map[string]string{"action": p.Action, "requester": p.Requester} {
-		if s == "" || audit.Text(s, maxText) != s {
+		if s == "" || base.Text(s, maxText) != s {
 			return fmt.Errorf("%w: %s %q is not plain text of 1 to %d bytes", ErrProposal, name, s, maxText)
 		}
 	}
@@ -194,8 +194,8 @@ func (p Proposal) check() error {
 	}
 
 	for _, a := range p.Acts {
-		if a == "" || audit.Text(a, maxAct) != a {
-			return fmt.Errorf("%w: act %q is not plain text of 1 to %d bytes", ErrProposal, a, maxAct)
+		if a == "" || base.Text(a, MaxAct) != a {
+			return fmt.Errorf("%w: act %q is not plain text of 1 to %d bytes", ErrProposal, a, MaxAct)
 		}
 	}
 
@@ -212,7 +212,7 @@ func (p Proposal) check() error {
 }
 
 // ProposalHash names a proposal: H("proposal", bytes).
-func ProposalHash(proposal []byte) [32]byte { return audit.Digest("proposal", proposal) }
+func ProposalHash(proposal []byte) [32]byte { return base.Digest("proposal", proposal) }
 
 // ProposalID returns the short name of a proposal in URLs: the first 16 hex digits of its hash.
 func ProposalID(hash [32]byte) string { return hex.EncodeToString(hash[:8]) }
@@ -231,4 +231,14 @@ func CanonicalParameters(j []byte) ([]byte, error) {
 }
 
 // ParametersDigest returns H("parameters", canonical JSON), see [CanonicalParameters].
-func ParametersDigest(canonical []byte) [32]byte { return audit.Digest("parameters", canonical) }
+func ParametersDigest(canonical []byte) [32]byte { return base.Digest("parameters", canonical) }
+
+// IsOwnRequest reports whether a requester, as a proposal names it, is this officer or a service account that this officer owns.
+// It enforces the separation of duties: nobody votes on their own request.
+func IsOwnRequest(requester, officer string) bool {
+	if machine, ok := strings.CutPrefix(requester, "machine:"); ok {
+		_, owner, _ := strings.Cut(machine, "/")
+		requester = owner
+	}
+	return requester == OfficerRequester(officer)
+}

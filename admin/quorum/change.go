@@ -1,0 +1,47 @@
+package quorum
+
+import (
+	"fmt"
+	"slices"
+)
+
+// ChangeRoster is the action that changes the officers, their roles or keys, or the quorum.
+const ChangeRoster = "change-roster"
+
+// RosterChange is a roster that followed another one, with the officers' decision. Anyone who knows the previous roster can
+// verify it.
+type RosterChange struct {
+	Roster  Roster  `json:"roster"`
+	Warrant Warrant `json:"warrant"`       // from the previous officers
+	Leaf    uint64  `json:"leaf,omitzero"` // its OpRoster entry; 0: it belongs to an earlier ledger
+}
+
+// Follows checks that the previous officers approved this roster as their successor. before is the digest of their roster, and
+// the warrant must grant exactly this change. The current time is not checked, because the decision may be years old.
+func (c RosterChange) Follows(before [32]byte) error {
+	if err := c.Roster.Check(); err != nil {
+		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
+	}
+
+	p, err := DecodeProposal(c.Warrant.Proposal)
+	if err != nil {
+		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
+	}
+
+	// The ledger and the time are the proposal's own: a restored CA keeps the rosters that were decided in its predecessor's
+	// ledger.
+	acts, _, err := c.Warrant.Check(p.Ledger, before, p.NotBefore)
+	if err != nil {
+		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
+	}
+
+	want := ChangeRosterAct(c.Roster.Version, before, c.Roster.Digest())
+	switch {
+	case p.Action != ChangeRoster || !slices.Equal(acts, []string{want}):
+		return fmt.Errorf("%w: roster %d: the officers did not sign %q", ErrNotGranted, c.Roster.Version, want)
+	case c.Roster.Version != c.Warrant.Roster.Version+1:
+		return fmt.Errorf("%w: roster %d cannot follow roster %d", ErrNotGranted, c.Roster.Version, c.Warrant.Roster.Version)
+	}
+
+	return nil
+}

@@ -1,0 +1,70 @@
+package quorum
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/admin/rbac"
+	"chancery/audit/base"
+)
+
+// Panel is the approvers of a signing key, who decide on its releases in place of the officers. The officers name them in the
+// key's policy. They are people of the roster, and need not be officers who vote.
+type Panel struct {
+	People []string `json:"people"`
+	Need   int      `json:"need"` // how many of them must approve
+}
+
+// Check validates the panel by itself. Whether its people are on the roster shows when a request is made.
+func (p *Panel) Check() error {
+	if len(p.People) == 0 || len(p.People) > maxOfficers {
+		return fmt.Errorf("people must list 1 to %d names, as chancery people list shows them", maxOfficers)
+	}
+
+	for i, name := range p.People {
+		if name == "" || base.Text(name, 64) != name {
+			return fmt.Errorf("people: %q is not the name of a person", base.Text(name, 64))
+		}
+		if slices.Contains(p.People[:i], name) {
+			return fmt.Errorf("people: %s is listed twice", name)
+		}
+	}
+
+	if most := min(len(p.People), MaxQuorum); p.Need < 1 || p.Need > most {
+		return fmt.Errorf("need must say how many of the people must approve, from 1 to %d", most)
+	}
+	return nil
+}
+
+// Equal reports whether two panels, either of which may be nil, have the same rule.
+func (p *Panel) Equal(other *Panel) bool {
+	if p == nil || other == nil {
+		return p == other
+	}
+	return p.Need == other.Need && slices.Equal(slices.Sorted(slices.Values(p.People)), slices.Sorted(slices.Values(other.People)))
+}
+
+func (p *Panel) String() string { return fmt.Sprintf("%d of %s", p.Need, strings.Join(p.People, ", ")) }
+
+// Deciding returns those who decide a request: the roster itself, or one in which only the people of a panel vote. The result is
+// for counting votes, and its digest means nothing.
+func (r Roster) Deciding(p *Panel) Roster {
+	if p == nil {
+		return r
+	}
+
+	panel := Roster{Quorum: max(1, p.Need), Version: r.Version, RPID: r.RPID, Origins: r.Origins}
+	for _, o := range r.Officers {
+		if slices.Contains(p.People, o.Name) {
+			o.Roles = []rbac.Assignment{{Role: rbac.CryptoOfficer}}
+			panel.Officers = append(panel.Officers, o)
+		}
+	}
+	return panel
+}
+
+// OfPanel implements base.Electorate.
+func (r Roster) OfPanel(people []string, need int) base.Electorate {
+	return r.Deciding(&Panel{People: people, Need: need})
+}

@@ -1,0 +1,49 @@
+package audit
+
+import "chancery/audit/base"
+
+// Package base declares and documents what the HSM processes share with the ledger. These are the same names for all other code.
+
+// The types of package base.
+type (
+	LedgerID   = base.LedgerID
+	Purpose    = base.Purpose
+	Electorate = base.Electorate
+)
+
+// NoIndex is [base.NoIndex].
+const NoIndex = base.NoIndex
+
+// The purposes of keys.
+const (
+	PurposeIssuer     = base.PurposeIssuer
+	PurposeOCSP       = base.PurposeOCSP
+	PurposeCheckpoint = base.PurposeCheckpoint
+	PurposeCode       = base.PurposeCode
+	PurposeDocument   = base.PurposeDocument
+	PurposeTimestamp  = base.PurposeTimestamp
+	PurposeProbe      = base.PurposeProbe
+	PurposeSecret     = base.PurposeSecret
+	PurposeOpenPGP    = base.PurposeOpenPGP
+	PurposeDigest     = base.PurposeDigest
+	PurposeSealing    = base.PurposeSealing
+	PurposeDecrypt    = base.PurposeDecrypt
+	PurposeEnvelope   = base.PurposeEnvelope
+	PurposeSSHUser    = base.PurposeSSHUser
+	PurposeSSHHost    = base.PurposeSSHHost
+)
+
+// ParsePurpose is [base.ParsePurpose].
+func ParsePurpose(s string) (Purpose, error) { return base.ParsePurpose(s) }
+
+// Digest is [base.Digest].
+func Digest(name string, x []byte) [32]byte { return base.Digest(name, x) }
+
+// Text is [base.Text].
+func Text(s string, max int) string { return base.Text(s, max) }
+
+// BatchRoot is [base.BatchRoot].
+func BatchRoot(items [][]byte) [32]byte { return base.BatchRoot(items) }
+
+// IsDiskFull is [base.IsDiskFull].
+func IsDiskFull(err error) bool { return base.IsDiskFull(err) }
