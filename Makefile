@@ -5,7 +5,7 @@ export GOFLAGS ?= -trimpath -tags=sqlite_fts5
 export PATH := /usr/lib/go-1.24/bin:/usr/lib/go-1.23/bin:/usr/local/go/bin:$(PATH)
 
 VERSION := $(shell sh deploy/version.sh)
-LDFLAGS = -buildid= -X main.version=$(or $(VERSION),$(error these sources have no version))
+LDFLAGS = -buildid= -X main.version=$(or $(VERSION),$(error these sources have no version)) -X chancery/hsmstore/protocol.Build=$(VERSION)
 PKGS    := ./...
 GOLANGCI := bin/golangci-lint-v2.15.0/golangci-lint
 STEPCA := bin/step-ca-v0.31.0/step-ca
@@ -32,7 +32,7 @@ run: export GOFLAGS = $(QUICKLY)
 # The failpoint tag lets tests kill a process between two steps, and shortens transport keys. It changes only the topmost packages.
 $(TESTING): export GOFLAGS = $(QUICKLY) -tags=sqlite_fts5,failpoint
 
-# The server starts as soon as it is built. The other two programs follow beside it, at a lower priority.
+# The server starts as soon as it is built. The other programs follow beside it, at a lower priority.
 run: PGO = off
 run: LDFLAGS += -w
 run: deps-run build-server
@@ -46,6 +46,7 @@ build-server:
 	go build -tags=sqlite_fts5 -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/chancery ./cmd/chancery
 
 build-tools:
+	go build -tags= -ldflags '$(LDFLAGS)' -o bin/chancery-hsm ./cmd/chancery-hsm
 	CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/chancery-verify ./cmd/chancery-verify
 	CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/chancery-sign ./cmd/chancery-sign
 

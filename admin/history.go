@@ -226,17 +226,21 @@ func (b *Board) quorumOf(p quorum.Proposal) int {
 	b.mu.Lock()
 	h := b.roster.history
 	b.mu.Unlock()
-	if h.Base.Digest() == p.Roster {
-		return h.Base.Quorum
-	}
+	roster, _ := h.withDigest(p.Roster)
+	return roster.Quorum
+}
 
+// withDigest finds one of the rosters.
+func (h History) withDigest(digest [32]byte) (quorum.Roster, bool) {
+	if h.Base.Digest() == digest {
+		return h.Base, true
+	}
 	for _, c := range h.Changes {
-		if c.Roster.Digest() == p.Roster {
-			return c.Roster.Quorum
+		if c.Roster.Digest() == digest {
+			return c.Roster, true
 		}
 	}
-
-	return 0
+	return quorum.Roster{}, false
 }
 
 // RosterActs derives the act of [quorum.ChangeRoster] from its parameters (canonical JSON).

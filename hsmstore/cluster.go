@@ -127,6 +127,12 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 				"or remove the member and add another", ErrToken, r.Name, protocol.RoleText(r.Role), protocol.RoleText(c.Role))
 	}
 
+	// A signer goes by its settings alone, so there the enrolment cannot make up for them.
+	sameReplication := (c.Replication == ReplicateNative) == (r.Replication == ReplicateNative)
+	if c.Signer != nil && !sameReplication {
+		return nil, fmt.Errorf("%w: member %s was enrolled with replication %s; write that in hsm.members", ErrToken, r.Name, r.Replication)
+	}
+
 	// The enrolled serial number is required of the token even if the configuration gives only a label.
 	c.TokenSerial = r.Serial
 	c.Replication = r.Replication
@@ -164,7 +170,7 @@ func (cl *cluster) newMember(cfg MemberConfig, state State) *member {
 		unusable: map[KeyID]string{},
 	}
 	if c.Role == RoleOffline {
-		m.cfg.LendPIN = m.lendPIN
+		m.cfg.WithKeeper = m.withKeeper
 	}
 
 	return m
@@ -241,10 +247,12 @@ func (cl *cluster) wrappingSource(k *Key) *member {
 }
 
 // bringUp launches a member and waits for the outcome of its first start. People have asked for that, so a PIN that was rejected
-// gets another try.
+// gets another try. A signer grants that only to an operator on its machine.
 func (cl *cluster) bringUp(ctx context.Context, m *member) error {
-	if err := pintries.Forget(m.cfg.JournalPath); err != nil {
-		return err
+	if !m.cfg.Signer.IsRemote() {
+		if err := m.cfg.Signer.AsItsUser(func() error { return pintries.Forget(m.cfg.JournalPath) }); err != nil {
+			return err
+		}
 	}
 
 	m.mu.Lock()
@@ -380,6 +388,8 @@ func (cl *cluster) loadRequest(member string) protocol.LoadRequest {
 // reloadKeys makes new keys, and the ledger after its genesis, known to all running workers. A worker that starts later gets
 // them anyway.
 func (cl *cluster) reloadKeys(ctx context.Context) error {
+	cl.tellSigner(ctx)
+
 	ctx, cancel := context.WithTimeout(ctx, process.StartTimeout)
 	defer cancel()
 

@@ -21,8 +21,9 @@ type Config struct {
 	Shares   ShareStore // nil: no SO PIN is split
 	// Rosters reads the current and past officers. If it is nil they never change, and nobody holds shares.
 	Rosters     func(context.Context) (admin.History, error)
-	Log         *slog.Logger  // nil: slog.Default
-	SignTimeout time.Duration // of one attempt on one member; 0: 5 s
+	Resolutions ResolutionReader // for a signer; nil: there are none
+	Log         *slog.Logger     // nil: slog.Default
+	SignTimeout time.Duration    // of one attempt on one member; 0: 5 s
 	// Settle is how long a token that seems to be a different one is rechecked before its member is fenced; 0: 30 s.
 	Settle      time.Duration
 	Concurrency int // signatures in flight per member; 0: twice its sessions

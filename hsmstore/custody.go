@@ -57,7 +57,7 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 	// Nobody has the user PIN of an inactive member, and the SO does not need it.
 	cfg := m.cfg
 	if m.errIfInactive() != nil {
-		cfg.LendPIN = nil
+		cfg.WithKeeper = nil
 	}
 
 	p, err := process.StartCeremony(ctx, cfg, m.status().Serial, cu.mandates.ForGrant(ctx, grant).For(act), true)

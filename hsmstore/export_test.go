@@ -69,7 +69,8 @@ func (s *Store) WorkerProcess(member string) *os.Process {
 	if m.link == nil {
 		return nil
 	}
-	return m.link.Proc.OS()
+	p, _ := os.FindProcess(m.link.Proc.Pid()) // it does not fail on Unix
+	return p
 }
 
 // ProofText returns the challenge of a key.

@@ -341,6 +341,11 @@ func (bs *Bootstrap) enrol(ctx context.Context, grant *admin.Grant) error {
 // SealGenesis tells every member that genesis is over: its ceremonies require the officers' warrant from now on. Call it when
 // the CA is complete; a second call does nothing.
 func (bs *Bootstrap) SealGenesis(ctx context.Context) error {
+	// A signer serves the server only once an operator's command has founded its account.
+	if err := bs.cluster.mandates.Deliver(ctx); err != nil {
+		return fmt.Errorf("telling the signer of the officers: %w", err)
+	}
+
 	for _, m := range bs.cluster.list() {
 		a, err := account.Read(m.cfg.JournalPath + protocol.AccountSuffix)
 		if err != nil {

@@ -143,5 +143,5 @@ func sealRecipient(cfg MemberConfig) error {
 	if a.Sealed {
 		return nil
 	}
-	return a.Append("sealed")
+	return cfg.Signer.AsItsUser(func() error { return a.Append("sealed") })
 }

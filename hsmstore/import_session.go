@@ -271,7 +271,6 @@ func (sess *ImportSession) unwrapAndProve(
 	}
 
 	rand.Read(o.ID[:])
-	auth.Account = sess.member.cfg.JournalPath + protocol.AccountSuffix
 	var got protocol.Imported
 	if err := sess.command(ctx, protocol.CmdImport,
 		protocol.ImportKey{Mandate: auth, Act: spec.Act(), Key: o, Mechanism: spec.Mechanism, Blob: spec.Blob}, &got); err != nil {

@@ -98,7 +98,9 @@ func (k *Key) ShownState() KeyState {
 
 // pinnedKey returns what a worker must find on its token, and what it may sign with it.
 func (k *Key) pinnedKey() protocol.PinnedKey {
-	return protocol.PinnedKey{ID: k.id, SPKI: k.spki, Algorithm: k.alg.Name, Adopted: k.adopted, Purpose: k.purpose, Subject: k.subject}
+	return protocol.PinnedKey{
+		ID: k.id, Name: k.name, SPKI: k.spki, Algorithm: k.alg.Name, Adopted: k.adopted, Purpose: k.purpose, Subject: k.subject,
+	}
 }
 
 // Name returns the key's name in the cluster.

@@ -3,13 +3,11 @@ package hsmstore
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -103,7 +101,6 @@ type member struct {
 	label               string
 	recordedReplacement string // serial number of the replacement device that this node recorded last; only the supervisor uses it
 	starts              uint64
-	acceptedPIN         [32]byte      // hash of the PIN that the token accepted last; never stored
 	badSigs             int           // signatures that did not verify
 	link                *process.Link // nil unless up or suspect
 	workerStatus        protocol.WorkerStatus
@@ -250,29 +247,12 @@ func mustFence(err error) bool {
 
 // start starts a worker, and waits until it has opened the token, found its keys and signed a probe.
 func (m *member) start(ctx context.Context) (*process.Link, error) {
-	if err := protocol.CheckModule(m.cfg.Module); err != nil {
+	if err := m.cfg.CheckModule(); err != nil {
 		return nil, err
 	}
-
-	// The worker remembers a rejected PIN by its source and the time at which that was written. The source is looked at
-	// before the PIN is read, so that a correction in between is not taken for the rejected PIN.
-	var source protocol.PINSource
-	if m.cfg.PINSource != nil {
-		source = m.cfg.PINSource()
-	}
-
-	secrets, err := m.cfg.Secrets()
-	if err != nil {
-		return nil, err
-	}
-
-	// The worker is told whether the token has accepted this very PIN since the server started. If so, a crash during its login
-	// does not count as a rejection.
-	pin := sha256.Sum256([]byte(strings.Join(secrets, "")))
 
 	m.mu.Lock()
 	m.starts++
-	accepted := m.acceptedPIN == pin
 	serial := m.serial
 	m.mu.Unlock()
 	if n := journal.Unwritten(m.cfg.JournalPath); n > 0 {
@@ -280,28 +260,15 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 			"member", m.cfg.Name, "bytes", n)
 	}
 
-	p, err := process.Start(protocol.WorkerCommand, m.cfg, secrets...)
+	m.cluster.tellSigner(ctx)
+	p, err := process.Start(protocol.WorkerCommand, m.cfg.Current(), protocol.PINs{User: true})
 	if err != nil {
 		return nil, err
 	}
 
 	l := process.NewLink(p, m.setSessions, m.workerEnded)
 	load := m.cluster.loadRequest(m.cfg.Name)
-	load.Module = m.cfg.Module
-	load.Reserved = m.cfg.Reserved
-	load.Label = m.cfg.TokenLabel
 	load.Serial = serial
-	load.Journal = m.cfg.JournalPath
-	load.Sessions = m.cfg.Sessions
-	load.Native = m.native()
-	load.Weak = m.cfg.WeakUnwrap
-	load.DeviceSettings = m.cfg.Current().DeviceSettings
-	load.Role = m.cfg.Role
-	load.InParts = m.cfg.JournalInParts
-
-	load.Member = m.cfg.Name
-	load.PIN = source
-	load.PINAccepted = accepted
 	load.SeveralNodes = m.cluster.severalNodes && m.cfg.Role != RoleOffline
 	load.Others = m.cluster.otherSerials(m)
 
@@ -313,9 +280,6 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 
 	err = m.sendLoad(ctx, l, load)
 	if err == nil {
-		m.mu.Lock()
-		m.acceptedPIN = pin
-		m.mu.Unlock()
 		err = m.firstProbe(l)
 	}
 	if err == nil {
@@ -469,7 +433,7 @@ func (m *member) serve(ctx context.Context, l *process.Link, run *supervision) e
 		return err
 	}
 
-	m.log.Warn("worker ended", "exit", l.Proc.Wait(), "err", err, "stderr", l.Proc.Stderr.String())
+	m.log.Warn("worker ended", "exit", l.Proc.Wait().Code, "err", err, "stderr", l.Proc.Stderr.String())
 	return err
 }
 
@@ -612,7 +576,7 @@ func (m *member) status() MemberStatus {
 
 	copy(s.JournalHead[:], m.workerStatus.JournalHead)
 	if m.link != nil {
-		s.Pid = m.link.Proc.OS().Pid
+		s.Pid = m.link.Proc.Pid()
 	}
 
 	return s

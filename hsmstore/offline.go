@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"sync"
 	"time"
 
 	"chancery/audit"
@@ -23,14 +21,14 @@ import (
 // new one, and stays alive as its keeper. No warrant is needed, because the shares are the officers' consent. The keeper checks
 // against the token's account who may get the new shares.
 //
-// When a worker or another process starts for the member, the server passes the end of that process's pipe for secrets to the
+// When a worker or another process starts for the member, the server or the signer passes that process's pipe for secrets to the
 // keeper, which writes the PIN there. So the server never has the PIN, a worker that dies can be restarted, and the activation
 // ends with the keeper.
 
 // How long an activation may last.
 const (
 	DefaultActivation = time.Hour
-	MaxActivation     = 24 * time.Hour
+	MaxActivation     = protocol.MaxActivation
 
 	endInterval = time.Second // how often to check whether an activation has expired
 )
@@ -39,7 +37,6 @@ const (
 type activation struct {
 	until  time.Time // zero while the member joins
 	ended  chan struct{}
-	mu     sync.Mutex // the keeper passes the PIN to one process at a time
 	keeper *process.Ceremony
 }
 
@@ -144,6 +141,7 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 
 // activate waits for the officers and brings the member up.
 func (cu *Custody) activate(ctx context.Context, m *member, wanted *shares.Activation) error {
+	cu.cluster.tellSigner(ctx)
 	chain, err := cu.mandates.RosterChain(ctx)
 	if err != nil {
 		return err
@@ -152,7 +150,7 @@ func (cu *Custody) activate(ctx context.Context, m *member, wanted *shares.Activ
 	cfg := m.cfg
 
 	// The process starts without a PIN, and gets it from the shares.
-	cfg.LendPIN = nil
+	cfg.WithKeeper = nil
 	p, err := process.StartCeremony(ctx, cfg, m.status().Serial, protocol.Mandate{RosterChain: chain}, false)
 	if err != nil {
 		return err
@@ -211,7 +209,7 @@ func (cu *Custody) deactivateAt(ctx context.Context, m *member, until time.Time)
 	over := time.NewTicker(endInterval)
 	defer over.Stop()
 
-	for !expired(until, time.Now()) {
+	for !protocol.Expired(until, time.Now()) {
 		select {
 		case <-over.C:
 		case <-a.ended:
@@ -224,12 +222,6 @@ func (cu *Custody) deactivateAt(ctx context.Context, m *member, until time.Time)
 	if err := cu.cluster.deactivate(ctx, m, "its time is over"); err != nil {
 		m.log.Error("the end of an activation is not recorded", "err", err)
 	}
-}
-
-// expired reports whether a deadline has passed by either clock: the monotonic one stops while the machine is suspended, and
-// the wall clock can be set back.
-func expired(until, now time.Time) bool {
-	return !now.Before(until) || !now.Round(0).Before(until.Round(0)) // Round strips the monotonic reading
 }
 
 // Deactivate stops the worker of an offline member, and the process that keeps its PIN. Requests in progress finish first.
@@ -285,7 +277,7 @@ func (cl *cluster) recordActivation(ctx context.Context, m *member, op audit.Op,
 		f.Uint64(audit.TagExpires, uint64(until.Unix()))
 	}
 
-	a, err := account.Read(m.cfg.JournalPath + protocol.AccountSuffix)
+	a, err := account.Read(m.cfg.NotesPath() + protocol.AccountSuffix)
 	if err != nil {
 		return err
 	}
@@ -315,7 +307,7 @@ func (cu *Custody) recordCrashedActivations(ctx context.Context) {
 			continue
 		}
 
-		a, err := account.Read(m.cfg.JournalPath + protocol.AccountSuffix)
+		a, err := account.Read(m.cfg.NotesPath() + protocol.AccountSuffix)
 		if err == nil && a.Active {
 			err = cu.cluster.recordActivation(ctx, m, audit.OpDeactivate, "the server ended while it was active", time.Time{})
 		}
@@ -345,7 +337,7 @@ func (cu *Custody) generateUserPIN(ctx context.Context, auth protocol.Mandate, m
 	}
 
 	cfg := m.cfg
-	cfg.LendPIN = nil
+	cfg.WithKeeper = nil
 	p, err := process.StartCeremony(ctx, cfg, cand.Serial, auth.For(cand.Acts...), true)
 	if err != nil {
 		return err
@@ -391,8 +383,8 @@ func (m *member) goInactive() {
 	m.cluster.resizeQueue()
 }
 
-// lendPIN has the keeper write the PIN into the pipe of a process that is about to start.
-func (m *member) lendPIN(to *os.File) error {
+// withKeeper calls start with the keeper, which is to write the PIN into the pipe of a new process.
+func (m *member) withKeeper(start func(keeper *process.Ceremony) error) error {
 	m.mu.Lock()
 	a := m.activation
 	m.mu.Unlock()
@@ -400,15 +392,9 @@ func (m *member) lendPIN(to *os.File) error {
 		return &InactiveError{m.cfg.Name}
 	}
 
-	a.mu.Lock()
-	defer a.mu.Unlock()
-
-	ctx, cancel := context.WithTimeout(context.Background(), process.StartTimeout)
-	defer cancel()
-
-	if err := a.keeper.LendPIN(ctx, to); err != nil {
-		return fmt.Errorf("%w (the process that kept its PIN has exited: %w)", &InactiveError{m.cfg.Name}, err)
+	err := start(a.keeper)
+	if errors.Is(err, protocol.ErrNoKeeper) {
+		return fmt.Errorf("%w (%v)", &InactiveError{m.cfg.Name}, err)
 	}
-
-	return nil
+	return err
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery/hsmstore/protocol"
 	"chancery/test/kit/expect"
 )
 
@@ -21,7 +22,7 @@ func TestActivationPast(t *testing.T) {
 		"wall clock alone": {now.Add(time.Minute).Round(0), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			expect.Equal(t, "expired", expired(until, c.now), c.want)
+			expect.Equal(t, "Expired", protocol.Expired(until, c.now), c.want)
 		})
 	}
 }

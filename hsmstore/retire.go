@@ -88,6 +88,7 @@ func (cl *cluster) retireMember(ctx context.Context, m *member) {
 		m.log.Warn("retired with requests in progress", "err", err)
 	}
 	if l := m.worker(); l != nil {
+		cl.tellSigner(ctx)
 		if err := l.Control(ctx, protocol.OpRetire, struct{}{}, &struct{}{}); err != nil {
 			m.log.Error("a worker could not record its retirement; after a restart only the database will show it", "err", err)
 		}

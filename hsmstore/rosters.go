@@ -42,7 +42,22 @@ func (cl *cluster) broadcastCurrentRosters(ctx context.Context) error {
 	return cl.broadcastRosters(ctx, chain)
 }
 
+// tellSigner delivers what the officers have decided to the signer, before its workers are asked for something that depends on that.
+// A failure is only logged: the keys that the signer knows already must work while the database does not.
+func (cl *cluster) tellSigner(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, cl.signTimeout)
+	defer cancel()
+
+	if err := cl.mandates.Deliver(ctx); err != nil {
+		cl.log.Warn("the signer could not be told of the officers' decisions", "err", err)
+	}
+}
+
 func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterChain) error {
+	if cl.mandates.Signer != nil {
+		return cl.mandates.Deliver(ctx)
+	}
+
 	var errs []error
 	for _, m := range cl.list() {
 		err := mandate.SendRosters(ctx, m.cfg.Member, m.worker(), chain)
@@ -60,6 +75,10 @@ func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterCh
 // sendRostersAtStart sends the rosters to a starting worker. A member that was down when they changed learns of them before
 // it signs again.
 func (cl *cluster) sendRostersAtStart(ctx context.Context, m *member, l *process.Link) error {
+	if cl.mandates.Signer != nil {
+		return nil // it was told before the worker started
+	}
+
 	chain, err := cl.mandates.RosterChain(ctx)
 	if err != nil {
 		return err

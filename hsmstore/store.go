@@ -48,7 +48,10 @@ type Store struct {
 func newStore(ctx context.Context, cfg Config) *Store {
 	s := &Store{ledger: cfg.Ledger, log: cfg.Log}
 	s.keys = &keyring{byName: map[string]*Key{}}
-	mandates := &mandate.Source{Ledger: s.ledger, History: cfg.Rosters}
+	mandates := &mandate.Source{Ledger: s.ledger, History: cfg.Rosters, Resolutions: cfg.Resolutions}
+	if len(cfg.Members) > 0 {
+		mandates.Signer = cfg.Members[0].Signer // all members of a node have the same
+	}
 	collector := shares.NewCollector(s.ledger, s.log, mandates, cfg.Shares)
 	s.cluster = &cluster{
 		ledger: s.ledger, log: s.log, keys: s.keys, mandates: mandates, shares: collector,

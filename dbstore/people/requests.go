@@ -92,6 +92,16 @@ func (s *Reader) Proposals(ctx context.Context, state admin.State, limit int) (o
 	return out, err
 }
 
+// Granted implements [admin.GrantedStorage].
+func (s *Reader) Granted(ctx context.Context, after uint64, limit int) (out []admin.Record, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+		r, err := scanRecord(rows)
+		out = append(out, r)
+		return err
+	}, recordColumns+"WHERE grant_leaf > ? ORDER BY grant_leaf LIMIT ?", int64(after), limit)
+	return out, err
+}
+
 // Proposal implements [admin.Storage].
 func (s *Reader) Proposal(ctx context.Context, id string) (out admin.Record, err error) {
 	found := audit.ErrNotFound

@@ -77,6 +77,16 @@ func Diagnose(ctx context.Context, m hsmconfig.Member, o Options) Diagnosis {
 // examine runs the checks in a child process, and relies only on what it reports.
 func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (d Diagnosis, facts protocol.Facts) {
 	d.Member = m.Name
+	if m.Signer.IsRemote() {
+		d.Steps = []protocol.Step{{
+			Name:   "signer",
+			Detail: "the signer lets only an operator examine a token",
+			Cause:  "the settings have hsm.signer, and this is the server or a command that root did not run",
+			Next:   hints(m).Replace("sudo " + protocol.NextDoctor),
+		}}
+		return d, facts
+	}
+
 	req := protocol.ExamineRequest{
 		Module:   m.Module,
 		Reserved: m.Reserved,
@@ -124,7 +134,8 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 		}
 	}
 
-	p, err := process.Start(protocol.DoctorCommand, process.Launcher{Member: m}, secret)
+	m.PIN = func() (string, error) { return secret, nil }
+	p, err := process.Start(protocol.DoctorCommand, process.Launcher{Member: m}, protocol.PINs{User: true})
 	if err != nil {
 		d.Steps = []protocol.Step{
 			{Name: "child process", Detail: err.Error(), Cause: "this computer has no process or memory left", Next: "free -m; ulimit -u"},
@@ -231,7 +242,7 @@ func (e *examination) crashStep(err error) *protocol.Step {
 	}
 
 	e.proc.Kill()
-	code := e.proc.Wait()
+	exit := e.proc.Wait()
 
 	// A timeout is a hang. An exit before the first announcement is not the module's fault. Anything else is a crash in the
 	// announced call.
@@ -251,12 +262,12 @@ func (e *examination) crashStep(err error) *protocol.Step {
 	}
 
 	s.Code = "CRASH"
-	how := fmt.Sprintf("exit code %d", code)
+	how := fmt.Sprintf("exit code %d", exit.Code)
 	if sig := goSignal.FindString(e.proc.Stderr.Beginning()); sig != "" {
 		s.Code = sig
 		how = sig
-	} else if code < 0 {
-		how = e.proc.Cmd.ProcessState.String()
+	} else if exit.Code < 0 {
+		how = exit.How
 	} else if first, _, _ := strings.Cut(e.proc.Stderr.Beginning(), "\n"); first != "" {
 		how += ": " + first
 	}

@@ -159,7 +159,7 @@ func testWrapping(ctx context.Context, m hsmconfig.Member, serial string) (w Wra
 	if protocol.TestAlgorithm(keyalg.KeyTypeMLDSA, profile, profile) != "" {
 		types = append(types, keyalg.KeyTypeMLDSA)
 	}
-	if err := transfer.ExchangeWrappingKeys(ctx, src, dst, protocol.NewKEKs{Modulus: tr.Modulus, Types: types}); err != nil {
+	if err := transfer.ExchangeWrappingKeys(ctx, src, dst, protocol.NewKEKs{Transport: tr, Types: types}); err != nil {
 		return fail(err)
 	}
 

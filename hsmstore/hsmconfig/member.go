@@ -1,4 +1,4 @@
-// Package hsmconfig says how to reach one HSM: its module, its token, and where its PINs come from.
+// Package hsmconfig says how to reach one HSM: its module, its token, where its PINs come from, and whether a signer has them.
 package hsmconfig
 
 import (
@@ -36,7 +36,11 @@ type Member struct {
 	JournalInParts bool
 
 	// PINSource says where PIN would read from now; nil: a rejected PIN is not remembered across starts.
-	PINSource func() protocol.PINSource
+	PINSource   func() protocol.PINSource
+	SOPINSource func() protocol.PINSource
+
+	Backup bool    // it is a backup token, and not a member
+	Signer *Signer // nil in an installation with one user
 	protocol.DeviceSettings
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
 // Where history is archived, a worker closes its journal when it is full, and continues in a new file under the same name. After
@@ -13,6 +14,12 @@ import (
 
 // PartRecords is how many records fill a file: 3.9 MB.
 const PartRecords = 32768
+
+// KeptBySigner returns how long a signer keeps a closed part, given the setting archive.after. It is a month at least, so that an
+// intruder in the server cannot erase what they have signed before anybody has looked.
+func KeptBySigner(archiveAfter time.Duration) time.Duration {
+	return max(archiveAfter, 30*24*time.Hour)
+}
 
 const partSuffix = ".part-"
 

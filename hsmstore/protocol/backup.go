@@ -26,15 +26,15 @@ const BackupLabel = "chancery:backup-kek:"
 
 // OpenBackup asks a recipient for new KEKs.
 type OpenBackup struct {
-	Recipient string `json:"recipient"`
-	Modulus   []byte `json:"modulus"` // of the source's transport key
-	Types     []uint `json:"types"`   // CKK_ numbers of the keys that will come
+	Recipient string    `json:"recipient"`
+	Transport Transport `json:"transport"` // of the source
+	Types     []uint    `json:"types"`     // CKK_ numbers of the keys that will come
 }
 
 // NewBackupKEK is a new KEK, wrapped to the source.
 type NewBackupKEK struct {
 	BackupKEK
-	Blob []byte `json:"blob"`
+	Wrapped WrappedKEK `json:"wrapped"`
 }
 
 // BackupVerdict is the result of testing a throwaway key at the recipient.

@@ -30,16 +30,9 @@ const (
 
 // OpenCeremony is the first command: which token, and under which mandate.
 type OpenCeremony struct {
-	Module   string `json:"module"`
-	Reserved string `json:"reserved,omitempty"`
-	Label    string `json:"label"`
-	Serial   string `json:"serial"`
+	Serial string `json:"serial"` // as enrolled; "" for a token that is not
+	SO     bool   `json:"so"`     // log in as SO now
 	Mandate
-	DeviceSettings
-	SO     bool `json:"so"`               // log in as SO now
-	Device bool `json:"device,omitempty"` // the SO logs in at the device
-	Native bool `json:"native,omitempty"` // a vendor's cluster, whose nodes may not know a fresh object yet
-	Weak   bool `json:"weak,omitempty"`   // a module without unwrap templates, which an operator has accepted
 }
 
 // TokenInfo is what the token reports about itself.

@@ -50,6 +50,8 @@ func LeftOut(without []string) []string {
 func Cure(member string, err error) string {
 	what := "check the HSM, its network and its client service"
 	switch {
+	case errors.Is(err, ErrSigner):
+		what = "start the service chancery-hsm, and read its log"
 	case errors.Is(err, ErrForeign):
 		what = "put the enrolled token back"
 	case errors.Is(err, ErrToken):

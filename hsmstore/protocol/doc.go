@@ -3,8 +3,11 @@
 //
 // # Conversations
 //
-// A child inherits one end of an unnamed socket pair, and a pipe from which it reads its PINs. Everything on the socket is a
-// [Frame]. A child that fails sends a last frame with the reason, and exits with a code that tells the server whether a restart
+// A child inherits one end of an unnamed socket pair, and a pipe from which it reads its [Setup] and its PINs. Package spawn starts
+// it, either in the server or in the signer's service, which then gives the server the other end (service.go). Everything on the
+// socket is a [Frame].
+//
+// A child that fails sends a last frame with the reason, and exits with a code that tells the server whether a restart
 // can help ([Fault], [ExitError]).
 //
 //	signing worker      many requests at once, answered in any order            frame.go, signer.go
@@ -31,7 +34,7 @@
 // unanswered request was carried out. Packages account and pintries each keep a file beside the worker's journal, and flush a
 // record before the step that it guards; their comments say what a crash leaves.
 //
-// Parent and child are always the same binary, so messages may change between releases. What is also stored or served may not:
+// Server, signer and child are always of the same [Build], so messages may change between releases. What is also stored or served may not:
 // the order and names of [Ways], key labels, and the JSON of [ShareSet], [BackupKEK], [Adopted], [TokenObject], [Step] and
 // [Facts].
 //

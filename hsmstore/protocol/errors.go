@@ -40,6 +40,12 @@ var ErrRandom = errors.New("random source of the HSM is broken")
 // ErrDied means that a child process ended for a reason that has no error of its own.
 var ErrDied = errors.New("worker ended")
 
+// ErrSigner means that the signer's service does not answer, or cannot start a process now.
+var ErrSigner = errors.New("the signer is not available")
+
+// ErrNoKeeper means that the process which kept an offline member's PIN has ended.
+var ErrNoKeeper = errors.New("the process that kept its PIN has exited")
+
 // ErrStanding means that the request is not allowed in the current state of the member or key.
 var ErrStanding = errors.New("not allowed in the current state")
 

@@ -18,6 +18,8 @@ type ImportPair struct {
 	SPKI       []byte   `json:"spki"`
 	Hash       string   `json:"hash"` // of OAEP and MGF1
 	Mechanisms []string `json:"mechanisms"`
+
+	Endorsement *Endorsement `json:"endorsement,omitempty"` // of SPKI, if there is a signer
 }
 
 // HashSize returns the size of the OAEP hash in bytes.

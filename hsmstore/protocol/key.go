@@ -28,6 +28,7 @@ type Adopted struct {
 // where the token cannot bind the key to them, and then checks them against the token's account.
 type PinnedKey struct {
 	ID        KeyID        `json:"id"`
+	Name      string       `json:"name,omitempty"`
 	SPKI      []byte       `json:"spki"`
 	Algorithm string       `json:"algorithm"`
 	Adopted   *Adopted     `json:"adopted,omitempty"`

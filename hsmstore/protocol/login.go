@@ -1,6 +1,6 @@
 package protocol
 
-// Commands of a ceremony process that only tries a PIN. It gets that PIN in the place of the user PIN.
+// Commands of a ceremony process that only tries a PIN. It is given that PIN alone.
 const (
 	CmdPINCount byte = 48 // Account -> PINCount
 	CmdLogin    byte = 49 // Account -> nothing

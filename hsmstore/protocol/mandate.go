@@ -13,7 +13,6 @@ type Mandate struct {
 	Acts    []string        `json:"acts"`
 	Warrant *quorum.Warrant `json:"warrant,omitempty"` // none at genesis
 	Session string          `json:"session,omitempty"` // random; shared by all processes of one use of the warrant
-	Account string          `json:"account,omitempty"` // path of the token's account
 	RosterChain
 
 	Err error `json:"-"` // why the server could not read the rosters; no ceremony starts with such a mandate
@@ -33,6 +32,15 @@ type RosterChain struct {
 	Ledger  string                `json:"ledger,omitempty"`  // hex; the changes must belong to this ledger
 	Roster  string                `json:"roster,omitempty"`  // hex; digest of the roster in entry 0, or in the genesis to come
 	Changes []quorum.RosterChange `json:"changes,omitempty"` // after that, up to the one in force
+}
+
+// Delivery is what the officers have decided, as the server presents it to a signer. account.Account.Receive checks it.
+type Delivery struct {
+	RosterChain
+	Resolutions []quorum.Resolution `json:"resolutions,omitempty"` // in the order of their grants
+
+	// Genesis has the acts of entry 0. No officer has signed them, so they count only from an operator, and are never sent.
+	Genesis []string `json:"-"`
 }
 
 // NewRosterChain starts at the roster of entry 0, whose digest is first.

@@ -70,3 +70,64 @@ func checkFolders(dir string) error {
 		dir = up
 	}
 }
+
+// CheckProtected refuses a file that a user other than root and this one could change or replace. It is stricter than [CheckModule],
+// because a signer has an opponent on its own machine: the server's user may own a folder, or be in its group.
+func CheckProtected(path string) error {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return err
+	}
+
+	for at := path; ; at = filepath.Dir(at) {
+		if err := checkOneProtected(at); err != nil {
+			return err
+		}
+		if at == filepath.Dir(at) {
+			return nil
+		}
+	}
+}
+
+// checkOneProtected checks one element of a path, and all of its target if it is a link.
+func checkOneProtected(path string) error {
+	if _, err := os.Stat(path); err != nil { // this also ends a circle of links
+		return err
+	}
+	st, err := os.Lstat(path)
+	if err != nil {
+		return err
+	}
+
+	sys, ok := st.Sys().(*syscall.Stat_t)
+	if !ok || !isRootOrSelf(sys.Uid) {
+		return fmt.Errorf("%s belongs to another user, who could change it; give it to root", path)
+	}
+	if st.Mode()&os.ModeSymlink != 0 {
+		return checkTargetProtected(path)
+	}
+
+	worldWritable := st.Mode().Perm()&0o002 != 0
+	writableByOtherGroup := st.Mode().Perm()&0o020 != 0 && sys.Gid != 0
+	sticky := st.IsDir() && st.Mode()&os.ModeSticky != 0
+	if (worldWritable || writableByOtherGroup) && !sticky {
+		return fmt.Errorf("%s can be written by others (mode %04o); take that right away: chmod go-w", path, st.Mode().Perm())
+	}
+	return nil
+}
+
+func checkTargetProtected(link string) error {
+	target, err := os.Readlink(link)
+	if err != nil {
+		return err
+	}
+	if filepath.IsAbs(target) {
+		return CheckProtected(target)
+	}
+
+	folder, err := filepath.EvalSymlinks(filepath.Dir(link))
+	if err != nil {
+		return err
+	}
+	return CheckProtected(filepath.Join(folder, target))
+}

@@ -9,7 +9,7 @@ import (
 	"chancery/hsmstore/journal"
 )
 
-// Names of the processes that this binary can be executed as.
+// Names of the processes that chancery-hsm, or chancery in its place, can be executed as.
 const (
 	WorkerCommand   = "hsm-worker"
 	CeremonyCommand = "hsm-ceremony"
@@ -21,7 +21,9 @@ const DoctorCommand = "hsm-doctor"
 // Descriptors that a child finds open.
 const (
 	ChildSocket  = 3 // frames, both ways
-	ChildSecrets = 4 // u16 length ‖ secret, until EOF
+	ChildSecrets = 4 // a list of three items until EOF: the JSON of a [Setup], the SO PIN and the user PIN
+	ChildLending = 5 // of a ceremony: a socket to the process that started it, which asks the keeper of a PIN for it there
+	ChildProgram = 6 // the program's own file
 )
 
 // Exit codes of the children. The parent uses them to decide what to do next.
@@ -38,6 +40,8 @@ const (
 	ExitGrant    = 78 // quorum.ErrNotGranted
 	ExitDamaged  = 79 // journal.ErrDamaged
 	ExitDiskFull = 80 // ExitJournal, for lack of room
+	ExitSigner   = 81 // ErrSigner; no process was started
+	ExitKeeper   = 82 // ErrNoKeeper; no process was started
 )
 
 // ExitError returns the sentinel error that a child's exit code stands for.
@@ -57,6 +61,10 @@ func ExitError(code int) error {
 		return journal.ErrDamaged
 	case ExitGrant:
 		return quorum.ErrNotGranted
+	case ExitSigner:
+		return ErrSigner
+	case ExitKeeper:
+		return ErrNoKeeper
 	case ExitDiskFull:
 		return fmt.Errorf("%w: %w", ErrDied, base.ErrDiskFull)
 	}
@@ -76,6 +84,13 @@ func (f *Fault) Unwrap() error { return f.Err }
 // Faultf formats an error that ends a child process with an exit code.
 func Faultf(code int, format string, args ...any) *Fault {
 	return &Fault{code, fmt.Errorf(format, args...)}
+}
+
+// FatalFrame returns the last frame of a process or a connection that ends with an error. No request has the id 0, so it cannot be
+// taken for a reply.
+func FatalFrame(code int, err error) []byte {
+	b := append(NewFrame(0, StatusFatal, 0), byte(code))
+	return FinishFrame(append(b, err.Error()...))
 }
 
 // FatalError decodes the payload of a child's [StatusFatal] frame. The error wraps the sentinel of its exit code again, which did

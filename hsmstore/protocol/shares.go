@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"chancery/admin/quorum"
 )
@@ -94,18 +95,25 @@ func MinShares(r quorum.Roster) int { return min(r.Quorum, len(r.ShareHolders())
 
 // Commands that join and split PINs.
 const (
-	CmdShareKey  byte = 60 // []ShareSet -> OpenedForShares
+	CmdShareKey  byte = 60 // AskShares -> OpenedForShares
 	CmdShare     byte = 61 // GivenShare -> ShareVerdict
 	CmdJoin      byte = 62 // nothing -> Joined: combines the shares, and logs in with the PIN
 	CmdNewShares byte = 63 // NewShares -> ShareSet
 	CmdRotate    byte = 64 // nothing -> nothing: changes the token's PIN to that of the new set
 )
 
-// Commands to the keeper: the ceremony process that holds an offline member's PIN while the member is active.
-const (
-	CmdKeep byte = 65 // nothing -> nothing: closes the token, and keeps the user PIN in memory
-	CmdLend byte = 66 // nothing -> nothing; then the server passes a pipe, to which the PIN is written
-)
+// CmdKeep takes and returns nothing. It makes a ceremony process the keeper of an offline member's PIN while the member is active.
+// The keeper closes the token, takes no further command, and writes the PIN to each pipe that it receives at [ChildLending].
+const CmdKeep byte = 65
+
+// MaxActivation is how long the activation of an offline member may last.
+const MaxActivation = 24 * time.Hour
+
+// AskShares prepares a ceremony process for the shares of one PIN.
+type AskShares struct {
+	Sets    []ShareSet `json:"sets"`             // that may be in force: one, or two after a crash
+	Minutes int        `json:"minutes,omitzero"` // of an activation
+}
 
 // GivenShare is an officer's share, sealed to the ceremony process.
 type GivenShare struct {
@@ -137,4 +145,12 @@ type Joined struct {
 type OpenedForShares struct {
 	Key  []byte   `json:"key"`  // SPKI DER
 	Sets []string `json:"sets"` // their ShareSet.ID
+
+	Endorsement *Endorsement `json:"endorsement,omitempty"` // of Key, if there is a signer
+}
+
+// Expired reports whether a deadline has passed by either clock: the monotonic one stops while the machine is suspended, and
+// the wall clock can be set back.
+func Expired(until, now time.Time) bool {
+	return !now.Before(until) || !now.Round(0).Before(until.Round(0)) // Round strips the monotonic reading
 }

@@ -9,35 +9,24 @@ import (
 // LoadRequest is the first frame that a signing worker gets. It is sent again when there are new keys, and after genesis, when
 // the ledger's ID is known. Of a later one the worker reads only Ledger, Origin, Keys and Probe.
 type LoadRequest struct {
-	DeviceSettings
-	Module   string   `json:"module,omitempty"`
-	Reserved string   `json:"reserved,omitempty"`
-	Label    string   `json:"label,omitempty"`
-	Serial   string   `json:"serial,omitempty"` // enrolled serial; "" before enrolment
-	Others   []string `json:"others,omitempty"` // serials of the other members, which one module may show too
-	Sessions int      `json:"sessions,omitempty"`
-	// Native means that a vendor's cluster is behind the module, so that throttling and lagging nodes are not faults.
-	Native      bool        `json:"native,omitempty"`
-	RetryMillis int         `json:"patience,omitempty"` // milliseconds for which such refusals are retried
-	Weak        bool        `json:"weak,omitempty"`     // [hsmconfig.Member].WeakUnwrap: attributes are as the module has them
-	Role        Role        `json:"role,omitempty"`     // pinned by the first load
-	Journal     string      `json:"journal,omitempty"`
-	InParts     bool        `json:"in_parts,omitempty"` // [hsmconfig.Member].JournalInParts
-	Ledger      string      `json:"ledger,omitempty"`   // hex; pinned by the first load that has it
-	Origin      string      `json:"origin,omitempty"`
-	Keys        []PinnedKey `json:"keys,omitempty"`
-	Probe       KeyID       `json:"probe,omitempty"` // the member's probe key: a token without it is another token
+	Serial       string   `json:"serial,omitempty"`        // enrolled serial; "" before enrolment
+	Others       []string `json:"others,omitempty"`        // serials of the other members, which one module may show too
+	RetryMillis  int      `json:"patience,omitempty"`      // milliseconds for which the refusals of a vendor's cluster are retried
+	SeveralNodes bool     `json:"several_nodes,omitempty"` // other servers may log in on this token
 
-	Member       string    `json:"member,omitempty"`
-	PIN          PINSource `json:"pin,omitzero"`
-	PINAccepted  bool      `json:"pin_accepted,omitempty"`  // the token has accepted this PIN since the server was started
-	SeveralNodes bool      `json:"several_nodes,omitempty"` // other servers may log in on this token
+	Ledger string      `json:"ledger,omitempty"` // hex; pinned by the first load that has it
+	Origin string      `json:"origin,omitempty"`
+	Keys   []PinnedKey `json:"keys,omitempty"`
+	Probe  KeyID       `json:"probe,omitempty"` // the member's probe key: a token without it is another token
 }
 
-// PINSource says where a user PIN was read from, and nothing about the PIN.
+// PINSource says where a PIN was read from, and nothing about the PIN.
 type PINSource struct {
 	Name    string    `json:"name"`             // as in the settings; "" if people give the PIN, and logins are not recorded
 	Written time.Time `json:"written,omitzero"` // when its file was written; zero: unknown
+
+	// Value is a random name for the PIN itself. It stays the same until the PIN changes, or the process that has read it ends.
+	Value string `json:"value,omitempty"`
 }
 
 // LoadReply answers a [LoadRequest]. Bad says, by hex ID, why each key that the worker refuses cannot be used.

@@ -75,27 +75,38 @@ func WayName(way int) string {
 	return Ways[way].Name
 }
 
+// Voucher shows a guarded ceremony process that a message which the server relays comes from another process of the same signer,
+// and from which token. Without it, an intruder in the server could have keys wrapped to a key of their own.
+type Voucher struct {
+	Member string `json:"member"`
+	Serial string `json:"serial"`
+	MAC    []byte `json:"mac"`
+}
+
 // Transport is the public half of the source's transport pair.
 type Transport struct {
-	Modulus []byte `json:"modulus"`
+	Modulus []byte   `json:"modulus"`
+	Voucher *Voucher `json:"voucher,omitempty"`
 }
 
 // Hop is the target's transport key for keys of one class.
 type Hop struct {
-	Class   uint   `json:"class"` // CKO_PRIVATE_KEY, CKO_SECRET_KEY
-	Modulus []byte `json:"modulus"`
+	Class   uint     `json:"class"` // CKO_PRIVATE_KEY, CKO_SECRET_KEY
+	Modulus []byte   `json:"modulus"`
+	Voucher *Voucher `json:"voucher,omitempty"`
 }
 
 // NewKEKs asks the target for one KEK per key type, wrapped to the transport key.
 type NewKEKs struct {
-	Modulus []byte `json:"modulus"`
-	Types   []uint `json:"types"` // CKK_EC, CKK_RSA, CKK_AES
+	Transport Transport `json:"transport"`
+	Types     []uint    `json:"types"` // CKK_EC, CKK_RSA, CKK_AES
 }
 
 // WrappedKEK is a KEK in transit to the source.
 type WrappedKEK struct {
-	Type uint   `json:"type"`
-	Blob []byte `json:"blob"`
+	Type    uint     `json:"type"`
+	Blob    []byte   `json:"blob"`
+	Voucher *Voucher `json:"voucher,omitempty"`
 }
 
 // WrappedKey is a key in transit to the member of that name and token.
@@ -106,6 +117,8 @@ type WrappedKey struct {
 	Serial string     `json:"serial"`
 	Blob   []byte     `json:"blob,omitempty"`
 	KEK    *BackupKEK `json:"kek,omitempty"` // of a backup: the key on the recipient that unwraps it
+
+	Voucher *Voucher `json:"voucher,omitempty"` // of a copy; a backup is stored without it
 }
 
 // TestKey is a throwaway key in transit.

@@ -76,7 +76,7 @@ func CheckRosters(members []hsmconfig.Member, ledger audit.LedgerID, first [32]b
 	}
 
 	for _, m := range members {
-		a, err := account.Read(m.JournalPath + protocol.AccountSuffix)
+		a, err := account.Read(m.Setup().Authority())
 		if err == nil {
 			_, err = a.NewRosters(protocol.NewRosterChain(ledger, first, changes))
 		}

@@ -91,20 +91,13 @@ func InitToken(ctx context.Context, cfg hsmconfig.Member, label string) error {
 		return fmt.Errorf("%w: member %s: creating a token needs both PINs", protocol.ErrPIN, cfg.Name)
 	}
 
-	soPIN, err := cfg.SOPIN()
-	if err != nil {
-		return fmt.Errorf("getting the SO PIN of member %s: %w", cfg.Name, err)
-	}
-
-	c, err := process.NewCeremony(process.Launcher{Member: cfg}, soPIN)
+	// The token does not exist yet, so the process must not look for it.
+	cfg.TokenLabel = ""
+	c, err := process.OpenCeremony(ctx, process.Launcher{Member: cfg}, protocol.PINs{User: true, SO: true}, protocol.OpenCeremony{})
 	if err != nil {
 		return err
 	}
 	defer c.End()
-
-	if err := c.Do(ctx, protocol.CmdOpen, protocol.OpenCeremony{Module: cfg.Module, Reserved: cfg.Reserved}, &c.Token); err != nil {
-		return err
-	}
 
 	return c.Do(ctx, protocol.CmdInit, protocol.InitToken{Label: label}, &struct{}{})
 }

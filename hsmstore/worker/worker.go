@@ -1,5 +1,6 @@
-// Package worker is the entry point of the processes that hold a PIN and load a vendor's PKCS#11 module. Each is this same
-// binary, executed again by the server.
+// Package worker is the entry point of the processes that hold a PIN and load a vendor's PKCS#11 module. Each is the program
+// chancery-hsm, or else a chancery that was copied alone. The signer's service (package service) starts them for the server; in an
+// installation with one user, the server does that itself.
 //
 //	hsm-worker     internal/signer      signs; runs as long as its member is up
 //	hsm-ceremony   internal/ceremony    generates, copies and destroys keys under a mandate, and then ends
@@ -20,8 +21,9 @@
 // signatures.
 //
 // That stops a faulty server, and keeps somebody who can write to the database from forging an approval or changing a key's
-// purpose. It does not stop an intruder in the server's process, who has the user PINs, runs as the same user, and tells the
-// children where their files are. See docs/security/limits.md.
+// purpose. With one user it does not stop an intruder in the server's process, who has the user PINs and tells the children where
+// their files are. Behind a signer they are guarded, and the files guard.go have what they then refuse besides. See
+// docs/security/limits.md.
 //
 // # What they write
 //

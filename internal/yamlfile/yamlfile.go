@@ -32,6 +32,15 @@ func Decode(b []byte, into any) error {
 	return withPosition(b, yaml.NewDecoder(bytes.NewReader(b), yaml.Strict(), yaml.DisallowUnknownField()).Decode(into))
 }
 
+// DecodePart is [Decode] for a reader that knows only some members of a document, and passes over the others.
+func DecodePart(b []byte, into any) error {
+	b, _, err := safeText(b)
+	if err != nil {
+		return err
+	}
+	return withPosition(b, yaml.Unmarshal(b, into))
+}
+
 // JSON returns the document as JSON; an empty one is null.
 func JSON(b []byte) ([]byte, error) {
 	b, _, err := safeText(b)

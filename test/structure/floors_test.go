@@ -36,7 +36,7 @@ var folders = map[string]string{
 	"api":        "the types of the REST API",
 	"audit":      "the ledger",
 	"ca":         "certificates, CRLs and OCSP",
-	"cmd":        "the three programs and their wiring",
+	"cmd":        "the four programs and their wiring",
 	"dbstore":    "all SQL",
 	"deploy":     "packages and installation",
 	"docs":       "the manual",
@@ -62,7 +62,8 @@ var only = []struct{ imported, by, why string }{
 	{"github.com/ThalesGroup/crypto11", "hsmstore/worker/internal/ceremony", "keys are generated in ceremony processes only"},
 	{"github.com/cloudflare/circl/secretsharing", "hsmstore/worker/internal/ceremony", "shares are joined in ceremony processes only"},
 	{"go.step.sm/crypto/kms/pkcs11", "", "it would open the HSM a second time, past the door"},
-	{"chancery/hsmstore/worker", "hsmstore/worker cmd/chancery", "what runs beside the PIN is never called by the server"},
+	{"chancery/hsmstore/worker", "hsmstore/worker cmd/chancery cmd/chancery-hsm", "what runs beside the PIN is never called by the server"},
+	{"chancery/hsmstore/worker/service", "cmd/chancery-hsm", "the signer's service is never the server's program"},
 	{"chancery/hsmstore/worker/attacktest", "", "it is for tests"},
 	{"chancery/hsmstore/internal/officertest", "", "it is for tests"},
 	{"chancery/hsmstore/internal/storetest", "", "it is for tests"},
@@ -83,6 +84,9 @@ var only = []struct{ imported, by, why string }{
 // walls are inside rooms: nothing in a folder may depend on the package, not even indirectly.
 var walls = []struct{ folder, pkg, why string }{
 	{"hsmstore/worker/internal", "hsmstore", "no code of the server runs beside the PIN"},
+	{"cmd/chancery-hsm", "hsmstore", "no code of the server runs beside the PIN"},
+	{"cmd/chancery-hsm", "admin", "the signer needs only the formats, which are in admin/quorum"},
+	{"cmd/chancery-hsm", "audit", "the signer needs only the formats, which are in audit/base"},
 	{"hsmstore/worker/internal/signer", "hsmstore/worker/internal/keyops", "a signing worker cannot wrap, unwrap or create keys (P5)"},
 	{"ca/certprofile", "hsmstore", "what a certificate may contain is decided without keys"},
 	{"ca/oldca", "hsmstore", "the files of other CAs are parsed without keys"},

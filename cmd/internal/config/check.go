@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"chancery/ca/san"
+	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/dburl"
 	"chancery/internal/exit"
 )
@@ -123,6 +124,9 @@ func (c *Config) Check() error {
 		return err
 	}
 
+	if err := c.checkSigner(); err != nil {
+		return bad("%v", err)
+	}
 	if err := c.Signing.check(); err != nil {
 		return bad("%v", err)
 	}
@@ -156,21 +160,21 @@ func (c *Config) CheckProduction() error {
 			at = fmt.Sprintf("config: hsm.backups[%d] (%s)", n, m.Name)
 		}
 
-		if readable(m.SOPIN) {
+		if hsmconfig.ServerCredentials.Readable(m.SOPIN) {
 			return exit.Errorf(exit.Config, "%s: the SO PIN %s can be read by the server; remove it: it is for ceremonies only",
 				at, m.SOPIN)
 		}
-		if m.OfDev() {
+		if OfDev(m) {
 			return exit.Errorf(exit.Config,
 				"%s: the token was made by chancery dev, which stores the PINs next to it; create one for production", at)
 		}
 	}
 
-	return nil
+	return c.checkSeparation()
 }
 
-// OfDev reports whether chancery dev has made the token.
-func (m MemberConfig) OfDev() bool {
+// OfDev reports whether chancery dev has made a token.
+func OfDev(m MemberConfig) bool {
 	return strings.Contains(m.Token, DevTokenLabel) || strings.Contains(m.URI, DevTokenLabel)
 }
 

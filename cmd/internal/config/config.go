@@ -44,6 +44,11 @@ type Config struct {
 	Archive         ArchiveConfig `yaml:"archive,omitempty"`
 	Backup          BackupConfig  `yaml:"backup,omitempty"`
 	HSM             struct {
+		// Socket of the signer, the service chancery-hsm, which alone has the PINs and the modules; empty: the server has them.
+		Signer string `yaml:"signer,omitempty"`
+		// Folder of the signer's journals and keys; empty: /var/lib/chancery-hsm.
+		SignerFolder string `yaml:"signer_folder,omitempty"`
+
 		Members []MemberConfig `yaml:"members"`
 		// Tokens outside the cluster that keys are wrapped to: designate each, hsm backup --designate.
 		Backups []MemberConfig `yaml:"backups,omitempty"`
@@ -76,6 +81,8 @@ type Config struct {
 
 	files []string                    // see [Config.Files]
 	held  map[string]hsmconfig.Secret // PINs that were read while the process still had access, see [Config.BecomeServiceUser]
+
+	operator *operator // set in an operator's command of an installation with a signer
 }
 
 // OIDCConfig is an OpenID provider with which people sign in at the console.

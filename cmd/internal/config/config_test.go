@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/exit"
 	"chancery/test/kit/expect"
 )
@@ -253,12 +254,12 @@ func TestHandedSOPIN(t *testing.T) {
 	}
 
 	for source, want := range map[string]bool{
-		"credential:alpha-so-pin":                      true,
-		"file:" + credentialsFolder + "/alpha-so-pin":  true,
-		"file:" + credentialsFolder + "//beta/so-pin":  true,
-		"file:" + credentialsFolder + "/gamma-so-pin":  false,
-		"file:" + t.TempDir() + "/alpha-so-pin":        false,
-		"file:" + credentialsFolder + "x/alpha-so-pin": false,
+		"credential:alpha-so-pin": true,
+		"file:" + string(hsmconfig.ServerCredentials) + "/alpha-so-pin":  true,
+		"file:" + string(hsmconfig.ServerCredentials) + "//beta/so-pin":  true,
+		"file:" + string(hsmconfig.ServerCredentials) + "/gamma-so-pin":  false,
+		"file:" + t.TempDir() + "/alpha-so-pin":                          false,
+		"file:" + string(hsmconfig.ServerCredentials) + "x/alpha-so-pin": false,
 	} {
 		c := &Config{}
 		c.HSM.Members = []MemberConfig{{Name: "alpha", SOPIN: source}}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/exit"
 	"chancery/internal/yamlfile"
 )
@@ -81,7 +82,7 @@ func LoadChecked(file string) (*Config, error) {
 }
 
 // InstalledFile is where the package and the manual put the configuration.
-const InstalledFile = "/etc/chancery/chancery.yaml"
+const InstalledFile = hsmconfig.InstalledFile
 
 // maxConfig bounds a configuration file in bytes.
 const maxConfig = 1 << 20
@@ -141,15 +142,17 @@ func parseConfig(path string, raw []byte) (*Config, error) {
 	return &c, nil
 }
 
-// checkValuesGiven refuses a key without a value where the default would silently mean another database, node or address, or all
-// features. Such a line is what a failed template leaves. Other keys have always been allowed to be empty.
+// checkValuesGiven refuses a key without a value where the default would silently mean another database, node or address, all
+// features, or no signer. Such a line is what a failed template leaves. Other keys have always been allowed to be empty.
 func checkValuesGiven(raw []byte) error {
 	var top map[string]any
 	if err := yamlfile.Decode(raw, &top); err != nil {
 		return err
 	}
 
-	needValues := []string{"features", "database", "node_id", "public_http_url", "listen.https", "listen.http", "ledger.journal"}
+	needValues := []string{
+		"features", "database", "node_id", "public_http_url", "listen.https", "listen.http", "ledger.journal", "hsm.signer",
+	}
 	for _, name := range needValues {
 		section, key := top, name
 		if outer, inner, nested := strings.Cut(name, "."); nested {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/hsmstore/hsmconfig"
 	"chancery/test/kit/expect"
 )
 
@@ -50,7 +51,7 @@ func TestOnlyTheOperatorsOwnFileHasATime(t *testing.T) {
 	}
 
 	for source, known := range map[string]bool{"file:" + file: true, "credential:only-a-copy": false, "env:" + file: false} {
-		if at := written(source); at.IsZero() == known {
+		if at := hsmconfig.ServerCredentials.Written(source); at.IsZero() == known {
 			t.Errorf("written(%s) = %v, want a time: %t", source, at, known)
 		}
 	}

@@ -5,31 +5,57 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
-	"strconv"
 	"syscall"
 
 	"chancery/hsmstore/hsmconfig"
+	"chancery/internal/exit"
 )
 
 // BecomeServiceUser permanently switches a command run by root to the user who owns the CA's files: what it writes must
 // belong to the server (a database, a token), and PostgreSQL knows that user by peer authentication. The PINs that the
 // command needs are read first, as only root may have access; the SO PIN is read for ceremonies only (P5). It does nothing
 // for other users, and where the files are root's own.
+//
+// In an installation with a signer, it also makes this an operator's command, which starts the HSM processes itself and as the
+// signer's user. They do what the server cannot ask for, such as a genesis.
 func (c *Config) BecomeServiceUser(needs ...func(MemberConfig) string) error {
 	uid, err := c.serviceUser()
-	if err != nil || uid == 0 {
+	if err != nil {
 		return err
+	}
+	if c.HSM.Signer != "" && os.Geteuid() == 0 {
+		return c.becomeBothUsers(uid, needs)
+	}
+	if uid == 0 {
+		return c.operateAsSigner()
 	}
 
 	c.preloadPINs(needs)
 	c.preloadBucketKeys()
-	if err := switchUser(strconv.Itoa(uid)); err != nil {
+	if err := switchUser(uid); err != nil {
 		return fmt.Errorf("%s belongs to another user, but the command cannot switch to that user: %w", filepath.Dir(c.Ledger.Journal), err)
 	}
 
 	return nil
+}
+
+func (c *Config) becomeBothUsers(server int, needs []func(MemberConfig) string) error {
+	signer, err := c.signerUser()
+	if err != nil {
+		return err
+	}
+	if server == 0 || signer == 0 || server == signer {
+		return exit.Errorf(exit.Config, "config: with hsm.signer, %s must belong to the server's user and %s to the signer's; "+
+			"they must be two users, and neither of them root", filepath.Dir(c.Ledger.Journal), c.signerFolder())
+	}
+
+	c.preloadPINs(needs)
+	c.preloadBucketKeys()
+	if c.operator, err = switchToBothUsers(server, signer); err != nil {
+		return fmt.Errorf("the command cannot switch to the users of the server and the signer: %w", err)
+	}
+	return c.operator.run(c.signerFolder().Create)
 }
 
 // serviceUser returns the user to whom root must switch, or 0 if there is none or this is not root.
@@ -46,10 +72,14 @@ func (c *Config) serviceUser() (uid int, err error) {
 		return 0, fmt.Errorf("folder of ledger.journal: %w", err)
 	}
 
+	return ownerOf(st), nil
+}
+
+func ownerOf(st fs.FileInfo) (uid int) {
 	if owner, ok := st.Sys().(*syscall.Stat_t); ok {
-		return int(owner.Uid), nil
+		return int(owner.Uid)
 	}
-	return 0, nil
+	return 0
 }
 
 // GiveToServiceUser hands a private folder of this process to the user of [Config.BecomeServiceUser]. The folder itself changes its
@@ -86,7 +116,7 @@ func (c *Config) preloadPINs(needs []func(MemberConfig) string) {
 		for _, m := range list {
 			for _, need := range needs {
 				source := need(m)
-				if pin, ok := preload(source); ok {
+				if pin, ok := preload(c.pinSources().Credentials, source); ok {
 					c.held[source] = pin
 				}
 			}
@@ -103,14 +133,14 @@ func (c *Config) preloadBucketKeys() {
 
 	for _, b := range buckets {
 		if b != nil {
-			b.held, _ = preload(b.SecretKey)
+			b.held, _ = preload(hsmconfig.ServerCredentials, b.SecretKey)
 		}
 	}
 }
 
 // preload reads a secret now, if it can.
-func preload(source string) (held hsmconfig.Secret, ok bool) {
-	read, err := Secret(source)
+func preload(from hsmconfig.Credentials, source string) (held hsmconfig.Secret, ok bool) {
+	read, err := from.Secret(source)
 	if err != nil {
 		return nil, false // shares:, device, or a mistake that the check of the settings names
 	}
@@ -120,54 +150,4 @@ func preload(source string) (held hsmconfig.Secret, ok bool) {
 		return nil, false
 	}
 	return func() (string, error) { return secret, nil }, true
-}
-
-// pin returns the secret that source names.
-func (c *Config) pin(source string) (hsmconfig.Secret, error) {
-	if s, ok := c.held[source]; ok {
-		return s, nil
-	}
-	return Secret(source)
-}
-
-// switchUser gives the process a user's rights, all groups included, and drops root's.
-func switchUser(uid string) error {
-	u, err := user.LookupId(uid)
-	if err != nil {
-		return err
-	}
-	ids, err := u.GroupIds()
-	if err != nil {
-		return err
-	}
-
-	groups := make([]int, len(ids))
-	for i, id := range ids {
-		if groups[i], err = strconv.Atoi(id); err != nil {
-			return err
-		}
-	}
-
-	id, err := strconv.Atoi(u.Uid)
-	if err != nil {
-		return err
-	}
-
-	group, err := strconv.Atoi(u.Gid)
-	if err != nil {
-		return err
-	}
-
-	// Groups first: afterwards the process may no longer change them. Go does each for all threads.
-	if err := errors.Join(syscall.Setgroups(groups), syscall.Setgid(group), syscall.Setuid(id)); err != nil {
-		return err
-	}
-
-	for name, value := range map[string]string{"HOME": u.HomeDir, "USER": u.Username, "LOGNAME": u.Username} { // SoftHSM looks below HOME
-		if err := os.Setenv(name, value); err != nil {
-			return err
-		}
-	}
-
-	return nil
 }

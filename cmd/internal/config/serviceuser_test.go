@@ -34,7 +34,7 @@ func TestBecomeServiceUser(t *testing.T) {
 
 		expect.Equal(t, "whether the secret key of the backups' bucket is held", bucket.held != nil, true)
 
-		read, err := c.pin(pin)
+		read, err := c.pinSources().Secret(pin)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/textfile"
 )
 
@@ -23,7 +24,7 @@ func (c *Config) WithTakeover(name string, alone bool) (*Config, error) {
 		return nil, fmt.Errorf("config: neither hsm.backups nor hsm.members names the backup token %q", name)
 	}
 
-	isGone := func(m MemberConfig) bool { return alone || m.PIN != sharesPIN }
+	isGone := func(m MemberConfig) bool { return alone || m.PIN != hsmconfig.SharesPIN }
 	next := *c
 	next.HSM.Members = append([]MemberConfig{all[at]}, slices.DeleteFunc(slices.Clone(c.HSM.Members), isGone)...)
 	next.HSM.Backups = slices.DeleteFunc(slices.Clone(c.HSM.Backups), isToken)

@@ -2,12 +2,10 @@ package server
 
 import (
 	"context"
-	"net"
-	"os"
-	"path/filepath"
 	"time"
 
 	"chancery/dbstore"
+	"chancery/internal/systemd"
 )
 
 const (
@@ -29,7 +27,7 @@ func (n *node) awaitDatabase(ctx context.Context, open func(context.Context) (*o
 			told = time.Now()
 			n.log.Warn("the database is unavailable; startup is waiting for it", "err", err)
 		}
-		notify("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=waiting for the database")
+		systemd.Notify("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=waiting for the database")
 		select {
 		case <-ctx.Done():
 			return nil, err
@@ -38,17 +36,5 @@ func (n *node) awaitDatabase(ctx context.Context, open func(context.Context) (*o
 	}
 }
 
-// notify reports startup progress to systemd (sd_notify(3)).
-func notify(state string) {
-	addr := os.Getenv("NOTIFY_SOCKET")
-	if addr == "" {
-		return
-	}
-	if c, err := net.Dial("unixgram", filepath.Clean(addr)); err == nil {
-		_, _ = c.Write([]byte(state))
-		c.Close()
-	}
-}
-
 // notifyReady tells systemd that the server is ready (sd_notify(3)); without systemd it does nothing.
-func notifyReady() { notify("READY=1\nSTATUS=serving") }
+func notifyReady() { systemd.Notify("READY=1\nSTATUS=serving") }

@@ -162,6 +162,7 @@ func (s *storage) openCluster(ctx context.Context) error {
 			Log:          s.log,
 			Shares:       s.db.Cluster(),
 			Rosters:      s.db.People().Rosters,
+			Resolutions:  (&admin.Resolutions{Storage: s.db.People()}).All,
 			InUse:        s.keyInUse,
 			CeremonyOnly: ceremonyKey,
 			ExportCAKeys: s.cfg.HSM.ExportCAKeys,

@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
 )
 
@@ -17,6 +18,10 @@ import (
 type Source struct {
 	Ledger  *audit.Ledger
 	History func(context.Context) (admin.History, error) // nil: the officers never change
+
+	// These two are for an installation with a signer, and may be nil.
+	Signer      *hsmconfig.Signer
+	Resolutions func(context.Context, admin.History) ([]quorum.Resolution, error)
 }
 
 // ForGrant returns the mandate for one use of a grant. All ceremonies of an act must share it,
@@ -29,6 +34,9 @@ func (s *Source) ForGrant(ctx context.Context, grant *admin.Grant) protocol.Mand
 
 	// An error travels inside the mandate, and keeps any ceremony from starting with it.
 	m.RosterChain, m.Err = s.RosterChain(ctx)
+	if m.Err == nil {
+		m.Err = s.Deliver(ctx)
+	}
 	return m
 }
 
@@ -43,19 +51,26 @@ func (s *Source) RosterChain(ctx context.Context) (protocol.RosterChain, error) 
 		return protocol.RosterChain{}, fmt.Errorf("reading entry 0: %w", err)
 	}
 
-	first, _ := genesis.Hash(audit.TagRoster)
-	var changes []quorum.RosterChange
+	chain, _, err := s.chainFrom(ctx, s.Ledger.ID(), genesis)
+	return chain, err
+}
+
+// chainFrom reads the rosters, and returns them as a chain from the one that entry 0 names, and as they are stored.
+func (s *Source) chainFrom(
+	ctx context.Context, id audit.LedgerID, genesis audit.Leaf,
+) (chain protocol.RosterChain, h admin.History, err error) {
 	if s.History != nil {
-		h, err := s.History(ctx)
-		if err != nil {
-			return protocol.RosterChain{}, fmt.Errorf("reading the officers: %w", err)
-		}
-		if len(h.Changes) > 0 {
-			if changes, err = h.CheckChain(first); err != nil {
-				return protocol.RosterChain{}, err
-			}
+		if h, err = s.History(ctx); err != nil {
+			return chain, h, fmt.Errorf("reading the officers: %w", err)
 		}
 	}
 
-	return protocol.NewRosterChain(s.Ledger.ID(), first, changes), nil
+	first, _ := genesis.Hash(audit.TagRoster)
+	var changes []quorum.RosterChange
+	if len(h.Changes) > 0 {
+		if changes, err = h.CheckChain(first); err != nil {
+			return chain, h, err
+		}
+	}
+	return protocol.NewRosterChain(id, first, changes), h, nil
 }

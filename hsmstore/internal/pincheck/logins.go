@@ -177,7 +177,7 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 		switch {
 		case s.checked == l.attempt:
 			all = append(all, s.withheld)
-		case l.secret != "" && nothingKnown:
+		case l.hasPIN && nothingKnown:
 			all = append(all, fmt.Errorf("the %s of %s is needed: %w", l.name, t.Name, admin.ErrUnchecked))
 		}
 	}
@@ -190,31 +190,49 @@ type login struct {
 	attempt
 	token   Token
 	name    string // of the PIN, for messages
-	secret  string // "": there is none to try
+	hasPIN  bool   // false: there is none to try
 	missing error  // why a PIN that is needed is not there
 }
 
-func newLogin(t Token, so bool, name string, read func() (string, error)) login {
-	l := login{token: t, name: name}
-	l.account = account{module: t.Module, label: t.TokenLabel, serial: t.Serial, so: so}
-	if read == nil {
+func newLogin(t Token, of protocol.PINOf) login {
+	l := login{token: t, name: of.String()}
+	l.account = account{module: t.Module, label: t.TokenLabel, serial: t.Serial, so: of == protocol.PINOfSO}
+
+	read := &l.token.PIN
+	if l.so {
+		read = &l.token.SOPIN
+	}
+	if *read == nil {
 		return l
 	}
 
-	secret, err := read()
+	// The server does not see the PINs of a signer, and tells them apart by the random name that the signer has for each.
+	var value string
+	var err error
+	if t.Signer.IsRemote() {
+		q := protocol.ServiceRequest{Member: t.Name, Backup: t.Backup, PINs: l.pins()}
+		err = process.AskService(t.Signer, protocol.OpNamePIN, q, &value)
+	} else {
+		value, err = (*read)()
+		*read = func() (string, error) { return value, nil } // the file may change before the login
+	}
 	if err != nil {
-		l.missing = fmt.Errorf("the %s of %s is needed, and cannot be read: %w", name, t.Name, err)
+		l.missing = fmt.Errorf("the %s of %s is needed, and cannot be read: %w", l.name, t.Name, err)
 		return l
 	}
-	l.secret = secret
-	l.pin = sha256.Sum256([]byte(secret))
+
+	l.hasPIN = value != ""
+	l.pin = sha256.Sum256([]byte(value))
 	return l
 }
 
-func userLogin(t Token) login { return newLogin(t, false, "user PIN", t.PIN) }
+// pins selects the one PIN that the login tries.
+func (l login) pins() protocol.PINs { return protocol.PINs{User: !l.so, SO: l.so} }
+
+func userLogin(t Token) login { return newLogin(t, protocol.PINOfUser) }
 
 func soLogin(t Token) login {
-	l := newLogin(t, true, "SO PIN", t.SOPIN)
+	l := newLogin(t, protocol.PINOfSO)
 	if t.SOPIN == nil {
 		l.missing = fmt.Errorf("the SO PIN of %s is needed, and the configuration has no so_pin for it", t.Name)
 	}
@@ -314,7 +332,7 @@ func (l login) try(ctx context.Context, before state) (after state, failure erro
 		after.suspect = l.attempt
 	}
 
-	if l.secret == "" {
+	if !l.hasPIN {
 		after.passed = time.Now()
 		return after, nil
 	}
@@ -354,9 +372,16 @@ func (l login) whyWithhold(count protocol.PINCount, suspect attempt) error {
 // open starts a process on the token, and reads its count of wrong PINs without logging in.
 func (l login) open(ctx context.Context) (p *process.Ceremony, count protocol.PINCount, err error) {
 	// The process gets only the PIN that is to be checked, so the user PIN and the SO PIN never meet in it.
-	onePIN := process.Launcher{Member: l.token.Member}
-	onePIN.PIN = func() (string, error) { return l.secret, nil }
-	if p, err = process.StartCeremony(ctx, onePIN, l.serial, protocol.Mandate{}, false); err != nil {
+	var pins protocol.PINs
+	if l.hasPIN {
+		pins = l.pins()
+	}
+
+	token := process.Launcher{Member: l.token.Member}
+	if err := token.CheckModule(); err != nil {
+		return nil, count, err
+	}
+	if p, err = process.OpenCeremony(ctx, token, pins, protocol.OpenCeremony{Serial: l.serial}); err != nil {
 		return nil, count, err
 	}
 	if err := p.Do(ctx, protocol.CmdPINCount, protocol.Account{SO: l.so}, &count); err != nil {

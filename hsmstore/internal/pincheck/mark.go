@@ -8,9 +8,9 @@ import "os"
 
 func (l login) markFile() string {
 	if l.so {
-		return l.token.JournalPath + ".wrong-so-pin"
+		return l.token.NotesPath() + ".wrong-so-pin"
 	}
-	return l.token.JournalPath + ".wrong-pin"
+	return l.token.NotesPath() + ".wrong-pin"
 }
 
 func (l login) mark() { _ = os.WriteFile(l.markFile(), l.pin[:1], 0o600) }
@@ -30,5 +30,5 @@ func (l login) followsMarked() bool {
 	if _, err := f.Read(mark[:]); err != nil {
 		return false
 	}
-	return l.secret != "" && mark[0] != l.pin[0]
+	return l.hasPIN && mark[0] != l.pin[0]
 }

@@ -5,12 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"syscall"
 	"time"
 
-	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
 )
 
@@ -38,7 +35,7 @@ const DeviceTimeout = 5 * time.Minute
 // this returns, so that logins happen one after the other: SoftHSM writes to the token at a login, and fails with
 // CKR_GENERAL_ERROR if two processes do so at the same moment.
 func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protocol.Mandate, so bool) (*Ceremony, error) {
-	if err := protocol.CheckModule(cfg.Module); err != nil {
+	if err := cfg.CheckModule(); err != nil {
 		return nil, fmt.Errorf("member %s: %w", cfg.Name, err)
 	}
 	if auth.Err != nil {
@@ -46,43 +43,19 @@ func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protoc
 	}
 
 	cfg = cfg.Current()
-	auth.Account = cfg.JournalPath + protocol.AccountSuffix
 
 	// The SO logs in with a configured PIN, with the officers' shares, or at the device. The server sees only the first.
-	soPIN := ""
 	canCollectShares := cfg.SplitSO && cfg.CollectShares != nil
 	shared := so && canCollectShares
 	givenByPeople := shared || cfg.DeviceSO
-	if so && !givenByPeople {
-		if cfg.SOPIN == nil {
-			return nil, fmt.Errorf("%w: member %s: copying keys needs the SO PIN; give so_pin for the time of the ceremony",
-				protocol.ErrPIN, cfg.Name)
-		}
-		var err error
-		if soPIN, err = cfg.SOPIN(); err != nil {
-			return nil, fmt.Errorf("getting the SO PIN of member %s: %w", cfg.Name, err)
-		}
+	pins := protocol.PINs{User: true, SO: so && !givenByPeople}
+	if pins.SO && cfg.SOPIN == nil {
+		return nil, fmt.Errorf("%w: member %s: copying keys needs the SO PIN; give so_pin for the time of the ceremony",
+			protocol.ErrPIN, cfg.Name)
 	}
 
-	c, err := NewCeremony(cfg, soPIN)
+	c, err := OpenCeremony(ctx, cfg, pins, protocol.OpenCeremony{Serial: serial, Mandate: auth, SO: so && !shared})
 	if err != nil {
-		return nil, err
-	}
-
-	if err := c.Do(ctx, protocol.CmdOpen, protocol.OpenCeremony{
-		Module:   cfg.Module,
-		Reserved: cfg.Reserved,
-		Label:    cfg.TokenLabel,
-		Serial:   serial,
-		Mandate:  auth,
-		SO:       so && !shared,
-		Device:   cfg.DeviceSO,
-		Native:   cfg.Replication == hsmconfig.ReplicateNative,
-		Weak:     cfg.WeakUnwrap,
-
-		DeviceSettings: cfg.DeviceSettings,
-	}, &c.Token); err != nil {
-		c.End()
 		return nil, err
 	}
 
@@ -97,13 +70,9 @@ func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protoc
 	return c, nil
 }
 
-// NewCeremony only starts the process; the caller sends the first command. See [StartCeremony].
-func NewCeremony(cfg Launcher, soPIN string) (*Ceremony, error) {
-	secrets, err := cfg.Secrets(soPIN)
-	if err != nil {
-		return nil, err
-	}
-	p, err := Start(protocol.CeremonyCommand, cfg, secrets...)
+// OpenCeremony starts a ceremony process with some of the member's PINs, and sends its first command. See [StartCeremony].
+func OpenCeremony(ctx context.Context, cfg Launcher, pins protocol.PINs, open protocol.OpenCeremony) (*Ceremony, error) {
+	p, err := Start(protocol.CeremonyCommand, cfg, pins)
 	if err != nil {
 		return nil, err
 	}
@@ -111,6 +80,11 @@ func NewCeremony(cfg Launcher, soPIN string) (*Ceremony, error) {
 	c := &Ceremony{Member: cfg.Name, Module: cfg.Module, proc: p}
 	if cfg.AtDevice != nil {
 		c.atDevice = func(token string) func() { return cfg.AtDevice(cfg.Name, token) }
+	}
+
+	if err := c.Do(ctx, protocol.CmdOpen, open, &c.Token); err != nil {
+		c.End()
+		return nil, err
 	}
 
 	return c, nil
@@ -174,20 +148,6 @@ func (c *Ceremony) withModuleOutput(err error) error {
 	if last := c.proc.Stderr.LastLines(3); last != "" {
 		err = fmt.Errorf("%w; the module wrote %.500q", err, last)
 	}
-	return err
-}
-
-// LendPIN has the keeper of a PIN write it to a pipe. The end of the pipe goes through the
-// socket (unix(7), SCM_RIGHTS), so the PIN never enters this process.
-func (c *Ceremony) LendPIN(ctx context.Context, to *os.File) error {
-	if err := c.Do(ctx, protocol.CmdLend, struct{}{}, &struct{}{}); err != nil {
-		return err
-	}
-	conn, ok := c.proc.Conn.(*net.UnixConn)
-	if !ok {
-		return errors.New("the socket of a ceremony is not a Unix socket")
-	}
-	_, _, err := conn.WriteMsgUnix([]byte{0}, syscall.UnixRights(int(to.Fd())), nil)
 	return err
 }
 

@@ -107,7 +107,7 @@ func (l *Link) Kill() { l.FailWith(protocol.ErrDied) }
 // Cause waits for the process to exit and refines err, the reason why the link failed. If the worker's final message did not get
 // through, its exit code still says whether a retry is allowed.
 func (l *Link) Cause(err error) error {
-	code := l.Proc.Wait()
+	code := l.Proc.Wait().Code
 	var f *protocol.Fault
 	if code >= protocol.ExitProtocol && !errors.As(err, &f) {
 		return &protocol.Fault{Code: code, Err: fmt.Errorf("%w: exit code %d: %w", protocol.ExitError(code), code, err)}

@@ -1,25 +1,21 @@
-// Package process starts the HSM child processes and talks to them: a [Link] to a signing worker, a [Ceremony] to a ceremony
-// process. Begin with [Start]. It is internal because a link signs without asking the ledger. Only the door may hold one, or a
-// key could be used without being recorded (promise P1).
+// Package process starts the HSM child processes, or has the signer start them, and talks to them: a [Link] to a signing worker, a
+// [Ceremony] to a ceremony process. Begin with [Start]. It is internal because a link signs without asking the ledger. Only the
+// door may hold one, or a key could be used without being recorded (promise P1).
 package process
 
 import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"net"
-	"os"
-	"os/exec"
-	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/spawn"
 )
 
 // Launcher is what it takes to start a process for a member: its configuration, and where
@@ -28,7 +24,7 @@ type Launcher struct {
 	hsmconfig.Member
 
 	CollectShares func(context.Context, hsmconfig.Member, *Ceremony) error // logs the SO in with the officers' shares
-	LendPIN       func(to *os.File) error                                  // has the keeper of an offline member's PIN write it to a pipe
+	WithKeeper    func(start func(keeper *Ceremony) error) error           // calls start with the keeper of an offline member's PIN
 	AtDevice      func(member, token string) (done func())                 // reports that a login waits for people at the device
 	Reread        func(member string) (hsmconfig.Member, error)            // the member as the configuration file has it now
 }
@@ -56,6 +52,7 @@ func (c Launcher) Current() Launcher {
 	keepSO := givenByPeople || pinRemoved
 	if sameToken && !keepSO {
 		c.SOPIN = now.SOPIN
+		c.SOPINSource = now.SOPINSource
 		c.SplitSO = now.SplitSO
 		c.DeviceSO = now.DeviceSO
 	}
@@ -69,136 +66,93 @@ func (c Launcher) Current() Launcher {
 	return c
 }
 
-// Secrets returns the secrets for a new process: those in before, and then the user PIN. That of an offline member is left out,
-// because its keeper writes it.
-func (c Launcher) Secrets(before ...string) ([]string, error) {
-	switch {
-	case c.LendPIN != nil:
-		return before, nil
-	case c.PIN == nil:
-		return append(before, ""), nil
+// CheckModule is protocol.CheckModule, unless a signer has the module. The server may then not even see it.
+func (c Launcher) CheckModule() error {
+	if c.Signer.IsRemote() {
+		return nil
 	}
-
-	pin, err := c.PIN()
-	if err != nil {
-		return nil, fmt.Errorf("getting the PIN of member %s: %w", c.Name, err)
-	}
-
-	return append(before, pin), nil
+	return protocol.CheckModule(c.Module)
 }
 
 // StartTimeout bounds opening the module, login and the first load. Network
 // HSMs need seconds for it.
 const StartTimeout = 30 * time.Second
 
-// maxSecret is the length of the longest PIN. Two of them fit into a pipe that nobody reads yet.
-const maxSecret = 4096
-
-// Process is a running child, seen from the parent.
+// Process is a running child, seen from the server.
 type Process struct {
-	Cmd    *exec.Cmd
-	Conn   net.Conn
-	Reader *bufio.Reader
-	Stderr *Tail
+	child
 
-	waitOnce sync.Once
-	code     int
+	Conn   *net.UnixConn
+	Reader *bufio.Reader
+	Stderr *Tail // stays empty behind a signer, which keeps what a module prints in its own log: it may contain a PIN
 }
 
-// Start executes this binary again as a child process. Secrets go through a pipe, and so appear in neither its arguments nor its
-// environment. Only the environment variables that vendors' modules need are passed on.
-func Start(command string, m Launcher, secrets ...string) (*Process, error) {
-	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+// child is a process that this one has started, or that the signer's service has started for it.
+type child interface {
+	Pid() int
+	Kill()
+	Wait() protocol.Exit
+}
+
+// Start starts a child process for a member, with those of its PINs that are wanted.
+func Start(command string, m Launcher, pins protocol.PINs) (p *Process, err error) {
+	if m.WithKeeper == nil || !pins.User {
+		return start(command, m, pins, nil)
+	}
+
+	err = m.WithKeeper(func(keeper *Ceremony) (err error) {
+		p, err = start(command, m, pins, keeper.proc.child)
+		return err
+	})
+	return p, err
+}
+
+func start(command string, m Launcher, pins protocol.PINs, keeper child) (p *Process, err error) {
+	p = &Process{Stderr: &Tail{}}
+	if m.Signer.IsRemote() {
+		p.child, p.Conn, err = startRemote(command, m, pins, keeper)
+	} else {
+		order := spawn.Order{Command: command, Member: m.Member, PINs: pins, Stderr: p.Stderr}
+		order.Keeper, _ = keeper.(*spawn.Child)
+		p.child, p.Conn, err = startHere(order)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("creating a socket pair: %w", err)
-	}
-
-	ours, theirs := os.NewFile(uintptr(fds[0]), "parent"), os.NewFile(uintptr(fds[1]), "child")
-	defer ours.Close()
-	defer theirs.Close()
-
-	pr, pw, err := os.Pipe()
-	if err != nil {
-		return nil, fmt.Errorf("creating a pipe: %w", err)
-	}
-	defer pr.Close()
-
-	var b []byte
-	for _, s := range secrets {
-		if len(s) > maxSecret {
-			return nil, fmt.Errorf("%w: a PIN of %d bytes", protocol.ErrPIN, len(s))
-		}
-		b = binary.BigEndian.AppendUint16(b, uint16(len(s)))
-		b = append(b, s...)
-	}
-
-	// This does not block although the child has not started, because it is far below the capacity of a pipe.
-	_, err = pw.Write(b)
-	clear(b)
-
-	// The PIN of an offline member must not enter this process, so its keeper appends it.
-	if err == nil && m.LendPIN != nil {
-		err = m.LendPIN(pw)
-	}
-
-	pw.Close()
-	if err != nil {
-		return nil, fmt.Errorf("giving %s its secrets: %w", command, err)
-	}
-
-	// /proc/self/exe is the running binary even if its file has been replaced, so parent and child are always the same version.
-	p := &Process{Stderr: &Tail{}}
-	p.Cmd = exec.Command("/proc/self/exe")
-	p.Cmd.Args = []string{"chancery", command, m.Name}
-	p.Cmd.Env = append(childEnv(), m.Env...)
-	p.Cmd.ExtraFiles = []*os.File{theirs, pr}
-	p.Cmd.Stderr = p.Stderr
-	p.Cmd.WaitDelay = time.Second
-
-	if err := p.Cmd.Start(); err != nil {
-		return nil, fmt.Errorf("starting %s: %w", command, err)
-	}
-	if p.Conn, err = net.FileConn(ours); err != nil {
-		p.Kill()
-		p.Wait()
-		return nil, fmt.Errorf("connecting to %s: %w", command, err)
+		return nil, err
 	}
 
 	p.Reader = bufio.NewReaderSize(p.Conn, 64<<10)
 	return p, nil
 }
 
-func childEnv() []string {
-	keep := []string{"PATH", "HOME", "LANG", "LC_ALL", "TZ", "TMPDIR", "LD_LIBRARY_PATH", "GOCOVERDIR", "GORACE"}
-	return slices.DeleteFunc(os.Environ(), func(kv string) bool {
-		k, _, _ := strings.Cut(kv, "=")
-		return !slices.Contains(keep, k)
-	})
+func startHere(order spawn.Order) (*spawn.Child, *net.UnixConn, error) {
+	c, peer, err := spawn.Start(order)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	socket, err := protocol.SocketOf(peer)
+	if err != nil {
+		c.Kill()
+		c.Wait()
+		return nil, nil, fmt.Errorf("connecting to %s: %w", order.Command, err)
+	}
+	return c, socket, nil
 }
 
 // Kill kills the child now. When it returns the child can still exist for a moment, but its output is ignored.
 func (p *Process) Kill() {
-	_ = p.Cmd.Process.Kill()
-	if p.Conn != nil {
-		_ = p.Conn.Close()
-	}
-}
-
-// Wait reaps the child and returns its exit code; -1 if a signal ended it.
-func (p *Process) Wait() int {
-	p.waitOnce.Do(func() {
-		_ = p.Cmd.Wait()
-		p.code = p.Cmd.ProcessState.ExitCode()
-	})
-	return p.code
-}
-
-// Stop asks the child to exit by closing its socket, and kills it after a second.
-func (p *Process) Stop() {
+	p.child.Kill()
 	_ = p.Conn.Close()
-	t := time.AfterFunc(time.Second, func() { _ = p.Cmd.Process.Kill() })
+}
+
+// Stop asks the child to exit by closing one direction of its socket, and kills it after a second. The other direction stays open
+// until then, or the reader of a [Link] would kill the worker before it has recorded its end.
+func (p *Process) Stop() {
+	_ = p.Conn.CloseWrite()
+	t := time.AfterFunc(time.Second, p.child.Kill)
 	p.Wait()
 	t.Stop()
+	_ = p.Conn.Close()
 }
 
 // Tail keeps the last 4 KiB that a child wrote to stderr, for the log when it dies,
@@ -225,9 +179,6 @@ func (t *Tail) String() string {
 	defer t.mu.Unlock()
 	return string(bytes.TrimSpace(t.b))
 }
-
-// OS returns the operating system process.
-func (p *Process) OS() *os.Process { return p.Cmd.Process }
 
 // Beginning returns what a child wrote to stderr first.
 func (t *Tail) Beginning() string {

@@ -60,6 +60,8 @@ type Collection struct {
 	Token   string              `json:"token,omitempty"`  // which device: label and serial number
 	Minutes int                 `json:"minutes,omitzero"` // of an activation: how long the member can be used
 	Reason  string              `json:"reason,omitempty"` // … and why
+
+	Endorsement *protocol.Endorsement `json:"endorsement,omitempty"` // of Key, if there is a signer
 }
 
 // Lasts returns how long the shares let an offline member sign; 0: they are for something else.
@@ -138,10 +140,11 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 
 	// The process makes the key to which the officers encrypt their shares, and says which of the sets it accepts.
 	var takes protocol.OpenedForShares
-	if err := p.Do(ctx, protocol.CmdShareKey, sets, &takes); err != nil {
+	if err := p.Do(ctx, protocol.CmdShareKey, protocol.AskShares{Sets: sets, Minutes: c.Minutes}, &takes); err != nil {
 		return err
 	}
 	c.Key = takes.Key
+	c.Endorsement = takes.Endorsement
 	c.Sets = slices.DeleteFunc(c.Sets, func(set protocol.ShareSet) bool { return !slices.Contains(takes.Sets, set.ID) })
 	sc.collections.add(c)
 	sc.log.Warn("a ceremony is waiting for the officers' shares: chancery hsm share",

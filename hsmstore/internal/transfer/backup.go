@@ -108,8 +108,8 @@ func (r *Recipient) newKEKs(ctx context.Context, src *Source, types []uint) ([]p
 	}
 
 	var made []protocol.NewBackupKEK
-	if err := r.Proc.Do(ctx, protocol.CmdBackupOpen, protocol.OpenBackup{Recipient: r.Name, Modulus: src.transport.Modulus, Types: types},
-		&made); err != nil {
+	open := protocol.OpenBackup{Recipient: r.Name, Transport: src.transport, Types: types}
+	if err := r.Proc.Do(ctx, protocol.CmdBackupOpen, open, &made); err != nil {
 		return nil, err
 	}
 	if len(made) != len(types) {
@@ -118,7 +118,7 @@ func (r *Recipient) newKEKs(ctx context.Context, src *Source, types []uint) ([]p
 
 	keks := make([]protocol.WrappedKEK, len(made))
 	for i, k := range made {
-		keks[i] = protocol.WrappedKEK{Type: types[i], Blob: k.Blob}
+		keks[i] = k.Wrapped
 	}
 
 	return made, src.proc.Do(ctx, protocol.CmdImportKEKs, keks, &struct{}{})

@@ -107,7 +107,7 @@ func (p *Copier) Copy(ctx context.Context, src *Source, target process.Launcher,
 	}
 	defer dst.End()
 
-	ask := protocol.NewKEKs{Modulus: src.transport.Modulus}
+	ask := protocol.NewKEKs{Transport: src.transport}
 	wrap := make([]protocol.WrappedKey, len(keys))
 	types := make([]uint, len(keys))
 	for i, o := range keys {
@@ -138,7 +138,7 @@ func (p *Copier) Copy(ctx context.Context, src *Source, target process.Launcher,
 		}
 	}
 
-	// Nothing but the blobs is taken from the source's reply. It is decoded into a slice of its own, because decoding into wrap
+	// Only blobs and vouchers are taken from the source's reply. It is decoded into a slice of its own, because decoding into wrap
 	// would overwrite the pinned bytes of the keys.
 	var wrapped []protocol.WrappedKey
 	if err := src.proc.Do(ctx, protocol.CmdWrap, wrap, &wrapped); err != nil {
@@ -150,6 +150,7 @@ func (p *Copier) Copy(ctx context.Context, src *Source, target process.Launcher,
 
 	for i := range wrap {
 		wrap[i].Blob = wrapped[i].Blob
+		wrap[i].Voucher = wrapped[i].Voucher
 	}
 
 	var created []protocol.CreatedKey

@@ -31,6 +31,13 @@ import (
 //	active, inactive                    officers have activated an offline member, and that ended
 //	recovered <size> <seq> <nonce>      the officers let the ledger continue from a size: checkpoints that the
 //	                                    worker's journal has up to record seq cover entries that were given up
+//
+// Only a signer writes these. The first three are in the account of the node, and the last is in that of a token:
+//
+//	ledger <64 hex>                     the ledger that the operator has named; see delivery.go
+//	resolved <nonce>                    a resolution of the officers was verified and recorded
+//	approved <64 hex>                   SHA-256 of an act of it that lasts
+//	used <64 hex>                       an act of a warrant was carried out; see [Account.UseOnce]
 
 // Account is the state that a token's account had when it was read. [Account.Append] does not update it.
 type Account struct {
@@ -46,6 +53,11 @@ type Account struct {
 	Recoveries   map[string]bool   // nonces of all recoveries
 	Role         string            // the role that the token is bound to, or ""
 	Bound        map[string]string // the digest of each key's binding, by SHA-256 of its SPKI
+
+	Ledger   string          // of a signer's account: the ID of its ledger, in hex
+	resolved map[string]bool // by the resolution's nonce
+	approved map[string]bool
+	used     map[string]bool
 }
 
 // ShareSets are the sets of shares of a PIN that were made here, each by its hash.
@@ -74,6 +86,9 @@ func Read(path string) (*Account, error) {
 		Recoveries: map[string]bool{},
 		Bound:      map[string]string{},
 		Split:      map[protocol.PINOf]ShareSets{},
+		resolved:   map[string]bool{},
+		approved:   map[string]bool{},
+		used:       map[string]bool{},
 	}
 
 	b, err := os.ReadFile(path)
@@ -84,8 +99,8 @@ func Read(path string) (*Account, error) {
 		return nil, fmt.Errorf("reading the mandates file: %w", err)
 	}
 
-	if !bytes.HasSuffix(b, []byte("\n")) {
-		if b, err = truncateTornLine(path); err != nil {
+	if len(b) > 0 && !bytes.HasSuffix(b, []byte("\n")) {
+		if b, err = truncateTornLine(path, b); err != nil {
 			return nil, err
 		}
 	}
@@ -110,6 +125,14 @@ func (a *Account) applyRecord(f []string) bool {
 	switch {
 	case is("roster", 2):
 		a.Roster = f[1]
+	case is("ledger", 2):
+		a.Ledger = f[1]
+	case is("resolved", 2):
+		a.resolved[f[1]] = true
+	case is("approved", 2):
+		a.approved[f[1]] = true
+	case is("used", 2):
+		a.used[f[1]] = true
 	case is("sealed", 1):
 		a.Sealed = true
 	case is("retired", 1):
@@ -160,9 +183,12 @@ func (a *Account) applyShareSet(keyword string, of protocol.PINOf, hash string) 
 }
 
 // truncateTornLine cuts off an incomplete last line, and returns the rest of the file. A full disk or a power cut leaves one, and
-// then [Account.Append] never reported it as written.
-func truncateTornLine(path string) ([]byte, error) {
+// then [Account.Append] never reported it as written. A server, which may only read a signer's files, passes over the line in read.
+func truncateTornLine(path string, read []byte) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
+		return read[:bytes.LastIndexByte(read, '\n')+1], nil
+	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the mandates file: %w", err)
 	}

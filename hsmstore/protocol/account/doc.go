@@ -21,8 +21,14 @@
 // any number of processes in that session, and each checks only that an act is on the warrant's list, without counting. An account
 // also knows only its own token on its own node. Another account that has not seen the warrant accepts it until it expires.
 //
-// The account does not stop an intruder who controls the server's process or its user: the server names the file, and can write
-// it.
+// In an installation with one user, the account does not stop an intruder who controls the server's process or its user, because
+// the server can write the file.
+//
+// # Behind a signer
+//
+// The server can only read a signer's accounts. Rosters and spent warrants are then in one account for the whole node, which an
+// operator founds with the ledger's ID, so nothing is trusted on first use. It also has the officers' resolutions (delivery.go). A
+// guarded process needs a warrant for every act, and counts those acts whose repetition would do harm.
 //
 // Begin with mandate.go. account.go has the file's format.
 package account

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"chancery/admin/quorum"
 	"chancery/audit/base"
@@ -16,21 +17,43 @@ import (
 // of the same act: one act takes several processes, some of which wait for officers' shares.
 const warrantLifetime = 2 * time.Hour
 
-// Accept checks a mandate against the token's account, and records its warrant as spent. A mandate without acts allows nothing
-// and is accepted unread: a warrant in it is not verified.
+// Accept checks a mandate against the accounts of a process, and records its warrant as spent. It returns what the process may rely
+// on. A mandate without acts allows nothing, so its warrant is not verified, and is left out of the result.
 //
-// A spent warrant is accepted again in the same session, for warrantLifetime. Nothing here counts how often an act is carried out.
-func Accept(m protocol.Mandate, now time.Time) error {
+// A spent warrant is accepted again in the same session, for warrantLifetime.
+func Accept(s protocol.Setup, m protocol.Mandate, now time.Time) (protocol.Mandate, error) {
+	// The rosters of an intruder are not even looked at. A signer learns of them with the resolutions, and so in their order.
+	if s.Guarded() {
+		m.RosterChain = protocol.RosterChain{Ledger: m.Ledger}
+	}
 	if len(m.Acts) == 0 {
-		return nil
+		return protocol.Mandate{RosterChain: m.RosterChain}, nil
 	}
 
-	a, err := Read(m.Account)
+	if err := accept(s, m, now); err != nil {
+		return protocol.Mandate{}, err
+	}
+	return m, nil
+}
+
+func accept(s protocol.Setup, m protocol.Mandate, now time.Time) error {
+	// In an installation with one user, these two are the same file.
+	token, err := Read(s.Account())
 	if err != nil {
 		return err
 	}
-	if a.Retired {
+	a, err := Read(s.Authority())
+	if err != nil {
+		return err
+	}
+
+	if token.Retired || a.Retired {
 		return protocol.ErrRetired
+	}
+	if s.Guarded() {
+		if err := a.CheckLedger(m.Ledger); err != nil {
+			return err
+		}
 	}
 
 	learn, err := a.NewRosters(m.RosterChain)
@@ -47,9 +70,9 @@ func Accept(m protocol.Mandate, now time.Time) error {
 		learn = nil
 	}
 
-	// Genesis needs no warrant, because there are no officers in a ledger yet.
+	// Genesis needs no warrant, because there are no officers in a ledger yet. Behind a signer it is the operator's alone.
 	if m.Warrant == nil {
-		if a.Sealed {
+		if token.Sealed || s.Guarded() {
 			return fmt.Errorf("%w: genesis is over; a ceremony needs the officers' warrant", quorum.ErrNotGranted)
 		}
 		return a.RecordRosters(learn)
@@ -64,8 +87,8 @@ func Accept(m protocol.Mandate, now time.Time) error {
 	}
 
 	// A valid warrant shows that genesis is over, even if the worker was never told.
-	if !a.Sealed {
-		if err := a.Append("sealed"); err != nil {
+	if !token.Sealed {
+		if err := token.Append("sealed"); err != nil {
 			return err
 		}
 	}
@@ -74,8 +97,17 @@ func Accept(m protocol.Mandate, now time.Time) error {
 	if _, used := a.spent[nonce]; used {
 		return nil
 	}
-
 	return a.Append("spent %s %s %d", nonce, m.Session, now.Unix())
+}
+
+// UseOnce records in a token's account that an act of a warrant is carried out there, and refuses a second time. The caller keeps
+// other processes from doing the same meanwhile.
+func (a *Account) UseOnce(w *quorum.Warrant, act string) error {
+	use := hashOf(quorum.HexHash(quorum.ProposalHash(w.Proposal)) + " " + act)
+	if a.used[use] {
+		return fmt.Errorf("%w: %q was already carried out under this warrant", quorum.ErrNotGranted, act)
+	}
+	return a.Append("used %s", use)
 }
 
 // checkWarrant verifies the warrant's signatures, roster, validity and acts, refuses a replay, and returns the warrant's nonce.
@@ -91,7 +123,7 @@ func checkWarrant(m protocol.Mandate, a *Account, now time.Time) (string, error)
 	digestsValid := rosterErr == nil && ledgerErr == nil
 
 	// The session becomes a field of the account, so it must not be able to add fields or lines.
-	sessionValid := m.Session != "" && !strings.ContainsAny(m.Session, " \n")
+	sessionValid := m.Session != "" && len(m.Session) <= 128 && !strings.ContainsFunc(m.Session, unicode.IsSpace)
 	if !digestsValid || !sessionValid {
 		return "", protocol.Faultf(protocol.ExitProtocol, "mandate is malformed")
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,7 +26,7 @@ func TestAttack_HSM_11_CeremonyChecksTheWarrant(t *testing.T) {
 	act, other := quorum.RotateSOPINAct("m1", 2), quorum.RotateSOPINAct("m2", 2)
 	account := filepath.Join(t.TempDir(), "m1.mandates")
 	base := protocol.Mandate{
-		Acts: []string{act}, Session: "one", Account: account, RosterChain: protocol.NewRosterChain(c.Ledger, digest, nil),
+		Acts: []string{act}, Session: "one", RosterChain: protocol.NewRosterChain(c.Ledger, digest, nil),
 	}
 	with := func(change func(*protocol.Mandate)) protocol.Mandate {
 		m := base
@@ -35,11 +36,11 @@ func TestAttack_HSM_11_CeremonyChecksTheWarrant(t *testing.T) {
 	}
 	accept := func(what string, m protocol.Mandate, at time.Time, ok bool) {
 		t.Helper()
-		expect.ErrorIs(t, "Accept of "+what, Accept(m, at), refusalUnless(ok))
+		expect.ErrorIs(t, "Accept of "+what, acceptOn(account, m, at), refusalUnless(ok))
 	}
 	accept("genesis", base, c.Now, true)
 	accept("genesis continues", base, c.Now, true)
-	accept("only looking", protocol.Mandate{Account: account}, c.Now, true)
+	accept("only looking", protocol.Mandate{}, c.Now, true)
 	accept("an act that nobody signed", with(func(m *protocol.Mandate) { m.Acts = []string{act, other} }), c.Now, false)
 	accept("another ledger", with(func(m *protocol.Mandate) { m.Ledger = hex.EncodeToString(make([]byte, 32)) }), c.Now, false)
 	accept("another roster in the database",
@@ -69,7 +70,7 @@ func TestAttack_HSM_11_CeremonyChecksTheWarrant(t *testing.T) {
 	if err := os.WriteFile(account, []byte("rosster x\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	expect.Error(t, "Accept with a damaged account", Accept(good, c.Now), "line 1 is damaged")
+	expect.Error(t, "Accept with a damaged account", acceptOn(account, good, c.Now), "line 1 is damaged")
 }
 
 // refusalUnless returns the error that Accept must give: none if ok.
@@ -89,13 +90,13 @@ func TestAttack_HSM_11_RosterOfTheToken(t *testing.T) {
 	account := filepath.Join(t.TempDir(), "m1.mandates")
 	of := func(c *officertest.Officers, nonce byte, changes ...quorum.RosterChange) protocol.Mandate {
 		return protocol.Mandate{
-			Acts: []string{act}, Session: fmt.Sprint(nonce), Account: account, Warrant: c.Warrant(t, nonce, act),
+			Acts: []string{act}, Session: fmt.Sprint(nonce), Warrant: c.Warrant(t, nonce, act),
 			RosterChain: protocol.NewRosterChain(c.Ledger, first, changes),
 		}
 	}
 	accept := func(what string, m protocol.Mandate, ok bool) {
 		t.Helper()
-		expect.ErrorIs(t, "Accept of "+what, Accept(m, c.Now), refusalUnless(ok))
+		expect.ErrorIs(t, "Accept of "+what, acceptOn(account, m, c.Now), refusalUnless(ok))
 	}
 	accept("the first roster", of(c, 1), true)
 
@@ -161,4 +162,10 @@ func TestAccountWithATornLine(t *testing.T) {
 	check(t, err)
 	expect.Equal(t, "the number of spent warrants after one more", len(a.spent), 2)
 	expect.Equal(t, "the session of the last one", a.spent["cc"].session, "two")
+}
+
+// acceptOn is Accept for a process of an installation with one user, whose token has this account.
+func acceptOn(account string, m protocol.Mandate, now time.Time) error {
+	_, err := Accept(protocol.Setup{Journal: strings.TrimSuffix(account, protocol.AccountSuffix)}, m, now)
+	return err
 }

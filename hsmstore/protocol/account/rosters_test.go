@@ -98,10 +98,10 @@ func TestAttack_HSM_11_RosterInTheCeremony(t *testing.T) {
 		t.Run(x.what, func(t *testing.T) {
 			account := rosterAccount(t, x.known...)
 			m := protocol.Mandate{
-				Acts: []string{act}, Session: "one", Account: account, Warrant: x.by.Warrant(t, 9, act),
+				Acts: []string{act}, Session: "one", Warrant: x.by.Warrant(t, 9, act),
 				RosterChain: protocol.NewRosterChain(a.Ledger, first, x.changes),
 			}
-			expect.ErrorIs(t, "Accept", Accept(m, a.Now), refusalUnless(x.ok))
+			expect.ErrorIs(t, "Accept", acceptOn(account, m, a.Now), refusalUnless(x.ok))
 			expect.Equal(t, "the roster that the account knows", knows(t, account), x.then)
 		})
 	}

@@ -35,10 +35,15 @@ type Record struct {
 	Rejected   int       `json:"rejected"`
 	Written    time.Time `json:"written,omitzero"` // modification time of the PIN's file at the last rejection
 	Unanswered int       `json:"unanswered"`       // logins that began, and whose outcome was never recorded
+
+	Accepted string `json:"accepted,omitempty"` // the [protocol.PINSource.Value] of the last login, if that succeeded
 }
 
 // Path returns the file that belongs to a worker's journal.
 func Path(journal string) string { return journal + ".logins" }
+
+// OfSO returns what takes the place of a journal's path for the logins of its token's SO. Only a signer records those.
+func OfSO(journal string) string { return journal + ".so" }
 
 // Read returns the record beside a worker's journal. If that is about another token or another source, it returns a clean one.
 func Read(journal, serial string, pin protocol.PINSource) (Record, error) {
@@ -103,6 +108,46 @@ func (r Record) Withheld(member string, pin protocol.PINSource, count protocol.P
 		protocol.ErrPIN, why, member)
 }
 
+// Try calls login, and records its outcome. A failure that wraps [protocol.ErrPIN] counts as a rejection.
+func (r Record) Try(journal string, pin protocol.PINSource, login func() error) error {
+	// A PIN that people give is gone after a restart, so it needs no record.
+	if pin.Name == "" {
+		return login()
+	}
+
+	// This is a write-ahead record: if the process dies in the login, the attempt counts as unanswered. A PIN that the token has
+	// already accepted gets none. A login that hangs is then an outage, which may last for any number of tries.
+	if r.Accepted == "" || r.Accepted != pin.Value {
+		begun := r
+		begun.Unanswered++
+		if err := begun.Write(journal); err != nil {
+			return errNotWritten(err)
+		}
+	}
+
+	// Success clears the counts. A failure that was not about the PIN restores them as they were before the attempt.
+	failure := login()
+	switch {
+	case failure == nil:
+		r = Record{Serial: r.Serial, Source: r.Source, Accepted: pin.Value}
+	case errors.Is(failure, protocol.ErrPIN):
+		r.Rejected++
+		r.Written = pin.Written
+		r.Accepted = ""
+	}
+
+	// The login's failure outranks an error of the disk, after which the process would be started again with the same PIN.
+	err := r.Write(journal)
+	if failure == nil && err != nil {
+		return errNotWritten(err)
+	}
+	return failure
+}
+
+func errNotWritten(err error) error {
+	return &protocol.Fault{Code: protocol.ExitJournal, Err: fmt.Errorf("writing the record of logins: %w", err)}
+}
+
 // Write makes the record durable.
 func (r Record) Write(journal string) error {
 	b, err := json.Marshal(r)
@@ -126,8 +171,10 @@ func (r Record) Write(journal string) error {
 
 // Forget removes the record, which allows another login. It is called when an operator says that the PIN is right.
 func Forget(journal string) error {
-	if err := os.Remove(Path(journal)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("removing the record of logins: %w", err)
+	for _, path := range []string{Path(journal), Path(OfSO(journal))} {
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("removing the record of logins: %w", err)
+		}
 	}
 	return nil
 }

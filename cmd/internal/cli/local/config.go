@@ -72,7 +72,7 @@ func configCheck() *cobra.Command {
 				return err
 			}
 
-			if !slices.ContainsFunc(cfg.HSM.Members, config.MemberConfig.OfDev) {
+			if !slices.ContainsFunc(cfg.HSM.Members, config.OfDev) {
 				if err := cfg.Archive.CheckProduction(); err != nil {
 					return err
 				}

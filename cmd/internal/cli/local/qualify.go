@@ -19,6 +19,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/doctor"
+	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -62,7 +63,7 @@ func hsmQualifyCommand() *cobra.Command {
 	command.CompleteFlag(c, "hsm", configuredMembers)
 	command.CompleteFlag(c, "algorithms", command.FixedWords(keyalg.Names()...))
 	command.CompleteFlag(c, "pin", command.FixedWords("file:", "env:", "credential:"))
-	command.CompleteFlag(c, "so-pin", command.FixedWords("file:", "env:", "credential:", config.DevicePIN))
+	command.CompleteFlag(c, "so-pin", command.FixedWords("file:", "env:", "credential:", hsmconfig.DevicePIN))
 	return command.NeedsNone(c, "tries a token that is in no cluster")
 }
 
@@ -121,7 +122,7 @@ func (q *qualify) fromFlags() (err error) {
 		return usage(fmt.Errorf("--pin: %w", err))
 	}
 
-	if q.m.DeviceSO = q.soPIN == config.DevicePIN; q.soPIN != "" && !q.m.DeviceSO {
+	if q.m.DeviceSO = q.soPIN == hsmconfig.DevicePIN; q.soPIN != "" && !q.m.DeviceSO {
 		if q.m.SOPIN, err = config.Secret(q.soPIN); err != nil {
 			return usage(fmt.Errorf("--so-pin: %w", err))
 		}

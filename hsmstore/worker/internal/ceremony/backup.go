@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"time"
 
@@ -67,12 +68,15 @@ func (wr *wrapper) openBackup(q protocol.OpenBackup) (out []protocol.NewBackupKE
 	if err != nil {
 		return nil, err
 	}
-	if err := wr.ceremony.mayBackUp(q.Recipient); err != nil {
+	if err := errors.Join(wr.ceremony.mayBackUp(q.Recipient), wr.ceremony.checkOwnName(q.Recipient)); err != nil {
+		return nil, err
+	}
+	if err := wr.ceremony.checkVoucher(q.Transport.Voucher, transportKey, q.Transport.Modulus); err != nil {
 		return nil, err
 	}
 
 	// Only the SO can mark the transport key as trusted, and only the user can generate the KEKs.
-	transport, err := t.ImportTransport(q.Modulus)
+	transport, err := t.ImportTransport(q.Transport.Modulus)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +102,11 @@ func (wr *wrapper) openBackup(q protocol.OpenBackup) (out []protocol.NewBackupKE
 		if err != nil {
 			return nil, token.Classify("wrapping the KEK", err)
 		}
-		out = append(out, protocol.NewBackupKEK{BackupKEK: k, Blob: blob})
+		wrapped, err := wr.vouchForKEK(typ, blob, q.Transport)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, protocol.NewBackupKEK{BackupKEK: k, Wrapped: wrapped})
 	}
 
 	return out, nil

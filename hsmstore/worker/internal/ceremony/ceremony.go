@@ -8,12 +8,18 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/worker/internal/child"
 	"chancery/hsmstore/worker/internal/keyops"
 	"chancery/hsmstore/worker/internal/token"
 )
 
 // ceremony is the token, its PINs, and the acts that this process may perform on it.
 type ceremony struct {
+	process  *child.Process
+	setup    protocol.Setup
+	address  token.Address
+	opened   bool                  // the first command has come
+	keeping  bool                  // it is the keeper of a PIN, and takes no further command
 	open     protocol.OpenCeremony // the first command; account.Accept has verified its acts
 	conn     net.Conn              // to the server
 	pin      string                // the user PIN
@@ -29,25 +35,18 @@ type ceremony struct {
 	refusesCrypto11 bool
 }
 
-func (c *ceremony) address() token.Address {
-	o := c.open
-	return token.Address{
-		Module: o.Module, Reserved: o.Reserved, Label: o.Label, Serial: o.Serial, Native: o.Native, DeviceSettings: o.DeviceSettings,
-	}
-}
-
 // describeToken logs the SO in if that is wanted, and describes the token.
 func (c *ceremony) describeToken() (out protocol.TokenInfo, err error) {
-	if c.open.Label == "" && c.open.Serial == "" {
+	if c.address.Label == "" && c.address.Serial == "" {
 		return out, nil // for a token that is yet to be initialized
 	}
 
 	describe := func(t *token.Token, info pkcs11.TokenInfo) error {
-		if err := c.address().CheckProfile(info); err != nil {
+		if err := c.address.CheckProfile(info); err != nil {
 			return err
 		}
 
-		c.refusesCrypto11 = c.open.Native || t.Vendor.Catalogue != nil
+		c.refusesCrypto11 = c.setup.Native || t.Vendor.Catalogue != nil
 		list, err := t.Module.GetMechanismList(t.Slot)
 		if err != nil {
 			return token.Classify("C_GetMechanismList", err)
@@ -97,36 +96,44 @@ func (c *ceremony) openCrypto11() (*crypto11.Context, error) {
 		return nil, protocol.Faultf(protocol.ExitProtocol, "a ceremony must generate its keys before it copies any")
 	}
 
+	if c.pin == "" && c.setup.Guarded() {
+		return nil, errNoUserPIN
+	}
+
 	// crypto11 is given the slot, because tokens can have the same serial number, or none.
 	var slot int
+	var state pkcs11.TokenInfo
 	err := c.withSlot(func(t *token.Token, info pkcs11.TokenInfo) error {
 		slot = int(t.Slot)
 		c.serial = t.Serial
+		state = info
 		return token.SpareLastAttempt(info, pkcs11.CKU_USER)
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	c.c11, err = crypto11.Configure(&crypto11.Config{Path: c.open.Module, SlotNumber: &slot, Pin: c.pin, MaxSessions: 4})
-	if err != nil {
-		return nil, token.Classify("opening the token", err)
-	}
-
-	return c.c11, nil
+	err = c.recordedLogin(pkcs11.CKU_USER, state, func() (err error) {
+		c.c11, err = crypto11.Configure(&crypto11.Config{Path: c.setup.Module, SlotNumber: &slot, Pin: c.pin, MaxSessions: 4})
+		if err != nil {
+			return token.Classify("opening the token", err)
+		}
+		return nil
+	})
+	return c.c11, err
 }
 
 // withSlot loads the module, finds the token without using a PIN, calls use, and unloads the module. crypto11 cannot do this: it
 // neither checks a second property of a token nor reports its serial number.
 func (c *ceremony) withSlot(use func(*token.Token, pkcs11.TokenInfo) error) error {
-	m, err := token.LoadModule(c.open.Module, c.open.Reserved)
+	m, err := token.LoadModule(c.setup.Module, c.setup.Reserved)
 	if err != nil {
 		return err
 	}
 	defer m.Destroy()
 	defer m.Finalize()
 
-	t, info, err := c.address().Find(m)
+	t, info, err := c.address.Find(m)
 	if err != nil {
 		return err
 	}
@@ -148,7 +155,7 @@ func (c *ceremony) openToken() (*keyops.Token, error) {
 		c.c11 = nil
 	}
 
-	t, _, err := c.address().Open()
+	t, _, err := c.address.Open()
 	if err != nil {
 		return nil, err
 	}
@@ -169,42 +176,51 @@ func (c *ceremony) login(user uint, spareLast bool) (*keyops.Token, error) {
 		return nil, err
 	}
 
-	if user == pkcs11.CKU_SO && c.open.Device {
+	if user == pkcs11.CKU_SO && c.setup.DeviceSO {
 		return t, c.loginAtDevice(t)
 	}
 
-	// An empty SO PIN is not tried, because the token could count it as a wrong one.
+	// An empty SO PIN is not tried, because the token could count it as a wrong one. Nor is an empty user PIN, if the server may have
+	// chosen to leave it out.
 	secret := c.pin
 	if user == pkcs11.CKU_SO {
 		secret = c.soPIN
-		if secret == "" {
-			return nil, protocol.Faultf(protocol.ExitPIN, "%w: this ceremony needs the SO PIN of the member", protocol.ErrPIN)
-		}
 	}
-
-	if t.User == user {
+	switch {
+	case secret == "" && user == pkcs11.CKU_SO:
+		return nil, protocol.Faultf(protocol.ExitPIN, "%w: this ceremony needs the SO PIN of the member", protocol.ErrPIN)
+	case secret == "" && c.setup.Guarded():
+		return nil, errNoUserPIN
+	case t.User == user:
 		return t, nil
-	}
-	if !spareLast {
-		return t, t.Login(user, secret)
 	}
 
 	info, err := t.Module.GetTokenInfo(t.Slot)
 	if err != nil {
 		return nil, token.Classify("C_GetTokenInfo", err)
 	}
-	if err := token.SpareLastAttempt(info, user); err != nil {
-		return nil, err
+	if spareLast {
+		if err := token.SpareLastAttempt(info, user); err != nil {
+			return nil, err
+		}
 	}
 
-	return t, t.Login(user, secret)
+	return t, c.recordedLogin(user, info, func() error {
+		failure := t.Login(user, secret)
+		if c.setup.Guarded() {
+			return t.BlamePIN(user, token.CountWrongPINs(info, user), failure)
+		}
+		return failure
+	})
 }
+
+var errNoUserPIN = protocol.Faultf(protocol.ExitPIN, "%w: this ceremony needs the user PIN of the member", protocol.ErrPIN)
 
 // initToken creates a token in the first empty slot and gives it its user PIN (PKCS#11 §5.5, C_InitToken and C_InitPIN). A
 // token of that label is left alone.
 func (c *ceremony) initToken(q protocol.InitToken) (struct{}, error) {
 	var none struct{}
-	m, err := token.LoadModule(c.open.Module, c.open.Reserved)
+	m, err := token.LoadModule(c.setup.Module, c.setup.Reserved)
 	if err != nil {
 		return none, err
 	}

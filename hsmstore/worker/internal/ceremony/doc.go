@@ -11,8 +11,9 @@
 // process builds the act's text from the command's arguments, and compares a key's label on the token with the name that it was
 // given. Nor does it trust the module: it reads back the attributes of each new key, and tests unwrap templates with throwaway keys.
 //
-// It cannot tell whose transport key the server relays, so an intruder in the server can steal the keys of a ceremony while it
-// runs. Commands that touch only throwaway keys, try a PIN or prove a backup need no act.
+// Commands that touch only throwaway keys, try a PIN or prove a backup need no act. In an installation with one user, the process
+// cannot tell whose transport key the server relays, so an intruder in the server can steal the keys of a ceremony while it runs.
+// Behind a signer it can, and guard.go has that and the other checks on a server that is not trusted.
 //
 // # What it writes, and what a crash leaves
 //
@@ -31,7 +32,7 @@
 //
 // # Where to read
 //
-//	main.go, permission.go               the commands, and which act allows each
+//	main.go, permission.go, guard.go     the commands, which act allows each, and what a signer demands besides
 //	ceremony.go, keys.go                 logins; generation and destruction
 //	replicate.go, selftest.go            copies; package keyops has the templates
 //	backup.go, restore.go                copies that are kept as blobs

@@ -5,6 +5,7 @@ import (
 
 	"github.com/miekg/pkcs11"
 
+	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/worker/internal/keyops"
 )
@@ -19,9 +20,12 @@ func (c *ceremony) export(q protocol.Export) (out protocol.Exported, err error) 
 		return out, err
 	}
 
+	if c.setup.Guarded() {
+		q.CAKeys = c.setup.Guard.ExportCAKeys
+	}
 	modulus, err := q.Check()
 	if err != nil {
-		return out, err
+		return out, fmt.Errorf("%w: %w", quorum.ErrNotGranted, err)
 	}
 
 	// A key leaves only wrapped by a trusted key. The SO marks the recipient's key as one, and then the user wraps.

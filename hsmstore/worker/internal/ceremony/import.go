@@ -88,6 +88,12 @@ func (imp *importer) newImportPair(struct{}) (protocol.ImportPair, error) {
 		out.Mechanisms = append(out.Mechanisms, protocol.ImportRSAAES)
 	}
 	out.Mechanisms = append(out.Mechanisms, protocol.ImportRSAOAEP)
+	setup := imp.ceremony.setup
+	offered := protocol.OfferedKey{Use: protocol.UseForImport, Member: setup.Member, SPKI: out.SPKI}
+	if out.Endorsement, err = setup.Guard.Endorse(offered); err != nil {
+		return protocol.ImportPair{}, err
+	}
+
 	imp.state = im
 	return out, nil
 }
@@ -99,11 +105,16 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	if q.Act != quorum.ImportKeyAct(q.Key.Name, q.Key.Purpose.String(), q.Key.Algorithm, q.Key.Subject, sha256.Sum256(q.Key.SPKI)) {
 		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol, "act %q is not about key %s", q.Act, q.Key.Name)
 	}
-	if err := account.Accept(q.Mandate, time.Now()); err != nil {
+	// A process has one warrant, so that nothing which was begun under one is finished under another.
+	if imp.ceremony.open.Warrant != nil {
+		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol, "an import takes one blob, in a process of its own")
+	}
+	mandate, err := account.Accept(imp.ceremony.setup, q.Mandate, time.Now())
+	if err != nil {
 		return protocol.Imported{}, err
 	}
 
-	imp.ceremony.open.Mandate = q.Mandate
+	imp.ceremony.open.Mandate = mandate
 	if err := imp.ceremony.checkGranted(q.Act); err != nil {
 		return protocol.Imported{}, err
 	}

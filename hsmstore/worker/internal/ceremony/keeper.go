@@ -1,22 +1,32 @@
 package ceremony
 
 import (
-	"encoding/binary"
+	"cmp"
 	"fmt"
 	"net"
 	"os"
-	"syscall"
+	"time"
 
 	"github.com/miekg/pkcs11"
 
+	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/worker/internal/token"
 )
 
+const (
+	// joiningTime is how long the PIN of a new offline member is kept, which has no activation to say so.
+	joiningTime = 2 * time.Hour
+
+	// keepingGrace lets the server end an activation first, so that its last requests finish.
+	keepingGrace = 15 * time.Second
+)
+
 // keepPIN makes this process the keeper of an offline member's user PIN. It closes the token and forgets the SO PIN. From then on
 // it lends the user PIN to the member's other processes, so that the server never has it.
-func (c *ceremony) keepPIN(struct{}) (none struct{}, err error) {
-	if c.pin == "" || c.tok == nil {
+func (ps *pinShares) keepPIN(struct{}) (none struct{}, err error) {
+	c := ps.ceremony
+	if !ps.newUserPIN {
 		return none, protocol.Faultf(protocol.ExitProtocol, "there is no PIN to keep")
 	}
 
@@ -32,45 +42,48 @@ func (c *ceremony) keepPIN(struct{}) (none struct{}, err error) {
 		return none, token.Classify("C_Finalize", err)
 	}
 
+	lending, err := protocol.SocketOf(os.NewFile(protocol.ChildLending, "lending"))
+	if err != nil {
+		return none, fmt.Errorf("descriptor %d: %w", protocol.ChildLending, err)
+	}
+
+	c.keeping = true
+	go lend(lending, c.pin)
+	if c.setup.Guarded() {
+		go closeAt(c.conn, time.Now().Add(cmp.Or(ps.lasts, joiningTime)+keepingGrace))
+	}
 	return none, nil
 }
 
-// lendPIN receives a descriptor from the server (SCM_RIGHTS, with one byte of data), and writes the PIN to it. It is the pipe
-// from which a new child process reads its secrets.
-func (c *ceremony) lendPIN() error {
-	conn, ok := c.conn.(*net.UnixConn)
-	if !ok {
-		return protocol.Faultf(protocol.ExitProtocol, "the socket of a ceremony is not a Unix socket")
-	}
+// lend writes the PIN to each pipe that it receives, and acknowledges that with one byte. It is the pipe from which a new child
+// process reads its secrets. Only the process that started the keeper has the other end of the socket.
+func lend(lending *net.UnixConn, pin string) {
+	defer lending.Close()
 
-	rights := make([]byte, syscall.CmsgSpace(4))
-	_, n, _, _, err := conn.ReadMsgUnix(make([]byte, 1), rights)
-	if err != nil {
-		return fmt.Errorf("receiving the pipe for the PIN: %w", err)
-	}
+	for {
+		pipe, err := protocol.ReceiveFile(lending)
+		if err != nil {
+			return
+		}
 
-	messages, err := syscall.ParseSocketControlMessage(rights[:n])
-	if err != nil {
-		return protocol.Faultf(protocol.ExitProtocol, "no descriptor was received: %v", err)
+		_, err = pipe.Write(base.EncodeList([]byte(pin)))
+		pipe.Close()
+		if err != nil {
+			return
+		}
+		if _, err := lending.Write([]byte{0}); err != nil {
+			return
+		}
 	}
-	if len(messages) != 1 {
-		return protocol.Faultf(protocol.ExitProtocol, "no descriptor was received: %d control messages instead of one", len(messages))
-	}
+}
 
-	fds, err := syscall.ParseUnixRights(&messages[0])
-	if err != nil {
-		return protocol.Faultf(protocol.ExitProtocol, "no descriptor was received: %v", err)
+// closeAt ends the keeper at the time that the officers have agreed to, whatever the server does. The signer then kills the
+// processes that have borrowed the PIN.
+func closeAt(conn net.Conn, end time.Time) {
+	for now := range time.Tick(time.Second) {
+		if protocol.Expired(end, now) {
+			conn.Close()
+			return
+		}
 	}
-	if len(fds) != 1 {
-		return protocol.Faultf(protocol.ExitProtocol, "no descriptor was received: %d descriptors instead of one", len(fds))
-	}
-
-	pipe := os.NewFile(uintptr(fds[0]), "secrets")
-	defer pipe.Close()
-
-	if _, err := pipe.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(c.pin))), c.pin...)); err != nil {
-		return fmt.Errorf("passing on the PIN: %w", err)
-	}
-
-	return nil
 }

@@ -36,6 +36,9 @@ func (c *ceremony) generate(keys []protocol.KeyObject) ([]protocol.CreatedKey, e
 				err = c.mayHold(o.Purpose)
 			}
 			if err == nil {
+				err = c.useOnce(o.Act)
+			}
+			if err == nil {
 				out[i], err = c.generateKey(o)
 			}
 			if err != nil {
@@ -79,7 +82,7 @@ func (c *ceremony) generateKey(o protocol.KeyObject) (protocol.CreatedKey, error
 
 	// crypto11 cannot pass settings to C_Initialize, and always asks for CKA_VERIFY, which some devices refuse. After a refusal,
 	// package keyops looks for a template that the device accepts.
-	deviceSuitsCrypto11 := c.open.Reserved == "" && !c.refusesCrypto11
+	deviceSuitsCrypto11 := c.setup.Reserved == "" && !c.refusesCrypto11
 	if crypto11Knows(o.Algorithm) && deviceSuitsCrypto11 {
 		created, err := c.generateWithCrypto11(o, alg)
 		refused := keyops.RefusesTemplate(err) || errors.Is(err, pkcs11.Error(pkcs11.CKR_GENERAL_ERROR))
@@ -96,9 +99,9 @@ func (c *ceremony) generateKey(o protocol.KeyObject) (protocol.CreatedKey, error
 
 	var created protocol.CreatedKey
 	if alg.Symmetric() {
-		created, err = t.GenerateMACKey(o, alg, c.open.Weak, c.retryThrottled)
+		created, err = t.GenerateMACKey(o, alg, c.setup.Weak, c.retryThrottled)
 	} else {
-		created, err = t.GeneratePair(o, alg, c.open.Weak, c.retryThrottled)
+		created, err = t.GeneratePair(o, alg, c.setup.Weak, c.retryThrottled)
 	}
 
 	// The binding is durable before the server hears of the key, so no worker has to take the database's word for it.
@@ -173,7 +176,35 @@ func (c *ceremony) destroy(q protocol.DestroyKey) (struct{}, error) {
 	if err := c.checkGranted(quorum.DestroyKeyAct(q.Name, sha256.Sum256(q.Pin.SPKI))); err != nil {
 		return none, err
 	}
+	if c.setup.Guarded() && q.Pin.Adopted != nil {
+		if err := c.checkAdoptedObject(q.Pin); err != nil {
+			return none, err
+		}
+	}
+
 	return none, c.destroyObjects(q)
+}
+
+// checkAdoptedObject refuses another program's private key, unless the token shows the approved public key for it. Such a key has no
+// label of ours to say which it is, and the server names the object.
+func (c *ceremony) checkAdoptedObject(p protocol.PinnedKey) error {
+	pub, alg, err := keyalg.ParseSPKI(p.SPKI, p.Algorithm)
+	if err != nil {
+		return err
+	}
+	t, err := c.loginAs(pkcs11.CKU_USER)
+	if err != nil {
+		return err
+	}
+
+	h, err := t.FindPrivate(p)
+	if errors.Is(err, protocol.ErrAbsent) || alg.Symmetric() { // a secret key is known by its check value
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return t.CheckShownPublicKey(h, pub)
 }
 
 // destroyObjects is destroy without the check of the grant.
@@ -189,7 +220,11 @@ func (c *ceremony) destroyObjects(q protocol.DestroyKey) error {
 // foreign object may be what is wrong with the copy.
 func (c *ceremony) clearCopy(q protocol.ClearKey) (struct{}, error) {
 	var none struct{}
-	if err := c.checkGranted(quorum.RepairKeyAct(q.Name, q.Member)); err != nil {
+	act := quorum.RepairKeyAct(q.Name, q.Member)
+	if err := errors.Join(c.checkGranted(act), c.checkOwnName(q.Member)); err != nil {
+		return none, err
+	}
+	if err := c.useOnce(act); err != nil {
 		return none, err
 	}
 
@@ -209,8 +244,12 @@ func (c *ceremony) clearCopy(q protocol.ClearKey) (struct{}, error) {
 		if err != nil {
 			return none, err
 		}
-		if _, name, ours := protocol.ParseLabel(string(v[pkcs11.CKA_LABEL])); ours && name != q.Name {
+		_, name, ours := protocol.ParseLabel(string(v[pkcs11.CKA_LABEL]))
+		if ours && name != q.Name {
 			return none, fmt.Errorf("CKA_ID %x is key %s on the token, not %s; nothing was destroyed", q.ID, name, q.Name)
+		}
+		if !ours && c.setup.Guarded() { // it could be an adopted key
+			return none, fmt.Errorf("another program's object has the CKA_ID %x; remove it with the vendor's tools", q.ID)
 		}
 	}
 
@@ -226,7 +265,7 @@ func (c *ceremony) clearCopy(q protocol.ClearKey) (struct{}, error) {
 // recordBinding records a new key's purpose and issuer name in the token's account, as the officers approved them. It is for a
 // key whose object lacks them or can be modified; the signing worker then relies on the account.
 func (c *ceremony) recordBinding(created protocol.CreatedKey, o protocol.KeyObject) error {
-	a, err := account.Read(c.open.Account)
+	a, err := account.Read(c.setup.Account())
 	if err != nil {
 		return err
 	}
@@ -239,7 +278,7 @@ func (c *ceremony) retryThrottled(call func() error) error {
 		err := call()
 		var rv pkcs11.Error
 		throttled := errors.As(err, &rv) && token.Throttled(rv)
-		worthRetrying := c.open.Native && throttled
+		worthRetrying := c.setup.Native && throttled
 		if !worthRetrying || time.Now().After(end) {
 			return err
 		}

@@ -25,15 +25,14 @@ func (c *ceremony) pinCount(a protocol.Account) (protocol.PINCount, error) {
 	return token.CountWrongPINs(info, pkcs11.CKU_USER), nil
 }
 
-// tryLogin logs in with the one PIN that this process has, as the user or as the SO. It does not spare the last attempt; the
-// server decides that from pinCount.
+// tryLogin logs in with the one PIN that this process has, as the user or as the SO. The server decides from pinCount whether to
+// spare the last attempt, and only a guarded process does not rely on that.
 func (c *ceremony) tryLogin(a protocol.Account) (struct{}, error) {
-	t, err := c.openToken()
-	if err != nil {
-		return struct{}{}, err
-	}
+	user := uint(pkcs11.CKU_USER)
 	if a.SO {
-		return struct{}{}, t.Login(pkcs11.CKU_SO, c.pin)
+		user = pkcs11.CKU_SO
 	}
-	return struct{}{}, t.Login(pkcs11.CKU_USER, c.pin)
+
+	_, err := c.login(user, c.setup.Guarded())
+	return struct{}{}, err
 }

@@ -2,24 +2,21 @@ package ceremony
 
 import (
 	"encoding/json"
-	"fmt"
+	"errors"
+	"net"
 	"time"
-
-	"github.com/miekg/pkcs11"
 
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/worker/internal/child"
 )
 
-// Main runs a ceremony process, which answers one command at a time. Its two secrets are the SO PIN and the user PIN. The first
-// is empty if the ceremony needs no SO, and either is empty if it is to come from the officers' shares.
+// Main runs a ceremony process, which answers one command at a time. Its SO PIN is empty if the ceremony needs no SO, and
+// either PIN is empty if it is to come from the officers' shares.
 func Main(c *child.Process) error {
-	if len(c.Secrets) != 2 {
-		return protocol.Faultf(protocol.ExitProtocol, "two secrets expected, %d received", len(c.Secrets))
-	}
-
-	cer := &ceremony{conn: c.Conn, pin: c.Secrets[1], soPIN: c.Secrets[0]}
+	cer := &ceremony{process: c, setup: c.Setup, conn: c.Conn, pin: c.UserPIN, soPIN: c.SOPIN}
+	c.UserPIN = ""
+	c.SOPIN = ""
 	defer func() {
 		if cer.tok != nil {
 			cer.tok.Release()
@@ -28,13 +25,16 @@ func Main(c *child.Process) error {
 
 	d := dispatcher{
 		ceremony: cer,
-		wrapper:  &wrapper{ceremony: cer, keks: map[uint]pkcs11.ObjectHandle{}, hops: map[uint]pkcs11.ObjectHandle{}},
+		wrapper:  newWrapper(cer),
 		shares:   &pinShares{ceremony: cer},
 		importer: &importer{ceremony: cer},
 	}
 
 	for {
 		f, err := protocol.ReadFrame(c.Reader)
+		if errors.Is(err, net.ErrClosed) { // the time of a keeper is over
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -45,13 +45,6 @@ func Main(c *child.Process) error {
 		}
 		if err := protocol.WriteJSON(c.Conn, f.ID, protocol.StatusOK, reply); err != nil {
 			return err
-		}
-
-		// The server sends the descriptor only after this reply, so that the buffered reader cannot swallow it.
-		if f.Op == protocol.CmdLend {
-			if err := cer.lendPIN(); err != nil {
-				return err
-			}
 		}
 	}
 }
@@ -67,20 +60,17 @@ type dispatcher struct {
 // dispatch carries out one command. Any error ends the ceremony.
 func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 	c := d.ceremony
-	switch f.Op {
-	case protocol.CmdOpen:
-		if err := json.Unmarshal(f.Payload, &c.open); err != nil {
-			return nil, fmt.Errorf("decoding the first command of the ceremony: %w", err)
-		}
-		if err := protocol.CheckModule(c.open.Module); err != nil {
-			return nil, &protocol.Fault{Code: protocol.ExitModule, Err: err}
-		}
+	if !c.opened && f.Op == protocol.CmdOpen {
+		return decodeAndRun(f, c.begin)
+	}
+	if !c.opened || c.keeping {
+		return nil, protocol.Faultf(protocol.ExitProtocol, "ceremony command %d is out of turn", f.Op)
+	}
+	if err := d.checkOffered(f.Op); err != nil {
+		return nil, err
+	}
 
-		// The warrant is verified and spent before the module is loaded. Later commands only look their act up in c.open.Acts.
-		if err := account.Accept(c.open.Mandate, time.Now()); err != nil {
-			return nil, &protocol.Fault{Code: protocol.ExitGrant, Err: err}
-		}
-		return c.describeToken()
+	switch f.Op {
 	case protocol.CmdPINCount:
 		return decodeAndRun(f, c.pinCount)
 	case protocol.CmdLogin:
@@ -106,9 +96,7 @@ func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 	case protocol.CmdRotate:
 		return decodeAndRun(f, d.shares.rotate)
 	case protocol.CmdKeep:
-		return decodeAndRun(f, c.keepPIN)
-	case protocol.CmdLend:
-		return struct{}{}, nil // Main does the work, because what follows on the socket is not a frame
+		return decodeAndRun(f, d.shares.keepPIN)
 	case protocol.CmdTransport:
 		return decodeAndRun(f, d.wrapper.newTransport)
 	case protocol.CmdNewKEKs:
@@ -160,6 +148,24 @@ func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 	}
 
 	return nil, protocol.Faultf(protocol.ExitProtocol, "unknown ceremony command %d", f.Op)
+}
+
+// begin carries out the first command. The warrant is verified and spent before the module is loaded, and later commands only look
+// their act up in c.open.Acts.
+func (c *ceremony) begin(q protocol.OpenCeremony) (info protocol.TokenInfo, err error) {
+	if err := protocol.CheckModule(c.setup.Module); err != nil {
+		return info, &protocol.Fault{Code: protocol.ExitModule, Err: err}
+	}
+	if c.address, err = c.process.Address(q.Serial); err != nil {
+		return info, err
+	}
+	if q.Mandate, err = account.Accept(c.setup, q.Mandate, time.Now()); err != nil {
+		return info, &protocol.Fault{Code: protocol.ExitGrant, Err: err}
+	}
+
+	c.open = q
+	c.opened = true
+	return c.describeToken()
 }
 
 func decodeAndRun[Q, A any](f protocol.Frame, do func(Q) (A, error)) (any, error) {

@@ -13,7 +13,7 @@ import (
 )
 
 // checkGranted checks that an act is among those of the mandate, whose signatures account.Accept has verified. It does not use the
-// act up. Only the server sees to it that an act is carried out once, by admin.Grant.Spend.
+// act up. The server sees to it that an act is carried out once, by admin.Grant.Spend, and a guarded process by [ceremony.useOnce].
 func (c *ceremony) checkGranted(act string) error {
 	if !slices.Contains(c.open.Acts, act) {
 		return fmt.Errorf("%w: %q is not in the grant of this ceremony", quorum.ErrNotGranted, act)
@@ -62,14 +62,27 @@ func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 
 // mayHold refuses a key that is not for the role which the token was bound to.
 func (c *ceremony) mayHold(p base.Purpose) error {
-	a, err := account.Read(c.open.Account)
+	role, err := c.role()
 	if err != nil {
 		return err
 	}
-	if !protocol.Role(a.Role).MayHold(p) {
-		return fmt.Errorf("%w: the token has the role %s and accepts no keys for %s", quorum.ErrNotGranted, a.Role, p)
+	if !role.MayHold(p) {
+		return fmt.Errorf("%w: the token has the role %s and accepts no keys for %s", quorum.ErrNotGranted, role, p)
 	}
 	return nil
+}
+
+// role returns the role in the token's account. The first worker records it there, and an intruder could leave that out, so a
+// guarded process also goes by the signer's settings.
+func (c *ceremony) role() (protocol.Role, error) {
+	a, err := account.Read(c.setup.Account())
+	if err != nil {
+		return "", err
+	}
+	if a.Role == "" && c.setup.Guarded() {
+		return c.setup.Role, nil
+	}
+	return protocol.Role(a.Role), nil
 }
 
 // mayBackUp checks the grant for generating KEKs on a backup recipient. That is allowed for a backup to this token, for its
@@ -93,14 +106,14 @@ func firstWord(act string) string {
 	return w
 }
 
-// checkNotOffline refuses the token of an offline member, whose keys never move. The role comes from the token's account.
+// checkNotOffline refuses the token of an offline member, whose keys never move.
 func (c *ceremony) checkNotOffline() error {
-	a, err := account.Read(c.open.Account)
+	role, err := c.role()
 	if err != nil {
 		return err
 	}
-	if protocol.Role(a.Role) == protocol.RoleOffline {
-		return fmt.Errorf("%w: the token has the role %s: its keys are generated there and stay there", quorum.ErrNotGranted, a.Role)
+	if role == protocol.RoleOffline {
+		return fmt.Errorf("%w: the token has the role %s: its keys are generated there and stay there", quorum.ErrNotGranted, role)
 	}
 	return nil
 }

@@ -27,7 +27,8 @@ func TestAttack_AUD_04_RecoveryToldAgain(t *testing.T) {
 		check(t, os.WriteFile(journalPath, bytes.Repeat([]byte{1}, int(records)*journal.RecordSize), 0o600))
 		act := quorum.RecoverAct(size, [32]byte{}, size, size+10)
 		ceremony := &ceremony{
-			open: protocol.OpenCeremony{Mandate: protocol.Mandate{Acts: []string{act}, Account: path, Warrant: c.Warrant(t, nonce, act)}},
+			setup: protocol.Setup{Journal: journalPath},
+			open:  protocol.OpenCeremony{Mandate: protocol.Mandate{Acts: []string{act}, Warrant: c.Warrant(t, nonce, act)}},
 		}
 		_, err := ceremony.recordRecovery(protocol.Recovery{Act: act, Size: size})
 		check(t, err)
@@ -55,11 +56,9 @@ func TestAttack_HSM_11_SharesForOfficersOnly(t *testing.T) {
 	c := officertest.New(t)
 	act := quorum.RotateSOPINAct("m1", 2)
 	cer := &ceremony{
-		open: protocol.OpenCeremony{
-			Mandate: protocol.Mandate{
-				Acts: []string{act}, Warrant: c.Warrant(t, 1, act), Account: filepath.Join(t.TempDir(), "m1.mandates"),
-			},
-		}, serial: "0a1b",
+		setup:  protocol.Setup{Journal: filepath.Join(t.TempDir(), "m1")},
+		open:   protocol.OpenCeremony{Mandate: protocol.Mandate{Acts: []string{act}, Warrant: c.Warrant(t, 1, act)}},
+		serial: "0a1b",
 	}
 
 	shares := &pinShares{ceremony: cer}

@@ -23,7 +23,7 @@ func (c *ceremony) recordRecovery(r protocol.Recovery) (struct{}, error) {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitGrant, Err: fmt.Errorf("%w: %q", quorum.ErrNotGranted, r.Act)}
 	}
 
-	a, err := account.Read(c.open.Account)
+	a, err := account.Read(c.setup.Account())
 	if err != nil {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
@@ -39,8 +39,7 @@ func (c *ceremony) recordRecovery(r protocol.Recovery) (struct{}, error) {
 		return struct{}{}, nil
 	}
 
-	path := strings.TrimSuffix(c.open.Account, protocol.AccountSuffix)
-	seq, err := journal.Position(path)
+	seq, err := journal.Position(c.setup.Journal)
 	if err != nil {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitJournal, Err: fmt.Errorf("inspecting the worker's journal: %w", err)}
 	}

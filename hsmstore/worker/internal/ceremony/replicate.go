@@ -8,6 +8,7 @@ import (
 
 	"github.com/miekg/pkcs11"
 
+	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/worker/internal/keyops"
@@ -23,6 +24,19 @@ type wrapper struct {
 	hops             map[uint]pkcs11.ObjectHandle // one-hop keys by object class: private at the target, public and trusted at the source
 	keks             map[uint]pkcs11.ObjectHandle // by key type
 	storedKEKs       []pkcs11.ObjectHandle        // backup KEKs that this process stored on the token
+
+	// At the source: the modulus of its transport key, and who has vouched for each key that it may wrap with.
+	modulus   []byte
+	receivers map[pkcs11.ObjectHandle]*protocol.Voucher
+}
+
+func newWrapper(c *ceremony) *wrapper {
+	return &wrapper{
+		ceremony:  c,
+		hops:      map[uint]pkcs11.ObjectHandle{},
+		keks:      map[uint]pkcs11.ObjectHandle{},
+		receivers: map[pkcs11.ObjectHandle]*protocol.Voucher{},
+	}
 }
 
 // newTransport generates the source's transport pair, to which the target will wrap its KEKs.
@@ -31,22 +45,35 @@ func (wr *wrapper) newTransport(struct{}) (protocol.Transport, error) {
 	if err != nil {
 		return protocol.Transport{}, err
 	}
-	var tr protocol.Transport
-	wr.transportPrivate, tr.Modulus, err = t.NewTransport(keyops.TransportBits)
-	return tr, err
+	if wr.transportPrivate, wr.modulus, err = t.NewTransport(keyops.TransportBits); err != nil {
+		return protocol.Transport{}, err
+	}
+
+	voucher, err := wr.ceremony.vouch(transportKey, wr.modulus)
+	return protocol.Transport{Modulus: wr.modulus, Voucher: voucher}, err
+}
+
+// vouchForKEK returns a KEK of this token as it goes to the source that has this transport key.
+func (wr *wrapper) vouchForKEK(keyType uint, blob []byte, to protocol.Transport) (protocol.WrappedKEK, error) {
+	voucher, err := wr.ceremony.vouch(wrappedKEK, keyType, blob, to.Modulus)
+	return protocol.WrappedKEK{Type: keyType, Blob: blob, Voucher: voucher}, err
 }
 
 // newKEKs generates the target's KEKs, and wraps them to the source's transport key.
 func (wr *wrapper) newKEKs(q protocol.NewKEKs) ([]protocol.WrappedKEK, error) {
+	if err := wr.ceremony.checkVoucher(q.Transport.Voucher, transportKey, q.Transport.Modulus); err != nil {
+		return nil, err
+	}
+
 	// A KEK leaves only to a trusted key, which takes the SO. A weak module, which the operator has accepted although it ignores
 	// unwrap templates, does without: there is nothing that a trusted key could protect.
 	var t *keyops.Token
 	var err error
-	if !wr.ceremony.open.Weak {
+	if !wr.ceremony.setup.Weak {
 		if t, err = wr.ceremony.loginAs(pkcs11.CKU_SO); err != nil {
 			return nil, err
 		}
-		if wr.transportPublic, err = t.ImportTransport(q.Modulus); err != nil {
+		if wr.transportPublic, err = t.ImportTransport(q.Transport.Modulus); err != nil {
 			return nil, err
 		}
 	}
@@ -55,20 +82,25 @@ func (wr *wrapper) newKEKs(q protocol.NewKEKs) ([]protocol.WrappedKEK, error) {
 		return nil, err
 	}
 
-	if wr.ceremony.open.Weak {
-		if wr.transportPublic, err = t.ImportUntrusted(q.Modulus); err != nil {
+	if wr.ceremony.setup.Weak {
+		if wr.transportPublic, err = t.ImportUntrusted(q.Transport.Modulus); err != nil {
 			return nil, err
 		}
 	}
 
 	var out []protocol.WrappedKEK
 	for _, typ := range q.Types {
-		kek, blob, err := t.NewKEK(wr.transportPublic, typ, wr.ceremony.open.Weak)
+		kek, blob, err := t.NewKEK(wr.transportPublic, typ, wr.ceremony.setup.Weak)
 		if err != nil {
 			return nil, err
 		}
 		wr.keks[typ] = kek
-		out = append(out, protocol.WrappedKEK{Type: typ, Blob: blob})
+
+		wrapped, err := wr.vouchForKEK(typ, blob, q.Transport)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, wrapped)
 	}
 
 	return out, nil
@@ -88,9 +120,13 @@ func (wr *wrapper) importKEKs(q []protocol.WrappedKEK) (struct{}, error) {
 	}
 
 	for _, k := range q {
+		if err := wr.ceremony.checkVoucher(k.Voucher, wrappedKEK, k.Type, k.Blob, wr.modulus); err != nil {
+			return none, err
+		}
 		if wr.keks[k.Type], err = t.ImportKEK(wr.transportPrivate, k.Blob); err != nil {
 			return none, err
 		}
+		wr.receivers[wr.keks[k.Type]] = k.Voucher
 	}
 
 	return none, nil
@@ -102,6 +138,7 @@ func (wr *wrapper) dropKEKs() error {
 			return token.Classify("destroying the KEK", err)
 		}
 		delete(wr.keks, typ)
+		delete(wr.receivers, h)
 	}
 	return nil
 }
@@ -122,6 +159,9 @@ func (wr *wrapper) newHopPairs(types []uint) (out []protocol.Hop, err error) {
 		if wr.hops[class], h.Modulus, err = t.NewHop(class); err != nil {
 			return nil, err
 		}
+		if h.Voucher, err = wr.ceremony.vouch(hopKey, h.Class, h.Modulus); err != nil {
+			return nil, err
+		}
 		out = append(out, h)
 	}
 
@@ -135,9 +175,13 @@ func (wr *wrapper) importHopKeys(q []protocol.Hop) (none struct{}, err error) {
 		return none, err
 	}
 	for _, h := range q {
+		if err := wr.ceremony.checkVoucher(h.Voucher, hopKey, h.Class, h.Modulus); err != nil {
+			return none, err
+		}
 		if wr.hops[h.Class], err = t.ImportTransport(h.Modulus); err != nil {
 			return none, err
 		}
+		wr.receivers[wr.hops[h.Class]] = h.Voucher
 	}
 	return none, nil
 }
@@ -188,12 +232,61 @@ func (wr *wrapper) wrap(keys []protocol.WrappedKey) ([]protocol.WrappedKey, erro
 		if err != nil {
 			return nil, err
 		}
+		if err := wr.checkBeforeVouching(t, w, by, h); err != nil {
+			return nil, fmt.Errorf("key %s: %w", w.Key.Name, err)
+		}
+
 		if keys[i].Blob, err = t.WrapKey(by, h, protocol.Ways[w.Way]); err != nil {
 			return nil, fmt.Errorf("key %s: %w", w.Key.Name, err)
+		}
+		if keys[i].Voucher, err = wr.ceremony.vouch(wrappedCopy, withoutVoucher(keys[i])); err != nil {
+			return nil, err
 		}
 	}
 
 	return keys, wr.dropKEKs()
+}
+
+// checkBeforeVouching checks for a guarded process what the server says of a copy. The wrapping key must be that of the token which
+// the act names. And the target stores the key with the public half and the issuer name of the message, so they must be the key's.
+func (wr *wrapper) checkBeforeVouching(t *keyops.Token, w protocol.WrappedKey, by, key pkcs11.ObjectHandle) error {
+	if !wr.ceremony.setup.Guarded() {
+		return nil
+	}
+
+	receiver := wr.receivers[by]
+	if receiver == nil || receiver.Member != w.Target || receiver.Serial != w.Serial {
+		return fmt.Errorf("%w: the wrapping key is not that of HSM %.64q", quorum.ErrNotGranted, w.Target)
+	}
+
+	pub, alg, err := keyalg.ParseSPKI(w.Key.SPKI, w.Key.Algorithm)
+	if err != nil {
+		return err
+	}
+	if err := t.CheckMechanism(key, alg); err != nil {
+		return err
+	}
+	if alg.Symmetric() {
+		return nil
+	}
+	if err := t.CheckPublicKey(key, protocol.PinnedKey{ID: w.Key.ID, Algorithm: w.Key.Algorithm}, pub); err != nil {
+		return err
+	}
+
+	v, err := t.Attributes(key, pkcs11.CKA_SUBJECT)
+	if err != nil {
+		return err
+	}
+	if subject := v[pkcs11.CKA_SUBJECT]; len(subject) > 0 && !bytes.Equal(subject, w.Key.Subject) {
+		return fmt.Errorf("%w: the key is bound to another issuer name", quorum.ErrNotGranted)
+	}
+	return nil
+}
+
+// withoutVoucher returns what the voucher of a copy covers, which is all the rest.
+func withoutVoucher(w protocol.WrappedKey) protocol.WrappedKey {
+	w.Voucher = nil
+	return w
 }
 
 // unwrap stores the copies at the target. It checks the acts of all keys before it stores any.
@@ -204,7 +297,10 @@ func (wr *wrapper) unwrap(keys []protocol.WrappedKey) ([]protocol.CreatedKey, er
 	}
 
 	for _, w := range keys {
-		if err := wr.ceremony.mayCopy(w); err != nil {
+		if err := errors.Join(wr.ceremony.mayCopy(w), wr.ceremony.checkOwnName(w.Target)); err != nil {
+			return nil, err
+		}
+		if err := wr.ceremony.checkVoucher(w.Voucher, wrappedCopy, withoutVoucher(w)); err != nil {
 			return nil, err
 		}
 	}
@@ -256,7 +352,7 @@ func (wr *wrapper) storeCopy(t *keyops.Token, w protocol.WrappedKey) ([]string, 
 	}
 
 	// A new copy that came out weaker must not stay on the token, unless the operator has accepted the module's missing protections.
-	if err := keyops.CheckSnapshot(attributes, true); err != nil && !wr.ceremony.open.Weak {
+	if err := keyops.CheckSnapshot(attributes, true); err != nil && !wr.ceremony.setup.Weak {
 		if isNew {
 			(&keyops.Pair{Private: h}).Destroy(t)
 		}
@@ -281,7 +377,7 @@ func (wr *wrapper) completePublic(t *keyops.Token, o protocol.KeyObject) error {
 	}
 
 	template := keyops.PublicTemplate(o.ID, o.Label(), o.Subject)
-	if wr.ceremony.open.Weak {
+	if wr.ceremony.setup.Weak {
 		template = keyops.WeakPublicTemplate(o.ID, o.Label())
 	}
 
@@ -293,7 +389,7 @@ func (wr *wrapper) completePublic(t *keyops.Token, o protocol.KeyObject) error {
 func (wr *wrapper) copyTemplate(
 	alg *keyalg.Algorithm, id protocol.KeyID, label string, subject []byte, pub crypto.PublicKey,
 ) []*pkcs11.Attribute {
-	if wr.ceremony.open.Weak {
+	if wr.ceremony.setup.Weak {
 		return keyops.WeakCopyTemplate(id, label, pub)
 	}
 	return keyops.KeyTemplate(alg, id, label, subject, true)
@@ -326,7 +422,7 @@ func (wr *wrapper) unwrapKey(t *keyops.Token, w protocol.WrappedKey) (pkcs11.Obj
 		return err
 	}
 
-	if wr.ceremony.open.Weak {
+	if wr.ceremony.setup.Weak {
 		err = keyops.RetryWrite(func() error { return unwrapInto(private) })
 	} else {
 		_, err = t.Forms().WithStrictestForm(keyops.Templates{Private: keyops.WithMechanism(private, alg)},

@@ -143,7 +143,7 @@ func (wr *wrapper) unwrapTest(q protocol.TestKey) (v protocol.TestVerdict, err e
 		// The way works. What remains is whether the target could also have unwrapped the blob into a weaker key.
 		v.Way = i
 		v.Why = ""
-		if wr.ceremony.open.Weak {
+		if wr.ceremony.setup.Weak {
 			v.Weak = t.UnwrapsWeakly(by, w, blob, template)
 			return v, nil
 		}
@@ -175,7 +175,7 @@ func (wr *wrapper) checkTestCopy(t *keyops.Token, h pkcs11.ObjectHandle, alg *ke
 		return errors.New("the key was copied but does not sign: its signature does not verify")
 	}
 
-	if wr.ceremony.open.Weak {
+	if wr.ceremony.setup.Weak {
 		return nil // the operator has accepted the module's missing protections
 	}
 	return t.CheckThrowAway(h, true)

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cloudflare/circl/secretsharing"
 	"github.com/miekg/pkcs11"
@@ -32,21 +33,30 @@ type pinShares struct {
 	nextPIN string                  // the new PIN, until the token has it
 	nextSet protocol.ShareSet       // the set of the new PIN
 	joined  *protocol.ShareSet      // the set whose PIN the token accepted
+
+	lasts      time.Duration // of the activation that the shares were asked for
+	mustRotate bool          // shares were combined, and their PIN is still in force
+	newUserPIN bool          // this process has given the token a user PIN that nobody has seen
 }
 
 // newShareKey generates the key to which officers encrypt their shares, which ends with this process. It also picks the sets for
 // which it accepts shares.
-func (ps *pinShares) newShareKey(sets []protocol.ShareSet) (out protocol.OpenedForShares, err error) {
-	a, err := account.Read(ps.ceremony.open.Account)
+func (ps *pinShares) newShareKey(q protocol.AskShares) (out protocol.OpenedForShares, err error) {
+	setup := ps.ceremony.setup
+	if err := ps.checkAsk(q); err != nil {
+		return out, err
+	}
+
+	a, err := account.Read(ps.ceremony.setup.Account())
 	if err != nil {
 		return out, err
 	}
 
 	// Only sets that the account knows are accepted. Anyone who can write to the database could have split a PIN of their own,
 	// and would then use up the token's attempts. If the account knows no set, another node has split the PIN, and all are
-	// accepted.
+	// accepted, except by a guarded process.
 	var ours []protocol.ShareSet
-	for _, set := range sets {
+	for _, set := range q.Sets {
 		hash, err := set.Hash()
 		if err != nil {
 			return out, err
@@ -55,7 +65,8 @@ func (ps *pinShares) newShareKey(sets []protocol.ShareSet) (out protocol.OpenedF
 		known := a.Split[set.Of]
 		knowsNone := known.Current == "" && len(known.Drawn) == 0
 		madeHere := hash == known.Current || slices.Contains(known.Drawn, hash)
-		if knowsNone || madeHere {
+		ofOtherNode := knowsNone && !setup.Guarded()
+		if madeHere || ofOtherNode {
 			ours = append(ours, set)
 			out.Sets = append(out.Sets, set.ID)
 		}
@@ -77,8 +88,31 @@ func (ps *pinShares) newShareKey(sets []protocol.ShareSet) (out protocol.OpenedF
 
 	ps.sets = ours
 	ps.shares = make([][]secretsharing.Share, len(ours))
-	out.Key, err = x509.MarshalPKIXPublicKey(k.Public())
+	ps.lasts = time.Duration(q.Minutes) * time.Minute
+	if out.Key, err = x509.MarshalPKIXPublicKey(k.Public()); err != nil {
+		return out, fmt.Errorf("encoding the key for shares: %w", err)
+	}
+
+	offered := protocol.OfferedKey{Use: protocol.UseForShares(ours[0].Of), Member: setup.Member, Minutes: q.Minutes, SPKI: out.Key}
+	out.Endorsement, err = setup.Guard.Endorse(offered)
 	return out, err
+}
+
+// checkAsk requires the sets to be of one PIN, and an activation to have a duration. A process asks once, because the officers agree
+// to that duration with their shares.
+func (ps *pinShares) checkAsk(q protocol.AskShares) error {
+	if ps.key != nil {
+		return protocol.Faultf(protocol.ExitProtocol, "a ceremony asks for shares once")
+	}
+
+	inRange := q.Minutes > 0 && q.Minutes <= int(protocol.MaxActivation/time.Minute)
+	for _, set := range q.Sets {
+		activates := set.Of == protocol.PINOfUser
+		if set.Of != q.Sets[0].Of || activates != inRange {
+			return protocol.Faultf(protocol.ExitProtocol, "shares are either those of the SO PIN, or for an activation of limited time")
+		}
+	}
+	return nil
 }
 
 // acceptShare decrypts a share and checks it against the commitments. A bad share is reported in the verdict and not as an error,
@@ -146,7 +180,7 @@ func (c *ceremony) pinOf(of protocol.PINOf) (pin *string, user uint) {
 func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 	err = protocol.Faultf(protocol.ExitProtocol, "no shares to combine")
 	for i, set := range ps.sets {
-		if len(ps.shares[i]) < set.Threshold {
+		if ps.shares == nil || len(ps.shares[i]) < set.Threshold {
 			continue
 		}
 
@@ -161,6 +195,7 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 			// The login shows which set is in force, which a crash may have kept from the account.
 			out.Set = set.ID
 			ps.joined = &set
+			ps.mustRotate = true
 			err = ps.recordSet("split", set)
 			break
 		}
@@ -196,7 +231,7 @@ func (ps *pinShares) recordSet(what string, set protocol.ShareSet) error {
 	if err != nil {
 		return err
 	}
-	a, err := account.Read(ps.ceremony.open.Account)
+	a, err := account.Read(ps.ceremony.setup.Account())
 	if err != nil {
 		return err
 	}
@@ -210,11 +245,20 @@ func (ps *pinShares) recordSet(what string, set protocol.ShareSet) error {
 // maySplit checks that this ceremony may replace the PIN, and that the new shares go to exactly the current officers. Otherwise
 // anyone who can write to the database could have a PIN split among keys of their own.
 func (ps *pinShares) maySplit(q protocol.NewShares) error {
+	if err := ps.ceremony.checkOwnName(q.Member); err != nil {
+		return err
+	}
+
+	setup := ps.ceremony.setup
 	act := quorum.RotateSOPINAct(q.Member, q.Threshold)
 	switch {
+	case q.Of != protocol.PINOfUser && q.Of != protocol.PINOfSO:
+		return protocol.Faultf(protocol.ExitProtocol, "a token has no PIN %.20q", q.Of)
+	case q.Of == protocol.PINOfUser && setup.Guarded() && setup.Role != protocol.RoleOffline:
+		return fmt.Errorf("%w: only the user PIN of an offline member is split", quorum.ErrNotGranted)
 	case q.Of == protocol.PINOfUser:
 		act = quorum.AddMemberAct(q.Member, ps.ceremony.serial, string(protocol.RoleOffline))
-	case ps.ceremony.open.Device:
+	case setup.DeviceSO:
 		return protocol.DeviceSOError(q.Member)
 	}
 
@@ -274,11 +318,12 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 // checkRosterInForce checks the roster of an activation, which has no warrant, against the account. The account first verifies
 // and records the rosters that followed the one that it knows. sealed is false during genesis, when nothing is checked.
 func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err error) {
-	a, err := account.Read(ps.ceremony.open.Account)
+	setup := ps.ceremony.setup
+	ofToken, err := account.Read(setup.Account())
 	if err != nil {
 		return false, err
 	}
-	if !a.Sealed {
+	if !ofToken.Sealed && !setup.Guarded() {
 		return false, nil
 	}
 
@@ -288,6 +333,10 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 			quorum.ErrNotGranted)
 	}
 
+	a, err := account.Read(setup.Authority())
+	if err != nil {
+		return true, err
+	}
 	learn, err := a.NewRosters(ps.ceremony.open.RosterChain)
 	if err == nil {
 		err = a.RecordRosters(learn)
@@ -334,5 +383,9 @@ func (ps *pinShares) rotate(struct{}) (none struct{}, err error) {
 	// A crash here leaves the new set as only drawn. The next joinShares finds out that it is in force.
 	*pin = ps.nextPIN
 	ps.nextPIN = ""
+	ps.newUserPIN = ps.nextSet.Of == protocol.PINOfUser
+	if ps.joined != nil && ps.joined.Of == ps.nextSet.Of {
+		ps.mustRotate = false
+	}
 	return none, ps.recordSet("split", ps.nextSet)
 }

@@ -3,26 +3,68 @@ package child
 
 import (
 	"bufio"
-	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"chancery/admin/quorum"
 	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/refusals"
+	"chancery/hsmstore/worker/internal/token"
 )
 
-// Process is a child's connection to its parent, and the PINs that it was given.
+// Process is a child's connection to its peer, and what it was given at its start. The peer is the server or an operator's command.
+// The process was started by the peer or, if it is guarded, by the signer's service.
 type Process struct {
-	Conn    net.Conn
-	Reader  *bufio.Reader
-	Secrets []string
+	Conn   *net.UnixConn
+	Reader *bufio.Reader
+	Setup  protocol.Setup
+
+	SOPIN, UserPIN string // "" if it was not given
+}
+
+// Refuse reports a request that an honest server never makes, if the process is guarded.
+func (c *Process) Refuse(reason error) {
+	if c.Setup.Guarded() {
+		refusals.Report(c.Setup.Folder, c.Setup.Member, reason.Error())
+	}
+}
+
+// LockLogins keeps the other guarded processes from logging in on the token. Otherwise an intruder could start many at once, each of
+// which would find that a wrong PIN has not been tried yet.
+func (c *Process) LockLogins() (unlock func(), err error) {
+	if !c.Setup.Guarded() {
+		return func() {}, nil
+	}
+
+	unlock, err = c.Setup.Folder.Lock(filepath.Base(c.Setup.Journal) + ".logins")
+	if err != nil {
+		return nil, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
+	}
+	return unlock, nil
+}
+
+// Address returns where the token is. serial is the one that the peer has enrolled, and others are those of the other members.
+func (c *Process) Address(serial string, others ...string) (token.Address, error) {
+	serial, err := c.Setup.EnrolledSerial(serial)
+	if err != nil {
+		return token.Address{}, err
+	}
+
+	s := c.Setup
+	return token.Address{
+		Module: s.Module, Reserved: s.Reserved, Label: s.Label, Serial: serial, Others: others, Native: s.Native,
+		DeviceSettings: s.DeviceSettings,
+	}, nil
 }
 
 // Run hardens the process for holding a PIN, calls run, and returns the exit code. If run fails, the parent is told why.
@@ -47,7 +89,17 @@ func Run(run func(*Process) error) int {
 		return protocol.ExitProtocol
 	}
 
-	err = run(c)
+	if c.Setup.Guarded() {
+		c.endOnSIGTERM()
+	}
+
+	err = c.shareAccounts()
+	if err == nil {
+		err = run(c)
+	}
+	if isRefusal(err) {
+		c.Refuse(err)
+	}
 
 	// The parent decides by the exit code whether to restart. EOF means that it has closed the socket, which is the normal end.
 	var f *protocol.Fault
@@ -60,18 +112,42 @@ func Run(run func(*Process) error) int {
 		f = &protocol.Fault{Code: protocol.ExitDiskFull, Err: err}
 	}
 
-	// The last frame carries the reason. No request has the id 0, so it cannot be taken for a reply.
-	b := protocol.NewFrame(0, protocol.StatusFatal, 0)
-	b = append(b, byte(f.Code))
-	_, _ = c.Conn.Write(protocol.FinishFrame(append(b, err.Error()...)))
+	_, _ = c.Conn.Write(protocol.FatalFrame(f.Code, err))
 	return f.Code
+}
+
+// endOnSIGTERM lets the signer's service end a process whose socket the server holds.
+func (c *Process) endOnSIGTERM() {
+	terminated := make(chan os.Signal, 1)
+	signal.Notify(terminated, syscall.SIGTERM)
+	go func() {
+		<-terminated
+		_ = c.Conn.CloseRead()
+	}()
+}
+
+// isRefusal reports whether a process ends because of what it was asked, and not because of its token or its disk.
+func isRefusal(err error) bool {
+	f, isFault := errors.AsType[*protocol.Fault](err)
+	malformed := isFault && f.Code == protocol.ExitProtocol
+	return malformed || errors.Is(err, quorum.ErrNotGranted)
+}
+
+// shareAccounts creates a signer's accounts so that the server can read them. The umask would leave them to this user alone.
+func (c *Process) shareAccounts() error {
+	if c.Setup.Folder == "" {
+		return nil
+	}
+
+	if err := errors.Join(protocol.Share(c.Setup.Account()), protocol.Share(c.Setup.Authority())); err != nil {
+		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
+	}
+	return nil
 }
 
 // connect takes over the two descriptors that the parent passed: the socket, and the pipe with the secrets.
 func connect() (*Process, error) {
-	s := os.NewFile(protocol.ChildSocket, "socket")
-	conn, err := net.FileConn(s)
-	s.Close()
+	conn, err := protocol.SocketOf(os.NewFile(protocol.ChildSocket, "socket"))
 	if err != nil {
 		return nil, fmt.Errorf("descriptor %d: %w", protocol.ChildSocket, err)
 	}
@@ -83,14 +159,16 @@ func connect() (*Process, error) {
 		return nil, fmt.Errorf("descriptor %d: %w", protocol.ChildSecrets, err)
 	}
 
-	c := &Process{Conn: conn, Reader: bufio.NewReaderSize(conn, 64<<10)}
+	defer clear(b)
 
-	// Each secret is u16 length ‖ bytes. An incomplete one is dropped, and the caller then refuses the number of secrets.
-	for len(b) >= 2 && len(b) >= 2+int(binary.BigEndian.Uint16(b)) {
-		n := 2 + int(binary.BigEndian.Uint16(b))
-		c.Secrets = append(c.Secrets, string(b[2:n]))
-		b = b[n:]
+	items, _ := base.ParseList(b) // a list that is cut short has no items
+	if len(items) != 3 {
+		return nil, fmt.Errorf("descriptor %d: a setup and two PINs are expected", protocol.ChildSecrets)
 	}
 
+	c := &Process{Conn: conn, Reader: bufio.NewReaderSize(conn, 64<<10), SOPIN: string(items[1]), UserPIN: string(items[2])}
+	if err := json.Unmarshal(items[0], &c.Setup); err != nil {
+		return nil, fmt.Errorf("descriptor %d: %w", protocol.ChildSecrets, err)
+	}
 	return c, nil
 }

@@ -54,11 +54,11 @@ func Main(c *child.Process) error {
 
 	e := &examiner{child: c}
 	isRequest := f.Op == protocol.OpExamine && json.Unmarshal(f.Payload, &e.req) == nil
-	if !isRequest || len(c.Secrets) != 1 {
+	if !isRequest {
 		return protocol.Faultf(protocol.ExitProtocol, "first frame is not an examination request")
 	}
-	e.pin = c.Secrets[0]
-	c.Secrets = nil
+	e.pin = c.UserPIN
+	c.UserPIN = ""
 
 	// The process ends when the parent closes the socket, even if the module hangs.
 	go func() {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/miekg/pkcs11"
 
+	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/worker/internal/token"
@@ -59,8 +60,14 @@ func checkIsKey(t *Token, h pkcs11.ObjectHandle, q protocol.DestroyKey, want cry
 	if err != nil {
 		return err
 	}
-	if label := string(v[pkcs11.CKA_LABEL]); q.Pin.Adopted == nil && label != q.Label {
+	// The officers approved a name. Calling a key adopted, or giving another label, must not lead to another key of ours.
+	label := string(v[pkcs11.CKA_LABEL])
+	_, name, ours := protocol.ParseLabel(label)
+	if q.Pin.Adopted == nil && label != q.Label {
 		return fmt.Errorf("it is %q, not %q", label, q.Label)
+	}
+	if ours && name != q.Name {
+		return fmt.Errorf("%w: it is key %s, not %s", quorum.ErrNotGranted, name, q.Name)
 	}
 
 	alg, err := keyalg.ByName(q.Pin.Algorithm)

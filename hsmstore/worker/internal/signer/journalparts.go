@@ -125,11 +125,21 @@ func (j *journalWriter) nextPart() (*journalWriter, error) {
 	}
 
 	_, err = f.Write(text)
-	if err := errors.Join(err, syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), f.Sync(), j.f.Sync()); err != nil {
+	err = errors.Join(err, copyMode(f, j.f), syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), f.Sync(), j.f.Sync())
+	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 
 	return &journalWriter{f: f, last: last}, nil
+}
+
+// copyMode lets those read the next file of a journal who may read this one.
+func copyMode(to, from *os.File) error {
+	st, err := from.Stat()
+	if err != nil {
+		return err
+	}
+	return to.Chmod(st.Mode().Perm())
 }
 
 // maxProbesAhead is how many probes one record can stand for: about an hour of an idle HSM.

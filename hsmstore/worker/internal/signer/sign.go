@@ -94,6 +94,9 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 	if err := w.resolveBinding(k, p, slices.Contains(snapshot, protocol.Modifiable)); err != nil {
 		return nil, err
 	}
+	if err := w.checkAlgorithm(k); err != nil {
+		return nil, err
+	}
 	if !w.role.MayHold(k.binding.Purpose) {
 		return nil, fmt.Errorf("it is for %s, the member has the role %s", k.binding.Purpose, w.role)
 	}
@@ -155,6 +158,10 @@ func (w *worker) resolveBinding(k *workerKey, p protocol.PinnedKey, changeable b
 		return fmt.Errorf("its label says that it was generated here for %s: it is not an adopted key", labelled)
 	case ours && labelled != p.Purpose:
 		return fmt.Errorf("its label says that it was generated for %s, not for %s", labelled, p.Purpose)
+	case !ours && w.child.Setup.Guarded():
+		if err := w.checkAdoption(k, p); err != nil {
+			return err
+		}
 	}
 
 	adopted := p.Adopted != nil
@@ -243,7 +250,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 
 	p, err := parseAll(&b, messages, intent)
 	if err != nil {
-		w.reply(f.ID, protocol.StatusRefused, []byte(strings.TrimPrefix(err.Error(), protocol.ErrRefused.Error()+": ")))
+		w.refuse(f.ID, err)
 		return
 	}
 
@@ -267,7 +274,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		defer k.mu.Unlock()
 
 		if k.contradictsLastCheckpoint(p.Size, rec.SHA256) {
-			w.reply(f.ID, protocol.StatusRefused, fmt.Appendf(nil,
+			w.refuse(f.ID, fmt.Errorf(
 				"checkpoint of size %d after one of size %d: sizes only grow, and one size has one body", p.Size, k.lastSize))
 			return
 		}

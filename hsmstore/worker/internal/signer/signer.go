@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"time"
 
@@ -69,9 +70,6 @@ func Main(c *child.Process) error {
 	if !isLoad {
 		return protocol.Faultf(protocol.ExitProtocol, "first frame is not a load request")
 	}
-	if len(c.Secrets) != 1 {
-		return protocol.Faultf(protocol.ExitProtocol, "one secret expected, %d received", len(c.Secrets))
-	}
 
 	// A worker's heap is small, and should stay so. Its work is done in C, so one thread for Go is enough and saves waking
 	// others. growPool adds threads when a remote HSM needs many sessions.
@@ -80,8 +78,8 @@ func Main(c *child.Process) error {
 
 	w := &worker{
 		child:    c,
-		native:   load.Native,
-		weak:     load.Weak,
+		native:   c.Setup.Native,
+		weak:     c.Setup.Weak,
 		retryFor: time.Duration(load.RetryMillis) * time.Millisecond,
 		out:      make(chan []byte, 256),
 		jobs:     make(chan job, 1024),
@@ -91,12 +89,12 @@ func Main(c *child.Process) error {
 	defer func() { w.token.Release() }()
 	defer w.endJournal()
 
-	if err := w.open(load, c.Secrets[0]); err != nil {
+	if err := w.open(load); err != nil {
 		return err
 	}
 
 	// The worker never logs in again: a lost login ends the process.
-	c.Secrets = nil
+	c.UserPIN = ""
 
 	go func() {
 		if err := protocol.WriteLoop(c.Conn, w.out, nil); err != nil {
@@ -144,11 +142,13 @@ func (w *worker) fail(f *protocol.Fault) {
 
 // open opens the module, the token, the journal and the first sessions, and tests the random source. Nothing is asked of a module
 // that is not trusted, and the PIN is given only to the enrolled token.
-func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
-	t, info, err := token.Address{
-		Module: load.Module, Reserved: load.Reserved, Label: load.Label, Serial: load.Serial, Others: load.Others, Native: load.Native,
-		DeviceSettings: load.DeviceSettings,
-	}.Open()
+func (w *worker) open(load protocol.LoadRequest) error {
+	setup := w.child.Setup
+	address, err := w.child.Address(load.Serial, load.Others...)
+	if err != nil {
+		return err
+	}
+	t, info, err := address.Open()
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	w.label = info.Label
 	w.model = token.ModelOf(info)
 	w.series = token.SeriesOf(t.Module)
-	w.account = load.Journal + protocol.AccountSuffix
+	w.account = setup.Account()
 
 	a, err := account.Read(w.account)
 	if err != nil {
@@ -166,7 +166,7 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	}
 
 	// A sealed account means that the member is in service.
-	if err := login(t, info, load, userPIN, a.Sealed); err != nil {
+	if err := w.login(a.Sealed && !load.SeveralNodes); err != nil {
 		return err
 	}
 
@@ -175,14 +175,14 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 		return &protocol.Fault{Code: protocol.ExitGrant, Err: protocol.ErrRetired}
 	}
 
-	err = w.openJournal(load)
+	err = w.openJournal(setup)
 	if errors.Is(err, journal.ErrDamaged) {
 		return &protocol.Fault{Code: protocol.ExitDamaged, Err: err}
 	}
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
-	if err := w.bindRole(a, load.Role); err != nil {
+	if err := w.bindRole(a, setup.Role); err != nil {
 		return err
 	}
 
@@ -190,21 +190,27 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	if err != nil {
 		return token.Classify("C_GetMechanismList", err)
 	}
-	w.edwards = keyalg.HasEdwards(token.MechanismNumbers(mechanisms), load.Weak) && t.Profile.Has(keyalg.Ed25519)
+	w.edwards = keyalg.HasEdwards(token.MechanismNumbers(mechanisms), setup.Weak) && t.Profile.Has(keyalg.Ed25519)
 
 	if err := w.testRandom(); err != nil {
 		return err
 	}
 
-	return w.startSessions(cmp.Or(load.Sessions, t.Profile.SigningSessions()), info)
+	return w.startSessions(cmp.Or(setup.Sessions, t.Profile.SigningSessions()), info)
 }
 
-func (w *worker) openJournal(load protocol.LoadRequest) (err error) {
-	w.journal, err = openJournal(load.Journal, w.serial)
+func (w *worker) openJournal(setup protocol.Setup) (err error) {
+	if setup.Folder != "" {
+		if err := protocol.Share(setup.Journal); err != nil {
+			return err
+		}
+	}
+
+	w.journal, err = openJournal(setup.Journal, w.serial)
 	if err != nil {
 		return err
 	}
-	if load.InParts {
+	if setup.InParts {
 		w.journal.account = w.account
 	}
 
@@ -242,6 +248,10 @@ func (w *worker) handleControl(f protocol.Frame) {
 		w.learnRosters(f)
 	case protocol.OpRetire:
 		// The retirement is durable before it is acknowledged, so the next worker refuses to start.
+		if err := w.mayRetire(); err != nil {
+			w.refuse(f.ID, err)
+			return
+		}
 		if err := w.retire(); err != nil {
 			w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
 			return
@@ -282,6 +292,12 @@ func (w *worker) retire() error {
 func (w *worker) reply(id uint64, status byte, payload []byte) {
 	b := protocol.NewFrame(id, status, len(payload))
 	w.out <- protocol.FinishFrame(append(b, payload...))
+}
+
+// refuse answers a request that the worker will not carry out. The worker itself continues.
+func (w *worker) refuse(id uint64, reason error) {
+	w.child.Refuse(reason)
+	w.reply(id, protocol.StatusRefused, []byte(strings.TrimPrefix(reason.Error(), protocol.ErrRefused.Error()+": ")))
 }
 
 func (w *worker) replyJSON(id uint64, v any) {
@@ -338,6 +354,9 @@ func (w *worker) load(id uint64, req protocol.LoadRequest) {
 
 		if err == nil {
 			err = w.checkNoAlias(p.ID, k)
+		}
+		if errors.Is(err, quorum.ErrNotGranted) {
+			w.child.Refuse(err)
 		}
 		if err != nil {
 			bad[hex.EncodeToString(p.ID[:])] = err.Error()
@@ -429,6 +448,9 @@ func (w *worker) pinLedger(req protocol.LoadRequest) error {
 	if !validID || req.Origin == "" {
 		return fmt.Errorf("load request: ledger id or origin is malformed")
 	}
+	if err := w.checkLedger(req.Ledger); err != nil {
+		return err
+	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -463,6 +485,11 @@ func (w *worker) listObjects(f protocol.Frame) {
 // replaced roster loses its authority now, and not only at the next ceremony. A chain that does not verify is refused, and the
 // worker continues.
 func (w *worker) learnRosters(f protocol.Frame) {
+	if w.child.Setup.Folder != "" {
+		w.refuse(f.ID, fmt.Errorf("%w: a signer learns of the officers from its service", quorum.ErrNotGranted))
+		return
+	}
+
 	var c protocol.RosterChain
 	if err := json.Unmarshal(f.Payload, &c); err != nil {
 		w.fail(protocol.Faultf(protocol.ExitProtocol, "rosters: %v", err))
@@ -484,7 +511,7 @@ func (w *worker) learnRosters(f protocol.Frame) {
 		err = fmt.Errorf("%w: the rosters belong to another ledger", quorum.ErrNotGranted)
 	}
 	if err != nil {
-		w.reply(f.ID, protocol.StatusRefused, []byte(err.Error()))
+		w.refuse(f.ID, err)
 		return
 	}
 

@@ -16,6 +16,7 @@ import (
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/worker/internal/child"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
@@ -93,6 +94,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 	first, act := a.Roster.Digest(), quorum.RotateSOPINAct("m1", 2)
 	ab, b := a.Succeed(t, 1, officertest.Without("ada"))
 	w := &worker{ledger: a.Ledger, account: rosterAccount(t, first), out: make(chan []byte, 1), failed: make(chan *protocol.Fault, 1)}
+	w.child = &child.Process{Setup: protocol.Setup{Journal: strings.TrimSuffix(w.account, protocol.AccountSuffix)}}
 	tell := func(c protocol.RosterChain) byte {
 		t.Helper()
 		payload, err := json.Marshal(c)
@@ -102,7 +104,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 	}
 
 	old := protocol.Mandate{
-		Acts: []string{act}, Session: "one", Account: w.account, Warrant: a.Warrant(t, 9, act),
+		Acts: []string{act}, Session: "one", Warrant: a.Warrant(t, 9, act),
 		RosterChain: protocol.NewRosterChain(a.Ledger, first, nil),
 	}
 	if got := tell(protocol.NewRosterChain(audit.LedgerID{8}, first, nil)); got != protocol.StatusRefused {
@@ -118,7 +120,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 		t.Errorf("a change with a quorum: status %d, want %d", got, protocol.StatusOK)
 	}
 
-	if err := account.Accept(old, a.Now); !errors.Is(err, quorum.ErrNotGranted) ||
+	if _, err := account.Accept(w.child.Setup, old, a.Now); !errors.Is(err, quorum.ErrNotGranted) ||
 		!strings.Contains(err.Error(), "older than those that this token knows") {
 		t.Errorf("ATTACK WORKED: the warrant of a revoked officer: %v", err)
 	}
@@ -128,7 +130,8 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 
 	now := old
 	now.Warrant, now.Changes = b.Warrant(t, 10, act), []quorum.RosterChange{ab}
-	check(t, account.Accept(now, a.Now))
+	_, err := account.Accept(w.child.Setup, now, a.Now)
+	check(t, err)
 	if lines, _ := os.ReadFile(w.account); strings.Count(string(lines), "roster ") != 2 {
 		t.Errorf("the account is %q, want two rosters in it", lines)
 	}

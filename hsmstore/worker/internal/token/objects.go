@@ -7,6 +7,7 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -226,6 +227,24 @@ func (t *Token) findPublicHalf(private pkcs11.ObjectHandle, id []byte, label str
 	}
 
 	return out, nil
+}
+
+// CheckShownPublicKey is a strict [Token.CheckPublicKey] for another program's private key: the token must show its public half
+// somewhere, and that must be the wanted one.
+func (t *Token) CheckShownPublicKey(private pkcs11.ObjectHandle, want crypto.PublicKey) error {
+	v, err := t.Attributes(private, pkcs11.CKA_ID, pkcs11.CKA_LABEL)
+	if err != nil {
+		return err
+	}
+	half, err := t.findPublicHalf(private, v[pkcs11.CKA_ID], string(v[pkcs11.CKA_LABEL]))
+	if err != nil {
+		return err
+	}
+
+	if k, ok := half.key.(interface{ Equal(crypto.PublicKey) bool }); !ok || !k.Equal(want) {
+		return errors.New("the token does not show the approved public key for this object")
+	}
+	return nil
 }
 
 // allowedMechanisms reads CKA_ALLOWED_MECHANISMS, an array of CK_MECHANISM_TYPE

@@ -1,0 +1,109 @@
+// Command chancery-hsm is the small program that runs beside the PINs: the signer's service, the signing workers and the
+// ceremonies. It links no code of the server, and test/structure lists the modules of others that it may have.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"os/signal"
+	"runtime"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/protocol/spawn"
+	"chancery/hsmstore/worker"
+	"chancery/hsmstore/worker/service"
+	"chancery/internal/exit"
+	"chancery/internal/systemd"
+)
+
+const usage = `chancery-hsm is the signer: it has the PINs of the HSMs, and does not trust the server.
+
+Usage:
+  chancery-hsm serve [--config FILE]         run the service, as the signer's user
+  chancery-hsm status [--config FILE]        show whom it trusts and what it has refused; exit code 7 after a refusal
+  chancery-hsm acknowledge [--config FILE]   print the refusals, and forget them
+  chancery-hsm version
+
+The default FILE is ` + hsmconfig.InstalledFile + `. Run status and acknowledge as root or as the signer's user.
+`
+
+func main() {
+	worker.RunIfWorker() // does not return in an HSM worker
+
+	// PINs pass through the service on their way to the workers, so it leaves no core dump and cannot be traced.
+	_ = syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}) // may only be lowered, which never fails
+	_ = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
+	syscall.Umask(0o077)
+
+	err := run(os.Args[1:])
+	if errors.Is(err, flag.ErrHelp) {
+		fmt.Print(usage)
+		return
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "chancery-hsm:", err)
+		os.Exit(exit.Code(err))
+	}
+}
+
+func run(args []string) error {
+	if len(args) == 0 {
+		return exit.Errorf(exit.Usage, "a command is missing; chancery-hsm --help lists them")
+	}
+
+	switch args[0] {
+	case "serve":
+		return withSettings(args[1:], serve)
+	case "status":
+		return withSettings(args[1:], status)
+	case "acknowledge":
+		return withSettings(args[1:], acknowledge)
+	case "version", "--version":
+		fmt.Printf("%sbuilt with %s for %s/%s\n", spawn.VersionLine(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+		return nil
+	case "help", "--help", "-h":
+		return flag.ErrHelp
+	}
+	return exit.Errorf(exit.Usage, "the command %q is unknown; chancery-hsm --help lists them", args[0])
+}
+
+// withSettings reads a command's flags and the configuration file, and then runs the command.
+func withSettings(args []string, command func(*service.Settings) error) error {
+	flags := flag.NewFlagSet("chancery-hsm", flag.ContinueOnError)
+	flags.SetOutput(io.Discard)
+	file := flags.String("config", hsmconfig.InstalledFile, "")
+	if err := flags.Parse(args); err != nil {
+		return exit.With(exit.Usage, err)
+	}
+	if flags.NArg() > 0 {
+		return exit.Errorf(exit.Usage, "%q is not expected; the file of settings goes after --config", flags.Arg(0))
+	}
+
+	settings, err := service.Load(*file)
+	if err != nil {
+		return exit.Errorf(exit.Config, "config: %w", err)
+	}
+	return command(settings)
+}
+
+func serve(settings *service.Settings) error {
+	if err := settings.Check(); err != nil {
+		return exit.Errorf(exit.Config, "config: %w", err)
+	}
+
+	// There is nothing to reload: the settings are read again for each new process.
+	signal.Ignore(syscall.SIGHUP)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	defer stop()
+
+	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
+	return service.Serve(ctx, settings, log, func() { systemd.Notify("READY=1") })
+}

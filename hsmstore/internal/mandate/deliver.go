@@ -1,0 +1,87 @@
+package mandate
+
+import (
+	"context"
+	"fmt"
+
+	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/account"
+)
+
+// Deliver tells the signer of the rosters and resolutions that it does not know yet. It does nothing in an installation with one
+// user, and before there is a ledger.
+func (s *Source) Deliver(ctx context.Context) error {
+	if s.Signer == nil || s.Ledger.Head().Size == 0 {
+		return nil
+	}
+
+	genesis, err := s.Ledger.Leaf(ctx, 0)
+	if err != nil {
+		return fmt.Errorf("reading entry 0: %w", err)
+	}
+	d, err := s.delivery(ctx, s.Ledger.ID(), genesis)
+	if err != nil {
+		return err
+	}
+	return deliver(s.Signer, d)
+}
+
+// Found is [Source.Deliver] for an operator's command that has not opened the ledger. id must be the hash of genesis.
+func (s *Source) Found(ctx context.Context, id audit.LedgerID, genesis audit.Leaf) error {
+	d, err := s.delivery(ctx, id, genesis)
+	if err != nil {
+		return err
+	}
+	return deliver(s.Signer, d)
+}
+
+// delivery reads all that the officers have decided since entry 0.
+func (s *Source) delivery(ctx context.Context, id audit.LedgerID, genesis audit.Leaf) (d protocol.Delivery, err error) {
+	chain, history, err := s.chainFrom(ctx, id, genesis)
+	if err != nil {
+		return d, err
+	}
+	d.RosterChain = chain
+
+	if s.Resolutions != nil {
+		if d.Resolutions, err = s.Resolutions(ctx, history); err != nil {
+			return d, err
+		}
+	}
+
+	list, _ := genesis.Get(audit.TagActs)
+	acts, err := audit.ParseList(list)
+	if err != nil {
+		return d, fmt.Errorf("reading the acts of genesis: %w", err)
+	}
+	for _, act := range acts {
+		d.Genesis = append(d.Genesis, string(act))
+	}
+	return d, nil
+}
+
+func deliver(signer *hsmconfig.Signer, d protocol.Delivery) error {
+	if !signer.IsRemote() {
+		return signer.AsItsUser(func() error { return account.Deliver(signer.Folder, d, (*account.Account).Found) })
+	}
+
+	// The server can read the signer's account, and so sends only what is news there.
+	a, err := account.Read(signer.Folder.Authority())
+	if err != nil {
+		return err
+	}
+	if err := a.CheckLedger(d.Ledger); err != nil {
+		return err
+	}
+	if d.Resolutions, err = a.Unknown(d); err != nil {
+		return fmt.Errorf("%w: %w", audit.ErrTampered, err)
+	}
+	if len(d.Resolutions) == 0 && a.Roster == d.Current() {
+		return nil
+	}
+
+	return process.AskService(signer, protocol.OpDeliver, protocol.ServiceRequest{Delivery: &d}, &struct{}{})
+}

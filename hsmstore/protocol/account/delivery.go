@@ -1,0 +1,180 @@
+package account
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/admin/quorum"
+	"chancery/audit/base"
+	"chancery/hsmstore/protocol"
+)
+
+// NoLedger is what people are told about a signer to which no operator has named a ledger.
+const NoLedger = "it serves no CA yet; create one with chancery init, or name yours with chancery hsm trust"
+
+// Deliver hands a delivery to the account of a signer's node, by [Account.Found] or [Account.Receive]. It keeps the service and an
+// operator's command from doing so at the same time.
+func Deliver(folder protocol.SignerFolder, d protocol.Delivery, by func(*Account, protocol.Delivery) error) error {
+	unlock, err := folder.Lock("deliveries")
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	if err := protocol.Share(folder.Authority()); err != nil {
+		return fmt.Errorf("creating the signer's account: %w", err)
+	}
+	a, err := Read(folder.Authority())
+	if err != nil {
+		return err
+	}
+	return by(a, d)
+}
+
+// Found makes a signer's account that of a ledger, with all that its officers have decided since entry 0. The first roster and the
+// acts of genesis cannot be verified, so only an operator's command calls it. An account that has its ledger only receives.
+//
+// The ledger is recorded last. Until then the signer starts no process for the server, so a crash leaves nothing half trusted.
+func (a *Account) Found(d protocol.Delivery) error {
+	if a.Ledger != "" {
+		return a.Receive(d)
+	}
+
+	// The operator's ceremonies may have taught the account a later roster than the first, and it must not go back.
+	learn, err := a.NewRosters(d.RosterChain)
+	if err != nil {
+		return err
+	}
+	all, err := new(Account).NewRosters(d.RosterChain)
+	if err != nil {
+		return err
+	}
+
+	if err := a.recordActs(d.Genesis); err != nil {
+		return err
+	}
+	for _, roster := range all {
+		if err := a.recordResolutions(d, roster); err != nil {
+			return err
+		}
+	}
+	if err := a.RecordRosters(learn); err != nil {
+		return err
+	}
+
+	a.Ledger = d.Ledger
+	return a.Append("ledger %s", d.Ledger)
+}
+
+// Receive verifies and records the rosters and resolutions that a signer's account does not know yet. A resolution counts only
+// while its roster is in force here, so officers who were replaced can decide nothing more, whatever date they write.
+func (a *Account) Receive(d protocol.Delivery) error {
+	if err := a.CheckLedger(d.Ledger); err != nil {
+		return err
+	}
+	learn, err := a.NewRosters(d.RosterChain)
+	if err != nil {
+		return err
+	}
+
+	if err := a.recordResolutions(d, a.Roster); err != nil {
+		return err
+	}
+	for _, roster := range learn {
+		if err := a.RecordRosters([]string{roster}); err != nil {
+			return err
+		}
+		if err := a.recordResolutions(d, roster); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Unknown returns the resolutions of a delivery that [Account.Receive] would record. So the server sends no more than is news.
+func (a *Account) Unknown(d protocol.Delivery) ([]quorum.Resolution, error) {
+	learn, err := a.NewRosters(d.RosterChain)
+	if err != nil {
+		return nil, err
+	}
+
+	var unknown []quorum.Resolution
+	for _, roster := range append([]string{a.Roster}, learn...) {
+		unknown = append(unknown, a.unknownOf(d, roster)...)
+	}
+	return unknown, nil
+}
+
+// unknownOf returns the resolutions that one roster has made, and that are not recorded yet.
+func (a *Account) unknownOf(d protocol.Delivery, roster string) []quorum.Resolution {
+	return slices.DeleteFunc(slices.Clone(d.Resolutions), func(r quorum.Resolution) bool {
+		p, _ := quorum.DecodeProposal(r.Warrant.Proposal) // one that cannot be read belongs to no roster
+		return quorum.HexHash(p.Roster) != roster || a.resolved[hex.EncodeToString(p.Nonce[:])]
+	})
+}
+
+// CheckLedger refuses any ledger but the one that a signer's account was founded with.
+func (a *Account) CheckLedger(id string) error {
+	if a.Ledger == "" {
+		return fmt.Errorf("%w: %s", protocol.ErrSigner, NoLedger)
+	}
+	if id != a.Ledger {
+		return fmt.Errorf("%w: the signer serves ledger %s, and not %.64q", quorum.ErrNotGranted, a.Ledger, id)
+	}
+	return nil
+}
+
+// recordResolutions verifies and records the new resolutions of one roster. Each is marked after its effects, so a crash repeats it.
+func (a *Account) recordResolutions(d protocol.Delivery, roster string) error {
+	ledger, err := parseDigest(d.Ledger)
+	if err != nil {
+		return err
+	}
+	digest, err := parseDigest(roster)
+	if err != nil {
+		return err
+	}
+
+	for _, r := range a.unknownOf(d, roster) {
+		p, err := r.Check(base.LedgerID(ledger), digest)
+		if err != nil {
+			return err
+		}
+		nonce := hex.EncodeToString(p.Nonce[:])
+		if a.resolved[nonce] { // the delivery lists it twice
+			continue
+		}
+
+		if err := a.recordActs(p.Acts); err != nil {
+			return err
+		}
+		if err := a.Append("resolved %s", nonce); err != nil {
+			return err
+		}
+		a.resolved[nonce] = true
+	}
+	return nil
+}
+
+// recordActs records those of the approved acts that the workers of every node must know: adoptions, and the retirement.
+func (a *Account) recordActs(acts []string) error {
+	for _, act := range acts {
+		lasts := strings.HasPrefix(act, "adopt-key ") || act == quorum.RetireAct()
+		if !lasts || a.Approved(act) {
+			continue
+		}
+		if err := a.Append("approved %s", hashOf(act)); err != nil {
+			return err
+		}
+		a.approved[hashOf(act)] = true
+	}
+	return nil
+}
+
+// Approved reports whether the officers have approved an adoption or the retirement.
+func (a *Account) Approved(act string) bool { return a.approved[hashOf(act)] }
+
+func hashOf(text string) string { return quorum.HexHash(sha256.Sum256([]byte(text))) }

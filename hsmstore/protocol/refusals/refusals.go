@@ -1,0 +1,113 @@
+// Package refusals keeps the signer's record of what it has refused the server. An honest server asks for nothing that is refused,
+// so each entry is an alarm. The server shows the record too, but an intruder would not, and so the signer keeps it until an
+// operator has acknowledged it.
+package refusals
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"chancery/audit/base"
+	"chancery/hsmstore/protocol"
+	"chancery/internal/safefile"
+)
+
+// An intruder chooses how often the signer refuses, and a part of each reason. These limits keep that from filling the disk.
+const (
+	maxListed = 50
+	maxReason = 500 // bytes
+)
+
+// Record has the refusals that no operator has acknowledged yet.
+type Record struct {
+	Count  uint64    `json:"count"`
+	Last   time.Time `json:"last,omitzero"`
+	Listed []Refusal `json:"listed"` // the first of each reason, oldest first; the others are only counted
+}
+
+// Refusal is one thing that the signer did not do.
+type Refusal struct {
+	Time   time.Time `json:"time"`
+	Member string    `json:"member,omitempty"`
+	Reason string    `json:"reason"`
+}
+
+func path(folder protocol.SignerFolder) string {
+	return filepath.Join(folder.Journals(), "refusals.json")
+}
+
+// Read returns the record, which is empty if nothing was refused.
+func Read(folder protocol.SignerFolder) (r Record, err error) {
+	text, err := os.ReadFile(path(folder))
+	if errors.Is(err, fs.ErrNotExist) {
+		return r, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &r)
+	}
+	if err != nil {
+		return r, fmt.Errorf("reading the signer's refusals: %w", err)
+	}
+	return r, nil
+}
+
+// Report records a refusal, and writes it to standard error, which is the signer's log. One that is only counted is logged at every
+// power of two, so that a flood cannot push the others out of the log.
+func Report(folder protocol.SignerFolder, member, reason string) {
+	one := Refusal{Time: time.Now().UTC(), Member: base.Text(member, 64), Reason: base.Text(reason, maxReason)}
+	count, listed, err := add(folder, one)
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "ALARM: a refusal could not be recorded: %v\n", err)
+	}
+	if powerOfTwo := count&(count-1) == 0; listed || powerOfTwo {
+		fmt.Fprintf(os.Stderr, "ALARM: the signer refused the server: hsm=%q reason=%q count=%d\n", one.Member, one.Reason, count)
+	}
+}
+
+func add(folder protocol.SignerFolder, one Refusal) (count uint64, listed bool, err error) {
+	unlock, err := folder.Lock("refusals")
+	if err != nil {
+		return 0, false, err
+	}
+	defer unlock()
+
+	r, err := Read(folder)
+	if err != nil {
+		return 0, false, err
+	}
+
+	r.Count++
+	r.Last = one.Time
+	repeated := slices.ContainsFunc(r.Listed, func(old Refusal) bool { return old.Member == one.Member && old.Reason == one.Reason })
+	listed = !repeated && len(r.Listed) < maxListed
+	if listed {
+		r.Listed = append(r.Listed, one)
+	}
+
+	text, err := json.Marshal(r)
+	if err != nil {
+		return 0, false, err
+	}
+	return r.Count, listed, safefile.Write(path(folder), text, protocol.SharedMode)
+}
+
+// Acknowledge empties the record, and returns what it had.
+func Acknowledge(folder protocol.SignerFolder) (Record, error) {
+	unlock, err := folder.Lock("refusals")
+	if err != nil {
+		return Record{}, err
+	}
+	defer unlock()
+
+	r, err := Read(folder)
+	if err != nil || r.Count == 0 {
+		return r, err
+	}
+	return r, os.Remove(path(folder))
+}

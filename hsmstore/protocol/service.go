@@ -1,0 +1,103 @@
+package protocol
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"syscall"
+)
+
+// Build is the version of this program, which the Makefile sets. Frames may change between any two versions, so the server talks
+// only to a signer and to child processes of its own.
+var Build string
+
+// Requests to the signer's service. The server opens a connection for each, and sends one frame with a [ServiceRequest]. The reply
+// is [StatusOK] with JSON, or [StatusFatal] with a [Fault].
+const (
+	// OpLaunch starts a child process, and is answered with [Launched]. The server then sends one byte, and receives its end of
+	// the child's socket (unix(7), SCM_RIGHTS). When the child has ended, a last frame has its [Exit]. The child is killed if
+	// the server sends another byte, and is asked to end if the connection closes.
+	OpLaunch   byte = 100
+	OpNamePIN  byte = 101 // -> the [PINSource.Value] of one PIN, if the signer can read it
+	OpDeliver  byte = 102 // -> nothing: the signer verifies and records a [Delivery]
+	OpDropPart byte = 103 // -> whether a closed part of a journal was old enough to be deleted
+)
+
+// ServiceRequest is all that the server can say to the service. It names a token, and never describes one.
+type ServiceRequest struct {
+	Build  string `json:"build"`
+	Member string `json:"member,omitempty"`
+	Backup bool   `json:"backup,omitempty"` // the token is a backup token, and not a member
+
+	Command  string    `json:"command,omitempty"`  // of OpLaunch: WorkerCommand or CeremonyCommand
+	PINs     PINs      `json:"pins,omitzero"`      // of OpLaunch and OpNamePIN
+	Keeper   int       `json:"keeper,omitzero"`    // of OpLaunch: the ID of the process that lends the user PIN
+	Delivery *Delivery `json:"delivery,omitempty"` // of OpDeliver
+	Part     string    `json:"part,omitempty"`     // of OpDropPart: the file's name
+}
+
+// Launched answers [OpLaunch].
+type Launched struct {
+	Pid int `json:"pid"`
+}
+
+// Exit says how a child process has ended.
+type Exit struct {
+	Code int    `json:"code"` // -1 if a signal ended it, or if it is not known
+	How  string `json:"how"`  // in words
+}
+
+// PINs selects the PINs from the settings that a new process gets.
+type PINs struct {
+	User bool `json:"user,omitzero"`
+	SO   bool `json:"so,omitzero"`
+}
+
+// SendFile passes an open file through a Unix socket, with one byte of data (unix(7), SCM_RIGHTS).
+func SendFile(conn *net.UnixConn, file *os.File) error {
+	_, _, err := conn.WriteMsgUnix([]byte{0}, syscall.UnixRights(int(file.Fd())), nil)
+	return err
+}
+
+// ReceiveFile receives what [SendFile] has sent. No buffered reader may have read ahead on the socket.
+func ReceiveFile(conn *net.UnixConn) (*os.File, error) {
+	rights := make([]byte, syscall.CmsgSpace(4))
+	_, n, _, _, err := conn.ReadMsgUnix(make([]byte, 1), rights)
+	if err != nil {
+		return nil, fmt.Errorf("receiving a descriptor: %w", err)
+	}
+
+	messages, err := syscall.ParseSocketControlMessage(rights[:n])
+	if err != nil {
+		return nil, fmt.Errorf("receiving a descriptor: %w", err)
+	}
+	if len(messages) != 1 {
+		return nil, errors.New("no descriptor was received")
+	}
+
+	fds, err := syscall.ParseUnixRights(&messages[0])
+	if err != nil {
+		return nil, fmt.Errorf("receiving a descriptor: %w", err)
+	}
+	if len(fds) != 1 {
+		return nil, fmt.Errorf("%d descriptors were received instead of one", len(fds))
+	}
+	return os.NewFile(uintptr(fds[0]), "received"), nil
+}
+
+// SocketOf returns the connection of a Unix socket's descriptor, and closes that.
+func SocketOf(file *os.File) (*net.UnixConn, error) {
+	defer file.Close()
+
+	conn, err := net.FileConn(file)
+	if err != nil {
+		return nil, err
+	}
+	socket, ok := conn.(*net.UnixConn)
+	if !ok {
+		conn.Close()
+		return nil, errors.New("the descriptor is not a Unix socket")
+	}
+	return socket, nil
+}

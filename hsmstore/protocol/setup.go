@@ -1,0 +1,130 @@
+package protocol
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// Setup is what a child process is told by the process that starts it, before the first frame: which token it serves, and where
+// its files are. Behind a signer, the signer takes all of it from its own settings, and no message of the server can change it.
+type Setup struct {
+	Member   string `json:"member"`
+	Module   string `json:"module"`
+	Reserved string `json:"reserved,omitempty"`
+	Label    string `json:"label,omitempty"`
+	Serial   string `json:"serial,omitempty"` // if the settings name one
+	Sessions int    `json:"sessions,omitempty"`
+	Role     Role   `json:"role,omitempty"`
+	DeviceSettings
+
+	Native   bool `json:"native,omitempty"`    // a vendor's cluster, where throttling and lagging nodes are not faults
+	Weak     bool `json:"weak,omitempty"`      // a module without unwrap templates, which the operator has accepted
+	DeviceSO bool `json:"device_so,omitempty"` // the SO logs in at the device
+
+	Journal string `json:"journal"`
+	InParts bool   `json:"in_parts,omitempty"` // the journal is closed when it is full
+
+	UserPIN PINSource `json:"user_pin,omitzero"`
+	SOPIN   PINSource `json:"so_pin,omitzero"`
+
+	Folder SignerFolder `json:"folder,omitempty"` // "" in an installation with one user
+	Guard  *Guard       `json:"guard,omitempty"`  // nil unless the signer's service has started the process
+}
+
+// Guard is given to a process whose peer is the server of an installation with a signer. Such a process is "guarded": it takes
+// that peer for an intruder. The processes of an installation with one user, and those of an operator's command, are not.
+type Guard struct {
+	Secret       []byte `json:"secret"`   // with which the ceremonies of one run of the signer vouch for what they send each other
+	Identity     []byte `json:"identity"` // PKCS #8 of the key with which the signer endorses keys for people
+	ExportCAKeys bool   `json:"export_ca_keys,omitempty"`
+}
+
+// Guarded reports whether the process takes its peer for an intruder.
+func (s Setup) Guarded() bool { return s.Guard != nil }
+
+// Account returns the path of the token's account.
+func (s Setup) Account() string { return s.Journal + AccountSuffix }
+
+// Authority returns the path of the account that knows the officers and the warrants that were spent. A signer keeps one for the
+// whole node, so that a token which is new there does not have to believe the first roster that it is shown.
+func (s Setup) Authority() string {
+	if s.Folder == "" {
+		return s.Account()
+	}
+	return s.Folder.Authority()
+}
+
+// EnrolledSerial returns the serial number that the token must have, given the one that the peer has enrolled. An intruder can only
+// narrow the choice that the settings leave, and so cannot have the PIN tried on another token.
+func (s Setup) EnrolledSerial(claimed string) (string, error) {
+	if !s.Guarded() {
+		return claimed, nil
+	}
+
+	if s.Serial != "" && claimed != "" && s.Serial != claimed {
+		return "", Faultf(ExitForeign, "%w: token %.80q is enrolled, but the signer's settings name %s", ErrForeign, claimed, s.Serial)
+	}
+	return cmp.Or(s.Serial, claimed), nil
+}
+
+// SignerFolder is the folder in which a signer keeps its state.
+type SignerFolder string
+
+// SharedMode is the mode of the files in [SignerFolder.Journals]. The server is in their group, so it can read and not change them.
+const SharedMode os.FileMode = 0o640
+
+// Journals returns the folder of the journals and accounts.
+func (f SignerFolder) Journals() string { return filepath.Join(string(f), "journals") }
+
+// Private returns the folder that only the signer's user can enter.
+func (f SignerFolder) Private() string { return filepath.Join(string(f), "private") }
+
+// Authority returns the path of the node's account.
+func (f SignerFolder) Authority() string {
+	return filepath.Join(f.Journals(), "hsm-signer"+AccountSuffix)
+}
+
+// Create makes the two folders below f, unless they exist.
+func (f SignerFolder) Create() error {
+	for folder, mode := range map[string]os.FileMode{f.Journals(): 0o750, f.Private(): 0o700} {
+		err := os.Mkdir(folder, mode)
+		if errors.Is(err, fs.ErrExist) {
+			continue
+		}
+		if err == nil {
+			err = os.Chmod(folder, mode) // the umask has taken the group's rights
+		}
+		if err != nil {
+			return fmt.Errorf("creating the signer's folders: %w", err)
+		}
+	}
+	return nil
+}
+
+// Lock waits until no other process of the signer has the lock of that name. The lock is a file that the server cannot open.
+func (f SignerFolder) Lock(name string) (unlock func(), err error) {
+	file, err := os.OpenFile(filepath.Join(f.Private(), name+".lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("locking: %w", err)
+	}
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX); err != nil {
+		file.Close()
+		return nil, fmt.Errorf("locking %s: %w", file.Name(), err)
+	}
+	return func() { file.Close() }, nil
+}
+
+// Share creates a file of a signer's journals if it is missing, and lets the server read it.
+func Share(path string) error {
+	file, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, SharedMode)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return file.Chmod(SharedMode)
+}

@@ -1,0 +1,51 @@
+package hsmstore
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/protocol"
+)
+
+// ResolutionReader reads the approved requests that a signer keeps, up to the roster in force of a history.
+type ResolutionReader func(context.Context, admin.History) ([]quorum.Resolution, error)
+
+// Trust is a ledger that an operator has named to a signer.
+type Trust struct {
+	Ledger      audit.LedgerID
+	Genesis     audit.Leaf // entry 0; the caller has checked that the ledger's ID is its hash
+	Rosters     admin.History
+	Resolutions ResolutionReader
+}
+
+// FoundSigner tells a signer which ledger it serves, and has it verify and record what the officers have decided since entry 0. Only
+// an operator's command can. A store that such a command opens does the same, so this is for a signer whose CA exists already.
+func FoundSigner(ctx context.Context, signer *hsmconfig.Signer, t Trust) error {
+	if signer == nil || signer.IsRemote() {
+		return errors.New("only root can tell the signer which CA it serves, and only where hsm.signer is set")
+	}
+
+	history := func(context.Context) (admin.History, error) { return t.Rosters, nil }
+	source := mandate.Source{Signer: signer, History: history, Resolutions: t.Resolutions}
+	return source.Found(ctx, t.Ledger, t.Genesis)
+}
+
+// DropJournalPart deletes a closed part of a member's journal, once it is in the archive. A signer keeps its own for a time that the
+// server cannot shorten, and dropped is false until then.
+func DropJournalPart(m MemberConfig, part string) (dropped bool, err error) {
+	if !m.Signer.IsRemote() {
+		return true, m.Signer.AsItsUser(func() error { return os.Remove(part) })
+	}
+
+	q := protocol.ServiceRequest{Member: m.Name, Part: filepath.Base(part)}
+	err = process.AskService(m.Signer, protocol.OpDropPart, q, &dropped)
+	return dropped, err
+}

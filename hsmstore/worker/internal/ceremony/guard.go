@@ -1,0 +1,177 @@
+package ceremony
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/miekg/pkcs11"
+
+	"chancery/admin/quorum"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/pintries"
+	"chancery/hsmstore/worker/internal/token"
+)
+
+// A guarded ceremony takes the server that sends and relays its commands for an intruder. This file has what it does beyond the
+// checks of permission.go. A ceremony that is not guarded leaves all of it out, because its peer has the PINs.
+
+// The commands that the server may give. Any other is an operator's alone, and so is a new one until it is listed here.
+var (
+	// These try a PIN, prepare an import, prove a backup, or activate an offline member by the officers' shares.
+	withoutWarrant = []byte{
+		protocol.CmdPINCount, protocol.CmdLogin,
+		protocol.CmdImportPair, protocol.CmdImportTrial, protocol.CmdImport,
+		protocol.CmdBackupFind, protocol.CmdProve,
+		protocol.CmdShareKey, protocol.CmdShare, protocol.CmdJoin, protocol.CmdNewShares, protocol.CmdRotate, protocol.CmdKeep,
+	}
+
+	// Those of these that change a key of the cluster also need their own act.
+	withWarrant = []byte{
+		protocol.CmdGenerate, protocol.CmdGenerateUndo, protocol.CmdImportUndo,
+		protocol.CmdTransport, protocol.CmdNewKEKs, protocol.CmdImportKEKs, protocol.CmdHopPair, protocol.CmdHopImport,
+		protocol.CmdWrapTest, protocol.CmdUnwrapTest, protocol.CmdWrap, protocol.CmdUnwrap,
+		protocol.CmdBackupOpen, protocol.CmdBackupTest, protocol.CmdBackupDrop,
+		protocol.CmdDestroy, protocol.CmdClear, protocol.CmdExport,
+	}
+)
+
+// checkOffered refuses a command that the server may not give, or not now.
+func (d dispatcher) checkOffered(command byte) error {
+	if !d.ceremony.setup.Guarded() {
+		return nil
+	}
+
+	// The server has seen the encrypted shares, so nothing is done with their PIN before it is replaced.
+	replacesPIN := command == protocol.CmdNewShares || command == protocol.CmdRotate
+	if d.shares.mustRotate && !replacesPIN {
+		return fmt.Errorf("%w: ceremony command %d came before the PIN from the shares was replaced", quorum.ErrNotGranted, command)
+	}
+
+	switch {
+	case slices.Contains(withoutWarrant, command):
+		return nil
+	case !slices.Contains(withWarrant, command):
+		return fmt.Errorf("%w: ceremony command %d is for an operator's command on the signer's machine", quorum.ErrNotGranted, command)
+	case d.ceremony.open.Warrant == nil:
+		return fmt.Errorf("%w: ceremony command %d needs the officers' warrant", quorum.ErrNotGranted, command)
+	}
+	return nil
+}
+
+// checkOwnName refuses an act about another HSM than the one that the signer has started this process for.
+func (c *ceremony) checkOwnName(member string) error {
+	if c.setup.Guarded() && member != c.setup.Member {
+		return fmt.Errorf("%w: this is HSM %s, and not %.64q", quorum.ErrNotGranted, c.setup.Member, member)
+	}
+	return nil
+}
+
+// useOnce refuses an act that was already carried out on this token under the same warrant. It is for acts whose repetition would
+// fill the token or destroy a copy again. Repeating any other act has the same result as the first time.
+func (c *ceremony) useOnce(act string) error {
+	if !c.setup.Guarded() {
+		return nil
+	}
+
+	unlock, err := c.setup.Folder.Lock(filepath.Base(c.setup.Account()))
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	a, err := account.Read(c.setup.Account())
+	if err != nil {
+		return err
+	}
+	return a.UseOnce(c.open.Warrant, act)
+}
+
+// recordedLogin makes a login under the protection of package pintries, as a worker does. So however often the server asks, a wrong
+// PIN in the signer's settings does not lock the token. info is what the token has reported just before.
+func (c *ceremony) recordedLogin(user uint, info pkcs11.TokenInfo, login func() error) error {
+	if !c.setup.Guarded() {
+		return login()
+	}
+
+	journal, source := c.setup.Journal, c.setup.UserPIN
+	if user == pkcs11.CKU_SO {
+		journal, source = pintries.OfSO(journal), c.setup.SOPIN
+	}
+
+	// A PIN from shares has no source. It was checked against the commitments of a set that was made here.
+	if source.Name == "" {
+		return login()
+	}
+
+	unlock, err := c.process.LockLogins()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	record, err := pintries.Read(journal, c.serial, source)
+	if err != nil {
+		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
+	}
+	if err := record.Withheld(c.setup.Member, source, token.CountWrongPINs(info, user)); err != nil {
+		return err
+	}
+	return record.Try(journal, source, login)
+}
+
+// vouch returns this process's voucher for a message that the server is to relay. kind says what the parts are.
+func (c *ceremony) vouch(kind string, parts ...any) (*protocol.Voucher, error) {
+	if !c.setup.Guarded() {
+		return nil, nil
+	}
+
+	v := &protocol.Voucher{Member: c.setup.Member, Serial: c.serial}
+	mac, err := c.macOf(v, kind, parts)
+	if err != nil {
+		return nil, err
+	}
+	v.MAC = mac
+	return v, nil
+}
+
+// checkVoucher refuses a relayed message unless another process of this signer has vouched for it.
+func (c *ceremony) checkVoucher(v *protocol.Voucher, kind string, parts ...any) error {
+	if !c.setup.Guarded() {
+		return nil
+	}
+
+	forged := fmt.Errorf("%w: the %s does not come from an HSM of this signer", quorum.ErrNotGranted, kind)
+	if v == nil {
+		return forged
+	}
+	want, err := c.macOf(v, kind, parts)
+	if err != nil {
+		return err
+	}
+	if !hmac.Equal(v.MAC, want) {
+		return forged
+	}
+	return nil
+}
+
+// macOf returns the HMAC-SHA256 of a message and its sender, as a JSON array.
+func (c *ceremony) macOf(sender *protocol.Voucher, kind string, parts []any) ([]byte, error) {
+	mac := hmac.New(sha256.New, c.setup.Guard.Secret)
+	if err := json.NewEncoder(mac).Encode([]any{kind, sender.Member, sender.Serial, parts}); err != nil {
+		return nil, fmt.Errorf("encoding the %s: %w", kind, err)
+	}
+	return mac.Sum(nil), nil
+}
+
+// The kinds of messages that are vouched for.
+const (
+	transportKey = "transport key"
+	hopKey       = "transport key of the target"
+	wrappedKEK   = "key-encryption key"
+	wrappedCopy  = "wrapped key"
+)

@@ -1,0 +1,78 @@
+package signer
+
+import (
+	"fmt"
+
+	"chancery/admin/quorum"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/keyalg"
+)
+
+// These are the checks of a guarded worker on what the server says about ledger, keys and cluster. A worker that is not guarded
+// leaves them out, because its peer has the PIN and can write the accounts.
+
+// checkLedger refuses any ledger but the one that the operator has named to the signer.
+func (w *worker) checkLedger(id string) error {
+	if !w.child.Setup.Guarded() {
+		return nil
+	}
+
+	a, err := account.Read(w.child.Setup.Authority())
+	if err != nil {
+		return err
+	}
+	return a.CheckLedger(id)
+}
+
+// checkAlgorithm refuses an algorithm that is not for the key's purpose. The public half of an RSA key does not show its padding,
+// and a CA's key must never be used without one.
+func (w *worker) checkAlgorithm(k *workerKey) error {
+	if !w.child.Setup.Guarded() {
+		return nil
+	}
+
+	if err := keyalg.CheckPurpose(k.Alg.Name, k.binding.Purpose.String()); err != nil {
+		return fmt.Errorf("%w: %w", quorum.ErrNotGranted, err)
+	}
+	return nil
+}
+
+// checkAdoption refuses a key without one of our labels, unless the officers have adopted it for exactly this use. Otherwise an
+// intruder could claim the key of another program on the token, and sign digests with it.
+func (w *worker) checkAdoption(k *workerKey, p protocol.PinnedKey) error {
+	a, err := account.Read(w.child.Setup.Authority())
+	if err != nil {
+		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
+	}
+
+	if p.Adopted == nil {
+		return fmt.Errorf("%w: key %.64q has none of our labels, and is not an adopted one", quorum.ErrNotGranted, p.Name)
+	}
+	act := quorum.AdoptKeyAct(p.Name, p.Purpose.String(), p.Algorithm, p.Subject, k.binding.SPKIHash, p.Adopted.Weak...)
+	if !a.Approved(act) {
+		return fmt.Errorf("%w: the officers have not approved %.200q", quorum.ErrNotGranted, act)
+	}
+
+	// The act names a public key, but the server names the object. A secret key sends its check value with each MAC instead.
+	if k.Alg.Symmetric() {
+		return nil
+	}
+	return w.token.CheckShownPublicKey(k.Handle, k.public)
+}
+
+// mayRetire refuses the retirement of the cluster, which cannot be undone, unless the officers have approved it.
+func (w *worker) mayRetire() error {
+	if !w.child.Setup.Guarded() {
+		return nil
+	}
+
+	a, err := account.Read(w.child.Setup.Authority())
+	if err != nil {
+		return err
+	}
+	if !a.Approved(quorum.RetireAct()) {
+		return fmt.Errorf("%w: the officers have not retired the cluster", quorum.ErrNotGranted)
+	}
+	return nil
+}

@@ -1,0 +1,270 @@
+// Package service is the signer's service, "chancery-hsm serve". It runs under a user of its own, and starts the workers and the
+// ceremony processes that the server asks for on a Unix socket. It loads no vendor's module itself, and relays no signature: the
+// server gets a socket to each process.
+//
+// The service takes the server for an intruder. So the server only names a token. Its module, its PINs and its files come from
+// settings that the server cannot change, and every process is told to be on its guard (protocol.Guard). Anyone who can open the
+// socket is treated alike, and its mode gives that right to the signer's group.
+//
+// Begin with [Serve]. launch.go starts and supervises the processes, and settings.go reads the configuration file.
+package service
+
+import (
+	"bufio"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"chancery/admin/quorum"
+	"chancery/hsmstore/journal"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/refusals"
+)
+
+const (
+	// maxConnections bounds the processes too, because each has a connection. A node has one worker for each HSM, and a few
+	// ceremonies at a time. Further connections wait.
+	maxConnections = 128
+
+	// requestTimeout is how long the server may take to send a request, or to take an answer.
+	requestTimeout = 10 * time.Second
+)
+
+// service is one run of the signer.
+type service struct {
+	log      *slog.Logger
+	folder   protocol.SignerFolder
+	secret   []byte // see [protocol.Guard]
+	identity []byte
+
+	mu       sync.Mutex
+	settings *Settings
+	running  map[int]*running // by the ID of the process
+}
+
+// Serve answers the server until ctx ends, and then ends the processes that it has started. ready is called when it listens.
+func Serve(ctx context.Context, settings *Settings, log *slog.Logger, ready func()) error {
+	if err := settings.Folder.Create(); err != nil {
+		return err
+	}
+	identity, err := Identity(settings.Folder)
+	if err != nil {
+		return err
+	}
+
+	s := &service{
+		log:      log,
+		folder:   settings.Folder,
+		secret:   make([]byte, 32),
+		identity: identity,
+		settings: settings,
+		running:  map[int]*running{},
+	}
+	rand.Read(s.secret)
+
+	listener, err := listen(settings.Socket)
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
+	defer context.AfterFunc(ctx, func() { listener.Close() })()
+
+	log.Info("the signer is ready", "socket", settings.Socket, "version", protocol.Build)
+	ready()
+	return s.acceptAll(ctx, listener)
+}
+
+// listen replaces the socket that a crash has left, but not that of a running signer.
+func listen(path string) (*net.UnixListener, error) {
+	if Answers(path) {
+		return nil, fmt.Errorf("another signer is running at %s", path)
+	}
+	if st, err := os.Lstat(path); err == nil && st.Mode().Type() == fs.ModeSocket {
+		_ = os.Remove(path) // if it stays, listening fails and says why
+	}
+
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
+	if err != nil {
+		return nil, fmt.Errorf("hsm.signer: %w", err)
+	}
+	if err := os.Chmod(path, 0o660); err != nil {
+		listener.Close()
+		return nil, fmt.Errorf("hsm.signer: %w", err)
+	}
+	return listener, nil
+}
+
+// Answers reports whether a service listens at a socket.
+func Answers(socket string) bool {
+	conn, err := net.DialTimeout("unix", socket, requestTimeout)
+	if err != nil {
+		return false
+	}
+	conn.Close()
+	return true
+}
+
+func (s *service) acceptAll(ctx context.Context, listener *net.UnixListener) error {
+	var handlers sync.WaitGroup
+	defer handlers.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	places := make(chan struct{}, maxConnections)
+	for {
+		places <- struct{}{}
+		conn, err := listener.AcceptUnix()
+		if errors.Is(err, net.ErrClosed) {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("accepting a connection: %w", err)
+		}
+
+		handlers.Go(func() {
+			defer func() { <-places }()
+			defer conn.Close()
+			s.handle(ctx, conn)
+		})
+	}
+}
+
+// handle serves the one request of a connection.
+func (s *service) handle(ctx context.Context, conn *net.UnixConn) {
+	_ = conn.SetDeadline(time.Now().Add(requestTimeout))
+	f, err := protocol.ReadFrame(bufio.NewReader(conn))
+	if err != nil {
+		return // nothing was asked, as by chancery-hsm status
+	}
+
+	// The version is looked at first, because the rest of a request of another version may not be readable.
+	var q protocol.ServiceRequest
+	malformed := json.Unmarshal(f.Payload, &q)
+	switch {
+	case q.Build != protocol.Build:
+		err = unavailable("it is of version %q and the server of %.64q; install one version, and restart both", protocol.Build, q.Build)
+	case malformed != nil:
+		err = refusal("the request is malformed")
+	case f.Op == protocol.OpLaunch:
+		err = s.launch(ctx, conn, q)
+	default:
+		err = s.answer(conn, f.Op, q)
+	}
+	if err == nil {
+		return
+	}
+
+	fault, isFault := errors.AsType[*protocol.Fault](err)
+	if !isFault {
+		fault = &protocol.Fault{Code: protocol.ExitSigner, Err: err}
+	}
+	if errors.Is(err, quorum.ErrNotGranted) || fault.Code == protocol.ExitProtocol {
+		fault.Code = protocol.ExitGrant
+		refusals.Report(s.folder, q.Member, err.Error())
+	}
+	_, _ = conn.Write(protocol.FatalFrame(fault.Code, err))
+}
+
+// unavailable returns the error for a request that an honest server can make, and that an operator must make possible.
+func unavailable(format string, args ...any) error {
+	return protocol.Faultf(protocol.ExitSigner, format, args...)
+}
+
+// refusal returns the error for a request that an honest server never makes.
+func refusal(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", quorum.ErrNotGranted, fmt.Sprintf(format, args...))
+}
+
+// answer serves a request that starts no process.
+func (s *service) answer(conn *net.UnixConn, op byte, q protocol.ServiceRequest) (err error) {
+	var reply any = struct{}{}
+	switch {
+	case op == protocol.OpNamePIN:
+		reply, err = s.namePIN(q)
+	case op == protocol.OpDropPart:
+		reply, err = s.dropPart(q)
+	case op == protocol.OpDeliver && q.Delivery != nil:
+		err = account.Deliver(s.folder, *q.Delivery, (*account.Account).Receive)
+	default:
+		err = refusal("request %d is unknown", op)
+	}
+	if err != nil {
+		return err
+	}
+
+	_ = conn.SetDeadline(time.Now().Add(requestTimeout))
+	return protocol.WriteJSON(conn, 1, protocol.StatusOK, reply)
+}
+
+// namePIN tells the server that a PIN is there, and whether it is the same as before.
+func (s *service) namePIN(q protocol.ServiceRequest) (string, error) {
+	m, err := s.current().token(q.Member, q.Backup)
+	if err != nil {
+		return "", err
+	}
+
+	of := protocol.PINOfUser
+	if q.PINs.SO {
+		of = protocol.PINOfSO
+	}
+	_, source, err := m.ReadPIN(of)
+	return source.Value, err
+}
+
+// dropPart deletes a closed part of a journal if it is old enough. The signer cannot see the archive, so it is the age that keeps
+// an intruder from erasing the record of what they have signed.
+func (s *service) dropPart(q protocol.ServiceRequest) (dropped bool, err error) {
+	settings := s.current()
+	m, err := settings.token(q.Member, false)
+	if err != nil {
+		return false, err
+	}
+	parts, err := journal.Parts(m.JournalPath)
+	if err != nil {
+		return false, err
+	}
+
+	at := slices.IndexFunc(parts, func(path string) bool { return filepath.Base(path) == q.Part })
+	if at < 0 {
+		return false, refusal("%.100q is not a closed part of the journal", q.Part)
+	}
+	st, err := os.Stat(parts[at])
+	if err != nil {
+		return false, err
+	}
+	if time.Since(st.ModTime()) < settings.keepParts {
+		return false, nil
+	}
+
+	s.log.Info("deleting a part of a journal that the server has archived", "file", parts[at])
+	return true, os.Remove(parts[at])
+}
+
+// current returns the settings as the file has them now, so that a new HSM or an SO PIN needs no restart. While the file has a
+// mistake, the last good settings remain.
+func (s *service) current() *Settings {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	now, err := Load(s.settings.file)
+	switch {
+	case err != nil:
+		s.log.Warn("the changed settings are not used", "err", err)
+	case now.Folder != s.folder:
+		s.log.Warn("the changed settings are not used: another hsm.signer_folder needs a restart")
+	default:
+		s.settings = now
+	}
+	return s.settings
+}
