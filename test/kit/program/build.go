@@ -42,6 +42,7 @@ func BuildChancery() error {
 var (
 	noCgo    = []string{"CGO_ENABLED=0"}
 	racing   = once("chancery-race", nil, tags, "-race", "./cmd/chancery")
+	hsm      = once("chancery-hsm", nil, tags, "./cmd/chancery-hsm")
 	verifier = once("chancery-verify", noCgo, "./cmd/chancery-verify")
 	signer   = once("chancery-sign", noCgo, "./cmd/chancery-sign")
 	lego     = once("lego", nil, "-C", "test/lego", "-tags=lego_dnslight,lego_dns_dnsupdate", "github.com/go-acme/lego/v5")
@@ -78,6 +79,9 @@ func BuildWithMovableClock(name string, replaced map[string]string) error {
 
 // Verifier returns the path of chancery-verify.
 func Verifier(t testing.TB) string { return built(t, "chancery-verify", verifier) }
+
+// HSM returns the path of chancery-hsm.
+func HSM(t testing.TB) string { return built(t, "chancery-hsm", hsm) }
 
 // Signer returns the path of chancery-sign.
 func Signer(t testing.TB) string { return built(t, "chancery-sign", signer) }

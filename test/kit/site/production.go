@@ -1,6 +1,7 @@
 package site
 
 import (
+	"crypto/rand"
 	"fmt"
 	"net"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"chancery/test/kit/await"
@@ -26,7 +28,8 @@ type Production struct {
 	HTTPS     string
 	HTTP      string
 	Challenge int
-	Env       []string // of the server, besides ours
+	Env       []string            // of the server, besides ours
+	User      *syscall.Credential // of the server; nil: ours
 }
 
 func (p *Production) Write(name, text string) string {
@@ -79,15 +82,12 @@ func (p *Production) Serve() *Site {
 	p.T.Helper()
 
 	s := &Site{T: p.T, Dir: p.Dir, HTTPS: p.HTTPS, HTTP: p.HTTP, Challenge: p.Challenge, Log: &program.Output{}}
-	socket := filepath.Join(p.T.TempDir(), "notify")
-	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
-	if err != nil {
-		p.T.Fatal(err)
-	}
+	l := listenForReadiness(p.T)
 	defer l.Close()
 
 	s.Cmd = exec.Command(p.Bin, "serve", "--config", p.Config)
-	s.Cmd.Env = slices.Concat(os.Environ(), p.Env, []string{"NOTIFY_SOCKET=" + socket})
+	s.Cmd.Env = slices.Concat(os.Environ(), p.Env, []string{"NOTIFY_SOCKET=" + l.LocalAddr().String()})
+	s.Cmd.SysProcAttr = &syscall.SysProcAttr{Credential: p.User}
 	s.Cmd.Stderr = s.Log.File()
 	if err := s.Cmd.Start(); err != nil {
 		p.T.Fatal(err)
@@ -108,12 +108,28 @@ func (p *Production) Serve() *Site {
 		}
 	})
 
-	_ = l.SetReadDeadline(await.Deadline(p.T))
+	awaitReadiness(p.T, l, s.Log)
+	return s
+}
+
+// listenForReadiness opens a socket for sd_notify(3). Its address is abstract, so a service of any user can reach it.
+func listenForReadiness(t testing.TB) *net.UnixConn {
+	t.Helper()
+
+	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: "@chancery-test-" + rand.Text(), Net: "unixgram"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+func awaitReadiness(t testing.TB, l *net.UnixConn, log *program.Output) {
+	t.Helper()
+
+	_ = l.SetReadDeadline(await.Deadline(t))
 	buf := make([]byte, 64)
 	n, err := l.Read(buf)
-	if err != nil || !strings.HasPrefix(string(buf[:n]), "READY=1\n") {
-		p.T.Fatalf("the server did not say that it is ready: %v\n%s", err, s.Log)
+	if err != nil || !strings.HasPrefix(string(buf[:n]), "READY=1") {
+		t.Fatalf("the service did not say that it is ready: %v\n%s", err, log)
 	}
-
-	return s
 }
