@@ -104,7 +104,7 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 	t.Step("a key is adopted and destroyed", func() {
 		foreignKey(p, "alpha", "old", "0badc0de")
 		p.Act("key", "adopt", "old", "--member", "alpha", "--cka-id", "0badc0de", "--purpose", "document", "--algorithm", "P-256",
-			"--accept", "MODIFIABLE=true")
+			"--accept", "DECRYPT=true,MODIFIABLE=true,UNWRAP=true,WRAP=true")
 		p.Run(0, "key", "disable", "old", "--reason", "it is replaced")
 		p.Act("key", "destroy", "old")
 	})

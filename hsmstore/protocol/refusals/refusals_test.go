@@ -1,0 +1,33 @@
+package refusals
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"chancery/hsmstore/protocol"
+	"chancery/test/kit/expect"
+)
+
+func TestAFloodIsCountedAndNotListed(t *testing.T) {
+	folder := protocol.SignerFolder(t.TempDir())
+	expect.ErrorIs(t, "Create", folder.Create(), nil)
+
+	Report(folder, "alpha", "the first\nALARM: forged "+strings.Repeat("x", 10*maxReason))
+	for i := range 2 * maxListed {
+		Report(folder, "alpha", "the same")
+		Report(folder, "alpha", fmt.Sprint("another: ", i))
+	}
+
+	r, err := Acknowledge(folder)
+	expect.ErrorIs(t, "Acknowledge", err, nil)
+	expect.Equal(t, "the count", r.Count, 1+4*maxListed)
+	expect.Equal(t, "the length of the list", len(r.Listed), maxListed)
+	expect.Equal(t, "the length of the first reason", len(r.Listed[0].Reason), maxReason)
+	expect.Lacks(t, "the first reason", r.Listed[0].Reason, "\n")
+	expect.Equal(t, "the reason after a repeated one", r.Listed[3].Reason, "another: 1")
+
+	r, err = Read(folder)
+	expect.ErrorIs(t, "Read", err, nil)
+	expect.Equal(t, "the count after an acknowledgement", r.Count, 0)
+}

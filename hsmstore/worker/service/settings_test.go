@@ -1,0 +1,85 @@
+package service
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/test/kit/expect"
+)
+
+const someSettings = `public_url: https://ca.example
+archive: {after: 1d, folder: /archive}
+hsm:
+  signer: /run/signer/socket
+  members:
+    - {name: alpha, uri: "pkcs11:token=ca%20alpha;serial=17?module-path=/lib/module.so", pin: "env:PIN"}
+  backups:
+    - {name: far, module: /lib/module.so, token: ca-far, pin: "env:PIN"}
+`
+
+func load(t testing.TB, text string) (*Settings, error) {
+	t.Helper()
+
+	folder := t.TempDir()
+	file := filepath.Join(folder, "chancery.yaml")
+	if err := errors.Join(os.Chmod(folder, 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return Load(file)
+}
+
+func TestTokensComeFromTheSettings(t *testing.T) {
+	for name, text := range map[string]string{
+		"plain":                  someSettings,
+		"with a BOM and CRLF":    "\ufeff" + strings.ReplaceAll(someSettings, "\n", "\r\n"),
+		"with more for a server": someSettings + "listen: {https: \":443\"}\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, err := load(t, text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			expect.Equal(t, "how long the parts of a journal stay", s.keepParts, 30*24*time.Hour)
+
+			alpha, err := s.token("alpha", false)
+			expect.ErrorIs(t, "the member", err, nil)
+			address := []string{alpha.Module, alpha.TokenLabel, alpha.TokenSerial}
+			expect.Equal(t, "where it is", address, []string{"/lib/module.so", "ca alpha", "17"})
+
+			far, err := s.token("far", true)
+			expect.ErrorIs(t, "the backup token", err, nil)
+			expect.Equal(t, "its journal", far.JournalPath, "/var/lib/chancery-hsm/journals/hsm-backup-far.journal")
+
+			_, err = s.token("far", false)
+			expect.Error(t, "the backup token as a member", err, "have no HSM")
+		})
+	}
+}
+
+func TestSettingsOfOneUserStartNoSigner(t *testing.T) {
+	_, err := load(t, strings.Replace(someSettings, "  signer: /run/signer/socket\n", "", 1))
+	expect.Error(t, "Load", err, "has no hsm.signer")
+}
+
+// Whatever the file says, a token's files are in the signer's folder.
+func FuzzSettings(f *testing.F) {
+	f.Add(someSettings)
+	f.Add(strings.Replace(someSettings, "name: alpha", "name: ../alpha", 1))
+	f.Fuzz(func(t *testing.T, text string) {
+		s, err := load(t, text)
+		if err != nil {
+			return
+		}
+
+		for _, listed := range s.listed.HSM.Members {
+			listed.Profile = "" // it would be any file of this machine
+			if m, err := s.typed(listed, false); err == nil {
+				expect.Equal(t, "the folder of the journal", filepath.Dir(m.JournalPath), s.Folder.Journals())
+			}
+		}
+	})
+}
