@@ -130,7 +130,7 @@ func RestoreAct(manifestHash [32]byte) string { return Act("restore", HexHash(ma
 // RecoverAct lets the ledger continue from a database that lost its newest entries: size entries are left, whose tree has
 // this root; entries from common on and up to known had different content and are given up.
 func RecoverAct(size uint64, root [32]byte, common, known uint64) string {
-	return Act("recover-ledger", strconv.FormatUint(size, 10), HexHash(root), strconv.FormatUint(common, 10), strconv.FormatUint(known, 10))
+	return Act(recoverAction, strconv.FormatUint(size, 10), HexHash(root), strconv.FormatUint(common, 10), strconv.FormatUint(known, 10))
 }
 
 // ReplaceAct lets a checkpoint key (SPKI DER) continue a ledger whose HSMs are lost, after size entries whose tree has this root.

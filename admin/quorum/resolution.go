@@ -20,7 +20,10 @@ func (r Resolution) Check(ledger base.LedgerID, roster [32]byte) (Proposal, erro
 	if err != nil {
 		return Proposal{}, fmt.Errorf("%w: %w", ErrNotGranted, err)
 	}
-	if ParametersDigest(r.Parameters) != p.Parameters {
+
+	// The ledger keeps the warrant of a recovery without its parameters, and a signer needs only its act.
+	bareRecovery := p.Action == recoverAction && len(r.Parameters) == 0
+	if !bareRecovery && ParametersDigest(r.Parameters) != p.Parameters {
 		return Proposal{}, fmt.Errorf("%w: the parameters are not those that were signed", ErrNotGranted)
 	}
 	return r.Warrant.CheckFor(nil, ledger, roster, p.NotBefore)

@@ -31,6 +31,7 @@ import (
 //	active, inactive                    officers have activated an offline member, and that ended
 //	recovered <size> <seq> <nonce>      the officers let the ledger continue from a size: checkpoints that the
 //	                                    worker's journal has up to record seq cover entries that were given up
+//	recovered … <root> <known>          the same with more of the officers' act; earlier versions wrote the short form
 //
 // Only a signer writes these. The first three are in the account of the node, and the last is in that of a token:
 //
@@ -58,18 +59,14 @@ type Account struct {
 	resolved map[string]bool // by the resolution's nonce
 	approved map[string]bool
 	used     map[string]bool
+
+	recovered []Recovery // all of them, oldest first
 }
 
 // ShareSets are the sets of shares of a PIN that were made here, each by its hash.
 type ShareSets struct {
 	Current string   // the one in force; "" if there never was one
 	Drawn   []string // those generated after it; after a crash, one of them may be in force instead
-}
-
-// Recovery records that the ledger continues from the tree size Size. The checkpoints in the worker's journal up to record Seq
-// cover entries that were given up.
-type Recovery struct {
-	Size, Seq uint64
 }
 
 type warrantUse struct {
@@ -143,11 +140,8 @@ func (a *Account) applyRecord(f []string) bool {
 		a.Random[f[1]] = true
 	case is("bound", 3):
 		a.Bound[f[1]] = f[2]
-	case is("recovered", 4):
-		if _, err := fmt.Sscan(f[1]+" "+f[2], &a.LastRecovery.Size, &a.LastRecovery.Seq); err != nil {
-			return false
-		}
-		a.Recoveries[f[3]] = true
+	case is("recovered", 4), is("recovered", 6):
+		return a.applyRecovery(f)
 	case is("drawn", 2), is("split", 2):
 		a.applyShareSet(f[0], protocol.PINOfSO, f[1])
 	case is("drawn", 3), is("split", 3):

@@ -159,10 +159,10 @@ func (a *Account) recordResolutions(d protocol.Delivery, roster string) error {
 	return nil
 }
 
-// recordActs records those of the approved acts that the workers of every node must know: adoptions, and the retirement.
+// recordActs records those of the approved acts that the workers of every node must know: adoptions, recoveries and the retirement.
 func (a *Account) recordActs(acts []string) error {
 	for _, act := range acts {
-		lasts := strings.HasPrefix(act, "adopt-key ") || act == quorum.RetireAct()
+		lasts := strings.HasPrefix(act, "adopt-key ") || strings.HasPrefix(act, "recover-ledger ") || act == quorum.RetireAct()
 		if !lasts || a.Approved(act) {
 			continue
 		}
@@ -174,7 +174,7 @@ func (a *Account) recordActs(acts []string) error {
 	return nil
 }
 
-// Approved reports whether the officers have approved an adoption or the retirement.
+// Approved reports whether the officers have approved an adoption, a recovery or the retirement.
 func (a *Account) Approved(act string) bool { return a.approved[hashOf(act)] }
 
 func hashOf(text string) string { return quorum.HexHash(sha256.Sum256([]byte(text))) }

@@ -38,12 +38,12 @@ func TestAttack_AUD_04_RecoveryToldAgain(t *testing.T) {
 		return a.LastRecovery
 	}
 
-	if got := tell(1, 100, 51); got != (account.Recovery{Size: 100, Seq: 50}) {
+	if got := tell(1, 100, 51); got != (account.Recovery{Size: 100, Seq: 50, Known: 110}) {
 		t.Errorf("first recovery: %+v", got)
 	}
 
 	second := tell(2, 90, 71)
-	if second != (account.Recovery{Size: 90, Seq: 70}) {
+	if second != (account.Recovery{Size: 90, Seq: 70, Known: 100}) {
 		t.Errorf("second recovery: %+v", second)
 	}
 	if got := tell(1, 100, 81); got != second {

@@ -2,9 +2,10 @@ package ceremony
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
-	"strings"
 
 	"chancery/admin/quorum"
 	"chancery/hsmstore/journal"
@@ -12,12 +13,13 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// recordRecovery lifts, once, the signing worker's refusal to sign a smaller checkpoint. It records in the account the size from
+// recordRecovery lifts, once, the signing worker's refusal to sign a smaller checkpoint. It records in the account the tree from
 // which the ledger continues, and the position of the worker's journal: the checkpoints up to there cover entries that were given up.
 func (c *ceremony) recordRecovery(r protocol.Recovery) (struct{}, error) {
 	// Unlike other acts, this one needs a warrant even during genesis.
 	granted := slices.Contains(c.open.Acts, r.Act)
-	forThisSize := strings.HasPrefix(r.Act, fmt.Sprintf("recover-ledger %d ", r.Size))
+	recovery, isRecovery := quorum.ParseRecoverAct(r.Act)
+	forThisSize := isRecovery && recovery.Size == r.Size
 	signedByOfficers := c.open.Warrant != nil
 	if !granted || !forThisSize || !signedByOfficers {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitGrant, Err: fmt.Errorf("%w: %q", quorum.ErrNotGranted, r.Act)}
@@ -39,10 +41,11 @@ func (c *ceremony) recordRecovery(r protocol.Recovery) (struct{}, error) {
 		return struct{}{}, nil
 	}
 
+	// The journal may have been lost with the machine.
 	seq, err := journal.Position(c.setup.Journal)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitJournal, Err: fmt.Errorf("inspecting the worker's journal: %w", err)}
 	}
 
-	return struct{}{}, a.Append("recovered %d %d %s", r.Size, seq, nonce)
+	return struct{}{}, a.RecordRecovery(recovery, seq, nonce)
 }
