@@ -38,7 +38,7 @@ type CheckpointSigner interface {
 	// a line for each key, in order of generation. The line of a key that could not sign says why; that is not an error as long
 	// as another key has signed.
 	//
-	// An HSM's worker process refuses another origin, a size below one that it has signed, and a second body for the same size.
+	// An HSM's worker process refuses another origin, and any tree that does not continue the last one which it has signed.
 	// Such a refusal is ErrTampered, because the ledger is no longer what the worker saw.
 	SignCheckpoint(ctx context.Context, body []byte) ([]CheckpointLine, error)
 }

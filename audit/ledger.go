@@ -60,7 +60,7 @@ type Ledger struct {
 
 	failedGrants map[[32]byte]bool // used only by the sequencer; see [Ledger.noteFailedGrant]
 
-	edge    *Edge         // used only by the sequencer
+	edge    *Edge         // replaced only by the sequencer, under mu
 	newest  newestEntry   // used only by the sequencer
 	changed chan struct{} // wakes the checkpointer
 

@@ -209,3 +209,14 @@ func OpenGenesis(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 	keys, err = ParseList(list)
 	return l, Origin(string(domain), l.Ledger), keys, cmp.Or(err, unknown)
 }
+
+// IsGenesisOf reports whether an entry is entry 0 of a ledger, whose ID is its hash.
+func (l Leaf) IsGenesisOf(id LedgerID) bool {
+	encoded, err := l.Encode()
+	if err != nil {
+		return false
+	}
+
+	_, _, _, err = OpenGenesis(encoded)
+	return err == nil && l.Ledger == id
+}

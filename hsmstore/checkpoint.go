@@ -58,11 +58,16 @@ func (ms *Membership) hasSuccessor(ending *Key, m *member) bool {
 }
 
 // checkpointSigner implements audit.CheckpointSigner.
-type checkpointSigner struct{ door *door }
+type checkpointSigner struct {
+	door *door
+	last *lastCheckpoints
+}
 
 // CheckpointSigner returns what signs the ledger's checkpoints, with every usable checkpoint key. Each member has its own; in
 // older ledgers all members share one, which signs once. A checkpoint needs no intent, and every attempt is counted instead.
-func (s *Store) CheckpointSigner() audit.CheckpointSigner { return checkpointSigner{s.door} }
+func (s *Store) CheckpointSigner() audit.CheckpointSigner {
+	return checkpointSigner{door: s.door, last: &lastCheckpoints{signed: map[keyOnMember]signedBy{}}}
+}
 
 // SignCheckpoint implements [audit.CheckpointSigner]. A member that is not up is skipped; it waits only if all are down.
 func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]audit.CheckpointLine, error) {
@@ -92,7 +97,7 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 		if len(up) > 1 && len(k.Members()) == 1 {
 			attempts = 1
 		}
-		wg.Go(func() { lines[i].Signature, lines[i].Err = c.door.signCheckpoint(ctx, k, body, attempts) })
+		wg.Go(func() { lines[i].Signature, lines[i].Err = c.door.signCheckpoint(ctx, k, body, attempts, c.last) })
 	}
 
 	wg.Wait()
@@ -116,7 +121,7 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 }
 
 // signCheckpoint signs the body of a checkpoint with one key.
-func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempts uint8) ([]byte, error) {
+func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempts uint8, last *lastCheckpoints) ([]byte, error) {
 	// This path has no intent, so it must accept nothing but a checkpoint.
 	b := k.binding()
 	p, err := b.Parse(body)
@@ -139,9 +144,10 @@ func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempt
 		digest:      k.alg.Digest(body),
 		maxAttempts: attempts,
 		exempt:      keyuse.KindCheckpoint,
+		checkpoints: last,
 	})
 
-	// The form was checked above. So a worker that refuses has signed a later tree, or another one of this size: the ledger was
+	// The form was checked above. So a worker that refuses has signed a tree that this one does not continue: the ledger was
 	// rolled back or forked.
 	if errors.Is(err, ErrRefused) {
 		err = fmt.Errorf("%w: %w", audit.ErrTampered, err)

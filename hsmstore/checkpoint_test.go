@@ -56,11 +56,11 @@ func usual(c *cluster) error {
 		audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: acts}, issuerSpec, ocspSpec)
 }
 
-// lines expects a line of exactly these keys for a checkpoint, each by that very key.
-func (c *cluster) lines(t *testing.T, size uint64, names ...string) {
+// lines lets the ledger grow, and expects a line of exactly these keys for its checkpoint, each by that very key.
+func (c *cluster) lines(t *testing.T, names ...string) {
 	t.Helper()
 
-	body := checkpoint(c.Ledger.Origin(), size, 1)
+	body := c.grow(t, 1)
 	lines, err := c.Store.CheckpointSigner().SignCheckpoint(t.Context(), body)
 	if err != nil {
 		t.Fatal(err)
@@ -103,17 +103,17 @@ func TestCheckpointLines(t *testing.T) {
 	if err != nil || len(spkis) != 2 || !slices.Equal(spkis[1], c.Key(t, "checkpoint-m2").SPKI()) {
 		t.Fatalf("leaf 0 names %d keys: %v", len(spkis), err)
 	}
-	c.lines(t, 10, "checkpoint-m1", "checkpoint-m2")
+	c.lines(t, "checkpoint-m1", "checkpoint-m2")
 	back := c.away(t, "m2")
-	c.lines(t, 11, "checkpoint-m1")
+	c.lines(t, "checkpoint-m1")
 	c.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State != hsmstore.Up })
-	c.lines(t, 11, "checkpoint-m1")
+	c.lines(t, "checkpoint-m1")
 	if !c.Store.Ready() {
 		t.Error("without one checkpoint key the cluster is not ready")
 	}
 	back()
 	c.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up })
-	c.lines(t, 12, "checkpoint-m1", "checkpoint-m2")
+	c.lines(t, "checkpoint-m1", "checkpoint-m2")
 
 	serial := c.status("m2").Serial
 	must(c.Store.Membership.Drain(ctx, "m2", "test", false))
@@ -121,7 +121,7 @@ func TestCheckpointLines(t *testing.T) {
 	if s := c.Store.AnyKey("checkpoint-m2").State(); s != hsmstore.KeyDestroyed {
 		t.Errorf("the key of a member that left is %s", s)
 	}
-	c.lines(t, 13, "checkpoint-m1")
+	c.lines(t, "checkpoint-m1")
 	must(c.Store.Membership.Drain(ctx, "m1", "test", true))
 	if err := c.Store.Membership.RemoveMember(ctx, granting(quorum.RemoveMemberAct("m1", c.status("m1").Serial)), "m1"); !errors.Is(err,
 		hsmstore.ErrStanding) {
@@ -132,9 +132,9 @@ func TestCheckpointLines(t *testing.T) {
 	again := c.Members[1]
 	again.TokenSerial = ""
 	c.join(t, again) // under another name of its key
-	c.lines(t, 14, "checkpoint-m1", "checkpoint-m2-2")
+	c.lines(t, "checkpoint-m1", "checkpoint-m2-2")
 	must(c.Store.Membership.Drain(ctx, "m1", "test", false))
-	c.lines(t, 15, "checkpoint-m2-2")
+	c.lines(t, "checkpoint-m2-2")
 	if err := c.Store.Membership.RemoveMember(ctx, granting(quorum.RemoveMemberAct("m1", c.status("m1").Serial)), "m1"); !errors.Is(err,
 		hsmstore.ErrStanding) {
 		t.Errorf("the last key of leaf 0 left: %v", err)
@@ -186,7 +186,7 @@ func TestRoleCheckpoint(t *testing.T) {
 			t.Errorf("key %s is on %v", k.Name, k.Members)
 		}
 	}
-	c.lines(t, 30, "checkpoint-m2")
+	c.lines(t, "checkpoint-m2")
 	if err := once(ctx, c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Fatal(err)
 	}
@@ -214,7 +214,7 @@ func TestRoleCheckpoint(t *testing.T) {
 	m5.Role = hsmstore.RoleCheckpoint
 	m5.SOPIN = nil
 	c.join(t, m5)
-	c.lines(t, 60, "checkpoint-m2", "checkpoint-m5")
+	c.lines(t, "checkpoint-m2", "checkpoint-m5")
 	for _, k := range c.Store.Keys() {
 		if slices.Contains(k.Members, "m5") != strings.HasSuffix(k.Name, "-m5") {
 			t.Errorf("key %s is on %v", k.Name, k.Members)
@@ -261,20 +261,20 @@ func TestOldCheckpointKey(t *testing.T) {
 			audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: acts}, old, ocspSpec)
 	}, "m1", "m2")
 
-	c.lines(t, 20, "checkpoint")
+	c.lines(t, "checkpoint")
 	must(c.Store.Membership.Drain(t.Context(), "m1", "test", false))
-	c.lines(t, 21, "checkpoint")
+	c.lines(t, "checkpoint")
 	must(c.Store.Membership.Admit(t.Context(), "m1", "back"))
 	c.join(t, c.NewToken(t, "m3"))
 	if k := c.Key(t, "checkpoint"); !slices.Equal(k.Members(), []string{"m1", "m2", "m3"}) {
 		t.Errorf("the old key is on %v", k.Members())
 	}
 
-	c.lines(t, 22, "checkpoint", "checkpoint-m3")
+	c.lines(t, "checkpoint", "checkpoint-m3")
 	for _, m := range []string{"m1", "m2"} {
 		must(c.Store.Membership.Drain(t.Context(), m, "test", false))
 		must(c.Store.Membership.RemoveMember(t.Context(), granting(quorum.RemoveMemberAct(m, c.status(m).Serial)), m))
 	}
 
-	c.lines(t, 23, "checkpoint", "checkpoint-m3")
+	c.lines(t, "checkpoint", "checkpoint-m3")
 }

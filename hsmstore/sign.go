@@ -26,6 +26,9 @@ type signJob struct {
 	maxAttempts uint8
 	exempt      keyuse.Kind // keyuse.KindCheckpoint or keyuse.KindProbe, which need no intent; otherwise 0
 
+	checkpoints *lastCheckpoints       // set for a checkpoint, each attempt at which gets its own proof
+	proof       *protocol.Continuation // of the present attempt
+
 	tries       []audit.Attempt // what was tried so far, by member
 	maybeSigned bool            // an HSM may have signed, so an unfinished intent is an orphan and not a failure
 
@@ -54,7 +57,12 @@ func (job *signJob) frame(id uint64) []byte {
 	if job.batchPart != nil {
 		return protocol.SignSeveralFrame(id, job.key.id, job.intent, job.batchPart)
 	}
-	return protocol.SignFrame(id, job.key.id, job.intent, job.message)
+
+	frame := protocol.SignFrame(id, job.key.id, job.intent, job.message)
+	if job.proof != nil {
+		return protocol.SignCheckpointFrame(id, *job.proof, frame)
+	}
+	return frame
 }
 
 // verifyAnswer takes the results from a worker's answer, and reports whether each verifies with the pinned key.
@@ -118,12 +126,17 @@ func (dr *door) sign(ctx context.Context, job *signJob) ([]byte, error) {
 		}
 
 		var sig []byte
-		if sig, err = dr.cluster.attempt(m, l, job, timeout); err == nil {
+		if job.checkpoints != nil {
+			sig, err = dr.attemptCheckpoint(ctx, m, l, job, timeout)
+		} else {
+			sig, err = dr.cluster.attempt(m, l, job, timeout)
+		}
+		if err == nil {
 			return sig, nil
 		}
 
 		// A refusal is the worker's verdict on the message and not a fault of the member, so no other member is asked.
-		if errors.Is(err, ErrRefused) {
+		if errors.Is(err, ErrRefused) || errors.Is(err, errNoProof) {
 			return nil, err
 		}
 

@@ -193,12 +193,13 @@ func TestCheckpointsGrow(t *testing.T) {
 	sign(checkpoint(origin, 10, 1), true)
 	sign(checkpoint(origin, 10, 1), true)
 	sign(checkpoint(origin, 10, 2), false)
+	sign(checkpoint(origin, 11, 1), false) // it has no proof
 	sign(checkpoint(origin, 9, 1), false)
 	sign(checkpoint("other.example/ledger/00", 20, 1), false)
 	sign(append(checkpoint(origin, 20, 1), "extension\n"...), false)
 	sign([]byte(origin+"\n020\n"+base64.StdEncoding.EncodeToString(make([]byte, 32))+"\n"), false)
 	for range 5000 { // further back than one look into the journal
-		sign(checkpoint(origin, 12, 1), true)
+		sign(checkpoint(origin, 10, 1), true)
 	}
 
 	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
@@ -206,9 +207,9 @@ func TestCheckpointsGrow(t *testing.T) {
 	}
 
 	c.kill(t, "m1")
-	sign(checkpoint(origin, 11, 1), false)
-	sign(checkpoint(origin, 12, 2), false)
-	sign(checkpoint(origin, 13, 1), true)
+	sign(checkpoint(origin, 9, 1), false)
+	sign(checkpoint(origin, 10, 2), false)
+	sign(checkpoint(origin, 10, 1), true)
 
 	counts := c.Store.TakeCounts()
 	if n := counts[0].Checkpoints; n < 5000 {

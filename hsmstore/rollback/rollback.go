@@ -32,8 +32,8 @@ type Decision struct {
 // Record writes a recovery into the account of each member. A worker refuses checkpoints of a size that it has signed before,
 // unless its own account says that the officers gave those entries up.
 //
-// No worker may run. Record may be called again within two hours. A member that cannot be reached is named in the error, and
-// signs no checkpoint until the ledger has grown past what was lost.
+// No worker may run. Record may be called again within two hours. A member that cannot be reached is named in the error. Its
+// worker learns of the recovery from the server, if its last checkpoint is among those that the officers gave up.
 func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
 	p, err := quorum.DecodeProposal(r.Warrant.Proposal)
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/miekg/pkcs11"
@@ -30,10 +29,6 @@ type workerKey struct {
 	public  crypto.PublicKey
 
 	bestLatency time.Duration // shortest time a signature took; guarded by the pool
-
-	mu       sync.Mutex // a checkpoint key signs one checkpoint at a time
-	lastSize uint64     // tree size of its last checkpoint
-	lastBody [32]byte   // SHA-256 of that checkpoint's body; zero if any body of that size may be signed
 }
 
 // equal reports whether two keys are the same object with the same binding.
@@ -42,15 +37,6 @@ func (k *workerKey) equal(o *workerKey) bool {
 	samePublicKey := k.binding.SPKIHash == o.binding.SPKIHash
 	sameUse := k.binding.Purpose == o.binding.Purpose && bytes.Equal(k.binding.Subject, o.binding.Subject)
 	return sameObject && samePublicKey && sameUse
-}
-
-// contradictsLastCheckpoint reports whether signing a checkpoint would vouch for a rollback or a fork of the ledger. The last
-// checkpoint itself may be signed again. k.mu is held.
-func (k *workerKey) contradictsLastCheckpoint(size uint64, body [32]byte) bool {
-	rollback := size < k.lastSize
-	otherBody := k.lastBody != ([32]byte{}) && k.lastBody != body
-	fork := size == k.lastSize && otherBody
-	return rollback || fork
 }
 
 // findKey finds a pinned key on the token and checks it. It trusts the token, and not the server, about what the key is for.
@@ -108,32 +94,6 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 	}
 
 	return k, nil
-}
-
-// loadLastCheckpoint reads from the journal what a checkpoint key signed last, so that a restart does not allow a rollback.
-func (w *worker) loadLastCheckpoint(k *workerKey) error {
-	w.journalMu.Lock()
-	last, found, err := w.journal.lastCheckpoint(k.binding.SPKIHash)
-	w.journalMu.Unlock()
-	if err != nil {
-		return err
-	}
-	if found {
-		k.lastSize, k.lastBody = last.Number, last.SHA256
-	}
-
-	a, err := account.Read(w.account)
-	if err != nil {
-		return err
-	}
-
-	// A recovery that the officers approved gives up the checkpoints before it, and lets the ledger continue from its own size.
-	givenUp := found && last.Seq <= a.LastRecovery.Seq
-	if givenUp {
-		k.lastSize, k.lastBody = a.LastRecovery.Size, [32]byte{}
-	}
-
-	return nil
 }
 
 // resolveBinding sets a key's purpose and issuer name. Our own keys have them in attributes that cannot be changed. Where the
@@ -269,16 +229,11 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		rec.Kind = journal.KindCheckpoint
 		rec.Number = p.Size
 
-		// The lock is held until the reply, so that checkpoints reach the journal in the order in which they were checked.
-		k.mu.Lock()
-		defer k.mu.Unlock()
-
-		if k.contradictsLastCheckpoint(p.Size, rec.SHA256) {
-			w.refuse(f.ID, fmt.Errorf(
-				"checkpoint of size %d after one of size %d: sizes only grow, and one size has one body", p.Size, k.lastSize))
+		w.witness.mu.Lock()
+		defer w.witness.mu.Unlock()
+		if !w.admitCheckpoint(f, b.SPKIHash, b.Origin, p.Size, messages[0]) {
 			return
 		}
-		k.lastSize, k.lastBody = p.Size, rec.SHA256
 	}
 
 	// The record is written ahead of the signature. A worker that cannot write its journal ends without signing.

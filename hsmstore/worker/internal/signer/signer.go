@@ -50,12 +50,15 @@ type worker struct {
 	account   string     // path of the token's account
 	journalMu sync.Mutex // guards journal
 	journal   *journalWriter
+
+	witness witness
 }
 
 // job is a signing request with the time of its arrival.
 type job struct {
 	protocol.Frame
 	arrived time.Time
+	proof   *protocol.Continuation // of a checkpoint; may be nil
 }
 
 // Main runs a signing worker. It opens the token, and then serves requests until the socket closes or something fails.
@@ -85,6 +88,7 @@ func Main(c *child.Process) error {
 		jobs:     make(chan job, 1024),
 		failed:   make(chan *protocol.Fault, 1),
 		keys:     map[protocol.KeyID]*workerKey{},
+		witness:  witness{last: map[[32]byte]protocol.LastCheckpoint{}},
 	}
 	defer func() { w.token.Release() }()
 	defer w.endJournal()
@@ -119,12 +123,15 @@ func Main(c *child.Process) error {
 				w.fail(&protocol.Fault{Code: protocol.ExitOK, Err: err})
 				return
 			}
-			if f.Op != protocol.OpSign && f.Op != protocol.OpSignSeveral {
+			switch f.Op {
+			case protocol.OpSign, protocol.OpSignSeveral:
+				w.jobs <- job{Frame: f, arrived: time.Now()}
+			case protocol.OpSignCheckpoint:
+				w.jobs <- checkpointJob(f)
+			default:
 				control <- f
 				continue
 			}
-
-			w.jobs <- job{f, time.Now()}
 			w.growPool()
 		}
 	}()
@@ -258,6 +265,8 @@ func (w *worker) handleControl(f protocol.Frame) {
 		}
 		w.replyJSON(f.ID, struct{}{})
 		w.fail(&protocol.Fault{Code: protocol.ExitGrant, Err: protocol.ErrRetired})
+	case protocol.OpLastCheckpoint:
+		w.tellLastCheckpoint(f)
 	case protocol.OpObjects:
 		w.listObjects(f)
 	default:
@@ -366,7 +375,7 @@ func (w *worker) load(id uint64, req protocol.LoadRequest) {
 			continue
 		}
 
-		// An unchanged key keeps its workerKey, so that a checkpoint key has one lock and one last size.
+		// An unchanged key keeps its workerKey, and so what is known of its latency.
 		w.mu.Lock()
 		if old := w.keys[p.ID]; old == nil || !old.equal(k) {
 			w.keys[p.ID] = k
@@ -377,7 +386,7 @@ func (w *worker) load(id uint64, req protocol.LoadRequest) {
 	w.replyJSON(id, protocol.LoadReply{Status: w.status(), Bad: bad})
 }
 
-// checkNoAlias refuses a key that is already loaded under another ID. Under two IDs, a checkpoint key would have two last sizes.
+// checkNoAlias refuses a key that is already loaded under another ID. The server has one record of each key.
 func (w *worker) checkNoAlias(id protocol.KeyID, k *workerKey) error {
 	w.mu.RLock()
 	defer w.mu.RUnlock()

@@ -1,0 +1,57 @@
+package hsmstore_test
+
+import (
+	"testing"
+
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/test/kit/expect"
+)
+
+// grow appends entries, and returns the body of the ledger's checkpoint.
+func (c *cluster) grow(t *testing.T, entries int) []byte {
+	t.Helper()
+
+	for range entries {
+		c.Store.HourlyCounts(t.Context())
+	}
+	return c.Ledger.Head().Body(c.Ledger.Origin())
+}
+
+// expectSigned expects that a checkpoint is signed.
+func expectSigned(t *testing.T, signer audit.CheckpointSigner, body []byte) {
+	t.Helper()
+
+	_, err := signer.SignCheckpoint(t.Context(), body)
+	expect.ErrorIs(t, "SignCheckpoint", err, nil)
+}
+
+func TestCheckpointsAreProvedAcrossTilesAndRestarts(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, patient, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
+	signer := c.Store.CheckpointSigner()
+
+	toFullTile := audit.TileWidth - int(c.Ledger.Head().Size)%audit.TileWidth
+	for _, entries := range []int{0, 0, toFullTile - 1, 1, 1, 2*audit.TileWidth + 3} {
+		expectSigned(t, signer, c.grow(t, entries))
+	}
+
+	c.kill(t, "m1")
+	expectSigned(t, signer, c.grow(t, 1))
+
+	// What the first signer remembers is now out of date, as after a request whose answer came too late.
+	expectSigned(t, c.Store.CheckpointSigner(), c.grow(t, 1))
+	expectSigned(t, signer, c.grow(t, 1))
+}
+
+// The database was rolled back, and has since grown past the worker's last checkpoint.
+func TestWorkerNoticesForkThatHasGrown(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
+	signer := c.Store.CheckpointSigner()
+	expectSigned(t, signer, checkpoint(c.Ledger.Origin(), c.Ledger.Head().Size+1, 1))
+
+	_, err := signer.SignCheckpoint(t.Context(), c.grow(t, 3))
+	expect.ErrorIs(t, "the checkpoint of another tree", err, audit.ErrTampered)
+	expect.Error(t, "the checkpoint of another tree", err, "the ledger has forked")
+}
