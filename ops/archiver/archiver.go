@@ -18,6 +18,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/archive"
+	"chancery/hsmstore"
 )
 
 // Storage reads the database.
@@ -42,10 +43,10 @@ type Config struct {
 	Tree        audit.Reader
 	Ledger      *audit.Ledger
 	Checkpoints *audit.Checkpointer
-	Swept       func() uint64 // entries below it were checked by the sweeper
-	Checked     string        // the file in which this node notes how far it has checked the archive
-	Place       string        // names the folder or the bucket
-	Workers     []string      // the journals of this node's workers
+	Swept       func() uint64           // entries below it were checked by the sweeper
+	Checked     string                  // the file in which this node notes how far it has checked the archive
+	Place       string                  // names the folder or the bucket
+	Members     []hsmstore.MemberConfig // of this node, for their workers' journals
 	Log         *slog.Logger
 }
 
@@ -72,6 +73,8 @@ type Archiver struct {
 	tried    uint64    // … or has found damaged
 	reread   time.Time // when a stretch was last read again
 
+	storedParts map[string]bool // closed parts of journals that are in the archive, and that the signer still keeps
+
 	mu         sync.Mutex
 	state      State
 	damaged    map[uint64]error   // by the first entry of the stretch
@@ -82,6 +85,7 @@ type Archiver struct {
 func New(c Config) *Archiver {
 	return &Archiver{
 		Config: c, now: c.Ledger.Options().Now, reread: time.Now(), damaged: map[uint64]error{}, unverified: map[uint64]failure{},
+		storedParts: map[string]bool{},
 	}
 }
 

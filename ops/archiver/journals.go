@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"chancery/audit"
 	"chancery/audit/archive"
+	"chancery/hsmstore"
 	"chancery/hsmstore/journal"
 )
 
@@ -30,9 +32,9 @@ func (a *Archiver) trimJournals(ctx context.Context) error {
 		return fmt.Errorf("archiving the anchor: %w", err)
 	}
 
-	for _, path := range a.Workers {
-		if err := a.moveParts(path, keeper(archive.WorkerJournal)); err != nil {
-			return fmt.Errorf("archiving the worker journal %s: %w", path, err)
+	for _, m := range a.Members {
+		if err := a.moveParts(m, keeper(archive.WorkerJournal)); err != nil {
+			return fmt.Errorf("archiving the worker journal %s: %w", m.JournalPath, err)
 		}
 	}
 
@@ -40,29 +42,53 @@ func (a *Archiver) trimJournals(ctx context.Context) error {
 }
 
 // moveParts archives the closed parts of a worker's journal that are about archived entries alone.
-func (a *Archiver) moveParts(path string, keep audit.PieceKeeper) error {
-	parts, err := journal.Parts(path)
+func (a *Archiver) moveParts(m hsmstore.MemberConfig, keep audit.PieceKeeper) error {
+	parts, err := journal.Parts(m.JournalPath)
 	if err != nil {
 		return err
 	}
 
 	for _, part := range parts {
-		reach, err := journal.Reach(part)
-		if err != nil {
-			return err
-		}
-		if reach > a.checked {
-			return nil
+		if !a.storedParts[part] {
+			reach, err := journal.Reach(part)
+			if err != nil {
+				return err
+			}
+			if reach > a.checked {
+				return nil
+			}
+
+			if err := keepPart(part, keep); err != nil {
+				return err
+			}
+			a.storedParts[part] = true
 		}
 
-		if err := keepPart(part, keep); err != nil {
-			return err
-		}
-		if err := os.Remove(part); err != nil {
+		if err := a.dropPart(m, part); err != nil {
 			return err
 		}
 	}
 
+	return nil
+}
+
+// dropPart deletes a part that is in the archive. A signer keeps its own copy for longer, and is not asked before that time is over.
+func (a *Archiver) dropPart(m hsmstore.MemberConfig, part string) error {
+	info, err := os.Stat(part)
+	if err != nil {
+		return err
+	}
+	if m.Signer != nil && time.Since(info.ModTime()) < journal.KeptBySigner(a.After) {
+		return nil
+	}
+
+	dropped, err := hsmstore.DropJournalPart(m, part)
+	if err != nil {
+		return err
+	}
+	if dropped {
+		delete(a.storedParts, part)
+	}
 	return nil
 }
 

@@ -82,7 +82,8 @@ type Config struct {
 	files []string                    // see [Config.Files]
 	held  map[string]hsmconfig.Secret // PINs that were read while the process still had access, see [Config.BecomeServiceUser]
 
-	operator *operator // set in an operator's command of an installation with a signer
+	operator  *operator // set in an operator's command of an installation with a signer
+	onlyTries bool      // see [Config.LeaveSignerAlone]
 }
 
 // OIDCConfig is an OpenID provider with which people sign in at the console.

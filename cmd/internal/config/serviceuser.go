@@ -49,13 +49,19 @@ func (c *Config) becomeBothUsers(server int, needs []func(MemberConfig) string) 
 		return exit.Errorf(exit.Config, "config: with hsm.signer, %s must belong to the server's user and %s to the signer's; "+
 			"they must be two users, and neither of them root", filepath.Dir(c.Ledger.Journal), c.signerFolder())
 	}
+	if err := c.checkFilesProtected(); err != nil {
+		return err
+	}
 
 	c.preloadPINs(needs)
 	c.preloadBucketKeys()
 	if c.operator, err = switchToBothUsers(server, signer); err != nil {
 		return fmt.Errorf("the command cannot switch to the users of the server and the signer: %w", err)
 	}
-	return c.operator.run(c.signerFolder().Create)
+	if err := c.operator.run(c.checkDevicesProtected); err != nil {
+		return err
+	}
+	return c.operator.run(c.createSignerFolders)
 }
 
 // serviceUser returns the user to whom root must switch, or 0 if there is none or this is not root.

@@ -34,6 +34,11 @@ func (c *Config) Signer() *hsmconfig.Signer {
 	} else {
 		s.Run = c.operator.run
 	}
+
+	// A process that is not told of the folder writes nothing there.
+	if c.onlyTries {
+		s.Folder = ""
+	}
 	return s
 }
 
@@ -96,6 +101,13 @@ func (c *Config) operateAsSigner() error {
 	}
 
 	c.operator = &operator{}
+	return c.createSignerFolders()
+}
+
+func (c *Config) createSignerFolders() error {
+	if c.onlyTries {
+		return nil
+	}
 	return c.signerFolder().Create()
 }
 

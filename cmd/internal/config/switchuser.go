@@ -96,6 +96,24 @@ func switchToBothUsers(serverUID, signerUID int) (*operator, error) {
 	return &operator{run: run, home: signer.home}, nil
 }
 
+// lendThread gives one thread to the signer's user for good, and leaves all others to root.
+func lendThread(signerUID int) (*operator, error) {
+	signer, err := lookupIdentity(signerUID)
+	if err != nil {
+		return nil, err
+	}
+
+	run := ownThread()
+	if err := run(signer.setGroupsOfThread); err != nil {
+		return nil, err
+	}
+	if err := run(func() error { return setIDsOfThread(unix.SYS_SETRESUID, signer.uid) }); err != nil {
+		return nil, err
+	}
+
+	return &operator{run: run, home: signer.home}, nil
+}
+
 // ownThread returns a function that makes its calls one after the other, on a thread that runs nothing else. Go never clones a
 // locked thread, so what is changed there stays there.
 func ownThread() func(func() error) error {

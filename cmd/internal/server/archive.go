@@ -16,9 +16,9 @@ func (s *openCA) newArchiver() (*archiver.Archiver, error) {
 		s.log.Warn(risk)
 	}
 
-	var workers []string
-	for _, m := range s.cfg.HSM.Members {
-		workers = append(workers, s.cfg.WorkerJournal(m.Name))
+	members, err := s.cfg.Members()
+	if err != nil {
+		return nil, err
 	}
 
 	history := s.db.History()
@@ -32,7 +32,7 @@ func (s *openCA) newArchiver() (*archiver.Archiver, error) {
 		Swept:       func() uint64 { return s.sweeper.State().Swept },
 		Checked:     s.cfg.Ledger.Journal + ".archived",
 		Place:       s.cfg.Archive.Place(),
-		Workers:     workers,
+		Members:     members,
 		Log:         s.log,
 	}), nil
 }

@@ -85,6 +85,9 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	if err := cfg.Check(); err != nil {
 		return err
 	}
+	if cfg.HSM.Signer != "" {
+		return exit.Errorf(exit.Config, "config: hsm.signer: chancery dev has one user, who keeps the PINs; remove the setting")
+	}
 	n, err := newNode(cfg, o)
 	if err != nil {
 		return err

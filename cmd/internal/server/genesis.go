@@ -347,6 +347,7 @@ func Init(ctx context.Context, cfg *config.Config, o Options, f Founding) (made 
 	}
 
 	n.settings = []string{f.SettingsFile}
+	n.founders = &f.Roster
 	if err := n.checkDestinations(ctx); err != nil {
 		return made, exit.Errorf(exit.Config, "config: %w", err)
 	}

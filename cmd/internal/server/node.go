@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 
+	"chancery/admin/quorum"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore/tables"
 	"chancery/feature"
@@ -32,6 +33,8 @@ type node struct {
 	dev        bool
 	rootsFile  string // is kept up to date with what clients of dev must trust; "": none
 	log        *slog.Logger
+
+	founders *quorum.Roster // the officers that the operator has given to init; nil in any other command
 }
 
 func newNode(cfg *config.Config, o Options) (*node, error) {

@@ -67,26 +67,46 @@ func Restore(
 	return made, errors.Join(err, left)
 }
 
-// absentFiles returns the files that a restore would create before it records anything, and last their folder.
-func absentFiles(cfg *config.Config) []string {
+// freshFiles are the files that a restore would create before it records anything.
+type freshFiles struct {
+	ofWorkers []string
+	ofServer  []string // their folder is the last
+}
+
+// absentFiles returns those of a restore's files that do not exist yet.
+func absentFiles(cfg *config.Config) (fresh freshFiles) {
+	isPresent := func(path string) bool {
+		_, err := os.Lstat(path)
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+
 	paths := []string{cfg.Ledger.Journal, cfg.Ledger.Journal + audit.DecisionsSuffix}
 	if path, ok := strings.CutPrefix(cfg.Database, "sqlite:"); ok {
 		paths = append(paths, path)
 	}
 
+	fresh.ofServer = slices.DeleteFunc(append(paths, filepath.Dir(cfg.Ledger.Journal)), isPresent)
+
 	for _, m := range cfg.HSM.Members {
 		journal := cfg.WorkerJournal(m.Name)
-		paths = append(paths, journal, journal+protocol.AccountSuffix, pintries.Path(journal))
+		fresh.ofWorkers = append(fresh.ofWorkers, journal, journal+protocol.AccountSuffix, pintries.Path(journal))
 	}
 
-	return slices.DeleteFunc(append(paths, filepath.Dir(cfg.Ledger.Journal)), func(path string) bool {
-		_, err := os.Lstat(path)
-		return !errors.Is(err, fs.ErrNotExist)
-	})
+	// Any process of a signer creates its accounts, so there an empty file shows nothing.
+	if signer := cfg.Signer(); signer != nil {
+		fresh.ofWorkers = append(fresh.ofWorkers, signer.Folder.Authority())
+		isPresent = func(path string) bool {
+			info, err := os.Lstat(path)
+			return err == nil && info.Size() > 0
+		}
+	}
+
+	fresh.ofWorkers = slices.DeleteFunc(fresh.ofWorkers, isPresent)
+	return fresh
 }
 
 // removeUnused removes the files of a restore that recorded nothing. Otherwise it returns [ErrHalfRestored].
-func removeUnused(ctx context.Context, cfg *config.Config, paths []string) error {
+func removeUnused(ctx context.Context, cfg *config.Config, fresh freshFiles) error {
 	journal, err := audit.OpenJournal(cfg.Ledger.Journal) // its lock shows that no other process uses them
 	if err != nil {
 		return nil //nolint:nilerr // the restore has reported the same
@@ -100,8 +120,12 @@ func removeUnused(ctx context.Context, cfg *config.Config, paths []string) error
 		return ErrHalfRestored
 	}
 
-	for _, path := range paths {
-		os.Remove(path) // one that stays does not hinder the next attempt
+	// A file that stays does not hinder the next attempt.
+	for _, path := range fresh.ofWorkers {
+		_ = cfg.Signer().AsItsUser(func() error { return os.Remove(path) })
+	}
+	for _, path := range fresh.ofServer {
+		os.Remove(path)
 	}
 
 	return nil

@@ -48,7 +48,7 @@ func (n *node) openStorage(ctx context.Context) (*storage, error) {
 	}
 
 	s := &storage{node: n}
-	for _, step := range []func(context.Context) error{s.openLedger, s.openCluster, s.reconcile} {
+	for _, step := range []func(context.Context) error{s.openLedger, s.admitLedger, s.openCluster, s.reconcile} {
 		if err := step(ctx); err != nil {
 			s.close() // the first error is the one that says what to do
 			return nil, err
@@ -162,7 +162,7 @@ func (s *storage) openCluster(ctx context.Context) error {
 			Log:          s.log,
 			Shares:       s.db.Cluster(),
 			Rosters:      s.db.People().Rosters,
-			Resolutions:  (&admin.Resolutions{Storage: s.db.People()}).All,
+			Resolutions:  resolutionsIn(s.db),
 			InUse:        s.keyInUse,
 			CeremonyOnly: ceremonyKey,
 			ExportCAKeys: s.cfg.HSM.ExportCAKeys,

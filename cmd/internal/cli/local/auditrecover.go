@@ -93,6 +93,9 @@ type recoverer struct {
 	// doesTheRest says that the caller carries out what a request of chancery recover has besides the recovery.
 	doesTheRest bool
 
+	// namedLedger is the ID that the operator has typed, which a new signer may then be told; "" if the command asks for none.
+	namedLedger string
+
 	// replacement is recorded with the recovery; nil: the HSMs stay.
 	replacement *replace.Unwrapped
 

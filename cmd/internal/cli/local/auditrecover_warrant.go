@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/revocation"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/server"
 	"chancery/hsmstore/rollback"
 	"chancery/internal/exit"
 	"chancery/ops/recovery"
@@ -368,8 +369,29 @@ func (a *approved) setAsideAnchors(ctx context.Context) error {
 	return err
 }
 
+// tellSigner delivers the officers' decisions to the signer, if there is one. On a new machine, the operator has named its ledger, and
+// the officers have just shown with their signatures who they are.
+func (a *approved) tellSigner(ctx context.Context) error {
+	if a.cfg.Signer() == nil {
+		return nil
+	}
+
+	decisions, err := server.ReadDecisions(ctx, a.db)
+	if err != nil {
+		return err
+	}
+	if a.namedLedger == "" {
+		return decisions.Deliver(ctx, a.cfg)
+	}
+	return decisions.Found(ctx, a.cfg, a.namedLedger, a.file.Warrant.Roster.Digest())
+}
+
 // tellMembers lets this node's workers sign checkpoints of the shorter ledger.
 func (a *approved) tellMembers(ctx context.Context) error {
+	if err := a.tellSigner(ctx); err != nil {
+		return fmt.Errorf("telling the signer of the recovery: %w", err)
+	}
+
 	members, err := a.members(a.state.Members)
 	if err != nil {
 		return err
@@ -388,10 +410,9 @@ func (a *approved) tellMembers(ctx context.Context) error {
 	})
 
 	command.Stderr.End()
-	if err != nil { // not fatal: the ledger will grow
-		a.log.Warn(
-			"an HSM will not sign checkpoints until the ledger has grown past what was lost; "+
-				"run this again within two hours when it can be reached", "err", err)
+	if err != nil { // not fatal: a worker learns of a recovery from the ledger too
+		a.log.Warn("an HSM was not told of the recovery, and learns of it from the server. If it has signed later checkpoints than "+
+			"the request knows of, it would stop all signing: run this again within two hours when it can be reached", "err", err)
 	}
 
 	return nil

@@ -78,7 +78,7 @@ func configCheck() *cobra.Command {
 				}
 			}
 
-			for _, risk := range append(cfg.Backup.Risks(), cfg.Archive.Risk()) {
+			for _, risk := range slices.Concat(cfg.Backup.Risks(), []string{cfg.Archive.Risk()}, cfg.SignerRisks()) {
 				if risk != "" {
 					fmt.Fprintln(c.ErrOrStderr(), "warning:", risk)
 				}

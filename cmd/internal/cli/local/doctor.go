@@ -19,7 +19,6 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/pintries"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
@@ -32,7 +31,7 @@ func doctorCommand() *cobra.Command {
 		Long: "Checks each configured HSM: its module file, slots, token, PIN, mechanisms, the\nenrolled keys and one signature. " +
 			"It works with or without a running server, and writes\nnothing. A PIN is tried once; " +
 			"if the token says that one more wrong PIN locks it, only with\n--force-login. Each failure comes with the PKCS#11 function, " +
-			"its return code in words, the likely\ncause and the next command. Run it as the server's user. " +
+			"its return code in words, the likely\ncause and the next command. Run it as the server's user; with a signer, as root. " +
 			"Exit code 6 if an HSM has a problem.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return d.run(c) },
@@ -72,6 +71,8 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+
+	cfg.LeaveSignerAlone()
 	if err := cfg.BecomeServiceUser(config.UserPIN); err != nil {
 		return err
 	}
@@ -103,7 +104,7 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 			return c.Context().Err()
 		}
 
-		if pintries.Failed(m.JournalPath) {
+		if hasFailedLogin(m.Signer, m.JournalPath) {
 			out.Notes = append(out.Notes, fmt.Sprintf("this server remembers a failed login to %s, and may not try the PIN again; "+
 				"once the PIN is right: chancery hsm retry-pin %[1]s", m.Name))
 		}

@@ -106,7 +106,7 @@ func (in *initCA) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
+	if err := cfg.BecomeOperator(config.UserPIN, config.SOPIN); err != nil {
 		return err
 	}
 

@@ -25,7 +25,9 @@ func Commands() []*cobra.Command {
 
 // HSMCommands returns those that belong below chancery hsm.
 func HSMCommands() []*cobra.Command {
-	return []*cobra.Command{hsmQualifyCommand(), hsmRehearseCommand(), hsmReplaceCommand(), hsmRestoreCommand(), hsmRetryPINCommand()}
+	return []*cobra.Command{
+		hsmQualifyCommand(), hsmRehearseCommand(), hsmReplaceCommand(), hsmRestoreCommand(), hsmRetryPINCommand(), hsmTrustCommand(),
+	}
 }
 
 // BackupCommands returns those that belong below chancery backup.

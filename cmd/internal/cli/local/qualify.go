@@ -79,7 +79,8 @@ type qualify struct {
 
 func usage(err error) error { return exit.With(exit.Usage, err) }
 
-// fromConfig takes the token from hsm.members. It becomes the service's user, who must own what the module writes.
+// fromConfig takes the token from hsm.members. The module runs as the user who must own what it writes: the
+// signer's, or else the server's.
 func (q *qualify) fromConfig() error {
 	cfg, err := config.Load(q.config, "")
 	if err != nil {
@@ -91,7 +92,16 @@ func (q *qualify) fromConfig() error {
 	}
 
 	cfg.HSM.Members[0].Profile = "" // it may be yet to be written
-	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
+
+	cfg.LeaveSignerAlone()
+	become := cfg.BecomeServiceUser
+	if cfg.Signer() != nil {
+		become = cfg.BorrowSignerUser
+	}
+	if err := become(config.UserPIN, config.SOPIN); err != nil {
+		return err
+	}
+	if err := cfg.CheckOperator(); err != nil {
 		return err
 	}
 

@@ -247,7 +247,7 @@ func (d *disaster) leaveRoot(ctx context.Context) error {
 	if err := d.cfg.GiveToServiceUser(d.left.Dir); err != nil {
 		return err
 	}
-	if err := d.cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
+	if err := d.cfg.BecomeOperator(config.UserPIN, config.SOPIN); err != nil {
 		return err
 	}
 	if _, err := os.ReadDir(d.left.Dir); err != nil {
@@ -327,6 +327,7 @@ func backupSettingsCommand() *cobra.Command {
 }
 
 func (d *disaster) printSettings(c *cobra.Command) error {
+	d.cfg.IgnoreSigner()
 	if err := d.leaveRoot(c.Context()); err != nil {
 		return err
 	}

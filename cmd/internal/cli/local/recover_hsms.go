@@ -154,7 +154,7 @@ func (d *disaster) planReplacement(ctx context.Context, db *tables.Store, token 
 	}
 
 	root := head.Root()
-	r := &replacer{requestFiles: d.requestFiles, cfg: cfg, member: token, withRecovery: true}
+	r := &replacer{requestFiles: d.requestFiles, cfg: cfg, member: token, ledger: d.ledger, withRecovery: true}
 	r.size = head.Size
 	r.root = fmt.Sprintf("%x", root[:])
 

@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/remains"
+	"chancery/cmd/internal/server"
 	"chancery/internal/safefile"
 	"chancery/ops/backup/sets"
 )
@@ -117,11 +118,10 @@ func (d *disaster) withoutJournals(cfg *config.Config) error {
 // stands for all.
 func (d *disaster) installJournals(j leftJournals) (done []string, err error) {
 	if j.own == nil {
-		return nil, nil
+		return nil, d.installSignerFiles()
 	}
 
-	ofWorkers, err := filepath.Glob(filepath.Join(filepath.Dir(j.own.Intents), "hsm-*"))
-	if err != nil {
+	if err := d.installWorkerFiles(filepath.Dir(j.own.Intents)); err != nil {
 		return nil, err
 	}
 	anchor, _, err := d.cfg.Anchors()
@@ -131,19 +131,13 @@ func (d *disaster) installJournals(j leftJournals) (done []string, err error) {
 
 	type move struct{ from, to string }
 	intents := d.cfg.Ledger.Journal
-	var moves []move
-	for _, file := range ofWorkers {
-		moves = append(moves, move{file, filepath.Join(filepath.Dir(intents), filepath.Base(file))})
+	moves := []move{
+		{j.own.Anchor, anchor},
+		{j.own.Intents + audit.DecisionsSuffix, intents + audit.DecisionsSuffix},
+		{j.own.Intents, intents},
 	}
-	moves = append(moves,
-		move{j.own.Anchor, anchor},
-		move{j.own.Intents + audit.DecisionsSuffix, intents + audit.DecisionsSuffix},
-		move{j.own.Intents, intents})
 
 	for _, m := range moves {
-		if m.to == "" || !hasContent(m.from) || hasContent(m.to) {
-			continue
-		}
 		if err := installFile(m.from, m.to); err != nil {
 			return nil, err
 		}
@@ -151,7 +145,50 @@ func (d *disaster) installJournals(j leftJournals) (done []string, err error) {
 	return []string{"The journals are those of " + j.own.From + "."}, nil
 }
 
+// installWorkerFiles puts back the workers' journals and the tokens' accounts from a folder of a backup.
+func (d *disaster) installWorkerFiles(from string) error {
+	if d.cfg.Signer() != nil {
+		_, err := copyTokenFiles(d.cfg, from)
+		return err
+	}
+
+	files, err := filepath.Glob(filepath.Join(from, "hsm-*"))
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		if err := installFile(file, filepath.Join(d.cfg.WorkerFolder(), filepath.Base(file))); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// installSignerFiles is for a node that has lost the signer's folder, and still has the journals of the server.
+func (d *disaster) installSignerFiles() error {
+	served, err := server.ServedLedger(d.cfg)
+	if err != nil {
+		return err
+	}
+	if d.cfg.Signer() == nil || served != "" {
+		return nil
+	}
+
+	for _, found := range d.left.Journals {
+		if found.Label != nil && found.Label.Node == d.cfg.NodeID {
+			return d.installWorkerFiles(filepath.Dir(found.Intents))
+		}
+	}
+	return nil
+}
+
+// installFile copies a file, unless it is empty, has no place, or would replace one that is not empty.
 func installFile(from, to string) error {
+	if to == "" || !hasContent(from) || hasContent(to) {
+		return nil
+	}
+
 	in, err := os.Open(from)
 	if err != nil {
 		return err

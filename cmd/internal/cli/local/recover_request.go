@@ -173,6 +173,11 @@ func (d *disaster) howToCarryOut() string {
 // rehearsal goes through a recovery from the newest backup as far as is possible without the officers. It reads neither the database
 // nor the journals of the settings, and asks no HSM.
 func (d *disaster) rehearsal(ctx context.Context) error {
+	d.cfg.LeaveSignerAlone()
+	d.cfg.IgnoreAbsentSigner()
+	if len(d.cfg.HSM.Backups) == 0 {
+		d.cfg.IgnoreSigner()
+	}
 	if err := d.leaveRoot(ctx); err != nil {
 		return err
 	}

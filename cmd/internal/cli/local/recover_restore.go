@@ -220,6 +220,13 @@ func (d *disaster) makeRoomForRestore() (done []string, err error) {
 	}
 	note("journals are", folder)
 
+	if d.cfg.Signer() != nil {
+		if folder, err = setAsideSignerFiles(d.cfg); err != nil {
+			return nil, err
+		}
+		note("files of the signer are", folder)
+	}
+
 	if hasContent(anchor) {
 		if folder, err = setAside(filepath.Dir(anchor), anchor); err != nil {
 			return nil, err

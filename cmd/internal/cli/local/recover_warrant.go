@@ -64,6 +64,9 @@ func (d *disaster) carryOutRecovery(ctx context.Context) error {
 	}
 
 	// 2. Nothing is put in place unless the warrants are for exactly this.
+	if err := server.CheckServes(d.cfg, d.ledger); err != nil {
+		return err
+	}
 	journals := d.chooseJournals(db)
 	checked, err := d.checkStaged(ctx, db, journals, takeover)
 	if err != nil {
@@ -248,7 +251,7 @@ func (d *disaster) checkReplacement(ctx context.Context, a *approved, token stri
 
 // record carries the recovery out on the database and the journals of the settings.
 func (d *disaster) record(ctx context.Context, replacement *replacer) (report string, err error) {
-	r := &recoverer{requestFiles: d.requestFiles, doesTheRest: true}
+	r := &recoverer{requestFiles: d.requestFiles, doesTheRest: true, namedLedger: d.ledger}
 	if replacement != nil {
 		if r.replacement, _, err = replacement.unwrap(ctx, d.file.Replacement); err != nil {
 			return "", err

@@ -54,6 +54,10 @@ func hsmRehearseCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			cfg.IgnoreAbsentSigner()
+			if err := cfg.BorrowSignerUser(config.UserPIN); err != nil {
+				return err
+			}
 			token, err := recipientToken(cfg, m.Recipient.Name)
 			if err != nil {
 				return err

@@ -95,7 +95,8 @@ type replacer struct {
 	id         audit.LedgerID
 	roster     quorum.Roster
 	officers   protocol.RosterChain
-	checkpoint string // the newest by a key of leaf 0
+	checkpoint string           // the newest by a key of leaf 0
+	decisions  server.Decisions // for a signer
 	plan       *replace.Plan
 }
 
@@ -206,6 +207,11 @@ func (r *replacer) makePlan(ctx context.Context, db *tables.Store) error {
 	if r.checkpoint, err = newestSignedBy(ctx, db, origin, firstKeys); err != nil {
 		return err
 	}
+	if r.cfg.Signer() != nil {
+		if r.decisions, err = server.ReadDecisions(ctx, db); err != nil {
+			return err
+		}
+	}
 
 	members, err := r.cfg.Members()
 	if err != nil {
@@ -266,6 +272,10 @@ func (r *replacer) writeRequest(ctx context.Context) error {
 
 // draft generates the token's own keys, and returns the request.
 func (r *replacer) draft(ctx context.Context) (w *requests.WarrantFile, p admin.ReplaceParameters, err error) {
+	if err := r.decisions.Deliver(ctx, r.cfg); err != nil {
+		return nil, p, err
+	}
+
 	checkpoint, probe, err := r.plan.Generate(ctx, r.officers)
 	if err != nil {
 		return nil, p, err
@@ -299,6 +309,11 @@ func (r *replacer) unwrap(ctx context.Context, file *requests.WarrantFile) (*rep
 	p, err := r.approved(file)
 	if err != nil {
 		return nil, p, exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
+	}
+
+	// For a signer on a new machine, the operator has named the ledger, and the officers have shown with their signatures who they are.
+	if err := r.decisions.Found(ctx, r.cfg, strings.ToLower(r.ledger), r.roster.Digest()); err != nil {
+		return nil, p, err
 	}
 
 	command.Stderr.Show("unwrapping the keys")

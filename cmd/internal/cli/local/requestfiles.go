@@ -119,7 +119,7 @@ func (r *requestFiles) onDatabase(c *cobra.Command, at snapshotFlags, run func(c
 		return err
 	}
 
-	if err := cfg.BecomeServiceUser(config.UserPIN); err != nil {
+	if err := cfg.BecomeOperator(config.UserPIN); err != nil {
 		return err
 	}
 	defer command.Stderr.End()

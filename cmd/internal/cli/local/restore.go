@@ -187,7 +187,7 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 	if err := r.loadAdminToken(); err != nil {
 		return err
 	}
-	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
+	if err := cfg.BecomeOperator(config.UserPIN, config.SOPIN); err != nil {
 		return err
 	}
 	return r.restoreInto(ctx, cfg, m)

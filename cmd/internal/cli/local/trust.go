@@ -1,0 +1,170 @@
+package local
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin/quorum"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/database"
+	"chancery/cmd/internal/server"
+	"chancery/internal/exit"
+)
+
+func hsmTrustCommand() *cobra.Command {
+	var t trust
+	c := &cobra.Command{
+		Use:   "trust --ledger ID [--officers DIGEST]",
+		Short: "Tell this machine's signer which CA it serves",
+		Example: "  chancery hsm trust --ledger 4f2a…\n" +
+			"  chancery hsm trust --ledger 4f2a… --officers 9c41…",
+		Long: "For a signer whose CA exists already: on a further node, or when an installation with one user moves over. Run it\n" +
+			"as root. The database is the server's to write, so you confirm both the ledger and its newest officers. Without\n" +
+			"--officers, it shows those and their digest, changes nothing, and exits with code 2.\n\n" +
+			"The first time, it also copies the HSMs' journals from the server's folder to the signer's, if there are any; stop\n" +
+			"the server for that. It can be repeated. chancery init and chancery recover tell the signer themselves.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return t.run(c.Context(), c.OutOrStdout()) },
+	}
+
+	c.Flags().StringVar(&t.file, "config", config.InstalledFile, "configuration `FILE`")
+	c.Flags().StringVar(&t.ledger, "ledger", "", "the CA's ledger `ID`, 64 hex digits, from your own records: chancery init printed it")
+	c.Flags().StringVar(&t.officers, "officers", "", "`DIGEST` of the officers in force, 64 hex digits, once you have compared them")
+	return command.NeedsNone(c, "writes the files of this machine's signer, as root")
+}
+
+// trust runs chancery hsm trust.
+type trust struct{ file, ledger, officers string }
+
+func (t *trust) run(ctx context.Context, out io.Writer) error {
+	if err := t.checkFlags(); err != nil {
+		return err
+	}
+
+	cfg, err := config.LoadChecked(t.file)
+	if err != nil {
+		return err
+	}
+	if cfg.HSM.Signer == "" {
+		return exit.Errorf(exit.Config, "config: %s has no hsm.signer, so there is no signer to tell; see docs/operating/signer.md", t.file)
+	}
+	if err := cfg.BecomeOperator(); err != nil {
+		return err
+	}
+
+	decisions, err := t.readDecisions(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	if err := t.checkOfficers(out, decisions.Officers()); err != nil {
+		return err
+	}
+
+	// The journals come first. Once the signer serves a ledger it takes nothing more from the server's folder.
+	if err := takeOverJournals(out, cfg); err != nil {
+		return err
+	}
+
+	err = decisions.Found(ctx, cfg, t.ledger, decisions.Officers().Digest())
+	if errors.Is(err, quorum.ErrNotGranted) {
+		return exit.With(exit.Verify, err)
+	}
+	if err != nil {
+		return err
+	}
+
+	_, err = fmt.Fprintf(out, "The signer serves this CA.\n\n  Ledger ID  %s\n  Officers   %s\n", t.ledger, t.officers)
+	return err
+}
+
+func (t *trust) checkFlags() error {
+	t.ledger = strings.ToLower(strings.TrimSpace(t.ledger))
+	t.officers = strings.ToLower(strings.TrimSpace(t.officers))
+
+	if checkLedgerID(t.ledger) != nil {
+		return exit.Errorf(exit.Usage, "give --ledger ID: the 64 hex digits that chancery init printed as Ledger ID. Take them from "+
+			"your own records, or from chancery-hsm status on another node, and not from the server")
+	}
+	if _, isDigest := quorum.ParseHash(t.officers); t.officers != "" && !isDigest {
+		return exit.Errorf(exit.Usage, "--officers must be 64 hex digits; without the flag, the command shows the officers' digest")
+	}
+	return nil
+}
+
+// readDecisions reads the database, and refuses that of another ledger.
+func (t *trust) readDecisions(ctx context.Context, cfg *config.Config) (server.Decisions, error) {
+	db, err := database.OpenSnapshot(ctx, cfg)
+	if err != nil {
+		return server.Decisions{}, err
+	}
+	defer db.Close()
+
+	decisions, err := server.ReadDecisions(ctx, db)
+	if err != nil {
+		return server.Decisions{}, fmt.Errorf("database of %s: %w", t.file, err)
+	}
+	if decisions.Ledger() != t.ledger {
+		return server.Decisions{}, exit.Errorf(exit.Verify,
+			"the database holds another ledger than --ledger names; check the ID against your records. Nothing was changed")
+	}
+
+	return decisions, nil
+}
+
+// checkOfficers has the operator confirm the roster in force. A chain that was cut short still verifies, and would give the vote
+// back to people who were removed.
+func (t *trust) checkOfficers(out io.Writer, roster quorum.Roster) error {
+	digest := quorum.HexHash(roster.Digest())
+	if t.officers == digest {
+		return nil
+	}
+	if t.officers != "" {
+		return exit.Errorf(exit.Verify, "the officers in the database are not those that --officers names, so it may lack a change. "+
+			"Nothing was changed. Without the flag, the command shows them")
+	}
+
+	if err := printOfficers(out, roster); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, `
+  Officers   %s
+
+Compare this line with chancery-hsm status on another node. If there is none, check that these are today's officers, and have each
+compare the SHA-256 of their CLI key:
+
+  openssl pkey -pubin -in NAME.pem.pub -outform DER | sha256sum
+
+`, digest)
+
+	return exit.Errorf(exit.Usage, "nothing was changed; if the officers are right, run this again with --officers %s", digest)
+}
+
+// printOfficers lists the people who vote, with all their keys.
+func printOfficers(out io.Writer, roster quorum.Roster) error {
+	fmt.Fprintf(out, "The database has these officers, of whom %d must approve a request:\n\n", roster.Quorum)
+
+	table := cmdline.NewTable(out)
+	fmt.Fprintln(table, "NAME\tKEY\tSHA-256")
+	for _, o := range roster.Officers {
+		if !roster.Votes(o) {
+			continue
+		}
+
+		if o.SPKI != nil {
+			fmt.Fprintf(table, "%s\tCLI key\t%x\n", visible(o.Name), sha256.Sum256(o.SPKI))
+		}
+		for _, passkey := range o.Passkeys {
+			fmt.Fprintf(table, "%s\tpasskey\t%x\n", visible(o.Name), sha256.Sum256(passkey.SPKI))
+		}
+	}
+
+	return table.Flush()
+}

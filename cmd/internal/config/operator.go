@@ -1,0 +1,124 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/protocol"
+	"chancery/internal/exit"
+)
+
+// BecomeOperator is [Config.BecomeServiceUser] for a command that does what a signer does not offer the server.
+func (c *Config) BecomeOperator(needs ...func(MemberConfig) string) error {
+	if err := c.BecomeServiceUser(needs...); err != nil {
+		return err
+	}
+	return c.CheckOperator()
+}
+
+// CheckOperator refuses a command that has to reach the HSMs through the signer's socket, and so can do no more than the server.
+func (c *Config) CheckOperator() error {
+	if c.Signer().IsRemote() {
+		return exit.Errorf(exit.Usage, "the settings have hsm.signer, so this command must write to %s; run it with sudo",
+			c.signerFolder())
+	}
+	return nil
+}
+
+// LeaveSignerAlone makes this a command that only tries tokens. Its processes run as the signer's user, and create nothing in the
+// signer's folder. Call it before the command changes its user.
+func (c *Config) LeaveSignerAlone() { c.onlyTries = true }
+
+// IgnoreAbsentSigner lets a machine without the signer's folder count as having one user. A backup site may have a copy of the settings.
+func (c *Config) IgnoreAbsentSigner() {
+	if _, err := os.Stat(string(c.signerFolder())); errors.Is(err, fs.ErrNotExist) {
+		c.IgnoreSigner()
+	}
+}
+
+// IgnoreSigner is for a command that reaches no token at all.
+func (c *Config) IgnoreSigner() {
+	c.HSM.Signer = ""
+	c.HSM.SignerFolder = ""
+}
+
+// BorrowSignerUser is for a command that tries tokens and opens no database. In an installation with a signer, root starts the HSM
+// processes as the signer's user, and stays root for the files that the command writes: the server must not own a device's profile.
+func (c *Config) BorrowSignerUser(needs ...func(MemberConfig) string) error {
+	c.LeaveSignerAlone()
+	if c.HSM.Signer == "" || os.Geteuid() != 0 {
+		return c.operateAsSigner()
+	}
+
+	uid, err := c.signerUser()
+	if err != nil {
+		return err
+	}
+	if err := c.checkFilesProtected(); err != nil {
+		return err
+	}
+
+	c.preloadPINs(needs)
+	if c.operator, err = lendThread(uid); err != nil {
+		return fmt.Errorf("the command cannot switch to the signer's user: %w", err)
+	}
+
+	return c.operator.run(c.checkDevicesProtected)
+}
+
+// checkFilesProtected refuses settings that the server's user could have written. They choose the code that gets the PINs.
+func (c *Config) checkFilesProtected() error {
+	for _, file := range c.files {
+		if err := protocol.CheckProtected(file); err != nil {
+			return exit.Errorf(exit.Config, "config: with hsm.signer, only root may be able to change the settings: %w", err)
+		}
+	}
+	return nil
+}
+
+// checkDevicesProtected refuses a module or a profile that the server's user could have replaced, as the signer's service does. One
+// that is missing is reported by the process that needs it, since its HSM may be lost.
+func (c *Config) checkDevicesProtected() error {
+	for _, settings := range slices.Concat(c.HSM.Members, c.HSM.Backups) {
+		m, _ := settings.Member(c.pinSources()) // [Config.Members] reports a mistake
+		for _, path := range []string{m.Module, settings.Profile} {
+			if path == "" {
+				continue
+			}
+			if err := protocol.CheckProtected(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return exit.Errorf(exit.Config, "config: HSM %s: %w", settings.Name, err)
+			}
+		}
+	}
+
+	return nil
+}
+
+// SignerRisks says what on this machine would keep the signer or the server from starting with these settings.
+func (c *Config) SignerRisks() (risks []string) {
+	if c.HSM.Signer == "" {
+		return nil
+	}
+
+	if _, err := c.signerUser(); err != nil {
+		risks = append(risks, err.Error())
+	}
+
+	for _, m := range slices.Concat(c.HSM.Members, c.HSM.Backups) {
+		name, isCredential := strings.CutPrefix(m.PIN, "credential:")
+		left := string(hsmconfig.ServerCredentials) + "/" + name
+		if isCredential && unix.Access(left, unix.F_OK) == nil {
+			risks = append(risks, fmt.Sprintf("the server would get the PIN %s, and refuse to start; move it to %s",
+				left, hsmconfig.SignerCredentials))
+		}
+	}
+
+	return risks
+}

@@ -1,0 +1,195 @@
+package server
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/audit"
+	"chancery/cmd/internal/config"
+	"chancery/dbstore/tables"
+	"chancery/hsmstore"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/account"
+	"chancery/internal/exit"
+)
+
+// A signer believes the first ledger that an operator's command delivers to it. The database is the server's to write, so a command
+// delivers its ledger only if it has begun that itself, or if the operator has named it. This file decides that.
+
+// Decisions are what the officers of a ledger have decided, as a database has it. Their chain from entry 0 is verified. But only
+// people can tell whether this is their ledger, and whether the chain is complete.
+type Decisions struct{ trust hsmstore.Trust }
+
+// ReadDecisions reads and verifies the decisions in a database.
+func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
+	var t hsmstore.Trust
+	err := db.Leaves(ctx, 0, 1, func(_ uint64, b []byte) (err error) {
+		t.Genesis, _, _, err = audit.OpenGenesis(slices.Clone(b))
+		return err
+	})
+	if err != nil {
+		return Decisions{}, fmt.Errorf("reading entry 0: %w", err)
+	}
+	t.Ledger = t.Genesis.Ledger
+
+	if t.Rosters, err = db.People().Rosters(ctx); err != nil {
+		return Decisions{}, fmt.Errorf("reading the officers: %w", err)
+	}
+	first, _ := t.Genesis.Hash(audit.TagRoster)
+	changes, err := t.Rosters.CheckChain(first)
+	if err != nil {
+		return Decisions{}, err
+	}
+
+	// An empty account also checks that each change was approved in this ledger, and not in another one of the same officers.
+	if _, err := new(account.Account).NewRosters(protocol.NewRosterChain(t.Ledger, first, changes)); err != nil {
+		return Decisions{}, fmt.Errorf("%w: %w", audit.ErrTampered, err)
+	}
+
+	resolutions, err := resolutionsIn(db)(ctx, t.Rosters)
+	if err != nil {
+		return Decisions{}, err
+	}
+	t.Resolutions = func(context.Context, admin.History) ([]quorum.Resolution, error) { return resolutions, nil }
+
+	return Decisions{t}, nil
+}
+
+// resolutionsIn returns the reader of the approved requests that a signer keeps.
+func resolutionsIn(db *tables.Store) hsmstore.ResolutionReader {
+	requests := &admin.Resolutions{Storage: db.People()}
+	return func(ctx context.Context, h admin.History) ([]quorum.Resolution, error) {
+		all, err := requests.All(ctx, h)
+		if err != nil {
+			return nil, err
+		}
+
+		recoveries, err := admin.RecoveryResolutions(ctx, db, h)
+		return append(all, recoveries...), err
+	}
+}
+
+// Ledger returns the ID of the ledger, in hex. Entry 0 has this hash.
+func (d Decisions) Ledger() string { return hex.EncodeToString(d.trust.Ledger[:]) }
+
+// Officers returns the roster in force.
+func (d Decisions) Officers() quorum.Roster { return d.trust.Rosters.Current() }
+
+// Found makes the signer serve this ledger, and verify the decisions that it does not know. ledger and officers are what people have
+// confirmed without the server. It does nothing in an installation with one user.
+func (d Decisions) Found(ctx context.Context, cfg *config.Config, ledger string, officers [32]byte) error {
+	if cfg.Signer() == nil {
+		return nil
+	}
+	if d.Ledger() != ledger || d.Officers().Digest() != officers {
+		return exit.Errorf(exit.Verify, "the database holds another ledger or other officers than those that the signer is to trust")
+	}
+
+	if err := CheckServes(cfg, ledger); err != nil {
+		return err
+	}
+
+	return hsmstore.FoundSigner(ctx, cfg.Signer(), d.trust)
+}
+
+// Deliver brings a signer that serves this ledger up to date, and leaves any other as it is. It comes before an operator's ceremony:
+// that would teach the signer the newest roster, after which the decisions of earlier ones no longer count.
+func (d Decisions) Deliver(ctx context.Context, cfg *config.Config) error {
+	served, err := ServedLedger(cfg)
+	if err != nil {
+		return err
+	}
+	if served != d.Ledger() {
+		return nil
+	}
+	return hsmstore.FoundSigner(ctx, cfg.Signer(), d.trust)
+}
+
+// ServedLedger returns the ID of the ledger that the signer serves, in hex. It is "" if there is no signer, or if that serves none.
+func ServedLedger(cfg *config.Config) (string, error) {
+	signer := cfg.Signer()
+	if signer == nil {
+		return "", nil
+	}
+
+	a, err := account.Read(signer.Folder.Authority())
+	if err != nil {
+		return "", err
+	}
+	return a.Ledger, nil
+}
+
+// CheckServes refuses a signer that serves another ledger than this one.
+func CheckServes(cfg *config.Config, ledger string) error {
+	served, err := ServedLedger(cfg)
+	if err != nil {
+		return err
+	}
+	if served != "" && served != ledger {
+		return errServesAnother(cfg, served)
+	}
+	return nil
+}
+
+func errServesAnother(cfg *config.Config, served string) error {
+	return exit.Errorf(exit.Config, "the signer serves ledger %s, which is not in this database. If that CA is lost, use "+
+		"chancery recover. To give it up, stop the signer and move all files out of %s", served, cfg.WorkerFolder())
+}
+
+// admitLedger keeps an operator's command from teaching the signer a ledger that nobody has named. It runs before any worker starts.
+func (s *storage) admitLedger(ctx context.Context) error {
+	signer := s.cfg.Signer()
+	if signer == nil || signer.IsRemote() {
+		return nil
+	}
+
+	a, err := account.Read(signer.Folder.Authority())
+	if err != nil {
+		return err
+	}
+
+	id := s.ledger.ID()
+	isEmpty := s.ledger.Head().Size == 0
+	switch {
+	case a.Ledger == hex.EncodeToString(id[:]):
+		return nil
+	case a.Ledger != "":
+		return errServesAnother(s.cfg, a.Ledger)
+	case isEmpty: // this command begins the ledger
+		return nil
+	}
+
+	resumes, err := s.resumesOwnGenesis(ctx, a.Roster)
+	if err != nil {
+		return err
+	}
+	if !resumes {
+		return exit.Errorf(exit.Config, "the database holds a CA that the signer does not serve. If it is yours, name it with "+
+			"chancery hsm trust; otherwise name another database")
+	}
+	return nil
+}
+
+// resumesOwnGenesis reports whether init was interrupted between entry 0 and telling the signer of it. The ceremonies of that attempt
+// have left its officers in the signer's account, where the server cannot put any.
+func (s *storage) resumesOwnGenesis(ctx context.Context, knownRoster string) (bool, error) {
+	if s.founders == nil || quorum.HexHash(s.founders.Digest()) != knownRoster {
+		return false, nil
+	}
+
+	genesis, err := s.ledger.Leaf(ctx, 0)
+	if err != nil {
+		return false, err
+	}
+	finished, err := s.genesisFinished(ctx)
+	if err != nil {
+		return false, err
+	}
+
+	first, _ := genesis.Hash(audit.TagRoster)
+	return first == s.founders.Digest() && !finished, nil
+}
