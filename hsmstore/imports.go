@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/protocol"
 )
 
 // Imports brings in keys that were generated elsewhere, one session at a time.
@@ -38,6 +39,8 @@ type ImportTerms struct {
 	Hash        string    `json:"hash"`         // of OAEP and MGF1
 	Mechanisms  []string  `json:"mechanisms"`
 	Expires     time.Time `json:"expires"`
+
+	Endorsement *protocol.Endorsement `json:"endorsement,omitempty"` // of WrappingKey, if there is a signer
 }
 
 // openImport is the session that waits for its blob and for the officers.
@@ -66,6 +69,7 @@ func (im *Imports) OpenImport(ctx context.Context, member string) (ImportTerms, 
 		Hash:        sess.Hash(),
 		Mechanisms:  sess.Mechanisms(),
 		Expires:     sess.Expires().UTC(),
+		Endorsement: sess.pair.Endorsement,
 	}, nil
 }
 

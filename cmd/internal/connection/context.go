@@ -30,6 +30,8 @@ type Context struct {
 	Identity string    `json:"identity"`         // whom the server recognised at the login, for people
 	Expires  time.Time `json:"expires,omitzero"` // of the credential, if the server said so
 
+	Signers []string `json:"signers,omitempty"` // fingerprints of the server's signers, in hex; see [SignersOf]
+
 	dir string
 }
 
@@ -216,14 +218,12 @@ func (c *Context) Save(roots []byte) (err error) {
 	}
 
 	c.Pinned = roots != nil
-	text, err := json.Marshal(c, jsontext.WithIndent("  "))
-	if err != nil {
-		return err
-	}
 
-	path := filepath.Join(c.dir, c.Name+".json")
+	// A server can end a login at any time, and must not get rid of the fingerprints that way.
+	c.Signers = slices.Compact(slices.Sorted(slices.Values(SignersOf(c.Server))))
+
 	if old, err := Load(c.Name); err == nil && old.Server != c.Server { // its credential must never meet the new roots
-		if err := os.Remove(path); err != nil {
+		if err := os.Remove(c.path()); err != nil {
 			return err
 		}
 	}
@@ -234,7 +234,18 @@ func (c *Context) Save(roots []byte) (err error) {
 		}
 	}
 
-	return safefile.Write(path, append(text, '\n'), 0o600)
+	return c.write()
+}
+
+func (c *Context) path() string { return filepath.Join(c.dir, c.Name+".json") }
+
+// write stores the context without its roots.
+func (c *Context) write() error {
+	text, err := json.Marshal(c, jsontext.WithIndent("  "))
+	if err != nil {
+		return err
+	}
+	return safefile.Write(c.path(), append(text, '\n'), 0o600)
 }
 
 // Use makes the context the current one.

@@ -21,6 +21,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
+	"chancery/hsmstore/protocol"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
@@ -287,6 +288,7 @@ func hsmCeremoniesCommand() *cobra.Command {
 
 func hsmShareCommand() *cobra.Command {
 	var r client.Remote
+	var signers client.Signers
 	var officer, key string
 	var longest time.Duration
 	c := &cobra.Command{
@@ -294,7 +296,8 @@ func hsmShareCommand() *cobra.Command {
 		Short:   "Give an officer's share of a PIN to the ceremony or activation waiting for it",
 		Example: "  chancery hsm share alpha --officer ada --officer-key ada.pem",
 		Long: "Decrypts the share on this machine with the officer's key, seals it to the ceremony, and sends it. The server\n" +
-			"never has the officer's key. chancery hsm ceremonies shows what is waiting for the share, for how long and why.",
+			"never has the officer's key. chancery hsm ceremonies shows what is waiting for the share, for how long and why.\n" +
+			"With --signer, the share goes only to a key that the signer has endorsed for this HSM, this PIN and this duration.",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
@@ -310,12 +313,18 @@ func hsmShareCommand() *cobra.Command {
 			if err != nil {
 				return exit.With(exit.Auth, err)
 			}
+			if err := signers.Load(c, &r); err != nil {
+				return err
+			}
 
 			var list api.Ceremonies
 			if err := r.Get(c.Context(), "/api/v1/hsm/ceremonies", &list); err != nil {
 				return err
 			}
 
+			if err := checkEndorsed(&signers, list.Ceremonies, name); err != nil {
+				return err
+			}
 			waiting, err := wantsShare(list.Ceremonies, name, longest, c.Flags().Changed("for"))
 			if err != nil {
 				return err
@@ -344,17 +353,41 @@ func hsmShareCommand() *cobra.Command {
 			}
 
 			_, err = fmt.Fprintf(c.OutOrStdout(), "share of officer %s given to %d ceremonies of HSM %s\n", officer, given, name)
-			return err
+			return errors.Join(err, signers.Done(c.ErrOrStderr()))
 		},
 	}
 
 	r.Flags(c)
+	signers.Flag(c)
 	approve.OfficerFlags(c, &officer, &key)
 	r.Officer, r.OfficerKey = &officer, &key
 	cmdline.Duration(c.Flags(), &longest, "for", DefaultActivation,
 		"the longest activation of an offline HSM that you agree to; 0: none, the share is for another ceremony")
 	command.CompleteArg(c, collectingMembers)
 	return command.Needs(c, rbac.ReadHSM, rbac.Vote)
+}
+
+// checkEndorsed checks the key of each ceremony that waits for the shares of a member, with the duration that the server shows. Each
+// set is checked, because it is the set that decides which PIN a share belongs to.
+func checkEndorsed(signers *client.Signers, all []hsmstore.Collection, member string) error {
+	for _, one := range all {
+		if one.Member != member || one.Device {
+			continue
+		}
+
+		for _, set := range one.Sets {
+			if set.Member != member {
+				return exit.Errorf(exit.Verify, "the server asks for a share of HSM %q in a ceremony of HSM %q", set.Member, member)
+			}
+
+			key := protocol.OfferedKey{Use: protocol.UseForShares(set.Of), Member: member, Minutes: one.Minutes, SPKI: one.Key}
+			if err := signers.Check(key, one.Endorsement); err != nil {
+				return err
+			}
+		}
+	}
+
+	return nil
 }
 
 // wantsShare returns the ceremonies of a member that an officer's share is for. Anybody who may manage HSM members can ask

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -32,6 +33,7 @@ import (
 
 func keyImportSessionCommand() *cobra.Command {
 	var r client.Remote
+	var signers client.Signers
 	var member, out string
 	var end bool
 	c := &cobra.Command{
@@ -40,20 +42,35 @@ func keyImportSessionCommand() *cobra.Command {
 		Example: "  chancery key import-session --hsm alpha --out wrap.pem",
 		Long: "The private key, as PKCS #8 DER, is wrapped at its source: RSA-AES is RSA_AES_KEY_WRAP of PKCS#11 (an AES-256 key\n" +
 			"under RSA-OAEP, followed by the private key under that AES key by RFC 5649). The session expires after 15 minutes, " +
-			"or ends with --close; only one can be open at a time.",
+			"or ends with --close; only one can be open at a time.\n" +
+			"With --signer, the wrapping key is written only if the signer has endorsed it.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if end {
+			closeSession := func() error {
 				return r.Post(c.Context(), "/api/v1/keys/import-sessions/close", struct{}{}, &struct{}{})
+			}
+			if end {
+				return closeSession()
 			}
 			if out == "" {
 				return exit.Errorf(exit.Usage, "give --out FILE.pem for the wrapping key")
+			}
+			if err := signers.Load(c, &r); err != nil {
+				return err
 			}
 
 			var t hsmstore.ImportTerms
 			if err := r.Post(c.Context(), "/api/v1/keys/import-sessions", map[string]string{"member": member}, &t); err != nil {
 				return err
 			}
+
+			// A session whose key is refused is closed, or it would keep the next one from starting.
+			offered := protocol.OfferedKey{Use: protocol.UseForImport, Member: member, SPKI: t.WrappingKey}
+			if err := signers.Check(offered, t.Endorsement); err != nil {
+				_ = closeSession() // the refusal is what the user must see
+				return err
+			}
+
 			if err := safefile.Write(out, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: t.WrappingKey}), 0o644); err != nil {
 				return err
 			}
@@ -64,12 +81,12 @@ func keyImportSessionCommand() *cobra.Command {
 				plaintext.Visible(t.Session), t.Expires.Format(time.RFC3339), out, plaintext.Visible(strings.Join(t.Mechanisms, " or ")),
 				plaintext.Visible(t.Hash),
 				command.Program(), plaintext.Visible(t.Session), sha256.Sum256(t.WrappingKey))
-
-			return err
+			return errors.Join(err, signers.Done(c.ErrOrStderr()))
 		},
 	}
 
 	r.Flags(c)
+	signers.Flag(c)
 	c.Flags().StringVar(&member, "hsm", "", "HSM whose token unwraps the key")
 	cmdline.Alias(c.Flags(), "member", "hsm")
 	command.OutFlag(c, &out, "file for the wrapping key, PEM")
