@@ -54,6 +54,7 @@ type Live struct {
 	ClockJump       string            // how the clock jumped within the last hour; "": it did not
 	ClockMismatch   string            // how it differs from the database server's; "": it does not
 	Off             Off
+	Signer          Signer
 }
 
 // OwnCertificate is the certificate with which the server answers.
@@ -71,7 +72,7 @@ type Probed struct {
 
 // Disk is the file system of a folder that the server writes to.
 type Disk struct {
-	Use        string // journal, database, backups or spool
+	Use        string // journal, database, signer, backups or spool
 	Dir        string
 	Essential  bool // nothing is signed without it
 	Free, Size uint64

@@ -20,6 +20,7 @@ import (
 	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
+	"chancery/hsmstore/protocol"
 	"chancery/internal/certfile"
 	"chancery/ops/archiver"
 	"chancery/ops/backup"
@@ -55,6 +56,7 @@ type Parts struct {
 	Machines *admin.Machines
 
 	Disks        []Disk
+	SignerFolder protocol.SignerFolder // "" in an installation with one user
 	BackupDir    string
 	WantsSets    bool // nothing else backs the database up
 	HTTPS        func() OwnCertificate
@@ -106,6 +108,7 @@ func (p *Parts) Live(all bool) Live {
 	l.Unusable = p.Authority.Registry.Unusable()
 	l.Needs = p.Needs()
 	l.Archive = p.Archive()
+	l.Signer = readSigner(p.SignerFolder, p.Dev)
 	l.BrokenEndpoints = p.Endpoints.Broken()
 	l.ClockJump, l.ClockMismatch = p.Clock()
 

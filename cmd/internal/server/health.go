@@ -33,6 +33,9 @@ func (s *servingCA) newHealth() healthViews {
 			return err
 		},
 	}
+	if signer := s.cfg.Signer(); signer != nil {
+		parts.SignerFolder = signer.Folder
+	}
 	if !s.dev { // whose machine often has no time service
 		parts.Synchronized = synchronized
 	}
@@ -44,6 +47,9 @@ func disksOf(cfg *config.Config, on feature.Set) []health.Disk {
 	out := []health.Disk{{Use: "journal", Dir: filepath.Dir(cfg.Ledger.Journal), Essential: true}}
 	if path, ok := strings.CutPrefix(cfg.Database, "sqlite:"); ok {
 		out = append(out, health.Disk{Use: "database", Dir: filepath.Dir(path), Essential: true})
+	}
+	if cfg.Signer() != nil {
+		out = append(out, health.Disk{Use: "signer", Dir: cfg.WorkerFolder()})
 	}
 	if dir := cfg.HSM.BackupDir; dir != "" {
 		out = append(out, health.Disk{Use: "backups", Dir: dir})

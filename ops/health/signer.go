@@ -1,0 +1,69 @@
+package health
+
+import (
+	"chancery/api"
+	"chancery/feature/checkup"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/refusals"
+	"chancery/internal/event"
+)
+
+// What can be wrong with the signer, apart from the HSMs that are down without it.
+var (
+	SignerRefused = &checkup.Kind{Name: "signer-refused", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "signer of {node}"}
+	SignerUnread  = &checkup.Kind{Name: "signer-unread", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "signer of {node}"}
+)
+
+// Signer is what the server can see of this node's signer.
+type Signer struct {
+	Lacking bool            // a production CA has none
+	Refused refusals.Record // what no operator has acknowledged yet
+	Unread  error           // why that is not known
+}
+
+// readSigner reads the signer's own record. folder is "" in an installation with one user.
+func readSigner(folder protocol.SignerFolder, dev bool) (s Signer) {
+	if folder == "" {
+		return Signer{Lacking: !dev}
+	}
+
+	s.Refused, s.Unread = refusals.Read(folder)
+	return s
+}
+
+// signer raises the alarm for a refusal, which an honest server never causes. The node stays ready: whoever was refused may not be
+// this process, and taking the node away would give them a way to stop the CA.
+func (j *judge) signer() {
+	if j.Signer.Unread != nil {
+		j.add(checkup.Finding{
+			Kind: SignerUnread, Severity: checkup.Warning, Subject: "signer",
+			Text: checkup.Say("The server cannot see whether the signer has refused a request: %s", j.Signer.Unread),
+			Cure: "sudo chancery-hsm status",
+		})
+	}
+
+	refused := j.Signer.Refused
+	if refused.Count == 0 {
+		return
+	}
+
+	j.add(checkup.Finding{
+		Kind: SignerRefused, Severity: checkup.Broken, Subject: "signer",
+		Text: checkup.Say("The signer has refused requests that an honest server never makes, so this node may have an intruder: %d",
+			refused.Count),
+		Cure: checkup.Say("Find the cause with %s, then: %s", "sudo chancery-hsm status", "sudo chancery-hsm acknowledge"),
+	})
+}
+
+// oneUser notes what a production CA lacks without a signer. It is advice and not a finding, because such a CA works as it always has.
+func (j *judge) oneUser() {
+	if !j.Signer.Lacking {
+		return
+	}
+
+	j.report.Notes = append(j.report.Notes, api.Note{
+		Check: "one-user",
+		Text:  checkup.Say("The server's user can read the PINs, so an intruder in the server could sign anything without the officers"),
+		Cure:  checkup.Say("To give the PINs to a signer with its own user, follow %s", "docs/operating/signer.md"),
+	})
+}

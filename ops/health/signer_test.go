@@ -1,0 +1,42 @@
+package health_test
+
+import (
+	"errors"
+	"testing"
+
+	"chancery/internal/event"
+	"chancery/ops/health"
+	"chancery/test/kit/expect"
+)
+
+func TestRefusalOfTheSignerIsAnAlarm(t *testing.T) {
+	f := sound(year)
+	f.Signer.Refused.Count = 3
+	r := f.report()
+
+	expect.Equal(t, "the state", r.Status().State, "broken")
+	expect.Equal(t, "the check", r.Findings[0].Kind.Name, health.SignerRefused.Name)
+	expect.Equal(t, "the part that makes the node unready", r.Findings[0].Part, "")
+	expect.Equal(t, "the notice", r.Troubles()[0].Event, event.LedgerAlarm)
+}
+
+func TestUnreadRefusalsAreAWarning(t *testing.T) {
+	f := sound(year)
+	f.Signer.Unread = errors.New("permission denied")
+	expect.Equal(t, "the state", f.report().Status().State, "warning")
+}
+
+func TestOneUserIsOnlyANote(t *testing.T) {
+	f := sound(year)
+	f.Signer.Lacking = true
+	r := f.report()
+
+	status := r.Status()
+	if len(status.Notes) != 1 {
+		t.Fatalf("the notes are %+v, want one", status.Notes)
+	}
+	expect.Contains(t, "the cure", status.Notes[0].Cure, "docs/operating/signer.md")
+	if status.State != "ok" || len(status.Findings) > 0 || len(r.Troubles()) > 0 || len(r.Public()) > 0 {
+		t.Errorf("the note has changed the report: %+v", status)
+	}
+}
