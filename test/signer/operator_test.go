@@ -1,0 +1,236 @@
+package signer
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/account"
+	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+)
+
+// asRoot runs a command on the CA's machine, and expects an exit code.
+func asRoot(p *site.WithSigner, want int, args ...string) string {
+	p.T.Helper()
+
+	out, code := program.Run(p.T, nil, p.Bin, append(slices.Clip(args), "--config", p.Config)...)
+	if code != want {
+		p.T.Fatalf("chancery %v: exit code %d, want %d\n%s", args, code, want, out)
+	}
+	return out
+}
+
+// digestAfter returns the 64 hex digits that follow a label in a command's output.
+func digestAfter(t testing.TB, label, out string) string {
+	t.Helper()
+
+	found := regexp.MustCompile(label + ` +([0-9a-f]{64})`).FindStringSubmatch(out)
+	if found == nil {
+		t.Fatalf("there is no %s in:\n%s", label, out)
+	}
+	return found[1]
+}
+
+// awaitCheckpoint lets the ledger grow, and waits until that many keys have signed a new checkpoint.
+func awaitCheckpoint(p *site.WithSigner, keys int) {
+	p.T.Helper()
+
+	anchor := func() string {
+		text, _ := os.ReadFile(filepath.Join(p.Dir, "journal", "checkpoints")) // there is none before the first checkpoint
+		return string(text)
+	}
+	before := len(anchor())
+
+	p.Certificate("checkpoint")
+	await.Until(p.T, fmt.Sprintf("%d keys have signed a checkpoint", keys), func() bool {
+		added := anchor()[before:]
+		signatures := added[max(0, strings.LastIndex(added, "\n\n\u2014")):]
+		return strings.Count(signatures, "\u2014") == keys
+	})
+}
+
+// signerFiles describes all that is in the signer's folder.
+func signerFiles(p *site.WithSigner) (files []string) {
+	p.T.Helper()
+
+	err := filepath.Walk(string(p.Folder), func(path string, info fs.FileInfo, err error) error {
+		if err == nil {
+			files = append(files, fmt.Sprintln(path, info.Mode(), info.Size(), info.ModTime()))
+		}
+		return err
+	})
+	if err != nil {
+		p.T.Fatal(err)
+	}
+	return files
+}
+
+// expectSignersOwn checks that the server can read a file among the signer's journals, and not change it.
+func expectSignersOwn(p *site.WithSigner, name string) {
+	p.T.Helper()
+
+	info := must(os.Lstat(filepath.Join(p.Folder.Journals(), name)))
+	expect.Equal(p.T, "the mode of "+name, info.Mode(), protocol.SharedMode)
+	expect.Equal(p.T, "the owner of "+name, info.Sys().(*syscall.Stat_t).Uid, p.SignerUser.Uid)
+}
+
+// giveTokensTo changes the user who can reach the tokens and their PINs.
+func giveTokensTo(p *site.WithSigner, user string) {
+	p.T.Helper()
+	program.Must(p.T, nil, "chown", append([]string{"-R", user}, must(filepath.Glob(p.TokenFile("*", "")))...)...)
+}
+
+// foundWithOneUser creates and starts a CA whose server has the PINs, and returns its ledger's ID.
+func foundWithOneUser(p *site.WithSigner) (ledger string) {
+	p.T.Helper()
+
+	giveTokensTo(p, "nobody")
+	p.ConfigureMembers(p.Members + "  backups:\n" + p.Backups)
+	program.Must(p.T, nil, "chmod", "644", p.Config)
+	ledger = digestAfter(p.T, "Ledger ID", p.Init("--designate", "far"))
+
+	program.Must(p.T, nil, "chown", append([]string{"root"}, must(filepath.Glob(p.TokenFile("*", "so-pin")))...)...)
+	p.Start()
+	return ledger
+}
+
+func TestCAWithOneUserMovesOver(whole *testing.T) {
+	whole.Parallel()
+	p := site.NewWithSigner(whole)
+	t := story.Of(whole)
+
+	ledger := foundWithOneUser(p)
+	served := func() string { return must(account.Read(p.Folder.Authority())).Ledger }
+	trust := func(want int, more ...string) string {
+		return asRoot(p, want, append([]string{"hsm", "trust", "--ledger", ledger}, more...)...)
+	}
+	var officers string
+
+	t.Step("the status says what it lacks", func() {
+		p.Says(0, "docs/operating/signer.md", "status")
+		expect.Contains(t, "hsm trust without a signer", trust(3), "has no hsm.signer")
+
+		key := filepath.Join(p.Dir, "carol.pem")
+		program.Must(t, nil, p.Bin, "people", "new-key", "carol", "--out", key)
+		p.Act("people", "add", "carol", "--public-key", key+".pub", "--role", "crypto-officer")
+	})
+
+	t.Step("the operator is shown the newest officers", func() {
+		p.Reconfigure()
+		shown := trust(2)
+		officers = digestAfter(t, "Officers", shown)
+
+		own := program.Must(t, nil, "sh", "-c", `openssl pkey -pubin -in "$0" -outform DER | sha256sum`, p.Dir+"/carol.pem.pub")
+		expect.Equal(t, "the fingerprint of carol's key", digestAfter(t, "carol +CLI key", shown), strings.Fields(own)[0])
+	})
+
+	t.Step("nothing else founds the signer", func() {
+		other := strings.Repeat("0", 64)
+		expect.Contains(t, "other officers", trust(7, "--officers", other), "not those that --officers names")
+		expect.Contains(t, "another ledger", trust(7, "--officers", officers, "--ledger", other), "another ledger")
+		expect.Contains(t, "a running server", trust(1, "--officers", officers), "stop the server first")
+
+		p.S.Stop()
+		giveTokensTo(p, "sync")
+		expect.Contains(t, "init", asRoot(p, 3, p.InitArguments()...), "chancery hsm trust")
+		expect.Equal(t, "the signer's ledger", served(), "")
+	})
+
+	t.Step("what the server has planted is not taken over", func() {
+		planted := filepath.Join(p.Dir, "journal", "hsm-beta.journal.logins")
+		program.Must(t, nil, "ln", "-sf", p.TokenFile("beta", "pin"), planted)
+		expect.Contains(t, "a link to a PIN", trust(7, "--officers", officers), "is a symbolic link")
+		program.Must(t, nil, "rm", planted)
+
+		program.Must(t, nil, "install", "-o", "nobody", p.Write("planted", "retired\n"), p.Dir+"/journal/hsm-signer.mandates")
+		program.Must(t, nil, "sh", "-c", `echo "recovered 1 999999 00" >>"$0"`, p.Dir+"/journal/hsm-beta.journal.mandates")
+		trust(0, "--officers", officers)
+
+		expect.Equal(t, "retired", must(account.Read(p.Folder.Authority())).Retired, false)
+		beta := must(account.Read(filepath.Join(p.Folder.Journals(), "hsm-beta.journal.mandates")))
+		expect.Equal(t, "beta is sealed", beta.Sealed, true)
+		expect.Equal(t, "beta's last recovery", beta.LastRecovery, account.Recovery{})
+	})
+
+	t.Step("the CA continues with its journals", func() {
+		trust(0, "--officers", strings.ToUpper(officers))
+		expectSignersOwn(p, "hsm-alpha.journal")
+		expectSignersOwn(p, "hsm-backup-far.journal.mandates")
+
+		p.StartSigner()
+		p.Start()
+		awaitCheckpoint(p, 2)
+		p.Act("key", "generate", "later", "--purpose", "document", "--algorithm", "P-256")
+
+		expect.Equal(t, "the signer's officers", digestAfter(t, "Officers", p.Signer(0, "status")), officers)
+		if status := p.Run(0, "status"); strings.Contains(status, "signer.md") {
+			t.Errorf("the status still advises a signer:\n%s", status)
+		}
+	})
+}
+
+func TestOperatorsCommandsWorkWithASigner(whole *testing.T) {
+	whole.Parallel()
+	p := site.NewWithSigner(whole)
+	t := story.Of(whole)
+
+	t.Step("init is repeated after a wrong PIN", func() {
+		site.SecretFile(t, p.TokenFile("beta", ""), "pin", "mistyped")
+		giveTokensTo(p, "sync")
+		asRoot(p, 6, p.InitArguments()...)
+		expect.Contains(t, "doctor", asRoot(p, 0, "doctor", "--no-login"), "chancery hsm retry-pin beta")
+
+		site.SecretFile(t, p.TokenFile("beta", ""), "pin", "user-pin")
+		giveTokensTo(p, "sync")
+		expect.Contains(t, "retry-pin", asRoot(p, 0, "hsm", "retry-pin", "beta"), "once more")
+		expect.Contains(t, "retry-pin of a backup token", asRoot(p, 0, "hsm", "retry-pin", "far"), "No rejected PIN")
+	})
+
+	t.Step("and after a crash", func() {
+		arguments := append(p.InitArguments(), "--designate", "far")
+		if out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=genesis-designated:1"}, p.Bin, arguments...); code == 0 {
+			t.Fatalf("init was not interrupted:\n%s", out)
+		}
+
+		p.Found()
+		p.Run(0, "hsm", "backup", "far", "--out", filepath.Join(p.Dir, "manifests"))
+		p.S.Stop()
+		p.StopSigner(syscall.SIGTERM)
+	})
+
+	t.Step("commands that only try tokens leave the signer's files alone", func() {
+		ledger := must(account.Read(p.Folder.Authority())).Ledger
+		before := signerFiles(p)
+
+		asRoot(p, 0, "config", "check")
+		asRoot(p, 0, "doctor")
+		asRoot(p, 0, "hsm", "rehearse", "--manifest", filepath.Join(p.Dir, "manifests"), "--ledger", ledger, "--out", p.Dir+"/report.md")
+
+		profile := filepath.Join(p.Dir, "alpha.profile")
+		asRoot(p, 0, "hsm", "qualify", "--hsm", "alpha", "--algorithms", "P-384", "--profile", profile)
+		expect.ErrorIs(t, "the protection of the profile", protocol.CheckProtected(profile), nil)
+
+		expect.Equal(t, "the signer's files", signerFiles(p), before)
+		strangers := program.Must(t, nil, "find", p.TokenFile("alpha", ""), p.TokenFile("far", ""), "!", "-user", "sync")
+		expect.Equal(t, "files of the tokens that are not the signer's", strangers, "")
+	})
+
+	t.Step("settings that the server can change are refused, and so is a signer in development mode", func() {
+		dev := []string{"dev", "--dir", filepath.Join(p.Dir, "dev")}
+		expect.Contains(t, "dev", asRoot(p, 3, dev...), "hsm.signer")
+
+		program.Must(t, nil, "chown", "nobody", p.Config)
+		expect.Contains(t, "doctor", asRoot(p, 3, "doctor"), "only root may be able to change the settings")
+	})
+}

@@ -1,0 +1,140 @@
+package signer
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"chancery/hsmstore/protocol/account"
+	"chancery/test/kit/expect"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+)
+
+// backedUp is a CA with a signer that writes backups.
+type backedUp struct {
+	*site.WithSigner
+	ledger, key, request string
+}
+
+func newBackedUp(t *testing.T) *backedUp {
+	p := site.NewWithSigner(t)
+	b := &backedUp{WithSigner: p, key: filepath.Join(p.Dir, "recovery.key"), request: filepath.Join(p.Dir, "recovery.json")}
+
+	program.Must(t, nil, p.Bin, "backup", "new-key", "--out", b.key)
+	program.Must(t, nil, "chmod", "644", b.key+".pub")
+	program.Must(t, nil, "install", "-d", "-o", "nobody", filepath.Join(p.Dir, "backups"))
+	p.More = fmt.Sprintf("backup:\n  encrypt_to: [%s.pub]\n  to: [{name: other-site, folder: %s/backups}]\n", b.key, p.Dir)
+	p.Reconfigure()
+
+	p.Found()
+	b.ledger = must(account.Read(p.Folder.Authority())).Ledger
+	return b
+}
+
+// crash ends both services after a backup, and after a checkpoint that the backup lacks.
+func (b *backedUp) crash(keys int) {
+	b.T.Helper()
+
+	b.Run(0, "backup")
+	awaitCheckpoint(b.WithSigner, keys)
+	b.S.Kill()
+	b.StopSigner(syscall.SIGTERM)
+}
+
+func (b *backedUp) lose(patterns ...string) {
+	b.T.Helper()
+
+	for _, pattern := range patterns {
+		for _, path := range must(filepath.Glob(filepath.Join(b.Dir, pattern))) {
+			expect.ErrorIs(b.T, "removing "+path, os.RemoveAll(path), nil)
+		}
+	}
+}
+
+func (b *backedUp) run(args ...string) string {
+	b.T.Helper()
+	return asRoot(b.WithSigner, 0, append([]string{"recover", "--ledger", b.ledger, "--key", b.key}, args...)...)
+}
+
+// recover goes through the three commands, and returns what the last one says.
+func (b *backedUp) recover(args ...string) string {
+	b.T.Helper()
+
+	b.run(append(args, "--request", b.request)...)
+	for _, name := range []string{"alice", "bob"} {
+		program.Must(b.T, nil, b.Bin, "approve", "sign", "--file", b.request, "--officer", name, "--key", filepath.Join(b.Dir, name+".pem"))
+	}
+	return b.run(append(args, "--warrant", b.request, "--admin-token", filepath.Join(b.Dir, "admin.token"))...)
+}
+
+// resume starts both services, and expects that many keys to sign checkpoints without a refusal.
+func (b *backedUp) resume(keys int) {
+	b.T.Helper()
+
+	b.StartSigner()
+	b.Start()
+	awaitCheckpoint(b.WithSigner, keys)
+	expect.Contains(b.T, "chancery-hsm status", b.Signer(0, "status"), "Refusals     none")
+}
+
+func TestRecoveriesWithASigner(whole *testing.T) {
+	whole.Parallel()
+	b := newBackedUp(whole)
+	t := story.Of(whole)
+
+	t.Step("a rehearsal leaves the signer's files alone", func() {
+		b.crash(2)
+		before := signerFiles(b.WithSigner)
+		expect.Contains(t, "the rehearsal", b.run("--rehearse"), "The backup token far has proved its keys")
+		expect.Equal(t, "the signer's files", signerFiles(b.WithSigner), before)
+	})
+
+	t.Step("an HSM that is away learns of the recovery from the ledger", func() {
+		b.lose("database/*")
+		tokens := b.TokenFile("beta", "tokens")
+		program.Must(t, nil, "mv", tokens, tokens+".away")
+		expect.Contains(t, "the recovery", b.recover(), "an HSM was not told")
+
+		program.Must(t, nil, "mv", tokens+".away", tokens)
+		b.resume(2)
+	})
+
+	t.Step("the backups bring the CA onto an empty machine", func() {
+		b.crash(2)
+		b.lose("database/*", "journal/*", "signer/*")
+		b.recover()
+
+		expectSignersOwn(b.WithSigner, "hsm-alpha.journal")
+		expectSignersOwn(b.WithSigner, "hsm-backup-far.journal.mandates")
+		b.resume(2)
+		b.Act("key", "generate", "later", "--purpose", "document", "--algorithm", "P-256")
+		asRoot(b.WithSigner, 0, "audit", "verify")
+	})
+
+	t.Step("the backup token takes the place of lost HSMs", func() {
+		b.crash(2)
+		b.lose("database/*", "journal/*", "signer/*", "hsm-alpha/tokens/*", "hsm-beta/tokens/*")
+		expect.Contains(t, "the recovery", b.recover(), "has far in hsm.members")
+		b.resume(1)
+	})
+}
+
+func TestRestoreWithASigner(t *testing.T) {
+	t.Parallel()
+	b := newBackedUp(t)
+
+	manifests := filepath.Join(b.Dir, "manifests")
+	b.Run(0, "hsm", "backup", "far", "--out", manifests)
+	b.crash(2)
+	b.lose("database/*", "backups/*")
+
+	expect.Contains(t, "the restore", b.recover(manifests), "The previous files of the signer are in")
+	b.resume(1)
+	if served := digestAfter(t, "Ledger ID", b.Signer(0, "status")); served == b.ledger {
+		t.Errorf("the signer still serves the predecessor, %s", served)
+	}
+}
