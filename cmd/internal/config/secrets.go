@@ -1,6 +1,8 @@
 package config
 
 import (
+	"time"
+
 	"chancery/hsmstore/hsmconfig"
 )
 
@@ -23,6 +25,15 @@ func (c *Config) pinSources() pinSources {
 		p.Credentials = hsmconfig.SignerCredentials
 	}
 	return p
+}
+
+// Written implements [hsmconfig.PINSources]. The server's user cannot look into the folder of a signer's PINs.
+func (p pinSources) Written(source string) (at time.Time) {
+	_ = p.signer.AsItsUser(func() error {
+		at = p.Credentials.Written(source)
+		return nil
+	})
+	return at
 }
 
 // Secret implements [hsmconfig.PINSources].
