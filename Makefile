@@ -248,7 +248,7 @@ bin/node: | deps-all
 		mkdir -p $@ && cp test/interop/testdata/encryption/package*.json $@ && (cd $@ && npm ci --silent --ignore-scripts --no-audit) || { rm -rf $@; exit 1; }; \
 	else echo "no npm with Node 20: the test with the AWS Encryption SDK is skipped"; fi
 
-# Installs programs, manual pages, completions and the systemd unit: make install PREFIX=~/.local
+# Installs programs, manual pages, completions and the systemd units: make install PREFIX=~/.local
 PREFIX ?= /usr/local
 install: deps-run build
 	@sh deploy/install.sh "$(PREFIX)" "$(DESTDIR)"

@@ -4,6 +4,7 @@
 public_url: https://ca.example.internal   # where clients reach ACME, API and console; its host goes into certificates
 
 hsm:
+  # signer: /run/chancery-hsm/socket                # keeps the PINs from the server, in /etc/chancery/pins: docs/operating/signer.md
   members:
     - name: alpha
       uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-alpha

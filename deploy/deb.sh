@@ -24,8 +24,8 @@ License: Apache-2.0
  On Debian systems the full text of the Apache License 2.0 is in
  /usr/share/common-licenses/Apache-2.0.
 END
-# The C library must be as new as the one that the program was linked with.
-libc=$(objdump -T bin/chancery | grep -o 'GLIBC_[0-9.]*' | sort -uV | tail -n 1)
+# The C library must be as new as the one that the programs were linked with.
+libc=$(objdump -T bin/chancery bin/chancery-hsm | grep -o 'GLIBC_[0-9.]*' | sort -uV | tail -n 1)
 maintainer="Chancery developers <chancery@example.invalid>"
 mkdir -p "$root/usr/share/lintian/overrides"
 cat >"$root/usr/share/lintian/overrides/chancery" <<END

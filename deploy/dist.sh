@@ -32,6 +32,7 @@ mv "$stage/tree/usr/local" "$stage/$name"
 cp LICENSE "$stage/$name/share/doc/chancery"
 pack "$name"
 describe "$name" bin/chancery
+describe "chancery-hsm_${version}_$host" bin/chancery-hsm
 describe "chancery-verify_${version}_$host" bin/chancery-verify
 cp bin/chancery.deb "dist/$(dpkg-deb --show --showformat='${Package}_${Version}_${Architecture}.deb' bin/chancery.deb)"
 

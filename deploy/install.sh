@@ -8,18 +8,23 @@ folders="bin sbin lib/systemd/system share/man/man1 share/bash-completion/comple
 for folder in $folders; do
 	mkdir -p "$root/$folder"
 done
-install -m 755 bin/chancery bin/chancery-sign bin/chancery-verify "$root/bin"
+install -m 755 bin/chancery bin/chancery-hsm bin/chancery-sign bin/chancery-verify "$root/bin"
 install -m 755 deploy/softhsm-token.sh "$root/sbin/chancery-softhsm-token"
 
 pages="$root/share/man/man1"
 bin/chancery manual-pages "$pages"
 bin/chancery-sign manual-pages "$pages"
-bin/chancery-verify --help >"$pages/usage" 2>&1
-{
-	printf '.TH CHANCERY-VERIFY 1 "" Chancery\n.SH NAME\nchancery-verify \\- check an export of a ledger without Chancery\n.SH DESCRIPTION\n.nf\n'
-	sed 's/\\/\\e/g; s/-/\\-/g; s/^[.]/\\\&./' "$pages/usage"
-} >"$pages/chancery-verify.1"
-rm "$pages/usage"
+
+# page_from_help PROGRAM SUMMARY writes the manual page of a program that has nothing but its help.
+page_from_help() {
+	help=$("bin/$1" --help 2>&1)
+	{
+		printf '.TH %s 1 "" Chancery\n.SH NAME\n%s \\- %s\n.SH DESCRIPTION\n.nf\n' "$(echo "$1" | tr '[:lower:]' '[:upper:]')" "$1" "$2"
+		printf '%s\n' "$help" | sed 's/\\/\\e/g; s/-/\\-/g; s/^[.]/\\\&./'
+	} >"$pages/$1.1"
+}
+page_from_help chancery-hsm "keep the PINs of Chancery's HSMs from its server"
+page_from_help chancery-verify "check an export of a ledger without Chancery"
 cat >"$pages/chancery-softhsm-token.1" <<'END'
 .TH CHANCERY-SOFTHSM-TOKEN 1 "" Chancery
 .SH NAME
@@ -27,8 +32,11 @@ chancery-softhsm-token \- create a SoftHSM token for Chancery
 .SH SYNOPSIS
 sudo chancery-softhsm-token NAME
 .SH DESCRIPTION
-Creates the token ca-NAME for the user chancery, with two random PINs. The user PIN goes to /etc/chancery/credentials/NAME-pin, and the
-SO PIN to /root/NAME-so-pin. It overwrites neither file.
+Creates the token ca-NAME with two random PINs. The SO PIN goes to /root/NAME-so-pin. It overwrites no PIN.
+.PP
+If /etc/chancery/chancery.yaml has hsm.signer, the token belongs to the user chancery-hsm, who takes the place of the user chancery in
+the group softhsm, and the user PIN goes to /etc/chancery/pins/NAME-pin. Otherwise the token belongs to the user chancery, and the user
+PIN goes to /etc/chancery/credentials/NAME-pin.
 END
 gzip -9nf "$pages"/chancery*.1
 
@@ -37,7 +45,9 @@ for program in chancery chancery-sign; do
 	bin/$program completion zsh >"$root/share/zsh/vendor-completions/_$program"
 	bin/$program completion fish >"$root/share/fish/vendor_completions.d/$program.fish"
 done
-sed "s|/usr/bin/|$prefix/bin/|; s|/usr/share/|$prefix/share/|" deploy/chancery.service >"$root/lib/systemd/system/chancery.service"
+for unit in chancery.service chancery-hsm.service; do
+	sed "s|/usr/bin/|$prefix/bin/|; s|/usr/share/|$prefix/share/|" deploy/$unit >"$root/lib/systemd/system/$unit"
+done
 
 # The manual keeps its layout, so that its links, and the pages that messages name, are found below this folder.
 manual="$root/share/doc/chancery"
@@ -51,7 +61,7 @@ ln -sf docs/reference/settings.md "$manual/configuration.md"
 # Settings that were copied from the annotated file of version 0.3.0 name these two.
 install -d "$manual/docs/devices"
 ln -sf ../hsms/README.md ../hsms/qualifying.md "$manual/docs/devices"
-sh deploy/licences.sh ./cmd/chancery ./cmd/chancery-sign ./cmd/chancery-verify >"$manual/third-party.txt"
+sh deploy/licences.sh ./cmd/chancery ./cmd/chancery-hsm ./cmd/chancery-sign ./cmd/chancery-verify >"$manual/third-party.txt"
 install -m 644 deploy/chancery.yaml "$manual/examples"
 install -m 644 deploy/debian/postinst "$manual/examples/prepare.sh"
 install -m 644 deploy/monitoring/* "$root/share/chancery/monitoring"

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Creates the SoftHSM token ca-NAME for the service, with two random PINs. It is installed as chancery-softhsm-token.
+# Creates the SoftHSM token ca-NAME with two random PINs: for the signer if the settings have one, and otherwise for the server.
+# It is installed as chancery-softhsm-token.
 set -eu
 
 fail() {
@@ -15,12 +16,31 @@ esac
 [ "$(id -u)" = 0 ] || fail 2 "run it with sudo"
 command -v softhsm2-util >/dev/null || fail 1 "softhsm2-util is missing; install SoftHSM"
 
+settings=$("$(dirname "$0")/../bin/chancery" config show --config /etc/chancery/chancery.yaml) ||
+	fail 1 "the settings decide who gets the token; correct them first"
+if printf '%s\n' "$settings" | grep -q '^hsm\.signer  */'; then
+	owner=chancery-hsm
+	pin=/etc/chancery/pins/$name-pin
+else
+	owner=chancery
+	pin=/etc/chancery/credentials/$name-pin
+fi
+
 # A token whose PIN is overwritten is lost with all its keys.
-pin=/etc/chancery/credentials/$name-pin
 so_pin=/root/$name-so-pin
 for file in "$pin" "$so_pin"; do
 	[ ! -e "$file" ] || fail 1 "$file exists, and a token may need it; choose another name"
 done
+
+# The group softhsm can rename and add tokens, so the signer takes the server's place in it.
+if [ $owner = chancery-hsm ]; then
+	[ -z "$(find /var/lib/softhsm -user chancery)" ] ||
+		fail 1 "the server's user has tokens in /var/lib/softhsm; first move them to the signer, as docs/operating/signer.md says"
+	usermod -aG softhsm chancery-hsm
+	if id -nG chancery | tr ' ' '\n' | grep -qx softhsm; then
+		gpasswd --delete chancery softhsm >/dev/null
+	fi
+fi
 
 # The PINs are stored before the token exists, and removed again if it cannot be created.
 umask 077
@@ -29,6 +49,6 @@ for file in "$pin" "$so_pin"; do
 	od -An -N8 -tx1 /dev/urandom | tr -d ' ' >"$file"
 done
 
-runuser -u chancery -- softhsm2-util --init-token --free --label "ca-$name" --pin "$(cat "$pin")" --so-pin "$(cat "$so_pin")" >/dev/null
+runuser -u $owner -- softhsm2-util --init-token --free --label "ca-$name" --pin "$(cat "$pin")" --so-pin "$(cat "$so_pin")" >/dev/null
 trap - EXIT
 echo "token ca-$name, user PIN in $pin, SO PIN in $so_pin"

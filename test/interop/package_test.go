@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/hsmstore/protocol"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/repo"
 )
@@ -63,7 +65,7 @@ func TestInstallUnderPrefix(t *testing.T) {
 	packaged(t)
 	prefix := t.TempDir()
 	program.Must(t, nil, "make", "-s", "-C", "../..", "-o", "build", "install", "PREFIX="+prefix) // other tests are running bin/chancery
-	for _, name := range []string{"chancery", "chancery-sign"} {
+	for _, name := range []string{"chancery", "chancery-hsm", "chancery-sign"} {
 		program.Must(t, nil, "env", "-C", "/", filepath.Join(prefix, "bin", name), "--help")
 	}
 
@@ -71,7 +73,7 @@ func TestInstallUnderPrefix(t *testing.T) {
 		"bin/chancery-verify", "sbin/chancery-softhsm-token", "share/man/man1/chancery.1.gz", "share/bash-completion/completions/chancery",
 		"share/doc/chancery/docs/README.md", "share/doc/chancery/docs/operating/install.md",
 		"share/doc/chancery/production.md", "share/doc/chancery/configuration.md", // files of 0.2.0 name these two
-		"share/doc/chancery/examples/prepare.sh",
+		"share/doc/chancery/examples/prepare.sh", "share/man/man1/chancery-hsm.1.gz", "share/man/man1/chancery-verify.1.gz",
 		"share/chancery/monitoring/alerts.yaml", "share/chancery/monitoring/dashboard.json",
 	} {
 		program.Must(t, nil, "test", "-s", filepath.Join(prefix, file))
@@ -82,7 +84,42 @@ func TestInstallUnderPrefix(t *testing.T) {
 		program.Must(t, nil, "test", "-s", filepath.Join(prefix, "share/doc/chancery/docs/devices", page))
 	}
 
-	program.Must(t, nil, "grep", "-qF", "ExecStart="+prefix+"/bin/chancery ", filepath.Join(prefix, "lib/systemd/system/chancery.service"))
+	for _, name := range []string{"chancery", "chancery-hsm"} {
+		unit := filepath.Join(prefix, "lib/systemd/system", name+".service")
+		program.Must(t, nil, "grep", "-qF", "ExecStart="+prefix+"/bin/"+name+" ", unit)
+	}
+}
+
+// A server without a signer gives its PINs to the chancery-hsm beside it only if that is of the same build.
+func TestWorkersAreOfTheServersVersion(t *testing.T) {
+	p := unpack(t, func(dir string) string { return "sqlite:" + filepath.Join(dir, "chancery.db") })
+	p.Init()
+	configure(p, false)
+
+	beside := filepath.Join(filepath.Dir(p.Bin), "chancery-hsm")
+	check := func(when, want string) {
+		t.Helper()
+		s := p.Serve()
+		defer s.Stop()
+
+		workers := program.Must(t, nil, "ps", "--ppid", fmt.Sprint(s.Cmd.Process.Pid), "-o", "args=")
+		for _, member := range []string{"alpha", "beta"} {
+			expect.Contains(t, "the server's children "+when, "\n"+workers, "\n"+want+" "+protocol.WorkerCommand+" "+member+"\n")
+		}
+	}
+
+	// Two builds from a checkout with changes can differ, although they have one version.
+	if strings.Contains(program.Must(t, nil, p.Bin, "version"), ".dirty") {
+		check("in a package of uncommitted sources", "chancery")
+	} else {
+		check("in the package", "chancery-hsm")
+	}
+
+	program.Must(t, nil, "install", program.HSM(t), beside)
+	check("beside another version", "chancery")
+
+	program.Must(t, nil, "rm", beside)
+	check("when it is alone", "chancery")
 }
 
 func TestDist(t *testing.T) {
@@ -110,7 +147,9 @@ func TestDist(t *testing.T) {
 			program.Must(t, nil, "tar", "-C", dir, "-xzf", repo.Path("dist", name+".tar.gz"))
 		}
 
-		for _, file := range []string{server + "/bin/chancery", server + "/bin/chancery-verify", client + "/chancery-sign"} {
+		for _, file := range []string{
+			server + "/bin/chancery", server + "/bin/chancery-hsm", server + "/bin/chancery-verify", client + "/chancery-sign",
+		} {
 			if out := program.Must(t, nil, filepath.Join(dir, file), "--version"); !strings.Contains(out, " "+version) {
 				t.Errorf("%s says %q", file, out)
 			}
@@ -122,7 +161,8 @@ func TestDist(t *testing.T) {
 	})
 
 	t.Run("every module has its licence", func(t *testing.T) {
-		for name, file := range map[string]string{"chancery": server + "/share/doc/chancery", "chancery-sign": client} {
+		docs := server + "/share/doc/chancery"
+		for name, file := range map[string]string{"chancery": docs, "chancery-hsm": docs, "chancery-sign": client} {
 			archive, _, _ := strings.Cut(file, "/")
 			licences := program.Must(t, nil, "tar", "-xzOf", repo.Path("dist", archive+".tar.gz"), file+"/third-party.txt")
 			for _, m := range must1(buildinfo.ReadFile(repo.Path("bin", name))).Deps {
@@ -135,15 +175,18 @@ func TestDist(t *testing.T) {
 
 	t.Run("the SBOM lists every module", func(t *testing.T) {
 		type component struct{ Name, Version string }
-		var sbom struct{ Components []component }
-		if err := json.Unmarshal(must1(os.ReadFile(repo.Path("dist", server+".cdx.json"))), &sbom); err != nil {
-			t.Fatal(err)
-		}
+		for _, name := range []string{"chancery", "chancery-hsm"} {
+			var sbom struct{ Components []component }
+			file := name + "_" + version + "_" + platform + ".cdx.json"
+			if err := json.Unmarshal(must1(os.ReadFile(repo.Path("dist", file))), &sbom); err != nil {
+				t.Fatal(err)
+			}
 
-		built := must1(buildinfo.ReadFile(repo.Path("bin/chancery")))
-		for _, m := range append(built.Deps, &debug.Module{Path: "std", Version: built.GoVersion}) {
-			if !slices.Contains(sbom.Components, component{m.Path, m.Version}) {
-				t.Errorf("%s %s is missing", m.Path, m.Version)
+			built := must1(buildinfo.ReadFile(repo.Path("bin", name)))
+			for _, m := range append(built.Deps, &debug.Module{Path: "std", Version: built.GoVersion}) {
+				if !slices.Contains(sbom.Components, component{m.Path, m.Version}) {
+					t.Errorf("%s lacks %s %s", file, m.Path, m.Version)
+				}
 			}
 		}
 	})

@@ -30,7 +30,7 @@ func TestPackageVersionRises(t *testing.T) {
 	for line, want := range map[string]string{
 		"chancery version": "chancery version", "chancery --version": "chancery version",
 		"chancery-sign version": "chancery-sign version", "chancery-sign --version": "chancery-sign version",
-		"chancery-verify --version": "chancery-verify",
+		"chancery-hsm version": "chancery-hsm version", "chancery-verify --version": "chancery-verify",
 	} {
 		name, arg, _ := strings.Cut(line, " ")
 		out := program.Must(t, nil, repo.Path("bin", name), arg)

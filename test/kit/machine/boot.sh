@@ -14,7 +14,10 @@ for folder in etc/systemd/system home root var/lib/apt/lists var/lib/softhsm/tok
 	chmod --reference="/$folder" "$root/$folder"
 done
 [ ! -e /var/lib/dpkg/info/chancery.list ] || chroot "$root" dpkg --purge chancery
-rm -rf "$root/etc/chancery" "$root/var/lib/chancery" "$root/var/lib/chancery-journal"
+rm -rf "$root/etc/chancery" "$root/var/lib/chancery" "$root/var/lib/chancery-journal" "$root/var/lib/chancery-hsm"
+for user in chancery chancery-hsm; do # they may be in groups that a fresh machine would not give them
+	! grep -q "^$user:" "$root/etc/passwd" || chroot "$root" usermod --groups "" $user
+done
 rm -f "$root/etc/machine-id" "$root/etc/hosts" "$root/etc/fstab" "$root/usr/sbin/policy-rc.d"
 rm -f "$root/var/lib/man-db/auto-update" # or each installation indexes all manual pages
 chroot "$root" systemd-machine-id-setup # without an ID, systemd takes this for a first boot and enables every service

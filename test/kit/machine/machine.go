@@ -57,8 +57,8 @@ func Boot(t testing.TB, hosts []string, files ...string) *Machine {
 	m := &Machine{t: t}
 	t.Cleanup(func() {
 		if t.Failed() && m.init != "" {
-			journal, _ := m.command(context.Background(), "journalctl", "--no-pager", "-n", "40", "-u", "chancery").Output()
-			t.Logf("the service's log:\n%s", journal)
+			journal, _ := m.command(context.Background(), "journalctl", "--no-pager", "-n", "60", "-u", "chancery*").Output()
+			t.Logf("the log of the services:\n%s", journal)
 		}
 		_ = cmd.Process.Signal(syscall.SIGTERM) // systemd-nspawn shuts the machine down
 		<-ended
