@@ -93,19 +93,25 @@ archive:
 # --- HSMs and backups ---
 
 hsm:
+  # The socket of the signer, a service under a user of its own that keeps the PINs from the server. Without it, the server reads the
+  # PINs and starts the HSMs' processes itself. See docs/operating/signer.md
+  signer: /run/chancery-hsm/socket
+  # Where the signer keeps its journals and its identity key. Without it, that is the folder shown here.
+  signer_folder: /var/lib/chancery-hsm
+
   # The HSMs that hold the keys. See docs/operating/hsms.md
   members:
     # The name by which commands and the console know this HSM.
     - name: alpha
       # The vendor's PKCS #11 library and the label of the token in it, as an RFC 7512 URI.
       uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-alpha
-      # The user PIN, with which the server signs: a secret.
+      # The user PIN, which is needed to sign: a secret. With a signer, credential:NAME is the file /etc/chancery/pins/NAME.
       pin: credential:alpha-pin
       # The SO PIN (security officer's PIN), which is needed only to create and copy keys. It is a secret that the running server
       # must not be able to read, or "shares:" if the officers hold it in shares, or device if the vendor's own quorum takes its
       # place. It is not needed with native replication or weak_unwrap.
-      so_pin: file:/run/chancery-so-pins/alpha-so-pin
-      # Environment variables of the process that loads the library.
+      so_pin: file:/run/chancery-hsm/so-pins/alpha-so-pin
+      # Environment variables of the process that loads the library. The server can read them, so they must hold no secret.
       env: {SOFTHSM2_CONF: /etc/chancery/softhsm2.conf}
       # The most sessions that sign at the same time. The device's profile, or the token's own limit, can lower the default.
       sessions: 16                                  # default: 64
@@ -162,7 +168,7 @@ hsm:
     - name: far
       uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-far
       pin: credential:far-pin
-      so_pin: file:/run/chancery-so-pins/far-so-pin
+      so_pin: file:/run/chancery-hsm/so-pins/far-so-pin
 
   # A folder that gets a manifest, the file with the encrypted keys, every day. The last 30 are kept. The server also proves every
   # key once a day, if the backup token is connected. With backup.to, the default is the folder manifests beside the journals.

@@ -18,16 +18,11 @@ import (
 )
 
 // TestTutorials types every tutorial into a machine with systemd, after the installation, and compares what is printed with the page.
-// CHANCERY_DEB names a package to use instead of building one.
 func TestTutorials(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
 
-	deb := os.Getenv("CHANCERY_DEB")
-	if deb == "" {
-		packaged(t)
-		deb = repo.Path("bin", "chancery.deb")
-	}
+	deb := packageFile(t)
 
 	// The pages of one journey share a machine. Each of the others has its own, so none can rest on a page that it does not name.
 	sharing := []string{"tutorials/signing-in-ci", "tutorials/encrypting-data", "tutorials/two-hsms", "tutorials/yearly-audit"}
@@ -56,11 +51,25 @@ func TestTutorials(t *testing.T) {
 				prepare(t, m, path.Base(page))
 				follow(t, m, &reader, "docs/"+page+".md")
 			}
+
+			// An honest server is never refused.
+			expect.Contains(t, "the signer's status", mustRun(t, m, "sudo chancery-hsm status"), "Refusals     none")
 		})
 	}
 }
 
 const installation = "docs/operating/install.md"
+
+// packageFile returns the path of the package. CHANCERY_DEB names one to use instead of building it.
+func packageFile(t *testing.T) string {
+	t.Helper()
+
+	if given := os.Getenv("CHANCERY_DEB"); given != "" {
+		return given
+	}
+	packaged(t)
+	return repo.Path("bin", "chancery.deb")
+}
 
 // checkInstalled checks what the installation promises and cannot show: nothing is to be done, and nobody has voted.
 func checkInstalled(t *testing.T, m *machine.Machine) {

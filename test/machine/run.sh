@@ -74,7 +74,7 @@ check() { # what, command
 	else
 		echo "FAILED: $1"
 		cat "$layer/check.log"
-		in_machine journalctl --no-pager -u chancery | tail -n 30
+		in_machine journalctl --no-pager -u chancery -u chancery-hsm | tail -n 30
 		exit 1
 	fi
 }
@@ -101,7 +101,7 @@ type_in <"$layer/blocks"
 check "the certificate verifies" "openssl verify -CAfile root.pem -untrusted www.pem www.pem"
 check "root checks the ledger as the service's user" "sudo chancery audit verify --config /etc/chancery/chancery.yaml"
 check "root examines the HSM as the service's user" "sudo chancery doctor --config /etc/chancery/chancery.yaml"
-check "nothing of it belongs to root" '! sudo find /var/lib/chancery /var/lib/chancery-journal /var/backups/chancery /var/lib/softhsm/tokens -mindepth 1 -user root | grep .'
+check "nothing of it belongs to root" '! sudo find /var/lib/chancery /var/lib/chancery-journal /var/lib/chancery-hsm /var/backups/chancery /var/lib/softhsm/tokens -mindepth 1 -user root | grep .'
 if [ "$database" = postgres ]; then
 	blocks "sh backup" backup.md | type_in
 	as_admin "chancery cert issue lost.lab.internal --out late | sed -n 's/^serial *//p' >lost"
@@ -140,8 +140,8 @@ else
 		"sudo sh -c 'mv /root/away/* /var/lib/softhsm/tokens'"
 fi
 as_admin "sudo apt-get remove -y chancery" >/dev/null 2>&1
-check "removed, it is stopped and disabled" '! pgrep -x chancery && ! systemctl is-enabled chancery'
-as_admin "sudo apt-get install -y ./chancery.deb && sudo systemctl enable --now chancery" >/dev/null 2>&1
+check "removed, it is stopped and disabled" '! pgrep -u chancery,chancery-hsm && ! systemctl is-enabled chancery chancery-hsm'
+as_admin "sudo apt-get install -y ./chancery.deb && sudo systemctl enable --now chancery-hsm chancery" >/dev/null 2>&1
 check "installed again, it goes on with its keys and data" "$ready"
 as_admin "sudo apt-get purge -y chancery" 2>&1 | grep "data stays in" || { echo "FAILED: purge does not say what stays"; exit 1; }
 check "the data is there after a purge" "sudo test -s /var/lib/chancery-journal/intents"

@@ -20,8 +20,8 @@ openssl ca -gencrl -cert corp.pem -keyfile corp.key -md sha256 -crldays 1 -name 
   -config <(printf '[old]\ndatabase=index.txt\ncrlnumber=crlnumber\n')
 
 write() {
-  sudo runuser -u chancery -- pkcs11-tool --module /usr/lib/softhsm/libsofthsm2.so --token-label ca-alpha \
-    --pin "$(sudo cat /etc/chancery/credentials/alpha-pin)" --label signKey --id 01 --usage-sign --usage-decrypt --write-object "$@"
+  sudo runuser -u chancery-hsm -- pkcs11-tool --module /usr/lib/softhsm/libsofthsm2.so --token-label ca-alpha \
+    --pin "$(sudo cat /etc/chancery/pins/alpha-pin)" --label signKey --id 01 --usage-sign --usage-decrypt --write-object "$@"
 }
 openssl pkey -in corp.key -outform DER -out /tmp/private.der
 openssl pkey -in corp.key -outform DER -pubout -out /tmp/public.der

@@ -2,8 +2,8 @@
 openssl genpkey -quiet -algorithm RSA -pkeyopt rsa_keygen_bits:2048 -out corp-root.key
 openssl req -x509 -key corp-root.key -subj "/CN=Corp Root CA" -days 3650 -addext keyUsage=keyCertSign,cRLSign -out corp-root.pem
 token() {
-  sudo runuser -u chancery -- pkcs11-tool --module /usr/lib/softhsm/libsofthsm2.so --token-label ca-alpha \
-    --pin "$(sudo cat /etc/chancery/credentials/alpha-pin)" --label signer001 --id 01 "$@"
+  sudo runuser -u chancery-hsm -- pkcs11-tool --module /usr/lib/softhsm/libsofthsm2.so --token-label ca-alpha \
+    --pin "$(sudo cat /etc/chancery/pins/alpha-pin)" --label signer001 --id 01 "$@"
 }
 token --keypairgen --key-type rsa:3072 --usage-sign --usage-decrypt
 token --read-object --type pubkey > public.der

@@ -1,0 +1,192 @@
+package interop
+
+import (
+	"strings"
+	"testing"
+
+	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
+	"chancery/test/kit/machine"
+	"chancery/test/kit/manual"
+	"chancery/test/kit/story"
+	"chancery/test/kit/tier"
+)
+
+const signerPage = "docs/operating/signer.md"
+
+// mustRun runs a script that has to succeed on a machine, and returns what it printed.
+func mustRun(t testing.TB, m *machine.Machine, script string) string {
+	t.Helper()
+
+	out, code := m.Run(script)
+	if code != 0 {
+		t.Fatalf("%s\nends with %d, want 0:\n%s", script, code, out)
+	}
+	return out
+}
+
+// mainPID returns the process of a unit, or 0 if it has none.
+func mainPID(t testing.TB, m *machine.Machine, unit string) string {
+	t.Helper()
+	return strings.TrimSpace(mustRun(t, m, "sudo systemctl show --property MainPID --value "+unit))
+}
+
+// reinstall installs the package again, which runs the same scripts as an upgrade.
+func reinstall(t testing.TB, m *machine.Machine) {
+	t.Helper()
+	mustRun(t, m, "sudo dpkg -i chancery.deb")
+}
+
+// awaitIssuing waits until the server has its workers, and has issued a certificate.
+func awaitIssuing(t testing.TB, m *machine.Machine) {
+	t.Helper()
+
+	await.Until(t, "a certificate is issued", func() bool {
+		_, code := m.Run(`chancery cert issue www.lab.internal --out "$(mktemp -d)/www"`)
+		return code == 0
+	})
+}
+
+// checkSeparated tries, as the server's user and outside its sandbox, what the signer is there to prevent.
+func checkSeparated(t testing.TB, m *machine.Machine) {
+	t.Helper()
+
+	token := strings.TrimSpace(mustRun(t, m, "sudo find /var/lib/softhsm/tokens -mindepth 1 -type d -print -quit"))
+	for _, attempt := range []string{
+		"cat /etc/chancery/pins/alpha-pin",
+		"ls /run/chancery-hsm/so-pins",
+		"ls /var/lib/chancery-hsm/private",
+		"touch /var/lib/chancery-hsm/journals/hsm-alpha.journal",
+		"rm -f /var/lib/chancery-hsm/journals/hsm-alpha.journal",
+		"rm -f /run/chancery-hsm/socket",
+		"touch /etc/chancery/chancery.yaml",
+		"ls " + token,
+		"mv " + token + " /var/lib/softhsm/tokens/renamed",
+		"mkdir /var/lib/softhsm/tokens/planted",
+	} {
+		out, _ := m.Run("sudo runuser -u chancery -- " + attempt)
+		expect.Contains(t, "as the server's user, "+attempt, out, "Permission denied")
+	}
+
+	expect.Equal(t, "the server's credentials", mustRun(t, m, "sudo ls -A /etc/chancery/credentials"), "")
+	expect.Equal(t, "the processes of the server's user", mustRun(t, m, "pgrep --count --uid chancery"), "1\n")
+}
+
+// TestSignerService follows the installation, and then treats its two services as an administrator and the package do.
+func TestSignerService(whole *testing.T) {
+	tier.Real(whole)
+	whole.Parallel()
+
+	m := machine.Boot(whole, []string{"ca.lab.internal"}, packageFile(whole))
+	var reader manual.Reader
+	follow(whole, m, &reader, installation)
+
+	t := story.Of(whole)
+	t.Step("its status is as the manual shows it", func() {
+		_, shown, _ := strings.Cut(manual.Read(whole, signerPage), "```sh status\n")
+		step := manual.Steps("```sh\n" + shown)[0]
+		if err := reader.Check(step.Output, mustRun(t, m, step.Commands)); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Step("the server's user reaches neither PINs nor tokens", func() { checkSeparated(t, m) })
+	t.Step("the signer has no capabilities", func() {
+		status := mustRun(t, m, "cat /proc/"+mainPID(t, m, "chancery-hsm")+"/status")
+		expect.Contains(t, "the signer's process", status, "CapBnd:\t0000000000000000\n")
+	})
+	t.Step("either service restarts without the other", func() {
+		for restarted, other := range map[string]string{"chancery": "chancery-hsm", "chancery-hsm": "chancery"} {
+			before := mainPID(t, m, other)
+			mustRun(t, m, "sudo systemctl restart "+restarted)
+			awaitIssuing(t, m)
+			expect.Equal(t, "the process of "+other, mainPID(t, m, other), before)
+		}
+	})
+	t.Step("after a crash the signer returns, without the SO PINs", func() {
+		before := mainPID(t, m, "chancery-hsm")
+		mustRun(t, m, "sudo install -o chancery-hsm -m 600 /root/alpha-so-pin /run/chancery-hsm/so-pins/")
+		mustRun(t, m, "sudo systemctl kill --kill-who main --signal KILL chancery-hsm")
+		await.Until(t, "another signer is running", func() bool {
+			now := mainPID(t, m, "chancery-hsm")
+			return now != "0" && now != before
+		})
+
+		awaitIssuing(t, m)
+		expect.Equal(t, "the SO PINs", mustRun(t, m, "sudo ls -A /run/chancery-hsm/so-pins"), "")
+	})
+	t.Step("a rejected PIN is tried again once it is corrected", func() {
+		mustRun(t, m, "sudo cp /etc/chancery/pins/alpha-pin right; echo wrong-pin | sudo tee /etc/chancery/pins/alpha-pin")
+		m.Run("sudo systemctl restart chancery chancery-hsm")
+		ended := mustRun(t, m, "sudo systemctl show --property ExecMainStatus --value chancery")
+		expect.Equal(t, "the server's exit code", ended, "6\n")
+
+		mustRun(t, m, "sudo cp right /etc/chancery/pins/alpha-pin; sudo systemctl restart chancery chancery-hsm")
+		awaitIssuing(t, m)
+	})
+	t.Step("an upgrade restarts both, and gives the server nothing back", func() {
+		before := map[string]string{"chancery": mainPID(t, m, "chancery"), "chancery-hsm": mainPID(t, m, "chancery-hsm")}
+		reinstall(t, m)
+		awaitIssuing(t, m)
+		for unit, pid := range before {
+			if mainPID(t, m, unit) == pid {
+				t.Errorf("%s is still process %s, want a new one", unit, pid)
+			}
+		}
+		checkSeparated(t, m)
+	})
+	t.Step("a removal stops both", func() {
+		mustRun(t, m, "sudo dpkg --remove chancery")
+		left, _ := m.Run("pgrep --list-full --uid chancery,chancery-hsm")
+		expect.Equal(t, "the processes that are left", left, "")
+	})
+}
+
+// A rejected PIN is tried again once its file has been written, although only the signer's user can see that.
+func TestInitTakesCorrectedPIN(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+
+	m := machine.Boot(t, []string{"ca.lab.internal"}, packageFile(t))
+	var create string
+	for _, step := range manual.Steps(manual.Read(t, installation)) {
+		if strings.HasPrefix(step.Commands, "sudo chancery init") {
+			create = step.Commands
+			break
+		}
+		mustRun(t, m, step.Commands)
+	}
+
+	mustRun(t, m, "sudo cp /etc/chancery/pins/alpha-pin right; echo wrong-pin | sudo tee /etc/chancery/pins/alpha-pin")
+	out, code := m.Run(create)
+	expect.Equal(t, "the exit code of init with a wrong PIN, after "+out, code, 6)
+
+	mustRun(t, m, "sudo cp right /etc/chancery/pins/alpha-pin")
+	mustRun(t, m, create)
+}
+
+// TestMoveToSigner types the steps of earlier installation pages, which give a CA with one user, and then the manual's steps that move it
+// over.
+func TestMoveToSigner(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+
+	deb := packageFile(t)
+	for _, earlier := range []string{"0.3.0", "two-hsms"} {
+		t.Run(earlier, func(t *testing.T) {
+			t.Parallel()
+
+			m := machine.Boot(t, []string{"ca.lab.internal"}, deb)
+			var reader manual.Reader
+			follow(t, m, &reader, "test/interop/testdata/installations/"+earlier+".md")
+
+			reinstall(t, m)
+			awaitIssuing(t, m)
+			expect.Equal(t, "the signer's process after an upgrade with one user", mainPID(t, m, "chancery-hsm"), "0")
+
+			follow(t, m, &reader, signerPage)
+			awaitIssuing(t, m)
+			checkSeparated(t, m)
+			mustRun(t, m, "sudo chancery audit verify; sudo chancery-hsm status")
+		})
+	}
+}
