@@ -17,7 +17,7 @@ commonAnnotations: {}
 statefulSet: {}
 podsService: {}
 
-# Required: your image with the HSM's module, such as registry.example.internal/chancery-luna:1
+# Required: the server's image. Unless signer has its own, it needs the HSM's module, such as registry.example.internal/chancery-luna:1
 # It may also be a map of registry, repository, tag, digest and pullPolicy.
 image: ""
 imagePullPolicy: ""
@@ -33,8 +33,16 @@ waiting: false
 # PostgreSQL's password file. It must hold no SO PIN.
 secret: ""
 
+# A second container that keeps the PINs from the server (docs/operating/signer.md). Without it, the server reads them from secret.
+#   secret             required: the name of another Secret, whose key NAME is the user PIN credential:NAME
+#   image              with the HSM's module, and of the same version of Chancery as image, which is the default
+#   extraVolumeMounts  what the module needs, of extraVolumes. The server gets only the extraVolumeMounts below
+#   volume             for its journals, written like journal, which has the defaults
+#   resources
+signer: {}
+
 # The server's settings (docs/reference/chancery.yaml). public_url, public_http_url and hsm.members are required.
-# The chart sets listen, node_id and ledger.journal.
+# The chart sets listen, node_id, ledger.journal and hsm.signer.
 config: {}
 
 # Add RELEASE.NAMESPACE.svc to the server's certificate. Turn it off if name constraints forbid that name.

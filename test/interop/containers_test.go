@@ -15,6 +15,7 @@ import (
 
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/container"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/loopback"
 	"chancery/test/kit/manual"
 	"chancery/test/kit/pgcluster"
@@ -50,7 +51,6 @@ func TestContainers(t *testing.T) {
 	program.Must(t, nil, "sh", repo.Path("deploy/image/build.sh"), base, repo.Path("bin/chancery.deb"), archive)
 
 	c := containers{image: container.Unpack(t, archive), blocks: map[string]string{}}
-	program.Must(t, nil, "install", "-m", "644", hsmfault.Build(t), c.image.Root+"/usr/local/lib/libvendor.so") // as a derived image would
 	for _, page := range []string{"containers", "kubernetes"} {
 		for _, m := range tested.FindAllStringSubmatch(manual.Read(t, "docs/operating/"+page+".md"), -1) {
 			c.blocks[m[1]] = m[2]
@@ -219,14 +219,13 @@ func (c containers) installChart(t testing.TB, dir string) {
 extraVolumes:
   - {name: tokens, persistentVolumeClaim: {claimName: tokens}}
   - {name: vendor, persistentVolumeClaim: {claimName: vendor}}
-extraVolumeMounts:
-  - {name: tokens, mountPath: /var/lib/softhsm/tokens}
-  - {name: vendor, mountPath: /run/vendor}
 `
+	const mounts = "extraVolumeMounts: [{name: tokens, mountPath: /var/lib/softhsm/tokens}, {name: vendor, mountPath: /run/vendor}]\n"
+	values = strings.Replace(values, "signer:\n", "signer:\n  "+mounts, 1)
 
 	for name, text := range map[string]string{
 		"values.yaml": values, "alpha-pin": "4711", "alpha-so-pin": "so-4711", "pgpass": "*:*:*:chancery:sesame\n", "db-ca.pem": "",
-		"doc.chart-install": c.blocks["chart-install"], "doc.chart-serve": c.blocks["chart-serve"],
+		"doc.chart-install": c.blocks["chart-install"], "doc.chart-serve": c.blocks["chart-serve"], "mounts.yaml": mounts,
 	} {
 		write(t, dir, name, []byte(text))
 	}
@@ -262,24 +261,30 @@ func (c cluster) create(state, set string, ordinal int) (*container.Pod, *hsmfau
 	p := c.kubelet.Create(set, ordinal)
 	p.Network.Forward("5432", c.database)
 	p.Network.Forward("514", discard)
-	p.Restart()
+	p.Start()
 	return p, control
 }
 
-// kubectlExec defines the one command of kubectl that the manual's blocks use on a pod.
-func kubectlExec(p *container.Pod) string {
-	return `kubectl() { until [ "$1" = -- ]; do shift; done; shift; ` + p.Exec() + ` "$@"; }` + "\n"
+// createWaiting is create for a pod that runs no server.
+func (c cluster) createWaiting(state, set string, ordinal int) *container.Pod {
+	p, _ := c.create(state, set, ordinal)
+	p.Until("the pod waits", func() bool { return strings.Contains(p.Output.String(), "waiting") })
+	return p
 }
 
-// createCA follows the manual in a waiting pod, with a new token.
-func (c cluster) createCA(state, set string) {
+// kubectlExec defines the one command of kubectl that the manual's blocks use on a pod.
+func kubectlExec(c *container.Container) string {
+	return `kubectl() { until [ "$1" = -- ]; do shift; done; shift; ` + c.Exec() + ` "$@"; }` + "\n"
+}
+
+// createCA follows the manual in a waiting pod, with a new token. It returns the ledger's ID.
+func (c cluster) createCA(state, set string) (ledger string) {
 	c.t.Helper()
 
 	delete(c.kubelet.Claims, "tokens")
-	p, _ := c.create(state, set, 0)
-	p.Until("the pod waits", func() bool { return strings.Contains(p.Output.String(), "waiting") })
+	p := c.createWaiting(state, set, 0)
 
-	out := p.Network.Shell(c.dir, "rm -f alice.* bob.*\n"+newOfficers+kubectlExec(p)+`
+	out := p.Network.Shell(c.dir, "rm -f alice.* bob.*\n"+newOfficers+kubectlExec(p.Container)+`
 		kubectl -- softhsm2-util --init-token --free --label ca-alpha --pin "$(cat alpha-pin)" --so-pin "$(cat alpha-so-pin)"
 		`+c.blocks["chart-init"])
 	write(c.t, c.dir, "root.pem", []byte(out))
@@ -289,6 +294,38 @@ func (c cluster) createCA(state, set string) {
 	if code := p.Delete(); code != 0 {
 		c.t.Errorf("exit code %d", code)
 	}
+	return manual.Find(`Ledger ID +(\S+)`, out)[0]
+}
+
+// trust follows the manual in the second waiting pod, whose signer has never seen the CA.
+func (c cluster) trust(ledger string) {
+	c.t.Helper()
+
+	first := c.createWaiting("waiting", "ca", 0)
+	status := first.Network.Shell(c.dir, first.Exec()+" chancery-hsm status || test $? = 8")
+	first.Delete()
+
+	typed := strings.NewReplacer("LEDGER", ledger, "OFFICERS", manual.Find(`Officers +(\S+)`, status)[0])
+	second := c.createWaiting("waiting", "ca", 1)
+	second.Network.Shell(c.dir, kubectlExec(second.Container)+typed.Replace(c.blocks["chart-trust"]))
+	second.Delete()
+}
+
+// checkSeparated looks in the server's container for what only the signer's may have.
+func (c cluster) checkSeparated(p *container.Pod) {
+	c.t.Helper()
+
+	found := p.Network.Shell(c.dir, p.Exec()+` find /run /var/lib /usr/local/lib \
+		-name 'alpha-pin*' -o -name identity.key -o -name token.object -o -name libvendor.so 2>/dev/null || true`)
+	expect.Equal(c.t, "PINs, keys and modules in the server's container", found, "")
+
+	for _, file := range []string{"/var/lib/chancery-hsm/journals/hsm-alpha.journal", "/run/chancery-hsm/socket"} {
+		out := p.Network.Shell(c.dir, p.Exec()+" test -r "+file+"; ! "+p.Exec()+" rm -f "+file)
+		expect.Contains(c.t, "removing "+file, out, "Read-only file system")
+	}
+
+	status := p.Network.Shell(c.dir, kubectlExec(p.Sidecars["signer"])+c.blocks["chart-signer"])
+	expect.Contains(c.t, "the signer's status", status, "Refusals     none")
 }
 
 // client runs a script in another pod, where a Service leads to this one.
@@ -329,33 +366,45 @@ func (c containers) chart(whole *testing.T) {
 	db.SQL("postgres", "CREATE ROLE chancery LOGIN PASSWORD 'sesame'")
 	db.SQL("postgres", "CREATE DATABASE chancery OWNER chancery")
 	k := cluster{containers: c, t: t, dir: t.TempDir(), database: database}
+
+	modules := t.TempDir()
+	program.Must(t, nil, "install", "-d", "-m", "755", modules)
+	program.Must(t, nil, "install", "-m", "644", hsmfault.Build(t), modules+"/libvendor.so")
 	k.kubelet = &container.Kubelet{
 		T: t, Image: c.image, Hosts: []string{"db.example.internal", "logs.example.internal"}, Claims: map[string]string{},
+		Derived: map[string]container.Mount{"registry.example.internal/chancery-vendor:1": {Source: modules, Target: "/usr/local/lib"}},
 	}
 	var first, second *container.Pod
 
 	t.Step("it installs under the restricted profile", func() { c.installChart(t, k.dir) })
+	t.Step("without the value signer, one container serves", func() {
+		k.createCA("alone-waiting", "alone")
+		only, _ := k.create("alone-serving", "alone", 0)
+		k.serves(only, "alone")
+		expect.Equal(t, "the sidecars", len(only.Sidecars), 0)
+		only.Stop()
+	})
 	t.Step("one pod serves on SQLite, which is backed up and put back", func() {
 		k.createCA("sqlite-waiting", "small")
 		only, _ := k.create("sqlite-serving", "small", 0)
 		k.serves(only, "small")
-		only.Network.Shell(k.dir, kubectlExec(only)+c.blocks["chart-backup"])
+		only.Network.Shell(k.dir, kubectlExec(only.Container)+c.blocks["chart-backup"])
 		only.Delete()
 
-		waiting, _ := k.create("sqlite-waiting", "small", 0)
-		waiting.Until("the pod waits", func() bool { return strings.Contains(waiting.Output.String(), "waiting") })
-		waiting.Network.Shell(k.dir, kubectlExec(waiting)+c.blocks["chart-restore"]+`
+		waiting := k.createWaiting("sqlite-waiting", "small", 0)
+		waiting.Network.Shell(k.dir, kubectlExec(waiting.Container)+c.blocks["chart-restore"]+`
 			kubectl -- chancery audit recover --config /etc/chancery/chancery.yaml --request request.json --reason 'an older copy'
 			kubectl -- test -s request.json`)
 		waiting.Delete()
 	})
 	t.Step("two pods serve on PostgreSQL", func() {
-		k.createCA("waiting", "ca")
+		k.trust(k.createCA("waiting", "ca"))
 		second, _ = k.create("serving", "ca", 1) // an update begins with the last pod, which has never seen the CA
 		k.serves(second, "ca")
 		first, _ = k.create("serving", "ca", 0)
 		k.serves(first, "ca")
 	})
+	t.Step("the server's container has no PIN and no module, and cannot change the journals", func() { k.checkSeparated(first) })
 	t.Step("one is stopped, and the other continues", func() {
 		if code := second.Delete(); code != 0 {
 			t.Errorf("exit code %d", code)
@@ -374,6 +423,7 @@ func (c containers) chart(whole *testing.T) {
 				t.Fatalf("exit code %d: %s", code, p.Output)
 			}
 			logins += hsm.Count(hsmfault.Login)
+			p.Sidecars["signer"].Stop()
 		}
 
 		if logins != 1 {

@@ -9,7 +9,7 @@ AWS's tool edits the files of its package in place. It gets a draft of their fol
 {{- $cloudHSM := .Values.cloudHSM }}
 {{- $resources := default (dict "requests" (dict "cpu" "10m" "memory" "32Mi")) $cloudHSM.resources -}}
 - name: cloudhsm-files
-  {{- include "chancery.container" . | nindent 2 }}
+  {{- include "chancery.moduleContainer" . | nindent 2 }}
   command:
     - sh
     - -ec
@@ -23,7 +23,7 @@ AWS's tool edits the files of its package in place. It gets a draft of their fol
     - {name: cloudhsm-draft, mountPath: /run/cloudhsm/draft}
     - {name: cloudhsm-etc, mountPath: /run/cloudhsm/etc}
 - name: cloudhsm
-  {{- include "chancery.container" . | nindent 2 }}
+  {{- include "chancery.moduleContainer" . | nindent 2 }}
   restartPolicy: Always
   command:
     - sh
@@ -60,5 +60,5 @@ AWS's tool edits the files of its package in place. It gets a draft of their fol
     - {name: cloudhsm-draft, mountPath: /opt/cloudhsm/etc}
     - {name: cloudhsm-etc, mountPath: /run/cloudhsm/etc}
     - {name: cloudhsm-run, mountPath: /opt/cloudhsm/run}
-    {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 4 }}{{ end }}
+    {{- with (default .Values .Values.signer).extraVolumeMounts }}{{ toYaml . | nindent 4 }}{{ end }}
 {{- end }}

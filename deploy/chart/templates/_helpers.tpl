@@ -131,6 +131,7 @@ http: 8080
 {{- end }}
 {{- end }}
 {{- include "chancery.checkSecrets" . }}
+{{- include "chancery.checkSigner" . }}
 {{- $archive := default dict $config.archive }}
 {{- with $folder := $archive.folder }}
 {{- $lasts := and (not $config.database) (regexMatch "^/var/lib/chancery(-journal)?/" $folder) }}
@@ -195,6 +196,9 @@ http: 8080
 {{- end }}
 {{- $_ := set $config "listen" $listen }}
 {{- $_ := set $config "node_id" "env:POD_NAME" }}
+{{- if .Values.signer }}
+{{- $_ := set $config.hsm "signer" "/run/chancery-hsm/socket" }}
+{{- end }}
 {{- if .Values.serviceNameInCertificate }}
 {{- $name := printf "%s.%s.svc" (include "chancery.name" .) (include "chancery.namespace" .) }}
 {{- $_ := set $config "server_names" (append (default list $config.server_names) $name) }}

@@ -3,6 +3,9 @@
 {{- $sleep := include "chancery.preStopSleep" . }}
 {{- $name := include "chancery.name" . }}
 {{- $global := default dict .Values.global }}
+{{- $signer := default dict .Values.signer }}
+{{- /* A waiting pod is for an operator's commands, which need all that the server and the signer have. */}}
+{{- $isBehindSigner := and $signer (not .Values.waiting) }}
 {{- $cloudHSM := (default dict .Values.cloudHSM).clusterID }}
 {{- if and .Values.cloudHSM (not $cloudHSM) }}
 {{- fail "cloudHSM.clusterID is required" }}
@@ -71,10 +74,11 @@ spec:
         - {{ ternary . (merge dict . $ours) (hasKey . "labelSelector") | toJson }}
         {{- end }}
       {{- end }}
-      {{- if or $cloudHSM .Values.initContainers }}
+      {{- if or $cloudHSM $signer .Values.initContainers }}
       initContainers:
         {{- with .Values.initContainers }}{{ toYaml . | nindent 8 }}{{ end }}
         {{- if $cloudHSM }}{{ include "chancery.cloudHSM" . | nindent 8 }}{{ end }}
+        {{- if $signer }}{{ include "chancery.signer" . | nindent 8 }}{{ end }}
       {{- end }}
       affinity:
         {{- if .Values.affinity }}{{ toYaml .Values.affinity | nindent 8 }}{{ else }}
@@ -88,11 +92,12 @@ spec:
         {{- end }}
       containers:
         - name: chancery
-          {{- include "chancery.container" . | nindent 10 }}
           {{- if .Values.waiting }}
+          {{- include "chancery.moduleContainer" . | nindent 10 }}
           # Process 1 gets no signal for which it has no handler (pid_namespaces(7)).
           command: [sh, -c, "trap 'exit 0' TERM; echo waiting; sleep infinity & wait"]
           {{- else }}
+          {{- include "chancery.container" . | nindent 10 }}
           command: [chancery, serve]
           {{- with .Values.extraArgs }}
           args: {{ toJson . }}
@@ -126,23 +131,41 @@ spec:
             # One file, so that a derived image keeps its own in that folder.
             - {name: config, mountPath: /etc/chancery/chancery.yaml, subPath: chancery.yaml, readOnly: true}
             - {name: credentials, mountPath: /run/chancery-credentials, readOnly: true}
-            - {name: so-pins, mountPath: /run/chancery-so-pins}
             - {name: tmp, mountPath: /tmp}
             - {name: journal, mountPath: /var/lib/chancery-journal}
             {{- if not .Values.config.database }}
             - {name: sqlite, mountPath: /var/lib/chancery}
             {{- end }}
-            {{- if $cloudHSM }}
-            - {name: cloudhsm-etc, mountPath: /opt/cloudhsm/etc, readOnly: true}
-            - {name: cloudhsm-run, mountPath: /opt/cloudhsm/run}
+            {{- $extraMounts := default list .Values.extraVolumeMounts }}
+            {{- if $isBehindSigner }}
+            - {name: signer, mountPath: /var/lib/chancery-hsm/journals, subPath: state/journals, readOnly: true}
+            - {name: signer-socket, mountPath: /run/chancery-hsm, readOnly: true}
+            {{- else }}
+            {{- include "chancery.moduleMounts" . | nindent 12 }}
+            {{- $extraMounts = concat $extraMounts (default list $signer.extraVolumeMounts) | uniq }}
             {{- end }}
-            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+            {{- with $extraMounts }}{{ toYaml . | nindent 12 }}{{ end }}
         {{- with .Values.sidecars }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
         - name: config
           configMap: {name: {{ $name | quote }}}
+        {{- $secret := required "secret is required" .Values.secret }}
         - name: credentials
-          secret: {secretName: {{ required "secret is required" .Values.secret | quote }}, defaultMode: 288} # 0440
+          {{- if and $signer .Values.waiting }}
+          projected:
+            defaultMode: 288 # 0440
+            sources: [{secret: {name: {{ quote $secret }}}}, {secret: {name: {{ quote $signer.secret }}}}]
+          {{- else }}
+          secret: {secretName: {{ quote $secret }}, defaultMode: 288} # 0440
+          {{- end }}
+        {{- if $isBehindSigner }}
+        - name: pins
+          secret: {secretName: {{ quote $signer.secret }}, defaultMode: 288} # 0440
+        - name: signer-socket
+          emptyDir: {medium: Memory, sizeLimit: 1Mi}
+        - name: signer-tmp
+          emptyDir: {}
+        {{- end }}
         - name: so-pins
           emptyDir: {medium: Memory, sizeLimit: 1Mi}
         - name: tmp
@@ -157,4 +180,7 @@ spec:
     - {{- include "chancery.claim" (list "journal" .Values.journal) | nindent 6 }}
     {{- if not .Values.config.database }}
     - {{- include "chancery.claim" (list "sqlite" .Values.sqlite) | nindent 6 }}
+    {{- end }}
+    {{- if $signer }}
+    - {{- include "chancery.claim" (list "signer" (merge dict (default dict $signer.volume) .Values.journal)) | nindent 6 }}
     {{- end }}

@@ -217,6 +217,11 @@ func (c *Container) Exec() string {
 	return quote(slices.Concat(enter, c.as)...)
 }
 
+// succeeds reports whether a command in the container ends with code 0.
+func (c *Container) succeeds(command []string) bool {
+	return exec.CommandContext(await.Context(c.t), "sh", "-c", c.Exec()+" "+quote(command...)).Run() == nil
+}
+
 // Shell runs a script that must succeed in the namespace, on this machine's files. Its folder is its home.
 func (n *Network) Shell(dir, script string) string {
 	n.t.Helper()

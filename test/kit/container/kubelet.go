@@ -37,27 +37,9 @@ type Object struct {
 
 type podSpec struct {
 	SecurityContext struct{ RunAsUser, RunAsGroup, FSGroup int }
-	Containers      [1]struct {
-		Command    []string
-		WorkingDir string
-		Env        []struct {
-			Name, Value string
-			ValueFrom   struct{ FieldRef struct{ FieldPath string } }
-		}
-		Ports []struct {
-			Name          string
-			ContainerPort int
-		}
-		VolumeMounts []struct {
-			Name, MountPath, SubPath string
-			ReadOnly                 bool
-		}
-		StartupProbe, LivenessProbe, ReadinessProbe Get
-		Lifecycle                                   struct {
-			PreStop struct{ Exec struct{ Command []string } }
-		}
-	}
-	Volumes []struct {
+	InitContainers  []containerSpec
+	Containers      [1]containerSpec
+	Volumes         []struct {
 		Name   string
 		Secret *struct {
 			SecretName  string
@@ -67,20 +49,46 @@ type podSpec struct {
 			Name        string
 			DefaultMode os.FileMode
 		}
+		Projected *struct {
+			Sources     []struct{ Secret struct{ Name string } }
+			DefaultMode os.FileMode
+		}
 		PersistentVolumeClaim *struct{ ClaimName string }
 		EmptyDir              *struct{}
 	}
 }
 
-// Get is a probe.
-type Get struct {
-	HTTPGet struct{ Path, Port, Scheme string }
+type containerSpec struct {
+	Name, Image, WorkingDir string
+	RestartPolicy           string // "Always" makes an init container a sidecar
+	Command                 []string
+	Env                     []struct {
+		Name, Value string
+		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
+	}
+	Ports []struct {
+		Name          string
+		ContainerPort int
+	}
+	VolumeMounts []struct {
+		Name, MountPath, SubPath string
+		ReadOnly                 bool
+	}
+	StartupProbe, LivenessProbe, ReadinessProbe Action
+	Lifecycle                                   struct{ PreStop Action }
 }
 
-// Kubelet runs the pods of a StatefulSet with one container.
+// Action is a probe or a hook.
+type Action struct {
+	HTTPGet struct{ Path, Port, Scheme string }
+	Exec    struct{ Command []string }
+}
+
+// Kubelet runs the pods of a StatefulSet with one container, after their init containers and beside their sidecars.
 type Kubelet struct {
 	T       testing.TB
 	Image   *Image
+	Derived map[string]Mount  // by the name of an image, the folder that it adds to Image
 	Hosts   []string          // see [Spec]
 	Claims  map[string]string // the folder of each persistent volume; those that are missing are made
 	objects []Object
@@ -110,54 +118,67 @@ func (k *Kubelet) Object(kind, name string) Object {
 type Pod struct {
 	*Container
 	Network                      *Network
-	Startup, Liveness, Readiness Get
+	Sidecars                     map[string]*Container
+	Startup, Liveness, Readiness Action
 
 	kubelet *Kubelet
-	spec    Spec
+	name    string
+	spec    podSpec
+	volumes map[string]string // folders by name
 	labels  map[string]string
 	ports   map[string]string
-	preStop []string
 }
 
 // Create makes the network and the volumes of a pod, which has no container yet.
 func (k *Kubelet) Create(set string, ordinal int) *Pod {
 	k.T.Helper()
 
-	name := set + "-" + strconv.Itoa(ordinal)
 	o := k.Object("StatefulSet", set)
-	pod := o.Spec.Template.Spec
-	c := pod.Containers[0]
+	spec := o.Spec.Template.Spec
+	c := spec.Containers[0]
 	p := &Pod{
-		Network: NewNetwork(k.T), Startup: c.StartupProbe, Liveness: c.LivenessProbe, Readiness: c.ReadinessProbe,
-		kubelet: k, labels: o.Spec.Template.Metadata.Labels, ports: map[string]string{}, preStop: c.Lifecycle.PreStop.Exec.Command,
-	}
-	user := fmt.Sprintf("%d:%d", pod.SecurityContext.RunAsUser, pod.SecurityContext.RunAsGroup)
-	p.spec = Spec{Command: c.Command, Dir: c.WorkingDir, User: user, Hosts: k.Hosts}
-
-	for _, e := range c.Env {
-		if e.ValueFrom.FieldRef.FieldPath == "metadata.name" {
-			e.Value = name
-		}
-		p.spec.Env = append(p.spec.Env, e.Name+"="+e.Value)
+		Network: NewNetwork(k.T), Sidecars: map[string]*Container{},
+		Startup: c.StartupProbe, Liveness: c.LivenessProbe, Readiness: c.ReadinessProbe,
+		kubelet: k, name: set + "-" + strconv.Itoa(ordinal), spec: spec, volumes: k.volumes(spec),
+		labels: o.Spec.Template.Metadata.Labels, ports: map[string]string{},
 	}
 
 	for _, port := range c.Ports {
 		p.ports[port.Name] = strconv.Itoa(port.ContainerPort)
 	}
-
-	volumes := k.volumes(pod)
 	for _, claim := range o.Spec.VolumeClaimTemplates {
-		volumes[claim.Metadata.Name] = k.claim(claim.Metadata.Name+"-"+name, pod.SecurityContext.FSGroup)
-	}
-
-	for _, m := range c.VolumeMounts {
-		if volumes[m.Name] == "" {
-			k.T.Fatalf("the volume %s is missing, or of a kind that this kubelet lacks", m.Name)
-		}
-		p.spec.Mounts = append(p.spec.Mounts, Mount{filepath.Join(volumes[m.Name], m.SubPath), m.MountPath, m.ReadOnly})
+		p.volumes[claim.Metadata.Name] = k.claim(claim.Metadata.Name+"-"+p.name, spec.SecurityContext.FSGroup)
 	}
 
 	return p
+}
+
+// start starts one of the pod's containers. Unlike a real kubelet, it does not create a missing subPath.
+func (p *Pod) start(c containerSpec) *Container {
+	k := p.kubelet
+	k.T.Helper()
+
+	user := fmt.Sprintf("%d:%d", p.spec.SecurityContext.RunAsUser, p.spec.SecurityContext.RunAsGroup)
+	s := Spec{Command: c.Command, Dir: c.WorkingDir, User: user, Hosts: k.Hosts}
+	if added, ok := k.Derived[c.Image]; ok {
+		s.Mounts = append(s.Mounts, added)
+	}
+
+	for _, e := range c.Env {
+		if e.ValueFrom.FieldRef.FieldPath == "metadata.name" {
+			e.Value = p.name
+		}
+		s.Env = append(s.Env, e.Name+"="+e.Value)
+	}
+
+	for _, m := range c.VolumeMounts {
+		if p.volumes[m.Name] == "" {
+			k.T.Fatalf("the volume %s is missing, or of a kind that this kubelet lacks", m.Name)
+		}
+		s.Mounts = append(s.Mounts, Mount{filepath.Join(p.volumes[m.Name], m.SubPath), m.MountPath, m.ReadOnly})
+	}
+
+	return k.Image.Start(k.T, p.Network, s)
 }
 
 // volumes returns folders by name. As in Kubernetes ("Configure a Security Context for a Pod or Container"), they belong to root
@@ -168,9 +189,15 @@ func (k *Kubelet) volumes(pod podSpec) map[string]string {
 	for _, v := range pod.Volumes {
 		switch {
 		case v.Secret != nil:
-			folders[v.Name] = k.project(k.Object("Secret", v.Secret.SecretName), v.Secret.DefaultMode, group)
+			folders[v.Name] = k.project(v.Secret.DefaultMode, group, k.Object("Secret", v.Secret.SecretName))
 		case v.ConfigMap != nil:
-			folders[v.Name] = k.project(k.Object("ConfigMap", v.ConfigMap.Name), v.ConfigMap.DefaultMode, group)
+			folders[v.Name] = k.project(v.ConfigMap.DefaultMode, group, k.Object("ConfigMap", v.ConfigMap.Name))
+		case v.Projected != nil:
+			var secrets []Object
+			for _, source := range v.Projected.Sources {
+				secrets = append(secrets, k.Object("Secret", source.Secret.Name))
+			}
+			folders[v.Name] = k.project(v.Projected.DefaultMode, group, secrets...)
 		case v.PersistentVolumeClaim != nil:
 			folders[v.Name] = k.claim(v.PersistentVolumeClaim.ClaimName, group)
 		case v.EmptyDir != nil:
@@ -195,42 +222,66 @@ func (k *Kubelet) folder(mode os.FileMode, group int) string {
 	return dir
 }
 
-// project writes the keys of a Secret or ConfigMap as new files behind symbolic links.
-func (k *Kubelet) project(o Object, mode os.FileMode, group int) string {
+// project writes the keys of Secrets or ConfigMaps as new files behind symbolic links.
+func (k *Kubelet) project(mode os.FileMode, group int, objects ...Object) string {
 	dir := k.folder(0o755, group)
 	check(k.T, os.Mkdir(filepath.Join(dir, "..data"), 0o755))
 
-	for key, value := range o.Data {
-		content := []byte(value)
-		if o.Kind == "Secret" {
-			var err error
-			content, err = base64.StdEncoding.DecodeString(value)
-			check(k.T, err)
+	for _, o := range objects {
+		for key, value := range o.Data {
+			content := []byte(value)
+			if o.Kind == "Secret" {
+				var err error
+				content, err = base64.StdEncoding.DecodeString(value)
+				check(k.T, err)
+			}
+			check(k.T, os.WriteFile(filepath.Join(dir, "..data", key), content, mode))
+			check(k.T, os.Symlink("..data/"+key, filepath.Join(dir, key)))
 		}
-		check(k.T, os.WriteFile(filepath.Join(dir, "..data", key), content, mode))
-		check(k.T, os.Symlink("..data/"+key, filepath.Join(dir, key)))
 	}
 
 	return dir
 }
 
-// Restart starts the pod's container, for the first time or after it has ended.
-func (p *Pod) Restart() {
-	p.kubelet.T.Helper()
-	p.Container = p.kubelet.Image.Start(p.kubelet.T, p.Network, p.spec)
+// Start runs the init containers in their order, and then starts the pod's container. A sidecar only has to pass its startup probe.
+func (p *Pod) Start() {
+	t := p.kubelet.T
+	t.Helper()
+
+	for _, spec := range p.spec.InitContainers {
+		c := p.start(spec)
+		if spec.RestartPolicy == "Always" {
+			c.Until(spec.Name+" has started", func() bool { return c.succeeds(spec.StartupProbe.Exec.Command) })
+			p.Sidecars[spec.Name] = c
+		} else if code := c.Wait(); code != 0 {
+			t.Fatalf("the init container %s ended with code %d:\n%s", spec.Name, code, c.Output)
+		}
+	}
+	p.Restart()
 }
 
-// Delete runs the hook that precedes a stop, then stops the container and returns its exit code.
+// Restart starts the pod's container again, after it has ended.
+func (p *Pod) Restart() {
+	p.kubelet.T.Helper()
+	p.Container = p.start(p.spec.Containers[0])
+}
+
+// Delete runs the hook that precedes a stop, and stops the container and then the sidecars. It returns the highest exit code.
 func (p *Pod) Delete() int {
 	p.t.Helper()
-	if p.preStop != nil {
-		p.Network.Shell("/", p.Exec()+" "+quote(p.preStop...))
+
+	if hook := p.spec.Containers[0].Lifecycle.PreStop.Exec.Command; hook != nil {
+		p.Network.Shell("/", p.Exec()+" "+quote(hook...))
 	}
-	return p.Stop()
+	code := p.Stop()
+	for _, sidecar := range p.Sidecars {
+		code = max(code, sidecar.Stop())
+	}
+	return code
 }
 
 // Passes calls a probe. Like a kubelet, it asks by address and verifies no certificate.
-func (p *Pod) Passes(probe Get) bool {
+func (p *Pod) Passes(probe Action) bool {
 	get := probe.HTTPGet
 	port := p.ports[get.Port]
 	client := http.Client{Transport: &http.Transport{
@@ -260,7 +311,7 @@ func (p *Pod) Endpoint(service string) string {
 			return ""
 		}
 	}
-	if !s.PublishNotReadyAddresses && p.Readiness != (Get{}) && !p.Passes(p.Readiness) {
+	if !s.PublishNotReadyAddresses && p.Readiness.HTTPGet.Path != "" && !p.Passes(p.Readiness) {
 		return ""
 	}
 	return p.ports[s.Ports[0].TargetPort]

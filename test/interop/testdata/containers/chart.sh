@@ -22,6 +22,9 @@ has service/ca '.spec | .sessionAffinity == "None" and .externalTrafficPolicy ==
 has service/ca-crl '.spec | .sessionAffinity == "None" and .type == "LoadBalancer" and .ports[0].port == 80'
 has serviceaccount/ca '.metadata.annotations["eks.amazonaws.com/role-arn"] | endswith(":role/chancery")'
 has statefulset/ca '.spec.template.spec | .serviceAccountName == "ca" and .topologySpreadConstraints[0].labelSelector.matchLabels != null'
+has statefulset/ca '.spec.template.spec | [.containers[], .initContainers[] | select(any(.volumeMounts[]; .name == "pins")).name] == ["signer"]
+	and (.initContainers[-1].volumeMounts | any(.name == "cloudhsm-etc")) and (.containers[0].volumeMounts | all(.name != "cloudhsm-etc"))'
+has statefulset/ca '.spec.volumeClaimTemplates[] | select(.metadata.name == "signer").spec.storageClassName == "gp3"'
 has poddisruptionbudget/ca '.spec | .maxUnavailable == 1 and .unhealthyPodEvictionPolicy == "AlwaysAllow"'
 
 kubectl -n pki get configmap ca -o jsonpath='{.data.chancery\.yaml}' > chancery.yaml

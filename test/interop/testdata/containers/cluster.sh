@@ -11,9 +11,9 @@ create_pod serving.json
 refused 'violates PodSecurity' create_pod serving.json 'del(.spec.containers[0].securityContext)'
 
 # The Secret gets a wrong PIN, and then the right one under a new name.
-kubectl -n pki patch secret ca-secrets -p '{"stringData": {"alpha-pin": "4712"}}'
+kubectl -n pki patch secret ca-pins -p '{"stringData": {"alpha-pin": "4712"}}'
 keep wrong
-kubectl -n pki patch secret ca-secrets -p "{\"stringData\": {\"alpha-pin-2\": \"$(cat alpha-pin)\"}}"
+kubectl -n pki patch secret ca-pins -p "{\"stringData\": {\"alpha-pin-2\": \"$(cat alpha-pin)\"}}"
 sed -i 's/credential:alpha-pin/&-2/' values.yaml
 . ./doc.chart-serve
 keep corrected
@@ -23,6 +23,14 @@ helm -n pki install small deploy/chart -f small.yaml --set waiting=true
 keep sqlite-waiting
 helm -n pki upgrade small deploy/chart -f small.yaml
 keep sqlite-serving
+
+# Values from before the signer: one image with the module, and one Secret with the PIN.
+sed '/^signer:/d; /^  extraVolumeMounts:/d; /^  image:/d; /^  secret:/d; s/chancery:1/chancery-vendor:1/; s/ca-secrets/ca-pins/' \
+	small.yaml > alone.yaml
+helm -n pki install alone deploy/chart -f alone.yaml -f mounts.yaml --set waiting=true
+keep alone-waiting
+helm -n pki upgrade alone deploy/chart -f alone.yaml -f mounts.yaml
+keep alone-serving
 
 # With the other branch of each value, no field is unknown to the API server and the pod is still admitted.
 helm -n pki template other deploy/chart -f "$SCRIPTS/other.yaml" | kubectl -n pki create --validate=strict -f -
@@ -34,6 +42,10 @@ refused 'replicaCount' render --set replicaCount=2
 refused 'image is required' render --set image=
 refused 'public_http_url is required' render --set config.public_http_url=
 refused 'remove them from config' render --set config.node_id=ca
+refused 'give the value signer.secret' render --set config.hsm.signer=/run/socket
+refused 'signer.secret is required' render --set signer.secret=
+refused 'a Secret of its own' render --set signer.secret=ca-secrets
+refused 'could read the PIN of alpha' render --set 'config.hsm.members[0].pin=env:PIN'
 refused 'leave it out for SQLite' render --set config.database=sqlite:/tmp/ca.db
 refused 'has a password' render --set config.database=postgres://ca:secret@db/ca
 refused 'need PostgreSQL' helm template ca deploy/chart -f "$SCRIPTS/other.yaml" --set replicas=2
