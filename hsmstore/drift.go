@@ -143,8 +143,9 @@ func (dc *DriftChecker) checkPIN(ctx context.Context, m *member, periodic bool) 
 		return nil
 	}
 
-	if _, err := launcher.PIN(); err != nil {
-		return fmt.Errorf("the user PIN of %s is needed, and cannot be read: %w", st.Name, err)
+	token := pincheck.Token{Launcher: launcher, Serial: st.Serial}
+	if err := token.FindUserPIN(); err != nil {
+		return err
 	}
 
 	if _, failedBefore := dc.unclearLogins.Load(st.Name); failedBefore && periodic {
@@ -152,7 +153,7 @@ func (dc *DriftChecker) checkPIN(ctx context.Context, m *member, periodic bool) 
 	}
 
 	// A token that admits no second process says nothing about its PIN.
-	err := dc.cluster.logins.Admit(ctx, pincheck.Token{Launcher: launcher, Serial: st.Serial})
+	err := dc.cluster.logins.Admit(ctx, token)
 	if err != nil && !errors.Is(err, ErrPIN) {
 		dc.log.Warn("the PIN could not be checked, and is not checked again until chancery hsm verify", "member", st.Name, "err", err)
 		dc.unclearLogins.Store(st.Name, true)

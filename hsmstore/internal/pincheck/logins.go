@@ -30,6 +30,9 @@ type Token struct {
 	Outside bool
 }
 
+// FindUserPIN reports why the token's user PIN cannot be read, by the signer if there is one. It does not log in.
+func (t Token) FindUserPIN() error { return userLogin(t).missing }
+
 // Checker remembers what tokens have answered.
 type Checker struct {
 	lock    func(context.Context) (unlock func(), err error)
