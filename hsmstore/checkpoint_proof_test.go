@@ -55,3 +55,25 @@ func TestWorkerNoticesForkThatHasGrown(t *testing.T) {
 	expect.ErrorIs(t, "the checkpoint of another tree", err, audit.ErrTampered)
 	expect.Error(t, "the checkpoint of another tree", err, "the ledger has forked")
 }
+
+// The proof for a member that was away for long needs a tile from the archive. Without that, only its own line is missing.
+func TestMemberThatWasAwayWaitsForItsTile(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	setTilesErr := func(err error) {
+		c.DB.Mu.Lock()
+		defer c.DB.Mu.Unlock()
+		c.DB.TilesErr = err
+	}
+
+	c.lines(t, "checkpoint-m1", "checkpoint-m2")
+	must(c.Store.Membership.Drain(t.Context(), "m2", "test", false))
+	c.grow(t, audit.TileWidth)
+	c.lines(t, "checkpoint-m1")
+	must(c.Store.Membership.Admit(t.Context(), "m2", "back"))
+
+	setTilesErr(audit.ErrTampered)
+	c.lines(t, "checkpoint-m1")
+	setTilesErr(nil)
+	c.lines(t, "checkpoint-m1", "checkpoint-m2")
+}

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"chancery/hsmstore/protocol/account"
 	"chancery/test/kit/expect"
@@ -65,10 +67,16 @@ func (b *backedUp) recover(args ...string) string {
 	b.T.Helper()
 
 	b.run(append(args, "--request", b.request)...)
+	b.signRequest()
+	return b.run(append(args, "--warrant", b.request, "--admin-token", filepath.Join(b.Dir, "admin.token"))...)
+}
+
+func (b *backedUp) signRequest() {
+	b.T.Helper()
+
 	for _, name := range []string{"alice", "bob"} {
 		program.Must(b.T, nil, b.Bin, "approve", "sign", "--file", b.request, "--officer", name, "--key", filepath.Join(b.Dir, name+".pem"))
 	}
-	return b.run(append(args, "--warrant", b.request, "--admin-token", filepath.Join(b.Dir, "admin.token"))...)
 }
 
 // resume starts both services, and expects that many keys to sign checkpoints without a refusal.
@@ -119,6 +127,55 @@ func TestRecoveriesWithASigner(whole *testing.T) {
 		b.crash(2)
 		b.lose("database/*", "journal/*", "signer/*", "hsm-alpha/tokens/*", "hsm-beta/tokens/*")
 		expect.Contains(t, "the recovery", b.recover(), "has far in hsm.members")
+		b.resume(1)
+	})
+}
+
+// These commands put no files in place.
+func TestSingleProceduresWithASigner(whole *testing.T) {
+	whole.Parallel()
+	b := newBackedUp(whole)
+	t := story.Of(whole)
+	decide := func(command []string, forRequest ...string) string {
+		asRoot(b.WithSigner, 0, slices.Concat(command, forRequest, []string{"--request", b.request})...)
+		b.signRequest()
+		return asRoot(b.WithSigner, 0, append(command, "--warrant", b.request)...)
+	}
+
+	t.Step("audit recover", func() {
+		database := filepath.Join(b.Dir, "database")
+		b.S.Stop()
+		program.Must(t, nil, "cp", "-a", database, database+".old")
+		b.Start()
+		b.crash(2)
+
+		b.lose("database")
+		program.Must(t, nil, "mv", database+".old", database)
+		decide([]string{"audit", "recover"}, "--reason", "an old copy")
+		b.resume(2)
+	})
+
+	t.Step("audit surplus reads the signer's journals", func() {
+		var alpha struct{ Serial string }
+		b.Get("hsm/members/alpha", &alpha)
+		var key struct {
+			Hash string `json:"spki_sha256"`
+		}
+		b.Get("keys/checkpoint-alpha", &key)
+
+		line := fmt.Sprintf("%s,%s,100000,,%s\n", alpha.Serial, key.Hash, time.Now().UTC().Format(time.RFC3339))
+		counts := b.Write("counts.csv", "token_serial,key_spki_sha256,count,from,to\n"+line)
+		expect.Contains(t, "audit surplus", asRoot(b.WithSigner, 7, "audit", "surplus", "--counts", counts), "made outside it")
+	})
+
+	t.Step("hsm replace", func() {
+		b.S.Stop()
+		b.StopSigner(syscall.SIGTERM)
+		b.Members = b.Backups
+		b.Backups = ""
+		b.Reconfigure()
+
+		expect.Contains(t, "hsm replace", decide([]string{"hsm", "replace", "--hsm", "far", "--ledger", b.ledger}), "is now HSM far")
 		b.resume(1)
 	})
 }

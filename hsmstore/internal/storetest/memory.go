@@ -22,6 +22,7 @@ type Memory struct {
 	ForgedRecipients []hsmstore.RecipientRecord   // if not nil: what the database was made to say
 	Lose             bool                         // the next Update is committed and reported as failed
 	Refuse           func(audit.Projection) error // if not nil: asked about each projection
+	TilesErr         error                        // if not nil: why no tile can be read, as when the archive is away
 
 	open   map[uint64]audit.StoredLeaf
 	closed map[uint64]audit.Kind
@@ -58,6 +59,10 @@ func (m *Memory) Leaves(_ context.Context, from, to uint64, fn func(uint64, []by
 func (m *Memory) Tile(_ context.Context, level int, n uint64) ([]byte, error) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
+	if m.TilesErr != nil {
+		return nil, m.TilesErr
+	}
+
 	for _, t := range m.tiles {
 		if t.Level == level && t.N == n {
 			return t.Data, nil
