@@ -20,8 +20,8 @@ type college struct {
 	roster quorum.Roster
 }
 
-func newCollege(quorum int, names ...string) *college {
-	c := &college{roster: quorum.Roster{Quorum: quorum}}
+func newCollege(approvals int, names ...string) *college {
+	c := &college{roster: quorum.Roster{Quorum: approvals}}
 	for _, n := range names {
 		k := must(admin.NewOfficerKey(n))
 		c.keys = append(c.keys, k)
