@@ -1,0 +1,14 @@
+// Package ceiling says the most that each key may ever sign, and checks messages against that.
+//
+// An [Allowance] is one thing that may be signed, such as the certificates of one profile. A message must fit one allowance wholly, so
+// the names of one profile cannot be combined with the lifetime of another. What no allowance mentions is refused.
+//
+// Allowances are derived from the policies, and kept by the name of their policy, as [Entries]. A request that changes a policy carries
+// the new entries in its terms (package terms), so the officers' votes sign them. Each entry has a version, and replaces only a lower
+// one. So an old entry cannot be replayed, and a node that has missed some still takes the next.
+//
+// A signer's workers enforce the ceilings. The server runs the same check before it writes an intent, so that its clients get ordinary
+// refusals, and each refusal of the signer is an alarm.
+//
+// Begin with allowance.go, and then read [Set.Check].
+package ceiling

@@ -1,0 +1,100 @@
+package ceiling
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// Set is ceilings that are ready for checks. It never changes. The nil Set is that of an installation without ceilings.
+type Set struct {
+	entries Entries
+	byKey   map[string][]*rule
+}
+
+// rule is an allowance with the name of its entry, and with its texts parsed.
+type rule struct {
+	*Allowance
+	entry        string
+	certificates *certificateRule
+	principals   *principalRules
+}
+
+// NewSet refuses entries that this version does not wholly understand. It returns nil if there are none.
+func NewSet(entries Entries) (*Set, error) {
+	if len(entries) == 0 {
+		return nil, nil
+	}
+
+	var all []*rule
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		rules, err := readEntry(name, entries[name])
+		if err != nil {
+			return nil, fmt.Errorf("the ceiling of %.100q: %w", name, err)
+		}
+		all = append(all, rules...)
+	}
+
+	s := &Set{entries: entries, byKey: map[string][]*rule{}}
+	for _, r := range all {
+		applying := []*rule{r}
+		if r.CA != nil {
+			applying = append(applying, certificatesOf(r.CA, all)...)
+		}
+		for _, key := range r.Keys {
+			s.byKey[key] = append(s.byKey[key], applying...)
+		}
+	}
+	return s, nil
+}
+
+// Entries returns what the set was made of. It must not be changed.
+func (s *Set) Entries() Entries {
+	if s == nil {
+		return nil
+	}
+	return s.entries
+}
+
+func readEntry(name string, e Entry) (rules []*rule, err error) {
+	if e.Version == 0 {
+		return nil, errors.New("it has no version")
+	}
+
+	for _, a := range e.Allowances {
+		if err := a.checkShape(); err != nil {
+			return nil, err
+		}
+
+		r := &rule{Allowance: &a, entry: name}
+		if a.Certificates != nil {
+			r.certificates, err = readCertificateRule(a.Certificates)
+		}
+		if a.SSH != nil {
+			r.principals, err = readPrincipalRules(a.SSH.Principals)
+		}
+		if err != nil {
+			return nil, err
+		}
+		rules = append(rules, r)
+	}
+	return rules, nil
+}
+
+// certificatesOf returns the allowances for certificates that an issuer may sign.
+func certificatesOf(issuer *CA, all []*rule) (rules []*rule) {
+	for _, r := range all {
+		c := r.Certificates
+		if c == nil {
+			continue
+		}
+
+		named := slices.Contains(c.Issuers, issuer.Name)
+		implied := len(c.Issuers) == 0 && (c.Roots || !issuer.Root)
+		if named || implied {
+			rules = append(rules, r)
+		}
+	}
+	return rules
+}

@@ -1,0 +1,136 @@
+// Package terms has what a signer must know about a request beyond its acts.
+//
+// The terms are the member "terms" of a request's parameters. Votes sign the digest of the parameters, so they sign the terms too, and
+// the acts stay as the verifiers know them. The server derives the terms, and the officers' own command shows all of them in words. It
+// refuses terms that it does not wholly understand, as commands from before the terms refuse the member itself.
+//
+// A request has terms only once the installation has ceilings, or if it asks for the first ones.
+//
+// To add a kind of term, give it a member in [Terms], and a line each in [Terms.Check] and [Terms.Words].
+package terms
+
+import (
+	"bytes"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"fmt"
+	"slices"
+
+	"chancery/admin/ceiling"
+	"chancery/admin/quorum"
+)
+
+// Terms are those of one request.
+type Terms struct {
+	// Ceilings are the entries that come into force with the grant.
+	Ceilings ceiling.Entries `json:"ceilings,omitempty"`
+}
+
+const member = "terms"
+
+// changesCeilings lists the actions whose terms may have ceilings. Only a quorum of the officers decides on any of them.
+var changesCeilings = []string{
+	"set-ceilings", "change-policy", "connect-program", "generate-key", "adopt-key", "import-key", "rotate-key", "make-issuer",
+	"adopt-issuer", "rotate-issuer",
+}
+
+// MayChangeCeilings reports whether the terms of an action may have ceilings.
+func MayChangeCeilings(action string) bool { return slices.Contains(changesCeilings, action) }
+
+// Check refuses terms that an action may not have, or that this version does not wholly understand.
+func (t Terms) Check(action string) error {
+	if len(t.Ceilings) > 0 && !MayChangeCeilings(action) {
+		return fmt.Errorf("terms: a request to %.64q cannot change ceilings", action)
+	}
+	if _, err := ceiling.NewSet(t.Ceilings); err != nil {
+		return fmt.Errorf("terms: %w", err)
+	}
+	return nil
+}
+
+// Line is one term in words.
+type Line struct {
+	Kind    string // one word, such as "ceiling"
+	Subject string // what it is about
+	Text    string
+}
+
+// Words returns all that the terms say. They must have passed [Terms.Check].
+func (t Terms) Words() (lines []Line) {
+	for _, entry := range t.Ceilings.Words() {
+		for _, allowance := range entry.Allowances {
+			lines = append(lines, Line{Kind: "ceiling", Subject: entry.Entry, Text: allowance})
+		}
+	}
+	return lines
+}
+
+// Of returns the checked terms of a request, which are empty if it has none.
+func Of(action string, parameters []byte) (Terms, error) {
+	var t Terms
+	text, has := membersOf(parameters)[member]
+	if !has {
+		return t, nil
+	}
+
+	if err := json.Unmarshal(text, &t, json.RejectUnknownMembers(true)); err != nil {
+		return Terms{}, fmt.Errorf("terms: this version cannot read them: %w", err)
+	}
+	return t, t.Check(action)
+}
+
+// In reports whether parameters have terms, readable or not.
+func In(parameters []byte) bool {
+	_, has := membersOf(parameters)[member]
+	return has
+}
+
+// Without returns parameters as their action reads them. Those that have no terms are returned as they are.
+func Without(parameters []byte) []byte {
+	members := membersOf(parameters)
+	if _, has := members[member]; !has {
+		return parameters
+	}
+
+	delete(members, member)
+	own, err := canonical(members)
+	if err != nil { // they are too long, and their action refuses them
+		return parameters
+	}
+	return own
+}
+
+// With returns canonical parameters with these terms in place of their own. Empty terms are left out.
+func With(parameters []byte, t Terms) ([]byte, error) {
+	text, err := json.Marshal(t)
+	if err != nil {
+		return nil, fmt.Errorf("encoding the terms: %w", err)
+	}
+	if string(text) == "{}" {
+		return Without(parameters), nil
+	}
+
+	var members map[string]jsontext.Value
+	isObject := json.Unmarshal(parameters, &members) == nil && members != nil
+	if !isObject {
+		return nil, fmt.Errorf("parameters: not a JSON object: %.40q", parameters)
+	}
+	members[member] = text
+	return canonical(members)
+}
+
+// membersOf returns the members of parameters that may have terms, and otherwise nil. Canonical JSON has one spelling of each name.
+func membersOf(parameters []byte) (members map[string]jsontext.Value) {
+	if !bytes.Contains(parameters, []byte(`"`+member+`"`)) || json.Unmarshal(parameters, &members) != nil {
+		return nil
+	}
+	return members
+}
+
+func canonical(members map[string]jsontext.Value) ([]byte, error) {
+	text, err := json.Marshal(members)
+	if err != nil {
+		return nil, fmt.Errorf("parameters: %w", err)
+	}
+	return quorum.CanonicalParameters(text)
+}
