@@ -37,6 +37,11 @@ func status(settings *service.Settings) error {
 		return err
 	}
 
+	ceilings, _, err := account.CeilingsOf(settings.Folder).Current()
+	if err != nil {
+		return err
+	}
+
 	running := service.Answers(settings.Socket)
 	state := "running"
 	if !running {
@@ -47,6 +52,7 @@ func status(settings *service.Settings) error {
 	fmt.Printf("Fingerprint  %s\n", fingerprint)
 	fmt.Printf("Ledger ID    %s\n", cmp.Or(a.Ledger, "none"))
 	fmt.Printf("Officers     %s\n", cmp.Or(a.Roster, "none"))
+	fmt.Printf("Ceilings     %s\n", cmp.Or(ceilings.Entries().Digest(), "none"))
 	printRefusals(refused)
 
 	switch {

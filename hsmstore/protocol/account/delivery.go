@@ -151,6 +151,9 @@ func (a *Account) recordResolutions(d protocol.Delivery, roster string) error {
 		if err := a.recordActs(p.Acts); err != nil {
 			return err
 		}
+		if err := a.recordCeilings(p.Action, r.Parameters); err != nil {
+			return err
+		}
 		if err := a.Append("resolved %s", nonce); err != nil {
 			return err
 		}

@@ -28,7 +28,8 @@
 //
 // The server can only read a signer's accounts. Rosters and spent warrants are then in one account for the whole node, which an
 // operator founds with the ledger's ID, so nothing is trusted on first use. It also has the officers' resolutions (delivery.go). A
-// guarded process needs a warrant for every act, and counts those acts whose repetition would do harm.
+// guarded process needs a warrant for every act, and counts those acts whose repetition would do harm. The ceilings that resolutions
+// bring are in a file beside that account (ceilings.go).
 //
 // Begin with mandate.go. account.go has the file's format.
 package account

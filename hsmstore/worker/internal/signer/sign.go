@@ -27,6 +27,7 @@ type workerKey struct {
 	*token.SigningKey
 	binding keyuse.Binding
 	public  crypto.PublicKey
+	name    string // as ceilings name it: from its label, or else from the act of its adoption
 
 	bestLatency time.Duration // shortest time a signature took; guarded by the pool
 }
@@ -113,6 +114,10 @@ func (w *worker) resolveBinding(k *workerKey, p protocol.PinnedKey, changeable b
 	// A key with one of our labels is never an adopted one. Otherwise the database could give a key another purpose just by
 	// calling it adopted.
 	labelled, labelErr := protocol.LabelPurpose(string(v[pkcs11.CKA_LABEL]))
+	k.name = p.Name
+	if labelErr == nil {
+		_, k.name, _ = protocol.ParseLabel(string(v[pkcs11.CKA_LABEL]))
+	}
 	switch ours := labelErr == nil; {
 	case ours && p.Adopted != nil:
 		return fmt.Errorf("its label says that it was generated here for %s: it is not an adopted key", labelled)
@@ -208,9 +213,13 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		return
 	}
 
+	messages, contents := w.unpack(&b, messages)
 	p, err := parseAll(&b, messages, intent)
 	if err != nil {
 		w.refuse(f.ID, err)
+		return
+	}
+	if !w.admit(f.ID, k, &b, p.Kind, messages, contents) {
 		return
 	}
 

@@ -41,6 +41,7 @@ type worker struct {
 	jobs     chan job             // signing requests
 	failed   chan *protocol.Fault // the first fault ends the process
 	pool     pool
+	ceilings *ceilingGuard // nil unless the worker is guarded
 
 	mu     sync.RWMutex // guards the next three
 	ledger base.LedgerID
@@ -188,6 +189,9 @@ func (w *worker) open(load protocol.LoadRequest) error {
 	}
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
+	}
+	if err := w.guardCeilings(); err != nil {
+		return err
 	}
 	if err := w.bindRole(a, setup.Role); err != nil {
 		return err

@@ -1,0 +1,126 @@
+package account
+
+import (
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"chancery/admin/ceiling"
+	"chancery/admin/quorum"
+	"chancery/admin/terms"
+	"chancery/hsmstore/protocol"
+	"chancery/internal/safefile"
+)
+
+// ceilingsFile has the ceilings of a signer's node, beside its account. It is replaced as a whole, so a reader sees all of a change
+// or none of it. Its name begins like those of all files that belong to one ledger, which a restore sets aside.
+const ceilingsFile = "hsm-signer.ceilings"
+
+// recordCeilings records those in the terms of a verified resolution. Entries that are not newer than the signer's own are passed over,
+// so repeating this changes nothing, and neither does an old resolution.
+func (a *Account) recordCeilings(action string, parameters []byte) error {
+	t, err := terms.Of(action, parameters)
+	if err != nil {
+		return fmt.Errorf("%w: %w", quorum.ErrNotGranted, err)
+	}
+	if len(t.Ceilings) == 0 {
+		return nil
+	}
+
+	c := &Ceilings{path: filepath.Join(filepath.Dir(a.path), ceilingsFile)}
+	defer c.Close()
+	now, _, err := c.Current()
+	if err != nil {
+		return err
+	}
+
+	text, err := json.Marshal(now.Entries().With(t.Ceilings), json.Deterministic(true))
+	if err != nil {
+		return fmt.Errorf("encoding the ceilings: %w", err)
+	}
+	if err := safefile.Write(c.path, text, protocol.SharedMode); err != nil {
+		return fmt.Errorf("writing the ceilings: %w", err)
+	}
+	return nil
+}
+
+// Ceilings follows those of a signer. It is safe for concurrent use.
+type Ceilings struct {
+	path string
+
+	mu sync.Mutex
+	// The file that was read stays open. So no later one can get its inode, and pass for it.
+	file *os.File
+	info fs.FileInfo
+	set  *ceiling.Set
+}
+
+// CeilingsOf returns the ceilings in a signer's folder.
+func CeilingsOf(folder protocol.SignerFolder) *Ceilings {
+	return &Ceilings{path: filepath.Join(folder.Journals(), ceilingsFile)}
+}
+
+// Current returns the ceilings that are in force at this moment, and since when. They are nil until the officers have approved any.
+func (c *Ceilings) Current() (set *ceiling.Set, since time.Time, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	info, err := os.Stat(c.path)
+	if errors.Is(err, fs.ErrNotExist) && c.set == nil {
+		return nil, since, nil
+	}
+	if err == nil && !os.SameFile(info, c.info) {
+		err = c.read()
+	}
+	if err != nil {
+		return nil, since, fmt.Errorf("reading the signer's ceilings: %w; restore the file, never delete it", err)
+	}
+	return c.set, c.info.ModTime(), nil
+}
+
+func (c *Ceilings) read() error {
+	file, err := os.Open(c.path)
+	if err != nil {
+		return err
+	}
+
+	info, err := file.Stat()
+	if err != nil {
+		return errors.Join(err, file.Close())
+	}
+	set, err := readCeilings(file)
+	if err != nil {
+		return errors.Join(fmt.Errorf("%s: %w", c.path, err), file.Close())
+	}
+
+	c.file.Close() // it is nil at first
+	c.file = file
+	c.info = info
+	c.set = set
+	return nil
+}
+
+func readCeilings(r io.Reader) (*ceiling.Set, error) {
+	var entries ceiling.Entries
+	if err := json.UnmarshalRead(r, &entries, json.RejectUnknownMembers(true)); err != nil {
+		return nil, err
+	}
+	if len(entries) == 0 {
+		return nil, errors.New("it is empty")
+	}
+	return ceiling.NewSet(entries)
+}
+
+// Close releases the file.
+func (c *Ceilings) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.file.Close()
+	c.info = nil
+}

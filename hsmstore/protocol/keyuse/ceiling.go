@@ -1,0 +1,71 @@
+package keyuse
+
+import (
+	"slices"
+
+	"golang.org/x/crypto/cryptobyte"
+	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
+
+	"chancery/admin/ceiling"
+	"chancery/audit/base"
+)
+
+// forms says how ceilings judge each kind of message. One that is not listed is above every ceiling.
+var forms = map[Kind]ceiling.Form{
+	KindCertificate: ceiling.OfCertificate,
+	KindCRL:         ceiling.OfCRL,
+	KindOCSP:        ceiling.OfOCSP,
+	KindSSH:         ceiling.OfSSH,
+	KindTimestamp:   ceiling.OfTimestamp,
+
+	KindAttributes: ceiling.OfSignature,
+	KindText:       ceiling.OfSignature,
+	KindOpenPGP:    ceiling.OfSignature,
+	KindDigest:     ceiling.OfSignature,
+
+	KindSeal:    ceiling.OfEncryption,
+	KindDecrypt: ceiling.OfEncryption,
+
+	KindCheckpoint: ceiling.Fixed,
+	KindProbe:      ceiling.Fixed,
+	KindProof:      ceiling.Fixed,
+	KindSecret:     ceiling.Fixed,
+	KindRequest:    ceiling.Fixed,
+	KindEnvelope:   ceiling.Fixed,
+}
+
+// Form returns how ceilings judge messages of the kind.
+func (k Kind) Form() ceiling.Form { return forms[k] }
+
+// Enclose returns messages as they travel to a guarded worker. The signed attributes of a timestamp have only a hash of its time, so
+// each is followed by its content, the TSTInfo. That is neither signed nor recorded.
+func Enclose(messages, contents [][]byte) [][]byte {
+	if contents == nil {
+		return messages
+	}
+
+	enclosed := make([][]byte, len(messages))
+	for i, m := range messages {
+		enclosed[i] = slices.Concat(m, contents[i])
+	}
+	return enclosed
+}
+
+// Unpack is the inverse of [Enclose], for a key of a purpose.
+func Unpack(purpose base.Purpose, enclosed [][]byte) (messages, contents [][]byte) {
+	if purpose != base.PurposeTimestamp {
+		return enclosed, nil
+	}
+
+	for _, m := range enclosed {
+		rest := cryptobyte.String(m)
+		var attributes cryptobyte.String
+		if !rest.PeekASN1Tag(cbasn1.SET) || !rest.ReadASN1Element(&attributes, cbasn1.SET) { // a key proof, or a CSR
+			attributes = m
+			rest = nil
+		}
+		messages = append(messages, attributes)
+		contents = append(contents, rest)
+	}
+	return messages, contents
+}

@@ -1,0 +1,152 @@
+package signer
+
+import (
+	"errors"
+	"sync"
+	"time"
+
+	"chancery/admin/ceiling"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/keyuse"
+	"chancery/hsmstore/protocol/rates"
+)
+
+// ceilingGuard is what a guarded worker needs to enforce the ceilings.
+type ceilingGuard struct {
+	inForce *account.Ceilings
+	counts  *rates.Counts
+
+	mu               sync.Mutex
+	latest, previous *ceiling.Set // as this worker has seen them
+}
+
+// guardCeilings makes a guarded worker enforce the ceilings. The journal is open, so no other worker of the HSM is counting.
+func (w *worker) guardCeilings() (err error) {
+	setup := w.child.Setup
+	if !setup.Guarded() {
+		return nil
+	}
+
+	g := &ceilingGuard{inForce: account.CeilingsOf(setup.Folder)}
+	if g.latest, _, err = g.inForce.Current(); err != nil {
+		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
+	}
+	g.previous = g.latest
+	if g.counts, err = rates.Open(setup.Folder, setup.Member); err != nil {
+		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
+	}
+
+	w.ceilings = g
+	return nil
+}
+
+// inFlight is how long after a change of the ceilings an honest server can still send what it has checked against the previous ones.
+const inFlight = 30 * time.Second
+
+// current returns the ceilings in force, and those under which an honest server may have begun a request.
+func (g *ceilingGuard) current(now time.Time) (set, begunUnder *ceiling.Set, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	set, since, err := g.inForce.Current()
+	if err != nil {
+		return nil, nil, err
+	}
+	if set != g.latest {
+		g.previous = g.latest
+		g.latest = set
+	}
+
+	if now.Sub(since).Abs() < inFlight {
+		return set, g.previous, nil
+	}
+	return set, set, nil
+}
+
+// unpack separates the messages of a request from the contents that a guarded worker gets with them.
+func (w *worker) unpack(b *keyuse.Binding, enclosed [][]byte) (messages, contents [][]byte) {
+	if w.ceilings == nil {
+		return enclosed, nil
+	}
+	return keyuse.Unpack(b.Purpose, enclosed)
+}
+
+// admit reports whether a request is within the ceilings, and counts it if so. Otherwise it has answered the request. kind is that of
+// its last message.
+func (w *worker) admit(id uint64, k *workerKey, b *keyuse.Binding, kind keyuse.Kind, messages, contents [][]byte) bool {
+	if w.ceilings == nil {
+		return true
+	}
+
+	now := time.Now()
+	set, begunUnder, err := w.ceilings.current(now)
+	if err != nil {
+		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
+		return false
+	}
+
+	// Enforcement begins with the first ceilings that the officers approve.
+	if set == nil {
+		return true
+	}
+
+	if err := checkOneKind(b, kind, messages); err != nil {
+		w.refuse(id, err)
+		return false
+	}
+
+	q := ceiling.Request{Key: k.name, Form: kind.Form(), Messages: messages, Contents: contents}
+	clock := ceiling.SignerClock(now)
+	verdict, err := set.Check(q, clock)
+	if err != nil {
+		// It is refused either way. But a request that a change of the ceilings has overtaken is no sign of an intruder.
+		if _, before := begunUnder.Check(q, clock); before == nil {
+			w.reply(id, protocol.StatusRefused, []byte(err.Error()))
+			return false
+		}
+		w.refuse(id, err)
+		return false
+	}
+
+	if err := leaveWarrantsToTheServer(verdict.Warrants); err != nil {
+		w.refuse(id, err)
+		return false
+	}
+	return w.count(id, verdict, len(messages), now)
+}
+
+// leaveWarrantsToTheServer passes the messages that need a warrant, although it has seen none. An honest server asks for them only under
+// a grant, or for a key of its own. So the signer does not yet keep an intruder from getting the certificate of a CA, a certificate
+// with a sensitive usage, or a signature that needs approval. This is the one place where it would demand their warrants.
+func leaveWarrantsToTheServer([]ceiling.NeededWarrant) error { return nil }
+
+// checkOneKind keeps a message from being judged as the kind of another one in its request.
+func checkOneKind(b *keyuse.Binding, kind keyuse.Kind, messages [][]byte) error {
+	for _, m := range messages[:len(messages)-1] {
+		p, err := b.Parse(m)
+		if err != nil {
+			return err
+		}
+		if p.Kind != kind {
+			return errors.New("the messages of one request must be of one kind")
+		}
+	}
+	return nil
+}
+
+// count reports whether a key is still below its rate with n more messages. Otherwise it has answered the request.
+func (w *worker) count(id uint64, v ceiling.Verdict, n int, now time.Time) bool {
+	if v.PerHour == 0 {
+		return true
+	}
+
+	err := w.ceilings.counts.Take(v.Counter, uint64(n), v.PerHour, now)
+	switch {
+	case errors.Is(err, rates.ErrSpent):
+		w.refuse(id, err)
+	case err != nil:
+		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
+	}
+	return err == nil
+}
