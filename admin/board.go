@@ -88,6 +88,8 @@ type Config struct {
 	CheckOlderNodes func(ctx context.Context, action string, parameters []byte) error
 	// HoldStoppedNode reports whether a node is not running, and then keeps it from writing until release; it may be nil.
 	HoldStoppedNode func(ctx context.Context, node string) (release func(), stopped bool, err error)
+	// SignerTerms adds to requests what a signer must know; nil: no request has terms.
+	SignerTerms SignerTerms
 	// AwaitOtherNodes returns when this node knows what others have carried out; it may be nil.
 	AwaitOtherNodes func(ctx context.Context)
 	Log             *slog.Logger     // nil: slog.Default
@@ -128,6 +130,9 @@ func NewBoard(cfg Config) (*Board, error) {
 	if cfg.CheckOlderNodes == nil {
 		cfg.CheckOlderNodes = func(context.Context, string, []byte) error { return nil }
 	}
+	if cfg.SignerTerms == nil {
+		cfg.SignerTerms = noTerms{}
+	}
 	if cfg.AwaitOtherNodes == nil {
 		cfg.AwaitOtherNodes = func(context.Context) {}
 	}
@@ -152,13 +157,17 @@ type Terms struct {
 	Roster       quorum.Roster
 	RosterDigest [32]byte
 	PolicyDigest [32]byte
+	// ForSigner means that a request may need terms for the signer too, which [Board.WithTerms] adds to its parameters.
+	ForSigner bool
 }
 
 // Terms returns the current terms for proposals. Errors: those of the storage, and audit.ErrTampered for a roster that the
 // officers did not approve.
 func (b *Board) Terms(ctx context.Context) (Terms, error) {
 	f, err := b.refresh(ctx)
-	return f.terms(b.cfg.Ledger.ID()), err
+	t := f.terms(b.cfg.Ledger.ID())
+	t.ForSigner = b.cfg.SignerTerms.InUse(ctx)
+	return t, err
 }
 
 // Draft makes an unsigned proposal. An officer calls it on their own machine and signs the result; for other requesters

@@ -32,7 +32,7 @@ func (b *Board) Check(ctx context.Context, a Ask) error {
 	return b.Room(ctx, "")
 }
 
-// checkAsk returns the canonical parameters and the acts of a request that could be carried out.
+// checkAsk returns the canonical parameters, with their terms, and the acts of a request that could be carried out.
 func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []string, error) {
 	// The request may build on one that another node has just carried out.
 	b.cfg.AwaitOtherNodes(ctx)
@@ -74,6 +74,9 @@ func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []strin
 		return nil, nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
 	}
 	if err := f.mayChange(a.Action, parameters); err != nil {
+		return nil, nil, err
+	}
+	if parameters, err = b.completeAsk(ctx, a, parameters); err != nil {
 		return nil, nil, err
 	}
 	if err := b.cfg.CheckOlderNodes(ctx, a.Action, parameters); err != nil {

@@ -3,11 +3,13 @@ package admin
 import (
 	"encoding/json/v2"
 	"fmt"
+
+	"chancery/admin/terms"
 )
 
-// DecodeParameters reads the parameters of an action, strictly.
+// DecodeParameters reads the parameters of an action, strictly. It passes over their terms, which package terms reads.
 func DecodeParameters[P any](parameters []byte) (p P, err error) {
-	if err := json.Unmarshal(parameters, &p, json.RejectUnknownMembers(true)); err != nil {
+	if err := json.Unmarshal(terms.Without(parameters), &p, json.RejectUnknownMembers(true)); err != nil {
 		return p, fmt.Errorf("the parameters are not those of a %T; chancery hsm and chancery key build them", p)
 	}
 	return p, nil

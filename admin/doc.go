@@ -39,6 +39,11 @@
 // The only grant without officers is that of [Genesis], which creates the CA. It can be made only while the ledger is empty, and
 // entry 0 records its acts. If that first start is interrupted, [ResumeGenesis] recreates the grant without the completed acts.
 //
+// # Terms for the signer
+//
+// Once an installation has ceilings, the board adds to a request's parameters what a signer must know beyond the acts (terms.go, and
+// package terms). They come into force with the grant. A request whose terms are out of date is cancelled instead of being granted.
+//
 // # Releases
 //
 // A request to sign a release differs in two ways, which release.go and permit.go have. The officers may have named approvers in

@@ -47,6 +47,7 @@ const (
 	IssueCertificate = "issue-certificate"       // one certificate, under a profile that requires approval: [IssueParameters]
 	SignFile         = "sign-file"               // one signature, by a key whose policy requires approval: [SignParameters]
 	SignRelease      = "sign-release"            // the signatures of a list of files, by such a key: [ReleaseParameters]
+	SetCeilings      = "set-ceilings"            // the ceilings become what the policies need: [Why], and the terms
 	RetireCluster    = "retire-cluster"          // nothing is signed here any more: [RetireParameters]
 )
 

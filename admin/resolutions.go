@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"chancery/admin/quorum"
+	"chancery/admin/terms"
 	"chancery/audit"
 )
 
@@ -28,7 +29,10 @@ type Resolutions struct {
 }
 
 // isResolution reports whether a signer keeps the effect of a request. Changes of the roster reach it as a chain of their own.
-func isResolution(p quorum.Proposal) bool { return p.Action == AdoptKey || p.Action == RetireCluster }
+func isResolution(p quorum.Proposal, parameters []byte) bool {
+	changesCeilings := terms.MayChangeCeilings(p.Action) && terms.In(parameters)
+	return changesCeilings || p.Action == AdoptKey || p.Action == RetireCluster
+}
 
 // All returns the resolutions in the order of their grants, up to the roster in force of h. Read h first: a roster that is newer
 // than the list could make a signer pass over a resolution of the officers before it.
@@ -67,7 +71,7 @@ func (rs *Resolutions) add(ctx context.Context, h History, rec Record) (later bo
 	if err != nil {
 		return false, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
 	}
-	if !isResolution(p) {
+	if !isResolution(p, rec.Parameters) {
 		return false, nil
 	}
 

@@ -156,6 +156,9 @@ const maxResult = 16 << 10
 // execute carries out a grant and records its outcome. These are separate commits: a crash between them leaves the acts done,
 // and the next start records the request as interrupted.
 func (b *Board) execute(ctx context.Context, j job) {
+	// The acts may need the request's own ceilings, as a new CA does for its first CRL.
+	b.cfg.SignerTerms.Granted(ctx)
+
 	result, err := b.carryOut(ctx, j)
 	if errors.Is(err, errEndedElsewhere) {
 		b.cfg.Log.Warn("an approved act is not carried out", "id", quorum.ProposalID(j.rec.Hash), "err", err)
@@ -218,7 +221,7 @@ func (b *Board) recordOutcome(j job, out []byte, failure error) {
 	var reason string
 	if failure != nil {
 		to = Failed
-		reason = audit.Text(failure.Error(), 500)
+		reason = reasonOf(failure)
 		b.cfg.Log.Warn("an approved act failed", "id", quorum.ProposalID(j.rec.Hash), "err", failure)
 	}
 
@@ -228,6 +231,9 @@ func (b *Board) recordOutcome(j job, out []byte, failure error) {
 		b.unrecorded = append(b.unrecorded, outcome{j.rec, to, out, reason})
 	}
 }
+
+// reasonOf returns an error as the reason for the end of a request.
+func reasonOf(err error) string { return audit.Text(err.Error(), 500) }
 
 // outcome is how a grant has ended.
 type outcome struct {

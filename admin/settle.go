@@ -60,7 +60,7 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 		// With Probe, waitsFor may have logged in to HSMs to check their PINs, so that a wrong one does not waste the grant. The
 		// request keeps its votes, and the sweep of every node tries again until the obstacle is gone.
 	case hasQuorum:
-		return b.grant(ctx, f, rec, p, deciding)
+		err = b.grantUnlessOutdated(ctx, f, rec, p, deciding)
 	case !voters.CanStillApprove(p.Requester, rejected):
 		err = b.endProposal(ctx, rec, Pending, Rejected, nil, "")
 	}

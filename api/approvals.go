@@ -51,6 +51,8 @@ type Terms struct {
 	Roster       quorum.Roster `json:"roster"`
 	RosterDigest string        `json:"roster_digest"` // hex
 	PolicyDigest string        `json:"policy_digest"` // hex
+	// ForSigner means that an officer who asks must first get the request's terms from POST /api/v1/approvals/terms.
+	ForSigner bool `json:"for_signer,omitzero"`
 }
 
 // AskedBy is what every request for a sensitive act may have besides its own members: the requester, if that is an officer.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"chancery/admin/ceiling"
 	"chancery/ca/certprofile"
 )
 
@@ -22,6 +23,8 @@ type IssuerSettings struct {
 	Last bool `json:"last,omitzero"`
 	// ChainVia is, for a root, the issuer whose cross-certificate of it comes with every chain until it expires.
 	ChainVia string `json:"chain_via,omitzero"`
+	// Ceiling has the rate of its certificates, which holds once the installation has ceilings.
+	Ceiling ceiling.Limits `json:"ceiling,omitzero"`
 }
 
 // CRLSettings say how an issuer publishes revocations (RFC 5280 §5).
@@ -168,7 +171,7 @@ func (s *IssuerSettings) check() error {
 	if s.Last && s.Successor != "" {
 		return errors.New("last: an issuer that has a successor is not the last")
 	}
-	return errors.Join(s.CRL.Check(), s.OCSP.Check())
+	return errors.Join(s.CRL.Check(), s.OCSP.Check(), s.Ceiling.Check())
 }
 
 // settings returns the issuer's settings in force. It never returns nil.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/admin/ceiling"
 	"chancery/feature/checkup"
 	"chancery/feature/connect"
 	"chancery/feature/fate"
@@ -22,6 +23,8 @@ type Declaration struct {
 	PolicyKinds []PolicyKind
 	// Purposes are those of the keys that only this feature uses.
 	Purposes []Purpose
+	// Allowances derives the ceilings of all that it has keys sign, apart from certificates under profiles. It may be nil.
+	Allowances func(Stock) ceiling.Needs
 	// Requests are what it asks officers for, besides policies and keys.
 	Requests request.List
 	// Offers are its uses of the request that connects a program.

@@ -164,6 +164,9 @@ func (op *Operation) SignAll() ([][]byte, error) {
 	var parts []*signJob
 	for several := range slices.Chunk(op.req.batch, size) {
 		part := &signJob{key: op.key, intent: op.opened.Index, batchPart: several, maxAttempts: op.req.MaxAttempts}
+		if op.job.contents != nil {
+			part.contents = op.job.contents[len(parts)*size:]
+		}
 		parts = append(parts, part)
 		g.Go(func() error {
 			// Once one part has failed nothing is released, so this one would be wasted.

@@ -38,6 +38,8 @@ type door struct {
 	keys    *keyring
 	cluster *cluster
 
+	ceilings *ceilings
+
 	maxBegun     int                   // Config.Queue
 	ceremonyOnly func(key string) bool // Config.CeremonyOnly; may be nil
 
@@ -68,6 +70,8 @@ type SignRequest struct {
 	MaxAttempts uint8 // 0: 3
 	Projections []audit.Projection
 	Private     []audit.Private
+	// Contents has the TSTInfo of each message that is a timestamp, so that its time can be checked against the ceiling.
+	Contents [][]byte
 
 	batch      [][]byte     // set by BeginBatch and BeginUses, in place of Message
 	uses       audit.Uses   // set by BeginUses
@@ -80,8 +84,8 @@ const defaultAttempts = 3
 // with req.Projections in one transaction, and returns the one Operation that may
 // sign req.Message once. The operation must be closed.
 //
-// Errors before the intent: ErrRefused (key, op and message do not match), ErrUnavailable, ErrBusy. An error of the ledger
-// (audit.ErrUnavailable, audit.ErrConflict …) means that no intent can be acted upon.
+// Errors before the intent: ErrRefused (key, op and message do not match), a *refusal.Error (it is above the key's ceiling), ErrRate,
+// ErrUnavailable, ErrBusy. An error of the ledger (audit.ErrUnavailable, audit.ErrConflict …) means that no intent can be acted upon.
 func (k *Key) Begin(ctx context.Context, req SignRequest) (*Operation, error) {
 	if st := k.ShownState(); st != KeyUsable {
 		return nil, stateError{k.name, st}
@@ -104,6 +108,11 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 		return nil, err
 	}
 
+	verdict, err := dr.ceilings.check(ctx, k, req)
+	if err != nil {
+		return nil, k.countRefusal(req.Op, err)
+	}
+
 	if req.MaxAttempts == 0 {
 		req.MaxAttempts = defaultAttempts
 	}
@@ -120,7 +129,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 		return nil, fmt.Errorf("%w: %d operations are waiting; nothing was started, try again later", ErrBusy, limit)
 	}
 
-	err := dr.withDiskFull(dr.awaitMember(ctx, &signJob{key: k, onlyOn: onlyOn}))
+	err = dr.withDiskFull(dr.awaitMember(ctx, &signJob{key: k, onlyOn: onlyOn}))
 	dr.usedSinceCounts.Store(true)
 
 	// Retire sets its flag and then waits for dr.begun to drain. Reading the flag after counting this operation means that
@@ -182,11 +191,18 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 		in.Member = onlyOn.status().Serial
 	}
 
+	giveBack, err := dr.ceilings.take(verdict, len(req.messages()))
+	if err != nil {
+		dr.begun.Add(-1)
+		return nil, k.countRefusal(req.Op, err)
+	}
+
 	// This is the write-ahead step. Once it has committed, the intent must be closed: by the operation, or after a crash by
 	// Reconcile.
 	opened, err := dr.ledger.Begin(ctx, in, req.Projections...)
 	if err != nil {
 		dr.begun.Add(-1)
+		giveBack()
 		return nil, fmt.Errorf("committing the intent to use key %s: %w", k.name, err)
 	}
 	dr.ownIntents.Store(opened.Index, struct{}{})
@@ -200,6 +216,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 		ctx: ctx, key: k, req: req, opened: opened, queued: true,
 		job: signJob{
 			key: k, intent: opened.Index, message: req.Message, digest: digest, onlyOn: onlyOn, maxAttempts: req.MaxAttempts,
+			contents: dr.ceilings.contentsToSend(req),
 		},
 	}, nil
 }

@@ -22,6 +22,7 @@ type signJob struct {
 	message     []byte
 	digest      []byte   // of message, by the key's hash
 	batchPart   [][]byte // instead of message and digest: a part of a batch, sent as one request
+	contents    [][]byte // that travel with the messages, in their order; see [keyuse.Enclose]
 	onlyOn      *member  // the member that must sign; nil: any that holds the key
 	maxAttempts uint8
 	exempt      keyuse.Kind // keyuse.KindCheckpoint or keyuse.KindProbe, which need no intent; otherwise 0
@@ -54,11 +55,12 @@ func (job *signJob) messages() [][]byte {
 }
 
 func (job *signJob) frame(id uint64) []byte {
+	enclosed := keyuse.Enclose(job.messages(), job.contents)
 	if job.batchPart != nil {
-		return protocol.SignSeveralFrame(id, job.key.id, job.intent, job.batchPart)
+		return protocol.SignSeveralFrame(id, job.key.id, job.intent, enclosed)
 	}
 
-	frame := protocol.SignFrame(id, job.key.id, job.intent, job.message)
+	frame := protocol.SignFrame(id, job.key.id, job.intent, enclosed[0])
 	if job.proof != nil {
 		return protocol.SignCheckpointFrame(id, *job.proof, frame)
 	}

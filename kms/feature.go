@@ -12,6 +12,7 @@ func Feature() feature.Declaration {
 		Name:        feature.Encryption,
 		PolicyKinds: policyKinds(),
 		Purposes:    purposes(),
+		Allowances:  allowances,
 		Offers:      offers(),
 		Records:     records(),
 		Manifest:    manifestMember(),

@@ -14,6 +14,7 @@ func Feature() feature.Declaration {
 		Profiles:    []string{"code-signing", "document-signing", "time-stamping"},
 		PolicyKinds: []feature.PolicyKind{policyKind()},
 		Purposes:    purposes(),
+		Allowances:  allowances,
 		Requests:    request.List{SignFile, SignRelease},
 		Offers:      offers(),
 		Records:     records(),

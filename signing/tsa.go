@@ -226,7 +226,7 @@ func (a *Authority) stampWith(ctx context.Context, name string, r timestamp.Requ
 
 	evidence := sha256.Sum256(r.Imprint.Digest)
 	result, err := a.batches.Do(ctx, gather.Lane{Key: key, Op: audit.OpTimestampBatch, Class: hsmstore.ClassBulk}, gather.Use{
-		Message: draft.Message(), Action: "stamp", Requester: requester,
+		Message: draft.Message(), Content: info, Action: "stamp", Requester: requester,
 		Note: audit.AddressNote(client).With("evidence", hex.EncodeToString(evidence[:])),
 		Alone: &hsmstore.SignRequest{Op: audit.OpTimestamp, Evidence: evidence, Requester: requester, Class: hsmstore.ClassBulk,
 			Private: []audit.Private{{Tag: audit.TagAddress, Value: client}}},

@@ -14,6 +14,7 @@ func Feature() feature.Declaration {
 		Name:        feature.SSH,
 		PolicyKinds: []feature.PolicyKind{policyKind()},
 		Purposes:    purposes(),
+		Allowances:  allowances,
 		Offers:      []connect.Offer{offer()},
 		Records:     records(),
 		Manifest:    manifestMember(),

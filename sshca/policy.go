@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin/ceiling"
 	"chancery/admin/patterns"
 	"chancery/admin/policy"
 	"chancery/admin/rbac"
@@ -75,6 +76,8 @@ type Signer struct {
 	Key   string           `json:"key,omitzero"`
 	Path  string           `json:"path,omitzero"` // in Vault's API, after /v1/
 	Roles map[string]*Role `json:"roles"`
+
+	Ceiling ceiling.Limits `json:"ceiling,omitzero"` // it holds once the installation has ceilings
 
 	Type Type `json:"-"`
 	CA   *CA  `json:"-"`
@@ -169,6 +172,9 @@ func (s *Signer) check() error {
 	first, _, _ := strings.Cut(s.Path, "/")
 	if !pathForm.MatchString(s.Path) || slices.Contains([]string{"sys", "auth", "transit"}, first) {
 		return errors.New("path: write it like ssh-client-signer, outside sys, auth and transit")
+	}
+	if err := s.Ceiling.Check(); err != nil {
+		return err
 	}
 	if len(s.Roles) == 0 {
 		return errors.New("roles: there is none")

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/admin/terms"
 	"chancery/internal/refusal"
 )
 
@@ -31,7 +32,7 @@ const maxChanges = 50
 // needs no server.
 func ReadParameters(parameters []byte) (Parameters, error) {
 	var p Parameters
-	if err := json.Unmarshal(parameters, &p, json.RejectUnknownMembers(true)); err != nil {
+	if err := json.Unmarshal(terms.Without(parameters), &p, json.RejectUnknownMembers(true)); err != nil {
 		return p, errors.New("changes must be a list of objects with kind, name and document")
 	}
 	if len(p.Changes) == 0 || len(p.Changes) > maxChanges {

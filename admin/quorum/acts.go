@@ -153,6 +153,9 @@ func ChangePolicyAct(kind, name, state string, digest [32]byte) string {
 // them.
 func RetireAct() string { return Act("retire-cluster") }
 
+// SetCeilingsAct brings the ceilings in the terms of its request into force.
+func SetCeilingsAct() string { return Act("set-ceilings") }
+
 // HexHash writes a SHA-256 hash as parameters and acts have it.
 func HexHash(h [32]byte) string { return fmt.Sprintf("%x", h) }
 

@@ -21,6 +21,7 @@ var table = []struct {
 	{audit.ErrDiskFull, Unavailable, "a disk of the server is full, so nothing is recorded or signed; tell its operator"},
 	{audit.ErrBusy, Busy, "too many requests are waiting for the ledger; nothing was changed; try again"},
 	{hsmstore.ErrBusy, Busy, "too many requests are waiting for the HSMs; nothing was changed; try again"},
+	{hsmstore.ErrRate, Unavailable, "the key has been used as often as its ceiling allows in this hour; try again in the next one"},
 	{ca.ErrInProgress, Busy, "a request with the same Idempotency-Key is in progress; repeat it to get its certificate"},
 
 	// These two also wrap the error of a context when the other side has not answered in time.

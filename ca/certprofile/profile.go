@@ -67,6 +67,8 @@ type Spec struct {
 	CSRExtensions       []string     `json:"csr_extensions,omitzero"`    // OIDs copied unchanged from the request
 	Template            string       `json:"template,omitzero"`          // see template.go
 
+	Ceiling *TemplateBounds `json:"ceiling,omitzero"` // with a template
+
 	Lints LintSpec `json:"lints,omitzero"`
 }
 
@@ -144,7 +146,7 @@ func New(name string, s Spec) (*Profile, error) {
 	// Each check also fills in the defaults and the parsed forms of its members, on which later ones rely.
 	for _, check := range []func() error{
 		p.checkWhoGetsIt, p.checkKeys, p.checkTimes, p.checkUsage, p.checkSubject, p.checkNames, p.checkExtensions, p.checkCA,
-		p.checkTemplate, p.checkLints,
+		p.checkTemplate, p.checkTemplateBounds, p.checkLints,
 	} {
 		if err := check(); err != nil {
 			return nil, err

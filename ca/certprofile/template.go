@@ -159,6 +159,7 @@ func (p *Profile) applyTemplate(cn string, names []san.Name) (*Profile, []byte, 
 
 	s := p.Spec
 	s.Template = ""
+	s.Ceiling = nil
 	if r.KeyUsage != nil {
 		s.KeyUsage = r.KeyUsage
 	}

@@ -11,6 +11,7 @@ func Feature() feature.Declaration {
 		Name:        feature.Vault,
 		Profiles:    []string{DefaultProfile, ca.BriefCAProfile},
 		PolicyKinds: policyKinds(),
+		Allowances:  allowances,
 	}
 }
 

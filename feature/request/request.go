@@ -9,6 +9,7 @@ import (
 	"fmt"
 
 	"chancery/admin"
+	"chancery/admin/terms"
 	"chancery/audit"
 )
 
@@ -22,6 +23,8 @@ type Request[P any] struct {
 	// Describe explains the parameters wherever they are shown, and Advise says what follows from them to officers who have yet to
 	// vote. Either may be nil.
 	Describe, Advise func(P) []Line
+	// Effect is needed by a request that changes policies, or brings keys or CAs, so that it changes their ceilings too.
+	Effect func(P) (Effect, error)
 }
 
 // Line is one line about a request at the command line. Its text may quote the requester.
@@ -43,10 +46,10 @@ func Lines(label string, texts []string) (lines []Line) {
 	return lines
 }
 
-// Decode reads parameters.
+// Decode reads parameters, without their terms.
 func (r Request[P]) Decode(parameters []byte) (P, error) {
 	if r.Read != nil {
-		return r.Read(parameters)
+		return r.Read(terms.Without(parameters))
 	}
 	return admin.DecodeParameters[P](parameters)
 }
@@ -55,12 +58,15 @@ func (r Request[P]) Decode(parameters []byte) (P, error) {
 type Declared interface {
 	name() string
 	mean(parameters []byte) (Meaning, error)
+	hasEffect() bool
+	effect(parameters []byte) (Effect, bool)
 }
 
 // Meaning is all that follows from the parameters of a request alone.
 type Meaning struct {
 	Acts                []string
 	Description, Advice []Line
+	Terms               []terms.Line
 }
 
 func (r Request[P]) name() string { return r.Name }
@@ -75,7 +81,13 @@ func (r Request[P]) mean(parameters []byte) (Meaning, error) {
 		return Meaning{}, err
 	}
 
-	m := Meaning{Acts: acts}
+	// Officers sign the terms too, so those that cannot be shown make the request unreadable.
+	t, err := terms.Of(r.Name, parameters)
+	if err != nil {
+		return Meaning{}, err
+	}
+
+	m := Meaning{Acts: acts, Terms: t.Words()}
 	if r.Describe != nil {
 		m.Description = r.Describe(p)
 	}

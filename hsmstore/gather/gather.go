@@ -56,6 +56,7 @@ func (Spend) Projection() {}
 // Use is one caller's request.
 type Use struct {
 	Message   []byte
+	Content   []byte // see [hsmstore.SignRequest].Contents; all uses of a lane have one, or none has
 	Action    string
 	Requester string
 	Note      audit.Note

@@ -102,6 +102,9 @@ func begin(ctx context.Context, lane Lane, batch []*call) (*hsmstore.Operation, 
 	uses := make([]audit.Use, len(batch))
 	for i, c := range batch {
 		messages[i] = c.Message
+		if c.Content != nil {
+			req.Contents = append(req.Contents, c.Content)
+		}
 		uses[i] = audit.Use{Action: c.Action, Requester: c.Requester, Note: c.Note}
 	}
 
@@ -119,6 +122,9 @@ func begin(ctx context.Context, lane Lane, batch []*call) (*hsmstore.Operation, 
 func runAlone(ctx context.Context, key *hsmstore.Key, c *call) error {
 	req := *c.Alone
 	req.Message = c.Message
+	if c.Content != nil {
+		req.Contents = [][]byte{c.Content}
+	}
 	op, err := key.Begin(ctx, req)
 	if err != nil {
 		return err

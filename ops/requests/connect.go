@@ -27,7 +27,16 @@ func Connect(features feature.List) request.Request[connect.Parameters] {
 		}
 		return nil
 	}
-	return request.Request[connect.Parameters]{Name: admin.ConnectProgram, Acts: acts, Advise: advise}
+	effect := func(p connect.Parameters) (request.Effect, error) {
+		offer, err := offers.Find(p.Use)
+		if err != nil {
+			return request.Effect{}, err
+		}
+		specs, err := KeysToConnect(purposes, offer, p)
+		return request.Effect{Policies: offer.Changes(p), Keys: keysOf(specs)}, err
+	}
+
+	return request.Request[connect.Parameters]{Name: admin.ConnectProgram, Acts: acts, Advise: advise, Effect: effect}
 }
 
 // connectActs returns those of the keys, the policy and the credential.

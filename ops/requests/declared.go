@@ -23,7 +23,7 @@ import (
 func Declared(features feature.List) request.List {
 	purposes := keys.Purposes(features)
 	all := request.List{
-		changeRoster, changePolicy, Connect(features), renewMachines, adoptAccount, rotateAccount,
+		changeRoster, changePolicy, setCeilings, Connect(features), renewMachines, adoptAccount, rotateAccount,
 		generateKey(purposes), adoptKey, importKey(purposes), rotateKey(purposes), exportKey, repairKey, destroyKey,
 		addMember, removeMember, splitSOPIN,
 		makeIssuer, rotateIssuer, crossSign, signSubordinate, adoptIssuer, revokeIssuer, issueCertificate, revokeMany,
@@ -50,9 +50,10 @@ var (
 		Acts: admin.RosterActs,
 	}
 	changePolicy = request.Request[policy.Parameters]{
-		Name: admin.ChangePolicy,
-		Read: policy.ReadParameters,
-		Acts: func(p policy.Parameters) ([]string, error) { return p.Acts(), nil },
+		Name:   admin.ChangePolicy,
+		Read:   policy.ReadParameters,
+		Acts:   func(p policy.Parameters) ([]string, error) { return p.Acts(), nil },
+		Effect: policyEffect,
 	}
 	renewMachines = request.Request[admin.RenewMachinesParameters]{Name: admin.RenewMachines, Acts: renewalActs}
 	adoptAccount  = oneAct(admin.AdoptAccount, admin.AdoptMachineParameters.Act)
@@ -78,12 +79,16 @@ func generateKey(purposes feature.Purposes) request.Request[admin.KeyParameters]
 		spec, err := keySpec(purposes, p)
 		return []string{spec.Act()}, err
 	}
-	return request.Request[admin.KeyParameters]{Name: admin.GenerateKey, Read: readKey, Acts: acts}
+	effect := func(p admin.KeyParameters) (request.Effect, error) { return keyEffect(p.Name, p.Purpose, p.Algorithm) }
+	return request.Request[admin.KeyParameters]{Name: admin.GenerateKey, Read: readKey, Acts: acts, Effect: effect}
 }
 
 var adoptKey = request.Request[admin.AdoptParameters]{
 	Name: admin.AdoptKey,
 	Acts: adoptKeyActs,
+	Effect: func(p admin.AdoptParameters) (request.Effect, error) {
+		return keyEffect(p.Name, p.Purpose, p.Algorithm)
+	},
 	Advise: func(p admin.AdoptParameters) []request.Line {
 		return request.Lines("warning", keys.Arrival{Name: p.Name, Purpose: p.Purpose, Subject: p.Subject}.Describe(admin.AdoptKey))
 	},
@@ -101,6 +106,9 @@ func importKey(purposes feature.Purposes) request.Request[admin.ImportParameters
 			spec, err := importSpec(purposes, p)
 			return []string{spec.Act()}, err
 		},
+		Effect: func(p admin.ImportParameters) (request.Effect, error) {
+			return keyEffect(p.Name, p.Purpose, p.Algorithm)
+		},
 		Advise: func(p admin.ImportParameters) []request.Line {
 			return request.Lines("warning", keys.Arrival{Name: p.Name, Purpose: p.Purpose, Subject: p.Subject}.Describe(admin.ImportKey))
 		},
@@ -114,7 +122,7 @@ func rotateKey(purposes feature.Purposes) request.Request[keys.Rotation] {
 		}
 		return request.Lines("note", p.Describe(purposes))
 	}
-	return request.Request[keys.Rotation]{Name: admin.RotateKey, Acts: keyRotationActs, Advise: advise}
+	return request.Request[keys.Rotation]{Name: admin.RotateKey, Acts: keyRotationActs, Advise: advise, Effect: keyRotationEffect}
 }
 
 func exportActs(p admin.ExportParameters) ([]string, error) {
@@ -155,11 +163,13 @@ func memberActs(p admin.MemberParameters) ([]string, error) {
 
 // CAs and certificates.
 var (
-	makeIssuer      = request.Request[admin.IssuerParameters]{Name: admin.MakeIssuer, Acts: issuerActs}
-	rotateIssuer    = request.Request[RotationParameters]{Name: admin.RotateIssuer, Read: readRotation, Acts: rotationActs}
+	makeIssuer   = request.Request[admin.IssuerParameters]{Name: admin.MakeIssuer, Acts: issuerActs, Effect: issuerEffect}
+	rotateIssuer = request.Request[RotationParameters]{
+		Name: admin.RotateIssuer, Read: readRotation, Acts: rotationActs, Effect: rotationEffect,
+	}
 	crossSign       = oneAct(admin.CrossSign, func(p admin.CrossParameters) string { return quorum.CrossSignAct(p.By, p.Of) })
 	signSubordinate = oneAct(admin.SignSubordinate, admin.SubordinateParameters.Act)
-	adoptIssuer     = request.Request[admin.AdoptIssuerParameters]{Name: admin.AdoptIssuer, Acts: adoptIssuerActs}
+	adoptIssuer     = request.Request[admin.AdoptIssuerParameters]{Name: admin.AdoptIssuer, Acts: adoptIssuerActs, Effect: adoptionEffect}
 	revokeIssuer    = request.Request[admin.RevokeIssuerParameters]{
 		Name: admin.RevokeIssuer,
 		Acts: func(p admin.RevokeIssuerParameters) ([]string, error) { return p.Acts(), nil },

@@ -20,6 +20,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/admin/terms"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
 )
@@ -185,7 +186,7 @@ func (n Need) isMetBy(a *admin.Approval) bool {
 	if a.Asked.Action != n.action || !isCurrent(a) {
 		return false
 	}
-	return n.action == admin.RenewMachines || bytes.Equal(a.Parameters, n.parameters)
+	return n.action == admin.RenewMachines || bytes.Equal(terms.Without(a.Parameters), n.parameters)
 }
 
 // own lists the requests of [Requester] in a state, newest first.

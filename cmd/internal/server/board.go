@@ -26,6 +26,7 @@ func (s *servingCA) buildBoard(ctx context.Context) error {
 		return err
 	}
 	cfg.Actions = s.actions()
+	cfg.SignerTerms = s.ceilings()
 	cfg.Ended = s.proposalEnded
 	cfg.RequesterWithdrawn = s.machines.RequesterWithdrawn
 	cfg.HoldStoppedNode = s.db.HoldStoppedNode
@@ -97,9 +98,16 @@ func (s *servingCA) actions() map[string]admin.Action {
 		requests.Machines{Service: s.machines},
 		requests.Certificates{Authority: s.authority, Revoker: s.revoker, PublicURL: s.cfg.PublicURL},
 		s.policyActs(),
+		s.ceilings(),
 		requests.Features{All: s.allFeatures(), On: s.on},
 	)
 	return requests.WithManifests(actions, s.hsm, s.saveManifests)
+}
+
+func (s *servingCA) ceilings() requests.Ceilings {
+	return requests.Ceilings{
+		HSM: s.hsm, Book: s.policies, Issuers: s.authority.Registry.Facts, Features: features.All(), On: s.on, Dev: s.dev,
+	}
 }
 
 func (s *servingCA) policyActs() requests.Policies {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/process"
@@ -90,4 +91,17 @@ func deliver(signer *hsmconfig.Signer, d protocol.Delivery) error {
 	}
 
 	return process.AskService(signer, protocol.OpDeliver, protocol.ServiceRequest{Delivery: &d}, &struct{}{})
+}
+
+// AllResolutions reads what the officers have decided, in the order of the grants. Before there is a ledger there is nothing.
+func (s *Source) AllResolutions(ctx context.Context) ([]quorum.Resolution, error) {
+	if s.History == nil || s.Resolutions == nil || s.Ledger.Head().Size == 0 {
+		return nil, nil
+	}
+
+	history, err := s.History(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("reading the officers: %w", err)
+	}
+	return s.Resolutions(ctx, history)
 }

@@ -201,6 +201,10 @@ func (b *fakeBoard) Terms(ctx context.Context) (admin.Terms, error) {
 }
 
 // List has the newest 200, as the board has.
+func (b *fakeBoard) WithTerms(_ context.Context, _ string, parameters []byte) ([]byte, error) {
+	return parameters, nil
+}
+
 func (b *fakeBoard) List(_ context.Context, state admin.State) (out []*admin.Approval, err error) {
 	for _, a := range slices.Backward(b.Proposals) {
 		if (state == "" || a.State == state) && len(out) < 200 {

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
 	"chancery/admin/rbac"
+	"chancery/api"
 	"chancery/internal/refusal"
 )
 
@@ -49,6 +51,17 @@ func (b *FakeBoard) one(id string) (*admin.Approval, error) {
 
 func (b *FakeBoard) Terms(context.Context) (admin.Terms, error) {
 	return admin.Terms{Roster: fakeRosters().Base}, nil
+}
+
+func (b *FakeBoard) WithTerms(_ context.Context, _ string, parameters []byte) ([]byte, error) {
+	return parameters, *b.fail
+}
+
+// fakeCeilings are those of a CA with one key.
+func fakeCeilings(context.Context) (api.Ceilings, error) {
+	allowance := ceiling.Allowance{Keys: []string{"orders"}, PerHour: ceiling.BulkRate, Use: ceiling.Encryption}
+	entries := ceiling.Entries{"encryption orders": {Version: 1, Allowances: []ceiling.Allowance{allowance}}}
+	return api.Ceilings{Digest: entries.Digest(), Enforced: entries.Digest(), Approved: entries}, nil
 }
 
 func (b *FakeBoard) Rosters(context.Context) (admin.History, error) { return fakeRosters(), *b.fail }

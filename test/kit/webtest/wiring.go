@@ -224,7 +224,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Bundle:       p.Bundle, Erase: p.Erase,
 			UseBundle: func(ctx context.Context, done uint64, _ int) ([]byte, error) { return p.Bundle(ctx, done) },
 		},
-		&approvals.Face{Board: p.Approvals, Key: fakesealing.AnyKey, Purposes: fakesealing.Life(nil).Purposes},
+		&approvals.Face{Board: p.Approvals, Key: fakesealing.AnyKey, Purposes: fakesealing.Life(nil).Purposes, Ceilings: fakeCeilings},
 		&connect.Face{Service: fakesealing.Planner{}, Offers: features.All().Offers(), Request: fakesealing.Connection},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
 		&auth.Face{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},

@@ -22,6 +22,8 @@ type Proposer interface {
 	Rosters(ctx context.Context) (admin.History, error)
 	// Check refuses what Propose would, before anyone signs.
 	Check(ctx context.Context, a admin.Ask) error
+	// WithTerms adds to the parameters what a signer must know.
+	WithTerms(ctx context.Context, action string, parameters []byte) ([]byte, error)
 	// Room refuses a requester who has too many pending requests.
 	Room(ctx context.Context, requester string) error
 	// Propose verifies the officer's signature, and returns when the ledger entry is durable.
@@ -73,6 +75,10 @@ func (dr *Drafts) ShowEncoded(w http.ResponseWriter, r *kit.Request, page, actio
 	err = dr.Board.Check(ctx,
 		admin.Ask{Action: action, Parameters: parameters, Requester: r.Session.Principal.Requester(), Vouched: dr.vouched})
 	if err != nil {
+		return err
+	}
+
+	if parameters, err = dr.Board.WithTerms(ctx, action, parameters); err != nil {
 		return err
 	}
 

@@ -14,6 +14,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/admin/rbac"
+	"chancery/admin/terms"
 	"chancery/ops/requests"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -143,6 +144,23 @@ func (d *proposalData) explain(ctx context.Context, v *kit.View, action string, 
 	if len(d.Words) == 1 && d.Words[0].Intent.Kind != "" {
 		d.Title = v.IntentTitle(d.Words[0].Intent)
 		d.Wish = v.IntentWish(d.Words[0].Intent, v.Requester(string(d.Requester)).String())
+	}
+	return d.explainTerms(v, action, parameters)
+}
+
+// explainTerms adds what the request tells the signer. A request whose terms cannot be shown gets no page, and so no vote.
+func (d *proposalData) explainTerms(v *kit.View, action string, parameters []byte) error {
+	t, err := terms.Of(action, parameters)
+	if err != nil {
+		return kit.InvalidRequest(err)
+	}
+
+	words := kit.Explanation{Title: v.Lang.Text("proposal.terms")}
+	for _, line := range t.Words() {
+		words.Rows = append(words.Rows, kit.Row{Name: line.Subject, Value: kit.Verbatim(line.Text)})
+	}
+	if words.Rows != nil {
+		d.Words = append(d.Words, words)
 	}
 	return nil
 }

@@ -40,6 +40,23 @@ func TestParametersInWords(t *testing.T) {
 	}
 }
 
+func TestTermsInWords(t *testing.T) {
+	f := Filled(t)
+	withTerms := func(allowance string) string {
+		parameters := `{"changes":[{"document":{"total":7},"kind":"signing","name":"k"}],` +
+			`"terms":{"ceilings":{"signing k":{"allowances":[` + allowance + `],"version":2}}}}`
+		return "/console/approvals/" + f.Board.Put("officer:ada", admin.ChangePolicy, parameters, "x").ID
+	}
+
+	Has(t, f.As(t, "cyd").Get(withTerms(`{"keys":["k"],"per_hour":10,"use":"signatures"}`)), 200,
+		"&#34;total&#34;: 7", "Ceilings after this request", "key k signs files or digests; at most 10 an hour; without approval")
+
+	unreadable := f.As(t, "cyd").Get(withTerms(`{"newer":true}`))
+	if unreadable.Code == 200 || !strings.Contains(unreadable.Body.String(), "cannot read them") {
+		t.Errorf("a request with terms that cannot be shown has the status %d, want a refusal that says why", unreadable.Code)
+	}
+}
+
 func TestDecidedRequestShowsWhatChangedThen(t *testing.T) {
 	f := Filled(t)
 	f.Policies.Docs = nil

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"chancery/admin"
+	"chancery/admin/terms"
 	"chancery/feature/connect"
 )
 
@@ -54,7 +55,7 @@ type Explainer func(ctx context.Context, v *View, parameters []byte) ([]Explanat
 // Explain has the face that knows an action explain its parameters.
 func (v *View) Explain(ctx context.Context, action string, parameters []byte) ([]Explanation, error) {
 	if explain, ok := v.Site.explainers[action]; ok {
-		return explain(ctx, v, parameters)
+		return explain(ctx, v, terms.Without(parameters))
 	}
 	return nil, nil
 }

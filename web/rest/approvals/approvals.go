@@ -26,6 +26,7 @@ type Face struct {
 	Board    Board
 	Key      func(ctx context.Context, name string) (keys.Key, error)
 	Purposes feature.Purposes
+	Ceilings func(ctx context.Context) (api.Ceilings, error)
 
 	site web.Site
 }
@@ -38,6 +39,8 @@ func (s *Face) Routes(site web.Site) []web.Route {
 		web.Post("/api/v1/keys/{name}/rotate", rbac.Propose, s.proposeRotation),
 		web.Get("/api/v1/approvals", rbac.ReviewApprovals, s.approvals),
 		web.Post("/api/v1/approvals", rbac.Propose, s.proposeAction),
+		web.Post("/api/v1/approvals/terms", rbac.Propose, s.addTerms),
+		web.Get("/api/v1/hsm/ceilings", rbac.ReadApprovals, s.ceilings),
 		web.Get("/api/v1/approvals/{id}", rbac.ReviewApprovals, s.approval),
 		web.Post("/api/v1/approvals/{id}/votes", rbac.Vote, s.vote),
 		web.Post("/api/v1/approvals/{id}/cancel", rbac.CancelApprovals, s.cancelApproval),
@@ -47,6 +50,8 @@ func (s *Face) Routes(site web.Site) []web.Route {
 // Board is where officers decide. Access to a route decides nothing: only their signatures count.
 type Board interface {
 	Terms(ctx context.Context) (admin.Terms, error)
+	// WithTerms returns the parameters that an officer who asks must sign.
+	WithTerms(ctx context.Context, action string, parameters []byte) ([]byte, error)
 	// Propose returns once the proposal is durable and in the ledger.
 	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
 	// Vote returns once the vote is durable and in the ledger; the last one that was needed starts the act, which continues
@@ -177,7 +182,7 @@ func (s *Face) approvals(c web.Context) error {
 	}
 
 	out := api.ApprovalList{Approvals: []api.Approval{}, Terms: api.Terms{Ledger: hex.EncodeToString(t.Ledger[:]), Roster: t.Roster,
-		RosterDigest: hex.EncodeToString(t.RosterDigest[:]), PolicyDigest: hex.EncodeToString(t.PolicyDigest[:])}}
+		RosterDigest: hex.EncodeToString(t.RosterDigest[:]), PolicyDigest: hex.EncodeToString(t.PolicyDigest[:]), ForSigner: t.ForSigner}}
 	for _, a := range found {
 		if web.Principal(c).MayReview(a) {
 			out.Approvals = append(out.Approvals, approvalOf(a))
@@ -246,6 +251,29 @@ func (s *Face) cancelApproval(c web.Context) error {
 		return err
 	}
 	return web.WriteJSON(c, http.StatusOK, approvalOf(a))
+}
+
+// addTerms handles POST /api/v1/approvals/terms. It stores nothing.
+func (s *Face) addTerms(c web.Context) error {
+	var draft api.Draft
+	if err := web.ReadPolicyJSON(c, &draft); err != nil {
+		return err
+	}
+
+	parameters, err := s.Board.WithTerms(c.Request().Context(), draft.Action, draft.Parameters)
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, api.Draft{Action: draft.Action, Parameters: parameters})
+}
+
+// ceilings handles GET /api/v1/hsm/ceilings.
+func (s *Face) ceilings(c web.Context) error {
+	report, err := s.Ceilings(c.Request().Context())
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, report)
 }
 
 // proposeAction handles POST /api/v1/approvals: any act that officers decide on.

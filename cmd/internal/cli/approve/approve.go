@@ -28,6 +28,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/admin/rbac"
+	"chancery/admin/terms"
 	"chancery/api"
 	"chancery/ca/certprofile"
 	"chancery/cmd/features"
@@ -372,6 +373,12 @@ func (a *Proposal) check(id string) (quorum.Proposal, error) {
 	return p, nil
 }
 
+// own returns the canonical parameters of a checked proposal without their terms.
+func (a *Proposal) own() []byte {
+	parameters, _ := quorum.CanonicalParameters(a.Parameters) // check has read them
+	return terms.Without(parameters)
+}
+
 // print shows a checked proposal to a person.
 func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	var b bytes.Buffer
@@ -394,7 +401,7 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 		if err := a.printReplacement(&b); err != nil {
 			return err
 		}
-	} else if json.Unmarshal(a.Parameters, &parameters) == nil {
+	} else if json.Unmarshal(a.own(), &parameters) == nil { // printStated has the terms
 		for _, k := range slices.Sorted(maps.Keys(parameters)) {
 			var lines []json.RawMessage
 			if slices.Contains(signedInFiles, p.Action) && json.Unmarshal(parameters[k], &lines) == nil {
@@ -408,7 +415,12 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 		}
 	}
 
-	if err := printStated(&b, p.Action, a.Parameters); err != nil {
+	// Terms are found by their canonical spelling, which the server need not have sent.
+	canonical, err := quorum.CanonicalParameters(a.Parameters)
+	if err != nil {
+		return exit.With(exit.Verify, err)
+	}
+	if err := printStated(&b, p.Action, canonical); err != nil {
 		return err
 	}
 
@@ -449,7 +461,7 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	}
 	fmt.Fprintf(&b, "fingerprint %s\n", quorum.Fingerprint(a.Proposal))
 
-	_, err := w.Write(b.Bytes())
+	_, err = w.Write(b.Bytes())
 	return err
 }
 

@@ -1,6 +1,7 @@
 package approve
 
 import (
+	"bytes"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -13,6 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/admin/terms"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/features"
@@ -89,11 +91,12 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 
 	FindKey(&g.API, &g.officer, &g.key) // an officer who authenticates with a key also asks with it
 	if g.officer != "" || g.key != "" {
-		proposal, sig, err := g.sign(c.Context(), action, list, canonical)
+		signed, by, err := g.sign(c.Context(), action, list, canonical)
 		if err != nil {
 			return err
 		}
-		body["officer"], body["proposal"], body["signature"] = g.officer, proposal, sig
+		body["parameters"] = json.RawMessage(signed)
+		body["officer"], body["proposal"], body["signature"] = by.Officer, by.Proposal, by.Signature
 	} else {
 		body["lifetime"] = int64(g.Lifetime / time.Second)
 	}
@@ -112,7 +115,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	if err != nil {
 		return err
 	}
-	if !slices.Equal(p.Acts, list) || p.Parameters != quorum.ParametersDigest(canonical) {
+	if !slices.Equal(p.Acts, list) || !bytes.Equal(a.own(), canonical) {
 		return exit.Errorf(exit.Verify, "the server created request %s for something else; cancel it", plaintext.Visible(a.ID))
 	}
 
@@ -140,35 +143,55 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	return exit.Errorf(exit.Pending, "%s waits for approval", a.ID)
 }
 
-// sign makes the proposal of an officer who asks.
-func (g *Request) sign(ctx context.Context, action string, acts []string, canonical []byte) (proposal, sig []byte, err error) {
+// sign makes the proposal of an officer who asks, and returns it with the parameters that it is for.
+func (g *Request) sign(ctx context.Context, action string, acts []string, canonical []byte) (signed []byte, by api.AskedBy, err error) {
 	if g.officer == "" || g.key == "" {
-		return nil, nil, exit.Errorf(exit.Usage, "--officer NAME and --officer-key FILE must be used together")
+		return nil, by, exit.Errorf(exit.Usage, "--officer NAME and --officer-key FILE must be used together")
 	}
-
 	k, err := admin.LoadOfficerKey(g.officer, g.key)
 	if err != nil {
-		return nil, nil, exit.With(exit.Auth, err)
+		return nil, by, exit.With(exit.Auth, err)
 	}
 
 	var list api.ApprovalList
 	if err := g.API.Get(ctx, "/api/v1/approvals?state=pending", &list); err != nil {
-		return nil, nil, err
+		return nil, by, err
 	}
-
 	ledger, err := hex.DecodeString(list.Terms.Ledger)
 	roster := list.Terms.Roster
 	if err != nil || len(ledger) != len(audit.LedgerID{}) {
-		return nil, nil, exit.Errorf(exit.Verify, "the server sent no ledger id")
+		return nil, by, exit.Errorf(exit.Verify, "the server sent no ledger id")
+	}
+
+	signed = canonical
+	if list.Terms.ForSigner || action == admin.SetCeilings {
+		if signed, err = g.withTerms(ctx, action, canonical); err != nil {
+			return nil, by, err
+		}
 	}
 
 	t := admin.Terms{Ledger: audit.LedgerID(ledger), Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	if proposal, err = t.Draft(action, acts, canonical, quorum.OfficerRequester(g.officer), time.Now(), g.Lifetime).Encode(); err != nil {
-		return nil, nil, err
+	by.Officer = g.officer
+	if by.Proposal, err = t.Draft(action, acts, signed, quorum.OfficerRequester(g.officer), time.Now(), g.Lifetime).Encode(); err != nil {
+		return nil, by, err
+	}
+	by.Signature, err = k.SignVote(quorum.Request, by.Proposal)
+	return signed, by, err
+}
+
+// withTerms adds the terms that the server derives. It takes nothing else from the server, and no terms that the voters could not read.
+func (g *Request) withTerms(ctx context.Context, action string, canonical []byte) ([]byte, error) {
+	var draft api.Draft
+	err := g.API.Post(command.ChangesNothing(ctx), "/api/v1/approvals/terms", api.Draft{Action: action, Parameters: canonical}, &draft)
+	if err != nil {
+		return nil, err
 	}
 
-	sig, err = k.SignVote(quorum.Request, proposal)
-	return proposal, sig, err
+	t, err := terms.Of(action, draft.Parameters)
+	if err != nil {
+		return nil, exit.With(exit.Verify, err)
+	}
+	return terms.With(canonical, t)
 }
 
 // open reports whether a proposal still waits for votes or for its run.
@@ -289,7 +312,7 @@ func (g *Request) Resume(cmd *cobra.Command, action string, parameters any) (ask
 		if err != nil {
 			return true, err
 		}
-		if p.Action != action || p.Parameters != quorum.ParametersDigest(ours) {
+		if p.Action != action || !bytes.Equal(a.own(), ours) {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s has the same reason and asks for something else; it is left alone\n",
 				plaintext.Visible(a.ID))
 			continue

@@ -13,7 +13,7 @@ import (
 	"chancery/ops/requests"
 )
 
-// printStated says which parts of a request are only the requester's statement.
+// printStated says which parts of a request are only the requester's statement, what the others mean, and what its terms are.
 func printStated(w io.Writer, action string, parameters []byte) error {
 	if names := admin.StatedParameters(action, parameters); len(names) > 0 {
 		fmt.Fprintf(w, "unchecked  %s: as stated by the requester\n", strings.Join(names, ", "))
@@ -24,6 +24,9 @@ func printStated(w io.Writer, action string, parameters []byte) error {
 		return exit.With(exit.Verify, err)
 	}
 	printLines(w, meaning.Description)
+	for _, term := range meaning.Terms {
+		printLines(w, []request.Line{request.Linef(term.Kind, "%s: %s", term.Subject, term.Text)})
+	}
 	return nil
 }
 

@@ -41,7 +41,7 @@ func Command() *cobra.Command {
 			client.MemberNames(hsmstore.Out, hsmstore.Fenced)),
 		hsmVerifyCommand(), hsmSplitCommand(), hsmShareCommand(), hsmCeremoniesCommand())
 
-	c.AddCommand(hsmBackupCommand(), hsmRetireCommand())
+	c.AddCommand(hsmBackupCommand(), hsmRetireCommand(), ceilingsCommand())
 	return c
 }
 

@@ -1,0 +1,109 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"chancery/admin/quorum"
+	"chancery/admin/terms"
+	"chancery/internal/refusal"
+)
+
+// SignerTerms derives what a signer must know about requests, and tells it of those that are granted. See package terms.
+type SignerTerms interface {
+	// InUse reports whether the installation has ceilings. Without them, only the request for the first ones has terms.
+	InUse(ctx context.Context) bool
+	// For returns the terms that a request needs now. Its parameters have none.
+	For(ctx context.Context, action string, parameters []byte) (terms.Terms, error)
+	// Granted brings the terms of all granted requests into force on this node.
+	Granted(ctx context.Context)
+}
+
+// noTerms is the [SignerTerms] of a board that is given none.
+type noTerms struct{}
+
+func (noTerms) InUse(context.Context) bool { return false }
+func (noTerms) Granted(context.Context)    {}
+func (noTerms) For(context.Context, string, []byte) (terms.Terms, error) {
+	return terms.Terms{}, nil
+}
+
+// WithTerms returns the canonical parameters of a request with the terms that it needs now, in place of any that they have. An officer
+// who asks signs these. For all other requesters, [Board.Propose] adds the terms.
+func (b *Board) WithTerms(ctx context.Context, action string, parameters []byte) ([]byte, error) {
+	parameters, err := quorum.CanonicalParameters(parameters)
+	if err != nil {
+		return nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
+	}
+
+	own := terms.Without(parameters)
+	needed, err := b.cfg.SignerTerms.For(ctx, action, own)
+	if err != nil {
+		return nil, err
+	}
+
+	// Officers must never be asked for terms that a signer would refuse.
+	if err := needed.Check(action); err != nil {
+		return nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
+	}
+	if parameters, err = terms.With(own, needed); err != nil {
+		return nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
+	}
+	return parameters, nil
+}
+
+// completeAsk returns the parameters of a new request with their terms. Like the acts, these are never taken from the requester.
+func (b *Board) completeAsk(ctx context.Context, a Ask, parameters []byte) ([]byte, error) {
+	complete, err := b.WithTerms(ctx, a.Action, parameters)
+	if err != nil {
+		return nil, err
+	}
+
+	alreadyFixed := a.Officer != "" || terms.In(parameters)
+	if alreadyFixed && !bytes.Equal(parameters, complete) {
+		return nil, refusal.New(refusal.BadProposal, "parameters",
+			"the request does not have the terms that the ceilings need now; ask again, with the same version as the server")
+	}
+	return complete, nil
+}
+
+// errTermsChanged is why a request can no longer work whose terms were derived from another state of the policies.
+var errTermsChanged = fmt.Errorf("the ceilings that it needs have changed in the meantime: %w", ErrOvertaken)
+
+// checkTerms returns errTermsChanged for a pending request that would get other terms if it were made now.
+func (b *Board) checkTerms(ctx context.Context, action string, rec Record) error {
+	now, err := b.WithTerms(ctx, action, rec.Parameters)
+	if err != nil {
+		return err
+	}
+	if !bytes.Equal(now, rec.Parameters) {
+		return errTermsChanged
+	}
+	return nil
+}
+
+// grantUnlessOutdated grants a request that has its quorum, or cancels it if its terms must not come into force.
+//
+// Terms count from the grant on, on every node, whatever becomes of the request afterwards. So one with terms must not be granted if it
+// is bound to fail: its ceilings would belong to a policy that never comes.
+func (b *Board) grantUnlessOutdated(ctx context.Context, f inForce, rec Record, p quorum.Proposal, votes []quorum.VoteRecord) error {
+	// Parameters that were not signed are tampering, which must not pass for an outdated request.
+	if _, err := b.warrantOf(f, rec, p, votes, b.cfg.Now()); err != nil {
+		return err
+	}
+
+	why := b.checkTerms(ctx, p.Action, rec)
+	if why != nil && !errors.Is(why, errTermsChanged) {
+		return why
+	}
+	if why == nil && terms.In(rec.Parameters) {
+		why = b.cfg.Actions[p.Action].obsolete(ctx, rec)
+	}
+
+	if why != nil {
+		return b.endProposal(ctx, rec, Pending, Cancelled, nil, reasonOf(why))
+	}
+	return b.grant(ctx, f, rec, p, votes)
+}

@@ -1,0 +1,21 @@
+package api
+
+import (
+	"encoding/json/jsontext"
+
+	"chancery/admin/ceiling"
+)
+
+// Ceilings is the response to GET /api/v1/hsm/ceilings.
+type Ceilings struct {
+	Digest   string          `json:"digest,omitempty"`   // of Approved; "": there are none
+	Enforced string          `json:"enforced,omitempty"` // the digest of those that this node enforces
+	Approved ceiling.Entries `json:"approved"`
+	Needed   ceiling.Entries `json:"needed"` // the change after which they allow what the policies need, and no more
+}
+
+// Draft is the body of POST /api/v1/approvals/terms. The response is the same, with the terms among its parameters.
+type Draft struct {
+	Action     string         `json:"action"`
+	Parameters jsontext.Value `json:"parameters"`
+}

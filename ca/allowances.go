@@ -1,0 +1,183 @@
+package ca
+
+import (
+	"cmp"
+	"slices"
+
+	"chancery/admin/ceiling"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/ca/certprofile"
+	"chancery/internal/dn"
+	"chancery/internal/period"
+)
+
+// This file derives the ceilings of CAs from their policies. A policy that cannot be read allows nothing.
+
+// IssuerFacts are what the ceiling of an issuer depends on, besides policies.
+type IssuerFacts struct {
+	Name, Key string
+	Top       bool // no issuer here is above it
+	Adopted   bool
+	Offline   bool // its key is on an offline HSM
+}
+
+// Facts lists those of all issuers, by name.
+func (reg *Registry) Facts() (all []IssuerFacts) {
+	for _, i := range reg.All() {
+		member, _ := i.key.Offline()
+		all = append(all, IssuerFacts{Name: i.name, Key: i.key.Name(), Top: i.IsTop(), Adopted: i.adoption != nil, Offline: member != ""})
+	}
+	return all
+}
+
+// settingsIn returns the settings of an issuer in a set of policies, or the defaults.
+func settingsIn(set *policy.Set, issuer string) *IssuerSettings {
+	d, _ := set.Find(IssuerPolicy, issuer)
+	s, err := readSettings(d.JSON)
+	if err != nil {
+		return &IssuerSettings{}
+	}
+	return s
+}
+
+// Allowance returns that of the issuer's key. A closed issuer keeps its own: a rotation closes it only after the ceremony for its
+// successor, and it must work until then.
+func (f IssuerFacts) Allowance(set *policy.Set) ceiling.Allowance {
+	usual := issuingCRLValidity
+	switch {
+	case f.Offline || f.Adopted: // the request to adopt an issuer does not say where its key is
+		usual = offlineCRLValidity
+	case f.Top:
+		usual = rootCRLValidity
+	}
+
+	s := settingsIn(set, f.Name)
+	validity := cmp.Or(period.Duration(s.CRL.Validity), period.Duration(usual))
+	return ceiling.Allowance{
+		Keys:    []string{f.Key},
+		PerHour: s.Ceiling.Rate(),
+		CA:      &ceiling.CA{Name: f.Name, Root: f.Top && !f.Adopted, CRLValidity: validity},
+	}
+}
+
+// ResponderAllowances returns those of the OCSP keys that issuers name, by these names. versions lists the versions of a key.
+func ResponderAllowances(set *policy.Set, versions func(key string) []string) map[string]ceiling.Allowance {
+	byKey := map[string]ceiling.Allowance{}
+	for _, d := range set.Kind(IssuerPolicy) {
+		o := settingsIn(set, d.Name).OCSP.withDefaults()
+		if !o.Enabled {
+			continue
+		}
+
+		a := ceiling.Allowance{
+			Keys:    versions(o.Key),
+			PerHour: ceiling.BulkRate + uint64(o.Live)*3600,
+			OCSP:    &ceiling.OCSP{Validity: period.Duration(o.Validity)},
+		}
+		if shared, isShared := byKey[o.Key]; isShared {
+			a.PerHour += shared.PerHour
+			a.OCSP.Validity = max(a.OCSP.Validity, shared.OCSP.Validity)
+		}
+		byKey[o.Key] = a
+	}
+	return byKey
+}
+
+// ProfileIn reads a profile as a set of policies has it, or as it is built in. It returns nil if there is none.
+func ProfileIn(set *policy.Set, name string) *certprofile.Profile {
+	d, _ := policy.NewSet(WithBuiltinProfiles(set.Kind(ProfilePolicy))...).Find(ProfilePolicy, name)
+	p, _ := certprofile.Read(name, d.JSON)
+	return p
+}
+
+// ProfileAllowances returns those of every profile, by its name. withheld is [Config.Withheld]. A profile of CAs has none, because
+// officers vote on each of those.
+func ProfileAllowances(set *policy.Set, withheld map[string]error) map[string][]ceiling.Allowance {
+	own := set.Kind(ProfilePolicy)
+	byName := map[string][]ceiling.Allowance{}
+	for _, d := range WithBuiltinProfiles(own) {
+		builtIn := !hasProfile(own, d.Name)
+		if builtIn && withheld[d.Name] != nil {
+			continue
+		}
+
+		// The built-in profiles are parsed already, except those to which BuiltinProfiles may have added an approval.
+		p := certprofile.Builtin()[d.Name]
+		if !builtIn || bypassesClientProfiles(d.Name) {
+			p, _ = certprofile.Read(d.Name, d.JSON)
+		}
+		if p != nil {
+			byName[d.Name] = allowancesOf(set, p)
+		}
+	}
+	return byName
+}
+
+func allowancesOf(set *policy.Set, p *certprofile.Profile) (all []ceiling.Allowance) {
+	if p.For(certprofile.Requests) {
+		all = append(all, ceiling.Allowance{Certificates: p.BoundsOfRequests(), Approval: p.Approval})
+	}
+	if p.For(certprofile.ClusterKeys) {
+		all = append(all, ceiling.Allowance{Certificates: boundsOfOwnKeys(p)})
+	}
+
+	for _, a := range all {
+		a.Certificates.Issuers = withPredecessors(set, a.Certificates.Issuers)
+	}
+	return all
+}
+
+// boundsOfOwnKeys follows [Authority.prepareKey].
+func boundsOfOwnKeys(p *certprofile.Profile) *ceiling.Certificates {
+	c := p.Bounds()
+
+	// The other attributes are the issuer's, or those that its name constraints demand.
+	title := dn.Name{{Type: dn.CN, Value: keyTitles[p.Purpose] + ", key *"}}
+	c.Subject.Permit = append(certprofile.SubjectRuleTexts(title), "*")
+	if p.Purpose == audit.PurposeCode {
+		c.Names.Permit = []string{"uri:*"}
+	}
+
+	// A root certifies its own responder, and the SCEP server of devices for which it signs directly.
+	c.Roots = len(c.Issuers) == 0 && (p.Purpose == audit.PurposeOCSP || p.Purpose == audit.PurposeEnvelope)
+	return c
+}
+
+// withPredecessors adds the issuers whose successors are listed. The request for a rotation replaces an issuer in the profiles, and its
+// ceilings come into force before the successor exists.
+func withPredecessors(set *policy.Set, issuers []string) []string {
+	all := slices.Clone(issuers)
+	for _, d := range set.Kind(IssuerPolicy) {
+		if slices.Contains(issuers, settingsIn(set, d.Name).Successor) && !slices.Contains(all, d.Name) {
+			all = append(all, d.Name)
+		}
+	}
+	return all
+}
+
+// Allowance returns that of the short-lived CAs which the approval covers, for up to a lifetime. It reports false if none can be signed.
+func (a StandingApproval) Allowance(set *policy.Set, lifetime period.Duration) (ceiling.Allowance, bool) {
+	p := ProfileIn(set, BriefCAProfile)
+	if p == nil || len(a.Permit) == 0 {
+		return ceiling.Allowance{}, false
+	}
+	limits, err := certprofile.ParseConstraints(a.Permit, a.Deny)
+	if err != nil {
+		return ceiling.Allowance{}, false
+	}
+	if p, err = p.WithLimits(limits); err != nil {
+		return ceiling.Allowance{}, false
+	}
+
+	c := p.BoundsOfCAs()
+	c.Lifetime = min(c.Lifetime, lifetime)
+
+	// A closed issuer's successors serve in its place.
+	c.Issuers = nil
+	for next := a.Issuer; next != "" && !slices.Contains(c.Issuers, next); next = settingsIn(set, next).Successor {
+		c.Issuers = append(c.Issuers, next)
+	}
+	c.Issuers = withPredecessors(set, c.Issuers)
+	return ceiling.Allowance{Certificates: c}, true
+}

@@ -1,0 +1,211 @@
+package certprofile
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+
+	"chancery/admin/ceiling"
+	"chancery/ca/san"
+	"chancery/internal/dn"
+	"chancery/internal/period"
+)
+
+// TemplateBounds says what a template may write besides that which the profile has itself, and which it writes for a sample name. A
+// template is a program, so its ceiling cannot be derived from it.
+type TemplateBounds struct {
+	KeyUsage    []string `json:"key_usage,omitzero"`
+	ExtKeyUsage []string `json:"ext_key_usage,omitzero"`
+	Extensions  []OID    `json:"extensions,omitzero"`
+}
+
+func (p *Profile) checkTemplateBounds() error {
+	if p.Ceiling == nil {
+		return nil
+	}
+	if p.Template == "" {
+		return errors.New("ceiling: it bounds a template; the ceiling of any other profile follows from its members")
+	}
+
+	usage, err := keyUsage(p.Ceiling.KeyUsage)
+	if err != nil {
+		return fmt.Errorf("ceiling.%w", err)
+	}
+	if usage&(x509.KeyUsageCertSign|x509.KeyUsageCRLSign) != 0 {
+		return errors.New("ceiling.key_usage: keyCertSign and cRLSign are for issuers")
+	}
+
+	for _, name := range p.Ceiling.ExtKeyUsage {
+		if _, err := usageID(name); err != nil {
+			return fmt.Errorf("ceiling.ext_key_usage: %w", err)
+		}
+	}
+	return nil
+}
+
+// Bounds returns what every certificate of the profile has, whoever gets it. It permits no name and no subject yet.
+func (p *Profile) Bounds() *ceiling.Certificates {
+	c := &ceiling.Certificates{
+		Issuers:     slices.Clone(p.Issuers),
+		Lifetime:    period.Duration(p.Validity),
+		Backdate:    period.Duration(MaxBackdate), // a request may name its start
+		KeyUsage:    ceiling.KeyUsageNames(p.usage),
+		ExtKeyUsage: usageIDs(p.ExtKeyUsage),
+	}
+	if len(p.ExtKeyUsage) == 0 {
+		c.ExtKeyUsage = []string{ceiling.AnyUsage}
+	}
+
+	if len(p.Policies) > 0 {
+		c.Extensions = append(c.Extensions, oidPolicies.String())
+	}
+	if p.Revocation == ByNone {
+		c.Extensions = append(c.Extensions, oidNoRevAvail.String())
+	}
+	for _, e := range p.Extensions {
+		c.Extensions = append(c.Extensions, e.ID.String())
+	}
+	for _, id := range p.Copies {
+		c.Extensions = append(c.Extensions, id.String())
+	}
+	return c
+}
+
+// usageIDs returns the OIDs of extended key usages. One that is not known is left out, as no certificate gets it.
+func usageIDs(names []string) (ids []string) {
+	for _, name := range names {
+		if id, err := usageID(name); err == nil {
+			ids = append(ids, id.String())
+		}
+	}
+	return ids
+}
+
+// BoundsOfRequests returns the most that a request can get under the profile.
+func (p *Profile) BoundsOfRequests() *ceiling.Certificates {
+	c := p.Bounds()
+	c.Names = ceiling.Rules{Permit: p.permittedNames(), Deny: RuleTexts(p.Names.Deny)}
+	c.Wildcards = p.Names.Wildcards
+	c.Subject = p.subjectBounds()
+	c.CommonName = p.commonNameBound()
+
+	if p.Template != "" {
+		p.addTemplateBounds(c)
+	}
+	return c
+}
+
+// RuleTexts returns rules as people write them.
+func RuleTexts(rules []NameRule) (texts []string) {
+	for _, r := range rules {
+		texts = append(texts, r.String())
+	}
+	return texts
+}
+
+func (p *Profile) permittedNames() []string {
+	rules := RuleTexts(p.Names.Permit)
+	for _, kind := range san.Kinds {
+		// A SID that is only copied from requests can have no rule.
+		listed := slices.Contains(p.Names.Kinds, kind)
+		hasRules := listed && len(p.Names.Permit) > 0
+		if p.allowsKind(kind) && !hasRules {
+			rules = append(rules, string(kind)+":*")
+		}
+	}
+
+	for _, account := range p.FixedAccounts() {
+		rules = append(rules, account.String())
+	}
+	return rules
+}
+
+func (p *Profile) subjectBounds() (rules ceiling.Rules) {
+	chosen := p.subject.take
+	fixed := p.Subject.Fixed
+	if p.Template != "" { // it writes the whole subject
+		chosen = nil
+		fixed = nil
+		for _, attribute := range templateAttributes {
+			chosen = append(chosen, attribute)
+		}
+		slices.Sort(chosen)
+	}
+
+	permit := slices.Clone(fixed)
+	for _, attribute := range chosen {
+		patterns := p.subject.permit.Filter(func(a dn.Attribute) bool { return a.Type == attribute })
+		if len(patterns) == 0 {
+			patterns = dn.Name{{Type: attribute, Value: "*"}}
+		}
+		permit = append(permit, patterns...)
+	}
+	return ceiling.Rules{Permit: SubjectRuleTexts(permit), Deny: SubjectRuleTexts(p.subject.deny)}
+}
+
+// SubjectRuleTexts returns attributes whose values are patterns as an allowance lists them.
+func SubjectRuleTexts(patterns dn.Name) (texts []string) {
+	for _, a := range patterns {
+		texts = append(texts, dn.OID(a.Type).String()+"="+a.Value)
+	}
+	return texts
+}
+
+// commonNameBound follows [Profile.withCommonName] and [Profile.refusesAsHost]. A profile that permits any host needs neither.
+func (p *Profile) commonNameBound() ceiling.CommonNameRule {
+	limitsNames := len(p.Names.Permit) > 0 || len(p.Names.Deny) > 0 && slices.Contains(p.Names.Kinds, san.DNS)
+	switch {
+	case !limitsNames || !p.Takes(dn.CN):
+		return ""
+	case p.Subject.CommonName == AnyText && p.forServers():
+		return ceiling.PermittedHost
+	case !p.FreeCommonName() && p.Template == "":
+		return ceiling.RepeatsName
+	}
+	return ""
+}
+
+// addTemplateBounds widens bounds by what the template writes for a sample, and by what the profile says that it may write.
+func (p *Profile) addTemplateBounds(c *ceiling.Certificates) {
+	sample, _ := p.render("a.example", []san.Name{{Kind: san.DNS, Value: "a.example"}}) // it may refuse that name
+	stated := TemplateBounds{}
+	if p.Ceiling != nil {
+		stated = *p.Ceiling
+	}
+
+	ofSample, _ := keyUsage(sample.KeyUsage) // a usage that is not known fails each request
+	ofBounds, _ := keyUsage(stated.KeyUsage)
+	c.KeyUsage = ceiling.KeyUsageNames(p.usage | (ofSample|ofBounds)&^(x509.KeyUsageCertSign|x509.KeyUsageCRLSign))
+
+	c.ExtKeyUsage = slices.Concat(c.ExtKeyUsage, usageIDs(sample.ExtKeyUsage), usageIDs(stated.ExtKeyUsage))
+	if sample.ExtKeyUsage != nil && len(sample.ExtKeyUsage) == 0 {
+		c.ExtKeyUsage = append(c.ExtKeyUsage, ceiling.AnyUsage)
+	}
+
+	if len(sample.Policies) > 0 {
+		c.Extensions = append(c.Extensions, oidPolicies.String())
+	}
+	for _, e := range sample.Extensions {
+		c.Extensions = append(c.Extensions, e.ID.String())
+	}
+	for _, id := range stated.Extensions {
+		c.Extensions = append(c.Extensions, id.String())
+	}
+
+	c.ExtKeyUsage = slices.Compact(slices.Sorted(slices.Values(c.ExtKeyUsage)))
+	c.Extensions = slices.Compact(slices.Sorted(slices.Values(c.Extensions)))
+}
+
+// BoundsOfCAs returns the most that a CA can get under the profile, which has name constraints and allows no CA below.
+func (p *Profile) BoundsOfCAs() *ceiling.Certificates {
+	written := &x509.Certificate{}
+	p.Constraints.Constrain(written)
+	constraints := ConstraintsOf(written)
+
+	c := p.Bounds()
+	c.Constraints = &ceiling.Rules{Permit: RuleTexts(constraints.Permit), Deny: RuleTexts(constraints.Deny)}
+	c.Names = ceiling.Rules{Permit: RuleTexts(p.Constraints.Permit), Deny: RuleTexts(p.Constraints.Deny)}
+	c.Subject.Permit = []string{"*"}
+	return c
+}

@@ -1,0 +1,93 @@
+package hsms
+
+import (
+	"cmp"
+	"encoding/json"
+	jsonv2 "encoding/json/v2"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/admin/ceiling"
+	"chancery/admin/rbac"
+	"chancery/api"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/plaintext"
+)
+
+func ceilingsCommand() *cobra.Command {
+	c := &cobra.Command{Use: "ceilings", Short: "Show and set the most that each key may ever sign"}
+	c.AddCommand(ceilingsShowCommand(), ceilingsProposeCommand())
+	return c
+}
+
+func ceilingsShowCommand() *cobra.Command {
+	var r client.Remote
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "show", Short: "Show the ceilings, and where they differ from what the policies need", Args: command.NoArgs,
+		Example: "  chancery hsm ceilings show",
+		RunE: func(c *cobra.Command, _ []string) error {
+			var answer json.RawMessage
+			if err := r.Get(c.Context(), "/api/v1/hsm/ceilings", &answer); err != nil {
+				return err
+			}
+			if asJSON {
+				return command.PrintJSON(c.OutOrStdout(), answer)
+			}
+
+			var report api.Ceilings
+			if err := jsonv2.Unmarshal(answer, &report); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			printCeilings(c.OutOrStdout(), report)
+			return nil
+		},
+	}
+
+	r.Flags(c)
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	return command.Needs(c, rbac.ReadApprovals)
+}
+
+func printCeilings(w io.Writer, report api.Ceilings) {
+	fmt.Fprintf(w, "Ceilings  %s\n", cmp.Or(plaintext.Visible(report.Digest), "none"))
+	if report.Enforced != report.Digest {
+		fmt.Fprintf(w, "Enforced  %s: this node's signer has not been told yet\n", cmp.Or(plaintext.Visible(report.Enforced), "none"))
+	}
+	printEntries(w, report.Approved)
+
+	if len(report.Needed) == 0 {
+		fmt.Fprintln(w, "\nThe ceilings allow what the policies need, and no more.")
+		return
+	}
+	fmt.Fprintln(w, "\nThe policies need these instead; chancery hsm ceilings propose asks the officers for them:")
+	printEntries(w, report.Needed)
+}
+
+func printEntries(w io.Writer, entries ceiling.Entries) {
+	for _, entry := range entries.Words() {
+		fmt.Fprintf(w, "\n%s\n", entry.Entry)
+		for _, allowance := range entry.Allowances {
+			fmt.Fprintf(w, "  %s\n", allowance)
+		}
+	}
+}
+
+func ceilingsProposeCommand() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use: "propose", Short: "Ask the officers for the ceilings that today's policies need", Args: command.NoArgs,
+		Example: "  chancery hsm ceilings propose --wait",
+		Long: "This sets the first ceilings. Later requests raise and lower them as they change policies, keys and CAs, so it is\n" +
+			"needed again only if chancery hsm ceilings show says so, as after an upgrade or a recovery.",
+		RunE: func(c *cobra.Command, _ []string) error { return g.Run(c, admin.SetCeilings, admin.Why{}) },
+	}
+
+	g.Flags(c)
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
+}

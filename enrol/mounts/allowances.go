@@ -1,0 +1,20 @@
+package mounts
+
+import (
+	"chancery/admin/ceiling"
+	"chancery/feature"
+)
+
+// allowances derives the ceiling of each mount that signs short-lived CAs. Roles need none, because they only narrow their profiles.
+func allowances(s feature.Stock) ceiling.Needs {
+	needs := ceiling.Needs{}
+	for _, m := range MountsOf(s.Policies, s.Dev) {
+		if m.Intermediate == nil {
+			continue
+		}
+		if a, ok := m.Intermediate.Approval().Allowance(s.Policies, m.Intermediate.MaxTTL); ok {
+			needs[PolicyKind+" "+m.Name] = []ceiling.Allowance{a}
+		}
+	}
+	return needs
+}

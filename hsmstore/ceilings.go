@@ -1,0 +1,275 @@
+package hsmstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"chancery/admin/ceiling"
+	"chancery/admin/quorum"
+	"chancery/admin/terms"
+	"chancery/audit"
+	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/rates"
+	"chancery/internal/refusal"
+)
+
+// ErrRate means that a key has been used as often as its ceiling allows in this hour. No intent was written.
+var ErrRate = errors.New("the key has reached the rate of its ceiling")
+
+// ceilings is the server's side of the ceilings. It reads those that the officers have approved, delivers them to the signer, and
+// applies the signer's check before each intent, so that the signer never has to refuse.
+type ceilings struct {
+	cluster  *cluster
+	atSigner *account.Ceilings // nil in an installation with one user
+
+	approved atomic.Pointer[ceiling.Set] // by the granted requests in the database
+
+	// There may be news while these differ.
+	grants atomic.Uint64 // that this node has heard of, and one for all before its start
+	known  atomic.Uint64 // how many of them it has read and delivered
+	// retryAt is when a signature next waits for another attempt to catch up, in Unix nanoseconds.
+	retryAt atomic.Int64
+
+	reading   *semaphore.Weighted // guards the next two; not a mutex, so that waiting ends with the context
+	read      int                 // resolutions that are in approved
+	delivered int                 // of these, those that the signer has
+
+	mu     sync.Mutex // guards the next two
+	hour   uint64
+	counts map[string]uint64 // in that hour
+}
+
+func newCeilings(cl *cluster) *ceilings {
+	c := &ceilings{cluster: cl, reading: semaphore.NewWeighted(1)}
+	c.grants.Store(1)
+	if signer := cl.mandates.Signer; signer != nil {
+		c.atSigner = account.CeilingsOf(signer.Folder)
+	}
+	return c
+}
+
+// Ceilings returns those that the officers have approved, and those that this node enforces. The two differ while the signer has not
+// been told of a change. Both are empty in an installation without ceilings.
+//
+// A signer keeps what a recovery has lost from the database. That counts as approved, so that the next change has higher versions.
+func (s *Store) Ceilings(ctx context.Context) (approved, enforced ceiling.Entries, err error) {
+	c := s.door.ceilings
+	if err := c.catchUp(ctx); err != nil {
+		return nil, nil, err
+	}
+
+	set, err := c.enforced()
+	if err != nil {
+		return nil, nil, err
+	}
+	return set.Entries().With(c.approved.Load().Entries()), set.Entries(), nil
+}
+
+// HasCeilings reports whether the officers have approved any, as far as this node knows.
+func (s *Store) HasCeilings(ctx context.Context) bool {
+	c := s.door.ceilings
+	c.catchUpIfBehind(ctx)
+
+	set, _ := c.enforced() // whoever needs them meets the error
+	return set != nil || c.approved.Load() != nil
+}
+
+// NoteGrant brings the ceilings of a request that this node has granted into force, before it is carried out.
+func (s *Store) NoteGrant(ctx context.Context) {
+	c := s.door.ceilings
+	c.noteGrant()
+	c.catchUpIfBehind(ctx)
+}
+
+func (c *ceilings) noteGrant() {
+	c.grants.Add(1)
+	c.retryAt.Store(0)
+}
+
+// onForeignEntry follows the grants of other nodes. A node that signs nothing must tell its signer too, or a lower ceiling would wait.
+func (c *ceilings) onForeignEntry(_ uint64, leaf audit.Leaf) {
+	if leaf.Op == audit.OpGrant {
+		c.noteGrant()
+		go c.catchUpIfBehind(c.cluster.running)
+	}
+}
+
+// retryCeilingsAfter keeps a lasting failure from slowing down every signature.
+const retryCeilingsAfter = 10 * time.Second
+
+// catchUpIfBehind only logs a failure: the keys must go on working within the ceilings that are known.
+func (c *ceilings) catchUpIfBehind(ctx context.Context) {
+	if c.grants.Load() == c.known.Load() || time.Now().UnixNano() < c.retryAt.Load() {
+		return
+	}
+
+	bounded, cancel := context.WithTimeout(ctx, c.cluster.signTimeout)
+	defer cancel()
+	if err := c.catchUp(bounded); err != nil && ctx.Err() == nil {
+		c.retryLater("the ceilings could not be read", err)
+	}
+}
+
+func (c *ceilings) retryLater(failure string, err error) {
+	c.cluster.log.Warn(failure, "err", err)
+	c.retryAt.Store(time.Now().Add(retryCeilingsAfter).UnixNano())
+}
+
+// catchUp reads the requests that were granted since the last time, and delivers them. A signer that is away is only logged.
+func (c *ceilings) catchUp(ctx context.Context) error {
+	if err := c.reading.Acquire(ctx, 1); err != nil {
+		return fmt.Errorf("waiting for the ceilings: %w", err)
+	}
+	defer c.reading.Release(1)
+
+	// The count is read first, so a grant that commits meanwhile leaves this node behind.
+	grants := c.grants.Load()
+	resolutions, err := c.cluster.mandates.AllResolutions(ctx)
+	if err != nil {
+		return err
+	}
+	for ; c.read < len(resolutions); c.read++ {
+		if err := c.add(resolutions[c.read]); err != nil {
+			c.cluster.log.Error("the ceilings of an approved request are left out", "err", err)
+		}
+	}
+
+	if c.delivered < c.read {
+		if err := c.cluster.mandates.Deliver(ctx); err != nil {
+			c.retryLater("the signer could not be told of the officers' decisions", err)
+			return nil
+		}
+		c.delivered = c.read
+	}
+
+	c.known.Store(grants)
+	return nil
+}
+
+// add verifies a resolution as a signer does, because the database is not trusted to decide.
+func (c *ceilings) add(r quorum.Resolution) error {
+	if !terms.In(r.Parameters) {
+		return nil
+	}
+
+	p, err := r.Check(c.cluster.ledger.ID(), r.Warrant.Roster.Digest())
+	if err != nil {
+		return err
+	}
+	t, err := terms.Of(p.Action, r.Parameters)
+	if err != nil {
+		return err
+	}
+
+	set, err := ceiling.NewSet(c.approved.Load().Entries().With(t.Ceilings))
+	if err != nil {
+		return err
+	}
+	c.approved.Store(set)
+	return nil
+}
+
+// enforced returns the ceilings that a message must fit. Behind a signer these are the signer's own, whatever the database says.
+func (c *ceilings) enforced() (*ceiling.Set, error) {
+	if c.atSigner == nil {
+		return c.approved.Load(), nil
+	}
+	set, _, err := c.atSigner.Current()
+	return set, err
+}
+
+// check refuses a request that is above the key's ceiling. The messages that need a warrant pass: their callers have spent a grant,
+// where the policy demands one.
+func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (ceiling.Verdict, error) {
+	form := opKinds[req.Op].Form()
+	if form == ceiling.Fixed {
+		return ceiling.Verdict{}, nil
+	}
+
+	c.catchUpIfBehind(ctx)
+	set, err := c.enforced()
+	if err != nil {
+		return ceiling.Verdict{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+
+	q := ceiling.Request{Key: k.name, Form: form, Messages: req.messages(), Contents: req.Contents}
+	v, err := set.Check(q, ceiling.ServerClock(time.Now()))
+	if err != nil {
+		return v, refusal.New(refusalCodes[form], "", "%v; chancery hsm ceilings show says what the officers must approve", err)
+	}
+	return v, nil
+}
+
+// refusalCodes has the codes with which the protocols of each form refuse what a policy forbids.
+var refusalCodes = map[ceiling.Form]refusal.Code{
+	ceiling.OfCertificate: refusal.BadProfile,
+	ceiling.OfCRL:         refusal.BadProfile,
+	ceiling.OfOCSP:        refusal.BadProfile,
+	ceiling.OfSSH:         refusal.NotAllowed,
+	ceiling.OfTimestamp:   refusal.AgainstPolicy,
+	ceiling.OfSignature:   refusal.AgainstPolicy,
+	ceiling.OfEncryption:  refusal.Denied,
+}
+
+// take counts n messages, and returns the function that takes them back if no intent comes of them.
+//
+// It stops at nine tenths of the rate, counted over all HSMs, while the signer counts for each. The rest is for the messages that are
+// sent twice, or that are counted here in one hour and there in the next.
+func (c *ceilings) take(v ceiling.Verdict, n int) (giveBack func(), err error) {
+	if v.PerHour == 0 {
+		return func() {}, nil
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	now := time.Now()
+	if hour := rates.Hour(now); hour != c.hour {
+		c.hour = hour
+		c.counts = map[string]uint64{}
+	}
+
+	// The signer's counts outlast this process, and matter only near the limit.
+	limit := v.PerHour - v.PerHour/10
+	counts := c.counts
+	count, counted := counts[v.Counter]
+	if !counted || count > limit/2 {
+		count = max(count, c.countAtSigner(v.Counter, now))
+	}
+
+	if count+uint64(n) > limit {
+		return nil, fmt.Errorf("%w: key %s, %d an hour", ErrRate, v.Counter, v.PerHour)
+	}
+	counts[v.Counter] = count + uint64(n)
+
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		counts[v.Counter] -= uint64(n)
+	}, nil
+}
+
+// countAtSigner returns the highest count of any HSM.
+func (c *ceilings) countAtSigner(counter string, now time.Time) (highest uint64) {
+	if c.atSigner == nil {
+		return 0
+	}
+	for _, m := range c.cluster.list() {
+		highest = max(highest, rates.Read(c.cluster.mandates.Signer.Folder, m.cfg.Name, counter, now))
+	}
+	return highest
+}
+
+// contentsToSend returns the contents of a request as its workers get them: only a guarded one has a use for them.
+func (c *ceilings) contentsToSend(req SignRequest) [][]byte {
+	if signer := c.cluster.mandates.Signer; signer == nil || !signer.IsRemote() {
+		return nil
+	}
+	return req.Contents
+}

@@ -1,0 +1,151 @@
+package requests
+
+import (
+	"context"
+	"errors"
+
+	"chancery/admin"
+	"chancery/admin/ceiling"
+	"chancery/admin/policy"
+	"chancery/admin/quorum"
+	"chancery/admin/terms"
+	"chancery/api"
+	"chancery/ca"
+	"chancery/feature"
+	"chancery/feature/request"
+	"chancery/hsmstore"
+)
+
+// setCeilings has no parameters but its reason and its terms.
+var setCeilings = request.Request[admin.Why]{
+	Name: admin.SetCeilings,
+	Acts: func(admin.Why) ([]string, error) { return []string{quorum.SetCeilingsAct()}, nil },
+	Advise: func(admin.Why) []request.Line {
+		return request.Lines("note", []string{"From the grant on, whatever the ceilings do not allow is refused"})
+	},
+}
+
+// Ceilings derives the ceilings from the policies. It is the board's [admin.SignerTerms], and the [Group] of the request that sets them.
+type Ceilings struct {
+	HSM      *hsmstore.Store
+	Book     *policy.Book
+	Issuers  func() []ca.IssuerFacts
+	Features feature.List
+	On       feature.Set
+	Dev      bool
+}
+
+// Actions implements [Group].
+func (a Ceilings) Actions() map[string]admin.Action {
+	return map[string]admin.Action{admin.SetCeilings: setCeilings.Bind(request.Handler[admin.Why]{Check: a.check, Execute: a.set})}
+}
+
+func (a Ceilings) check(ctx context.Context, _ admin.Why) error {
+	report, err := a.Report(ctx)
+	if err != nil {
+		return err
+	}
+	if len(report.Needed) == 0 {
+		return errors.New("the ceilings already allow what the policies need, and no more")
+	}
+	return nil
+}
+
+// set has nothing left to do, because terms come into force with their grant.
+func (a Ceilings) set(ctx context.Context, g *admin.Grant, _ admin.Why) (any, error) {
+	if err := g.Spend(quorum.SetCeilingsAct()); err != nil {
+		return nil, err
+	}
+
+	approved, _, err := a.HSM.Ceilings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return map[string]string{"digest": approved.Digest()}, nil
+}
+
+// Report returns the ceilings, and how they differ from what the policies need.
+func (a Ceilings) Report(ctx context.Context) (api.Ceilings, error) {
+	approved, enforced, err := a.HSM.Ceilings(ctx)
+	if err != nil {
+		return api.Ceilings{}, err
+	}
+	stock, err := a.stock(ctx)
+	if err != nil {
+		return api.Ceilings{}, err
+	}
+
+	return api.Ceilings{
+		Digest:   approved.Digest(),
+		Enforced: enforced.Digest(),
+		Approved: approved,
+		Needed:   approved.ChangeTo(a.Features.Needs(stock)),
+	}, nil
+}
+
+// InUse implements [admin.SignerTerms].
+func (a Ceilings) InUse(ctx context.Context) bool { return a.HSM.HasCeilings(ctx) }
+
+// Granted implements [admin.SignerTerms].
+func (a Ceilings) Granted(ctx context.Context) { a.HSM.NoteGrant(ctx) }
+
+// For implements [admin.SignerTerms].
+func (a Ceilings) For(ctx context.Context, action string, parameters []byte) (terms.Terms, error) {
+	change, err := a.changeFor(ctx, action, parameters)
+	return terms.Terms{Ceilings: change}, err
+}
+
+func (a Ceilings) changeFor(ctx context.Context, action string, parameters []byte) (ceiling.Entries, error) {
+	if action == admin.SetCeilings {
+		report, err := a.Report(ctx)
+		return report.Needed, err
+	}
+
+	effect, has := Declared(a.Features).Effect(action, parameters)
+	if !has {
+		return nil, nil
+	}
+	approved, _, err := a.HSM.Ceilings(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	// Only the request to set them brings the first ceilings, because these must be complete.
+	if len(approved) == 0 {
+		return nil, nil
+	}
+
+	before, err := a.stock(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return approved.ChangeBetween(a.Features.Needs(before), a.Features.Needs(before.After(effect))), nil
+}
+
+// stock lists keys in every state. A ceiling need not follow these, since a key that is disabled or destroyed signs nothing anyway.
+func (a Ceilings) stock(ctx context.Context) (feature.Stock, error) {
+	policies, err := a.Book.InForce(ctx)
+	if err != nil {
+		return feature.Stock{}, err
+	}
+
+	s := feature.Stock{
+		Policies: policies,
+		Keys:     map[string]request.Key{},
+		Issuers:  map[string]ca.IssuerFacts{},
+		Withheld: a.Features.WithheldProfiles(a.On),
+		Dev:      a.Dev,
+	}
+	for _, k := range a.HSM.Keys() {
+		s.Keys[k.Name] = request.Key{Name: k.Name, Purpose: k.Purpose, Algorithm: k.Algorithm}
+	}
+	for _, i := range a.Issuers() {
+		s.Issuers[i.Name] = i
+	}
+	for _, m := range a.HSM.Members() {
+		if m.Role == hsmstore.RoleOffline {
+			s.OfflineHSMs = append(s.OfflineHSMs, m.Name)
+		}
+	}
+	return s, nil
+}
