@@ -1,0 +1,367 @@
+package signer
+
+import (
+	"bytes"
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"chancery/api"
+	"chancery/signing/artefact/timestamp"
+	"chancery/sshca/sshapi"
+	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
+	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+	"chancery/test/kit/tier"
+)
+
+// labProfile returns a profile for servers below lab.example.
+func labProfile(validity string) string {
+	return fmt.Sprintf(`{"keys": ["P-256"], "validity": %q, "names": {"kinds": ["dns"], "permit": ["dns:lab.example"]}, `+
+		`"subject": {"common_name": "name"}, "key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"]}`, validity)
+}
+
+const deployRole = `{"users": {"roles": {"default": {"requesters": ["*"], "principals": ["deploy"], "force_command": "make"}}}}`
+
+// apply returns the command that asks for one policy.
+func apply(p *site.WithSigner, file, document string) []string {
+	p.T.Helper()
+
+	dir := p.T.TempDir()
+	path := filepath.Join(dir, file+".json")
+	program.Must(p.T, nil, "mkdir", filepath.Dir(path))
+	if err := os.WriteFile(path, []byte(document), 0o600); err != nil {
+		p.T.Fatal(err)
+	}
+	return []string{"apply", "-f", dir}
+}
+
+// ask makes a request and returns its ID.
+func ask(p *site.WithSigner, args ...string) string {
+	p.T.Helper()
+
+	return regexp.MustCompile(`([0-9a-f]{16}) waits for`).FindStringSubmatch(p.Run(5, args...))[1]
+}
+
+// act has the officers approve what a command asks for, whatever else it prints.
+func act(p *site.WithSigner, args ...string) {
+	p.T.Helper()
+
+	if outcome := p.Approve(ask(p, args...)); outcome.State != "done" {
+		p.T.Fatalf("the request of %v is %s, want done: %s", args, outcome.State, outcome.Reason)
+	}
+}
+
+// as returns the flags with which an officer signs.
+func as(p *site.WithSigner, officer string) []string {
+	return []string{"--officer", officer, "--officer-key", filepath.Join(p.Dir, officer+".pem")}
+}
+
+func post(p *site.WithSigner, path string, body, into any) error {
+	client := p.S.Client()
+	defer client.CloseIdleConnections()
+
+	_, err := p.S.API(client, p.S.Token(), "POST", path, body, into)
+	return err
+}
+
+// issue asks for a certificate. The issuer may be "".
+func issue(p *site.WithSigner, issuer, profile string, asked x509.CertificateRequest) (c api.CertificateDetail, err error) {
+	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	csr := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: must(x509.CreateCertificateRequest(rand.Reader, &asked, key))})
+
+	body := map[string]string{"csr": string(csr), "profile": profile}
+	if issuer != "" {
+		body["issuer"] = issuer
+	}
+	err = post(p, "/api/v1/certificates", body, &c)
+	return c, err
+}
+
+var labHost = x509.CertificateRequest{Subject: pkix.Name{CommonName: "www.lab.example"}, DNSNames: []string{"www.lab.example"}}
+
+func newSSHKey() ssh.PublicKey {
+	public, _, _ := ed25519.GenerateKey(nil)
+	return must(ssh.NewPublicKey(public))
+}
+
+// ceilingsAtSigner returns the digest that chancery-hsm status shows. That also fails if the signer has refused anything.
+func ceilingsAtSigner(p *site.WithSigner) string {
+	p.T.Helper()
+	return regexp.MustCompile(`(?m)^Ceilings +(\S+)$`).FindStringSubmatch(p.Signer(0, "status"))[1]
+}
+
+// expectCeilingsInStep checks that the signer has exactly the ceilings that the policies need.
+func expectCeilingsInStep(p *site.WithSigner) {
+	p.T.Helper()
+
+	shown := p.Run(0, "hsm", "ceilings", "show")
+	expect.Contains(p.T, "hsm ceilings show", shown, "The ceilings allow what the policies need, and no more")
+	expect.Contains(p.T, "hsm ceilings show", shown, "Ceilings  "+ceilingsAtSigner(p))
+}
+
+// stampAtOnce asks for several timestamps at the same time, so that they share batches.
+func stampAtOnce(server string, n int) []error {
+	errs := make([]error, n)
+	var asking sync.WaitGroup
+	for i := range errs {
+		asking.Go(func() { errs[i] = stamp(server, byte(i)) })
+	}
+	asking.Wait()
+	return errs
+}
+
+func stamp(server string, text byte) error {
+	digest := sha256.Sum256([]byte{text})
+	asked := timestamp.Request{Imprint: timestamp.Imprint{Hash: crypto.SHA256, Digest: digest[:]}, Certificates: true}
+	response, err := await.Client.Post("http://"+server+"/tsa", "application/timestamp-query", bytes.NewReader(must(asked.Encode())))
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+
+	body := must(io.ReadAll(response.Body))
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("status %d: %s", response.StatusCode, body)
+	}
+	_, err = timestamp.ReadResponse(body, asked)
+	return err
+}
+
+func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
+	whole.Parallel()
+	p := site.NewWithSigner(whole)
+	t := story.Of(whole)
+	p.Found()
+
+	t.Step("requests have no terms until the officers approve the first ceilings", func() {
+		expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(p), "none")
+		early := ask(p, "key", "generate", "early", "--purpose", "document", "--algorithm", "P-256")
+		expect.Lacks(t, "a request without ceilings", p.Run(0, "approve", "show", early, "--json"), `"terms"`)
+
+		first := ask(p, "hsm", "ceilings", "propose")
+		p.Says(0, "ceiling    profile tls-server: certificates for up to 90d", "approve", "show", first)
+		expect.Equal(t, "the first ceilings", p.Approve(first).State, "done")
+		expectCeilingsInStep(p)
+
+		// Its key would have no allowance.
+		p.Says(0, "the ceilings that it needs have changed", "approve", "show", early)
+		p.Run(0, "approve", "cancel", early)
+
+		out, _ := p.Try("hsm", "ceilings", "propose")
+		expect.Contains(t, "proposing them again", out, "already allow what the policies need")
+	})
+
+	t.Step("the built-in profiles issue", func() {
+		person := x509.CertificateRequest{
+			Subject: pkix.Name{CommonName: "Jane Doe", Organization: []string{"Lab"}}, EmailAddresses: []string{"jane@lab.example"},
+		}
+		named := x509.CertificateRequest{Subject: person.Subject}
+		for profile, asked := range map[string]x509.CertificateRequest{
+			"tls-server": labHost, "tls-client": labHost, "mtls": labHost, "short-lived": labHost, "service": labHost,
+			"workload": labHost, "vpn": labHost, "wifi": labHost, "person": person, "smime": person, "document-signing": person,
+			"code-signing": named, "time-stamping": named,
+		} {
+			_, err := issue(p, "", profile, asked)
+			expect.Outcome(t, "a certificate of profile "+profile, err, "")
+		}
+	})
+
+	t.Step("a revocation reaches the CRL and OCSP", func() {
+		p.Act("key", "generate", "responder", "--purpose", "ocsp", "--algorithm", "P-256")
+		act(p, apply(p, "issuers/issuing", `{"ocsp": {"enabled": true, "key": "responder"}}`)...)
+
+		c := must(issue(p, "", "tls-server", labHost))
+		p.Run(0, "cert", "revoke", c.Serial)
+		p.S.AwaitRevoked(c.Serial)
+
+		chain := p.Write("chain.pem", c.Chain)
+		answer := program.Must(t, nil, "openssl", "ocsp", "-url", "http://"+p.HTTP+"/ocsp", "-issuer", chain, "-serial", "0x"+c.Serial,
+			"-CAfile", filepath.Join(p.Dir, "root.pem"), "-verify_other", chain)
+		expect.Contains(t, "the OCSP response", answer, "revoked")
+	})
+
+	t.Step("one vote changes a profile and its ceiling, and cancels a request that would undo both", func() {
+		act(p, apply(p, "profiles/lab", labProfile("30d"))...)
+		shorter := ask(p, apply(p, "profiles/lab", labProfile("1d"))...)
+		act(p, apply(p, "profiles/lab", labProfile("2y"))...)
+
+		p.Run(0, append([]string{"approve", "sign", shorter}, as(p, "alice")...)...)
+		p.Says(0, "cancelled", append([]string{"approve", "sign", shorter}, as(p, "bob")...)...)
+
+		c := must(issue(p, "", "lab", labHost))
+		expect.Equal(t, "the years of the certificate", int(c.NotAfter.Sub(c.NotBefore).Hours()/24/365+0.5), 2)
+		expectCeilingsInStep(p)
+	})
+
+	t.Step("an SSH role signs", func() {
+		p.Act("ssh", "create", "--file", p.Write("ssh.json", deployRole))
+		order := sshapi.SignRequest{PublicKey: string(ssh.MarshalAuthorizedKey(newSSHKey())), Principals: []string{"deploy"}}
+		expect.Outcome(t, "an SSH certificate", post(p, sshapi.CertificatesPath, order, nil), "")
+	})
+
+	t.Step("a new key signs, and so does its next version", func() {
+		p.Act("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
+		p.Run(0, "sign", p.Write("one.txt", "one"), "--key", "release")
+
+		p.Act("key", "rotate", "release")
+		p.Run(0, "sign", p.Write("two.txt", "two"), "--key", "release")
+	})
+
+	t.Step("timestamps are made in batches, where a time service keeps the clock", func() {
+		p.Act("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
+		for _, err := range stampAtOnce(p.HTTP, 20) {
+			if err != nil && !strings.Contains(err.Error(), "clock") {
+				t.Errorf("a timestamp: %v", err)
+			}
+		}
+	})
+
+	t.Step("a new key encrypts and decrypts", func() {
+		p.Act("key", "generate", "orders", "--purpose", "sealing")
+		p.Run(0, "hsm", "backup", "far", "--out", filepath.Join(p.Dir, "manifest"))
+
+		file := p.Write("order.txt", "seven pumps")
+		p.Run(0, "encrypt", file, "--key", "orders")
+		p.Says(0, "seven pumps", "decrypt", file+".sealed", "--out", "-")
+	})
+
+	t.Step("an officer asks for a new CA, which takes over", func() {
+		key := filepath.Join(p.Dir, "carol.pem")
+		program.Must(t, nil, p.Bin, "people", "new-key", "carol", "--out", key)
+		p.Act("people", "add", "carol", "--public-key", key+".pub", "--role", "crypto-officer")
+
+		act(p, append([]string{"ca", "rotate", "issuing", "--one-vote"}, as(p, "carol")...)...)
+		c := must(issue(p, "", "tls-server", labHost))
+		if c.Issuer == "issuing" {
+			t.Errorf("the old CA still issues")
+		}
+		expectCeilingsInStep(p)
+	})
+
+	t.Step("the server stops below a rate, also after its restart", func() {
+		successor := must(issue(p, "", "tls-server", labHost)).Issuer
+		act(p, apply(p, "issuers/"+successor, `{"ceiling": {"per_hour": 10}}`)...)
+
+		reachRate := func() {
+			await.Until(t, "the server refuses", func() bool {
+				_, err := issue(p, "", "tls-server", labHost)
+				if err != nil {
+					expect.Error(t, "a certificate above the rate", err, "as often as its ceiling allows")
+				}
+				return err != nil
+			})
+		}
+		reachRate()
+		p.S.Stop()
+		p.S = p.Serve()
+		reachRate()
+	})
+
+	t.Step("the signer has refused nothing, and the ledger verifies", func() {
+		expectCeilingsInStep(p)
+		asRoot(p, 0, "audit", "verify")
+	})
+}
+
+func TestCeilingsAfterALoss(whole *testing.T) {
+	whole.Parallel()
+	b := newBackedUp(whole)
+	t := story.Of(whole)
+	b.Act("hsm", "ceilings", "propose")
+
+	t.Step("a signer keeps what the database has lost, and the officers bring the two together", func() {
+		b.Run(0, "backup")
+		b.S.Stop()
+		program.Must(t, nil, "cp", "-a", filepath.Join(b.Dir, "backups"), filepath.Join(b.Dir, "earlier"))
+		b.Start()
+
+		act(b.WithSigner, apply(b.WithSigner, "profiles/lab", labProfile("2y"))...)
+		before := ceilingsAtSigner(b.WithSigner)
+		b.crash(2)
+		b.lose("database/*", "backups", "journal/*")
+		program.Must(t, nil, "mv", filepath.Join(b.Dir, "earlier"), filepath.Join(b.Dir, "backups"))
+		b.recover()
+		b.resume(2)
+
+		expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(b.WithSigner), before)
+		b.Says(0, "profile lab\n  nothing", "hsm", "ceilings", "show")
+		b.Act("hsm", "ceilings", "propose")
+		expectCeilingsInStep(b.WithSigner)
+	})
+
+	t.Step("a signer on an empty machine gets them from the officers' votes", func() {
+		before := ceilingsAtSigner(b.WithSigner)
+		b.crash(2)
+		b.lose("database/*", "journal/*", "signer/*")
+		b.recover()
+		b.resume(2)
+		expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(b.WithSigner), before)
+	})
+
+	t.Step("a restore begins a new ledger, which has none", func() {
+		manifests := filepath.Join(b.Dir, "manifests")
+		b.Run(0, "hsm", "backup", "far", "--out", manifests)
+		b.crash(2)
+		b.lose("database/*", "backups/*")
+		b.recover(manifests)
+		b.resume(1)
+		expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(b.WithSigner), "none")
+	})
+}
+
+// With one user only the server checks, so that the officers can try their ceilings before they move over.
+func TestEveryNodeFollowsTheCeilings(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+
+	first := site.NewOn(t, pgcluster.New(t).Database())
+	first.Start()
+	second := first.AnotherNode("second")
+	second.Start()
+
+	first.Decided("hsm", "ceilings", "propose")
+	second.Decided("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
+	expect.Outcome(t, "timestamps", errors.Join(stampAtOnce(second.HTTP, 20)...), "")
+
+	shown := first.RunCeremony(first.TempFile("ceremony.yaml", `ceremony: A second CA
+steps:
+- intermediate: {name: bound, issuer: root, subject: {CN: Bound}, permit: ["dns:lab.example"]}
+`))
+	expect.Contains(t, "the request of a ceremony", shown, "issuer bound: key bound signs as CA bound")
+	await.Until(t, "the other node serves the new CA's CRL", func() bool {
+		response := must(await.Client.Get("http://" + second.HTTP + "/crl/bound.crl"))
+		defer response.Body.Close()
+		return response.StatusCode == http.StatusOK
+	})
+
+	second.PutInForce(map[string]string{"issuers/issuing": `{"ceiling": {"per_hour": 10}}`})
+	client := first.Client()
+	defer client.CloseIdleConnections()
+	await.Until(t, "the other node refuses", func() bool {
+		_, err := first.Issue(client, first.Token(), "www.lab.example")
+		return err != nil && strings.Contains(err.Error(), "as often as its ceiling allows")
+	})
+	expect.Contains(t, "hsm ceilings show", first.Command(0, "hsm", "ceilings", "show"), "allow what the policies need")
+}
