@@ -63,7 +63,8 @@ func TestDocsEncodings(t *testing.T) {
 	const page = "docs/reference/encoding-tables.md"
 	for heading, goType := range map[string]string{"Kinds": "Kind", "Operations": "Op", "Purposes": "Purpose", "Tags": "Tag"} {
 		var actual []string
-		for _, constant := range manual.Find(`(?m)^\t`+goType+`(\w+ +`+goType+` = \w+)`, manual.Read(t, "audit/table.go")) {
+		source := manual.Read(t, "audit/table.go") + manual.Read(t, "audit/base/purpose.go")
+		for _, constant := range manual.Find(`(?m)^\t`+goType+`(\w+ +`+goType+` = \w+)`, source) {
 			words := strings.Fields(constant)
 			n, err := strconv.ParseUint(words[3], 0, 16)
 			if err != nil {
