@@ -377,9 +377,14 @@ func (cl *cluster) loadRequest(member string) protocol.LoadRequest {
 	}
 
 	for _, k := range cl.keys.all() {
-		if slices.Contains(*k.members.Load(), member) && k.State() != KeyDestroyed {
-			req.Keys = append(req.Keys, k.pinnedKey())
+		held := slices.Contains(*k.members.Load(), member) && k.State() != KeyDestroyed
+		if !held {
+			continue
 		}
+		if k.adopted != nil && cl.signerWouldRefuse(k.adoptionAct()) {
+			continue
+		}
+		req.Keys = append(req.Keys, k.pinnedKey())
 	}
 
 	return req

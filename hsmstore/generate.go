@@ -2,7 +2,6 @@ package hsmstore
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -427,7 +426,7 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 			}
 
 			if pk.fresh && pk.origin == m {
-				rand.Read(pk.object.ID[:])
+				pk.object.ID = protocol.NewKeyID(pk.spec.Name)
 				mine = append(mine, pk)
 				objects = append(objects, pk.object)
 			}

@@ -3,7 +3,6 @@ package hsmstore
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
 	"encoding/json"
@@ -270,7 +269,7 @@ func (sess *ImportSession) unwrapAndProve(
 		Replicable: !sess.member.native(),
 	}
 
-	rand.Read(o.ID[:])
+	o.ID = protocol.NewKeyID(spec.Name)
 	var got protocol.Imported
 	if err := sess.command(ctx, protocol.CmdImport,
 		protocol.ImportKey{Mandate: auth, Act: spec.Act(), Key: o, Mechanism: spec.Mechanism, Blob: spec.Blob}, &got); err != nil {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/nonce"
 	"chancery/hsmstore/protocol"
@@ -101,6 +102,11 @@ func (k *Key) pinnedKey() protocol.PinnedKey {
 	return protocol.PinnedKey{
 		ID: k.id, Name: k.name, SPKI: k.spki, Algorithm: k.alg.Name, Adopted: k.adopted, Purpose: k.purpose, Subject: k.subject,
 	}
+}
+
+// adoptionAct returns the act by which an adopted key came into the cluster.
+func (k *Key) adoptionAct() string {
+	return quorum.AdoptKeyAct(k.name, k.purpose.String(), k.alg.Name, k.subject, k.spkiHash, k.adopted.Weak...)
 }
 
 // Name returns the key's name in the cluster.

@@ -87,8 +87,8 @@ func (cl *cluster) retireMember(ctx context.Context, m *member) {
 	if err := m.awaitIdle(ctx); err != nil {
 		m.log.Warn("retired with requests in progress", "err", err)
 	}
-	if l := m.worker(); l != nil {
-		cl.tellSigner(ctx)
+	cl.tellSigner(ctx)
+	if l := m.worker(); l != nil && !cl.signerWouldRefuse(quorum.RetireAct()) {
 		if err := l.Control(ctx, protocol.OpRetire, struct{}{}, &struct{}{}); err != nil {
 			m.log.Error("a worker could not record its retirement; after a restart only the database will show it", "err", err)
 		}

@@ -10,6 +10,7 @@ import (
 	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/account"
 )
 
 // RosterChanged sends the roster that has come into force to all running workers. From then on, no ceremony on their tokens
@@ -51,6 +52,22 @@ func (cl *cluster) tellSigner(ctx context.Context) {
 	if err := cl.mandates.Deliver(ctx); err != nil {
 		cl.log.Warn("the signer could not be told of the officers' decisions", "err", err)
 	}
+}
+
+// signerWouldRefuse reports whether there is a signer that has not been told of an approved act, as after a delivery that failed.
+// Asking for it then would raise a false alarm.
+func (cl *cluster) signerWouldRefuse(act string) bool {
+	signer := cl.mandates.Signer
+	if !signer.IsRemote() {
+		return false
+	}
+
+	a, err := account.Read(signer.Folder.Authority())
+	if err == nil && a.Approved(act) {
+		return false
+	}
+	cl.log.Error("the signer does not know of an approved act; restart the server once the signer can be told", "act", act)
+	return true
 }
 
 func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterChain) error {

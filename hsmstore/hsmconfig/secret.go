@@ -30,8 +30,8 @@ func FileSecret(path string) Secret {
 		if owner, ok := st.Sys().(*syscall.Stat_t); ok {
 			rootOrUs := owner.Uid == 0 || int(owner.Uid) == os.Geteuid()
 			if !rootOrUs {
-				return "", fmt.Errorf("the file %s belongs to %s, who can read and replace it; give it to the user that the server runs as",
-					path, ownerName(owner.Uid))
+				return "", fmt.Errorf("the file %s belongs to %s, who can read and replace it; "+
+					"give it to the user of the service that reads it", path, ownerName(owner.Uid))
 			}
 		}
 

@@ -3,6 +3,8 @@ package protocol
 import (
 	"errors"
 	"fmt"
+
+	"chancery/admin/quorum"
 )
 
 // ErrUnavailable means that no member that holds the key can sign now, and that the caller may try later. If hsmstore.Key.Begin
@@ -39,6 +41,14 @@ var ErrRandom = errors.New("random source of the HSM is broken")
 
 // ErrDied means that a child process ended for a reason that has no error of its own.
 var ErrDied = errors.New("worker ended")
+
+// Forbidden marks an error as the refusal of something that an honest server does not ask for, so that a signer reports it. The
+// result has the same text, and also wraps quorum.ErrNotGranted.
+func Forbidden(err error) error { return forbidden{err} }
+
+type forbidden struct{ error }
+
+func (f forbidden) Unwrap() []error { return []error{f.error, quorum.ErrNotGranted} }
 
 // ErrSigner means that the signer's service does not answer, or cannot start a process now.
 var ErrSigner = errors.New("the signer is not available")

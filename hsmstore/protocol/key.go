@@ -13,7 +13,7 @@ import (
 	"chancery/audit/base"
 )
 
-// KeyID is the CKA_ID of a key: 16 random bytes, the same on every member.
+// KeyID is the CKA_ID of a key: 16 bytes, the same on every member.
 type KeyID = [16]byte
 
 // Adopted describes a key that another program generated on the token: how it is found, and which of its weaknesses the officers
@@ -122,6 +122,22 @@ func ParseLabel(label string) (purpose, name string, ours bool) {
 		return "", "", false
 	}
 	return parts[1], parts[2], true
+}
+
+// NewKeyID returns a CKA_ID for a new key. Its first half is random, and its second follows from that and the key's name. So a
+// signer can tell that it is not the ID of another key, which a second object would make unusable.
+func NewKeyID(name string) (id KeyID) {
+	rand.Read(id[:8])
+	copy(id[8:], nameMark(id[:8], name))
+	return id
+}
+
+// HasOwnID reports whether a key's CKA_ID is one that [NewKeyID] makes for its name.
+func (o KeyObject) HasOwnID() bool { return bytes.Equal(o.ID[8:], nameMark(o.ID[:8], o.Name)) }
+
+func nameMark(random []byte, name string) []byte {
+	sum := base.Digest("key-id", slices.Concat(random, []byte(name)))
+	return sum[:8]
 }
 
 // NewCandidateID returns a CKA_ID for a checkpoint or probe key that is generated before officers decide whether its token joins.

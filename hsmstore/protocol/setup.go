@@ -59,8 +59,8 @@ func (s Setup) Authority() string {
 	return s.Folder.Authority()
 }
 
-// EnrolledSerial returns the serial number that the token must have, given the one that the peer has enrolled. An intruder can only
-// narrow the choice that the settings leave, and so cannot have the PIN tried on another token.
+// EnrolledSerial returns the serial number that the token must have, given the one that the peer has enrolled. If the signer's settings
+// name no serial number, the token must also have their label, so an intruder cannot have the PIN tried on another one.
 func (s Setup) EnrolledSerial(claimed string) (string, error) {
 	if !s.Guarded() {
 		return claimed, nil

@@ -17,6 +17,7 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
 )
@@ -84,7 +85,7 @@ func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 	})
 
 	t.Step("a warrant is good once", func() {
-		key := protocol.KeyObject{ID: protocol.KeyID{1}, Name: "once", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
+		key := protocol.KeyObject{ID: protocol.NewKeyID("once"), Name: "once", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
 		key.Act = quorum.GenerateKeyAct(key.Name, "document", key.Algorithm, nil)
 		mandate := in.approved(key.Act)
 		generate := func() error {
@@ -97,6 +98,34 @@ func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 		mandate.Session = "another"
 		_, err := in.ceremony("beta", mandate)
 		in.refused("the warrant on another HSM", err, "already used")
+	})
+
+	t.Step("a PIN is tried on its own token alone", func() {
+		// The module shows both tokens, as it does in most installations.
+		shown := filepath.Join(in.TokenFile("alpha", "tokens"), "beta")
+		program.Must(t, nil, "cp", "-a", must(filepath.Glob(in.TokenFile("beta", "tokens/*")))[0], shown)
+		defer os.RemoveAll(shown)
+
+		pins := protocol.PINs{User: true}
+		w := must(in.launch(protocol.ServiceRequest{Member: "alpha", Command: protocol.WorkerCommand, PINs: pins}))
+		defer w.conn.Close()
+		err := w.ask(protocol.OpLoad, protocol.LoadRequest{Serial: in.serials["beta"]}, nil)
+		in.refused("alpha's PIN on beta", err, "has the label")
+	})
+
+	t.Step("a key is generated only as approved", func() {
+		generate := func(purpose audit.Purpose, on string, change func(*protocol.KeyObject)) error {
+			key := protocol.KeyObject{ID: protocol.NewKeyID("new"), Name: "new", Purpose: purpose, Algorithm: "P-256"}
+			key.Act = quorum.GenerateKeyAct(key.Name, purpose.String(), key.Algorithm, nil, on)
+			change(&key)
+			return must(in.ceremony("alpha", in.approved(key.Act))).ask(protocol.CmdGenerate, []protocol.KeyObject{key}, nil)
+		}
+
+		in.refused("on another HSM", generate(audit.PurposeDocument, "vault", func(*protocol.KeyObject) {}), "belongs on vault")
+		err := generate(audit.PurposeCheckpoint, "alpha", func(o *protocol.KeyObject) { o.Replicable = true })
+		in.refused("a checkpoint key that can be copied", err, "must not be able to leave")
+		err = generate(audit.PurposeDocument, "alpha", func(o *protocol.KeyObject) { o.ID = root.ID })
+		in.refused("a key with the root's CKA_ID", err, "was not made for this key")
 	})
 
 	t.Step("no key is exported", func() {

@@ -42,8 +42,34 @@ func path(folder protocol.SignerFolder) string {
 	return filepath.Join(folder.Journals(), "refusals.json")
 }
 
+// lostMark is an empty file that gets a length of one byte if a refusal cannot be recorded. That takes no block of the disk, which
+// an intruder may have filled in order to hide their attempts.
+func lostMark(folder protocol.SignerFolder) string {
+	return filepath.Join(folder.Journals(), "refusals.lost")
+}
+
+// Prepare creates what the record needs on a full disk.
+func Prepare(folder protocol.SignerFolder) error { return protocol.Share(lostMark(folder)) }
+
 // Read returns the record, which is empty if nothing was refused.
-func Read(folder protocol.SignerFolder) (r Record, err error) {
+func Read(folder protocol.SignerFolder) (Record, error) {
+	r, err := readListed(folder)
+	if err != nil {
+		return r, err
+	}
+
+	if mark, err := os.Stat(lostMark(folder)); err == nil && mark.Size() > 0 {
+		lost := Refusal{Time: mark.ModTime().UTC(), Reason: "refusals could not be recorded, as on a full disk; the signer's log has them"}
+		r.Count++
+		r.Listed = append(r.Listed, lost)
+		if lost.Time.After(r.Last) {
+			r.Last = lost.Time
+		}
+	}
+	return r, nil
+}
+
+func readListed(folder protocol.SignerFolder) (r Record, err error) {
 	text, err := os.ReadFile(path(folder))
 	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
@@ -63,7 +89,7 @@ func Report(folder protocol.SignerFolder, member, reason string) {
 	one := Refusal{Time: time.Now().UTC(), Member: base.Text(member, 64), Reason: base.Text(reason, maxReason)}
 	count, listed, err := add(folder, one)
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "ALARM: a refusal could not be recorded: %v\n", err)
+		fmt.Fprintf(os.Stderr, "ALARM: a refusal could not be recorded: %v\n", errors.Join(err, os.Truncate(lostMark(folder), 1)))
 	}
 	if powerOfTwo := count&(count-1) == 0; listed || powerOfTwo {
 		fmt.Fprintf(os.Stderr, "ALARM: the signer refused the server: hsm=%q reason=%q count=%d\n", one.Member, one.Reason, count)
@@ -77,7 +103,7 @@ func add(folder protocol.SignerFolder, one Refusal) (count uint64, listed bool, 
 	}
 	defer unlock()
 
-	r, err := Read(folder)
+	r, err := readListed(folder)
 	if err != nil {
 		return 0, false, err
 	}
@@ -109,5 +135,11 @@ func Acknowledge(folder protocol.SignerFolder) (Record, error) {
 	if err != nil || r.Count == 0 {
 		return r, err
 	}
-	return r, os.Remove(path(folder))
+
+	for _, err := range []error{os.Remove(path(folder)), os.Truncate(lostMark(folder), 0)} {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return r, err
+		}
+	}
+	return r, nil
 }

@@ -1,13 +1,31 @@
 package refusals
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
 	"chancery/hsmstore/protocol"
 	"chancery/test/kit/expect"
 )
+
+func TestARefusalThatCannotBeRecordedStillShows(t *testing.T) {
+	folder := protocol.SignerFolder(t.TempDir())
+	expect.ErrorIs(t, "the preparation", errors.Join(folder.Create(), Prepare(folder)), nil)
+
+	// A folder in its place keeps the record from being written, as a full disk does.
+	expect.ErrorIs(t, "Mkdir", os.Mkdir(path(folder), 0o700), nil)
+	Report(folder, "alpha", "unrecorded")
+	expect.ErrorIs(t, "Remove", os.Remove(path(folder)), nil)
+
+	for _, want := range []uint64{1, 0} {
+		r, err := Acknowledge(folder)
+		expect.ErrorIs(t, "Acknowledge", err, nil)
+		expect.Equal(t, "the count", r.Count, want)
+	}
+}
 
 func TestAFloodIsCountedAndNotListed(t *testing.T) {
 	folder := protocol.SignerFolder(t.TempDir())

@@ -67,7 +67,11 @@ func Start(o Order) (_ *Child, peer *os.File, err error) {
 		defer lending.Close()
 	}
 
-	c.cmd = command(program(), o.Command, o.Member.Name)
+	// Finding the program runs it. An operator's command must not do that as the server's user, whom an intruder could trace.
+	_ = o.Member.Signer.AsItsUser(func() error {
+		c.cmd = command(program(), o.Command, o.Member.Name)
+		return nil
+	})
 	c.cmd.Env = append(childEnv(), o.Member.Env...)
 	c.cmd.ExtraFiles[protocol.ChildSocket-firstExtraFile] = theirs
 	c.cmd.ExtraFiles[protocol.ChildSecrets-firstExtraFile] = secrets

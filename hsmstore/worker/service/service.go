@@ -58,6 +58,9 @@ func Serve(ctx context.Context, settings *Settings, log *slog.Logger, ready func
 	if err := settings.Folder.Create(); err != nil {
 		return err
 	}
+	if err := refusals.Prepare(settings.Folder); err != nil {
+		return err
+	}
 	identity, err := Identity(settings.Folder)
 	if err != nil {
 		return err

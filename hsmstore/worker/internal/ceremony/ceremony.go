@@ -3,6 +3,8 @@ package ceremony
 import (
 	"fmt"
 	"net"
+	"sync/atomic"
+	"time"
 
 	"github.com/ThalesGroup/crypto11"
 	"github.com/miekg/pkcs11"
@@ -18,11 +20,12 @@ type ceremony struct {
 	process  *child.Process
 	setup    protocol.Setup
 	address  token.Address
-	opened   bool                  // the first command has come
-	keeping  bool                  // it is the keeper of a PIN, and takes no further command
-	open     protocol.OpenCeremony // the first command; account.Accept has verified its acts
-	conn     net.Conn              // to the server
-	pin      string                // the user PIN
+	end      atomic.Pointer[time.Time] // of a guarded process
+	opened   bool                      // the first command has come
+	keeping  bool                      // it is the keeper of a PIN, and takes no further command
+	open     protocol.OpenCeremony     // the first command; account.Accept has verified its acts
+	conn     net.Conn                  // to the server
+	pin      string                    // the user PIN
 	soPIN    string
 	serial   string
 	c11      *crypto11.Context // for key generation

@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/miekg/pkcs11"
 
 	"chancery/admin/quorum"
+	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/pintries"
@@ -52,6 +55,10 @@ func (d dispatcher) checkOffered(command byte) error {
 		return fmt.Errorf("%w: ceremony command %d came before the PIN from the shares was replaced", quorum.ErrNotGranted, command)
 	}
 
+	if err := d.ceremony.checkRoster(); err != nil {
+		return err
+	}
+
 	switch {
 	case slices.Contains(withoutWarrant, command):
 		return nil
@@ -59,6 +66,65 @@ func (d dispatcher) checkOffered(command byte) error {
 		return fmt.Errorf("%w: ceremony command %d is for an operator's command on the signer's machine", quorum.ErrNotGranted, command)
 	case d.ceremony.open.Warrant == nil:
 		return fmt.Errorf("%w: ceremony command %d needs the officers' warrant", quorum.ErrNotGranted, command)
+	}
+	return nil
+}
+
+// checkRoster ends a warrant with the officers who gave it, even in a process that has already accepted it.
+func (c *ceremony) checkRoster() error {
+	if c.open.Warrant == nil {
+		return nil
+	}
+
+	a, err := account.Read(c.setup.Authority())
+	if err != nil {
+		return err
+	}
+	if a.Roster != quorum.HexHash(c.open.Warrant.Roster.Digest()) {
+		return fmt.Errorf("%w: the officers have changed since this ceremony began", quorum.ErrNotGranted)
+	}
+	return nil
+}
+
+// guardedLifetime is how long a guarded ceremony may last, unless it becomes the keeper of an activation. An intruder could
+// otherwise hold it open, and use its warrant and its SO PIN or undo its keys months later.
+const guardedLifetime = 2 * time.Hour
+
+// endInTime closes the socket, which ends the process, when c.end has passed.
+func (c *ceremony) endInTime() {
+	for now := range time.Tick(time.Second) {
+		if protocol.Expired(*c.end.Load(), now) {
+			c.conn.Close()
+			return
+		}
+	}
+}
+
+// endAt sets the time at which a guarded process ends.
+func (c *ceremony) endAt(end time.Time) { c.end.Store(&end) }
+
+// checkNewKey checks what the act of a generation leaves to the server. The key must be generated on an HSM that the act names, and
+// one that is to stay there must not be extractable.
+func (c *ceremony) checkNewKey(o protocol.KeyObject) error {
+	if !c.setup.Guarded() {
+		return nil
+	}
+
+	if _, on, named := strings.Cut(o.Act, " on "); named && !slices.Contains(strings.Split(on, ","), c.setup.Member) {
+		return fmt.Errorf("%w: the key belongs on %s, not on %s", quorum.ErrNotGranted, on, c.setup.Member)
+	}
+
+	membersOwn := o.Purpose == base.PurposeCheckpoint || o.Purpose == base.PurposeProbe
+	if staysHere := membersOwn || c.setup.Role == protocol.RoleOffline; staysHere && o.Replicable {
+		return fmt.Errorf("%w: such a key must not be able to leave its HSM", quorum.ErrNotGranted)
+	}
+	return c.checkOwnID(o)
+}
+
+// checkOwnID refuses a new key whose CKA_ID could be that of another key.
+func (c *ceremony) checkOwnID(o protocol.KeyObject) error {
+	if c.setup.Guarded() && !o.HasOwnID() {
+		return fmt.Errorf("%w: the CKA_ID %x was not made for this key", quorum.ErrNotGranted, o.ID)
 	}
 	return nil
 }
@@ -72,7 +138,7 @@ func (c *ceremony) checkOwnName(member string) error {
 }
 
 // useOnce refuses an act that was already carried out on this token under the same warrant. It is for acts whose repetition would
-// fill the token or destroy a copy again. Repeating any other act has the same result as the first time.
+// make another key, destroy a copy again, or open an offline HSM again. Repeating the others can only leave more copies on the token.
 func (c *ceremony) useOnce(act string) error {
 	if !c.setup.Guarded() {
 		return nil
@@ -103,7 +169,7 @@ func (c *ceremony) recordedLogin(user uint, info pkcs11.TokenInfo, login func() 
 		journal, source = pintries.OfSO(journal), c.setup.SOPIN
 	}
 
-	// A PIN from shares has no source. It was checked against the commitments of a set that was made here.
+	// A PIN from shares has no source. Each attempt with one takes a quorum of officers, and [pinShares.joinShares] spares the last.
 	if source.Name == "" {
 		return login()
 	}
@@ -114,7 +180,7 @@ func (c *ceremony) recordedLogin(user uint, info pkcs11.TokenInfo, login func() 
 	}
 	defer unlock()
 
-	record, err := pintries.Read(journal, c.serial, source)
+	record, err := pintries.Read(journal, token.SerialOf(info), source)
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}

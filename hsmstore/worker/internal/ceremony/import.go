@@ -122,6 +122,10 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 		return protocol.Imported{}, err
 	}
 
+	if err := imp.ceremony.checkOwnID(q.Key); err != nil {
+		return protocol.Imported{}, err
+	}
+
 	// Each wrapping pair gets one blob, so that nobody can use it as a padding oracle.
 	im := imp.state
 	awaitsBlob := im != nil && !im.blobReceived

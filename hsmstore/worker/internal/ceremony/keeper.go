@@ -1,7 +1,6 @@
 package ceremony
 
 import (
-	"cmp"
 	"fmt"
 	"net"
 	"os"
@@ -14,13 +13,8 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-const (
-	// joiningTime is how long the PIN of a new offline member is kept, which has no activation to say so.
-	joiningTime = 2 * time.Hour
-
-	// keepingGrace lets the server end an activation first, so that its last requests finish.
-	keepingGrace = 15 * time.Second
-)
+// keepingGrace lets the server end an activation first, so that its last requests finish.
+const keepingGrace = 15 * time.Second
 
 // keepPIN makes this process the keeper of an offline member's user PIN. It closes the token and forgets the SO PIN. From then on
 // it lends the user PIN to the member's other processes, so that the server never has it.
@@ -49,8 +43,10 @@ func (ps *pinShares) keepPIN(struct{}) (none struct{}, err error) {
 
 	c.keeping = true
 	go lend(lending, c.pin)
-	if c.setup.Guarded() {
-		go closeAt(c.conn, time.Now().Add(cmp.Or(ps.lasts, joiningTime)+keepingGrace))
+
+	// The officers have agreed to a duration from their shares on. When the keeper ends, a signer ends those that borrowed the PIN.
+	if ps.lasts > 0 {
+		c.endAt(ps.joinedAt.Add(ps.lasts + keepingGrace))
 	}
 	return none, nil
 }
@@ -72,17 +68,6 @@ func lend(lending *net.UnixConn, pin string) {
 			return
 		}
 		if _, err := lending.Write([]byte{0}); err != nil {
-			return
-		}
-	}
-}
-
-// closeAt ends the keeper at the time that the officers have agreed to, whatever the server does. The signer then kills the
-// processes that have borrowed the PIN.
-func closeAt(conn net.Conn, end time.Time) {
-	for now := range time.Tick(time.Second) {
-		if protocol.Expired(end, now) {
-			conn.Close()
 			return
 		}
 	}

@@ -36,6 +36,9 @@ func (c *ceremony) generate(keys []protocol.KeyObject) ([]protocol.CreatedKey, e
 				err = c.mayHold(o.Purpose)
 			}
 			if err == nil {
+				err = c.checkNewKey(o)
+			}
+			if err == nil {
 				err = c.useOnce(o.Act)
 			}
 			if err == nil {
@@ -246,7 +249,8 @@ func (c *ceremony) clearCopy(q protocol.ClearKey) (struct{}, error) {
 		}
 		_, name, ours := protocol.ParseLabel(string(v[pkcs11.CKA_LABEL]))
 		if ours && name != q.Name {
-			return none, fmt.Errorf("CKA_ID %x is key %s on the token, not %s; nothing was destroyed", q.ID, name, q.Name)
+			other := fmt.Errorf("CKA_ID %x is key %s on the token, not %s; nothing was destroyed", q.ID, name, q.Name)
+			return none, protocol.Forbidden(other)
 		}
 		if !ours && c.setup.Guarded() { // it could be an adopted key
 			return none, fmt.Errorf("another program's object has the CKA_ID %x; remove it with the vendor's tools", q.ID)

@@ -23,6 +23,11 @@ func Main(c *child.Process) error {
 		}
 	}()
 
+	if c.Setup.Guarded() {
+		cer.endAt(time.Now().Add(guardedLifetime))
+		go cer.endInTime()
+	}
+
 	d := dispatcher{
 		ceremony: cer,
 		wrapper:  newWrapper(cer),
@@ -32,7 +37,7 @@ func Main(c *child.Process) error {
 
 	for {
 		f, err := protocol.ReadFrame(c.Reader)
-		if errors.Is(err, net.ErrClosed) { // the time of a keeper is over
+		if errors.Is(err, net.ErrClosed) { // the time of a guarded process is over
 			return nil
 		}
 		if err != nil {

@@ -23,7 +23,7 @@ func (c *ceremony) checkGranted(act string) error {
 
 // mayGenerate checks the grant for key generation: the act is granted and is about this exact key.
 func (c *ceremony) mayGenerate(o protocol.KeyObject) error {
-	// The act may end with "on" and a list of members, which mayCopy checks.
+	// The act may end with "on" and a list of members, which mayCopy and checkNewKey check.
 	onAll := quorum.GenerateKeyAct(o.Name, o.Purpose.String(), o.Algorithm, o.Subject)
 	aboutThisKey := o.Act == onAll || strings.HasPrefix(o.Act, onAll+" on ")
 	if !aboutThisKey {

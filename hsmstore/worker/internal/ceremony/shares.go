@@ -35,6 +35,7 @@ type pinShares struct {
 	joined  *protocol.ShareSet      // the set whose PIN the token accepted
 
 	lasts      time.Duration // of the activation that the shares were asked for
+	joinedAt   time.Time     // when they were combined
 	mustRotate bool          // shares were combined, and their PIN is still in force
 	newUserPIN bool          // this process has given the token a user PIN that nobody has seen
 }
@@ -103,6 +104,12 @@ func (ps *pinShares) newShareKey(q protocol.AskShares) (out protocol.OpenedForSh
 func (ps *pinShares) checkAsk(q protocol.AskShares) error {
 	if ps.key != nil {
 		return protocol.Faultf(protocol.ExitProtocol, "a ceremony asks for shares once")
+	}
+
+	// Each set costs the token an attempt, unless it is the one in force.
+	twice := len(q.Sets) == 2 && q.Sets[0].ID == q.Sets[1].ID
+	if len(q.Sets) > 2 || twice {
+		return protocol.Faultf(protocol.ExitProtocol, "a PIN has one set of shares, or two after a crash")
 	}
 
 	inRange := q.Minutes > 0 && q.Minutes <= int(protocol.MaxActivation/time.Minute)
@@ -190,11 +197,13 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 		}
 
 		// A single set may use the token's last attempt: no person knows that PIN, so nobody could log in to clear the count.
-		spareLast := len(ps.sets) > 1
+		// Behind a signer it must be known to be in force, because an intruder can have a set drawn that never is.
+		spareLast := len(ps.sets) > 1 || ps.isOnlyDrawn(set)
 		if _, err = ps.ceremony.login(user, spareLast); err == nil {
 			// The login shows which set is in force, which a crash may have kept from the account.
 			out.Set = set.ID
 			ps.joined = &set
+			ps.joinedAt = time.Now()
 			ps.mustRotate = true
 			err = ps.recordSet("split", set)
 			break
@@ -208,6 +217,23 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 
 	ps.shares = nil
 	return out, err
+}
+
+// isOnlyDrawn reports whether a guarded process cannot tell from the account that a set is in force.
+func (ps *pinShares) isOnlyDrawn(set protocol.ShareSet) bool {
+	if !ps.ceremony.setup.Guarded() {
+		return false
+	}
+
+	hash, err := set.Hash()
+	if err != nil {
+		return true
+	}
+	a, err := account.Read(ps.ceremony.setup.Account())
+	if err != nil {
+		return true
+	}
+	return a.Split[set.Of].Current != hash
 }
 
 // newShares generates and splits the next PIN. The token keeps its old PIN until the server has stored the shares and sends
@@ -260,6 +286,13 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 		act = quorum.AddMemberAct(q.Member, ps.ceremony.serial, string(protocol.RoleOffline))
 	case setup.DeviceSO:
 		return protocol.DeviceSOError(q.Member)
+	}
+
+	// The first user PIN of an offline member opens it without any shares, so its act is good for one.
+	if q.Of == protocol.PINOfUser && ps.ceremony.checkGranted(act) == nil {
+		if err := ps.ceremony.useOnce(act); err != nil {
+			return err
+		}
 	}
 
 	// A ceremony that has combined the shares of this PIN must replace them, and needs no act for that. But then it must not

@@ -64,6 +64,7 @@ func (c *Process) Address(serial string, others ...string) (token.Address, error
 	return token.Address{
 		Module: s.Module, Reserved: s.Reserved, Label: s.Label, Serial: serial, Others: others, Native: s.Native,
 		DeviceSettings: s.DeviceSettings,
+		LabelDecides:   s.Guarded() && s.Serial == "",
 	}, nil
 }
 

@@ -63,8 +63,9 @@ func checkIsKey(t *Token, h pkcs11.ObjectHandle, q protocol.DestroyKey, want cry
 	// The officers approved a name. Calling a key adopted, or giving another label, must not lead to another key of ours.
 	label := string(v[pkcs11.CKA_LABEL])
 	_, name, ours := protocol.ParseLabel(label)
-	if q.Pin.Adopted == nil && label != q.Label {
-		return fmt.Errorf("it is %q, not %q", label, q.Label)
+	asExpected := ours && label == q.Label
+	if q.Pin.Adopted == nil && !asExpected {
+		return protocol.Forbidden(fmt.Errorf("it is %q, not %q", label, q.Label))
 	}
 	if ours && name != q.Name {
 		return fmt.Errorf("%w: it is key %s, not %s", quorum.ErrNotGranted, name, q.Name)
@@ -76,11 +77,14 @@ func checkIsKey(t *Token, h pkcs11.ObjectHandle, q protocol.DestroyKey, want cry
 	}
 
 	got, err := t.PublicOf(h, alg)
+	if err != nil && alg.Symmetric() && !ours {
+		return err // nothing else says which key this is
+	}
 	if err != nil {
 		return nil // EC private keys do not show their public half
 	}
 	if k, ok := got.(interface{ Equal(crypto.PublicKey) bool }); !ok || !k.Equal(want) {
-		return errors.New("its public key belongs to another key")
+		return protocol.Forbidden(errors.New("its public key belongs to another key"))
 	}
 
 	return nil

@@ -210,7 +210,7 @@ func (t *Token) FindLabelled(o protocol.KeyObject) (pkcs11.ObjectHandle, error) 
 		return 0, token.Classify("reading the label", err)
 	}
 	if string(as[0].Value) != o.Label() {
-		return 0, fmt.Errorf("key %x is %q on the token, not %q", o.ID, as[0].Value, o.Label())
+		return 0, protocol.Forbidden(fmt.Errorf("key %x is %q on the token, not %q", o.ID, as[0].Value, o.Label()))
 	}
 
 	return h, nil

@@ -54,11 +54,20 @@ func (w *worker) checkAdoption(k *workerKey, p protocol.PinnedKey) error {
 		return fmt.Errorf("%w: the officers have not approved %.200q", quorum.ErrNotGranted, act)
 	}
 
-	// The act names a public key, but the server names the object. A secret key sends its check value with each MAC instead.
+	// The act names a public key, but the server names the object. For a secret key, see [worker.isOfOtherSecret].
 	if k.Alg.Symmetric() {
 		return nil
 	}
 	return w.token.CheckShownPublicKey(k.Handle, k.public)
+}
+
+// isOfOtherSecret reports whether a MAC was made by another key than the server has claimed. A secret key shows which it is only by
+// the check value that it computes with each request, and an intruder would not compare that.
+func (w *worker) isOfOtherSecret(k *workerKey, input, mac []byte) bool {
+	if !w.child.Setup.Guarded() || !k.Alg.Symmetric() {
+		return false
+	}
+	return !k.Alg.Verify(k.public, input, mac)
 }
 
 // mayRetire refuses the retirement of the cluster, which cannot be undone, unless the officers have approved it.

@@ -19,13 +19,19 @@ func (w *worker) login(soleNodeInService bool) error {
 	}
 	defer unlock()
 
-	record, err := pintries.Read(setup.Journal, w.serial, setup.UserPIN)
-	if err != nil {
-		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
-	}
 	info, err := w.token.Module.GetTokenInfo(w.token.Slot)
 	if err != nil {
 		return token.Classify("C_GetTokenInfo", err)
+	}
+
+	// The enrolled serial number of a replacement is the server's claim, and each new claim would get a clean record.
+	serial := w.serial
+	if setup.Guarded() {
+		serial = token.SerialOf(info)
+	}
+	record, err := pintries.Read(setup.Journal, serial, setup.UserPIN)
+	if err != nil {
+		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
 
 	count := token.CountWrongPINs(info, pkcs11.CKU_USER)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -120,9 +121,9 @@ func (w *worker) resolveBinding(k *workerKey, p protocol.PinnedKey, changeable b
 	}
 	switch ours := labelErr == nil; {
 	case ours && p.Adopted != nil:
-		return fmt.Errorf("its label says that it was generated here for %s: it is not an adopted key", labelled)
+		return protocol.Forbidden(fmt.Errorf("its label says that it was generated here for %s: it is not an adopted key", labelled))
 	case ours && labelled != p.Purpose:
-		return fmt.Errorf("its label says that it was generated for %s, not for %s", labelled, p.Purpose)
+		return protocol.Forbidden(fmt.Errorf("its label says that it was generated for %s, not for %s", labelled, p.Purpose))
 	case !ours && w.child.Setup.Guarded():
 		if err := w.checkAdoption(k, p); err != nil {
 			return err
@@ -141,7 +142,7 @@ func (w *worker) resolveBinding(k *workerKey, p protocol.PinnedKey, changeable b
 		case err != nil:
 			return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 		case !agrees:
-			return fmt.Errorf("the worker's journal knows this key with another purpose or subject")
+			return protocol.Forbidden(errors.New("the worker's journal knows this key with another purpose or subject"))
 		}
 
 		k.binding.Purpose = p.Purpose
@@ -347,6 +348,9 @@ func (w *worker) signAll(
 		fastest = min(fastest, signed[i].Took)
 		if sigs[i], err = k.Alg.EncodeSignature(append(signed[i].Value, check...)); err != nil {
 			sigs[i] = nil // it has an impossible length, and the server counts nil as a wrong signature
+		}
+		if w.isOfOtherSecret(k, inputs[i], sigs[i]) {
+			sigs[i] = nil
 		}
 		if e, ok := keyuse.EnvelopeIn(k.binding.Purpose, messages[i]); ok {
 			sigs[i] = k.contentKey(e, sigs[i])

@@ -21,6 +21,7 @@ type Address struct {
 	Label, Serial    string   // see [FindSlot]
 	Others           []string // serial numbers of the other members
 	Native           bool
+	LabelDecides     bool // Serial is only the server's claim, so it does not find a token with another label
 	protocol.DeviceSettings
 }
 
@@ -63,6 +64,11 @@ func (a Address) Find(m *pkcs11.Ctx) (*Token, pkcs11.TokenInfo, error) {
 	}
 	if err != nil {
 		return nil, info, err
+	}
+
+	if a.LabelDecides && info.Label != a.Label {
+		other := fmt.Errorf("%w: token %s has the label %q, and not %q", protocol.ErrForeign, SerialOf(info), info.Label, a.Label)
+		return nil, info, &protocol.Fault{Code: protocol.ExitForeign, Err: protocol.Forbidden(other)}
 	}
 
 	// A replacement keeps the enrolled serial number, which the journal and the signed texts use.

@@ -242,7 +242,7 @@ func (t *Token) CheckShownPublicKey(private pkcs11.ObjectHandle, want crypto.Pub
 	}
 
 	if k, ok := half.key.(interface{ Equal(crypto.PublicKey) bool }); !ok || !k.Equal(want) {
-		return errors.New("the token does not show the approved public key for this object")
+		return protocol.Forbidden(errors.New("the token does not show the approved public key for this object"))
 	}
 	return nil
 }
