@@ -96,6 +96,7 @@ type Stored struct {
 	PolicyMistakes  []PolicyMistake
 	PatternMistakes []PatternMistake
 	Retried         []jobs.Job // CRL uploads and notices that keep failing
+	Ceilings        Ceilings
 
 	Judges []func(*checkup.Present) checkup.Verdict // of the features, each with the facts that it has gathered
 	Use    Use                                      // empty in development

@@ -20,7 +20,7 @@ var checks = []func(*judge){
 	(*judge).quotas, (*judge).keys, (*judge).addAllDeclared, (*judge).rotations,
 	(*judge).restore, (*judge).archive,
 	(*judge).https, (*judge).credentials, policyMistakes, (*judge).endpoints,
-	(*judge).qualifySummaries, (*judge).unusedFeatures, (*judge).oneUser,
+	(*judge).qualifySummaries, (*judge).unusedFeatures, (*judge).oneUser, (*judge).ceilings,
 }
 
 // Judge makes the report for a set of facts.

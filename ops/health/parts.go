@@ -46,6 +46,7 @@ type Parts struct {
 	Uploads   *publish.Publisher
 	Keyless   keyless.Issuers
 	Endpoints *endpoint.Watcher
+	Ceilings  CeilingSource
 	Features  Features
 	Dev       bool // features are on to be tried, so none is noted as unused
 
@@ -146,7 +147,7 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 	s.Settings = p.LoadSettings()
 
 	for _, read := range []func(context.Context, *Stored) error{
-		p.readIssuers, p.readRecipients, p.readSetup, p.readRetried, p.readSchedules, p.readPolicyMistakes,
+		p.readIssuers, p.readRecipients, p.readSetup, p.readRetried, p.readSchedules, p.readPolicyMistakes, p.readCeilings,
 	} {
 		if err := read(ctx, &s); err != nil {
 			return s, err

@@ -157,6 +157,7 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 
 	t.Step("requests have no terms until the officers approve the first ceilings", func() {
 		expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(p), "none")
+		p.Says(0, "The signer has no ceilings", "status")
 		early := ask(p, "key", "generate", "early", "--purpose", "document", "--algorithm", "P-256")
 		expect.Lacks(t, "a request without ceilings", p.Run(0, "approve", "show", early, "--json"), `"terms"`)
 

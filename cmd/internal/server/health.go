@@ -23,7 +23,7 @@ func (s *servingCA) newHealth() healthViews {
 	parts := &health.Parts{
 		Node: s.cfg.NodeID, Started: s.started, Dev: s.dev, Features: checks,
 		Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority, Publisher: s.crls, Policies: s.policies,
-		Copies: s.outbound.copies, Uploads: s.outbound.publish, Keyless: s.keyless, Endpoints: s.endpoints,
+		Copies: s.outbound.copies, Uploads: s.outbound.publish, Keyless: s.keyless, Endpoints: s.endpoints, Ceilings: s.ceilings(),
 		Rows: s.db.CA(), Quotas: s.db.Uses(), Entries: s.db, Jobs: s.db.Jobs(), Machines: s.machines,
 		Disks: disksOf(s.cfg, s.on), BackupDir: s.cfg.ManifestDir(), UnwrittenBackup: &s.unwrittenBackup,
 		Sets: s.sets, WantsSets: !s.dev && !s.cfg.Backup.External,

@@ -1,0 +1,61 @@
+package health
+
+import (
+	"context"
+	"fmt"
+
+	"chancery/api"
+	"chancery/feature/checkup"
+)
+
+// CeilingSource compares the ceilings that officers have approved with those that the policies need.
+type CeilingSource interface {
+	InUse(ctx context.Context) bool
+	Report(ctx context.Context) (api.Ceilings, error)
+}
+
+// Ceilings is what the officers have yet to approve. It is empty in development.
+type Ceilings struct {
+	Lacking   bool // there is a signer, and it has none
+	Differing int  // entries that a request for the ceilings would change
+}
+
+func (p *Parts) readCeilings(ctx context.Context, s *Stored) error {
+	if p.Dev {
+		return nil
+	}
+	if !p.Ceilings.InUse(ctx) {
+		s.Ceilings.Lacking = p.SignerFolder != ""
+		return nil
+	}
+
+	report, err := p.Ceilings.Report(ctx)
+	if err != nil {
+		return fmt.Errorf("reading the ceilings: %w", err)
+	}
+	s.Ceilings.Differing = len(report.Needed)
+	return nil
+}
+
+// ceilings advises a request for the ceilings. Neither case is a finding: a CA without ceilings works, and so does one whose ceilings
+// lack a built-in profile that nobody uses.
+func (j *judge) ceilings() {
+	const cure = "chancery hsm ceilings propose"
+
+	if j.Ceilings.Lacking {
+		j.report.Notes = append(j.report.Notes, api.Note{
+			Check: "no-ceilings",
+			Text:  checkup.Say("The signer has no ceilings, so an intruder in the server could get certificates of any lifetime and name"),
+			Cure:  cure,
+		})
+	}
+
+	if j.Ceilings.Differing > 0 {
+		j.report.Notes = append(j.report.Notes, api.Note{
+			Check: "ceilings-differ",
+			Text: checkup.Say("The ceilings differ from what the policies need, so clients may be refused. Entries that differ: %d",
+				j.Ceilings.Differing),
+			Cure: cure,
+		})
+	}
+}

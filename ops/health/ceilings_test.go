@@ -1,0 +1,26 @@
+package health_test
+
+import (
+	"testing"
+
+	"chancery/ops/health"
+	"chancery/test/kit/expect"
+)
+
+func TestCeilingsToApproveAreNoted(t *testing.T) {
+	for check, ceilings := range map[string]health.Ceilings{
+		"no-ceilings":     {Lacking: true},
+		"ceilings-differ": {Differing: 2},
+	} {
+		f := sound(year)
+		f.Ceilings = ceilings
+
+		status := f.report().Status()
+		if len(status.Notes) != 1 {
+			t.Fatalf("the notes are %+v, want %s alone", status.Notes, check)
+		}
+		expect.Equal(t, "the check", status.Notes[0].Check, check)
+		expect.Contains(t, "the cure", status.Notes[0].Cure, "hsm ceilings propose")
+		expect.Equal(t, "the state", status.State, "ok")
+	}
+}
