@@ -94,6 +94,11 @@ func (b *Board) grantUnlessOutdated(ctx context.Context, f inForce, rec Record, 
 		return err
 	}
 
+	// The terms may build on a key that another node has just made, and a cancellation is for good.
+	if terms.In(rec.Parameters) {
+		b.cfg.AwaitOtherNodes(ctx)
+	}
+
 	why := b.checkTerms(ctx, p.Action, rec)
 	if why != nil && !errors.Is(why, errTermsChanged) {
 		return why

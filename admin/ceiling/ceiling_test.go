@@ -418,6 +418,11 @@ func TestOnlyHigherVersionsReplace(t *testing.T) {
 	expect.Equal(t, "the change of a request that does not concern it", inForce.ChangeBetween(wide, wide), ceiling.Entries{})
 }
 
+func TestVersionThatCouldNotBeRaisedIsRefused(t *testing.T) {
+	_, err := ceiling.NewSet(ceiling.Entries{"profile web": {Version: 1 << 53}})
+	expect.Error(t, "NewSet", err, "its version is above")
+}
+
 func TestAllowancesThatCannotBeShownAreRefused(t *testing.T) {
 	keys := []string{"k"}
 	certificates := func(change func(*ceiling.Certificates)) ceiling.Allowance { return profile(day, serverAuth, change) }
@@ -449,7 +454,8 @@ func TestWords(t *testing.T) {
 		"ssh default": "key ssh signs SSH certificates for up to 8h, backdated by up to 0s; principals app-*, ip:10.0.0.0/8; except " +
 			`app-admin; always with "force-command=ls *"; extensions permit-pty, "login@example.com with any value"; at most 100 an hour`,
 		"signing release": "key release signs files or digests; at most 100 an hour; each approved by 1 of rita",
-		"profile code":    "nothing",
+
+		"profile code (version 2)": "nothing",
 	} {
 		expect.Equal(t, "the words for "+name, words[name], want)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -32,6 +33,9 @@ type name struct {
 	address netip.Addr // of kindIP
 }
 
+// managedID is the one URI that may have spaces: Cisco ISE looks a device up by it (see package san).
+var managedID = regexp.MustCompile(`^(?i:id):[\w.-]+([ :][\w.-]+)*$`)
+
 // textName returns a name of the kind kindUnknown if programs could read it as another one than the rules do.
 func textName(kind nameKind, value string) name {
 	isPlain := value != "" && !strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' || r == '\\' || r == 0x7f })
@@ -42,6 +46,8 @@ func textName(kind nameKind, value string) name {
 	case kindEmail, kindUPN:
 		_, host, _ := strings.Cut(value, "@")
 		isPlain = isPlain && isHost(host)
+	case kindURI:
+		isPlain = isPlain || managedID.MatchString(value)
 	}
 
 	if !isPlain {

@@ -57,9 +57,15 @@ func (s *Set) Entries() Entries {
 	return s.entries
 }
 
+// maxVersion is far below 2^53, from where the canonical JSON of a request rounds numbers, and the next version would not be higher.
+const maxVersion = 1 << 32
+
 func readEntry(name string, e Entry) (rules []*rule, err error) {
 	if e.Version == 0 {
 		return nil, errors.New("it has no version")
+	}
+	if e.Version > maxVersion {
+		return nil, fmt.Errorf("its version is above %d", maxVersion)
 	}
 
 	for _, a := range e.Allowances {

@@ -156,6 +156,8 @@ func SubjectRuleTexts(patterns dn.Name) (texts []string) {
 func (p *Profile) commonNameBound() ceiling.CommonNameRule {
 	limitsNames := len(p.Names.Permit) > 0 || len(p.Names.Deny) > 0 && slices.Contains(p.Names.Kinds, san.DNS)
 	switch {
+	case limitsNames && p.Template != "" && p.forServers():
+		return ceiling.PermittedHost
 	case !limitsNames || !p.Takes(dn.CN):
 		return ""
 	case p.Subject.CommonName == AnyText && p.forServers():

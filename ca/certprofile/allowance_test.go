@@ -81,6 +81,7 @@ func TestCeilingsJudgeNamesAsProfilesDo(t *testing.T) {
 		uri:spiffe://lab.example/build uri:spiffe://lab.example/build/7 uri:spiffe://lab.example/builder uri:https://a.lab.example:8443/x
 		uri:urn:line:4:a uri:urn:line:42 upn:jane@lab.example upn:jörg@other.example sid:S-1-5-21-1-2-3-500 sid:S-1-5-21-1-2-33
 		device:lab-1 device:LAB-2/1.2.3 device:OTHER`)
+	names = append(names, "uri:ID:Microsoft Endpoint Manager:GUID:7")
 
 	for _, rule := range rules {
 		for _, list := range []string{"permit", "deny"} {
@@ -108,6 +109,19 @@ func TestCeilingOfAFreeCommonName(t *testing.T) {
 		`"names": {"kinds": ["dns"], "min": 0, "permit": ["dns:lab.example"]}`)
 	for cn, refusal := range map[string]string{"Printer 7": "", "a.lab.example": "", "bank.example": "attribute", "10.0.0.1": "attribute"} {
 		c := &x509.Certificate{KeyUsage: x509.KeyUsageDigitalSignature, Subject: pkix.Name{CommonName: cn}}
+		_, err := judgedBy(t, p.BoundsOfRequests(), c)
+		expect.Outcome(t, "the CN "+cn, err, refusal)
+	}
+}
+
+func TestCeilingOfATemplateBoundsTheCommonName(t *testing.T) {
+	p := profileWith(t, `"key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"], "template": "{}", `+
+		`"names": {"kinds": ["dns"], "permit": ["dns:lab.example"]}`)
+	for cn, refusal := range map[string]string{"a.lab.example": "", "bank.example": "attribute"} {
+		c := &x509.Certificate{
+			KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+			Subject: pkix.Name{CommonName: cn},
+		}
 		_, err := judgedBy(t, p.BoundsOfRequests(), c)
 		expect.Outcome(t, "the CN "+cn, err, refusal)
 	}

@@ -307,7 +307,7 @@ func TestCeilingsAfterALoss(whole *testing.T) {
 		b.resume(2)
 
 		expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(b.WithSigner), before)
-		b.Says(0, "profile lab\n  nothing", "hsm", "ceilings", "show")
+		b.Says(0, "profile lab (version 2)\n  nothing", "hsm", "ceilings", "show")
 		b.Act("hsm", "ceilings", "propose")
 		expectCeilingsInStep(b.WithSigner)
 	})

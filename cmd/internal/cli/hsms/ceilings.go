@@ -55,8 +55,10 @@ func ceilingsShowCommand() *cobra.Command {
 }
 
 func printCeilings(w io.Writer, report api.Ceilings) {
-	fmt.Fprintf(w, "Ceilings  %s\n", cmp.Or(plaintext.Visible(report.Digest), "none"))
-	if report.Enforced != report.Digest {
+	// People compare this line with their signer's, so it must be the digest of what they read below, whatever the server says.
+	digest := report.Approved.Digest()
+	fmt.Fprintf(w, "Ceilings  %s\n", cmp.Or(digest, "none"))
+	if report.Enforced != digest {
 		fmt.Fprintf(w, "Enforced  %s: this node's signer has not been told yet\n", cmp.Or(plaintext.Visible(report.Enforced), "none"))
 	}
 	printEntries(w, report.Approved)

@@ -113,7 +113,7 @@ func (w *worker) admit(id uint64, k *workerKey, b *keyuse.Binding, kind keyuse.K
 		w.refuse(id, err)
 		return false
 	}
-	return w.count(id, verdict, len(messages), now)
+	return w.count(id, verdict, len(messages), now, begunUnder != set)
 }
 
 // leaveWarrantsToTheServer passes the messages that need a warrant, although it has seen none. An honest server asks for them only under
@@ -135,14 +135,17 @@ func checkOneKind(b *keyuse.Binding, kind keyuse.Kind, messages [][]byte) error 
 	return nil
 }
 
-// count reports whether a key is still below its rate with n more messages. Otherwise it has answered the request.
-func (w *worker) count(id uint64, v ceiling.Verdict, n int, now time.Time) bool {
+// count reports whether a key is still below its rate with n more messages. Otherwise it has answered the request. If the
+// ceilings have just changed, an honest server may have counted against a higher rate, so there is no alarm.
+func (w *worker) count(id uint64, v ceiling.Verdict, n int, now time.Time, justChanged bool) bool {
 	if v.PerHour == 0 {
 		return true
 	}
 
 	err := w.ceilings.counts.Take(v.Counter, uint64(n), v.PerHour, now)
 	switch {
+	case errors.Is(err, rates.ErrSpent) && justChanged:
+		w.reply(id, protocol.StatusRefused, []byte(err.Error()))
 	case errors.Is(err, rates.ErrSpent):
 		w.refuse(id, err)
 	case err != nil:
