@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/admin/quorum"
+	"chancery/admin/terms"
 	"chancery/audit"
 )
 
@@ -48,6 +49,10 @@ type Action struct {
 	// Overtaken reports that a request would undo something that was decided after it was made; made is the index of its ledger
 	// entry. After [ErrOvertaken] the request is shown as obsolete, and after any error it fails if it is approved. It may be nil.
 	Overtaken func(ctx context.Context, made uint64, parameters []byte) error
+
+	// Terms returns the certificates or signatures that the request approves, once there are ceilings. A pending request is cancelled
+	// if the answer changes, or becomes a *refusal.Error. It may be nil.
+	Terms func(ctx context.Context, parameters []byte) (terms.Terms, error)
 }
 
 // ErrUnchecked is the obstacle of a request that needs a PIN which has not been tried on its HSM yet. The next sweep tries it.

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"chancery/admin/quorum"
+	"chancery/admin/terms"
 	"chancery/audit"
 )
 
@@ -15,6 +16,8 @@ type Grant struct {
 	hash    [32]byte
 	warrant *quorum.Warrant // nil at genesis
 	storage Storage         // of its request; nil at genesis
+
+	forSigner *terms.Warrant // nil unless its request has terms
 
 	mu   sync.Mutex
 	left map[string]int // how often an act may still be spent
@@ -137,6 +140,14 @@ func (g *Grant) Warrant() (*quorum.Warrant, bool) {
 		return nil, false
 	}
 	return g.warrant, true
+}
+
+// ForSigner returns the warrant that goes with each certificate or signature of the grant. It is nil unless the request has terms.
+func (g *Grant) ForSigner() *terms.Warrant {
+	if g == nil {
+		return nil
+	}
+	return g.forSigner
 }
 
 // Hash names the grant in the entries of its acts (TagGrant). It is zero for nil.

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"chancery/admin/quorum"
+	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
 
 // PermitGrace is how long a [Permit] outlasts the time for voting on its request.
-const PermitGrace = 24 * time.Hour
+const PermitGrace = terms.Grace
 
 // Permit is the evidence that a release was approved. A [Grant] exists once, in one process. A permit can be made again from the
 // votes, on any node, so that a requester who was cut off can collect the remaining signatures. Each of those is made only once,
@@ -20,6 +21,7 @@ const PermitGrace = 24 * time.Hour
 type Permit struct {
 	parameters ReleaseParameters
 	grant      [32]byte
+	forSigner  *terms.Warrant
 }
 
 // Parameters returns what the approvers signed.
@@ -27,6 +29,9 @@ func (p *Permit) Parameters() ReleaseParameters { return p.parameters }
 
 // Grant returns the hash by which the intents of the signatures name the approval.
 func (p *Permit) Grant() [32]byte { return p.grant }
+
+// ForSigner is as [Grant.ForSigner].
+func (p *Permit) ForSigner() *terms.Warrant { return p.forSigner }
 
 // Permit verifies the approval of a release again. The state in the request's row decides nothing: the votes must verify, and must
 // be those of a grant in the ledger. It returns a *refusal.Error for a release that may not be signed.
@@ -56,7 +61,7 @@ func (b *Board) Permit(ctx context.Context, id string) (*Permit, error) {
 		return nil, refusal.New(refusal.Closed, "", "the officers or the quorum have changed since the request was made; make a new one")
 	}
 
-	grant, err := b.verifyGrant(ctx, f, rec, p)
+	w, err := b.verifyGrant(ctx, f, rec, p)
 	if err != nil {
 		return nil, err
 	}
@@ -64,18 +69,18 @@ func (b *Board) Permit(ctx context.Context, id string) (*Permit, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Permit{parameters: parameters, grant: grant}, nil
+	return &Permit{parameters: parameters, grant: w.Grant(), forSigner: forSigner(w, rec.Parameters)}, nil
 }
 
-// verifyGrant returns the hash of a request's grant, once the stored votes have given the same hash as the grant's entry.
-func (b *Board) verifyGrant(ctx context.Context, f inForce, rec Record, p quorum.Proposal) ([32]byte, error) {
+// verifyGrant returns the warrant of a request's grant, once the stored votes have given the same hash as the grant's entry.
+func (b *Board) verifyGrant(ctx context.Context, f inForce, rec Record, p quorum.Proposal) (*quorum.Warrant, error) {
 	entry, err := b.cfg.Ledger.Leaf(ctx, rec.GrantLeaf)
 	if err != nil {
-		return [32]byte{}, fmt.Errorf("reading the grant: %w", err)
+		return nil, fmt.Errorf("reading the grant: %w", err)
 	}
 	votes, err := b.cfg.Storage.Votes(ctx, rec.Hash)
 	if err != nil {
-		return [32]byte{}, fmt.Errorf("reading votes: %w", err)
+		return nil, fmt.Errorf("reading votes: %w", err)
 	}
 
 	// These are the votes that the grant counted. Their time was checked when it was made.
@@ -83,12 +88,12 @@ func (b *Board) verifyGrant(ctx context.Context, f inForce, rec Record, p quorum
 	deciding, _ := f.roster.Deciding(conditionsOf(p.Action, rec.Parameters).Panel).DecidingVotes(approvals)
 	w, err := b.warrantOf(f, rec, p, deciding, p.NotBefore)
 	if err != nil {
-		return [32]byte{}, err
+		return nil, err
 	}
 
 	grant, _ := entry.Hash(audit.TagGrant)
 	if entry.Op != audit.OpGrant || grant != w.Grant() {
-		return [32]byte{}, fmt.Errorf("%w: proposal %s: the ledger has no such grant", audit.ErrTampered, quorum.ProposalID(rec.Hash))
+		return nil, fmt.Errorf("%w: proposal %s: the ledger has no such grant", audit.ErrTampered, quorum.ProposalID(rec.Hash))
 	}
-	return grant, nil
+	return w, nil
 }

@@ -138,7 +138,7 @@ func (b *Board) grant(ctx context.Context, f inForce, rec Record, p quorum.Propo
 	// The grant itself exists only in memory. After a crash from here on, the next start records the request as failed.
 	rec.Grant = spend.Grant
 	rec.State = Approved
-	b.enqueue(job{rec: rec, p: p, grant: officersGrant(w, p.Acts, b.cfg.Storage)})
+	b.enqueue(job{rec: rec, p: p, grant: officersGrant(w, p.Acts, rec.Parameters, b.cfg.Storage)})
 	return nil
 }
 
@@ -158,8 +158,8 @@ func (b *Board) warrantOf(f inForce, rec Record, p quorum.Proposal, votes []quor
 }
 
 // officersGrant makes the grant of a warrant that was checked and spent.
-func officersGrant(w *quorum.Warrant, acts []string, storage Storage) *Grant {
-	g := &Grant{hash: w.Grant(), warrant: w, storage: storage, left: make(map[string]int)}
+func officersGrant(w *quorum.Warrant, acts []string, parameters []byte, storage Storage) *Grant {
+	g := &Grant{hash: w.Grant(), warrant: w, storage: storage, forSigner: forSigner(w, parameters), left: make(map[string]int)}
 	for _, a := range acts {
 		g.left[a]++
 	}

@@ -78,8 +78,10 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 	}
 
 	why := b.cfg.Actions[a.Asked.Action].obsolete(ctx, rec)
-	if why == nil && errors.Is(b.checkTerms(ctx, a.Asked.Action, rec), errTermsChanged) {
-		why = errTermsChanged
+	if why == nil {
+		if err := b.checkTerms(ctx, a.Asked.Action, rec); errors.Is(err, errTermsChanged) {
+			why = err
+		}
 	}
 	if why == nil {
 		return a, nil

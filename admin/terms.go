@@ -39,7 +39,7 @@ func (b *Board) WithTerms(ctx context.Context, action string, parameters []byte)
 	}
 
 	own := terms.Without(parameters)
-	needed, err := b.cfg.SignerTerms.For(ctx, action, own)
+	needed, err := b.neededTerms(ctx, action, own)
 	if err != nil {
 		return nil, err
 	}
@@ -52,6 +52,34 @@ func (b *Board) WithTerms(ctx context.Context, action string, parameters []byte)
 		return nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
 	}
 	return parameters, nil
+}
+
+// neededTerms joins the ceilings that a request changes with what its action says that it approves.
+func (b *Board) neededTerms(ctx context.Context, action string, parameters []byte) (terms.Terms, error) {
+	needed, err := b.cfg.SignerTerms.For(ctx, action, parameters)
+	if err != nil {
+		return terms.Terms{}, err
+	}
+
+	derive := b.cfg.Actions[action].Terms
+	if derive == nil || !b.cfg.SignerTerms.InUse(ctx) {
+		return needed, nil
+	}
+
+	approved, err := derive(ctx, parameters)
+	if err != nil {
+		return terms.Terms{}, err
+	}
+	approved.Ceilings = needed.Ceilings
+	return approved, nil
+}
+
+// forSigner returns the warrant that a signer needs beside a message, or nil for a request without terms.
+func forSigner(votes *quorum.Warrant, parameters []byte) *terms.Warrant {
+	if !terms.In(parameters) {
+		return nil
+	}
+	return &terms.Warrant{Votes: *votes, Parameters: parameters}
 }
 
 // completeAsk returns the parameters of a new request with their terms. Like the acts, these are never taken from the requester.
@@ -72,9 +100,12 @@ func (b *Board) completeAsk(ctx context.Context, a Ask, parameters []byte) ([]by
 // errTermsChanged is why a request can no longer work whose terms were derived from another state of the policies.
 var errTermsChanged = fmt.Errorf("the ceilings that it needs have changed in the meantime: %w", ErrOvertaken)
 
-// checkTerms returns errTermsChanged for a pending request that would get other terms if it were made now.
+// checkTerms returns errTermsChanged for a pending request that would get other terms if it were made now, or none at all.
 func (b *Board) checkTerms(ctx context.Context, action string, rec Record) error {
 	now, err := b.WithTerms(ctx, action, rec.Parameters)
+	if refused := refusal.As(err); refused != nil {
+		return fmt.Errorf("%s: %w", refused.Detail, errTermsChanged)
+	}
 	if err != nil {
 		return err
 	}

@@ -4,9 +4,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
+
+	"chancery/audit/base"
 )
 
 // AnyUsage is the OID of anyExtendedKeyUsage (RFC 5280 §4.2.1.12).
@@ -32,12 +35,23 @@ var (
 	oidCommonName = mustOID("2.5.4.3")
 	onlyAnyUsage  = []oid{mustOID(AnyUsage)}
 
-	// sensitiveUsages are any usage, code, timestamps, OCSP (RFC 5280 §4.2.1.12) and documents (RFC 9336 §3.1).
-	sensitiveUsages = []oid{
-		mustOID(AnyUsage), mustOID("1.3.6.1.5.5.7.3.3"), mustOID("1.3.6.1.5.5.7.3.8"), mustOID("1.3.6.1.5.5.7.3.9"),
-		mustOID("1.3.6.1.5.5.7.3.36"),
+	// usageOfPurpose has the usages for code, timestamps, OCSP (RFC 5280 §4.2.1.12) and documents (RFC 9336 §3.1).
+	usageOfPurpose = map[base.Purpose]oid{
+		base.PurposeCode:      mustOID("1.3.6.1.5.5.7.3.3"),
+		base.PurposeTimestamp: mustOID("1.3.6.1.5.5.7.3.8"),
+		base.PurposeOCSP:      mustOID("1.3.6.1.5.5.7.3.9"),
+		base.PurposeDocument:  mustOID("1.3.6.1.5.5.7.3.36"),
 	}
+
+	// sensitiveUsages are those, and any usage.
+	sensitiveUsages = slices.AppendSeq([]oid{mustOID(AnyUsage)}, maps.Values(usageOfPurpose))
 )
+
+// IsSensitiveUsage reports whether a certificate with an extended key usage, given as its OID, needs a warrant.
+func IsSensitiveUsage(text string) bool {
+	id, err := parseOID(text)
+	return err == nil && slices.Contains(sensitiveUsages, id)
+}
 
 // certificateRule is [Certificates], parsed.
 type certificateRule struct {
@@ -243,5 +257,6 @@ func (r *certificateRule) allowsAsCommonName(a attribute, names []name) bool {
 func (c *certificate) isConstrainedBy(required *Rules) bool {
 	own := c.constraints
 	permitsTheSame := containsAll(required.Permit, own.Permit) && containsAll(own.Permit, required.Permit)
-	return c.isCA && c.endsPath && permitsTheSame && containsAll(own.Deny, required.Deny)
+	endsPath := c.hasPathLen && c.pathLen == 0
+	return c.isCA && endsPath && permitsTheSame && containsAll(own.Deny, required.Deny)
 }

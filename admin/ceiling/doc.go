@@ -10,5 +10,8 @@
 // A signer's workers enforce the ceilings. The server runs the same check before it writes an intent, so that its clients get ordinary
 // refusals, and each refusal of the signer is an alarm.
 //
+// Some messages need a warrant besides, which package terms checks. approved.go compares a certificate with the one that officers have
+// approved, and ownkey.go has the certificates that the server gets for its own keys without a vote.
+//
 // Begin with allowance.go, and then read [Set.Check].
 package ceiling

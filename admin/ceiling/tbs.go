@@ -21,13 +21,17 @@ type certificate struct {
 	notBefore, notAfter time.Time
 	subject             []attribute
 
+	rawSubject, spki []byte
+	rawExtensions    cryptobyte.String // the contents of their list
+
 	keyUsage    x509.KeyUsage
 	extKeyUsage []oid
 	names       []name
 	others      []oid // the extensions that have no member here
 
 	isCA        bool
-	endsPath    bool // its pathLenConstraint is 0
+	hasPathLen  bool
+	pathLen     int
 	constraints Rules
 }
 
@@ -110,14 +114,15 @@ func parseCertificate(tbs []byte) (*certificate, error) {
 	}
 
 	c := &certificate{}
-	var validity, subject cryptobyte.String
+	var validity, subject, spki cryptobyte.String
 	hasValidity := s.ReadASN1(&validity, tag.SEQUENCE) && readTime(&validity, &c.notBefore) && readTime(&validity, &c.notAfter)
 	if !hasValidity || !validity.Empty() {
 		return nil, malformed
 	}
-	if !s.ReadASN1(&subject, tag.SEQUENCE) || !c.readSubject(subject) || !s.SkipASN1(tag.SEQUENCE) {
+	if !s.ReadASN1Element(&subject, tag.SEQUENCE) || !c.readSubject(subject) || !s.ReadASN1Element(&spki, tag.SEQUENCE) {
 		return nil, malformed
 	}
+	c.spki = spki
 
 	field, hasField := only(s, explicit(3))
 	extensions, hasList := only(field, tag.SEQUENCE)
@@ -127,7 +132,13 @@ func parseCertificate(tbs []byte) (*certificate, error) {
 	return c, c.readExtensions(extensions)
 }
 
-func (c *certificate) readSubject(names cryptobyte.String) bool {
+func (c *certificate) readSubject(der []byte) bool {
+	names, ok := only(der, tag.SEQUENCE)
+	if !ok {
+		return false
+	}
+	c.rawSubject = der
+
 	for !names.Empty() {
 		var set cryptobyte.String
 		if !names.ReadASN1(&set, tag.SET) {
@@ -169,6 +180,8 @@ var (
 const maxExtensions = 256
 
 func (c *certificate) readExtensions(list cryptobyte.String) error {
+	c.rawExtensions = list
+
 	seen := make([]oid, 0, 16)
 	for !list.Empty() {
 		var e cryptobyte.String
@@ -235,9 +248,8 @@ func (c *certificate) readBasicConstraints(value cryptobyte.String) bool {
 		ok = fields.ReadASN1Boolean(&c.isCA)
 	}
 	if ok && c.isCA && !fields.Empty() {
-		var levels int
-		ok = fields.ReadASN1Integer(&levels)
-		c.endsPath = levels == 0
+		ok = fields.ReadASN1Integer(&c.pathLen) && c.pathLen >= 0
+		c.hasPathLen = true
 	}
 	return ok && fields.Empty()
 }

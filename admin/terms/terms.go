@@ -6,6 +6,9 @@
 //
 // A request has terms only once the installation has ceilings, or if it asks for the first ones.
 //
+// Terms change the ceilings, or say which certificates and signatures a request approves. Such a request with its votes is a [Warrant],
+// and a [Judge] compares it with the message that a key is asked to sign.
+//
 // To add a kind of term, give it a member in [Terms], and a line each in [Terms.Check] and [Terms.Words].
 package terms
 
@@ -18,12 +21,17 @@ import (
 
 	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
+	"chancery/internal/plaintext"
 )
 
 // Terms are those of one request.
 type Terms struct {
 	// Ceilings are the entries that come into force with the grant.
 	Ceilings ceiling.Entries `json:"ceilings,omitempty"`
+
+	// Each of these may be signed once, under the request's warrant.
+	Certificates []ceiling.Approved `json:"certificates,omitempty"`
+	Signatures   *Signatures        `json:"signatures,omitzero"`
 }
 
 const member = "terms"
@@ -33,6 +41,15 @@ var changesCeilings = []string{
 	"set-ceilings", "change-policy", "connect-program", "generate-key", "adopt-key", "import-key", "rotate-key", "make-issuer",
 	"adopt-issuer", "rotate-issuer",
 }
+
+const (
+	issueCertificate = "issue-certificate"
+	signFile         = "sign-file"
+	signRelease      = "sign-release"
+)
+
+// mostCertificates says how many certificates the terms of an action may have.
+var mostCertificates = map[string]int{"make-issuer": 1, "rotate-issuer": 2, "cross-sign": 1, "sign-subordinate": 1, issueCertificate: 1}
 
 // MayChangeCeilings reports whether the terms of an action may have ceilings.
 func MayChangeCeilings(action string) bool { return slices.Contains(changesCeilings, action) }
@@ -45,12 +62,53 @@ func (t Terms) Check(action string) error {
 	if _, err := ceiling.NewSet(t.Ceilings); err != nil {
 		return fmt.Errorf("terms: %w", err)
 	}
+
+	if err := t.checkCertificates(action); err != nil {
+		return fmt.Errorf("terms: %w", err)
+	}
+	if err := t.checkSignatures(action); err != nil {
+		return fmt.Errorf("terms: %w", err)
+	}
 	return nil
 }
 
+func (t Terms) checkCertificates(action string) error {
+	if most := mostCertificates[action]; len(t.Certificates) > most {
+		return fmt.Errorf("a request to %.64q approves at most %d certificates", action, most)
+	}
+
+	forCAs := action != issueCertificate
+	for _, a := range t.Certificates {
+		isCA, err := a.Check()
+		if err != nil {
+			return err
+		}
+		if isCA != forCAs {
+			return fmt.Errorf("a request to %.64q cannot approve a certificate of this kind", action)
+		}
+	}
+	return nil
+}
+
+func (t Terms) checkSignatures(action string) error {
+	if t.Signatures == nil {
+		return nil
+	}
+	if action != signFile && action != signRelease {
+		return fmt.Errorf("a request to %.64q cannot approve signatures", action)
+	}
+	return t.Signatures.check()
+}
+
+// The kinds of a [Line].
+const (
+	OfCeiling = "ceiling"
+	OfWarrant = "warrant"
+)
+
 // Line is one term in words.
 type Line struct {
-	Kind    string // one word, such as "ceiling"
+	Kind    string // [OfCeiling] or [OfWarrant]
 	Subject string // what it is about
 	Text    string
 }
@@ -59,8 +117,16 @@ type Line struct {
 func (t Terms) Words() (lines []Line) {
 	for _, entry := range t.Ceilings.Words() {
 		for _, allowance := range entry.Allowances {
-			lines = append(lines, Line{Kind: "ceiling", Subject: entry.Entry, Text: allowance})
+			lines = append(lines, Line{Kind: OfCeiling, Subject: entry.Entry, Text: allowance})
 		}
+	}
+
+	for _, a := range t.Certificates {
+		lines = append(lines, Line{Kind: OfWarrant, Subject: "issuer " + plaintext.Visible(a.Issuer), Text: a.Words()})
+	}
+	if s := t.Signatures; s != nil {
+		text := fmt.Sprintf("signatures: %d, each once; the tree of their digests has the root %s", s.Count, s.Root)
+		lines = append(lines, Line{Kind: OfWarrant, Subject: plaintext.Visible(s.Ceiling), Text: text})
 	}
 	return lines
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"chancery/admin"
+	"chancery/admin/terms"
+	"chancery/internal/refusal"
 )
 
 // Handler is what a server does about a request. All but Execute may be nil. [admin.Action] says when the board calls each.
@@ -17,6 +19,7 @@ type Handler[P any] struct {
 	Recheck   func(ctx context.Context, p P) error
 	Obstacle  func(ctx context.Context, effort admin.Effort, p P) error
 	Overtaken func(ctx context.Context, made uint64, p P) error
+	Terms     func(ctx context.Context, p P) (terms.Terms, error)
 	Execute   func(ctx context.Context, g *admin.Grant, p P) (result any, err error)
 }
 
@@ -36,6 +39,9 @@ func (r Request[P]) Bind(h Handler[P]) admin.Action {
 	}
 	if h.Overtaken != nil {
 		action.Overtaken = b.overtaken
+	}
+	if h.Terms != nil {
+		action.Terms = b.terms
 	}
 	return action
 }
@@ -105,6 +111,14 @@ func (b bound[P]) obstacle(ctx context.Context, effort admin.Effort, parameters 
 		return err
 	}
 	return b.handler.Obstacle(ctx, effort, p)
+}
+
+func (b bound[P]) terms(ctx context.Context, parameters []byte) (terms.Terms, error) {
+	p, err := b.request.Decode(parameters)
+	if err != nil {
+		return terms.Terms{}, refusal.New(refusal.BadProposal, "parameters", "%v", err)
+	}
+	return b.handler.Terms(ctx, p)
 }
 
 func (b bound[P]) overtaken(ctx context.Context, made uint64, parameters []byte) error {

@@ -25,6 +25,8 @@ type Request[P any] struct {
 	Describe, Advise func(P) []Line
 	// Effect is needed by a request that changes policies, or brings keys or CAs, so that it changes their ceilings too.
 	Effect func(P) (Effect, error)
+	// CheckTerms refuses terms that approve something else than the parameters ask for. It may be nil.
+	CheckTerms func(P, terms.Terms) error
 }
 
 // Line is one line about a request at the command line. Its text may quote the requester.
@@ -85,6 +87,11 @@ func (r Request[P]) mean(parameters []byte) (Meaning, error) {
 	t, err := terms.Of(r.Name, parameters)
 	if err != nil {
 		return Meaning{}, err
+	}
+	if r.CheckTerms != nil {
+		if err := r.CheckTerms(p, t); err != nil {
+			return Meaning{}, err
+		}
 	}
 
 	m := Meaning{Acts: acts, Terms: t.Words()}

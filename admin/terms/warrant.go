@@ -1,0 +1,193 @@
+package terms
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/mod/sumdb/tlog"
+
+	"chancery/admin/ceiling"
+	"chancery/admin/quorum"
+	"chancery/audit/base"
+	"chancery/internal/pgptrailer"
+)
+
+// Grace is how long a warrant outlasts the time for voting on its request. A ceremony may wait for shares, and a requester collects the
+// signatures of a release afterwards.
+const Grace = 24 * time.Hour
+
+// Warrant is the votes for a request with the parameters that they sign. It comes with a message that needs approval.
+type Warrant struct {
+	Votes      quorum.Warrant `json:"votes"`
+	Parameters []byte         `json:"parameters"` // canonical JSON
+
+	// For a signature, these place the message among the [Signatures] of the terms.
+	Leaf  int64            `json:"leaf,omitzero"`
+	Proof tlog.RecordProof `json:"proof,omitempty"`
+}
+
+// Use is one certificate or signature of a request, and the message on which it is spent.
+type Use struct {
+	Request [32]byte // the hash of the proposal
+	Index   int64    // among the certificates or the signatures of its terms
+
+	Message [32]byte  // SHA-256
+	Claimed time.Time // the time of signing that the message claims; zero: none
+}
+
+// Judge decides on the messages for which [ceiling.Set.Check] demands a warrant. It keeps nothing, so it cannot know of a replay.
+type Judge struct {
+	Ceilings *ceiling.Set
+	Clock    ceiling.Clock
+	Ledger   base.LedgerID
+	Roster   [32]byte // the digest of the one in force
+	OwnKeys  ceiling.OwnKeys
+}
+
+// Check refuses a message that a key is asked to sign, unless the warrant, which may be nil, is for exactly that. The caller must spend
+// the use before the key signs. There is none for a message that turns out to need no warrant.
+func (j Judge) Check(key string, need ceiling.NeededWarrant, message []byte, w *Warrant) (*Use, error) {
+	why := j.whyNeeded(need, message)
+	if why == "" {
+		return nil, nil
+	}
+	if w == nil {
+		return nil, fmt.Errorf("key %s signs %s only with a warrant, and there is none", key, why)
+	}
+
+	use, err := j.check(key, need, message, w)
+	if err != nil {
+		return nil, fmt.Errorf("the warrant does not let key %s sign this: %w", key, err)
+	}
+	use.Request = quorum.ProposalHash(w.Votes.Proposal)
+	use.Message = sha256.Sum256(message)
+	return &use, nil
+}
+
+// whyNeeded describes a message that needs a warrant, and returns "" for the two kinds that the server gets for its own keys.
+func (j Judge) whyNeeded(need ceiling.NeededWarrant, message []byte) string {
+	switch {
+	case need.Because == ceiling.IsCA:
+		return "the certificate of a CA"
+
+	case need.Because == ceiling.SensitiveUsage:
+		if err := ceiling.CheckForOwnKey(message, j.OwnKeys); err != nil {
+			return fmt.Sprintf("a certificate with this usage (%v)", err)
+		}
+		return ""
+
+	case need.Allowance.Certificates != nil:
+		return "a certificate that needs approval"
+
+	case isOfUserID(message):
+		return ""
+	}
+	return "a file or a digest"
+}
+
+// isOfUserID reports whether a message is for the signature over an OpenPGP key's user ID. The type is hashed last, so that signature
+// cannot pass for one over a file (RFC 9580 §5.2.4).
+func isOfUserID(message []byte) bool {
+	_, trailer, err := pgptrailer.Split(message)
+	return err == nil && trailer.Type == pgptrailer.Certification
+}
+
+func (j Judge) check(key string, need ceiling.NeededWarrant, message []byte, w *Warrant) (Use, error) {
+	isSignature := need.Allowance != nil && need.Allowance.Use == ceiling.Signatures
+
+	// The approvers come from the ceiling, so a request cannot bring its own. They decide on no certificate.
+	var approvers *quorum.Panel
+	if isSignature {
+		approvers = need.Allowance.Approvers
+	}
+
+	p, err := j.verify(w, approvers)
+	if err != nil {
+		return Use{}, err
+	}
+	t, err := Of(p.Action, w.Parameters)
+	if err != nil {
+		return Use{}, err
+	}
+
+	if !isSignature {
+		return j.findCertificate(t.Certificates, key, message, p.NotBefore)
+	}
+	if need.Allowance.Checked && !saysChecked(p) {
+		return Use{}, errors.New("nobody has checked the files")
+	}
+	return j.findSignature(t.Signatures, key, message, w, p.NotBefore)
+}
+
+// verify returns the request of a warrant that is valid now, and that the approvers or else the officers in force have signed.
+func (j Judge) verify(w *Warrant, approvers *quorum.Panel) (quorum.Proposal, error) {
+	p, err := quorum.DecodeProposal(w.Votes.Proposal)
+	if err != nil {
+		return p, err
+	}
+	if quorum.ParametersDigest(w.Parameters) != p.Parameters {
+		return p, errors.New("the parameters are not those that were signed")
+	}
+
+	ends := p.Expires.Add(Grace)
+	tooEarly := j.Clock.Now.Before(p.NotBefore.Add(-j.Clock.Slack))
+	tooLate := j.Clock.Now.After(ends.Add(j.Clock.Slack))
+	if tooEarly || tooLate {
+		return p, fmt.Errorf("it is valid from %s to %s", p.NotBefore.Format(time.RFC3339), ends.Format(time.RFC3339))
+	}
+	return w.Votes.CheckFor(approvers, j.Ledger, j.Roster, p.NotBefore)
+}
+
+// saysChecked reports whether a request is a release whose files somebody besides the requester has checked. See admin.SignReleaseAct.
+func saysChecked(p quorum.Proposal) bool {
+	act := p.Acts[0]
+	byOthers := strings.HasSuffix(act, " checked-by approvers") || strings.HasSuffix(act, " checked-by server")
+	return p.Action == signRelease && byOthers
+}
+
+func (j Judge) findCertificate(approved []ceiling.Approved, key string, tbs []byte, asked time.Time) (Use, error) {
+	if len(approved) == 0 {
+		return Use{}, errors.New("it is for no certificate")
+	}
+
+	var reasons []string
+	for i, a := range approved {
+		err := j.Ceilings.CheckApproved(a, key, tbs, asked, j.Clock, j.OwnKeys)
+		if err == nil {
+			return Use{Index: int64(i)}, nil
+		}
+		reasons = append(reasons, err.Error())
+	}
+	return Use{}, fmt.Errorf("the certificate is not the approved one: %s", strings.Join(reasons, ", or "))
+}
+
+func (j Judge) findSignature(approved *Signatures, key string, message []byte, w *Warrant, asked time.Time) (Use, error) {
+	if approved == nil {
+		return Use{}, errors.New("it is for no signature")
+	}
+
+	listsKey := func(a ceiling.Allowance) bool { return slices.Contains(a.Keys, key) }
+	if !slices.ContainsFunc(j.Ceilings.Entries()[approved.Ceiling].Allowances, listsKey) {
+		return Use{}, errors.New("it is for another key")
+	}
+
+	leaf, claimed, err := leafOf(message)
+	if err != nil {
+		return Use{}, err
+	}
+	root, _ := quorum.ParseHash(approved.Root) // Of has checked it
+	if tlog.CheckRecord(w.Proof, approved.Count, root, w.Leaf, leaf) != nil {
+		return Use{}, errors.New("the file is not among the approved ones")
+	}
+
+	beforeRequest := claimed.Before(asked.Add(-j.Clock.Slack))
+	inFuture := claimed.After(j.Clock.Now.Add(j.Clock.Slack))
+	if !claimed.IsZero() && (beforeRequest || inFuture) {
+		return Use{}, errors.New("the signing time is not between the request and now")
+	}
+	return Use{Index: w.Leaf, Claimed: claimed}, nil
+}
