@@ -184,8 +184,7 @@ func (c *ceilings) enforced() (*ceiling.Set, error) {
 	return set, err
 }
 
-// check refuses a request that is above the key's ceiling. The messages that need a warrant pass: their callers have spent a grant,
-// where the policy demands one.
+// check refuses a request that is above the key's ceiling. [door.checkWarrants] goes on with the verdict.
 func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (ceiling.Verdict, error) {
 	form := opKinds[req.Op].Form()
 	if form == ceiling.Fixed {

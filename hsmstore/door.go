@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyuse"
@@ -72,6 +73,8 @@ type SignRequest struct {
 	Private     []audit.Private
 	// Contents has the TSTInfo of each message that is a timestamp, so that its time can be checked against the ceiling.
 	Contents [][]byte
+	// Warrant is the approval of Message. Under ceilings, the certificate of a CA needs one, and so does all that a policy has approved.
+	Warrant *terms.Warrant
 
 	batch      [][]byte     // set by BeginBatch and BeginUses, in place of Message
 	uses       audit.Uses   // set by BeginUses
@@ -84,8 +87,9 @@ const defaultAttempts = 3
 // with req.Projections in one transaction, and returns the one Operation that may
 // sign req.Message once. The operation must be closed.
 //
-// Errors before the intent: ErrRefused (key, op and message do not match), a *refusal.Error (it is above the key's ceiling), ErrRate,
-// ErrUnavailable, ErrBusy. An error of the ledger (audit.ErrUnavailable, audit.ErrConflict …) means that no intent can be acted upon.
+// Errors before the intent: ErrRefused (key, op and message do not match), a *refusal.Error (it is above the key's ceiling, or lacks
+// its warrant), ErrRate, ErrUnavailable, ErrBusy. An error of the ledger (audit.ErrUnavailable, audit.ErrConflict …) means that no intent
+// can be acted upon.
 func (k *Key) Begin(ctx context.Context, req SignRequest) (*Operation, error) {
 	if st := k.ShownState(); st != KeyUsable {
 		return nil, stateError{k.name, st}
@@ -109,6 +113,10 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 	}
 
 	verdict, err := dr.ceilings.check(ctx, k, req)
+	if err != nil {
+		return nil, k.countRefusal(req.Op, err)
+	}
+	warrant, err := dr.checkWarrants(ctx, k, req, verdict)
 	if err != nil {
 		return nil, k.countRefusal(req.Op, err)
 	}
@@ -216,7 +224,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 		ctx: ctx, key: k, req: req, opened: opened, queued: true,
 		job: signJob{
 			key: k, intent: opened.Index, message: req.Message, digest: digest, onlyOn: onlyOn, maxAttempts: req.MaxAttempts,
-			contents: dr.ceilings.contentsToSend(req),
+			contents: dr.ceilings.contentsToSend(req), warrant: warrant,
 		},
 	}, nil
 }

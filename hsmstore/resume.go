@@ -56,6 +56,11 @@ func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Op
 		return nil, err
 	}
 
+	warrant, err := dr.checkResumed(ctx, k, req, o)
+	if err != nil {
+		return nil, err
+	}
+
 	// The attempts before the crash count against the intent's limit, and only the workers' journals know of them.
 	tries, sum, err := dr.journalledAttempts(spki, o.Index)
 	if err != nil {
@@ -76,10 +81,28 @@ func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Op
 			intent:      o.Index,
 			message:     req.Message,
 			digest:      digest,
+			warrant:     warrant,
 			maxAttempts: uint8(maxAttempts - sum),
 			tries:       tries,
 			maybeSigned: true,
 		}}, nil
+}
+
+// checkResumed is [door.checkWarrants] for a message whose grant has ended with its process.
+func (dr *door) checkResumed(ctx context.Context, k *Key, req SignRequest, o audit.Opened) ([]byte, error) {
+	verdict, err := dr.ceilings.check(ctx, k, req)
+	if err != nil {
+		return nil, err
+	}
+	if len(verdict.Warrants) == 0 {
+		return nil, nil
+	}
+
+	grant, _ := o.Leaf.Hash(audit.TagGrant)
+	if req.Warrant, err = dr.warrantOfGrant(ctx, grant); err != nil {
+		return nil, err
+	}
+	return dr.checkWarrants(ctx, k, req, verdict)
 }
 
 // journalledAttempts counts by the members' journals how often a key was used under an intent.

@@ -23,6 +23,7 @@ type signJob struct {
 	digest      []byte   // of message, by the key's hash
 	batchPart   [][]byte // instead of message and digest: a part of a batch, sent as one request
 	contents    [][]byte // that travel with the messages, in their order; see [keyuse.Enclose]
+	warrant     []byte   // that travels with message; nil: none
 	onlyOn      *member  // the member that must sign; nil: any that holds the key
 	maxAttempts uint8
 	exempt      keyuse.Kind // keyuse.KindCheckpoint or keyuse.KindProbe, which need no intent; otherwise 0
@@ -63,6 +64,9 @@ func (job *signJob) frame(id uint64) []byte {
 	frame := protocol.SignFrame(id, job.key.id, job.intent, enclosed[0])
 	if job.proof != nil {
 		return protocol.SignCheckpointFrame(id, *job.proof, frame)
+	}
+	if job.warrant != nil {
+		return protocol.SignWarrantedFrame(id, job.warrant, frame)
 	}
 	return frame
 }

@@ -155,6 +155,25 @@ func SignSeveralFrame(id uint64, key KeyID, intent uint64, messages [][]byte) []
 	return b
 }
 
+// OpSignWarranted is OpSign for a message that needs approval. Its payload has two items: the JSON of a terms.Warrant, and the payload of
+// an OpSign.
+const OpSignWarranted byte = 92
+
+// SignWarrantedFrame adds a warrant to a [SignFrame].
+func SignWarrantedFrame(id uint64, warrant, signFrame []byte) []byte {
+	payload := JoinItems([][]byte{warrant, signFrame[frameHeader:]})
+	return FinishFrame(append(NewFrame(id, OpSignWarranted, len(payload)), payload...))
+}
+
+// ParseSignWarranted splits the payload of a [SignWarrantedFrame]. Both results are nil for anything else.
+func ParseSignWarranted(payload []byte) (warrant, request []byte) {
+	items := SplitItems(payload)
+	if len(items) != 2 {
+		return nil, nil
+	}
+	return items[0], items[1]
+}
+
 // JoinItems encodes the messages or signatures of an [OpSignSeveral].
 func JoinItems(items [][]byte) (b []byte) {
 	for _, item := range items {

@@ -6,16 +6,19 @@ import (
 	"time"
 
 	"chancery/admin/ceiling"
+	"chancery/admin/terms"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/rates"
+	"chancery/hsmstore/protocol/warrants"
 )
 
 // ceilingGuard is what a guarded worker needs to enforce the ceilings.
 type ceilingGuard struct {
-	inForce *account.Ceilings
-	counts  *rates.Counts
+	inForce  *account.Ceilings
+	counts   *rates.Counts
+	warrants warrants.Records
 
 	mu               sync.Mutex
 	latest, previous *ceiling.Set // as this worker has seen them
@@ -28,7 +31,7 @@ func (w *worker) guardCeilings() (err error) {
 		return nil
 	}
 
-	g := &ceilingGuard{inForce: account.CeilingsOf(setup.Folder)}
+	g := &ceilingGuard{inForce: account.CeilingsOf(setup.Folder), warrants: warrants.Of(setup.Folder)}
 	if g.latest, _, err = g.inForce.Current(); err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
@@ -72,9 +75,9 @@ func (w *worker) unpack(b *keyuse.Binding, enclosed [][]byte) (messages, content
 	return keyuse.Unpack(b.Purpose, enclosed)
 }
 
-// admit reports whether a request is within the ceilings, and counts it if so. Otherwise it has answered the request. kind is that of
-// its last message.
-func (w *worker) admit(id uint64, k *workerKey, b *keyuse.Binding, kind keyuse.Kind, messages, contents [][]byte) bool {
+// admit reports whether a request is within the ceilings and has the warrant that it needs. If so, it has counted the request and spent
+// the warrant. Otherwise it has answered the request. kind is that of its last message.
+func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind, messages, contents [][]byte) bool {
 	if w.ceilings == nil {
 		return true
 	}
@@ -92,34 +95,43 @@ func (w *worker) admit(id uint64, k *workerKey, b *keyuse.Binding, kind keyuse.K
 	}
 
 	if err := checkOneKind(b, kind, messages); err != nil {
-		w.refuse(id, err)
+		w.refuse(f.ID, err)
 		return false
 	}
 
 	q := ceiling.Request{Key: k.name, Form: kind.Form(), Messages: messages, Contents: contents}
 	clock := ceiling.SignerClock(now)
-	verdict, err := set.Check(q, clock)
+	verdict, uses, err := w.checkUnder(set, clock, q, f.warrant)
+	if fault, isFault := errors.AsType[*protocol.Fault](err); isFault {
+		w.fail(fault)
+		return false
+	}
 	if err != nil {
 		// It is refused either way. But a request that a change of the ceilings has overtaken is no sign of an intruder.
-		if _, before := begunUnder.Check(q, clock); before == nil {
-			w.reply(id, protocol.StatusRefused, []byte(err.Error()))
+		if _, _, before := w.checkUnder(begunUnder, clock, q, f.warrant); before == nil {
+			w.reply(f.ID, protocol.StatusRefused, []byte(err.Error()))
 			return false
 		}
-		w.refuse(id, err)
+		w.refuse(f.ID, err)
 		return false
 	}
 
-	if err := leaveWarrantsToTheServer(verdict.Warrants); err != nil {
-		w.refuse(id, err)
-		return false
-	}
-	return w.count(id, verdict, len(messages), now, begunUnder != set)
+	// The warrant is spent last, so that no other refusal wastes it.
+	return w.count(f.ID, verdict, len(messages), now, begunUnder != set) && w.spend(f.ID, uses)
 }
 
-// leaveWarrantsToTheServer passes the messages that need a warrant, although it has seen none. An honest server asks for them only under
-// a grant, or for a key of its own. So the signer does not yet keep an intruder from getting the certificate of a CA, a certificate
-// with a sensitive usage, or a signature that needs approval. This is the one place where it would demand their warrants.
-func leaveWarrantsToTheServer([]ceiling.NeededWarrant) error { return nil }
+// checkUnder judges a request by some ceilings, and changes nothing.
+func (w *worker) checkUnder(
+	set *ceiling.Set, clock ceiling.Clock, q ceiling.Request, warrant []byte,
+) (ceiling.Verdict, []terms.Use, error) {
+	verdict, err := set.Check(q, clock)
+	if err != nil {
+		return verdict, nil, err
+	}
+
+	uses, err := w.checkWarrants(set, clock, q, verdict.Warrants, warrant)
+	return verdict, uses, err
+}
 
 // checkOneKind keeps a message from being judged as the kind of another one in its request.
 func checkOneKind(b *keyuse.Binding, kind keyuse.Kind, messages [][]byte) error {

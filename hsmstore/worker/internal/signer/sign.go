@@ -220,7 +220,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		w.refuse(f.ID, err)
 		return
 	}
-	if !w.admit(f.ID, k, &b, p.Kind, messages, contents) {
+	if !w.admit(f, k, &b, p.Kind, messages, contents) {
 		return
 	}
 
@@ -253,6 +253,14 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 	}
 
 	sigs, fastest, err := w.signAll(session, k, messages, f.arrived)
+	if err == nil && p.Kind == keyuse.KindProof {
+		last := len(messages) - 1
+		if err := w.recordOwnKey(k, messages[last], sigs[last]); err != nil {
+			w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
+			return
+		}
+	}
+
 	rv, fromModule := err.(pkcs11.Error)
 	fromCluster := fromModule && w.native
 	switch {

@@ -60,6 +60,7 @@ type job struct {
 	protocol.Frame
 	arrived time.Time
 	proof   *protocol.Continuation // of a checkpoint; may be nil
+	warrant []byte                 // the JSON of a terms.Warrant; may be empty
 }
 
 // Main runs a signing worker. It opens the token, and then serves requests until the socket closes or something fails.
@@ -129,6 +130,8 @@ func Main(c *child.Process) error {
 				w.jobs <- job{Frame: f, arrived: time.Now()}
 			case protocol.OpSignCheckpoint:
 				w.jobs <- checkpointJob(f)
+			case protocol.OpSignWarranted:
+				w.jobs <- warrantedJob(f)
 			default:
 				control <- f
 				continue

@@ -1,0 +1,194 @@
+// Package warrants keeps what a signer must remember in order to judge warrants: which of them are spent, and which keys are its own.
+//
+// Both are kept for the whole node, because the workers of all HSMs must know them. They are files in a folder that the workers write
+// and the server can read. They are not lines of the node's account, since that is read as a whole, and one release can have ten
+// thousand signatures.
+package warrants
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"chancery/admin/ceiling"
+	"chancery/admin/quorum"
+	"chancery/admin/terms"
+	"chancery/audit/base"
+	"chancery/hsmstore/protocol"
+	"chancery/internal/safefile"
+)
+
+// ErrSpent means that a certificate or a signature of a request was made with other bytes.
+var ErrSpent = errors.New("the warrant was already spent on another message")
+
+// Records are those of one signer. They are safe for concurrent use, also by several processes.
+type Records struct{ signer protocol.SignerFolder }
+
+// Of returns the records in a signer's folder.
+func Of(folder protocol.SignerFolder) Records { return Records{folder} }
+
+// folder has a name like those of all files that belong to one ledger, which a restore sets aside.
+func (r Records) folder() string { return filepath.Join(r.signer.Journals(), "hsm-signer.warrants") }
+
+func (r Records) path(kind string, hash [32]byte) string {
+	return filepath.Join(r.folder(), kind+"-"+quorum.HexHash(hash))
+}
+
+// A request has one file, with a slot for each index:
+//
+//	SHA-256 of the message ‖ the time that it claims, in seconds since 1970, u64 ‖ zeros
+//
+// A slot that is all zeros, or beyond the end, is not spent. No slot crosses a sector, so a power cut cannot tear one.
+const slotSize = 64
+
+// Spent returns how a certificate or a signature of a request was used, or nil if it was not.
+func (r Records) Spent(request [32]byte, index int64) (*terms.Use, error) {
+	file, err := os.Open(r.path("spent", request))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading which warrants are spent: %w", err)
+	}
+	defer file.Close()
+
+	var slot [slotSize]byte
+	if _, err := file.ReadAt(slot[:], index*slotSize); err != nil && err != io.EOF {
+		return nil, fmt.Errorf("reading which warrants are spent: %w", err)
+	}
+	if slot == [slotSize]byte{} {
+		return nil, nil
+	}
+
+	use := &terms.Use{Request: request, Index: index, Message: [32]byte(slot[:32])}
+	if seconds := binary.BigEndian.Uint64(slot[32:]); seconds != 0 {
+		use.Claimed = time.Unix(int64(seconds), 0).UTC()
+	}
+	return use, nil
+}
+
+// CheckUnspent returns [ErrSpent] if the use was spent on another message. The same one may be signed again, as failover and the
+// resumption after a crash need.
+func (r Records) CheckUnspent(use terms.Use) error {
+	earlier, err := r.Spent(use.Request, use.Index)
+	if err != nil {
+		return err
+	}
+	if earlier != nil && earlier.Message != use.Message {
+		return fmt.Errorf("request %s: %w", quorum.ProposalID(use.Request), ErrSpent)
+	}
+	return nil
+}
+
+// Spend is [Records.CheckUnspent], and has flushed the use to disk when it returns nil.
+func (r Records) Spend(use terms.Use) error {
+	unlock, err := r.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	if err := r.CheckUnspent(use); err != nil {
+		return err
+	}
+
+	// The same message is written again, because a process may have died before it had flushed it.
+	if err := r.write(use); err != nil {
+		return fmt.Errorf("spending a warrant: %w", err)
+	}
+	return nil
+}
+
+func (r Records) write(use terms.Use) error {
+	var slot [slotSize]byte
+	copy(slot[:], use.Message[:])
+	if !use.Claimed.IsZero() {
+		binary.BigEndian.PutUint64(slot[32:], uint64(use.Claimed.Unix()))
+	}
+
+	path := r.path("spent", use.Request)
+	if err := protocol.Share(path); err != nil {
+		return err
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+
+	_, err = file.WriteAt(slot[:], use.Index*slotSize)
+	return errors.Join(err, file.Sync(), file.Close(), syncFolder(r.folder()))
+}
+
+// lock keeps all other writers out, and creates the folder if it is missing.
+func (r Records) lock() (unlock func(), err error) {
+	unlock, err = r.signer.Lock("warrants")
+	if err != nil {
+		return nil, err
+	}
+
+	if err := r.createFolder(); err != nil {
+		unlock()
+		return nil, fmt.Errorf("creating the folder of the warrants: %w", err)
+	}
+	return unlock, nil
+}
+
+// createFolder gives the group its rights last, since the umask has taken them. So a folder that has them is durable.
+func (r Records) createFolder() error {
+	const mode = 0o750
+	if info, err := os.Stat(r.folder()); err == nil && info.Mode().Perm()&mode == mode {
+		return nil
+	}
+
+	if err := os.MkdirAll(r.folder(), 0o700); err != nil {
+		return err
+	}
+	if err := syncFolder(r.signer.Journals()); err != nil {
+		return err
+	}
+	return os.Chmod(r.folder(), mode)
+}
+
+func syncFolder(path string) error {
+	folder, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(folder.Sync(), folder.Close())
+}
+
+// OwnKey is a [ceiling.OwnKeys]. A record that cannot be read counts as none, and the key's next proof replaces it.
+func (r Records) OwnKey(spki [32]byte) (ceiling.OwnKey, bool) {
+	text, err := os.ReadFile(r.path("key", spki))
+	if err != nil {
+		return ceiling.OwnKey{}, false
+	}
+
+	purpose, name, _ := strings.Cut(strings.TrimSuffix(string(text), "\n"), " ")
+	id, err := base.ParsePurpose(purpose)
+	return ceiling.OwnKey{Name: name, Purpose: id}, err == nil
+}
+
+// RecordOwnKey records a key whose signature a worker has verified. spki is the SHA-256 of its SPKI.
+func (r Records) RecordOwnKey(spki [32]byte, key ceiling.OwnKey) error {
+	if recorded, known := r.OwnKey(spki); known && recorded == key {
+		return nil
+	}
+
+	unlock, err := r.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+
+	if err := safefile.Write(r.path("key", spki), fmt.Appendf(nil, "%s %s\n", key.Purpose, key.Name), protocol.SharedMode); err != nil {
+		return fmt.Errorf("recording key %s as the signer's: %w", key.Name, err)
+	}
+	return nil
+}

@@ -1,0 +1,172 @@
+package hsmstore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"chancery/admin/ceiling"
+	"chancery/admin/quorum"
+	"chancery/admin/terms"
+	"chancery/audit"
+	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/warrants"
+	"chancery/internal/refusal"
+)
+
+// This file is the server's side of the warrants. Like the ceilings, they are checked before the intent, with the signer's own code.
+
+// checkWarrants refuses a request that lacks a warrant which its verdict demands, and makes sure that a signer would accept it. It
+// returns the warrant as a guarded worker gets it, or nil if none is to be sent.
+func (dr *door) checkWarrants(ctx context.Context, k *Key, req SignRequest, v ceiling.Verdict) ([]byte, error) {
+	if len(v.Warrants) == 0 {
+		return nil, nil
+	}
+
+	set, err := dr.ceilings.enforced()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+
+	// The judge asks for a key only where a certificate depends on its being the signer's.
+	var certified []*Key
+	ownKeys := func(spki [32]byte) (ceiling.OwnKey, bool) {
+		own := dr.keys.withSPKIHash(spki)
+		if own == nil {
+			return ceiling.OwnKey{}, false
+		}
+		certified = append(certified, own)
+		return ceiling.OwnKey{Name: own.name, Purpose: own.purpose}, true
+	}
+
+	judge := terms.Judge{Ceilings: set, Clock: ceiling.ServerClock(time.Now()), Ledger: dr.ledger.ID(), OwnKeys: ownKeys}
+	if req.Warrant != nil {
+		judge.Roster = req.Warrant.Votes.Roster.Digest() // the board has compared it with the one in force
+	}
+
+	// A request with a warrant has one message, and so at most one use.
+	var use *terms.Use
+	for _, need := range v.Warrants {
+		if use, err = judge.Check(k.name, need, req.messages()[need.Message], req.Warrant); err != nil {
+			return nil, refusalOfWarrant(req.Op, err)
+		}
+	}
+
+	if !dr.cluster.mandates.Signer.IsRemote() {
+		return nil, nil
+	}
+	for _, own := range certified {
+		if err := dr.proveToSigner(ctx, own); err != nil {
+			return nil, err
+		}
+	}
+	if use == nil {
+		return nil, nil
+	}
+	return dr.readyWarrant(ctx, req, *use)
+}
+
+func refusalOfWarrant(op audit.Op, err error) error {
+	return refusal.New(refusalCodes[opKinds[op].Form()], "", "%v", err)
+}
+
+func (dr *door) signersRecords() warrants.Records {
+	return warrants.Of(dr.cluster.mandates.Signer.Folder)
+}
+
+// proveToSigner has a key sign a proof, unless the signer knows it as its own. It does once a worker has verified such a signature.
+func (dr *door) proveToSigner(ctx context.Context, k *Key) error {
+	if _, known := dr.signersRecords().OwnKey(k.spkiHash); known {
+		return nil
+	}
+
+	job := &signJob{key: k}
+	if err := dr.awaitMember(ctx, job); err != nil {
+		return fmt.Errorf("key %s must sign a proof before it is certified: %w", k.name, err)
+	}
+	m, _ := dr.choose(job, nil)
+	if m == nil {
+		return fmt.Errorf("%w: key %s must sign a proof before it is certified", ErrUnavailable, k.name)
+	}
+	return dr.proveOn(ctx, nil, k, m)
+}
+
+// readyWarrant encodes the warrant of a request, unless the signer would refuse it for what only the signer knows.
+func (dr *door) readyWarrant(ctx context.Context, req SignRequest, use terms.Use) ([]byte, error) {
+	err := dr.signersRecords().CheckUnspent(use)
+	if errors.Is(err, warrants.ErrSpent) {
+		return nil, refusalOfWarrant(req.Op, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+
+	known, err := dr.signerHasRoster(ctx, req.Warrant.Votes.Roster.Digest())
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	if !known {
+		return nil, refusalOfWarrant(req.Op, errors.New("the signer has other officers than those of the request"))
+	}
+
+	encoded, err := json.Marshal(req.Warrant)
+	if err != nil {
+		return nil, fmt.Errorf("encoding the warrant: %w", err)
+	}
+	return encoded, nil
+}
+
+// signerHasRoster reports whether a roster is in force at the signer, once that has been told of any change that it has missed.
+func (dr *door) signerHasRoster(ctx context.Context, roster [32]byte) (bool, error) {
+	path := dr.cluster.mandates.Signer.Folder.Authority()
+	a, err := account.Read(path)
+	if err != nil {
+		return false, err
+	}
+	if a.Roster == quorum.HexHash(roster) {
+		return true, nil
+	}
+
+	if err := dr.cluster.mandates.Deliver(ctx); err != nil {
+		return false, err
+	}
+	if a, err = account.Read(path); err != nil {
+		return false, err
+	}
+	return a.Roster == quorum.HexHash(roster), nil
+}
+
+// warrantOfGrant finds the warrant of a request that brings a new CA, by the hash of its grant. It returns nil if there is none. Such a
+// request changes the ceilings, so it is among the resolutions.
+func (dr *door) warrantOfGrant(ctx context.Context, grant [32]byte) (*terms.Warrant, error) {
+	resolutions, err := dr.cluster.mandates.AllResolutions(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, r := range resolutions {
+		if r.Warrant.Grant() == grant {
+			return &terms.Warrant{Votes: r.Warrant, Parameters: r.Parameters}, nil
+		}
+	}
+	return nil, nil
+}
+
+// ClaimedTime returns the time of signing in the message on which the signer has spent the warrant of a signature. A signature that
+// has failed can be tried again only with the same bytes, and so with that time. It is zero if any time will do, or if w is nil.
+func (k *Key) ClaimedTime(w *terms.Warrant) (time.Time, error) {
+	if w == nil || !k.door.cluster.mandates.Signer.IsRemote() {
+		return time.Time{}, nil
+	}
+
+	use, err := k.door.signersRecords().Spent(quorum.ProposalHash(w.Votes.Proposal), w.Leaf)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	if use == nil {
+		return time.Time{}, nil
+	}
+	return use.Claimed, nil
+}

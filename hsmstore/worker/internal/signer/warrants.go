@@ -1,0 +1,106 @@
+package signer
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"chancery/admin/ceiling"
+	"chancery/admin/quorum"
+	"chancery/admin/terms"
+	"chancery/audit/base"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/protocol/keyuse"
+	"chancery/hsmstore/protocol/warrants"
+)
+
+// warrantedJob unwraps an [protocol.OpSignWarranted]. A malformed one becomes an empty request, which ends the worker.
+func warrantedJob(f protocol.Frame) job {
+	warrant, request := protocol.ParseSignWarranted(f.Payload)
+	return job{Frame: protocol.Frame{ID: f.ID, Op: protocol.OpSign, Payload: request}, arrived: time.Now(), warrant: warrant}
+}
+
+// judge returns one that knows only what the signer has verified itself.
+func (w *worker) judge(set *ceiling.Set, clock ceiling.Clock) (terms.Judge, error) {
+	a, err := account.Read(w.child.Setup.Authority())
+	if err != nil {
+		return terms.Judge{}, err
+	}
+
+	// No proposal matches the zeros of an account that lacks these.
+	ledger, _ := quorum.ParseHash(a.Ledger)
+	roster, _ := quorum.ParseHash(a.Roster)
+	return terms.Judge{Ceilings: set, Clock: clock, Ledger: base.LedgerID(ledger), Roster: roster, OwnKeys: w.ceilings.warrants.OwnKey}, nil
+}
+
+// checkWarrants returns what the messages of a request would spend. encoded is the request's warrant, or empty. An error that is not a
+// [protocol.Fault] is a refusal.
+func (w *worker) checkWarrants(
+	set *ceiling.Set, clock ceiling.Clock, q ceiling.Request, needs []ceiling.NeededWarrant, encoded []byte,
+) (uses []terms.Use, err error) {
+	if len(needs) == 0 {
+		return nil, nil
+	}
+
+	judge, err := w.judge(set, clock)
+	if err != nil {
+		return nil, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
+	}
+
+	var warrant *terms.Warrant
+	if len(encoded) > 0 {
+		if err := json.Unmarshal(encoded, &warrant); err != nil {
+			return nil, fmt.Errorf("the warrant is malformed: %.200v", err)
+		}
+	}
+
+	for _, need := range needs {
+		use, err := judge.Check(q.Key, need, q.Messages[need.Message], warrant)
+		if err != nil {
+			return nil, err
+		}
+		if use != nil {
+			uses = append(uses, *use)
+		}
+	}
+	return uses, nil
+}
+
+// spend reports whether the uses are durably spent on their messages. Otherwise it has answered the request.
+func (w *worker) spend(id uint64, uses []terms.Use) bool {
+	for _, use := range uses {
+		err := w.ceilings.warrants.Spend(use)
+		if errors.Is(err, warrants.ErrSpent) {
+			w.refuse(id, err)
+			return false
+		}
+		if err != nil {
+			w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
+			return false
+		}
+	}
+	return true
+}
+
+// recordOwnKey makes a key count as the signer's if the signature of its proof verifies. Until then, the worker knows only that the
+// token shows this public key beside the private one. The record is for all workers of the node, because the key of a CA may be in
+// another HSM than the key that certifies it.
+func (w *worker) recordOwnKey(k *workerKey, proof, signature []byte) error {
+	if w.ceilings == nil || k.Alg.Symmetric() {
+		return nil
+	}
+
+	set, _, err := w.ceilings.current(time.Now())
+	if err != nil {
+		return err
+	}
+
+	digest := keyuse.DigestToSign(k.Alg, k.binding.Purpose, proof, sha256.Sum256(proof))
+	if set == nil || !k.Alg.Verify(k.public, digest, signature) {
+		return nil
+	}
+	return w.ceilings.warrants.RecordOwnKey(k.binding.SPKIHash, ceiling.OwnKey{Name: k.name, Purpose: k.binding.Purpose})
+}
