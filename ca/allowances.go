@@ -133,14 +133,14 @@ func boundsOfOwnKeys(p *certprofile.Profile) *ceiling.Certificates {
 	c := p.Bounds()
 
 	// The other attributes are the issuer's, or those that its name constraints demand.
-	title := dn.Name{{Type: dn.CN, Value: keyTitles[p.Purpose] + ", key *"}}
+	title := dn.Name{{Type: dn.CN, Value: ceiling.CommonNameOfKey(p.Purpose, "*")}}
 	c.Subject.Permit = append(certprofile.SubjectRuleTexts(title), "*")
 	if p.Purpose == audit.PurposeCode {
 		c.Names.Permit = []string{"uri:*"}
 	}
 
-	// A root certifies its own responder, and the SCEP server of devices for which it signs directly.
-	c.Roots = len(c.Issuers) == 0 && (p.Purpose == audit.PurposeOCSP || p.Purpose == audit.PurposeEnvelope)
+	// A root certifies its own responder. For anything else, a profile must name it.
+	c.Roots = len(c.Issuers) == 0 && p.Purpose == audit.PurposeOCSP
 	return c
 }
 

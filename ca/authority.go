@@ -39,6 +39,9 @@ type Config struct {
 	// It does not affect a profile that officers have put into force under the same name.
 	Withheld map[string]error
 
+	// HasCeilings reports whether the officers have approved any. It may be nil.
+	HasCeilings func(ctx context.Context) bool
+
 	// Predecessor is the origin of the ledger from which the issuers were restored, or "". The certificates of that ledger
 	// are not in this database, so they are revoked by presenting the certificate itself.
 	Predecessor string

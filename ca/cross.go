@@ -97,7 +97,7 @@ func (h *Hierarchy) prepareCross(g *admin.Grant, is, target *Issuer, prof *certp
 		profile:        prof,
 		pub:            target.cert.PublicKey,
 		crossCertified: target.name,
-		grant:          g.Hash(),
+		grant:          g,
 		req: Request{Profile: prof.Name, Requester: "ceremony",
 			Evidence: audit.Evidence{{Name: "request", Value: "a cross-certificate, by the grant of the intent"}}},
 	}

@@ -196,7 +196,8 @@ func (a *Authority) commitIntent(ctx context.Context, p *Prepared, with Projecti
 			Evidence:    audit.EvidenceDigest(record),
 			Requester:   p.req.Requester,
 			Private:     p.personalData(),
-			Grant:       p.grant,
+			Grant:       p.grant.Hash(),
+			Warrant:     p.grant.ForSigner(),
 			Class:       hsmstore.ClassAPI,
 			Projections: intent,
 		})

@@ -7,12 +7,12 @@ import (
 	"encoding/asn1"
 	"errors"
 	"fmt"
-	"net/url"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
+	"chancery/admin/ceiling"
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
@@ -356,7 +356,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 		return nil, err
 	}
 
-	subject, err := is.subjectOfKey(keyTitles[prof.Purpose] + ", key " + owner)
+	subject, err := is.subjectOfKey(ceiling.CommonNameOfKey(prof.Purpose, owner))
 	if err != nil {
 		return nil, err
 	}
@@ -417,18 +417,9 @@ func addressOf(api string, purpose audit.Purpose, key string) []san.Name {
 	if purpose != audit.PurposeCode {
 		return nil
 	}
-	n, err := san.Parse(san.URI, api+"/api/v1/keys/"+url.PathEscape(key))
+	n, err := san.Parse(san.URI, api+ceiling.PathOfKey(key))
 	if err != nil {
 		return nil
 	}
 	return []san.Name{n}
-}
-
-// keyTitles say in the subject what a key is for.
-var keyTitles = map[audit.Purpose]string{
-	audit.PurposeCode:      "Code signing",
-	audit.PurposeDocument:  "Document signing",
-	audit.PurposeTimestamp: "Time-stamping",
-	audit.PurposeOCSP:      "OCSP responder",
-	audit.PurposeEnvelope:  "SCEP",
 }

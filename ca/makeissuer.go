@@ -42,7 +42,7 @@ func (h *Hierarchy) PrepareIssuer(ctx context.Context, g *admin.Grant, spec Issu
 		profile:   prof,
 		pub:       key.Public(),
 		newIssuer: &spec,
-		grant:     g.Hash(),
+		grant:     g,
 		req: Request{Profile: spec.Profile, Requester: "ceremony",
 			Evidence: audit.Evidence{{Name: "request", Value: "an issuer, by the grant of the intent"}}},
 	}

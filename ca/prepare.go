@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca/certprofile"
@@ -30,7 +31,7 @@ type Prepared struct {
 	req         Request
 	csr         *x509.CertificateRequest // nil unless an end entity asked
 	asked       string                   // the requested subject and names, in the format of audit.TagAsked
-	grant       [32]byte                 // the hash of the officers' grant, or zero if none was needed
+	grant       *admin.Grant             // of the officers, or nil if none was needed
 	renewedLife time.Duration            // the lifetime of the certificate that is renewed, or 0
 
 	// What was decided.
@@ -136,7 +137,7 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 		if err := r.Grant.Spend(r.parameters(p.issuer.name).Act()); err != nil {
 			return nil, fmt.Errorf("issuing with profile %s: %w", prof.Name, err)
 		}
-		p.grant = r.Grant.Hash()
+		p.grant = r.Grant
 	}
 
 	return p, nil

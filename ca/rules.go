@@ -220,6 +220,9 @@ func (reg *Registry) profileFor(ctx context.Context, name string, what certprofi
 		return nil, err
 	}
 	if p, ok := r.profiles[name]; ok && p.For(what) {
+		if what == certprofile.Requests {
+			p = reg.underCeilings(ctx, p)
+		}
 		return p, nil
 	}
 
@@ -250,7 +253,12 @@ func (reg *Registry) Profiles(ctx context.Context) ([]*certprofile.Profile, erro
 	if err != nil {
 		return nil, err
 	}
-	return slices.SortedFunc(maps.Values(r.profiles), func(a, b *certprofile.Profile) int { return strings.Compare(a.Name, b.Name) }), nil
+
+	all := slices.SortedFunc(maps.Values(r.profiles), func(a, b *certprofile.Profile) int { return strings.Compare(a.Name, b.Name) })
+	for i, p := range all {
+		all[i] = reg.underCeilings(ctx, p)
+	}
+	return all, nil
 }
 
 // IssuerFor returns the name of the issuer that would sign a request for a profile. Callers need it to check a role that is

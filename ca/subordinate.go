@@ -106,7 +106,7 @@ func (h *Hierarchy) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 	}
 
 	p.subordinate = r.Name
-	p.grant = g.Hash()
+	p.grant = g
 	if err := g.Spend(r.Act()); err != nil {
 		return nil, fmt.Errorf("signing CA %s: %w", r.Name, err)
 	}

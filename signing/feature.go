@@ -27,8 +27,10 @@ func (s *Signer) Running() feature.Running {
 		Name:   feature.Signing,
 		Health: s.healthCheck(),
 		Actions: map[string]admin.Action{
-			SignFile.Name:    SignFile.Bind(request.Handler[Order]{Execute: s.signGranted}),
-			SignRelease.Name: SignRelease.Bind(request.Handler[admin.ReleaseParameters]{Recheck: s.recheckRelease, Execute: acceptRelease}),
+			SignFile.Name: SignFile.Bind(request.Handler[Order]{Terms: orderTerms, Execute: s.signGranted}),
+			SignRelease.Name: SignRelease.Bind(request.Handler[admin.ReleaseParameters]{
+				Recheck: s.recheckRelease, Terms: s.releaseTerms, Execute: acceptRelease,
+			}),
 		},
 		Connect:  connect.Handler{Plan: s.planConnection},
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: warnOfPolicies},

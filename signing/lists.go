@@ -40,21 +40,21 @@ func (r *Releases) listOf(ctx context.Context, a *admin.Approval) (admin.Release
 		return p, nil, err
 	}
 
-	list, err := r.loadList(ctx, p.List)
+	list, err := r.signer.loadList(ctx, p.List)
 	return p, list, err
 }
 
 // loadList reads a list by its hash, in hex. The database is not believed: the text must have that hash.
-func (r *Releases) loadList(ctx context.Context, hash string) (*indexedList, error) {
-	if list := r.lists.get(hash); list != nil {
+func (s *Signer) loadList(ctx context.Context, hash string) (*indexedList, error) {
+	if list := s.lists.get(hash); list != nil {
 		return list, nil
 	}
 
 	// A client asks for many signatures at once, and one of these calls reads the list for all.
-	r.lists.reading.Lock()
-	defer r.lists.reading.Unlock()
+	s.lists.reading.Lock()
+	defer s.lists.reading.Unlock()
 
-	if list := r.lists.get(hash); list != nil {
+	if list := s.lists.get(hash); list != nil {
 		return list, nil
 	}
 
@@ -62,7 +62,7 @@ func (r *Releases) loadList(ctx context.Context, hash string) (*indexedList, err
 	if err != nil || len(sum) != sha256.Size {
 		return nil, errListGone
 	}
-	text, err := r.signer.cfg.Storage.ReleaseList(ctx, [32]byte(sum))
+	text, err := s.cfg.Storage.ReleaseList(ctx, [32]byte(sum))
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, errListGone
 	}
@@ -77,7 +77,7 @@ func (r *Releases) loadList(ctx context.Context, hash string) (*indexedList, err
 	if err != nil {
 		return nil, err
 	}
-	return r.lists.put(hash, list), nil
+	return s.lists.put(hash, list), nil
 }
 
 // listLife is how long a list is kept. Its request has long ended by then.
@@ -105,6 +105,7 @@ type indexedList struct {
 	*release.List
 	hash              string
 	files, statements map[[32]byte]bool
+	leaves            func() (*leaves, error) // only requests with terms need them
 }
 
 // listCache keeps the lists that were read last, because each signature of a release needs its list.
@@ -130,6 +131,7 @@ func (c *listCache) get(hash string) *indexedList {
 
 func (c *listCache) put(hash string, list *release.List) *indexedList {
 	indexed := &indexedList{List: list, hash: hash, files: map[[32]byte]bool{}, statements: map[[32]byte]bool{}}
+	indexed.leaves = sync.OnceValues(func() (*leaves, error) { return leavesOfList(list) })
 	for _, f := range list.Files {
 		indexed.files[f.Identity()] = true
 		for s := range f.Statements() {

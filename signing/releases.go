@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/signing/artefact"
@@ -33,7 +34,6 @@ type Board interface {
 type Releases struct {
 	signer *Signer
 	board  Board
-	lists  listCache
 }
 
 // NewReleases returns the releases of a signer's keys.
@@ -206,7 +206,7 @@ func (r *Releases) pendingTwin(ctx context.Context, ask admin.Ask) (*admin.Appro
 	}
 
 	for _, a := range pending {
-		sameRequest := a.Asked.Action == ask.Action && bytes.Equal(a.Parameters, ask.Parameters)
+		sameRequest := a.Asked.Action == ask.Action && bytes.Equal(terms.Without(a.Parameters), ask.Parameters)
 		if sameRequest && a.Asked.Requester == ask.Requester {
 			return a, nil
 		}
@@ -272,7 +272,7 @@ func (r *Releases) Open(ctx context.Context, id string, by Order) (*Release, err
 		return nil, admin.ErrNoRequest
 	}
 
-	list, err := r.loadList(ctx, permit.Parameters().List)
+	list, err := r.signer.loadList(ctx, permit.Parameters().List)
 	if err != nil {
 		return nil, err
 	}

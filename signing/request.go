@@ -14,7 +14,9 @@ import (
 )
 
 // SignFile is the request for a signature by a key whose policy needs approval.
-var SignFile = request.Request[Order]{Name: admin.SignFile, Read: readOrder, Acts: orderActs, Describe: describeOrder}
+var SignFile = request.Request[Order]{
+	Name: admin.SignFile, Read: readOrder, Acts: orderActs, Describe: describeOrder, CheckTerms: checkOrderTerms,
+}
 
 func readOrder(parameters []byte) (o Order, err error) {
 	p, err := admin.DecodeParameters[admin.SignParameters](parameters)

@@ -20,6 +20,7 @@ func (p *plan) withSecond(ctx context.Context, request hsmstore.SignRequest, fir
 	}
 
 	request.Message = text.Second
+	request.Warrant = p.warrants[1]
 	request.Projections = nil
 	op, err := p.key.Begin(ctx, request)
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/answer"
@@ -123,6 +124,7 @@ type Signer struct {
 	cfg     Config
 	chains  chains
 	checks  checkBook
+	lists   listCache
 	batches gather.Gatherer
 }
 
@@ -299,7 +301,11 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 		}
 	}
 
-	// 3. What exactly the key must sign.
+	// 3. What exactly the key must sign. A second attempt under a warrant has the time of the first, but counts now.
+	now := plan.at
+	if err := plan.takeWarrants(); err != nil {
+		return nil, err
+	}
 	d, err := s.draft(ctx, plan)
 	if err != nil {
 		return nil, err
@@ -307,14 +313,14 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 
 	// 4. Through the door. The signature is counted and the request stored before the HSM is called.
 	quota := gather.Quota{Counter: plan.versions.Counter, PerHour: plan.policy.PerHour, Total: plan.policy.Total}
-	var counted audit.Projection = gather.Spend{Quota: quota, Uses: 1, At: plan.at}
+	var counted audit.Projection = gather.Spend{Quota: quota, Uses: 1, At: now}
 	if repeatable {
-		counted = Begin{ID: o.ID, Order: digest, Key: quota.Counter, At: plan.at, PerHour: quota.PerHour, Total: quota.Total}
+		counted = Begin{ID: o.ID, Order: digest, Key: quota.Counter, At: now, PerHour: quota.PerHour, Total: quota.Total}
 	}
 
 	request := hsmstore.SignRequest{Op: plan.op, Message: d.message(), Evidence: [32]byte(o.Statement.Artefact), Requester: o.Requester,
 		Class: hsmstore.ClassBulk, Grant: consent.grant, Checked: consent.checked, Private: o.private(),
-		Projections: []audit.Projection{counted}}
+		Warrant: plan.warrants[0], Projections: []audit.Projection{counted}}
 	op, err := plan.key.Begin(ctx, request)
 	if errors.Is(err, audit.ErrConflict) {
 		if again, rerr := s.agreedSignature(ctx, plan, o.ID, digest); again != nil || rerr != nil { // another request was faster
@@ -434,6 +440,7 @@ type plan struct {
 	op       audit.Op
 	at       time.Time
 	stamp    bool
+	warrants [2]*terms.Warrant // for the message, and for a second text; nil: none
 }
 
 // Check reports whether an order could be signed, and whether officers must approve it first. Nothing is signed. Errors: as

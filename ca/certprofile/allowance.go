@@ -72,6 +72,13 @@ func (p *Profile) Bounds() *ceiling.Certificates {
 	return c
 }
 
+// HasSensitiveUsage reports whether every certificate of the profile has a usage for which a signer demands a warrant. A template may
+// write other usages for each.
+func (p *Profile) HasSensitiveUsage() bool {
+	anyUsage := len(p.ExtKeyUsage) == 0
+	return p.Template == "" && (anyUsage || slices.ContainsFunc(usageIDs(p.ExtKeyUsage), ceiling.IsSensitiveUsage))
+}
+
 // usageIDs returns the OIDs of extended key usages. One that is not known is left out, as no certificate gets it.
 func usageIDs(names []string) (ids []string) {
 	for _, name := range names {

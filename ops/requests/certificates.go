@@ -24,7 +24,7 @@ type Certificates struct {
 func (a Certificates) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
 		admin.IssueCertificate: issueCertificate.Bind(request.Handler[admin.IssueParameters]{
-			Execute: a.issueGranted,
+			Execute: a.issueGranted, Terms: certifying(issueParties, a.content),
 		}),
 		admin.RevokeMany: revokeMany.Bind(request.Handler[admin.RevokeManyParameters]{
 			Check: a.checkRevokeCertificates, Execute: a.revokeCertificates,

@@ -163,19 +163,31 @@ func memberActs(p admin.MemberParameters) ([]string, error) {
 
 // CAs and certificates.
 var (
-	makeIssuer   = request.Request[admin.IssuerParameters]{Name: admin.MakeIssuer, Acts: issuerActs, Effect: issuerEffect}
-	rotateIssuer = request.Request[RotationParameters]{
-		Name: admin.RotateIssuer, Read: readRotation, Acts: rotationActs, Effect: rotationEffect,
+	makeIssuer = request.Request[admin.IssuerParameters]{
+		Name: admin.MakeIssuer, Acts: issuerActs, Effect: issuerEffect, CheckTerms: checkParties(issuerParties),
 	}
-	crossSign       = oneAct(admin.CrossSign, func(p admin.CrossParameters) string { return quorum.CrossSignAct(p.By, p.Of) })
-	signSubordinate = oneAct(admin.SignSubordinate, admin.SubordinateParameters.Act)
-	adoptIssuer     = request.Request[admin.AdoptIssuerParameters]{Name: admin.AdoptIssuer, Acts: adoptIssuerActs, Effect: adoptionEffect}
-	revokeIssuer    = request.Request[admin.RevokeIssuerParameters]{
+	rotateIssuer = request.Request[RotationParameters]{
+		Name: admin.RotateIssuer, Read: readRotation, Acts: rotationActs, Effect: rotationEffect, CheckTerms: checkParties(rotationParties),
+	}
+	crossSign = request.Request[admin.CrossParameters]{
+		Name:       admin.CrossSign,
+		Acts:       func(p admin.CrossParameters) ([]string, error) { return []string{quorum.CrossSignAct(p.By, p.Of)}, nil },
+		CheckTerms: checkParties(crossParties),
+	}
+	signSubordinate = request.Request[admin.SubordinateParameters]{
+		Name:       admin.SignSubordinate,
+		Acts:       func(p admin.SubordinateParameters) ([]string, error) { return []string{p.Act()}, nil },
+		CheckTerms: checkParties(subordinateParties),
+	}
+	adoptIssuer  = request.Request[admin.AdoptIssuerParameters]{Name: admin.AdoptIssuer, Acts: adoptIssuerActs, Effect: adoptionEffect}
+	revokeIssuer = request.Request[admin.RevokeIssuerParameters]{
 		Name: admin.RevokeIssuer,
 		Acts: func(p admin.RevokeIssuerParameters) ([]string, error) { return p.Acts(), nil },
 	}
-	issueCertificate = request.Request[admin.IssueParameters]{Name: admin.IssueCertificate, Acts: issueActs}
-	revokeMany       = request.Request[admin.RevokeManyParameters]{Name: admin.RevokeMany, Acts: revokeManyActs}
+	issueCertificate = request.Request[admin.IssueParameters]{
+		Name: admin.IssueCertificate, Acts: issueActs, CheckTerms: checkParties(issueParties),
+	}
+	revokeMany = request.Request[admin.RevokeManyParameters]{Name: admin.RevokeMany, Acts: revokeManyActs}
 )
 
 func adoptIssuerActs(p admin.AdoptIssuerParameters) ([]string, error) {

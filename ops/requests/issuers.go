@@ -35,13 +35,14 @@ type Issuers struct {
 func (a Issuers) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
 		admin.MakeIssuer: makeIssuer.Bind(request.Handler[admin.IssuerParameters]{
-			Check: a.checkMakeIssuer, Execute: a.makeIssuer, Obstacle: a.readyToMake,
+			Check: a.checkMakeIssuer, Execute: a.makeIssuer, Obstacle: a.readyToMake, Terms: certifying(issuerParties, a.issuerContent),
 		}),
 		admin.CrossSign: crossSign.Bind(request.Handler[admin.CrossParameters]{
-			Check: a.checkCrossSign, Execute: a.crossSign, Obstacle: a.readyToCrossSign,
+			Check: a.checkCrossSign, Execute: a.crossSign, Obstacle: a.readyToCrossSign, Terms: certifying(crossParties, a.crossContent),
 		}),
 		admin.SignSubordinate: signSubordinate.Bind(request.Handler[admin.SubordinateParameters]{
 			Check: a.checkSubordinate, Execute: a.signSubordinate, Obstacle: a.readyToSignSubordinate,
+			Terms: certifying(subordinateParties, a.subordinateContent),
 		}),
 		admin.AdoptIssuer: adoptIssuer.Bind(request.Handler[admin.AdoptIssuerParameters]{
 			Check: a.checkAdoptIssuer, Execute: a.adoptIssuer,

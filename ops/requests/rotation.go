@@ -35,7 +35,7 @@ type Rotations struct {
 func (a Rotations) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
 		admin.RotateIssuer: rotateIssuer.Bind(request.Handler[RotationParameters]{
-			Check: a.check, Execute: a.rotate, Obstacle: a.ready,
+			Check: a.check, Execute: a.rotate, Obstacle: a.ready, Terms: certifying(rotationParties, a.content),
 		}),
 	}
 }

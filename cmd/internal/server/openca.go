@@ -106,6 +106,7 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 		Withheld:    features.All().WithheldProfiles(s.on),
 		Policies:    s.policies,
 		Keys:        s.hsm,
+		HasCeilings: s.hsm.HasCeilings,
 		Ledger:      s.ledger,
 		Storage:     s.db.CAStorage(),
 		URL:         s.cfg.PublicHTTPURL,

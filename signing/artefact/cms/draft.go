@@ -55,6 +55,15 @@ func New(frame *artefact.CMS, hash crypto.Hash, chain []*x509.Certificate, at ti
 	}}, nil
 }
 
+// AttributesOfContent returns the signed attributes of [New] without those that depend on the key or the time.
+func AttributesOfContent(frame *artefact.CMS) ([]byte, error) {
+	attributes, err := signedAttributes(frame, nil, 0, 0, time.Time{})
+	if err != nil {
+		return nil, err
+	}
+	return encodeAttributes(tag.SET, attributes)
+}
+
 // attributesScheme is how a key of ours signs attributes.
 func attributesScheme(pub crypto.PublicKey, hash crypto.Hash) (scheme, error) {
 	if key, ok := pub.(*mldsa.PublicKey); ok {
@@ -64,7 +73,7 @@ func attributesScheme(pub crypto.PublicKey, hash crypto.Hash) (scheme, error) {
 }
 
 // signedAttributes are content type and digest (RFC 5652 §11), the certificate, the time, and what
-// the format adds.
+// the format adds. signer may be nil.
 func signedAttributes(frame *artefact.CMS, signer *x509.Certificate, s scheme, hash crypto.Hash, at time.Time) ([]attribute, error) {
 	var all []attribute
 	add := func(oid asn1.ObjectIdentifier, value func(*cryptobyte.Builder)) error {
@@ -86,7 +95,7 @@ func signedAttributes(frame *artefact.CMS, signer *x509.Certificate, s scheme, h
 	if err == nil {
 		err = add(oidMessageDigest, func(b *cryptobyte.Builder) { b.AddASN1OctetString(frame.Digest) })
 	}
-	if err == nil {
+	if err == nil && signer != nil {
 		err = add(oidCertificateV2, func(b *cryptobyte.Builder) { addCertificateV2(b, signer, frame.IssuerSerial) })
 	}
 	if err == nil && !at.IsZero() && !frame.NoSigningTime {

@@ -155,14 +155,23 @@ func (d *proposalData) explainTerms(v *kit.View, action string, parameters []byt
 		return kit.InvalidRequest(err)
 	}
 
-	words := kit.Explanation{Title: v.Lang.Text("proposal.terms")}
-	for _, line := range t.Words() {
-		words.Rows = append(words.Rows, kit.Row{Name: line.Subject, Value: kit.Verbatim(line.Text)})
+	lines := t.Words()
+	d.addTerms(v.Lang.Text("proposal.warrant"), terms.OfWarrant, lines)
+	d.addTerms(v.Lang.Text("proposal.terms"), terms.OfCeiling, lines)
+	return nil
+}
+
+// addTerms adds the lines of one kind under a title, if there are any.
+func (d *proposalData) addTerms(title, kind string, lines []terms.Line) {
+	words := kit.Explanation{Title: title}
+	for _, line := range lines {
+		if line.Kind == kind {
+			words.Rows = append(words.Rows, kit.Row{Name: line.Subject, Value: kit.Verbatim(line.Text)})
+		}
 	}
 	if words.Rows != nil {
 		d.Words = append(d.Words, words)
 	}
-	return nil
 }
 
 // encoded are the parameters, besides nested ones, that an explanation replaces.

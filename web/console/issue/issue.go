@@ -220,8 +220,8 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	var p admin.IssueParameters
-	if err := json.Unmarshal(parameters, &p, json.RejectUnknownMembers(true)); err != nil {
+	p, err := admin.DecodeParameters[admin.IssueParameters](parameters)
+	if err != nil {
 		return kit.ErrBadForm
 	}
 

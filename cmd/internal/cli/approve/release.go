@@ -18,6 +18,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
 	"chancery/internal/exit"
@@ -53,7 +55,24 @@ func (a *Proposal) fetchList(ctx context.Context, r *client.Remote) (*release.Li
 		return nil, exit.Errorf(exit.Verify, "request %s: the server sent another list of files; do not sign, and tell the officers",
 			a.ID)
 	}
+
+	if err := a.checkReleaseTerms(p.Key, list); err != nil {
+		return nil, exit.Errorf(exit.Verify, "request %s: %w; do not sign it, and tell the other officers", a.ID, err)
+	}
 	return list, nil
+}
+
+// checkReleaseTerms derives again what a signer would sign under the request. So files that match the list match its terms too.
+func (a *Proposal) checkReleaseTerms(key string, list *release.List) error {
+	canonical, err := quorum.CanonicalParameters(a.Parameters)
+	if err != nil {
+		return err
+	}
+	t, err := terms.Of(a.Action, canonical)
+	if err != nil {
+		return err
+	}
+	return signing.CheckReleaseTerms(key, list, t)
 }
 
 // showFiles prints the files of a release, if the request is one. Those of an old request may be gone.
