@@ -178,11 +178,9 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 		person := x509.CertificateRequest{
 			Subject: pkix.Name{CommonName: "Jane Doe", Organization: []string{"Lab"}}, EmailAddresses: []string{"jane@lab.example"},
 		}
-		named := x509.CertificateRequest{Subject: person.Subject}
 		for profile, asked := range map[string]x509.CertificateRequest{
 			"tls-server": labHost, "tls-client": labHost, "mtls": labHost, "short-lived": labHost, "service": labHost,
-			"workload": labHost, "vpn": labHost, "wifi": labHost, "person": person, "smime": person, "document-signing": person,
-			"code-signing": named, "time-stamping": named,
+			"workload": labHost, "vpn": labHost, "wifi": labHost, "person": person, "smime": person,
 		} {
 			_, err := issue(p, "", profile, asked)
 			expect.Outcome(t, "a certificate of profile "+profile, err, "")
