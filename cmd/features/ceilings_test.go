@@ -3,6 +3,7 @@ package features_test
 import (
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"chancery/admin"
@@ -35,7 +36,8 @@ func changeOf(t *testing.T, before feature.Stock, e request.Effect) map[string][
 
 	words := map[string][]string{}
 	for _, w := range change.Words() {
-		words[w.Entry] = w.Allowances
+		name, _, _ := strings.Cut(w.Entry, " (version ")
+		words[name] = w.Allowances
 	}
 	return words
 }
