@@ -53,7 +53,7 @@ func (f IssuerFacts) Allowance(set *policy.Set) ceiling.Allowance {
 	}
 
 	s := settingsIn(set, f.Name)
-	validity := cmp.Or(period.Duration(s.CRL.Validity), period.Duration(usual))
+	validity := cmp.Or(s.CRL.Validity, period.Duration(usual))
 	return ceiling.Allowance{
 		Keys:    []string{f.Key},
 		PerHour: s.Ceiling.Rate(),
@@ -73,7 +73,7 @@ func ResponderAllowances(set *policy.Set, versions func(key string) []string) ma
 		a := ceiling.Allowance{
 			Keys:    versions(o.Key),
 			PerHour: ceiling.BulkRate + uint64(o.Live)*3600,
-			OCSP:    &ceiling.OCSP{Validity: period.Duration(o.Validity)},
+			OCSP:    &ceiling.OCSP{Validity: o.Validity},
 		}
 		if shared, isShared := byKey[o.Key]; isShared {
 			a.PerHour += shared.PerHour

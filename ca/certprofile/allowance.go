@@ -48,7 +48,7 @@ func (p *Profile) checkTemplateBounds() error {
 func (p *Profile) Bounds() *ceiling.Certificates {
 	c := &ceiling.Certificates{
 		Issuers:     slices.Clone(p.Issuers),
-		Lifetime:    period.Duration(p.Validity),
+		Lifetime:    p.Validity,
 		Backdate:    period.Duration(MaxBackdate), // a request may name its start
 		KeyUsage:    ceiling.KeyUsageNames(p.usage),
 		ExtKeyUsage: usageIDs(p.ExtKeyUsage),
