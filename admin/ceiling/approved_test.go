@@ -128,6 +128,7 @@ func TestOwnKeysGetOnlyTheirUsageAndNames(t *testing.T) {
 		{"a key with a longer name", nightly, knownAs("nightly.vx", base.PurposeCode), "names of key"},
 		{"the CN of another key", forCode("Code signing, key release"), own, "names of key"},
 		{"the URI of another key", forCode("Code signing, key nightly", "https://ca.example/api/v1/keys/release"), own, "names of key"},
+		{"a URI of two keys", forCode("Code signing, key nightly", "https://ca/api/v1/keys/a#/api/v1/keys/nightly"), own, "names of key"},
 	} {
 		expect.Outcome(t, c.name, ceiling.CheckForOwnKey(c.tbs, c.own), c.reason)
 	}

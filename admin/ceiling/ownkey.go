@@ -76,6 +76,12 @@ func (c *certificate) namesOnly(key OwnKey) bool {
 	}
 
 	owner, hasTitle := strings.CutPrefix(commonNames[0].value, CommonNameOfKey(key.Purpose, ""))
-	isForeign := func(n name) bool { return n.kind != kindURI || !strings.HasSuffix(n.value, PathOfKey(owner)) }
+	isForeign := func(n name) bool { return n.kind != kindURI || !isURIOfKey(n.value, owner) }
 	return hasTitle && key.isVersionOf(owner) && !slices.ContainsFunc(c.names, isForeign)
+}
+
+// isURIOfKey reports whether a URI names one key and no other, so that a verifier which pins a prefix cannot be misled.
+func isURIOfKey(uri, key string) bool {
+	server, namesKey := strings.CutSuffix(uri, PathOfKey(key))
+	return namesKey && !strings.Contains(server, PathOfKey(""))
 }
