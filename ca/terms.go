@@ -121,7 +121,7 @@ func (h *Hierarchy) termsOfCA(prof *certprofile.Profile, future futureCA) (ceili
 	if err != nil {
 		return ceiling.Approved{}, err
 	}
-	return termsLike(tbs, period.Duration(prof.Validity))
+	return termsLike(tbs, prof.Validity)
 }
 
 // CertificateTerms is [Hierarchy.IssuerTerms] for [Authority.Prepare]. The request names its issuer.
@@ -145,7 +145,7 @@ func (a *Authority) CertificateTerms(ctx context.Context, r Request) (ceiling.Ap
 	if err != nil {
 		return ceiling.Approved{}, err
 	}
-	return termsLike(p.tbs, cmp.Or(period.Duration(r.Choices.Lifetime), period.Duration(prof.Validity)))
+	return termsLike(p.tbs, cmp.Or(period.Duration(r.Choices.Lifetime), prof.Validity))
 }
 
 func termsLike(tbs []byte, lifetime period.Duration) (ceiling.Approved, error) {
