@@ -1,0 +1,21 @@
+package hsms
+
+import (
+	"strings"
+	"testing"
+
+	"chancery/admin/ceiling"
+	"chancery/api"
+	"chancery/test/kit/expect"
+)
+
+func TestDigestIsThatOfTheCeilingsShown(t *testing.T) {
+	withheld := ceiling.Entries{"profile lab": {Version: 2}}
+	atSigner := ceiling.Entries{"profile lab": {Version: 1}}.Digest()
+
+	var out strings.Builder
+	printCeilings(&out, api.Ceilings{Digest: atSigner, Enforced: atSigner, Approved: withheld})
+
+	expect.Contains(t, "the digest to compare", out.String(), "Ceilings  "+withheld.Digest())
+	expect.Contains(t, "the signer's digest", out.String(), "Enforced  "+atSigner)
+}
