@@ -111,6 +111,7 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 		s.Command(0, "hsm", "drain", "gamma", "--reason", "it leaves")
 		decide(2, "hsm", "remove", "gamma")
 		decide(2, "hsm", "split-so-pin", "beta")
+		decide(3, "hsm", "ceilings", "propose")
 		decide(2, "hsm", "retire")
 	})
 	t.Step("no command is left out", func() {
