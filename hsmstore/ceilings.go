@@ -76,7 +76,7 @@ func (s *Store) HasCeilings(ctx context.Context) bool {
 	c := s.door.ceilings
 	c.catchUpIfBehind(ctx)
 
-	set, _ := c.enforced() // whoever needs them meets the error
+	set, _ := c.enforced() // the check of a message reports the error
 	return set != nil || c.approved.Load() != nil
 }
 

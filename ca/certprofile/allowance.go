@@ -44,7 +44,7 @@ func (p *Profile) checkTemplateBounds() error {
 	return nil
 }
 
-// Bounds returns what every certificate of the profile has, whoever gets it. It permits no name and no subject yet.
+// Bounds returns what every certificate of the profile has, for any holder. It permits no name and no subject yet.
 func (p *Profile) Bounds() *ceiling.Certificates {
 	c := &ceiling.Certificates{
 		Issuers:     slices.Clone(p.Issuers),

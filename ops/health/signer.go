@@ -31,7 +31,7 @@ func readSigner(folder protocol.SignerFolder, dev bool) (s Signer) {
 	return s
 }
 
-// signer raises the alarm for a refusal, which an honest server never causes. The node stays ready: whoever was refused may not be
+// signer raises the alarm for a refusal, which an honest server never causes. The node stays ready: the refused caller may not be
 // this process, and taking the node away would give them a way to stop the CA.
 func (j *judge) signer() {
 	if j.Signer.Unread != nil {
