@@ -57,7 +57,7 @@ func (f IssuerFacts) Allowance(set *policy.Set) ceiling.Allowance {
 	return ceiling.Allowance{
 		Keys:    []string{f.Key},
 		PerHour: s.Ceiling.Rate(),
-		CA:      &ceiling.CA{Name: f.Name, Root: f.Top && !f.Adopted, CRLValidity: validity},
+		CA:      &ceiling.CA{Name: f.Name, Root: f.Top && !f.Adopted, CRLValidity: validity, Names: certprofile.RuleTexts(s.Ceiling.Names)},
 	}
 }
 
@@ -91,20 +91,15 @@ func ProfileIn(set *policy.Set, name string) *certprofile.Profile {
 	return p
 }
 
-// ProfileAllowances returns those of every profile, by its name. withheld is [Config.Withheld]. A profile of CAs has none, because
-// officers vote on each of those.
-func ProfileAllowances(set *policy.Set, withheld map[string]error) map[string][]ceiling.Allowance {
+// ProfileAllowances returns those of every profile, by its name. A profile of CAs has none, because officers vote on each of those.
+// The built-in profiles of features that are off have theirs, because a feature is turned on without a vote.
+func ProfileAllowances(set *policy.Set) map[string][]ceiling.Allowance {
 	own := set.Kind(ProfilePolicy)
 	byName := map[string][]ceiling.Allowance{}
 	for _, d := range WithBuiltinProfiles(own) {
-		builtIn := !hasProfile(own, d.Name)
-		if builtIn && withheld[d.Name] != nil {
-			continue
-		}
-
 		// The built-in profiles are parsed already, except those to which BuiltinProfiles may have added an approval.
 		p := certprofile.Builtin()[d.Name]
-		if !builtIn || bypassesClientProfiles(d.Name) {
+		if hasProfile(own, d.Name) || bypassesClientProfiles(d.Name) {
 			p, _ = certprofile.Read(d.Name, d.JSON)
 		}
 		if p != nil {

@@ -19,8 +19,12 @@ type Stock struct {
 	Issuers  map[string]ca.IssuerFacts // by name
 
 	OfflineHSMs []string
-	Withheld    map[string]error // see [List.WithheldProfiles]
 	Dev         bool
+}
+
+// NewStock returns one with some policies, and no keys or issuers.
+func NewStock(policies *policy.Set) Stock {
+	return Stock{Policies: policies, Keys: map[string]request.Key{}, Issuers: map[string]ca.IssuerFacts{}}
 }
 
 // After returns the stock once a request is carried out.
@@ -63,7 +67,7 @@ func (s Stock) VersionsOf(key string, purpose audit.Purpose) []string {
 // Needs returns the allowances of all that a CA with these features signs.
 func (l List) Needs(s Stock) ceiling.Needs {
 	needs := ceiling.Needs{}
-	for name, allowances := range ca.ProfileAllowances(s.Policies, s.Withheld) {
+	for name, allowances := range ca.ProfileAllowances(s.Policies) {
 		needs[ca.ProfilePolicy+" "+name] = allowances
 	}
 	for name, issuer := range s.Issuers {

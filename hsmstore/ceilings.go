@@ -28,7 +28,8 @@ type ceilings struct {
 	cluster  *cluster
 	atSigner *account.Ceilings // nil in an installation with one user
 
-	approved atomic.Pointer[ceiling.Set] // by the granted requests in the database
+	readFirst func(context.Context) (ceiling.Entries, error) // see [Config.Ceilings]
+	approved  atomic.Pointer[ceiling.Set]                    // by entry 0 and the granted requests in the database
 
 	// There may be news while these differ.
 	grants atomic.Uint64 // that this node has heard of, and one for all before its start
@@ -45,8 +46,8 @@ type ceilings struct {
 	counts map[string]uint64 // in that hour
 }
 
-func newCeilings(cl *cluster) *ceilings {
-	c := &ceilings{cluster: cl, reading: semaphore.NewWeighted(1)}
+func newCeilings(cl *cluster, readFirst func(context.Context) (ceiling.Entries, error)) *ceilings {
+	c := &ceilings{cluster: cl, readFirst: readFirst, reading: semaphore.NewWeighted(1)}
 	c.grants.Store(1)
 	if signer := cl.mandates.Signer; signer != nil {
 		c.atSigner = account.CeilingsOf(signer.Folder)
@@ -71,7 +72,7 @@ func (s *Store) Ceilings(ctx context.Context) (approved, enforced ceiling.Entrie
 	return set.Entries().With(c.approved.Load().Entries()), set.Entries(), nil
 }
 
-// HasCeilings reports whether the officers have approved any, as far as this node knows.
+// HasCeilings reports whether any apply, as far as this node knows. Behind a signer they always do.
 func (s *Store) HasCeilings(ctx context.Context) bool {
 	c := s.door.ceilings
 	c.catchUpIfBehind(ctx)
@@ -130,6 +131,10 @@ func (c *ceilings) catchUp(ctx context.Context) error {
 
 	// The count is read first, so a grant that commits meanwhile leaves this node behind.
 	grants := c.grants.Load()
+	if err := c.addFirst(ctx); err != nil {
+		return err
+	}
+
 	resolutions, err := c.cluster.mandates.AllResolutions(ctx)
 	if err != nil {
 		return err
@@ -150,6 +155,27 @@ func (c *ceilings) catchUp(ctx context.Context) error {
 
 	c.known.Store(grants)
 	return nil
+}
+
+// addFirst reads the ceilings that entry 0 names, before those of any resolution. A signer has its own, so their loss must not keep it
+// from hearing of changes.
+func (c *ceilings) addFirst(ctx context.Context) error {
+	if c.readFirst == nil || c.read > 0 || c.approved.Load() != nil {
+		return nil
+	}
+
+	first, err := c.readFirst(ctx)
+	if errors.Is(err, audit.ErrTampered) {
+		c.cluster.log.Error("the first ceilings are left out", "err", err)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	set, err := ceiling.NewSet(first)
+	c.approved.Store(set)
+	return err
 }
 
 // add verifies a resolution as a signer does, because the database is not trusted to decide.
@@ -180,7 +206,11 @@ func (c *ceilings) enforced() (*ceiling.Set, error) {
 	if c.atSigner == nil {
 		return c.approved.Load(), nil
 	}
+
 	set, _, err := c.atSigner.Current()
+	if set == ceiling.Nothing && !c.cluster.mandates.Signer.IsRemote() {
+		return nil, nil // an operator's command, such as the genesis that ends with the first ceilings
+	}
 	return set, err
 }
 

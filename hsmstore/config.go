@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/ceiling"
 	"chancery/audit"
 )
 
@@ -22,8 +23,11 @@ type Config struct {
 	// Rosters reads the current and past officers. If it is nil they never change, and nobody holds shares.
 	Rosters     func(context.Context) (admin.History, error)
 	Resolutions ResolutionReader // for a signer; nil: there are none
-	Log         *slog.Logger     // nil: slog.Default
-	SignTimeout time.Duration    // of one attempt on one member; 0: 5 s
+	// Ceilings reads those that entry 0 names. If it is nil, there are none.
+	Ceilings func(context.Context) (ceiling.Entries, error)
+
+	Log         *slog.Logger  // nil: slog.Default
+	SignTimeout time.Duration // of one attempt on one member; 0: 5 s
 	// Settle is how long a token that seems to be a different one is rechecked before its member is fenced; 0: 30 s.
 	Settle      time.Duration
 	Concurrency int // signatures in flight per member; 0: twice its sessions

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"chancery/admin"
+	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
@@ -24,6 +25,7 @@ type Trust struct {
 	Genesis     audit.Leaf // entry 0; the caller has checked that the ledger's ID is its hash
 	Rosters     admin.History
 	Resolutions ResolutionReader
+	Ceilings    ceiling.Entries // those that entry 0 names
 }
 
 // FoundSigner tells a signer which ledger it serves, and has it verify and record what the officers have decided since entry 0. Only
@@ -35,7 +37,7 @@ func FoundSigner(ctx context.Context, signer *hsmconfig.Signer, t Trust) error {
 
 	history := func(context.Context) (admin.History, error) { return t.Rosters, nil }
 	source := mandate.Source{Signer: signer, History: history, Resolutions: t.Resolutions}
-	return source.Found(ctx, t.Ledger, t.Genesis)
+	return source.Found(ctx, t.Ledger, t.Genesis, t.Ceilings)
 }
 
 // DropJournalPart deletes a closed part of a member's journal, once it is in the archive. A signer keeps its own for a time that the

@@ -65,7 +65,7 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	s.cluster.running, s.cluster.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	s.door = &door{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster,
-		maxBegun: cfg.Queue, ceremonyOnly: cfg.CeremonyOnly, ceilings: newCeilings(s.cluster),
+		maxBegun: cfg.Queue, ceremonyOnly: cfg.CeremonyOnly, ceilings: newCeilings(s.cluster, cfg.Ceilings),
 	}
 	s.coordinator = &coordinator{log: s.log, keys: s.keys, cluster: s.cluster, door: s.door, nodes: cfg.Nodes}
 	s.cluster.logins = pincheck.New(func(ctx context.Context) (func(), error) { return s.coordinator.lock(ctx, shortLockTimeout) })

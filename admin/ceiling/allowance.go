@@ -34,6 +34,9 @@ type CA struct {
 	// Root is set for a root that was created here, which signs only the certificates that are meant for roots or name it.
 	Root        bool            `json:"root,omitzero"`
 	CRLValidity period.Duration `json:"crl_validity"` // from now to nextUpdate
+	// Names, if there are any, are rules of which each name must match one, whatever its profile allows. They do not bind the
+	// certificates of CAs and those with a sensitive usage, which officers approve otherwise or which name a key of the signer's.
+	Names []string `json:"names,omitempty"`
 }
 
 // Certificates bounds X.509 certificates (RFC 5280).

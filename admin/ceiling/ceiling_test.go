@@ -218,6 +218,39 @@ func TestRootsAndUnknownKeysSignNoRequests(t *testing.T) {
 	}
 }
 
+func TestNamesOfAnIssuerBoundEveryProfile(t *testing.T) {
+	entries := lab()
+	entries["issuer issuing"].Allowances[0].CA.Names = []string{"dns:lab.example", "email:lab.example"}
+	entries["profile any"] = entry(profile(90*day, serverAuth, func(c *ceiling.Certificates) {
+		c.Names.Permit = []string{"dns:*", "ip:*"}
+		c.Subject.Permit = []string{"*"}
+		c.Wildcards = true
+	}))
+	set := must(ceiling.NewSet(entries))
+
+	for what, c := range map[string]struct {
+		change  func(*x509.Certificate)
+		refusal string
+	}{
+		"its own host":           {withHost("*.lab.example"), ""},
+		"a person with a dot":    {asPerson(func(c *x509.Certificate) { c.Subject.CommonName = "jane.doe" }), ""},
+		"a foreign host":         {withHost("bank.example"), `issuer issuing does not allow the name "bank.example"`},
+		"a foreign host as a CN": {func(c *x509.Certificate) { c.Subject.CommonName = "bank.example" }, "bank.example"},
+		"a kind without a rule":  {func(c *x509.Certificate) { c.IPAddresses = []net.IP{{10, 0, 0, 1}} }, "10.0.0.1"},
+	} {
+		_, err := set.Check(ceiling.Request{Key: "issuing", Form: ceiling.OfCertificate, Messages: [][]byte{tbs(c.change)}}, clock)
+		expect.Outcome(t, "a certificate for "+what, err, c.refusal)
+	}
+}
+
+func TestSignerWithoutCeilingsSignsOnlyFixedMessages(t *testing.T) {
+	for form := ceiling.Fixed; form <= ceiling.OfEncryption; form++ {
+		q := ceiling.Request{Key: "issuing", Form: form, Messages: [][]byte{tbs(func(*x509.Certificate) {})}}
+		_, err := ceiling.Nothing.Check(q, clock)
+		expect.Equal(t, "whether a message is signed", err == nil, form == ceiling.Fixed)
+	}
+}
+
 func TestCheckSaysWhatNeedsAWarrant(t *testing.T) {
 	type cert = x509.Certificate
 	network := func(text string) []*net.IPNet {

@@ -33,6 +33,7 @@ func KeyUsageNames(usage x509.KeyUsage) (names []string) {
 
 var (
 	oidCommonName = mustOID("2.5.4.3")
+	oidServerAuth = mustOID("1.3.6.1.5.5.7.3.1")
 	onlyAnyUsage  = []oid{mustOID(AnyUsage)}
 
 	// usageOfPurpose has the usages for code, timestamps, OCSP (RFC 5280 §4.2.1.12) and documents (RFC 9336 §3.1).
@@ -150,7 +151,40 @@ func checkCertificate(rules []*rule, tbs []byte, clock Clock) (*Allowance, Cause
 	if cause == 0 && sensitive {
 		cause = SensitiveUsage
 	}
+	if sensitive || c.signsForCAs() {
+		return fitting, cause, nil
+	}
+
+	for _, r := range rules {
+		if foreign, has := r.issuerNames.foreignName(c); has {
+			return nil, 0, fmt.Errorf("the ceiling of %s does not allow the name %.100q", r.entry, foreign)
+		}
+	}
 	return fitting, cause, nil
+}
+
+// foreignName returns a name of a certificate that the rule does not allow. A host in the CN of a server counts as one.
+func (r *certificateRule) foreignName(c *certificate) (foreign string, has bool) {
+	if r == nil {
+		return "", false
+	}
+
+	for _, n := range c.names {
+		if !r.allowsName(n) {
+			return n.value, true
+		}
+	}
+
+	if !slices.Contains(c.extKeyUsage, oidServerAuth) {
+		return "", false
+	}
+	for _, a := range c.subject {
+		isUnreadable := a.id == oidCommonName && !a.isText
+		if isUnreadable || !r.allowsAsCommonName(a, c.names) {
+			return a.value, true
+		}
+	}
+	return "", false
 }
 
 func (r *certificateRule) judge(c *certificate, clock Clock) misfit {

@@ -13,12 +13,16 @@ type Set struct {
 	byKey   map[string][]*rule
 }
 
+// Nothing allows no message that needs an allowance. It holds at a signer that has not been given any ceilings.
+var Nothing = &Set{}
+
 // rule is an allowance with the name of its entry, and with its texts parsed.
 type rule struct {
 	*Allowance
 	entry        string
 	certificates *certificateRule
 	principals   *principalRules
+	issuerNames  *certificateRule // of [CA.Names]
 }
 
 // NewSet refuses entries that this version does not wholly understand. It returns nil if there are none.
@@ -76,6 +80,9 @@ func readEntry(name string, e Entry) (rules []*rule, err error) {
 		r := &rule{Allowance: &a, entry: name}
 		if a.Certificates != nil {
 			r.certificates, err = readCertificateRule(a.Certificates)
+		}
+		if a.CA != nil && len(a.CA.Names) > 0 {
+			r.issuerNames, err = readCertificateRule(&Certificates{Names: Rules{Permit: a.CA.Names}, Wildcards: true, CommonName: PermittedHost})
 		}
 		if a.SSH != nil {
 			r.principals, err = readPrincipalRules(a.SSH.Principals)

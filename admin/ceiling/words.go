@@ -69,6 +69,7 @@ func (a *Allowance) words() string {
 		if a.CA.Root {
 			c.add("it is a root")
 		}
+		c.addList("only for the names", a.CA.Names)
 		c.add("CRLs for up to %s", a.CA.CRLValidity)
 	case a.Certificates != nil:
 		a.Certificates.addWords(&c)

@@ -156,6 +156,14 @@ func RetireAct() string { return Act("retire-cluster") }
 // SetCeilingsAct brings the ceilings in the terms of its request into force.
 func SetCeilingsAct() string { return Act("set-ceilings") }
 
+// FirstCeilingsAct is how entry 0 names the ceilings with which its ledger begins, by their digest.
+func FirstCeilingsAct(digest string) string { return Act("first-ceilings", digest) }
+
+// FirstCeilingsIn returns the digest in a [FirstCeilingsAct], and false for any other act.
+func FirstCeilingsIn(act string) (digest string, ok bool) {
+	return strings.CutPrefix(act, "first-ceilings ")
+}
+
 // HexHash writes a SHA-256 hash as parameters and acts have it.
 func HexHash(h [32]byte) string { return fmt.Sprintf("%x", h) }
 

@@ -12,7 +12,6 @@ import (
 	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/audit/base"
-	"chancery/ca"
 	"chancery/cmd/features"
 	"chancery/feature"
 	"chancery/feature/request"
@@ -20,9 +19,7 @@ import (
 	"chancery/test/kit/expect"
 )
 
-func emptyStock() feature.Stock {
-	return feature.Stock{Policies: policy.NewSet(), Keys: map[string]request.Key{}, Issuers: map[string]ca.IssuerFacts{}}
-}
+func emptyStock() feature.Stock { return feature.NewStock(policy.NewSet()) }
 
 // changeOf returns the entries that an effect changes, in words.
 func changeOf(t *testing.T, before feature.Stock, e request.Effect) map[string][]string {

@@ -3,6 +3,7 @@ package protocol
 import (
 	"encoding/hex"
 
+	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
 	"chancery/audit/base"
 )
@@ -39,8 +40,9 @@ type Delivery struct {
 	RosterChain
 	Resolutions []quorum.Resolution `json:"resolutions,omitempty"` // in the order of their grants
 
-	// Genesis has the acts of entry 0. No officer has signed them, so they count only from an operator, and are never sent.
-	Genesis []string `json:"-"`
+	// No officer has signed these two, so they count only from an operator, and are never sent.
+	Genesis       []string        `json:"-"` // the acts of entry 0
+	FirstCeilings ceiling.Entries `json:"-"` // those that one of these acts names
 }
 
 // NewRosterChain starts at the roster of entry 0, whose digest is first.

@@ -3,9 +3,12 @@ package backup
 import (
 	"slices"
 
+	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/keyless"
+	"chancery/feature"
+	"chancery/feature/request"
 	"chancery/hsmstore"
 )
 
@@ -64,6 +67,25 @@ func (m *Manifest) RestorableIssuers() (issuers []adopt.RestoredIssuer, lost []s
 	}
 
 	return issuers, lost
+}
+
+// Stock returns the policies, keys and issuers that a restore brings back, from which its first ceilings are derived.
+func (m *Manifest) Stock() feature.Stock {
+	var documents []policy.Document
+	for _, p := range m.Policies {
+		documents = append(documents, p.document())
+	}
+
+	s := feature.NewStock(policy.NewSet(documents...))
+	for _, k := range m.WrappedKeys {
+		s.Keys[k.Name] = request.Key{Name: k.Name, Purpose: k.Purpose, Algorithm: k.Algorithm}
+	}
+
+	issuers, _ := m.RestorableIssuers()
+	for _, i := range issuers {
+		s.Issuers[i.Name] = ca.IssuerFacts{Name: i.Name, Key: i.KeyName, Top: i.Parent == i.Name, Adopted: i.Adoption != nil}
+	}
+	return s
 }
 
 // KeylessAfterRestore returns the CAs that this restore cannot bring back, then those of earlier ones.

@@ -9,7 +9,7 @@ import (
 
 func TestCeilingsToApproveAreNoted(t *testing.T) {
 	for check, ceilings := range map[string]health.Ceilings{
-		"no-ceilings":     {Lacking: true},
+		"no-ceilings":     {Lacking: true, Differing: 20},
 		"ceilings-differ": {Differing: 2},
 	} {
 		f := sound(year)
@@ -20,7 +20,6 @@ func TestCeilingsToApproveAreNoted(t *testing.T) {
 			t.Fatalf("the notes are %+v, want %s alone", status.Notes, check)
 		}
 		expect.Equal(t, "the check", status.Notes[0].Check, check)
-		expect.Contains(t, "the cure", status.Notes[0].Cure, "hsm ceilings propose")
 		expect.Equal(t, "the state", status.State, "ok")
 	}
 }

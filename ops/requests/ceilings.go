@@ -31,7 +31,6 @@ type Ceilings struct {
 	Book     *policy.Book
 	Issuers  func() []ca.IssuerFacts
 	Features feature.List
-	On       feature.Set
 	Dev      bool
 }
 
@@ -129,13 +128,8 @@ func (a Ceilings) stock(ctx context.Context) (feature.Stock, error) {
 		return feature.Stock{}, err
 	}
 
-	s := feature.Stock{
-		Policies: policies,
-		Keys:     map[string]request.Key{},
-		Issuers:  map[string]ca.IssuerFacts{},
-		Withheld: a.Features.WithheldProfiles(a.On),
-		Dev:      a.Dev,
-	}
+	s := feature.NewStock(policies)
+	s.Dev = a.Dev
 	for _, k := range a.HSM.Keys() {
 		s.Keys[k.Name] = request.Key{Name: k.Name, Purpose: k.Purpose, Algorithm: k.Algorithm}
 	}

@@ -27,6 +27,9 @@ type Policies struct {
 	On       feature.Set
 	Withheld map[string]error // see [feature.List.WithheldProfiles]
 
+	// HasCeilings may be nil, which stands for false.
+	HasCeilings func(ctx context.Context) bool
+
 	HasIssuer func(name string) bool
 	Route     func(p *certprofile.Profile, issuer string) (ca.Route, error)
 	Try       func(ctx context.Context, p *certprofile.Profile) error // see [ca.Authority.TryProfile]

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json/v2"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/feature"
 	"chancery/hsmstore/versions"
+	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
 )
 
@@ -33,7 +35,7 @@ func (a Policies) Check(ctx context.Context, p policy.Parameters) error {
 		}
 	}
 	for _, c := range p.Changes {
-		if err := a.tryProfile(ctx, c); err != nil {
+		if err := errors.Join(a.tryProfile(ctx, c), a.checkNamesHold(ctx, c)); err != nil {
 			return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
 		}
 	}
@@ -47,6 +49,16 @@ func (a Policies) Check(ctx context.Context, p policy.Parameters) error {
 		}
 	}
 	return nil
+}
+
+// checkNamesHold refuses to bound the names of an issuer where nothing would enforce that.
+func (a Policies) checkNamesHold(ctx context.Context, c policy.Change) error {
+	var settings ca.IssuerSettings
+	boundsNames := c.Kind == ca.IssuerPolicy && jsondoc.Decode(c.Document, &settings) == nil && len(settings.Ceiling.Names) > 0
+	if !boundsNames || a.HasCeilings != nil && a.HasCeilings(ctx) {
+		return nil
+	}
+	return errors.New("ceiling.names: this CA has no ceilings yet; ask for them first with chancery hsm ceilings propose")
 }
 
 // permit applies checkOn to a request that may have been made while a feature was still on.

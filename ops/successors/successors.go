@@ -189,10 +189,13 @@ func (n Need) isMetBy(a *admin.Approval) bool {
 	return n.action == admin.RenewMachines || bytes.Equal(terms.Without(a.Parameters), n.parameters)
 }
 
-// own lists the requests of [Requester] in a state, newest first.
+// own lists the requests that this package has made, in a state and newest first. The server also asks for ceilings.
 func (s *Service) own(ctx context.Context, state admin.State) ([]*admin.Approval, error) {
 	all, err := s.board.List(ctx, state)
-	return slices.DeleteFunc(all, func(a *admin.Approval) bool { return a.Asked.Requester != Requester }), err
+	isOfOthers := func(a *admin.Approval) bool {
+		return a.Asked.Requester != Requester || a.Asked.Action == admin.SetCeilings
+	}
+	return slices.DeleteFunc(all, isOfOthers), err
 }
 
 // isCurrent reports whether a request has neither run out, nor been made by a clock that had run ahead.

@@ -155,20 +155,10 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 	t := story.Of(whole)
 	p.Found()
 
-	t.Step("requests have no terms until the officers approve the first ceilings", func() {
-		expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(p), "none")
-		p.Says(0, "The signer has no ceilings", "status")
-		early := ask(p, "key", "generate", "early", "--purpose", "document", "--algorithm", "P-256")
-		expect.Lacks(t, "a request without ceilings", p.Run(0, "approve", "show", early, "--json"), `"terms"`)
-
-		first := ask(p, "hsm", "ceilings", "propose")
-		p.Says(0, "ceiling    profile tls-server: certificates for up to 90d", "approve", "show", first)
-		expect.Equal(t, "the first ceilings", p.Approve(first).State, "done")
+	t.Step("a new CA has its ceilings without a vote", func() {
 		expectCeilingsInStep(p)
-
-		// Its key would have no allowance.
-		p.Says(0, "the ceilings that it needs have changed", "approve", "show", early)
-		p.Run(0, "approve", "cancel", early)
+		p.Says(0, "certificates for up to 90d", "hsm", "ceilings", "show")
+		expect.Lacks(t, "the requests", p.Run(0, "approve", "list"), "set-ceilings")
 
 		out, _ := p.Try("hsm", "ceilings", "propose")
 		expect.Contains(t, "proposing them again", out, "already allow what the policies need")
@@ -246,6 +236,17 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 		p.Says(0, "seven pumps", "decrypt", file+".sealed", "--out", "-")
 	})
 
+	bank := x509.CertificateRequest{DNSNames: []string{"bank.example"}}
+	t.Step("one setting bounds the names of all profiles", func() {
+		settings := `{"ocsp": {"enabled": true, "key": "responder"}, "ceiling": {"names": ["dns:lab.example", "dns:localhost"]}}`
+		act(p, apply(p, "issuers/issuing", settings)...)
+
+		_, err := issue(p, "", "tls-server", bank)
+		expect.Error(t, "a foreign name", err, `does not allow the name \"bank.example\"`)
+		p.Act("key", "generate", "nightly", "--purpose", "code", "--algorithm", "P-256")
+		p.Run(0, "sign", p.Write("three.txt", "three"), "--key", "nightly")
+	})
+
 	t.Step("an officer asks for a new CA, which takes over", func() {
 		key := filepath.Join(p.Dir, "carol.pem")
 		program.Must(t, nil, p.Bin, "people", "new-key", "carol", "--out", key)
@@ -256,6 +257,9 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 		if c.Issuer == "issuing" {
 			t.Errorf("the old CA still issues")
 		}
+
+		_, err := issue(p, "", "tls-server", bank)
+		expect.Error(t, "a foreign name from the successor", err, "does not allow the name")
 		expectCeilingsInStep(p)
 	})
 
@@ -288,7 +292,6 @@ func TestCeilingsAfterALoss(whole *testing.T) {
 	whole.Parallel()
 	b := newBackedUp(whole)
 	t := story.Of(whole)
-	b.Act("hsm", "ceilings", "propose")
 
 	t.Step("a signer keeps what the database has lost, and the officers bring the two together", func() {
 		b.Run(0, "backup")
@@ -310,7 +313,7 @@ func TestCeilingsAfterALoss(whole *testing.T) {
 		expectCeilingsInStep(b.WithSigner)
 	})
 
-	t.Step("a signer on an empty machine gets them from the officers' votes", func() {
+	t.Step("a signer on an empty machine gets them from entry 0 and the officers' votes", func() {
 		before := ceilingsAtSigner(b.WithSigner)
 		b.crash(2)
 		b.lose("database/*", "journal/*", "signer/*")
@@ -319,15 +322,59 @@ func TestCeilingsAfterALoss(whole *testing.T) {
 		expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(b.WithSigner), before)
 	})
 
-	t.Step("a restore begins a new ledger, which has none", func() {
+	t.Step("a restore begins a new ledger with those of the manifest's policies", func() {
+		act(b.WithSigner, apply(b.WithSigner, "profiles/restored", labProfile("3y"))...)
 		manifests := filepath.Join(b.Dir, "manifests")
 		b.Run(0, "hsm", "backup", "far", "--out", manifests)
 		b.crash(2)
 		b.lose("database/*", "backups/*")
 		b.recover(manifests)
 		b.resume(1)
-		expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(b.WithSigner), "none")
+		expectCeilingsInStep(b.WithSigner)
+		b.Says(0, "profile restored\n  certificates for up to 3y", "hsm", "ceilings", "show")
 	})
+}
+
+// serversRequest waits until the server has asked for ceilings, and returns the request's ID.
+func serversRequest(p *site.WithSigner) string {
+	p.T.Helper()
+
+	var pending struct{ Approvals []struct{ ID, Action string } }
+	await.Until(p.T, "the server has asked for ceilings", func() bool {
+		p.Get("approvals?state=pending", &pending)
+		return len(pending.Approvals) > 0
+	})
+
+	expect.Equal(p.T, "the number of requests", len(pending.Approvals), 1)
+	expect.Equal(p.T, "the request", pending.Approvals[0].Action, "set-ceilings")
+	return pending.Approvals[0].ID
+}
+
+func TestSignerWithoutCeilingsSignsNothing(t *testing.T) {
+	t.Parallel()
+	b := prepareBackups(t)
+	p := b.WithSigner
+
+	// The CA has one user, and its lost database is recovered behind a signer.
+	b.ledger = foundWithOneUser(p)
+	p.Run(0, "backup")
+	p.S.Stop()
+	b.lose("database/*")
+	giveTokensTo(p, "sync")
+	p.Reconfigure()
+	b.recover()
+
+	p.StartSigner()
+	p.S = p.Serve()
+	expect.Equal(t, "the signer's ceilings", ceilingsAtSigner(p), "none")
+	_, err := issue(p, "", "tls-server", labHost)
+	expect.Error(t, "a certificate", err, "has no allowance")
+	status, _ := p.Try("status")
+	expect.Contains(t, "the status", status, "The signer has no ceilings")
+
+	expect.Equal(t, "the server's request", p.Approve(serversRequest(p)).State, "done")
+	p.Certificate("ceilings")
+	expectCeilingsInStep(p)
 }
 
 // With one user only the server checks, so that the officers can try their ceilings before they move over.

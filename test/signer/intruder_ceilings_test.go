@@ -9,6 +9,8 @@ import (
 	"encoding/asn1"
 	"encoding/hex"
 	"math/big"
+	"os"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
@@ -100,7 +102,6 @@ func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
 		p.Act("ssh", "create", "--file", p.Write("ssh.json", deployRole))
 		act(p, apply(p, "profiles/lab", labProfile("4y"))...)
 		p.Act("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
-		p.Act("hsm", "ceilings", "propose")
 		wide = ceilingsOf(p)
 
 		act(p, apply(p, "profiles/lab", labProfile("2y"))...)
@@ -204,6 +205,22 @@ func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
 			return true
 		})
 	})
+}
+
+func TestIntruderGetsNothingFromASignerWithoutCeilings(t *testing.T) {
+	t.Parallel()
+	in := takeOver(t, func(*site.WithSigner) {})
+	expect.ErrorIs(t, "losing the ceilings", os.Remove(filepath.Join(in.Folder.Journals(), "hsm-signer.ceilings")), nil)
+
+	w := in.workerOf(t, []protocol.PinnedKey{in.pinned("issuing"), in.pinned("root")})
+	in.refused("a certificate", in.signOn(w, "issuing", in.forgedCertificate("issuing", func(*x509.Certificate) {})), "has no allowance")
+
+	asCA := func(c *x509.Certificate) {
+		c.BasicConstraintsValid = true
+		c.IsCA = true
+		c.KeyUsage = x509.KeyUsageCertSign
+	}
+	in.refused("a CA", in.signOn(w, "root", in.forgedCertificate("root", asCA)), "warrant")
 }
 
 // workerOf starts a worker of alpha that lasts as long as a test.

@@ -68,7 +68,6 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 	whole.Parallel()
 
 	in := takeOver(whole, func(p *site.WithSigner) {
-		p.Act("hsm", "ceilings", "propose")
 		p.Act("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
 		p.Act("key", "generate", "nightly", "--purpose", "code", "--algorithm", "P-256")
 		act(p, apply(p, "signing/release", `{"approval": true}`)...)

@@ -1,6 +1,7 @@
 package signer
 
 import (
+	"database/sql"
 	"fmt"
 	"io/fs"
 	"os"
@@ -96,7 +97,7 @@ func foundWithOneUser(p *site.WithSigner) (ledger string) {
 	p.T.Helper()
 
 	giveTokensTo(p, "nobody")
-	p.ConfigureMembers(p.Members + "  backups:\n" + p.Backups)
+	p.ConfigureMembers(p.Members + "  backups:\n" + p.Backups + p.More)
 	program.Must(p.T, nil, "chmod", "644", p.Config)
 	ledger = digestAfter(p.T, "Ledger ID", p.Init("--designate", "far"))
 
@@ -124,6 +125,38 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 		key := filepath.Join(p.Dir, "carol.pem")
 		program.Must(t, nil, p.Bin, "people", "new-key", "carol", "--out", key)
 		p.Act("people", "add", "carol", "--public-key", key+".pub", "--role", "crypto-officer")
+	})
+
+	t.Step("it needs ceilings first, and a new CA does not ask for them", func() {
+		expect.Lacks(t, "the requests", p.Run(0, "approve", "list"), "set-ceilings")
+		out, _ := p.Try(apply(p, "issuers/issuing", `{"ceiling": {"names": ["dns:lab.example"]}}`)...)
+		expect.Contains(t, "bounding its names", out, "no ceilings yet")
+
+		oneUser := string(must(os.ReadFile(p.Config)))
+		p.Reconfigure()
+		expect.Contains(t, "hsm trust", trust(3), "chancery hsm ceilings propose")
+		expect.ErrorIs(t, "putting the settings back", os.WriteFile(p.Config, []byte(oneUser), 0o600), nil)
+	})
+
+	t.Step("an upgrade asks for them once", func() {
+		early := ask(p, "key", "generate", "early", "--purpose", "document", "--algorithm", "P-256")
+		expect.Lacks(t, "a request without ceilings", p.Run(0, "approve", "show", early, "--json"), `"terms"`)
+		p.Run(0, "approve", "cancel", early)
+
+		p.S.Stop()
+		database := strings.TrimPrefix(p.Database, "sqlite:")
+		db := must(sql.Open("sqlite3", database))
+		must(db.Exec("UPDATE setting SET name = 'ceilings-offered earlier' WHERE name LIKE 'ceilings-offered %'"))
+		expect.ErrorIs(t, "closing the database", db.Close(), nil)
+
+		p.Start()
+		first := serversRequest(p)
+		p.S.Stop()
+		p.Start()
+		expect.Equal(t, "the request after a restart", serversRequest(p), first)
+
+		p.Says(0, "ceiling    profile tls-server: certificates for up to 90d", "approve", "show", first)
+		expect.Equal(t, "the first ceilings", p.Approve(first).State, "done")
 	})
 
 	t.Step("the operator is shown the newest officers", func() {
@@ -199,11 +232,14 @@ func TestOperatorsCommandsWorkWithASigner(whole *testing.T) {
 
 	t.Step("and after a crash", func() {
 		arguments := append(p.InitArguments(), "--designate", "far")
-		if out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=genesis-designated:1"}, p.Bin, arguments...); code == 0 {
-			t.Fatalf("init was not interrupted:\n%s", out)
+		for _, failpoint := range []string{"genesis-designated", "genesis-ceilings"} {
+			if out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=" + failpoint + ":1"}, p.Bin, arguments...); code != -1 {
+				t.Fatalf("init was not interrupted at %s:\n%s", failpoint, out)
+			}
 		}
 
 		p.Found()
+		expectCeilingsInStep(p)
 		p.Run(0, "hsm", "backup", "far", "--out", filepath.Join(p.Dir, "manifests"))
 		p.S.Stop()
 		p.StopSigner(syscall.SIGTERM)

@@ -23,6 +23,14 @@ type backedUp struct {
 }
 
 func newBackedUp(t *testing.T) *backedUp {
+	b := prepareBackups(t)
+	b.Found()
+	b.ledger = must(account.Read(b.Folder.Authority())).Ledger
+	return b
+}
+
+// prepareBackups returns a CA that is not founded yet.
+func prepareBackups(t *testing.T) *backedUp {
 	p := site.NewWithSigner(t)
 	b := &backedUp{WithSigner: p, key: filepath.Join(p.Dir, "recovery.key"), request: filepath.Join(p.Dir, "recovery.json")}
 
@@ -31,9 +39,6 @@ func newBackedUp(t *testing.T) *backedUp {
 	program.Must(t, nil, "install", "-d", "-o", "nobody", filepath.Join(p.Dir, "backups"))
 	p.More = fmt.Sprintf("backup:\n  encrypt_to: [%s.pub]\n  to: [{name: other-site, folder: %s/backups}]\n", b.key, p.Dir)
 	p.Reconfigure()
-
-	p.Found()
-	b.ledger = must(account.Read(p.Folder.Authority())).Ledger
 	return b
 }
 

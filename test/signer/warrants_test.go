@@ -56,7 +56,6 @@ func TestHonestServerCertifiesUnderWarrants(whole *testing.T) {
 	t := story.Of(whole)
 	p.Found()
 	p.Act("key", "generate", "responder", "--purpose", "ocsp", "--algorithm", "P-256")
-	p.Act("hsm", "ceilings", "propose")
 
 	t.Step("a root, and a CA below it with a key in another HSM", func() {
 		_, shown := decide(p, ceremonyOf(p, `root: {name: second, subject: {CN: Second}, members: [alpha]}`)...)
@@ -148,7 +147,6 @@ func TestHonestServerSignsUnderWarrants(whole *testing.T) {
 	p.Found()
 	p.Act("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
 	p.Act("key", "generate", "packages", "--purpose", "openpgp", "--algorithm", "P-256")
-	p.Act("hsm", "ceilings", "propose")
 
 	t.Step("the officers approve one file, in each kind of message", func() {
 		act(p, apply(p, "signing/release", `{"approval": true}`)...)

@@ -104,17 +104,11 @@ func (s *servingCA) actions() map[string]admin.Action {
 	return requests.WithManifests(actions, s.hsm, s.saveManifests)
 }
 
-func (s *servingCA) ceilings() requests.Ceilings {
-	return requests.Ceilings{
-		HSM: s.hsm, Book: s.policies, Issuers: s.authority.Registry.Facts, Features: features.All(), On: s.on, Dev: s.dev,
-	}
-}
-
 func (s *servingCA) policyActs() requests.Policies {
 	return requests.Policies{
 		Book: s.policies, Kinds: policyKinds(), Features: s.allFeatures(), On: s.on, Withheld: features.All().WithheldProfiles(s.on),
 		HasIssuer: s.authority.Registry.HasIssuer, Route: s.authority.Registry.Route, Try: s.authority.TryProfile,
-		Keys: s.hsm.Keys, Write: s.ledger.Write, Requests: s.db.People().Proposals,
+		Keys: s.hsm.Keys, Write: s.ledger.Write, Requests: s.db.People().Proposals, HasCeilings: s.hsm.HasCeilings,
 	}
 }
 

@@ -14,11 +14,14 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/admin/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/cmd/internal/config"
+	"chancery/feature"
+	"chancery/feature/request"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
@@ -100,6 +103,18 @@ func (s *storage) genesisPlan(f Founding) (*genesisPlan, error) {
 	}
 
 	return p, nil
+}
+
+// stock returns what the first ceilings are derived from. A new CA has only the built-in policies.
+func (p *genesisPlan) stock() feature.Stock {
+	s := feature.NewStock(policy.NewSet())
+	for _, k := range p.keys {
+		s.Keys[k.Name] = request.Key{Name: k.Name, Purpose: k.Purpose, Algorithm: k.Algorithm}
+	}
+	for _, i := range p.issuers {
+		s.Issuers[i.Name] = ca.IssuerFacts{Name: i.Name, Key: i.KeyName, Top: i.Parent == i.Name}
+	}
+	return s
 }
 
 // generalMembers returns the members without a role, in the order of the configuration.
@@ -195,6 +210,11 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 		return nil, err
 	}
 
+	if err := s.enforceFirstCeilings(ctx, f.Roster); err != nil {
+		return nil, err
+	}
+	audit.Failpoint("genesis-ceilings")
+
 	if err := s.ledger.Write(ctx, ca.PutSetting{Name: genesisSetting, Value: []byte{1}}); err != nil {
 		return nil, fmt.Errorf("recording the end of genesis: %w", err)
 	}
@@ -208,7 +228,12 @@ func (s *storage) beginGenesis(ctx context.Context, p *genesisPlan, roster quoru
 		return nil, err
 	}
 
-	acts := append(s.genesisActs(p), designations...)
+	ceilings, err := s.storeFirstCeilings(ctx, p.stock())
+	if err != nil {
+		return nil, err
+	}
+
+	acts := slices.Concat(s.genesisActs(p), designations, ceilings)
 	g, err := admin.Genesis(s.ledger.Head(), acts)
 	if err != nil {
 		return nil, err

@@ -133,7 +133,12 @@ func removeUnused(ctx context.Context, cfg *config.Config, fresh freshFiles) err
 
 // restore begins a ledger with what a manifest and the recipient's token hold.
 func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.Warrant, tokenHash [32]byte) (*openCA, error) {
-	acts := s.hsm.Bootstrap.RestoreActs(m.Hash)
+	ceilings, err := s.storeFirstCeilings(ctx, m.Stock())
+	if err != nil {
+		return nil, err
+	}
+
+	acts := append(s.hsm.Bootstrap.RestoreActs(m.Hash), ceilings...)
 	g, err := admin.Genesis(s.ledger.Head(), acts)
 	if err != nil {
 		return nil, err
@@ -202,6 +207,9 @@ func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.War
 	}
 
 	// 4. Only now can the CA be started.
+	if err := s.enforceFirstCeilings(ctx, m.Rosters.Current()); err != nil {
+		return nil, err
+	}
 	return opened, s.hsm.Bootstrap.FinishRestore(ctx, carried, ca.PutSetting{Name: genesisSetting, Value: []byte{1}})
 }
 

@@ -171,6 +171,7 @@ func (s *servingCA) loops() []feature.Loop {
 		func(ctx context.Context) error { return s.endpoints.Run(ctx, s.log) },
 		s.own.run,
 		s.successors.Run,
+		s.offerCeilings,
 		s.clock.run,
 		s.runBackups,
 		s.sets.Run,

@@ -163,6 +163,7 @@ func (s *storage) openCluster(ctx context.Context) error {
 			Shares:       s.db.Cluster(),
 			Rosters:      s.db.People().Rosters,
 			Resolutions:  resolutionsIn(s.db),
+			Ceilings:     s.firstCeilings,
 			InUse:        s.keyInUse,
 			CeremonyOnly: ceremonyKey,
 			ExportCAKeys: s.cfg.HSM.ExportCAKeys,

@@ -22,7 +22,10 @@ import (
 
 // Decisions are what the officers of a ledger have decided, as a database has it. Their chain from entry 0 is verified. But only
 // people can tell whether this is their ledger, and whether the chain is complete.
-type Decisions struct{ trust hsmstore.Trust }
+type Decisions struct {
+	trust       hsmstore.Trust
+	hasCeilings bool
+}
 
 // ReadDecisions reads and verifies the decisions in a database.
 func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
@@ -56,8 +59,19 @@ func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
 	}
 	t.Resolutions = func(context.Context, admin.History) ([]quorum.Resolution, error) { return resolutions, nil }
 
-	return Decisions{t}, nil
+	if t.Ceilings, err = readFirstCeilings(ctx, db, t.Genesis); err != nil {
+		return Decisions{}, err
+	}
+	setsCeilings := func(r quorum.Resolution) bool {
+		p, _ := quorum.DecodeProposal(r.Warrant.Proposal) // the signer verifies it
+		return p.Action == admin.SetCeilings
+	}
+
+	return Decisions{trust: t, hasCeilings: t.Ceilings != nil || slices.ContainsFunc(resolutions, setsCeilings)}, nil
 }
+
+// HasCeilings reports whether the ledger began with ceilings, or its officers have approved any.
+func (d Decisions) HasCeilings() bool { return d.hasCeilings }
 
 // resolutionsIn returns the reader of the approved requests that a signer keeps.
 func resolutionsIn(db *tables.Store) hsmstore.ResolutionReader {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
@@ -36,12 +37,14 @@ func (s *Source) Deliver(ctx context.Context) error {
 	return deliver(s.Signer, d)
 }
 
-// Found is [Source.Deliver] for an operator's command that has not opened the ledger. id must be the hash of genesis.
-func (s *Source) Found(ctx context.Context, id audit.LedgerID, genesis audit.Leaf) error {
+// Found is [Source.Deliver] for an operator's command that need not have opened the ledger. It also delivers the ceilings that entry 0
+// names. id must be the hash of genesis.
+func (s *Source) Found(ctx context.Context, id audit.LedgerID, genesis audit.Leaf, first ceiling.Entries) error {
 	d, err := s.delivery(ctx, id, genesis)
 	if err != nil {
 		return err
 	}
+	d.FirstCeilings = first
 	return deliver(s.Signer, d)
 }
 

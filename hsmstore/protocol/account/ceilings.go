@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,14 +23,27 @@ import (
 // or none of it. Its name begins like those of all files that belong to one ledger, which a restore sets aside.
 const ceilingsFile = "hsm-signer.ceilings"
 
-// recordCeilings records those in the terms of a verified resolution. Entries that are not newer than the signer's own are passed over,
-// so repeating this changes nothing, and neither does an old resolution.
+// recordCeilings records those in the terms of a verified resolution.
 func (a *Account) recordCeilings(action string, parameters []byte) error {
 	t, err := terms.Of(action, parameters)
 	if err != nil {
 		return fmt.Errorf("%w: %w", quorum.ErrNotGranted, err)
 	}
-	if len(t.Ceilings) == 0 {
+	return a.changeCeilings(t.Ceilings)
+}
+
+// recordFirstCeilings records those of a delivery, if it has any. Entry 0 must name them.
+func (a *Account) recordFirstCeilings(d protocol.Delivery) error {
+	if len(d.FirstCeilings) > 0 && !slices.Contains(d.Genesis, quorum.FirstCeilingsAct(d.FirstCeilings.Digest())) {
+		return fmt.Errorf("%w: entry 0 does not name these ceilings", quorum.ErrNotGranted)
+	}
+	return a.changeCeilings(d.FirstCeilings)
+}
+
+// changeCeilings passes over entries that are not newer than the signer's own. So repeating it changes nothing, and neither does an old
+// resolution.
+func (a *Account) changeCeilings(change ceiling.Entries) error {
+	if len(change) == 0 {
 		return nil
 	}
 
@@ -40,7 +54,7 @@ func (a *Account) recordCeilings(action string, parameters []byte) error {
 		return err
 	}
 
-	text, err := json.Marshal(now.Entries().With(t.Ceilings), json.Deterministic(true))
+	text, err := json.Marshal(now.Entries().With(change), json.Deterministic(true))
 	if err != nil {
 		return fmt.Errorf("encoding the ceilings: %w", err)
 	}
@@ -66,14 +80,14 @@ func CeilingsOf(folder protocol.SignerFolder) *Ceilings {
 	return &Ceilings{path: filepath.Join(folder.Journals(), ceilingsFile)}
 }
 
-// Current returns the ceilings that are in force at this moment, and since when. They are nil until the officers have approved any.
+// Current returns the ceilings that are in force at this moment, and since when. Until there are any, nothing is allowed.
 func (c *Ceilings) Current() (set *ceiling.Set, since time.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	info, err := os.Stat(c.path)
 	if errors.Is(err, fs.ErrNotExist) && c.set == nil {
-		return nil, since, nil
+		return ceiling.Nothing, since, nil
 	}
 	if err == nil && !os.SameFile(info, c.info) {
 		err = c.read()

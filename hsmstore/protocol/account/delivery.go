@@ -35,12 +35,16 @@ func Deliver(folder protocol.SignerFolder, d protocol.Delivery, by func(*Account
 }
 
 // Found makes a signer's account that of a ledger, with all that its officers have decided since entry 0. The first roster and the
-// acts of genesis cannot be verified, so only an operator's command calls it. An account that has its ledger only receives.
+// acts of genesis cannot be verified, so only an operator's command calls it. An account that has its ledger only receives, and takes
+// the first ceilings, which a genesis delivers at its end.
 //
 // The ledger is recorded last. Until then the signer starts no process for the server, so a crash leaves nothing half trusted.
 func (a *Account) Found(d protocol.Delivery) error {
 	if a.Ledger != "" {
-		return a.Receive(d)
+		if err := a.Receive(d); err != nil {
+			return err
+		}
+		return a.recordFirstCeilings(d)
 	}
 
 	// The operator's ceremonies may have taught the account a later roster than the first, and it must not go back.
@@ -54,6 +58,9 @@ func (a *Account) Found(d protocol.Delivery) error {
 	}
 
 	if err := a.recordActs(d.Genesis); err != nil {
+		return err
+	}
+	if err := a.recordFirstCeilings(d); err != nil {
 		return err
 	}
 	for _, roster := range all {

@@ -3,6 +3,7 @@ package account
 import (
 	"testing"
 
+	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
@@ -61,6 +62,37 @@ func TestOnlyAnOperatorFoundsASigner(t *testing.T) {
 
 	other := protocol.Delivery{RosterChain: protocol.NewRosterChain([32]byte{9}, first.Roster.Digest(), nil)}
 	expect.Error(t, "the founding with another ledger", n.found(other), "the signer serves ledger")
+}
+
+func TestFirstCeilingsAreThoseOfEntryZero(t *testing.T) {
+	encryptsWith := func(key string) ceiling.Entries {
+		allowance := ceiling.Allowance{Keys: []string{key}, PerHour: 10, Use: ceiling.Encryption}
+		return ceiling.Entries{"encryption " + key: {Version: 1, Allowances: []ceiling.Allowance{allowance}}}
+	}
+	n := newNode(t)
+	inForce := func() *ceiling.Set {
+		c := CeilingsOf(n.folder)
+		defer c.Close()
+		set, _, err := c.Current()
+		check(t, err)
+		return set
+	}
+
+	first := officertest.New(t)
+	d := protocol.Delivery{RosterChain: protocol.NewRosterChain(first.Ledger, first.Roster.Digest(), nil)}
+	d.Genesis = []string{quorum.FirstCeilingsAct(encryptsWith("orders").Digest())}
+	check(t, n.found(d))
+	expect.Equal(t, "whether nothing is allowed at first", inForce() == ceiling.Nothing, true)
+
+	d.FirstCeilings = encryptsWith("other")
+	expect.ErrorIs(t, "other ceilings", n.found(d), quorum.ErrNotGranted)
+
+	d.FirstCeilings = encryptsWith("orders")
+	check(t, n.receive(d))
+	expect.Equal(t, "whether those of the server are passed over", inForce() == ceiling.Nothing, true)
+
+	check(t, n.found(d))
+	expect.Equal(t, "the ceilings", inForce().Entries(), d.FirstCeilings)
 }
 
 func TestResolutionsCountUnderTheRosterInForce(t *testing.T) {

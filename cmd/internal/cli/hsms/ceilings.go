@@ -85,8 +85,8 @@ func ceilingsProposeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "propose", Short: "Ask the officers for the ceilings that today's policies need", Args: command.NoArgs,
 		Example: "  chancery hsm ceilings propose --wait",
-		Long: "This sets the first ceilings. Later requests raise and lower them as they change policies, keys and CAs, so it is\n" +
-			"needed again only if chancery hsm ceilings show says so, as after an upgrade or a recovery.",
+		Long: "A CA with one user needs this before it moves to a signer. Later requests raise and lower the ceilings as they change\n" +
+			"policies, keys and CAs, so it is needed again only if chancery hsm ceilings show says so, as after a recovery.",
 		RunE: func(c *cobra.Command, _ []string) error { return g.Run(c, admin.SetCeilings, admin.Why{}) },
 	}
 

@@ -30,7 +30,8 @@ func hsmTrustCommand() *cobra.Command {
 			"as root. The database is the server's to write, so you confirm both the ledger and its newest officers. Without\n" +
 			"--officers, it shows those and their digest, changes nothing, and exits with code 2.\n\n" +
 			"The first time, it also copies the HSMs' journals from the server's folder to the signer's, if there are any; stop\n" +
-			"the server for that. It can be repeated. chancery init and chancery recover tell the signer themselves.",
+			"the server for that. The CA must have ceilings. The command can be repeated. chancery init and chancery recover tell\n" +
+			"the signer themselves.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return t.run(c.Context(), c.OutOrStdout()) },
 	}
@@ -63,6 +64,10 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 	decisions, err := t.readDecisions(ctx, cfg)
 	if err != nil {
 		return err
+	}
+	if !decisions.HasCeilings() {
+		return exit.Errorf(exit.Config, "this CA has no ceilings, so its signer would sign nothing. While the server still runs with one "+
+			"user, have the officers approve: chancery hsm ceilings propose. Nothing was changed")
 	}
 	if err := t.checkOfficers(out, decisions.Officers()); err != nil {
 		return err

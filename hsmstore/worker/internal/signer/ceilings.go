@@ -89,11 +89,6 @@ func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind,
 		return false
 	}
 
-	// Enforcement begins with the first ceilings that the officers approve.
-	if set == nil {
-		return true
-	}
-
 	if err := checkOneKind(b, kind, messages); err != nil {
 		w.refuse(f.ID, err)
 		return false

@@ -93,13 +93,8 @@ func (w *worker) recordOwnKey(k *workerKey, proof, signature []byte) error {
 		return nil
 	}
 
-	set, _, err := w.ceilings.current(time.Now())
-	if err != nil {
-		return err
-	}
-
 	digest := keyuse.DigestToSign(k.Alg, k.binding.Purpose, proof, sha256.Sum256(proof))
-	if set == nil || !k.Alg.Verify(k.public, digest, signature) {
+	if !k.Alg.Verify(k.public, digest, signature) {
 		return nil
 	}
 	return w.ceilings.warrants.RecordOwnKey(k.binding.SPKIHash, ceiling.OwnKey{Name: k.name, Purpose: k.binding.Purpose})

@@ -1,0 +1,188 @@
+package server
+
+import (
+	"context"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/ceiling"
+	"chancery/admin/quorum"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/cmd/features"
+	"chancery/dbstore/tables"
+	"chancery/feature"
+	"chancery/internal/refusal"
+	"chancery/ops/requests"
+	"chancery/ops/successors"
+)
+
+// A signer signs nothing without ceilings, and they come to it in two ways. A ledger that begins behind a signer has its first ones
+// from the command that begins it: entry 0 names their digest, and a setting has their text. For any other, the server asks the officers.
+
+func (s *servingCA) ceilings() requests.Ceilings {
+	return requests.Ceilings{HSM: s.hsm, Book: s.policies, Issuers: s.authority.Registry.Facts, Features: features.All(), Dev: s.dev}
+}
+
+// firstCeilingsSetting has the digest in its name, because an attempt that failed before entry 0 may have left others.
+func firstCeilingsSetting(digest string) string { return "first-ceilings " + digest }
+
+// storeFirstCeilings stores those that a new ledger needs, and returns the acts by which its entry 0 must name them. With one user there
+// are none, as in earlier versions.
+func (s *storage) storeFirstCeilings(ctx context.Context, stock feature.Stock) (acts []string, err error) {
+	if s.cfg.Signer() == nil {
+		return nil, nil
+	}
+
+	stock.Dev = s.dev
+	first := ceiling.Entries{}.ChangeTo(features.All().Needs(stock))
+	if _, err := ceiling.NewSet(first); err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(first, json.Deterministic(true))
+	if err != nil {
+		return nil, fmt.Errorf("encoding the first ceilings: %w", err)
+	}
+
+	err = s.ledger.Write(ctx, ca.PutSetting{Name: firstCeilingsSetting(first.Digest()), Value: text})
+	if err != nil && !errors.Is(err, audit.ErrExists) {
+		return nil, fmt.Errorf("storing the first ceilings: %w", err)
+	}
+	return []string{quorum.FirstCeilingsAct(first.Digest())}, nil
+}
+
+// readFirstCeilings returns those that entry 0 names, or nil if it names none.
+func readFirstCeilings(ctx context.Context, db *tables.Store, genesis audit.Leaf) (first ceiling.Entries, err error) {
+	list, _ := genesis.Get(audit.TagActs)
+	acts, err := audit.ParseList(list)
+	if err != nil {
+		return nil, fmt.Errorf("reading the acts of genesis: %w", err)
+	}
+
+	for _, act := range acts {
+		digest, namesThem := quorum.FirstCeilingsIn(string(act))
+		if !namesThem {
+			continue
+		}
+
+		text, err := db.Setting(ctx, firstCeilingsSetting(digest))
+		if err != nil && !errors.Is(err, audit.ErrNotFound) {
+			return nil, fmt.Errorf("reading the first ceilings: %w", err)
+		}
+		if json.Unmarshal(text, &first) != nil || first.Digest() != digest {
+			return nil, fmt.Errorf("%w: the table setting lacks the ceilings that entry 0 names", audit.ErrTampered)
+		}
+	}
+	return first, nil
+}
+
+// firstCeilings returns those of this ledger.
+func (s *storage) firstCeilings(ctx context.Context) (ceiling.Entries, error) {
+	if s.ledger.Head().Size == 0 {
+		return nil, nil
+	}
+
+	genesis, err := s.ledger.Leaf(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	return readFirstCeilings(ctx, s.db, genesis)
+}
+
+// enforceFirstCeilings comes at the end of a genesis or a restore, because the certificates of the first CAs have no warrant. From here
+// on, a command that is made to repeat a genesis gets no such certificate either.
+func (s *storage) enforceFirstCeilings(ctx context.Context, officers quorum.Roster) error {
+	if err := s.noteCeilingsOffered(ctx); err != nil {
+		return err
+	}
+	if s.cfg.Signer() == nil {
+		return nil
+	}
+
+	decisions, err := ReadDecisions(ctx, s.db)
+	if err != nil {
+		return err
+	}
+	return decisions.Found(ctx, s.cfg, quorum.HexHash(s.ledger.ID()), officers.Digest())
+}
+
+// ceilingsOfferedSetting exists once this version has begun the ledger, or has offered the officers the ceilings that it needs.
+func (n *node) ceilingsOfferedSetting() string { return "ceilings-offered " + n.build }
+
+func (s *storage) noteCeilingsOffered(ctx context.Context) error {
+	err := s.ledger.Write(ctx, ca.PutSetting{Name: s.ceilingsOfferedSetting(), Value: []byte{1}})
+	if err != nil && !errors.Is(err, audit.ErrExists) {
+		return fmt.Errorf("noting that this version has offered its ceilings: %w", err)
+	}
+	return nil
+}
+
+// offerCeilings asks the officers for the ceilings that today's policies need: once after each upgrade, and at each start behind a signer
+// that has none. While that is refused, as it is beside older nodes, it tries again.
+func (s *servingCA) offerCeilings(ctx context.Context) error {
+	if s.dev {
+		return nil
+	}
+
+	for {
+		err := s.askForCeilings(ctx)
+		if err == nil {
+			return nil
+		}
+		if refusal.As(err) == nil && ctx.Err() == nil {
+			s.log.Warn("the request for the ceilings could not be prepared", "err", err)
+		}
+
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(time.Minute):
+		}
+	}
+}
+
+const reasonForCeilings = "These are the ceilings that today's policies need. A signer enforces them, whatever the server asks for. " +
+	"Read docs/operating/ceilings.md before you vote."
+
+func (s *servingCA) askForCeilings(ctx context.Context) error {
+	_, err := s.db.Setting(ctx, s.ceilingsOfferedSetting())
+	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+		return err
+	}
+	offered := err == nil
+
+	report, err := s.ceilings().Report(ctx)
+	if err != nil {
+		return err
+	}
+	signerHasNone := s.cfg.Signer() != nil && report.Digest == ""
+	if offered && !signerHasNone {
+		return nil
+	}
+
+	pending, err := s.board.List(ctx, admin.Pending)
+	if err != nil {
+		return err
+	}
+	isAsked := slices.ContainsFunc(pending, func(a *admin.Approval) bool { return a.Asked.Action == admin.SetCeilings })
+	if isAsked || len(report.Needed) == 0 {
+		return s.noteCeilingsOffered(ctx)
+	}
+
+	parameters, err := json.Marshal(admin.Why{Reason: reasonForCeilings})
+	if err != nil {
+		return err
+	}
+	ask := admin.Ask{Action: admin.SetCeilings, Parameters: parameters, Lifetime: quorum.MaxLifetime, Requester: successors.Requester}
+	asked, err := s.board.Propose(ctx, ask)
+	if err != nil {
+		return err
+	}
+
+	s.log.Warn("a request for the ceilings waits for the officers", "id", asked.ID)
+	return s.noteCeilingsOffered(ctx)
+}
