@@ -170,7 +170,7 @@ func (c *Config) CheckProduction() error {
 		}
 	}
 
-	return c.checkSeparation()
+	return c.CheckSeparation()
 }
 
 // OfDev reports whether chancery dev has made a token.

@@ -70,9 +70,9 @@ func (c *Config) checkSigner() error {
 	return nil
 }
 
-// checkSeparation refuses a server that has what the signer is there to keep from it. Such an installation would only seem safer
+// CheckSeparation refuses a server that has what the signer is there to keep from it. Such an installation would only seem safer
 // than one with a single user.
-func (c *Config) checkSeparation() error {
+func (c *Config) CheckSeparation() error {
 	if c.HSM.Signer == "" {
 		return nil
 	}

@@ -85,9 +85,6 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	if err := cfg.Check(); err != nil {
 		return err
 	}
-	if cfg.HSM.Signer != "" {
-		return exit.Errorf(exit.Config, "config: hsm.signer: chancery dev has one user, who keeps the PINs; remove the setting")
-	}
 	n, err := newNode(cfg, o)
 	if err != nil {
 		return err
@@ -281,6 +278,9 @@ func (d *DevCA) open(ctx context.Context, n *node) (*openCA, error) {
 	if err := d.tokens(ctx, n.cfg); err != nil {
 		return nil, err
 	}
+	if err := n.cfg.CheckSeparation(); err != nil {
+		return nil, err
+	}
 
 	opened, err := n.open(ctx, func(s *storage) (*openCA, error) {
 		whole, err := s.genesisFinished(ctx)
@@ -338,6 +338,11 @@ func (d *DevCA) tokens(ctx context.Context, cfg *config.Config) error {
 		return fmt.Errorf(
 			"the database %s is empty, but the intent journal records %d entries: the database was lost. Restore it; "+
 				"or, to begin a new CA, name another folder with --dir", cfg.Database, j.Base())
+	}
+
+	if cfg.HSM.Signer != "" {
+		return exit.Errorf(exit.Config, "config: hsm.signer: chancery dev creates a CA with one user; "+
+			"remove the setting, and move the CA over afterwards (docs/operating/development-mode.md)")
 	}
 
 	members, err := cfg.Members()

@@ -1,0 +1,29 @@
+package server
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"chancery/internal/exit"
+	"chancery/test/kit/expect"
+	"chancery/test/kit/ports"
+	"chancery/test/kit/tier"
+)
+
+func TestDevCreatesNoCABehindASigner(t *testing.T) {
+	tier.Real(t)
+
+	overlay := filepath.Join(t.TempDir(), "overlay.yaml")
+	settings := "hsm:\n  signer: " + filepath.Join(t.TempDir(), "socket") + "\n"
+	expect.ErrorIs(t, "writing the overlay", os.WriteFile(overlay, []byte(settings), 0o600), nil)
+
+	d := DevCA{Dir: t.TempDir(), HTTPS: ports.Addr(t), HTTP: ports.Addr(t), Overlay: overlay, Out: io.Discard}
+	err := d.Run(t.Context(), Options{})
+	expect.Error(t, "the first start", err, "creates a CA with one user")
+	expect.Equal(t, "the exit code", exit.Code(err), exit.Config)
+
+	_, err = os.Stat(d.path("hsm"))
+	expect.ErrorIs(t, "the folder of the tokens", err, os.ErrNotExist)
+}
