@@ -56,11 +56,21 @@ func Racing(t testing.TB) string { return built(t, "chancery-race", racing) }
 // WithMovableClock returns the path of chancery with testdata/movedclock.go.
 func WithMovableClock(t testing.TB) string { return built(t, "chancery-clock", movable) }
 
-var movable = sync.OnceValue(func() error { return BuildWithMovableClock("chancery-clock", nil) })
+// HSMWithMovableClock returns the path of chancery-hsm with the same file.
+func HSMWithMovableClock(t testing.TB) string { return built(t, "chancery-hsm-clock", movableHSM) }
 
-// BuildWithMovableClock builds such a program as bin/test/NAME. replaced gives other files for source files, as go build -overlay does.
+var (
+	movable    = sync.OnceValue(func() error { return BuildWithMovableClock("chancery-clock", nil) })
+	movableHSM = sync.OnceValue(func() error { return buildWithMovableClock("chancery-hsm-clock", "cmd/chancery-hsm", nil) })
+)
+
+// BuildWithMovableClock builds such a chancery as bin/test/NAME. replaced gives other files for source files, as go build -overlay does.
 func BuildWithMovableClock(name string, replaced map[string]string) error {
-	files := map[string]string{repo.Path("cmd/chancery/movedclock.go"): repo.Path("test/kit/program/testdata/movedclock.go")}
+	return buildWithMovableClock(name, "cmd/chancery", replaced)
+}
+
+func buildWithMovableClock(name, folder string, replaced map[string]string) error {
+	files := map[string]string{repo.Path(folder, "movedclock.go"): repo.Path("test/kit/program/testdata/movedclock.go")}
 	maps.Copy(files, replaced)
 	text, err := json.Marshal(struct{ Replace map[string]string }{files})
 	if err != nil {
@@ -74,14 +84,19 @@ func BuildWithMovableClock(name string, replaced map[string]string) error {
 	if err := safefile.Write(overlay, text, 0o644); err != nil {
 		return err
 	}
-	return build(name, nil, tags, "-overlay="+overlay, "-ldflags=-w -checklinkname=0", "./cmd/chancery")
+	return build(name, nil, tags, "-overlay="+overlay, "-ldflags=-w -checklinkname=0", "./"+folder)
 }
 
 // Verifier returns the path of chancery-verify.
 func Verifier(t testing.TB) string { return built(t, "chancery-verify", verifier) }
 
-// HSM returns the path of chancery-hsm.
-func HSM(t testing.TB) string { return built(t, "chancery-hsm", hsm) }
+// HSM returns the path of chancery-hsm. It must be of the server's build, so it is the one beside CHANCERY_PROGRAM if that is set.
+func HSM(t testing.TB) string {
+	if given := os.Getenv("CHANCERY_PROGRAM"); given != "" {
+		return filepath.Join(filepath.Dir(given), "chancery-hsm")
+	}
+	return built(t, "chancery-hsm", hsm)
+}
 
 // Signer returns the path of chancery-sign.
 func Signer(t testing.TB) string { return built(t, "chancery-sign", signer) }

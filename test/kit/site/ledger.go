@@ -18,10 +18,18 @@ import (
 	"chancery/test/kit/program"
 )
 
+// DatabaseFile returns the path of the SQLite database.
+func (s *Site) DatabaseFile() string {
+	if s.Signer != nil {
+		return filepath.Join(s.Dir, "database", "chancery.db")
+	}
+	return filepath.Join(s.Dir, "chancery.db")
+}
+
 // SQL writes directly to the database of a stopped server.
 func (s *Site) SQL(query string, args ...any) {
 	s.T.Helper()
-	db, err := sql.Open("sqlite3", filepath.Join(s.Dir, "chancery.db")+"?_busy_timeout=300000")
+	db, err := sql.Open("sqlite3", s.DatabaseFile()+"?_busy_timeout=300000")
 	if err != nil {
 		s.T.Fatal(err)
 	}

@@ -38,6 +38,9 @@ func (s *Site) Launch() (ready <-chan struct{}) {
 	}
 	s.Cmd.Stderr, s.launched = s.Log.File(), time.Now()
 	s.Cmd.Env = append(os.Environ(), s.Env...)
+	if s.Signer != nil {
+		s.Cmd.SysProcAttr = &syscall.SysProcAttr{Credential: credentialOf(s.T, ServerUser)}
+	}
 	if err := s.Cmd.Start(); err != nil {
 		s.Cmd = nil // there is nothing to stop
 		s.T.Fatalf("starting the server: %v", err)
@@ -132,12 +135,20 @@ func (s *Site) Memory(b testing.TB, figure string) int {
 	return kB << 10
 }
 
-// Workers returns the pids of the server's HSM workers: its children, which are listed by the thread that started them
-// (proc(5)).
+// Workers returns the pids of the HSM workers: the children of the signer, or else of the server. They are listed by the thread that
+// started them (proc(5)).
 func (s *Site) Workers() (pids []int) {
 	s.T.Helper()
 
-	tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", s.Cmd.Process.Pid))
+	parent := s.Cmd
+	if s.Signer != nil {
+		parent = s.Signer.Cmd
+	}
+	if parent == nil {
+		return nil
+	}
+
+	tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", parent.Process.Pid))
 	if err != nil {
 		s.T.Fatal(err)
 	}

@@ -3,7 +3,6 @@ package site
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"os/user"
 	"path/filepath"
 	"strconv"
@@ -11,13 +10,12 @@ import (
 	"testing"
 
 	"chancery/hsmstore/protocol"
-	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/tier"
 )
 
-// WithSigner is a production CA with two users: the server is nobody, and the signer is sync. Debian and Ubuntu have both, in the
-// same group. It has the members alpha and beta and the backup token far, and the officers alice and bob.
+// WithSigner is a production CA with the two users [ServerUser] and [SignerUser]. It has the members alpha and beta and the backup
+// token far, and the officers alice and bob.
 type WithSigner struct {
 	*OnDevices
 	Socket     string
@@ -28,8 +26,7 @@ type WithSigner struct {
 	// The entries of hsm.members and hsm.backups, and further lines of the configuration, for [WithSigner.Reconfigure].
 	Members, Backups, More string
 
-	signer       *exec.Cmd
-	signerExited chan error
+	service *SignerService
 }
 
 // NewWithSigner prepares the folders, the tokens and the configuration. Nothing is started yet.
@@ -40,8 +37,8 @@ func NewWithSigner(t *testing.T) *WithSigner {
 		t.Skip("only root can become another user")
 	}
 
-	p := &WithSigner{OnDevices: NewOnDevices(t), SignerUser: credentialOf(t, "sync"), SignerLog: &program.Output{}}
-	p.User = credentialOf(t, "nobody")
+	p := &WithSigner{OnDevices: NewOnDevices(t), SignerUser: credentialOf(t, SignerUser), SignerLog: &program.Output{}}
+	p.User = credentialOf(t, ServerUser)
 	p.Socket = filepath.Join(p.Dir, "run", "socket")
 	p.Folder = protocol.SignerFolder(filepath.Join(p.Dir, "signer"))
 	p.Database = "sqlite:" + filepath.Join(p.Dir, "database", "chancery.db")
@@ -50,21 +47,17 @@ func NewWithSigner(t *testing.T) *WithSigner {
 	p.install("-d", "-m", "755", p.Dir)
 	p.install("-m", "755", program.Chancery, program.HSM(t), p.Dir)
 	p.Bin = filepath.Join(p.Dir, filepath.Base(program.Chancery))
-	p.install("-d", "-m", "700", "-o", "nobody", filepath.Join(p.Dir, "database"), filepath.Join(p.Dir, "journal"))
-	p.install("-d", "-m", "750", "-o", "sync", "-g", fmt.Sprint(p.User.Gid), string(p.Folder), filepath.Dir(p.Socket))
+	p.install("-d", "-m", "700", "-o", ServerUser, filepath.Join(p.Dir, "database"), filepath.Join(p.Dir, "journal"))
+	p.install("-d", "-m", "750", "-o", SignerUser, "-g", fmt.Sprint(p.User.Gid), string(p.Folder), filepath.Dir(p.Socket))
 
 	p.Members = p.NewToken("alpha") + p.NewToken("beta")
 	p.Backups = p.NewToken("far")
 	p.Reconfigure()
 
-	t.Cleanup(func() {
-		if p.signer != nil {
-			p.StopSigner(syscall.SIGTERM)
-		}
-		if t.Failed() {
-			t.Logf("signer log:\n%s", program.Tail(p.SignerLog.String(), 6000))
-		}
-	})
+	p.service = &SignerService{
+		t: t, Program: filepath.Join(p.Dir, "chancery-hsm"), Log: p.SignerLog, config: p.Config, soPINs: p.TokenFile("*", "so-pin"),
+	}
+	t.Cleanup(p.service.close)
 	return p
 }
 
@@ -96,7 +89,7 @@ func (p *WithSigner) NewToken(name string) string {
 	SoftHSM(p.T, dir, name)
 	SecretFile(p.T, dir, "pin", "user-pin")
 	SecretFile(p.T, dir, "so-pin", "so-pin")
-	program.Must(p.T, nil, "chown", "-R", "sync", dir)
+	program.Must(p.T, nil, "chown", "-R", SignerUser, dir)
 
 	d := Device{
 		Module: SoftHSMModule, Token: name, Pin: p.TokenFile(name, "pin"),
@@ -135,60 +128,23 @@ func (p *WithSigner) Start() {
 	p.Certificate("started")
 }
 
-// StartSigner starts the signer's service. It must not find an SO PIN then, so those are the signer's only once it runs.
+// StartSigner is [SignerService.Start].
 func (p *WithSigner) StartSigner() {
 	p.T.Helper()
-
-	soPINs := must1(filepath.Glob(p.TokenFile("*", "so-pin")))
-	giveSOPINs := func(to uint32) {
-		for _, file := range soPINs {
-			if err := os.Chown(file, int(to), -1); err != nil {
-				p.T.Fatal(err)
-			}
-		}
-	}
-	giveSOPINs(0)
-	defer giveSOPINs(p.SignerUser.Uid)
-
-	l := listenForReadiness(p.T)
-	defer l.Close()
-
-	cmd := exec.Command(filepath.Join(p.Dir, "chancery-hsm"), "serve", "--config", p.Config)
-	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+l.LocalAddr().String())
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: p.SignerUser}
-	cmd.Stderr = p.SignerLog.File()
-	if err := cmd.Start(); err != nil {
-		p.T.Fatal(err)
-	}
-
-	exited := make(chan error, 1)
-	go func() {
-		exited <- cmd.Wait()
-		l.Close()
-	}()
-
-	p.signer = cmd
-	p.signerExited = exited
-	awaitReadiness(p.T, l, p.SignerLog)
+	p.service.Start()
 }
 
-// StopSigner sends the signer's service a signal, and waits for its end.
+// StopSigner is [SignerService.Stop].
 func (p *WithSigner) StopSigner(by syscall.Signal) {
 	p.T.Helper()
-
-	_ = p.signer.Process.Signal(by) // it may have ended by itself
-	err := await.Receive(p.T, "the end of the signer", p.signerExited)
-	p.signer = nil
-	if by == syscall.SIGTERM && err != nil {
-		p.T.Errorf("the signer ended with %v", err)
-	}
+	p.service.Stop(by)
 }
 
 // Signer runs a command of chancery-hsm as root, and expects an exit code.
 func (p *WithSigner) Signer(want int, command string) string {
 	p.T.Helper()
 
-	out, code := program.Run(p.T, nil, filepath.Join(p.Dir, "chancery-hsm"), command, "--config", p.Config)
+	out, code := p.service.try(command)
 	if code != want {
 		p.T.Fatalf("chancery-hsm %s: exit code %d, want %d\n%s", command, code, want, out)
 	}

@@ -37,6 +37,7 @@ type Site struct {
 	Banner   string
 	Log      *program.Output
 	Exited   chan error
+	Signer   *SignerService // nil: there is one user
 
 	clockProgram string        // for the server and commands; "": they have the machine's clock
 	ahead        time.Duration // of their clock
@@ -72,6 +73,10 @@ func NewOn(t testing.TB, database string) *Site {
 	t.Cleanup(func() {
 		if s.Cmd != nil {
 			s.Stop()
+		}
+		if s.Signer != nil {
+			s.Signer.CheckNoRefusal()
+			s.Signer.close()
 		}
 
 		if s.Log != nil && !s.Alarms {

@@ -1,4 +1,4 @@
-// This file joins cmd/chancery in the build of program.WithMovableClock. It adds the two numbers of seconds in the file
+// This file joins a program in its build with a movable clock. It adds the two numbers of seconds in the file
 // PROGRAM.clock to the wall clock and the monotonic clock of every process of that program: server, workers, ceremonies and commands.
 // Go reads the time through a pointer to the vDSO's clock_gettime, so libfaketime has no effect, and the pointer is replaced instead.
 package main
