@@ -171,6 +171,14 @@ func (c clients) invite(token, path string, request any) string {
 	return invitation.Password
 }
 
+func (c clients) inviteDevice(token, name string) string {
+	return c.invite(token, "/api/v1/enrol/invitations", api.InvitationRequest{Provisioner: "network", Names: []string{name}})
+}
+
+func (c clients) inviteHost(token, name string) string {
+	return c.invite(token, sshapi.InvitationsPath, sshapi.InvitationRequest{Names: []string{name}})
+}
+
 // handOutCredentials sets up logins, devices and SSH, and leaves what their clients hold in the folder.
 func (c clients) handOutCredentials() {
 	c.T.Helper()
@@ -213,19 +221,21 @@ func (c clients) handOutCertificates(held *credentials) {
 	file := c.TempFile("compromised.pem", string(certfile.PEM(held.Compromised.Certificate)))
 	c.Command(0, "cert", "revoke", file, "--reason", "keyCompromise")
 
+	held.ExternalKey = c.newExternalKey("partner")
+}
+
+func (c clients) newExternalKey(name string) acme.ExternalAccountBinding {
 	var external struct {
 		KID string
 		Key string `json:"hmac_key"`
 	}
-	c.Check(json.Unmarshal([]byte(c.Command(0, "acme", "eab", "create", "partner", "--json")), &external))
-	held.ExternalKey = acme.ExternalAccountBinding{KID: external.KID, Key: must1(base64.RawURLEncoding.DecodeString(external.Key))}
+	c.Check(json.Unmarshal([]byte(c.Command(0, "acme", "eab", "create", name, "--json")), &external))
+	return acme.ExternalAccountBinding{KID: external.KID, Key: must1(base64.RawURLEncoding.DecodeString(external.Key))}
 }
 
 func (c clients) handOutToDevices(held *credentials) {
 	c.Decided("enrol", "setup", "network", "--names", "net.example", "--protocols", "est,scep")
-	invite := func(name string) string {
-		return c.invite(held.Account, "/api/v1/enrol/invitations", api.InvitationRequest{Provisioner: "network", Names: []string{name}})
-	}
+	invite := func(name string) string { return c.inviteDevice(held.Account, name) }
 
 	// SCEP, by which the device is to renew too, needs RSA.
 	held.Device.Key = must1(x509.MarshalPKCS8PrivateKey(must1(rsa.GenerateKey(rand.Reader, 2048))))
@@ -238,9 +248,7 @@ func (c clients) handOutSSH(held *credentials) {
 	const policy = `{"users": {"roles": {"default": {"requesters": ["*"], "principals": ["jane"]}}},
 		"hosts": {"roles": {"default": {"principals": ["dns:*.net.example"]}}}}`
 	c.Decided("ssh", "create", "--file", c.TempFile("ssh.json", policy))
-	invite := func(name string) string {
-		return c.invite(held.Account, sshapi.InvitationsPath, sshapi.InvitationRequest{Names: []string{name}})
-	}
+	invite := func(name string) string { return c.inviteHost(held.Account, name) }
 
 	held.Host = must1(c.enrolHost(invite("web.net.example")))
 	held.HostPassword = invite("new.net.example")
@@ -253,7 +261,7 @@ func (c clients) handOutSSH(held *credentials) {
 }
 
 // TestReleasedCredentials has the clients of each release come back to today's program. Its clock is set to an hour after the
-// recording, so that no credential has expired, however old the release is.
+// recording, so that no credential has expired, however old the release is. Then the CA moves behind a signer, and they come again.
 func TestReleasedCredentials(t *testing.T) {
 	t.Parallel()
 	if released.Recording() != "" {
@@ -297,7 +305,29 @@ func clientsComeBack(whole *testing.T, s *site.Site) {
 	t.Step("certificates renew, and a blocked key stays so", func() { c.useCertificates(held) })
 	t.Step("devices enrol and renew", func() { c.useDevices(held) })
 	t.Step("SSH hosts enrol and renew, and revocations hold", func() { c.useSSH(held) })
+	t.Step("the officers approve the ceilings that the old policies need", s.ApproveCeilings)
 	t.Step("the archive is read and continued", func() { continuesArchive(c.KMS) })
+	if site.CanHaveSigner(t) {
+		t.Step("all clients are served behind a signer", func() { c.comeBackBehindSigner(held) })
+	}
+}
+
+// comeBackBehindSigner moves a stopped CA over. The credentials that work only once are spent, so it hands out new ones.
+func (c clients) comeBackBehindSigner(held credentials) {
+	c.MoveBehindSigner()
+	c.Start()
+	held.ExternalKey = c.newExternalKey("later-partner")
+	held.Invitation = c.inviteDevice(held.Account, "sw2.net.example")
+	held.HostPassword = c.inviteHost(held.Account, "new.net.example")
+
+	c.logInAgain(held)
+	c.useCertificates(held)
+	c.useDevices(held)
+	c.useSSH(held)
+	c.OneOrder()
+
+	c.Stop()
+	c.Command(0, "audit", "verify")
 }
 
 func (c clients) works(what string, err error) {

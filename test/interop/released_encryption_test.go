@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -84,7 +85,7 @@ func decryptsOld(s *site.KMS, dir string) {
 		s.T.Fatalf("want a ciphertext of each version and API: %s", text)
 	}
 
-	reader := s.Machine("later-reader", "opener")
+	reader := s.Machine("reader-"+strings.ToLower(rand.Text()), "opener")
 	for _, ciphertext := range old.AWS {
 		reader.Opens(ciphertext)
 	}

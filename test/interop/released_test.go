@@ -26,7 +26,7 @@ const (
 	oldPostgres = "postgres.tar.gz" // on PostgreSQL: the file dump is its database, in far is a backup token, in backups its manifest
 )
 
-// TestReleasedFolder has today's program continue with the folder and the export of each release.
+// TestReleasedFolder has today's program continue with the folder and the export of each release, with one user and then behind a signer.
 func TestReleasedFolder(t *testing.T) {
 	if released.Recording() != "" {
 		t.Skip("there is nothing to compare yet")
@@ -46,6 +46,8 @@ func TestReleasedFolder(t *testing.T) {
 			if goesOn(s); isOver(s) {
 				return
 			}
+			goesOnBehindSigner(s)
+
 			program.Must(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile, "--out", export)
 			if is := program.VerifyExport(t, 0, "--state", state, "--trusted-checkpoint", trusted, export); is.Ledger != was.Ledger ||
 				is.From != was.Size || is.Size <= was.Size {
@@ -56,7 +58,7 @@ func TestReleasedFolder(t *testing.T) {
 }
 
 // TestReleasedDatabase puts the PostgreSQL dump of each release back, and today's program continues with it; then its keys
-// come back from the backup that the release made.
+// come back from the backup that the release made. Last, the CA moves behind a signer.
 func TestReleasedDatabase(t *testing.T) {
 	t.Parallel()
 
@@ -72,11 +74,15 @@ func TestReleasedDatabase(t *testing.T) {
 			c.Restore(s.DatabaseURL, filepath.Join(s.Dir, "dump"))
 			ledger := goesOn(s)
 			comesBack(s, ledger)
+			if !isOver(s) {
+				goesOnBehindSigner(s)
+			}
 		})
 	}
 }
 
-// goesOn starts a server on what another version left, and uses and checks it. It returns the ledger's id.
+// goesOn starts a server on what another version left, and uses and checks it. Last, the officers approve the ceilings that its
+// policies need. It returns the ledger's id.
 func goesOn(s *site.Site) (ledger string) {
 	s.T.Helper()
 
@@ -108,6 +114,33 @@ func goesOn(s *site.Site) (ledger string) {
 	s.Args = append(s.Args, "--clock-is-right") // years may have passed
 	s.Start()
 	size, ledger := verify()
+	doesDailyWork(s)
+	s.ApproveCeilings()
+	s.Stop()
+	if now, same := verify(); now <= size || same != ledger {
+		s.T.Errorf("ledger %s had %d entries, and ledger %s has %d", ledger, size, same, now)
+	}
+
+	return ledger
+}
+
+// goesOnBehindSigner moves a CA over after [goesOn], and uses it again.
+func goesOnBehindSigner(s *site.Site) {
+	s.T.Helper()
+	if !site.CanHaveSigner(s.T) {
+		return
+	}
+
+	s.MoveBehindSigner()
+	s.Start()
+	doesDailyWork(s)
+	s.Stop()
+	s.Command(0, "audit", "verify")
+}
+
+// doesDailyWork finds the certificates and ciphertexts of a release, and issues, revokes and signs.
+func doesDailyWork(s *site.Site) {
+	s.T.Helper()
 	client, token := s.Client(), s.Token()
 
 	var old struct {
@@ -141,12 +174,6 @@ func goesOn(s *site.Site) (ledger string) {
 	s.Command(0, "sign", file, "--key", "document")
 	s.Command(0, "verify", file)
 	decryptsOld((&site.KMS{Site: s}), s.Dir)
-	s.Stop()
-	if now, same := verify(); now <= size || same != ledger {
-		s.T.Errorf("ledger %s had %d entries, and ledger %s has %d", ledger, size, same, now)
-	}
-
-	return ledger
 }
 
 // isOver reports whether the issuing CA has no time left for a new certificate: then its ledger is verified, and nothing issued.
