@@ -163,7 +163,7 @@ func (op *Operation) SignAll() ([][]byte, error) {
 
 	var parts []*signJob
 	for several := range slices.Chunk(op.req.batch, size) {
-		part := &signJob{key: op.key, intent: op.opened.Index, batchPart: several, maxAttempts: op.req.MaxAttempts}
+		part := &signJob{key: op.key, intent: op.opened.Index, batchPart: several, maxAttempts: op.req.MaxAttempts, checked: op.job.checked}
 		if op.job.contents != nil {
 			part.contents = op.job.contents[len(parts)*size:]
 		}

@@ -235,6 +235,14 @@ func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (ceiling.
 	return v, nil
 }
 
+// timeOfCheck returns the present time if a signer is going to check a message again, and otherwise the zero time.
+func (c *ceilings) timeOfCheck() time.Time {
+	if !c.cluster.mandates.Signer.IsRemote() {
+		return time.Time{}
+	}
+	return time.Now()
+}
+
 // refusalCodes has the codes with which the protocols of each form refuse what a policy forbids.
 var refusalCodes = map[ceiling.Form]refusal.Code{
 	ceiling.OfCertificate: refusal.BadProfile,

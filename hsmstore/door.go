@@ -112,6 +112,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 		return nil, err
 	}
 
+	checked := dr.ceilings.timeOfCheck()
 	verdict, err := dr.ceilings.check(ctx, k, req)
 	if err != nil {
 		return nil, k.countRefusal(req.Op, err)
@@ -224,7 +225,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 		ctx: ctx, key: k, req: req, opened: opened, queued: true,
 		job: signJob{
 			key: k, intent: opened.Index, message: req.Message, digest: digest, onlyOn: onlyOn, maxAttempts: req.MaxAttempts,
-			contents: dr.ceilings.contentsToSend(req), warrant: warrant,
+			contents: dr.ceilings.contentsToSend(req), warrant: warrant, checked: checked,
 		},
 	}, nil
 }

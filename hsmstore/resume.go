@@ -56,6 +56,7 @@ func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Op
 		return nil, err
 	}
 
+	checked := dr.ceilings.timeOfCheck()
 	warrant, err := dr.checkResumed(ctx, k, req, o)
 	if err != nil {
 		return nil, err
@@ -82,6 +83,7 @@ func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Op
 			message:     req.Message,
 			digest:      digest,
 			warrant:     warrant,
+			checked:     checked,
 			maxAttempts: uint8(maxAttempts - sum),
 			tries:       tries,
 			maybeSigned: true,

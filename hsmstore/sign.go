@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery/admin/ceiling"
 	"chancery/audit"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
@@ -20,11 +21,12 @@ type signJob struct {
 	key         *Key
 	intent      uint64 // audit.NoIndex for checkpoints and probes
 	message     []byte
-	digest      []byte   // of message, by the key's hash
-	batchPart   [][]byte // instead of message and digest: a part of a batch, sent as one request
-	contents    [][]byte // that travel with the messages, in their order; see [keyuse.Enclose]
-	warrant     []byte   // that travels with message; nil: none
-	onlyOn      *member  // the member that must sign; nil: any that holds the key
+	digest      []byte    // of message, by the key's hash
+	batchPart   [][]byte  // instead of message and digest: a part of a batch, sent as one request
+	contents    [][]byte  // that travel with the messages, in their order; see [keyuse.Enclose]
+	warrant     []byte    // that travels with message; nil: none
+	checked     time.Time // when it passed the server's check of the ceilings; zero unless a signer checks it again
+	onlyOn      *member   // the member that must sign; nil: any that holds the key
 	maxAttempts uint8
 	exempt      keyuse.Kind // keyuse.KindCheckpoint or keyuse.KindProbe, which need no intent; otherwise 0
 
@@ -124,6 +126,11 @@ func (dr *door) sign(ctx context.Context, job *signJob) ([]byte, error) {
 			return nil, dr.withDiskFull(errors.Join(noMember, err))
 		}
 		last = m
+
+		// The signer would judge the message's dates by another time, and take the server for an intruder.
+		if !job.checked.IsZero() && ceiling.ClockWasSet(job.checked, time.Now()) {
+			return nil, fmt.Errorf("%w: the clock was set after the request had begun; try again", ErrUnavailable)
+		}
 
 		// No other member is asked after the last attempt, so there a late answer is better than none.
 		timeout := dr.attemptTimeout(job, m)

@@ -46,6 +46,14 @@ func SignerClock(now time.Time) Clock { return Clock{now, 5 * time.Minute} }
 // has waited for an HSM.
 func ServerClock(now time.Time) Clock { return Clock{now, 2 * time.Minute} }
 
+// ClockWasSet reports whether the clock has jumped between two results of [time.Now], by so much that a message which passed the server's
+// check at the first may fail the signer's at the second. A machine that was suspended counts too.
+func ClockWasSet(first, second time.Time) bool {
+	byWallClock := second.Round(0).Sub(first.Round(0))
+	byMonotonicClock := second.Sub(first)
+	return (byWallClock - byMonotonicClock).Abs() > 2*time.Minute
+}
+
 func (c Clock) isTooEarly(t time.Time, back period.Duration) bool {
 	return t.Before(c.Now.Add(-back.Std() - c.Slack))
 }

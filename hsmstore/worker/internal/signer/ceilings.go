@@ -19,6 +19,7 @@ type ceilingGuard struct {
 	inForce  *account.Ceilings
 	counts   *rates.Counts
 	warrants warrants.Records
+	clock    clockWatch
 
 	mu               sync.Mutex
 	latest, previous *ceiling.Set // as this worker has seen them
@@ -41,10 +42,18 @@ func (w *worker) guardCeilings() (err error) {
 	}
 
 	w.ceilings = g
+	w.watchClock()
 	return nil
 }
 
-// inFlight is how long after a change of the ceilings an honest server can still send what it has checked against the previous ones.
+// watchClock lets a guarded worker see the time at which it starts and at which each request arrives, even if that must wait.
+func (w *worker) watchClock() {
+	if w.ceilings != nil {
+		w.ceilings.clock.read()
+	}
+}
+
+// inFlight is how long after a change of the ceilings or the clock an honest server can still send what it has checked before.
 const inFlight = 30 * time.Second
 
 // current returns the ceilings in force, and those under which an honest server may have begun a request.
@@ -82,7 +91,7 @@ func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind,
 		return true
 	}
 
-	now := time.Now()
+	now, begunBy := w.ceilings.clock.read()
 	set, begunUnder, err := w.ceilings.current(now)
 	if err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
@@ -95,15 +104,18 @@ func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind,
 	}
 
 	q := ceiling.Request{Key: k.name, Form: kind.Form(), Messages: messages, Contents: contents}
-	clock := ceiling.SignerClock(now)
-	verdict, uses, err := w.checkUnder(set, clock, q, f.warrant)
+	verdict, uses, err := w.checkUnder(set, ceiling.SignerClock(now), q, f.warrant)
 	if fault, isFault := errors.AsType[*protocol.Fault](err); isFault {
 		w.fail(fault)
 		return false
 	}
 	if err != nil {
-		// It is refused either way. But a request that a change of the ceilings has overtaken is no sign of an intruder.
-		if _, _, before := w.checkUnder(begunUnder, clock, q, f.warrant); before == nil {
+		// It is refused either way. But a request that a change of the ceilings or the clock has overtaken is no sign of an intruder.
+		fitted := func(set *ceiling.Set, at time.Time) bool {
+			_, _, err := w.checkUnder(set, ceiling.SignerClock(at), q, f.warrant)
+			return err == nil
+		}
+		if fitted(begunUnder, now) || fitted(set, begunBy) {
 			w.reply(f.ID, protocol.StatusRefused, []byte(err.Error()))
 			return false
 		}

@@ -125,6 +125,8 @@ func Main(c *child.Process) error {
 				w.fail(&protocol.Fault{Code: protocol.ExitOK, Err: err})
 				return
 			}
+
+			w.watchClock()
 			switch f.Op {
 			case protocol.OpSign, protocol.OpSignSeveral:
 				w.jobs <- job{Frame: f, arrived: time.Now()}
