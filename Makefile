@@ -163,7 +163,7 @@ fuzz: deps-all
 # The search for faults: docs/developing/testing.md. It continues until it has reached FAULTS, POWER_CUTS and DURATION.
 faults: SEED := $(shell date +%s)
 faults: deps-test
-	go test -count=1 -timeout 0 -v -run TestSearch ./test/faults -seed $(SEED) -nodes $(or $(NODES),0) \
+	go test -count=1 -timeout 0 -v -run TestSearch ./test/faults -seed $(SEED) -nodes $(or $(NODES),0) -users $(or $(USERS),2) \
 		-faults $(or $(FAULTS),0) -power-cuts $(or $(POWER_CUTS),0) -duration $(or $(DURATION),0s)
 
 # The search must find each fault of test/faults/planted.

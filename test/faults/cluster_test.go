@@ -39,6 +39,7 @@ type cluster struct {
 	dir string // has all that a failure keeps
 
 	nodes    []*node
+	users    int                // of each node: 2 with a signer
 	postgres *pgcluster.Cluster // nil: SQLite
 	database string             // its URL, past the links
 	hsms     map[string]*hsmfault.Control
@@ -55,6 +56,8 @@ func (c *cluster) hasPostgres() bool { return c.postgres != nil }
 
 func (c *cluster) hasDisks() bool { return len(c.disks) > 0 }
 
+func (c *cluster) hasSigners() bool { return c.users == 2 }
+
 func (c *cluster) check(err error) {
 	c.t.Helper()
 	if err != nil {
@@ -62,11 +65,13 @@ func (c *cluster) check(err error) {
 	}
 }
 
-func newCluster(t *testing.T, nodes int) *cluster {
-	c := &cluster{t: t, history: model.NewHistory(), hsms: map[string]*hsmfault.Control{}, lostSignatures: map[keyOnHSM]uint64{}}
+func newCluster(t *testing.T, nodes, users int) *cluster {
+	c := &cluster{
+		t: t, users: users, history: model.NewHistory(), hsms: map[string]*hsmfault.Control{}, lostSignatures: map[keyOnHSM]uint64{},
+	}
 	c.report = newReport(c, nodes)
 
-	// PostgreSQL has a user of its own, who must get through to its disk.
+	// PostgreSQL, the servers and the signers may have users of their own, who must get through to their disks.
 	var err error
 	c.dir, err = os.MkdirTemp("", "chancery-faults-")
 	c.check(err)
@@ -88,6 +93,9 @@ func newCluster(t *testing.T, nodes int) *cluster {
 	ca := c.create()
 	for _, n := range c.nodes[1:] {
 		c.copyFirstNodeTo(n)
+	}
+	if c.hasSigners() {
+		c.moveBehindSigners()
 	}
 	c.syncDisks()
 
@@ -199,10 +207,14 @@ func (c *cluster) create() clients.CA {
 	plainURL := "http://" + strings.Replace(first.HTTP, "127.0.0.1", "localhost", 1)
 	text := fmt.Sprintf(settings,
 		first.name, first.HTTPS, first.HTTP, first.est, first.URL(""), plainURL, first.databaseSetting(), first.Dir, c.dir)
+
+	// The signer's user cannot reach the cache in which the module is built.
+	module := filepath.Join(c.dir, "hsmfault.so")
+	program.Must(c.t, nil, "install", hsmfault.Build(c.t), module)
 	for _, name := range members {
-		c.hsms[name] = hsmfault.New(c.t, filepath.Join(c.dir, name+".control"))
+		c.hsms[name] = hsmfault.New(c.t, c.controlFile(name))
 		control := strings.Replace(c.hsms[name].Env()[0], "=", ": ", 1)
-		text += fmt.Sprintf(memberSettings, name, hsmfault.Build(c.t), filepath.Join(first.Dir, "hsm", name), control)
+		text += fmt.Sprintf(memberSettings, name, module, filepath.Join(first.Dir, "hsm", name), control)
 	}
 	c.check(os.Mkdir(first.Dir, 0o700))
 	c.check(os.WriteFile(filepath.Join(first.Dir, "chancery.yaml"), []byte(text), 0o600))
@@ -212,6 +224,9 @@ func (c *cluster) create() clients.CA {
 	first.Args = []string{"--approve"}
 	first.Start()
 	c.setUpFeatures(first)
+	if c.hasSigners() {
+		first.ApproveCeilings()
+	}
 	ca := c.describe(first)
 	first.Stop()
 	first.Args = usual
@@ -223,6 +238,8 @@ func (c *cluster) create() clients.CA {
 	site.ReplacePath(c.t, first.Dir, filepath.Join(first.Dir, "hsm"), tokens)
 	return ca
 }
+
+func (c *cluster) controlFile(member string) string { return filepath.Join(c.dir, member+".control") }
 
 func (c *cluster) setUpFeatures(n *node) {
 	for _, name := range slices.Sorted(maps.Keys(clients.Keys)) {
@@ -279,6 +296,18 @@ func (c *cluster) copyFirstNodeTo(n *node) {
 	own := strings.NewReplacer(first.name, n.name, first.HTTPS, n.HTTPS, first.HTTP, n.HTTP, first.est, n.est,
 		first.databaseSetting(), n.databaseSetting())
 	c.check(os.WriteFile(filepath.Join(n.Dir, "chancery.yaml"), []byte(own.Replace(first.Read("chancery.yaml"))), 0o600))
+}
+
+// moveBehindSigners gives each node its own signer, which shares its disk and its clock.
+func (c *cluster) moveBehindSigners() {
+	program.Must(c.t, nil, "chown", "-R", site.ServerUser, filepath.Join(c.dir, "archive", "files"))
+	for _, name := range members {
+		program.Must(c.t, nil, "chown", site.SignerUser, c.controlFile(name))
+	}
+
+	for _, n := range c.nodes {
+		n.MoveBehindSigner()
+	}
 }
 
 func (c *cluster) killPostgres() {

@@ -34,6 +34,9 @@ var faults = []*fault{
 	{name: "killed node", cards: 2, begin: killNode},
 	{name: "killed workers", cards: 1, begin: killWorkers},
 	{name: "killed database", cards: 1, possible: (*cluster).hasPostgres, begin: killDatabase},
+	{name: "killed signer", cards: 1, possible: (*cluster).hasSigners, begin: killSigner},
+	{name: "restarted signer", cards: 1, possible: (*cluster).hasSigners, begin: restartSigner},
+	{name: "paused signer", cards: 1, possible: (*cluster).hasSigners, begin: pauseSigner},
 	{name: "paused node", cards: 1, begin: pauseNode},
 	{name: "paused workers", cards: 1, begin: pauseWorkers},
 	{name: "cut link", cards: 2, possible: (*cluster).hasPostgres, begin: cutLink},
@@ -81,12 +84,12 @@ func cutPower(c *cluster, d drawn) (heal func()) {
 			c.startPostgres()
 		}
 		for _, n := range nodes {
-			n.launch()
+			n.boot()
 		}
 	}
 }
 
-// killNode kills a server, alone or with its workers. One that is down already is killed while it starts.
+// killNode kills a server, alone or with its signer and workers. One that is down already is killed while it starts.
 func killNode(c *cluster, d drawn) (heal func()) {
 	n := c.nodes[d.node]
 	if !n.running() {
@@ -96,10 +99,35 @@ func killNode(c *cluster, d drawn) (heal func()) {
 
 	c.report.note("it hits %s", n)
 	choose(d, n.kill, n.killAll)()
-	return n.launch
+	return n.boot
 }
 
-// killWorkers kills all children of a server, and so a ceremony too. The server must start new workers.
+// killSigner leaves a server without its signer, which takes its workers with it.
+func killSigner(c *cluster, d drawn) (heal func()) {
+	n := c.nodes[d.node]
+	c.report.note("it hits %s", n)
+	n.stopSigner(syscall.SIGKILL)
+	return n.startSigner
+}
+
+// restartSigner is systemctl restart, under load.
+func restartSigner(c *cluster, d drawn) (heal func()) {
+	n := c.nodes[d.node]
+	c.report.note("it hits %s", n)
+	n.stopSigner(syscall.SIGTERM)
+	n.startSigner()
+	return func() {}
+}
+
+// pauseSigner stops the service alone. Its workers go on signing, but no new one starts, and no decision of the officers reaches it.
+func pauseSigner(c *cluster, d drawn) (heal func()) {
+	n := c.nodes[d.node]
+	c.report.note("it hits %s", n)
+	n.startSigner()
+	return c.pause([]*os.Process{n.Signer.Cmd.Process})
+}
+
+// killWorkers kills all HSM processes of a node, and so a ceremony too. The server must start new workers.
 func killWorkers(c *cluster, d drawn) (heal func()) {
 	n := c.nodes[d.node]
 	c.report.note("it hits %s", n)

@@ -15,7 +15,7 @@ import (
 	"chancery/test/kit/site"
 )
 
-// node is one server, with its own folder, journals, clock and link to the database.
+// node is one server, with its own folder, journals, clock and link to the database, and perhaps its own signer.
 type node struct {
 	*site.Site
 	c    *cluster
@@ -30,7 +30,33 @@ type node struct {
 func (n *node) String() string { return n.name }
 
 func (n *node) workerJournal(member string) string {
-	return filepath.Join(n.Dir, "journal", "hsm-"+member+".journal")
+	folder := filepath.Join(n.Dir, "journal")
+	if n.Signer != nil {
+		folder = n.SignerFolder().Journals()
+	}
+	return filepath.Join(folder, "hsm-"+member+".journal")
+}
+
+// boot starts what does not run, in the order of the packaged units.
+func (n *node) boot() {
+	n.startSigner()
+	n.launch()
+}
+
+func (n *node) signerRunning() bool { return n.Signer != nil && n.Signer.Running() }
+
+// startSigner does nothing if the node has none, or if it runs.
+func (n *node) startSigner() {
+	if n.Signer != nil && !n.Signer.Running() {
+		n.Signer.Start()
+	}
+}
+
+// stopSigner ends the signer if it runs, and so its workers.
+func (n *node) stopSigner(by syscall.Signal) {
+	if n.signerRunning() {
+		n.c.whileNoTokenIsWritten(func() { n.Signer.Stop(by) })
+	}
 }
 
 // launch starts the server unless it runs, and does not wait for it.
@@ -92,20 +118,24 @@ func (n *node) kill() {
 	n.Ended()
 }
 
-// killAll ends the server and all its children at once, also those that an earlier server has left.
+// killAll ends the server, the signer and all their children at once, also those that an earlier server has left.
 func (n *node) killAll() {
+	var parents []*os.Process
 	if n.running() {
-		n.c.signal(syscall.SIGSTOP, []*os.Process{n.Cmd.Process}) // it starts no more children
-		n.c.signal(syscall.SIGKILL, append(n.workers(), n.Cmd.Process))
-		n.Ended()
+		parents = append(parents, n.Cmd.Process)
 	}
+	if n.signerRunning() {
+		parents = append(parents, n.Signer.Cmd.Process)
+	}
+
+	n.c.signal(syscall.SIGSTOP, parents) // they start no more children
+	n.c.signal(syscall.SIGKILL, n.workers())
+	n.kill()
+	n.stopSigner(syscall.SIGKILL)
 	n.c.signal(syscall.SIGKILL, n.leftovers())
 }
 
 func (n *node) workers() (children []*os.Process) {
-	if n.Cmd == nil {
-		return nil
-	}
 	for _, pid := range n.Workers() {
 		children = append(children, process(pid))
 	}
@@ -131,10 +161,19 @@ func process(pid int) *os.Process {
 }
 
 // signal sends a signal to processes, some of which may have ended.
+func (c *cluster) signal(signal syscall.Signal, processes []*os.Process) {
+	c.whileNoTokenIsWritten(func() {
+		for _, p := range processes {
+			_ = p.Signal(signal)
+		}
+	})
+}
+
+// whileNoTokenIsWritten is for a step that ends or pauses processes.
 //
 // SoftHSM rewrites a token's file in place at each login, under a lock. A process that is killed just then destroys the token, which a
 // real HSM would not allow. So that lock is taken first. If it cannot be had, a paused process holds it, and has not begun to write.
-func (c *cluster) signal(signal syscall.Signal, processes []*os.Process) {
+func (c *cluster) whileNoTokenIsWritten(step func()) {
 	tokens, _ := filepath.Glob(filepath.Join(c.dir, "hsm/*/tokens/*/token.object")) // the pattern is valid
 	for _, token := range tokens {
 		f, err := os.Open(token)
@@ -147,9 +186,7 @@ func (c *cluster) signal(signal syscall.Signal, processes []*os.Process) {
 		})
 	}
 
-	for _, p := range processes {
-		_ = p.Signal(signal)
-	}
+	step()
 }
 
 // startAll starts the nodes that are down, and waits until all are ready. No fault may be in effect, so only a start that began
@@ -164,7 +201,7 @@ func (c *cluster) startAll() {
 					c.t.Fatalf("%s does not start:\n%s", n, program.Tail(n.Log.String(), 2000))
 				}
 				launched[n] = true
-				n.launch()
+				n.boot()
 			}
 			ready = ready && n.isReady()
 		}

@@ -30,7 +30,7 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 	for _, f := range planted.Faults {
 		t.Run(f.Name, func(t *testing.T) {
 			// Asking for a power cut makes a machine that has none say so.
-			search := exec.Command(os.Args[0], "-test.run=TestSearch", "-power-cuts=1", fmt.Sprint("-seed=", *seed),
+			search := exec.Command(os.Args[0], "-test.run=TestSearch", "-power-cuts=1", "-users=1", fmt.Sprint("-seed=", *seed),
 				fmt.Sprint("-nodes=", f.Nodes), "-program="+repo.Path("bin/test/chancery-planted"), "-plant="+f.Name)
 			out, err := search.CombinedOutput()
 			said := string(out)

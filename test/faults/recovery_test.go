@@ -91,12 +91,12 @@ func (c *cluster) putDatabaseBack(file string) {
 		c.postgres.Restore(c.database, file)
 		return
 	}
-	site.CopyDatabase(c.t, file, filepath.Join(c.nodes[0].Dir, "chancery.db"))
+	site.CopyDatabase(c.t, file, c.nodes[0].DatabaseFile())
 	c.syncDisks()
 }
 
 // recover is the operator's procedure of docs/operating/recovery.md, begun on one node. With a failpoint, its last command is
-// killed once and repeated.
+// killed once and repeated. Behind signers the commands are root's, as the whole test is then.
 func (c *cluster) recover(on *node, failpoint string) {
 	request := filepath.Join(c.dir, "request.json")
 	c.check(os.RemoveAll(request))

@@ -76,13 +76,16 @@ func (r *report) close() {
 		if n.Log != nil {
 			files[n.name+".log"] = n.Log.String()
 		}
+		if n.Signer != nil {
+			files[n.name+"-signer.log"] = n.Signer.Log.String()
+		}
 	}
 	for name, text := range files {
 		r.c.check(os.WriteFile(filepath.Join(r.c.dir, name), []byte(text), 0o600))
 	}
 
 	t.Logf("The history, the timeline, the logs and the disks are in %s. This draws the same faults again:\n\t%s",
-		r.c.dir, repeatCommand(r.nodes, r.faults))
+		r.c.dir, repeatCommand(r.nodes, r.c.users, r.faults))
 }
 
 func (r *report) figures(calls []model.Call) string {
@@ -101,7 +104,7 @@ func (r *report) figures(calls []model.Call) string {
 
 	var text strings.Builder
 	took := r.c.history.Now().Round(time.Second)
-	fmt.Fprintf(&text, "seed %d, nodes %d, %s: %d faults, %d calls\n", *seed, r.nodes, took, r.faults, total)
+	fmt.Fprintf(&text, "seed %d, nodes %d, users %d, %s: %d faults, %d calls\n", *seed, r.nodes, r.c.users, took, r.faults, total)
 	fmt.Fprintf(&text, "checked: %d objects, %d entries of the ledger, %d signatures of the HSMs\n\n", r.objects, r.entries, r.signatures)
 
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)

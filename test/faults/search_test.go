@@ -25,7 +25,7 @@ func TestSearch(t *testing.T) {
 	for _, nodes := range sizes {
 		t.Run(fmt.Sprint("nodes=", nodes), func(t *testing.T) {
 			t.Parallel()
-			search(newCluster(t, nodes))
+			search(newCluster(t, nodes, usersFor(t, nodes)))
 		})
 	}
 }
@@ -142,6 +142,7 @@ func (c *cluster) play(e episode) {
 
 	c.startAll()
 	c.report.note("all nodes are ready")
+	c.checkRefusals()
 }
 
 // longestLag is how long a revocation may take to reach the CRL and OCSP (P4). The other lags that the manual allows are shorter.
@@ -170,7 +171,7 @@ func (c *cluster) awaitClients(since time.Duration) {
 	c.await(func() error { return c.clients.Unserved(since) })
 }
 
-// await waits until a check passes, and otherwise fails with its last error. No node may end meanwhile.
+// await waits until a check passes, and otherwise fails with its last error. No server or signer may end meanwhile.
 func (c *cluster) await(check func() error) {
 	c.t.Helper()
 
@@ -178,6 +179,7 @@ func (c *cluster) await(check func() error) {
 	await.Until(c.t, "a check passes", func() bool {
 		for _, n := range c.nodes {
 			n.running()
+			n.signerRunning()
 		}
 
 		err := check()

@@ -22,6 +22,7 @@ func (c *cluster) judge() {
 	c.report.note("the verdict begins")
 	finished := c.clients.Finish()
 	c.checkHistory()
+	c.checkRefusals()
 	c.check(finished)
 
 	c.checkSurplus()
@@ -46,6 +47,20 @@ func (c *cluster) checkHistory() {
 		c.t.Error(v)
 	}
 	if len(violations) > 0 {
+		c.t.FailNow()
+	}
+}
+
+// checkRefusals ends the run if a signer has raised an alarm. No fault makes a server dishonest.
+func (c *cluster) checkRefusals() {
+	if !c.hasSigners() {
+		return
+	}
+
+	for _, n := range c.nodes {
+		n.Signer.CheckNoRefusal()
+	}
+	if c.t.Failed() {
 		c.t.FailNow()
 	}
 }
@@ -117,13 +132,17 @@ func (c *cluster) checkSurplus() {
 	expect.Lacks(c.t, "audit surplus", out, "not compared")
 }
 
-// crash matches what Go prints when a server or a worker crashes, and what the server logs for a request that has panicked.
+// crash matches what Go prints when a process crashes, and what the server logs for a request that has panicked.
 var crash = regexp.MustCompile(`(?m)^.*(panic|fatal error).*$`)
 
 // checkLogs looks for crashes. Package site looks for alarms of the sweeper.
 func (c *cluster) checkLogs() {
 	for _, n := range c.nodes {
-		if line := crash.FindString(n.Log.String()); line != "" {
+		logs := n.Log.String()
+		if c.hasSigners() {
+			logs += n.Signer.Log.String()
+		}
+		if line := crash.FindString(logs); line != "" {
 			c.t.Errorf("the log of %s has a crash: %.2000s", n, line)
 		}
 	}
