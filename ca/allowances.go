@@ -57,8 +57,22 @@ func (f IssuerFacts) Allowance(set *policy.Set) ceiling.Allowance {
 	return ceiling.Allowance{
 		Keys:    []string{f.Key},
 		PerHour: s.Ceiling.Rate(),
-		CA:      &ceiling.CA{Name: f.Name, Root: f.Top && !f.Adopted, CRLValidity: validity, Names: certprofile.RuleTexts(s.Ceiling.Names)},
+		CA:      &ceiling.CA{Name: f.Name, Root: f.Top && !f.Adopted, CRLValidity: validity, Names: permittedNames(set)},
 	}
+}
+
+// permittedNames returns the rules of the [NameLimits], or nil if there are none.
+func permittedNames(set *policy.Set) []string {
+	d, has := set.Find(ServerPolicy, NamesDocument)
+	if !has {
+		return nil
+	}
+
+	limits, err := readNameLimits(d.JSON)
+	if err != nil {
+		return []string{"dns:invalid"} // no host has such a name (RFC 2606 §2)
+	}
+	return certprofile.RuleTexts(limits.Permit)
 }
 
 // ResponderAllowances returns those of the OCSP keys that issuers name, by these names. versions lists the versions of a key.
@@ -126,8 +140,11 @@ func allowancesOf(set *policy.Set, p *certprofile.Profile) (all []ceiling.Allowa
 // boundsOfOwnKeys follows [Authority.prepareKey].
 func boundsOfOwnKeys(p *certprofile.Profile) *ceiling.Certificates {
 	c := p.Bounds()
+	c.OwnKeys = true
 
-	// The other attributes are the issuer's, or those that its name constraints demand.
+	// The other attributes are the issuer's organization, or those that its name constraints demand. Mail programs would take an address
+	// there for a name.
+	c.Subject.Deny = []string{ceiling.EmailAttribute + "=*"}
 	title := dn.Name{{Type: dn.CN, Value: ceiling.CommonNameOfKey(p.Purpose, "*")}}
 	c.Subject.Permit = append(certprofile.SubjectRuleTexts(title), "*")
 	if p.Purpose == audit.PurposeCode {

@@ -21,8 +21,11 @@ import (
 const (
 	ProfilePolicy = "profile" // a [certprofile.Spec]
 	IssuerPolicy  = "issuer"  // the [IssuerSettings] of the issuer of that name
-	ServerPolicy  = "server"  // the [ServerSettings], under the name "server"
+	ServerPolicy  = "server"  // the [ServerSettings] under the name "server", and the [NameLimits] under [NamesDocument]
 )
+
+// NamesDocument is a document of its own, so that nothing which changes the default issuer can drop it.
+const NamesDocument = "names"
 
 // Policies are what officers have put into force; *policy.Book is one.
 type Policies interface {
@@ -34,13 +37,32 @@ type ServerSettings struct {
 	Issuer string `json:"issuer"` // signs requests that name no issuer
 }
 
+// NameLimits are the only names that any issuer certifies, whatever its profiles allow. They are a part of each issuer's ceiling.
+type NameLimits struct {
+	Permit []certprofile.NameRule `json:"permit"`
+}
+
 // CheckServer checks a policy of the kind [ServerPolicy].
-func CheckServer(name string, text []byte) error {
-	if name != ServerPolicy {
-		return errors.New("the CA-wide settings must have the name server")
+func CheckServer(name string, text []byte) (err error) {
+	switch name {
+	case ServerPolicy:
+		_, err = readServer(text)
+	case NamesDocument:
+		_, err = readNameLimits(text)
+	default:
+		err = errors.New("the CA-wide settings must have the name server, or names")
 	}
-	_, err := readServer(text)
 	return err
+}
+
+func readNameLimits(text []byte) (l NameLimits, err error) {
+	if err := jsondoc.Decode(text, &l); err != nil {
+		return l, err
+	}
+	if len(l.Permit) == 0 {
+		return l, errors.New("permit: list at least one rule, such as dns:lab.internal")
+	}
+	return l, nil
 }
 
 func readServer(text []byte) (s ServerSettings, err error) {

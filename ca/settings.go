@@ -23,22 +23,8 @@ type IssuerSettings struct {
 	Last bool `json:"last,omitzero"`
 	// ChainVia is, for a root, the issuer whose cross-certificate of it comes with every chain until it expires.
 	ChainVia string `json:"chain_via,omitzero"`
-	// Ceiling holds once the installation has ceilings.
-	Ceiling IssuerCeiling `json:"ceiling,omitzero"`
-}
-
-// IssuerCeiling bounds the certificates of an issuer, whatever their profiles allow.
-type IssuerCeiling struct {
-	ceiling.Limits
-	// Names, if there are any, has the only names that it certifies.
-	Names []certprofile.NameRule `json:"names,omitzero"`
-}
-
-func (c IssuerCeiling) check() error {
-	if c.Names != nil && len(c.Names) == 0 {
-		return errors.New("ceiling.names: list at least one rule, or leave it out to allow any name")
-	}
-	return c.Check()
+	// Ceiling has the rate of its certificates, which holds once the installation has ceilings.
+	Ceiling ceiling.Limits `json:"ceiling,omitzero"`
 }
 
 // CRLSettings say how an issuer publishes revocations (RFC 5280 §5).
@@ -185,7 +171,7 @@ func (s *IssuerSettings) check() error {
 	if s.Last && s.Successor != "" {
 		return errors.New("last: an issuer that has a successor is not the last")
 	}
-	return errors.Join(s.CRL.Check(), s.OCSP.Check(), s.Ceiling.check())
+	return errors.Join(s.CRL.Check(), s.OCSP.Check(), s.Ceiling.Check())
 }
 
 // settings returns the issuer's settings in force. It never returns nil.

@@ -28,6 +28,8 @@ type ceilings struct {
 	cluster  *cluster
 	atSigner *account.Ceilings // nil in an installation with one user
 
+	inGenesis atomic.Bool // this process has begun or resumed one
+
 	readFirst func(context.Context) (ceiling.Entries, error) // see [Config.Ceilings]
 	approved  atomic.Pointer[ceiling.Set]                    // by entry 0 and the granted requests in the database
 
@@ -206,12 +208,30 @@ func (c *ceilings) enforced() (*ceiling.Set, error) {
 	if c.atSigner == nil {
 		return c.approved.Load(), nil
 	}
-
 	set, _, err := c.atSigner.Current()
-	if set == ceiling.Nothing && !c.cluster.mandates.Signer.IsRemote() {
-		return nil, nil // an operator's command, such as the genesis that ends with the first ceilings
-	}
 	return set, err
+}
+
+// ofOperator reports whether this is an operator's command behind a signer, whose workers sign whatever it asks for.
+func (c *ceilings) ofOperator() bool {
+	return c.atSigner != nil && !c.cluster.mandates.Signer.IsRemote()
+}
+
+// errOperatorCertifies keeps what an intruder has left in the database from being signed by a worker that is not guarded.
+var errOperatorCertifies = fmt.Errorf(
+	"%w: behind a signer, a command of root's signs certificates only while it creates the CA", ErrRefused)
+
+// MayCertify reports whether this process can have certificates signed. An operator's command behind a signer can only in a genesis,
+// until that has given the signer its ceilings.
+func (s *Store) MayCertify() bool { return s.door.ceilings.mayCertify() }
+
+func (c *ceilings) mayCertify() bool {
+	if !c.ofOperator() {
+		return true
+	}
+
+	set, _ := c.enforced() // after an error it is nil
+	return c.inGenesis.Load() && set == ceiling.Nothing
 }
 
 // check refuses a request that is above the key's ceiling. [door.checkWarrants] goes on with the verdict.
@@ -221,10 +241,19 @@ func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (ceiling.
 		return ceiling.Verdict{}, nil
 	}
 
+	if form == ceiling.OfCertificate && !c.mayCertify() {
+		return ceiling.Verdict{}, errOperatorCertifies
+	}
+
 	c.catchUpIfBehind(ctx)
 	set, err := c.enforced()
 	if err != nil {
 		return ceiling.Verdict{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+
+	// A genesis and a restore come before the first ceilings. So does the recovery of a CA that had none, which needs its CRLs.
+	if set == ceiling.Nothing && c.ofOperator() {
+		return ceiling.Verdict{}, nil
 	}
 
 	q := ceiling.Request{Key: k.name, Form: form, Messages: req.messages(), Contents: req.Contents}

@@ -66,6 +66,8 @@ func (bs *Bootstrap) Genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 			return fmt.Errorf("genesis: %w: entry 0 must list %q", quorum.ErrNotGranted, a)
 		}
 	}
+
+	bs.lifecycle.door.ceilings.inGenesis.Store(true)
 	return bs.genesis(ctx, grant, g, append(bs.checkpointSpecs(), more...))
 }
 
@@ -263,6 +265,8 @@ func (bs *Bootstrap) startLedger(
 // ResumeGenesis continues where a crash after entry 0 stopped [Bootstrap.Genesis]. grant comes from admin.ResumeGenesis;
 // [Bootstrap.ActDone] tells it what is done.
 func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) error {
+	bs.lifecycle.door.ceilings.inGenesis.Store(true)
+
 	// The checkpoint keys are finished first. They were stored with entry 0, so they exist whenever the crash came.
 	known := false
 	var unproved []KeySpec

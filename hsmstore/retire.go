@@ -9,6 +9,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/record"
 )
 
@@ -89,10 +90,17 @@ func (cl *cluster) retireMember(ctx context.Context, m *member) {
 	}
 	cl.tellSigner(ctx)
 	if l := m.worker(); l != nil && !cl.signerWouldRefuse(quorum.RetireAct()) {
-		if err := l.Control(ctx, protocol.OpRetire, struct{}{}, &struct{}{}); err != nil {
+		// The worker ends at once, which may overtake its answer. Its account tells.
+		err := l.Control(ctx, protocol.OpRetire, struct{}{}, &struct{}{})
+		if err != nil && !m.accountIsRetired() {
 			m.log.Error("a worker could not record its retirement; after a restart only the database will show it", "err", err)
 		}
 	}
 	m.setState(Fenced, protocol.ErrRetired)
 	m.halt()
+}
+
+func (m *member) accountIsRetired() bool {
+	a, err := account.Read(m.cfg.JournalPath + protocol.AccountSuffix)
+	return err == nil && a.Retired
 }

@@ -43,6 +43,7 @@ type CA struct {
 type Certificates struct {
 	Issuers []string `json:"issuers,omitempty"` // none: all but roots
 	Roots   bool     `json:"roots,omitzero"`    // without Issuers: roots too
+	OwnKeys bool     `json:"own_keys,omitzero"` // they are for keys of the signer's; see [CheckForOwnKey]
 
 	// Lifetime counts from now, or from a later start, which itself is at most that far ahead.
 	Lifetime period.Duration `json:"lifetime"`

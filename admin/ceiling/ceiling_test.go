@@ -228,18 +228,50 @@ func TestNamesOfAnIssuerBoundEveryProfile(t *testing.T) {
 	}))
 	set := must(ceiling.NewSet(entries))
 
+	onlyCN := func(cn string) func(*x509.Certificate) {
+		return func(c *x509.Certificate) {
+			c.DNSNames = nil
+			c.Subject.CommonName = cn
+		}
+	}
+	inSubject := func(address string) func(*x509.Certificate) {
+		return func(c *x509.Certificate) {
+			c.Subject.ExtraNames = []pkix.AttributeTypeAndValue{{Type: asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 1}, Value: address}}
+		}
+	}
+
 	for what, c := range map[string]struct {
 		change  func(*x509.Certificate)
 		refusal string
 	}{
-		"its own host":           {withHost("*.lab.example"), ""},
-		"a person with a dot":    {asPerson(func(c *x509.Certificate) { c.Subject.CommonName = "jane.doe" }), ""},
-		"a foreign host":         {withHost("bank.example"), `issuer issuing does not allow the name "bank.example"`},
-		"a foreign host as a CN": {func(c *x509.Certificate) { c.Subject.CommonName = "bank.example" }, "bank.example"},
-		"a kind without a rule":  {func(c *x509.Certificate) { c.IPAddresses = []net.IP{{10, 0, 0, 1}} }, "10.0.0.1"},
+		"a title as its only name": {onlyCN("Billing service"), ""},
+		"its own host as a CN":     {onlyCN("www.lab.example"), ""},
+		"a short host as a CN":     {onlyCN("vault"), "vault"},
+		"a host with other dots":   {onlyCN("bank\u3002example"), "bank"},
+		"its own mailbox":          {inSubject("jane@lab.example"), ""},
+		"a foreign mailbox":        {inSubject("ceo@bank.example"), "ceo@bank.example"},
+		"its own host":             {withHost("*.lab.example"), ""},
+		"a person with a dot":      {asPerson(func(c *x509.Certificate) { c.Subject.CommonName = "jane.doe" }), ""},
+		"a foreign host":           {withHost("bank.example"), `issuer issuing does not allow the name "bank.example"`},
+		"a foreign host as a CN":   {func(c *x509.Certificate) { c.Subject.CommonName = "bank.example" }, "bank.example"},
+		"a kind without a rule":    {func(c *x509.Certificate) { c.IPAddresses = []net.IP{{10, 0, 0, 1}} }, "10.0.0.1"},
 	} {
 		_, err := set.Check(ceiling.Request{Key: "issuing", Form: ceiling.OfCertificate, Messages: [][]byte{tbs(c.change)}}, clock)
 		expect.Outcome(t, "a certificate for "+what, err, c.refusal)
+	}
+}
+
+func TestAllowanceForOwnKeysServesNoOthers(t *testing.T) {
+	entries := lab()
+	entries["profile scep-ra"] = entry(profile(90*day, serverAuth, func(c *ceiling.Certificates) {
+		c.OwnKeys = true
+		c.Names.Permit = []string{"dns:*"}
+	}))
+	set := must(ceiling.NewSet(entries))
+
+	for host, warrants := range map[string]int{"www.lab.example": 0, "bank.example": 1} {
+		v := must(set.Check(ceiling.Request{Key: "issuing", Form: ceiling.OfCertificate, Messages: [][]byte{tbs(withHost(host))}}, clock))
+		expect.Equal(t, "the warrants for "+host, len(v.Warrants), warrants)
 	}
 }
 

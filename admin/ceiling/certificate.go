@@ -15,6 +15,9 @@ import (
 // AnyUsage is the OID of anyExtendedKeyUsage (RFC 5280 §4.2.1.12).
 const AnyUsage = "2.5.29.37.0"
 
+// EmailAttribute is the OID of the subject's attribute emailAddress, which mail programs take for a name (RFC 5280 §4.1.2.6).
+const EmailAttribute = "1.2.840.113549.1.9.1"
+
 // keyUsages has the names of the bits of a key usage, in their order (RFC 5280 §4.2.1.3).
 var keyUsages = []string{
 	"digitalSignature", "contentCommitment", "keyEncipherment", "dataEncipherment", "keyAgreement", "keyCertSign", "cRLSign",
@@ -33,6 +36,7 @@ func KeyUsageNames(usage x509.KeyUsage) (names []string) {
 
 var (
 	oidCommonName = mustOID("2.5.4.3")
+	oidEmail      = mustOID(EmailAttribute)
 	oidServerAuth = mustOID("1.3.6.1.5.5.7.3.1")
 	onlyAnyUsage  = []oid{mustOID(AnyUsage)}
 
@@ -163,7 +167,7 @@ func checkCertificate(rules []*rule, tbs []byte, clock Clock) (*Allowance, Cause
 	return fitting, cause, nil
 }
 
-// foreignName returns a name of a certificate that the rule does not allow. A host in the CN of a server counts as one.
+// foreignName returns a name of a certificate that the rule does not allow, also one that clients would take from its subject.
 func (r *certificateRule) foreignName(c *certificate) (foreign string, has bool) {
 	if r == nil {
 		return "", false
@@ -175,16 +179,28 @@ func (r *certificateRule) foreignName(c *certificate) (foreign string, has bool)
 		}
 	}
 
-	if !slices.Contains(c.extKeyUsage, oidServerAuth) {
-		return "", false
-	}
+	forServers := slices.Contains(c.extKeyUsage, oidServerAuth)
 	for _, a := range c.subject {
-		isUnreadable := a.id == oidCommonName && !a.isText
-		if isUnreadable || !r.allowsAsCommonName(a, c.names) {
+		isForeignAddress := a.id == oidEmail && !r.allowsName(textName(kindEmail, a.value))
+		isForeignHost := a.id == oidCommonName && forServers && !r.allowsAsHost(a, c.names)
+		if isForeignAddress || isForeignHost {
 			return a.value, true
 		}
 	}
 	return "", false
+}
+
+// allowsAsHost judges the CN of a server. Without a DNS name, clients may compare any host with it, also one without a dot
+// (RFC 6125 §6.4.4). No host has a space.
+func (r *certificateRule) allowsAsHost(cn attribute, names []name) bool {
+	if !cn.isText || !r.allowsAsCommonName(cn, names) {
+		return false
+	}
+
+	hasHost := slices.ContainsFunc(names, func(n name) bool { return n.kind == kindDNS })
+	_, err := netip.ParseAddr(cn.value)
+	isAddress := err == nil
+	return hasHost || isAddress || strings.Contains(cn.value, " ") || r.allowsName(textName(kindDNS, cn.value))
 }
 
 func (r *certificateRule) judge(c *certificate, clock Clock) misfit {

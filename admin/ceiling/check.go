@@ -84,7 +84,7 @@ type Cause int
 // The causes.
 const (
 	IsCA           Cause = iota + 1 // it is the certificate of a CA, and fits no allowance for short-lived ones
-	SensitiveUsage                  // with such a certificate, an intruder would not need an approved signature
+	SensitiveUsage                  // it has a usage or an allowance that only the signer's own keys get without a vote
 	NeedsApproval                   // its allowance says so
 )
 
@@ -176,25 +176,30 @@ func judgeOfUse(use Use) func(*rule) misfit {
 	}
 }
 
-// choose returns an allowance that a message fits, if possible one that needs no approval. Otherwise its error says what is in the way
-// of the allowance that comes closest.
+// choose returns an allowance that a message fits, if possible one without a condition, or else one for the signer's own keys. If it
+// fits none, the error says what is in the way of the allowance that comes closest.
 func choose(rules []*rule, judge func(*rule) misfit) (*Allowance, Cause, error) {
-	var withApproval *Allowance
+	var forOwnKeys, withApproval *Allowance
 	var closest *rule
 	why := misfit{part: partKind}
 	for _, r := range rules {
 		m := judge(r)
 		switch {
-		case m == fits && !r.Approval:
-			return r.Allowance, 0, nil
-		case m == fits:
+		case m == fits && r.Approval:
 			withApproval = r.Allowance
+		case m == fits && r.Certificates != nil && r.Certificates.OwnKeys:
+			forOwnKeys = r.Allowance
+		case m == fits:
+			return r.Allowance, 0, nil
 		case m.part > why.part:
 			closest = r
 			why = m
 		}
 	}
 
+	if forOwnKeys != nil {
+		return forOwnKeys, SensitiveUsage, nil
+	}
 	if withApproval != nil {
 		return withApproval, NeedsApproval, nil
 	}

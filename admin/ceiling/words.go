@@ -69,8 +69,11 @@ func (a *Allowance) words() string {
 		if a.CA.Root {
 			c.add("it is a root")
 		}
-		c.addList("only for the names", a.CA.Names)
 		c.add("CRLs for up to %s", a.CA.CRLValidity)
+		c.addList("only the names", a.CA.Names)
+		if len(a.CA.Names) == 0 {
+			c.add("any name that a profile allows")
+		}
 	case a.Certificates != nil:
 		a.Certificates.addWords(&c)
 	case a.SSH != nil:
@@ -110,6 +113,9 @@ func (a *Certificates) addWords(c *clauses) {
 	what := "certificates"
 	if a.Constraints != nil {
 		what = "certificates of CAs"
+	}
+	if a.OwnKeys {
+		what = "certificates of the signer's own keys"
 	}
 	by := "every CA but roots"
 	switch {

@@ -39,7 +39,7 @@ func (c RosterChange) Follows(before [32]byte) error {
 	switch {
 	case p.Action != ChangeRoster || !slices.Equal(acts, []string{want}):
 		return fmt.Errorf("%w: roster %d: the officers did not sign %q", ErrNotGranted, c.Roster.Version, want)
-	case c.Roster.Version != c.Warrant.Roster.Version+1:
+	case c.Roster.Version == 0 || c.Roster.Version != c.Warrant.Roster.Version+1: // the sum may have wrapped around
 		return fmt.Errorf("%w: roster %d cannot follow roster %d", ErrNotGranted, c.Roster.Version, c.Warrant.Roster.Version)
 	}
 

@@ -29,18 +29,20 @@ func (p *Parts) readCeilings(ctx context.Context, s *Stored) error {
 	if err != nil {
 		return fmt.Errorf("reading the ceilings: %w", err)
 	}
-	s.Ceilings = Ceilings{Lacking: report.Digest == "", Differing: len(report.Needed)}
+	s.Ceilings = Ceilings{Lacking: report.Enforced == "", Differing: len(report.Needed)}
 	return nil
 }
 
 // ceilings advises a request for the ceilings. Neither case is a finding: the ceilings may only lack a built-in profile that nobody
 // uses, and without any, the CRLs have findings of their own.
 func (j *judge) ceilings() {
+	const cure = "chancery hsm ceilings propose"
+
 	if j.Ceilings.Lacking {
 		j.report.Notes = append(j.report.Notes, api.Note{
 			Check: "no-ceilings",
 			Text:  checkup.Say("The signer has no ceilings, and signs no certificate, CRL or file until the officers approve them"),
-			Cure:  "chancery approve list",
+			Cure:  cure,
 		})
 		return
 	}
@@ -50,7 +52,7 @@ func (j *judge) ceilings() {
 			Check: "ceilings-differ",
 			Text: checkup.Say("The ceilings differ from what the policies need, so clients may be refused. Entries that differ: %d",
 				j.Ceilings.Differing),
-			Cure: "chancery hsm ceilings propose",
+			Cure: cure,
 		})
 	}
 }

@@ -20,6 +20,7 @@ func TestCeilingsToApproveAreNoted(t *testing.T) {
 			t.Fatalf("the notes are %+v, want %s alone", status.Notes, check)
 		}
 		expect.Equal(t, "the check", status.Notes[0].Check, check)
+		expect.Contains(t, "the cure", status.Notes[0].Cure, "hsm ceilings propose")
 		expect.Equal(t, "the state", status.State, "ok")
 	}
 }

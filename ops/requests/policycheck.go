@@ -14,7 +14,6 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/feature"
 	"chancery/hsmstore/versions"
-	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
 )
 
@@ -51,14 +50,13 @@ func (a Policies) Check(ctx context.Context, p policy.Parameters) error {
 	return nil
 }
 
-// checkNamesHold refuses to bound the names of an issuer where nothing would enforce that.
+// checkNamesHold refuses to bound the names where nothing would enforce that.
 func (a Policies) checkNamesHold(ctx context.Context, c policy.Change) error {
-	var settings ca.IssuerSettings
-	boundsNames := c.Kind == ca.IssuerPolicy && jsondoc.Decode(c.Document, &settings) == nil && len(settings.Ceiling.Names) > 0
+	boundsNames := c.Kind == ca.ServerPolicy && c.Name == ca.NamesDocument && c.Document != nil
 	if !boundsNames || a.HasCeilings != nil && a.HasCeilings(ctx) {
 		return nil
 	}
-	return errors.New("ceiling.names: this CA has no ceilings yet; ask for them first with chancery hsm ceilings propose")
+	return errors.New("the list needs ceilings, and this CA has no ceilings yet; ask for them with chancery hsm ceilings propose")
 }
 
 // permit applies checkOn to a request that may have been made while a feature was still on.

@@ -27,6 +27,7 @@ import (
 	"chancery/api"
 	"chancery/signing/artefact/timestamp"
 	"chancery/sshca/sshapi"
+	"chancery/test/fake/device"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
@@ -237,14 +238,20 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 	})
 
 	bank := x509.CertificateRequest{DNSNames: []string{"bank.example"}}
-	t.Step("one setting bounds the names of all profiles", func() {
-		settings := `{"ocsp": {"enabled": true, "key": "responder"}, "ceiling": {"names": ["dns:lab.example", "dns:localhost"]}}`
-		act(p, apply(p, "issuers/issuing", settings)...)
+	t.Step("one list bounds the names of all profiles", func() {
+		act(p, apply(p, "server/names", `{"permit": ["dns:lab.example", "dns:localhost"]}`)...)
 
 		_, err := issue(p, "", "tls-server", bank)
 		expect.Error(t, "a foreign name", err, `does not allow the name \"bank.example\"`)
 		p.Act("key", "generate", "nightly", "--purpose", "code", "--algorithm", "P-256")
 		p.Run(0, "sign", p.Write("three.txt", "three"), "--key", "nightly")
+	})
+
+	t.Step("the key of SCEP gets its certificate", func() {
+		p.Act("key", "generate", "scep-ra", "--purpose", "envelope", "--algorithm", "RSA-OAEP-2048")
+		act(p, apply(p, "enrolments/routers", `{"protocols": ["scep"], "names": ["*"]}`)...)
+		_, err := device.RA(await.Client, "http://"+p.HTTP+"/scep/routers")
+		expect.Outcome(t, "GetCACert", err, "")
 	})
 
 	t.Step("an officer asks for a new CA, which takes over", func() {

@@ -152,6 +152,7 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 		program.Must(t, nil, p.Bin, "audit", "verify", "--config", p.Config)
 		p.Act("hsm", "retire", "--reason", "the test is over")
 		expect.Contains(t, "chancery-hsm status", p.Signer(0, "status"), "Refusals     none")
+		expect.Lacks(t, "the server's log", p.S.Log.String(), "could not record its retirement")
 	})
 }
 

@@ -6,8 +6,10 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/hex"
+	"fmt"
 	"math/big"
 	"os"
 	"path/filepath"
@@ -29,6 +31,7 @@ import (
 	"chancery/signing/artefact/timestamp"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
 )
@@ -132,6 +135,16 @@ func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
 		in.refused("a certificate by the root", in.signOn(w, "root", in.forgedCertificate("root", asItIs)), "ceiling of key root")
 	})
 
+	t.Step("what is meant for the server's own keys is for no other", func() {
+		forMail := func(c *x509.Certificate) {
+			c.DNSNames = nil
+			c.NotAfter = time.Now().Add(time.Hour)
+			c.Subject = pkix.Name{CommonName: "Document signing, key document", Locality: []string{"Anywhere"}}
+			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageEmailProtection}
+		}
+		in.refused("a certificate for mail", certificate(forMail), "its key is not the signer's")
+	})
+
 	t.Step("a key has the ceiling of its label, whatever the server calls it", func() {
 		root := in.pinned("root")
 		root.Name = "issuing"
@@ -205,6 +218,18 @@ func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
 			return true
 		})
 	})
+}
+
+// An intruder can make the server ask for a repeated init, whose workers are not guarded.
+func TestRepeatedInitSignsNoCertificate(t *testing.T) {
+	t.Parallel()
+	p := site.NewWithSigner(t)
+	p.Init("--designate", "far")
+
+	changeDatabase(p, "DELETE FROM setting WHERE name = 'genesis-done'")
+	changeDatabase(p, "DELETE FROM issuer WHERE name = 'issuing'")
+	out, code := program.Run(t, nil, p.Bin, append(p.InitArguments(), "--designate", "far")...)
+	expect.Contains(t, fmt.Sprint("init with the exit code ", code), out, "signs certificates only while it creates the CA")
 }
 
 func TestIntruderGetsNothingFromASignerWithoutCeilings(t *testing.T) {

@@ -86,6 +86,15 @@ func expectSignersOwn(p *site.WithSigner, name string) {
 	expect.Equal(p.T, "the owner of "+name, info.Sys().(*syscall.Stat_t).Uid, p.SignerUser.Uid)
 }
 
+// changeDatabase runs a statement while the server is stopped.
+func changeDatabase(p *site.WithSigner, statement string) {
+	p.T.Helper()
+
+	db := must(sql.Open("sqlite3", strings.TrimPrefix(p.Database, "sqlite:")))
+	must(db.Exec(statement))
+	expect.ErrorIs(p.T, "closing the database", db.Close(), nil)
+}
+
 // giveTokensTo changes the user who can reach the tokens and their PINs.
 func giveTokensTo(p *site.WithSigner, user string) {
 	p.T.Helper()
@@ -129,7 +138,7 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 
 	t.Step("it needs ceilings first, and a new CA does not ask for them", func() {
 		expect.Lacks(t, "the requests", p.Run(0, "approve", "list"), "set-ceilings")
-		out, _ := p.Try(apply(p, "issuers/issuing", `{"ceiling": {"names": ["dns:lab.example"]}}`)...)
+		out, _ := p.Try(apply(p, "server/names", `{"permit": ["dns:lab.example"]}`)...)
 		expect.Contains(t, "bounding its names", out, "no ceilings yet")
 
 		oneUser := string(must(os.ReadFile(p.Config)))
@@ -144,11 +153,7 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 		p.Run(0, "approve", "cancel", early)
 
 		p.S.Stop()
-		database := strings.TrimPrefix(p.Database, "sqlite:")
-		db := must(sql.Open("sqlite3", database))
-		must(db.Exec("UPDATE setting SET name = 'ceilings-offered earlier' WHERE name LIKE 'ceilings-offered %'"))
-		expect.ErrorIs(t, "closing the database", db.Close(), nil)
-
+		changeDatabase(p, "UPDATE setting SET name = 'ceilings-offered earlier' WHERE name LIKE 'ceilings-offered %'")
 		p.Start()
 		first := serversRequest(p)
 		p.S.Stop()

@@ -16,6 +16,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/dbstore/tables"
 	"chancery/feature"
+	"chancery/internal/exit"
 	"chancery/internal/refusal"
 	"chancery/ops/requests"
 	"chancery/ops/successors"
@@ -93,6 +94,20 @@ func (s *storage) firstCeilings(ctx context.Context) (ceiling.Entries, error) {
 	return readFirstCeilings(ctx, s.db, genesis)
 }
 
+// checkResumedSigner refuses to finish a genesis behind a signer if it began without one, and the reverse.
+func (s *storage) checkResumedSigner(ctx context.Context) error {
+	first, err := s.firstCeilings(ctx)
+	switch {
+	case err != nil:
+		return err
+	case first == nil && s.cfg.Signer() != nil:
+		return exit.Errorf(exit.Config, "the ledger was started with one user; finish it without hsm.signer, and then move it over")
+	case first != nil && s.cfg.Signer() == nil:
+		return exit.Errorf(exit.Config, "the ledger was started behind a signer; continue with hsm.signer in the settings")
+	}
+	return nil
+}
+
 // enforceFirstCeilings comes at the end of a genesis or a restore, because the certificates of the first CAs have no warrant. From here
 // on, a command that is made to repeat a genesis gets no such certificate either.
 func (s *storage) enforceFirstCeilings(ctx context.Context, officers quorum.Roster) error {
@@ -121,8 +136,8 @@ func (s *storage) noteCeilingsOffered(ctx context.Context) error {
 	return nil
 }
 
-// offerCeilings asks the officers for the ceilings that today's policies need: once after each upgrade, and at each start behind a signer
-// that has none. While that is refused, as it is beside older nodes, it tries again.
+// offerCeilings asks the officers for the ceilings that today's policies need: once after each upgrade, and at each start while a signer
+// or a list of names lacks them. While that is refused, as it is beside older nodes, it tries again.
 func (s *servingCA) offerCeilings(ctx context.Context) error {
 	if s.dev {
 		return nil
@@ -159,8 +174,13 @@ func (s *servingCA) askForCeilings(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	signerHasNone := s.cfg.Signer() != nil && report.Digest == ""
-	if offered && !signerHasNone {
+	policies, err := s.policies.InForce(ctx)
+	if err != nil {
+		return err
+	}
+	_, boundsNames := policies.Find(ca.ServerPolicy, ca.NamesDocument)
+	lacking := report.Digest == "" && (s.cfg.Signer() != nil || boundsNames)
+	if offered && !lacking {
 		return nil
 	}
 

@@ -20,6 +20,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/cmd/internal/config"
+	"chancery/dbstore/tables"
 	"chancery/feature"
 	"chancery/feature/request"
 	"chancery/hsmstore"
@@ -259,6 +260,10 @@ func (s *storage) resumeGenesis(ctx context.Context, p *genesisPlan, roster quor
 		return nil, exit.Errorf(exit.Config, "the ledger was started with other officers, roles or another quorum; continue with those")
 	}
 
+	if err := s.checkResumedSigner(ctx); err != nil {
+		return nil, err
+	}
+
 	done, err := s.actsDone(ctx, p)
 	if err != nil {
 		return nil, err
@@ -340,9 +345,13 @@ func notRestored(leaf0 audit.Leaf) error {
 			"chancery hsm restore")
 }
 
-// genesisFinished reports whether genesis ran to completion.
 func (s *storage) genesisFinished(ctx context.Context) (bool, error) {
-	_, err := s.db.Setting(ctx, genesisSetting)
+	return GenesisFinished(ctx, s.db)
+}
+
+// GenesisFinished reports whether the genesis of a database ran to completion.
+func GenesisFinished(ctx context.Context, db *tables.Store) (bool, error) {
+	_, err := db.Setting(ctx, genesisSetting)
 	if errors.Is(err, audit.ErrNotFound) {
 		return false, nil
 	}

@@ -137,6 +137,11 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 	s.planner = cas.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
 	s.adoptions = adopt.New(s.authority.Registry, caConfig)
 
+	// The server finishes what a command of root's leaves open, behind workers that check the warrant themselves.
+	if !s.hsm.MayCertify() {
+		return nil
+	}
+
 	pending, err := s.db.CA().PendingIssuers(ctx)
 	if err != nil {
 		return err

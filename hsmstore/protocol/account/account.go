@@ -33,9 +33,10 @@ import (
 //	                                    worker's journal has up to record seq cover entries that were given up
 //	recovered … <root> <known>          the same with more of the officers' act; earlier versions wrote the short form
 //
-// Only a signer writes these. The first three are in the account of the node, and the last is in that of a token:
+// Only a signer writes these. The first four are in the account of the node, and the last is in that of a token:
 //
 //	ledger <64 hex>                     the ledger that the operator has named; see delivery.go
+//	ceilings                            the file of the ceilings exists; see ceilings.go
 //	resolved <nonce>                    a resolution of the officers was verified and recorded
 //	approved <64 hex>                   SHA-256 of an act of it that lasts
 //	used <64 hex>                       an act of a warrant was carried out; see [Account.UseOnce]
@@ -56,6 +57,7 @@ type Account struct {
 	Bound        map[string]string // the digest of each key's binding, by SHA-256 of its SPKI
 
 	Ledger   string          // of a signer's account: the ID of its ledger, in hex
+	ceilings bool            // it has been given some
 	resolved map[string]bool // by the resolution's nonce
 	approved map[string]bool
 	used     map[string]bool
@@ -124,6 +126,8 @@ func (a *Account) applyRecord(f []string) bool {
 		a.Roster = f[1]
 	case is("ledger", 2):
 		a.Ledger = f[1]
+	case is("ceilings", 1):
+		a.ceilings = true
 	case is("resolved", 2):
 		a.resolved[f[1]] = true
 	case is("approved", 2):

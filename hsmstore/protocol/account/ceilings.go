@@ -54,6 +54,12 @@ func (a *Account) changeCeilings(change ceiling.Entries) error {
 		return err
 	}
 
+	// A new file would have the first ceilings or this change, and none of the changes between them.
+	if now == ceiling.Nothing && a.ceilings {
+		return fmt.Errorf("%w: %s is lost; restore it, or move all files out of its folder and run chancery hsm trust",
+			protocol.ErrSigner, c.path)
+	}
+
 	text, err := json.Marshal(now.Entries().With(change), json.Deterministic(true))
 	if err != nil {
 		return fmt.Errorf("encoding the ceilings: %w", err)
@@ -61,7 +67,12 @@ func (a *Account) changeCeilings(change ceiling.Entries) error {
 	if err := safefile.Write(c.path, text, protocol.SharedMode); err != nil {
 		return fmt.Errorf("writing the ceilings: %w", err)
 	}
-	return nil
+
+	if a.ceilings {
+		return nil
+	}
+	a.ceilings = true
+	return a.Append("ceilings")
 }
 
 // Ceilings follows those of a signer. It is safe for concurrent use.

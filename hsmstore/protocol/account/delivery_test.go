@@ -1,6 +1,8 @@
 package account
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"chancery/admin/ceiling"
@@ -93,6 +95,9 @@ func TestFirstCeilingsAreThoseOfEntryZero(t *testing.T) {
 
 	check(t, n.found(d))
 	expect.Equal(t, "the ceilings", inForce().Entries(), d.FirstCeilings)
+
+	check(t, os.Remove(filepath.Join(n.folder.Journals(), ceilingsFile)))
+	expect.Error(t, "the first ceilings after the loss of all", n.found(d), "is lost")
 }
 
 func TestResolutionsCountUnderTheRosterInForce(t *testing.T) {

@@ -121,6 +121,13 @@ func (t *trust) readDecisions(ctx context.Context, cfg *config.Config) (server.D
 			"the database holds another ledger than --ledger names; check the ID against your records. Nothing was changed")
 	}
 
+	finished, err := server.GenesisFinished(ctx, db)
+	if err != nil {
+		return server.Decisions{}, err
+	}
+	if !finished {
+		return server.Decisions{}, exit.Errorf(exit.Config, "the creation of this CA is not finished; run chancery init once more")
+	}
 	return decisions, nil
 }
 

@@ -45,7 +45,7 @@ func ApplyCommand() *cobra.Command {
 		Use: "apply -f DIR", Short: "Apply profiles, provisioners and other policies from files",
 		Long: "DIR holds one document per file, JSON or YAML: profiles/NAME.json, issuers/NAME.yaml, provisioners/NAME.yaml,\n" +
 			"signing/KEY.yaml, sealing/KEY.yaml, xks/NAME.yaml, logins/NAME.yaml, mounts/NAME.yaml, enrolments/NAME.yaml,\n" +
-			"server/server.yaml. Differences from the policies in force are shown field by field.\n" +
+			"server/server.yaml and server/names.yaml. Differences from the policies in force are shown field by field.\n" +
 			"Without --plan, all changes go to the officers as one request. Run it again after approval to confirm that " +
 			"nothing is left to do.",
 		Example: "  chancery apply -f policies --plan\n  chancery apply -f policies --reason \"shorter lives\" --wait",
