@@ -81,6 +81,9 @@ func safeText(b []byte) ([]byte, *ast.File, error) {
 	if err := checkSpaces(b, tokens); err != nil {
 		return nil, nil, err
 	}
+	if err := checkColons(tokens); err != nil {
+		return nil, nil, err
+	}
 
 	file, err := parser.Parse(tokens, 0)
 	if err != nil {

@@ -84,6 +84,20 @@ func bomb(levels int) string {
 	return s
 }
 
+func TestItemWithAColonIsNeverReadAsAMap(t *testing.T) {
+	for text, refusal := range map[string]string{
+		"names: {permit: [dns:a.example]}":     `needs quotes; put them around the one that begins with "dns:"`,
+		"names: {permit: [a, ip:10.0.0.0/8]}":  `begins with "ip:"`,
+		`names: {permit: ["dns:a.example"]}`:   "",
+		"permit: [dns:a.example, ip:fd00::/8]": "",
+		"a: {b: [c: d, {e: f}, http://g]}":     "",
+		`{"a":[{"b":1}]}`:                      "",
+	} {
+		_, err := yamlfile.JSON([]byte(text))
+		expect.Outcome(t, text, err, refusal)
+	}
+}
+
 func TestSmallFilesTakeNoMemory(t *testing.T) {
 	tier.Alone(t)
 
