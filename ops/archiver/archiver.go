@@ -43,10 +43,10 @@ type Config struct {
 	Tree        audit.Reader
 	Ledger      *audit.Ledger
 	Checkpoints *audit.Checkpointer
-	Swept       func() uint64           // entries below it were checked by the sweeper
-	Checked     string                  // the file in which this node notes how far it has checked the archive
-	Place       string                  // names the folder or the bucket
-	Members     []hsmstore.MemberConfig // of this node, for their workers' journals
+	Swept       func() uint64                           // entries below it were checked by the sweeper
+	Checked     string                                  // the file in which this node notes how far it has checked the archive
+	Place       string                                  // names the folder or the bucket
+	Members     func() ([]hsmstore.MemberConfig, error) // of this node as it is now, for their workers' journals
 	Log         *slog.Logger
 }
 

@@ -32,7 +32,11 @@ func (a *Archiver) trimJournals(ctx context.Context) error {
 		return fmt.Errorf("archiving the anchor: %w", err)
 	}
 
-	for _, m := range a.Members {
+	members, err := a.Members()
+	if err != nil {
+		return fmt.Errorf("archiving the workers' journals: %w", err)
+	}
+	for _, m := range members {
 		if err := a.moveParts(m, keeper(archive.WorkerJournal)); err != nil {
 			return fmt.Errorf("archiving the worker journal %s: %w", m.JournalPath, err)
 		}

@@ -16,11 +16,6 @@ func (s *openCA) newArchiver() (*archiver.Archiver, error) {
 		s.log.Warn(risk)
 	}
 
-	members, err := s.cfg.Members()
-	if err != nil {
-		return nil, err
-	}
-
 	history := s.db.History()
 	return archiver.New(archiver.Config{
 		After:       after,
@@ -32,7 +27,7 @@ func (s *openCA) newArchiver() (*archiver.Archiver, error) {
 		Swept:       func() uint64 { return s.sweeper.State().Swept },
 		Checked:     s.cfg.Ledger.Journal + ".archived",
 		Place:       s.cfg.Archive.Place(),
-		Members:     members,
+		Members:     s.tokens().configured,
 		Log:         s.log,
 	}), nil
 }

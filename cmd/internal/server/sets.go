@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path"
 	"path/filepath"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -65,13 +67,19 @@ func (s *openCA) filesOfSet(ctx context.Context) map[string]string {
 	for _, file := range s.cfg.Files() {
 		add(sets.Settings, file)
 	}
-	for _, m := range s.cfg.HSM.Members {
+	for _, m := range s.hsm.Members() {
 		add(sets.Journals, s.cfg.WorkerJournal(m.Name))
-		add(sets.Journals, s.cfg.WorkerJournal(m.Name)+protocol.AccountSuffix)
 	}
 
-	for _, m := range s.cfg.HSM.Backups {
-		add(sets.Journals, s.cfg.BackupJournal(m.Name)+protocol.AccountSuffix)
+	// The accounts are those of all tokens, because HSMs and backup tokens join without a restart.
+	entries, err := os.ReadDir(s.cfg.WorkerFolder())
+	if err != nil {
+		s.log.Warn("the backup gets no accounts of the tokens", "err", err)
+	}
+	for _, entry := range entries {
+		if strings.HasSuffix(entry.Name(), ".journal"+protocol.AccountSuffix) {
+			add(sets.Journals, filepath.Join(s.cfg.WorkerFolder(), entry.Name()))
+		}
 	}
 
 	// A manifest needs an HSM, and a set must be written without one too. Its database has the wrapped keys all the same.
