@@ -54,25 +54,12 @@ func (f IssuerFacts) Allowance(set *policy.Set) ceiling.Allowance {
 
 	s := settingsIn(set, f.Name)
 	validity := cmp.Or(s.CRL.Validity, period.Duration(usual))
+	names := certprofile.RuleTexts(NameLimitsIn(set).Permit)
 	return ceiling.Allowance{
 		Keys:    []string{f.Key},
 		PerHour: s.Ceiling.Rate(),
-		CA:      &ceiling.CA{Name: f.Name, Root: f.Top && !f.Adopted, CRLValidity: validity, Names: permittedNames(set)},
+		CA:      &ceiling.CA{Name: f.Name, Root: f.Top && !f.Adopted, CRLValidity: validity, Names: names},
 	}
-}
-
-// permittedNames returns the rules of the [NameLimits], or nil if there are none.
-func permittedNames(set *policy.Set) []string {
-	d, has := set.Find(ServerPolicy, NamesDocument)
-	if !has {
-		return nil
-	}
-
-	limits, err := readNameLimits(d.JSON)
-	if err != nil {
-		return []string{"dns:invalid"} // no host has such a name (RFC 2606 §2)
-	}
-	return certprofile.RuleTexts(limits.Permit)
 }
 
 // ResponderAllowances returns those of the OCSP keys that issuers name, by these names. versions lists the versions of a key.

@@ -166,7 +166,14 @@ func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, r Req
 	}
 	req.DefaultCommonName(r.CommonName)
 
-	return a.decideOn(ctx, prof, is, req, r)
+	p, err := a.decideOn(ctx, prof, is, req, r)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.Registry.checkNameLimits(ctx, p); err != nil {
+		return nil, err
+	}
+	return p, nil
 }
 
 // decideOn runs the rest of step 2, and steps 3 to 7, for a request that is already parsed. Dry runs, which have no signed CSR,

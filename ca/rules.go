@@ -24,9 +24,6 @@ const (
 	ServerPolicy  = "server"  // the [ServerSettings] under the name "server", and the [NameLimits] under [NamesDocument]
 )
 
-// NamesDocument is a document of its own, so that nothing which changes the default issuer can drop it.
-const NamesDocument = "names"
-
 // Policies are what officers have put into force; *policy.Book is one.
 type Policies interface {
 	InForce(ctx context.Context) (*policy.Set, error)
@@ -35,11 +32,6 @@ type Policies interface {
 // ServerSettings are the settings of the whole CA.
 type ServerSettings struct {
 	Issuer string `json:"issuer"` // signs requests that name no issuer
-}
-
-// NameLimits are the only names that any issuer certifies, whatever its profiles allow. They are a part of each issuer's ceiling.
-type NameLimits struct {
-	Permit []certprofile.NameRule `json:"permit"`
 }
 
 // CheckServer checks a policy of the kind [ServerPolicy].
@@ -53,16 +45,6 @@ func CheckServer(name string, text []byte) (err error) {
 		err = errors.New("the CA-wide settings must have the name server, or names")
 	}
 	return err
-}
-
-func readNameLimits(text []byte) (l NameLimits, err error) {
-	if err := jsondoc.Decode(text, &l); err != nil {
-		return l, err
-	}
-	if len(l.Permit) == 0 {
-		return l, errors.New("permit: list at least one rule, such as dns:lab.internal")
-	}
-	return l, nil
 }
 
 func readServer(text []byte) (s ServerSettings, err error) {
@@ -128,6 +110,8 @@ type rules struct {
 	profiles map[string]*certprofile.Profile
 	issuer   string           // the default issuer, or "" for the configured one
 	unread   map[string]error // profiles that this version of the program cannot read
+
+	nameLimits NameLimits
 }
 
 // rules returns the rules in force now. When it returns, the issuers' settings match them. They are parsed again only if the set
@@ -192,6 +176,7 @@ func (reg *Registry) readRules(set *policy.Set) *rules {
 			}
 			r.issuer = s.Issuer
 		}
+		r.nameLimits = NameLimitsIn(set)
 	}
 	return r
 }

@@ -145,6 +145,9 @@ func (a *Authority) CertificateTerms(ctx context.Context, r Request) (ceiling.Ap
 	if err != nil {
 		return ceiling.Approved{}, err
 	}
+	if err := a.Registry.checkNameLimits(ctx, p); err != nil {
+		return ceiling.Approved{}, err
+	}
 	return termsLike(p.tbs, cmp.Or(period.Duration(r.Choices.Lifetime), prof.Validity))
 }
 

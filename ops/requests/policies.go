@@ -12,6 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/san"
 	"chancery/feature"
 	"chancery/feature/request"
 	"chancery/hsmstore"
@@ -27,8 +28,9 @@ type Policies struct {
 	On       feature.Set
 	Withheld map[string]error // see [feature.List.WithheldProfiles]
 
-	// HasCeilings may be nil, which stands for false.
+	// These two are for the limits of names. HasCeilings may be nil, which stands for false.
 	HasCeilings func(ctx context.Context) bool
+	OwnNames    []san.Name // of the server's HTTPS certificate
 
 	HasIssuer func(name string) bool
 	Route     func(p *certprofile.Profile, issuer string) (ca.Route, error)

@@ -34,9 +34,12 @@ func (a Policies) Check(ctx context.Context, p policy.Parameters) error {
 		}
 	}
 	for _, c := range p.Changes {
-		if err := errors.Join(a.tryProfile(ctx, c), a.checkNamesHold(ctx, c)); err != nil {
+		if err := a.tryProfile(ctx, c); err != nil {
 			return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
 		}
+	}
+	if err := a.checkNameLimits(ctx, r); err != nil {
+		return fmt.Errorf("%s %s: %w", ca.ServerPolicy, ca.NamesDocument, err)
 	}
 
 	for _, f := range a.Features {
@@ -50,13 +53,20 @@ func (a Policies) Check(ctx context.Context, p policy.Parameters) error {
 	return nil
 }
 
-// checkNamesHold refuses to bound the names where nothing would enforce that.
-func (a Policies) checkNamesHold(ctx context.Context, c policy.Change) error {
-	boundsNames := c.Kind == ca.ServerPolicy && c.Name == ca.NamesDocument && c.Document != nil
-	if !boundsNames || a.HasCeilings != nil && a.HasCeilings(ctx) {
+// checkNameLimits refuses new limits that no ceiling would enforce, or under which the server could not renew its own certificate.
+func (a Policies) checkNameLimits(ctx context.Context, r *feature.Review) error {
+	limits := ca.NameLimitsIn(r.After)
+	if !r.Changed(ca.ServerPolicy, ca.NamesDocument) || len(limits.Permit) == 0 {
 		return nil
 	}
-	return errors.New("the list needs ceilings, and this CA has no ceilings yet; ask for them with chancery hsm ceilings propose")
+
+	if a.HasCeilings == nil || !a.HasCeilings(ctx) {
+		return errors.New("the list needs ceilings, and this CA has no ceilings yet; ask for them with chancery hsm ceilings propose")
+	}
+	if own, has := limits.Outside(a.OwnNames); has {
+		return fmt.Errorf("permit: it leaves out %s, which the server needs for its own certificate", own)
+	}
+	return nil
 }
 
 // permit applies checkOn to a request that may have been made while a feature was still on.
