@@ -259,9 +259,18 @@ func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (ceiling.
 	q := ceiling.Request{Key: k.name, Form: form, Messages: req.messages(), Contents: req.Contents}
 	v, err := set.Check(q, ceiling.ServerClock(time.Now()))
 	if err != nil {
-		return v, refusal.New(refusalCodes[form], "", "%v; chancery hsm ceilings show says what the officers must approve", err)
+		return v, refusalAbove(form, err)
 	}
 	return v, nil
+}
+
+// refusalAbove explains a message that is above its ceiling. The usual cause for a certificate is a template.
+func refusalAbove(form ceiling.Form, err error) error {
+	if form == ceiling.OfCertificate {
+		return refusal.New(refusalCodes[form], "profile",
+			"%v; see chancery hsm ceilings show. If the profile has a template, its member ceiling must state what that writes", err)
+	}
+	return refusal.New(refusalCodes[form], "key", "%v; see chancery hsm ceilings show", err)
 }
 
 // timeOfCheck returns the present time if a signer is going to check a message again, and otherwise the zero time.

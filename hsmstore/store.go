@@ -174,7 +174,10 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	for _, st := range s.Members() {
 		err = fmt.Errorf("%w; member %s: %w", err, st.Name, st.whyNotUp())
 	}
-	if cfg.Enrolled != nil && !errors.Is(err, ErrPIN) {
+	switch {
+	case errors.Is(err, protocol.ErrSigner):
+		err = fmt.Errorf("%w. Start the service chancery-hsm, and read its log", err)
+	case cfg.Enrolled != nil && !errors.Is(err, ErrPIN):
 		err = fmt.Errorf("%w. If every HSM is lost for good, see chancery hsm replace --help", err)
 	}
 

@@ -69,7 +69,7 @@ func (dr *door) checkWarrants(ctx context.Context, k *Key, req SignRequest, v ce
 }
 
 func refusalOfWarrant(op audit.Op, err error) error {
-	return refusal.New(refusalCodes[opKinds[op].Form()], "", "%v", err)
+	return refusal.New(refusalCodes[opKinds[op].Form()], "warrant", "%v", err)
 }
 
 func (dr *door) signersRecords() warrants.Records {

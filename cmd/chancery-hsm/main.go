@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -88,6 +89,9 @@ func withSettings(args []string, command func(*service.Settings) error) error {
 	}
 
 	settings, err := service.Load(*file)
+	if errors.Is(err, fs.ErrPermission) {
+		return exit.Errorf(exit.Config, "config: %w; use sudo, and let the signer's group read the file", err)
+	}
 	if err != nil {
 		return exit.Errorf(exit.Config, "config: %w", err)
 	}

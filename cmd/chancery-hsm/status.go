@@ -42,7 +42,7 @@ func status(settings *service.Settings) error {
 		return err
 	}
 
-	running := service.Answers(settings.Socket)
+	running := protocol.ServiceAnswers(settings.Socket)
 	state := "running"
 	if !running {
 		state = "not running"
@@ -62,7 +62,7 @@ func status(settings *service.Settings) error {
 	case a.Ledger == "":
 		return exit.Errorf(exit.Config, "%s", account.NoLedger)
 	case !running:
-		return exit.Errorf(exit.Unavailable, "nothing answers at %s; start the service chancery-hsm", settings.Socket)
+		return exit.Errorf(exit.Unavailable, "nothing answers at %s; start or restart the service chancery-hsm", settings.Socket)
 	}
 	return nil
 }

@@ -134,6 +134,7 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 		}
 	}
 
+	advice := adviceOnPIN(m)
 	m.PIN = func() (string, error) { return secret, nil }
 	p, err := process.Start(protocol.DoctorCommand, process.Launcher{Member: m}, protocol.PINs{User: true})
 	if err != nil {
@@ -157,6 +158,9 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 
 	first := slices.IndexFunc(e.Steps, protocol.Step.Failed)
 	e.OK = first < 0
+	if !e.OK && e.Steps[first].Code == "NO_PIN" && advice != "" {
+		e.Steps[first].Next = e.hints.Replace(advice)
+	}
 
 	// What the module wrote to stderr often explains a failed step. It is complete only once the child has exited. After a
 	// crash, crashStep has dealt with it.
@@ -168,6 +172,18 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 	}
 
 	return e.Diagnosis, e.facts
+}
+
+// adviceOnPIN says what to do about a missing PIN that must not be given to the server's user. For any other it returns "".
+func adviceOnPIN(m hsmconfig.Member) string {
+	switch {
+	case m.PIN == nil:
+		return "chancery doctor --hsm MEMBER --no-login"
+	case m.Signer != nil:
+		return "put the PIN where pin: of member MEMBER names it, in a file of mode 0600 that is not the server's, then sudo " +
+			protocol.NextDoctor
+	}
+	return ""
 }
 
 // examination is the parent's view of a child process that is examining an HSM.

@@ -50,6 +50,9 @@ type forbidden struct{ error }
 
 func (f forbidden) Unwrap() []error { return []error{f.error, quorum.ErrNotGranted} }
 
+// ErrUnreadPIN means that the signer is running, and lacks a PIN.
+var ErrUnreadPIN = errors.New("the signer has not been given it")
+
 // ErrSigner means that the signer's service does not answer, or cannot start a process now.
 var ErrSigner = errors.New("the signer is not available")
 

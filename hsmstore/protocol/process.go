@@ -42,6 +42,7 @@ const (
 	ExitDiskFull = 80 // ExitJournal, for lack of room
 	ExitSigner   = 81 // ErrSigner; no process was started
 	ExitKeeper   = 82 // ErrNoKeeper; no process was started
+	ExitUnread   = 83 // ErrUnreadPIN; no process was started
 )
 
 // ExitError returns the sentinel error that a child's exit code stands for.
@@ -63,6 +64,8 @@ func ExitError(code int) error {
 		return quorum.ErrNotGranted
 	case ExitSigner:
 		return ErrSigner
+	case ExitUnread:
+		return ErrUnreadPIN
 	case ExitKeeper:
 		return ErrNoKeeper
 	case ExitDiskFull:

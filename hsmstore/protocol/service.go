@@ -1,11 +1,13 @@
 package protocol
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"syscall"
+	"time"
 )
 
 // Build is the version of this program, which the Makefile sets. Frames may change between any two versions, so the server talks
@@ -22,7 +24,24 @@ const (
 	OpNamePIN  byte = 101 // -> the [PINSource.Value] of one PIN, if the signer can read it
 	OpDeliver  byte = 102 // -> nothing: the signer verifies and records a [Delivery]
 	OpDropPart byte = 103 // -> whether a closed part of a journal was old enough to be deleted
+	OpPing     byte = 104 // -> nothing
 )
+
+// ServiceAnswers reports whether a signer of any version answers at a socket within ten seconds.
+func ServiceAnswers(socket string) bool {
+	conn, err := net.Dial("unix", socket)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+
+	_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
+	if err := WriteJSON(conn, 1, OpPing, ServiceRequest{Build: Build}); err != nil {
+		return false
+	}
+	_, err = ReadFrame(bufio.NewReader(conn))
+	return err == nil
+}
 
 // ServiceRequest is all that the server can say to the service. It names a token, and never describes one.
 type ServiceRequest struct {

@@ -10,6 +10,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/feature/checkup"
 	"chancery/hsmstore"
+	"chancery/hsmstore/protocol"
 	"chancery/internal/event"
 )
 
@@ -93,10 +94,17 @@ func (j *judge) readiness() {
 		j.add(checkup.Finding{
 			Kind: NoHSM, Severity: checkup.Broken, Subject: "HSMs", Part: "hsm",
 			Text: checkup.Say("No HSM can sign for an issuer or for the ledger"),
-			Cure: checkup.Say("%s names the cause. If every HSM is lost for good: %s", "chancery doctor", "chancery hsm replace --help"),
+			Cure: j.noHSMCure(),
 			Err:  fmt.Errorf("hsm: %w", hsmstore.ErrUnavailable),
 		})
 	}
+}
+
+func (j *judge) noHSMCure() string {
+	if slices.ContainsFunc(j.Members, func(m hsmstore.MemberStatus) bool { return errors.Is(m.Err, protocol.ErrSigner) }) {
+		return checkup.Say("The signer does not answer. Start or restart the service chancery-hsm, and read its log")
+	}
+	return checkup.Say("%s names the cause. If every HSM is lost for good: %s", "chancery doctor", "chancery hsm replace --help")
 }
 
 func databaseFinding(err error, unwritten bool) checkup.Finding {

@@ -123,6 +123,14 @@ func TestSignerService(whole *testing.T) {
 		mustRun(t, m, "sudo cp right /etc/chancery/pins/alpha-pin; sudo systemctl restart chancery chancery-hsm")
 		awaitIssuing(t, m)
 	})
+	t.Step("the server does not start while it can read a PIN", func() {
+		mustRun(t, m, "sudo cp -a /etc/chancery/pins right-pins; sudo chown -R chancery /etc/chancery/pins")
+		out, _ := m.Run("sudo systemctl stop chancery; sudo runuser -u chancery -- chancery serve")
+		expect.Contains(t, "the server", out, "the server can read the PIN")
+
+		mustRun(t, m, "sudo rm -r /etc/chancery/pins; sudo mv right-pins /etc/chancery/pins; sudo systemctl start chancery")
+		awaitIssuing(t, m)
+	})
 	t.Step("an upgrade restarts both, and gives the server nothing back", func() {
 		before := map[string]string{"chancery": mainPID(t, m, "chancery"), "chancery-hsm": mainPID(t, m, "chancery-hsm")}
 		reinstall(t, m)

@@ -239,10 +239,15 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 
 	bank := x509.CertificateRequest{DNSNames: []string{"bank.example"}}
 	t.Step("one list bounds the names of all profiles", func() {
+		out, _ := p.Try(apply(p, "server/names", `{"permit": ["dns:lab.example"]}`)...)
+		expect.Contains(t, "a list without the server's name", out, "leaves out dns:localhost")
 		act(p, apply(p, "server/names", `{"permit": ["dns:lab.example", "dns:localhost"]}`)...)
 
 		_, err := issue(p, "", "tls-server", bank)
 		expect.Error(t, "a foreign name", err, `does not allow the name \"bank.example\"`)
+		_, err = issue(p, "", "service", x509.CertificateRequest{Subject: pkix.Name{CommonName: "vault"}})
+		expect.Error(t, "a foreign host as the CN", err, "does not allow the name")
+
 		p.Act("key", "generate", "nightly", "--purpose", "code", "--algorithm", "P-256")
 		p.Run(0, "sign", p.Write("three.txt", "three"), "--key", "nightly")
 	})

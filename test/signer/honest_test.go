@@ -60,6 +60,11 @@ func wrapNewKey(p *site.WithSigner, wrapping string) (blob, public string) {
 	return p.Write("blob", string(wrapped)), p.Write("public.txt", base64.StdEncoding.EncodeToString(spki))
 }
 
+// offlineToken makes a token, and returns its entry in the configuration as an offline HSM.
+func offlineToken(p *site.WithSigner, name string) string {
+	return strings.Replace(p.NewToken(name), "pin: file:"+p.TokenFile(name, "pin"), "pin: \"shares:\"\n      role: offline", 1)
+}
+
 // giveShares has both officers give their shares to the ceremony that waits for them.
 func giveShares(p *site.WithSigner, member string) {
 	p.T.Helper()
@@ -80,6 +85,15 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 		p.Act("key", "generate", "contracts", "--purpose", "document", "--algorithm", "P-256")
 		p.Act("key", "generate", "orders", "--purpose", "sealing")
 		p.Run(0, "hsm", "backup", "far", "--out", filepath.Join(p.Dir, "manifest"), "--verify")
+	})
+
+	t.Step("a forgotten SO PIN is named", func() {
+		pin := p.TokenFile("beta", "so-pin")
+		program.Must(t, nil, "mv", pin, pin+".away")
+		defer program.Must(t, nil, "mv", pin+".away", pin)
+
+		shown := p.Run(5, "key", "generate", "forgotten", "--purpose", "document", "--algorithm", "P-256")
+		expect.Contains(t, "the request", shown, "the signer has not been given it")
 	})
 
 	t.Step("an HSM joins, and neither service restarts", func() {
@@ -121,8 +135,7 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 	})
 
 	t.Step("an offline HSM joins, is activated by shares, and ends with the signer", func() {
-		entry := p.NewToken("vault")
-		p.Members += strings.Replace(entry, "pin: file:"+p.TokenFile("vault", "pin"), "pin: \"shares:\"\n      role: offline", 1)
+		p.Members += offlineToken(p, "vault")
 		p.Reconfigure()
 		p.Act("hsm", "add", "vault")
 
@@ -139,6 +152,12 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 		p.StopSigner(syscall.SIGKILL)
 		awaitState(p, "alpha", "down")
 		expect.Contains(t, "hsm info", p.Run(0, "hsm", "info", "alpha"), "chancery-hsm")
+		expect.Contains(t, "doctor", asRoot(p, 0, "doctor", "--hsm", "alpha"), "the signer does not answer")
+		await.Until(t, "the status names the signer", func() bool {
+			status, _ := p.Try("status")
+			return strings.Contains(status, "The signer does not answer")
+		})
+
 		p.StartSigner()
 		awaitState(p, "alpha", "up")
 		p.Certificate("new-signer")

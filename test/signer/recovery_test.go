@@ -136,6 +136,24 @@ func TestRecoveriesWithASigner(whole *testing.T) {
 	})
 }
 
+// Without its account, nobody could activate an offline HSM again.
+func TestBackupHasAnHSMThatJoinedSinceTheStart(t *testing.T) {
+	t.Parallel()
+	b := newBackedUp(t)
+
+	b.Members += offlineToken(b.WithSigner, "vault")
+	b.Reconfigure()
+	b.Act("hsm", "add", "vault")
+	b.crash(2)
+	b.lose("database/*", "journal/*", "signer/*")
+	b.recover()
+	b.resume(2)
+
+	b.Run(5, "hsm", "activate", "vault", "--reason", "after the recovery", "--no-wait")
+	giveShares(b.WithSigner, "vault")
+	awaitState(b.WithSigner, "vault", "up")
+}
+
 // These commands put no files in place.
 func TestSingleProceduresWithASigner(whole *testing.T) {
 	whole.Parallel()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"strings"
@@ -89,6 +90,9 @@ const maxConfig = 1 << 20
 
 func readConfig(path string) ([]byte, error) {
 	f, err := os.Open(path)
+	if path == InstalledFile && errors.Is(err, fs.ErrPermission) {
+		return nil, exit.Errorf(exit.Config, "config: %w; use sudo, and let the server's group read the file", err)
+	}
 	if err != nil {
 		return nil, exit.Errorf(exit.Config, "config: %w", err)
 	}

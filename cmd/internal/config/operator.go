@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -110,6 +111,15 @@ func (c *Config) SignerRisks() (risks []string) {
 	if _, err := c.signerUser(); err != nil {
 		risks = append(risks, err.Error())
 	}
+	if slices.Contains(c.files, InstalledFile) {
+		if err := c.checkFilesProtected(); err != nil {
+			risks = append(risks, err.Error())
+		}
+	}
+	if !c.signerCanListen() {
+		risks = append(risks, fmt.Sprintf("hsm.signer: the signer could not create %s; name a socket in a folder of its own, such as "+
+			"/run/chancery-hsm/socket", c.HSM.Signer))
+	}
 
 	for _, m := range slices.Concat(c.HSM.Members, c.HSM.Backups) {
 		name, isCredential := strings.CutPrefix(m.PIN, "credential:")
@@ -121,4 +131,16 @@ func (c *Config) SignerRisks() (risks []string) {
 	}
 
 	return risks
+}
+
+// signerCanListen reports whether the socket's folder is the signer's. systemd creates that of the packaged unit only at its start.
+func (c *Config) signerCanListen() bool {
+	folder := filepath.Dir(c.HSM.Signer)
+	st, err := os.Stat(folder)
+	if err != nil {
+		return folder == "/run/chancery-hsm"
+	}
+
+	user, _ := c.signerUser() // [Config.SignerRisks] reports the error
+	return ownerOf(st) == user
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -78,9 +79,10 @@ func (c *Config) CheckSeparation() error {
 	}
 
 	for _, m := range slices.Concat(c.HSM.Members, c.HSM.Backups) {
-		if hsmconfig.ServerCredentials.Readable(m.PIN) {
+		ofSigner := strings.Replace(m.PIN, "credential:", "file:"+string(hsmconfig.SignerCredentials)+"/", 1)
+		if hsmconfig.ServerCredentials.Readable(m.PIN) || hsmconfig.ServerCredentials.Readable(ofSigner) {
 			return exit.Errorf(exit.Config, "config: the server can read the PIN %s of %s; with hsm.signer only the signer may, "+
-				"whose credentials are in %s", m.PIN, m.Name, hsmconfig.SignerCredentials)
+				"whose credentials are in %s, as files of root with mode 0600", m.PIN, m.Name, hsmconfig.SignerCredentials)
 		}
 	}
 

@@ -90,7 +90,8 @@ func Serve(ctx context.Context, settings *Settings, log *slog.Logger, ready func
 
 // listen replaces the socket that a crash has left, but not that of a running signer.
 func listen(path string) (*net.UnixListener, error) {
-	if Answers(path) {
+	if conn, err := net.DialTimeout("unix", path, requestTimeout); err == nil {
+		conn.Close()
 		return nil, fmt.Errorf("another signer is running at %s", path)
 	}
 	if st, err := os.Lstat(path); err == nil && st.Mode().Type() == fs.ModeSocket {
@@ -99,23 +100,13 @@ func listen(path string) (*net.UnixListener, error) {
 
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
-		return nil, fmt.Errorf("hsm.signer: %w", err)
+		return nil, fmt.Errorf("hsm.signer: %w; its folder must be the signer's, as /run/chancery-hsm is with the packaged unit", err)
 	}
 	if err := os.Chmod(path, 0o660); err != nil {
 		listener.Close()
 		return nil, fmt.Errorf("hsm.signer: %w", err)
 	}
 	return listener, nil
-}
-
-// Answers reports whether a service listens at a socket.
-func Answers(socket string) bool {
-	conn, err := net.DialTimeout("unix", socket, requestTimeout)
-	if err != nil {
-		return false
-	}
-	conn.Close()
-	return true
 }
 
 func (s *service) acceptAll(ctx context.Context, listener *net.UnixListener) error {
@@ -148,7 +139,7 @@ func (s *service) handle(ctx context.Context, conn *net.UnixConn) {
 	_ = conn.SetDeadline(time.Now().Add(requestTimeout))
 	f, err := protocol.ReadFrame(bufio.NewReader(conn))
 	if err != nil {
-		return // nothing was asked, as by chancery-hsm status
+		return // nothing was asked
 	}
 
 	// The version is looked at first, because the rest of a request of another version may not be readable.
@@ -193,6 +184,7 @@ func refusal(format string, args ...any) error {
 func (s *service) answer(conn *net.UnixConn, op byte, q protocol.ServiceRequest) (err error) {
 	var reply any = struct{}{}
 	switch {
+	case op == protocol.OpPing:
 	case op == protocol.OpNamePIN:
 		reply, err = s.namePIN(q)
 	case op == protocol.OpDropPart:
@@ -218,11 +210,17 @@ func (s *service) namePIN(q protocol.ServiceRequest) (string, error) {
 	}
 
 	of := protocol.PINOfUser
+	cure := "it reads a new credential only at its start"
 	if q.PINs.SO {
 		of = protocol.PINOfSO
+		cure = "supply the file with install -o chancery-hsm -m 600, and do not restart the signer"
 	}
+
 	_, source, err := m.ReadPIN(of)
-	return source.Value, err
+	if err != nil {
+		return "", protocol.Faultf(protocol.ExitUnread, "%w; %s", err, cure)
+	}
+	return source.Value, nil
 }
 
 // dropPart deletes a closed part of a journal if it is old enough. The signer cannot see the archive, so it is the age that keeps

@@ -83,6 +83,11 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 	}
 
 	out := diagnoses{OK: true}
+	if socket := cfg.HSM.Signer; socket != "" && !protocol.ServiceAnswers(socket) {
+		out.Notes = append(out.Notes, fmt.Sprintf("the signer does not answer at %s, so the server reaches no HSM, whatever is found "+
+			"below; start or restart the service chancery-hsm", socket))
+	}
+
 	keys, enrolled, err := enrolment(c.Context(), cfg)
 	if err != nil {
 		out.Notes = append(out.Notes,

@@ -14,7 +14,7 @@ import (
 )
 
 // report prints what the operator must keep of a new CA.
-func (in *initCA) report(made server.Created) {
+func (in *initCA) report(cfg *config.Config, made server.Created) {
 	var parts strings.Builder
 	for _, k := range slices.Backward(made.Keys) {
 		fmt.Fprintf(&parts, "  Key %-9s %s on %s\n", k.Name, k.Algorithm, strings.Join(k.Members, ", "))
@@ -26,10 +26,15 @@ func (in *initCA) report(made server.Created) {
 		fmt.Fprintf(&parts, "  First backup  %s\n", visible(where))
 	}
 
+	start := "run: chancery serve --config " + plaintext.ShellQuote(in.file)
+	if cfg.HSM.Signer != "" {
+		start = "start the services chancery-hsm and chancery."
+	}
+
 	fmt.Fprintf(in.out,
 		"The CA has been created.\n\n  Root SHA-256  %s\n  Ledger ID     %x\n  Admin token   %s\n%s\n"+
-			"Remove the SO PINs from this machine, then run: chancery serve --config %s\n\n%s",
-		server.Fingerprint(made.Root), made.Ledger[:], in.tokenFile, &parts, plaintext.ShellQuote(in.file), certfile.PEM(made.Root))
+			"Remove the SO PINs from this machine, then %s\n\n%s",
+		server.Fingerprint(made.Root), made.Ledger[:], in.tokenFile, &parts, start, certfile.PEM(made.Root))
 
 	for i, link := range made.Links {
 		fmt.Fprintf(in.out, "\n%s can create passkeys with this link; it works once, within a day, while the server runs:\n\n  %s\n",

@@ -28,11 +28,12 @@ func (e *examiner) softHSMHint() (cause, next string) {
 			return "", ""
 		}
 		reads := "SoftHSM reads another configuration with other tokens"
+		next = "write SOFTHSM2_CONF: PATH-OF-softhsm2.conf under env: of member MEMBER, then " + protocol.NextDoctor
 		if _, err := os.ReadFile(defaultSoftHSMConf); err != nil {
 			reads = fmt.Sprintf("SoftHSM looks for its default configuration, which user %s cannot read: %v", userName(), err)
+			next += "; or " + accessAdvice(defaultSoftHSMConf, err)
 		}
-		return "SOFTHSM2_CONF is not in env: of the member (the environment of a shell does not reach the HSM's process), so " + reads,
-			"write SOFTHSM2_CONF: PATH-OF-softhsm2.conf under env: of member MEMBER, then " + protocol.NextDoctor
+		return "SOFTHSM2_CONF is not in env: of the member (the environment of a shell does not reach the HSM's process), so " + reads, next
 	}
 
 	b, err := os.ReadFile(conf)
