@@ -60,6 +60,9 @@ func (s *Site) MoveBehindSigner() {
 
 	s.moveDatabase()
 	s.giveFolderToServer()
+	if at := slices.Index(s.Args, "--cpuprofile"); at >= 0 {
+		program.Must(s.T, nil, "chown", ServerUser, s.Args[at+1]) // the first start has created it
+	}
 	for _, dir := range []string{string(s.SignerFolder()), run} {
 		program.Must(s.T, nil, "install", "-d", "-m", "750", "-o", SignerUser, "-g", s.serviceGroup(), dir)
 	}
