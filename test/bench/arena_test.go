@@ -36,6 +36,9 @@ type arena struct {
 	resolver string
 	port     int
 	host     *site.Responder
+
+	rounds int
+	turn   time.Duration
 }
 
 // contender is a CA under comparison.
@@ -47,7 +50,7 @@ type contender struct {
 }
 
 func newArena(b *testing.B) *arena {
-	a := &arena{b: b, resolver: nameserver.New(b).Addr, port: ports.Free(b)}
+	a := &arena{b: b, resolver: nameserver.New(b).Addr, port: ports.Free(b), rounds: *benchRounds, turn: *benchTurn}
 	a.host = site.NewResponder(b, a.port)
 	return a
 }
@@ -132,14 +135,14 @@ const aftermath = 10 * time.Second
 func (a *arena) compare(b *testing.B, way string, clients int, all ...*contender) []figures {
 	loads, before, memory := make([]meter.Load, len(all)), make([]meter.Usage, len(all)), make([]int64, len(all))
 	disk := make([]int64, len(all)) // true only on a quiet machine
-	for round := range *benchRounds {
+	for round := range a.rounds {
 		for i, c := range all {
 			if round == 0 {
 				before[i] = meter.Of(c.pids...)
 			}
 
 			disk[i] -= meter.Disk(os.TempDir())
-			if err := loads[i].Turn(clients, *benchTurn, func(caller int) error {
+			if err := loads[i].Turn(clients, a.turn, func(caller int) error {
 				name := "h" + strings.ToLower(rand.Text()[:12]) + ".bench.example"
 				if way == "ACME" {
 					return a.host.Order(c.accounts[caller], name)

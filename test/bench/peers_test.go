@@ -48,12 +48,16 @@ func printGoals(measured map[string][]figures) {
 
 		peer := both[0][goal.figure]
 		ours := both[1][goal.figure]
-		verdict := "met"
-		if ours > goal.most*peer {
-			verdict = "MISSED"
-		}
-		fmt.Printf("%-5s %-32s %9.2f %9.2f %6.2f %6.2f %s\n", goal.way, goal.what, ours, peer, ours/peer, goal.most, verdict)
+		ratio := ours / peer
+		fmt.Printf("%-5s %-32s %9.2f %9.2f %6.2f %6.2f %s\n", goal.way, goal.what, ours, peer, ratio, goal.most, verdict(ratio, goal.most))
 	}
+}
+
+func verdict(ratio, most float64) string {
+	if ratio > most {
+		return "MISSED"
+	}
+	return "met"
 }
 
 // comparePeers returns the figures under goalClients, by way.

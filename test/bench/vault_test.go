@@ -35,7 +35,7 @@ func compareWithVault(b *testing.B) {
 		signingAt("Chancery, SQLite", s.Cmd.Process.Pid, ours, "bench", ours.Token),
 	}
 
-	a := &arena{b: b}
+	a := &arena{b: b, rounds: *benchRounds, turn: *benchTurn}
 	for _, clients := range []int{1, 32, mostClients} {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) { a.compare(b, "pki/sign", clients, all...) })
 	}
