@@ -67,7 +67,13 @@ func (bs *Bootstrap) Genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 		}
 	}
 
-	bs.lifecycle.door.ceilings.inGenesis.Store(true)
+	// The workers of an operator's command would sign with a key that an intruder has listed in the database.
+	ceilings := bs.lifecycle.door.ceilings
+	if ceilings.ofOperator() && len(bs.keys.all()) > 0 {
+		return fmt.Errorf("genesis: %w: the database has keys, and no ledger", audit.ErrTampered)
+	}
+
+	ceilings.inGenesis.Store(true)
 	return bs.genesis(ctx, grant, g, append(bs.checkpointSpecs(), more...))
 }
 

@@ -82,7 +82,8 @@ func readEntry(name string, e Entry) (rules []*rule, err error) {
 			r.certificates, err = readCertificateRule(a.Certificates)
 		}
 		if a.CA != nil && len(a.CA.Names) > 0 {
-			r.issuerNames, err = readCertificateRule(&Certificates{Names: Rules{Permit: a.CA.Names}, Wildcards: true, CommonName: PermittedHost})
+			onlyNames := &Certificates{Names: Rules{Permit: a.CA.Names}, Wildcards: true, CommonName: PermittedHost}
+			r.issuerNames, err = readCertificateRule(onlyNames)
 		}
 		if a.SSH != nil {
 			r.principals, err = readPrincipalRules(a.SSH.Principals)

@@ -17,6 +17,7 @@ func Feature() feature.Declaration {
 		Offers:      []connect.Offer{offer()},
 		Records:     records(),
 		Endings:     endings(),
+		Allowances:  allowances,
 	}
 }
 

@@ -257,6 +257,11 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 		act(p, apply(p, "enrolments/routers", `{"protocols": ["scep"], "names": ["*"]}`)...)
 		_, err := device.RA(await.Client, "http://"+p.HTTP+"/scep/routers")
 		expect.Outcome(t, "GetCACert", err, "")
+
+		p.Act("key", "generate", "scep-soft", "--purpose", "secret")
+		act(p, apply(p, "enrolments/soft", `{"protocols": ["scep"], "names": ["*"], "scep": {"key": "scep-soft"}}`)...)
+		_, err = device.RA(await.Client, "http://"+p.HTTP+"/scep/soft")
+		expect.Outcome(t, "GetCACert for a key in software", err, "")
 	})
 
 	t.Step("an officer asks for a new CA, which takes over", func() {

@@ -37,6 +37,14 @@ func awaitState(p *site.WithSigner, member, want string) {
 	await.Until(p.T, "HSM "+member+" is "+want, func() bool { return stateOf(p, member) == want })
 }
 
+// awaitAll waits for the three HSMs that are always online. SoftHSM loses a token if its process is killed amid a login.
+func awaitAll(p *site.WithSigner, want string) {
+	p.T.Helper()
+	for _, member := range []string{"alpha", "beta", "gamma"} {
+		awaitState(p, member, want)
+	}
+}
+
 // foreignKey has another program generate a P-256 key on a token.
 func foreignKey(p *site.WithSigner, token, label, id string) {
 	p.T.Helper()
@@ -144,13 +152,15 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 		awaitState(p, "vault", "up")
 
 		p.StopSigner(syscall.SIGTERM)
+		awaitAll(p, "down")
 		p.StartSigner()
 		awaitState(p, "vault", "inactive")
 	})
 
 	t.Step("either service restarts without the other", func() {
+		awaitAll(p, "up")
 		p.StopSigner(syscall.SIGKILL)
-		awaitState(p, "alpha", "down")
+		awaitAll(p, "down")
 		expect.Contains(t, "hsm info", p.Run(0, "hsm", "info", "alpha"), "chancery-hsm")
 		expect.Contains(t, "doctor", asRoot(p, 0, "doctor", "--hsm", "alpha"), "the signer does not answer")
 		await.Until(t, "the status names the signer", func() bool {
@@ -159,7 +169,7 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 		})
 
 		p.StartSigner()
-		awaitState(p, "alpha", "up")
+		awaitAll(p, "up")
 		p.Certificate("new-signer")
 
 		p.S.Kill()

@@ -9,7 +9,6 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/hex"
-	"fmt"
 	"math/big"
 	"os"
 	"path/filepath"
@@ -24,6 +23,7 @@ import (
 	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
 	"chancery/admin/terms"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyuse"
@@ -31,7 +31,6 @@ import (
 	"chancery/signing/artefact/timestamp"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
-	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
 )
@@ -228,8 +227,11 @@ func TestRepeatedInitSignsNoCertificate(t *testing.T) {
 
 	changeDatabase(p, "DELETE FROM setting WHERE name = 'genesis-done'")
 	changeDatabase(p, "DELETE FROM issuer WHERE name = 'issuing'")
-	out, code := program.Run(t, nil, p.Bin, append(p.InitArguments(), "--designate", "far")...)
-	expect.Contains(t, fmt.Sprint("init with the exit code ", code), out, "signs certificates only while it creates the CA")
+	p.Init("--designate", "far")
+
+	db := must(tables.OpenSnapshot(t.Context(), p.Database))
+	defer db.Close()
+	expect.Equal(t, "the number of issuers", len(must(db.CA().Issuers(t.Context()))), 1)
 }
 
 func TestIntruderGetsNothingFromASignerWithoutCeilings(t *testing.T) {

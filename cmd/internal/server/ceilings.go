@@ -16,6 +16,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/dbstore/tables"
 	"chancery/feature"
+	"chancery/hsmstore/protocol/account"
 	"chancery/internal/exit"
 	"chancery/internal/refusal"
 	"chancery/ops/requests"
@@ -92,6 +93,20 @@ func (s *storage) firstCeilings(ctx context.Context) (ceiling.Entries, error) {
 		return nil, err
 	}
 	return readFirstCeilings(ctx, s.db, genesis)
+}
+
+// signerHasCeilings reports whether there is a signer that has ever been given any.
+func (s *storage) signerHasCeilings() (bool, error) {
+	signer := s.cfg.Signer()
+	if signer == nil {
+		return false, nil
+	}
+
+	a, err := account.Read(signer.Folder.Authority())
+	if err != nil {
+		return false, err
+	}
+	return a.HasCeilings, nil
 }
 
 // checkResumedSigner refuses to finish a genesis behind a signer if it began without one, and the reverse.

@@ -173,6 +173,19 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 		return nil, err
 	}
 
+	// The signer's ceilings come last. If it has them, only the database says that anything else is left to do.
+	over, err := s.signerHasCeilings()
+	if err != nil {
+		return nil, err
+	}
+	if over {
+		opened, err := s.openCA(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return opened, s.recordEndOfGenesis(ctx)
+	}
+
 	start := s.resumeGenesis
 	if s.ledger.Head().Size == 0 {
 		start = s.beginGenesis
@@ -215,11 +228,14 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 		return nil, err
 	}
 	audit.Failpoint("genesis-ceilings")
+	return opened, s.recordEndOfGenesis(ctx)
+}
 
+func (s *storage) recordEndOfGenesis(ctx context.Context) error {
 	if err := s.ledger.Write(ctx, ca.PutSetting{Name: genesisSetting, Value: []byte{1}}); err != nil {
-		return nil, fmt.Errorf("recording the end of genesis: %w", err)
+		return fmt.Errorf("recording the end of genesis: %w", err)
 	}
-	return opened, nil
+	return nil
 }
 
 // beginGenesis writes entry 0, and returns the grant for the acts that it lists.

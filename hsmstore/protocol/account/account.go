@@ -56,11 +56,11 @@ type Account struct {
 	Role         string            // the role that the token is bound to, or ""
 	Bound        map[string]string // the digest of each key's binding, by SHA-256 of its SPKI
 
-	Ledger   string          // of a signer's account: the ID of its ledger, in hex
-	ceilings bool            // it has been given some
-	resolved map[string]bool // by the resolution's nonce
-	approved map[string]bool
-	used     map[string]bool
+	Ledger      string          // of a signer's account: the ID of its ledger, in hex
+	HasCeilings bool            // of a signer's account: it has been given some, even if their file is lost
+	resolved    map[string]bool // by the resolution's nonce
+	approved    map[string]bool
+	used        map[string]bool
 
 	recovered []Recovery // all of them, oldest first
 }
@@ -127,7 +127,7 @@ func (a *Account) applyRecord(f []string) bool {
 	case is("ledger", 2):
 		a.Ledger = f[1]
 	case is("ceilings", 1):
-		a.ceilings = true
+		a.HasCeilings = true
 	case is("resolved", 2):
 		a.resolved[f[1]] = true
 	case is("approved", 2):

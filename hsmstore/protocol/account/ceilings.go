@@ -55,9 +55,9 @@ func (a *Account) changeCeilings(change ceiling.Entries) error {
 	}
 
 	// A new file would have the first ceilings or this change, and none of the changes between them.
-	if now == ceiling.Nothing && a.ceilings {
-		return fmt.Errorf("%w: %s is lost; restore it, or move all files out of its folder and run chancery hsm trust",
-			protocol.ErrSigner, c.path)
+	if now == ceiling.Nothing && a.HasCeilings {
+		return fmt.Errorf("%w: %s is lost; stop the signer, move only %s away, and run chancery hsm trust",
+			protocol.ErrSigner, c.path, a.path)
 	}
 
 	text, err := json.Marshal(now.Entries().With(change), json.Deterministic(true))
@@ -68,10 +68,10 @@ func (a *Account) changeCeilings(change ceiling.Entries) error {
 		return fmt.Errorf("writing the ceilings: %w", err)
 	}
 
-	if a.ceilings {
+	if a.HasCeilings {
 		return nil
 	}
-	a.ceilings = true
+	a.HasCeilings = true
 	return a.Append("ceilings")
 }
 

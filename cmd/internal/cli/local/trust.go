@@ -126,7 +126,8 @@ func (t *trust) readDecisions(ctx context.Context, cfg *config.Config) (server.D
 		return server.Decisions{}, err
 	}
 	if !finished {
-		return server.Decisions{}, exit.Errorf(exit.Config, "the creation of this CA is not finished; run chancery init once more")
+		return server.Decisions{}, exit.Errorf(exit.Config, "the database says that the creation of this CA is not finished. If the CA "+
+			"has ever served, somebody has changed the database: do not run chancery init on this machine")
 	}
 	return decisions, nil
 }

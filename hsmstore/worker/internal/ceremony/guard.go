@@ -116,14 +116,24 @@ func (c *ceremony) checkNewKey(o protocol.KeyObject) error {
 
 	membersOwn := o.Purpose == base.PurposeCheckpoint || o.Purpose == base.PurposeProbe
 	if staysHere := membersOwn || c.setup.Role == protocol.RoleOffline; staysHere && o.Replicable {
-		return fmt.Errorf("%w: such a key must not be able to leave its HSM", quorum.ErrNotGranted)
+		return errMustStay
 	}
-	return c.checkOwnID(o)
+	return c.checkNewObject(o)
 }
 
-// checkOwnID refuses a new key whose CKA_ID could be that of another key.
-func (c *ceremony) checkOwnID(o protocol.KeyObject) error {
-	if c.setup.Guarded() && !o.HasOwnID() {
+var errMustStay = fmt.Errorf("%w: such a key must not be able to leave its HSM", quorum.ErrNotGranted)
+
+// checkNewObject refuses a generated or imported key that could leave an HSM with native replication, or whose CKA_ID could be that of
+// another key.
+func (c *ceremony) checkNewObject(o protocol.KeyObject) error {
+	if !c.setup.Guarded() {
+		return nil
+	}
+
+	if c.setup.Native && o.Replicable {
+		return errMustStay
+	}
+	if !o.HasOwnID() {
 		return fmt.Errorf("%w: the CKA_ID %x was not made for this key", quorum.ErrNotGranted, o.ID)
 	}
 	return nil

@@ -122,7 +122,7 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 		return protocol.Imported{}, err
 	}
 
-	if err := imp.ceremony.checkOwnID(q.Key); err != nil {
+	if err := imp.ceremony.checkNewObject(q.Key); err != nil {
 		return protocol.Imported{}, err
 	}
 

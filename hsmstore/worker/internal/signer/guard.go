@@ -70,9 +70,10 @@ func (w *worker) isOfOtherSecret(k *workerKey, input, mac []byte) bool {
 	return !k.Alg.Verify(k.public, input, mac)
 }
 
-// mayRetire refuses the retirement of the cluster, which cannot be undone, unless the officers have approved it.
+// mayRetire refuses the retirement of the cluster, which cannot be undone, unless the officers have approved it. That holds for
+// the worker of an operator's command too, which hears of a retirement from the database.
 func (w *worker) mayRetire() error {
-	if !w.child.Setup.Guarded() {
+	if hasSigner := w.child.Setup.Folder != ""; !hasSigner {
 		return nil
 	}
 
