@@ -137,21 +137,31 @@ func TestRecoveriesWithASigner(whole *testing.T) {
 }
 
 // Without its account, nobody could activate an offline HSM again.
-func TestBackupHasAnHSMThatJoinedSinceTheStart(t *testing.T) {
+func TestUpdatesOfABackupFollowAnOfflineHSM(t *testing.T) {
 	t.Parallel()
 	b := newBackedUp(t)
 
 	b.Members += offlineToken(b.WithSigner, "vault")
 	b.Reconfigure()
 	b.Act("hsm", "add", "vault")
-	b.crash(2)
+	b.Run(0, "backup")
+
+	// Each activation ends with a new PIN, in new shares.
+	activate := func() {
+		b.Run(5, "hsm", "activate", "vault", "--reason", "a test", "--no-wait")
+		giveShares(b.WithSigner, "vault")
+		awaitState(b.WithSigner, "vault", "up")
+		b.Run(0, "hsm", "deactivate", "vault")
+		awaitState(b.WithSigner, "vault", "inactive")
+	}
+	activate()
+
+	b.S.Stop() // this sends the last update
+	b.StopSigner(syscall.SIGTERM)
 	b.lose("database/*", "journal/*", "signer/*")
 	b.recover()
 	b.resume(2)
-
-	b.Run(5, "hsm", "activate", "vault", "--reason", "after the recovery", "--no-wait")
-	giveShares(b.WithSigner, "vault")
-	awaitState(b.WithSigner, "vault", "up")
+	activate()
 }
 
 // These commands put no files in place.

@@ -38,6 +38,7 @@ func (s *openCA) buildSets(context.Context) error {
 		Node:         s.cfg.NodeID,
 		Intents:      s.cfg.Ledger.Journal,
 		Anchor:       anchor,
+		Accounts:     s.accountsOfTokens,
 		Files:        s.filesOfSet,
 		CopyDatabase: func(ctx context.Context, file string) error { return dbstore.Copy(ctx, s.cfg.Database, file) },
 		WorkDir:      s.cfg.BackupWorkDir(),
@@ -59,6 +60,21 @@ func (s *openCA) disasters(ctx context.Context) (sets.Disasters, error) {
 	return sets.Disasters{Recoveries: len(recoveries), Replaced: s.ledger.Replaced()}, err
 }
 
+// accountsOfTokens looks for them in their folder, because HSMs and backup tokens join without a restart.
+func (s *openCA) accountsOfTokens() (paths []string) {
+	entries, err := os.ReadDir(s.cfg.WorkerFolder())
+	if err != nil {
+		s.log.Warn("the backup gets no accounts of the tokens", "err", err)
+	}
+
+	for _, entry := range entries {
+		if strings.HasPrefix(entry.Name(), "hsm-") && strings.HasSuffix(entry.Name(), ".journal"+protocol.AccountSuffix) {
+			paths = append(paths, filepath.Join(s.cfg.WorkerFolder(), entry.Name()))
+		}
+	}
+	return paths
+}
+
 // filesOfSet writes new manifests, and returns them with the settings and the workers' journals.
 func (s *openCA) filesOfSet(ctx context.Context) map[string]string {
 	files := map[string]string{}
@@ -69,17 +85,6 @@ func (s *openCA) filesOfSet(ctx context.Context) map[string]string {
 	}
 	for _, m := range s.hsm.Members() {
 		add(sets.Journals, s.cfg.WorkerJournal(m.Name))
-	}
-
-	// The accounts are those of all tokens, because HSMs and backup tokens join without a restart.
-	entries, err := os.ReadDir(s.cfg.WorkerFolder())
-	if err != nil {
-		s.log.Warn("the backup gets no accounts of the tokens", "err", err)
-	}
-	for _, entry := range entries {
-		if strings.HasSuffix(entry.Name(), ".journal"+protocol.AccountSuffix) {
-			add(sets.Journals, filepath.Join(s.cfg.WorkerFolder(), entry.Name()))
-		}
 	}
 
 	// A manifest needs an HSM, and a set must be written without one too. Its database has the wrapped keys all the same.

@@ -37,6 +37,8 @@ type Source struct {
 	Node   string
 
 	Intents, Anchor string // paths; there may be no anchor
+	// Accounts returns the paths of the tokens' accounts, whose names match [accountNames]. It may be nil.
+	Accounts func() []string
 	// Files returns the other files of a set: their paths, by their names in it. Those that do not exist are left out.
 	Files func(ctx context.Context) map[string]string
 
@@ -57,11 +59,22 @@ type Disasters struct {
 // followed is a file that updates keep current.
 type followed struct{ name, path string }
 
-// followed lists them in the order in which they are read. The decision journal is last, so that it has every decision that the
-// copy of the intent journal names.
+// followed lists them in the order in which they are read. So the decision journal has every decision that the copy of the intent
+// journal names, and the accounts know every set of shares among the decisions. A token accepts no other.
 func (s Source) followed() []followed {
-	return []followed{{Anchor, s.Anchor}, {Intents, s.Intents}, {Decisions, s.Intents + audit.DecisionsSuffix}}
+	files := []followed{{Anchor, s.Anchor}, {Intents, s.Intents}, {Decisions, s.Intents + audit.DecisionsSuffix}}
+	if s.Accounts == nil {
+		return files
+	}
+
+	for _, account := range s.Accounts() {
+		files = append(files, followed{path.Join(Journals, filepath.Base(account)), account})
+	}
+	return files
 }
+
+// accountNames is the pattern for the names that the tokens' accounts have in a set.
+const accountNames = Journals + "/hsm-*.journal.mandates"
 
 // innerLabel is the label inside a set.
 type innerLabel struct {

@@ -168,7 +168,8 @@ func (u update) check(secret string) error {
 	}
 
 	for _, t := range u.Tails {
-		isJournal := slices.Contains([]string{Intents, Decisions, Anchor}, t.File)
+		isAccount, _ := path.Match(accountNames, t.File) // the pattern is valid
+		isJournal := isAccount || slices.Contains([]string{Intents, Decisions, Anchor}, t.File)
 		if !isJournal || t.Offset < 0 {
 			return fmt.Errorf("it continues %q, which is not a journal", t.File)
 		}
