@@ -26,8 +26,8 @@ func readNameLimits(text []byte) (l NameLimits, err error) {
 	if err := jsondoc.Decode(text, &l); err != nil {
 		return l, err
 	}
-	if len(l.Permit) == 0 {
-		return l, errors.New("permit: list at least one rule, such as dns:lab.internal")
+	if l.Permit != nil && len(l.Permit) == 0 {
+		return l, errors.New("permit: list at least one rule, such as dns:lab.internal; to allow any name, write {} as the whole document")
 	}
 	return l, nil
 }

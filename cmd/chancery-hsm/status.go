@@ -42,7 +42,9 @@ func status(settings *service.Settings) error {
 		return err
 	}
 
-	running := protocol.ServiceAnswers(settings.Socket)
+	unanswered := protocol.Ping(settings.Socket)
+	_, ofOtherVersion := errors.AsType[*protocol.Fault](unanswered)
+	running := unanswered == nil || ofOtherVersion
 	state := "running"
 	if !running {
 		state = "not running"
@@ -63,6 +65,8 @@ func status(settings *service.Settings) error {
 		return exit.Errorf(exit.Config, "%s", account.NoLedger)
 	case !running:
 		return exit.Errorf(exit.Unavailable, "nothing answers at %s; start or restart the service chancery-hsm", settings.Socket)
+	case ofOtherVersion:
+		return exit.Errorf(exit.Unavailable, "the service is of another version than this program; restart chancery-hsm and chancery")
 	}
 	return nil
 }

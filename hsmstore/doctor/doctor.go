@@ -134,7 +134,7 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 		}
 	}
 
-	advice := adviceOnPIN(m)
+	inShares := m.PIN == nil
 	m.PIN = func() (string, error) { return secret, nil }
 	p, err := process.Start(protocol.DoctorCommand, process.Launcher{Member: m}, protocol.PINs{User: true})
 	if err != nil {
@@ -158,8 +158,8 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 
 	first := slices.IndexFunc(e.Steps, protocol.Step.Failed)
 	e.OK = first < 0
-	if !e.OK && e.Steps[first].Code == "NO_PIN" && advice != "" {
-		e.Steps[first].Next = e.hints.Replace(advice)
+	if !e.OK && e.Steps[first].Code == "NO_PIN" {
+		e.correctAdviceOnPIN(&e.Steps[first], inShares, m.Signer != nil)
 	}
 
 	// What the module wrote to stderr often explains a failed step. It is complete only once the child has exited. After a
@@ -174,16 +174,16 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 	return e.Diagnosis, e.facts
 }
 
-// adviceOnPIN says what to do about a missing PIN that must not be given to the server's user. For any other it returns "".
-func adviceOnPIN(m hsmconfig.Member) string {
+// correctAdviceOnPIN rewrites the step of a missing PIN that must not be given to the server's user, as the child has advised.
+func (e *examination) correctAdviceOnPIN(s *protocol.Step, inShares, behindSigner bool) {
 	switch {
-	case m.PIN == nil:
-		return "chancery doctor --hsm MEMBER --no-login"
-	case m.Signer != nil:
-		return "put the PIN where pin: of member MEMBER names it, in a file of mode 0600 that is not the server's, then sudo " +
-			protocol.NextDoctor
+	case inShares:
+		s.Cause = "an offline HSM has no PIN on this machine"
+		s.Next = e.hints.Replace(protocol.NextDoctor + " --no-login")
+	case behindSigner:
+		s.Next = e.hints.Replace("put the PIN where pin: of member MEMBER names it, in a file of mode 0600 that is not the server's, " +
+			"then sudo " + protocol.NextDoctor)
 	}
-	return ""
 }
 
 // examination is the parent's view of a child process that is examining an HSM.

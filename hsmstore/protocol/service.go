@@ -27,20 +27,24 @@ const (
 	OpPing     byte = 104 // -> nothing
 )
 
-// ServiceAnswers reports whether a signer of any version answers at a socket within ten seconds.
-func ServiceAnswers(socket string) bool {
-	conn, err := net.Dial("unix", socket)
+// Ping returns nil if the signer at a socket answers within ten seconds. The error is a [*Fault] if it answers, but is of another version.
+func Ping(socket string) error {
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socket, Net: "unix"})
 	if err != nil {
-		return false
+		return err
 	}
 	defer conn.Close()
 
 	_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
 	if err := WriteJSON(conn, 1, OpPing, ServiceRequest{Build: Build}); err != nil {
-		return false
+		return err
 	}
-	_, err = ReadFrame(bufio.NewReader(conn))
-	return err == nil
+
+	f, err := ReadFrame(bufio.NewReader(conn))
+	if err == nil && f.Op == StatusFatal {
+		return FatalError(f.Payload)
+	}
+	return err
 }
 
 // ServiceRequest is all that the server can say to the service. It names a token, and never describes one.

@@ -102,7 +102,7 @@ func (j *judge) readiness() {
 
 func (j *judge) noHSMCure() string {
 	if slices.ContainsFunc(j.Members, func(m hsmstore.MemberStatus) bool { return errors.Is(m.Err, protocol.ErrSigner) }) {
-		return checkup.Say("The signer does not answer. Start or restart the service chancery-hsm, and read its log")
+		return checkup.Say("The signer is not available. Start or restart the service chancery-hsm, and read its log")
 	}
 	return checkup.Say("%s names the cause. If every HSM is lost for good: %s", "chancery doctor", "chancery hsm replace --help")
 }

@@ -277,6 +277,10 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 
 		_, err := issue(p, "", "tls-server", bank)
 		expect.Error(t, "a foreign name from the successor", err, "does not allow the name")
+
+		act(p, apply(p, "server/names", `{}`)...)
+		_, err = issue(p, "", "tls-server", bank)
+		expect.Outcome(t, "a foreign name without the list", err, "")
 		expectCeilingsInStep(p)
 	})
 

@@ -165,7 +165,7 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 		expect.Contains(t, "doctor", asRoot(p, 0, "doctor", "--hsm", "alpha"), "the signer does not answer")
 		await.Until(t, "the status names the signer", func() bool {
 			status, _ := p.Try("status")
-			return strings.Contains(status, "The signer does not answer")
+			return strings.Contains(status, "The signer is not available")
 		})
 
 		p.StartSigner()

@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"chancery/dbstore"
+	"chancery/hsmstore/protocol"
 	"chancery/internal/systemd"
 )
 
@@ -25,7 +27,7 @@ func (n *node) awaitDatabase(ctx context.Context, open func(context.Context) (*o
 
 		if time.Since(told) >= awaitTold {
 			told = time.Now()
-			n.log.Warn("the database is unavailable; startup is waiting for it", "err", err)
+			n.log.Warn(whatIsAway(err)+" is unavailable; startup is waiting for it", "err", err)
 		}
 		systemd.Notify("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=waiting for the database")
 		select {
@@ -38,3 +40,11 @@ func (n *node) awaitDatabase(ctx context.Context, open func(context.Context) (*o
 
 // notifyReady tells systemd that the server is ready (sd_notify(3)); without systemd it does nothing.
 func notifyReady() { systemd.Notify("READY=1\nSTATUS=serving") }
+
+// whatIsAway tells the database from a signer that hangs, whose timeout is of the same kind.
+func whatIsAway(err error) string {
+	if errors.Is(err, protocol.ErrSigner) {
+		return "the signer"
+	}
+	return "the database"
+}

@@ -83,9 +83,11 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 	}
 
 	out := diagnoses{OK: true}
-	if socket := cfg.HSM.Signer; socket != "" && !protocol.ServiceAnswers(socket) {
-		out.Notes = append(out.Notes, fmt.Sprintf("the signer does not answer at %s, so the server reaches no HSM, whatever is found "+
-			"below; start or restart the service chancery-hsm", socket))
+	if cfg.HSM.Signer != "" {
+		if err := protocol.Ping(cfg.HSM.Signer); err != nil {
+			out.Notes = append(out.Notes, fmt.Sprintf("the signer does not answer as it should, so the server reaches no HSM, whatever "+
+				"is found below: %v; start or restart the service chancery-hsm", err))
+		}
 	}
 
 	keys, enrolled, err := enrolment(c.Context(), cfg)
