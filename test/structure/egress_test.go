@@ -25,6 +25,7 @@ var ownConnections = map[string]string{
 	"dbstore/postgres.go":                  "PostgreSQL's URL has its own roots, and the connection its own options for TCP",
 	"internal/systemd/systemd.go":          "it connects to systemd's Unix socket",
 	"hsmstore/internal/process/service.go": "the Unix socket of the signer",
+	"hsmstore/protocol/service.go":         "the same, to see whether the signer answers",
 	"hsmstore/worker/service/service.go":   "the same, to see whether a signer is running",
 	"cmd/internal/sshclient/people.go":     "it connects to the Unix socket of the SSH agent",
 	"signing/agent/socket.go":              "it connects to its own Unix socket",
