@@ -227,7 +227,8 @@ func TestRepeatedInitSignsNoCertificate(t *testing.T) {
 
 	changeDatabase(p, "DELETE FROM setting WHERE name = 'genesis-done'")
 	changeDatabase(p, "DELETE FROM issuer WHERE name = 'issuing'")
-	p.Init("--designate", "far")
+	out := asRoot(p, 3, append(p.InitArguments(), "--designate", "far")...)
+	expect.Contains(t, "init", out, "somebody has changed the database")
 
 	db := must(tables.OpenSnapshot(t.Context(), p.Database))
 	defer db.Close()

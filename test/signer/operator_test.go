@@ -243,7 +243,9 @@ func TestOperatorsCommandsWorkWithASigner(whole *testing.T) {
 			}
 		}
 
-		p.Found()
+		expect.Contains(t, "init after its last step", asRoot(p, 3, arguments...), "the services can be started")
+		p.StartSigner()
+		p.Start()
 		expectCeilingsInStep(p)
 		p.Run(0, "hsm", "backup", "far", "--out", filepath.Join(p.Dir, "manifests"))
 		p.S.Stop()

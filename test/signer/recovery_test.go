@@ -154,11 +154,26 @@ func TestUpdatesOfABackupFollowAnOfflineHSM(t *testing.T) {
 		b.Run(0, "hsm", "deactivate", "vault")
 		awaitState(b.WithSigner, "vault", "inactive")
 	}
-	activate()
+	stop := func() {
+		b.S.Stop() // this sends the last update
+		b.StopSigner(syscall.SIGTERM)
+	}
+	image := t.TempDir()
 
-	b.S.Stop() // this sends the last update
-	b.StopSigner(syscall.SIGTERM)
+	// The machine is lost.
+	activate()
+	stop()
 	b.lose("database/*", "journal/*", "signer/*")
+	b.recover()
+	program.Must(t, nil, "cp", "-a", filepath.Join(b.Dir, "database"), filepath.Join(b.Dir, "journal"), image)
+	b.resume(2)
+
+	// It is put back from an image.
+	b.Run(0, "backup")
+	activate()
+	stop()
+	b.lose("database", "journal", "signer/journals")
+	program.Must(t, nil, "cp", "-a", filepath.Join(image, "database"), filepath.Join(image, "journal"), b.Dir)
 	b.recover()
 	b.resume(2)
 	activate()

@@ -29,7 +29,7 @@ func (n *node) awaitDatabase(ctx context.Context, open func(context.Context) (*o
 			told = time.Now()
 			n.log.Warn(whatIsAway(err)+" is unavailable; startup is waiting for it", "err", err)
 		}
-		systemd.Notify("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=waiting for the database")
+		systemd.Notify("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=waiting for " + whatIsAway(err))
 		select {
 		case <-ctx.Done():
 			return nil, err

@@ -95,18 +95,34 @@ func (s *storage) firstCeilings(ctx context.Context) (ceiling.Entries, error) {
 	return readFirstCeilings(ctx, s.db, genesis)
 }
 
-// signerHasCeilings reports whether there is a signer that has ever been given any.
-func (s *storage) signerHasCeilings() (bool, error) {
+// checkSignerAwaitsGenesis refuses a genesis behind a signer that has ever been given ceilings. These come last, so only the database
+// says that more is left to do than to record the end. That is done here, and nothing else is taken from the database or shown.
+func (s *storage) checkSignerAwaitsGenesis(ctx context.Context) error {
 	signer := s.cfg.Signer()
 	if signer == nil {
-		return false, nil
+		return nil
 	}
 
 	a, err := account.Read(signer.Folder.Authority())
 	if err != nil {
-		return false, err
+		return err
 	}
-	return a.HasCeilings, nil
+	if !a.HasCeilings {
+		return nil
+	}
+
+	genesis, err := s.ledger.Leaf(ctx, 0)
+	if err != nil {
+		return err
+	}
+	if err := notRestored(genesis); err != nil {
+		return err
+	}
+	if err := s.recordEndOfGenesis(ctx); err != nil {
+		return err
+	}
+	return exit.Errorf(exit.Config, "the signer has its CA already, and the services can be started. If that CA has served before, "+
+		"somebody has changed the database")
 }
 
 // checkResumedSigner refuses to finish a genesis behind a signer if it began without one, and the reverse.
@@ -193,7 +209,7 @@ func (s *servingCA) askForCeilings(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, boundsNames := policies.Find(ca.ServerPolicy, ca.NamesDocument)
+	boundsNames := len(ca.NameLimitsIn(policies).Permit) > 0
 	lacking := report.Digest == "" && (s.cfg.Signer() != nil || boundsNames)
 	if offered && !lacking {
 		return nil

@@ -173,17 +173,8 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 		return nil, err
 	}
 
-	// The signer's ceilings come last. If it has them, only the database says that anything else is left to do.
-	over, err := s.signerHasCeilings()
-	if err != nil {
+	if err := s.checkSignerAwaitsGenesis(ctx); err != nil {
 		return nil, err
-	}
-	if over {
-		opened, err := s.openCA(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return opened, s.recordEndOfGenesis(ctx)
 	}
 
 	start := s.resumeGenesis
