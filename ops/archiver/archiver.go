@@ -46,7 +46,7 @@ type Config struct {
 	Swept       func() uint64                           // entries below it were checked by the sweeper
 	Checked     string                                  // the file in which this node notes how far it has checked the archive
 	Place       string                                  // names the folder or the bucket
-	Members     func() ([]hsmstore.MemberConfig, error) // of this node as it is now, for their workers' journals
+	Members     func() ([]hsmstore.MemberConfig, error) // of this node now, for their workers' journals; it may be nil
 	Log         *slog.Logger
 }
 

@@ -32,6 +32,10 @@ func (a *Archiver) trimJournals(ctx context.Context) error {
 		return fmt.Errorf("archiving the anchor: %w", err)
 	}
 
+	if a.Members == nil {
+		return nil
+	}
+
 	members, err := a.Members()
 	if err != nil {
 		return fmt.Errorf("archiving the workers' journals: %w", err)

@@ -283,7 +283,7 @@ func (d *DevCA) open(ctx context.Context, n *node) (*openCA, error) {
 	}
 
 	opened, err := n.open(ctx, func(s *storage) (*openCA, error) {
-		whole, err := s.genesisFinished(ctx)
+		whole, err := GenesisFinished(ctx, s.db)
 		if err != nil {
 			return nil, err
 		}

@@ -352,10 +352,6 @@ func notRestored(leaf0 audit.Leaf) error {
 			"chancery hsm restore")
 }
 
-func (s *storage) genesisFinished(ctx context.Context) (bool, error) {
-	return GenesisFinished(ctx, s.db)
-}
-
 // GenesisFinished reports whether the genesis of a database ran to completion.
 func GenesisFinished(ctx context.Context, db *tables.Store) (bool, error) {
 	_, err := db.Setting(ctx, genesisSetting)
@@ -394,7 +390,7 @@ func Init(ctx context.Context, cfg *config.Config, o Options, f Founding) (made 
 	}
 
 	s, err := n.open(ctx, func(s *storage) (*openCA, error) {
-		whole, err := s.genesisFinished(ctx)
+		whole, err := GenesisFinished(ctx, s.db)
 		if err != nil {
 			return nil, err
 		}

@@ -111,7 +111,7 @@ func (s *storage) checkForProduction(ctx context.Context) error {
 		return exit.Errorf(exit.Config, "the ledger was started by chancery dev and is permanently marked as such; use another database")
 	}
 
-	whole, err := s.genesisFinished(ctx)
+	whole, err := GenesisFinished(ctx, s.db)
 	if err != nil {
 		return err
 	}

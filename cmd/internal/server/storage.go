@@ -245,7 +245,7 @@ func (s *storage) membersMissing(ctx context.Context, enrolled []hsmstore.Member
 	}
 
 	// Once the genesis has finished, the recorded standings of the members decide, and no longer entry 0.
-	finished, err := s.genesisFinished(ctx)
+	finished, err := GenesisFinished(ctx, s.db)
 	if err != nil {
 		return false, err
 	}

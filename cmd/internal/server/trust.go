@@ -199,7 +199,7 @@ func (s *storage) resumesOwnGenesis(ctx context.Context, knownRoster string) (bo
 	if err != nil {
 		return false, err
 	}
-	finished, err := s.genesisFinished(ctx)
+	finished, err := GenesisFinished(ctx, s.db)
 	if err != nil {
 		return false, err
 	}
