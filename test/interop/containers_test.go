@@ -315,8 +315,9 @@ func (c cluster) trust(ledger string) {
 func (c cluster) checkSeparated(p *container.Pod) {
 	c.t.Helper()
 
-	found := p.Network.Shell(c.dir, p.Exec()+` find /run /var/lib /usr/local/lib \
-		-name 'alpha-pin*' -o -name identity.key -o -name token.object -o -name libvendor.so 2>/dev/null || true`)
+	// The containers of all tests share the image's files, in which others leave their mount points as empty files.
+	found := p.Network.Shell(c.dir, p.Exec()+` find /run /var/lib /usr/local/lib ! -empty \
+		'(' -name 'alpha-pin*' -o -name identity.key -o -name token.object -o -name libvendor.so ')' 2>/dev/null || true`)
 	expect.Equal(c.t, "PINs, keys and modules in the server's container", found, "")
 
 	for _, file := range []string{"/var/lib/chancery-hsm/journals/hsm-alpha.journal", "/run/chancery-hsm/socket"} {
