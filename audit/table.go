@@ -56,7 +56,7 @@ const (
 	OpMemberAdd    Op = 12 // an HSM member joined the cluster
 	OpRevoke       Op = 13 // a certificate was revoked, RFC 5280 §5.3.1
 	OpCounts       Op = 14 // hourly counts of exempt signatures per member, with journal heads
-	OpConfig       Op = 15 // an issuer, profile or policy came into force
+	OpConfig       Op = 15 // rows of the database were taken as they are, or repaired
 	OpMemberState  Op = 32 // an HSM member was drained, fenced, admitted or removed
 	OpKeyState     Op = 33 // a key was disabled, enabled or quarantined
 	OpKeyAdopt     Op = 34 // an existing key was adopted in place

@@ -31,8 +31,9 @@ func putStretch(t *Tx, p archive.Put, at *audit.StoredLeaf) error {
 		return fmt.Errorf("%w: the archive ends at entry %d", audit.ErrConflict, ends)
 	}
 
-	_, err = t.Exec(`INSERT INTO archive_stretch (begins, ends, entry, record, cleared, place, until, revision)
-		VALUES (?, ?, ?, ?, 0, 0, 0, 0)`, int64(p.From), int64(p.To), int64(at.Index), p.Raw)
+	row := stretchRow{begins: int64(p.From), ends: int64(p.To), entry: int64(at.Index), record: p.Raw}
+	_, err = t.Exec(`INSERT INTO archive_stretch (begins, ends, entry, record, tag, cleared, place, until, revision)
+		VALUES (?, ?, ?, ?, ?, 0, 0, 0, 0)`, row.begins, row.ends, row.entry, row.record, row.tagUnder(t.RowKey()))
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/archive"
+	"chancery/dbstore/dbkey"
 )
 
 // DB is what the nouns read with: the connections outside the write transaction, or one snapshot of them. It sees only what is
@@ -24,6 +25,10 @@ type DB struct {
 	archive *archive.Archive
 	parts   bool // there is an index of substrings of names
 	older   bool // a snapshot of a database from before there was an archive
+
+	protector     *protector // nil in a snapshot
+	rowKey        *dbkey.Key // of a snapshot
+	unprotectable bool       // a snapshot of a database from before there was protection
 }
 
 // Postgres reports whether the database is PostgreSQL, and not SQLite.
@@ -48,6 +53,10 @@ func (db *DB) Each(ctx context.Context, fn func(*sql.Rows) error, query string, 
 	if err != nil {
 		return MapError(err)
 	}
+	return forRows(rows, fn)
+}
+
+func forRows(rows *sql.Rows, fn func(*sql.Rows) error) error {
 	defer rows.Close()
 
 	for rows.Next() {
@@ -112,6 +121,7 @@ func (db *DB) Snapshot(ctx context.Context, fn func(snap *DB) error) error {
 		rodb:    reads{ConnPool: tx, db: db.rodb.db, rebind: db.rebind, pinned: true},
 		archive: db.archive,
 		parts:   db.parts,
+		rowKey:  db.RowKey(),
 	}
 	snap.ro.Statement.ConnPool = snap.rodb
 	return fn(snap)

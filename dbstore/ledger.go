@@ -11,6 +11,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
+	"chancery/dbstore/protection"
 )
 
 // LedgerReader reads the ledger: its entries, tiles, checkpoints and openings, in the database and in the archive.
@@ -30,6 +31,11 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 		return fmt.Errorf("%w: %w", audit.ErrUnavailable, err)
 	}
 
+	// What other nodes have changed is best loaded before they have to wait for this one. If that fails, it fails again below.
+	if p := s.db.protector; p.working != nil && s.db.Postgres() {
+		_ = p.catchUp(ctx, s.db, p.working)
+	}
+
 	idle := s.conn != nil
 	t, err := s.beginTx(ctx)
 	if err != nil && idle && s.conn == nil { // the connection broke while it was idle; the database may be back
@@ -44,10 +50,13 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 		err = t.store()
 	}
 	if err == nil {
+		err = t.finishProtected()
+	}
+	if err == nil {
 		err = t.flush()
 	}
 	if err != nil {
-		err = errors.Join(err, t.rollback())
+		err = errors.Join(err, t.rollback(), t.rollbackProtected())
 		if errors.Is(err, audit.ErrUnavailable) {
 			s.dropConnection()
 		}
@@ -55,7 +64,11 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 	}
 
 	_, err = t.Exec("COMMIT")
+	unsettled := t.settleProtected(err)
 	t.updateCaches(err)
+	if unsettled != nil {
+		return fmt.Errorf("%w: keeping the protected tables: %v", audit.ErrDisk, unsettled)
+	}
 	if err != nil {
 		return t.commitFailed(err)
 	}
@@ -141,9 +154,13 @@ func (t *Tx) Item(fn func() error) error {
 	}
 
 	waiting, applied := len(t.openings), len(t.applied)
+	changes := len(t.protected.changes)
 	ferr := fn()
 	if ferr != nil {
 		t.openings, t.applied = t.openings[:waiting], t.applied[:applied]
+		if err := t.undoChanges(changes); err != nil {
+			return unavailable(err)
+		}
 		if _, err := t.Exec("ROLLBACK TO item"); err != nil {
 			return unavailable(err)
 		}
@@ -160,15 +177,21 @@ func unavailable(err error) error { return fmt.Errorf("%w: %v", audit.ErrUnavail
 
 // Head implements [audit.Tx].
 func (t *Tx) Head() (audit.Head, error) {
-	var size, needs int64
-	var nodes []byte
-	if err := t.Row([]any{&size, &nodes, &needs}, t.s.db.head); err != nil {
+	known := t.s.db.protector.newest.Load()
+
+	var row protection.Head
+	var needs int64
+	if err := t.Row([]any{&row.Size, &row.Nodes, &row.Protection, &needs}, t.s.db.head); err != nil {
 		return audit.Head{}, unavailable(err)
 	}
 	if !t.s.schema.knows(needs) {
 		return audit.Head{}, fmt.Errorf("%w: schema %d is from a newer version; run that one on this node too", audit.ErrSchema, needs)
 	}
-	return parseHead(size, nodes)
+
+	if err := t.beginProtected(row, known); err != nil {
+		return audit.Head{}, err
+	}
+	return parseHead(row.Size, row.Nodes)
 }
 
 func parseHead(size int64, nodes []byte) (audit.Head, error) {
@@ -243,25 +266,34 @@ func (t *Tx) SetHead(h audit.Head) error {
 		nodes = append(nodes, n[:]...)
 	}
 
-	err := t.Swap("UPDATE ledger_head SET size = ?, nodes = ? WHERE id = 1", int64(h.Size), nodes)
-	if errors.Is(err, audit.ErrConflict) {
-		return fmt.Errorf("%w: there is no head row", audit.ErrTampered)
-	}
-	if err != nil {
+	t.protected.head.size = h.Size
+	t.protected.nodes = nodes
+	if err := t.writeHead(); err != nil {
 		return err
 	}
 
 	return t.flush() // the journal is written next, and only for a batch that was stored
 }
 
-// Head implements [audit.Reader].
+// Head implements [audit.Reader]. A node with the database secret checks the MAC, so it takes no entry from anybody without it.
 func (s LedgerReader) Head(ctx context.Context) (audit.Head, error) {
-	var size int64
-	var nodes []byte
-	if err := s.db.QueryRow(ctx, "SELECT size, nodes FROM ledger_head WHERE id = 1").Scan(&size, &nodes); err != nil {
-		return audit.Head{}, MapError(err)
+	p := s.db.protector
+	var known *sighting
+	if p != nil && p.secret != nil {
+		known = p.newest.Load()
 	}
-	return parseHead(size, nodes)
+
+	row, err := s.db.headRow(ctx)
+	if err != nil {
+		return audit.Head{}, err
+	}
+
+	if known != nil {
+		if _, err := p.authenticate(row, known); err != nil {
+			return audit.Head{}, err
+		}
+	}
+	return parseHead(row.Size, row.Nodes)
 }
 
 // Leaves implements [audit.Reader]. Where the database has a gap, it reads on in the archive.

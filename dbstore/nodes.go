@@ -20,6 +20,7 @@ const (
 	nodeLock      = 0x43485259 // held by a live node, on its committing connection
 	exclusiveLock = 0x4348525a // work that one node at a time does
 	versionLock   = 0x4348525b // shared, beside nodeLock; its key is the newest migration that the node knows
+	secretLock    = 0x4348525c // the same, with the fingerprint of the node's database secret
 )
 
 // Shared reports whether other nodes can use the database at the same time.
@@ -133,7 +134,23 @@ func (s *Store) takeNodeLock(ctx context.Context) error {
 		return MapError(err)
 	}
 
-	return nil
+	return s.announceSecret(ctx)
+}
+
+// announceSecret lets other nodes see that this one could use a protected database.
+func (s *Store) announceSecret(ctx context.Context) error {
+	secret := s.db.protector.secret
+	if s.node == "" || s.conn == nil || secret == nil {
+		return nil
+	}
+	_, err := s.conn.ExecContext(ctx, "SELECT pg_advisory_lock_shared($1, $2)", secretLock, secret.Fingerprint())
+	return MapError(err)
+}
+
+// nodesLackingSecret counts the running nodes that have not announced this node's secret.
+func (s *Store) nodesLackingSecret(ctx context.Context) (int, error) {
+	fingerprint := int64(s.db.protector.secret.Fingerprint())
+	return s.nodesWithoutLock(ctx, secretLock, fingerprint, fingerprint)
 }
 
 // OlderNodes counts the running nodes that know fewer migrations than this one. Versions up to 0.2.0 do not say, and count too.
@@ -147,14 +164,19 @@ func (s *Store) RunningNodes(ctx context.Context) (int, error) {
 }
 
 // NodesBelow counts the running nodes that do not know a migration.
-func (s *Store) NodesBelow(ctx context.Context, migration int64) (n int, err error) {
+func (s *Store) NodesBelow(ctx context.Context, migration int64) (int, error) {
+	return s.nodesWithoutLock(ctx, versionLock, migration, math.MaxInt64)
+}
+
+// nodesWithoutLock counts the running nodes that hold no lock of a class with a key in a range.
+func (s *Store) nodesWithoutLock(ctx context.Context, class int, least, most int64) (n int, err error) {
 	if !s.db.Postgres() {
 		return 0, nil
 	}
 	const count = `WITH held AS (SELECT pid, classid::bigint AS class, objid::bigint AS key FROM pg_locks
 		WHERE locktype = 'advisory' AND granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database()))
-		SELECT count(*) FROM held WHERE class = ? AND pid NOT IN (SELECT pid FROM held WHERE class = ? AND key >= ?)`
-	err = s.db.QueryRow(ctx, count, nodeLock, versionLock, migration).Scan(&n)
+		SELECT count(*) FROM held WHERE class = ? AND pid NOT IN (SELECT pid FROM held WHERE class = ? AND key BETWEEN ? AND ?)`
+	err = s.db.QueryRow(ctx, count, nodeLock, class, least, most).Scan(&n)
 	return n, MapError(err)
 }
 

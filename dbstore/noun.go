@@ -10,6 +10,15 @@ import (
 // Noun is what a package below this one tells the core: how its projections are stored, and what it keeps in memory.
 type Noun struct {
 	Writers []Writer
+
+	// Protected lists the tables that grant or withdraw access, and are small enough for memory. One that refers to another comes after it.
+	Protected []Table
+	// Checks cover the larger tables, whose rows the noun authenticates with [Tx.RowKey].
+	Checks []TableCheck
+	// Adopt may be nil. It tags the existing rows when a database is taken as it is, which can happen more than once. Its statements
+	// run on the database's own tables.
+	Adopt func(*Tx) error
+
 	// Caches lists all that the noun keeps in memory. They are emptied after a projection whose effect is not declared.
 	Caches []Cache
 	// Follow may be nil. It is for a cache that is updated rather than invalidated, and so must see a commit as a whole: it gets all
@@ -94,7 +103,10 @@ func (w WriterOf[P]) untyped() *writer {
 
 // ledgerNoun declares the projections of the ledger's own tables.
 func ledgerNoun() Noun {
-	return Noun{Writers: []Writer{
+	writers := []Writer{
+		Write(beginAdoption),
+		Write(repairRows),
+
 		WriteAt(putOpenings).KeepsCache(),
 		Write((*Tx).eraseOpenings).KeepsCache(),
 		WriteAt(keepNotes).KeepsCache(),
@@ -108,7 +120,14 @@ func ledgerNoun() Noun {
 		Write(cleared).KeepsCache(),
 		Write(putPersonal).KeepsCache(),
 		Write(dropPersonal).KeepsCache(),
-	}}
+	}
+
+	return Noun{
+		Writers:   writers,
+		Protected: []Table{{Name: "setting", Redact: redactSetting}, {Name: "ledger_recovery"}},
+		Checks:    []TableCheck{{Table: "archive_stretch", Intact: stretchesIntact}},
+		Adopt:     tagStretches,
+	}
 }
 
 // declared is what all nouns of a store have declared. It does not change once the store is open.

@@ -24,17 +24,26 @@ func (t *Tx) queue(query string, args []any) *pgx.QueuedQuery {
 
 // Put is [Tx.Exec] for a statement whose number of rows does not matter.
 func (t *Tx) Put(query string, args ...any) error {
-	if t.pipelined() {
-		t.queue(query, args)
-		return nil
+	if !t.inMemory(query) {
+		return t.putStored(query, args...)
 	}
 	_, err := t.Exec(query, args...)
 	return err
 }
 
+// putStored is [Tx.Put] on the database's own tables.
+func (t *Tx) putStored(query string, args ...any) error {
+	if t.pipelined() {
+		t.queue(query, args)
+		return nil
+	}
+	_, err := t.execStored(query, args...)
+	return err
+}
+
 // Swap is [Tx.CAS] for a caller that fails when it fails.
 func (t *Tx) Swap(query string, args ...any) error {
-	if !t.pipelined() {
+	if !t.pipelined() || t.inMemory(query) {
 		return t.CAS(query, args...)
 	}
 	t.Expect(1, query, args...)
@@ -60,7 +69,7 @@ func (t *Tx) Require(dest []any, judge func(found bool) error, query string, arg
 		return judge(err == nil)
 	}
 
-	if !t.pipelined() {
+	if !t.pipelined() || t.inMemory(query) {
 		return verdict(t.Row(dest, query, args...))
 	}
 	t.queue(query, args).QueryRow(func(r pgx.Row) error { return verdict(MapError(r.Scan(dest...))) })

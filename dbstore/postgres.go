@@ -32,7 +32,7 @@ func postgresDialect() dialect {
 	return dialect{
 		name:   "postgres",
 		begin:  "BEGIN",
-		head:   "SELECT size, nodes, needs FROM ledger_head WHERE id = 1 FOR UPDATE",
+		head:   "SELECT size, nodes, protection, needs FROM ledger_head WHERE id = 1 FOR UPDATE",
 		rebind: numberPlaceholders,
 	}
 }

@@ -40,19 +40,11 @@ func (s LedgerReader) DecisionRecords(ctx context.Context, from, to uint64, fn f
 
 // Recoveries implements [audit.Storage].
 func (s LedgerReader) Recoveries(ctx context.Context) (out []uint64, err error) {
-	rows, err := s.db.Query(ctx, "SELECT leaf FROM ledger_recovery ORDER BY leaf")
-	if err != nil {
-		return nil, MapError(err)
-	}
-	defer rows.Close()
-
-	for rows.Next() {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var leaf uint64
-		if err := rows.Scan(&leaf); err != nil {
-			return nil, MapError(err)
-		}
+		err := rows.Scan(&leaf)
 		out = append(out, leaf)
-	}
-
-	return out, MapError(rows.Err())
+		return err
+	}, "SELECT leaf FROM ledger_recovery ORDER BY leaf")
+	return out, err
 }

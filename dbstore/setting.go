@@ -3,6 +3,7 @@ package dbstore
 import (
 	"context"
 	"crypto/rand"
+	"strings"
 
 	"chancery/audit"
 )
@@ -11,14 +12,20 @@ import (
 func probe(t *Tx, p audit.Probe) error {
 	page := make([]byte, 4096) // different bytes each time, because SQLite skips unchanged pages
 	rand.Read(page)
-	_, err := t.Exec("INSERT INTO setting (name, value) VALUES (?, ?) ON CONFLICT (name) DO UPDATE SET value = excluded.value",
-		"probe "+p.Node, page)
+	_, err := t.Exec("INSERT INTO write_probe (node, page) VALUES (?, ?) ON CONFLICT (node) DO UPDATE SET page = excluded.page",
+		p.Node, page)
 	return err
 }
 
 // Setting returns a small value that is kept under a name, or audit.ErrNotFound.
 func (s *Store) Setting(ctx context.Context, name string) ([]byte, error) {
 	var v []byte
-	err := s.db.QueryRow(ctx, "SELECT value FROM setting WHERE name = ?", name).Scan(&v)
-	return v, MapError(err)
+	err := s.db.Protected().One(ctx, []any{&v}, "SELECT value FROM setting WHERE name = ?", name)
+	return v, err
+}
+
+// redactSetting keeps the server's own keys out of the table. Their names end in -key or -secret, and a server that lacks one makes another.
+func redactSetting(row Row) (keep bool) {
+	name, _ := row["name"].(string)
+	return !strings.HasSuffix(name, "-key") && !strings.HasSuffix(name, "-secret")
 }

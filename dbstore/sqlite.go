@@ -25,7 +25,7 @@ func sqliteDialect() dialect {
 	return dialect{
 		name:   "sqlite",
 		begin:  "BEGIN IMMEDIATE",
-		head:   "SELECT size, nodes, needs FROM ledger_head WHERE id = 1",
+		head:   "SELECT size, nodes, protection, needs FROM ledger_head WHERE id = 1",
 		rebind: hideValues,
 	}
 }

@@ -27,7 +27,7 @@ type Store struct {
 }
 
 func newStore(d dialect) *Store {
-	db := &DB{dialect: d}
+	db := &DB{dialect: d, protector: newProtector()}
 	return &Store{LedgerReader: db.Ledger(), stmts: map[string]*sql.Stmt{}}
 }
 
@@ -75,12 +75,12 @@ func open(ctx context.Context, database string, without []string) (*Store, error
 }
 
 // OpenSnapshot opens a database beside a running server: all reads see one snapshot. Nothing is migrated or written.
-func OpenSnapshot(ctx context.Context, database string) (*Store, error) {
+func OpenSnapshot(ctx context.Context, database string, nouns []Noun) (*Store, error) {
 	var s *Store
 	var err error
-	tables := "SELECT count(to_regclass('archive_stretch'))"
+	lacksTable := "SELECT to_regclass(?) IS NULL"
 	if kind, path, _ := strings.Cut(database, ":"); kind == "sqlite" {
-		tables = "SELECT count(*) FROM sqlite_master WHERE name = 'archive_stretch'"
+		lacksTable = "SELECT count(*) = 0 FROM sqlite_master WHERE name = ?"
 		s, err = snapshotSQLite(ctx, path)
 	} else {
 		s, err = snapshotPostgres(ctx, database)
@@ -89,11 +89,15 @@ func OpenSnapshot(ctx context.Context, database string) (*Store, error) {
 		return nil, err
 	}
 
-	var found int
-	if err := s.db.One(ctx, []any{&found}, tables); err != nil {
-		return nil, errors.Join(fmt.Errorf("database: %w", err), s.Close())
+	for table, lacking := range map[string]*bool{"archive_stretch": &s.db.older, "protected_change": &s.db.unprotectable} {
+		if err := s.db.One(ctx, []any{lacking}, lacksTable, table); err != nil {
+			return nil, errors.Join(fmt.Errorf("database: %w", err), s.Close())
+		}
 	}
-	s.db.older, s.db.rodb.pinned = found == 0, true
+
+	s.declared = declare(nouns)
+	s.db.protector = nil
+	s.db.rodb.pinned = true
 	return s, nil
 }
 
@@ -118,6 +122,9 @@ func (s *Store) Close() error {
 	}
 	if s.db.rwdb != nil {
 		errs = append(errs, s.db.rwdb.Close())
+	}
+	if s.db.protector != nil {
+		errs = append(errs, s.db.protector.close())
 	}
 
 	return errors.Join(errs...)

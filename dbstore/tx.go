@@ -10,10 +10,14 @@ import (
 
 // Tx is one write transaction on the writing connection. The ledger uses it as an [audit.Tx], and the writers of the nouns run their
 // statements on it. Errors are those of [MapError].
+//
+// A statement whose first table is protected runs on this node's own copy, and can name only protected tables. Any other statement
+// sees what the database has, so its conditions prove nothing.
 type Tx struct {
 	ctx context.Context
 	s   *Store
 	deferred
+	protected protectedTx
 
 	// What the caches must learn of after COMMIT.
 	applied     []audit.Projection
@@ -45,6 +49,17 @@ func (t *Tx) stmt(query string) (*sql.Stmt, error) {
 
 // Exec runs a statement and returns the number of rows that it changed. A row that already exists is audit.ErrExists.
 func (t *Tx) Exec(query string, args ...any) (int64, error) {
+	if !t.inMemory(query) {
+		return t.execStored(query, args...)
+	}
+
+	before := len(t.protected.changes)
+	err := t.runInMemory(func(working *follower) error { return working.Exec(hideValues(query), args...) })
+	return int64(len(t.protected.changes) - before), err
+}
+
+// execStored is [Tx.Exec] on the database's own tables.
+func (t *Tx) execStored(query string, args ...any) (int64, error) {
 	st, err := t.stmt(query)
 	if err != nil {
 		return 0, err
@@ -58,11 +73,36 @@ func (t *Tx) Exec(query string, args ...any) (int64, error) {
 
 // Row runs a query for one row; no row is audit.ErrNotFound.
 func (t *Tx) Row(dest []any, query string, args ...any) error {
+	if t.inMemory(query) {
+		return t.runInMemory(func(working *follower) error { return working.db.One(t.ctx, dest, query, args...) })
+	}
+
 	st, err := t.stmt(query)
 	if err != nil {
 		return err
 	}
 	return MapError(st.QueryRowContext(t.ctx, args...).Scan(dest...))
+}
+
+// Each calls fn for every row of a query; fn scans it, and must run no statement.
+func (t *Tx) Each(fn func(*sql.Rows) error, query string, args ...any) error {
+	if t.inMemory(query) {
+		return t.runInMemory(func(working *follower) error { return working.db.Each(t.ctx, fn, query, args...) })
+	}
+	return t.eachStored(t.ctx, fn, query, args...)
+}
+
+// eachStored is [Tx.Each] on the database's own tables.
+func (t *Tx) eachStored(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error {
+	st, err := t.stmt(query)
+	if err != nil {
+		return err
+	}
+	rows, err := st.QueryContext(ctx, args...)
+	if err != nil {
+		return MapError(err)
+	}
+	return forRows(rows, fn)
 }
 
 // CAS runs a compare-and-swap: a statement that must change exactly one row. Otherwise it returns audit.ErrConflict.

@@ -44,7 +44,7 @@ func putBackup(t *dbstore.Tx, p record.PutBackup, at *audit.StoredLeaf) error {
 
 // Recipients implements [hsmstore.BackupStore].
 func (s *Reader) Recipients(ctx context.Context) (out []hsmstore.RecipientRecord, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var r hsmstore.RecipientRecord
 		var removed int
 		if err := rows.Scan(&r.Name, &r.Serial, &r.Label, &removed, &r.Leaf); err != nil {
@@ -60,7 +60,7 @@ func (s *Reader) Recipients(ctx context.Context) (out []hsmstore.RecipientRecord
 
 // Backups implements [hsmstore.BackupStore].
 func (s *Reader) Backups(ctx context.Context, recipient string) (out []record.BackupRecord, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		b := record.BackupRecord{Recipient: recipient}
 		var id []byte
 		var kek string
@@ -81,7 +81,7 @@ func (s *Reader) Backups(ctx context.Context, recipient string) (out []record.Ba
 
 // BackupHolders names the recipients that have a key, removed ones included.
 func (s *Reader) BackupHolders(ctx context.Context, key hsmstore.KeyID) (out []string, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var name string
 		err := rows.Scan(&name)
 		out = append(out, name)

@@ -9,6 +9,14 @@ import (
 // Noun declares the projections that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
+		Protected: []dbstore.Table{
+			{Name: "hsm_key", Review: "keys"},
+			{Name: "hsm_member", Review: "HSMs"},
+			{Name: "hsm_recipient", Review: "backup tokens"},
+			{Name: "hsm_backup"},
+			{Name: "hsm_share"},
+			{Name: "hsm_user_share"},
+		},
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(putKey).KeepsCache(),
 			dbstore.Write(keyCopied).KeepsCache(),

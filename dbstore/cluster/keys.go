@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -100,14 +101,19 @@ func seenNonce(t *dbstore.Tx, p record.SeenNonce) error {
 	}
 
 	var state string
-	var old []byte
-	err = t.Row([]any{&state, &old},
-		`SELECT k.state, COALESCE(n.message, k.id) FROM hsm_key k LEFT JOIN hsm_nonce n ON n.spki_hash = ? AND n.r = ?
-			WHERE k.spki_hash = ?`,
-		p.Key[:nonceBytes], p.R[:nonceBytes], p.Key[:])
-	if err != nil {
+	if err := t.Row([]any{&state}, "SELECT state FROM hsm_key WHERE spki_hash = ?", p.Key[:]); err != nil {
 		return fmt.Errorf("recording a nonce of key %x: %w", p.Key[:8], err)
 	}
+
+	var old []byte
+	if state != string(hsmstore.KeyQuarantined) {
+		// There is none only if the key's row in the database was changed, which must not pass for a reused nonce.
+		err := t.Row([]any{&old}, "SELECT message FROM hsm_nonce WHERE spki_hash = ? AND r = ?", p.Key[:nonceBytes], p.R[:nonceBytes])
+		if err != nil {
+			return fmt.Errorf("recording a nonce of key %x: %w", p.Key[:8], err)
+		}
+	}
+
 	if state == string(hsmstore.KeyQuarantined) || !bytes.Equal(old, p.Message[:nonceBytes]) {
 		return fmt.Errorf("%w: %w", audit.ErrConflict, hsmstore.ErrNonceReused)
 	}
@@ -136,60 +142,44 @@ func splitList(s string) []string {
 }
 
 // Keys returns the keys of the cluster in order of creation.
-func (s *Reader) Keys(ctx context.Context) ([]hsmstore.KeyRecord, error) {
-	rows, err := s.db.Query(ctx,
-		"SELECT id, name, purpose, algorithm, spki, subject, origin, members, birth, state, adopted, description, "+
-			"confined FROM hsm_key ORDER BY birth")
-	if err != nil {
-		return nil, dbstore.MapError(err)
-	}
-	defer rows.Close()
+func (s *Reader) Keys(ctx context.Context) (out []hsmstore.KeyRecord, err error) {
+	const query = "SELECT id, name, purpose, algorithm, spki, subject, origin, members, birth, state, adopted, description, confined " +
+		"FROM hsm_key ORDER BY birth"
 
-	var out []hsmstore.KeyRecord
-	for rows.Next() {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var k hsmstore.KeyRecord
 		var id []byte
 		var members, adopted string
-		if err := rows.Scan(&id, &k.Name, &k.Purpose, &k.Algorithm, &k.SPKI, &k.Subject, &k.Origin, &members, &k.CreationEntry, &k.State,
-			&adopted,
-			&k.Description, &k.Confined); err != nil {
-			return nil, dbstore.MapError(err)
+		err := rows.Scan(&id, &k.Name, &k.Purpose, &k.Algorithm, &k.SPKI, &k.Subject, &k.Origin, &members, &k.CreationEntry, &k.State,
+			&adopted, &k.Description, &k.Confined)
+		if err != nil {
+			return err
 		}
 
 		copy(k.ID[:], id)
 		k.Members = splitList(members)
-
 		if adopted != "" {
 			k.Adopted = &hsmstore.Adopted{}
 			if err := json.Unmarshal([]byte(adopted), k.Adopted); err != nil {
-				return nil, fmt.Errorf("row of key %s: %w", k.Name, err)
+				return fmt.Errorf("row of key %s: %w", k.Name, err)
 			}
 		}
 
 		out = append(out, k)
-	}
-
-	return out, dbstore.MapError(rows.Err())
+		return nil
+	}, query)
+	return out, err
 }
 
 // Members returns the enrolled HSM members.
-func (s *Reader) Members(ctx context.Context) ([]hsmstore.MemberRecord, error) {
-	rows, err := s.db.Query(ctx, "SELECT name, serial, label, replication, role, standing FROM hsm_member ORDER BY leaf")
-	if err != nil {
-		return nil, dbstore.MapError(err)
-	}
-	defer rows.Close()
-
-	var out []hsmstore.MemberRecord
-	for rows.Next() {
+func (s *Reader) Members(ctx context.Context) (out []hsmstore.MemberRecord, err error) {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var m hsmstore.MemberRecord
-		if err := rows.Scan(&m.Name, &m.Serial, &m.Label, &m.Replication, &m.Role, &m.Standing); err != nil {
-			return nil, dbstore.MapError(err)
-		}
+		err := rows.Scan(&m.Name, &m.Serial, &m.Label, &m.Replication, &m.Role, &m.Standing)
 		out = append(out, m)
-	}
-
-	return out, dbstore.MapError(rows.Err())
+		return err
+	}, "SELECT name, serial, label, replication, role, standing FROM hsm_member ORDER BY leaf")
+	return out, err
 }
 
 // storeNonces records the nonces of a batch; one that already exists, or of a key that is quarantined, is examined

@@ -40,7 +40,7 @@ func putShares(t *dbstore.Tx, p record.PutShares) error {
 
 // Shares implements [hsmstore.ShareStore].
 func (s *Reader) Shares(ctx context.Context, member string, of hsmstore.PINOf) (current, next *hsmstore.ShareSet, err error) {
-	err = s.db.Each(ctx, func(r *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(r *sql.Rows) error {
 		var now int
 		var data string
 		if err := r.Scan(&now, &data); err != nil {

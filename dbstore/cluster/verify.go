@@ -44,7 +44,7 @@ func (s *Reader) RecipientRows(ctx context.Context, fn func(verify.RecipientRow)
 
 // BackupRows implements [verify.ClusterReader].
 func (s *Reader) BackupRows(ctx context.Context, fn func(verify.BackupRow) error) error {
-	return s.db.Each(ctx, func(rows *sql.Rows) error {
+	return s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var b verify.BackupRow
 		var hash, blob []byte
 		if err := rows.Scan(&hash, &b.Recipient, &blob, &b.Leaf); err != nil {

@@ -10,6 +10,10 @@ import (
 // Noun declares the projections that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
+		Protected: []dbstore.Table{
+			{Name: "tenant_key", Review: "tenant keys"},
+			{Name: "tenant_name"},
+		},
 		Writers: []dbstore.Writer{
 			dbstore.Write(putTenantKey).KeepsCache(),
 			dbstore.Write(countTenantUses).KeepsCache(),

@@ -77,7 +77,7 @@ func (r *Reader) tenantKey(ctx context.Context, condition, value string) (tenant
 }
 
 func (r *Reader) tenantKeys(ctx context.Context, clauses string, args ...any) (out []tenant.Key, err error) {
-	err = r.db.Each(ctx, func(rows *sql.Rows) error {
+	err = r.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var id string
 		var record []byte
 		if err := rows.Scan(&id, &record); err != nil {

@@ -38,6 +38,6 @@ func (r *Reader) LastCreating(ctx context.Context, key [32]byte, below uint64) (
 // KeyUsable implements [kms.Storage].
 func (r *Reader) KeyUsable(ctx context.Context, name string) (bool, error) {
 	var n int
-	err := r.db.QueryRow(ctx, "SELECT count(*) FROM hsm_key WHERE name = ? AND state = 'usable'", name).Scan(&n)
-	return n > 0, dbstore.MapError(err)
+	err := r.db.Protected().One(ctx, []any{&n}, "SELECT count(*) FROM hsm_key WHERE name = ? AND state = 'usable'", name)
+	return n > 0, err
 }

@@ -16,6 +16,9 @@ import (
 // Noun declares the projections that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
+		Protected: []dbstore.Table{
+			{Name: "invitation", Review: "invitations"},
+		},
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(put).KeepsCache(),
 			dbstore.Write(end).KeepsCache(),
@@ -90,7 +93,7 @@ func (r *Reader) one(ctx context.Context, condition string, arg any) (devices.In
 }
 
 func (r *Reader) where(ctx context.Context, condition string, args ...any) (out []devices.Invitation, err error) {
-	err = r.db.Each(ctx, func(rows *sql.Rows) error {
+	err = r.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var i devices.Invitation
 		var password []byte
 		var names, origin string

@@ -11,6 +11,10 @@ import (
 // Noun declares the projections that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
+		Protected: []dbstore.Table{
+			{Name: "cli_login", Review: "command-line logins", Redact: redactCode},
+			{Name: "token_state"},
+		},
 		Writers: []dbstore.Writer{
 			dbstore.Write(putLogin).KeepsCache(),
 			dbstore.Write(confirmLogin).KeepsCache(),
@@ -21,6 +25,9 @@ func Noun() dbstore.Noun {
 		},
 	}
 }
+
+// redactCode keeps a login out of the table while it has a code, with which anybody who is signed in could confirm it.
+func redactCode(row dbstore.Row) (keep bool) { return row["code"] == nil }
 
 // endAll ends all logins and short tokens after a recovery: one may have been given up in the lost time without an entry.
 func endAll(t *dbstore.Tx, _ audit.PutRecovery) error {

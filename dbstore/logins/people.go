@@ -59,7 +59,7 @@ func (s *Reader) one(ctx context.Context, condition string, arg any) (logins.Log
 }
 
 func (s *Reader) where(ctx context.Context, condition string, args ...any) (out []logins.Login, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var l logins.Login
 		var op, token, entry []byte
 		var created, expires int64

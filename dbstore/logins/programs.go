@@ -46,7 +46,7 @@ func (s *Reader) States(ctx context.Context, ids []string) (map[string]workload.
 	}
 
 	out := map[string]workload.State{}
-	err := s.db.Each(ctx, func(rows *sql.Rows) error {
+	err := s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var one workload.State
 		err := rows.Scan(&one.ID, &one.Mark, &one.Expires, &one.Keep)
 		out[one.ID] = one

@@ -83,7 +83,7 @@ func (s *Reader) Enrolments(ctx context.Context, limit int) ([]admin.Enrolment, 
 }
 
 func (s *Reader) enrolments(ctx context.Context, query string, args ...any) (out []admin.Enrolment, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		e, err := scanEnrolment(rows)
 		out = append(out, e)
 		return err
@@ -94,7 +94,7 @@ func (s *Reader) enrolments(ctx context.Context, query string, args ...any) (out
 
 	for i := range out {
 		e := &out[i]
-		err := s.db.Each(ctx, func(rows *sql.Rows) error {
+		err := s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 			var k quorum.Passkey
 			err := rows.Scan(&k.ID, &k.SPKI, &k.Label)
 			e.Passkeys = append(e.Passkeys, k)

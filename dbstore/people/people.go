@@ -19,6 +19,15 @@ func NewCache() Cache { return Cache{roster: cache.NewRows[uint64](1)} }
 // Noun declares the projections that this package stores, and what each does to the cache.
 func Noun(c Cache) dbstore.Noun {
 	return dbstore.Noun{
+		Protected: []dbstore.Table{
+			{Name: "roster"},
+			{Name: "officer"},
+			{Name: "roster_change"},
+			{Name: "enrolment", Review: "enrolment links"},
+			{Name: "enrolment_passkey"},
+			{Name: "proposal"},
+			{Name: "vote"},
+		},
 		Caches: []dbstore.Cache{c.roster},
 		Writers: []dbstore.Writer{
 			dbstore.Write(putRoster).Forgets(func(admin.PutRoster) { c.roster.Forget("") }),

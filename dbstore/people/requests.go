@@ -84,7 +84,7 @@ func scanRecord(rows *sql.Rows) (r admin.Record, err error) {
 
 // Proposals implements [admin.Storage].
 func (s *Reader) Proposals(ctx context.Context, state admin.State, limit int) (out []admin.Record, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		r, err := scanRecord(rows)
 		out = append(out, r)
 		return err
@@ -94,7 +94,7 @@ func (s *Reader) Proposals(ctx context.Context, state admin.State, limit int) (o
 
 // Granted implements [admin.GrantedStorage].
 func (s *Reader) Granted(ctx context.Context, after uint64, limit int) (out []admin.Record, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		r, err := scanRecord(rows)
 		out = append(out, r)
 		return err
@@ -105,7 +105,7 @@ func (s *Reader) Granted(ctx context.Context, after uint64, limit int) (out []ad
 // Proposal implements [admin.Storage].
 func (s *Reader) Proposal(ctx context.Context, id string) (out admin.Record, err error) {
 	found := audit.ErrNotFound
-	err = s.db.Each(ctx, func(rows *sql.Rows) (err error) {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) (err error) {
 		found = nil
 		out, err = scanRecord(rows)
 		return err
@@ -118,7 +118,7 @@ func (s *Reader) Proposal(ctx context.Context, id string) (out admin.Record, err
 
 // Votes implements [admin.Storage].
 func (s *Reader) Votes(ctx context.Context, proposal [32]byte) (out []quorum.VoteRecord, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var v quorum.VoteRecord
 		var leaf int64
 		err := rows.Scan(&leaf, &v.Officer, &v.SPKI, &v.Decision, &v.Signature)
@@ -131,7 +131,7 @@ func (s *Reader) Votes(ctx context.Context, proposal [32]byte) (out []quorum.Vot
 
 // ProposalRows implements [verify.ApprovalReader].
 func (s *Reader) ProposalRows(ctx context.Context, fn func(verify.ProposalRow) error) error {
-	return s.db.Each(ctx, func(rows *sql.Rows) error {
+	return s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var r verify.ProposalRow
 		var hash, grant []byte
 		var leaf int64
@@ -148,7 +148,7 @@ func (s *Reader) ProposalRows(ctx context.Context, fn func(verify.ProposalRow) e
 
 // VoteRows implements [verify.ApprovalReader].
 func (s *Reader) VoteRows(ctx context.Context, fn func(verify.VoteRow) error) error {
-	return s.db.Each(ctx, func(rows *sql.Rows) error {
+	return s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var r verify.VoteRow
 		var hash []byte
 		var leaf int64
@@ -162,13 +162,13 @@ func (s *Reader) VoteRows(ctx context.Context, fn func(verify.VoteRow) error) er
 
 // ProposalOfGrant returns the ID of the proposal that was spent on a grant, or audit.ErrNotFound.
 func (s *Reader) ProposalOfGrant(ctx context.Context, grant [32]byte) (id string, err error) {
-	err = s.db.QueryRow(ctx, "SELECT id FROM proposal WHERE grant_hash = ?", grant[:]).Scan(&id)
-	return id, dbstore.MapError(err)
+	err = s.db.Protected().One(ctx, []any{&id}, "SELECT id FROM proposal WHERE grant_hash = ?", grant[:])
+	return id, err
 }
 
 // ProposalsExpiring lists the IDs of proposals below a ledger entry (0: all) that expire in a period, newest first.
 func (s *Reader) ProposalsExpiring(ctx context.Context, from, until time.Time, below uint64, limit int) (ids []string, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var id string
 		err := rows.Scan(&id)
 		ids = append(ids, id)

@@ -73,7 +73,7 @@ func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
 		return h, err
 	}
 
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var c quorum.RosterChange
 		var version, leaf int64
 		var roster, warrant []byte
@@ -102,7 +102,7 @@ func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
 }
 
 func (s *Reader) firstRoster(ctx context.Context) (r quorum.Roster, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var o quorum.Officer
 		err := rows.Scan(&o.Name, &o.SPKI, &r.Quorum)
 		r.Officers = append(r.Officers, o)
@@ -143,7 +143,7 @@ func (s *Reader) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
 // RosterVersion implements [admin.Storage].
 func (s *Reader) RosterVersion(ctx context.Context) (uint64, error) {
 	return s.cache.roster.Get("", func() (version uint64, err error) {
-		err = s.db.One(ctx, []any{&version}, "SELECT coalesce(max(version), 0) FROM roster_change")
+		err = s.db.Protected().One(ctx, []any{&version}, "SELECT coalesce(max(version), 0) FROM roster_change")
 		return version, err
 	})
 }

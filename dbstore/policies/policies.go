@@ -15,6 +15,9 @@ import (
 // Noun declares the projections that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
+		Protected: []dbstore.Table{
+			{Name: "policy", Review: "versions of policies"},
+		},
 		Writers: []dbstore.Writer{
 			dbstore.Write(putDraft).KeepsCache(),
 			dbstore.WriteAt(enforce).KeepsCache(),
@@ -68,7 +71,7 @@ func enforce(t *dbstore.Tx, p policy.Enforce, at *audit.StoredLeaf) error {
 const policyColumns = "SELECT kind, name, version, state, document, author, made, leaf FROM policy "
 
 func (s *Reader) policies(ctx context.Context, query string, args ...any) (out []policy.Document, err error) {
-	err = s.db.Each(ctx, func(r *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(r *sql.Rows) error {
 		var d policy.Document
 		var made int64
 		if err := r.Scan(&d.Kind, &d.Name, &d.Version, &d.State, &d.JSON, &d.Author, &made, &d.Leaf); err != nil {

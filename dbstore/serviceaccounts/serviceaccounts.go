@@ -4,6 +4,7 @@ package serviceaccounts
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"encoding/json/v2"
 	"errors"
@@ -28,6 +29,9 @@ func NewCache() Cache { return Cache{machines: cache.NewRows[admin.Machine](cach
 // Noun declares the projections that this package stores, and what each does to the cache.
 func Noun(c Cache) dbstore.Noun {
 	return dbstore.Noun{
+		Protected: []dbstore.Table{
+			{Name: "machine", Review: "credentials of service accounts", Redact: redactToken},
+		},
 		Caches: []dbstore.Cache{c.machines},
 		Writers: []dbstore.Writer{
 			dbstore.Write(createMachine).KeepsCache(),
@@ -43,6 +47,23 @@ func Noun(c Cache) dbstore.Noun {
 			dbstore.Write(adoptMachine).Forgets(func(admin.AdoptMachine) { c.machines.Clear() }),
 		},
 	}
+}
+
+// redactToken replaces the hash of a token, from which its keys for cfssl and AWS follow, by its verifier. If the database secret is
+// ever lost, the token therefore still works, and its first use brings the hash back.
+func redactToken(row dbstore.Row) (keep bool) {
+	if row["kind"] != string(admin.MachineToken) {
+		return true
+	}
+
+	id, _ := row["id"].(string)
+	secret, _ := row["secret"].([]byte)
+	verifier, _ := row["verifier"].([]byte)
+	subject := admin.Machine{ID: id, Secret: column.Hash32(secret), Verifier: column.Hash32(verifier)}.Subject()
+
+	row["secret"] = []byte{}
+	row["verifier"] = subject[:]
+	return true
 }
 
 // Reader reads service accounts.
@@ -211,7 +232,7 @@ const (
 )
 
 func (s *Reader) machines(ctx context.Context, query string, args ...any) (out []admin.Machine, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var m admin.Machine
 		var kind, roles string
 		var secret, issuer, verifier []byte
@@ -223,6 +244,9 @@ func (s *Reader) machines(ctx context.Context, query string, args ...any) (out [
 		}
 
 		m.Kind, m.Secret, m.Issuer = admin.MachineKind(kind), column.Hash32(secret), column.Hash32(issuer)
+		if len(secret) == 0 { // see redactToken
+			rand.Read(m.Secret[:])
+		}
 		copy(m.Verifier[:], verifier)
 		m.Created, m.Expires = time.Unix(created, 0).UTC(), time.Unix(expires, 0).UTC()
 		m.LastUsed, m.Revoked = timeOrNever(used), timeOrNever(revoked)

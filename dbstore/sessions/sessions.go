@@ -16,6 +16,10 @@ import (
 // Noun declares the projections that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
+		Protected: []dbstore.Table{
+			{Name: "console_session", Redact: redactForm},
+			{Name: "console_challenge"},
+		},
 		Writers: []dbstore.Writer{
 			dbstore.Write(putSession).KeepsCache(),
 			dbstore.Write(rotateSession).KeepsCache(),
@@ -27,6 +31,12 @@ func Noun() dbstore.Noun {
 			dbstore.Write(dropView).KeepsCache(),
 		},
 	}
+}
+
+// redactForm removes the token that guards a session's forms against other sites. Without it, the session counts as ended.
+func redactForm(row dbstore.Row) (keep bool) {
+	row["form"] = ""
+	return true
 }
 
 // endAll ends all sessions after a recovery: somebody may have signed out in the lost time, which leaves no entry.
@@ -125,7 +135,7 @@ func NewStore(db *dbstore.DB, ledger Ledger) *Store { return &Store{db: db, ledg
 // Session finds a session, or returns audit.ErrNotFound. The caller checks whether it has expired.
 func (s *Store) Session(ctx context.Context, id sessions.ID) (out sessions.Session, err error) {
 	found := audit.ErrNotFound
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		found = nil
 		var entry, op []byte
 		var created, seen, stepped int64
@@ -140,7 +150,8 @@ func (s *Store) Session(ctx context.Context, id sessions.ID) (out sessions.Sessi
 		out.Entry = column.Hash32(entry)
 		out.Created, out.Seen, out.Authenticated = time.UnixMicro(created).UTC(), time.UnixMicro(seen).UTC(), time.UnixMicro(stepped).UTC()
 		return nil
-	}, "SELECT kind, subject, credential, entry, created, seen, stepped, form, roles, op FROM console_session WHERE id = ?", id[:])
+	}, "SELECT kind, subject, credential, entry, created, seen, stepped, form, roles, op FROM console_session "+
+		"WHERE id = ? AND form <> ''", id[:])
 	if err == nil {
 		err = found
 	}

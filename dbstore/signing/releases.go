@@ -44,7 +44,7 @@ func putChecks(t *dbstore.Tx, p signing.PutChecks) error {
 
 // Checks implements [signing.Storage].
 func (s *Reader) Checks(ctx context.Context, subject [32]byte) (checks []signing.Check, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		var by string
 		var at int64
 		if err := rows.Scan(&by, &at); err != nil {

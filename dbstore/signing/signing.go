@@ -23,6 +23,9 @@ import (
 // Noun declares the projections that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
+		Protected: []dbstore.Table{
+			{Name: "signing_check"},
+		},
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(beginSignature).KeepsCache(),
 			dbstore.WriteAt(putSignature).KeepsCache(),

@@ -101,7 +101,7 @@ func Open(ctx context.Context, database string, without ...string) (*Store, erro
 
 // OpenSnapshot is [dbstore.OpenSnapshot] with the readers of all nouns.
 func OpenSnapshot(ctx context.Context, database string) (*Store, error) {
-	core, err := dbstore.OpenSnapshot(ctx, database)
+	core, err := dbstore.OpenSnapshot(ctx, database, nouns(caches{}, inventory.NewIndex()))
 	if err != nil {
 		return nil, err
 	}

@@ -70,8 +70,11 @@ func (r *Reader) QuotasUsed(ctx context.Context, counters [][32]byte, at time.Ti
 		const used = `SELECT c.key_spki AS counter, coalesce(h.n, 0) AS in_hour, c.n AS in_all
 			FROM signing_count c LEFT JOIN signing_count h ON h.key_spki = c.key_spki AND h.hour = ?
 			WHERE c.key_spki IN ? AND c.hour = ?`
-		if err := r.db.ORM(ctx).Raw(used, at.Unix()/3600, hashes, forever).Scan(&rows).Error; err != nil {
-			return nil, dbstore.MapError(err)
+		err := r.db.Protected().Read(ctx, func(counts *dbstore.DB, _ uint64) error {
+			return dbstore.MapError(counts.ORM(ctx).Raw(used, at.Unix()/3600, hashes, forever).Scan(&rows).Error)
+		})
+		if err != nil {
+			return nil, err
 		}
 
 		for _, row := range rows {

@@ -17,6 +17,9 @@ import (
 // Noun declares the projections that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
+		Protected: []dbstore.Table{
+			{Name: "signing_count"},
+		},
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(indexUses).KeepsCache(),
 			dbstore.Write(countUses).KeepsCache(),

@@ -153,7 +153,7 @@ var otherKinds = []fate.Kind{
 		Ops: ops{audit.OpGenesis, audit.OpRestore, audit.OpRecovery, audit.OpConfig, audit.OpKeyProof, audit.OpCounts, audit.OpKeyDrift,
 			audit.OpMemberDevice, audit.OpActivate, audit.OpDeactivate},
 		Rows: rows{audit.Probe{}, audit.PutDecisionRecord{}, audit.PutRecovery{}, admin.PutRoster{}, admin.TouchMachine{}, ca.PutSetting{},
-			admin.LearnSecret{}, ca.PutOnce{}, ca.PutPendingIssuer{}, gather.Spend{},
+			admin.LearnSecret{}, ca.PutOnce{}, ca.PutPendingIssuer{}, gather.Spend{}, audit.AdoptRows{}, audit.RepairRows{},
 			jobs.Put{}, jobs.Claim{}, jobs.Renew{}, jobs.Finish{}, jobs.Retry{}, jobs.GiveUp{}, jobs.Resume{}, jobs.Sweep{},
 			notices.PutTrouble{}, notices.EndTrouble{}, notices.TouchTrouble{}, notices.PutReminderScan{}},
 	},

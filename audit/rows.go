@@ -1,0 +1,41 @@
+package audit
+
+// AdoptRows has the storage take the rows that grant and withdraw access as they are, and authenticate them from then on.
+type AdoptRows struct {
+	Counts []string // for each kind of row, its name and how many there are
+	Digest [32]byte // of these rows
+}
+
+// Projection implements [Projection].
+func (AdoptRows) Projection() {}
+
+// Entry returns the event that the projection commits with.
+func (a AdoptRows) Entry(node, reason string) Entry {
+	f := rowFields("rows-adopted", node, a.Counts)
+	f.Hash(TagSubject, a.Digest)
+	f.Text(TagReason, reason)
+	return Event(OpConfig, f)
+}
+
+// RepairRows has the storage undo what somebody else has done to those rows.
+type RepairRows struct{ Tables []string }
+
+// Projection implements [Projection].
+func (RepairRows) Projection() {}
+
+// Entry returns the event that the projection commits with.
+func (r RepairRows) Entry(node string) Entry {
+	return Event(OpConfig, rowFields("rows-repaired", node, r.Tables))
+}
+
+func rowFields(state, node string, findings []string) (f Fields) {
+	var list [][]byte
+	for _, finding := range findings {
+		list = append(list, []byte(finding))
+	}
+
+	f.Text(TagState, state)
+	f.Text(TagRequester, "node:"+node)
+	f.List(TagFindings, list...)
+	return f
+}

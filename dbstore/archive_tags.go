@@ -1,0 +1,55 @@
+package dbstore
+
+import (
+	"context"
+	"crypto/hmac"
+	"database/sql"
+
+	"chancery/dbstore/dbkey"
+)
+
+// stretchRow is the part of a row of archive_stretch that never changes. The sweeper believes the summary in its record.
+type stretchRow struct {
+	begins, ends, entry int64
+	record, tag         []byte
+}
+
+func (r stretchRow) tagUnder(key *dbkey.Key) []byte {
+	return key.Tag("archive_stretch", r.begins, r.ends, r.entry, r.record)
+}
+
+func eachStretchRow(ctx context.Context, each eachRow, fn func(stretchRow)) error {
+	return each(ctx, func(rows *sql.Rows) error {
+		var r stretchRow
+		if err := rows.Scan(&r.begins, &r.ends, &r.entry, &r.record, &r.tag); err != nil {
+			return err
+		}
+		fn(r)
+		return nil
+	}, "SELECT begins, ends, entry, record, tag FROM archive_stretch ORDER BY begins")
+}
+
+// stretchesIntact reports whether the stretches are authentic and follow each other.
+func stretchesIntact(ctx context.Context, snap *DB) (bool, error) {
+	intact := true
+	var next int64
+	err := eachStretchRow(ctx, snap.Each, func(r stretchRow) {
+		intact = intact && r.begins == next && hmac.Equal(r.tag, r.tagUnder(snap.RowKey()))
+		next = r.ends
+	})
+	return intact, err
+}
+
+func tagStretches(t *Tx) error {
+	tags := map[int64][]byte{}
+	if err := eachStretchRow(t.ctx, t.eachStored, func(r stretchRow) { tags[r.begins] = r.tagUnder(t.RowKey()) }); err != nil {
+		return err
+	}
+
+	for begins, tag := range tags {
+		if err := t.Put("UPDATE archive_stretch SET tag = ? WHERE begins = ?", tag, begins); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,296 @@
+package dbstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pressly/goose/v3"
+
+	"chancery/audit"
+	"chancery/dbstore/dbkey"
+	"chancery/dbstore/protection"
+	"chancery/dbstore/replica"
+	"chancery/migrations"
+)
+
+type (
+	// Table declares a protected table; see the package comment.
+	Table = replica.Table
+	// Row is a row of a protected table, by column.
+	Row = replica.Row
+)
+
+// Protection is what a node brings to protect its database.
+type Protection struct {
+	Secret []byte // empty: this node has none, and cannot use a protected database
+	// AsItIs disregards the database's protection, which the first entry then removes or [Store.Adopt] replaces.
+	AsItIs bool
+}
+
+// protector is what a store knows of the protection. A snapshot has none.
+type protector struct {
+	secret *protection.Secret // nil: none was given
+	schema replica.Schema
+	covers map[string]bool // results of schema.Covers; only the write transaction uses it
+
+	// SQLite in memory has no snapshots, so readers need a copy apart from the one in which a transaction is open.
+	working   *follower
+	committed *follower
+
+	salvaged map[string]rowsByKey // by table; see [Store.Salvage]
+
+	asItIs atomic.Bool
+	unsure atomic.Bool // a commit may have happened that the readers' copy lacks
+
+	mu     sync.Mutex // for changes of the fields below
+	newest atomic.Pointer[sighting]
+	mark   *protection.Mark    // nil: none is kept
+	marked protection.Position // what it says
+	forged map[string]time.Time
+}
+
+// sighting is an authentic head row.
+type sighting struct {
+	protection.State
+	size uint64     // of the ledger
+	key  *dbkey.Key // of the epoch; nil if the database is not protected
+}
+
+func newProtector() *protector {
+	p := &protector{covers: map[string]bool{}, forged: map[string]time.Time{}}
+	p.newest.Store(&sighting{})
+	return p
+}
+
+// migratedInMemory has today's schema. The database's own catalog will not do, because whoever writes to the database can change it.
+var migratedInMemory = sync.OnceValues(func() (*sql.DB, error) {
+	db, err := sql.Open("sqlite3", ":memory:")
+	if err != nil {
+		return nil, err
+	}
+	db.SetMaxOpenConns(1)
+
+	files, err := fs.Sub(migrations.SQLite, "sqlite")
+	if err != nil {
+		return nil, err
+	}
+	_, err = migrate(context.Background(), db, goose.DialectSQLite3, files)
+	return db, err
+})
+
+// ProtectedSchema returns the tables that the nouns have declared as protected.
+func (s *Store) ProtectedSchema() (replica.Schema, error) {
+	var tables []Table
+	for _, noun := range s.declared.nouns {
+		tables = append(tables, noun.Protected...)
+	}
+
+	migrated, err := migratedInMemory()
+	if err != nil {
+		return nil, err
+	}
+	return replica.ReadSchema(context.Background(), migrated, tables)
+}
+
+// Protect loads the protected tables. It is called once, before anything is read. A database without a ledger is protected at once;
+// any other that is not protected yet stays so until [Store.Adopt]. Errors wrap [protection.ErrOtherSecret] or audit.ErrTampered.
+func (s *Store) Protect(ctx context.Context, with Protection) (err error) {
+	p := s.db.protector
+	p.secret = protection.NewSecret(with.Secret)
+	p.asItIs.Store(with.AsItIs)
+
+	seen, err := p.sight(ctx, s.db)
+	if err != nil {
+		return err
+	}
+	if p.secret == nil {
+		return nil
+	}
+
+	if p.schema, err = s.ProtectedSchema(); err != nil {
+		return err
+	}
+	if p.working, err = newFollower(p.schema); err != nil {
+		return err
+	}
+	if p.committed, err = newFollower(p.schema); err != nil {
+		return err
+	}
+	if err := s.announceSecret(ctx); err != nil {
+		return err
+	}
+
+	if seen.size == 0 && !seen.Protected() {
+		return s.Update(ctx, func(t audit.Tx) error { return t.(*Tx).protectEmpty() })
+	}
+
+	loaded := make(chan error)
+	go func() { loaded <- p.catchUp(ctx, s.db, p.working) }()
+	return errors.Join(p.catchUp(ctx, s.db, p.committed), <-loaded)
+}
+
+// ProtectionBy returns the state of the database's protection, and changes nothing. Errors are those of [protection.Secret.Open].
+func (s *Store) ProtectionBy(ctx context.Context, secret []byte) (protection.State, error) {
+	row, err := s.db.headRow(ctx)
+	if err != nil {
+		return protection.State{}, err
+	}
+	return protection.NewSecret(secret).Open(row)
+}
+
+// Protection returns the newest state that this node has seen.
+func (s *Store) Protection() protection.State { return s.db.protector.newest.Load().State }
+
+// KeepMark refuses a database that is behind this node's [protection.Mark], and then keeps that file up to date.
+func (s *Store) KeepMark(ctx context.Context, path string) error {
+	p := s.db.protector
+	marked, err := protection.ReadMark(path)
+	if err != nil {
+		return err
+	}
+
+	seen := p.newest.Load()
+	switch {
+	case p.asItIs.Load():
+		return p.openMark(path, marked)
+	case seen.size == 0: // a new CA; the intent journal shows an emptied ledger
+		return s.ResetMark(path)
+	case !seen.MayFollow(marked):
+		return protection.ErrRolledBack
+	}
+
+	err = s.db.Snapshot(ctx, func(snap *DB) error {
+		now, err := p.sight(ctx, snap)
+		if err != nil {
+			return err
+		}
+		return checkContinues(ctx, snap, marked, now.State)
+	})
+	if err != nil {
+		return err
+	}
+	return s.ResetMark(path)
+}
+
+// ResetMark is [Store.KeepMark] for a database that the officers have agreed to continue from, whatever the mark says.
+func (s *Store) ResetMark(path string) error {
+	return s.db.protector.openMark(path, s.Protection().Position)
+}
+
+func (p *protector) openMark(path string, at protection.Position) (err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.marked = at
+	p.mark, err = protection.OpenMark(path, at)
+	return err
+}
+
+// headRow reads the head row as it is stored.
+func (db *DB) headRow(ctx context.Context) (row protection.Head, err error) {
+	query := "SELECT size, nodes, protection FROM ledger_head WHERE id = 1"
+	if db.unprotectable {
+		query = "SELECT size, nodes, NULL FROM ledger_head WHERE id = 1"
+	}
+
+	err = db.One(ctx, []any{&row.Size, &row.Nodes, &row.Protection}, query)
+	if errors.Is(err, audit.ErrNotFound) {
+		return row, fmt.Errorf("%w: the table ledger_head is empty", audit.ErrTampered)
+	}
+	return row, err
+}
+
+// sight reads the head row and checks it. In a snapshot it must be the first read.
+func (p *protector) sight(ctx context.Context, db *DB) (*sighting, error) {
+	known := p.newest.Load()
+	row, err := db.headRow(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return p.accept(row, known)
+}
+
+// authenticate returns the state in a head row. known is what this node knew before the row was read.
+func (p *protector) authenticate(row protection.Head, known *sighting) (protection.State, error) {
+	if p.asItIs.Load() {
+		return protection.State{}, nil
+	}
+
+	state, err := p.secret.Open(row)
+	if known.Protected() && !state.Protected() {
+		return state, protection.ErrForged
+	}
+	return state, err
+}
+
+// accept checks that a head row is authentic and not older than one that was known before it was read, and remembers it.
+func (p *protector) accept(row protection.Head, known *sighting) (*sighting, error) {
+	state, err := p.authenticate(row, known)
+	if err != nil {
+		return nil, err
+	}
+
+	seen := &sighting{State: state, size: uint64(row.Size), key: known.key}
+	if !seen.MayFollow(known.Position) {
+		if seen.size < known.size {
+			return nil, fmt.Errorf("the table ledger_head: %w", audit.Lost(seen.size, known.size))
+		}
+		return nil, protection.ErrRolledBack
+	}
+	if seen.Epoch != known.Epoch {
+		seen.key = p.secret.EpochKey(seen.Position)
+	}
+
+	p.remember(seen)
+	return seen, nil
+}
+
+// remember notes a head row, unless a later one is known.
+func (p *protector) remember(seen *sighting) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	known := p.newest.Load()
+	if seen.MayFollow(known.Position) && seen.size >= known.size {
+		p.newest.Store(seen)
+	}
+}
+
+// advanceMark records a position up to which this node has checked the log, unless the mark is further.
+func (p *protector) advanceMark(to protection.Position) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if p.mark == nil || !to.MayFollow(p.marked) {
+		return nil
+	}
+	p.marked = to
+	return p.mark.Write(to)
+}
+
+func (p *protector) close() error {
+	var errs []error
+	for _, f := range []*follower{p.working, p.committed} {
+		if f != nil {
+			errs = append(errs, f.Close())
+		}
+	}
+	if p.mark != nil {
+		errs = append(errs, p.mark.Close())
+	}
+	return errors.Join(errs...)
+}
+
+// RowKey returns the key for the tags of rows, or nil while the database is not protected. Take it before reading the row, because a
+// row that was read earlier may have had no tag yet.
+func (db *DB) RowKey() *dbkey.Key {
+	if db.protector == nil {
+		return db.rowKey
+	}
+	return db.protector.newest.Load().key
+}

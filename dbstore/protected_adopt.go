@@ -1,0 +1,217 @@
+package dbstore
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/audit"
+	"chancery/dbstore/dbkey"
+	"chancery/dbstore/protection"
+	"chancery/dbstore/replica"
+)
+
+// protectionMigration is the one that a node must know to write to a protected database.
+const protectionMigration = 250
+
+// ErrNodesLackSecret means that other running nodes could not use a protected database.
+var ErrNodesLackSecret = errors.New("other running nodes are of an older version, or lack this node's database secret")
+
+// protectEmpty protects a database without a ledger. Rows that it has already count for nothing.
+func (t *Tx) protectEmpty() error {
+	head, err := t.Head()
+	if err != nil {
+		return err
+	}
+	if head.Size > 0 || t.protected.head.Protected() { // another node was faster
+		return nil
+	}
+
+	t.newEpoch()
+	return t.storeEpoch(records{})
+}
+
+func (t *Tx) newEpoch() {
+	p := t.s.db.protector
+	t.protected.head.State = protection.NewEpoch(p.marked)
+	t.protected.head.key = p.secret.EpochKey(t.protected.head.Position)
+}
+
+func (t *Tx) storeEpoch(rows records) error {
+	if err := t.restartLog(rows); err != nil {
+		return err
+	}
+	if err := t.Put("UPDATE ledger_head SET needs = ? WHERE id = 1 AND needs < ?", protectionMigration, protectionMigration); err != nil {
+		return err
+	}
+	return t.writeHead()
+}
+
+// Adopt takes the rows of a database that is not protected as they are, records that in one entry, and protects them from then on.
+// After [ErrNodesLackSecret], or audit.ErrConflict because the rows have just changed, call it again later.
+func (s *Store) Adopt(ctx context.Context, ledger *audit.Ledger, reason string) error {
+	p := s.db.protector
+	if p.secret == nil {
+		return errors.New("this node has no database secret")
+	}
+	if s.Protection().Protected() {
+		return nil
+	}
+
+	lacking, err := s.nodesLackingSecret(ctx)
+	if err != nil {
+		return err
+	}
+	if lacking > 0 {
+		return ErrNodesLackSecret
+	}
+
+	rows, err := takeStock(ctx, s.db.Each, p.schema)
+	if err != nil {
+		return err
+	}
+	if _, err := ledger.Append(ctx, rows.Entry(ledger.Node(), reason), rows); err != nil {
+		return err
+	}
+
+	// A reader can keep the write-ahead log from being emptied now. Later commits then overwrite the secrets in it.
+	_ = s.Scrub(ctx)
+	return nil
+}
+
+// takeStock counts and hashes the rows that an administrator should look through, without their secrets.
+func takeStock(ctx context.Context, each eachRow, schema replica.Schema) (stock audit.AdoptRows, err error) {
+	var hashes [][]byte
+	for _, table := range schema {
+		if table.Review == "" {
+			continue
+		}
+
+		before := len(hashes)
+		err := eachRowOf(ctx, each, table, func(row []any) {
+			sum := sha256.Sum256(replica.Change{Table: table, New: row}.Redacted().Append(nil))
+			hashes = append(hashes, sum[:])
+		})
+		if err != nil {
+			return stock, err
+		}
+		stock.Counts = append(stock.Counts, fmt.Sprintf("%s: %d", table.Review, len(hashes)-before))
+	}
+
+	slices.SortFunc(hashes, bytes.Compare)
+	stock.Digest = audit.Digest("adopted-rows", bytes.Join(hashes, nil))
+	return stock, nil
+}
+
+// beginAdoption leaves the work to the end of the transaction, so that it covers the rows of the whole batch.
+func beginAdoption(t *Tx, p audit.AdoptRows) error {
+	if t.protected.head.Protected() {
+		return fmt.Errorf("%w: another node has protected the database", audit.ErrConflict)
+	}
+
+	now, err := takeStock(t.ctx, t.eachStored, t.s.db.protector.schema)
+	if err != nil {
+		return err
+	}
+	if now.Digest != p.Digest {
+		return fmt.Errorf("%w: the rows are not those that the entry names", audit.ErrConflict)
+	}
+
+	t.protected.adopts = true
+	return nil
+}
+
+// adopt begins an epoch with the rows of the database's own tables.
+func (t *Tx) adopt() error {
+	t.newEpoch()
+	t.protected.head.Adopted = time.Now().Unix()
+
+	for _, noun := range t.s.declared.nouns {
+		if noun.Adopt == nil {
+			continue
+		}
+		if err := noun.Adopt(t); err != nil {
+			return err
+		}
+	}
+
+	var all records
+	for _, table := range t.s.db.protector.schema {
+		if err := t.adoptTable(table, &all); err != nil {
+			return fmt.Errorf("taking the table %s as it is: %w", table.Name, err)
+		}
+	}
+	return t.storeEpoch(all)
+}
+
+// adoptTable adds the rows of a table to the records, and removes their secrets from it.
+func (t *Tx) adoptTable(table *replica.Layout, all *records) error {
+	salvaged := t.s.db.protector.salvaged[table.Name]
+	var redactions []replica.Change
+
+	err := eachRowOf(t.ctx, t.eachStored, table, func(row []any) {
+		if table.Redact != nil {
+			if redacted := table.Redacted(row); !replica.Equal(row, redacted) {
+				redactions = append(redactions, replica.Change{Table: table, Old: row, New: redacted})
+			}
+
+			if whole := salvaged[identify(table, row)]; replica.Equal(row, table.Redacted(whole)) {
+				row = whole
+			}
+		}
+		all.add(replica.Change{Table: table, New: row})
+	})
+	if err != nil {
+		return err
+	}
+
+	for _, c := range redactions {
+		if err := c.Run(t.putStored); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rowsByKey has whole rows under the result of [identify].
+type rowsByKey map[string][]any
+
+func identify(table *replica.Layout, row []any) string {
+	return string(dbkey.AppendValues(nil, table.KeyOf(row)))
+}
+
+// Salvage reads the secrets of rows from a log that [Protection.AsItIs] disregards, so that [Store.Adopt] keeps those of unchanged rows.
+// Rows that are secret as a whole, which are the server's own keys, are generated again.
+func (s *Store) Salvage(ctx context.Context, secret []byte) error {
+	schema := s.db.protector.schema
+	found := map[string]rowsByKey{}
+	for _, table := range schema {
+		found[table.Name] = rowsByKey{}
+	}
+
+	earlier := newProtector()
+	earlier.secret = protection.NewSecret(secret)
+	err := s.db.Snapshot(ctx, func(snap *DB) error {
+		seen, err := earlier.sight(ctx, snap)
+		if err != nil {
+			return err
+		}
+
+		return eachChange(ctx, snap.Each, schema, seen.Start(), seen, func(c replica.Change) error {
+			if c.Table.Redact != nil && c.New != nil {
+				found[c.Table.Name][identify(c.Table, c.New)] = c.New
+			}
+			return nil
+		})
+	})
+	if err != nil {
+		return err
+	}
+
+	s.db.protector.salvaged = found
+	return nil
+}

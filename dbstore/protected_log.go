@@ -1,0 +1,150 @@
+package dbstore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"chancery/audit"
+	"chancery/dbstore/protection"
+	"chancery/dbstore/replica"
+)
+
+// The table protected_change is the log from which nodes load the protected tables. Each row is an encrypted record of some changes.
+
+const (
+	recordLabel = "changes"
+	recordSize  = 256 << 10 // after this many bytes, the next change begins a new record
+)
+
+var errDamagedLog = fmt.Errorf("%w: the table protected_change does not hold the changes of access that were made", audit.ErrTampered)
+
+// eachRow is [DB.Each], of a snapshot or of the write transaction.
+type eachRow func(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error
+
+// eachRecord calls fn for the records between two positions. Only a nil result says that they were the right ones.
+func eachRecord(ctx context.Context, each eachRow, from, to protection.Position, fn func(record []byte) error) error {
+	at := from
+	err := each(ctx, func(rows *sql.Rows) error {
+		var seq uint64
+		var record sql.RawBytes
+		if err := rows.Scan(&seq, &record); err != nil {
+			return err
+		}
+		if seq != at.Next {
+			return errDamagedLog
+		}
+
+		at = at.After(record)
+		return fn(record)
+	}, "SELECT seq, data FROM protected_change WHERE seq >= ? AND seq < ? ORDER BY seq", int64(from.Next), int64(to.Next))
+	if err != nil {
+		return err
+	}
+
+	if at != to {
+		return errDamagedLog
+	}
+	return nil
+}
+
+// eachChange is [eachRecord] for the changes in the records.
+func eachChange(
+	ctx context.Context, each eachRow, schema replica.Schema, from protection.Position, to *sighting, fn func(replica.Change) error,
+) error {
+	return eachRecord(ctx, each, from, to.Position, func(record []byte) error {
+		changes, err := to.key.Decrypt(recordLabel, record)
+		if err != nil {
+			return errDamagedLog
+		}
+		if err := schema.EachChange(changes, fn); err != nil {
+			return fmt.Errorf("%w: %v", errDamagedLog, err)
+		}
+		return nil
+	})
+}
+
+// checkContinues checks that the log continues from an earlier position, as far as it still has the records in between.
+func checkContinues(ctx context.Context, snap *DB, earlier protection.Position, now protection.State) error {
+	if !now.MayFollow(earlier) {
+		return protection.ErrRolledBack
+	}
+
+	isComparable := now.Protected() && earlier.Epoch == now.Epoch && earlier.Next >= now.First
+	if !isComparable {
+		return nil
+	}
+	return eachRecord(ctx, snap.Each, earlier, now.Position, func([]byte) error { return nil })
+}
+
+// records collects changes for the log.
+type records struct {
+	all    [][]byte
+	growth int64
+}
+
+func (r *records) add(c replica.Change) {
+	if len(r.all) == 0 || len(r.all[len(r.all)-1]) >= recordSize {
+		r.all = append(r.all, nil)
+	}
+	last := &r.all[len(r.all)-1]
+	*last = c.Append(*last)
+	r.growth += c.Growth()
+}
+
+// appendRecords adds to the log, and advances the state that the head row will get.
+func (t *Tx) appendRecords(r records) error {
+	state := &t.protected.head
+	state.Live += r.growth
+
+	for _, changes := range r.all {
+		record, err := state.key.Encrypt(recordLabel, changes)
+		if err != nil {
+			return err
+		}
+
+		// A row that somebody has put in this place must not block a withdrawal.
+		const insert = "INSERT INTO protected_change (seq, data) VALUES (?, ?) ON CONFLICT (seq) DO UPDATE SET data = excluded.data"
+		if err := t.Put(insert, int64(state.Next), record); err != nil {
+			return err
+		}
+
+		state.Position = state.After(record)
+		state.Logged += int64(len(changes))
+	}
+	return nil
+}
+
+// restartLog replaces the log by records that list all rows.
+func (t *Tx) restartLog(r records) error {
+	if err := t.Put("DELETE FROM protected_change"); err != nil {
+		return err
+	}
+	t.protected.head.State = t.protected.head.Restarted()
+	return t.appendRecords(r)
+}
+
+// compactLog rewrites the log from memory. That bounds its size, and the time of a start, by the rows that exist.
+func (t *Tx) compactLog() error {
+	p := t.s.db.protector
+	var all records
+	for _, table := range p.schema {
+		err := eachRowOf(t.ctx, p.working.db.Each, table, func(row []any) { all.add(replica.Change{Table: table, New: row}) })
+		if err != nil {
+			return err
+		}
+	}
+	return t.restartLog(all)
+}
+
+// eachRowOf calls fn for all rows of a table.
+func eachRowOf(ctx context.Context, each eachRow, table *replica.Layout, fn func(row []any)) error {
+	return each(ctx, func(rows *sql.Rows) error {
+		row, err := table.Scan(rows)
+		if err != nil {
+			return err
+		}
+		fn(row)
+		return nil
+	}, table.SelectAll())
+}

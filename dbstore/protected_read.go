@@ -1,0 +1,149 @@
+package dbstore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"sync"
+
+	"gorm.io/driver/sqlite"
+	"gorm.io/gorm"
+
+	"chancery/audit"
+	"chancery/dbstore/protection"
+	"chancery/dbstore/replica"
+)
+
+// ProtectedReader reads the protected tables, and no others, from this node's memory. It sees every commit that came before the call, on
+// any node. In a snapshot, and while the database is not protected, it reads the database's own tables.
+type ProtectedReader struct{ db *DB }
+
+// Protected returns the reader for all that decides about access.
+func (db *DB) Protected() ProtectedReader { return ProtectedReader{db} }
+
+// Each is [DB.Each].
+func (r ProtectedReader) Each(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error {
+	return r.with(ctx, func(rows *DB, _ uint64) error { return rows.Each(ctx, fn, query, args...) })
+}
+
+// One is [DB.One].
+func (r ProtectedReader) One(ctx context.Context, dest []any, query string, args ...any) error {
+	return r.with(ctx, func(rows *DB, _ uint64) error { return rows.One(ctx, dest, query, args...) })
+}
+
+// Read calls fn with the tables as they are at a size of the ledger. Other readers wait meanwhile, so fn must read only from rows.
+func (r ProtectedReader) Read(ctx context.Context, fn func(rows *DB, ledgerSize uint64) error) error {
+	return r.with(ctx, func(rows *DB, size uint64) error {
+		if rows != r.db {
+			return fn(rows, size)
+		}
+
+		return rows.Snapshot(ctx, func(snap *DB) error {
+			head, err := snap.headRow(ctx)
+			if err != nil {
+				return err
+			}
+			return fn(snap, uint64(head.Size))
+		})
+	})
+}
+
+// with calls fn with the readers' copy and its size of the ledger, or else with the database itself.
+func (r ProtectedReader) with(ctx context.Context, fn func(*DB, uint64) error) error {
+	p := r.db.protector
+	if p == nil || p.secret == nil {
+		return fn(r.db, 0)
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+
+	// On SQLite every commit passes through this process, so the database need not be asked.
+	if r.db.Postgres() || p.unsure.Load() {
+		if _, err := p.sight(ctx, r.db); err != nil {
+			return refusedRead(err)
+		}
+	}
+	if !p.newest.Load().Protected() {
+		return fn(r.db, 0)
+	}
+
+	if err := p.catchUp(ctx, r.db, p.committed); err != nil {
+		return refusedRead(err)
+	}
+
+	p.committed.mu.Lock()
+	defer p.committed.mu.Unlock()
+	return fn(p.committed.db, p.committed.size)
+}
+
+// refusedRead has callers answer "try later", and not take the failure for a missing row.
+func refusedRead(err error) error { return fmt.Errorf("%w: %w", audit.ErrUnavailable, err) }
+
+// follower is a replica with its place in the log of changes.
+type follower struct {
+	*replica.Replica
+	db *DB // reads the replica
+
+	mu   sync.Mutex
+	at   protection.Position
+	size uint64 // a size of the ledger at which the tables were like this
+}
+
+func newFollower(schema replica.Schema) (*follower, error) {
+	rows, err := replica.New(schema)
+	if err != nil {
+		return nil, fmt.Errorf("creating the protected tables in memory: %w", err)
+	}
+
+	db := &DB{dialect: sqliteDialect()}
+	db.rodb = reads{ConnPool: rows, rebind: db.rebind, pinned: true}
+	db.ro, err = gorm.Open(sqlite.Dialector{Conn: rows}, gormConfig(false))
+	return &follower{Replica: rows, db: db}, err
+}
+
+// catchUp brings a follower at least to the newest head row that this node has seen.
+func (p *protector) catchUp(ctx context.Context, db *DB, f *follower) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	if newest := p.newest.Load(); f.at == newest.Position {
+		f.size = newest.size
+		return nil
+	}
+
+	// The head is read again in the snapshot, because another node may have compacted the log since.
+	err := db.Snapshot(ctx, func(snap *DB) error {
+		seen, err := p.sight(ctx, snap)
+		if err != nil {
+			return err
+		}
+		return f.follow(ctx, snap.Each, p.schema, seen)
+	})
+	if err != nil {
+		return err
+	}
+	return p.advanceMark(f.at)
+}
+
+// follow applies the records up to a head row, all or none.
+func (f *follower) follow(ctx context.Context, each eachRow, schema replica.Schema, to *sighting) error {
+	err := f.Atomically(func() error {
+		// A compaction lists all rows again, so it is applied to empty tables.
+		from := f.at
+		if from.Epoch != to.Epoch || from.Next <= to.First {
+			from = to.Start()
+			if err := f.Clear(); err != nil {
+				return err
+			}
+		}
+		return eachChange(ctx, each, schema, from, to, f.Apply)
+	})
+	if err != nil {
+		return err
+	}
+
+	f.at = to.Position
+	f.size = to.size
+	return nil
+}

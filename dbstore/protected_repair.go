@@ -1,0 +1,68 @@
+package dbstore
+
+import (
+	"fmt"
+	"slices"
+
+	"chancery/audit"
+	"chancery/dbstore/replica"
+)
+
+// repairRows makes the database's own copies of the protected tables, and their log, equal to what this node has in memory.
+func repairRows(t *Tx, _ audit.RepairRows) error {
+	if !t.protected.head.Protected() {
+		return fmt.Errorf("%w: the database is not protected", audit.ErrConflict)
+	}
+
+	var deletions, writes []replica.Change
+	for _, table := range t.s.db.protector.schema {
+		surplus, lacking, err := t.differences(table)
+		if err != nil {
+			return fmt.Errorf("comparing the table %s: %w", table.Name, err)
+		}
+		deletions = append(deletions, surplus...)
+		writes = append(writes, lacking...)
+	}
+
+	// Foreign keys demand this order.
+	slices.Reverse(deletions)
+	for _, c := range slices.Concat(deletions, writes) {
+		if err := c.Run(t.putStored); err != nil {
+			return fmt.Errorf("repairing the table %s: %w", c.Table.Name, err)
+		}
+	}
+
+	head := t.protected.head
+	return t.Put("DELETE FROM protected_change WHERE seq < ? OR seq >= ?", int64(head.First), int64(head.Next))
+}
+
+// differences returns the deletions and the writes that repair a table.
+func (t *Tx) differences(table *replica.Layout) (surplus, lacking []replica.Change, err error) {
+	wanted := rowsByKey{}
+	err = eachRowOf(t.ctx, t.s.db.protector.working.db.Each, table, func(row []any) {
+		if redacted := table.Redacted(row); redacted != nil {
+			wanted[identify(table, row)] = redacted
+		}
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+
+	err = eachRowOf(t.ctx, t.eachStored, table, func(row []any) {
+		id := identify(table, row)
+		switch right := wanted[id]; {
+		case right == nil:
+			surplus = append(surplus, replica.Change{Table: table, Old: row})
+		case replica.Equal(row, right):
+			delete(wanted, id)
+		}
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+
+	for _, row := range wanted {
+		lacking = append(lacking, replica.Change{Table: table, New: row})
+	}
+	return surplus, lacking, nil
+}

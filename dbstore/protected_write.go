@@ -1,0 +1,236 @@
+package dbstore
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"chancery/audit"
+	"chancery/dbstore/dbkey"
+	"chancery/dbstore/protection"
+	"chancery/dbstore/replica"
+)
+
+// A statement on a protected table takes these steps:
+//
+//  1. It runs in the working copy, so that its conditions see only authentic rows.
+//  2. The rows that it has changed are written to the database's own table, without their secrets.
+//  3. Before the commit, all changes are appended to the log, and the head row gets a new MAC. A crash up to here leaves nothing.
+//  4. After the commit, and before any caller is answered, the readers' copy and the mark follow. After a crash, the next start loads
+//     the changes from the log.
+
+// protectedTx is the part of a transaction that concerns the protection.
+type protectedTx struct {
+	began *sighting // the head row as it was locked; nil before that
+	head  sighting  // what it becomes
+	nodes []byte    // of that head
+
+	open    bool // the working copy is in a transaction
+	changes []replica.Change
+	logged  int // how many of them are in the log
+
+	adopts bool // see [beginAdoption]
+}
+
+// beginProtected checks the head row that the transaction has locked, and brings the working copy up to it.
+func (t *Tx) beginProtected(row protection.Head, known *sighting) error {
+	if t.protected.began != nil {
+		return nil
+	}
+
+	p := t.s.db.protector
+	seen, err := p.accept(row, known)
+	if err != nil {
+		return err
+	}
+	p.unsure.Store(false)
+
+	if seen.Protected() && p.working.at != seen.Position {
+		if err := p.working.follow(t.ctx, t.eachStored, p.schema, seen); err != nil {
+			return err
+		}
+	}
+
+	t.protected = protectedTx{began: seen, head: *seen, nodes: row.Nodes}
+	return nil
+}
+
+// RowKey is [DB.RowKey].
+func (t *Tx) RowKey() *dbkey.Key { return t.protected.head.key }
+
+// inMemory reports whether a statement belongs into the working copy.
+func (t *Tx) inMemory(statement string) bool {
+	if t.protected.began == nil || !t.protected.began.Protected() {
+		return false
+	}
+
+	p := t.s.db.protector
+	covered, known := p.covers[statement]
+	if !known {
+		covered = p.schema.Covers(statement)
+		p.covers[statement] = covered
+	}
+	return covered
+}
+
+// runInMemory has run send one statement to the working copy, and mirrors the rows that it changes.
+func (t *Tx) runInMemory(run func(working *follower) error) error {
+	working := t.s.db.protector.working
+	if !t.protected.open {
+		if err := working.Exec("BEGIN"); err != nil {
+			return unavailable(err)
+		}
+		t.protected.open = true
+	}
+
+	changes, err := working.Capture(func() error { return run(working) })
+	if err != nil {
+		return MapError(err)
+	}
+	t.protected.changes = append(t.protected.changes, changes...)
+
+	for _, c := range changes {
+		err := c.Redacted().Run(t.putStored)
+		if errors.Is(err, audit.ErrUnavailable) {
+			return err
+		}
+		if err != nil { // not wrapped: the caller must not take it for the result of its own statement
+			return fmt.Errorf("the table %s refuses a row: %v", c.Table.Name, err)
+		}
+	}
+	return nil
+}
+
+// undoChanges takes back all but the first changes in the working copy.
+func (t *Tx) undoChanges(keep int) error {
+	for _, c := range slices.Backward(t.protected.changes[keep:]) {
+		if err := t.s.db.protector.working.Apply(c.Inverse()); err != nil {
+			return err
+		}
+	}
+	t.protected.changes = t.protected.changes[:keep]
+	return nil
+}
+
+// logChanges appends the changes that the log lacks.
+func (t *Tx) logChanges() error {
+	var pending records
+	for _, c := range t.protected.changes[t.protected.logged:] {
+		pending.add(c)
+	}
+	t.protected.logged = len(t.protected.changes)
+
+	if err := t.appendRecords(pending); err != nil {
+		return err
+	}
+	if t.protected.head.NeedsCompaction() {
+		return t.compactLog()
+	}
+	return nil
+}
+
+// writeHead stores the head row, with a MAC over the ledger and the log of changes.
+func (t *Tx) writeHead() error {
+	head := &t.protected.head
+	var authenticated []byte
+	if head.Protected() {
+		if err := t.logChanges(); err != nil {
+			return err
+		}
+		authenticated = t.s.db.protector.secret.Authenticate(int64(head.size), t.protected.nodes, head.State)
+	}
+
+	err := t.Swap("UPDATE ledger_head SET size = ?, nodes = ?, protection = ? WHERE id = 1",
+		int64(head.size), t.protected.nodes, authenticated)
+	if errors.Is(err, audit.ErrConflict) {
+		return fmt.Errorf("%w: there is no head row", audit.ErrTampered)
+	}
+	return err
+}
+
+// finishProtected does what must come last in a transaction.
+func (t *Tx) finishProtected() error {
+	switch {
+	case t.protected.adopts:
+		return t.adopt()
+	case t.protected.logged < len(t.protected.changes): // they have no entry
+		return t.writeHead()
+	}
+	return nil
+}
+
+// rollbackProtected undoes the transaction in the working copy.
+func (t *Tx) rollbackProtected() error {
+	if !t.protected.open {
+		return nil
+	}
+	t.protected.open = false
+	return t.s.db.protector.working.Exec("ROLLBACK")
+}
+
+// settleProtected is called with the result of COMMIT. If that is unknown, both copies will learn it from the log.
+func (t *Tx) settleProtected(commit error) error {
+	p := t.s.db.protector
+	if commit != nil {
+		p.unsure.Store(true)
+		return t.rollbackProtected()
+	}
+
+	began, head := t.protected.began, t.protected.head
+	if began == nil {
+		return nil
+	}
+	if head.Position == began.Position {
+		p.remember(&head)
+		return nil
+	}
+
+	if t.protected.open {
+		if err := p.working.Exec("COMMIT"); err != nil {
+			return err
+		}
+		p.working.at = head.Position
+	}
+	p.asItIs.Store(false)
+	if err := p.publish(began, &head, t.protected.changes); err != nil {
+		return err
+	}
+
+	// With an entry, the intent journal already vouches for this head row after a power cut.
+	isJournaled := head.size > began.size && head.Epoch == began.Epoch
+	if p.mark == nil || isJournaled {
+		return nil
+	}
+	return p.mark.Sync()
+}
+
+// publish lets readers see a commit of this node. If their copy is not where the transaction began, it follows the log instead.
+func (p *protector) publish(began, head *sighting, changes []replica.Change) error {
+	readers := p.committed
+	readers.mu.Lock()
+	defer readers.mu.Unlock()
+
+	p.remember(head)
+	if err := p.advanceMark(head.Position); err != nil {
+		return err
+	}
+	if readers.at != began.Position || head.Epoch != began.Epoch {
+		return nil
+	}
+
+	err := readers.Atomically(func() error {
+		for _, c := range changes {
+			if err := readers.Apply(c); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+
+	readers.at = head.Position
+	readers.size = head.size
+	return nil
+}
