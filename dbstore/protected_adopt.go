@@ -83,6 +83,16 @@ func (s *Store) Adopt(ctx context.Context, ledger *audit.Ledger, reason string) 
 	return nil
 }
 
+// ToReview names the kinds of rows that an administrator should look through after [Store.Adopt].
+func (s *Store) ToReview() (kinds []string) {
+	for _, table := range s.db.protector.schema {
+		if table.Review != "" {
+			kinds = append(kinds, table.Review)
+		}
+	}
+	return kinds
+}
+
 // takeStock counts and hashes the rows that an administrator should look through, without their secrets.
 func takeStock(ctx context.Context, each eachRow, schema replica.Schema) (stock audit.AdoptRows, err error) {
 	var hashes [][]byte

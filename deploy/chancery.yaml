@@ -43,6 +43,7 @@ hsm:
 #   anchors:
 #     - file:/srv/other-disk/chancery/checkpoints
 #     - syslog:udp:loghost:514                      # each signed checkpoint, out of this machine's reach
+#   secret: credential:database-secret              # with PostgreSQL: keeps those who can write to it from getting access
 #   retain_personal: 7y                             # then clients' addresses and the like are erased
 
 # listen:

@@ -80,6 +80,9 @@ ledger:
   sweep: 30s                                        # default: 10s
   # How long new entries keep personal data, such as client addresses: a whole number with h, d or y, from 1h to 100y.
   retain_personal: 2y                               # default: 7y
+  # Where the database secret is, the same on all nodes. Without this, it is in the journal's path followed by .secret; only a server
+  # on SQLite creates that file. See docs/operating/database-secret.md
+  secret: credential:database-secret
 
 # Where old history goes, so that the database stops growing. See docs/operating/archive.md
 archive:

@@ -47,6 +47,7 @@ type Live struct {
 	WantsSets       bool             // nothing else backs the database up
 	Uploads         map[string]error // why this node's uploads of CRLs fail, by the keys of their jobs
 	Archive         archiver.State
+	Protection      Protection
 	UnwrittenBackup error            // why the daily manifest was not written
 	Unusable        map[string]error // issuers that sign no certificates on this node
 	BrokenEndpoints []endpoint.Finding

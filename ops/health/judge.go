@@ -14,13 +14,14 @@ import (
 // checks are all that is judged. Findings of one job and severity stay in this order.
 var checks = []func(*judge){
 	(*judge).askFeatures,
-	(*judge).readiness, (*judge).signer, (*judge).alarms, (*judge).clock, (*judge).disks, (*judge).members, (*judge).settings,
+	(*judge).readiness, (*judge).signer, (*judge).alarms, (*judge).damagedTables,
+	(*judge).clock, (*judge).disks, (*judge).members, (*judge).settings,
 	(*judge).issuance, (*judge).unusableIssuers, (*judge).issuerEnds, (*judge).subordinateEnds, (*judge).successors,
 	(*judge).crls, (*judge).responders, (*judge).deliveries,
 	(*judge).quotas, (*judge).keys, (*judge).addAllDeclared, (*judge).rotations,
 	(*judge).restore, (*judge).archive,
 	(*judge).https, (*judge).credentials, policyMistakes, (*judge).endpoints,
-	(*judge).qualifySummaries, (*judge).unusedFeatures, (*judge).oneUser, (*judge).ceilings,
+	(*judge).qualifySummaries, (*judge).unusedFeatures, (*judge).oneUser, (*judge).ceilings, (*judge).protection,
 }
 
 // Judge makes the report for a set of facts.

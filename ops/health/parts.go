@@ -62,6 +62,7 @@ type Parts struct {
 	WantsSets    bool // nothing else backs the database up
 	HTTPS        func() OwnCertificate
 	Archive      func() archiver.State
+	Protection   func() Protection
 	Needs        func() []successors.Need
 	Clock        func() (jump, mismatch string)
 	Synchronized func() error // nil: the clock is not judged
@@ -109,6 +110,7 @@ func (p *Parts) Live(all bool) Live {
 	l.Unusable = p.Authority.Registry.Unusable()
 	l.Needs = p.Needs()
 	l.Archive = p.Archive()
+	l.Protection = p.Protection()
 	l.Signer = readSigner(p.SignerFolder, p.Dev)
 	l.BrokenEndpoints = p.Endpoints.Broken()
 	l.ClockJump, l.ClockMismatch = p.Clock()

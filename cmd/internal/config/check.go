@@ -114,6 +114,11 @@ func (c *Config) Check() error {
 	if _, err := c.Ledger.Retention(); err != nil {
 		return bad("%v", err)
 	}
+	if c.Ledger.Secret != "" {
+		if _, err := Secret(c.Ledger.Secret); err != nil {
+			return bad("ledger.secret: %v", err)
+		}
+	}
 	if err := c.Archive.check(); err != nil {
 		return bad("%v", err)
 	}

@@ -79,8 +79,10 @@ type Config struct {
 	Publish     PublishConfig `yaml:"publish,omitempty"`
 	Owners      []OwnerConfig `yaml:"owners,omitempty"` // name owners: each is notified of every certificate for their names
 
-	files []string                    // see [Config.Files]
-	held  map[string]hsmconfig.Secret // PINs that were read while the process still had access, see [Config.BecomeServiceUser]
+	files          []string // see [Config.Files]
+	databaseSecret []byte   // see [Config.HoldDatabaseSecret]
+
+	held map[string]hsmconfig.Secret // PINs that were read while the process still had access, see [Config.BecomeServiceUser]
 
 	operator  *operator // set in an operator's command of an installation with a signer
 	onlyTries bool      // see [Config.LeaveSignerAlone]
@@ -164,6 +166,8 @@ type LedgerConfig struct {
 	Anchors []string `yaml:"anchors"`         // file:PATH, append-only; syslog:unix:/dev/log, syslog:udp:HOST:PORT, syslog:tcp:HOST:PORT
 	// How long clients' addresses and what they asked for are retained: 7y (default), 90d, 36h.
 	RetainPersonal string `yaml:"retain_personal,omitempty"`
+	// Source of the database secret, the same on all nodes; empty: the file beside the journal, which a server on SQLite creates.
+	Secret string `yaml:"secret,omitempty"`
 }
 
 // Retention returns the typed form of retain_personal.

@@ -33,6 +33,7 @@ func (c *Config) BecomeServiceUser(needs ...func(MemberConfig) string) error {
 
 	c.preloadPINs(needs)
 	c.preloadBucketKeys()
+	c.preloadDatabaseSecret()
 	if err := switchUser(uid); err != nil {
 		return fmt.Errorf("%s belongs to another user, but the command cannot switch to that user: %w", filepath.Dir(c.Ledger.Journal), err)
 	}
@@ -55,6 +56,7 @@ func (c *Config) becomeBothUsers(server int, needs []func(MemberConfig) string) 
 
 	c.preloadPINs(needs)
 	c.preloadBucketKeys()
+	c.preloadDatabaseSecret()
 	if c.operator, err = switchToBothUsers(server, signer); err != nil {
 		return fmt.Errorf("the command cannot switch to the users of the server and the signer: %w", err)
 	}

@@ -178,7 +178,7 @@ func (r *Remains) addCRLs(path string) error {
 	return nil
 }
 
-// addJournals takes an intent journal with the decision journal and the anchor beside it.
+// addJournals takes an intent journal with the decision journal, the database secret and the anchor beside it.
 func (r *Remains) addJournals(intents string) error {
 	if _, err := os.Stat(intents); err != nil {
 		return err
@@ -187,6 +187,7 @@ func (r *Remains) addJournals(intents string) error {
 	anchor := filepath.Base(sets.Anchor)
 	copied, err := r.copyFiles(intents, filepath.Base(sets.Intents), map[string]string{
 		intents + audit.DecisionsSuffix:              filepath.Base(sets.Decisions),
+		intents + filepath.Ext(sets.DatabaseSecret):  filepath.Base(sets.DatabaseSecret),
 		filepath.Join(filepath.Dir(intents), anchor): anchor,
 	})
 	r.Journals = append(r.Journals, Journals{Intents: copied, Anchor: filepath.Join(filepath.Dir(copied), anchor), From: intents})

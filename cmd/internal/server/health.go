@@ -27,7 +27,7 @@ func (s *servingCA) newHealth() healthViews {
 		Rows: s.db.CA(), Quotas: s.db.Uses(), Entries: s.db, Jobs: s.db.Jobs(), Machines: s.machines,
 		Disks: disksOf(s.cfg, s.on), BackupDir: s.cfg.ManifestDir(), UnwrittenBackup: &s.unwrittenBackup,
 		Sets: s.sets, WantsSets: !s.dev && !s.cfg.Backup.External,
-		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts, Archive: s.archiver.State,
+		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts, Archive: s.archiver.State, Protection: s.protectionFacts,
 		LoadSettings: func() error {
 			_, err := s.reload()
 			return err

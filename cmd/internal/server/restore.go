@@ -80,7 +80,7 @@ func absentFiles(cfg *config.Config) (fresh freshFiles) {
 		return !errors.Is(err, fs.ErrNotExist)
 	}
 
-	paths := []string{cfg.Ledger.Journal, cfg.Ledger.Journal + audit.DecisionsSuffix}
+	paths := []string{cfg.Ledger.Journal, cfg.Ledger.Journal + audit.DecisionsSuffix, cfg.MarkFile(), cfg.SecretFile()}
 	if path, ok := strings.CutPrefix(cfg.Database, "sqlite:"); ok {
 		paths = append(paths, path)
 	}

@@ -60,6 +60,7 @@ type servingCA struct {
 	algorithms  *algorithms.Service
 	successors  *successors.Service
 	endpoints   *endpoint.Watcher
+	tables      *tableWatch
 	health      healthViews
 
 	unwrittenBackup atomic.Pointer[error] // from the daily backup, for health
@@ -70,6 +71,8 @@ func (s *openCA) serve(ctx context.Context, l listeners, page landing.Page, shor
 	if err := checkNoListsPending(s.cfg); err != nil {
 		return err
 	}
+
+	s.adoptRows(ctx)
 
 	shell := s.shell(page)
 	page.Program = shell.Program("chancery")
@@ -147,6 +150,7 @@ func (s *servingCA) buildWatchers(ctx context.Context) {
 		s.log.Warn("requests for successors are not prepared yet", "err", err)
 	}
 
+	s.tables = &tableWatch{db: s.db.Store, every: s.cfg.SweepInterval(), log: s.log}
 	s.health = s.newHealth()
 	s.outbound.troubles = s.health.troubles
 }
@@ -164,6 +168,9 @@ func (s *servingCA) loops() []feature.Loop {
 		s.ledger.RunRefusals,
 		s.ledger.RunRetention,
 		s.sweeper.Run,
+		s.awaitAdoption,
+		s.tables.runProtected,
+		s.tables.runTagged,
 		s.archiver.Run,
 		s.followRoots,
 		s.outbound.jobs.Run,

@@ -38,6 +38,7 @@ func (s *openCA) buildSets(context.Context) error {
 		Node:         s.cfg.NodeID,
 		Intents:      s.cfg.Ledger.Journal,
 		Anchor:       anchor,
+		Secret:       s.secret,
 		Accounts:     s.accountsOfTokens,
 		Files:        s.filesOfSet,
 		CopyDatabase: func(ctx context.Context, file string) error { return dbstore.Copy(ctx, s.cfg.Database, file) },

@@ -34,6 +34,9 @@ type storage struct {
 	ledger    *audit.Ledger
 	hsm       *hsmstore.Store
 
+	secret []byte // of the database; nil: this node has none
+	asItIs bool   // the operator has the database taken as it is
+
 	// dependsOnKey says what in the CA still needs a key. The cluster asks that and the CA needs the cluster, so the CA sets it.
 	dependsOnKey func(name string) string
 
@@ -80,6 +83,9 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 	if s.journal, err = audit.OpenJournal(s.cfg.Ledger.Journal); err != nil {
 		return err
 	}
+	if err := s.protectDatabase(ctx); err != nil {
+		return err
+	}
 	if s.decisions, err = audit.OpenDecisions(s.journal, s.db, s.db); err != nil {
 		return err
 	}
@@ -117,6 +123,11 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 	})
 	if err != nil {
 		return err
+	}
+
+	// The journals come first, because they can say how many entries a rollback has lost.
+	if err := s.db.KeepMark(ctx, s.cfg.MarkFile()); err != nil {
+		return s.withProtectionCure(err)
 	}
 
 	return s.verifyClock(ctx, time.Now())
@@ -278,7 +289,8 @@ func countAddedMembers(acts [][]byte) (n int) {
 	return n
 }
 
-// setting reads a value that must survive restarts, and creates it on first use.
+// setting reads a value that must survive restarts, and creates it on first use. The name of a secret must end in -key or -secret,
+// which keeps it from readers of the database.
 func (s *storage) setting(ctx context.Context, name string, fresh func() ([]byte, error)) ([]byte, error) {
 	v, err := s.db.Setting(ctx, name)
 	if !errors.Is(err, audit.ErrNotFound) {

@@ -22,13 +22,14 @@ import (
 
 // The files and folders in a set.
 const (
-	Database  = "chancery.db"
-	Journals  = "journal"
-	Intents   = Journals + "/intents"
-	Decisions = Intents + audit.DecisionsSuffix
-	Anchor    = Journals + "/checkpoints"
-	Manifests = "manifests"
-	Settings  = "settings"
+	Database       = "chancery.db"
+	Journals       = "journal"
+	Intents        = Journals + "/intents"
+	Decisions      = Intents + audit.DecisionsSuffix
+	DatabaseSecret = Intents + ".secret"
+	Anchor         = Journals + "/checkpoints"
+	Manifests      = "manifests"
+	Settings       = "settings"
 )
 
 // Source is where a server has what goes into its sets.
@@ -37,6 +38,7 @@ type Source struct {
 	Node   string
 
 	Intents, Anchor string // paths; there may be no anchor
+	Secret          []byte // of the database; nil: there is none
 	// Accounts returns the paths of the tokens' accounts, whose names match [accountNames]. It may be nil.
 	Accounts func() []string
 	// Files returns the other files of a set: their paths, by their names in it. Those that do not exist are left out.
@@ -99,6 +101,12 @@ func (s Source) pack(ctx context.Context, to io.Writer, label innerLabel, keys [
 	}
 	if err := z.add(labelFile, bytes.NewReader(text)); err != nil {
 		return nil, err
+	}
+
+	if s.Secret != nil {
+		if err := z.add(DatabaseSecret, bytes.NewReader(s.Secret)); err != nil {
+			return nil, err
+		}
 	}
 
 	// The manifests come before the database, so that it has their entries, and the journals after it.

@@ -25,6 +25,7 @@ func (s *Site) Launch() (ready <-chan struct{}) {
 	if s.likeTemplate() {
 		s.copyTemplate()
 	}
+	s.giveDatabaseSecret()
 
 	s.Cmd = exec.Command(cmp.Or(s.Program, program.Chancery),
 		append([]string{"dev", "--dir", s.Dir, "--https", s.HTTPS, "--http", s.HTTP, "--log", "info"}, s.Args...)...)

@@ -32,6 +32,8 @@ type Site struct {
 	MayAlarm    string   // text of an alarm that has a cause, but comes only if the test runs long enough
 	AuditorArgs []string // for chancery-verify
 
+	WithoutSecret bool // a node on PostgreSQL gets no database secret
+
 	Cmd      *exec.Cmd
 	launched time.Time
 	Banner   string
@@ -80,7 +82,7 @@ func NewOn(t testing.TB, database string) *Site {
 		}
 
 		if s.Log != nil && !s.Alarms {
-			for _, alarm := range regexp.MustCompile(`"ALARM: (P\d|surplus|sweep): .*`).FindAllString(s.Log.String(), -1) {
+			for _, alarm := range regexp.MustCompile(`"ALARM: (P\d|surplus|sweep|tables): .*`).FindAllString(s.Log.String(), -1) {
 				if s.MayAlarm == "" || !strings.Contains(alarm, s.MayAlarm) {
 					t.Errorf("the sweeper raised an alarm without a cause: %s", alarm)
 					break

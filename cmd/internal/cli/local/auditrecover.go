@@ -104,6 +104,8 @@ type recoverer struct {
 	anchor   string
 	ledger   *audit.Ledger
 	replayer *recovery.Replayer
+
+	unchecked string // why the rows of the database must be believed; "": they need not
 }
 
 func (r *recoverer) run(ctx context.Context, cfg *config.Config) error {
@@ -140,6 +142,10 @@ func (r *recoverer) opened(ctx context.Context, cfg *config.Config, work func(co
 		return err
 	}
 	defer func() { err = errors.Join(err, r.journal.Close()) }()
+
+	if err := r.protect(ctx); err != nil {
+		return err
+	}
 
 	if err = work(ctx); errors.Is(err, context.Canceled) && r.warrant != "" {
 		return fmt.Errorf("the recovery is not complete, so run the same command again: %w", err)

@@ -78,6 +78,9 @@ func (r *recoverer) plan(ctx context.Context) (p plannedRecovery, err error) {
 	}
 
 	p.notBack = slices.Concat(r.lacks, blindSpots(p.loss.Common, losses), p.NotBack)
+	if r.unchecked != "" { // first, as the list may be cut
+		p.notBack = slices.Insert(p.notBack, 0, r.unchecked)
+	}
 	if !p.provesLoss() && !r.followed {
 		p.notBack = append(p.notBack, unknownLoss)
 	}

@@ -108,6 +108,9 @@ func (a *approved) carryOut(ctx context.Context) error {
 	if err := a.tellMembers(ctx); err != nil {
 		return err
 	}
+	if err := a.db.ResetMark(a.cfg.MarkFile()); err != nil {
+		return err
+	}
 	if err := a.journal.EndRecovery(a.ledger.Head().Size, a.grant); err != nil {
 		return err
 	}
@@ -182,6 +185,9 @@ func (a *approved) check(ctx context.Context, recorded bool) (state *recovery.Ou
 	}
 	if err == nil {
 		err = a.checkLoss(recorded)
+	}
+	if err == nil {
+		err = a.checkToldOfRows()
 	}
 	if err != nil {
 		return nil, exit.Errorf(exit.Auth, "warrant %s: %w", a.warrant, err)

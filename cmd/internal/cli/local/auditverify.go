@@ -14,6 +14,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
+	"chancery/dbstore/protection"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore/journal"
 	"chancery/internal/exit"
@@ -29,7 +30,8 @@ func auditVerifyCommand() *cobra.Command {
 		Long: "Reads a snapshot of the database, even while the server is running, and recomputes the Merkle tree\n" +
 			"from its entries; checks tiles, head and every checkpoint's signature; that each intent is closed\n" +
 			"once; that certificates and done entries match one to one; and that officers signed what they\n" +
-			"decided. Exit code 7 and the first bad entry if a check fails.",
+			"decided. With the database secret it also finds tables that somebody else has written to.\n" +
+			"Exit code 7 and the first bad entry, or the tables, if a check fails.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := at.config(c)
@@ -49,6 +51,10 @@ func auditVerifyCommand() *cobra.Command {
 			if err := checkWorkerJournals(cfg); err != nil {
 				return err
 			}
+			if !asJSON && !hasCheckedTables(c.Context(), cfg, st) {
+				fmt.Fprintln(c.ErrOrStderr(), "note: the rows that grant access were not checked, because that needs the database secret")
+			}
+
 			if asJSON {
 				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(rep)
 			}
@@ -124,19 +130,19 @@ func checkWorkerJournals(cfg *config.Config) error {
 
 // verifiedSnapshot opens a snapshot of a database and verifies it. name says whose it is.
 func verifiedSnapshot(ctx context.Context, cfg *config.Config, name string) (*tables.Store, verify.Report, error) {
-	return snapshotVerifiedBy(ctx, cfg, name, verify.Ledger)
+	return snapshotVerifiedBy(ctx, cfg, name, verify.Ledger, checkAllTables)
 }
 
 // verifiedRemains is [verifiedSnapshot] for a disaster. It continues without archived history that cannot be read, and names that.
 func verifiedRemains(
-	ctx context.Context, cfg *config.Config, name string,
+	ctx context.Context, cfg *config.Config, name string, checkTables tableCheck,
 ) (st *tables.Store, rep verify.Report, unread []string, err error) {
 	whatIsLeft := func(ctx context.Context, src verify.Source, journal io.Reader, anchors ...io.Reader) (verify.Report, error) {
 		rep, stretches, err := verify.WhatIsLeft(ctx, src, journal, anchors...)
 		unread = unreadInWords(stretches)
 		return rep, err
 	}
-	st, rep, err = snapshotVerifiedBy(ctx, cfg, name, whatIsLeft)
+	st, rep, err = snapshotVerifiedBy(ctx, cfg, name, whatIsLeft, checkTables)
 	return st, rep, unread, err
 }
 
@@ -152,7 +158,7 @@ func unreadInWords(stretches []verify.Unread) (lines []string) {
 type verification func(ctx context.Context, src verify.Source, journal io.Reader, anchors ...io.Reader) (verify.Report, error)
 
 func snapshotVerifiedBy(
-	ctx context.Context, cfg *config.Config, name string, check verification,
+	ctx context.Context, cfg *config.Config, name string, check verification, checkTables tableCheck,
 ) (st *tables.Store, rep verify.Report, err error) {
 	// The witnesses outside the database, if present. Their length is fixed before the database snapshot is taken,
 	// because a running server keeps writing.
@@ -177,10 +183,20 @@ func snapshotVerifiedBy(
 		anchors = append(anchors, f)
 	}
 
+	var marked protection.Position
+	if cfg.Ledger.Journal != "" {
+		if marked, err = protection.ReadMark(cfg.MarkFile()); err != nil {
+			return nil, rep, err
+		}
+	}
+
 	if st, err = database.OpenSnapshot(ctx, cfg); err != nil {
 		return nil, rep, err
 	}
-	if rep, err = check(ctx, st.VerifySource(), intents, anchors...); err != nil {
+
+	tablesErr := checkTables(ctx, cfg, st, marked)
+	rep, err = check(ctx, st.VerifySource(), intents, anchors...)
+	if err := errors.Join(err, tablesErr); err != nil {
 		return nil, rep, errors.Join(fmt.Errorf("ledger of %s: %w", name, err), st.Close())
 	}
 

@@ -37,7 +37,7 @@ func BackupCommands() []*cobra.Command { return []*cobra.Command{backupSettingsC
 func AuditCommands() []*cobra.Command {
 	return []*cobra.Command{
 		auditVerifyCommand(), auditExportCommand(), auditWhyCommand(), auditOpenCommand(), auditKeysCommand(), auditSurplusCommand(),
-		auditRecoverCommand(),
+		auditRecoverCommand(), auditRepairCommand(), auditAdoptCommand(),
 	}
 }
 

@@ -94,6 +94,8 @@ type disaster struct {
 	settings settingsFile
 	left     *remains.Remains
 	warnings []string // about what is there and is not used
+
+	foundSecret []byte // the database secret, if it is not this node's own
 }
 
 // backupFlags adds those that find and open a backup.
@@ -264,9 +266,11 @@ func (d *disaster) leaveRoot(ctx context.Context) error {
 		return err
 	}
 
-	err = d.left.AddDestinations(ctx, destinations)
+	if err := d.left.AddDestinations(ctx, destinations); err != nil {
+		return err
+	}
 	d.warnings = slices.Clone(d.left.Unused)
-	return err
+	return d.findSecret()
 }
 
 // makeJournalFolder makes the folder again if it was lost with the machine. Its owner is the server's user for all commands, so root

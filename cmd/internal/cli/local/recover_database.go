@@ -95,7 +95,7 @@ func (db *leftDatabase) verify(ctx context.Context, cfg *config.Config) error {
 	alone.Ledger.Anchors = nil
 
 	command.Stderr.Show("verifying %s", db.from)
-	snapshot, _, unread, err := verifiedRemains(ctx, alone, db.from)
+	snapshot, _, unread, err := verifiedRemains(ctx, alone, db.from, checkRecoverable)
 	if err != nil {
 		return err
 	}

@@ -74,6 +74,9 @@ func (d *disaster) carryOutRecovery(ctx context.Context) error {
 	}
 
 	// 3. The journals come first, with a mark that keeps a server from starting on the copy, should this be interrupted.
+	if err := d.installSecret(); err != nil {
+		return err
+	}
 	done, err := d.installJournals(journals)
 	if err != nil {
 		return err

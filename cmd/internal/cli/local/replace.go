@@ -150,7 +150,7 @@ func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store) error
 
 // read verifies the database and makes the plan.
 func (r *replacer) read(ctx context.Context) error {
-	db, verified, unread, err := verifiedRemains(ctx, r.cfg, r.name)
+	db, verified, unread, err := verifiedRemains(ctx, r.cfg, r.name, checkAllTables)
 	if _, violated := errors.AsType[*audit.Violation](err); violated {
 		return fmt.Errorf("%w. If the database is a copy, it needs a recovery too; chancery recover does both with one vote", err)
 	}

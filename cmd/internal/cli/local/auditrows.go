@@ -1,0 +1,119 @@
+package local
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/server"
+	"chancery/internal/exit"
+	"chancery/ops/health"
+)
+
+func auditRepairCommand() *cobra.Command {
+	var at snapshotFlags
+	c := &cobra.Command{
+		Use:     "repair [--dir DIR | --config FILE]",
+		Short:   "Undo what somebody else has written to the database",
+		Example: "  chancery audit repair",
+		Long: "Writes the tables that grant and withdraw access again, from the copy that the database secret protects, and records\n" +
+			"that in the audit log. Stop this node's server first. Exit code 7 if damaged tables remain, which have no such copy.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, options, err := at.stoppedNode(c)
+			if err != nil {
+				return err
+			}
+			repaired, left, err := server.RepairRows(c.Context(), cfg, options)
+			if err != nil {
+				return err
+			}
+
+			if len(repaired) > 0 {
+				fmt.Fprintf(c.OutOrStdout(), "Repaired these tables: %s\n", strings.Join(repaired, ", "))
+			}
+			if len(left) > 0 {
+				return exit.Errorf(exit.Verify, "these tables cannot be repaired: %s; see %s", strings.Join(left, ", "), health.ProtectionPage)
+			}
+			_, err = fmt.Fprintln(c.OutOrStdout(), "The tables that grant access are as the servers wrote them.")
+			return err
+		},
+	}
+
+	at.flags(c)
+	return command.NeedsNone(c, "works on the database of a stopped node, with the database secret")
+}
+
+func auditAdoptCommand() *cobra.Command {
+	var at snapshotFlags
+	var reason, previousSource string
+	c := &cobra.Command{
+		Use:   "adopt [--dir DIR | --config FILE] --reason TEXT [--previous-secret SOURCE]",
+		Short: "Take the database as it is, under this node's database secret",
+		Example: "  chancery audit adopt --reason \"the secret is lost\"\n" +
+			"  chancery audit adopt --reason \"a new secret\" --previous-secret file:old-secret",
+		Long: "For a database secret that is lost or must be changed. Every row then counts, whoever has written it, so run\n" +
+			"chancery audit verify first if you can. The audit log records the reason. Stop every server first.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			if strings.TrimSpace(reason) == "" {
+				return exit.Errorf(exit.Usage, "give --reason TEXT, which the audit log records")
+			}
+
+			var previous []byte
+			if c.Flags().Changed("previous-secret") {
+				if previous, err = config.ReadDatabaseSecret("--previous-secret", previousSource); err != nil {
+					return err
+				}
+			}
+
+			cfg, options, err := at.stoppedNode(c)
+			if err != nil {
+				return err
+			}
+			adopted, err := server.AdoptRows(c.Context(), cfg, options, reason, previous)
+			if err != nil {
+				return err
+			}
+
+			var b strings.Builder
+			b.WriteString("The database's rows were taken as they are, and are protected from now on. Short tokens have ended.\n")
+			if !adopted.KeptSecrets {
+				b.WriteString("Their secrets could not be read: " + lostWithSecret + ".\n")
+			}
+			writeList(&b, "Look through", adopted.ToReview)
+			_, err = fmt.Fprint(c.OutOrStdout(), b.String())
+			return err
+		},
+	}
+
+	at.flags(c)
+	c.Flags().StringVar(&reason, "reason", "", "what happened; it is recorded in the audit log")
+	c.Flags().StringVar(&previousSource, "previous-secret", "", "`SOURCE` of the secret so far: file:PATH, env:NAME or credential:NAME")
+	return command.NeedsNone(c, "works on a database that no server uses, with the database secret")
+}
+
+// lostWithSecret says what cannot be read without the database secret.
+const lostWithSecret = "external account keys register no more accounts, and a service account's keys for AWS and cfssl work " +
+	"only after its token has been used once"
+
+// stoppedNode reads the settings, and becomes the server's user.
+func (s *snapshotFlags) stoppedNode(c *cobra.Command) (*config.Config, server.Options, error) {
+	log, err := command.NewLog("warn")
+	if err != nil {
+		return nil, server.Options{}, err
+	}
+	options := server.Options{Build: c.Root().Version, Log: log}
+
+	cfg, err := s.config(c)
+	if err != nil {
+		return nil, options, err
+	}
+	if err := cfg.Check(); err != nil {
+		return nil, options, err
+	}
+	return cfg, options, cfg.BecomeServiceUser()
+}

@@ -1,0 +1,104 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/dbstore/protection"
+	"chancery/internal/exit"
+	"chancery/internal/safefile"
+	"chancery/ops/health"
+)
+
+// protectDatabase gives the database this node's secret. From then on it believes no row that grants access.
+func (s *storage) protectDatabase(ctx context.Context) (err error) {
+	marked, err := protection.ReadMark(s.cfg.MarkFile())
+	if err != nil {
+		return err
+	}
+	if s.secret, err = s.cfg.DatabaseSecret(); err != nil {
+		return err
+	}
+
+	// Only a single node can make up its own secret. One that has had a secret must not lose it unnoticed.
+	ownsSecret := !s.db.Shared() && s.cfg.Ledger.Secret == ""
+	mayStartOver := !marked.Protected() || s.asItIs
+	if s.secret == nil && ownsSecret && mayStartOver {
+		s.secret = fmt.Appendf(nil, "%x", random(32))
+		if err := safefile.Write(s.cfg.SecretFile(), fmt.Appendf(nil, "%s\n", s.secret), 0o600); err != nil {
+			return fmt.Errorf("writing the database secret: %w", err)
+		}
+	}
+
+	// A node that has lost the folder of its journals has nothing against which it could check the database.
+	_, err = s.db.ProtectionBy(ctx, s.secret)
+	lostItsFiles := errors.Is(err, protection.ErrOtherSecret) && ownsSecret && mayStartOver
+
+	err = s.db.Protect(ctx, dbstore.Protection{Secret: s.secret, AsItIs: s.asItIs || lostItsFiles})
+	return s.withProtectionCure(err)
+}
+
+func (s *storage) withProtectionCure(err error) error {
+	switch {
+	case errors.Is(err, protection.ErrOtherSecret):
+		return exit.Errorf(exit.Config, "%w. Name the database secret in ledger.secret, or put it into %s. If it is lost, see %s",
+			err, s.cfg.SecretFile(), health.ProtectionPage)
+	case errors.Is(err, audit.ErrTampered):
+		return fmt.Errorf("%w. Put the newer database back, or run chancery recover; see %s", err, health.ProtectionPage)
+	}
+	return err
+}
+
+// adoptRows protects a database that has had no protection, and reports whether nothing is left to do.
+func (s *storage) adoptRows(ctx context.Context) (done bool) {
+	if s.secret == nil || s.db.Protection().Protected() {
+		return true
+	}
+
+	err := s.db.Adopt(ctx, s.ledger, "the first start with this database secret")
+	switch {
+	case err == nil:
+		s.log.Warn("the database's rows were taken as they are, and are protected from now on; look through them",
+			"rows", strings.Join(s.db.ToReview(), ", "), "see", health.ProtectionPage)
+	case errors.Is(err, dbstore.ErrNodesLackSecret), errors.Is(err, audit.ErrConflict), ctx.Err() != nil:
+	default:
+		s.log.Error("the database is not protected yet", "err", err)
+	}
+	return err == nil
+}
+
+// awaitAdoption waits until all running nodes have been upgraded and given the secret.
+func (s *storage) awaitAdoption(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(s.cfg.SweepInterval()):
+		}
+
+		if s.adoptRows(ctx) {
+			return nil
+		}
+	}
+}
+
+// protectionFacts returns what health reports of the protection.
+func (s *servingCA) protectionFacts() health.Protection {
+	state := s.db.Protection()
+	facts := health.Protection{
+		LacksSecret: s.secret == nil && !s.dev,
+		Waits:       s.secret != nil && !state.Protected(),
+		ToReview:    s.db.ToReview(),
+	}
+	if state.Adopted > 0 {
+		facts.Adopted = time.Unix(state.Adopted, 0)
+	}
+
+	facts.Damaged, facts.Unchecked = s.tables.findings()
+	return facts
+}

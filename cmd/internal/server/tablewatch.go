@@ -1,0 +1,93 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"chancery/audit"
+	"chancery/dbstore"
+)
+
+// tableWatch looks for tables that somebody else has written to. No request waits for it, or relies on it.
+type tableWatch struct {
+	db    *dbstore.Store
+	every time.Duration
+	log   *slog.Logger
+
+	mu                sync.Mutex
+	protected, tagged comparison
+}
+
+// comparison is the last result of one kind.
+type comparison struct {
+	damaged []string
+	err     error
+}
+
+// forgeryShown is how long a forged row that a request has met is reported. Its writer may remove it before any comparison.
+const forgeryShown = time.Minute
+
+// runProtected compares the protected tables. It keeps a round within a minute, unless that takes more than a fifth of a core.
+func (w *tableWatch) runProtected(ctx context.Context) error {
+	rest := func(took time.Duration) time.Duration { return max(min(50*took, 40*time.Second), 4*took) }
+	return w.run(ctx, &w.protected, w.db.DamagedProtected, rest)
+}
+
+// runTagged reads the large tables, with a fiftieth of a core.
+func (w *tableWatch) runTagged(ctx context.Context) error {
+	return w.run(ctx, &w.tagged, w.db.DamagedTagged, func(took time.Duration) time.Duration { return 50 * took })
+}
+
+func (w *tableWatch) run(
+	ctx context.Context, last *comparison, compare func(context.Context) ([]string, error), rest func(time.Duration) time.Duration,
+) error {
+	// The shorter of two rounds sets the pace, so that one stall of the database does not put the next round off for long.
+	var previous time.Duration
+	for {
+		began := time.Now()
+		damaged, err := compare(ctx)
+		took := time.Since(began)
+		if ctx.Err() == nil {
+			w.note(last, damaged, err)
+		}
+
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(max(w.every, rest(min(took, previous)))):
+		}
+		previous = took
+	}
+}
+
+func (w *tableWatch) note(last *comparison, damaged []string, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	switch {
+	case errors.Is(err, audit.ErrUnavailable): // other checks report an outage
+	case err != nil:
+		last.err = err
+	default:
+		if len(damaged) > 0 && !slices.Equal(damaged, last.damaged) {
+			w.log.Error("ALARM: tables: somebody else has written to the database", "tables", strings.Join(damaged, ", "))
+		}
+		*last = comparison{damaged: damaged}
+	}
+}
+
+// findings returns the damaged tables, and why the last comparison failed.
+func (w *tableWatch) findings() (damaged []string, unchecked error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	damaged = slices.Concat(w.protected.damaged, w.tagged.damaged, w.db.ForgedSince(time.Now().Add(-forgeryShown)))
+	slices.Sort(damaged)
+	return slices.Compact(damaged), cmp.Or(w.protected.err, w.tagged.err)
+}

@@ -1,0 +1,68 @@
+package health
+
+import (
+	"strings"
+	"time"
+
+	"chancery/api"
+	"chancery/feature/checkup"
+	"chancery/internal/event"
+)
+
+// ProtectionPage is the page of the manual about the protection of the database.
+const ProtectionPage = "docs/operating/database-secret.md"
+
+// DatabaseRows is about tables that somebody else has written to.
+var DatabaseRows = &checkup.Kind{Name: "database-rows", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "tables at {node}"}
+
+// Protection is how the database is protected against those who can write to it.
+type Protection struct {
+	LacksSecret bool
+	Waits       bool      // this node has the secret, and the database is not protected yet
+	Adopted     time.Time // when its rows were taken as they were; zero: never
+	ToReview    []string  // the kinds of these rows
+
+	Damaged   []string // tables
+	Unchecked error
+}
+
+// reviewTime is how long the administrators are reminded to look through the rows.
+const reviewTime = 14 * 24 * time.Hour
+
+func (j *judge) damagedTables() {
+	finding := checkup.Finding{Kind: DatabaseRows, Severity: checkup.Broken, Subject: "database"}
+	switch p := j.Protection; {
+	case len(p.Damaged) > 0:
+		finding.Text = checkup.Say("Somebody else has written to these tables of the database: %s", strings.Join(p.Damaged, ", "))
+	case p.Unchecked != nil:
+		finding.Text = checkup.Say("The tables of the database cannot be checked: %s", p.Unchecked)
+	default:
+		return
+	}
+
+	finding.Cure = checkup.Say("Find out who can write to the database, then follow %s", ProtectionPage)
+	j.add(finding)
+}
+
+func (j *judge) protection() {
+	note := api.Note{
+		Check: "database-unprotected",
+		Text:  checkup.Say("Anybody who can write to the database can get certificates, signatures and plaintext"),
+	}
+
+	switch p := j.Protection; {
+	case p.LacksSecret:
+		note.Cure = checkup.Say("To give all nodes a database secret, follow %s", ProtectionPage)
+	case p.Waits:
+		note.Cure = checkup.Say("The protection begins once all running nodes are upgraded and have the same database secret")
+	case j.Now.Sub(p.Adopted) < reviewTime:
+		note.Check = "database-adopted"
+		note.Text = checkup.Say("On %s these rows of the database were taken as they were: %s",
+			checkup.Date(p.Adopted), strings.Join(p.ToReview, ", "))
+		note.Cure = checkup.Say("Look through them for any that nobody has asked for; see %s", ProtectionPage)
+	default:
+		return
+	}
+
+	j.report.Notes = append(j.report.Notes, note)
+}
