@@ -192,7 +192,7 @@ func TestArchivedCertificatesAreLookedUpOneAtATime(t *testing.T) {
 	b.archiveAll()
 	serial := []byte{104}
 	done := must(b.db.CA().Certificate(t.Context(), h.spki, serial)).Done
-	must(0, b.ledger.Write(t.Context(), archive.DropCertificates{Done: []uint64{done}}))
+	must(0, b.ledger.Write(t.Context(), archive.DropCertificates{Done: []uint64{done}, Before: time.Unix(1<<40, 0)}))
 	lookUp := func(serial []byte, patience time.Duration) error {
 		ctx, giveUp := context.WithTimeout(t.Context(), patience)
 		defer giveUp()

@@ -268,7 +268,7 @@ func TestTamperRows(t *testing.T) {
 		"revocation removed":              "DELETE FROM revocation WHERE serial = x'66'",
 		"revocation of an orphan removed": "DELETE FROM revocation WHERE serial = x'69'",
 		"revocation added": "INSERT INTO revocation SELECT issuer, x'68', 5, 0, revoked_at, not_after, " +
-			"shard, 0, 0 FROM revocation WHERE serial = x'66'",
+			"shard, 0, 0, NULL, 0 FROM revocation WHERE serial = x'66'",
 		"revocation moved":             "UPDATE revocation SET serial = x'68' WHERE serial = x'66'",
 		"key compromise played down":   "UPDATE revocation SET reason = 4 WHERE serial = x'67'",
 		"revocation dated later":       "UPDATE revocation SET revoked_at = revoked_at + 60 WHERE serial = x'66'",
@@ -296,7 +296,7 @@ func TestTamperRows(t *testing.T) {
 			"UPDATE serial SET shard = 1 WHERE serial = x'68'",
 		"key blocked by hand": "INSERT INTO blocked_key VALUES (zeroblob(32), 5, 1, 'x', 1)",
 		"revocation of the future": "INSERT INTO revocation SELECT issuer, x'68', 5000000, 0, revoked_at, not_after, " +
-			"shard, 0, 0 FROM revocation WHERE serial = x'66'",
+			"shard, 0, 0, NULL, 0 FROM revocation WHERE serial = x'66'",
 		"issuer replaced": "UPDATE issuer SET der = substr(der, 1, length(der) - 1) || CASE WHEN substr(der, " +
 			"length(der)) = x'00' THEN x'01' ELSE x'00' END",
 		"key without a birth": "INSERT INTO hsm_key (id, name, purpose, algorithm, spki, spki_hash, subject, origin, " +

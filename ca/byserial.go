@@ -3,6 +3,7 @@ package ca
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"strings"
@@ -171,6 +172,11 @@ func (inv *Inventory) CertificateByDER(ctx context.Context, der []byte) (*Certif
 
 	// Without a row, only the signature can show that it is ours.
 	is := inv.registry.IssuerOfUnrecorded(c)
+	if c.IsCA {
+		if is, err = inv.issuerThatRevoked(ctx, c); err != nil {
+			return nil, err
+		}
+	}
 	if is == nil {
 		return nil, notOurs
 	}
@@ -193,4 +199,24 @@ func (inv *Inventory) CertificateByDER(ctx context.Context, der []byte) (*Certif
 	}
 	found.Revoked = state.Revoked
 	return found, nil
+}
+
+// issuerThatRevoked returns the issuer that has signed and revoked a certificate, or nil. The certificate of a CA is found in this way
+// without its row, or deleting that would reopen the paths through a revoked cross-certificate.
+func (inv *Inventory) issuerThatRevoked(ctx context.Context, c *x509.Certificate) (*Issuer, error) {
+	for _, i := range inv.registry.All() {
+		if !bytes.Equal(c.RawIssuer, i.cert.RawSubject) {
+			continue
+		}
+
+		unrevoked, err := inv.cfg.Storage.Keys.Unrevoked(ctx, i.spki, c.SerialNumber.Bytes())
+		if err != nil {
+			return nil, fmt.Errorf("checking whether certificate %x is revoked: %w", c.SerialNumber, err)
+		}
+		if !unrevoked && inv.registry.IssuerOf(c) == i {
+			return i, nil
+		}
+	}
+
+	return nil, nil
 }

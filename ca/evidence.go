@@ -54,18 +54,19 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 		return nil, fmt.Errorf("%w: certificate %s was issued elsewhere", audit.ErrNotFound, c.Serial)
 	}
 
-	// A missing record is judged below, once the intent has shown whether there should be one.
+	// A serial without a record is judged below, once the intent has shown whether there should be one.
 	record, err := inv.storedEvidence(ctx, c)
-	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+	noneStored := errors.Is(err, audit.ErrNotFound) && !errors.Is(err, ErrEvidenceGone)
+	if err != nil && !noneStored {
 		return nil, fmt.Errorf("reading the evidence of certificate %s: %w", c.Serial, err)
 	}
 
-	done, err := inv.cfg.Ledger.Leaf(ctx, c.Done)
+	done, err := inv.entryOfCertificate(ctx, c.Done)
 	if err != nil {
 		return nil, fmt.Errorf("reading the entry of certificate %s: %w", c.Serial, err)
 	}
 
-	intent, err := inv.cfg.Ledger.Leaf(ctx, done.Closes)
+	intent, err := inv.entryOfCertificate(ctx, done.Closes)
 	if err != nil {
 		return nil, fmt.Errorf("reading the intent of certificate %s: %w", c.Serial, err)
 	}
@@ -90,7 +91,17 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 	return audit.ParseEvidence(record)
 }
 
-// storedEvidence returns the record of a certificate's evidence without a check.
+// entryOfCertificate reads an entry that must exist. It never returns audit.ErrNotFound, which callers of [Inventory.Evidence] would
+// take for a certificate that never had evidence.
+func (inv *Inventory) entryOfCertificate(ctx context.Context, index uint64) (audit.Leaf, error) {
+	leaf, err := inv.cfg.Ledger.Leaf(ctx, index)
+	if errors.Is(err, audit.ErrNotFound) {
+		return leaf, fmt.Errorf("%w: entry %d is missing", audit.ErrTampered, index)
+	}
+	return leaf, err
+}
+
+// storedEvidence returns the record of a certificate's evidence without a look at the ledger.
 func (inv *Inventory) storedEvidence(ctx context.Context, c *Certificate) ([]byte, error) {
 	i, err := inv.registry.Issuer(c.Issuer)
 	if err != nil {
@@ -113,7 +124,7 @@ var errArchiveHangs = fmt.Errorf("%w: it does not answer", archive.ErrUnreadable
 
 // LiveEvidence is [Inventory.Evidence] for daily work, which must not depend on the archive. The record of a valid certificate is
 // in the database, but the entries that commit to it may be archived. If they cannot be read, the record is taken as it is stored.
-// Only then would a change to it go unnoticed. A record that is missing is never excused.
+// Its tag vouches for it, unless the database is not protected. A record that is missing is never excused.
 func (inv *Inventory) LiveEvidence(ctx context.Context, c *Certificate) (audit.Evidence, error) {
 	archived, err := inv.cfg.Storage.Certificates.ArchivedEntries(ctx)
 	if err != nil {

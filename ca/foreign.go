@@ -76,6 +76,8 @@ type CarryRevocation struct {
 
 	Since       time.Time `json:",omitzero"` // as in [RevokeSerial]
 	ListedUntil time.Time `json:",omitzero"`
+
+	DER []byte `json:"-"` // the certificate, if it is at hand: its revocation can end a service account with the same key
 }
 
 // Projection marks the type as audit.Projection; dbstore applies it.

@@ -306,6 +306,7 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 		return p, err
 	}
 	p.add(inv.registry, rows)
+	p.Certificates = slices.DeleteFunc(p.Certificates, q.contradicts)
 	p.Next = next
 	return p, nil
 }

@@ -204,7 +204,7 @@ func (a *Authority) CheckCertificateOfOwnKey(ctx context.Context, issuer string,
 	return err
 }
 
-// isUnrevoked reports whether a certificate of a local issuer exists and is not revoked. With checkChain, no CA above it may
+// isUnrevoked reports whether a certificate of a local issuer is not revoked. With checkChain, no CA above it may
 // be revoked either. It fails closed: after any error the answer is false.
 func (a *Authority) isUnrevoked(ctx context.Context, c *Certificate, checkChain bool) bool {
 	is, err := a.Registry.Issuer(c.Issuer)

@@ -32,6 +32,16 @@ func (q *Query) Matches(c *Certificate) bool {
 	return true
 }
 
+// contradicts reports whether a certificate cannot be a result, whatever the inventory says. That is not authenticated, and what a search
+// finds may be revoked. Only the inventory knows owners and renewals, so terms on owners and states are not checked.
+func (q *Query) contradicts(c *Certificate) bool {
+	fails := func(t certsearch.Term) bool {
+		checkable := t.Key != certsearch.ByOwner && t.Key != certsearch.ByState
+		return checkable && c.matches(&t, q.At) == t.Not
+	}
+	return !inScope(q.Within, c.Issuer, c.Profile) || slices.ContainsFunc(q.Terms, fails)
+}
+
 func (c *Certificate) matches(t *certsearch.Term, now time.Time) bool {
 	switch t.Key {
 	case certsearch.ByName, certsearch.BySAN, certsearch.ByCN:

@@ -102,6 +102,7 @@ func (h *Hierarchy) rebuildPrepared(w PendingIssuer, signer crypto.PublicKey) (*
 		profile:   &certprofile.Profile{Name: w.Profile},
 		tbs:       w.TBS,
 		serial:    cert.SerialNumber.Bytes(),
+		shard:     audit.ShardOf(cert),
 		req:       Request{Requester: w.Requester},
 		newIssuer: &IssuerSpec{Name: w.Name, KeyName: w.KeyName, Parent: w.Parent, Profile: w.Profile},
 		tmpl:      &x509.Certificate{},

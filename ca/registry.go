@@ -94,8 +94,9 @@ func (i *Issuer) LoadRevoked(ctx context.Context) error {
 		return fmt.Errorf("issuer %s: %w", i.name, err)
 	}
 
-	// An issuer at the top has no parent here, and the serial of its certificate may equal one that it has issued itself.
-	revoked := state.Revoked != nil && (state.Issued || !i.IsTop())
+	// An adopted issuer at the top has no parent here, and the serial of its certificate may equal one that it has issued itself.
+	mayBeNamesake := i.IsTop() && i.adoption != nil
+	revoked := state.Revoked != nil && !mayBeNamesake
 	if revoked && i.revoked.CompareAndSwap(false, true) {
 		i.registry.cfg.Log.Warn("issuer is revoked and issues no more certificates", "issuer", i.name)
 	}

@@ -17,7 +17,7 @@ type Storage struct {
 // IssuerRows reads issuers and the reports on them.
 type IssuerRows interface {
 	Issuers(ctx context.Context) ([]IssuerRecord, error)
-	// ForeignRevocations counts the revocations of certificates that were issued elsewhere.
+	// ForeignRevocations counts the revocations that were imported for an issuer that is about to be adopted.
 	ForeignRevocations(ctx context.Context, issuer [32]byte) (int, error)
 	// Report finds the report of a ledger entry, or returns audit.ErrNotFound.
 	Report(ctx context.Context, entry uint64) (*ReportRecord, error)
@@ -36,7 +36,7 @@ type CertificateRows interface {
 	Foreign(ctx context.Context, issuer [32]byte, serial []byte) (*StoredCertificate, error)
 	// SerialState reports what is committed about a serial of an issuer.
 	SerialState(ctx context.Context, issuer [32]byte, serial []byte) (SerialState, error)
-	// Evidence returns the record of what a certificate is based on, or audit.ErrNotFound if none was kept.
+	// Evidence returns the record of what a certificate is based on, audit.ErrNotFound if none was kept, or [ErrEvidenceGone].
 	Evidence(ctx context.Context, issuer [32]byte, serial []byte) ([]byte, error)
 	// ArchivedEntries returns how many entries of the ledger are in the archive.
 	ArchivedEntries(ctx context.Context) (uint64, error)
@@ -53,7 +53,7 @@ type KeyRows interface {
 	// CertificateOfKey finds the newest unrevoked certificate that a key (SHA-256 of its SPKI) has under a profile, or returns
 	// audit.ErrNotFound. A zero issuer matches any.
 	CertificateOfKey(ctx context.Context, issuer, spki [32]byte, profile string) (*StoredCertificate, error)
-	// Unrevoked reports whether a certificate exists and is neither revoked nor on hold. It is asked before each signature.
+	// Unrevoked reports whether a serial is neither revoked nor on hold. It is asked before each signature.
 	Unrevoked(ctx context.Context, issuer [32]byte, serial []byte) (bool, error)
 	// CertificatesWithKey returns up to limit certificates of a key (SHA-256 of its SPKI) that are valid or on hold at the
 	// given time. They are in ascending order of [StoredCertificate.Place], beginning above after.

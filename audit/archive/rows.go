@@ -38,6 +38,7 @@ type (
 	DropCertificates struct {
 		Stretch uint64 // its first entry
 		Done    []uint64
+		Before  time.Time // those that CRLs could still list at this time stay
 	}
 	// PutPersonal makes the encrypted copy the one that counts. It is a compare-and-swap on Revision: audit.ErrConflict if
 	// something was erased since the copy was made, which the copy would bring back.

@@ -74,16 +74,16 @@ type Inventory interface {
 	BlockedKey(ctx context.Context, spki [32]byte, key crypto.PublicKey) (*ca.BlockedKey, error)
 }
 
-// Withdrawal is a certificate that is on hold, or revoked for another reason than that it was superseded.
+// Withdrawal is a certificate for TLS clients that is on hold, or revoked for another reason than that it was superseded.
 type Withdrawal struct {
-	DER    []byte
+	Serial []byte
 	Reason ca.Reason
 }
 
 // Checker judges credentials. A node must have only one, because it counts renewals in memory.
 type Checker struct {
 	Inventory Inventory
-	// Withdrawals lists the certificates of a key (SHA-256 of its SPKI) that were withdrawn since a time, including expired ones.
+	// Withdrawals lists the client certificates of a key (SHA-256 of its SPKI) that were withdrawn since a time, including expired ones.
 	Withdrawals func(ctx context.Context, spki [32]byte, since time.Time) ([]Withdrawal, error)
 	Now         func() time.Time
 
@@ -276,22 +276,15 @@ func (c *Checker) CheckAccountKey(ctx context.Context, spki [32]byte, created ti
 		return fmt.Errorf("looking for revoked certificates of a service account's key: %w", err)
 	}
 
-	for _, w := range withdrawals {
-		cert, err := certfile.Parse(w.DER)
-		if err != nil {
-			return fmt.Errorf("reading a revoked certificate of a service account's key: %w", err)
-		}
-		if !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
-			continue
-		}
-
-		serial := cert.SerialNumber.Bytes()
-		if w.Reason == ca.CertificateHold {
-			return &Denial{Why: fmt.Sprintf("client certificate %x has the same key, and is on hold", serial)}
-		}
-		return &Denial{Why: fmt.Sprintf("client certificate %x has the same key, and is revoked (%s)", serial, w.Reason)}
+	if len(withdrawals) == 0 {
+		return nil
 	}
-	return nil
+
+	w := withdrawals[0]
+	if w.Reason == ca.CertificateHold {
+		return &Denial{Why: fmt.Sprintf("client certificate %x has the same key, and is on hold", w.Serial)}
+	}
+	return &Denial{Why: fmt.Sprintf("client certificate %x has the same key, and is revoked (%s)", w.Serial, w.Reason)}
 }
 
 // Confirm checks the status of a renewed certificate again, once its successor is recorded. A renewal can wait for an HSM while an

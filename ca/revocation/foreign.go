@@ -54,6 +54,7 @@ func (by ForeignSource) Encode(c ca.ForeignCertificate) (audit.Entry, []audit.Pr
 
 		Since:       c.Revoked.Since,
 		ListedUntil: listedUntil,
+		DER:         c.DER,
 	}}
 
 	// A compromised key is blocked in the same entry, if the certificate is known. Only officers decide on the keys of CAs.

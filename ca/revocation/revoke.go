@@ -386,6 +386,7 @@ func (rev *Revoker) revokeWithoutRow(ctx context.Context, r pendingRevocation, c
 		NotAfter:    cert.NotAfter,
 		Since:       r.since,
 		ListedUntil: r.listedUntil,
+		DER:         cert.Raw,
 	}}
 
 	spki := ca.KeyOf(cert)

@@ -4,16 +4,20 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"database/sql"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/ca"
 	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
@@ -28,11 +32,12 @@ func asStored(a archive.Certificate) (ca.StoredCertificate, error) {
 		return ca.StoredCertificate{}, errors.Join(audit.ErrTampered, err)
 	}
 	spki := sha256.Sum256(c.RawSubjectPublicKeyInfo)
-	return certificateRow{
+	row := certificateRow{
 		Issuer: a.Issuer[:], Serial: c.SerialNumber.Bytes(), Done: int64(a.Done), Intent: int64(a.Intent), Profile: a.Profile,
 		Requester: a.Requester, Names: strings.Join(a.Names, ","), NotBefore: c.NotBefore.Unix(), NotAfter: c.NotAfter.Unix(),
 		SpkiHash: spki[:], Der: a.DER, Shard: int64(audit.ShardOf(c)),
-	}.stored(), nil
+	}
+	return row.stored(), nil
 }
 
 // TraceOf returns the number by which something that has left is remembered.
@@ -91,6 +96,62 @@ func (r archived) Certificate(ctx context.Context, issuer [32]byte, serial []byt
 	return archive.Certificate{}, archive.Record{}, audit.ErrNotFound
 }
 
+// expiredCertificate is Certificate for one that may have left. The archive has copies of valid certificates too, to which a forged trace
+// can lead. Such a copy would be accepted as a credential, and could not be revoked.
+func (r archived) expiredCertificate(ctx context.Context, issuer [32]byte, serial []byte) (*ca.StoredCertificate, error) {
+	left, _, err := r.Certificate(ctx, issuer, serial)
+	if err != nil {
+		return nil, err
+	}
+	c, err := asStored(left)
+	if err != nil {
+		return nil, err
+	}
+	if c.NotAfter.Before(time.Now()) {
+		return &c, nil
+	}
+
+	// It may have left while the clock ran ahead.
+	newest, err := r.db.Stretches().Newest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if c.NotAfter.After(newest.Horizon) {
+		return nil, audit.ErrNotFound
+	}
+	return &c, nil
+}
+
+// ForArchive returns the certificates whose done entry is in from..to-1. It fails for a forged row, because the copy is for good.
+func (s *Reader) ForArchive(ctx context.Context, from, to int64) (out []archive.Certificate, err error) {
+	key := s.db.RowKey()
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+		var r certificateRow
+		if err := rows.Scan(r.fields()...); err != nil {
+			return err
+		}
+		if !r.authentic(key) {
+			return fmt.Errorf("the certificate of entry %d: %w", r.Done, s.db.Forged(certificateTable.Name))
+		}
+
+		parsed, err := certfile.Parse(r.Der)
+		if err != nil {
+			return fmt.Errorf("%w: the certificate of entry %d: %w", audit.ErrTampered, r.Done, err)
+		}
+		if !column.NamesAgree(r.Names, parsed) { // no entry records this column
+			return fmt.Errorf("%w: the certificate of entry %d is listed under other names", audit.ErrTampered, r.Done)
+		}
+
+		out = append(out, archive.Certificate{
+			Done: uint64(r.Done), Intent: uint64(r.Intent), Issuer: column.Hash32(r.Issuer), Serial: hex.EncodeToString(r.Serial),
+			Profile: r.Profile, Requester: r.Requester, Names: strings.FieldsFunc(r.Names, func(r rune) bool { return r == ',' }),
+			DER: r.Der,
+		})
+		return nil
+	}, selectCertificates(key, "c.done >= ? AND c.done < ? ORDER BY c.done"), from, to)
+	return out, err
+}
+
 // CertificatesAfter returns the first archived certificates whose done entry is above after, at most limit.
 func (r archived) CertificatesAfter(ctx context.Context, after uint64, limit int) (out []archive.Certificate, err error) {
 	for next := after + 1; len(out) < limit; {
@@ -115,7 +176,11 @@ func (r archived) CertificatesAfter(ctx context.Context, after uint64, limit int
 
 // Evidence returns the evidence of a certificate that has left the database. Errors: audit.ErrNotFound.
 func (r archived) Evidence(ctx context.Context, issuer [32]byte, serial []byte) ([]byte, error) {
+	// Every certificate has its serial until it leaves, also one that never had evidence.
 	c, s, err := r.Certificate(ctx, issuer, serial)
+	if errors.Is(err, audit.ErrNotFound) {
+		return nil, ca.ErrEvidenceGone
+	}
 	if err != nil {
 		return nil, err
 	}

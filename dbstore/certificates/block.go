@@ -44,11 +44,12 @@ func blockedKey(scan func(...any) error) (*ca.BlockedKey, error) {
 
 // BlockedKey implements [ca.KeyRows].
 func (s *Reader) BlockedKey(ctx context.Context, spki [32]byte) (*ca.BlockedKey, error) {
-	if s.cache.blocked.Lacks(string(spki[:]), cache.Column(ctx, s.db.Each, "SELECT spki_hash FROM blocked_key")) {
+	if s.cache.blocked.Lacks(string(spki[:]), cache.Column(ctx, s.db.Protected().Each, "SELECT spki_hash FROM blocked_key")) {
 		return nil, audit.ErrNotFound
 	}
-	return blockedKey(s.db.QueryRow(s.db.Brief(ctx),
-		"SELECT spki_hash, reason, at, leaf FROM blocked_key WHERE spki_hash = ? AND blocked = 1", spki[:]).Scan)
+
+	const query = "SELECT spki_hash, reason, at, leaf FROM blocked_key WHERE spki_hash = ? AND blocked = 1"
+	return blockedKey(func(dest ...any) error { return s.db.Protected().One(ctx, dest, query, spki[:]) })
 }
 
 // BlockedKeys implements [ca.KeyRows].
@@ -57,7 +58,7 @@ func (s *Reader) BlockedKeys(ctx context.Context, before uint64, limit int) (out
 		before = math.MaxInt64
 	}
 
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
 		k, err := blockedKey(rows.Scan)
 		if err == nil {
 			out = append(out, *k)

@@ -3,13 +3,11 @@ package certificates
 import (
 	"bytes"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
-
-	"gorm.io/gorm"
 
 	"chancery/audit"
 	"chancery/ca"
@@ -19,8 +17,8 @@ import (
 )
 
 func reserveSerial(t *dbstore.Tx, p ca.ReserveSerial, at *audit.StoredLeaf) error {
-	err := t.Put("INSERT INTO serial (issuer, serial, intent, not_after, evidence, shard) VALUES (?, ?, ?, ?, ?, ?)",
-		p.Issuer[:], p.Serial, int64(at.Index), p.NotAfter.Unix(), p.Evidence, int64(p.Shard))
+	row := serialRow{intent: int64(at.Index), notAfter: p.NotAfter.Unix(), evidence: p.Evidence, shard: int64(p.Shard)}
+	err := t.Put(insertSerial, row.withTag(t.RowKey(), p.Issuer, p.Serial)...)
 	if errors.Is(err, audit.ErrExists) {
 		return fmt.Errorf("%w: %w", ca.ErrSerialTaken, err)
 	}
@@ -35,14 +33,25 @@ func putSetting(t *dbstore.Tx, p ca.PutSetting) error {
 // putCertificate stores a certificate, unless its key was blocked meanwhile: then what was
 // signed is withheld, and revoked as an orphan.
 func putCertificate(t *dbstore.Tx, p ca.PutCertificate, at *audit.StoredLeaf) error {
-	// COALESCE tells PostgreSQL the types of parameters.
-	err := t.Swap(`INSERT INTO certificate (issuer, serial, done, intent, profile, requester, names, not_before, not_after,
-		spki_hash, der, shard)
-		SELECT issuer, serial, COALESCE(?, intent), COALESCE(?, intent), ?, ?, ?, COALESCE(?, intent), COALESCE(?, intent), COALESCE(?,
-		issuer), COALESCE(?, issuer), shard
-		FROM serial WHERE issuer = ? AND serial = ? AND NOT EXISTS (SELECT 1 FROM blocked_key WHERE spki_hash = ? AND blocked = 1)`,
-		int64(at.Index), int64(p.Intent), p.Profile, p.Requester, column.JoinNames(p.Names), p.NotBefore.Unix(), p.NotAfter.Unix(),
-		p.SPKI[:], p.DER, p.Issuer[:], p.Serial, p.SPKI[:])
+	key := t.RowKey()
+	row := certificateRow{
+		Issuer: p.Issuer[:], Serial: p.Serial, Done: int64(at.Index), Intent: int64(p.Intent), Profile: p.Profile, Requester: p.Requester,
+		Names: column.JoinNames(p.Names), NotBefore: p.NotBefore.Unix(), NotAfter: p.NotAfter.Unix(), SpkiHash: p.SPKI[:], Der: p.DER,
+		Shard: int64(p.Shard),
+	}
+	args := row.values()
+	args = append(args, certificateTable.Tag(key, args...), p.Issuer[:], p.Serial)
+
+	// The blocked keys of a protected database are in memory. Otherwise the statement looks for the key itself, which saves a second one.
+	query := insertCertificate
+	if key == nil {
+		query = insertCertificate + " AND NOT EXISTS (" + findBlocked + ")"
+		args = append(args, p.SPKI[:])
+	} else if err := refuseBlocked(t, p.SPKI); err != nil {
+		return err
+	}
+
+	err := t.Swap(query, args...)
 	if err == nil {
 		return noteLasting(t, p)
 	}
@@ -50,12 +59,29 @@ func putCertificate(t *dbstore.Tx, p ca.PutCertificate, at *audit.StoredLeaf) er
 		return err
 	}
 
-	var blocked int
-	if err := t.Row([]any{&blocked}, "SELECT blocked FROM blocked_key WHERE spki_hash = ? AND blocked = 1", p.SPKI[:]); err != nil {
-		return fmt.Errorf("certificate %x has no reserved serial: %w", p.Serial, err)
+	if err := refuseBlocked(t, p.SPKI); err != nil {
+		return err
 	}
+	return fmt.Errorf("certificate %x has no reserved serial: %w", p.Serial, audit.ErrNotFound)
+}
 
-	return fmt.Errorf("%w: %w", audit.ErrConflict, ca.ErrKeyBlocked)
+const (
+	// COALESCE tells PostgreSQL the types of parameters. The tag is NULL only where that of the serial is.
+	insertCertificate = `INSERT INTO certificate (issuer, serial, done, intent, profile, requester, names, not_before, not_after,
+		spki_hash, der, shard, tag)
+		SELECT COALESCE(?, issuer), COALESCE(?, serial), COALESCE(?, intent), COALESCE(?, intent), ?, ?, ?, COALESCE(?, intent),
+		COALESCE(?, intent), COALESCE(?, issuer), COALESCE(?, issuer), COALESCE(?, shard), COALESCE(?, tag)
+		FROM serial WHERE issuer = ? AND serial = ?`
+
+	findBlocked = "SELECT 1 FROM blocked_key WHERE spki_hash = ? AND blocked = 1"
+)
+
+func refuseBlocked(t *dbstore.Tx, spki [32]byte) error {
+	blocked, err := rowFound(t.Row([]any{new(int)}, findBlocked, spki[:]))
+	if blocked {
+		return fmt.Errorf("%w: %w", audit.ErrConflict, ca.ErrKeyBlocked)
+	}
+	return err
 }
 
 // noteLasting records how long CRLs must go on for a certificate whose signatures outlast it.
@@ -70,105 +96,51 @@ func noteLasting(t *dbstore.Tx, p ca.PutCertificate) error {
 	return err
 }
 
-type certificateRow struct {
-	Issuer    []byte `gorm:"primaryKey"`
-	Serial    []byte `gorm:"primaryKey"`
-	Done      int64
-	Intent    int64
-	Profile   string
-	Requester string
-	Names     string
-	NotBefore int64
-	NotAfter  int64
-	SpkiHash  []byte
-	Der       []byte
-	Shard     int64
-	// of the revocation, if there is one
-	Reason        *int   `gorm:"->"`
-	RevokedAt     *int64 `gorm:"->"`
-	CompromisedAt *int64 `gorm:"->"`
-	// of the inventory
-	Renewed bool `gorm:"->"`
-}
-
-func (certificateRow) TableName() string { return "certificate" }
-
-// certificateColumns is [Reader.certificates] for the paths that every certificate takes.
-const certificateColumns = `SELECT c.issuer, c.serial, c.done, c.intent, c.profile, c.requester, c.names, c.not_before, c.not_after,
-	c.spki_hash, c.der, c.shard, r.reason, r.revoked_at, r.compromised_at, i.successor IS NOT NULL FROM certificate c
-	LEFT JOIN revocation r ON r.issuer = c.issuer AND r.serial = c.serial LEFT JOIN inventory i ON i.done = c.done `
-
-func (r *certificateRow) fields() []any {
-	return []any{&r.Issuer, &r.Serial, &r.Done, &r.Intent, &r.Profile, &r.Requester, &r.Names, &r.NotBefore, &r.NotAfter,
-		&r.SpkiHash, &r.Der, &r.Shard, &r.Reason, &r.RevokedAt, &r.CompromisedAt, &r.Renewed}
-}
-
-func (r certificateRow) stored() ca.StoredCertificate {
-	c := ca.StoredCertificate{
-		Done:    uint64(r.Done),
-		Place:   r.Done,
-		Renewed: r.Renewed,
-		PutCertificate: ca.PutCertificate{
-			Serial:    r.Serial,
-			Shard:     uint64(r.Shard),
-			Intent:    uint64(r.Intent),
-			Profile:   r.Profile,
-			Requester: r.Requester,
-			Names:     column.SplitNames(r.Names),
-			NotBefore: time.Unix(r.NotBefore, 0).UTC(),
-			NotAfter:  time.Unix(r.NotAfter, 0).UTC(),
-			DER:       r.Der,
-		},
-	}
-
-	copy(c.Issuer[:], r.Issuer)
-	copy(c.SPKI[:], r.SpkiHash)
-	if r.Reason != nil && r.RevokedAt != nil && r.CompromisedAt != nil {
-		c.Revoked = &ca.Revocation{Reason: ca.Reason(*r.Reason), At: time.Unix(*r.RevokedAt, 0).UTC(), Since: timeOf(*r.CompromisedAt)}
-	}
-
-	return c
-}
-
-func (s *Reader) certificates(ctx context.Context) *gorm.DB {
-	return s.db.ORM(ctx).Model(&certificateRow{}).Select(
-		"certificate.*, revocation.reason, revocation.revoked_at, revocation.compromised_at, inventory.successor IS NOT NULL AS renewed").
-		Joins(
-			"LEFT JOIN revocation ON revocation.issuer = certificate.issuer AND revocation.serial = certificate.serial LEFT JOIN " +
-				"inventory ON inventory.done = certificate.done")
-}
-
 // Certificate implements [ca.CertificateRows].
 func (s *Reader) Certificate(ctx context.Context, issuer [32]byte, serial []byte) (*ca.StoredCertificate, error) {
-	var r certificateRow
-	err := s.db.One(ctx, r.fields(), certificateColumns+"WHERE c.issuer = ? AND c.serial = ?", issuer[:], serial)
-	if err == nil {
-		return new(r.stored()), nil
+	c, err := s.findRow(ctx, issuer, serial)
+	if errors.Is(err, audit.ErrNotFound) {
+		c, err = archived{s.db}.expiredCertificate(ctx, issuer, serial)
 	}
-	if !errors.Is(err, audit.ErrNotFound) {
-		return nil, err
-	}
-
-	left, _, err := archived{s.db}.Certificate(ctx, issuer, serial)
 	if err != nil {
 		return nil, err
 	}
 
-	c, err := asStored(left)
-	return &c, err
+	// A copy from the archive needs its status too: a revoked certificate never leaves, but its row can be deleted.
+	found := []ca.StoredCertificate{*c}
+	if err := s.addRevocations(ctx, found); err != nil {
+		return nil, err
+	}
+	return &found[0], nil
 }
 
 // BySerials implements [ca.CertificateRows].
 func (s *Reader) BySerials(
 	ctx context.Context, issuers [][32]byte, serials [][]byte,
 ) (found []ca.StoredCertificate, elsewhere map[string]bool, err error) {
-	var of [][]byte
-	for _, i := range issuers {
-		of = append(of, bytes.Clone(i[:]))
+	if len(issuers) == 0 || len(serials) == 0 {
+		return nil, nil, nil
 	}
-	if found, err = s.stored(s.certificates(ctx).Where("certificate.issuer IN ? AND certificate.serial IN ?", of, serials)); err != nil {
+
+	var of [][]byte
+	var args []any
+	for _, i := range issuers {
+		of = append(of, i[:])
+		args = append(args, i[:])
+	}
+	asked := map[string]bool{}
+	for _, serial := range serials {
+		asked[string(serial)] = true
+		args = append(args, serial)
+	}
+
+	found, err = s.Matching(ctx, "c.issuer IN "+marks(len(issuers))+" AND c.serial IN "+marks(len(serials)), args...)
+	if err != nil {
 		return nil, nil, err
 	}
+	found = slices.DeleteFunc(found, func(c ca.StoredCertificate) bool {
+		return !asked[string(c.Serial)] || !slices.Contains(issuers, c.Issuer)
+	})
 
 	var known [][]byte
 	if err := s.db.ORM(ctx).Table("foreign_certificate").Where("issuer IN ? AND serial IN ?", of, serials).
@@ -208,16 +180,23 @@ func (s *Reader) KeysInUse(ctx context.Context, keys [][32]byte, at time.Time) (
 
 // CertificateOfKey implements [ca.KeyRows].
 func (s *Reader) CertificateOfKey(ctx context.Context, issuer, spki [32]byte, profile string) (*ca.StoredCertificate, error) {
-	var r certificateRow
-	q := s.certificates(ctx).Where("certificate.spki_hash = ? AND certificate.profile = ? AND revocation.serial IS NULL", spki[:], profile)
-	if issuer != ([32]byte{}) {
-		q = q.Where("certificate.issuer = ?", issuer[:])
+	wanted := func(c *ca.StoredCertificate) bool {
+		byIssuer := issuer == [32]byte{} || c.Issuer == issuer
+		return byIssuer && c.SPKI == spki && c.Profile == profile && c.Revoked == nil
 	}
-	if err := q.Order("certificate.done DESC").Take(&r).Error; err != nil {
-		return nil, dbstore.MapError(err)
+
+	// "+ 0" keeps the databases from walking all certificates in the order of done.
+	found, err := firstOf(1, math.MaxInt64, wanted, func(before int64, size int) (page, error) {
+		const ofKey = "c.spki_hash = ? AND c.profile = ? AND c.done + 0 < ? ORDER BY c.done + 0 DESC LIMIT ?"
+		return s.readPage(ctx, ofKey, spki[:], profile, before, size)
+	})
+	if err != nil {
+		return nil, err
 	}
-	c := r.stored()
-	return &c, nil
+	if len(found) == 0 {
+		return nil, audit.ErrNotFound
+	}
+	return &found[0], nil
 }
 
 // putOnce replaces an earlier attempt only if that one failed. An attempt of this same transaction is beyond the head: on
@@ -226,66 +205,68 @@ func putOnce(t *dbstore.Tx, p ca.PutOnce, at *audit.StoredLeaf) error {
 	if _, err := t.Exec("DELETE FROM api_request WHERE created < ?", p.Expired.Unix()); err != nil {
 		return err
 	}
-	return t.CAS(`INSERT INTO api_request (key, body, issuer, serial, intent, created) VALUES (?, ?, ?, ?, ?, ?)
+
+	tag := requestTable.Tag(t.RowKey(), p.Key[:], p.Body[:], p.Issuer[:], p.Serial, p.At.Unix())
+	return t.CAS(`INSERT INTO api_request (key, body, issuer, serial, intent, created, tag) VALUES (?, ?, ?, ?, ?, ?, ?)
 		ON CONFLICT (key) DO UPDATE SET body = excluded.body, issuer = excluded.issuer, serial = excluded.serial, intent =
-		excluded.intent, created = excluded.created
+		excluded.intent, created = excluded.created, tag = excluded.tag
 		WHERE NOT EXISTS (SELECT 1 FROM certificate AS c WHERE c.issuer = api_request.issuer AND c.serial = api_request.serial)
 		AND NOT EXISTS (SELECT 1 FROM ledger_open AS o WHERE o.idx = api_request.intent)
 		AND api_request.intent < (SELECT size FROM ledger_head WHERE id = 1)`,
-		p.Key[:], p.Body[:], p.Issuer[:], p.Serial, int64(at.Index), p.At.Unix())
+		p.Key[:], p.Body[:], p.Issuer[:], p.Serial, int64(at.Index), p.At.Unix(), tag)
 }
 
 // Repeated implements [ca.CertificateRows].
 func (s *Reader) Repeated(ctx context.Context, key [32]byte, since time.Time) (*ca.Repeated, error) {
-	var r ca.Repeated
-	var body, issuer []byte
-	var open int
-	err := s.db.QueryRow(ctx,
-		"SELECT body, issuer, serial, (SELECT count(*) FROM ledger_open WHERE idx = r.intent) FROM api_request AS r WHERE key "+
-			"= ? AND created >= ?", key[:], since.Unix()).
-		Scan(&body, &issuer, &r.Serial, &open)
-	r.Body, r.Issuer, r.Open = column.Hash32(body), column.Hash32(issuer), open > 0
-	return &r, dbstore.MapError(err)
+	const query = `SELECT body, issuer, serial, created, tag, (SELECT count(*) FROM ledger_open WHERE idx = r.intent)
+		FROM api_request AS r WHERE key = ? AND created >= ?`
+
+	rowKey := s.db.RowKey()
+	var body, issuer, serial, tag []byte
+	var created, open int64
+	if err := s.db.One(ctx, []any{&body, &issuer, &serial, &created, &tag, &open}, query, key[:], since.Unix()); err != nil {
+		return nil, err
+	}
+
+	// A forged row would answer the request with a certificate of the forger's choice.
+	if !requestTable.Authentic(rowKey, tag, key[:], body, issuer, serial, created) || created < since.Unix() {
+		return nil, s.db.Forged(requestTable.Name)
+	}
+	return &ca.Repeated{Body: column.Hash32(body), Issuer: column.Hash32(issuer), Serial: serial, Open: open > 0}, nil
 }
 
 // KeyCertified implements [ca.KeyRows].
 func (s *Reader) KeyCertified(ctx context.Context, spki [32]byte) (bool, error) {
-	var n int
-	err := s.db.QueryRow(ctx, "SELECT 1 FROM certificate WHERE spki_hash = ? LIMIT 1", spki[:]).Scan(&n)
-	if err = dbstore.MapError(err); errors.Is(err, audit.ErrNotFound) {
+	err := s.db.One(ctx, []any{new(int)}, "SELECT 1 FROM certificate WHERE spki_hash = ? LIMIT 1", spki[:])
+
+	// Deleting a revoked certificate must not get its key a new one.
+	if errors.Is(err, audit.ErrNotFound) && s.db.RowKey() != nil {
+		err = s.db.Protected().One(ctx, []any{new(int)}, "SELECT 1 FROM revocation WHERE key_id = ? LIMIT 1", keyID(spki))
+	}
+	if errors.Is(err, audit.ErrNotFound) {
 		return archived{s.db}.KeyCertified(ctx, spki)
 	}
 	return err == nil, err
 }
 
-// Matching reads the certificates that a condition on certificate c selects. The condition may end with an order and a limit.
-func (s *Reader) Matching(ctx context.Context, condition string, args ...any) (out []ca.StoredCertificate, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
-		var r certificateRow
-		err := rows.Scan(r.fields()...)
-		out = append(out, r.stored())
-		return err
-	}, certificateColumns+"WHERE "+condition, args...)
-	return out, err
+// Matching reads the authentic certificates that a condition on certificate c selects. The condition may end with an order.
+func (s *Reader) Matching(ctx context.Context, condition string, args ...any) ([]ca.StoredCertificate, error) {
+	p, err := s.readPage(ctx, condition, args...)
+	return p.certs, err
 }
 
 // Between returns the certificates whose done entry is below before (0: all) and above after, newest first.
 func (s *Reader) Between(ctx context.Context, before, after uint64, limit int) ([]ca.StoredCertificate, error) {
-	q := s.certificates(ctx).Where("certificate.done < ? AND certificate.done > ?", column.UpTo(int64(before)), int64(after))
-	return s.stored(q.Order("certificate.done DESC").Limit(limit))
+	return firstOf(limit, column.UpTo(int64(before)), anyCertificate, func(before int64, size int) (page, error) {
+		return s.readPage(ctx, "c.done < ? AND c.done > ? ORDER BY c.done DESC LIMIT ?", before, int64(after), size)
+	})
 }
 
-// stored reads certificates.
-func (s *Reader) stored(db *gorm.DB) ([]ca.StoredCertificate, error) {
-	var rows []certificateRow
-	if err := db.Find(&rows).Error; err != nil {
-		return nil, dbstore.MapError(err)
-	}
-	out := make([]ca.StoredCertificate, len(rows))
-	for i, r := range rows {
-		out[i] = r.stored()
-	}
-	return out, nil
+// Above returns the certificates in the database whose done entry is above after, oldest first.
+func (s *Reader) Above(ctx context.Context, after uint64, limit int) ([]ca.StoredCertificate, error) {
+	return firstOf(limit, int64(after), anyCertificate, func(after int64, size int) (page, error) {
+		return s.readPage(ctx, "c.done > ? ORDER BY c.done LIMIT ?", after, size)
+	})
 }
 
 // KeyCertificates returns when the last unrevoked certificates of keys end.

@@ -1,5 +1,9 @@
 // Package certificates has the SQL of the CA: issuers, reserved serials, certificates, revocations, blocked keys, CRLs, presigned OCSP
-// responses and reports. They are one noun because nearly every statement joins several of them.
+// responses and reports. They are one noun because nearly every question needs several of them.
+//
+// Issuers and all that withdraws are protected tables. What grows with each certificate has tags. A forged certificate raises the alarm
+// and then counts as missing, which its forger could have had by deleting it. So it proves nothing, and can still be revoked by its bytes.
+// The statements that join a protected table see its mirror, and are only for reports and for the verifier.
 //
 // A certificate that has expired may have left for the archive; the readers then look there. Searches are in package inventory, and
 // what is archived when is in package history.
@@ -13,31 +17,21 @@ import (
 
 // Cache is what is kept in memory. The zero value keeps nothing.
 type Cache struct {
-	unrevoked *cache.Rows[int] // certificates of keys of the cluster, by serialKey
-	blocked   *cache.Filter    // hashes of keys
+	blocked *cache.Filter // hashes of keys
 }
 
 // NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same store.
 func NewCache() Cache {
-	return Cache{unrevoked: cache.NewRows[int](cache.Size), blocked: cache.NewFilter()}
-}
-
-func serialKey(issuer [32]byte, serial []byte) string { return string(issuer[:]) + string(serial) }
-
-// writer has the writers that revoke, because they must tell the cache which serials.
-type writer struct{ cache Cache }
-
-// forgetUnrevoked is called beside each statement that adds a revocation.
-func (w writer) forgetUnrevoked(t *dbstore.Tx, issuer [32]byte, serial []byte) {
-	key := serialKey(issuer, serial)
-	t.AfterCommit(func() { w.cache.unrevoked.Forget(key) })
+	return Cache{blocked: cache.NewFilter()}
 }
 
 // Noun declares the projections that this package stores, and what each does to the cache.
 func Noun(c Cache) dbstore.Noun {
-	w := writer{cache: c}
 	return dbstore.Noun{
-		Caches: []dbstore.Cache{c.unrevoked, c.blocked},
+		Protected: protectedTables,
+		Checks:    tableChecks(),
+		Adopt:     adopt,
+		Caches:    []dbstore.Cache{c.blocked},
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(reserveSerial).KeepsCache(),
 			dbstore.WriteAt(putCertificate).KeepsCache(),
@@ -50,10 +44,10 @@ func Noun(c Cache) dbstore.Noun {
 			dbstore.WriteAt(putCrossCertificate).KeepsCache(),
 			dbstore.WriteAt(certifySubordinate).KeepsCache(),
 
-			dbstore.WriteAt(w.revoke).KeepsCache(),
-			dbstore.WriteAt(w.revokeOrphan).KeepsCache(),
-			dbstore.WriteAt(w.carryRevocation).KeepsCache(),
-			dbstore.WriteAt(w.loseSerial).KeepsCache(),
+			dbstore.WriteAt(revoke).KeepsCache(),
+			dbstore.WriteAt(revokeOrphan).KeepsCache(),
+			dbstore.WriteAt(carryRevocation).KeepsCache(),
+			dbstore.WriteAt(loseSerial).KeepsCache(),
 			dbstore.WriteAt(release).KeepsCache(),
 			dbstore.WriteAt(blockKey).Forgets(func(p ca.BlockKey) { c.blocked.Add(string(p.SPKI[:])) }),
 			dbstore.WriteAt(unblockKey).KeepsCache(),

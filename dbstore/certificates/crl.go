@@ -1,6 +1,7 @@
 package certificates
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"errors"
@@ -12,22 +13,33 @@ import (
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/dbstore"
+	"chancery/dbstore/cache"
 	"chancery/dbstore/internal/column"
 )
 
 // putShard stores a shard that has no CRL yet. A predecessor's certificates may be in it up
 // to a time.
 func putShard(t *dbstore.Tx, issuer [32]byte, shard uint64, this, until time.Time) error {
-	_, err := t.Exec(`INSERT INTO crl (issuer, shard, delta, begun, number, this_update, next_update, cover, renew, until,
-		base_number, base_cover)
-		VALUES (?, ?, 0, ?, 0, 0, 0, 0, 0, ?, 0, 0)`, issuer[:], int64(shard), this.Unix(), until.Unix())
-	return err
+	_, err := t.Exec("INSERT INTO "+crlTable(t.RowKey())+" ("+sharedColumns+") VALUES (?, ?, 0, ?, 0, 0, 0, 0, 0, ?, 0, 0)",
+		issuer[:], int64(shard), this.Unix(), until.Unix())
+	if err != nil {
+		return err
+	}
+	return copyShard(t, issuer, int64(shard))
 }
 
 // beginCRL enforces that numbers increase across all shards of an issuer, and thisUpdate across the CRLs of a shard, unless
 // the last one was made by a clock that had run ahead: it is dated after the intent of the next. A delta CRL takes both from
 // the newest complete one. The first intent creates the shard.
 func beginCRL(t *dbstore.Tx, p ca.BeginCRL, at *audit.StoredLeaf) error {
+	if err := claimCRL(t, p, at); err != nil {
+		return err
+	}
+	return copyShard(t, p.Issuer, int64(p.Scope.Shard))
+}
+
+func claimCRL(t *dbstore.Tx, p ca.BeginCRL, at *audit.StoredLeaf) error {
+	table := crlTable(t.RowKey())
 	s := p.Scope
 	intent, err := audit.DecodeLeaf(at.Bytes)
 	if err != nil {
@@ -35,9 +47,8 @@ func beginCRL(t *dbstore.Tx, p ca.BeginCRL, at *audit.StoredLeaf) error {
 	}
 
 	if s.Base != nil {
-		return t.CAS(`INSERT INTO crl (issuer, shard, delta, begun, number, this_update, next_update, cover, renew, until,
-			base_number, base_cover)
-			SELECT issuer, shard, 1, begun, 0, 0, 0, 0, 0, 0, 0, 0 FROM crl WHERE issuer = ? AND shard = ? AND delta = 0
+		return t.CAS("INSERT INTO "+table+" ("+sharedColumns+`)
+			SELECT issuer, shard, 1, begun, 0, 0, 0, 0, 0, 0, 0, 0 FROM `+table+` WHERE issuer = ? AND shard = ? AND delta = 0
 			AND number = ? AND begun = ?
 			ON CONFLICT (issuer, shard, delta) DO UPDATE SET begun = excluded.begun`,
 			p.Issuer[:], int64(s.Shard), int64(s.Number), s.ThisUpdate.Unix())
@@ -48,10 +59,9 @@ func beginCRL(t *dbstore.Tx, p ca.BeginCRL, at *audit.StoredLeaf) error {
 		return err
 	}
 
-	return t.CAS(`INSERT INTO crl (issuer, shard, delta, begun, number, this_update, next_update, cover, renew, until,
-		base_number, base_cover)
+	return t.CAS("INSERT INTO "+table+" ("+sharedColumns+`)
 		VALUES (?, ?, 0, ?, 0, 0, 0, 0, 0, 0, 0, 0) ON CONFLICT (issuer, shard, delta) DO UPDATE SET begun = excluded.begun
-		WHERE crl.begun < excluded.begun OR crl.begun > ?`,
+		WHERE `+table+`.begun < excluded.begun OR `+table+`.begun > ?`,
 		p.Issuer[:], int64(s.Shard), s.ThisUpdate.Unix(), intent.Time.Unix())
 }
 
@@ -63,31 +73,48 @@ func putCRL(t *dbstore.Tx, p ca.PutCRL) error {
 	}
 
 	if p.Base == nil && !p.Delta {
-		if _, err := t.Exec("DELETE FROM crl WHERE issuer = ? AND shard = ? AND delta = 1", p.Issuer[:], int64(p.Shard)); err != nil {
-			return err
+		for _, table := range []string{"crl_state", "crl"} {
+			if _, err := t.Exec("DELETE FROM "+table+oneCRL, p.Issuer[:], int64(p.Shard), 1); err != nil {
+				return err
+			}
 		}
 	}
 
-	return t.CAS(`UPDATE crl SET number = ?, this_update = ?, next_update = ?, cover = ?, renew = ?, base_number = ?,
-		base_cover = ?, der = ?
-		WHERE issuer = ? AND shard = ? AND delta = ? AND number < ? AND begun = ?`,
-		int64(p.Number), p.ThisUpdate.Unix(), p.NextUpdate.Unix(), int64(p.Covers), p.Renew.Unix(), int64(base.Number),
-		int64(base.Covers), p.DER,
-		p.Issuer[:], int64(p.Shard), delta, int64(p.Number), p.ThisUpdate.Unix())
+	swap := func(table, contentColumn string, content []byte) error {
+		return t.CAS("UPDATE "+table+` SET number = ?, this_update = ?, next_update = ?, cover = ?, renew = ?, base_number = ?,
+			base_cover = ?, `+contentColumn+" = ?"+oneCRL+" AND number < ? AND begun = ?",
+			int64(p.Number), p.ThisUpdate.Unix(), p.NextUpdate.Unix(), int64(p.Covers), p.Renew.Unix(), int64(base.Number),
+			int64(base.Covers), content,
+			p.Issuer[:], int64(p.Shard), delta, int64(p.Number), p.ThisUpdate.Unix())
+	}
+	if t.RowKey() == nil {
+		return swap("crl", "der", p.DER)
+	}
+
+	if err := swap("crl_state", "digest", digestOf(p.DER)); err != nil {
+		return err
+	}
+	if err := copyShard(t, p.Issuer, int64(p.Shard)); err != nil {
+		return err
+	}
+	return t.Put("UPDATE crl SET der = ?"+oneCRL, p.DER, p.Issuer[:], int64(p.Shard), delta)
 }
 
 // raiseCRLs moves the numbers and dates of an issuer's CRLs past those that a recovery has lost.
 func raiseCRLs(t *dbstore.Tx, p ca.RaiseCRLs) error {
+	table := crlTable(t.RowKey())
 	err := t.CAS(
-		"UPDATE issuer SET crl_number = ? WHERE spki_hash = ? AND crl_number < ? AND NOT EXISTS (SELECT 1 FROM crl WHERE "+
+		"UPDATE issuer SET crl_number = ? WHERE spki_hash = ? AND crl_number < ? AND NOT EXISTS (SELECT 1 FROM "+table+" WHERE "+
 			"issuer = ? AND begun > ?)",
 		int64(p.Number), p.Issuer[:], int64(p.Number), p.Issuer[:], p.This.Unix())
 	if err != nil {
 		return err
 	}
 
-	_, err = t.Exec("UPDATE crl SET begun = ? WHERE issuer = ?", p.This.Unix(), p.Issuer[:])
-	return err
+	if _, err := t.Exec("UPDATE "+table+" SET begun = ? WHERE issuer = ?", p.This.Unix(), p.Issuer[:]); err != nil {
+		return err
+	}
+	return copyStates(t, "issuer = ?", p.Issuer[:])
 }
 
 // never is the renewal time of a shard whose CRL is no longer issued.
@@ -110,23 +137,34 @@ func crlRecord(scan func(...any) error) (*ca.CRLRecord, error) {
 	return &r, nil
 }
 
-func (s *Reader) crls(ctx context.Context, where string, args ...any) (out []ca.CRLRecord, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+func collectCRLs(into *[]ca.CRLRecord) func(*sql.Rows) error {
+	return func(rows *sql.Rows) error {
 		r, err := crlRecord(rows.Scan)
 		if err == nil {
-			out = append(out, *r)
+			*into = append(*into, *r)
 		}
 		return err
-	}, "SELECT "+crlColumns+"NULL FROM crl c "+where+" ORDER BY c.issuer, c.shard", args...)
+	}
+}
+
+func (s *Reader) crls(ctx context.Context, where string, args ...any) (out []ca.CRLRecord, err error) {
+	query := "SELECT " + crlColumns + "NULL FROM " + s.crlTable() + " c " + where + " ORDER BY c.issuer, c.shard"
+	err = s.db.Protected().Each(ctx, collectCRLs(&out), query, args...)
 	return out, err
 }
 
-// DueCRLs implements [ca.CRLRows]. It examines each shard that is still renewed, and never at its revocations one by one.
+func (s *Reader) crlTable() string { return crlTable(s.db.RowKey()) }
+
+// DueCRLs implements [ca.CRLRows]. It examines each shard, and never its revocations one by one.
+//
+// A shard ends when its serials have expired, and so also while somebody hides them. The revocation of a certificate that was still
+// valid then makes it due again.
 func (s *Reader) DueCRLs(ctx context.Context, now time.Time) ([]ca.CRLRecord, error) {
-	return s.crls(ctx, `LEFT JOIN crl d ON d.issuer = c.issuer AND d.shard = c.shard AND d.delta = 1 WHERE c.delta = 0 AND c.renew < ?
-		AND (c.renew <= ? OR d.number < c.number
-		OR EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.shard = c.shard AND r.leaf >= c.cover)
-		OR EXISTS (SELECT 1 FROM hold_released h WHERE h.issuer = c.issuer AND h.shard = c.shard AND h.leaf >= c.cover))`,
+	const revokedSince = "SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.shard = c.shard AND r.leaf >= c.cover"
+	return s.crls(ctx, "LEFT JOIN "+s.crlTable()+` d ON d.issuer = c.issuer AND d.shard = c.shard AND d.delta = 1 WHERE c.delta = 0
+		AND CASE WHEN c.renew < ? THEN c.renew <= ? OR d.number < c.number OR EXISTS (`+revokedSince+`)
+			OR EXISTS (SELECT 1 FROM hold_released h WHERE h.issuer = c.issuer AND h.shard = c.shard AND h.leaf >= c.cover)
+		ELSE EXISTS (`+revokedSince+" AND r.not_after >= c.this_update) END",
 		never, now.Unix())
 }
 
@@ -142,18 +180,27 @@ func (s *Reader) CRLs(ctx context.Context, issuer [32]byte) ([]ca.CRLRecord, err
 
 // CRL implements [ca.CRLRows].
 func (s *Reader) CRL(ctx context.Context, k ca.CRLKey, der bool) (*ca.CRLRecord, error) {
-	content := "NULL"
-	if der {
-		content = "c.der"
+	switch {
+	case !der:
+		return s.oneCRL(ctx, k, s.crlTable(), "NULL")
+	case s.db.RowKey() == nil:
+		return s.oneCRL(ctx, k, "crl", "c.der")
 	}
-	return crlRecord(s.db.QueryRow(ctx, "SELECT "+crlColumns+content+
-		" FROM crl c WHERE c.issuer = ? AND c.shard = ? AND c.delta = ?", k.Issuer[:], int64(k.Shard), column.Flag(k.Delta)).Scan)
+	return s.authenticCRL(ctx, k)
+}
+
+// oneCRL reads the row of a CRL, with the column content as its DER.
+func (s *Reader) oneCRL(ctx context.Context, k ca.CRLKey, table, content string) (*ca.CRLRecord, error) {
+	query := "SELECT " + crlColumns + content + " FROM " + table + " c" + oneCRL
+	return crlRecord(func(dest ...any) error {
+		return s.db.Protected().One(ctx, dest, query, k.Issuer[:], int64(k.Shard), column.Flag(k.Delta))
+	})
 }
 
 // OpenShard implements [ca.CRLRows].
 func (s *Reader) OpenShard(ctx context.Context, issuer [32]byte, limit int) (shard uint64, n int, err error) {
-	err = s.db.QueryRow(ctx,
-		"SELECT COALESCE(max(shard), 0) FROM crl WHERE issuer = ? AND delta = 0 AND (number > 0 OR shard = 0)", issuer[:]).Scan(&shard)
+	err = s.db.Protected().One(ctx, []any{&shard},
+		"SELECT COALESCE(max(shard), 0) FROM "+s.crlTable()+" WHERE issuer = ? AND delta = 0 AND (number > 0 OR shard = 0)", issuer[:])
 	if err != nil {
 		return 0, 0, dbstore.MapError(err)
 	}
@@ -164,25 +211,28 @@ func (s *Reader) OpenShard(ctx context.Context, issuer [32]byte, limit int) (sha
 
 // ShardEnds implements [ca.CRLRows].
 func (s *Reader) ShardEnds(ctx context.Context, issuer [32]byte, shard uint64) (time.Time, error) {
-	const query = `SELECT COALESCE(max(ends), 0) FROM (
-		SELECT max(not_after) AS ends FROM serial WHERE issuer = ? AND shard = ?
-		UNION ALL SELECT until FROM crl WHERE issuer = ? AND shard = ? AND delta = 0
+	shardKey := []any{issuer[:], int64(shard)}
+	var expires, listed int64
+	err := s.db.One(ctx, []any{&expires}, "SELECT COALESCE(max(not_after), 0) FROM serial WHERE issuer = ? AND shard = ?", shardKey...)
+	if err != nil {
+		return time.Time{}, err
+	}
+
+	query := `SELECT COALESCE(max(ends), 0) FROM (
+		SELECT until AS ends FROM ` + s.crlTable() + ` WHERE issuer = ? AND shard = ? AND delta = 0
 		UNION ALL SELECT max(until) FROM lasting_certificate WHERE issuer = ? AND shard = ?
 		UNION ALL SELECT max(listed_until) FROM revocation WHERE issuer = ? AND shard = ?) e`
-
-	var ends int64
-	err := s.db.QueryRow(ctx, query, slices.Repeat([]any{issuer[:], int64(shard)}, 4)...).Scan(&ends)
-	return time.Unix(ends, 0).UTC(), dbstore.MapError(err)
+	err = s.db.Protected().One(ctx, []any{&listed}, query, slices.Repeat(shardKey, 3)...)
+	return time.Unix(max(expires, listed), 0).UTC(), err
 }
 
 // LastCertificate implements [ca.CRLRows]. The expiry comes from the index; excluded certificates are rare. What was issued
 // before the issuer was adopted counts until the shard's own end, as not all of it is known.
 func (s *Reader) LastCertificate(ctx context.Context, issuer [32]byte, shard uint64, but string) (t time.Time, err error) {
 	var ends, until int64
-	err = s.db.QueryRow(ctx, "SELECT until FROM crl WHERE issuer = ? AND shard = ? AND delta = 0", issuer[:], int64(shard)).
-		Scan(&until)
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return t, dbstore.MapError(err)
+	err = s.db.Protected().One(ctx, []any{&until}, "SELECT until FROM "+s.crlTable()+oneCRL, issuer[:], int64(shard), 0)
+	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+		return t, err
 	}
 
 	err = s.db.QueryRow(ctx, `SELECT s.not_after FROM serial s JOIN certificate c ON c.issuer = s.issuer AND c.serial = s.serial
@@ -202,21 +252,27 @@ WHERE s.issuer = ? AND s.shard = ? AND c.profile <> ? ORDER BY s.not_after DESC 
 const stillListed = `(r.not_after >= ? OR r.listed_until >= ?
 	OR EXISTS (SELECT 1 FROM lasting_certificate k WHERE k.issuer = r.issuer AND k.serial = r.serial AND k.until >= ?))`
 
-// ListedRevocations calls fn for each revocation whose leaf is below size, and that CRLs list at a time.
+// ListedRevocations calls fn for each revocation whose leaf is below size, and that CRLs list at a time. fn must not query.
 func (s *Reader) ListedRevocations(ctx context.Context, size uint64, at time.Time, fn func(verify.RevocationRow) error) error {
-	return s.revocationRows(ctx, fn, "WHERE r.leaf < ? AND "+stillListed+" ORDER BY r.leaf", int64(size), at.Unix(), at.Unix(), at.Unix())
+	const query = `SELECT issuer, serial, leaf, reason, revoked_at, not_after, NULL, shard, shard, compromised_at, listed_until
+		FROM revocation r WHERE leaf < ? AND ` + stillListed + " ORDER BY leaf"
+
+	return s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
+		row, err := revocationRow(rows.Scan)
+		if err != nil {
+			return err
+		}
+		return fn(row)
+	}, query, int64(size), at.Unix(), at.Unix(), at.Unix())
 }
 
 // Revocations implements [ca.CRLRows].
 func (s *Reader) Revocations(
 	ctx context.Context, issuer [32]byte, shard uint64, at time.Time,
 ) (covers uint64, revoked []ca.RevokedSerial, err error) {
-	err = s.db.Snapshot(ctx, func(snap *dbstore.DB) error {
-		if err := snap.QueryRow(ctx, "SELECT size FROM ledger_head WHERE id = 1").Scan(&covers); err != nil {
-			return dbstore.MapError(err)
-		}
-
-		revoked, err = NewReader(snap, Cache{}).revokedSerials(ctx,
+	err = s.db.Protected().Read(ctx, func(rows *dbstore.DB, ledgerSize uint64) error {
+		covers = ledgerSize
+		revoked, err = revokedSerials(ctx, rows.Each,
 			`SELECT serial, reason, revoked_at, compromised_at, leaf FROM revocation r WHERE issuer = ? AND shard = ?
 			AND `+stillListed+` ORDER BY leaf`,
 			issuer[:], int64(shard), at.Unix(), at.Unix(), at.Unix())
@@ -227,13 +283,13 @@ func (s *Reader) Revocations(
 
 // Released implements [ca.CRLRows].
 func (s *Reader) Released(ctx context.Context, issuer [32]byte, shard, from, to uint64) ([]ca.RevokedSerial, error) {
-	return s.revokedSerials(ctx,
+	return revokedSerials(ctx, s.db.Protected().Each,
 		"SELECT serial, 8, 0, 0, leaf FROM hold_released WHERE issuer = ? AND shard = ? AND leaf >= ? AND leaf < ? ORDER BY leaf",
 		issuer[:], int64(shard), int64(from), int64(min(to, math.MaxInt64)))
 }
 
-func (s *Reader) revokedSerials(ctx context.Context, query string, args ...any) (out []ca.RevokedSerial, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+func revokedSerials(ctx context.Context, each cache.Each, query string, args ...any) (out []ca.RevokedSerial, err error) {
+	err = each(ctx, func(rows *sql.Rows) error {
 		var r ca.RevokedSerial
 		var at, since int64
 		if err := rows.Scan(&r.Serial, &r.Reason, &at, &since, &r.Leaf); err != nil {
@@ -265,21 +321,29 @@ func (s *Reader) AllCertificatesWithKey(
 func (s *Reader) certificatesWithKey(
 	ctx context.Context, spki [32]byte, at time.Time, after int64, limit int, revokedToo bool,
 ) (out []ca.StoredCertificate, err error) {
+	counts := func(c *ca.StoredCertificate) bool {
+		return revokedToo || c.Revoked == nil || c.Revoked.Reason == ca.CertificateHold
+	}
+
+	// What is found here may be revoked for its key, so the key is taken from the certificate, and not from the index that led to it.
 	if after < 0 {
-		out, err = s.ForeignMatching(ctx, `i.done < 0 AND i.spki_hash = ? AND f.not_after >= ? AND i.done > ?
-			AND (r.serial IS NULL OR r.reason = ? OR ? = 1) ORDER BY i.done LIMIT ?`,
-			spki[:], at.Unix(), after, int(ca.CertificateHold), column.Flag(revokedToo), limit)
+		wanted := func(c *ca.StoredCertificate) bool {
+			id, _ := revokedKey(c.DER)
+			return bytes.Equal(id, keyID(spki)) && counts(c)
+		}
+		out, err = firstOf(limit, after, wanted, func(after int64, size int) (page, error) {
+			const ofKey = "i.done < 0 AND i.spki_hash = ? AND f.not_after >= ? AND i.done > ? ORDER BY i.done LIMIT ?"
+			return s.readForeignPage(ctx, ofKey, spki[:], at.Unix(), after, size)
+		})
 		if err != nil {
 			return nil, err
 		}
-		if len(out) == limit {
-			return out, nil
-		}
 	}
 
-	here, err := s.stored(s.certificates(ctx).Where(`certificate.spki_hash = ? AND certificate.not_after >= ? AND certificate.done > ?
-		AND (revocation.serial IS NULL OR revocation.reason = ? OR ? = 1)`,
-		spki[:], at.Unix(), max(0, after), int(ca.CertificateHold), column.Flag(revokedToo)).
-		Order("certificate.done").Limit(limit - len(out)))
+	wanted := func(c *ca.StoredCertificate) bool { return c.SPKI == spki && counts(c) }
+	here, err := firstOf(limit-len(out), max(0, after), wanted, func(after int64, size int) (page, error) {
+		const ofKey = "c.spki_hash = ? AND c.not_after >= ? AND c.done > ? ORDER BY c.done LIMIT ?"
+		return s.readPage(ctx, ofKey, spki[:], at.Unix(), after, size)
+	})
 	return append(out, here...), err
 }

@@ -10,7 +10,6 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore"
 	"chancery/dbstore/internal/column"
 )
 
@@ -29,16 +28,22 @@ func (s *Reader) ExportOrphans(ctx context.Context, size uint64, fn func(intent 
 }
 
 // Evidence returns the record of what an intent to sign a certificate is based on, or an error that wraps audit.ErrNotFound
-// if none was kept.
+// if there is none: ca.ErrEvidenceGone, unless it is certain that none was kept.
 func (s *Reader) Evidence(ctx context.Context, issuer [32]byte, serial []byte) (record []byte, err error) {
-	err = s.db.QueryRow(ctx, "SELECT evidence FROM serial WHERE issuer = ? AND serial = ?", issuer[:], serial).Scan(&record)
-	if errors.Is(err, sql.ErrNoRows) {
+	one := func(dest []any, query string, args ...any) error { return s.db.One(ctx, dest, query, args...) }
+	row, err := readSerial(s.db.RowKey(), one, issuer, serial)
+	switch {
+	case errors.Is(err, errForgedSerial):
+		s.noteForged(serialTable)
+		return nil, ca.ErrEvidenceGone
+	case errors.Is(err, audit.ErrNotFound):
 		return archived{s.db}.Evidence(ctx, issuer, serial)
-	}
-	if err == nil && record == nil {
+	case err != nil:
+		return nil, err
+	case len(row.evidence) == 0:
 		return nil, audit.ErrNotFound
 	}
-	return record, dbstore.MapError(err)
+	return row.evidence, nil
 }
 
 // ArchivedEntries implements [ca.CertificateRows].
@@ -55,7 +60,7 @@ func (s *Reader) ArchivedEntries(ctx context.Context) (n uint64, err error) {
 
 // CertificatesAfter returns certificates whose done entry is above after, in that order, at most limit.
 func (s *Reader) CertificatesAfter(ctx context.Context, after uint64, limit int) ([]ca.StoredCertificate, error) {
-	page, err := s.stored(s.certificates(ctx).Where("certificate.done > ?", int64(after)).Order("certificate.done").Limit(limit))
+	page, err := s.Above(ctx, after, limit)
 	if err != nil {
 		return nil, err
 	}

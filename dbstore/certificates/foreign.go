@@ -12,6 +12,7 @@ import (
 	"chancery/ca"
 	"chancery/dbstore"
 	"chancery/dbstore/internal/column"
+	"chancery/dbstore/internal/tagged"
 	"chancery/internal/certfile"
 )
 
@@ -79,7 +80,7 @@ func certificatesIn(ders []byte) (out [][]byte, err error) {
 const FirstForeign = -1 << 62
 
 // carryRevocation stores a revocation of what was issued elsewhere.
-func (w writer) carryRevocation(t *dbstore.Tx, p ca.CarryRevocation, at *audit.StoredLeaf) error {
+func carryRevocation(t *dbstore.Tx, p ca.CarryRevocation, at *audit.StoredLeaf) error {
 	if p.Foreign {
 		var here int
 		if err := t.Row([]any{&here}, "SELECT count(*) FROM serial WHERE issuer = ? AND serial = ?", p.Issuer[:], p.Serial); err != nil {
@@ -91,12 +92,12 @@ func (w writer) carryRevocation(t *dbstore.Tx, p ca.CarryRevocation, at *audit.S
 	}
 
 	row := ca.RevokeSerial{Issuer: p.Issuer, Serial: p.Serial, Reason: p.Reason, At: p.At, Since: p.Since, ListedUntil: p.ListedUntil}
-	return w.putRevocation(t, row, p.NotAfter.Unix(), int64(p.Shard), at)
+	return putRevocation(t, row, p.NotAfter.Unix(), int64(p.Shard), p.DER, at)
 }
 
 // adoptions reads the extra data of adopted issuers.
-func (s *Reader) adoptions(ctx context.Context, issuers []ca.IssuerRecord) error {
-	return s.db.Each(ctx, func(r *sql.Rows) error {
+func adoptions(ctx context.Context, db *dbstore.DB, issuers []ca.IssuerRecord) error {
+	return db.Each(ctx, func(r *sql.Rows) error {
 		var of, above []byte
 		var points string
 		if err := r.Scan(&of, &above, &points); err != nil {
@@ -122,43 +123,64 @@ func (s *Reader) adoptions(ctx context.Context, issuers []ca.IssuerRecord) error
 // Foreign implements [ca.CertificateRows].
 func (s *Reader) Foreign(ctx context.Context, issuer [32]byte, serial []byte) (*ca.StoredCertificate, error) {
 	found, err := s.ForeignMatching(ctx, "f.issuer = ? AND f.serial = ?", issuer[:], serial)
-	if err == nil && len(found) == 0 {
-		err = audit.ErrNotFound
-	}
 	if err != nil {
 		return nil, err
+	}
+	if len(found) == 0 || !hasSerial(&found[0], issuer, serial) {
+		return nil, audit.ErrNotFound
 	}
 	return &found[0], nil
 }
 
-// ForeignMatching reads certificates that other CAs issued; where is over foreign_certificate f,
-// inventory i and revocation r.
-func (s *Reader) ForeignMatching(ctx context.Context, where string, args ...any) (out []ca.StoredCertificate, err error) {
+// PutForeign stores a certificate that another CA issued, and reports whether that was news. One that is known is unchanged, unless
+// only its serial was known.
+func PutForeign(t *dbstore.Tx, issuer [32]byte, c ca.ForeignCertificate) (changed bool, err error) {
+	values := []any{issuer[:], c.Serial, c.NotAfter.Unix(), c.DER}
+	n, err := t.Exec(`INSERT INTO foreign_certificate (issuer, serial, not_after, der, tag) VALUES (?, ?, ?, ?, ?)
+		ON CONFLICT (issuer, serial) DO UPDATE SET not_after = excluded.not_after, der = excluded.der, tag = excluded.tag
+		WHERE foreign_certificate.der IS NULL AND excluded.der IS NOT NULL`,
+		append(values, foreignTable.Tag(t.RowKey(), values...))...)
+	return n > 0, err
+}
+
+// ForeignMatching reads authentic certificates that other CAs issued; where is over foreign_certificate f and inventory i.
+func (s *Reader) ForeignMatching(ctx context.Context, where string, args ...any) ([]ca.StoredCertificate, error) {
+	p, err := s.readForeignPage(ctx, where, args...)
+	return p.certs, err
+}
+
+func (s *Reader) readForeignPage(ctx context.Context, where string, args ...any) (p page, err error) {
+	key := s.db.RowKey()
 	err = s.db.Each(ctx, func(r *sql.Rows) error {
 		var c ca.StoredCertificate
-		var issuer []byte
+		var issuer, tag []byte
 		var end int64
-		var place sql.NullInt64
-		var revoked revocationColumns
-		if err := r.Scan(&issuer, &c.Serial, &end, &c.DER, &place, &revoked.reason, &revoked.at, &revoked.since); err != nil {
+		if err := r.Scan(&issuer, &c.Serial, &end, &c.DER, &c.Place, &tag); err != nil {
 			return err
 		}
-		c.Issuer, c.NotAfter, c.Place = column.Hash32(issuer), time.Unix(end, 0).UTC(), place.Int64
-		c.Revoked = revoked.revocation()
+		c.Issuer = column.Hash32(issuer)
+		c.NotAfter = time.Unix(end, 0).UTC()
 
-		out = append(out, c)
+		p.read++
+		p.last = c.Place
+		if foreignTable.Authentic(key, tag, issuer, c.Serial, end, c.DER) {
+			p.certs = append(p.certs, c)
+		}
 		return nil
-	}, `SELECT f.issuer, f.serial, f.not_after, f.der, i.done, r.reason, r.revoked_at, r.compromised_at FROM foreign_certificate f
-		LEFT JOIN inventory i ON i.done < 0 AND i.serial = f.serial AND i.issuer = f.issuer
-		LEFT JOIN revocation r ON r.issuer = f.issuer AND r.serial = f.serial WHERE `+where, args...)
+	}, "SELECT f.issuer, f.serial, f.not_after, f.der, COALESCE(i.done, 0), "+tagged.Column(key, "f.tag")+` FROM foreign_certificate f
+		LEFT JOIN inventory i ON i.done < 0 AND i.serial = f.serial AND i.issuer = f.issuer WHERE `+where, args...)
+	if err != nil {
+		return page{}, err
+	}
 
-	return out, err
+	if len(p.certs) < p.read {
+		s.noteForged(foreignTable)
+	}
+	return p, s.addRevocations(ctx, p.certs)
 }
 
 // ForeignRevocations implements [ca.IssuerRows].
 func (s *Reader) ForeignRevocations(ctx context.Context, issuer [32]byte) (n int, err error) {
-	err = s.db.QueryRow(ctx,
-		"SELECT count(*) FROM foreign_certificate f JOIN revocation r ON r.issuer = f.issuer AND r.serial = f.serial WHERE f.issuer = ?",
-		issuer[:]).Scan(&n)
-	return n, dbstore.MapError(err)
+	err = s.db.Protected().One(ctx, []any{&n}, "SELECT count(*) FROM revocation WHERE issuer = ?", issuer[:])
+	return n, err
 }

@@ -3,6 +3,7 @@ package certificates
 import (
 	"context"
 	"database/sql"
+	"slices"
 	"time"
 
 	"chancery/audit"
@@ -33,9 +34,17 @@ type issuerRow struct {
 func (issuerRow) TableName() string { return "issuer" }
 
 // Issuers implements [ca.IssuerRows].
-func (s *Reader) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
+func (s *Reader) Issuers(ctx context.Context) (out []ca.IssuerRecord, err error) {
+	err = s.db.Protected().Read(ctx, func(rows *dbstore.DB, _ uint64) error {
+		out, err = readIssuers(ctx, rows)
+		return err
+	})
+	return out, err
+}
+
+func readIssuers(ctx context.Context, db *dbstore.DB) ([]ca.IssuerRecord, error) {
 	var rows []issuerRow
-	if err := s.db.ORM(ctx).Order("name").Find(&rows).Error; err != nil {
+	if err := db.ORM(ctx).Order("name").Find(&rows).Error; err != nil {
 		return nil, dbstore.MapError(err)
 	}
 
@@ -45,7 +54,7 @@ func (s *Reader) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
 		copy(out[i].SPKI[:], r.SpkiHash)
 	}
 
-	err := s.db.Each(ctx, func(r *sql.Rows) error {
+	err := db.Each(ctx, func(r *sql.Rows) error {
 		var of, above []byte
 		var c ca.CrossCertificate
 		err := r.Scan(&of, &c.By, &c.DER, &above)
@@ -66,17 +75,17 @@ func (s *Reader) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
 	}, "SELECT spki_hash, signed_by, der, above FROM issuer_cross ORDER BY leaf")
 
 	if err == nil {
-		err = s.adoptions(ctx, out)
+		err = adoptions(ctx, db, out)
 	}
 	if err == nil {
-		err = s.subordinates(ctx, out)
+		err = subordinates(ctx, db, out)
 	}
 	return out, err
 }
 
 // subordinates gives each issuer the certificates of CAs whose keys are elsewhere.
-func (s *Reader) subordinates(ctx context.Context, issuers []ca.IssuerRecord) error {
-	return s.db.Each(ctx, func(r *sql.Rows) error {
+func subordinates(ctx context.Context, db *dbstore.DB, issuers []ca.IssuerRecord) error {
+	return db.Each(ctx, func(r *sql.Rows) error {
 		var by []byte
 		var row ca.PutSubordinate
 		if err := r.Scan(&by, &row.Name, &row.DER); err != nil {
@@ -101,14 +110,19 @@ func putSubordinate(t *dbstore.Tx, p ca.PutSubordinate, place int64) error {
 
 // PendingIssuers implements [ca.Storage].
 func (s *Reader) PendingIssuers(ctx context.Context) (out []ca.PendingIssuer, err error) {
-	err = s.db.Each(ctx, func(r *sql.Rows) error {
+	open, err := s.db.Numbers(ctx, "SELECT idx FROM ledger_open")
+	if err != nil {
+		return nil, err
+	}
+
+	err = s.db.Protected().Each(ctx, func(r *sql.Rows) error {
 		var p ca.PendingIssuer
 		err := r.Scan(&p.Intent, &p.Name, &p.KeyName, &p.Parent, &p.Profile, &p.Requester, &p.TBS)
-		out = append(out, p)
+		if slices.Contains(open, p.Intent) {
+			out = append(out, p)
+		}
 		return err
-	},
-		"SELECT p.intent, p.name, p.key_name, p.parent, p.profile, p.requester, p.tbs FROM issuer_pending AS p JOIN ledger_open AS o ON "+
-			"o.idx = p.intent ORDER BY p.intent")
+	}, "SELECT intent, name, key_name, parent, profile, requester, tbs FROM issuer_pending ORDER BY intent")
 	return out, err
 }
 

@@ -3,31 +3,33 @@ package certificates
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"time"
 
+	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/responder"
 	"chancery/dbstore"
-	"chancery/dbstore/internal/column"
 )
 
-// SerialState implements [ca.CertificateRows]. One statement sees one snapshot.
+// SerialState implements [ca.CertificateRows]. The revocation is read last, so that "good" was true at that moment.
 func (s *Reader) SerialState(ctx context.Context, issuer [32]byte, serial []byte) (out ca.SerialState, err error) {
-	var ends, shard sql.NullInt64
+	c, err := s.findRow(ctx, issuer, serial)
+	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+		return out, err
+	}
+	if err == nil {
+		out = ca.SerialState{Issued: true, Ends: c.NotAfter}
+	}
+
 	var revoked revocationColumns
-	err = s.db.QueryRow(ctx, `SELECT (SELECT not_after FROM certificate WHERE issuer = ? AND serial = ?), r.reason, r.revoked_at,
-		r.compromised_at, r.shard FROM (SELECT 1 AS one) AS o LEFT JOIN revocation AS r ON r.issuer = ? AND r.serial = ?`,
-		issuer[:], serial, issuer[:], serial).Scan(&ends, &revoked.reason, &revoked.at, &revoked.since, &shard)
-	if err != nil {
-		return out, dbstore.MapError(err)
+	err = s.db.Protected().One(ctx, []any{&revoked.reason, &revoked.at, &revoked.since, &out.Shard},
+		"SELECT reason, revoked_at, compromised_at, shard FROM revocation WHERE issuer = ? AND serial = ?", issuer[:], serial)
+	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+		return ca.SerialState{}, err
 	}
 
-	if ends.Valid {
-		out.Issued, out.Ends = true, time.Unix(ends.Int64, 0).UTC()
-	}
 	out.Revoked = revoked.revocation()
-	out.Shard = uint64(shard.Int64)
-
 	return out, nil
 }
 
@@ -44,10 +46,18 @@ func beginOCSP(t *dbstore.Tx, p responder.BeginBatch) error {
 func putOCSP(t *dbstore.Tx, p responder.PutBatch) error {
 	this, next, renew := p.ThisUpdate.Unix(), p.NextUpdate.Unix(), p.Renew.Unix()
 	for _, a := range p.Answers {
-		_, err := t.Exec(`INSERT INTO ocsp_answer (issuer, serial, this_update, next_update, renew, der)
+		// The database must not even see such a response: anyone could staple it.
+		revoked, err := IsRevoked(t, p.Issuer, a.Serial)
+		if err != nil {
+			return err
+		}
+		if revoked {
+			continue
+		}
+
+		err = t.Put(`INSERT INTO ocsp_answer (issuer, serial, this_update, next_update, renew, der)
 			SELECT issuer, serial, COALESCE(?, done), COALESCE(?, done), COALESCE(?, done), COALESCE(?, der) FROM certificate AS c
 			WHERE issuer = ? AND serial = ?
-				AND NOT EXISTS (SELECT 1 FROM revocation AS r WHERE r.issuer = c.issuer AND r.serial = c.serial)
 			ON CONFLICT (issuer, serial) DO UPDATE SET this_update = excluded.this_update, next_update = excluded.next_update, renew =
 			excluded.renew, der = excluded.der`,
 			this, next, renew, a.DER, p.Issuer[:], a.Serial)
@@ -81,53 +91,60 @@ func (s *Reader) OCSPDue(ctx context.Context, issuer [32]byte, after uint64, now
 	}
 	due.Mark = max(due.Mark, after)
 
-	// Those that are due, or else those made by a clock that had run far ahead.
-	for _, when := range []struct {
-		renew string
-		at    time.Time
-	}{{"<=", now}, {">", now.Add(farAhead)}} {
-		err = s.db.Each(ctx, func(r *sql.Rows) error {
-			var serial []byte
-			var ends int64
-			var revoked bool
-			if err := r.Scan(&serial, &ends, &revoked); err != nil {
-				return err
-			}
+	// A response says "good", so only an authentic certificate and the protected revocations can make one due.
+	isGood := func(c *ca.StoredCertificate) bool {
+		return c.Issuer == issuer && c.NotAfter.Unix() > now.Unix() && c.Revoked == nil
+	}
 
-			if ends > now.Unix() && !revoked {
+	// Those that are due, or else those made by a clock that had run far ahead.
+	serials, err := s.answersToRenew(ctx, issuer, "<=", now, limit)
+	if err == nil && len(serials) == 0 {
+		serials, err = s.answersToRenew(ctx, issuer, ">", now.Add(farAhead), limit)
+	}
+	if err != nil {
+		return due, err
+	}
+
+	if len(serials) > 0 {
+		found, _, err := s.BySerials(ctx, [][32]byte{issuer}, serials)
+		if err != nil {
+			return due, err
+		}
+
+		good := map[string]bool{}
+		for i, c := range found {
+			good[string(c.Serial)] = isGood(&found[i])
+		}
+		for _, serial := range serials {
+			if good[string(serial)] {
 				due.Serials = append(due.Serials, serial)
 			} else {
 				due.Over = append(due.Over, serial)
 			}
-
-			return nil
-		}, `SELECT o.serial, c.not_after, EXISTS (SELECT 1 FROM revocation AS r WHERE r.issuer = o.issuer AND r.serial = o.serial)
-			FROM ocsp_answer AS o JOIN certificate AS c ON c.issuer = o.issuer AND c.serial = o.serial
-			WHERE o.issuer = ? AND o.renew `+when.renew+` ? ORDER BY o.renew LIMIT ?`, issuer[:], when.at.Unix(), limit)
-		if err != nil || len(due.Serials)+len(due.Over) > 0 {
-			return due, err
 		}
+		return due, nil
 	}
 
 	// All issuers' certificates are scanned, so that the mark advances whichever issuer is active.
-	err = s.db.Each(ctx, func(r *sql.Rows) error {
-		var of, serial []byte
-		var ends int64
-		var revoked bool
-		if err := r.Scan(&due.Mark, &of, &serial, &ends, &revoked); err != nil {
-			return err
+	found, err := s.Above(ctx, due.Mark, limit)
+	for i, c := range found {
+		due.Mark = c.Done
+		if isGood(&found[i]) {
+			due.Serials = append(due.Serials, c.Serial)
 		}
-
-		if column.Hash32(of) == issuer && ends > now.Unix() && !revoked {
-			due.Serials = append(due.Serials, serial)
-		}
-
-		return nil
-	}, `SELECT c.done, c.issuer, c.serial, c.not_after, EXISTS (SELECT 1 FROM revocation AS r WHERE r.issuer = c.issuer
-		AND r.serial = c.serial)
-		FROM certificate AS c WHERE c.done > ? ORDER BY c.done LIMIT ?`, int64(due.Mark), limit)
-
+	}
 	return due, err
+}
+
+// answersToRenew returns the serials of the responses whose time for renewal compares to at in the given way, earliest first.
+func (s *Reader) answersToRenew(
+	ctx context.Context, issuer [32]byte, comparison string, at time.Time, limit int,
+) (serials [][]byte, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+		serials = append(serials, nil)
+		return rows.Scan(&serials[len(serials)-1])
+	}, "SELECT serial FROM ocsp_answer WHERE issuer = ? AND renew "+comparison+" ? ORDER BY renew LIMIT ?", issuer[:], at.Unix(), limit)
+	return serials, err
 }
 
 // PresignedOCSP implements [responder.Storage].

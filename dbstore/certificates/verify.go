@@ -79,7 +79,7 @@ func (s *Reader) SerialRows(ctx context.Context, fn func(verify.SerialRow) error
 
 // IssuerRows implements [verify.CertificateReader].
 func (s *Reader) IssuerRows(ctx context.Context, fn func(verify.IssuerRow) error) error {
-	recs, err := s.Issuers(ctx)
+	recs, err := readIssuers(ctx, s.db)
 	for _, r := range recs {
 		row := verify.IssuerRow{Name: r.Name, SPKI: r.SPKI, DER: r.DER, CRLNumber: r.CRLNumber}
 		if r.Adoption != nil {

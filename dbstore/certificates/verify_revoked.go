@@ -117,7 +117,8 @@ func (s *Reader) BlockedRow(ctx context.Context, spki [32]byte) (verify.BlockedR
 
 // CRLRows implements [verify.RevocationReader].
 func (s *Reader) CRLRows(ctx context.Context, fn func(verify.CRLRow) error) error {
-	list, err := s.crls(ctx, "")
+	var list []ca.CRLRecord
+	err := s.db.Each(ctx, collectCRLs(&list), "SELECT "+crlColumns+"NULL FROM crl c ORDER BY c.issuer, c.shard")
 	for _, r := range list {
 		if err := fn(verify.CRLRow{
 			Issuer: r.Issuer,
@@ -134,7 +135,16 @@ func (s *Reader) CRLRows(ctx context.Context, fn func(verify.CRLRow) error) erro
 	return err
 }
 
+// Unchecked is the reader for the verifier, which must see a forged CRL to say what is wrong with it, and to have it replaced.
+type Unchecked struct{ *Reader }
+
 // CRLBytes implements [verify.RevocationReader].
+func (u Unchecked) CRLBytes(ctx context.Context, issuer [32]byte, shard uint64, delta bool) (der []byte, err error) {
+	err = u.db.QueryRow(ctx, "SELECT der FROM crl"+oneCRL, issuer[:], int64(shard), column.Flag(delta)).Scan(&der)
+	return der, dbstore.MapError(err)
+}
+
+// CRLBytes returns the DER of the newest CRL of a shard, or nil if it has none yet.
 func (s *Reader) CRLBytes(ctx context.Context, issuer [32]byte, shard uint64, delta bool) ([]byte, error) {
 	r, err := s.CRL(ctx, ca.CRLKey{Issuer: issuer, Shard: shard, Delta: delta}, true)
 	if err != nil {

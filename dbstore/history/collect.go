@@ -4,43 +4,17 @@ import (
 	"context"
 	"crypto/sha256"
 	"database/sql"
-	"encoding/hex"
-	"fmt"
-	"strings"
 	"time"
 
 	"chancery/audit"
 	"chancery/audit/archive"
-	"chancery/dbstore/internal/column"
-	"chancery/internal/certfile"
+	"chancery/dbstore/certificates"
 )
 
 // Collect adds to the entries of a stretch what belongs to them, and the orders that had ended by a time.
 func (r *Reader) Collect(ctx context.Context, c *archive.Contents, ended time.Time) (err error) {
 	from, to := int64(c.From), int64(c.To())
-	err = r.db.Each(ctx, func(rows *sql.Rows) error {
-		var cert archive.Certificate
-		var issuer, serial []byte
-		var names string
-		if err := rows.Scan(&cert.Done, &cert.Intent, &issuer, &serial, &cert.Profile, &cert.Requester, &names, &cert.DER); err != nil {
-			return err
-		}
-
-		parsed, err := certfile.Parse(cert.DER)
-		if err != nil {
-			return fmt.Errorf("%w: the certificate of entry %d: %w", audit.ErrTampered, cert.Done, err)
-		}
-		if !column.NamesAgree(names, parsed) { // no entry records this column, and the copy is for good
-			return fmt.Errorf("%w: the certificate of entry %d is listed under other names", audit.ErrTampered, cert.Done)
-		}
-
-		copy(cert.Issuer[:], issuer)
-		cert.Serial = hex.EncodeToString(serial)
-		cert.Names = strings.FieldsFunc(names, func(r rune) bool { return r == ',' })
-		c.Certificates = append(c.Certificates, cert)
-		return nil
-	}, "SELECT done, intent, issuer, serial, profile, requester, names, der FROM certificate WHERE done >= ? AND done < ? ORDER BY done",
-		from, to)
+	c.Certificates, err = certificates.NewReader(r.db, certificates.Cache{}).ForArchive(ctx, from, to)
 	if err != nil {
 		return err
 	}
@@ -91,7 +65,8 @@ func (r *Reader) collectEvidence(ctx context.Context, c *archive.Contents) error
 
 // Expired returns the next certificates that may leave: those of archived entries that expired before a time, by expiry and done
 // entry, after the given one. Certificates stay if they are revoked, or for a key of the cluster, or if their entries stay.
-// One for signatures stays for as long as a CRL would list it, so that it can still be revoked.
+// One for signatures stays for as long as a CRL would list it, so that it can still be revoked. These are only candidates:
+// the deletion checks each again, by what is authentic.
 func (r *Reader) Expired(ctx context.Context, archived uint64, before time.Time, after archive.Expired, limit int) (
 	out []archive.Expired, err error,
 ) {

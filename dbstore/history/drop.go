@@ -2,27 +2,47 @@ package history
 
 import (
 	"errors"
+	"time"
 
 	"chancery/audit"
 	"chancery/audit/archive"
+	"chancery/ca"
 	"chancery/dbstore"
 	"chancery/dbstore/certificates"
 	"chancery/dbstore/inventory"
 )
 
 func dropSerial(t *dbstore.Tx, p archive.DropSerial) error {
-	_, err := t.Exec(`DELETE FROM serial WHERE issuer = ? AND serial = ? AND intent = ?
-		AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = serial.issuer AND r.serial = serial.serial)`,
-		p.Issuer[:], p.Serial, int64(p.Intent))
+	revoked, err := certificates.IsRevoked(t, p.Issuer, p.Serial)
+	if err != nil {
+		return err
+	}
+	if revoked {
+		return nil
+	}
+
+	_, err = t.Exec("DELETE FROM serial WHERE issuer = ? AND serial = ? AND intent = ?", p.Issuer[:], p.Serial, int64(p.Intent))
 	return err
+}
+
+// mustStay reports whether a certificate had not expired before a time, is revoked, or could still be.
+func mustStay(t *dbstore.Tx, c *ca.StoredCertificate, before time.Time) (bool, error) {
+	if !c.NotAfter.Before(before) {
+		return true, nil
+	}
+
+	err := t.Row([]any{new(int)}, `SELECT 1 FROM revocation WHERE issuer = ? AND serial = ?
+		UNION ALL SELECT 1 FROM lasting_certificate WHERE issuer = ? AND serial = ? AND until >= ?`,
+		c.Issuer[:], c.Serial, c.Issuer[:], c.Serial, before.Unix())
+	if errors.Is(err, audit.ErrNotFound) {
+		return false, nil
+	}
+	return true, err
 }
 
 func dropCertificates(t *dbstore.Tx, p archive.DropCertificates) error {
 	for _, done := range p.Done {
-		var issuer, serial, spki []byte
-		err := t.Row([]any{&issuer, &serial, &spki}, `DELETE FROM certificate WHERE done = ?
-			AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = certificate.issuer AND r.serial = certificate.serial)
-			RETURNING issuer, serial, spki_hash`, int64(done))
+		c, err := certificates.Find(t, "c.done = ?", int64(done))
 		if errors.Is(err, audit.ErrNotFound) {
 			continue
 		}
@@ -30,13 +50,23 @@ func dropCertificates(t *dbstore.Tx, p archive.DropCertificates) error {
 			return err
 		}
 
+		stays, err := mustStay(t, c, p.Before)
+		if err != nil {
+			return err
+		}
+		if stays || c.Done != done {
+			continue
+		}
+
+		issuer, serial := c.Issuer[:], c.Serial
 		type statement struct {
 			query string
 			args  []any
 		}
 		statements := []statement{
+			{"DELETE FROM certificate WHERE done = ?", []any{int64(done)}},
 			{"INSERT INTO archive_trace (hash, begins) VALUES (?, ?), (?, ?) ON CONFLICT DO NOTHING",
-				[]any{certificates.TraceOf(issuer, serial), int64(p.Stretch), certificates.TraceOf(spki), certificates.KeyTrace}},
+				[]any{certificates.TraceOf(issuer, serial), int64(p.Stretch), certificates.TraceOf(c.SPKI[:]), certificates.KeyTrace}},
 			{"DELETE FROM serial WHERE issuer = ? AND serial = ?", []any{issuer, serial}},
 			{"DELETE FROM lasting_certificate WHERE issuer = ? AND serial = ?", []any{issuer, serial}},
 			{"DELETE FROM ocsp_answer WHERE issuer = ? AND serial = ?", []any{issuer, serial}},

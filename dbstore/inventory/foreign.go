@@ -25,10 +25,7 @@ func (w writer) putForeign(t *dbstore.Tx, p ca.PutForeign) error {
 	var rows []ca.InventoryRow
 	listed := map[string]bool{}
 	for i, c := range p.Certificates {
-		n, err := t.Exec(`INSERT INTO foreign_certificate (issuer, serial, not_after, der) VALUES (?, ?, ?, ?)
-			ON CONFLICT (issuer, serial) DO UPDATE SET not_after = excluded.not_after, der = excluded.der
-			WHERE foreign_certificate.der IS NULL AND excluded.der IS NOT NULL`,
-			p.Issuer[:], c.Serial, c.NotAfter.Unix(), c.DER)
+		changed, err := certificates.PutForeign(t, p.Issuer, c)
 		if err != nil {
 			return err
 		}
@@ -38,7 +35,7 @@ func (w writer) putForeign(t *dbstore.Tx, p ca.PutForeign) error {
 		switch {
 		case err != nil && !errors.Is(err, audit.ErrNotFound):
 			return err
-		case err == nil && n == 0 || listed[string(c.Serial)]:
+		case err == nil && !changed || listed[string(c.Serial)]:
 			continue
 		case err == nil: // its names are known from now on
 			if err := Unlist(t, place); err != nil {

@@ -24,7 +24,7 @@ func (s *Reader) NotInInventory(ctx context.Context, limit int) (u ca.Unlisted, 
 		return u, dbstore.MapError(err)
 	}
 	u.Names = s.db.HasTextIndex() && !s.db.Postgres() && text < u.After
-	u.Certificates, err = s.certs.Matching(ctx, "c.done > ? ORDER BY c.done LIMIT ?", int64(u.After), limit)
+	u.Certificates, err = s.certs.Above(ctx, u.After, limit)
 	return u, err
 }
 

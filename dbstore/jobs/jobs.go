@@ -9,12 +9,18 @@ import (
 
 	"chancery/dbstore"
 	"chancery/dbstore/internal/column"
+	"chancery/dbstore/internal/tagged"
 	"chancery/ops/jobs"
 )
+
+// table has tags because a notice's payload is sent as it is, with the CA's signature or from its mail account.
+var table = tagged.Table{Name: "jobs", Columns: "kind, job_key, payload"}
 
 // Noun declares the projections that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
+		Adopt:  table.Adopt,
+		Checks: []dbstore.TableCheck{table.Check()},
 		Writers: []dbstore.Writer{
 			dbstore.Write(putJob).KeepsCache(),
 			dbstore.Write(claim).KeepsCache(),
@@ -115,18 +121,19 @@ func putJob(t *dbstore.Tx, p jobs.Put) error {
 		p.Payload = []byte{} // the column is NOT NULL
 	}
 
-	query := "INSERT INTO jobs (kind, job_key, payload, state, run_at, attempts, claims, puts, node, error) VALUES (?, ?, ?, 0, ?, 0, 0, " +
-		"1, '', '') ON CONFLICT (kind, job_key) DO "
+	tag := table.Tag(t.RowKey(), p.Kind, p.Key, p.Payload)
+	query := `INSERT INTO jobs (kind, job_key, payload, tag, state, run_at, attempts, claims, puts, node, error)
+		VALUES (?, ?, ?, ?, 0, ?, 0, 0, 1, '', '') ON CONFLICT (kind, job_key) DO `
 	if !p.Again {
-		_, err := t.Exec(query+"NOTHING", p.Kind, p.Key, p.Payload, p.RunAt.UnixMicro())
+		_, err := t.Exec(query+"NOTHING", p.Kind, p.Key, p.Payload, tag, p.RunAt.UnixMicro())
 		return err
 	}
 
 	// A waiting or running job keeps its attempts, and a running one its lease. A time that is days away comes from a clock that
 	// had run ahead.
-	_, err := t.Exec(query+`UPDATE SET payload = excluded.payload, puts = jobs.puts + 1, state = 0,
+	_, err := t.Exec(query+`UPDATE SET payload = excluded.payload, tag = excluded.tag, puts = jobs.puts + 1, state = 0,
 		run_at = CASE WHEN jobs.state = 0 AND jobs.run_at < ? THEN jobs.run_at ELSE excluded.run_at END,
-		attempts = CASE WHEN jobs.state = 0 THEN jobs.attempts ELSE 0 END`, p.Kind, p.Key, p.Payload, p.RunAt.UnixMicro(),
+		attempts = CASE WHEN jobs.state = 0 THEN jobs.attempts ELSE 0 END`, p.Kind, p.Key, p.Payload, tag, p.RunAt.UnixMicro(),
 		p.RunAt.Add(farAhead).UnixMicro())
 	if err != nil {
 		return err
@@ -137,21 +144,40 @@ func putJob(t *dbstore.Tx, p jobs.Put) error {
 
 // DueJobs implements [jobs.Storage]. A job that is days away was queued by a clock that had run ahead, and is due too.
 func (s *Reader) DueJobs(ctx context.Context, kind string, at time.Time, limit int) (out []jobs.Job, err error) {
-	err = s.db.Each(ctx, func(rows *sql.Rows) error {
-		j := jobs.Job{Kind: kind}
-		var runAt int64
-		if err := rows.Scan(&j.Key, &j.Payload, &runAt, &j.Attempts, &j.Claims, &j.Puts, &j.Error); err != nil {
-			return err
-		}
-		j.RunAt = time.UnixMicro(runAt).UTC()
-		out = append(out, j)
-		return nil
-	},
-		"SELECT job_key, payload, run_at, attempts, claims, puts, error FROM jobs "+
-			"WHERE state = 0 AND kind = ? AND (run_at <= ? OR run_at > ?) ORDER BY run_at LIMIT ?",
-		kind, at.UnixMicro(), at.Add(farAhead).UnixMicro(), limit)
+	key := s.db.RowKey()
+	query := "SELECT job_key, payload, run_at, attempts, claims, puts, error, " + tagged.Column(key, "tag") +
+		" FROM jobs WHERE state = 0 AND kind = ? AND (run_at <= ? OR run_at > ?) ORDER BY run_at LIMIT ?"
 
-	return out, err
+	// Forged jobs stay due for ever, so more rows are read until they no longer crowd out the others.
+	for size := limit; ; size *= 2 {
+		out = nil
+		read := 0
+		err = s.db.Each(ctx, func(rows *sql.Rows) error {
+			j := jobs.Job{Kind: kind}
+			var runAt int64
+			var tag []byte
+			if err := rows.Scan(&j.Key, &j.Payload, &runAt, &j.Attempts, &j.Claims, &j.Puts, &j.Error, &tag); err != nil {
+				return err
+			}
+			j.RunAt = time.UnixMicro(runAt).UTC()
+
+			read++
+			if table.Authentic(key, tag, kind, j.Key, j.Payload) {
+				out = append(out, j)
+			}
+			return nil
+		}, query, kind, at.UnixMicro(), at.Add(farAhead).UnixMicro(), size)
+		if err != nil {
+			return nil, err
+		}
+
+		if len(out) < read {
+			_ = s.db.Forged(table.Name) // it raises the alarm
+		}
+		if read < size || len(out) >= limit {
+			return out[:min(len(out), limit)], nil
+		}
+	}
 }
 
 // CountJobs implements [jobs.Storage].

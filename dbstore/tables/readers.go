@@ -101,7 +101,7 @@ func (r readers) VerifySource() verify.Source {
 		Ranges:       ledger,
 		Archive:      r.db.Stretches(),
 		Certificates: r.CA(),
-		Revocations:  r.CA(),
+		Revocations:  certificates.Unchecked{Reader: r.CA()},
 		Cluster:      r.Cluster(),
 		Approvals:    approvals{r.People(), r.Policies()},
 		Uses:         r.Uses(),

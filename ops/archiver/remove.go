@@ -179,7 +179,7 @@ func (a *Archiver) prune(ctx context.Context, newest archive.Stretch) error {
 		slices.SortFunc(expired, func(x, y archive.Expired) int { return cmp.Compare(x.Done, y.Done) })
 
 		for len(expired) > 0 {
-			if expired, err = a.pruneStretch(ctx, expired); err != nil {
+			if expired, err = a.pruneStretch(ctx, expired, before); err != nil {
 				return err
 			}
 		}
@@ -187,7 +187,7 @@ func (a *Archiver) prune(ctx context.Context, newest archive.Stretch) error {
 }
 
 // pruneStretch deletes those of the certificates that are in the stretch of the first one, and returns the others.
-func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired) (rest []archive.Expired, err error) {
+func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired, before time.Time) (rest []archive.Expired, err error) {
 	if err := a.claimStore(ctx); err != nil {
 		return nil, err
 	}
@@ -208,7 +208,7 @@ func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired) 
 	}
 
 	for some := range slices.Chunk(expired[:end], certificatesAtOnce) {
-		drop := archive.DropCertificates{Stretch: s.From}
+		drop := archive.DropCertificates{Stretch: s.From, Before: before}
 		for _, e := range some {
 			if copies[e.Done] != e.Hash {
 				return nil, fmt.Errorf("%w: the certificate of entry %d is not the one in the archive", audit.ErrTampered, e.Done)

@@ -26,8 +26,9 @@ func TestSweeperFindsTampering(t *testing.T) {
 			"DELETE FROM certificate WHERE done = (SELECT max(done) FROM certificate)", "records a certificate that is not stored", "P3"},
 		{"a reserved serial removed", "DELETE FROM serial WHERE intent = (SELECT max(intent) FROM certificate)",
 			"DELETE FROM serial WHERE intent = (SELECT max(intent) FROM certificate)", "could be reused", "P4"},
-		{"a revocation added", "INSERT INTO revocation SELECT issuer, serial, 3, 1, 1, not_after, shard, 0, 0 FROM certificate LIMIT 1",
-			"INSERT INTO revocation SELECT issuer, serial, 3, 1, 1, not_after, shard, 0, 0 FROM certificate LIMIT 1",
+		{"a revocation added",
+			"INSERT INTO revocation SELECT issuer, serial, 3, 1, 1, not_after, shard, 0, 0, NULL, 0 FROM certificate LIMIT 1",
+			"INSERT INTO revocation SELECT issuer, serial, 3, 1, 1, not_after, shard, 0, 0, NULL, 0 FROM certificate LIMIT 1",
 			"which no entry does", "P4"},
 	} {
 		for _, kind := range []string{"sqlite", "postgres"} {
