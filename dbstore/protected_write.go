@@ -182,7 +182,7 @@ func (t *Tx) settleProtected(commit error) error {
 	}
 	if head.Position == began.Position {
 		p.remember(&head)
-		return nil
+		return t.rollbackProtected()
 	}
 
 	if t.protected.open {
