@@ -26,6 +26,8 @@ func Noun() dbstore.Noun {
 		Protected: []dbstore.Table{
 			{Name: "signing_check"},
 		},
+		Checks: []dbstore.TableCheck{{Table: "document_signature", Intact: signaturesIntact}},
+		Adopt:  tagSignatures,
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(beginSignature).KeepsCache(),
 			dbstore.WriteAt(putSignature).KeepsCache(),
@@ -65,11 +67,12 @@ func beginSignature(t *dbstore.Tx, p signing.Begin, at *audit.StoredLeaf) error 
 
 // putSignature stores a signature in the place of its request.
 func putSignature(t *dbstore.Tx, p signing.PutSignature, at *audit.StoredLeaf) error {
-	_, err := t.Exec(
-		"INSERT INTO document_signature (done, key_name, digest, signed_at, cms, request, wanted, format, chain, stamped) VALUES (?, "+
-			"?, ?, ?, ?, ?, ?, ?, ?, ?)",
-		int64(at.Index), p.Key, p.Digest[:], p.At.Unix(), p.Value, p.ID[:], p.Order[:], p.Format, bytes.Join(p.Chain, nil),
-		column.Flag(p.Stamped))
+	row := signatureRow{
+		done: int64(at.Index), key: p.Key, digest: p.Digest[:], signedAt: p.At.Unix(), value: p.Value, request: p.ID[:],
+		wanted: p.Order[:], format: p.Format, chain: bytes.Join(p.Chain, nil), stamped: int64(column.Flag(p.Stamped)),
+	}
+	_, err := t.Exec("INSERT INTO document_signature ("+signatureColumns+", tag) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+		append(row.values(), row.tagUnder(t.RowKey()))...)
 	if err != nil {
 		return err
 	}
@@ -81,9 +84,8 @@ func putSignature(t *dbstore.Tx, p signing.PutSignature, at *audit.StoredLeaf) e
 // Signature implements [signing.Storage].
 func (s *Reader) Signature(ctx context.Context, id [32]byte) (*signing.Stored, error) {
 	out := signing.Stored{PutSignature: signing.PutSignature{ID: id}}
-	var digest, wanted, chain []byte
-	var done, at int64
-	var stamped, open int
+	var wanted []byte
+	var open int
 
 	// A request loses its row when it gets its signature: read in this order, one of them is always seen.
 	err := dbstore.MapError(s.db.QueryRow(ctx,
@@ -94,24 +96,28 @@ func (s *Reader) Signature(ctx context.Context, id [32]byte) (*signing.Stored, e
 		return &out, err
 	}
 
-	err = dbstore.MapError(s.db.QueryRow(ctx,
-		`SELECT d.done, d.key_name, d.digest, d.signed_at, d.cms, d.wanted, d.format, d.chain, d.stamped
-		FROM document_signature AS d WHERE d.request = ?`, id[:]).
-		Scan(&done, &out.Key, &digest, &at, &out.Value, &wanted, &out.Format, &chain, &stamped))
+	key := s.db.RowKey()
+	var row signatureRow
+	if err := s.db.One(ctx, row.fields(), "SELECT "+signatureColumns+", tag FROM document_signature WHERE request = ?", id[:]); err != nil {
+		return nil, err
+	}
+	if !bytes.Equal(row.request, id[:]) || !row.isAuthentic(key) {
+		return nil, s.db.Forged("document_signature")
+	}
+
+	out.Done = uint64(row.done)
+	out.PutSignature = signing.PutSignature{
+		ID: id, Order: column.Hash32(row.wanted), Key: row.key, Format: row.format, Digest: column.Hash32(row.digest),
+		At: time.Unix(row.signedAt, 0).UTC(), Value: row.value, Stamped: row.stamped != 0,
+	}
+	err = s.db.Ledger().Leaves(ctx, out.Done, out.Done+1, func(_ uint64, leaf []byte) error { out.Leaf = leaf; return nil })
 	if err != nil {
 		return nil, err
 	}
 
-	err = s.db.Ledger().Leaves(ctx, uint64(done), uint64(done)+1, func(_ uint64, leaf []byte) error { out.Leaf = leaf; return nil })
+	certs, err := certfile.ParseAll(row.chain)
 	if err != nil {
-		return nil, err
-	}
-
-	out.Done, out.Digest, out.Order, out.At, out.Stamped = uint64(done), column.Hash32(digest), column.Hash32(wanted), time.Unix(at, 0).
-		UTC(), stamped != 0
-	certs, err := certfile.ParseAll(chain)
-	if err != nil {
-		return nil, fmt.Errorf("%w: the chain of signature %d cannot be read: %w", audit.ErrTampered, done, err)
+		return nil, fmt.Errorf("%w: the chain of signature %d cannot be read: %w", audit.ErrTampered, out.Done, err)
 	}
 
 	for _, c := range certs {
