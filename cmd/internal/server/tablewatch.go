@@ -3,14 +3,12 @@ package server
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"chancery/audit"
 	"chancery/dbstore"
 )
 
@@ -53,7 +51,12 @@ func (w *tableWatch) run(
 		began := time.Now()
 		damaged, err := compare(ctx)
 		took := time.Since(began)
-		if ctx.Err() == nil {
+
+		// Other checks report an outage. A failure that recurs while the database answers is none.
+		if err != nil && w.answers(ctx) {
+			damaged, err = compare(ctx)
+		}
+		if err == nil || w.answers(ctx) {
 			w.note(last, damaged, err)
 		}
 
@@ -66,20 +69,24 @@ func (w *tableWatch) run(
 	}
 }
 
+func (w *tableWatch) answers(ctx context.Context) bool {
+	_, err := w.db.Head(ctx)
+	return err == nil
+}
+
 func (w *tableWatch) note(last *comparison, damaged []string, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	switch {
-	case errors.Is(err, audit.ErrUnavailable): // other checks report an outage
-	case err != nil:
+	if err != nil {
 		last.err = err
-	default:
-		if len(damaged) > 0 && !slices.Equal(damaged, last.damaged) {
-			w.log.Error("ALARM: tables: somebody else has written to the database", "tables", strings.Join(damaged, ", "))
-		}
-		*last = comparison{damaged: damaged}
+		return
 	}
+
+	if len(damaged) > 0 && !slices.Equal(damaged, last.damaged) {
+		w.log.Error("ALARM: tables: somebody else has written to the database", "tables", strings.Join(damaged, ", "))
+	}
+	*last = comparison{damaged: damaged}
 }
 
 // findings returns the damaged tables, and why the last comparison failed.
