@@ -2,6 +2,7 @@
 package catest
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509/pkix"
 	"encoding/asn1"
@@ -24,6 +25,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/drill"
 	"chancery/ca/revocation"
+	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/journal"
@@ -184,6 +186,10 @@ func build(ctx context.Context) (h *CA, err error) {
 	}
 
 	undo = append(undo, func() { db.Close() })
+	if err := db.Protect(ctx, dbstore.Protection{Secret: bytes.Repeat([]byte{1}, 32)}); err != nil {
+		return nil, err
+	}
+
 	h.DB = &Faulty{Store: db}
 	journal, err := audit.OpenJournal(h.journalPath())
 	if err != nil {
