@@ -83,7 +83,11 @@ func (s *Server) authz(ctx context.Context, req *request) (*reply, error) {
 	id := identifier(a.Name)
 	why := problem(http.StatusForbidden, Unauthorized, "the authorization for a name of the order was deactivated; make a new order")
 	why.Subproblems = []*Problem{{Type: Unauthorized, Detail: "the authorization was deactivated", Identifier: &id}}
-	if err := s.cfg.Ledger.Write(ctx, DeactivateAuthz{ID: a.ID, Account: a.Account, Error: why}); err != nil {
+
+	// The expiry that was read is no bound: it may be that of an older copy of the row, or a validation may be about to extend it.
+	now := s.cfg.Now()
+	until := now.Add(s.cfg.OrderLife + s.cfg.AuthzLife)
+	if err := s.cfg.Ledger.Write(ctx, DeactivateAuthz{ID: a.ID, Account: a.Account, Error: why, Now: now, Until: until}); err != nil {
 		return nil, fmt.Errorf("deactivating authorization: %w", err)
 	}
 	if a, err = s.ownAuthz(ctx, req); err != nil {

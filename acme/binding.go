@@ -24,7 +24,7 @@ import (
 type Binding struct {
 	ID          string // the kid: 22 base64url characters
 	Provisioner string
-	Key         []byte       // MAC key, 32 bytes
+	Key         []byte       // MAC key, 32 bytes; empty if it was lost with the database secret
 	Label       string       // human-readable: who it was given to
 	Group       string       // provisioner group, or ""; its accounts get the group's rights
 	Reusable    bool         // for any number of accounts; otherwise for one
@@ -130,6 +130,11 @@ func (s *Server) checkBinding(ctx context.Context, req *request, text []byte) (B
 		return Binding{}, fmt.Errorf("reading the external account key: %w", err)
 	}
 	if b.Provisioner != req.dir.name {
+		return refuse(unknown)
+	}
+
+	// Anybody can compute a MAC under an empty key.
+	if len(b.Key) == 0 {
 		return refuse(unknown)
 	}
 

@@ -30,6 +30,11 @@ func (s *Server) certificate(ctx context.Context, req *request) (*reply, error) 
 		return nil, fmt.Errorf("reading certificate: %w", err)
 	}
 
+	// An order that had expired before the database was protected has no tag, so its serial may be anybody's.
+	if c.Requester != requester(o.Account) {
+		return nil, noSuch("certificate")
+	}
+
 	// For an issuer that the CA no longer has, the only chain is the one that came with the certificate.
 	chains, err := s.cfg.Authority.Chains(c.Issuer)
 	issuerKnown := err == nil && len(chains) > 0

@@ -76,7 +76,7 @@ func (off *Office) giveAccountKey(ctx context.Context, g *admin.Grant, p connect
 }
 
 // collectAccountKey returns the lines with the external account key that a request made. There are none before the request is done,
-// and none once the key is used, revoked or expired.
+// and none once the key is lost, used, revoked or expired.
 func (off *Office) collectAccountKey(
 	ctx context.Context, s connect.Site, p connect.Parameters, r connect.Result,
 ) ([]connect.Recipe, error) {
@@ -88,7 +88,7 @@ func (off *Office) collectAccountKey(
 		return nil, err
 	}
 
-	if b.Accounts != 0 || !b.isValidAt(time.Now()) {
+	if len(b.Key) == 0 || b.Accounts != 0 || !b.isValidAt(time.Now()) {
 		return nil, nil
 	}
 	return BindingLines(s, b, p.Domains), nil

@@ -281,6 +281,15 @@ func (s *Server) authorizeIssuance(ctx context.Context, dir directory, o Order) 
 	if err != nil {
 		return nil, fmt.Errorf("reading account: %w", err)
 	}
+
+	// OrderProcessing checks this again, against a concurrent change, and fails with the same error. But it asks the database, which
+	// may lie, while what was read here is authenticated.
+	now := s.cfg.Now()
+	unproved := slices.ContainsFunc(authzs, func(a Authz) bool { return a.At(now) != Valid })
+	if account.Status != Valid || unproved {
+		return nil, fmt.Errorf("the account or an authorization of order %s is not valid: %w", o.ID, audit.ErrConflict)
+	}
+
 	if err := s.prover.recheckOrder(ctx, dir, account, o, authzs); err != nil {
 		return nil, err
 	}

@@ -35,6 +35,7 @@ import (
 	"chancery/acme/validation"
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/test/fake/nameserver"
 	"chancery/test/kit/await"
@@ -73,6 +74,9 @@ func newHouse(t testing.TB, change ...func(*acme.Config)) *fixture {
 	h.path = filepath.Join(t.TempDir(), "chancery.db")
 	store, err := tables.Open(t.Context(), readydb.SQLite(t, h.path))
 	if err != nil {
+		t.Fatal(err)
+	}
+	if err := store.Protect(t.Context(), dbstore.Protection{Secret: bytes.Repeat([]byte{1}, 32)}); err != nil {
 		t.Fatal(err)
 	}
 

@@ -52,8 +52,8 @@ func DirectoryURL(publicURL, provisioner string) string {
 }
 
 // NewBinding creates an external account key, with Provisioner ("": the default one), Label, Group, Reusable, Creator, Origin and
-// Expires as given. The secret is stored in clear and not as a hash, because verifying an HMAC needs it. Errors: *Problem, and
-// those of the ledger.
+// Expires as given. Verifying an HMAC needs the secret itself, so it is not hashed; a protected database has it only encrypted.
+// Errors: *Problem, and those of the ledger.
 func (off *Office) NewBinding(ctx context.Context, b Binding) (Binding, error) {
 	if b.Provisioner == "" {
 		b.Provisioner = DefaultProvisioner

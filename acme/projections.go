@@ -102,6 +102,8 @@ type DeactivateAuthz struct {
 	ID      string
 	Account string
 	Error   *Problem // of the orders
+	Now     time.Time
+	Until   time.Time // when every state that the authorization ever had has expired; zero: not known
 }
 
 // OrderProcessing commits with the intent of a certificate: ready → processing. Only one of several concurrent finalizations can

@@ -153,7 +153,7 @@ func problemOfFailure(f *validation.Failure) *Problem {
 // account. Both may have changed since the order was created, and an authorization can be weeks old. authzs has one for each
 // name.
 //
-// It does not check that the account and the authorizations are still valid. [OrderProcessing] does, in the intent's transaction.
+// It does not check that the account and the authorizations are still valid. Its caller does.
 func (pr *prover) recheckOrder(ctx context.Context, dir directory, account Account, o Order, authzs []Authz) error {
 	if _, ok := dir.Profiles[o.Profile]; o.Profile != "" && !ok {
 		return problem(http.StatusForbidden, InvalidProfile, "the order's profile is no longer offered; create a new order")

@@ -296,7 +296,12 @@ func (s *Server) runValidation(ctx context.Context, v PendingValidation) bool {
 	}
 
 	var r validation.Report
-	err = s.recoverPanic("validation", func() (err error) { r, err = s.prover.validate(ctx, v); return err })
+	if a.At(s.cfg.Now()) == Pending {
+		err = s.recoverPanic("validation", func() (err error) { r, err = s.prover.validate(ctx, v); return err })
+	} else {
+		// Otherwise old rows that are put back would turn a forgotten DNS record into a new proof.
+		r.Failure = &validation.Failure{Kind: validation.Unauthorized, Detail: "the authorization has expired; create a new order"}
+	}
 
 	// A panic would recur, so it fails the challenge. An error, such as a policy that cannot be read, decides nothing.
 	p := problemOfFailure(r.Failure)

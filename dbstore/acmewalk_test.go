@@ -171,13 +171,21 @@ func (w *walker) order() (audit.Projection, bool) {
 func TestACMEStateMachine(t *testing.T) {
 	tier.Slow(t)
 
+	t.Run("unprotected", func(t *testing.T) { walkACME(t, newACMERoom(t)) })
+	t.Run("protected", func(t *testing.T) {
+		r := newForgeryRoom(t, true)
+		walkACME(t, r.acmeFixture)
+		r.wantDamaged()
+	})
+}
+
+func walkACME(t *testing.T, r *acmeFixture) {
 	steps := 20_000
 	if os.Getenv("CHANCERY_ALL") != "" {
 		steps = 1_000_000
 	}
 
 	const walkers = 100 // accounts, which share commits
-	r := newACMERoom(t)
 	var all sync.WaitGroup
 	for n := range walkers {
 		room := *r

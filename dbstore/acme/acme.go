@@ -3,6 +3,9 @@
 //
 // Each projection is a few statements by primary key, whose WHERE clauses are the compare of its compare-and-swap. The transitions
 // come from the state machine of the ACME server. On SQLite, an order on its way to a certificate is read from memory.
+//
+// Those clauses keep nodes from racing, but prove nothing against somebody who writes to the database. So readers authenticate each
+// row (tags.go), compare it with what was withdrawn since (withdrawals.go), and check that it is the one that they asked for.
 package acme
 
 import (
@@ -18,7 +21,8 @@ type Cache struct {
 	orders      *liveOrders
 	accounts    *cache.Rows[acme.Account]
 	buckets     *cache.Rows[int64]
-	thumbprints *cache.Filter // of accounts
+	withdrawals *cache.Rows[string] // by subject, except those about accounts
+	thumbprints *cache.Filter       // of accounts
 }
 
 // NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same store.
@@ -27,6 +31,7 @@ func NewCache() Cache {
 		orders:      newLiveOrders(cache.Size),
 		accounts:    cache.NewRows[acme.Account](cache.Size),
 		buckets:     cache.NewRows[int64](cache.Size),
+		withdrawals: cache.NewRows[string](cache.Size),
 		thumbprints: cache.NewFilter(),
 	}
 }
@@ -40,15 +45,21 @@ func (c Cache) follow(applied []audit.Projection, commit error) {
 	c.orders.Follow(applied)
 }
 
-// writer has the writers that charge rate limits, because they must tell the cache which buckets they change.
+// writer has the writers that need the cache: to tell it which buckets they change, or to read the era.
 type writer struct{ cache Cache }
 
 // Noun declares the projections that this package stores, and what each does to the cache.
 func Noun(c Cache) dbstore.Noun {
 	w := writer{cache: c}
 	return dbstore.Noun{
-		Caches: []dbstore.Cache{c.orders, c.accounts, c.buckets, c.thumbprints},
+		Caches: []dbstore.Cache{c.orders, c.accounts, c.buckets, c.withdrawals, c.thumbprints},
 		Follow: c.follow,
+		Protected: []dbstore.Table{
+			{Name: "acme_binding", Review: "external account keys", Redact: redactBinding},
+			{Name: "acme_withdrawal"},
+		},
+		Checks: checks(),
+		Adopt:  w.adopt,
 		Writers: []dbstore.Writer{
 			dbstore.Write(w.createAccount).Forgets(func(p acme.CreateAccount) { c.thumbprints.Add(p.Account.Thumbprint) }),
 			dbstore.Write(updateContact).Forgets(func(p acme.UpdateContact) { c.accounts.Forget(p.ID) }),
@@ -63,13 +74,13 @@ func Noun(c Cache) dbstore.Noun {
 			dbstore.Write(challengeProcessing).KeepsCache(),
 			dbstore.Write(challengeValid).KeepsCache(),
 			dbstore.Write(w.challengeInvalid).KeepsCache(),
-			dbstore.Write(deactivateAuthz).KeepsCache(),
+			dbstore.Write(w.deactivateAuthz).KeepsCache(),
 			dbstore.Write(orderProcessing).KeepsCache(),
 			dbstore.Write(orderValid).KeepsCache(),
 			dbstore.Write(orderInvalid).KeepsCache(),
 			dbstore.Write(purgeOrders).KeepsCache(),
 
-			dbstore.Write(createAloneAuthz).KeepsCache(),
+			dbstore.Write(w.createAloneAuthz).KeepsCache(),
 			dbstore.Write(putBinding).KeepsCache(),
 			dbstore.Write(revokeBinding).KeepsCache(),
 			dbstore.Write(w.putIncident).KeepsCache(),
@@ -77,7 +88,7 @@ func Noun(c Cache) dbstore.Noun {
 			dbstore.Write(setWindow).KeepsCache(),
 
 			dbstore.Write(dropOrders).Forgets(func(archive.DropOrders) { c.orders.Clear() }),
-			dbstore.Write(giveUpAll),
+			dbstore.WriteAt(giveUpAll),
 		},
 	}
 }

@@ -42,6 +42,12 @@ func (r bindingRow) binding() (acme.Binding, error) {
 	}, nil
 }
 
+// redactBinding keeps the secret out of the database. A key without its secret registers nothing.
+func redactBinding(row dbstore.Row) (keep bool) {
+	row["mac"] = []byte{}
+	return true
+}
+
 func putBinding(t *dbstore.Tx, p acme.PutBinding) error {
 	b := p.Binding
 	origin, err := b.Origin.Text()
@@ -62,14 +68,17 @@ func useBinding(t *dbstore.Tx, a acme.Account) error {
 	}
 	return t.CAS(
 		"UPDATE acme_binding SET accounts = accounts + 1 WHERE id = ? AND provisioner = ? AND grp = ? AND revoked = 0 AND expires > ? "+
-			"AND (reusable OR accounts = 0)",
+			"AND (reusable OR accounts = 0) AND length(mac) > 0",
 		a.Binding, a.Provisioner, a.Group, micros(a.Created))
 }
 
 // ACMEBinding implements [acme.AccountRows].
 func (s *Reader) ACMEBinding(ctx context.Context, id string) (acme.Binding, error) {
 	var r bindingRow
-	if err := dbstore.MapError(s.db.ORM(ctx).Where("id = ?", id).Take(&r).Error); err != nil {
+	err := s.db.Protected().Read(ctx, func(db *dbstore.DB, _ uint64) error {
+		return dbstore.MapError(db.ORM(ctx).Where("id = ?", id).Take(&r).Error)
+	})
+	if err != nil {
 		return acme.Binding{}, fmt.Errorf("binding: %w", err)
 	}
 	return r.binding()
@@ -78,7 +87,9 @@ func (s *Reader) ACMEBinding(ctx context.Context, id string) (acme.Binding, erro
 // ACMEBindings implements [acme.Inspector].
 func (s *Reader) ACMEBindings(ctx context.Context, after acme.Cursor, limit int) ([]acme.Binding, error) {
 	var rows []bindingRow
-	err := afterCursor(s.db.ORM(ctx), after, limit).Find(&rows).Error
+	err := s.db.Protected().Read(ctx, func(db *dbstore.DB, _ uint64) error {
+		return afterCursor(db.ORM(ctx), after, limit).Find(&rows).Error
+	})
 	if err != nil {
 		return nil, dbstore.MapError(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json/v2"
 	"strings"
+	"time"
 
 	"gorm.io/gorm"
 
@@ -11,6 +12,7 @@ import (
 	"chancery/acme/validation"
 	"chancery/ca/san"
 	"chancery/dbstore"
+	"chancery/dbstore/dbkey"
 )
 
 type incidentRow struct {
@@ -78,7 +80,7 @@ func (s *Reader) ACMEIncidents(ctx context.Context, account, order string, limit
 
 // afterCursor continues a list that is newest first.
 func afterCursor(q *gorm.DB, after acme.Cursor, limit int) *gorm.DB {
-	if after.ID != "" {
+	if after.ID != "" || !after.Created.IsZero() {
 		at := micros(after.Created)
 		q = q.Where("created <= ? AND (created < ? OR id < ?)", at, at, after.ID)
 	}
@@ -87,7 +89,7 @@ func afterCursor(q *gorm.DB, after acme.Cursor, limit int) *gorm.DB {
 
 // ACMESearchOrders implements [acme.Inspector].
 func (s *Reader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error) {
-	q := s.db.ORM(ctx).Omit("csr")
+	q := s.db.ORM(ctx)
 	if f.Account != "" {
 		q = q.Where("account = ?", f.Account)
 	}
@@ -112,27 +114,49 @@ func (s *Reader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, after
 		q = q.Where("id IN (SELECT oa.order_id FROM acme_authz a JOIN acme_order_authz oa ON oa.authz = a.id WHERE a.name IN ?)", names)
 	}
 
-	var rows []orderRow
-	err := afterCursor(q, after, limit).Find(&rows).Error
-	return acmeOrders(rows), dbstore.MapError(err)
+	return s.pageOfOrders(ctx, q, after, limit)
 }
 
-// ACMEAccounts implements [acme.Inspector].
+// ACMEAccounts implements [acme.Inspector]. Backups are made from it, so it leaves out forged rows, and makes up for them.
 func (s *Reader) ACMEAccounts(ctx context.Context, after acme.Cursor, limit int) ([]acme.Account, error) {
-	var rows []accountRow
-	if err := afterCursor(s.db.ORM(ctx), after, limit).Find(&rows).Error; err != nil {
-		return nil, dbstore.MapError(err)
-	}
-
-	out := make([]acme.Account, len(rows))
-	for i, r := range rows {
-		var err error
-		if out[i], err = r.account(); err != nil {
+	key := s.db.RowKey()
+	out := []acme.Account{}
+	for len(out) < limit {
+		wanted := limit - len(out)
+		var rows []accountRow
+		if err := afterCursor(s.db.ORM(ctx), after, wanted).Find(&rows).Error; err != nil {
+			return nil, dbstore.MapError(err)
+		}
+		w, err := s.withdrawalsOfAccounts(ctx, key, rows...)
+		if err != nil {
 			return nil, err
+		}
+
+		for _, r := range rows {
+			after = acme.Cursor{Created: time.UnixMicro(r.Created), ID: r.ID}
+			a, err := s.listedAccount(ctx, key, r, w)
+			if isGoneOrForged(err) {
+				continue
+			}
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, a)
+		}
+		if len(rows) < wanted {
+			break
 		}
 	}
 
 	return out, nil
+}
+
+// listedAccount reads a doubtful row again, because the account may just have changed its key.
+func (s *Reader) listedAccount(ctx context.Context, key *dbkey.Key, r accountRow, w withdrawals) (acme.Account, error) {
+	if currentAccount(key, &r, w) {
+		return r.account()
+	}
+	return s.acmeAccount(ctx, func(again *accountRow) bool { return again.ID == r.ID }, "id = ?", r.ID)
 }
 
 // ACMERefusals lists the newest refused requests that belong to no order, among the last few thousand. account and name narrow

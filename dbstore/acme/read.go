@@ -5,10 +5,14 @@ import (
 	"database/sql"
 	"encoding/hex"
 	"encoding/json/v2"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"gorm.io/gorm"
 
 	"chancery/acme"
 	"chancery/acme/attest"
@@ -31,6 +35,8 @@ type accountRow struct {
 	Status      string
 	TermsAgreed int
 	Created     int64
+	Tag         []byte
+	Proof       []byte
 }
 
 func (accountRow) TableName() string { return "acme_account" }
@@ -70,6 +76,8 @@ type orderRow struct {
 	CSR                 []byte `gorm:"column:csr"`
 	Serial              string
 	Error               string
+	Tag                 []byte
+	Proof               []byte
 }
 
 func (orderRow) TableName() string { return "acme_order" }
@@ -103,6 +111,9 @@ type authzRow struct {
 	Status     string
 	Created    int64
 	Expires    int64
+	Era        string
+	Tag        []byte
+	Proof      []byte
 }
 
 func (authzRow) TableName() string { return "acme_authz" }
@@ -131,6 +142,8 @@ type challengeRow struct {
 	Error     string
 	Steps     string
 	Attested  string
+	Tag       []byte
+	Proof     []byte
 }
 
 func (challengeRow) TableName() string { return "acme_challenge" }
@@ -151,7 +164,8 @@ func (r challengeRow) challenge() acme.Challenge {
 
 // ACMEAccount implements [acme.AccountRows].
 func (s *Reader) ACMEAccount(ctx context.Context, id string) (acme.Account, error) {
-	return s.cache.accounts.Get(id, func() (acme.Account, error) { return s.acmeAccount(ctx, "id = ?", id) })
+	isAsked := func(r *accountRow) bool { return r.ID == id }
+	return s.cache.accounts.Get(id, func() (acme.Account, error) { return s.acmeAccount(ctx, isAsked, "id = ?", id) })
 }
 
 // ACMEAccountByKey implements [acme.AccountRows].
@@ -159,21 +173,47 @@ func (s *Reader) ACMEAccountByKey(ctx context.Context, provisioner, thumbprint s
 	if s.cache.thumbprints.Lacks(thumbprint, cache.Column(ctx, s.db.Each, "SELECT thumbprint FROM acme_account")) {
 		return acme.Account{}, audit.ErrNotFound
 	}
-	if provisioner == "" {
-		return s.acmeAccount(ctx, "thumbprint = ?", thumbprint)
+
+	isAsked := func(r *accountRow) bool {
+		return r.Thumbprint == thumbprint && (provisioner == "" || r.Provisioner == provisioner)
 	}
-	return s.acmeAccount(ctx, "thumbprint = ? AND provisioner = ?", thumbprint, provisioner)
+	if provisioner == "" {
+		return s.acmeAccount(ctx, isAsked, "thumbprint = ?", thumbprint)
+	}
+	return s.acmeAccount(ctx, isAsked, "thumbprint = ? AND provisioner = ?", thumbprint, provisioner)
 }
 
-func (s *Reader) acmeAccount(ctx context.Context, where string, args ...any) (acme.Account, error) {
+// accountReads is how often an account is read before it counts as forged. Its key may change between the read of its row and that
+// of the withdrawals.
+const accountReads = 3
+
+func (s *Reader) acmeAccount(ctx context.Context, isAsked func(*accountRow) bool, where string, args ...any) (acme.Account, error) {
+	key := s.db.RowKey()
 	var r accountRow
-	if err := s.db.One(ctx,
-		[]any{&r.ID, &r.Provisioner, &r.Binding, &r.Grp, &r.Thumbprint, &r.JWK, &r.Contact, &r.Status, &r.TermsAgreed, &r.Created},
-		"SELECT id, provisioner, binding, grp, thumbprint, jwk, contact, status, terms_agreed, created FROM acme_account WHERE "+where,
-		args...); err != nil {
-		return acme.Account{}, err
+	for range accountReads {
+		if err := s.db.One(ctx, r.fields(), selectFrom(&r)+"WHERE "+where, args...); err != nil {
+			return acme.Account{}, err
+		}
+
+		w, err := s.withdrawalsOfAccounts(ctx, key, r)
+		if err != nil {
+			return acme.Account{}, err
+		}
+		if isAsked(&r) && currentAccount(key, &r, w) {
+			return r.account()
+		}
 	}
-	return r.account()
+
+	return acme.Account{}, forgedAccountError{s.db.Forged(r.TableName())}
+}
+
+// forgedAccountError lets a list tell a row to skip from a database that is unavailable.
+type forgedAccountError struct{ error }
+
+func (e forgedAccountError) Unwrap() error { return e.error }
+
+func isGoneOrForged(err error) bool {
+	return errors.Is(err, audit.ErrNotFound) || errors.As(err, new(forgedAccountError))
 }
 
 // ACMEOrder implements [acme.OrderRows].
@@ -182,31 +222,72 @@ func (s *Reader) ACMEOrder(ctx context.Context, id string) (acme.Order, error) {
 		return o, nil
 	}
 
-	r := orderRow{ID: id}
-	if err := s.db.One(ctx, []any{&r.Account, &r.Provisioner, &r.Status, &r.Names, &r.Authzs, &r.Created, &r.Expires, &r.Profile,
-		&r.NotBefore, &r.NotAfter, &r.Replaces, &r.CSR, &r.Serial, &r.Error},
-		`SELECT account, provisioner, status, names, authzs, created, expires, profile, not_before, not_after, replaces, csr, serial, error
-		FROM acme_order WHERE id = ?`, id); err != nil {
+	key := s.db.RowKey()
+	var r orderRow
+	if err := s.db.One(ctx, r.fields(), selectFrom(&r)+"WHERE id = ?", id); err != nil {
 		return acme.Order{}, err
 	}
 
+	believed, err := s.believeOrder(ctx, key, &r)
+	if err != nil {
+		return acme.Order{}, err
+	}
+	if !believed || r.ID != id {
+		return acme.Order{}, s.db.Forged(r.TableName())
+	}
 	return r.order(), nil
 }
 
-func acmeOrders(rows []orderRow) []acme.Order {
-	out := make([]acme.Order, len(rows))
-	for i, r := range rows {
-		out[i] = r.order()
+// findOrders runs a query, and leaves out what is forged. It returns all rows too.
+func (s *Reader) findOrders(ctx context.Context, q *gorm.DB) (out []acme.Order, rows []orderRow, err error) {
+	key := s.db.RowKey()
+	if err := q.Find(&rows).Error; err != nil {
+		return nil, nil, dbstore.MapError(err)
 	}
-	return out
+
+	for _, r := range rows {
+		believed, err := s.believeOrder(ctx, key, &r)
+		if err != nil {
+			return nil, nil, err
+		}
+		if !believed {
+			_ = s.db.Forged(r.TableName()) // status reports it
+			continue
+		}
+		out = append(out, r.order())
+	}
+	return out, rows, nil
+}
+
+// pageOfOrders lists orders without their CSRs. It makes up for forged rows, because callers take a short page for the last.
+func (s *Reader) pageOfOrders(ctx context.Context, q *gorm.DB, after acme.Cursor, limit int) ([]acme.Order, error) {
+	q = q.Session(&gorm.Session{})
+	out := []acme.Order{}
+	for len(out) < limit {
+		wanted := limit - len(out)
+		found, rows, err := s.findOrders(ctx, afterCursor(q, after, wanted))
+		if err != nil {
+			return nil, err
+		}
+
+		for _, o := range found {
+			o.CSR = nil
+			out = append(out, o)
+		}
+		if len(rows) < wanted {
+			break
+		}
+
+		last := rows[len(rows)-1]
+		after = acme.Cursor{Created: time.UnixMicro(last.Created), ID: last.ID}
+	}
+	return out, nil
 }
 
 // ACMEOrders implements [acme.OrderRows].
 func (s *Reader) ACMEOrders(ctx context.Context, account string, after acme.Cursor, limit int) ([]acme.Order, error) {
-	q := s.db.ORM(ctx).Omit("csr").Where("account = ? AND status <> 'invalid'", account)
-	var rows []orderRow
-	err := afterCursor(q, after, limit).Find(&rows).Error
-	return acmeOrders(rows), dbstore.MapError(err)
+	q := s.db.ORM(ctx).Where("account = ? AND status <> 'invalid'", account)
+	return s.pageOfOrders(ctx, q, after, limit)
 }
 
 // Unissued is the condition of the index acme_order_failed, word for word as SQLite needs it.
@@ -234,11 +315,11 @@ func (s *Reader) ACMEStaleAuthzs(ctx context.Context, before time.Time, limit in
 
 // ACMEProcessingOrders implements [acme.BacklogRows].
 func (s *Reader) ACMEProcessingOrders(ctx context.Context, limit int) ([]acme.Order, error) {
-	var rows []orderRow
-	if err := s.db.ORM(ctx).Where("status = 'processing'").Order("created").Limit(limit).Find(&rows).Error; err != nil {
-		return nil, dbstore.MapError(err)
+	orders, _, err := s.findOrders(ctx, s.db.ORM(ctx).Where("status = 'processing'").Order("created").Limit(limit))
+	if err != nil {
+		return nil, err
 	}
-	if len(rows) == 0 {
+	if len(orders) == 0 {
 		return nil, nil
 	}
 
@@ -248,7 +329,7 @@ func (s *Reader) ACMEProcessingOrders(ctx context.Context, limit int) ([]acme.Or
 		return nil, err
 	}
 
-	return acmeOrders(slices.DeleteFunc(rows, func(r orderRow) bool { return open[r.Serial] })), nil
+	return slices.DeleteFunc(orders, func(o acme.Order) bool { return open[o.Serial] }), nil
 }
 
 // ACMEAuthzs implements [acme.OrderRows].
@@ -266,13 +347,16 @@ func (s *Reader) ACMEAuthzs(ctx context.Context, ids ...string) ([]acme.Authz, e
 		return out, nil
 	}
 
-	read, err := s.authzs(ctx, "a.id IN "+placeholders(len(missing)), missing...)
+	read, err := s.authzs(ctx, "r.id IN "+placeholders(len(missing)), missing...)
 	if err != nil {
 		return nil, err
 	}
+	if read.forged != nil {
+		return nil, read.forged
+	}
 
 	for i, id := range ids {
-		if a, ok := read[id]; ok {
+		if a, ok := read.believed[id]; ok {
 			out[i] = a
 		} else if out[i].ID == "" {
 			return nil, fmt.Errorf("authorization: %w", audit.ErrNotFound)
@@ -284,37 +368,36 @@ func (s *Reader) ACMEAuthzs(ctx context.Context, ids ...string) ([]acme.Authz, e
 
 func placeholders(n int) string { return "(?" + strings.Repeat(", ?", n-1) + ")" }
 
-const authzColumns = "SELECT a.id, a.account, a.name, a.subdomains, a.granted, a.status, a.created, a.expires"
+var selectAuthzs = "SELECT " + new(authzRow).columns() + `, coalesce(c.id, ''), coalesce(c.type, ''), coalesce(c.token, ''),
+	coalesce(c.status, ''), coalesce(c.validated, 0), coalesce(c.error, ''), coalesce(c.steps, ''), coalesce(c.attested, ''), c.tag, c.proof
+	FROM acme_authz r LEFT JOIN acme_challenge c ON c.authz = r.id WHERE `
 
-func (r *authzRow) fields() []any {
-	return []any{&r.ID, &r.Account, &r.Name, &r.Subdomains, &r.Granted, &r.Status, &r.Created, &r.Expires}
-}
-
-// authzs reads authorizations, by id, with their challenges in the order of types.
-func (s *Reader) authzs(ctx context.Context, where string, args ...any) (map[string]acme.Authz, error) {
-	out := map[string]acme.Authz{}
+// authzs reads authorizations with their challenges, and authenticates both.
+func (s *Reader) authzs(ctx context.Context, where string, args ...any) (readAuthzs, error) {
+	key := s.db.RowKey()
+	found := map[string]*storedAuthz{}
 	err := s.db.Each(s.db.Brief(ctx), func(rows *sql.Rows) error {
 		var r authzRow
 		var c challengeRow
-		fields := append(r.fields(), &c.ID, &c.Type, &c.Token, &c.Status, &c.Validated, &c.Error, &c.Steps, &c.Attested)
+		fields := append(r.fields(), &c.ID, &c.Type, &c.Token, &c.Status, &c.Validated, &c.Error, &c.Steps, &c.Attested, &c.Tag, &c.Proof)
 		if err := rows.Scan(fields...); err != nil {
 			return err
 		}
 
-		a := r.authz()
-		c.Authz = a.ID
-		if c.ID != "" {
-			a.Challenges = append(out[a.ID].Challenges, c.challenge())
-			slices.SortFunc(a.Challenges, func(x, y acme.Challenge) int { return strings.Compare(x.Type, y.Type) })
+		if found[r.ID] == nil {
+			found[r.ID] = &storedAuthz{authzRow: r}
 		}
-
-		out[a.ID] = a
+		if c.ID != "" {
+			c.Authz = r.ID
+			found[r.ID].challenges = append(found[r.ID].challenges, c)
+		}
 		return nil
-	}, authzColumns+`, coalesce(c.id, ''), coalesce(c.type, ''), coalesce(c.token, ''), coalesce(c.status, ''), coalesce(c.validated, 0),
-		coalesce(c.error, ''), coalesce(c.steps, ''), coalesce(c.attested, '')
-		FROM acme_authz a LEFT JOIN acme_challenge c ON c.authz = a.id WHERE `+where, args...)
+	}, selectAuthzs+where, args...)
+	if err != nil {
+		return readAuthzs{}, err
+	}
 
-	return out, err
+	return s.authenticateAuthzs(ctx, key, found)
 }
 
 // ACMEAuthzByChallenge implements [acme.OrderRows].
@@ -323,13 +406,18 @@ func (s *Reader) ACMEAuthzByChallenge(ctx context.Context, challenge string) (ac
 		return a, nil
 	}
 
-	read, err := s.authzs(ctx, "a.id = (SELECT authz FROM acme_challenge WHERE id = ?)", challenge)
+	read, err := s.authzs(ctx, "r.id = (SELECT authz FROM acme_challenge WHERE id = ?)", challenge)
 	if err != nil {
 		return acme.Authz{}, err
 	}
+	if read.forged != nil {
+		return acme.Authz{}, read.forged
+	}
 
-	for _, a := range read {
-		return a, nil
+	for _, a := range read.believed {
+		if slices.ContainsFunc(a.Challenges, func(c acme.Challenge) bool { return c.ID == challenge }) {
+			return a, nil
+		}
 	}
 
 	return acme.Authz{}, audit.ErrNotFound
@@ -350,47 +438,64 @@ func (s *Reader) ACMEValidAuthz(
 	for _, m := range by {
 		args = append(args, string(m))
 	}
-	var r authzRow
 
 	// Asking for a challenge excludes pre-approved ones.
-	if err := s.db.One(ctx, r.fields(), authzColumns+` FROM acme_authz a WHERE account = ? AND expires > ? AND status = 'valid'
-		AND (subdomains OR name = ?) AND name IN `+placeholders(1+len(above))+`
-		AND EXISTS (SELECT 1 FROM acme_challenge c WHERE c.authz = a.id AND c.status = 'valid' AND c.type IN `+placeholders(len(by))+`)
-		ORDER BY expires DESC LIMIT 1`, args...); err != nil {
+	read, err := s.authzs(ctx, `c.status || '' = 'valid' AND r.id = (SELECT a.id FROM acme_authz a
+		WHERE account = ? AND expires > ? AND status = 'valid' AND (subdomains OR name = ?) AND name IN `+placeholders(1+len(above))+`
+		AND EXISTS (SELECT 1 FROM acme_challenge p WHERE p.authz = a.id AND p.status = 'valid' AND p.type IN `+placeholders(len(by))+`)
+		ORDER BY expires DESC LIMIT 1)`, args...)
+	if err != nil {
 		return acme.Authz{}, err
 	}
 
-	return r.authz(), nil
+	// The query only finds a candidate. If that is forged or withdrawn, the client proves the name again.
+	for _, a := range read.believed {
+		coversName := a.Name == name || a.Subdomains && a.Name.Kind == san.DNS && slices.Contains(above, a.Name.Value)
+		proved := slices.ContainsFunc(a.Challenges, func(c acme.Challenge) bool {
+			return c.Status == acme.Valid && slices.Contains(by, validation.Method(c.Type))
+		})
+		if a.Account == account && a.At(until) == acme.Valid && coversName && proved {
+			a.Challenges = nil
+			return a, nil
+		}
+	}
+
+	return acme.Authz{}, audit.ErrNotFound
 }
 
 // ACMEProcessingChallenges implements [acme.BacklogRows].
 func (s *Reader) ACMEProcessingChallenges(ctx context.Context, limit int) ([]acme.PendingValidation, error) {
-	var rows []struct {
-		Challenge   challengeRow `gorm:"embedded"`
-		Account     string
-		Provisioner string
-		Thumbprint  string
-		Name        string
+	read, err := s.authzs(ctx, "r.id IN (SELECT authz FROM acme_challenge WHERE status = 'processing' ORDER BY id LIMIT ?)", limit)
+	if err != nil {
+		return nil, err
 	}
-	err := s.db.ORM(ctx).Table("acme_challenge").
-		Select("acme_challenge.*, acme_authz.account, acme_authz.name, acme_account.thumbprint, acme_account.provisioner").
-		Joins("JOIN acme_authz ON acme_authz.id = acme_challenge.authz").
-		Joins("JOIN acme_account ON acme_account.id = acme_authz.account").
-		Where("acme_challenge.status = 'processing'").Order("acme_challenge.id").Limit(limit).Scan(&rows).Error
 
 	var out []acme.PendingValidation
-	for _, r := range rows {
-		kind, value, _ := strings.Cut(r.Name, ":")
+	for _, id := range slices.Sorted(maps.Keys(read.believed)) {
+		a := read.believed[id]
+		answered := slices.IndexFunc(a.Challenges, func(c acme.Challenge) bool { return c.Status == acme.Processing })
+		if answered < 0 || a.Status != acme.Pending {
+			continue
+		}
+
+		account, err := s.ACMEAccount(ctx, a.Account)
+		if isGoneOrForged(err) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+
 		out = append(out, acme.PendingValidation{
-			Challenge:   r.Challenge.challenge(),
-			Account:     r.Account,
-			Provisioner: r.Provisioner,
-			Thumbprint:  r.Thumbprint,
-			Name:        san.Name{Kind: san.Kind(kind), Value: value},
+			Challenge:   a.Challenges[answered],
+			Account:     account.ID,
+			Provisioner: account.Provisioner,
+			Thumbprint:  account.Thumbprint,
+			Name:        a.Name,
 		})
 	}
 
-	return out, dbstore.MapError(err)
+	return out, nil
 }
 
 // openSerials returns the serials, in lower-case hex, that open intents of all nodes name.

@@ -1,6 +1,8 @@
 package acme
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"fmt"
@@ -33,12 +35,29 @@ func updateContact(t *dbstore.Tx, p acme.UpdateContact) error {
 }
 
 func deactivateAccount(t *dbstore.Tx, p acme.DeactivateAccount) error {
-	return t.Swap("UPDATE acme_account SET "+set(acme.Left.Account)+" WHERE id = ? AND "+in(acme.Left.Account), p.ID)
+	update := "UPDATE acme_account SET " + set(acme.Left.Account) + " WHERE id = ?"
+	if t.RowKey() == nil {
+		return t.Swap(update+" AND "+in(acme.Left.Account), p.ID)
+	}
+
+	// The row has no say. It may be missing, as in a recovery for an account of the lost time, and be put back later.
+	if err := withdraw(t, ofAccount+p.ID, acme.Left.Account.To, 0); err != nil {
+		return err
+	}
+	return t.Put(update, p.ID)
 }
 
 func changeAccountKey(t *dbstore.Tx, p acme.ChangeAccountKey) error {
-	return t.Swap("UPDATE acme_account SET thumbprint = ?, jwk = ? WHERE id = ? AND thumbprint = ? AND status = 'valid'",
-		p.Thumbprint, p.JWK, p.ID, p.Old)
+	key := t.RowKey()
+	if key != nil {
+		if err := t.CAS(setWithdrawal+" WHERE acme_withdrawal.value = ?", ofKey+p.ID, p.Thumbprint, 0, p.Old); err != nil {
+			return err
+		}
+	}
+
+	next := accountRow{ID: p.ID, Thumbprint: p.Thumbprint, JWK: p.JWK}
+	return t.Swap("UPDATE acme_account SET thumbprint = ?, jwk = ?, proof = ? WHERE id = ? AND thumbprint = ? AND status = 'valid'",
+		p.Thumbprint, p.JWK, next.proof(key), p.ID, p.Old)
 }
 
 func challengeProcessing(t *dbstore.Tx, p acme.ChallengeProcessing) error {
@@ -50,8 +69,9 @@ func challengeProcessing(t *dbstore.Tx, p acme.ChallengeProcessing) error {
 }
 
 func orderValid(t *dbstore.Tx, p acme.OrderValid) error {
-	return t.Swap("UPDATE acme_order SET "+set(acme.Issued.Order)+", csr = NULL WHERE id = ? AND serial = ? AND "+
-		in(acme.Issued.Order), p.ID, p.Serial)
+	next := orderRow{ID: p.ID, Status: string(acme.Issued.Order.To), Serial: p.Serial}
+	return t.Swap("UPDATE acme_order SET "+set(acme.Issued.Order)+", csr = NULL, proof = ? WHERE id = ? AND serial = ? AND "+
+		in(acme.Issued.Order), next.proof(t.RowKey()), p.ID, p.Serial)
 }
 
 func orderInvalid(t *dbstore.Tx, p acme.OrderInvalid) error {
@@ -66,16 +86,26 @@ func (w writer) createAccount(t *dbstore.Tx, p acme.CreateAccount) error {
 	}
 
 	a := p.Account
-	agreed := 0
+	r := accountRow{
+		ID: a.ID, Provisioner: a.Provisioner, Binding: a.Binding, Grp: a.Group, Thumbprint: a.Thumbprint, JWK: a.JWK,
+		Created: micros(a.Created),
+	}
 	if a.TermsAgreed {
-		agreed = 1
+		r.TermsAgreed = 1
 	}
 	if err := t.Put(
-		"INSERT INTO acme_account (id, provisioner, binding, grp, thumbprint, jwk, contact, status, terms_agreed, created) VALUES (?, ?, "+
-			"?, ?, ?, ?, ?, ?, ?, ?)",
-		a.ID, a.Provisioner, a.Binding, a.Group, a.Thumbprint, a.JWK, toJSON(a.Contact), string(a.Status), agreed,
-		micros(a.Created)); err != nil {
+		"INSERT INTO acme_account (id, provisioner, binding, grp, thumbprint, jwk, contact, status, terms_agreed, created, tag, proof) "+
+			"VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+		r.ID, r.Provisioner, r.Binding, r.Grp, r.Thumbprint, r.JWK, toJSON(a.Contact), string(a.Status), r.TermsAgreed, r.Created,
+		r.tag(t.RowKey()), r.proof(t.RowKey())); err != nil {
 		return err
+	}
+
+	// A restore also brings back the accounts that have ended.
+	if a.Status != acme.Valid {
+		if err := withdraw(t, ofAccount+a.ID, a.Status, 0); err != nil {
+			return err
+		}
 	}
 	return useBinding(t, a)
 }
@@ -122,19 +152,14 @@ func (w writer) createOrder(t *dbstore.Tx, p acme.CreateOrder) error {
 		return err
 	}
 
-	err := t.Swap(`INSERT INTO acme_order (id, account, provisioner, status, names, authzs, created, expires, profile, not_before,
-		not_after, replaces, serial, error)
-		SELECT ?, id, provisioner, ?, ?, ?, ?, ?, ?, ?, ?, ?, '', '' FROM acme_account WHERE id = ? AND status = 'valid'`,
-		o.ID, string(o.Status), column.JoinNames(o.Names), strings.Join(o.Authzs, ","), micros(o.Created), micros(o.Expires), o.Profile,
-		micros(o.NotBefore), micros(o.NotAfter), o.Replaces, o.Account)
-	if err != nil {
+	if err := insertOrder(t, o); err != nil {
 		return fmt.Errorf("an order of a valid account: %w", err)
 	}
 
 	fresh := make(map[string]bool, len(p.New))
 	for _, a := range p.New {
 		fresh[a.ID] = true
-		if err := createAuthz(t, a); err != nil {
+		if err := w.createAuthz(t, a); err != nil {
 			return err
 		}
 	}
@@ -164,8 +189,30 @@ func (w writer) createOrder(t *dbstore.Tx, p acme.CreateOrder) error {
 	return nil
 }
 
+func insertOrder(t *dbstore.Tx, o acme.Order) error {
+	r := orderRow{
+		ID:          o.ID,
+		Account:     o.Account,
+		Provisioner: o.Provisioner,
+		Names:       column.JoinNames(o.Names),
+		Authzs:      strings.Join(o.Authzs, ","),
+		Created:     micros(o.Created),
+		Expires:     micros(o.Expires),
+		Profile:     o.Profile,
+		NotBefore:   micros(o.NotBefore),
+		NotAfter:    micros(o.NotAfter),
+		Replaces:    o.Replaces,
+	}
+
+	return t.Swap(`INSERT INTO acme_order (id, account, provisioner, status, names, authzs, created, expires, profile, not_before,
+		not_after, replaces, serial, error, tag)
+		SELECT ?, id, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, '', '', ? FROM acme_account WHERE id = ? AND status = 'valid'`,
+		r.ID, r.Provisioner, string(o.Status), r.Names, r.Authzs, r.Created, r.Expires, r.Profile, r.NotBefore, r.NotAfter, r.Replaces,
+		r.tag(t.RowKey()), r.Account)
+}
+
 // createAloneAuthz stores an authorization that no order asked for.
-func createAloneAuthz(t *dbstore.Tx, p acme.CreateAuthz) error {
+func (w writer) createAloneAuthz(t *dbstore.Tx, p acme.CreateAuthz) error {
 	a := p.Authz
 	var n int
 	var first int64
@@ -178,7 +225,7 @@ func createAloneAuthz(t *dbstore.Tx, p acme.CreateAuthz) error {
 		return &acme.TooManyOrders{Until: fromMicros(first)}
 	}
 
-	if err := createAuthz(t, a); err != nil {
+	if err := w.createAuthz(t, a); err != nil {
 		return err
 	}
 
@@ -187,17 +234,29 @@ func createAloneAuthz(t *dbstore.Tx, p acme.CreateAuthz) error {
 			"AND c.status = 'valid')", a.ID)
 }
 
-func createAuthz(t *dbstore.Tx, a acme.Authz) error {
+func (w writer) createAuthz(t *dbstore.Tx, a acme.Authz) error {
+	era, err := w.currentEra(t)
+	if err != nil {
+		return err
+	}
+
+	key := t.RowKey()
+	r := authzRow{
+		ID: a.ID, Account: a.Account, Name: a.Name.String(), Subdomains: a.Subdomains, Granted: a.Granted, Status: string(a.Status),
+		Created: micros(a.Created), Expires: micros(a.Expires), Era: era,
+	}
 	if err := t.Put(
-		"INSERT INTO acme_authz (id, account, name, subdomains, granted, status, created, expires) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
-		a.ID, a.Account, a.Name.String(), a.Subdomains, a.Granted, string(a.Status), micros(a.Created), micros(a.Expires)); err != nil {
+		"INSERT INTO acme_authz (id, account, name, subdomains, granted, status, created, expires, era, tag, proof) "+
+			"VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+		r.ID, r.Account, r.Name, r.Subdomains, r.Granted, r.Status, r.Created, r.Expires, r.Era, r.tag(key), r.proof(key)); err != nil {
 		return err
 	}
 
 	for _, c := range a.Challenges {
+		offered := challengeRow{ID: c.ID, Authz: a.ID, Type: c.Type, Token: c.Token}
 		if err := t.Put(
-			"INSERT INTO acme_challenge (id, authz, type, token, status, validated, error) VALUES (?, ?, ?, ?, ?, 0, '')",
-			c.ID, a.ID, c.Type, c.Token, string(c.Status)); err != nil {
+			"INSERT INTO acme_challenge (id, authz, type, token, status, validated, error, tag) VALUES (?, ?, ?, ?, ?, 0, '', ?)",
+			c.ID, a.ID, c.Type, c.Token, string(c.Status), offered.tag(key)); err != nil {
 			return err
 		}
 	}
@@ -213,6 +272,9 @@ func purgeOrders(t *dbstore.Tx, p acme.PurgeOrders) error {
 		return err
 	}
 	if err := t.Put("DELETE FROM renewal_window WHERE ends < ?", micros(p.Before)); err != nil {
+		return err
+	}
+	if err := t.Put("DELETE FROM acme_withdrawal WHERE expires > 0 AND expires < ?", micros(p.Now)); err != nil {
 		return err
 	}
 
@@ -267,18 +329,19 @@ const lastNeeded = `FROM acme_order_authz oa JOIN acme_authz a ON a.id = oa.auth
 	AND NOT EXISTS (SELECT 1 FROM acme_order_authz other WHERE other.authz = oa.authz AND other.order_id <> oa.order_id)`
 
 func challengeValid(t *dbstore.Tx, p acme.ChallengeValid) error {
-	attested := ""
+	c := challengeRow{ID: p.ID, Status: string(acme.Proved.Challenge.To), Validated: micros(p.Validated)}
 	if p.Attested != nil {
-		attested = toJSON(p.Attested)
+		c.Attested = toJSON(p.Attested)
 	}
-
 	if err := t.Swap("UPDATE acme_challenge SET "+set(acme.Proved.Challenge)+
-		", validated = ?, steps = ?, attested = ? WHERE id = ? AND authz = ? AND "+
-		in(acme.Proved.Challenge), micros(p.Validated), toJSON(p.Steps), attested, p.ID, p.Authz); err != nil {
+		", validated = ?, steps = ?, attested = ?, proof = ? WHERE id = ? AND authz = ? AND "+
+		in(acme.Proved.Challenge), c.Validated, toJSON(p.Steps), c.Attested, c.proof(t.RowKey()), p.ID, p.Authz); err != nil {
 		return err
 	}
-	if err := t.Swap("UPDATE acme_authz SET "+set(acme.Proved.Authz)+", expires = ? WHERE id = ? AND "+in(acme.Proved.Authz),
-		micros(p.Expires), p.Authz); err != nil {
+
+	a := authzRow{ID: p.Authz, Status: string(acme.Proved.Authz.To), Expires: micros(p.Expires)}
+	if err := t.Swap("UPDATE acme_authz SET "+set(acme.Proved.Authz)+", expires = ?, proof = ? WHERE id = ? AND "+in(acme.Proved.Authz),
+		a.Expires, a.proof(t.RowKey()), a.ID); err != nil {
 		return err
 	}
 
@@ -300,7 +363,10 @@ func (w writer) challengeInvalid(t *dbstore.Tx, p acme.ChallengeInvalid) error {
 		in(acme.Failed.Challenge), toJSON(p.Error), toJSON(p.Steps), p.ID, p.Authz); err != nil {
 		return err
 	}
-	if err := t.Swap("UPDATE acme_authz SET "+set(acme.Failed.Authz)+" WHERE id = ? AND "+in(acme.Failed.Authz), p.Authz); err != nil {
+
+	a := authzRow{ID: p.Authz, Status: string(acme.Failed.Authz.To)}
+	if err := t.Swap("UPDATE acme_authz SET "+set(acme.Failed.Authz)+", proof = ? WHERE id = ? AND "+in(acme.Failed.Authz),
+		a.proof(t.RowKey()), a.ID); err != nil {
 		return err
 	}
 	if err := w.pay(t, p.Cost); err != nil {
@@ -310,9 +376,14 @@ func (w writer) challengeInvalid(t *dbstore.Tx, p acme.ChallengeInvalid) error {
 	return failOrders(t, acme.Failed, p.Authz, p.Error)
 }
 
-func deactivateAuthz(t *dbstore.Tx, p acme.DeactivateAuthz) error {
-	if err := t.Swap("UPDATE acme_authz SET "+set(acme.GivenUp.Authz)+" WHERE id = ? AND account = ? AND "+in(acme.GivenUp.Authz), p.ID,
-		p.Account); err != nil {
+func (w writer) deactivateAuthz(t *dbstore.Tx, p acme.DeactivateAuthz) error {
+	if err := w.withdrawAuthz(t, p); err != nil {
+		return err
+	}
+
+	a := authzRow{ID: p.ID, Status: string(acme.GivenUp.Authz.To)}
+	if err := t.Swap("UPDATE acme_authz SET "+set(acme.GivenUp.Authz)+", proof = ? WHERE id = ? AND account = ? AND "+
+		in(acme.GivenUp.Authz), a.proof(t.RowKey()), p.ID, p.Account); err != nil {
 		return err
 	}
 	if err := t.Put("UPDATE acme_challenge SET "+set(acme.GivenUp.Challenge)+" WHERE authz = ? AND "+in(acme.GivenUp.Challenge),
@@ -329,18 +400,29 @@ const entitled = ` AND EXISTS (SELECT 1 FROM acme_account c WHERE c.id = acme_or
 
 func orderProcessing(t *dbstore.Tx, p acme.OrderProcessing) error {
 	now := micros(p.Now)
+	next := orderRow{ID: p.ID, Status: string(acme.Finalized.Order.To), Serial: p.Serial, CSR: p.CSR}
+	proof := next.proof(t.RowKey())
+
 	if p.Old == "" {
 		return t.Swap("UPDATE acme_order SET "+set(acme.Finalized.Order)+
-			", csr = ?, serial = ? WHERE id = ? AND account = ? AND expires > ? AND "+in(acme.Finalized.Order)+entitled,
-			p.CSR, p.Serial, p.ID, p.Account, now, now)
+			", csr = ?, serial = ?, proof = ? WHERE id = ? AND account = ? AND expires > ? AND "+in(acme.Finalized.Order)+entitled,
+			p.CSR, p.Serial, proof, p.ID, p.Account, now, now)
 	}
-	return t.Swap("UPDATE acme_order SET csr = ?, serial = ? WHERE id = ? AND account = ? AND status = 'processing' AND serial = ?"+
-		entitled,
-		p.CSR, p.Serial, p.ID, p.Account, p.Old, now)
+	return t.Swap("UPDATE acme_order SET csr = ?, serial = ?, proof = ? WHERE id = ? AND account = ? AND status = 'processing' "+
+		"AND serial = ?"+entitled,
+		p.CSR, p.Serial, proof, p.ID, p.Account, p.Old, now)
 }
 
 // giveUpAll ends all authorizations after a recovery: a client may have deactivated one in the lost time, which leaves no entry.
-func giveUpAll(t *dbstore.Tx, _ audit.PutRecovery) error {
+func giveUpAll(t *dbstore.Tx, _ audit.PutRecovery, at *audit.StoredLeaf) error {
+	// The era is named by the entry and not by its index, which a second recovery from the same backup may have again.
+	if t.RowKey() != nil {
+		digest := sha256.Sum256(at.Bytes)
+		if err := t.Put(setWithdrawal, ofEra, hex.EncodeToString(digest[:8]), 0); err != nil {
+			return err
+		}
+	}
+
 	for _, query := range []string{
 		"UPDATE acme_challenge SET " + set(acme.GivenUp.Challenge) + " WHERE " + in(acme.GivenUp.Challenge),
 		"UPDATE acme_authz SET " + set(acme.GivenUp.Authz) + " WHERE " + in(acme.GivenUp.Authz),

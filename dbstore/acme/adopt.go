@@ -1,0 +1,112 @@
+package acme
+
+import (
+	"database/sql"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"chancery/dbstore"
+)
+
+// adopt tags all accounts, and the orders and authorizations that have not expired. The others can be millions, and give nothing.
+func (w writer) adopt(t *dbstore.Tx) error {
+	t.AfterCommit(func() {
+		w.cache.orders.Clear()
+		w.cache.accounts.Clear()
+		w.cache.withdrawals.Clear()
+	})
+
+	until, err := noteUntagged(t, time.Now())
+	if err != nil {
+		return fmt.Errorf("looking for expired orders: %w", err)
+	}
+	if err := reconcileWithdrawals(t); err != nil {
+		return fmt.Errorf("adopting what ACME has withdrawn: %w", err)
+	}
+
+	if err := tagRows[accountRow](t, "TRUE"); err != nil {
+		return err
+	}
+	if err := tagRows[orderRow](t, taggedOrders, until); err != nil {
+		return err
+	}
+	if err := tagRows[authzRow](t, taggedAuthzs, until); err != nil {
+		return err
+	}
+	return tagRows[challengeRow](t, taggedChallenges, until)
+}
+
+// noteUntagged records and returns the expiry up to which rows get no tag.
+func noteUntagged(t *dbstore.Tx, now time.Time) (int64, error) {
+	var latest sql.NullInt64
+	if err := t.Row([]any{&latest}, `SELECT max(expires) FROM
+		(SELECT expires FROM acme_order UNION ALL SELECT expires FROM acme_authz) AS x WHERE expires <= ?`, micros(now)); err != nil {
+		return 0, err
+	}
+
+	if !latest.Valid {
+		return math.MinInt64, t.Put("DELETE FROM acme_withdrawal WHERE subject = ?", ofUntagged)
+	}
+	return latest.Int64, t.Put(setWithdrawal, ofUntagged, strconv.FormatInt(latest.Int64, 10), 0)
+}
+
+// reconcileWithdrawals makes the rows and the withdrawals agree. What has ended by either stays so, and an account whose row has a
+// replaced key ends, because its present key is lost.
+func reconcileWithdrawals(t *dbstore.Tx) error {
+	const (
+		noted   = "SELECT w.value FROM acme_withdrawal w WHERE w.subject = "
+		ended   = "(" + noted + "'" + ofAccount + "' || acme_account.id)"
+		current = "(" + noted + "'" + ofKey + "' || acme_account.id)"
+	)
+
+	for _, query := range []string{
+		"UPDATE acme_account SET status = 'deactivated' WHERE status <> 'revoked' AND " +
+			"(status <> 'valid' OR " + ended + " <> '' OR " + current + " <> thumbprint)",
+		"DELETE FROM acme_withdrawal WHERE subject IN (SELECT '" + ofKey + "' || id FROM acme_account WHERE status <> 'valid')",
+		"INSERT INTO acme_withdrawal (subject, value, expires) SELECT '" + ofAccount + "' || id, status, 0 FROM acme_account " +
+			"WHERE status <> 'valid' ON CONFLICT (subject) DO UPDATE SET value = excluded.value, expires = 0",
+		"UPDATE acme_authz SET status = 'deactivated' WHERE status IN ('pending', 'valid') AND " +
+			"(era <> coalesce((" + noted + "'" + ofEra + "'), '') OR " +
+			"'" + ofAuthz + "' || account || '/' || id IN (SELECT subject FROM acme_withdrawal))",
+	} {
+		if _, err := t.Exec(query); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// adoptPage is how many rows are held in memory.
+const adoptPage = 1000
+
+// tagRows vouches for the rows that a condition selects, as they are.
+func tagRows[R any, P rowPointer[R]](t *dbstore.Tx, where string, args ...any) error {
+	key := t.RowKey()
+	table := P(new(R)).TableName()
+	query := selectFrom(P(new(R))) + "WHERE r.id >= ? AND " + where + " ORDER BY r.id LIMIT " + strconv.Itoa(adoptPage)
+
+	// Each page begins with the last row of the previous one, so that the first can begin with the lowest of all IDs.
+	for from := ""; ; {
+		var page []P
+		err := t.Each(func(rows *sql.Rows) error {
+			r := P(new(R))
+			page = append(page, r)
+			return rows.Scan(r.fields()...)
+		}, query, append([]any{from}, args...)...)
+		if err != nil {
+			return fmt.Errorf("reading %s: %w", table, err)
+		}
+
+		for _, r := range page {
+			from, _, _ = r.stored()
+			if err := t.Put("UPDATE "+table+" SET tag = ?, proof = ? WHERE id = ?", r.tag(key), r.proof(key), from); err != nil {
+				return fmt.Errorf("tagging %s: %w", table, err)
+			}
+		}
+		if len(page) < adoptPage {
+			return nil
+		}
+	}
+}

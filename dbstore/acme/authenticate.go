@@ -1,0 +1,132 @@
+package acme
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"chancery/acme"
+	"chancery/dbstore/dbkey"
+)
+
+// The functions here stand between the rows and everything that decides. The key must have been taken before the rows were read, or
+// a row from just before an adoption would count as forged.
+//
+// A row that a withdrawal contradicts is corrected without an alarm, because the withdrawal may have come after the row was read.
+// The checks in check.go see both at one moment, and report it.
+
+// currentAccount reports whether a row is authentic and has the account's present key, and corrects its status.
+func currentAccount(key *dbkey.Key, r *accountRow, w withdrawals) bool {
+	if key == nil {
+		return true
+	}
+	r.Status = w.statusOf(r)
+	return isAuthentic(key, r) && !w.replacedKeyOf(r)
+}
+
+func (s *Reader) withdrawalsOfAccounts(ctx context.Context, key *dbkey.Key, rows ...accountRow) (withdrawals, error) {
+	if key == nil || len(rows) == 0 {
+		return withdrawals{}, nil
+	}
+
+	var subjects []string
+	for _, r := range rows {
+		subjects = append(subjects, ofAccount+r.ID, ofKey+r.ID)
+	}
+	return s.withdrawalsOf(ctx, subjects...)
+}
+
+// believeOrder reports whether an order may be used. One that had expired before the adoption has no tag. It can be read, but is
+// neither finalized nor resumed, whatever the clock says.
+func (s *Reader) believeOrder(ctx context.Context, key *dbkey.Key, r *orderRow) (bool, error) {
+	if isAuthentic(key, r) {
+		return true, nil
+	}
+
+	w, err := s.cachedWithdrawalsOf(ctx, ofUntagged)
+	if err != nil {
+		return false, err
+	}
+	if r.isOpen() {
+		r.Status = string(acme.Invalid)
+	}
+	return r.Expires <= w.untaggedUntil() && r.Status != string(acme.Processing), nil
+}
+
+// storedAuthz is an authorization with its challenges, as the database has them.
+type storedAuthz struct {
+	authzRow
+	challenges []challengeRow
+}
+
+// isAuthenticAuthz is isAuthentic, except that a recovery ends authorizations without giving each a new proof.
+func isAuthenticAuthz(key *dbkey.Key, r *authzRow, w withdrawals) bool {
+	if r.Era != w[ofEra] && r.hasEnded() {
+		return hasTag(key, r)
+	}
+	return isAuthentic(key, r)
+}
+
+// forgedTable names the table that has a forged part of an authorization, or is "".
+func (a *storedAuthz) forgedTable(key *dbkey.Key, w withdrawals) string {
+	if !isAuthenticAuthz(key, &a.authzRow, w) {
+		return a.TableName()
+	}
+	for i := range a.challenges {
+		if c := &a.challenges[i]; !isAuthentic(key, c) {
+			return c.TableName()
+		}
+	}
+	return ""
+}
+
+// authenticateAuthzs leaves out the authorizations that are forged, and corrects the status of those that have ended.
+func (s *Reader) authenticateAuthzs(ctx context.Context, key *dbkey.Key, rows map[string]*storedAuthz) (readAuthzs, error) {
+	out := readAuthzs{believed: map[string]acme.Authz{}}
+	if key == nil || len(rows) == 0 {
+		for id, a := range rows {
+			out.believed[id] = a.withChallenges()
+		}
+		return out, nil
+	}
+
+	subjects := []string{ofEra, ofUntagged}
+	for id, a := range rows {
+		subjects = append(subjects, authzSubject(a.Account, id), ofAllAuthzs+a.Account)
+	}
+	w, err := s.cachedWithdrawalsOf(ctx, subjects...)
+	if err != nil {
+		return readAuthzs{}, err
+	}
+
+	for id, a := range rows {
+		table := a.forgedTable(key, w)
+		switch {
+		case table != "" && a.Expires > w.untaggedUntil():
+			out.forged = s.db.Forged(table)
+			continue
+		case table != "": // it had expired before the adoption, and stays so whatever the clock says
+			a.Status = string(a.authz().At(fromMicros(a.Expires)))
+		case w.contradict(&a.authzRow), w.endedWithAll(&a.authzRow):
+			a.Status = string(acme.Deactivated)
+		}
+		out.believed[id] = a.withChallenges()
+	}
+	return out, nil
+}
+
+// readAuthzs is the result of a query for authorizations.
+type readAuthzs struct {
+	believed map[string]acme.Authz // by ID
+	forged   error                 // set if one was left out
+}
+
+// withChallenges returns the authorization with its challenges in the order of types.
+func (a *storedAuthz) withChallenges() acme.Authz {
+	out := a.authz()
+	for _, c := range a.challenges {
+		out.Challenges = append(out.Challenges, c.challenge())
+	}
+	slices.SortFunc(out.Challenges, func(x, y acme.Challenge) int { return strings.Compare(x.Type, y.Type) })
+	return out
+}

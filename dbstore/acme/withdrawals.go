@@ -1,0 +1,193 @@
+package acme
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"math"
+	"strconv"
+
+	"chancery/acme"
+	"chancery/audit"
+	"chancery/dbstore"
+)
+
+// A tag cannot tell a row from an older copy of it. So whatever withdraws access is also noted in the protected table acme_withdrawal,
+// under one of these subjects. The table is written and believed only while the database is protected.
+const (
+	// ofAccount and an ID: the account has ended. The value is its status.
+	ofAccount = "account:"
+	// ofKey and an ID: the account has changed its key. The value is the thumbprint of the only one that counts.
+	ofKey = "key:"
+	// ofAuthz and ACCOUNT/ID: the authorization was deactivated. It is removed once every copy of the row has expired.
+	ofAuthz = "authz:"
+	// ofAllAuthzs and an account: its authorizations have ended if they were created up to the time in the value.
+	ofAllAuthzs = "authzs:"
+	// ofEra names the last recovery, which has ended the authorizations of all other eras, also those of the lost time.
+	ofEra = "era"
+	// ofUntagged has the latest expiry among the orders and authorizations that were adopted without a tag.
+	ofUntagged = "untagged"
+)
+
+const (
+	insertWithdrawal = "INSERT INTO acme_withdrawal (subject, value, expires) VALUES (?, ?, ?) ON CONFLICT (subject) "
+	setWithdrawal    = insertWithdrawal + "DO UPDATE SET value = excluded.value, expires = excluded.expires"
+	selectWithdrawal = "SELECT value FROM acme_withdrawal WHERE subject = ?"
+)
+
+// withdraw notes the end of an account or authorization. The error is audit.ErrConflict if it has ended before.
+func withdraw(t *dbstore.Tx, subject string, status acme.Status, expires int64) error {
+	if t.RowKey() == nil {
+		return nil
+	}
+	return t.CAS(insertWithdrawal+"DO NOTHING", subject, string(status), expires)
+}
+
+func authzSubject(account, id string) string { return ofAuthz + account + "/" + id }
+
+// Any client can deactivate authorizations by the million, and each node has the withdrawals in memory. So beyond manyDeactivations in
+// all, those of an account that has fewDeactivations are replaced by one that ends all its authorizations. It proves its names again.
+const (
+	manyDeactivations = 20_000
+	fewDeactivations  = 10
+)
+
+// withdrawAuthz notes that an authorization is deactivated.
+func (w writer) withdrawAuthz(t *dbstore.Tx, p acme.DeactivateAuthz) error {
+	if t.RowKey() == nil {
+		return nil
+	}
+
+	subject := authzSubject(p.Account, p.ID)
+	t.AfterCommit(func() { w.cache.withdrawals.Forget(subject) })
+	if err := withdraw(t, subject, acme.GivenUp.Authz.To, micros(p.Until)); err != nil {
+		return err
+	}
+
+	// The tilde sorts after every character of an ID.
+	const withPrefix = " FROM acme_withdrawal WHERE subject > ? AND subject < ? || '~'"
+	own := authzSubject(p.Account, "")
+	var ofThisAccount, ofAll int
+	if err := t.Row([]any{&ofThisAccount}, "SELECT count(*)"+withPrefix, own, own); err != nil {
+		return err
+	}
+	if ofThisAccount < fewDeactivations {
+		return nil
+	}
+	if err := t.Row([]any{&ofAll}, "SELECT count(*)"+withPrefix, ofAuthz, ofAuthz); err != nil {
+		return err
+	}
+	if ofAll <= manyDeactivations {
+		return nil
+	}
+
+	t.AfterCommit(func() {
+		w.cache.withdrawals.Clear()
+		w.cache.orders.Clear()
+	})
+	if err := t.Put("DELETE"+withPrefix, own, own); err != nil {
+		return err
+	}
+	return t.Put(setWithdrawal, ofAllAuthzs+p.Account, strconv.FormatInt(micros(p.Now), 10), micros(p.Until))
+}
+
+// currentEra returns the era of new authorizations.
+func (w writer) currentEra(t *dbstore.Tx) (string, error) {
+	if t.RowKey() == nil {
+		return "", nil
+	}
+	if t.Postgres() { // nothing keeps the cache current there
+		return readEra(t)
+	}
+	return w.cache.withdrawals.Get(ofEra, func() (string, error) { return readEra(t) })
+}
+
+func readEra(t *dbstore.Tx) (era string, err error) {
+	err = t.Row([]any{&era}, selectWithdrawal, ofEra)
+	if errors.Is(err, audit.ErrNotFound) {
+		return "", nil
+	}
+	return era, err
+}
+
+// withdrawals are values by their subject; "" means that there is none.
+type withdrawals map[string]string
+
+func (w withdrawals) scan(rows *sql.Rows) error {
+	var subject, value string
+	if err := rows.Scan(&subject, &value); err != nil {
+		return err
+	}
+	w[subject] = value
+	return nil
+}
+
+// withdrawalsOf looks subjects up in the protected table.
+func (s *Reader) withdrawalsOf(ctx context.Context, subjects ...string) (withdrawals, error) {
+	args := make([]any, len(subjects))
+	for i, subject := range subjects {
+		args[i] = subject
+	}
+
+	found := withdrawals{}
+	query := "SELECT subject, value FROM acme_withdrawal WHERE subject IN " + placeholders(len(args))
+	err := s.db.Protected().Each(ctx, found.scan, query, args...)
+	return found, err
+}
+
+// cachedWithdrawalsOf is withdrawalsOf for the subjects about authorizations, which each order that reuses one asks for.
+func (s *Reader) cachedWithdrawalsOf(ctx context.Context, subjects ...string) (withdrawals, error) {
+	if s.cache.withdrawals == nil {
+		return s.withdrawalsOf(ctx, subjects...)
+	}
+
+	found := withdrawals{}
+	for _, subject := range subjects {
+		value, err := s.cache.withdrawals.Get(subject, func() (string, error) {
+			one, err := s.withdrawalsOf(ctx, subject)
+			return one[subject], err
+		})
+		if err != nil {
+			return nil, err
+		}
+		found[subject] = value
+	}
+	return found, nil
+}
+
+// statusOf returns the status of an account, whatever its row says.
+func (w withdrawals) statusOf(r *accountRow) string {
+	if ended := w[ofAccount+r.ID]; ended != "" {
+		return ended
+	}
+	return string(acme.Valid)
+}
+
+// replacedKeyOf reports whether a row has a key that its account has given up.
+func (w withdrawals) replacedKeyOf(r *accountRow) bool {
+	current := w[ofKey+r.ID]
+	return current != "" && current != r.Thumbprint
+}
+
+// contradict reports whether the row of an authorization is from before its end.
+func (w withdrawals) contradict(r *authzRow) bool {
+	ended := w[authzSubject(r.Account, r.ID)] != "" || r.Era != w[ofEra]
+	return ended && !r.hasEnded()
+}
+
+// endedWithAll reports whether an authorization has ended with all of its account's, which leaves their rows as they are.
+func (w withdrawals) endedWithAll(r *authzRow) bool {
+	return !r.hasEnded() && r.Created <= w.timeOf(ofAllAuthzs+r.Account)
+}
+
+// untaggedUntil returns the expiry up to which rows may lack a tag.
+func (w withdrawals) untaggedUntil() int64 { return w.timeOf(ofUntagged) }
+
+// timeOf returns a value in microseconds, or the earliest of all times if there is none.
+func (w withdrawals) timeOf(subject string) int64 {
+	at, err := strconv.ParseInt(w[subject], 10, 64)
+	if err != nil {
+		return math.MinInt64
+	}
+	return at
+}
