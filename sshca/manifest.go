@@ -33,7 +33,7 @@ func (m manifestRevocations) Restore(ctx context.Context, to feature.Restoration
 		if err := r.addTo(new(krl.List)); err != nil {
 			return fmt.Errorf("revoking %s: %w", r.What(), err)
 		}
-		if _, err := to.Ledger.Append(ctx, r.Entry()); err != nil {
+		if _, err := to.Ledger.Append(ctx, r.Entry(), PutRevocation{}); err != nil {
 			return fmt.Errorf("revoking %s: %w", r.What(), err)
 		}
 	}

@@ -21,7 +21,11 @@ func records() []fate.Kind {
 			Ops:  []audit.Op{audit.OpSSHUser, audit.OpSSHHost},
 			Rows: []audit.Projection{PutCertificate{}},
 		},
-		{What: "SSH revocations", Recovery: fate.Returns, Restore: fate.Returns, Ops: []audit.Op{audit.OpSSHRevoke}},
+		{
+			What: "SSH revocations", Recovery: fate.Returns, Restore: fate.Returns,
+			Ops:  []audit.Op{audit.OpSSHRevoke},
+			Rows: []audit.Projection{PutRevocation{}},
+		},
 	}
 }
 
@@ -29,11 +33,11 @@ func replayers() map[audit.Op]fate.Replayer {
 	return map[audit.Op]fate.Replayer{audit.OpSSHRevoke: replayRevocation}
 }
 
-// replayRevocation repeats every revocation that can be read. Its entry is its only record, so there are no rows.
+// replayRevocation repeats every revocation that can be read. Its row is a copy of its entry, so the journal needs none.
 func replayRevocation(_ context.Context, e *fate.Entry, _ fate.Report) (fate.Change, error) {
 	r, err := ReadRevocation(e.Leaf)
 	if err != nil {
 		return fate.Change{}, err
 	}
-	return fate.Change{Says: r.What() + " is revoked"}, nil
+	return fate.Change{Rows: []audit.Projection{PutRevocation{}}, Says: r.What() + " is revoked"}, nil
 }

@@ -32,7 +32,13 @@ type Revocation struct {
 	Reason string    `json:"reason,omitzero"`
 }
 
-// Entry returns the record of a revocation in the ledger, which is the only one.
+// PutRevocation commits with the entry of every revocation, and copies it to where nobody can hide or change it.
+type PutRevocation struct{}
+
+// Projection marks the type as audit.Projection; dbstore applies it.
+func (PutRevocation) Projection() {}
+
+// Entry returns the record of a revocation in the ledger. It is appended with [PutRevocation].
 func (r Revocation) Entry() audit.Entry {
 	var f audit.Fields
 	if r.Serial != 0 {
@@ -139,11 +145,11 @@ func (r Revocation) index() revoked {
 	return revoked{serial: r.Serial, ca: ssh.FingerprintSHA256(key)}
 }
 
-// Events reads the ledger's events below an index, newest first.
+// Events reads the entries of all revocations below an index, newest first. Other events may be among them.
 type Events func(ctx context.Context, below uint64, limit int) ([]audit.StoredLeaf, error)
 
-// Revocations are those of all SSH CAs, also of retired ones. They have no rows that could be lost or changed apart from their
-// entries: the ledger's events are read at the first use, and followed from then on.
+// Revocations are those of all SSH CAs, also of retired ones. Their entries are read at the first use, and the ledger is
+// followed from then on.
 type Revocations struct {
 	ledger  *audit.Ledger
 	events  Events
@@ -258,7 +264,7 @@ func (v *Revocations) Add(ctx context.Context, r Revocation) error {
 	if err := r.addTo(new(krl.List)); err != nil {
 		return fmt.Errorf("revoking %s: %w", r.What(), err)
 	}
-	entry, err := v.ledger.Append(ctx, r.Entry())
+	entry, err := v.ledger.Append(ctx, r.Entry(), PutRevocation{})
 	if err != nil {
 		v.readAgain() // it may be committed all the same
 		return fmt.Errorf("revoking %s: %w", r.What(), err)

@@ -1,10 +1,10 @@
-// Package sshcerts has the SQL of the list of SSH certificates.
+// Package sshcerts has the SQL of the list of SSH certificates, whose rows are tagged, and of the protected table of their revocations.
 package sshcerts
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +20,11 @@ func Noun() dbstore.Noun {
 	return dbstore.Noun{
 		Writers: []dbstore.Writer{
 			dbstore.Write(put).KeepsCache(),
+			dbstore.WriteAt(putRevocation).KeepsCache(),
 		},
+		Protected: []dbstore.Table{{Name: "ssh_revocation"}},
+		Checks:    []dbstore.TableCheck{{Table: table, Intact: allAuthentic}},
+		Adopt:     adopt,
 	}
 }
 
@@ -49,27 +53,44 @@ func put(t *dbstore.Tx, p sshca.PutCertificate) error {
 	}
 
 	principals := strings.Join(c.ValidPrincipals, ",")
-	_, err := t.Exec("INSERT INTO ssh_certificate (serial, type, principals, words, fingerprint, ends, overdue, "+columns+
-		") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-		int64(c.Serial), string(sshca.TypeOf(c.Certificate)), principals, strings.ToLower(principals+" "+c.KeyId+" "+c.Requester),
-		ssh.FingerprintSHA256(c.Key), until.Unix(), c.OverdueAt().Unix(),
-		c.CA, c.Role, c.Issuer, c.Requester, c.Evidence, int64(c.Entry), c.Marshal())
+	r := row{
+		serial:      int64(c.Serial),
+		kind:        string(sshca.TypeOf(c.Certificate)),
+		principals:  principals,
+		words:       strings.ToLower(principals + " " + c.KeyId + " " + c.Requester),
+		fingerprint: ssh.FingerprintSHA256(c.Key),
+		ends:        until.Unix(),
+		overdue:     c.OverdueAt().Unix(),
+		ca:          c.CA,
+		role:        c.Role,
+		issuer:      c.Issuer,
+		requester:   c.Requester,
+		evidence:    c.Evidence,
+		entry:       int64(c.Entry),
+		wire:        c.Marshal(),
+	}
 
+	values := r.values()
+	values = append(values, t.RowKey().Tag(tagLabel, values...))
+	_, err := t.Exec("INSERT INTO ssh_certificate ("+columns+", tag) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values...)
 	return err
 }
 
-const columns = "ca, role, issuer, requester, evidence, entry, certificate"
-
 // BySerial implements [sshca.Storage].
 func (r *Reader) BySerial(ctx context.Context, serial sshca.Serial) (sshca.Certificate, error) {
-	found, err := r.where(ctx, "serial = ?", int64(serial))
-	if err != nil {
+	key := r.db.RowKey()
+	var found rowList
+	if err := r.db.Each(ctx, found.scan, selectRows(key)+"WHERE serial = ?", int64(serial)); err != nil {
 		return sshca.Certificate{}, err
 	}
 	if len(found) == 0 {
 		return sshca.Certificate{}, audit.ErrNotFound
 	}
-	return found[0], nil
+
+	if found[0].serial != int64(serial) || !found[0].isAuthentic(key) {
+		return sshca.Certificate{}, r.db.Forged(table)
+	}
+	return found[0].certificate()
 }
 
 const notReplaced = `NOT EXISTS (SELECT 1 FROM ssh_certificate n
@@ -79,8 +100,44 @@ var likeSigns = strings.NewReplacer(`\`, `\\`, "%", `\%`, "_", `\_`)
 
 // Find implements [sshca.Storage].
 func (r *Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, error) {
+	key := r.db.RowKey()
+	where, args := conditionOf(q)
+	query := selectRows(key) + "WHERE " + where + " ORDER BY entry DESC LIMIT ?"
+
+	// Further rows make up for forged ones, because callers take a short page for the last.
+	var out []sshca.Certificate
+	for before := int64(q.Before); len(out) < q.Limit; {
+		wanted := q.Limit - len(out)
+		var page rowList
+		if err := r.db.Each(ctx, page.scan, query, slices.Concat([]any{before}, args, []any{wanted})...); err != nil {
+			return nil, err
+		}
+
+		for _, found := range page {
+			before = found.entry
+			if !found.isAuthentic(key) {
+				_ = r.db.Forged(table) // status reports it
+				continue
+			}
+
+			c, err := found.certificate()
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, c)
+		}
+		if len(page) < wanted {
+			break
+		}
+	}
+
+	return out, nil
+}
+
+// conditionOf returns the WHERE clause of a query. Its first placeholder is for the entry before which the page begins, and args are
+// for the others.
+func conditionOf(q sshca.Query) (where string, args []any) {
 	conditions := []string{"entry < ?"}
-	args := []any{int64(q.Before)}
 	add := func(condition string, values ...any) {
 		conditions = append(conditions, condition)
 		args = append(args, values...)
@@ -127,27 +184,17 @@ func (r *Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, 
 		add("serial IN (?"+strings.Repeat(", ?", len(values)-1)+")", values...)
 	}
 
-	return r.where(ctx, strings.Join(conditions, " AND ")+" ORDER BY entry DESC LIMIT ?", append(args, q.Limit)...)
+	return strings.Join(conditions, " AND "), args
 }
 
-func (r *Reader) where(ctx context.Context, condition string, args ...any) (out []sshca.Certificate, err error) {
-	err = r.db.Each(ctx, func(rows *sql.Rows) error {
-		var c sshca.Certificate
-		var wire []byte
-		var serial uint64
-		if err := rows.Scan(&serial, &c.CA, &c.Role, &c.Issuer, &c.Requester, &c.Evidence, &c.Entry, &wire); err != nil {
-			return err
-		}
+func (r *row) certificate() (sshca.Certificate, error) {
+	key, _ := ssh.ParsePublicKey(r.wire) // nil is not a certificate
+	cert, ok := key.(*ssh.Certificate)
+	if !ok || int64(cert.Serial) != r.serial { // or, in a database without tags, revoking it would hit another
+		return sshca.Certificate{}, fmt.Errorf("%w: the row of SSH certificate %d holds something else", audit.ErrTampered, r.serial)
+	}
 
-		key, _ := ssh.ParsePublicKey(wire) // nil is not a certificate
-		cert, ok := key.(*ssh.Certificate)
-		if !ok || cert.Serial != serial { // or revoking it would hit another
-			return fmt.Errorf("%w: the row of SSH certificate %d holds something else", audit.ErrTampered, serial)
-		}
-		c.Certificate = cert
-		out = append(out, c)
-		return nil
-	}, "SELECT serial, "+columns+" FROM ssh_certificate c WHERE "+condition, args...)
-
-	return out, err
+	return sshca.Certificate{
+		Certificate: cert, CA: r.ca, Role: r.role, Issuer: r.issuer, Requester: r.requester, Evidence: r.evidence, Entry: uint64(r.entry),
+	}, nil
 }

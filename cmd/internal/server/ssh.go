@@ -47,11 +47,11 @@ type otherKinds struct {
 
 // otherKindsIn only reads, from a database that does not grow.
 func otherKindsIn(db *tables.Store) *otherKinds {
-	return &otherKinds{revoked: sshca.RevocationsIn(db.Events)}
+	return &otherKinds{revoked: sshca.RevocationsIn(db.SSHCertificates().Revocations)}
 }
 
 func (s *storage) followOtherKinds() *otherKinds {
-	return &otherKinds{revoked: sshca.NewRevocations(s.ledger, s.db.Events)}
+	return &otherKinds{revoked: sshca.NewRevocations(s.ledger, s.db.SSHCertificates().Revocations)}
 }
 
 // revokeWithKeys revokes the certificates of stolen keys. Only a serving CA does that on request.
