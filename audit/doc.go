@@ -1,7 +1,8 @@
 // Package audit is Chancery's ledger, which users know as the audit log: an append-only Merkle tree (RFC 6962 §2.1) that
 // records every use of a private key and every decision about one. It guards against anyone who can write to the database
 // or put an old copy of it back, including the CA's own administrators. It cannot prevent such a change, but it makes it
-// visible, and then nothing more is signed. Package verify does the checking.
+// visible, and then nothing more is signed. Package verify does the checking. The storage authenticates the head, so that only
+// the nodes can append.
 //
 // The package knows nothing of SQL, HTTP or PKCS #11: dbstore implements [Storage], and hsmstore [CheckpointSigner]. Its
 // encodings (docs/reference/encodings.md) can never change, and the vectors under testdata pin them.

@@ -10,6 +10,8 @@ listen:
 node_id: env:NODE
 # Clear text, on the project's own network. A database on another machine needs sslmode=verify-full.
 database: postgres://chancery@db/chancery?sslmode=disable
+ledger:
+  secret: credential:database-secret
 
 hsm:
   members:

@@ -11,7 +11,7 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   stop_grace_period: 15s
   tmpfs: [/tmp, /run/chancery-so-pins]
-  secrets: [alpha-pin]
+  secrets: [alpha-pin, database-secret]
   depends_on:
     db: {condition: service_healthy}
 
@@ -55,6 +55,7 @@ services:
 
 secrets:
   alpha-pin: {file: ./secrets/alpha-pin}
+  database-secret: {file: ./secrets/database-secret}
 
 volumes:
   database:

@@ -13,6 +13,7 @@ hsm.backups.*.pin
 hsm.backups.*.so_pin
 hsm.members.*.pin
 hsm.members.*.so_pin
+ledger.secret
 notices.targets.*.secret
 notices.targets.*.smtp.password
 oidc.client_secret
