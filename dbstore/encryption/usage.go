@@ -26,12 +26,21 @@ func (r *Reader) Usage(ctx context.Context, key [32]byte, limit int) (out []kms.
 
 // LastCreating implements [kms.Storage].
 func (r *Reader) LastCreating(ctx context.Context, key [32]byte, below uint64) (last uint64, err error) {
-	args := []any{key[:], int64(below)}
+	creating := "WHERE key_spki = ? AND action IN (?" + strings.Repeat(", ?", len(kms.CreatingActions)-1) + ")"
+	args := []any{key[:]}
 	for _, action := range kms.CreatingActions {
 		args = append(args, action)
 	}
-	err = r.db.QueryRow(ctx, "SELECT last_intent FROM key_use_hour WHERE key_spki = ? AND first_intent < ? AND action IN (?"+
-		strings.Repeat(", ?", len(kms.CreatingActions)-1)+") ORDER BY last_intent DESC LIMIT 1", args...).Scan(&last)
+
+	// A version that was in use counts as backed up and may be released, so that is not taken from the index.
+	if r.db.RowKey() != nil {
+		if err := r.db.Protected().One(ctx, []any{new(int)}, "SELECT 1 FROM key_action "+creating, args...); err != nil {
+			return 0, err
+		}
+	}
+
+	query := "SELECT last_intent FROM key_use_hour " + creating + " AND first_intent < ? ORDER BY last_intent DESC LIMIT 1"
+	err = r.db.QueryRow(ctx, query, append(args, int64(below))...).Scan(&last)
 	return min(last, below-1), dbstore.MapError(err)
 }
 

@@ -19,7 +19,9 @@ func Noun() dbstore.Noun {
 	return dbstore.Noun{
 		Protected: []dbstore.Table{
 			{Name: "signing_count"},
+			{Name: "key_action"},
 		},
+		Adopt: adoptActions,
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(indexUses).KeepsCache(),
 			dbstore.Write(countUses).KeepsCache(),
@@ -65,6 +67,10 @@ func indexUses(t *dbstore.Tx, p audit.IndexUses, at *audit.StoredLeaf) error {
 	}
 
 	for who, n := range counts {
+		if err := t.Put("INSERT INTO key_action (key_spki, action) VALUES (?, ?) ON CONFLICT DO NOTHING", p.Key[:], who[0]); err != nil {
+			return err
+		}
+
 		if _, err := t.Exec(`INSERT INTO key_use_hour (key_spki, hour, action, requester, n, first_intent, last_intent, last_at)
 			VALUES (?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (key_spki, hour, action, requester) DO UPDATE
 			SET n = key_use_hour.n + excluded.n, last_intent = excluded.last_intent, last_at = excluded.last_at`,
@@ -74,6 +80,12 @@ func indexUses(t *dbstore.Tx, p audit.IndexUses, at *audit.StoredLeaf) error {
 	}
 
 	return nil
+}
+
+// adoptActions adds the uses that earlier versions have recorded. SQLite needs the WHERE to parse what follows it.
+func adoptActions(t *dbstore.Tx) error {
+	return t.Put(`INSERT INTO key_action (key_spki, action) SELECT DISTINCT key_spki, action FROM key_use_hour WHERE TRUE
+		ON CONFLICT DO NOTHING`)
 }
 
 // IndexedUses implements [verify.UseReader].
