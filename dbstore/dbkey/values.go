@@ -11,10 +11,11 @@ const (
 	kindNull = iota
 	kindInteger
 	kindBytes
+	kindOther
 )
 
 // AppendValues encodes a list of nil, bool, int, int64, string and []byte, so that different lists have different bytes. As in SQL,
-// a bool equals 0 or 1. Text equals its bytes, and a nil slice is empty. Any other type is a mistake of the caller, and panics.
+// a bool equals 0 or 1. Text equals its bytes, and a nil slice is empty. Any other type, which only a foreign row has, equals none of these.
 func AppendValues(b []byte, values []any) []byte {
 	b = binary.AppendUvarint(b, uint64(len(values)))
 	for _, value := range values {
@@ -36,7 +37,7 @@ func AppendValues(b []byte, values []any) []byte {
 		case []byte:
 			b = appendBytes(b, v)
 		default:
-			panic(fmt.Sprintf("dbkey: a %T cannot be encoded", v))
+			b = appendBytes(append(b, kindOther), fmt.Sprint(v))
 		}
 	}
 	return b

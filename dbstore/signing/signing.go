@@ -14,6 +14,7 @@ import (
 	"chancery/audit"
 	"chancery/dbstore"
 	"chancery/dbstore/internal/column"
+	"chancery/dbstore/internal/tagged"
 	"chancery/dbstore/uses"
 	"chancery/hsmstore/gather"
 	"chancery/internal/certfile"
@@ -26,8 +27,8 @@ func Noun() dbstore.Noun {
 		Protected: []dbstore.Table{
 			{Name: "signing_check"},
 		},
-		Checks: []dbstore.TableCheck{{Table: "document_signature", Intact: signaturesIntact}},
-		Adopt:  tagSignatures,
+		Checks: []dbstore.TableCheck{signatureTable.Check()},
+		Adopt:  signatureTable.Adopt,
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(beginSignature).KeepsCache(),
 			dbstore.WriteAt(putSignature).KeepsCache(),
@@ -71,8 +72,8 @@ func putSignature(t *dbstore.Tx, p signing.PutSignature, at *audit.StoredLeaf) e
 		done: int64(at.Index), key: p.Key, digest: p.Digest[:], signedAt: p.At.Unix(), value: p.Value, request: p.ID[:],
 		wanted: p.Order[:], format: p.Format, chain: bytes.Join(p.Chain, nil), stamped: int64(column.Flag(p.Stamped)),
 	}
-	_, err := t.Exec("INSERT INTO document_signature ("+signatureColumns+", tag) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-		append(row.values(), row.tagUnder(t.RowKey()))...)
+	_, err := t.Exec("INSERT INTO document_signature ("+signatureTable.Columns+", tag) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+		append(row.values(), signatureTable.Tag(t.RowKey(), row.values()...))...)
 	if err != nil {
 		return err
 	}
@@ -98,10 +99,11 @@ func (s *Reader) Signature(ctx context.Context, id [32]byte) (*signing.Stored, e
 
 	key := s.db.RowKey()
 	var row signatureRow
-	if err := s.db.One(ctx, row.fields(), "SELECT "+signatureColumns+", tag FROM document_signature WHERE request = ?", id[:]); err != nil {
+	query := "SELECT " + signatureTable.Columns + ", " + tagged.Column(key, "tag") + " FROM document_signature WHERE request = ?"
+	if err := s.db.One(ctx, row.fields(), query, id[:]); err != nil {
 		return nil, err
 	}
-	if !bytes.Equal(row.request, id[:]) || !row.isAuthentic(key) {
+	if !bytes.Equal(row.request, id[:]) || !signatureTable.Authentic(key, row.tag, row.values()...) {
 		return nil, s.db.Forged("document_signature")
 	}
 
