@@ -34,7 +34,7 @@ const (
 // signature is that of the first, as nothing inspects it again.
 func fillMany(s *site.Site, b *testing.B) {
 	ctx := b.Context()
-	db := must1(tables.Open(ctx, s.DatabaseURL))
+	db := s.OpenAsNode()
 	defer db.Close()
 	journal := must1(audit.OpenJournal(filepath.Join(s.Dir, "journal", "intents")))
 	defer journal.Close()

@@ -68,6 +68,7 @@ func BenchmarkOldOrders(b *testing.B) {
 		FROM n, (SELECT * FROM acme_order WHERE status = 'valid' LIMIT 1) AS o`
 	s.SQL(fmt.Sprintf(copies, 1_000_000, "valid"))
 	s.SQL(fmt.Sprintf(copies, 10_000, "pending"))
+	s.AdoptRows()
 	s.Start()
 	both(b, "million")
 }

@@ -138,7 +138,7 @@ func manySite(b *testing.B) (*site.Site, string) {
 	}
 
 	s := site.New(b)
-	s.Dir = filepath.Join(cache, "chancery-bench", "site-2")
+	s.Dir = filepath.Join(cache, "chancery-bench", "site-3")
 	s.DatabaseURL = "sqlite:" + filepath.Join(s.Dir, "chancery.db")
 
 	cookie := filepath.Join(s.Dir, "cookie") // written last
@@ -158,6 +158,7 @@ func manySite(b *testing.B) (*site.Site, string) {
 		s.Stop()
 		fillMany(s, b)
 		s.SQL(manyOrders)
+		s.AdoptRows()
 		if err := os.WriteFile(cookie, []byte(value), 0o600); err != nil {
 			b.Fatal(err)
 		}
@@ -169,6 +170,7 @@ func manySite(b *testing.B) (*site.Site, string) {
 	}
 
 	now := time.Now()
-	s.SQL("UPDATE console_session SET created = ?, seen = ?, stepped = ?", now.UnixMicro(), now.UnixMicro(), now.Add(time.Hour).UnixMicro())
+	s.SQLAsNode("UPDATE console_session SET created = ?, seen = ?, stepped = ?",
+		now.UnixMicro(), now.UnixMicro(), now.Add(time.Hour).UnixMicro())
 	return s, s.Read("cookie")
 }

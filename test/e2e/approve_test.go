@@ -192,9 +192,9 @@ func TestApprove(whole *testing.T) {
 	})
 
 	t.Step("a quorum lowered in the database stops the start", func() {
-		// A quorum that one person lowered in the database ends the next start.
+		// A quorum that one person lowered, even with the database secret, ends the next start.
 		s.Stop()
-		s.SQL("UPDATE roster SET quorum = 1")
+		s.SQLAsNode("UPDATE roster SET quorum = 1")
 		out, code := program.Run(t, nil, program.Chancery, append([]string{"dev", "--dir", s.Dir}, s.Args...)...)
 		if code != 7 || !strings.Contains(out, "entry 0") {
 			t.Errorf("start with a lowered quorum: exit code %d\n%s", code, out)

@@ -52,7 +52,7 @@ func TestLoginInTheBrowser(t *testing.T) {
 	}
 	login := func(name, button string, args ...string) error {
 		cmd := site.StartLogin(t, env, name, args...)
-		s.SQL("UPDATE console_session SET stepped = ?", time.Now().Add(time.Hour).UnixMicro()) // or a slow run gets a passkey prompt
+		s.SQLAsNode("UPDATE console_session SET stepped = ?", time.Now().Add(time.Hour).UnixMicro()) // or a slow run gets a prompt
 		task := b.Task("log in at the command line")
 		task.Step(browse.Open(cmd.Link), browse.Shown("#code"))
 		task.Step(site.Enter("#code", strings.ToLower(cmd.Code)))

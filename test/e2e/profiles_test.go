@@ -132,7 +132,7 @@ func TestProfiles(whole *testing.T) {
 
 	t.Step("the database cannot change a profile", func() {
 		s.Stop()
-		s.SQL("UPDATE policy SET document = ? WHERE name = 'grave'",
+		s.SQLAsNode("UPDATE policy SET document = ? WHERE name = 'grave'",
 			strings.Replace(string(json.RawMessage(
 				`{"ext_key_usage":["serverAuth"],"key_usage":["digitalSignature"],"keys":["P-256"],"names":{"kinds":["dns"]},`+
 					`"validity":"7d"}`)), " ", "", -1))

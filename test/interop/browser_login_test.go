@@ -58,7 +58,7 @@ func TestLoginInProduction(t *testing.T) {
 		}
 	}
 	signOut := func() { must1(chromedp.Call(p.Ctx, network.ClearBrowserCookies, cdp.Empty{})) }
-	age := func() { s.SQL("UPDATE console_session SET stepped = ?", time.Now().Add(-time.Hour).UnixMicro()) }
+	age := func() { s.SQLAsNode("UPDATE console_session SET stepped = ?", time.Now().Add(-time.Hour).UnixMicro()) }
 
 	signOut()
 	login(browse.Click("#sign-in"))

@@ -230,7 +230,7 @@ func closedTab(d *site.Desk) {
 func endedSession(d *site.Desk) {
 	d.Open("certificates/new")
 	d.Do(browse.Click(`[value="mtls"]`), site.Enter("#names", "typed.example.lab"))
-	d.S.SQL("DELETE FROM console_session")
+	d.S.SQLAsNode("DELETE FROM console_session")
 	click(d, "#issue", "#sign-in")
 	click(d, "#sign-in", "#draft-restored")
 	d.Contains(d.Script(`new URLSearchParams(new FormData(document.querySelector('[data-issue]'))).toString()`),
@@ -487,7 +487,7 @@ func ownPasskeys(d *site.Desk) {
 func auditor(d *site.Desk) {
 	quarter := func() time.Month { return (time.Now().In(time.FixedZone("JST", 9*60*60)).Month() + 2) / 3 }
 	began := quarter()
-	d.S.SQL("DELETE FROM console_session")
+	d.S.SQLAsNode("DELETE FROM console_session")
 	d.Authenticator(webauthn.AuthenticatorTransportInternal)
 	d.Admitted(d.Line(), site.LinkIn(d.T, d.Line().Run(0, "officer", "invite", "audrey", "--role", "auditor")))
 	d.SignIn(d.Base)

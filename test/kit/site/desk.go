@@ -24,7 +24,7 @@ func (d *Desk) Line() CommandLine { return CommandLine{d.T, d.S} }
 
 // StayConfirmed keeps a slow machine from adding a passkey prompt to a journey.
 func (d *Desk) StayConfirmed() {
-	d.S.SQL("UPDATE console_session SET stepped = ?", time.Now().Add(time.Hour).UnixMicro())
+	d.S.SQLAsNode("UPDATE console_session SET stepped = ?", time.Now().Add(time.Hour).UnixMicro())
 }
 
 func (d *Desk) Open(page string) {

@@ -1,10 +1,16 @@
 package site
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/dbstore/protection"
+	"chancery/dbstore/tables"
+	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 )
 
@@ -39,4 +45,46 @@ func (s *Site) AdoptRows() {
 	s.T.Helper()
 	program.Must(s.T, nil, program.Chancery, "audit", "adopt", "--dir", s.Dir, "--config", s.OverlayFile,
 		"--reason", "a test has changed rows")
+}
+
+// OpenAsNode opens the database with its secret, so that what the test writes counts. The caller closes it.
+func (s *Site) OpenAsNode() *tables.Store {
+	s.T.Helper()
+
+	db := must1(tables.Open(context.Background(), s.DatabaseURL))
+	secret := strings.TrimSpace(s.ReadFile(s.SecretFile()))
+	if err := db.Protect(context.Background(), dbstore.Protection{Secret: []byte(secret)}); err != nil {
+		s.T.Fatal(err)
+	}
+	return db
+}
+
+// SQLAsNode changes a protected table as a node would. While the server runs, the table must be one that it has no cache of.
+func (s *Site) SQLAsNode(statement string, args ...any) {
+	s.T.Helper()
+
+	db := s.OpenAsNode()
+	defer db.Close()
+	err := db.Update(context.Background(), func(tx audit.Tx) error {
+		if _, err := tx.Head(); err != nil {
+			return err
+		}
+		return tx.(*dbstore.Tx).Put(statement, args...)
+	})
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	if s.Cmd == nil {
+		return
+	}
+
+	// A server on SQLite expects no other node. It sees the change when it writes, and loads it when it reads.
+	client := s.Client()
+	defer client.CloseIdleConnections()
+	await.Until(s.T, "the server has loaded the change", func() bool {
+		s.Get(client, "/readyz")
+		_, _ = s.API(client, s.Token(), "GET", "/api/v1/machines", nil, nil) // only its read matters
+		marked := must1(protection.ReadMark(filepath.Join(s.Dir, "journal", "intents.mark")))
+		return marked.MayFollow(db.Protection().Position)
+	})
 }

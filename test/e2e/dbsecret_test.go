@@ -1,0 +1,113 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
+	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+)
+
+// auditCommand runs a command of chancery audit on a node's files.
+func auditCommand(t *testing.T, s *site.Site, want int, args ...string) string {
+	t.Helper()
+	args = append([]string{"audit"}, args...)
+	out, code := program.Run(t, nil, program.Chancery, append(args, "--dir", s.Dir, "--config", s.OverlayFile)...)
+	if code != want {
+		t.Fatalf("chancery %s: exit code %d, want %d\n%s", strings.Join(args, " "), code, want, out)
+	}
+	return out
+}
+
+// newIssuingAccount returns the token of a service account that may request certificates.
+func newIssuingAccount(t *testing.T, s *site.Site) string {
+	file := filepath.Join(t.TempDir(), "token")
+	s.Command(0, "service-account", "new-token", "shop", "--role", "registration-officer", "--out", file)
+	return strings.TrimSpace(s.ReadFile(file))
+}
+
+func expectIssues(t *testing.T, when string, s *site.Site, token string) {
+	t.Helper()
+	_, err := s.Issue(s.Client(), token, "shop.localhost")
+	expect.ErrorIs(t, "a certificate "+when, err, nil)
+}
+
+func awaitStatusSays(t *testing.T, s *site.Site, text string) {
+	t.Helper()
+	await.Until(t, "the status says "+text, func() bool {
+		out, _ := s.Try("status", "--json")
+		return strings.Contains(out, text)
+	})
+}
+
+func TestP14RepairUndoesAForeignWrite(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Alarms = true
+	s.Start()
+	token := newIssuingAccount(t, s)
+	s.Stop()
+
+	s.SQL("DELETE FROM machine")
+	expect.Contains(t, "audit verify", auditCommand(t, s, 7, "verify"), "tables of the database: machine")
+	expect.Contains(t, "audit repair", auditCommand(t, s, 0, "repair"), "Repaired these tables: machine")
+
+	s.Start()
+	expectIssues(t, "after the repair", s, token)
+	s.AuditVerify()
+}
+
+func TestP14SecretIsChangedOrLost(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Start()
+	token := newIssuingAccount(t, s)
+	s.Stop()
+
+	previous := s.TempFile("old-secret", s.ReadFile(s.SecretFile()))
+	expect.ErrorIs(t, "removing the secret", os.Remove(s.SecretFile()), nil)
+	s.Launch()
+	s.Wait(3)
+	expect.Contains(t, "a start without the secret", s.Log.String(), "protected by a secret which this node does not have")
+
+	wrong := s.TempFile("wrong", site.DatabaseSecret)
+	out := auditCommand(t, s, 3, "adopt", "--reason", "new", "--previous-secret", "file:"+wrong)
+	expect.Contains(t, "with a wrong previous secret", out, "nothing was changed")
+	out = auditCommand(t, s, 0, "adopt", "--reason", "new", "--previous-secret", "file:"+previous)
+	expect.Lacks(t, "with the previous secret", out, "could not be read")
+
+	expect.ErrorIs(t, "removing the new secret", os.Remove(s.SecretFile()), nil)
+	expect.Contains(t, "without it", auditCommand(t, s, 0, "adopt", "--reason", "lost"), "could not be read")
+
+	s.Start()
+	expectIssues(t, "under the third secret", s, token)
+	awaitStatusSays(t, s, "database-adopted")
+	s.AuditVerify()
+}
+
+func TestP14NodesGetTheSecretOneAfterTheOther(t *testing.T) {
+	t.Parallel()
+	first := site.NewOn(t, pgcluster.New(t).Database())
+	first.WithoutSecret = true
+	first.Start()
+	second := first.AnotherNode("second")
+	second.Start()
+
+	token := newIssuingAccount(t, first)
+	awaitStatusSays(t, second, "database-unprotected")
+	expectIssues(t, "while one node lacks the secret", second, token)
+
+	first.Stop()
+	first.WithoutSecret = false
+	first.Start()
+	for _, node := range []*site.Site{first, second} {
+		expectIssues(t, "once both have it", node, token)
+		awaitStatusSays(t, node, "database-adopted")
+	}
+	first.AuditVerify()
+}
