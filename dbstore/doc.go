@@ -16,6 +16,24 @@
 // On SQLite a noun may answer its most frequent reads from memory, with package cache. Each writer says which cached rows it
 // changes, and one that does not say empties all caches; see [WriterOf].
 //
+// # Protection against those who can write to the database
+//
+// The database stores who may do what, and is never the source of it. That rests on a secret which only the nodes have.
+//
+//   - The head row has a MAC. It covers the root of the ledger, and so every entry, and the end of a log of changes.
+//   - A noun declares the tables that grant or withdraw access as protected. Each node has these in memory (package replica), and runs
+//     all their statements there. The rows that change go into that log, which is encrypted and a hash chain; other nodes and the next
+//     start load them from it. So an inserted, deleted or old row changes nothing.
+//   - The database's own copy of a protected table is a mirror without secrets. It serves searches, exports and the verifier, and is what
+//     remains if the secret is lost. [Store.Damaged] compares it with the log.
+//   - A table that grows with each certificate or order would not fit into memory. Its rows have a MAC, called a tag (package dbkey), and
+//     what withdraws one of them is in a protected table.
+//   - Putting back the head row with its log is a rollback. The intent journal shows that, and so does the node's mark (package
+//     protection), which also keeps the protection from being removed.
+//
+// A database of an earlier version is not protected, and is believed, until [Store.Adopt] has taken its rows as they are. Read
+// protected.go, protected_write.go and protected_read.go, in this order.
+//
 // # PostgreSQL and mixed versions
 //
 // On PostgreSQL, nodes take turns writing under the lock on the head row. The committing connection also holds its node's

@@ -24,7 +24,8 @@ func (s *Store) Setting(ctx context.Context, name string) ([]byte, error) {
 	return v, err
 }
 
-// redactSetting keeps the server's own keys out of the table. Their names end in -key or -secret, and a server that lacks one makes another.
+// redactSetting keeps the server's own keys out of the table. Their names end in -key or -secret, and a server that lacks one
+// makes another.
 func redactSetting(row Row) (keep bool) {
 	name, _ := row["name"].(string)
 	return !strings.HasSuffix(name, "-key") && !strings.HasSuffix(name, "-secret")

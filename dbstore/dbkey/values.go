@@ -15,7 +15,8 @@ const (
 )
 
 // AppendValues encodes a list of nil, bool, int, int64, string and []byte, so that different lists have different bytes. As in SQL,
-// a bool equals 0 or 1. Text equals its bytes, and a nil slice is empty. Any other type, which only a foreign row has, equals none of these.
+// a bool equals 0 or 1. Text equals its bytes, and a nil slice is empty. Any other type, which only a foreign row has,
+// equals none of these.
 func AppendValues(b []byte, values []any) []byte {
 	b = binary.AppendUvarint(b, uint64(len(values)))
 	for _, value := range values {

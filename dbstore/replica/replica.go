@@ -53,7 +53,8 @@ func (r *Replica) createTables() error {
 	for _, l := range r.schema {
 		statements = append(statements, l.create...)
 
-		const trigger = "CREATE TRIGGER %[1]s_%[2]s AFTER %[2]s ON %[1]s WHEN capturing() BEGIN SELECT capture('%[1]s', '%[2]s', %[3]s); END"
+		const trigger = "CREATE TRIGGER %[1]s_%[2]s AFTER %[2]s ON %[1]s WHEN capturing() " +
+			"BEGIN SELECT capture('%[1]s', '%[2]s', %[3]s); END"
 		before := joinEach(l.Columns, `OLD."%s"`, ", ")
 		after := joinEach(l.Columns, `NEW."%s"`, ", ")
 		statements = append(statements,

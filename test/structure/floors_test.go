@@ -221,7 +221,8 @@ func TestDatabaseIsCutByNoun(t *testing.T) {
 func checkDatabaseDependency(t *testing.T, pkg, dep string) {
 	t.Helper()
 	room, _ := roomOf(dep)
-	if pkg == "dbstore" && !slices.Contains([]string{"audit", "internal", "migrations"}, room) {
+	isPartOfCore := slices.Contains([]string{"dbstore/dbkey", "dbstore/protection", "dbstore/replica"}, dep)
+	if pkg == "dbstore" && !isPartOfCore && !slices.Contains([]string{"audit", "internal", "migrations"}, room) {
 		t.Errorf("dbstore depends on %s: the core knows no domain", dep)
 	}
 

@@ -41,7 +41,8 @@ func RepairRows(ctx context.Context, cfg *config.Config, o Options) (repaired, l
 	s := &storage{node: n}
 	err = s.onLedger(ctx, func() (err error) {
 		if !s.db.Protection().Protected() {
-			return exit.Errorf(exit.Config, "the database is not protected, so there is nothing to repair it from; see %s", health.ProtectionPage)
+			return exit.Errorf(exit.Config, "the database is not protected, so there is nothing to repair it from; see %s",
+				health.ProtectionPage)
 		}
 		if repaired, err = s.db.DamagedProtected(ctx); err != nil {
 			return err

@@ -146,8 +146,8 @@ func TestKeyLostByTheDatabaseAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if waits := s.crls.Waits(key.SPKIHash()); waits || !key.Lost() {
-		t.Errorf("lost: %v, excused: %v", key.Lost(), waits)
+	if waits := s.crls.Waits(key.SPKIHash()); waits || key.Lost() {
+		t.Errorf("lost: %v, excused: %v; want neither", key.Lost(), waits)
 	}
 }
 

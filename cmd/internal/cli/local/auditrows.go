@@ -36,7 +36,8 @@ func auditRepairCommand() *cobra.Command {
 				fmt.Fprintf(c.OutOrStdout(), "Repaired these tables: %s\n", strings.Join(repaired, ", "))
 			}
 			if len(left) > 0 {
-				return exit.Errorf(exit.Verify, "these tables cannot be repaired: %s; see %s", strings.Join(left, ", "), health.ProtectionPage)
+				return exit.Errorf(exit.Verify, "these tables cannot be repaired: %s; see %s",
+					strings.Join(left, ", "), health.ProtectionPage)
 			}
 			_, err = fmt.Fprintln(c.OutOrStdout(), "The tables that grant access are as the servers wrote them.")
 			return err

@@ -19,7 +19,8 @@ import (
 type damagedTables []string
 
 func (d damagedTables) Error() string {
-	return fmt.Sprintf("somebody else has written to these tables of the database: %s; see %s", strings.Join(d, ", "), health.ProtectionPage)
+	return fmt.Sprintf("somebody else has written to these tables of the database: %s; see %s",
+		strings.Join(d, ", "), health.ProtectionPage)
 }
 
 func (damagedTables) Unwrap() error { return audit.ErrTampered }

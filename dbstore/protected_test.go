@@ -1,0 +1,301 @@
+package dbstore_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/workload"
+	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/dbstore/protection"
+	"chancery/dbstore/tables"
+	"chancery/test/kit/expect"
+)
+
+// protectedNode is a node's store and ledger, beside a connection of somebody else.
+type protectedNode struct {
+	t               *testing.T
+	url, name, mark string
+	with            dbstore.Protection
+	outsider        *sql.DB
+
+	store  *tables.Store
+	ledger *audit.Ledger
+	stop   func()
+}
+
+var nodeSecret = []byte("a secret that only the nodes have")
+
+// newProtectedNode starts a ledger with the service account "shop". Without a secret, it is not protected.
+func newProtectedNode(t *testing.T, secret []byte) *protectedNode {
+	url := ready(t)
+	n := (&protectedNode{t: t, url: url, outsider: behind(t, url)}).another("first", secret)
+	n.must(n.start())
+	n.must(n.ledger.Genesis(t.Context(), audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "d.example", Acts: []string{"x"}}))
+	n.must(n.ledger.Write(t.Context(), tokenAccount("shop")))
+	return n
+}
+
+func tokenAccount(id string) admin.PutMachine {
+	expires := time.Now().Add(time.Hour)
+	return admin.PutMachine{Machine: admin.Machine{ID: id, Name: id, Kind: admin.MachineToken, Secret: [32]byte{7}, Expires: expires}}
+}
+
+func (n *protectedNode) another(name string, secret []byte) *protectedNode {
+	mark := filepath.Join(n.t.TempDir(), "mark")
+	return &protectedNode{t: n.t, url: n.url, name: name, mark: mark, with: dbstore.Protection{Secret: secret}, outsider: n.outsider}
+}
+
+func (n *protectedNode) must(err error) {
+	n.t.Helper()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// start stops the node if it runs, and takes the steps of a server.
+func (n *protectedNode) start() error {
+	if n.stop != nil {
+		n.stop()
+	}
+
+	store, err := tables.Open(n.t.Context(), n.url)
+	n.must(err)
+	n.store = store
+
+	ctx, cancel := context.WithCancel(n.t.Context())
+	var running sync.WaitGroup
+	n.stop = sync.OnceFunc(func() {
+		cancel()
+		running.Wait()
+		store.Close()
+	})
+	n.t.Cleanup(n.stop)
+
+	n.must(store.LockNode(ctx, n.name))
+	if err := store.Protect(ctx, n.with); err != nil {
+		return err
+	}
+	if err := store.KeepMark(ctx, n.mark); err != nil {
+		return err
+	}
+
+	ledger, err := audit.Open(ctx, store, audit.Options{Node: n.name, Shared: store.Shared(), Log: slog.New(slog.DiscardHandler)})
+	n.must(err)
+	n.ledger = ledger
+	running.Go(func() { _ = ledger.Run(ctx) })
+	return nil
+}
+
+// peer returns a second node. On SQLite, where there is only one, it returns the same.
+func (n *protectedNode) peer() *protectedNode {
+	if !n.store.Shared() {
+		return n
+	}
+	other := n.another("second", n.with.Secret)
+	n.must(other.start())
+	return other
+}
+
+func (n *protectedNode) tamper(statements string) {
+	n.t.Helper()
+	_, err := n.outsider.Exec(statements)
+	n.must(err)
+}
+
+func (n *protectedNode) revokeShop() {
+	n.t.Helper()
+	n.must(n.ledger.Write(n.t.Context(), admin.RevokeMachine{ID: "shop", At: time.Now()}))
+}
+
+func (n *protectedNode) shop() admin.Machine {
+	n.t.Helper()
+	m, err := n.store.ServiceAccounts().Machine(n.t.Context(), "shop")
+	n.must(err)
+	return m
+}
+
+func (n *protectedNode) expectDamaged(want ...string) {
+	n.t.Helper()
+	damaged, err := n.store.Damaged(n.t.Context())
+	n.must(err)
+	expect.Equal(n.t, "the damaged tables", damaged, want)
+}
+
+func TestForeignWriteChangesNothingAndIsRepaired(t *testing.T) {
+	for _, statement := range []string{"UPDATE machine SET revoked = 0", "DELETE FROM machine", "UPDATE machine SET id = 'forged'"} {
+		n := newProtectedNode(t, nodeSecret)
+		n.revokeShop()
+		n.expectDamaged()
+		n.tamper(statement)
+
+		for range 2 {
+			expect.Equal(t, "revoked after "+statement, n.shop().Revoked.IsZero(), false)
+			_, err := n.store.ServiceAccounts().Machine(t.Context(), "forged")
+			expect.ErrorIs(t, "another account after "+statement, err, audit.ErrNotFound)
+			n.expectDamaged("machine")
+			n.must(n.start())
+		}
+
+		n.must(n.ledger.Write(t.Context(), audit.RepairRows{}))
+		n.expectDamaged()
+	}
+}
+
+func TestOwnWriteDoesNotAuthenticateAForeignOne(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	n.tamper("UPDATE machine SET name = 'bank'")
+	n.must(n.ledger.Write(t.Context(), admin.TouchMachine{ID: "shop", At: time.Now()}))
+
+	n.must(n.start())
+	expect.Equal(t, "the name", n.shop().Name, "shop")
+}
+
+func TestFailedItemLeavesNoProtectedRow(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	err := n.ledger.Write(t.Context(), tokenAccount("wiki"), admin.RevokeMachine{ID: "nobody", At: time.Now()})
+	expect.ErrorIs(t, "the write", err, audit.ErrConflict)
+
+	n.must(n.ledger.Write(t.Context(), tokenAccount("wiki")))
+	n.expectDamaged()
+}
+
+func TestChangedHeadOrLogStopsTheStart(t *testing.T) {
+	for statement, table := range map[string]string{
+		"UPDATE ledger_head SET protection = NULL":                             "ledger_head",
+		"UPDATE ledger_head SET protection = (SELECT protection FROM earlier)": "ledger_head",
+		"UPDATE ledger_head SET size = 2":                                      "ledger_head",
+		"DELETE FROM protected_change WHERE seq = 1":                           "protected_change",
+
+		"UPDATE protected_change SET data = (SELECT data FROM protected_change WHERE seq = 0)": "protected_change",
+	} {
+		n := newProtectedNode(t, nodeSecret)
+		n.tamper("CREATE TABLE earlier AS SELECT * FROM ledger_head")
+		n.revokeShop() // without an entry, so only the mark knows of it
+		n.tamper(statement)
+		n.expectDamaged(table)
+
+		err := n.start()
+		expect.ErrorIs(t, "the start after "+statement, err, audit.ErrTampered)
+		expect.Error(t, "the start after "+statement, err, table)
+	}
+}
+
+func TestNobodyAppendsWithoutTheSecret(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	n.tamper("CREATE TABLE earlier AS SELECT * FROM ledger_head")
+
+	forger := n.another("forger", nil)
+	expect.ErrorIs(t, "a start without the secret", forger.start(), protection.ErrOtherSecret)
+	forger.with.AsItIs = true
+	n.must(forger.start())
+	_, err := forger.ledger.Append(t.Context(), audit.Event(audit.OpConfig, nil))
+	n.must(err)
+	n.tamper("UPDATE ledger_head SET protection = (SELECT protection FROM earlier)")
+
+	_, err = n.ledger.Append(t.Context(), audit.Event(audit.OpConfig, nil))
+	expect.ErrorIs(t, "the node's next entry", err, protection.ErrForged)
+	expect.Equal(t, "the entries that the node knows", n.ledger.Head().Size, 1)
+}
+
+func TestNodesSeeEachOthersChangesAcrossCompactions(t *testing.T) {
+	first := newProtectedNode(t, nodeSecret)
+	nodes := []*protectedNode{first, first.peer()}
+
+	var mark string
+	for i := range 40 {
+		mark = strings.Repeat("x", 50_000) + fmt.Sprint(i)
+		writer, reader := nodes[i/3%2], nodes[(i/3+1)%2]
+		first.must(writer.ledger.Write(t.Context(), workload.PutState{State: workload.State{ID: "token", Mark: mark}}))
+
+		states, err := reader.store.Logins().States(t.Context(), []string{"token"})
+		first.must(err)
+		expect.Equal(t, "the other node has the newest row", states["token"].Mark == mark, true)
+	}
+
+	var stored int
+	first.must(first.outsider.QueryRow("SELECT sum(length(data)) FROM protected_change").Scan(&stored))
+	if stored > 1_300_000 {
+		t.Errorf("the log has %d bytes after 4 MB of changes to one row, want at most 1.3 MB", stored)
+	}
+
+	first.must(first.start())
+	expect.Equal(t, "the account after a restart", first.shop().Name, "shop")
+	first.expectDamaged()
+}
+
+func TestRowsAreAdoptedOnceAllNodesHaveTheSecret(t *testing.T) {
+	first := newProtectedNode(t, nil)
+	second := first.peer()
+
+	first.with.Secret = nodeSecret
+	first.must(first.start())
+	if second != first {
+		expect.ErrorIs(t, "beside a node without it", first.store.Adopt(t.Context(), first.ledger, "upgrade"), dbstore.ErrNodesLackSecret)
+		second.with.Secret = nodeSecret
+		first.must(second.start())
+	}
+
+	for range 2 {
+		first.must(first.store.Adopt(t.Context(), first.ledger, "upgrade"))
+	}
+	expect.Equal(t, "entries", first.ledger.Head().Size, 2)
+	entry, err := first.ledger.Leaf(t.Context(), 1)
+	first.must(err)
+	counts, _ := entry.Get(audit.TagFindings)
+	expect.Contains(t, "the entry", string(counts), "credentials of service accounts: 1")
+
+	var stored []byte
+	first.must(first.outsider.QueryRow("SELECT secret FROM machine").Scan(&stored))
+	expect.Equal(t, "bytes of the token's hash in its table", len(stored), 0)
+	expect.Equal(t, "the token's hash on the other node", second.shop().Secret, [32]byte{7})
+	second.expectDamaged()
+}
+
+func TestNewSecretKeepsHashesOnlyWithThePreviousOne(t *testing.T) {
+	for _, hasPrevious := range []bool{true, false} {
+		n := newProtectedNode(t, nodeSecret)
+		before := n.shop()
+
+		n.with = dbstore.Protection{Secret: []byte("the next secret"), AsItIs: true}
+		n.must(n.start())
+		if hasPrevious {
+			n.must(n.store.Salvage(t.Context(), nodeSecret))
+		}
+		n.must(n.store.Adopt(t.Context(), n.ledger, "a new secret"))
+
+		n.with.AsItIs = false
+		n.must(n.start())
+		after := n.shop()
+		expect.Equal(t, "the hash is kept", after.Secret == before.Secret, hasPrevious)
+		expect.Equal(t, "the hash is one that anybody knows", after.Secret == [32]byte{}, false)
+		expect.Equal(t, "the verifier of the token", after.Subject(), before.Subject())
+		n.expectDamaged()
+	}
+}
+
+// Nodes load these tables from the log, which a migration in SQL cannot read. So any change of this list, or of the rows in these tables,
+// needs code that converts the logs of released versions.
+func TestProtectedTablesKeepTheirColumns(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	schema, err := n.store.ProtectedSchema()
+	n.must(err)
+
+	var list strings.Builder
+	for _, table := range schema {
+		fmt.Fprintf(&list, "%s: %s\n", table.Name, strings.Join(table.Columns, " "))
+	}
+
+	want, err := os.ReadFile("testdata/protected.txt")
+	n.must(err)
+	expect.Equal(t, "the protected tables", list.String(), string(want))
+}

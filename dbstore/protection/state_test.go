@@ -1,0 +1,40 @@
+package protection_test
+
+import (
+	"testing"
+
+	"chancery/dbstore/protection"
+	"chancery/test/kit/expect"
+)
+
+func TestWhichPositionMayFollow(t *testing.T) {
+	first := protection.NewEpoch(protection.Position{}).Position
+	known := first.After([]byte("a"))
+
+	expect.Equal(t, "the same", known.MayFollow(known), true)
+	expect.Equal(t, "a later one", known.After([]byte("b")).MayFollow(known), true)
+	expect.Equal(t, "an epoch that replaces it", protection.NewEpoch(known).MayFollow(known), true)
+
+	expect.Equal(t, "an earlier one", first.MayFollow(known), false)
+	expect.Equal(t, "a fork", first.After([]byte("b")).MayFollow(known), false)
+	expect.Equal(t, "no protection", protection.Position{}.MayFollow(known), false)
+	expect.Equal(t, "the epoch of a node that knew of none", protection.NewEpoch(protection.Position{}).MayFollow(known), false)
+}
+
+func FuzzOnlyTheWrittenHeadOpens(f *testing.F) {
+	secret := protection.NewSecret([]byte("secret"))
+	state := protection.State{Position: protection.Position{Generation: 1, Next: 4}}
+	written := protection.Head{Size: 1, Nodes: []byte("root")}
+	written.Protection = secret.Authenticate(written.Size, written.Nodes, state)
+
+	f.Add(written.Size, written.Nodes, written.Protection)
+	f.Add(written.Size+1, written.Nodes, written.Protection)
+	f.Add(written.Size, []byte("other"), written.Protection)
+	f.Fuzz(func(t *testing.T, size int64, nodes, stored []byte) {
+		head := protection.Head{Size: size, Nodes: nodes, Protection: stored}
+		if opened, _ := secret.Open(head); opened.Protected() {
+			expect.Equal(t, "a head that opens", head, written)
+			expect.Equal(t, "its state", opened, state)
+		}
+	})
+}

@@ -1,0 +1,67 @@
+package replica_test
+
+import (
+	"database/sql"
+	"testing"
+
+	"chancery/dbstore/replica"
+	"chancery/test/kit/expect"
+)
+
+func oneTable(t testing.TB) replica.Schema {
+	t.Helper()
+
+	db, err := sql.Open("sqlite3", ":memory:")
+	expect.ErrorIs(t, "opening", err, nil)
+	defer db.Close()
+	_, err = db.Exec("CREATE TABLE thing (id TEXT PRIMARY KEY, data BLOB, open BOOLEAN)")
+	expect.ErrorIs(t, "creating the table", err, nil)
+
+	schema, err := replica.ReadSchema(t.Context(), db, []replica.Table{{Name: "thing"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return schema
+}
+
+func TestCapturedChangesGiveTheSameRows(t *testing.T) {
+	schema := oneTable(t)
+	source, err := replica.New(schema)
+	expect.ErrorIs(t, "New", err, nil)
+	defer source.Close()
+	follower, err := replica.New(schema)
+	expect.ErrorIs(t, "New", err, nil)
+	defer follower.Close()
+
+	for _, statement := range []string{
+		"INSERT INTO thing VALUES ('a', NULL, TRUE), ('b', x'', FALSE), ('c', x'00', NULL), ('d', x'01', NULL)",
+		"UPDATE thing SET id = 'e' WHERE id = 'c'",
+		"DELETE FROM thing WHERE id = 'd'",
+	} {
+		changes, err := source.Capture(func() error { return source.Exec(statement) })
+		expect.ErrorIs(t, statement, err, nil)
+		for _, c := range changes {
+			expect.ErrorIs(t, "repeating "+statement, schema.EachChange(c.Append(nil), follower.Apply), nil)
+		}
+	}
+
+	var rows string
+	const query = "SELECT group_concat(id || quote(data) || quote(open), ' ' ORDER BY id) FROM thing"
+	expect.ErrorIs(t, "reading", follower.QueryRowContext(t.Context(), query).Scan(&rows), nil)
+	expect.Equal(t, "the follower's rows", rows, "aNULL1 bX''0 eX'00'NULL")
+}
+
+func FuzzEachChange(f *testing.F) {
+	schema := oneTable(f)
+	f.Add(replica.Change{Table: schema[0], New: []any{"a", nil, int64(1)}}.Append(nil))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		_ = schema.EachChange(b, func(c replica.Change) error {
+			for _, row := range [][]any{c.Old, c.New} {
+				if row != nil {
+					expect.Equal(t, "columns of a row", len(row), 3)
+				}
+			}
+			return nil
+		})
+	})
+}
