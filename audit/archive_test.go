@@ -22,6 +22,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/audit/verify"
+	"chancery/dbstore/certificates"
 	"chancery/dbstore/tables"
 	"chancery/ops/archiver"
 	"chancery/test/kit/expect"
@@ -182,12 +183,29 @@ func TestAStartFindsCheckpointKeysWithoutTheArchive(t *testing.T) {
 	}
 }
 
+// Such a copy would be accepted as a credential, and could not be revoked.
+func TestAForgedTraceLeadsToNoValidCertificate(t *testing.T) {
+	onlySQLite(t)
+	t.Parallel()
+	b := newLedger(t)
+	b.withArchive()
+	h := newHouse(b)
+	b.fill(200)
+	b.archiveAll()
+
+	serial := []byte{104}
+	b.exec(fmt.Sprintf("DELETE FROM certificate; INSERT INTO archive_trace VALUES (%d, 0)", certificates.TraceOf(h.spki[:], serial)))
+	_, err := b.db.CA().Certificate(t.Context(), h.spki, serial)
+	expect.ErrorIs(t, "Certificate", err, audit.ErrNotFound)
+}
+
 // Anyone may ask for a certificate by its serial, and each lookup decodes all those of its stretch.
 func TestArchivedCertificatesAreLookedUpOneAtATime(t *testing.T) {
 	t.Parallel()
 	b := newLedger(t)
 	store := b.withArchive()
 	h := newHouse(b)
+	b.ahead.Add(int64(72 * time.Hour)) // only an expired certificate is taken from the archive
 	b.fill(200)
 	b.archiveAll()
 	serial := []byte{104}
@@ -394,7 +412,7 @@ func TestAttack_AUD_20_KeptRowsChanged(t *testing.T) {
 		"an older policy is back":  "UPDATE policy SET state = 'replaced'; UPDATE policy SET state = 'active' WHERE version = 1",
 		"the record is changed":    `UPDATE archive_stretch SET record = CAST(replace(record, '"nodes":["n"]', '"nodes":[]') AS BLOB)`,
 		"a stretch is invented beyond the head": `INSERT INTO archive_stretch SELECT 65536, 65792, entry,
-			CAST(replace(record, '"from":0,"to":256', '"from":65536,"to":65792') AS BLOB), 1, 2, 0, 0 FROM archive_stretch`,
+			CAST(replace(record, '"from":0,"to":256', '"from":65536,"to":65792') AS BLOB), 1, 2, 0, 0, NULL FROM archive_stretch`,
 		"an entry is put into a stretch that is marked as not cleared": "UPDATE archive_stretch SET cleared = 0; " +
 			"INSERT INTO ledger_leaf (idx, kind, leaf) SELECT 150, kind, leaf FROM ledger_leaf WHERE idx = 1",
 		"the stretch is forgotten":  "DELETE FROM archive_stretch",
@@ -558,7 +576,7 @@ func TestAttack_AUD_20_stretchInsideAnother(t *testing.T) {
 			r := must(b.db.History().Newest(context.Background())).Record
 			r.From, r.To = 256, ends
 			r.Horizon = notAfter.AddDate(1, 0, 0)
-			b.exec(fmt.Sprintf("INSERT INTO archive_stretch VALUES (256, %d, 0, x'%x', 1, 2, 0, 0);", ends, must(json.Marshal(r))) +
+			b.exec(fmt.Sprintf("INSERT INTO archive_stretch VALUES (256, %d, 0, x'%x', 1, 2, 0, 0, NULL);", ends, must(json.Marshal(r))) +
 				"DELETE FROM certificate WHERE names = 'dns:three.example'")
 			b.caught()
 		})
