@@ -267,9 +267,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		d.refused("is used")(d.enrol(i.Password, newSSHKey()))
 		i = must1(d.invite("", ownHost))
 		d.SQL("UPDATE invitation SET names = ? WHERE id = ?", "c.net.example", i.ID)
-		if _, err := d.enrol(i.Password, key); err == nil {
-			t.Error("a row in the database gave a name")
-		}
+		d.named(ownHost)(d.enrol(i.Password, key)) // the changed row gives no other name
 	})
 	t.Step("only an invited host renews, with its key", func() {
 		d.named(ownHost)(d.renew(host, key))
