@@ -1,6 +1,7 @@
 package dbstore
 
 import (
+	"strings"
 	"errors"
 	"fmt"
 	"slices"
@@ -74,8 +75,12 @@ func (t *Tx) inMemory(statement string) bool {
 }
 
 // runInMemory has run send one statement to the working copy, and mirrors the rows that it changes.
-func (t *Tx) runInMemory(run func(working *follower) error) error {
+func (t *Tx) runInMemory(statement string, run func(working *follower) error) error {
 	working := t.s.db.protector.working
+	if strings.HasPrefix(statement, "SELECT") { // issuing only reads, and is spared a transaction
+		return run(working)
+	}
+
 	if !t.protected.open {
 		if err := working.Exec("BEGIN"); err != nil {
 			return unavailable(err)

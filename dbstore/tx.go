@@ -54,7 +54,7 @@ func (t *Tx) Exec(query string, args ...any) (int64, error) {
 	}
 
 	before := len(t.protected.changes)
-	err := t.runInMemory(func(working *follower) error { return working.Exec(hideValues(query), args...) })
+	err := t.runInMemory(query, func(working *follower) error { return working.Exec(hideValues(query), args...) })
 	return int64(len(t.protected.changes) - before), err
 }
 
@@ -74,7 +74,7 @@ func (t *Tx) execStored(query string, args ...any) (int64, error) {
 // Row runs a query for one row; no row is audit.ErrNotFound.
 func (t *Tx) Row(dest []any, query string, args ...any) error {
 	if t.inMemory(query) {
-		return t.runInMemory(func(working *follower) error { return working.db.One(t.ctx, dest, query, args...) })
+		return t.runInMemory(query, func(working *follower) error { return working.db.One(t.ctx, dest, query, args...) })
 	}
 
 	st, err := t.stmt(query)
@@ -87,7 +87,7 @@ func (t *Tx) Row(dest []any, query string, args ...any) error {
 // Each calls fn for every row of a query; fn scans it, and must run no statement.
 func (t *Tx) Each(fn func(*sql.Rows) error, query string, args ...any) error {
 	if t.inMemory(query) {
-		return t.runInMemory(func(working *follower) error { return working.db.Each(t.ctx, fn, query, args...) })
+		return t.runInMemory(query, func(working *follower) error { return working.db.Each(t.ctx, fn, query, args...) })
 	}
 	return t.eachStored(t.ctx, fn, query, args...)
 }
