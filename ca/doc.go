@@ -70,8 +70,8 @@
 // # What it does not defend against
 //
 // Callers authenticate the requester, check roles and validate names: [Request] is believed. Anyone who controls the server's
-// process can bypass this package, and anyone who can write to the database can forge what callers rely on. See
-// docs/security/limits.md. The promises that comments cite as P1 to P13 are listed in docs/security/verifying.md.
+// process can bypass this package, and anyone who can write to an unprotected database can forge what callers rely on. See
+// docs/security/limits.md. The promises that comments cite as P1 to P14 are listed in docs/security/verifying.md.
 //
 // # Where to begin
 //
