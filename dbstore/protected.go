@@ -2,15 +2,11 @@ package dbstore
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
-	"io/fs"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/pressly/goose/v3"
 
 	"chancery/audit"
 	"chancery/dbstore/dbkey"
@@ -68,22 +64,6 @@ func newProtector() *protector {
 	return p
 }
 
-// migratedInMemory has today's schema. The database's own catalog will not do, because whoever writes to the database can change it.
-var migratedInMemory = sync.OnceValues(func() (*sql.DB, error) {
-	db, err := sql.Open("sqlite3", ":memory:")
-	if err != nil {
-		return nil, err
-	}
-	db.SetMaxOpenConns(1)
-
-	files, err := fs.Sub(migrations.SQLite, "sqlite")
-	if err != nil {
-		return nil, err
-	}
-	_, err = migrate(context.Background(), db, goose.DialectSQLite3, files)
-	return db, err
-})
-
 // ProtectedSchema returns the tables that the nouns have declared as protected.
 func (s *Store) ProtectedSchema() (replica.Schema, error) {
 	var tables []Table
@@ -91,11 +71,8 @@ func (s *Store) ProtectedSchema() (replica.Schema, error) {
 		tables = append(tables, noun.Protected...)
 	}
 
-	migrated, err := migratedInMemory()
-	if err != nil {
-		return nil, err
-	}
-	return replica.ReadSchema(context.Background(), migrated, tables)
+	// The database's own catalog will not do, because anybody who writes to the database can change it.
+	return replica.NewSchema(migrations.Protected, tables)
 }
 
 // Protect loads the protected tables. It is called once, before anything is read. A database without a ledger is protected at once;

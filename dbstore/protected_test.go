@@ -5,8 +5,8 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -18,7 +18,9 @@ import (
 	"chancery/dbstore"
 	"chancery/dbstore/protection"
 	"chancery/dbstore/tables"
+	"chancery/migrations"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/readydb"
 )
 
 // protectedNode is a node's store and ledger, beside a connection of somebody else.
@@ -283,19 +285,23 @@ func TestNewSecretKeepsHashesOnlyWithThePreviousOne(t *testing.T) {
 	}
 }
 
-// Nodes load these tables from the log, which a migration in SQL cannot read. So any change of this list, or of the rows in these tables,
-// needs code that converts the logs of released versions.
-func TestProtectedTablesKeepTheirColumns(t *testing.T) {
+func TestProtectedTablesAreThoseOfTheMigrations(t *testing.T) {
 	n := newProtectedNode(t, nodeSecret)
 	schema, err := n.store.ProtectedSchema()
 	n.must(err)
 
-	var list strings.Builder
-	for _, table := range schema {
-		fmt.Fprintf(&list, "%s: %s\n", table.Name, strings.Join(table.Columns, " "))
-	}
-
-	want, err := os.ReadFile("testdata/protected.txt")
+	migrated := behind(t, readydb.SQLite(t, filepath.Join(t.TempDir(), "migrated.db")))
+	inMemory := behind(t, "sqlite::memory:")
+	_, err = inMemory.Exec(migrations.Protected)
 	n.must(err)
-	expect.Equal(t, "the protected tables", list.String(), string(want))
+
+	layout := regexp.MustCompile(`--.*|\s`)
+	definition := func(db *sql.DB, table string) (text string) {
+		const query = "SELECT group_concat(sql, char(10) ORDER BY name) FROM sqlite_master WHERE tbl_name = ? AND type <> 'trigger'"
+		n.must(db.QueryRow(query, table).Scan(&text))
+		return layout.ReplaceAllString(text, "")
+	}
+	for _, table := range schema {
+		expect.Equal(t, table.Name+" in protected.sql", definition(inMemory, table.Name), definition(migrated, table.Name))
+	}
 }

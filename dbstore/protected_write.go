@@ -1,10 +1,10 @@
 package dbstore
 
 import (
-	"strings"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"chancery/audit"
 	"chancery/dbstore/dbkey"

@@ -14,3 +14,8 @@ var SQLite embed.FS
 //
 //go:embed postgres/*.sql
 var Postgres embed.FS
+
+// Protected creates, in SQLite, those tables that nodes also keep in memory.
+//
+//go:embed protected.sql
+var Protected string

@@ -1,7 +1,6 @@
 package replica_test
 
 import (
-	"database/sql"
 	"testing"
 
 	"chancery/dbstore/replica"
@@ -11,13 +10,7 @@ import (
 func oneTable(t testing.TB) replica.Schema {
 	t.Helper()
 
-	db, err := sql.Open("sqlite3", ":memory:")
-	expect.ErrorIs(t, "opening", err, nil)
-	defer db.Close()
-	_, err = db.Exec("CREATE TABLE thing (id TEXT PRIMARY KEY, data BLOB, open BOOLEAN)")
-	expect.ErrorIs(t, "creating the table", err, nil)
-
-	schema, err := replica.ReadSchema(t.Context(), db, []replica.Table{{Name: "thing"}})
+	schema, err := replica.NewSchema("CREATE TABLE thing (id TEXT PRIMARY KEY, data BLOB, open BOOLEAN)", []replica.Table{{Name: "thing"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"context"
 	"database/sql"
 	"fmt"
 	"regexp"
@@ -38,11 +37,22 @@ type Layout struct {
 // Schema lists the protected tables. One that refers to another comes after it.
 type Schema []*Layout
 
-// ReadSchema takes the layout of the tables from a migrated SQLite database.
-func ReadSchema(ctx context.Context, migrated *sql.DB, tables []Table) (Schema, error) {
+// NewSchema takes the layout of the tables from the statements that create them in SQLite.
+func NewSchema(create string, tables []Table) (Schema, error) {
+	db, err := sql.Open("sqlite3", ":memory:")
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close()
+
+	db.SetMaxOpenConns(1) // each connection would have a database of its own
+	if _, err := db.Exec(create); err != nil {
+		return nil, err
+	}
+
 	var s Schema
 	for _, table := range tables {
-		l, err := readLayout(ctx, migrated, table)
+		l, err := readLayout(db, table)
 		if err != nil {
 			return nil, fmt.Errorf("protected table %s: %w", table.Name, err)
 		}
@@ -51,7 +61,7 @@ func ReadSchema(ctx context.Context, migrated *sql.DB, tables []Table) (Schema, 
 	return s, nil
 }
 
-func readLayout(ctx context.Context, db *sql.DB, table Table) (*Layout, error) {
+func readLayout(db *sql.DB, table Table) (*Layout, error) {
 	l := &Layout{Table: table}
 	var primary []string
 	lists := map[*[]string]string{
@@ -61,7 +71,7 @@ func readLayout(ctx context.Context, db *sql.DB, table Table) (*Layout, error) {
 		&l.create:  "SELECT sql FROM sqlite_master WHERE tbl_name = ? AND type <> 'trigger' AND sql NOT NULL ORDER BY type DESC",
 	}
 	for list, query := range lists {
-		if err := appendTexts(ctx, list, db, query, table.Name); err != nil {
+		if err := appendTexts(list, db, query, table.Name); err != nil {
 			return nil, err
 		}
 	}
@@ -81,8 +91,8 @@ func readLayout(ctx context.Context, db *sql.DB, table Table) (*Layout, error) {
 	return l, nil
 }
 
-func appendTexts(ctx context.Context, list *[]string, db *sql.DB, query string, args ...any) error {
-	rows, err := db.QueryContext(ctx, query, args...)
+func appendTexts(list *[]string, db *sql.DB, query string, args ...any) error {
+	rows, err := db.Query(query, args...)
 	if err != nil {
 		return err
 	}
