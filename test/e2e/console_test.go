@@ -49,7 +49,7 @@ func TestConsole(t *testing.T) {
 	b.Admitted(site.CommandLine{T: t, S: s}, site.LinkIn(t, s.Banner))
 	b.SignIn(base)
 	s.SQLAsNode("UPDATE console_session SET stepped = ?", time.Now().Add(time.Hour).UnixMicro()) // or a slow run gets a prompt
-	b.Do(browse.Open(base+"welcome"), browse.Shown("#acme-directory"))                     // the first run ends with lines to paste
+	b.Do(browse.Open(base+"welcome"), browse.Shown("#acme-directory"))                           // the first run ends with lines to paste
 	if text := b.Text("#main"); !strings.Contains(text, s.URL("/acme/directory")) || !strings.Contains(text, "certbot certonly") ||
 		!strings.Contains(text, "Traefik") {
 		t.Errorf("the first page does not say how clients begin:\n%s", text)

@@ -10,14 +10,15 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"chancery/api"
-	"chancery/dbstore/tables"
 	"chancery/sshca/sshapi"
+	"chancery/test/kit/site"
 )
 
 // rule is how a row of the table is put to the test. Its steps run in this order, and each is optional.
@@ -282,8 +283,8 @@ var signTokenWithStoredSecret = rule{
 		v.token = token
 	},
 	apply: func(c *fullCA, visits []*visit) {
-		db, err := tables.OpenSnapshot(c.t.Context(), c.Database)
-		c.check(err)
+		// Only a copy from before the protection has this secret in clear.
+		db := site.OpenAsNode(c.t, c.Database, filepath.Join(c.Dir, "front", "intents.secret"))
 		defer db.Close()
 		secret, err := db.Setting(c.t.Context(), "workload-secret")
 		c.check(err)

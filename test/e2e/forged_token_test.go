@@ -22,7 +22,10 @@ func TestTheDatabasesSecretMakesNoToken(t *testing.T) {
 	child := writeVault(web, s.URL(""), s.Token(), "auth/token/create", members{})
 	s.Check(child.failure())
 
-	secret, err := s.Database().Setting(t.Context(), "workload-secret")
+	// Only a copy from before the protection has this secret in clear.
+	db := s.OpenAsNode()
+	defer db.Close()
+	secret, err := db.Setting(t.Context(), "workload-secret")
 	s.Check(err)
 	sign := func(content []byte) string {
 		mac := hmac.New(sha256.New, secret)

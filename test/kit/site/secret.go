@@ -1,10 +1,12 @@
 package site
 
 import (
+	"bytes"
 	"context"
 	"os"
 	"path/filepath"
 	"strings"
+	"testing"
 
 	"chancery/audit"
 	"chancery/dbstore"
@@ -47,17 +49,20 @@ func (s *Site) AdoptRows() {
 		"--reason", "a test has changed rows")
 }
 
-// OpenAsNode opens the database with its secret, so that what the test writes counts. The caller closes it.
-func (s *Site) OpenAsNode() *tables.Store {
-	s.T.Helper()
+// OpenAsNode opens a database with its secret, so that what the test writes counts. The caller closes it.
+func OpenAsNode(t testing.TB, database, secretFile string) *tables.Store {
+	t.Helper()
 
-	db := must1(tables.Open(context.Background(), s.DatabaseURL))
-	secret := strings.TrimSpace(s.ReadFile(s.SecretFile()))
-	if err := db.Protect(context.Background(), dbstore.Protection{Secret: []byte(secret)}); err != nil {
-		s.T.Fatal(err)
+	db := must1(tables.Open(context.Background(), database))
+	secret := bytes.TrimSpace(must1(os.ReadFile(secretFile)))
+	if err := db.Protect(context.Background(), dbstore.Protection{Secret: secret}); err != nil {
+		t.Fatal(err)
 	}
 	return db
 }
+
+// OpenAsNode is [OpenAsNode] for the site's database.
+func (s *Site) OpenAsNode() *tables.Store { return OpenAsNode(s.T, s.DatabaseURL, s.SecretFile()) }
 
 // SQLAsNode changes a protected table as a node would. While the server runs, the table must be one that it has no cache of.
 func (s *Site) SQLAsNode(statement string, args ...any) {
