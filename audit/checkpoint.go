@@ -555,7 +555,7 @@ func noteSize(signed string) (uint64, error) {
 	line, _, _ := strings.Cut(after, "\n")
 	size, err := strconv.ParseUint(line, 10, 63)
 	if err != nil {
-		return 0, fmt.Errorf("%w: newest checkpoint", ErrTampered)
+		return 0, fmt.Errorf("%w: newest checkpoint in the table ledger_checkpoint", ErrTampered)
 	}
 	return size, nil
 }

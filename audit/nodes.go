@@ -62,7 +62,7 @@ func CheckHeadStored(ctx context.Context, r Reader, head Head) error {
 		return fmt.Errorf("computing the tree of %d entries: %w", now.Size, err)
 	}
 	if storedRoot != now.Root() {
-		return fmt.Errorf("%w: stored tiles and leaves do not produce the root of head %d", ErrTampered, now.Size)
+		return fmt.Errorf("%w: the tables ledger_tile and ledger_leaf do not produce the root of head %d", ErrTampered, now.Size)
 	}
 
 	return fmt.Errorf("%w: the first %d entries differ from those that this process knows: %w", ErrTampered, head.Size, ErrLost)

@@ -134,7 +134,7 @@ func loadEdge(ctx context.Context, r Reader, head Head) (*Edge, error) {
 		for i := from; i < count && level > 0; i++ {
 			data, err := r.Tile(ctx, level-1, i)
 			if err != nil {
-				return nil, fmt.Errorf("%w: tile %d/%d: %v", ErrTampered, level-1, i, err)
+				return nil, fmt.Errorf("%w: tile %d/%d in the table ledger_tile: %v", ErrTampered, level-1, i, err)
 			}
 			h, err := tileRoot(data)
 			if err != nil {
@@ -159,7 +159,7 @@ func loadEdge(ctx context.Context, r Reader, head Head) (*Edge, error) {
 	root, err := e.rootOfTiles()
 	consistent := err == nil && root == head.Root()
 	if !consistent {
-		return nil, fmt.Errorf("%w: stored tiles and leaves do not produce the root of head %d", ErrTampered, head.Size)
+		return nil, fmt.Errorf("%w: the tables ledger_tile and ledger_leaf do not produce the root of head %d", ErrTampered, head.Size)
 	}
 
 	return e, nil

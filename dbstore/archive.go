@@ -133,7 +133,7 @@ func (r ArchiveReader) EachStretchFrom(ctx context.Context, size uint64, fn func
 func (r ArchiveReader) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) (next uint64, err error) {
 	s, err := r.StretchAt(ctx, from)
 	if errors.Is(err, audit.ErrNotFound) {
-		return 0, fmt.Errorf("%w: leaf %d is missing", audit.ErrTampered, from)
+		return 0, fmt.Errorf("%w: leaf %d is missing from the table ledger_leaf", audit.ErrTampered, from)
 	}
 	if err != nil {
 		return 0, err

@@ -316,7 +316,7 @@ func (s LedgerReader) Leaves(ctx context.Context, from, to uint64, fn func(uint6
 // liveLeaves calls fn for the leaves from an index on, and returns the first that the database does not have, or to.
 func (s LedgerReader) liveLeaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) (next uint64, err error) {
 	if from > to {
-		return 0, fmt.Errorf("%w: leaf %d is missing", audit.ErrTampered, from)
+		return 0, fmt.Errorf("%w: leaf %d is missing from the table ledger_leaf", audit.ErrTampered, from)
 	}
 
 	rows, err := s.db.Query(ctx, "SELECT idx, leaf FROM ledger_leaf WHERE idx >= ? AND idx < ? ORDER BY idx",
@@ -441,7 +441,7 @@ func (s *Store) PutCheckpoint(ctx context.Context, size uint64, body, note strin
 			return err
 		}
 		if have != body {
-			return fmt.Errorf("%w: checkpoint %d has a different body", audit.ErrTampered, size)
+			return fmt.Errorf("%w: checkpoint %d has a different body in the table ledger_checkpoint", audit.ErrTampered, size)
 		}
 		if note == "" {
 			return nil

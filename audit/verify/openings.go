@@ -43,7 +43,7 @@ func (o *openings) checkEntry(index uint64, l audit.Leaf) error {
 	stored := o.page[index]
 	for _, s := range stored {
 		if !s.Opens(l) {
-			return violate(index, "the stored opening of its %s does not match the commitment", s.Tag)
+			return violate(index, "the stored opening of its %s does not match the commitment", s.Tag).In("opening")
 		}
 	}
 
@@ -69,7 +69,8 @@ func (o *openings) checkEntry(index uint64, l audit.Leaf) error {
 
 	for _, r := range refs {
 		if _, gone := o.missing[r]; !gone {
-			return violate(index, "it says that %s of entry %d was erased, but it is still stored or never existed", r.Tag, r.Index)
+			return violate(index, "it says that %s of entry %d was erased, but it is still stored or never existed", r.Tag, r.Index).
+				In("opening")
 		}
 		delete(o.missing, r)
 		o.erased++
@@ -85,7 +86,7 @@ func (o *openings) finish(ctx context.Context, src Source, size uint64) error {
 	}
 
 	err := src.Ledger.Openings(ctx, audit.OpeningQuery{From: size, To: audit.AllEntries}, func(s audit.StoredOpenings) error {
-		return violate(size, "openings are stored for entry %d, which does not exist", s.Index)
+		return violate(size, "openings are stored for entry %d, which does not exist", s.Index).In("opening")
 	})
 	if err != nil {
 		return err
@@ -95,5 +96,5 @@ func (o *openings) finish(ctx context.Context, src Source, size uint64) error {
 	}
 
 	first := slices.MinFunc(slices.Collect(maps.Keys(o.missing)), func(a, b audit.OpeningRef) int { return cmp.Compare(a.Index, b.Index) })
-	return violate(first.Index, "the opening of its %s is missing, and no entry says that it was erased", first.Tag)
+	return violate(first.Index, "the opening of its %s is missing, and no entry says that it was erased", first.Tag).In("opening")
 }

@@ -421,13 +421,13 @@ func (r *rows) checkSerialRows(ctx context.Context, src Source) error {
 			return nil // a row without an entry only blocks a serial, which does no harm
 		}
 		if want.shard != s.Shard {
-			return violate(s.Intent, "the database has its serial in shard %d, the entry in %d", s.Shard, want.shard)
+			return violate(s.Intent, "the database has its serial in shard %d, the entry in %d", s.Shard, want.shard).In("serial")
 		}
 		if want.kept && s.Evidence == nil {
-			return violate(s.Intent, "the evidence that it relies on is missing")
+			return violate(s.Intent, "the evidence that it relies on is missing").In("serial")
 		}
 		if d := audit.EvidenceDigest(s.Evidence); s.Evidence != nil && want.evidence != [16]byte(d[:16]) {
-			return violate(s.Intent, "the evidence that is stored for it is not what it relies on")
+			return violate(s.Intent, "the evidence that is stored for it is not what it relies on").In("serial")
 		}
 
 		delete(r.serials, s.Intent)
@@ -439,7 +439,7 @@ func (r *rows) checkSerialRows(ctx context.Context, src Source) error {
 
 	for intent, want := range r.serials {
 		if !want.archived {
-			return violate(intent, "the serial that it reserved is not stored: it could be reused")
+			return violate(intent, "the serial that it reserved is not stored: it could be reused").In("serial")
 		}
 	}
 

@@ -50,7 +50,8 @@ type LedgerReader interface {
 	// Openings is as in [audit.Storage].
 	Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error
 	// Beyond counts the leaves, tiles, revocations, releases and blocked keys that lie beyond a tree of the given size.
-	Beyond(ctx context.Context, size uint64) (int, error)
+	// It stops at the first table that has any.
+	Beyond(ctx context.Context, size uint64) (n int, table string, err error)
 }
 
 // CertificateReader reads certificates, reserved serials and issuers.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"slices"
 	"strconv"
@@ -205,6 +206,8 @@ const firstShare = 4
 
 // Run sweeps until ctx is done.
 func (s *Sweeper) Run(ctx context.Context) error {
+	audit.Failpoint("sweep")
+
 	var nextCheck, nextStep time.Time // of the front and of the round
 	for {
 		s.heartbeat()
@@ -271,7 +274,8 @@ func (v *verifier) checkNext(ctx context.Context, src Source, limit uint64) (atH
 	from := v.edge.Size()
 	to := min(from+limit, head.Size)
 	if head.Size < from || head.Size == 0 {
-		return false, violate(head.Size, "the ledger ends at %d but had %d entries: entries were cut off", head.Size, max(from, 1))
+		return false, violate(head.Size, "the ledger ends at %d but had %d entries: entries were cut off", head.Size, max(from, 1)).
+			In("ledger_head")
 	}
 
 	if from == 0 {
@@ -332,7 +336,15 @@ func (v *verifier) checkNext(ctx context.Context, src Source, limit uint64) (atH
 	}
 	if signed > head.Size {
 		return false, violate(head.Size, "there is a checkpoint of %d entries, but the ledger ends at %d: entries were cut off",
-			signed, head.Size)
+			signed, head.Size).In("ledger_head")
+	}
+
+	// A row there with an older note would pass for the newest checkpoint from now on.
+	err = src.Ranges.CheckpointsBetween(ctx, head.Size+1, math.MaxInt64, func(size uint64, _, _ string) error {
+		return violate(head.Size, "there is a row for a checkpoint of %d entries, beyond the head", size).In("ledger_checkpoint")
+	})
+	if err != nil {
+		return false, err
 	}
 
 	return true, v.checkHead()
@@ -341,7 +353,8 @@ func (v *verifier) checkNext(ctx context.Context, src Source, limit uint64) (atH
 // checkReserved checks that the certificates of the entries from..to-1 have their serials reserved.
 func checkReserved(ctx context.Context, src Source, from, to uint64) error {
 	return src.Ranges.Unreserved(ctx, from, to, func(done uint64, serial []byte) error {
-		return withPromise("P4", violate(done, "serial %x is not reserved for the certificate that has it: it could be reused", serial))
+		return withPromise("P4", violate(done, "serial %x is not reserved for the certificate that has it: it could be reused", serial).
+			In("serial"))
 	})
 }
 
@@ -382,11 +395,11 @@ func (v *verifier) loadLateNotes(ctx context.Context, src Source) error {
 
 		// The tree was checked against the body that the row had then, so the note must sign that very body.
 		if body != was.body || !strings.HasPrefix(note, body) {
-			return violate(size, "the row of its checkpoint contains a different checkpoint")
+			return violate(size, "the row of its checkpoint contains a different checkpoint").In("ledger_checkpoint")
 		}
 
 		if _, err := v.signers.add(note); err != nil {
-			return violate(size, "its checkpoint is not signed by the ledger's key: %v", err)
+			return violate(size, "its checkpoint is not signed by the ledger's key: %v", err).In("ledger_checkpoint")
 		}
 
 		return nil
@@ -530,12 +543,12 @@ func (s *Sweeper) advanceRound(ctx context.Context) {
 	}
 
 	ended := s.step(ctx, &s.round, s.opt.Chunk, func(src Source) error {
-		n, err := src.Ledger.Beyond(ctx, s.round.head.Size)
+		n, table, err := src.Ledger.Beyond(ctx, s.round.head.Size)
 		if err != nil {
 			return fmt.Errorf("looking for rows beyond the head: %w", err)
 		}
 		if n > 0 {
-			return violate(s.round.head.Size, "%d entries, tiles or revocations exist beyond the head", n)
+			return violate(s.round.head.Size, "%d entries, tiles or revocations exist beyond the head", n).In(table + " or ledger_head")
 		}
 
 		at, err := src.Ledger.Recoveries(ctx)
@@ -785,7 +798,7 @@ func (s *Sweeper) handleViolation(ctx context.Context, v *audit.Violation) (clos
 		}
 	}
 
-	a := Alarm{Promise: v.Promise, Index: v.Index, What: v.What, Closed: true}
+	a := Alarm{Promise: v.Promise, Index: v.Index, What: v.Finding(), Closed: true}
 	if a.Promise == "" {
 		a.Promise = "P9"
 	}

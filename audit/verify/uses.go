@@ -48,7 +48,7 @@ func (v *verifier) checkUses(ctx context.Context, index uint64, l audit.Leaf) er
 	subjects := uses.IndexNumbers()
 	n, err := v.src.Uses.IndexedUses(ctx, index, subjects)
 	if err == nil && n != len(subjects) {
-		err = violate(index, "%d of its %d rows are missing from the index of uses", len(subjects)-n, len(subjects))
+		err = violate(index, "%d of its %d rows are missing from the index of uses", len(subjects)-n, len(subjects)).In("key_use")
 	}
 
 	return err
@@ -79,7 +79,7 @@ func (v *verifier) checkKeptNotes(ctx context.Context, index uint64, l audit.Lea
 			return err
 		}
 		if !found {
-			return violate(index, "the notes that it keeps cannot be found from entry %d", intent)
+			return violate(index, "the notes that it keeps cannot be found from entry %d", intent).In("kept_notes")
 		}
 	}
 

@@ -160,16 +160,17 @@ func (v *verifier) verifyAll(ctx context.Context, journal io.Reader, anchors []i
 	}
 	v.head = head
 	if head.Size == 0 {
-		return v.report, violate(0, "the ledger is empty: there is no genesis")
+		return v.report, violate(0, "the ledger is empty: there is no genesis").In("ledger_head")
 	}
 
 	// The pass ends at the head, so it would never see rows that belong to later entries.
-	n, err := src.Ledger.Beyond(ctx, head.Size)
+	n, table, err := src.Ledger.Beyond(ctx, head.Size)
 	if err != nil {
 		return v.report, fmt.Errorf("looking for rows beyond the head: %w", err)
 	}
 	if n > 0 {
-		return v.report, violate(head.Size, "%d entries, tiles or revocations exist beyond the head of size %d", n, head.Size)
+		return v.report, violate(head.Size, "%d entries, tiles or revocations exist beyond the head of size %d", n, head.Size).
+			In(table + " or ledger_head")
 	}
 	if err := v.readGenesis(ctx); err != nil {
 		return v.report, err
@@ -256,7 +257,7 @@ func (v *verifier) readWitnesses(ctx context.Context, journal io.Reader, anchors
 		}
 		if base > v.head.Size {
 			return violate(v.head.Size, "the intent journal knows %d entries, the ledger ends at %d: entries were cut off",
-				base, v.head.Size)
+				base, v.head.Size).In("ledger_head")
 		}
 	}
 
@@ -288,13 +289,13 @@ func (v *verifier) addStoredCheckpoint(size uint64, body, note string) error {
 
 	c, err := audit.ParseCheckpoint(body)
 	if err != nil {
-		return violate(size, "the row of its checkpoint contains a different checkpoint")
+		return violate(size, "the row of its checkpoint contains a different checkpoint").In("ledger_checkpoint")
 	}
 
 	bodyFitsRow := c.Size == size && c.Origin == v.origin
 	noteFitsBody := note == "" || strings.HasPrefix(note, body)
 	if !bodyFitsRow || !noteFitsBody {
-		return violate(size, "the row of its checkpoint contains a different checkpoint")
+		return violate(size, "the row of its checkpoint contains a different checkpoint").In("ledger_checkpoint")
 	}
 
 	return v.expectCheckpoint(c, false)
@@ -304,7 +305,7 @@ func (v *verifier) addStoredCheckpoint(size uint64, body, note string) error {
 func (v *verifier) addNote(note string, anchored bool) error {
 	c, err := v.signers.add(note)
 	if err != nil {
-		return violate(sizeOfNote(note), "its checkpoint is not signed by the ledger's key: %v", err)
+		return violate(sizeOfNote(note), "its checkpoint is not signed by the ledger's key: %v", err).In("ledger_checkpoint")
 	}
 	if c.Size <= v.head.Size {
 		v.report.Signed = max(v.report.Signed, c.Size)
@@ -330,7 +331,7 @@ func (v *verifier) expectCheckpoint(c audit.Checkpoint, anchored bool) error {
 			return nil
 		}
 		return violate(v.head.Size, "there is a checkpoint of %d entries, but the ledger ends at %d: entries were cut off",
-			c.Size, v.head.Size)
+			c.Size, v.head.Size).In("ledger_head")
 	}
 
 	if c.Size > 0 {
@@ -351,14 +352,14 @@ func (v *verifier) checkPage(ctx context.Context, from, to uint64) error {
 
 	for i := range to - from {
 		if i >= uint64(len(leaves)) || leaves[i].Index != from+i {
-			return violate(from+i, "it is missing")
+			return violate(from+i, "it is missing").In("ledger_leaf")
 		}
 	}
 
 	arts := map[uint64]Artefact{}
 	err := v.src.Certificates.Artefacts(ctx, from, to, func(a Artefact) error {
 		if _, twice := arts[a.Done]; twice {
-			return withPromise("P3", violate(a.Done, "two certificates claim it"))
+			return withPromise("P3", violate(a.Done, "two certificates claim it").In("certificate"))
 		}
 		arts[a.Done] = a
 		return nil
@@ -379,7 +380,7 @@ func (v *verifier) checkPage(ctx context.Context, from, to uint64) error {
 
 	// Each done entry has taken its certificate out of the map. One that is left has no entry.
 	for done := range arts {
-		return withPromise("P3", violate(done, "a certificate names it as its done leaf, which it is not"))
+		return withPromise("P3", violate(done, "a certificate names it as its done leaf, which it is not").In("certificate"))
 	}
 
 	return withPromise("P4", v.rows.revocations.checkPage(ctx, v.src, from, to))
@@ -420,7 +421,7 @@ func (v *verifier) checkJournaled(index uint64, h tlog.Hash) error {
 
 	v.report.Journaled++
 	if v.journaled[index] != h {
-		return violate(index, "it is not what the intent journal kept")
+		return violate(index, "it is not what the intent journal kept").In("ledger_leaf")
 	}
 
 	return nil
@@ -433,7 +434,8 @@ func (v *verifier) checkReached(index uint64) error {
 		if m := v.pending[0]; v.edge.Head().Root() != m.Root {
 			excused := m.anchored && audit.GaveUp(v.recovered, m.Size)
 			if !excused {
-				return violate(v.lastOK, "the entries from here to %d do not hash to the checkpoint that follows them", index)
+				return violate(v.lastOK, "the entries from here to %d do not hash to the checkpoint that follows them", index).
+					In("ledger_leaf or ledger_checkpoint")
 			}
 			v.signers.forget(m.Checkpoint)
 		}
@@ -452,15 +454,15 @@ func (v *verifier) checkEntry(ctx context.Context, s audit.StoredLeaf, h tlog.Ha
 		err = l.CheckKnown()
 	}
 	if err != nil {
-		return violate(index, "%v", err)
+		return violate(index, "%v", err).In("ledger_leaf")
 	}
 	if l.Ledger != v.ledger || (index == 0) != (l.Kind == audit.KindGenesis) {
-		return violate(index, "it belongs to another ledger or index")
+		return violate(index, "it belongs to another ledger or index").In("ledger_leaf")
 	}
 
 	// The row repeats these two in columns of their own, which the tree does not cover.
 	if s.Kind != l.Kind || s.Closes != l.Closes {
-		return violate(index, "its row is of kind %s and closes %d, which the entry does not say", s.Kind, s.Closes)
+		return violate(index, "its row is of kind %s and closes %d, which the entry does not say", s.Kind, s.Closes).In("ledger_leaf")
 	}
 
 	// Entries are ordered by index. A date that goes back is only counted, because clocks do get corrected.
@@ -513,7 +515,7 @@ func (v *verifier) checkTile(ctx context.Context, t audit.Tile) error {
 		}
 	}
 
-	return violate(at, "the entries do not hash to tile %d/%d", t.Level, t.N)
+	return violate(at, "the entries do not hash to tile %d/%d", t.Level, t.N).In("ledger_leaf or ledger_tile")
 }
 
 // trackIntent pairs each intent with its one closing entry, and passes every entry on to the checks for its kind.
@@ -548,7 +550,7 @@ func (v *verifier) trackIntent(index uint64, h tlog.Hash, l audit.Leaf, arts map
 	intentHash, _ := l.Hash(audit.TagIntentHash)
 	sameOperation := in.leaf.Op == l.Op && in.leaf.ID == l.ID
 	if intentHash != in.hash || !sameOperation {
-		return violate(l.Closes, "the leaf %d that closes it names another intent", index)
+		return violate(l.Closes, "the leaf %d that closes it names another intent", index).In("ledger_leaf")
 	}
 
 	delete(v.open, l.Closes)
@@ -585,7 +587,7 @@ func (v *verifier) trackIntent(index uint64, h tlog.Hash, l audit.Leaf, arts map
 func (v *verifier) checkCertificate(index uint64, l, in audit.Leaf, arts map[uint64]Artefact) error {
 	a, ok := arts[index]
 	if !ok {
-		return violate(index, "it records a certificate that is not stored")
+		return violate(index, "it records a certificate that is not stored").In("certificate")
 	}
 
 	delete(arts, index)
@@ -616,7 +618,7 @@ func checkArtefact(index uint64, l, in audit.Leaf, a Artefact) error {
 	matchesDone := a.Intent == l.Closes && a.Hash == artefact
 	matchesIntent := a.Issuer == issuer && string(a.Serial) == string(serial) && a.TBS == tbs
 	if !matchesDone || !matchesIntent {
-		return violate(index, "the stored certificate %x is not the one that was recorded", a.Serial)
+		return violate(index, "the stored certificate %x is not the one that was recorded", a.Serial).In("certificate")
 	}
 
 	// The row also has columns that the certificate's hash does not cover.
@@ -628,7 +630,7 @@ func checkArtefact(index uint64, l, in audit.Leaf, a Artefact) error {
 	}
 
 	if a.Odd != "" {
-		return violate(index, "column %s of certificate %x is not what was recorded", a.Odd, a.Serial)
+		return violate(index, "column %s of certificate %x is not what was recorded", a.Odd, a.Serial).In("certificate")
 	}
 
 	return nil
@@ -670,7 +672,8 @@ func (v *verifier) finish(ctx context.Context) error {
 // checkHead checks the tree against the head.
 func (v *verifier) checkHead() error {
 	if !v.edge.Equal(v.head) {
-		return violate(v.lastOK, "the entries from here on do not hash to the head of size %d", v.head.Size)
+		return violate(v.lastOK, "the entries from here on do not hash to the head of size %d", v.head.Size).
+			In("ledger_leaf or ledger_head")
 	}
 	return nil
 }
@@ -708,10 +711,10 @@ func (v *verifier) checkOpenRows(ctx context.Context) error {
 	err := v.src.Ledger.OpenRows(ctx, func(index uint64, node string) error {
 		in, ok := v.open[index]
 		if !ok {
-			return violate(index, "it is listed as an open intent, which it is not")
+			return violate(index, "it is listed as an open intent, which it is not").In("ledger_open")
 		}
 		if own, _ := in.leaf.Get(audit.TagNode); audit.Text(node, 1024) != string(own) {
-			return violate(index, "its intent is listed for node %q", node)
+			return violate(index, "its intent is listed for node %q", node).In("ledger_open")
 		}
 		listed++
 		return nil
@@ -724,5 +727,5 @@ func (v *verifier) checkOpenRows(ctx context.Context) error {
 	}
 
 	return violate(slices.Min(slices.Collect(maps.Keys(v.open))), "%d of %d open intents from here on are not listed as open",
-		len(v.open)-listed, len(v.open))
+		len(v.open)-listed, len(v.open)).In("ledger_open")
 }

@@ -288,7 +288,7 @@ func (*rosterSource) Tile(context.Context, int, uint64) ([]byte, error) {
 	return nil, audit.ErrNotFound
 }
 func (*rosterSource) Recoveries(context.Context) ([]uint64, error)               { return nil, nil }
-func (*rosterSource) Beyond(context.Context, uint64) (int, error)                { return 0, nil }
+func (*rosterSource) Beyond(context.Context, uint64) (int, string, error)        { return 0, "", nil }
 func (*rosterSource) OpenRows(context.Context, func(uint64, string) error) error { return nil }
 func (*rosterSource) Checkpoints(context.Context, func(uint64, string, string) error) error {
 	return nil

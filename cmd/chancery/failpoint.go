@@ -13,8 +13,18 @@ import (
 )
 
 // With CHANCERY_FAILPOINT=name:n the process ends as by kill -9, the n-th time that it reaches the failpoint of that name.
+// With name:hold, only the goroutine that reaches it stops, for good.
 func init() {
 	armed, count, _ := strings.Cut(os.Getenv("CHANCERY_FAILPOINT"), ":")
+	if count == "hold" {
+		audit.AtFailpoint = func(name string) {
+			if name == armed {
+				select {}
+			}
+		}
+		return
+	}
+
 	n, err := strconv.ParseInt(count, 10, 64)
 	if err != nil {
 		return

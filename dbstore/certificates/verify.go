@@ -9,7 +9,6 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/verify"
-	"chancery/dbstore"
 	"chancery/dbstore/internal/column"
 	"chancery/internal/certfile"
 )
@@ -94,13 +93,22 @@ func (s *Reader) IssuerRows(ctx context.Context, fn func(verify.IssuerRow) error
 }
 
 // Beyond implements [verify.LedgerReader].
-func (s *Reader) Beyond(ctx context.Context, size uint64) (n int, err error) {
-	err = s.db.QueryRow(ctx, `SELECT (SELECT count(*) FROM ledger_leaf WHERE idx >= ? OR idx < 0)
-		+ (SELECT count(*) FROM ledger_tile WHERE n < 0 OR level < 0 OR level > 6 OR ((n + 1) << (8 * (level + 1))) > ?)
-		+ (SELECT count(*) FROM revocation WHERE leaf >= ? OR leaf < 0) + (SELECT count(*) FROM hold_released WHERE leaf >= ? OR leaf < 0)
-		+ (SELECT count(*) FROM blocked_key WHERE leaf >= ? OR leaf < 0)`, int64(size), int64(size), int64(size), int64(size), int64(size)).
-		Scan(&n)
-	return n, dbstore.MapError(err)
+func (s *Reader) Beyond(ctx context.Context, size uint64) (n int, table string, err error) {
+	for _, rows := range []struct{ table, beyond string }{
+		{"ledger_leaf", "idx >= ? OR idx < 0"},
+		{"ledger_tile", "n < 0 OR level < 0 OR level > 6 OR ((n + 1) << (8 * (level + 1))) > ?"},
+		{"revocation", "leaf >= ? OR leaf < 0"},
+		{"hold_released", "leaf >= ? OR leaf < 0"},
+		{"blocked_key", "leaf >= ? OR leaf < 0"},
+	} {
+		if err := s.db.One(ctx, []any{&n}, "SELECT count(*) FROM "+rows.table+" WHERE "+rows.beyond, int64(size)); err != nil {
+			return 0, "", err
+		}
+		if n > 0 {
+			return n, rows.table, nil
+		}
+	}
+	return 0, "", nil
 }
 
 // Unreserved implements [verify.RangeReader].
