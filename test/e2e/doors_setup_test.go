@@ -166,6 +166,10 @@ func (c *fullCA) startNodes(database string) {
 	program.Must(c.t, nil, c.Bin, "backup", "new-key", "--out", filepath.Join(c.Dir, "recovery.key"))
 	configure := func(node string, at listenerAddresses) {
 		c.check(os.MkdirAll(filepath.Join(c.Dir, node, "manifests"), 0o700))
+		if twoNodes {
+			c.Write(node+"/intents.secret", site.DatabaseSecret)
+		}
+
 		settings := fmt.Sprintf(fullSettings, node, at.https, at.http, at.admin, at.programs, at.est, at.metrics)
 		c.Config = c.Write(node+".yaml", shared.Replace(settings)+tokens)
 		c.HTTPS = at.https
@@ -206,6 +210,7 @@ func (c *fullCA) createKeys() {
 		{"data", "sealing", "HMAC-256"},
 		{"release", "code", "P-256"},
 		{"digests", "digest", "P-256"},
+		{"misused", "digest", "P-256"},
 		{"stamps", "timestamp", "P-256"},
 		{"responder", "ocsp", "P-256"},
 		{"aws-access", "secret", "HMAC-256"},

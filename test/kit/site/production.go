@@ -81,7 +81,18 @@ func (p *Production) InitArguments() []string {
 func (p *Production) Serve() *Site {
 	p.T.Helper()
 
-	s := &Site{T: p.T, Dir: p.Dir, HTTPS: p.HTTPS, HTTP: p.HTTP, Challenge: p.Challenge, Log: &program.Output{}}
+	s, ready := p.TryServe()
+	if !ready {
+		p.T.Fatalf("the server did not say that it is ready:\n%s", s.Log)
+	}
+	return s
+}
+
+// TryServe is [Production.Serve] for a server that may refuse to start.
+func (p *Production) TryServe() (s *Site, ready bool) {
+	p.T.Helper()
+
+	s = &Site{T: p.T, Dir: p.Dir, HTTPS: p.HTTPS, HTTP: p.HTTP, Challenge: p.Challenge, Log: &program.Output{}}
 	l := listenForReadiness(p.T)
 	defer l.Close()
 
@@ -108,8 +119,7 @@ func (p *Production) Serve() *Site {
 		}
 	})
 
-	awaitReadiness(p.T, l, s.Log)
-	return s
+	return s, saysReady(p.T, l)
 }
 
 // listenForReadiness opens a socket for sd_notify(3). Its address is abstract, so a service of any user can reach it.
@@ -126,10 +136,14 @@ func listenForReadiness(t testing.TB) *net.UnixConn {
 func awaitReadiness(t testing.TB, l *net.UnixConn, log *program.Output) {
 	t.Helper()
 
+	if !saysReady(t, l) {
+		t.Fatalf("the service did not say that it is ready:\n%s", log)
+	}
+}
+
+func saysReady(t testing.TB, l *net.UnixConn) bool {
 	_ = l.SetReadDeadline(await.Deadline(t))
 	buf := make([]byte, 64)
 	n, err := l.Read(buf)
-	if err != nil || !strings.HasPrefix(string(buf[:n]), "READY=1") {
-		t.Fatalf("the service did not say that it is ready: %v\n%s", err, log)
-	}
+	return err == nil && strings.HasPrefix(string(buf[:n]), "READY=1")
 }
