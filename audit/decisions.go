@@ -131,8 +131,9 @@ func readDecisionsOf(j *Journal) (Decided, error) {
 	return ReadDecisions(f)
 }
 
-// reconcile makes the file agree with a database of the given size, which must be known to have lost nothing.
-func (d *Decisions) reconcile(ctx context.Context, size uint64) error {
+// reconcile makes the file agree with a ledger that is known to have lost nothing.
+func (d *Decisions) reconcile(ctx context.Context, l *Ledger) error {
+	size := l.Head().Size
 	if d.size == 0 {
 		if err := d.appendLines(decisionLine{Since: &size}); err != nil {
 			return err
@@ -140,9 +141,9 @@ func (d *Decisions) reconcile(ctx context.Context, size uint64) error {
 	}
 
 	// Find the last record that the database has too. It is nearly always in the tail.
-	kept, all, err := d.findEnd(ctx, d.tail(), size)
+	kept, all, err := d.findEnd(ctx, d.tail(), l)
 	if err == nil && kept == 0 {
-		kept, all, err = d.findEnd(ctx, d.contents(), size)
+		kept, all, err = d.findEnd(ctx, d.contents(), l)
 	}
 	if err != nil {
 		return fmt.Errorf("reading the decision journal %s: %w", d.path, err)
@@ -165,7 +166,7 @@ func (d *Decisions) reconcile(ctx context.Context, size uint64) error {
 
 // findEnd counts the records in a part of the file, and how many of them the database has too. It sets d.next to the index after
 // the last of those.
-func (d *Decisions) findEnd(ctx context.Context, part io.Reader, size uint64) (kept, all int, err error) {
+func (d *Decisions) findEnd(ctx context.Context, part io.Reader, l *Ledger) (kept, all int, err error) {
 	found, err := ReadDecisions(part)
 	if err != nil {
 		return 0, 0, err
@@ -174,16 +175,22 @@ func (d *Decisions) findEnd(ctx context.Context, part io.Reader, size uint64) (k
 	// The records that the database has are a prefix of the list, so a binary search finds their end.
 	kept = sort.Search(len(found.Entries), func(i int) bool {
 		e := found.Entries[i]
-		if e.Index >= size {
+		if e.Index >= l.Head().Size {
 			return true
 		}
 
-		differs := false
+		var stored []byte
 		err = errors.Join(err, d.ledger.Leaves(ctx, e.Index, e.Index+1, func(_ uint64, leaf []byte) error {
-			differs = !slices.Equal(leaf, e.Leaf)
+			stored = leaf
 			return nil
 		}))
-		return differs
+		if err != nil || slices.Equal(stored, e.Leaf) {
+			return false
+		}
+
+		// The record will be voided, which a changed row must not bring about.
+		err = l.CheckIncluded(ctx, e.Index, LeafHash(stored))
+		return true
 	})
 
 	if kept > 0 {

@@ -131,7 +131,7 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 
 	// This must follow the comparison. It voids the decisions that the database lacks, which is right only if nothing was lost.
 	if opt.Decisions != nil {
-		if err := opt.Decisions.reconcile(ctx, head.Size); err != nil {
+		if err := opt.Decisions.reconcile(ctx, l); err != nil {
 			return nil, err
 		}
 	}

@@ -51,15 +51,21 @@ type Replayer struct {
 	ledger  *audit.Ledger
 	genesis audit.Leaf
 
-	size    uint64           // of the ledger, as far as it was read
-	events  []*entry         // that later entries are judged by
-	present map[entryID]bool // decision records
+	size    uint64                  // of the ledger, as far as it was read
+	events  []*entry                // that later entries are judged by
+	present map[entryID]storedEntry // decision records
 }
 
 // entryID is what an entry keeps when it is put back.
 type entryID struct {
 	id   audit.OpID
 	kind audit.Kind
+}
+
+// storedEntry is an entry that the database claims to have.
+type storedEntry struct {
+	index uint64
+	hash  [32]byte
 }
 
 // NewReplayer reads the ledger's decisions. The ledger's sequencer must not run during [Replayer.Plan] and [Replayer.Run].
@@ -72,7 +78,7 @@ func NewReplayer(ctx context.Context, table *Table, db Database, ledger *audit.L
 	if err != nil {
 		return nil, fmt.Errorf("reading entry 0: %w", err)
 	}
-	p := &Replayer{table: table, db: db, ledger: ledger, genesis: genesis, present: map[entryID]bool{}}
+	p := &Replayer{table: table, db: db, ledger: ledger, genesis: genesis, present: map[entryID]storedEntry{}}
 	return p, p.read(ctx, ledger.Head().Size)
 }
 
@@ -102,7 +108,7 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 	slices.Reverse(found)
 	err := p.db.Ledger.DecisionRecords(ctx, p.size, size, func(l audit.DecisionRecord) error {
 		leaf, err := audit.DecodeLeaf(l.Leaf)
-		p.present[entryID{leaf.ID, leaf.Kind}] = true
+		p.present[entryID{leaf.ID, leaf.Kind}] = storedEntry{l.Index, audit.LeafHash(l.Leaf)}
 		return err
 	})
 	if err != nil {
@@ -209,8 +215,13 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 
 	for _, e := range r.decode(p.table) {
 		why, skipped := lost.Skipped[hex.EncodeToString(e.hash[:])]
+		stored, isPresent := p.present[entryID{e.ID, e.Kind}]
 		switch {
-		case p.present[entryID{e.ID, e.Kind}], e.Kind == audit.KindIntent:
+		case e.Kind == audit.KindIntent:
+		case isPresent: // a forged row must not keep a withdrawal from being repeated
+			if err := p.ledger.CheckIncluded(ctx, stored.index, stored.hash); err != nil {
+				return nil, err
+			}
 		case e.Op == audit.OpReplace: // no request may skip it
 			return nil, errReplaced
 		case skipped && why != "":
