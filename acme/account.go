@@ -117,6 +117,9 @@ func (s *Server) newAccount(ctx context.Context, req *request) (*reply, error) {
 		return s.existingAccount(ctx, req)
 	}
 	if errors.Is(err, audit.ErrConflict) {
+		if same, err := s.existingAccount(ctx, req); err == nil { // it was that registration which used the external account key
+			return same, nil
+		}
 		return nil, problem(http.StatusUnauthorized, Unauthorized,
 			"externalAccountBinding: this external account key is for one account and has already been used; "+
 				"ask an administrator for another")

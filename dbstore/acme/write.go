@@ -85,7 +85,12 @@ func (w writer) createAccount(t *dbstore.Tx, p acme.CreateAccount) error {
 		return err
 	}
 
+	// This comes first: anyone who runs the database sees the tags of a row even if it is rolled back.
 	a := p.Account
+	if err := useBinding(t, a); err != nil {
+		return err
+	}
+
 	r := accountRow{
 		ID: a.ID, Provisioner: a.Provisioner, Binding: a.Binding, Grp: a.Group, Thumbprint: a.Thumbprint, JWK: a.JWK,
 		Created: micros(a.Created),
@@ -103,11 +108,9 @@ func (w writer) createAccount(t *dbstore.Tx, p acme.CreateAccount) error {
 
 	// A restore also brings back the accounts that have ended.
 	if a.Status != acme.Valid {
-		if err := withdraw(t, ofAccount+a.ID, a.Status, 0); err != nil {
-			return err
-		}
+		return withdraw(t, ofAccount+a.ID, a.Status, 0)
 	}
-	return useBinding(t, a)
+	return nil
 }
 
 // openOrders are those that the partial index acme_order_open has.
