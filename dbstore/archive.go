@@ -3,6 +3,7 @@ package dbstore
 import (
 	"bytes"
 	"context"
+	"crypto/hmac"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -39,13 +40,25 @@ func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any
 		return nil, nil
 	}
 
+	rowKey := r.db.RowKey()
+	tagColumn := "s.tag"
+	if rowKey == nil { // the database may be too old to have it
+		tagColumn = "NULL"
+	}
+
 	err = r.db.Each(ctx, func(rows *sql.Rows) error {
 		var s archive.Stretch
 		var begins, ends, until int64
 		var cleared int
-		var key []byte
-		if err := rows.Scan(&begins, &ends, &s.Entry, &s.Raw, &cleared, &s.Personal.Place, &until, &s.Personal.Revision, &key); err != nil {
+		var key, tag []byte
+		err := rows.Scan(&begins, &ends, &s.Entry, &s.Raw, &cleared, &s.Personal.Place, &until, &s.Personal.Revision, &key, &tag)
+		if err != nil {
 			return err
+		}
+
+		row := stretchRow{begins: begins, ends: ends, entry: int64(s.Entry), record: s.Raw}
+		if !hmac.Equal(tag, row.tagUnder(rowKey)) {
+			return fmt.Errorf("%w: a row of the table archive_stretch was not written with the database secret", audit.ErrTampered)
 		}
 
 		if s.Record, err = archive.ParseRecord(s.Raw); err != nil {
@@ -60,7 +73,7 @@ func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any
 		copy(s.Personal.Key[:], key)
 		out = append(out, s)
 		return nil
-	}, `SELECT s.begins, s.ends, s.entry, s.record, s.cleared, s.place, s.until, s.revision, k.secret
+	}, `SELECT s.begins, s.ends, s.entry, s.record, s.cleared, s.place, s.until, s.revision, k.secret, `+tagColumn+`
 		FROM archive_stretch s LEFT JOIN archive_key k ON k.begins = s.begins `+clauses, args...)
 
 	return out, err

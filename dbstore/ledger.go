@@ -288,8 +288,9 @@ func (s LedgerReader) Head(ctx context.Context) (audit.Head, error) {
 		return audit.Head{}, err
 	}
 
+	// A node that has learnt of an entry must never again read the rows from before it. Lost entries are for the ledger to report.
 	if known != nil {
-		if _, err := p.authenticate(row, known); err != nil {
+		if _, err := p.accept(row, known); err != nil && !errors.Is(err, audit.ErrLost) {
 			return audit.Head{}, err
 		}
 	}

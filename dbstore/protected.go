@@ -147,7 +147,7 @@ func (s *Store) KeepMark(ctx context.Context, path string) error {
 		if err != nil {
 			return err
 		}
-		return checkContinues(ctx, snap, marked, now.State)
+		return checkContinues(ctx, snap.Each, marked, now.State)
 	})
 	if err != nil {
 		return err
@@ -213,10 +213,10 @@ func (p *protector) accept(row protection.Head, known *sighting) (*sighting, err
 	}
 
 	seen := &sighting{State: state, size: uint64(row.Size), key: known.key}
+	if known.Protected() && seen.size < known.size {
+		return nil, fmt.Errorf("the table ledger_head: %w", audit.Lost(seen.size, known.size))
+	}
 	if !seen.MayFollow(known.Position) {
-		if seen.size < known.size {
-			return nil, fmt.Errorf("the table ledger_head: %w", audit.Lost(seen.size, known.size))
-		}
 		return nil, protection.ErrRolledBack
 	}
 	if seen.Epoch != known.Epoch {

@@ -79,7 +79,7 @@ func (s *Store) DamagedSnapshot(ctx context.Context, secret []byte, marked prote
 		return tables, nil
 	}
 
-	err = checkContinues(ctx, s.db, marked, p.newest.Load().State)
+	err = checkContinues(ctx, s.db.Each, marked, p.newest.Load().State)
 	if errors.Is(err, audit.ErrTampered) {
 		return []string{"ledger_head"}, nil
 	}
@@ -143,11 +143,12 @@ func damagedMirrors(ctx context.Context, snap *DB, schema replica.Schema, seen *
 		return nil, err
 	}
 
-	var stored uint64
-	if err := snap.One(ctx, []any{&stored}, "SELECT count(*) FROM protected_change"); err != nil {
+	var surplus int
+	const outside = "SELECT count(*) FROM protected_change WHERE seq < ? OR seq >= ?"
+	if err := snap.One(ctx, []any{&surplus}, outside, int64(seen.Kept), int64(seen.Next)); err != nil {
 		return nil, err
 	}
-	if stored != seen.Next-seen.First {
+	if surplus > 0 {
 		tables = append(tables, "protected_change")
 	}
 

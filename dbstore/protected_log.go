@@ -65,16 +65,16 @@ func eachChange(
 }
 
 // checkContinues checks that the log continues from an earlier position, as far as it still has the records in between.
-func checkContinues(ctx context.Context, snap *DB, earlier protection.Position, now protection.State) error {
+func checkContinues(ctx context.Context, each eachRow, earlier protection.Position, now protection.State) error {
 	if !now.MayFollow(earlier) {
 		return protection.ErrRolledBack
 	}
 
-	isComparable := now.Protected() && earlier.Epoch == now.Epoch && earlier.Next >= now.First
+	isComparable := now.Protected() && earlier.Epoch == now.Epoch && earlier.Next >= now.Kept
 	if !isComparable {
 		return nil
 	}
-	return eachRecord(ctx, snap.Each, earlier, now.Position, func([]byte) error { return nil })
+	return eachRecord(ctx, each, earlier, now.Position, func([]byte) error { return nil })
 }
 
 // records collects changes for the log.
@@ -115,13 +115,19 @@ func (t *Tx) appendRecords(r records) error {
 	return nil
 }
 
-// restartLog replaces the log by records that list all rows.
+// restartLog begins the log again, with records that list all rows.
 func (t *Tx) restartLog(r records) error {
-	if err := t.Put("DELETE FROM protected_change"); err != nil {
+	t.protected.head.State = t.protected.head.Restarted()
+	if err := t.trimLog(); err != nil {
 		return err
 	}
-	t.protected.head.State = t.protected.head.Restarted()
 	return t.appendRecords(r)
+}
+
+// trimLog deletes the records that the state does not name.
+func (t *Tx) trimLog() error {
+	head := t.protected.head
+	return t.Put("DELETE FROM protected_change WHERE seq < ? OR seq >= ?", int64(head.Kept), int64(head.Next))
 }
 
 // compactLog rewrites the log from memory. That bounds its size, and the time of a start, by the rows that exist.

@@ -132,6 +132,9 @@ func (f *follower) follow(ctx context.Context, each eachRow, schema replica.Sche
 		// A compaction lists all rows again, so it is applied to empty tables.
 		from := f.at
 		if from.Epoch != to.Epoch || from.Next <= to.First {
+			if err := checkContinues(ctx, each, from, to.State); err != nil {
+				return err
+			}
 			from = to.Start()
 			if err := f.Clear(); err != nil {
 				return err

@@ -32,8 +32,7 @@ func repairRows(t *Tx, _ audit.RepairRows) error {
 		}
 	}
 
-	head := t.protected.head
-	return t.Put("DELETE FROM protected_change WHERE seq < ? OR seq >= ?", int64(head.First), int64(head.Next))
+	return t.trimLog()
 }
 
 // differences returns the deletions and the writes that repair a table.

@@ -226,13 +226,80 @@ func TestNodesSeeEachOthersChangesAcrossCompactions(t *testing.T) {
 
 	var stored int
 	first.must(first.outsider.QueryRow("SELECT sum(length(data)) FROM protected_change").Scan(&stored))
-	if stored > 1_300_000 {
-		t.Errorf("the log has %d bytes after 4 MB of changes to one row, want at most 1.3 MB", stored)
+	if stored > 2_600_000 {
+		t.Errorf("the log has %d bytes after 4 MB of changes to one row, want at most 2.6 MB", stored)
 	}
 
 	first.must(first.start())
 	expect.Equal(t, "the account after a restart", first.shop().Name, "shop")
 	first.expectDamaged()
+}
+
+// keepAs copies the head row and the log, and returns what puts them back.
+func (n *protectedNode) keepAs(name string) (putBack func()) {
+	n.tamper(fmt.Sprintf("CREATE TABLE %s AS SELECT * FROM ledger_head; CREATE TABLE %[1]s_log AS SELECT * FROM protected_change", name))
+	return func() {
+		n.tamper(fmt.Sprintf(`UPDATE ledger_head SET (size, nodes, protection) = (SELECT size, nodes, protection FROM %s);
+			DELETE FROM protected_change; INSERT INTO protected_change SELECT * FROM %[1]s_log`, name))
+	}
+}
+
+// A transaction that the database has aborted leaves its writer with an authentic head row. Here another node stands in for that.
+func TestCompactionHidesNoFork(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	n.stop()
+	abort := n.keepAs("common")
+
+	other := n.another("other", nodeSecret)
+	n.must(other.start())
+	large := workload.PutState{State: workload.State{ID: "token", Mark: strings.Repeat("x", 700_000)}}
+	n.must(other.ledger.Write(t.Context(), large, workload.PutState{State: workload.State{ID: "token"}}))
+	expect.Equal(t, "the log was compacted", other.store.Protection().First > 2, true)
+	other.stop()
+	installFork := n.keepAs("fork")
+
+	abort()
+	n.must(n.start())
+	n.revokeShop()
+	installFork()
+
+	expect.ErrorIs(t, "the next write", n.ledger.Write(t.Context(), tokenAccount("wiki")), audit.ErrTampered)
+	expect.ErrorIs(t, "the next start", n.start(), audit.ErrTampered)
+}
+
+func TestNodeReadsNoRowsFromBeforeAHeadThatItHasSeen(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	other := n.another("other", nodeSecret)
+	n.must(other.start())
+
+	putBack := n.keepAs("earlier")
+	other.revokeShop()
+	_, err := n.store.Head(t.Context())
+	n.must(err)
+	putBack()
+
+	_, err = n.store.ServiceAccounts().Machine(t.Context(), "shop")
+	expect.ErrorIs(t, "reading the account", err, protection.ErrRolledBack)
+}
+
+func TestOnlyTheLedgersOwnLeavesAreIncluded(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	entries := make([]audit.Appended, audit.TileWidth+3)
+	var writers sync.WaitGroup
+	for i := range entries {
+		writers.Go(func() {
+			var err error
+			entries[i], err = n.ledger.Append(t.Context(), audit.Event(audit.OpConfig, nil))
+			expect.ErrorIs(t, "Append", err, nil)
+		})
+	}
+	writers.Wait()
+
+	for _, e := range entries {
+		hash := audit.LeafHash(e.Bytes)
+		expect.ErrorIs(t, "a leaf at its index", n.ledger.CheckIncluded(t.Context(), e.Index, hash), nil)
+		expect.ErrorIs(t, "a leaf at the next index", n.ledger.CheckIncluded(t.Context(), e.Index+1, hash), audit.ErrTampered)
+	}
 }
 
 func TestRowsAreAdoptedOnceAllNodesHaveTheSecret(t *testing.T) {

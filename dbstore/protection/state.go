@@ -58,7 +58,8 @@ type State struct {
 	Position
 	First      uint64   // the records from this one on begin with empty tables
 	FirstChain [32]byte // the chain before it
-	Logged     int64    // bytes of these records
+	Kept       uint64   // the previous First; the records since then show a node that the log continues what it knows
+	Logged     int64    // bytes of the records from First on
 	Live       int64    // bytes that the present rows alone would take
 	Adopted    int64    // when existing rows were taken as they were, in seconds since 1970; 0: there were none
 }
@@ -81,6 +82,7 @@ func (s State) Start() Position {
 
 // Restarted returns the state in which no record so far is needed.
 func (s State) Restarted() State {
+	s.Kept = s.First
 	s.First = s.Next
 	s.FirstChain = s.Chain
 	s.Logged = 0

@@ -40,6 +40,12 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 	lostItsFiles := errors.Is(err, protection.ErrOtherSecret) && ownsSecret && mayStartOver
 
 	err = s.db.Protect(ctx, dbstore.Protection{Secret: s.secret, AsItIs: s.asItIs || lostItsFiles})
+
+	// Entries without a MAC must not reach the journals.
+	wasStripped := !mayStartOver && !s.db.Protection().Protected() && s.journal.Base() > 0
+	if err == nil && wasStripped {
+		err = protection.ErrRolledBack
+	}
 	return s.withProtectionCure(err)
 }
 
