@@ -55,6 +55,8 @@ func TestP14RepairUndoesAForeignWrite(t *testing.T) {
 
 	s.SQL("DELETE FROM machine")
 	expect.Contains(t, "audit verify", auditCommand(t, s, 7, "verify"), "tables of the database: machine")
+	out := auditCommand(t, s, 7, "adopt", "--reason", "new", "--previous-secret", "file:"+s.SecretFile())
+	expect.Contains(t, "a change of the secret", out, "audit repair first")
 	expect.Contains(t, "audit repair", auditCommand(t, s, 0, "repair"), "Repaired these tables: machine")
 
 	s.Start()
@@ -88,6 +90,24 @@ func TestP14SecretIsChangedOrLost(t *testing.T) {
 	expectIssues(t, "under the third secret", s, token)
 	awaitStatusSays(t, s, "database-adopted")
 	s.AuditVerify()
+}
+
+func TestP14UnmountedJournalsStopTheStart(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Start()
+	s.Stop()
+
+	folder := filepath.Dir(s.SecretFile())
+	program.Must(t, nil, "mv", folder, folder+".disk")
+	s.Launch()
+	s.Wait(3)
+	expect.Contains(t, "the refusal", s.Log.String(), "Mount the journals' disk")
+
+	program.Must(t, nil, "rm", "-r", folder)
+	program.Must(t, nil, "mv", folder+".disk", folder)
+	s.Start()
+	expectIssues(t, "once the disk is back", s, s.Token())
 }
 
 func TestP14NodesGetTheSecretOneAfterTheOther(t *testing.T) {

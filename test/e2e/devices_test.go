@@ -271,7 +271,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 	})
 	t.Step("a row in the database entitles to nothing", func() {
 		i := f.invite("net", ownHost)
-		f.SQL("UPDATE invitation SET names = ? WHERE id = ?", "dns:"+otherHost, i.ID)
+		f.SQLAsNode("UPDATE invitation SET names = ? WHERE id = ?", "dns:"+otherHost, i.ID)
 		f.refused("is not what entry")(f.enrol("est", "net", i.Password, nil, device.Named(otherHost)))
 	})
 	t.Step("only a good certificate of the same provisioner renews, with its key", func() {

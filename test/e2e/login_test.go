@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -22,7 +21,6 @@ import (
 	"chancery/internal/certfile"
 	"chancery/test/kit/browse"
 	"chancery/test/kit/expect"
-	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
@@ -98,7 +96,7 @@ func TestLoginInTheBrowser(t *testing.T) {
 }
 
 // loginThing is a person's login at the command line. It is started on one node, and confirmed on the other.
-func (p *past) loginThing(c *pgcluster.Cluster) thing {
+func (p *past) loginThing() thing {
 	tokens, ids := map[string]string{}, map[string]string{}
 	p.Decided("officer", "add", "lee", "--public", newOfficer(p.Site, "lee"), "--role", "auditor")
 	return thing{
@@ -108,7 +106,7 @@ func (p *past) loginThing(c *pgcluster.Cluster) thing {
 			var code api.LoginCode
 			must1(p.API(p.Client(), "", "POST", "/api/v1/logins",
 				members{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(tokens[name]))), "device": name}, &code))
-			post := p.signedIn(c, p.nodes[1], "lee")
+			post := p.signedIn(p.nodes[1], "lee")
 			shown := post(url.Values{"code": {code.Code}})
 			ids[name] = regexp.MustCompile(`name="confirm" value="(\w+)"`).FindStringSubmatch(shown)[1]
 			post(url.Values{"code": {code.Code}, "confirm": {ids[name]}})
@@ -123,7 +121,7 @@ func (p *past) loginThing(c *pgcluster.Cluster) thing {
 }
 
 // signedIn gives an officer a console session without a browser, and returns what posts their forms to the page of codes.
-func (p *past) signedIn(c *pgcluster.Cluster, on *site.KMS, name string) func(url.Values) string {
+func (p *past) signedIn(on *site.KMS, name string) func(url.Values) string {
 	var people api.OfficerList
 	must1(p.API(p.Client(), p.Token(), "GET", "/api/v1/officers", nil, &people))
 	officer, _ := people.Roster.Officer(name)
@@ -131,10 +129,9 @@ func (p *past) signedIn(c *pgcluster.Cluster, on *site.KMS, name string) func(ur
 	cookie := fmt.Sprintf("%x", sha256.Sum256([]byte(rand.Text())))
 	id := sessions.IDOf(cookie)
 	now := time.Now()
-	c.SQL(path.Base(must1(url.Parse(p.DatabaseURL)).Path), fmt.Sprintf(
-		`INSERT INTO console_session (id, kind, subject, credential, entry, created, seen, stepped, form, roles, op)
-		VALUES ('\x%x', 'officer', '%s', '', '\x%x', %d, %[4]d, %d, 'form', '', '\x%x')`,
-		id[:], name, entry[:], now.UnixMicro(), now.Add(time.Hour).UnixMicro(), id[:16]))
+	on.SQLAsNode(`INSERT INTO console_session (id, kind, subject, credential, entry, created, seen, stepped, form, roles, op)
+		VALUES (?, 'officer', ?, x'', ?, ?, ?, ?, 'form', '', ?)`,
+		id[:], name, entry[:], now.UnixMicro(), now.UnixMicro(), now.Add(time.Hour).UnixMicro(), id[:16])
 
 	return func(form url.Values) string {
 		form.Set(kit.FormToken, "form")

@@ -140,7 +140,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 
 	var good string
 	t.Step("tokens notice a roster that was put back", func() {
-		// The newest change is taken from the database: the tokens know better.
+		// The newest change is taken from the database, and the server is made to believe that: the tokens know better.
 		exec := func(statements ...string) {
 			t.Helper()
 
@@ -159,9 +159,11 @@ func TestHSM11OfficersChange(whole *testing.T) {
 		}
 
 		exec("CREATE TABLE kept AS SELECT * FROM roster_change WHERE version = 2", "DELETE FROM roster_change WHERE version = 2")
+		s.AdoptRows()
 		fail(s, 7, "older than those that this token knows")
 		c.Run(7, "audit", "verify")
 		exec("INSERT INTO roster_change SELECT * FROM kept", "DROP TABLE kept", "PRAGMA wal_checkpoint(TRUNCATE)")
+		s.AdoptRows()
 		good = filepath.Join(t.TempDir(), "good.db")
 		site.CopyDatabase(t, filepath.Join(s.Dir, "chancery.db"), good)
 	})

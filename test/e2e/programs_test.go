@@ -285,6 +285,7 @@ func (p *programs) cannotRenewItself(a vaultAnswer) {
 	}
 	p.contains(renew(), "ask there for the next one")
 
+	p.MayAlarm = "tables=serial"
 	p.SQL("CREATE TABLE kept AS SELECT intent, evidence FROM serial; UPDATE serial SET evidence = NULL")
 	p.contains(renew(), "gone from the database")
 	p.SQL("UPDATE serial SET evidence = kept.evidence FROM kept WHERE kept.intent = serial.intent; DROP TABLE kept")

@@ -368,7 +368,7 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	p.statusComes(0, func(out string) bool { return !strings.Contains(out, lost) })
 	p.holds(p.KMS)
 	p.Stop()
-	p.SQL("UPDATE hsm_key SET members = '' WHERE name = 'orders'") // the backup token has brought it back
+	p.SQLAsNode("UPDATE hsm_key SET members = '' WHERE name = 'orders'") // the backup token has brought it back
 	p.Start()
 	p.says(1, "key destroy orders", "a waiting time begins")
 }

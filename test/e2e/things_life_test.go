@@ -191,7 +191,7 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 	l := &lives{past: newPast(t, c.Database(), 2, fmt.Sprintf(archiveSettings, t.TempDir()))}
 	l.archive = &archiving{KMS: l.KMS}
 	l.things = slices.Concat(l.keyThings(), l.policyThings(), l.accessThings(), l.programThings(), l.deviceThings(), l.sshThings(),
-		[]thing{l.subordinateThing(), l.objectThing(), l.loginThing(c)})
+		[]thing{l.subordinateThing(), l.objectThing(), l.loginThing()})
 	l.isComplete()
 	for _, one := range l.things {
 		one.create("kept")

@@ -1,7 +1,6 @@
 package signer
 
 import (
-	"database/sql"
 	"fmt"
 	"io/fs"
 	"os"
@@ -86,13 +85,12 @@ func expectSignersOwn(p *site.WithSigner, name string) {
 	expect.Equal(p.T, "the owner of "+name, info.Sys().(*syscall.Stat_t).Uid, p.SignerUser.Uid)
 }
 
-// changeDatabase runs a statement while the server is stopped.
+// changeDatabase runs a statement while the server is stopped, with the database secret that its user has.
 func changeDatabase(p *site.WithSigner, statement string) {
 	p.T.Helper()
 
-	db := must(sql.Open("sqlite3", strings.TrimPrefix(p.Database, "sqlite:")))
-	must(db.Exec(statement))
-	expect.ErrorIs(p.T, "closing the database", db.Close(), nil)
+	node := site.Site{T: p.T, Dir: p.Dir, DatabaseURL: p.Database}
+	node.SQLAsNode(statement)
 }
 
 // giveTokensTo changes the user who can reach the tokens and their PINs.

@@ -79,7 +79,7 @@ func (s *Site) SQLAsNode(statement string, args ...any) {
 	if err != nil {
 		s.T.Fatal(err)
 	}
-	if s.Cmd == nil {
+	if s.Cmd == nil || db.Shared() {
 		return
 	}
 
