@@ -1,6 +1,7 @@
 package dbstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,7 +110,7 @@ func (s *Store) Protect(ctx context.Context, with Protection) (err error) {
 
 	loaded := make(chan error)
 	go func() { loaded <- p.catchUp(ctx, s.db, p.working) }()
-	return errors.Join(p.catchUp(ctx, s.db, p.committed), <-loaded)
+	return cmp.Or(p.catchUp(ctx, s.db, p.committed), <-loaded)
 }
 
 // ProtectionBy returns the state of the database's protection, and changes nothing. Errors are those of [protection.Secret.Open].

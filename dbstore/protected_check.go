@@ -64,7 +64,8 @@ func (s *Store) DamagedTagged(ctx context.Context) ([]string, error) {
 	return s.damaged(ctx, s.db.protector, s.damagedTagged)
 }
 
-// DamagedSnapshot is [Store.Damaged] for a store from [OpenSnapshot]. marked is the node's mark from before that was opened.
+// DamagedSnapshot is [Store.Damaged] for a store that has not been given this secret, such as one from [OpenSnapshot]. marked is the
+// node's mark from before that was opened.
 func (s *Store) DamagedSnapshot(ctx context.Context, secret []byte, marked protection.Position) (tables []string, err error) {
 	p := newProtector()
 	p.secret = protection.NewSecret(secret)

@@ -96,6 +96,10 @@ func (s *Reader) ACMEBindings(ctx context.Context, after acme.Cursor, limit int)
 
 	out := make([]acme.Binding, len(rows))
 	for i, r := range rows {
+		// A key whose MAC went with a lost database secret registers nothing, so it must not be listed as valid.
+		if len(r.Mac) == 0 && s.db.RowKey() != nil {
+			r.Expires = r.Created
+		}
 		if out[i], err = r.binding(); err != nil {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,24 +26,24 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 		return err
 	}
 
-	// Only a single node can make up its own secret. One that has had a secret must not lose it unnoticed.
-	ownsSecret := !s.db.Shared() && s.cfg.Ledger.Secret == ""
-	mayStartOver := !marked.Protected() || s.asItIs
-	if s.secret == nil && ownsSecret && mayStartOver {
+	// A node without its secret stops, because the journals' disk may only not be mounted.
+	_, err = s.db.ProtectionBy(ctx, s.secret)
+	lacksSecret := s.secret == nil && errors.Is(err, protection.ErrOtherSecret)
+	asItIs := s.asItIs || lacksSecret && s.afterDisaster && !marked.Protected()
+	isFirstSecret := !lacksSecret && (!marked.Protected() || s.journal.Base() == 0)
+
+	// Only a single node can make up its own.
+	if s.secret == nil && !s.db.Shared() && (isFirstSecret || asItIs) {
 		s.secret = fmt.Appendf(nil, "%x", random(32))
 		if err := safefile.Write(s.cfg.SecretFile(), fmt.Appendf(nil, "%s\n", s.secret), 0o600); err != nil {
 			return fmt.Errorf("writing the database secret: %w", err)
 		}
 	}
 
-	// A node that has lost the folder of its journals has nothing against which it could check the database.
-	_, err = s.db.ProtectionBy(ctx, s.secret)
-	lostItsFiles := errors.Is(err, protection.ErrOtherSecret) && ownsSecret && mayStartOver
-
-	err = s.db.Protect(ctx, dbstore.Protection{Secret: s.secret, AsItIs: s.asItIs || lostItsFiles})
+	err = s.db.Protect(ctx, dbstore.Protection{Secret: s.secret, AsItIs: asItIs})
 
 	// Entries without a MAC must not reach the journals.
-	wasStripped := !mayStartOver && !s.db.Protection().Protected() && s.journal.Base() > 0
+	wasStripped := marked.Protected() && !asItIs && !s.db.Protection().Protected() && s.journal.Base() > 0
 	if err == nil && wasStripped {
 		err = protection.ErrRolledBack
 	}
@@ -51,9 +52,12 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 
 func (s *storage) withProtectionCure(err error) error {
 	switch {
+	case errors.Is(err, protection.ErrOtherSecret) && s.secret != nil:
+		return exit.Errorf(exit.Config, "%w: %s holds another one. See %s",
+			err, cmp.Or(s.cfg.Ledger.Secret, s.cfg.SecretFile()), health.ProtectionPage)
 	case errors.Is(err, protection.ErrOtherSecret):
-		return exit.Errorf(exit.Config, "%w. Name the database secret in ledger.secret, or put it into %s. If it is lost, see %s",
-			err, s.cfg.SecretFile(), health.ProtectionPage)
+		return exit.Errorf(exit.Config, "%w. Mount the journals' disk, name the database secret in ledger.secret, or put it into %s. "+
+			"If it is lost, see %s", err, s.cfg.SecretFile(), health.ProtectionPage)
 	case errors.Is(err, audit.ErrTampered):
 		return fmt.Errorf("%w. Put the newer database back, or run chancery recover; see %s", err, health.ProtectionPage)
 	}

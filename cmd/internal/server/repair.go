@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"chancery/audit"
 	"chancery/cmd/internal/config"
+	"chancery/dbstore/protection"
 	"chancery/internal/exit"
 	"chancery/ops/health"
 )
@@ -91,8 +93,8 @@ func AdoptRows(ctx context.Context, cfg *config.Config, o Options, reason string
 		}
 
 		if previous != nil {
-			if err := s.db.Salvage(ctx, previous); err != nil {
-				return exit.Errorf(exit.Config, "the previous secret does not open the database, and nothing was changed: %w", err)
+			if err := s.salvageIntact(ctx, previous); err != nil {
+				return err
 			}
 		}
 		adopted.KeptSecrets = previous != nil || s.db.Salvage(ctx, s.secret) == nil
@@ -101,4 +103,26 @@ func AdoptRows(ctx context.Context, cfg *config.Config, o Options, reason string
 		return s.db.Adopt(ctx, s.ledger, audit.Text(reason, 500))
 	})
 	return adopted, err
+}
+
+// salvageIntact reads the secrets of the rows, unless the previous secret shows that somebody else has written to the database.
+func (s *storage) salvageIntact(ctx context.Context, previous []byte) error {
+	if err := s.db.Salvage(ctx, previous); err != nil {
+		return exit.Errorf(exit.Config,
+			"the previous secret is wrong, or has been replaced already; nothing was changed in the database: %w", err)
+	}
+
+	marked, err := protection.ReadMark(s.cfg.MarkFile())
+	if err != nil {
+		return err
+	}
+	damaged, err := s.db.DamagedSnapshot(ctx, previous, marked)
+	if err != nil {
+		return err
+	}
+	if len(damaged) > 0 {
+		return exit.Errorf(exit.Verify, "somebody else has written to these tables of the database: %s. Put the previous secret back, "+
+			"and run chancery audit repair first", strings.Join(damaged, ", "))
+	}
+	return nil
 }

@@ -16,7 +16,7 @@ func Replace(ctx context.Context, cfg *config.Config, o Options, u *replace.Unwr
 		return err
 	}
 
-	s := &storage{node: n}
+	s := &storage{node: n, afterDisaster: true}
 	err = s.openLedger(ctx)
 	if err == nil {
 		err = u.Record(s.ledger)

@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -44,6 +45,7 @@ func (s *openCA) buildSets(context.Context) error {
 		CopyDatabase: func(ctx context.Context, file string) error { return dbstore.Copy(ctx, s.cfg.Database, file) },
 		WorkDir:      s.cfg.BackupWorkDir(),
 		Disasters:    s.disasters,
+		Protected:    func() time.Time { return time.Unix(s.db.Protection().Adopted, 0) },
 	}
 	s.sets = sets.NewKeeper(sets.Config{
 		Source:       source,

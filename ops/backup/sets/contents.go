@@ -48,6 +48,9 @@ type Source struct {
 	CopyDatabase func(ctx context.Context, file string) error
 	WorkDir      string
 
+	// Protected returns since when the database has had its present secret. It may be nil.
+	Protected func() time.Time
+
 	// Disasters returns what the ledger has gone through.
 	Disasters func(ctx context.Context) (Disasters, error)
 }

@@ -162,6 +162,11 @@ func (k *Keeper) isDue(ctx context.Context, s *site, now time.Time) (bool, error
 	has := s.newest()
 	age := now.Sub(has.Made)
 	current := age >= 0 && age < Interval && !has.Stale
+	if protected := k.cfg.Source.Protected; protected != nil {
+		since := protected()
+		lacksSecret := has.Made.Before(since) && !since.After(now)
+		current = current && !lacksSecret
+	}
 	return has.Set == "" || !current || has.Keys != keys.Text, nil
 }
 
