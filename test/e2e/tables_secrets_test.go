@@ -43,7 +43,7 @@ func (c *exposedCA) noteSecret(what, secret string) {
 func (c *exposedCA) noteToken(token string) {
 	key, err := admin.MACKey(token)
 	if err != nil {
-		c.noteSecret("a token", token[strings.Index(token, "_")+1:])
+		c.noteSecret("a token", token[min(len("chw_"), len(token)):])
 		return
 	}
 
