@@ -32,7 +32,7 @@ func TestP13DamagedDecisionDoesNotStopStart(t *testing.T) {
 	}
 	defer d.Close()
 
-	if err := d.reconcile(t.Context(), 4); err != nil {
+	if err := d.reconcile(t.Context(), &Ledger{head: Head{Size: 4}}); err != nil {
 		t.Fatal(err)
 	}
 	got, err := readDecisionsOf(j)
