@@ -135,7 +135,7 @@ func TestAttack_WEB_08_Statements(t *testing.T) {
 				if !literal(call.Args[0]) && !(isWord && constants[word.Name]) {
 					t.Errorf("%s: the first argument of %s is no literal", at, f.Sel.Name)
 				}
-			case f.Sel.Name == "acmeAccount" && !literal(call.Args[1]):
+			case f.Sel.Name == "acmeAccount" && !literal(call.Args[2]):
 				t.Errorf("%s: the condition is no literal", at)
 			case slices.Contains(finals, f.Sel.Name) && len(call.Args) > 1 && strings.Contains(at.Filename, "acme"):
 				t.Errorf("%s: %s has a condition of its own", at, f.Sel.Name)

@@ -1,13 +1,14 @@
 package dbstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"chancery/audit"
 	"chancery/dbstore/dbkey"
@@ -108,9 +109,10 @@ func (s *Store) Protect(ctx context.Context, with Protection) (err error) {
 		return s.Update(ctx, func(t audit.Tx) error { return t.(*Tx).protectEmpty() })
 	}
 
-	loaded := make(chan error)
-	go func() { loaded <- p.catchUp(ctx, s.db, p.working) }()
-	return cmp.Or(p.catchUp(ctx, s.db, p.committed), <-loaded)
+	var loading errgroup.Group
+	loading.Go(func() error { return p.catchUp(ctx, s.db, p.working) })
+	loading.Go(func() error { return p.catchUp(ctx, s.db, p.committed) })
+	return loading.Wait()
 }
 
 // ProtectionBy returns the state of the database's protection, and changes nothing. Errors are those of [protection.Secret.Open].

@@ -14,6 +14,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/feature/fate"
 	"chancery/hsmstore/record"
+	"chancery/sshca"
 	"chancery/test/kit/expect"
 )
 
@@ -33,7 +34,7 @@ func TestJournalHoldsNoSecrets(t *testing.T) {
 
 // rebuilt are the rows that return in a recovery although the journal does not hold them, and what they are made from.
 var rebuilt = map[string]rows{
-	"the fields of its entry": {record.SetStanding{}, record.RecipientRemoved{}, ca.BlockKey{}, ca.UnblockKey{}},
+	"the fields of its entry": {record.SetStanding{}, record.RecipientRemoved{}, ca.BlockKey{}, ca.UnblockKey{}, sshca.PutRevocation{}},
 	"the parameters that the officers signed": {
 		admin.PutRosterChange{}, admin.AdoptMachine{}, ca.PutRestoredIssuer{}, ca.PutRenewedIssuer{},
 	},
