@@ -137,7 +137,11 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 // that was rejected is not tried again, and neither is a token's last attempt used.
 func (dc *DriftChecker) checkPIN(ctx context.Context, m *member, periodic bool) error {
 	st := m.status()
-	hasJustLoggedIn := periodic && time.Since(st.Since) < driftInterval/2
+
+	// A check that is left out must not clear the finding of the previous one.
+	last, _ := dc.latest.Get()
+	wasRejected := slices.ContainsFunc(last.Findings, func(f Finding) bool { return f.Kind == drift.PIN && f.Member == st.Name })
+	hasJustLoggedIn := periodic && !wasRejected && time.Since(st.Since) < driftInterval/2
 	launcher := m.cfg.Current()
 	if hasJustLoggedIn || st.Role == RoleOffline || launcher.PIN == nil {
 		return nil
