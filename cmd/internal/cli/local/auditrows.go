@@ -56,7 +56,7 @@ func auditAdoptCommand() *cobra.Command {
 		Short: "Take the database as it is, under this node's database secret",
 		Example: "  chancery audit adopt --reason \"the secret is lost\"\n" +
 			"  chancery audit adopt --reason \"a new secret\" --previous-secret file:old-secret",
-		Long: "For a database secret that is lost or must be changed. Every row then counts, whoever has written it, so run\n" +
+		Long: "For a database secret that is lost or must be changed. Every row then counts, no matter who wrote it, so run\n" +
 			"chancery audit verify first if you can. The audit log records the reason. Stop every server first.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
