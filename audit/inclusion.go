@@ -2,46 +2,165 @@ package audit
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"sync"
 
 	"golang.org/x/mod/sumdb/tlog"
 )
 
+// Leaf reads one committed entry, and proves it with [Ledger.CheckIncluded].
+func (l *Ledger) Leaf(ctx context.Context, index uint64) (Leaf, error) {
+	stored, err := l.storedLeaf(ctx, index)
+	if err != nil {
+		return Leaf{}, err
+	}
+	if err := l.CheckIncluded(ctx, index, LeafHash(stored)); err != nil {
+		return Leaf{}, err
+	}
+	return DecodeLeaf(stored)
+}
+
+// UnprovedLeaf saves the reads of the proof, so anybody who can write to the database may have chosen its result. It is for a caller
+// that has an authentic row already, and that the entry can only make refuse.
+func (l *Ledger) UnprovedLeaf(ctx context.Context, index uint64) (Leaf, error) {
+	stored, err := l.storedLeaf(ctx, index)
+	if err != nil {
+		return Leaf{}, err
+	}
+	return DecodeLeaf(stored)
+}
+
+func (l *Ledger) storedLeaf(ctx context.Context, index uint64) (stored []byte, err error) {
+	err = l.st.Leaves(ctx, index, index+1, func(_ uint64, leaf []byte) error {
+		stored = leaf
+		return nil
+	})
+	return stored, err
+}
+
 // CheckIncluded checks that the ledger has a leaf at an index. The storage authenticates only the head, so an entry that was read from
-// it needs this before it can stand for the absence of another. The error wraps [ErrTampered], unless a tile cannot be read.
+// it needs this before anything is decided by it. An entry that stays in the database is proved without the archive. The error wraps
+// [ErrTampered], unless something cannot be read.
 func (l *Ledger) CheckIncluded(ctx context.Context, index uint64, leaf tlog.Hash) error {
+	want, err := l.leafHash(ctx, index)
+	if err != nil {
+		return err
+	}
+	if leaf != want {
+		return notIncluded(index)
+	}
+	return nil
+}
+
+func notIncluded(index uint64) error {
+	return fmt.Errorf("%w: entry %d of the table ledger_leaf is not the one that the head commits to", ErrTampered, index)
+}
+
+// leafHash returns the hash that the head commits to at an index.
+func (l *Ledger) leafHash(ctx context.Context, index uint64) (tlog.Hash, error) {
 	l.mu.RLock()
 	edge := l.edge
 	l.mu.RUnlock()
 
-	foreign := fmt.Errorf("%w: entry %d of the table ledger_leaf is not the one that the head commits to", ErrTampered, index)
 	if index >= edge.Size() {
-		return foreign
+		return hashBeyond(ctx, l.st, edge, index)
+	}
+	if index/TileWidth == edge.Size()/TileWidth {
+		return edge.tiles[0][index%TileWidth], nil
+	}
+	if hash, known := l.proved.get(index); known {
+		return hash, nil
 	}
 
-	// Each full tile is checked by the one above it, up to a partial tile, which is in memory.
-	hash := leaf
-	level := 0
-	for count := edge.Size(); index/TileWidth < count/TileWidth; count /= TileWidth {
-		data, err := l.st.Tile(ctx, level, index/TileWidth)
-		if err != nil {
-			return fmt.Errorf("reading tile %d/%d: %w", level, index/TileWidth, err)
-		}
-		root, err := tileRoot(data)
-		if err != nil {
-			return err
-		}
-		if unflatten(data)[index%TileWidth] != hash {
-			return foreign
-		}
-
-		hash = root
-		index /= TileWidth
-		level++
+	// Damage to a stretch may concern only other entries, so the tiles then decide.
+	hashes, err := l.st.KeptHashes(ctx, index)
+	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrTampered) {
+		hashes = map[uint64]tlog.Hash{}
+		hashes[index], err = hashInTile(ctx, l.st, edge, 0, index)
+	}
+	if err != nil {
+		return tlog.Hash{}, err
 	}
 
-	if edge.tiles[level][index%TileWidth] != hash {
-		return foreign
+	l.proved.add(hashes)
+	return hashes[index], nil
+}
+
+// hashInTile returns a hash of a level of tiles. Each full tile is checked by the one above it, up to a partial tile, which is in memory.
+func hashInTile(ctx context.Context, r Reader, edge *Edge, level int, index uint64) (tlog.Hash, error) {
+	n := index / TileWidth
+	if n == (edge.Size()>>(8*level))/TileWidth {
+		return edge.tiles[level][index%TileWidth], nil
 	}
-	return nil
+
+	want, err := hashInTile(ctx, r, edge, level+1, n)
+	if err != nil {
+		return tlog.Hash{}, err
+	}
+	data, err := r.Tile(ctx, level, n)
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return tlog.Hash{}, fmt.Errorf("reading tile %d/%d: %w", level, n, err)
+	}
+
+	hashes := unflatten(data)
+	if len(hashes) != TileWidth || rootOf(hashes) != want {
+		return tlog.Hash{}, fmt.Errorf("%w: tile %d/%d of the table ledger_tile is missing or was changed", ErrTampered, level, n)
+	}
+	return hashes[index%TileWidth], nil
+}
+
+// hashBeyond returns the hash of an entry that the sequencer has yet to learn of, as one that another node has just written.
+func hashBeyond(ctx context.Context, r Reader, edge *Edge, index uint64) (hash tlog.Hash, err error) {
+	head, err := r.Head(ctx)
+	if err != nil {
+		return tlog.Hash{}, fmt.Errorf("reading the head: %w", err)
+	}
+	if index >= head.Size {
+		return tlog.Hash{}, notIncluded(index)
+	}
+
+	rng := slices.Clone(edge.rng)
+	err = r.Leaves(ctx, edge.Size(), head.Size, func(i uint64, leaf []byte) error {
+		if i == index {
+			hash = LeafHash(leaf)
+		}
+		rng = appendRange(rng, i, LeafHash(leaf))
+		return nil
+	})
+	if err != nil {
+		return tlog.Hash{}, err
+	}
+	if !slices.Equal(rng, head.Range) {
+		return tlog.Hash{}, notIncluded(index)
+	}
+	return hash, nil
+}
+
+// provedLeaves caches leaf hashes by index, because the same few entries are read again and again: those of keys, policies and grants.
+type provedLeaves struct {
+	mu     sync.Mutex
+	hashes map[uint64]tlog.Hash
+}
+
+// maxProved is the size beyond which the cache is emptied: some megabytes.
+const maxProved = 1 << 16
+
+func (p *provedLeaves) get(index uint64) (hash tlog.Hash, known bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	hash, known = p.hashes[index]
+	return hash, known
+}
+
+func (p *provedLeaves) add(hashes map[uint64]tlog.Hash) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if p.hashes == nil || len(p.hashes) > maxProved {
+		p.hashes = map[uint64]tlog.Hash{}
+	}
+	maps.Copy(p.hashes, hashes)
 }

@@ -65,6 +65,7 @@ type Ledger struct {
 	changed chan struct{} // wakes the checkpointer
 
 	refused *refusals
+	proved  provedLeaves
 }
 
 // Open loads the ledger in st, and checks it against the intent journal and the anchor. A database that was rolled back or
@@ -327,7 +328,12 @@ func (l *Ledger) openIntents(ctx context.Context, node string) ([]Opened, error)
 		if err != nil {
 			return nil, fmt.Errorf("%w: leaf %d: %v", ErrTampered, s.Index, err)
 		}
-		out = append(out, Opened{Index: s.Index, Hash: LeafHash(s.Bytes), Leaf: leaf})
+
+		hash := LeafHash(s.Bytes)
+		if err := l.CheckIncluded(ctx, s.Index, hash); err != nil {
+			return nil, err
+		}
+		out = append(out, Opened{Index: s.Index, Hash: hash, Leaf: leaf})
 	}
 
 	return out, nil
@@ -368,13 +374,6 @@ func (l *Ledger) Broken() error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.broken
-}
-
-// Leaf reads one committed entry.
-func (l *Ledger) Leaf(ctx context.Context, index uint64) (Leaf, error) {
-	var out Leaf
-	err := l.st.Leaves(ctx, index, index+1, func(_ uint64, b []byte) (err error) { out, err = DecodeLeaf(b); return err })
-	return out, err
 }
 
 // Genesis is the content of entry 0. The ledger's ID is a hash over it, so an auditor who knows the ID also knows the first

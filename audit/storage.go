@@ -86,6 +86,9 @@ type Storage interface {
 	EachDeadNode(ctx context.Context, self string, fn func(node string) error) error
 	// OpenIntents returns a node's intents that have no closing entry yet.
 	OpenIntents(ctx context.Context, node string) ([]StoredLeaf, error)
+	// KeptHashes returns the authentic leaf hashes of an archived entry that stays in the database, and of the others of its stretch,
+	// by index. It does not read the archive. For any other entry the error wraps ErrNotFound.
+	KeptHashes(ctx context.Context, index uint64) (map[uint64]tlog.Hash, error)
 	// Recoveries returns the indexes of the OpRecovery entries that [PutRecovery] noted.
 	Recoveries(ctx context.Context) ([]uint64, error)
 	// RosterRows returns every roster that was ever in force, oldest first.

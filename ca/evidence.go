@@ -61,12 +61,18 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 		return nil, fmt.Errorf("reading the evidence of certificate %s: %w", c.Serial, err)
 	}
 
-	done, err := inv.entryOfCertificate(ctx, c.Done)
+	// A record has a tag, so a renewal is spared the proofs. Only the entries can excuse a record that is missing.
+	read := inv.cfg.Ledger.UnprovedLeaf
+	if record == nil {
+		read = inv.cfg.Ledger.Leaf
+	}
+
+	done, err := entryOfCertificate(ctx, read, c.Done)
 	if err != nil {
 		return nil, fmt.Errorf("reading the entry of certificate %s: %w", c.Serial, err)
 	}
 
-	intent, err := inv.entryOfCertificate(ctx, done.Closes)
+	intent, err := entryOfCertificate(ctx, read, done.Closes)
 	if err != nil {
 		return nil, fmt.Errorf("reading the intent of certificate %s: %w", c.Serial, err)
 	}
@@ -93,8 +99,8 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 
 // entryOfCertificate reads an entry that must exist. It never returns audit.ErrNotFound, which callers of [Inventory.Evidence] would
 // take for a certificate that never had evidence.
-func (inv *Inventory) entryOfCertificate(ctx context.Context, index uint64) (audit.Leaf, error) {
-	leaf, err := inv.cfg.Ledger.Leaf(ctx, index)
+func entryOfCertificate(ctx context.Context, read func(context.Context, uint64) (audit.Leaf, error), index uint64) (audit.Leaf, error) {
+	leaf, err := read(ctx, index)
 	if errors.Is(err, audit.ErrNotFound) {
 		return leaf, fmt.Errorf("%w: entry %d is missing", audit.ErrTampered, index)
 	}

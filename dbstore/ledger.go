@@ -11,6 +11,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/dbstore/protection"
 )
 
@@ -375,6 +376,35 @@ func (s LedgerReader) Tile(ctx context.Context, level int, n uint64) ([]byte, er
 		return s.db.Stretches().Tile(ctx, n)
 	}
 	return data, MapError(err)
+}
+
+// KeptHashes implements [audit.Storage]. The stretch's tag vouches for its summary, and that for the entries.
+func (s LedgerReader) KeptHashes(ctx context.Context, index uint64) (map[uint64]tlog.Hash, error) {
+	stretch, err := s.db.Stretches().StretchAt(ctx, index)
+	if err != nil {
+		return nil, err
+	}
+	if !stretch.Summary.Keeps(index) {
+		return nil, audit.ErrNotFound
+	}
+
+	var all archive.KeptHasher
+	hashes := map[uint64]tlog.Hash{}
+	err = s.StoredLeaves(ctx, stretch.From, stretch.To, func(l audit.StoredLeaf) error {
+		if stretch.Summary.Keeps(l.Index) {
+			all.Add(l.Index, l.Bytes)
+			hashes[l.Index] = audit.LeafHash(l.Bytes)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	if all.Sum() != stretch.Summary.KeptHash {
+		return nil, fmt.Errorf("%w: of the archived %s, one that stays in the table ledger_leaf was changed", audit.ErrTampered, stretch)
+	}
+	return hashes, nil
 }
 
 // openNodes returns the nodes that have open intents.

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -62,6 +63,18 @@ func (s Summary) Keeps(index uint64) bool {
 	_, found := slices.BinarySearch(s.Kept, index)
 	return found
 }
+
+// KeptHasher computes [Summary.KeptHash].
+type KeptHasher struct{ items []byte }
+
+// Add takes the next entry that stays.
+func (k *KeptHasher) Add(index uint64, leaf []byte) {
+	h := audit.LeafHash(leaf)
+	k.items = append(binary.BigEndian.AppendUint64(k.items, index), h[:]...)
+}
+
+// Sum returns the hash over the entries so far.
+func (k *KeptHasher) Sum() Hash { return audit.Digest("archive-kept", k.items) }
 
 // Expiring stands for the certificates of a stretch that expire on one day.
 type Expiring struct {

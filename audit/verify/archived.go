@@ -148,13 +148,13 @@ func (v *verifier) checkLeftovers(ctx context.Context, hashes map[uint64]tlog.Ha
 // readKept checks what the database still has of a stretch against its summary. It returns the entries that stay in the database,
 // and all the stretch's certificates that are still there.
 func (v *verifier) readKept(ctx context.Context, s archive.Stretch) (kept []audit.StoredLeaf, arts map[uint64]Artefact, err error) {
-	var hash keptHash
+	var hash archive.KeptHasher
 	leftovers := map[uint64]tlog.Hash{}
 	err = v.src.Ledger.StoredLeaves(ctx, s.From, s.To, func(l audit.StoredLeaf) error {
 		switch {
 		case s.Summary.Keeps(l.Index):
 			kept = append(kept, l)
-			hash.add(l.Index, l.Bytes)
+			hash.Add(l.Index, l.Bytes)
 		case s.Cleared:
 			return violate(l.Index, "the database has a row for it, although it has left for the archive")
 		default:
@@ -172,7 +172,7 @@ func (v *verifier) readKept(ctx context.Context, s archive.Stretch) (kept []audi
 		}
 	}
 
-	if hash.sum() != s.Summary.KeptHash {
+	if hash.Sum() != s.Summary.KeptHash {
 		return nil, nil, violate(s.From, "of the archived %s, one that stays in the database was changed", s)
 	}
 

@@ -45,12 +45,12 @@ func Summarize(c *archive.Contents) (archive.Summary, error) {
 
 	s.chooseKept()
 	sum := archive.Summary{Last: s.leaf(c.To() - 1).Time.UTC(), Kept: slices.Sorted(maps.Keys(s.kept))}
-	var kept keptHash
+	var kept archive.KeptHasher
 	for _, index := range sum.Kept {
-		kept.add(index, c.Leaves[index-c.From])
+		kept.Add(index, c.Leaves[index-c.From])
 	}
 
-	sum.KeptHash = kept.sum()
+	sum.KeptHash = kept.Sum()
 	days := expiringHashes{}
 	for _, cert := range c.Certificates {
 		if !s.kept[cert.Done] {
@@ -296,16 +296,6 @@ func (s *stretch) vouching() (notes []string) {
 
 	return notes
 }
-
-// keptHash is the hash over the entries that stay.
-type keptHash struct{ items []byte }
-
-func (k *keptHash) add(index uint64, leaf []byte) {
-	h := audit.LeafHash(leaf)
-	k.items = append(binary.BigEndian.AppendUint64(k.items, index), h[:]...)
-}
-
-func (k *keptHash) sum() archive.Hash { return audit.Digest("archive-kept", k.items) }
 
 // expiringHashes are the hashes over certificates by the day on which they expire.
 type expiringHashes map[int64]hash.Hash

@@ -25,7 +25,7 @@ func (s *Service) Lookup(ctx context.Context, password string) (Invitation, erro
 		}
 		return i, closed
 	}
-	leaf, err := s.cfg.Ledger.Leaf(ctx, i.Entry)
+	leaf, err := s.cfg.Ledger.UnprovedLeaf(ctx, i.Entry)
 	if err != nil {
 		return i, fmt.Errorf("reading the entry of invitation %s: %w", i.ID, err)
 	}

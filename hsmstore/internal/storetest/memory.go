@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 
+	"golang.org/x/mod/sumdb/tlog"
+
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/record"
@@ -68,6 +70,11 @@ func (m *Memory) Tile(_ context.Context, level int, n uint64) ([]byte, error) {
 			return t.Data, nil
 		}
 	}
+	return nil, audit.ErrNotFound
+}
+
+// KeptHashes finds none: nothing is archived here.
+func (m *Memory) KeptHashes(context.Context, uint64) (map[uint64]tlog.Hash, error) {
 	return nil, audit.ErrNotFound
 }
 
