@@ -30,9 +30,13 @@ type PutDecisionRecord struct{ Rows []byte }
 // Projection implements [Projection].
 func (PutDecisionRecord) Projection() {}
 
+// ErrDecisionsMissing means that somebody has deleted or changed decision records in the database.
+var ErrDecisionsMissing = errors.New("decision records are missing")
+
 // DecisionReader reads what [PutDecisionRecord] stored.
 type DecisionReader interface {
-	// DecisionRecords calls fn for the decision records among the entries from..to-1, in order.
+	// DecisionRecords calls fn for the decision records among the entries from..to-1, in order. It leaves out what no node has
+	// written. If a record from that index on is missing, fn still gets the others, and the error wraps [ErrDecisionsMissing].
 	DecisionRecords(ctx context.Context, from, to uint64, fn func(DecisionRecord) error) error
 }
 
@@ -55,6 +59,7 @@ type Decisions struct {
 type decisionLine struct {
 	Since *uint64         `json:"since,omitzero"` // entries below this one were written before the file was started
 	Cut   *uint64         `json:"cut,omitzero"`   // voids earlier lines from this index on: never committed, or abandoned by a recovery
+	Gap   *uint64         `json:"gap,omitzero"`   // the database has withheld a record at or after this index; it counts as a damaged line
 	Entry *DecisionRecord `json:"entry,omitzero"`
 }
 
@@ -206,7 +211,8 @@ func (d *Decisions) copyMissing(ctx context.Context, size uint64) error {
 		return nil
 	}
 
-	err := d.db.DecisionRecords(ctx, d.next, size, func(e DecisionRecord) error {
+	from := d.next
+	err := d.db.DecisionRecords(ctx, from, size, func(e DecisionRecord) error {
 		// One damaged row must not stop every node (P13: no stored object keeps the server from starting). A recovery reports the
 		// record as unreadable.
 		if !e.Rows.IsValid() {
@@ -214,6 +220,9 @@ func (d *Decisions) copyMissing(ctx context.Context, size uint64) error {
 		}
 		return d.write(e)
 	})
+	if errors.Is(err, ErrDecisionsMissing) {
+		err = d.appendLines(decisionLine{Gap: &from})
+	}
 	if err != nil {
 		return fmt.Errorf("copying entries to the decision journal: %w", err)
 	}

@@ -28,6 +28,7 @@ type DB struct {
 
 	protector     *protector // nil in a snapshot
 	rowKey        *dbkey.Key // of a snapshot
+	lastDecision  int64      // of a snapshot whose tables are checked; see [protection.State]
 	unprotectable bool       // a snapshot of a database from before there was protection
 }
 

@@ -125,9 +125,19 @@ func ledgerNoun() Noun {
 	return Noun{
 		Writers:   writers,
 		Protected: []Table{{Name: "setting", Redact: redactSetting}, {Name: "ledger_recovery"}},
-		Checks:    []TableCheck{{Table: "archive_stretch", Intact: stretchesIntact}},
-		Adopt:     tagStretches,
+		Checks: []TableCheck{
+			{Table: "archive_stretch", Intact: stretchesIntact},
+			{Table: "ledger_lasting", Intact: decisionsIntact},
+		},
+		Adopt: adoptLedger,
 	}
+}
+
+func adoptLedger(t *Tx) error {
+	if err := tagStretches(t); err != nil {
+		return err
+	}
+	return tagDecisions(t)
 }
 
 // declared is what all nouns of a store have declared. It does not change once the store is open.

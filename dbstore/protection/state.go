@@ -62,6 +62,8 @@ type State struct {
 	Logged     int64    // bytes of the records from First on
 	Live       int64    // bytes that the present rows alone would take
 	Adopted    int64    // when existing rows were taken as they were, in seconds since 1970; 0: there were none
+
+	LastDecision int64 // index of the newest decision record, or 0; each names the one before it
 }
 
 // NewEpoch returns the state of an empty log that replaces another.

@@ -111,7 +111,9 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 		p.present[entryID{leaf.ID, leaf.Kind}] = storedEntry{l.Index, audit.LeafHash(l.Leaf)}
 		return err
 	})
-	if err != nil {
+
+	// A damaged backup must still be recoverable. Without its record, an entry that the journals have is repeated.
+	if err != nil && !errors.Is(err, audit.ErrDecisionsMissing) {
 		return fmt.Errorf("reading the ledger's decisions: %w", err)
 	}
 

@@ -20,7 +20,6 @@ const (
 	taggedTable                     // each row is checked when it is read
 	ledgerTable                     // it is part of the audit log, and damage stops the service
 	harmlessTable                   // it needs no guard
-	unguardedTable                  // it needs one, and has none yet
 )
 
 // verdict says what comes of writing to a table. Both status and audit verify name the table, unless the verdict says otherwise.
@@ -146,6 +145,7 @@ var verdicts = map[string]verdict{
 	"key_use":           ofTheLedger.except("A use is shown only if the entry to which a row points lists it.", inserting),
 	"ledger_checkpoint": ofTheLedger.mayLoseRows("The next checkpoint covers the same entries, and the HSM's worker knows the last."),
 	"ledger_head":       ofTheLedger.except("Only the row with the ID 1 is read.", inserting),
+	"ledger_lasting":    isTagged,
 	"ledger_leaf":       ofTheLedger,
 	"ledger_open":       ofTheLedger.emptyHere(),
 	"ledger_tile":       ofTheLedger,
@@ -187,9 +187,6 @@ var verdicts = map[string]verdict{
 	"sqlite_sequence":       harmless("SQLite numbers the rows of goose_db_version with it.").onlyOn("sqlite"),
 	"tenant_use_day":        harmless("It counts the uses of tenant keys for charts."),
 	"write_probe":           harmless("It is written to test the disk, and never read."),
-
-	// This one is not harmless. A node copies the decisions of other nodes from it to its journal, which a recovery replays.
-	"ledger_lasting": verdict{guard: unguardedTable}.except("No door reads it, so damage shows only in a recovery.", tamperings...),
 }
 
 // TestEveryTableHasAVerdict needs no server. [TestTheDatabaseGrantsNothing] repeats it on both databases, and tries the verdicts.
