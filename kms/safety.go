@@ -95,41 +95,88 @@ func (s *Service) findBackup(ctx context.Context, v Version) (bool, error) {
 	}
 
 	manifests := map[string]bool{}
-	_, found, err := s.findEvent(ctx, v, func(l audit.Leaf) bool {
+	backsUp := func(l audit.Leaf) bool {
 		token, _ := l.Get(audit.TagRecipient)
 		if _, ok := l.Get(audit.TagManifest); ok && l.Op == audit.OpBackup {
 			manifests[string(token)] = true
 		}
 		return v.isKeyOf(l) && (l.Op == audit.OpRestore || l.Op == audit.OpBackup && manifests[string(token)])
-	})
+	}
 
-	return found, err
+	_, index, err := s.findEvent(ctx, v, eventQuery{[]audit.Op{audit.OpBackup, audit.OpRestore}, backsUp})
+	return index > 0, err
 }
 
-// findEvent returns the first event that matches, going from the newest back to a version's generation.
-func (s *Service) findEvent(ctx context.Context, v Version, matches func(audit.Leaf) bool) (audit.Leaf, bool, error) {
+// eventQuery selects events by their operation first, so that only those need a proof.
+type eventQuery struct {
+	ops     []audit.Op
+	matches func(audit.Leaf) bool
+}
+
+// findEvent returns the first event that matches, going from the newest back to a version's generation; its index is 0 if there is
+// none. The query sees only authentic events, but the database can withhold some.
+func (s *Service) findEvent(ctx context.Context, v Version, q eventQuery) (audit.Leaf, uint64, error) {
 	for below := uint64(audit.AllEntries); below > v.CreationEntry(); {
 		page, err := s.cfg.Entries.Events(ctx, below, 512)
 		if err != nil {
-			return audit.Leaf{}, false, err
+			return audit.Leaf{}, 0, err
 		}
 		if len(page) == 0 {
 			break
 		}
 
 		for _, e := range page {
-			l, err := audit.DecodeLeaf(e.Bytes)
-			if err != nil {
-				return audit.Leaf{}, false, err
-			}
-			if matches(l) {
-				return l, true, nil
+			if e.Index >= below {
+				return audit.Leaf{}, 0, fmt.Errorf("%w: entry %d is out of order", audit.ErrTampered, e.Index)
 			}
 			below = e.Index
+
+			l, err := audit.DecodeLeaf(e.Bytes)
+			if err != nil {
+				return audit.Leaf{}, 0, err
+			}
+			if !q.concerns(l) {
+				continue
+			}
+
+			if err := s.cfg.Ledger.CheckIncluded(ctx, e.Index, audit.LeafHash(e.Bytes)); err != nil {
+				return audit.Leaf{}, 0, err
+			}
+			if q.matches(l) {
+				return l, e.Index, nil
+			}
 		}
 	}
 
-	return audit.Leaf{}, false, nil
+	return audit.Leaf{}, 0, nil
+}
+
+func (q eventQuery) concerns(l audit.Leaf) bool {
+	return l.Kind == audit.KindEvent && slices.Contains(q.ops, l.Op)
+}
+
+// newestEvent is findEvent where an older event must not pass for the newest; zero if there is none. What happens to a key is also a
+// decision record, and those cannot be withheld unnoticed.
+func (s *Service) newestEvent(ctx context.Context, v Version, q eventQuery) (audit.Leaf, error) {
+	newest, index, err := s.findEvent(ctx, v, q)
+	if err != nil {
+		return audit.Leaf{}, err
+	}
+	if index == 0 {
+		return audit.Leaf{}, nil
+	}
+
+	err = s.cfg.Decisions.DecisionRecords(ctx, index+1, audit.AllEntries, func(r audit.DecisionRecord) error {
+		l, err := audit.DecodeLeaf(r.Leaf)
+		if err != nil {
+			return err
+		}
+		if q.concerns(l) && q.matches(l) {
+			newest = l
+		}
+		return nil
+	})
+	return newest, err
 }
 
 // destroyableFrom returns when the waiting time of a version ends; zero if it has not begun.
@@ -164,11 +211,11 @@ func (s *Service) destroyableFrom(ctx context.Context, k *Key, v Version) (time.
 
 // disabling returns the entry since which a version is disabled; zero if there is none.
 func (s *Service) disabling(ctx context.Context, v Version) (audit.Leaf, error) {
-	l, _, err := s.findEvent(ctx, v, func(l audit.Leaf) bool {
+	setsState := func(l audit.Leaf) bool {
 		_, partlyDestroyed := l.Get(audit.TagGrant)
 		return v.isKeyOf(l) && (l.Op == audit.OpKeyState && !partlyDestroyed || l.Op == audit.OpRestore)
-	})
-	return l, err
+	}
+	return s.newestEvent(ctx, v, eventQuery{[]audit.Op{audit.OpKeyState, audit.OpRestore}, setsState})
 }
 
 // stoppedByAnother returns since when a version is out of use because another one is disabled (see [Key.Enabled]); zero if it is not.
@@ -258,9 +305,9 @@ func (s *Service) lostOnRecord(ctx context.Context, v Version) (bool, error) {
 	if !v.Lost() || v.CreationEntry() >= s.cfg.Ledger.Replaced() {
 		return false, nil
 	}
-	arrivals := []audit.Op{audit.OpKeyGenerate, audit.OpKeyImport, audit.OpKeyAdopt, audit.OpKeyReplicate}
-	last, _, err := s.findEvent(ctx, v, func(l audit.Leaf) bool {
-		return l.Op == audit.OpReplace || v.isKeyOf(l) && slices.Contains(arrivals, l.Op)
+	last, err := s.newestEvent(ctx, v, eventQuery{
+		ops:     []audit.Op{audit.OpReplace, audit.OpKeyGenerate, audit.OpKeyImport, audit.OpKeyAdopt, audit.OpKeyReplicate},
+		matches: func(l audit.Leaf) bool { return l.Op == audit.OpReplace || v.isKeyOf(l) },
 	})
 	return last.Op == audit.OpReplace, err
 }

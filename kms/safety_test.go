@@ -1,10 +1,13 @@
 package kms_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
+	"chancery/audit"
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/kmstest"
 )
 
@@ -20,6 +23,23 @@ func TestAKeyIsDestroyedOnlyAfterItsWait(t *testing.T) {
 	want(t, "after the wait", "", f.CheckDestroy(ctx, "orders"))
 	f.Ahead = 6 * day
 	want(t, "too early", refusal.WrongState, f.CheckDestroy(ctx, "orders"))
+}
+
+func TestAnEarlierDisablingDoesNotShortenTheWait(t *testing.T) {
+	f, ctx := withOrders(t, `{"vendor_backup": true, "wait_days": 7}`), t.Context()
+	keys := f.HSM.Lifecycle
+	expect.Outcome(t, "the first time", errors.Join(keys.Disable(ctx, "orders", "first"), keys.Enable(ctx, "orders", "test")), "")
+	between := time.Now()
+	expect.Outcome(t, "the second time", keys.Disable(ctx, "orders", "second"), "")
+	f.Frozen = between.Add(7 * day)
+
+	const second = " WHERE idx = (SELECT max(idx) FROM ledger_lasting)"
+	kmstest.Exec(t, f, "DROP TRIGGER ledger_leaf_keep_u", "UPDATE ledger_leaf SET kind = 1"+second)
+	want(t, "with the second one hidden", refusal.WrongState, f.CheckDestroy(ctx, "orders"))
+
+	const first = "SELECT leaf FROM ledger_leaf WHERE idx = (SELECT min(idx) FROM ledger_lasting)"
+	kmstest.Exec(t, f, "UPDATE ledger_leaf SET kind = 5, leaf = ("+first+")"+second)
+	expect.ErrorIs(t, "with the first one in its place", f.CheckDestroy(ctx, "orders"), audit.ErrTampered)
 }
 
 func TestAKeyWhoseNameASealingKeyTookIsProtected(t *testing.T) {

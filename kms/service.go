@@ -45,6 +45,8 @@ type Config struct {
 	Events   tenant.Events // unlike those of Entries, it does not wait its turn among searches
 	Storage  Storage
 	Policies func(context.Context) (*policy.Set, error)
+	// Decisions shows whether Entries has withheld a change of a key.
+	Decisions audit.DecisionReader
 	// Recipients lists the backup tokens. A development server without any seals without a backup.
 	Recipients func(context.Context) ([]hsmstore.RecipientRecord, error)
 	// Recoveries lists the entries at which the ledger went on from an older database, oldest first.

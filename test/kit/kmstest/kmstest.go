@@ -3,6 +3,7 @@
 package kmstest
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"log/slog"
@@ -25,8 +26,9 @@ import (
 // Fixture is a production service with a clock and policies that the test sets.
 type Fixture struct {
 	*kms.Service
-	HSM   *hsmstore.Store
-	Ahead time.Duration // of the service's clock
+	HSM    *hsmstore.Store
+	Ahead  time.Duration // of the service's clock
+	Frozen time.Time     // if not zero: where that clock stands
 
 	db       *tables.Store
 	dir      string
@@ -72,7 +74,7 @@ func New(t testing.TB, keys ...hsmstore.KeySpec) *Fixture {
 	f.db, err = tables.Open(ctx, "sqlite:"+dir+"/db")
 	check(t, err)
 	t.Cleanup(func() { check(t, f.db.Close()) })
-	f.ledger, err = audit.Open(ctx, f.db, audit.Options{Node: "n1", Log: discard})
+	f.ledger, err = audit.Open(ctx, f.db, audit.Options{Node: "n1", Log: discard, DecisionRows: recordKeyStates})
 	check(t, err)
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -97,11 +99,20 @@ func New(t testing.TB, keys ...hsmstore.KeySpec) *Fixture {
 	check(t, f.HSM.Bootstrap.Genesis(ctx, grant, audit.Genesis{Random: [32]byte{1}, Domain: "ca.example", Acts: acts}, keys...))
 	f.Service = kms.New(kms.Config{
 		Cluster: f.HSM, Ledger: f.ledger, Entries: f.db.Searched(), Storage: f.db.Encryption(), Recoveries: f.db.Recoveries,
-		Events:   f.db.Events,
-		Policies: f.inForce,
-		Now:      func() time.Time { return time.Now().Add(f.Ahead) },
+		Events:    f.db.Events,
+		Decisions: f.db,
+		Policies:  f.inForce,
+		Now:       func() time.Time { return cmp.Or(f.Frozen, time.Now().Add(f.Ahead)) },
 	})
 	return f
+}
+
+// recordKeyStates makes each change of a key's state a decision record, as a server does.
+func recordKeyStates(leaf *audit.Leaf, _ []audit.Projection) ([]byte, error) {
+	if leaf == nil || leaf.Op != audit.OpKeyState {
+		return nil, nil
+	}
+	return []byte("[]"), nil
 }
 
 func (f *Fixture) inForce(context.Context) (*policy.Set, error) { return f.policies.Load(), nil }
