@@ -20,7 +20,8 @@
 //
 // The database stores who may do what, and is never the source of it. That rests on a secret which only the nodes have.
 //
-//   - The head row has a MAC. It covers the root of the ledger, and so every entry, and the end of a log of changes.
+//   - The head row has a MAC. It covers the root of the ledger, and so every entry, and the end of a log of changes. A reader
+//     proves a single entry with [audit.Ledger.CheckIncluded]. The MAC also covers the end of the list of decision records (decisions.go).
 //   - A noun declares the tables that grant or withdraw access as protected. Each node has these in memory (package replica), and runs
 //     all their statements there. The rows that change go into that log, which is encrypted and a hash chain; other nodes and the next
 //     start load them from it. So an inserted, deleted or old row changes nothing.
