@@ -158,23 +158,35 @@ func (s *Reader) BySerials(
 
 // KeysInUse implements [ca.KeyRows].
 func (s *Reader) KeysInUse(ctx context.Context, keys [][32]byte, at time.Time) (used [][32]byte, err error) {
-	var all, found [][]byte
+	var all [][]byte
 	for _, k := range keys {
 		all = append(all, bytes.Clone(k[:]))
 	}
 
-	const valid = `SELECT c.spki_hash FROM certificate c LEFT JOIN revocation r ON r.issuer = c.issuer AND r.serial = c.serial
-		WHERE c.spki_hash IN ? AND c.not_after >= ? AND (r.serial IS NULL OR r.reason = 6)
-		UNION SELECT i.spki_hash FROM inventory i LEFT JOIN revocation r ON r.issuer = i.issuer AND r.serial = i.serial WHERE i.done < 0
-		AND i.spki_hash IN ? AND i.not_after >= ? AND (r.serial IS NULL OR r.reason = 6)`
-	if err := s.db.ORM(ctx).Raw(valid, all, at.Unix(), all, at.Unix()).Scan(&found).Error; err != nil {
+	var rows []struct{ Issuer, Serial, Hash []byte }
+	const unexpired = `SELECT issuer, serial, spki_hash AS hash FROM certificate WHERE spki_hash IN ? AND not_after >= ?
+		UNION ALL SELECT issuer, serial, spki_hash FROM inventory WHERE done < 0 AND spki_hash IN ? AND not_after >= ?`
+	if err := s.db.ORM(ctx).Raw(unexpired, all, at.Unix(), all, at.Unix()).Scan(&rows).Error; err != nil {
 		return nil, dbstore.MapError(err)
 	}
 
-	for _, k := range found {
-		used = append(used, column.Hash32(k))
+	// A join would read the mirror, where a forged revocation could save a certificate from the real one.
+	certs := make([]ca.StoredCertificate, len(rows))
+	for i, r := range rows {
+		certs[i].Issuer = column.Hash32(r.Issuer)
+		certs[i].Serial = r.Serial
+		certs[i].SPKI = column.Hash32(r.Hash)
+	}
+	if err := s.addRevocations(ctx, certs); err != nil {
+		return nil, err
 	}
 
+	for _, c := range certs {
+		validOrHeld := c.Revoked == nil || c.Revoked.Reason == ca.CertificateHold
+		if validOrHeld && !slices.Contains(used, c.SPKI) {
+			used = append(used, c.SPKI)
+		}
+	}
 	return used, nil
 }
 

@@ -210,6 +210,19 @@ func TestForgedCertificatesHideNoOthers(t *testing.T) {
 	expect.Equal(t, "certificates with the key", len(found), 1)
 }
 
+func TestForgedRevocationDoesNotHideAKeyInUse(t *testing.T) {
+	f := newProtected(t)
+	c := f.issue(1)
+	keys := [][32]byte{c.SPKI}
+
+	f.revoke(c, ca.CertificateHold)
+	f.sql("UPDATE revocation SET reason = 1")
+	expect.Equal(t, "keys in use", must(f.CA().KeysInUse(t.Context(), keys, time.Time{})), keys)
+
+	f.revoke(c, ca.KeyCompromise)
+	expect.Equal(t, "keys in use after a real revocation", len(must(f.CA().KeysInUse(t.Context(), keys, time.Time{}))), 0)
+}
+
 func TestChangedEvidenceIsGone(t *testing.T) {
 	f := newProtected(t)
 	c := f.issue(1)
