@@ -412,7 +412,7 @@ func TestAttack_AUD_20_KeptRowsChanged(t *testing.T) {
 		"an older policy is back":  "UPDATE policy SET state = 'replaced'; UPDATE policy SET state = 'active' WHERE version = 1",
 		"the record is changed":    `UPDATE archive_stretch SET record = CAST(replace(record, '"nodes":["n"]', '"nodes":[]') AS BLOB)`,
 		"a stretch is invented beyond the head": `INSERT INTO archive_stretch SELECT 65536, 65792, entry,
-			CAST(replace(record, '"from":0,"to":256', '"from":65536,"to":65792') AS BLOB), 1, 2, 0, 0, NULL FROM archive_stretch`,
+			CAST(replace(record, '"from":0,"to":256', '"from":65536,"to":65792') AS BLOB), 1, 2, 0, 0, NULL, NULL FROM archive_stretch`,
 		"an entry is put into a stretch that is marked as not cleared": "UPDATE archive_stretch SET cleared = 0; " +
 			"INSERT INTO ledger_leaf (idx, kind, leaf) SELECT 150, kind, leaf FROM ledger_leaf WHERE idx = 1",
 		"the stretch is forgotten":  "DELETE FROM archive_stretch",
@@ -576,7 +576,8 @@ func TestAttack_AUD_20_stretchInsideAnother(t *testing.T) {
 			r := must(b.db.History().Newest(context.Background())).Record
 			r.From, r.To = 256, ends
 			r.Horizon = notAfter.AddDate(1, 0, 0)
-			b.exec(fmt.Sprintf("INSERT INTO archive_stretch VALUES (256, %d, 0, x'%x', 1, 2, 0, 0, NULL);", ends, must(json.Marshal(r))) +
+			const insert = "INSERT INTO archive_stretch VALUES (256, %d, 0, x'%x', 1, 2, 0, 0, NULL, NULL);"
+			b.exec(fmt.Sprintf(insert, ends, must(json.Marshal(r))) +
 				"DELETE FROM certificate WHERE names = 'dns:three.example'")
 			b.caught()
 		})

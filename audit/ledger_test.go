@@ -31,6 +31,7 @@ import (
 	"chancery/audit/archive"
 	"chancery/audit/verify"
 	"chancery/ca"
+	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
@@ -76,6 +77,7 @@ type bench struct {
 	log     io.Writer                         // of the ledger; nil: nobody reads it
 	ahead   atomic.Int64                      // nanoseconds that the ledger's clock shows too much
 	files   *archive.Archive                  // nil: there is none
+	with    dbstore.Protection                // by default none
 	stop    func()
 }
 
@@ -131,6 +133,10 @@ func (b *bench) open() error {
 	j, err := audit.OpenJournal(b.path("journal"))
 	if err != nil {
 		return errors.Join(err, db.Close())
+	}
+
+	if b.with.Secret != nil {
+		must(0, db.Protect(ctx, b.with))
 	}
 
 	db.SetArchive(b.files)
@@ -192,6 +198,7 @@ func (b *bench) verify() (verify.Report, error) {
 	defer db.Close()
 
 	db.SetArchive(b.files.Fresh())
+	db.UnlockArchive(b.with.Secret)
 	var journal io.Reader
 	if j, err := os.Open(b.path("journal")); err == nil {
 		defer j.Close()

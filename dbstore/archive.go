@@ -45,13 +45,19 @@ func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any
 	if rowKey == nil { // the database may be too old to have it
 		tagColumn = "NULL"
 	}
+	keyTagColumn := "s.key_tag"
+	if r.db.unprotectable {
+		keyTagColumn = "NULL"
+	}
 
 	err = r.db.Each(ctx, func(rows *sql.Rows) error {
 		var s archive.Stretch
 		var begins, ends, until int64
 		var cleared int
-		var key, tag []byte
-		err := rows.Scan(&begins, &ends, &s.Entry, &s.Raw, &cleared, &s.Personal.Place, &until, &s.Personal.Revision, &key, &tag)
+		var key storedKey
+		var tag []byte
+		err := rows.Scan(&begins, &ends, &s.Entry, &s.Raw, &cleared, &s.Personal.Place, &until, &s.Personal.Revision,
+			&key.secret, &key.tag, &tag)
 		if err != nil {
 			return err
 		}
@@ -70,10 +76,11 @@ func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any
 
 		s.Cleared = cleared != 0
 		s.Personal.Until = time.Unix(until, 0).UTC()
-		copy(s.Personal.Key[:], key)
+		key.begins = begins
+		s.Personal.Key, s.Personal.KeyState = key.unwrap(r.db.wrappingKey)
 		out = append(out, s)
 		return nil
-	}, `SELECT s.begins, s.ends, s.entry, s.record, s.cleared, s.place, s.until, s.revision, k.secret, `+tagColumn+`
+	}, `SELECT s.begins, s.ends, s.entry, s.record, s.cleared, s.place, s.until, s.revision, k.secret, `+keyTagColumn+", "+tagColumn+`
 		FROM archive_stretch s LEFT JOIN archive_key k ON k.begins = s.begins `+clauses, args...)
 
 	return out, err

@@ -28,6 +28,7 @@ type DB struct {
 
 	protector     *protector // nil in a snapshot
 	rowKey        *dbkey.Key // of a snapshot
+	wrappingKey   *dbkey.Key // nil without the database secret
 	lastDecision  int64      // of a snapshot whose tables are checked; see [protection.State]
 	unprotectable bool       // a snapshot of a database from before there was protection
 }
@@ -123,6 +124,8 @@ func (db *DB) Snapshot(ctx context.Context, fn func(snap *DB) error) error {
 		archive: db.archive,
 		parts:   db.parts,
 		rowKey:  db.RowKey(),
+
+		wrappingKey: db.wrappingKey,
 	}
 	snap.ro.Statement.ConnPool = snap.rodb
 	return fn(snap)

@@ -127,6 +127,7 @@ func ledgerNoun() Noun {
 		Protected: []Table{{Name: "setting", Redact: redactSetting}, {Name: "ledger_recovery"}},
 		Checks: []TableCheck{
 			{Table: "archive_stretch", Intact: stretchesIntact},
+			{Table: "archive_key", Intact: archiveKeysIntact},
 			{Table: "ledger_lasting", Intact: decisionsIntact},
 		},
 		Adopt: adoptLedger,
@@ -135,6 +136,9 @@ func ledgerNoun() Noun {
 
 func adoptLedger(t *Tx) error {
 	if err := tagStretches(t); err != nil {
+		return err
+	}
+	if err := wrapArchiveKeys(t); err != nil {
 		return err
 	}
 	return tagDecisions(t)

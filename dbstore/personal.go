@@ -12,8 +12,6 @@ import (
 	"chancery/audit/archive"
 )
 
-var noKey archive.Key
-
 // Openings implements [audit.Storage]. Openings move in both directions, so each stretch is read in one snapshot.
 func (r ArchiveReader) Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
 	if q.Entry != 0 {
@@ -147,13 +145,20 @@ func putPersonal(t *Tx, p archive.PutPersonal) error {
 	if err != nil {
 		return err
 	}
-	return t.CAS("UPDATE archive_key SET secret = ? WHERE begins = ?", p.Key[:], int64(p.Stretch))
+	return putArchiveKey(t, int64(p.Stretch), p.Key)
 }
 
 func dropPersonal(t *Tx, p archive.DropPersonal) error {
+	current, err := hasArchiveKey(t, int64(p.Stretch), p.Key)
+	if err != nil {
+		return err
+	}
+	if !current {
+		return audit.ErrConflict
+	}
+
 	var ends int64
-	err := t.Row([]any{&ends}, `SELECT s.ends FROM archive_stretch s JOIN archive_key k ON k.begins = s.begins
-		WHERE s.begins = ? AND s.place = ? AND k.secret = ?`, int64(p.Stretch), int(archive.InBoth), p.Key[:])
+	err = t.Row([]any{&ends}, "SELECT ends FROM archive_stretch WHERE begins = ? AND place = ?", int64(p.Stretch), int(archive.InBoth))
 	if errors.Is(err, audit.ErrNotFound) {
 		return audit.ErrConflict
 	}
@@ -219,9 +224,16 @@ func (s *Store) Recall(ctx context.Context, index uint64) error {
 // recall puts the openings of a stretch back into the database, and destroys the key of their copy. It does nothing if that key is
 // already gone.
 func recall(t *Tx, s archive.Stretch, all []audit.StoredOpenings) error {
-	n, err := t.Exec(`UPDATE archive_stretch SET place = ?, revision = revision + 1 WHERE begins = ? AND place <> ?
-		AND EXISTS (SELECT 1 FROM archive_key k WHERE k.begins = archive_stretch.begins AND k.secret = ?)`,
-		int(archive.InDatabase), int64(s.From), int(archive.InDatabase), s.Personal.Key[:])
+	current, err := hasArchiveKey(t, int64(s.From), s.Personal.Key)
+	if err != nil {
+		return err
+	}
+	if !current {
+		return nil
+	}
+
+	n, err := t.Exec("UPDATE archive_stretch SET place = ?, revision = revision + 1 WHERE begins = ? AND place <> ?",
+		int(archive.InDatabase), int64(s.From), int(archive.InDatabase))
 	if err != nil {
 		return err
 	}
@@ -237,7 +249,7 @@ func recall(t *Tx, s archive.Stretch, all []audit.StoredOpenings) error {
 		}
 	}
 
-	return t.CAS("UPDATE archive_key SET secret = ? WHERE begins = ?", noKey[:], int64(s.From))
+	return putArchiveKey(t, int64(s.From), noKey)
 }
 
 // noteErasure returns audit.ErrConflict unless all of the openings are in the database alone. A copy of them that is being made

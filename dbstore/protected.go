@@ -42,6 +42,7 @@ type protector struct {
 	committed *follower
 
 	salvaged map[string]rowsByKey // by table; see [Store.Salvage]
+	previous *protection.Secret   // from which they were salvaged
 
 	asItIs atomic.Bool
 	unsure atomic.Bool // a commit may have happened that the readers' copy lacks
@@ -82,6 +83,7 @@ func (s *Store) ProtectedSchema() (replica.Schema, error) {
 func (s *Store) Protect(ctx context.Context, with Protection) (err error) {
 	p := s.db.protector
 	p.secret = protection.NewSecret(with.Secret)
+	s.UnlockArchive(with.Secret)
 	p.asItIs.Store(with.AsItIs)
 
 	seen, err := p.sight(ctx, s.db)

@@ -223,5 +223,6 @@ func (s *Store) Salvage(ctx context.Context, secret []byte) error {
 	}
 
 	s.db.protector.salvaged = found
+	s.db.protector.previous = earlier.secret
 	return nil
 }

@@ -106,6 +106,7 @@ func (s *Store) damaged(ctx context.Context, p *protector, inspections ...inspec
 
 		keyed := *snap
 		keyed.rowKey = seen.key
+		keyed.wrappingKey = p.secret.WrappingKey()
 		keyed.lastDecision = seen.LastDecision
 		for _, inspect := range inspections {
 			found, err := inspect(ctx, &keyed, p.schema, seen)

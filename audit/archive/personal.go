@@ -25,10 +25,21 @@ const (
 // Key encrypts the openings of one stretch with AES-256-GCM. The zero value means that the stretch has none.
 type Key [32]byte
 
+// KeyState says whether the [Key] of a stretch could be read. The database keeps it encrypted under its secret.
+type KeyState uint8
+
+// The states of a key. Unless it is known, it is zero.
+const (
+	KeyKnown  KeyState = iota
+	KeyLocked          // the reader lacks the database secret, or the row was changed
+	KeyLost            // the database has continued without the secret, so the openings are gone for good
+)
+
 // Personal is the state of the openings of a stretch.
 type Personal struct {
 	Place    Place
-	Key      Key       // unless they are InDatabase
+	Key      Key // unless they are InDatabase
+	KeyState KeyState
 	Until    time.Time // when the first retention in the copy ends
 	Revision int64     // counts the erasures in the stretch
 }
@@ -78,6 +89,10 @@ func (a *Archive) WritePersonal(ctx context.Context, s Stretch, all []audit.Stor
 
 // Personal returns the openings of a stretch that are not InDatabase, by entry.
 func (a *Archive) Personal(ctx context.Context, s Stretch) ([]audit.StoredOpenings, error) {
+	if s.Personal.KeyState == KeyLocked {
+		return nil, s.file("personal-*.bin").fails(ErrLocked)
+	}
+
 	key := s.Personal.Key
 	if key == (Key{}) {
 		return nil, nil

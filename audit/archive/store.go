@@ -102,6 +102,7 @@ var ErrUnreadable = errors.New("the archive cannot be read")
 var (
 	ErrMissing = errors.New("it is missing")
 	ErrAltered = errors.New("it was altered")
+	ErrLocked  = errors.New("its key needs the database secret, or was changed in the table archive_key")
 	ErrNoStore = errors.New("no archive is configured; set archive.folder or archive.s3")
 
 	ErrElsewhere = fmt.Errorf("%w, and there is no %s; check that the archive is mounted, and that its folder or prefix is right",
@@ -122,5 +123,7 @@ func (e *FileError) Error() string {
 
 func (e *FileError) Unwrap() []error { return []error{ErrUnreadable, e.Cause} }
 
-// IsDamage reports whether an error says that a file is missing or altered, rather than out of reach.
-func IsDamage(err error) bool { return errors.Is(err, ErrMissing) || errors.Is(err, ErrAltered) }
+// IsDamage reports whether an error says that a file is missing, altered or without its key, rather than out of reach.
+func IsDamage(err error) bool {
+	return errors.Is(err, ErrMissing) || errors.Is(err, ErrAltered) || errors.Is(err, ErrLocked)
+}

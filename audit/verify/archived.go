@@ -310,6 +310,11 @@ func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
 		return err
 	}
 
+	if s.Personal.KeyState != archive.KeyKnown {
+		v.openings.keyless = append(v.openings.keyless, Unread{s.From, s.To})
+		v.report.Keyless += s.To - s.From
+	}
+
 	live := v.src
 	defer func() { v.src = live }()
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sort"
 
 	"chancery/audit"
 )
@@ -18,7 +19,14 @@ type openings struct {
 	page    map[uint64][]audit.Opening    // of the current page of entries, by index
 	missing map[audit.OpeningRef]struct{} // commitments that still need an erasure; nil turns the check off
 
+	keyless []Unread // stretches whose key cannot be read, in order; nothing is demanded of their openings
+
 	opened, erased uint64
+}
+
+func (o *openings) lacksKey(index uint64) bool {
+	i := sort.Search(len(o.keyless), func(i int) bool { return o.keyless[i].To > index })
+	return i < len(o.keyless) && o.keyless[i].From <= index
 }
 
 // read loads the openings of the entries from..to-1.
@@ -27,6 +35,10 @@ func (o *openings) read(ctx context.Context, src Source, from, to uint64) error 
 		return nil
 	}
 	o.page = map[uint64][]audit.Opening{}
+	if o.lacksKey(from) {
+		return nil
+	}
+
 	return src.Ledger.Openings(ctx, audit.OpeningQuery{From: from, To: to}, func(s audit.StoredOpenings) error {
 		o.page[s.Index] = s.Openings
 		return nil
@@ -50,7 +62,8 @@ func (o *openings) checkEntry(index uint64, l audit.Leaf) error {
 	// A commitment without an opening is not a violation yet, because its erasure comes later in the ledger.
 	o.opened += uint64(len(stored))
 	for _, f := range l.Fields {
-		if f.Tag.Committed() && !slices.ContainsFunc(stored, func(s audit.Opening) bool { return s.Tag == f.Tag }) {
+		expected := f.Tag.Committed() && !o.lacksKey(index)
+		if expected && !slices.ContainsFunc(stored, func(s audit.Opening) bool { return s.Tag == f.Tag }) {
 			o.missing[audit.OpeningRef{Index: index, Tag: f.Tag}] = struct{}{}
 		}
 	}
@@ -68,7 +81,7 @@ func (o *openings) checkEntry(index uint64, l audit.Leaf) error {
 	}
 
 	for _, r := range refs {
-		if _, gone := o.missing[r]; !gone {
+		if _, gone := o.missing[r]; !gone && !o.lacksKey(r.Index) {
 			return violate(index, "it says that %s of entry %d was erased, but it is still stored or never existed", r.Tag, r.Index).
 				In("opening")
 		}

@@ -56,6 +56,7 @@ type Report struct {
 	Grants       uint64    `json:"grants"`      // of the officers, each with its signatures
 	Opened       uint64    `json:"opened"`      // commitments that can be opened
 	Erased       uint64    `json:"erased"`      // commitments whose openings an entry erased
+	Keyless      uint64    `json:"keyless"`     // archived entries whose openings were not checked, for lack of their key
 	Checkpoints  uint64    `json:"checkpoints"` // signed ones in the database
 	Anchored     uint64    `json:"anchored"`    // signed ones outside it
 	Journaled    uint64    `json:"journaled"`   // entries that the intent journal vouches for

@@ -7,6 +7,7 @@ import (
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
+	"crypto/subtle"
 	"errors"
 	"hash"
 	"sync"
@@ -49,6 +50,7 @@ const (
 	useTag = iota
 	useDerive
 	useEncrypt
+	useWrap
 )
 
 // Derive returns an independent key for each label and context.
@@ -69,6 +71,32 @@ func (k *Key) Tag(label string, values ...any) []byte {
 // Authentic reports whether [Key.Tag] has made the tag for these values.
 func (k *Key) Authentic(tag []byte, label string, values ...any) bool {
 	return k == nil || hmac.Equal(tag, k.Tag(label, values...))
+}
+
+// Wrap encrypts a random key without making it longer. This is the SIV construction with HMAC: the tag of the key and its context is
+// also the IV from which the key stream is derived.
+func (k *Key) Wrap(label string, context any, key [32]byte) (wrapped [32]byte, tag []byte) {
+	tag = k.Tag(label, context, key[:])
+	return k.mask(label, tag, key), tag
+}
+
+// Unwrap is the inverse of [Key.Wrap]. A nil Key unwraps nothing.
+func (k *Key) Unwrap(label string, context any, wrapped [32]byte, tag []byte) (key [32]byte, ok bool) {
+	if k == nil {
+		return [32]byte{}, false
+	}
+
+	key = k.mask(label, tag, wrapped)
+	if !k.Authentic(tag, label, context, key[:]) {
+		return [32]byte{}, false
+	}
+	return key, true
+}
+
+func (k *Key) mask(label string, iv []byte, text [32]byte) [32]byte {
+	stream := k.sum(useWrap, label, []any{iv})
+	subtle.XORBytes(text[:], text[:], stream[:])
+	return text
 }
 
 // Each message has its own AES key, derived from a random salt. So GCM's limit of 2³² messages (NIST SP 800-38D §8.3) does not apply.

@@ -126,6 +126,14 @@ func (s *Secret) Fingerprint() int32 { return int32(binary.BigEndian.Uint32(s.id
 // EpochKey returns the key of the records and of the tags of rows.
 func (s *Secret) EpochKey(p Position) *dbkey.Key { return s.key.Derive("epoch", p.Epoch[:]) }
 
+// WrappingKey returns the key that encrypts stored keys, which is the same in every epoch. It is nil if s is.
+func (s *Secret) WrappingKey() *dbkey.Key {
+	if s == nil {
+		return nil
+	}
+	return s.key.Derive("wrapping")
+}
+
 // Authenticate returns the ID of the secret, the state, and a MAC over that and the ledger's head. The head commits to all entries.
 func (s *Secret) Authenticate(size int64, nodes []byte, state State) []byte {
 	body, _ := binary.Append(bytes.Clone(s.id), binary.BigEndian, &state) // it fails only for types without a fixed size

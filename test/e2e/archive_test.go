@@ -293,7 +293,8 @@ func archiveStory(whole *testing.T, database string) {
 		}
 
 		db := a.Database()
-		first := must1(db.History().StretchAt(context.Background(), 0))
+		var oldKey []byte
+		must1(0, db.DB().One(t.Context(), []any{&oldKey}, "SELECT secret FROM archive_key WHERE begins = 0"))
 		db.Close()
 		a.Command(0, "audit", "erase", "--value", "jane-canary", "--reason", "asked")
 		a.archiveAll(app)
@@ -311,12 +312,12 @@ func archiveStory(whole *testing.T, database string) {
 			}
 		}
 
-		if a.count("archive_key WHERE secret = ?", first.Personal.Key[:]) > 0 {
+		if a.count("archive_key WHERE secret = ?", oldKey) > 0 {
 			t.Error("the key of the old copy is still there")
 		}
 
 		for name, data := range filesIn(t, a.Dir) {
-			if bytes.Contains(data, first.Personal.Key[:]) {
+			if bytes.Contains(data, oldKey) {
 				t.Errorf("%s still has the key of the old copy", name)
 			}
 		}

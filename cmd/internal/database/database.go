@@ -50,6 +50,11 @@ func withArchive(ctx context.Context, cfg *config.Config, network *egress.Networ
 	}
 	db.SetArchive(files)
 
+	// Most commands work without the secret. One that reads archived personal data says that it is missing.
+	if secret, err := cfg.DatabaseSecret(); err == nil {
+		db.UnlockArchive(secret)
+	}
+
 	// The bucket may have its certificate from this CA, and is read before the CA is open, or without it. A damaged database must
 	// still open, to be verified or recovered: the bucket then has to be trusted by the system's roots.
 	if cfg.Archive.S3 != nil {

@@ -98,8 +98,8 @@ func auditAdoptCommand() *cobra.Command {
 }
 
 // lostWithSecret says what cannot be read without the database secret.
-const lostWithSecret = "external account keys register no more accounts, and a service account's keys for AWS and cfssl work " +
-	"only after its token has been used once"
+const lostWithSecret = "external account keys register no more accounts, archived personal data is lost, and a service account's keys " +
+	"for AWS and cfssl work only after its token has been used once"
 
 // stoppedNode reads the settings, and becomes the server's user.
 func (s *snapshotFlags) stoppedNode(c *cobra.Command) (*config.Config, server.Options, error) {

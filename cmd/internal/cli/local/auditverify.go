@@ -101,6 +101,10 @@ witnesses    %d entries of the intent journal and %d anchored checkpoints agree
 					visible(x.Key), x.Entry)
 			}
 
+			if rep.Keyless > 0 {
+				fmt.Fprintf(c.OutOrStdout(), "note: the personal data of %d archived entries was not checked: it needs a database secret "+
+					"that is not here, or was lost\n", rep.Keyless)
+			}
 			if rep.Backward > 0 {
 				fmt.Fprintf(c.OutOrStdout(), "note: the clock went back %d times; the order of entries is their index\n", rep.Backward)
 			}
