@@ -162,6 +162,10 @@ func (r *replacer) read(ctx context.Context) error {
 	r.size = verified.Size
 	r.root = verified.Root
 	r.unread = unread
+	if verified.Keyless > 0 && !hasCheckedTables(ctx, r.cfg, db) {
+		r.unread = append(r.unread, "the personal data in the archive, because this node lacks the database secret: put it back if you can")
+	}
+
 	if !strings.EqualFold(r.ledger, verified.Ledger) {
 		return exit.Errorf(exit.Verify, "the database holds another ledger than %s; check both against your records", r.ledger)
 	}
