@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"chancery/audit"
 	"chancery/dbstore/dbkey"
 	"chancery/dbstore/protection"
@@ -97,10 +95,7 @@ func (s *Store) Protect(ctx context.Context, with Protection) (err error) {
 	if p.schema, err = s.ProtectedSchema(); err != nil {
 		return err
 	}
-	if p.working, err = newFollower(p.schema); err != nil {
-		return err
-	}
-	if p.committed, err = newFollower(p.schema); err != nil {
+	if err := p.load(ctx, s.db); err != nil {
 		return err
 	}
 	if err := s.announceSecret(ctx); err != nil {
@@ -110,11 +105,7 @@ func (s *Store) Protect(ctx context.Context, with Protection) (err error) {
 	if seen.size == 0 && !seen.Protected() {
 		return s.Update(ctx, func(t audit.Tx) error { return t.(*Tx).protectEmpty() })
 	}
-
-	var loading errgroup.Group
-	loading.Go(func() error { return p.catchUp(ctx, s.db, p.working) })
-	loading.Go(func() error { return p.catchUp(ctx, s.db, p.committed) })
-	return loading.Wait()
+	return nil
 }
 
 // ProtectionBy returns the state of the database's protection, and changes nothing. Errors are those of [protection.Secret.Open].

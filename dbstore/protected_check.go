@@ -52,7 +52,7 @@ func (s *Store) Damaged(ctx context.Context) ([]string, error) {
 // DamagedProtected is the part of [Store.Damaged] that reads the head row and the protected tables.
 func (s *Store) DamagedProtected(ctx context.Context) ([]string, error) {
 	// A node that nobody asks would otherwise fall behind, and not notice a fork.
-	err := s.db.Protected().with(ctx, func(*DB, uint64) error { return nil })
+	err := s.db.Protected().Refresh(ctx)
 	if errors.Is(err, errDamagedLog) {
 		return []string{"protected_change"}, nil
 	}

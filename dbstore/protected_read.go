@@ -16,10 +16,24 @@ import (
 
 // ProtectedReader reads the protected tables, and no others, from this node's memory. It sees every commit that came before the call, on
 // any node. In a snapshot, and while the database is not protected, it reads the database's own tables.
-type ProtectedReader struct{ db *DB }
+type ProtectedReader struct {
+	db      *DB
+	asKnown bool
+}
 
 // Protected returns the reader for all that decides about access.
-func (db *DB) Protected() ProtectedReader { return ProtectedReader{db} }
+func (db *DB) Protected() ProtectedReader { return ProtectedReader{db: db} }
+
+// AsKnown returns a reader that does not ask the database first. It can lack what other nodes have committed in the last second.
+func (r ProtectedReader) AsKnown() ProtectedReader {
+	r.asKnown = true
+	return r
+}
+
+// Refresh loads what other nodes have committed.
+func (r ProtectedReader) Refresh(ctx context.Context) error {
+	return r.with(ctx, func(*DB, uint64) error { return nil })
+}
 
 // Each is [DB.Each].
 func (r ProtectedReader) Each(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error {
@@ -59,7 +73,8 @@ func (r ProtectedReader) with(ctx context.Context, fn func(*DB, uint64) error) e
 	}
 
 	// On SQLite every commit passes through this process, so the database need not be asked.
-	if r.db.Postgres() || p.unsure.Load() {
+	wantsNews := r.db.Postgres() && !r.asKnown
+	if wantsNews || p.unsure.Load() {
 		if _, err := p.sight(ctx, r.db); err != nil {
 			return refusedRead(err)
 		}
@@ -90,12 +105,31 @@ type follower struct {
 	size uint64 // a size of the ledger at which the tables were like this
 }
 
-func newFollower(schema replica.Schema) (*follower, error) {
-	rows, err := replica.New(schema)
+// load reads the log into the readers' copy, and makes the working copy from that.
+func (p *protector) load(ctx context.Context, db *DB) error {
+	rows, err := replica.New(p.schema)
 	if err != nil {
-		return nil, fmt.Errorf("creating the protected tables in memory: %w", err)
+		return fmt.Errorf("creating the protected tables in memory: %w", err)
+	}
+	if p.committed, err = newFollower(rows); err != nil {
+		return err
+	}
+	if err := p.catchUp(ctx, db, p.committed); err != nil {
+		return err
 	}
 
+	working, err := rows.WorkingCopy()
+	if err != nil {
+		return fmt.Errorf("copying the protected tables in memory: %w", err)
+	}
+	if p.working, err = newFollower(working); err != nil {
+		return err
+	}
+	p.working.at = p.committed.at
+	return nil
+}
+
+func newFollower(rows *replica.Replica) (_ *follower, err error) {
 	db := &DB{dialect: sqliteDialect()}
 	db.rodb = reads{ConnPool: rows, rebind: db.rebind, pinned: true}
 	db.ro, err = gorm.Open(sqlite.Dialector{Conn: rows}, gormConfig(false))

@@ -19,12 +19,12 @@ func oneTable(t testing.TB) replica.Schema {
 
 func TestCapturedChangesGiveTheSameRows(t *testing.T) {
 	schema := oneTable(t)
-	source, err := replica.New(schema)
-	expect.ErrorIs(t, "New", err, nil)
-	defer source.Close()
 	follower, err := replica.New(schema)
 	expect.ErrorIs(t, "New", err, nil)
 	defer follower.Close()
+	source, err := follower.WorkingCopy()
+	expect.ErrorIs(t, "WorkingCopy", err, nil)
+	defer source.Close()
 
 	for _, statement := range []string{
 		"INSERT INTO thing VALUES ('a', NULL, TRUE), ('b', x'', FALSE), ('c', x'00', NULL), ('d', x'01', NULL)",

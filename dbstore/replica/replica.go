@@ -22,7 +22,9 @@ type Replica struct {
 }
 
 // New returns a replica with empty tables.
-func New(schema Schema) (*Replica, error) {
+func New(schema Schema) (*Replica, error) { return open(schema, (*Replica).createTables) }
+
+func open(schema Schema, fill func(*Replica) error) (*Replica, error) {
 	pool, err := sql.Open("sqlite3", ":memory:?_mutex=no&_stmt_cache_size=256")
 	if err != nil {
 		return nil, err
@@ -33,13 +35,51 @@ func New(schema Schema) (*Replica, error) {
 	}
 
 	r := &Replica{schema: schema, pool: pool, conn: conn}
-	if err := r.createTables(); err != nil {
+	if err := r.Exec("PRAGMA temp_store = MEMORY"); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	if err := fill(r); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
 	return r, nil
 }
 
 func (r *Replica) createTables() error {
+	var statements []string
+	for _, l := range r.schema {
+		statements = append(statements, l.create...)
+	}
+	return r.execAll(statements)
+}
+
+// WorkingCopy returns a replica with the same rows, in which [Replica.Capture] works. Copying pages is much faster than inserting rows.
+func (r *Replica) WorkingCopy() (*Replica, error) {
+	return open(r.schema, func(working *Replica) error {
+		err := working.conn.Raw(func(to any) error {
+			return r.conn.Raw(func(from any) error { return copyPages(to.(*sqlite3.SQLiteConn), from.(*sqlite3.SQLiteConn)) })
+		})
+		if err != nil {
+			return err
+		}
+		return working.createTriggers()
+	})
+}
+
+// copyPages copies a database in one step (sqlite.org/backup.html).
+func copyPages(to, from *sqlite3.SQLiteConn) error {
+	backup, err := to.Backup("main", from, "main")
+	if err != nil {
+		return err
+	}
+
+	done, err := backup.Step(-1)
+	if err == nil && !done {
+		err = errors.New("the replica is locked")
+	}
+	return errors.Join(err, backup.Finish())
+}
+
+func (r *Replica) createTriggers() error {
 	err := r.conn.Raw(func(driver any) error {
 		conn := driver.(*sqlite3.SQLiteConn)
 		isCapturing := func() bool { return r.capturing }
@@ -49,10 +89,8 @@ func (r *Replica) createTables() error {
 		return err
 	}
 
-	statements := []string{"PRAGMA temp_store = MEMORY"}
+	var statements []string
 	for _, l := range r.schema {
-		statements = append(statements, l.create...)
-
 		const trigger = "CREATE TRIGGER %[1]s_%[2]s AFTER %[2]s ON %[1]s WHEN capturing() " +
 			"BEGIN SELECT capture('%[1]s', '%[2]s', %[3]s); END"
 		before := joinEach(l.Columns, `OLD."%s"`, ", ")
@@ -62,7 +100,10 @@ func (r *Replica) createTables() error {
 			fmt.Sprintf(trigger, l.Name, "UPDATE", before+", "+after),
 			fmt.Sprintf(trigger, l.Name, "DELETE", before))
 	}
+	return r.execAll(statements)
+}
 
+func (r *Replica) execAll(statements []string) error {
 	for _, statement := range statements {
 		if err := r.Exec(statement); err != nil {
 			return err
@@ -94,7 +135,8 @@ func (r *Replica) capture(table, operation string, values ...any) bool {
 	return true
 }
 
-// Capture returns the changes that the one statement of run has made. After an error there are none, as SQLite undoes the statement.
+// Capture returns the changes that the one statement of run has made in a [Replica.WorkingCopy]. After an error there are none, as SQLite
+// undoes the statement.
 func (r *Replica) Capture(run func() error) ([]Change, error) {
 	r.captured = nil
 	r.capturing = true
