@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 
 	"chancery/audit"
 	"chancery/ca/certprofile"
@@ -113,7 +114,8 @@ func (a *Authority) signAndCommit(
 		DER:       der,
 	}
 
-	projections := append(a.cfg.WithCompanions(row), with...)
+	// The caller's come first. If they find an invitation or an order spent, the database never sees the certificate.
+	projections := slices.Concat(with, a.cfg.WithCompanions(row))
 	if b := p.newIssuer; b != nil {
 		projections = append(projections, PutIssuer{Name: b.Name, SPKI: row.SPKI, KeyName: b.KeyName, Parent: b.Parent, DER: der})
 	}

@@ -197,10 +197,13 @@ func (s *Service) issue(ctx context.Context, r *Role, o Order, e entitlement) (C
 		Certificate: cert, CA: r.Signer.CA.Name, Role: r.Name, Issuer: r.Signer.Key, Requester: e.requester,
 		Evidence: string(evidence), Entry: op.Index(),
 	}
-	rows := []audit.Projection{PutCertificate{issued}}
+
+	// The invitation comes first. If it is spent, the database never sees the certificate.
+	var rows []audit.Projection
 	if e.spend != nil {
 		rows = append(rows, e.spend(Serial(cert.Serial)))
 	}
+	rows = append(rows, PutCertificate{issued})
 
 	if _, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(cert.Marshal())}, rows...); err != nil {
 		return Certificate{}, err
