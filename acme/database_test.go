@@ -64,6 +64,34 @@ func TestAuthorizationPutBackGivesNoCertificate(t *testing.T) {
 	c.order("a.lab").mustBe(t, "pending")
 }
 
+func TestOrderPutBackGivesNoSecondCertificate(t *testing.T) {
+	t.Parallel()
+
+	h := newUncachedHouse(t)
+	c := h.member()
+	o := c.ready("a.lab")
+	h.changeRows(`CREATE TABLE kept AS SELECT * FROM acme_order;
+		CREATE TRIGGER keep AFTER UPDATE ON acme_order BEGIN INSERT INTO kept SELECT * FROM acme_order; END`)
+	c.post(o.Finalize, csrFor(t, "a.lab")).wantStatus(t, 200)
+
+	h.changeRows("REPLACE INTO acme_order SELECT * FROM kept WHERE status = 'ready'")
+	c.post(o.Finalize, csrFor(t, "a.lab")).wants(t, 403, "unauthorized")
+
+	// Nor is it resumed. After nine days the authorization is still valid, and the receipt may be gone.
+	resume := func() {
+		h.stop()
+		h.changeRows("REPLACE INTO acme_order SELECT * FROM kept WHERE status = 'processing'")
+		h.restart()
+		await.Until(t, "the order has failed", func() bool { return h.rows("acme_order WHERE status = 'invalid'") == 1 })
+	}
+	resume()
+	h.clock.advance(9 * 24 * time.Hour)
+	resume()
+
+	expect.Equal(t, "the orders that failed for their age", h.rows("acme_order WHERE error LIKE '%has expired%'"), 1)
+	expect.Equal(t, "the number of certificates", h.ca.count(), 1)
+}
+
 func TestExpiredChallengeIsNotResumed(t *testing.T) {
 	t.Parallel()
 

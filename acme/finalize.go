@@ -20,6 +20,9 @@ import (
 // issueTime bounds one issuance. It continues if the client disconnects.
 const issueTime = 60 * time.Second
 
+// resumeTime is how long after the longest life of an order an interrupted issuance is still resumed.
+const resumeTime = 24 * time.Hour
+
 // issuanceLocks has a lock for each order that this process is issuing, so that a second finalize waits for the first instead of
 // preparing a certificate for nothing. It only saves work. What prevents two certificates, on any number of nodes, is the
 // compare-and-swap [OrderProcessing].
@@ -205,6 +208,12 @@ func (s *Server) checkReady(o Order) error {
 // address of the requester, or "" for a resumed order. It returns the serial that it tried, even with an error, or "" if it did
 // not get that far.
 func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) (serial string, err error) {
+	// The storage remembers only until this deadline that an order has had its certificate.
+	deadline := o.Created.Add(s.cfg.OrderLife + resumeTime)
+	if s.cfg.Now().After(deadline) {
+		return "", problem(http.StatusForbidden, Unauthorized, "the order has expired; create a new one")
+	}
+
 	// The provisioner is read as it is now, and authorizeIssuance checks the order against it again.
 	dir, err := s.dirs.byName(ctx, o.Provisioner)
 	if err != nil {
@@ -240,10 +249,17 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 		// processing and stores the CSR, so that Run can issue it again after a crash. With the certificate it becomes valid. So
 		// there is never a recorded certificate without a valid order, nor the reverse.
 		c, err = s.cfg.Authority.Issue(ctx, p, ca.Projections{
-			Intent: []audit.Projection{
-				OrderProcessing{ID: o.ID, Account: o.Account, CSR: csr, Serial: p.Serial(), Old: o.Serial, Now: s.cfg.Now()},
-			},
-			Done: []audit.Projection{OrderValid{ID: o.ID, Serial: p.Serial()}},
+			Intent: []audit.Projection{OrderProcessing{
+				ID:       o.ID,
+				Account:  o.Account,
+				CSR:      csr,
+				Serial:   p.Serial(),
+				Old:      o.Serial,
+				Now:      s.cfg.Now(),
+				Authzs:   o.Authzs,
+				Deadline: deadline,
+			}},
+			Done: []audit.Projection{OrderValid{ID: o.ID, Serial: p.Serial(), Deadline: deadline}},
 		})
 
 		// If the random serial was taken, nothing was committed, and Prepare picks another.

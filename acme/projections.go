@@ -112,18 +112,21 @@ type DeactivateAuthz struct {
 // With Old set, it resumes an order whose attempt with that serial has failed, and replaces the serial. In both cases the account
 // and all authorizations must be valid at Now.
 type OrderProcessing struct {
-	ID      string
-	Account string
-	CSR     []byte
-	Serial  string
-	Old     string
-	Now     time.Time
+	ID       string
+	Account  string
+	CSR      []byte
+	Serial   string
+	Old      string
+	Now      time.Time
+	Authzs   []string
+	Deadline time.Time // after it, the server never issues for this order
 }
 
 // OrderValid commits with the certificate: processing → valid, for this serial only.
 type OrderValid struct {
-	ID     string
-	Serial string
+	ID       string
+	Serial   string
+	Deadline time.Time // as in OrderProcessing
 }
 
 // OrderInvalid fails an order that is processing with this serial or, if Serial is "", one that is ready.

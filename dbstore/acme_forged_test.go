@@ -250,6 +250,79 @@ func TestACMEWithdrawalsOutlastOldRows(t *testing.T) {
 	expect.Equal(t, "the withdrawals after that of the authorization has expired", r.withdrawals(), 2)
 }
 
+// finalize commits the two steps of an order's certificate with an entry, and then other projections.
+func (r *forgeryRoom) finalize(o acme.Order, then ...audit.Projection) error {
+	steps := []audit.Projection{
+		acme.OrderProcessing{ID: o.ID, Account: o.Account, Serial: o.ID, Now: r.now, Authzs: o.Authzs, Deadline: o.Expires},
+		acme.OrderValid{ID: o.ID, Serial: o.ID, Deadline: o.Expires},
+	}
+	_, err := r.led.Append(r.t.Context(), audit.Event(audit.OpConfig, nil), append(steps, then...)...)
+	return err
+}
+
+func TestACMEOrderThatIsPutBackStaysUsed(t *testing.T) {
+	r := newForgeryRoom(t, true)
+	_, a := r.provedOrder(r.account().ID, "a.lab")
+
+	// They fill one group of receipts, and leave some in the head row. The first has the latest deadline.
+	orders := make([]acme.Order, 35)
+	for i := range orders {
+		p := r.newOrder(a.Account, []acme.Authz{a})
+		p.Order.Expires = p.Order.Expires.Add(-time.Duration(i) * time.Minute)
+		r.write(nil, p)
+		orders[i] = p.Order
+	}
+	putBack := r.keep("acme_order")
+
+	for _, o := range orders {
+		expect.ErrorIs(t, "a finalization that fails at its end", r.finalize(o, acme.RevokeBinding{ID: "none"}), audit.ErrConflict)
+		r.succeed(r.finalize(o))
+	}
+	r.write(nil, acme.PurgeOrders{Now: orders[0].Expires.Add(24 * time.Hour)})
+	r.wantDamaged()
+
+	putBack()
+	r.sql("DELETE FROM receipts")
+	for range 2 {
+		for _, o := range orders {
+			expect.Error(t, "a second finalization", r.finalize(o), "was used before")
+		}
+		r.wantDamaged("receipts")
+		r.restart()
+	}
+
+	// The node now deletes the same row, so the table is as it should be.
+	r.write(nil, acme.PurgeOrders{Now: orders[0].Expires.Add(25 * time.Hour)})
+	r.wantDamaged()
+}
+
+func TestACMEWithdrawalsHoldOnAnotherNodeAtOnce(t *testing.T) {
+	first := newProtectedNode(t, nodeSecret)
+	if !first.store.Shared() {
+		t.Skip("SQLite has one node")
+	}
+	roomOf := func(n *protectedNode) *forgeryRoom {
+		return &forgeryRoom{acmeFixture: &acmeFixture{t: t, store: n.store, led: n.ledger, now: time.Now()}, raw: n.outsider}
+	}
+	here := roomOf(first)
+	there := roomOf(first.peer())
+
+	ofEndedAccount, _ := here.provedOrder(here.account().ID, "a.lab")
+	ofEndedAuthz, a := here.provedOrder(here.account().ID, "b.lab")
+	untouched, _ := here.provedOrder(a.Account, "c.lab")
+	putBack := here.keep("acme_account", "acme_authz", "acme_order")
+
+	here.write(nil, acme.DeactivateAccount{ID: ofEndedAccount.Account})
+	there.wantAccount(ofEndedAccount.Account, acme.Deactivated)
+	here.write(nil, acme.DeactivateAuthz{ID: a.ID, Account: a.Account, Now: here.now})
+	here.succeed(here.finalize(untouched))
+
+	putBack()
+	expect.Error(t, "the order of an ended account", there.finalize(ofEndedAccount), "has ended")
+	expect.Error(t, "the order of an ended authorization", there.finalize(ofEndedAuthz), "has ended")
+	expect.Error(t, "the order that has a certificate", there.finalize(untouched), "was used before")
+}
+
 func (r *forgeryRoom) withdrawals() (n int) {
 	r.succeed(r.store.DB().Protected().One(r.t.Context(), []any{&n}, "SELECT count(*) FROM acme_withdrawal"))
 	return n
@@ -345,6 +418,13 @@ func TestACMEBindingsAreProtected(t *testing.T) {
 	r.succeed(err)
 	expect.Equal(t, "the secret", string(b.Key), "secret")
 	r.wantDamaged("acme_binding")
+
+	listed, err := r.store.ACME().ACMEBindings(t.Context(), acme.Cursor{}, 10)
+	r.succeed(err)
+	expect.Equal(t, "the number of keys", len(listed), 3)
+	for _, b := range listed {
+		expect.Equal(t, "whether the key "+b.ID+" is listed as expired", !b.Expires.After(r.now), b.ID == "lost")
+	}
 }
 
 func TestACMEAdoption(t *testing.T) {

@@ -28,7 +28,7 @@
 //   - The database's own copy of a protected table is a mirror without secrets. It serves searches, exports and the verifier, and is what
 //     remains if the secret is lost. [Store.Damaged] compares it with the log.
 //   - A table that grows with each certificate or order would not fit into memory. Its rows have a MAC, called a tag (package dbkey), and
-//     what withdraws one of them is in a protected table.
+//     what withdraws one of them is in a protected table. One that allows something a single time leaves a receipt; see [Once].
 //   - Putting back the head row with its log is a rollback. The intent journal shows that, and so does the node's mark (package
 //     protection), which also keeps the protection from being removed.
 //

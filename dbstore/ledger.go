@@ -156,10 +156,11 @@ func (t *Tx) Item(fn func() error) error {
 
 	waiting, applied := len(t.openings), len(t.applied)
 	changes := len(t.protected.changes)
-	lastDecision := t.protected.head.LastDecision
+	state := t.protected.head.State
+
 	ferr := fn()
 	if ferr != nil {
-		t.protected.head.LastDecision = lastDecision
+		t.protected.head.State = state
 		t.openings, t.applied = t.openings[:waiting], t.applied[:applied]
 		if err := t.undoChanges(changes); err != nil {
 			return unavailable(err)

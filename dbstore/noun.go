@@ -124,7 +124,7 @@ func ledgerNoun() Noun {
 
 	return Noun{
 		Writers:   writers,
-		Protected: []Table{{Name: "setting", Redact: redactSetting}, {Name: "ledger_recovery"}},
+		Protected: []Table{{Name: "setting", Redact: redactSetting}, {Name: "ledger_recovery"}, {Name: "receipts"}},
 		Checks: []TableCheck{
 			{Table: "archive_stretch", Intact: stretchesIntact},
 			{Table: "archive_key", Intact: archiveKeysIntact},

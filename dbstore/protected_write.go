@@ -30,6 +30,8 @@ type protectedTx struct {
 	changes []replica.Change
 	logged  int // how many of them are in the log
 
+	newReceipts bool // the stored head row lacks some
+
 	adopts bool // see [beginAdoption]
 }
 
@@ -142,6 +144,7 @@ func (t *Tx) writeHead() error {
 		if err := t.logChanges(); err != nil {
 			return err
 		}
+		t.protected.newReceipts = false
 		authenticated = t.s.db.protector.secret.Authenticate(int64(head.size), t.protected.nodes, head.State)
 	}
 
@@ -158,7 +161,7 @@ func (t *Tx) finishProtected() error {
 	switch {
 	case t.protected.adopts:
 		return t.adopt()
-	case t.protected.logged < len(t.protected.changes): // they have no entry
+	case t.protected.logged < len(t.protected.changes), t.protected.newReceipts: // they have no entry
 		return t.writeHead()
 	}
 	return nil

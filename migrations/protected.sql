@@ -12,6 +12,13 @@ CREATE TABLE ledger_recovery (
   leaf INTEGER NOT NULL PRIMARY KEY
 );
 
+CREATE TABLE receipts (
+  until BIGINT NOT NULL,
+  last BLOB NOT NULL,
+  list BLOB NOT NULL,
+  PRIMARY KEY (until, last)
+);
+
 CREATE TABLE roster (
   id INTEGER NOT NULL PRIMARY KEY CHECK (id = 1),
   quorum SMALLINT NOT NULL

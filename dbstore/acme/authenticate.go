@@ -33,6 +33,19 @@ func (s *Reader) withdrawalsOfAccounts(ctx context.Context, key *dbkey.Key, rows
 	for _, r := range rows {
 		subjects = append(subjects, ofAccount+r.ID, ofKey+r.ID)
 	}
+	known, err := s.withdrawalsOf(ctx, subjects...)
+	if err != nil {
+		return nil, err
+	}
+
+	// A row that differs from what this node knows is either forged, or has just been changed by another node.
+	differs := func(r accountRow) bool { return r.Status != known.statusOf(&r) || known.replacedKeyOf(&r) }
+	if !slices.ContainsFunc(rows, differs) {
+		return known, nil
+	}
+	if err := s.db.Protected().Refresh(ctx); err != nil {
+		return nil, err
+	}
 	return s.withdrawalsOf(ctx, subjects...)
 }
 

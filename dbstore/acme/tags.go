@@ -84,12 +84,14 @@ func (r *orderRow) tag(key *dbkey.Key) []byte {
 		r.NotBefore, r.NotAfter, r.Replaces)
 }
 
-// proof covers the CSR that a resumed order is issued for, and the serial. "Ready" needs none, because finalization reads the
-// authorizations themselves.
+// proof covers the CSR that a resumed order is issued for, and the serial. "Ready" has the proof of "pending", because finalization
+// reads the authorizations themselves.
 func (r *orderRow) proof(key *dbkey.Key) []byte {
-	unfinalized := r.isOpen() && r.Serial == ""
-	if unfinalized || r.Status == string(acme.Invalid) {
+	if r.Status == string(acme.Invalid) {
 		return nil
+	}
+	if r.isOpen() {
+		return key.Tag("acme order open", r.ID, r.Serial)
 	}
 	return key.Tag("acme order state", r.ID, r.Status, r.Serial, string(r.CSR))
 }

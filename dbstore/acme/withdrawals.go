@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 
@@ -91,6 +92,26 @@ func (w writer) withdrawAuthz(t *dbstore.Tx, p acme.DeactivateAuthz) error {
 	return t.Put(setWithdrawal, ofAllAuthzs+p.Account, strconv.FormatInt(micros(p.Now), 10), micros(p.Until))
 }
 
+// checkNotWithdrawn refuses an order whose account or authorization another node has only just ended; see [Reader.withdrawalsOf].
+func checkNotWithdrawn(t *dbstore.Tx, p acme.OrderProcessing) error {
+	if t.RowKey() == nil || !t.Postgres() {
+		return nil
+	}
+
+	subjects := []any{ofAccount + p.Account}
+	for _, id := range p.Authzs {
+		subjects = append(subjects, authzSubject(p.Account, id))
+	}
+
+	var ended string
+	return t.Require([]any{&ended}, func(found bool) error {
+		if found {
+			return fmt.Errorf("%w: %s has ended", audit.ErrConflict, ended)
+		}
+		return nil
+	}, "SELECT subject FROM acme_withdrawal WHERE subject IN "+placeholders(len(subjects)), subjects...)
+}
+
 // currentEra returns the era of new authorizations.
 func (w writer) currentEra(t *dbstore.Tx) (string, error) {
 	if t.RowKey() == nil {
@@ -122,7 +143,10 @@ func (w withdrawals) scan(rows *sql.Rows) error {
 	return nil
 }
 
-// withdrawalsOf looks subjects up in the protected table.
+// withdrawalsOf looks subjects up in the protected table, as this node knows it.
+//
+// Asking the database for news would double the reads of an order, and gain little: an honest one shows a withdrawal in the row itself,
+// and a dishonest one can hold news back. Issuance looks again, under the ledger's lock.
 func (s *Reader) withdrawalsOf(ctx context.Context, subjects ...string) (withdrawals, error) {
 	args := make([]any, len(subjects))
 	for i, subject := range subjects {
@@ -131,7 +155,7 @@ func (s *Reader) withdrawalsOf(ctx context.Context, subjects ...string) (withdra
 
 	found := withdrawals{}
 	query := "SELECT subject, value FROM acme_withdrawal WHERE subject IN " + placeholders(len(args))
-	err := s.db.Protected().Each(ctx, found.scan, query, args...)
+	err := s.db.Protected().AsKnown().Each(ctx, found.scan, query, args...)
 	return found, err
 }
 

@@ -68,7 +68,16 @@ func challengeProcessing(t *dbstore.Tx, p acme.ChallengeProcessing) error {
 		p.ID, p.Authz, p.Authz, micros(p.Now), p.Authz)
 }
 
+// certificateOf keeps an older copy of an order's row from giving a second certificate.
+func certificateOf(order string, deadline time.Time) dbstore.Once {
+	return dbstore.Once{Kind: "ACME order", ID: order, Until: deadline}
+}
+
 func orderValid(t *dbstore.Tx, p acme.OrderValid) error {
+	if err := certificateOf(p.ID, p.Deadline).Use(t); err != nil {
+		return err
+	}
+
 	next := orderRow{ID: p.ID, Status: string(acme.Issued.Order.To), Serial: p.Serial}
 	return t.Swap("UPDATE acme_order SET "+set(acme.Issued.Order)+", csr = NULL, proof = ? WHERE id = ? AND serial = ? AND "+
 		in(acme.Issued.Order), next.proof(t.RowKey()), p.ID, p.Serial)
@@ -197,6 +206,7 @@ func insertOrder(t *dbstore.Tx, o acme.Order) error {
 		ID:          o.ID,
 		Account:     o.Account,
 		Provisioner: o.Provisioner,
+		Status:      string(o.Status),
 		Names:       column.JoinNames(o.Names),
 		Authzs:      strings.Join(o.Authzs, ","),
 		Created:     micros(o.Created),
@@ -208,10 +218,10 @@ func insertOrder(t *dbstore.Tx, o acme.Order) error {
 	}
 
 	return t.Swap(`INSERT INTO acme_order (id, account, provisioner, status, names, authzs, created, expires, profile, not_before,
-		not_after, replaces, serial, error, tag)
-		SELECT ?, id, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, '', '', ? FROM acme_account WHERE id = ? AND status = 'valid'`,
-		r.ID, r.Provisioner, string(o.Status), r.Names, r.Authzs, r.Created, r.Expires, r.Profile, r.NotBefore, r.NotAfter, r.Replaces,
-		r.tag(t.RowKey()), r.Account)
+		not_after, replaces, serial, error, tag, proof)
+		SELECT ?, id, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, '', '', ?, ? FROM acme_account WHERE id = ? AND status = 'valid'`,
+		r.ID, r.Provisioner, r.Status, r.Names, r.Authzs, r.Created, r.Expires, r.Profile, r.NotBefore, r.NotAfter, r.Replaces,
+		r.tag(t.RowKey()), r.proof(t.RowKey()), r.Account)
 }
 
 // createAloneAuthz stores an authorization that no order asked for.
@@ -278,6 +288,9 @@ func purgeOrders(t *dbstore.Tx, p acme.PurgeOrders) error {
 		return err
 	}
 	if err := t.Put("DELETE FROM acme_withdrawal WHERE expires > 0 AND expires < ?", micros(p.Now)); err != nil {
+		return err
+	}
+	if err := dbstore.DeleteReceipts(t, p.Now); err != nil {
 		return err
 	}
 
@@ -402,6 +415,13 @@ const entitled = ` AND EXISTS (SELECT 1 FROM acme_account c WHERE c.id = acme_or
 		WHERE oa.order_id = acme_order.id AND (a.status <> 'valid' OR a.expires <= ? OR a.account <> acme_order.account))`
 
 func orderProcessing(t *dbstore.Tx, p acme.OrderProcessing) error {
+	if err := certificateOf(p.ID, p.Deadline).CheckUnused(t); err != nil {
+		return err
+	}
+	if err := checkNotWithdrawn(t, p); err != nil {
+		return err
+	}
+
 	now := micros(p.Now)
 	next := orderRow{ID: p.ID, Status: string(acme.Finalized.Order.To), Serial: p.Serial, CSR: p.CSR}
 	proof := next.proof(t.RowKey())

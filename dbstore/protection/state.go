@@ -53,8 +53,14 @@ func (p Position) MayFollow(earlier Position) bool {
 	return p == earlier || p.Next > earlier.Next
 }
 
-// State says which records of the log give the protected tables.
+// State is what the head row has besides the ledger.
 type State struct {
+	Log
+	Receipts Receipts // the newest, which are not in the log yet
+}
+
+// Log says which records of the log give the protected tables.
+type Log struct {
 	Position
 	First      uint64   // the records from this one on begin with empty tables
 	FirstChain [32]byte // the chain before it
@@ -136,7 +142,8 @@ func (s *Secret) WrappingKey() *dbkey.Key {
 
 // Authenticate returns the ID of the secret, the state, and a MAC over that and the ledger's head. The head commits to all entries.
 func (s *Secret) Authenticate(size int64, nodes []byte, state State) []byte {
-	body, _ := binary.Append(bytes.Clone(s.id), binary.BigEndian, &state) // it fails only for types without a fixed size
+	body, _ := binary.Append(bytes.Clone(s.id), binary.BigEndian, &state.Log) // it fails only for types without a fixed size
+	body = state.Receipts.appendTo(body)
 	return append(body, s.key.Tag("head", size, nodes, body)...)
 }
 
@@ -146,7 +153,8 @@ func (s *Secret) Open(h Head) (State, error) {
 	if len(h.Protection) == 0 {
 		return state, nil
 	}
-	if len(h.Protection) != dbkey.TagSize+binary.Size(&state)+dbkey.TagSize {
+	endOfLog := dbkey.TagSize + binary.Size(&state.Log)
+	if len(h.Protection) < endOfLog+dbkey.TagSize {
 		return state, ErrForged
 	}
 	if s == nil || !bytes.HasPrefix(h.Protection, s.id) {
@@ -158,6 +166,7 @@ func (s *Secret) Open(h Head) (State, error) {
 		return state, ErrForged
 	}
 
-	_, err := binary.Decode(body[len(s.id):], binary.BigEndian, &state)
+	state.Receipts = decodeReceipts(body[endOfLog:])
+	_, err := binary.Decode(body[len(s.id):endOfLog], binary.BigEndian, &state.Log)
 	return state, err
 }

@@ -23,7 +23,10 @@ func TestWhichPositionMayFollow(t *testing.T) {
 
 func FuzzOnlyTheWrittenHeadOpens(f *testing.F) {
 	secret := protection.NewSecret([]byte("secret"))
-	state := protection.State{Position: protection.Position{Generation: 1, Next: 4}}
+	state := protection.State{
+		Log:      protection.Log{Position: protection.Position{Generation: 1, Next: 4}},
+		Receipts: protection.Receipts{List: "8 bytes.", Until: 5},
+	}
 	written := protection.Head{Size: 1, Nodes: []byte("root")}
 	written.Protection = secret.Authenticate(written.Size, written.Nodes, state)
 

@@ -187,10 +187,12 @@ func (r *ledgerRig) order(ctx context.Context, ledger *audit.Ledger, account, ho
 	serial := newSerial()
 	text := hex.EncodeToString(serial)
 	const csrSize = 250
-	processing := acme.OrderProcessing{ID: order.ID, Account: account, CSR: r.pattern.DER[:csrSize], Serial: text, Now: now}
+	processing := acme.OrderProcessing{
+		ID: order.ID, Account: account, CSR: r.pattern.DER[:csrSize], Serial: text, Now: now, Authzs: order.Authzs, Deadline: order.Expires,
+	}
 	r.certificate(ctx, ledger, serial, host, ca.Projections{
 		Intent: []audit.Projection{processing},
-		Done:   []audit.Projection{acme.OrderValid{ID: order.ID, Serial: text}},
+		Done:   []audit.Projection{acme.OrderValid{ID: order.ID, Serial: text, Deadline: order.Expires}},
 	})
 	return nil
 }

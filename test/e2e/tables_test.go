@@ -420,7 +420,7 @@ func (c *exposedCA) expectNamedByVerify(damaged []string) {
 // expectNamedByStatus takes the log in place of the status from a server that gives none any more.
 func (c *exposedCA) expectNamedByStatus(missing []string) {
 	var said string
-	deadline := time.Now().Add(await.Patience / 2) // before await.Until gives up, which cannot say what is missing
+	deadline := time.Now().Add(time.Minute) // as the manual promises
 	await.Until(c.t, "status names the tables", func() bool {
 		last := c.hasEnded() || time.Now().After(deadline)
 		var status api.Status
@@ -435,6 +435,6 @@ func (c *exposedCA) expectNamedByStatus(missing []string) {
 	})
 
 	if len(missing) > 0 {
-		c.t.Errorf("status does not name %v:\n%s", missing, program.Tail(said, 3000))
+		c.t.Errorf("after a minute, status does not name %v:\n%s", missing, program.Tail(said, 3000))
 	}
 }

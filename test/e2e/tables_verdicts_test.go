@@ -113,6 +113,7 @@ var verdicts = map[string]verdict{
 	"officer":             isProtected,
 	"policy":              isProtected,
 	"proposal":            isProtected,
+	"receipts":            isProtected.emptyHere(),
 	"revocation":          isProtected,
 	"roster":              isProtected,
 	"roster_change":       isProtected,
@@ -131,7 +132,7 @@ var verdicts = map[string]verdict{
 	"acme_authz": isTagged.except("An order whose authorization is missing cannot be finalized.", deleting).
 		comparedWith("acme_withdrawal", puttingBack),
 	"acme_challenge":      isTagged.mayLoseRows("A challenge that is missing or pending again proves nothing."),
-	"acme_order":          isTagged.mayLoseRows("An order is finalized only while its account and its authorizations are valid."),
+	"acme_order":          isTagged.mayLoseRows("An order is finalized once, and only while its account and its authorizations are valid."),
 	"api_request":         isTagged.mayLoseRows("A repeated request without its row is authorized as a new one."),
 	"archive_stretch":     isTagged.emptyHere().triedAlone(),
 	"certificate":         isTagged,

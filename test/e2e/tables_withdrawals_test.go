@@ -79,6 +79,7 @@ func (c *exposedCA) grantAll() {
 	grant("short token", c.grantShortToken)
 	grant("invitation", c.grantInvitation)
 	grant("ACME authorization", c.grantAuthorization)
+	grant("ACME order", c.grantOrder)
 	grant("session", c.grantSession)
 	grant("person", c.grantPerson)
 	grant("signing key", c.grantSigningKey)
@@ -152,6 +153,14 @@ func (c *exposedCA) grantAuthorization(string) access {
 		use:      func() error { return v.finalize(order) },
 		withdraw: func() { c.check(v.acme.RevokeAuthorization(c.t.Context(), order.AuthzURLs[0])) },
 	}
+}
+
+// grantOrder makes an order that is ready, and that its first certificate uses up.
+func (c *exposedCA) grantOrder(string) access {
+	v := c.equipped(acmeAccount[0], c.desk)
+	order := must1(v.acme.AuthorizeOrder(c.t.Context(), acme.DomainIDs(v.host)))
+	use := func() error { return v.finalize(order) }
+	return access{use, func() { c.check(use()) }}
 }
 
 func (v *visit) finalize(order *acme.Order) error {
