@@ -165,6 +165,7 @@ func TestP12SiteLost(whole *testing.T) {
 	t.Step("everything holds, and both verifiers agree", func() {
 		b.Start()
 		b.holds(b.KMS)
+		b.ExpectProtected()
 		report := b.AuditVerify()
 		expect.Equal(t, "recoveries and replacements", []int{report.Recovered, report.Replaced}, []int{1, 1})
 		b.provesEntry(b.ledger, "Checkpoint key "+b.AuditorArgs[len(b.AuditorArgs)-1])
@@ -232,6 +233,7 @@ func TestP12RecoverPostgresFromBucket(t *testing.T) {
 	}
 	for _, n := range b.nodes {
 		b.holds(n)
+		n.ExpectProtected()
 	}
 }
 
@@ -337,6 +339,7 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 		b.Start()
 		b.Command(0, "key", "enable", "issuing", "--reason", "it was not stolen")
 		b.AwaitRevoked(lost.Serial)
+		b.ExpectProtected()
 		b.AuditVerify()
 	})
 }

@@ -49,5 +49,6 @@ func TestDumpIsPutBack(t *testing.T) {
 		t.Error("a certificate that the dump has is revoked")
 	}
 	issue("after.example.lab")
+	s.ExpectProtected()
 	s.AuditVerify()
 }

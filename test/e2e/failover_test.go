@@ -100,5 +100,6 @@ func TestFailoverLosesEntries(t *testing.T) {
 	if _, err := s.Issue(s.Client(), s.Token(), "after.example.lab"); err != nil {
 		t.Error(err)
 	}
+	s.ExpectProtected()
 	expect.Equal(t, "recoveries in the ledger", s.AuditVerify().Recovered, 1)
 }

@@ -135,6 +135,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 		// Its key is known to be stolen later: the certificate itself says what the database has lost.
 		c.Run(0, "cert", "revoke", stolen, "--reason", "keyCompromise")
 		s.CheckReconciled()
+		s.ExpectProtected()
 		expect.Equal(t, "recoveries in the ledger", s.Settled().Recovered, 1)
 
 		// the workers sign smaller trees again

@@ -208,6 +208,7 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	p.replace(2, "far", "abcd", "--warrant", request)
 	p.replace(4, "far", ledger, "--warrant", p.withOtherKey(request))
 	t.Log(p.replace(0, "far", ledger, "--warrant", request))
+	p.ExpectProtected()
 	if rep := p.AuditVerify(); rep.Ledger != ledger || rep.Replaced != 1 || rep.Signed != rep.Size {
 		t.Errorf("after the replacement: %+v", rep)
 	}

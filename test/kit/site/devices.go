@@ -212,13 +212,13 @@ func (p *OnDevices) Act(args ...string) string {
 	return shown.ID
 }
 
-// VerifyAll checks the tokens, and the ledger with both verifiers.
+// VerifyAll checks the tokens, the tables, and the ledger with both verifiers.
 func (p *OnDevices) VerifyAll() {
 	p.T.Helper()
 	if out := p.Run(0, "hsm", "verify"); strings.Contains(out, "not up") {
 		p.T.Errorf("hsm verify:\n%s", out)
 	}
-	program.Must(p.T, nil, p.Bin, "audit", "verify", "--config", p.Config)
+	expectProtected(p.T, p.Bin, "--config", p.Config)
 	export := filepath.Join(p.Dir, "export")
 	program.Must(p.T, nil, p.Bin, "audit", "export", "--config", p.Config, "--out", export)
 	program.VerifyExport(p.T, 0, "--signatures", export)

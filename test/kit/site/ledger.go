@@ -91,6 +91,27 @@ func (s *Site) AuditVerify() verify.Report {
 	return rep
 }
 
+// ExpectProtected checks that the node's secret protects the database, and that no table is damaged.
+func (s *Site) ExpectProtected() {
+	s.T.Helper()
+	expectProtected(s.T, program.Chancery, "--dir", s.Dir, "--config", s.OverlayFile)
+}
+
+func expectProtected(t testing.TB, chancery string, node ...string) {
+	t.Helper()
+
+	out := program.Must(t, nil, chancery, append([]string{"audit", "verify", "--json"}, node...)...)
+	var report struct {
+		TablesChecked bool `json:"tables_checked"`
+	}
+	if err := json.Unmarshal([]byte(out), &report); err != nil {
+		t.Fatalf("audit verify: %v\n%s", err, out)
+	}
+	if !report.TablesChecked {
+		t.Error("audit verify has not checked the tables, want a protected database")
+	}
+}
+
 // Settled is auditVerify at a moment when no intent is open. A running server signs CRLs and proves its keys at any time.
 func (s *Site) Settled() (rep verify.Report) {
 	s.T.Helper()

@@ -51,12 +51,14 @@ func auditVerifyCommand() *cobra.Command {
 			if err := checkWorkerJournals(cfg); err != nil {
 				return err
 			}
-			if !asJSON && !hasCheckedTables(c.Context(), cfg, st) {
+
+			checked := hasCheckedTables(c.Context(), cfg, st)
+			if !asJSON && !checked {
 				fmt.Fprintln(c.ErrOrStderr(), "note: the rows that grant access were not checked, because that needs the database secret")
 			}
 
 			if asJSON {
-				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(rep)
+				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(verifiedDatabase{Report: rep, TablesChecked: checked})
 			}
 
 			fmt.Fprintf(c.OutOrStdout(), `ledger       %s
@@ -233,4 +235,10 @@ func openWitness(path string) (*file, error) {
 	}
 
 	return &file{io.NewSectionReader(f, 0, st.Size()), f}, nil
+}
+
+// verifiedDatabase is what audit verify prints with --json.
+type verifiedDatabase struct {
+	verify.Report
+	TablesChecked bool `json:"tables_checked"`
 }
