@@ -375,6 +375,7 @@ func TestP12RecoverFromManifestAndLists(t *testing.T) {
 	b.Start()
 	b.AwaitRevoked(later.Serial)
 	b.holds(b.KMS)
+	b.ExpectProtected()
 }
 
 // History that is lost for good must not take the replacement of HSMs away.

@@ -70,7 +70,8 @@ func checkedSecret(what string, read hsmconfig.Secret) ([]byte, error) {
 		return nil, exit.Errorf(exit.Config, "%s: %w", what, err)
 	}
 
-	text = strings.TrimSpace(text)
+	// A variable that was filled from a file can begin with that file's byte order mark.
+	text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
 	if len(text) < minSecretLength {
 		return nil, exit.Errorf(exit.Config, "%s: it needs at least %d random characters on one line; make one with: openssl rand -hex 32",
 			what, minSecretLength)

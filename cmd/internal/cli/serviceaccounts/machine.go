@@ -233,7 +233,7 @@ func machineCfsslKey() *cobra.Command {
 		Use: "cfssl-key --token-file FILE", Short: "Print the cfssl auth key for an API token", Args: command.NoArgs,
 		Example: "  chancery service-account cfssl-key --token-file ci.token",
 		Long: "Write it into auth_keys of cfssl's configuration (type standard). The server accepts it if its configuration has\n" +
-			"cfssl_auth: true. Unlike the token, the key could be derived by anyone who can read the server's database.",
+			"cfssl_auth: true. If the server has no database secret, anyone who can read its database can derive the key.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			b, err := command.ReadFile(file)
 			if err != nil {
