@@ -296,16 +296,24 @@ func TestACMEOrderThatIsPutBackStaysUsed(t *testing.T) {
 	r.wantDamaged()
 }
 
+func TestACMEOrderFromBeforeTheUpgradeStaysUsed(t *testing.T) {
+	r := newForgeryRoom(t, false)
+	o, _ := r.provedOrder(r.account().ID, "a.lab")
+	r.succeed(r.finalize(o))
+	r.upgrade()
+
+	r.sql("UPDATE acme_order SET status = 'ready', serial = ''")
+	_, err := r.uncached().ACMEOrder(t.Context(), o.ID)
+	expect.Error(t, "an order that was made ready again", err, "acme_order")
+}
+
 func TestACMEWithdrawalsHoldOnAnotherNodeAtOnce(t *testing.T) {
 	first := newProtectedNode(t, nodeSecret)
 	if !first.store.Shared() {
 		t.Skip("SQLite has one node")
 	}
-	roomOf := func(n *protectedNode) *forgeryRoom {
-		return &forgeryRoom{acmeFixture: &acmeFixture{t: t, store: n.store, led: n.ledger, now: time.Now()}, raw: n.outsider}
-	}
-	here := roomOf(first)
-	there := roomOf(first.peer())
+	here := first.acmeRoom()
+	there := first.peer().acmeRoom()
 
 	ofEndedAccount, _ := here.provedOrder(here.account().ID, "a.lab")
 	ofEndedAuthz, a := here.provedOrder(here.account().ID, "b.lab")

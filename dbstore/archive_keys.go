@@ -121,11 +121,14 @@ func wrapArchiveKeys(t *Tx) error {
 	}
 
 	wrapping := t.s.db.wrappingKey
-	previous := t.s.db.protector.previous.WrappingKey()
+	previous := t.s.db.protector.salvaged.secret.WrappingKey()
 	for _, k := range all {
 		key, state := k.unwrap(wrapping)
 		if state == archive.KeyLocked {
 			key, state = k.unwrap(previous)
+		}
+		if state == archive.KeyLocked && t.s.db.protector.salvaged.strict {
+			return NotAdopted("archive_key")
 		}
 		if key == noKey && state == archive.KeyKnown {
 			continue

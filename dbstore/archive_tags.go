@@ -40,14 +40,17 @@ func stretchesIntact(ctx context.Context, snap *DB) (bool, error) {
 	return intact, err
 }
 
-func tagStretches(t *Tx) error {
-	tags := map[int64][]byte{}
-	if err := eachStretchRow(t.ctx, t.eachStored, func(r stretchRow) { tags[r.begins] = r.tagUnder(t.RowKey()) }); err != nil {
+func tagStretches(t *Tx, previous *dbkey.Key) error {
+	var all []stretchRow
+	if err := eachStretchRow(t.ctx, t.eachStored, func(r stretchRow) { all = append(all, r) }); err != nil {
 		return err
 	}
 
-	for begins, tag := range tags {
-		if err := t.Put("UPDATE archive_stretch SET tag = ? WHERE begins = ?", tag, begins); err != nil {
+	for _, r := range all {
+		if previous != nil && !hmac.Equal(r.tag, r.tagUnder(previous)) {
+			return NotAdopted("archive_stretch")
+		}
+		if err := t.Put("UPDATE archive_stretch SET tag = ? WHERE begins = ?", r.tagUnder(t.RowKey()), r.begins); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"database/sql"
 	"errors"
 
+	"golang.org/x/mod/sumdb/tlog"
+
 	"chancery/audit"
 	"chancery/dbstore/dbkey"
 )
@@ -29,8 +31,7 @@ func (r *decisionRow) tagUnder(key *dbkey.Key) []byte {
 }
 
 // linkDecision returns the row of the next decision record, and makes it the end of the list.
-func (t *Tx) linkDecision(index int64, leaf, data []byte) decisionRow {
-	hash := audit.LeafHash(leaf)
+func (t *Tx) linkDecision(index int64, hash tlog.Hash, data []byte) decisionRow {
 	r := decisionRow{index: index, previous: t.protected.head.LastDecision, leafHash: hash[:], data: data}
 	if t.protected.head.Protected() {
 		r.tag = r.tagUnder(t.RowKey())
@@ -41,7 +42,7 @@ func (t *Tx) linkDecision(index int64, leaf, data []byte) decisionRow {
 
 // putDecisionRecord overwrites a row that somebody has put in its way, because a caller would take audit.ErrExists for "done already".
 func putDecisionRecord(t *Tx, p audit.PutDecisionRecord, at *audit.StoredLeaf) error {
-	r := t.linkDecision(int64(at.Index), at.Bytes, p.Rows)
+	r := t.linkDecision(int64(at.Index), audit.LeafHash(at.Bytes), p.Rows)
 	return t.Put(`INSERT INTO ledger_lasting (idx, previous, leaf_hash, data, tag) VALUES (?, ?, ?, ?, ?) ON CONFLICT (idx) DO UPDATE
 		SET previous = excluded.previous, leaf_hash = excluded.leaf_hash, data = excluded.data, tag = excluded.tag`,
 		r.index, r.previous, r.leafHash, r.data, r.tag)
@@ -139,27 +140,39 @@ func decisionsIntact(ctx context.Context, snap *DB) (bool, error) {
 	return intact && reached == snap.lastDecision, err
 }
 
-// tagDecisions links and tags the rows as they are. One outside the ledger is deleted, since no later record could follow it.
-func tagDecisions(t *Tx) error {
+// tagDecisions links and tags the rows. One outside the ledger is deleted, since no later record could follow it.
+func tagDecisions(t *Tx, previous *dbkey.Key) error {
 	if _, err := t.Exec("DELETE FROM ledger_lasting WHERE idx < 1 OR idx >= ?", int64(t.protected.head.size)); err != nil {
 		return err
 	}
 
 	var all []decisionRow
 	err := t.eachStored(t.ctx, func(rows *sql.Rows) error {
-		var index int64
-		var leaf, data []byte
-		if err := rows.Scan(&index, &leaf, &data); err != nil {
+		var old decisionRow
+		var leaf []byte
+		if err := old.scan(rows, &leaf); err != nil {
 			return err
 		}
 
-		r := t.linkDecision(index, leaf, data)
+		hash := audit.LeafHash(leaf)
+		if previous != nil {
+			isNext := old.previous == t.protected.head.LastDecision
+			if !isNext || !hmac.Equal(old.tag, old.tagUnder(previous)) {
+				return NotAdopted("ledger_lasting")
+			}
+			copy(hash[:], old.leafHash)
+		}
+
+		r := t.linkDecision(old.index, hash, old.data)
 		r.data = nil // together they may not fit into memory
 		all = append(all, r)
 		return nil
-	}, "SELECT k.idx, l.leaf, k.data FROM ledger_lasting k LEFT JOIN ledger_leaf l ON l.idx = k.idx ORDER BY k.idx")
+	}, "SELECT "+decisionColumns+", l.leaf FROM ledger_lasting k LEFT JOIN ledger_leaf l ON l.idx = k.idx ORDER BY k.idx")
 	if err != nil {
 		return err
+	}
+	if previous != nil && t.protected.head.LastDecision != t.s.db.protector.salvaged.head.LastDecision {
+		return NotAdopted("ledger_lasting")
 	}
 
 	const update = "UPDATE ledger_lasting SET previous = ?, leaf_hash = ?, tag = ? WHERE idx = ?"

@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"chancery/audit"
+	"chancery/dbstore/dbkey"
 )
 
 // Noun is what a package below this one tells the core: how its projections are stored, and what it keeps in memory.
@@ -15,9 +16,12 @@ type Noun struct {
 	Protected []Table
 	// Checks cover the larger tables, whose rows the noun authenticates with [Tx.RowKey].
 	Checks []TableCheck
-	// Adopt may be nil. It tags the existing rows when a database is taken as it is, which can happen more than once. Its statements
-	// run on the database's own tables.
+	// Adopt may be nil. It fills the protected tables from the others when a database is taken as it is, which can happen more than once.
+	// Its statements run on the database's own tables.
 	Adopt func(*Tx) error
+	// Tag may be nil. It tags the existing rows after that, and after a change of the secret. In the latter case it gets the previous key,
+	// and returns [NotAdopted] unless that vouches for the very values that it tags.
+	Tag func(t *Tx, previous *dbkey.Key) error
 
 	// Caches lists all that the noun keeps in memory. They are emptied after a projection whose effect is not declared.
 	Caches []Cache
@@ -130,18 +134,18 @@ func ledgerNoun() Noun {
 			{Table: "archive_key", Intact: archiveKeysIntact},
 			{Table: "ledger_lasting", Intact: decisionsIntact},
 		},
-		Adopt: adoptLedger,
+		Tag: tagLedger,
 	}
 }
 
-func adoptLedger(t *Tx) error {
-	if err := tagStretches(t); err != nil {
+func tagLedger(t *Tx, previous *dbkey.Key) error {
+	if err := tagStretches(t, previous); err != nil {
 		return err
 	}
 	if err := wrapArchiveKeys(t); err != nil {
 		return err
 	}
-	return tagDecisions(t)
+	return tagDecisions(t, previous)
 }
 
 // declared is what all nouns of a store have declared. It does not change once the store is open.

@@ -39,8 +39,7 @@ type protector struct {
 	working   *follower
 	committed *follower
 
-	salvaged map[string]rowsByKey // by table; see [Store.Salvage]
-	previous *protection.Secret   // from which they were salvaged
+	salvaged salvage
 
 	asItIs atomic.Bool
 	unsure atomic.Bool // a commit may have happened that the readers' copy lacks

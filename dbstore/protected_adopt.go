@@ -6,17 +6,17 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"chancery/audit"
-	"chancery/dbstore/dbkey"
 	"chancery/dbstore/protection"
 	"chancery/dbstore/replica"
 )
 
 // protectionMigration is the one that a node must know to write to a protected database.
-const protectionMigration = 250
+const protectionMigration = 261
 
 // ErrNodesLackSecret means that other running nodes could not use a protected database.
 var ErrNodesLackSecret = errors.New("other running nodes are of an older version, or lack this node's database secret")
@@ -37,7 +37,15 @@ func (t *Tx) protectEmpty() error {
 
 func (t *Tx) newEpoch() {
 	p := t.s.db.protector
-	t.protected.head.State = protection.NewEpoch(p.marked)
+
+	// Other nodes may have seen a later epoch than this one's mark.
+	replaced := p.marked
+	if p.salvaged.head.Generation > replaced.Generation {
+		replaced = p.salvaged.head.Position
+	}
+
+	t.protected.head.State = protection.NewEpoch(replaced)
+	t.protected.head.Receipts = p.salvaged.head.Receipts
 	t.protected.head.key = p.secret.EpochKey(t.protected.head.Position)
 }
 
@@ -140,12 +148,17 @@ func (t *Tx) adopt() error {
 	t.newEpoch()
 	t.protected.head.Adopted = time.Now().Unix()
 
+	previous := t.s.db.protector.salvaged.previousKey()
 	for _, noun := range t.s.declared.nouns {
-		if noun.Adopt == nil {
-			continue
+		if noun.Adopt != nil && previous == nil {
+			if err := noun.Adopt(t); err != nil {
+				return err
+			}
 		}
-		if err := noun.Adopt(t); err != nil {
-			return err
+		if noun.Tag != nil {
+			if err := noun.Tag(t, previous); err != nil {
+				return err
+			}
 		}
 	}
 
@@ -160,18 +173,22 @@ func (t *Tx) adopt() error {
 
 // adoptTable adds the rows of a table to the records, and removes their secrets from it.
 func (t *Tx) adoptTable(table *replica.Layout, all *records) error {
-	salvaged := t.s.db.protector.salvaged[table.Name]
+	salvaged := &t.s.db.protector.salvaged
+	unseen := maps.Clone(salvaged.rows[table.Name])
+	var foreign int
 	var redactions []replica.Change
 
 	err := eachRowOf(t.ctx, t.eachStored, table, func(row []any) {
-		if table.Redact != nil {
-			if redacted := table.Redacted(row); !replica.Equal(row, redacted) {
-				redactions = append(redactions, replica.Change{Table: table, Old: row, New: redacted})
-			}
+		if redacted := table.Redacted(row); !replica.Equal(row, redacted) {
+			redactions = append(redactions, replica.Change{Table: table, Old: row, New: redacted})
+		}
 
-			if whole := salvaged[identify(table, row)]; replica.Equal(row, table.Redacted(whole)) {
-				row = whole
-			}
+		id := identify(table, row)
+		if whole := unseen[id]; replica.Equal(row, table.Redacted(whole)) {
+			row = whole
+			delete(unseen, id)
+		} else {
+			foreign++
 		}
 		all.add(replica.Change{Table: table, New: row})
 	})
@@ -179,50 +196,15 @@ func (t *Tx) adoptTable(table *replica.Layout, all *records) error {
 		return err
 	}
 
+	differs := foreign > 0 || len(unseen) > 0
+	if differs && salvaged.strict {
+		return NotAdopted(table.Name)
+	}
+
 	for _, c := range redactions {
 		if err := c.Run(t.putStored); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// rowsByKey has whole rows under the result of [identify].
-type rowsByKey map[string][]any
-
-func identify(table *replica.Layout, row []any) string {
-	return string(dbkey.AppendValues(nil, table.KeyOf(row)))
-}
-
-// Salvage reads the secrets of rows from a log that [Protection.AsItIs] disregards, so that [Store.Adopt] keeps those of unchanged rows.
-// Rows that are secret as a whole, which are the server's own keys, are generated again.
-func (s *Store) Salvage(ctx context.Context, secret []byte) error {
-	schema := s.db.protector.schema
-	found := map[string]rowsByKey{}
-	for _, table := range schema {
-		found[table.Name] = rowsByKey{}
-	}
-
-	earlier := newProtector()
-	earlier.secret = protection.NewSecret(secret)
-	err := s.db.Snapshot(ctx, func(snap *DB) error {
-		seen, err := earlier.sight(ctx, snap)
-		if err != nil {
-			return err
-		}
-
-		return eachChange(ctx, snap.Each, schema, seen.Start(), seen, func(c replica.Change) error {
-			if c.Table.Redact != nil && c.New != nil {
-				found[c.Table.Name][identify(c.Table, c.New)] = c.New
-			}
-			return nil
-		})
-	})
-	if err != nil {
-		return err
-	}
-
-	s.db.protector.salvaged = found
-	s.db.protector.previous = earlier.secret
 	return nil
 }

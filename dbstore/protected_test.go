@@ -352,6 +352,57 @@ func TestNewSecretKeepsHashesOnlyWithThePreviousOne(t *testing.T) {
 	}
 }
 
+// beginChangeOfSecret starts the node with another secret, and salvages its rows.
+func (n *protectedNode) beginChangeOfSecret() {
+	n.with = dbstore.Protection{Secret: []byte("the next secret"), AsItIs: true}
+	n.must(n.start())
+	n.must(n.store.SalvageStrictly(n.t.Context(), nodeSecret))
+}
+
+func (n *protectedNode) acmeRoom() *forgeryRoom {
+	return &forgeryRoom{acmeFixture: &acmeFixture{t: n.t, store: n.store, led: n.ledger, now: time.Now()}, raw: n.outsider}
+}
+
+func TestChangeOfSecretTakesNoLateWrite(t *testing.T) {
+	for table, statement := range map[string]string{
+		"machine":        "DELETE FROM machine",
+		"setting":        "INSERT INTO setting (name, value) VALUES ('mine', 'x')",
+		"acme_authz":     "UPDATE acme_authz SET name = 'dns:bank.lab'",
+		"ledger_head":    "UPDATE ledger_head SET protection = NULL",
+		"ledger_lasting": "INSERT INTO ledger_lasting (idx, data) VALUES (1, 'x')",
+		"api_request":    "INSERT INTO api_request (key, body, issuer, serial, created, intent) VALUES ('k', 'b', 'i', 's', 1, 1)",
+	} {
+		n := newProtectedNode(t, nodeSecret)
+		room := n.acmeRoom()
+		room.provedOrder(room.account().ID, "a.lab")
+
+		n.beginChangeOfSecret()
+		n.tamper(statement)
+		expect.Error(t, "Adopt after "+statement, n.store.Adopt(t.Context(), n.ledger, "a new secret"), "written to the table "+table)
+		n.stop()
+	}
+}
+
+func TestChangeOfSecretOnANewMachine(t *testing.T) {
+	old := newProtectedNode(t, nodeSecret)
+	room := old.acmeRoom()
+	order, _ := room.provedOrder(room.account().ID, "a.lab")
+	putBack := room.keep("acme_order")
+	old.must(room.finalize(order))
+	putBack()
+	old.stop()
+
+	fresh := old.another("new", nil)
+	fresh.beginChangeOfSecret()
+	fresh.must(fresh.store.Adopt(t.Context(), fresh.ledger, "a new secret"))
+	fresh.stop()
+
+	old.with.Secret = fresh.with.Secret
+	old.must(old.start())
+	old.expectDamaged()
+	expect.Error(t, "an order that was used under the previous secret", old.acmeRoom().finalize(order), "was used before")
+}
+
 func TestProtectedTablesAreThoseOfTheMigrations(t *testing.T) {
 	n := newProtectedNode(t, nodeSecret)
 	schema, err := n.store.ProtectedSchema()

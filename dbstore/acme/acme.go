@@ -59,7 +59,8 @@ func Noun(c Cache) dbstore.Noun {
 			{Name: "acme_withdrawal"},
 		},
 		Checks: checks(),
-		Adopt:  w.adopt,
+		Adopt:  adopt,
+		Tag:    w.tagAll,
 		Writers: []dbstore.Writer{
 			dbstore.Write(w.createAccount).Forgets(func(p acme.CreateAccount) { c.thumbprints.Add(p.Account.Thumbprint) }),
 			dbstore.Write(updateContact).Forgets(func(p acme.UpdateContact) { c.accounts.Forget(p.ID) }),

@@ -3,53 +3,69 @@ package acme
 import (
 	"database/sql"
 	"fmt"
-	"math"
 	"strconv"
 	"time"
 
 	"chancery/dbstore"
+	"chancery/dbstore/dbkey"
 )
 
-// adopt tags all accounts, and the orders and authorizations that have not expired. The others can be millions, and give nothing.
-func (w writer) adopt(t *dbstore.Tx) error {
+func adopt(t *dbstore.Tx) error {
+	if err := noteUntagged(t, time.Now()); err != nil {
+		return fmt.Errorf("looking for expired orders: %w", err)
+	}
+	if err := reconcileWithdrawals(t); err != nil {
+		return fmt.Errorf("adopting what ACME has withdrawn: %w", err)
+	}
+	return nil
+}
+
+// tagAll tags all accounts, and the orders and authorizations that had not expired when they were adopted. The others can be millions,
+// and give nothing.
+func (w writer) tagAll(t *dbstore.Tx, previous *dbkey.Key) error {
 	t.AfterCommit(func() {
 		w.cache.orders.Clear()
 		w.cache.accounts.Clear()
 		w.cache.withdrawals.Clear()
 	})
 
-	until, err := noteUntagged(t, time.Now())
-	if err != nil {
-		return fmt.Errorf("looking for expired orders: %w", err)
+	noted := withdrawals{}
+	if err := t.Each(noted.scan, "SELECT subject, value FROM acme_withdrawal WHERE subject IN (?, ?)", ofEra, ofUntagged); err != nil {
+		return err
 	}
-	if err := reconcileWithdrawals(t); err != nil {
-		return fmt.Errorf("adopting what ACME has withdrawn: %w", err)
+	until := noted.untaggedUntil()
+
+	believed := func(r taggedRow) bool {
+		if authz, isAuthz := r.(*authzRow); isAuthz && previous != nil {
+			return isAuthenticAuthz(previous, authz, noted)
+		}
+		return isAuthentic(previous, r)
 	}
 
-	if err := tagRows[accountRow](t, "TRUE"); err != nil {
+	if err := tagRows[accountRow](t, believed, "TRUE"); err != nil {
 		return err
 	}
-	if err := tagRows[orderRow](t, taggedOrders, until); err != nil {
+	if err := tagRows[orderRow](t, believed, taggedOrders, until); err != nil {
 		return err
 	}
-	if err := tagRows[authzRow](t, taggedAuthzs, until); err != nil {
+	if err := tagRows[authzRow](t, believed, taggedAuthzs, until); err != nil {
 		return err
 	}
-	return tagRows[challengeRow](t, taggedChallenges, until)
+	return tagRows[challengeRow](t, believed, taggedChallenges, until)
 }
 
-// noteUntagged records and returns the expiry up to which rows get no tag.
-func noteUntagged(t *dbstore.Tx, now time.Time) (int64, error) {
+// noteUntagged records the expiry up to which rows get no tag.
+func noteUntagged(t *dbstore.Tx, now time.Time) error {
 	var latest sql.NullInt64
 	if err := t.Row([]any{&latest}, `SELECT max(expires) FROM
 		(SELECT expires FROM acme_order UNION ALL SELECT expires FROM acme_authz) AS x WHERE expires <= ?`, micros(now)); err != nil {
-		return 0, err
+		return err
 	}
 
 	if !latest.Valid {
-		return math.MinInt64, t.Put("DELETE FROM acme_withdrawal WHERE subject = ?", ofUntagged)
+		return t.Put("DELETE FROM acme_withdrawal WHERE subject = ?", ofUntagged)
 	}
-	return latest.Int64, t.Put(setWithdrawal, ofUntagged, strconv.FormatInt(latest.Int64, 10), 0)
+	return t.Put(setWithdrawal, ofUntagged, strconv.FormatInt(latest.Int64, 10), 0)
 }
 
 // reconcileWithdrawals makes the rows and the withdrawals agree. What has ended by either stays so, and an account whose row has a
@@ -81,8 +97,8 @@ func reconcileWithdrawals(t *dbstore.Tx) error {
 // adoptPage is how many rows are held in memory.
 const adoptPage = 1000
 
-// tagRows vouches for the rows that a condition selects, as they are.
-func tagRows[R any, P rowPointer[R]](t *dbstore.Tx, where string, args ...any) error {
+// tagRows vouches for the rows that a condition selects.
+func tagRows[R any, P rowPointer[R]](t *dbstore.Tx, believed func(taggedRow) bool, where string, args ...any) error {
 	key := t.RowKey()
 	table := P(new(R)).TableName()
 	query := selectFrom(P(new(R))) + "WHERE r.id >= ? AND " + where + " ORDER BY r.id LIMIT " + strconv.Itoa(adoptPage)
@@ -100,6 +116,10 @@ func tagRows[R any, P rowPointer[R]](t *dbstore.Tx, where string, args ...any) e
 		}
 
 		for _, r := range page {
+			if !believed(r) {
+				return dbstore.NotAdopted(table)
+			}
+
 			from, _, _ = r.stored()
 			if err := t.Put("UPDATE "+table+" SET tag = ?, proof = ? WHERE id = ?", r.tag(key), r.proof(key), from); err != nil {
 				return fmt.Errorf("tagging %s: %w", table, err)

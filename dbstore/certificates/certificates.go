@@ -31,6 +31,7 @@ func Noun(c Cache) dbstore.Noun {
 		Protected: protectedTables,
 		Checks:    tableChecks(),
 		Adopt:     adopt,
+		Tag:       tagAll,
 		Caches:    []dbstore.Cache{c.blocked},
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(reserveSerial).KeepsCache(),

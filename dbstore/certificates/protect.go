@@ -7,6 +7,7 @@ import (
 
 	"chancery/audit"
 	"chancery/dbstore"
+	"chancery/dbstore/dbkey"
 	"chancery/dbstore/internal/tagged"
 )
 
@@ -71,12 +72,12 @@ func adopt(t *dbstore.Tx) error {
 	if err := adoptCRLs(t); err != nil {
 		return err
 	}
-	if err := adoptRevokedKeys(t); err != nil {
-		return err
-	}
+	return adoptRevokedKeys(t)
+}
 
+func tagAll(t *dbstore.Tx, previous *dbkey.Key) error {
 	for _, table := range []tagged.Table{certificateTable, serialTable, foreignTable, requestTable} {
-		if err := table.Adopt(t); err != nil {
+		if err := table.TagAll(t, previous); err != nil {
 			return err
 		}
 	}

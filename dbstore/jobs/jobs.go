@@ -19,7 +19,7 @@ var table = tagged.Table{Name: "jobs", Columns: "kind, job_key, payload"}
 // Noun declares the projections that this package stores.
 func Noun() dbstore.Noun {
 	return dbstore.Noun{
-		Adopt:  table.Adopt,
+		Tag:    table.TagAll,
 		Checks: []dbstore.TableCheck{table.Check()},
 		Writers: []dbstore.Writer{
 			dbstore.Write(putJob).KeepsCache(),

@@ -28,7 +28,7 @@ func Noun() dbstore.Noun {
 			{Name: "signing_check"},
 		},
 		Checks: []dbstore.TableCheck{signatureTable.Check()},
-		Adopt:  signatureTable.Adopt,
+		Tag:    signatureTable.TagAll,
 		Writers: []dbstore.Writer{
 			dbstore.WriteAt(beginSignature).KeepsCache(),
 			dbstore.WriteAt(putSignature).KeepsCache(),

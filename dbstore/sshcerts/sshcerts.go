@@ -24,7 +24,8 @@ func Noun() dbstore.Noun {
 		},
 		Protected: []dbstore.Table{{Name: "ssh_revocation"}},
 		Checks:    []dbstore.TableCheck{{Table: table, Intact: allAuthentic}},
-		Adopt:     adopt,
+		Adopt:     adoptRevocations,
+		Tag:       tagCertificates,
 	}
 }
 

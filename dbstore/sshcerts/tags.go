@@ -3,7 +3,6 @@ package sshcerts
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"math"
 
 	"chancery/dbstore"
@@ -85,18 +84,8 @@ func allAuthentic(ctx context.Context, snap *dbstore.DB) (bool, error) {
 // adoptPage is how many rows an adoption holds in memory.
 const adoptPage = 1000
 
-func adopt(t *dbstore.Tx) error {
-	if err := adoptRevocations(t); err != nil {
-		return fmt.Errorf("adopting the revocations of SSH: %w", err)
-	}
-	if err := tagCertificates(t); err != nil {
-		return fmt.Errorf("adopting SSH certificates: %w", err)
-	}
-	return nil
-}
-
 // tagCertificates tags the expired ones too, because a renewal follows its line back through them.
-func tagCertificates(t *dbstore.Tx) error {
+func tagCertificates(t *dbstore.Tx, previous *dbkey.Key) error {
 	key := t.RowKey()
 	for after := int64(math.MinInt64); ; {
 		var page rowList
@@ -105,6 +94,10 @@ func tagCertificates(t *dbstore.Tx) error {
 		}
 
 		for _, r := range page {
+			if !r.isAuthentic(previous) {
+				return dbstore.NotAdopted(table)
+			}
+
 			after = r.serial
 			if err := t.Put("UPDATE ssh_certificate SET tag = ? WHERE serial = ?", key.Tag(tagLabel, r.values()...), r.serial); err != nil {
 				return err

@@ -107,22 +107,21 @@ func AdoptRows(ctx context.Context, cfg *config.Config, o Options, reason string
 
 // salvageIntact reads the secrets of the rows, unless the previous secret shows that somebody else has written to the database.
 func (s *storage) salvageIntact(ctx context.Context, previous []byte) error {
-	if err := s.db.Salvage(ctx, previous); err != nil {
-		return exit.Errorf(exit.Config,
-			"the previous secret is wrong, or has been replaced already; nothing was changed in the database: %w", err)
-	}
-
 	marked, err := protection.ReadMark(s.cfg.MarkFile())
 	if err != nil {
 		return err
 	}
 	damaged, err := s.db.DamagedSnapshot(ctx, previous, marked)
+	if errors.Is(err, protection.ErrOtherSecret) {
+		return exit.Errorf(exit.Config,
+			"the previous secret is wrong, or has been replaced already; nothing was changed in the database: %w", err)
+	}
 	if err != nil {
 		return err
 	}
 	if len(damaged) > 0 {
 		return exit.Errorf(exit.Verify, "somebody else has written to these tables of the database: %s. Put the previous secret back, "+
-			"and run chancery audit repair first", strings.Join(damaged, ", "))
+			"and run chancery audit repair first; see %s", strings.Join(damaged, ", "), health.ProtectionPage)
 	}
-	return nil
+	return s.db.SalvageStrictly(ctx, previous)
 }

@@ -49,15 +49,15 @@ func emptyAsNull(values []any) []any {
 	return out
 }
 
-// scanValues scans the first column into first, and returns the others.
-func scanValues(rows *sql.Rows, first any) ([]any, error) {
+// scanValues scans the first columns into first, and returns the others.
+func scanValues(rows *sql.Rows, first ...any) ([]any, error) {
 	names, err := rows.Columns()
 	if err != nil {
 		return nil, err
 	}
 
-	values := make([]any, len(names)-1)
-	dest := append(make([]any, 0, len(names)), first)
+	values := make([]any, len(names)-len(first))
+	dest := append(make([]any, 0, len(names)), first...)
 	for i := range values {
 		dest = append(dest, &values[i])
 	}
@@ -86,27 +86,33 @@ func (tb Table) Check() dbstore.TableCheck {
 // pageSize is how many rows are adopted at a time.
 const pageSize = "2000"
 
-// Adopt tags all rows as they are. It takes them in the order of the disk, because that of their keys is random.
-func (tb Table) Adopt(t *dbstore.Tx) error {
+// TagAll is a [dbstore.Noun.Tag]. It takes the rows in the order of the disk, because that of their keys is random.
+func (tb Table) TagAll(t *dbstore.Tx, previous *dbkey.Key) error {
 	adopt := tb.adoptSQLite
 	if t.Postgres() {
 		adopt = tb.adoptPostgres
 	}
 
-	if err := adopt(t); err != nil {
+	if err := adopt(t, previous); err != nil {
 		return fmt.Errorf("tagging the table %s: %w", tb.Name, err)
 	}
 	return nil
 }
 
-// tagPage returns the places of some rows, which a query selects before the table's columns, and the tags that they must get.
-func tagPage[Place any](t *dbstore.Tx, tb Table, query string, args ...any) (places []Place, tags [][]byte, err error) {
+// tagPage returns the places of some rows, which a query selects before the tag and the table's columns, and their new tags.
+func tagPage[Place any](
+	t *dbstore.Tx, tb Table, previous *dbkey.Key, query string, args ...any,
+) (places []Place, tags [][]byte, err error) {
 	key := t.RowKey()
 	err = t.Each(func(rows *sql.Rows) error {
 		var place Place
-		values, err := scanValues(rows, &place)
+		var oldTag []byte
+		values, err := scanValues(rows, &place, &oldTag)
 		if err != nil {
 			return err
+		}
+		if !tb.Authentic(previous, oldTag, values...) {
+			return dbstore.NotAdopted(tb.Name)
 		}
 
 		places = append(places, place)
@@ -116,12 +122,12 @@ func tagPage[Place any](t *dbstore.Tx, tb Table, query string, args ...any) (pla
 	return places, tags, err
 }
 
-func (tb Table) adoptSQLite(t *dbstore.Tx) error {
-	next := "SELECT rowid, " + tb.Columns + " FROM " + tb.Name + " WHERE rowid > ? ORDER BY rowid LIMIT " + pageSize
+func (tb Table) adoptSQLite(t *dbstore.Tx, previous *dbkey.Key) error {
+	next := "SELECT rowid, tag, " + tb.Columns + " FROM " + tb.Name + " WHERE rowid > ? ORDER BY rowid LIMIT " + pageSize
 	update := "UPDATE " + tb.Name + " SET tag = ? WHERE rowid = ?"
 
 	for after := int64(0); ; {
-		places, tags, err := tagPage[int64](t, tb, next, after)
+		places, tags, err := tagPage[int64](t, tb, previous, next, after)
 		if err != nil {
 			return err
 		}
@@ -139,15 +145,16 @@ func (tb Table) adoptSQLite(t *dbstore.Tx) error {
 }
 
 // adoptPostgres reads with a cursor, which does not see the versions of rows that the updates make.
-func (tb Table) adoptPostgres(t *dbstore.Tx) error {
+func (tb Table) adoptPostgres(t *dbstore.Tx, previous *dbkey.Key) error {
 	cursor := "adopt_" + tb.Name
 	update := "UPDATE " + tb.Name + " r SET tag = n.tag FROM unnest(?::text[], ?::bytea[]) AS n (place, tag) WHERE r.ctid = n.place::tid"
-	if _, err := t.Exec("DECLARE " + cursor + " NO SCROLL CURSOR FOR SELECT ctid::text, " + tb.Columns + " FROM " + tb.Name); err != nil {
+	declare := "DECLARE " + cursor + " NO SCROLL CURSOR FOR SELECT ctid::text, tag, " + tb.Columns + " FROM " + tb.Name
+	if _, err := t.Exec(declare); err != nil {
 		return err
 	}
 
 	for {
-		places, tags, err := tagPage[string](t, tb, "FETCH "+pageSize+" FROM "+cursor)
+		places, tags, err := tagPage[string](t, tb, previous, "FETCH "+pageSize+" FROM "+cursor)
 		if err != nil {
 			return err
 		}
