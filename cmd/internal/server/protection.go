@@ -27,10 +27,17 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 	}
 
 	// A node without its secret stops, because the journals' disk may only not be mounted.
-	_, err = s.db.ProtectionBy(ctx, s.secret)
+	state, err := s.db.ProtectionBy(ctx, s.secret)
 	lacksSecret := s.secret == nil && errors.Is(err, protection.ErrOtherSecret)
 	asItIs := s.asItIs || lacksSecret && s.afterDisaster && !marked.Protected()
 	isFirstSecret := !lacksSecret && (!marked.Protected() || s.journal.Base() == 0)
+
+	seemsNeverProtected := err == nil && !state.Protected() && !marked.Protected()
+	if seemsNeverProtected && !asItIs {
+		if err := s.checkIsUpgrade(ctx); err != nil {
+			return err
+		}
+	}
 
 	// Only a single node can make up its own.
 	if s.secret == nil && !s.db.Shared() && (isFirstSecret || asItIs) {
@@ -48,6 +55,25 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 		err = protection.ErrRolledBack
 	}
 	return s.withProtectionCure(err)
+}
+
+// checkIsUpgrade refuses a database without protection if the only node has no journal, which an upgraded one has. Somebody may have
+// removed the protection while the journals' disk was not mounted.
+func (s *storage) checkIsUpgrade(ctx context.Context) error {
+	mayBeNewNode := s.db.Shared() || s.afterDisaster || s.dev
+	if mayBeNewNode || s.journal.Base() > 0 {
+		return nil
+	}
+
+	head, err := s.db.Head(ctx)
+	if err != nil {
+		return err
+	}
+	if head.Size == 0 {
+		return nil
+	}
+	return exit.Errorf(exit.Config, "the database is not protected, and the journal %s is empty. Mount the journals' disk. If they are "+
+		"lost, and you trust the database as it is, run chancery audit adopt; see %s", s.cfg.Ledger.Journal, health.ProtectionPage)
 }
 
 func (s *storage) withProtectionCure(err error) error {

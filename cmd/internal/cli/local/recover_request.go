@@ -78,7 +78,10 @@ func (d *disaster) writeRequest(ctx context.Context) error {
 		var b strings.Builder
 		writeList(&b, "Found", slices.Concat(d.found(db, journals), hsmsInWords(working, tokens), r.lists))
 		fmt.Fprintf(&b, "\n%s%s", plan.inWords(), takeover)
-		if nothingLost := db.inPlace() && journals.local && !plan.provesLoss() && takeover == ""; nothingLost && len(d.warnings) == 0 {
+
+		hasSecret := d.foundSecret == nil && r.unchecked != withoutSecret
+		nothingLost := db.inPlace() && journals.local && hasSecret && !plan.provesLoss() && takeover == ""
+		if nothingLost && len(d.warnings) == 0 {
 			b.WriteString("\nNothing shows a loss. If the database and the journals are current, just start the server.\n" +
 				"Continue if they were put back from a copy.\n")
 		}
