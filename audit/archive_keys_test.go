@@ -61,6 +61,11 @@ func TestArchiveKeySurvivesAnErasureAndANewSecret(t *testing.T) {
 
 func TestLostSecretTakesOnlyArchivedPersonalData(t *testing.T) {
 	b := withArchivedAddresses(t)
+	expect.Equal(t, "locked under its own secret", must(b.db.HasLockedArchive(t.Context())), false)
+	b.with.Secret = []byte("second")
+	b.restart()
+	expect.Equal(t, "locked under another", must(b.db.HasLockedArchive(t.Context())), true)
+
 	b.adopt("second", "")
 	b.adopt("third", "second")
 

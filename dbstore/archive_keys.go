@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"slices"
 
 	"chancery/audit"
 	"chancery/audit/archive"
@@ -51,6 +52,12 @@ func (k storedKey) unwrap(wrapping *dbkey.Key) (archive.Key, archive.KeyState) {
 		return noKey, archive.KeyLost
 	}
 	return key, archive.KeyKnown
+}
+
+// isForeign reports whether the result of unwrap shows a row that no node of a protected database has written.
+func (k storedKey) isForeign(key archive.Key, state archive.KeyState) bool {
+	inClear := key != noKey && len(k.tag) == 0
+	return inClear || state == archive.KeyLocked
 }
 
 func (k storedKey) store(t *Tx) error {
@@ -103,13 +110,27 @@ func archiveKeysIntact(ctx context.Context, snap *DB) (bool, error) {
 	}
 
 	for _, k := range all {
-		key, state := k.unwrap(snap.wrappingKey)
-		inClear := key != noKey && len(k.tag) == 0
-		if inClear || state == archive.KeyLocked {
+		if k.isForeign(k.unwrap(snap.wrappingKey)) {
 			return false, nil
 		}
 	}
 	return true, nil
+}
+
+// HasLockedArchive reports whether this node's secret fails to decrypt the key of some archived personal data.
+func (s *Store) HasLockedArchive(ctx context.Context) (bool, error) {
+	if s.db.unprotectable {
+		return false, nil
+	}
+	all, err := storedKeys(ctx, s.db.Each)
+	if err != nil {
+		return false, err
+	}
+
+	return slices.ContainsFunc(all, func(k storedKey) bool {
+		_, state := k.unwrap(s.db.wrappingKey)
+		return state == archive.KeyLocked
+	}), nil
 }
 
 // wrapArchiveKeys encrypts all keys under this node's secret. One that it cannot read is overwritten as lost, because no erasure could
@@ -127,7 +148,7 @@ func wrapArchiveKeys(t *Tx) error {
 		if state == archive.KeyLocked {
 			key, state = k.unwrap(previous)
 		}
-		if state == archive.KeyLocked && t.s.db.protector.salvaged.strict {
+		if k.isForeign(key, state) && t.s.db.protector.salvaged.strict {
 			return NotAdopted("archive_key")
 		}
 		if key == noKey && state == archive.KeyKnown {

@@ -54,6 +54,9 @@ func (s LedgerReader) DecisionRecords(ctx context.Context, from, to uint64, fn f
 		if seen := p.newest.Load(); seen.Protected() {
 			return s.authenticDecisions(ctx, seen, int64(from), int64(to), fn)
 		}
+		if p.salvaged.strict {
+			return s.authenticDecisions(ctx, &p.salvaged.head, int64(from), int64(to), fn)
+		}
 	}
 
 	return s.db.Each(ctx, func(r *sql.Rows) error {

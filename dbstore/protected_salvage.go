@@ -16,6 +16,7 @@ type salvage struct {
 	head   sighting
 	rows   map[string]rowsByKey // by table
 	strict bool                 // see [Store.SalvageStrictly]
+	marked protection.Position
 }
 
 // rowsByKey has whole rows under the result of [identify].
@@ -33,8 +34,9 @@ func (s *Store) Salvage(ctx context.Context, secret []byte) error {
 
 // SalvageStrictly is [Store.Salvage] for a change of the secret. [Store.Adopt] then fails on any row that the previous secret does not
 // vouch for. A check beforehand would not do, because a trigger can change rows within the adoption's own transaction.
-func (s *Store) SalvageStrictly(ctx context.Context, previous []byte) error {
-	return s.salvage(ctx, salvage{secret: protection.NewSecret(previous), strict: true})
+// Call it before the ledger is opened, with the node's mark.
+func (s *Store) SalvageStrictly(ctx context.Context, previous []byte, marked protection.Position) error {
+	return s.salvage(ctx, salvage{secret: protection.NewSecret(previous), strict: true, marked: marked})
 }
 
 func (s *Store) salvage(ctx context.Context, found salvage) error {
@@ -57,7 +59,7 @@ func (s *Store) salvage(ctx context.Context, found salvage) error {
 			if !seen.Protected() {
 				return protection.ErrForged
 			}
-			if err := checkContinues(ctx, snap.Each, p.marked, seen.State); err != nil {
+			if err := checkContinues(ctx, snap.Each, found.marked, seen.State); err != nil {
 				return err
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/audit"
@@ -356,7 +357,7 @@ func TestNewSecretKeepsHashesOnlyWithThePreviousOne(t *testing.T) {
 func (n *protectedNode) beginChangeOfSecret() {
 	n.with = dbstore.Protection{Secret: []byte("the next secret"), AsItIs: true}
 	n.must(n.start())
-	n.must(n.store.SalvageStrictly(n.t.Context(), nodeSecret))
+	n.must(n.store.SalvageStrictly(n.t.Context(), nodeSecret, protection.Position{}))
 }
 
 func (n *protectedNode) acmeRoom() *forgeryRoom {
@@ -390,6 +391,14 @@ func TestChangeOfSecretOnANewMachine(t *testing.T) {
 	putBack := room.keep("acme_order")
 	old.must(room.finalize(order))
 	putBack()
+
+	// They are more than an adoption reads at once.
+	var accounts []audit.Projection
+	for range 1001 {
+		a := acme.Account{ID: room.id(), Thumbprint: room.id(), JWK: []byte("{}"), Status: acme.Valid}
+		accounts = append(accounts, acme.CreateAccount{Account: a})
+	}
+	room.write(nil, accounts...)
 	old.stop()
 
 	fresh := old.another("new", nil)

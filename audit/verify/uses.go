@@ -70,6 +70,10 @@ func (v *verifier) checkKeptNotes(ctx context.Context, index uint64, l audit.Lea
 		}
 
 		intent, _ := l.Uint(audit.TagNotesOf)
+		if v.openings.lacksKey(intent) {
+			continue
+		}
+
 		found := false
 		err = v.src.Ledger.Openings(ctx, audit.OpeningsAt(intent), func(s audit.StoredOpenings) error {
 			found = found || s.Index == index

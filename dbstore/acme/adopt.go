@@ -101,10 +101,12 @@ const adoptPage = 1000
 func tagRows[R any, P rowPointer[R]](t *dbstore.Tx, believed func(taggedRow) bool, where string, args ...any) error {
 	key := t.RowKey()
 	table := P(new(R)).TableName()
-	query := selectFrom(P(new(R))) + "WHERE r.id >= ? AND " + where + " ORDER BY r.id LIMIT " + strconv.Itoa(adoptPage)
+	rest := " ? AND " + where + " ORDER BY r.id LIMIT " + strconv.Itoa(adoptPage)
 
-	// Each page begins with the last row of the previous one, so that the first can begin with the lowest of all IDs.
-	for from := ""; ; {
+	// The first page includes the lowest of all IDs, the empty one.
+	compare := ">="
+	for from := ""; ; compare = ">" {
+		query := selectFrom(P(new(R))) + "WHERE r.id " + compare + rest
 		var page []P
 		err := t.Each(func(rows *sql.Rows) error {
 			r := P(new(R))

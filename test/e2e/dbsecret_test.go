@@ -10,6 +10,7 @@ import (
 	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
+	"chancery/test/kit/rawdb"
 	"chancery/test/kit/site"
 )
 
@@ -108,6 +109,28 @@ func TestP14UnmountedJournalsStopTheStart(t *testing.T) {
 	program.Must(t, nil, "mv", folder+".disk", folder)
 	s.Start()
 	expectIssues(t, "once the disk is back", s, s.Token())
+}
+
+func TestP14UnmountedJournalsHideNoRemovedProtection(t *testing.T) {
+	t.Parallel()
+	p := site.NewOnDevices(t)
+	p.Hsm = site.PlainHSM(t, filepath.Join(p.Dir, "hsm"))
+	p.Reconfigure()
+	p.Init()
+
+	rawdb.Write(t, p.Database, func(x *rawdb.Tx) { x.Exec("UPDATE ledger_head SET protection = NULL") })
+	expect.ErrorIs(t, "removing the journals", os.RemoveAll(filepath.Join(p.Dir, "journal")), nil)
+	for range 2 {
+		s, ready := p.TryServe()
+		if ready {
+			t.Fatal("the server starts, want a refusal")
+		}
+		s.Wait(3)
+		expect.Contains(t, "the refusal", s.Log.String(), "Mount the journals' disk")
+	}
+
+	program.Must(t, nil, p.Bin, "audit", "adopt", "--config", p.Config, "--reason", "the journals are lost")
+	p.Start()
 }
 
 func TestP14NodesGetTheSecretOneAfterTheOther(t *testing.T) {

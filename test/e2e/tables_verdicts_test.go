@@ -156,7 +156,7 @@ var verdicts = map[string]verdict{
 	"acme_incident":         harmless("It lists refused ACME requests for administrators to read."),
 	"acme_order_authz":      harmless("It tells which orders to mark as ready, but finalization reads the order's own tagged list."),
 	"archive_claim":         harmless("It only chooses the node that archives next."),
-	"archive_key":           harmless("Without the right key, archived personal data is unreadable, as if it had been deleted."),
+	"archive_key":           harmless("It is encrypted, so a change makes archived personal data unreadable, as a deletion would."),
 	"archive_trace":         harmless("It points into the archive; without a row, the key of an expired certificate counts as new."),
 	"browser_key":           harmless("It reminds a person of keys that their browser has made and not saved."),
 	"console_view":          harmless("It holds saved searches, which run with the roles of the person who opens them."),

@@ -48,6 +48,9 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 	}
 
 	err = s.db.Protect(ctx, dbstore.Protection{Secret: s.secret, AsItIs: asItIs})
+	if err == nil && s.previousSecret != nil {
+		return s.salvageIntact(ctx, marked)
+	}
 
 	// Entries without a MAC must not reach the journals.
 	wasStripped := marked.Protected() && !asItIs && !s.db.Protection().Protected() && s.journal.Base() > 0

@@ -50,23 +50,23 @@ func auditRepairCommand() *cobra.Command {
 
 func auditAdoptCommand() *cobra.Command {
 	var at snapshotFlags
-	var reason, previousSource string
+	var asked server.Adoption
+	var previousSource string
 	c := &cobra.Command{
 		Use:   "adopt [--dir DIR | --config FILE] --reason TEXT [--previous-secret SOURCE]",
 		Short: "Take the database as it is, under this node's database secret",
 		Example: "  chancery audit adopt --reason \"the secret is lost\"\n" +
 			"  chancery audit adopt --reason \"a new secret\" --previous-secret file:old-secret",
-		Long: "For a database secret that is lost or must be changed. Every row then counts, no matter who wrote it, so run\n" +
-			"chancery audit verify first if you can. The audit log records the reason. Stop every server first.",
+		Long: "For a database secret that is lost or must be changed. Without --previous-secret, every row then counts, no matter\n" +
+			"who wrote it. The audit log records the reason. Stop every server first.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
-			if strings.TrimSpace(reason) == "" {
+			if strings.TrimSpace(asked.Reason) == "" {
 				return exit.Errorf(exit.Usage, "give --reason TEXT, which the audit log records")
 			}
 
-			var previous []byte
 			if c.Flags().Changed("previous-secret") {
-				if previous, err = config.ReadDatabaseSecret("--previous-secret", previousSource); err != nil {
+				if asked.Previous, err = config.ReadDatabaseSecret("--previous-secret", previousSource); err != nil {
 					return err
 				}
 			}
@@ -75,7 +75,7 @@ func auditAdoptCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			adopted, err := server.AdoptRows(c.Context(), cfg, options, reason, previous)
+			adopted, err := server.AdoptRows(c.Context(), cfg, options, asked)
 			if err != nil {
 				return err
 			}
@@ -92,8 +92,9 @@ func auditAdoptCommand() *cobra.Command {
 	}
 
 	at.flags(c)
-	c.Flags().StringVar(&reason, "reason", "", "what happened; it is recorded in the audit log")
+	c.Flags().StringVar(&asked.Reason, "reason", "", "what happened; it is recorded in the audit log")
 	c.Flags().StringVar(&previousSource, "previous-secret", "", "`SOURCE` of the secret so far: file:PATH, env:NAME or credential:NAME")
+	c.Flags().BoolVar(&asked.LosePersonalData, "lose-personal-data", false, "give up archived personal data whose secret is lost")
 	return command.NeedsNone(c, "works on a database that no server uses, with the database secret")
 }
 

@@ -162,7 +162,12 @@ func (r *replacer) read(ctx context.Context) error {
 	r.size = verified.Size
 	r.root = verified.Root
 	r.unread = unread
-	if verified.Keyless > 0 && !hasCheckedTables(ctx, r.cfg, db) {
+
+	locked, err := db.HasLockedArchive(ctx)
+	if err != nil {
+		return err
+	}
+	if locked {
 		r.unread = append(r.unread, "the personal data in the archive, because this node lacks the database secret: put it back if you can")
 	}
 
