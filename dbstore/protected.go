@@ -40,6 +40,7 @@ type protector struct {
 	committed *follower
 
 	salvaged salvage
+	news     *sharedRead // of the head row, before a protected table is read
 
 	asItIs atomic.Bool
 	unsure atomic.Bool // a commit may have happened that the readers' copy lacks
@@ -59,7 +60,7 @@ type sighting struct {
 }
 
 func newProtector() *protector {
-	p := &protector{covers: map[string]bool{}, forged: map[string]time.Time{}}
+	p := &protector{covers: map[string]bool{}, forged: map[string]time.Time{}, news: newSharedRead()}
 	p.newest.Store(&sighting{})
 	return p
 }

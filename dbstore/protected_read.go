@@ -75,7 +75,11 @@ func (r ProtectedReader) with(ctx context.Context, fn func(*DB, uint64) error) e
 	// On SQLite every commit passes through this process, so the database need not be asked.
 	wantsNews := r.db.Postgres() && !r.asKnown
 	if wantsNews || p.unsure.Load() {
-		if _, err := p.sight(ctx, r.db); err != nil {
+		err := p.news.do(ctx, func() error {
+			_, err := p.sight(ctx, r.db)
+			return err
+		})
+		if err != nil {
 			return refusedRead(err)
 		}
 	}
