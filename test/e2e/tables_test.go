@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,17 +31,13 @@ import (
 
 // TestTheDatabaseGrantsNothing tries the [verdicts], and searches dumps for secrets. Both share one CA, which takes long to set up.
 func TestTheDatabaseGrantsNothing(t *testing.T) {
-	tier.Real(t)
-	tier.WithoutRace(t)
-	t.Parallel()
-	t.Run("SQLite", func(t *testing.T) {
-		t.Parallel()
-		tryAllTables(t, "")
-	})
-	t.Run("PostgreSQL", func(t *testing.T) {
-		t.Parallel()
-		tryAllTables(t, pgcluster.New(t).Database())
-	})
+	tier.Alone(t)
+
+	// Its tier allows no parallel tests, but these two leave each other enough time.
+	var both sync.WaitGroup
+	both.Go(func() { t.Run("SQLite", func(t *testing.T) { tryAllTables(t, "") }) })
+	both.Go(func() { t.Run("PostgreSQL", func(t *testing.T) { tryAllTables(t, pgcluster.New(t).Database()) }) })
+	both.Wait()
 }
 
 func tryAllTables(whole *testing.T, database string) {
