@@ -118,6 +118,9 @@ func (d *disaster) found(db *leftDatabase, journals leftJournals) []string {
 	for _, other := range journals.others {
 		lines = append(lines, "the journals in "+other.From)
 	}
+	if d.foundSecret != nil && !d.rehearse {
+		lines = append(lines, "the database secret, which this node lacks and will get")
+	}
 	return lines
 }
 
