@@ -115,8 +115,9 @@ func TestP14UnmountedJournalsHideNoRemovedProtection(t *testing.T) {
 	t.Parallel()
 	p := site.NewOnDevices(t)
 	p.Hsm = site.PlainHSM(t, filepath.Join(p.Dir, "hsm"))
-	p.Reconfigure()
+	p.ConfigureMembers(p.Hsm.Member("one") + p.Hsm.Ceremony)
 	p.Init()
+	p.Reconfigure()
 
 	rawdb.Write(t, p.Database, func(x *rawdb.Tx) { x.Exec("UPDATE ledger_head SET protection = NULL") })
 	expect.ErrorIs(t, "removing the journals", os.RemoveAll(filepath.Join(p.Dir, "journal")), nil)

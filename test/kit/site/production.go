@@ -92,7 +92,7 @@ func (p *Production) Serve() *Site {
 func (p *Production) TryServe() (s *Site, ready bool) {
 	p.T.Helper()
 
-	s = &Site{T: p.T, Dir: p.Dir, HTTPS: p.HTTPS, HTTP: p.HTTP, Challenge: p.Challenge, Log: &program.Output{}}
+	s = &Site{T: p.T, Dir: p.Dir, DatabaseURL: p.Database, HTTPS: p.HTTPS, HTTP: p.HTTP, Challenge: p.Challenge, Log: &program.Output{}}
 	l := listenForReadiness(p.T)
 	defer l.Close()
 
