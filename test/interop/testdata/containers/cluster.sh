@@ -24,9 +24,9 @@ keep sqlite-waiting
 helm -n pki upgrade small deploy/chart -f small.yaml
 keep sqlite-serving
 
-# Values from before the signer: one image with the module, and one Secret with the PIN.
+# Values from before the signer and the database secret: one image with the module, and one Secret with the PIN.
 sed '/^signer:/d; /^  extraVolumeMounts:/d; /^  image:/d; /^  secret:/d; s/chancery:1/chancery-vendor:1/; s/ca-secrets/ca-pins/' \
-	small.yaml > alone.yaml
+	small.yaml | grep -v database-secret > alone.yaml
 helm -n pki install alone deploy/chart -f alone.yaml -f mounts.yaml --set waiting=true
 keep alone-waiting
 helm -n pki upgrade alone deploy/chart -f alone.yaml -f mounts.yaml
