@@ -78,7 +78,8 @@ deps-lane-2: deps-lane-1 $(ACTIONLINT) bin/node bin/foreign-kms bin/foreign-depl
 test-lane-1: deps-lane-1
 	@PATH="$$PATH:$(CURDIR)/bin/foreign/bin" go run ./test/tiers lane-1
 
-# The optimized release with its package, containers and tutorials; programs of others; the tests that run alone. It needs no other run.
+# The optimized release with its package, containers and tutorials; programs of others; the long tests, and those that run alone.
+# It needs no other run.
 test-lane-2: deps-lane-2
 	@PATH="$$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin:$(CURDIR)/bin/foreign-deploy/bin" go run ./test/tiers lane-2
 

@@ -25,6 +25,7 @@ import (
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
 // archiveFailpoints are where the archiver dies in turn; at "" it is killed at a random moment.
@@ -43,6 +44,7 @@ type samples struct {
 // The same load in each of several periods of 100 days, with a crash in each. CHANCERY_ORDERS sets the number of orders in all; there
 // are ten times as many uses.
 func TestArchiveLevelsOff(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 
 	periods, orders := len(archiveFailpoints), 700

@@ -215,6 +215,7 @@ func (l *life) allClientsWork() {
 
 // Officers do nothing but approve what the CA asks for, and clients never change their settings.
 func TestTwentyFiveYears(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 
 	l := newLife(t)
@@ -234,6 +235,7 @@ func TestTwentyFiveYears(t *testing.T) {
 
 // Nobody votes until everything has expired.
 func TestTwentyFiveYearsWithoutOfficers(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	l := newLife(t)
 	l.allClientsWork()

@@ -185,7 +185,7 @@ func (l *lives) endsAreAnnouncedAndCured() {
 }
 
 func TestTheLifeOfEveryThing(t *testing.T) {
-	tier.Slow(t)
+	tier.Long(t)
 	t.Parallel()
 	c := pgcluster.New(t)
 	l := &lives{past: newPast(t, c.Database(), 2, fmt.Sprintf(archiveSettings, t.TempDir()))}

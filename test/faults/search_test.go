@@ -15,7 +15,7 @@ import (
 
 // TestSearch is make faults. Without options it has a fixed seed and one deck of faults, which take about a minute.
 func TestSearch(t *testing.T) {
-	tier.Real(t)
+	tier.Long(t)
 
 	sizes := []int{1, 3}
 	if *onlyNodes > 0 {

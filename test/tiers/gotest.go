@@ -52,8 +52,11 @@ func (r *report) goTest(last tier.Name, packages []string, flags ...string) erro
 // runDeferred runs the tests that have asked for a tier, but not those that the run with the race detector includes.
 func (r *report) runDeferred(to tier.Name, packages []pkg, flags ...string) error {
 	names, waiting := r.deferred(to, packages)
-	return r.goTest(to, waiting, append(flags, "-count=1", "-run", "^("+strings.Join(names, "|")+")$")...)
+	return r.goTest(to, waiting, append(flags, "-count=1", "-run", exactly(names))...)
 }
+
+// exactly returns the pattern of -run for some tests.
+func exactly(names []string) string { return "^(" + strings.Join(names, "|") + ")$" }
 
 // deferred returns the names and packages of the tests that wait for a tier, and run without the race detector.
 func (r *report) deferred(to tier.Name, packages []pkg) (names, waiting []string) {

@@ -8,7 +8,6 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
-	"strings"
 
 	"chancery/test/kit/tier"
 )
@@ -41,19 +40,34 @@ func firstLane(r *report, packages []pkg) error {
 
 // inSecondLane reports whether the second lane runs a test.
 func inSecondLane(packages []pkg, res *result) bool {
-	runsAlone := func(p pkg) bool { return p.path == res.Package && slices.Contains(p.alone, res.Test) }
-	return res.Package == interop || slices.ContainsFunc(packages, runsAlone)
+	lists := func(p pkg) bool {
+		return p.path == res.Package && slices.Contains(slices.Concat(p.long, p.alone), res.Test)
+	}
+	return res.Package == interop || slices.ContainsFunc(packages, lists)
 }
 
-// secondLane runs test/interop, and then one by one the tests that assert a duration.
+// secondLane runs test/interop, the long tests, and then one by one the tests that assert a duration.
 func secondLane(r *report, packages []pkg) error {
 	err := errors.Join(
 		r.goTest(tier.Full, []string{interop}, "-count=1"),
+		r.runLong(packages),
 		r.runAlone(packages, false),
 		r.runAlone(packages, true))
 
 	r.printSlowest(20)
 	return errors.Join(err, r.checkLeft(func(*result) bool { return false }))
+}
+
+// runLong runs the tests that call tier.Long.
+func (r *report) runLong(packages []pkg) error {
+	var names, waiting []string
+	for _, p := range packages {
+		if len(p.long) > 0 {
+			names = append(names, p.long...)
+			waiting = append(waiting, p.path)
+		}
+	}
+	return r.goTest(tier.Lengthy, waiting, "-count=1", "-run", exactly(names))
 }
 
 // runAlone runs the tests that call tier.Alone, in the packages that share state or in the others. The former have the race detector.
@@ -66,7 +80,7 @@ func (r *report) runAlone(packages []pkg, sharingState bool) error {
 		}
 	}
 
-	flags := []string{"-count=1", "-p=1", "-parallel=1", "-run", "^(" + strings.Join(names, "|") + ")$"}
+	flags := []string{"-count=1", "-p=1", "-parallel=1", "-run", exactly(names)}
 	if sharingState {
 		flags = append(flags, "-race")
 	}

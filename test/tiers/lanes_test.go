@@ -10,10 +10,11 @@ import (
 )
 
 func TestEveryTestRunsInALane(t *testing.T) {
-	packages := []pkg{{path: "p", alone: []string{"TestTimed"}}}
+	packages := []pkg{{path: "p", long: []string{"TestStory"}, alone: []string{"TestTimed"}}}
 	r := &report{results: []*result{
 		{Package: "p", Test: "TestDone", Passed: true},
 		{Package: "p", Test: "TestTimed", Deferred: tier.Solitary},
+		{Package: "p", Test: "TestStory", Deferred: tier.Lengthy},
 		{Package: interop, Test: "TestClients", Deferred: tier.Full},
 	}}
 	elsewhere := func(res *result) bool { return inSecondLane(packages, res) }
@@ -31,9 +32,9 @@ func TestTestsThatRunAloneAreFound(t *testing.T) {
 	const source = "func TestA(t *testing.T) {\n\ttier.Alone(t)\n}\n\nfunc TestB(t *testing.T) {\n\ttier.Slow(t)\n}\n" +
 		"func FuzzC(f *testing.F) {\n\ttier.Alone(f)\n}\n"
 
-	names, err := testsAlone(fstest.MapFS{"a_test.go": {Data: []byte(source)}})
+	names, err := testsCalling(fstest.MapFS{"a_test.go": {Data: []byte(source)}}, "Alone")
 	if err != nil || !slices.Equal(names, []string{"TestA", "FuzzC"}) {
-		t.Errorf("testsAlone = %v, %v; want [TestA FuzzC]", names, err)
+		t.Errorf("testsCalling = %v, %v; want [TestA FuzzC]", names, err)
 	}
 }
 

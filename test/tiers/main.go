@@ -3,7 +3,7 @@
 //	tiers quick [packages]   the quick tier; results are cached. Without packages it takes those that git shows as changed
 //	tiers test               the quick tier and the journeys
 //	tiers lane-1             what the last "tiers test" left of our own tests, then the race detector
-//	tiers lane-2             test/interop, then the tests that must run alone
+//	tiers lane-2             test/interop, the long tests, then the tests that must run alone
 //
 // The second lane needs no run before it, so that the two can run side by side on two machines.
 //

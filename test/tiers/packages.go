@@ -19,6 +19,7 @@ type pkg struct {
 	path        string
 	imports     []string // those of its tests too
 	sharesState bool     // so its tests run with the race detector
+	long        []string // its tests that call tier.Long
 	alone       []string // its tests that call tier.Alone
 }
 
@@ -47,7 +48,10 @@ func listPackages(patterns []string) ([]pkg, error) {
 		name := words[1]
 		p := pkg{path: words[0], imports: words[2:]}
 		dir := strings.TrimPrefix(p.path, module)
-		if p.alone, err = testsAlone(os.DirFS(dir)); err != nil {
+		if p.long, err = testsCalling(os.DirFS(dir), "Long"); err != nil {
+			return nil, err
+		}
+		if p.alone, err = testsCalling(os.DirFS(dir), "Alone"); err != nil {
 			return nil, err
 		}
 
@@ -100,12 +104,11 @@ func sharesState(dir fs.FS) (found bool, err error) {
 	return found, err
 }
 
-// callsAlone matches a test or a fuzz target whose first statement is tier.Alone. The first lane fails for one that calls it in
-// another way.
-var callsAlone = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(\w+ \*testing\.[TF]\) \{\n\ttier\.Alone\(`)
+// testsCalling returns the names of a folder's tests and fuzz targets whose first statement calls a function of package tier. The first
+// lane fails for one that asks for the second in another way.
+func testsCalling(dir fs.FS, function string) (names []string, err error) {
+	calls := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(\w+ \*testing\.[TF]\) \{\n\ttier\.` + function + `\(`)
 
-// testsAlone returns the names of a folder's tests that must run alone.
-func testsAlone(dir fs.FS) (names []string, err error) {
 	files, err := fs.Glob(dir, "*_test.go")
 	if err != nil {
 		return nil, err
@@ -116,7 +119,7 @@ func testsAlone(dir fs.FS) (names []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, match := range callsAlone.FindAllSubmatch(text, -1) {
+		for _, match := range calls.FindAllSubmatch(text, -1) {
 			names = append(names, string(match[1]))
 		}
 	}

@@ -29,7 +29,7 @@ var layout string
 // TestBrowserAxe checks the layout of each page at every width in both languages. axe sees each page twice: light at 1280 px,
 // and dark at 390 px with the menu open. Language, colours and width are independent, so two runs show what eight would.
 func TestBrowserAxe(t *testing.T) {
-	tier.WithoutRace(t)
+	tier.Long(t)
 
 	browser := browse.Chromium(t)
 	f, base := serveFilled(t)

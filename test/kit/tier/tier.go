@@ -1,8 +1,9 @@
-// Package tier decides when a test runs. Every test belongs to one of four tiers:
+// Package tier decides when a test runs. Every test belongs to one of five tiers:
 //
 //   - quick, unless it says otherwise: it needs nothing but Go;
 //   - journey ([Journey]): a main path on SoftHSM, PostgreSQL, certbot, OpenSSL or Chromium, run by make test;
 //   - full ([Real], [Slow]): any other test on real parts, run by the first lane of make test-all, or in test/interop by the second;
+//   - long ([Long]): it takes minutes, for which the first lane has no room, so the second runs it;
 //   - alone ([Alone]): it asserts a duration, so the second lane runs it last, with nothing beside it.
 //
 // A test that is met in an earlier tier skips itself with a message that names its own, and test/tiers runs it there.
@@ -28,10 +29,11 @@ const (
 	Quick    Name = "quick"
 	Journeys Name = "journey"
 	Full     Name = "full"
+	Lengthy  Name = "long"
 	Solitary Name = "alone"
 )
 
-var order = []Name{Quick, Journeys, Full, Solitary}
+var order = []Name{Quick, Journeys, Full, Lengthy, Solitary}
 
 // Variable is the environment variable that names the last tier to run.
 const Variable = "CHANCERY_TIER"
@@ -76,6 +78,12 @@ func Journey(t testing.TB) {
 	t.Helper()
 	declared.Store(topLevel(t), Journeys)
 	enter(t, Journeys)
+}
+
+// Long is the first statement of a test that takes minutes. It runs without the race detector.
+func Long(t testing.TB) {
+	t.Helper()
+	enter(t, Lengthy)
 }
 
 // Alone is the first statement of a test that asserts a duration. Such a test does not call t.Parallel.
