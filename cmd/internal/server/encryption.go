@@ -16,10 +16,20 @@ import (
 )
 
 func (s *openCA) newSealing() *kms.Service {
-	return kms.New(kms.Config{Cluster: s.hsm, Ledger: s.ledger, Entries: s.db.Searched(), Events: s.db.Events, Storage: s.db.Encryption(),
-		Decisions: s.db,
-		Policies:  s.policies.InForce, Recipients: s.hsm.Backups.Recipients, Recoveries: s.db.Recoveries, Dev: s.dev, Now: time.Now,
-		OlderNodes: s.db.OlderNodes})
+	return kms.New(kms.Config{
+		Cluster:    s.hsm,
+		Ledger:     s.ledger,
+		Entries:    s.db.Searched(),
+		Events:     s.db.Events,
+		Storage:    s.db.Encryption(),
+		Decisions:  s.db,
+		Policies:   s.policies.InForce,
+		Recipients: s.hsm.Backups.Recipients,
+		Recoveries: s.db.Recoveries,
+		Dev:        s.dev,
+		Now:        time.Now,
+		OlderNodes: s.db.OlderNodes,
+	})
 }
 
 // protectsData says why data may still depend on a key, or returns "".

@@ -37,9 +37,10 @@ func (w *tableWatch) runProtected(ctx context.Context) error {
 	return w.run(ctx, &w.protected, w.db.DamagedProtected, rest)
 }
 
-// runTagged reads the large tables at every third sweep, and with at most a fiftieth of a core.
+// runTagged reads the large tables with at most a fiftieth of a core. It passes over two sweeps of three while these are frequent.
 func (w *tableWatch) runTagged(ctx context.Context) error {
-	rest := func(took time.Duration) time.Duration { return max(3*w.every, 50*took) }
+	usual := min(3*w.every, 30*time.Second)
+	rest := func(took time.Duration) time.Duration { return max(usual, 50*took) }
 	return w.run(ctx, &w.tagged, w.db.DamagedTagged, rest)
 }
 
