@@ -27,7 +27,12 @@ type Protection struct {
 	Secret []byte // empty: this node has none, and cannot use a protected database
 	// AsItIs disregards the database's protection, which the first entry then removes or [Store.Adopt] replaces.
 	AsItIs bool
+	// Required refuses a database that has a ledger and no protection, with [ErrUnprotected].
+	Required bool
 }
+
+// ErrUnprotected means that a database lacks the protection that [Protection.Required] demands.
+var ErrUnprotected = errors.New("the database is not protected")
 
 // protector is what a store knows of the protection. A snapshot has none.
 type protector struct {
@@ -78,7 +83,19 @@ func (s *Store) ProtectedSchema() (replica.Schema, error) {
 
 // Protect loads the protected tables. It is called once, before anything is read. A database without a ledger is protected at once;
 // any other that is not protected yet stays so until [Store.Adopt]. Errors wrap [protection.ErrOtherSecret] or audit.ErrTampered.
-func (s *Store) Protect(ctx context.Context, with Protection) (err error) {
+func (s *Store) Protect(ctx context.Context, with Protection) error {
+	if err := s.loadProtected(ctx, with); err != nil {
+		return err
+	}
+
+	// A store that has once seen a protected head row accepts no other, so nobody can change this answer afterwards.
+	if with.Required && !s.Protection().Protected() {
+		return ErrUnprotected
+	}
+	return nil
+}
+
+func (s *Store) loadProtected(ctx context.Context, with Protection) (err error) {
 	p := s.db.protector
 	p.secret = protection.NewSecret(with.Secret)
 	s.UnlockArchive(with.Secret)

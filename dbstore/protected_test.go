@@ -193,6 +193,20 @@ func TestChangedHeadOrLogStopsTheStart(t *testing.T) {
 	}
 }
 
+// The node has no mark, as when the journals' disk is not mounted.
+func TestRequiredProtectionIsCheckedOnTheHeadThatIsLoaded(t *testing.T) {
+	first := newProtectedNode(t, nodeSecret)
+	first.stop()
+
+	n := first.another("first", nodeSecret)
+	n.with.Required = true
+	expect.ErrorIs(t, "a start on a protected database", n.start(), nil)
+
+	n.tamper("UPDATE ledger_head SET protection = NULL")
+	n.mark = filepath.Join(t.TempDir(), "mark")
+	expect.ErrorIs(t, "a start after the protection was removed", n.start(), dbstore.ErrUnprotected)
+}
+
 func TestNobodyAppendsWithoutTheSecret(t *testing.T) {
 	n := newProtectedNode(t, nodeSecret)
 	n.tamper("CREATE TABLE earlier AS SELECT * FROM ledger_head")

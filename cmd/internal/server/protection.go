@@ -32,10 +32,11 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 	asItIs := s.asItIs || lacksSecret && s.afterDisaster && !marked.Protected()
 	isFirstSecret := !lacksSecret && (!marked.Protected() || s.journal.Base() == 0)
 
-	seemsNeverProtected := err == nil && !state.Protected() && !marked.Protected()
-	if seemsNeverProtected && !asItIs {
-		if err := s.checkIsUpgrade(ctx); err != nil {
-			return err
+	// This early refusal only keeps a new secret off a disk that is not mounted. Protect decides, on the head row that it loads.
+	required := !asItIs && !marked.Protected() && !s.mayBeUpgrade()
+	if required && err == nil && !state.Protected() {
+		if err := s.checkLedgerIsEmpty(ctx); err != nil {
+			return s.withProtectionCure(err)
 		}
 	}
 
@@ -47,7 +48,7 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 		}
 	}
 
-	err = s.db.Protect(ctx, dbstore.Protection{Secret: s.secret, AsItIs: asItIs})
+	err = s.db.Protect(ctx, dbstore.Protection{Secret: s.secret, AsItIs: asItIs, Required: required})
 	if err == nil && s.previousSecret != nil {
 		return s.salvageIntact(ctx, marked)
 	}
@@ -60,27 +61,29 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 	return s.withProtectionCure(err)
 }
 
-// checkIsUpgrade refuses a database without protection if the only node has no journal, which an upgraded one has. Somebody may have
-// removed the protection while the journals' disk was not mounted.
-func (s *storage) checkIsUpgrade(ctx context.Context) error {
+// mayBeUpgrade reports whether a database without protection may be one of an earlier version. It is not if the only node has no journal,
+// which an upgraded one has. Somebody may then have removed the protection while the journals' disk was not mounted.
+func (s *storage) mayBeUpgrade() bool {
 	mayBeNewNode := s.db.Shared() || s.afterDisaster || s.dev
-	if mayBeNewNode || s.journal.Base() > 0 {
-		return nil
-	}
+	return mayBeNewNode || s.journal.Base() > 0
+}
 
+func (s *storage) checkLedgerIsEmpty(ctx context.Context) error {
 	head, err := s.db.Head(ctx)
 	if err != nil {
 		return err
 	}
-	if head.Size == 0 {
-		return nil
+	if head.Size > 0 {
+		return dbstore.ErrUnprotected
 	}
-	return exit.Errorf(exit.Config, "the database is not protected, and the journal %s is empty. Mount the journals' disk. If they are "+
-		"lost, and you trust the database as it is, run chancery audit adopt; see %s", s.cfg.Ledger.Journal, health.ProtectionPage)
+	return nil
 }
 
 func (s *storage) withProtectionCure(err error) error {
 	switch {
+	case errors.Is(err, dbstore.ErrUnprotected):
+		return exit.Errorf(exit.Config, "%w, and the journal %s is empty. Mount the journals' disk. If they are lost, and you trust "+
+			"the database as it is, run chancery audit adopt; see %s", err, s.cfg.Ledger.Journal, health.ProtectionPage)
 	case errors.Is(err, protection.ErrOtherSecret) && s.secret != nil:
 		return exit.Errorf(exit.Config, "%w: %s holds another one. See %s",
 			err, cmp.Or(s.cfg.Ledger.Secret, s.cfg.SecretFile()), health.ProtectionPage)
