@@ -81,6 +81,9 @@ type RecoveryReader interface {
 	Recoveries(ctx context.Context) ([]uint64, error)
 }
 
+// ErrNoLedger means that a recovery was given an empty database.
+var ErrNoLedger = fmt.Errorf("%w: the database is empty: there is no ledger to recover", ErrTampered)
+
 // FindLoss compares a database that no server is using with the journals and the anchor file ("" for none). It changes nothing.
 //
 // at is the size from which the recovery continues: 0 for that of the head, or the size of an unfinished recovery to resume it.
@@ -91,7 +94,7 @@ func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, 
 		return Loss{}, fmt.Errorf("reading the head: %w", err)
 	}
 	if head.Size == 0 {
-		return Loss{}, fmt.Errorf("%w: the database is empty: there is no ledger to recover", ErrTampered)
+		return Loss{}, ErrNoLedger
 	}
 
 	// A recovery excuses missing entries, but not a database that contradicts itself.

@@ -85,7 +85,10 @@ func TestP14SecretIsChangedOrLost(t *testing.T) {
 	expect.Lacks(t, "with the previous secret", out, "could not be read")
 
 	expect.ErrorIs(t, "removing the new secret", os.Remove(s.SecretFile()), nil)
-	expect.Contains(t, "without it", auditCommand(t, s, 0, "adopt", "--reason", "lost"), "could not be read")
+	expect.Contains(t, "with a forgotten flag", auditCommand(t, s, 2, "adopt", "--reason", "new"), "--previous-secret")
+	_, err := os.Stat(s.SecretFile())
+	expect.ErrorIs(t, "the secret after that refusal", err, os.ErrNotExist)
+	expect.Contains(t, "without it", auditCommand(t, s, 0, "adopt", "--reason", "lost", "--accept-loss"), "could not be read")
 
 	s.Start()
 	expectIssues(t, "under the third secret", s, token)
@@ -119,8 +122,15 @@ func TestP14UnmountedJournalsHideNoRemovedProtection(t *testing.T) {
 	p.Init()
 	p.Reconfigure()
 
+	// A refused command must leave nothing that makes this node look like one that is being upgraded.
+	mountPoint := filepath.Join(p.Dir, "journal")
+	expect.ErrorIs(t, "removing the journals", os.RemoveAll(mountPoint), nil)
+	expect.ErrorIs(t, "leaving their mount point", os.Mkdir(mountPoint, 0o700), nil)
+	out, code := program.Run(t, nil, p.Bin, "audit", "adopt", "--config", p.Config, "--reason", "a slip")
+	expect.Contains(t, "audit adopt without the secret", out, "mount the journals' disk")
+	expect.Equal(t, "its exit code", code, 2)
+
 	rawdb.Write(t, p.Database, func(x *rawdb.Tx) { x.Exec("UPDATE ledger_head SET protection = NULL") })
-	expect.ErrorIs(t, "removing the journals", os.RemoveAll(filepath.Join(p.Dir, "journal")), nil)
 	for range 2 {
 		s, ready := p.TryServe()
 		if ready {
@@ -132,6 +142,29 @@ func TestP14UnmountedJournalsHideNoRemovedProtection(t *testing.T) {
 
 	program.Must(t, nil, p.Bin, "audit", "adopt", "--config", p.Config, "--reason", "the journals are lost")
 	p.Start()
+}
+
+func TestP14RecoveryWarnsOfARemovedProtection(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Start()
+	s.Stop()
+	database := filepath.Join(s.Dir, "chancery.db")
+	older := filepath.Join(t.TempDir(), "older.db")
+	site.CopyDatabase(t, database, older)
+
+	s.Start()
+	newIssuingAccount(t, s)
+	s.Stop()
+	site.CopyDatabase(t, older, database)
+
+	// Only the node's mark now knows that the database was protected.
+	s.SQL("UPDATE ledger_head SET protection = NULL")
+	expect.ErrorIs(t, "removing the secret", os.Remove(s.SecretFile()), nil)
+
+	request := filepath.Join(t.TempDir(), "request.json")
+	auditCommand(t, s, 0, "recover", "--request", request, "--reason", "the database was put back")
+	expect.Contains(t, "the request", s.ReadFile(request), "this database is not protected")
 }
 
 func TestP14NodesGetTheSecretOneAfterTheOther(t *testing.T) {

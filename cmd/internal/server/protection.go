@@ -25,11 +25,14 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 	if s.secret, err = s.cfg.DatabaseSecret(); err != nil {
 		return err
 	}
+	if s.adoption != nil {
+		return s.prepareAdoption(ctx, marked)
+	}
 
 	// A node without its secret stops, because the journals' disk may only not be mounted.
 	state, err := s.db.ProtectionBy(ctx, s.secret)
 	lacksSecret := s.secret == nil && errors.Is(err, protection.ErrOtherSecret)
-	asItIs := s.asItIs || lacksSecret && s.afterDisaster && !marked.Protected()
+	asItIs := lacksSecret && s.afterDisaster && !marked.Protected()
 	isFirstSecret := !lacksSecret && (!marked.Protected() || s.journal.Base() == 0)
 
 	// This early refusal only keeps a new secret off a disk that is not mounted. Protect decides, on the head row that it loads.
@@ -42,16 +45,13 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 
 	// Only a single node can make up its own.
 	if s.secret == nil && !s.db.Shared() && (isFirstSecret || asItIs) {
-		s.secret = fmt.Appendf(nil, "%x", random(32))
-		if err := safefile.Write(s.cfg.SecretFile(), fmt.Appendf(nil, "%s\n", s.secret), 0o600); err != nil {
-			return fmt.Errorf("writing the database secret: %w", err)
+		s.secret = newDatabaseSecret()
+		if err := s.writeSecret(); err != nil {
+			return err
 		}
 	}
 
 	err = s.db.Protect(ctx, dbstore.Protection{Secret: s.secret, AsItIs: asItIs, Required: required})
-	if err == nil && s.previousSecret != nil {
-		return s.salvageIntact(ctx, marked)
-	}
 
 	// Entries without a MAC must not reach the journals.
 	wasStripped := marked.Protected() && !asItIs && !s.db.Protection().Protected() && s.journal.Base() > 0
@@ -59,6 +59,15 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 		err = protection.ErrRolledBack
 	}
 	return s.withProtectionCure(err)
+}
+
+func newDatabaseSecret() []byte { return fmt.Appendf(nil, "%x", random(32)) }
+
+func (s *storage) writeSecret() error {
+	if err := safefile.Write(s.cfg.SecretFile(), fmt.Appendf(nil, "%s\n", s.secret), 0o600); err != nil {
+		return fmt.Errorf("writing the database secret: %w", err)
+	}
+	return nil
 }
 
 // mayBeUpgrade reports whether a database without protection may be one of an earlier version. It is not if the only node has no journal,

@@ -34,11 +34,9 @@ type storage struct {
 	ledger    *audit.Ledger
 	hsm       *hsmstore.Store
 
-	secret []byte // of the database; nil: this node has none
-	asItIs bool   // the operator has the database taken as it is
-
-	previousSecret []byte // during a change of the database secret
-	afterDisaster  bool   // the officers have decided to continue, even if the folder of the journals is lost
+	secret        []byte    // of the database; nil: this node has none
+	adoption      *Adoption // the operator has the database taken as it is; nil: not so
+	afterDisaster bool      // the officers have decided to continue, even if the folder of the journals is lost
 
 	// dependsOnKey says what in the CA still needs a key. The cluster asks that and the CA needs the cluster, so the CA sets it.
 	dependsOnKey func(name string) string

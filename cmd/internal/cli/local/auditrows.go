@@ -53,9 +53,9 @@ func auditAdoptCommand() *cobra.Command {
 	var asked server.Adoption
 	var previousSource string
 	c := &cobra.Command{
-		Use:   "adopt [--dir DIR | --config FILE] --reason TEXT [--previous-secret SOURCE]",
+		Use:   "adopt [--dir DIR | --config FILE] --reason TEXT [--previous-secret SOURCE | --accept-loss]",
 		Short: "Take the database as it is, under this node's database secret",
-		Example: "  chancery audit adopt --reason \"the secret is lost\"\n" +
+		Example: "  chancery audit adopt --reason \"the secret is lost\" --accept-loss\n" +
 			"  chancery audit adopt --reason \"a new secret\" --previous-secret file:old-secret",
 		Long: "For a database secret that is lost or must be changed. Without --previous-secret, every row then counts, no matter\n" +
 			"who wrote it. The audit log records the reason. Stop every server first.",
@@ -83,7 +83,7 @@ func auditAdoptCommand() *cobra.Command {
 			var b strings.Builder
 			b.WriteString("The database's rows were taken as they are, and are protected from now on. Short tokens have ended.\n")
 			if !adopted.KeptSecrets {
-				b.WriteString("Their secrets could not be read: " + lostWithSecret + ".\n")
+				b.WriteString("Their secrets could not be read: " + server.LostWithSecret + ".\n")
 			}
 			writeList(&b, "Look through", adopted.ToReview)
 			_, err = fmt.Fprint(c.OutOrStdout(), b.String())
@@ -94,13 +94,10 @@ func auditAdoptCommand() *cobra.Command {
 	at.flags(c)
 	c.Flags().StringVar(&asked.Reason, "reason", "", "what happened; it is recorded in the audit log")
 	c.Flags().StringVar(&previousSource, "previous-secret", "", "`SOURCE` of the secret so far: file:PATH, env:NAME or credential:NAME")
-	c.Flags().BoolVar(&asked.LosePersonalData, "lose-personal-data", false, "give up archived personal data whose secret is lost")
+	c.Flags().BoolVar(&asked.AcceptLoss, "accept-loss", false, "give up what is encrypted under a lost secret; this cannot be undone")
+	c.MarkFlagsMutuallyExclusive("previous-secret", "accept-loss")
 	return command.NeedsNone(c, "works on a database that no server uses, with the database secret")
 }
-
-// lostWithSecret says what cannot be read without the database secret.
-const lostWithSecret = "external account keys register no more accounts, archived personal data is lost, and a service account's keys " +
-	"for AWS and cfssl work only after its token has been used once"
 
 // stoppedNode reads the settings, and becomes the server's user.
 func (s *snapshotFlags) stoppedNode(c *cobra.Command) (*config.Config, server.Options, error) {

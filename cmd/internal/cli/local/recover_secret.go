@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"chancery/admin/quorum"
+	"chancery/audit"
 	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/server"
 	"chancery/dbstore"
 	"chancery/dbstore/protection"
 	"chancery/internal/safefile"
@@ -50,7 +52,7 @@ func (d *disaster) installSecret() error {
 // What the officers are told if a recovery must believe the database.
 const (
 	rowsUnchecked = "WARNING: the rows that grant access cannot be checked, and will be taken as they are, because "
-	withoutSecret = rowsUnchecked + "this node lacks their database secret. Put it back if you can; without it, " + lostWithSecret
+	withoutSecret = rowsUnchecked + "this node lacks their database secret. Put it back if you can; without it, " + server.LostWithSecret
 	notProtected  = rowsUnchecked + "this database is not protected. Continue only if it is older than the database secret"
 )
 
@@ -60,29 +62,36 @@ func (r *recoverer) protect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	marked, err := protection.ReadMark(r.cfg.MarkFile())
+	if err != nil {
+		return err
+	}
+
+	// Protect would write to an empty database.
 	head, err := r.db.Head(ctx)
 	if err != nil {
 		return err
 	}
-	if head.Size == 0 { // the next step says that there is nothing to recover
-		return nil
+	if head.Size == 0 {
+		return audit.ErrNoLedger
 	}
 
-	state, err := r.db.ProtectionBy(ctx, secret)
+	_, err = r.db.ProtectionBy(ctx, secret)
+	lacksSecret := errors.Is(err, protection.ErrOtherSecret)
+	if err != nil && !lacksSecret {
+		return err
+	}
+	if err := r.db.Protect(ctx, dbstore.Protection{Secret: secret, AsItIs: lacksSecret}); err != nil {
+		return err
+	}
+
+	// The warning follows from the head row that was loaded, as a writer of the database could have shown others before.
+	expectsProtection := secret != nil || marked.Protected()
 	switch {
-	case errors.Is(err, protection.ErrOtherSecret):
+	case lacksSecret:
 		r.unchecked = withoutSecret
-	case err != nil:
-		return err
-	case !state.Protected() && secret != nil:
+	case expectsProtection && !r.db.Protection().Protected():
 		r.unchecked = notProtected
-	}
-
-	if err := r.db.Protect(ctx, dbstore.Protection{Secret: secret, AsItIs: r.unchecked == withoutSecret}); err != nil {
-		return err
-	}
-	if state.Protected() && !r.db.Protection().Protected() {
-		return protection.ErrForged
 	}
 	return nil
 }
