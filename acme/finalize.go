@@ -127,7 +127,7 @@ func (s *Server) finalize(ctx context.Context, req *request) (*reply, error) {
 		}
 	}()
 
-	serial, failed := s.issue(detached, o, der, clientOf(req.http))
+	serial, failed := s.issue(detached, o, der, finalizer{address: clientOf(req.http), key: req.account.Thumbprint})
 	returned = true
 	if failed == nil {
 		o.Status = Issued.Order.To
@@ -204,10 +204,15 @@ func (s *Server) checkReady(o Order) error {
 	}
 }
 
-// issue has the CA issue the certificate of an order that is ready, or that an earlier attempt left in processing. client is the
-// address of the requester, or "" for a resumed order. It returns the serial that it tried, even with an error, or "" if it did
-// not get that far.
-func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) (serial string, err error) {
+// finalizer is the client that asks for the certificate of an order. A resumed order has none.
+type finalizer struct {
+	address string
+	key     string // the thumbprint of the account key with which it has signed
+}
+
+// issue has the CA issue the certificate of an order that is ready, or that an earlier attempt left in processing. It returns the
+// serial that it tried, even with an error, or "" if it did not get that far.
+func (s *Server) issue(ctx context.Context, o Order, csr []byte, client finalizer) (serial string, err error) {
 	// The storage remembers only until this deadline that an order has had its certificate.
 	deadline := o.Created.Add(s.cfg.OrderLife + resumeTime)
 	if s.cfg.Now().After(deadline) {
@@ -219,7 +224,11 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 	if err != nil {
 		return "", err
 	}
-	evidence, err := s.authorizeIssuance(ctx, dir, o)
+	authzs, err := s.cfg.Storage.Orders.ACMEAuthzs(ctx, o.Authzs...)
+	if err != nil {
+		return "", fmt.Errorf("reading authorizations: %w", err)
+	}
+	evidence, err := s.authorizeIssuance(ctx, dir, o, authzs)
 	if err != nil {
 		return "", err
 	}
@@ -237,7 +246,7 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 			CSR:                csr,
 			Names:              o.Names,
 			Requester:          requester(o.Account),
-			Client:             client,
+			Client:             client.address,
 			AccountKeysChecked: true,
 			Evidence:           evidence,
 		})
@@ -250,14 +259,16 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 		// there is never a recorded certificate without a valid order, nor the reverse.
 		c, err = s.cfg.Authority.Issue(ctx, p, ca.Projections{
 			Intent: []audit.Projection{OrderProcessing{
-				ID:       o.ID,
-				Account:  o.Account,
-				CSR:      csr,
-				Serial:   p.Serial(),
-				Old:      o.Serial,
-				Now:      s.cfg.Now(),
-				Authzs:   o.Authzs,
-				Deadline: deadline,
+				ID:          o.ID,
+				Account:     o.Account,
+				CSR:         csr,
+				Serial:      p.Serial(),
+				Old:         o.Serial,
+				Now:         s.cfg.Now(),
+				Deadline:    deadline,
+				Authzs:      o.Authzs,
+				OldestAuthz: firstCreated(authzs),
+				Signer:      client.key,
 			}},
 			Done: []audit.Projection{OrderValid{ID: o.ID, Serial: p.Serial(), Deadline: deadline}},
 		})
@@ -277,6 +288,16 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 	return p.Serial(), nil
 }
 
+// firstCreated returns when the oldest of some authorizations was created.
+func firstCreated(authzs []Authz) (first time.Time) {
+	for i, a := range authzs {
+		if i == 0 || a.Created.Before(first) {
+			first = a.Created
+		}
+	}
+	return first
+}
+
 // requester returns the name under which the CA and the ledger know an account.
 func requester(account string) string { return "acme:" + account }
 
@@ -285,12 +306,7 @@ func requester(account string) string { return "acme:" + account }
 //
 // It returns the evidence: the order and, for each name, the authorization and the challenge that proved it. That refers to a
 // name by its position, because the ledger has commitments to the names (audit.TagAsked) in the same order.
-func (s *Server) authorizeIssuance(ctx context.Context, dir directory, o Order) (audit.Evidence, error) {
-	authzs, err := s.cfg.Storage.Orders.ACMEAuthzs(ctx, o.Authzs...)
-	if err != nil {
-		return nil, fmt.Errorf("reading authorizations: %w", err)
-	}
-
+func (s *Server) authorizeIssuance(ctx context.Context, dir directory, o Order, authzs []Authz) (audit.Evidence, error) {
 	e := audit.Evidence{{Name: "request", Value: "ACME finalize (RFC 8555)"}, {Name: "order", Value: o.ID},
 		{Name: "account", Value: o.Account}}
 	account, err := s.cfg.Storage.Accounts.ACMEAccount(ctx, o.Account)

@@ -118,8 +118,12 @@ type OrderProcessing struct {
 	Serial   string
 	Old      string
 	Now      time.Time
-	Authzs   []string
 	Deadline time.Time // after it, the server never issues for this order
+
+	// The storage checks that none of these has been withdrawn since it was read.
+	Authzs      []string
+	OldestAuthz time.Time // when the first of them was created
+	Signer      string    // thumbprint of the account key that has signed the request; "" for a resumed order
 }
 
 // OrderValid commits with the certificate: processing → valid, for this serial only.

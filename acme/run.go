@@ -198,7 +198,7 @@ func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 	// the order from it. OrderValid is a compare-and-swap on the serial too, so the other attempt cannot commit. Its certificate
 	// is never released, and is revoked as an orphan.
 	var tried string
-	failed := s.recoverPanic("resuming order", func() (err error) { tried, err = s.issue(ctx, o, o.CSR, ""); return err })
+	failed := s.recoverPanic("resuming order", func() (err error) { tried, err = s.issue(ctx, o, o.CSR, finalizer{}); return err })
 	if failed == nil {
 		s.cfg.Log.Info("acme order resumed", "order", id)
 		return nil

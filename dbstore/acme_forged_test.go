@@ -331,6 +331,30 @@ func TestACMEWithdrawalsHoldOnAnotherNodeAtOnce(t *testing.T) {
 	expect.Error(t, "the order that has a certificate", there.finalize(untouched), "was used before")
 }
 
+// processing returns the first step of an order's certificate, as a node would take it that has read the rows earlier.
+func (r *forgeryRoom) processing(o acme.Order, a acme.Authz, signer string) acme.OrderProcessing {
+	return acme.OrderProcessing{
+		ID: o.ID, Account: o.Account, Serial: o.ID, Now: r.now, Deadline: o.Expires,
+		Authzs: o.Authzs, OldestAuthz: a.Created, Signer: signer,
+	}
+}
+
+func TestACMEReplacedKeyFinalizesNothingOnAnotherNode(t *testing.T) {
+	first := newProtectedNode(t, nodeSecret)
+	if !first.store.Shared() {
+		t.Skip("SQLite has one node")
+	}
+	here := first.acmeRoom()
+	there := first.peer().acmeRoom()
+
+	account := here.account()
+	order, authz := here.provedOrder(account.ID, "a.lab")
+	here.write(nil, acme.ChangeAccountKey{ID: account.ID, Old: account.Thumbprint, Thumbprint: "new", JWK: []byte("{}")})
+
+	there.write(audit.ErrConflict, there.processing(order, authz, account.Thumbprint))
+	there.write(nil, there.processing(order, authz, "new"))
+}
+
 func (r *forgeryRoom) withdrawals() (n int) {
 	r.succeed(r.store.DB().Protected().One(r.t.Context(), []any{&n}, "SELECT count(*) FROM acme_withdrawal"))
 	return n
@@ -375,7 +399,7 @@ func TestACMEDeactivationsAreBounded(t *testing.T) {
 
 	r := newForgeryRoom(t, false)
 	_, first := r.provedOrder(r.account().ID, "a.lab")
-	_, second := r.provedOrder(first.Account, "b.lab")
+	early, second := r.provedOrder(first.Account, "b.lab")
 	_, other := r.provedOrder(r.account().ID, "c.lab")
 	r.sql(`WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 20000)
 		INSERT INTO acme_withdrawal SELECT 'authz:` + first.Account + `/' || i, 'deactivated', 0 FROM n`)
@@ -392,8 +416,13 @@ func TestACMEDeactivationsAreBounded(t *testing.T) {
 	r.wantReused(other, true)
 
 	r.now = r.now.Add(time.Second)
-	_, again := r.provedOrder(first.Account, "b.lab")
+	late, again := r.provedOrder(first.Account, "b.lab")
 	r.wantReused(again, true)
+
+	if r.store.Shared() { // where a node may have read the authorization before another one ended it
+		r.write(audit.ErrConflict, r.processing(early, second, ""))
+		r.write(nil, r.processing(late, again, ""))
+	}
 }
 
 func TestACMEBindingsAreProtected(t *testing.T) {

@@ -92,24 +92,36 @@ func (w writer) withdrawAuthz(t *dbstore.Tx, p acme.DeactivateAuthz) error {
 	return t.Put(setWithdrawal, ofAllAuthzs+p.Account, strconv.FormatInt(micros(p.Now), 10), micros(p.Until))
 }
 
-// checkNotWithdrawn refuses an order whose account or authorization another node has only just ended; see [Reader.withdrawalsOf].
+// checkNotWithdrawn refuses an order whose account, key or authorization another node has only just ended; see [Reader.withdrawalsOf].
 func checkNotWithdrawn(t *dbstore.Tx, p acme.OrderProcessing) error {
 	if t.RowKey() == nil || !t.Postgres() {
 		return nil
 	}
 
-	subjects := []any{ofAccount + p.Account}
+	subjects := []any{ofAccount + p.Account, ofKey + p.Account, ofAllAuthzs + p.Account}
 	for _, id := range p.Authzs {
 		subjects = append(subjects, authzSubject(p.Account, id))
 	}
 
-	var ended string
-	return t.Require([]any{&ended}, func(found bool) error {
-		if found {
-			return fmt.Errorf("%w: %s has ended", audit.ErrConflict, ended)
+	found := withdrawals{}
+	query := "SELECT subject, value FROM acme_withdrawal WHERE subject IN " + placeholders(len(subjects))
+	if err := t.Each(found.scan, query, subjects...); err != nil {
+		return err
+	}
+
+	for subject, value := range found {
+		ended := true
+		switch subject {
+		case ofKey + p.Account:
+			ended = p.Signer != "" && p.Signer != value
+		case ofAllAuthzs + p.Account:
+			ended = micros(p.OldestAuthz) <= found.timeOf(subject)
 		}
-		return nil
-	}, "SELECT subject FROM acme_withdrawal WHERE subject IN "+placeholders(len(subjects)), subjects...)
+		if ended {
+			return fmt.Errorf("%w: %s has ended", audit.ErrConflict, subject)
+		}
+	}
+	return nil
 }
 
 // currentEra returns the era of new authorizations.
