@@ -208,7 +208,7 @@ func (p *protector) sight(ctx context.Context, db *DB) (*sighting, error) {
 // authenticate returns the state in a head row. known is what this node knew before the row was read.
 func (p *protector) authenticate(row protection.Head, known *sighting) (protection.State, error) {
 	if p.asItIs.Load() {
-		return protection.State{}, nil
+		return protection.State{}, p.salvaged.checkHead(row)
 	}
 
 	state, err := p.secret.Open(row)

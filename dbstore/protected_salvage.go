@@ -27,17 +27,20 @@ func identify(table *replica.Layout, row []any) string {
 }
 
 // Salvage reads the secrets of rows from a log that [Protection.AsItIs] disregards, so that [Store.Adopt] keeps those of unchanged rows.
-// Rows that are secret as a whole, which are the server's own keys, are generated again.
+// Rows that are secret as a whole, which are the server's own keys, are generated again. Call it before the ledger is opened.
 func (s *Store) Salvage(ctx context.Context, secret []byte) error {
 	return s.salvage(ctx, salvage{secret: protection.NewSecret(secret)})
 }
 
 // SalvageStrictly is [Store.Salvage] for a change of the secret. [Store.Adopt] then fails on any row that the previous secret does not
 // vouch for. A check beforehand would not do, because a trigger can change rows within the adoption's own transaction.
-// Call it before the ledger is opened, with the node's mark.
+// The ledger, which is opened afterwards, then accepts no head row but the one that was salvaged. marked is the node's mark.
 func (s *Store) SalvageStrictly(ctx context.Context, previous []byte, marked protection.Position) error {
 	return s.salvage(ctx, salvage{secret: protection.NewSecret(previous), strict: true, marked: marked})
 }
+
+// Salvaged reports whether the secrets of rows have been read.
+func (s *Store) Salvaged() bool { return s.db.protector.salvaged.rows != nil }
 
 func (s *Store) salvage(ctx context.Context, found salvage) error {
 	p := s.db.protector
@@ -106,6 +109,17 @@ func (s *salvage) previousKey() *dbkey.Key {
 		return nil
 	}
 	return s.head.key
+}
+
+// SalvagedRow returns a row of a protected table as the previous secret vouches for it, or nil if there is none. During a change of the
+// secret, the database's own table is checked only at the end, so a [Noun] that tags rows must not read it.
+func (t *Tx) SalvagedRow(table string, key ...any) Row {
+	p := t.s.db.protector
+	values := p.salvaged.rows[table][string(dbkey.AppendValues(nil, key))]
+	if values == nil {
+		return nil
+	}
+	return p.schema.Named(table).ByColumn(values)
 }
 
 // NotAdopted returns the error for a table with a row that the previous secret does not vouch for.

@@ -29,6 +29,7 @@ type protectedNode struct {
 	t               *testing.T
 	url, name, mark string
 	with            dbstore.Protection
+	salvage         func(*tables.Store) error // what an adoption does before the ledger is opened; may be nil
 	outsider        *sql.DB
 
 	store  *tables.Store
@@ -87,6 +88,9 @@ func (n *protectedNode) start() error {
 	n.must(store.LockNode(ctx, n.name))
 	if err := store.Protect(ctx, n.with); err != nil {
 		return err
+	}
+	if n.salvage != nil {
+		n.must(n.salvage(store))
 	}
 	if err := store.KeepMark(ctx, n.mark); err != nil {
 		return err
@@ -351,13 +355,14 @@ func TestNewSecretKeepsHashesOnlyWithThePreviousOne(t *testing.T) {
 		before := n.shop()
 
 		n.with = dbstore.Protection{Secret: []byte("the next secret"), AsItIs: true}
-		n.must(n.start())
 		if hasPrevious {
-			n.must(n.store.Salvage(t.Context(), nodeSecret))
+			n.salvage = func(store *tables.Store) error { return store.Salvage(t.Context(), nodeSecret) }
 		}
+		n.must(n.start())
 		n.must(n.store.Adopt(t.Context(), n.ledger, "a new secret"))
 
 		n.with.AsItIs = false
+		n.salvage = nil
 		n.must(n.start())
 		after := n.shop()
 		expect.Equal(t, "the hash is kept", after.Secret == before.Secret, hasPrevious)
@@ -370,8 +375,10 @@ func TestNewSecretKeepsHashesOnlyWithThePreviousOne(t *testing.T) {
 // beginChangeOfSecret starts the node with another secret, and salvages its rows.
 func (n *protectedNode) beginChangeOfSecret() {
 	n.with = dbstore.Protection{Secret: []byte("the next secret"), AsItIs: true}
+	n.salvage = func(store *tables.Store) error {
+		return store.SalvageStrictly(n.t.Context(), nodeSecret, protection.Position{})
+	}
 	n.must(n.start())
-	n.must(n.store.SalvageStrictly(n.t.Context(), nodeSecret, protection.Position{}))
 }
 
 func (n *protectedNode) acmeRoom() *forgeryRoom {
@@ -396,6 +403,30 @@ func TestChangeOfSecretTakesNoLateWrite(t *testing.T) {
 		expect.Error(t, "Adopt after "+statement, n.store.Adopt(t.Context(), n.ledger, "a new secret"), "written to the table "+table)
 		n.stop()
 	}
+}
+
+// The ledger copies the entries below any head that it reads into the journal, which would then refuse the true database.
+func TestChangeOfSecretReadsNoForgedHead(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	n.beginChangeOfSecret()
+
+	n.tamper("UPDATE ledger_head SET size = 2")
+	_, err := n.store.Head(t.Context())
+	expect.ErrorIs(t, "reading the head", err, protection.ErrForged)
+}
+
+// A writer shows a false era while the rows are tagged, and could put the true one back before its table is checked.
+func TestChangeOfSecretTagsByTheEraOfTheLog(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	room := n.acmeRoom()
+	_, err := n.ledger.Append(t.Context(), audit.Event(audit.OpRecovery, audit.Fields{}), audit.PutRecovery{})
+	n.must(err)
+	room.provedOrder(room.account().ID, "a.lab")
+
+	n.beginChangeOfSecret()
+	n.tamper("UPDATE acme_withdrawal SET value = 'false' WHERE subject = 'era'")
+	n.tamper("UPDATE acme_authz SET status = 'deactivated'")
+	expect.Error(t, "Adopt", n.store.Adopt(t.Context(), n.ledger, "a new secret"), "written to the table acme_authz")
 }
 
 func TestChangeOfSecretOnANewMachine(t *testing.T) {

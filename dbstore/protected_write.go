@@ -42,12 +42,6 @@ func (t *Tx) beginProtected(row protection.Head, known *sighting) error {
 	}
 
 	p := t.s.db.protector
-	if p.asItIs.Load() {
-		if err := p.salvaged.checkHead(row); err != nil {
-			return err
-		}
-	}
-
 	seen, err := p.accept(row, known)
 	if err != nil {
 		return err

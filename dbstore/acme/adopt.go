@@ -29,8 +29,8 @@ func (w writer) tagAll(t *dbstore.Tx, previous *dbkey.Key) error {
 		w.cache.withdrawals.Clear()
 	})
 
-	noted := withdrawals{}
-	if err := t.Each(noted.scan, "SELECT subject, value FROM acme_withdrawal WHERE subject IN (?, ?)", ofEra, ofUntagged); err != nil {
+	noted, err := adoptedBounds(t, previous)
+	if err != nil {
 		return err
 	}
 	until := noted.untaggedUntil()
@@ -52,6 +52,20 @@ func (w writer) tagAll(t *dbstore.Tx, previous *dbkey.Key) error {
 		return err
 	}
 	return tagRows[challengeRow](t, believed, taggedChallenges, until)
+}
+
+// adoptedBounds returns the era, and the expiry up to which rows have no tag. If there is a previous secret, it vouches for both.
+func adoptedBounds(t *dbstore.Tx, previous *dbkey.Key) (withdrawals, error) {
+	noted := withdrawals{}
+	if previous == nil {
+		err := t.Each(noted.scan, "SELECT subject, value FROM acme_withdrawal WHERE subject IN (?, ?)", ofEra, ofUntagged)
+		return noted, err
+	}
+
+	for _, subject := range []string{ofEra, ofUntagged} {
+		noted[subject], _ = t.SalvagedRow("acme_withdrawal", subject)["value"].(string)
+	}
+	return noted, nil
 }
 
 // noteUntagged records the expiry up to which rows get no tag.

@@ -177,16 +177,22 @@ func (l *Layout) normalize(values []any) {
 	}
 }
 
+// ByColumn gives the values of a row their names.
+func (l *Layout) ByColumn(values []any) Row {
+	row := Row{}
+	for i, column := range l.Columns {
+		row[column] = values[i]
+	}
+	return row
+}
+
 // Redacted returns a row as the database's own table has it, or nil if that lacks it.
 func (l *Layout) Redacted(values []any) []any {
 	if l.Redact == nil || values == nil {
 		return values
 	}
 
-	row := Row{}
-	for i, column := range l.Columns {
-		row[column] = values[i]
-	}
+	row := l.ByColumn(values)
 	if !l.Redact(row) {
 		return nil
 	}
