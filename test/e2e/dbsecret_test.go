@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -165,6 +166,28 @@ func TestP14RecoveryWarnsOfARemovedProtection(t *testing.T) {
 	request := filepath.Join(t.TempDir(), "request.json")
 	auditCommand(t, s, 0, "recover", "--request", request, "--reason", "the database was put back")
 	expect.Contains(t, "the request", s.ReadFile(request), "this database is not protected")
+}
+
+func TestP14RehearsalNamesDamagedTables(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	key := filepath.Join(dir, "recovery.key")
+	program.Must(t, nil, program.Chancery, "backup", "new-key", "--out", key)
+	folder := t.TempDir()
+
+	s := site.New(t)
+	s.Alarms = true
+	s.Overlay(fmt.Sprintf("backup:\n  encrypt_to: [%s.pub]\n  to: [%s]\n", key, toFolder(folder)))
+	s.Start()
+	newIssuingAccount(t, s)
+	ledger := s.AuditVerify().Ledger
+
+	s.SQL("DELETE FROM machine")
+	s.Command(0, "backup")
+
+	out, code := program.Run(t, nil, program.Chancery, "recover", folder, "--ledger", ledger, "--key", key, "--rehearse")
+	expect.Contains(t, "the rehearsal", out, ": machine. After a recovery, run chancery audit repair")
+	expect.Equal(t, "its exit code", code, 7)
 }
 
 func TestP14NodesGetTheSecretOneAfterTheOther(t *testing.T) {

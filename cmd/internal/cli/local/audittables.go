@@ -50,14 +50,21 @@ func checkAllTables(ctx context.Context, cfg *config.Config, snapshot *tables.St
 }
 
 // checkRecoverable is the [tableCheck] of a recovery. That reads the protected copy of the rows, or tells the officers that it cannot.
-func checkRecoverable(ctx context.Context, cfg *config.Config, snapshot *tables.Store, _ protection.Position) error {
+// So damage of other tables is only noted.
+func (db *leftDatabase) checkRecoverable(ctx context.Context, cfg *config.Config, snapshot *tables.Store, _ protection.Position) error {
 	err := checkAllTables(ctx, cfg, snapshot, protection.Position{})
-	damaged, isDamage := errors.AsType[damagedTables](err)
-	copyIsIntact := isDamage && !slices.Contains(damaged, "ledger_head") && !slices.Contains(damaged, "protected_change")
-	if copyIsIntact || errors.Is(err, protection.ErrOtherSecret) {
+	if errors.Is(err, protection.ErrOtherSecret) {
 		return nil
 	}
-	return err
+
+	damaged, isDamage := errors.AsType[damagedTables](err)
+	copyIsIntact := isDamage && !slices.Contains(damaged, "ledger_head") && !slices.Contains(damaged, "protected_change")
+	if !copyIsIntact {
+		return err
+	}
+
+	db.damaged = damaged
+	return nil
 }
 
 // hasCheckedTables reports whether [checkAllTables] had anything to go by.

@@ -21,6 +21,7 @@ import (
 	"chancery/dbstore"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
+	"chancery/ops/health"
 )
 
 // leftDatabase is a database that a recovery could continue from.
@@ -32,6 +33,7 @@ type leftDatabase struct {
 	recoveries []uint64 // the indexes of their entries
 	running    int      // nodes
 	unread     []string // history that its verification could not read
+	damaged    []string // tables that somebody else has written to, and that a recovery can do without
 }
 
 func (db *leftDatabase) inPlace() bool { return db.file == "" }
@@ -95,7 +97,7 @@ func (db *leftDatabase) verify(ctx context.Context, cfg *config.Config) error {
 	alone.Ledger.Anchors = nil
 
 	command.Stderr.Show("verifying %s", db.from)
-	snapshot, _, unread, err := verifiedRemains(ctx, alone, db.from, checkRecoverable)
+	snapshot, _, unread, err := verifiedRemains(ctx, alone, db.from, db.checkRecoverable)
 	if err != nil {
 		return err
 	}
@@ -162,6 +164,7 @@ func (d *disaster) chooseDatabase(ctx context.Context, recordedAt uint64) (*left
 
 		err := db.verify(ctx, d.cfg)
 		if err == nil {
+			d.warnOfDamagedTables(db)
 			return db, d.checkFits(ctx, db, occupied)
 		}
 		failure = cmp.Or(failure, err)
@@ -172,6 +175,14 @@ func (d *disaster) chooseDatabase(ctx context.Context, recordedAt uint64) (*left
 		return nil, fmt.Errorf("%w. Name an older backup or another copy", failure)
 	}
 	return nil, ctx.Err()
+}
+
+func (d *disaster) warnOfDamagedTables(db *leftDatabase) {
+	if len(db.damaged) == 0 {
+		return
+	}
+	d.warnings = append(d.warnings, fmt.Sprintf("somebody else has written to these tables of %s: %s. After a recovery, run "+
+		"chancery audit repair; see %s", db.from, strings.Join(db.damaged, ", "), health.ProtectionPage))
 }
 
 // checkFits refuses a copy that could not be put in place after the vote.
