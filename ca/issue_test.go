@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -238,6 +239,32 @@ func TestPreparedIsSpentOnce(t *testing.T) {
 	if p != nil {
 		t.Errorf("Prepare for a..b returns %v, want nothing", p)
 	}
+}
+
+// spentInvitation stands for a row of the caller's that another request has used up.
+type spentInvitation struct{}
+
+func (spentInvitation) Projection() {}
+
+// Those who run the database can keep what a failed transaction has written.
+func TestDatabaseNeverSeesTheCertificateOfASpentInvitation(t *testing.T) {
+	h := &fixture{catest.New(t)}
+	var sawCertificate atomic.Bool
+	watch := func(p audit.Projection) error {
+		switch p.(type) {
+		case spentInvitation:
+			return audit.ErrConflict
+		case ca.PutCertificate:
+			sawCertificate.Store(true)
+		}
+		return nil
+	}
+	h.DB.Fail.Store(&watch)
+
+	prepared := must(h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()}))
+	_, err := h.Authority.Issue(t.Context(), prepared, ca.Projections{Done: []audit.Projection{spentInvitation{}}})
+	expect.ErrorIs(t, "Issue", err, audit.ErrConflict)
+	expect.Equal(t, "whether the database has seen the certificate", sawCertificate.Load(), false)
 }
 
 func TestParallelIssue(t *testing.T) {

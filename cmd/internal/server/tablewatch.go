@@ -31,17 +31,22 @@ type comparison struct {
 // forgeryShown is how long a forged row that a request has met is reported. Its writer may remove it before any comparison.
 const forgeryShown = time.Minute
 
-// runProtected compares the protected tables. It keeps a round within a minute, unless that takes more than a fifth of a core.
 func (w *tableWatch) runProtected(ctx context.Context) error {
-	rest := func(took time.Duration) time.Duration { return max(min(50*took, 40*time.Second), 4*took) }
-	return w.run(ctx, &w.protected, w.db.DamagedProtected, rest)
+	return w.run(ctx, &w.protected, w.db.DamagedProtected, w.restAfterProtected)
 }
 
-// runTagged reads the large tables with at most a fiftieth of a core. It passes over two sweeps of three while these are frequent.
 func (w *tableWatch) runTagged(ctx context.Context) error {
-	usual := min(3*w.every, 30*time.Second)
-	rest := func(took time.Duration) time.Duration { return max(usual, 50*took) }
-	return w.run(ctx, &w.tagged, w.db.DamagedTagged, rest)
+	return w.run(ctx, &w.tagged, w.db.DamagedTagged, w.restAfterTagged)
+}
+
+// restAfterProtected keeps a round of the protected tables within a minute, unless that takes more than a fifth of a core.
+func (w *tableWatch) restAfterProtected(took time.Duration) time.Duration {
+	return max(w.every, min(50*took, 40*time.Second), 4*took)
+}
+
+// restAfterTagged gives the large tables at most a fiftieth of a core. It passes over two sweeps of three while these are frequent.
+func (w *tableWatch) restAfterTagged(took time.Duration) time.Duration {
+	return max(w.every, min(3*w.every, 30*time.Second), 50*took)
 }
 
 func (w *tableWatch) run(
@@ -65,7 +70,7 @@ func (w *tableWatch) run(
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(max(w.every, rest(min(took, previous)))):
+		case <-time.After(rest(min(took, previous))):
 		}
 		previous = took
 	}
