@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/bits"
 	"slices"
 	"sync"
 
@@ -122,21 +123,52 @@ func hashBeyond(ctx context.Context, r Reader, edge *Edge, index uint64) (hash t
 		return tlog.Hash{}, notIncluded(index)
 	}
 
-	rng := slices.Clone(edge.rng)
-	err = r.Leaves(ctx, edge.Size(), head.Size, func(i uint64, leaf []byte) error {
+	err = eachHashAfter(ctx, r, edge.Head(), head, func(i uint64, leaf tlog.Hash) {
 		if i == index {
-			hash = LeafHash(leaf)
+			hash = leaf
 		}
-		rng = appendRange(rng, i, LeafHash(leaf))
+	})
+	return hash, err
+}
+
+// eachProvedHash calls fn with the leaf hashes from an index up to a head. They are that head's only if it returns nil.
+func eachProvedHash(ctx context.Context, r Reader, head Head, from uint64, fn func(uint64, tlog.Hash)) error {
+	// The hashes before the index need no proof of their own, because false ones cannot lead to the head either.
+	before := Head{Size: from}
+	for level := bits.Len64(from) - 1; level >= 0; level-- {
+		subtrees := from >> level
+		if subtrees%2 == 0 {
+			continue
+		}
+
+		root, err := nodeHash(ctx, r, head.Size, level, subtrees-1)
+		if err != nil {
+			return fmt.Errorf("computing the tree of %d entries: %w", from, err)
+		}
+		before.Range = append(before.Range, root)
+	}
+
+	return eachHashAfter(ctx, r, before, head, fn)
+}
+
+// eachHashAfter calls fn with the leaf hashes between two heads, and then checks that they lead from the one to the other.
+func eachHashAfter(ctx context.Context, r Reader, before, head Head, fn func(uint64, tlog.Hash)) error {
+	rng := slices.Clone(before.Range)
+	err := r.Leaves(ctx, before.Size, head.Size, func(i uint64, leaf []byte) error {
+		hash := LeafHash(leaf)
+		fn(i, hash)
+		rng = appendRange(rng, i, hash)
 		return nil
 	})
 	if err != nil {
-		return tlog.Hash{}, err
+		return err
 	}
+
 	if !slices.Equal(rng, head.Range) {
-		return tlog.Hash{}, notIncluded(index)
+		return fmt.Errorf("%w: the entries from %d on in the table ledger_leaf are not those that the head commits to",
+			ErrTampered, before.Size)
 	}
-	return hash, nil
+	return nil
 }
 
 // provedLeaves caches leaf hashes by index, because the same few entries are read again and again: those of keys, policies and grants.

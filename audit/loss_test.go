@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 // What is lost is counted from the beginning of a recovery that was interrupted, by anchors as well as by the journal, and
@@ -57,6 +58,43 @@ func TestFindLoss(t *testing.T) {
 			t.Errorf("%s: common %d, known %d, begun %t, %v", c.what, l.Common, l.Known, l.Begun, err)
 		}
 	}
+}
+
+// lyingLeaves shows another entry at one index.
+type lyingLeaves struct {
+	audit.RecoveryReader
+	at uint64
+}
+
+func (r lyingLeaves) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) error {
+	return r.RecoveryReader.Leaves(ctx, from, to, func(i uint64, leaf []byte) error {
+		if i == r.at {
+			leaf = []byte(lostEntry)
+		}
+		return fn(i, leaf)
+	})
+}
+
+const lostEntry = "an entry that only the journal knows"
+
+// A writer of the database shows the recovery an entry that the ledger has lost, so that it is not repeated.
+func TestFindLossProvesTheEntriesThatItCompares(t *testing.T) {
+	b := newLedger(t)
+	b.fill(150) // the entry is in a full tile, which opening the tree does not read
+	b.stop()
+
+	hash := audit.LeafHash([]byte(lostEntry))
+	path := b.path("another")
+	expect.ErrorIs(t, "writing the journal", os.WriteFile(path, fmt.Appendf(nil, "15 15 %x - -\n16 - - - -\n", hash[:]), 0o600), nil)
+	j := must(audit.OpenJournal(path))
+	defer j.Close()
+	expect.ErrorIs(t, "opening the database", b.open(), nil)
+
+	honest := must(audit.FindLoss(t.Context(), b.db, j, "", 0, nil))
+	expect.Equal(t, "the common entries", honest.Common, 15)
+
+	_, err := audit.FindLoss(t.Context(), lyingLeaves{RecoveryReader: b.db, at: 15}, j, "", 0, nil)
+	expect.ErrorIs(t, "FindLoss with a false entry", err, audit.ErrTampered)
 }
 
 // A lost serial is known with its shard: its revocation belongs on that one's CRL.

@@ -249,13 +249,11 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 	maps.DeleteFunc(lines, func(i uint64, _ []serialLine) bool { return i < j.unreadable })
 
 	// A line whose entry the database has is not lost. The first confirmed entry that differs ends the common history.
-	err := r.Leaves(ctx, first, head.Size, func(i uint64, b []byte) error {
-		h := LeafHash(b)
+	err := eachProvedHash(ctx, r, head, first, func(i uint64, h tlog.Hash) {
 		if want, ok := kept[i]; ok && want != h {
 			l.Common = min(l.Common, i)
 		}
 		lines[i] = slices.DeleteFunc(lines[i], func(n serialLine) bool { return n.hash == h })
-		return nil
 	})
 	if err != nil {
 		return err

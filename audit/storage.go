@@ -30,6 +30,9 @@ var (
 	ErrNotFound = errors.New("not found")
 	// ErrTampered means that what is stored contradicts itself or what this process has seen.
 	ErrTampered = errors.New("ledger was changed outside the server")
+	// ErrFromDatabase is also wrapped by an error that a protected database has raised itself, such as [ErrExists] for a unique index.
+	// Anybody who can write to the database can cause that with a trigger, so it is no reason to give up a withdrawal of access.
+	ErrFromDatabase = errors.New("the database has refused a statement")
 	// ErrUncertain means that COMMIT gave no clear answer, as when the connection is lost. The head shows whether it succeeded.
 	ErrUncertain = errors.New("outcome of a commit is not known")
 	// ErrTogether means that one item spoiled the whole transaction, which must be repeated item by item; see [Tx].

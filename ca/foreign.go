@@ -61,7 +61,7 @@ func (s *StoredCertificate) readDER() {
 }
 
 // CarryRevocation commits with the OpRevoke entry of a serial whose issuance this ledger does not record. It fails with
-// audit.ErrExists as [RevokeSerial] does.
+// [ErrAlreadyRevoked] as [RevokeSerial] does.
 //
 // NotAfter is the expiry of the certificate. If only the serial is known, it is that of the issuer's certificate, so that the
 // revocation cannot leave the CRLs too early.

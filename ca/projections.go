@@ -44,7 +44,7 @@ type PutIssuer struct {
 }
 
 // RevokeSerial commits with the entry of a revocation. A serial without a certificate fails with audit.ErrNotFound. One that is
-// already revoked fails with audit.ErrExists, unless the new revocation replaces the old: see [Revocation.Replaces]. At is then
+// already revoked fails with [ErrAlreadyRevoked], unless the new revocation replaces the old: see [Revocation.Replaces]. At is then
 // kept, except that of a hold.
 type RevokeSerial struct {
 	Issuer [32]byte
@@ -189,7 +189,7 @@ type RaiseCRLs struct {
 }
 
 // LoseSerial commits with the OpRevoke entry of a serial whose intent was lost: it is revoked until its issuer's certificate
-// expires, and never used again. audit.ErrExists as for [RevokeSerial].
+// expires, and never used again. [ErrAlreadyRevoked] as for [RevokeSerial].
 type LoseSerial struct{ CarryRevocation }
 
 func (RaiseCRLs) Projection() {}

@@ -184,6 +184,10 @@ func (r Reason) String() string {
 // ErrSerialTaken means that the serial was already used; a new one must be generated.
 var ErrSerialTaken = errors.New("serial is taken")
 
+// ErrAlreadyRevoked means that a revocation has changed nothing, as there is one already. Any other audit.ErrExists does not show that,
+// because somebody who can write to the database can have it raised for any row.
+var ErrAlreadyRevoked = fmt.Errorf("%w: the revocation", audit.ErrExists)
+
 // basicConstraintsOID is the DER of the OID 2.5.29.19.
 var basicConstraintsOID = []byte{6, 3, 0x55, 0x1d, 0x13}
 

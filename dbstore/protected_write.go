@@ -102,7 +102,7 @@ func (t *Tx) runInMemory(statement string, run func(working *follower) error) er
 			return err
 		}
 		if err != nil { // not wrapped: the caller must not take it for the result of its own statement
-			return fmt.Errorf("the table %s refuses a row: %v", c.Table.Name, err)
+			return fromDatabase{fmt.Errorf("the table %s refuses a row: %v", c.Table.Name, err)}
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@ package dbstore
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 
 	"chancery/audit"
@@ -41,7 +42,7 @@ func (t *Tx) stmt(query string) (*sql.Stmt, error) {
 
 	st, err := t.s.conn.PrepareContext(t.ctx, t.s.db.rebind(query))
 	if err != nil {
-		return nil, fmt.Errorf("preparing %q: %w", query, MapError(err))
+		return nil, fmt.Errorf("preparing %q: %w", query, t.mapStored(err))
 	}
 	t.s.stmts[query] = st
 	return st, nil
@@ -66,10 +67,25 @@ func (t *Tx) execStored(query string, args ...any) (int64, error) {
 	}
 	res, err := st.ExecContext(t.ctx, args...)
 	if err != nil {
-		return 0, MapError(err)
+		return 0, t.mapStored(err)
 	}
 	return res.RowsAffected()
 }
+
+// mapStored is [MapError] for a statement on the database's own tables. It adds audit.ErrFromDatabase where that applies.
+func (t *Tx) mapStored(err error) error {
+	mapped := MapError(err)
+	isResult := mapped == nil || errors.Is(mapped, audit.ErrNotFound)
+	if isResult || t.RowKey() == nil {
+		return mapped
+	}
+	return fromDatabase{mapped}
+}
+
+// fromDatabase wraps audit.ErrFromDatabase, and leaves the text of an error as it is.
+type fromDatabase struct{ error }
+
+func (e fromDatabase) Unwrap() []error { return []error{e.error, audit.ErrFromDatabase} }
 
 // Row runs a query for one row; no row is audit.ErrNotFound.
 func (t *Tx) Row(dest []any, query string, args ...any) error {
@@ -81,7 +97,7 @@ func (t *Tx) Row(dest []any, query string, args ...any) error {
 	if err != nil {
 		return err
 	}
-	return MapError(st.QueryRowContext(t.ctx, args...).Scan(dest...))
+	return t.mapStored(st.QueryRowContext(t.ctx, args...).Scan(dest...))
 }
 
 // Each calls fn for every row of a query; fn scans it, and must run no statement.
@@ -100,7 +116,7 @@ func (t *Tx) eachStored(ctx context.Context, fn func(*sql.Rows) error, query str
 	}
 	rows, err := st.QueryContext(ctx, args...)
 	if err != nil {
-		return MapError(err)
+		return t.mapStored(err)
 	}
 	return forRows(rows, fn)
 }

@@ -293,7 +293,7 @@ func (s *Service) revokeAll(
 			switch {
 			case err == nil:
 				res.Revoked++
-			case errors.Is(err, audit.ErrExists):
+			case errors.Is(err, ca.ErrAlreadyRevoked):
 				res.Already++
 			default:
 				failed = errors.Join(failed, fmt.Errorf("recording the revocation of %x: %w", c.Serial, err))

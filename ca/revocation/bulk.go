@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"chancery/audit"
 	"chancery/ca"
 	"chancery/internal/refusal"
 )
@@ -433,7 +432,7 @@ func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidat
 		is: is, serial: c.stored.Serial, reason: r.Reason, since: r.Since, requester: r.Requester, client: r.Client, grant: r.grant,
 	}
 	err = rev.revokeStored(ctx, w, c.stored)
-	if errors.Is(err, audit.ErrExists) {
+	if errors.Is(err, ca.ErrAlreadyRevoked) {
 		return rev.alreadyRevoked(is, c.cert.Serial)
 	}
 	if err != nil {

@@ -78,7 +78,7 @@ func (rev *Revoker) storeRevoked(ctx context.Context, by ForeignSource, c ca.For
 	}
 	e, rows := by.Encode(c)
 	_, err = rev.cfg.Ledger.Append(ctx, e, append([]audit.Projection{put}, rows...)...)
-	if err != nil && !errors.Is(err, audit.ErrExists) {
+	if err != nil && !errors.Is(err, ca.ErrAlreadyRevoked) {
 		return fmt.Errorf("recording the revocation of %x: %w", c.Serial, err)
 	}
 	return err

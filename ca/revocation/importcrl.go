@@ -164,7 +164,7 @@ func (rev *Revoker) importEntry(
 	} else {
 		err = rev.importLost(ctx, is, by, octets, why)
 	}
-	if errors.Is(err, audit.ErrExists) {
+	if errors.Is(err, ca.ErrAlreadyRevoked) {
 		return false, nil // another request has revoked it since the check above
 	}
 

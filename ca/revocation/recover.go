@@ -55,18 +55,21 @@ func Recover(
 		}
 
 		err := revokeLost(ctx, ledger, st, grant, l, now, end)
-		if err != nil && !errors.Is(err, audit.ErrExists) {
-			return revoked, ofLostIssuers, fmt.Errorf("revoking %x: %w", l.Serial, err)
-		}
-		if err == nil {
+		switch {
+		case err == nil:
 			revoked++
+		case errors.Is(err, ca.ErrAlreadyRevoked), errors.Is(err, errStaysValid):
+		default:
+			return revoked, ofLostIssuers, fmt.Errorf("revoking %x: %w", l.Serial, err)
 		}
 	}
 
 	return revoked, ofLostIssuers, nil
 }
 
-// revokeLost revokes the serial of a lost entry. It returns audit.ErrExists if that is already revoked, or is to stay valid.
+var errStaysValid = errors.New("the certificate stays valid")
+
+// revokeLost revokes the serial of a lost entry. It returns ca.ErrAlreadyRevoked or errStaysValid if there is nothing to do.
 func revokeLost(
 	ctx context.Context, ledger *audit.Ledger, st ca.Storage, grant [32]byte, l audit.LostSerial, now, issuerEnds time.Time,
 ) error {
@@ -110,7 +113,7 @@ func revokeLost(
 		return err
 	case l.IfUnknown:
 		// The lost entry only assigned the serial, and its certificate has been put back.
-		return audit.ErrExists
+		return errStaysValid
 	default:
 		l.Shard = known.Shard
 		listedUntil = crlentry.RetainedUntil(known.DER)

@@ -196,7 +196,7 @@ func (rev *Revoker) revokeX509(ctx context.Context, r Request) error {
 	}
 
 	switch {
-	case errors.Is(err, audit.ErrExists):
+	case errors.Is(err, ca.ErrAlreadyRevoked):
 		return rev.alreadyRevoked(is, r.Serial)
 	case errors.Is(err, audit.ErrNotFound):
 		return refusal.New(refusal.NotFound, "serial", "issuer %s has no certificate %s", is.Name(), r.Serial)

@@ -83,7 +83,7 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 	}
 
 	err = rev.revokeCACertificate(ctx, g, by, is.Certificate(), reason)
-	if errors.Is(err, audit.ErrExists) {
+	if errors.Is(err, ca.ErrAlreadyRevoked) {
 		return refusal.New(refusal.AlreadyRevoked, "name", "issuer %s is already revoked", name)
 	}
 	if err != nil {

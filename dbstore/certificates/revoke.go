@@ -28,7 +28,7 @@ func revoke(t *dbstore.Tx, p ca.RevokeSerial, at *audit.StoredLeaf) error {
 }
 
 // putRevocation stores a revocation, unless there is one that it does not replace (ca.Revocation.Replaces): then it returns
-// audit.ErrExists. The date of an earlier revocation is kept, unless that was a hold (reason 6). der is the certificate, or nil.
+// ca.ErrAlreadyRevoked. The date of an earlier revocation is kept, unless that was a hold (reason 6). der is the certificate, or nil.
 func putRevocation(t *dbstore.Tx, p ca.RevokeSerial, notAfter, shard int64, der []byte, at *audit.StoredLeaf) error {
 	id, client := revokedKey(der)
 	n, err := t.Exec(`INSERT INTO revocation (issuer, serial, leaf, reason, revoked_at, not_after, shard, compromised_at, listed_until,
@@ -47,7 +47,7 @@ func putRevocation(t *dbstore.Tx, p ca.RevokeSerial, notAfter, shard int64, der 
 	case err != nil:
 		return err
 	case n == 0:
-		return audit.ErrExists
+		return ca.ErrAlreadyRevoked
 	case p.ListedUntil.IsZero():
 		return nil
 	}

@@ -99,6 +99,9 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 			}
 			judges := leaf.Op == audit.OpRestore || p.table.replayed[leaf.Op] && leaf.Op != audit.OpRevoke
 			if judges && s.Index >= p.size {
+				if err := p.ledger.CheckIncluded(ctx, s.Index, audit.LeafHash(s.Bytes)); err != nil {
+					return err
+				}
 				found = append(found, &entry{Leaf: leaf, index: s.Index})
 			}
 			below = s.Index
@@ -334,6 +337,10 @@ func (r *run) replay(e *entry) error {
 	switch {
 	case errors.Is(err, audit.ErrUnavailable), errors.Is(err, audit.ErrTampered), r.ctx.Err() != nil:
 		return errors.Join(err, r.ctx.Err())
+	case e.Kind == audit.KindEvent && errors.Is(err, audit.ErrFromDatabase):
+		// An event may withdraw access, and a writer of the database must not choose which ones are repeated.
+		return fmt.Errorf("%w: %w. Remove the trigger, constraint or row that somebody has put there, or name another backup",
+			audit.ErrTampered, err)
 	case errors.Is(err, fate.ErrNothing), c.Optional && errors.Is(err, audit.ErrConflict):
 	case err != nil:
 		r.notBack("entry %d (%s): %v", e.index, e.Op, err)

@@ -50,6 +50,12 @@ func (r *recoverer) checkWarrant(ctx context.Context) (*approved, error) {
 		return nil, err
 	}
 
+	if a.recorded {
+		if err := a.proveRecorded(ctx); err != nil {
+			return nil, err
+		}
+	}
+
 	a.state, err = a.check(ctx, a.recorded)
 	return a, err
 }
@@ -141,7 +147,7 @@ func (r *recoverer) readWarrant() (*approved, error) {
 	return a, err
 }
 
-// isRecorded reports whether the ledger has this recovery.
+// isRecorded reports whether the database claims to have this recovery.
 func (a *approved) isRecorded(ctx context.Context) (is bool, err error) {
 	head, err := a.db.Head(ctx)
 	if err != nil {
@@ -153,12 +159,28 @@ func (a *approved) isRecorded(ctx context.Context) (is bool, err error) {
 
 	err = a.db.Leaves(ctx, a.decided.Size, a.decided.Size+1, func(_ uint64, b []byte) error {
 		leaf, err := audit.DecodeLeaf(b)
-		grant, _ := leaf.Hash(audit.TagGrant)
-		is = leaf.Op == audit.OpRecovery && grant == a.grant
+		is = a.isOwnEntry(leaf)
 		return err
 	})
 
 	return is, err
+}
+
+// proveRecorded checks that claim against the head, because a recovery that is recorded does not repeat the lost withdrawals.
+func (a *approved) proveRecorded(ctx context.Context) error {
+	leaf, err := a.ledger.Leaf(ctx, a.decided.Size)
+	if err != nil {
+		return err
+	}
+	if !a.isOwnEntry(leaf) {
+		return fmt.Errorf("%w: entry %d of the table ledger_leaf was changed", audit.ErrTampered, a.decided.Size)
+	}
+	return nil
+}
+
+func (a *approved) isOwnEntry(leaf audit.Leaf) bool {
+	grant, _ := leaf.Hash(audit.TagGrant)
+	return leaf.Op == audit.OpRecovery && grant == a.grant
 }
 
 // check verifies the warrant, and returns the officers and members after the recovery.

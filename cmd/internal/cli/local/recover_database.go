@@ -97,12 +97,18 @@ func (db *leftDatabase) verify(ctx context.Context, cfg *config.Config) error {
 	alone.Ledger.Anchors = nil
 
 	command.Stderr.Show("verifying %s", db.from)
-	snapshot, _, unread, err := verifiedRemains(ctx, alone, db.from, db.checkRecoverable)
+	snapshot, report, unread, err := verifiedRemains(ctx, alone, db.from, db.checkRecoverable)
 	if err != nil {
 		return err
 	}
+	defer snapshot.Close()
 	db.unread = unread
-	return snapshot.Close()
+
+	// That number came from another snapshot. It has ranked this database, and decides which journals are too old to be used.
+	if len(db.recoveries) > report.Recovered {
+		return damagedTables{"ledger_recovery"}
+	}
+	return nil
 }
 
 // databases lists those that have a ledger, the one to prefer first. occupied says that the database of the settings is not empty.

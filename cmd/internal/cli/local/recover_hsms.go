@@ -14,6 +14,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
+	"chancery/dbstore/protection"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/replace"
@@ -135,6 +136,12 @@ func (d *disaster) afterReplay(
 		if err := trial.openLedger(ctx, false); err != nil {
 			return err
 		}
+
+		// The copy is a second read, so a writer of the database could have stripped its protection, or shown an older state.
+		if !trial.db.Protection().MayFollow(r.db.Protection().Position) {
+			return protection.ErrRolledBack
+		}
+
 		err := trial.ledger.Replay(func(tx *audit.Replay) error {
 			_, err := trial.replayer.Run(ctx, tx, lost)
 			return err
