@@ -6,6 +6,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/dbstore"
+	"chancery/dbstore/protection"
 	"chancery/test/kit/expect"
 )
 
@@ -14,7 +15,7 @@ func (b *bench) adopt(secret, previous string) {
 	b.with = dbstore.Protection{Secret: []byte(secret), AsItIs: true}
 	b.restart()
 	if previous != "" {
-		must(0, b.db.Salvage(b.Context(), []byte(previous)))
+		must(0, b.db.Salvage(b.Context(), []byte(previous), protection.Position{}))
 	}
 	must(0, b.db.Adopt(b.Context(), b.ledger, "a test"))
 	expect.Equal(b, "damaged tables", len(must(b.db.Damaged(b.Context()))), 0)

@@ -27,14 +27,15 @@ func identify(table *replica.Layout, row []any) string {
 }
 
 // Salvage reads the secrets of rows from a log that [Protection.AsItIs] disregards, so that [Store.Adopt] keeps those of unchanged rows.
-// Rows that are secret as a whole, which are the server's own keys, are generated again. Call it before the ledger is opened.
-func (s *Store) Salvage(ctx context.Context, secret []byte) error {
-	return s.salvage(ctx, salvage{secret: protection.NewSecret(secret)})
+// Rows that are secret as a whole, which are the server's own keys, are generated again. Call it before the ledger is opened, with the
+// node's mark.
+func (s *Store) Salvage(ctx context.Context, secret []byte, marked protection.Position) error {
+	return s.salvage(ctx, salvage{secret: protection.NewSecret(secret), marked: marked})
 }
 
 // SalvageStrictly is [Store.Salvage] for a change of the secret. [Store.Adopt] then fails on any row that the previous secret does not
 // vouch for. A check beforehand would not do, because a trigger can change rows within the adoption's own transaction.
-// The ledger, which is opened afterwards, then accepts no head row but the one that was salvaged. marked is the node's mark.
+// The ledger, which is opened afterwards, then accepts no head row but the one that was salvaged.
 func (s *Store) SalvageStrictly(ctx context.Context, previous []byte, marked protection.Position) error {
 	return s.salvage(ctx, salvage{secret: protection.NewSecret(previous), strict: true, marked: marked})
 }
@@ -58,10 +59,11 @@ func (s *Store) salvage(ctx context.Context, found salvage) error {
 		}
 		found.head = *seen
 
+		wasProtected := found.strict || found.marked.Protected()
+		if wasProtected && !seen.Protected() {
+			return protection.ErrForged
+		}
 		if found.strict {
-			if !seen.Protected() {
-				return protection.ErrForged
-			}
 			if err := checkContinues(ctx, snap.Each, found.marked, seen.State); err != nil {
 				return err
 			}

@@ -356,7 +356,7 @@ func TestNewSecretKeepsHashesOnlyWithThePreviousOne(t *testing.T) {
 
 		n.with = dbstore.Protection{Secret: []byte("the next secret"), AsItIs: true}
 		if hasPrevious {
-			n.salvage = func(store *tables.Store) error { return store.Salvage(t.Context(), nodeSecret) }
+			n.salvage = func(store *tables.Store) error { return store.Salvage(t.Context(), nodeSecret, protection.Position{}) }
 		}
 		n.must(n.start())
 		n.must(n.store.Adopt(t.Context(), n.ledger, "a new secret"))

@@ -59,6 +59,7 @@ func TestP14RepairUndoesAForeignWrite(t *testing.T) {
 	expect.Contains(t, "audit verify", auditCommand(t, s, 7, "verify"), "tables of the database: machine")
 	out := auditCommand(t, s, 7, "adopt", "--reason", "new", "--previous-secret", "file:"+s.SecretFile())
 	expect.Contains(t, "a change of the secret", out, "audit repair first")
+	expect.Contains(t, "an adoption with the same secret", auditCommand(t, s, 7, "adopt", "--reason", "a dump"), "audit repair first")
 	expect.Contains(t, "audit repair", auditCommand(t, s, 0, "repair"), "Repaired these tables: machine")
 
 	s.Start()
@@ -72,6 +73,12 @@ func TestP14SecretIsChangedOrLost(t *testing.T) {
 	s.Start()
 	token := newIssuingAccount(t, s)
 	s.Stop()
+
+	intact := filepath.Join(t.TempDir(), "intact.db")
+	site.CopyDatabase(t, s.DatabaseFile(), intact)
+	s.SQL("UPDATE ledger_head SET protection = NULL")
+	expect.Contains(t, "with a stripped head", auditCommand(t, s, 7, "adopt", "--reason", "an accident"), "--accept-loss")
+	site.CopyDatabase(t, intact, s.DatabaseFile())
 
 	previous := s.TempFile("old-secret", s.ReadFile(s.SecretFile()))
 	expect.ErrorIs(t, "removing the secret", os.Remove(s.SecretFile()), nil)
@@ -145,19 +152,23 @@ func TestP14UnmountedJournalsHideNoRemovedProtection(t *testing.T) {
 	p.Start()
 }
 
+// putBackAfter starts a stopped server, lets something happen, and then puts back the database from before that.
+func putBackAfter(t *testing.T, s *site.Site, happen func()) {
+	older := filepath.Join(t.TempDir(), "older.db")
+	site.CopyDatabase(t, s.DatabaseFile(), older)
+
+	s.Start()
+	happen()
+	s.Stop()
+	site.CopyDatabase(t, older, s.DatabaseFile())
+}
+
 func TestP14RecoveryWarnsOfARemovedProtection(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)
 	s.Start()
 	s.Stop()
-	database := filepath.Join(s.Dir, "chancery.db")
-	older := filepath.Join(t.TempDir(), "older.db")
-	site.CopyDatabase(t, database, older)
-
-	s.Start()
-	newIssuingAccount(t, s)
-	s.Stop()
-	site.CopyDatabase(t, older, database)
+	putBackAfter(t, s, func() { newIssuingAccount(t, s) })
 
 	// Only the node's mark now knows that the database was protected.
 	s.SQL("UPDATE ledger_head SET protection = NULL")
@@ -166,6 +177,45 @@ func TestP14RecoveryWarnsOfARemovedProtection(t *testing.T) {
 	request := filepath.Join(t.TempDir(), "request.json")
 	auditCommand(t, s, 0, "recover", "--request", request, "--reason", "the database was put back")
 	expect.Contains(t, "the request", s.ReadFile(request), "this database is not protected")
+}
+
+// A trigger makes a statement fail as if its row were there already.
+func TestP14RecoverySkipsNoWithdrawalThatTheDatabaseRefuses(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Start()
+	token := newIssuingAccount(t, s)
+	s.Stop()
+
+	var serial string
+	putBackAfter(t, s, func() {
+		serial = must1(s.Issue(s.Client(), token, "lost.localhost")).Serial
+		s.Command(0, "service-account", "revoke", "shop", "--reason", "it has leaked")
+	})
+
+	s.SQL("CREATE TABLE taken (id INTEGER PRIMARY KEY); INSERT INTO taken VALUES (1)")
+	for _, table := range []string{"machine", "serial"} {
+		s.SQL(fmt.Sprintf("CREATE TRIGGER on_%[1]s BEFORE INSERT ON %[1]s BEGIN INSERT INTO taken VALUES (1); END", table))
+	}
+
+	request := filepath.Join(t.TempDir(), "request.json")
+	ask := []string{"recover", "--request", request, "--reason", "the database was put back"}
+	expect.Contains(t, "the request", auditCommand(t, s, 7, ask...), "the table machine refuses a row")
+
+	s.SQL("DROP TRIGGER on_machine")
+	auditCommand(t, s, 0, ask...)
+	officers := site.CommandLine{T: t, S: s}
+	for _, name := range []string{"officer-1", "officer-2"} {
+		program.Must(t, nil, program.Chancery, append([]string{"approve", "sign", "--file", request}, officers.Officer(name)...)...)
+	}
+	expect.Contains(t, "the recovery", auditCommand(t, s, 1, "recover", "--warrant", request), "revoking "+serial)
+
+	s.SQL("DROP TRIGGER on_serial")
+	auditCommand(t, s, 0, "recover", "--warrant", request)
+	s.Start()
+	s.AwaitRevoked(serial)
+	_, err := s.Issue(s.Client(), token, "shop.localhost")
+	expect.Error(t, "a certificate for the revoked account", err, "401")
 }
 
 func TestP14RehearsalNamesDamagedTables(t *testing.T) {

@@ -54,6 +54,21 @@ func ReadDatabaseSecret(what, source string) ([]byte, error) {
 	return checkedSecret(what, read)
 }
 
+// ReadPreviousDatabaseSecret is [ReadDatabaseSecret] for the secret that is being replaced. The owner of its file is not checked,
+// because root reads it, and a file that was moved out of the journals' folder belongs to the server's user.
+func ReadPreviousDatabaseSecret(what, source string) ([]byte, error) {
+	file, isFile := strings.CutPrefix(source, "file:")
+	if !isFile {
+		return ReadDatabaseSecret(what, source)
+	}
+
+	secret, err := DatabaseSecretIn(file)
+	if err == nil && secret == nil {
+		return nil, exit.Errorf(exit.Config, "%s: there is no file %s", what, file)
+	}
+	return secret, err
+}
+
 // DatabaseSecretIn reads a file beside a journal, and returns nil if there is none. It is the journal's folder that keeps others out,
 // so the file's mode is not checked: a volume may change that at each mount.
 func DatabaseSecretIn(file string) ([]byte, error) {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"unicode/utf16"
 
@@ -35,6 +36,22 @@ func TestDatabaseSecretIsTheSameHoweverItWasSaved(t *testing.T) {
 func TestShortDatabaseSecretIsRefused(t *testing.T) {
 	_, err := config.ReadDatabaseSecret("ledger.secret", secretFile(t, []byte(databaseSecret[1:]+"\n")))
 	expect.Error(t, "a secret of 31 characters", err, "at least 32 random characters")
+}
+
+func TestPreviousDatabaseSecretMayBelongToTheServer(t *testing.T) {
+	source := secretFile(t, []byte(databaseSecret+"\n"))
+	file := strings.TrimPrefix(source, "file:")
+	if os.Geteuid() == 0 {
+		const nobody = 65534
+		expect.ErrorIs(t, "giving the file away", os.Chown(file, nobody, nobody), nil)
+	}
+
+	secret, err := config.ReadPreviousDatabaseSecret("--previous-secret", source)
+	expect.ErrorIs(t, "reading it", err, nil)
+	expect.Equal(t, "the secret", string(secret), databaseSecret)
+
+	_, err = config.ReadPreviousDatabaseSecret("--previous-secret", source+".mistyped")
+	expect.Error(t, "a missing file", err, "there is no file")
 }
 
 // secretFile returns the source of a secret.

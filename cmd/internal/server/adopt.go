@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"chancery/audit"
@@ -17,7 +18,7 @@ import (
 type Adoption struct {
 	Reason     string
 	Previous   []byte // the secret so far, if that is another one and not lost
-	AcceptLoss bool   // of what this node's secret cannot read
+	AcceptLoss bool   // of what this node's secret cannot read, and of the withdrawals that damaged tables lack
 }
 
 // Adopted is the result of [AdoptRows].
@@ -71,7 +72,7 @@ func (s *storage) prepareAdoption(ctx context.Context, marked protection.Positio
 	if s.adoption.Previous != nil {
 		err = s.salvageIntact(ctx, marked)
 	} else {
-		err = s.salvageReadable(ctx)
+		err = s.salvageReadable(ctx, marked)
 	}
 	if err != nil {
 		return err
@@ -101,13 +102,13 @@ func (s *storage) salvageIntact(ctx context.Context, marked protection.Position)
 }
 
 // salvageReadable reads the secrets of the rows with this node's secret. If some cannot be read, the operator must accept their loss.
-func (s *storage) salvageReadable(ctx context.Context) error {
+func (s *storage) salvageReadable(ctx context.Context, marked protection.Position) error {
 	locked, err := s.db.HasLockedArchive(ctx)
 	if err != nil {
 		return err
 	}
 
-	err = s.db.Salvage(ctx, s.secret)
+	err = s.db.Salvage(ctx, s.secret, marked)
 	otherSecret := errors.Is(err, protection.ErrOtherSecret)
 	damaged := errors.Is(err, audit.ErrTampered)
 
@@ -123,5 +124,25 @@ func (s *storage) salvageReadable(ctx context.Context) error {
 		return exit.Errorf(exit.Usage, "the database holds data that is encrypted under another secret. Nothing was changed. Name that "+
 			"secret with --previous-secret, or mount the journals' disk. If it is lost, add --accept-loss: then %s", LostWithSecret)
 	}
-	return nil
+	return s.checkRepaired(ctx, marked)
+}
+
+// checkRepaired refuses damaged tables of which the log has a true copy. Taking them as they are would undo withdrawals for good.
+func (s *storage) checkRepaired(ctx context.Context, marked protection.Position) error {
+	schema, err := s.db.ProtectedSchema()
+	if err != nil {
+		return err
+	}
+	damaged, err := s.db.DamagedSnapshot(ctx, s.secret, marked)
+	if err != nil {
+		return err
+	}
+
+	repairable := slices.DeleteFunc(damaged, func(table string) bool { return schema.Named(table) == nil })
+	if len(repairable) == 0 {
+		return nil
+	}
+	return exit.Errorf(exit.Verify, "somebody else has written to these tables of the database: %s. Nothing was changed. Run chancery "+
+		"audit repair first, or what was withdrawn there would be valid again; see %s",
+		strings.Join(repairable, ", "), health.ProtectionPage)
 }

@@ -46,7 +46,7 @@ func (s *Site) giveDatabaseSecret() {
 func (s *Site) AdoptRows() {
 	s.T.Helper()
 	program.Must(s.T, nil, program.Chancery, "audit", "adopt", "--dir", s.Dir, "--config", s.OverlayFile,
-		"--reason", "a test has changed rows")
+		"--reason", "a test has changed rows", "--accept-loss")
 }
 
 // OpenAsNode opens a database with its secret, so that what the test writes counts. The caller closes it.

@@ -39,7 +39,8 @@ func auditRepairCommand() *cobra.Command {
 				return exit.Errorf(exit.Verify, "these tables cannot be repaired: %s; see %s",
 					strings.Join(left, ", "), health.ProtectionPage)
 			}
-			_, err = fmt.Fprintln(c.OutOrStdout(), "The tables that grant access are as the servers wrote them.")
+			_, err = fmt.Fprintln(c.OutOrStdout(), "The tables that grant access are as the servers wrote them.\n"+
+				"This has not checked the audit log's own tables: run chancery audit verify.")
 			return err
 		},
 	}
@@ -57,8 +58,9 @@ func auditAdoptCommand() *cobra.Command {
 		Short: "Take the database as it is, under this node's database secret",
 		Example: "  chancery audit adopt --reason \"the secret is lost\" --accept-loss\n" +
 			"  chancery audit adopt --reason \"a new secret\" --previous-secret file:old-secret",
-		Long: "For a database secret that is lost or must be changed. Without --previous-secret, every row then counts, no matter\n" +
-			"who wrote it. The audit log records the reason. Stop every server first.",
+		Long: "For a database secret that is lost or must be changed, and for tables that audit repair cannot repair. Run that first.\n" +
+			"Without --previous-secret, the rows of those tables then count, no matter who wrote them. With --accept-loss, all rows\n" +
+			"do. The audit log records the reason. Stop every server first.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if strings.TrimSpace(asked.Reason) == "" {
@@ -66,7 +68,7 @@ func auditAdoptCommand() *cobra.Command {
 			}
 
 			if c.Flags().Changed("previous-secret") {
-				if asked.Previous, err = config.ReadDatabaseSecret("--previous-secret", previousSource); err != nil {
+				if asked.Previous, err = config.ReadPreviousDatabaseSecret("--previous-secret", previousSource); err != nil {
 					return err
 				}
 			}
@@ -94,7 +96,7 @@ func auditAdoptCommand() *cobra.Command {
 	at.flags(c)
 	c.Flags().StringVar(&asked.Reason, "reason", "", "what happened; it is recorded in the audit log")
 	c.Flags().StringVar(&previousSource, "previous-secret", "", "`SOURCE` of the secret so far: file:PATH, env:NAME or credential:NAME")
-	c.Flags().BoolVar(&asked.AcceptLoss, "accept-loss", false, "give up what is encrypted under a lost secret; this cannot be undone")
+	c.Flags().BoolVar(&asked.AcceptLoss, "accept-loss", false, "believe every row, and give up for good what a lost secret has encrypted")
 	c.MarkFlagsMutuallyExclusive("previous-secret", "accept-loss")
 	return command.NeedsNone(c, "works on a database that no server uses, with the database secret")
 }
