@@ -148,7 +148,7 @@ func wrapArchiveKeys(t *Tx) error {
 		if state == archive.KeyLocked {
 			key, state = k.unwrap(previous)
 		}
-		if k.isForeign(key, state) && t.s.db.protector.salvaged.strict {
+		if k.isForeign(key, state) && t.s.db.protector.salvaged.checks == checkTags {
 			return NotAdopted("archive_key")
 		}
 		if key == noKey && state == archive.KeyKnown {

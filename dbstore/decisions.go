@@ -54,7 +54,7 @@ func (s LedgerReader) DecisionRecords(ctx context.Context, from, to uint64, fn f
 		if seen := p.newest.Load(); seen.Protected() {
 			return s.authenticDecisions(ctx, seen, int64(from), int64(to), fn)
 		}
-		if p.salvaged.strict {
+		if p.salvaged.checks == checkTags {
 			return s.authenticDecisions(ctx, &p.salvaged.head, int64(from), int64(to), fn)
 		}
 	}

@@ -197,7 +197,7 @@ func (t *Tx) adoptTable(table *replica.Layout, all *records) error {
 	}
 
 	differs := foreign > 0 || len(unseen) > 0
-	if differs && salvaged.strict {
+	if differs && salvaged.mustMatch(table) {
 		return NotAdopted(table.Name)
 	}
 

@@ -15,9 +15,19 @@ type salvage struct {
 	secret *protection.Secret
 	head   sighting
 	rows   map[string]rowsByKey // by table
-	strict bool                 // see [Store.SalvageStrictly]
 	marked protection.Position
+	checks salvageChecks
 }
+
+// salvageChecks says how much an adoption compares with what it has salvaged. It does so within its transaction, because a trigger
+// could change rows after any earlier check.
+type salvageChecks int
+
+const (
+	checkNothing   salvageChecks = iota
+	checkProtected               // the head row and the protected tables
+	checkTags                    // these, and the tags of all other rows
+)
 
 // rowsByKey has whole rows under the result of [identify].
 type rowsByKey map[string][]any
@@ -33,11 +43,16 @@ func (s *Store) Salvage(ctx context.Context, secret []byte, marked protection.Po
 	return s.salvage(ctx, salvage{secret: protection.NewSecret(secret), marked: marked})
 }
 
-// SalvageStrictly is [Store.Salvage] for a change of the secret. [Store.Adopt] then fails on any row that the previous secret does not
-// vouch for. A check beforehand would not do, because a trigger can change rows within the adoption's own transaction.
-// The ledger, which is opened afterwards, then accepts no head row but the one that was salvaged.
+// SalvageProtected is [Store.Salvage] for taking only the tagged tables as they are. The ledger then accepts no head row but the one
+// that was salvaged, and [Store.Adopt] fails if a protected table differs from the log.
+func (s *Store) SalvageProtected(ctx context.Context, secret []byte, marked protection.Position) error {
+	return s.salvage(ctx, salvage{secret: protection.NewSecret(secret), marked: marked, checks: checkProtected})
+}
+
+// SalvageStrictly is [Store.SalvageProtected] for a change of the secret. [Store.Adopt] then fails on any row that the previous secret
+// does not vouch for.
 func (s *Store) SalvageStrictly(ctx context.Context, previous []byte, marked protection.Position) error {
-	return s.salvage(ctx, salvage{secret: protection.NewSecret(previous), strict: true, marked: marked})
+	return s.salvage(ctx, salvage{secret: protection.NewSecret(previous), marked: marked, checks: checkTags})
 }
 
 // Salvaged reports whether the secrets of rows have been read.
@@ -59,11 +74,13 @@ func (s *Store) salvage(ctx context.Context, found salvage) error {
 		}
 		found.head = *seen
 
-		wasProtected := found.strict || found.marked.Protected()
-		if wasProtected && !seen.Protected() {
+		wasProtected := found.checks == checkTags || found.marked.Protected()
+		switch {
+		case wasProtected && !seen.Protected():
 			return protection.ErrForged
-		}
-		if found.strict {
+		case !seen.Protected(): // there is no log to compare with
+			found.checks = checkNothing
+		case found.checks != checkNothing:
 			if err := checkContinues(ctx, snap.Each, found.marked, seen.State); err != nil {
 				return err
 			}
@@ -89,9 +106,9 @@ func (s *salvage) apply(c replica.Change) error {
 	return nil
 }
 
-// checkHead checks that the head row of a strict adoption is still the one that was salvaged.
+// checkHead checks that the head row is still the one that was salvaged, if the adoption checks anything.
 func (s *salvage) checkHead(row protection.Head) error {
-	if !s.strict {
+	if s.checks == checkNothing {
 		return nil
 	}
 
@@ -107,11 +124,20 @@ func (s *salvage) checkHead(row protection.Head) error {
 
 // previousKey returns the key that must vouch for the tags of rows, or nil if they are taken as they are.
 func (s *salvage) previousKey() *dbkey.Key {
-	if !s.strict {
+	if s.checks != checkTags {
 		return nil
 	}
 	return s.head.key
 }
+
+// mustMatch reports whether a protected table must be as the log has it.
+func (s *salvage) mustMatch(table *replica.Layout) bool {
+	return s.checks == checkTags || s.checks == checkProtected && !table.Derived
+}
+
+// KeepsProtected reports whether an adoption keeps the protected tables as the log has them. [Noun.Adopt] may then change only those
+// that are [Table.Derived].
+func (t *Tx) KeepsProtected() bool { return t.s.db.protector.salvaged.checks != checkNothing }
 
 // SalvagedRow returns a row of a protected table as the previous secret vouches for it, or nil if there is none. During a change of the
 // secret, the database's own table is checked only at the end, so a [Noun] that tags rows must not read it.
@@ -124,7 +150,7 @@ func (t *Tx) SalvagedRow(table string, key ...any) Row {
 	return p.schema.Named(table).ByColumn(values)
 }
 
-// NotAdopted returns the error for a table with a row that the previous secret does not vouch for.
+// NotAdopted returns the error for a table with a row that the salvaged secret does not vouch for.
 func NotAdopted(table string) error {
-	return fmt.Errorf("%w: somebody else has written to the table %s during the change of the secret", audit.ErrTampered, table)
+	return fmt.Errorf("%w: somebody else has written to the table %s while it was being adopted", audit.ErrTampered, table)
 }

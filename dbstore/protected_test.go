@@ -20,6 +20,7 @@ import (
 	"chancery/dbstore/protection"
 	"chancery/dbstore/tables"
 	"chancery/migrations"
+	"chancery/sshca"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/readydb"
 )
@@ -403,6 +404,34 @@ func TestChangeOfSecretTakesNoLateWrite(t *testing.T) {
 		expect.Error(t, "Adopt after "+statement, n.store.Adopt(t.Context(), n.ledger, "a new secret"), "written to the table "+table)
 		n.stop()
 	}
+}
+
+func TestAdoptionWithTheSameSecretKeepsTheProtectedTables(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	n.revokeShop()
+	_, err := n.ledger.Append(t.Context(), audit.Event(audit.OpSSHRevoke, nil), sshca.PutRevocation{})
+	n.must(err)
+
+	n.with.AsItIs = true
+	n.salvage = func(store *tables.Store) error {
+		return store.SalvageProtected(t.Context(), nodeSecret, protection.Position{})
+	}
+	n.must(n.start())
+
+	n.tamper("CREATE TABLE earlier AS SELECT * FROM machine; UPDATE machine SET revoked = 0")
+	expect.Error(t, "Adopt after a late write", n.store.Adopt(t.Context(), n.ledger, "a dump"), "written to the table machine")
+
+	// An upgrade fills the table of SSH revocations from the ledger, whose rows can be changed.
+	n.tamper("UPDATE machine SET revoked = (SELECT revoked FROM earlier)")
+	if !n.store.Shared() {
+		n.tamper("DROP TRIGGER ledger_leaf_keep_u; UPDATE ledger_leaf SET kind = 4 WHERE idx = 1")
+	}
+	n.must(n.start())
+	n.must(n.store.Adopt(t.Context(), n.ledger, "a dump"))
+
+	var revocations int
+	n.must(n.store.DB().Protected().One(t.Context(), []any{&revocations}, "SELECT count(*) FROM ssh_revocation"))
+	expect.Equal(t, "the SSH revocations", revocations, 1)
 }
 
 // The ledger copies the entries below any head that it reads into the journal, which would then refuse the true database.

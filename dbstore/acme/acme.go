@@ -56,7 +56,7 @@ func Noun(c Cache) dbstore.Noun {
 		Follow: c.follow,
 		Protected: []dbstore.Table{
 			{Name: "acme_binding", Review: "external account keys", Redact: redactBinding},
-			{Name: "acme_withdrawal"},
+			{Name: "acme_withdrawal", Derived: true},
 		},
 		Checks: checks(),
 		Adopt:  adopt,

@@ -21,7 +21,7 @@ var protectedTables = []dbstore.Table{
 	{Name: "hold_released"},
 	{Name: "blocked_key", Review: "blocked keys"},
 	{Name: "lasting_certificate"},
-	{Name: "crl_state"},
+	{Name: "crl_state", Derived: true},
 }
 
 var (
@@ -71,6 +71,9 @@ func andFindsNothing(check dbstore.TableCheck, query string, args ...any) dbstor
 func adopt(t *dbstore.Tx) error {
 	if err := adoptCRLs(t); err != nil {
 		return err
+	}
+	if t.KeepsProtected() {
+		return nil
 	}
 	return adoptRevokedKeys(t)
 }

@@ -15,6 +15,8 @@ type Table struct {
 	Key []string
 	// Review is what users call the rows, if an administrator should look through them after they were taken as they are.
 	Review string
+	// Derived says that the table must agree with tagged ones, and so changes whenever these are taken as they are.
+	Derived bool
 	// Redact removes the secrets from a row before it goes into the database's own table, or keeps the row out. It may be nil. It
 	// must be idempotent and leave the key alone, and what it leaves must give no access.
 	Redact func(Row) (keep bool)

@@ -40,6 +40,9 @@ func (e *events) scan(rows *sql.Rows) error {
 
 // adoptRevocations fills the table from the ledger's events, which the verifier checks and the archive leaves in the database.
 func adoptRevocations(t *dbstore.Tx) error {
+	if t.KeepsProtected() {
+		return nil
+	}
 	if err := t.Put("DELETE FROM ssh_revocation"); err != nil {
 		return err
 	}

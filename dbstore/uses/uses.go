@@ -84,6 +84,9 @@ func indexUses(t *dbstore.Tx, p audit.IndexUses, at *audit.StoredLeaf) error {
 
 // adoptActions adds the uses that earlier versions have recorded. SQLite needs the WHERE to parse what follows it.
 func adoptActions(t *dbstore.Tx) error {
+	if t.KeepsProtected() {
+		return nil
+	}
 	return t.Put(`INSERT INTO key_action (key_spki, action) SELECT DISTINCT key_spki, action FROM key_use_hour WHERE TRUE
 		ON CONFLICT DO NOTHING`)
 }

@@ -54,8 +54,8 @@ func ReadDatabaseSecret(what, source string) ([]byte, error) {
 	return checkedSecret(what, read)
 }
 
-// ReadPreviousDatabaseSecret is [ReadDatabaseSecret] for the secret that is being replaced. The owner of its file is not checked,
-// because root reads it, and a file that was moved out of the journals' folder belongs to the server's user.
+// ReadPreviousDatabaseSecret is [ReadDatabaseSecret] for the secret that is being replaced. The owner and mode of its file are not
+// checked. Root reads it, while a file that was moved out of the journals' folder belongs to the server's user, with a volume's mode.
 func ReadPreviousDatabaseSecret(what, source string) ([]byte, error) {
 	file, isFile := strings.CutPrefix(source, "file:")
 	if !isFile {

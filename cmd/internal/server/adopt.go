@@ -108,7 +108,11 @@ func (s *storage) salvageReadable(ctx context.Context, marked protection.Positio
 		return err
 	}
 
-	err = s.db.Salvage(ctx, s.secret, marked)
+	if s.adoption.AcceptLoss {
+		err = s.db.Salvage(ctx, s.secret, marked)
+	} else {
+		err = s.db.SalvageProtected(ctx, s.secret, marked)
+	}
 	otherSecret := errors.Is(err, protection.ErrOtherSecret)
 	damaged := errors.Is(err, audit.ErrTampered)
 
@@ -128,6 +132,7 @@ func (s *storage) salvageReadable(ctx context.Context, marked protection.Positio
 }
 
 // checkRepaired refuses damaged tables of which the log has a true copy. Taking them as they are would undo withdrawals for good.
+// The adoption compares most of them again, but could name only the first.
 func (s *storage) checkRepaired(ctx context.Context, marked protection.Position) error {
 	schema, err := s.db.ProtectedSchema()
 	if err != nil {
