@@ -50,6 +50,16 @@ func (l *Ledger) Rehearse(ctx context.Context, fn func(*Replay) error) error {
 // Head returns the tree with the entries so far.
 func (r *Replay) Head() Head { return r.batch.next.Head() }
 
+// RepairRows undoes what somebody else has done to the tables that grant access, so that such rows stand in the way of no entry. It adds
+// no entry, and does nothing in a database that is not protected.
+func (r *Replay) RepairRows() error {
+	err := r.tx.Apply(RepairRows{}, nil)
+	if errors.Is(err, ErrConflict) {
+		return nil
+	}
+	return err
+}
+
 // Append adds an entry with its rows. admit, if not nil, is called once the rows are stored, and can still refuse the entry. An
 // error that wraps [ErrUnavailable] or [ErrTampered] must end the replay; after any other, nothing of this entry is left.
 func (r *Replay) Append(leaf Leaf, admit func(index uint64, leaf Leaf) error, p ...Projection) (Opened, error) {

@@ -17,7 +17,7 @@ func (a AdoptRows) Entry(node, reason string) Entry {
 	return Event(OpConfig, f)
 }
 
-// RepairRows has the storage undo what somebody else has done to those rows.
+// RepairRows has the storage undo what somebody else has done to those rows. It is [ErrConflict] if they are not protected.
 type RepairRows struct{ Tables []string }
 
 // Projection implements [Projection].

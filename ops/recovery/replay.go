@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"chancery/admin"
@@ -84,35 +85,24 @@ func NewReplayer(ctx context.Context, table *Table, db Database, ledger *audit.L
 
 // read continues up to a size.
 func (p *Replayer) read(ctx context.Context, size uint64) error {
-	var found []*entry
-	for below := size; below > p.size; {
-		page, err := p.db.Ledger.Events(ctx, below, 1024)
-		if err != nil {
-			return fmt.Errorf("reading the ledger's events: %w", err)
-		}
-
-		below = 0
-		for _, s := range page {
-			leaf, err := audit.DecodeLeaf(s.Bytes)
-			if err != nil {
-				return fmt.Errorf("%w: entry %d: %v", audit.ErrTampered, s.Index, err)
-			}
-			judges := leaf.Op == audit.OpRestore || p.table.replayed[leaf.Op] && leaf.Op != audit.OpRevoke
-			if judges && s.Index >= p.size {
-				if err := p.ledger.CheckIncluded(ctx, s.Index, audit.LeafHash(s.Bytes)); err != nil {
-					return err
-				}
-				found = append(found, &entry{Leaf: leaf, index: s.Index})
-			}
-			below = s.Index
-		}
+	found, err := p.judgingEvents(ctx, size)
+	if err != nil {
+		return err
 	}
 
-	slices.Reverse(found)
-	err := p.db.Ledger.DecisionRecords(ctx, p.size, size, func(l audit.DecisionRecord) error {
+	err = p.db.Ledger.DecisionRecords(ctx, p.size, size, func(l audit.DecisionRecord) error {
 		leaf, err := audit.DecodeLeaf(l.Leaf)
+		if err != nil {
+			return err
+		}
+
+		// The list of these records is authentic as a whole, while that of the events can have gaps.
+		if leaf.Kind == audit.KindEvent && p.judges(leaf.Op) && found[l.Index] == nil {
+			return fmt.Errorf("%w: the table ledger_leaf does not list entry %d as an event", audit.ErrTampered, l.Index)
+		}
+
 		p.present[entryID{leaf.ID, leaf.Kind}] = storedEntry{l.Index, audit.LeafHash(l.Leaf)}
-		return err
+		return nil
 	})
 
 	// A damaged backup must still be recoverable. Without its record, an entry that the journals have is repeated.
@@ -120,8 +110,46 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 		return fmt.Errorf("reading the ledger's decisions: %w", err)
 	}
 
-	p.events, p.size = append(p.events, found...), size
+	for _, index := range slices.Sorted(maps.Keys(found)) {
+		p.events = append(p.events, found[index])
+	}
+	p.size = size
 	return nil
+}
+
+// judges reports whether lost entries are judged by the events of an operation.
+func (p *Replayer) judges(op audit.Op) bool {
+	return op == audit.OpRestore || p.table.replayed[op] && op != audit.OpRevoke
+}
+
+// judgingEvents returns those that have not been read yet, by their index. Each is proved against the head.
+func (p *Replayer) judgingEvents(ctx context.Context, size uint64) (map[uint64]*entry, error) {
+	found := map[uint64]*entry{}
+	for below := size; below > p.size; {
+		page, err := p.db.Ledger.Events(ctx, below, 1024)
+		if err != nil {
+			return nil, fmt.Errorf("reading the ledger's events: %w", err)
+		}
+
+		below = 0
+		for _, s := range page {
+			below = s.Index
+			leaf, err := audit.DecodeLeaf(s.Bytes)
+			if err != nil {
+				return nil, fmt.Errorf("%w: entry %d: %v", audit.ErrTampered, s.Index, err)
+			}
+			if s.Index < p.size || !p.judges(leaf.Op) {
+				continue
+			}
+
+			if err := p.ledger.CheckIncluded(ctx, s.Index, audit.LeafHash(s.Bytes)); err != nil {
+				return nil, err
+			}
+			found[s.Index] = &entry{Leaf: leaf, index: s.Index}
+		}
+	}
+
+	return found, nil
 }
 
 // Outcome is the result of putting entries back.
@@ -208,6 +236,10 @@ var errReplaced = errors.New("the database is older than a replacement of the HS
 func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run, error) {
 	before := tx.Head().Size
 	if err := p.read(ctx, before); err != nil {
+		return nil, err
+	}
+
+	if err := tx.RepairRows(); err != nil {
 		return nil, err
 	}
 
@@ -339,8 +371,7 @@ func (r *run) replay(e *entry) error {
 		return errors.Join(err, r.ctx.Err())
 	case e.Kind == audit.KindEvent && errors.Is(err, audit.ErrFromDatabase):
 		// An event may withdraw access, and a writer of the database must not choose which ones are repeated.
-		return fmt.Errorf("%w: %w. Remove the trigger, constraint or row that somebody has put there, or name another backup",
-			audit.ErrTampered, err)
+		return err
 	case errors.Is(err, fate.ErrNothing), c.Optional && errors.Is(err, audit.ErrConflict):
 	case err != nil:
 		r.notBack("entry %d (%s): %v", e.index, e.Op, err)

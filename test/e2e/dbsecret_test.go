@@ -204,11 +204,8 @@ func TestP14RecoverySkipsNoWithdrawalThatTheDatabaseRefuses(t *testing.T) {
 
 	s.SQL("DROP TRIGGER on_machine")
 	auditCommand(t, s, 0, ask...)
-	officers := site.CommandLine{T: t, S: s}
-	for _, name := range []string{"officer-1", "officer-2"} {
-		program.Must(t, nil, program.Chancery, append([]string{"approve", "sign", "--file", request}, officers.Officer(name)...)...)
-	}
-	expect.Contains(t, "the recovery", auditCommand(t, s, 1, "recover", "--warrant", request), "revoking "+serial)
+	signAsOfficers(t, s, request)
+	expect.Contains(t, "the recovery", auditCommand(t, s, 7, "recover", "--warrant", request), "revoking "+serial)
 
 	s.SQL("DROP TRIGGER on_serial")
 	auditCommand(t, s, 0, "recover", "--warrant", request)
@@ -216,6 +213,37 @@ func TestP14RecoverySkipsNoWithdrawalThatTheDatabaseRefuses(t *testing.T) {
 	s.AwaitRevoked(serial)
 	_, err := s.Issue(s.Client(), token, "shop.localhost")
 	expect.Error(t, "a certificate for the revoked account", err, "401")
+}
+
+func TestP14RecoveryRepairsRowsAndMissesNoEvent(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Start()
+	newIssuingAccount(t, s)
+	s.Stop()
+	putBackAfter(t, s, func() { s.Command(0, "service-account", "revoke", "shop", "--reason", "it has leaked") })
+
+	request := filepath.Join(t.TempDir(), "request.json")
+	ask := []string{"recover", "--request", request, "--reason", "the database was put back"}
+
+	const lastDecision = " WHERE idx = (SELECT max(idx) FROM ledger_lasting)"
+	s.SQL("DROP TRIGGER ledger_leaf_keep_u; UPDATE ledger_leaf SET kind = 4" + lastDecision)
+	expect.Contains(t, "with a hidden event", auditCommand(t, s, 7, ask...), "does not list entry")
+	s.SQL("UPDATE ledger_leaf SET kind = 5" + lastDecision)
+
+	s.SQL("UPDATE machine SET id = 'foreign'")
+	auditCommand(t, s, 0, ask...)
+	signAsOfficers(t, s, request)
+	expect.Contains(t, "the recovery", auditCommand(t, s, 0, "recover", "--warrant", request), "service account shop")
+	s.Start()
+	s.AuditVerify()
+}
+
+func signAsOfficers(t *testing.T, s *site.Site, request string) {
+	officers := site.CommandLine{T: t, S: s}
+	for _, name := range []string{"officer-1", "officer-2"} {
+		program.Must(t, nil, program.Chancery, append([]string{"approve", "sign", "--file", request}, officers.Officer(name)...)...)
+	}
 }
 
 func TestP14RehearsalNamesDamagedTables(t *testing.T) {
@@ -236,7 +264,7 @@ func TestP14RehearsalNamesDamagedTables(t *testing.T) {
 	s.Command(0, "backup")
 
 	out, code := program.Run(t, nil, program.Chancery, "recover", folder, "--ledger", ledger, "--key", key, "--rehearse")
-	expect.Contains(t, "the rehearsal", out, ": machine. After a recovery, run chancery audit repair")
+	expect.Contains(t, "the rehearsal", out, ": machine. A recovery repairs only")
 	expect.Equal(t, "its exit code", code, 7)
 }
 

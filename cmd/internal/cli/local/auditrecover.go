@@ -147,8 +147,13 @@ func (r *recoverer) opened(ctx context.Context, cfg *config.Config, work func(co
 		return err
 	}
 
-	if err = work(ctx); errors.Is(err, context.Canceled) && r.warrant != "" {
+	err = work(ctx)
+	switch {
+	case errors.Is(err, context.Canceled) && r.warrant != "":
 		return fmt.Errorf("the recovery is not complete, so run the same command again: %w", err)
+	case errors.Is(err, audit.ErrFromDatabase) && !errors.Is(err, audit.ErrUnavailable):
+		return exit.Errorf(exit.Verify, "%w. The database itself has refused that: remove the trigger or constraint that somebody has "+
+			"put there, and run this again, or name another backup", err)
 	}
 	return err
 }

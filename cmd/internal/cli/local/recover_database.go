@@ -104,7 +104,10 @@ func (db *leftDatabase) verify(ctx context.Context, cfg *config.Config) error {
 	defer snapshot.Close()
 	db.unread = unread
 
-	// That number came from another snapshot. It has ranked this database, and decides which journals are too old to be used.
+	// These numbers came from another snapshot. They have ranked this database, and decide which journals are too old to be used.
+	if db.size > report.Size {
+		return damagedTables{"ledger_head"}
+	}
 	if len(db.recoveries) > report.Recovered {
 		return damagedTables{"ledger_recovery"}
 	}
@@ -187,8 +190,8 @@ func (d *disaster) warnOfDamagedTables(db *leftDatabase) {
 	if len(db.damaged) == 0 {
 		return
 	}
-	d.warnings = append(d.warnings, fmt.Sprintf("somebody else has written to these tables of %s: %s. After a recovery, run "+
-		"chancery audit repair; see %s", db.from, strings.Join(db.damaged, ", "), health.ProtectionPage))
+	d.warnings = append(d.warnings, fmt.Sprintf("somebody else has written to these tables of %s: %s. A recovery repairs only "+
+		"those that grant access; see %s", db.from, strings.Join(db.damaged, ", "), health.ProtectionPage))
 }
 
 // checkFits refuses a copy that could not be put in place after the vote.
