@@ -149,6 +149,7 @@ func tagDecisions(t *Tx, previous *dbkey.Key) error {
 		return err
 	}
 
+	salvagedKey := t.s.db.protector.salvaged.head.key
 	var all []decisionRow
 	err := t.eachStored(t.ctx, func(rows *sql.Rows) error {
 		var old decisionRow
@@ -157,12 +158,15 @@ func tagDecisions(t *Tx, previous *dbkey.Key) error {
 			return err
 		}
 
+		authentic := salvagedKey != nil && hmac.Equal(old.tag, old.tagUnder(salvagedKey))
+		isNext := old.previous == t.protected.head.LastDecision
+		if previous != nil && (!authentic || !isNext) {
+			return NotAdopted("ledger_lasting")
+		}
+
+		// The stored entry may be damaged, and be put back later.
 		hash := audit.LeafHash(leaf)
-		if previous != nil {
-			isNext := old.previous == t.protected.head.LastDecision
-			if !isNext || !hmac.Equal(old.tag, old.tagUnder(previous)) {
-				return NotAdopted("ledger_lasting")
-			}
+		if authentic {
 			copy(hash[:], old.leafHash)
 		}
 

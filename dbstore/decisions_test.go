@@ -53,6 +53,19 @@ func TestForeignDecisionRecordsAreLeftOutAndNamed(t *testing.T) {
 	}
 }
 
+func TestDecisionIsWholeOnceItsEntryIsPutBackAfterAnAdoption(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	n.must(n.decide())
+	n.beginAdoptionWithTheSameSecret()
+
+	n.letLedgerChange()
+	n.tamper("CREATE TABLE earlier AS SELECT * FROM ledger_leaf; UPDATE ledger_leaf SET leaf = 'x' WHERE idx = 1")
+	n.must(n.store.Adopt(t.Context(), n.ledger, "a dump"))
+
+	n.tamper("UPDATE ledger_leaf SET leaf = (SELECT leaf FROM earlier WHERE idx = 1) WHERE idx = 1")
+	n.expectDecisions(0, audit.AllEntries, false, 1)
+}
+
 func TestDecisionRecordsContinueAfterAnAdoptionAndAFailedItem(t *testing.T) {
 	n := newProtectedNode(t, nil)
 	n.must(n.decide())

@@ -50,10 +50,11 @@ func (t *Tx) differences(table *replica.Layout) (surplus, lacking []replica.Chan
 	err = eachRowOf(t.ctx, t.eachStored, table, func(row []any) {
 		id := identify(table, row)
 		switch right := wanted[id]; {
-		case right == nil:
-			surplus = append(surplus, replica.Change{Table: table, Old: row})
 		case replica.Equal(row, right):
 			delete(wanted, id)
+		case right == nil, !table.Referenced:
+			// A changed row is deleted too, because it may hold a unique value that another row is about to get back.
+			surplus = append(surplus, replica.Change{Table: table, Old: row})
 		}
 	})
 	if err != nil {

@@ -159,6 +159,23 @@ func TestForeignWriteChangesNothingAndIsRepaired(t *testing.T) {
 	}
 }
 
+// No order of updates could repair these rows, because each holds the unique value of the other.
+func TestRowsThatHaveSwappedAUniqueValueAreRepaired(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	n.must(n.store.Update(t.Context(), func(tx audit.Tx) error {
+		if _, err := tx.Head(); err != nil {
+			return err
+		}
+		const insert = "INSERT INTO issuer_adopted (spki_hash, leaf, above, points) VALUES (?, 1, ?, ''), (?, 2, ?, '')"
+		return tx.(*dbstore.Tx).Put(insert, []byte("a"), []byte("x"), []byte("b"), []byte("x"))
+	}))
+
+	n.tamper("UPDATE issuer_adopted SET leaf = leaf + 10; UPDATE issuer_adopted SET leaf = 13 - leaf")
+	n.expectDamaged("issuer_adopted")
+	n.must(n.ledger.Write(t.Context(), audit.RepairRows{}))
+	n.expectDamaged()
+}
+
 func TestOwnWriteDoesNotAuthenticateAForeignOne(t *testing.T) {
 	n := newProtectedNode(t, nodeSecret)
 	n.tamper("UPDATE machine SET name = 'bank'")
@@ -406,26 +423,37 @@ func TestChangeOfSecretTakesNoLateWrite(t *testing.T) {
 	}
 }
 
+func (n *protectedNode) beginAdoptionWithTheSameSecret() {
+	n.with.AsItIs = true
+	n.salvage = func(store *tables.Store) error {
+		return store.SalvageProtected(n.t.Context(), nodeSecret, protection.Position{})
+	}
+	n.must(n.start())
+}
+
+// letLedgerChange removes the schema's own guard against updates, as the database's owner can.
+func (n *protectedNode) letLedgerChange() {
+	if n.store.Shared() {
+		n.tamper("ALTER TABLE ledger_leaf DISABLE TRIGGER USER; GRANT UPDATE ON ledger_leaf TO CURRENT_USER")
+		return
+	}
+	n.tamper("DROP TRIGGER ledger_leaf_keep_u")
+}
+
 func TestAdoptionWithTheSameSecretKeepsTheProtectedTables(t *testing.T) {
 	n := newProtectedNode(t, nodeSecret)
 	n.revokeShop()
 	_, err := n.ledger.Append(t.Context(), audit.Event(audit.OpSSHRevoke, nil), sshca.PutRevocation{})
 	n.must(err)
-
-	n.with.AsItIs = true
-	n.salvage = func(store *tables.Store) error {
-		return store.SalvageProtected(t.Context(), nodeSecret, protection.Position{})
-	}
-	n.must(n.start())
+	n.beginAdoptionWithTheSameSecret()
 
 	n.tamper("CREATE TABLE earlier AS SELECT * FROM machine; UPDATE machine SET revoked = 0")
 	expect.Error(t, "Adopt after a late write", n.store.Adopt(t.Context(), n.ledger, "a dump"), "written to the table machine")
 
 	// An upgrade fills the table of SSH revocations from the ledger, whose rows can be changed.
 	n.tamper("UPDATE machine SET revoked = (SELECT revoked FROM earlier)")
-	if !n.store.Shared() {
-		n.tamper("DROP TRIGGER ledger_leaf_keep_u; UPDATE ledger_leaf SET kind = 4 WHERE idx = 1")
-	}
+	n.letLedgerChange()
+	n.tamper("UPDATE ledger_leaf SET kind = 4 WHERE idx = 1")
 	n.must(n.start())
 	n.must(n.store.Adopt(t.Context(), n.ledger, "a dump"))
 

@@ -28,7 +28,8 @@ type Row map[string]any
 // Layout is a table with its columns.
 type Layout struct {
 	Table
-	Columns []string
+	Columns    []string
+	Referenced bool // by a foreign key, so a row cannot be deleted and inserted again
 
 	types  []string // as SQLite's migrations declare them
 	create []string // the table and its indexes
@@ -76,6 +77,12 @@ func readLayout(db *sql.DB, table Table) (*Layout, error) {
 		if err := appendTexts(list, db, query, table.Name); err != nil {
 			return nil, err
 		}
+	}
+
+	const referenced = `SELECT count(*) > 0 FROM sqlite_master t, pragma_foreign_key_list(t.name) k
+		WHERE t.type = 'table' AND k."table" = ?`
+	if err := db.QueryRow(referenced, table.Name).Scan(&l.Referenced); err != nil {
+		return nil, err
 	}
 
 	if l.Key == nil {
