@@ -55,6 +55,7 @@ type Replayer struct {
 	size    uint64                  // of the ledger, as far as it was read
 	events  []*entry                // that later entries are judged by
 	present map[entryID]storedEntry // decision records
+	hasGap  bool                    // some of those are missing
 }
 
 // entryID is what an entry keeps when it is put back.
@@ -96,7 +97,7 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 			return err
 		}
 
-		// The list of these records is authentic as a whole, while that of the events can have gaps.
+		// The list of these records shows its gaps, while that of the events does not.
 		if leaf.Kind == audit.KindEvent && p.judges(leaf.Op) && found[l.Index] == nil {
 			return fmt.Errorf("%w: the table ledger_leaf does not list entry %d as an event", audit.ErrTampered, l.Index)
 		}
@@ -106,7 +107,10 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 	})
 
 	// A damaged backup must still be recoverable. Without its record, an entry that the journals have is repeated.
-	if err != nil && !errors.Is(err, audit.ErrDecisionsMissing) {
+	switch {
+	case errors.Is(err, audit.ErrDecisionsMissing):
+		p.hasGap = true
+	case err != nil:
 		return fmt.Errorf("reading the ledger's decisions: %w", err)
 	}
 
@@ -233,6 +237,10 @@ type run struct {
 var errReplaced = errors.New("the database is older than a replacement of the HSMs, which a recovery cannot repeat. Nothing was " +
 	"changed. Put back a database from after hsm replace, or continue from the newest manifest: chancery hsm restore")
 
+// gapWarning says why a lost entry may seem to break the ledger's rules: an event that it follows from can be hidden in such a gap.
+const gapWarning = "WARNING: somebody has removed or changed decisions in this database. Repeat by hand each withdrawal of access " +
+	"that this list names, or use another backup"
+
 func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run, error) {
 	before := tx.Head().Size
 	if err := p.read(ctx, before); err != nil {
@@ -248,6 +256,10 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 	r.Revoked = len(lost.Serials)
 	if err := r.load(p.events); err != nil {
 		return nil, err
+	}
+
+	if p.hasGap {
+		r.notBack("%s", gapWarning)
 	}
 
 	for _, e := range r.decode(p.table) {

@@ -226,10 +226,15 @@ func TestP14RecoveryRepairsRowsAndMissesNoEvent(t *testing.T) {
 	request := filepath.Join(t.TempDir(), "request.json")
 	ask := []string{"recover", "--request", request, "--reason", "the database was put back"}
 
-	const lastDecision = " WHERE idx = (SELECT max(idx) FROM ledger_lasting)"
-	s.SQL("DROP TRIGGER ledger_leaf_keep_u; UPDATE ledger_leaf SET kind = 4" + lastDecision)
+	const hidden = " WHERE idx = (SELECT idx FROM kept)"
+	s.SQL("CREATE TABLE kept AS SELECT * FROM ledger_lasting ORDER BY idx DESC LIMIT 1")
+	s.SQL("DROP TRIGGER ledger_leaf_keep_u; UPDATE ledger_leaf SET kind = 4" + hidden)
 	expect.Contains(t, "with a hidden event", auditCommand(t, s, 7, ask...), "does not list entry")
-	s.SQL("UPDATE ledger_leaf SET kind = 5" + lastDecision)
+
+	s.SQL("DELETE FROM ledger_lasting" + hidden)
+	expect.Contains(t, "with its decision record hidden too", auditCommand(t, s, 0, ask...), "WARNING: somebody has removed")
+	s.SQL("UPDATE ledger_leaf SET kind = 5" + hidden + "; INSERT INTO ledger_lasting SELECT * FROM kept")
+	expect.ErrorIs(t, "removing that request", os.Remove(request), nil)
 
 	s.SQL("UPDATE machine SET id = 'foreign'")
 	auditCommand(t, s, 0, ask...)
