@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -48,9 +49,16 @@ func TestSealingCommands(whole *testing.T) {
 	})
 
 	t.Step("a signal leaves no file", func() {
-		for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGKILL} {
-			leavesNothing(t, s.Site, signal, plain, "seal", "-", "--key", "orders")
-			leavesNothing(t, s.Site, signal, read("dump.sealed")[:len(plain)], "open", "-")
+		// Under nohup, the commands would inherit that SIGHUP is ignored. They inherit no handler, so they then have the default.
+		if signal.Ignored(syscall.SIGHUP) {
+			hangups := make(chan os.Signal, 1)
+			signal.Notify(hangups, syscall.SIGHUP)
+			defer signal.Stop(hangups)
+		}
+
+		for _, sent := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGKILL} {
+			leavesNothing(t, s.Site, sent, plain, "seal", "-", "--key", "orders")
+			leavesNothing(t, s.Site, sent, read("dump.sealed")[:len(plain)], "open", "-")
 		}
 	})
 
