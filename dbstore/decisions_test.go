@@ -58,11 +58,11 @@ func TestDecisionIsWholeOnceItsEntryIsPutBackAfterAnAdoption(t *testing.T) {
 	n.must(n.decide())
 	n.beginAdoptionWithTheSameSecret()
 
-	n.letLedgerChange()
-	n.tamper("CREATE TABLE earlier AS SELECT * FROM ledger_leaf; UPDATE ledger_leaf SET leaf = 'x' WHERE idx = 1")
+	n.tamper("CREATE TABLE earlier AS SELECT * FROM ledger_leaf")
+	n.tamperWithLedger("UPDATE ledger_leaf SET leaf = 'x' WHERE idx = 1")
 	n.must(n.store.Adopt(t.Context(), n.ledger, "a dump"))
 
-	n.tamper("UPDATE ledger_leaf SET leaf = (SELECT leaf FROM earlier WHERE idx = 1) WHERE idx = 1")
+	n.tamperWithLedger("UPDATE ledger_leaf SET leaf = (SELECT leaf FROM earlier WHERE idx = 1) WHERE idx = 1")
 	n.expectDecisions(0, audit.AllEntries, false, 1)
 }
 

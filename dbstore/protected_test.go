@@ -431,13 +431,17 @@ func (n *protectedNode) beginAdoptionWithTheSameSecret() {
 	n.must(n.start())
 }
 
-// letLedgerChange removes the schema's own guard against updates, as the database's owner can.
-func (n *protectedNode) letLedgerChange() {
-	if n.store.Shared() {
-		n.tamper("ALTER TABLE ledger_leaf DISABLE TRIGGER USER; GRANT UPDATE ON ledger_leaf TO CURRENT_USER")
+// tamperWithLedger first removes the schema's own guards against updates, as the database's owner can. A node refuses to start while it
+// has that privilege.
+func (n *protectedNode) tamperWithLedger(statement string) {
+	if !n.store.Shared() {
+		n.tamper("DROP TRIGGER IF EXISTS ledger_leaf_keep_u; " + statement)
 		return
 	}
-	n.tamper("DROP TRIGGER ledger_leaf_keep_u")
+
+	n.tamper("ALTER TABLE ledger_leaf DISABLE TRIGGER USER; GRANT UPDATE ON ledger_leaf TO CURRENT_USER")
+	n.tamper(statement)
+	n.tamper("REVOKE UPDATE ON ledger_leaf FROM CURRENT_USER")
 }
 
 func TestAdoptionWithTheSameSecretKeepsTheProtectedTables(t *testing.T) {
@@ -452,8 +456,7 @@ func TestAdoptionWithTheSameSecretKeepsTheProtectedTables(t *testing.T) {
 
 	// An upgrade fills the table of SSH revocations from the ledger, whose rows can be changed.
 	n.tamper("UPDATE machine SET revoked = (SELECT revoked FROM earlier)")
-	n.letLedgerChange()
-	n.tamper("UPDATE ledger_leaf SET kind = 4 WHERE idx = 1")
+	n.tamperWithLedger("UPDATE ledger_leaf SET kind = 4 WHERE idx = 1")
 	n.must(n.start())
 	n.must(n.store.Adopt(t.Context(), n.ledger, "a dump"))
 
