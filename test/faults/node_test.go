@@ -3,6 +3,7 @@ package faults
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -191,20 +192,29 @@ func (c *cluster) whileNoTokenIsWritten(step func()) {
 
 // startAll starts the nodes that are down, and waits until all are ready. No fault may be in effect, so only a start that began
 // earlier may fail.
+//
+// They start one after the other. While one process logs in to a token of SoftHSM 2.6, another can find that token missing, or without
+// a PIN.
 func (c *cluster) startAll() {
 	launched := map[*node]bool{}
 	await.Until(c.t, "all nodes are ready", func() bool {
-		ready := true
-		for _, n := range c.nodes {
-			if !n.running() {
-				if launched[n] {
-					c.t.Fatalf("%s does not start:\n%s", n, program.Tail(n.Log.String(), 2000))
-				}
-				launched[n] = true
-				n.boot()
-			}
-			ready = ready && n.isReady()
+		starting := slices.ContainsFunc(c.nodes, func(n *node) bool { return n.running() && !n.isReady() })
+		if starting {
+			return false
 		}
-		return ready
+
+		for _, n := range c.nodes {
+			if n.running() {
+				continue
+			}
+			if launched[n] {
+				c.t.Fatalf("%s does not start:\n%s", n, program.Tail(n.Log.String(), 2000))
+			}
+
+			launched[n] = true
+			n.boot()
+			return false
+		}
+		return true
 	})
 }
