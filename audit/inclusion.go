@@ -123,16 +123,32 @@ func hashBeyond(ctx context.Context, r Reader, edge *Edge, index uint64) (hash t
 		return tlog.Hash{}, notIncluded(index)
 	}
 
-	err = eachHashAfter(ctx, r, edge.Head(), head, func(i uint64, leaf tlog.Hash) {
+	err = eachLeafAfter(ctx, r, edge.Head(), head, func(i uint64, _ []byte, leafHash tlog.Hash) {
 		if i == index {
-			hash = leaf
+			hash = leafHash
 		}
 	})
 	return hash, err
 }
 
-// eachProvedHash calls fn with the leaf hashes from an index up to a head. They are that head's only if it returns nil.
-func eachProvedHash(ctx context.Context, r Reader, head Head, from uint64, fn func(uint64, tlog.Hash)) error {
+// Includes reports whether the tree of a head has a leaf at an index. It is for a caller without a [Ledger]. Damage to the hashes or
+// entries that the proof needs gives false too.
+func Includes(ctx context.Context, r Reader, head Head, index uint64, leaf tlog.Hash) (bool, error) {
+	proof, err := Proof(ctx, r, index, head.Size)
+	if errors.Is(err, ErrTampered) || errors.Is(err, ErrNotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("proving entry %d: %w", index, err)
+	}
+	return tlog.CheckRecord(proof, int64(head.Size), head.Root(), int64(index), leaf) == nil, nil
+}
+
+// LeafFunc gets one leaf with its index and its hash.
+type LeafFunc func(index uint64, leaf []byte, hash tlog.Hash)
+
+// EachProvedLeaf calls fn for every leaf from an index up to a head. They are that head's only if it returns nil.
+func EachProvedLeaf(ctx context.Context, r Reader, head Head, from uint64, fn LeafFunc) error {
 	// The hashes before the index need no proof of their own, because false ones cannot lead to the head either.
 	before := Head{Size: from}
 	for level := bits.Len64(from) - 1; level >= 0; level-- {
@@ -148,15 +164,15 @@ func eachProvedHash(ctx context.Context, r Reader, head Head, from uint64, fn fu
 		before.Range = append(before.Range, root)
 	}
 
-	return eachHashAfter(ctx, r, before, head, fn)
+	return eachLeafAfter(ctx, r, before, head, fn)
 }
 
-// eachHashAfter calls fn with the leaf hashes between two heads, and then checks that they lead from the one to the other.
-func eachHashAfter(ctx context.Context, r Reader, before, head Head, fn func(uint64, tlog.Hash)) error {
+// eachLeafAfter calls fn for the leaves between two heads, and then checks that they lead from the one to the other.
+func eachLeafAfter(ctx context.Context, r Reader, before, head Head, fn LeafFunc) error {
 	rng := slices.Clone(before.Range)
 	err := r.Leaves(ctx, before.Size, head.Size, func(i uint64, leaf []byte) error {
 		hash := LeafHash(leaf)
-		fn(i, hash)
+		fn(i, leaf, hash)
 		rng = appendRange(rng, i, hash)
 		return nil
 	})

@@ -249,7 +249,7 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 	maps.DeleteFunc(lines, func(i uint64, _ []serialLine) bool { return i < j.unreadable })
 
 	// A line whose entry the database has is not lost. The first confirmed entry that differs ends the common history.
-	err := eachProvedHash(ctx, r, head, first, func(i uint64, h tlog.Hash) {
+	err := EachProvedLeaf(ctx, r, head, first, func(i uint64, _ []byte, h tlog.Hash) {
 		if want, ok := kept[i]; ok && want != h {
 			l.Common = min(l.Common, i)
 		}

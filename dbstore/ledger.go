@@ -391,23 +391,55 @@ func (s LedgerReader) KeptHashes(ctx context.Context, index uint64) (map[uint64]
 		return nil, audit.ErrNotFound
 	}
 
-	var all archive.KeptHasher
 	hashes := map[uint64]tlog.Hash{}
-	err = s.StoredLeaves(ctx, stretch.From, stretch.To, func(l audit.StoredLeaf) error {
+	err = s.eachKeptLeaf(ctx, stretch, func(index uint64, _ []byte, hash tlog.Hash) { hashes[index] = hash })
+	if err != nil {
+		return nil, err
+	}
+	return hashes, nil
+}
+
+// eachKeptLeaf calls fn for the entries of a stretch that stay in the database. They are whole and authentic only if it returns nil.
+func (s LedgerReader) eachKeptLeaf(ctx context.Context, stretch archive.Stretch, fn audit.LeafFunc) error {
+	var all archive.KeptHasher
+	err := s.StoredLeaves(ctx, stretch.From, stretch.To, func(l audit.StoredLeaf) error {
 		if stretch.Summary.Keeps(l.Index) {
 			all.Add(l.Index, l.Bytes)
-			hashes[l.Index] = audit.LeafHash(l.Bytes)
+			fn(l.Index, l.Bytes, audit.LeafHash(l.Bytes))
 		}
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
 
 	if all.Sum() != stretch.Summary.KeptHash {
-		return nil, fmt.Errorf("%w: of the archived %s, one that stays in the table ledger_leaf was changed", audit.ErrTampered, stretch)
+		return fmt.Errorf("%w: of the archived %s, one that stays in the table ledger_leaf was changed", audit.ErrTampered, stretch)
 	}
-	return hashes, nil
+	return nil
+}
+
+// EachRemainingLeaf calls fn in order for the leaves from an index up to a head, except those that have left for the archive. It uses
+// no index of the table, so none can be hidden. They are that head's only if it returns nil.
+func (s LedgerReader) EachRemainingLeaf(ctx context.Context, head audit.Head, from uint64, fn audit.LeafFunc) error {
+	archived, err := s.db.Stretches().EachStretch(ctx, func(stretch archive.Stretch) error {
+		if stretch.To <= from {
+			return nil
+		}
+		return s.eachKeptLeaf(ctx, stretch, func(index uint64, leaf []byte, hash tlog.Hash) {
+			if index >= from {
+				fn(index, leaf, hash)
+			}
+		})
+	})
+	if err != nil {
+		return err
+	}
+	if archived > head.Size {
+		return fmt.Errorf("%w: the table archive_stretch lists entries beyond the ledger", audit.ErrTampered)
+	}
+
+	return audit.EachProvedLeaf(ctx, s, head, max(from, archived), fn)
 }
 
 // openNodes returns the nodes that have open intents.

@@ -1,14 +1,16 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
+
+	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -25,7 +27,9 @@ type Database struct {
 	Ledger interface {
 		audit.Reader
 		audit.DecisionReader
-		Events(ctx context.Context, below uint64, limit int) ([]audit.StoredLeaf, error)
+		// EachRemainingLeaf calls fn for the leaves from an index up to a head, but those that have left for the archive. They are
+		// that head's only if it returns nil.
+		EachRemainingLeaf(ctx context.Context, head audit.Head, from uint64, fn audit.LeafFunc) error
 	}
 	Admin interface {
 		admin.Storage
@@ -54,8 +58,7 @@ type Replayer struct {
 
 	size    uint64                  // of the ledger, as far as it was read
 	events  []*entry                // that later entries are judged by
-	present map[entryID]storedEntry // decision records
-	hasGap  bool                    // some of those are missing
+	present map[entryID]storedEntry // those events, and the decision records
 }
 
 // entryID is what an entry keeps when it is put back.
@@ -81,43 +84,35 @@ func NewReplayer(ctx context.Context, table *Table, db Database, ledger *audit.L
 		return nil, fmt.Errorf("reading entry 0: %w", err)
 	}
 	p := &Replayer{table: table, db: db, ledger: ledger, genesis: genesis, present: map[entryID]storedEntry{}}
-	return p, p.read(ctx, ledger.Head().Size)
+	return p, p.read(ctx, ledger.Head())
 }
 
-// read continues up to a size.
-func (p *Replayer) read(ctx context.Context, size uint64) error {
-	found, err := p.judgingEvents(ctx, size)
-	if err != nil {
-		return err
-	}
-
-	err = p.db.Ledger.DecisionRecords(ctx, p.size, size, func(l audit.DecisionRecord) error {
+// read continues up to a head.
+func (p *Replayer) read(ctx context.Context, head audit.Head) error {
+	err := p.db.Ledger.DecisionRecords(ctx, p.size, head.Size, func(l audit.DecisionRecord) error {
 		leaf, err := audit.DecodeLeaf(l.Leaf)
 		if err != nil {
 			return err
 		}
-
-		// The list of these records shows its gaps, while that of the events does not.
-		if leaf.Kind == audit.KindEvent && p.judges(leaf.Op) && found[l.Index] == nil {
-			return fmt.Errorf("%w: the table ledger_leaf does not list entry %d as an event", audit.ErrTampered, l.Index)
-		}
-
 		p.present[entryID{leaf.ID, leaf.Kind}] = storedEntry{l.Index, audit.LeafHash(l.Leaf)}
 		return nil
 	})
 
 	// A damaged backup must still be recoverable. Without its record, an entry that the journals have is repeated.
-	switch {
-	case errors.Is(err, audit.ErrDecisionsMissing):
-		p.hasGap = true
-	case err != nil:
+	if err != nil && !errors.Is(err, audit.ErrDecisionsMissing) {
 		return fmt.Errorf("reading the ledger's decisions: %w", err)
 	}
 
-	for _, index := range slices.Sorted(maps.Keys(found)) {
-		p.events = append(p.events, found[index])
+	events, err := p.judgingEvents(ctx, head)
+	if err != nil {
+		return err
 	}
-	p.size = size
+	for _, e := range events {
+		p.present[entryID{e.ID, e.Kind}] = storedEntry{e.index, e.hash}
+	}
+
+	p.events = append(p.events, events...)
+	p.size = head.Size
 	return nil
 }
 
@@ -126,34 +121,24 @@ func (p *Replayer) judges(op audit.Op) bool {
 	return op == audit.OpRestore || p.table.replayed[op] && op != audit.OpRevoke
 }
 
-// judgingEvents returns those that have not been read yet, by their index. Each is proved against the head.
-func (p *Replayer) judgingEvents(ctx context.Context, size uint64) (map[uint64]*entry, error) {
-	found := map[uint64]*entry{}
-	for below := size; below > p.size; {
-		page, err := p.db.Ledger.Events(ctx, below, 1024)
-		if err != nil {
-			return nil, fmt.Errorf("reading the ledger's events: %w", err)
+// judgingEvents returns those that have not been read yet. A writer of the database could hide one from any list of events, and so
+// keep a lost withdrawal that follows from it from being repeated. So this reads all entries, and proves them against the head.
+func (p *Replayer) judgingEvents(ctx context.Context, head audit.Head) ([]*entry, error) {
+	var events []*entry
+	var unreadable error
+	err := p.db.Ledger.EachRemainingLeaf(ctx, head, p.size, func(index uint64, raw []byte, hash tlog.Hash) {
+		leaf, err := audit.DecodeLeaf(raw)
+		switch {
+		case err != nil:
+			unreadable = cmp.Or(unreadable, fmt.Errorf("reading entry %d: %w", index, err))
+		case leaf.Kind == audit.KindEvent && p.judges(leaf.Op):
+			events = append(events, &entry{Leaf: leaf, index: index, hash: hash})
 		}
-
-		below = 0
-		for _, s := range page {
-			below = s.Index
-			leaf, err := audit.DecodeLeaf(s.Bytes)
-			if err != nil {
-				return nil, fmt.Errorf("%w: entry %d: %v", audit.ErrTampered, s.Index, err)
-			}
-			if s.Index < p.size || !p.judges(leaf.Op) {
-				continue
-			}
-
-			if err := p.ledger.CheckIncluded(ctx, s.Index, audit.LeafHash(s.Bytes)); err != nil {
-				return nil, err
-			}
-			found[s.Index] = &entry{Leaf: leaf, index: s.Index}
-		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("reading the ledger's events: %w", err)
 	}
-
-	return found, nil
+	return events, unreadable
 }
 
 // Outcome is the result of putting entries back.
@@ -237,13 +222,9 @@ type run struct {
 var errReplaced = errors.New("the database is older than a replacement of the HSMs, which a recovery cannot repeat. Nothing was " +
 	"changed. Put back a database from after hsm replace, or continue from the newest manifest: chancery hsm restore")
 
-// gapWarning says why a lost entry may seem to break the ledger's rules: an event that it follows from can be hidden in such a gap.
-const gapWarning = "WARNING: somebody has removed or changed decisions in this database. Repeat by hand each withdrawal of access " +
-	"that this list names, or use another backup"
-
 func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run, error) {
 	before := tx.Head().Size
-	if err := p.read(ctx, before); err != nil {
+	if err := p.read(ctx, tx.Head()); err != nil {
 		return nil, err
 	}
 
@@ -256,10 +237,6 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 	r.Revoked = len(lost.Serials)
 	if err := r.load(p.events); err != nil {
 		return nil, err
-	}
-
-	if p.hasGap {
-		r.notBack("%s", gapWarning)
 	}
 
 	for _, e := range r.decode(p.table) {

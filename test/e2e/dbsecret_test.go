@@ -226,20 +226,21 @@ func TestP14RecoveryRepairsRowsAndMissesNoEvent(t *testing.T) {
 	request := filepath.Join(t.TempDir(), "request.json")
 	ask := []string{"recover", "--request", request, "--reason", "the database was put back"}
 
-	const hidden = " WHERE idx = (SELECT idx FROM kept)"
-	s.SQL("CREATE TABLE kept AS SELECT * FROM ledger_lasting ORDER BY idx DESC LIMIT 1")
-	s.SQL("DROP TRIGGER ledger_leaf_keep_u; UPDATE ledger_leaf SET kind = 4" + hidden)
-	expect.Contains(t, "with a hidden event", auditCommand(t, s, 7, ask...), "does not list entry")
+	// The account's creation is in no list any more, so only a walk through all entries finds it.
+	const creation = " WHERE idx = (SELECT idx FROM kept)"
+	s.SQL("CREATE TABLE kept_record AS SELECT * FROM ledger_lasting ORDER BY idx DESC LIMIT 1")
+	s.SQL("CREATE TABLE kept AS SELECT * FROM ledger_leaf WHERE idx = (SELECT idx FROM kept_record)")
+	s.SQL("DROP TRIGGER ledger_leaf_keep_u; DELETE FROM ledger_lasting" + creation)
+	s.SQL("UPDATE ledger_leaf SET kind = 4, leaf = (SELECT leaf FROM ledger_leaf WHERE idx = 1)" + creation)
+	expect.Contains(t, "with a replaced event", auditCommand(t, s, 7, ask...), "not those that the head commits to")
 
-	s.SQL("DELETE FROM ledger_lasting" + hidden)
-	expect.Contains(t, "with its decision record hidden too", auditCommand(t, s, 0, ask...), "WARNING: somebody has removed")
-	s.SQL("UPDATE ledger_leaf SET kind = 5" + hidden + "; INSERT INTO ledger_lasting SELECT * FROM kept")
-	expect.ErrorIs(t, "removing that request", os.Remove(request), nil)
-
+	s.SQL("UPDATE ledger_leaf SET leaf = (SELECT leaf FROM kept)" + creation)
 	s.SQL("UPDATE machine SET id = 'foreign'")
 	auditCommand(t, s, 0, ask...)
 	signAsOfficers(t, s, request)
 	expect.Contains(t, "the recovery", auditCommand(t, s, 0, "recover", "--warrant", request), "service account shop")
+
+	s.SQL("UPDATE ledger_leaf SET kind = 5" + creation + "; INSERT INTO ledger_lasting SELECT * FROM kept_record")
 	s.Start()
 	s.AuditVerify()
 }
