@@ -164,10 +164,12 @@ func tagDecisions(t *Tx, previous *dbkey.Key) error {
 			return NotAdopted("ledger_lasting")
 		}
 
-		// The stored entry may be damaged, and be put back later.
 		hash := audit.LeafHash(leaf)
 		if authentic {
-			copy(hash[:], old.leafHash)
+			var err error
+			if hash, err = t.rightHash(old, leaf); err != nil {
+				return err
+			}
 		}
 
 		r := t.linkDecision(old.index, hash, old.data)
@@ -189,4 +191,26 @@ func tagDecisions(t *Tx, previous *dbkey.Key) error {
 		}
 	}
 	return nil
+}
+
+// rightHash chooses between the hash in an authentic row and that of the stored entry. Either can be wrong: the entry may be damaged and
+// be put back later, or the row may be from a time that a recovery has given up. So the tree decides.
+func (t *Tx) rightHash(row decisionRow, leaf []byte) (tlog.Hash, error) {
+	var recorded tlog.Hash
+	copy(recorded[:], row.leafHash)
+	stored := audit.LeafHash(leaf)
+	if len(leaf) == 0 || stored == recorded {
+		return recorded, nil
+	}
+
+	committed := t.s.db.Ledger()
+	head, err := committed.Head(t.ctx)
+	if err != nil {
+		return tlog.Hash{}, err
+	}
+	included, err := audit.Includes(t.ctx, committed, head, uint64(row.index), stored)
+	if included {
+		return stored, nil
+	}
+	return recorded, err
 }

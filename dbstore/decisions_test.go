@@ -66,6 +66,24 @@ func TestDecisionIsWholeOnceItsEntryIsPutBackAfterAnAdoption(t *testing.T) {
 	n.expectDecisions(0, audit.AllEntries, false, 1)
 }
 
+func TestAdoptionCuresTheRecordOfADamagedEntryThatWasPutBack(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	n.must(n.decide())
+	n.beginAdoptionWithTheSameSecret()
+
+	// Neither the record nor the entry is authentic now, so this adoption tags a wrong hash.
+	n.tamper("CREATE TABLE earlier AS SELECT * FROM ledger_leaf; UPDATE ledger_lasting SET tag = NULL")
+	n.tamperWithLedger("UPDATE ledger_leaf SET leaf = 'x' WHERE idx = 1")
+	n.must(n.store.Adopt(t.Context(), n.ledger, "a dump"))
+
+	n.tamperWithLedger("UPDATE ledger_leaf SET leaf = (SELECT leaf FROM earlier WHERE idx = 1) WHERE idx = 1")
+	n.expectDecisions(0, audit.AllEntries, true)
+
+	n.beginAdoptionWithTheSameSecret()
+	n.must(n.store.Adopt(t.Context(), n.ledger, "the entry is back"))
+	n.expectDecisions(0, audit.AllEntries, false, 1)
+}
+
 func TestDecisionRecordsContinueAfterAnAdoptionAndAFailedItem(t *testing.T) {
 	n := newProtectedNode(t, nil)
 	n.must(n.decide())
