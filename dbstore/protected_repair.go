@@ -15,11 +15,16 @@ func repairRows(t *Tx, _ audit.RepairRows) error {
 	}
 
 	var deletions, writes []replica.Change
+	losesRows := map[string]bool{}
 	for _, table := range t.s.db.protector.schema {
-		surplus, lacking, err := t.differences(table)
+		// A row cannot be deleted while another refers to it, so all that might are deleted first, and written again.
+		rewriteAll := slices.ContainsFunc(table.Parents, func(parent string) bool { return losesRows[parent] })
+		surplus, lacking, err := t.differences(table, rewriteAll)
 		if err != nil {
 			return fmt.Errorf("comparing the table %s: %w", table.Name, err)
 		}
+
+		losesRows[table.Name] = len(surplus) > 0
 		deletions = append(deletions, surplus...)
 		writes = append(writes, lacking...)
 	}
@@ -35,8 +40,9 @@ func repairRows(t *Tx, _ audit.RepairRows) error {
 	return t.trimLog()
 }
 
-// differences returns the deletions and the writes that repair a table.
-func (t *Tx) differences(table *replica.Layout) (surplus, lacking []replica.Change, err error) {
+// differences returns the deletions and the writes that repair a table. A changed row is deleted too, because it may hold a unique value
+// that another row is about to get back.
+func (t *Tx) differences(table *replica.Layout, rewriteAll bool) (surplus, lacking []replica.Change, err error) {
 	wanted := rowsByKey{}
 	err = eachRowOf(t.ctx, t.s.db.protector.working.db.Each, table, func(row []any) {
 		if redacted := table.Redacted(row); redacted != nil {
@@ -49,13 +55,11 @@ func (t *Tx) differences(table *replica.Layout) (surplus, lacking []replica.Chan
 
 	err = eachRowOf(t.ctx, t.eachStored, table, func(row []any) {
 		id := identify(table, row)
-		switch right := wanted[id]; {
-		case replica.Equal(row, right):
+		if !rewriteAll && replica.Equal(row, wanted[id]) {
 			delete(wanted, id)
-		case right == nil, !table.Referenced:
-			// A changed row is deleted too, because it may hold a unique value that another row is about to get back.
-			surplus = append(surplus, replica.Change{Table: table, Old: row})
+			return
 		}
+		surplus = append(surplus, replica.Change{Table: table, Old: row})
 	})
 	if err != nil {
 		return nil, nil, err

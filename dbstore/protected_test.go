@@ -3,6 +3,7 @@ package dbstore_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -162,16 +163,24 @@ func TestForeignWriteChangesNothingAndIsRepaired(t *testing.T) {
 // No order of updates could repair these rows, because each holds the unique value of the other.
 func TestRowsThatHaveSwappedAUniqueValueAreRepaired(t *testing.T) {
 	n := newProtectedNode(t, nodeSecret)
-	n.must(n.store.Update(t.Context(), func(tx audit.Tx) error {
+	n.must(n.store.Update(t.Context(), func(atx audit.Tx) error {
+		tx := atx.(*dbstore.Tx)
 		if _, err := tx.Head(); err != nil {
 			return err
 		}
-		const insert = "INSERT INTO issuer_adopted (spki_hash, leaf, above, points) VALUES (?, 1, ?, ''), (?, 2, ?, '')"
-		return tx.(*dbstore.Tx).Put(insert, []byte("a"), []byte("x"), []byte("b"), []byte("x"))
+
+		const request = `INSERT INTO proposal (hash, id, leaf, state, expires, proposal, parameters, votes, node, reason)
+			VALUES (?, ?, ?, 'pending', 0, ?, ?, 0, '', '')`
+		const vote = "INSERT INTO vote (leaf, proposal, officer, spki, decision, signature) VALUES (3, ?, 'alice', ?, 1, ?)"
+		anything := []byte("x")
+		return errors.Join(
+			tx.Put(request, []byte("a"), "a", 1, anything, anything),
+			tx.Put(request, []byte("b"), "b", 2, anything, anything),
+			tx.Put(vote, []byte("a"), anything, anything))
 	}))
 
-	n.tamper("UPDATE issuer_adopted SET leaf = leaf + 10; UPDATE issuer_adopted SET leaf = 13 - leaf")
-	n.expectDamaged("issuer_adopted")
+	n.tamper("UPDATE proposal SET leaf = leaf + 10; UPDATE proposal SET leaf = 13 - leaf")
+	n.expectDamaged("proposal")
 	n.must(n.ledger.Write(t.Context(), audit.RepairRows{}))
 	n.expectDamaged()
 }

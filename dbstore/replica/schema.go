@@ -28,8 +28,8 @@ type Row map[string]any
 // Layout is a table with its columns.
 type Layout struct {
 	Table
-	Columns    []string
-	Referenced bool // by a foreign key, so a row cannot be deleted and inserted again
+	Columns []string
+	Parents []string // the tables to which its foreign keys refer
 
 	types  []string // as SQLite's migrations declare them
 	create []string // the table and its indexes
@@ -70,6 +70,7 @@ func readLayout(db *sql.DB, table Table) (*Layout, error) {
 	lists := map[*[]string]string{
 		&l.Columns: "SELECT name FROM pragma_table_info(?) ORDER BY cid",
 		&l.types:   "SELECT upper(type) FROM pragma_table_info(?) ORDER BY cid",
+		&l.Parents: `SELECT DISTINCT "table" FROM pragma_foreign_key_list(?)`,
 		&primary:   "SELECT name FROM pragma_table_info(?) WHERE pk > 0 ORDER BY pk",
 		&l.create:  "SELECT sql FROM sqlite_master WHERE tbl_name = ? AND type <> 'trigger' AND sql NOT NULL ORDER BY type DESC",
 	}
@@ -77,12 +78,6 @@ func readLayout(db *sql.DB, table Table) (*Layout, error) {
 		if err := appendTexts(list, db, query, table.Name); err != nil {
 			return nil, err
 		}
-	}
-
-	const referenced = `SELECT count(*) > 0 FROM sqlite_master t, pragma_foreign_key_list(t.name) k
-		WHERE t.type = 'table' AND k."table" = ?`
-	if err := db.QueryRow(referenced, table.Name).Scan(&l.Referenced); err != nil {
-		return nil, err
 	}
 
 	if l.Key == nil {
