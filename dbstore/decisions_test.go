@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"golang.org/x/mod/sumdb/tlog"
+
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/test/kit/expect"
@@ -82,6 +84,27 @@ func TestAdoptionCuresTheRecordOfADamagedEntryThatWasPutBack(t *testing.T) {
 	n.beginAdoptionWithTheSameSecret()
 	n.must(n.store.Adopt(t.Context(), n.ledger, "the entry is back"))
 	n.expectDecisions(0, audit.AllEntries, false, 1)
+}
+
+func TestNoEntryCanBeHiddenFromTheWalkThroughAll(t *testing.T) {
+	n := newProtectedNode(t, nodeSecret)
+	for range 3 {
+		n.must(n.decide())
+	}
+	walk := func() (seen []uint64, err error) {
+		note := func(index uint64, _ []byte, _ tlog.Hash) { seen = append(seen, index) }
+		err = n.store.EachRemainingLeaf(t.Context(), n.ledger.Head(), 0, note)
+		return seen, err
+	}
+
+	n.tamperWithLedger("UPDATE ledger_leaf SET kind = 4 WHERE idx = 2")
+	seen, err := walk()
+	n.must(err)
+	expect.Equal(t, "the entries, with another kind in one row", seen, []uint64{0, 1, 2, 3})
+
+	n.tamperWithLedger("UPDATE ledger_leaf SET leaf = (SELECT leaf FROM ledger_leaf WHERE idx = 1) WHERE idx = 2")
+	_, err = walk()
+	expect.ErrorIs(t, "with another entry in that row", err, audit.ErrTampered)
 }
 
 func TestDecisionRecordsContinueAfterAnAdoptionAndAFailedItem(t *testing.T) {

@@ -228,19 +228,16 @@ func TestP14RecoveryRepairsRowsAndMissesNoEvent(t *testing.T) {
 
 	// The account's creation is in no list any more, so only a walk through all entries finds it.
 	const creation = " WHERE idx = (SELECT idx FROM kept)"
-	s.SQL("CREATE TABLE kept_record AS SELECT * FROM ledger_lasting ORDER BY idx DESC LIMIT 1")
-	s.SQL("CREATE TABLE kept AS SELECT * FROM ledger_leaf WHERE idx = (SELECT idx FROM kept_record)")
+	s.SQL("CREATE TABLE kept AS SELECT * FROM ledger_lasting ORDER BY idx DESC LIMIT 1")
 	s.SQL("DROP TRIGGER ledger_leaf_keep_u; DELETE FROM ledger_lasting" + creation)
-	s.SQL("UPDATE ledger_leaf SET kind = 4, leaf = (SELECT leaf FROM ledger_leaf WHERE idx = 1)" + creation)
-	expect.Contains(t, "with a replaced event", auditCommand(t, s, 7, ask...), "not those that the head commits to")
+	s.SQL("UPDATE ledger_leaf SET kind = 4" + creation)
 
-	s.SQL("UPDATE ledger_leaf SET leaf = (SELECT leaf FROM kept)" + creation)
 	s.SQL("UPDATE machine SET id = 'foreign'")
 	auditCommand(t, s, 0, ask...)
 	signAsOfficers(t, s, request)
 	expect.Contains(t, "the recovery", auditCommand(t, s, 0, "recover", "--warrant", request), "service account shop")
 
-	s.SQL("UPDATE ledger_leaf SET kind = 5" + creation + "; INSERT INTO ledger_lasting SELECT * FROM kept_record")
+	s.SQL("UPDATE ledger_leaf SET kind = 5" + creation + "; INSERT INTO ledger_lasting SELECT * FROM kept")
 	s.Start()
 	s.AuditVerify()
 }
