@@ -19,10 +19,14 @@ import (
 //
 // Rows leave only after their stretch is listed. So a reader that first looks in the database and then in the list misses nothing,
 // even without a snapshot.
-type ArchiveReader struct{ db *DB }
+type ArchiveReader struct {
+	db *DB
+	// ignoresTags is for a caller that proves each stretch by its entry.
+	ignoresTags bool
+}
 
 // Stretches returns the reader of the archive.
-func (db *DB) Stretches() ArchiveReader { return ArchiveReader{db} }
+func (db *DB) Stretches() ArchiveReader { return ArchiveReader{db: db} }
 
 // Reader reads a database together with its archive.
 type Reader struct {
@@ -63,7 +67,7 @@ func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any
 		}
 
 		row := stretchRow{begins: begins, ends: ends, entry: int64(s.Entry), record: s.Raw}
-		if !hmac.Equal(tag, row.tagUnder(rowKey)) {
+		if !r.ignoresTags && !hmac.Equal(tag, row.tagUnder(rowKey)) {
 			return fmt.Errorf("%w: a row of the table archive_stretch was not written with the database secret", audit.ErrTampered)
 		}
 

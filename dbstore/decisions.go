@@ -10,6 +10,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/dbstore/dbkey"
 )
 
@@ -164,8 +165,11 @@ func tagDecisions(t *Tx, previous *dbkey.Key) error {
 			return NotAdopted("ledger_lasting")
 		}
 
+		// A change of the secret takes nothing as it is, so it leaves a contradiction to be reported.
 		hash := audit.LeafHash(leaf)
-		if authentic {
+		if previous != nil {
+			copy(hash[:], old.leafHash)
+		} else if authentic {
 			var err error
 			if hash, err = t.rightHash(old, leaf); err != nil {
 				return err
@@ -209,8 +213,11 @@ func (t *Tx) rightHash(row decisionRow, leaf []byte) (tlog.Hash, error) {
 		return tlog.Hash{}, err
 	}
 	included, err := audit.Includes(t.ctx, committed, head, uint64(row.index), stored)
+	if err != nil && !errors.Is(err, archive.ErrUnreadable) {
+		return tlog.Hash{}, err
+	}
 	if included {
 		return stored, nil
 	}
-	return recorded, err
+	return recorded, nil
 }

@@ -419,29 +419,6 @@ func (s LedgerReader) eachKeptLeaf(ctx context.Context, stretch archive.Stretch,
 	return nil
 }
 
-// EachRemainingLeaf calls fn in order for the leaves from an index up to a head, except those that have left for the archive. It uses
-// no index of the table, so none can be hidden. They are that head's only if it returns nil.
-func (s LedgerReader) EachRemainingLeaf(ctx context.Context, head audit.Head, from uint64, fn audit.LeafFunc) error {
-	archived, err := s.db.Stretches().EachStretch(ctx, func(stretch archive.Stretch) error {
-		if stretch.To <= from {
-			return nil
-		}
-		return s.eachKeptLeaf(ctx, stretch, func(index uint64, leaf []byte, hash tlog.Hash) {
-			if index >= from {
-				fn(index, leaf, hash)
-			}
-		})
-	})
-	if err != nil {
-		return err
-	}
-	if archived > head.Size {
-		return fmt.Errorf("%w: the table archive_stretch lists entries beyond the ledger", audit.ErrTampered)
-	}
-
-	return audit.EachProvedLeaf(ctx, s, head, max(from, archived), fn)
-}
-
 // openNodes returns the nodes that have open intents.
 func (s LedgerReader) openNodes(ctx context.Context) (out []string, err error) {
 	rows, err := s.db.Query(ctx, "SELECT DISTINCT node FROM ledger_open ORDER BY node")

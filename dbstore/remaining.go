@@ -1,0 +1,61 @@
+package dbstore
+
+import (
+	"context"
+	"fmt"
+
+	"golang.org/x/mod/sumdb/tlog"
+
+	"chancery/audit"
+	"chancery/audit/archive"
+)
+
+// EachRemainingLeaf calls fn in order for the leaves from an index up to a head, except those that have left for the archive. They are
+// that head's only if it returns nil. It needs no archive, and believes nothing but the head, so no entry can be hidden from it.
+//
+// The head vouches for the entries after the last stretch. The record of a stretch vouches for those of its entries that stay, and a later
+// entry for that record. So the proof runs backwards, and is complete once every stretch has met its entry.
+func (s LedgerReader) EachRemainingLeaf(ctx context.Context, head audit.Head, from uint64, fn audit.LeafFunc) error {
+	var unproved []archive.Stretch
+	visit := func(index uint64, raw []byte, hash tlog.Hash) {
+		if len(unproved) > 0 && unproved[0].Entry == index {
+			if leaf, err := audit.DecodeLeaf(raw); err == nil && unproved[0].AnnouncedBy(leaf) {
+				unproved = unproved[1:]
+			}
+		}
+		if index >= from {
+			fn(index, raw, hash)
+		}
+	}
+
+	var archived uint64
+	stretches := ArchiveReader{db: s.db, ignoresTags: true}
+	_, err := stretches.EachStretch(ctx, func(stretch archive.Stretch) error {
+		inItsPlace := stretch.From == archived && stretch.To <= stretch.Entry && stretch.Entry < head.Size
+		if !inItsPlace {
+			return notAnnounced(stretch)
+		}
+
+		archived = stretch.To
+		if stretch.To <= from {
+			return nil
+		}
+		unproved = append(unproved, stretch)
+		return s.eachKeptLeaf(ctx, stretch, visit)
+	})
+	if err != nil {
+		return err
+	}
+
+	if err := audit.EachProvedLeaf(ctx, s, head, max(from, archived), visit); err != nil {
+		return err
+	}
+	if len(unproved) > 0 {
+		return notAnnounced(unproved[0])
+	}
+	return nil
+}
+
+func notAnnounced(stretch archive.Stretch) error {
+	return fmt.Errorf("%w: the table archive_stretch lists the %s, which the ledger does not record as archived", audit.ErrTampered, stretch)
+}
