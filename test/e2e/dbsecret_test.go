@@ -67,6 +67,27 @@ func TestP14RepairUndoesAForeignWrite(t *testing.T) {
 	s.AuditVerify()
 }
 
+func TestP14AdoptionTakesNoRowThatContradictsTheLedger(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Start()
+	expectIssues(t, "at first", s, s.Token())
+	s.Stop()
+
+	const newest = " WHERE done = (SELECT max(done) FROM certificate)"
+	s.SQL("CREATE TABLE kept AS SELECT requester FROM certificate" + newest)
+	s.SQL("UPDATE certificate SET requester = 'officer:bob', tag = NULL" + newest)
+	expect.Contains(t, "with a false requester", auditCommand(t, s, 7, "adopt", "--reason", "a dump"), "contradicts its audit log")
+
+	s.SQL("UPDATE certificate SET requester = (SELECT requester FROM kept)" + newest)
+	expect.Contains(t, "with only a bad tag", auditCommand(t, s, 7, "verify"), "tables of the database: certificate")
+	auditCommand(t, s, 0, "adopt", "--reason", "a dump")
+
+	s.Start()
+	expectIssues(t, "after the adoption", s, s.Token())
+	s.AuditVerify()
+}
+
 func TestP14SecretIsChangedOrLost(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)

@@ -1,14 +1,19 @@
 package local
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
+	"chancery/dbstore/protection"
+	"chancery/dbstore/tables"
 	"chancery/internal/exit"
 	"chancery/ops/health"
 )
@@ -77,6 +82,12 @@ func auditAdoptCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if asked.Previous == nil && !asked.AcceptLoss {
+				if err := refuseContradiction(c.Context(), cfg); err != nil {
+					return err
+				}
+			}
+
 			adopted, err := server.AdoptRows(c.Context(), cfg, options, asked)
 			if err != nil {
 				return err
@@ -99,6 +110,29 @@ func auditAdoptCommand() *cobra.Command {
 	c.Flags().BoolVar(&asked.AcceptLoss, "accept-loss", false, "believe every row, and give up for good what a lost secret has encrypted")
 	c.MarkFlagsMutuallyExclusive("previous-secret", "accept-loss")
 	return command.NeedsNone(c, "works on a database that no server uses, with the database secret")
+}
+
+// refuseContradiction refuses a database whose rows contradict its ledger. An adoption would make those rows count, and the sweeper would
+// still stop all signing. Whatever else keeps the database from being read is left to the adoption, which knows the cures.
+func refuseContradiction(ctx context.Context, cfg *config.Config) error {
+	alone := *cfg
+	alone.Ledger.Journal = ""
+	alone.Ledger.Anchors = nil
+	believeAll := func(context.Context, *config.Config, *tables.Store, protection.Position) error { return nil }
+
+	command.Stderr.Show("verifying the database")
+	defer command.Stderr.End()
+	snapshot, _, _, err := verifiedRemains(ctx, &alone, "the database", believeAll)
+	if err == nil {
+		return snapshot.Close()
+	}
+
+	violation, contradicts := errors.AsType[*audit.Violation](err)
+	if !contradicts {
+		return nil
+	}
+	return exit.Errorf(exit.Verify, "the database contradicts its audit log, which no adoption cures: %w. Nothing was changed. Run "+
+		"chancery audit repair first. If this remains, put the rows back, or recover from a backup; see %s", violation, health.ProtectionPage)
 }
 
 // stoppedNode reads the settings, and becomes the server's user.

@@ -52,8 +52,9 @@ func (d *disaster) installSecret() error {
 // What the officers are told if a recovery must believe the database.
 const (
 	rowsUnchecked = "WARNING: the rows that grant access cannot be checked, and will be taken as they are, because "
-	withoutSecret = rowsUnchecked + "this node lacks their database secret. Put it back if you can; without it, " + server.LostWithSecret
-	notProtected  = rowsUnchecked + "this database is not protected. Continue only if it is older than the database secret"
+	withoutSecret = rowsUnchecked + "this node lacks their database secret. Put it back if you can; chancery recover takes it from a " +
+		"backup only for a node that has none. Without it, " + server.LostWithSecret
+	notProtected = rowsUnchecked + "this database is not protected. Continue only if it is older than the database secret"
 )
 
 // protect has the recovery read only authentic rows, or notes why it cannot.
