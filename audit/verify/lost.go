@@ -22,6 +22,16 @@ func WhatIsLeft(ctx context.Context, src Source, journal io.Reader, anchors ...i
 	return report, v.unread, err
 }
 
+// Servable is [WhatIsLeft] for a stopped CA, and passes what its server mends at the next start: intents that a crash has left open, and
+// stored CRLs that are not the newest.
+func Servable(ctx context.Context, src Source) (Report, error) {
+	v := newVerifier(src)
+	v.mayLackHistory = true
+	v.mayHaveCrashed = true
+	v.rows.mayLackCRLs = true
+	return v.verifyAll(ctx, nil, nil)
+}
+
 // passUnread passes a stretch whose files could not be read, if this pass allows that. Otherwise it returns the cause.
 func (v *verifier) passUnread(ctx context.Context, s archive.Stretch, cause error) error {
 	if !v.mayLackHistory || !errors.Is(cause, archive.ErrUnreadable) || ctx.Err() != nil {

@@ -29,6 +29,8 @@ func (k crlKey) String() string {
 
 // rows is what the entries read so far imply for the database's rows. Issuers are identified by the SHA-256 of their SPKI.
 type rows struct {
+	mayLackCRLs bool // see [Servable]
+
 	serials     map[uint64]reserved         // by index of the intent; nil in the sweeper, which uses checkReserved instead
 	revocations *revocationHistory          // nil if revocations are not checked
 	numbers     map[[32]byte]audit.CRLScope // by issuer: the last CRL number, and the thisUpdate from which new shards continue
@@ -404,6 +406,9 @@ func (r *rows) checkIssuanceRows(ctx context.Context, src Source) error {
 	}
 	if err := r.checkIssuerRows(ctx, src); err != nil {
 		return err
+	}
+	if r.mayLackCRLs {
+		return nil
 	}
 	return r.checkCRLRows(ctx, src)
 }

@@ -111,6 +111,7 @@ type verifier struct {
 	announced uint64    // where the archive ends according to the entries so far
 
 	mayLackHistory bool // see [WhatIsLeft]
+	mayHaveCrashed bool // see [Servable]
 	unread         []Unread
 
 	unsigned  []unsignedRow     // for the sweeper: recent checkpoints that were not signed yet
@@ -645,7 +646,7 @@ func (v *verifier) finish(ctx context.Context) error {
 
 	// A running server always has some intents in flight. Only one that the ledger has left far behind is a violation.
 	for i, in := range v.open {
-		if v.report.Last.Sub(in.leaf.Time) > closeWithin {
+		if v.report.Last.Sub(in.leaf.Time) > closeWithin && !v.mayHaveCrashed {
 			return withPromise("P1", violate(i, "the intent was never closed"))
 		}
 	}

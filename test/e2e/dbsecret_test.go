@@ -88,6 +88,24 @@ func TestP14AdoptionTakesNoRowThatContradictsTheLedger(t *testing.T) {
 	s.AuditVerify()
 }
 
+func TestP14AdoptionTakesAnOldCRL(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Alarms = true
+	s.Start()
+	s.SQL("CREATE TABLE dumped AS SELECT * FROM crl")
+	issued, err := s.Issue(s.Client(), s.Token(), "shop.localhost")
+	expect.ErrorIs(t, "Issue", err, nil)
+	s.Command(0, "cert", "revoke", issued.Serial, "--reason", "superseded")
+	s.AwaitRevoked(issued.Serial)
+	s.Stop()
+
+	s.SQL("DELETE FROM crl; INSERT INTO crl SELECT * FROM dumped")
+	auditCommand(t, s, 0, "adopt", "--reason", "a dump")
+	s.Start()
+	s.AwaitRevoked(issued.Serial)
+}
+
 func TestP14SecretIsChangedOrLost(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)

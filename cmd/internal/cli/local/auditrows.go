@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/audit"
+	"chancery/audit/verify"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/server"
-	"chancery/dbstore/protection"
-	"chancery/dbstore/tables"
 	"chancery/internal/exit"
 	"chancery/ops/health"
 )
@@ -115,17 +115,15 @@ func auditAdoptCommand() *cobra.Command {
 // refuseContradiction refuses a database whose rows contradict its ledger. An adoption would make those rows count, and the sweeper would
 // still stop all signing. Whatever else keeps the database from being read is left to the adoption, which knows the cures.
 func refuseContradiction(ctx context.Context, cfg *config.Config) error {
-	alone := *cfg
-	alone.Ledger.Journal = ""
-	alone.Ledger.Anchors = nil
-	believeAll := func(context.Context, *config.Config, *tables.Store, protection.Position) error { return nil }
+	snapshot, err := database.OpenSnapshot(ctx, cfg)
+	if err != nil {
+		return nil //nolint:nilerr // the adoption opens it again
+	}
+	defer snapshot.Close()
 
 	command.Stderr.Show("verifying the database")
 	defer command.Stderr.End()
-	snapshot, _, _, err := verifiedRemains(ctx, &alone, "the database", believeAll)
-	if err == nil {
-		return snapshot.Close()
-	}
+	_, err = verify.Servable(ctx, snapshot.VerifySource())
 
 	violation, contradicts := errors.AsType[*audit.Violation](err)
 	if !contradicts {
