@@ -130,7 +130,8 @@ func refuseContradiction(ctx context.Context, cfg *config.Config) error {
 		return nil
 	}
 	return exit.Errorf(exit.Verify, "the database contradicts its audit log, which no adoption cures: %w. Nothing was changed. Run "+
-		"chancery audit repair first. If this remains, put the rows back, or recover from a backup; see %s", violation, health.ProtectionPage)
+		"chancery audit repair first. If this remains, put the rows back, or recover from a backup; see %s",
+		violation, health.ProtectionPage)
 }
 
 // stoppedNode reads the settings, and becomes the server's user.
