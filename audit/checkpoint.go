@@ -212,6 +212,9 @@ func ParseCheckpointOf(text, origin string) (Checkpoint, error) {
 // These signatures have no intent, because each entry would call for another checkpoint. Instead the body is stored before it is
 // signed, and an hourly entry records the number of checkpoints.
 type Checkpointer struct {
+	// OnSigned may be nil, and is set before the first use. It is called when there is a new signed checkpoint, and must not block.
+	OnSigned func()
+
 	ledger *Ledger
 	stored CheckpointStorage
 	signer CheckpointSigner
@@ -288,6 +291,10 @@ func (c *Checkpointer) Sign(ctx context.Context) error {
 	}
 	if signed.Size == 0 {
 		return nil
+	}
+
+	if c.OnSigned != nil {
+		c.OnSigned()
 	}
 
 	// A syslog receiver may be slow, so this happens outside the lock.
@@ -549,6 +556,23 @@ func (c *Checkpointer) Latest(ctx context.Context) (string, error) {
 	return c.stored.LastCheckpoint(ctx)
 }
 
+// Newest is [Checkpointer.Latest] with the note's text parsed. It verifies no signature.
+func (c *Checkpointer) Newest(ctx context.Context) (Checkpoint, error) {
+	signed, err := c.Latest(ctx)
+	if err != nil {
+		return Checkpoint{}, err
+	}
+
+	text, _, _ := strings.Cut(signed, "\n\n")
+	newest, err := ParseCheckpoint(text + "\n")
+	if err != nil {
+		return Checkpoint{}, fmt.Errorf("%w: newest checkpoint in the table ledger_checkpoint: %w", ErrTampered, err)
+	}
+
+	newest.Note = signed
+	return newest, nil
+}
+
 // noteSize returns the tree size that a signed note claims, without verifying it.
 func noteSize(signed string) (uint64, error) {
 	_, after, _ := strings.Cut(signed, "\n")
@@ -567,7 +591,11 @@ func (c *Checkpointer) ProofText(ctx context.Context, index uint64) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
+	return c.ProofIn(ctx, signed, index)
+}
 
+// ProofIn is [Checkpointer.ProofText] for any signed checkpoint of the ledger.
+func (c *Checkpointer) ProofIn(ctx context.Context, signed string, index uint64) ([]byte, error) {
 	size, err := noteSize(signed)
 	if err != nil {
 		return nil, err

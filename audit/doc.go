@@ -20,7 +20,7 @@
 // Clients' addresses, the names that they ask for and the notes on their uses enter a leaf only as salted hashes, and can be
 // erased ([Private]). The requester's name is in the clear, and stays.
 //
-// # Witnesses
+// # Evidence outside the database
 //
 // A tree in a database proves nothing against somebody who can rewrite that database, so three files lie outside it:
 //
@@ -28,7 +28,7 @@
 //   - The decision journal ([Decisions]) has a full copy of the few entries that must survive the loss of the database: new
 //     keys, the officers' decisions and withdrawals of access.
 //   - The anchor has the checkpoints. Each is the tree's size and root, signed by HSM keys that serve nothing else. Checkpoints
-//     can also go to another machine ([Syslog]).
+//     can also go to another machine ([Syslog]), and be cosigned there (package witness).
 //
 // [Open] refuses a database that is older than the intent journal or the anchor, or that contradicts them.
 //

@@ -1,0 +1,99 @@
+package witness
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"golang.org/x/mod/sumdb/note"
+	"golang.org/x/mod/sumdb/tlog"
+)
+
+// Witness is one of the settings.
+type Witness struct {
+	Key *Key
+	URL *url.URL // the submission prefix
+}
+
+// What a witness can answer instead of a cosignature (C2SP tlog-witness, "add-checkpoint").
+var (
+	ErrUnknownLog = errors.New("it does not know this audit log (status 404)")
+	ErrUnknownKey = errors.New("it knows none of the keys that have signed the checkpoint (status 403)")
+
+	errInconsistent = errors.New("it rejects the proof (status 422)")
+)
+
+// conflictError says that the witness's last checkpoint has another size than the request assumed.
+type conflictError struct{ size uint64 }
+
+func (e conflictError) Error() string {
+	return fmt.Sprintf("its last checkpoint has %d entries (status 409)", e.size)
+}
+
+// maxAnswer has room for some twenty cosignatures of ML-DSA.
+const maxAnswer = 64 << 10
+
+// addCheckpoint submits a signed note with the proof from the tree of old entries, and returns the line of the cosignature.
+func (w Witness) addCheckpoint(ctx context.Context, client *http.Client, old uint64, proof tlog.TreeProof, signed string) (string, error) {
+	body := fmt.Appendf(nil, "old %d\n", old)
+	for _, hash := range proof {
+		body = fmt.Appendf(body, "%s\n", hash)
+	}
+	body = fmt.Appendf(body, "\n%s", signed)
+
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, w.URL.JoinPath("add-checkpoint").String(), bytes.NewReader(body))
+	if err != nil {
+		return "", err
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+
+	answer, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
+	if err != nil {
+		return "", fmt.Errorf("reading its answer: %w", err)
+	}
+	return w.readAnswer(response.StatusCode, string(answer), signed)
+}
+
+// readAnswer quotes nothing of the answer in its errors, because a stranger has written it.
+func (w Witness) readAnswer(status int, answer, signed string) (line string, err error) {
+	switch status {
+	case http.StatusOK:
+		return w.cosignatureIn(answer, signed)
+	case http.StatusConflict:
+		size, err := strconv.ParseUint(strings.TrimSuffix(answer, "\n"), 10, 63)
+		if err != nil {
+			return "", errors.New("it answers with status 409, but names no size")
+		}
+		return "", conflictError{size}
+	case http.StatusNotFound:
+		return "", ErrUnknownLog
+	case http.StatusForbidden:
+		return "", ErrUnknownKey
+	case http.StatusUnprocessableEntity:
+		return "", errInconsistent
+	}
+	return "", fmt.Errorf("it answers with status %d", status)
+}
+
+// cosignatureIn returns the line of the witness's key. Those of other keys are dropped.
+func (w Witness) cosignatureIn(lines, signed string) (string, error) {
+	text, _, _ := strings.Cut(signed, "\n\n")
+	text += "\n"
+
+	// Lines that contain an empty one would make a note with another text.
+	opened, err := note.Open([]byte(text+"\n"+lines), note.VerifierList(w.Key))
+	if err != nil || opened.Text != text {
+		return "", errors.New("its answer has no valid cosignature of the key in the settings")
+	}
+	return fmt.Sprintf("\u2014 %s %s\n", opened.Sigs[0].Name, opened.Sigs[0].Base64), nil
+}

@@ -1,0 +1,102 @@
+package witness
+
+import (
+	"context"
+	"fmt"
+
+	"golang.org/x/mod/sumdb/note"
+
+	"chancery/audit"
+)
+
+// Storage has one cosigned note for each witness. Nothing in it is believed without the cosignatures.
+type Storage interface {
+	// CosignedNotes returns them by [Key.String].
+	CosignedNotes(ctx context.Context) (map[string]string, error)
+}
+
+// PutCosigned stores a note with its cosignatures as the last one of each of their witnesses. So the last checkpoint that several
+// witnesses have in common stays while one of them is away.
+type PutCosigned struct {
+	Witnesses []string // see [Key.String]
+	Note      string
+}
+
+// Projection implements [audit.Projection].
+func (PutCosigned) Projection() {}
+
+// Cosigned is a checkpoint whose note has cosignatures. Only those are verified, and not the ledger's own signatures.
+type Cosigned struct {
+	audit.Checkpoint
+	Cosignatures int
+}
+
+// Notes are the stored checkpoints of one ledger that some witnesses have cosigned.
+type Notes struct {
+	Storage Storage
+	Origin  string
+	Keys    []*Key
+}
+
+// Best returns the checkpoint that most of the keys have cosigned, among those with at least a number of entries, and of equal
+// ones the largest. It returns the zero value if there is none.
+func (n Notes) Best(ctx context.Context, entries uint64) (best Cosigned, err error) {
+	if len(n.Keys) == 0 {
+		return Cosigned{}, nil
+	}
+
+	notes, err := n.Storage.CosignedNotes(ctx)
+	if err != nil {
+		return Cosigned{}, fmt.Errorf("reading the cosigned checkpoints: %w", err)
+	}
+
+	// Only the rows of these witnesses are read, because a false one is then overwritten by the next cosignature.
+	tried := map[string]bool{}
+	for _, key := range n.Keys {
+		signed := notes[key.String()]
+		if tried[signed] {
+			continue
+		}
+		tried[signed] = true
+
+		c, opens := open(signed, n.Keys)
+		if !opens || c.Origin != n.Origin || c.Size < entries {
+			continue
+		}
+
+		hasMore := c.Cosignatures > best.Cosignatures
+		isLarger := c.Cosignatures == best.Cosignatures && c.Size > best.Size
+		if hasMore || isLarger {
+			best = c
+		}
+	}
+	return best, nil
+}
+
+func open(signed string, keys []*Key) (c Cosigned, opens bool) {
+	verifiers := make([]note.Verifier, len(keys))
+	for i, k := range keys {
+		verifiers[i] = k
+	}
+
+	opened, err := note.Open([]byte(signed), note.VerifierList(verifiers...))
+	if err != nil {
+		return Cosigned{}, false
+	}
+	checkpoint, err := audit.ParseCheckpoint(opened.Text)
+	if err != nil {
+		return Cosigned{}, false
+	}
+
+	checkpoint.Note = signed
+	return Cosigned{Checkpoint: checkpoint, Cosignatures: len(opened.Sigs)}, true
+}
+
+// Keys returns the keys of some witnesses.
+func Keys(witnesses []Witness) []*Key {
+	keys := make([]*Key, len(witnesses))
+	for i, w := range witnesses {
+		keys[i] = w.Key
+	}
+	return keys
+}

@@ -1,0 +1,18 @@
+// Package witness has the ledger's checkpoints cosigned by other people's machines (C2SP tlog-witness). A witness remembers the last
+// checkpoint of a log, and cosigns another only with a proof that it continues that one. So even somebody who has all machines of the CA
+// cannot get a rewritten history cosigned.
+//
+// A witness is believed in nothing but its signature. It can refuse or stay away, which [Submitter.States] shows, but it stops nothing:
+// the answers that raise an alarm are not signed, so anybody on the way could forge them.
+//
+// # What changes of the ledger mean to a witness
+//
+//   - A recovery that gives up entries forks the log. A witness that has seen one of them refuses from then on, as it must. Its operator
+//     decides whether to begin again, and the server only says which recovery explains the refusal.
+//   - A new HSM has a new checkpoint key. The witness ignores that key's line, and refuses once no key that it knows has signed.
+//   - Not every witness takes P-256, which an HSM without Ed25519 uses. One HSM with Ed25519 is then enough, while it is up.
+//
+// # Where to begin
+//
+// key.go has the cosignatures, client.go the protocol, submitter.go the loop, and cosigned.go what proofs and exports carry.
+package witness

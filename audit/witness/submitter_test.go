@@ -1,0 +1,349 @@
+package witness_test
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/mod/sumdb/note"
+	"golang.org/x/mod/sumdb/tlog"
+
+	"chancery/audit"
+	"chancery/audit/witness"
+	"chancery/test/fake/fakewitness"
+	"chancery/test/kit/expect"
+)
+
+const origin = "ca.example/ledger/1"
+
+// memoryLog is a ledger with its storage.
+type memoryLog struct {
+	signer   note.Signer
+	verifier note.Verifier
+
+	mu       sync.Mutex
+	size     int64
+	signed   int64 // size of the newest checkpoint
+	hashes   []tlog.Hash
+	recovery uint64
+	notes    map[string]string
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func newLog() *memoryLog {
+	private, public, err := note.GenerateKey(rand.Reader, origin)
+	if err != nil {
+		panic(err)
+	}
+	return &memoryLog{signer: must(note.NewSigner(private)), verifier: must(note.NewVerifier(public)), notes: map[string]string{}}
+}
+
+func (l *memoryLog) ReadHashes(indexes []int64) (out []tlog.Hash, _ error) {
+	for _, i := range indexes {
+		out = append(out, l.hashes[i])
+	}
+	return out, nil
+}
+
+func (l *memoryLog) change(do func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	do()
+}
+
+// grow appends entries that no checkpoint covers yet, and returns the tree.
+func (l *memoryLog) grow(entries int) tlog.Tree {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for range entries {
+		l.hashes = append(l.hashes, must(tlog.StoredHashes(l.size, fmt.Append(nil, l.size), l))...)
+		l.size++
+	}
+	return tlog.Tree{N: l.size, Hash: must(tlog.TreeHash(l.size, l))}
+}
+
+func (l *memoryLog) Newest(context.Context) (audit.Checkpoint, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.signed == 0 {
+		return audit.Checkpoint{}, audit.ErrNotFound
+	}
+
+	root := must(tlog.TreeHash(l.signed, l))
+	signed, err := note.Sign(&note.Note{Text: fmt.Sprintf("%s\n%d\n%s\n", origin, l.signed, root)}, l.signer)
+	return audit.Checkpoint{Origin: origin, Size: uint64(l.signed), Root: root, Note: string(signed)}, err
+}
+
+func (l *memoryLog) Size(context.Context) (uint64, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return uint64(l.size), nil
+}
+
+func (l *memoryLog) Prove(_ context.Context, old, size uint64) (tlog.TreeProof, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return tlog.ProveTree(int64(size), int64(old), l)
+}
+
+func (l *memoryLog) RecoveryOf(context.Context, uint64) (uint64, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.recovery, nil
+}
+
+func (l *memoryLog) Write(_ context.Context, rows ...audit.Projection) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	row := rows[0].(witness.PutCosigned)
+	for _, name := range row.Witnesses {
+		l.notes[name] = row.Note
+	}
+	return nil
+}
+
+func (l *memoryLog) CosignedNotes(context.Context) (map[string]string, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return maps.Clone(l.notes), nil
+}
+
+// hosts answers requests without a network, by the name of the host.
+type hosts map[string]http.Handler
+
+func (h hosts) RoundTrip(r *http.Request) (*http.Response, error) {
+	answer := httptest.NewRecorder()
+	h[r.URL.Host].ServeHTTP(answer, r)
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
+	return answer.Result(), nil
+}
+
+// scene is a log with two witnesses, the second with ML-DSA. It runs on the clock of synctest.
+type scene struct {
+	t         *testing.T
+	log       *memoryLog
+	one, two  *fakewitness.Witness
+	hosts     hosts
+	notes     witness.Notes
+	submitter *witness.Submitter
+}
+
+func inScene(t *testing.T, test func(*testing.T, *scene)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &scene{t: t, log: newLog(), one: fakewitness.New("one.example"), two: fakewitness.NewMLDSA("two.example"), hosts: hosts{}}
+
+		var witnesses []witness.Witness
+		for _, w := range []*fakewitness.Witness{s.one, s.two} {
+			w.Trust(s.log.verifier)
+			key := must(witness.ParseKey(w.Key()))
+			s.hosts[key.Name()] = w
+			witnesses = append(witnesses, witness.Witness{Key: key, URL: &url.URL{Scheme: "https", Host: key.Name()}})
+		}
+
+		s.notes = witness.Notes{Storage: s.log, Origin: origin, Keys: witness.Keys(witnesses)}
+		client := &http.Client{Transport: s.hosts, Timeout: witness.Timeout}
+		s.submitter = witness.NewSubmitter(s.log, witnesses, client, slog.New(slog.DiscardHandler))
+		go func() { expect.ErrorIs(t, "Run", s.submitter.Run(t.Context()), nil) }()
+
+		synctest.Wait()
+		test(t, s)
+	})
+}
+
+// checkpoint appends entries, signs a checkpoint, and waits for what follows at once.
+func (s *scene) checkpoint(entries int) {
+	tree := s.log.grow(entries)
+	s.log.change(func() { s.log.signed = tree.N })
+
+	s.submitter.Wake()
+	synctest.Wait()
+}
+
+func (s *scene) pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+func (s *scene) first() witness.State { return s.submitter.States()[0] }
+
+func (s *scene) expectBest(entries, size uint64, cosignatures int) {
+	s.t.Helper()
+	best := must(s.notes.Best(s.t.Context(), entries))
+	if best.Size != size || best.Cosignatures != cosignatures {
+		s.t.Errorf("Best(%d entries) has %d entries and %d cosignatures, want %d and %d", entries, best.Size, best.Cosignatures,
+			size, cosignatures)
+	}
+}
+
+func TestEachCheckpointIsCosignedByAll(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.expectBest(1, 0, 0)
+		for _, size := range []uint64{7, 14, 21} {
+			s.checkpoint(7)
+			s.expectBest(1, size, 2)
+		}
+
+		s.expectBest(22, 0, 0)
+		expect.Equal(t, "States", s.submitter.States(), []witness.State{{Name: "one.example"}, {Name: "two.example"}})
+	})
+}
+
+func TestWitnessThatHangsDelaysNoOtherAndCatchesUp(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.checkpoint(3)
+		s.hosts["one.example"] = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+		s.checkpoint(1)
+		s.checkpoint(1)
+		s.expectBest(5, 5, 1)
+		s.expectBest(3, 3, 2)
+
+		s.pass(witness.Timeout)
+		expect.Error(t, "the failure", s.first().Failure, "Timeout")
+
+		s.hosts["one.example"] = s.one
+		s.pass(5 * time.Second)
+		s.expectBest(1, 5, 2)
+		expect.ErrorIs(t, "the failure afterwards", s.first().Failure, nil)
+	})
+}
+
+func TestIdleLogIsCosignedAgainAndNoticesAFailure(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.checkpoint(3)
+		before := must(s.notes.Best(t.Context(), 3))
+
+		s.one.Fail(http.StatusBadGateway)
+		s.pass(time.Minute)
+		expect.Error(t, "the failure", s.first().Failure, "status 502")
+		if after := must(s.notes.Best(t.Context(), 3)); after.Note == before.Note {
+			t.Error("the note after a minute has the same cosignatures, want a later one")
+		}
+	})
+}
+
+func TestRefusalsHaveTheirCause(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.one.Trust()
+		s.checkpoint(3)
+		expect.ErrorIs(t, "with no log", s.first().Failure, witness.ErrUnknownLog)
+
+		s.one.Trust(newLog().verifier)
+		s.pass(5 * time.Second)
+		expect.ErrorIs(t, "with another key", s.first().Failure, witness.ErrUnknownKey)
+
+		impostor := fakewitness.NewMLDSA("one.example")
+		impostor.Trust(s.log.verifier)
+		s.hosts["one.example"] = impostor
+		s.pass(5 * time.Second)
+		expect.Error(t, "with another witness", s.first().Failure, "no valid cosignature")
+		s.expectBest(3, 3, 1)
+	})
+}
+
+func TestContradictionStaysUntilTheWitnessCosigns(t *testing.T) {
+	for name, c := range map[string]struct {
+		seen int64
+		want witness.Contradiction
+	}{
+		"a later log":            {9, witness.Contradiction{Size: 9, Later: true}},
+		"another of its size":    {5, witness.Contradiction{Size: 5}},
+		"another, smaller log":   {2, witness.Contradiction{Size: 2}},
+		"a log that was dropped": {9, witness.Contradiction{Size: 9, Later: true, Recovery: 4}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inScene(t, func(t *testing.T, s *scene) {
+				s.log.change(func() { s.log.recovery = c.want.Recovery })
+				s.one.Remember(tlog.Tree{N: c.seen, Hash: tlog.Hash{1}})
+				s.checkpoint(5)
+				expect.Equal(t, "the contradiction", s.first().Contradiction, &c.want)
+				s.expectBest(5, 5, 1)
+
+				s.one.Fail(http.StatusServiceUnavailable)
+				s.pass(time.Minute)
+				expect.Equal(t, "while it is away", s.first().Contradiction, &c.want)
+
+				s.one.Fail(0)
+				s.one.Remember(tlog.Tree{})
+				s.pass(5 * time.Second)
+				expect.Equal(t, "once it has begun again", s.first(), witness.State{Name: "one.example"})
+				s.expectBest(5, 5, 2)
+			})
+		})
+	}
+}
+
+func TestAlarmIsNeitherExplainedAwayNorForgotten(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.one.Remember(tlog.Tree{N: 9})
+		s.checkpoint(5)
+		want := &witness.Contradiction{Size: 9, Later: true}
+
+		s.log.change(func() { s.log.recovery = 4 })
+		s.one.Remember(tlog.Tree{N: 3})
+		s.pass(5 * time.Second)
+		expect.Equal(t, "after a size that a recovery gave up", s.first().Contradiction, want)
+
+		s.log.change(func() { s.log.signed = 0 })
+		s.pass(3 * time.Minute)
+		expect.Equal(t, "without any checkpoint", s.first().Contradiction, want)
+	})
+}
+
+func TestAnotherNodeThatIsFasterIsNoFailure(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.checkpoint(3)
+		s.one.Remember(s.log.grow(2))
+		s.submitter.Wake()
+		synctest.Wait()
+		expect.Equal(t, "the state", s.first(), witness.State{Name: "one.example"})
+
+		s.checkpoint(1)
+		s.expectBest(1, 6, 2)
+	})
+}
+
+func TestWitnessThatAlwaysConflictsIsReported(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.hosts["one.example"] = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "1", http.StatusConflict) })
+		s.checkpoint(3)
+		s.pass(3 * time.Minute)
+		expect.Error(t, "the failure", s.first().Failure, "status 409")
+	})
+}
+
+func TestChangedRowIsNoCosignature(t *testing.T) {
+	inScene(t, func(_ *testing.T, s *scene) {
+		s.checkpoint(3)
+		ofAnotherLog := "other.example\n9\n" + tlog.Hash{}.String() + "\n"
+
+		first, second := s.notes.Keys[0].String(), s.notes.Keys[1].String()
+		s.log.change(func() {
+			s.log.notes[first] = strings.Replace(s.log.notes[first], "\n3\n", "\n4\n", 1)
+			s.log.notes[second] = ofAnotherLog + "\n" + s.two.Cosign(ofAnotherLog, 1)
+		})
+		s.expectBest(1, 0, 0)
+
+		s.pass(time.Minute)
+		s.expectBest(1, 3, 2)
+	})
+}
