@@ -40,7 +40,7 @@ var version = "unknown"
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
 const usage = `usage: chancery-verify [flags] FOLDER [FILE…]
-       chancery-verify [--ledger ID] [--json] PROOF.json [FILE…]
+       chancery-verify [--ledger ID] [--policy FILE] [--json] PROOF.json [FILE…]
 
 Verifies the audit log (ledger) that chancery audit export wrote to FOLDER, without Chancery: the
 order and hashes of all entries, the signed checkpoints, that each use of a key has one outcome,
@@ -65,6 +65,7 @@ type settings struct {
 	ledger, state string
 	keysFrom      string
 	archive       string
+	policy        string
 	trusted       []string
 	replacements  []string
 	folder        string
@@ -94,6 +95,7 @@ func run(args []string, out, errs io.Writer) int {
 		"verify the signature of each certificate too, not only that it is the one that was recorded")
 	fl.StringVar(&s.keysFrom, "keys-from", "", "any proof `BUNDLE` of the same ledger, to verify a bare tlog-proof with")
 	fl.StringVar(&s.archive, "archive", "", "`FOLDER` with the archive or a copy of it, for an export that was made with --without-archive")
+	fl.StringVar(&s.policy, "policy", "", "`FILE` that names witnesses (C2SP tlog-policy): their quorum must have cosigned the checkpoint")
 
 	showVersion := fl.Bool("version", false, "print the version and exit")
 	switch err := fl.Parse(args); {
@@ -208,6 +210,7 @@ func (s settings) proof(out, errs io.Writer) int {
 	fmt.Fprintf(out, "ledger       %s\nid           %s\n", printable(p.Origin), p.Ledger)
 	fmt.Fprintf(out, "entry        %d, %s of %s, at %s\n", p.Index, p.Kind, p.Op, p.Time.Format("2006-01-02 15:04:05 MST"))
 	fmt.Fprintf(out, "checkpoint   of %d entries, root %s, signed by the ledger\n", p.Size, p.Root)
+	showCosignatures(out, p.Cosigned)
 	if p.Replaced != nil {
 		showReplacement(out, *p.Replaced)
 	}
@@ -242,6 +245,10 @@ func (s settings) prove() (p check.Proven, err error) {
 	}
 
 	opt := check.Options{Ledger: strings.ToLower(s.ledger), ReplacementKeys: s.replacements}
+	if opt.Policy, err = s.readPolicy(); err != nil {
+		return p, err
+	}
+
 	for _, name := range s.files {
 		files, err := readArtefacts(name)
 		if err != nil {
@@ -306,6 +313,10 @@ func printable(s string) string {
 
 func verify(s settings) (r check.Report, err error) {
 	opt := check.Options{Ledger: strings.ToLower(s.ledger), Signatures: s.signatures, ReplacementKeys: s.replacements}
+	if opt.Policy, err = s.readPolicy(); err != nil {
+		return r, err
+	}
+
 	for _, name := range s.trusted {
 		b, err := readFile(name, 64<<10)
 		if err != nil {
@@ -437,6 +448,7 @@ func show(out io.Writer, r check.Report) {
 	}
 
 	fmt.Fprintf(out, "checkpoints  %d older ones agree with the newest\n", r.Checkpoints)
+	showCosignatures(out, r.Cosigned)
 	for _, f := range r.Files {
 		fmt.Fprintf(out, "recorded     %s by entry %d\n", printable(f.Name), f.Index)
 		if f.Checked != "" {

@@ -19,6 +19,7 @@ import (
 
 	"chancery/cmd/chancery-verify/internal/folder"
 	"chancery/cmd/chancery-verify/internal/leaf"
+	"chancery/cmd/chancery-verify/internal/policy"
 )
 
 // Violation is a promise that the export breaks.
@@ -61,6 +62,21 @@ type Options struct {
 	Signatures bool   // verify each certificate's signature too, which takes ten times as long
 
 	ReplacementKeys []string // in hex: the only ones that a [Replacement] may name
+
+	Policy *policy.Policy // that the newest checkpoint must satisfy, or nil
+}
+
+// checkPolicy returns the cosignatures of a checkpoint, if there is a policy. A violation names the given entry.
+func (o Options) checkPolicy(signed string, entry uint64) ([]policy.Cosignature, error) {
+	if o.Policy == nil {
+		return nil, nil
+	}
+
+	cosigned, err := o.Policy.Check(signed)
+	if err != nil {
+		return nil, bad(entry, "its checkpoint does not satisfy the policy: %v", err)
+	}
+	return cosigned, nil
 }
 
 // Report summarizes a verification.
@@ -92,6 +108,8 @@ type Report struct {
 	Hashes       Hashes        `json:"file_hashes,omitzero"`
 	Files        []File        `json:"files,omitempty"`
 	Notes        []string      `json:"notes,omitempty"` // what could not be checked
+
+	Cosigned []policy.Cosignature `json:"cosigned,omitempty"` // the newest checkpoint, by the witnesses of the policy
 }
 
 // closeWithin is how old an open intent may be, relative to the newest entry.
@@ -238,6 +256,10 @@ func (v *verifier) begin() error {
 	}
 	if v.newest, err = v.notary.open(text, "the checkpoint"); err != nil {
 		return bad(claims, "its checkpoint is not signed by the ledger's key: %v", err)
+	}
+
+	if v.report.Cosigned, err = v.opt.checkPolicy(text, claims); err != nil {
+		return err
 	}
 
 	v.notes = append(v.notes, v.newest)

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/cmd/chancery-verify/internal/leaf"
+	"chancery/cmd/chancery-verify/internal/policy"
 )
 
 // MaxProof bounds a proof bundle, in bytes.
@@ -31,10 +32,12 @@ type Proven struct {
 	Use    *Use      `json:"use,omitempty"`
 
 	Replaced *Replacement `json:"replacement,omitempty"` // whose key is trusted besides those of leaf 0
+
+	Cosigned []policy.Cosignature `json:"cosigned,omitempty"` // by the witnesses of the policy
 }
 
 // Proof checks a proof bundle: leaf 0, which names the ledger and its checkpoint keys, and a C2SP tlog-proof whose extra data
-// is the entry. Of the options it uses Ledger, ReplacementKeys and Files: each file must be what the entry records.
+// is the entry. Of the options it uses Ledger, ReplacementKeys, Policy and Files: each file must be what the entry records.
 func Proof(b []byte, opt Options) (p Proven, err error) {
 	var bundle struct {
 		Version int
@@ -98,6 +101,10 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 	p.Index, p.Size, p.Root = index, c.size, c.root
 	if index >= c.size || tlog.CheckRecord(hashes, int64(c.size), tlog.Hash(c.root), int64(index), tlog.RecordHash(entry)) != nil {
 		return p, bad(index, "the checkpoint of %d entries does not contain it", c.size)
+	}
+
+	if p.Cosigned, err = opt.checkPolicy(text, index); err != nil {
+		return p, err
 	}
 
 	var l leaf.Leaf
