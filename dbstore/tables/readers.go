@@ -23,6 +23,7 @@ import (
 	"chancery/dbstore/signing"
 	"chancery/dbstore/sshcerts"
 	"chancery/dbstore/uses"
+	"chancery/dbstore/witnesses"
 )
 
 // readers makes the readers of the nouns, for a database or for one snapshot of it.
@@ -71,6 +72,9 @@ func (r readers) Jobs() *jobs.Reader { return jobs.NewReader(r.db) }
 
 // Notices returns the reader of troubles and reminders.
 func (r readers) Notices() *notices.Reader { return notices.NewReader(r.db) }
+
+// Witnesses returns the reader of cosigned checkpoints.
+func (r readers) Witnesses() *witnesses.Reader { return witnesses.NewReader(r.db) }
 
 // Invitations returns the reader of one-time passwords.
 func (r readers) Invitations() *invitations.Reader { return invitations.NewReader(r.db) }

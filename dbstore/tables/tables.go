@@ -28,6 +28,7 @@ import (
 	"chancery/dbstore/signing"
 	"chancery/dbstore/sshcerts"
 	"chancery/dbstore/uses"
+	"chancery/dbstore/witnesses"
 )
 
 // nouns is the list of all nouns. Where several store the same projection, they do so in this order.
@@ -45,6 +46,7 @@ func nouns(c caches, index *inventory.Index) []dbstore.Noun {
 		history.Noun(),
 		jobs.Noun(),
 		notices.Noun(),
+		witnesses.Noun(),
 
 		invitations.Noun(),
 		acme.Noun(c.acme),

@@ -83,6 +83,12 @@ ledger:
   # Where the database secret is, the same on all nodes. Without this, it is in the journal's path followed by .secret; only a server
   # on SQLite creates that file. See docs/operating/database-secret.md
   secret: credential:database-secret
+  # Other people's services that cosign each checkpoint, with the keys that they publish. See docs/security/witnesses.md
+  witnesses:
+    - url: https://witness.example.org
+      public_key: witness.example.org+2117e12c+BFDYWOCYXsx/YEGKrwzFq1h/QsJXCohAlanozKzQ9lRc
+  # Loopback or link-local networks in which a witness may be.
+  allow_networks: [127.0.0.0/8]
 
 # Where old history goes, so that the database stops growing. See docs/operating/archive.md
 archive:
@@ -119,7 +125,7 @@ hsm:
       # The most sessions that sign at the same time. The device's profile, or the token's own limit, can lower the default.
       sessions: 16                                  # default: 64
       # A file with the HSM's own counts of signatures, which the server compares with the audit log.
-      # See docs/operating/monitoring.md#hsm-signature-counts
+      # See docs/operating/signature-counts.md
       counts: /var/lib/chancery/alpha-counts.csv
 
     - name: beta

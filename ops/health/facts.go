@@ -6,6 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit/verify"
+	"chancery/audit/witness"
 	"chancery/ca"
 	"chancery/ca/endpoint"
 	"chancery/ca/keyless"
@@ -48,6 +49,7 @@ type Live struct {
 	Uploads         map[string]error // why this node's uploads of CRLs fail, by the keys of their jobs
 	Archive         archiver.State
 	Protection      Protection
+	Witnesses       []witness.State
 	UnwrittenBackup error            // why the daily manifest was not written
 	Unusable        map[string]error // issuers that sign no certificates on this node
 	BrokenEndpoints []endpoint.Finding

@@ -14,7 +14,7 @@ import (
 // checks are all that is judged. Findings of one job and severity stay in this order.
 var checks = []func(*judge){
 	(*judge).askFeatures,
-	(*judge).readiness, (*judge).signer, (*judge).alarms, (*judge).damagedTables,
+	(*judge).readiness, (*judge).signer, (*judge).alarms, (*judge).damagedTables, (*judge).witnesses,
 	(*judge).clock, (*judge).disks, (*judge).members, (*judge).settings,
 	(*judge).issuance, (*judge).unusableIssuers, (*judge).issuerEnds, (*judge).subordinateEnds, (*judge).successors,
 	(*judge).crls, (*judge).responders, (*judge).deliveries,

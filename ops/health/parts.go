@@ -12,6 +12,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/audit/verify"
+	"chancery/audit/witness"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/endpoint"
@@ -63,6 +64,7 @@ type Parts struct {
 	HTTPS        func() OwnCertificate
 	Archive      func() archiver.State
 	Protection   func() Protection
+	Witnesses    func() []witness.State
 	Needs        func() []successors.Need
 	Clock        func() (jump, mismatch string)
 	Synchronized func() error // nil: the clock is not judged
@@ -111,6 +113,7 @@ func (p *Parts) Live(all bool) Live {
 	l.Needs = p.Needs()
 	l.Archive = p.Archive()
 	l.Protection = p.Protection()
+	l.Witnesses = p.Witnesses()
 	l.Signer = readSigner(p.SignerFolder, p.Dev)
 	l.BrokenEndpoints = p.Endpoints.Broken()
 	l.ClockJump, l.ClockMismatch = p.Clock()

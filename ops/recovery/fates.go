@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"chancery/audit/witness"
 	"slices"
 
 	"chancery/admin"
@@ -155,7 +156,7 @@ var otherKinds = []fate.Kind{
 		Rows: rows{audit.Probe{}, audit.PutDecisionRecord{}, audit.PutRecovery{}, admin.PutRoster{}, admin.TouchMachine{}, ca.PutSetting{},
 			admin.LearnSecret{}, ca.PutOnce{}, ca.PutPendingIssuer{}, gather.Spend{}, audit.AdoptRows{}, audit.RepairRows{},
 			jobs.Put{}, jobs.Claim{}, jobs.Renew{}, jobs.Finish{}, jobs.Retry{}, jobs.GiveUp{}, jobs.Resume{}, jobs.Sweep{},
-			notices.PutTrouble{}, notices.EndTrouble{}, notices.TouchTrouble{}, notices.PutReminderScan{}},
+			notices.PutTrouble{}, notices.EndTrouble{}, notices.TouchTrouble{}, notices.PutReminderScan{}, witness.PutCosigned{}},
 	},
 }
 

@@ -187,6 +187,7 @@ var verdicts = map[string]verdict{
 	"signing_request":       harmless("It marks a signature as in progress, so a row can only make a repeated request fail."),
 	"sqlite_sequence":       harmless("SQLite numbers the rows of goose_db_version with it.").onlyOn("sqlite"),
 	"tenant_use_day":        harmless("It counts the uses of tenant keys for charts."),
+	"witness_note":          harmless("A cosignature counts only if it verifies, so a change spoils proofs until the next one."),
 	"write_probe":           harmless("It is written to test the disk, and never read."),
 }
 

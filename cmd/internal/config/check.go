@@ -111,6 +111,9 @@ func (c *Config) Check() error {
 		return bad("%v", err)
 	}
 
+	if err := c.Ledger.checkWitnesses(); err != nil {
+		return bad("%v", err)
+	}
 	if _, err := c.Ledger.Retention(); err != nil {
 		return bad("%v", err)
 	}

@@ -168,6 +168,9 @@ type LedgerConfig struct {
 	RetainPersonal string `yaml:"retain_personal,omitempty"`
 	// Source of the database secret, the same on all nodes; empty: the file beside the journal, which a server on SQLite creates.
 	Secret string `yaml:"secret,omitempty"`
+
+	Witnesses     []WitnessConfig `yaml:"witnesses,omitempty"`
+	AllowNetworks []string        `yaml:"allow_networks,omitempty"` // special-purpose CIDRs allowed for witnesses: loopback, link-local
 }
 
 // Retention returns the typed form of retain_personal.

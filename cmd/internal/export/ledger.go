@@ -2,6 +2,7 @@ package export
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -21,6 +22,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/audit/verify"
+	"chancery/audit/witness"
 	"chancery/ca"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
@@ -40,10 +42,14 @@ type Snapshot struct {
 	progress func(format string, args ...any) // reports the current step
 	id       audit.LedgerID
 	Origin   string
-	note     string // the newest signed checkpoint
-	Size     uint64 // that it covers
-	head     uint64 // entries in the database
-	skipped  uint64 // entries that are left to the archive
+	keys     [][]byte // that sign checkpoints
+	note     string   // the signed checkpoint at which the export ends
+	Size     uint64   // that it covers
+	head     uint64   // entries in the database
+	skipped  uint64   // entries that are left to the archive
+
+	// LacksCosignatures is the number of witnesses that have not cosigned that checkpoint.
+	LacksCosignatures int
 
 	WithOpenings   bool // personal values too
 	WithoutArchive bool
@@ -61,10 +67,12 @@ type Snapshot struct {
 const checkpointWait = 3 * time.Second
 
 // Open opens a snapshot of the database, if possible one that its newest checkpoint covers: a running server signs one within
-// a second or two.
+// a second or two. It waits as long for the cosignatures of the witnesses, if there are any.
 func Open(
-	ctx context.Context, snapshot func(context.Context) (*tables.Store, error), progress func(format string, args ...any),
+	ctx context.Context, snapshot func(context.Context) (*tables.Store, error), witnesses []*witness.Key,
+	progress func(format string, args ...any),
 ) (*Snapshot, error) {
+	var signedAtFirst uint64
 	for end := time.Now().Add(checkpointWait); ; {
 		st, err := snapshot(ctx)
 		if err != nil {
@@ -76,11 +84,16 @@ func Open(
 			return nil, errors.Join(err, st.Close())
 		}
 
+		signedAtFirst = cmp.Or(signedAtFirst, e.Size)
+		if err := e.preferCosigned(ctx, witnesses, signedAtFirst); err != nil {
+			return nil, errors.Join(err, st.Close())
+		}
+
 		over := time.Now().After(end)
 		if e.Size == 0 && over {
 			return nil, errors.Join(errors.New("the ledger has no signed checkpoint yet; start the server once"), st.Close())
 		}
-		if e.Size == e.head || over {
+		if complete := e.Size == e.head && e.LacksCosignatures == 0; complete || over {
 			return e, nil
 		}
 
@@ -110,8 +123,7 @@ func (e *Snapshot) begin(ctx context.Context) error {
 		return errors.New("the ledger is empty")
 	}
 
-	var keys [][]byte
-	if e.id, e.Origin, keys, err = CheckpointKeys(ctx, e.st); err != nil {
+	if e.id, e.Origin, e.keys, err = CheckpointKeys(ctx, e.st); err != nil {
 		return err
 	}
 
@@ -130,10 +142,32 @@ func (e *Snapshot) begin(ctx context.Context) error {
 		return err
 	}
 
-	if _, err := audit.OpenCheckpoint(e.note, e.Origin, keys); err != nil {
+	if _, err := audit.OpenCheckpoint(e.note, e.Origin, e.keys); err != nil {
 		return fmt.Errorf("%w: the newest checkpoint: %w", audit.ErrTampered, err)
 	}
 
+	return nil
+}
+
+// preferCosigned lets the export end at the checkpoint with the most cosignatures among those of at least a size. In a busy CA the
+// newest has none yet.
+func (e *Snapshot) preferCosigned(ctx context.Context, witnesses []*witness.Key, size uint64) error {
+	e.LacksCosignatures = len(witnesses)
+	best, err := witness.Notes{Storage: e.st.Witnesses(), Origin: e.Origin, Keys: witnesses}.Best(ctx, size)
+	if err != nil {
+		return err
+	}
+	if best.Cosignatures == 0 || best.Size > e.Size {
+		return nil
+	}
+
+	if _, err := audit.OpenCheckpoint(best.Note, e.Origin, e.keys); err != nil {
+		return fmt.Errorf("%w: a checkpoint in the table witness_note: %w", audit.ErrTampered, err)
+	}
+
+	e.note = best.Note
+	e.Size = best.Size
+	e.LacksCosignatures -= best.Cosignatures
 	return nil
 }
 

@@ -102,7 +102,7 @@ type consoleParts struct {
 
 func (s *servingCA) consoleParts() *consoleParts {
 	entries := &ledger.Reader{
-		Head: s.ledger.Head, Entries: s.db.Leaves, Checkpoint: s.checkpoint.Latest, Proof: s.checkpoint.ProofText,
+		Head: s.ledger.Head, Entries: s.db.Leaves, Checkpoint: s.cosigned.latest, Proof: s.cosigned.proof,
 		Find: s.ledgerView().findQuickly, Keys: s.hsm.Keys,
 		Rosters: s.board.Rosters, Request: s.board.Show, RequestOfGrant: s.db.People().ProposalOfGrant, Enrolments: s.enrolments.List,
 	}

@@ -89,7 +89,7 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 			Withheld: features.All().WithheldProfiles(s.on), DefaultProvisioner: s.impliedProvisioner,
 		},
 		&ledger.Face{
-			Checkpoint: s.checkpoint.Latest, Proof: view.proof, LeafProof: view.leafProof,
+			Checkpoint: s.cosigned.latest, Proof: view.proof, LeafProof: view.leafProof,
 			Tile: s.checkpoint.PublishedTile, Entries: s.checkpoint.PublishedEntries, Find: view.find,
 			Bundle: view.bundle, PublicBundle: view.publicBundle, UseBundle: view.useBundle, Erase: s.ledger.Erase,
 		},

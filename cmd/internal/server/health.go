@@ -28,6 +28,7 @@ func (s *servingCA) newHealth() healthViews {
 		Disks: disksOf(s.cfg, s.on), BackupDir: s.cfg.ManifestDir(), UnwrittenBackup: &s.unwrittenBackup,
 		Sets: s.sets, WantsSets: !s.dev && !s.cfg.Backup.External,
 		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts, Archive: s.archiver.State, Protection: s.protectionFacts,
+		Witnesses: s.witnesses.States,
 		LoadSettings: func() error {
 			_, err := s.reload()
 			return err

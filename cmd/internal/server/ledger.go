@@ -22,6 +22,7 @@ import (
 type ledgerView struct {
 	ledger     *audit.Ledger
 	checkpoint *audit.Checkpointer
+	cosigned   cosignedCheckpoints
 	search     audit.FindStorage
 	inventory  *ca.Inventory
 	rosters    func(context.Context) (admin.History, error)
@@ -181,8 +182,8 @@ func (v ledgerView) replacement(ctx context.Context) ([]byte, error) {
 
 func (s *openCA) ledgerView() ledgerView {
 	return ledgerView{
-		ledger: s.ledger, checkpoint: s.checkpoint, search: s.db.Searched(), inventory: s.authority.Inventory,
-		rosters: s.db.People().Rosters,
+		ledger: s.ledger, checkpoint: s.checkpoint, cosigned: s.cosigned, search: s.db.Searched(),
+		inventory: s.authority.Inventory, rosters: s.db.People().Rosters,
 	}
 }
 
@@ -213,7 +214,7 @@ func (v ledgerView) proof(ctx context.Context, serial string) ([]byte, error) {
 
 // leafProof returns the inclusion proof of any entry.
 func (v ledgerView) leafProof(ctx context.Context, index uint64) ([]byte, error) {
-	proof, err := v.checkpoint.ProofText(ctx, index)
+	proof, err := v.cosigned.proof(ctx, index)
 	if errors.Is(err, audit.ErrNotFound) && index < v.ledger.Head().Size {
 		return nil, problem.ErrProofPending
 	}

@@ -10,6 +10,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/audit/verify"
+	"chancery/audit/witness"
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/credential"
@@ -33,6 +34,8 @@ type openCA struct {
 	started time.Time
 
 	checkpoint *audit.Checkpointer
+	witnesses  *witness.Submitter
+	cosigned   cosignedCheckpoints
 	sweeper    *verify.Sweeper
 	archiver   *archiver.Archiver
 	sets       *sets.Keeper
@@ -150,13 +153,16 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 	return nil
 }
 
-// buildLedgerCare builds what signs the ledger's checkpoints, verifies it while it grows, and archives it.
+// buildLedgerCare builds what signs the ledger's checkpoints and has them cosigned, verifies it while it grows, and archives it.
 func (s *openCA) buildLedgerCare(context.Context) error {
 	anchor, logs, err := s.cfg.Anchors()
 	if err != nil {
 		return err
 	}
 	s.checkpoint = audit.NewCheckpointer(s.ledger, s.db, s.hsm.CheckpointSigner(), anchor, logs...)
+	if err := s.buildWitnesses(); err != nil {
+		return err
+	}
 
 	s.sweeper = verify.NewSweeper(s.ledger, s.db,
 		verify.SweepOptions{Every: s.cfg.SweepInterval(), CRLs: s.crls, Counts: s.countsReader(), Log: s.log})

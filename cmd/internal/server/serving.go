@@ -165,6 +165,7 @@ func (s *servingCA) loops() []feature.Loop {
 		s.drills.Run,
 		s.board.Run,
 		s.checkpoint.Run,
+		s.witnesses.Run,
 		s.ledger.RunRefusals,
 		s.ledger.RunRetention,
 		s.sweeper.Run,

@@ -45,7 +45,7 @@ func auditExportCommand() *cobra.Command {
 			p := command.ProgressOf(c)
 			defer p.End()
 
-			e, err := at.export(c, p)
+			e, err := at.export(c, p, format)
 			if err != nil {
 				return err
 			}
@@ -65,6 +65,9 @@ func auditExportCommand() *cobra.Command {
 			p.End()
 			for _, left := range e.LeftOut {
 				fmt.Fprintf(c.ErrOrStderr(), "left out, as it is newer than the checkpoint: %s\n", left)
+			}
+			if n := e.LacksCosignatures; n > 0 {
+				fmt.Fprintf(c.ErrOrStderr(), "witnesses that have not cosigned the checkpoint: %d; chancery status says why\n", n)
 			}
 
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d entries of %s, %d certificates\n", out, e.Size, e.Origin, e.Certificates)
@@ -103,7 +106,7 @@ func exportCommand() *cobra.Command {
 			p := command.ProgressOf(c)
 			defer p.End()
 
-			e, err := at.export(c, p)
+			e, err := at.export(c, p, export.FormatTiles)
 			if err != nil {
 				return err
 			}

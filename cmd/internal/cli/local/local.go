@@ -8,11 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/audit/witness"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/export"
 	"chancery/dbstore/tables"
+	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
 
@@ -73,14 +75,23 @@ func (s *snapshotFlags) config(c *cobra.Command) (*config.Config, error) {
 // name says whose ledger it is, for a message.
 func (s *snapshotFlags) name(c *cobra.Command) string { file, _ := s.files(c); return file }
 
-// export opens the database for an export.
-func (s *snapshotFlags) export(c *cobra.Command, p *command.Progress) (*export.Snapshot, error) {
+// export opens the database for an export in a format.
+func (s *snapshotFlags) export(c *cobra.Command, p *command.Progress, format string) (*export.Snapshot, error) {
 	cfg, err := s.config(c)
 	if err != nil {
 		return nil, err
 	}
+
+	// Lines carry no checkpoint, so they need not wait for its cosignatures.
+	var witnesses []witness.Witness
+	if format == export.FormatTiles {
+		if witnesses, err = cfg.Ledger.TypedWitnesses(); err != nil {
+			return nil, exit.With(exit.Config, err)
+		}
+	}
+
 	snapshot := func(ctx context.Context) (*tables.Store, error) { return database.OpenSnapshot(ctx, cfg) }
-	e, err := export.Open(c.Context(), snapshot, p.Show)
+	e, err := export.Open(c.Context(), snapshot, witness.Keys(witnesses), p.Show)
 	if err != nil {
 		return nil, fmt.Errorf("database of %s: %w", s.name(c), err)
 	}

@@ -1,0 +1,64 @@
+package health
+
+import (
+	"errors"
+
+	"chancery/audit/witness"
+	"chancery/feature/checkup"
+	"chancery/internal/event"
+)
+
+const witnessesPage = "docs/security/witnesses.md"
+
+// What is wrong with a witness. The CA works without it.
+var (
+	WitnessAway = &checkup.Kind{
+		Name: "witness", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "witness {subject} at {node}",
+	}
+	WitnessContradicts = &checkup.Kind{
+		Name: "witness-contradicts", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "witness {subject}",
+	}
+)
+
+func (j *judge) witnesses() {
+	for _, w := range j.Witnesses {
+		switch {
+		case w.Contradiction != nil:
+			j.add(contradicts(w.Name, w.Contradiction))
+		case w.Failure != nil:
+			j.add(checkup.Finding{
+				Kind: WitnessAway, Severity: checkup.Warning, Subject: w.Name,
+				Text: checkup.Say("The witness %s does not cosign new checkpoints: %s", w.Name, w.Failure),
+				Cure: witnessCure(w.Failure),
+			})
+		}
+	}
+}
+
+func contradicts(name string, c *witness.Contradiction) checkup.Finding {
+	f := checkup.Finding{
+		Kind: WitnessContradicts, Severity: checkup.Broken, Subject: name,
+		Cure: checkup.Say("The audit log may have been rolled back or rewritten. Keep all copies of it, and follow %s", witnessesPage),
+	}
+
+	switch {
+	case c.Recovery > 0:
+		f.Text = checkup.Say("The witness %s has seen other entries, perhaps those that the recovery at entry %d gave up", name, c.Recovery)
+		f.Cure = checkup.Say("Have its operator check that before it begins again; see %s", witnessesPage)
+	case c.Later:
+		f.Text = checkup.Say("The witness %s has seen %d entries of the audit log, which now has fewer", name, c.Size)
+	default:
+		f.Text = checkup.Say("The witness %s has seen other entries than the first %d of the audit log", name, c.Size)
+	}
+	return f
+}
+
+func witnessCure(failure error) string {
+	switch {
+	case errors.Is(failure, witness.ErrUnknownLog):
+		return checkup.Say("Check its URL in ledger.witnesses, and give its operator what this prints: %s", "chancery audit keys")
+	case errors.Is(failure, witness.ErrUnknownKey):
+		return checkup.Say("Give its operator the keys of all HSMs, which this prints: %s", "chancery audit keys")
+	}
+	return checkup.Say("Check that entry of ledger.witnesses; the server keeps trying")
+}
