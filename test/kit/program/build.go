@@ -46,6 +46,11 @@ var (
 	verifier = once("chancery-verify", noCgo, "./cmd/chancery-verify")
 	signer   = once("chancery-sign", noCgo, "./cmd/chancery-sign")
 	lego     = once("lego", nil, "-C", "test/lego", "-tags=lego_dnslight,lego_dns_dnsupdate", "github.com/go-acme/lego/v5")
+
+	litewitness = once("litewitness", nil, "-C", "test/torchwood", "filippo.io/torchwood/cmd/litewitness")
+	witnessctl  = once("witnessctl", nil, "-C", "test/torchwood", "filippo.io/torchwood/cmd/witnessctl")
+	torchwood   = once("torchwood", nil, "-C", "test/torchwood", ".")
+
 	// Its thousand packages compile faster unoptimized. The standard library keeps the flags of the Makefile, and so its cache.
 	certManager = once("certmanager", nil, "-C", "test/certmanager", "-gcflags=all=-N -l -dwarf=false", "-gcflags=std=-dwarf=false", ".")
 )
@@ -103,6 +108,15 @@ func Signer(t testing.TB) string { return built(t, "chancery-sign", signer) }
 
 // Lego returns the path of the ACME client lego.
 func Lego(t testing.TB) string { return built(t, "lego", lego) }
+
+// Litewitness returns the path of torchwood's witness.
+func Litewitness(t testing.TB) string { return built(t, "litewitness", litewitness) }
+
+// Witnessctl returns the path of the command that tells [Litewitness] of a log.
+func Witnessctl(t testing.TB) string { return built(t, "witnessctl", witnessctl) }
+
+// Torchwood returns the path of a program that verifies proofs and cosigns with torchwood's library.
+func Torchwood(t testing.TB) string { return built(t, "torchwood", torchwood) }
 
 // CertManager returns the path of a program that runs the controllers of cert-manager.
 func CertManager(t testing.TB) string { return built(t, "certmanager", certManager) }
