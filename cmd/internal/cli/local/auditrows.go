@@ -129,8 +129,8 @@ func refuseContradiction(ctx context.Context, cfg *config.Config) error {
 	if !contradicts {
 		return nil
 	}
-	return exit.Errorf(exit.Verify, "the database contradicts its audit log, which no adoption cures: %w. Nothing was changed. Run "+
-		"chancery audit repair first. If this remains, put the rows back, or recover from a backup; see %s",
+	return exit.Errorf(exit.Verify, "the database contradicts its audit log, which no adoption cures: %w. Nothing was changed. If "+
+		"chancery audit repair cannot repair that table, put its rows back, or recover from a backup; see %s",
 		violation, health.ProtectionPage)
 }
 
