@@ -23,7 +23,7 @@ type Witness struct {
 
 // What a witness can answer instead of a cosignature (C2SP tlog-witness, "add-checkpoint").
 var (
-	ErrUnknownLog = errors.New("it does not know this audit log (status 404)")
+	ErrUnknownLog = errors.New("it does not know this audit log, or has no key for it (status 404)")
 	ErrUnknownKey = errors.New("it knows none of the keys that have signed the checkpoint (status 403)")
 
 	errInconsistent = errors.New("it rejects the proof (status 422)")

@@ -3,6 +3,7 @@ package health
 import (
 	"errors"
 
+	"chancery/audit"
 	"chancery/audit/witness"
 	"chancery/feature/checkup"
 	"chancery/internal/event"
@@ -55,10 +56,12 @@ func contradicts(name string, c *witness.Contradiction) checkup.Finding {
 
 func witnessCure(failure error) string {
 	switch {
+	case errors.Is(failure, audit.ErrTampered):
+		return checkup.Say("The cause is in the audit log, and not at the witness: %s", "chancery audit verify")
 	case errors.Is(failure, witness.ErrUnknownLog):
 		return checkup.Say("Check its URL in ledger.witnesses, and give its operator what this prints: %s", "chancery audit keys")
 	case errors.Is(failure, witness.ErrUnknownKey):
 		return checkup.Say("Give its operator the keys of all HSMs, which this prints: %s", "chancery audit keys")
 	}
-	return checkup.Say("Check that entry of ledger.witnesses; the server keeps trying")
+	return checkup.Say("Check that the witness runs, and its entry in ledger.witnesses; the server keeps trying")
 }

@@ -142,7 +142,7 @@ func TestWitnesses(test *testing.T) {
 			s.SQL("UPDATE ledger_checkpoint SET note = replace(note, ?, ?)", lines[2], otherRoot)
 
 			out, _ := s.Try("status")
-			return strings.Contains(out, "does not cosign new checkpoints: reading the newest checkpoint")
+			return strings.Contains(out, "The cause is in the audit log, and not at the witness")
 		})
 	})
 }
