@@ -127,11 +127,12 @@ func (l *memoryLog) CosignedNotes(context.Context) (map[string]string, error) {
 }
 
 // hosts answers requests without a network, by the name of the host.
-type hosts map[string]http.Handler
+type hosts struct{ sync.Map }
 
-func (h hosts) RoundTrip(r *http.Request) (*http.Response, error) {
+func (h *hosts) RoundTrip(r *http.Request) (*http.Response, error) {
 	answer := httptest.NewRecorder()
-	h[r.URL.Host].ServeHTTP(answer, r)
+	handler, _ := h.Load(r.URL.Host)
+	handler.(http.Handler).ServeHTTP(answer, r)
 	if err := r.Context().Err(); err != nil {
 		return nil, err
 	}
@@ -150,18 +151,18 @@ type scene struct {
 
 func inScene(t *testing.T, test func(*testing.T, *scene)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &scene{t: t, log: newLog(), one: fakewitness.New("one.example"), two: fakewitness.NewMLDSA("two.example"), hosts: hosts{}}
+		s := &scene{t: t, log: newLog(), one: fakewitness.New("one.example"), two: fakewitness.NewMLDSA("two.example")}
 
 		var witnesses []witness.Witness
 		for _, w := range []*fakewitness.Witness{s.one, s.two} {
 			w.Trust(s.log.verifier)
 			key := must(witness.ParseKey(w.Key()))
-			s.hosts[key.Name()] = w
+			s.hosts.Store(key.Name(), w)
 			witnesses = append(witnesses, witness.Witness{Key: key, URL: &url.URL{Scheme: "https", Host: key.Name()}})
 		}
 
 		s.notes = witness.Notes{Storage: s.log, Origin: origin, Keys: witness.Keys(witnesses)}
-		client := &http.Client{Transport: s.hosts, Timeout: witness.Timeout}
+		client := &http.Client{Transport: &s.hosts, Timeout: witness.Timeout}
 		s.submitter = witness.NewSubmitter(s.log, witnesses, client, slog.New(slog.DiscardHandler))
 		go func() { expect.ErrorIs(t, "Run", s.submitter.Run(t.Context()), nil) }()
 
@@ -211,16 +212,16 @@ func TestEachCheckpointIsCosignedByAll(t *testing.T) {
 func TestWitnessThatHangsDelaysNoOtherAndCatchesUp(t *testing.T) {
 	inScene(t, func(t *testing.T, s *scene) {
 		s.checkpoint(3)
-		s.hosts["one.example"] = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+		s.hosts.Store("one.example", http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 		s.checkpoint(1)
 		s.checkpoint(1)
 		s.expectBest(5, 5, 1)
 		s.expectBest(3, 3, 2)
 
 		s.pass(witness.Timeout)
-		expect.Error(t, "the failure", s.first().Failure, "Timeout")
+		expect.ErrorIs(t, "the failure", s.first().Failure, context.DeadlineExceeded)
 
-		s.hosts["one.example"] = s.one
+		s.hosts.Store("one.example", s.one)
 		s.pass(5 * time.Second)
 		s.expectBest(1, 5, 2)
 		expect.ErrorIs(t, "the failure afterwards", s.first().Failure, nil)
@@ -253,7 +254,7 @@ func TestRefusalsHaveTheirCause(t *testing.T) {
 
 		impostor := fakewitness.NewMLDSA("one.example")
 		impostor.Trust(s.log.verifier)
-		s.hosts["one.example"] = impostor
+		s.hosts.Store("one.example", impostor)
 		s.pass(5 * time.Second)
 		expect.Error(t, "with another witness", s.first().Failure, "no valid cosignature")
 		s.expectBest(3, 3, 1)
@@ -324,7 +325,8 @@ func TestAnotherNodeThatIsFasterIsNoFailure(t *testing.T) {
 
 func TestWitnessThatAlwaysConflictsIsReported(t *testing.T) {
 	inScene(t, func(t *testing.T, s *scene) {
-		s.hosts["one.example"] = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "1", http.StatusConflict) })
+		conflict := func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "1", http.StatusConflict) }
+		s.hosts.Store("one.example", http.HandlerFunc(conflict))
 		s.checkpoint(3)
 		s.pass(3 * time.Minute)
 		expect.Error(t, "the failure", s.first().Failure, "status 409")
