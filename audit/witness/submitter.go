@@ -200,7 +200,7 @@ func (s *Submitter) submit(ctx context.Context, p *peer) error {
 
 // request returns the line of a witness's cosignature.
 func (s *Submitter) request(ctx context.Context, p *peer, checkpoint audit.Checkpoint) (line string, err error) {
-	// A witness that was ahead is asked for its size again, since its operator may have let it begin again.
+	// A witness that was ahead is asked for its size, since its operator may have let it begin again.
 	if p.size > checkpoint.Size {
 		p.size = 0
 	}

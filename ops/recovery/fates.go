@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"chancery/audit/witness"
 	"slices"
 
 	"chancery/admin"
@@ -12,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/activity"
 	"chancery/audit/archive"
+	"chancery/audit/witness"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/endpoint"
