@@ -113,33 +113,25 @@ func auditAdoptCommand() *cobra.Command {
 }
 
 // refuseContradiction refuses a database whose rows contradict its ledger. An adoption would make those rows count, and the sweeper would
-// still stop all signing. It also refuses one that cannot be verified, unless that is for its schema, which the adoption migrates.
+// still stop all signing. Whatever else keeps the database from being read is left to the adoption, which knows the cures.
 func refuseContradiction(ctx context.Context, cfg *config.Config) error {
-	err := verifyServable(ctx, cfg)
-	if err == nil || errors.Is(err, audit.ErrSchema) {
-		return nil
-	}
-
-	violation, contradicts := errors.AsType[*audit.Violation](err)
-	if !contradicts {
-		return fmt.Errorf("nothing was changed, because the database cannot be verified: %w", err)
-	}
-	return exit.Errorf(exit.Verify, "the database contradicts its audit log, which no adoption cures: %w. Nothing was changed. If "+
-		"chancery audit repair cannot repair that table, put its rows back, or recover from a backup; see %s",
-		violation, health.ProtectionPage)
-}
-
-func verifyServable(ctx context.Context, cfg *config.Config) error {
 	snapshot, err := database.OpenSnapshot(ctx, cfg)
 	if err != nil {
-		return err
+		return nil //nolint:nilerr // the adoption opens it again
 	}
 	defer snapshot.Close()
 
 	command.Stderr.Show("verifying the database")
 	defer command.Stderr.End()
 	_, err = verify.Servable(ctx, snapshot.VerifySource())
-	return err
+
+	violation, contradicts := errors.AsType[*audit.Violation](err)
+	if !contradicts {
+		return nil
+	}
+	return exit.Errorf(exit.Verify, "the database contradicts its audit log, which no adoption cures: %w. Nothing was changed. If "+
+		"chancery audit repair cannot repair that table, put its rows back, or recover from a backup; see %s",
+		violation, health.ProtectionPage)
 }
 
 // stoppedNode reads the settings, and becomes the server's user.
