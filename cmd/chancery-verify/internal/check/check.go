@@ -64,6 +64,10 @@ type Options struct {
 	ReplacementKeys []string // in hex: the only ones that a [Replacement] may name
 
 	Policy *policy.Policy // that the newest checkpoint must satisfy, or nil
+
+	// Observe, if it is set, is called for each entry that this run reads, in order. Its error ends the run. What it has seen is
+	// verified only once [Run] has succeeded, because the last checks need all entries.
+	Observe func(Entry) error
 }
 
 // checkPolicy returns the cosignatures of a checkpoint, if there is a policy. A violation names the given entry.
@@ -148,6 +152,8 @@ type verifier struct {
 	evidence, openings sideFile
 	entitled           int               // names that the evidence of the current entry authorizes
 	erased             map[erased]uint64 // by which entry; only if the export opens anything
+
+	observed []byte // a copy of the certificate that the current entry records
 }
 
 // Run verifies the export in f. A broken promise is a [*Violation]; any other error says

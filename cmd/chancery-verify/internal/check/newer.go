@@ -42,6 +42,9 @@ func (v *verifier) entryUnlessNewer(index uint64, h leaf.Hash, raw []byte) error
 		return bad(index, "%v", err)
 	}
 
+	if v.opt.Observe != nil {
+		return v.observe(index, h, l)
+	}
 	return v.entry(index, h, l)
 }
 

@@ -6,7 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
+	"io/fs"
 	"sort"
 	"strings"
 )
@@ -36,11 +36,11 @@ func (d *Damage) Error() string { return d.File + ": " + d.What }
 
 // UseArchive reads what the export leaves out from a copy of the archive.
 func (f *Folder) UseArchive(path string) error {
-	root, err := os.OpenRoot(path)
+	archive, err := Open(path)
 	if err != nil {
 		return fmt.Errorf("--archive: %w", err)
 	}
-	f.archive = &Folder{root: root}
+	f.archive = archive
 	return nil
 }
 
@@ -64,7 +64,7 @@ func (f *Folder) readStretches() error {
 	}
 
 	ledger, _, _ := strings.Cut(f.stretches[0].folder, "/")
-	if _, err := f.archive.root.Stat(ledger); err != nil {
+	if _, err := fs.Stat(f.archive.files, ledger); err != nil {
 		return fmt.Errorf("--archive must be the folder that contains %s: %w", ledger, err)
 	}
 

@@ -38,7 +38,8 @@ var ErrMissing = fs.ErrNotExist
 
 // Folder is an export.
 type Folder struct {
-	root *os.Root
+	files  fs.FS
+	closer io.Closer // nil: there is nothing to close
 
 	archive   *Folder // nil: none was named
 	stretches []stretch
@@ -54,19 +55,26 @@ func Open(path string) (*Folder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Folder{root: root}, nil
+	return &Folder{files: root.FS(), closer: root}, nil
 }
+
+// FromFS reads an export from any tree of files, such as a zip file. The caller closes that.
+func FromFS(files fs.FS) *Folder { return &Folder{files: files} }
 
 // Close closes the folder.
 func (f *Folder) Close() error {
+	var err error
 	if f.archive != nil {
-		return errors.Join(f.archive.Close(), f.root.Close())
+		err = f.archive.Close()
 	}
-	return f.root.Close()
+	if f.closer != nil {
+		err = errors.Join(err, f.closer.Close())
+	}
+	return err
 }
 
-func (f *Folder) open(name string, most int64) (*os.File, error) {
-	st, err := f.root.Stat(name)
+func (f *Folder) open(name string, most int64) (fs.File, error) {
+	st, err := fs.Stat(f.files, name)
 	switch {
 	case err != nil:
 		return nil, err
@@ -75,7 +83,7 @@ func (f *Folder) open(name string, most int64) (*os.File, error) {
 	case most > 0 && st.Size() > most:
 		return nil, fmt.Errorf("%s has %d bytes, at most %d are allowed", name, st.Size(), most)
 	}
-	return f.root.Open(name)
+	return f.files.Open(name)
 }
 
 func (f *Folder) read(name string, most int64) ([]byte, error) {
@@ -315,7 +323,7 @@ func (f *Folder) Tile(level int, n, w uint64) ([]byte, error) {
 type Records struct {
 	name    string
 	indexed bool
-	f       *os.File
+	f       fs.File
 	r       *bufio.Reader
 	left    int64 // bytes
 	buf     []byte
