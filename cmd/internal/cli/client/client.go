@@ -66,12 +66,20 @@ func (r *Remote) longestAnswer() int64 {
 
 // Flags adds the flags that name the server and the credentials.
 func (r *Remote) Flags(c *cobra.Command) {
+	r.FlagsWithoutDir(c)
+
+	f := c.Flags()
+	f.StringVar(&r.Dir, "dir", "", "`FOLDER` of chancery dev, with its server, token and roots; default "+command.DevDir+" if it exists")
+	cmdline.MarkConnection(f, "dir")
+}
+
+// FlagsWithoutDir is [Remote.Flags] for a command in which --dir has another meaning.
+func (r *Remote) FlagsWithoutDir(c *cobra.Command) {
 	f := c.Flags()
 	r.Target.Flags(f)
-	f.StringVar(&r.Dir, "dir", "", "`FOLDER` of chancery dev, with its server, token and roots; default "+command.DevDir+" if it exists")
 	f.StringVar(&r.As, "officer", "", "authenticate as the officer of this `NAME`, with --officer-key")
 	f.StringVar(&r.AsKey, "officer-key", "", "`FILE` with that officer's CLI key (0600)")
-	cmdline.MarkConnection(f, "dir", "officer", "officer-key")
+	cmdline.MarkConnection(f, "officer", "officer-key")
 	cmdline.Alias(f, "as", "officer")
 	cmdline.Alias(f, "as-key", "officer-key")
 	_ = c.RegisterFlagCompletionFunc("context", login.CompleteNames) // the flag exists
