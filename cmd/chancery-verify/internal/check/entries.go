@@ -35,14 +35,21 @@ func (v *verifier) readIssuers() error {
 			return err
 		}
 
-		c, err := readIssuer(bytes.Clone(der))
-		if err != nil {
+		if err := v.addIssuer(bytes.Clone(der)); err != nil {
 			return errors.New("issuers.bin: " + err.Error())
 		}
-
-		i := issuer{spki: leaf.Sum(c.RawSubjectPublicKeyInfo), hash: leaf.Sum(der), subject: c.RawSubject, cert: c}
-		v.issuers[i.spki], v.byHash[i.hash] = i, &i
 	}
+}
+
+func (v *verifier) addIssuer(der []byte) error {
+	c, err := readIssuer(der)
+	if err != nil {
+		return err
+	}
+
+	i := issuer{spki: leaf.Sum(c.RawSubjectPublicKeyInfo), hash: leaf.Sum(der), subject: c.RawSubject, cert: c}
+	v.issuers[i.spki], v.byHash[i.hash] = i, &i
+	return nil
 }
 
 // readIssuer returns what is needed of an issuer's certificate. That of an old CA may have names or a serial that crypto/x509 refuses.

@@ -64,6 +64,10 @@ func readRosters(f *folder.Folder, g leaf.Leaf) (r rosters, err error) {
 		return r, err
 	}
 
+	return newRosters(file, g), nil
+}
+
+func newRosters(file folder.Rosters, g leaf.Leaf) (r rosters) {
 	r.by = map[leaf.Hash]*roster{}
 	r.add(&roster{Roster: file.Roster})
 
@@ -74,7 +78,7 @@ func readRosters(f *folder.Folder, g leaf.Leaf) (r rosters, err error) {
 		r.why = "the officers or the quorum in the export are not those that it names"
 	}
 
-	return r, nil
+	return r
 }
 
 func (r *rosters) add(one *roster) {

@@ -352,9 +352,12 @@ func (v *verifier) replaySerial(all []revocation, ends map[uint64]int64) error {
 	return nil
 }
 
-// find returns the record of a reserved serial; s.serials is sorted.
+// find returns the record of a reserved serial; s.serials is sorted, or has an index.
 func (s *State) find(of digest16) (serialRecord, bool) {
-	i, ok := slices.BinarySearchFunc(s.serials, of, func(r serialRecord, of digest16) int { return bytes.Compare(r.of[:], of[:]) })
+	i, ok := s.serialAt[of]
+	if s.serialAt == nil {
+		i, ok = slices.BinarySearchFunc(s.serials, of, func(r serialRecord, of digest16) int { return bytes.Compare(r.of[:], of[:]) })
+	}
 	if !ok {
 		return serialRecord{}, false
 	}

@@ -52,6 +52,8 @@ type State struct {
 	revoked []revocation
 	numbers map[leaf.Hash]uint16 // of Issuers
 	wanted  map[leaf.Hash]bool   // issuers' certificates in the export
+
+	serialAt map[digest16]int // the index of serials that a [Follower] keeps, because it cannot sort them at each step
 }
 
 // Export is the entry by which a key left the HSMs. From then on, the ledger may lack uses of that key.
