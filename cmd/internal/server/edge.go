@@ -93,6 +93,7 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 			Tile: s.checkpoint.PublishedTile, Entries: s.checkpoint.PublishedEntries, Find: view.find,
 			Bundle: view.bundle, PublicBundle: view.publicBundle, UseBundle: view.useBundle, Erase: s.ledger.Erase,
 		},
+		s.feed(),
 		&approvals.Face{Board: s.board, Key: s.keyLife().Find, Purposes: s.keyLife().Purposes, Ceilings: s.ceilings().Report},
 		&connect.Face{Service: s.connections, Offers: features.All().Offers(), Site: s.shell(s.landing).Site(), Request: s.board.Show},
 		&officers.Face{Board: s.board, Enrolments: s.enrolments},

@@ -224,6 +224,14 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Bundle:       p.Bundle, Erase: p.Erase,
 			UseBundle: func(ctx context.Context, done uint64, _ int) ([]byte, error) { return p.Bundle(ctx, done) },
 		},
+		&ledger.Feed{
+			Records: func(_ context.Context, from, _ uint64) (ledger.Records, error) {
+				return ledger.Records{Certificates: []ledger.Record{{Entry: from, Value: []byte("DER")}}}, nil
+			},
+			Authorities: func(context.Context) (ledger.Authorities, error) {
+				return ledger.Authorities{Issuers: [][]byte{[]byte("DER")}}, nil
+			},
+		},
 		&approvals.Face{Board: p.Approvals, Key: fakesealing.AnyKey, Purposes: fakesealing.Life(nil).Purposes, Ceilings: fakeCeilings},
 		&connect.Face{Service: fakesealing.Planner{}, Offers: features.All().Offers(), Request: fakesealing.Connection},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
