@@ -1,101 +1,39 @@
 package interop
 
 import (
-	"crypto/ed25519"
 	"fmt"
-	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	xssh "golang.org/x/crypto/ssh"
-	"golang.org/x/crypto/ssh/agent"
 	"golang.org/x/mod/sumdb/note"
 
 	"chancery/audit/witness"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
-	"chancery/test/kit/ports"
+	"chancery/test/kit/litewitness"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
 )
 
-const litewitnessName = "lite.example/one"
-
-// serveWitnessKey runs the SSH agent in which litewitness expects its key.
-func serveWitnessKey(t *testing.T) (socket, fingerprint string) {
-	private := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	keys := agent.NewKeyring()
-	expect.ErrorIs(t, "adding the key", keys.Add(agent.AddedKey{PrivateKey: private}), nil)
-	public, err := xssh.NewPublicKey(private.Public())
-	expect.ErrorIs(t, "encoding the key", err, nil)
-
-	socket = filepath.Join(t.TempDir(), "agent")
-	listener, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { listener.Close() })
-
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer conn.Close()
-				_ = agent.ServeAgent(keys, conn) // it ends with the witness
-			}()
-		}
-	}()
-	return socket, xssh.FingerprintSHA256(public)
-}
-
-// startLitewitness returns its URL and its key. Without a bastion in its database it connects to nobody.
-func startLitewitness(t *testing.T, database string) (url, key string) {
-	socket, fingerprint := serveWitnessKey(t)
-	address := ports.Addr(t)
-	log := new(program.Output)
-
-	cmd := exec.Command(program.Litewitness(t), "-db", database, "-name", litewitnessName, "-key", fingerprint, "-ssh-agent", socket,
-		"-listen", address)
-	cmd.Stderr = log.File()
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // it reports the signal
-	})
-
-	log.Await(t, "listening")
-	return "http://" + address, regexp.MustCompile(`vkey="?([^"\s]+)`).FindStringSubmatch(log.String())[1]
-}
+const litewitnessName = litewitness.Name
 
 func TestLitewitness(test *testing.T) {
 	test.Parallel()
 	t := story.Of(test)
 	s := site.New(t)
-	database := filepath.Join(test.TempDir(), "witness.db")
-	url, key := startLitewitness(test, database)
-	s.AddSettings(site.WitnessSettings(map[string]string{key: url}))
+	lite := litewitness.Start(test)
+	s.AddSettings(site.WitnessSettings(map[string]string{lite.Key: lite.URL}))
 	s.Start()
 
 	logKeys := s.CheckpointKeys()
-	origin, _, _ := strings.Cut(logKeys[0], "+")
-	program.Must(t, nil, program.Witnessctl(t), "add-log", "-db", database, "-origin", origin)
-	for _, logKey := range logKeys {
-		program.Must(t, nil, program.Witnessctl(t), "add-key", "-db", database, "-origin", origin, "-key", logKey)
-	}
+	lite.AddLog(test, logKeys...)
 
 	// torchwood demands a signature of every log in a policy, so this one names a single key.
-	policy := s.TempFile("policy", fmt.Sprintf("log %s\nwitness lite %s\nquorum lite\n", logKeys[0], key))
+	policy := s.TempFile("policy", fmt.Sprintf("log %s\nwitness lite %s\nquorum lite\n", logKeys[0], lite.Key))
 
 	t.Step("it cosigns, and both verifiers demand that", func() {
 		proof := s.AwaitCosignedProof("", litewitnessName)
