@@ -1,6 +1,6 @@
 // Command chancery-verify checks an export of a Chancery ledger (chancery audit export) without Chancery: no database, no
 // network, no HSM, and none of Chancery's own packages. It is the second implementation of the encodings; a test enforces
-// that.
+// that. Only chancery-verify watch uses the network, to apply the same checks to a running CA.
 //
 // Exit codes: 0 every promise that the export shows is kept; 1 the export cannot be read,
 // is newer than this program, or the command line is wrong; 7 a promise is broken, and the first bad entry is named.
@@ -11,6 +11,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -50,6 +51,8 @@ CRL or CMS signature in PEM or DER, or a report in JSON) must be recorded by exa
 Or verifies the proof bundle of one entry, from the console or the API: that a signed
 checkpoint contains it, and that it records each FILE.
 
+To follow a running CA, see chancery-verify watch --help.
+
 Exit code 0: all is well. 7: a check failed; the first bad entry is named. 1: nothing is verified,
 because the input cannot be read, or is newer than this program.
 
@@ -79,6 +82,10 @@ func (l *list) String() string     { return strings.Join(*l, ",") }
 func (l *list) Set(v string) error { *l = append(*l, v); return nil }
 
 func run(args []string, out, errs io.Writer) int {
+	if isWatch(args) {
+		return runWatch(context.Background(), args[1:], out, errs)
+	}
+
 	var s settings
 	fl := flag.NewFlagSet("chancery-verify", flag.ContinueOnError)
 	fl.SetOutput(errs)

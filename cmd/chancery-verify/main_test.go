@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,19 +38,41 @@ func TestSecondImplementation(t *testing.T) {
 			t.Errorf("chancery-verify depends on %s", p)
 		}
 	}
+}
 
-	cmd = exec.Command("go", "list", "-deps", "-f", "{{.ImportPath}}", ".")
+// TestOnlyTheWatchUsesTheNetwork checks that what decides about a ledger can ask nobody, and that no package has a database or starts a
+// program.
+func TestOnlyTheWatchUsesTheNetwork(t *testing.T) {
+	tier.Real(t) // it runs the go command
+
+	const program, watch = "chancery/cmd/chancery-verify", "chancery/cmd/chancery-verify/internal/watch"
+	cmd := exec.Command("go", "list", "-buildvcs=false", "-f", `{{.ImportPath}}|{{join .Imports " "}}|{{join .Deps " "}}`, "./...")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err = cmd.Output(); err != nil {
+	out, err := cmd.Output()
+	if err != nil {
 		t.Fatal(err)
 	}
 
-	for _, p := range strings.Fields(string(out)) {
-		if p == "net" || p == "net/http" || p == "database/sql" || p == "os/exec" || p == "plugin" {
-			if p == "net" {
-				continue // crypto/x509 names IP addresses with it; nothing connects
+	for line := range strings.Lines(string(out)) {
+		columns := strings.Split(line, "|")
+		pkg, imports, deps := columns[0], strings.Fields(columns[1]), strings.Fields(columns[2])
+		forbid := func(used []string, forbidden ...string) {
+			for _, name := range forbidden {
+				if slices.Contains(used, name) {
+					t.Errorf("%s depends on %s", pkg, name)
+				}
 			}
-			t.Errorf("chancery-verify depends on %s", p)
+		}
+
+		forbid(deps, "database/sql", "os/exec", "plugin")
+		if pkg == watch || strings.HasPrefix(pkg, watch+"/") {
+			continue
+		}
+
+		// crypto/x509 names IP addresses with package net, so all depend on that. The command line starts the watch.
+		forbid(imports, "net", "net/http", "crypto/tls")
+		if pkg != program {
+			forbid(deps, "net/http", "crypto/tls")
 		}
 	}
 }

@@ -43,6 +43,9 @@ func checkCall(t *testing.T, page string, c *cobra.Command, args string, current
 			break
 		}
 		sub := subcommand(c, word)
+		if sub == nil && runsAlone(c) {
+			break
+		}
 		if sub == nil || current && sub.Name() != word {
 			t.Errorf("%s: %s has no command %q", page, c.CommandPath(), word)
 			return

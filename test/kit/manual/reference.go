@@ -68,6 +68,11 @@ func (ch Chapter) commands(t *testing.T, root *cobra.Command) (all []*cobra.Comm
 	return all
 }
 
+// RunsAlone is the annotation of a program that has commands, but takes any other first word as an argument of its own.
+const RunsAlone = "runs alone"
+
+func runsAlone(c *cobra.Command) bool { return c.Annotations[RunsAlone] != "" }
+
 // leaves returns the commands that the help shows and that do something themselves.
 func leaves(c *cobra.Command) (all []*cobra.Command) {
 	if c.Hidden {
@@ -78,7 +83,7 @@ func leaves(c *cobra.Command) (all []*cobra.Command) {
 	}
 
 	// A group may be a command too, as chancery backup is.
-	if c.HasParent() && c.LocalNonPersistentFlags().Lookup("json") != nil {
+	if c.HasParent() && c.LocalNonPersistentFlags().Lookup("json") != nil || runsAlone(c) {
 		all = append(all, c)
 	}
 	for _, sub := range c.Commands() {

@@ -214,7 +214,7 @@ func (f *Follower) supply(step Step) error {
 		v.byHash = map[leaf.Hash]*issuer{}
 		for _, der := range a.Issuers {
 			if err := v.addIssuer(der); err != nil {
-				return fmt.Errorf("the certificate of an issuer: %w", err)
+				return bad(step.From, "the certificate of an issuer: %v", err)
 			}
 		}
 	}
