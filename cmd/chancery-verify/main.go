@@ -23,6 +23,7 @@ import (
 	"strings"
 	"unicode"
 
+	"chancery/cmd/chancery-verify/evidence"
 	"chancery/cmd/chancery-verify/internal/check"
 	"chancery/cmd/chancery-verify/internal/folder"
 	"chancery/cmd/chancery-verify/internal/leaf"
@@ -41,12 +42,16 @@ var version = "unknown"
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
 const usage = `usage: chancery-verify [flags] FOLDER [FILE…]
+       chancery-verify [flags] EVIDENCE.zip [FILE…]
        chancery-verify [--ledger ID] [--policy FILE] [--json] PROOF.json [FILE…]
 
 Verifies the audit log (ledger) that chancery audit export wrote to FOLDER, without Chancery: the
 order and hashes of all entries, the signed checkpoints, that each use of a key has one outcome,
 certificates and CRLs against their entries, and the officers' signatures. Each FILE (a certificate,
 CRL or CMS signature in PEM or DER, or a report in JSON) must be recorded by exactly one entry.
+
+Or verifies the file that chancery audit evidence wrote, packed or unpacked: the log in it in the
+same way, and that its report and each of its tables follow from that log.
 
 Or verifies the proof bundle of one entry, from the console or the API: that a signed
 checkpoint contains it, and that it records each FILE.
@@ -58,6 +63,7 @@ because the input cannot be read, or is newer than this program.
 
 Examples:
   chancery-verify --ledger 4f2a… --signatures ledger-export
+  chancery-verify --ledger 4f2a… --trusted-checkpoint last-audit.txt december.zip
   chancery-verify --ledger 4f2a… proof.json www.pem
 
 Flags:`
@@ -129,11 +135,15 @@ func run(args []string, out, errs io.Writer) int {
 		fmt.Fprintf(errs, "chancery-verify: --ledger needs all 64 digits of the ID, and has %d characters\n", len(s.ledger))
 		return exitError
 	}
-	if st, err := os.Stat(s.folder); err == nil && st.Mode().IsRegular() {
+
+	verify := s.verifyExport
+	if isEvidence(s.folder) {
+		verify = s.verifyEvidence
+	} else if st, err := os.Stat(s.folder); err == nil && st.Mode().IsRegular() {
 		return s.proof(out, errs)
 	}
 
-	report, err := verify(s)
+	report, err := verify()
 	var broken *check.Violation
 	code := exitOK
 	switch {
@@ -148,8 +158,8 @@ func run(args []string, out, errs io.Writer) int {
 			OK        bool             `json:"ok"`
 			Violation *check.Violation `json:"violation,omitempty"`
 			Error     string           `json:"error,omitempty"`
-			check.Report
-		}{OK: err == nil, Violation: broken, Report: report}
+			result
+		}{OK: err == nil, Violation: broken, result: report}
 		if code == exitError {
 			answer.Error = err.Error()
 		}
@@ -318,16 +328,23 @@ func printable(s string) string {
 	}, s)
 }
 
-func verify(s settings) (r check.Report, err error) {
-	opt := check.Options{Ledger: strings.ToLower(s.ledger), Signatures: s.signatures, ReplacementKeys: s.replacements}
+// result is what was verified.
+type result struct {
+	check.Report
+	Period *evidence.Summary `json:"period,omitempty"` // of evidence
+}
+
+// options reads the files that the flags and arguments name.
+func (s settings) options() (opt check.Options, err error) {
+	opt = check.Options{Ledger: strings.ToLower(s.ledger), Signatures: s.signatures, ReplacementKeys: s.replacements}
 	if opt.Policy, err = s.readPolicy(); err != nil {
-		return r, err
+		return opt, err
 	}
 
 	for _, name := range s.trusted {
 		b, err := readFile(name, 64<<10)
 		if err != nil {
-			return r, err
+			return opt, err
 		}
 		opt.Trusted = append(opt.Trusted, check.Trusted{Name: name, Note: string(b)})
 	}
@@ -335,9 +352,18 @@ func verify(s settings) (r check.Report, err error) {
 	for _, name := range s.files {
 		files, err := readArtefacts(name)
 		if err != nil {
-			return r, err
+			return opt, err
 		}
 		opt.Files = append(opt.Files, files...)
+	}
+
+	return opt, nil
+}
+
+func (s settings) verifyExport() (r result, err error) {
+	opt, err := s.options()
+	if err != nil {
+		return r, err
 	}
 
 	if s.state != "" {
@@ -362,7 +388,8 @@ func verify(s settings) (r check.Report, err error) {
 		}
 	}
 
-	r, state, err := check.Run(f, opt)
+	report, state, err := check.Run(f, opt)
+	r.Report = report
 	if err != nil || s.state == "" {
 		return r, err
 	}
@@ -432,7 +459,7 @@ func readArtefacts(name string) (files []check.File, err error) {
 	return files, nil
 }
 
-func show(out io.Writer, r check.Report) {
+func show(out io.Writer, r result) {
 	fmt.Fprintf(out, "ledger       %s\nid           %s\n", printable(r.Origin), r.Ledger)
 	fmt.Fprintf(out, "entries      %d, root %s, the last of %s\n", r.Size, r.Root, r.Last.Format("2006-01-02 15:04:05 MST"))
 	if r.From > 0 {
@@ -482,6 +509,9 @@ func show(out io.Writer, r check.Report) {
 		fmt.Fprintf(out, "note         the clock went back %d times; the order of entries is their index\n", r.Backward)
 	}
 
+	if r.Period != nil {
+		showPeriod(out, r.Period)
+	}
 	for _, n := range r.Notes {
 		fmt.Fprintf(out, "note         %s\n", n)
 	}

@@ -22,6 +22,7 @@ const (
 	tagOctets      = 0x04
 	tagOID         = 0x06
 	tagSequence    = 0x30
+	tagSet         = 0x31
 	tagUTCTime     = 0x17
 	tagGeneralized = 0x18
 )
@@ -149,6 +150,7 @@ type certificate struct {
 	lastCA                        bool   // its path length is 0
 	constrained                   bool   // RFC 5280 §4.2.1.10
 	names                         int    // subject alternative names, RFC 5280 §4.2.1.6
+	altNames                      []byte // their elements
 	shard                         uint64 // that its CRL distribution points name, RFC 5280 §4.2.1.13
 }
 
@@ -204,6 +206,7 @@ func readCertificate(der []byte) (c certificate, err error) {
 				c.constrained = true
 			case "\x55\x1d\x11": // id-ce-subjectAltName
 				names, _ := ext.next(tagSequence)
+				c.altNames = names
 				for len(names) > 0 && ext.err == nil {
 					_, _, _, names, ext.err = element(names)
 					c.names++

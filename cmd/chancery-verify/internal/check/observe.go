@@ -20,6 +20,20 @@ type Entry struct {
 	Roster *folder.Roster
 	// Officer is the name of the person who signed a request or a vote.
 	Officer string
+	// Request is what the entry asks of the officers, or what they decided without a server, as for a recovery.
+	Request *Request
+	// Evidence is the record of the facts on which an intent relies, if the export has it.
+	Evidence []byte
+	// Address is the address of the client, if the export has personal data and it was not erased.
+	Address string
+}
+
+// Request is a request to the officers.
+type Request struct {
+	Action    string
+	Requester string
+	Acts      []string
+	Approvers []string // only if the entry carries their votes
 }
 
 // observe checks an entry, and then shows it to the observer.
@@ -32,9 +46,16 @@ func (v *verifier) observe(index uint64, h leaf.Hash, l *leaf.Leaf) error {
 		v.observed = append(v.observed[:0], v.cert.der...)
 	}
 
+	if v.evidence.any && v.evidence.index == index {
+		v.observedEvidence = append(v.observedEvidence[:0], v.evidence.value...)
+		e.Evidence = v.observedEvidence
+	}
+	e.Address = v.addressOf(index)
+
 	if err := v.entry(index, h, l); err != nil {
 		return err
 	}
+	e.Request = v.requestIn(l)
 
 	if l.Kind == leaf.Intent {
 		intent, usesKey = v.s.Open[index]
@@ -56,6 +77,55 @@ func (v *verifier) observe(index uint64, h leaf.Hash, l *leaf.Leaf) error {
 	}
 
 	return v.opt.Observe(e)
+}
+
+// addressOf returns the client's address from the openings of the current entry.
+func (v *verifier) addressOf(index uint64) string {
+	if !v.openings.any || v.openings.index != index {
+		return ""
+	}
+
+	list, _ := readOpenings(v.openings.value) // The check of the entry refuses a damaged record.
+	for _, o := range list {
+		if o.tag == leaf.TagAddress {
+			return string(o.value)
+		}
+	}
+	return ""
+}
+
+// requestIn returns the request of a checked entry, or nil.
+func (v *verifier) requestIn(l *leaf.Leaf) *Request {
+	var raw []byte
+	var votes [][]byte
+	switch l.Op {
+	case leaf.OpProposal:
+		raw = l.Get(leaf.TagProposal)
+	case leaf.OpRecovery, leaf.OpReplace, leaf.OpRestore:
+		if warrant, _ := leaf.List(l.Get(leaf.TagWarrant)); len(warrant) > 0 {
+			raw, votes = warrant[0], warrant[1:]
+		}
+	}
+	if raw == nil {
+		return nil
+	}
+
+	q, err := readRequest(raw)
+	officers := v.rosters.by[q.roster]
+	if err != nil || officers == nil {
+		return nil
+	}
+
+	r := &Request{Action: q.action, Requester: q.requester}
+	for _, act := range q.targets {
+		r.Acts = append(r.Acts, string(act))
+	}
+	for _, vote := range votes {
+		if len(vote) > len(leaf.Hash{}) {
+			r.Approvers = append(r.Approvers, officers.keys[leaf.Hash(vote)].officer)
+		}
+	}
+	return r
 }
 
 // signerOf returns the name of the person whose signature a request or a vote has, or "".

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"archive/zip"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"chancery/cmd/chancery-verify/evidence"
+	"chancery/cmd/chancery-verify/internal/check"
+)
+
+// isEvidence reports whether a path is a zip file, or the folder into which evidence was unpacked.
+func isEvidence(path string) bool {
+	if _, err := os.Stat(filepath.Join(path, evidence.ManifestFile)); err == nil {
+		return true
+	}
+
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+
+	// A zip file begins with the header of its first member (PKWARE's APPNOTE §4.3.7).
+	magic := make([]byte, 4)
+	_, err = io.ReadFull(f, magic)
+	return err == nil && bytes.Equal(magic, []byte("PK\x03\x04"))
+}
+
+// verifyEvidence verifies a file of chancery audit evidence, packed or not.
+func (s settings) verifyEvidence() (result, error) {
+	if s.state != "" || s.archive != "" {
+		return result{}, errors.New("--archive and --state are for the folder of an export; evidence is always verified in full")
+	}
+
+	opt, err := s.options()
+	if err != nil {
+		return result{}, err
+	}
+
+	files, closer, err := openEvidence(s.folder)
+	if err != nil {
+		return result{}, err
+	}
+	defer closer.Close()
+
+	summary, report, err := evidence.Verify(files, opt)
+	if err != nil {
+		return result{Report: report}, err
+	}
+
+	if s.ledger == "" {
+		report.Notes = append(report.Notes, "without --ledger, a log that was fabricated from the start would pass too")
+	}
+	return result{Report: report, Period: &summary}, nil
+}
+
+func openEvidence(path string) (fs.FS, io.Closer, error) {
+	if st, err := os.Stat(path); err == nil && st.IsDir() {
+		root, err := os.OpenRoot(path)
+		if err != nil {
+			return nil, nil, err
+		}
+		return root.FS(), root, nil
+	}
+
+	z, err := zip.OpenReader(path)
+	if errors.Is(err, zip.ErrFormat) {
+		return nil, nil, errors.New("it is not a whole zip file; was its download interrupted?")
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+
+	if err := checkMembers(z.File); err != nil {
+		return nil, nil, errors.Join(err, z.Close())
+	}
+	if _, err := fs.Stat(z, evidence.ManifestFile); err != nil {
+		return nil, nil, errors.Join(fmt.Errorf("it has no %s, so chancery audit evidence did not write it; if it was packed again, "+
+			"unpack it and name the folder", evidence.ManifestFile), z.Close())
+	}
+
+	return z, z, nil
+}
+
+// checkMembers refuses a zip file in which another program could find other files than this one does.
+func checkMembers(members []*zip.File) error {
+	seen := map[string]bool{}
+	for _, m := range members {
+		name := strings.TrimSuffix(m.Name, "/")
+		plainName := fs.ValidPath(name) && !strings.Contains(name, `\`) && !hasSecondName(m.Extra)
+		plainFile := m.Mode().IsRegular() || m.Mode().IsDir()
+
+		switch {
+		case !plainName || !plainFile:
+			return &check.Violation{File: m.Name, What: "it is a link, or its name means different things to different programs"}
+		case seen[name]:
+			return &check.Violation{File: m.Name, What: "the zip file has it twice"}
+		}
+		seen[name] = true
+	}
+	return nil
+}
+
+// hasSecondName reports whether the extra fields of a member have a Unicode path, which unzip prefers to its name (APPNOTE §4.6.9).
+func hasSecondName(extra []byte) bool {
+	const unicodePath = 0x7075
+	for len(extra) >= 4 {
+		if binary.LittleEndian.Uint16(extra) == unicodePath {
+			return true
+		}
+		size := 4 + int(binary.LittleEndian.Uint16(extra[2:]))
+		extra = extra[min(size, len(extra)):]
+	}
+	return false
+}
+
+func showPeriod(out io.Writer, p *evidence.Summary) {
+	fmt.Fprintf(out, "period       %s to %s: the report and all tables follow from the log\n", p.From, p.To)
+	fmt.Fprintf(out, "signatures   %s\n", p.Verdict())
+	for _, k := range p.WithGaps() {
+		fmt.Fprintf(out, "             %s: %s\n", printable(k.Name), strings.Join(k.Gaps, "; "))
+	}
+
+	fmt.Fprintf(out, "sample       %d of %d certificates, by the seed %q; the server states that %d have lint findings\n",
+		p.Sampled, p.Certificates, printable(p.Seed), p.Findings)
+	if !p.Over {
+		fmt.Fprintln(out, "note         the log in this file ends before the period does, and says nothing about the rest of it")
+	}
+}

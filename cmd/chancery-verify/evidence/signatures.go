@@ -1,0 +1,234 @@
+package evidence
+
+import (
+	"cmp"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/cmd/chancery-verify/internal/check"
+	"chancery/cmd/chancery-verify/internal/leaf"
+)
+
+// signatures lists each use of a key in the period, and adds them up for each key.
+type signatures struct {
+	list  *table
+	byKey *table
+
+	keys *keys
+	open map[uint64]use // by the index of the intent
+}
+
+// use is an intent of the period.
+type use struct {
+	entry     uint64
+	time      time.Time
+	key       *key
+	op        leaf.Op
+	count     uint64 // one intent may announce many uses
+	requester string
+	serial    string
+	address   string
+	profile   string
+	linter    string
+}
+
+// outcomes counts the uses of one key.
+type outcomes struct {
+	all, done, failed, unknown, open uint64
+
+	byKind map[string]uint64
+}
+
+func newSignatures(open opener, keys *keys, personalData bool) *signatures {
+	columns := []string{"Entry", "Time (UTC)", "Key", "Kind", "Uses", "Requester", "Outcome", "Outcome's entry", "HSM", "Serial number",
+		"SHA-256 of the result"}
+	if personalData {
+		columns = append(columns, "Client address")
+	}
+
+	return &signatures{
+		list: open("signatures", columns...),
+		byKey: open("signatures-by-key",
+			"Key", "Purpose", "Uses", "Kinds", "Done", "Failed", "Unknown", "In progress", "Accounted for", "Remarks"),
+		keys: keys,
+		open: map[uint64]use{},
+	}
+}
+
+// kinds names what an operation uses a key for, where its own name does not say so.
+var kinds = map[leaf.Op]string{
+	leaf.OpCRL:            "CRL",
+	leaf.OpOCSP:           "OCSP response",
+	leaf.OpOCSPBatch:      "OCSP response",
+	leaf.OpCMS:            "CMS signature",
+	leaf.OpCode:           "code signature",
+	leaf.OpXML:            "XML signature",
+	leaf.OpOpenPGP:        "OpenPGP signature",
+	leaf.OpDigest:         "signature of a digest",
+	leaf.OpDigestBatch:    "signature of a digest",
+	leaf.OpTimestampBatch: "timestamp",
+	leaf.OpKeyProof:       "self-test",
+	leaf.OpRequest:        "certificate request",
+	leaf.OpSecret:         "derived secret",
+	leaf.OpSeal:           "encryption or decryption",
+	leaf.OpDecrypt:        "RSA decryption",
+	leaf.OpEnvelope:       "SCEP message",
+	leaf.OpSSHUser:        "SSH user certificate",
+	leaf.OpSSHHost:        "SSH host certificate",
+}
+
+func kindOf(op leaf.Op) string { return cmp.Or(kinds[op], op.String()) }
+
+func (s *signatures) begin(e check.Entry) {
+	l := e.Leaf
+	u := use{
+		entry:     e.Index,
+		time:      timeOf(l),
+		key:       s.keys.of(l),
+		op:        l.Op,
+		count:     e.Uses,
+		requester: cmp.Or(l.Text(leaf.TagRequester), callersOf(l)),
+		serial:    hex.EncodeToString(l.Get(leaf.TagSerial)),
+		address:   e.Address,
+		linter:    fact(e.Evidence, "linter"),
+	}
+	u.profile, _, _ = strings.Cut(fact(e.Evidence, "profile"), " ")
+
+	// As a bare number, a spreadsheet would round it.
+	if serial := l.Text(leaf.TagSSHSerial); serial != "" {
+		u.serial = "SSH " + serial
+	}
+
+	u.key.uses.all += u.count
+	u.key.uses.byKind[kindOf(u.op)] += u.count
+	s.open[e.Index] = u
+}
+
+// callersOf lists who made the uses of a batch, each with what they did.
+func callersOf(l *leaf.Leaf) string {
+	items, _ := leaf.List(l.Get(leaf.TagCallers)) // The entry was checked.
+	callers := make([]string, len(items))
+	for i, item := range items {
+		action, requester, _ := strings.Cut(string(item), " ")
+		callers[i] = requester + " (" + action + ")"
+	}
+	return list(callers)
+}
+
+// fact returns the first value of a name in a record of evidence, which has a line "name value" for each fact.
+func fact(record []byte, name string) string {
+	_, rest, _ := strings.Cut(string(record), "\n"+name+" ")
+	value, _, _ := strings.Cut(rest, "\n")
+	return value
+}
+
+// end records an outcome, and reports whether its intent is in the period.
+func (s *signatures) end(e check.Entry) (use, bool) {
+	l := e.Leaf
+	u, inPeriod := s.open[l.Closes]
+	if !inPeriod {
+		return use{}, false
+	}
+	delete(s.open, l.Closes)
+
+	var outcome string
+	switch l.Kind {
+	case leaf.Done:
+		outcome = "done"
+		u.key.uses.done += u.count
+	case leaf.Failed:
+		outcome = "failed"
+		u.key.uses.failed += u.count
+	default:
+		outcome = "unknown"
+		u.key.uses.unknown += u.count
+	}
+
+	s.addRow(u, outcome, number(e.Index), hsmsOf(l), hex.EncodeToString(l.Get(leaf.TagArtefact)))
+	return u, true
+}
+
+// hsmsOf lists the HSMs that were asked. The field has a name and a count for each.
+func hsmsOf(l *leaf.Leaf) string {
+	items, _ := leaf.List(l.Get(leaf.TagAttempts)) // One that cannot be read is an empty cell.
+	var names []string
+	for i := 0; i < len(items); i += 2 {
+		names = append(names, string(items[i]))
+	}
+	return list(names)
+}
+
+func (s *signatures) addRow(u use, outcome, closedBy, hsm, result string) {
+	s.list.add(number(u.entry), timeText(u.time), u.key.name, kindOf(u.op), number(u.count), u.requester, outcome, closedBy, hsm,
+		u.serial, result, u.address)
+}
+
+// finish writes the uses that have no outcome yet, and the row of each key. commonGaps concern all keys.
+func (s *signatures) finish(commonGaps []string) []KeySummary {
+	for _, index := range slices.Sorted(maps.Keys(s.open)) {
+		u := s.open[index]
+		u.key.uses.open += u.count
+		s.addRow(u, "in progress", "", "", "")
+	}
+
+	var summaries []KeySummary
+	for _, k := range s.keys.inPeriod() {
+		n := k.uses
+		gaps := append(k.gaps(), commonGaps...)
+
+		verdict := "yes"
+		remarks := gaps
+		switch {
+		case len(gaps) > 0:
+			verdict = "NO"
+		case k.onlyCounted():
+			verdict = "only counted"
+			remarks = []string{"its other signatures have no entries: see hsms.csv"}
+		case k.cameFromOutside:
+			remarks = []string{"it was not generated under this log, which knows of no earlier copies"}
+		}
+
+		s.byKey.add(k.name, k.purpose, number(n.all), n.kinds(), number(n.done), number(n.failed), number(n.unknown), number(n.open),
+			verdict, strings.Join(remarks, "; "))
+		summaries = append(summaries, KeySummary{Name: visible(k.name), Uses: n.all, Gaps: gaps})
+	}
+
+	return summaries
+}
+
+func (n outcomes) kinds() string {
+	var parts []string
+	for _, kind := range slices.Sorted(maps.Keys(n.byKind)) {
+		parts = append(parts, kind+": "+number(n.byKind[kind]))
+	}
+	return list(parts)
+}
+
+// gaps returns the reasons why the log cannot account for all that a key did in the period.
+func (k *key) gaps() (gaps []string) {
+	if n := k.uses.unknown; n > 0 {
+		gaps = append(gaps, "it is not known whether the HSM signed for "+counted(n, "use", "uses")+", though nobody was given a result")
+	}
+	if n := k.uses.open; n > 0 {
+		gaps = append(gaps, "the log ends before the outcome of "+counted(n, "use", "uses"))
+	}
+	if k.exportedBy > 0 {
+		gaps = append(gaps, fmt.Sprintf("it was exported by entry %d, and the log does not see what that copy does", k.exportedBy))
+	}
+	return gaps
+}
+
+// gapsOfRecoveries names the recoveries that may have given up entries of the period. Such entries were written after the last one
+// that was kept, and before the recovery, which may itself be later than the period.
+func gapsOfRecoveries(all []check.Recovery, period span) (gaps []string) {
+	for _, r := range all {
+		if r.Kept <= period.last+1 && r.Entry >= period.first {
+			gaps = append(gaps, fmt.Sprintf("the recovery of entry %d gave up what was recorded from entry %d on", r.Entry, r.Kept))
+		}
+	}
+	return gaps
+}
