@@ -446,6 +446,15 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"test a target", Call{Method: post, Path: "/api/v1/notices/ops/test", Body: `{}`}, nil, 200, ""},
 		{"test a target that is away", Call{Method: post, Path: "/api/v1/notices/away/test", Body: `{}`}, nil, 200, ""},
 		{"test no target", Call{Method: post, Path: "/api/v1/notices/none/test", Body: `{}`}, nil, 404, "not-found"},
+		{"ask for evidence", Call{Method: post, Path: tasks, Body: `{"kind": "evidence", "period": "2026-Q4"}`}, nil, 202, ""},
+		{"ask for evidence of no period", Call{Method: post, Path: tasks, Body: `{"kind": "evidence"}`}, nil, 400, "bad-parameter"},
+		{"a running task", Call{Path: tasks + "/running"}, nil, 200, ""},
+		{"a task that is done", Call{Path: tasks + "/done"}, nil, 200, ""},
+		{"no task", Call{Path: tasks + "/other"}, nil, 404, "not-found"},
+		{"a task's file", Call{Path: tasks + "/done/file"}, nil, 200, ""},
+		{"the rest of it", Call{Path: tasks + "/done/file", Header: map[string]string{"Range": "bytes=3-"}}, nil, 206, ""},
+		{"the file of a running task", Call{Path: tasks + "/running/file"}, nil, 409, "conflict"},
+		{"discard a task", Call{Method: post, Path: tasks + "/done/discard", Body: `{}`}, nil, 200, ""},
 		{"erase an entry", Call{Method: post, Path: "/api/v1/ledger/erase", Body: `{"entry": 0, "reason": "asked for"}`}, nil, 200, ""},
 		{"erase a value", Call{Method: post, Path: "/api/v1/ledger/erase", Body: `{"value": "192.0.2.7", "reason": "asked for"}`}, nil, 200,
 			""},
@@ -937,3 +946,5 @@ func jsign(hashed string) string {
 	return `{"data": "47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=", "encoding": "BASE64", "metaData": {"USING_CLIENTSUPPLIED_HASH": "` +
 		hashed + `", "CLIENTSIDE_HASHDIGESTALGORITHM": "SHA-256"}}`
 }
+
+const tasks = "/api/v1/ledger/tasks"

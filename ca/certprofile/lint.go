@@ -142,6 +142,43 @@ func LintCertificate(der []byte, set *LintSet) (LintReport, error) {
 	})
 }
 
+// Linter names the program that has the lints, with its version.
+func Linter() string { return "zlint " + zlintVersion() }
+
+// LintAgain runs today's lints over an issued certificate. It skips and adds those that the [LintSet] of its issuance did, whose Name
+// is issuedUnder, or "" if that is not known. The error is [*Findings].
+func LintAgain(der []byte, issuedUnder string) error {
+	set, err := lintsAsNamed(issuedUnder)
+	if err != nil {
+		return err
+	}
+	_, err = LintCertificate(der, set)
+	return err
+}
+
+var lintSetsByName sync.Map // *LintSet, keyed by the name of an earlier one
+
+func lintsAsNamed(name string) (*LintSet, error) {
+	if set, ok := lintSetsByName.Load(name); ok {
+		return set.(*LintSet), nil
+	}
+
+	// A lint that today's zlint no longer has can be neither skipped nor added.
+	known := lint.GlobalRegistry().Names()
+	listAfter := func(word string) []string {
+		_, rest, _ := strings.Cut(name, " "+word+" ")
+		list, _, _ := strings.Cut(rest, " ")
+		return slices.DeleteFunc(strings.Split(list, ","), func(n string) bool { return !slices.Contains(known, n) })
+	}
+
+	set, err := lintsWith(LintSpec{Skip: listAfter("without"), Add: listAfter("with")})
+	if err != nil {
+		return nil, err
+	}
+	lintSetsByName.Store(name, set)
+	return set, nil
+}
+
 var notApplicable = &lint.LintResult{Status: lint.NA}
 
 // runLint is l.Execute without its allocations and its search of the configuration, which is empty. A lint from a source outside

@@ -126,7 +126,7 @@ func showPeriod(out io.Writer, p *evidence.Summary) {
 	fmt.Fprintf(out, "period       %s to %s: the report and all tables follow from the log\n", p.From, p.To)
 	fmt.Fprintf(out, "signatures   %s\n", p.Verdict())
 	for _, k := range p.WithGaps() {
-		fmt.Fprintf(out, "             %s: %s\n", printable(k.Name), strings.Join(k.Gaps, "; "))
+		fmt.Fprintf(out, "             %s: %s\n", printable(k.Name), k.Gaps)
 	}
 
 	fmt.Fprintf(out, "sample       %d of %d certificates, by the seed %q; the server states that %d have lint findings\n",

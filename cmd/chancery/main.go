@@ -12,11 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"chancery/audit"
-	"chancery/audit/archive"
 	"chancery/cmd/internal/cli"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
+	"chancery/cmd/internal/selfcheck"
 	"chancery/hsmstore"
 	"chancery/hsmstore/worker"
 	"chancery/internal/exit"
@@ -55,11 +54,10 @@ func root() *cobra.Command {
 
 func exitCode(err error) int {
 	var e *exit.Error
-	var v *audit.Violation
 	switch {
 	case errors.As(err, &e):
 		return e.Code
-	case errors.As(err, &v), errors.Is(err, audit.ErrTampered), archive.IsDamage(err):
+	case selfcheck.IsViolation(err):
 		return exit.Verify
 	case hsmstore.NeedsPerson(err):
 		return exit.HSM

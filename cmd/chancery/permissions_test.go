@@ -40,6 +40,7 @@ import (
 	acmerest "chancery/web/rest/acme"
 	"chancery/web/rest/algorithms"
 	"chancery/web/rest/approvals"
+	"chancery/web/rest/audittasks"
 	"chancery/web/rest/auth"
 	"chancery/web/rest/backups"
 	"chancery/web/rest/cas"
@@ -410,6 +411,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 var routes = web.Routes(
 	&certificates.Issuance{}, &certificates.Search{}, &certificates.Revocation{}, &certificates.BlockedKeys{},
 	&certificates.EarlyRenewal{}, &acmerest.Face{}, &hsms.Face{}, &keys.Face{}, &algorithms.Face{},
+	&audittasks.Face{},
 	&descendants.Face{},
 	&cas.Face{}, &backups.Face{}, &signingrest.Signing{}, &signingrest.Verification{},
 	&signingrest.Timestamps{}, &policies.Face{}, &ledger.Face{}, &approvals.Face{},

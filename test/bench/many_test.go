@@ -32,7 +32,10 @@ const (
 // fillMany gives a CA that is stopped a million certificates: two years of 83,000 hosts that renew every 61 days, each with
 // its two entries in the ledger. They are like the one that it issued last but for serial, name, key and time; their
 // signature is that of the first, as nothing inspects it again.
-func fillMany(s *site.Site, b *testing.B) {
+func fillMany(s *site.Site, b *testing.B) { fillWith(s, b, manyRows) }
+
+// fillWith is [fillMany] for the first so many of them.
+func fillWith(s *site.Site, b *testing.B, certificates int) {
 	ctx := b.Context()
 	db := s.OpenAsNode()
 	defer db.Close()
@@ -52,7 +55,7 @@ func fillMany(s *site.Site, b *testing.B) {
 		b.Fatalf("the inventory is at %d, the newest certificate at %d", mark, first.Done)
 	}
 	now := time.Now()
-	for n := 0; n < manyRows; n += batch {
+	for n := 0; n < certificates; n += batch {
 		rows := make([]ca.InventoryRow, batch)
 		var next atomic.Int64
 		var wg sync.WaitGroup

@@ -245,6 +245,13 @@ func archiveStory(whole *testing.T, database string) {
 			t.Errorf("%d entries were read from the archive", rep.Archived)
 		}
 
+		evidence := filepath.Join(t.TempDir(), "evidence.zip")
+		a.local(0, "audit", "evidence", "--period", "all", "--with-personal-data", "--out", evidence)
+		program.VerifyExport(t, 0, evidence, ordered)
+		if row := rowOf(t, evidence, "certificates.csv", serial); row["DNS names"] != "jane.localhost" {
+			t.Errorf("the evidence has the archived certificate as %q", row)
+		}
+
 		all := filepath.Join(t.TempDir(), "all")
 		a.local(0, "export", "--all", "--out", all)
 		if list := a.ReadFile(filepath.Join(all, "certificates", "newest.jsonl")); strings.Count(list, serial) != 1 {

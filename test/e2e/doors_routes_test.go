@@ -60,7 +60,7 @@ var routeFamilies = []routeFamily{
 		"/ledger/*", "/api/v1/whoami", "/api/v1/status", "/api/v1/settings", "/api/v1/algorithms*", "/api/v1/reports/*", "/api/v1/verify",
 		"/api/v1/certificates.*", "/api/v1/certificates/expiry", "/api/v1/enrol", "/api/v1/enrol/refusals", "/api/v1/ssh/roles",
 		"/api/v1/ssh/trust", "/api/v1/profiles/*", "vault sys/*", "vault auth/token/lookup-self", "vault pki roles*", "vault ssh roles*",
-		"vault ssh config/ca", "/console/verify", "/console/releases/*", "/console/ciphertexts"),
+		"vault ssh config/ca", "/console/verify", "/console/releases/*", "/console/ciphertexts", "/console/evidence*"),
 	noDoor("it reads, ends or annotates what a door has given",
 		"/api/v1/certificates/{serial}*", "/api/v1/descendants",
 		"/api/v1/revocations*", "/api/v1/renewals", "/api/v1/blocked-keys*", "/api/v1/acme/*",

@@ -3,7 +3,6 @@ package evidence
 import (
 	"cmp"
 	"encoding/hex"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -168,7 +167,7 @@ func (s *signatures) addRow(u use, outcome, closedBy, hsm, result string) {
 }
 
 // finish writes the uses that have no outcome yet, and the row of each key. commonGaps concern all keys.
-func (s *signatures) finish(commonGaps []string) []KeySummary {
+func (s *signatures) finish(commonGaps Gaps) []KeySummary {
 	for _, index := range slices.Sorted(maps.Keys(s.open)) {
 		u := s.open[index]
 		u.key.uses.open += u.count
@@ -178,23 +177,23 @@ func (s *signatures) finish(commonGaps []string) []KeySummary {
 	var summaries []KeySummary
 	for _, k := range s.keys.inPeriod() {
 		n := k.uses
-		gaps := append(k.gaps(), commonGaps...)
+		gaps := append(gapsOf(k), commonGaps...)
 
 		verdict := "yes"
-		remarks := gaps
+		remarks := gaps.String()
 		switch {
 		case len(gaps) > 0:
 			verdict = "NO"
 		case k.onlyCounted():
 			verdict = "only counted"
-			remarks = []string{"its other signatures have no entries: see hsms.csv"}
+			remarks = "its other signatures have no entries: see hsms.csv"
 		case k.cameFromOutside:
-			remarks = []string{"it was not generated under this log, which knows of no earlier copies"}
+			remarks = "it was not generated under this log, which cannot tell whether there are other copies"
 		}
 
 		s.byKey.add(k.name, k.purpose, number(n.all), n.kinds(), number(n.done), number(n.failed), number(n.unknown), number(n.open),
-			verdict, strings.Join(remarks, "; "))
-		summaries = append(summaries, KeySummary{Name: visible(k.name), Uses: n.all, Gaps: gaps})
+			verdict, remarks)
+		summaries = append(summaries, KeySummary{Name: visible(k.name), Uses: n.all, OnlyCounted: k.onlyCounted(), Gaps: gaps})
 	}
 
 	return summaries
@@ -206,29 +205,4 @@ func (n outcomes) kinds() string {
 		parts = append(parts, kind+": "+number(n.byKind[kind]))
 	}
 	return list(parts)
-}
-
-// gaps returns the reasons why the log cannot account for all that a key did in the period.
-func (k *key) gaps() (gaps []string) {
-	if n := k.uses.unknown; n > 0 {
-		gaps = append(gaps, "it is not known whether the HSM signed for "+counted(n, "use", "uses")+", though nobody was given a result")
-	}
-	if n := k.uses.open; n > 0 {
-		gaps = append(gaps, "the log ends before the outcome of "+counted(n, "use", "uses"))
-	}
-	if k.exportedBy > 0 {
-		gaps = append(gaps, fmt.Sprintf("it was exported by entry %d, and the log does not see what that copy does", k.exportedBy))
-	}
-	return gaps
-}
-
-// gapsOfRecoveries names the recoveries that may have given up entries of the period. Such entries were written after the last one
-// that was kept, and before the recovery, which may itself be later than the period.
-func gapsOfRecoveries(all []check.Recovery, period span) (gaps []string) {
-	for _, r := range all {
-		if r.Kept <= period.last+1 && r.Entry >= period.first {
-			gaps = append(gaps, fmt.Sprintf("the recovery of entry %d gave up what was recorded from entry %d on", r.Entry, r.Kept))
-		}
-	}
-	return gaps
 }

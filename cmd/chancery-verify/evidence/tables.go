@@ -29,8 +29,10 @@ type Summary struct {
 type KeySummary struct {
 	Name string `json:"name"`
 	Uses uint64 `json:"uses"`
+	// OnlyCounted is set for a key of checkpoints or of tests, whose signatures have no entries.
+	OnlyCounted bool `json:"only_counted,omitzero"`
 	// Gaps are the reasons why the log cannot account for all that the key did in the period. Without any, it can.
-	Gaps []string `json:"gaps,omitempty"`
+	Gaps Gaps `json:"gaps,omitempty"`
 }
 
 // tables hands each entry to the tables that it concerns.

@@ -13,7 +13,8 @@ import (
 
 // Open opens the database for a server.
 func Open(ctx context.Context, cfg *config.Config, network *egress.Network) (*tables.Store, error) {
-	return withArchive(ctx, cfg, network, func() (*tables.Store, error) { return tables.Open(ctx, cfg.Database, cfg.DatabaseWithout...) })
+	open := func() (*tables.Store, error) { return tables.Open(ctx, cfg.Database, cfg.DatabaseWithout...) }
+	return withRecordedRoots(ctx, cfg, network, open)
 }
 
 // OpenForCommand opens the database for writing. An operator's command reaches no more than the operator can, so the archive's
@@ -32,13 +33,19 @@ func OpenSnapshot(ctx context.Context, cfg *config.Config) (*tables.Store, error
 	if err != nil {
 		return nil, err
 	}
-	return withArchive(ctx, cfg, network, func() (*tables.Store, error) { return tables.OpenSnapshot(ctx, cfg.Database) })
+	return withRecordedRoots(ctx, cfg, network, func() (*tables.Store, error) { return tables.OpenSnapshot(ctx, cfg.Database) })
+}
+
+// OpenServerSnapshot opens a snapshot for a server that is running. Its network trusts the roots that it has verified already, and must
+// not take others from rows that nobody has.
+func OpenServerSnapshot(ctx context.Context, cfg *config.Config, network *egress.Network) (*tables.Store, error) {
+	return withArchive(cfg, network, func() (*tables.Store, error) { return tables.OpenSnapshot(ctx, cfg.Database) })
 }
 
 // opener opens the database in one of its ways.
 type opener func() (*tables.Store, error)
 
-func withArchive(ctx context.Context, cfg *config.Config, network *egress.Network, open opener) (*tables.Store, error) {
+func withArchive(cfg *config.Config, network *egress.Network, open opener) (*tables.Store, error) {
 	files, err := cfg.OpenArchive(network)
 	if err != nil {
 		return nil, err
@@ -53,6 +60,16 @@ func withArchive(ctx context.Context, cfg *config.Config, network *egress.Networ
 	// Most commands work without the secret. One that reads archived personal data says that it is missing.
 	if secret, err := cfg.DatabaseSecret(); err == nil {
 		db.UnlockArchive(secret)
+	}
+
+	return db, nil
+}
+
+// withRecordedRoots is [withArchive] for a process whose CA is not open.
+func withRecordedRoots(ctx context.Context, cfg *config.Config, network *egress.Network, open opener) (*tables.Store, error) {
+	db, err := withArchive(cfg, network, open)
+	if err != nil {
+		return nil, err
 	}
 
 	// The bucket may have its certificate from this CA, and is read before the CA is open, or without it. A damaged database must

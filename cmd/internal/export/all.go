@@ -24,7 +24,7 @@ type Totals struct{ Certificates, Issuers, Foreign int }
 
 // WriteAll writes everything that is needed to move to another CA into the folder out. stored binds the features to the snapshot.
 func (e *Snapshot) WriteAll(ctx context.Context, out string, stored func(*tables.Store) []feature.Stored) (Totals, error) {
-	x := tree{out}
+	x := tree{dir: out}
 	if err := e.WriteLedger(ctx, x.path("ledger")); err != nil { // it refuses the folder of another ledger
 		return Totals{}, fmt.Errorf("exporting to %s: %w", x.path("ledger"), err)
 	}
@@ -233,7 +233,7 @@ func (l *fullExport) certificates(ctx context.Context) error {
 		}
 
 		l.count += len(lines)
-		l.progress("certificates: %d", l.count)
+		l.progress(fmt.Sprintf("certificates: %d", l.count), 0, 0)
 		name := "certificates/newest.jsonl"
 		if len(lines) == exportPartSize {
 			name = fmt.Sprintf("certificates/%06d.jsonl", part)

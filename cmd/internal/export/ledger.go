@@ -26,7 +26,6 @@ import (
 	"chancery/ca"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
-	"chancery/internal/safefile"
 )
 
 // The formats of an export.
@@ -36,10 +35,29 @@ const (
 	FormatSyslog = "syslog"
 )
 
+// Progress is told the current step, and how much of it is done. of is 0 if that is not known.
+type Progress = func(step string, done, of uint64)
+
+// The steps.
+const (
+	StepCheckpoint   = "checkpoint"
+	StepEntries      = "entries"
+	StepCertificates = "certificates"
+	StepRecords      = "records"
+	StepTables       = "tables"
+	StepPacking      = "packing"
+)
+
+// The files of an export that several functions name.
+const (
+	infoFile     = "chancery/export.json"
+	openingsFile = "chancery/openings.bin"
+)
+
 // Snapshot is one export being written.
 type Snapshot struct {
 	st       *tables.Store
-	progress func(format string, args ...any) // reports the current step
+	progress Progress
 	id       audit.LedgerID
 	Origin   string
 	keys     [][]byte // that sign checkpoints
@@ -53,6 +71,10 @@ type Snapshot struct {
 
 	WithOpenings   bool // personal values too
 	WithoutArchive bool
+
+	temporary            bool // the folder is packed and removed, so it need not survive a crash
+	onlyNewestCheckpoint bool
+	closed               bool
 
 	crls         map[[32]byte]bool // artefact hashes of CRLs' done entries
 	withCRL      map[string]bool   // their names, see [nameOfCRL]
@@ -69,8 +91,7 @@ const checkpointWait = 3 * time.Second
 // Open opens a snapshot of the database, if possible one that its newest checkpoint covers: a running server signs one within
 // a second or two. It waits as long for the cosignatures of the witnesses, if there are any.
 func Open(
-	ctx context.Context, snapshot func(context.Context) (*tables.Store, error), witnesses []*witness.Key,
-	progress func(format string, args ...any),
+	ctx context.Context, snapshot func(context.Context) (*tables.Store, error), witnesses []*witness.Key, progress Progress,
 ) (*Snapshot, error) {
 	var signedAtFirst uint64
 	for end := time.Now().Add(checkpointWait); ; {
@@ -97,7 +118,7 @@ func Open(
 			return e, nil
 		}
 
-		progress("waiting for a checkpoint of all %d entries", e.head)
+		progress(StepCheckpoint, 0, 0)
 		if err := st.Close(); err != nil {
 			return nil, err
 		}
@@ -110,8 +131,14 @@ func Open(
 	}
 }
 
-// Close releases the snapshot of the database.
-func (e *Snapshot) Close() error { return e.st.Close() }
+// Close releases the snapshot of the database. It may be called again.
+func (e *Snapshot) Close() error {
+	if e.closed {
+		return nil
+	}
+	e.closed = true
+	return e.st.Close()
+}
 
 // begin reads the ledger's identity, and its signed checkpoints.
 func (e *Snapshot) begin(ctx context.Context) error {
@@ -188,7 +215,8 @@ type exportInfo struct {
 // export finishes.
 func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 	state := exportInfo{Version: 1, Origin: e.Origin, Ledger: hex.EncodeToString(e.id[:]), Size: e.Size, LeftOut: []string{}}
-	if err := e.checkFolder(ctx, dir, state.Ledger); err != nil {
+	continues := func(note string) (bool, error) { return audit.Continues(ctx, e.st, e.head, e.Origin, note) }
+	if err := checkFolder(dir, state, continues); err != nil {
 		return err
 	}
 
@@ -197,16 +225,13 @@ func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 		e.Format = audit.Format2
 	}
 
-	x := tree{dir}
-	if err := x.json("chancery/export.json", state); err != nil {
-		return err
-	}
-	if err := x.sync(); err != nil {
+	x := tree{dir: dir, temporary: e.temporary}
+	if err := x.writeInfo(state); err != nil {
 		return err
 	}
 
 	for _, step := range []func(context.Context, tree) error{
-		e.wantIssuers, e.skipArchive, e.bundles, e.tiles, e.writeCertificates, e.writeOrphans, e.writeEvidence, e.writeOpenings,
+		e.wantIssuers, e.skipArchive, e.bundles, e.tiles, e.writeCertificates, e.writeOrphans, e.writeRecords, e.writeOpenings,
 		e.writeIssuers, e.writeRoster, e.writeCheckpoints, e.writeNoStretches,
 	} {
 		if err := step(ctx, x); err != nil {
@@ -214,25 +239,39 @@ func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 		}
 	}
 
-	if err := x.sync(); err != nil { // all of it is on disk before it is called complete
-		return err
-	}
-
 	state.Version = e.Format
 	state.Whole = e.Format > audit.Format1 && !e.WithoutArchive
-	state.Complete = true
 	state.Made = time.Now().UTC().Format(time.RFC3339)
 	state.LeftOut = append(state.LeftOut, e.LeftOut...)
-	if err := x.json("chancery/export.json", state); err != nil {
+	return x.complete(state)
+}
+
+// writeInfo writes export.json durably.
+func (x tree) writeInfo(state exportInfo) error {
+	if err := x.json(infoFile, state); err != nil {
 		return err
 	}
-
-	x.dropPartial(e.Size)
 	return x.sync()
 }
 
-// checkFolder refuses a folder that holds something else, or more entries: it may be the only evidence of them.
-func (e *Snapshot) checkFolder(ctx context.Context, dir, ledger string) error {
+// complete ends an export. All of it is on disk before it is called complete.
+func (x tree) complete(state exportInfo) error {
+	if err := x.sync(); err != nil {
+		return err
+	}
+
+	state.Complete = true
+	if err := x.writeInfo(state); err != nil {
+		return err
+	}
+
+	x.dropPartial(state.Size)
+	return nil
+}
+
+// checkFolder refuses a folder that holds something else, or more entries: it may be the only evidence of them. continues
+// reports whether the next export continues a signed checkpoint.
+func checkFolder(dir string, next exportInfo, continues func(note string) (bool, error)) error {
 	b, err := os.ReadFile(filepath.Join(dir, "chancery", "export.json"))
 	if errors.Is(err, os.ErrNotExist) {
 		entries, err := os.ReadDir(dir)
@@ -253,11 +292,11 @@ func (e *Snapshot) checkFolder(ctx context.Context, dir, ledger string) error {
 		return errors.New("its chancery/export.json cannot be read; name another folder")
 	case was.Version > audit.Format3:
 		return fmt.Errorf("the folder holds an export of version %d, which is newer than this program; name another", was.Version)
-	case was.Ledger != ledger:
+	case was.Ledger != next.Ledger:
 		return fmt.Errorf("the folder holds an export of another ledger, %s; name another", audit.Text(was.Ledger, 64))
-	case was.Size > e.Size:
+	case was.Size > next.Size:
 		return fmt.Errorf("%w: the folder holds %d entries, the ledger's newest checkpoint %d: it was rolled back",
-			audit.ErrTampered, was.Size, e.Size)
+			audit.ErrTampered, was.Size, next.Size)
 	}
 
 	note, err := os.ReadFile(filepath.Join(dir, "checkpoint"))
@@ -268,7 +307,7 @@ func (e *Snapshot) checkFolder(ctx context.Context, dir, ledger string) error {
 		return err
 	}
 
-	same, err := audit.Continues(ctx, e.st, e.head, e.Origin, string(note))
+	same, err := continues(string(note))
 	if err != nil {
 		return fmt.Errorf("comparing with the existing export: %w", err)
 	}
@@ -326,7 +365,7 @@ func (e *Snapshot) writeNoStretches(_ context.Context, x tree) error {
 func (e *Snapshot) bundles(ctx context.Context, x tree) error {
 	for n := e.skipped / exportWidth; n*exportWidth < e.Size; n++ {
 		w := min(exportWidth, e.Size-n*exportWidth)
-		e.progress("entries: %d of %d (%d %%)", n*exportWidth, e.Size, n*exportWidth*100/e.Size)
+		e.progress(StepEntries, n*exportWidth, e.Size)
 		b, hashes, err := e.bundle(ctx, x, n, w)
 		if err != nil {
 			return err
@@ -500,7 +539,7 @@ func (e *Snapshot) writeCertificates(ctx context.Context, x tree) error {
 	return x.stream("chancery/certificates.bin", func(w io.Writer) error {
 		return e.st.History().EachCertificate(ctx, e.skipped, e.Size, func(done uint64, der []byte) error {
 			if e.Certificates++; e.Certificates%1024 == 0 {
-				e.progress("certificates: up to entry %d of %d (%d %%)", done, e.Size, done*100/e.Size)
+				e.progress(StepCertificates, done, e.Size)
 			}
 			return record(w, &done, der)
 		})
@@ -517,10 +556,14 @@ func (e *Snapshot) writeOrphans(ctx context.Context, x tree) error {
 	})
 }
 
-// writeEvidence writes the evidence of the intents to sign certificates.
-func (e *Snapshot) writeEvidence(ctx context.Context, x tree) error {
+// writeRecords writes the evidence of the intents to sign certificates.
+func (e *Snapshot) writeRecords(ctx context.Context, x tree) error {
+	written := 0
 	return x.stream("chancery/evidence.bin", func(w io.Writer) error {
 		return e.st.History().EachEvidence(ctx, e.skipped, e.Size, func(intent uint64, b []byte) error {
+			if written++; written%1024 == 0 {
+				e.progress(StepRecords, intent, e.Size)
+			}
 			return record(w, &intent, b)
 		})
 	})
@@ -529,15 +572,14 @@ func (e *Snapshot) writeEvidence(ctx context.Context, x tree) error {
 // writeOpenings writes personal values if they are asked for. Otherwise it deletes those of an older export: some may have
 // been erased since.
 func (e *Snapshot) writeOpenings(ctx context.Context, x tree) error {
-	const name = "chancery/openings.bin"
 	if !e.WithOpenings {
-		if err := os.Remove(x.path(name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := os.Remove(x.path(openingsFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 		return nil
 	}
 
-	return safefile.StreamUnsynced(x.path(name), 0o600, func(w io.Writer) error {
+	return x.stream(openingsFile, func(w io.Writer) error {
 		return e.st.Openings(ctx, audit.OpeningQuery{To: e.Size}, func(s audit.StoredOpenings) error {
 			return record(w, &s.Index, audit.EncodeOpenings(s.Openings))
 		})
@@ -661,6 +703,9 @@ func (e *Snapshot) writeCheckpoints(ctx context.Context, x tree) error {
 			return err
 		}
 
+		if e.onlyNewestCheckpoint {
+			return nil
+		}
 		if e.WithoutArchive {
 			return e.st.CheckpointsBetween(ctx, e.skipped+1, e.Size, older)
 		}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"chancery/audit"
-	"chancery/internal/safefile"
 )
 
 // TimeFormat is RFC 3339 with microseconds, which RFC 5424 §6.2.3 accepts as well.
@@ -54,44 +53,34 @@ func newLine(origin string, index, size uint64, raw []byte) (line, audit.Leaf, e
 const linesPage = 4096
 
 // WriteLines writes one line per entry from..size-1, as JSON or RFC 5424.
-func (e *Snapshot) WriteLines(ctx context.Context, stdout io.Writer, format, out string, from uint64) error {
-	write := func(to io.Writer) error {
-		w := bufio.NewWriterSize(to, 1<<16)
-		for at := from; at < e.Size; at += linesPage {
-			if out != "" {
-				e.progress("entries: %d of %d (%d %%)", at, e.Size, at*100/e.Size)
-			}
-
-			err := e.st.Leaves(ctx, at, min(at+linesPage, e.Size), func(index uint64, raw []byte) error {
-				l, leaf, err := newLine(e.Origin, index, e.Size, raw)
-				if err != nil {
-					return err
-				}
-				if format == FormatSyslog {
-					_, err = io.WriteString(w, l.syslog(leaf)+"\n")
-					return err
-				}
-
-				b, err := json.Marshal(l)
-				if err != nil {
-					return err
-				}
-
-				_, err = w.Write(append(b, '\n'))
-				return err
-			})
-			if err != nil {
-				return err
-			}
+func (e *Snapshot) WriteLines(ctx context.Context, to io.Writer, format string, from uint64) error {
+	w := bufio.NewWriterSize(to, 1<<16)
+	writeLine := func(index uint64, raw []byte) error {
+		l, leaf, err := newLine(e.Origin, index, e.Size, raw)
+		if err != nil {
+			return err
 		}
-		return w.Flush()
+		if format == FormatSyslog {
+			_, err = io.WriteString(w, l.syslog(leaf)+"\n")
+			return err
+		}
+
+		b, err := json.Marshal(l)
+		if err != nil {
+			return err
+		}
+
+		_, err = w.Write(append(b, '\n'))
+		return err
 	}
 
-	if out == "" {
-		return write(stdout)
+	for at := from; at < e.Size; at += linesPage {
+		e.progress(StepEntries, at, e.Size)
+		if err := e.st.Leaves(ctx, at, min(at+linesPage, e.Size), writeLine); err != nil {
+			return err
+		}
 	}
-
-	return safefile.Stream(out, 0o644, write)
+	return w.Flush()
 }
 
 // The PRI of RFC 5424 §6.2.1: facility 13, log audit; severity 6, informational, or 4, warning, for unsuccessful operations.

@@ -21,7 +21,10 @@ import (
 const exportWidth = audit.TileWidth
 
 // tree is a folder whose files are never half-written.
-type tree struct{ dir string }
+type tree struct {
+	dir       string
+	temporary bool // nothing needs to be durable
+}
 
 func (x tree) path(name string) string { return filepath.Join(x.dir, filepath.FromSlash(name)) }
 
@@ -47,12 +50,20 @@ func (x tree) stream(name string, fn func(io.Writer) error) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
+
+	if name == openingsFile {
+		return safefile.StreamUnsynced(path, 0o600, fn)
+	}
 	return safefile.StreamUnsynced(path, 0o644, fn)
 }
 
 // sync makes everything under the folder durable, in one go (syncfs(2)): a sync of each of tens of thousands of files would
 // take minutes.
 func (x tree) sync() error {
+	if x.temporary {
+		return nil
+	}
+
 	f, err := os.Open(x.dir)
 	if err != nil {
 		return err

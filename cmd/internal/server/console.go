@@ -26,6 +26,7 @@ import (
 	"chancery/web/console/connect"
 	"chancery/web/console/devmode"
 	"chancery/web/console/endpoints"
+	"chancery/web/console/evidence"
 	"chancery/web/console/hsms"
 	"chancery/web/console/issue"
 	"chancery/web/console/keys"
@@ -160,6 +161,7 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 			Kinds: policyKinds(), Withheld: features.All().WithheldProfiles(s.on),
 		},
 		&ledger.Pages{Ledger: entries, Keys: s.keyLife().List, Members: s.hsm.Members, Replacement: s.ledgerView().replacement},
+		&evidence.Pages{Tasks: s.auditTasks},
 		&approvals.Pages{
 			Board: s.board, Expiring: s.db.People().ProposalsExpiring, Drafts: drafts, Ledger: entries,
 			HasChecked: s.releases.HasReviewedAll,

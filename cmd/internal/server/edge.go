@@ -18,6 +18,7 @@ import (
 	"chancery/web/repository"
 	"chancery/web/rest/algorithms"
 	"chancery/web/rest/approvals"
+	"chancery/web/rest/audittasks"
 	"chancery/web/rest/backups"
 	"chancery/web/rest/cas"
 	"chancery/web/rest/certificates"
@@ -94,6 +95,7 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 			Bundle: view.bundle, PublicBundle: view.publicBundle, UseBundle: view.useBundle, Erase: s.ledger.Erase,
 		},
 		s.feed(),
+		&audittasks.Face{Tasks: s.auditTasks},
 		&approvals.Face{Board: s.board, Key: s.keyLife().Find, Purposes: s.keyLife().Purposes, Ceilings: s.ceilings().Report},
 		&connect.Face{Service: s.connections, Offers: features.All().Offers(), Site: s.shell(s.landing).Site(), Request: s.board.Show},
 		&officers.Face{Board: s.board, Enrolments: s.enrolments},

@@ -17,6 +17,7 @@ import (
 	"chancery/enrol/mounts"
 	"chancery/feature"
 	"chancery/ops/algorithms"
+	"chancery/ops/audittask"
 	"chancery/ops/cas"
 	"chancery/ops/setup"
 	"chancery/ops/successors"
@@ -58,6 +59,7 @@ type servingCA struct {
 	ocsp        *responder.Responder
 	drills      *cas.Drills
 	algorithms  *algorithms.Service
+	auditTasks  *audittask.Queue
 	successors  *successors.Service
 	endpoints   *endpoint.Watcher
 	tables      *tableWatch
@@ -137,6 +139,7 @@ func (s *servingCA) buildWatchers(ctx context.Context) {
 
 	records := cas.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
 	s.drills = cas.NewDrills(s.planner, s.drill, records, s.log)
+	s.auditTasks = audittask.New(s.doAuditTask, s.log)
 	s.algorithms = &algorithms.Service{
 		Certificates: s.db.CA().Valid(), Issuers: s.authority.Registry.Issuers, Keys: s.keyLife().List, Now: time.Now,
 	}
@@ -163,6 +166,7 @@ func (s *servingCA) loops() []feature.Loop {
 		s.authority.Inventory.RunInventory,
 		s.useCounter().Run,
 		s.drills.Run,
+		s.auditTasks.Run,
 		s.board.Run,
 		s.checkpoint.Run,
 		s.witnesses.Run,

@@ -21,6 +21,7 @@ import (
 	"chancery/ops/requests"
 	"chancery/test/fake/fakeprograms"
 	"chancery/test/fake/fakesealing"
+	"chancery/test/fake/faketasks"
 	"chancery/web/console"
 	"chancery/web/console/account"
 	acmepages "chancery/web/console/acme"
@@ -34,6 +35,7 @@ import (
 	"chancery/web/console/devices"
 	"chancery/web/console/encryption"
 	"chancery/web/console/endpoints"
+	"chancery/web/console/evidence"
 	"chancery/web/console/hsms"
 	"chancery/web/console/issue"
 	"chancery/web/console/keys"
@@ -173,6 +175,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			Ledger: b.Ledger, Keys: f.keyLife().List, Members: f.Cluster.Members,
 			Replacement: func(context.Context) ([]byte, error) { return nil, nil },
 		},
+		&evidence.Pages{Tasks: faketasks.Queue{}},
 		&approvals.Pages{Board: b.Board, Expiring: b.Expiring, Drafts: drafts, Ledger: b.Ledger, HasChecked: fakeReleases{}.HasReviewedAll},
 		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Drafts: drafts},
 		&serviceaccounts.Pages{Offers: features.All().Offers(), Machines: b.Machines, Keys: f.Cluster.Keys, Drafts: drafts},

@@ -24,6 +24,7 @@ import (
 	"chancery/test/fake/fakelogins"
 	"chancery/test/fake/fakeprograms"
 	"chancery/test/fake/fakesealing"
+	"chancery/test/fake/faketasks"
 	"chancery/web"
 	"chancery/web/bodies"
 	"chancery/web/compat/gateway"
@@ -32,6 +33,7 @@ import (
 	acmerest "chancery/web/rest/acme"
 	algorithmsrest "chancery/web/rest/algorithms"
 	"chancery/web/rest/approvals"
+	"chancery/web/rest/audittasks"
 	"chancery/web/rest/auth"
 	"chancery/web/rest/backups"
 	"chancery/web/rest/cas"
@@ -232,6 +234,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 				return ledger.Authorities{Issuers: [][]byte{[]byte("DER")}}, nil
 			},
 		},
+		&audittasks.Face{Tasks: faketasks.Queue{}},
 		&approvals.Face{Board: p.Approvals, Key: fakesealing.AnyKey, Purposes: fakesealing.Life(nil).Purposes, Ceilings: fakeCeilings},
 		&connect.Face{Service: fakesealing.Planner{}, Offers: features.All().Offers(), Request: fakesealing.Connection},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},

@@ -30,6 +30,7 @@ var (
 	Issue        issueURLs
 	Endpoints    endpointsURLs
 	Algorithms   algorithmsURLs
+	Evidence     evidenceURLs
 	Account      accountURLs
 	Logins       loginsURLs
 	Auth         authURLs
@@ -61,6 +62,7 @@ type All struct {
 	Issue        issueURLs
 	Endpoints    endpointsURLs
 	Algorithms   algorithmsURLs
+	Evidence     evidenceURLs
 	Account      accountURLs
 	Logins       loginsURLs
 	Auth         authURLs

@@ -83,6 +83,7 @@ var returnPages = []returnPage{
 	page("policy:*/*", "policies/*/*", IsName, IsName),
 	page("edit-policy:*/*", "policies/*/*/edit", IsName, IsName),
 	page("ledger", "ledger"),
+	page("evidence", "evidence"),
 	page("ledger-find", "ledger/find"),
 	page("entry:*", "ledger/*", isIndex),
 	page("approvals", "approvals"),

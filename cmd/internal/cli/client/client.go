@@ -223,21 +223,30 @@ func (r *Remote) transport() (http.RoundTripper, error) {
 
 // Send sends a request to the API. It returns only successful responses; the caller closes the body.
 func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*http.Response, error) {
-	if err := r.Resolve(); err != nil {
+	client, req, err := r.prepare(ctx, method, path, body)
+	if err != nil {
 		return nil, err
 	}
+	return r.do(client, req)
+}
+
+// prepare returns an authenticated request, and the client that is to send it.
+func (r *Remote) prepare(ctx context.Context, method, path string, body []byte) (*http.Client, *http.Request, error) {
+	if err := r.Resolve(); err != nil {
+		return nil, nil, err
+	}
 	if err := command.Intercept(ctx, method, path, body); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	transport, err := r.transport()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(r.Server, "/")+path, bytes.NewReader(body))
 	if err != nil {
-		return nil, exit.Errorf(exit.Usage, "--server %q is not a URL", r.Server)
+		return nil, nil, exit.Errorf(exit.Usage, "--server %q is not a URL", r.Server)
 	}
 
 	if method == http.MethodPost {
@@ -251,7 +260,7 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 		req.Header.Set("Idempotency-Key", r.IdempotencyKey)
 	}
 	if err := r.authenticate(req, body); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	timeout := time.Minute
@@ -259,7 +268,7 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 		timeout = slowTime
 	}
 
-	return r.do(egress.Client(transport, timeout), req)
+	return egress.Client(transport, timeout), req, nil
 }
 
 // Upload is [Remote.Send] for a POST whose body is too long to be held in memory.

@@ -1,31 +1,40 @@
 package local
 
 import (
+	"archive/zip"
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os"
 
 	"github.com/spf13/cobra"
 
+	"chancery/admin/rbac"
+	"chancery/api"
+	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/export"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
+	"chancery/internal/safefile"
 )
 
 func auditExportCommand() *cobra.Command {
-	var at snapshotFlags
+	var at sourceFlags
 	var out, format string
 	var from uint64
 	var openings, withoutArchive bool
 	c := &cobra.Command{
-		Use: "export [--dir DIR | --config FILE] --out FOLDER", Short: "Export the audit log for chancery-verify, or as lines for a SIEM",
+		Use: "export --out FOLDER", Short: "Export the audit log for chancery-verify, or as lines for a SIEM",
 		Example: "  chancery audit export --out ledger\n  chancery audit export --format jsonl --from 1000 --out -",
 		Long: "Reads a snapshot of the database, even while the server is running, and writes the entries up to the newest\n" +
 			"signed checkpoint to FOLDER in the layout of C2SP tlog-tiles, with certificates, CRLs and officers' public\n" +
 			"keys, so that chancery-verify can check them elsewhere. An export that was interrupted, or an older one, is\n" +
 			"resumed in the same folder. With --format jsonl or syslog (RFC 5424) one line per entry goes to standard\n" +
 			"output or the file --out instead.\n\nPersonal values (client addresses, requested names) appear in the entries as " +
-			"commitments and\nare not exported; --with-openings writes them to chancery/openings.bin. Treat such a folder accordingly.",
+			"commitments and\nare not exported; --with-openings writes them to chancery/openings.bin. Treat such a folder accordingly.\n\n" +
+			sourceHelp,
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			usage := func(text string) error { return exit.With(exit.Usage, errors.New(text)) }
@@ -42,35 +51,18 @@ func auditExportCommand() *cobra.Command {
 				return usage("--from requires --format jsonl or syslog; a folder is always complete")
 			}
 
-			p := command.ProgressOf(c)
-			defer p.End()
+			if format != export.FormatTiles {
+				return exportLines(c, &at, api.AuditOrder{Kind: api.AuditTaskKind(format), FirstEntry: from}, out)
+			}
 
-			e, err := at.export(c, p, format)
+			order := api.AuditOrder{Kind: api.AuditExport, PersonalData: openings, WithoutArchive: withoutArchive}
+			e, err := exportFolder(c, &at, order, out)
 			if err != nil {
 				return err
 			}
-			defer e.Close()
 
-			e.WithOpenings, e.WithoutArchive = openings, withoutArchive
-			if format != export.FormatTiles {
-				if out == "" {
-					p.End()
-				}
-				return e.WriteLines(c.Context(), c.OutOrStdout(), format, out, from)
-			}
-			if err := e.WriteLedger(c.Context(), out); err != nil {
-				return fmt.Errorf("exporting to %s: %w", out, err)
-			}
-
-			p.End()
-			for _, left := range e.LeftOut {
-				fmt.Fprintf(c.ErrOrStderr(), "left out, as it is newer than the checkpoint: %s\n", left)
-			}
-			if n := e.LacksCosignatures; n > 0 {
-				fmt.Fprintf(c.ErrOrStderr(), "witnesses that have not cosigned the checkpoint: %d; chancery status says why\n", n)
-			}
-
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d entries of %s, %d certificates\n", out, e.Size, e.Origin, e.Certificates)
+			noteWhatIsMissing(c, e)
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d entries of %s, %d certificates\n", out, e.Entries, visible(e.Origin), e.Certificates)
 			return err
 		},
 	}
@@ -82,7 +74,108 @@ func auditExportCommand() *cobra.Command {
 	c.Flags().BoolVar(&withoutArchive, "without-archive", false, "leave out what is archived; chancery-verify --archive reads it in place")
 	c.Flags().Uint64Var(&from, "from", 0, "first entry, with --format jsonl or syslog")
 	command.CompleteFlag(c, "format", command.FixedWords(export.FormatTiles, export.FormatJSONL, export.FormatSyslog))
-	return command.NeedsNone(c, "reads the database beside the server")
+	return command.Needs(c, rbac.ReadLedger)
+}
+
+// exportLines writes a line for each entry to a file, or to standard output if out is "".
+func exportLines(c *cobra.Command, at *sourceFlags, order api.AuditOrder, out string) error {
+	server, err := at.server(c)
+	if err != nil {
+		return err
+	}
+
+	p := command.ProgressOf(c)
+	defer p.End()
+
+	write := func(w io.Writer) error {
+		if server != nil {
+			_, err := runTask(c.Context(), server, order, w, p)
+			return err
+		}
+
+		e, err := at.export(c, p, string(order.Kind))
+		if err != nil {
+			return err
+		}
+		defer e.Close()
+		return e.WriteLines(c.Context(), w, string(order.Kind), order.FirstEntry)
+	}
+	if out != "" {
+		return safefile.Stream(out, 0o644, write)
+	}
+
+	p = &command.Progress{} // It is silent, so that the lines have the terminal to themselves.
+	return write(c.OutOrStdout())
+}
+
+// exportFolder writes the folder of an export.
+func exportFolder(c *cobra.Command, at *sourceFlags, order api.AuditOrder, out string) (*api.ExportSummary, error) {
+	server, err := at.server(c)
+	if err != nil {
+		return nil, err
+	}
+
+	p := command.ProgressOf(c)
+	defer p.End()
+
+	if server != nil {
+		return fetchExport(c.Context(), server, order, out, p)
+	}
+
+	e, err := at.export(c, p, export.FormatTiles)
+	if err != nil {
+		return nil, err
+	}
+	defer e.Close()
+
+	e.WithOpenings = order.PersonalData
+	e.WithoutArchive = order.WithoutArchive
+	if err := e.WriteLedger(c.Context(), out); err != nil {
+		return nil, fmt.Errorf("exporting to %s: %w", out, err)
+	}
+	return e.Summary(), nil
+}
+
+// fetchExport downloads an export as a zip file, and unpacks it.
+func fetchExport(
+	ctx context.Context, server *client.Remote, order api.AuditOrder, out string, p *command.Progress,
+) (*api.ExportSummary, error) {
+	packed, err := os.CreateTemp("", "chancery-export-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.Remove(packed.Name())
+	defer packed.Close()
+
+	result, err := runTask(ctx, server, order, packed, p)
+	if err != nil {
+		return nil, err
+	}
+	if result.Export == nil {
+		return nil, errNoSummary
+	}
+
+	files, err := zip.OpenReader(packed.Name())
+	if err != nil {
+		return nil, fmt.Errorf("the server's export: %w", err)
+	}
+	defer files.Close()
+
+	p.Show("unpacking")
+	if err := export.Unpack(ctx, files, out); err != nil {
+		return nil, fmt.Errorf("exporting to %s: %w", out, err)
+	}
+	return result.Export, nil
+}
+
+// noteWhatIsMissing says on standard error what an export lacks.
+func noteWhatIsMissing(c *cobra.Command, e *api.ExportSummary) {
+	for _, left := range e.LeftOut {
+		fmt.Fprintf(c.ErrOrStderr(), "left out, as it is newer than the checkpoint: %s\n", visible(left))
+	}
+	if n := e.LacksCosignatures; n > 0 {
+		fmt.Fprintf(c.ErrOrStderr(), "witnesses that have not cosigned the checkpoint: %d; chancery status says why\n", n)
+	}
 }
 
 func exportCommand() *cobra.Command {

@@ -38,7 +38,8 @@ func BackupCommands() []*cobra.Command { return []*cobra.Command{backupSettingsC
 // AuditCommands returns those that belong below chancery audit.
 func AuditCommands() []*cobra.Command {
 	return []*cobra.Command{
-		auditVerifyCommand(), auditExportCommand(), auditWhyCommand(), auditOpenCommand(), auditKeysCommand(), auditSurplusCommand(),
+		auditEvidenceCommand(), auditVerifyCommand(), auditExportCommand(),
+		auditWhyCommand(), auditOpenCommand(), auditKeysCommand(), auditSurplusCommand(),
 		auditRecoverCommand(), auditRepairCommand(), auditAdoptCommand(),
 	}
 }
@@ -91,7 +92,7 @@ func (s *snapshotFlags) export(c *cobra.Command, p *command.Progress, format str
 	}
 
 	snapshot := func(ctx context.Context) (*tables.Store, error) { return database.OpenSnapshot(ctx, cfg) }
-	e, err := export.Open(c.Context(), snapshot, witness.Keys(witnesses), p.Show)
+	e, err := export.Open(c.Context(), snapshot, witness.Keys(witnesses), showSteps(p))
 	if err != nil {
 		return nil, fmt.Errorf("database of %s: %w", s.name(c), err)
 	}

@@ -18,6 +18,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
+	"chancery/cmd/internal/selfcheck"
 	"chancery/dbstore"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
@@ -106,10 +107,10 @@ func (db *leftDatabase) verify(ctx context.Context, cfg *config.Config) error {
 
 	// These numbers came from another snapshot. They have ranked this database, and decide which journals are too old to be used.
 	if db.size > report.Size {
-		return damagedTables{"ledger_head"}
+		return selfcheck.DamagedTables{"ledger_head"}
 	}
 	if len(db.recoveries) > report.Recovered {
-		return damagedTables{"ledger_recovery"}
+		return selfcheck.DamagedTables{"ledger_recovery"}
 	}
 	return nil
 }

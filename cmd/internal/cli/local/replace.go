@@ -21,6 +21,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/selfcheck"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore/protocol"
@@ -150,7 +151,7 @@ func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store) error
 
 // read verifies the database and makes the plan.
 func (r *replacer) read(ctx context.Context) error {
-	db, verified, unread, err := verifiedRemains(ctx, r.cfg, r.name, checkAllTables)
+	db, verified, unread, err := verifiedRemains(ctx, r.cfg, r.name, selfcheck.CheckAllTables)
 	if _, violated := errors.AsType[*audit.Violation](err); violated {
 		return fmt.Errorf("%w. If the database is a copy, it needs a recovery too; chancery recover does both with one vote", err)
 	}

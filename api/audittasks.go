@@ -1,0 +1,121 @@
+package api
+
+import (
+	"encoding/json/jsontext"
+	"time"
+)
+
+// AuditTaskKind is what a task does with the audit log.
+type AuditTaskKind string
+
+// The kinds of tasks.
+const (
+	AuditEvidence AuditTaskKind = "evidence" // a zip file with the evidence of a period
+	AuditExport   AuditTaskKind = "export"   // a zip file with the folder of an export
+	AuditJSONL    AuditTaskKind = "jsonl"    // a line of JSON for each entry
+	AuditSyslog   AuditTaskKind = "syslog"   // a line of RFC 5424 for each entry
+	AuditVerify   AuditTaskKind = "verify"   // no file, but a report
+)
+
+// AuditOrder is the body of POST /api/v1/ledger/tasks.
+type AuditOrder struct {
+	Kind AuditTaskKind `json:"kind"`
+
+	// Evidence is of a named period, or of the days from one to another.
+	Period string `json:"period,omitempty"`
+	From   string `json:"from,omitempty"`
+	To     string `json:"to,omitempty"`
+	Seed   string `json:"seed,omitempty"`
+
+	PersonalData   bool   `json:"personal_data,omitzero"`   // of evidence and exports
+	WithoutArchive bool   `json:"without_archive,omitzero"` // of exports
+	FirstEntry     uint64 `json:"first_entry,omitzero"`     // of lines
+}
+
+// AuditTaskState is how far a task has come.
+type AuditTaskState string
+
+// The states of a task.
+const (
+	AuditWaiting  AuditTaskState = "waiting"
+	AuditRunning  AuditTaskState = "running"
+	AuditDone     AuditTaskState = "done"
+	AuditFailed   AuditTaskState = "failed"
+	AuditViolated AuditTaskState = "violated" // the log does not verify
+)
+
+// Ended reports whether the state is final.
+func (s AuditTaskState) Ended() bool { return s != AuditWaiting && s != AuditRunning }
+
+// AuditTask is work on the whole audit log, which may take minutes.
+type AuditTask struct {
+	ID      string         `json:"id"`
+	Order   AuditOrder     `json:"order"`
+	State   AuditTaskState `json:"state"`
+	Step    string         `json:"step,omitempty"` // while it runs
+	Percent int            `json:"percent"`        // of that step
+	Error   string         `json:"error,omitempty"`
+	Bytes   int64          `json:"bytes,omitzero"` // of its file
+	Expires time.Time      `json:"expires,omitzero"`
+
+	AuditResult
+}
+
+// AuditResult is what a task has found. Each kind has one of these.
+type AuditResult struct {
+	Export       *ExportSummary   `json:"export,omitempty"` // also of evidence, which contains an export
+	Evidence     *EvidenceSummary `json:"evidence,omitempty"`
+	Verification jsontext.Value   `json:"verification,omitempty"` // what chancery audit verify --json prints
+}
+
+// ExportSummary describes an export of the audit log.
+type ExportSummary struct {
+	Origin       string `json:"origin"`
+	Entries      uint64 `json:"entries"`
+	Certificates uint64 `json:"certificates"`
+	// LeftOut names what is newer than the export's checkpoint.
+	LeftOut []string `json:"left_out,omitempty"`
+	// LacksCosignatures is the number of witnesses that have not cosigned that checkpoint.
+	LacksCosignatures int `json:"lacks_cosignatures,omitzero"`
+}
+
+// EvidenceSummary is what the evidence of a period says in short.
+type EvidenceSummary struct {
+	Verdict string `json:"verdict"` // a sentence in English
+	// Until is set if the log ends before the period does. The figures hold up to that time.
+	Until time.Time `json:"until,omitzero"`
+
+	Uses         uint64        `json:"uses"`
+	Certificates uint64        `json:"certificates"`
+	Revocations  uint64        `json:"revocations"`
+	Sampled      uint64        `json:"sampled"`
+	Findings     uint64        `json:"sampled_with_findings"`
+	Keys         []KeyEvidence `json:"keys"`
+}
+
+// KeyEvidence says whether the uses of one key are accounted for: they are if there are no gaps.
+type KeyEvidence struct {
+	Name        string        `json:"name"`
+	Uses        uint64        `json:"uses"`
+	OnlyCounted bool          `json:"only_counted,omitzero"` // it signs checkpoints or tests, which have no entries
+	Gaps        []EvidenceGap `json:"gaps,omitempty"`
+}
+
+// EvidenceGap is a reason why the log cannot account for all that a key did.
+type EvidenceGap struct {
+	Cause string `json:"cause"` // unknown or open, with uses; exported or recovery, with an entry
+	Uses  uint64 `json:"uses,omitzero"`
+	Entry uint64 `json:"entry,omitzero"`
+	Text  string `json:"text"` // in English
+}
+
+// FileName proposes a name for the file of a task. The order must have its days.
+func (o AuditOrder) FileName() string {
+	switch o.Kind {
+	case AuditEvidence:
+		return "evidence-" + o.From + "-to-" + o.To + ".zip"
+	case AuditExport:
+		return "ledger.zip"
+	}
+	return "ledger." + string(o.Kind)
+}

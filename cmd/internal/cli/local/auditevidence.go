@@ -1,0 +1,129 @@
+package local
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin/rbac"
+	"chancery/api"
+	"chancery/audit/activity"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/export"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+	"chancery/ops/audittask"
+)
+
+func auditEvidenceCommand() *cobra.Command {
+	var at sourceFlags
+	var out string
+	var asJSON bool
+	order := api.AuditOrder{Kind: api.AuditEvidence}
+
+	c := &cobra.Command{
+		Use:   "evidence (--from DATE [--to DATE] | --period PERIOD) --out FILE.zip",
+		Short: "Write what an auditor asks about a period into one file",
+		Example: "  chancery audit evidence --from 2026-12-01 --to 2026-12-31 --out december.zip\n" +
+			"  chancery audit evidence --period 2026-Q4 --seed \"chosen by the auditor\" --out q4.zip",
+		Long: "Writes a zip file with a report to print, tables for a spreadsheet, and the audit log from which they follow: each key's\n" +
+			"signatures and whether all are accounted for, certificates, revocations, roles, votes, ceremonies, keys, and a sample of\n" +
+			"certificates that were linted again. chancery-verify FILE.zip computes it all again, offline. Days are in UTC, and both\n" +
+			"are included. Exit code 7 if the log does not verify.\n\n" + sourceHelp,
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if out == "" {
+				return exit.Errorf(exit.Usage, "--out FILE.zip is needed; see chancery audit evidence --help")
+			}
+			order, err := audittask.Complete(order, time.Now())
+			if err != nil {
+				return exit.With(exit.Usage, err)
+			}
+
+			result, err := writeEvidence(c, &at, order, out)
+			if err != nil {
+				return err
+			}
+
+			noteWhatIsMissing(c, result.Export)
+			if asJSON {
+				return plaintext.PrintJSON(c.OutOrStdout(), result.Evidence)
+			}
+			return showEvidence(c.OutOrStdout(), out, order, result.Evidence)
+		},
+	}
+
+	at.flags(c)
+	command.OutFlag(c, &out, "zip file to write")
+	c.Flags().StringVar(&order.From, "from", "", "first `DATE`, as 2026-12-01")
+	c.Flags().StringVar(&order.To, "to", "", "last `DATE`; default today")
+	c.Flags().StringVar(&order.Period, "period", "", "`PERIOD` instead of dates: last-month, last-year, 90d, 2026-12, 2026-Q4 and the like")
+	c.Flags().StringVar(&order.Seed, "seed", "", "any `TEXT`, which decides the sample of certificates; default a random one")
+	c.Flags().BoolVar(&order.PersonalData, "with-personal-data", false, "include the addresses of clients, and subjects of certificates")
+	c.Flags().BoolVar(&asJSON, "json", false, "print the summary as JSON")
+	command.CompleteFlag(c, "period", command.FixedWords(activity.Presets...))
+	return command.Needs(c, rbac.ReadLedger)
+}
+
+// writeEvidence writes the file, which appears under its name only when it is whole.
+func writeEvidence(c *cobra.Command, at *sourceFlags, order api.AuditOrder, out string) (api.AuditResult, error) {
+	server, err := at.server(c)
+	if err != nil {
+		return api.AuditResult{}, err
+	}
+
+	p := command.ProgressOf(c)
+	defer p.End()
+
+	mode := os.FileMode(0o644)
+	if order.PersonalData {
+		mode = 0o600
+	}
+
+	var result api.AuditResult
+	err = safefile.Stream(out, mode, func(w io.Writer) error {
+		if server != nil {
+			result, err = runTask(c.Context(), server, order, w, p)
+			return err
+		}
+
+		e, err := at.export(c, p, export.FormatTiles)
+		if err != nil {
+			return err
+		}
+		defer e.Close()
+
+		result, err = e.CarryOut(c.Context(), order, w)
+		return err
+	})
+	if err != nil {
+		return api.AuditResult{}, err
+	}
+
+	if result.Evidence == nil || result.Export == nil {
+		return api.AuditResult{}, errNoSummary
+	}
+	return result, nil
+}
+
+var errNoSummary = errors.New("the server's answer has no summary")
+
+func showEvidence(w io.Writer, file string, order api.AuditOrder, e *api.EvidenceSummary) error {
+	fmt.Fprintf(w, "period       %s to %s\n", order.From, order.To)
+	fmt.Fprintf(w, "signatures   %s\n", visible(e.Verdict))
+	for _, k := range e.Keys {
+		for _, gap := range k.Gaps {
+			fmt.Fprintf(w, "             %s: %s\n", visible(k.Name), visible(gap.Text))
+		}
+	}
+
+	fmt.Fprintf(w, "certificates %d issued, %d revoked; %d linted again, %d with findings\n",
+		e.Certificates, e.Revocations, e.Sampled, e.Findings)
+	_, err := fmt.Fprintf(w, "written      %s; verify it with chancery-verify, and begin with report.html in it\n", file)
+	return err
+}

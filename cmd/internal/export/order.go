@@ -1,0 +1,155 @@
+package export
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+
+	"chancery/api"
+	"chancery/ca/certprofile"
+	"chancery/cmd/chancery-verify/evidence"
+	"chancery/internal/exit"
+)
+
+// CarryOut writes the one file of an order that package audittask has completed.
+func (e *Snapshot) CarryOut(ctx context.Context, order api.AuditOrder, w io.Writer) (api.AuditResult, error) {
+	if order.Kind == api.AuditJSONL || order.Kind == api.AuditSyslog {
+		return api.AuditResult{}, e.WriteLines(ctx, w, string(order.Kind), order.FirstEntry)
+	}
+
+	dir, err := os.MkdirTemp("", "chancery-export-")
+	if err != nil {
+		return api.AuditResult{}, err
+	}
+	defer os.RemoveAll(dir)
+
+	e.WithOpenings = order.PersonalData
+	e.WithoutArchive = order.WithoutArchive
+	e.temporary = true
+
+	var result api.AuditResult
+	if order.Kind == api.AuditEvidence {
+		result.Evidence, err = e.writeEvidence(ctx, dir, order)
+	} else {
+		err = errors.Join(e.WriteLedger(ctx, dir), e.Close())
+	}
+	if err != nil {
+		return api.AuditResult{}, err
+	}
+
+	result.Export = e.Summary()
+	return result, pack(ctx, w, dir, e.progress)
+}
+
+// Summary describes the export that was written.
+func (e *Snapshot) Summary() *api.ExportSummary {
+	return &api.ExportSummary{
+		Origin:            e.Origin,
+		Entries:           e.Size,
+		Certificates:      e.Certificates,
+		LeftOut:           e.LeftOut,
+		LacksCosignatures: e.LacksCosignatures,
+	}
+}
+
+// writeEvidence writes the export into a folder, and has the independent verifier's code check it and compute the tables from it.
+func (e *Snapshot) writeEvidence(ctx context.Context, dir string, order api.AuditOrder) (*api.EvidenceSummary, error) {
+	// The newest checkpoint covers all that the older ones do, and there may be one for each second.
+	e.onlyNewestCheckpoint = true
+	if err := e.WriteLedger(ctx, filepath.Join(dir, evidence.LogFolder)); err != nil {
+		return nil, err
+	}
+
+	accounts, err := e.accountNames(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	// While a snapshot is open, the database cannot reuse the space of what has changed since.
+	if err := e.Close(); err != nil {
+		return nil, err
+	}
+
+	summary, err := evidence.Write(dir, evidence.Order{
+		Manifest: evidence.Manifest{
+			From:         order.From,
+			To:           order.To,
+			Seed:         order.Seed,
+			PersonalData: order.PersonalData,
+			Stated:       evidence.Stated{Linter: certprofile.Linter(), Accounts: accounts},
+		},
+		Lint:           lintAgain,
+		CheckpointKeys: e.keyHashes(),
+		Progress: func(done, of uint64) error {
+			e.progress(StepTables, done, of)
+			return ctx.Err()
+		},
+	})
+	if _, violated := errors.AsType[*evidence.Violation](err); violated {
+		return nil, exit.Errorf(exit.Verify, "the audit log does not verify: %w; chancery audit export writes it as it is", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	return summaryOf(summary), nil
+}
+
+// accountNames returns the names of the service accounts, by the digests under which the log knows their credentials.
+func (e *Snapshot) accountNames(ctx context.Context) (map[string]string, error) {
+	accounts, err := e.st.ServiceAccounts().Machines(ctx, math.MaxInt32)
+	if err != nil {
+		return nil, fmt.Errorf("reading the service accounts: %w", err)
+	}
+
+	names := map[string]string{}
+	for _, account := range accounts {
+		digest := account.Subject()
+		names[hex.EncodeToString(digest[:])] = account.Name
+	}
+	return names, nil
+}
+
+func (e *Snapshot) keyHashes() (hashes []string) {
+	for _, spki := range e.keys {
+		hash := sha256.Sum256(spki)
+		hashes = append(hashes, hex.EncodeToString(hash[:]))
+	}
+	return hashes
+}
+
+func lintAgain(der []byte, issuedUnder string) string {
+	if err := certprofile.LintAgain(der, issuedUnder); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+func summaryOf(s evidence.Summary) *api.EvidenceSummary {
+	out := &api.EvidenceSummary{
+		Verdict:      s.Verdict(),
+		Uses:         s.Uses,
+		Certificates: s.Certificates,
+		Revocations:  s.Revocations,
+		Sampled:      s.Sampled,
+		Findings:     s.Findings,
+	}
+	if !s.Over {
+		out.Until = s.LogEnds
+	}
+
+	for _, k := range s.Keys {
+		key := api.KeyEvidence{Name: k.Name, Uses: k.Uses, OnlyCounted: k.OnlyCounted}
+		for _, g := range k.Gaps {
+			key.Gaps = append(key.Gaps, api.EvidenceGap{Cause: string(g.Cause), Uses: g.Uses, Entry: g.Entry, Text: g.String()})
+		}
+		out.Keys = append(out.Keys, key)
+	}
+	return out
+}

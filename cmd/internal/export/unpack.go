@@ -1,0 +1,146 @@
+package export
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+
+	"golang.org/x/mod/sumdb/tlog"
+
+	"chancery/audit"
+)
+
+// Unpack writes an export that a server has sent into a folder, under the rules of [Snapshot.WriteLedger]. An earlier export there
+// is compared with the new one on this machine, because it is the server that it may be evidence against.
+func Unpack(ctx context.Context, sent fs.FS, dir string) error {
+	state, err := readInfo(sent)
+	if err != nil {
+		return fmt.Errorf("the server's export: %w", err)
+	}
+
+	continues := func(note string) (bool, error) { return sentContinues(sent, state, note) }
+	if err := checkFolder(dir, state, continues); err != nil {
+		return err
+	}
+
+	x := tree{dir: dir}
+	unfinished := state
+	unfinished.Complete = false
+	if err := x.writeInfo(unfinished); err != nil {
+		return err
+	}
+
+	// The values of an earlier export may have been erased since.
+	if err := os.Remove(x.path(openingsFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+
+	err = fs.WalkDir(sent, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || name == infoFile || name == "checkpoint" {
+			return errors.Join(err, ctx.Err())
+		}
+		return x.copyFrom(sent, name)
+	})
+	if err != nil {
+		return err
+	}
+
+	// The checkpoint is what the next export compares, so it is replaced only once all that it covers is there.
+	if err := x.copyFrom(sent, "checkpoint"); err != nil {
+		return err
+	}
+	return x.complete(state)
+}
+
+func readInfo(sent fs.FS) (exportInfo, error) {
+	f, err := sent.Open(infoFile)
+	if err != nil {
+		return exportInfo{}, err
+	}
+	defer f.Close()
+
+	var state exportInfo
+	if err := json.NewDecoder(io.LimitReader(f, 1<<20)).Decode(&state); err != nil {
+		return exportInfo{}, fmt.Errorf("%s: %w", infoFile, err)
+	}
+	return state, nil
+}
+
+// copyFrom copies a file, and refuses one that no export has.
+func (x tree) copyFrom(sent fs.FS, name string) error {
+	belongs := name == "checkpoint" || strings.HasPrefix(name, "tile/") || strings.HasPrefix(name, "chancery/")
+	if !belongs {
+		return fmt.Errorf("the server's export has the unknown file %.100q", name)
+	}
+
+	f, err := sent.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	return x.stream(name, func(w io.Writer) error {
+		_, err := io.Copy(w, f)
+		return err
+	})
+}
+
+// sentContinues reports whether an export continues the checkpoint in a note. The hashes come from the export's tiles, which are proved
+// against its own checkpoint as they are read.
+func sentContinues(sent fs.FS, state exportInfo, note string) (bool, error) {
+	newNote, err := fs.ReadFile(sent, "checkpoint")
+	if err != nil {
+		return false, err
+	}
+	newest, err := checkpointIn(string(newNote))
+	if err != nil {
+		return false, err
+	}
+	earlier, err := checkpointIn(note)
+	if err != nil {
+		return false, err
+	}
+
+	if earlier.Origin != newest.Origin || earlier.Size > newest.Size || newest.Size != state.Size {
+		return false, nil
+	}
+
+	hashes := tlog.TileHashReader(tlog.Tree{N: int64(newest.Size), Hash: newest.Root}, sentTiles{sent})
+	root, err := tlog.TreeHash(int64(earlier.Size), hashes)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, errors.New("the folder's export ends in what is archived and left out; name another folder")
+	}
+	if err != nil {
+		return false, err
+	}
+	return root == earlier.Root, nil
+}
+
+func checkpointIn(note string) (audit.Checkpoint, error) {
+	body, _, _ := strings.Cut(note, "\n\n")
+	return audit.ParseCheckpoint(body + "\n")
+}
+
+// sentTiles implements [tlog.TileReader].
+type sentTiles struct{ files fs.FS }
+
+func (sentTiles) Height() int { return 8 }
+
+func (sentTiles) SaveTiles([]tlog.Tile, [][]byte) {}
+
+func (s sentTiles) ReadTiles(tiles []tlog.Tile) ([][]byte, error) {
+	all := make([][]byte, len(tiles))
+	for i, t := range tiles {
+		var err error
+		if all[i], err = fs.ReadFile(s.files, audit.TilePath(strconv.Itoa(t.L), uint64(t.N), uint64(t.W))); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,201 @@
+// Package evidence is the console's page on which an auditor has the evidence of a period made, reads its verdict, and downloads it.
+package evidence
+
+import (
+	"cmp"
+	"embed"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"chancery/admin/rbac"
+	"chancery/api"
+	"chancery/audit/activity"
+	"chancery/ops/audittask"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+//go:embed *.html texts.*.json
+var files embed.FS
+
+var bundle = kit.NewBundle(files)
+
+// Pages is this face of the console.
+type Pages struct {
+	Tasks Tasks
+}
+
+// Tasks is an [audittask.Queue].
+type Tasks interface {
+	Start(requester string, order api.AuditOrder) (api.AuditTask, error)
+	Task(requester, id string) (api.AuditTask, error)
+	File(requester, id string) (api.AuditTask, io.ReadSeeker, error)
+}
+
+// Table returns what the face adds to the console.
+func (pg *Pages) Table() kit.Table {
+	return kit.Table{
+		Bundle: bundle,
+		Routes: []kit.Route{
+			{
+				Path: "/console/evidence", Permission: rbac.ReadLedger, Get: pg.form, Post: pg.start,
+				Fields: []string{"from", "to", "seed", "personal"},
+			},
+			{Path: "/console/evidence/{id}", Permission: rbac.ReadLedger, PartsPolled: true, Get: pg.show},
+			{Path: "/console/evidence/{id}/file", Permission: rbac.ReadLedger, Get: pg.download},
+		},
+		Unlisted: []kit.MenuItem{{Text: "pack.title", AnyOf: []rbac.Permission{rbac.ReadLedger}, To: urls.Evidence.New("", "")}},
+	}
+}
+
+// form is GET /console/evidence. Unless a link names the days, it proposes the last month.
+func (pg *Pages) form(w http.ResponseWriter, r *kit.Request) error {
+	v := r.View("ledger", "pack.title", nil)
+	query := r.URL.Query()
+
+	period, err := activity.ParsePeriod("", query.Get("from"), query.Get("to"), v.Now)
+	if err != nil || query.Get("to") == "" {
+		if period, err = activity.ParsePeriod("last-month", "", "", v.Now); err != nil {
+			return err
+		}
+	}
+
+	return showForm(w, http.StatusOK, v, api.AuditOrder{From: period.From.String(), To: period.To.String()})
+}
+
+func showForm(w http.ResponseWriter, status int, v *kit.View, order api.AuditOrder) error {
+	return bundle.Show(w, status, "form", v.With(formData{
+		From:         kit.Untrusted(order.From),
+		To:           kit.Untrusted(order.To),
+		Seed:         kit.Untrusted(order.Seed),
+		PersonalData: order.PersonalData,
+	}))
+}
+
+type formData struct {
+	From, To, Seed kit.Untrusted
+	PersonalData   bool
+}
+
+// start is POST /console/evidence.
+func (pg *Pages) start(w http.ResponseWriter, r *kit.Request) error {
+	order := api.AuditOrder{
+		Kind:         api.AuditEvidence,
+		From:         r.Fields.Get("from"),
+		To:           r.Fields.Get("to"),
+		Seed:         r.Fields.Get("seed"),
+		PersonalData: r.Fields.Get("personal") != "",
+	}
+
+	task, err := pg.Tasks.Start(r.Session.Principal.Requester(), order)
+	if err == nil {
+		return kit.Redirect(w, urls.Evidence.Task(task.ID))
+	}
+
+	v := r.View("ledger", "pack.title", nil)
+	bad, isBad := errors.AsType[*audittask.BadOrder](err)
+	switch {
+	case isBad && bad.Member == "seed":
+		v.Reject("seed", v.Lang.Text("pack.badSeed"))
+	case isBad:
+		v.Reject("from", v.Lang.Text("pack.badPeriod"))
+	case errors.Is(err, audittask.ErrFull):
+		v.Reject("from", v.Lang.Text("pack.full"))
+	default:
+		return err
+	}
+	return showForm(w, http.StatusUnprocessableEntity, v, order)
+}
+
+// taskData has no task if this node does not know it.
+type taskData struct {
+	Task *api.AuditTask
+	Step string // the key of a text
+	Size string
+
+	Verdict kit.Badge
+	Keys    []keyRow
+}
+
+type keyRow struct {
+	Name      kit.Untrusted
+	Uses      string
+	Accounted kit.Badge
+	Gaps      []string
+}
+
+// Number formats a count.
+func (taskData) Number(n uint64) string { return kit.Thousands(n) }
+
+// show is GET /console/evidence/{id}. While the task runs, the page asks for its progress every second.
+func (pg *Pages) show(w http.ResponseWriter, r *kit.Request) error {
+	id := r.PathValue("id")
+	task, err := pg.Tasks.Task(r.Session.Principal.Requester(), id)
+	known := err == nil && task.Order.Kind == api.AuditEvidence
+	v := r.View("ledger", "pack.title", nil)
+
+	switch {
+	case r.Partial && (!known || task.State.Ended()):
+		return kit.RedirectPage(w, r, urls.Evidence.Task(id))
+	case !known:
+		return bundle.Show(w, http.StatusNotFound, "task", v.With(taskData{}))
+	}
+
+	d := taskData{Task: &task, Step: "pack.step." + cmp.Or(task.Step, "waiting")}
+	if task.Evidence != nil {
+		d.describe(v, task)
+	}
+	if r.Partial {
+		return bundle.ShowBlock(w, http.StatusOK, "task", "progress", v.With(d))
+	}
+
+	v.SetEquivalent("audit evidence --from "+task.Order.From+" --to "+task.Order.To+" --out FILE", "")
+	return bundle.Show(w, http.StatusOK, "task", v.With(d))
+}
+
+// describe fills in what the evidence says.
+func (d *taskData) describe(v *kit.View, task api.AuditTask) {
+	d.Size = fmt.Sprintf("%.1f MB", float64(task.Bytes)/1e6)
+	d.Verdict = v.Badge("ok", "pack.allAccounted")
+
+	for _, k := range task.Evidence.Keys {
+		row := keyRow{Name: kit.Untrusted(k.Name), Uses: kit.Thousands(k.Uses), Accounted: v.Badge("ok", "yes")}
+		if k.OnlyCounted {
+			row.Accounted = v.Badge("idle", "pack.onlyCounted")
+		}
+
+		for _, gap := range k.Gaps {
+			row.Gaps = append(row.Gaps, gapText(v, gap))
+			row.Accounted = v.Badge("warn", "no")
+			d.Verdict = v.Badge("warn", "pack.notAllAccounted")
+		}
+		d.Keys = append(d.Keys, row)
+	}
+}
+
+func gapText(v *kit.View, gap api.EvidenceGap) string {
+	if gap.Uses > 0 {
+		return v.Lang.Text("pack.gap."+gap.Cause, kit.Thousands(gap.Uses))
+	}
+	return v.Lang.Text("pack.gap."+gap.Cause, gap.Entry)
+}
+
+// download is GET /console/evidence/{id}/file.
+func (pg *Pages) download(w http.ResponseWriter, r *kit.Request) error {
+	id := r.PathValue("id")
+	task, file, err := pg.Tasks.File(r.Session.Principal.Requester(), id)
+	if err != nil { // The task's page says why.
+		return kit.Redirect(w, urls.Evidence.Task(id))
+	}
+
+	_, cancel := r.UntilDisconnect(w)
+	defer cancel()
+
+	w.Header().Set("Content-Type", "application/zip")
+	w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", task.Order.FileName()))
+	http.ServeContent(w, r.Request, "", time.Time{}, file)
+	return nil
+}
