@@ -33,7 +33,7 @@ import (
 
 var fillPath = strings.NewReplacer("/sign/keys/{name}", "/sign/keys/document", "/sign/requests/{id}", "/sign/requests/"+SignatureID,
 	"/members/{name}", "/members/alpha", "{serial}", "4f2a", "/tile/{path}", "/tile/0/000", "{index}", "7", "{entry}", "7", "{id}",
-	ApprovalID, "{name}", "issuing", "{key}", strings.Repeat("ab", 32))
+	ApprovalID, "{name}", "issuing", "{key}", strings.Repeat("ab", 32), "/tasks/{id}", "/tasks/done")
 
 // WEB-06: who may do what, over every route of the table, is the golden file. With UPDATE_GOLDEN=1 it is rewritten: then read
 // the diff.

@@ -88,7 +88,7 @@ func TestEveryRouteIsServedWhereTheTableSays(t *testing.T) {
 	f := NewFixture(t)
 	fill := strings.NewReplacer("/sign/keys/{name}", "/sign/keys/document", "/sign/requests/{id}", "/sign/requests/"+SignatureID,
 		"/certificate-requests/{id}", "/certificate-requests/"+RequestID, "/members/{name}", "/members/alpha", "{serial}", f.Leaf,
-		"/ssh/{name}", "/ssh/default",
+		"/ssh/{name}", "/ssh/default", "/tasks/{id}", "/tasks/done",
 		"{issuer}", "issuing", "{slug}", "bad-csr", "/tile/{path}", "/tile/0/000", "{path}", "directory", "{index}", "7", "{entry}", "7",
 		"{file}", "all.pem", "{key}", strings.Repeat("ab", 32), "{id}", ApprovalID, "{name}", "issuing", "{target}", "ops", "{use}", "0")
 

@@ -62,6 +62,29 @@ func (s settings) verifyEvidence() (result, error) {
 	return result{Report: report, Period: &summary}, nil
 }
 
+// maxCheckpoint is the limit of a signed checkpoint in bytes.
+const maxCheckpoint = 64 << 10
+
+// readCheckpoint reads a file that is a signed checkpoint, or evidence with one in it.
+func readCheckpoint(path string) ([]byte, error) {
+	if !isEvidence(path) {
+		return readFile(path, maxCheckpoint)
+	}
+
+	files, closer, err := openEvidence(path)
+	if err != nil {
+		return nil, fmt.Errorf("--trusted-checkpoint %s: %v", path, err) // It is not wrapped: this file is not what is judged.
+	}
+	defer closer.Close()
+
+	f, err := files.Open(evidence.LogFolder + "/checkpoint")
+	if err != nil {
+		return nil, fmt.Errorf("--trusted-checkpoint %s: %w", path, err)
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, maxCheckpoint))
+}
+
 func openEvidence(path string) (fs.FS, io.Closer, error) {
 	if st, err := os.Stat(path); err == nil && st.IsDir() {
 		root, err := os.OpenRoot(path)

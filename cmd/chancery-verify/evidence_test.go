@@ -329,7 +329,7 @@ func TestEvidenceOfALogThatHidesASignatureIsRefused(t *testing.T) {
 	l.finish()
 	packed := l.evidence(t, "seed").zipped(nil)
 
-	program.VerifyExport(t, 0, packed)
+	program.VerifyExport(t, 0, "--trusted-checkpoint", packed, packed)
 	broken(t, 0, "are not those of", "--trusted-checkpoint", seen, packed)
 }
 

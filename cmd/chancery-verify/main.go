@@ -99,7 +99,7 @@ func run(args []string, out, errs io.Writer) int {
 	fl.BoolVar(&s.asJSON, "json", false, "print the report as JSON")
 	fl.StringVar(&s.ledger, "ledger", "", "`ID` of the ledger, 64 hexadecimal digits, from your own records")
 	fl.Var((*list)(&s.trusted), "trusted-checkpoint",
-		"`FILE` with a signed checkpoint that you have kept: the log must continue it; may be given more than once")
+		"`FILE` with a signed checkpoint or evidence that you have kept: the log must continue it; may be given more than once")
 
 	fl.Var((*list)(&s.replacements), "replacement-key",
 		"checkpoint `KEY` that replaced lost HSMs, 64 hexadecimal digits, from your own records; may be given more than once")
@@ -342,7 +342,7 @@ func (s settings) options() (opt check.Options, err error) {
 	}
 
 	for _, name := range s.trusted {
-		b, err := readFile(name, 64<<10)
+		b, err := readCheckpoint(name)
 		if err != nil {
 			return opt, err
 		}

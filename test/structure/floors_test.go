@@ -181,6 +181,10 @@ func checkImport(t *testing.T, pkg, imp string) {
 		t.Errorf("%s imports %s: a verifier that shares code with what it verifies shares its faults", pkg, imp)
 	}
 
+	if !within(pkg, verifier) && within(target, verifier) && !(pkg == "cmd/internal/export" && target == verifier+"/evidence") {
+		t.Errorf("%s imports %s: the server checks itself with its own code, and uses the verifier's only to make evidence", pkg, imp)
+	}
+
 	from, here := roomOf(pkg)
 	if to, there := roomOf(target); to != from && there >= here {
 		t.Errorf("%s (floor %d) imports %s (floor %d): imports point down only", pkg, here, target, there)

@@ -122,7 +122,7 @@ func showEvidence(w io.Writer, file string, order api.AuditOrder, e *api.Evidenc
 		}
 	}
 
-	fmt.Fprintf(w, "certificates %d issued, %d revoked; %d linted again, %d with findings\n",
+	fmt.Fprintf(w, "certificates %d issued, %d revocations; %d linted again, %d with findings\n",
 		e.Certificates, e.Revocations, e.Sampled, e.Findings)
 	_, err := fmt.Fprintf(w, "written      %s; verify it with chancery-verify, and begin with report.html in it\n", file)
 	return err
