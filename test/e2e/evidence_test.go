@@ -82,7 +82,7 @@ func rowOf(t testing.TB, file, table, cell string) map[string]string {
 func TestAuditWithoutAShell(t *testing.T) {
 	t.Parallel()
 	t.Run("SQLite", func(t *testing.T) { auditWithoutAShell(t, "") })
-	t.Run("PostgreSQL", func(t *testing.T) { auditWithoutAShell(t, pgcluster.Database(t)) })
+	t.Run("PostgreSQL", func(t *testing.T) { auditWithoutAShell(t, pgcluster.New(t).Database()) })
 }
 
 func auditWithoutAShell(test *testing.T, database string) {
