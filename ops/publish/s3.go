@@ -76,7 +76,7 @@ func (storedKey) Forget() {}
 
 // NewS3 returns a target for a bucket, and contacts nothing. A bucket with a name appears in the path, which most stores understand.
 func NewS3(b Bucket, g *egress.Guard) (*S3, error) {
-	endpoint, err := baseURL(b.Endpoint)
+	endpoint, err := egress.BaseURL(b.Endpoint)
 	if err != nil {
 		return nil, fmt.Errorf("endpoint: %w", err)
 	}

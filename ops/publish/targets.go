@@ -58,20 +58,12 @@ type HTTP struct {
 
 // NewHTTP checks the URL. authorize returns the value of the Authorization header each time; nil: none.
 func NewHTTP(base string, authorize func() (string, error), g *egress.Guard) (*HTTP, error) {
-	u, err := baseURL(base)
+	u, err := egress.BaseURL(base)
 	if err != nil {
 		return nil, err
 	}
 
 	return &HTTP{base: u, authorize: authorize, client: g.Client(sendTime)}, nil
-}
-
-func baseURL(text string) (*url.URL, error) {
-	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		return nil, errors.New("it must be https://host/path, without user name and query") // the URL is not echoed: it may hold a password
-	}
-	return u, nil
 }
 
 // isCRL tells CRLs from the files of a backup or the archive, which no cache should keep.
