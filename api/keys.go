@@ -26,6 +26,13 @@ type Key struct {
 	Of          KeyVersion                  `json:"version_of,omitzero"`  // in lists
 	PublicKey   []byte                      `json:"public_key,omitempty"` // SPKI DER; of one key
 	Attributes  []hsmstore.MemberAttributes `json:"attributes,omitempty"` // of one key, as the tokens show it now
+	Witnesses   KeyWitnesses                `json:"witnesses,omitzero"`
+}
+
+// KeyWitnesses are those that must have seen the intent before a key signs.
+type KeyWitnesses struct {
+	Keys   []string `json:"keys"` // as NAME+ID
+	Quorum int      `json:"quorum"`
 }
 
 // KeyVersion says which version of which key a [Key] is.

@@ -7,6 +7,7 @@ import "chancery/audit/base"
 // The types of package base.
 type (
 	LedgerID   = base.LedgerID
+	Checkpoint = base.Checkpoint
 	Purpose    = base.Purpose
 	Electorate = base.Electorate
 )
@@ -47,3 +48,9 @@ func BatchRoot(items [][]byte) [32]byte { return base.BatchRoot(items) }
 
 // IsDiskFull is [base.IsDiskFull].
 func IsDiskFull(err error) bool { return base.IsDiskFull(err) }
+
+// Origin is [base.Origin].
+func Origin(domain string, id LedgerID) string { return base.Origin(domain, id) }
+
+// ParseCheckpoint is [base.ParseCheckpoint].
+func ParseCheckpoint(text string) (Checkpoint, error) { return base.ParseCheckpoint(text) }

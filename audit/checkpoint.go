@@ -19,7 +19,6 @@ import (
 	"time"
 
 	"golang.org/x/mod/sumdb/note"
-	"golang.org/x/mod/sumdb/tlog"
 )
 
 // CheckpointStorage keeps the checkpoints, in the same database as the ledger.
@@ -56,36 +55,6 @@ type CheckpointLine struct {
 func (h Head) Body(origin string) []byte {
 	root := h.Root()
 	return fmt.Appendf(nil, "%s\n%d\n%s\n", origin, h.Size, base64.StdEncoding.EncodeToString(root[:]))
-}
-
-// Checkpoint is a verified checkpoint.
-type Checkpoint struct {
-	Origin string
-	Size   uint64
-	Root   tlog.Hash
-	Note   string
-}
-
-// ParseCheckpoint reads the body of a checkpoint. It verifies no signature.
-func ParseCheckpoint(text string) (Checkpoint, error) {
-	lines := strings.SplitN(text, "\n", 4)
-	if len(lines) != 4 || lines[3] != "" {
-		return Checkpoint{}, errors.New("a checkpoint must have three lines")
-	}
-
-	size, err := strconv.ParseUint(lines[1], 10, 63)
-	canonical := err == nil && lines[1] == strconv.FormatUint(size, 10)
-	if !canonical {
-		return Checkpoint{}, errors.New("size is not a decimal number")
-	}
-
-	root, err := base64.StdEncoding.Strict().DecodeString(lines[2])
-	isHash := err == nil && len(root) == tlog.HashSize
-	if !isHash {
-		return Checkpoint{}, errors.New("root is not the base64 of 32 bytes")
-	}
-
-	return Checkpoint{Origin: lines[0], Size: size, Root: tlog.Hash(root)}, nil
 }
 
 // The signature types of C2SP signed-note that checkpoint keys have.

@@ -366,9 +366,6 @@ func (l *Ledger) Origin() string {
 	return l.origin
 }
 
-// Origin returns the first line of every checkpoint of a ledger (C2SP tlog-checkpoint).
-func Origin(domain string, id LedgerID) string { return fmt.Sprintf("%s/ledger/%x", domain, id[:8]) }
-
 // Broken returns why the ledger is closed and refuses every write, or nil.
 func (l *Ledger) Broken() error {
 	l.mu.RLock()

@@ -21,7 +21,7 @@ import (
 const (
 	ProfilePolicy = "profile" // a [certprofile.Spec]
 	IssuerPolicy  = "issuer"  // the [IssuerSettings] of the issuer of that name
-	ServerPolicy  = "server"  // the [ServerSettings] under the name "server", and the [NameLimits] under [NamesDocument]
+	ServerPolicy  = "server"  // the [ServerSettings] under the name "server", and the documents [NamesDocument] and [WitnessedDocument]
 )
 
 // Policies are what officers have put into force; *policy.Book is one.
@@ -41,8 +41,10 @@ func CheckServer(name string, text []byte) (err error) {
 		_, err = readServer(text)
 	case NamesDocument:
 		_, err = readNameLimits(text)
+	case WitnessedDocument:
+		_, err = readWitnessed(text)
 	default:
-		err = errors.New("the CA-wide settings must have the name server, or names")
+		err = errors.New("the CA-wide settings must have the name server, names or witnessed")
 	}
 	return err
 }

@@ -79,6 +79,10 @@ func (l List) Needs(s Stock) ceiling.Needs {
 		needs["responder "+key] = []ceiling.Allowance{allowance}
 	}
 
+	for key, witnesses := range ca.WitnessedKeysIn(s.Policies).WithSuccessors(s.Policies, s.Issuers) {
+		needs[ceiling.WitnessedEntry(key)] = []ceiling.Allowance{{Keys: []string{key}, Witnessed: &witnesses}}
+	}
+
 	for _, d := range l {
 		if d.Allowances != nil {
 			maps.Copy(needs, d.Allowances(s))

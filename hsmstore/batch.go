@@ -152,6 +152,10 @@ func (op *Operation) SignAll() ([][]byte, error) {
 	op.used = true
 	defer op.leaveQueue()
 
+	if err := op.awaitWitnesses(); err != nil {
+		return nil, err
+	}
+
 	g, ctx := errgroup.WithContext(op.ctx)
 	size := 1
 	width := backgroundWidth
@@ -163,7 +167,10 @@ func (op *Operation) SignAll() ([][]byte, error) {
 
 	var parts []*signJob
 	for several := range slices.Chunk(op.req.batch, size) {
-		part := &signJob{key: op.key, intent: op.opened.Index, batchPart: several, maxAttempts: op.req.MaxAttempts, checked: op.job.checked}
+		part := &signJob{
+			key: op.key, intent: op.opened.Index, batchPart: several, maxAttempts: op.req.MaxAttempts,
+			evidence: op.job.evidence, checked: op.job.checked,
+		}
 		if op.job.contents != nil {
 			part.contents = op.job.contents[len(parts)*size:]
 		}

@@ -16,6 +16,7 @@ import (
 
 	"chancery/admin/terms"
 	"chancery/audit"
+	"chancery/audit/cosign"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/record"
@@ -39,7 +40,8 @@ type door struct {
 	keys    *keyring
 	cluster *cluster
 
-	ceilings *ceilings
+	ceilings  *ceilings
+	witnesses atomic.Pointer[Witnesses] // nil until [Store.UseWitnesses]
 
 	maxBegun     int                   // Config.Queue
 	ceremonyOnly func(key string) bool // Config.CeremonyOnly; may be nil
@@ -120,6 +122,10 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 	warrant, err := dr.checkWarrants(ctx, k, req, verdict)
 	if err != nil {
 		return nil, k.countRefusal(req.Op, err)
+	}
+	witnesses, err := dr.witnessesFor(k, req.Op, verdict)
+	if err != nil {
+		return nil, err
 	}
 
 	if req.MaxAttempts == 0 {
@@ -222,7 +228,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 	}
 
 	return &Operation{
-		ctx: ctx, key: k, req: req, opened: opened, queued: true,
+		ctx: ctx, key: k, req: req, opened: opened, witnesses: witnesses, queued: true,
 		job: signJob{
 			key: k, intent: opened.Index, message: req.Message, digest: digest, onlyOn: onlyOn, maxAttempts: req.MaxAttempts,
 			contents: dr.ceilings.contentsToSend(req), warrant: warrant, checked: checked,
@@ -313,6 +319,8 @@ type Operation struct {
 	req    SignRequest
 	opened audit.Opened
 
+	witnesses *cosign.Quorum // that must see the intent first; nil: none
+
 	mu              sync.Mutex
 	job             signJob
 	signed          bool     // a verified signature exists, so Commit is allowed
@@ -359,7 +367,7 @@ func (op *Operation) Sign(rand io.Reader, digest []byte, opts crypto.SignerOpts)
 // SignMessage signs the intent's message on whatever member is up, verifies the
 // signature with the pinned key, and returns it: ECDSA as ASN.1 DER, RSA as
 // PKCS #1 v1.5. The rand is not used. The signature must not leave the process
-// before Commit has returned nil.
+// before Commit has returned nil. If the key has witnesses, it first waits for them.
 //
 // Errors: ErrOtherMessage, ErrUsed, ErrRefused (by the worker), ErrUnavailable.
 func (op *Operation) SignMessage(_ io.Reader, message []byte, opts crypto.SignerOpts) ([]byte, error) {
@@ -382,6 +390,9 @@ func (op *Operation) SignMessage(_ io.Reader, message []byte, opts crypto.Signer
 	op.used = true
 	defer op.leaveQueue()
 
+	if err := op.awaitWitnesses(); err != nil {
+		return nil, err
+	}
 	if err := op.signAndCheckNonces(&op.job); err != nil {
 		return nil, err
 	}

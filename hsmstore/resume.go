@@ -96,6 +96,11 @@ func (dr *door) checkResumed(ctx context.Context, k *Key, req SignRequest, o aud
 	if err != nil {
 		return nil, err
 	}
+
+	// Intents are resumed before the server submits checkpoints, and this one may be too old for the signer by now.
+	if verdict.Witnesses != nil {
+		return nil, unwitnessedError{k.name, errNotServing}
+	}
 	if len(verdict.Warrants) == 0 {
 		return nil, nil
 	}

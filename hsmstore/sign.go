@@ -25,6 +25,7 @@ type signJob struct {
 	batchPart   [][]byte  // instead of message and digest: a part of a batch, sent as one request
 	contents    [][]byte  // that travel with the messages, in their order; see [keyuse.Enclose]
 	warrant     []byte    // that travels with message; nil: none
+	evidence    []byte    // that the key's witnesses have seen the intent; nil: it has none
 	checked     time.Time // when it passed the server's check of the ceilings; zero unless a signer checks it again
 	onlyOn      *member   // the member that must sign; nil: any that holds the key
 	maxAttempts uint8
@@ -58,6 +59,13 @@ func (job *signJob) messages() [][]byte {
 }
 
 func (job *signJob) frame(id uint64) []byte {
+	if job.evidence != nil {
+		return protocol.SignWitnessedFrame(id, job.evidence, job.requestFrame(id))
+	}
+	return job.requestFrame(id)
+}
+
+func (job *signJob) requestFrame(id uint64) []byte {
 	enclosed := keyuse.Enclose(job.messages(), job.contents)
 	if job.batchPart != nil {
 		return protocol.SignSeveralFrame(id, job.key.id, job.intent, enclosed)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/audit/cosign"
 	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/pincheck"
@@ -275,6 +276,8 @@ func (s *Store) KeyInAnyState(name string) (*Key, error) {
 
 // Keys lists all keys by name, including those that are not usable yet.
 func (s *Store) Keys() []KeyInfo {
+	ceilings, _ := s.door.ceilings.enforced() // the check of a message reports the error
+
 	out := []KeyInfo{}
 	for _, k := range s.keys.all() {
 		info := KeyInfo{KeyRecord: k.record(), Uses: k.uses.Load()}
@@ -288,6 +291,8 @@ func (s *Store) Keys() []KeyInfo {
 			}
 		}
 
+		info.Witnesses = ceilings.Witnesses(k.name)
+		info.Unwitnessed = s.door.whyUnwitnessed(info.Witnesses)
 		out = append(out, info)
 	}
 
@@ -306,6 +311,9 @@ func (s *Store) PurposeOf(spki [32]byte) audit.Purpose {
 type KeyInfo struct {
 	KeyRecord
 	Ready []string // members where it can sign at this moment
+
+	Witnesses   *cosign.Quorum // that must have seen what it signs; nil: none
+	Unwitnessed error          // why they would not cosign now
 
 	Uses    uint64    // signatures by this node since its start, probes included
 	LastUse time.Time // of these; zero: there was none

@@ -20,6 +20,7 @@ type Allowance struct {
 	SSH          *SSH          `json:"ssh,omitzero"`
 	OCSP         *OCSP         `json:"ocsp,omitzero"`
 	Timestamps   *Timestamps   `json:"timestamps,omitzero"`
+	Witnessed    *Witnessed    `json:"witnessed,omitzero"`
 	Use          Use           `json:"use,omitzero"`
 
 	// Approval means that each message needs a warrant.
@@ -161,14 +162,16 @@ func (l Limits) Rate() uint64 { return cmp.Or(l.PerHour, UsualRate) }
 // checkShape refuses an allowance that is of no kind or of several, or that has members which its kind would ignore.
 func (a *Allowance) checkShape() error {
 	kinds := 0
-	for _, has := range []bool{a.CA != nil, a.Certificates != nil, a.SSH != nil, a.OCSP != nil, a.Timestamps != nil, a.Use != ""} {
+	for _, has := range []bool{
+		a.CA != nil, a.Certificates != nil, a.SSH != nil, a.OCSP != nil, a.Timestamps != nil, a.Witnessed != nil, a.Use != "",
+	} {
 		if has {
 			kinds++
 		}
 	}
 
 	knownUse := a.Use == "" || a.Use == Signatures || a.Use == Encryption
-	ofKeys := a.Certificates == nil
+	ofKeys := a.Certificates == nil && a.Witnessed == nil
 	rateInRange := a.PerHour >= LeastRate && a.PerHour <= MostRate
 	canBeApproved := a.Certificates != nil || a.Use == Signatures
 	saysWhoApproves := a.Approvers != nil || a.Checked
@@ -177,7 +180,9 @@ func (a *Allowance) checkShape() error {
 		return errors.New("an allowance must be for exactly one known kind of message")
 	case ofKeys && (len(a.Keys) == 0 || !rateInRange):
 		return errors.New("an allowance needs keys and a rate")
-	case !ofKeys && (len(a.Keys) > 0 || a.PerHour > 0):
+	case a.Witnessed != nil && a.PerHour > 0:
+		return errors.New("witnesses have no rate")
+	case a.Certificates != nil && (len(a.Keys) > 0 || a.PerHour > 0):
 		return errors.New("an allowance for certificates has the keys and the rates of its issuers")
 	case a.Approval && !canBeApproved, saysWhoApproves && !a.Approval:
 		return errors.New("an allowance has an approval that cannot be given")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"chancery/audit/cosign"
 	"chancery/internal/period"
 )
 
@@ -14,7 +15,7 @@ type Form int
 // The forms. No allowance is for the zero value.
 const (
 	// Fixed messages need no allowance, because their purpose leaves the server nothing to choose that an allowance could bound:
-	// checkpoints, probes, key proofs, secrets, a key's own CSR, and the messages of SCEP.
+	// checkpoints, probes, key proofs, secrets, and the messages of SCEP.
 	Fixed Form = iota + 1
 	OfCertificate
 	OfCRL
@@ -23,6 +24,8 @@ const (
 	OfTimestamp
 	OfSignature
 	OfEncryption
+	// OfRequest is a key's own CSR. It needs no allowance, but the witnesses of its key must have seen it.
+	OfRequest
 )
 
 // Request is what a key is asked to sign. The caller has checked that each message has the form, and suits the key's purpose.
@@ -69,6 +72,9 @@ type Verdict struct {
 	PerHour uint64
 
 	Warrants []NeededWarrant
+
+	// Witnesses must have seen the intent. It is nil if the key has none.
+	Witnesses *cosign.Quorum
 }
 
 // NeededWarrant is a message that only a warrant can allow.
@@ -98,7 +104,11 @@ func (s *Set) Check(q Request, clock Clock) (Verdict, error) {
 		return Verdict{}, nil
 	}
 
-	var v Verdict
+	v := Verdict{Witnesses: s.Witnesses(q.Key)}
+	if q.Form == OfRequest {
+		return v, nil
+	}
+
 	rules := s.byKey[q.Key]
 	for i := range q.Messages {
 		fitting, cause, err := checkMessage(rules, q, i, clock)

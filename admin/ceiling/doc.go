@@ -11,7 +11,8 @@
 // refusals, and each refusal of the signer is an alarm.
 //
 // Some messages need a warrant besides, which package terms checks. approved.go compares a certificate with the one that officers have
-// approved, and ownkey.go has the certificates that the server gets for its own keys without a vote.
+// approved, and ownkey.go has the certificates that the server gets for its own keys without a vote. witnessed.go has the
+// keys that sign only what witnesses have seen.
 //
 // Begin with allowance.go, and then read [Set.Check].
 package ceiling

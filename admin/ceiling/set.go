@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"chancery/audit/cosign"
 )
 
 // Set is ceilings that are ready for checks. It never changes. The nil Set is that of an installation without ceilings.
 type Set struct {
-	entries Entries
-	byKey   map[string][]*rule
+	entries   Entries
+	byKey     map[string][]*rule
+	witnesses map[string]*cosign.Quorum // by the names of keys, without their versions
 }
 
 // Nothing allows no message that needs an allowance. It holds at a signer that has not been given any ceilings.
@@ -23,6 +26,7 @@ type rule struct {
 	certificates *certificateRule
 	principals   *principalRules
 	issuerNames  *certificateRule // of [CA.Names]
+	witnesses    *cosign.Quorum
 }
 
 // NewSet refuses entries that this version does not wholly understand. It returns nil if there are none.
@@ -40,8 +44,13 @@ func NewSet(entries Entries) (*Set, error) {
 		all = append(all, rules...)
 	}
 
-	s := &Set{entries: entries, byKey: map[string][]*rule{}}
+	s := &Set{entries: entries, byKey: map[string][]*rule{}, witnesses: map[string]*cosign.Quorum{}}
 	for _, r := range all {
+		if r.witnesses != nil {
+			s.witnesses[r.Keys[0]] = r.witnesses
+			continue
+		}
+
 		applying := []*rule{r}
 		if r.CA != nil {
 			applying = append(applying, certificatesOf(r.CA, all)...)
@@ -71,6 +80,9 @@ func readEntry(name string, e Entry) (rules []*rule, err error) {
 	if e.Version > maxVersion {
 		return nil, fmt.Errorf("its version is above %d", maxVersion)
 	}
+	if err := checkWitnessedEntry(name, e.Allowances); err != nil {
+		return nil, err
+	}
 
 	for _, a := range e.Allowances {
 		if err := a.checkShape(); err != nil {
@@ -87,6 +99,9 @@ func readEntry(name string, e Entry) (rules []*rule, err error) {
 		}
 		if a.SSH != nil {
 			r.principals, err = readPrincipalRules(a.SSH.Principals)
+		}
+		if a.Witnessed != nil {
+			r.witnesses, err = a.Witnessed.read(a.Keys[0])
 		}
 		if err != nil {
 			return nil, err

@@ -30,7 +30,7 @@ func (e Entries) Words() (all []Words) {
 			w.Allowances = append(w.Allowances, plaintext.Visible(a.words()))
 		}
 		if w.Allowances == nil {
-			w.Allowances = []string{"nothing"}
+			w.Allowances = []string{plaintext.Visible(wordsOfEmpty(name))}
 		}
 		all = append(all, w)
 	}
@@ -86,6 +86,10 @@ func (a *Allowance) words() string {
 		c.add("%s signs OCSP responses for up to %s", keys, a.OCSP.Validity)
 	case a.Timestamps != nil:
 		c.add("%s signs timestamps within %s of the time", keys, a.Timestamps.Distance)
+	case a.Witnessed != nil:
+		c.add("%s signs only what is in the audit log and cosigned by %d of these witnesses: %s", keys, a.Witnessed.Quorum,
+			list(a.Witnessed.Witnesses))
+		c.add("while too few of them answer, it signs nothing")
 	case a.Use == Signatures:
 		c.add("%s signs files or digests", keys)
 	case a.Use == Encryption:

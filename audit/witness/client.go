@@ -13,7 +13,12 @@ import (
 
 	"golang.org/x/mod/sumdb/note"
 	"golang.org/x/mod/sumdb/tlog"
+
+	"chancery/audit/cosign"
 )
+
+// Key verifies the cosignatures of one witness.
+type Key = cosign.Key
 
 // Witness is one of the settings.
 type Witness struct {

@@ -4,9 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"golang.org/x/mod/sumdb/note"
-
 	"chancery/audit"
+	"chancery/audit/cosign"
 )
 
 // Storage has one cosigned note for each witness. Nothing in it is believed without the cosignatures.
@@ -74,12 +73,7 @@ func (n Notes) Best(ctx context.Context, entries uint64) (best Cosigned, err err
 }
 
 func open(signed string, keys []*Key) (c Cosigned, opens bool) {
-	verifiers := make([]note.Verifier, len(keys))
-	for i, k := range keys {
-		verifiers[i] = k
-	}
-
-	opened, err := note.Open([]byte(signed), note.VerifierList(verifiers...))
+	opened, err := cosign.Open(signed, keys)
 	if err != nil {
 		return Cosigned{}, false
 	}

@@ -3,7 +3,8 @@
 // cannot get a rewritten history cosigned.
 //
 // A witness is believed in nothing but its signature. It can refuse or stay away, which [Submitter.States] shows, but it stops nothing:
-// the answers that raise an alarm are not signed, so anybody on the way could forge them.
+// the answers that raise an alarm are not signed, so anybody on the way could forge them. The exception is a key for which officers
+// have demanded witnesses, and whose signatures a [Waiter] holds back.
 //
 // # What changes of the ledger mean to a witness
 //
@@ -14,5 +15,5 @@
 //
 // # Where to begin
 //
-// key.go has the cosignatures, client.go the protocol, submitter.go the loop, and cosigned.go what proofs and exports carry.
+// Package cosign has the cosignatures, client.go the protocol, submitter.go the loop, and cosigned.go what proofs and exports carry.
 package witness

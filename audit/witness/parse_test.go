@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/audit/cosign"
 	"chancery/test/fake/fakewitness"
 	"chancery/test/kit/expect"
 )
@@ -24,14 +25,14 @@ func TestSlipsInAKeyAreNamed(t *testing.T) {
 		strings.Replace(key, "one", "two", 1): "does not follow",
 		"ca.example+00000000+AQAA":            "a log's key",
 	} {
-		_, err := ParseKey(text)
+		_, err := cosign.ParseKey(text)
 		expect.Error(t, "ParseKey("+text+")", err, reason)
 	}
 }
 
 func TestOnlyACosignatureOfThisCheckpointIsTaken(t *testing.T) {
 	one, stranger := fakewitness.New("one.example"), fakewitness.New("stranger.example")
-	key, err := ParseKey(one.Key())
+	key, err := cosign.ParseKey(one.Key())
 	expect.ErrorIs(t, "ParseKey", err, nil)
 	w := Witness{Key: key}
 
@@ -58,7 +59,7 @@ func FuzzKeyAndAnswer(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, keyText string, status int, answer string) {
-		key, err := ParseKey(keyText)
+		key, err := cosign.ParseKey(keyText)
 		if err != nil {
 			return
 		}

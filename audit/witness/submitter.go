@@ -75,8 +75,9 @@ type Submitter struct {
 	log    *slog.Logger
 	peers  []*peer
 
-	mu    sync.Mutex // for round, and the state of the peers
-	round *round
+	mu       sync.Mutex // for the next two, and the state of the peers
+	round    *round
+	answered chan struct{} // is closed and replaced when an attempt has ended
 }
 
 // peer is a witness with what is known of it.
@@ -100,7 +101,7 @@ type round struct {
 
 // NewSubmitter returns a submitter that is not running yet. The client should have [Timeout].
 func NewSubmitter(ledger Ledger, witnesses []Witness, client *http.Client, log *slog.Logger) *Submitter {
-	s := &Submitter{ledger: ledger, client: client, log: log}
+	s := &Submitter{ledger: ledger, client: client, log: log, answered: make(chan struct{})}
 	for _, w := range witnesses {
 		s.peers = append(s.peers, &peer{Witness: w, wake: make(chan struct{}, 1), state: State{Name: w.Key.Name()}})
 	}
@@ -127,6 +128,28 @@ func (s *Submitter) States() []State {
 		states[i] = p.state
 	}
 	return states
+}
+
+var errNotInSettings = errors.New("it is not in ledger.witnesses of this node")
+
+// failureOf returns why a witness does not cosign, or nil.
+func (s *Submitter) failureOf(key *Key) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for _, p := range s.peers {
+		if p.Key.Equal(key) {
+			return p.state.Failure
+		}
+	}
+	return errNotInSettings
+}
+
+// nextAnswer returns a channel that is closed when any witness next cosigns or fails.
+func (s *Submitter) nextAnswer() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.answered
 }
 
 // Run submits checkpoints until ctx is done.
@@ -273,6 +296,8 @@ func (s *Submitter) record(p *peer, result error) {
 	}
 
 	p.state.Failure = result
+	close(s.answered)
+	s.answered = make(chan struct{})
 
 	// The witness's size is not signed, so a later one must not make an alarm look like the result of a recovery.
 	unexplained := p.state.Contradiction != nil && p.state.Contradiction.Recovery == 0

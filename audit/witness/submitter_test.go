@@ -19,6 +19,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
+	"chancery/audit/cosign"
 	"chancery/audit/witness"
 	"chancery/test/fake/fakewitness"
 	"chancery/test/kit/expect"
@@ -156,7 +157,7 @@ func inScene(t *testing.T, test func(*testing.T, *scene)) {
 		var witnesses []witness.Witness
 		for _, w := range []*fakewitness.Witness{s.one, s.two} {
 			w.Trust(s.log.verifier)
-			key := must(witness.ParseKey(w.Key()))
+			key := must(cosign.ParseKey(w.Key()))
 			s.hosts.Store(key.Name(), w)
 			witnesses = append(witnesses, witness.Witness{Key: key, URL: &url.URL{Scheme: "https", Host: key.Name()}})
 		}

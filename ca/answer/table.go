@@ -22,6 +22,8 @@ var table = []struct {
 	{audit.ErrBusy, Busy, "too many requests are waiting for the ledger; nothing was changed; try again"},
 	{hsmstore.ErrBusy, Busy, "too many requests are waiting for the HSMs; nothing was changed; try again"},
 	{hsmstore.ErrRate, Unavailable, "the key has been used as often as its ceiling allows in this hour; try again in the next one"},
+	{hsmstore.ErrUnwitnessed, Unavailable,
+		"the key signs only what its witnesses have seen, and too few of them answer; chancery status tells an operator which"},
 	{ca.ErrInProgress, Busy, "a request with the same Idempotency-Key is in progress; repeat it to get its certificate"},
 
 	// These two also wrap the error of a context when the other side has not answered in time.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -172,6 +173,27 @@ func ParseSignWarranted(payload []byte) (warrant, request []byte) {
 		return nil, nil
 	}
 	return items[0], items[1]
+}
+
+// OpSignWitnessed is an OpSign, OpSignSeveral or OpSignWarranted for a key that has witnesses. Its payload has three items: the JSON of a
+// witnessed.Evidence, that operation, and its payload.
+const OpSignWitnessed byte = 93
+
+// SignWitnessedFrame adds the evidence to the frame of a signing request.
+func SignWitnessedFrame(id uint64, evidence, frame []byte) []byte {
+	op := frame[frameHeader-1 : frameHeader]
+	payload := JoinItems([][]byte{evidence, op, frame[frameHeader:]})
+	return FinishFrame(append(NewFrame(id, OpSignWitnessed, len(payload)), payload...))
+}
+
+// ParseSignWitnessed splits a [SignWitnessedFrame]. For anything else, the request is an empty [OpSign].
+func ParseSignWitnessed(f Frame) (evidence []byte, request Frame) {
+	items := SplitItems(f.Payload)
+	isWhole := len(items) == 3 && len(items[1]) == 1
+	if !isWhole || !slices.Contains([]byte{OpSign, OpSignSeveral, OpSignWarranted}, items[1][0]) {
+		return nil, Frame{ID: f.ID, Op: OpSign}
+	}
+	return items[0], Frame{ID: f.ID, Op: items[1][0], Payload: items[2]}
 }
 
 // JoinItems encodes the messages or signatures of an [OpSignSeveral].

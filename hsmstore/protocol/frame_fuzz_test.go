@@ -30,3 +30,16 @@ func FuzzReadFrame(f *testing.F) {
 		}
 	})
 }
+
+func FuzzParseSignWitnessed(f *testing.F) {
+	f.Add(protocol.JoinItems([][]byte{[]byte("{}"), {protocol.OpSignSeveral}, []byte("a request")}))
+	f.Add(protocol.JoinItems([][]byte{[]byte("{}"), {protocol.OpRetire}, nil}))
+
+	f.Fuzz(func(t *testing.T, payload []byte) {
+		_, request := protocol.ParseSignWitnessed(protocol.Frame{ID: 7, Op: protocol.OpSignWitnessed, Payload: payload})
+		signs := request.Op == protocol.OpSign || request.Op == protocol.OpSignSeveral || request.Op == protocol.OpSignWarranted
+		if !signs || request.ID != 7 {
+			t.Errorf("the request has operation %d and ID %d, want one that signs and 7", request.Op, request.ID)
+		}
+	})
+}

@@ -119,8 +119,9 @@ type Storage interface {
 
 // Manifest writes a manifest's hash into the ledger and returns the manifest with its proof.
 func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupManifest, err error) {
-	err = s.Publisher.FreshCRLs(ctx)               // so that the CRLs list every revocation so far
-	staleCRLs := errors.Is(err, hsmstore.ErrNoKey) // an issuer's key is disabled
+	// The CRLs should list every revocation so far. But an issuer whose key is disabled, or lacks its witnesses, must not stop a backup.
+	err = s.Publisher.FreshCRLs(ctx)
+	staleCRLs := errors.Is(err, hsmstore.ErrNoKey) || errors.Is(err, hsmstore.ErrUnwitnessed)
 	if err != nil && !staleCRLs {
 		return out, fmt.Errorf("renewing CRLs for the manifest: %w", err)
 	}

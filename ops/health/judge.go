@@ -105,6 +105,8 @@ func (j *judge) keyObstacle(name string) *checkup.Obstacle {
 			Why:  checkup.Say("the key %s has not been verified on every HSM", name),
 			Cure: checkup.Say("Unless a repeated request creates it under this name, have it removed: %s", "chancery key destroy "+name),
 		}
+	case len(k.Ready) > 0 && k.Unwitnessed != nil:
+		return unwitnessed(k)
 	case len(k.Ready) > 0:
 		return nil
 	}

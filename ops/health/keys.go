@@ -53,6 +53,11 @@ func (j *judge) keys() {
 			continue
 		}
 
+		if len(k.Ready) > 0 && k.State == hsmstore.KeyUsable && k.Unwitnessed != nil {
+			j.add(lacksWitnesses(&k))
+			continue
+		}
+
 		o := j.keyObstacle(k.Name)
 		if o == nil || o.Offline {
 			if !spent[k.Name] {

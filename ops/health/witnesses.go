@@ -6,12 +6,16 @@ import (
 	"chancery/audit"
 	"chancery/audit/witness"
 	"chancery/feature/checkup"
+	"chancery/hsmstore"
 	"chancery/internal/event"
 )
 
-const witnessesPage = "docs/security/witnesses.md"
+const (
+	witnessesPage     = "docs/security/witnesses.md"
+	witnessedKeysPage = "docs/security/witnessed-keys.md"
+)
 
-// What is wrong with a witness. The CA works without it.
+// What is wrong with a witness. The CA works without it, apart from the keys that demand it.
 var (
 	WitnessAway = &checkup.Kind{
 		Name: "witness", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "witness {subject} at {node}",
@@ -20,6 +24,26 @@ var (
 		Name: "witness-contradicts", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "witness {subject}",
 	}
 )
+
+// KeyUnwitnessed is a key that signs only what witnesses have seen, while too few of them cosign.
+var KeyUnwitnessed = &checkup.Kind{
+	Name: "key-unwitnessed", Job: checkup.Keys, Event: event.ServerProblem, NoticeSubject: "key {subject} at {node}",
+}
+
+func lacksWitnesses(k *hsmstore.KeyInfo) checkup.Finding {
+	o := unwitnessed(k)
+	return checkup.Finding{
+		Kind: KeyUnwitnessed, Severity: checkup.Broken, Subject: k.Name, Cure: o.Cure, Public: checkup.SomeKey,
+		Text: checkup.Say("Requests that need %s are refused: %s", k.Name, o.Why),
+	}
+}
+
+func unwitnessed(k *hsmstore.KeyInfo) *checkup.Obstacle {
+	return &checkup.Obstacle{
+		Why:  checkup.Say("the key %s signs only what its witnesses have seen, and too few of them answer (%s)", k.Name, k.Unwitnessed),
+		Cure: checkup.Say("Bring its witnesses back, or have the officers change the policy server/witnessed; see %s", witnessedKeysPage),
+	}
+}
 
 func (j *judge) witnesses() {
 	for _, w := range j.Witnesses {

@@ -205,7 +205,7 @@ func (a Issuers) revokeIssuer(ctx context.Context, g *admin.Grant, p admin.Revok
 	return map[string]string{"revoked": p.Name}, a.Revoker.RevokeIssuer(ctx, g, p.Name, p.Cause)
 }
 
-// requireActive returns an error if an issuer's key is on an offline member which nobody has activated.
+// requireActive returns an error if an issuer's key is on an offline member which nobody has activated, or its witnesses are away.
 func (a Issuers) requireActive(ctx context.Context, issuer string) error {
 	issuers, err := a.Authority.Registry.Issuers(ctx)
 	if err != nil {
@@ -222,6 +222,9 @@ func (a Issuers) requireActive(ctx context.Context, issuer string) error {
 			return err
 		}
 		if _, err := k.Offline(); err != nil {
+			return fmt.Errorf("issuer %s cannot sign: %w", issuer, err)
+		}
+		if err := k.ReadyForWitnesses(); err != nil {
 			return fmt.Errorf("issuer %s cannot sign: %w", issuer, err)
 		}
 	}

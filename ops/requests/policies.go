@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
+	"chancery/audit/cosign"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
@@ -28,9 +29,10 @@ type Policies struct {
 	On       feature.Set
 	Withheld map[string]error // see [feature.List.WithheldProfiles]
 
-	// These two are for the limits of names. HasCeilings may be nil, which stands for false.
+	// These are for the limits of names, and for the witnesses of keys. HasCeilings may be nil, which stands for false.
 	HasCeilings func(ctx context.Context) bool
-	OwnNames    []san.Name // of the server's HTTPS certificate
+	OwnNames    []san.Name    // of the server's HTTPS certificate
+	Witnesses   []*cosign.Key // in the settings
 
 	HasIssuer func(name string) bool
 	Route     func(p *certprofile.Profile, issuer string) (ca.Route, error)

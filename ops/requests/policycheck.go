@@ -41,6 +41,9 @@ func (a Policies) Check(ctx context.Context, p policy.Parameters) error {
 	if err := a.checkNameLimits(ctx, r); err != nil {
 		return fmt.Errorf("%s %s: %w", ca.ServerPolicy, ca.NamesDocument, err)
 	}
+	if err := a.checkWitnessed(ctx, r); err != nil {
+		return fmt.Errorf("%s %s: %w", ca.ServerPolicy, ca.WitnessedDocument, err)
+	}
 
 	for _, f := range a.Features {
 		if f.Policies.Check == nil {

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/mod/sumdb/note"
 
-	"chancery/audit/witness"
+	"chancery/audit/cosign"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/litewitness"
@@ -54,7 +54,7 @@ func TestLitewitness(test *testing.T) {
 		checkpoint := filepath.Join(export, "checkpoint")
 		key, cosigned, _ := strings.Cut(program.Must(t, nil, program.Torchwood(t), "cosign", "pq.example", checkpoint), "\n")
 
-		inTheServer, err := witness.ParseKey(key)
+		inTheServer, err := cosign.ParseKey(key)
 		if err != nil {
 			t.Fatal(err)
 		}

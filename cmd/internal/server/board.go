@@ -109,7 +109,7 @@ func (s *servingCA) policyActs() requests.Policies {
 		Book: s.policies, Kinds: policyKinds(), Features: s.allFeatures(), On: s.on, Withheld: features.All().WithheldProfiles(s.on),
 		HasIssuer: s.authority.Registry.HasIssuer, Route: s.authority.Registry.Route, Try: s.authority.TryProfile,
 		Keys: s.hsm.Keys, Write: s.ledger.Write, Requests: s.db.People().Proposals,
-		HasCeilings: s.hsm.HasCeilings, OwnNames: s.ownNames(),
+		HasCeilings: s.hsm.HasCeilings, OwnNames: s.ownNames(), Witnesses: s.cosigned.notes.Keys,
 	}
 }
 

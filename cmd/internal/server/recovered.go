@@ -101,7 +101,22 @@ func FinishRecovery(ctx context.Context, cfg *config.Config, o Options, lists Ke
 			return imported, err
 		}
 	}
+
+	opened.publishForWitnessedKeys(ctx)
 	return imported, opened.checkpoint.Sign(ctx)
+}
+
+// publishForWitnessedKeys signs the CRLs that are due, if the key of a CA has witnesses. These may refuse the recovered log for days,
+// and the server could not publish the imported revocations meanwhile.
+func (s *openCA) publishForWitnessedKeys(ctx context.Context) {
+	isWitnessedCA := func(k hsmstore.KeyInfo) bool { return k.Purpose == audit.PurposeIssuer && k.Witnesses != nil }
+	if !slices.ContainsFunc(s.hsm.Keys(), isWitnessedCA) {
+		return
+	}
+
+	if err := s.crls.FreshCRLs(ctx); err != nil {
+		s.log.Warn("some CRLs are left to the server, which needs the witnesses of their keys", "err", err)
+	}
 }
 
 // importLists lets servers start once all lists are imported. One that fails does not keep the others out.

@@ -222,6 +222,8 @@ func (s *storage) awaitLedger(ctx context.Context) error {
 // run starts the background work and the listeners. On shutdown the edge drains first, and the loops behind it end when it has, so
 // that a request in flight still finds everything that it needs.
 func (s *servingCA) run(ctx context.Context, console feature.Loop, ready func()) error {
+	s.hsm.UseWitnesses(s.witnessWaiter())
+
 	back, stopBack := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopBack()
 	g, back := errgroup.WithContext(back)

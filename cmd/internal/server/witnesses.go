@@ -33,6 +33,14 @@ func (s *openCA) buildWitnesses() error {
 	return nil
 }
 
+// witnessWaiter returns what the keys with witnesses wait for.
+func (s *openCA) witnessWaiter() witness.Waiter {
+	prove := func(ctx context.Context, index, size uint64) (tlog.RecordProof, error) {
+		return audit.Proof(ctx, s.db, index, size)
+	}
+	return witness.Waiter{Submitter: s.witnesses, Storage: s.db.Witnesses(), Prove: prove}
+}
+
 // witnessedLedger implements [witness.Ledger].
 type witnessedLedger struct {
 	*audit.Ledger

@@ -17,6 +17,7 @@ var forms = map[Kind]ceiling.Form{
 	KindOCSP:        ceiling.OfOCSP,
 	KindSSH:         ceiling.OfSSH,
 	KindTimestamp:   ceiling.OfTimestamp,
+	KindRequest:     ceiling.OfRequest,
 
 	KindAttributes: ceiling.OfSignature,
 	KindText:       ceiling.OfSignature,
@@ -30,7 +31,6 @@ var forms = map[Kind]ceiling.Form{
 	KindProbe:      ceiling.Fixed,
 	KindProof:      ceiling.Fixed,
 	KindSecret:     ceiling.Fixed,
-	KindRequest:    ceiling.Fixed,
 	KindEnvelope:   ceiling.Fixed,
 }
 

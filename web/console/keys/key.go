@@ -5,6 +5,7 @@ import (
 	"encoding/pem"
 	"net/http"
 	"slices"
+	"strings"
 
 	"chancery/admin/rbac"
 	"chancery/audit"
@@ -175,6 +176,8 @@ type overviewData struct {
 	Derives     bool // the algorithm is not the one that encrypts
 	Version     int  // 0: the kind of key has none
 	Rotation    string
+	Witnesses   kit.Untrusted // that must have seen what it signs; "": none
+	Quorum      int           // of these
 	Created     kit.Timestamp
 	SPKI        string // of the current version, if it has a public key
 	AWSID       string
@@ -203,6 +206,10 @@ func (pg *Pages) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 		Description: kit.Verbatim(k.Versions[0].Info.Description), More: urls.Ledger.Find(urls.LedgerFilter{Key: k.Name}),
 	}
 	d.Derives = k.Is(audit.PurposeSealing)
+	if w := current.Info.Witnesses; w != nil {
+		d.Witnesses = kit.Untrusted(strings.Join(w.Names(), ", "))
+		d.Quorum = w.Need
+	}
 	if k.MayRotate(pg.Life.Purposes) == nil {
 		d.Version = k.Current
 		d.Rotation = scheduleText(v, k)

@@ -281,5 +281,13 @@ func keyOf(k hsmstore.KeyInfo) api.Key {
 		Description: k.Description,
 		Uses:        k.Uses,
 		LastUse:     k.LastUse,
+		Witnesses:   witnessesOf(k),
 	}
+}
+
+func witnessesOf(k hsmstore.KeyInfo) api.KeyWitnesses {
+	if k.Witnesses == nil {
+		return api.KeyWitnesses{}
+	}
+	return api.KeyWitnesses{Keys: k.Witnesses.Names(), Quorum: k.Witnesses.Need}
 }

@@ -294,6 +294,9 @@ func printIdentity(w io.Writer, t target, k api.Key) {
 		line("encrypts with", "AES-256-GCM, under keys that the HSM derives from this one")
 	}
 	line("state", state)
+	if w := k.Witnesses; w.Quorum > 0 {
+		line("witnesses", fmt.Sprintf("it signs only what %d of these have seen: %s", w.Quorum, strings.Join(w.Keys, ", ")))
+	}
 }
 
 func keyDestroyCommand() *cobra.Command {

@@ -7,6 +7,7 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/worker/internal/keyops"
 )
 
@@ -22,6 +23,9 @@ func (c *ceremony) export(q protocol.Export) (out protocol.Exported, err error) 
 
 	if c.setup.Guarded() {
 		q.CAKeys = c.setup.Guard.ExportCAKeys
+		if err := c.checkNoWitnesses(q.Key.Name); err != nil {
+			return out, err
+		}
 	}
 	modulus, err := q.Check()
 	if err != nil {
@@ -59,6 +63,21 @@ func (c *ceremony) export(q protocol.Export) (out protocol.Exported, err error) 
 	}
 
 	return protocol.Exported{Blob: blob, Hash: hash.Name}, nil
+}
+
+// checkNoWitnesses keeps a key that has witnesses from leaving, since its copy would sign unseen.
+func (c *ceremony) checkNoWitnesses(key string) error {
+	ceilings := account.CeilingsOf(c.setup.Folder)
+	defer ceilings.Close()
+
+	set, _, err := ceilings.Current()
+	if err != nil {
+		return err
+	}
+	if set.Witnesses(key) != nil {
+		return fmt.Errorf("%w: key %s signs only what its witnesses have seen, so it cannot leave", quorum.ErrNotGranted, key)
+	}
+	return nil
 }
 
 // workingHash returns the first of the export's hashes with which the module was seen to wrap. A module does not list its hashes, and

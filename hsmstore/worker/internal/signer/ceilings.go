@@ -12,6 +12,7 @@ import (
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/rates"
 	"chancery/hsmstore/protocol/warrants"
+	"chancery/hsmstore/protocol/witnessed"
 )
 
 // ceilingGuard is what a guarded worker needs to enforce the ceilings.
@@ -84,9 +85,9 @@ func (w *worker) unpack(b *keyuse.Binding, enclosed [][]byte) (messages, content
 	return keyuse.Unpack(b.Purpose, enclosed)
 }
 
-// admit reports whether a request is within the ceilings and has the warrant that it needs. If so, it has counted the request and spent
-// the warrant. Otherwise it has answered the request. kind is that of its last message.
-func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind, messages, contents [][]byte) bool {
+// admit reports whether a request is within the ceilings, and has the warrant and the witnesses that it needs. If so, it has counted the
+// request and spent the warrant. Otherwise it has answered the request. kind is that of its last message.
+func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind, intent uint64, messages, contents [][]byte) bool {
 	if w.ceilings == nil {
 		return true
 	}
@@ -103,8 +104,13 @@ func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind,
 		return false
 	}
 
-	q := ceiling.Request{Key: k.name, Form: kind.Form(), Messages: messages, Contents: contents}
-	verdict, uses, err := w.checkUnder(set, ceiling.SignerClock(now), q, f.warrant)
+	q := witnessed.Request{
+		Request:  ceiling.Request{Key: k.name, Form: kind.Form(), Messages: messages, Contents: contents},
+		Ledger:   b.Ledger,
+		SPKIHash: b.SPKIHash,
+		Intent:   intent,
+	}
+	verdict, uses, err := w.checkUnder(set, ceiling.SignerClock(now), q, f)
 	if fault, isFault := errors.AsType[*protocol.Fault](err); isFault {
 		w.fail(fault)
 		return false
@@ -112,7 +118,7 @@ func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind,
 	if err != nil {
 		// It is refused either way. But a request that a change of the ceilings or the clock has overtaken is no sign of an intruder.
 		fitted := func(set *ceiling.Set, at time.Time) bool {
-			_, _, err := w.checkUnder(set, ceiling.SignerClock(at), q, f.warrant)
+			_, _, err := w.checkUnder(set, ceiling.SignerClock(at), q, f)
 			return err == nil
 		}
 		if fitted(begunUnder, now) || fitted(set, begunBy) {
@@ -128,15 +134,16 @@ func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind,
 }
 
 // checkUnder judges a request by some ceilings, and changes nothing.
-func (w *worker) checkUnder(
-	set *ceiling.Set, clock ceiling.Clock, q ceiling.Request, warrant []byte,
-) (ceiling.Verdict, []terms.Use, error) {
-	verdict, err := set.Check(q, clock)
+func (w *worker) checkUnder(set *ceiling.Set, clock ceiling.Clock, q witnessed.Request, f job) (ceiling.Verdict, []terms.Use, error) {
+	verdict, err := set.Check(q.Request, clock)
 	if err != nil {
 		return verdict, nil, err
 	}
+	if err := checkWitnessed(verdict.Witnesses, q, f.evidence, clock); err != nil {
+		return verdict, nil, err
+	}
 
-	uses, err := w.checkWarrants(set, clock, q, verdict.Warrants, warrant)
+	uses, err := w.checkWarrants(set, clock, q.Request, verdict.Warrants, f.warrant)
 	return verdict, uses, err
 }
 

@@ -220,7 +220,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		w.refuse(f.ID, err)
 		return
 	}
-	if !w.admit(f, k, &b, p.Kind, messages, contents) {
+	if !w.admit(f, k, &b, p.Kind, intent, messages, contents) {
 		return
 	}
 

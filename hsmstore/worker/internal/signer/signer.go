@@ -58,10 +58,13 @@ type worker struct {
 // job is a signing request with the time of its arrival.
 type job struct {
 	protocol.Frame
-	arrived time.Time
-	proof   *protocol.Continuation // of a checkpoint; may be nil
-	warrant []byte                 // the JSON of a terms.Warrant; may be empty
+	arrived  time.Time
+	proof    *protocol.Continuation // of a checkpoint; may be nil
+	warrant  []byte                 // the JSON of a terms.Warrant; may be empty
+	evidence []byte                 // the JSON of a witnessed.Evidence; may be empty
 }
+
+func plainJob(f protocol.Frame) job { return job{Frame: f, arrived: time.Now()} }
 
 // Main runs a signing worker. It opens the token, and then serves requests until the socket closes or something fails.
 func Main(c *child.Process) error {
@@ -129,11 +132,13 @@ func Main(c *child.Process) error {
 			w.watchClock()
 			switch f.Op {
 			case protocol.OpSign, protocol.OpSignSeveral:
-				w.jobs <- job{Frame: f, arrived: time.Now()}
+				w.jobs <- plainJob(f)
 			case protocol.OpSignCheckpoint:
 				w.jobs <- checkpointJob(f)
 			case protocol.OpSignWarranted:
 				w.jobs <- warrantedJob(f)
+			case protocol.OpSignWitnessed:
+				w.jobs <- witnessedJob(f)
 			default:
 				control <- f
 				continue

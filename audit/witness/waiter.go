@@ -1,0 +1,139 @@
+package witness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/mod/sumdb/tlog"
+
+	"chancery/audit/cosign"
+)
+
+const (
+	// patience is how long an entry waits for its witnesses: for the next checkpoint, and for an answer that takes all of [Timeout].
+	patience = Timeout + 5*time.Second
+
+	// lookEvery is how often a waiting entry looks for the cosignatures that other nodes have stored.
+	lookEvery = 250 * time.Millisecond
+)
+
+// Waiter serves the keys that sign only what witnesses have seen. It sends nothing itself, and waits for a running [Submitter].
+type Waiter struct {
+	Submitter *Submitter
+	Storage   Storage
+	// Prove returns the inclusion proof of an entry in the tree of a size.
+	Prove func(ctx context.Context, index, size uint64) (tlog.RecordProof, error)
+}
+
+// Ready returns why a quorum would not cosign now, with the names of the witnesses that are away, or nil.
+func (w Waiter) Ready(q *cosign.Quorum) error { return w.checkReachable(q, nil) }
+
+// checkReachable is [Waiter.Ready] for an entry that some witnesses have seen already.
+func (w Waiter) checkReachable(q *cosign.Quorum, seen map[*Key]bool) error {
+	var away []string
+	for _, key := range q.Keys {
+		if err := w.Submitter.failureOf(key); err != nil && !seen[key] {
+			away = append(away, fmt.Sprintf("witness %s: %v", key.Name(), err))
+		}
+	}
+
+	if len(q.Keys)-len(away) < q.Need {
+		return errors.New(strings.Join(away, "; "))
+	}
+	return nil
+}
+
+// Await returns the checkpoints that show that a quorum has seen an entry. It gives up as soon as too many witnesses have failed.
+func (w Waiter) Await(ctx context.Context, q *cosign.Quorum, e cosign.Entry) ([]cosign.Sighting, error) {
+	deadline := time.NewTimer(patience)
+	defer deadline.Stop()
+
+	found := sightings{seen: map[*Key]bool{}, tried: map[string]bool{}}
+	for {
+		// The signal is taken before looking, so that an answer in between is not missed.
+		answered := w.Submitter.nextAnswer()
+		if err := w.collect(ctx, q, e, &found); err != nil {
+			return nil, err
+		}
+		if len(found.seen) >= q.Need {
+			return found.list, nil
+		}
+		if err := w.checkReachable(q, found.seen); err != nil {
+			return nil, err
+		}
+
+		select {
+		case <-answered:
+		case <-time.After(lookEvery):
+		case <-deadline.C:
+			return nil, fmt.Errorf("no cosignature of %s came within %v", found.missing(q), patience)
+		case <-ctx.Done():
+			return nil, fmt.Errorf("waiting for %s: %w", found.missing(q), ctx.Err())
+		}
+	}
+}
+
+// sightings are what is known so far of who has seen one entry.
+type sightings struct {
+	list  []cosign.Sighting // each adds a witness
+	seen  map[*Key]bool
+	tried map[string]bool // notes
+}
+
+// collect adds the stored notes that cover an entry. A false one is passed over, and the witness's next cosignature replaces it.
+func (w Waiter) collect(ctx context.Context, q *cosign.Quorum, e cosign.Entry, found *sightings) error {
+	notes, err := w.Storage.CosignedNotes(ctx)
+	if err != nil {
+		return fmt.Errorf("reading the cosigned checkpoints: %w", err)
+	}
+
+	for _, key := range q.Keys {
+		signed := notes[key.String()]
+		if found.seen[key] || found.tried[signed] {
+			continue
+		}
+
+		checkpoint, opens := open(signed, q.Keys)
+		if !opens || checkpoint.Size <= e.Index {
+			found.tried[signed] = true
+			continue
+		}
+
+		// A checkpoint from before a recovery can be larger than the log, and then has no proof.
+		proof, err := w.Prove(ctx, e.Index, checkpoint.Size)
+		if err != nil {
+			continue
+		}
+		found.tried[signed] = true
+		found.add(q, e, cosign.Sighting{Note: signed, Proof: proof})
+	}
+	return nil
+}
+
+func (s *sightings) add(q *cosign.Quorum, e cosign.Entry, sighting cosign.Sighting) {
+	witnesses, err := q.SeenBy(sighting, e, time.Time{})
+	isNew := func(key *Key) bool { return !s.seen[key] }
+	if err != nil || !slices.ContainsFunc(witnesses, isNew) {
+		return
+	}
+
+	s.list = append(s.list, sighting)
+	for _, key := range witnesses {
+		s.seen[key] = true
+	}
+}
+
+// missing names the witnesses that have not seen the entry.
+func (s *sightings) missing(q *cosign.Quorum) string {
+	var names []string
+	for _, key := range q.Keys {
+		if !s.seen[key] {
+			names = append(names, key.Name())
+		}
+	}
+	return strings.Join(names, ", ")
+}

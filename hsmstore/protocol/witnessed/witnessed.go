@@ -1,0 +1,119 @@
+// Package witnessed checks that witnesses have seen the intent of a signature, for the keys whose ceilings demand that. The server asks
+// before it sends a request, and a guarded worker asks again.
+//
+// The worker believes nothing of the [Evidence]. From its own files it has the witnesses' keys and the ledger's ID. The ID is the hash of
+// entry 0, and entry 0 has the log's origin. A witness cosigns only one history of an origin, so the intent is in the log that auditors
+// get, or the witness refuses that log from then on.
+//
+// An intent is not spent, because failover signs the same bytes again. It names its messages, so it is of no use for others, and it
+// counts only for a short time, so that the log also shows when they were signed.
+package witnessed
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/admin/ceiling"
+	"chancery/audit/base"
+	"chancery/audit/cosign"
+)
+
+// Evidence travels with a signing request.
+type Evidence struct {
+	Genesis   []byte            `json:"genesis"` // entry 0
+	Intent    []byte            `json:"intent"`
+	Sightings []cosign.Sighting `json:"sightings"`
+}
+
+// Request is what a key is asked to sign, and under which intent.
+type Request struct {
+	ceiling.Request
+	Ledger   base.LedgerID
+	SPKIHash [32]byte
+	Intent   uint64
+}
+
+// fresh is how far the times of an intent and of its cosignatures may be from now, besides the clock's slack.
+const fresh = 10 * time.Minute
+
+// The operations of docs/reference/encodings.md under which a key with witnesses signs.
+const (
+	opCertificate = 2
+	opCRL         = 3
+	opCMS         = 5
+	opCode        = 7
+	opXML         = 54
+	opRequest     = 67
+	opDigest      = 68
+	opOpenPGP     = 69
+	opDigestBatch = 82
+	opSSHUser     = 86
+	opSSHHost     = 87
+)
+
+// opsOf keeps a signature from being announced as something that an auditor passes over, such as a key proof. A key with witnesses
+// signs no message of another form.
+var opsOf = map[ceiling.Form][]uint16{
+	ceiling.OfCertificate: {opCertificate},
+	ceiling.OfCRL:         {opCRL},
+	ceiling.OfRequest:     {opRequest},
+	ceiling.OfSSH:         {opSSHUser, opSSHHost},
+	ceiling.OfSignature:   {opCMS, opCode, opXML, opDigest, opOpenPGP, opDigestBatch},
+}
+
+// Check refuses a request unless a quorum has seen its intent.
+func Check(witnesses *cosign.Quorum, q Request, e Evidence, clock ceiling.Clock) error {
+	if err := check(witnesses, q, e, clock); err != nil {
+		return fmt.Errorf("key %s signs only what its witnesses have seen: %w", q.Key, err)
+	}
+	return nil
+}
+
+func check(witnesses *cosign.Quorum, q Request, e Evidence, clock ceiling.Clock) error {
+	if len(e.Sightings) == 0 {
+		return errors.New("the request has no cosigned checkpoint")
+	}
+
+	origin, err := originOf(q.Ledger, e.Genesis)
+	if err != nil {
+		return err
+	}
+
+	window := fresh + clock.Slack
+	entry := cosign.Entry{Origin: origin, Index: q.Intent, Leaf: e.Intent}
+	if err := witnesses.Check(e.Sightings, entry, clock.Now.Add(-window)); err != nil {
+		return err
+	}
+
+	intent, err := readLeaf(e.Intent)
+	if err != nil {
+		return err
+	}
+	if intent.time.Sub(clock.Now).Abs() > window {
+		return fmt.Errorf("the intent is not of this time, but of %s", intent.time.Format(time.RFC3339))
+	}
+	return checkAnnounces(intent, q)
+}
+
+// checkAnnounces refuses an entry that is not the intent of exactly this use.
+func checkAnnounces(intent leaf, q Request) error {
+	switch {
+	case intent.kind != kindIntent || intent.ledger != q.Ledger:
+		return errors.New("the entry is not an intent of this ledger")
+	case !slices.Equal(intent.fields[tagKey], q.SPKIHash[:]):
+		return errors.New("the intent is for another key")
+	case !slices.Contains(opsOf[q.Form], intent.op):
+		return errors.New("the intent is for another operation")
+	}
+
+	announced := intent.messageHashes()
+	for _, message := range q.Messages {
+		if !slices.Contains(announced, sha256.Sum256(message)) {
+			return errors.New("the intent is for another message")
+		}
+	}
+	return nil
+}
