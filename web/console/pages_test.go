@@ -40,7 +40,7 @@ func pagePaths(f *Fixture) []string {
 		fmt.Sprintf("/console/certificates?before=%d", f.CA.Certs[60].Done), "/console/certificates/" + good.Serial,
 		"/console/certificates/" + revoked.Serial, "/console/certificates/" + good.Serial + "/revoke",
 		"/console/ledger", "/console/ledger?before=100", "/console/ledger?index=99999", "/console/ledger/0", "/console/ledger/3",
-		"/console/ledger/10", "/console/ledger/11",
+		"/console/ledger/10", "/console/ledger/11", "/console/ledger?show=entries&before=100",
 		fmt.Sprintf("/console/ledger/%d", last), fmt.Sprintf("/console/ledger/%d", last-2), fmt.Sprintf("/console/ledger/%d", last-3),
 		fmt.Sprintf("/console/ledger/%d", last-4), "/console/live", "/console/hsm/live",
 		"/console/step-up", "/console/keys/new", "/console/approvals", "/console/approvals?tab=mine", "/console/approvals?tab=history",

@@ -104,7 +104,8 @@ type consoleParts struct {
 func (s *servingCA) consoleParts() *consoleParts {
 	entries := &ledger.Reader{
 		Head: s.ledger.Head, Entries: s.db.Leaves, Checkpoint: s.cosigned.latest, Proof: s.cosigned.proof,
-		Find: s.ledgerView().findQuickly, Keys: s.hsm.Keys,
+		Find: s.ledgerView().findQuickly, Closing: s.db.Uses().Closing, Keys: s.hsm.Keys,
+		Certificate: s.authority.Inventory.Certificate, SSHCertificate: s.db.SSHCertificates().BySerial,
 		Rosters: s.board.Rosters, Request: s.board.Show, RequestOfGrant: s.db.People().ProposalOfGrant, Enrolments: s.enrolments.List,
 	}
 	return &consoleParts{drafts: &approvals.Drafts{Board: s.board, Acts: requests.Declared(features.All()).Derive}, entries: entries}

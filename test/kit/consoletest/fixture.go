@@ -45,6 +45,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/ops/health"
+	"chancery/sshca"
 	"chancery/test/fake/fakelogins"
 	"chancery/test/fake/fakeprograms"
 	"chancery/web/bodies"
@@ -270,6 +271,18 @@ func (l *fakeLedger) entries(_ context.Context, from, to uint64, fn func(uint64,
 	return nil
 }
 
+func (l *fakeLedger) closing(_ context.Context, intent uint64) (uint64, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for index := intent + 1; index < uint64(len(l.Raw)); index++ {
+		if leaf, err := audit.DecodeLeaf(l.Raw[index]); err == nil && leaf.Closes == intent {
+			return index, nil
+		}
+	}
+	return 0, audit.ErrNotFound
+}
+
 func (l *fakeLedger) checkpoint(context.Context) (string, error) {
 	if l.Signed == 0 {
 		return "", audit.ErrNotFound
@@ -388,7 +401,10 @@ func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 		Certificates: f.CA,
 		Ledger: &ledger.Reader{
 			Keys: f.Cluster.Keys, Head: f.Ledger.Head, Entries: f.Ledger.entries, Checkpoint: f.Ledger.checkpoint,
-			Proof: f.Ledger.proof, Find: f.Ledger.find,
+			Proof: f.Ledger.proof, Find: f.Ledger.find, Closing: f.Ledger.closing, Certificate: f.CA.Certificate,
+			SSHCertificate: func(context.Context, sshca.Serial) (sshca.Certificate, error) {
+				return sshca.Certificate{}, audit.ErrNotFound
+			},
 			RequestOfGrant: func(context.Context, [32]byte) (string, error) { return "", audit.ErrNotFound },
 		},
 		Board:         f.Board,

@@ -13,8 +13,8 @@ import (
 	"chancery/admin/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
-	"chancery/internal/certfile"
 	"chancery/web/console/kit"
+	"chancery/web/console/ledger"
 )
 
 // Row is a certificate in a list.
@@ -33,11 +33,6 @@ type Row struct {
 	RevokedAt   kit.Timestamp
 	Replaceable bool          // the user can have a new one issued in its place
 	Owner       kit.Untrusted // only in search results
-}
-
-// isOfOurKey reports whether a certificate names a code-signing key by its address in the API. Its subject says more.
-func isOfOurKey(c *ca.Certificate) bool {
-	return c.Profile == "code-signing" && len(c.Names) == 1 && strings.Contains(c.Names[0].Value, "/api/v1/keys/")
 }
 
 func newRow(v *kit.View, c *ca.Certificate) Row {
@@ -61,11 +56,9 @@ func newRow(v *kit.View, c *ca.Certificate) Row {
 		row.Short = row.Short[:16] + "…"
 	}
 
-	if len(c.Names) > 0 && !isOfOurKey(c) {
-		row.Name, row.More = kit.Untrusted(c.Names[0].Value), len(c.Names)-1
-	} else {
-		row.Name = kit.Untrusted(certfile.CommonName(c.DER))
-	}
+	names := ledger.NamesOf(c)
+	row.Name = kit.Untrusted(names[0])
+	row.More = len(names) - 1
 
 	return row
 }

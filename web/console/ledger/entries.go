@@ -18,18 +18,29 @@ import (
 // ledgerData is what the ledger page shows.
 type ledgerData struct {
 	Head   Summary
-	Rows   []Row
-	Next   uint64 // 0: these are the oldest
-	Newest bool
-	Index  string // as typed into the search form, if there is no such entry
+	Tabs   []kit.Tab
+	Raw    bool // each entry has its own row, and none is left out
+	Rows   []foundRow
+	Older  urls.Path // "": these are the oldest
+	Newest urls.Path // "": this is the first page
+	Index  string    // as typed into the search form, if there is no such entry
 }
 
-// list is GET /console/ledger: entries, newest first, or one that is asked for.
+// list is GET /console/ledger: events or raw entries, newest first, or one entry that is asked for.
 func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("ledger", "ledger.title", nil)
 	q := r.URL.Query()
 	size := pg.Ledger.Head().Size
-	d := ledgerData{Newest: true}
+	d := ledgerData{Raw: q.Get("show") == urls.RawEntries}
+	d.Tabs = []kit.Tab{
+		{Name: "events", Text: v.Lang.Text("ledger.events"), To: urls.Ledger.List(), Current: !d.Raw},
+		{Name: "entries", Text: v.Lang.Text("ledger.raw"), To: urls.Ledger.RawPage(0), Current: d.Raw},
+	}
+
+	pageBelow, readRows := urls.Ledger.Page, pg.events
+	if d.Raw {
+		pageBelow, readRows = urls.Ledger.RawPage, pg.entryRows
+	}
 
 	before := size
 	if b := q.Get("before"); b != "" {
@@ -37,7 +48,8 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		if err != nil {
 			return kit.ErrBadCursor
 		}
-		before, d.Newest = min(n, size), false
+		before = min(n, size)
+		d.Newest = pageBelow(0)
 	}
 
 	if typed := strings.TrimSpace(q.Get("index")); typed != "" {
@@ -53,20 +65,21 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	if d.Head, err = pg.Ledger.Summary(r.Context(), v); err != nil {
 		return err
 	}
-	if d.Rows, err = pg.entryRows(r.Context(), v, before); err != nil {
+
+	var next uint64
+	if d.Rows, next, err = readRows(r.Context(), v, before); err != nil {
 		return err
 	}
-
-	if before > kit.PerPage {
-		d.Next = before - kit.PerPage
+	if next > 0 {
+		d.Older = pageBelow(next)
 	}
 
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "ledger", v)
 }
 
-// entryRows reads the page of entries below an index, newest first.
-func (pg *Pages) entryRows(ctx context.Context, v *kit.View, before uint64) ([]Row, error) {
+// entryRows reads the page of entries below an index, newest first. next is where the following page begins, or 0.
+func (pg *Pages) entryRows(ctx context.Context, v *kit.View, before uint64) (rows []foundRow, next uint64, err error) {
 	from := before - min(before, kit.PerPage)
 	leaves := make([][]byte, 0, kit.PerPage)
 	if from < before {
@@ -75,21 +88,20 @@ func (pg *Pages) entryRows(ctx context.Context, v *kit.View, before uint64) ([]R
 			return nil
 		})
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 	}
 
 	n := pg.Ledger.names(ctx, v)
-	var rows []Row
 	for i, leaf := range slices.Backward(leaves) {
 		var intent []byte
 		if l, err := audit.DecodeLeaf(leaf); err == nil && l.Closes != audit.NoIndex && l.Closes >= from && l.Closes < from+uint64(i) {
 			intent = leaves[l.Closes-from]
 		}
-		rows = append(rows, newRow(v, n, from+uint64(i), leaf, intent))
+		rows = append(rows, foundRow{Row: newRow(v, n, from+uint64(i), leaf, intent)})
 	}
 
-	return rows, nil
+	return rows, from, nil
 }
 
 // entryData is what the page of one entry shows.

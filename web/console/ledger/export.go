@@ -1,12 +1,15 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -32,19 +35,20 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 			"find.op", v.Label("op.", f.Op), "proposal.result", v.Label("kind.", f.Outcome), "col.key", f.Key, "col.member", f.Member,
 			"find.serial", f.Certificate, "find.actor", f.Actor, "period.from", f.From, "period.to", f.To, "period.zone", v.Zone.String(),
 		},
-		Columns: []string{"col.entry", "col.utc", "find.op", "proposal.result", "col.what", "entry.hash"},
+		// Programs read the first six columns by their position, so new ones go at the end.
+		Columns: []string{
+			"col.entry", "col.utc", "find.op", "proposal.result", "col.what", "entry.hash", "col.key", "col.serial", "col.requester",
+		},
 		Rows: func(ctx context.Context, add func(...string) bool) error {
 			n := pg.Ledger.names(ctx, v)
 			for below := uint64(audit.NoIndex); below != 0; {
-				page, err := pg.Ledger.Find(ctx, below, filter, 500)
+				page, err := pg.Ledger.operations(ctx, below, filter, 500)
 				if err != nil {
 					return err
 				}
 
 				for _, one := range page.Found {
-					row, hash := newFoundRow(v, n, one), audit.LeafHash(one.Raw)
-					if !add(fmt.Sprint(one.Index), kit.SheetTime(one.Leaf.Time), row.Op, row.Kind.Text, row.details(),
-						hex.EncodeToString(hash[:])) {
+					if !add(cells(v, n, one)...) {
 						return nil
 					}
 				}
@@ -54,6 +58,60 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 			return nil
 		},
 	})
+}
+
+// cells returns the row of an operation in the export.
+func cells(v *kit.View, n names, one audit.Found) []string {
+	row := newFoundRow(v, n, one)
+	hash := audit.LeafHash(one.Raw)
+	return []string{
+		fmt.Sprint(one.Index), kit.SheetTime(one.Leaf.Time), row.Op, row.Kind.Text, row.details(), hex.EncodeToString(hash[:]),
+		keyCell(n, one.Leaf), serialCell(one.Leaf), requesterCell(n, one.Leaf),
+	}
+}
+
+// keyCell returns the name of an entry's key, or the SHA-256 of one that has none here.
+func keyCell(n names, l audit.Leaf) string {
+	if name, ok := l.Get(audit.TagKeyName); ok {
+		return string(name)
+	}
+	if hash, ok := l.Hash(audit.TagKey); ok {
+		return cmp.Or(n.keys[hash], hex.EncodeToString(hash[:]))
+	}
+	return ""
+}
+
+// serialCell returns the serial of an X.509 certificate in hex, or that of an SSH certificate in decimal.
+func serialCell(l audit.Leaf) string {
+	if serial, ok := l.Get(audit.TagSSHSerial); ok {
+		return string(serial)
+	}
+	serial, _ := l.Get(audit.TagSerial)
+	return hex.EncodeToString(serial)
+}
+
+// requesterCell names the requesters as the log does, so that the column can be filtered in any language. A batch can have several.
+func requesterCell(n names, l audit.Leaf) string {
+	if l.Op == audit.OpVote {
+		return quorum.OfficerRequester(n.officer(l))
+	}
+	if encoded, ok := l.Get(audit.TagProposal); ok {
+		request, _ := quorum.DecodeProposal(encoded) // one that cannot be read names nobody
+		return request.Requester
+	}
+	if !l.Op.ListsUses() {
+		requester, _ := l.Get(audit.TagRequester)
+		return string(requester)
+	}
+
+	uses, _ := l.Uses() // none if they cannot be read
+	var requesters []string
+	for _, use := range uses.List {
+		if !slices.Contains(requesters, use.Requester) {
+			requesters = append(requesters, use.Requester)
+		}
+	}
+	return strings.Join(requesters, "; ")
 }
 
 // details is the row's description without markup.

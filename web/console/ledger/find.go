@@ -80,19 +80,23 @@ func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
 
 	if problem == "" {
 		begin := time.Now()
-		page, err := pg.Ledger.Find(r.Context(), below, filter, findRows)
+		page, err := pg.Ledger.operations(r.Context(), below, filter, findRows)
 		for err == nil && r.Partial && len(page.Found) == 0 && page.Next > 0 && time.Since(begin) < partTime {
 			looked := page.Looked
-			page, err = pg.Ledger.Find(r.Context(), page.Next, filter, findRows)
+			page, err = pg.Ledger.operations(r.Context(), page.Next, filter, findRows)
 			page.Looked += looked
 		}
 		if err != nil {
-			return fmt.Errorf("looking for entries: %w", err)
+			return err
 		}
 
-		n := pg.Ledger.names(r.Context(), v)
+		n := pg.Ledger.namesWithCertificates(r.Context(), v)
 		for _, one := range page.Found {
-			d.Rows = append(d.Rows, newFoundRow(v, n, one))
+			row, err := pg.Ledger.rowWithReason(r.Context(), v, n, one)
+			if err != nil {
+				return err
+			}
+			d.Rows = append(d.Rows, row)
 		}
 
 		d.Looked, d.Next = kit.Thousands(page.Looked), page.Next

@@ -26,6 +26,8 @@ type names struct {
 	officers   func() map[[32]byte]string
 	enrolments func() map[[32]byte]string
 	request    func(l audit.Leaf) *admin.Approval // that the entry belongs to; nil: none
+	// certificate returns the names of the certificate with a serial. It is nil where serials are shown as they are.
+	certificate func(tag audit.Tag, serial []byte) []string
 }
 
 func (rd *Reader) names(ctx context.Context, v *kit.View) names {

@@ -13,7 +13,9 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/audit/activity"
+	"chancery/ca"
 	"chancery/hsmstore"
+	"chancery/sshca"
 	"chancery/web/console/kit"
 )
 
@@ -138,6 +140,11 @@ type Reader struct {
 	Proof func(ctx context.Context, index uint64) ([]byte, error)
 	// Find looks for operations below an index, newest first, as long as a page may take.
 	Find func(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error)
+	// Closing returns the entry that closes an intent. Errors: audit.ErrNotFound.
+	Closing func(ctx context.Context, intent uint64) (uint64, error)
+	// These give names to the serials in entries.
+	Certificate    func(ctx context.Context, serial string) (*ca.Certificate, error)
+	SSHCertificate func(ctx context.Context, serial sshca.Serial) (sshca.Certificate, error)
 	// Keys gives names to the key hashes in entries.
 	Keys func() []hsmstore.KeyInfo
 	// These give names to the hashes of officers' keys, requests, grants and enrolments.
@@ -156,7 +163,7 @@ func (rd *Reader) History(ctx context.Context, v *kit.View, f audit.Filter) (out
 	if err != nil {
 		return nil, fmt.Errorf("looking for entries: %w", err)
 	}
-	n := rd.names(ctx, v)
+	n := rd.namesWithCertificates(ctx, v)
 	for _, one := range page.Found {
 		out = append(out, newRow(v, n, one.Index, one.Raw, nil))
 	}

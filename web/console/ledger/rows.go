@@ -83,7 +83,7 @@ func summaryFields(v *kit.View, n names, l audit.Leaf) []kit.Fact {
 		if (t == audit.TagKey || t == audit.TagBlocked) && len(f.Text) > 16 && f.Mono {
 			f.Text = f.Text[:16] + "…"
 		}
-		out = append(out, f)
+		out = append(out, n.named(v, f, t, value))
 	}
 
 	if l.Kind == audit.KindIntent && l.Op.ListsUses() {

@@ -281,8 +281,16 @@ func (ledgerURLs) List() Path          { return join("ledger") }
 func (ledgerURLs) Checkpoint() Path    { return join("ledger", "checkpoint") }
 func (ledgerURLs) Entry(i uint64) Path { return join("ledger", number(i)) }
 
-// Page is the page of entries below an index.
+// Page is the page of events below an index.
 func (ledgerURLs) Page(before uint64) Path { return join("ledger").With("before", cursor(before)) }
+
+// RawEntries is the value of the parameter show with which the audit log lists every entry.
+const RawEntries = "entries"
+
+// RawPage is the page of all entries below an index.
+func (ledgerURLs) RawPage(before uint64) Path {
+	return join("ledger").With("show", RawEntries, "before", cursor(before))
+}
 
 // Find is the ledger search with a filter.
 func (ledgerURLs) Find(f LedgerFilter) Path { return Ledger.FindPage(f, 0) }
