@@ -138,8 +138,8 @@ func printNotes(w io.Writer, s trust.Verdict) {
 
 func foreignNote(s trust.Verdict) string { return "also signed by " + s.Signer + ", " + s.Problem }
 
-// detachedExtensions are the extensions of detached signatures, with the format where the signature itself does not show it.
-var detachedExtensions = []struct{ ending, format string }{
+// DetachedExtensions are the extensions of detached signatures, with the format where the signature itself does not show it.
+var DetachedExtensions = []struct{ Ending, Format string }{
 	{".p7s", ""}, {".asc", ""}, {".sig", ""}, {".sigstore.json", "sigstore"}, {".dsse.json", "dsse"}, {".jws", "jws"}, {".cose", "cose"},
 	{".xmlsig", "xml"},
 }
@@ -160,14 +160,14 @@ func (v *verifyOptions) examine(f *os.File, a trust.Anchors) (*trust.Report, err
 		return r, err
 	}
 
-	for _, e := range detachedExtensions {
-		signature, missing := readFile(f.Name()+e.ending, maxDetached)
+	for _, e := range DetachedExtensions {
+		signature, missing := readFile(f.Name()+e.Ending, maxDetached)
 		if missing != nil {
 			continue
 		}
 		format := v.format
 		if format == "" {
-			format = e.format
+			format = e.Format
 		}
 		return trust.File(f, format, signature, a)
 	}

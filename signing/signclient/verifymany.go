@@ -86,8 +86,8 @@ func (v *verifyOptions) runMany(c *cobra.Command, paths []string) error {
 
 // isSignatureOf reports whether path is named like the detached signature of a file for which exists is true.
 func isSignatureOf(path string, exists func(file string) bool) bool {
-	for _, e := range detachedExtensions {
-		if file, ok := strings.CutSuffix(path, e.ending); ok && exists(file) {
+	for _, e := range DetachedExtensions {
+		if file, ok := strings.CutSuffix(path, e.Ending); ok && exists(file) {
 			return true
 		}
 	}
@@ -194,8 +194,8 @@ func isDetachedSignature(f *os.File) bool {
 }
 
 func hasDetached(path string) bool {
-	for _, e := range detachedExtensions {
-		if isRegular(path + e.ending) {
+	for _, e := range DetachedExtensions {
+		if isRegular(path + e.Ending) {
 			return true
 		}
 	}

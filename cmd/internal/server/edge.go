@@ -12,6 +12,7 @@ import (
 	"chancery/ca/recall"
 	"chancery/ca/revocation"
 	"chancery/cmd/features"
+	"chancery/cmd/internal/why"
 	"chancery/ops/descent"
 	"chancery/web"
 	"chancery/web/landing"
@@ -93,6 +94,7 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 			Checkpoint: s.cosigned.latest, Proof: view.proof, LeafProof: view.leafProof,
 			Tile: s.checkpoint.PublishedTile, Entries: s.checkpoint.PublishedEntries, Find: view.find,
 			Bundle: view.bundle, PublicBundle: view.publicBundle, UseBundle: view.useBundle, Erase: s.ledger.Erase,
+			Why: why.In(s.db),
 		},
 		s.feed(),
 		&audittasks.Face{Tasks: s.auditTasks},

@@ -223,7 +223,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Checkpoint: p.Checkpoint, Proof: p.Proof, LeafProof: p.LeafProof,
 			Tile: p.Tile, Entries: p.Entries, Find: p.Find,
 			PublicBundle: func(ctx context.Context, _ string) ([]byte, error) { return p.Bundle(ctx, 7) },
-			Bundle:       p.Bundle, Erase: p.Erase,
+			Bundle:       p.Bundle, Erase: p.Erase, Why: noRecords{},
 			UseBundle: func(ctx context.Context, done uint64, _ int) ([]byte, error) { return p.Bundle(ctx, done) },
 		},
 		&ledger.Feed{

@@ -14,6 +14,7 @@ import (
 
 	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/whyapi"
 	"chancery/audit"
 	"chancery/internal/serial"
 	"chancery/web"
@@ -44,6 +45,8 @@ type Face struct {
 	UseBundle func(ctx context.Context, done uint64, position int) ([]byte, error)
 	// Erase erases the personal values of one entry, or of all entries that hold a value.
 	Erase func(ctx context.Context, which audit.Selection, reason, requester, client string) (erased int, err error)
+	// Why has what chancery audit why asks for.
+	Why Why
 
 	site web.Site
 }
@@ -55,6 +58,8 @@ func (s *Face) Routes(site web.Site) []web.Route {
 		web.Get("/api/v1/certificates/{serial}/proof", web.Public, s.proof),
 		web.Get("/api/v1/certificates/{serial}/proof.json", web.Public, s.publicBundle),
 		web.Get("/api/v1/ledger/entries", rbac.ReadLedger, s.findEntries),
+		web.Post(whyapi.Path, rbac.ReadLedger, s.why),
+		web.Get(whyapi.KeysPath, rbac.ReadLedger, s.whyKeys),
 		web.Post("/api/v1/ledger/erase", rbac.EraseLedger, s.erase),
 		web.Get("/ledger/checkpoint", web.Public, s.checkpoint),
 		web.Get("/ledger/tile/{path}", rbac.ReadLedger, s.tile),

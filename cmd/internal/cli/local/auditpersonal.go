@@ -1,7 +1,6 @@
 package local
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -10,64 +9,13 @@ import (
 
 	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/explain"
 	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/export"
-	"chancery/dbstore/tables"
+	"chancery/cmd/internal/why"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
-
-// personal is the value behind a commitment of an entry.
-type personal struct {
-	Name        string   `json:"name"`
-	Value       []string `json:"value"`                  // one per line; null: it was erased
-	RetainUntil string   `json:"retain_until,omitempty"` // day
-}
-
-func (p personal) text() string {
-	if p.Value == nil {
-		return "erased; the commitment stays"
-	}
-
-	shown := make([]string, len(p.Value))
-	for i, v := range p.Value {
-		shown[i] = v
-		if strings.ContainsAny(v, ",()\"") || v != visible(v) { // a client wrote it, perhaps to look like several values
-			shown[i] = plaintext.Quote(v)
-		}
-	}
-
-	return fmt.Sprintf("%s (kept until %s)", strings.Join(shown, ", "), p.RetainUntil)
-}
-
-// openedAt opens the commitments of an entry as far as possible.
-func openedAt(ctx context.Context, st *tables.Store, index uint64, l audit.Leaf) (out []personal, err error) {
-	stored := map[audit.Tag]personal{}
-	err = st.Openings(ctx, audit.OpeningsAt(index), func(s audit.StoredOpenings) error {
-		for _, o := range s.Openings {
-			if uses, _ := l.Uses(); s.Index == index && !o.Opens(l) || s.Index != index && !uses.OpenNotes(o.Value) {
-				return fmt.Errorf("%w: the stored opening for %s of entry %d does not match its commitment",
-					audit.ErrTampered, o.Tag, index)
-			}
-			stored[o.Tag] = personal{
-				Name:        o.Tag.String(),
-				Value:       o.Lines(),
-				RetainUntil: s.RetainUntil.Format("2006-01-02"),
-			}
-		}
-		return nil
-	})
-
-	for _, f := range l.Fields {
-		if f.Tag.Committed() {
-			p := stored[f.Tag]
-			p.Name = f.Tag.String()
-			out = append(out, p)
-		}
-	}
-
-	return out, err
-}
 
 func auditOpenCommand() *cobra.Command {
 	var at snapshotFlags
@@ -103,12 +51,17 @@ func auditOpenCommand() *cobra.Command {
 				return fmt.Errorf("the ledger has %d entries, the last is %d", head.Size, head.Size-1)
 			}
 
-			l, _, err := leafAt(c.Context(), st, entry)
+			records := why.In(st)
+			_, l, err := records.Entry(c.Context(), entry)
+			if err != nil {
+				return err
+			}
+			openings, err := records.Openings(c.Context(), entry)
 			if err != nil {
 				return err
 			}
 
-			values, err := openedAt(c.Context(), st, entry, l)
+			values, err := explain.Open(entry, l, openings)
 			if err != nil {
 				return err
 			}
@@ -126,11 +79,11 @@ func auditOpenCommand() *cobra.Command {
 	return command.NeedsNone(c, "reads an export or the database")
 }
 
-func printPersonal(w io.Writer, entry uint64, l audit.Leaf, values []personal) error {
+func printPersonal(w io.Writer, entry uint64, l audit.Leaf, values []explain.Personal) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "entry   %d, %s of %s, %s\n", entry, l.Kind, l.Op, l.Time.Format(export.TimeFormat))
 	for _, p := range values {
-		fmt.Fprintf(&b, "%-7s %s\n", p.Name, visible(p.text()))
+		fmt.Fprintf(&b, "%-7s %s\n", p.Name, visible(p.String()))
 	}
 	if len(values) == 0 {
 		b.WriteString("it commits to nothing personal\n")

@@ -1,7 +1,9 @@
-package local
+package explain
 
 import (
 	"testing"
+
+	"chancery/internal/plaintext"
 )
 
 // A client cannot write a value that looks like several, or that a terminal obeys.
@@ -12,8 +14,8 @@ func TestPersonalText(t *testing.T) {
 		{"CN=x (kept until 2099-01-01)", `"CN=x (kept until 2099-01-01)", dns:a.example (kept until 2033-01-02)`},
 		{"CN=\u202exe\x1b[2J", `"CN=\u202exe\x1b[2J", dns:a.example (kept until 2033-01-02)`},
 	} {
-		p := personal{Name: "asked", Value: []string{c.value, "dns:a.example"}, RetainUntil: "2033-01-02"}
-		if got := visible(p.text()); got != c.want {
+		p := Personal{Name: "asked", Value: []string{c.value, "dns:a.example"}, RetainUntil: "2033-01-02"}
+		if got := plaintext.Visible(p.String()); got != c.want {
 			t.Errorf("%s\nwant %s", got, c.want)
 		}
 	}

@@ -1,0 +1,144 @@
+package why
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"chancery/admin/policy"
+	"chancery/admin/quorum"
+	"chancery/api/whyapi"
+	"chancery/audit"
+	"chancery/audit/verify"
+	"chancery/hsmstore"
+	"chancery/hsmstore/versions"
+)
+
+// approvals names the officers behind the grant of an entry, if it has one.
+func (r *Records) approvals(ctx context.Context, l audit.Leaf) ([]string, error) {
+	grant, ok := l.Hash(audit.TagGrant)
+	if !ok {
+		return nil, nil
+	}
+
+	var request *verify.ProposalRow
+	err := r.db.People().ProposalRows(ctx, func(p verify.ProposalRow) error {
+		if p.Grant == grant {
+			request = &p
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if request == nil {
+		return []string{"genesis, entry 0"}, nil
+	}
+
+	votes, err := r.db.People().Votes(ctx, request.Hash)
+	if err != nil {
+		return nil, err
+	}
+
+	lines := []string{fmt.Sprintf("request of entry %d, granted by entry %d", request.Leaf, request.GrantLeaf)}
+	for _, v := range votes {
+		if v.Decision == quorum.Approve {
+			lines = append(lines, fmt.Sprintf("%s by entry %d", v.Officer, v.Leaf))
+		}
+	}
+
+	return lines, nil
+}
+
+// policyOfKey returns the policy of a kind that was in force for a key when an intent was written, or nil.
+func (r *Records) policyOfKey(ctx context.Context, intent uint64, kind string, key hsmstore.KeyRecord) (*whyapi.Policy, error) {
+	name, err := r.nameOfAllVersions(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+
+	// Many keys never had a policy, and the search would go through all events to find that out.
+	documents, err := r.db.Policies().PolicyVersions(ctx, kind, name)
+	if err != nil || len(documents) == 0 {
+		return nil, err
+	}
+
+	return r.lastPolicy(ctx, intent, func(l audit.Leaf) bool {
+		return text(l, audit.TagPolicyKind) == kind && text(l, audit.TagPolicyName) == name
+	})
+}
+
+// nameOfAllVersions returns the name that a key shares with its other versions, and that its policy has.
+func (r *Records) nameOfAllVersions(ctx context.Context, key hsmstore.KeyRecord) (string, error) {
+	name, _ := versions.Split(key.Name)
+	isForEncryption := key.Purpose == audit.PurposeSealing || key.Purpose == audit.PurposeDecrypt
+	if name == key.Name || isForEncryption {
+		return name, nil
+	}
+
+	// Any other key that is named like a version is one only if a schedule says so.
+	schedules, err := r.db.Policies().PolicyVersions(ctx, versions.PolicyKind, name)
+	if err != nil || len(schedules) == 0 {
+		return key.Name, err
+	}
+	return name, nil
+}
+
+// policyWithDigest returns the policy that an intent names, or nil.
+func (r *Records) policyWithDigest(ctx context.Context, intent uint64, digest [32]byte) (*whyapi.Policy, error) {
+	return r.lastPolicy(ctx, intent, func(l audit.Leaf) bool {
+		subject, _ := l.Hash(audit.TagSubject)
+		return subject == digest
+	})
+}
+
+// lastPolicy returns what the newest wanted change of a policy below an entry has put into force. It is nil if there is no such
+// change, or if that has retired the policy. Rows would not do, because they know only when a version came into force the last time.
+func (r *Records) lastPolicy(ctx context.Context, below uint64, wanted func(audit.Leaf) bool) (*whyapi.Policy, error) {
+	const perPage = 100
+	for below > 0 {
+		page, err := audit.Find(ctx, r.db.Searched(), below, below, audit.Filter{Op: audit.OpPolicy}, perPage, time.Second)
+		if err != nil {
+			return nil, fmt.Errorf("looking for the policy: %w", err)
+		}
+
+		for _, change := range page.Found {
+			if wanted(change.Leaf) {
+				return r.policyOf(ctx, change)
+			}
+		}
+		below = page.Next
+	}
+
+	return nil, nil
+}
+
+func (r *Records) policyOf(ctx context.Context, change audit.Found) (*whyapi.Policy, error) {
+	if text(change.Leaf, audit.TagState) != string(policy.Active) {
+		return nil, nil
+	}
+
+	approvals, err := r.approvals(ctx, change.Leaf)
+	if err != nil {
+		return nil, err
+	}
+	documents, err := r.db.Policies().PolicyVersions(ctx, text(change.Leaf, audit.TagPolicyKind), text(change.Leaf, audit.TagPolicyName))
+	if err != nil {
+		return nil, err
+	}
+
+	found := &whyapi.Policy{Entry: whyapi.Entry{Index: change.Index, Leaf: change.Raw}, Approvals: approvals}
+	digest, _ := change.Leaf.Hash(audit.TagSubject)
+	for _, d := range documents {
+		if d.Digest() == digest {
+			found.Document = d.JSON
+		}
+	}
+
+	return found, nil
+}
+
+func text(l audit.Leaf, tag audit.Tag) string {
+	value, _ := l.Get(tag)
+	return string(value)
+}

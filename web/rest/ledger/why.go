@@ -1,0 +1,77 @@
+package ledger
+
+import (
+	"context"
+	"crypto/sha256"
+	"net/http"
+	"slices"
+
+	"chancery/api/whyapi"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Why finds what the log and the database have on a thing that a key may have made.
+type Why interface {
+	// Find returns a *refusal.Error for a question that it cannot read.
+	Find(ctx context.Context, q whyapi.Question) (whyapi.Answer, error)
+	Keys(ctx context.Context) (whyapi.KeyList, error)
+}
+
+// why handles POST /api/v1/ledger/why. It changes nothing, and is a POST only because a certificate does not fit into a URL.
+func (s *Face) why(c web.Context) error {
+	var q whyapi.Question
+	if err := web.ReadLongJSON(c, &q, whyapi.MaxQuestion); err != nil {
+		return err
+	}
+	if err := checkQuestion(q); err != nil {
+		return err
+	}
+
+	// What no table lists is searched for in the whole log.
+	ctx, cancel := web.UntilHangUp(c)
+	defer cancel()
+
+	answer, err := s.Why.Find(ctx, q)
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, answer)
+}
+
+func checkQuestion(q whyapi.Question) error {
+	given := 0
+	for _, isSet := range []bool{q.Certificate != nil, q.SSHCertificate != nil, q.Signature != nil, q.Ciphertext != nil, q.Serial != ""} {
+		if isSet {
+			given++
+		}
+	}
+	if given != 1 {
+		return problem.New(problem.BadParameter, "give exactly one of certificate, ssh_certificate, signature, ciphertext and serial")
+	}
+
+	if q.Signature == nil {
+		return nil
+	}
+
+	isNoHash := func(h []byte) bool { return len(h) != sha256.Size }
+	switch s := q.Signature; {
+	case len(s.Value) > whyapi.MaxSignature:
+		return problem.New(problem.BadParameter, "a signature has at most %d bytes", whyapi.MaxSignature).At("/signature/value", "")
+	case len(s.Hashes) > whyapi.MaxHashes, slices.ContainsFunc(s.Hashes, isNoHash):
+		return problem.New(problem.BadParameter, "give at most %d hashes of 32 bytes", whyapi.MaxHashes).At("/signature/hashes", "")
+	case (s.Key == "") != (len(s.Hashes) == 0):
+		return problem.New(problem.BadParameter, "give key and hashes together").At("/signature/key", "")
+	}
+
+	return nil
+}
+
+// whyKeys handles GET /api/v1/ledger/why/keys.
+func (s *Face) whyKeys(c web.Context) error {
+	keys, err := s.Why.Keys(c.Request().Context())
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, keys)
+}
