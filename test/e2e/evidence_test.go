@@ -159,7 +159,8 @@ func auditWithoutAShell(test *testing.T, database string) {
 		}
 
 		args := []string{"audit", "export", "--format", "jsonl", "--from", "7"}
-		expect.Equal(t, "the first line", first(auditor.run(0, args...)), first(s.Command(0, args...)))
+		fromDatabase := s.Command(0, append(args, "--config", s.OverlayFile)...)
+		expect.Equal(t, "the first line", first(auditor.run(0, args...)), first(fromDatabase))
 	})
 
 	export := auditor.path("export")
