@@ -84,6 +84,8 @@ type EvidenceSummary struct {
 	Verdict string `json:"verdict"` // a sentence in English
 	// Until is set if the log ends before the period does. The figures hold up to that time.
 	Until time.Time `json:"until,omitzero"`
+	// Misdated is the number of entries that are counted although their dates are outside the period.
+	Misdated uint64 `json:"misdated,omitzero"`
 
 	Uses         uint64        `json:"uses"`
 	Certificates uint64        `json:"certificates"`

@@ -22,6 +22,11 @@ func isEvidence(path string) bool {
 		return true
 	}
 
+	// What is read from a pipe would be lost to whoever reads it next.
+	if st, err := os.Stat(path); err != nil || !st.Mode().IsRegular() {
+		return false
+	}
+
 	f, err := os.Open(path)
 	if err != nil {
 		return false
@@ -154,6 +159,9 @@ func showPeriod(out io.Writer, p *evidence.Summary) {
 
 	fmt.Fprintf(out, "sample       %d of %d certificates, by the seed %q; the server states that %d have lint findings\n",
 		p.Sampled, p.Certificates, printable(p.Seed), p.Findings)
+	if p.Misdated > 0 {
+		fmt.Fprintf(out, "note         %d entries are counted whose dates are outside the period, as when a clock was wrong\n", p.Misdated)
+	}
 	if !p.Over {
 		fmt.Fprintln(out, "note         the log in this file ends before the period does, and says nothing about the rest of it")
 	}

@@ -231,6 +231,64 @@ func TestASignatureCannotHideBehindAnotherDate(t *testing.T) {
 	expect.Contains(t, "the report", p.read("report.html"), "2 are dated outside the period")
 }
 
+func TestASignatureCannotHideBetweenTwoPeriods(t *testing.T) {
+	l := aDay(t)
+	l.doc(documentKey)
+	for _, year := range []int{2099, 2020} {
+		l.now = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
+		l.doc(documentKey)
+	}
+	l.nextDay()
+	l.finish()
+
+	p := l.evidence(t, "seed")
+	expect.Equal(t, "uses of docs, and misdated entries", []uint64{p.key("docs").Uses, p.Misdated}, []uint64{3, 4})
+}
+
+func TestAnEntryCannotBorrowApprovers(t *testing.T) {
+	l := aDay(t)
+	unrelated := l.granted()
+	l.event(audit.OpKeyState, func(f *audit.Fields) {
+		f.Hash(audit.TagKey, sha256.Sum256(documentKey))
+		f.Text(audit.TagState, "disabled")
+		f.Hash(audit.TagGrant, unrelated)
+	})
+	l.finish()
+
+	expect.Contains(t, "who approved", l.evidence(t, "seed").rows("ceremonies.csv")[0][6], "not checked")
+}
+
+func TestAServiceAccountIsFollowedThroughItsCredentials(t *testing.T) {
+	l := aDay(t)
+	entry := func(digest byte, state, reason string) {
+		l.event(audit.OpMachine, func(f *audit.Fields) {
+			f.Hash(audit.TagSubject, [32]byte{digest})
+			f.Text(audit.TagState, state)
+			f.Text(audit.TagReason, reason)
+			f.List(audit.TagRoles, []byte("signer"))
+			f.Uint64(audit.TagExpires, 1900000000)
+		})
+	}
+
+	entry(1, "granted", "")
+	entry(2, "granted", "credential b of ci replaces a")
+	entry(1, "revoked", "switched")
+	entry(3, "granted", "credential c of ci replaces b")
+	entry(3, "revoked", "leaked")
+	l.finish()
+
+	rows := l.evidence(t, "seed").rows("service-accounts.csv")
+	expect.Equal(t, "the number of accounts", len(rows), 1)
+	expect.Equal(t, "its name, revocation and last entry", []string{rows[0][0], rows[0][5], rows[0][7]},
+		[]string{"ci", "2026-09-22 00:00:00", fmt.Sprint(l.size - 1)})
+}
+
+func TestAKeptCheckpointMayComeThroughAPipe(t *testing.T) {
+	l := aDay(t)
+	dir := l.finish()
+	program.Must(t, nil, "bash", "-c", `"$0" --trusted-checkpoint <(cat "$1/checkpoint") "$1"`, program.Verifier(t), dir)
+}
+
 func TestUsersTextStaysTextInEvidence(t *testing.T) {
 	l := aDay(t)
 	l.issue(100)
@@ -290,6 +348,7 @@ func TestForgedEvidenceIsRefused(t *testing.T) {
 			func(p pack) { write(p.t, p.dir, "votes.csv", []byte(p.read("votes.csv")+"9,,eve,approves,,\r\n")) },
 			"votes.csv", "more than the log gives",
 		},
+		"no people":                {remove("log/chancery/roster.json"), "", "does not have the people"},
 		"a missing table":          {remove("keys.csv"), "keys.csv", "it is missing"},
 		"a missing entry":          {withoutEntry, "", "does not have the hash"},
 		"a missing bundle":         {remove(bundle), "", "it is missing"},

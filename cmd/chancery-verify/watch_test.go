@@ -413,3 +413,44 @@ func TestWatchFindsAHistoryThatOnlyItsWitnessIsShown(t *testing.T) {
 		})
 	}
 }
+
+// The server dates an intent in the future, so that it never becomes old.
+func TestWatchReportsAnIntentThatStaysOpen(t *testing.T) {
+	l := withRoot(t)
+	key := []byte("key of documents")
+	l.born(l.granted(), key, audit.PurposeDocument)
+	w := begun(t, l, "--key", "docs")
+
+	l.now = l.now.AddDate(10, 0, 0)
+	intent := l.intent(audit.OpCMS, audit.PurposeDocument, key, nil, nil)
+	w.serve(l.show())
+	w.reports(0)
+
+	position := mustRead(t, filepath.Join(w.state, "position.json"))
+	write(t, w.state, "position.json", regexp.MustCompile(`"seen":"\d+`).ReplaceAll(position, []byte(`"seen":"2000`)))
+	w.reports(0, fmt.Sprint("key.used ", intent))
+	w.reports(0)
+}
+
+func TestWitnessCosignsNothingWhileAnAlarmStands(t *testing.T) {
+	l := withRoot(t)
+	earlier := l.show()
+	l.issue(8)
+	w := begun(t, l, "--witness-name", "witness.example")
+
+	w.serve(earlier)
+	w.reports(7, "log.broken")
+
+	// While the server fails, the watch cannot tell whether the alarm is over.
+	w.fail(map[string]int{"/ledger": http.StatusServiceUnavailable})
+	r := w.start("--listen", "127.0.0.1:0")
+	r.output.Await(t, "the server fails")
+
+	now := l.show()
+	expect.Equal(t, "the status", r.submit(t, int(l.size), now, now.newest), http.StatusServiceUnavailable)
+
+	w.serve(now)
+	w.fail(nil)
+	r.output.Await(t, "following")
+	expect.Equal(t, "the status afterwards", r.submit(t, int(l.size), now, now.newest), http.StatusOK)
+}

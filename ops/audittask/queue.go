@@ -4,7 +4,7 @@
 // Such work may take minutes, so it is not done within a request. The requester starts a task, asks how far it is, and fetches its
 // file. A node runs one task at a time, so that auditors cannot take more than one core from issuance.
 //
-// Tasks live in the memory of the node that was asked, and their files have no name in any folder. So nothing outlasts the process,
+// Tasks live in the memory of the node that was asked, and their files have no name in any folder. So none outlasts the process,
 // which matters because a file may have personal data.
 package audittask
 

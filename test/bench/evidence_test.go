@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 )
@@ -19,6 +20,7 @@ func BenchmarkEvidence(b *testing.B) {
 	s := site.New(b)
 	s.Start()
 	must1(s.Issue(s.Client(), s.Token(), firstHost+".eu.corp.example"))
+	await.Until(b, "the inventory has it", func() bool { return inventoryHasAll(b, s) })
 	s.Stop()
 
 	fillWith(s, b, 500_000)
@@ -32,6 +34,13 @@ func BenchmarkEvidence(b *testing.B) {
 	measured(b, "making it", program.Chancery, "audit", "evidence", "--dir", s.Dir, "--period", "all", "--out", file)
 	measured(b, "verifying it", program.Verifier(b), file)
 	fmt.Printf("the file: %d MB\n", must1(os.Stat(file)).Size()/1e6)
+}
+
+func inventoryHasAll(b *testing.B, s *site.Site) bool {
+	db := s.Database()
+	defer db.Close()
+	newest := must1(db.Inventory().Newest(b.Context(), 0, 0, 1))[0]
+	return must1(db.Inventory().InventoryMark(b.Context())) == newest.Done
 }
 
 // measured runs a program, and prints its time and its most memory.

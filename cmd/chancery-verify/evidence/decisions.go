@@ -161,17 +161,26 @@ func (d *decisions) addCeremony(e check.Entry, event string) {
 		"reason", l.Text(leaf.TagReason),
 	)
 
-	// A grant that no request explains is that of entry 0: the checks have refused any other.
-	grant, granted := l.Hash(leaf.TagGrant)
-	approvers, voted := d.approvers[grant]
-	if granted && !voted {
-		approvers = "no vote: part of the CA's creation"
-	}
-
 	token := l.Text(leaf.TagMember)
 	if l.Op == leaf.OpBackup {
 		token = l.Text(leaf.TagRecipient)
 	}
 
-	d.ceremonies.add(number(e.Index), timeText(timeOf(l)), event, l.Text(leaf.TagKeyName), token, details, approvers)
+	d.ceremonies.add(number(e.Index), timeText(timeOf(l)), event, l.Text(leaf.TagKeyName), token, details, d.approversOf(e))
+}
+
+// approversOf names who approved what an entry does. Some entries may name any grant, so their names would prove nothing.
+func (d *decisions) approversOf(e check.Entry) string {
+	grant, named := e.Leaf.Hash(leaf.TagGrant)
+	approvers, voted := d.approvers[grant]
+
+	switch {
+	case !named:
+		return ""
+	case !e.Granted:
+		return "not checked: it cites an approval, whose words do not name this step"
+	case !voted: // The checks have refused any other grant that no request explains.
+		return "no vote: part of the CA's creation"
+	}
+	return approvers
 }

@@ -21,10 +21,6 @@ type Order struct {
 	// says what was checked when it was issued.
 	Lint func(der []byte, linter string) string
 
-	// CheckpointKeys are the SHA-256 of the log's checkpoint keys, in hex. Whoever writes evidence vouches for those that replaced
-	// lost HSMs; whoever verifies it has to name them again.
-	CheckpointKeys []string
-
 	// Progress is told how many of the steps are done. Its error ends the work.
 	Progress func(done, of uint64) error
 }
@@ -47,8 +43,16 @@ func Write(dir string, order Order) (Summary, error) {
 	}
 
 	c := computation{manifest: m, out: toFolder(dir), lint: lint, progress: order.Progress}
-	summary, _, err := c.run(os.DirFS(dir), check.Options{ReplacementKeys: order.CheckpointKeys})
+
+	// Only an auditor can confirm the key that replaced lost HSMs, when the evidence is verified.
+	summary, _, err := c.run(os.DirFS(dir), check.Options{AnyReplacement: true})
 	return summary, err
+}
+
+// CheckExport verifies a whole export, for a program that is about to rely on it. A broken promise is a [*Violation].
+func CheckExport(files fs.FS) error {
+	_, _, err := check.Run(folder.FromFS(files), check.Options{AnyReplacement: true})
+	return err
 }
 
 // Verify checks the log among some files, and that all the others follow from it. A broken promise or a wrong file is a [*Violation].

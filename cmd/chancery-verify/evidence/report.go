@@ -30,7 +30,6 @@ type reportData struct {
 	Origin, Ledger, Root string
 	Size                 uint64
 	First, Last          uint64
-	Misdated             uint64
 	Begins               string
 	Succeeds             string
 
@@ -76,7 +75,6 @@ func renderReport(t *tables, s Summary, log check.Report) ([]byte, error) {
 		Size:     log.Size,
 		First:    t.span.first,
 		Last:     t.span.last,
-		Misdated: t.span.misdated,
 		Begins:   timeText(t.span.begins),
 		Succeeds: log.Succeeds,
 		Tables:   map[string]excerpt{},

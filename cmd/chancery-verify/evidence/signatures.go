@@ -90,7 +90,7 @@ func (s *signatures) begin(e check.Entry) {
 		key:       s.keys.of(l),
 		op:        l.Op,
 		count:     e.Uses,
-		requester: cmp.Or(l.Text(leaf.TagRequester), callersOf(l)),
+		requester: requestersOf(l),
 		serial:    hex.EncodeToString(l.Get(leaf.TagSerial)),
 		address:   e.Address,
 		linter:    fact(e.Evidence, "linter"),
@@ -107,8 +107,12 @@ func (s *signatures) begin(e check.Entry) {
 	s.open[e.Index] = u
 }
 
-// callersOf lists who made the uses of a batch, each with what they did.
-func callersOf(l *leaf.Leaf) string {
+// requestersOf returns who has asked for an intent. A batch lists its callers, each with what they did.
+func requestersOf(l *leaf.Leaf) string {
+	if l.Op.SubjectSize() == 0 {
+		return l.Text(leaf.TagRequester)
+	}
+
 	items, _ := leaf.List(l.Get(leaf.TagCallers)) // The entry was checked.
 	callers := make([]string, len(items))
 	for i, item := range items {

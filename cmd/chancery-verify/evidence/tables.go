@@ -15,6 +15,8 @@ type Summary struct {
 	// Over reports whether the log goes on after the period. Otherwise the figures hold only up to LogEnds.
 	Over    bool      `json:"over"`
 	LogEnds time.Time `json:"log_ends"`
+	// Misdated is the number of entries that are counted although their dates are outside the period.
+	Misdated uint64 `json:"misdated,omitzero"`
 
 	Uses         uint64       `json:"uses"`
 	Certificates uint64       `json:"certificates"`
@@ -45,7 +47,8 @@ type tables struct {
 	signatures   *signatures
 	certificates *certificates
 	sample       *sample
-	access       *access
+	people       *people
+	accounts     *accounts
 	decisions    *decisions
 	controls     *table
 
@@ -65,7 +68,8 @@ func newTables(out output, m Manifest, entries span, lint linter) *tables {
 	t.signatures = newSignatures(open, t.keys, m.PersonalData)
 	t.certificates = newCertificates(open, t.keys, m.PersonalData)
 	t.sample = newSample(open, m.Seed, lint)
-	t.access = newAccess(open, entries, m.Stated.Accounts)
+	t.people = newPeople(open, entries)
+	t.accounts = newAccounts(open, entries, m.Stated.Accounts)
 	t.decisions = newDecisions(open, entries)
 	t.controls = controlsTable(open)
 	return t
@@ -75,6 +79,10 @@ func newTables(out output, m Manifest, entries span, lint linter) *tables {
 type opener func(name string, columns ...string) *table
 
 func (t *tables) observe(e check.Entry) error {
+	if e.Leaf.Kind == leaf.Genesis && e.Roster == nil {
+		return &Violation{What: "the export does not have the people whom it names"}
+	}
+
 	switch e.Leaf.Kind {
 	case leaf.Intent:
 		if t.span.has(e.Index) {
@@ -93,7 +101,8 @@ func (t *tables) observe(e check.Entry) error {
 
 	t.keys.event(e)
 	t.hsms.event(e)
-	t.access.event(e)
+	t.people.event(e)
+	t.accounts.event(e)
 	t.decisions.event(e)
 	if t.span.has(e.Index) {
 		t.certificates.event(e)
@@ -118,6 +127,7 @@ func (t *tables) closeUse(e check.Entry) error {
 // finish writes the rows that need all entries.
 func (t *tables) finish(report check.Report) Summary {
 	s := Summary{From: t.manifest.From, To: t.manifest.To, Over: t.span.goesOn, LogEnds: t.span.ends, Seed: t.manifest.Seed}
+	s.Misdated = t.span.misdated
 
 	s.Keys = t.signatures.finish(gapsOfRecoveries(report.Recoveries, t.span))
 	for _, k := range s.Keys {
@@ -134,7 +144,8 @@ func (t *tables) finish(report check.Report) Summary {
 	t.hsms.finish()
 	t.certificates.finish()
 	t.sample.finish()
-	t.access.finish(from)
+	t.people.finish()
+	t.accounts.finish(from)
 	t.decisions.finish()
 
 	s.Certificates = t.certificates.list.rows

@@ -72,14 +72,15 @@ type Snapshot struct {
 	WithOpenings   bool // personal values too
 	WithoutArchive bool
 
-	temporary            bool // the folder is packed and removed, so it need not survive a crash
-	onlyNewestCheckpoint bool
-	closed               bool
+	temporary             bool // the folder is packed and removed, so it need not survive a crash
+	onlyNeededCheckpoints bool // see [Snapshot.writeCheckpoints]
+	closed                bool
 
 	crls         map[[32]byte]bool // artefact hashes of CRLs' done entries
 	withCRL      map[string]bool   // their names, see [nameOfCRL]
 	issuers      map[[32]byte]bool // issuers' certificates; true once an entry records it
 	intents      map[uint64]string // open intents of CRLs: their names
+	newKeys      []uint64          // the entries that generate checkpoint keys
 	Format       audit.Format      // that the entries and the layout need
 	Certificates uint64
 	LeftOut      []string
@@ -457,6 +458,10 @@ func (e *Snapshot) scanEntry(raw []byte, index uint64) error {
 
 	e.Format = max(e.Format, l.Format())
 
+	if purpose, _ := l.Uint(audit.TagPurpose); l.Op == audit.OpKeyGenerate && audit.Purpose(purpose) == audit.PurposeCheckpoint {
+		e.newKeys = append(e.newKeys, index)
+	}
+
 	artefact, recorded := l.Hash(audit.TagArtefact)
 	if _, issuer := e.issuers[artefact]; issuer && recorded {
 		e.issuers[artefact] = true
@@ -693,19 +698,28 @@ func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 	return x.json("chancery/roster.json", out)
 }
 
+// writeCheckpoints writes the newest checkpoint, and the older ones. There may be one for each second, and a verifier needs only those
+// that vouch for a new checkpoint key: the first after the entry of each.
 func (e *Snapshot) writeCheckpoints(ctx context.Context, x tree) error {
+	unvouched := e.newKeys
+	vouches := func(size uint64) bool {
+		covered, _ := slices.BinarySearch(unvouched, size)
+		unvouched = unvouched[covered:]
+		return covered > 0
+	}
+
 	err := x.stream("chancery/checkpoints", func(w io.Writer) error {
 		older := func(size uint64, _, note string) error {
 			if note == "" || size >= e.Size {
+				return nil
+			}
+			if e.onlyNeededCheckpoints && !vouches(size) {
 				return nil
 			}
 			_, err := io.WriteString(w, note+"--\n")
 			return err
 		}
 
-		if e.onlyNewestCheckpoint {
-			return nil
-		}
 		if e.WithoutArchive {
 			return e.st.CheckpointsBetween(ctx, e.skipped+1, e.Size, older)
 		}

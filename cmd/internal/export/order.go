@@ -2,13 +2,11 @@ package export
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"path/filepath"
 
 	"chancery/api"
@@ -23,11 +21,12 @@ func (e *Snapshot) CarryOut(ctx context.Context, order api.AuditOrder, w io.Writ
 		return api.AuditResult{}, e.WriteLines(ctx, w, string(order.Kind), order.FirstEntry)
 	}
 
-	dir, err := os.MkdirTemp("", "chancery-export-")
+	temporary, err := newScratch()
 	if err != nil {
 		return api.AuditResult{}, err
 	}
-	defer os.RemoveAll(dir)
+	defer temporary.remove()
+	dir := temporary.path
 
 	e.WithOpenings = order.PersonalData
 	e.WithoutArchive = order.WithoutArchive
@@ -60,8 +59,7 @@ func (e *Snapshot) Summary() *api.ExportSummary {
 
 // writeEvidence writes the export into a folder, and has the independent verifier's code check it and compute the tables from it.
 func (e *Snapshot) writeEvidence(ctx context.Context, dir string, order api.AuditOrder) (*api.EvidenceSummary, error) {
-	// The newest checkpoint covers all that the older ones do, and there may be one for each second.
-	e.onlyNewestCheckpoint = true
+	e.onlyNeededCheckpoints = true
 	if err := e.WriteLedger(ctx, filepath.Join(dir, evidence.LogFolder)); err != nil {
 		return nil, err
 	}
@@ -84,8 +82,7 @@ func (e *Snapshot) writeEvidence(ctx context.Context, dir string, order api.Audi
 			PersonalData: order.PersonalData,
 			Stated:       evidence.Stated{Linter: certprofile.Linter(), Accounts: accounts},
 		},
-		Lint:           lintAgain,
-		CheckpointKeys: e.keyHashes(),
+		Lint: lintAgain,
 		Progress: func(done, of uint64) error {
 			e.progress(StepTables, done, of)
 			return ctx.Err()
@@ -116,14 +113,6 @@ func (e *Snapshot) accountNames(ctx context.Context) (map[string]string, error) 
 	return names, nil
 }
 
-func (e *Snapshot) keyHashes() (hashes []string) {
-	for _, spki := range e.keys {
-		hash := sha256.Sum256(spki)
-		hashes = append(hashes, hex.EncodeToString(hash[:]))
-	}
-	return hashes
-}
-
 func lintAgain(der []byte, issuedUnder string) string {
 	if err := certprofile.LintAgain(der, issuedUnder); err != nil {
 		return err.Error()
@@ -139,6 +128,7 @@ func summaryOf(s evidence.Summary) *api.EvidenceSummary {
 		Revocations:  s.Revocations,
 		Sampled:      s.Sampled,
 		Findings:     s.Findings,
+		Misdated:     s.Misdated,
 	}
 	if !s.Over {
 		out.Until = s.LogEnds

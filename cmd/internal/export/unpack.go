@@ -14,6 +14,8 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
+	"chancery/cmd/chancery-verify/evidence"
+	"chancery/internal/exit"
 )
 
 // Unpack writes an export that a server has sent into a folder, under the rules of [Snapshot.WriteLedger]. An earlier export there
@@ -24,7 +26,12 @@ func Unpack(ctx context.Context, sent fs.FS, dir string) error {
 		return fmt.Errorf("the server's export: %w", err)
 	}
 
-	continues := func(note string) (bool, error) { return sentContinues(sent, state, note) }
+	continues := func(note string) (bool, error) {
+		if same, err := sentContinues(sent, state, note); err != nil || !same {
+			return false, err
+		}
+		return true, checkSent(sent, state)
+	}
 	if err := checkFolder(dir, state, continues); err != nil {
 		return err
 	}
@@ -56,6 +63,23 @@ func Unpack(ctx context.Context, sent fs.FS, dir string) error {
 		return err
 	}
 	return x.complete(state)
+}
+
+// checkSent verifies an export that is to replace an earlier one. A server could otherwise send the true hashes with other entries, or
+// with a checkpoint that nobody has signed, and so destroy what was kept.
+func checkSent(sent fs.FS, state exportInfo) error {
+	if state.Version > audit.Format1 && !state.Whole {
+		return errors.New("an export without the archive cannot be verified here, so it replaces none; name another folder")
+	}
+
+	err := evidence.CheckExport(sent)
+	if _, violated := errors.AsType[*evidence.Violation](err); violated {
+		return exit.Errorf(exit.Verify, "the server's does not verify: %w; keep this one, and name another folder", err)
+	}
+	if err != nil {
+		return fmt.Errorf("the server's cannot be verified: %w; name another folder", err)
+	}
+	return nil
 }
 
 func readInfo(sent fs.FS) (exportInfo, error) {

@@ -14,6 +14,11 @@ import (
 	"chancery/ops/audittask"
 )
 
+func (s *servingCA) newAuditTasks() *audittask.Queue {
+	export.RemoveLeftovers()
+	return audittask.New(s.doAuditTask, s.log)
+}
+
 // doAuditTask implements [audittask.Work] with the code of the commands that do the same on a server. Like them it opens a snapshot
 // of its own, so it takes no connection from issuance.
 func (s *servingCA) doAuditTask(ctx context.Context, order api.AuditOrder, w io.Writer, p audittask.Progress) (api.AuditResult, error) {

@@ -139,7 +139,7 @@ func (s *servingCA) buildWatchers(ctx context.Context) {
 
 	records := cas.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
 	s.drills = cas.NewDrills(s.planner, s.drill, records, s.log)
-	s.auditTasks = audittask.New(s.doAuditTask, s.log)
+	s.auditTasks = s.newAuditTasks()
 	s.algorithms = &algorithms.Service{
 		Certificates: s.db.CA().Valid(), Issuers: s.authority.Registry.Issuers, Keys: s.keyLife().List, Now: time.Now,
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,11 +40,17 @@ func (s *Site) SQL(query string, args ...any) {
 	}
 }
 
-// ExportVerify has the other implementation check what audit verify has checked.
+// ExportVerify has the other implementation check what audit verify has checked. Evidence must verify too, whatever the test has done.
 func (s *Site) ExportVerify() program.Verdict {
 	s.T.Helper()
 	dir := filepath.Join(s.T.TempDir(), "export")
 	program.Must(s.T, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile, "--out", dir)
+
+	evidence := dir + ".zip"
+	program.Must(s.T, nil, program.Chancery, "audit", "evidence", "--dir", s.Dir, "--config", s.OverlayFile,
+		"--from", "1970-01-01", "--to", "9999-01-01", "--out", evidence)
+	program.VerifyExport(s.T, 0, append(slices.Clone(s.AuditorArgs), evidence)...)
+
 	return program.VerifyExport(s.T, 0, append(append([]string{"--signatures"}, s.AuditorArgs...), dir)...)
 }
 

@@ -62,6 +62,7 @@ type Options struct {
 	Signatures bool   // verify each certificate's signature too, which takes ten times as long
 
 	ReplacementKeys []string // in hex: the only ones that a [Replacement] may name
+	AnyReplacement  bool     // it may name any: for a check on which no auditor's verdict rests
 
 	Policy *policy.Policy // that the newest checkpoint must satisfy, or nil
 
@@ -557,7 +558,7 @@ func (v *verifier) finish() error {
 	}
 
 	for _, r := range v.s.Replaced {
-		if err := r.confirmed(v.opt.ReplacementKeys); err != nil {
+		if err := r.confirmed(v.opt); err != nil {
 			return err
 		}
 	}

@@ -294,7 +294,7 @@ func (f *Follower) checkSignatures(checkpoints []Checkpoint) error {
 		return err
 	}
 	for _, r := range v.s.Replaced {
-		if err := r.confirmed(v.opt.ReplacementKeys); err != nil {
+		if err := r.confirmed(v.opt); err != nil {
 			return err
 		}
 	}

@@ -57,7 +57,7 @@ func (v *verifier) declineNewer() error {
 	}
 
 	for _, r := range v.s.Replaced {
-		if err := r.confirmed(v.opt.ReplacementKeys); err != nil {
+		if err := r.confirmed(v.opt); err != nil {
 			return err
 		}
 	}

@@ -22,6 +22,8 @@ type Entry struct {
 	Officer string
 	// Request is what the entry asks of the officers, or what they decided without a server, as for a recovery.
 	Request *Request
+	// Granted is set if the checks have compared what the entry does with the words of the grant that it names.
+	Granted bool
 	// Evidence is the record of the facts on which an intent relies, if the export has it.
 	Evidence []byte
 	// Address is the address of the client, if the export has personal data and it was not erased.
@@ -56,6 +58,7 @@ func (v *verifier) observe(index uint64, h leaf.Hash, l *leaf.Leaf) error {
 		return err
 	}
 	e.Request = v.requestIn(l)
+	e.Granted = l.Kind == leaf.Event && l.Get(leaf.TagGrant) != nil && (e.Request != nil || actsOf(l) != nil)
 
 	if l.Kind == leaf.Intent {
 		intent, usesKey = v.s.Open[index]

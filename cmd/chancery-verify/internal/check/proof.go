@@ -73,7 +73,7 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 		if err != nil {
 			return p, bad(0, "the replacement of its HSMs: %v", err)
 		}
-		if err := by.confirmed(opt.ReplacementKeys); err != nil {
+		if err := by.confirmed(opt); err != nil {
 			return p, err
 		}
 		keys, p.Replaced = append(keys, key), &by

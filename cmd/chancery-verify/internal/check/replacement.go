@@ -20,8 +20,9 @@ type Replacement struct {
 
 // confirmed requires that the auditor named the key. The officers' signatures are not enough: nothing shows that those who signed
 // were still in office.
-func (r Replacement) confirmed(keys []string) error {
-	if slices.ContainsFunc(keys, func(k string) bool { return strings.EqualFold(k, r.Key.String()) }) {
+func (r Replacement) confirmed(opt Options) error {
+	named := slices.ContainsFunc(opt.ReplacementKeys, func(k string) bool { return strings.EqualFold(k, r.Key.String()) })
+	if named || opt.AnyReplacement {
 		return nil
 	}
 	return bad(r.Entry, "it says that lost HSMs were replaced, with checkpoint key %s. Former officers could forge that: "+

@@ -242,6 +242,10 @@ func (w *Watch) settle() error {
 		}
 	}
 
+	if err := w.reportStalled(); err != nil {
+		return err
+	}
+
 	w.position.Keys = w.follower.Keys()
 	w.position.Recoveries = grantsOf(w.memory.Recoveries)
 	if err := w.savePosition(); err != nil {

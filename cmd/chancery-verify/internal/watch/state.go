@@ -28,8 +28,9 @@ type position struct {
 	Reported uint64           `json:"reported"` // entries below this one are not reported again
 
 	// These are from the last poll that reached the newest checkpoint and found nothing wrong.
-	Keys       [][]byte    `json:"keys"`       // that sign checkpoints
-	Recoveries []leaf.Hash `json:"recoveries"` // their grants. None of them can excuse a later fork
+	Keys       [][]byte              `json:"keys"`          // that sign checkpoints
+	Recoveries []leaf.Hash           `json:"recoveries"`    // their grants. None of them can excuse a later fork
+	Open       map[uint64]openIntent `json:"open,omitzero"` // by their entries
 
 	Grew    time.Time `json:"grew,omitzero"`    // when the log was last seen to grow
 	Failing time.Time `json:"failing,omitzero"` // since when no poll has succeeded

@@ -36,8 +36,10 @@ func (w *Watch) round(ctx context.Context) error {
 	var reporting error
 	switch {
 	case err == nil:
+		w.suspendWitness(false)
 		reporting = w.noteSuccess()
 	case errors.As(err, new(*check.Violation)), errors.Is(err, leaf.ErrNewer):
+		w.suspendWitness(true)
 		return errors.Join(err, w.raise(err))
 	case errors.As(err, new(*remote.Error)) && ctx.Err() == nil:
 		reporting = w.noteFailure(began, err)

@@ -202,6 +202,8 @@ func (w *Watch) serveWitness() (io.Closer, error) {
 	if err := w.updateWitness(); err != nil {
 		return nil, err
 	}
+	w.suspendWitness(w.position.Alarm != alarm{})
+
 	listener, err := net.Listen("tcp", w.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("--listen: %w", err)
@@ -219,6 +221,13 @@ func (w *Watch) serveWitness() (io.Closer, error) {
 
 	w.say("the witness listens on http://%s with public_key: %s", listener.Addr(), w.witness.PublicKey())
 	return server, nil
+}
+
+// suspendWitness keeps the witness from cosigning a log that the watch has found fault with, or lets it again.
+func (w *Watch) suspendWitness(suspended bool) {
+	if w.witness != nil {
+		w.witness.Suspend(suspended)
+	}
 }
 
 // updateWitness gives the witness the keys of the verified log. A new witness begins at the verified checkpoint, and so need not believe

@@ -124,6 +124,10 @@ func showEvidence(w io.Writer, file string, order api.AuditOrder, e *api.Evidenc
 
 	fmt.Fprintf(w, "certificates %d issued, %d revocations; %d linted again, %d with findings\n",
 		e.Certificates, e.Revocations, e.Sampled, e.Findings)
+	if e.Misdated > 0 {
+		fmt.Fprintf(w, "note         %d entries are counted whose dates are outside the period, as when a clock was wrong\n", e.Misdated)
+	}
+
 	_, err := fmt.Fprintf(w, "written      %s; verify it with chancery-verify, and begin with report.html in it\n", file)
 	return err
 }

@@ -71,7 +71,7 @@ type Use struct {
 	Key        string    `json:"key"` // with its version
 	KeyHash    leaf.Hash `json:"key_sha256"`
 	Operation  string    `json:"operation"`
-	Outcome    string    `json:"outcome"` // done, failed or orphan
+	Outcome    string    `json:"outcome"` // done, failed or orphan; or open, if it has none for long
 	Count      uint64    `json:"count"`
 	Requesters []string  `json:"requesters"`
 	Intent     uint64    `json:"intent"`

@@ -119,7 +119,7 @@ func TestKeysAreFollowedThroughTheirVersions(t *testing.T) {
 	expect.Equal(t, "the events of a self-test on request", len(use(leaf.Hash{1}, leaf.OpKeyProof)), 1)
 
 	expect.Equal(t, "the unknown keys", memory.UnknownKeys([]string{"release", "release.v3", "renamed"}), []string{"release.v3", "renamed"})
-	expect.Equal(t, "the intents that are remembered", len(memory.Requesters), 0)
+	expect.Equal(t, "the intents that are remembered", len(memory.Intents), 0)
 }
 
 func TestNamesStayText(t *testing.T) {

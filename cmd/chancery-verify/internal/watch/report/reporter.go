@@ -24,8 +24,16 @@ type Interest struct {
 // Memory is what earlier entries have said and later events need. It does not depend on an [Interest], which may change.
 type Memory struct {
 	KeyNames   map[leaf.Hash]string `json:"key_names"`
-	Requesters map[uint64][]string  `json:"requesters"` // of open intents
+	Intents    map[uint64]Intent    `json:"intents"` // those without an outcome
 	Recoveries []Recovery           `json:"recoveries"`
+}
+
+// Intent is the announcement of a key's use.
+type Intent struct {
+	Key        leaf.Hash `json:"key"`
+	Op         leaf.Op   `json:"op"`
+	Uses       uint64    `json:"uses"`
+	Requesters []string  `json:"requesters"`
 }
 
 // Recovery is one that the officers have approved.
@@ -43,7 +51,7 @@ func (r Recovery) String() string {
 
 // NewMemory returns the memory before entry 0.
 func NewMemory() *Memory {
-	return &Memory{KeyNames: map[leaf.Hash]string{}, Requesters: map[uint64][]string{}}
+	return &Memory{KeyNames: map[leaf.Hash]string{}, Intents: map[uint64]Intent{}}
 }
 
 // UnknownKeys returns the names that no entry has given to a key so far.
@@ -74,9 +82,9 @@ func (m *Memory) Read(e check.Entry, interest *Interest) (events []Event) {
 	key, named := l.Hash(leaf.TagKey)
 	switch {
 	case l.Kind == leaf.Intent:
-		m.Requesters[e.Index] = requestersOf(l)
+		m.Intents[e.Index] = Intent{Key: e.Key, Op: l.Op, Uses: e.Uses, Requesters: requestersOf(l)}
 	case l.Closes != leaf.None:
-		delete(m.Requesters, l.Closes)
+		delete(m.Intents, l.Closes)
 	case isRecovery(l):
 		m.Recoveries = append(m.Recoveries, recoveryOf(e))
 	case named && bringsKey(l.Op) && m.KeyNames[key] == "": // the first name stays, or a later entry could take a key out of sight
@@ -135,7 +143,7 @@ func (m *Memory) events(e check.Entry, interest *Interest) (events []Event) {
 	}
 	if l.Kind == leaf.Orphan && l.Op == leaf.OpCertificate && !interest.Names.IsEmpty() {
 		text := fmt.Sprintf("%s may have signed a certificate for %s, whose names the log does not have; it counts as revoked",
-			m.nameOf(e.Key), shortList(m.Requesters[l.Closes]))
+			m.nameOf(e.Key), shortList(m.Intents[l.Closes].Requesters))
 		add(CertificateUnknown, Data{Subject: m.nameOf(e.Key), Text: text})
 	}
 
@@ -150,6 +158,30 @@ func (m *Memory) events(e check.Entry, interest *Interest) (events []Event) {
 		if interest.hasKey(name) {
 			add(KeyChanged, Data{Subject: name, Text: "key " + name + " " + change})
 		}
+	}
+	return events
+}
+
+// Stalled returns the events of an intent that stays without an outcome. The key may have signed all the same.
+func (m *Memory) Stalled(ledger string, index uint64, now time.Time, interest *Interest) (events []Event) {
+	intent := m.Intents[index]
+	key := m.nameOf(intent.Key)
+	requesters := shortList(intent.Requesters)
+
+	add := func(kind Type, text string, use *Use) {
+		data := Data{Ledger: ledger, Entry: new(index), Subject: key, Text: text, Use: use}
+		events = append(events, Event{ID: eventID(kind, ledger, index, intent.Key, "open"), Type: kind, Time: now, Data: data})
+	}
+
+	if intent.Op == leaf.OpCertificate && !interest.Names.IsEmpty() {
+		add(CertificateUnknown, fmt.Sprintf("%s may have signed a certificate for %s: the log has no outcome yet", key, requesters), nil)
+	}
+	if interest.hasKey(m.KeyNames[intent.Key]) && (intent.Op != leaf.OpKeyProof || interest.SelfTests) {
+		use := &Use{
+			Key: key, KeyHash: intent.Key, Operation: intent.Op.String(), Outcome: "open", Count: intent.Uses,
+			Requesters: intent.Requesters, Intent: index,
+		}
+		add(KeyUsed, fmt.Sprintf("key %s may have been used (%s) for %s: the log has no outcome yet", key, intent.Op, requesters), use)
 	}
 	return events
 }
@@ -183,7 +215,7 @@ func (m *Memory) describeUse(e check.Entry) Data {
 	l := e.Leaf
 	use := &Use{
 		Key: m.nameOf(e.Key), KeyHash: e.Key, Operation: l.Op.String(), Outcome: l.Kind.String(), Count: e.Uses,
-		Requesters: m.Requesters[l.Closes], Intent: l.Closes,
+		Requesters: m.Intents[l.Closes].Requesters, Intent: l.Closes,
 	}
 	use.Artefact, _ = l.Hash(leaf.TagArtefact)
 
@@ -205,7 +237,7 @@ func (m *Memory) describeUse(e check.Entry) Data {
 // describeCertificate also reports whether the certificate concerns a team. That of a CA does, since it could certify their names outside
 // the log. So does one that cannot be parsed here, since another program may accept it.
 func (m *Memory) describeCertificate(e check.Entry, wanted *Names) (data Data, matches bool) {
-	c := &Certificate{Issuer: m.nameOf(e.Key), Requester: shortList(m.Requesters[e.Leaf.Closes])}
+	c := &Certificate{Issuer: m.nameOf(e.Key), Requester: shortList(m.Intents[e.Leaf.Closes].Requesters)}
 	var what string
 	var ours []string
 

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/mod/sumdb/note"
@@ -36,6 +37,8 @@ type Witness struct {
 	folder *store.Folder
 	key    key
 	warn   func(error)
+
+	suspended atomic.Bool
 
 	mu      sync.Mutex
 	origin  string // "": it knows no log yet
@@ -146,7 +149,15 @@ type answer struct {
 	text   string
 }
 
+// Suspend makes the witness refuse all checkpoints, or take them again.
+func (w *Witness) Suspend(suspended bool) { w.suspended.Store(suspended) }
+
 func (w *Witness) serveAdd(out http.ResponseWriter, in *http.Request) {
+	if w.suspended.Load() {
+		http.Error(out, "this witness cosigns nothing until its watch has verified the log again", http.StatusServiceUnavailable)
+		return
+	}
+
 	body, err := io.ReadAll(http.MaxBytesReader(out, in.Body, maxRequest))
 	if err != nil {
 		http.Error(out, fmt.Sprintf("the request is cut short, or has more than %d bytes", maxRequest), http.StatusBadRequest)
