@@ -105,7 +105,7 @@ type KeyEvidence struct {
 
 // EvidenceGap is a reason why the log cannot account for all that a key did.
 type EvidenceGap struct {
-	Cause string `json:"cause"` // unknown or open, with uses; exported or recovery, with an entry
+	Cause string `json:"cause"` // unknown, open or unnamed, with uses; exported or recovery, with an entry
 	Uses  uint64 `json:"uses,omitzero"`
 	Entry uint64 `json:"entry,omitzero"`
 	Text  string `json:"text"` // in English

@@ -71,7 +71,7 @@
 //
 // Callers authenticate the requester, check roles and validate names: [Request] is believed. Anyone who controls the server's
 // process can bypass this package, and anyone who can write to an unprotected database can forge what callers rely on. See
-// docs/security/limits.md. The promises that comments cite as P1 to P14 are listed in docs/security/verifying.md.
+// docs/security/limits.md. The promises that comments cite as P1 to P15 are listed in docs/security/verifying.md.
 //
 // # Where to begin
 //

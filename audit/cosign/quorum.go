@@ -114,13 +114,20 @@ func (q *Quorum) SeenBy(s Sighting, e Entry, since time.Time) (witnesses []*Key,
 		return nil, fmt.Errorf("a checkpoint does not contain it as entry %d", e.Index)
 	}
 
+	// An old cosignature does not count. It spoils no other in the note, or one witness with a slow clock could stop a key.
+	var tooOld error
 	for _, signature := range opened.Sigs {
 		if at := timeOf(signature); at.Before(since) {
-			return nil, fmt.Errorf("the cosignature of %s is too old, or its clock is behind: %s", signature.Name, at.Format(time.RFC3339))
+			tooOld = fmt.Errorf("the cosignature of %s is too old, or its clock is behind: %s", signature.Name, at.Format(time.RFC3339))
+			continue
 		}
 
 		isSigner := func(k *Key) bool { return k.name == signature.Name && k.id == signature.Hash }
 		witnesses = append(witnesses, q.Keys[slices.IndexFunc(q.Keys, isSigner)])
+	}
+
+	if len(witnesses) == 0 {
+		return nil, tooOld
 	}
 	return witnesses, nil
 }

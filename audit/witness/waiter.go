@@ -17,6 +17,9 @@ const (
 	// patience is how long an entry waits for its witnesses: for the next checkpoint, and for an answer that takes all of [Timeout].
 	patience = Timeout + 5*time.Second
 
+	// maxLag is how far the clock of a witness may be behind. The signer allows a little more, for its own clock.
+	maxLag = 10 * time.Minute
+
 	// lookEvery is how often a waiting entry looks for the cosignatures that other nodes have stored.
 	lookEvery = 250 * time.Millisecond
 )
@@ -70,7 +73,7 @@ func (w Waiter) Await(ctx context.Context, q *cosign.Quorum, e cosign.Entry) ([]
 		case <-answered:
 		case <-time.After(lookEvery):
 		case <-deadline.C:
-			return nil, fmt.Errorf("no cosignature of %s came within %v", found.missing(q), patience)
+			return nil, fmt.Errorf("no cosignature of %s came within %v, or its clock is behind", found.missing(q), patience)
 		case <-ctx.Done():
 			return nil, fmt.Errorf("waiting for %s: %w", found.missing(q), ctx.Err())
 		}
@@ -115,7 +118,7 @@ func (w Waiter) collect(ctx context.Context, q *cosign.Quorum, e cosign.Entry, f
 }
 
 func (s *sightings) add(q *cosign.Quorum, e cosign.Entry, sighting cosign.Sighting) {
-	witnesses, err := q.SeenBy(sighting, e, time.Time{})
+	witnesses, err := q.SeenBy(sighting, e, time.Now().Add(-maxLag))
 	isNew := func(key *Key) bool { return !s.seen[key] }
 	if err != nil || !slices.ContainsFunc(witnesses, isNew) {
 		return

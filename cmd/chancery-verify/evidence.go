@@ -152,6 +152,7 @@ func hasSecondName(extra []byte) bool {
 
 func showPeriod(out io.Writer, p *evidence.Summary) {
 	fmt.Fprintf(out, "period       %s to %s: the report and all tables follow from the log\n", p.From, p.To)
+	fmt.Fprintf(out, "             it covers the entries %d to %d\n", p.First, p.Last)
 	fmt.Fprintf(out, "signatures   %s\n", p.Verdict())
 	for _, k := range p.WithGaps() {
 		fmt.Fprintf(out, "             %s: %s\n", printable(k.Name), k.Gaps)

@@ -29,6 +29,12 @@ var documentKey = []byte("key of documents")
 // aDay returns a ledger with a root and the key docs, whose clock is at the beginning of [theDay].
 func aDay(t *testing.T) *made {
 	l := newMade(t, nil)
+	l.event(audit.OpKeyGenerate, func(f *audit.Fields) {
+		f.Hash(audit.TagKey, sha256.Sum256(spkiOf(t, l.issuerKey)))
+		f.Uint8(audit.TagPurpose, uint8(audit.PurposeIssuer))
+		f.Text(audit.TagKeyName, "root")
+		f.Hash(audit.TagGrant, genesisGrant())
+	})
 	l.root()
 	l.born(l.granted(), documentKey, audit.PurposeDocument)
 	l.doc(documentKey)
@@ -155,8 +161,8 @@ func TestEvidenceNamesWhatIsNotAccountedFor(t *testing.T) {
 		says  string
 	}{
 		"a failure has a known outcome": {
-			func(l *made) { l.closing(audit.KindFailed, announce(l), nil, nil, nil); l.nextDay() },
-			nil, "all accounted for",
+			func(l *made) { l.issue(7); l.closing(audit.KindFailed, announce(l), nil, nil, nil); l.nextDay() },
+			nil, "2 uses of keys (1 failed)",
 		},
 		"a crash": {
 			func(l *made) { l.closing(audit.KindOrphan, announce(l), nil, nil, nil); l.nextDay() },
@@ -243,6 +249,16 @@ func TestASignatureCannotHideBetweenTwoPeriods(t *testing.T) {
 
 	p := l.evidence(t, "seed")
 	expect.Equal(t, "uses of docs, and misdated entries", []uint64{p.key("docs").Uses, p.Misdated}, []uint64{3, 4})
+}
+
+func TestAKeyFromNowhereIsNotAccountedFor(t *testing.T) {
+	l := aDay(t)
+	l.doc([]byte("a key that no entry names"))
+	l.finish()
+
+	gaps := l.evidence(t, "seed").WithGaps()
+	expect.Equal(t, "keys with gaps", len(gaps), 1)
+	expect.Equal(t, "its gaps", gaps[0].Gaps, evidence.Gaps{{Cause: evidence.Unnamed, Uses: 1}})
 }
 
 func TestAnEntryCannotBorrowApprovers(t *testing.T) {
@@ -340,7 +356,7 @@ func TestForgedEvidenceIsRefused(t *testing.T) {
 	}{
 		"a figure of a table": {
 			func(p pack) { p.replace("signatures-by-key.csv", "docs,document,1,", "docs,document,0,") },
-			"signatures-by-key.csv", "line 2 is not what the log gives",
+			"signatures-by-key.csv", "line 3 is not what the log gives",
 		},
 		"a figure of the report": {func(p pack) { p.replace("report.html", "2 uses", "1 uses") }, "report.html", "is not what the log gives"},
 		"a hidden row":           {func(p pack) { withoutRow(p, "signatures.csv", fmt.Sprint(hidden, ",")) }, "signatures.csv", "line 3"},

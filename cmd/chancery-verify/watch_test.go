@@ -111,11 +111,11 @@ func TestWatchReportsUsesOfKeys(t *testing.T) {
 	expect.Contains(t, "the messages", messages, "--key docs: the log has no key of this name")
 
 	born := l.born(l.granted(), key, audit.PurposeDocument)
-	l.doc([]byte("another key"))
+	_, unnamed := l.doc([]byte("a key that no entry names"))
 	l.closing(audit.KindDone, l.intent(audit.OpKeyProof, audit.PurposeDocument, key, nil, nil), nil, nil, nil)
 	intent := l.intent(audit.OpCMS, audit.PurposeDocument, key, nil, nil)
 	w.serve(l.show())
-	expect.Equal(t, "the messages", w.reports(0, fmt.Sprint("key.changed ", born)), "")
+	expect.Equal(t, "the messages", w.reports(0, fmt.Sprint("key.changed ", born), fmt.Sprint("key.used ", unnamed)), "")
 
 	// The next process still knows who has asked.
 	l.closing(audit.KindOrphan, intent, nil, nil, nil)
@@ -453,4 +453,19 @@ func TestWitnessCosignsNothingWhileAnAlarmStands(t *testing.T) {
 	w.fail(nil)
 	r.output.Await(t, "following")
 	expect.Equal(t, "the status afterwards", r.submit(t, int(l.size), now, now.newest), http.StatusOK)
+}
+
+func TestWatchDoesNotBelieveThatACertificateFailed(t *testing.T) {
+	l := withRoot(t)
+	w := begun(t, l, "--name", "pay.example")
+
+	issuer := spkiOf(t, l.issuerKey)
+	intent := l.intent(audit.OpCertificate, audit.PurposeIssuer, issuer, []byte("tbs"), func(f *audit.Fields) {
+		f.Hash(audit.TagIssuer, sha256.Sum256(issuer))
+		f.Bytes(audit.TagSerial, []byte{9})
+	})
+	failed := l.closing(audit.KindFailed, intent, nil, nil, nil)
+
+	w.serve(l.show())
+	w.reports(0, fmt.Sprint("certificate.unknown ", failed))
 }

@@ -16,6 +16,7 @@ const (
 	NoOutcomeYet   Cause = "open"
 	Exported       Cause = "exported"
 	Recovered      Cause = "recovery"
+	Unnamed        Cause = "unnamed"
 )
 
 // Gap is one such reason, with the number of uses or the entry that it is about.
@@ -32,6 +33,8 @@ func (g Gap) String() string {
 		return "it is not known whether the HSM signed for " + uses + ", though nobody was given a result"
 	case NoOutcomeYet:
 		return "the log ends before the outcome of " + uses
+	case Unnamed:
+		return "no entry says where it came from, and it has " + uses
 	case Exported:
 		return fmt.Sprintf("entry %d exported it, and the log does not see what that copy does", g.Entry)
 	}
@@ -55,6 +58,9 @@ func gapsOf(k *key) (gaps Gaps) {
 	}
 	if k.uses.open > 0 {
 		gaps = append(gaps, Gap{Cause: NoOutcomeYet, Uses: k.uses.open})
+	}
+	if k.origin == "" && k.uses.all > 0 {
+		gaps = append(gaps, Gap{Cause: Unnamed, Uses: k.uses.all})
 	}
 	if k.exportedBy > 0 {
 		gaps = append(gaps, Gap{Cause: Exported, Entry: k.exportedBy})

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 )
 
 // output takes the files as they are computed. Several are open at once.
@@ -129,8 +130,11 @@ func (f *comparedFile) Close() error {
 }
 
 // exportFile matches the files of an export (docs/security/export.md).
-var exportFile = regexp.MustCompile(`^` + LogFolder + `/(checkpoint|tile/(entries|\d)/[x\d/]+(\.p/\d+)?|` +
+var exportFile = regexp.MustCompile(`^(checkpoint|tile/(entries|\d)/(x\d{3}/)*\d{3}(\.p/\d+)?|` +
 	`chancery/(export\.json|roster\.json|checkpoints|archived|(certificates|issuers|crls|evidence|openings|orphans)\.bin))$`)
+
+// IsOfExport reports whether an export can have a file of this name.
+func IsOfExport(name string) bool { return exportFile.MatchString(name) }
 
 // findStrangers notes a file that was not computed. A reader would take it for verified.
 func (c *comparison) findStrangers() error {
@@ -138,7 +142,10 @@ func (c *comparison) findStrangers() error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
-		if !c.computed[name] && !exportFile.MatchString(name) {
+
+		inExport, inLog := strings.CutPrefix(name, LogFolder+"/")
+		known := c.computed[name] || inLog && IsOfExport(inExport)
+		if !known {
 			c.differs(name, "it is not a part of the evidence, and nothing vouches for it")
 		}
 		return nil

@@ -29,7 +29,6 @@ type reportData struct {
 
 	Origin, Ledger, Root string
 	Size                 uint64
-	First, Last          uint64
 	Begins               string
 	Succeeds             string
 
@@ -73,8 +72,6 @@ func renderReport(t *tables, s Summary, log check.Report) ([]byte, error) {
 		Ledger:   log.Ledger,
 		Root:     log.Root.String(),
 		Size:     log.Size,
-		First:    t.span.first,
-		Last:     t.span.last,
 		Begins:   timeText(t.span.begins),
 		Succeeds: log.Succeeds,
 		Tables:   map[string]excerpt{},
@@ -103,6 +100,9 @@ func (s Summary) WithGaps() []KeySummary {
 // Verdict says in one sentence whether the log accounts for every use of a key in the period.
 func (s Summary) Verdict() string {
 	uses := counted(s.Uses, "use of a key", "uses of keys")
+	if s.Failed > 0 {
+		uses += " (" + grouped(s.Failed) + " failed)"
+	}
 	if !s.Over {
 		uses += " up to " + timeText(s.LogEnds) + " UTC"
 	}

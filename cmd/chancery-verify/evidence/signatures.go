@@ -191,13 +191,15 @@ func (s *signatures) finish(commonGaps Gaps) []KeySummary {
 		case k.onlyCounted():
 			verdict = "only counted"
 			remarks = "its other signatures have no entries: see hsms.csv"
+		case n.failed > 0:
+			remarks = "only the server says that the failed uses gave no signature"
 		case k.cameFromOutside:
 			remarks = "it was not generated under this log, which cannot tell whether there are other copies"
 		}
 
 		s.byKey.add(k.name, k.purpose, number(n.all), n.kinds(), number(n.done), number(n.failed), number(n.unknown), number(n.open),
 			verdict, remarks)
-		summaries = append(summaries, KeySummary{Name: visible(k.name), Uses: n.all, OnlyCounted: k.onlyCounted(), Gaps: gaps})
+		summaries = append(summaries, KeySummary{Name: visible(k.name), Uses: n.all, Failed: n.failed, OnlyCounted: k.onlyCounted(), Gaps: gaps})
 	}
 
 	return summaries

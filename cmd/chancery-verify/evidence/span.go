@@ -14,7 +14,9 @@ var ErrEmptyPeriod = errors.New("the audit log has no entry in this period")
 
 // span is the entries of the period. The server chooses the dates, and must not be able to hide a signature by dating it elsewhere. So the
 // span reaches from the first entry that is dated in the period to the last, whatever the dates of those between them. It then goes on,
-// in both directions, up to the entry whose date is nearest to the period. Consecutive periods therefore leave no entry out.
+// in both directions, up to the entry whose date is nearest to the period. Consecutive periods of one log leave no entry out.
+//
+// With entries dated Nov 30, Dec 1, Dec 31, 2099, 2020, Jan 1 and Jan 2, December is the second to the fifth.
 type span struct {
 	first, last uint64
 	size        uint64    // of the log

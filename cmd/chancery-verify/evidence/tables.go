@@ -10,8 +10,10 @@ import (
 
 // Summary is what the evidence says in short.
 type Summary struct {
-	From string `json:"from"`
-	To   string `json:"to"`
+	From  string `json:"from"`
+	To    string `json:"to"`
+	First uint64 `json:"first_entry"`
+	Last  uint64 `json:"last_entry"`
 	// Over reports whether the log goes on after the period. Otherwise the figures hold only up to LogEnds.
 	Over    bool      `json:"over"`
 	LogEnds time.Time `json:"log_ends"`
@@ -19,6 +21,7 @@ type Summary struct {
 	Misdated uint64 `json:"misdated,omitzero"`
 
 	Uses         uint64       `json:"uses"`
+	Failed       uint64       `json:"failed,omitzero"` // of these
 	Certificates uint64       `json:"certificates"`
 	Revocations  uint64       `json:"revocations"`
 	Sampled      uint64       `json:"sampled"`
@@ -29,8 +32,9 @@ type Summary struct {
 
 // KeySummary says whether the uses of one key are accounted for.
 type KeySummary struct {
-	Name string `json:"name"`
-	Uses uint64 `json:"uses"`
+	Name   string `json:"name"`
+	Uses   uint64 `json:"uses"`
+	Failed uint64 `json:"failed,omitzero"`
 	// OnlyCounted is set for a key of checkpoints or of tests, whose signatures have no entries.
 	OnlyCounted bool `json:"only_counted,omitzero"`
 	// Gaps are the reasons why the log cannot account for all that the key did in the period. Without any, it can.
@@ -127,11 +131,14 @@ func (t *tables) closeUse(e check.Entry) error {
 // finish writes the rows that need all entries.
 func (t *tables) finish(report check.Report) Summary {
 	s := Summary{From: t.manifest.From, To: t.manifest.To, Over: t.span.goesOn, LogEnds: t.span.ends, Seed: t.manifest.Seed}
+	s.First = t.span.first
+	s.Last = t.span.last
 	s.Misdated = t.span.misdated
 
 	s.Keys = t.signatures.finish(gapsOfRecoveries(report.Recoveries, t.span))
 	for _, k := range s.Keys {
 		s.Uses += k.Uses
+		s.Failed += k.Failed
 	}
 
 	// The tables end with the period, or with the log if that comes first.

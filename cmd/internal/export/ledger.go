@@ -702,20 +702,18 @@ func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 // that vouch for a new checkpoint key: the first after the entry of each.
 func (e *Snapshot) writeCheckpoints(ctx context.Context, x tree) error {
 	unvouched := e.newKeys
-	vouches := func(size uint64) bool {
-		covered, _ := slices.BinarySearch(unvouched, size)
-		unvouched = unvouched[covered:]
-		return covered > 0
-	}
-
 	err := x.stream("chancery/checkpoints", func(w io.Writer) error {
 		older := func(size uint64, _, note string) error {
 			if note == "" || size >= e.Size {
 				return nil
 			}
-			if e.onlyNeededCheckpoints && !vouches(size) {
+
+			vouchesFor, _ := slices.BinarySearch(unvouched, size)
+			unvouched = unvouched[vouchesFor:]
+			if e.onlyNeededCheckpoints && vouchesFor == 0 {
 				return nil
 			}
+
 			_, err := io.WriteString(w, note+"--\n")
 			return err
 		}

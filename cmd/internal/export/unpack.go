@@ -26,6 +26,12 @@ func Unpack(ctx context.Context, sent fs.FS, dir string) error {
 		return fmt.Errorf("the server's export: %w", err)
 	}
 
+	// Nothing in the folder changes before all that could go wrong with the server's files has.
+	names, err := checkedNames(sent)
+	if err != nil {
+		return fmt.Errorf("the server's export: %w", err)
+	}
+
 	continues := func(note string) (bool, error) {
 		if same, err := sentContinues(sent, state, note); err != nil || !same {
 			return false, err
@@ -48,19 +54,11 @@ func Unpack(ctx context.Context, sent fs.FS, dir string) error {
 		return err
 	}
 
-	err = fs.WalkDir(sent, ".", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || name == infoFile || name == "checkpoint" {
-			return errors.Join(err, ctx.Err())
+	for _, name := range names {
+		err := x.stream(name, func(w io.Writer) error { return copyFile(w, sent, name) })
+		if err := errors.Join(err, ctx.Err()); err != nil {
+			return err
 		}
-		return x.copyFrom(sent, name)
-	})
-	if err != nil {
-		return err
-	}
-
-	// The checkpoint is what the next export compares, so it is replaced only once all that it covers is there.
-	if err := x.copyFrom(sent, "checkpoint"); err != nil {
-		return err
 	}
 	return x.complete(state)
 }
@@ -82,6 +80,38 @@ func checkSent(sent fs.FS, state exportInfo) error {
 	return nil
 }
 
+// checkedNames reads all files once, and refuses one that no export has. It returns their names, with the checkpoint last: that is what
+// the next export compares, so it is replaced only once all that it covers is there.
+func checkedNames(sent fs.FS) ([]string, error) {
+	var names []string
+	err := fs.WalkDir(sent, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		if !evidence.IsOfExport(name) {
+			return fmt.Errorf("it has the unknown file %.100q", name)
+		}
+
+		if name != infoFile && name != "checkpoint" {
+			names = append(names, name)
+		}
+		return copyFile(io.Discard, sent, name)
+	})
+
+	return append(names, "checkpoint"), err
+}
+
+func copyFile(w io.Writer, files fs.FS, name string) error {
+	f, err := files.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	_, err = io.Copy(w, f)
+	return err
+}
+
 func readInfo(sent fs.FS) (exportInfo, error) {
 	f, err := sent.Open(infoFile)
 	if err != nil {
@@ -94,25 +124,6 @@ func readInfo(sent fs.FS) (exportInfo, error) {
 		return exportInfo{}, fmt.Errorf("%s: %w", infoFile, err)
 	}
 	return state, nil
-}
-
-// copyFrom copies a file, and refuses one that no export has.
-func (x tree) copyFrom(sent fs.FS, name string) error {
-	belongs := name == "checkpoint" || strings.HasPrefix(name, "tile/") || strings.HasPrefix(name, "chancery/")
-	if !belongs {
-		return fmt.Errorf("the server's export has the unknown file %.100q", name)
-	}
-
-	f, err := sent.Open(name)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-
-	return x.stream(name, func(w io.Writer) error {
-		_, err := io.Copy(w, f)
-		return err
-	})
 }
 
 // sentContinues reports whether an export continues the checkpoint in a note. The hashes come from the export's tiles, which are proved

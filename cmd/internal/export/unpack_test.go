@@ -52,5 +52,9 @@ func TestALyingServerCannotSpoilAnEarlierExport(t *testing.T) {
 func TestAServerCannotSendOtherFiles(t *testing.T) {
 	sent := sentExport(t)
 	sent[".bashrc"] = &fstest.MapFile{}
-	expect.Error(t, "Unpack", Unpack(t.Context(), sent, t.TempDir()), "unknown file")
+	dir := t.TempDir()
+	expect.Error(t, "Unpack", Unpack(t.Context(), sent, dir), "unknown file")
+
+	written, _ := os.ReadDir(dir)
+	expect.Equal(t, "files written", len(written), 0)
 }

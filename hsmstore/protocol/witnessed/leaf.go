@@ -113,7 +113,10 @@ func subjectsOf(list cryptobyte.String) (subjects [][32]byte) {
 		if flags&newPrefix != 0 {
 			present = subject[:]
 		}
-		if !list.Skip(int(flags&newCaller)) || !list.CopyBytes(present) {
+		if flags&newCaller != 0 && !list.Skip(1) { // The caller's number is one byte.
+			return nil
+		}
+		if !list.CopyBytes(present) {
 			return nil
 		}
 		subjects = append(subjects, subject)

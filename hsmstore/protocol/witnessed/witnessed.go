@@ -36,7 +36,7 @@ type Request struct {
 	Intent   uint64
 }
 
-// fresh is how far the times of an intent and of its cosignatures may be from now, besides the clock's slack.
+// fresh is how far the times of an intent and of its cosignatures may be in the past, besides the clock's slack.
 const fresh = 10 * time.Minute
 
 // The operations of docs/reference/encodings.md under which a key with witnesses signs.
@@ -92,7 +92,7 @@ func check(witnesses *cosign.Quorum, q Request, e Evidence, clock ceiling.Clock)
 	if err != nil {
 		return err
 	}
-	if intent.time.Sub(clock.Now).Abs() > window {
+	if age := clock.Now.Sub(intent.time); age > window || age < -clock.Slack {
 		return fmt.Errorf("the intent is not of this time, but of %s", intent.time.Format(time.RFC3339))
 	}
 	return checkAnnounces(intent, q)

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -140,13 +141,25 @@ func TestOnlyAWitnessedIntentOfTheMessagePasses(t *testing.T) {
 		"announced as a key proof":  {func(a *attempt) { a.intent.Op = audit.OpKeyProof }, "another operation"},
 		"a timestamp":               {func(a *attempt) { a.Form = ceiling.OfTimestamp }, "another operation"},
 		"an old intent":             {func(a *attempt) { a.intent.Time = now.Add(-16 * time.Minute) }, "not of this time"},
-		"an intent for later":       {func(a *attempt) { a.intent.Time = now.Add(16 * time.Minute) }, "not of this time"},
+		"an intent for later":       {func(a *attempt) { a.intent.Time = now.Add(6 * time.Minute) }, "not of this time"},
 		"old cosignatures":          {func(a *attempt) { a.cosigned = now.Add(-16 * time.Minute) }, "too old"},
 	} {
 		a := newAttempt()
 		c.change(a)
 		expect.Outcome(t, name, a.check(a.evidence()), c.reason)
 	}
+}
+
+func TestASlowClockOfOneWitnessSpoilsNoQuorum(t *testing.T) {
+	a := newAttempt()
+	e := a.evidence()
+	text, _, _ := strings.Cut(e.Sightings[0].Note, "\n\n")
+	e.Sightings[0].Note += stranger.Cosign(text+"\n", uint64(now.Add(-time.Hour).Unix()))
+
+	keys := []string{one.Key(), two.Key(), stranger.Key()}
+	check := func(need int) error { return Check(must(cosign.NewQuorum(keys, need)), a.Request, e, ceiling.SignerClock(now)) }
+	expect.Outcome(t, "two of three", check(2), "")
+	expect.Outcome(t, "all three", check(3), "2 of its witnesses")
 }
 
 func TestIntentMustBeTheOneInTheCheckpoint(t *testing.T) {

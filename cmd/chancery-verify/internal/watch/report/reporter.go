@@ -147,6 +147,12 @@ func (m *Memory) events(e check.Entry, interest *Interest) (events []Event) {
 		add(CertificateUnknown, Data{Subject: m.nameOf(e.Key), Text: text})
 	}
 
+	if l.Kind == leaf.Failed && l.Op == leaf.OpCertificate && !interest.Names.IsEmpty() {
+		text := fmt.Sprintf("%s was asked for a certificate for %s, whose names the log lacks; only the server says that it failed",
+			m.nameOf(e.Key), shortList(m.Intents[l.Closes].Requesters))
+		add(CertificateUnknown, Data{Subject: m.nameOf(e.Key), Text: text})
+	}
+
 	isUse := l.Closes != leaf.None && (l.Op != leaf.OpKeyProof || interest.SelfTests)
 	if isUse && interest.hasKey(m.KeyNames[e.Key]) {
 		add(KeyUsed, m.describeUse(e))
@@ -186,7 +192,11 @@ func (m *Memory) Stalled(ledger string, index uint64, now time.Time, interest *I
 	return events
 }
 
+// hasKey reports whether a key concerns the team. One that no entry has named does, since it could be a new version of theirs.
 func (i *Interest) hasKey(name string) bool {
+	if name == "" {
+		return len(i.Keys) > 0
+	}
 	return slices.ContainsFunc(i.Keys, func(wanted string) bool { return isVersionOf(name, wanted) })
 }
 
