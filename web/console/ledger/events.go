@@ -108,6 +108,8 @@ func (rd *Reader) rowWithReason(ctx context.Context, v *kit.View, n names, one a
 	if err != nil {
 		return row, err
 	}
-	row.Facts = append(row.Facts, summaryFields(v, n, closing)...)
+
+	// The reason comes first, because a long row is cut off at its end.
+	row.Facts = append(summaryFields(v, n, closing), row.Facts...)
 	return row, nil
 }
