@@ -215,7 +215,8 @@ func TestEvidenceNamesWhoApproved(t *testing.T) {
 
 	p := l.evidence(t, "seed")
 	ceremony := p.rows("ceremonies.csv")[0]
-	expect.Equal(t, "the ceremony", []string{ceremony[2], ceremony[3], ceremony[6]}, []string{"key exported", "docs", "officer-1, officer-3"})
+	expect.Equal(t, "the ceremony", []string{ceremony[2], ceremony[3], ceremony[6]},
+		[]string{"key exported", "docs", "officer-1, officer-3"})
 	expect.Equal(t, "the second vote", p.rows("votes.csv")[1][2:4], []string{"officer-3", "approves"})
 }
 
@@ -358,8 +359,11 @@ func TestForgedEvidenceIsRefused(t *testing.T) {
 			func(p pack) { p.replace("signatures-by-key.csv", "docs,document,1,", "docs,document,0,") },
 			"signatures-by-key.csv", "line 3 is not what the log gives",
 		},
-		"a figure of the report": {func(p pack) { p.replace("report.html", "2 uses", "1 uses") }, "report.html", "is not what the log gives"},
-		"a hidden row":           {func(p pack) { withoutRow(p, "signatures.csv", fmt.Sprint(hidden, ",")) }, "signatures.csv", "line 3"},
+		"a figure of the report": {
+			func(p pack) { p.replace("report.html", "2 uses", "1 uses") },
+			"report.html", "is not what the log gives",
+		},
+		"a hidden row": {func(p pack) { withoutRow(p, "signatures.csv", fmt.Sprint(hidden, ",")) }, "signatures.csv", "line 3"},
 		"an added row": {
 			func(p pack) { write(p.t, p.dir, "votes.csv", []byte(p.read("votes.csv")+"9,,eve,approves,,\r\n")) },
 			"votes.csv", "more than the log gives",
@@ -369,9 +373,9 @@ func TestForgedEvidenceIsRefused(t *testing.T) {
 		"a missing entry":          {withoutEntry, "", "does not have the hash"},
 		"a missing bundle":         {remove(bundle), "", "it is missing"},
 		"a missing certificate":    {func(p pack) { write(p.t, p.dir, "log/chancery/certificates.bin", nil) }, "", "not in the export"},
-		"another period":           {func(p pack) { p.replace("evidence.json", `"from": "2026-09-22"`, `"from": "2026-09-21"`) }, "", "line"},
+		"another period":           {func(p pack) { p.replace("evidence.json", theDay, "2026-09-21") }, "", "line"},
 		"a report of its own":      {func(p pack) { write(p.t, p.dir, "summary.html", nil) }, "summary.html", "nothing vouches for it"},
-		"a report beside the log":  {func(p pack) { write(p.t, p.dir, "log/report.html", nil) }, "log/report.html", "nothing vouches for it"},
+		"a report beside the log":  {func(p pack) { write(p.t, p.dir, "log/report.html", nil) }, "log/report.html", "nothing vouches"},
 		"a finding that is hidden": {func(p pack) { p.replace("sample.csv", "passed", "fine") }, "sample.csv", "line 2"},
 	} {
 		t.Run(name, func(t *testing.T) {

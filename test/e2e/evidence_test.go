@@ -134,10 +134,13 @@ func auditWithoutAShell(test *testing.T, database string) {
 
 	t.Step("slips are named, and leave no file", func() {
 		none := auditor.path("none.zip")
-		expect.Contains(t, "an empty period", auditor.run(1, "audit", "evidence", "--period", "2001", "--out", none), "no entry in this period")
-		expect.Contains(t, "a wrong date", auditor.run(2, "audit", "evidence", "--from", "1.12.2026", "--out", none), "write it as 2026-12-31")
-		expect.Contains(t, "another role", newLaptop(s.Site, "build", "signer").run(4, "audit", "evidence", "--period", "all", "--out", none),
-			"ledger.read")
+		ask := func(of laptop, want int, period ...string) string {
+			return of.run(want, append([]string{"audit", "evidence", "--out", none}, period...)...)
+		}
+
+		expect.Contains(t, "an empty period", ask(auditor, 1, "--period", "2001"), "no entry in this period")
+		expect.Contains(t, "a wrong date", ask(auditor, 2, "--from", "1.12.2026"), "write it as 2026-12-31")
+		expect.Contains(t, "another role", ask(newLaptop(s.Site, "build", "signer"), 4, "--period", "all"), "ledger.read")
 
 		_, err := os.Stat(none)
 		expect.ErrorIs(t, "the file", err, fs.ErrNotExist)

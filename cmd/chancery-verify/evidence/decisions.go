@@ -32,7 +32,8 @@ type request struct {
 
 func newDecisions(open opener, period span) *decisions {
 	return &decisions{
-		requests:   open("requests", "Entry", "Time (UTC)", "Request", "Requester", "Approved by", "Rejected by", "Outcome", "What was signed"),
+		requests: open("requests",
+			"Entry", "Time (UTC)", "Request", "Requester", "Approved by", "Rejected by", "Outcome", "What was signed"),
 		votes:      open("votes", "Entry", "Time (UTC)", "Person", "Vote", "Request", "Request's entry"),
 		ceremonies: open("ceremonies", "Entry", "Time (UTC)", "Event", "Key", "HSM or backup token", "Details", "Approved by"),
 		span:       period,

@@ -199,7 +199,9 @@ func (s *signatures) finish(commonGaps Gaps) []KeySummary {
 
 		s.byKey.add(k.name, k.purpose, number(n.all), n.kinds(), number(n.done), number(n.failed), number(n.unknown), number(n.open),
 			verdict, remarks)
-		summaries = append(summaries, KeySummary{Name: visible(k.name), Uses: n.all, Failed: n.failed, OnlyCounted: k.onlyCounted(), Gaps: gaps})
+
+		summary := KeySummary{Name: visible(k.name), Uses: n.all, Failed: n.failed, OnlyCounted: k.onlyCounted(), Gaps: gaps}
+		summaries = append(summaries, summary)
 	}
 
 	return summaries

@@ -33,8 +33,8 @@ func auditExportCommand() *cobra.Command {
 			"keys, so that chancery-verify can check them elsewhere. An export that was interrupted, or an older one, is\n" +
 			"resumed in the same folder. With --format jsonl or syslog (RFC 5424) one line per entry goes to standard\n" +
 			"output or the file --out instead.\n\nPersonal values (client addresses, requested names) appear in the entries as " +
-			"commitments and\nare not exported; --with-openings writes them to chancery/openings.bin. Treat such a folder accordingly.\n\n" +
-			sourceHelp,
+			"commitments and\nare not exported; --with-openings writes them to chancery/openings.bin. " +
+			"Treat such a folder accordingly.\n\n" + sourceHelp,
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			usage := func(text string) error { return exit.With(exit.Usage, errors.New(text)) }
@@ -62,7 +62,8 @@ func auditExportCommand() *cobra.Command {
 			}
 
 			noteWhatIsMissing(c, e)
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d entries of %s, %d certificates\n", out, e.Entries, visible(e.Origin), e.Certificates)
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d entries of %s, %d certificates\n",
+				out, e.Entries, visible(e.Origin), e.Certificates)
 			return err
 		},
 	}

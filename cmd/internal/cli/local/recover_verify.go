@@ -36,8 +36,8 @@ func unreadInWords(stretches []verify.Unread) (lines []string) {
 	return lines
 }
 
-// checkRecoverable is the [selfcheck.TableCheck] of a recovery. That reads the protected copy of the rows, or tells the officers that it cannot.
-// So damage of other tables is only noted.
+// checkRecoverable is the [selfcheck.TableCheck] of a recovery. That reads the protected copy of the rows, or tells the officers that it
+// cannot. So damage of other tables is only noted.
 func (db *leftDatabase) checkRecoverable(ctx context.Context, cfg *config.Config, snapshot *tables.Store, _ protection.Position) error {
 	err := selfcheck.CheckAllTables(ctx, cfg, snapshot, protection.Position{})
 	if errors.Is(err, protection.ErrOtherSecret) {
