@@ -5,6 +5,7 @@ package safefile
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -69,7 +70,12 @@ func WriteNew(path string, data []byte, mode fs.FileMode) error {
 }
 
 // Temp creates a hidden file of mode 0600 beside path, for callers that read back what they wrote before they [Commit] it.
+//
+// It refuses a path that names a folder, a device or a pipe. Root would otherwise replace /dev/null by the file.
 func Temp(path string) (*os.File, error) {
+	if there, err := os.Stat(path); err == nil && !there.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s is a folder, a device or a pipe; name a file", path)
+	}
 	return os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 }
 

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"chancery/internal/safefile"
@@ -53,11 +54,17 @@ func TestWholeOrNotAtAll(t *testing.T) {
 
 func TestFailedRenameLeavesNothing(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(dir, "taken", "inner"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	expect.Error(t, "Write over a folder", safefile.Write(filepath.Join(dir, "taken"), nil, 0o600), "rename ")
+	path := filepath.Join(dir, "taken")
+	takeMeanwhile := func(io.Writer) error { return os.MkdirAll(filepath.Join(path, "inner"), 0o700) }
+
+	expect.Error(t, "Stream over a folder", safefile.Stream(path, 0o600, takeMeanwhile), "rename ")
 	if all, err := os.ReadDir(dir); err != nil || len(all) != 1 {
 		t.Errorf("the folder holds %v, %v", all, err)
 	}
+}
+
+func TestAPipeIsNotReplaced(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "pipe")
+	expect.ErrorIs(t, "making a pipe", syscall.Mkfifo(path, 0o600), nil)
+	expect.Error(t, "Write", safefile.Write(path, nil, 0o600), "a device or a pipe")
 }
