@@ -67,8 +67,11 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
+		namesRetired := false
 		if before, err := wholeKey(c, &r, args); err == nil && act == "disable" { // otherwise the act says what is wrong
-			if v, _ := before.Named(args[0]); v.State != keys.Retired || args[0] == before.Name {
+			v, _ := before.Named(args[0])
+			namesRetired = v.State == keys.Retired && args[0] != before.Name
+			if !namesRetired {
 				approve.PrintImpact(c.Context(), c.ErrOrStderr(), &r, before.Name, keys.Disable, before.Current)
 			}
 		}
@@ -85,7 +88,7 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 			fmt.Fprintf(c.OutOrStdout(), "No version of %s encrypts or decrypts until: chancery key enable %[1]s\n", name)
 		case k.State == keys.Disabled && len(k.Versions) > 1:
 			fmt.Fprintf(c.OutOrStdout(), "No version of %s signs until: chancery key enable %[1]s\n", name)
-		case k.State == keys.Usable && act == "disable":
+		case k.State == keys.Usable && namesRetired: // otherwise another node has answered, which learns of it within a second
 			fmt.Fprintf(c.OutOrStdout(), "That version was retired, so %s still works. To stop it: chancery key disable %[1]s\n", name)
 		}
 
