@@ -2,7 +2,7 @@
 // verifications.
 //
 // Such work may take minutes, so it is not done within a request. The requester starts a task, asks how far it is, and fetches its
-// file. A node runs one task at a time, so that auditors cannot take more than one core from issuance.
+// file. A node runs one task at a time, so that any number of auditors take no more from issuance than one does.
 //
 // Tasks live in the memory of the node that was asked, and their files have no name in any folder. So none outlasts the process,
 // which matters because a file may have personal data.

@@ -72,9 +72,9 @@ type Snapshot struct {
 	WithOpenings   bool // personal values too
 	WithoutArchive bool
 
-	temporary             bool // the folder is packed and removed, so it need not survive a crash
-	onlyNeededCheckpoints bool // see [Snapshot.writeCheckpoints]
-	closed                bool
+	temporary   bool // the folder is packed and removed, so it need not survive a crash
+	forEvidence bool // it is verified at once, and has only the checkpoints that this needs
+	closed      bool
 
 	crls         map[[32]byte]bool // artefact hashes of CRLs' done entries
 	withCRL      map[string]bool   // their names, see [nameOfCRL]
@@ -386,6 +386,9 @@ func (e *Snapshot) bundles(ctx context.Context, x tree) error {
 	return nil
 }
 
+// usualBundle is room for a bundle of usual entries, in bytes.
+const usualBundle = exportWidth * 512
+
 // bundle returns the n-th bundle with its hashes: the one that is in the folder, if it is full and hashes to the tile in the
 // database, otherwise one built from the database.
 func (e *Snapshot) bundle(ctx context.Context, x tree, n, w uint64) (b, hashes []byte, err error) {
@@ -400,12 +403,17 @@ func (e *Snapshot) bundle(ctx context.Context, x tree, n, w uint64) (b, hashes [
 	}
 
 	first := n * exportWidth
+	b = make([]byte, 0, usualBundle)
 	err = e.st.Leaves(ctx, first, first+w, func(_ uint64, leaf []byte) error {
 		b = append(binary.BigEndian.AppendUint16(b, uint16(len(leaf))), leaf...)
 		return nil
 	})
 	if err != nil {
 		return nil, nil, err
+	}
+
+	if tile != nil && e.forEvidence {
+		return b, tile, nil // The verifier's code compares the two next.
 	}
 
 	hashes = bundleHashes(b)
@@ -593,7 +601,7 @@ func (e *Snapshot) writeOpenings(ctx context.Context, x tree) error {
 
 // record writes u64 index, if it has one, u32 length, value.
 func record(w io.Writer, index *uint64, value []byte) error {
-	var b []byte
+	b := make([]byte, 0, 8+4+len(value))
 	if index != nil {
 		b = binary.BigEndian.AppendUint64(b, *index)
 	}
@@ -710,7 +718,7 @@ func (e *Snapshot) writeCheckpoints(ctx context.Context, x tree) error {
 
 			vouchesFor, _ := slices.BinarySearch(unvouched, size)
 			unvouched = unvouched[vouchesFor:]
-			if e.onlyNeededCheckpoints && vouchesFor == 0 {
+			if e.forEvidence && vouchesFor == 0 {
 				return nil
 			}
 

@@ -32,18 +32,30 @@ func (e *Snapshot) CarryOut(ctx context.Context, order api.AuditOrder, w io.Writ
 	e.WithoutArchive = order.WithoutArchive
 	e.temporary = true
 
+	packed, err := newPacker(w)
+	if err != nil {
+		return api.AuditResult{}, err
+	}
+
 	var result api.AuditResult
 	if order.Kind == api.AuditEvidence {
-		result.Evidence, err = e.writeEvidence(ctx, dir, order)
+		result.Evidence, err = e.packEvidence(ctx, dir, order, packed)
 	} else {
-		err = errors.Join(e.WriteLedger(ctx, dir), e.Close())
+		err = e.packExport(ctx, dir, packed)
 	}
 	if err != nil {
 		return api.AuditResult{}, err
 	}
 
 	result.Export = e.Summary()
-	return result, pack(ctx, w, dir, e.progress)
+	return result, packed.close()
+}
+
+func (e *Snapshot) packExport(ctx context.Context, dir string, packed *packer) error {
+	if err := errors.Join(e.WriteLedger(ctx, dir), e.Close()); err != nil {
+		return err
+	}
+	return packed.addFolder(ctx, dir, ".", "", e.progress)
 }
 
 // Summary describes the export that was written.
@@ -57,9 +69,9 @@ func (e *Snapshot) Summary() *api.ExportSummary {
 	}
 }
 
-// writeEvidence writes the export into a folder, and has the independent verifier's code check it and compute the tables from it.
-func (e *Snapshot) writeEvidence(ctx context.Context, dir string, order api.AuditOrder) (*api.EvidenceSummary, error) {
-	e.onlyNeededCheckpoints = true
+// packEvidence writes the export into a folder, computes the tables from it, and packs both.
+func (e *Snapshot) packEvidence(ctx context.Context, dir string, order api.AuditOrder, packed *packer) (*api.EvidenceSummary, error) {
+	e.forEvidence = true
 	if err := e.WriteLedger(ctx, filepath.Join(dir, evidence.LogFolder)); err != nil {
 		return nil, err
 	}
@@ -74,6 +86,31 @@ func (e *Snapshot) writeEvidence(ctx context.Context, dir string, order api.Audi
 		return nil, err
 	}
 
+	// The log is packed while it is verified.
+	packing, stopPacking := context.WithCancel(ctx)
+	defer stopPacking()
+	logPacked := make(chan error, 1)
+	go func() {
+		logPacked <- packed.addFolder(packing, dir, evidence.LogFolder, "", func(string, uint64, uint64) {})
+	}()
+
+	summary, err := e.writeTables(ctx, dir, order, accounts)
+	if err != nil {
+		stopPacking()
+		<-logPacked
+		return nil, err
+	}
+	if err := <-logPacked; err != nil {
+		return nil, err
+	}
+
+	return summary, packed.addFolder(ctx, dir, ".", evidence.LogFolder, e.progress)
+}
+
+// writeTables has the independent verifier's code check the export in a folder, and write the report and the tables beside it.
+func (e *Snapshot) writeTables(
+	ctx context.Context, dir string, order api.AuditOrder, accounts map[string]string,
+) (*api.EvidenceSummary, error) {
 	summary, err := evidence.Write(dir, evidence.Order{
 		Manifest: evidence.Manifest{
 			From:         order.From,

@@ -8,48 +8,68 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"strings"
 	"time"
 )
 
-// pack writes the files of a folder as a zip file.
-func pack(ctx context.Context, w io.Writer, dir string, progress Progress) error {
-	files := os.DirFS(dir)
-	names, total, err := listFiles(files)
-	if err != nil {
-		return err
-	}
+// packer writes a zip file.
+type packer struct {
+	buffered *bufio.Writer
+	zip      *zip.Writer
+	made     time.Time
+	buffer   []byte
+}
 
-	buffered := bufio.NewWriterSize(w, 256<<10)
-	z := zip.NewWriter(buffered)
+func newPacker(w io.Writer) (*packer, error) {
+	p := &packer{buffered: bufio.NewWriterSize(w, 256<<10), made: time.Now(), buffer: make([]byte, 256<<10)}
+	p.zip = zip.NewWriter(p.buffered)
 
 	// Most of a log is hashes and signatures, which no level makes smaller.
 	deflater, err := flate.NewWriter(nil, flate.BestSpeed)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	z.RegisterCompressor(zip.Deflate, func(to io.Writer) (io.WriteCloser, error) {
+	p.zip.RegisterCompressor(zip.Deflate, func(to io.Writer) (io.WriteCloser, error) {
 		deflater.Reset(to)
 		return deflater, nil
 	})
 
-	p := packer{zip: z, made: time.Now(), total: total, progress: progress, buffer: make([]byte, 256<<10)}
+	return p, nil
+}
+
+func (p *packer) close() error {
+	if err := p.zip.Close(); err != nil {
+		return err
+	}
+	return p.buffered.Flush()
+}
+
+// addFolder adds the files below root in dir, except those of the folder skip.
+func (p *packer) addFolder(ctx context.Context, dir, root, skip string, progress Progress) error {
+	files := os.DirFS(dir)
+	names, total, err := listFiles(files, root, skip)
+	if err != nil {
+		return err
+	}
+
+	var done uint64
 	for _, name := range names {
-		if err := p.add(ctx, files, name); err != nil {
+		err := p.add(ctx, files, name, func(more uint64) {
+			done += more
+			progress(StepPacking, done, total)
+		})
+		if err != nil {
 			return err
 		}
 	}
-
-	if err := z.Close(); err != nil {
-		return err
-	}
-	return buffered.Flush()
+	return nil
 }
 
-// listFiles returns the names of all files, those at the top first, and their size together.
-func listFiles(files fs.FS) (names []string, total uint64, err error) {
-	var below []string
-	err = fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
+// listFiles returns the names of files, and their size together.
+func listFiles(files fs.FS, root, skip string) (names []string, total uint64, err error) {
+	err = fs.WalkDir(files, root, func(name string, entry fs.DirEntry, err error) error {
+		if name == skip {
+			return fs.SkipDir
+		}
 		if err != nil || entry.IsDir() {
 			return err
 		}
@@ -58,28 +78,15 @@ func listFiles(files fs.FS) (names []string, total uint64, err error) {
 		if err != nil {
 			return err
 		}
-		total += uint64(info.Size())
 
-		if strings.Contains(name, "/") {
-			below = append(below, name)
-		} else {
-			names = append(names, name)
-		}
+		names = append(names, name)
+		total += uint64(info.Size())
 		return nil
 	})
-
-	return append(names, below...), total, err
+	return names, total, err
 }
 
-type packer struct {
-	zip         *zip.Writer
-	made        time.Time
-	done, total uint64
-	progress    Progress
-	buffer      []byte
-}
-
-func (p *packer) add(ctx context.Context, files fs.FS, name string) error {
+func (p *packer) add(ctx context.Context, files fs.FS, name string, written func(bytes uint64)) error {
 	f, err := files.Open(name)
 	if err != nil {
 		return err
@@ -97,9 +104,7 @@ func (p *packer) add(ctx context.Context, files fs.FS, name string) error {
 		if err != nil || n == 0 {
 			return err
 		}
-
-		p.done += uint64(n)
-		p.progress(StepPacking, p.done, p.total)
+		written(uint64(n))
 	}
 	return ctx.Err()
 }

@@ -30,7 +30,12 @@ func (x tree) path(name string) string { return filepath.Join(x.dir, filepath.Fr
 
 // put writes a file unless it already has that content.
 func (x tree) put(name string, b []byte) error {
-	if old, err := os.ReadFile(x.path(name)); err == nil && bytes.Equal(old, b) {
+	path := x.path(name)
+	if x.temporary { // Nobody could find it half-written.
+		return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, b, 0o600))
+	}
+
+	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, b) {
 		return nil
 	}
 	return x.stream(name, func(w io.Writer) error { _, err := w.Write(b); return err })
