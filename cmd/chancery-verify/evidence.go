@@ -3,6 +3,7 @@ package main
 import (
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -73,7 +74,8 @@ const maxCheckpoint = 64 << 10
 // readCheckpoint reads a file that is a signed checkpoint, or evidence with one in it.
 func readCheckpoint(path string) ([]byte, error) {
 	if !isEvidence(path) {
-		return readFile(path, maxCheckpoint)
+		text, err := readFile(path, maxCheckpoint)
+		return asSigned(text), err
 	}
 
 	files, closer, err := openEvidence(path)
@@ -88,6 +90,13 @@ func readCheckpoint(path string) ([]byte, error) {
 	}
 	defer f.Close()
 	return io.ReadAll(io.LimitReader(f, maxCheckpoint))
+}
+
+// asSigned undoes what editors, mail and PowerShell do to a note, so that its signatures verify again.
+func asSigned(text []byte) []byte {
+	text = bytes.TrimPrefix(toUTF8(text), []byte("\ufeff"))
+	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
+	return append(bytes.TrimSpace(text), '\n')
 }
 
 func openEvidence(path string) (fs.FS, io.Closer, error) {
@@ -111,8 +120,8 @@ func openEvidence(path string) (fs.FS, io.Closer, error) {
 		return nil, nil, errors.Join(err, z.Close())
 	}
 	if _, err := fs.Stat(z, evidence.ManifestFile); err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("it has no %s, so chancery audit evidence did not write it; if it was packed again, "+
-			"unpack it and name the folder", evidence.ManifestFile), z.Close())
+		return nil, nil, errors.Join(fmt.Errorf("it is not as chancery audit evidence writes it (%w); if it was packed again, "+
+			"unpack it and name the folder", err), z.Close())
 	}
 
 	return z, z, nil
@@ -122,7 +131,7 @@ func openEvidence(path string) (fs.FS, io.Closer, error) {
 func checkMembers(members []*zip.File) error {
 	seen := map[string]bool{}
 	for _, m := range members {
-		name := strings.TrimSuffix(m.Name, "/")
+		name := cmp.Or(strings.TrimPrefix(strings.TrimSuffix(m.Name, "/"), "./"), ".") // bsdtar begins each with "./"
 		plainName := fs.ValidPath(name) && !strings.Contains(name, `\`) && !hasSecondName(m.Extra)
 		plainFile := m.Mode().IsRegular() || m.Mode().IsDir()
 

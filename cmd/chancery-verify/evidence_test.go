@@ -4,6 +4,7 @@ import (
 	"archive/zip"
 	"bytes"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
@@ -13,9 +14,11 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf16"
 
 	"chancery/admin/quorum"
 	"chancery/audit"
+	"chancery/ca/pkcs7"
 	"chancery/cmd/chancery-verify/evidence"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
@@ -298,6 +301,54 @@ func TestAServiceAccountIsFollowedThroughItsCredentials(t *testing.T) {
 	expect.Equal(t, "the number of accounts", len(rows), 1)
 	expect.Equal(t, "its name, revocation and last entry", []string{rows[0][0], rows[0][5], rows[0][7]},
 		[]string{"ci", "2026-09-22 00:00:00", fmt.Sprint(l.size - 1)})
+}
+
+func TestEvidenceStatesTheQuorumAndWhatACrashRevoked(t *testing.T) {
+	l := aDay(t)
+	l.orphan(0x77)
+	l.finish()
+
+	p := l.evidence(t, "seed")
+	expect.Equal(t, "the quorum", p.rows("quorum.csv")[0][2:4], []string{"2", "officer-1, officer-2, officer-3"})
+	expect.Equal(t, "the revoked serial", p.rows("revocations.csv")[0][4], "77")
+}
+
+func TestFilesAsPeopleBringThemAreNoViolation(t *testing.T) {
+	l := aDay(t)
+	c := l.certificate(100, l.now.AddDate(0, 1, 0))
+	l.record(c, nil, nil)
+	l.finish()
+	p := l.evidence(t, "seed")
+	dir := t.TempDir()
+
+	note := l.note()
+	wide := []byte{0xff, 0xfe}
+	for _, unit := range utf16.Encode([]rune(note)) {
+		wide = binary.LittleEndian.AppendUint16(wide, unit)
+	}
+	for _, kept := range []string{"\ufeff" + strings.ReplaceAll(note, "\n", "\r\n"), strings.TrimSpace(note), note + "\n", string(wide)} {
+		write(t, dir, "kept.txt", []byte(kept))
+		program.VerifyExport(t, 0, "--trusted-checkpoint", filepath.Join(dir, "kept.txt"), p.dir)
+	}
+
+	chain, err := pkcs7.CertsOnly(c.Raw, l.issuer.Raw)
+	expect.ErrorIs(t, "bundling the chain", err, nil)
+	write(t, dir, "chain.p7b", chain)
+	expect.Equal(t, "recorded certificates", len(program.VerifyExport(t, 0, p.dir, filepath.Join(dir, "chain.p7b")).Files), 2)
+
+	whole, err := zip.OpenReader(p.zipped(nil))
+	expect.ErrorIs(t, "opening the zip file", err, nil)
+	defer whole.Close()
+
+	var dotted bytes.Buffer
+	z := zip.NewWriter(&dotted)
+	for _, member := range whole.File {
+		member.Name = "./" + member.Name
+		expect.ErrorIs(t, "copying a member", z.Copy(member), nil)
+	}
+	expect.ErrorIs(t, "packing", z.Close(), nil)
+	write(t, dir, "dotted.zip", dotted.Bytes())
+	program.VerifyExport(t, 0, filepath.Join(dir, "dotted.zip"))
 }
 
 func TestAKeptCheckpointMayComeThroughAPipe(t *testing.T) {

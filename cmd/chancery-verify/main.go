@@ -445,7 +445,7 @@ func readArtefacts(name string) (files []check.File, err error) {
 
 	for _, block := range blocks {
 		if block.kind == "CERTIFICATE" || block.kind == "X509 CRL" || block.kind == "PKCS7" || block.kind == "CMS" {
-			files = append(files, check.File{Name: name, Hash: leaf.Sum(block.der)})
+			files = append(files, artefactsIn(name, block.der)...)
 		}
 	}
 
@@ -453,10 +453,23 @@ func readArtefacts(name string) (files []check.File, err error) {
 		if len(b) == 0 || b[0] != 0x30 && b[0] != '{' { // SEQUENCE, or JSON
 			return nil, fmt.Errorf("%s is neither PEM nor DER of a certificate, CRL or signature, nor a report", name)
 		}
-		files = []check.File{{Name: name, Hash: leaf.Sum(b)}}
+		files = artefactsIn(name, b)
 	}
 
 	return files, nil
+}
+
+// artefactsIn returns an object, or what it bundles.
+func artefactsIn(name string, der []byte) (files []check.File) {
+	bundled := bundledCertificates(der)
+	if bundled == nil {
+		return []check.File{{Name: name, Hash: leaf.Sum(der)}}
+	}
+
+	for _, one := range bundled {
+		files = append(files, check.File{Name: name, Hash: leaf.Sum(one)})
+	}
+	return files
 }
 
 func show(out io.Writer, r result) {

@@ -141,6 +141,7 @@ func auditWithoutAShell(test *testing.T, database string) {
 		expect.Contains(t, "an empty period", ask(auditor, 1, "--period", "2001"), "no entry in this period")
 		expect.Contains(t, "a wrong date", ask(auditor, 2, "--from", "1.12.2026"), "write it as 2026-12-31")
 		expect.Contains(t, "another role", ask(newLaptop(s.Site, "build", "signer"), 4, "--period", "all"), "ledger.read")
+		expect.Contains(t, "an earlier file", ask(auditor, 2, "--period", "all", "--out", file), "never replaced")
 
 		_, err := os.Stat(none)
 		expect.ErrorIs(t, "the file", err, fs.ErrNotExist)
@@ -193,9 +194,9 @@ func auditWithoutAShell(test *testing.T, database string) {
 		s.Alarms = true
 		s.SQL(fmt.Sprintf("DELETE FROM certificate WHERE done = %s", rowOf(t, file, "certificates.csv", issued.Serial)["Entry"]))
 
-		expect.Contains(t, "audit evidence", auditor.run(7, "audit", "evidence", "--period", "all", "--out", file), "does not verify")
+		out := auditor.run(7, "audit", "evidence", "--period", "all", "--out", auditor.path("later.zip"))
+		expect.Contains(t, "audit evidence", out, "does not verify")
 		auditor.run(7, "audit", "verify")
-		program.VerifyExport(t, 0, file)
 	})
 }
 
@@ -210,6 +211,10 @@ func TestEvidenceInTheConsole(t *testing.T) {
 	d.SignIn(d.Base)
 	downloads := t.TempDir()
 	d.DownloadTo(downloads)
+
+	newLaptop(s, "audit-firm", "auditor")
+	d.Open("ledger")
+	d.Contains(d.Text("#main"), "audit-firm")
 
 	d.Open("keys/issuing/activity")
 	d.Do(browse.Click("#evidence"), browse.Shown("#make"), browse.Click("#make"), browse.Shown("#download"))

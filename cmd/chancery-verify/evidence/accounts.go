@@ -33,12 +33,13 @@ type account struct {
 	credential leaf.Hash // the newest
 	replaced   time.Time // when it last replaced one
 	entry      uint64    // of the last change
+	reason     string    // for it
 }
 
 func newAccounts(open opener, period span, names map[string]string) *accounts {
 	return &accounts{
 		list: open("service-accounts", "Name (stated by the server)", "Roles", "Granted by", "From (UTC)", "Expires (UTC)", "Revoked (UTC)",
-			"Credential replaced (UTC)", "Last entry", "Digest of the credential"),
+			"Credential replaced (UTC)", "Last entry", "Its reason", "Digest of the credential"),
 		span:     period,
 		names:    names,
 		byDigest: map[leaf.Hash]*account{},
@@ -72,6 +73,7 @@ func (as *accounts) event(e check.Entry) {
 		if a != nil && a.credential == digest {
 			a.revoked = timeOf(l)
 			a.entry = e.Index
+			a.reason = l.Text(leaf.TagReason)
 		}
 		return
 	}
@@ -98,6 +100,7 @@ func (as *accounts) event(e check.Entry) {
 
 	a.ends = said.ends
 	a.entry = e.Index
+	a.reason = l.Text(leaf.TagReason)
 	as.byDigest[digest] = a
 }
 
@@ -125,6 +128,6 @@ func (as *accounts) finish(from time.Time) {
 		}
 
 		as.list.add(a.name, a.roles, a.grantedBy, timeText(a.granted), timeText(a.ends), timeText(a.revoked), timeText(a.replaced),
-			number(a.entry), a.credential.String())
+			number(a.entry), a.reason, a.credential.String())
 	}
 }

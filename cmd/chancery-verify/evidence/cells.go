@@ -18,6 +18,10 @@ func visible(text string) string {
 		text = text[:maxCell] + "…"
 	}
 
+	if isPrintableASCII(text) {
+		return text
+	}
+
 	return strings.Map(func(r rune) rune {
 		control := r < 0x20 || 0x7f <= r && r < 0xa0
 		direction := r == 0x061c || r == 0x200e || r == 0x200f || 0x2028 <= r && r <= 0x202e || 0x2066 <= r && r <= 0x2069
@@ -26,6 +30,16 @@ func visible(text string) string {
 		}
 		return r
 	}, text)
+}
+
+// isPrintableASCII is true of nearly all of the millions of cells, and is much quicker than decoding them.
+func isPrintableASCII(text string) bool {
+	for i := range len(text) {
+		if text[i] < ' ' || text[i] > '~' {
+			return false
+		}
+	}
+	return true
 }
 
 // formulaSigns begin a formula in a spreadsheet (OWASP, "CSV Injection").
@@ -48,8 +62,10 @@ func inert(cell string) string {
 }
 
 func startsFormula(text string) bool {
-	for _, r := range strings.TrimLeft(text, ` "`) {
-		return strings.ContainsRune(formulaSigns, r)
+	for _, r := range text {
+		if r != ' ' && r != '"' {
+			return strings.ContainsRune(formulaSigns, r)
+		}
 	}
 	return false
 }

@@ -67,6 +67,13 @@ func (cs *certificates) issued(e check.Entry, u use) error {
 	return nil
 }
 
+// orphaned lists a certificate that may have been signed before a crash. CRLs have it without an entry of its own (promise P3).
+func (cs *certificates) orphaned(e check.Entry, u use) {
+	cs.revoked++
+	cs.revocations.add(number(e.Index), timeText(timeOf(e.Leaf)), "revoked", u.key.name, u.serial, "it is not known whether it was signed",
+		"", "the server")
+}
+
 // event lists a revocation, or the end of a hold.
 func (cs *certificates) event(e check.Entry) {
 	l := e.Leaf

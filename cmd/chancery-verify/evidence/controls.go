@@ -24,7 +24,7 @@ var controls = []control{
 	{pciDSS, "requirement 3.7.1", "Generation of strong keys", "keys.csv, ceremonies.csv"},
 	{pciDSS, "requirement 3.7.4", "Keys are changed at the end of their cryptoperiod", "keys.csv"},
 	{pciDSS, "requirement 3.7.5", "Retirement and destruction of keys", "ceremonies.csv"},
-	{pciDSS, "requirement 3.7.6", "Dual control of key management", "requests.csv, votes.csv"},
+	{pciDSS, "requirement 3.7.6", "Dual control of key management", "quorum.csv, requests.csv, votes.csv"},
 	{pciDSS, "requirement 4.2.1.1", "An inventory of keys and certificates", "keys.csv, certificates.csv"},
 	{pciDSS, "requirement 7.2.4", "Review of people's access", "roles.csv"},
 	{pciDSS, "requirement 7.2.5.1", "Review of programs' access", "service-accounts.csv"},

@@ -2,6 +2,7 @@ package evidence
 
 import (
 	"cmp"
+	"encoding/hex"
 	"maps"
 	"slices"
 	"strings"
@@ -24,6 +25,7 @@ type decisions struct {
 
 type request struct {
 	check.Request
+	id        string // by which commands and the console know it
 	entry     uint64
 	time      time.Time
 	rejecters []string
@@ -33,7 +35,7 @@ type request struct {
 func newDecisions(open opener, period span) *decisions {
 	return &decisions{
 		requests: open("requests",
-			"Entry", "Time (UTC)", "Request", "Requester", "Approved by", "Rejected by", "Outcome", "What was signed"),
+			"Entry", "Time (UTC)", "ID", "Request", "Requester", "Approved by", "Rejected by", "Outcome", "What was signed"),
 		votes:      open("votes", "Entry", "Time (UTC)", "Person", "Vote", "Request", "Request's entry"),
 		ceremonies: open("ceremonies", "Entry", "Time (UTC)", "Event", "Key", "HSM or backup token", "Details", "Approved by"),
 		span:       period,
@@ -53,7 +55,8 @@ func (d *decisions) event(e check.Entry) {
 
 	switch {
 	case l.Op == leaf.OpProposal && e.Request != nil:
-		d.open[proposal] = &request{Request: *e.Request, entry: e.Index, time: timeOf(l), outcome: "pending"}
+		id := "id " + hex.EncodeToString(proposal[:8]) // Some would be numbers to a spreadsheet.
+		d.open[proposal] = &request{Request: *e.Request, id: id, entry: e.Index, time: timeOf(l), outcome: "pending"}
 
 	case l.Op == leaf.OpVote && r != nil:
 		d.vote(e, r)
@@ -99,7 +102,7 @@ func (d *decisions) end(e check.Entry, r *request) {
 }
 
 func (d *decisions) addRequest(r *request) {
-	d.requests.add(number(r.entry), timeText(r.time), r.Action, r.Requester, list(r.Approvers), list(r.rejecters), r.outcome,
+	d.requests.add(number(r.entry), timeText(r.time), r.id, r.Action, r.Requester, list(r.Approvers), list(r.rejecters), r.outcome,
 		strings.Join(r.Acts, " | "))
 }
 

@@ -1,6 +1,10 @@
 package evidence
 
 import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"chancery/cmd/chancery-verify/internal/check"
@@ -9,10 +13,12 @@ import (
 
 // people lists who had which role at some time of the period.
 type people struct {
-	roles *table
+	roles   *table
+	quorums *table
 
 	span span
 
+	rules   [][]string // the rows of the quorums that were in force in the period so far
 	tenures []*tenure
 	held    map[holding]*tenure
 }
@@ -30,8 +36,10 @@ type tenure struct {
 func newPeople(open opener, period span) *people {
 	return &people{
 		roles: open("roles", "Person", "Role", "From (UTC)", "Until (UTC)", "Given by entry", "Ended by entry"),
-		span:  period,
-		held:  map[holding]*tenure{},
+		quorums: open("quorum",
+			"From (UTC)", "Entry", "Approvals needed", "People who vote", "Approvals by a CLI key", "Groups that must approve"),
+		span: period,
+		held: map[holding]*tenure{},
 	}
 }
 
@@ -41,6 +49,8 @@ func (p *people) event(e check.Entry) {
 	}
 
 	now := timeOf(e.Leaf)
+	p.noteQuorum(e)
+
 	listed := map[holding]bool{}
 	for _, person := range e.Roster.Officers {
 		for _, role := range rolesOf(person, e.Roster.Version) {
@@ -60,6 +70,32 @@ func (p *people) event(e check.Entry) {
 			delete(p.held, h)
 		}
 	}
+}
+
+// noteQuorum keeps the rule by which the people of a roster decide.
+func (p *people) noteQuorum(e check.Entry) {
+	r := e.Roster
+
+	var voters, groups []string
+	for _, person := range r.Officers {
+		if slices.Contains(rolesOf(person, r.Version), "crypto-officer") {
+			voters = append(voters, person.Name)
+		}
+	}
+	for _, g := range r.Groups {
+		groups = append(groups, fmt.Sprintf("%s: %d of %s", g.Name, g.Quorum, list(slices.Sorted(slices.Values(g.Members)))))
+	}
+
+	// The digest of a roster does not cover the order in which the export lists its people and groups.
+	slices.Sort(voters)
+	slices.Sort(groups)
+
+	if e.Index < p.span.first {
+		p.rules = nil
+	}
+	p.rules = append(p.rules, []string{
+		timeText(timeOf(e.Leaf)), number(e.Index), strconv.Itoa(r.Quorum), list(voters), strconv.Itoa(r.CLI), strings.Join(groups, " | "),
+	})
 }
 
 // rolesOf returns a person's roles, each with its limits. All people of version 0 are crypto officers.
@@ -83,6 +119,10 @@ func rolesOf(person folder.Officer, version uint64) []string {
 }
 
 func (p *people) finish() {
+	for _, row := range p.rules {
+		p.quorums.add(row...)
+	}
+
 	for _, t := range p.tenures {
 		switch {
 		case t.endedBy == 0:

@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/hex"
 	"maps"
@@ -124,9 +125,9 @@ func requestersOf(l *leaf.Leaf) string {
 
 // fact returns the first value of a name in a record of evidence, which has a line "name value" for each fact.
 func fact(record []byte, name string) string {
-	_, rest, _ := strings.Cut(string(record), "\n"+name+" ")
-	value, _, _ := strings.Cut(rest, "\n")
-	return value
+	_, rest, _ := bytes.Cut(record, []byte("\n"+name+" "))
+	value, _, _ := bytes.Cut(rest, []byte("\n"))
+	return string(value)
 }
 
 // end records an outcome, and reports whether its intent is in the period.

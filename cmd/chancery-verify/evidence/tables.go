@@ -117,6 +117,9 @@ func (t *tables) observe(e check.Entry) error {
 // closeUse handles the outcome of an intent. A use belongs to the period of its intent, whenever its outcome was recorded.
 func (t *tables) closeUse(e check.Entry) error {
 	u, inPeriod := t.signatures.end(e)
+	if inPeriod && e.Leaf.Kind == leaf.Orphan && u.op == leaf.OpCertificate {
+		t.certificates.orphaned(e, u)
+	}
 	if !inPeriod || e.Certificate == nil {
 		return nil
 	}

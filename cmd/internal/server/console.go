@@ -104,7 +104,7 @@ type consoleParts struct {
 func (s *servingCA) consoleParts() *consoleParts {
 	entries := &ledger.Reader{
 		Head: s.ledger.Head, Entries: s.db.Leaves, Checkpoint: s.cosigned.latest, Proof: s.cosigned.proof,
-		Find: s.ledgerView().findQuickly, Closing: s.db.Uses().Closing, Keys: s.hsm.Keys,
+		Find: s.ledgerView().findQuickly, Closing: s.db.Uses().Closing, Accounts: s.machines.List, Keys: s.hsm.Keys,
 		Certificate: s.authority.Inventory.Certificate, SSHCertificate: s.db.SSHCertificates().BySerial,
 		Rosters: s.board.Rosters, Request: s.board.Show, RequestOfGrant: s.db.People().ProposalOfGrant, Enrolments: s.enrolments.List,
 	}

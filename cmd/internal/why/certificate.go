@@ -50,8 +50,8 @@ func (r *Records) bySerial(ctx context.Context, text string) (whyapi.Answer, err
 		}
 	}
 
-	return whyapi.Answer{}, unknown("no certificate here has the serial %s; give its file, so that its signature shows who issued it",
-		number)
+	return whyapi.Answer{}, unknown("no certificate here has the serial %s; give its file, so that its signature shows who issued it, "+
+		"or search the audit log for the serial: one that a crash interrupted has only entries", number)
 }
 
 // storedCertificate returns the DER of the X.509 certificate with a serial. Errors: audit.ErrNotFound.

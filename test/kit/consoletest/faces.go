@@ -99,6 +99,7 @@ func (c *fakeCluster) Keys() []hsmstore.KeyInfo { return c.f.Keys }
 func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 	drafts, activity := &approvals.Drafts{Board: b.Board, Acts: fakeActs}, &hsms.Activity{}
 	b.Ledger.Rosters, b.Ledger.Request, b.Ledger.Enrolments = b.Board.Rosters, b.Board.Show, b.Enrolments.List
+	b.Ledger.Accounts = b.Machines.List
 
 	catalog := f.catalog()
 	revoker := struct {

@@ -25,6 +25,7 @@ type names struct {
 	keys       map[[32]byte]string
 	officers   func() map[[32]byte]string
 	enrolments func() map[[32]byte]string
+	accounts   func() map[[32]byte]string
 	request    func(l audit.Leaf) *admin.Approval // that the entry belongs to; nil: none
 	// certificate returns the names of the certificate with a serial. It is nil where serials are shown as they are.
 	certificate func(tag audit.Tag, serial []byte) []string
@@ -54,6 +55,16 @@ func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 		out := map[[32]byte]string{}
 		for _, e := range all {
 			out[e.Subject()] = e.Name
+		}
+		return out
+	})
+
+	n.accounts = sync.OnceValue(func() map[[32]byte]string {
+		all, err := rd.Accounts(ctx)
+		warn(err)
+		out := map[[32]byte]string{}
+		for _, account := range all {
+			out[account.Subject()] = account.Name
 		}
 		return out
 	})
@@ -116,6 +127,20 @@ func (n names) approvers(l audit.Leaf) string {
 	}
 
 	return strings.Join(out, ", ")
+}
+
+// accountFacts names the service account that an entry changes, while the database still has that credential.
+func (n names) accountFacts(v *kit.View, l audit.Leaf) []kit.Fact {
+	if l.Op != audit.OpMachine {
+		return nil
+	}
+
+	credential, _ := l.Hash(audit.TagSubject)
+	name, known := n.accounts()[credential]
+	if !known {
+		return nil
+	}
+	return []kit.Fact{{Label: v.Lang.Text("col.name"), Text: kit.Untrusted(name)}}
 }
 
 // requestFact links to the request that an entry belongs to.

@@ -145,6 +145,8 @@ type Reader struct {
 	// These give names to the serials in entries.
 	Certificate    func(ctx context.Context, serial string) (*ca.Certificate, error)
 	SSHCertificate func(ctx context.Context, serial sshca.Serial) (sshca.Certificate, error)
+	// Accounts gives names to the digests of service accounts' credentials.
+	Accounts func(ctx context.Context) ([]admin.Machine, error)
 	// Keys gives names to the key hashes in entries.
 	Keys func() []hsmstore.KeyInfo
 	// These give names to the hashes of officers' keys, requests, grants and enrolments.

@@ -53,7 +53,7 @@ func newRow(v *kit.View, n names, index uint64, leaf, intent []byte) Row {
 		return row
 	}
 
-	row.Facts = summaryFields(v, n, l)
+	row.Facts = append(n.accountFacts(v, l), summaryFields(v, n, l)...)
 	if about.To != "" {
 		row.Facts = append(row.Facts, about)
 	}

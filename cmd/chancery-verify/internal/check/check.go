@@ -154,8 +154,9 @@ type verifier struct {
 	entitled           int               // names that the evidence of the current entry authorizes
 	erased             map[erased]uint64 // by which entry; only if the export opens anything
 
-	observed         []byte // a copy of the certificate that the current entry records
-	observedEvidence []byte // a copy of its evidence
+	decoded          leaf.Leaf // the current entry
+	observed         []byte    // a copy of the certificate that the current entry records
+	observedEvidence []byte    // a copy of its evidence
 }
 
 // Run verifies the export in f. A broken promise is a [*Violation]; any other error says

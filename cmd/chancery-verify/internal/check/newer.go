@@ -27,8 +27,7 @@ func (v *verifier) entryUnlessNewer(index uint64, h leaf.Hash, raw []byte) error
 		return nil
 	}
 
-	var buf [24]leaf.Field
-	l := &leaf.Leaf{Fields: buf[:0]}
+	l := &v.decoded
 	err := leaf.Decode(raw, l)
 	if err == nil {
 		err = l.CheckKnown()

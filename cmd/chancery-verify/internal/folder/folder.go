@@ -92,11 +92,18 @@ func (f *Folder) read(name string, most int64) ([]byte, error) {
 		return nil, err
 	}
 	defer r.Close()
-	b, err := io.ReadAll(io.LimitReader(r, most+1))
-	if err == nil && int64(len(b)) > most {
+
+	// Its size was checked against the limit, and is only a hint here: the file may have changed since.
+	var content bytes.Buffer
+	if st, err := r.Stat(); err == nil {
+		content.Grow(int(min(max(st.Size(), 0), maxBundle)) + bytes.MinRead)
+	}
+
+	_, err = content.ReadFrom(io.LimitReader(r, most+1))
+	if err == nil && int64(content.Len()) > most {
 		err = fmt.Errorf("%s has more than %d bytes", name, most)
 	}
-	return b, err
+	return content.Bytes(), err
 }
 
 // About is chancery/export.json. Nobody signs it.

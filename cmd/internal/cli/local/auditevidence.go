@@ -40,6 +40,10 @@ func auditEvidenceCommand() *cobra.Command {
 			if out == "" {
 				return exit.Errorf(exit.Usage, "--out FILE.zip is needed; see chancery audit evidence --help")
 			}
+			if _, err := os.Lstat(out); err == nil {
+				return exit.Errorf(exit.Usage, "%s exists already, and earlier evidence is never replaced; name a new file", out)
+			}
+
 			order, err := audittask.Complete(order, time.Now())
 			if err != nil {
 				return exit.With(exit.Usage, err)
@@ -59,7 +63,7 @@ func auditEvidenceCommand() *cobra.Command {
 	}
 
 	at.flags(c)
-	command.OutFlag(c, &out, "zip file to write")
+	command.OutFlag(c, &out, "new zip file to write")
 	c.Flags().StringVar(&order.From, "from", "", "first `DATE`, as 2026-12-01")
 	c.Flags().StringVar(&order.To, "to", "", "last `DATE`; default today")
 	c.Flags().StringVar(&order.Period, "period", "", "`PERIOD` instead of dates: last-month, last-year, 90d, 2026-12, 2026-Q4 and the like")
@@ -122,7 +126,7 @@ func showEvidence(w io.Writer, file string, order api.AuditOrder, e *api.Evidenc
 		}
 	}
 
-	fmt.Fprintf(w, "certificates %d issued, %d revocations; %d linted again, %d with findings\n",
+	fmt.Fprintf(w, "certificates %d issued, %d revoked (SSH included); %d linted again, %d with findings\n",
 		e.Certificates, e.Revocations, e.Sampled, e.Findings)
 	if e.Misdated > 0 {
 		fmt.Fprintf(w, "note         %d entries are counted whose dates are outside the period, as when a clock was wrong\n", e.Misdated)
