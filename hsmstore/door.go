@@ -527,7 +527,7 @@ func (op *Operation) Close() error {
 
 		reason := "a signature may exist; it was not released"
 		if op.signed {
-			reason = "a signature was made and not released"
+			reason = "a signature was made and not released" // chancery-verify knows a discarded CRL by these words.
 		}
 
 		_, err = dr.ledger.Orphan(ctx, op.opened, reason, op.job.tries, orphanRows(op.opened)...)

@@ -255,6 +255,24 @@ func TestASignatureCannotHideBetweenTwoPeriods(t *testing.T) {
 	expect.Equal(t, "uses of docs, and misdated entries", []uint64{p.key("docs").Uses, p.Misdated}, []uint64{3, 4})
 }
 
+func TestACRLThatLostARaceIsAccountedFor(t *testing.T) {
+	l := aDay(t)
+	issuer := spkiOf(t, l.issuerKey)
+	intent := l.intent(audit.OpCRL, audit.PurposeIssuer, issuer, []byte("tbs"), func(f *audit.Fields) {
+		f.Hash(audit.TagIssuer, sha256.Sum256(issuer))
+		f.Uint64(audit.TagCRLNumber, 1)
+		f.Uint64(audit.TagThisUpdate, uint64(l.now.Unix()))
+		f.Uint64(audit.TagCovers, l.size)
+	})
+	l.closing(audit.KindOrphan, intent, nil, nil, func(_ *audit.Leaf, f *audit.Fields) {
+		f.Text(audit.TagReason, "a signature was made and not released")
+	})
+	l.nextDay()
+	l.finish()
+
+	expect.Equal(t, "the verdict", l.evidence(t, "seed").Verdict(), "1 use of a key (1 failed), all accounted for.")
+}
+
 func TestAKeyFromNowhereIsNotAccountedFor(t *testing.T) {
 	l := aDay(t)
 	l.doc([]byte("a key that no entry names"))

@@ -40,8 +40,9 @@ func lacksWitnesses(k *hsmstore.KeyInfo) checkup.Finding {
 
 func unwitnessed(k *hsmstore.KeyInfo) *checkup.Obstacle {
 	return &checkup.Obstacle{
-		Why:  checkup.Say("the key %s signs only what its witnesses have seen, and too few of them answer (%s)", k.Name, k.Unwitnessed),
-		Cure: checkup.Say("Bring its witnesses back, or have the officers change the policy server/witnessed; see %s", witnessedKeysPage),
+		Why: checkup.Say("the key %s signs only what its witnesses have seen, and too few of them answer (%s)", k.Name, k.Unwitnessed),
+		Cure: checkup.Say("Bring its witnesses back, or have the officers change the policy server/witnessed. Until then, no "+
+			"revocation reaches a CRL of this key; see %s", witnessedKeysPage),
 	}
 }
 

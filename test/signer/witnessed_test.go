@@ -195,13 +195,13 @@ func TestRecoveryNeedsNoWitnessAndKeepsTheRule(whole *testing.T) {
 		})
 	})
 
-	t.Step("a recovery publishes the revocations of the last CRL while the witness is away", func() {
+	t.Step("a recovery publishes the revocations of the journal while the witness is away", func() {
 		one.Fail(http.StatusBadGateway)
 		b.S.Kill()
 		b.StopSigner(syscall.SIGTERM)
 		b.lose("database/*", "backups")
 		program.Must(t, nil, "mv", backups+".old", backups)
-		b.recover(b.Write("last.crl", string(last.Raw)))
+		b.recover()
 		b.resume(2)
 
 		expect.Equal(t, "the revocations in the root's CRL", len(b.S.CRL("root").RevokedCertificateEntries), 1)

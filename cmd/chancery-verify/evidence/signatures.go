@@ -140,11 +140,14 @@ func (s *signatures) end(e check.Entry) (use, bool) {
 	delete(s.open, l.Closes)
 
 	var outcome string
-	switch l.Kind {
-	case leaf.Done:
+	switch {
+	case l.Kind == leaf.Done:
 		outcome = "done"
 		u.key.uses.done += u.count
-	case leaf.Failed:
+	case e.IsDiscardedCRL():
+		outcome = "discarded"
+		u.key.uses.failed += u.count
+	case l.Kind == leaf.Failed:
 		outcome = "failed"
 		u.key.uses.failed += u.count
 	default:
@@ -193,7 +196,7 @@ func (s *signatures) finish(commonGaps Gaps) []KeySummary {
 			verdict = "only counted"
 			remarks = "its other signatures have no entries: see hsms.csv"
 		case n.failed > 0:
-			remarks = "only the server says that the failed uses gave no signature"
+			remarks = "only the server says that the failed uses released no signature"
 		case k.cameFromOutside:
 			remarks = "it was not generated under this log, which cannot tell whether there are other copies"
 		}

@@ -30,6 +30,13 @@ type Entry struct {
 	Address string
 }
 
+// IsDiscardedCRL reports whether the entry closes an intent whose CRL was signed and then thrown away. That happens when two nodes sign one
+// at the same time. Its kind is orphan, but its outcome is known.
+func (e Entry) IsDiscardedCRL() bool {
+	l := e.Leaf
+	return l.Kind == leaf.Orphan && l.Op == leaf.OpCRL && l.Text(leaf.TagReason) == "a signature was made and not released"
+}
+
 // Request is a request to the officers.
 type Request struct {
 	Action    string

@@ -237,6 +237,9 @@ func (w *Watch) settle() error {
 	}
 	if !w.warned {
 		w.warned = true
+		if from := w.position.From; from != nil && *from > w.position.Verified.Size {
+			w.say("warning: nothing is reported before entry %d (--from), and the log has only %d", *from, w.position.Verified.Size)
+		}
 		for _, name := range w.memory.UnknownKeys(w.Interest.Keys) {
 			w.say("warning: --key %s: the log has no key of this name; it is reported if one is made", name)
 		}

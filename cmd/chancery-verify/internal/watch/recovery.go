@@ -22,12 +22,16 @@ func (w *Watch) AcceptRecovery(ctx context.Context, entry uint64) error {
 	if err != nil {
 		return err
 	}
-	recovery, err := w.findRecovery(entry)
+
+	lost, err := w.lostCheckpoints(ctx)
 	if err != nil {
 		return err
 	}
 
-	lost, err := w.lostCheckpoints(ctx)
+	recovery, err := w.findRecovery(entry)
+	if err != nil && len(lost) > 0 && len(w.memory.Recoveries) == 0 {
+		return diverges(entry, "the checkpoint of %d entries is lost, and %v", lost[0].Size, err)
+	}
 	if err != nil {
 		return err
 	}

@@ -112,9 +112,16 @@ func (d *disaster) carryOutRecovery(ctx context.Context) error {
 		done = append(done, d.settings.takeOver(takeover.Member, false))
 		report += "\n" + replacementInWords(*takeover, "is now") + "\n" + afterReplacement + "\n"
 	}
+
+	// A key that needs witnesses can sign its CRLs now, but not in the server until they have accepted the recovery.
+	hasWitnesses := len(d.cfg.Ledger.Witnesses) > 0
+
 	var finished []string
-	if !checked.lists.IsEmpty() || takeover != nil {
+	if !checked.lists.IsEmpty() || takeover != nil || hasWitnesses {
 		finished, err = d.finish(ctx, checked.lists)
+	}
+	if hasWitnesses {
+		finished = append(finished, "Witnesses that have seen a lost entry refuse the log from now on; see docs/security/witnesses.md.")
 	}
 	return errors.Join(d.printDone(append(done, finished...), report), err)
 }

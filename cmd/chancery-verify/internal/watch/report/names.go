@@ -93,6 +93,11 @@ var domainPattern = regexp.MustCompile(`^[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*$`
 func (all *Names) Add(text string) error {
 	text = strings.ToLower(strings.TrimSpace(text))
 
+	// Events print each name after its kind, and people paste that.
+	if kind, value, _ := strings.Cut(text, ":"); slices.Contains([]string{"dns", "ip", "email", "upn", "uri"}, kind) {
+		text = strings.TrimSpace(value)
+	}
+
 	if network, err := netip.ParsePrefix(text); err == nil {
 		all.networks = append(all.networks, network)
 		return nil
@@ -121,6 +126,8 @@ func (all *Names) Add(text string) error {
 	case !domainPattern.MatchString(domain) || strings.Trim(domain, "0123456789.") == "":
 		return errors.New("it must be one domain (pay.example.com, with xn-- for other alphabets), address or network (10.1.0.0/16), " +
 			"email address or domain (@example.com), URI (spiffe://example.com/pay) or common name (cn:Pay Team)")
+	case strings.ContainsAny(mailbox, ": ,;<"):
+		return errors.New("give one email address alone, as in ada@example.com")
 	case isMail:
 		all.mail = append(all.mail, mailbox+"@"+domain)
 	default:

@@ -31,6 +31,9 @@ func TestNamesMatch(t *testing.T) {
 		"@example.com":              {"Ada@Example.com", "example.com ada@sub.example.com"},
 		"ada@example.com":           {"ADA@example.com", "eve@example.com nada@example.com"},
 		"spiffe://example.com/pay/": {"spiffe://example.com/pay spiffe://example.com/pay/api", "spiffe://example.com/payroll example.com"},
+		"email:ada@example.com":     {"ada@example.com", "eve@example.com"},
+		"uri:spiffe://a.example":    {"spiffe://a.example/x", "spiffe://b.example"},
+		"DNS:a.example":             {"a.example", "b.example"},
 		"CN:Builder":                {"builder", "builder2 a.builder"},
 	} {
 		var names Names
@@ -45,7 +48,7 @@ func TestNamesMatch(t *testing.T) {
 }
 
 func TestNamesThatWouldMatchNothingAreRefused(t *testing.T) {
-	for _, text := range []string{"", "cn:", "@", "a..b", "a b", "a,b", "bücher.example", "10.0.0.0/33", "10.0.0.256", "dns:a.example"} {
+	for _, text := range []string{"", "cn:", "@", "a..b", "a b", "a,b", "bücher.example", "10.0.0.0/33", "10.0.0.256", "dns:"} {
 		expect.Error(t, "Add "+text, new(Names).Add(text), "it must be one domain")
 	}
 }

@@ -46,6 +46,9 @@ type Recovery struct {
 func (r Recovery) GaveUp(size uint64) bool { return r.Kept < size && size <= r.Known }
 
 func (r Recovery) String() string {
+	if r.Known <= r.Kept {
+		return "the officers recovered the log, and knew of no entry that was lost: " + r.Why
+	}
 	return fmt.Sprintf("the officers recovered the log, and gave up its checkpoints of %d to %d entries: %s", r.Kept+1, r.Known, r.Why)
 }
 
@@ -68,8 +71,10 @@ func (m *Memory) UnknownKeys(names []string) []string {
 
 var versionSuffix = regexp.MustCompile(`\.v[0-9]+$`)
 
+// isVersionOf reports whether a key is wanted. The log names the first version of a key without a suffix.
 func isVersionOf(name, wanted string) bool {
-	return strings.EqualFold(name, wanted) || strings.EqualFold(versionSuffix.ReplaceAllString(name, ""), wanted)
+	return strings.EqualFold(name+".v1", wanted) ||
+		strings.EqualFold(name, wanted) || strings.EqualFold(versionSuffix.ReplaceAllString(name, ""), wanted)
 }
 
 // Read must be called for each entry in turn. It returns the entry's events for an interest, and none if that is nil.
@@ -230,10 +235,12 @@ func (m *Memory) describeUse(e check.Entry) Data {
 	use.Artefact, _ = l.Hash(leaf.TagArtefact)
 
 	verb := "was used"
-	switch l.Kind {
-	case leaf.Orphan:
+	switch {
+	case e.IsDiscardedCRL():
+		verb = "was used in vain"
+	case l.Kind == leaf.Orphan:
 		verb = "may have been used"
-	case leaf.Failed:
+	case l.Kind == leaf.Failed:
 		verb = "failed"
 	}
 	if use.Count > 1 {
