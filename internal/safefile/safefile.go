@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"runtime"
 	"syscall"
 )
@@ -73,7 +74,12 @@ func WriteNew(path string, data []byte, mode fs.FileMode) error {
 //
 // It refuses a path that names a folder, a device or a pipe. Root would otherwise replace /dev/null by the file.
 func Temp(path string) (*os.File, error) {
-	if there, err := os.Stat(path); err == nil && !there.Mode().IsRegular() {
+	there, err := os.Stat(path)
+	isSpecial := err == nil && !there.Mode().IsRegular()
+
+	// /dev/stdout and its like are links to whatever a process has open, which may be a regular file.
+	target, _ := os.Readlink(path)
+	if isSpecial || strings.HasPrefix(target, "/proc/self/fd/") {
 		return nil, fmt.Errorf("%s is a folder, a device or a pipe; name a file", path)
 	}
 	return os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")

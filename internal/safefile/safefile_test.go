@@ -63,6 +63,12 @@ func TestFailedRenameLeavesNothing(t *testing.T) {
 	}
 }
 
+func TestALinkToAnOpenFileIsNotReplaced(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "stdout")
+	expect.ErrorIs(t, "making a link", os.Symlink("/proc/self/fd/999", path), nil)
+	expect.Error(t, "Write", safefile.Write(path, nil, 0o600), "a device or a pipe")
+}
+
 func TestAPipeIsNotReplaced(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
 	expect.ErrorIs(t, "making a pipe", syscall.Mkfifo(path, 0o600), nil)
