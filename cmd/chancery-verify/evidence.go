@@ -3,7 +3,6 @@ package main
 import (
 	"archive/zip"
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"chancery/cmd/chancery-verify/evidence"
@@ -116,6 +116,9 @@ func openEvidence(path string) (fs.FS, io.Closer, error) {
 		return nil, nil, err
 	}
 
+	// bsdtar lists the folder itself, which package zip cannot read as a file system.
+	z.File = slices.DeleteFunc(z.File, func(m *zip.File) bool { return m.Name == "./" })
+
 	if err := checkMembers(z.File); err != nil {
 		return nil, nil, errors.Join(err, z.Close())
 	}
@@ -131,7 +134,7 @@ func openEvidence(path string) (fs.FS, io.Closer, error) {
 func checkMembers(members []*zip.File) error {
 	seen := map[string]bool{}
 	for _, m := range members {
-		name := cmp.Or(strings.TrimPrefix(strings.TrimSuffix(m.Name, "/"), "./"), ".") // bsdtar begins each with "./"
+		name := strings.TrimPrefix(strings.TrimSuffix(m.Name, "/"), "./") // bsdtar begins each with "./"
 		plainName := fs.ValidPath(name) && !strings.Contains(name, `\`) && !hasSecondName(m.Extra)
 		plainFile := m.Mode().IsRegular() || m.Mode().IsDir()
 

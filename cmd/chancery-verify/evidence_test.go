@@ -360,6 +360,8 @@ func TestFilesAsPeopleBringThemAreNoViolation(t *testing.T) {
 
 	var dotted bytes.Buffer
 	z := zip.NewWriter(&dotted)
+	_, err = z.Create("./")
+	expect.ErrorIs(t, "listing the folder", err, nil)
 	for _, member := range whole.File {
 		member.Name = "./" + member.Name
 		expect.ErrorIs(t, "copying a member", z.Copy(member), nil)

@@ -135,7 +135,7 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 			d.why(0, d.signedFile("notes.txt", content, "--key", "release", "--format", format, "--field", asText), "format "+format)
 		}
 		d.why(0, d.signedFile("invoice.xml", `<?xml version="1.0"?><invoice/>`, "--format", "xml"), "format xml; it fits")
-		d.why(0, d.signedFile("notes.txt", content, "--format", "cms-attached")+".p7m", "format cms-attached", "none was in force")
+		d.why(0, d.signedFile("notes.txt", content, "--format", "cms-attached")+".p7m", "format cms-attached", "none was found")
 
 		for name, key := range map[string]string{
 			"authenticode/testdata/hello.msi": "release", "authenticode/testdata/hello.cab": "release",

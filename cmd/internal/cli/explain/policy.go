@@ -40,7 +40,8 @@ func (u *provedUse) policy() (*policyInForce, error) {
 
 	named := hexOf(u.intent, audit.TagProfile)
 	isAnother := named != "" && named != p.Digest
-	if change.Op != audit.OpPolicy || p.Entry > u.Intent.Index || isAnother {
+	putsIntoForce := change.Op == audit.OpPolicy && textOf(change, audit.TagState) == string(policy.Active)
+	if !putsIntoForce || p.Entry > u.Intent.Index || isAnother {
 		return nil, tampered("entry %d did not put the policy of entry %d into force", p.Entry, u.Intent.Index)
 	}
 
@@ -57,7 +58,7 @@ const shownPolicy = 400
 
 func (p *policyInForce) rows(t *table) {
 	if p == nil {
-		t.row("policy", "none was in force; the requester's role allowed it")
+		t.row("policy", "none was found; without one, the requester's role decides")
 		return
 	}
 
