@@ -157,7 +157,9 @@ func TestASlowClockOfOneWitnessSpoilsNoQuorum(t *testing.T) {
 	e.Sightings[0].Note += stranger.Cosign(text+"\n", uint64(now.Add(-time.Hour).Unix()))
 
 	keys := []string{one.Key(), two.Key(), stranger.Key()}
-	check := func(need int) error { return Check(must(cosign.NewQuorum(keys, need)), a.Request, e, ceiling.SignerClock(now)) }
+	check := func(need int) error {
+		return Check(must(cosign.NewQuorum(keys, need)), a.Request, e, ceiling.SignerClock(now))
+	}
 	expect.Outcome(t, "two of three", check(2), "")
 	expect.Outcome(t, "all three", check(3), "2 of its witnesses")
 }
