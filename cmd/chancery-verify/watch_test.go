@@ -469,3 +469,14 @@ func TestWatchDoesNotBelieveThatACertificateFailed(t *testing.T) {
 	w.serve(l.show())
 	w.reports(0, fmt.Sprint("certificate.unknown ", failed))
 }
+
+func TestWatchDoesNotBeginAgainWithoutItsPosition(t *testing.T) {
+	l := withRoot(t)
+	earlier := l.show()
+	l.issue(8)
+	w := begun(t, l)
+
+	write(t, w.state, "position.json", []byte("{}"))
+	w.serve(earlier)
+	expect.Contains(t, "the messages", w.reports(1), "has verified a log before")
+}

@@ -165,6 +165,7 @@ func (pg *Pages) entry(w http.ResponseWriter, r *kit.Request) error {
 			}
 		}
 
+		d.Fields = append(d.Fields, n.accountFacts(v, l)...)
 		for _, f := range l.Fields {
 			d.Fields = append(d.Fields, decodeField(v, n, l, f.Tag, f.Value))
 		}

@@ -48,8 +48,16 @@ func (w *Watch) loadPosition() error {
 	}
 	w.stored = w.position
 
+	kept, err := w.folder.Read(checkpointFile)
+	if err != nil {
+		return err
+	}
+
 	p := &w.position
 	switch {
+	case p.Verified.Size == 0 && kept != nil: // a watch that began again would accept any history
+		return fmt.Errorf("%s is missing or empty, but this watch has verified a log before; keep the folder, verify an export with its %s "+
+			"as --trusted-checkpoint, and begin with a new one", w.folder.Path(positionFile), checkpointFile)
 	case p.Version != stateVersion:
 		return fmt.Errorf("%s has version %d, which this program does not know", w.folder.Path(positionFile), p.Version)
 	case p.Verified.Size == 0: // until something is verified, a mistyped ID or --from can be corrected

@@ -84,6 +84,7 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 		name := plaintext.Visible(k.Name)
 		switch {
 		case err != nil:
+		case act == "enable" && args[0] == k.Name: // another node may answer, which learns of it within a second
 		case k.State == keys.Disabled && k.Encrypts():
 			fmt.Fprintf(c.OutOrStdout(), "No version of %s encrypts or decrypts until: chancery key enable %[1]s\n", name)
 		case k.State == keys.Disabled && len(k.Versions) > 1:
