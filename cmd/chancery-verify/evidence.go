@@ -117,7 +117,7 @@ func openEvidence(path string) (fs.FS, io.Closer, error) {
 	}
 
 	// bsdtar lists the folder itself, which package zip cannot read as a file system.
-	z.File = slices.DeleteFunc(z.File, func(m *zip.File) bool { return m.Name == "./" })
+	z.File = slices.DeleteFunc(z.File, isOwnFolder)
 
 	if err := checkMembers(z.File); err != nil {
 		return nil, nil, errors.Join(err, z.Close())
@@ -128,6 +128,11 @@ func openEvidence(path string) (fs.FS, io.Closer, error) {
 	}
 
 	return z, z, nil
+}
+
+// isOwnFolder reports whether every program takes a member for the folder into which it unpacks.
+func isOwnFolder(m *zip.File) bool {
+	return m.Name == "./" && m.UncompressedSize64 == 0 && m.Mode()&fs.ModeSymlink == 0 && !hasSecondName(m.Extra)
 }
 
 // checkMembers refuses a zip file in which another program could find other files than this one does.

@@ -506,6 +506,7 @@ func TestAnAmbiguousZipFileIsRefused(t *testing.T) {
 		"has it twice":       {Name: "report.html"},
 		"different programs": {Name: "../report.html"},
 		"different things":   {Name: "log/chancery/archived", Extra: []byte("\x75\x70\x10\x00\x01crc_report.html")},
+		"its name means":     {Name: "./", Extra: []byte("\x75\x70\x10\x00\x01crc_report.html")},
 		"it is a link":       link,
 	} {
 		broken(t, 0, says, p.zipped(func(z *zip.Writer) {

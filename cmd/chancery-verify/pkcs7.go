@@ -7,6 +7,10 @@ const (
 	derSignedData = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02"
 	derNoContent  = "\x30\x0b\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01"
 	derEmptySet   = "\x31\x00"
+	derVersion    = "\x02\x01\x01"
+
+	// Some programs write a content of no bytes, in place of none.
+	derEmptyContent = "\x30\x0f\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01\xa0\x02\x04\x00"
 )
 
 // The tags around the content of a ContentInfo, and around the certificates and the CRLs of a SignedData.
@@ -30,7 +34,12 @@ func bundledCertificates(der []byte) (all [][]byte) {
 
 	// Its members are the version, the digest algorithms, the content, the certificates and CRLs, and the signers.
 	data := membersOf(content[0], tagSequence)
-	if len(data) < 5 || string(data[1]) != derEmptySet || string(data[2]) != derNoContent || string(data[len(data)-1]) != derEmptySet {
+	if len(data) < 5 || string(data[0]) != derVersion {
+		return nil
+	}
+	isUnsigned := string(data[1]) == derEmptySet && string(data[len(data)-1]) == derEmptySet
+	isEmpty := string(data[2]) == derNoContent || string(data[2]) == derEmptyContent
+	if !isUnsigned || !isEmpty {
 		return nil
 	}
 

@@ -479,4 +479,7 @@ func TestWatchDoesNotBeginAgainWithoutItsPosition(t *testing.T) {
 	write(t, w.state, "position.json", []byte("{}"))
 	w.serve(earlier)
 	expect.Contains(t, "the messages", w.reports(1), "has verified a log before")
+
+	write(t, w.state, "position.json", []byte("{"))
+	expect.Contains(t, "the advice about a damaged file", w.reports(1), "--trusted-checkpoint")
 }

@@ -41,10 +41,14 @@ type position struct {
 // hasBegun reports whether a poll has ever reached the newest checkpoint.
 func (p *position) hasBegun() bool { return len(p.Keys) > 0 }
 
+// beginAgain is the advice when the position is lost. A watch that simply began again would accept any history.
+const beginAgain = "keep the folder, verify an export with its " + checkpointFile + " as --trusted-checkpoint, " +
+	"and begin with a new one and --from 0"
+
 func (w *Watch) loadPosition() error {
 	w.position.Version = stateVersion
 	if _, err := w.folder.ReadJSON(positionFile, &w.position); err != nil {
-		return err
+		return fmt.Errorf("%w; if that cannot be repaired, %s", err, beginAgain)
 	}
 	w.stored = w.position
 
@@ -55,9 +59,8 @@ func (w *Watch) loadPosition() error {
 
 	p := &w.position
 	switch {
-	case p.Verified.Size == 0 && kept != nil: // a watch that began again would accept any history
-		return fmt.Errorf("%s is missing or empty, but this watch has verified a log before; keep the folder, verify an export with its %s "+
-			"as --trusted-checkpoint, and begin with a new one", w.folder.Path(positionFile), checkpointFile)
+	case p.Verified.Size == 0 && kept != nil:
+		return fmt.Errorf("%s is missing or empty, but this watch has verified a log before; %s", w.folder.Path(positionFile), beginAgain)
 	case p.Version != stateVersion:
 		return fmt.Errorf("%s has version %d, which this program does not know", w.folder.Path(positionFile), p.Version)
 	case p.Verified.Size == 0: // until something is verified, a mistyped ID or --from can be corrected

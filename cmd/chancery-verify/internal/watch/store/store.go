@@ -99,7 +99,7 @@ func (f *Folder) ReadJSON(name string, into any) (found bool, err error) {
 		return false, err
 	}
 	if err := json.Unmarshal(content, into); err != nil {
-		return false, fmt.Errorf("%s is damaged (%w); keep the folder, and begin with a new one", f.Path(name), err)
+		return false, fmt.Errorf("%s is damaged (%w)", f.Path(name), err)
 	}
 	return true, nil
 }
