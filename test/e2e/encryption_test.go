@@ -380,6 +380,7 @@ func TestSealingSurvives(t *testing.T) {
 	s.Command(0, "hsm", "backup", "far", "--out", t.TempDir())
 	s.Decided("sealing", "rotate", "orders")
 	first := app.Seals(1)
+	s.PutInForce(map[string]string{"sealing/orders": `{"oldest_version": 1}`})
 	s.Command(0, "hsm", "backup", "far", "--out", out)
 	second := app.Seals(2)
 	erasesSingleNotes(s, app)
@@ -424,7 +425,10 @@ func TestSealingSurvives(t *testing.T) {
 	app = at(app, n)
 	app.Opens(first)
 	app.Opens(second)
-	app.Seals(2)
+	afterwards := blob.VaultText(app.Seals(2))
+	if out := n.Command(0, "audit", "why", afterwards, "--config", config); !strings.Contains(out, "restored from a backup") {
+		t.Errorf("audit why does not name the restored policy: %s", out)
+	}
 	if out := n.Command(1, "sealing", "pending", "orders"); !strings.Contains(out, "may lack what was encrypted before") {
 		t.Errorf("what a restored key has sealed: %s", out)
 	}

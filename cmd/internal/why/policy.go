@@ -95,33 +95,51 @@ func (r *Records) policyWithDigest(ctx context.Context, intent uint64, digest [3
 // lastPolicy returns what the newest wanted change of a policy below an entry has put into force. It is nil if there is no such
 // change, or if that has retired the policy. Rows would not do, because they know only when a version came into force the last time.
 func (r *Records) lastPolicy(ctx context.Context, below uint64, wanted func(audit.Leaf) bool) (*whyapi.Policy, error) {
+	decided, err := r.lastEvent(ctx, 0, below, audit.OpPolicy, wanted)
+	if err != nil {
+		return nil, err
+	}
+	restored, err := r.lastEvent(ctx, decided.Index, below, audit.OpRestore, wanted)
+	if err != nil {
+		return nil, err
+	}
+
+	if restored.Index > decided.Index {
+		return r.policyOf(ctx, restored, []string{"restored from a backup by the officers"})
+	}
+	if text(decided.Leaf, audit.TagState) != string(policy.Active) {
+		return nil, nil
+	}
+
+	approvals, err := r.approvals(ctx, decided.Leaf)
+	if err != nil {
+		return nil, err
+	}
+	return r.policyOf(ctx, decided, approvals)
+}
+
+// lastEvent returns the newest wanted entry of an operation below an entry, or else the zero value. It need not search
+// further back than from.
+func (r *Records) lastEvent(ctx context.Context, from, below uint64, op audit.Op, wanted func(audit.Leaf) bool) (audit.Found, error) {
 	const perPage = 100
-	for below > 0 {
-		page, err := audit.Find(ctx, r.db.Searched(), below, below, audit.Filter{Op: audit.OpPolicy}, perPage, time.Second)
+	for below > from {
+		page, err := audit.Find(ctx, r.db.Searched(), below, below, audit.Filter{Op: op}, perPage, time.Second)
 		if err != nil {
-			return nil, fmt.Errorf("looking for the policy: %w", err)
+			return audit.Found{}, fmt.Errorf("looking for the policy: %w", err)
 		}
 
-		for _, change := range page.Found {
-			if wanted(change.Leaf) {
-				return r.policyOf(ctx, change)
+		for _, event := range page.Found {
+			if wanted(event.Leaf) {
+				return event, nil
 			}
 		}
 		below = page.Next
 	}
 
-	return nil, nil
+	return audit.Found{}, nil
 }
 
-func (r *Records) policyOf(ctx context.Context, change audit.Found) (*whyapi.Policy, error) {
-	if text(change.Leaf, audit.TagState) != string(policy.Active) {
-		return nil, nil
-	}
-
-	approvals, err := r.approvals(ctx, change.Leaf)
-	if err != nil {
-		return nil, err
-	}
+func (r *Records) policyOf(ctx context.Context, change audit.Found, approvals []string) (*whyapi.Policy, error) {
 	documents, err := r.db.Policies().PolicyVersions(ctx, text(change.Leaf, audit.TagPolicyKind), text(change.Leaf, audit.TagPolicyName))
 	if err != nil {
 		return nil, err

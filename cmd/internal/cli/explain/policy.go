@@ -40,7 +40,9 @@ func (u *provedUse) policy() (*policyInForce, error) {
 
 	named := hexOf(u.intent, audit.TagProfile)
 	isAnother := named != "" && named != p.Digest
-	putsIntoForce := change.Op == audit.OpPolicy && textOf(change, audit.TagState) == string(policy.Active)
+	activates := change.Op == audit.OpPolicy && textOf(change, audit.TagState) == string(policy.Active)
+	restores := change.Op == audit.OpRestore && p.Kind != ""
+	putsIntoForce := activates || restores
 	if !putsIntoForce || p.Entry > u.Intent.Index || isAnother {
 		return nil, tampered("entry %d did not put the policy of entry %d into force", p.Entry, u.Intent.Index)
 	}
