@@ -121,6 +121,10 @@ func (a *approved) carryOut(ctx context.Context) error {
 		return err
 	}
 
+	if len(a.cfg.Ledger.Witnesses) > 0 && !a.doesTheRest {
+		a.report.WriteString("\nA CA whose key needs witnesses publishes these revocations only once they have accepted the recovery.\n")
+	}
+
 	a.report.WriteString("\nOn other nodes run it with the same warrant, then start the servers. Tell your auditors: " +
 		"checkpoints that cover lost entries are no longer a prefix of the ledger.\n")
 	return nil
