@@ -4,7 +4,6 @@ import (
 	"archive/zip"
 	"encoding/csv"
 	"encoding/json"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -20,6 +19,7 @@ import (
 	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
+	"chancery/test/kit/rawdb"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
 )
@@ -192,7 +192,8 @@ func auditWithoutAShell(test *testing.T, database string) {
 
 	t.Step("a certificate that was taken out of the database ends in exit code 7", func() {
 		s.Alarms = true
-		s.SQL(fmt.Sprintf("DELETE FROM certificate WHERE done = %s", rowOf(t, file, "certificates.csv", issued.Serial)["Entry"]))
+		entry := rowOf(t, file, "certificates.csv", issued.Serial)["Entry"]
+		rawdb.Write(t, s.DatabaseURL, func(x *rawdb.Tx) { x.Exec("DELETE FROM certificate WHERE done = " + entry) })
 
 		out := auditor.run(7, "audit", "evidence", "--period", "all", "--out", auditor.path("later.zip"))
 		expect.Contains(t, "audit evidence", out, "does not verify")
