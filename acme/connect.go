@@ -13,6 +13,8 @@ import (
 
 	"chancery/admin"
 	"chancery/feature/connect"
+	officers "chancery/feature/request"
+	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
 )
 
@@ -22,7 +24,18 @@ const accountKeyDays = 7
 // offer declares what one request to the officers sets up for ACME clients: a new provisioner, and an external account key for
 // it.
 func offer() connect.Offer {
-	return connect.Offer{Use: "acme", Place: 5, Gives: connect.Secret, PolicyKind: PolicyKind, Example: "web", SecretAct: accountKeyAct}
+	return connect.Offer{
+		Use: "acme", Place: 5, Gives: connect.Secret, PolicyKind: PolicyKind, Example: "web", SecretAct: accountKeyAct, Brief: offerBrief,
+	}
+}
+
+func offerBrief(p connect.Parameters) officers.Brief {
+	wish := phrase.Of("let the ACME clients of %s get certificates", p.Name)
+	if len(p.Domains) > 0 {
+		wish = phrase.Of("let the ACME clients of %s get certificates for %s", p.Name, phrase.List(p.Domains))
+	}
+	return officers.Wishes(wish,
+		phrase.Of("The requester gets a key with which a client registers. Its certificates need no further vote."))
 }
 
 func accountKeyAct(p connect.Parameters) string {

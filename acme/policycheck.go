@@ -14,6 +14,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/feature"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -23,6 +24,7 @@ const PolicyKind = feature.ProvisionerPolicy
 func policyKind() feature.PolicyKind {
 	return feature.PolicyKind{
 		Name:     PolicyKind,
+		Called:   phrase.Form("the ACME provisioner %s"),
 		Folder:   "provisioners",
 		Read:     feature.Reads(ReadProvisioner),
 		Issuance: readIssuance,

@@ -8,6 +8,7 @@ import (
 	"chancery/admin/requesters"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/internal/phrase"
 )
 
 // PolicyKind is one kind of document that officers put into force.
@@ -16,6 +17,9 @@ type PolicyKind struct {
 	Shown   string // what the command line calls it, if that differs
 	Folder  string // in which chancery apply finds its files; "": no file sets it
 	Feature Name   // filled in by [List.PolicyKinds]
+
+	// Called names one in a sentence, as "the certificate profile %s" does.
+	Called phrase.Form
 
 	// Read refuses a document that could not be used. What depends on other policies or on keys is for a [Reviewer] to refuse.
 	Read policy.Check

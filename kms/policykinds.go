@@ -6,6 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/feature"
+	"chancery/internal/phrase"
 )
 
 // policyKinds declares the policy of an encryption key, and the external key store of AWS.
@@ -13,6 +14,7 @@ func policyKinds() []feature.PolicyKind {
 	read := func(_ string, document []byte) (Policy, error) { return ReadPolicy(document) }
 	ofKey := feature.PolicyKind{
 		Name:            PolicyKind,
+		Called:          phrase.Form("the encryption policy of %s"),
 		Shown:           "encryption",
 		Folder:          "sealing",
 		RetiresVersions: true,
@@ -40,6 +42,7 @@ func policyKinds() []feature.PolicyKind {
 
 	store := feature.PolicyKind{
 		Name:     StoreKind,
+		Called:   phrase.Form("the AWS external key store %s"),
 		Folder:   "xks",
 		Read:     feature.Reads(ReadStore),
 		Mistakes: feature.MistakesOf(ReadStore),

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"chancery/feature"
+	"chancery/internal/phrase"
 )
 
 // policyKind declares the policy of a key that signs.
@@ -11,6 +12,7 @@ func policyKind() feature.PolicyKind {
 	read := func(_ string, document []byte) (*Policy, error) { return ReadPolicy(document) }
 	return feature.PolicyKind{
 		Name:       PolicyKind,
+		Called:     phrase.Form("the signing policy of %s"),
 		Folder:     "signing",
 		Read:       feature.Reads(read),
 		Requesters: feature.ListsOf(read),

@@ -11,11 +11,20 @@ import (
 	"chancery/audit"
 	"chancery/feature/request"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 )
 
 // SignFile is the request for a signature by a key whose policy needs approval.
 var SignFile = request.Request[Order]{
-	Name: admin.SignFile, Read: readOrder, Acts: orderActs, Describe: describeOrder, CheckTerms: checkOrderTerms,
+	Name: admin.SignFile, Read: readOrder, Acts: orderActs, Brief: orderBrief, Describe: describeOrder, CheckTerms: checkOrderTerms,
+}
+
+func orderBrief(o Order) request.Brief {
+	return request.Wishes(phrase.Of("sign a file with the key %s", o.Key), signatureIsTrusted(o.Key))
+}
+
+func signatureIsTrusted(key string) phrase.Phrase {
+	return phrase.Of("Everybody who trusts %s will accept what is signed. A signature cannot be taken back.", key)
 }
 
 func readOrder(parameters []byte) (o Order, err error) {
@@ -62,7 +71,14 @@ func (s *Signer) signGranted(ctx context.Context, g *admin.Grant, o Order) (any,
 }
 
 // SignRelease is the request for the signatures of a list of files.
-var SignRelease = request.Request[admin.ReleaseParameters]{Name: admin.SignRelease, Acts: releaseActs, Describe: describeRelease}
+var SignRelease = request.Request[admin.ReleaseParameters]{
+	Name: admin.SignRelease, Acts: releaseActs, Brief: releaseBrief, Describe: describeRelease,
+}
+
+func releaseBrief(p admin.ReleaseParameters) request.Brief {
+	return request.Wishes(phrase.Of("sign a release with the key %s", p.Key),
+		phrase.Count(p.Signatures, "That allows %s signature.", "That allows %s signatures."), signatureIsTrusted(p.Key))
+}
 
 func releaseActs(p admin.ReleaseParameters) ([]string, error) {
 	return []string{admin.SignReleaseAct(p)}, nil

@@ -13,6 +13,7 @@ import (
 	"chancery/feature/connect"
 	"chancery/feature/request"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 )
 
 // Use is that of the request for an SSH CA with its keys.
@@ -21,8 +22,13 @@ const Use connect.Use = "ssh"
 func offer() connect.Offer {
 	return connect.Offer{
 		Use: Use, Place: 7, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "SSH", Command: "ssh create",
-		Advise: advise, NewKey: keyToGenerate,
+		Brief: offerBrief, Advise: advise, NewKey: keyToGenerate,
 	}
+}
+
+func offerBrief(p connect.Parameters) request.Brief {
+	return request.Wishes(phrase.Of("set up the SSH CA %s", p.Name),
+		phrase.Of("Those whom its rules name get SSH certificates without a further vote."))
 }
 
 // keyToGenerate gives a key the purpose of the signer that names it.

@@ -8,12 +8,14 @@ import (
 	"chancery/enrol/mounts"
 	"chancery/feature"
 	"chancery/hsmstore/versions"
+	"chancery/internal/phrase"
 )
 
 // policyKind declares the policy of an SSH CA. It is mostly roles, of any number and name, so it has no form.
 func policyKind() feature.PolicyKind {
 	return feature.PolicyKind{
 		Name:       PolicyKind,
+		Called:     phrase.Form("the rules of the SSH CA %s"),
 		Folder:     "ssh",
 		Read:       feature.Reads(Read),
 		Requesters: feature.ListsOf(Read),

@@ -139,16 +139,16 @@ func (s *Service) Drill(ctx context.Context, issuer, successor string, progress 
 
 	d.toll.Rules = ranked(d.rules)
 	d.toll.People = ranked(d.people)
-	if d.toll.Replaced, err = s.inUse(ctx, successor); err != nil {
+	if d.toll.Replaced, err = s.InUse(ctx, successor); err != nil {
 		return nil, err
 	}
 
 	return d.toll, nil
 }
 
-// inUse counts the certificates of an issuer that are good and have no later one of the same names and profile; 0 if there is
+// InUse counts the certificates of an issuer that are good and have no later one of the same names and profile; 0 if there is
 // no such issuer. It sums a few hundred rows and lags by a second.
-func (s *Service) inUse(ctx context.Context, issuer string) (n int, err error) {
+func (s *Service) InUse(ctx context.Context, issuer string) (n int, err error) {
 	now := s.cfg.Now()
 	ends, err := s.authority.Inventory.Expiry(ctx, now, now.AddDate(100, 0, 0), []ca.Scope{{Issuer: issuer}})
 	if err != nil {
@@ -167,10 +167,10 @@ func (s *Service) inUse(ctx context.Context, issuer string) (n int, err error) {
 // Share returns how far the replacement of an issuer by its successor has come: how many certificates in use each of them has
 // signed.
 func (s *Service) Share(ctx context.Context, issuer, successor string) (left, replaced int, err error) {
-	if left, err = s.inUse(ctx, issuer); err != nil {
+	if left, err = s.InUse(ctx, issuer); err != nil {
 		return 0, 0, err
 	}
-	replaced, err = s.inUse(ctx, successor)
+	replaced, err = s.InUse(ctx, successor)
 	return left, replaced, err
 }
 

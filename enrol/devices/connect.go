@@ -13,6 +13,7 @@ import (
 	"chancery/feature/request"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -21,8 +22,14 @@ const Use connect.Use = "devices"
 
 func offer() connect.Offer {
 	return connect.Offer{
-		Use: Use, Place: 6, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "devices", Command: "enrol setup", Advise: advise,
+		Use: Use, Place: 6, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "devices", Command: "enrol setup",
+		Brief: offerBrief, Advise: advise,
 	}
+}
+
+func offerBrief(p connect.Parameters) request.Brief {
+	return request.Wishes(phrase.Of("let devices enrol at the provisioner %s", p.Name),
+		phrase.Of("The devices that it admits get certificates without a further vote."))
 }
 
 // Outline is a provisioner of devices as a form or flags give it.

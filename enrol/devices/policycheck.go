@@ -7,12 +7,14 @@ import (
 
 	"chancery/admin"
 	"chancery/feature"
+	"chancery/internal/phrase"
 )
 
 // policyKind declares the provisioner of devices. It is edited as text.
 func policyKind() feature.PolicyKind {
 	return feature.PolicyKind{
 		Name:       PolicyKind,
+		Called:     phrase.Form("the provisioner %s for devices"),
 		Folder:     "enrolments",
 		Read:       feature.Reads(Read),
 		Requesters: feature.ListsOf(Read),

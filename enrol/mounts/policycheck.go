@@ -14,12 +14,14 @@ import (
 	"chancery/admin/workload"
 	"chancery/ca/certprofile"
 	"chancery/feature"
+	"chancery/internal/phrase"
 )
 
 // policyKinds declares logins and mounts. Both are mostly roles, of any number and name, so they have no forms.
 func policyKinds() []feature.PolicyKind {
 	login := feature.PolicyKind{
 		Name:          workload.PolicyKind,
+		Called:        phrase.Form("the login %s"),
 		Folder:        "logins",
 		Read:          feature.Reads(workload.ReadLogin),
 		Mistakes:      feature.MistakesOf(workload.ReadLogin),
@@ -31,6 +33,7 @@ func policyKinds() []feature.PolicyKind {
 
 	mount := feature.PolicyKind{
 		Name:       PolicyKind,
+		Called:     phrase.Form("the PKI mount %s"),
 		Folder:     "mounts",
 		Read:       feature.Reads(ReadMount),
 		Requesters: feature.ListsOf(ReadMount),

@@ -34,6 +34,9 @@ type Offer struct {
 	ExistingKey bool        // a new key would be of no use, as it has encrypted nothing
 	Lines       func(Site, Wish, Credential) []Recipe
 
+	// Brief puts the request into words, for a use that is not for one key.
+	Brief func(Parameters) request.Brief
+
 	// SecretAct is what officers sign for the credential of a use that gives a [Secret].
 	SecretAct func(Parameters) string
 

@@ -20,6 +20,8 @@ type Request[P any] struct {
 	Read func(parameters []byte) (P, error)
 	// Acts returns what officers sign.
 	Acts func(P) ([]string, error)
+	// Brief says what it is for, and what follows from it. A test fails for a request without one.
+	Brief func(P) Brief
 	// Describe explains the parameters wherever they are shown, and Advise says what follows from them to officers who have yet to
 	// vote. Either may be nil.
 	Describe, Advise func(P) []Line
@@ -60,6 +62,7 @@ func (r Request[P]) Decode(parameters []byte) (P, error) {
 type Declared interface {
 	name() string
 	mean(parameters []byte) (Meaning, error)
+	brief(parameters []byte) (Brief, bool)
 	hasEffect() bool
 	effect(parameters []byte) (Effect, bool)
 }

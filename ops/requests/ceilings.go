@@ -18,8 +18,9 @@ import (
 
 // setCeilings has no parameters but its reason and its terms.
 var setCeilings = request.Request[admin.Why]{
-	Name: admin.SetCeilings,
-	Acts: func(admin.Why) ([]string, error) { return []string{quorum.SetCeilingsAct()}, nil },
+	Name:  admin.SetCeilings,
+	Acts:  func(admin.Why) ([]string, error) { return []string{quorum.SetCeilingsAct()}, nil },
+	Brief: ceilingsBrief,
 	Advise: func(admin.Why) []request.Line {
 		return request.Lines("note", []string{"From the grant on, whatever the ceilings do not allow is refused"})
 	},

@@ -21,6 +21,16 @@ func Connect(features feature.List) request.Request[connect.Parameters] {
 		}
 		return connectActs(purposes, offer, p)
 	}
+	brief := func(p connect.Parameters) request.Brief {
+		offer, err := offers.Find(p.Use)
+		if err != nil {
+			return request.Brief{}
+		}
+		if offer.IsForKey() {
+			return connectionBrief(offer, p)
+		}
+		return offer.Brief(p)
+	}
 	advise := func(p connect.Parameters) []request.Line {
 		if offer, _ := offers.Find(p.Use); offer.Advise != nil {
 			return offer.Advise(p)
@@ -36,7 +46,7 @@ func Connect(features feature.List) request.Request[connect.Parameters] {
 		return request.Effect{Policies: offer.Changes(p), Keys: keysOf(specs)}, err
 	}
 
-	return request.Request[connect.Parameters]{Name: admin.ConnectProgram, Acts: acts, Advise: advise, Effect: effect}
+	return request.Request[connect.Parameters]{Name: admin.ConnectProgram, Acts: acts, Brief: brief, Advise: advise, Effect: effect}
 }
 
 // connectActs returns those of the keys, the policy and the credential.

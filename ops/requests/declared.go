@@ -22,8 +22,13 @@ import (
 // Declared returns all requests: those that every CA has, and those of the features.
 func Declared(features feature.List) request.List {
 	purposes := keys.Purposes(features)
+
+	// The features say what their kinds of policy are called.
+	policyChange := changePolicy
+	policyChange.Brief = func(p policy.Parameters) request.Brief { return policyBrief(PolicyKinds(features), p) }
+
 	all := request.List{
-		changeRoster, changePolicy, setCeilings, Connect(features), renewMachines, adoptAccount, rotateAccount,
+		changeRoster, policyChange, setCeilings, Connect(features), renewMachines, adoptAccount, rotateAccount,
 		generateKey(purposes), adoptKey, importKey(purposes), rotateKey(purposes), exportKey, repairKey, destroyKey,
 		addMember, removeMember, splitSOPIN,
 		makeIssuer, rotateIssuer, crossSign, signSubordinate, adoptIssuer, revokeIssuer, issueCertificate, revokeMany,
@@ -37,17 +42,18 @@ func Declared(features feature.List) request.List {
 }
 
 // oneAct declares a request with a single act, which any parameters have.
-func oneAct[P any](name string, act func(P) string) request.Request[P] {
-	return request.Request[P]{Name: name, Acts: func(p P) ([]string, error) { return []string{act(p)}, nil }}
+func oneAct[P any](name string, brief func(P) request.Brief, act func(P) string) request.Request[P] {
+	return request.Request[P]{Name: name, Brief: brief, Acts: func(p P) ([]string, error) { return []string{act(p)}, nil }}
 }
 
 // People, policies and service accounts.
 var (
 	// The board carries this one out itself, and reads its parameters.
 	changeRoster = request.Request[[]byte]{
-		Name: quorum.ChangeRoster,
-		Read: func(parameters []byte) ([]byte, error) { return parameters, nil },
-		Acts: admin.RosterActs,
+		Name:  quorum.ChangeRoster,
+		Read:  func(parameters []byte) ([]byte, error) { return parameters, nil },
+		Acts:  admin.RosterActs,
+		Brief: rosterBrief,
 	}
 	changePolicy = request.Request[policy.Parameters]{
 		Name:   admin.ChangePolicy,
@@ -55,9 +61,9 @@ var (
 		Acts:   func(p policy.Parameters) ([]string, error) { return p.Acts(), nil },
 		Effect: policyEffect,
 	}
-	renewMachines = request.Request[admin.RenewMachinesParameters]{Name: admin.RenewMachines, Acts: renewalActs}
-	adoptAccount  = oneAct(admin.AdoptAccount, admin.AdoptMachineParameters.Act)
-	rotateAccount = oneAct(admin.RotateAccount, admin.RotateMachineParameters.Act)
+	renewMachines = request.Request[admin.RenewMachinesParameters]{Name: admin.RenewMachines, Acts: renewalActs, Brief: renewalBrief}
+	adoptAccount  = oneAct(admin.AdoptAccount, accountAdoptionBrief, admin.AdoptMachineParameters.Act)
+	rotateAccount = oneAct(admin.RotateAccount, accountRotationBrief, admin.RotateMachineParameters.Act)
 )
 
 func renewalActs(p admin.RenewMachinesParameters) (acts []string, _ error) {
@@ -69,9 +75,11 @@ func renewalActs(p admin.RenewMachinesParameters) (acts []string, _ error) {
 
 // Keys. What a new one may be depends on the table of purposes.
 var (
-	exportKey  = request.Request[admin.ExportParameters]{Name: admin.ExportKey, Acts: exportActs}
-	repairKey  = oneAct(admin.RepairKey, func(p admin.RepairParameters) string { return quorum.RepairKeyAct(p.Name, p.Member) })
-	destroyKey = request.Request[admin.DestroyParameters]{Name: admin.DestroyKey, Acts: destroyActs}
+	exportKey = request.Request[admin.ExportParameters]{Name: admin.ExportKey, Acts: exportActs, Brief: exportBrief}
+	repairKey = oneAct(admin.RepairKey, repairBrief, func(p admin.RepairParameters) string {
+		return quorum.RepairKeyAct(p.Name, p.Member)
+	})
+	destroyKey = request.Request[admin.DestroyParameters]{Name: admin.DestroyKey, Acts: destroyActs, Brief: destructionBrief}
 )
 
 func generateKey(purposes feature.Purposes) request.Request[admin.KeyParameters] {
@@ -80,12 +88,13 @@ func generateKey(purposes feature.Purposes) request.Request[admin.KeyParameters]
 		return []string{spec.Act()}, err
 	}
 	effect := func(p admin.KeyParameters) (request.Effect, error) { return keyEffect(p.Name, p.Purpose, p.Algorithm) }
-	return request.Request[admin.KeyParameters]{Name: admin.GenerateKey, Read: readKey, Acts: acts, Effect: effect}
+	return request.Request[admin.KeyParameters]{Name: admin.GenerateKey, Read: readKey, Acts: acts, Brief: generationBrief, Effect: effect}
 }
 
 var adoptKey = request.Request[admin.AdoptParameters]{
-	Name: admin.AdoptKey,
-	Acts: adoptKeyActs,
+	Name:  admin.AdoptKey,
+	Acts:  adoptKeyActs,
+	Brief: keyAdoptionBrief,
 	Effect: func(p admin.AdoptParameters) (request.Effect, error) {
 		return keyEffect(p.Name, p.Purpose, p.Algorithm)
 	},
@@ -101,7 +110,8 @@ func adoptKeyActs(p admin.AdoptParameters) ([]string, error) {
 
 func importKey(purposes feature.Purposes) request.Request[admin.ImportParameters] {
 	return request.Request[admin.ImportParameters]{
-		Name: admin.ImportKey,
+		Name:  admin.ImportKey,
+		Brief: importBrief,
 		Acts: func(p admin.ImportParameters) ([]string, error) {
 			spec, err := importSpec(purposes, p)
 			return []string{spec.Act()}, err
@@ -122,7 +132,9 @@ func rotateKey(purposes feature.Purposes) request.Request[keys.Rotation] {
 		}
 		return request.Lines("note", p.Describe(purposes))
 	}
-	return request.Request[keys.Rotation]{Name: admin.RotateKey, Acts: keyRotationActs, Advise: advise, Effect: keyRotationEffect}
+	return request.Request[keys.Rotation]{
+		Name: admin.RotateKey, Acts: keyRotationActs, Brief: keyRotationBrief, Advise: advise, Effect: keyRotationEffect,
+	}
 }
 
 func exportActs(p admin.ExportParameters) ([]string, error) {
@@ -145,9 +157,13 @@ func spkiHash(s string) (h [32]byte, err error) {
 
 // Members of the HSM cluster.
 var (
-	addMember    = request.Request[admin.MemberParameters]{Name: admin.AddMember, Acts: memberActs}
-	removeMember = oneAct(admin.RemoveMember, func(p admin.RemoveParameters) string { return quorum.RemoveMemberAct(p.Name, p.Serial) })
-	splitSOPIN   = oneAct(admin.SplitSOPIN, func(p admin.SplitParameters) string { return quorum.RotateSOPINAct(p.Member, p.Threshold) })
+	addMember    = request.Request[admin.MemberParameters]{Name: admin.AddMember, Acts: memberActs, Brief: joiningBrief}
+	removeMember = oneAct(admin.RemoveMember, leavingBrief, func(p admin.RemoveParameters) string {
+		return quorum.RemoveMemberAct(p.Name, p.Serial)
+	})
+	splitSOPIN = oneAct(admin.SplitSOPIN, splitBrief, func(p admin.SplitParameters) string {
+		return quorum.RotateSOPINAct(p.Member, p.Threshold)
+	})
 )
 
 func memberActs(p admin.MemberParameters) ([]string, error) {
@@ -164,30 +180,36 @@ func memberActs(p admin.MemberParameters) ([]string, error) {
 // CAs and certificates.
 var (
 	makeIssuer = request.Request[admin.IssuerParameters]{
-		Name: admin.MakeIssuer, Acts: issuerActs, Effect: issuerEffect, CheckTerms: checkParties(issuerParties),
+		Name: admin.MakeIssuer, Acts: issuerActs, Brief: issuerBrief, Effect: issuerEffect, CheckTerms: checkParties(issuerParties),
 	}
 	rotateIssuer = request.Request[RotationParameters]{
-		Name: admin.RotateIssuer, Read: readRotation, Acts: rotationActs, Effect: rotationEffect, CheckTerms: checkParties(rotationParties),
+		Name: admin.RotateIssuer, Read: readRotation, Acts: rotationActs, Brief: rotationBrief, Effect: rotationEffect,
+		CheckTerms: checkParties(rotationParties),
 	}
 	crossSign = request.Request[admin.CrossParameters]{
 		Name:       admin.CrossSign,
 		Acts:       func(p admin.CrossParameters) ([]string, error) { return []string{quorum.CrossSignAct(p.By, p.Of)}, nil },
+		Brief:      crossBrief,
 		CheckTerms: checkParties(crossParties),
 	}
 	signSubordinate = request.Request[admin.SubordinateParameters]{
 		Name:       admin.SignSubordinate,
 		Acts:       func(p admin.SubordinateParameters) ([]string, error) { return []string{p.Act()}, nil },
+		Brief:      subordinateBrief,
 		CheckTerms: checkParties(subordinateParties),
 	}
-	adoptIssuer  = request.Request[admin.AdoptIssuerParameters]{Name: admin.AdoptIssuer, Acts: adoptIssuerActs, Effect: adoptionEffect}
+	adoptIssuer = request.Request[admin.AdoptIssuerParameters]{
+		Name: admin.AdoptIssuer, Acts: adoptIssuerActs, Brief: adoptionBrief, Effect: adoptionEffect,
+	}
 	revokeIssuer = request.Request[admin.RevokeIssuerParameters]{
-		Name: admin.RevokeIssuer,
-		Acts: func(p admin.RevokeIssuerParameters) ([]string, error) { return p.Acts(), nil },
+		Name:  admin.RevokeIssuer,
+		Acts:  func(p admin.RevokeIssuerParameters) ([]string, error) { return p.Acts(), nil },
+		Brief: issuerRevocationBrief,
 	}
 	issueCertificate = request.Request[admin.IssueParameters]{
-		Name: admin.IssueCertificate, Acts: issueActs, CheckTerms: checkParties(issueParties),
+		Name: admin.IssueCertificate, Acts: issueActs, Brief: issuanceBrief, CheckTerms: checkParties(issueParties),
 	}
-	revokeMany = request.Request[admin.RevokeManyParameters]{Name: admin.RevokeMany, Acts: revokeManyActs}
+	revokeMany = request.Request[admin.RevokeManyParameters]{Name: admin.RevokeMany, Acts: revokeManyActs, Brief: massRevocationBrief}
 )
 
 func adoptIssuerActs(p admin.AdoptIssuerParameters) ([]string, error) {
@@ -225,17 +247,21 @@ func revokeManyActs(p admin.RevokeManyParameters) ([]string, error) {
 
 // Backups, and what is decided while no server runs.
 var (
-	designateRecipient = oneAct(admin.BackupRecipient, func(p admin.RecipientParameters) string {
+	designateRecipient = oneAct(admin.BackupRecipient, designationBrief, func(p admin.RecipientParameters) string {
 		return quorum.BackupRecipientAct(p.Name, p.Serial)
 	})
-	removeRecipient = oneAct(admin.RemoveRecipient, func(p admin.RecipientParameters) string {
+	removeRecipient = oneAct(admin.RemoveRecipient, dismissalBrief, func(p admin.RecipientParameters) string {
 		return quorum.RemoveRecipientAct(p.Name, p.Serial)
 	})
-	backUp        = oneAct(admin.Backup, func(p admin.BackupParameters) string { return quorum.BackupAct(p.Recipient, p.Serial) })
-	retireCluster = oneAct(admin.RetireCluster, func(admin.RetireParameters) string { return quorum.RetireAct() })
-	restore       = request.Request[admin.RestoreParameters]{Name: admin.Restore, Acts: restoreActs}
-	replaceHSMs   = request.Request[admin.ReplaceParameters]{Name: admin.ReplaceHSMs, Acts: admin.ReplaceParameters.Acts}
-	recoverLedger = request.Request[admin.RecoverParameters]{Name: admin.RecoverLedger, Acts: recoverActs}
+	backUp = oneAct(admin.Backup, backupBrief, func(p admin.BackupParameters) string {
+		return quorum.BackupAct(p.Recipient, p.Serial)
+	})
+	retireCluster = oneAct(admin.RetireCluster, retirementBrief, func(admin.RetireParameters) string { return quorum.RetireAct() })
+	restore       = request.Request[admin.RestoreParameters]{Name: admin.Restore, Acts: restoreActs, Brief: restoreBrief}
+	replaceHSMs   = request.Request[admin.ReplaceParameters]{
+		Name: admin.ReplaceHSMs, Acts: admin.ReplaceParameters.Acts, Brief: replacementBrief,
+	}
+	recoverLedger = request.Request[admin.RecoverParameters]{Name: admin.RecoverLedger, Acts: recoverActs, Brief: recoveryBrief}
 )
 
 func restoreActs(p admin.RestoreParameters) ([]string, error) {

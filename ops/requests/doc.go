@@ -5,6 +5,9 @@
 // ([Keys], [Members], [Issuers] and so on). [Table] hands the groups to the board. To add an action, declare it and give it a line in its
 // group's Actions.
 //
+// Each declaration has a brief, in the files brief_*.go: the sentence and the consequences that the person who decides reads first.
+// [Briefer] adds the figures that only a server knows.
+//
 // Creating an issuer takes a key and then a certificate. If the process ends between the two, the next request says that the
 // key exists and continues from there.
 //

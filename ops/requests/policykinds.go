@@ -10,6 +10,7 @@ import (
 	"chancery/feature"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/versions"
+	"chancery/internal/phrase"
 )
 
 // PolicyKinds returns all that officers can put into force: the kinds that every CA has, and those of the features.
@@ -17,6 +18,7 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 	always := func(string) bool { return true }
 	profile := feature.PolicyKind{
 		Name:       ca.ProfilePolicy,
+		Called:     phrase.Form("the certificate profile %s"),
 		Folder:     "profiles",
 		Read:       ca.CheckProfile,
 		Requesters: feature.ListsOf(certprofile.Read),
@@ -43,6 +45,7 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 	}
 	issuer := feature.PolicyKind{
 		Name:    ca.IssuerPolicy,
+		Called:  phrase.Form("the settings of the CA %s"),
 		Folder:  "issuers",
 		Read:    ca.CheckSettings,
 		Implied: always,
@@ -60,6 +63,7 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 	}
 	server := feature.PolicyKind{
 		Name:    ca.ServerPolicy,
+		Called:  phrase.Form("the server’s settings (%s)"),
 		Folder:  "server",
 		Read:    ca.CheckServer,
 		Implied: always,
@@ -69,9 +73,10 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 
 	// Only a rotation writes the schedule of a key, so it has neither a folder nor pages.
 	schedule := feature.PolicyKind{
-		Name:  versions.PolicyKind,
-		Read:  feature.Reads(func(_ string, document []byte) (versions.Schedule, error) { return versions.Read(document) }),
-		OfKey: true,
+		Name:   versions.PolicyKind,
+		Called: phrase.Form("the rotation schedule of %s"),
+		Read:   feature.Reads(func(_ string, document []byte) (versions.Schedule, error) { return versions.Read(document) }),
+		OfKey:  true,
 	}
 	return append(feature.PolicyKinds{profile, issuer, server, schedule}, features.PolicyKinds()...)
 }

@@ -1,0 +1,134 @@
+package features_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/cmd/features"
+	"chancery/feature/request"
+	"chancery/ops/requests"
+)
+
+// digestOfZeros is 32 bytes in JSON.
+var digestOfZeros = `"` + strings.Repeat("A", 43) + `="`
+
+// wishes has parameters for each kind of request, and what the requester then wants.
+var wishes = map[string]struct{ parameters, wish string }{
+	quorum.ChangeRoster: {`{}`, "change the people or the rules of approval"},
+	admin.ChangePolicy: {
+		`{"changes":[{"document":{},"kind":"profile","name":"week"},{"kind":"signing","name":"old"}]}`,
+		"put the certificate profile week into force and retire the signing policy of old",
+	},
+	admin.SetCeilings:    {`{}`, "set the ceilings to what the policies need"},
+	admin.ConnectProgram: {`{"name":"r","use":"github","key":"k","repository":"acme/app"}`, "let the jobs of acme/app sign with the key k"},
+	admin.RenewMachines:  {`{"machines":[{"name":"a"},{"name":"b"}]}`, "renew the access of the service accounts a and b"},
+	admin.AdoptAccount:   {`{"name":"ci"}`, "hand the service account ci over to the organisation"},
+	admin.RotateAccount:  {`{"name":"ci"}`, "get a new API token of the service account ci"},
+
+	admin.GenerateKey: {`{"name":"k","purpose":"sealing"}`, "create the encryption key k"},
+	admin.AdoptKey:    {`{"name":"k","purpose":"code","member":"a"}`, "adopt a key that is on the HSM a, as the code-signing key k"},
+	admin.ImportKey:   {`{"name":"k","purpose":"ocsp"}`, "import the key k with the purpose ocsp"},
+	admin.RotateKey:   {`{"name":"k","wish":{"retire":2}}`, "retire the versions of the key k up to version 2"},
+	admin.ExportKey:   {`{"name":"k"}`, "export the key k from the HSMs"},
+	admin.RepairKey:   {`{"name":"k","member":"a"}`, "repair the copy of the key k on the HSM a"},
+	admin.DestroyKey:  {`{"name":"k"}`, "destroy the key k"},
+
+	admin.AddMember:    {`{"name":"safe","role":"offline"}`, "add the offline HSM safe"},
+	admin.RemoveMember: {`{"name":"a"}`, "remove the HSM a"},
+	admin.SplitSOPIN:   {`{"member":"a","threshold":2}`, "split the SO PIN of the HSM a among the officers"},
+
+	admin.MakeIssuer:       {`{"name":"web","parent":"root"}`, "create the CA web below root"},
+	admin.RotateIssuer:     {`{"name":"web","successor":"web-2","issuer":{"name":"web-2"}}`, "replace the CA web with web-2"},
+	admin.CrossSign:        {`{"of":"new","by":"old"}`, "cross-sign the CA new by old"},
+	admin.SignSubordinate:  {`{"name":"mesh","issuer":"root"}`, "certify the external CA mesh"},
+	admin.AdoptIssuer:      {`{"name":"corp"}`, "adopt the CA corp"},
+	admin.RevokeIssuer:     {`{"name":"web"}`, "revoke the CA web"},
+	admin.IssueCertificate: {`{"asked":["dns:a.lab"]}`, "get a certificate for dns:a.lab"},
+	admin.RevokeMany:       {`{"number":1200}`, "revoke 1,200 certificates"},
+
+	admin.BackupRecipient: {`{"name":"far"}`, "send backups to the backup token far"},
+	admin.RemoveRecipient: {`{"name":"far"}`, "stop sending backups to the backup token far"},
+	admin.Backup:          {`{"recipient":"far"}`, "back up keys to the backup token far"},
+	admin.RetireCluster:   {`{}`, "retire this cluster"},
+	admin.Restore:         {`{"keys":1,"made":"2026-11-25T09:30:00Z"}`, "restore 1 key from the backup of 2026-11-25T09:30:00Z"},
+	admin.ReplaceHSMs: {
+		`{"recipient":"far","lost_members":[{"name":"a"}]}`, "put the backup token far in the place of the lost HSMs a",
+	},
+	admin.RecoverLedger: {`{}`, "continue the audit log from an older database"},
+
+	admin.SignFile: {
+		`{"key":"k","statement":{"format":"cms","hash":"sha256","digest":` + digestOfZeros + `,"artefact":` + digestOfZeros + `,"size":1}}`,
+		"sign a file with the key k",
+	},
+	admin.SignRelease: {`{"key":"k","signatures":3}`, "sign a release with the key k"},
+}
+
+var finalActions = []string{
+	admin.DestroyKey, admin.ExportKey, admin.RemoveMember, admin.RevokeIssuer, admin.RevokeMany, admin.RetireCluster,
+	admin.Restore, admin.RecoverLedger, admin.ReplaceHSMs,
+}
+
+func checkConsequences(t *testing.T, of string, b request.Brief) {
+	t.Helper()
+	if len(b.Consequences) == 0 {
+		t.Errorf("%s has no consequence", of)
+	}
+	for _, consequence := range b.Consequences {
+		if text := consequence.String(); !strings.HasSuffix(text, ".") || strings.Contains(text, "%!") {
+			t.Errorf("%s has the consequence %q, want a whole sentence", of, text)
+		}
+	}
+}
+
+func TestEveryRequestHasASentenceAndAConsequence(t *testing.T) {
+	declared := requests.Declared(features.All())
+	for _, action := range declared.Actions() {
+		example, listed := wishes[action]
+		if !listed {
+			t.Errorf("%s has no example here; give its declaration a Brief, and add one", action)
+			continue
+		}
+
+		b := declared.Brief(action, []byte(example.parameters))
+		if got, want := b.Sentence("ada").String(), "ada wants to "+example.wish+"."; got != want {
+			t.Errorf("%s is told as %q, want %q", action, got, want)
+		}
+		if want := slices.Contains(finalActions, action); b.Final != want {
+			t.Errorf("%s is final: %t, want %t", action, b.Final, want)
+		}
+		checkConsequences(t, action, b)
+	}
+}
+
+func TestEveryOfferHasASentenceAndAConsequence(t *testing.T) {
+	declared := requests.Declared(features.All())
+	for _, offer := range features.All().Offers() {
+		parameters := fmt.Sprintf(`{"name":"shop","repository":"shop","key":"k","use":%q}`, offer.Use)
+		b := declared.Brief(admin.ConnectProgram, []byte(parameters))
+		if wish := b.Wish.String(); !strings.Contains(wish, " shop") {
+			t.Errorf("the use %s is told as %q, want its name in it", offer.Use, wish)
+		}
+		checkConsequences(t, string(offer.Use), b)
+	}
+}
+
+func TestEveryKindOfPolicyHasAName(t *testing.T) {
+	for _, kind := range requests.PolicyKinds(features.All()) {
+		if strings.Count(string(kind.Called), "%s") != 1 {
+			t.Errorf("the kind %s is called %q, want words with a place for the name", kind.Name, kind.Called)
+		}
+	}
+}
+
+func TestARequestOfAnotherVersionClaimsNothing(t *testing.T) {
+	declared := requests.Declared(features.All())
+	for action, parameters := range map[string]string{"fly": `{}`, admin.DestroyKey: `{"name":"k","and":"all others"}`} {
+		if got, want := declared.Brief(action, []byte(parameters)).Wish.String(), "carry out "+action; got != want {
+			t.Errorf("%s %s is told as %q, want %q", action, parameters, got, want)
+		}
+	}
+}

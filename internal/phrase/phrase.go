@@ -1,0 +1,102 @@
+// Package phrase keeps the wording of a text for people apart from the values in it, so that one declaration serves the command line
+// in English and the console in each of its languages. A name in a phrase is never taken for a part of the wording.
+//
+// The console's translations are found by the English wording. A test compares them with the literals that are given to this package.
+package phrase
+
+import (
+	"fmt"
+	"strconv"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Form is an English wording, with a %s for each value.
+type Form string
+
+// Phrase is a form with its values. Each is a name as a string, a number as an int, or another Phrase.
+type Phrase struct {
+	form   Form
+	values []any
+}
+
+// Of fills a form with values.
+func Of(form Form, values ...any) Phrase { return Phrase{form: form, values: values} }
+
+// Count chooses the singular or the plural. Both take the number as their first value.
+func Count(n int, one, many Form, values ...any) Phrase {
+	values = append([]any{n}, values...)
+	if n == 1 {
+		return Of(one, values...)
+	}
+	return Of(many, values...)
+}
+
+// maxListed is how many items a list names.
+const maxListed = 5
+
+// List joins some items as "a, b and c". Of a long list it names the first ones, and counts the others.
+func List[T string | Phrase](items []T) Phrase {
+	var values []any
+	for _, item := range items[:min(len(items), maxListed)] {
+		values = append(values, item)
+	}
+	if len(items) > maxListed {
+		values = append(values, Of("%s more", len(items)-maxListed))
+	}
+	if len(values) == 0 {
+		return Of("none")
+	}
+
+	list := Of("%s", values[0])
+	for i, value := range values[1:] {
+		if isLast := i == len(values)-2; isLast {
+			return Of("%s and %s", list, value)
+		}
+		list = Of("%s, %s", list, value)
+	}
+	return list
+}
+
+// IsZero reports whether the phrase says nothing.
+func (p Phrase) IsZero() bool { return p.form == "" }
+
+// String returns the phrase in English. Its names are as they came, and so as untrusted.
+func (p Phrase) String() string {
+	unchanged := func(text string) string { return text }
+	return p.Render(unchanged, unchanged)
+}
+
+// Render returns the phrase with each form translated, and each name made harmless.
+func (p Phrase) Render(translate, sanitize func(string) string) string {
+	texts := make([]any, len(p.values))
+	for i, value := range p.values {
+		switch value := value.(type) {
+		case Phrase:
+			texts[i] = value.Render(translate, sanitize)
+		case int:
+			texts[i] = Thousands(uint64(max(0, value)))
+		default:
+			texts[i] = sanitize(fmt.Sprint(value))
+		}
+	}
+	return fmt.Sprintf(translate(string(p.form)), texts...)
+}
+
+// Capitalized returns a text with a capital first letter.
+func Capitalized(text string) string {
+	first, size := utf8.DecodeRuneInString(text)
+	if !unicode.IsLower(first) {
+		return text
+	}
+	return string(unicode.ToUpper(first)) + text[size:]
+}
+
+// Thousands formats a number as 1,234,567.
+func Thousands(n uint64) string {
+	s := strconv.FormatUint(n, 10)
+	for i := len(s) - 3; i > 0; i -= 3 {
+		s = s[:i] + "," + s[i:]
+	}
+	return s
+}
