@@ -27,7 +27,16 @@ type Approval struct {
 	Reason     string         `json:"reason,omitempty"`    // once failed
 	WaitsFor   string         `json:"waits_for,omitempty"` // what a pending request lacks besides votes
 	Obsolete   string         `json:"obsolete,omitempty"`  // why a pending request can no longer work; not in lists
+	Brief      *Brief         `json:"brief,omitempty"`     // only with ?brief=true
 	Approve    string         `json:"approve"`             // how an officer approves it
+}
+
+// Brief is a request in words, as the server puts it. Officers do not sign it.
+type Brief struct {
+	Sentence     string   `json:"sentence"`
+	Consequences []string `json:"consequences"`
+	Figures      []string `json:"figures,omitempty"` // how much a pending request would affect now
+	Final        bool     `json:"final"`             // it cannot be undone
 }
 
 // Vote is one vote of an approval.

@@ -326,7 +326,7 @@ func withApproval(d *site.Desk) {
 	d.S.Approve(id)
 	d.Open("approvals/" + id)
 	d.Contains(d.Text("#decided"), "officer-1, officer-2", "JST")
-	d.Contains(d.Text(".diff"), `+   "approval": true`, `"30d"`)
+	d.Contains(d.Text(".changes"), "Require officer approval for each certificate", "30d")
 
 	d.Open("certificates/new")
 	d.Do(browse.Click(`[value="guarded"]`), site.Enter("#names", "vault.example.lab"), site.Enter("#reason", "for the vault"))
@@ -506,19 +506,20 @@ func auditor(d *site.Desk) {
 		report += string(must1(os.ReadFile(downloaded(d, "approvals.csv"))))
 	}
 	d.Contains(report, "Request ID,Request,", "Done,officer-1,Approved,", "Done,officer-2,Approved,")
-	d.Contains(d.Fetch("approvals/export"), "vault.example.lab", "for the vault", "Create a CA: devices")
+	d.Contains(d.Fetch("approvals/export"), "vault.example.lab", "for the vault", "Create the CA devices")
 	if old := d.Fetch("approvals/export?format=csv&to=2020-03-31"); strings.Count(old, "\n") != 1 {
 		d.T.Errorf("a quarter without requests:\n%s", old)
 	}
 
 	votes := d.Fetch("ledger/export?format=csv&actor=officer-2")
-	if d.Contains(votes, "officer-2 approved Create a CA: devices"); strings.Contains(votes, "officer-1") {
+	if d.Contains(votes, "officer-2 approved Create the CA devices"); strings.Contains(votes, "officer-1") {
 		d.T.Errorf("a search for one officer finds another:\n%s", votes)
 	}
 
 	d.Contains(d.Fetch("ledger/export?format=csv&op=events"), "invited audrey", "audrey registered passkeys",
 		"Version 1 of the list of people took effect",
-		"requested Change policies: guarded", "officer-1, officer-2 completed the quorum for", "Done: Create a CA",
+		"requested Put the certificate profile guarded into force", "officer-1, officer-2 completed the quorum for",
+		"Done: Create the CA devices",
 		"created a report on issuer")
 	d.Contains(d.Fetch("officers/export?format=csv"), "audrey,Auditor,No,Passkeys: 2", "Passkeys: 3")
 	d.Contains(d.Fetch("certificates/export?format=csv&q=first.example"), "the console, by officer:", "CSR SHA-256")

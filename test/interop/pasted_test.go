@@ -204,7 +204,7 @@ func pastedShares(d *site.Desk) {
 				program.Must(d.T, nil, "sh", "-c", line)
 				pasted++
 			}
-			return strings.Contains(d.Fetch("ledger/export?format=csv&op=grant-result"), "Generate a key: shared")
+			return strings.Contains(d.Fetch("ledger/export?format=csv&op=grant-result"), "key shared")
 		})
 	}, "key", "generate", "shared")
 

@@ -23,7 +23,7 @@ import (
 func TestFaces(t *testing.T) {
 	f := NewFixture(t)
 	cfg := console.Config{Sessions: &kit.Sessions{Store: f.Sessions, Rosters: f.Board.Rosters}, PublicURL: f.Backend.PublicURL,
-		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Now: f.Clock}
+		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Now: f.Clock, Briefer: f.Briefer()}
 	drafts := &approvals.Drafts{Board: f.Board, Acts: requests.Declared(features.All()).Derive}
 	offers := features.All().Offers()
 	c, err := console.New(cfg, &serviceaccounts.Pages{Machines: f.Machines, Keys: f.Cluster.Keys, Drafts: drafts, Offers: offers})

@@ -104,6 +104,15 @@ func (s *servingCA) actions() map[string]admin.Action {
 	return requests.WithManifests(actions, s.hsm, s.saveManifests)
 }
 
+// briefer puts requests into words, for the console and the API.
+func (s *servingCA) briefer() *requests.Briefer {
+	return &requests.Briefer{
+		Declared: requests.Declared(features.All()), Rosters: s.board.Rosters, Requests: s.board.List,
+		Issuers: s.authority.Registry.Issuers, InUse: s.drill.InUse, Members: s.hsm.Members, Recipients: s.hsm.Backups.Recipients,
+		Log: s.log,
+	}
+}
+
 func (s *servingCA) policyActs() requests.Policies {
 	return requests.Policies{
 		Book: s.policies, Kinds: policyKinds(), Features: s.allFeatures(), On: s.on, Withheld: features.All().WithheldProfiles(s.on),

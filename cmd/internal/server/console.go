@@ -68,7 +68,7 @@ func (s *servingCA) newConsole(ctx context.Context, ofFeatures []console.Face) (
 
 	cfg := console.Config{
 		Sessions: sessions, Bodies: s.bodies, PublicURL: s.cfg.PublicURL, Shell: s.shell(s.landing), Dev: s.dev, Log: s.log,
-		Features: s.on,
+		Features: s.on, Briefer: s.briefer(),
 	}
 	faces := slices.Concat(s.consoleFaces(store), ofFeatures, []console.Face{entrance})
 	if s.shortcuts != nil {

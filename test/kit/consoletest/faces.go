@@ -3,6 +3,7 @@ package consoletest
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -213,5 +214,19 @@ func sealingPages(life opskeys.Service) *encryption.Pages {
 		NewToken: func(context.Context, admin.Principal, string, []rbac.Assignment, time.Duration) (string, admin.Machine, error) {
 			return "chy_0000000000000000_" + strings.Repeat("0", 64), admin.Machine{}, nil
 		},
+	}
+}
+
+// CertificatesInUse is how many certificates each CA of the fixture has.
+const CertificatesInUse = 2831
+
+// Briefer puts requests into words, with the figures of the fakes.
+func (f *Fixture) Briefer() *requests.Briefer {
+	return &requests.Briefer{
+		Declared: requests.Declared(features.All()), Rosters: f.Board.Rosters, Requests: f.Board.List,
+		Issuers: fakeHierarchy{}.Issuers, Members: f.Cluster.Members,
+		InUse:      func(context.Context, string) (int, error) { return CertificatesInUse, nil },
+		Recipients: func(context.Context) ([]hsmstore.RecipientRecord, error) { return nil, nil },
+		Log:        slog.New(slog.NewTextHandler(f.Logged, nil)),
 	}
 }

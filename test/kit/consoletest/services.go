@@ -278,8 +278,8 @@ func (f *Fixture) daily(c *Backend) {
 // AskToSign asks the officers for a signature.
 func (f *Fixture) AskToSign(requester string) *admin.Approval {
 	return f.Board.Put(requester, admin.SignFile, fmt.Sprintf(
-		`{"key":"release-signing","requester":%q,"statement":{"format":"pe","hash":"sha256","digest":"AAAA","artefact":%q,"size":123456,`+
-			`"fields":{"program":"setup"}}}`, requester, strings.Repeat("A", 43)+"="), "sign-file x")
+		`{"key":"release-signing","requester":%q,"statement":{"format":"pe","hash":"sha256","digest":%[2]q,"artefact":%[2]q,`+
+			`"size":123456,"fields":{"description":"setup"}}}`, requester, strings.Repeat("A", 43)+"="), "sign-file x")
 }
 
 // fakeHealth judges the cluster of the fixture.

@@ -11,6 +11,8 @@ import (
 	"chancery/admin/quorum"
 	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/feature/request"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -170,4 +172,15 @@ func (b *FakeBoard) List(_ context.Context, s admin.State) ([]*admin.Approval, e
 	}
 	a, err := b.one(ApprovalID)
 	return []*admin.Approval{a}, err
+}
+
+// fakeBriefer has the same words for every request.
+type fakeBriefer struct{}
+
+func (fakeBriefer) Brief(context.Context, string, []byte) request.Brief {
+	return request.Wishes(phrase.Of("do it"), phrase.Of("It is done."))
+}
+
+func (fakeBriefer) Figures(context.Context, admin.Principal, string, []byte) []phrase.Phrase {
+	return []phrase.Phrase{phrase.Of("That affects %s things.", 2)}
 }

@@ -235,7 +235,10 @@ func (p Parts) NewServer() (*web.Server, error) {
 			},
 		},
 		&audittasks.Face{Tasks: faketasks.Queue{}},
-		&approvals.Face{Board: p.Approvals, Key: fakesealing.AnyKey, Purposes: fakesealing.Life(nil).Purposes, Ceilings: fakeCeilings},
+		&approvals.Face{
+			Board: p.Approvals, Key: fakesealing.AnyKey, Purposes: fakesealing.Life(nil).Purposes, Ceilings: fakeCeilings,
+			Briefer: fakeBriefer{},
+		},
 		&connect.Face{Service: fakesealing.Planner{}, Offers: features.All().Offers(), Request: fakesealing.Connection},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
 		&auth.Face{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/hex"
-	"encoding/json/jsontext"
 	"encoding/json/v2"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,19 +12,10 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/admin/rbac"
-	"chancery/admin/terms"
 	"chancery/ops/requests"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
-
-// changeRow is one thing that a request changes; "" stands for what is not there.
-type changeRow struct {
-	What          kit.Untrusted
-	Name          kit.Verbatim // of a parameter
-	Before, After kit.Verbatim
-	Nested        bool // After is JSON or encoded
-}
 
 // voteRow is a vote as its page shows it.
 type voteRow struct {
@@ -48,18 +37,18 @@ type requirementRow struct {
 
 // proposalData is what the page of a request shows. Script compares it with Bytes before anything is signed.
 type proposalData struct {
-	ID          string // "" while it is only drafted
-	Title       string
-	Wish        string
+	ID string // "" while it is only drafted
+	brief
 	Why         kit.Verbatim // the requester's reason
 	Action      kit.Verbatim
 	Requester   kit.Verbatim
 	Acts        []kit.Verbatim
 	From        kit.Timestamp
 	Expires     kit.Timestamp
-	Changes     []changeRow
-	Parameters  []changeRow       // What and After
+	Changes     []kit.Change      // of a roster
 	Words       []kit.Explanation // for parameters that people cannot read
+	Terms       []kit.Explanation // what the request tells the signer
+	Parameters  parameterRows
 	JSON        kit.Verbatim
 	JSONHex     string
 	Bytes       string // hex
@@ -101,8 +90,6 @@ type proposalData struct {
 // describeProposal fills in what follows from the bytes of a request and its parameters.
 func describeProposal(v *kit.View, h admin.History, p quorum.Proposal, raw, parameters []byte) proposalData {
 	d := proposalData{
-		Title:       v.RequestTitle(p.Action, parameters),
-		Wish:        wish(v, p, parameters),
 		Why:         kit.Verbatim(readTopic(parameters).Reason),
 		Action:      kit.Verbatim(p.Action),
 		Requester:   kit.Verbatim(p.Requester),
@@ -121,8 +108,6 @@ func describeProposal(v *kit.View, h admin.History, p quorum.Proposal, raw, para
 
 	if p.Action == quorum.ChangeRoster {
 		d.Changes = rosterChanges(v, h, parameters)
-	} else {
-		d.Parameters = parameterRows(v, p.Action, parameters)
 	}
 
 	s := v.Session
@@ -136,94 +121,14 @@ func describeProposal(v *kit.View, h admin.History, p quorum.Proposal, raw, para
 	return d
 }
 
-// explain adds the explanations of a request, which may know better than its parameters what it is for.
-func (d *proposalData) explain(ctx context.Context, v *kit.View, action string, parameters []byte) (err error) {
-	if d.Words, err = v.Explain(ctx, action, parameters); err != nil {
-		return err
-	}
-	if len(d.Words) == 1 && d.Words[0].Intent.Kind != "" {
-		d.Title = v.IntentTitle(d.Words[0].Intent)
-		d.Wish = v.IntentWish(d.Words[0].Intent, v.Requester(string(d.Requester)).String())
-	}
-	return d.explainTerms(v, action, parameters)
-}
-
-// explainTerms adds what the request tells the signer. A request whose terms cannot be shown gets no page, and so no vote.
-func (d *proposalData) explainTerms(v *kit.View, action string, parameters []byte) error {
-	t, err := terms.Of(action, parameters)
-	if err != nil {
-		return kit.InvalidRequest(err)
-	}
-
-	lines := t.Words()
-	d.addTerms(v.Lang.Text("proposal.warrant"), terms.OfWarrant, lines)
-	d.addTerms(v.Lang.Text("proposal.terms"), terms.OfCeiling, lines)
-	return nil
-}
-
-// addTerms adds the lines of one kind under a title, if there are any.
-func (d *proposalData) addTerms(title, kind string, lines []terms.Line) {
-	words := kit.Explanation{Title: title}
-	for _, line := range lines {
-		if line.Kind == kind {
-			words.Rows = append(words.Rows, kit.Row{Name: line.Subject, Value: kit.Verbatim(line.Text)})
-		}
-	}
-	if words.Rows != nil {
-		d.Words = append(d.Words, words)
-	}
-}
-
-// encoded are the parameters, besides nested ones, that an explanation replaces.
-var encoded = []string{"csr", "certificate", "planned_at"}
-
-// parameterRows are the parameters by name: texts as they are, lists of plain words with
-// commas, all else as JSON. Script makes the same of the JSON and compares.
-func parameterRows(v *kit.View, action string, parameters []byte) (out []changeRow) {
-	var p map[string]jsontext.Value
-	if json.Unmarshal(parameters, &p) != nil {
-		return nil
-	}
-
-	stated := admin.StatedParameters(action, parameters)
-	for _, name := range slices.Sorted(maps.Keys(p)) {
-		label := v.Label("parameter.", name)
-		if slices.Contains(stated, name) {
-			label = v.Stated(label)
-		}
-
-		text := string(p[name])
-		var one string
-		var list []string
-		switch {
-		case p[name].Kind() == '"' && json.Unmarshal(p[name], &one) == nil:
-			text = one
-		case p[name].Kind() == '[' && json.Unmarshal(p[name], &list) == nil:
-			if !slices.ContainsFunc(list, func(s string) bool { return s == "" || strings.ContainsAny(s, ", ") }) {
-				text = strings.Join(list, ", ")
-			}
-		}
-		nested := strings.HasPrefix(text, "[{") || p[name].Kind() == '{' || slices.Contains(encoded, name) ||
-			name == "generate" && strings.HasPrefix(text, "[") // numbers of versions
-		out = append(out, changeRow{
-			What: kit.Untrusted(label), Name: kit.Verbatim(name), After: kit.Verbatim(text), Nested: nested,
-		})
-	}
-
-	return out
-}
-
 // differenceWords are the prefixes that quorum.Roster.Differences puts before a name.
 var differenceWords = []string{"roles of officer ", "CLI key of officer ", "passkey of officer ", "officer ", "group "}
 
 // rosterChanges lists the differences between a proposed roster and its predecessor.
-func rosterChanges(v *kit.View, h admin.History, parameters []byte) (out []changeRow) {
+func rosterChanges(v *kit.View, h admin.History, parameters []byte) (out []kit.Change) {
 	var p admin.RosterParameters
 	if json.Unmarshal(parameters, &p) != nil {
 		return nil
-	}
-	if p.Reason != "" {
-		out = append(out, changeRow{What: kit.Untrusted(v.Stated(v.Lang.Text("parameter.reason"))), After: kit.Verbatim(p.Reason)})
 	}
 
 	before := h.Base
@@ -241,7 +146,7 @@ func rosterChanges(v *kit.View, h admin.History, parameters []byte) (out []chang
 				break
 			}
 		}
-		out = append(out, changeRow{What: kit.Untrusted(what), Before: kit.Verbatim(d.Before), After: kit.Verbatim(d.After)})
+		out = append(out, kit.Change{What: kit.Untrusted(what), Before: kit.Verbatim(d.Before), After: kit.Verbatim(d.After)})
 	}
 
 	return out

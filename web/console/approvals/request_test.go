@@ -32,7 +32,7 @@ func TestParametersInWords(t *testing.T) {
 	page := f.SignedIn(t).Get("/console/approvals/" + a.ID).Body.String()
 	for _, want := range []string{
 		`data-name="entries">1000000<`, `data-name="list">a, b<`, `data-name="odd">[1,&#34;x&#34;]<`, `data-name="none">null<`,
-		`data-name="recipient">far<`, "Restore keys",
+		`data-name="recipient">far<`, "Carry out restore",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %s", want)
@@ -96,20 +96,20 @@ func TestHeadlinesSayWhatIsAsked(t *testing.T) {
 		`{"now":true}`:                 "ada wants to rotate the key k now.",
 		`{"every_days":90}`:            "on a 90-day schedule.",
 		`{"every_days":90,"now":true}`: "now, and then on a 90-day schedule.",
-		`{"every_days":0}`:             "End the rotation schedule of a key: k",
+		`{"every_days":0}`:             "End the rotation schedule of the key k",
 		`{"every_days":0,"now":true}`:  "now, and end its schedule.",
-		`{"ahead":2}`:                  "Prepare versions of a key: k",
+		`{"ahead":2}`:                  "Prepare future versions of the key k",
 	} {
 		a := f.Board.Put("officer:ada", admin.RotateKey, `{"current_version":2,"name":"k","wish":`+wish+`}`, "x")
 		Lacks(t, Has(t, v.Get("/console/approvals/"+a.ID), 200, says), "<dt>current_version", "<dt>wish")
 	}
 
 	a := f.Board.Put("officer:ada", admin.ChangePolicy, `{"changes":[{"document":{"oldest_version":3},"kind":"sealing","name":"k"}]}`, "x")
-	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Retire versions of a key: k", "the key k up to version 2.")
+	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Retire the versions of the key k", "the key k up to version 2.")
 
 	f.Board.Put("officer:ada", admin.ChangePolicy,
 		`{"changes":[{"document":{"oldest_version":3,"openers":["*"]},"kind":"sealing","name":"more"}]}`, "y")
-	Has(t, v.Get("/console/approvals?tab=pending"), 200, "Retire versions of a key: k", "Change policies: more")
+	Has(t, v.Get("/console/approvals?tab=pending"), 200, "Retire the versions of the key k", "Put the encryption policy of more")
 }
 
 func TestObsoleteRequestPromisesNothing(t *testing.T) {

@@ -1,6 +1,7 @@
 package cas
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"net/http"
 	"slices"
@@ -29,12 +30,13 @@ func (pg *Pages) findIssuer(r *kit.Request) (ca.IssuerInfo, []ca.IssuerInfo, err
 
 // caActData is a page that drafts a request about a CA.
 type caActData struct {
-	Name   kit.Untrusted
-	To     urls.Path
-	Causes []kit.Choice
-	By     []kit.Choice
-	Steps  []rotationRow
-	Ask    bool // the next step needs approval
+	Name    kit.Untrusted
+	To      urls.Path
+	Causes  []kit.Choice
+	Figures []string // what a revocation would affect
+	By      []kit.Choice
+	Steps   []rotationRow
+	Ask     bool // the next step needs approval
 }
 
 type rotationRow struct {
@@ -83,6 +85,12 @@ func (pg *Pages) revokeCAPage(w http.ResponseWriter, r *kit.Request) error {
 	} {
 		d.Causes = append(d.Causes, kit.Choice{Value: cause.String(), Text: v.Label("reason.", cause.String())})
 	}
+
+	parameters, err := json.Marshal(i)
+	if err != nil {
+		return err
+	}
+	d.Figures = v.SayEach(v.Site.Briefer.Figures(r.Context(), v.Session.Principal, admin.RevokeIssuer, parameters))
 
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "revokeca", v)

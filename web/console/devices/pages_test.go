@@ -77,7 +77,7 @@ func TestSetupDraftsOneRequestInWords(t *testing.T) {
 	nameless := ada.Post(setup, "form_token", form, "name", "", "names", "lan.example", "protocols", "est")
 	Has(t, nameless, 422, `id="name-error"`, "lan.example")
 	w := ada.Post(setup, "form_token", form, "name", "lan", "names", "net.example", "protocols", "est,scep", "software_key", "yes")
-	Has(t, w, 200, "Set up the enrolment of devices: lan", "EST, SCEP", "dns:**.net.example", "in the server’s memory")
+	Has(t, w, 200, "Let devices enrol at the provisioner lan", "EST, SCEP", "dns:**.net.example", "in the server’s memory")
 }
 
 func TestOfficersReadTheWarningsOfAProvisioner(t *testing.T) {

@@ -27,6 +27,7 @@ import (
 	"chancery/ca/csr"
 	"chancery/ca/revocation"
 	"chancery/ca/san"
+	"chancery/ops/requests"
 	"chancery/web/bodies"
 	"chancery/web/console"
 	"chancery/web/console/approvals"
@@ -80,7 +81,7 @@ func newFixture(t *testing.T) *fixture {
 
 	config := console.Config{
 		Sessions: &kit.Sessions{Store: f, Rosters: rosters}, PublicURL: "https://ca.example", Log: slog.New(slog.DiscardHandler),
-		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)),
+		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Briefer: &requests.Briefer{Declared: requests.Declared(nil)},
 	}
 	f.handler = must(console.New(config, pages)).Handler()
 	return f

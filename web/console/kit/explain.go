@@ -6,6 +6,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/terms"
 	"chancery/feature/connect"
+	"chancery/internal/phrase"
 )
 
 // People cannot read some parameters: a certificate, a statement about a file, the text of a profile. These are explained
@@ -14,14 +15,21 @@ import (
 
 // Explanation is one thing that a request is about.
 type Explanation struct {
-	Title string
-	Rows  []Row
-	Diff  []DiffLine
-	Same  bool // nothing would change
+	Title   string
+	Rows    []Row
+	Changes []Change
+	Diff    []DiffLine // the same, as lines of JSON
+	Same    bool       // nothing would change
 	// Affects says in whole sentences whom the request would stop or change. It is shown beside the buttons that decide.
 	Affects []Verbatim
-	// Intent replaces the headline of a request that has only this explanation.
-	Intent Intent
+	// Wish replaces that of the request's brief, if the request has only this explanation.
+	Wish phrase.Phrase
+}
+
+// Change is a field before and after a request; "" stands for what is not there.
+type Change struct {
+	What          Untrusted
+	Before, After Verbatim
 }
 
 // Row is one line of an [Explanation].
@@ -75,7 +83,6 @@ func (s *Site) Reporter(action string) Reporter { return s.reporters[action] }
 
 // Setup is how a face tells of the request for one of its provisioners, which travels as a request to connect a program.
 type Setup struct {
-	Intent  string // the kind of [Intent] that heads the request
 	Explain func(v *View, p connect.Parameters) Explanation
 	Report  func(v *View, p connect.Parameters) Outcome
 }

@@ -9,11 +9,11 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 
 	"chancery/audit"
+	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
 )
 
@@ -106,13 +106,7 @@ func (v *View) Duration(d time.Duration) string {
 }
 
 // Thousands writes a number with a separator, as both languages do.
-func Thousands(n uint64) string {
-	s := strconv.FormatUint(n, 10)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
+func Thousands(n uint64) string { return phrase.Thousands(n) }
 
 // ShortNumber formats a rate, with one decimal below 100.
 func ShortNumber(x float64) string {

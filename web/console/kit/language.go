@@ -89,6 +89,14 @@ func (l Lang) Message(english string) string {
 	return english
 }
 
+// form translates the wording of a phrase.
+func (l Lang) form(english string) string {
+	if l.Tag == Japanese {
+		return messages.JapaneseForm(english)
+	}
+	return english
+}
+
 // Has reports whether there is a text for a key.
 func (l Lang) Has(key string) bool { _, ok := l.texts[key]; return ok }
 

@@ -10,6 +10,7 @@ import (
 	"chancery/feature"
 	"chancery/feature/checkup"
 	"chancery/feature/connect"
+	"chancery/feature/request"
 	"chancery/web/console/urls"
 )
 
@@ -19,6 +20,7 @@ type Site struct {
 	Shell     Shell
 	Dev       bool
 	Features  feature.Set
+	Briefer   request.Briefer
 	Log       *slog.Logger
 	Now       func() time.Time
 	Refresh   func() // notifies live pages of a change without waiting for the next poll

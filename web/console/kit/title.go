@@ -10,10 +10,11 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/ca/certprofile"
+	"chancery/internal/phrase"
 )
 
-// ListedTitle is [View.RequestTitle] for a request that was submitted. Whether a policy only retires versions of a key depends on the
-// policy that it replaces, so those few requests are explained first.
+// ListedTitle is the title of a request in a list. Whether a policy only retires versions of a key depends on the policy that it
+// replaces, so those few requests are explained first.
 func (v *View) ListedTitle(a *admin.Approval) string {
 	if a.Asked.Action == admin.ChangePolicy && bytes.Contains(a.Parameters, []byte(`"oldest_version"`)) {
 		then := *v
@@ -22,8 +23,8 @@ func (v *View) ListedTitle(a *admin.Approval) string {
 		if err != nil { // the general title is true as well
 			v.Site.Log.Warn("a request could not be explained", "id", v.request.ID, "request", a.ID, "err", err)
 		}
-		if len(words) == 1 && words[0].Intent.Kind != "" {
-			return v.IntentTitle(words[0].Intent)
+		if len(words) == 1 && !words[0].Wish.IsZero() {
+			return v.Headline(words[0].Wish)
 		}
 	}
 
@@ -32,44 +33,29 @@ func (v *View) ListedTitle(a *admin.Approval) string {
 
 // RequestTitle says in words what a request to the officers would do.
 func (v *View) RequestTitle(action string, parameters []byte) string {
-	if intent := v.Site.IntentOf(action, parameters); intent.Kind != "" {
-		return v.IntentTitle(intent)
-	}
+	return v.Headline(v.Site.Briefer.Brief(v.request.Context(), action, parameters).Wish)
+}
 
-	title := v.Label("action.", action)
-	var p struct {
-		Name    string   `json:"name"`
-		Key     string   `json:"key"`
-		Number  int      `json:"number"`
-		Asked   []string `json:"asked"`
-		Changes []struct {
-			Name string `json:"name"`
-		} `json:"changes"`
-		Roster struct {
-			Version uint64 `json:"version"`
-		} `json:"roster"`
+// Headline makes a title of a wish. In English that begins with a verb, but in Japanese it may begin with a name.
+func (v *View) Headline(wish phrase.Phrase) string {
+	if v.Lang.Tag == Japanese {
+		return v.Say(wish)
 	}
+	return phrase.Capitalized(v.Say(wish))
+}
 
-	if json.Unmarshal(parameters, &p) != nil {
-		return title
+// Say returns a phrase in the language of the page, with its names made harmless.
+func (v *View) Say(p phrase.Phrase) string {
+	const maxName = 200
+	return p.Render(v.Lang.form, func(name string) string { return Sanitize(name, maxName) })
+}
+
+// SayEach is [View.Say] for several.
+func (v *View) SayEach(phrases []phrase.Phrase) (texts []string) {
+	for _, p := range phrases {
+		texts = append(texts, v.Say(p))
 	}
-
-	switch {
-	case action == quorum.ChangeRoster:
-		return v.Lang.Text("action.rosterVersion", title, p.Roster.Version)
-	case p.Name != "":
-		return title + ": " + Sanitize(p.Name, 60)
-	case action == admin.RevokeMany:
-		return title + ": " + Thousands(uint64(max(0, p.Number)))
-	case action == admin.IssueCertificate && len(p.Asked) > 0:
-		return title + ": " + Sanitize(p.Asked[0], 60)
-	case action == admin.SignFile, action == admin.SignRelease:
-		return title + ": " + Sanitize(p.Key, 60)
-	case action == admin.ChangePolicy && len(p.Changes) == 1:
-		return title + ": " + Sanitize(p.Changes[0].Name, 60)
-	}
-
-	return title
+	return texts
 }
 
 // Person shortens a requester that is an officer to the name.

@@ -20,7 +20,7 @@ func sentence(v *kit.View, n names, index uint64, l audit.Leaf) (text string, ab
 	case audit.OpProposal:
 		if p, err := quorum.DecodeProposal([]byte(field(audit.TagProposal))); err == nil {
 			text = v.Lang.Text("said.requested", v.Requester(p.Requester))
-			about.Text = cmp.Or(about.Text, kit.Untrusted(v.Label("action.", p.Action)))
+			about.Text = cmp.Or(about.Text, kit.Untrusted(kit.Sanitize(p.Action, 64)))
 		}
 	case audit.OpVote:
 		text = v.Lang.Text("said.rejected", n.officer(l))

@@ -57,13 +57,13 @@ func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 		},
 	}
 
-	a := f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"k2"}`, "x")
+	a := f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"k2","purpose":"code"}`, "x")
 	a.WaitsFor = "its SO PIN is missing"
 	v := f.As(t, "ada")
 	Lacks(t, Has(t, v.Get("/console/"), 200, `href="/console/keys/k1"`), "Approved, and waiting")
 
 	a.Votes = []quorum.VoteRecord{{Officer: "bob", Decision: quorum.Approve, Leaf: 5}, {Officer: "eve", Decision: quorum.Approve, Leaf: 6}}
-	Has(t, v.Get("/console/"), 200, "Approved, and waiting: Generate a key: k2", a.WaitsFor, `href="/console/approvals/`+a.ID)
+	Has(t, v.Get("/console/"), 200, "Approved, and waiting: Create the code-signing key k2", a.WaitsFor, `href="/console/approvals/`+a.ID)
 	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Approved, waiting")
 }
 

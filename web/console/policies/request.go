@@ -18,7 +18,9 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
+	"chancery/ops/requests"
 	"chancery/web/console/kit"
 )
 
@@ -86,6 +88,7 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 			return nil, err
 		}
 
+		e.Changes = changedFields(v, pg.kind(change.Kind), before, change.Document)
 		if change.Document == nil {
 			v.AddRows(&e, "policy.change", v.Lang.Text("policy.leaves"))
 			e.Diff = diffLines(indentJSON(before), "")
@@ -96,7 +99,7 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 			}
 			e.Diff = diffLines(text, indentJSON(change.Document))
 			e.Same = e.Diff == nil
-			e.Intent = pg.retirement(change, before)
+			e.Wish = pg.retirement(change, before)
 		}
 
 		out = append(out, e)
@@ -105,10 +108,10 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 	return out, nil
 }
 
-// retirement returns the intent of a change that does nothing but retire versions of an encryption key.
-func (pg *Pages) retirement(change policy.Change, before []byte) kit.Intent {
+// retirement returns the wish of a change that does nothing but retire versions of an encryption key.
+func (pg *Pages) retirement(change policy.Change, before []byte) phrase.Phrase {
 	if !pg.kind(change.Kind).RetiresVersions {
-		return kit.Intent{}
+		return phrase.Phrase{}
 	}
 
 	now, then := parseObject(cmp.Or(string(before), "{}")), parseObject(string(change.Document))
@@ -117,10 +120,10 @@ func (pg *Pages) retirement(change policy.Change, before []byte) kit.Intent {
 	delete(now, "oldest_version")
 	delete(then, "oldest_version")
 	if oldest <= max(was, 1) || !reflect.DeepEqual(now, then) {
-		return kit.Intent{}
+		return phrase.Phrase{}
 	}
 
-	return kit.Intent{Kind: kit.RetireVersions, Key: change.Name, Number: int(oldest) - 1}
+	return requests.RetirementWish(change.Name, int(oldest)-1)
 }
 
 // explainRequest is explainChange, and tells officers who have yet to decide whom the changes affect when taken together.

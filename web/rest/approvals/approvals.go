@@ -15,6 +15,9 @@ import (
 	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/feature"
+	"chancery/feature/request"
+	"chancery/internal/phrase"
+	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/ops/keys"
 	"chancery/web"
@@ -24,6 +27,7 @@ import (
 // Face holds what these routes need.
 type Face struct {
 	Board    Board
+	Briefer  request.Briefer
 	Key      func(ctx context.Context, name string) (keys.Key, error)
 	Purposes feature.Purposes
 	Ceilings func(ctx context.Context) (api.Ceilings, error)
@@ -198,7 +202,33 @@ func (s *Face) approval(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	return web.WriteJSON(c, http.StatusOK, approvalOf(a))
+
+	// Clients that wait for a request ask twice a second, and need no words.
+	out := approvalOf(a)
+	if c.Request().URL.Query().Get("brief") == "true" {
+		out.Brief = s.briefOf(c.Request().Context(), web.Principal(c), a)
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+func (s *Face) briefOf(ctx context.Context, reader admin.Principal, a *admin.Approval) *api.Brief {
+	brief := s.Briefer.Brief(ctx, a.Asked.Action, a.Parameters)
+	out := &api.Brief{
+		Sentence:     brief.Sentence(plaintext.Requester(a.Asked.Requester)).String(),
+		Consequences: inEnglish(brief.Consequences),
+		Final:        brief.Final,
+	}
+	if a.State == admin.Pending {
+		out.Figures = inEnglish(s.Briefer.Figures(ctx, reader, a.Asked.Action, a.Parameters))
+	}
+	return out
+}
+
+func inEnglish(phrases []phrase.Phrase) (texts []string) {
+	for _, p := range phrases {
+		texts = append(texts, p.String())
+	}
+	return texts
 }
 
 // reviewed returns the request in the path, if the caller may see it.

@@ -13,8 +13,8 @@ import (
 	"chancery/web/console/urls"
 )
 
-// A request is told in two sentences, the texts "wish.ACTION" (who wants what, about which thing) and "outcome.ACTION" (about which
-// thing). An action without them gets general ones.
+// What a request has done is told by the text "outcome.ACTION", which takes the name of the thing. An action without one gets a general
+// sentence.
 
 // topic are the members of parameters and results that say what a request is about.
 type topic struct {
@@ -23,7 +23,6 @@ type topic struct {
 	Member    string   `json:"member"`
 	Recipient string   `json:"recipient"`
 	Of        string   `json:"of"`
-	Purpose   string   `json:"purpose"`
 	Serial    string   `json:"serial"`
 	Number    uint64   `json:"number"`
 	Revoked   uint64   `json:"revoked"`
@@ -52,20 +51,6 @@ func (t topic) thing() string {
 	}
 	list := strings.Join(append(others, t.Asked...), ", ")
 	return kit.Sanitize(cmp.Or(t.Name, t.Key, t.Member, t.Recipient, t.Of, list), 120)
-}
-
-// wish says who wants what: "admin wants to create the encryption key billing."
-func wish(v *kit.View, p quorum.Proposal, parameters []byte) string {
-	t, who := readTopic(parameters), v.Requester(p.Requester).String()
-	if intent := v.Site.IntentOf(p.Action, parameters); intent.Kind != "" {
-		return v.IntentWish(intent, who)
-	}
-	for _, key := range []string{"wish." + p.Action + "." + t.Purpose, "wish." + p.Action} {
-		if v.Lang.Has(key) && t.thing() != "" {
-			return v.Lang.Text(key, who, t.thing())
-		}
-	}
-	return v.Lang.Text("wish.other", who, v.RequestTitle(p.Action, parameters))
 }
 
 // outcome says what a request that is done has made, and leads there.
