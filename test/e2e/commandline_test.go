@@ -61,6 +61,21 @@ func TestEverydayCommands(whole *testing.T) {
 			matches(`^`+heading+` `, program.Must(t, nil, "script", "-qec", line, "/dev/null"))
 		}
 	})
+	t.Step("a request is told in a sentence on a terminal, and a pipe keeps its rows", func() {
+		id := s.Asked("ca", "revoke", "issuing", "--cause", "superseded")
+		defer s.Command(0, "approve", "cancel", id)
+		onTerminal := func(command string) string {
+			line := "stty cols 120; " + program.Chancery + " " + command + " --dir " + s.Dir
+			return program.Must(t, nil, "script", "-qec", line, "/dev/null")
+		}
+
+		matches(`^the admin token wants to revoke the CA issuing\.\s+! At least [1-9] certificates? in use will fail\.\s+- It issues`,
+			onTerminal("approve show "+id))
+		matches(`\nRevoke the CA issuing +pending`, onTerminal("approve list"))
+
+		matches(`^request +`+id+`(.|\n)*\nwarning +At least [1-9] certificates? in use will fail`, s.Command(0, "approve", "show", id))
+		matches(`revoke issuer issuing superseded`, s.Command(0, "approve", "list"))
+	})
 	t.Step("the public link of a certificate verifies alone", func() {
 		cert := must1(s.Issue(s.Client(), s.Token(), "www.example.org"))
 		var proof []byte

@@ -45,6 +45,9 @@ func (t *Table) Flush() error {
 	return w.Flush()
 }
 
+// IsTerminal reports whether a person reads what is written to w. Anything else gets the released rows and words.
+func IsTerminal(w io.Writer) bool { return terminalWidth(w) > 0 }
+
 // terminalWidth returns the number of columns, or 0 if w is not a terminal.
 func terminalWidth(w io.Writer) int {
 	f, ok := w.(*os.File)

@@ -91,8 +91,9 @@ func approveList() *cobra.Command {
 			fmt.Fprintln(w, "REQUEST\tSTATE\tAPPROVALS\tEXPIRES\tREQUESTED BY\tID")
 
 			for _, a := range list.Approvals {
+				listed := Proposal{Approval: a, inForce: &list.Terms.Roster}
 				fmt.Fprintf(w, "%s\t%s\t%d of %d\t%s\t%s\t%s\n",
-					plaintext.Visible(summary(a)), plaintext.Visible(string(a.State)), approvalCount(a.Votes), a.Quorum,
+					plaintext.Visible(listed.title(c.OutOrStdout())), plaintext.Visible(string(a.State)), approvalCount(a.Votes), a.Quorum,
 					a.Expires.UTC().Format(time.RFC3339), plaintext.Visible(plaintext.Requester(a.Requester)), plaintext.Visible(a.ID))
 			}
 
@@ -138,7 +139,7 @@ func approveShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			a, raw, err := fetchApproval(c.Context(), &r, id)
+			a, raw, err := fetchToRead(c.Context(), &r, id)
 			if err != nil {
 				return err
 			}
@@ -150,6 +151,8 @@ func approveShow() *cobra.Command {
 			if asJSON {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
+
+			a.introduce(c.OutOrStdout())
 			if err := a.print(c.OutOrStdout(), p); err != nil {
 				return err
 			}
@@ -207,7 +210,7 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 				return exit.With(exit.Auth, err)
 			}
 
-			a, _, err := fetchApproval(c.Context(), &r, id)
+			a, _, err := fetchToRead(c.Context(), &r, id)
 			if err != nil {
 				return err
 			}
@@ -216,6 +219,8 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
+			a.introduce(c.ErrOrStderr())
 			if err := a.print(c.ErrOrStderr(), p); err != nil {
 				return err
 			}
@@ -227,7 +232,7 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 					return err
 				}
 			}
-			if !yes && !confirmed(c, d, p.Action) {
+			if !yes && !confirmed(c, d, a.brief().Final) {
 				return errors.New("nothing was signed")
 			}
 
@@ -320,8 +325,17 @@ func OfficerFlags(c *cobra.Command, officer, key *string) {
 }
 
 // fetchApproval fetches one proposal.
-func fetchApproval(ctx context.Context, r *client.Remote, id string) (a *Proposal, raw json.RawMessage, err error) {
-	if err := r.Get(ctx, "/api/v1/approvals/"+url.PathEscape(id), &raw); err != nil {
+func fetchApproval(ctx context.Context, r *client.Remote, id string) (*Proposal, json.RawMessage, error) {
+	return fetchFrom(ctx, r, "/api/v1/approvals/"+url.PathEscape(id))
+}
+
+// fetchToRead is fetchApproval with the server's figures.
+func fetchToRead(ctx context.Context, r *client.Remote, id string) (*Proposal, json.RawMessage, error) {
+	return fetchFrom(ctx, r, "/api/v1/approvals/"+url.PathEscape(id)+"?brief=true")
+}
+
+func fetchFrom(ctx context.Context, r *client.Remote, path string) (a *Proposal, raw json.RawMessage, err error) {
+	if err := r.Get(ctx, path, &raw); err != nil {
 		return nil, nil, err
 	}
 
@@ -611,7 +625,7 @@ func orNone(s string) string {
 }
 
 // confirmed asks on a terminal; without one, running the command counts as confirmation.
-func confirmed(c *cobra.Command, d quorum.Decision, action string) bool {
+func confirmed(c *cobra.Command, d quorum.Decision, isFinal bool) bool {
 	in, ok := c.InOrStdin().(*os.File)
 	if !ok {
 		return true
@@ -620,21 +634,17 @@ func confirmed(c *cobra.Command, d quorum.Decision, action string) bool {
 		return true
 	}
 
+	// For something that cannot be undone, one letter is typed too easily.
+	needsWholeYes := isFinal && d == quorum.Approve
 	prompt := "Sign to %s this? [y/N] "
-	if needsWholeYes(d, action) {
+	if needsWholeYes {
 		prompt = "Sign to %s this? It cannot be undone. Type yes: "
 	}
 	fmt.Fprintf(c.ErrOrStderr(), prompt, d)
 	var answer string
 	_, err := fmt.Fscanln(interrupt.Reader(c.Context(), in), &answer)
 	answer = strings.ToLower(answer)
-	return err == nil && (answer == "yes" || answer == "y" && !needsWholeYes(d, action))
-}
-
-// needsWholeYes reports whether a vote is for something that cannot be undone, where one letter is typed too easily.
-func needsWholeYes(d quorum.Decision, action string) bool {
-	final := []string{admin.DestroyKey, admin.ExportKey, admin.RemoveMember, admin.RevokeIssuer, admin.RevokeMany, admin.RetireCluster}
-	return d == quorum.Approve && slices.Contains(slices.Concat(final, signedInFiles), action)
+	return err == nil && (answer == "yes" || answer == "y" && !needsWholeYes)
 }
 
 // signedInFiles are the actions for which no server can run.

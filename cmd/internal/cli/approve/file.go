@@ -11,6 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/ops/requests"
@@ -41,14 +42,14 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 		if shown.Len() > 0 {
 			shown.WriteString("\nand with the same vote:\n\n")
 		}
-		if err := showPart(&shown, file, part, signer); err != nil {
+		if err := showPart(&shown, file, part, signer, cmdline.IsTerminal(c.ErrOrStderr())); err != nil {
 			return err
 		}
 	}
 	if _, err := shown.WriteTo(c.ErrOrStderr()); err != nil {
 		return err
 	}
-	if !yes && !confirmed(c, quorum.Approve, admin.RecoverLedger) { // all actions in files ask in the same way
+	if !yes && !confirmed(c, quorum.Approve, true) { // no action in a file can be undone
 		return errors.New("nothing was signed")
 	}
 
@@ -70,7 +71,7 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 }
 
 // showPart checks one request of a file, and that the officer may sign it, and describes it.
-func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer quorum.Officer) error {
+func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer quorum.Officer, withBrief bool) error {
 	p, err := quorum.DecodeProposal(w.Warrant.Proposal)
 	if err != nil {
 		return exit.With(exit.Verify, err)
@@ -104,5 +105,8 @@ func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer 
 		return exit.Errorf(exit.Auth, "officer %s has already signed", plaintext.Visible(signer.Name))
 	}
 
+	if withBrief {
+		a.printBrief(shown)
+	}
 	return a.print(shown, p)
 }

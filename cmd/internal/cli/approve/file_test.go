@@ -48,7 +48,7 @@ func TestRequestFileAsEditorsSaveIt(t *testing.T) {
 			}
 
 			var shown bytes.Buffer
-			expect.Outcome(t, "showPart", showPart(&shown, "recovery.json", read, officer), "")
+			expect.Outcome(t, "showPart", showPart(&shown, "recovery.json", read, officer, false), "")
 			expect.Contains(t, "what the officer reads", shown.String(), "a fire")
 		})
 	}
@@ -76,7 +76,7 @@ func FuzzRequestFile(f *testing.F) {
 			// Each process of the fuzzer has its own keys, so the signer is taken from the file.
 			signer, listed := part.Warrant.Roster.Officer(officer.Name)
 			var shown bytes.Buffer
-			if !listed || showPart(&shown, "recovery.json", part, signer) != nil {
+			if !listed || showPart(&shown, "recovery.json", part, signer, false) != nil {
 				continue
 			}
 

@@ -59,7 +59,7 @@ var (
 	verbs   = strings.NewReplacer("-", " ", "member", "HSM", "machines", "service accounts", "roster", "people", "make", "create")
 )
 
-// summary says on one line what a request is for. chancery approve show has what the officers sign.
+// summary says on one line, in the released words, what a request is for. chancery approve show has what the officers sign.
 func summary(a api.Approval) string {
 	if p, err := signing.SignRelease.Decode(a.Parameters); err == nil && a.Action == admin.SignRelease {
 		return fmt.Sprintf("sign a release with key %s (signatures: %d)", p.Key, p.Signatures)
