@@ -290,13 +290,15 @@ func expiredInTheNight(d *site.Desk) {
 
 	worries := func(n int) {
 		await.Until(d.T, fmt.Sprint(n, " expired certificates need attention"), func() bool {
-			return strings.Count(d.Fetch("live"), "was not renewed") == n
+			_, count, listed := strings.Cut(d.Fetch("live"), "expired without renewal: ")
+			return listed == (n > 0) && (n == 0 || strings.HasPrefix(count, fmt.Sprint(n, "<")))
 		})
 	}
 
 	follow := func(name string) {
 		d.Open("")
-		d.JS(`[...document.querySelectorAll('.notices li')].find(e => e.innerText.includes('` + name + `')).lastChild.click()`)
+		click(d, `.notices a[href$="lapsed"]`, "#results")
+		d.JS(`[...document.querySelectorAll('#results a')].find(e => e.innerText.includes('` + name + `')).click()`)
 		d.Do(browse.Shown("#lapsed"))
 	}
 

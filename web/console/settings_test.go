@@ -2,20 +2,16 @@ package console_test
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	. "chancery/test/kit/consoletest"
-
-	"chancery/feature/checkup"
-	"chancery/ops/health"
 )
 
 func TestSettingsPage(t *testing.T) {
 	f := Filled(t)
 	v := f.As(t, "ada")
 	token := f.FormTokenOf(v)
-	Has(t, v.Get("/console/settings"), 200, "1.2.3", "chancery.yaml, line 7", "Issuing certificates", "default", "/api/v1/settings")
+	Has(t, v.Get("/console/settings"), 200, "1.2.3", "chancery.yaml, line 7", "default", "/api/v1/settings")
 	Has(t, v.Post("/console/settings/notices/ops/test", "form_token", token), 200, `id="taken"`)
 
 	Has(t, v.Post("/console/settings/notices/away/test", "form_token", token), 200, `id="refused"`, "connection refused")
@@ -23,10 +19,4 @@ func TestSettingsPage(t *testing.T) {
 		!slices.Equal(f.Service.Tried, []string{"ops", "away", "none"}) {
 		t.Errorf("no target: %d %v", w.Code, f.Service.Tried)
 	}
-	if strings.Contains(v.Get("/console/settings").Body.String(), "Not working") {
-		t.Error("a job is broken without a cause")
-	}
-
-	f.Findings = []checkup.Finding{{Kind: health.IssuerStopped, Severity: checkup.Broken}}
-	Has(t, v.Get("/console/settings"), 200, "Not working")
 }

@@ -171,7 +171,7 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 		&serviceaccounts.Pages{Offers: features.All().Offers(), Machines: s.machines, Keys: s.hsm.Keys, Drafts: drafts},
 		&connect.Pages{Features: features.All(), On: s.on, Planner: s.connections, Keys: s.hsm.Keys, Request: s.board.Show, Drafts: drafts},
 		&use.Pages{Signer: s.files, Cipher: s.sealer, Keys: s.hsm.Keys},
-		&settings.Pages{Service: s.service(), Health: s.health.Report, Targets: s.cfg.NoticeSummaries()},
+		&settings.Pages{Service: s.service(), Targets: s.cfg.NoticeSummaries()},
 		&logins.Pages{Logins: s.logins, Refused: s.ledger.Refused},
 		&account.Pages{Board: s.board, Enrolments: s.enrolments, Drafts: drafts},
 	}

@@ -186,7 +186,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			Planner: fakesealing.Planner{}, Keys: f.Cluster.Keys, Request: b.Board.Show, Drafts: drafts,
 		},
 		&use.Pages{Signer: refusingSigner{f.Signer}, Cipher: fakesealing.Service{}, Keys: f.Cluster.Keys},
-		&settings.Pages{Service: f.Service, Health: fakeHealth{f}.Report, Targets: []notices.TargetSummary{
+		&settings.Pages{Service: f.Service, Targets: []notices.TargetSummary{
 			{Name: "ops", To: "hooks.corp.example", Events: event.Subscribable[1:5]},
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
 		}},

@@ -19,12 +19,14 @@ const newestShown = 5
 
 // dashboardData is what the dashboard shows.
 type dashboardData struct {
-	Status  kit.Badge // answers "is all well?"
-	Figures []figure
-	Notices []notice
-	Newest  []certificates.Row
-	Weeks   kit.Chart
-	Steps   []firstStep
+	Status   kit.Badge // answers "is all well?"
+	Jobs     []jobRow
+	Findings []notice // about the CA itself
+	Figures  []figure
+	ToDo     []notice
+	Newest   []certificates.Row
+	Weeks    kit.Chart
+	Steps    []firstStep
 }
 
 // dashboard is GET /console/.
@@ -79,23 +81,13 @@ func (pg *Pages) dashboardData(ctx context.Context, v *kit.View, report *health.
 		pending = slices.DeleteFunc(pending, func(a *admin.Approval) bool { return !approvals.AwaitsVote(v.Session, a, v.Now) })
 	}
 
-	if d.Notices, err = pg.notices(ctx, v, report, pending); err != nil {
+	d.Status = headline(v, report)
+	d.Jobs = jobRows(v, report)
+	d.Findings = healthNotices(v, report)
+	if d.ToDo, err = pg.toDo(ctx, v, report, pending); err != nil {
 		return d, err
 	}
 
-	d.Status = status(v, d.Notices)
 	d.Figures, err = pg.figures(ctx, v, report, len(pending))
 	return d, err
-}
-
-// status sums up notices, which are sorted worst first.
-func status(v *kit.View, all []notice) kit.Badge {
-	if len(all) == 0 {
-		return v.Badge("ok", "status.ok")
-	}
-	tone := all[0].State.Tone
-	if len(all) == 1 {
-		return v.Badge(tone, "status."+tone+".one")
-	}
-	return v.Badge(tone, "status."+tone, len(all))
 }

@@ -1,6 +1,7 @@
 package overview_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -41,10 +42,28 @@ func TestOverview(t *testing.T) {
 		!strings.Contains(dan, "Requests for certificates may fail") {
 		t.Error("a registration officer sees what is not theirs, or not what is")
 	}
-	Has(t, v.Get("/console/live"), 200, "Something is wrong", `id="figure-valid"`, `id="figure-expiring"`, `id="figure-backup"`,
-		`<b id="figure-approvals">2</b>`)
+	Has(t, v.Get("/console/live"), 200, "Not working: Issuing certificates.", `id="figure-valid"`, `id="figure-expiring"`,
+		`id="figure-backup"`, `<b id="figure-approvals">2</b>`)
 	if strings.Contains(page, "certbot") {
 		t.Error("a CA with certificates is told how to get the first")
+	}
+}
+
+func TestTheHeadlineSpeaksOfTheCAAlone(t *testing.T) {
+	f := Busy(t)
+	f.Findings = []checkup.Finding{{Kind: health.EndpointBroken, Severity: checkup.Warning, Text: "www.lab is expired"}}
+	v := f.As(t, "ada")
+	Has(t, v.Get("/console/live"), 200, `data-tone="bad"`, "Out of service: hsm-c.")
+
+	// What is left are the troubles of clients.
+	f.Members = slices.DeleteFunc(f.Members, func(m hsmstore.MemberStatus) bool { return m.State != hsmstore.Up })
+	page := Has(t, v.Get("/console/live"), 200)
+	ofTheCA, toDo, _ := strings.Cut(page, `id="to-do"`)
+	Lacks(t, ofTheCA, `data-tone="bad"`, "www.lab", "overdue")
+	for _, want := range []string{"whose clients fail: 1", "www.lab is expired", "overdue for renewal"} {
+		if !strings.Contains(toDo, want) {
+			t.Errorf("the things to do lack %q", want)
+		}
 	}
 }
 

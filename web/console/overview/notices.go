@@ -19,15 +19,16 @@ type notice struct {
 	State   kit.Badge
 	To      urls.Path // "": there is no button
 	Button  string    // key of its text; "": a general one
+	Detail  kit.Untrusted
 	Affects kit.Untrusted
 	Cure    kit.Untrusted
 }
 
-// notices lists the findings of the report and what waits for the user, worst first.
-func (pg *Pages) notices(ctx context.Context, v *kit.View, report *health.Report, pending []*admin.Approval) ([]notice, error) {
-	all := append(healthNotices(v, report), requestNotices(v, pending)...)
+// toDo lists what waits for the user while the CA works. What is the user's own comes before the troubles of clients.
+func (pg *Pages) toDo(ctx context.Context, v *kit.View, report *health.Report, pending []*admin.Approval) ([]notice, error) {
+	all := requestNotices(v, pending)
 	for _, find := range []func(context.Context, *kit.View) ([]notice, error){
-		pg.lapsedNotices, pg.unsavedKeyNotices, pg.enrolmentNotices, pg.overdueNotices, pg.failedOrderNotices,
+		pg.unsavedKeyNotices, pg.enrolmentNotices, pg.lapsedNotices, pg.overdueNotices, pg.failedOrderNotices,
 	} {
 		found, err := find(ctx, v)
 		if err != nil {
@@ -35,13 +36,30 @@ func (pg *Pages) notices(ctx context.Context, v *kit.View, report *health.Report
 		}
 		all = append(all, found...)
 	}
+	all = append(all, endpointNotices(v, report)...)
 
 	if len(v.Session.Officer.Passkeys) == 1 && !v.Site.Dev {
 		all = append(all, notice{State: v.Badge("warn", "notice.onePasskey"), To: urls.Account.Page(), Button: "notice.addPasskey"})
 	}
 
-	slices.SortStableFunc(all, func(a, b notice) int { return strings.Compare(a.State.Tone, b.State.Tone) }) // bad, then warn
 	return all, nil
+}
+
+// endpointNotices counts the watched servers whose clients fail.
+func endpointNotices(v *kit.View, report *health.Report) []notice {
+	if !v.MayOn(rbac.ReadSettings, rbac.Resource{}) {
+		return nil
+	}
+
+	failing := slices.DeleteFunc(slices.Clone(report.Findings), concernsTheCA)
+	if len(failing) == 0 {
+		return nil
+	}
+
+	return []notice{{
+		State:  v.Badge("warn", "notice.endpoints", len(failing)),
+		Detail: kit.Untrusted(v.Lang.Message(failing[0].Text)), To: urls.Endpoints.List(),
+	}}
 }
 
 // requestNotices names the approved requests that cannot run yet, and counts those that await the user's vote.
@@ -66,16 +84,17 @@ func requestNotices(v *kit.View, pending []*admin.Approval) (out []notice) {
 	return out
 }
 
-// healthNotices shows the report. Someone who may not read it learns only that requests for certificates may fail.
+// healthNotices shows what the report has found about the CA itself, worst first.
 func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 	if !v.MayOn(rbac.ReadSettings, rbac.Resource{}) {
-		if report.State(checkup.Certificates) == checkup.Broken {
-			out = append(out, notice{State: v.Badge("bad", "notice.cannotIssue")})
-		}
-		return out
+		return nil
 	}
 
 	for _, f := range report.Shown() {
+		if !concernsTheCA(f) {
+			continue
+		}
+
 		tone := "warn"
 		if f.Severity == checkup.Broken || f.Kind == health.HSMDown || f.Kind == health.LedgerAlarm { // these need someone now
 			tone = "bad"
@@ -95,6 +114,7 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 		})
 	}
 
+	slices.SortStableFunc(out, func(a, b notice) int { return strings.Compare(a.State.Tone, b.State.Tone) }) // bad, then warn
 	return out
 }
 
@@ -118,8 +138,6 @@ func placeOf(site *kit.Site, f checkup.Finding) urls.Path {
 		return urls.Ledger.List()
 	case health.RouteBroken, health.DeviceRootEnds:
 		return urls.Policies.Profiles()
-	case health.EndpointBroken:
-		return urls.Endpoints.List()
 	case checkup.KeyStopped, health.KeyAway, health.QuotaSpent:
 		return urls.Keys.Show(f.Subject)
 	case health.CredentialEnds, health.Ownerless, health.AccountKey, health.Superseded:

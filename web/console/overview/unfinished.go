@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strconv"
+	"strings"
 
 	"chancery/admin/rbac"
 	"chancery/ca"
@@ -19,8 +20,8 @@ import (
 // lapsedShown is how many expired certificates are named.
 const lapsedShown = 3
 
-// lapsedNotices names the certificates that expired most recently without a successor, until somebody dismisses them.
-func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
+// lapsedNotices counts the certificates that expired without a successor, until somebody dismisses them, and names the most recent.
+func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) ([]notice, error) {
 	if !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil
 	}
@@ -33,23 +34,32 @@ func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) (out []notice, 
 	}
 
 	page, err := pg.Catalog.Sorted(ctx, q, catalog.EndsLast)
+	if err != nil {
+		return nil, err
+	}
+
+	var names []string
 	for _, row := range certificates.Rows(v, page.Certificates) {
-		name := cmp.Or(row.Name, kit.Untrusted(row.Short))
-		out = append(out, notice{State: v.Badge("bad", "notice.lapsed", name, row.NotAfter.Ago), To: urls.Certificates.Show(row.Serial)})
+		names = append(names, cmp.Or(row.Name, kit.Untrusted(row.Short)).String())
 	}
-	if err != nil || page.Next == 0 {
-		return out, err
-	}
-
-	n, err := pg.Catalog.Storage.Count(ctx, q)
-	if n.Number > len(out) {
-		out = append(out, notice{
-			State: v.Badge("bad", "notice.allLapsed", certificates.CountText(n)),
-			To:    urls.Certificates.Search("state:lapsed", 0),
-		})
+	if names == nil {
+		return nil, nil
 	}
 
-	return out, err
+	count := strconv.Itoa(len(names))
+	if page.Next != 0 {
+		n, err := pg.Catalog.Storage.Count(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		count = certificates.CountText(n)
+	}
+
+	return []notice{{
+		State:  v.Badge("warn", "notice.lapsed", count),
+		Detail: kit.Untrusted(v.Lang.Text("notice.mostRecent", strings.Join(names, ", "))),
+		To:     urls.Certificates.Search("state:lapsed", 0),
+	}}, nil
 }
 
 // unsavedKeyNotices names the user's certificates whose key was never downloaded.

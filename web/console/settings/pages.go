@@ -1,5 +1,5 @@
-// Package settings is the console's read-only view of the running server: its health, its effective configuration, and a test
-// of each notification target.
+// Package settings is the console's read-only view of the running server: its effective configuration, and a test of each
+// notification target.
 package settings
 
 import (
@@ -8,7 +8,6 @@ import (
 
 	"chancery/admin/rbac"
 	"chancery/api"
-	"chancery/ops/health"
 	"chancery/ops/notices"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -29,7 +28,6 @@ type Service interface {
 // Pages is this face of the console.
 type Pages struct {
 	Service Service
-	Health  func(ctx context.Context) *health.Report
 	Targets []notices.TargetSummary
 }
 

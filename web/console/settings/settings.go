@@ -4,7 +4,6 @@ import (
 	"net/http"
 
 	"chancery/admin/rbac"
-	"chancery/feature/checkup"
 	"chancery/ops/notices"
 	"chancery/web/console/kit"
 )
@@ -13,19 +12,11 @@ import (
 type settingsData struct {
 	Version, Node kit.Untrusted
 	Started       kit.Timestamp
-	Jobs          []jobRow
 	Values        []settingRow
 	Notices       []notices.TargetSummary
 	Tested        kit.Untrusted // name of a target that got a test notice just now
 	Refused       kit.Untrusted // why it did not
 }
-
-type jobRow struct {
-	Name  string
-	State kit.Badge
-}
-
-var tones = map[checkup.Severity]string{checkup.OK: "ok", checkup.Warning: "warn", checkup.Broken: "bad"}
 
 type settingRow struct {
 	Key, Value, Source kit.Untrusted
@@ -43,12 +34,6 @@ func (pg *Pages) showSettings(w http.ResponseWriter, r *kit.Request, d settingsD
 	d.Version, d.Node = kit.Untrusted(s.Version), kit.Untrusted(s.Node)
 	d.Started = v.Timestamp(s.Started)
 	d.Notices = pg.Targets
-
-	report := pg.Health(r.Context())
-	for _, job := range checkup.Jobs {
-		state := report.State(job)
-		d.Jobs = append(d.Jobs, jobRow{v.Lang.Text("job." + string(job)), v.Badge(tones[state], "health."+state.String())})
-	}
 
 	for _, one := range s.Values {
 		d.Values = append(d.Values,

@@ -1,0 +1,106 @@
+package overview
+
+import (
+	"slices"
+	"strings"
+
+	"chancery/admin/rbac"
+	"chancery/feature/checkup"
+	"chancery/hsmstore"
+	"chancery/ops/health"
+	"chancery/web/console/kit"
+)
+
+// The headline speaks of the CA alone. Any real CA has some clients whose certificates have expired, and if these made it red, nobody
+// would notice when an HSM dies.
+
+// concernsTheCA reports whether a finding is about the CA itself, and not about a server that it watches.
+func concernsTheCA(f checkup.Finding) bool { return f.Kind != health.EndpointBroken }
+
+// headline answers "is all well?". Someone who may not read the report learns only that requests for certificates may fail.
+func headline(v *kit.View, report *health.Report) kit.Badge {
+	if !v.MayOn(rbac.ReadSettings, rbac.Resource{}) {
+		if report.State(checkup.Certificates) == checkup.Broken {
+			return v.Badge("bad", "status.cannotIssue")
+		}
+		return v.Badge("ok", "status.ok")
+	}
+
+	if sentences := troubles(v, report); len(sentences) > 0 {
+		return kit.Badge{Tone: "bad", Icon: "bad", Text: strings.Join(sentences, " ")}
+	}
+
+	warnings := 0
+	for _, f := range report.Findings {
+		if concernsTheCA(f) {
+			warnings++
+		}
+	}
+	switch warnings {
+	case 0:
+		return v.Badge("ok", "status.ok")
+	case 1:
+		return v.Badge("warn", "status.warn.one")
+	}
+	return v.Badge("warn", "status.warn", warnings)
+}
+
+// troubles says what needs somebody now, the worst first.
+func troubles(v *kit.View, report *health.Report) (sentences []string) {
+	if slices.ContainsFunc(report.Findings, func(f checkup.Finding) bool { return f.Kind == health.LedgerAlarm }) {
+		sentences = append(sentences, v.Lang.Text("status.alarm"))
+	}
+
+	var broken []string
+	for _, job := range checkup.Jobs {
+		if report.State(job) == checkup.Broken {
+			broken = append(broken, v.Lang.Text("job."+string(job)))
+		}
+	}
+	if broken != nil {
+		sentences = append(sentences, v.Lang.Text("status.broken", strings.Join(broken, "; ")))
+	}
+
+	var away []string
+	for _, f := range report.Findings {
+		if f.Kind == health.HSMDown {
+			away = append(away, kit.Sanitize(f.Subject, 64))
+		}
+	}
+	if away != nil {
+		members := report.Facts.Members
+		sentences = append(sentences, v.Lang.Text("status.hsms", countUp(members), len(members), strings.Join(away, ", ")))
+	}
+
+	return sentences
+}
+
+func countUp(members []hsmstore.MemberStatus) (n int) {
+	for _, m := range members {
+		if m.State == hsmstore.Up {
+			n++
+		}
+	}
+	return n
+}
+
+// jobRow is something that users rely on the CA for.
+type jobRow struct {
+	Name  string
+	State kit.Badge
+}
+
+var tones = map[checkup.Severity]string{checkup.OK: "ok", checkup.Warning: "warn", checkup.Broken: "bad"}
+
+// jobRows has the states that chancery status prints.
+func jobRows(v *kit.View, report *health.Report) (rows []jobRow) {
+	if !v.MayOn(rbac.ReadSettings, rbac.Resource{}) {
+		return nil
+	}
+
+	for _, job := range checkup.Jobs {
+		state := report.State(job)
+		rows = append(rows, jobRow{Name: v.Lang.Text("job." + string(job)), State: v.Badge(tones[state], "health."+state.String())})
+	}
+	return rows
+}
