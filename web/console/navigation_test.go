@@ -15,6 +15,7 @@ import (
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/tier"
 	"chancery/web/console"
+	"chancery/web/console/kit"
 )
 
 // Ctrl-K finds anything by its name, serial or ID; a single match is opened.
@@ -129,6 +130,13 @@ func TestDangerousActsLookAlike(t *testing.T) {
 	Lacks(t, v.Get("/console/cas").Body.String(), "/root/revoke")
 }
 
+func TestAPageWithoutAPlaceInTheMenuIsRefused(t *testing.T) {
+	err := new(kit.Site).Add(kit.Table{Menu: []kit.MenuItem{{Page: "lost"}}})
+	if err == nil || !strings.Contains(err.Error(), `no place for the page "lost"`) {
+		t.Errorf("Add = %v, want an error that names the page", err)
+	}
+}
+
 // The menu is grouped, counts what awaits the user's vote, and keeps the chosen colours.
 func TestMenu(t *testing.T) {
 	f := Filled(t)
@@ -136,7 +144,7 @@ func TestMenu(t *testing.T) {
 	v := f.As(t, "ada")
 	page := Has(t, v.Get("/console/settings"), 200, `Approvals <span class="count">`, `data-theme="system"`)
 	if !regexp.MustCompile(`(?s)Overview.*Approvals.*"group">Keys.*"group">Certificates.*Authorities.*"group">Infrastructure.*HSMs.*` +
-		`"group">Organisation.*People.*Service accounts.*Audit log`).MatchString(page) {
+		`"group">Organisation.*People.*Service accounts.*Logins and mounts.*Audit log`).MatchString(page) {
 		t.Error("the menu is out of order")
 	}
 	Has(t, v.Post("/console/theme", "theme", "pink", "to", ""), 400)

@@ -56,7 +56,8 @@ func (pg *Pages) Table() kit.Table {
 			},
 		},
 		Menu: []kit.MenuItem{{
-			Page: "auth", Text: "nav.auth", Icon: "machine", AnyOf: []rbac.Permission{rbac.ReadPolicies}, To: urls.Auth.List(),
+			Page: "auth", Text: "nav.auth", Icon: "person", Shortcut: "w",
+			AnyOf: []rbac.Permission{rbac.ReadPolicies}, To: urls.Auth.List(),
 		}},
 		Unlisted: []kit.MenuItem{{Text: "refusals.title", AnyOf: []rbac.Permission{rbac.ReadMachines}, To: urls.Auth.Refusals()}},
 		PolicyHomes: map[string]kit.PolicyHome{

@@ -2,6 +2,7 @@ package kit
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"chancery/admin/rbac"
@@ -30,7 +31,22 @@ var menuLayout = []struct {
 	{"group.keys", []string{"keys", "signing", "sealing"}},
 	{"group.certificates", []string{"certificates", "cas", "policies", "acme", "devices", "ssh", "endpoints"}},
 	{"group.infrastructure", []string{"hsm", "backups"}},
-	{"group.organisation", []string{"officers", "machines", "ledger", "settings"}},
+	{"group.organisation", []string{"officers", "machines", "auth", "ledger", "settings"}},
+}
+
+// checkPlaces refuses an item that the menu would leave out.
+func checkPlaces(items []MenuItem) error {
+	var placed []string
+	for _, group := range menuLayout {
+		placed = append(placed, group.pages...)
+	}
+
+	for _, item := range items {
+		if !slices.Contains(placed, item.Page) {
+			return fmt.Errorf("the menu has no place for the page %q; give it one in menuLayout", item.Page)
+		}
+	}
+	return nil
 }
 
 // MenuGroup is a part of the menu as the frame shows it.

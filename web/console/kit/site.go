@@ -48,6 +48,10 @@ func (s *Site) Add(t Table) error {
 		s.places = map[*checkup.Kind]Place{}
 	}
 
+	if err := checkPlaces(t.Menu); err != nil {
+		return err
+	}
+
 	s.addPages(t)
 	maps.Copy(s.explainers, t.Explainers)
 	maps.Copy(s.reporters, t.Reporters)
