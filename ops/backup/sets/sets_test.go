@@ -297,9 +297,13 @@ func TestVanishedSetIsReplacedAtOnce(t *testing.T) {
 	defer running.Wait()
 	defer stop()
 
+	// Run also looks at the place when it starts, and must not replace the set between these two steps.
 	vanished := n.backUp()
+	n.keeper.writing.Lock()
 	expect.Outcome(t, "removing the set", InFolder(n.folder).remove(vanished.Name), "")
 	n.decide("decision 2\n")
+	n.keeper.writing.Unlock()
+
 	await.Until(t, "there is a new set", func() bool {
 		set := n.keeper.States()[0].Set
 		return set != "" && set != vanished.Name
