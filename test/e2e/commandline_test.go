@@ -73,7 +73,10 @@ func TestEverydayCommands(whole *testing.T) {
 			onTerminal("approve show "+id))
 		matches(`\nRevoke the CA issuing +pending`, onTerminal("approve list"))
 
-		matches(`^request +`+id+`(.|\n)*\nwarning +At least [1-9] certificates? in use will fail`, s.Command(0, "approve", "show", id))
+		matches(`^request +`+id+`(.|\n)*\nfingerprint [0-9a-f ]+\n$`, s.Command(0, "approve", "show", id))
+		if out := s.Command(0, "approve", "show", id, "--json"); strings.Contains(out, `"brief"`) {
+			t.Errorf("approve show --json has more than its released members:\n%s", out)
+		}
 		matches(`revoke issuer issuing superseded`, s.Command(0, "approve", "list"))
 	})
 	t.Step("the public link of a certificate verifies alone", func() {

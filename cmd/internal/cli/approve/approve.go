@@ -139,7 +139,12 @@ func approveShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			a, raw, err := fetchToRead(c.Context(), &r, id)
+
+			fetch := fetchToRead
+			if asJSON {
+				fetch = fetchApproval
+			}
+			a, raw, err := fetch(c.Context(), &r, id)
 			if err != nil {
 				return err
 			}

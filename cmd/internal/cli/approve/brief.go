@@ -67,13 +67,3 @@ func (a *Proposal) figures() []string {
 	}
 	return a.Brief.Figures
 }
-
-// warnOfFigures gives them to a reader without a terminal, who has not been shown the brief.
-func (a *Proposal) warnOfFigures(w io.Writer) {
-	if cmdline.IsTerminal(w) {
-		return
-	}
-	for _, figure := range a.figures() {
-		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(figure))
-	}
-}

@@ -46,7 +46,6 @@ func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []
 // warn tells what a pending request would not achieve, or whom its change of policies affects. That is the server's word, and must
 // not keep anyone from voting.
 func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
-	a.warnOfFigures(w)
 	a.warnOfKey(ctx, w, r)
 	a.advise(w)
 	if a.State == admin.Pending && a.needsVendorBackup() {
