@@ -5,7 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"sync"
+	"sync/atomic"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
@@ -29,8 +29,7 @@ type Briefer struct {
 	Log        *slog.Logger
 
 	// known saves a list from reading all rosters for each of its rows. Rosters are only ever added.
-	mu    sync.Mutex
-	known []quorum.Roster
+	known atomic.Pointer[[]quorum.Roster]
 }
 
 // Brief is [BriefOf] with all rosters that this CA has had.
@@ -39,29 +38,24 @@ func (b *Briefer) Brief(ctx context.Context, action string, parameters []byte) r
 		return b.Declared.Brief(action, parameters)
 	}
 
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if brief, told := rosterChange(b.known, action, parameters); told {
-		return brief
+	if known := b.known.Load(); known != nil {
+		if brief, told := rosterChange(*known, action, parameters); told {
+			return brief
+		}
 	}
 
-	if err := b.readRosters(ctx); err != nil {
-		b.Log.Warn("a change of people is shown without its difference", "err", err)
-	}
-	return BriefOf(b.Declared, b.known, action, parameters)
-}
-
-func (b *Briefer) readRosters(ctx context.Context) error {
 	history, err := b.Rosters(ctx)
 	if err != nil {
-		return err
+		b.Log.Warn("a change of people is shown without its difference", "err", err)
+		return b.Declared.Brief(action, parameters)
 	}
 
-	b.known = []quorum.Roster{history.Base}
+	known := []quorum.Roster{history.Base}
 	for _, change := range history.Changes {
-		b.known = append(b.known, change.Roster)
+		known = append(known, change.Roster)
 	}
-	return nil
+	b.known.Store(&known)
+	return BriefOf(b.Declared, known, action, parameters)
 }
 
 // Figures says how much a request would affect if it ran now. That is the server's word, and officers do not sign it.
@@ -136,15 +130,16 @@ func (b *Briefer) certificatesThatFail(ctx context.Context, parameters []byte) (
 	figures := []phrase.Phrase{
 		phrase.Count(inUse, "At least %s certificate in use will fail.", "At least %s certificates in use will fail."),
 	}
-	cameFromElsewhere := func(i ca.IssuerInfo) bool { return slices.Contains(here, i.Name) && (i.Adopted || i.Entry == 0) }
-	if slices.ContainsFunc(all, cameFromElsewhere) {
-		figures = append(figures, phrase.Of("What was issued before an adoption or a restore may not be counted."))
-	}
 	if len(here) > 1 {
 		figures = append(figures, phrase.Of("That includes those of the CAs below it: %s.", phrase.List(here[1:])))
 	}
 	if len(elsewhere) > 0 {
 		figures = append(figures, phrase.Of("So will those of these external CAs, which are not counted: %s.", phrase.List(elsewhere)))
+	}
+
+	cameFromElsewhere := func(i ca.IssuerInfo) bool { return slices.Contains(here, i.Name) && (i.Adopted || i.Entry == 0) }
+	if slices.ContainsFunc(all, cameFromElsewhere) {
+		figures = append(figures, phrase.Of("What was issued before an adoption or a restore may not be counted."))
 	}
 	return figures, nil
 }
