@@ -67,6 +67,12 @@ func TestTheHeadlineSpeaksOfTheCAAlone(t *testing.T) {
 	}
 }
 
+func TestASignerIsNotToldThatAllIsWellWhileAKeyIsStopped(t *testing.T) {
+	f := Filled(t)
+	f.Findings = []checkup.Finding{{Kind: checkup.KeyStopped, Severity: checkup.Broken, Text: "k9 is disabled", Public: checkup.SomeKey}}
+	Lacks(t, Has(t, f.As(t, "eve").Get("/console/live"), 200, "Part of the CA is not working"), "All is well", "k9")
+}
+
 func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 	f := Filled(t)
 	f.Findings = []checkup.Finding{

@@ -17,11 +17,14 @@ import (
 // concernsTheCA reports whether a finding is about the CA itself, and not about a server that it watches.
 func concernsTheCA(f checkup.Finding) bool { return f.Kind != health.EndpointBroken }
 
-// headline answers "is all well?". Someone who may not read the report learns only that requests for certificates may fail.
+// headline answers "is all well?". Someone who may not read the report learns no more than anonymous callers do.
 func headline(v *kit.View, report *health.Report) kit.Badge {
 	if !v.MayOn(rbac.ReadSettings, rbac.Resource{}) {
 		if report.State(checkup.Certificates) == checkup.Broken {
 			return v.Badge("bad", "status.cannotIssue")
+		}
+		if slices.ContainsFunc(report.Findings, isPubliclyBroken) {
+			return v.Badge("bad", "status.partly")
 		}
 		return v.Badge("ok", "status.ok")
 	}
@@ -44,6 +47,8 @@ func headline(v *kit.View, report *health.Report) kit.Badge {
 	}
 	return v.Badge("warn", "status.warn", warnings)
 }
+
+func isPubliclyBroken(f checkup.Finding) bool { return f.Severity == checkup.Broken && f.Public != "" }
 
 // troubles says what needs somebody now, the worst first.
 func troubles(v *kit.View, report *health.Report) (sentences []string) {
