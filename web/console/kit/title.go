@@ -28,12 +28,7 @@ func (v *View) ListedTitle(a *admin.Approval) string {
 		}
 	}
 
-	return v.RequestTitle(a.Asked.Action, a.Parameters)
-}
-
-// RequestTitle says in words what a request to the officers would do.
-func (v *View) RequestTitle(action string, parameters []byte) string {
-	return v.Headline(v.Site.Briefer.Brief(v.request.Context(), action, parameters).Wish)
+	return v.Headline(v.Site.Briefer.Brief(v.request.Context(), a.Asked.Action, a.Parameters).Wish)
 }
 
 // Headline makes a title of a wish. In English that begins with a verb, but in Japanese it may begin with a name.
