@@ -131,12 +131,12 @@ func TestKeyPage(whole *testing.T) {
 		})
 	})
 	t.Step("the ledger names who encrypted, over all versions", func() {
-		text("ledger/find?key=orders", "Generate a data key", "Admin API token", "Matches in the whole ledger")
+		text("ledger/find?key=orders", "Generate a data key", "the admin token", "Matches in the whole ledger")
 		text("keys/issuing/disable", "signs no certificates", "CRL")
 		text("keys/issuing/activity", "Sign a certificate")
 		text("keys/orders/access", "Who may use it")
 		text("keys/orders/copies", "Backup")
-		text("signing", "None: the key has no policy", "Admin API token")
+		text("signing", "None: the key has no policy", "the admin token")
 		if text("certificates?q=release"); strings.Contains(d.Text("#results"), "://") {
 			t.Error("a certificate for code is listed as a URL")
 		}
@@ -154,7 +154,7 @@ func TestKeyPage(whole *testing.T) {
 		k.Step(browse.Click(`[data-key="orders"] a`), browse.Shown("#period-last-month"))
 		k.Step(browse.Click("#period-last-month"), browse.Shown("#total"))
 		k.Done(4)
-		d.Contains(d.Text("#main"), "Admin API token", "Generate a data key")
+		d.Contains(d.Text("#main"), "the admin token", "Generate a data key")
 	})
 	d.Clean()
 }

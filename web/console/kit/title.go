@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/admin/requesters"
 	"chancery/ca/certprofile"
 	"chancery/internal/phrase"
 )
@@ -58,30 +59,10 @@ func Person(requester string) string {
 	return strings.TrimPrefix(requester, quorum.OfficerRequester(""))
 }
 
-// Requester says in words who a requester of the ledger is: "machine:shop/officer:admin" is "shop (created by admin)".
+// Requester says in words who a requester of the audit log is.
 func (v *View) Requester(requester string) Untrusted {
-	kind, name, _ := strings.Cut(requester, ":")
-	switch {
-	case kind == "officer":
-		return Untrusted(name)
-	case kind == "machine":
-		name, owner, owned := strings.Cut(name, "/")
-		if name == "@cli" { // see admin.Principal.Proposer
-			return Untrusted(v.Lang.Text("requester.cli", string(v.Requester(owner))))
-		}
-		if owned {
-			return Untrusted(v.Lang.Text("requester.owned", name, string(v.Requester(owner))))
-		}
-		return Untrusted(v.Lang.Text("requester.service", name))
-	case kind == "api" && name == quorum.AdminToken:
-		return v.Requester(name)
-	case requester == "crl", requester == "ocsp":
-		return Untrusted(v.Lang.Text("requester.system"))
-	case requester == "ceremony", requester == quorum.AdminToken:
-		return Untrusted(v.Lang.Text("requester." + requester))
-	}
-
-	return Untrusted(requester)
+	asItCame := func(name string) string { return name }
+	return Untrusted(requesters.InWords(requester).Render(v.Lang.form, asItCame))
 }
 
 // shippedDescriptions maps the descriptions of the built-in profiles to their names.

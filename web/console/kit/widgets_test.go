@@ -38,18 +38,6 @@ func TestTimesAreRoundedToTheNearestUnit(t *testing.T) {
 	}
 }
 
-func TestRequestersInWords(t *testing.T) {
-	v := englishView(t, time.Time{})
-	for requester, want := range map[string]Untrusted{
-		"officer:ada": "ada", "machine:shop/officer:admin": "shop (created by admin)", "machine:ada": "ada (service account)",
-		"oidc:ada": "oidc:ada", "officer:ceremony": "ceremony",
-	} {
-		if got := v.Requester(requester); got != want {
-			t.Errorf("%s: %s, want %s", requester, got, want)
-		}
-	}
-}
-
 func TestChartAxes(t *testing.T) {
 	c := NewChart("", []Bar{{Label: "Mon", Value: 1}, {Label: "Tue"}, {Label: "Wed", Value: 3000, Alert: 1000}})
 	if want := []chartTick{{"100.00%", "0"}, {"50.00%", "2k"}, {"0.00%", "4k"}}; !slices.Equal(c.Values, want) {

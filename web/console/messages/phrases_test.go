@@ -34,7 +34,7 @@ func formsInTheSource(t *testing.T) map[string]string {
 		return nil
 	}
 
-	for dir := range strings.FieldsSeq("acme enrol feature internal/phrase kms ops signing sshca web/console") {
+	for dir := range strings.FieldsSeq("acme admin/requesters enrol feature internal/phrase kms ops signing sshca web/console") {
 		if err := filepath.WalkDir("../../../"+dir, read); err != nil {
 			t.Fatal(err)
 		}
