@@ -253,8 +253,7 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 
 	// A plain listing needs no index. It reads one row more than the page holds, to learn whether there is a next page.
 	var p Page
-	unfiltered := len(q.Terms) == 0 && q.Within == nil
-	if unfiltered && q.Before >= 0 {
+	if q.IsUnfiltered() && q.Before >= 0 {
 		rows, err := inv.cfg.Storage.Inventory.Newest(ctx, uint64(q.Before), 0, q.Limit+1)
 		if err != nil {
 			return p, fmt.Errorf("listing certificates: %w", err)

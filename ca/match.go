@@ -22,6 +22,9 @@ func (q *Query) Matches(c *Certificate) bool {
 	if !inScope(q.Within, c.Issuer, c.Profile) {
 		return false
 	}
+	if q.Devices != nil && !q.Devices.isCurrent(c) {
+		return false
+	}
 
 	for i := range q.Terms {
 		if c.matches(&q.Terms[i], q.At) == q.Terms[i].Not {
@@ -31,6 +34,9 @@ func (q *Query) Matches(c *Certificate) bool {
 
 	return true
 }
+
+// IsUnfiltered reports whether a query finds every certificate.
+func (q *Query) IsUnfiltered() bool { return len(q.Terms) == 0 && q.Within == nil && q.Devices == nil }
 
 // contradicts reports whether a certificate cannot be a result, whatever the inventory says. That is not authenticated, and what a search
 // finds may be revoked. Only the inventory knows owners and renewals, so terms on owners and states are not checked.

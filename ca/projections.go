@@ -167,6 +167,8 @@ type Query struct {
 	Terms  []certsearch.Term // all must be true; [certsearch.Parse] reads them
 	At     time.Time         // the time at which states are evaluated; now if zero
 	Within []Scope           // what the caller may see; nil means everything, and an empty list nothing
+
+	Devices *Devices // if set, only the current certificate of each device is found
 }
 
 // Scope is an issuer, a profile, or their intersection; "" matches any.

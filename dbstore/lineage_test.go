@@ -44,10 +44,17 @@ func (l *lineage) apply(p audit.Projection) {
 
 // issue adds a certificate that ends at benchNow; meanwhile happens before the inventory has it.
 func (l *lineage) issue(issuer byte, meanwhile ...audit.Projection) {
+	l.add(ca.InventoryRow{Issuer: [32]byte{issuer}, NotAfter: benchNow, Due: benchNow}, meanwhile...)
+}
+
+// add is issue for any row.
+func (l *lineage) add(row ca.InventoryRow, meanwhile ...audit.Projection) {
 	l.serial++
-	row := ca.InventoryRow{Done: l.entry + 2, Issuer: [32]byte{issuer}, Serial: []byte{l.serial}, NotAfter: benchNow, Due: benchNow}
-	l.apply(ca.ReserveSerial{Issuer: row.Issuer, Serial: row.Serial, NotAfter: benchNow})
-	l.apply(ca.PutCertificate{Issuer: row.Issuer, Serial: row.Serial, Intent: l.entry, NotAfter: benchNow, DER: []byte{1}})
+	row.Done = l.entry + 2
+	row.Serial = []byte{l.serial}
+
+	l.apply(ca.ReserveSerial{Issuer: row.Issuer, Serial: row.Serial, NotAfter: row.NotAfter})
+	l.apply(ca.PutCertificate{Issuer: row.Issuer, Serial: row.Serial, Intent: l.entry, NotAfter: row.NotAfter, DER: []byte{1}})
 	for _, p := range append(meanwhile, ca.PutInventory{After: l.known, Rows: []ca.InventoryRow{row}}) {
 		l.apply(p)
 	}
@@ -56,14 +63,21 @@ func (l *lineage) issue(issuer byte, meanwhile ...audit.Projection) {
 
 func (l *lineage) finds(term certsearch.Term, within []ca.Scope, want ...byte) {
 	l.Helper()
-	found, _, err := l.s.Inventory().Certificates(l.Context(),
-		ca.Query{Limit: 10, At: benchNow.Add(time.Hour), Terms: []certsearch.Term{term}, Within: within})
+	l.findsWith(ca.Query{Terms: []certsearch.Term{term}, Within: within}, want...)
+}
+
+func (l *lineage) findsWith(q ca.Query, want ...byte) {
+	l.Helper()
+	q.Limit = 10
+	q.At = benchNow.Add(time.Hour)
+
+	found, _, err := l.s.Inventory().Certificates(l.Context(), q)
 	var got []byte
 	for _, c := range slices.Backward(found) {
 		got = append(got, c.Serial...)
 	}
 	if err != nil || !slices.Equal(got, want) {
-		l.Errorf("%s:%s finds %v, want %v: %v", term.Key, term.Text, got, want, err)
+		l.Errorf("%+v finds %v, want %v: %v", q, got, want, err)
 	}
 }
 
@@ -119,4 +133,33 @@ func TestOwnersByIssuer(t *testing.T) {
 	}
 	expect.Equal(t, "Notes: text of an issuer that had no note", notes[of("b")].Text, "")
 	expect.Equal(t, "Notes: text kept from the note for any issuer", notes[of("c")].Text, "rack 7")
+}
+
+func TestEachDeviceIsFoundOnce(t *testing.T) {
+	l := newLineage(t)
+	l.s.Inventory().ScaleDown(smallSteps)
+	enrol := func(device byte, requester, profile string) {
+		l.add(ca.InventoryRow{Chain: [16]byte{device}, Requester: requester, Profile: profile, NotAfter: benchNow, Due: benchNow})
+	}
+	enrol(1, "est:lan/invitation", "device")
+	enrol(1, "est:lan/renewal", "device")
+	enrol(2, "scep:lan/invitation", "other")
+	enrol(3, "machine:mdm/officer:ada", "device")
+	enrol(4, "machine:mdm/officer:ada", "server")
+	enrol(5, "machine:web/admin-token", "device")
+	enrol(6, "scep:lan/invitation", "device")
+	l.apply(ca.RevokeSerial{Serial: []byte{7}, Reason: ca.Superseded, At: benchNow})
+
+	// Newer certificates than a search examines directly leave the devices to be found by their indexes.
+	for _, others := range []int{0, 20} {
+		for range others {
+			enrol(7, "acme:1", "server")
+		}
+
+		devices := &ca.Devices{Accounts: []ca.EnrollingAccounts{
+			{Requester: "machine:mdm/*", Profile: "device"}, {Requester: "machine:web/admin", Profile: "device"},
+		}}
+		l.findsWith(ca.Query{Devices: devices}, 2, 3, 4)
+		l.findsWith(ca.Query{Devices: devices, Within: []ca.Scope{{Profile: "other"}}}, 3)
+	}
 }

@@ -323,6 +323,10 @@ func (s *Reader) plan(ctx context.Context, q *ca.Query) (*plan, error) {
 		p.lists = append(p.lists, where(c.sql, c.args...))
 	}
 
+	if q.Devices != nil {
+		p.addDevices(q.Devices)
+	}
+
 	p.never = p.never || p.from >= p.until
 	return p, nil
 }

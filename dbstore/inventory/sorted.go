@@ -33,7 +33,7 @@ func (s *Reader) Count(ctx context.Context, q ca.Query) (n catalog.Count, err er
 	}
 	defer leave()
 
-	if len(q.Terms) == 0 && q.Within == nil { // the table expiry counts all that are not revoked
+	if q.IsUnfiltered() { // the table expiry counts all that are not revoked
 		err = s.db.QueryRow(ctx, `SELECT (SELECT CAST(coalesce(sum(number), 0) AS BIGINT) FROM expiry)
 			+ (SELECT count(*) FROM inventory WHERE revoked IS NOT NULL)`).Scan(&n.Number)
 		return n, dbstore.MapError(err)
