@@ -84,16 +84,14 @@ func needsEntry(file string, parent ast.Node, text string) bool {
 		return false
 	}
 
-	toDevicesAndHosts := strings.Contains(file, "/enrol/") || strings.Contains(file, "/sshca/") // most of their texts go only to these
-	if toDevicesAndHosts && !strings.HasSuffix(file, "/health.go") {
-		return false
-	}
-
 	switch p := parent.(type) {
 	case *ast.CallExpr:
 		called := types.ExprString(p.Fun)
 		if strings.Contains(file, "ops/keys/") {
 			return called == "refusal.New" || called == "say" || called == "refuse"
+		}
+		if strings.Contains(file, "admin/workload/") && (called == "deny" || strings.HasSuffix(called, ".because")) {
+			return true
 		}
 		return called == "refusal.New" && !strings.Contains(file, "/signing/") || called == "checkup.Say"
 	case *ast.KeyValueExpr:
@@ -140,7 +138,7 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 
 	const sources = "acme admin ca cmd/internal/server hsmstore internal/dn internal/jsondoc ops/requests internal/period " +
 		"ops/setup ops/cas ops/health ops/keys internal/yamlfile kms signing web/console " +
-		"enrol/devices enrol/mounts sshca internal/textfile web/bodies feature"
+		"enrol sshca internal/textfile web/bodies feature"
 	for dir := range strings.FieldsSeq(sources) {
 		if err := filepath.WalkDir("../../../"+dir, read); err != nil {
 			t.Fatal(err)
