@@ -138,6 +138,11 @@ func RefusalsFor(reader admin.Principal, all []workload.Refusal) (out []workload
 	return out
 }
 
+// IsDevicePath reports whether a request came by EST or SCEP.
+func IsDevicePath(path string) bool {
+	return strings.HasPrefix(path+"/", ESTPrefix) || strings.HasPrefix(path+"/", SCEPPrefix)
+}
+
 // Write answers with the failure in plain text.
 func (f Failure) Write(w http.ResponseWriter) {
 	if f.Status == http.StatusUnauthorized {

@@ -39,8 +39,8 @@ func TestSSHInTheConsole(t *testing.T) {
 	d.Contains(d.Fetch("jump?q="+ownHost), fmt.Sprint(host.Serial))
 	d.Contains(d.Fetch(fmt.Sprint("ledger/find?certificate=", host.Serial)), "ssh:default/default/invitation")
 
-	d.Open("devices")
-	d.Do(browse.Click(`[data-list="invitations"] td.wrap a`), browse.Click("#revoke"), browse.Shown("#do-act"))
+	d.Open("ssh/invitations")
+	d.Do(browse.Click(`#invitations tbody th a`), browse.Click("#revoke"), browse.Shown("#do-act"))
 	d.Do(site.Enter("#reason", "sold"), browse.Click("#do-act"), browse.Shown("#revocation"))
 	hosts.refused("has been revoked")(hosts.renew(host, key))
 	d.Clean()

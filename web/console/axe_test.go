@@ -13,6 +13,7 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
+	"chancery/ca/san"
 	"chancery/test/kit/browse"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/tier"
@@ -33,6 +34,8 @@ func TestBrowserAxe(t *testing.T) {
 
 	browser := browse.Chromium(t)
 	f, base := serveFilled(t)
+	device := []san.Name{{Kind: san.DNS, Value: "sw-07.building-2.net.example"}}
+	f.Certificate(device[0].Value, device, "scep:network/invitation", Start, Start.AddDate(0, 0, 90), false)
 	paths := everyPage(t, f)
 	for lang, scheme := range map[string]string{"en": "light", "ja": "dark"} {
 		t.Run(lang+" "+scheme, func(t *testing.T) {
@@ -102,6 +105,8 @@ var answers = []struct{ page, fill, button, shows string }{
 	{"/console/devices/setup", `document.getElementById('name').value = document.getElementById('names').value = 'lan'`, "#draft", "#ask"},
 	{"/console/ssh/invite", `document.getElementById('names').value = 'web1.net.example'`, "#invite", "#password"},
 	{"/console/ssh/setup", `document.getElementById('users').value = 'officer:*'`, "#draft", "#ask"},
+	{"/console/ssh", ``, ".menu summary", ".menu .danger"},
+	{"/console/officers/invite", `document.getElementById('role-enroller').click()`, "#role-enroller-limit", ".picker"},
 	{"/console/backups", ``, "button[data-verify]", "#checks"},
 	{"/console/acme/orders/" + ACMEID, ``, "button.test", "#tested"},
 }

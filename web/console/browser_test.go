@@ -281,7 +281,7 @@ func TestBrowser(t *testing.T) {
 		tb.do(t, browse.Shown("#until"), eval(
 			`{ const d = document.getElementById('document'); d.value = d.value.replace('90d', '2d'); d.dispatchEvent(new Event('input', `+
 				`{bubbles: true})); }`),
-			browse.Until(`document.querySelector('#until time').textContent.startsWith('2026-11-27')`), eval(
+			browse.Until(`document.querySelector('#until time').textContent.startsWith('27 Nov 2026')`), eval(
 				`{ const d = document.getElementById('document'); d.value = '{'; d.dispatchEvent(new Event('input', {bubbles: true})); }`),
 			browse.Shown("#refused"))
 

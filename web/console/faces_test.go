@@ -26,7 +26,8 @@ func TestFaces(t *testing.T) {
 		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Now: f.Clock, Briefer: f.Briefer()}
 	drafts := &approvals.Drafts{Board: f.Board, Acts: requests.Declared(features.All()).Derive}
 	offers := features.All().Offers()
-	c, err := console.New(cfg, &serviceaccounts.Pages{Machines: f.Machines, Keys: f.Cluster.Keys, Drafts: drafts, Offers: offers})
+	accounts := &serviceaccounts.Pages{Machines: f.Machines, Keys: f.Cluster.Keys, Scopes: f.Scopes(), Drafts: drafts, Offers: offers}
+	c, err := console.New(cfg, accounts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -48,6 +48,8 @@ func pagePaths(f *Fixture) []string {
 		"/console/machines", "/console/machines/new", "/console/connect", "/console/connect?use=signing", "/console/connect?use=acme",
 		"/console/connect?use=github", "/console/connect?use=gitlab",
 		"/console/sign", "/console/encrypt", "/console/decrypt", "/console/devices/refusals",
+		"/console/devices", "/console/devices/invitations", "/console/devices/provisioners", "/console/auth", "/console/auth/paths",
+		"/console/ssh/invitations", "/console/ssh/refusals", "/console/ssh/cas", "/console/endpoints/add",
 		"/console/ssh", "/console/ssh?q=zzz&type=host&soon=yes&expired=yes", "/console/ssh?before=9", "/console/ssh/setup",
 		"/console/ssh/invite", "/console/policies/ssh/new/edit", ssh + "1", ssh + "1/revoke-key", ssh + "2/revoke", ssh + "3",
 		"/console/sealing", "/console/keys/orders", "/console/sealing/orders/pending", "/console/ciphertexts",

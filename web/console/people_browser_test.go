@@ -321,7 +321,8 @@ func TestBrowserPeople(t *testing.T) {
 	ada.do(t, browse.Click("#role-signer"), browse.Click("#draft"))
 	signed()
 	ada.open(t, h.base+"/console/officers/quorum")
-	ada.do(t, chromedp.SendKeys("#groups", "founders 1: officer-1, officer-2"), browse.Click("#draft"))
+	ada.do(t, browse.Click("#add-group"), chromedp.SendKeys(`[name="group.0.name"]`, "founders"),
+		browse.Click(`[value="officer-1"]`), browse.Click(`[value="officer-2"]`), browse.Click("#draft"))
 	signed()
 	roster := Must(h.board.Rosters(t.Context())).Current()
 	if o, _ := roster.Officer("bob"); len(o.Roles) != 2 || len(roster.Groups) != 1 || roster.Groups[0].Quorum != 1 {

@@ -113,7 +113,7 @@ var oldWords = map[*regexp.Regexp]string{
 
 // namesInTexts are settings, commands and compounds that contain an old word.
 var namesInTexts = regexp.MustCompile(
-	`(?i)hsm\.members|chancery [a-z]+|--[a-z-]+|\b[a-z]+[:,=][^ ]+|(API|HSM|ID|backup|Vault|admin|short) tokens?`)
+	`(?i)hsm\.members|chancery [a-z]+|--[a-z-]+|\b[a-z]+[:,=][^ ]+|(API|HSM|ID|backup|Vault|admin|short|temporary) tokens?`)
 
 func TestTextsUseTheWordsOfTheTrade(t *testing.T) {
 	tier.WithoutRace(t)

@@ -118,6 +118,7 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 	entries := parts.entries
 	catalog := &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe, Write: s.ledger.Write}
 	activity := &hsms.Activity{}
+	scopes := &officers.Scopes{Issuers: s.authority.Registry.Issuers, Profiles: s.authority.Registry.Profiles, Keys: s.hsm.Keys}
 
 	return []console.Face{
 		&overview.Pages{
@@ -167,8 +168,8 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 			Board: s.board, Expiring: s.db.People().ProposalsExpiring, Drafts: drafts, Ledger: entries,
 			HasChecked: s.releases.HasReviewedAll,
 		},
-		&officers.Pages{Ledger: entries, Rosters: s.board.Rosters, Enrolments: s.enrolments, Drafts: drafts},
-		&serviceaccounts.Pages{Offers: features.All().Offers(), Machines: s.machines, Keys: s.hsm.Keys, Drafts: drafts},
+		&officers.Pages{Ledger: entries, Rosters: s.board.Rosters, Enrolments: s.enrolments, Scopes: scopes, Drafts: drafts},
+		&serviceaccounts.Pages{Offers: features.All().Offers(), Machines: s.machines, Keys: s.hsm.Keys, Scopes: scopes, Drafts: drafts},
 		&connect.Pages{Features: features.All(), On: s.on, Planner: s.connections, Keys: s.hsm.Keys, Request: s.board.Show, Drafts: drafts},
 		&use.Pages{Signer: s.files, Cipher: s.sealer, Keys: s.hsm.Keys},
 		&settings.Pages{Service: s.service(), Targets: s.cfg.NoticeSummaries()},

@@ -44,7 +44,11 @@ func (s *servingCA) buildDevices(context.Context) (servedFeature, error) {
 
 	faces := func(parts *consoleParts) ([]web.Face, []console.Face) {
 		api := []web.Face{&devicesrest.Face{Devices: s.devices}}
-		return api, []console.Face{&devicespages.Pages{Devices: s.devices, Planner: s.connections, Drafts: parts.drafts}}
+		pages := &devicespages.Pages{
+			Devices: s.devices, Certificates: s.authority.Inventory.Certificates, Refusals: s.workloads.Refusals,
+			Planner: s.connections, Drafts: parts.drafts,
+		}
+		return api, []console.Face{pages}
 	}
 	node := devices.Node{
 		ESTListener: s.hasESTListener(), Key: s.hsm.KeyInAnyState, CheckRA: scepServer.CheckRA, Lapsed: s.db.Inventory().LapsedDevices,

@@ -29,7 +29,10 @@ func (s *servingCA) buildSSH(context.Context) (servedFeature, error) {
 
 	faces := func(parts *consoleParts) ([]web.Face, []console.Face) {
 		rest := []web.Face{&sshrest.Face{Issuer: s.ssh, Inventory: s.ssh, CAs: s.ssh, HasKeys: sshca.AnyKey(s.hsm.Keys())}}
-		return rest, []console.Face{&sshpages.Pages{SSH: s.ssh, Planner: s.connections, Drafts: parts.drafts}}
+		pages := &sshpages.Pages{
+			SSH: s.ssh, Invitations: s.devices, Refusals: s.workloads.Refusals, Planner: s.connections, Drafts: parts.drafts,
+		}
+		return rest, []console.Face{pages}
 	}
 	return servedFeature{Running: s.ssh.Running(), faces: faces}, nil
 }

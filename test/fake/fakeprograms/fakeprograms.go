@@ -33,7 +33,7 @@ func (Programs) Mounts(context.Context) ([]*mounts.Mount, error) {
 	return mounts.MountsOf(policies, false), nil
 }
 
-// Refusals lists one of a login, and one of a device.
+// Refusals lists one of a login, one of a device, and one of SSH.
 func (Programs) Refusals(context.Context) ([]workload.Refusal, error) {
 	return []workload.Refusal{{
 		ID: "a5ff3ebc-793d-4e93-aa3d-58f3b4c9509f", At: time.Now().UTC().Truncate(time.Second), Path: "auth/k8s/login",
@@ -41,7 +41,10 @@ func (Programs) Refusals(context.Context) ([]workload.Refusal, error) {
 		Cause: `the role is for the namespaces ["shop"]`,
 	}, {
 		ID: "0c1d5e52-41b7-4f0e-9a55-6d2f8a7b3c19", At: time.Now().UTC().Truncate(time.Second), Path: "/scep/network", Address: "192.0.2.8",
-		Told: "invitation 00112233445566ab is used; a password works once, so run chancery enrol invite again",
+		Told: "invitation 00112233445566ab is used; run chancery enrol invite again",
+	}, {
+		ID: "7be1c2a4-0d3f-4c55-8e1b-2f6a9d4c7e30", At: time.Now().UTC().Truncate(time.Second), Path: "/api/v1/ssh/sign",
+		Requester: "officer:dan", Address: "192.0.2.9", Told: "role default gives certificates for at most 8h",
 	}}, nil
 }
 

@@ -103,6 +103,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 	b.Ledger.Accounts = b.Machines.List
 
 	catalog := f.catalog()
+	invitations := fakeprograms.DevicesAndHost{Devices: b.Devices}
 	revoker := struct {
 		*FakeCA
 		*FakeDrills
@@ -135,8 +136,11 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 				Results: f.endpoints, Certificate: f.CA.CertificateByDER, Write: catalog.Write, Dial: noNetwork,
 				Roots: func() [][]byte { return nil },
 			},
-			Append: func(context.Context, audit.Entry, ...audit.Projection) (audit.Appended, error) {
-				return audit.Appended{}, f.LedgerErr
+			Append: func(ctx context.Context, _ audit.Entry, rows ...audit.Projection) (audit.Appended, error) {
+				if f.LedgerErr != nil {
+					return audit.Appended{}, f.LedgerErr
+				}
+				return audit.Appended{}, catalog.Write(ctx, rows...)
 			},
 		},
 		&algorithms.Pages{Report: f.algorithms},
@@ -179,8 +183,8 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		},
 		&evidence.Pages{Tasks: faketasks.Queue{}},
 		&approvals.Pages{Board: b.Board, Expiring: b.Expiring, Drafts: drafts, Ledger: b.Ledger, HasChecked: fakeReleases{}.HasReviewedAll},
-		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Drafts: drafts},
-		&serviceaccounts.Pages{Offers: features.All().Offers(), Machines: b.Machines, Keys: f.Cluster.Keys, Drafts: drafts},
+		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Scopes: f.Scopes(), Drafts: drafts},
+		&serviceaccounts.Pages{Offers: features.All().Offers(), Machines: b.Machines, Keys: f.Cluster.Keys, Scopes: f.Scopes(), Drafts: drafts},
 		&connect.Pages{
 			Features: features.All(), On: b.Features,
 			Planner: fakesealing.Planner{}, Keys: f.Cluster.Keys, Request: b.Board.Show, Drafts: drafts,
@@ -191,11 +195,21 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
 		}},
 		&auth.Pages{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
-		&devices.Pages{Devices: fakeprograms.DevicesAndHost{Devices: b.Devices}, Planner: fakesealing.Planner{}, Drafts: drafts},
-		&ssh.Pages{SSH: b.SSH, Planner: fakesealing.Planner{}, Drafts: drafts},
+		&devices.Pages{
+			Devices: invitations, Certificates: b.Certificates.Certificates, Refusals: fakeprograms.Programs{}.Refusals,
+			Planner: fakesealing.Planner{}, Drafts: drafts,
+		},
+		&ssh.Pages{
+			SSH: b.SSH, Invitations: invitations, Refusals: fakeprograms.Programs{}.Refusals, Planner: fakesealing.Planner{}, Drafts: drafts,
+		},
 		&loginpages.Pages{Logins: f.Logins, Refused: b.Refused},
 		&account.Pages{Board: b.Board, Enrolments: b.Enrolments, Drafts: drafts},
 	}
+}
+
+// Scopes lists what the fixture's roles can be limited to.
+func (f *Fixture) Scopes() *officers.Scopes {
+	return &officers.Scopes{Issuers: fakeHierarchy{}.Issuers, Profiles: fakeHierarchy{}.Profiles, Keys: f.Cluster.Keys}
 }
 
 // Challenge is one that the fixture's console would accept for a purpose.

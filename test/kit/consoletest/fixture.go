@@ -841,6 +841,8 @@ func (f *Fixture) FillPath(path string) string {
 		id = ACMEID
 	case strings.Contains(path, "/machines/"):
 		id = f.Machines.Items[0].ID
+	case strings.Contains(path, "/endpoints/"):
+		id = hex.EncodeToString(Hash([]byte("api.corp.example:443"))[:8])
 	}
 
 	name := "hsm-b"

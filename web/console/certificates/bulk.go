@@ -105,7 +105,7 @@ func (pg *Pages) countRevocable(ctx context.Context, v *kit.View, r *kit.Request
 
 	var bad *certsearch.Error
 	if errors.As(err, &bad) {
-		d.Bad, err = searchError(v, bad), nil
+		d.Bad, err = SearchError(v, bad), nil
 	}
 
 	for _, why := range allowedReasons {

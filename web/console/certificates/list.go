@@ -119,6 +119,7 @@ const expiryWeeks = 8
 // expiryRow counts the certificates that expire in one week.
 type expiryRow struct {
 	From, To        string // days, both included
+	Week            string // the first of them, as lists write days
 	Issuer, Profile kit.Untrusted
 	Number, Renewed int
 	Search          string // finds those that were not renewed
@@ -146,7 +147,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 
 	var bad *certsearch.Error
 	if errors.As(err, &bad) {
-		d.Bad = searchError(v, bad)
+		d.Bad = SearchError(v, bad)
 	} else if err != nil {
 		return err
 	}
@@ -179,8 +180,8 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.ShowBlock(w, http.StatusOK, "certificates", block, v)
 }
 
-// searchError says which search term is wrong and what is allowed instead.
-func searchError(v *kit.View, e *certsearch.Error) string {
+// SearchError says which search term is wrong and what is allowed instead.
+func SearchError(v *kit.View, e *certsearch.Error) string {
 	var word []any
 	if e.Word != "" {
 		word = append(word, kit.Sanitize(e.Word, kit.MaxRunes))
@@ -206,6 +207,7 @@ func (pg *Pages) expiryRows(ctx context.Context, v *kit.View) (out []expiryRow, 
 		row := expiryRow{
 			From:    from.Format(time.DateOnly),
 			To:      from.Add(week - time.Second).Format(time.DateOnly),
+			Week:    from.Format(v.Lang.Text("layout.date")),
 			Issuer:  kit.Untrusted(n.Issuer),
 			Profile: kit.Untrusted(n.Profile),
 		}

@@ -85,7 +85,7 @@ func readableQuery(v *kit.View, text string) (ca.Query, error) {
 // searchFailure turns a mistake in a search into an error page.
 func searchFailure(v *kit.View, err error) error {
 	if bad, ok := errors.AsType[*certsearch.Error](err); ok {
-		return kit.Failure{Status: http.StatusBadRequest, Text: "error.form", Detail: kit.Untrusted(searchError(v, bad))}
+		return kit.Failure{Status: http.StatusBadRequest, Text: "error.form", Detail: kit.Untrusted(SearchError(v, bad))}
 	}
 	return err
 }

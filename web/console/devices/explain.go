@@ -29,7 +29,7 @@ func explainSetup(v *kit.View, p connect.Parameters) kit.Explanation {
 		"devices.issuer", d.Issuer)
 
 	if d.ServiceAccounts != nil {
-		v.AddRows(&e, "connect.devices.uninvited", strings.Join(d.ServiceAccounts.Requesters, ", "))
+		v.AddRows(&e, "connect.devices.uninvited", v.RequesterList(d.ServiceAccounts.Requesters))
 	}
 	if len(d.Manufacturers) > 0 {
 		v.AddRows(&e, "connect.devices.uninvited", v.Lang.Text("connect.devices.manufacturers"))
@@ -58,6 +58,6 @@ func explainSetup(v *kit.View, p connect.Parameters) kit.Explanation {
 func reportSetup(v *kit.View, p connect.Parameters) kit.Outcome {
 	return kit.Outcome{
 		Text:  v.Lang.Text("connect.devices.done", kit.Untrusted(p.Name)),
-		Links: []kit.ActionLink{{Text: v.Lang.Text("connect.devices.urls"), To: urls.Devices.List(), Main: true}},
+		Links: []kit.ActionLink{{Text: v.Lang.Text("connect.devices.urls"), To: urls.Devices.Provisioners(), Main: true}},
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"chancery/enrol/namerules"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
-	"chancery/web/console/urls"
 )
 
 const (
@@ -40,11 +39,12 @@ func (pg *Pages) showInvite(w http.ResponseWriter, r *kit.Request, status int, v
 		return err
 	}
 	v.Data = kit.Choices(inviting(all), cmp.Or(v.Sent("provisioner"), devices.DefaultName))
-	return bundle.Show(w, status, "invitedevice", v)
+	return Bundle.Show(w, status, "invitedevice", v)
 }
 
 type invitedData struct {
-	invitationRow
+	Names                     []kit.Untrusted
+	Expires                   kit.Timestamp
 	Password, ESTURL, SCEPURL string
 }
 
@@ -74,29 +74,8 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	v.Data = invitedData{invitationRow: newInvitationRow(v, i.Invitation), Password: i.Secret, ESTURL: i.ESTURL, SCEPURL: i.SCEPURL}
-	return bundle.Show(w, http.StatusOK, "inviteddevice", v)
-}
-
-// revokePage is GET /console/devices/invitations/{id}/revoke. The invitation is not looked up: the page needs only its ID.
-func revokePage(w http.ResponseWriter, r *kit.Request) error {
-	id := r.PathValue("id")
-	if !urls.IsID(id) {
-		return kit.ErrNotFound
+	v.Data = invitedData{
+		Names: kit.EachUntrusted(i.Names...), Expires: v.Timestamp(i.Expires), Password: i.Secret, ESTURL: i.ESTURL, SCEPURL: i.SCEPURL,
 	}
-	return bundle.Show(w, http.StatusOK, "revokeinvitation", r.View("devices", "devices.revoke", id))
-}
-
-// revoke is POST of the same path.
-func (pg *Pages) revoke(w http.ResponseWriter, r *kit.Request) error {
-	ctx, cancel := r.Detach()
-	defer cancel()
-	err := pg.Devices.Revoke(ctx, r.Session.Principal, r.PathValue("id"))
-	if refusal.Is(err, refusal.NotFound) { // which would be told as a missing certificate
-		return kit.ErrNotFound
-	}
-	if err != nil {
-		return err
-	}
-	return kit.Redirect(w, urls.Devices.List())
+	return Bundle.Show(w, http.StatusOK, "inviteddevice", v)
 }

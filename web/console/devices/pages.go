@@ -1,17 +1,17 @@
-// Package devices shows how devices enrol by EST and SCEP, and invites them. Provisioners are edited like other policies, and
-// package programs shows why a device was refused.
+// Package devices lists the devices that have enrolled by EST or SCEP, with tabs for their invitations, their refusals and their
+// provisioners. Provisioners are edited like other policies.
 package devices
 
 import (
 	"context"
 	"embed"
 	"net/http"
-	"path"
-	"strconv"
-	"strings"
+	"slices"
 
 	"chancery/admin"
 	"chancery/admin/rbac"
+	"chancery/admin/workload"
+	"chancery/ca"
 	"chancery/enrol/devices"
 	"chancery/feature"
 	"chancery/feature/checkup"
@@ -19,37 +19,44 @@ import (
 	"chancery/ops/setup"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
+	"chancery/web/console/refusals"
 	"chancery/web/console/urls"
 )
 
 //go:embed *.html texts.*.json
 var files embed.FS
 
-var bundle = kit.NewBundle(files)
+// Bundle has the list of invitations, which that of SSH hosts shares.
+var Bundle = kit.NewBundle(files, refusals.Bundle)
 
 // Devices is what *devices.Service does for administrators. It checks their roles for each invitation.
 type Devices interface {
 	Provisioners(ctx context.Context) ([]*devices.Provisioner, error)
 	URL(p *devices.Provisioner, protocol devices.Protocol) string
 	Invite(ctx context.Context, by admin.Principal, w devices.Wish) (devices.Invited, error)
-	Invitations(ctx context.Context, by admin.Principal, before uint64, limit int) (list []devices.Invitation, next uint64, err error)
-	Revoke(ctx context.Context, by admin.Principal, id string) error
+	InvitationBook
 }
 
 // Pages is this face of the console.
 type Pages struct {
-	Devices Devices
-	Planner setup.Planner
-	Drafts  *approvals.Drafts
+	Devices      Devices
+	Certificates func(ctx context.Context, q ca.Query) (ca.Page, error)
+	Refusals     refusals.Source
+	Planner      setup.Planner
+	Drafts       *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
+	invitations := pg.invitations()
 	return kit.Table{
 		Feature: feature.Devices,
-		Bundle:  bundle,
+		Bundle:  Bundle,
 		Routes: []kit.Route{
 			{Path: "/console/devices", Permission: rbac.ReadCertificates, Get: pg.list, EvenIfOff: true},
+			{Path: "/console/devices/invitations", Permission: rbac.ReadCertificates, Get: pg.invitationsTab, EvenIfOff: true},
+			{Path: "/console/devices/refusals", Permission: rbac.ReadCertificates, Get: pg.refusals, EvenIfOff: true},
+			{Path: "/console/devices/provisioners", Permission: rbac.ReadPolicies, Get: pg.provisioners, EvenIfOff: true},
 			{Path: "/console/devices/setup", Permission: rbac.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
 			{
 				Path: "/console/devices/invite", Permission: rbac.IssueCertificates, StepUp: true,
@@ -58,7 +65,7 @@ func (pg *Pages) Table() kit.Table {
 			{
 				Path: "/console/devices/invitations/{id}/revoke", Permission: rbac.IssueCertificates, StepUp: true,
 				EvenIfOff: true,
-				Get:       revokePage, Post: pg.revoke,
+				Get:       invitations.RevokePage, Post: invitations.Revoke,
 			},
 		},
 		Menu: []kit.MenuItem{{
@@ -72,7 +79,7 @@ func (pg *Pages) Table() kit.Table {
 		},
 		Setups: map[connect.Use]kit.Setup{devices.Use: {Explain: explainSetup, Report: reportSetup}},
 		PolicyHomes: map[string]kit.PolicyHome{
-			devices.PolicyKind: {Page: "devices", Text: "nav.devices", Permission: rbac.ReadCertificates, To: urls.Devices.List()},
+			devices.PolicyKind: {Page: "devices", Text: "nav.devices", Permission: rbac.ReadCertificates, To: urls.Devices.Provisioners()},
 		},
 		Places: map[*checkup.Kind]kit.Place{
 			devices.NoESTListener: func(string) urls.Path { return urls.Settings.Page() },
@@ -80,113 +87,58 @@ func (pg *Pages) Table() kit.Table {
 	}
 }
 
-type listData struct {
-	Provisioners []provisionerRow
-	Invites      bool // one of them takes invitations
-	Invitations  []invitationRow
-	Next         uint64
+// frame is what the tabs share: the header with its buttons, and the tabs themselves.
+type frame struct {
+	Acts    []kit.ActionLink
+	Tabs    []kit.Tab
+	Content any
 }
 
-type provisionerRow struct {
-	Name            string
-	BuiltIn, Broken bool
-	Profile         kit.Untrusted
-	ESTURL, SCEPURL string
-	Names           []kit.Untrusted
-	Ways            []kit.Fact // each leads to its certificates
-}
-
-type invitationRow struct {
-	ID, Serial           string
-	Names                []kit.Untrusted
-	State                kit.Badge
-	Open, ForSSH         bool
-	To                   urls.Path // its certificate
-	Provisioner, Inviter kit.Untrusted
-	Expires              kit.Timestamp
-}
-
-func untrusted(texts []string) (out []kit.Untrusted) {
-	for _, text := range texts {
-		out = append(out, kit.Untrusted(text))
-	}
-	return out
-}
-
-func (pg *Pages) provisionerRow(v *kit.View, p *devices.Provisioner) provisionerRow {
-	row := provisionerRow{
-		Name: p.Name, BuiltIn: p.Entry == 0, Broken: p.Broken != nil, Profile: kit.Untrusted(p.Profile), Names: untrusted(p.Names),
-		ESTURL: pg.Devices.URL(p, devices.EST), SCEPURL: pg.Devices.URL(p, devices.SCEP),
-	}
-	add := func(requester, way, detail string) {
-		text := v.Lang.Text("devices.way."+way, detail)
-		row.Ways = append(row.Ways, kit.Fact{Text: kit.Untrusted(text), To: urls.Devices.Certificates(requester)})
-	}
-	for _, requester := range p.Requesters() {
-		protocol, _, _ := strings.Cut(requester, ":")
-		add(requester, path.Base(requester), strings.ToUpper(protocol))
-	}
-
-	if p.ServiceAccounts != nil {
-		for _, pattern := range p.ServiceAccounts.Requesters {
-			add(pattern, "account", pattern)
-		}
-	}
-
-	return row
-}
-
-func newInvitationRow(v *kit.View, i devices.Invitation) invitationRow {
-	row := invitationRow{
-		ID: i.ID, Serial: i.Serial, Names: untrusted(i.Names), ForSSH: i.IsForSSH(), To: urls.Certificates.Show(i.Serial),
-		Provisioner: kit.Untrusted(i.Provisioner), Inviter: v.Requester(i.Inviter), Expires: v.Timestamp(i.Expires),
-	}
-	if i.IsForSSH() {
-		row.To = urls.SSH.Show(i.Serial)
-	}
-
-	switch state := i.State(v.Now); state {
-	case devices.Open:
-		row.Open = true
-		row.State = v.Badge("event", "devices.state.open")
-	case "used":
-		row.State = v.Badge("ok", "devices.state.used")
-	default:
-		row.State = v.Badge("idle", "state."+state)
-	}
-
-	return row
-}
-
-const invitationsOnPage = 50
-
-// list is GET /console/devices.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
-	query := r.URL.Query()
-	before, err := strconv.ParseUint(query.Get("before"), 10, 63)
-	if err != nil && query.Has("before") {
-		return kit.ErrBadCursor
-	}
-
+// show renders the template of a tab, which has the tab's name, inside the frame.
+func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab string, content any) error {
 	provisioners, err := pg.Devices.Provisioners(r.Context())
 	if err != nil {
 		return err
 	}
 
-	invitations, next, err := pg.Devices.Invitations(r.Context(), r.Session.Principal, before, invitationsOnPage)
+	who := v.Session.Principal
+	d := frame{Content: content}
+	d.Tabs = v.Tabs(tab,
+		kit.Tab{Name: "devices", Text: "nav.devices", To: urls.Devices.List()},
+		kit.Tab{Name: "invitations", Text: "devices.invitations", To: urls.Devices.Invitations(0)},
+		kit.Tab{Name: "refusals", Text: "refusals.title", To: urls.Devices.Refusals()}.If(who.May(rbac.ReadCertificates, rbac.Resource{})),
+		kit.Tab{Name: "provisioners", Text: "devices.tab.setup", To: urls.Devices.Provisioners()}.If(who.MaySome(rbac.ReadPolicies)))
+
+	if len(inviting(provisioners)) > 0 && who.MaySome(rbac.IssueCertificates) {
+		d.Acts = append(d.Acts, kit.ActionLink{ID: "invite-device", Text: "devices.invite", To: urls.Devices.Invite()})
+	}
+	if who.MaySome(rbac.Propose) {
+		d.Acts = append(d.Acts, kit.ActionLink{ID: "setup", Text: "devices.setup", To: urls.Devices.Setup()})
+	}
+	d.Acts = v.Buttons(d.Acts...)
+
+	return Bundle.Show(w, http.StatusOK, tab, v.With(d))
+}
+
+// refusals is GET /console/devices/refusals. They belong to no issuer or profile, so a limited role does not see them.
+func (pg *Pages) refusals(w http.ResponseWriter, r *kit.Request) error {
+	who := r.Session.Principal
+	if !who.May(rbac.ReadCertificates, rbac.Resource{}) {
+		return kit.ErrNotFound
+	}
+
+	all, err := pg.Refusals(r.Context())
 	if err != nil {
 		return err
 	}
 
-	v := r.View("devices", "nav.devices", nil)
-	v.SetEquivalent("enrol invitations", "/api/v1/enrol/invitations")
-	d := listData{Invites: len(inviting(provisioners)) > 0, Next: next}
-	for _, p := range provisioners {
-		d.Provisioners = append(d.Provisioners, pg.provisionerRow(v, p))
-	}
-	for _, i := range invitations {
-		d.Invitations = append(d.Invitations, newInvitationRow(v, i))
+	// A search also finds those of SSH, since released links lead here for them.
+	readable := devices.RefusalsFor(who, all)
+	if !r.URL.Query().Has("q") {
+		readable = slices.DeleteFunc(readable, func(one workload.Refusal) bool { return !devices.IsDevicePath(one.Path) })
 	}
 
-	return bundle.Show(w, http.StatusOK, "devices", v.With(d))
+	v := r.View("devices", "nav.devices", nil)
+	v.SetEquivalent("enrol refusals", "/api/v1/enrol/refusals")
+	return pg.show(w, r, v, "refusals", refusals.Search(r, v, urls.Devices.Refusals(), readable))
 }

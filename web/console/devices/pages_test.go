@@ -4,17 +4,48 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/ca"
+	"chancery/ca/san"
 	"chancery/test/fake/fakeprograms"
 	. "chancery/test/kit/consoletest"
 )
 
-const invite = "/console/devices/invite"
+const (
+	invite      = "/console/devices/invite"
+	invitations = "/console/devices/invitations"
+)
+
+func TestEachDeviceHasOneRow(t *testing.T) {
+	f := Filled(t)
+	enrol := func(name, requester string, daysAgo int) *ca.Certificate {
+		from := Start.AddDate(0, 0, -daysAgo)
+		c := f.Certificate(name, []san.Name{{Kind: san.DNS, Value: name}}, requester, from, from.AddDate(0, 0, 90), false)
+		c.Profile = "network-device"
+		return c
+	}
+	first := enrol("sw1.net.example", "est:network/invitation", 70)
+	first.Renewed = true
+	current := enrol("sw1.net.example", "est:network/renewal", 10)
+	lapsed := enrol("printer.net.example", "scep:network/invitation", 100)
+	enrol("sw2.net.example", "machine:switches/officer:ada", 1)
+
+	ada := f.As(t, "ada")
+	page := Has(t, ada.Get("/console/devices"), 200, "10 days ago", "in 80 days", "a renewing device (EST network)", "sw2.net.example",
+		current.Serial+"/revoke", "Actions for sw1.net.example", `class="button main" id="invite-device"`)
+	Lacks(t, page, first.Serial, lapsed.Serial+"/revoke", "corp.example")
+
+	Lacks(t, Has(t, ada.Get("/console/devices?q=state:expired"), 200, lapsed.Serial), current.Serial)
+	Lacks(t, Has(t, ada.Get("/console/devices?q=sw1"), 200, current.Serial), lapsed.Serial)
+	Has(t, ada.Get("/console/devices?q=state:x"), 200, `role="alert"`)
+	Has(t, ada.Get("/console/devices?from=x"), 400)
+	Lacks(t, Has(t, f.As(t, "cyd").Get("/console/devices"), 200, current.Serial), "/revoke")
+}
 
 func TestEachWayLeadsToItsCertificates(t *testing.T) {
 	ada := Filled(t).As(t, "ada")
 	const search = "/console/certificates?q=acct%3Ascep%3Anetwork%2Finvitation"
-	Has(t, ada.Get("/console/devices"), 200, "https://ca.example:8444/.well-known/est/network", "http://ca.example/scep/network",
-		"dns:**.net.example", search+`">SCEP by invitation`, "EST by renewal", "EST by machine:switches/*")
+	Has(t, ada.Get("/console/devices/provisioners"), 200, "https://ca.example:8444/.well-known/est/network", "http://ca.example/scep/network",
+		"dns:**.net.example", search+`">SCEP by invitation`, "EST by renewal", "EST by switches (service account)")
 	Has(t, ada.Get(search), 200)
 	Has(t, ada.Get("/console/policies/enrolment/new/edit"), 200, "network-device")
 }
@@ -23,9 +54,9 @@ func TestOnlyOpenInvitationsCanBeRevoked(t *testing.T) {
 	f := Filled(t)
 	ada := f.As(t, "ada")
 	const open, used = "/console/devices/invitations/00112233445566aa/revoke", "/console/devices/invitations/00112233445566ab/revoke"
-	page := Has(t, ada.Get("/console/devices"), 200, "Not used yet", "Used", "Revoked", "Expired", "/console/certificates/4f2a", open)
-	Lacks(t, page, used, "CN=<b>", "\u202e")
-	Lacks(t, Has(t, f.As(t, "cyd").Get("/console/devices"), 200, "gw.net.example"), open, invite)
+	page := Has(t, ada.Get(invitations), 200, "Not used yet", "Used", "Revoked", "Expired", "/console/certificates/4f2a", open)
+	Lacks(t, page, used, "web1.net.example", "CN=<b>", "\u202e")
+	Lacks(t, Has(t, f.As(t, "cyd").Get(invitations), 200, "gw.net.example"), open, invite)
 	Has(t, ada.Post(open, "form_token", f.FormTokenOf(ada)), 303)
 	Has(t, ada.Post(used, "form_token", f.FormTokenOf(ada)), 409, "already revoked or used")
 	Has(t, ada.Post("/console/devices/invitations/00/revoke", "form_token", f.FormTokenOf(ada)), 404)
@@ -33,7 +64,8 @@ func TestOnlyOpenInvitationsCanBeRevoked(t *testing.T) {
 
 func TestOlderInvitations(t *testing.T) {
 	ada := Filled(t).As(t, "ada")
-	Lacks(t, Has(t, ada.Get("/console/devices?before=6"), 200, "old.net.example"), "gw.net.example")
+	released := ada.Get("/console/devices?before=6").Header().Get("Location")
+	Lacks(t, Has(t, ada.Get(released), 200, "old.net.example"), "gw.net.example")
 	Has(t, ada.Get("/console/devices?before=x"), 400)
 }
 
@@ -45,7 +77,7 @@ func TestAnInvitationShowsItsPasswordOnce(t *testing.T) {
 	if got := w.Header().Get("Cache-Control"); got != "no-store" {
 		t.Errorf("Cache-Control is %q", got)
 	}
-	Lacks(t, Has(t, ada.Get("/console/devices"), 200), fakeprograms.Password)
+	Lacks(t, Has(t, ada.Get(invitations), 200), fakeprograms.Password)
 }
 
 func TestAMistakeKeepsTheForm(t *testing.T) {
@@ -60,12 +92,16 @@ func TestAMistakeKeepsTheForm(t *testing.T) {
 func TestRefusalsOfDevicesAlone(t *testing.T) {
 	ada := Filled(t).As(t, "ada")
 	Has(t, ada.Get("/console/devices"), 200, "/console/devices/refusals")
-	Lacks(t, Has(t, ada.Get("/console/devices/refusals"), 200, "run chancery enrol invite again"), "namespace blog")
+	Lacks(t, Has(t, ada.Get("/console/devices/refusals"), 200, "run chancery enrol invite again"), "namespace blog", "/api/v1/ssh")
+	Has(t, ada.Get("/console/devices/refusals?q=ssh"), 200, "/api/v1/ssh")
+
+	ada.Lang = "ja"
+	Lacks(t, Has(t, ada.Get("/console/devices/refusals"), 200, "00112233445566ab"), "is used")
 }
 
 func TestWithoutProvisionersThePageSaysHowToBegin(t *testing.T) {
 	ada := Filled(t, func(_ *Fixture, b *Backend) { b.Devices.None = true }).As(t, "ada")
-	Lacks(t, Has(t, ada.Get("/console/devices"), 200, "No device can enrol yet", `id="setup"`), `id="invite-device"`)
+	Lacks(t, Has(t, ada.Get("/console/devices"), 200, "No device can enrol yet", `class="button main" id="setup"`), `id="invite-device"`)
 	Has(t, ada.Get(invite), 200, "No provisioner takes invitations", `id="setup"`)
 }
 

@@ -26,7 +26,7 @@ func showSetup(w http.ResponseWriter, status int, v *kit.View) error {
 		text := strings.ToUpper(strings.ReplaceAll(value, ",", ", "))
 		protocols = append(protocols, kit.Choice{Value: value, Text: text, Chosen: value == v.Sent("protocols")})
 	}
-	return bundle.Show(w, status, "setupdevices", v.With(protocols))
+	return Bundle.Show(w, status, "setupdevices", v.With(protocols))
 }
 
 // setup is POST of the same path: it drafts the one request for a provisioner and its key.

@@ -39,6 +39,11 @@ func (pg *Pages) Table() kit.Table {
 				Path: "/console/endpoints/edit", Permission: rbac.WritePolicies, StepUp: true,
 				Get: pg.editPage, Post: pg.edit, Fields: []string{"list"}, MaxForm: kit.LongForm,
 			},
+			{
+				Path: "/console/endpoints/add", Permission: rbac.WritePolicies, StepUp: true,
+				Get: addPage, Post: pg.add, Fields: []string{"host", "port", "server_name"},
+			},
+			{Path: "/console/endpoints/{id}/remove", Permission: rbac.WritePolicies, StepUp: true, Get: pg.removePage, Post: pg.remove},
 			{Path: "/console/endpoints/check", Permission: rbac.WritePolicies, Post: pg.check},
 		},
 		Menu: []kit.MenuItem{{
@@ -53,6 +58,7 @@ type row struct {
 	State                                     kit.Badge
 	Serial                                    string // if it is ours
 	NotAfter                                  kit.Timestamp
+	Acts                                      []kit.ActionLink
 }
 
 type listData struct {
@@ -96,21 +102,42 @@ func newRow(v *kit.View, f endpoint.Finding) row {
 	if f.Ours {
 		out.Serial = hex.EncodeToString(f.Certificate.SerialNumber.Bytes())
 	}
+	if v.Session.Principal.MaySome(rbac.WritePolicies) {
+		out.Acts = []kit.ActionLink{{Text: v.Lang.Text("endpoints.remove.button"), To: urls.Endpoints.Remove(idOf(f.Endpoint)), Danger: true}}
+	}
 
 	return out
 }
 
 // editPage is GET /console/endpoints/edit.
 func (pg *Pages) editPage(w http.ResponseWriter, r *kit.Request) error {
-	results, err := pg.Watcher.Results(r.Context())
+	list, err := pg.listed(r.Context())
 	if err != nil {
 		return err
 	}
-	var list strings.Builder
-	for _, one := range results {
-		fmt.Fprintln(&list, one.Endpoint)
+	return bundle.Show(w, http.StatusOK, "edit", r.View("endpoints", "endpoints.edit", asText(list)))
+}
+
+// listed returns the endpoints that are watched.
+func (pg *Pages) listed(ctx context.Context) (list []endpoint.Endpoint, err error) {
+	results, err := pg.Watcher.Results(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("reading the endpoints: %w", err)
 	}
-	return bundle.Show(w, http.StatusOK, "edit", r.View("endpoints", "endpoints.edit", list.String()))
+
+	for _, one := range results {
+		list = append(list, one.Endpoint)
+	}
+	return list, nil
+}
+
+// asText writes what [endpoint.Parse] reads.
+func asText(list []endpoint.Endpoint) string {
+	var text strings.Builder
+	for _, e := range list {
+		fmt.Fprintln(&text, e)
+	}
+	return text.String()
 }
 
 // edit is POST of the same path: it replaces the list and checks it.
@@ -126,6 +153,11 @@ func (pg *Pages) edit(w http.ResponseWriter, r *kit.Request) error {
 		return bundle.Show(w, http.StatusUnprocessableEntity, "edit", v)
 	}
 
+	return pg.replace(w, r, list)
+}
+
+// replace records a new list, and checks it.
+func (pg *Pages) replace(w http.ResponseWriter, r *kit.Request, list []endpoint.Endpoint) error {
 	entry, put := endpoint.Replace(list, r.Session.Principal.Requester(), r.Site.Now())
 	if _, err := pg.Append(r.Context(), entry, put); err != nil { // recorded before the first connection
 		return err

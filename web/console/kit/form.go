@@ -6,6 +6,7 @@ import (
 	"mime"
 	"net/http"
 	neturl "net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -20,7 +21,7 @@ const formBytes = 16 << 10
 const FormToken = "form_token"
 
 // ReadForm reads a form strictly: URL-encoded, in the body only, only the fields that
-// the route takes, each at most once. read returns the body, if it has at most limit bytes.
+// the route takes, each at most once unless it is a list. read returns the body, if it has at most limit bytes.
 func ReadForm(r *Request, rt Route, read func(limit int64) ([]byte, error)) (neturl.Values, error) {
 	bad := ErrBadForm
 	if t, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || t != "application/x-www-form-urlencoded" {
@@ -40,11 +41,20 @@ func ReadForm(r *Request, rt Route, read func(limit int64) ([]byte, error)) (net
 		return nil, bad
 	}
 	for name, values := range form {
-		if len(values) != 1 || !slices.Contains(rt.Fields, name) && !(rt.Permission != Public && name == FormToken) {
+		isToken := rt.Permission != Public && name == FormToken
+		isSingle := len(values) == 1 && (isToken || isDeclared(rt.Fields, name))
+		if !isSingle && !isDeclared(rt.Lists, name) {
 			return nil, bad
 		}
 	}
 	return form, nil
+}
+
+// partNumber is the place of a part that a form repeats, as in group.2.name.
+var partNumber = regexp.MustCompile(`\.(0|[1-9][0-9]{0,3})\.`)
+
+func isDeclared(fields []string, name string) bool {
+	return !strings.Contains(name, "*") && slices.Contains(fields, partNumber.ReplaceAllString(name, ".*."))
 }
 
 // UnreadableForm returns what the user is told when reading a form fails: that the server is busy, or else [ErrBadForm].

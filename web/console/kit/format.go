@@ -36,6 +36,7 @@ type Timestamp struct {
 	Text   string // in UTC
 	Local  string // in the user's zone; "" if that is the same
 	Beside string // UTC, without the date if Local has the same
+	Exact  string // in the user's zone and language, to the second
 	Day    string // in the user's zone and language; with the time of day if that is near
 	Ago    string // how far from now, in words; clear it where nothing counts down
 }
@@ -50,6 +51,7 @@ func (v *View) Timestamp(t time.Time) Timestamp {
 	out := Timestamp{ISO: t.Format(time.RFC3339), Text: UTC(t), Ago: v.relativeTime(t)}
 	local := t.In(v.Zone)
 	out.Day = local.Format(v.Lang.Text("layout.date"))
+	out.Exact = out.Day + local.Format(" 15:04:05 MST")
 	if t.Sub(v.Now).Abs() < 48*time.Hour {
 		out.Day = v.ShortDate(local) + local.Format(" 15:04")
 	}
@@ -57,7 +59,7 @@ func (v *View) Timestamp(t time.Time) Timestamp {
 	if _, offset := local.Zone(); offset != 0 {
 		out.Local, out.Beside = local.Format("2006-01-02 15:04:05 MST"), t.Format("15:04 MST")
 		if local.Day() != t.Day() {
-			out.Beside = t.Format("2006-01-02 15:04 MST")
+			out.Beside = v.ShortDate(t) + " " + out.Beside
 		}
 	}
 

@@ -66,9 +66,21 @@ func (v *View) Action(id string, p rbac.Permission, text string, to urls.Path) (
 	return link, nil
 }
 
+// Buttons returns those of the links that lead to a page, for [View.Header], with the first as the main action. Their texts are keys.
+func (v *View) Buttons(links ...ActionLink) (shown []ActionLink) {
+	for _, link := range links {
+		if v.Site.Serves(link.To) {
+			link.Text = v.Lang.Text(link.Text)
+			link.Main = len(shown) == 0 && !link.Danger
+			shown = append(shown, link)
+		}
+	}
+	return shown
+}
+
 // Empty stands in for a list without rows: what would be here, and the button that creates the first one.
 //
-//	{{template "empty" (.Empty "endpoints.none" (.Action "" "certificates.issue" "endpoints.add" url.Endpoints.Edit))}}
+//	{{template "empty" (.Empty "endpoints.none" (.Action "" "certificates.issue" "endpoints.add" url.Endpoints.Add))}}
 func (v *View) Empty(text string, actions ...any) (Header, error) {
 	return v.Header("", text, actions...)
 }

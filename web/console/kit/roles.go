@@ -18,6 +18,23 @@ func (v *View) RoleText(a rbac.Assignment) Untrusted {
 	return Untrusted(s)
 }
 
+// Requesters is [View.Requester] for several.
+func (v *View) Requesters(requesters []string) (out []Untrusted) {
+	for _, requester := range requesters {
+		out = append(out, v.Requester(requester))
+	}
+	return out
+}
+
+// RequesterList is [View.Requesters] on one line. The result is as untrusted as they are.
+func (v *View) RequesterList(requesters []string) string {
+	var words []string
+	for _, one := range v.Requesters(requesters) {
+		words = append(words, string(one))
+	}
+	return strings.Join(words, ", ")
+}
+
 // RolesWith are the roles that give a permission.
 func RolesWith(p rbac.Permission) (out []rbac.Role) {
 	for _, role := range rbac.Roles {

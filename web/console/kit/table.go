@@ -67,7 +67,8 @@ type Route struct {
 	StepUp      bool            // dangerous: requires a recent passkey confirmation
 	Get         Handler
 	Post        Handler
-	Fields      []string // that Post accepts, besides the form token
+	Fields      []string // that Post accepts, besides the form token; a * stands for the number of a part that repeats itself
+	Lists       []string // likewise, but each may come several times, as the tick boxes of a [Picker] do
 	MaxForm     int64    // largest form in bytes; 0: 16 KiB
 	Upload      bool     // Post receives a file: it reads the form and checks the form token itself
 	Polled      bool     // requests do not keep the session alive

@@ -36,6 +36,14 @@ func (c Snippet) String() string {
 
 func (f Untrusted) String() string { return Sanitize(string(f), MaxRunes) }
 
+// EachUntrusted marks several texts.
+func EachUntrusted(texts ...string) (out []Untrusted) {
+	for _, text := range texts {
+		out = append(out, Untrusted(text))
+	}
+	return out
+}
+
 // brailleBlank is a printable character that looks blank.
 const brailleBlank = '\u2800'
 

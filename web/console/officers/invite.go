@@ -24,8 +24,11 @@ type inviteData struct {
 // invitePage is GET /console/officers/invite.
 func (pg *Pages) invitePage(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("officers", "invite.title", nil)
-	v.Data = inviteData{Roles: NewRolesForm(v, nil)}
-	return Bundle.Show(w, http.StatusOK, "invite", v)
+	form, err := pg.Scopes.RolesForm(r.Context(), v, nil)
+	if err != nil {
+		return err
+	}
+	return Bundle.Show(w, http.StatusOK, "invite", v.With(inviteData{Roles: form}))
 }
 
 // invite is POST /console/officers/invite. The link is shown only in this response.
@@ -37,9 +40,8 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	name := strings.TrimSpace(r.Fields.Get("name"))
 	d := inviteData{Name: name}
 	roles, err := ParseRoles(r)
-	d.Roles = NewRolesForm(v, roles)
-	var secret string
 
+	var secret string
 	var e admin.Enrolment
 	if err == nil {
 		secret, e, err = pg.Enrolments.Open(ctx, name, roles, r.Session.Principal.Requester(), 0)
@@ -52,9 +54,11 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 	if err != nil {
-		d.Problem, v.Data = kit.Untrusted(err.Error()), d
-		v.Data = d
-		return Bundle.Show(w, http.StatusUnprocessableEntity, "invite", v)
+		d.Problem = kit.Untrusted(err.Error())
+		if d.Roles, err = pg.Scopes.RolesForm(ctx, v, roles); err != nil {
+			return err
+		}
+		return Bundle.Show(w, http.StatusUnprocessableEntity, "invite", v.With(d))
 	}
 
 	_, origins, err := pg.Enrolments.RP(ctx)

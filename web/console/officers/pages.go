@@ -40,6 +40,7 @@ type Enrolments interface {
 type Pages struct {
 	Rosters    func(ctx context.Context) (admin.History, error)
 	Enrolments Enrolments
+	Scopes     *Scopes
 	Ledger     *ledger.Reader
 	Drafts     *approvals.Drafts
 }
@@ -53,7 +54,7 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/officers/export", Permission: rbac.ReadOfficers, Get: pg.export},
 			{
 				Path: "/console/officers/invite", Permission: rbac.ManageOfficers, StepUp: true,
-				Get: pg.invitePage, Post: pg.invite, Fields: RoleFields("name"),
+				Get: pg.invitePage, Post: pg.invite, Fields: RoleFields("name"), Lists: RoleLists(),
 			},
 			{
 				Path: "/console/officers/enrolments/{id}/withdraw", Permission: rbac.ManageOfficers, StepUp: true,
@@ -63,11 +64,11 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/officers/remove", Permission: rbac.Propose, Post: pg.removeOfficer, Fields: []string{"name", "reason"}},
 			{
 				Path: "/console/officers/roles", Permission: rbac.Propose,
-				Get: pg.rolesPage, Post: pg.changeRoles, Fields: RoleFields("name", "reason"),
+				Get: pg.rolesPage, Post: pg.changeRoles, Fields: RoleFields("name", "reason"), Lists: RoleLists(),
 			},
 			{
 				Path: "/console/officers/quorum", Permission: rbac.Propose,
-				Get: pg.quorumPage, Post: pg.changeQuorum, Fields: []string{"quorum", "cli", "groups", "reason"},
+				Get: pg.quorumPage, Post: pg.changeQuorum, Fields: quorumFields, Lists: []string{"group.*.members"},
 			},
 		},
 		Menu: []kit.MenuItem{{

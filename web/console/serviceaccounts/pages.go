@@ -40,6 +40,7 @@ type Registry interface {
 type Pages struct {
 	Machines Registry
 	Keys     func() []hsmstore.KeyInfo
+	Scopes   *officers.Scopes
 	Drafts   *approvals.Drafts
 	Offers   connect.Offers // their lines are shown to a new account with the same roles
 }
@@ -53,6 +54,7 @@ func (pg *Pages) Table() kit.Table {
 			{
 				Path: "/console/machines/new", Permission: rbac.ManageMachines, StepUp: true,
 				Get: pg.newMachinePage, Post: pg.newMachine, Fields: officers.RoleFields("name", "days", "token_days"),
+				Lists: officers.RoleLists(),
 			},
 			{
 				Path: "/console/machines/{id}/rotate", Permission: rbac.ManageMachines, StepUp: true,

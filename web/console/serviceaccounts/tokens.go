@@ -32,12 +32,11 @@ type machineRow struct {
 	State     kit.Badge
 	MayRevoke bool
 
-	Account   string        // its ID, which links use, since a credential may be replaced at any time
-	Ends      kit.Timestamp // of an account that renews its own tokens
-	Renews    bool
-	Replaced  bool
-	MayRotate bool
-	MayAdopt  bool
+	Account  string        // its ID, which links use, since a credential may be replaced at any time
+	Ends     kit.Timestamp // of an account that renews its own tokens
+	Renews   bool
+	Replaced bool
+	Acts     []kit.ActionLink
 }
 
 func newMachineRow(v *kit.View, m admin.Machine) machineRow {
@@ -82,8 +81,17 @@ func newMachineRow(v *kit.View, m admin.Machine) machineRow {
 		mayAsk := who.May(rbac.Propose, rbac.Resource{})
 		row.Renews = m.TokenLife > 0
 		row.MayRevoke = m.RevocableBy(who)
-		row.MayRotate = m.RotatableBy(who) || m.OfOrganisation() && mayAsk
-		row.MayAdopt = !m.OfOrganisation() && mayAsk
+
+		if m.RotatableBy(who) || m.OfOrganisation() && mayAsk {
+			row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("rotatemachine.button"), To: urls.Machines.Rotate(row.Account)})
+		}
+		if !m.OfOrganisation() && mayAsk {
+			row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("adoptmachine.button"), To: urls.Machines.Adopt(row.Account)})
+		}
+	}
+
+	if row.MayRevoke {
+		row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("revoke.button"), To: urls.Machines.Revoke(row.Account), Danger: true})
 	}
 
 	return row
@@ -122,8 +130,11 @@ type newMachineData struct {
 // newMachinePage is GET /console/machines/new.
 func (pg *Pages) newMachinePage(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("machines", "newmachine.title", nil)
-	v.Data = newMachineData{Days: "90", Roles: officers.NewRolesForm(v, nil)}
-	return bundle.Show(w, http.StatusOK, "newmachine", v)
+	form, err := pg.Scopes.RolesForm(r.Context(), v, nil)
+	if err != nil {
+		return err
+	}
+	return bundle.Show(w, http.StatusOK, "newmachine", v.With(newMachineData{Days: "90", Roles: form}))
 }
 
 // newMachine is POST /console/machines/new. The token is shown only in this response.
@@ -135,7 +146,6 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 	d := newMachineData{Name: strings.TrimSpace(r.Fields.Get("name")), Days: strings.TrimSpace(r.Fields.Get("days"))}
 	d.TokenDays = r.Fields.Get("token_days")
 	roles, err := officers.ParseRoles(r)
-	d.Roles = officers.NewRolesForm(v, roles)
 	days, err2 := strconv.Atoi(d.Days)
 	if err2 != nil || days < 1 || days > int(admin.MaxMachineLife/(24*time.Hour)) {
 		err = errors.Join(err, errors.New(v.Lang.Text("newmachine.days.wrong", int(admin.MaxMachineLife/(24*time.Hour)))))
@@ -167,6 +177,9 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 	status := http.StatusOK
 	if err != nil {
 		status, d.Problem, d.Token = http.StatusUnprocessableEntity, kit.Untrusted(err.Error()), ""
+		if d.Roles, err = pg.Scopes.RolesForm(ctx, v, roles); err != nil {
+			return err
+		}
 	}
 
 	v.Data = d

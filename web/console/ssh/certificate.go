@@ -22,7 +22,6 @@ import (
 
 type certificateData struct {
 	row
-	Acts                        []kit.ActionLink
 	Principals, Proofs, Options []kit.Untrusted
 	KeyID, Issuer               kit.Untrusted
 	KeyType, Key, CAKey         string // the last two are fingerprints
@@ -59,15 +58,16 @@ func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
 
 	v := r.View("ssh", "ssh.certificate", nil)
 	d := certificateData{
-		row: newRow(v, c), Acts: actsOn(v, c), Principals: untrusted(c.ValidPrincipals), Proofs: untrusted(evidence.All("proof")),
-		KeyID: kit.Untrusted(c.KeyId), Issuer: kit.Untrusted(c.Issuer), Entry: c.Entry, Line: kit.Snippet(sshapi.Line(c.Certificate)),
+		row: newRow(v, c), Principals: kit.EachUntrusted(c.ValidPrincipals...),
+		Proofs: kit.EachUntrusted(evidence.All("proof")...),
+		KeyID:  kit.Untrusted(c.KeyId), Issuer: kit.Untrusted(c.Issuer), Entry: c.Entry, Line: kit.Snippet(sshapi.Line(c.Certificate)),
 		KeyType: c.Key.Type(), Key: ssh.FingerprintSHA256(c.Key), CAKey: ssh.FingerprintSHA256(c.SignatureKey),
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.CriticalOptions)) {
 		d.Options = append(d.Options, kit.Untrusted(name+" "+c.CriticalOptions[name]))
 	}
 
-	d.Options = append(d.Options, untrusted(sshca.OptionTexts(c.Extensions))...)
+	d.Options = append(d.Options, kit.EachUntrusted(sshca.OptionTexts(c.Extensions)...)...)
 	if gone := c.Revoked; gone != nil {
 		d.Revoked = &revocation{
 			What: v.Lang.Text("ssh.revoked." + revokedPart(c)), At: v.Timestamp(gone.At),

@@ -50,7 +50,7 @@ func explainSetup(v *kit.View, p connect.Parameters) kit.Explanation {
 func reportSetup(v *kit.View, p connect.Parameters) kit.Outcome {
 	return kit.Outcome{
 		Text:  v.Lang.Text("connect.ssh.done", kit.Untrusted(p.Name)),
-		Links: []kit.ActionLink{{Text: v.Lang.Text("connect.ssh.show"), To: urls.SSH.List(), Main: true}},
+		Links: []kit.ActionLink{{Text: v.Lang.Text("connect.ssh.show"), To: urls.SSH.CAs(), Main: true}},
 		Lines: []kit.Snippet{v.Site.Shell.Command("ssh setup --ca " + kit.ShellQuote(p.Name))},
 	}
 }

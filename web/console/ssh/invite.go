@@ -85,7 +85,7 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	shell := v.Site.Shell
-	d := invitedData{Password: i.Secret, Roots: shell.ClientRoot(), Names: untrusted(i.Names), Expires: v.Timestamp(i.Expires)}
+	d := invitedData{Password: i.Secret, Roots: shell.ClientRoot(), Names: kit.EachUntrusted(i.Names...), Expires: v.Timestamp(i.Expires)}
 	d.Line = kit.Snippet("echo " + kit.ShellQuote(i.Secret) + " | " + shell.Program("chancery-sign") +
 		" ssh enrol --server " + kit.ShellQuote(shell.URL) + " --roots " + kit.ShellQuote(d.Roots))
 	return bundle.Show(w, http.StatusOK, "invitedhost", v.With(d))

@@ -18,49 +18,12 @@ import (
 )
 
 type listData struct {
-	CAs          []caRow
-	Invites      bool // the user can invite hosts to one of them
+	HasCAs       bool
 	Filter       urls.SSHFilter
 	Filtered     bool
 	Chips        []kit.Tab
 	Rows         []row
 	Before, Next uint64
-}
-
-type caRow struct {
-	Name            string
-	BuiltIn, Broken bool
-	Roles           []roleRow
-	Setup           kit.Snippet
-}
-
-type roleRow struct {
-	Name, Type, Lasts     string
-	Key                   kit.Untrusted
-	Who, Principals, Deny []kit.Untrusted
-}
-
-func newCARow(v *kit.View, c *sshca.CA) caRow {
-	out := caRow{Name: c.Name, BuiltIn: c.Entry == 0, Broken: c.Broken != nil}
-	out.Setup = v.Site.Shell.Command("ssh setup --ca " + kit.ShellQuote(c.Name))
-
-	for _, s := range c.Signers() {
-		for _, r := range s.SortedRoles() {
-			role := roleRow{
-				Name: r.Name, Type: v.Lang.Text("ssh.type." + string(s.Type)), Lasts: r.TTL.String(), Key: kit.Untrusted(s.Key),
-				Who: untrusted(r.Requesters), Principals: untrusted(r.Principals), Deny: untrusted(r.Deny),
-			}
-			if r.MaxTTL != r.TTL {
-				role.Lasts = v.Lang.Text("ssh.lastsUpTo", r.TTL.String(), r.MaxTTL.String())
-			}
-			if s.Type == sshca.Host {
-				role.Who = append(role.Who, kit.Untrusted(v.Lang.Text("ssh.invitedHosts")))
-			}
-			out.Roles = append(out.Roles, role)
-		}
-	}
-
-	return out
 }
 
 // row is a certificate in a list.
@@ -70,6 +33,7 @@ type row struct {
 	CA, Role, Requester kit.Untrusted
 	State               kit.Badge
 	From, Until         kit.Timestamp
+	Acts                []kit.ActionLink
 }
 
 func newRow(v *kit.View, c sshca.Certificate) row {
@@ -77,7 +41,7 @@ func newRow(v *kit.View, c sshca.Certificate) row {
 	out := row{
 		Serial: serialOf(c), Type: v.Lang.Text("ssh.type." + string(sshca.TypeOf(c.Certificate))),
 		Name: kit.Untrusted(strings.Join(c.ValidPrincipals, ", ")), CA: kit.Untrusted(c.CA), Role: kit.Untrusted(c.Role),
-		Requester: v.Requester(c.Requester), From: v.Timestamp(from), Until: v.Timestamp(until),
+		Requester: v.Requester(c.Requester), From: v.Timestamp(from), Until: v.Timestamp(until), Acts: actsOn(v, c),
 	}
 
 	switch c.State(v.Now) {
@@ -142,15 +106,14 @@ func chips(v *kit.View, f urls.SSHFilter) (out []kit.Tab) {
 
 // list is GET /console/ssh.
 func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
-	query := r.URL.Query()
-	f, err := readFilter(query)
+	f, err := readFilter(r.URL.Query())
 	if err != nil {
 		return err
 	}
 
-	before, err := strconv.ParseUint(query.Get("before"), 10, 63)
-	if err != nil && query.Has("before") {
-		return kit.ErrBadCursor
+	before, err := r.Before()
+	if err != nil {
+		return err
 	}
 
 	cas, err := pg.SSH.CAs(r.Context())
@@ -165,19 +128,14 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	d := listData{
-		Invites: len(hostRoles(v, cas)) > 0, Filter: f, Filtered: f != urls.SSHFilter{} || before != 0, Chips: chips(v, f),
-		Before: before, Next: next,
+		HasCAs: len(cas) > 0, Filter: f, Filtered: f != urls.SSHFilter{} || before != 0, Chips: chips(v, f), Before: before, Next: next,
 	}
-	for _, c := range cas {
-		d.CAs = append(d.CAs, newCARow(v, c))
-	}
-
 	for _, c := range found {
 		d.Rows = append(d.Rows, newRow(v, c))
 	}
 
 	setEquivalent(v, f)
-	return bundle.Show(w, http.StatusOK, "ssh", v.With(d))
+	return pg.show(w, r, v, "ssh", d)
 }
 
 func setEquivalent(v *kit.View, f urls.SSHFilter) {

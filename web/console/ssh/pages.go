@@ -1,5 +1,5 @@
-// Package ssh shows the SSH CAs and their certificates, revokes these, and invites hosts. CAs are edited like other policies, package
-// devices lists the invitations, and package programs the refusals.
+// Package ssh lists the SSH certificates and revokes them, with tabs for the invitations of hosts, the refusals and the CAs. CAs are
+// edited like other policies.
 package ssh
 
 import (
@@ -16,14 +16,16 @@ import (
 	"chancery/ops/setup"
 	"chancery/sshca"
 	"chancery/web/console/approvals"
+	devicespages "chancery/web/console/devices"
 	"chancery/web/console/kit"
+	"chancery/web/console/refusals"
 	"chancery/web/console/urls"
 )
 
 //go:embed *.html texts.*.json
 var files embed.FS
 
-var bundle = kit.NewBundle(files)
+var bundle = kit.NewBundle(files, devicespages.Bundle, refusals.Bundle)
 
 // Service is what *sshca.Service does for administrators. It checks their roles for each certificate and invitation.
 type Service interface {
@@ -39,18 +41,29 @@ type Service interface {
 
 // Pages is this face of the console.
 type Pages struct {
-	SSH     Service
-	Planner setup.Planner
-	Drafts  *approvals.Drafts
+	SSH         Service
+	Invitations devicespages.InvitationBook
+	Refusals    refusals.Source
+	Planner     setup.Planner
+	Drafts      *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
+	invitations := pg.invitations()
 	return kit.Table{
 		Feature: feature.SSH,
 		Bundle:  bundle,
 		Routes: []kit.Route{
 			{Path: "/console/ssh", Permission: rbac.ReadCertificates, Get: pg.list, EvenIfOff: true},
+			{Path: "/console/ssh/invitations", Permission: rbac.ReadCertificates, Get: pg.invitationsTab, EvenIfOff: true},
+			{
+				Path: "/console/ssh/invitations/{id}/revoke", Permission: rbac.IssueCertificates, StepUp: true,
+				EvenIfOff: true,
+				Get:       invitations.RevokePage, Post: invitations.Revoke,
+			},
+			{Path: "/console/ssh/refusals", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.refusals, EvenIfOff: true},
+			{Path: "/console/ssh/cas", Permission: rbac.ReadCertificates, Get: pg.cas, EvenIfOff: true},
 			{Path: "/console/ssh/setup", Permission: rbac.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
 			{
 				Path: "/console/ssh/invite", Permission: rbac.IssueCertificates, StepUp: true,
@@ -79,17 +92,10 @@ func (pg *Pages) Table() kit.Table {
 		FindByName: pg.find,
 		Setups:     map[connect.Use]kit.Setup{sshca.Use: {Explain: explainSetup, Report: reportSetup}},
 		PolicyHomes: map[string]kit.PolicyHome{
-			sshca.PolicyKind: {Page: "ssh", Text: "nav.ssh", Permission: rbac.ReadCertificates, To: urls.SSH.List()},
+			sshca.PolicyKind: {Page: "ssh", Text: "nav.ssh", Permission: rbac.ReadCertificates, To: urls.SSH.CAs()},
 		},
 		Places: map[*checkup.Kind]kit.Place{
 			sshca.HostEnds: func(string) urls.Path { return urls.SSH.Find(urls.SSHFilter{Type: "host"}, 0) },
 		},
 	}
-}
-
-func untrusted(texts []string) (out []kit.Untrusted) {
-	for _, text := range texts {
-		out = append(out, kit.Untrusted(text))
-	}
-	return out
 }

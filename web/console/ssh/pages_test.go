@@ -31,10 +31,16 @@ var (
 
 func TestThePageSaysWhoGetsWhat(t *testing.T) {
 	ada := Filled(t).As(t, "ada")
-	const refusals = "/console/devices/refusals?q=ssh"
-	Has(t, ada.Get(list), 200, "SSH CA default", "officer:*", "{user}", "Invited hosts", "dns:**.net.example",
-		"chancery ssh setup --ca default", "/console/policies/ssh/default", refusals, user, host, revoked)
-	Has(t, ada.Get(refusals), 200)
+	Has(t, ada.Get(list+"/cas"), 200, "SSH CA default", "any person", "{user}", "Invited hosts", "dns:**.net.example",
+		"chancery ssh setup --ca default", "/console/policies/ssh/default/edit")
+}
+
+func TestTheListHasTabsAndRowMenus(t *testing.T) {
+	ada := Filled(t).As(t, "ada")
+	page := Has(t, ada.Get(list), 200, user+`/revoke"`, host+`/revoke"`, revoked+"/revoke-key", `class="button main" id="invite-host"`,
+		list+"/invitations", list+"/refusals", list+"/cas")
+	Lacks(t, page, revoked+`/revoke"`)
+	Lacks(t, Has(t, ada.Get(list+"/refusals"), 200, "for at most 8h"), "/scep/", "namespace blog")
 }
 
 func TestFiltersCombine(t *testing.T) {
@@ -93,7 +99,7 @@ func TestALimitedRoleReachesOnlyItsOwn(t *testing.T) {
 	})
 
 	dan := f.As(t, "dan")
-	Lacks(t, Has(t, dan.Get(list), 200, host, `id="invite-host"`), user, `id="refusals"`)
+	Lacks(t, Has(t, dan.Get(list), 200, host, `id="invite-host"`), user, `id="tab-refusals"`)
 	Lacks(t, Has(t, dan.Get(host), 200, `id="revoke"`), `id="revoke-key"`)
 	Has(t, dan.Get(user), 404)
 	Has(t, dan.Post(user+"/revoke", "form_token", f.FormTokenOf(dan), "reason", "x"), 404)
@@ -138,8 +144,15 @@ func TestAMistakeKeepsTheForm(t *testing.T) {
 	Has(t, ada.Post(invite, "form_token", form, "days", "1", "names", ","), 422, `id="names-error"`, "プリンシパルを 1 個から")
 }
 
-func TestDevicesLeadsToTheCertificateOfAHost(t *testing.T) {
-	Has(t, Filled(t).As(t, "ada").Get("/console/devices"), 200, "SSH host", host, "can enrol by ACME")
+func TestInvitationsAreThoseOfHosts(t *testing.T) {
+	f := Filled(t)
+	ada := f.As(t, "ada")
+	Lacks(t, Has(t, ada.Get(list+"/invitations"), 200, "web1.net.example", host), "gw.net.example")
+
+	revoked := ada.Post(list+"/invitations/00112233445566aa/revoke", "form_token", f.FormTokenOf(ada))
+	if to := revoked.Header().Get("Location"); to != list+"/invitations" {
+		t.Errorf("a revocation leads to %q, want the invitations of hosts", to)
+	}
 }
 
 func TestSetupDraftsOneRequestInWords(t *testing.T) {

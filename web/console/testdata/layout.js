@@ -8,6 +8,8 @@ function layoutFaults() {
   }
   for (const table of document.querySelectorAll('table')) {
     if (table.offsetWidth > table.parentElement.offsetWidth + 1) faults.push('wide table: ' + table.innerText.slice(0, 40));
+    const isCards = table.matches(':is([data-list], .rows)[data-fit=cards]');
+    if (isCards && innerWidth >= 1280) faults.push('a list has the layout of a phone: ' + table.innerText.slice(0, 40));
   }
   const side = document.querySelector('.side');
   if (side.scrollHeight > Math.min(innerHeight, side.clientHeight) + 1) faults.push('the menu is cut off');

@@ -4,6 +4,7 @@ type authURLs struct{}
 
 // The pages about programs that log in.
 func (authURLs) List() Path     { return join("auth") }
+func (authURLs) Paths() Path    { return join("auth", "paths") }
 func (authURLs) Refusals() Path { return join("auth", "refusals") }
 
 // Revoke is the form that ends short tokens; scope may be "".

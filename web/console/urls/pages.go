@@ -456,6 +456,10 @@ func (endpointsURLs) List() Path  { return join("endpoints") }
 func (endpointsURLs) Edit() Path  { return join("endpoints", "edit") }
 func (endpointsURLs) Check() Path { return join("endpoints", "check") }
 
+// Add and Remove change one endpoint of the list.
+func (endpointsURLs) Add() Path             { return join("endpoints", "add") }
+func (endpointsURLs) Remove(id string) Path { return join("endpoints", id, "remove") }
+
 type algorithmsURLs struct{}
 
 func (algorithmsURLs) Page() Path { return join("algorithms") }

@@ -12,8 +12,16 @@ func (sshURLs) RevokeKey(serial string) Path {
 	return join("ssh", "certificates", serial, "revoke-key")
 }
 
-// Refusals are listed with those of devices. The word is in the paths of our API, and in the usual ones of Vault's.
-func (sshURLs) Refusals() Path { return Devices.Refusals().With("q", "ssh") }
+// The tabs beside the certificates.
+func (sshURLs) Refusals() Path { return join("ssh", "refusals") }
+func (sshURLs) CAs() Path      { return join("ssh", "cas") }
+
+// Invitations lists those that were created before an entry; 0 is the first page.
+func (sshURLs) Invitations(before uint64) Path {
+	return join("ssh", "invitations").With("before", cursor(before))
+}
+
+func (sshURLs) RevokeInvitation(id string) Path { return join("ssh", "invitations", id, "revoke") }
 
 // SSHFilter selects SSH certificates. The zero value selects all that have not expired.
 type SSHFilter struct {

@@ -99,22 +99,26 @@ document.cookie = `__Host-chancery-browser-zone=${Intl.DateTimeFormat().resolved
 
 document.getElementById('zones')?.append(...['UTC', ...Intl.supportedValuesOf('timeZone')].map(name => new Option(name)));
 document.getElementById('menu')?.addEventListener('click', e => { e.target.ariaExpanded = e.target.ariaExpanded !== 'true'; });
-const accountMenu = document.querySelector('details.own');
-document.addEventListener('click', e => { if (accountMenu && !accountMenu.contains(e.target)) accountMenu.open = false; });
-accountMenu?.addEventListener('keydown', e => { if (e.key === 'Escape') accountMenu.open = false; });
+
+// The menus of the account and of a row close with a click elsewhere, or with Escape.
+const openMenus = () => document.querySelectorAll('details.own[open], .menu details[open]');
+document.addEventListener('click', e => { for (const menu of openMenus()) menu.open = menu.contains(e.target); });
+document.addEventListener('keydown', e => {
+  if (e.key !== 'Escape') return;
+  for (const menu of openMenus()) {
+    if (menu.contains(e.target)) menu.firstElementChild.focus();
+    menu.open = false;
+  }
+});
+
+// A phone has no Ctrl key.
+if (jump && matchMedia('(max-width: 48rem)').matches) jump.placeholder = jump.ariaLabel;
+
 const printButton = document.getElementById('print');
 if (printButton) {
   printButton.disabled = false;
   printButton.addEventListener('click', () => print());
 }
-
-// Tick boxes in a data-lines element add and remove the lines of the text area with that ID.
-document.addEventListener('input', e => {
-  const boxes = e.target.closest('[data-lines]'), area = boxes ? document.getElementById(boxes.dataset.lines) : e.target;
-  const lines = area.value.split('\n').map(line => line.trim()).filter(line => line && (!boxes || line !== e.target.value));
-  if (boxes) area.value = [...lines, ...e.target.checked ? [e.target.value] : []].join('\n');
-  else for (const box of document.querySelectorAll(`[data-lines="${CSS.escape(area.id)}"] input`)) box.checked = lines.includes(box.value);
-}, true);
 
 // Signing out empties the tab's storage. If issue.js keeps a key there that was never downloaded, the user is asked first.
 const signOut = document.getElementById('sign-out')?.form, unsavedKeys = document.getElementById('unsaved-keys');

@@ -1,0 +1,146 @@
+package devices
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"chancery/admin"
+	"chancery/admin/rbac"
+	"chancery/enrol/devices"
+	"chancery/internal/refusal"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// InvitationBook keeps the invitations of devices and of SSH hosts. It checks the user's roles for each.
+type InvitationBook interface {
+	Invitations(ctx context.Context, by admin.Principal, before uint64, limit int) (list []devices.Invitation, next uint64, err error)
+	Revoke(ctx context.Context, by admin.Principal, id string) error
+}
+
+// Invitations is the part of a face that lists and revokes invitations.
+type Invitations struct {
+	Book   InvitationBook
+	ForSSH bool   // it lists those of SSH hosts, and not those of devices
+	Page   string // the current menu item
+	URLs   interface {
+		Invitations(before uint64) urls.Path
+		RevokeInvitation(id string) urls.Path
+	}
+}
+
+func (pg *Pages) invitations() Invitations {
+	return Invitations{Book: pg.Devices, Page: "devices", URLs: urls.Devices}
+}
+
+// InvitationList is what the template "invitations" takes.
+type InvitationList struct {
+	Rows []invitationRow
+	More urls.Path // the older ones; "": there are none
+}
+
+type invitationRow struct {
+	ID                          string
+	Names, Provisioner, Inviter kit.Untrusted
+	To                          urls.Path // its certificate; "": it is not used
+	State                       kit.Badge
+	Expires                     kit.Timestamp
+	Acts                        []kit.ActionLink
+}
+
+// List returns the page of invitations that the URL asks for.
+func (in Invitations) List(r *kit.Request, v *kit.View) (list InvitationList, err error) {
+	before, err := r.Before()
+	if err != nil {
+		return list, err
+	}
+
+	found, next, err := in.Book.Invitations(r.Context(), r.Session.Principal, before, kit.PerPage)
+	if err != nil {
+		return list, err
+	}
+
+	for _, i := range found {
+		if i.IsForSSH() == in.ForSSH {
+			list.Rows = append(list.Rows, in.newRow(v, i))
+		}
+	}
+	if next != 0 {
+		list.More = in.URLs.Invitations(next)
+	}
+
+	v.SetEquivalent("enrol invitations", "/api/v1/enrol/invitations")
+	return list, nil
+}
+
+func (in Invitations) newRow(v *kit.View, i devices.Invitation) invitationRow {
+	row := invitationRow{
+		ID: i.ID, Names: kit.Untrusted(strings.Join(i.Names, ", ")), Provisioner: kit.Untrusted(i.Provisioner),
+		Inviter: v.Requester(i.Inviter), Expires: v.Timestamp(i.Expires),
+	}
+
+	switch {
+	case i.Serial != "" && i.IsForSSH():
+		row.To = urls.SSH.Show(i.Serial)
+	case i.Serial != "":
+		row.To = urls.Certificates.Show(i.Serial)
+	}
+
+	switch state := i.State(v.Now); state {
+	case devices.Open:
+		row.State = v.Badge("event", "devices.state.open")
+		if v.Session.Principal.MaySome(rbac.IssueCertificates) {
+			row.Acts = []kit.ActionLink{{Text: v.Lang.Text("revoke.button"), To: in.URLs.RevokeInvitation(i.ID), Danger: true}}
+		}
+	case "used":
+		row.State = v.Badge("ok", "devices.state.used")
+		row.Expires.Ago = "" // its end no longer matters
+	default:
+		row.State = v.Badge("idle", "state."+state)
+	}
+
+	return row
+}
+
+// invitationsTab is GET /console/devices/invitations.
+func (pg *Pages) invitationsTab(w http.ResponseWriter, r *kit.Request) error {
+	v := r.View("devices", "nav.devices", nil)
+	list, err := pg.invitations().List(r, v)
+	if err != nil {
+		return err
+	}
+	return pg.show(w, r, v, "invitations", list)
+}
+
+type revokeData struct {
+	ID       string
+	To, Back urls.Path
+}
+
+// RevokePage is GET …/invitations/{id}/revoke. The invitation is not looked up: the page needs only its ID.
+func (in Invitations) RevokePage(w http.ResponseWriter, r *kit.Request) error {
+	id := r.PathValue("id")
+	if !urls.IsID(id) {
+		return kit.ErrNotFound
+	}
+
+	d := revokeData{ID: id, To: in.URLs.RevokeInvitation(id), Back: in.URLs.Invitations(0)}
+	return Bundle.Show(w, http.StatusOK, "revokeinvitation", r.View(in.Page, "devices.revoke", d))
+}
+
+// Revoke is POST of the same path.
+func (in Invitations) Revoke(w http.ResponseWriter, r *kit.Request) error {
+	ctx, cancel := r.Detach()
+	defer cancel()
+
+	err := in.Book.Revoke(ctx, r.Session.Principal, r.PathValue("id"))
+	if refusal.Is(err, refusal.NotFound) { // which would be told as a missing certificate
+		return kit.ErrNotFound
+	}
+	if err != nil {
+		return err
+	}
+
+	return kit.Redirect(w, in.URLs.Invitations(0))
+}

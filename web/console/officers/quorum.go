@@ -1,0 +1,136 @@
+package officers
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chancery/admin/quorum"
+	"chancery/web/console/kit"
+)
+
+// quorumFields are the single fields of the form. Released versions of the page send "groups", which has them all as text.
+var quorumFields = []string{"quorum", "cli", "group.*.name", "group.*.need", "group.*.remove", "groups", "reason"}
+
+// quorumData is the page that changes the quorum and groups.
+type quorumData struct {
+	Quorum, CLI int
+	Voters      int
+	Groups      []groupForm
+	New         groupForm
+}
+
+// groupForm is the part of the form for one group.
+type groupForm struct {
+	Prefix  string // of its fields
+	Name    string
+	Need    int
+	Members kit.Picker
+}
+
+func groupPrefix(place int) string { return "group." + strconv.Itoa(place) + "." }
+
+func newGroupForm(v *kit.View, place int, g quorum.Group, voters []string) groupForm {
+	prefix := groupPrefix(place)
+	others := slices.DeleteFunc(slices.Clone(g.Members), func(name string) bool { return slices.Contains(voters, name) })
+	members := kit.Picker{
+		Field: prefix + "members", Label: v.Lang.Text("quorum.group.officers"), Choices: kit.Choices(slices.Concat(voters, others), g.Members...),
+	}
+	return groupForm{Prefix: prefix, Name: g.Name, Need: g.Quorum, Members: members}
+}
+
+// quorumPage is GET /console/officers/quorum.
+func (pg *Pages) quorumPage(w http.ResponseWriter, r *kit.Request) error {
+	roster := r.Session.Roster
+	var voters []string
+	for _, o := range roster.Officers {
+		if roster.Votes(o) {
+			voters = append(voters, o.Name)
+		}
+	}
+
+	v := r.View("officers", "quorum.title", nil)
+	d := quorumData{Quorum: roster.Quorum, CLI: roster.CLI, Voters: len(voters)}
+	for place, g := range roster.Groups {
+		d.Groups = append(d.Groups, newGroupForm(v, place, g, voters))
+	}
+	d.New = newGroupForm(v, len(roster.Groups), quorum.Group{Quorum: 1}, voters)
+
+	return Bundle.Show(w, http.StatusOK, "quorum", v.With(d))
+}
+
+// changeQuorum is POST /console/officers/quorum.
+func (pg *Pages) changeQuorum(w http.ResponseWriter, r *kit.Request) error {
+	return pg.draftChange(w, r, func(next *quorum.Roster) error {
+		votes, badVotes := strconv.Atoi(strings.TrimSpace(r.Fields.Get("quorum")))
+		cliVotes, badCLIVotes := strconv.Atoi(strings.TrimSpace(r.Fields.Get("cli")))
+		if badVotes != nil || badCLIVotes != nil {
+			return errors.New("quorum and cli_votes must be numbers")
+		}
+
+		picked, err := pickedGroups(r.Fields)
+		if err != nil {
+			return err
+		}
+		typed, err := parseGroups(r.Fields.Get("groups"))
+		if err != nil {
+			return err
+		}
+
+		next.Quorum = votes
+		next.CLI = cliVotes
+		next.Groups = append(picked, typed...)
+		return nil
+	})
+}
+
+// pickedGroups reads the parts of the form that are a [groupForm].
+func pickedGroups(fields url.Values) (groups []quorum.Group, err error) {
+	for place := 0; fields.Has(groupPrefix(place) + "name"); place++ {
+		prefix := groupPrefix(place)
+		g := quorum.Group{Name: strings.TrimSpace(fields.Get(prefix + "name")), Members: fields[prefix+"members"]}
+		isBlank := g.Name == "" && len(g.Members) == 0
+		if isBlank || fields.Has(prefix+"remove") {
+			continue
+		}
+
+		need := strings.TrimSpace(fields.Get(prefix + "need"))
+		if g.Quorum, err = strconv.Atoi(need); err != nil {
+			return nil, fmt.Errorf("group %s: %q is not a number", kit.Sanitize(g.Name, 64), kit.Sanitize(need, 20))
+		}
+		groups = append(groups, g)
+	}
+
+	return groups, nil
+}
+
+// parseGroups reads groups, one a line: "NAME M: member, member".
+func parseGroups(text string) (out []quorum.Group, err error) {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line == "" {
+			continue
+		}
+
+		head, members, ok := strings.Cut(line, ":")
+		words := strings.Fields(head)
+		if !ok || len(words) != 2 {
+			return nil, fmt.Errorf("%q is not a group; write one per line as NAME M: member, member", kit.Sanitize(line, 100))
+		}
+
+		g := quorum.Group{Name: words[0]}
+		if g.Quorum, err = strconv.Atoi(words[1]); err != nil {
+			return nil, fmt.Errorf("group %s: %q is not a number", kit.Sanitize(words[0], 64), kit.Sanitize(words[1], 20))
+		}
+
+		for m := range strings.SplitSeq(members, ",") {
+			g.Members = append(g.Members, strings.TrimSpace(m))
+		}
+		out = append(out, g)
+	}
+
+	return out, nil
+}
