@@ -116,7 +116,7 @@ func (r *Review) CheckRoute(set *policy.Set, name, issuer string, fits func(*cer
 		return err
 	}
 
-	route, err := r.Route(profile, issuer)
+	route, err := r.RouteUnder(set)(profile, issuer)
 	if err != nil {
 		return WithoutCode(err)
 	}
