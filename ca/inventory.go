@@ -371,7 +371,8 @@ type ExpiryCount struct {
 	Renewed      int // of them: a later certificate has the same names and profile
 }
 
-// Expiry counts the certificates that expire in a half-open range of days, by day, issuer and profile; within as in [Query].
+// Expiry counts the certificates that expire in a half-open range of days, by day, issuer and profile; within as in [Query]. The first
+// day counts from the time of from, unless more than 10,000 certificates expire on it.
 func (inv *Inventory) Expiry(ctx context.Context, from, until time.Time, within []Scope) ([]ExpiryCount, error) {
 	all, err := inv.cfg.Storage.Inventory.Expiry(ctx, from, until)
 	if err != nil {

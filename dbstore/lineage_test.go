@@ -1,6 +1,7 @@
 package dbstore_test
 
 import (
+	"encoding/binary"
 	"slices"
 	"testing"
 	"time"
@@ -161,5 +162,39 @@ func TestEachDeviceIsFoundOnce(t *testing.T) {
 		}}
 		l.findsWith(ca.Query{Devices: devices}, 2, 3, 4)
 		l.findsWith(ca.Query{Devices: devices, Within: []ca.Scope{{Profile: "other"}}}, 3)
+	}
+}
+
+func TestValidCertificatesAreCountedFromNow(t *testing.T) {
+	l := newLineage(t)
+	l.s.Inventory().ScaleDown(smallSteps)
+	noon := benchNow.Truncate(24 * time.Hour).Add(12 * time.Hour)
+	for i, left := range []time.Duration{-2 * time.Hour, -time.Second, 0, time.Hour, 48 * time.Hour} {
+		l.add(ca.InventoryRow{Chain: [16]byte{byte(i)}, NotAfter: noon.Add(left), Due: noon})
+	}
+
+	days, err := l.s.Inventory().Expiry(t.Context(), noon, noon.AddDate(1, 0, 0))
+	if err != nil || len(days) != 2 || days[0].Certificates != 2 || days[1].Certificates != 1 {
+		t.Errorf("Expiry = %+v, %v; want two certificates for the rest of today, and one later", days, err)
+	}
+
+	// A search counts no further than this, but the figure of the overview must be found again in its list.
+	for range catalog.MaxSorted / 200 {
+		var batch ca.PutInventory
+		batch.After = l.known
+		for range 200 {
+			l.known++
+			serial := binary.BigEndian.AppendUint64(nil, l.known)
+			row := ca.InventoryRow{Done: l.known, Serial: serial, NotAfter: noon.AddDate(0, 1, 0), Due: noon}
+			copy(row.Chain[8:], serial)
+			batch.Rows = append(batch.Rows, row)
+		}
+		l.apply(batch)
+	}
+
+	valid := ca.Query{At: noon, Terms: []certsearch.Term{{Key: certsearch.ByState, Text: string(certsearch.Good)}}}
+	n, err := l.s.Inventory().Count(t.Context(), valid)
+	if want := (catalog.Count{Number: catalog.MaxSorted + 3}); err != nil || n != want {
+		t.Errorf("Count = %+v, %v; want %+v", n, err, want)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/hex"
+	"slices"
 	"time"
 
 	"chancery/ca"
@@ -81,7 +82,16 @@ func (s *Reader) Renewal(ctx context.Context, done uint64) (out ca.Renewal, err 
 }
 
 // Expiry implements [ca.InventoryRows].
-func (s *Reader) Expiry(ctx context.Context, from, until time.Time) (out []ca.ExpiryCount, err error) {
+func (s *Reader) Expiry(ctx context.Context, from, until time.Time) ([]ca.ExpiryCount, error) {
+	counts, err := s.wholeDays(ctx, from, until)
+	if err != nil || !isExactFrom(counts, from) {
+		return counts, err
+	}
+	return s.withoutEndedBefore(ctx, counts, from)
+}
+
+// wholeDays reads the daily totals, which include all of the first day.
+func (s *Reader) wholeDays(ctx context.Context, from, until time.Time) (out []ca.ExpiryCount, err error) {
 	err = s.db.Each(ctx, func(r *sql.Rows) error {
 		var e ca.ExpiryCount
 		var day int64
@@ -96,6 +106,45 @@ func (s *Reader) Expiry(ctx context.Context, from, until time.Time) (out []ca.Ex
 		from.Unix()/secondsOfDay, until.Unix()/secondsOfDay)
 
 	return out, err
+}
+
+// maxOfFirstDay bounds the rows that are read to begin a count within a day. Pages ask for such counts every few seconds.
+const maxOfFirstDay = 10_000
+
+// isExactFrom reports whether the first day of some counts has so few certificates that they can be counted from a time of day.
+func isExactFrom(counts []ca.ExpiryCount, from time.Time) bool {
+	ofFirstDay := 0
+	for _, e := range counts {
+		if !e.Day.After(from) {
+			ofFirstDay += e.Certificates
+		}
+	}
+	return ofFirstDay <= maxOfFirstDay
+}
+
+// withoutEndedBefore takes the certificates that end before a time out of the counts of its day.
+func (s *Reader) withoutEndedBefore(ctx context.Context, counts []ca.ExpiryCount, from time.Time) ([]ca.ExpiryCount, error) {
+	midnight := from.Truncate(secondsOfDay * time.Second)
+	err := s.db.Each(ctx, func(r *sql.Rows) error {
+		var ended ca.ExpiryCount
+		if err := r.Scan(&ended.Issuer, &ended.Profile, &ended.Certificates, &ended.Renewed); err != nil {
+			return err
+		}
+
+		for i, e := range counts {
+			if e.Day.Equal(midnight) && e.Issuer == ended.Issuer && e.Profile == ended.Profile {
+				counts[i].Certificates -= ended.Certificates
+				counts[i].Renewed -= ended.Renewed
+			}
+		}
+		return nil
+	}, `SELECT i.name, c.profile, count(*), count(c.successor) FROM inventory c JOIN issuer i ON i.spki_hash = c.issuer
+		WHERE c.not_after >= ? AND c.not_after < ? AND c.revoked IS NULL GROUP BY i.name, c.profile`, midnight.Unix(), from.Unix())
+	if err != nil {
+		return nil, err
+	}
+
+	return slices.DeleteFunc(counts, func(e ca.ExpiryCount) bool { return e.Certificates <= 0 }), nil
 }
 
 const secondsOfDay = 24 * 60 * 60

@@ -12,6 +12,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/certsearch"
 	"chancery/dbstore"
 )
 
@@ -53,7 +54,42 @@ func (s *Reader) Count(ctx context.Context, q ca.Query) (n catalog.Count, err er
 	}
 
 	found, below, err := s.places(ctx, p, 0, catalog.MaxSorted, over)
-	return catalog.Count{Number: len(found), More: below != 0}, err
+	if err != nil {
+		return n, err
+	}
+
+	n = catalog.Count{Number: len(found), More: below != 0}
+	if n.More && asksForAllValid(q) {
+		return s.countValid(ctx, q.At, n)
+	}
+	return n, nil
+}
+
+func asksForAllValid(q ca.Query) bool {
+	if len(q.Terms) != 1 || q.Within != nil || q.Devices != nil {
+		return false
+	}
+	t := q.Terms[0]
+	return !t.Not && t.Key == certsearch.ByState && t.Text == string(certsearch.Good)
+}
+
+// countValid adds up the daily totals, as the overview does for the figure that leads to this search. If they are not exact, it returns
+// the count that the search has reached.
+func (s *Reader) countValid(ctx context.Context, now time.Time, searched catalog.Count) (n catalog.Count, err error) {
+	days, err := s.wholeDays(ctx, now, time.Unix(noEnd, 0))
+	if err != nil || !isExactFrom(days, now) {
+		return searched, err
+	}
+
+	days, err = s.withoutEndedBefore(ctx, days, now)
+	if err != nil {
+		return searched, err
+	}
+
+	for _, day := range days {
+		n.Number += day.Certificates
+	}
+	return n, nil
 }
 
 // Sorted implements [catalog.Storage].
