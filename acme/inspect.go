@@ -111,10 +111,11 @@ type Inspector interface {
 
 // OrderFilter says which orders to list; empty fields match everything.
 type OrderFilter struct {
-	Account string
-	Status  Status    // at the time Now, see [Order.At]
-	Name    string    // exact match, e.g. a.lab
-	Now     time.Time // needed with Status
+	Account  string
+	Status   Status    // at the time Now, see [Order.At]
+	Name     string    // exact match, e.g. a.lab
+	NamePart string    // of a name, in any case, e.g. web3
+	Now      time.Time // needed with Status
 }
 
 // Inspect reports what became of an order, and what to do.
@@ -175,12 +176,12 @@ type Remedy struct {
 
 // Remedies are the texts by their codes: the last part of a problem type, device- and that part, or order- and a status.
 var Remedies = map[string]string{
-	"connection": "Open port 80 (http-01) or 443 (tls-alpn-01) on the host to this CA, and make sure that the ACME client " +
+	"connection": "Open the port that the problem names on the host to this CA, and make sure that the ACME client " +
 		"or web server listens there while the order is open. If the host cannot be reached from here, use dns-01, " +
 		"or pre-approve its names in a group.",
 	"dns": "Make the name resolvable by this CA: add an A or AAAA record, or set other resolvers in the " +
 		"provisioner's validation settings.",
-	"tls": "Let the ACME client itself answer on port 443: a web server or proxy in front of it is terminating TLS.",
+	"tls": "Let the ACME client itself answer on the port that the steps show: a web server or proxy in front of it is terminating TLS.",
 	"incorrectResponse": "Something other than the ACME client responded: another web server for this name, a redirect, a proxy, " +
 		"an old DNS record. Compare the steps with where the client put its response.",
 	"unauthorized": "The challenge response was not found. The steps show where this CA looked; the client must put it there.",

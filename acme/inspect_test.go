@@ -100,7 +100,8 @@ func TestSearchOrders(t *testing.T) {
 	}{
 		{acme.OrderFilter{}, 3}, {acme.OrderFilter{Account: path.Base(b.kid)}, 2},
 		{acme.OrderFilter{Status: acme.Ready, Now: h.clock.now()}, 1}, {acme.OrderFilter{Name: "x.lab"}, 2},
-		{acme.OrderFilter{Name: "lab"}, 0},
+		{acme.OrderFilter{Name: "lab"}, 0}, {acme.OrderFilter{NamePart: "lab"}, 3}, {acme.OrderFilter{NamePart: "X.l"}, 2},
+		{acme.OrderFilter{NamePart: "dns"}, 0}, {acme.OrderFilter{NamePart: "x_lab"}, 0},
 	} {
 		list, err := h.store.ACME().ACMESearchOrders(t.Context(), c.f, acme.Cursor{}, 10)
 		if err != nil || len(list) != c.want {

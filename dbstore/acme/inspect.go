@@ -87,6 +87,14 @@ func afterCursor(q *gorm.DB, after acme.Cursor, limit int) *gorm.DB {
 	return q.Order("created DESC, id DESC").Limit(limit)
 }
 
+// withAuthz begins the condition that an order has an authorization a of some kind.
+const withAuthz = "id IN (SELECT oa.order_id FROM acme_authz a JOIN acme_order_authz oa ON oa.authz = a.id WHERE "
+
+// containing returns the pattern for LIKE … ESCAPE '!' that matches every text with a part.
+func containing(part string) string {
+	return "%" + strings.NewReplacer("!", "!!", "%", "!%", "_", "!_").Replace(part) + "%"
+}
+
 // ACMESearchOrders implements [acme.Inspector].
 func (s *Reader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error) {
 	q := s.db.ORM(ctx)
@@ -111,7 +119,10 @@ func (s *Reader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, after
 			names = append(names, san.Name{Kind: kind, Value: name}.String())
 		}
 		names = append(names, san.Name{Kind: san.Device, Value: strings.ToUpper(name)}.String()) // the console lowers its case
-		q = q.Where("id IN (SELECT oa.order_id FROM acme_authz a JOIN acme_order_authz oa ON oa.authz = a.id WHERE a.name IN ?)", names)
+		q = q.Where(withAuthz+"a.name IN ?)", names)
+	}
+	if f.NamePart != "" { // a stored name begins with its kind and a colon
+		q = q.Where(withAuthz+"lower(a.name) LIKE lower(?) ESCAPE '!')", "%:"+containing(acme.WithoutKind(f.NamePart)))
 	}
 
 	return s.pageOfOrders(ctx, q, after, limit)
@@ -165,8 +176,7 @@ func (s *Reader) ACMERefusals(ctx context.Context, account, name string, limit i
 	var rows []incidentRow
 	err = s.db.ORM(ctx).Raw(`SELECT * FROM (SELECT * FROM acme_incident ORDER BY at DESC LIMIT 5000) x
 		WHERE order_id = '' AND (account = ? OR ? = '') AND lower(problem) LIKE lower(?) ESCAPE '!' ORDER BY at DESC LIMIT ?`,
-		account, account, "%"+strings.NewReplacer("!", "!!", "%", "!%", "_", "!_").Replace(acme.WithoutKind(name))+"%",
-		limit).Scan(&rows).Error
+		account, account, containing(acme.WithoutKind(name)), limit).Scan(&rows).Error
 	for _, r := range rows {
 		out = append(out, r.incident())
 	}

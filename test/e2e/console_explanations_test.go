@@ -47,7 +47,7 @@ func explained(t *testing.T, s *site.Site, b *site.Browser) {
 	expect.Contains(t, "acme order list: output", invalid, path.Base(o.URI))
 	expect.Contains(t, "acme order list: output", invalid, "why.localhost")
 
-	want := []string{"why.localhost", "web@lab.example", "http-01", "connection refused", "127.0.0.1:", "Open port 80"}
+	want := []string{"why.localhost", "web@lab.example", "http-01", "connection refused", "127.0.0.1:", "Open the port"}
 	shown := map[string]string{
 		"order show": line.Run(0, "acme", "order", "show", o.URI), "order test": line.Run(1, "acme", "order", "test", o.URI),
 	}

@@ -21,13 +21,19 @@ type fakeOffice struct {
 	Ended   []string
 	Filter  acme.OrderFilter
 	Refuses *acme.Problem
+
+	OneCause bool // the subproblem says what the problem says, as for an order of one name
 }
 
 func (f *fakeOffice) problem() *acme.Problem {
-	return &acme.Problem{
+	p := &acme.Problem{
 		Type: acme.Connection, Detail: "nobody answers " + f.Text,
 		Subproblems: []*acme.Problem{{Detail: f.Text, Identifier: &acme.Identifier{Type: "dns", Value: f.Text}}},
 	}
+	if f.OneCause {
+		p.Subproblems[0].Detail = p.Detail
+	}
+	return p
 }
 
 func (f *fakeOffice) order() acme.Order {
@@ -101,9 +107,12 @@ func (f *fakeOffice) Inspect(ctx context.Context, id string) (*acme.Timeline, er
 			{
 				ID: ACMEID, Type: "http-01", Status: acme.Invalid, Error: f.problem(), Steps: []validation.Step{
 					{After: 1500, What: "dns", Target: "a.lab A @192.0.2.53:53", Result: "192.0.2.9"},
+					{What: "connect", Target: "192.0.2.9:5002", Result: "connection refused"},
 					{What: "answer", Target: f.Text, Result: f.Text},
 				},
-			}}}},
+			},
+			{ID: ACMEID, Type: "dns-01", Status: acme.Pending},
+		}}},
 	}, err
 }
 

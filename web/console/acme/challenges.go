@@ -2,6 +2,7 @@ package acme
 
 import (
 	"net/http"
+	"slices"
 	"time"
 
 	"chancery/acme"
@@ -31,7 +32,18 @@ type challengeRow struct {
 	State   kit.Badge
 	Problem *problemRow
 	Steps   []step
+	HasRun  bool
 	CanTest bool
+}
+
+func hasRun(ch acme.Challenge) bool { return ch.Status != acme.Pending || len(ch.Steps) > 0 }
+
+// relevantChallenges returns the challenges that the client has chosen, or all while it has chosen none.
+func relevantChallenges(a acme.Authz) []acme.Challenge {
+	if !slices.ContainsFunc(a.Challenges, hasRun) {
+		return a.Challenges
+	}
+	return slices.DeleteFunc(slices.Clone(a.Challenges), func(ch acme.Challenge) bool { return !hasRun(ch) })
 }
 
 // testData is the result of retrying a challenge.
@@ -55,7 +67,8 @@ func (pg *Pages) testChallenge(w http.ResponseWriter, r *kit.Request) error {
 		d.Order = order
 	}
 	if report.Failure != nil {
-		d.Fault, d.Remedy = kit.Sanitize(report.Failure.Detail, detailRunes), remedyText(v, acme.RemedyFor(report.Failure))
+		d.Fault = kit.Sanitize(v.Lang.Message(report.Failure.Detail), detailRunes)
+		d.Remedy = remedyText(v, acme.RemedyFor(report.Failure))
 	}
 
 	v.Data = d

@@ -101,7 +101,7 @@ func (pg *Pages) orders(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	found, err := pg.Records.ACMESearchOrders(r.Context(),
-		acme.OrderFilter{Account: d.Account, Name: d.Name, Status: orderTabs[at].status, Now: v.Now}, after, kit.PerPage)
+		acme.OrderFilter{Account: d.Account, NamePart: d.Name, Status: orderTabs[at].status, Now: v.Now}, after, kit.PerPage)
 	if err != nil {
 		return err
 	}
@@ -173,15 +173,19 @@ func (pg *Pages) order(w http.ResponseWriter, r *kit.Request) error {
 			Subdomains: a.Subdomains,
 		}
 
-		for _, ch := range a.Challenges {
-			row.Challenges = append(row.Challenges, challengeRow{
+		for _, ch := range relevantChallenges(a) {
+			one := challengeRow{
 				ID:      ch.ID,
 				Type:    kit.Untrusted(ch.Type),
 				State:   statusBadge(v, ch.Status),
-				Problem: newProblemRow(v, ch.Error),
 				Steps:   stepRows(v, ch.Steps),
+				HasRun:  hasRun(ch),
 				CanTest: may && a.Name.Kind != san.Device, // only the device can attest
-			})
+			}
+			if saidAbove := d.Remedy != "" && repeats(ch.Error, t.Order.Error); !saidAbove {
+				one.Problem = newProblemRow(v, ch.Error)
+			}
+			row.Challenges = append(row.Challenges, one)
 		}
 
 		d.Authzs = append(d.Authzs, row)

@@ -21,7 +21,7 @@ func TestOrderPages(t *testing.T) {
 
 	v.Get("/console/acme/orders?tab=all&name=A.lab&account=" + ACMEID)
 	expect.Equal(t, "the filter's status", f.Office.Filter.Status, "")
-	expect.Equal(t, "the filter's name", f.Office.Filter.Name, "a.lab")
+	expect.Equal(t, "the filter's name", f.Office.Filter.NamePart, "a.lab")
 	expect.Equal(t, "the filter's account", f.Office.Filter.Account, ACMEID)
 
 	page := v.Get("/console/acme/orders/" + ACMEID).Body.String()
@@ -137,4 +137,15 @@ func TestTickedACME(t *testing.T) {
 
 func TestRefusedRequestShowsItsIdentifier(t *testing.T) {
 	Has(t, NewFixture(t).SignedIn(t).Get("/console/acme/orders"), 200, "<code>LAB-0007</code>")
+}
+
+func TestAFailedOrderSaysItsProblemOnce(t *testing.T) {
+	f := NewFixture(t)
+	f.Office.Text = "web3.team.corp"
+	f.Office.OneCause = true
+
+	page := Has(t, f.SignedIn(t).Get("/console/acme/orders/"+ACMEID), 200, "Connection to", "connection refused", "Test again")
+	Lacks(t, page, "Connected to", "port 80", "<h3>dns-01")
+	expect.Equal(t, "how often the problem is told", strings.Count(page, "nobody answers"), 1)
+	expect.Equal(t, "the buttons that test", strings.Count(page, `class="test"`), 1)
 }

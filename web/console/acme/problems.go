@@ -3,6 +3,7 @@ package acme
 import (
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"chancery/acme"
@@ -17,7 +18,7 @@ const detailRunes = 1000
 type problemRow struct {
 	Type        kit.Untrusted
 	Detail      string
-	Subproblems []struct{ Name, Detail kit.Untrusted } // each name that it is about
+	Subproblems []struct{ Name, Detail kit.Untrusted } // each name that it is about, with a Detail if that adds anything
 }
 
 func newProblemRow(v *kit.View, p *acme.Problem) *problemRow {
@@ -29,7 +30,10 @@ func newProblemRow(v *kit.View, p *acme.Problem) *problemRow {
 	out.Detail = kit.Sanitize(v.Lang.Message(p.Detail), detailRunes)
 
 	for _, s := range p.Subproblems {
-		one := struct{ Name, Detail kit.Untrusted }{Detail: kit.Untrusted(v.Lang.Message(s.Detail))}
+		var one struct{ Name, Detail kit.Untrusted }
+		if s.Detail != p.Detail {
+			one.Detail = kit.Untrusted(v.Lang.Message(s.Detail))
+		}
 		if s.Identifier != nil {
 			one.Name = kit.Untrusted(s.Identifier.Value)
 		}
@@ -37,6 +41,15 @@ func newProblemRow(v *kit.View, p *acme.Problem) *problemRow {
 	}
 
 	return out
+}
+
+// repeats reports whether a problem says what another says, as a whole or for one of its names.
+func repeats(p, other *acme.Problem) bool {
+	if p == nil || other == nil {
+		return false
+	}
+	saysSame := func(o *acme.Problem) bool { return o.Detail == p.Detail }
+	return saysSame(other) || slices.ContainsFunc(other.Subproblems, saysSame)
 }
 
 // remedyText is what to do. A remedy without a code only repeats the detail of one of the problems, whose type has advice here.
