@@ -149,11 +149,12 @@ func IsWithheld(withheld map[string]error, d policy.Document) bool {
 
 // Field is a member of a policy in the console's form. Its label is the text "field.KIND.PATH".
 type Field struct {
-	Path      string // with dots
+	Path      string // with dots; in roles.*.ttl, the * stands for each of any number of roles, which the author names
 	Control   Control
-	Values    string // the options, separated by spaces; or else an example
+	Values    string // the options, separated by spaces; or else an example. If that is a duration, the field also takes "7 days"
 	Offers    Source
 	AllIfNone bool // no tick means all options, so the form shows them ticked
+	Folded    bool // few people change it, so the form shows it only on request
 }
 
 // Control is how a member is entered.
@@ -181,5 +182,7 @@ const (
 	OCSPKeys
 	EncryptionKeys
 	AccountNames
-	RequesterNames // patterns can be typed besides
+	RequesterNames // those that the list can match
+	ApproverNames
+	GrantedRoles // that a login can give to a program
 )

@@ -33,7 +33,7 @@ func policyKind() feature.PolicyKind {
 			{Path: "stamp", Control: feature.Menu, Values: "always never"},
 			{Path: "approval", Control: feature.Flag},
 			{Path: "checked", Control: feature.Flag},
-			{Path: "approvers.people", Control: feature.Lines, Values: "rita"},
+			{Path: "approvers.people", Control: feature.Lines, Values: "rita", Offers: feature.ApproverNames},
 			{Path: "approvers.need", Control: feature.Number, Values: "1"},
 		},
 	}

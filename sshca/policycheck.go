@@ -11,7 +11,7 @@ import (
 	"chancery/internal/phrase"
 )
 
-// policyKind declares the policy of an SSH CA. It is mostly roles, of any number and name, so it has no form.
+// policyKind declares the policy of an SSH CA.
 func policyKind() feature.PolicyKind {
 	return feature.PolicyKind{
 		Name:       PolicyKind,
@@ -22,6 +22,15 @@ func policyKind() feature.PolicyKind {
 		Mistakes:   feature.MistakesOf(Read),
 		Example: `{"users": {"roles": {"default": {"requesters": ["officer:*"], "principals": ["{user}"], "ttl": "8h"}}}, ` +
 			`"hosts": {"roles": {"default": {"principals": ["dns:**.net.example"], "ttl": "30d"}}}}`,
+		Form: []feature.Field{
+			{Path: "users.roles.*.requesters", Control: feature.Lines, Values: "group:staff", Offers: feature.RequesterNames},
+			{Path: "users.roles.*.principals", Control: feature.Lines, Values: "{user}"},
+			{Path: "users.roles.*.domain", Control: feature.OneLine, Values: "example.com"},
+			{Path: "users.roles.*.ttl", Control: feature.OneLine, Values: "8h"},
+			{Path: "hosts.roles.*.principals", Control: feature.Lines, Values: "dns:**.net.example"},
+			{Path: "hosts.roles.*.requesters", Control: feature.Lines, Values: "machine:ansible/*", Offers: feature.RequesterNames},
+			{Path: "hosts.roles.*.ttl", Control: feature.OneLine, Values: "30d"},
+		},
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"chancery/internal/phrase"
 )
 
-// policyKind declares the provisioner of devices. It is edited as text.
+// policyKind declares the provisioner of devices.
 func policyKind() feature.PolicyKind {
 	return feature.PolicyKind{
 		Name:       PolicyKind,
@@ -19,6 +19,16 @@ func policyKind() feature.PolicyKind {
 		Read:       feature.Reads(Read),
 		Requesters: feature.ListsOf(Read),
 		Example:    `{"protocols": ["est", "scep"], "profile": "network-device", "names": ["dns:**.net.example"]}`,
+		Form: []feature.Field{
+			{Path: "protocols", Control: feature.Ticks, Values: "est scep"},
+			{Path: "names", Control: feature.Lines, Values: "dns:**.net.example"},
+			{Path: "profile", Control: feature.OneLine, Values: DefaultProfile, Offers: feature.ProfileNames},
+			{Path: "issuer", Control: feature.OneLine, Values: "issuing", Offers: feature.IssuerNames, Folded: true},
+			{
+				Path: "service_accounts.requesters", Control: feature.Lines, Values: "machine:mdm/*", Offers: feature.RequesterNames,
+				Folded: true,
+			},
+		},
 	}
 }
 

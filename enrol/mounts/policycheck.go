@@ -17,7 +17,7 @@ import (
 	"chancery/internal/phrase"
 )
 
-// policyKinds declares logins and mounts. Both are mostly roles, of any number and name, so they have no forms.
+// policyKinds declares logins and mounts.
 func policyKinds() []feature.PolicyKind {
 	login := feature.PolicyKind{
 		Name:          workload.PolicyKind,
@@ -29,6 +29,18 @@ func policyKinds() []feature.PolicyKind {
 		ForeignIssuer: true,           // it signs tokens
 		Example: `{"method": "kubernetes", "issuer": "https://cluster.example", "roles": {"web": ` +
 			`{"namespaces": ["shop"], "service_accounts": ["*"], "grants": ["enroller"], "ttl": "1h"}}}`,
+		Form: []feature.Field{
+			{Path: "method", Control: feature.Menu, Values: "kubernetes jwt approle cert"},
+			{Path: "issuer", Control: feature.OneLine, Values: "https://cluster.example"},
+			{Path: "roles.*.namespaces", Control: feature.Lines, Values: "shop"},
+			{Path: "roles.*.service_accounts", Control: feature.Lines, Values: "api"},
+			{Path: "roles.*.claims", Control: feature.Pairs, Values: "repository=acme/app"},
+			{Path: "roles.*.grants", Control: feature.Lines, Values: "enroller,profile=workload", Offers: feature.GrantedRoles},
+			{Path: "roles.*.ttl", Control: feature.OneLine, Values: "1h"},
+			{Path: "audiences", Control: feature.Lines, Values: "chancery", Folded: true},
+			{Path: "keys_url", Control: feature.OneLine, Values: "https://cluster.example/openid/v1/jwks", Folded: true},
+			{Path: "path", Control: feature.OneLine, Values: "k8s/prod", Folded: true},
+		},
 	}
 
 	mount := feature.PolicyKind{
@@ -40,6 +52,15 @@ func policyKinds() []feature.PolicyKind {
 		Mistakes:   feature.MistakesOf(ReadMount),
 		Example: `{"roles": {"web": {"profile": "workload", "requesters": ["login:k8s/web/*"], ` +
 			`"names": ["dns:*.{namespace}.svc"], "max_ttl": "30d"}}}`,
+		Form: []feature.Field{
+			{Path: "roles.*.requesters", Control: feature.Lines, Values: "login:k8s/web/*", Offers: feature.RequesterNames},
+			{Path: "roles.*.names", Control: feature.Lines, Values: "dns:*.{namespace}.svc"},
+			{Path: "roles.*.profile", Control: feature.OneLine, Values: DefaultProfile, Offers: feature.ProfileNames},
+			{Path: "roles.*.max_ttl", Control: feature.OneLine, Values: "30d"},
+			{Path: "roles.*.generate_key", Control: feature.Menu, Values: strings.Join(GeneratedKeys(), " ")},
+			{Path: "issuer", Control: feature.OneLine, Values: "issuing", Offers: feature.IssuerNames, Folded: true},
+			{Path: "path", Control: feature.OneLine, Values: "pki/prod", Folded: true},
+		},
 	}
 
 	return []feature.PolicyKind{login, mount}

@@ -147,6 +147,7 @@ func TestDeviceSetupInTheConsole(t *testing.T) {
 	d.JS(`document.getElementById('names').value = 'sw1.net.example'`)
 	d.Do(browse.Click("#invite"), browse.Shown("#password"))
 	d.Open("devices/invitations")
-	d.Do(browse.Click(`#invitations .menu summary`), browse.Click(`#invitations a.danger`), browse.Click("#revoke"), browse.Shown("#invitations"))
+	d.Do(browse.Click(`#invitations .menu summary`), browse.Click(`#invitations a.danger`))
+	d.Do(browse.Click("#revoke"), browse.Shown("#invitations"))
 	s.says(0, "enrol invitations", "sw1.net.example", "revoked")
 }

@@ -131,7 +131,7 @@ func TestKeyPage(whole *testing.T) {
 		})
 	})
 	t.Step("the ledger names who encrypted, over all versions", func() {
-		text("ledger/find?key=orders", "Generate a data key", "the admin token", "Matches in the whole ledger")
+		text("ledger/find?key=orders", "Generate a data key", "the admin token", "Matches in the whole audit log")
 		text("keys/issuing/disable", "signs no certificates", "CRL")
 		text("keys/issuing/activity", "Sign a certificate")
 		text("keys/orders/access", "Who may use it")

@@ -23,7 +23,7 @@ func TestSSHInTheConsole(t *testing.T) {
 	d.StayConfirmed()
 
 	d.Open("ssh/setup")
-	d.Do(site.Enter("#users", "officer:*"), site.Enter("#hosts", "net.example"), browse.Click("#draft"), browse.Click("#ask"),
+	d.Do(browse.Click(`[value="officer:*"]`), site.Enter("#hosts", "net.example"), browse.Click("#draft"), browse.Click("#ask"),
 		browse.Until(`/\/[0-9a-f]{16}$/.test(location.pathname)`))
 	id := path.Base(d.Script("location.pathname"))
 	d.Open("ssh/invite")

@@ -321,7 +321,7 @@ func expiredInTheNight(d *site.Desk) {
 
 func withApproval(d *site.Desk) {
 	d.Open("policies/profile/guarded/edit")
-	d.Do(browse.Click(`[name="f.approval"]`), site.Enter(`[name="f.validity"]`, "30d"))
+	d.Do(browse.Click("#more"), browse.Click(`[name="f.approval"]`), site.Enter(`[name="f.validity"]`, "30 days"))
 	click(d, "#draft", "#ask")
 	click(d, "#ask", "#vote-rows")
 	id := d.Text("#proposal-id")

@@ -183,7 +183,7 @@ func TestAttack_WEB_12_StepUp(t *testing.T) {
 		}
 	}
 
-	if n != 40 {
+	if n != 43 {
 		t.Errorf("%d routes are dangerous", n)
 	}
 	if len(f.CA.Revocations())+len(f.Board.Cancelled) != 0 || f.Enrolments.Items[0].State != admin.EnrolmentOpen ||

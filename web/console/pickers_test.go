@@ -52,7 +52,8 @@ func TestTheRolePickerWidensNoLimit(t *testing.T) {
 	f := Filled(t)
 	f.Board.ChangeRoster(func(r *quorum.Roster) {
 		r.Officers[3].Roles = []rbac.Assignment{
-			{Role: rbac.Enroller, Issuer: "a", Profile: "x"}, {Role: rbac.Enroller, Issuer: "b", Profile: "y"}, {Role: rbac.Signer, Key: "gone"},
+			{Role: rbac.Enroller, Issuer: "a", Profile: "x"}, {Role: rbac.Enroller, Issuer: "b", Profile: "y"},
+			{Role: rbac.Signer, Key: "gone"},
 		}
 	})
 

@@ -184,7 +184,9 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		&evidence.Pages{Tasks: faketasks.Queue{}},
 		&approvals.Pages{Board: b.Board, Expiring: b.Expiring, Drafts: drafts, Ledger: b.Ledger, HasChecked: fakeReleases{}.HasReviewedAll},
 		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Scopes: f.Scopes(), Drafts: drafts},
-		&serviceaccounts.Pages{Offers: features.All().Offers(), Machines: b.Machines, Keys: f.Cluster.Keys, Scopes: f.Scopes(), Drafts: drafts},
+		&serviceaccounts.Pages{
+			Offers: features.All().Offers(), Machines: b.Machines, Keys: f.Cluster.Keys, Scopes: f.Scopes(), Drafts: drafts,
+		},
 		&connect.Pages{
 			Features: features.All(), On: b.Features,
 			Planner: fakesealing.Planner{}, Keys: f.Cluster.Keys, Request: b.Board.Show, Drafts: drafts,
@@ -200,7 +202,8 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			Planner: fakesealing.Planner{}, Drafts: drafts,
 		},
 		&ssh.Pages{
-			SSH: b.SSH, Invitations: invitations, Refusals: fakeprograms.Programs{}.Refusals, Planner: fakesealing.Planner{}, Drafts: drafts,
+			SSH: b.SSH, Invitations: invitations, Refusals: fakeprograms.Programs{}.Refusals,
+			Planner: fakesealing.Planner{}, Drafts: drafts,
 		},
 		&loginpages.Pages{Logins: f.Logins, Refused: b.Refused},
 		&account.Pages{Board: b.Board, Enrolments: b.Enrolments, Drafts: drafts},

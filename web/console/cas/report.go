@@ -110,7 +110,7 @@ func (pg *Pages) reportPage(w http.ResponseWriter, r *kit.Request) error {
 		Entry:   kept.Entry,
 		Name:    kit.Untrusted(report.Issuer),
 		Next:    kit.Untrusted(report.Successor),
-		Who:     kit.Untrusted(report.By),
+		Who:     v.Requester(report.By),
 		Because: kit.Untrusted(report.Reason),
 		From:    v.Timestamp(report.Begun),
 		Until:   v.Timestamp(report.Ended),
@@ -140,7 +140,7 @@ func (pg *Pages) reportPage(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	for _, e := range report.Entries {
-		d.Says = append(d.Says, entryRow{e.Index, v.Timestamp(e.Time), operationText(v, e.What), kit.Untrusted(e.By)})
+		d.Says = append(d.Says, entryRow{e.Index, v.Timestamp(e.Time), operationText(v, e.What), v.Requester(e.By)})
 	}
 	if p := report.Pace; p.PerSecond > 0 {
 		d.Rate, d.Signing = kit.ShortNumber(p.PerSecond), (time.Duration(p.Signing) * time.Second).String()

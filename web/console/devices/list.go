@@ -106,7 +106,8 @@ func actsOn(v *kit.View, c *ca.Certificate, name string) []kit.ActionLink {
 
 	on := rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}
 	if c.Is(certsearch.Good, v.Now) && v.MayOn(rbac.RevokeCertificates, on) {
-		acts = append(acts, kit.ActionLink{Text: v.Lang.Text("revoke.button"), To: urls.Certificates.Change("revoke", c.Serial), Danger: true})
+		revoke := urls.Certificates.Change("revoke", c.Serial)
+		acts = append(acts, kit.ActionLink{Text: v.Lang.Text("revoke.button"), To: revoke, Danger: true})
 	}
 	return acts
 }

@@ -44,7 +44,8 @@ func TestEachDeviceHasOneRow(t *testing.T) {
 func TestEachWayLeadsToItsCertificates(t *testing.T) {
 	ada := Filled(t).As(t, "ada")
 	const search = "/console/certificates?q=acct%3Ascep%3Anetwork%2Finvitation"
-	Has(t, ada.Get("/console/devices/provisioners"), 200, "https://ca.example:8444/.well-known/est/network", "http://ca.example/scep/network",
+	Has(t, ada.Get("/console/devices/provisioners"), 200, "https://ca.example:8444/.well-known/est/network",
+		"http://ca.example/scep/network",
 		"dns:**.net.example", search+`">SCEP by invitation`, "EST by renewal", "EST by switches (service account)")
 	Has(t, ada.Get(search), 200)
 	Has(t, ada.Get("/console/policies/enrolment/new/edit"), 200, "network-device")

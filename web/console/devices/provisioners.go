@@ -41,7 +41,8 @@ func (pg *Pages) provisioners(w http.ResponseWriter, r *kit.Request) error {
 
 func (pg *Pages) newCard(v *kit.View, p *devices.Provisioner) provisionerCard {
 	card := provisionerCard{
-		Name: p.Name, BuiltIn: p.Entry == 0, Broken: p.Broken != nil, Profile: kit.Untrusted(p.Profile), Names: kit.EachUntrusted(p.Names...),
+		Name: p.Name, BuiltIn: p.Entry == 0, Broken: p.Broken != nil, Profile: kit.Untrusted(p.Profile),
+		Names:  kit.EachUntrusted(p.Names...),
 		ESTURL: pg.Devices.URL(p, devices.EST), SCEPURL: pg.Devices.URL(p, devices.SCEP),
 	}
 

@@ -103,7 +103,8 @@ func newRow(v *kit.View, f endpoint.Finding) row {
 		out.Serial = hex.EncodeToString(f.Certificate.SerialNumber.Bytes())
 	}
 	if v.Session.Principal.MaySome(rbac.WritePolicies) {
-		out.Acts = []kit.ActionLink{{Text: v.Lang.Text("endpoints.remove.button"), To: urls.Endpoints.Remove(idOf(f.Endpoint)), Danger: true}}
+		remove := urls.Endpoints.Remove(idOf(f.Endpoint))
+		out.Acts = []kit.ActionLink{{Text: v.Lang.Text("endpoints.remove.button"), To: remove, Danger: true}}
 	}
 
 	return out

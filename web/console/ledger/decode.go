@@ -24,6 +24,9 @@ func decodeField(v *kit.View, n names, l audit.Leaf, t audit.Tag, value []byte) 
 	if l.Stated(t) {
 		f.Label = v.Stated(v.Lang.Text("entry.file"))
 	}
+	if l.Op == audit.OpRefusals && t == audit.TagReason { // here the reason is in TagRefusal, and this says where it happened
+		f.Label = v.Lang.Text("entry.refusedAt")
+	}
 
 	mono := func(s string) kit.Fact { f.Text, f.Mono = kit.Untrusted(s), true; return f }
 	plain := func(s string) kit.Fact { f.Text = kit.Untrusted(s); return f }

@@ -93,7 +93,7 @@ func TestAnOrphanIsShownHoweverLateItWasClosed(t *testing.T) {
 	endOrphan(audit.KindOrphan, "the node was away")
 
 	rows := allRows(t, f, "/console/ledger")
-	expect.Contains(t, "the row of the orphan", rows[orphan], "Orphan")
+	expect.Contains(t, "the row of the orphan", rows[orphan], "Not delivered")
 	expect.Contains(t, "the row of the orphan", rows[orphan], "the node was away")
 	expect.Contains(t, "the row of an open intent", rows[open], "In progress")
 }

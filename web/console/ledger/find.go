@@ -25,13 +25,17 @@ type findData struct {
 	Rows                         []foundRow
 	Looked                       string
 	Matches                      string    // how many there are in all; "": not known
+	AllShown                     bool      // the count has found no older match
 	Counting                     *counting // nil: the count is complete, or not wanted
 	Next                         uint64    // the search continues below it; 0: everything was searched
 	Newest                       urls.Path // "": this is the first page
 }
 
 // counting is where a count of matches continues.
-type counting struct{ Below, Counted uint64 }
+type counting struct {
+	Below, Counted uint64
+	Shown          uint64 // how many matches the first page has; 0: this is a later page
+}
 
 // Filter is for templates.
 func (d findData) Filter() urls.LedgerFilter { return d.LedgerFilter }
@@ -105,7 +109,7 @@ func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
 		case below != audit.NoIndex:
 			d.Counting = &counting{}
 		case d.Next > 0:
-			d.Counting = &counting{Below: d.Next, Counted: found}
+			d.Counting = &counting{Below: d.Next, Counted: found, Shown: found}
 		default:
 			d.Matches = kit.Thousands(found)
 		}
@@ -137,8 +141,10 @@ func (pg *Pages) count(w http.ResponseWriter, r *kit.Request, v *kit.View, d fin
 	}
 
 	d.Matches = kit.Thousands(counted)
+	shown, _ := strconv.ParseUint(r.URL.Query().Get("shown"), 10, 63) // a later page has none
+	d.AllShown = below == 0 && counted == shown
 	if below > 0 {
-		d.Counting = &counting{Below: below, Counted: counted}
+		d.Counting = &counting{Below: below, Counted: counted, Shown: shown}
 	}
 
 	v.Data = d

@@ -94,9 +94,17 @@ func TestAttack_SearchKeepsSession(t *testing.T) {
 
 func TestSearchCountsAllMatches(t *testing.T) {
 	v := Filled(t).As(t, "ada")
-	Has(t, v.Get("/console/ledger/find?op=key-generate"), 200, "Matches in the whole ledger: 8<")
+	Has(t, v.Get("/console/ledger/find?op=key-generate"), 200, "Matches in the whole audit log: 8<")
 	page := Has(t, v.Get("/console/ledger/find?outcome=done"), 200, "Searching…")
 	next := html.UnescapeString(regexp.MustCompile(`id="count" hx-get="([^"]+)"`).FindStringSubmatch(page)[1])
 	part := v.Get(next, Header("HX-Request", "true"), Header("HX-Request-Type", "partial")).Body.String()
-	expect.Contains(t, "the count: page", part, "Matches in the whole ledger: 119<")
+	expect.Contains(t, "the count: page", part, "Matches in the whole audit log: 119<")
+	expect.Lacks(t, "the count of more than a page", part, "data-all-shown")
+	expect.Lacks(t, "a page with matches", page, "Entries searched")
+}
+
+func TestSearchOffersNoOlderEntriesIfAllMatchesAreShown(t *testing.T) {
+	v := Filled(t).As(t, "ada")
+	const belowTheOnlyMatch = "/console/ledger/find?op=key-generate&before=1&counted=1&shown=1"
+	Has(t, v.Get(belowTheOnlyMatch, Header("HX-Request", "true"), Header("HX-Request-Type", "partial")), 200, "data-all-shown", ": 1<")
 }

@@ -67,9 +67,9 @@ func newRow(v *kit.View, n names, index uint64, leaf, intent []byte) Row {
 // summaryTags are the tags that the list shows, in its order.
 var summaryTags = []audit.Tag{
 	audit.TagKeyName, audit.TagKey, audit.TagSerial, audit.TagSSHSerial, audit.TagSSHKeyID, audit.TagSSHKey, audit.TagCRLNumber,
-	audit.TagMember, audit.TagSource, audit.TagReason, audit.TagRequester, audit.TagDomain, audit.TagAttempts,
+	audit.TagMember, audit.TagSource, audit.TagRefusal, audit.TagReason, audit.TagRequester, audit.TagDomain, audit.TagAttempts,
 	audit.TagPolicyKind, audit.TagPolicyName, audit.TagIssuerName, audit.TagRecipient, audit.TagState, audit.TagOutcome, audit.TagRoles,
-	audit.TagBlocked, audit.TagRefusal, audit.TagCount,
+	audit.TagBlocked, audit.TagCount,
 }
 
 func summaryFields(v *kit.View, n names, l audit.Leaf) []kit.Fact {

@@ -38,7 +38,8 @@ func newGroupForm(v *kit.View, place int, g quorum.Group, voters []string) group
 	prefix := groupPrefix(place)
 	others := slices.DeleteFunc(slices.Clone(g.Members), func(name string) bool { return slices.Contains(voters, name) })
 	members := kit.Picker{
-		Field: prefix + "members", Label: v.Lang.Text("quorum.group.officers"), Choices: kit.Choices(slices.Concat(voters, others), g.Members...),
+		Field: prefix + "members", Label: v.Lang.Text("quorum.group.officers"),
+		Choices: kit.Choices(slices.Concat(voters, others), g.Members...),
 	}
 	return groupForm{Prefix: prefix, Name: g.Name, Need: g.Quorum, Members: members}
 }

@@ -129,7 +129,8 @@ func newRolesForm(v *kit.View, existing scopeNames, have []rbac.Assignment) (for
 			names := slices.Concat(existing.of(role, l), ticked[l.name])
 			slices.Sort(names)
 			choice.Limits = append(choice.Limits, kit.Picker{
-				Field: l.field(role), Label: v.Lang.Text("roles.only." + l.name), Choices: kit.Choices(slices.Compact(names), ticked[l.name]...),
+				Field: l.field(role), Label: v.Lang.Text("roles.only." + l.name),
+				Choices: kit.Choices(slices.Compact(names), ticked[l.name]...),
 			})
 		}
 		form.Choices = append(form.Choices, choice)

@@ -27,8 +27,8 @@ func changedFields(v *kit.View, kind feature.PolicyKind, before, after []byte) (
 		}
 
 		change := kit.Change{What: kit.Untrusted(path), Before: valueText(v, was[path]), After: valueText(v, is[path])}
-		if label := "field." + kind.Name + "." + path; v.Lang.Has(label) {
-			change.What = kit.Untrusted(v.Lang.Text(label))
+		if label := labelOfPath(v, kind, path); label != "" {
+			change.What = kit.Untrusted(label)
 		}
 		changes = append(changes, change)
 	}

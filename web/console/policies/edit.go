@@ -30,14 +30,15 @@ type editData struct {
 	Kind, Name string
 	Home       home
 	Text       string
-	Hint       string // the key of the text that says where the manual describes it
+	Manual     string // the page that describes it
 	Test       string // names, or a request in PEM
 	Known      bool   // it has a version already
 	Profile    bool   // there is a certificate to look at
 	Problem    kit.Untrusted
 	Reason     string
 	AsForm     bool // the fields are shown, not the text
-	Fields     []field
+	HasForm    bool
+	Form       form
 	Preview    *previewData
 }
 
@@ -57,10 +58,19 @@ type previewData struct {
 	Text     string // PEM
 }
 
-// newPolicyData is the page that asks for a name.
-type newPolicyData struct {
-	Kind, Name string
-	Home       home
+// manualPages describe the members of each kind of policy. They are installed with the program.
+var manualPages = map[string]string{
+	"profile":     "docs/certificates/profiles.md",
+	"issuer":      "docs/certificates/revocation.md",
+	"server":      "docs/certificates/authorities.md",
+	"provisioner": "docs/certificates/acme.md",
+	"enrolment":   "docs/certificates/devices.md",
+	"ssh":         "docs/certificates/ssh.md",
+	"mount":       "docs/certificates/vault.md",
+	"login":       "docs/operating/program-logins.md",
+	"signing":     "docs/signing/server.md",
+	"sealing":     "docs/encryption/keys.md",
+	"xks":         "docs/encryption/aws.md",
 }
 
 // editable returns a kind of which documents can be written here. It refuses that of a feature that is off.
@@ -72,32 +82,8 @@ func (pg *Pages) editable(r *kit.Request, name string) (feature.PolicyKind, erro
 	return kind, r.Site.Features.Require(kind.Feature)
 }
 
-// newPolicyPage is GET /console/policies/new. Its form is submitted to the same URL, which then redirects to the editor.
-func (pg *Pages) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
-	q := r.URL.Query()
-	kind, name := cmp.Or(q.Get("kind"), ca.ProfilePolicy), strings.TrimSpace(q.Get("name"))
-	if _, err := pg.editable(r, kind); err != nil {
-		return err
-	}
-	if urls.IsName(name) {
-		return kit.Redirect(w, urls.Policies.Edit(kind, name))
-	}
-	if !r.Lang.Has("newpolicy." + kind) { // the others begin on the page of their key or CA
-		return kit.Redirect(w, urls.Policies.Governed(kind, ""))
-	}
-
-	v := r.View("", "newpolicy."+kind, nil)
-	d := newPolicyData{Kind: kind, Name: kit.Sanitize(name, 64), Home: pg.homeOf(v, kind, "")}
-	v.Page = d.Home.Page
-	if q.Has("name") {
-		v.Reject("name", v.Lang.Text("newpolicy.badName"))
-	}
-
-	return bundle.Show(w, http.StatusOK, "newpolicy", v.With(d))
-}
-
 // editPolicyPage is GET /console/policies/{kind}/{name}/edit: it begins with the version that is named, else
-// with what is in force, else with an example.
+// with what is in force, else as a new one.
 func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	kind, name := r.PathValue("kind"), r.PathValue("name")
 	declared, err := pg.editable(r, kind)
@@ -120,7 +106,11 @@ func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if d.Text == "" {
-		d.Text = indentJSON([]byte(declared.Example))
+		first, err := pg.firstText(r.Context(), declared, r.URL.Query().Get("from"))
+		if err != nil {
+			return err
+		}
+		d.Text = indentJSON(first)
 	}
 
 	if oldest, err := strconv.Atoi(r.URL.Query().Get("oldest_version")); err == nil && pg.kind(kind).RetiresVersions {
@@ -157,12 +147,10 @@ func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d
 	d.Kind, d.Name = r.PathValue("kind"), r.PathValue("name")
 	v := pg.policyView(r, d.Kind, d.Name)
 	d.Home, d.Profile = pg.homeOf(v, d.Kind, d.Name), d.Kind == ca.ProfilePolicy
-	d.Hint = "editpolicy.hint"
-	if own := d.Hint + "." + d.Kind; v.Lang.Has(own) {
-		d.Hint = own
-	}
+	d.Manual = manualPages[d.Kind]
 
-	existing, err := pg.existing(r.Context(), v)
+	kind := pg.kind(d.Kind)
+	existing, err := pg.existing(r.Context(), v, kind, d.Name, d.Text)
 	if err != nil {
 		return err
 	}
@@ -173,10 +161,12 @@ func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d
 	}
 
 	object := parseObject(d.Text)
-	d.Known, d.Fields, d.AsForm = len(found) > 0, newFields(v, pg.kind(d.Kind), object, existing), d.AsForm && object != nil
-	d.AsForm = d.AsForm && len(d.Fields) > 0
-	if slices.Contains(existing[feature.EncryptionKeys], d.Name) { // padding is for RSA keys
-		d.Fields = slices.DeleteFunc(d.Fields, func(f field) bool { return f.Path == "pkcs1" && f.Value == "" })
+	d.Known = len(found) > 0
+	d.HasForm = len(kind.Form) > 0
+	d.AsForm = d.AsForm && d.HasForm && object != nil
+	d.Form = newForm(v, kind, object, existing)
+	if existing.has(feature.EncryptionKeys, d.Name) { // padding is for RSA keys
+		d.Form.Fields = slices.DeleteFunc(d.Form.Fields, func(f field) bool { return f.Path == "pkcs1" && f.Value == "" })
 	}
 
 	if d.Preview == nil {

@@ -13,6 +13,7 @@ import (
 
 	"chancery/feature"
 	"chancery/internal/jsondoc"
+	"chancery/internal/period"
 	"chancery/internal/refusal"
 	"chancery/internal/yamlfile"
 	"chancery/web/console/kit"
@@ -21,38 +22,57 @@ import (
 // A form edits the common members of a policy in its JSON text. Members that it has no field for, and fields that the user did
 // not change, stay exactly as they are.
 
-// member is a member of a policy that the form has a field for.
-type member feature.Field
+// member is a member of a policy, or of one of its roles, that the form has a field for. Its Path begins at that object.
+type member struct {
+	feature.Field
+	Name     string // in the form. Each tick box has its option after it
+	declared string // the whole path, as its kind declares it
+}
 
-// membersOf returns those of a kind's form.
+// membersOf returns those of a kind's form that are not in a role.
 func membersOf(kind feature.PolicyKind) (members []member) {
 	for _, f := range kind.Form {
-		members = append(members, member(f))
+		if !strings.Contains(f.Path, anyRole) {
+			members = append(members, member{Field: f, Name: "f." + f.Path, declared: f.Path})
+		}
 	}
 	return members
 }
 
-// Name is the member's name in the form. Each tick box has its option after it.
-func (m member) Name() string { return "f." + m.Path }
+// picked is the name of the tick boxes with which a list offers what exists.
+func (m member) picked() string { return m.Name + ".picked" }
 
-// editorFields lists the names of all fields of the editor, for any kind.
-func editorFields(kinds feature.PolicyKinds) []string {
+// isDuration reports whether the member is a span of time.
+func (m member) isDuration() bool {
+	_, err := period.Parse(m.Values)
+	return m.Control == feature.OneLine && err == nil
+}
+
+// editorFields lists the names of all fields of the editor for any kind, and of those that come several times.
+func editorFields(kinds feature.PolicyKinds) (single, lists []string) {
+	single = []string{"document", "test", "act", "reason", "view", "show"}
 	var members []member
 	for _, kind := range kinds {
 		members = append(members, membersOf(kind)...)
+		for _, l := range roleListsOf(kind) {
+			members = append(members, l.members("*")...)
+			single = append(single, l.prefix("*")+"name", l.prefix("*")+"remove")
+		}
 	}
 
-	names := []string{"document", "test", "act", "reason", "view", "show"}
 	for _, m := range members {
+		if m.Control == feature.Lines {
+			lists = append(lists, m.picked())
+		}
 		if m.Control != feature.Ticks {
-			names = append(names, m.Name())
+			single = append(single, m.Name)
 			continue
 		}
 		for option := range strings.FieldsSeq(m.Values) {
-			names = append(names, m.Name()+"."+option)
+			single = append(single, m.Name+"."+option)
 		}
 	}
-	return names
+	return single, lists
 }
 
 // asJSON accepts JSON or YAML.
@@ -82,12 +102,7 @@ func parseObject(document string) (object map[string]any) {
 
 // current returns the member's value as the form shows it: one text, or for a list any number. false and "" count as absent.
 func (m member) current(object map[string]any) (out []string) {
-	var value any = object
-	for name := range strings.SplitSeq(m.Path, ".") {
-		parent, _ := value.(map[string]any)
-		value = parent[name]
-	}
-
+	value := memberAt(object, m.Path)
 	if byName, ok := value.(map[string]any); ok && m.Control == feature.Pairs {
 		value = pairLines(byName)
 	}
@@ -107,6 +122,16 @@ func (m member) current(object map[string]any) (out []string) {
 	}
 
 	return out
+}
+
+// memberAt returns the value at a path with dots, or nil.
+func memberAt(object map[string]any, path string) any {
+	var value any = object
+	for name := range strings.SplitSeq(path, ".") {
+		parent, _ := value.(map[string]any)
+		value = parent[name]
+	}
+	return value
 }
 
 func pairLines(byName map[string]any) (out []any) {
@@ -140,21 +165,37 @@ func readPairs(lines []string) map[string][]string {
 // entered returns the same from the form.
 func (m member) entered(fields url.Values, current []string) (out []string) {
 	if m.Control != feature.Ticks {
-		for line := range strings.Lines(fields.Get(m.Name())) {
+		for line := range strings.Lines(fields.Get(m.Name)) {
 			if line = strings.TrimSpace(line); line != "" {
 				out = append(out, line)
 			}
 		}
-		return out
+		return withPicked(out, fields[m.picked()], current)
 	}
 
 	options := strings.Fields(m.Values)
 	for i, value := range slices.Concat(current, options) {
-		if (fields.Has(m.Name()+"."+value) || !slices.Contains(options, value)) && (i < len(current) || !slices.Contains(current, value)) {
+		if (fields.Has(m.Name+"."+value) || !slices.Contains(options, value)) && (i < len(current) || !slices.Contains(current, value)) {
 			out = append(out, value)
 		}
 	}
 
+	return out
+}
+
+// withPicked joins the typed and the picked values of a list. Those that it had before keep their order, which can matter: the first
+// issuer of a profile is its default.
+func withPicked(typed, picked, current []string) (out []string) {
+	if len(picked) == 0 {
+		return typed
+	}
+
+	for _, value := range slices.Concat(current, picked, typed) {
+		isEntered := slices.Contains(picked, value) || slices.Contains(typed, value)
+		if isEntered && !slices.Contains(out, value) {
+			out = append(out, value)
+		}
+	}
 	return out
 }
 
@@ -172,6 +213,10 @@ func (m member) encode(values []string) any {
 		return readPairs(values)
 	case m.Control == feature.Flag:
 		return true
+	}
+
+	if span, err := period.ParseWords(values[0]); err == nil && m.isDuration() {
+		return span.String()
 	}
 
 	digits := values[0]
@@ -212,14 +257,21 @@ func applyForm(kind feature.PolicyKind, document string, fields url.Values) stri
 		return document
 	}
 
-	for _, m := range membersOf(kind) {
+	applyFields(membersOf(kind), object, fields)
+	for _, l := range roleListsOf(kind) {
+		l.apply(object, fields)
+	}
+
+	return objectText(object)
+}
+
+func applyFields(members []member, object map[string]any, fields url.Values) {
+	for _, m := range members {
 		current := m.current(object)
 		if entered := m.entered(fields, current); !slices.Equal(entered, current) && !slices.Equal(entered, m.shown(object)) {
 			setMember(object, m.Path, m.encode(entered))
 		}
 	}
-
-	return objectText(object)
 }
 
 func objectText(object map[string]any) string {
@@ -234,51 +286,4 @@ func (m member) shown(object map[string]any) []string {
 		return strings.Fields(m.Values)
 	}
 	return current
-}
-
-// field is a member as the form shows it.
-type field struct {
-	member
-	Label, Value string
-	Hint         string // what an empty field means
-	Options      []kit.Choice
-	Others       kit.Untrusted // values that have no tick box
-	Existing     []kit.Choice  // things that script offers as tick boxes for the lines
-	Closed       bool          // nothing else can be entered
-}
-
-// Rows is the height of a list: its lines and an empty one.
-func (f field) Rows() int { return min(strings.Count(f.Value, "\n")+2, 20) }
-
-func newFields(v *kit.View, kind feature.PolicyKind, object map[string]any, existing map[feature.Source][]string) (out []field) {
-	for _, m := range membersOf(kind) {
-		current, options := m.shown(object), strings.Fields(m.Values)
-		f := field{member: m, Label: v.Lang.Text("field." + kind.Name + "." + m.Path), Value: strings.Join(current, "\n")}
-		if key := "hint." + kind.Name + "." + m.Path; v.Lang.Has(key) {
-			f.Hint = v.Lang.Text(key)
-		}
-		f.Options = kit.Choices(options, current...)
-		f.offer(v, existing[m.Offers], current)
-		f.Others = kit.Untrusted(strings.Join(slices.DeleteFunc(current, func(s string) bool { return slices.Contains(options, s) }), ", "))
-		out = append(out, f)
-	}
-
-	return out
-}
-
-// settings are the members of a policy that its form has, in words.
-func settings(v *kit.View, kind feature.PolicyKind, document []byte) (out []kit.Row) {
-	object := parseObject(string(document))
-	for _, m := range membersOf(kind) {
-		value := strings.Join(m.current(object), ", ")
-		if value == "" {
-			continue
-		}
-		if m.Control == feature.Flag {
-			value = v.Lang.Text("yes")
-		}
-		out = append(out, kit.Row{Name: v.Lang.Text("field." + kind.Name + "." + m.Path), Value: kit.Verbatim(value)})
-	}
-
-	return out
 }

@@ -2,6 +2,7 @@ package policies
 
 import (
 	"net/url"
+	"os"
 	"reflect"
 	"strings"
 	"testing"
@@ -24,9 +25,9 @@ func untouched(kind feature.PolicyKind, document string) url.Values {
 	fields := url.Values{}
 	for _, m := range membersOf(kind) {
 		current := m.current(parseObject(document))
-		fields.Set(m.Name(), strings.Join(current, "\r\n"))
+		fields.Set(m.Name, strings.Join(current, "\r\n"))
 		for _, value := range current {
-			fields.Set(m.Name()+"."+value, "true")
+			fields.Set(m.Name+"."+value, "true")
 		}
 	}
 	return fields
@@ -50,16 +51,19 @@ func FuzzUntouchedFormChangesNothing(f *testing.F) {
 // Every field sets a member that the policy's own reader knows, with a value that it accepts.
 func TestFormsMatchTheirPolicies(t *testing.T) {
 	for _, kind := range allKinds {
-		members := membersOf(kind)
-		if len(members) == 0 {
+		if len(kind.Form) == 0 {
 			continue
 		}
 
-		fields := url.Values{}
+		members, fields := membersOf(kind), url.Values{}
+		for _, l := range roleListsOf(kind) {
+			members = append(members, l.members("0")...)
+			fields.Set(l.prefix("0")+"name", "web")
+		}
 		for _, m := range members {
-			fields.Set(m.Name(), strings.Fields(m.Values + " 5")[0])
+			fields.Set(m.Name, strings.Fields(m.Values + " 5")[0])
 			for option := range strings.FieldsSeq(m.Values) {
-				fields.Set(m.Name()+"."+option, "true")
+				fields.Set(m.Name+"."+option, "true")
 			}
 		}
 
@@ -98,5 +102,55 @@ func TestContextIsEditedAsLines(t *testing.T) {
 	}
 	if got := applyForm(kindNamed(kms.PolicyKind), "{}", fields); !reflect.DeepEqual(parseObject(got), parseObject(document)) {
 		t.Errorf("it is read as %s", got)
+	}
+}
+
+func TestRolesAreChangedOneByOne(t *testing.T) {
+	const document = `{"intermediate": {"permit": ["a"]}, "roles": {
+		"api.v2": {"requesters": ["machine:b/*", "machine:a/*"], "ttl": "1h"},
+		"old": {"names": ["x"]}, "web": {"names": ["y"], "ttl": "2h"}}}`
+	fields := url.Values{
+		"f.roles.0.name": {"api.v2"}, "f.roles.0.requesters.picked": {"machine:a/*"}, "f.roles.0.requesters": {"machine:b/*"},
+		"f.roles.1.name": {"old"}, "f.roles.1.names": {"x"}, "f.roles.1.remove": {"true"},
+		"f.roles.2.name": {"shop"}, "f.roles.2.names": {"y"}, "f.roles.2.max_ttl": {"7 days"},
+		"f.roles.3.name": {"new"}, "f.roles.3.names": {"z"},
+	}
+
+	changed := applyForm(kindNamed("mount"), document, fields)
+	expect.Equal(t, "the mount", parseObject(changed), parseObject(`{"intermediate": {"permit": ["a"]},
+		"roles": {"api.v2": {"requesters": ["machine:b/*", "machine:a/*"], "ttl": "1h"},
+			"shop": {"names": ["y"], "ttl": "2h", "max_ttl": "7d"}, "new": {"names": ["z"]}}}`))
+}
+
+func TestANewRoleNeedsANameOfItsOwn(t *testing.T) {
+	mount := kindNamed("mount")
+	for _, name := range []string{"web", ""} {
+		fields := url.Values{"f.roles.0.name": {"web"}, "f.roles.1.name": {name}}
+		for _, place := range []string{"0", "1"} {
+			fields.Set("f.roles."+place+".requesters", "machine:*")
+			fields.Set("f.roles."+place+".names", "dns:a.example")
+		}
+
+		document := applyForm(mount, `{"roles": {"web": {}}}`, fields)
+		expect.Error(t, "a second role named "+name, mount.Read("pki", []byte(document)), "the name must have")
+	}
+}
+
+func TestEachEditorNamesThePageThatDescribesItsFields(t *testing.T) {
+	for _, kind := range allKinds {
+		if kind.Example == "" {
+			continue
+		}
+
+		page, err := os.ReadFile("../../../" + manualPages[kind.Name])
+		if err != nil {
+			t.Errorf("%s has no page of the manual: %v", kind.Name, err)
+			continue
+		}
+
+		first := kind.Form[0].Path
+		if member := first[strings.LastIndex(first, ".")+1:]; !strings.Contains(string(page), member) {
+			t.Errorf("%s does not describe %s of %s", manualPages[kind.Name], member, kind.Name)
+		}
 	}
 }

@@ -25,8 +25,10 @@ type listed struct {
 	policyRow
 	acmepages.Provisioner
 	Validity kit.Untrusted
+	Acts     []kit.ActionLink
 
-	json []byte
+	json     []byte
+	isActive bool
 }
 
 // listOf returns the policies of a kind that are in force or drafted.
@@ -38,7 +40,7 @@ func (pg *Pages) listOf(ctx context.Context, v *kit.View, kind string) (rows []l
 
 	for _, d := range all {
 		if d.Kind == kind {
-			rows = append(rows, listed{policyRow: newPolicyRow(v, d), json: d.JSON})
+			rows = append(rows, listed{policyRow: newPolicyRow(v, d), json: d.JSON, isActive: true})
 		}
 	}
 
@@ -72,10 +74,23 @@ func (pg *Pages) profiles(w http.ResponseWriter, r *kit.Request) error {
 	for i, row := range rows {
 		validity, _ := parseObject(string(row.json))["validity"].(string)
 		rows[i].Validity = kit.Untrusted(validity)
+		rows[i].Acts = actsOnProfile(v, row)
 	}
 
 	v.SetEquivalent("profile list", "/api/v1/policies")
 	return bundle.Show(w, http.StatusOK, "profiles", v.With(rows))
+}
+
+func actsOnProfile(v *kit.View, row listed) []kit.ActionLink {
+	if !v.Session.Principal.MaySome(rbac.WritePolicies) {
+		return nil
+	}
+
+	acts := []kit.ActionLink{{Text: v.Lang.Text("policy.edit"), To: urls.Policies.Edit(row.Kind, row.Name)}}
+	if row.isActive {
+		acts = append(acts, kit.ActionLink{Text: v.Lang.Text("policy.duplicate"), To: urls.Policies.Duplicate(row.Name)})
+	}
+	return acts
 }
 
 // provisioners is GET /console/acme/provisioners.

@@ -54,7 +54,7 @@ type Pages struct {
 
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
-	policyFields := editorFields(pg.Kinds)
+	policyFields, policyLists := editorFields(pg.Kinds)
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
@@ -72,11 +72,11 @@ func (pg *Pages) Table() kit.Table {
 			},
 			{
 				Path: "/console/policies/{kind}/{name}/edit", Permission: rbac.WritePolicies,
-				Get: pg.editPolicyPage, Post: pg.editPolicy, MaxForm: kit.PolicyForm, Fields: policyFields,
+				Get: pg.editPolicyPage, Post: pg.editPolicy, MaxForm: kit.PolicyForm, Fields: policyFields, Lists: policyLists,
 			},
 			{
 				Path: "/console/policies/{kind}/{name}/preview", Permission: rbac.WritePolicies,
-				Post: pg.previewPolicy, MaxForm: kit.PolicyForm, Fields: policyFields,
+				Post: pg.previewPolicy, MaxForm: kit.PolicyForm, Fields: policyFields, Lists: policyLists,
 			},
 		},
 		Menu: []kit.MenuItem{{

@@ -2,6 +2,8 @@ package policies_test
 
 import (
 	"context"
+	"encoding/json/v2"
+	"html"
 	"net/http/httptest"
 	"regexp"
 	"strings"
@@ -11,7 +13,10 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/rbac"
 	"chancery/ca"
+	"chancery/cmd/features"
+	"chancery/ops/requests"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 	"chancery/web/console/serviceaccounts"
 )
 
@@ -159,7 +164,7 @@ func TestNewPolicyOffersWhatExists(t *testing.T) {
 		"f.profile", "mtls", "f.challenges.http-01", "true", "f.challenges.dns-01", "true", "f.challenges.tls-alpn-01", "true"),
 		200, `<span class="new">`)
 	Lacks(t, review, `<span class="gone">`, "dns-01")
-	Has(t, v.Get("/console/policies/sealing/orders/edit"), 200, `data-lines="f.openers"`, `value="machine:builder`)
+	Has(t, v.Get("/console/policies/sealing/orders/edit"), 200, `name="f.openers.picked" value="machine:builder`)
 }
 
 func TestSigningPolicySaysWhomItRefuses(t *testing.T) {
@@ -193,4 +198,93 @@ func TestTheEditorTakesTheLongestPolicy(t *testing.T) {
 	review := v.Post("/console/policies/signing/contracts/edit",
 		"form_token", f.FormTokenOf(v), "view", "text", "document", document, "test", "", "act", "ask", "reason", "more")
 	Has(t, review, 200, `id="ask"`)
+}
+
+// documentOf returns the policy that an editor has.
+func documentOf(t *testing.T, page string) (document map[string]any) {
+	t.Helper()
+	text := regexp.MustCompile(`(?s)<textarea id="document"[^>]*>(.*?)</textarea>`).FindStringSubmatch(page)[1]
+	if err := json.Unmarshal([]byte(html.UnescapeString(text)), &document); err != nil {
+		t.Fatal(err)
+	}
+	return document
+}
+
+func TestAProfileStartsFromAnother(t *testing.T) {
+	ada := Filled(t).As(t, "ada")
+	edited := func(path string) map[string]any { return documentOf(t, Has(t, ada.Get(path), 200)) }
+	expect.Equal(t, "a new profile", edited("/console/policies/profile/week/edit"), edited("/console/policies/profile/tls-server/edit"))
+
+	const duplicate = "/console/policies/new?from=mtls"
+	Has(t, ada.Get("/console/profiles"), 200, duplicate)
+	Has(t, ada.Get("/console/policies/profile/mtls"), 200, duplicate)
+	Has(t, ada.Get(duplicate), 200, `<option value="mtls" selected>`)
+
+	editor := ada.Get(duplicate + "&name=week").Header().Get("Location")
+	expect.Equal(t, "a duplicate", edited(editor), edited("/console/policies/profile/mtls/edit"))
+
+	Has(t, ada.Get(duplicate+"&name=vpn"), 200, `id="name-error"`, "A profile of this name exists")
+	Has(t, ada.Get("/console/policies/profile/week/edit?from=none"), 404)
+}
+
+func TestAProfileShowsThreeFields(t *testing.T) {
+	page := Has(t, Filled(t).As(t, "ada").Get("/console/policies/profile/week/edit"), 200)
+	shown, folded, _ := strings.Cut(page, `id="more"`)
+
+	expect.Equal(t, "the fields that are shown", regexp.MustCompile(`name="f\.[^"]*`).FindAllString(shown, -1),
+		[]string{`name="f.description`, `name="f.validity`, `name="f.names.permit`})
+	expect.Contains(t, "the folded fields", folded, `name="f.keys.RSA-2048" value="true" checked`)
+}
+
+func TestAValidityIsTakenInWords(t *testing.T) {
+	f := Filled(t)
+	ada := f.As(t, "ada")
+	page := Has(t, ada.Post("/console/policies/profile/week/preview", "form_token", f.FormTokenOf(ada), "view", "form", "test", "a.example",
+		"document", "{}", "f.validity", "7 days", "f.keys.P-256", "true", "f.key_usage.digitalSignature", "true"), 200, `id="accepted"`)
+	expect.Equal(t, "the validity", documentOf(t, page)["validity"], any("7d"))
+}
+
+func TestAPickerOffersOnlyWhomItsListCanMatch(t *testing.T) {
+	f := Busy(t)
+	f.Policies.Docs = append(f.Policies.Docs, policy.Document{
+		Kind: "login", Name: "k8s", Version: 1, State: policy.Active, Made: Start,
+		JSON: []byte(`{"method":"kubernetes","issuer":"https://a.example","roles":{"web":{"namespaces":["a"],"service_accounts":["*"]}}}`),
+	})
+	ada := f.As(t, "ada")
+
+	Has(t, ada.Get("/console/policies/profile/week/edit"), 200, `name="f.requesters.picked" value="acme:*">any ACME client`,
+		`name="f.names.entitled.picked" value="officer:bob">bob`)
+
+	signing := Has(t, ada.Get("/console/policies/signing/contracts/edit"), 200, `name="f.approvers.people.picked" value="bob"`)
+	Lacks(t, signing, `value="acme:*"`, `name="f.approvers.people.picked" value="cyd"`)
+
+	Has(t, ada.Get("/console/policies/mount/pki/edit"), 200,
+		`name="f.roles.0.requesters.picked" value="login:k8s/web/*" checked>any pod or job of the role web (login k8s)`)
+	Has(t, ada.Get("/console/policies/login/k8s/edit"), 200, `value="signer,key=release-signing">Signer, key release-signing`)
+	Has(t, ada.Get("/console/policies/login/k8s"), 200, "<dt>Role web: Namespaces of the pods</dt><dd>a</dd>")
+}
+
+func TestEveryKindHasAFormInBothLanguages(t *testing.T) {
+	ada := Filled(t).As(t, "ada")
+	missingText := regexp.MustCompile(`\[(field|add)\.[^\]]*\]`)
+
+	for _, kind := range requests.PolicyKinds(features.All()) {
+		for _, ada.Lang = range []string{"en", "ja"} {
+			if kind.Example == "" {
+				continue
+			}
+			page := Has(t, ada.Get("/console/policies/"+kind.Name+"/server/edit"), 200, `value="form" hidden checked`)
+			expect.Equal(t, "the missing texts of "+kind.Name, missingText.FindString(page), "")
+		}
+	}
+}
+
+func TestOfficersReadTheChangeOfARoleAsAField(t *testing.T) {
+	f := Filled(t)
+	ada := f.As(t, "ada")
+	Has(t, ada.Post("/console/policies/ssh/lab/edit", "form_token", f.FormTokenOf(ada), "view", "form", "document", "{}", "act", "ask",
+		"f.users.roles.0.name", "ops",
+		"f.users.roles.0.requesters.picked", "officer:ada", "f.users.roles.0.requesters.picked", "officer:bob",
+		"f.users.roles.0.principals", "{user}", "f.users.roles.0.ttl", "4 hours"),
+		200, `id="ask"`, "Role ops for users: Lifetime of a certificate", "4h", "officer:bob")
 }

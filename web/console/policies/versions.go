@@ -123,6 +123,7 @@ type policyData struct {
 	More       bool      // it sets members that Settings lacks
 	NewKey     urls.Path // creates an external account key for a provisioner; "": the user may not
 	Edit       urls.Path
+	Duplicate  urls.Path // starts a new profile from this one
 	Versions   []policyRow
 	Shown      policyRow
 	Text       kit.Snippet // JSON
@@ -178,6 +179,10 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	if !isOff {
 		d.Edit = urls.Policies.EditVersion(kind, name, d.Shown.Version)
 		d.Activate = !d.Active
+	}
+
+	if kind == ca.ProfilePolicy && d.Active {
+		d.Duplicate = urls.Policies.Duplicate(name)
 	}
 
 	before, err := pg.activeText(ctx, kind, name)

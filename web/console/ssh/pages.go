@@ -64,7 +64,10 @@ func (pg *Pages) Table() kit.Table {
 			},
 			{Path: "/console/ssh/refusals", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.refusals, EvenIfOff: true},
 			{Path: "/console/ssh/cas", Permission: rbac.ReadCertificates, Get: pg.cas, EvenIfOff: true},
-			{Path: "/console/ssh/setup", Permission: rbac.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
+			{
+				Path: "/console/ssh/setup", Permission: rbac.Propose,
+				Get: setupPage, Post: pg.setup, Fields: setupFields, Lists: []string{pickedUsers},
+			},
 			{
 				Path: "/console/ssh/invite", Permission: rbac.IssueCertificates, StepUp: true,
 				Get: pg.invitePage, Post: pg.invite, Fields: []string{"names", "role", "days"},

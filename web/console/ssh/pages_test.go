@@ -158,7 +158,8 @@ func TestInvitationsAreThoseOfHosts(t *testing.T) {
 func TestSetupDraftsOneRequestInWords(t *testing.T) {
 	f := Filled(t)
 	ada := f.As(t, "ada")
-	w := ada.Post(setup, "form_token", f.FormTokenOf(ada), "name", "lab", "users", "officer:*\r\ngroup:staff", "hosts", "net.example")
+	w := ada.Post(setup, "form_token", f.FormTokenOf(ada), "name", "lab", "users.picked", "officer:*", "users", "group:staff",
+		"hosts", "net.example")
 	Has(t, w, 200, "Set up the SSH CA lab", "{user} to officer:*, group:staff", "dns:**.net.example to invited hosts")
 }
 

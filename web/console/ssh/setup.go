@@ -2,9 +2,12 @@ package ssh
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/feature/connect"
 	"chancery/internal/refusal"
 	"chancery/sshca"
@@ -13,16 +16,41 @@ import (
 
 var setupFields = []string{"name", "users", "domain", "hosts", "algorithm", "reason"}
 
+// pickedUsers is the field of the people who are ticked. The field users has the patterns that are typed.
+const pickedUsers = "users.picked"
+
 // otherAlgorithms are offered besides the default.
 var otherAlgorithms = []string{"P-384", "P-521", "RSA-3072", "RSA-4096", "Ed25519"}
 
 // setupPage is GET /console/ssh/setup.
 func setupPage(w http.ResponseWriter, r *kit.Request) error {
-	return showSetup(w, http.StatusOK, r.View("ssh", "ssh.setup", nil))
+	return showSetup(w, r, http.StatusOK, r.View("ssh", "ssh.setup", nil))
 }
 
-func showSetup(w http.ResponseWriter, status int, v *kit.View) error {
-	return bundle.Show(w, status, "setupssh", v.With(kit.Choices(otherAlgorithms, v.Sent("algorithm"))))
+type setupData struct {
+	Users      kit.Picker
+	Algorithms []kit.Choice
+}
+
+func showSetup(w http.ResponseWriter, r *kit.Request, status int, v *kit.View) error {
+	people := []string{quorum.OfficerRequester("*")}
+	if v.MayOn(rbac.ReadOfficers, rbac.Resource{}) {
+		for _, o := range r.Session.Roster.Officers {
+			people = append(people, quorum.OfficerRequester(o.Name))
+		}
+	}
+
+	users := kit.Picker{
+		Field: pickedUsers, Label: v.Lang.Text("ssh.setup.users"),
+		Typed: &kit.TypedLines{Field: "users", Text: v.Sent("users"), Example: "group:staff"},
+	}
+	for _, person := range people {
+		chosen := slices.Contains(r.Fields[pickedUsers], person)
+		users.Choices = append(users.Choices, kit.Choice{Value: person, Text: v.Requester(person).String(), Chosen: chosen})
+	}
+
+	d := setupData{Users: users, Algorithms: kit.Choices(otherAlgorithms, v.Sent("algorithm"))}
+	return bundle.Show(w, status, "setupssh", v.With(d))
 }
 
 // setup is POST of the same path: it drafts the one request for a CA and its keys.
@@ -31,14 +59,15 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	reject := func(field, message string) error {
 		v := r.View("ssh", "ssh.setup", nil)
 		v.Reject(field, message)
-		return showSetup(w, http.StatusUnprocessableEntity, v)
+		return showSetup(w, r, http.StatusUnprocessableEntity, v)
 	}
 
-	if field("users")+field("hosts") == "" {
+	users := append(slices.Clone(r.Fields[pickedUsers]), field("users"))
+	if strings.Join(users, "")+field("hosts") == "" {
 		return reject("users", r.Lang.Text("ssh.setup.nobody"))
 	}
 
-	document, err := sshca.Outline{Users: []string{field("users")}, Domain: field("domain"), Hosts: []string{field("hosts")}}.Document()
+	document, err := sshca.Outline{Users: users, Domain: field("domain"), Hosts: []string{field("hosts")}}.Document()
 	if err != nil { // the text is not UTF-8
 		return kit.ErrBadForm
 	}

@@ -307,9 +307,9 @@ func (ledgerURLs) findWith(f LedgerFilter, pairs ...string) Path {
 	return join("ledger", "find").With(pairs...)
 }
 
-// Count continues to count the matches of a search below an entry.
-func (ledgerURLs) Count(f LedgerFilter, below, counted uint64) Path {
-	return Ledger.findWith(f, "before", cursor(below), "counted", number(counted))
+// Count continues to count the matches of a search below an entry, for a first page that shows some of them.
+func (ledgerURLs) Count(f LedgerFilter, below, counted, shown uint64) Path {
+	return Ledger.findWith(f, "before", cursor(below), "counted", number(counted), "shown", cursor(shown))
 }
 
 // Export is all that a search finds, as a report.
@@ -343,6 +343,9 @@ func (policiesURLs) Show(kind, name string) Path    { return join("policies", ki
 func (policiesURLs) Request(kind, name string) Path { return join("policies", kind, name, "ask") }
 func (policiesURLs) Edit(kind, name string) Path    { return join("policies", kind, name, "edit") }
 func (policiesURLs) Preview(kind, name string) Path { return join("policies", kind, name, "preview") }
+
+// Duplicate starts a new profile from another.
+func (policiesURLs) Duplicate(profile string) Path { return Policies.New().With("from", profile) }
 
 // Governed is the page of the thing that a policy governs.
 func (policiesURLs) Governed(kind, name string) Path {

@@ -112,7 +112,11 @@ document.addEventListener('keydown', e => {
 });
 
 // A phone has no Ctrl key.
-if (jump && matchMedia('(max-width: 48rem)').matches) jump.placeholder = jump.ariaLabel;
+if (jump) {
+  const phone = matchMedia('(max-width: 48rem)'), withShortcut = jump.placeholder;
+  phone.onchange = () => { jump.placeholder = phone.matches ? jump.ariaLabel : withShortcut; };
+  phone.onchange();
+}
 
 const printButton = document.getElementById('print');
 if (printButton) {
