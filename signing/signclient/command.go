@@ -97,7 +97,8 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 	f.BoolVar(&w.detached, "detached", false, "leave FILE unchanged and write a detached signature")
 	f.BoolVar(&w.replace, "replace", false, "remove the signatures of others")
 	f.BoolVar(&w.inside, "inside", false, "first sign the programs and other files inside ZIP, NuGet and MSIX packages")
-	f.StringVar(&w.out, "out", "", "`FILE` to write, or - for standard output; a folder for many files; the default depends on the format")
+	f.StringVarP(&w.out, "out", "o", "",
+		"`FILE` to write, or - for standard output; a folder for many files; the default depends on the format")
 
 	f.Var(fieldFlag{&w.fields}, "field",
 		"`name=value` option of the format, e.g. reason=Approved; pe:name=value is for one format only; may be given more than once")

@@ -37,6 +37,9 @@ func execute(ctx context.Context, root *cobra.Command, args []string) error {
 	if err := refuseUnknownCommand(root, args); err != nil {
 		return err
 	}
+	if err := refuseSingleDash(root, args); err != nil {
+		return err
+	}
 
 	root.SetArgs(args)
 	ran, err := root.ExecuteContextC(ctx)

@@ -63,6 +63,18 @@ func Duration(flags *pflag.FlagSet, into *time.Duration, name string, usual time
 	flags.Var((*duration)(into), name, usage)
 }
 
+// ValidFor adds the flag that says how long a certificate, credential or invitation lasts.
+func ValidFor(flags *pflag.FlagSet, into *time.Duration, usual time.Duration, usage string) {
+	Duration(flags, into, "valid-for", usual, usage)
+	Alias(flags, "lifetime", "valid-for")
+}
+
+// RequestExpires adds the flag that says how long a request waits for the officers.
+func RequestExpires(flags *pflag.FlagSet, into *time.Duration, usual time.Duration, usage string) {
+	Duration(flags, into, "request-expires", usual, usage)
+	Alias(flags, "lifetime", "request-expires")
+}
+
 type duration time.Duration
 
 func (d *duration) Type() string { return "duration" }

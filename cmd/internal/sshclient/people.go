@@ -36,14 +36,14 @@ func (o *order) flags(c *cobra.Command, connect Connect) {
 	f.StringArrayVarP(&o.principals, "principal", "n", nil, "`NAME` of an account or host; repeat it, or use commas; default: yours")
 	f.StringVar(&o.request.Role, "role", "", "`NAME` of the CA's role; default: the one named default, or the only one that fits")
 	f.StringArrayVar(&o.extensions, "extension", nil, "`NAME` of one of the role's extensions; repeat it, or use commas; default: all")
-	cmdline.Duration(f, &o.lifetime, "lifetime", 0, "how long the certificate is valid; default: the role's ttl")
-	cmdline.Alias(f, "ttl", "lifetime")
+	cmdline.ValidFor(f, &o.lifetime, 0, "how long the certificate is valid; default: the role's ttl")
+	cmdline.Alias(f, "ttl", "valid-for")
 	CAFlag(c, &o.request.CA)
 }
 
 func (o *order) complete(c *cobra.Command) error {
-	if c.Flags().Changed("lifetime") && o.lifetime < time.Second {
-		return exit.Errorf(exit.Usage, "--lifetime must be at least 1s")
+	if c.Flags().Changed("valid-for") && o.lifetime < time.Second {
+		return exit.Errorf(exit.Usage, "--valid-for must be at least 1s")
 	}
 	o.request.Principals = Split(o.principals)
 	o.request.Extensions = Split(o.extensions)

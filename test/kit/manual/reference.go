@@ -138,9 +138,9 @@ var sharedFlags = map[string]string{
 	"officer: `NAME` of the officer who signs; default: that of the context":                   "`--officer`",
 	"officer-key: `FILE` with that officer's CLI key (0600); a development folder has its own": "`--officer`",
 
-	"lifetime: how long the request may wait, at most 168h":    requestFlags,
-	"reason: the reason; the officers read and sign it":        requestFlags,
-	"wait: wait until the request is approved and carried out": requestFlags,
+	"request-expires: how long the request may wait, at most 168h": requestFlags,
+	"reason: the reason; the officers read and sign it":            requestFlags,
+	"wait: wait until the request is approved and carried out":     requestFlags,
 }
 
 // flagsOf returns the rows of the flags that are particular to a command, and the names of the shared ones.

@@ -406,7 +406,7 @@ func eabCreate() *cobra.Command {
 		Long: "The key is shown once, with command lines for certbot and lego. Its accounts inherit the group's permitted names, " +
 			"and names that need\nno challenge (docs/certificates/acme.md). LABEL says whom it is for.",
 		Example: "  chancery acme eab create web-team\n  chancery acme eab create ansible --provisioner internal --group servers " +
-			"--reusable --lifetime 720h",
+			"--reusable --valid-for 720h",
 		RunE: func(c *cobra.Command, args []string) error {
 			label, err := command.OneName(c, args)
 			if err != nil {
@@ -439,7 +439,7 @@ func eabCreate() *cobra.Command {
 	c.Flags().StringVar(&provisioner, "provisioner", "", "provisioner that it is for; default: the one at /acme/directory")
 	c.Flags().StringVar(&group, "group", "", "group of the provisioner that the accounts belong to")
 	c.Flags().BoolVar(&reusable, "reusable", false, "allow any number of accounts instead of one")
-	cmdline.Duration(c.Flags(), &lifetime, "lifetime", lifetime,
+	cmdline.ValidFor(c.Flags(), &lifetime, lifetime,
 		"how long the key can be used to create accounts, at most 8784h; the accounts do not expire")
 	return command.Needs(c, rbac.IssueCertificates)
 }

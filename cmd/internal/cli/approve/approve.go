@@ -277,11 +277,12 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 	r.Flags(c)
 	OfficerFlags(c, &officer, &key)
 	r.Officer, r.OfficerKey = &officer, &key
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 
 	if d == quorum.Approve {
-		c.Flags().StringArrayVar(&files, "file", nil, "with ID: your own copy of a `FILE` that the request would sign, or their folder; "+
-			"without: a request of recover, hsm restore, hsm replace or audit recover, which is signed without a server")
+		c.Flags().StringArrayVarP(&files, "file", "f", nil,
+			"with ID: your own copy of a `FILE` that the request would sign, or their folder; "+
+				"without: a request of recover, hsm restore, hsm replace or audit recover, which is signed without a server")
 		c.Flags().BoolVar(&wait, "wait", false, "wait until the request is approved and carried out; exit code 1 if it fails")
 	} else {
 		c.Flags().StringVar(&reason, "reason", "", "why you reject it, for the requester and the audit log")

@@ -53,7 +53,7 @@ func (g *Request) Flags(c *cobra.Command) {
 // CallerFlags is Flags for a request that only the caller can make, and not another officer.
 func (g *Request) CallerFlags(c *cobra.Command) {
 	g.API.Flags(c)
-	cmdline.Duration(c.Flags(), &g.Lifetime, "lifetime", quorum.DefaultLifetime, "how long the request may wait, at most 168h")
+	cmdline.RequestExpires(c.Flags(), &g.Lifetime, quorum.DefaultLifetime, "how long the request may wait, at most 168h")
 	c.Flags().StringVar(&g.Reason, "reason", "", "the reason; the officers read and sign it")
 	c.Flags().BoolVar(&g.Wait, "wait", false, "wait until the request is approved and carried out")
 	c.Flags().BoolVar(&g.JSON, "json", false, "print the server's response")
@@ -81,7 +81,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 		return exit.With(exit.Usage, err)
 	}
 	if g.Lifetime < time.Second || g.Lifetime > quorum.MaxLifetime {
-		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", g.Lifetime, quorum.MaxLifetime)
+		return exit.Errorf(exit.Usage, "--request-expires %s must be 1s to %s", g.Lifetime, quorum.MaxLifetime)
 	}
 
 	body := map[string]any{"action": action, "parameters": json.RawMessage(canonical)}

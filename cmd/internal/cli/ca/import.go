@@ -350,7 +350,7 @@ func caShadowCommand() *cobra.Command {
 	r.Flags(c)
 	from.flags(c)
 	c.Flags().StringVar(&profileName, "profile", "", "the profile")
-	c.Flags().StringVar(&file, "file", "", "JSON of a profile that is not in force; needs policies.write")
+	c.Flags().StringVarP(&file, "file", "f", "", "JSON of a profile that is not in force; needs policies.write")
 	c.Flags().StringVar(&issuer, "issuer", "", "issuer to use; default: the profile's first issuer, or the default issuer")
 	c.Flags().BoolVar(&asJSON, "json", false, "one JSON object per certificate")
 	c.Flags().BoolVar(&all, "all", false, "also list certificates that would be the same")

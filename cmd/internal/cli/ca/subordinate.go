@@ -17,6 +17,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -110,7 +111,7 @@ func caSignCommand() *cobra.Command {
 		Long: "For the CA of a service mesh, Vault, FreeIPA, AD CS or a firewall. What that CA signs is not in the ledger, so limit it " +
 			"with\n--permit. If NAME exists, it is renewed, with the issuer, path length and name constraints that it has unless you " +
 			"give others.\nAfter approval, chancery ca show NAME --out FILE writes the certificate with its chain.",
-		Example: "  chancery ca sign mesh --csr mesh.csr --issuer root --permit uri:cluster.local --validity 1y\n" +
+		Example: "  chancery ca sign mesh --csr mesh.csr --issuer root --permit uri:cluster.local --valid-for 1y\n" +
 			"  chancery ca show mesh --out mesh.pem",
 	}
 
@@ -120,7 +121,8 @@ func caSignCommand() *cobra.Command {
 	f.StringVar(&s.p.Issuer, "issuer", "", "the CA that signs it")
 	f.StringVar(&s.p.Profile, "profile", ca.SubordinateProfile, "certificate profile")
 	f.IntVar(&s.p.PathLen, "path-len", 0, "levels of CAs allowed below it")
-	f.StringVar(&s.p.Validity, "validity", "", "how long it is valid, e.g. 1y or 90d; default: as long as the profile allows")
+	f.StringVar(&s.p.Validity, "valid-for", "", "how long it is valid, e.g. 1y or 90d; default: as long as the profile allows")
+	cmdline.Alias(f, "validity", "valid-for")
 	f.StringArrayVar(&s.permit, "permit", nil, "the only names that it may certify: dns:DOMAIN, ip:NETWORK, email:HOST, uri:HOST")
 	f.StringArrayVar(&s.deny, "deny", nil, "names that it may not certify, written as for --permit")
 	return command.Needs(c, rbac.ReadCertificates, rbac.ReadApprovals, rbac.Propose)
@@ -178,7 +180,7 @@ func checkRules(flag string, values []string) error {
 
 // checkNotEmpty refuses empty values that would stand for a default.
 func checkNotEmpty(c *cobra.Command) error {
-	for _, name := range []string{"issuer", "profile", "validity"} {
+	for _, name := range []string{"issuer", "profile", "validity", "valid-for"} {
 		if f := c.Flags().Lookup(name); f.Changed && strings.TrimSpace(f.Value.String()) == "" {
 			return exit.Errorf(exit.Usage, "--%s has an empty value; give one, or leave it out", name)
 		}

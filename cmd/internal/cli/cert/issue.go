@@ -69,7 +69,7 @@ func certIssue() *cobra.Command {
 		Example: "  chancery cert issue www.example.internal 10.0.0.5 --out www\n" +
 			"  chancery cert issue jane@example.com --profile smime --subject 'CN=Jane Doe' --out jane --p12-password-file password.txt\n" +
 			"  chancery cert issue upn:jane@corp.example sid:S-1-5-21-1-2-3-1104 --profile smartcard-logon --out jane\n" +
-			"  chancery cert issue contractor.example.internal --lifetime 7d --out contractor\n" +
+			"  chancery cert issue contractor.example.internal --valid-for 7d --out contractor\n" +
 			"  chancery cert issue printer.example.internal 10.0.0.9 --csr printer.csr --out printer",
 	}
 
@@ -84,9 +84,9 @@ func certIssue() *cobra.Command {
 	f.StringVar(&is.keyFile, "key", "", "use this private key (PEM) instead of a new one")
 	f.StringVar(&is.csrFile, "csr", "", "use this certificate request instead of a key; each NAME is added to its names")
 	f.BoolVar(&is.ask.ReplaceNames, "replace-names", false, "with --csr: leave its own names out")
-	cmdline.Duration(f, &is.lifetime, "lifetime", 0, "how long the certificate is valid, from now; default: as long as the profile allows")
+	cmdline.ValidFor(f, &is.lifetime, 0, "how long the certificate is valid, from now; default: as long as the profile allows")
 	f.StringVar(&is.notBefore, "not-before", "", "start, as 2027-01-31 or 2027-01-31T12:00:00Z; in UTC unless it has a zone")
-	f.StringVar(&is.notAfter, "not-after", "", "end, in place of --lifetime; a date means its last second")
+	f.StringVar(&is.notAfter, "not-after", "", "end, in place of --valid-for; a date means its last second")
 
 	command.OutFlag(c, &is.out, "path of the files to write, without extension")
 	f.StringVar(&is.request, "request", "", "collect the certificate of this approved request")
@@ -101,7 +101,7 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 	if err := is.checkFlags(names); err != nil {
 		return exit.With(exit.Usage, err)
 	}
-	if err := is.readValidity(c.Flags().Changed("lifetime")); err != nil {
+	if err := is.readValidity(c.Flags().Changed("valid-for")); err != nil {
 		return exit.With(exit.Usage, err)
 	}
 	if at := slices.IndexFunc(names, spacedWords.MatchString); at >= 0 && is.takesAnyCommonName(c.Context()) {
@@ -224,10 +224,10 @@ func (is *issuance) checkFlags(names []string) error {
 // readValidity puts the flags for the lifetime and the times into the request. The server judges them against the profile.
 func (is *issuance) readValidity(lifetimeGiven bool) (err error) {
 	if lifetimeGiven && is.lifetime < time.Minute {
-		return errors.New("--lifetime must be at least 1m")
+		return errors.New("--valid-for must be at least 1m")
 	}
 	if lifetimeGiven && is.notAfter != "" {
-		return errors.New("give either --lifetime or --not-after")
+		return errors.New("give either --valid-for or --not-after")
 	}
 	is.ask.Lifetime = period.Duration(is.lifetime)
 

@@ -405,7 +405,7 @@ func certRevoke() *cobra.Command {
 	c.Flags().StringSliceVar(&v.except, "except", nil, "with --key-name: a `VERSION` to leave alone, such as release.v3")
 	c.Flags().StringVar(&v.sinceText, "since", "",
 		"with keyCompromise: the `TIME` of the compromise: 2027-01-31 (UTC), 2027-01-31T08:00:00+01:00, or 36h for that long ago")
-	c.Flags().BoolVar(&v.yes, "yes", false, "with --since or --key-name: do not ask at a terminal")
+	c.Flags().BoolVarP(&v.yes, "yes", "y", false, "with --since or --key-name: do not ask at a terminal")
 	c.Flags().BoolVar(&v.asJSON, "json", false, "print the outcome as JSON, with what a compromised key has signed")
 	c.Flags().StringVar(&v.reason, "cause", "unspecified",
 		"unspecified, keyCompromise, affiliationChanged, superseded, cessationOfOperation, "+

@@ -47,7 +47,7 @@ func readAtMost(path string, limit int64) ([]byte, error) {
 
 // OutFlag adds --out to a command that cannot write its result to standard output. It refuses "-".
 func OutFlag(c *cobra.Command, path *string, usage string) {
-	c.Flags().Var(Path(path), "out", usage)
+	c.Flags().VarP(Path(path), "out", "o", usage)
 }
 
 // Path is the value of any flag that names a file to write. It refuses "-".
@@ -55,7 +55,7 @@ func Path(path *string) pflag.Value { return outValue{path: path} }
 
 // OutOrStdoutFlag adds --out to a command that writes to standard output if path is "". That is also what "-" asks for.
 func OutOrStdoutFlag(c *cobra.Command, path *string, usage string) {
-	c.Flags().Var(outValue{path: path, stdout: true}, "out", usage)
+	c.Flags().VarP(outValue{path: path, stdout: true}, "out", "o", usage)
 }
 
 // outValue never takes "-" for the name of a file.

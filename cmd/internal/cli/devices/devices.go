@@ -49,7 +49,7 @@ func inviteCommand() *cobra.Command {
 		Long: "The password is shown once. It is EST's password, with any user name, and SCEP's challenge. A NAME is a host, address,\n" +
 			"mailbox or URI, upn:USER@DOMAIN, sid:SID, or a part of the subject, like 'subject:CN=Jane Doe'.",
 		Example: "  chancery enrol invite printer-7.print.example.internal\n" +
-			"  chancery enrol invite gw.example.internal 10.0.0.1 --provisioner network --lifetime 7d --json",
+			"  chancery enrol invite gw.example.internal 10.0.0.1 --provisioner network --valid-for 7d --json",
 	}
 
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -58,7 +58,7 @@ func inviteCommand() *cobra.Command {
 				command.Program())
 		}
 		if lifetime < time.Second {
-			return exit.Errorf(exit.Usage, "--lifetime must be at least 1s")
+			return exit.Errorf(exit.Usage, "--valid-for must be at least 1s")
 		}
 		if at := slices.IndexFunc(args, isSpacedWords); at >= 0 {
 			return exit.Errorf(exit.Usage, "a name has no spaces; for a common name write %s", plaintext.ShellQuote("subject:CN="+args[at]))
@@ -83,7 +83,7 @@ func inviteCommand() *cobra.Command {
 
 	v.Flags(c)
 	c.Flags().StringVar(&provisioner, "provisioner", "", "`NAME` of the provisioner; default: the one named default, or the only one")
-	cmdline.Duration(c.Flags(), &lifetime, "lifetime", lifetime, "how long the password can be used, at most 90d")
+	cmdline.ValidFor(c.Flags(), &lifetime, lifetime, "how long the password can be used, at most 90d")
 	return command.Needs(c, rbac.IssueCertificates)
 }
 

@@ -77,7 +77,7 @@ func ResealCommand() *cobra.Command {
 	c.Flags().StringVar(&m.fromName, "from", "", "where the ciphertexts are from: aws: or vault:MOUNT/NAME; default here")
 	c.Flags().StringVar(&m.toName, "to", "", "the key to encrypt with")
 	encryptionContextFlag(c, &m.context, "`NAME=VALUE` pairs for ciphertexts that come without one")
-	c.Flags().StringVar(&m.out, "out", stdio, "new `FILE`, written only if every ciphertext succeeds")
+	c.Flags().StringVarP(&m.out, "out", "o", stdio, "new `FILE`, written only if every ciphertext succeeds")
 	c.Flags().BoolVar(&m.dry, "dry-run", false, "check the form of the input, and send nothing")
 	command.CompleteFlag(c, "to", sealingNames)
 	return command.Needs(c, rbac.SealData, rbac.OpenData)

@@ -185,7 +185,7 @@ func SealCommand() *cobra.Command {
 	r.Flags(c)
 	c.Flags().StringVar(&q.Key, "key", "", "the encryption key")
 	encryptionContextFlag(c, &q.Context, "`NAME=VALUE` pairs that are recorded with each use, and readable in the encrypted file")
-	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE"+sealedEnding)
+	c.Flags().StringVarP(&out, "out", "o", "", "new file, or - for standard output; default FILE"+sealedEnding)
 	command.CompleteFlag(c, "key", sealingNames)
 	return command.Needs(c, rbac.SealData)
 }
@@ -225,6 +225,6 @@ func OpenCommand() *cobra.Command {
 
 	r.Flags(c)
 	encryptionContextFlag(c, &expected, "`NAME=VALUE` pairs that the file's context must have; exit code 7 if it lacks one")
-	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE without "+sealedEnding)
+	c.Flags().StringVarP(&out, "out", "o", "", "new file, or - for standard output; default FILE without "+sealedEnding)
 	return command.Needs(c, rbac.OpenData)
 }

@@ -138,7 +138,7 @@ func commandAgain(c *cobra.Command, args []string) string {
 	}
 
 	c.Flags().Visit(func(f *pflag.Flag) {
-		if slices.Contains([]string{"request", "reason", "lifetime"}, f.Name) {
+		if slices.Contains([]string{"request", "reason", "request-expires", "lifetime"}, f.Name) {
 			return
 		}
 		values := []string{f.Value.String()}

@@ -39,7 +39,7 @@ type requestFiles struct {
 
 func (r *requestFiles) flags(c *cobra.Command) {
 	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
-	cmdline.Duration(c.Flags(), &r.lifetime, "lifetime", quorum.DefaultLifetime,
+	cmdline.RequestExpires(c.Flags(), &r.lifetime, quorum.DefaultLifetime,
 		"how long the request may be signed and used, at most 168h")
 	c.Flags().StringVar(&r.warrant, "warrant", "", "`FILE` of --request, after the officers have signed it")
 	c.Flags().StringVar(&r.level, "log", "warn", "log level for standard error: debug, info, warn, error")
@@ -58,7 +58,7 @@ func (r *requestFiles) begin(c *cobra.Command) (err error) {
 		return err
 	}
 	if r.lifetime < time.Second || r.lifetime > quorum.MaxLifetime {
-		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", r.lifetime, quorum.MaxLifetime)
+		return exit.Errorf(exit.Usage, "--request-expires %s must be 1s to %s", r.lifetime, quorum.MaxLifetime)
 	}
 
 	return makeRoom(r.request, c.ErrOrStderr())

@@ -156,7 +156,7 @@ func officerInvite() *cobra.Command {
 
 	r.Flags(c)
 	RoleFlags(c, &roles)
-	cmdline.Duration(c.Flags(), &lifetime, "lifetime", admin.DefaultEnrolment, "how long the link works, at most 168h")
+	cmdline.ValidFor(c.Flags(), &lifetime, admin.DefaultEnrolment, "how long the link works, at most 168h")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	return command.Needs(c, rbac.ManageOfficers)
 }
@@ -469,7 +469,7 @@ func officerChange() *cobra.Command {
 	}
 
 	g.Flags(c)
-	c.Flags().StringVar(&file, "file", "", "JSON `FILE` of the roster")
+	c.Flags().StringVarP(&file, "file", "f", "", "JSON `FILE` of the roster")
 	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 

@@ -196,7 +196,7 @@ func profileDraftCommand() *cobra.Command {
 	}
 
 	r.Flags(c)
-	c.Flags().StringVar(&file, "file", "", "`FILE` with the profile, JSON")
+	c.Flags().StringVarP(&file, "file", "f", "", "`FILE` with the profile, JSON")
 	command.CompleteArg(c, client.ProfileNames)
 	return command.Needs(c, rbac.WritePolicies)
 }
@@ -250,7 +250,7 @@ func profilePreviewCommand() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().StringVar(&csrFile, "csr", "", "`FILE` with the CSR, PEM")
-	c.Flags().StringVar(&file, "file", "", "`FILE` with a profile that is not in force, JSON")
+	c.Flags().StringVarP(&file, "file", "f", "", "`FILE` with a profile that is not in force, JSON")
 	c.Flags().StringVar(&issuer, "issuer", "", "issuer to use; default: the profile's")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	command.CompleteArg(c, client.ProfileNames)
@@ -344,7 +344,7 @@ func profileActivateCommand() *cobra.Command {
 	}
 
 	g.Flags(c)
-	c.Flags().StringVar(&file, "file", "", "`FILE` with the profile, JSON")
+	c.Flags().StringVarP(&file, "file", "f", "", "`FILE` with the profile, JSON")
 	c.Flags().Uint64Var(&version, "version", 0, "activate this draft or older version, instead of --file")
 	command.CompleteArg(c, client.ProfileNames)
 	return command.Needs(c, rbac.ReadPolicies, rbac.ReadApprovals, rbac.Propose)

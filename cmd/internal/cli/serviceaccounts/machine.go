@@ -51,7 +51,7 @@ type machineMaker struct {
 func (m *machineMaker) flags(c *cobra.Command) {
 	m.r.Flags(c)
 	officer.RoleFlags(c, &m.roles)
-	cmdline.Duration(c.Flags(), &m.lifetime, "lifetime", 90*24*time.Hour, "how long it is valid, at most 8784h")
+	cmdline.ValidFor(c.Flags(), &m.lifetime, 90*24*time.Hour, "how long it is valid, at most 8784h")
 	c.Flags().BoolVar(&m.json, "json", false, "print the server's response")
 }
 

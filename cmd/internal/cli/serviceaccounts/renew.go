@@ -21,7 +21,7 @@ func machineRenew() *cobra.Command {
 	var life time.Duration
 	c := &cobra.Command{
 		Use: "renew NAME|ID...", Short: "Ask the officers to extend the access of service accounts",
-		Example: "  chancery service-account renew ci shop --for 8760h",
+		Example: "  chancery service-account renew ci shop --valid-for 8760h",
 		Long: "The programs keep their credentials and roles, also if these have expired. The server asks for this automatically\n" +
 			"in the last 30 days of a service account that is in use.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -49,7 +49,8 @@ func machineRenew() *cobra.Command {
 	}
 
 	g.Flags(c)
-	cmdline.Duration(c.Flags(), &life, "for", 365*24*time.Hour, "how long the access lasts from now, at most 8784h")
+	cmdline.Duration(c.Flags(), &life, "valid-for", 365*24*time.Hour, "how long the access lasts from now, at most 8784h")
+	cmdline.Alias(c.Flags(), "for", "valid-for")
 	return command.Needs(c, rbac.ReadMachines, rbac.Propose, rbac.ReadApprovals)
 }
 

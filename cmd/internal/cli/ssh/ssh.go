@@ -92,7 +92,7 @@ func inviteCommand() *cobra.Command {
 			return exit.Errorf(exit.Usage, "give the names of the host, like: %s ssh invite web1.example.internal", command.Program())
 		}
 		if lifetime < time.Second {
-			return exit.Errorf(exit.Usage, "--lifetime must be at least 1s")
+			return exit.Errorf(exit.Usage, "--valid-for must be at least 1s")
 		}
 
 		body.Names = sshclient.Split(args)
@@ -116,7 +116,7 @@ func inviteCommand() *cobra.Command {
 	v.Flags(c)
 	sshclient.CAFlag(c, &body.CA)
 	c.Flags().StringVar(&body.Role, "role", "", "`NAME` of the CA's role; default: the one named default, or the only one that fits")
-	cmdline.Duration(c.Flags(), &lifetime, "lifetime", devices.DefaultLifetime, "how long the password can be used, at most 90d")
+	cmdline.ValidFor(c.Flags(), &lifetime, devices.DefaultLifetime, "how long the password can be used, at most 90d")
 	return command.Needs(c, rbac.IssueCertificates)
 }
 

@@ -52,7 +52,7 @@ func Command() *cobra.Command {
 		"only what the credential has obtained since this `TIME`: 2027-01-31 (UTC), 2027-01-31T08:00:00+01:00, or 36h for that long ago")
 	c.Flags().BoolVar(&t.revoke, "revoke", false, "revoke all that is listed")
 	c.Flags().StringVar(&t.reason, "reason", "", "with --revoke: why, for the audit log")
-	c.Flags().BoolVar(&t.yes, "yes", false, "with --revoke: do not ask")
+	c.Flags().BoolVarP(&t.yes, "yes", "y", false, "with --revoke: do not ask")
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
