@@ -48,8 +48,15 @@ func (t *Table) Flush() error {
 // IsTerminal reports whether a person reads what is written to w. Anything else gets the released rows and words.
 func IsTerminal(w io.Writer) bool { return terminalWidth(w) > 0 }
 
+// TerminalWidth lets those who write to the table learn where it goes.
+func (t *Table) TerminalWidth() int { return terminalWidth(t.out) }
+
 // terminalWidth returns the number of columns, or 0 if w is not a terminal.
 func terminalWidth(w io.Writer) int {
+	if leadsTo, ok := w.(interface{ TerminalWidth() int }); ok {
+		return leadsTo.TerminalWidth()
+	}
+
 	f, ok := w.(*os.File)
 	if !ok {
 		return 0

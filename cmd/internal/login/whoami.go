@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/connection"
 	"chancery/internal/plaintext"
 )
@@ -82,7 +83,7 @@ func Whoami(get Getter) *cobra.Command {
 			}
 
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s\nroles        %s\npermissions  %s\nserver       %s (%s)%s\n",
-				plaintext.Visible(who.Requester), plaintext.Visible(plaintext.Roles(who.Roles)),
+				cmdline.RequesterWithNotation(c.OutOrStdout(), who.Requester), plaintext.Visible(plaintext.Roles(who.Roles)),
 				plaintext.Visible(strings.Join(who.Permissions, " ")), to.Server, to.Source, until(who.Expires))
 			return err
 		},

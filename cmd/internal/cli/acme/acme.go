@@ -23,6 +23,12 @@ import (
 	"chancery/internal/plaintext"
 )
 
+const (
+	ordersPath   = "/api/v1/acme/orders"
+	accountsPath = "/api/v1/acme/accounts"
+	bindingsPath = "/api/v1/acme/eab"
+)
+
 // Command returns chancery acme.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "acme", Short: "Manage ACME orders, accounts, external account keys and early renewal"}
@@ -35,6 +41,8 @@ func Command() *cobra.Command {
 	c.AddCommand(order, account, eab, renewEarly())
 	return c
 }
+
+var states = cmdline.States{string(acme.Invalid): "failed", "orphaned": "creator has no access"}
 
 func problemText(p *acme.Problem) string {
 	if p == nil {
@@ -59,8 +67,9 @@ func orderList() *cobra.Command {
 	ask := map[string]*string{"status": new(string), "account": new(string), "name": new(string)}
 	c := &cobra.Command{
 		Use: "list", Short: "Find orders, newest first", Args: command.NoArgs,
-		Example: "  chancery acme order list --state invalid\n  chancery acme order list --name www.lab.example",
+		Example: "  chancery acme order list --state failed\n  chancery acme order list --name www.lab.example",
 		RunE: func(c *cobra.Command, _ []string) error {
+			*ask["status"] = states.Released(*ask["status"])
 			q := url.Values{}
 			for name, value := range ask {
 				if *value != "" {
@@ -69,27 +78,26 @@ func orderList() *cobra.Command {
 			}
 
 			var list api.ACMEOrderList
-			return v.List(c, "/api/v1/acme/orders", q, "orders", limit, &list, func(w io.Writer) {
-				fmt.Fprintln(w, "NAMES\tSTATE\tCREATED\tORDER\tPROBLEM")
-				for _, o := range list.Orders {
-					problem := ""
-					if o.Problem != nil {
-						problem = problemText(o.Problem)
-					}
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(client.JoinNames(o.Names)), o.Status,
-						o.Created.UTC().Format(time.RFC3339), plaintext.Visible(o.ID), plaintext.Visible(problem))
-				}
-			})
+			return v.List(c, ordersPath, q, "orders", limit, &list, func(w io.Writer) { printOrders(w, list.Orders) })
 		},
 	}
 
 	v.Flags(c)
-	c.Flags().StringVar(ask["status"], "state", "", "pending, ready, processing, valid, or invalid (failed or expired)")
+	c.Flags().StringVar(ask["status"], "state", "", "pending, ready, processing, valid, or failed, which includes expired orders")
 	cmdline.Alias(c.Flags(), "status", "state")
+	command.CompleteFlag(c, "state", command.FixedWords("pending", "ready", "processing", "valid", "failed"))
 	c.Flags().StringVar(ask["account"], "account", "", "only orders of the account with this `ID`")
 	c.Flags().StringVar(ask["name"], "name", "", "only orders for exactly this `NAME`")
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
 	return command.Needs(c, rbac.ReadCertificates)
+}
+
+func printOrders(w io.Writer, orders []api.ACMEOrder) {
+	fmt.Fprintln(w, "NAMES\tSTATE\tCREATED\tORDER\tPROBLEM")
+	for _, o := range orders {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(client.JoinNames(o.Names)), states.Shown(w, string(o.Status)),
+			o.Created.UTC().Format(time.RFC3339), plaintext.Visible(o.ID), plaintext.Visible(problemText(o.Problem)))
+	}
 }
 
 func orderShow() *cobra.Command {
@@ -150,7 +158,7 @@ func printIncident(w io.Writer, r *api.ACMEIncident) {
 
 func printTimeline(w io.Writer, t *api.ACMETimeline) {
 	lines := [][2]string{
-		{"order", t.Order.ID}, {"status", string(t.Order.Status)}, {"names", client.JoinNames(t.Order.Names)},
+		{"order", t.Order.ID}, {"status", states.Shown(w, string(t.Order.Status))}, {"names", client.JoinNames(t.Order.Names)},
 		{"made", t.Order.Created.UTC().Format(time.RFC3339)}, {"expires", t.Order.Expires.UTC().Format(time.RFC3339)},
 		{"certificate", t.Order.Serial}, {"account", strings.TrimSpace(t.Account.ID + " " + strings.Join(t.Account.Contact, " "))},
 		{"provisioner", t.Order.Provisioner}, {"group", t.Account.Group},
@@ -171,10 +179,10 @@ func printTimeline(w io.Writer, t *api.ACMETimeline) {
 		if a.Approved {
 			how = ", pre-approved"
 		}
-		fmt.Fprintf(w, "\n%s\t%s%s\n", plaintext.Visible(a.Name.Value), a.Status, how)
+		fmt.Fprintf(w, "\n%s\t%s%s\n", plaintext.Visible(a.Name.Value), states.Shown(w, string(a.Status)), how)
 
 		for _, ch := range a.Challenges {
-			fmt.Fprintf(w, "  %s\t%s  (%s)\n", plaintext.Visible(ch.Type), ch.Status, plaintext.Visible(ch.ID))
+			fmt.Fprintf(w, "  %s\t%s  (%s)\n", plaintext.Visible(ch.Type), states.Shown(w, string(ch.Status)), plaintext.Visible(ch.ID))
 			if ch.Problem != nil {
 				fmt.Fprintf(w, "\t%s\n", plaintext.Visible(problemText(ch.Problem)))
 			}
@@ -297,20 +305,22 @@ func accountList() *cobra.Command {
 		Use: "list", Short: "List accounts, newest first", Args: command.NoArgs, Example: "  chancery acme account list --limit 500",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var list api.ACMEAccountList
-			return v.List(c, "/api/v1/acme/accounts", url.Values{}, "accounts", limit, &list, func(w io.Writer) {
-				fmt.Fprintln(w, "CONTACT\tSTATE\tCREATED\tPROVISIONER\tGROUP\tACCOUNT")
-				for _, a := range list.Accounts {
-					contact := cmp.Or(strings.ReplaceAll(strings.Join(a.Contact, ", "), "mailto:", ""), "-")
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(contact), a.Status, a.Created.UTC().Format(time.RFC3339),
-						plaintext.Visible(a.Provisioner), plaintext.Visible(a.Group), plaintext.Visible(a.ID))
-				}
-			})
+			return v.List(c, accountsPath, url.Values{}, "accounts", limit, &list, func(w io.Writer) { printAccounts(w, list.Accounts) })
 		},
 	}
 
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
 	return command.Needs(c, rbac.ReadCertificates)
+}
+
+func printAccounts(w io.Writer, accounts []api.ACMEAccount) {
+	fmt.Fprintln(w, "CONTACT\tSTATE\tCREATED\tPROVISIONER\tGROUP\tACCOUNT")
+	for _, a := range accounts {
+		contact := cmp.Or(strings.ReplaceAll(strings.Join(a.Contact, ", "), "mailto:", ""), "-")
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(contact), a.Status, a.Created.UTC().Format(time.RFC3339),
+			plaintext.Visible(a.Provisioner), plaintext.Visible(a.Group), plaintext.Visible(a.ID))
+	}
 }
 
 func accountShow() *cobra.Command {
@@ -451,20 +461,22 @@ func eabList() *cobra.Command {
 		Use: "list", Short: "List external account keys, newest first", Args: command.NoArgs, Example: "  chancery acme eab list",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var list api.BindingList
-			return v.List(c, "/api/v1/acme/eab", url.Values{}, "bindings", limit, &list, func(w io.Writer) {
-				fmt.Fprintln(w, "LABEL\tSTATE\tEXPIRES\tPROVISIONER\tGROUP\tACCOUNTS\tKID")
-				for _, b := range list.Bindings {
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n",
-						plaintext.Visible(b.Label), bindingState(&b), b.Expires.UTC().Format(time.RFC3339),
-						plaintext.Visible(b.Provisioner), plaintext.Visible(b.Group), b.Accounts, plaintext.Visible(b.KID))
-				}
-			})
+			return v.List(c, bindingsPath, url.Values{}, "bindings", limit, &list, func(w io.Writer) { printBindings(w, list.Bindings) })
 		},
 	}
 
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
 	return command.Needs(c, rbac.ReadCertificates)
+}
+
+func printBindings(w io.Writer, bindings []api.Binding) {
+	fmt.Fprintln(w, "LABEL\tSTATE\tEXPIRES\tPROVISIONER\tGROUP\tACCOUNTS\tKID")
+	for _, b := range bindings {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n",
+			plaintext.Visible(b.Label), states.Shown(w, bindingState(&b)), b.Expires.UTC().Format(time.RFC3339),
+			plaintext.Visible(b.Provisioner), plaintext.Visible(b.Group), b.Accounts, plaintext.Visible(b.KID))
+	}
 }
 
 func eabRevoke() *cobra.Command {
@@ -483,9 +495,9 @@ func renewEarly() *cobra.Command {
 		Use: "renew-early [SERIAL…]", Short: "Ask ACME clients to renew early",
 		Long: "Clients that support RFC 9773 (ARI) poll for their renewal window every few hours, and renew at a random moment between " +
 			"--after and\n--within from now. For a mass revocation, tell them first, and revoke when they have renewed: " +
-			"chancery cert list state:good.\nCertificates that are issued later are not affected. The command is safe to repeat.",
+			"chancery cert list state:valid.\nCertificates that are issued later are not affected. The command is safe to repeat.",
 		Example: "  chancery acme renew-early --issuer issuing --within 48h --why https://status.example/2026-12\n" +
-			"  chancery acme renew-early --search 'profile:tls-server state:good'\n" +
+			"  chancery acme renew-early --search 'profile:tls-server state:valid'\n" +
 			"  chancery acme renew-early 4f2a9c07d1e35b68 --within 1h",
 		RunE: func(c *cobra.Command, args []string) error {
 			given := 0

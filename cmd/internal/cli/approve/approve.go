@@ -69,6 +69,7 @@ func approveList() *cobra.Command {
 		Use: "list", Short: "List requests awaiting approval", Args: command.NoArgs,
 		Example: "  chancery approve list\n  chancery approve list --state all --json",
 		RunE: func(c *cobra.Command, _ []string) error {
+			state = strings.ToLower(state)
 			path := "/api/v1/approvals"
 			if state != "all" {
 				path += "?state=" + url.QueryEscape(state)
@@ -94,7 +95,7 @@ func approveList() *cobra.Command {
 				listed := Proposal{Approval: a, inForce: &list.Terms.Roster}
 				fmt.Fprintf(w, "%s\t%s\t%d of %d\t%s\t%s\t%s\n",
 					plaintext.Visible(listed.title(c.OutOrStdout())), plaintext.Visible(string(a.State)), approvalCount(a.Votes), a.Quorum,
-					a.Expires.UTC().Format(time.RFC3339), plaintext.Visible(plaintext.Requester(a.Requester)), plaintext.Visible(a.ID))
+					a.Expires.UTC().Format(time.RFC3339), cmdline.Requester(w, a.Requester), plaintext.Visible(a.ID))
 			}
 
 			if err := w.Flush(); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/admin/requesters"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cmdline"
 	"chancery/feature/request"
@@ -46,7 +47,7 @@ func (a *Proposal) printBrief(w io.Writer) {
 	if slices.Contains(signedInFiles, a.Action) { // it has no requester
 		fmt.Fprintf(w, "%s.\n", plaintext.Visible(phrase.Capitalized(brief.Wish.String())))
 	} else {
-		fmt.Fprintln(w, plaintext.Visible(brief.Sentence(plaintext.Requester(a.Requester)).String()))
+		fmt.Fprintln(w, plaintext.Visible(brief.Sentence(requesters.InWords(a.Requester).String()).String()))
 	}
 
 	if a.State == admin.Pending {

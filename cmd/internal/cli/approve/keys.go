@@ -13,6 +13,7 @@ import (
 	"chancery/api"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
 	"chancery/ops/keys"
 )
@@ -40,7 +41,7 @@ func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string
 	}
 	for _, u := range impact.Users[:min(len(impact.Users), shownUsers)] {
 		fmt.Fprintf(w, "warning    %s used it in the last 30 days (uses: %d), last at %s\n",
-			plaintext.Visible(u.Requester), u.Count, u.Last.Format(time.RFC3339))
+			cmdline.RequesterOrNotation(w, u.Requester), u.Count, u.Last.Format(time.RFC3339))
 	}
 
 	if more := len(impact.Users) - shownUsers; more > 0 {

@@ -17,6 +17,7 @@ import (
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
@@ -85,7 +86,8 @@ func RefusalsCommand(group, short string, needs rbac.Permission) *cobra.Command 
 		return v.Show(c, path, &list, func(w io.Writer) {
 			client.Row(w, "TIME", "ID", "PATH", "REQUESTER", "ANSWER")
 			for _, r := range list.Refusals {
-				client.Row(w, r.At.Format(time.RFC3339), r.ID, r.Path, cmp.Or(r.Requester, r.Address), r.Told)
+				who := cmp.Or(cmdline.RequesterOrNotation(w, r.Requester), r.Address)
+				client.Row(w, r.At.Format(time.RFC3339), r.ID, r.Path, who, r.Told)
 			}
 		})
 	}
@@ -115,7 +117,7 @@ func showRefusal(c *cobra.Command, v *client.View, path, id string) error {
 	return v.Print(c, raw, &r, func(w io.Writer) {
 		client.Row(w, "time", r.At.Format(time.RFC3339))
 		client.Row(w, "path", r.Path)
-		client.Row(w, "requester", r.Requester)
+		client.Row(w, "requester", cmdline.RequesterWithNotation(w, r.Requester))
 		client.Row(w, "address", r.Address)
 		client.Row(w, "answer", r.Told)
 		if r.Cause != "" {

@@ -28,6 +28,7 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
@@ -270,6 +271,8 @@ func namesOf(i *api.Issuer) (subject, signedBy string) {
 	return subject, i.Parent
 }
 
+var states = cmdline.States{"good": "valid"}
+
 func issuerState(i *api.Issuer) string {
 	switch {
 	case i.Revoked:
@@ -304,8 +307,8 @@ func caListCommand() *cobra.Command {
 				fmt.Fprintln(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT")
 				for _, i := range h.Issuers {
 					subject, signedBy := namesOf(&i)
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(i.Name), plaintext.Visible(signedBy), issuerState(&i),
-						cmp.Or(i.ChainEnds, i.NotAfter).Format(time.RFC3339), plaintext.Visible(subject))
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(i.Name), plaintext.Visible(signedBy),
+						states.Shown(w, issuerState(&i)), cmp.Or(i.ChainEnds, i.NotAfter).Format(time.RFC3339), plaintext.Visible(subject))
 					for _, s := range i.Subordinates {
 						if !s.Renewed || time.Now().Before(s.NotAfter) {
 							fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(s.Name), plaintext.Visible(i.Name),
@@ -407,7 +410,8 @@ func printIssuer(w io.Writer, i *api.Issuer) {
 	}
 
 	for _, line := range [][2]string{
-		{"name", i.Name}, {"state", issuerState(i)}, {"signed by", signedBy}, {"subject", subject}, {"serial", i.Serial},
+		{"name", i.Name}, {"state", states.Shown(w, issuerState(i))},
+		{"signed by", signedBy}, {"subject", subject}, {"serial", i.Serial},
 		{"SHA-256", i.SHA256}, {"key", i.Key}, {"valid until", i.NotAfter.Format(time.RFC3339)}, {"chain ends", chainEnds},
 		{"only names", strings.Join(permit, ", ")}, {"no names", strings.Join(deny, ", ")}, {"OCSP key", i.OCSPKey},
 	} {

@@ -22,6 +22,7 @@ import (
 	"chancery/ca/certsearch"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
@@ -40,8 +41,10 @@ func Command() *cobra.Command {
 
 // searchHelp explains what can be searched for.
 const searchHelp = "Words match parts of names; all must match. cn: san: serial: issuer: state: expires: acct: profile: key: owner: " +
-	"search other fields; a\nleading minus means \"not\" (write -- before it). States: good, revoked, held, expired, expiring, " +
+	"search other fields; a\nleading minus means \"not\" (write -- before it). States: valid, revoked, held, expired, expiring, " +
 	"overdue (should have\nbeen renewed and has not), lapsed (expired without a successor)."
+
+var states = cmdline.States{"good": "valid", "good, renewed": "valid, renewed", "revoked: certificateHold": "on hold"}
 
 func certificateState(c *api.CertificateDetail) string {
 	switch {
@@ -74,14 +77,8 @@ func certListCommand() *cobra.Command {
 			}
 
 			var list api.CertificatePage
-			if err := v.Print(c, raw, &list, func(w io.Writer) {
-				fmt.Fprintln(w, "NAMES\tSTATE\tEXPIRES\tPROFILE\tSERIAL")
-				for _, f := range list.Certificates {
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
-						plaintext.Visible(client.Whose(f)), plaintext.Visible(certificateState(&api.CertificateDetail{Summary: f})),
-						f.NotAfter.UTC().Format(time.RFC3339), plaintext.Visible(f.Profile), plaintext.Visible(f.Serial))
-				}
-			}); err != nil || !more || v.JSON {
+			err = v.Print(c, raw, &list, func(w io.Writer) { printList(w, list.Certificates) })
+			if err != nil || !more || v.JSON {
 				return err
 			}
 
@@ -97,6 +94,15 @@ func certListCommand() *cobra.Command {
 	command.CompleteFlag(c, "sort", command.FixedWords(orders...))
 	command.CompleteArg(c, searchWords)
 	return command.Needs(c, rbac.ReadCertificates)
+}
+
+func printList(w io.Writer, certificates []api.Summary) {
+	fmt.Fprintln(w, "NAMES\tSTATE\tEXPIRES\tPROFILE\tSERIAL")
+	for _, f := range certificates {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
+			plaintext.Visible(client.Whose(f)), states.Shown(w, certificateState(&api.CertificateDetail{Summary: f})),
+			f.NotAfter.UTC().Format(time.RFC3339), plaintext.Visible(f.Profile), plaintext.Visible(f.Serial))
+	}
 }
 
 // newest is the order of the API.
@@ -166,10 +172,10 @@ func certShowCommand() *cobra.Command {
 				}
 
 				for _, line := range [][2]string{
-					{"serial", f.Serial}, {"state", certificateState(&f)}, {"compromised", compromised},
+					{"serial", f.Serial}, {"state", states.Shown(w, certificateState(&f))}, {"compromised", compromised},
 					{"subject", subjectIn(f.Certificate)},
 					{"names", client.Whose(f.Summary)}, {"issuer", f.Issuer}, {"profile", f.Profile},
-					{"requester", plaintext.Requester(f.Requester)},
+					{"requester", cmdline.Requester(w, f.Requester)},
 					{"valid from", from}, {"valid until", f.NotAfter.UTC().Format(time.RFC3339)}, {"renews", *cmp.Or(f.Renews, none)},
 					{"renewed by", *cmp.Or(f.RenewedBy, none)},
 					{"ledger", ledger},
@@ -214,7 +220,7 @@ func certExportCommand() *cobra.Command {
 		Use:   "export [SEARCH…] --format csv|jsonl | export SERIAL --format pem|der|p7c",
 		Short: "Export search results as a list, or one certificate as a file",
 		Long:  searchHelp + "\n\nThe file appears only once it is complete. pem and p7c (PKCS#7) include the chain, without the root.",
-		Example: "  chancery cert export state:good --out certificates.csv\n  chancery cert export --format jsonl | jq -r .serial\n" +
+		Example: "  chancery cert export state:valid --out certificates.csv\n  chancery cert export --format jsonl | jq -r .serial\n" +
 			"  chancery cert export 4f2a9c07d1e35b68 --format p7c --out chain.p7c",
 		RunE: func(c *cobra.Command, args []string) error {
 			var path string

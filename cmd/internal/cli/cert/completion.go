@@ -1,6 +1,7 @@
 package cert
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -14,7 +15,7 @@ import (
 // searchWords returns what a search for certificates can begin with.
 func searchWords(context.Context, *cobra.Command) (out []string) {
 	for _, s := range certsearch.States {
-		out = append(out, "state:"+string(s))
+		out = append(out, "state:"+cmp.Or(states[string(s)], string(s)))
 	}
 	for _, k := range certsearch.Keys {
 		if k != certsearch.ByState {

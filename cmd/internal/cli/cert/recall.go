@@ -306,7 +306,8 @@ func printUses(w io.Writer, uses []api.KeyUse) {
 
 	row("TIME", "ENTRY", "FOR", "FILE", "SHA-256")
 	for _, one := range uses {
-		row(one.At.UTC().Format(time.RFC3339), strconv.FormatUint(one.Entry, 10), one.Requester, one.File, one.SHA256)
+		row(one.At.UTC().Format(time.RFC3339), strconv.FormatUint(one.Entry, 10),
+			cmdline.RequesterOrNotation(table, one.Requester), one.File, one.SHA256)
 	}
 	table.Flush()
 }
@@ -315,7 +316,7 @@ func printSigned(w io.Writer, s *api.KeySigned, when string) {
 	fmt.Fprintf(w, "Signatures%s: %d\n", when, s.Total)
 	table := cmdline.NewTable(w)
 	for _, r := range s.Requesters[:min(len(s.Requesters), listedAsText)] {
-		client.Row(table, "  "+strconv.Itoa(r.Signatures), "for "+r.Requester)
+		client.Row(table, "  "+strconv.Itoa(r.Signatures), "for "+cmdline.RequesterOrNotation(w, r.Requester))
 	}
 	table.Flush()
 

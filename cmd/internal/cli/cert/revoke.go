@@ -457,7 +457,9 @@ func certRelease() *cobra.Command {
 				if err := r.Post(c.Context(), "/api/v1/certificates/"+url.PathEscape(which)+"/release", struct{}{}, &one); err != nil {
 					return fmt.Errorf("%s: %w", plaintext.Visible(text), err)
 				}
-				if _, err := fmt.Fprintf(c.OutOrStdout(), "%s is good again\n", plaintext.Visible(one.Serial)); err != nil {
+
+				out := c.OutOrStdout()
+				if _, err := fmt.Fprintf(out, "%s is %s again\n", plaintext.Visible(one.Serial), states.Shown(out, "good")); err != nil {
 					return err
 				}
 			}

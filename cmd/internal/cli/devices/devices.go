@@ -102,17 +102,23 @@ func invitationsCommand() *cobra.Command {
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var list api.InvitationList
 		return v.List(c, invitationsPath, url.Values{}, "invitations", limit, &list, func(w io.Writer) {
-			client.Row(w, "NAMES", "STATE", "EXPIRES", "PROVISIONER", "INVITED BY", "ID", "CERTIFICATE")
-			for _, i := range list.Invitations {
-				client.Row(w, strings.Join(i.Names, ", "), i.State, i.Expires.UTC().Format(time.RFC3339), i.Provisioner,
-					plaintext.Requester(i.Inviter), i.ID, i.Serial)
-			}
+			printInvitations(w, list.Invitations)
 		})
 	}
 
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
 	return command.Needs(c, rbac.ReadCertificates)
+}
+
+var states = cmdline.States{devices.Open: "not used yet", "orphaned": "creator has no access"}
+
+func printInvitations(w io.Writer, invitations []api.Invitation) {
+	client.Row(w, "NAMES", "STATE", "EXPIRES", "PROVISIONER", "INVITED BY", "ID", "CERTIFICATE")
+	for _, i := range invitations {
+		client.Row(w, strings.Join(i.Names, ", "), states.Shown(w, i.State), i.Expires.UTC().Format(time.RFC3339), i.Provisioner,
+			cmdline.Requester(w, i.Inviter), i.ID, i.Serial)
+	}
 }
 
 func revokeCommand() *cobra.Command {

@@ -48,6 +48,8 @@ func findSealingKey(ctx context.Context, r *client.Remote, name string) (kms.Des
 	return kms.Description{}, cmp.Or(err, fmt.Errorf("there is no encryption key %s that you have a role for", plaintext.Visible(name)))
 }
 
+var states = cmdline.States{"enabled": "usable"}
+
 func sealingListCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
@@ -70,7 +72,7 @@ func sealingListCommand() *cobra.Command {
 						state = "enabled"
 					}
 					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
-						plaintext.Visible(k.Name), plaintext.Visible(k.Algorithm), state, version, plaintext.Visible(k.ID))
+						plaintext.Visible(k.Name), plaintext.Visible(k.Algorithm), states.Shown(w, state), version, plaintext.Visible(k.ID))
 				}
 			})
 		},
@@ -102,7 +104,7 @@ func sealingShowCommand() *cobra.Command {
 
 				for _, u := range one.Usage {
 					fmt.Fprintf(w, "  %s\t%d\t%s\tlast at %s\n",
-						actionWord(u.Action), u.Count, plaintext.Visible(plaintext.Requester(u.Requester)), u.Last.Format(time.RFC3339))
+						actionWord(u.Action), u.Count, cmdline.Requester(w, u.Requester), u.Last.Format(time.RFC3339))
 				}
 			}
 
@@ -141,7 +143,7 @@ func printEvents(c *cobra.Command, v *client.View, path string) (n int, err erro
 
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\tproof %d/%d\t%s\t%s\n",
 				e.Time.Format(time.RFC3339), actionWord(e.Action), plaintext.Visible(e.Outcome),
-				plaintext.Visible(plaintext.Requester(e.Requester)),
+				cmdline.Requester(w, e.Requester),
 				plaintext.Visible(e.ClusterKey), e.Done, e.Position, plaintext.Visible(e.Ciphertext),
 				plaintext.Visible(strings.Join(e.Note, " ")))
 		}

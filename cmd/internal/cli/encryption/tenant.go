@@ -18,6 +18,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/key"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/kms"
@@ -130,7 +131,7 @@ func tenantShowCommand() *cobra.Command {
 func printTenant(w io.Writer, k kms.TenantDescription) {
 	fmt.Fprintf(w, "id\t%s\nnames\t%s\nfamily\t%s\nstate\t%s\ncreated by\t%s\n",
 		plaintext.Visible(k.ID), plaintext.Visible(strings.Join(k.Names, " ")), plaintext.Visible(k.Family), tenantState(k),
-		plaintext.Visible(plaintext.Requester(k.Creator)))
+		cmdline.Requester(w, k.Creator))
 	if o := k.Object; o != nil {
 		fmt.Fprintf(w, "PKCS #11\t%s, %d bytes, label %s, under version %d of the family's key\n",
 			plaintext.Visible(string(o.Kind)), o.Size, plaintext.Visible(o.Label), k.FamilyVersion)
@@ -146,7 +147,7 @@ func printTenant(w io.Writer, k kms.TenantDescription) {
 
 	for _, u := range k.Uses {
 		fmt.Fprintf(w, "%s\t%d by %s, last at %s\n",
-			plaintext.Visible(u.Action), u.Count, plaintext.Visible(plaintext.Requester(u.Requester)), u.Last.Format(time.RFC3339))
+			plaintext.Visible(u.Action), u.Count, cmdline.Requester(w, u.Requester), u.Last.Format(time.RFC3339))
 	}
 }
 

@@ -134,7 +134,7 @@ func tampered(format string, args ...any) error {
 
 // Print writes reports for people, with an empty line between them.
 func Print(w io.Writer, reports []Report) error {
-	var t table
+	t := table{out: w}
 	for i, r := range reports {
 		if i > 0 {
 			t.WriteByte('\n')
@@ -147,7 +147,10 @@ func Print(w io.Writer, reports []Report) error {
 }
 
 // table has a name and a text in each row.
-type table struct{ strings.Builder }
+type table struct {
+	strings.Builder
+	out io.Writer // where it will be written; a terminal gets the console's words
+}
 
 func (t *table) row(name, format string, args ...any) {
 	fmt.Fprintf(t, "%-12s %s\n", name, plaintext.Visible(fmt.Sprintf(format, args...)))

@@ -7,6 +7,7 @@ import (
 
 	"chancery/api/whyapi"
 	"chancery/audit"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
 )
 
@@ -123,7 +124,7 @@ func (u *provedUse) callerInBatch() (caller, error) {
 }
 
 func (c caller) rows(t *table) {
-	t.row("requester", "%s", c.Requester)
+	t.row("requester", "%s", cmdline.RequesterWithNotation(t.out, c.Requester))
 	for _, p := range c.Personal {
 		t.row(p.Name, "%s", p)
 	}

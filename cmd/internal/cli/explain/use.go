@@ -14,6 +14,7 @@ import (
 
 	"chancery/api/whyapi"
 	"chancery/audit"
+	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/export"
 	"chancery/cmd/internal/why"
 )
@@ -188,11 +189,7 @@ func (k keyUse) rows(t *table) {
 
 	t.row("key", "%s, SPKI SHA-256 %s", k.Key, k.KeySPKI)
 	for _, member := range slices.Sorted(maps.Keys(k.Members)) {
-		if k.Position == nil {
-			t.row("member", "%s, %d signing attempts", member, k.Members[member])
-		} else {
-			t.row("member", "%s, %d attempts for the whole batch", member, k.Members[member])
-		}
+		k.memberRow(t, member)
 	}
 	t.row("program", "%s on node %s", k.Build, k.Node)
 
@@ -210,5 +207,29 @@ func (k keyUse) rows(t *table) {
 		t.row("proof", "none yet: no signed checkpoint covers the entry; one follows within two seconds of a running server")
 	} else {
 		t.row("proof", "%d hashes to the signed checkpoint of %d entries of %s, checked", len(k.Proof), k.TreeSize, k.Origin)
+	}
+}
+
+// memberRow says how often an HSM was asked. The uses of a batch share one entry, which counts only for all of them together.
+func (k keyUse) memberRow(t *table, member string) {
+	attempts := k.Members[member]
+	asked := fmt.Sprintf("asked %d times", attempts)
+	if attempts == 1 {
+		asked = "asked once"
+	}
+
+	label := "member"
+	atTerminal := cmdline.IsTerminal(t.out)
+	if atTerminal {
+		label = "HSM"
+	}
+
+	switch {
+	case k.Position != nil:
+		t.row(label, "%s, %s in all for the uses that entry %d records together", member, asked, k.Intent)
+	case atTerminal:
+		t.row(label, "%s, %s to sign", member, asked)
+	default:
+		t.row(label, "%s, %d signing attempts", member, attempts)
 	}
 }

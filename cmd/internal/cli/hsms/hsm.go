@@ -71,6 +71,8 @@ func whyState(m *api.Member) string {
 // MemberPath returns the path of a member in the API.
 func MemberPath(name string) string { return "/api/v1/hsm/members/" + url.PathEscape(name) }
 
+var states = cmdline.States{string(hsmstore.Inactive): "offline", string(hsmstore.Absent): "not configured on this node"}
+
 func hsmListCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
@@ -84,7 +86,7 @@ func hsmListCommand() *cobra.Command {
 				fmt.Fprintln(w, "NAME\tSTATE\tSESSIONS\tIN FLIGHT\tSIGNATURES\tKEYS\tSINCE\tWHY")
 				for _, m := range list.Members {
 					fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d of %d\t%s\t%s\n",
-						plaintext.Visible(m.Name), plaintext.Visible(string(m.State)), m.Sessions,
+						plaintext.Visible(m.Name), states.Shown(w, string(m.State)), m.Sessions,
 						m.InFlight, m.Signatures, m.Ready, m.Keys, m.Since.Format(time.RFC3339), plaintext.Visible(whyState(&m)))
 				}
 			})
@@ -111,7 +113,7 @@ func hsmInfoCommand() *cobra.Command {
 			var m api.Member
 			return v.Show(c, MemberPath(name), &m, func(w io.Writer) {
 				for _, line := range [][2]string{
-					{"name", m.Name}, {"state", string(m.State)}, {"since", m.Since.Format(time.RFC3339)},
+					{"name", m.Name}, {"state", states.Shown(w, string(m.State))}, {"since", m.Since.Format(time.RFC3339)},
 					{"why", whyState(&m)}, {"token", m.Label}, {"serial number", m.Serial},
 					{"replication", string(m.Replication)}, {"role", cmp.Or(string(m.Role), "keys of all purposes")},
 					{"sessions", fmt.Sprint(m.Sessions)}, {"worker starts", fmt.Sprint(m.Starts)}, {"signatures", fmt.Sprint(m.Signatures)},

@@ -15,6 +15,7 @@ import (
 	"chancery/audit/activity"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
@@ -92,7 +93,7 @@ func printUses(w io.Writer, r activity.Report) {
 	}
 	for _, u := range r.Uses {
 		row := cells(u)
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", row[0], row[1], row[2], row[3], row[4])
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cmdline.RequesterOrNotation(w, u.Requester), row[1], row[2], row[3], row[4])
 	}
 	fmt.Fprintf(w, "Uses from %s to %s: %d\n", r.From, r.To, r.Total)
 }

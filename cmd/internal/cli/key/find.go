@@ -58,6 +58,7 @@ func keyFindCommand() *cobra.Command {
 			"of the SHA-256 of a public key. A key must match every flag too. Exit code 1 if none does.",
 		RunE: func(c *cobra.Command, args []string) error {
 			f.text = strings.Join(args, " ")
+			f.state = states.Released(f.state)
 			if public != "" {
 				spki, err := publicKeyIn("--public-key", public)
 				if err != nil {

@@ -181,13 +181,15 @@ func keyListCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadKeys)
 }
 
+var states = cmdline.States{string(hsmstore.KeyUnproved): "not yet verified", "needs-backup": "needs a backup"}
+
 func printKeys(w io.Writer, keys []api.Key) {
 	fmt.Fprintln(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tVERSION\tREADY\tHSMS\tSPKI SHA-256")
 	for _, k := range keys {
-		state := shownState(k)
+		state := states.Shown(w, shownState(k))
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d of %d\t%s\t%s\n",
 			plaintext.Visible(k.Name), plaintext.Visible(cmp.Or(purposeWords[k.Purpose], k.Purpose)), plaintext.Visible(k.Algorithm),
-			plaintext.Visible(state), max(1, k.Of.Version), len(k.Ready), len(k.Members), plaintext.Visible(strings.Join(k.Members, ",")),
+			state, max(1, k.Of.Version), len(k.Ready), len(k.Members), plaintext.Visible(strings.Join(k.Members, ",")),
 			plaintext.Visible(k.SPKI))
 	}
 }
@@ -292,12 +294,17 @@ func printIdentity(w io.Writer, t target, k api.Key) {
 		line("version", fmt.Sprintf("%d; current is %d, and chancery key versions %s lists all", t.version.Number, t.key.Current, name))
 	}
 
-	line("purpose", k.Purpose)
+	purpose := k.Purpose
+	if cmdline.IsTerminal(w) {
+		purpose = cmp.Or(purposeWords[purpose], purpose)
+	}
+
+	line("purpose", purpose)
 	line("algorithm", k.Algorithm)
 	if k.Purpose == audit.PurposeSealing.String() {
 		line("encrypts with", "AES-256-GCM, under keys that the HSM derives from this one")
 	}
-	line("state", state)
+	line("state", states.Shown(w, state))
 	if w := k.Witnesses; w.Quorum > 0 {
 		line("witnesses", fmt.Sprintf("it signs only what %d of these have seen: %s", w.Quorum, strings.Join(w.Keys, ", ")))
 	}

@@ -259,7 +259,7 @@ func keyVersionsCommand() *cobra.Command {
 					starts = one.Starts.Format(time.DateOnly)
 				}
 				fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%.16s\n", plaintext.Visible(one.ClusterKey), one.Number,
-					plaintext.Visible(string(one.State)), starts, plaintext.Visible(one.SPKI))
+					states.Shown(w, string(one.State)), starts, plaintext.Visible(one.SPKI))
 			}
 
 			printOutlook(w, k)

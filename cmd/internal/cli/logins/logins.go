@@ -12,6 +12,7 @@ import (
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
 )
 
@@ -36,7 +37,7 @@ func listCommand() *cobra.Command {
 				if one.Current {
 					one.Device += " (this one)"
 				}
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(plaintext.Requester(one.Requester)), plaintext.Visible(one.Device),
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cmdline.Requester(w, one.Requester), plaintext.Visible(one.Device),
 					plaintext.Visible(one.Address), one.Expires.UTC().Format(time.RFC3339), plaintext.Visible(one.ID))
 			}
 		})

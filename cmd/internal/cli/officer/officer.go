@@ -73,7 +73,11 @@ func officerList() *cobra.Command {
 
 func printOfficers(out io.Writer, v *api.OfficerList) error {
 	b := cmdline.NewTable(out)
-	fmt.Fprintf(b, "roster version %d, ledger entry %d, quorum %d\n", v.Version, v.Entry, v.Roster.Quorum)
+	if cmdline.IsTerminal(out) {
+		fmt.Fprintf(b, "%d officers must approve a request (version %d, entry %d of the audit log)\n", v.Roster.Quorum, v.Version, v.Entry)
+	} else {
+		fmt.Fprintf(b, "roster version %d, ledger entry %d, quorum %d\n", v.Version, v.Entry, v.Roster.Quorum)
+	}
 	if v.Roster.CLI > 0 {
 		fmt.Fprintf(b, "by CLI keys  %d of the approvals\n", v.Roster.CLI)
 	}

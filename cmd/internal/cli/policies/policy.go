@@ -13,6 +13,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
 )
 
@@ -51,7 +52,7 @@ func policyListCommand() *cobra.Command {
 					version = strconv.FormatUint(p.Version, 10)
 				}
 				fmt.Fprintf(w, "%s\t%s\t%s\t%s\n",
-					plaintext.Visible(p.Name), plaintext.Visible(p.Kind), version, plaintext.Visible(plaintext.Requester(p.Author)))
+					plaintext.Visible(p.Name), plaintext.Visible(p.Kind), version, cmdline.Requester(w, p.Author))
 			}
 		})
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/url"
 	"regexp"
 	"slices"
@@ -187,35 +188,9 @@ func machineList() *cobra.Command {
 			fmt.Fprintln(w, "NAME\tSTATE\tROLES\tKIND\tEXPIRES\tLAST USED\tCREATED BY\tID")
 
 			for _, m := range list.Machines {
-				state, used := "active", "never"
-				if m.Replaced != nil {
-					state = "replaced"
-				}
-				if m.KeyProblem != "" {
-					state = "stopped"
-				}
-
-				if !m.Expires.After(time.Now()) {
-					state = "expired"
-				}
-				if m.Revoked != nil {
-					state = "revoked"
-				}
-				if m.LastUsed != nil {
-					used = m.LastUsed.UTC().Format(time.RFC3339)
-				}
-
-				creator, kind := plaintext.Requester(m.Owner), string(m.Kind)
-				if m.Organisation {
-					creator += " (now the organisation's)"
-				}
-				if m.TokenLifetime > 0 && m.Replaced == nil {
-					kind += ", renews until " + m.AccountEnds.UTC().Format(time.DateOnly)
-				}
-
 				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
-					plaintext.Visible(m.Name), state, plaintext.Visible(plaintext.Roles(m.Roles)), plaintext.Visible(kind),
-					m.Expires.UTC().Format(time.RFC3339), used, plaintext.Visible(creator), plaintext.Visible(m.ID))
+					plaintext.Visible(m.Name), states.Shown(w, stateOf(m)), plaintext.Visible(plaintext.Roles(m.Roles)), kindOf(m),
+					m.Expires.UTC().Format(time.RFC3339), lastUseOf(m), creatorOf(w, m), plaintext.Visible(m.ID))
 			}
 
 			return w.Flush()
@@ -225,6 +200,45 @@ func machineList() *cobra.Command {
 	r.Flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	return command.Needs(c, rbac.ReadMachines)
+}
+
+var states = cmdline.States{"active": "valid"}
+
+func stateOf(m api.Machine) string {
+	switch {
+	case m.Revoked != nil:
+		return "revoked"
+	case !m.Expires.After(time.Now()):
+		return "expired"
+	case m.KeyProblem != "":
+		return "stopped"
+	case m.Replaced != nil:
+		return "replaced"
+	}
+	return "active"
+}
+
+func kindOf(m api.Machine) string {
+	kind := plaintext.Visible(string(m.Kind))
+	if m.TokenLifetime > 0 && m.Replaced == nil {
+		kind += ", renews until " + m.AccountEnds.UTC().Format(time.DateOnly)
+	}
+	return kind
+}
+
+func lastUseOf(m api.Machine) string {
+	if m.LastUsed == nil {
+		return "never"
+	}
+	return m.LastUsed.UTC().Format(time.RFC3339)
+}
+
+func creatorOf(w io.Writer, m api.Machine) string {
+	creator := cmdline.Requester(w, m.Owner)
+	if m.Organisation {
+		creator += " (now the organisation's)"
+	}
+	return creator
 }
 
 func machineCfsslKey() *cobra.Command {

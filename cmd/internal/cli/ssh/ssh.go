@@ -67,8 +67,12 @@ func rolesCommand() *cobra.Command {
 		return v.Show(c, sshapi.RolesPath, &list, func(w io.Writer) {
 			client.Row(w, "CA", "TYPE", "ROLE", "PRINCIPALS", "TTL", "REQUESTERS", "KEY")
 			for _, r := range list.Roles {
+				var who []string
+				for _, pattern := range r.Requesters {
+					who = append(who, cmdline.RequesterOrNotation(w, pattern))
+				}
 				client.Row(w, r.CA, r.Type, r.Name, strings.Join(r.Principals, ", "), period.Duration(sshca.Seconds(r.TTL)).String(),
-					strings.Join(r.Requesters, ", "), r.Key)
+					strings.Join(who, ", "), r.Key)
 			}
 		})
 	}
@@ -146,7 +150,7 @@ func listCommand() *cobra.Command {
 			client.Row(w, "SERIAL", "TYPE", "PRINCIPALS", "STATE", "ENDS", "REQUESTER", "ROLE", "KEY")
 			for _, one := range list.Certificates {
 				client.Row(w, one.Serial, one.Type, strings.Join(one.Principals, ", "), one.State, one.NotAfter.UTC().Format(time.RFC3339),
-					plaintext.Requester(one.Requester), one.CA+"/"+one.Role, one.Fingerprint)
+					cmdline.Requester(w, one.Requester), one.CA+"/"+one.Role, one.Fingerprint)
 			}
 		})
 	}
