@@ -43,9 +43,13 @@ func execute(ctx context.Context, root *cobra.Command, args []string) error {
 
 	root.SetArgs(args)
 	ran, err := root.ExecuteContextC(ctx)
+	if err == nil {
+		return nil
+	}
+
 	// The errors of cobra have no types, so its checks are repeated to learn whether they failed.
-	if err == nil || cmp.Or(ran.ValidateArgs(ran.Flags().Args()), ran.ValidateFlagGroups()) == nil {
-		return err
+	if cmp.Or(ran.ValidateArgs(ran.Flags().Args()), ran.ValidateFlagGroups()) == nil {
+		return withNearestName(ran, err)
 	}
 	if exit.Code(err) == exit.Usage {
 		return err

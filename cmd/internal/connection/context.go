@@ -89,7 +89,7 @@ func (c *Context) Target() Target {
 }
 
 // ErrNoContext is in the error of [Load] for a name that is not stored.
-var ErrNoContext = errors.New("there is no context")
+var ErrNoContext = cmdline.UnknownName(errors.New("there is no context"))
 
 // Load reads a context.
 func Load(name string) (*Context, error) {

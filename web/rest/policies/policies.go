@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"regexp"
 
 	"chancery/admin"
 	"chancery/admin/policy"
@@ -120,10 +121,20 @@ func (s *Face) policyVersions(c web.Context) error {
 		return off
 	}
 	if len(out.Policies) == 0 {
-		return problem.New(problem.NotFound, "there is no %s %s; chancery policy list shows them", problem.Quote(kind), problem.Quote(name))
+		return problem.New(problem.NotFound, "there is no %s %s; chancery policy list shows them", asWord(kind), problem.Quote(name))
 	}
 
 	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+var plainWord = regexp.MustCompile(`^[a-z]{1,32}$`)
+
+// asWord puts a kind of policy into a sentence. It comes from the client, so anything but a plain word is quoted.
+func asWord(kind string) string {
+	if plainWord.MatchString(kind) {
+		return kind
+	}
+	return problem.Quote(kind)
 }
 
 // draftPolicy handles POST /api/v1/policies/{kind}/{name}: it puts nothing into force.

@@ -356,7 +356,7 @@ func caShowCommand() *cobra.Command {
 
 			all := subordinatesNamed(&h, name)
 			if len(all) == 0 {
-				return exit.Errorf(exit.Failure, "there is no CA %s; chancery ca list shows all", plaintext.Visible(name))
+				return cmdline.UnknownName(fmt.Errorf("there is no CA %s; chancery ca list shows all", plaintext.Visible(name)))
 			}
 			if err := writeChain(out, &h, all[0].Certificate, all[0].Parent); err != nil {
 				return err
@@ -373,8 +373,19 @@ func caShowCommand() *cobra.Command {
 
 	v.Flags(c)
 	command.OutFlag(c, &out, "also write its certificate and all above it, with the root, to this file")
+	command.CompleteArg(c, caNames)
 	return command.Needs(c, rbac.ReadCertificates)
 }
+
+var caNames = client.NamesIn("/api/v1/issuers", func(h cas.Snapshot) (names []string) {
+	for _, i := range h.Issuers {
+		names = append(names, i.Name)
+		for _, s := range i.Subordinates {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+})
 
 // writeChain writes a PEM text, and after it the certificates from an issuer up to the root. Without a file it does nothing.
 func writeChain(file string, h *cas.Snapshot, text, issuer string) error {

@@ -400,6 +400,15 @@ type StatusError struct {
 
 func (e StatusError) Error() string { return e.text }
 
+// IsUnknownName reports whether the server has nothing of the name that was asked for.
+func (e StatusError) IsUnknownName() bool { return e.Status == http.StatusNotFound }
+
+// IsNotFound reports whether the server has answered that it does not have what was asked for.
+func IsNotFound(err error) bool {
+	answer, ok := errors.AsType[StatusError](err)
+	return ok && answer.IsUnknownName()
+}
+
 // IsProblem reports whether the answer names one of the server's types of problem, as that of a proxy does not.
 func (e StatusError) IsProblem() bool {
 	return slices.ContainsFunc(problem.Kinds, func(k problem.Kind) bool { return k.Slug == e.Kind })

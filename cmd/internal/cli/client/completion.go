@@ -60,19 +60,32 @@ func KeyNames(which func(api.Key) bool) command.Words {
 	}
 }
 
-// ProfileNames returns the profiles in force.
-func ProfileNames(ctx context.Context, c *cobra.Command) []string {
-	var list api.PolicyList
-	if !FetchForCompletion(ctx, c, "/api/v1/policies", &list) {
-		return nil
-	}
-
-	var out []string
-	for _, p := range list.Policies {
-		if p.Kind == ca.ProfilePolicy {
-			out = append(out, command.Described(p.Name, string(p.State)))
+// NamesIn returns the names that a function finds in the response to a path.
+func NamesIn[Response any](path string, names func(Response) []string) command.Words {
+	return func(ctx context.Context, c *cobra.Command) (out []string) {
+		var response Response
+		if !FetchForCompletion(ctx, c, path, &response) {
+			return nil
 		}
-	}
 
-	return out
+		for _, name := range names(response) {
+			out = append(out, command.Described(name))
+		}
+		return out
+	}
 }
+
+// PolicyNames returns the policies of a kind that are in force.
+func PolicyNames(kind string) command.Words {
+	return NamesIn("/api/v1/policies", func(list api.PolicyList) (names []string) {
+		for _, p := range list.Policies {
+			if p.Kind == kind {
+				names = append(names, p.Name)
+			}
+		}
+		return names
+	})
+}
+
+// ProfileNames returns the profiles in force.
+var ProfileNames = PolicyNames(ca.ProfilePolicy)

@@ -23,13 +23,13 @@ const completionTime = 2 * time.Second
 // Words lists the completions for one position.
 type Words func(ctx context.Context, c *cobra.Command) []string
 
-// CompleteArg declares what the shell offers for the one argument of c.
-func CompleteArg(c *cobra.Command, list Words) {
+// CompleteArg declares what the shell offers for each argument of c. The error for an unknown name suggests the nearest of these too.
+func CompleteArg(c *cobra.Command, lists ...Words) {
 	c.ValidArgsFunction = func(c *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-		if len(args) > 0 {
+		if len(args) >= len(lists) {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return offer(c, list, typed)
+		return offer(c, lists[len(args)], typed)
 	}
 }
 
@@ -94,6 +94,9 @@ func FixedWords(list ...string) Words {
 func Described(word string, about ...string) string {
 	if word != plaintext.Visible(word) || strings.ContainsAny(word, " \t") {
 		return ""
+	}
+	if len(about) == 0 {
+		return word
 	}
 	return word + "\t" + plaintext.Visible(strings.Join(about, ", "))
 }

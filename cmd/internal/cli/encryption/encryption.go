@@ -45,7 +45,9 @@ func findSealingKey(ctx context.Context, r *client.Remote, name string) (kms.Des
 			return k, nil
 		}
 	}
-	return kms.Description{}, cmp.Or(err, fmt.Errorf("there is no encryption key %s that you have a role for", plaintext.Visible(name)))
+
+	unknown := cmdline.UnknownName(fmt.Errorf("there is no encryption key %s that you have a role for", plaintext.Visible(name)))
+	return kms.Description{}, cmp.Or(err, unknown)
 }
 
 var states = cmdline.States{"enabled": "usable"}

@@ -113,7 +113,7 @@ func WriteUses(w io.Writer, uses []activity.Use) error {
 
 // withTenantHint adds where the uses of a tenant key are, if the server knows no such key of the officers.
 func withTenantHint(err error) error {
-	if !isNotFound(err) {
+	if !client.IsNotFound(err) {
 		return err
 	}
 	return fmt.Errorf("%w. For a tenant key, use chancery encryption tenant show NAME", err)

@@ -2,7 +2,6 @@ package key
 
 import (
 	"errors"
-	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -25,11 +24,6 @@ type target struct {
 
 func (t target) several() bool { return len(t.key.Versions) > 1 }
 
-func isNotFound(err error) bool {
-	answer, ok := errors.AsType[client.StatusError](err)
-	return ok && answer.Status == http.StatusNotFound
-}
-
 // findTarget reads the key that the one argument names. A name whose versions the server does not show stands for itself: a role
 // can be limited to one version, and otherwise the next request says what is wrong.
 func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, error) {
@@ -48,11 +42,11 @@ func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, erro
 	}
 
 	clusterKey := name
-	if first, ok := strings.CutSuffix(name, ".v1"); ok && isNotFound(err) { // version 1 has the name of its key in the HSMs
+	if first, ok := strings.CutSuffix(name, ".v1"); ok && client.IsNotFound(err) { // version 1 has the name of its key in the HSMs
 		clusterKey = first
 		err = r.Get(c.Context(), keyPath(first)+"/versions", &k)
 	}
-	if err != nil && !isNotFound(err) {
+	if err != nil && !client.IsNotFound(err) {
 		return target{}, err
 	}
 	if v, ok := k.Named(clusterKey); ok && (clusterKey == name || v.Number == 1) {

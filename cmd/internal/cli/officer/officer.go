@@ -260,10 +260,18 @@ func changeRoster(c *cobra.Command, g *approve.Request, edit func(next *quorum.R
 func officerIn(r *quorum.Roster, name string) (int, error) {
 	i := slices.IndexFunc(r.Officers, func(o quorum.Officer) bool { return o.Name == name })
 	if i < 0 {
-		return i, exit.Errorf(exit.Usage, "%s is not on the roster; chancery people list shows who is", plaintext.Visible(name))
+		return i, cmdline.UnknownName(
+			exit.Errorf(exit.Usage, "there is no person %s; chancery people list shows all", plaintext.Visible(name)))
 	}
 	return i, nil
 }
+
+var peopleNames = client.NamesIn("/api/v1/officers", func(list api.OfficerList) (names []string) {
+	for _, o := range list.Roster.Officers {
+		names = append(names, o.Name)
+	}
+	return names
+})
 
 func officerAdd() *cobra.Command {
 	var g approve.Request
@@ -343,6 +351,7 @@ func officerRemove() *cobra.Command {
 	}
 
 	g.Flags(c)
+	command.CompleteArg(c, peopleNames)
 	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
@@ -374,6 +383,7 @@ func officerRoles() *cobra.Command {
 
 	g.Flags(c)
 	RoleFlags(c, &roles)
+	command.CompleteArg(c, peopleNames)
 	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 

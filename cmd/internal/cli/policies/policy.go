@@ -2,6 +2,7 @@ package policies
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"strconv"
@@ -15,6 +16,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
+	"chancery/ops/requests"
 )
 
 // PolicyCommands returns the commands of chancery policy that are for all kinds.
@@ -78,5 +80,18 @@ func policyShowCommand() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().Uint64Var(&version, "version", 0, "an older version or a draft; default: the one in force")
+	command.CompleteArg(c, kindNames, namesOfTypedKind)
 	return command.Needs(c, rbac.ReadPolicies)
+}
+
+func kindNames(context.Context, *cobra.Command) (names []string) {
+	for _, kind := range requests.PolicyKinds(features.All()) {
+		names = append(names, shownKind(kind.Name))
+	}
+	return names
+}
+
+// namesOfTypedKind returns the policies of the kind that the first argument names.
+func namesOfTypedKind(ctx context.Context, c *cobra.Command) []string {
+	return client.PolicyNames(storedKind(c.Flags().Arg(0)))(ctx, c)
 }

@@ -299,6 +299,7 @@ func machineRevoke() *cobra.Command {
 	r.Flags(c)
 	c.Flags().StringVar(&body.Reason, "reason", "", "the reason, recorded in the audit log")
 	c.Flags().BoolVar(&body.Replaced, "replaced", false, "revoke only the credential that was replaced; otherwise all of them end")
+	command.CompleteArg(c, accountNames)
 	return command.Needs(c, rbac.ManageMachines, rbac.ReadMachines)
 }
 
@@ -325,7 +326,7 @@ func findAccount(ctx context.Context, r *client.Remote, word string) (api.Machin
 	active = slices.CompactFunc(active, func(a, b api.Machine) bool { return accountID(a) == accountID(b) })
 	switch {
 	case len(named) == 0:
-		return api.Machine{}, fmt.Errorf("there is no service account %s; chancery service-account list shows all", plaintext.Visible(word))
+		return api.Machine{}, noAccount(word)
 	case len(active) > 1:
 		return api.Machine{}, fmt.Errorf("%d service accounts have this name; give an ID from chancery service-account list", len(active))
 	case len(active) == 1:
@@ -334,6 +335,18 @@ func findAccount(ctx context.Context, r *client.Remote, word string) (api.Machin
 
 	return named[0], nil
 }
+
+func noAccount(name string) error {
+	return cmdline.UnknownName(
+		fmt.Errorf("there is no service account %s; chancery service-account list shows all", plaintext.Visible(name)))
+}
+
+var accountNames = client.NamesIn("/api/v1/machines", func(list api.MachineList) (names []string) {
+	for _, m := range list.Machines {
+		names = append(names, m.Name)
+	}
+	return names
+})
 
 // accountID also suits a server of an earlier release, which names no account.
 func accountID(m api.Machine) string { return cmp.Or(m.Account, m.ID) }

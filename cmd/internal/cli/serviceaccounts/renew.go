@@ -13,7 +13,6 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
-	"chancery/internal/plaintext"
 )
 
 func machineRenew() *cobra.Command {
@@ -38,8 +37,7 @@ func machineRenew() *cobra.Command {
 			for _, word := range args {
 				at := slices.IndexFunc(list.Machines, func(m api.Machine) bool { return m.ID == word || m.Name == word }) // the newest
 				if at < 0 {
-					return exit.Errorf(exit.Failure, "there is no service account %s; chancery service-account "+
-						"list shows all", plaintext.Visible(word))
+					return noAccount(word)
 				}
 				p.Machines = append(p.Machines, described(list.Machines[at]))
 			}
@@ -49,6 +47,7 @@ func machineRenew() *cobra.Command {
 	}
 
 	g.Flags(c)
+	command.CompleteArg(c, accountNames)
 	cmdline.Duration(c.Flags(), &life, "valid-for", 365*24*time.Hour, "how long the access lasts from now, at most 8784h")
 	cmdline.Alias(c.Flags(), "for", "valid-for")
 	return command.Needs(c, rbac.ReadMachines, rbac.Propose, rbac.ReadApprovals)
@@ -74,5 +73,6 @@ func machineAdopt() *cobra.Command {
 	}
 
 	g.Flags(c)
+	command.CompleteArg(c, accountNames)
 	return command.Needs(c, rbac.ReadMachines, rbac.Propose, rbac.ReadApprovals)
 }

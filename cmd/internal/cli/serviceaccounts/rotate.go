@@ -79,6 +79,7 @@ func machineRotate() *cobra.Command {
 	tokenLifeFlag(c, &r.tokenLife)
 	command.OutOrStdoutFlag(c, &r.out, "new file for the token; default standard output")
 	c.Flags().StringVar(&r.cert, "cert", "", "a client certificate, PEM, as the new credential in place of a token")
+	command.CompleteArg(c, accountNames)
 	return command.Needs(c, rbac.ManageMachines, rbac.ReadMachines)
 }
 
