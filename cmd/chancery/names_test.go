@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -78,5 +79,85 @@ func TestMisspeltNameGetsASuggestion(t *testing.T) {
 		_, err := server.run(t, line)
 		expect.Error(t, line, err, "there is no")
 		expect.Lacks(t, line, err.Error(), "did you mean")
+	}
+}
+
+// certificatesOf returns a list in which each certificate is written as "SERIAL NAME YEAR", the year being that of its end.
+func certificatesOf(lines ...string) string {
+	var items []string
+	for _, line := range lines {
+		words := strings.Fields(line)
+		items = append(items, fmt.Sprintf(`{"serial": %q, "names": [{"type": "dns", "value": %q}], "not_after": "%s-01-01T00:00:00Z"}`,
+			words[0], words[1], words[2]))
+	}
+	return `{"certificates": [` + strings.Join(items, ",") + `]}`
+}
+
+func TestCertificateIsFoundByItsName(t *testing.T) {
+	server := cannedAPI{
+		"GET certificates": certificatesOf("0a web1.corp 2001", "0b web1.corp 2999", "0c old.web1.corp 2999",
+			"0d web2.corp 2999", "0e web2.corp 2999", "0f gone.corp 2001"),
+		"GET certificates/0b":                 `{"serial": "0b"}`,
+		"GET certificates/0f":                 `{"serial": "0f"}`,
+		"GET certificates/0b/certificate.pem": "the file",
+	}
+
+	for line, want := range map[string]string{
+		"cert show WEB1.corp":                  "serial       0b\n",
+		"cert show gone.corp":                  "serial       0f\n",
+		"cert export web1.corp --format pem":   "the file",
+		"cert revoke web1.corp --dry-run":      `"serials":["0b"]`,
+		"cert hold web1.corp --dry-run":        `"serials":["0b"]`,
+		"acme renew-early web1.corp --dry-run": `"serials":["0b"]`,
+	} {
+		out, err := server.run(t, line)
+		expect.Outcome(t, line, err, "")
+		expect.Contains(t, line, out, want)
+	}
+
+	for line, want := range map[string]string{
+		"cert show web.corp":         "there is no certificate for web.corp",
+		"cert revoke gone.corp":      "there is no valid certificate for gone.corp",
+		"cert release web1.corp":     "there is no certificate on hold for web1.corp",
+		"cert show 4f2a9c07d1e35b6g": `"g" is not a hexadecimal digit`,
+	} {
+		_, err := server.run(t, line)
+		expect.Error(t, line, err, want)
+	}
+
+	out, err := server.run(t, "cert revoke web2.corp")
+	expect.Error(t, "a name of two certificates", err, "web2.corp has 2 matches")
+	expect.Contains(t, "the list of matches", out, "\n0d ")
+	expect.Contains(t, "the list of matches", out, "\n0e ")
+}
+
+func TestNameStandsForAnID(t *testing.T) {
+	server := cannedAPI{
+		"GET acme/orders":                  `{"orders": [{"id": "o1"}]}`,
+		"GET acme/orders/o1":               `{"order": {"id": "o1"}}`,
+		"GET acme/accounts":                `{"accounts": [{"id": "a0"}, {"id": "a1", "contact": ["mailto:ops@corp"]}]}`,
+		"GET acme/accounts/a1":             `{"account": {"id": "a1"}}`,
+		"POST acme/accounts/a1/deactivate": "{}",
+		"GET acme/eab": `{"bindings": [{"kid": "k0", "label": "web", "revoked": "2001-01-01T00:00:00Z"},
+			{"kid": "k1", "label": "web"}]}`,
+		"POST acme/eab/k1/revoke": "{}",
+		"GET enrol/invitations": `{"invitations": [{"id": "i0", "names": ["dns:sw.corp"], "state": "used"},
+			{"id": "i1", "names": ["dns:sw.corp"], "state": "open"}]}`,
+		"POST enrol/invitations/i1/revoke": "{}",
+		"GET officers":                     `{"enrolments": [{"id": "e1", "name": "ada", "state": "open"}]}`,
+		"POST enrolments/e1/withdraw":      `{"id": "e1", "state": "withdrawn"}`,
+	}
+
+	for line, want := range map[string]string{
+		"acme order show web1.corp":        " o1\n",
+		"acme account show ops@corp":       " a1\n",
+		"acme account deactivate ops@corp": "a1: deactivated\n",
+		"acme eab revoke web":              "k1: revoked\n",
+		"enrol revoke sw.corp":             "i1: revoked\n",
+		"people withdraw ada":              "e1: withdrawn\n",
+	} {
+		out, err := server.run(t, line)
+		expect.Outcome(t, line, err, "")
+		expect.Contains(t, line, out, want)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"chancery/acme/validation"
 	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/cmd/internal/cli/cert"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -103,10 +104,11 @@ func printOrders(w io.Writer, orders []api.ACMEOrder) {
 func orderShow() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use: "show ORDER", Short: "Show an order's outcome and how to fix it",
+		Use: "show ORDER|NAME", Short: "Show an order's outcome and how to fix it",
 		Long: "Shows what this CA did to validate each name (DNS answers, addresses, redirects, status, TLS), the requests that it " +
-			"refused,\nand a remedy. ORDER is the id at the end of the order's URL, or the URL; a problem's URL (its instance) works too.",
-		Example: "  chancery acme order show 4bX0yJ1mQ2uF8sT7wZk3dA\n" +
+			"refused,\nand a remedy. ORDER is the id at the end of the order's URL, or the URL; a problem's URL (its instance) works\n" +
+			"too. NAME is one that was ordered. If several orders have it, they are listed.",
+		Example: "  chancery acme order show www.lab.example\n  chancery acme order show 4bX0yJ1mQ2uF8sT7wZk3dA\n" +
 			"  chancery acme order show https://ca.example/console/acme/problems/4bX0yJ1mQ2uF8sT7wZk3dA",
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := command.OneName(c, args)
@@ -116,7 +118,7 @@ func orderShow() *cobra.Command {
 			if _, problem, ok := strings.Cut(id, "/acme/problems/"); ok {
 				return showRefused(c, &v, problem)
 			}
-			return showOrder(c, &v, id[strings.LastIndex(id, "/")+1:])
+			return withOrder(c, &v, id, showOrder)
 		},
 	}
 
@@ -211,7 +213,7 @@ func printTrace[S validation.Step | stepView](w io.Writer, steps []S) {
 func orderTest() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use: "test ORDER", Short: "Try the challenges of an order again",
+		Use: "test ORDER|NAME", Short: "Try the challenges of an order again",
 		Long: "Reports whether the names could be validated now. Nothing changes: a failed order stays failed, " +
 			"and the client must create a\nnew one. Retries the challenges already attempted, or all if none was. " +
 			"The client's responses must be in place.",
@@ -222,7 +224,7 @@ func orderTest() *cobra.Command {
 				return err
 			}
 			v.API.Slow = true
-			return testOrder(c, &v, id[strings.LastIndex(id, "/")+1:])
+			return withOrder(c, &v, id, testOrder)
 		},
 	}
 
@@ -326,7 +328,7 @@ func printAccounts(w io.Writer, accounts []api.ACMEAccount) {
 func accountShow() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use:     "show ACCOUNT",
+		Use:     "show ACCOUNT|CONTACT",
 		Short:   "Show an account and its refused requests",
 		Example: "  chancery acme account show 4bX0yJ1mQ2uF8sT7wZk3dA",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -335,23 +337,11 @@ func accountShow() *cobra.Command {
 				return err
 			}
 
-			var a api.ACMEAccountDetail
-			return v.Show(c, "/api/v1/acme/accounts/"+url.PathEscape(id), &a, func(w io.Writer) {
-				for _, l := range [][2]string{
-					{"account", a.Account.ID}, {"status", string(a.Account.Status)}, {"contact", strings.Join(a.Account.Contact, " ")},
-					{"made", a.Account.Created.UTC().Format(time.RFC3339)},
-					{"provisioner", a.Account.Provisioner}, {"group", a.Account.Group}, {"binding", a.Account.Binding},
-					{"key", a.Account.Thumbprint},
-				} {
-					if l[1] != "" {
-						fmt.Fprintf(w, "%s\t%s\n", l[0], plaintext.Visible(l[1]))
-					}
-				}
-
-				for _, r := range a.Refused {
-					printIncident(w, &r)
-				}
-			})
+			show := func(id string) error {
+				var a api.ACMEAccountDetail
+				return v.Show(c, accountsPath+"/"+url.PathEscape(id), &a, func(w io.Writer) { printAccount(w, &a) })
+			}
+			return client.ByIDOrName(id, show, func() (string, error) { return accountID(c, &v.API, id) })
 		},
 	}
 
@@ -359,36 +349,61 @@ func accountShow() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
+func printAccount(w io.Writer, a *api.ACMEAccountDetail) {
+	for _, l := range [][2]string{
+		{"account", a.Account.ID}, {"status", string(a.Account.Status)}, {"contact", strings.Join(a.Account.Contact, " ")},
+		{"made", a.Account.Created.UTC().Format(time.RFC3339)},
+		{"provisioner", a.Account.Provisioner}, {"group", a.Account.Group}, {"binding", a.Account.Binding},
+		{"key", a.Account.Thumbprint},
+	} {
+		if l[1] != "" {
+			fmt.Fprintf(w, "%s\t%s\n", l[0], plaintext.Visible(l[1]))
+		}
+	}
+
+	for _, r := range a.Refused {
+		printIncident(w, &r)
+	}
+}
+
 func accountDeactivate() *cobra.Command {
-	c := acmeEnd("deactivate ACCOUNT", "Deactivate an account permanently",
-		"Its key can no longer place orders. Its certificates stay valid; revoke them with chancery cert revoke --search acct:ACCOUNT.",
-		"/api/v1/acme/accounts/", "deactivate", "deactivated")
+	c := &cobra.Command{
+		Use: "deactivate ACCOUNT|CONTACT", Short: "Deactivate an account permanently",
+		Long: "Its key can no longer place orders. Its certificates stay valid; revoke them with chancery cert revoke --search " +
+			"acct:ACCOUNT.",
+		Example: "  chancery acme account deactivate 4bX0yJ1mQ2uF8sT7wZk3dA",
+	}
+	ending{path: accountsPath, done: "deactivated", idOf: accountID}.complete(c)
 	return command.Needs(c, rbac.RevokeCertificates)
 }
 
-// acmeEnd builds a command that permanently deactivates or revokes one object.
-func acmeEnd(use, short, long, path, act, done string) *cobra.Command {
+// ending permanently deactivates or revokes one object.
+type ending struct {
+	path string
+	done string
+	idOf func(c *cobra.Command, r *client.Remote, name string) (string, error)
+}
+
+// complete gives a command its flags and its work. The command's name is the last part of its route.
+func (e ending) complete(c *cobra.Command) {
 	var r client.Remote
-	c := &cobra.Command{
-		Use:     use,
-		Short:   short,
-		Long:    long,
-		Example: "  chancery acme " + strings.Trim(path[len("/api/v1/acme/"):], "s/") + " " + act + " 4bX0yJ1mQ2uF8sT7wZk3dA",
-		RunE: func(c *cobra.Command, args []string) error {
-			id, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-			if err := r.Post(c.Context(), path+url.PathEscape(id)+"/"+act, struct{}{}, &json.RawMessage{}); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", plaintext.Visible(id), done)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		word, err := command.OneName(c, args)
+		if err != nil {
 			return err
-		},
+		}
+
+		end := func(id string) error {
+			if err := r.Post(c.Context(), e.path+"/"+url.PathEscape(id)+"/"+c.Name(), struct{}{}, &json.RawMessage{}); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", plaintext.Visible(id), e.done)
+			return err
+		}
+		return client.ByIDOrName(word, end, func() (string, error) { return e.idOf(c, &r, word) })
 	}
 
 	r.Flags(c)
-	return c
 }
 
 func bindingState(b *api.Binding) string {
@@ -480,9 +495,12 @@ func printBindings(w io.Writer, bindings []api.Binding) {
 }
 
 func eabRevoke() *cobra.Command {
-	c := acmeEnd("revoke KID", "Revoke an external account key",
-		"The key can no longer create accounts. Existing accounts are unaffected: use chancery acme account deactivate for those.",
-		"/api/v1/acme/eab/", "revoke", "revoked")
+	c := &cobra.Command{
+		Use: "revoke KID|LABEL", Short: "Revoke an external account key",
+		Long:    "The key can no longer create accounts. Existing accounts are unaffected: use chancery acme account deactivate for those.",
+		Example: "  chancery acme eab revoke web-team",
+	}
+	ending{path: bindingsPath, done: "revoked", idOf: unrevokedBindingID}.complete(c)
 	return command.Needs(c, rbac.IssueCertificates)
 }
 
@@ -492,10 +510,11 @@ func renewEarly() *cobra.Command {
 	var after, within time.Duration
 	var waves int
 	c := &cobra.Command{
-		Use: "renew-early [SERIAL…]", Short: "Ask ACME clients to renew early",
+		Use: "renew-early [SERIAL|NAME…]", Short: "Ask ACME clients to renew early",
 		Long: "Clients that support RFC 9773 (ARI) poll for their renewal window every few hours, and renew at a random moment between " +
 			"--after and\n--within from now. For a mass revocation, tell them first, and revoke when they have renewed: " +
-			"chancery cert list state:valid.\nCertificates that are issued later are not affected. The command is safe to repeat.",
+			"chancery cert list state:valid.\nCertificates that are issued later are not affected. The command is safe to repeat.\n\n" +
+			cert.NameHelp,
 		Example: "  chancery acme renew-early --issuer issuing --within 48h --why https://status.example/2026-12\n" +
 			"  chancery acme renew-early --search 'profile:tls-server state:valid'\n" +
 			"  chancery acme renew-early 4f2a9c07d1e35b68 --within 1h",
@@ -525,7 +544,7 @@ func renewEarly() *cobra.Command {
 			default:
 				var serials []string
 				for _, s := range args {
-					one, err := client.PlainSerial(s)
+					one, err := cert.Valid.Serial(c, &v.API, s)
 					if err != nil {
 						return err
 					}

@@ -132,15 +132,13 @@ func searchQuery(search, order string, asJSON bool) (url.Values, error) {
 func certShowCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use:     "show SERIAL",
-		Short:   "Show a certificate",
-		Long:    "With --json, certinfo matches the output of cfssl certinfo.",
-		Example: "  chancery cert show 4f2a9c07d1e35b68\n  chancery cert show 4F:2A:9C:07:D1:E3:5B:68 --json",
+		Use:   "show SERIAL|NAME",
+		Short: "Show a certificate",
+		Long: "A NAME stands for the certificate that has exactly that name, and for the valid one if others have ended.\n" +
+			"If there are several, they are listed. With --json, certinfo matches the output of cfssl certinfo.",
+		Example: "  chancery cert show www.example.internal\n  chancery cert show 4F:2A:9C:07:D1:E3:5B:68 --json",
 		RunE: func(c *cobra.Command, args []string) error {
-			which, err := command.OneName(c, args)
-			if err == nil {
-				which, err = client.PlainSerial(which)
-			}
+			which, err := oneSerial(c, &v.API, args)
 			if err != nil {
 				return err
 			}
@@ -197,6 +195,15 @@ func certShowCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
+// oneSerial returns the serial of the certificate that the only argument means.
+func oneSerial(c *cobra.Command, r *client.Remote, args []string) (string, error) {
+	word, err := command.OneName(c, args)
+	if err != nil {
+		return "", err
+	}
+	return all.Serial(c, r, word)
+}
+
 // subjectIn returns the subject of a certificate in PEM; "" for one that is known by its serial number alone.
 func subjectIn(text string) string {
 	ders, err := certfile.Certificates([]byte(text))
@@ -217,7 +224,7 @@ func certExportCommand() *cobra.Command {
 	r := client.Remote{Slow: true}
 	var format, out string
 	c := &cobra.Command{
-		Use:   "export [SEARCH…] --format csv|jsonl | export SERIAL --format pem|der|p7c",
+		Use:   "export [SEARCH…] --format csv|jsonl | export SERIAL|NAME --format pem|der|p7c",
 		Short: "Export search results as a list, or one certificate as a file",
 		Long:  searchHelp + "\n\nThe file appears only once it is complete. pem and p7c (PKCS#7) include the chain, without the root.",
 		Example: "  chancery cert export state:valid --out certificates.csv\n  chancery cert export --format jsonl | jq -r .serial\n" +
@@ -228,10 +235,7 @@ func certExportCommand() *cobra.Command {
 			case slices.Contains(manyFormats, format):
 				path = "/api/v1/certificates." + format + "?" + url.Values{"q": {strings.Join(args, " ")}}.Encode()
 			case slices.Contains(oneFormats, format):
-				which, err := command.OneName(c, args)
-				if err == nil {
-					which, err = client.PlainSerial(which)
-				}
+				which, err := oneSerial(c, &r, args)
 				if err != nil {
 					return err
 				}

@@ -214,7 +214,12 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		return err
 	}
 
-	args, err := v.lookFirst(c, args, &sum)
+	args, err := v.resolveName(c, args)
+	if err != nil {
+		return err
+	}
+
+	args, err = v.lookFirst(c, args, &sum)
 	if errors.Is(err, errOnlyLooked) {
 		return nil
 	}
@@ -380,7 +385,7 @@ func sshKeyHash(file []byte) (hash string, ok bool) {
 func certRevoke() *cobra.Command {
 	var v revoker
 	c := &cobra.Command{
-		Use: "revoke SERIAL|FILE.pem...", Short: "Revoke certificates",
+		Use: "revoke SERIAL|FILE.pem... | revoke NAME", Short: "Revoke certificates",
 		Long: "Revocation is permanent, unless the reason is certificateHold. When the command exits, all revocations are in the ledger; " +
 			"the\nCRLs have them within seconds. Any number of serials can be given with --list. It is safe to repeat: existing\n" +
 			"revocations are unchanged, but keyCompromise replaces another reason, and any reason replaces a hold.\n" +
@@ -391,7 +396,7 @@ func certRevoke() *cobra.Command {
 			"that has signed since the date, and leaves the others usable.\n" +
 			"Serials are accepted as openssl, browsers and lists write them. Given a file, the certificate itself is sent: that\n" +
 			"also works for one that the database does not have, as after a restore. Every end-entity certificate in the\n" +
-			"file is revoked; the CA certificates of their chains are not.",
+			"file is revoked; the CA certificates of their chains are not.\n\n" + NameHelp,
 		Example: "  chancery cert revoke 4F:2A:9C:07:D1:E3:5B:68 --cause superseded\n" +
 			"  chancery cert revoke server.pem --cause keyCompromise --same-key\n" +
 			"  chancery cert revoke --key-name release --cause keyCompromise --since 2026-01-31 --dry-run",
@@ -405,7 +410,7 @@ func certRevoke() *cobra.Command {
 	c.Flags().StringSliceVar(&v.except, "except", nil, "with --key-name: a `VERSION` to leave alone, such as release.v3")
 	c.Flags().StringVar(&v.sinceText, "since", "",
 		"with keyCompromise: the `TIME` of the compromise: 2027-01-31 (UTC), 2027-01-31T08:00:00+01:00, or 36h for that long ago")
-	c.Flags().BoolVarP(&v.yes, "yes", "y", false, "with --since or --key-name: do not ask at a terminal")
+	c.Flags().BoolVarP(&v.yes, "yes", "y", false, "with a NAME, --since or --key-name: do not ask at a terminal")
 	c.Flags().BoolVar(&v.asJSON, "json", false, "print the outcome as JSON, with what a compromised key has signed")
 	c.Flags().StringVar(&v.reason, "cause", "unspecified",
 		"unspecified, keyCompromise, affiliationChanged, superseded, cessationOfOperation, "+
@@ -419,10 +424,10 @@ func certRevoke() *cobra.Command {
 func certHold() *cobra.Command {
 	v := revoker{reason: "certificateHold"}
 	c := &cobra.Command{
-		Use: "hold SERIAL|FILE.pem...", Short: "Put certificates on hold",
+		Use: "hold SERIAL|FILE.pem... | hold NAME", Short: "Put certificates on hold",
 		Example: "  chancery cert hold www.pem",
 		RunE:    v.run,
-		Long:    "They count as revoked until chancery cert release, or are revoked permanently with chancery cert revoke.",
+		Long:    "They count as revoked until chancery cert release, or are revoked permanently with chancery cert revoke.\n\n" + NameHelp,
 	}
 	v.r.Flags(c)
 	c.Flags().StringVar(&v.list, "list", "", "`FILE` with one serial per line; - is standard input")
@@ -432,7 +437,8 @@ func certHold() *cobra.Command {
 func certRelease() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
-		Use: "release SERIAL|FILE.pem...", Short: "Release certificates from hold",
+		Use: "release SERIAL|FILE.pem|NAME...", Short: "Release certificates from hold",
+		Long:    NameHelp,
 		Example: "  chancery cert release 4f2a9c07d1e35b68",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -448,7 +454,7 @@ func certRelease() *cobra.Command {
 			}
 
 			for _, text := range serials {
-				which, err := client.PlainSerial(text)
+				which, err := onHold.Serial(c, &r, text)
 				if err != nil {
 					return err
 				}

@@ -49,6 +49,15 @@ func (v *View) Print(c *cobra.Command, raw json.RawMessage, into any, table func
 	return w.Flush()
 }
 
+// PrintItem prints an item that was taken from a list, as JSON or as a table.
+func (v *View) PrintItem(c *cobra.Command, item any, table func(io.Writer)) error {
+	raw, err := json.Marshal(item)
+	if err != nil {
+		return err
+	}
+	return v.Print(c, raw, &struct{}{}, table)
+}
+
 // Pages reads a list page by page until it has enough items.
 func (v *View) Pages(c *cobra.Command, path string, q url.Values, member string, limit int) (raw json.RawMessage, more bool, err error) {
 	if limit < 1 {

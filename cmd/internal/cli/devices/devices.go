@@ -124,7 +124,8 @@ func printInvitations(w io.Writer, invitations []api.Invitation) {
 func revokeCommand() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
-		Use: "revoke ID", Short: "Revoke an invitation that is not used yet", Example: "  chancery enrol revoke 4f2a9c07d1e35b68",
+		Use: "revoke ID|NAME", Short: "Revoke an invitation that is not used yet",
+		Example: "  chancery enrol revoke printer-7.print.example.internal\n  chancery enrol revoke 4f2a9c07d1e35b68",
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		id, err := command.OneName(c, args)
@@ -134,16 +135,35 @@ func revokeCommand() *cobra.Command {
 		if devices.IsPassword(id) { // it would be in the server's log
 			return exit.Errorf(exit.Usage, "that is a password; %s enrol invitations lists the IDs", command.Program())
 		}
-		if err := r.Post(c.Context(), invitationsPath+"/"+url.PathEscape(id)+"/revoke", struct{}{}, &struct{}{}); err != nil {
+
+		revoke := func(id string) error {
+			if err := r.Post(c.Context(), invitationsPath+"/"+url.PathEscape(id)+"/revoke", struct{}{}, &struct{}{}); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(id))
 			return err
 		}
-
-		_, err = fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(id))
-		return err
+		return client.ByIDOrName(id, revoke, func() (string, error) { return openInvitationID(c, &r, id) })
 	}
 
 	r.Flags(c)
 	return command.Needs(c, rbac.IssueCertificates)
+}
+
+// openInvitationID finds an invitation by one of its names, with or without the kind before it.
+func openInvitationID(c *cobra.Command, r *client.Remote, name string) (string, error) {
+	isMeant := func(typed string) bool {
+		_, value, _ := strings.Cut(typed, ":")
+		return strings.EqualFold(typed, name) || strings.EqualFold(value, name)
+	}
+
+	listing := client.Listing[api.Invitation]{
+		Noun: "open invitation", Path: invitationsPath, Member: "invitations", Print: printInvitations,
+	}
+	invitation, err := listing.Only(c, r, name, url.Values{}, func(i api.Invitation) bool {
+		return i.State == devices.Open && slices.ContainsFunc(i.Names, isMeant)
+	})
+	return invitation.ID, err
 }
 
 func retireCommand() *cobra.Command {

@@ -186,16 +186,22 @@ func ParseRoles(texts []string) (out []rbac.Assignment, err error) {
 func officerWithdraw() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
-		Use: "withdraw ID", Short: "Withdraw an unused enrolment link",
-		Example: "  chancery people withdraw 4f2a9c07d1e35b68",
+		Use: "withdraw NAME|ID", Short: "Withdraw an unused enrolment link",
+		Example: "  chancery people withdraw ada",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return exit.Errorf(exit.Usage, "give one ID; chancery people list shows them")
+				return exit.Errorf(exit.Usage, "give one NAME or ID; chancery people list shows them")
 			}
+
 			var e api.Enrolment
-			if err := r.Post(c.Context(), "/api/v1/enrolments/"+url.PathEscape(args[0])+"/withdraw", struct{}{}, &e); err != nil {
+			withdraw := func(id string) error {
+				return r.Post(c.Context(), "/api/v1/enrolments/"+url.PathEscape(id)+"/withdraw", struct{}{}, &e)
+			}
+			byName := func() (string, error) { return enrolmentID(c, &r, args[0], admin.EnrolmentOpen) }
+			if err := client.ByIDOrName(args[0], withdraw, byName); err != nil {
 				return err
 			}
+
 			_, err := fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", plaintext.Visible(e.ID), plaintext.Visible(e.State))
 			return err
 		},
@@ -208,17 +214,20 @@ func officerWithdraw() *cobra.Command {
 func officerAccept() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
-		Use: "accept ID", Short: "Ask the officers to accept the passkeys of an enrolment",
-		Example: "  chancery people accept 4f2a9c07d1e35b68",
+		Use: "accept NAME|ID", Short: "Ask the officers to accept the passkeys of an enrolment",
+		Example: "  chancery people accept ada",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return exit.Errorf(exit.Usage, "give one ID; chancery people list --json shows them")
+				return exit.Errorf(exit.Usage, "give one NAME or ID; chancery people list --json shows them")
 			}
 
 			var e api.Enrolment
-			if err := g.API.Get(c.Context(), "/api/v1/enrolments/"+url.PathEscape(args[0]), &e); err != nil {
+			fetch := func(id string) error { return g.API.Get(c.Context(), "/api/v1/enrolments/"+url.PathEscape(id), &e) }
+			byName := func() (string, error) { return enrolmentID(c, &g.API, args[0], admin.EnrolmentDone) }
+			if err := client.ByIDOrName(args[0], fetch, byName); err != nil {
 				return err
 			}
+
 			if e.State != admin.EnrolmentDone {
 				return fmt.Errorf("enrolment %s is %s: its passkeys have not been created yet",
 					plaintext.Visible(args[0]), plaintext.Visible(e.State))
@@ -234,6 +243,25 @@ func officerAccept() *cobra.Command {
 
 	g.Flags(c)
 	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
+}
+
+// enrolmentID finds the enrolment link of a person that is in a state.
+func enrolmentID(c *cobra.Command, r *client.Remote, name, state string) (string, error) {
+	var list api.OfficerList
+	if err := r.Get(c.Context(), "/api/v1/officers", &list); err != nil {
+		return "", err
+	}
+
+	found := slices.DeleteFunc(list.Enrolments, func(e api.Enrolment) bool { return e.Name != name || e.State != state })
+	e, err := client.Listing[api.Enrolment]{Noun: state + " enrolment", Print: printEnrolments}.Choose(c, name, found)
+	return e.ID, err
+}
+
+func printEnrolments(w io.Writer, enrolments []api.Enrolment) {
+	client.Row(w, "NAME", "CREATED", "CREATED BY", "ID")
+	for _, e := range enrolments {
+		client.Row(w, e.Name, e.Created.UTC().Format(time.RFC3339), cmdline.Requester(w, e.By), e.ID)
+	}
 }
 
 // changeRoster asks the officers to approve the current roster as modified by edit.

@@ -1,0 +1,45 @@
+package acme
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/api"
+	"chancery/cmd/internal/cli/client"
+)
+
+var (
+	orders   = client.Listing[api.ACMEOrder]{Noun: "order", Path: ordersPath, Member: "orders", Print: printOrders}
+	accounts = client.Listing[api.ACMEAccount]{Noun: "account", Path: accountsPath, Member: "accounts", Print: printAccounts}
+	bindings = client.Listing[api.Binding]{Noun: "external account key", Path: bindingsPath, Member: "bindings", Print: printBindings}
+)
+
+// withOrder acts on the order that a word means: its ID, its URL, or a name in it.
+func withOrder(c *cobra.Command, v *client.View, word string, act func(*cobra.Command, *client.View, string) error) error {
+	byName := func() (string, error) {
+		order, err := orders.Only(c, &v.API, word, url.Values{"name": {word}}, func(api.ACMEOrder) bool { return true })
+		return order.ID, err
+	}
+
+	id := word[strings.LastIndex(word, "/")+1:]
+	return client.ByIDOrName(id, func(id string) error { return act(c, v, id) }, byName)
+}
+
+// accountID finds an account by its contact, with or without "mailto:".
+func accountID(c *cobra.Command, r *client.Remote, contact string) (string, error) {
+	isMeant := func(given string) bool {
+		return strings.EqualFold(given, contact) || strings.EqualFold(given, "mailto:"+contact)
+	}
+	account, err := accounts.Only(c, r, contact, url.Values{}, func(a api.ACMEAccount) bool {
+		return slices.ContainsFunc(a.Contact, isMeant)
+	})
+	return account.ID, err
+}
+
+func unrevokedBindingID(c *cobra.Command, r *client.Remote, label string) (string, error) {
+	binding, err := bindings.Only(c, r, label, url.Values{}, func(b api.Binding) bool { return b.Label == label && b.Revoked == nil })
+	return binding.KID, err
+}

@@ -1,0 +1,112 @@
+package cert
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/spf13/cobra"
+
+	"chancery/api"
+	"chancery/ca"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/plaintext"
+	"chancery/internal/serial"
+)
+
+// NameHelp is the sentence of a command's help that explains [Selection].
+const NameHelp = "A NAME stands for the one certificate that has exactly that name. If several do, they are listed and none is chosen.\n" +
+	"Looking up a name needs the permission certificates.read."
+
+// Selection says which certificates a name can stand for in a command.
+type Selection struct {
+	noun         string
+	admits       func(api.Summary) bool
+	prefersValid bool // after a renewal, the name is meant for the certificate that is still in use
+}
+
+// Valid selects the certificates that are neither revoked nor expired.
+var Valid = Selection{noun: "valid certificate", admits: isValid}
+
+var (
+	all       = Selection{noun: "certificate", admits: func(api.Summary) bool { return true }, prefersValid: true}
+	onHold    = Selection{noun: "certificate on hold", admits: isOnHold}
+	revocable = Selection{noun: "valid certificate", admits: func(s api.Summary) bool { return isValid(s) || isOnHold(s) }}
+)
+
+func isValid(s api.Summary) bool { return s.Revoked == nil && time.Now().Before(s.NotAfter) }
+
+func isOnHold(s api.Summary) bool {
+	return s.Revoked != nil && s.Revoked.Reason == ca.CertificateHold.String()
+}
+
+// Serial returns the serial that a word spells, or that of the certificate which it names, in the API's form.
+func (s Selection) Serial(c *cobra.Command, r *client.Remote, word string) (string, error) {
+	if !isName(word) {
+		return client.PlainSerial(word)
+	}
+
+	listing := client.Listing[api.Summary]{Noun: s.noun, Path: "/api/v1/certificates", Member: "certificates", Print: printList}
+	found, err := listing.Find(c, r, url.Values{"q": {`"` + word + `"`}}, func(one api.Summary) bool {
+		return hasName(one, word) && s.admits(one)
+	})
+	if err != nil {
+		return "", err
+	}
+
+	if s.prefersValid && slices.ContainsFunc(found, isValid) {
+		found = slices.DeleteFunc(found, func(one api.Summary) bool { return !isValid(one) })
+	}
+
+	one, err := listing.Choose(c, word, found)
+	if err != nil {
+		return "", err
+	}
+
+	fmt.Fprintf(c.ErrOrStderr(), "Certificate %s is for %s.\n", plaintext.Visible(one.Serial), plaintext.Visible(client.Whose(one)))
+	return client.PlainSerial("0x" + one.Serial)
+}
+
+func hasName(s api.Summary, name string) bool {
+	return strings.EqualFold(s.CommonName, name) ||
+		slices.ContainsFunc(s.Names, func(n api.Name) bool { return strings.EqualFold(n.Value, name) })
+}
+
+var (
+	nameForm       = regexp.MustCompile(`^[\pL\pN*][\pL\pN*.@:/_ -]*$`)
+	mistypedSerial = regexp.MustCompile(`^[^.]*[0-9a-fA-F:]{8}[^.]*$`)
+)
+
+// isName reports whether a word is meant as a name. A serial with a slip in it is not, so that its error still says what is wrong.
+func isName(word string) bool {
+	_, err := serial.Parse(word)
+	isSerial := err == nil || mistypedSerial.MatchString(word)
+	isNumber := !strings.ContainsFunc(word, func(r rune) bool { return unicode.IsLetter(r) || r == '.' })
+	return !isSerial && !isNumber && nameForm.MatchString(word)
+}
+
+// resolveName replaces a name with its serial, and asks at a terminal before a revocation that cannot be undone. Among several
+// arguments a word is never a name: the server reports each that is not a serial, and revokes the others.
+func (v *revoker) resolveName(c *cobra.Command, args []string) ([]string, error) {
+	words, _ := files(args)
+	if len(args) != 1 || len(words) != 1 || !isName(words[0]) {
+		return args, nil
+	}
+
+	number, err := revocable.Serial(c, &v.r, words[0])
+	if err != nil {
+		return nil, err
+	}
+
+	isFinal := v.reason != ca.CertificateHold.String() && !command.IsDryRun(c.Context())
+	if isFinal && isTerminal(c.InOrStdin()) && !v.yes && !command.Confirm(c, "Revoke it permanently?") {
+		return nil, errors.New("nothing was revoked")
+	}
+	return []string{number}, nil
+}
