@@ -72,7 +72,7 @@ var arguments = map[string]string{
 	"approve sign":   "ID --yes --officer ada --key KEY",
 	"cert block-key": strings.Repeat("ab", 32) + " --reason x", "cert hold": "4f2a", "cert release": "4f2a",
 	"cert revoke": "4f2a | --of-key " + strings.Repeat("ab", 32), "cert unblock-key": strings.Repeat("ab", 32) + " --reason x",
-	"ca show": "root", "auth revoke": "login:k8s --reason x", "trace": "machine:ci",
+	"ca show": "root", "auth revoke": "login:k8s --reason x", "workload revoke": "login:k8s --reason x", "trace": "machine:ci",
 	"cert issue": "--csr REQUEST --out OUT | --request 4f2a --out OUT", "cert look": "ENDPOINTS",
 	"cert show": "4f2a", "cert export": "state:good | 4f2a --format p7c",
 	"audit evidence": "--period all --out OUT", "audit export": "--out OUT", "audit why": "CERT | 4f2a",

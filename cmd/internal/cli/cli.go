@@ -13,7 +13,6 @@ import (
 	"chancery/cmd/internal/cli/ca"
 	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/cert"
-	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/connect"
 	"chancery/cmd/internal/cli/devices"
@@ -21,7 +20,6 @@ import (
 	"chancery/cmd/internal/cli/hsms"
 	"chancery/cmd/internal/cli/key"
 	"chancery/cmd/internal/cli/local"
-	"chancery/cmd/internal/cli/logins"
 	"chancery/cmd/internal/cli/notices"
 	"chancery/cmd/internal/cli/officer"
 	"chancery/cmd/internal/cli/policies"
@@ -30,6 +28,7 @@ import (
 	"chancery/cmd/internal/cli/ssh"
 	"chancery/cmd/internal/cli/status"
 	"chancery/cmd/internal/cli/trace"
+	"chancery/cmd/internal/cli/workloads"
 	"chancery/cmd/internal/cmdline"
 	"chancery/signing/signclient"
 )
@@ -39,7 +38,7 @@ var Groups = []cmdline.Group{
 	{Title: "Start here", Names: "dev login status connect"},
 	{Title: "Keys, encryption and signing", Names: "key encrypt decrypt reencrypt encryption sign verify"},
 	{Title: "Certificates", Names: "cert ca profile acme enrol ssh bootstrap algorithms"},
-	{Title: "Approvals and access", Names: "approve policy apply people service-account auth logins trace whoami context logout"},
+	{Title: "Approvals and access", Names: "approve policy apply people service-account workload auth trace whoami logout"},
 	{Title: "Running a server", Names: "init serve config doctor backup recover hsm ceremony audit notices export"},
 	{Title: "For other programs", Names: "agent agent-relay kms-plugin"},
 }
@@ -56,10 +55,10 @@ func AddCommands(root *cobra.Command) {
 	policyGroup.Short = "List and show policies, and explain what a signing key may sign"
 	policyGroup.AddCommand(policies.PolicyCommands()...)
 	root.AddCommand(local.Commands()...)
-	root.AddCommand(client.LoginCommands()...)
+	root.AddCommand(auth.ShortForms()...)
 
 	root.AddCommand(
-		officer.Command(), logins.Command(), auth.Command(), serviceaccounts.Command(), approve.Command(), trace.Command(),
+		officer.Command(), auth.Command(), workloads.Command(), serviceaccounts.Command(), approve.Command(), trace.Command(),
 		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(), devices.Command(), ssh.Command(),
 		policies.Command(), policies.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
 		status.Command(), algorithms.Command(), notices.Command(), auditGroup, backupGroup,

@@ -28,14 +28,16 @@ func Finish(root *cobra.Command, groups ...Group) {
 	nameProgram(root)
 }
 
-// nameProgram completes the examples of commands that both programs have, which begin with the command.
+// nameProgram completes the examples of commands that are in both programs, or in several places of one. Their examples begin with
+// the name of the command or of its group.
 func nameProgram(c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		nameProgram(sub)
 	}
-	if path := strings.Fields(c.CommandPath()); len(path) > 1 {
-		short := "\n  " + path[1]
-		c.Example = strings.ReplaceAll("\n"+c.Example, short, "\n  "+path[0]+" "+path[1])[1:]
+
+	for named := c; named.HasParent(); named = named.Parent() {
+		short := "\n  " + named.Name()
+		c.Example = strings.ReplaceAll("\n"+c.Example, short, "\n  "+named.CommandPath())[1:]
 	}
 }
 

@@ -17,9 +17,9 @@ import (
 	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
-	"chancery/cmd/internal/cli/auth"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/workloads"
 	"chancery/cmd/internal/cmdline"
 	"chancery/enrol/devices"
 	"chancery/enrol/namerules"
@@ -35,7 +35,8 @@ func Command() *cobra.Command {
 		Use: "enrol", Aliases: []string{"enroll"}, Short: "Enrol devices by EST and SCEP: invite them, and see why one failed",
 	}
 	c.AddCommand(setupCommand(), inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(), retireCommand(),
-		auth.RefusalsCommand("enrol", "Say why devices were refused, and what to do", rbac.ReadCertificates))
+		workloads.RefusalsCommand("enrol", "/api/v1/enrol/refusals", "Say why devices were refused, and what to do",
+			rbac.ReadCertificates))
 	return c
 }
 

@@ -17,9 +17,9 @@ import (
 
 	"chancery/admin/rbac"
 	"chancery/api"
-	"chancery/cmd/internal/cli/auth"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/workloads"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/sshclient"
 	"chancery/enrol/devices"
@@ -33,8 +33,8 @@ import (
 // Command returns chancery ssh.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "ssh", Short: "Issue and revoke SSH certificates for people and hosts"}
-	refusals := auth.RefusalsCommand("enrol", "Say why people, hosts and devices were refused, and what to do", rbac.ReadCertificates)
-	refusals.Example = strings.ReplaceAll(refusals.Example, " enrol ", " ssh ")
+	refusals := workloads.RefusalsCommand("ssh", "/api/v1/enrol/refusals", "Say why people, hosts and devices were refused, and what to do",
+		rbac.ReadCertificates)
 
 	const public = "its routes are public"
 	c.AddCommand(

@@ -1,5 +1,4 @@
-// Package logins is chancery logins: the terminals at which people are logged in.
-package logins
+package auth
 
 import (
 	"fmt"
@@ -16,8 +15,8 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Command returns chancery logins.
-func Command() *cobra.Command {
+// loginsCommand is about the terminals at which people are logged in.
+func loginsCommand() *cobra.Command {
 	c := &cobra.Command{Use: "logins", Short: "List and revoke people's command-line logins"}
 	c.AddCommand(listCommand(), revokeCommand())
 	return c
@@ -27,7 +26,7 @@ func listCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
 		Use: "list", Short: "List your logins, and everyone's if you may see the people", Args: command.NoArgs,
-		Example: "  chancery logins list",
+		Example: "  logins list",
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var list api.LoginList
@@ -51,7 +50,7 @@ func revokeCommand() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
 		Use: "revoke ID", Short: "End a login at once: your own, or anyone's if you are an administrator", Args: cobra.ExactArgs(1),
-		Example: "  chancery logins revoke 4f2a9c07d1e35b68",
+		Example: "  logins revoke 4f2a9c07d1e35b68",
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := r.Post(c.Context(), "/api/v1/logins/"+url.PathEscape(args[0])+"/revoke", struct{}{}, &struct{}{}); err != nil {

@@ -1,4 +1,4 @@
-package auth
+package workloads
 
 import (
 	"bytes"
@@ -51,16 +51,16 @@ func tokenCommand() *cobra.Command {
 	var role, jwtFile string
 	var aws bool
 	c := &cobra.Command{
-		Use: "token LOGIN", Short: "Log a program in, and print its short token", Args: cobra.ExactArgs(1),
+		Use: "token LOGIN", Short: "Log a program in, and print its temporary token", Args: cobra.ExactArgs(1),
 		Long: "LOGIN is the path of a login, such as k8s. A pod or job gives --role and --jwt-file. A service account gives its name as\n" +
 			"--role with --token-file at the login approle, or --client-cert and --client-key at the login cert.",
-		Example: "  chancery auth token k8s --role web --jwt-file /var/run/secrets/chancery/token",
+		Example: "  chancery workload token k8s --role web --jwt-file /var/run/secrets/chancery/token",
 	}
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		path := strings.TrimPrefix(strings.Trim(args[0], "/"), "auth/")
 		if workload.CheckPath(path) != nil {
-			return exit.Errorf(exit.Usage, "%s is not the path of a login; chancery auth list shows them", plaintext.Visible(args[0]))
+			return exit.Errorf(exit.Usage, "%s is not the path of a login; chancery workload list shows them", plaintext.Visible(args[0]))
 		}
 		if err := to.Resolve(connection.Habits{Vouched: jwtFile != ""}); err != nil {
 			return err
@@ -105,7 +105,8 @@ func proofOf(to *connection.Target, role, jwtFile string, stdin io.Reader) (p pr
 	case to.ClientCert != "":
 		return proof{Role: role}, nil
 	case role == "" || to.Credential == connection.Credential{}:
-		return p, exit.Errorf(exit.Usage, "give --jwt-file, or --role with --token-file, or --client-cert; see chancery auth token --help")
+		return p, exit.Errorf(exit.Usage,
+			"give --jwt-file, or --role with --token-file, or --client-cert; see chancery workload token --help")
 	default:
 		p.RoleID = role
 		p.SecretID, err = to.Bearer()

@@ -1,0 +1,149 @@
+// Package workloads is chancery workload: how programs log in, and why they were refused.
+package workloads
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin/rbac"
+	"chancery/admin/workload"
+	"chancery/api"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+)
+
+// Command returns chancery workload.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "workload", Short: "Log a pod or job in; see the logins of programs, and why one was refused"}
+	c.AddCommand(ReleasedCommands()...)
+	return c
+}
+
+// ReleasedCommands returns those that were released below chancery auth.
+func ReleasedCommands() []*cobra.Command {
+	refusals := RefusalsCommand("workload", "/api/v1/auth/refusals", "Say why logins, tokens and requests to PKI mounts were refused",
+		rbac.ReadMachines)
+	return []*cobra.Command{listCommand(), refusals, revokeCommand(), tokenCommand()}
+}
+
+func policyOf(kind, name string, builtIn bool) string {
+	if builtIn {
+		return "built in"
+	}
+	return kind + " " + name
+}
+
+func listCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "list", Short: "List the logins of programs and the mounts of Vault's API", Args: command.NoArgs,
+		Example: "  chancery workload list",
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		var all api.Auth
+		return v.Show(c, "/api/v1/auth", &all, func(w io.Writer) {
+			client.Row(w, "PATH", "TYPE", "POLICY", "ROLES", "ISSUER")
+			for _, l := range all.Logins {
+				client.Row(w, "auth/"+l.Path, string(l.Method), policyOf("login", l.Name, l.BuiltIn), strings.Join(l.Roles, ", "), l.Issuer)
+			}
+
+			for _, m := range all.Mounts {
+				if m.Intermediate {
+					m.Roles = append(m.Roles, "(intermediate)")
+				}
+				client.Row(w, m.Path, m.Type, policyOf("mount", m.Name, m.BuiltIn), strings.Join(m.Roles, ", "), m.Issuer)
+			}
+		})
+	}
+
+	v.Flags(c)
+	return command.Needs(c, rbac.ReadPolicies)
+}
+
+// RefusalsCommand returns the command refusals of a group, which reads them at a path of the API.
+func RefusalsCommand(group, path, short string, needs rbac.Permission) *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "refusals [ID]", Short: short, Args: cobra.MaximumNArgs(1),
+		Long:    "Lists the newest refusals. With an ID, which is also in the error that the client got, it shows one with its cause.",
+		Example: fmt.Sprintf("  chancery %s refusals\n  chancery %[1]s refusals a5ff3ebc-793d-4e93-aa3d-58f3b4c9509f", group),
+	}
+
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) == 1 {
+			return showRefusal(c, &v, path, args[0])
+		}
+
+		var list api.RefusalList
+		return v.Show(c, path, &list, func(w io.Writer) {
+			client.Row(w, "TIME", "ID", "PATH", "REQUESTER", "ANSWER")
+			for _, r := range list.Refusals {
+				who := cmp.Or(cmdline.RequesterOrNotation(w, r.Requester), r.Address)
+				client.Row(w, r.At.Format(time.RFC3339), r.ID, r.Path, who, r.Told)
+			}
+		})
+	}
+
+	v.Flags(c)
+	return command.Needs(c, needs)
+}
+
+func showRefusal(c *cobra.Command, v *client.View, path, id string) error {
+	var list api.RefusalList
+	if err := v.API.Get(c.Context(), path, &list); err != nil {
+		return err
+	}
+
+	start := strings.ToLower(strings.Trim(id, " ()")) // a printer's display may cut the rest off
+	at := slices.IndexFunc(list.Refusals, func(r workload.Refusal) bool { return len(start) >= 8 && strings.HasPrefix(r.ID, start) })
+	if at < 0 {
+		return fmt.Errorf("there is no refusal %s among the newest %d", plaintext.Visible(id), workload.KeptRefusals)
+	}
+
+	r := list.Refusals[at]
+	return v.PrintItem(c, r, func(w io.Writer) {
+		client.Row(w, "time", r.At.Format(time.RFC3339))
+		client.Row(w, "path", r.Path)
+		client.Row(w, "requester", cmdline.RequesterWithNotation(w, r.Requester))
+		client.Row(w, "address", r.Address)
+		client.Row(w, "answer", r.Told)
+		if r.Cause != "" {
+			client.Row(w, "cause", r.Cause)
+		}
+	})
+}
+
+func revokeCommand() *cobra.Command {
+	var r client.Remote
+	var reason string
+	c := &cobra.Command{
+		Use: "revoke SCOPE", Short: "End the temporary tokens of a login, a role or one requester at once", Args: cobra.ExactArgs(1),
+		Long: "SCOPE is login:LOGIN, login:LOGIN/ROLE, machine:NAME, a whole requester name, or '*' for all temporary tokens.\n" +
+			"Their holders can log in again. To prevent that, change the login's policy or revoke the service account.",
+		Example: "  chancery workload revoke login:k8s/web/shop/api --reason 'token in a log file'",
+	}
+
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if reason == "" {
+			return exit.Errorf(exit.Usage, "give --reason; it is recorded in the audit log")
+		}
+		if err := r.Post(c.Context(), "/api/v1/auth/revoke", api.RevokeTokens{Scope: args[0], Reason: reason}, &struct{}{}); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintf(c.OutOrStdout(), "Any tokens of exactly %s are revoked. It can log in again.\n", plaintext.Visible(args[0]))
+		return err
+	}
+
+	r.Flags(c)
+	c.Flags().StringVar(&reason, "reason", "", "why; it is recorded in the audit log")
+	return command.Needs(c, rbac.ManageMachines)
+}
