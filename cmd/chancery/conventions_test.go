@@ -1,12 +1,14 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/test/kit/expect"
 )
@@ -45,4 +47,74 @@ func TestLifetimeIsAnEarlierName(t *testing.T) {
 		expect.Equal(t, "--"+name, c.Flag(name).Value.String(), "72h0m0s")
 		expect.Equal(t, "--"+name+" counts as given", c.Flags().Changed(name), true)
 	})
+}
+
+// notNouns are the groups of commands that are not about things of one kind.
+var notNouns = map[string]string{
+	"acme":         "its nouns are the groups below it",
+	"audit":        "there is one audit log, which the server writes",
+	"auth":         "its nouns are the groups below it",
+	"ceremony":     "a ceremony is a file that its author keeps",
+	"config":       "there is one configuration, which an administrator writes",
+	"hsm ceilings": "there is one set of them, which is derived from the policies",
+	"notices":      "their channels are in the configuration",
+}
+
+func TestEveryNounHasCreateListAndShow(t *testing.T) {
+	groups := map[string]*cobra.Command{}
+	var walk func(c *cobra.Command)
+	walk = func(c *cobra.Command) {
+		for _, sub := range c.Commands() {
+			if sub.HasSubCommands() {
+				groups[strings.TrimPrefix(sub.CommandPath(), "chancery ")] = sub
+				walk(sub)
+			}
+		}
+	}
+	walk(root())
+
+	for path := range notNouns {
+		if groups[path] == nil {
+			t.Errorf("notNouns has %s, which is not a group of commands", path)
+		}
+		delete(groups, path)
+	}
+
+	for path, noun := range groups {
+		for _, verb := range []string{"create", "list", "show"} {
+			has := slices.ContainsFunc(noun.Commands(), func(c *cobra.Command) bool { return c.Name() == verb || c.HasAlias(verb) })
+			reason := cmdline.WhyLacking(noun, verb)
+			if has == (reason != "") {
+				t.Errorf("%s %s: it exists: %t, its reason to be missing: %q; want the command or cmdline.Lacks", path, verb, has, reason)
+			}
+			if reason != "" {
+				refuses(t, exit.Usage, reason, append(strings.Fields(path), verb, "x")...)
+			}
+		}
+	}
+}
+
+func TestProfileStartsFromAnother(t *testing.T) {
+	const original = `{"description": "Servers", "keys": ["P-256", "RSA-2048"], "validity": "90d", "key_usage": ["digitalSignature"],
+		"names": {"kinds": ["dns"], "wildcards": true}}`
+	const list = `{"policies": [{"kind": "profile", "name": "tls-server", "state": "active", "document": ` + original + `}]}`
+	server := cannedAPI{"GET policies": list, "GET policies/profile/tls-server": list}
+
+	out, err := server.run(t, "profile create week --from tls-server --validity 7d --permit lab.example --dry-run")
+	expect.Outcome(t, "profile create", err, "")
+	expect.Contains(t, "the request", out, `{"description":"Based on tls-server","key_usage":["digitalSignature"],`+
+		`"keys":["P-256","RSA-2048"],"names":{"kinds":["dns"],"permit":["dns:lab.example"],"wildcards":true},"validity":"7d"}`)
+
+	for line, want := range map[string]string{
+		"profile create week":                                "--from tls-server",
+		"profile create week --from tls-sever":               "(did you mean tls-server?)",
+		"profile create week --from tls-server --validity 7": "is not a duration",
+		"profile create week --from tls-server --permit=":    "--permit has an empty value",
+		"profile create week --from tls-server --permit=,":   "--permit has an empty value",
+		"profile create week --file week.json --validity 7d": "leave --validity out",
+		"profile create tls-server --from tls-server":        "the profile tls-server exists",
+	} {
+		_, err := server.run(t, line)
+		expect.Error(t, line, err, want)
+	}
 }

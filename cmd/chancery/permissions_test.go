@@ -81,7 +81,7 @@ var arguments = map[string]string{
 	"hsm fence": "alpha --reason x",
 	"hsm show":  "alpha", "hsm remove": "alpha", "hsm share": "c1 --officer ada --key KEY", "hsm split-so-pin": "alpha --threshold 2",
 	"key adopt": "k --member alpha --label x", "key describe": "k --reason x", "key destroy": "k", "key disable": "k --reason x",
-	"key enable": "k --reason x", "key generate": "k | k --officer ada --key KEY", "key show": "k",
+	"key enable": "k --reason x", "key create": "k | k --officer ada --key KEY", "key show": "k",
 	"key import": "k --session s --public-key PUB --blob WRAPPED", "key import-session": "--member alpha --out OUT",
 	"key attributes": "k", "key export": "k.v2 --to PUB | k --request ID --out OUT", "key verify": "k PUB --signature PUB",
 	"key rotate": "k", "key retire": "k --version 1", "key versions": "k", "key activity": "k",
@@ -92,7 +92,7 @@ var arguments = map[string]string{
 	"ca shadow":                       "--profile web --from pem CERT",
 	"ca sign":                         "mesh --csr REQUEST --issuer root",
 	"service-account add-certificate": "ci --cert PUB --role signer",
-	"service-account new-token":       "ci --role signer",
+	"service-account create":          "ci --role signer",
 	"service-account adopt":           "ci",
 	"service-account rotate":          "ci",
 	"service-account renew":           "ci",
@@ -113,10 +113,13 @@ var arguments = map[string]string{
 	"connect":          "web --for acme --domains web.example",
 	"profile activate": "web --file POLICIES/profiles/web.json | web --version 2", "profile draft": "web --file POLICIES/profiles/web.json",
 	"profile preview": "web --csr REQUEST", "profile retire": "web", "profile show": "web",
-	"enrol invite": "a.example", "enrol revoke": "4f2a9c07d1e35b68", "enrol setup": "network --names net.example",
+	"enrol invite": "a.example", "enrol revoke": "4f2a9c07d1e35b68", "enrol create": "network --names net.example",
 	"enrol retire": "network",
 	"ssh sign":     "PUB --out -", "ssh login": "--key PUB", "ssh invite": "a.example", "ssh revoke": "7", "ssh retire": "lab",
-	"ssh create": "--hosts lab.example", "ssh import-krl": "LIST",
+	"ssh create": "--hosts lab.example", "ssh import-krl": "LIST", "ssh show": "7",
+	"acme provisioner create": "lab", "acme provisioner show": "lab", "acme provisioner retire": "lab", "acme eab show": "web",
+	"profile create": "week --from web --validity 7d", "encryption create": "k", "enrol show": "network", "workload show": "k8s",
+	"people show": "ada", "service-account show": "ci",
 }
 
 // aProfile is one that can be read.
@@ -181,8 +184,8 @@ var notAsked = map[string][]rbac.Permission{
 	"connect":       {},                        // it needs a plan from the server; TestConnectCommand has one
 	"ca from-vault": {rbac.RevokeCertificates}, // it needs a Vault; TestFromVault has one
 	// It needs a plan from the server too; TestDeviceSetupTakesOneVote has one.
-	"enrol setup": {rbac.ReadPolicies},
-	"ssh create":  {},
+	"enrol create": {rbac.ReadPolicies},
+	"ssh create":   {},
 	// These need a program at their socket, or another service; TestEncryptionPrograms has both.
 	"agent": {rbac.OpenData}, "kms-plugin": {rbac.SealData, rbac.OpenData}, "reencrypt": {rbac.OpenData},
 }

@@ -53,6 +53,7 @@ func AddCommands(root *cobra.Command) {
 	backupGroup.AddCommand(local.BackupCommands()...)
 	policyGroup := signing.PolicyCommand()
 	policyGroup.Short = "List and show policies, and explain what a signing key may sign"
+	cmdline.Lacks(policyGroup, "create", "chancery apply creates and changes policies of every kind")
 	policyGroup.AddCommand(policies.PolicyCommands()...)
 	root.AddCommand(local.Commands()...)
 	root.AddCommand(auth.ShortForms()...)

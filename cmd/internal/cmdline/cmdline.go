@@ -83,6 +83,9 @@ func refuseUnknownCommand(root *cobra.Command, args []string) error {
 		return nil
 	}
 
+	if reason := WhyLacking(group, word); reason != "" {
+		return exit.Errorf(exit.Usage, "unknown command %q: %s", word, reason)
+	}
 	return exit.Errorf(exit.Usage, "unknown command %q%s; see %s --help", word, suggestCommand(group, word), group.CommandPath())
 }
 

@@ -33,6 +33,8 @@ func (cs Commands) Contexts() *cobra.Command {
 		RunE: printOf("roots of its own", (*connection.Context).RootsFile),
 	}
 
+	cmdline.Lacks(c, "create", cmdline.Name()+" login --context NAME creates one")
+	cmdline.Lacks(c, "show", cmdline.Name()+" whoami --context NAME shows its server and who you are there")
 	c.AddCommand(listCommand(), use, token, roots)
 	return c
 }

@@ -192,7 +192,7 @@ func flagsInTables(text string) []string {
 	return Flags(strings.Join(Find("(?m)^\\| (`--[^|]*)", text), " "))
 }
 
-// Requests returns the commands of chancery with which an officer can submit a request, such as "key generate".
+// Requests returns the commands of chancery with which an officer can submit a request, such as "key create".
 func Requests(t *testing.T) (commands []string) {
 	t.Helper()
 

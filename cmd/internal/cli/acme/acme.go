@@ -1,4 +1,4 @@
-// Package acme is chancery acme: orders, accounts and external account keys.
+// Package acme is chancery acme: provisioners, orders, accounts and external account keys.
 package acme
 
 import (
@@ -32,14 +32,16 @@ const (
 
 // Command returns chancery acme.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "acme", Short: "Manage ACME orders, accounts, external account keys and early renewal"}
+	c := &cobra.Command{Use: "acme", Short: "Manage ACME provisioners, orders, accounts, external account keys and early renewal"}
 	order := &cobra.Command{Use: "order", Short: "Find orders, see why one failed, and retest it"}
+	cmdline.Lacks(order, "create", "ACME clients place orders; chancery cert issue gets a certificate without one")
 	order.AddCommand(orderList(), orderShow(), orderTest())
 	account := &cobra.Command{Use: "account", Short: "Manage ACME accounts"}
+	cmdline.Lacks(account, "create", "ACME clients register themselves; chancery acme eab create gives one the key for that")
 	account.AddCommand(accountList(), accountShow(), accountDeactivate())
 	eab := &cobra.Command{Use: "eab", Short: "Manage external account keys, which clients use to register (RFC 8555 §7.3.4)"}
-	eab.AddCommand(eabCreate(), eabList(), eabRevoke())
-	c.AddCommand(order, account, eab, renewEarly())
+	eab.AddCommand(eabCreate(), eabList(), eabShow(), eabRevoke())
+	c.AddCommand(provisionerCommand(), order, account, eab, renewEarly())
 	return c
 }
 
@@ -492,6 +494,46 @@ func printBindings(w io.Writer, bindings []api.Binding) {
 			plaintext.Visible(b.Label), states.Shown(w, bindingState(&b)), b.Expires.UTC().Format(time.RFC3339),
 			plaintext.Visible(b.Provisioner), plaintext.Visible(b.Group), b.Accounts, plaintext.Visible(b.KID))
 	}
+}
+
+func eabShow() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "show KID|LABEL", Short: "Show an external account key, without its secret", Example: "  chancery acme eab show web-team",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		word, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+
+		b, err := bindings.Only(c, &v.API, word, url.Values{}, func(b api.Binding) bool { return b.KID == word || b.Label == word })
+		if err != nil {
+			return err
+		}
+		return v.PrintItem(c, b, func(w io.Writer) { printBinding(w, b) })
+	}
+
+	v.Flags(c)
+	return command.Needs(c, rbac.ReadCertificates)
+}
+
+func printBinding(w io.Writer, b api.Binding) {
+	allowed := "one"
+	if b.Reusable {
+		allowed = "any number"
+	}
+
+	client.Row(w, "label", b.Label)
+	client.Row(w, "kid", b.KID)
+	client.Row(w, "state", states.Shown(w, bindingState(&b)))
+	client.Row(w, "directory", b.Directory)
+	client.Row(w, "provisioner", b.Provisioner)
+	client.Row(w, "group", b.Group)
+	client.Row(w, "accounts", fmt.Sprintf("%d, of %s allowed", b.Accounts, allowed))
+	client.Row(w, "created", b.Created.UTC().Format(time.RFC3339))
+	client.Row(w, "created by", cmdline.Requester(w, b.Creator))
+	client.Row(w, "expires", b.Expires.UTC().Format(time.RFC3339))
 }
 
 func eabRevoke() *cobra.Command {

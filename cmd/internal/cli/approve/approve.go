@@ -57,6 +57,7 @@ func Command() *cobra.Command {
 		Long: "A new key, a new HSM, a backup and the like wait until enough officers have signed exactly what will be\n" +
 			"done. Each signs on their own machine with the key from chancery people new-key.",
 	}
+	cmdline.Lacks(c, "create", "a command that needs approval submits its own request, as chancery key create does")
 	c.AddCommand(approveList(), approveShow(), approveVote("sign", quorum.Approve), approveVote("reject", quorum.Reject), approveCancel())
 	return c
 }

@@ -18,6 +18,8 @@ import (
 // loginsCommand is about the terminals at which people are logged in.
 func loginsCommand() *cobra.Command {
 	c := &cobra.Command{Use: "logins", Short: "List and revoke people's command-line logins"}
+	cmdline.Lacks(c, "create", "chancery login creates one")
+	cmdline.Lacks(c, "show", "the list has all that is known of a login")
 	c.AddCommand(listCommand(), revokeCommand())
 	return c
 }

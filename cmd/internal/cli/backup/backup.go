@@ -13,6 +13,7 @@ import (
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
@@ -21,12 +22,22 @@ import (
 
 // Command returns chancery backup.
 func Command() *cobra.Command {
+	c := writeCommand("backup", "  chancery backup")
+	c.AddCommand(writeCommand("create", "  chancery backup create"), newKeyCommand())
+
+	const kept = "backups are files in the folders and buckets of backup.to; chancery status says whether they are recent"
+	cmdline.Lacks(c, "list", kept)
+	cmdline.Lacks(c, "show", kept)
+	return c
+}
+
+func writeCommand(use, example string) *cobra.Command {
 	r := client.Remote{Slow: true}
 	var asked api.WriteBackup
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "backup", Short: "Back up the database, the journals and the wrapped keys now",
-		Example: "  chancery backup",
+		Use: use, Short: "Back up the database, the journals and the wrapped keys now",
+		Example: example,
 		Long: "Has the server write a backup to each folder or bucket of backup.to, as it does every day. A backup is encrypted to the\n" +
 			"recovery keys of backup.encrypt_to, and is read back before it counts. Exit code 1 if a destination did not get it.\n" +
 			"To set backups up, run chancery backup new-key and add to the settings:\n\n" +
@@ -50,7 +61,6 @@ func Command() *cobra.Command {
 	r.Flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	c.Flags().BoolVar(&asked.StartOver, "start-over", false, "also write to a folder that was emptied, or over a later history")
-	c.AddCommand(newKeyCommand())
 	return command.Needs(c, rbac.ManageBackups)
 }
 

@@ -44,11 +44,12 @@ func Command() *cobra.Command {
 		Use: "ca", Short: "Manage this server's CAs, adopt an existing CA, or have another CA sign ours",
 		Long: "To migrate an existing CA: adopt or import its key (chancery key adopt, key import), then its certificate with\n" +
 			"the last CRL (ca adopt), then what it has issued (ca import-certificates). Before that, ca shadow shows what a profile\n" +
-			"would have made of the same requests. For an issuer under an external root: key generate --purpose issuer, ca csr, ca import.",
+			"would have made of the same requests. For an issuer under an external root: key create --purpose issuer, ca csr, ca import.",
 		Example: "  chancery ca shadow --profile tls-server --from openssl /etc/pki/CA\n" +
 			"  chancery ca adopt corp --cert ca.pem --crl crl.pem\n  chancery ca import-certificates corp --from openssl /etc/pki/CA",
 	}
 
+	cmdline.Lacks(c, "create", "chancery ceremony run creates CAs, and chancery ca rotate creates the successor of one")
 	c.AddCommand(caListCommand(), caShowCommand(), caRequestCommand(), caAdoptCommand(), caImportCommand(), caCertificatesCommand(),
 		caImportCRLCommand(), caFromVaultCommand(), caShadowCommand(),
 		caRotateCommand(), caDrillCommand(), caRevokeCommand(), caSignCommand())

@@ -62,7 +62,8 @@ type issuance struct {
 func certIssue() *cobra.Command {
 	var is issuance
 	c := &cobra.Command{
-		Use: "issue [NAME…] --out PREFIX", Short: "Issue a certificate for a key that stays on this machine", RunE: is.run,
+		Use: "issue [NAME…] --out PREFIX", Aliases: []string{"create"}, RunE: is.run,
+		Short: "Issue a certificate for a key that stays on this machine",
 		Long: "Writes a new key to PREFIX.key, the certificate with its chain to PREFIX.pem, and with --p12-password-file both to\n" +
 			"PREFIX.p12. A key is never overwritten: to renew, name it with --key. If the profile needs approval, the exit code is 5;\n" +
 			"collect the certificate later with --request.",

@@ -78,7 +78,7 @@ func NamesIn[Response any](path string, names func(Response) []string) command.W
 // PolicyNames returns the policies of a kind that are in force.
 func PolicyNames(kind string) command.Words {
 	return NamesIn("/api/v1/policies", func(list api.PolicyList) (names []string) {
-		for _, p := range list.Policies {
+		for _, p := range withDefaultProvisioner(list) {
 			if p.Kind == kind {
 				names = append(names, p.Name)
 			}

@@ -12,13 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
-	"chancery/admin/policy"
 	"chancery/admin/rbac"
 	"chancery/api"
-	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/policies"
 	"chancery/cmd/internal/cli/workloads"
 	"chancery/cmd/internal/cmdline"
 	"chancery/enrol/devices"
@@ -34,7 +32,7 @@ func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use: "enrol", Aliases: []string{"enroll"}, Short: "Enrol devices by EST and SCEP: invite them, and see why one failed",
 	}
-	c.AddCommand(setupCommand(), inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(), retireCommand(),
+	c.AddCommand(setupCommand(), inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(), showCommand(), retireCommand(),
 		workloads.RefusalsCommand("enrol", "/api/v1/enrol/refusals", "Say why devices were refused, and what to do",
 			rbac.ReadCertificates))
 	return c
@@ -167,25 +165,15 @@ func openInvitationID(c *cobra.Command, r *client.Remote, name string) (string, 
 	return invitation.ID, err
 }
 
+var provisioners = policies.Kind{Name: devices.PolicyKind, Noun: "provisioner"}
+
 func retireCommand() *cobra.Command {
-	var g approve.Request
-	c := &cobra.Command{
+	return provisioners.Retire(&cobra.Command{
 		Use: "retire NAME", Aliases: []string{"remove"}, Short: "Ask the officers to deactivate a provisioner",
 		Long: "Its devices can then neither enrol nor renew. Their certificates stay valid, and its key stays.\n" +
 			"A later provisioner of the same name takes neither its invitations nor its certificates.",
 		Example: "  chancery enrol retire printers --reason \"all replaced\"",
-	}
-
-	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
-		return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: devices.PolicyKind, Name: name}}})
-	}
-
-	g.Flags(c)
-	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
+	})
 }
 
 func listCommand() *cobra.Command {
@@ -205,4 +193,45 @@ func listCommand() *cobra.Command {
 
 	v.Flags(c)
 	return command.Needs(c, rbac.ReadPolicies)
+}
+
+func showCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{Use: "show NAME", Short: "Show a provisioner of devices", Example: "  chancery enrol show network"}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+
+		var list api.DeviceProvisionerList
+		if err := v.API.Get(c.Context(), "/api/v1/enrol", &list); err != nil {
+			return err
+		}
+
+		at := slices.IndexFunc(list.Provisioners, func(p api.DeviceProvisioner) bool { return p.Name == name })
+		if at < 0 {
+			return cmdline.UnknownName(fmt.Errorf("there is no provisioner %s; chancery enrol list shows all", plaintext.Visible(name)))
+		}
+		return v.PrintItem(c, list.Provisioners[at], func(w io.Writer) { printProvisioner(w, list.Provisioners[at]) })
+	}
+
+	v.Flags(c)
+	command.CompleteArg(c, client.PolicyNames(devices.PolicyKind))
+	return command.Needs(c, rbac.ReadPolicies)
+}
+
+func printProvisioner(w io.Writer, p api.DeviceProvisioner) {
+	client.Row(w, "name", p.Name)
+	client.Row(w, "profile", p.Profile)
+	client.Row(w, "issuer", p.Issuer)
+	client.Row(w, "names", strings.Join(p.Names, ", "))
+	client.Row(w, "EST URL", p.ESTURL)
+	client.Row(w, "SCEP URL", p.SCEPURL)
+	for _, requester := range p.Requesters {
+		client.Row(w, "admits", cmdline.RequesterWithNotation(w, requester))
+	}
+	if !p.BuiltIn {
+		client.Row(w, "all settings", "chancery policy show "+devices.PolicyKind+" "+p.Name)
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/policies"
 	"chancery/enrol/devices"
 	"chancery/feature/connect"
 	"chancery/internal/exit"
@@ -29,12 +30,12 @@ type setupOptions struct {
 func setupCommand() *cobra.Command {
 	var o setupOptions
 	c := &cobra.Command{
-		Use: "setup NAME", Short: "Ask for a provisioner of devices and its SCEP key, in one request",
+		Use: "create NAME", Aliases: []string{"setup"}, Short: "Ask for a provisioner of devices and its SCEP key, in one request",
 		Long: "The provisioner says which names devices may have. It replaces one of that name, with all its settings. For Intune,\n" +
 			"Jamf, service accounts or manufacturers' certificates, write it into a file. SCEP's key is generated unless it exists.\n" +
 			"A rule is a domain, which stands for all hosts below it, a network, or a pattern like dns:sw-*.net.example.",
-		Example: "  chancery enrol setup network --names net.example.internal,10.0.0.0/8 --wait\n" +
-			"  chancery enrol setup laptops --file intune.yaml",
+		Example: "  chancery enrol create network --names net.example.internal,10.0.0.0/8 --wait\n" +
+			"  chancery enrol create laptops --file intune.yaml",
 		RunE: o.run,
 	}
 
@@ -98,18 +99,7 @@ func (o *setupOptions) document(c *cobra.Command) ([]byte, error) {
 		return o.wish.Document()
 	}
 
-	for _, flag := range []string{"names", "protocols", "profile", "issuer", "key"} {
-		if c.Flags().Changed(flag) {
-			return nil, exit.Errorf(exit.Usage, "--file has the whole provisioner; leave --%s out, and write it into the file", flag)
-		}
-	}
-
-	document, err := command.ReadDocument(o.file)
-	if err != nil {
-		return nil, exit.With(exit.Usage, err)
-	}
-
-	return document, nil
+	return policies.ReadWhole(c, o.file, "names", "protocols", "profile", "issuer", "key")
 }
 
 func (o *setupOptions) printURLs(c *cobra.Command, p *devices.Provisioner) error {

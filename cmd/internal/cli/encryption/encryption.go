@@ -28,10 +28,11 @@ import (
 
 // Command returns chancery sealing.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "encryption", Aliases: []string{"sealing"}, Short: "Inspect encryption keys, and trace ciphertexts"}
+	c := &cobra.Command{Use: "encryption", Aliases: []string{"sealing"}, Short: "Manage encryption keys, and trace ciphertexts"}
 	rotate := key.RotateCommand()
 	rotate.Example = "  chancery encryption rotate orders --wait"
-	c.AddCommand(sealingListCommand(), sealingShowCommand(), rotate, sealingTraceCommand(), sealingPendingCommand(), tenantCommand())
+	c.AddCommand(key.CreateForEncryptionCommand(), sealingListCommand(), sealingShowCommand(), rotate,
+		sealingTraceCommand(), sealingPendingCommand(), tenantCommand())
 	return c
 }
 

@@ -41,6 +41,7 @@ func Command() *cobra.Command {
 			client.MemberNames(hsmstore.Out, hsmstore.Fenced)),
 		hsmVerifyCommand(), hsmSplitCommand(), hsmShareCommand(), hsmCeremoniesCommand())
 
+	cmdline.Lacks(c, "create", "an HSM exists outside of Chancery; chancery hsm add lets one join")
 	c.AddCommand(hsmBackupCommand(), hsmRetireCommand(), ceilingsCommand())
 	return c
 }

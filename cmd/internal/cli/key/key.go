@@ -37,7 +37,7 @@ import (
 // Command returns chancery key.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "key", Short: "Manage keys in the HSM cluster"}
-	c.AddCommand(keyListCommand(), keyShowCommand(), keyGenerateCommand(), keyAdoptCommand(), keyImportSessionCommand(), keyImportCommand(),
+	c.AddCommand(keyListCommand(), keyShowCommand(), keyCreateCommand(), keyAdoptCommand(), keyImportSessionCommand(), keyImportCommand(),
 		keyDestroyCommand(), keyRepairCommand(), keyFindCommand(), keyAttributesCommand(), keyExportCommand(), keyVerifyCommand(),
 		RotateCommand(), keyRetireCommand(), keyVersionsCommand(), keyActivityCommand(),
 		switchCommand("disable", "Disable a key with all its versions; it can be enabled again",
@@ -104,54 +104,85 @@ var defaultAlgorithms = map[string]string{
 	"sealing": keyalg.HMAC256, "secret": keyalg.HMAC256, "decrypt": "RSA-OAEP-3072", "envelope": "RSA-OAEP-2048",
 }
 
-func keyGenerateCommand() *cobra.Command {
-	var g approve.Request
-	var p admin.KeyParameters
+// creation is a request for a new key.
+type creation struct {
+	approve.Request
+	key admin.KeyParameters
+}
+
+func keyCreateCommand() *cobra.Command {
+	var o creation
 	c := &cobra.Command{
-		Use: "generate NAME --purpose P [--algorithm A]", Aliases: []string{"create"}, Short: "Ask the officers for a new key",
-		Example: "  chancery key generate orders --purpose encryption --wait\n" +
-			"  chancery key generate release --purpose code --algorithm RSA-3072",
+		Use: "create NAME --purpose P [--algorithm A]", Aliases: []string{"generate"}, Short: "Ask the officers for a new key",
+		Example: "  chancery key create orders --purpose encryption --wait\n" +
+			"  chancery key create release --purpose code --algorithm RSA-3072",
 		Long: "The key is generated when enough officers have approved (chancery approve); until then the command exits with\n" +
 			"code 5. With --officer and --officer-key the requester is that officer, who then cannot approve; otherwise it is the " +
 			"caller.\n" +
 			"\nDocuments, programs and time-stamps are signed with P-256, P-384, RSA-3072 or RSA-4096, unless their profiles say " +
 			"otherwise; OpenPGP\nhas no P-521, and RSA-PSS is only for digest and ocsp keys. " +
 			"A key that could never sign is refused immediately.",
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return exit.Errorf(exit.Usage, "give one NAME; see chancery key generate --help")
-			}
-
-			p.Name = args[0]
-			if !c.Flags().Changed("algorithm") {
-				p.Algorithm = cmp.Or(defaultAlgorithms[p.Purpose], p.Algorithm)
-			}
-
-			if dry, _ := c.Flags().GetBool("dry-run"); dry {
-				if err := checkKeyCanWork(c.Context(), &g.API, p.Purpose, p.Algorithm, p.Members); err != nil {
-					return exit.With(exit.Usage, err)
-				}
-			}
-
-			return g.Run(c, admin.GenerateKey, p)
-		},
 	}
 
-	g.Flags(c)
-	addPurposeFlag(c, &p.Purpose, "document",
-		"permanent purpose: "+purposeHelp()+"; "+
-			"issuer with --subject")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		err := o.run(c, args)
+		isRequested := o.ID != ""
+		if isRequested && !c.Flags().Changed("purpose") && !o.JSON {
+			fmt.Fprintf(c.ErrOrStderr(), "note: without --purpose, this has asked for a key that signs documents (%s). "+
+				"To encrypt, ask with --purpose encryption.\n", o.key.Algorithm)
+		}
+		return err
+	}
 
-	c.Flags().Var(dn.Flag{Name: &p.Subject}, "subject",
+	o.flags(c)
+	addPurposeFlag(c, &o.key.Purpose, "document", "permanent purpose: "+purposeHelp()+"; issuer with --subject")
+	c.Flags().Var(dn.Flag{Name: &o.key.Subject}, "subject",
 		"subject of an issuer whose certificate another CA signs (chancery ca csr): O=Lab,CN=Lab CA")
-	c.Flags().StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
-	c.Flags().StringSliceVar(&p.Members, "hsm", nil, "HSMs that should hold it; default all")
+	c.Flags().StringVar(&o.key.Algorithm, "algorithm", "P-256", keyalg.Choices())
 	cmdline.Alias(c.Flags(), "members", "hsm")
-	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "purpose", command.FixedWords(purposeNames()...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
+}
+
+// CreateForEncryptionCommand returns chancery encryption create.
+func CreateForEncryptionCommand() *cobra.Command {
+	o := creation{key: admin.KeyParameters{Purpose: audit.PurposeSealing.String()}}
+	c := &cobra.Command{
+		Use: "create NAME", Short: "Ask the officers for a new encryption key", RunE: o.run,
+		Long:    "It is the same as chancery key create --purpose encryption.",
+		Example: "  chancery encryption create orders --wait",
+	}
+
+	o.flags(c)
+	command.CompleteFlag(c, "hsm", client.MemberNames())
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
+}
+
+func (o *creation) flags(c *cobra.Command) {
+	o.Flags(c)
+	c.Flags().StringSliceVar(&o.key.Members, "hsm", nil, "HSMs that should hold it; default all")
+	command.CompleteArg(c, command.NoWords)
+}
+
+func (o *creation) run(c *cobra.Command, args []string) error {
+	if len(args) != 1 {
+		return exit.Errorf(exit.Usage, "give one NAME; see %s --help", c.CommandPath())
+	}
+
+	o.key.Name = args[0]
+	if !c.Flags().Changed("algorithm") {
+		o.key.Algorithm = cmp.Or(defaultAlgorithms[o.key.Purpose], o.key.Algorithm)
+	}
+
+	if command.IsDryRun(c.Context()) {
+		if err := checkKeyCanWork(c.Context(), &o.API, o.key.Purpose, o.key.Algorithm, o.key.Members); err != nil {
+			return exit.With(exit.Usage, err)
+		}
+	}
+
+	return o.Run(c, admin.GenerateKey, o.key)
 }
 
 func keyListCommand() *cobra.Command {

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -37,8 +38,8 @@ func Command() *cobra.Command {
 		Long: "Officers are the people who vote. Only they can change who has access, with which keys and roles, and the quorum:\n" +
 			"each command that does so submits a request (chancery approve).",
 	}
-	c.AddCommand(officerNew(), officerList(), officerInvite(), officerWithdraw(), officerAccept(), officerAdd(), officerRemove(),
-		officerRoles(), officerQuorum(), officerChange())
+	c.AddCommand(officerNew(), officerList(), officerShow(), officerInvite(), officerWithdraw(), officerAccept(), officerAdd(),
+		officerRemove(), officerRoles(), officerQuorum(), officerChange())
 	return c
 }
 
@@ -89,12 +90,8 @@ func printOfficers(out io.Writer, v *api.OfficerList) error {
 
 	fmt.Fprintln(b, "NAME\tVOTES\tCLI KEY\tPASSKEYS\tROLES")
 	for _, o := range v.Roster.Officers {
-		roles := []string{}
-		for _, a := range o.Roles {
-			roles = append(roles, a.String())
-		}
 		fmt.Fprintf(b, "%s\t%s\t%s\t%d\t%s\n", plaintext.Visible(o.Name), yesNo(v.Roster.Votes(o)), yesNo(o.SPKI != nil), len(o.Passkeys),
-			plaintext.Visible(plaintext.Roles(roles)))
+			plaintext.Visible(rolesOf(o)))
 	}
 
 	for _, e := range v.Enrolments {
@@ -105,6 +102,57 @@ func printOfficers(out io.Writer, v *api.OfficerList) error {
 	}
 
 	return b.Flush()
+}
+
+func rolesOf(o quorum.Officer) string {
+	var roles []string
+	for _, a := range o.Roles {
+		roles = append(roles, a.String())
+	}
+	return plaintext.Roles(roles)
+}
+
+func officerShow() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{Use: "show NAME", Short: "Show a person's roles, keys and groups", Example: "  chancery people show ada"}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+
+		var list api.OfficerList
+		if err := v.API.Get(c.Context(), "/api/v1/officers", &list); err != nil {
+			return err
+		}
+		at, err := officerIn(&list.Roster, name)
+		if err != nil {
+			return err
+		}
+
+		person := list.Roster.Officers[at]
+		return v.PrintItem(c, person, func(w io.Writer) { printPerson(w, list.Roster, person) })
+	}
+
+	v.Flags(c)
+	command.CompleteArg(c, peopleNames)
+	return command.Needs(c, rbac.ReadOfficers)
+}
+
+func printPerson(w io.Writer, roster quorum.Roster, o quorum.Officer) {
+	var groups []string
+	for _, g := range roster.Groups {
+		if slices.Contains(g.Members, o.Name) {
+			groups = append(groups, g.Name)
+		}
+	}
+
+	client.Row(w, "name", o.Name)
+	client.Row(w, "roles", rolesOf(o))
+	client.Row(w, "votes", yesNo(roster.Votes(o)))
+	client.Row(w, "groups", strings.Join(groups, ", "))
+	client.Row(w, "CLI key", yesNo(o.SPKI != nil))
+	client.Row(w, "passkeys", strconv.Itoa(len(o.Passkeys)))
 }
 
 func yesNo(b bool) string {
@@ -120,7 +168,7 @@ func officerInvite() *cobra.Command {
 	var lifetime time.Duration
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "invite NAME --role ROLE", Short: "Create a link with which a person enrols passkeys",
+		Use: "invite NAME --role ROLE", Aliases: []string{"create"}, Short: "Create a link with which a person enrols passkeys",
 		Example: "  chancery people invite ada --role administrator --role crypto-officer",
 		Long: "The link works once. The passkeys take effect with a roster that the officers approve. NAME may already be on\n" +
 			"the roster: to add another passkey, or when all were lost; then no role is needed.",

@@ -42,13 +42,14 @@ import (
 func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use: "profile", Short: "Manage profiles: what certificates contain and who gets them",
-		Long: "A profile is a JSON document (docs/certificates/profiles.md). Write one, preview the certificate that a request\n" +
-			"would produce, and ask the officers to activate it.",
-		Example: "  chancery profile show tls-server > web.json\n  chancery profile preview web --file web.json --csr request.pem\n" +
+		Long: "A profile is a JSON document (docs/certificates/profiles.md). Create one from another. Or write one, preview the\n" +
+			"certificate that a request would produce, and ask the officers to activate it.",
+		Example: "  chancery profile create week --from tls-server --validity 7d\n" +
+			"  chancery profile show tls-server > web.json\n  chancery profile preview web --file web.json --csr request.pem\n" +
 			"  chancery profile activate web --file web.json",
 	}
-	c.AddCommand(profileListCommand(), profileShowCommand(), profileDraftCommand(), profilePreviewCommand(), profileActivateCommand(),
-		profileRetireCommand(), profileImportCommand())
+	c.AddCommand(profileCreateCommand(), profileListCommand(), profileShowCommand(), profileDraftCommand(), profilePreviewCommand(),
+		profileActivateCommand(), profileRetireCommand(), profileImportCommand())
 	return c
 }
 
@@ -351,23 +352,11 @@ func profileActivateCommand() *cobra.Command {
 }
 
 func profileRetireCommand() *cobra.Command {
-	var g approve.Request
-	c := &cobra.Command{
+	return profiles.Retire(&cobra.Command{
 		Use: "retire NAME", Short: "Ask the officers to deactivate a profile",
 		Example: "  chancery profile retire web --reason \"replaced by tls-server\"",
 		Long:    "If a built-in profile has the same name, it applies again.",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-			return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: ca.ProfilePolicy, Name: name}}})
-		},
-	}
-
-	g.Flags(c)
-	command.CompleteArg(c, client.ProfileNames)
-	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
+	})
 }
 
 func profileImportCommand() *cobra.Command {

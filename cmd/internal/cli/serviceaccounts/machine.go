@@ -35,7 +35,7 @@ func Command() *cobra.Command {
 		Long: "Each service account has roles, an expiry and an owner (its creator). It can do no more than its owner may grant,\n" +
 			"and its owner cannot approve its requests. It cannot create other service accounts.",
 	}
-	c.AddCommand(machineNewToken(), machineAddCertificate(), machineList(), machineRenew(), machineRevoke(),
+	c.AddCommand(machineNewToken(), machineAddCertificate(), machineList(), machineShow(), machineRenew(), machineRevoke(),
 		machineRotate(), machineRenewOwn(), machineAdopt(), machineCfsslKey(), machineAWSKey())
 	return c
 }
@@ -109,13 +109,13 @@ func machineNewToken() *cobra.Command {
 	var m machineMaker
 	var out string
 	c := &cobra.Command{
-		Use: "new-token NAME --role ROLE", Short: "Create an API token",
-		Example: "  chancery service-account new-token ci --role signer,key=release --out ci.token\n" +
-			"  chancery service-account new-token shop --role encrypt,key=orders --role decrypt,key=orders",
+		Use: "create NAME --role ROLE", Aliases: []string{"new-token"}, Short: "Create a service account with an API token",
+		Example: "  chancery service-account create ci --role signer,key=release --out ci.token\n" +
+			"  chancery service-account create shop --role encrypt,key=orders --role decrypt,key=orders",
 		Long: "The token is shown once, or written to a file (0600) with --out. Programs use it with chancery login --token-file.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return exit.Errorf(exit.Usage, "give one NAME; see chancery service-account new-token --help")
+				return exit.Errorf(exit.Usage, "give one NAME; see chancery service-account create --help")
 			}
 			return deliverToken(c, out, m.json, func() (api.Machine, json.RawMessage, error) { return m.make(c, args[0], "") })
 		},
@@ -202,6 +202,43 @@ func machineList() *cobra.Command {
 	return command.Needs(c, rbac.ReadMachines)
 }
 
+func machineShow() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{Use: "show NAME|ID", Short: "Show a service account", Example: "  chancery service-account show shop"}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		word, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+
+		m, err := findAccount(c.Context(), &v.API, word)
+		if err != nil {
+			return err
+		}
+		return v.PrintItem(c, m, func(w io.Writer) { printAccount(w, m) })
+	}
+
+	v.Flags(c)
+	command.CompleteArg(c, accountNames)
+	return command.Needs(c, rbac.ReadMachines)
+}
+
+func printAccount(w io.Writer, m api.Machine) {
+	client.Row(w, "name", m.Name)
+	client.Row(w, "ID", accountID(m))
+	client.Row(w, "state", states.Shown(w, stateOf(m)))
+	if m.KeyProblem != "" {
+		client.Row(w, "why", m.KeyProblem)
+	}
+
+	client.Row(w, "roles", plaintext.Roles(m.Roles))
+	client.Row(w, "kind", kindOf(m))
+	client.Row(w, "created", m.Created.UTC().Format(time.RFC3339))
+	client.Row(w, "created by", creatorOf(w, m))
+	client.Row(w, "expires", m.Expires.UTC().Format(time.RFC3339))
+	client.Row(w, "last used", lastUseOf(m))
+}
+
 var states = cmdline.States{"active": "valid"}
 
 func stateOf(m api.Machine) string {
@@ -263,7 +300,7 @@ func machineCfsslKey() *cobra.Command {
 		},
 	}
 
-	c.Flags().StringVar(&file, "token-file", "", "`FILE` with the token, as chancery service-account new-token --out writes it")
+	c.Flags().StringVar(&file, "token-file", "", "`FILE` with the token, as chancery service-account create --out writes it")
 	return command.NeedsNone(c, "derives a key from a token")
 }
 

@@ -132,7 +132,7 @@ func (f *agentFlags) run(ctx context.Context, out io.Writer, r *client.Remote, l
 	for _, name := range wanted {
 		if !slices.ContainsFunc(keys, func(k agent.Key) bool { return k.Name == name }) {
 			return fmt.Errorf(
-				"--allow: there is no key %s with the purpose digest that you may use; chancery key generate %s --purpose digest asks "+
+				"--allow: there is no key %s with the purpose digest that you may use; chancery key create %s --purpose digest asks "+
 					"the officers for one%s", name, name, f.familyHint())
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/policy"
 	"chancery/admin/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/policies"
 	"chancery/feature/connect"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -87,21 +87,9 @@ func (o *creation) document(c *cobra.Command) ([]byte, error) {
 }
 
 func retireCommand() *cobra.Command {
-	var g approve.Request
-	c := &cobra.Command{
+	return policies.Kind{Name: sshca.PolicyKind, Noun: "SSH CA"}.Retire(&cobra.Command{
 		Use: "retire NAME", Short: "Ask the officers to deactivate an SSH CA",
 		Long:    "Nobody can then get or renew its certificates. They stay valid and can be revoked, and its keys stay.",
 		Example: "  chancery ssh retire lab --reason \"closed\"",
-	}
-
-	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
-		return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: sshca.PolicyKind, Name: name}}})
-	}
-
-	g.Flags(c)
-	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
+	})
 }

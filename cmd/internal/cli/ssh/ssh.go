@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -43,7 +44,7 @@ func Command() *cobra.Command {
 		command.NeedsNone(sshclient.SetupCommand(reach), public),
 		command.NeedsNone(sshclient.EnrolCommand(reach), public),
 		command.NeedsNone(sshclient.RenewCommand(reach), public),
-		createCommand(), retireCommand(), rolesCommand(), inviteCommand(), listCommand(), revokeCommand(),
+		createCommand(), retireCommand(), rolesCommand(), inviteCommand(), listCommand(), showCommand(), revokeCommand(),
 		importCommand(), refusals)
 
 	return c
@@ -146,13 +147,7 @@ func listCommand() *cobra.Command {
 		}
 
 		var list sshapi.CertificateList
-		return v.List(c, sshapi.CertificatesPath, q, "certificates", limit, &list, func(w io.Writer) {
-			client.Row(w, "SERIAL", "TYPE", "PRINCIPALS", "STATE", "ENDS", "REQUESTER", "ROLE", "KEY")
-			for _, one := range list.Certificates {
-				client.Row(w, one.Serial, one.Type, strings.Join(one.Principals, ", "), one.State, one.NotAfter.UTC().Format(time.RFC3339),
-					cmdline.Requester(w, one.Requester), one.CA+"/"+one.Role, one.Fingerprint)
-			}
-		})
+		return v.List(c, sshapi.CertificatesPath, q, "certificates", limit, &list, func(w io.Writer) { printList(w, list.Certificates) })
 	}
 
 	v.Flags(c)
@@ -163,6 +158,63 @@ func listCommand() *cobra.Command {
 	f.IntVar(&limit, "limit", limit, "maximum number of results")
 	command.CompleteFlag(c, "type", command.FixedWords("user", "host"))
 	return command.Needs(c, rbac.ReadCertificates)
+}
+
+func printList(w io.Writer, certificates []sshapi.Certificate) {
+	client.Row(w, "SERIAL", "TYPE", "PRINCIPALS", "STATE", "ENDS", "REQUESTER", "ROLE", "KEY")
+	for _, one := range certificates {
+		client.Row(w, one.Serial, one.Type, strings.Join(one.Principals, ", "), one.State, one.NotAfter.UTC().Format(time.RFC3339),
+			cmdline.Requester(w, one.Requester), one.CA+"/"+one.Role, one.Fingerprint)
+	}
+}
+
+func showCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "show SERIAL|PRINCIPAL", Short: "Show an SSH certificate",
+		Long:    "If several certificates that have not expired are for the principal, they are listed. chancery ssh roles shows the CAs.",
+		Example: "  chancery ssh show web1.example.internal\n  chancery ssh show 7342980114563029541",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		word, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+
+		_, err = sshca.ParseSerial(word)
+		isSerial := err == nil
+		query := url.Values{"q": {word}, "expired": {strconv.FormatBool(isSerial)}}
+		listing := client.Listing[sshapi.Certificate]{
+			Noun: "SSH certificate", Path: sshapi.CertificatesPath, Member: "certificates", Print: printList,
+		}
+
+		found, err := listing.Only(c, &v.API, word, query, func(one sshapi.Certificate) bool {
+			return one.Serial == word || slices.Contains(one.Principals, word)
+		})
+		if err != nil {
+			return err
+		}
+		return v.PrintItem(c, found, func(w io.Writer) { printCertificate(w, found) })
+	}
+
+	v.Flags(c)
+	return command.Needs(c, rbac.ReadCertificates)
+}
+
+func printCertificate(w io.Writer, one sshapi.Certificate) {
+	client.Row(w, "serial", one.Serial)
+	client.Row(w, "state", one.State)
+	client.Row(w, "type", one.Type)
+	client.Row(w, "principals", strings.Join(one.Principals, ", "))
+	client.Row(w, "key ID", one.KeyID)
+	client.Row(w, "key", one.Fingerprint)
+	client.Row(w, "role", one.CA+"/"+one.Role)
+	client.Row(w, "requester", cmdline.Requester(w, one.Requester))
+	client.Row(w, "valid from", one.NotBefore.UTC().Format(time.RFC3339))
+	client.Row(w, "valid until", one.NotAfter.UTC().Format(time.RFC3339))
+	client.Row(w, "extensions", strings.Join(one.Extensions, ", "))
+	client.Row(w, "critical options", strings.Join(one.CriticalOptions, ", "))
+	client.Row(w, "audit log", fmt.Sprintf("entry %d", one.Entry))
 }
 
 func revokeCommand() *cobra.Command {

@@ -16,6 +16,7 @@ import (
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/policies"
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -24,7 +25,9 @@ import (
 // Command returns chancery workload.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "workload", Short: "Log a pod or job in; see the logins of programs, and why one was refused"}
+	cmdline.Lacks(c, "create", "chancery connect creates a login with all that it needs, and chancery apply one from a file")
 	c.AddCommand(ReleasedCommands()...)
+	c.AddCommand(showCommand())
 	return c
 }
 
@@ -67,6 +70,13 @@ func listCommand() *cobra.Command {
 
 	v.Flags(c)
 	return command.Needs(c, rbac.ReadPolicies)
+}
+
+func showCommand() *cobra.Command {
+	return policies.Kind{Name: workload.PolicyKind, Noun: "login policy"}.Show(&cobra.Command{
+		Use: "show NAME", Short: "Print the policy of a login as JSON, for chancery apply", Example: "  chancery workload show k8s",
+		Long: "NAME is in the column POLICY of the list. A built-in login has none. For a mount, use chancery policy show mount NAME.",
+	})
 }
 
 // RefusalsCommand returns the command refusals of a group, which reads them at a path of the API.

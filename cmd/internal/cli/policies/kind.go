@@ -1,0 +1,133 @@
+package policies
+
+import (
+	"context"
+	"encoding/json/jsontext"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/admin/rbac"
+	"chancery/api"
+	"chancery/cmd/features"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/ops/requests"
+)
+
+// Kind has what the commands of a noun share, if each of its things is a policy.
+type Kind struct {
+	Name string // as the API spells it
+	Noun string // as in "there is no profile week"
+}
+
+// InForce returns the policies of the kind that apply now, the built-in ones included.
+func (k Kind) InForce(ctx context.Context, r *client.Remote) ([]api.Policy, error) {
+	all, err := r.PoliciesInForce(ctx)
+	return slices.DeleteFunc(all, func(p api.Policy) bool { return p.Kind != k.Name }), err
+}
+
+// Show makes c the command that prints a policy in force as JSON.
+func (k Kind) Show(c *cobra.Command) *cobra.Command {
+	var r client.Remote
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+
+		inForce, err := k.InForce(c.Context(), &r)
+		if err != nil {
+			return err
+		}
+
+		at := slices.IndexFunc(inForce, func(p api.Policy) bool { return p.Name == name })
+		if at < 0 {
+			return cmdline.UnknownName(
+				fmt.Errorf("there is no %s %s; %s list shows all", k.Noun, plaintext.Visible(name), c.Parent().CommandPath()))
+		}
+		return command.PrintJSON(c.OutOrStdout(), inForce[at].Document)
+	}
+
+	r.Flags(c)
+	command.CompleteArg(c, client.PolicyNames(k.Name))
+	return command.Needs(c, rbac.ReadPolicies)
+}
+
+// Retire makes c the command that asks the officers to deactivate a policy.
+func (k Kind) Retire(c *cobra.Command) *cobra.Command {
+	var g approve.Request
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+		return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: k.Name, Name: name}}})
+	}
+
+	g.Flags(c)
+	command.CompleteArg(c, client.PolicyNames(k.Name))
+	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
+}
+
+// Create asks the officers for a new policy. It refuses a name that is in use, because the request would replace all its settings.
+func (k Kind) Create(c *cobra.Command, g *approve.Request, name string, document jsontext.Value) error {
+	if err := document.Canonicalize(); err != nil {
+		return exit.Errorf(exit.Usage, "%s %s: %w", k.Noun, plaintext.Visible(name), err)
+	}
+
+	declared, _ := requests.PolicyKinds(features.All()).Find(k.Name)
+	if err := declared.Read(name, document); err != nil {
+		return exit.Errorf(exit.Usage, "%s %s: %w", k.Noun, plaintext.Visible(name), err)
+	}
+
+	inForce, err := k.InForce(c.Context(), &g.API)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(inForce, func(p api.Policy) bool { return p.Name == name }) {
+		return fmt.Errorf("the %s %s exists; to change it, save what %s show %[2]s prints, edit it, and use chancery apply",
+			k.Noun, plaintext.Visible(name), c.Parent().CommandPath())
+	}
+
+	return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: k.Name, Name: name, Document: document}}})
+}
+
+// ReadWhole reads the file that has a whole policy. It refuses the flags that would set parts of it.
+func ReadWhole(c *cobra.Command, file string, parts ...string) ([]byte, error) {
+	for _, flag := range parts {
+		if c.Flags().Changed(flag) {
+			return nil, exit.Errorf(exit.Usage, "--file has all the settings; leave --%s out, and write it into the file", flag)
+		}
+	}
+
+	document, err := command.ReadDocument(file)
+	if err != nil {
+		return nil, exit.With(exit.Usage, err)
+	}
+	return document, nil
+}
+
+// RefuseEmptyLists fails for a flag that was given no value, as by an unset shell variable. An empty list would lift a limit.
+func RefuseEmptyLists(c *cobra.Command, flags ...string) error {
+	for _, flag := range flags {
+		values, err := c.Flags().GetStringSlice(flag)
+		if err != nil {
+			return err
+		}
+
+		isEmpty := strings.TrimSpace(strings.Join(values, "")) == ""
+		if c.Flags().Changed(flag) && isEmpty {
+			return exit.Errorf(exit.Usage, "--%s has an empty value; give one, or leave it out", flag)
+		}
+	}
+	return nil
+}
