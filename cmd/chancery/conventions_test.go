@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -117,4 +118,22 @@ func TestProfileStartsFromAnother(t *testing.T) {
 		_, err := server.run(t, line)
 		expect.Error(t, line, err, want)
 	}
+}
+
+func TestApproveImpliesSign(t *testing.T) {
+	server := newRecordingServer(t)
+	server.reads = true
+	for _, line := range []string{"approve ID -y --officer ada --key KEY", "approve --yes --officer ada ID --key KEY"} {
+		var shown strings.Builder
+		c := root()
+		c.SetOut(&shown)
+		c.SetErr(io.Discard)
+
+		args := slices.Concat(strings.Fields(server.fill.Replace(line)), server.flags, []string{"--dry-run"})
+		expect.Outcome(t, line, cmdline.Execute(t.Context(), c, args), "")
+		expect.Contains(t, line, shown.String(), `"decision":"approve"`)
+	}
+
+	// A slip must never become a vote.
+	refuses(t, exit.Usage, "(did you mean reject?)", "approve", "rejet", "4f2a9c07d1e35b68")
 }

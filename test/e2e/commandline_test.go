@@ -27,9 +27,14 @@ func TestEverydayCommands(whole *testing.T) {
 			t.Errorf("%s does not match\n%s", pattern, out)
 		}
 	}
+	onTerminal := func(command string) string {
+		line := "stty cols 120; " + program.Chancery + " " + command + " --dir " + s.Dir + "; true"
+		return program.Must(t, nil, "script", "-qec", line, "/dev/null")
+	}
 
 	t.Step("the hint of a request approves it as pasted", func() {
 		hint := s.Command(5, "key", "generate", "notes")
+		matches(`without --purpose, this has asked for a key that signs documents \(P-256\)`, hint)
 		matches(`\n\w{16} +pending .* the admin token +generate key notes document P-256\n`, s.Command(0, "approve", "list"))
 		out := ""
 		for _, line := range regexp.MustCompile(`.* approve sign .*`).FindAllString(hint, -1) {
@@ -64,10 +69,6 @@ func TestEverydayCommands(whole *testing.T) {
 	t.Step("a request is told in a sentence on a terminal, and a pipe keeps its rows", func() {
 		id := s.Asked("ca", "revoke", "issuing", "--cause", "superseded")
 		defer s.Command(0, "approve", "cancel", id)
-		onTerminal := func(command string) string {
-			line := "stty cols 120; " + program.Chancery + " " + command + " --dir " + s.Dir
-			return program.Must(t, nil, "script", "-qec", line, "/dev/null")
-		}
 
 		matches(`^the admin token wants to revoke the CA issuing\.\s+! At least [1-9] certificates? in use will fail\.\s+- It issues`,
 			onTerminal("approve show "+id))
@@ -91,6 +92,55 @@ func TestEverydayCommands(whole *testing.T) {
 
 		file := s.TempFile("proof.json", string(proof))
 		matches("OK", program.Must(t, nil, program.Verifier(t), file, s.TempFile("www.pem", cert.Certificate)))
+	})
+	t.Step("a name stands for its certificate, whose state a terminal gives in the console's word", func() {
+		await.Until(t, "it can be found", func() bool { return strings.Contains(s.Command(0, "cert", "list"), "www.example.org") })
+		matches(`\nstate +good\n`, s.Command(0, "cert", "show", "www.example.org"))
+		matches(`\nstate +valid\r`, onTerminal("cert show www.example.org"))
+
+		s.Command(0, "cert", "hold", "www.example.org")
+		matches(`is good again`, s.Command(0, "cert", "release", "www.example.org"))
+		matches(`^ORDER`, s.Command(0, "acme", "order", "list", "--state", "failed"))
+		matches(`there is no order for web1.team.corp`, s.Command(1, "acme", "order", "show", "web1.team.corp"))
+	})
+	t.Step("what is created can be listed and shown by its name", func() {
+		s.Decided("profile", "create", "week", "--from", "tls-server", "--validity", "7d")
+		matches(`\nweek +1 +7d .*RSA-2048.* Based on tls-server\n`, s.Command(0, "profile", "list"))
+		matches(`there is no profile "wek".*\(did you mean week\?\)`, s.Command(1, "profile", "show", "wek"))
+
+		s.Decided("acme", "provisioner", "create", "lab", "--permit", "lab.example", "--profile", "week", "--external-account")
+		matches(`\nlab +week +lab.example +need a key +/acme/lab/directory\ndefault `, s.Command(0, "acme", "provisioner", "list"))
+		matches(`"external_account_required": true`, s.Command(0, "acme", "provisioner", "show", "lab"))
+		matches(`^\{`, s.Command(0, "acme", "provisioner", "show", "default"))
+
+		s.Command(0, "acme", "eab", "create", "web team", "--provisioner", "lab", "--valid-for", "1d")
+		s.Command(0, "acme", "eab", "revoke", "web team")
+		matches(`\nstate +revoked\n`, s.Command(0, "acme", "eab", "show", "web team"))
+
+		s.Command(0, "people", "create", "carla", "--role", "signer")
+		matches(`: withdrawn`, s.Command(0, "people", "withdraw", "carla"))
+		matches(`\nvotes +yes\n`, s.Command(0, "people", "show", "officer-1"))
+		matches(`\nroles +encrypt,key=orders decrypt\n`, s.Command(0, "service-account", "show", "shop"))
+	})
+	t.Step("devices and SSH hosts are found by their names", func() {
+		s.Decided("enrol", "create", "network", "--names", "net.example", "--protocols", "est")
+		matches(`\nEST URL +https://`, s.Command(0, "enrol", "show", "network"))
+		s.Command(0, "enrol", "invite", "sw1.net.example")
+		matches(`^\w{16}: revoked`, s.Command(0, "enrol", "revoke", "sw1.net.example"))
+		matches(`there is no SSH certificate for web1`, s.Command(1, "ssh", "show", "web1"))
+	})
+	t.Step("a terminal shows a change as fields, before and after", func() {
+		longer := strings.Replace(s.Command(0, "profile", "show", "week"), `"7d"`, `"14d"`, 1)
+		id := s.Asked("profile", "activate", "week", "-f", s.TempFile("week.json", longer))
+		matches(`in force:\r\n  validity  7d → 14d\r\n\r\n`, onTerminal("approve show "+id))
+		matches(`^request `, s.Command(0, "approve", "show", id))
+		matches(`1 of 2 approvals`, s.Command(0, "approve", id, "--officer", "officer-1"))
+
+		id = s.Asked("people", "quorum", "--cli-votes", "1")
+		matches(`approval rules:\r\n  approvals by CLI key  0 → 1\r\n`, onTerminal("approve show "+id))
+		matches(`\n  approvals by CLI key: 0 → 1\n`, s.Command(0, "approve", "show", id))
+
+		matches(`^You have asked to .*encryption key orders`, onTerminal("encryption create orders"))
 	})
 	t.Step("errors name commands", func() {
 		matches("chancery key list", s.Command(1, "key", "show", "nope"))

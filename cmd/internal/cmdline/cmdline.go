@@ -34,6 +34,7 @@ func Execute(ctx context.Context, root *cobra.Command, args []string) error {
 }
 
 func execute(ctx context.Context, root *cobra.Command, args []string) error {
+	args = withImpliedVerb(root, args)
 	if err := refuseUnknownCommand(root, args); err != nil {
 		return err
 	}

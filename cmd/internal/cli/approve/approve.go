@@ -16,6 +16,7 @@ import (
 	"maps"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,15 +49,21 @@ import (
 type Proposal struct {
 	api.Approval
 	inForce *quorum.Roster // as reported by the server; nil: not fetched
+
+	peopleShown bool // the introduction has listed the changes of people, so the rows need not
 }
+
+var requestID = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
 // Command returns chancery approve.
 func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use: "approve", Short: "Review requests, and vote on them",
 		Long: "A new key, a new HSM, a backup and the like wait until enough officers have signed exactly what will be\n" +
-			"done. Each signs on their own machine with the key from chancery people new-key.",
+			"done. Each signs on their own machine with the key from chancery people new-key.\n" +
+			"chancery approve ID is short for chancery approve sign ID.",
 	}
+	cmdline.Implies(c, "sign", requestID)
 	cmdline.Lacks(c, "create", "a command that needs approval submits its own request, as chancery key create does")
 	c.AddCommand(approveList(), approveShow(), approveVote("sign", quorum.Approve), approveVote("reject", quorum.Reject), approveCancel())
 	return c
@@ -159,7 +166,7 @@ func approveShow() *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
 
-			a.introduce(c.OutOrStdout())
+			a.introduce(c.Context(), c.OutOrStdout(), &r)
 			if err := a.print(c.OutOrStdout(), p); err != nil {
 				return err
 			}
@@ -227,7 +234,7 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 				return err
 			}
 
-			a.introduce(c.ErrOrStderr())
+			a.introduce(c.Context(), c.ErrOrStderr(), &r)
 			if err := a.print(c.ErrOrStderr(), p); err != nil {
 				return err
 			}
@@ -609,12 +616,15 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 		return exit.Errorf(exit.Verify, "the roster in force, as the server says: %w; do not sign, and tell the other officers", err)
 	}
 
-	digest := a.inForce.Digest()
-	if hex.EncodeToString(digest[:]) != next.Before {
+	if !a.changesRosterInForce(next) {
 		// the server may lie about the one in force
 		fmt.Fprintf(b,
 			"  it is based on a roster other than the one in force: it is obsolete, or was already carried out\n  the whole roster: %s\n",
 			plaintext.Visible(string(a.Parameters)))
+		return nil
+	}
+
+	if a.peopleShown {
 		return nil
 	}
 
@@ -623,6 +633,16 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 	}
 
 	return nil
+}
+
+// changesRosterInForce reports whether a change is based on the roster that the server has sent. The digest of a roster does not cover
+// everything that the server could add to it, and the check refuses the rest.
+func (a *Proposal) changesRosterInForce(next admin.RosterParameters) bool {
+	if a.inForce == nil || a.inForce.Check() != nil {
+		return false
+	}
+	digest := a.inForce.Digest()
+	return hex.EncodeToString(digest[:]) == next.Before
 }
 
 func orNone(s string) string {

@@ -1,6 +1,7 @@
 package approve
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/admin/requesters"
 	"chancery/cmd/features"
+	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cmdline"
 	"chancery/feature/request"
 	"chancery/internal/phrase"
@@ -34,10 +36,18 @@ func (a *Proposal) title(out io.Writer) string {
 	return phrase.Capitalized(a.brief().Wish.String())
 }
 
-// introduce begins the description of a checked request with its brief. A pipe gets the released rows alone.
-func (a *Proposal) introduce(w io.Writer) {
-	if cmdline.IsTerminal(w) {
-		a.printBrief(w)
+// introduce begins the description of a checked request with its brief and what it changes. A pipe gets the released rows alone.
+func (a *Proposal) introduce(ctx context.Context, w io.Writer, r *client.Remote) {
+	if !cmdline.IsTerminal(w) {
+		return
+	}
+
+	a.printBrief(w)
+	switch a.Action {
+	case admin.ChangePolicy:
+		a.printPolicyChanges(ctx, w, r)
+	case quorum.ChangeRoster:
+		a.printPeopleChanges(w)
 	}
 }
 

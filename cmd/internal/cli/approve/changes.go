@@ -1,0 +1,97 @@
+package approve
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/api"
+	"chancery/cmd/internal/cli/client"
+	"chancery/internal/jsondoc"
+	"chancery/internal/plaintext"
+)
+
+// printPolicyChanges lists the fields in which a pending request differs from the policies in force. Those are only the server's word,
+// so the rows that follow still have each document in full.
+func (a *Proposal) printPolicyChanges(ctx context.Context, w io.Writer, r *client.Remote) {
+	p, err := policy.ReadParameters(a.own())
+	if err != nil || a.State != admin.Pending {
+		return
+	}
+
+	inForce, err := r.PoliciesInForce(ctx)
+	if err != nil {
+		fmt.Fprintf(w, "It was not compared with the policies in force: %s\n\n", plaintext.Visible(err.Error()))
+		return
+	}
+
+	for _, change := range p.Changes {
+		var before []byte
+		if at := slices.IndexFunc(inForce, func(p api.Policy) bool { return p.Kind == change.Kind && p.Name == change.Name }); at >= 0 {
+			before = inForce[at].Document
+		}
+
+		var fields []admin.Difference
+		for _, c := range jsondoc.Changes(before, change.Document) {
+			fields = append(fields, admin.Difference{What: c.Path, Before: jsondoc.InWords(c.Before), After: jsondoc.InWords(c.After)})
+		}
+		printFields(w, fmt.Sprintf("Changes of %s %s, compared with what the server has in force", change.Kind, change.Name), fields)
+	}
+}
+
+// printPeopleChanges lists what a request changes about people, if it is based on the roster in force.
+func (a *Proposal) printPeopleChanges(w io.Writer) {
+	next, err := admin.DecodeParameters[admin.RosterParameters](a.Parameters)
+	if err != nil || !a.changesRosterInForce(next) {
+		return
+	}
+
+	fields := admin.Differences(*a.inForce, next.Roster)
+	for i, d := range fields {
+		fields[i] = inPeopleWords(d)
+	}
+
+	printFields(w, "Changes of people and approval rules", fields)
+	a.peopleShown = true
+}
+
+// inPeopleWords rewords a difference for a terminal, where only those who vote are called officers.
+func inPeopleWords(d admin.Difference) admin.Difference {
+	name, isPresence := strings.CutPrefix(d.What, "officer ")
+	if !isPresence {
+		d.What = strings.Replace(d.What, " of officer ", " of ", 1)
+		return d
+	}
+	if d.After == "" {
+		return admin.Difference{What: name + " has access", Before: "yes", After: "no"}
+	}
+	return admin.Difference{What: name + " has access", Before: "no", After: "yes"}
+}
+
+// printFields prints each value before and after. It shortens nothing, since officers decide on it.
+func printFields(w io.Writer, title string, fields []admin.Difference) {
+	fmt.Fprintf(w, "%s:\n", plaintext.Visible(title))
+	if len(fields) == 0 {
+		fmt.Fprintln(w, "  no field differs")
+	}
+
+	columns := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	for _, f := range fields {
+		fmt.Fprintf(columns, "  %s\t%s → %s\n", plaintext.Visible(f.What), orNotSet(f.Before), orNotSet(f.After))
+	}
+	columns.Flush()
+	fmt.Fprintln(w)
+}
+
+// orNotSet does not say "none", because a limit that is not set admits everything.
+func orNotSet(value string) string {
+	if value == "" {
+		return "(not set)"
+	}
+	return plaintext.Visible(value)
+}
