@@ -59,11 +59,16 @@ func (lc *Lifecycle) Enable(ctx context.Context, name, reason string) error {
 	return lc.changeState(ctx, k, KeyDisabled, KeyUsable, reason)
 }
 
+// wrongStateError is [ErrNoKey] for a key that exists, so its text does not say "no such key".
+type wrongStateError struct{ error }
+
+func (wrongStateError) Unwrap() error { return ErrNoKey }
+
 // changeState moves a key from one state to another, first in the ledger and then in memory.
 func (lc *Lifecycle) changeState(ctx context.Context, k *Key, from, to KeyState, reason string, p ...audit.Projection) error {
 	old := k.state.Load()
 	if *old != from {
-		return fmt.Errorf("%w: key %q is %s; only a key that is %s can become %s", ErrNoKey, k.name, k.ShownState(), from, to)
+		return wrongStateError{fmt.Errorf("key %q is %s; only a key that is %s can become %s", k.name, k.ShownState(), from, to)}
 	}
 
 	p = append([]audit.Projection{record.SetKeyState{ID: k.id, From: []KeyState{from}, To: to}}, p...)

@@ -143,6 +143,7 @@ func TestEverydayCommands(whole *testing.T) {
 		matches(`^You have asked to .*encryption key orders`, onTerminal("encryption create orders"))
 	})
 	t.Step("errors name commands", func() {
+		matches("key notes is already enabled", s.Command(1, "key", "enable", "notes", "--reason", "twice"))
 		matches("chancery key list", s.Command(1, "key", "show", "nope"))
 		matches("chancery policy list", s.Command(1, "policy", "show", "encryption", "nope"))
 		matches(`\ntls-server +profile +built in`, s.Command(0, "policy", "list"))

@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -32,6 +33,7 @@ import (
 	"chancery/internal/plaintext"
 	"chancery/ops/keys"
 	"chancery/ops/requests"
+	"chancery/web/problem"
 )
 
 // Command returns chancery key.
@@ -68,7 +70,8 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		namesRetired := false
-		if before, err := wholeKey(c, &r, args); err == nil && act == "disable" { // otherwise the act says what is wrong
+		before, err := wholeKey(c, &r, args)
+		if err == nil && act == "disable" { // otherwise the act says what is wrong
 			v, _ := before.Named(args[0])
 			namesRetired = v.State == keys.Retired && args[0] != before.Name
 			if !namesRetired {
@@ -77,7 +80,7 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 		}
 
 		if err := run(c, args); err != nil {
-			return err
+			return explainRepeat(err, act, args, before)
 		}
 
 		k, err := wholeKey(c, &r, args)
@@ -97,6 +100,22 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 	}
 
 	return command.Needs(c, rbac.ManageKeys, rbac.ReadKeys)
+}
+
+// explainRepeat rewords the refusal to enable or disable a whole key that was in that state before. The server decides, because the
+// versions of a key can be in different states.
+func explainRepeat(err error, act string, args []string, before keys.Key) error {
+	answer, ok := errors.AsType[client.StatusError](err)
+	if !ok || answer.Kind != problem.HSMConflict || args[0] != before.Name {
+		return err
+	}
+
+	isEnabledAgain := act == "enable" && before.State == keys.Usable
+	isDisabledAgain := act == "disable" && before.State == keys.Disabled && len(before.Versions) == 1
+	if isEnabledAgain || isDisabledAgain {
+		return fmt.Errorf("key %s is already %sd", plaintext.Visible(before.Name), act)
+	}
+	return err
 }
 
 // defaultAlgorithms are those of the purposes that the default of --algorithm does not suit.
