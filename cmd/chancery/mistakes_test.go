@@ -146,6 +146,9 @@ func TestLocalCommandsFindInstalledSettings(t *testing.T) {
 	for _, line := range []string{"doctor", "audit verify", "audit keys", "audit export --out x", "export --all --out x"} {
 		refuses(t, exit.Config, config.InstalledFile, strings.Fields(line)...)
 	}
+	for _, line := range []string{"audit keys", "audit open --entry 1", "export --all --out x"} {
+		refuses(t, exit.Config, "run it on the server", strings.Fields(line)...)
+	}
 	refuses(t, exit.Config, "elsewhere/chancery.yaml", "doctor", "--dir", "elsewhere")
 }
 

@@ -2,7 +2,9 @@ package local
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -70,7 +72,13 @@ func (s *snapshotFlags) files(c *cobra.Command) (file, overlay string) {
 }
 
 func (s *snapshotFlags) config(c *cobra.Command) (*config.Config, error) {
-	return config.Load(s.files(c))
+	cfg, err := config.Load(s.files(c))
+	isElsewhere := errors.Is(err, fs.ErrNotExist) && s.name(c) == config.InstalledFile && checkReadable(config.InstalledFile) != nil
+	if isElsewhere {
+		return nil, fmt.Errorf("%w; %s needs the server's own files, and a login does not replace them: run it on the server",
+			err, c.CommandPath())
+	}
+	return cfg, err
 }
 
 // name says whose ledger it is, for a message.
