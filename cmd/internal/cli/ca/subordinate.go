@@ -108,8 +108,8 @@ func caSignCommand() *cobra.Command {
 	var s signing
 	c := &cobra.Command{
 		Use: "sign NAME --csr FILE --issuer ISSUER", Short: "Ask the officers to certify a CA whose key is elsewhere", RunE: s.run,
-		Long: "For the CA of a service mesh, Vault, FreeIPA, AD CS or a firewall. What that CA signs is not in the ledger, so limit it " +
-			"with\n--permit. If NAME exists, it is renewed, with the issuer, path length and name constraints that it has unless you " +
+		Long: "For the CA of a service mesh, Vault, FreeIPA, AD CS or a firewall. What that CA signs is not in the audit log, so limit " +
+			"it with\n--permit. If NAME exists, it is renewed, with the issuer, path length and name constraints that it has unless you " +
 			"give others.\nAfter approval, chancery ca show NAME --out FILE writes the certificate with its chain.",
 		Example: "  chancery ca sign mesh --csr mesh.csr --issuer root --permit uri:cluster.local --valid-for 1y\n" +
 			"  chancery ca show mesh --out mesh.pem",

@@ -96,7 +96,7 @@ func ceremonyRunCommand() *cobra.Command {
 		Use: "run FILE", Short: "Carry out a ceremony with the officers, step by step",
 		Example: "  chancery ceremony run lab.yaml --transcript lab.transcript.json",
 		Long: "Each step waits until enough officers have signed it (chancery approve sign ID). After the last one the transcript\n" +
-			"is written: what was done, who signed it, and the proofs that it is in the ledger. A step whose key is on an offline\n" +
+			"is written: what was done, who signed it, and the proofs that it is in the audit log. A step whose key is on an offline\n" +
 			"HSM first waits until officers have given their shares (chancery hsm share NAME); at the end the HSM is\n" +
 			"inactive again.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -238,7 +238,7 @@ func ceremonyVerifyCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify TRANSCRIPT", Short: "Check a ceremony's transcript without the server, and print it",
 		Example: "  chancery ceremony verify lab.transcript.json",
-		Long: "Checks the officers' signatures, that each step is in the ledger, and that its certificate is the one recorded\n" +
+		Long: "Checks the officers' signatures, that each step is in the audit log, and that its certificate is the one recorded\n" +
 			"there. Give the id of the ledger, from an independent source, with --ledger; without it the transcript only\n" +
 			"proves that it is consistent.",
 		RunE: func(c *cobra.Command, args []string) error {

@@ -386,8 +386,8 @@ func certRevoke() *cobra.Command {
 	var v revoker
 	c := &cobra.Command{
 		Use: "revoke SERIAL|FILE.pem... | revoke NAME", Short: "Revoke certificates",
-		Long: "Revocation is permanent, unless the reason is certificateHold. When the command exits, all revocations are in the ledger; " +
-			"the\nCRLs have them within seconds. Any number of serials can be given with --list. It is safe to repeat: existing\n" +
+		Long: "Revocation is permanent, unless the reason is certificateHold. When the command exits, all revocations are in the\n" +
+			"audit log; the CRLs have them within seconds. --list takes any number of serials. It is safe to repeat: existing\n" +
 			"revocations are unchanged, but keyCompromise replaces another reason, and any reason replaces a hold.\n" +
 			"After keyCompromise the key is blocked, its SSH certificates are revoked, and its other certificates are listed.\n" +
 			"With --since, signatures that were time-stamped before that time stay valid; without it, none of the key does. The date\n" +

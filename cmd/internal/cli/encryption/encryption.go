@@ -212,7 +212,7 @@ func sealingPendingCommand() *cobra.Command {
 	c := &cobra.Command{Use: "pending NAME --version N", Short: "List the ciphertexts of a key's version that have not been re-encrypted",
 		Example: "  chancery encryption pending orders --version 1",
 		Long: "A ciphertext leaves the list when the server re-encrypts it, whether or not the caller has stored the new one.\n" +
-			"Exit code 1 if the ledger does not know the whole life of the version, as after a restore."}
+			"Exit code 1 if the audit log does not know the whole life of the version, as after a restore."}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)
 		if err == nil {

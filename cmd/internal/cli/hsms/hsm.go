@@ -298,7 +298,7 @@ func hsmShareCommand() *cobra.Command {
 		Use:     "share NAME --officer NAME --officer-key FILE",
 		Short:   "Give an officer's share of a PIN to the ceremony or activation waiting for it",
 		Example: "  chancery hsm share alpha --officer ada --officer-key ada.pem",
-		Long: "Decrypts the share on this machine with the officer's key, seals it to the ceremony, and sends it. The server\n" +
+		Long: "Decrypts the share on this machine with the officer's key, encrypts it for the ceremony, and sends it. The server\n" +
 			"never has the officer's key. chancery hsm ceremonies shows what is waiting for the share, for how long and why.\n" +
 			"With --signer, the share goes only to a key that the signer has endorsed for this HSM, this PIN and this duration.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -403,7 +403,7 @@ func wantsShare(all []hsmstore.Collection, member string, longest time.Duration,
 			continue
 		}
 		if one.Lasts() > longest {
-			return nil, exit.Errorf(exit.Usage, "member %s is to be active for %v, reason: %q; if you agree, pass --for %v",
+			return nil, exit.Errorf(exit.Usage, "HSM %s is to be active for %v, reason: %q; if you agree, pass --for %v",
 				plaintext.Visible(member), one.Lasts(), one.Reason, one.Lasts())
 		}
 

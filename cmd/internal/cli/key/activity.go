@@ -62,7 +62,7 @@ func keyActivityCommand() *cobra.Command {
 		}
 
 		if r.Uncounted > 0 {
-			return cmp.Or(err, fmt.Errorf("this is incomplete: the server has %d entries of the ledger left to count", r.Uncounted))
+			return cmp.Or(err, fmt.Errorf("this is incomplete: the server has %d entries of the audit log left to count", r.Uncounted))
 		}
 
 		return withTenantHint(err)

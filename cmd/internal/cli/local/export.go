@@ -187,14 +187,15 @@ func exportCommand() *cobra.Command {
 		Use: "export --all --out FOLDER", Short: "Export everything needed to migrate to another CA",
 		Example: "  chancery export --all --out everything",
 		Long: "Reads a snapshot of the database, even while the server is running: certificates, CRLs, issuers with the files that " +
-			"openssl ca needs,\nprofiles, ACME accounts, and the ledger with its proofs. " +
+			"openssl ca needs,\nprofiles, ACME accounts, and the audit log with its proofs. " +
 			"README.txt in the folder describes the contents. Keys stay in the HSMs.\nAn export that was interrupted, or an older one, " +
 			"is resumed in the same folder.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !all || out == "" {
 				return exit.Errorf(exit.Usage,
-					"give --all and --out FOLDER; for certificates only: chancery cert export, for the ledger only: chancery audit export")
+					"give --all and --out FOLDER; for certificates only: chancery cert export, "+
+						"for the audit log only: chancery audit export")
 			}
 
 			p := command.ProgressOf(c)

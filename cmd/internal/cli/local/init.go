@@ -30,9 +30,9 @@ func initCommand() *cobra.Command {
 		Example: "  chancery init --config chancery.yaml --officer ada=ada.pem.pub --officer bob=bob.pem.pub\n" +
 			"  chancery init --designate far --officer ada=ada.pem.pub --officer bob=bob.pem.pub --officer cy=cy.pem.pub \\\n" +
 			"    --role ada=administrator --role ada=registration-officer",
-		Long: "Runs the ceremony that starts a ledger. The tokens must be initialized with user PIN and SO PIN; so_pin must be\n" +
+		Long: "Runs the ceremony that starts the audit log. The tokens must be initialized with user PIN and SO PIN; so_pin must be\n" +
 			"readable now and removed afterwards. The keys go to every HSM of hsm.members, and are wrapped for each backup\n" +
-			"token. The officers' public keys become the roster: later sensitive requests need M of them. It ends by saying\n" +
+			"token. The officers' public keys are recorded: later sensitive requests need M of them. It ends by saying\n" +
 			"what the CA still lacks. If interrupted, run it again to resume.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -42,8 +42,8 @@ func hsmReplaceCommand() *cobra.Command {
 			"and move the backup token from hsm.backups to hsm.members. --request FILE verifies the database, proves the keys on\n" +
 			"the token, generates a checkpoint key there, and writes the request. A quorum of officers signs it with\n" +
 			"chancery approve sign --file FILE --officer NAME --officer-key FILE. Then --warrant FILE unwraps the keys, makes " +
-			"the token a\n" +
-			"member and removes the lost ones. Keys that the token lacks stay lost. If interrupted, run it again.\n" +
+			"the token an\n" +
+			"HSM of the cluster and removes the lost ones. Keys that the token lacks stay lost. If interrupted, run it again.\n" +
 			"chancery recover does all this too, also if the database is lost or behind its journals.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

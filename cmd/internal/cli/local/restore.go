@@ -39,7 +39,7 @@ func hsmRestoreCommand() *cobra.Command {
 			"  chancery hsm restore --manifest manifest.json --ledger 4f2a… --config new.yaml --warrant restore.json",
 		Long: "First --request FILE writes the request for the old CA's officers; a quorum of them signs it without a\n" +
 			"server: chancery approve sign --file FILE --officer NAME --officer-key FILE. Then --warrant FILE restores: the\n" +
-			"configuration names an empty database and, as the only HSM, the recipient's token. A new ledger begins whose\n" +
+			"configuration names an empty database and, as the only HSM, the recipient's token. A new audit log begins whose\n" +
 			"entry 0 names the last checkpoint of the old one; the keys are unwrapped and verified; the CAs\nkeep their certificates; " +
 			"their CRLs continue in a new number range and list everything on the old CRLs.\n" +
 			"Retire the old cluster first if it still runs: chancery hsm retire. If interrupted, start again with an empty\n" +

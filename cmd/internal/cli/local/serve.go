@@ -18,7 +18,7 @@ func serveCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "serve --config FILE", Short: "Run the CA that chancery init created",
 		Example: "  chancery serve --config /etc/chancery/chancery.yaml",
-		Long: "Serves ACME, the API, CRLs and issuer certificates. It refuses a database without a ledger, a ledger or\n" +
+		Long: "Serves ACME, the API, CRLs and issuer certificates. It refuses a database without an audit log, an audit log or\n" +
 			"token that chancery dev made, and any SO PIN that it could read: outside a ceremony nobody holds both PINs.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -50,7 +50,7 @@ func devCommand() *cobra.Command {
 		Use: "dev --dir DIR", Short: "Create a complete CA on SoftHSM and SQLite in one folder, and run it",
 		Example: "  chancery dev\n  chancery dev --dir /tmp/ca --https 127.0.0.1:9443 --http 127.0.0.1:9080",
 		Long: "On the first start everything is created under DIR: two SoftHSM tokens, keys, root and issuing CA,\n" +
-			"ledger, database. Later starts reuse it. For evaluation and tests only: PINs are stored in DIR and\n" +
+			"audit log, database. Later starts reuse it. For evaluation and tests only: PINs are stored in DIR and\n" +
 			"ACME validation may reach this machine.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -83,5 +83,5 @@ func devCommand() *cobra.Command {
 }
 
 func clockFlag(c *cobra.Command, right *bool) {
-	c.Flags().BoolVar(right, "clock-is-right", false, "start even if the clock is inconsistent with the newest entry of the ledger")
+	c.Flags().BoolVar(right, "clock-is-right", false, "start even if the clock is inconsistent with the newest entry of the audit log")
 }

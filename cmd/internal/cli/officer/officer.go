@@ -170,8 +170,8 @@ func officerInvite() *cobra.Command {
 	c := &cobra.Command{
 		Use: "invite NAME --role ROLE", Aliases: []string{"create"}, Short: "Create a link with which a person enrols passkeys",
 		Example: "  chancery people invite ada --role administrator --role crypto-officer",
-		Long: "The link works once. The passkeys take effect with a roster that the officers approve. NAME may already be on\n" +
-			"the roster: to add another passkey, or when all were lost; then no role is needed.",
+		Long: "The link works once. The passkeys take effect when the officers approve them. NAME may already have\n" +
+			"access: to add another passkey, or when all were lost; then no role is needed.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME; see chancery people invite --help")
@@ -281,7 +281,7 @@ func officerAccept() *cobra.Command {
 					plaintext.Visible(args[0]), plaintext.Visible(e.State))
 			}
 			if len(e.Parameters) == 0 {
-				return fmt.Errorf("enrolment %s has been used: its passkeys are on the roster, or were removed from it; create a new link",
+				return fmt.Errorf("enrolment %s has been used: its passkeys are in use, or were removed; create a new link",
 					plaintext.Visible(args[0]))
 			}
 
@@ -376,7 +376,7 @@ func officerAdd() *cobra.Command {
 				i, err := officerIn(next, args[0])
 				if err != nil {
 					if len(as) == 0 {
-						return exit.Errorf(exit.Usage, "%s is not on the roster: give at least one --role", plaintext.Visible(args[0]))
+						return exit.Errorf(exit.Usage, "%s is a new person: give at least one --role", plaintext.Visible(args[0]))
 					}
 					i, next.Officers = len(next.Officers), append(next.Officers, quorum.Officer{Name: args[0]})
 				}
@@ -528,26 +528,27 @@ func officerChange() *cobra.Command {
 	var g approve.Request
 	var file string
 	c := &cobra.Command{
-		Use: "change --file ROSTER.json", Short: "Ask the officers to approve an edited list of all people, roles and the quorum",
-		Example: "  chancery people change --file roster.json",
-		Long: "The file holds the roster as chancery people list --json shows it under \"roster\", with your changes; " +
+		Use: "change --file FILE", Short: "Ask the officers to approve an edited list of all people, roles and the quorum",
+		Example: "  chancery people change --file people.json",
+		Long: "The file holds what chancery people list --json shows under \"roster\", with your changes; " +
 			"its version is set by\nthis command.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if file == "" {
-				return exit.Errorf(exit.Usage, "--file ROSTER.json is needed")
+				return exit.Errorf(exit.Usage, "--file FILE is needed")
 			}
 
 			b, err := command.ReadFile(file)
 			if err != nil {
-				return fmt.Errorf("the roster: %w", err)
+				return fmt.Errorf("--file: %w", err)
 			}
 
 			d := json.NewDecoder(textfile.Reader(bytes.NewReader(b)))
 			d.DisallowUnknownFields()
 			var wanted quorum.Roster
 			if err := d.Decode(&wanted); err != nil {
-				return exit.Errorf(exit.Usage, "%s is not a roster: %w", file, cmp.Or(jsondoc.CheckSpaces(textfile.Text(b)), err))
+				return exit.Errorf(exit.Usage, "%s is not a list of people: %w",
+					file, cmp.Or(jsondoc.CheckSpaces(textfile.Text(b)), err))
 			}
 
 			return changeRoster(c, &g, func(next *quorum.Roster) error {
@@ -559,7 +560,7 @@ func officerChange() *cobra.Command {
 	}
 
 	g.Flags(c)
-	c.Flags().StringVarP(&file, "file", "f", "", "JSON `FILE` of the roster")
+	c.Flags().StringVarP(&file, "file", "f", "", "JSON `FILE` with the people, their roles and the quorum")
 	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
