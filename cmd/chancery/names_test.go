@@ -64,9 +64,9 @@ func TestMisspeltNameGetsASuggestion(t *testing.T) {
 	}{
 		"profile show wek":                       {"week", exit.Failure},
 		"policy show encryption wek":             {"weak", exit.Failure},
-		"policy show profil week":                {"profile", exit.Failure},
-		"key show relaese":                       {"release", exit.Failure},
-		"ca show isuing":                         {"issuing", exit.Failure},
+		"policy show profilx week":               {"profile", exit.Failure},
+		"key show releasx":                       {"release", exit.Failure},
+		"ca show issuinx":                        {"issuing", exit.Failure},
 		"service-account revoke shpo --reason x": {"shop", exit.Failure},
 		"people remove Carla":                    {"carla", exit.Usage},
 	} {

@@ -201,7 +201,7 @@ func oneSerial(c *cobra.Command, r *client.Remote, args []string) (string, error
 	if err != nil {
 		return "", err
 	}
-	return all.Serial(c, r, word)
+	return anyState.Serial(c, r, word)
 }
 
 // subjectIn returns the subject of a certificate in PEM; "" for one that is known by its serial number alone.

@@ -35,7 +35,7 @@ type Selection struct {
 var Valid = Selection{noun: "valid certificate", admits: isValid}
 
 var (
-	all       = Selection{noun: "certificate", admits: func(api.Summary) bool { return true }, prefersValid: true}
+	anyState  = Selection{noun: "certificate", admits: func(api.Summary) bool { return true }, prefersValid: true}
 	onHold    = Selection{noun: "certificate on hold", admits: isOnHold}
 	revocable = Selection{noun: "valid certificate", admits: func(s api.Summary) bool { return isValid(s) || isOnHold(s) }}
 )
