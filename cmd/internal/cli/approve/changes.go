@@ -12,7 +12,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
-	"chancery/internal/jsondoc"
+	"chancery/internal/jsondiff"
 	"chancery/internal/plaintext"
 )
 
@@ -37,8 +37,8 @@ func (a *Proposal) printPolicyChanges(ctx context.Context, w io.Writer, r *clien
 		}
 
 		var fields []admin.Difference
-		for _, c := range jsondoc.Changes(before, change.Document) {
-			fields = append(fields, admin.Difference{What: c.Path, Before: jsondoc.InWords(c.Before), After: jsondoc.InWords(c.After)})
+		for _, c := range jsondiff.Changes(before, change.Document) {
+			fields = append(fields, admin.Difference{What: c.Path, Before: jsondiff.InWords(c.Before), After: jsondiff.InWords(c.After)})
 		}
 		printFields(w, fmt.Sprintf("Changes of %s %s, compared with what the server has in force", change.Kind, change.Name), fields)
 	}

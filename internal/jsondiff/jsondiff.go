@@ -1,4 +1,5 @@
-package jsondoc
+// Package jsondiff says in which values two JSON documents differ, for the people who decide on a change.
+package jsondiff
 
 import (
 	"encoding/json/jsontext"

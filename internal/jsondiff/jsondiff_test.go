@@ -1,9 +1,9 @@
-package jsondoc_test
+package jsondiff_test
 
 import (
 	"testing"
 
-	"chancery/internal/jsondoc"
+	"chancery/internal/jsondiff"
 	"chancery/test/kit/expect"
 )
 
@@ -12,8 +12,8 @@ func TestChangesListEachValueThatDiffers(t *testing.T) {
 	after := `{"keys": [ "P-256" ], "names": {"permit": ["a", "c"], "deny": ["b,c"]}, "names.permit": ["a"], "validity": "7d"}`
 
 	var got [][3]string
-	for _, c := range jsondoc.Changes([]byte(before), []byte(after)) {
-		got = append(got, [3]string{c.Path, jsondoc.InWords(c.Before), jsondoc.InWords(c.After)})
+	for _, c := range jsondiff.Changes([]byte(before), []byte(after)) {
+		got = append(got, [3]string{c.Path, jsondiff.InWords(c.Before), jsondiff.InWords(c.After)})
 	}
 
 	expect.Equal(t, "the changes", got, [][3]string{
