@@ -95,6 +95,9 @@ func (b *backupEntries) readPage(ctx context.Context, entries audit.FindStorage,
 }
 
 func (p *Parts) readRecipients(ctx context.Context, s *Stored) error {
+	// This is read first, so that a backup which ends meanwhile is not judged by what it had half done.
+	s.FirstBackup = p.FirstBackup != nil && p.FirstBackup.Load()
+
 	size := p.Ledger.Head().Size
 	all, err := p.HSM.Backups.RecipientStatuses(ctx)
 	if err != nil {

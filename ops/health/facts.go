@@ -92,6 +92,7 @@ type Stored struct {
 	QuotasFree      time.Time         // the end of the hour for which they were read
 	Recipients      []Recipient       // that are not removed
 	LeftOut         map[string]string // keys that no backup can hold, and why
+	FirstBackup     bool              // a development server is making its first one
 	Machines        []admin.Machine   // all credentials that are not revoked
 	Begun           time.Time         // the date of entry 0; an account that is older came from a backup
 	Settings        error             // why the settings file would not load at the next start

@@ -223,6 +223,7 @@ func TestJudge(t *testing.T) {
 		{"total used", func(f *facts) { quota(f, 0, 100, 0) }, "quota-spent release"},
 		{"version without backup", func(f *facts) { f.Encryption[0].Waiting = "orders.v2" }, "key-needs-backup orders"},
 		{"no backup", func(f *facts) { f.Recipients = nil }, "no-backup backup"},
+		{"first backup in progress", func(f *facts) { f.Recipients, f.FirstBackup = nil, true }, ""},
 		{"database not backed up", func(f *facts) { f.WantsSets = true }, "database-not-backed-up database"},
 		{"backup fails", func(f *facts) { f.Sets = []sets.State{{Name: "osaka", Err: errors.New("403")}} }, "backup-failed osaka"},
 		{"backup three days old", func(f *facts) {

@@ -71,6 +71,7 @@ type Parts struct {
 	LoadSettings func() error // reads the settings file as a start would
 
 	UnwrittenBackup *atomic.Pointer[error] // see [backup.Service.RunDaily]
+	FirstBackup     *atomic.Bool           // set while a development server makes its first one; nil in production
 
 	backups backupEntries
 }

@@ -77,6 +77,10 @@ func (j *judge) restore() {
 	if j.LeftOut == nil { // the database has not been read yet
 		return
 	}
+	if j.FirstBackup { // every cure would name what the server is doing
+		j.summarize(checkup.Restore, "the first backup is being made")
+		return
+	}
 
 	if unsaved := j.Unsaved(); len(j.Recipients) == 0 && len(unsaved) > 0 {
 		j.add(checkup.Finding{

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/goccy/go-yaml"
 
@@ -32,6 +33,7 @@ type devShortcuts struct {
 	approveAll bool
 	// wantsBackup is signalled by the first sign-in. Scripts that neither sign in nor give --approve find no token.
 	wantsBackup chan struct{}
+	backingUp   atomic.Bool // from that signal until the backup has been made, or has failed
 	generating  sync.Mutex
 }
 
@@ -40,6 +42,8 @@ func (d *devShortcuts) admit(ctx context.Context, request string) error {
 	if err := d.Decide(ctx, request); err != nil {
 		return err
 	}
+
+	d.backingUp.Store(true)
 	select {
 	case d.wantsBackup <- struct{}{}:
 	default:
@@ -68,8 +72,17 @@ func (d *devShortcuts) run(ctx context.Context) error {
 			return nil
 		case <-d.wantsBackup:
 			d.backUpOrWarn(ctx)
+			d.backingUp.Store(false)
 		}
 	}
+}
+
+// firstBackup returns the flag that is set while the backup is made which follows the first sign-in; nil in production.
+func (d *devShortcuts) firstBackup() *atomic.Bool {
+	if d == nil {
+		return nil
+	}
+	return &d.backingUp
 }
 
 func (d *devShortcuts) backUpOrWarn(ctx context.Context) {
