@@ -47,7 +47,7 @@ func failedOrder(b *site.Browser, base string) {
 	k := b.Task("explain a failed order")
 	k.Step(browse.Click(`a[data-go="e"]`), browse.Shown("#orders"))
 	k.Step(browse.Click("#orders tbody a"), browse.Shown("#remedy"))
-	if text := b.Text("#remedy"); !strings.Contains(text, "port 80") {
+	if text := b.Text("#remedy"); !strings.Contains(text, "Open the port") {
 		b.T.Errorf("the remedy: %s", text)
 	}
 	k.Done(2)
