@@ -142,8 +142,8 @@ func safeIdentifier(s string) string {
 
 // WithoutKind removes the prefix with which lists print a name, as in device:LAB-7, so that the name can be pasted into a search.
 func WithoutKind(name string) string {
-	kind, value, _ := strings.Cut(name, ":")
-	if slices.Contains([]san.Kind{san.DNS, san.IP, san.Device}, san.Kind(kind)) {
+	kind, value, hasPrefix := strings.Cut(name, ":")
+	if hasPrefix && slices.Contains([]san.Kind{san.DNS, san.IP, san.Device}, san.Kind(kind)) {
 		return value
 	}
 	return name
