@@ -342,7 +342,7 @@ func withApproval(d *site.Desk) {
 	dir := d.T.TempDir()
 	write(d.T, dir, "password", []byte("correct horse\r\n"))
 	flags := []string{"cert", "issue", "--profile", "guarded", "--out", dir + "/safe", "--p12-password-file", dir + "/password"}
-	d.Line().Run(1, append(flags, "10.0.0.1")...) // refused, and leaves no key in the way
+	d.Line().Run(1, append(flags, "jane@example.lab")...) // refused, and leaves no key in the way
 	id, _, _ = strings.Cut(d.Line().Run(5, append(flags, "safe.example.lab")...), " ")
 	d.S.Approve(id)
 	d.Line().Run(0, append(flags, "--request", id)...)
