@@ -85,8 +85,11 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 	// The signature is verified last. The checks before it give a precise reason for a vote that could not count anyway.
 	now := b.cfg.Now()
 	conditions := conditionsOf(p.Action, rec.Parameters)
-	deciding := f.roster.Deciding(conditions.Panel)
+	roster, inTenure := f.rosterOf(p)
+	deciding := roster.Deciding(conditions.Panel)
 	o, onRoster := deciding.Officer(v.Officer)
+	_, wasThere := roster.Officer(v.Officer)
+	_, isThere := f.roster.Officer(v.Officer)
 	switch {
 	case v.Decision != quorum.Approve && v.Decision != quorum.Reject:
 		return o, nil, refusal.New(refusal.BadProposal, "decision", "a vote must be approve or reject")
@@ -98,10 +101,10 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 		return o, nil, refusal.New(refusal.Closed, "", "the request is %s; voting is closed", rec.State)
 	case p.Ledger != b.cfg.Ledger.ID():
 		return o, nil, refusal.New(refusal.VoteRefused, "", "the request belongs to another ledger")
-	case p.Roster != f.digest:
+	case !inTenure:
 		return o, nil, refusal.New(refusal.VoteRefused, "",
 			"the officers or the quorum have changed since the request was made; make a new one")
-	case p.Policy != f.roster.PolicyDigest():
+	case p.Policy != roster.PolicyDigest():
 		// This policy is the rule of the quorum. [quorum.Roster.Policy] says what it adds to the roster's digest.
 		return o, nil, refusal.New(refusal.VoteRefused, "", "the policy has changed since the request was made; make a new one")
 	case now.Before(p.NotBefore):
@@ -109,6 +112,9 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 			p.NotBefore.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	case !now.Before(p.Expires):
 		return o, nil, refusal.New(refusal.Closed, "", "the request expired at %s; make a new one", p.Expires.Format(time.RFC3339))
+	case isThere && !wasThere:
+		return o, nil, refusal.New(refusal.VoteRefused, "officer", "%s was added after this request was made; the others decide it",
+			audit.Text(v.Officer, 64))
 	case !onRoster && conditions.Panel != nil:
 		return o, nil, refusal.New(refusal.VoteRefused, "officer", "%q is not an approver of this key; its approvers are %s",
 			audit.Text(v.Officer, 64), strings.Join(conditions.Panel.People, ", "))
@@ -121,7 +127,7 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 			"check the files before you approve: choose them in the console, or give them to chancery approve sign with --file")
 	}
 
-	if key, err = f.roster.VerifyBallot(o, v.Passkey, v.Decision, rec.Proposal, v.Signature); err != nil {
+	if key, err = roster.VerifyBallot(o, v.Passkey, v.Decision, rec.Proposal, v.Signature); err != nil {
 		return o, nil, refusal.New(refusal.VoteRefused, "signature", "%v", err)
 	}
 

@@ -27,19 +27,54 @@ func (h History) Current() quorum.Roster {
 	return h.Base
 }
 
+// Tenure returns the rosters whose requests still count. It does not verify the changes.
+func (h History) Tenure() quorum.Tenure {
+	tenure := quorum.TenureOf(h.Base.Digest())
+	for _, c := range h.Changes {
+		tenure = tenure.Then(c)
+	}
+	return tenure
+}
+
+// Rows returns the rosters for the verifier of the ledger.
+func (h History) Rows() ([]audit.RosterRow, error) {
+	tenure := quorum.TenureOf(h.Base.Digest())
+	rows := []audit.RosterRow{{Electorate: h.Base, Version: h.Base.Version, InTenure: tenure.Includes}}
+	for _, c := range h.Changes {
+		p, err := quorum.DecodeProposal(c.Warrant.Proposal)
+		if err != nil {
+			return nil, fmt.Errorf("%w: the warrant of roster %d: %w", audit.ErrTampered, c.Roster.Version, err)
+		}
+
+		before := tenure
+		tenure = tenure.Then(c)
+		rows = append(rows, audit.RosterRow{
+			Electorate: c.Roster,
+			Version:    c.Roster.Version,
+			Leaf:       c.Leaf,
+			Ledger:     p.Ledger,
+			Grant:      c.Warrant.Grant(),
+			Verify:     func() error { return before.Verify(c) },
+			InTenure:   tenure.Includes,
+		})
+	}
+	return rows, nil
+}
+
 // CheckChain checks that each roster was approved by the previous one, and that one of them is the roster of entry 0, whose
 // digest is first. It returns the changes after that one. Every error wraps audit.ErrTampered.
 func (h History) CheckChain(first [32]byte) (after []quorum.RosterChange, err error) {
-	digest := h.Base.Digest()
-	begun := digest == first
+	tenure := quorum.TenureOf(h.Base.Digest())
+	begun := tenure.InForce() == first
 	after = h.Changes
 	for i, c := range h.Changes {
-		if err := c.Follows(digest); err != nil {
+		if err := tenure.Verify(c); err != nil {
 			return nil, fmt.Errorf("%w: %w", audit.ErrTampered, err)
 		}
 
 		// A restored CA begins its ledger with a later roster, and keeps the earlier ones from its predecessor.
-		if digest = c.Roster.Digest(); digest == first {
+		tenure = tenure.Then(c)
+		if tenure.InForce() == first {
 			begun = true
 			after = h.Changes[i+1:]
 		}
@@ -101,18 +136,30 @@ type inForce struct {
 	history History
 	roster  quorum.Roster
 	digest  [32]byte
+	tenure  quorum.Tenure
 
 	reusedNames map[string]time.Time // see [History.reusedNames]
 }
 
 func inForceOf(h History) inForce {
 	r := h.Current()
-	return inForce{history: h, roster: r, digest: r.Digest(), reusedNames: h.reusedNames()}
+	return inForce{history: h, roster: r, digest: r.Digest(), tenure: h.Tenure(), reusedNames: h.reusedNames()}
+}
+
+// rosterOf returns the roster whose people decide a proposal. It reports false if a change has ended the requests of that roster.
+func (f inForce) rosterOf(p quorum.Proposal) (quorum.Roster, bool) {
+	if p.Roster == f.digest {
+		return f.roster, true
+	}
+	if !f.tenure.Includes(p.Roster) {
+		return quorum.Roster{}, false
+	}
+	return f.history.WithDigest(p.Roster)
 }
 
 // reusedNames lists the names that were put on the roster again after their holder had left, each with the time at which that was
-// last requested. A request is bound to the roster in force, so that time lies after the removal and before anything that the new
-// holder has done.
+// last requested. No request outlasts a removal, so that time lies after the removal and before anything that the new holder has
+// done.
 func (h History) reusedNames() map[string]time.Time {
 	returned := map[string]time.Time{}
 	known := map[string]bool{}
@@ -140,9 +187,7 @@ func (h History) ReturnedAt(name string) time.Time { return h.reusedNames()[name
 
 // returnedAt returns when a name of the roster that was read last was given again; zero if it never was.
 func (b *Board) returnedAt(name string) time.Time {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.roster.reusedNames[name]
+	return b.verified().reusedNames[name]
 }
 
 // currentRoster returns the roster in force cheaply, for the paths that every API call takes. The roster in memory was verified, so the
@@ -153,9 +198,7 @@ func (b *Board) currentRoster(ctx context.Context) (quorum.Roster, error) {
 		return quorum.Roster{}, fmt.Errorf("reading the roster: %w", err)
 	}
 
-	b.mu.Lock()
-	now := b.roster
-	b.mu.Unlock()
+	now := b.verified()
 	if version != now.roster.Version {
 		now, err = b.refresh(ctx)
 	}
@@ -178,9 +221,7 @@ func (b *Board) Rosters(ctx context.Context) (History, error) {
 // rolled back, or that the ledger does not record, is audit.ErrTampered, and nothing can be decided while that lasts.
 func (b *Board) refresh(ctx context.Context) (inForce, error) {
 	// Memory is read before the database, so that an honest database cannot look older than memory.
-	b.mu.Lock()
-	now := b.roster
-	b.mu.Unlock()
+	now := b.verified()
 
 	stored, err := b.cfg.Storage.Rosters(ctx)
 	if err != nil {
@@ -195,7 +236,7 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 	// Each new roster must be approved by the one before it, and be recorded in the ledger.
 	next := now
 	for _, c := range stored.Changes[len(now.history.Changes):] {
-		if err := c.Follows(next.digest); err != nil {
+		if err := next.tenure.Verify(c); err != nil {
 			return inForce{}, fmt.Errorf("%w: %w", audit.ErrTampered, err)
 		}
 		if err := checkRecorded(ctx, c, b.cfg.Ledger.Leaf); err != nil {
@@ -221,17 +262,15 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 	return next, nil
 }
 
-// quorumOf returns the quorum of the roster that a proposal was made under, 0 if it is not known.
-func (b *Board) quorumOf(p quorum.Proposal) int {
+// verified returns the newest roster that this process has verified.
+func (b *Board) verified() inForce {
 	b.mu.Lock()
-	h := b.roster.history
-	b.mu.Unlock()
-	roster, _ := h.withDigest(p.Roster)
-	return roster.Quorum
+	defer b.mu.Unlock()
+	return b.roster
 }
 
-// withDigest finds one of the rosters.
-func (h History) withDigest(digest [32]byte) (quorum.Roster, bool) {
+// WithDigest finds one of the rosters.
+func (h History) WithDigest(digest [32]byte) (quorum.Roster, bool) {
 	if h.Base.Digest() == digest {
 		return h.Base, true
 	}
@@ -290,16 +329,26 @@ func (f inForce) mayChange(action string, parameters []byte) error {
 	return nil
 }
 
+// Successor returns the roster that an approved change would put into force now. It keeps the people who were added since the change
+// was asked for, and fails if anything else has changed.
+func (h History) Successor(p RosterParameters) (quorum.Roster, error) {
+	before, _ := quorum.ParseHash(p.Before)
+	asked, known := h.WithDigest(before)
+	if !known || !h.Tenure().Includes(before) {
+		return quorum.Roster{}, errors.New("the roster of the officers changed")
+	}
+
+	if before == h.Current().Digest() {
+		return p.Roster, nil
+	}
+	return quorum.Merge(asked, p.Roster, h.Current())
+}
+
 // changeRoster is the [Executor] of [quorum.ChangeRoster]. It verifies the officers' signatures once more, and then commits the new
 // roster together with its entry.
 func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (any, error) {
 	f, err := b.refresh(ctx)
 	if err != nil {
-		return nil, err
-	}
-
-	// Another change may have come into force since this one was requested.
-	if err := f.mayChange(quorum.ChangeRoster, parameters); err != nil {
 		return nil, err
 	}
 
@@ -313,20 +362,30 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 		return nil, fmt.Errorf("%w: only the officers can change the roster", quorum.ErrNotGranted)
 	}
 
-	c := quorum.RosterChange{Roster: p.Roster, Warrant: *w}
-	if err := c.Follows(f.digest); err != nil {
+	// Another change may have come into force since this one was requested.
+	next, err := f.history.Successor(p)
+	if err != nil {
+		return nil, err
+	}
+
+	c := quorum.RosterChange{Roster: next, Warrant: *w}
+	if err := f.tenure.Verify(c); err != nil {
+		return nil, err
+	}
+
+	asked := w.Roster.Digest()
+	if err := g.Spend(quorum.ChangeRosterAct(p.Roster.Version, asked, p.Roster.Digest())); err != nil {
 		return nil, err
 	}
 
 	digest := c.Roster.Digest()
-	if err := g.Spend(quorum.ChangeRosterAct(c.Roster.Version, f.digest, digest)); err != nil {
-		return nil, err
-	}
-
 	var fields audit.Fields
 	fields.Hash(audit.TagGrant, g.Hash())
 	fields.Hash(audit.TagRoster, digest)
 	fields.Uint64(audit.TagVersion, c.Roster.Version)
+	if asked != f.digest {
+		fields.Hash(audit.TagEarlierRoster, asked)
+	}
 
 	// Rows are unique by version, so of two nodes that change the roster at once only one succeeds.
 	leaf, err := b.cfg.Ledger.Append(ctx, audit.Event(audit.OpRoster, fields), PutRosterChange{c})
@@ -351,7 +410,7 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 		}
 	}
 
-	// This cancels the requests that are pending under the previous roster.
+	// This cancels the pending requests that do not outlast the change.
 	b.sweep(ctx)
 	return result, nil
 }

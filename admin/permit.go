@@ -57,7 +57,7 @@ func (b *Board) Permit(ctx context.Context, id string) (*Permit, error) {
 		return nil, refusal.New(refusal.Closed, "", "request %s is %s; only an approved release is signed", id, rec.State)
 	case !b.cfg.Now().Before(ends):
 		return nil, refusal.New(refusal.Closed, "", "the approval of request %s ended at %s; make a new one", id, ends.Format(time.RFC3339))
-	case p.Roster != f.digest:
+	case !f.tenure.Includes(p.Roster):
 		return nil, refusal.New(refusal.Closed, "", "the officers or the quorum have changed since the request was made; make a new one")
 	}
 
@@ -85,7 +85,8 @@ func (b *Board) verifyGrant(ctx context.Context, f inForce, rec Record, p quorum
 
 	// These are the votes that the grant counted. Their time was checked when it was made.
 	approvals := slices.DeleteFunc(slices.Clone(votes), func(v quorum.VoteRecord) bool { return v.Decision != quorum.Approve })
-	deciding, _ := f.roster.Deciding(conditionsOf(p.Action, rec.Parameters).Panel).DecidingVotes(approvals)
+	roster, _ := f.rosterOf(p)
+	deciding, _ := roster.Deciding(conditionsOf(p.Action, rec.Parameters).Panel).DecidingVotes(approvals)
 	w, err := b.warrantOf(f, rec, p, deciding, p.NotBefore)
 	if err != nil {
 		return nil, err

@@ -57,7 +57,7 @@ func (h History) warrantIn(entry []byte) (w quorum.Warrant, known bool, err erro
 	if err != nil {
 		return w, false, err
 	}
-	if w.Roster, known = h.withDigest(proposal.Roster); !known {
+	if w.Roster, known = h.WithDigest(proposal.Roster); !known {
 		return w, false, nil
 	}
 

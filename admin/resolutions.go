@@ -75,7 +75,7 @@ func (rs *Resolutions) add(ctx context.Context, h History, rec Record) (later bo
 		return false, nil
 	}
 
-	roster, known := h.withDigest(p.Roster)
+	roster, known := h.WithDigest(p.Roster)
 	if !known {
 		return true, nil
 	}

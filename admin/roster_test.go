@@ -205,8 +205,7 @@ func (r *room) ballot(id string, o string, a authenticator, proposal []byte) err
 	return err
 }
 
-// A link collects passkeys, the officers put them on the roster, and from then on they vote; proposals pending under the old
-// roster are void, with their votes.
+// A link collects passkeys, the officers put them on the roster, and from then on they vote.
 func TestEnrolment(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()
@@ -261,13 +260,7 @@ func TestEnrolment(t *testing.T) {
 	if err := h.Check(ctx, r.ledger.Leaf); err != nil {
 		t.Error(err)
 	}
-	// Proposals pending under the old roster are void.
-	if s := r.wait(old.ID, admin.Cancelled); !strings.Contains(s.Reason, "roster") {
-		t.Errorf("the older request was cancelled with %q, want a reason that names the roster", s.Reason)
-	}
-	if err := r.approve(1, old.ID, old.Proposal); !refused(err, refusal.Closed, "cancelled") {
-		t.Errorf("a vote on it: %v", err)
-	}
+	r.wait(old.ID, admin.Pending)
 
 	r.roster = now // what the executor of the test checks against
 	// A passkey and a CLI key decide together; one officer has one vote, with either passkey.

@@ -194,7 +194,11 @@ func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if j.p.Roster != f.digest {
+	outdated, err := b.whyOutdated(ctx, f, j.p, j.rec.Parameters)
+	if err != nil {
+		return nil, err
+	}
+	if outdated != "" {
 		return nil, errors.New("the roster of the officers changed before it was carried out; ask again")
 	}
 

@@ -46,14 +46,20 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 		}
 	}
 
+	outdated, err := b.whyOutdated(ctx, f, p, rec.Parameters)
+	if err != nil {
+		return err
+	}
+
 	// The reasons for ending a request come before the quorum: votes that are complete grant nothing once one of them holds.
-	voters := f.roster.Deciding(conditionsOf(p.Action, rec.Parameters).Panel)
+	roster, _ := f.rosterOf(p)
+	voters := roster.Deciding(conditionsOf(p.Action, rec.Parameters).Panel)
 	deciding, hasQuorum := voters.DecidingVotes(approvals)
 	switch {
 	case !b.cfg.Now().Before(p.Expires):
 		err = b.endProposal(ctx, rec, Pending, Expired, nil, "")
-	case p.Roster != f.digest:
-		err = b.endProposal(ctx, rec, Pending, Cancelled, nil, "the roster of the officers changed")
+	case outdated != "":
+		err = b.endProposal(ctx, rec, Pending, Cancelled, nil, outdated)
 	case requesterWithdrawn:
 		err = b.endProposal(ctx, rec, Pending, Cancelled, nil, "the service account that made the request was revoked or stopped")
 	case hasQuorum && b.waitsFor(ctx, Probe, p, rec) != "":
@@ -68,6 +74,43 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 		return nil
 	}
 	return err
+}
+
+// whyOutdated returns why a proposal has not outlasted the changes of the roster since it was made, or "". See [quorum.Tenure].
+func (b *Board) whyOutdated(ctx context.Context, f inForce, p quorum.Proposal, parameters []byte) (string, error) {
+	const changed = "the roster of the officers changed"
+	if p.Roster == f.digest {
+		return "", nil
+	}
+	if !f.tenure.Includes(p.Roster) {
+		return changed, nil
+	}
+
+	// A node of an earlier version could not read the entry of the grant.
+	older, err := b.cfg.OlderNodes(ctx)
+	if err != nil {
+		return "", fmt.Errorf("looking for nodes of an earlier version: %w", err)
+	}
+	if older > 0 {
+		return changed, nil
+	}
+
+	if p.Action == quorum.ChangeRoster {
+		return whyUnfit(f.history, parameters), nil
+	}
+	return "", nil
+}
+
+// whyUnfit returns why a change of the roster cannot be merged with the people who were added since, or "".
+func whyUnfit(h History, parameters []byte) string {
+	change, err := rosterParameters(parameters)
+	if err == nil {
+		_, err = h.Successor(change)
+	}
+	if err == nil {
+		return ""
+	}
+	return audit.Text("it does not fit with the people who were added since: "+err.Error(), 500)
 }
 
 // waitsFor returns why this node would not carry out a pending proposal now, or "".
@@ -118,6 +161,9 @@ func (b *Board) grant(ctx context.Context, f inForce, rec Record, p quorum.Propo
 	fields.Hash(audit.TagGrant, spend.Grant)
 	fields.Hash(audit.TagProposalHash, rec.Hash)
 	fields.Bytes(audit.TagVotes, quorum.VoteIndexes(spend.Votes))
+	if p.Roster != f.digest {
+		fields.Hash(audit.TagEarlierRoster, p.Roster)
+	}
 
 	// The mark comes before the commit. Otherwise failInterrupted could find the approved row, and take it for one that a crash left.
 	b.countMade(rec.Hash, 1)
@@ -150,8 +196,9 @@ func (b *Board) warrantOf(f inForce, rec Record, p quorum.Proposal, votes []quor
 			audit.ErrTampered, quorum.ProposalID(rec.Hash))
 	}
 
-	w := &quorum.Warrant{Proposal: rec.Proposal, Votes: votes, Roster: f.roster}
-	if _, err := w.CheckFor(conditionsOf(p.Action, rec.Parameters).Panel, b.cfg.Ledger.ID(), f.digest, at); err != nil {
+	roster, _ := f.rosterOf(p) // the check refuses a warrant without one
+	w := &quorum.Warrant{Proposal: rec.Proposal, Votes: votes, Roster: roster}
+	if _, err := w.CheckFor(conditionsOf(p.Action, rec.Parameters).Panel, b.cfg.Ledger.ID(), f.tenure.Trusted(w), at); err != nil {
 		return nil, fmt.Errorf("%w: proposal %s: %w", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
 	}
 	return w, nil

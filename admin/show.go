@@ -19,6 +19,8 @@ type Approval struct {
 	Votes  []quorum.VoteRecord
 	Quorum int // of its panel, or of the roster that the proposal was made under; 0 if it is not known
 	Conditions
+	// Earlier is the roster that decides it, if people were added since it was made. See [quorum.Tenure].
+	Earlier *quorum.Roster
 	// WaitsFor is what a pending proposal lacks on this node besides votes, or "".
 	WaitsFor string
 	// Obsolete is why a pending proposal can no longer work, or "". Only [Board.Show] sets it.
@@ -27,16 +29,29 @@ type Approval struct {
 	Objections map[string]string
 }
 
+// Voters returns those who decide the request, given the roster in force. It reports false if a change of people has ended it.
+func (a *Approval) Voters(inForce quorum.Roster) (quorum.Roster, bool) {
+	if a.Earlier != nil {
+		return a.Earlier.Deciding(a.Panel), true
+	}
+	return inForce.Deciding(a.Panel), a.Asked.Roster == inForce.Digest()
+}
+
 func (b *Board) approval(ctx context.Context, effort Effort, rec Record, votes []quorum.VoteRecord) (*Approval, error) {
 	p, err := quorum.DecodeProposal(rec.Proposal)
 	if err != nil {
 		return nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
 	}
 
+	f := b.verified()
+	roster, _ := f.history.WithDigest(p.Roster)
 	a := &Approval{
-		Record: rec, ID: quorum.ProposalID(rec.Hash), Asked: p, Votes: votes, Quorum: b.quorumOf(p),
+		Record: rec, ID: quorum.ProposalID(rec.Hash), Asked: p, Votes: votes, Quorum: roster.Quorum,
 		WaitsFor:   b.waitsFor(ctx, effort, p, rec),
 		Conditions: conditionsOf(p.Action, rec.Parameters),
+	}
+	if p.Roster != f.digest && f.tenure.Includes(p.Roster) {
+		a.Earlier = &roster
 	}
 	if a.Panel != nil {
 		a.Quorum = a.Panel.Need

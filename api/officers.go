@@ -14,6 +14,8 @@ type OfficerList struct {
 	RosterDigest string        `json:"roster_digest"` // hex
 	Roster       quorum.Roster `json:"roster"`
 	Enrolments   []Enrolment   `json:"enrolments"`
+	// Earlier is the roster with the digest in the query's "earlier", if people were only added to it since.
+	Earlier *quorum.Roster `json:"earlier,omitzero"`
 }
 
 // Enrolment is a link as the API shows it.

@@ -11,8 +11,11 @@ type RosterRow struct {
 	Version uint64
 	Leaf    uint64   // index of its OpRoster entry; 0 for the first roster, and for those of an earlier ledger
 	Ledger  LedgerID // in which it was decided; zero for the first one
-	// Follows returns an error unless the officers of the roster with the digest before approved this one. The first has none.
-	Follows func(before [32]byte) error
+	Grant   [32]byte // of the warrant that is stored with it
+	// Verify returns an error unless the officers approved this roster to follow the one before it. The first has none.
+	Verify func() error
+	// InTenure reports whether a digest is that of this roster, or of an earlier one to which people were only added since.
+	InTenure func(digest [32]byte) bool
 }
 
 // rosterReader reads the rosters, oldest first.
@@ -46,7 +49,7 @@ func ReadElectorates(ctx context.Context, src rosterReader, leaf0 [32]byte) (e E
 		if r.Version != before.Version+1 {
 			return e, violate(r.Leaf, "the database holds roster %d after roster %d", r.Version, before.Version)
 		}
-		if err := r.Follows(before.Digest()); err != nil {
+		if err := r.Verify(); err != nil {
 			return e, violate(r.Leaf, "the database contains a roster that the officers did not approve: %v", err)
 		}
 	}
@@ -66,6 +69,11 @@ func (e Electorates) WithDigest(digest []byte) (Electorate, bool) {
 		}
 	}
 	return nil, false
+}
+
+// InTenure reports whether the requests of a roster still count while another is in force.
+func (e Electorates) InTenure(asked, inForce [32]byte) bool {
+	return slices.ContainsFunc(e.Rows, func(r RosterRow) bool { return r.Digest() == inForce && r.InTenure(asked) })
 }
 
 // Changes returns the rosters that came into force on this ledger.

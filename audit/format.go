@@ -32,6 +32,7 @@ var laterForms = []struct {
 	{Format3, Leaf.ReplacesWithRecovery},
 	{Format3, namesApprovers},
 	{Format3, datesCompromise},
+	{Format3, namesEarlierRoster},
 }
 
 // Format returns the oldest format that has the entry.
@@ -78,6 +79,11 @@ func isAboutMount(l Leaf) bool {
 func datesCompromise(l Leaf) bool {
 	_, dated := l.Get(TagCompromised)
 	return dated
+}
+
+func namesEarlierRoster(l Leaf) bool {
+	_, named := l.Get(TagEarlierRoster)
+	return named
 }
 
 // namesApprovers reports whether the entry is a proposal that the approvers of a key decide, in place of the officers' quorum.

@@ -90,6 +90,7 @@ var tagNames = map[Tag]string{
 	TagSSHKey:         "ssh_key",
 	TagSSHCAs:         "ssh_cas",
 	TagApprovers:      "approvers",
+	TagEarlierRoster:  "earlier-roster",
 	TagChecked:        "checked",
 	TagNotes:          "notes",
 	TagResults:        "results",

@@ -296,6 +296,8 @@ const (
 	TagOutcome Tag = 86 // text: done, failed, rejected, expired, cancelled
 	// of a proposal that the approvers of a signing key decide: the JSON of that key's policy, which names them
 	TagApprovers Tag = 87
+	// 32 bytes: of a grant or a change of the roster: the roster that its proposal names, if people were added since
+	TagEarlierRoster Tag = 88
 
 	// The remaining tags are optional ones, which an older version skips.
 
@@ -412,6 +414,7 @@ var tagShapes = map[Tag]shape{
 	TagVotes:          shapeBytes,
 	TagOutcome:        shapeText,
 	TagApprovers:      shapeBytes,
+	TagEarlierRoster:  shapeHash,
 	TagChecked:        shapeText,
 	TagUses:           shapeBytes,
 	TagCallers:        shapeBytes,

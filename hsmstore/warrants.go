@@ -43,7 +43,7 @@ func (dr *door) checkWarrants(ctx context.Context, k *Key, req SignRequest, v ce
 
 	judge := terms.Judge{Ceilings: set, Clock: ceiling.ServerClock(time.Now()), Ledger: dr.ledger.ID(), OwnKeys: ownKeys}
 	if req.Warrant != nil {
-		judge.Roster = req.Warrant.Votes.Roster.Digest() // the board has compared it with the one in force
+		judge.Tenure = quorum.TenureOf(req.Warrant.Votes.Roster.Digest()) // the board has checked that its requests still count
 	}
 
 	// A request with a warrant has one message, and so at most one use.
@@ -118,14 +118,14 @@ func (dr *door) readyWarrant(ctx context.Context, req SignRequest, use terms.Use
 	return encoded, nil
 }
 
-// signerHasRoster reports whether a roster is in force at the signer, once that has been told of any change that it has missed.
+// signerHasRoster reports whether the votes of a roster count at the signer, once that has been told of any change that it has missed.
 func (dr *door) signerHasRoster(ctx context.Context, roster [32]byte) (bool, error) {
 	path := dr.cluster.mandates.Signer.Folder.Authority()
 	a, err := account.Read(path)
 	if err != nil {
 		return false, err
 	}
-	if a.Roster == quorum.HexHash(roster) {
+	if a.Tenure.Includes(roster) {
 		return true, nil
 	}
 
@@ -135,7 +135,7 @@ func (dr *door) signerHasRoster(ctx context.Context, roster [32]byte) (bool, err
 	if a, err = account.Read(path); err != nil {
 		return false, err
 	}
-	return a.Roster == quorum.HexHash(roster), nil
+	return a.Tenure.Includes(roster), nil
 }
 
 // warrantOfGrant finds the warrant of a request that brings a new CA, by the hash of its grant. It returns nil if there is none. Such a

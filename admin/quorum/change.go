@@ -17,7 +17,8 @@ type RosterChange struct {
 }
 
 // Follows checks that the previous officers approved this roster as their successor. before is the digest of their roster, and
-// the warrant must grant exactly this change. The current time is not checked, because the decision may be years old.
+// the warrant must grant exactly this change. The current time is not checked, because the decision may be years old. To follow a
+// chain of changes, use [Tenure.Verify].
 func (c RosterChange) Follows(before [32]byte) error {
 	if err := c.Roster.Check(); err != nil {
 		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)

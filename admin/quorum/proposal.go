@@ -22,7 +22,7 @@ type Proposal struct {
 	Parameters [32]byte // digest of all parameters, see [ParametersDigest]
 	Acts       []string // the targets: what the grant will allow, each once per line
 	Policy     [32]byte // digest of the rule by which the officers decide, see [Roster.Policy]
-	Roster     [32]byte // digest of the roster in force, see [RosterDigest]
+	Roster     [32]byte // digest of the roster in force when it is made, see [RosterDigest]
 	Requester  string   // [AdminToken] or [OfficerRequester]
 	Nonce      [32]byte
 	NotBefore  time.Time // whole seconds

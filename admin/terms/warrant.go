@@ -44,7 +44,7 @@ type Judge struct {
 	Ceilings *ceiling.Set
 	Clock    ceiling.Clock
 	Ledger   base.LedgerID
-	Roster   [32]byte // the digest of the one in force
+	Tenure   quorum.Tenure
 	OwnKeys  ceiling.OwnKeys
 }
 
@@ -139,7 +139,7 @@ func (j Judge) verify(w *Warrant, approvers *quorum.Panel) (quorum.Proposal, err
 	if tooEarly || tooLate {
 		return p, fmt.Errorf("it is valid from %s to %s", p.NotBefore.Format(time.RFC3339), ends.Format(time.RFC3339))
 	}
-	return w.Votes.CheckFor(approvers, j.Ledger, j.Roster, p.NotBefore)
+	return w.Votes.CheckFor(approvers, j.Ledger, j.Tenure.Trusted(&w.Votes), p.NotBefore)
 }
 
 // saysChecked reports whether a request is a release whose files somebody besides the requester has checked. See admin.SignReleaseAct.

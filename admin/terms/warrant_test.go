@@ -74,7 +74,7 @@ func newCourt() *court {
 		"signing other":   entry("other", nil),
 	}))
 	c.Clock = ceiling.SignerClock(asked.Add(time.Hour))
-	c.Roster = c.roster.Digest()
+	c.Tenure = quorum.TenureOf(c.roster.Digest())
 
 	for _, m := range [][]byte{attributes("one"), []byte("DSSEv1 two"), openPGP("three", pgptrailer.Binary, asked)} {
 		must(c.tree.Add(m))

@@ -38,6 +38,17 @@ func (m *mandate) spend(act string) bool {
 	return true
 }
 
+// rosterChangeFrom returns the act that changes the roster with a digest, or "".
+func (m *mandate) rosterChangeFrom(before [32]byte) string {
+	for _, act := range m.acts {
+		words := strings.Fields(act)
+		if len(words) == 4 && words[0] == "change-roster" && words[2] == hex.EncodeToString(before[:]) {
+			return act
+		}
+	}
+	return ""
+}
+
 // actMatch says how the words from an entry are matched with the acts of a grant.
 type actMatch struct {
 	exact bool // the act must have no further words

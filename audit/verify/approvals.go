@@ -27,6 +27,7 @@ type approvals struct {
 	roster       [32]byte                   // digest of the roster in entry 0
 	inForce      [32]byte                   // digest of the roster in force
 	changes      []rosterSeen               // the audit.OpRoster entries
+	outlasted    []outlasted                // the grants of requests that were made under an earlier roster
 	grantCount   uint64                     // number of grants by the officers
 	exported     []Export
 	ledger       audit.LedgerID
@@ -57,16 +58,24 @@ type proposalSeen struct {
 	panel                    *panel   // who decides in place of the officers' quorum, or nil
 }
 
+// outlasted is a grant that claims that people were only added since its request was made.
+type outlasted struct {
+	leaf           uint64
+	asked, inForce [32]byte // digests of the rosters
+}
+
 // rosterSeen is an entry that put a roster into force.
 type rosterSeen struct {
 	leaf, version uint64
 	digest        [32]byte
+	mergedGrant   [32]byte // its grant, if people were added between the request and the change; otherwise zero
 }
 
 // matches reports whether a stored roster is the one that the entry put into force.
 func (c rosterSeen) matches(r audit.RosterRow) bool {
 	sameEntry := r.Leaf == c.leaf && r.Version == c.version
-	return sameEntry && r.Digest() == c.digest
+	sameGrant := c.mergedGrant == [32]byte{} || c.mergedGrant == r.Grant
+	return sameEntry && sameGrant && r.Digest() == c.digest
 }
 
 // voteSeen is a vote whose signature has yet to be verified.
@@ -214,15 +223,22 @@ func (a *approvals) changeRoster(index uint64, l audit.Leaf) error {
 		return violate(index, "it changes the roster without a grant, or without saying to what")
 	}
 
-	// The act names both rosters, so an approval cannot be applied on top of any other.
+	// The act names both rosters, so an approval cannot be applied on top of any other. If people were added since, it names neither
+	// the one in force nor the result. checkRosters then finds this grant's warrant beside the stored roster, which is verified by it.
 	m := a.grants[g]
 	grantIsOpen := m != nil && !m.ended
-	if !grantIsOpen || !m.spend(fmt.Sprintf("change-roster %d %x %x", version, a.inForce, digest)) {
+	act := fmt.Sprintf("change-roster %d %x %x", version, a.inForce, digest)
+	seen := rosterSeen{leaf: index, version: version, digest: digest}
+	if asked, merged := l.Hash(audit.TagEarlierRoster); merged && grantIsOpen {
+		act = m.rosterChangeFrom(asked)
+		seen.mergedGrant = g
+	}
+	if !grantIsOpen || !m.spend(act) {
 		return violate(index, "no officers approved this roster as the successor of the one in force")
 	}
 
 	a.inForce = digest
-	a.changes = append(a.changes, rosterSeen{index, version, digest})
+	a.changes = append(a.changes, seen)
 	return nil
 }
 
@@ -317,9 +333,17 @@ func (p *proposalSeen) inForce(at time.Time) bool {
 
 // grant checks the entry that turns a proposal into a grant, and makes its acts available to later entries.
 func (a *approvals) grant(index uint64, l audit.Leaf, p *proposalSeen, hash [32]byte) error {
-	// The proposal must name the roster that is in force now, so that former officers decide nothing.
+	// The proposal must name the roster that is in force now, so that former officers decide nothing. If the entry claims that
+	// people were only added since, checkRosters checks that.
+	asked, isEarlier := l.Hash(audit.TagEarlierRoster)
+	if isEarlier {
+		a.outlasted = append(a.outlasted, outlasted{leaf: index, asked: asked, inForce: a.inForce})
+	} else {
+		asked = a.inForce
+	}
+
 	sameLedger := bytes.Equal(audit.ProposalField(p.raw, audit.ProposalLedger), a.ledger[:])
-	sameRoster := bytes.Equal(audit.ProposalField(p.raw, audit.ProposalRoster), a.inForce[:])
+	sameRoster := bytes.Equal(audit.ProposalField(p.raw, audit.ProposalRoster), asked[:])
 	decidedHere := sameLedger && sameRoster
 	if !decidedHere || !p.inForce(l.Time) {
 		return violate(index, "the proposal is for another ledger or other officers, or was granted outside its validity period")
@@ -498,6 +522,12 @@ func (a *approvals) checkRosters(e audit.Electorates) error {
 
 	if len(stored) > len(a.changes) {
 		return violate(stored[len(a.changes)].Leaf, "the database contains a roster that no entry put into force")
+	}
+
+	for _, grant := range a.outlasted {
+		if !e.InTenure(grant.asked, grant.inForce) {
+			return violate(grant.leaf, "the request was made before a change of the roster that did more than add people")
+		}
 	}
 
 	return nil

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/admin/rbac"
 	"chancery/audit"
@@ -275,13 +276,7 @@ func rostersOf(changes []quorum.RosterChange) (out []quorum.Roster) {
 }
 
 func (s *rosterSource) RosterRows(context.Context) ([]audit.RosterRow, error) {
-	out := []audit.RosterRow{{Electorate: s.l.base}}
-	for _, c := range s.l.changes {
-		out = append(out, audit.RosterRow{
-			Electorate: c.Roster, Version: c.Roster.Version, Leaf: c.Leaf, Ledger: s.l.id, Follows: c.Follows,
-		})
-	}
-	return out, nil
+	return admin.History{Base: s.l.base, Changes: s.l.changes}.Rows()
 }
 
 func (*rosterSource) Tile(context.Context, int, uint64) ([]byte, error) {

@@ -121,23 +121,7 @@ func (s *Reader) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
 		return nil, nil
 	}
 
-	out := []audit.RosterRow{{Electorate: h.Base, Version: h.Base.Version}}
-	for _, c := range h.Changes {
-		p, err := quorum.DecodeProposal(c.Warrant.Proposal)
-		if err != nil {
-			return nil, fmt.Errorf("%w: the warrant of roster %d: %w", audit.ErrTampered, c.Roster.Version, err)
-		}
-
-		out = append(out, audit.RosterRow{
-			Electorate: c.Roster,
-			Version:    c.Roster.Version,
-			Leaf:       c.Leaf,
-			Ledger:     p.Ledger,
-			Follows:    c.Follows,
-		})
-	}
-
-	return out, nil
+	return h.Rows()
 }
 
 // RosterVersion implements [admin.Storage].

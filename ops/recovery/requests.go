@@ -83,29 +83,25 @@ func (r *run) granted(e *entry) (*request, error) {
 // allows reports whether the officers signed an act.
 func (q *request) allows(act string) bool { return slices.Contains(q.asked.Acts, act) }
 
-func (q *request) warrant(roster quorum.Roster) *quorum.Warrant {
+func (q *request) warrant(h admin.History) *quorum.Warrant {
+	roster, _ := h.WithDigest(q.asked.Roster) // a check refuses a warrant without one
 	approvals := slices.DeleteFunc(slices.Clone(q.votes), func(v quorum.VoteRecord) bool { return v.Decision != quorum.Approve })
 	return &quorum.Warrant{Proposal: q.Proposal, Votes: approvals, Roster: roster}
 }
 
 // signer returns the officer who signed a decision about a proposal, of the roster that it names.
 func (r *run) signer(e *entry, q *request, d quorum.Decision) (string, error) {
-	rosters := []quorum.Roster{r.Rosters.Base}
-	for _, c := range r.Rosters.Changes {
-		rosters = append(rosters, c.Roster)
-	}
-
-	i := slices.IndexFunc(rosters, func(roster quorum.Roster) bool { return roster.Digest() == q.asked.Roster })
-	if i < 0 {
+	roster, known := r.Rosters.WithDigest(q.asked.Roster)
+	if !known {
 		return "", errUngranted
 	}
 
 	signature, _ := e.Get(audit.TagVote)
-	name, _, err := rosters[i].Signer(e.Digest(audit.TagOfficer), uint8(d), q.Proposal, signature)
+	name, _, err := roster.Signer(e.Digest(audit.TagOfficer), uint8(d), q.Proposal, signature)
 	if err != nil {
 		return "", fmt.Errorf("no officer signed it: %v", err)
 	}
-	if rosters[i].Asked(q.asked.Requester, name) != (d == quorum.Request) {
+	if roster.Asked(q.asked.Requester, name) != (d == quorum.Request) {
 		return "", fate.ErrMismatch
 	}
 
@@ -166,8 +162,8 @@ func (r *run) grant(e *entry) (fate.Change, error) {
 	}
 
 	roster := r.Rosters.Current()
-	w := q.warrant(roster)
-	if _, _, err := w.Check(r.id, roster.Digest(), q.asked.NotBefore); err != nil { // the rules check the entry's time
+	w := q.warrant(r.Rosters)
+	if _, _, err := w.Check(r.id, r.Rosters.Tenure().Trusted(w), q.asked.NotBefore); err != nil { // the rules check the entry's time
 		return fate.Change{}, err
 	}
 	if quorum.ParametersDigest(q.Parameters) != q.asked.Parameters {
@@ -228,9 +224,14 @@ func (r *run) roster(e *entry) (fate.Change, error) {
 		return fate.Change{}, err
 	}
 
+	next, err := r.Rosters.Successor(p)
+	if err != nil {
+		return fate.Change{}, err
+	}
+
 	before := r.Rosters.Current()
-	c := quorum.RosterChange{Roster: p.Roster, Warrant: *q.warrant(before)}
-	if err := c.Follows(before.Digest()); err != nil {
+	c := quorum.RosterChange{Roster: next, Warrant: *q.warrant(r.Rosters)}
+	if err := r.Rosters.Tenure().Verify(c); err != nil {
 		return fate.Change{}, err
 	}
 	c.Warrant.Votes = r.countedVotes(q, c.Warrant.Votes)

@@ -84,8 +84,20 @@ func (b *Briefer) Figures(ctx context.Context, reader admin.Principal, action st
 	return figures
 }
 
-// requestsCancelled names the other pending requests. Each was signed for the people as they are, so none outlasts a change.
+// requestsCancelled names the other pending requests. None outlasts a change of people that does more than add some.
 func (b *Briefer) requestsCancelled(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
+	change, err := admin.DecodeParameters[admin.RosterParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	history, err := b.Rosters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if next, err := history.Successor(change); err == nil && next.OnlyAddsTo(history.Current()) {
+		return nil, nil
+	}
+
 	pending, err := b.Requests(ctx, admin.Pending)
 	if err != nil {
 		return nil, err

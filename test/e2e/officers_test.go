@@ -56,8 +56,8 @@ func TestOfficers(t *testing.T) {
 			return strings.Contains(line.Run(0, "approve", "show", id), ", "+want)
 		})
 	}
-	dead := ask("key", "generate", "dead")
-	approve(dead, "officer-1")
+	earlier := ask("key", "generate", "earlier")
+	approve(earlier, "officer-1")
 
 	add := ask("officer", "add", "dan", "--public", key+".pub",
 		"--role", "crypto-officer", "--role", "administrator", "--reason", "the new colleague")
@@ -71,7 +71,8 @@ func TestOfficers(t *testing.T) {
 	expect.Contains(t, "officer list: output", list, "roster version 1")
 	expect.Contains(t, "officer list: output", list, "dan")
 
-	state(dead, "cancelled")
+	approve(earlier, "officer-2")
+	state(earlier, "done")
 
 	// Two of three now, in two groups that must both agree.
 	groups := ask("officer", "quorum", "--approvals", "2", "--group", "a=1:officer-1,officer-2", "--group", "b=1:dan")

@@ -205,6 +205,27 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 		expectCeilingsInStep(p)
 	})
 
+	t.Step("requests outlast new colleagues", func() {
+		profile := ask(p, apply(p, "profiles/lab", labProfile("3y"))...)
+		key := ask(p, "key", "generate", "earlier", "--purpose", "document", "--algorithm", "P-256")
+
+		var colleagues []string
+		for _, name := range []string{"dana", "erin"} {
+			file := filepath.Join(t.TempDir(), name+".pem")
+			program.Must(t, nil, program.Chancery, "people", "new", name, "--out", file)
+			colleagues = append(colleagues, ask(p, "people", "add", name, "--public-key", file+".pub", "--role", "auditor"))
+		}
+
+		for _, id := range append(colleagues, profile, key) {
+			outcome := p.Approve(id)
+			expect.Equal(t, "the state and the reason", string(outcome.State)+outcome.Reason, "done")
+		}
+
+		c := must(issue(p, "", "lab", labHost))
+		expect.Equal(t, "the years of the certificate", int(c.NotAfter.Sub(c.NotBefore).Hours()/24/365+0.5), 3)
+		expectCeilingsInStep(p)
+	})
+
 	t.Step("an SSH role signs", func() {
 		p.Act("ssh", "create", "--file", p.Write("ssh.json", deployRole))
 		order := sshapi.SignRequest{PublicKey: string(ssh.MarshalAuthorizedKey(newSSHKey())), Principals: []string{"deploy"}}

@@ -701,6 +701,11 @@ func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 			break
 		}
 		out.Changes = append(out.Changes, change{c.Roster, warrant{c.Warrant.Proposal, c.Warrant.Votes}, c.Leaf})
+
+		// A restored ledger has no entries for the changes of its predecessor, so these do not show its format.
+		if wasMerged := c.Warrant.Roster.Version+1 != c.Roster.Version; wasMerged {
+			e.Format = max(e.Format, audit.Format3)
+		}
 	}
 
 	return x.json("chancery/roster.json", out)

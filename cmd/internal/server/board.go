@@ -30,6 +30,7 @@ func (s *servingCA) buildBoard(ctx context.Context) error {
 	cfg.Ended = s.proposalEnded
 	cfg.RequesterWithdrawn = s.machines.RequesterWithdrawn
 	cfg.HoldStoppedNode = s.db.HoldStoppedNode
+	cfg.OlderNodes = s.db.OlderNodes
 	cfg.CheckOlderNodes = func(ctx context.Context, action string, parameters []byte) error {
 		return requests.CheckOlderNodes(ctx, s.db, action, parameters)
 	}

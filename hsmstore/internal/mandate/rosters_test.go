@@ -1,7 +1,6 @@
 package mandate_test
 
 import (
-	"encoding/hex"
 	"errors"
 	"path/filepath"
 	"testing"
@@ -43,7 +42,7 @@ func TestHSM11MemberThatIsAway(t *testing.T) {
 		check(t, err)
 
 		for _, d := range c.known {
-			check(t, acct.RecordRosters([]string{hex.EncodeToString(d[:])}))
+			check(t, acct.RecordRosters([]quorum.Tenure{quorum.TenureOf(d)}))
 		}
 		if c.retired {
 			check(t, acct.Append("retired"))

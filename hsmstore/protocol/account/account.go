@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
 )
 
@@ -19,6 +20,7 @@ import (
 //
 //	roster <64 hex>                     the officers in force: from genesis or the first warrant, then each that
 //	                                    the previous officers approved; see rosters.go
+//	roster <64 hex> <64 hex>            the same, with the first roster of its tenure, if that is another
 //	sealed                              genesis is over: nothing without a warrant
 //	retired                             the officers retired the cluster: nothing more is allowed
 //	spent <nonce> <session> <unix time> a warrant came into use
@@ -45,6 +47,8 @@ import (
 type Account struct {
 	path         string
 	Roster       string                       // hex digest of the newest roster that it knows
+	Tenure       quorum.Tenure                // that roster, with the earlier ones whose requests still count
+	rosters      [][32]byte                   // all that it knows, oldest first
 	Sealed       bool                         // genesis is over
 	Retired      bool                         // the officers have retired the cluster
 	Split        map[protocol.PINOf]ShareSets // the sets of shares of each PIN
@@ -122,8 +126,8 @@ func Read(path string) (*Account, error) {
 func (a *Account) applyRecord(f []string) bool {
 	is := func(keyword string, fields int) bool { return len(f) == fields && f[0] == keyword }
 	switch {
-	case is("roster", 2):
-		a.Roster = f[1]
+	case is("roster", 2), is("roster", 3):
+		a.applyRoster(f[1], f[len(f)-1])
 	case is("ledger", 2):
 		a.Ledger = f[1]
 	case is("ceilings", 1):

@@ -63,8 +63,8 @@ func (a *Account) Found(d protocol.Delivery) error {
 	if err := a.recordFirstCeilings(d); err != nil {
 		return err
 	}
-	for _, roster := range all {
-		if err := a.recordResolutions(d, roster); err != nil {
+	for _, tenure := range whole(all) {
+		if err := a.recordResolutions(d, tenure); err != nil {
 			return err
 		}
 	}
@@ -77,7 +77,7 @@ func (a *Account) Found(d protocol.Delivery) error {
 }
 
 // Receive verifies and records the rosters and resolutions that a signer's account does not know yet. A resolution counts only
-// while its roster is in force here, so officers who were replaced can decide nothing more, whatever date they write.
+// during the tenure of its roster here, so officers who were replaced can decide nothing more, whatever date they write.
 func (a *Account) Receive(d protocol.Delivery) error {
 	if err := a.CheckLedger(d.Ledger); err != nil {
 		return err
@@ -87,18 +87,29 @@ func (a *Account) Receive(d protocol.Delivery) error {
 		return err
 	}
 
-	if err := a.recordResolutions(d, a.Roster); err != nil {
-		return err
-	}
-	for _, roster := range learn {
-		if err := a.RecordRosters([]string{roster}); err != nil {
+	// The resolutions of a tenure are recorded together, as they were not granted in the order of the rosters that they name.
+	for _, next := range learn {
+		if endsTenure := !next.Includes(a.Tenure.InForce()); endsTenure {
+			if err := a.recordResolutions(d, a.Tenure); err != nil {
+				return err
+			}
+		}
+		if err := a.RecordRosters([]quorum.Tenure{next}); err != nil {
 			return err
 		}
-		if err := a.recordResolutions(d, roster); err != nil {
-			return err
+	}
+	return a.recordResolutions(d, a.Tenure)
+}
+
+// whole leaves out each tenure that the next one continues.
+func whole(tenures []quorum.Tenure) (ends []quorum.Tenure) {
+	for i, tenure := range tenures {
+		continues := i+1 < len(tenures) && tenures[i+1].Includes(tenure.InForce())
+		if !continues {
+			ends = append(ends, tenure)
 		}
 	}
-	return nil
+	return ends
 }
 
 // Unknown returns the resolutions of a delivery that [Account.Receive] would record. So the server sends no more than is news.
@@ -109,17 +120,17 @@ func (a *Account) Unknown(d protocol.Delivery) ([]quorum.Resolution, error) {
 	}
 
 	var unknown []quorum.Resolution
-	for _, roster := range append([]string{a.Roster}, learn...) {
-		unknown = append(unknown, a.unknownOf(d, roster)...)
+	for _, tenure := range whole(append([]quorum.Tenure{a.Tenure}, learn...)) {
+		unknown = append(unknown, a.unknownOf(d, tenure)...)
 	}
 	return unknown, nil
 }
 
-// unknownOf returns the resolutions that one roster has made, and that are not recorded yet.
-func (a *Account) unknownOf(d protocol.Delivery, roster string) []quorum.Resolution {
+// unknownOf returns the resolutions that the officers of one tenure have made, and that are not recorded yet.
+func (a *Account) unknownOf(d protocol.Delivery, tenure quorum.Tenure) []quorum.Resolution {
 	return slices.DeleteFunc(slices.Clone(d.Resolutions), func(r quorum.Resolution) bool {
 		p, _ := quorum.DecodeProposal(r.Warrant.Proposal) // one that cannot be read belongs to no roster
-		return quorum.HexHash(p.Roster) != roster || a.resolved[hex.EncodeToString(p.Nonce[:])]
+		return !tenure.Includes(p.Roster) || a.resolved[hex.EncodeToString(p.Nonce[:])]
 	})
 }
 
@@ -134,19 +145,15 @@ func (a *Account) CheckLedger(id string) error {
 	return nil
 }
 
-// recordResolutions verifies and records the new resolutions of one roster. Each is marked after its effects, so a crash repeats it.
-func (a *Account) recordResolutions(d protocol.Delivery, roster string) error {
+// recordResolutions verifies and records the new resolutions of one tenure. Each is marked after its effects, so a crash repeats it.
+func (a *Account) recordResolutions(d protocol.Delivery, tenure quorum.Tenure) error {
 	ledger, err := parseDigest(d.Ledger)
 	if err != nil {
 		return err
 	}
-	digest, err := parseDigest(roster)
-	if err != nil {
-		return err
-	}
 
-	for _, r := range a.unknownOf(d, roster) {
-		p, err := r.Check(base.LedgerID(ledger), digest)
+	for _, r := range a.unknownOf(d, tenure) {
+		p, err := r.Check(base.LedgerID(ledger), tenure.Trusted(&r.Warrant))
 		if err != nil {
 			return err
 		}

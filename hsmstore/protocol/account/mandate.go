@@ -78,7 +78,7 @@ func accept(s protocol.Setup, m protocol.Mandate, now time.Time) error {
 		return a.RecordRosters(learn)
 	}
 
-	nonce, err := checkWarrant(m, a, now)
+	nonce, err := checkWarrant(m, a, learn, now)
 	if err != nil {
 		return err
 	}
@@ -111,16 +111,15 @@ func (a *Account) UseOnce(w *quorum.Warrant, act string) error {
 }
 
 // checkWarrant verifies the warrant's signatures, roster, validity and acts, refuses a replay, and returns the warrant's nonce.
-func checkWarrant(m protocol.Mandate, a *Account, now time.Time) (string, error) {
-	// The server's word for the roster counts only if the account knows none.
-	trusted := a.Roster
-	if trusted == "" {
-		trusted = m.Current()
+func checkWarrant(m protocol.Mandate, a *Account, unrecorded []quorum.Tenure, now time.Time) (string, error) {
+	// The server's word for the rosters counts only if the account knows none.
+	tenure := a.Tenure
+	if n := len(unrecorded); n > 0 {
+		tenure = unrecorded[n-1]
 	}
 
-	roster, rosterErr := parseDigest(trusted)
 	ledger, ledgerErr := parseDigest(m.Ledger)
-	digestsValid := rosterErr == nil && ledgerErr == nil
+	digestsValid := tenure.InForce() != [32]byte{} && ledgerErr == nil
 
 	// The session becomes a field of the account, so it must not be able to add fields or lines.
 	sessionValid := m.Session != "" && len(m.Session) <= 128 && !strings.ContainsFunc(m.Session, unicode.IsSpace)
@@ -136,7 +135,7 @@ func checkWarrant(m protocol.Mandate, a *Account, now time.Time) (string, error)
 		}
 	}
 
-	acts, n, err := m.Warrant.Check(base.LedgerID(ledger), roster, begun)
+	acts, n, err := m.Warrant.Check(base.LedgerID(ledger), tenure.Trusted(m.Warrant), begun)
 	if err != nil {
 		return "", err
 	}

@@ -3,6 +3,7 @@ package account
 import (
 	"encoding/hex"
 	"fmt"
+	"slices"
 
 	"chancery/admin/quorum"
 	"chancery/audit/base"
@@ -11,21 +12,26 @@ import (
 
 // The officers change, and a ceremony process follows them independently: the server presents the rosters that followed one
 // another, each with the decision of the previous officers, and the account continues from the one that it knows. A roster
-// that was replaced has no authority, whatever the database says.
+// that was replaced has no authority, whatever the database says, unless people were only added to it; see [quorum.Tenure].
 
-// NewRosters returns the hex digests of the rosters that the account does not know yet, oldest first. It verifies that the
+// NewRosters returns the rosters that the account does not know yet, oldest first, each with its tenure. It verifies that the
 // officers of each roster approved the next one, in this ledger. It refuses a chain that lacks the roster which the account
 // knows, because such a chain is older or unrelated. It records nothing.
-func (a *Account) NewRosters(c protocol.RosterChain) (learn []string, err error) {
+func (a *Account) NewRosters(c protocol.RosterChain) (learn []quorum.Tenure, err error) {
 	if c.Roster == "" {
 		return nil, nil
+	}
+
+	first, err := parseDigest(c.Roster)
+	if err != nil {
+		return nil, err
 	}
 
 	// An empty account takes the first roster on trust.
 	known := a.Roster
 	if known == "" {
 		known = c.Roster
-		learn = append(learn, c.Roster)
+		learn = append(learn, quorum.TenureOf(first))
 	}
 
 	// at becomes the index of the first change that follows the known roster.
@@ -47,19 +53,18 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []string, err error)
 			quorum.ErrNotGranted, known)
 	}
 
-	before, err := parseDigest(known)
+	// The ledger's ID is needed only to check a change. A chain for the genesis to come has none.
+	if at == len(c.Changes) {
+		return learn, nil
+	}
+	ledger, err := parseDigest(c.Ledger)
 	if err != nil {
 		return nil, err
 	}
 
-	// The ledger's ID is needed only to check a change. A chain for the genesis to come has none.
-	ledger, err := parseDigest(c.Ledger)
-	if err != nil && at < len(c.Changes) {
-		return nil, err
-	}
-
+	tenure := a.retrace(first, c.Changes[:at])
 	for _, change := range c.Changes[at:] {
-		if err := change.Follows(before); err != nil {
+		if err := tenure.Verify(change); err != nil {
 			return nil, fmt.Errorf("%w: %w", quorum.ErrNotGranted, err)
 		}
 
@@ -70,23 +75,59 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []string, err error)
 			return nil, fmt.Errorf("%w: roster %d was approved in another ledger", quorum.ErrNotGranted, change.Roster.Version)
 		}
 
-		before = change.Roster.Digest()
-		learn = append(learn, hex.EncodeToString(before[:]))
+		tenure = tenure.Then(change)
+		learn = append(learn, tenure)
 	}
 
 	return learn, nil
 }
 
+// retrace finds the tenure at the end of the part of a chain that the account knows. The account has only digests, so it takes the
+// people from the chain. A tenure does not reach back over a step that the account has not recorded.
+func (a *Account) retrace(first [32]byte, changes []quorum.RosterChange) quorum.Tenure {
+	tenure := quorum.TenureOf(first)
+	for _, change := range changes {
+		at := slices.Index(a.rosters, change.Roster.Digest())
+		isRecorded := at > 0 && a.rosters[at-1] == tenure.InForce()
+		if !isRecorded {
+			tenure = quorum.Tenure{}
+		}
+		tenure = tenure.Then(change)
+	}
+	return tenure
+}
+
 // RecordRosters appends the result of [Account.NewRosters] in order. A crash leaves a prefix of the chain, from which the next
 // process continues.
-func (a *Account) RecordRosters(rosters []string) error {
-	for _, r := range rosters {
-		if err := a.Append("roster %s", r); err != nil {
+func (a *Account) RecordRosters(rosters []quorum.Tenure) error {
+	for _, tenure := range rosters {
+		inForce := quorum.HexHash(tenure.InForce())
+		first := quorum.HexHash(tenure.First())
+
+		record := "roster " + inForce
+		if first != inForce {
+			record += " " + first
+		}
+		if err := a.Append("%s", record); err != nil {
 			return err
 		}
-		a.Roster = r
+		a.applyRoster(inForce, first)
 	}
 	return nil
+}
+
+// applyRoster puts a roster into force, in the tenure that began with first.
+func (a *Account) applyRoster(roster, first string) {
+	digest, _ := quorum.ParseHash(roster) // no proposal matches the zeros of a damaged one
+	a.Roster = roster
+	a.rosters = append(a.rosters, digest)
+
+	began, _ := quorum.ParseHash(first)
+	since := slices.Index(a.rosters, began)
+	if first == roster || since < 0 {
+		since = len(a.rosters) - 1
+	}
+	a.Tenure = quorum.TenureOf(slices.Clone(a.rosters[since:])...)
 }
 
 func parseDigest(text string) (d [32]byte, err error) {

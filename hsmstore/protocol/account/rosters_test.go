@@ -19,7 +19,7 @@ func rosterAccount(t *testing.T, known ...[32]byte) string {
 	for _, d := range known {
 		a, err := Read(path)
 		check(t, err)
-		check(t, a.RecordRosters([]string{hex.EncodeToString(d[:])}))
+		check(t, a.RecordRosters([]quorum.Tenure{quorum.TenureOf(d)}))
 	}
 	return path
 }

@@ -103,6 +103,10 @@ func TestAChangeOfPeopleNamesWhatItCancels(t *testing.T) {
 	a := askToChangePeople(t, f, func(r *quorum.Roster) { r.Groups = nil })
 
 	Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200, "This cancels 1 other pending request: “destroy the key old”.")
+
+	zoe := quorum.Officer{Name: "zoe", Roles: []rbac.Assignment{{Role: rbac.Signer}}}
+	a = askToChangePeople(t, f, func(r *quorum.Roster) { r.Officers = append(r.Officers, zoe) })
+	Lacks(t, Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200), "This cancels")
 }
 
 func TestFiguresAreOnlyForThoseWhoMayReadRequests(t *testing.T) {

@@ -121,8 +121,8 @@ func isRequester(s *kit.Session, a *admin.Approval) bool {
 
 // AwaitsVote reports whether the user can vote on a request now.
 func AwaitsVote(s *kit.Session, a *admin.Approval, now time.Time) bool {
-	isOpen := a.State == admin.Pending && now.Before(a.Expires) && a.Asked.Roster == s.Roster.Digest()
-	deciding := s.Roster.Deciding(a.Panel)
+	deciding, stillCounts := a.Voters(s.Roster)
+	isOpen := a.State == admin.Pending && now.Before(a.Expires) && stillCounts
 	user, decides := deciding.Officer(s.Officer.Name)
 	mayVote := s.Principal.MaySome(rbac.Vote) && decides && deciding.Votes(user) && !isRequester(s, a)
 	hasVoted := slices.ContainsFunc(a.Votes, func(v quorum.VoteRecord) bool { return v.Officer == s.Officer.Name })
@@ -155,11 +155,11 @@ var stateTones = map[admin.State]string{
 
 // HeldUp reports whether a request has all its votes, and waits for something else, such as an SO PIN.
 func HeldUp(v *kit.View, a *admin.Approval) bool {
-	roster := v.Session.Roster
-	if a.State != admin.Pending || a.WaitsFor == "" || a.Asked.Roster != roster.Digest() {
+	deciding, stillCounts := a.Voters(v.Session.Roster)
+	if a.State != admin.Pending || a.WaitsFor == "" || !stillCounts {
 		return false
 	}
-	return !slices.ContainsFunc(requirementRows(v, roster.Deciding(a.Panel), a.Votes), requirementRow.isOpen)
+	return !slices.ContainsFunc(requirementRows(v, deciding, a.Votes), requirementRow.isOpen)
 }
 
 func (r requirementRow) isOpen() bool {

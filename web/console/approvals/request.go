@@ -255,9 +255,10 @@ func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.App
 	d.WaitsFor, d.Obsolete = kit.Untrusted(a.WaitsFor), kit.Untrusted(a.Obsolete)
 	d.Own, d.MayVote = isRequester(s, a), AwaitsVote(s, a, v.Now)
 	d.Voted = slices.ContainsFunc(a.Votes, func(v quorum.VoteRecord) bool { return v.Officer == s.Officer.Name })
-	d.Outdated = d.Pending && a.Asked.Roster != now.Digest()
+	deciding, stillCounts := a.Voters(now)
+	d.Outdated = d.Pending && !stillCounts
 
-	roster, known := rosterByDigest(h, a.Asked.Roster)
+	roster, known := h.WithDigest(a.Asked.Roster)
 	if known {
 		d.Needs = requirementRows(v, roster.Deciding(a.Panel), a.Votes)
 	}
@@ -267,7 +268,7 @@ func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.App
 		if a.NeedsCheck {
 			line += " --file FOLDER"
 		}
-		for _, o := range now.Deciding(a.Panel).ShareHolders() {
+		for _, o := range deciding.ShareHolders() {
 			if !now.Asked(a.Asked.Requester, o.Name) {
 				d.Lines = append(d.Lines, v.Site.Shell.AsOfficer(line, o.Name))
 			}
@@ -276,19 +277,6 @@ func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.App
 
 	d.Votes, err = pg.voteRows(ctx, v, roster, a)
 	return d, err
-}
-
-// rosterByDigest finds the roster of a digest.
-func rosterByDigest(h admin.History, digest [32]byte) (quorum.Roster, bool) {
-	if h.Base.Digest() == digest {
-		return h.Base, true
-	}
-	for _, c := range h.Changes {
-		if c.Roster.Digest() == digest {
-			return c.Roster, true
-		}
-	}
-	return quorum.Roster{}, false
 }
 
 // byCLI reports whether a vote is by an officer's CLI key.

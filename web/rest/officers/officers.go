@@ -82,6 +82,11 @@ func (s *Face) officers(c web.Context) error {
 		out.Entry = h.Changes[n-1].Leaf
 	}
 
+	wanted, _ := quorum.ParseHash(c.Request().URL.Query().Get("earlier"))
+	if earlier, known := h.WithDigest(wanted); known && h.Tenure().Includes(wanted) {
+		out.Earlier = &earlier
+	}
+
 	all, err := s.Enrolments.List(ctx)
 	if err != nil {
 		return err

@@ -186,7 +186,7 @@ func (v *verifier) grant(index uint64, l *leaf.Leaf, p *proposal, hash leaf.Hash
 	}
 
 	q, err := readRequest(p.Raw)
-	if err != nil || !q.inForce(l.Time, slack) || q.roster != v.s.Roster {
+	if err != nil || !q.inForce(l.Time, slack) || !v.stillCounts(l, q.roster) {
 		return bad(index, "a grant of a proposal that is not in force")
 	}
 

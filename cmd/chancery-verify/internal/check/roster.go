@@ -339,7 +339,7 @@ func (r rosters) checkSuccession(from, to, ledger leaf.Hash) error {
 		}
 
 		next := r.all[at+1]
-		if err := next.follows(r.all[at], ledger); err != nil {
+		if err := r.checkApproved(next, r.all[at], ledger); err != nil {
 			return err
 		}
 		if next.entry != 0 {
@@ -350,15 +350,18 @@ func (r rosters) checkSuccession(from, to, ledger leaf.Hash) error {
 	return nil
 }
 
-// follows checks that the officers of one roster approved this one, in a ledger.
-func (r *roster) follows(before *roster, ledger leaf.Hash) error {
-	q, err := readRequest(r.warrant.Proposal)
-	act := changeRoster(r.Version, before.digest, r.digest)
-	if err != nil || q.ledger != ledger || q.roster != before.digest || q.action != "change-roster" || len(q.targets) != 1 ||
-		string(q.targets[0]) != act || r.Version != before.Version+1 {
-		return fmt.Errorf("roster %d was not approved after roster %d", r.Version, before.Version)
+// checkApproved checks that officers approved a roster to follow another, in a ledger.
+func (r rosters) checkApproved(next, before *roster, ledger leaf.Hash) error {
+	q, err := readRequest(next.warrant.Proposal)
+	isChange := err == nil && q.ledger == ledger && q.action == "change-roster" && len(q.targets) == 1
+	if !isChange || !slices.Contains(r.actsFor(next, before, q.roster), string(q.targets[0])) {
+		return fmt.Errorf("roster %d was not approved after roster %d", next.Version, before.Version)
 	}
+	return next.checkVotes(r.by[q.roster], q)
+}
 
+// checkVotes checks the warrant of a roster against the officers whom its request names.
+func (r *roster) checkVotes(before *roster, q request) error {
 	var keys []leaf.Hash
 	seen := map[string]bool{}
 	for _, v := range r.warrant.Votes {
@@ -388,10 +391,17 @@ func (v *verifier) rosterChange(index uint64, l *leaf.Leaf) error {
 	digest, says := l.Hash(leaf.TagRoster)
 	version, counts := l.Uint(leaf.TagVersion)
 	m := v.s.Grants[g]
+	spend := func(text string) bool { return m.use(act{words: strings.Fields(text), once: true, whole: true}) }
+
+	acts := []string{changeRoster(version, v.s.Roster, digest)}
+	if asked, merged := l.Hash(leaf.TagEarlierRoster); merged {
+		acts = v.rosters.actsFor(v.rosters.by[digest], v.rosters.by[v.s.Roster], asked)
+	}
+
 	switch {
 	case !named || !says || !counts:
 		return bad(index, "it changes the roster without a grant, or without saying to what")
-	case m == nil || m.Ended || !m.use(act{words: strings.Fields(changeRoster(version, v.s.Roster, digest)), once: true, whole: true}):
+	case m == nil || m.Ended || !slices.ContainsFunc(acts, spend):
 		return bad(index, "no officers approved this roster as the successor of the one in force")
 	}
 

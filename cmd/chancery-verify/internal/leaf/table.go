@@ -260,6 +260,7 @@ const (
 	TagVotes          Tag = 85
 	TagOutcome        Tag = 86
 	TagApprovers      Tag = 87
+	TagEarlierRoster  Tag = 88
 	TagState          Tag = 100
 	TagAttestation    Tag = 101
 	TagManifest       Tag = 102
@@ -420,6 +421,7 @@ var shapes = map[Tag]shape{
 	TagSSHKey:         text,
 	TagSSHCAs:         octets,
 	TagApprovers:      octets,
+	TagEarlierRoster:  hash,
 	TagChecked:        text,
 	TagNotes:          hash,
 	TagResults:        octets,

@@ -361,10 +361,16 @@ func fetchFrom(ctx context.Context, r *client.Remote, path string) (a *Proposal,
 
 	if a.Action == quorum.ChangeRoster {
 		var v api.OfficerList
-		if err := r.Get(ctx, "/api/v1/officers", &v); err != nil {
+		asked, _ := quorum.DecodeProposal(a.Proposal) // check refuses one that cannot be read
+		if err := r.Get(ctx, "/api/v1/officers?earlier="+quorum.HexHash(asked.Roster), &v); err != nil {
 			return nil, nil, err
 		}
-		a.inForce = &v.Roster // its digest is compared with what the proposal says
+
+		// Its digest is compared with what the proposal says.
+		a.inForce = &v.Roster
+		if v.Earlier != nil && a.State == admin.Pending {
+			a.inForce = v.Earlier
+		}
 	}
 
 	return a, raw, nil

@@ -80,7 +80,7 @@ func (c *ceremony) checkRoster() error {
 	if err != nil {
 		return err
 	}
-	if a.Roster != quorum.HexHash(c.open.Warrant.Roster.Digest()) {
+	if !a.Tenure.Includes(c.open.Warrant.Roster.Digest()) {
 		return fmt.Errorf("%w: the officers have changed since this ceremony began", quorum.ErrNotGranted)
 	}
 	return nil

@@ -308,10 +308,13 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 		}
 	}
 
-	// The officers are those of the warrant. Without one they are the server's claim, which must match the account.
+	// The officers are those in force. Without a warrant they are the server's claim, which must match the account.
 	roster := q.Roster
 	if w := ps.ceremony.open.Warrant; w != nil {
-		roster = w.Roster
+		var err error
+		if roster, err = ps.rosterInForce(w.Roster, q.Roster); err != nil {
+			return err
+		}
 	} else {
 		sealed, err := ps.checkRosterInForce(q)
 		if err != nil {
@@ -346,6 +349,22 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 	}
 
 	return nil
+}
+
+// rosterInForce returns the roster of the warrant, or the server's if people were added since and the account confirms that.
+func (ps *pinShares) rosterInForce(ofWarrant, claimed quorum.Roster) (quorum.Roster, error) {
+	a, err := account.Read(ps.ceremony.setup.Authority())
+	if err != nil {
+		return quorum.Roster{}, err
+	}
+
+	for _, roster := range []quorum.Roster{ofWarrant, claimed} {
+		if roster.Digest() == a.Tenure.InForce() && roster.Check() == nil {
+			return roster, nil
+		}
+	}
+	return quorum.Roster{}, protocol.Faultf(protocol.ExitGrant, "%w: the officers who are to get shares are not those in force",
+		quorum.ErrNotGranted)
 }
 
 // checkRosterInForce checks the roster of an activation, which has no warrant, against the account. The account first verifies

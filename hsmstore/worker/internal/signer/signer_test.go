@@ -2,7 +2,6 @@ package signer
 
 import (
 	"bytes"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"os"
@@ -144,7 +143,7 @@ func rosterAccount(t *testing.T, known ...[32]byte) string {
 	for _, d := range known {
 		a, err := account.Read(path)
 		check(t, err)
-		check(t, a.RecordRosters([]string{hex.EncodeToString(d[:])}))
+		check(t, a.RecordRosters([]quorum.Tenure{quorum.TenureOf(d)}))
 	}
 	return path
 }

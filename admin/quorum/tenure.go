@@ -1,0 +1,146 @@
+package quorum
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Tenure is the roster in force, with the rosters before it to which people were only added since. A request that names any of them
+// can still be decided, by the people of the roster that it names. That is safe, because each of their votes would count under the
+// roster in force too, and the quorum is the same. Any other change begins a new tenure, and so ends all earlier requests.
+type Tenure struct {
+	digests [][32]byte // oldest first
+	inForce *Roster    // nil if only its digest is known
+}
+
+// TenureOf returns the tenure of some rosters, oldest first, for a caller who has verified them. It takes at least one.
+func TenureOf(digests ...[32]byte) Tenure { return Tenure{digests: digests} }
+
+// First returns the digest of the roster with which the tenure began.
+func (t Tenure) First() [32]byte {
+	if len(t.digests) == 0 {
+		return [32]byte{}
+	}
+	return t.digests[0]
+}
+
+// InForce returns the digest of the roster in force. No proposal matches the zeros of an empty tenure.
+func (t Tenure) InForce() [32]byte {
+	if len(t.digests) == 0 {
+		return [32]byte{}
+	}
+	return t.digests[len(t.digests)-1]
+}
+
+// Includes reports whether requests that name this roster still count.
+func (t Tenure) Includes(digest [32]byte) bool { return slices.Contains(t.digests, digest) }
+
+// Trusted returns the digest to check a warrant against: that of its own roster if the tenure includes it, or else the one in force.
+func (t Tenure) Trusted(w *Warrant) [32]byte {
+	if own := w.Roster.Digest(); t.Includes(own) {
+		return own
+	}
+	return t.InForce()
+}
+
+// Then returns the tenure after a change. It does not verify the change; [Tenure.Verify] does.
+func (t Tenure) Then(c RosterChange) Tenure {
+	next := Tenure{inForce: &c.Roster}
+
+	before := t.inForce
+	if before == nil && c.Warrant.Roster.Digest() == t.InForce() {
+		before = &c.Warrant.Roster
+	}
+	if before != nil && c.Roster.OnlyAddsTo(*before) {
+		next.digests = slices.Clone(t.digests)
+	}
+
+	next.digests = append(next.digests, c.Roster.Digest())
+	return next
+}
+
+// Verify checks that a change may follow the roster in force. Either its officers approved exactly this successor, or those of an
+// earlier roster of the tenure approved one that lacks only the people who were added since.
+func (t Tenure) Verify(c RosterChange) error {
+	asked := t.Trusted(&c.Warrant)
+	if asked == t.InForce() || t.inForce == nil {
+		return c.Follows(t.InForce())
+	}
+
+	// The warrant has only the digest of what was approved. So that roster is derived from the result, and must lead to it again.
+	approved := c.Roster.without(t.inForce.addedTo(c.Warrant.Roster))
+	approved.Version = c.Warrant.Roster.Version + 1
+	err := t.verifyMerged(c, approved)
+	if err == nil || c.Warrant.Roster.RPID != "" {
+		return err
+	}
+
+	// The relying party may have come with those people too.
+	approved.RPID = ""
+	approved.Origins = nil
+	return t.verifyMerged(c, approved)
+}
+
+func (t Tenure) verifyMerged(c RosterChange, approved Roster) error {
+	asked := c.Warrant.Roster
+	if err := (RosterChange{Roster: approved, Warrant: c.Warrant}).Follows(asked.Digest()); err != nil {
+		return err
+	}
+
+	merged, err := Merge(asked, approved, *t.inForce)
+	if err != nil {
+		return fmt.Errorf("%w: roster %d: %w", ErrNotGranted, c.Roster.Version, err)
+	}
+	if merged.Digest() != c.Roster.Digest() {
+		return fmt.Errorf("%w: roster %d is not the approved one with the people who were added since", ErrNotGranted, c.Roster.Version)
+	}
+	return c.Roster.Check()
+}
+
+// Merge returns the successor of the roster in force for a change that was asked under an earlier roster of its tenure: the approved
+// roster, with the people who were added since. It fails if the two do not fit together, as when both add the same person.
+func Merge(asked, approved, inForce Roster) (Roster, error) {
+	merged := approved
+	merged.Version = inForce.Version + 1
+	merged.Officers = slices.Concat(approved.Officers, inForce.addedTo(asked))
+
+	// The first person with a passkey brings the relying party.
+	if asked.RPID == "" && inForce.RPID != "" {
+		if approved.RPID != "" && (approved.RPID != inForce.RPID || !slices.Equal(approved.Origins, inForce.Origins)) {
+			return Roster{}, errors.New("passkeys were given another address in the meantime")
+		}
+		merged.RPID = inForce.RPID
+		merged.Origins = inForce.Origins
+	}
+
+	if err := merged.Check(); err != nil {
+		return Roster{}, err
+	}
+	return merged, nil
+}
+
+// OnlyAddsTo reports whether r is the successor of a roster with further people, and no other change. If there was no relying party,
+// it may name one.
+func (r Roster) OnlyAddsTo(before Roster) bool {
+	added := r.addedTo(before)
+
+	want := before.Successor()
+	want.Officers = append(want.Officers, added...)
+	if before.RPID == "" {
+		want.RPID = r.RPID
+		want.Origins = r.Origins
+	}
+
+	return len(added) > 0 && want.Digest() == r.Digest()
+}
+
+// addedTo returns the people whose names an earlier roster does not have.
+func (r Roster) addedTo(earlier Roster) []Officer { return r.without(earlier.Officers).Officers }
+
+func (r Roster) without(people []Officer) Roster {
+	r.Officers = slices.DeleteFunc(slices.Clone(r.Officers), func(o Officer) bool {
+		return slices.ContainsFunc(people, func(other Officer) bool { return other.Name == o.Name })
+	})
+	return r
+}
