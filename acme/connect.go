@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"encoding/json/v2"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -26,7 +27,19 @@ const accountKeyDays = 7
 func offer() connect.Offer {
 	return connect.Offer{
 		Use: "acme", Place: 5, Gives: connect.Secret, PolicyKind: PolicyKind, Example: "web", SecretAct: accountKeyAct, Brief: offerBrief,
+		DefaultName: defaultName,
 	}
+}
+
+// defaultName is the first label of the first domain.
+func defaultName(w connect.Wish) string {
+	for _, domain := range connect.Domains(w.Domains...) {
+		label, _, _ := strings.Cut(domain, ".")
+		if isProvisionerName(label) && !strings.ContainsAny(domain, "/:") {
+			return label
+		}
+	}
+	return "servers"
 }
 
 func offerBrief(p connect.Parameters) officers.Brief {
@@ -34,16 +47,29 @@ func offerBrief(p connect.Parameters) officers.Brief {
 	if len(p.Domains) > 0 {
 		wish = phrase.Of("let the ACME clients of %s get certificates for %s", p.Name, phrase.List(p.Domains))
 	}
-	return officers.Wishes(wish,
-		phrase.Of("The requester gets a key with which a client registers. Its certificates need no further vote."))
+
+	registers := phrase.Of("The requester gets a key with which a client registers. Its certificates need no further vote.")
+	if p.Many {
+		registers = phrase.Of("The requester gets a key with which any number of clients register. Their certificates need no further vote.")
+	}
+
+	others := phrase.Of("The default directory is not changed, and may issue for these names too.")
+	if p.Exclusive {
+		others = phrase.Of("The default directory then refuses these names, also to clients that renew there.")
+	}
+	return officers.Wishes(wish, registers, others)
 }
 
 func accountKeyAct(p connect.Parameters) string {
-	return fmt.Sprintf("create-external-account-key %q of %q for %s", p.Name, p.Owner, p.Lifetime())
+	act := fmt.Sprintf("create-external-account-key %q of %q for %s", p.Name, p.Owner, p.Lifetime())
+	if p.Many {
+		return act + " reusable"
+	}
+	return act
 }
 
 // planConnection checks such a request before the vote, and writes the provisioner's policy into it.
-func planConnection(ctx context.Context, p *connect.Plan) error {
+func (off *Office) planConnection(ctx context.Context, p *connect.Plan) error {
 	hasKeyFields := p.Key+p.Purpose+p.Algorithm+p.TokenDigest != ""
 	hasKeyFlags := p.AWS || p.VendorBackup
 	if hasKeyFields || hasKeyFlags {
@@ -69,10 +95,39 @@ func planConnection(ctx context.Context, p *connect.Plan) error {
 		return connect.Refuse("domains", "%v", err)
 	}
 
+	if p.Exclusive {
+		if err := off.planExclusion(p); err != nil {
+			return err
+		}
+	}
+
 	if p.Profile != "" {
 		return p.CheckPolicy(ctx, "profile")
 	}
 	return p.CheckPolicy(ctx, "domains")
+}
+
+// planExclusion adds the domains to those that the default provisioner denies. Its first policy takes over the limits of the settings.
+func (off *Office) planExclusion(p *connect.Plan) error {
+	next := Provisioner{Names: off.cfg.Names}
+	if now, defined := p.InForce.Find(PolicyKind, DefaultProvisioner); defined {
+		next = Provisioner{}
+		if err := json.Unmarshal(now.JSON, &next, json.RejectUnknownMembers(true)); err != nil {
+			return connect.Refuse("exclusive", "%v", err)
+		}
+	}
+	next.Names.Deny = slices.Concat(next.Names.Deny, slices.DeleteFunc(slices.Clone(p.Domains), func(domain string) bool {
+		return slices.Contains(next.Names.Deny, domain)
+	}))
+
+	text, err := json.Marshal(next)
+	if err != nil {
+		return err
+	}
+	if p.Default, err = p.Server.Canonical(PolicyKind, DefaultProvisioner, text); err != nil {
+		return connect.Refuse("exclusive", "%v", err)
+	}
+	return nil
 }
 
 // giveAccountKey creates the external account key of a request that the officers have approved.
@@ -81,7 +136,9 @@ func (off *Office) giveAccountKey(ctx context.Context, g *admin.Grant, p connect
 		return connect.Result{}, err
 	}
 
-	b, err := off.NewBinding(ctx, Binding{Provisioner: p.Name, Label: p.Name, Creator: p.Owner, Expires: time.Now().Add(p.Lifetime())})
+	b, err := off.NewBinding(ctx, Binding{
+		Provisioner: p.Name, Label: p.Name, Creator: p.Owner, Reusable: p.Many, Expires: time.Now().Add(p.Lifetime()),
+	})
 	if err != nil {
 		return connect.Result{}, fmt.Errorf("the provisioner exists, but has no external account key: %w", err)
 	}
@@ -101,7 +158,8 @@ func (off *Office) collectAccountKey(
 		return nil, err
 	}
 
-	if len(b.Key) == 0 || b.Accounts != 0 || !b.isValidAt(time.Now()) {
+	isSpent := b.Accounts != 0 && !b.Reusable
+	if len(b.Key) == 0 || isSpent || !b.isValidAt(time.Now()) {
 		return nil, nil
 	}
 	return BindingLines(s, b, p.Domains), nil
@@ -112,6 +170,16 @@ func (off *Office) collectAccountKey(
 func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe {
 	directory := plaintext.ShellQuote(DirectoryURL(s.URL, b.Provisioner))
 	host := exampleHost(s, domains)
+	if b.Reusable && s.DevDir == "" && !strings.Contains(host, "hostname") {
+		host = `"$(hostname -f)"` // the same lines serve each of many servers
+	}
+
+	// A single client's lines were released as they are, for programs that read them.
+	root := s.Bootstrap()
+	if s.RootPEM != "" && (s.ForBrowser || b.Reusable) {
+		root = s.WriteRoot()
+	}
+
 	key := base64.RawURLEncoding.EncodeToString(b.Key)
 	certbot := "REQUESTS_CA_BUNDLE=" + connect.RootFile +
 		" certbot certonly --non-interactive --agree-tos --register-unsafely-without-email" +
@@ -133,9 +201,9 @@ func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe 
 	}
 
 	return []connect.Recipe{
-		connect.NewRecipe("certbot", "certbot", s.Bootstrap(), certbot),
-		connect.NewRecipe("lego5", "lego 5", s.Bootstrap(), "LEGO_CA_CERTIFICATES="+connect.RootFile+" lego run"+lego5),
-		connect.NewRecipe("lego4", "lego 4", s.Bootstrap(), "LEGO_CA_CERTIFICATES="+connect.RootFile+" lego"+lego4+" run"),
+		connect.NewRecipe("certbot", "certbot", root, certbot),
+		connect.NewRecipe("lego5", "lego 5", root, "LEGO_CA_CERTIFICATES="+connect.RootFile+" lego run"+lego5),
+		connect.NewRecipe("lego4", "lego 4", root, "LEGO_CA_CERTIFICATES="+connect.RootFile+" lego"+lego4+" run"),
 	}
 }
 

@@ -38,7 +38,9 @@ func (s *Server) Running() feature.Running {
 		Loops:    []feature.Loop{s.Run},
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: s.warnOfPolicies},
 		Health:   s.healthCheck(),
-		Connect:  connect.Handler{Plan: planConnection, Give: s.Office.giveAccountKey, Collect: s.Office.collectAccountKey},
-		Tracer:   descent{s.cfg.Storage}.tracer(),
+		Connect: connect.Handler{
+			Plan: s.Office.planConnection, Give: s.Office.giveAccountKey, Collect: s.Office.collectAccountKey, Arrival: s.Office.arrival,
+		},
+		Tracer: descent{s.cfg.Storage}.tracer(),
 	}
 }

@@ -102,6 +102,8 @@ type Inspector interface {
 	ACMEIncident(ctx context.Context, id string) (Incident, error)
 	// ACMEIncidents lists those of an order or, if order is "", of an account, newest first.
 	ACMEIncidents(ctx context.Context, account, order string, limit int) ([]Incident, error)
+	// ACMERefusals lists the newest refused requests that belong to no order; account and name may be "".
+	ACMERefusals(ctx context.Context, account, name string, limit int) ([]Incident, error)
 	// ACMESearchOrders lists orders of all accounts, newest first.
 	ACMESearchOrders(ctx context.Context, f OrderFilter, after Cursor, limit int) ([]Order, error)
 	// ACMEAccounts lists accounts, newest first.
@@ -111,11 +113,13 @@ type Inspector interface {
 
 // OrderFilter says which orders to list; empty fields match everything.
 type OrderFilter struct {
-	Account  string
-	Status   Status    // at the time Now, see [Order.At]
-	Name     string    // exact match, e.g. a.lab
-	NamePart string    // of a name, in any case, e.g. web3
-	Now      time.Time // needed with Status
+	Account     string
+	Provisioner string
+	Since       time.Time
+	Status      Status    // at the time Now, see [Order.At]
+	Name        string    // exact match, e.g. a.lab
+	NamePart    string    // of a name, in any case, e.g. web3
+	Now         time.Time // needed with Status
 }
 
 // Inspect reports what became of an order, and what to do.

@@ -84,10 +84,31 @@ func (s *Signer) planConnection(ctx context.Context, p *connect.Plan) error {
 		rules.Checked = checkable
 	}
 
-	if !addsRequester && !addsApproval {
+	namesApprovers := len(p.Approvers) > 0
+	if namesApprovers {
+		if err := nameApprovers(p, rules); err != nil {
+			return err
+		}
+	}
+
+	if !addsRequester && !addsApproval && !namesApprovers {
 		return nil
 	}
 	return p.SetPolicy(rules)
+}
+
+// nameApprovers lets one of some people approve. It does not replace the approvers that a key has, who decide for others too.
+func nameApprovers(p *connect.Plan, rules *Policy) error {
+	wished := &quorum.Panel{People: p.Approvers, Need: 1}
+	if err := wished.Check(); err != nil {
+		return connect.Refuse("approvers", "%v", err)
+	}
+	if rules.Approvers != nil && !rules.Approvers.Equal(wished) {
+		return connect.Refuse("approvers", "key %s has other approvers; leave these out, or change its policy", p.Key)
+	}
+
+	rules.Approvers = wished
+	return nil
 }
 
 // planJobs adds what the jobs of a CI system need besides their key.

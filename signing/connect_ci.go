@@ -6,6 +6,7 @@ import (
 	"encoding/json/v2"
 	"fmt"
 	"net/url"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -73,6 +74,9 @@ func (c ciSystem) offer() connect.Offer {
 		Purposes:  []string{audit.PurposeCode.String(), audit.PurposeDocument.String(), audit.PurposeOpenPGP.String()},
 		Algorithm: "RSA-3072", // NuGet and older versions of rpm take no other
 		NewKey:    newKeyForJobs,
+		DefaultName: func(w connect.Wish) string {
+			return path.Base(strings.TrimSuffix(strings.TrimSpace(w.Repository), ".git"))
+		},
 		Lines: func(s connect.Site, w connect.Wish, _ connect.Credential) []connect.Recipe {
 			return []connect.Recipe{c.workflow(s, w)}
 		},
@@ -249,6 +253,9 @@ func workflowInputs(indent string, s connect.Site, w connect.Wish, clientURL, cl
 		fmt.Sprintf("login: %q", w.Name),
 		fmt.Sprintf("key: %q", w.Key),
 		"files: dist",
+	}
+	if w.Approval { // the server checks the files, so approvers need not fetch them from the runner
+		inputs = append(inputs, "upload: true")
 	}
 	if w.NoTimestamps {
 		inputs = append(inputs, "timestamp: false")

@@ -14,6 +14,7 @@ import (
 	"chancery/feature/request"
 	"chancery/hsmstore"
 	"chancery/internal/phrase"
+	"chancery/internal/plaintext"
 )
 
 // Use is that of the request for an SSH CA with its keys.
@@ -21,9 +22,37 @@ const Use connect.Use = "ssh"
 
 func offer() connect.Offer {
 	return connect.Offer{
-		Use: Use, Place: 7, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "SSH", Command: "ssh create",
-		Brief: offerBrief, Advise: advise, NewKey: keyToGenerate,
+		Use: Use, Place: 8, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "SSH", Command: "ssh create",
+		Brief: offerBrief, Advise: advise, NewKey: keyToGenerate, Outline: outline, Lines: setupLines,
+		Traces: func(connect.Parameters) connect.Traces { return connect.Traces{Paths: []string{"/ssh/"}} },
 	}
+}
+
+func outline(w connect.Wish) ([]byte, error) {
+	if len(w.Users)+len(w.Domains) == 0 || w.Profile != "" {
+		return nil, connect.Refuse("users", "for SSH, name the users who log in or the domains of the hosts, and no profile")
+	}
+	return Outline{Users: w.Users, Hosts: w.Domains}.Document()
+}
+
+func setupLines(s connect.Site, w connect.Wish, _ connect.Credential) []connect.Recipe {
+	return []connect.Recipe{connect.NewRecipe("ssh", "OpenSSH", s.AsAdministrator("ssh setup --ca "+plaintext.ShellQuote(w.Name)))}
+}
+
+// arrival looks for a certificate of a CA among the newest.
+func (s *Service) arrival(ctx context.Context, p connect.Parameters, since connect.Since) (*connect.Arrival, error) {
+	const searched = 200
+	newest, err := s.cfg.Storage.Find(ctx, Query{Limit: searched})
+	if err != nil {
+		return nil, err
+	}
+
+	for _, c := range newest {
+		if c.CA == p.Name && c.Entry > since.Entry {
+			return &connect.Arrival{Progress: connect.Arrived, Requester: c.Requester, Names: c.ValidPrincipals}, nil
+		}
+	}
+	return nil, nil
 }
 
 func offerBrief(p connect.Parameters) request.Brief {

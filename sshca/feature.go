@@ -40,7 +40,7 @@ func (s *Service) Running() feature.Running {
 		Name:     feature.SSH,
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: warnOfPolicies},
 		Health:   s.healthCheck(),
-		Connect:  connect.Handler{Plan: s.planConnection},
+		Connect:  connect.Handler{Plan: s.planConnection, Arrival: s.arrival},
 		Tracer:   s.tracer(),
 	}
 }

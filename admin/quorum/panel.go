@@ -18,8 +18,8 @@ type Panel struct {
 
 // Check validates the panel by itself. Whether its people are on the roster shows when a request is made.
 func (p *Panel) Check() error {
-	if len(p.People) == 0 || len(p.People) > maxOfficers {
-		return fmt.Errorf("people must list 1 to %d names, as chancery people list shows them", maxOfficers)
+	if len(p.People) == 0 || len(p.People) > MaxOfficers {
+		return fmt.Errorf("people must list 1 to %d names, as chancery people list shows them", MaxOfficers)
 	}
 
 	for i, name := range p.People {

@@ -45,7 +45,7 @@ const (
 
 // The bounds of a roster; the whole of it appears in the parameters of a proposal.
 const (
-	maxOfficers = 64
+	MaxOfficers = 64
 	maxGroups   = 16
 	maxPasskeys = 8
 	MaxRoles    = 16
@@ -54,9 +54,9 @@ const (
 
 // Check validates r and checks that it can reach a decision.
 func (r Roster) Check() error {
-	tooLarge := len(r.Officers) > maxOfficers || len(r.Groups) > maxGroups || len(r.Origins) > maxOrigins
+	tooLarge := len(r.Officers) > MaxOfficers || len(r.Groups) > maxGroups || len(r.Origins) > maxOrigins
 	if tooLarge {
-		return fmt.Errorf("a roster has at most %d officers, %d groups and %d origins", maxOfficers, maxGroups, maxOrigins)
+		return fmt.Errorf("a roster has at most %d officers, %d groups and %d origins", MaxOfficers, maxGroups, maxOrigins)
 	}
 	if voters := len(r.voting()); r.Quorum < MinQuorum || r.Quorum > min(MaxQuorum, voters) {
 		return fmt.Errorf("a quorum of %d of %d officers is not possible; M is %d to %d and at most the number of voting officers",

@@ -78,7 +78,7 @@ var rotatingIssuers = []string{
 
 // Warnings says what officers should know before they approve a login.
 func (l *Login) Warnings() (all []string) {
-	if len(l.Keys) > 0 && patterns.Glob.MatchAny(rotatingIssuers, l.Issuer) {
+	if len(l.Keys) > 0 && ReplacesItsKeys(l.Issuer) {
 		all = append(all, fmt.Sprintf(
 			"login %s will refuse every pod once the provider replaces the cluster's key, as EKS does every seven days; "+
 				"leave keys out, and they are fetched", l.Name))
@@ -88,3 +88,6 @@ func (l *Login) Warnings() (all []string) {
 	}
 	return all
 }
+
+// ReplacesItsKeys reports whether an issuer is that of a managed cluster, whose keys must be fetched.
+func ReplacesItsKeys(issuer string) bool { return patterns.Glob.MatchAny(rotatingIssuers, issuer) }

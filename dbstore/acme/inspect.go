@@ -101,6 +101,12 @@ func (s *Reader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, after
 	if f.Account != "" {
 		q = q.Where("account = ?", f.Account)
 	}
+	if f.Provisioner != "" {
+		q = q.Where("account IN (SELECT id FROM acme_account WHERE provisioner = ?)", f.Provisioner)
+	}
+	if !f.Since.IsZero() {
+		q = q.Where("created >= ?", micros(f.Since))
+	}
 
 	switch now := micros(f.Now); f.Status { // open orders expire with time, see acme.Order.At
 	case "":

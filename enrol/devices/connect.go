@@ -14,6 +14,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/phrase"
+	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 )
 
@@ -22,9 +23,28 @@ const Use connect.Use = "devices"
 
 func offer() connect.Offer {
 	return connect.Offer{
-		Use: Use, Place: 6, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "devices", Command: "enrol setup",
-		Brief: offerBrief, Advise: advise,
+		Use: Use, Place: 7, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "devices", Command: "enrol setup",
+		Brief: offerBrief, Advise: advise, Outline: outline, Lines: invitationLines,
+		Traces: func(p connect.Parameters) connect.Traces {
+			return connect.Traces{
+				Requesters: []string{"est:" + p.Name + "/", "scep:" + p.Name + "/"},
+				Paths:      []string{"/est/" + p.Name + "/", "/scep/" + p.Name + "/"},
+			}
+		},
 	}
+}
+
+func outline(w connect.Wish) ([]byte, error) {
+	if len(w.Users) > 0 || len(w.Domains) == 0 {
+		return nil, connect.Refuse("domains", "for devices, name the domains or networks that they get, and no users")
+	}
+	return Outline{Names: w.Domains, Protocols: []string{string(EST), string(SCEP)}, Profile: w.Profile}.Document()
+}
+
+// invitationLines has what a device needs: the command for its password and URLs, and the fingerprint by which it knows the root.
+func invitationLines(s connect.Site, w connect.Wish, _ connect.Credential) []connect.Recipe {
+	invite := s.AsAdministrator("enrol invite DEVICE-NAME --provisioner " + plaintext.ShellQuote(w.Name))
+	return []connect.Recipe{connect.NewRecipe("invitation", "chancery", "# SHA-256 of the root: "+s.RootSHA256, invite)}
 }
 
 func offerBrief(p connect.Parameters) request.Brief {

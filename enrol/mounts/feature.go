@@ -3,6 +3,7 @@ package mounts
 import (
 	"chancery/ca"
 	"chancery/feature"
+	"chancery/feature/connect"
 )
 
 // Feature declares Vault's API: the logins of programs, and the PKI mounts.
@@ -12,6 +13,7 @@ func Feature() feature.Declaration {
 		Profiles:    []string{DefaultProfile, ca.BriefCAProfile},
 		PolicyKinds: policyKinds(),
 		Allowances:  allowances,
+		Offers:      []connect.Offer{offer()},
 	}
 }
 
@@ -20,6 +22,7 @@ func (s *Service) Running(api API) feature.Running {
 	return feature.Running{
 		Name:     feature.Vault,
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: warnOfPolicies},
+		Connect:  connect.Handler{Plan: planConnection},
 		Health:   s.healthCheck(api),
 	}
 }

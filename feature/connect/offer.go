@@ -20,6 +20,8 @@ type Offer struct {
 	PolicyKind string
 	// Example is a name that the console's form suggests.
 	Example string
+	// DefaultName returns the name for a wish without one. If it is nil, a name is needed.
+	DefaultName func(Wish) string
 	// VariantOf is the use on whose form this one is a choice; "": it has a form of its own.
 	VariantOf Use
 
@@ -32,7 +34,11 @@ type Offer struct {
 	Algorithm   string      // of a new key, by default
 	Encrypts    bool        // a new key works only once a manifest has it
 	ExistingKey bool        // a new key would be of no use, as it has encrypted nothing
-	Lines       func(Site, Wish, Credential) []Recipe
+
+	// Lines returns what to paste, unless that has a [Secret].
+	Lines func(Site, Wish, Credential) []Recipe
+	// Traces is for a use that is not for one key. It may be nil if its [Handler] finds the arrival.
+	Traces func(Parameters) Traces
 
 	// Brief puts the request into words, for a use that is not for one key.
 	Brief func(Parameters) request.Brief
@@ -40,9 +46,11 @@ type Offer struct {
 	// SecretAct is what officers sign for the credential of a use that gives a [Secret].
 	SecretAct func(Parameters) string
 
-	// These are for a use that gives [NoCredential]. Its requests are made by a command of its own, for what Title names.
+	// These are for a use that gives [NoCredential]. A command of its own has all options for what Title names.
 	Title, Command string
-	Advise         func(Parameters) []request.Line
+	// Outline returns the provisioner for a wish that has only domains or users.
+	Outline func(Wish) ([]byte, error)
+	Advise  func(Parameters) []request.Line
 	// NewKey returns a key of Generate. If it is nil, that has the purpose and the algorithm of the wish.
 	NewKey func(p Parameters, name string) (admin.KeyParameters, error)
 }
@@ -56,6 +64,7 @@ const (
 	Secret                   // one that the feature makes for a new provisioner, and that the requester collects
 	NoCredential             // the request is for a provisioner and its keys alone
 	Login                    // one at which the jobs of a CI system log in by their ID tokens; the policy is that of their key
+	PodLogin                 // one at which the pods of a namespace log in; the policy is that of the mount which they ask
 )
 
 // GivesToken is for templates.
@@ -63,6 +72,25 @@ func (o Offer) GivesToken() bool { return o.Gives == Token }
 
 // GivesLogin is for templates.
 func (o Offer) GivesLogin() bool { return o.Gives == Login }
+
+// GivesPodLogin is for templates.
+func (o Offer) GivesPodLogin() bool { return o.Gives == PodLogin }
+
+// GivesSecret is for templates.
+func (o Offer) GivesSecret() bool { return o.Gives == Secret }
+
+// TracesOf returns by what the requests of a connection are recognized.
+func (o Offer) TracesOf(p Parameters) Traces {
+	switch {
+	case o.Gives == Token:
+		return Traces{Requesters: []string{"machine:" + p.Name + "/"}}
+	case o.Gives == Login:
+		return Traces{Requesters: []string{"login:" + p.Name + "/"}, Paths: []string{"/auth/" + p.Name + "/login/"}}
+	case o.Traces != nil:
+		return o.Traces(p)
+	}
+	return Traces{}
+}
 
 // IsForKey reports whether the credential is for using one key, which the wish names.
 func (o Offer) IsForKey() bool { return o.Gives == Token || o.Gives == Login }
@@ -83,8 +111,11 @@ func (o Offer) Machine(p Parameters) admin.PlannedMachine {
 // Changes returns the policies to put into force. That of a key comes before the login, so that no job is let in without it.
 func (o Offer) Changes(p Parameters) []policy.Change {
 	changes := o.ownChange(p)
-	if o.Gives == Login {
+	if o.Gives == Login || o.Gives == PodLogin {
 		changes = append(changes, policy.Change{Kind: workload.PolicyKind, Name: p.Name, Document: p.Login})
+	}
+	if p.Default != nil {
+		changes = append(changes, policy.Change{Kind: o.PolicyKind, Name: "default", Document: p.Default})
 	}
 	return changes
 }
@@ -149,7 +180,7 @@ func (all Offers) Find(use Use) (Offer, error) {
 
 // Lines returns, for each kind of program, the lines that connect it and try its key. w has the name, and may have use, key and purpose.
 func (all Offers) Lines(s Site, w Wish, c Credential) []Recipe {
-	if o, _ := all.Find(w.Use); o.Lines != nil && w.Key != "" {
+	if o, _ := all.Find(w.Use); o.Lines != nil && (w.Key != "" || !o.IsForKey()) {
 		return o.Lines(s, w, c)
 	}
 	whoami := s.Program("chancery") + " whoami --context " + quote(w.Name)

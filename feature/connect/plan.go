@@ -22,6 +22,9 @@ type Handler struct {
 	Give func(ctx context.Context, g *admin.Grant, p Parameters) (Result, error)
 	// Collect returns the lines with that credential for its requester, or nil once it is of no more use.
 	Collect func(ctx context.Context, s Site, p Parameters, r Result) ([]Recipe, error)
+
+	// Arrival finds what has come of a connection, where its [Traces] do not show that. It may be nil, and may return nil.
+	Arrival func(ctx context.Context, p Parameters, since Since) (*Arrival, error)
 }
 
 // Plan is a request while it is worked out.

@@ -18,6 +18,8 @@ type Recipe struct {
 type Site struct {
 	URL, HTTPURL string
 	RootSHA256   string
+	RootPEM      string
+	ForBrowser   bool   // the lines are copied with a button, so they may be long
 	BinDir       string // of Chancery's programs; "": they are on the PATH
 	HTTP01Port   int    // 0: 80
 	DevDir       string // "" in production
@@ -37,6 +39,14 @@ func NewRecipe(client, title string, lines ...string) Recipe {
 // Program returns the quoted path of one of Chancery's programs.
 func (s Site) Program(name string) string { return quote(filepath.Join(s.BinDir, name)) }
 
+// AsAdministrator returns a command of chancery for a person who is logged in, or in development for the server's own machine.
+func (s Site) AsAdministrator(arguments string) string {
+	if s.DevDir != "" {
+		arguments += " --dir " + quote(s.DevDir)
+	}
+	return s.Program("chancery") + " " + arguments
+}
+
 // Login returns the line with which one of them logs in as a service account.
 func (s Site) Login(program, account string, c Credential) string {
 	line := s.Program(program) + " login " + quote(s.URL) + " --fingerprint " + s.RootSHA256 + " --context " + quote(account)
@@ -53,6 +63,9 @@ const RootFile = `"$PWD/chancery-root.pem"`
 func (s Site) Bootstrap() string {
 	return s.Program("chancery") + " bootstrap --server " + quote(s.HTTPURL) + " --fingerprint " + s.RootSHA256 + " --out chancery-root.pem"
 }
+
+// WriteRoot returns the lines that write [RootFile] on a machine that has none of Chancery's programs.
+func (s Site) WriteRoot() string { return "cat > chancery-root.pem <<'END'\n" + s.RootPEM + "END" }
 
 // Vault returns the line that points the clients of Vault at the server.
 func (s Site) Vault(c Credential) string {

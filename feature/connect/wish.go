@@ -19,7 +19,7 @@ type Use string
 
 // Wish is what somebody wants for a program. A [Plan] fills in what is left out.
 type Wish struct {
-	Name string `json:"name"` // of the service account, the login or the provisioner
+	Name string `json:"name"` // of the service account, the login, the cluster or the provisioner
 	Use  Use    `json:"use,omitzero"`
 	Days int    `json:"days,omitzero"` // that the credential is valid
 
@@ -30,13 +30,21 @@ type Wish struct {
 	AWS          bool   `json:"aws,omitzero"`          // the program needs an AWS access key
 	VendorBackup bool   `json:"vendor_backup,omitzero"`
 
-	Approval bool `json:"approval,omitzero"` // each use of the key waits for approvers, who check the files
+	Approval  bool     `json:"approval,omitzero"`   // each use of the key waits for approvers, who check the files
+	Approvers []string `json:"approvers,omitempty"` // one of these people approves, in place of the officers
 	Jobs
 
-	Domains []string `json:"domains,omitempty"` // and networks, for which the provisioner issues
-	Profile string   `json:"profile,omitzero"`
+	Domains   []string `json:"domains,omitempty"` // and networks, for which the provisioner issues
+	Profile   string   `json:"profile,omitzero"`
+	Many      bool     `json:"many,omitzero"`      // the external account key registers any number of ACME clients
+	Exclusive bool     `json:"exclusive,omitzero"` // the default ACME directory no longer issues for the domains
 
-	Provisioner jsontext.Value `json:"provisioner,omitzero"` // for a use that gives [NoCredential]: the whole policy
+	Namespace string `json:"namespace,omitzero"`
+	Cluster   string `json:"cluster,omitzero"` // JSON: its OpenID configuration and its JWK set; a cluster that is known needs none
+
+	Users []string `json:"users,omitempty"` // the requesters who get SSH certificates under their own names
+
+	Provisioner jsontext.Value `json:"provisioner,omitzero"` // for a use that gives [NoCredential]: the whole policy, in place of an outline
 }
 
 // Parameters are those of [admin.ConnectProgram]: a wish, and what it takes on this server.
@@ -46,7 +54,8 @@ type Parameters struct {
 	Owner    string         `json:"owner"`              // of the credential: the requester
 	Generate []string       `json:"generate,omitempty"` // Key, and the key for AWS access keys or for timestamps
 	Policy   jsontext.Value `json:"policy,omitzero"`    // of the key or provisioner; none: it stays as it is
-	Login    jsontext.Value `json:"login,omitzero"`     // the policy of the [Login] that the request gives
+	Login    jsontext.Value `json:"login,omitzero"`     // the policy of the login that the request gives
+	Default  jsontext.Value `json:"default,omitzero"`   // with Exclusive: the policy of the default provisioner
 
 	Replaces  uint64 `json:"replaces,omitzero"`  // with a Provisioner: the entry that put the one of that name into force
 	Unchanged bool   `json:"unchanged,omitzero"` // that one is as wished
@@ -70,6 +79,9 @@ type Result struct {
 	AccountKey  string `json:"kid,omitzero"`
 	Manifests   string `json:"manifests,omitzero"` // folder on the server
 }
+
+// DescribeCluster is the command that prints the Cluster of a [Wish].
+const DescribeCluster = "kubectl get --raw /.well-known/openid-configuration; kubectl get --raw /openid/v1/jwks"
 
 // AWSKey is the name of the key from which all AWS access keys are derived.
 const AWSKey = "aws-access"

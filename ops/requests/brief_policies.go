@@ -77,7 +77,11 @@ func connectionBrief(offer connect.Offer, p connect.Parameters) request.Brief {
 			phrase.Of("Anyone to whom %s gives an ID token for such a job can do that, without a stored secret.", p.Issuer))
 	}
 
-	if p.Approval {
+	if len(p.Approvers) > 0 {
+		b.Consequences = append(b.Consequences,
+			phrase.Of("Each signature by the key then needs the approval of one of these people, and not of the officers: %s.",
+				phrase.List(p.Approvers)))
+	} else if p.Approval {
 		b.Consequences = append(b.Consequences, phrase.Of("Each signature waits for approval."))
 	}
 	if len(p.Generate) > 0 {

@@ -24,6 +24,7 @@ type Service struct {
 	Keys     requests.Keys
 	Policies requests.Policies
 	Machines *admin.Machines
+	Traffic  Traffic
 	// SaveManifests writes the manifests that a new encryption key waits for, unless [requests.WithManifests] does.
 	// It returns their folder.
 	SaveManifests func(context.Context) (dir string, err error)
@@ -35,6 +36,7 @@ type Planner interface {
 	Plan(ctx context.Context, requester string, w connect.Wish) (connect.Parameters, error)
 	HasBackupToken(ctx context.Context) (bool, error)
 	Collect(ctx context.Context, site connect.Site, p connect.Parameters, r connect.Result) ([]connect.Recipe, error)
+	Arrival(ctx context.Context, c Connection) (*connect.Arrival, error)
 }
 
 // Actions implements [requests.Group].
@@ -133,7 +135,7 @@ func (s *Service) connect(ctx context.Context, g *admin.Grant, p connect.Paramet
 	if err := s.generateKeys(ctx, g, offer, p); err != nil {
 		return nil, err
 	}
-	if offer.Gives == connect.Login {
+	if offer.Gives == connect.Login || offer.Gives == connect.PodLogin {
 		return connect.Result{Key: p.Key, Login: p.Name}, nil
 	}
 	if _, err := s.Machines.Create(ctx, g, offer.Machine(p)); err != nil {

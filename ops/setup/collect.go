@@ -12,11 +12,14 @@ import (
 // Connection is a request to connect a program, as its requester follows it.
 type Connection struct {
 	connect.Parameters
-	Offer  connect.Offer
-	Result connect.Result // once the request is done
+	Offer connect.Offer
+
+	// These are set once the request is done.
+	Result connect.Result
+	Since  connect.Since
 }
 
-// Read returns a requester's request for a credential. Errors: *refusal.Error, also for the request of somebody else.
+// Read returns a requester's request to connect something. Errors: *refusal.Error, also for the request of somebody else.
 func Read(offers connect.Offers, a *admin.Approval, requester string) (c Connection, err error) {
 	if a.Asked.Action == admin.ConnectProgram {
 		if c.Parameters, err = admin.DecodeParameters[connect.Parameters](a.Parameters); err != nil {
@@ -25,12 +28,12 @@ func Read(offers connect.Offers, a *admin.Approval, requester string) (c Connect
 	}
 
 	c.Offer, err = offers.Find(c.Use)
-	hasCredential := err == nil && c.Offer.Gives != connect.NoCredential
-	if c.Owner != requester || !hasCredential {
+	if c.Owner != requester || err != nil {
 		return c, refusal.New(refusal.NoSuchItem, "id", "you have made no request with this id to connect a program")
 	}
 
 	if a.State == admin.Done {
+		c.Since = connect.Since{Time: a.Asked.NotBefore, Entry: a.EndLeaf}
 		err = json.Unmarshal(a.Result, &c.Result)
 	}
 	return c, err

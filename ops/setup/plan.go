@@ -36,6 +36,12 @@ func (s *Service) Plan(ctx context.Context, requester string, w connect.Wish) (c
 		err = connect.Refuse("use", "a provisioner is for devices only")
 	case p.NamesJobs() && p.Offer.Gives != connect.Login:
 		err = connect.Refuse("use", "a repository, its tags and its branches are for the uses github and gitlab only")
+	case (p.Many || p.Exclusive) && p.Offer.Gives != connect.Secret:
+		err = connect.Refuse("use", "many and exclusive are for ACME clients only")
+	case p.Namespace+p.Cluster != "" && p.Offer.Gives != connect.PodLogin:
+		err = connect.Refuse("use", "a namespace and a cluster are for the use kubernetes only")
+	case p.Users != nil:
+		err = connect.Refuse("use", "users are for the use ssh only, and not beside a whole provisioner")
 	case p.Approval && !p.Offer.TakesApproval:
 		err = connect.Refuse("use", "approval is for signing only")
 	case p.Offer.IsForKey():
@@ -62,8 +68,16 @@ func (s *Service) newPlan(ctx context.Context, requester string, w connect.Wish)
 
 	w.Use = offer.Use
 	w.Name = strings.TrimSpace(w.Name)
+	if w.Name == "" && offer.DefaultName != nil {
+		w.Name = offer.DefaultName(w)
+	}
 	if offer.Gives != connect.NoCredential { // otherwise it may be the name of a policy in force
 		w.Name = strings.ToLower(w.Name)
+	}
+
+	w.Approval = w.Approval || len(w.Approvers) > 0
+	if w, err = expandOutline(offer, w); err != nil {
+		return nil, err
 	}
 
 	set, err := s.Policies.Book.InForce(ctx)
@@ -76,6 +90,27 @@ func (s *Service) newPlan(ctx context.Context, requester string, w connect.Wish)
 		CheckKey: s.Keys.CheckGenerate, CheckPolicy: s.Policies.Check,
 	}
 	return &connect.Plan{Parameters: connect.Parameters{Wish: w, Owner: requester}, Offer: offer, InForce: set, Server: server}, nil
+}
+
+// expandOutline replaces the domains and the users of a wish with the provisioner that they describe.
+func expandOutline(offer connect.Offer, w connect.Wish) (connect.Wish, error) {
+	if len(w.Users) == 0 {
+		w.Users = nil
+	}
+	if offer.Outline == nil || w.Provisioner != nil {
+		return w, nil
+	}
+
+	document, err := offer.Outline(w)
+	if err != nil {
+		return w, err
+	}
+
+	w.Provisioner = document
+	w.Domains = nil
+	w.Users = nil
+	w.Profile = ""
+	return w, nil
 }
 
 // KeyName returns the key of which a key of the cluster is a version.

@@ -59,10 +59,13 @@ func newProduction(t *testing.T, settings string, env ...string) production {
 
 // vote has the two officers approve, each with the CLI key alone.
 func (p production) vote(id string) {
-	for _, name := range []string{"alice", "bob"} {
-		program.Must(p.t, nil, p.Bin, "approve", "sign", id, "--officer", name, "--key", filepath.Join(p.Dir, name+".pem"),
-			"--server", p.Desk.S.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"))
-	}
+	p.voteAs("alice", id)
+	p.voteAs("bob", id)
+}
+
+func (p production) voteAs(name, id string) {
+	program.Must(p.t, nil, p.Bin, "approve", "sign", id, "--officer", name, "--key", filepath.Join(p.Dir, name+".pem"),
+		"--server", p.Desk.S.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"))
 }
 
 // voteOnPage approves the request whose ID ends the address of the page.
@@ -102,7 +105,7 @@ func TestOneWishOneVote(t *testing.T) {
 	t.Parallel()
 	p := newProduction(t, "")
 
-	p.Open("connect")
+	p.Open("connect?use=encryption")
 	p.Do(site.Enter("#name", "shop"), browse.Click("#review"), browse.Shown("#vendor_backup-error"))
 	if page := p.Fetch("approvals/0000000000000000/approve-in-development"); !strings.Contains(page, "404") {
 		t.Errorf("a production server knows the shortcut of development:\n%.800s", page)
@@ -139,6 +142,7 @@ func TestOneWishOneVote(t *testing.T) {
 		t.Errorf("the pasted lines did not decrypt:\n%s", out)
 	}
 	task.Done(6)
+	p.Do(browse.Shown("#arrival[data-progress=arrived]"))
 	paste(t, p.Desk.S, t.TempDir(), p.pane("kubernetes"))
 	if manifests := must1(filepath.Glob(filepath.Join(p.Dir, "journal", "manifests", "*.manifest.json"))); len(manifests) != 1 {
 		t.Errorf("manifests beside the journal: %v", manifests)

@@ -98,12 +98,16 @@ func vaultProvider(t *testing.T) string {
 	return "PROVIDERS=" + providers
 }
 
-func (c vaultClients) certManager(t *testing.T) {
-	needPrograms(t, "etcd", "kube-apiserver", "kubectl")
-	controllers := program.CertManager(t)
+// certManagerVariables tells a script where cert-manager's controllers and its definitions of resources are.
+func certManagerVariables(t *testing.T) []string {
 	module := program.Must(t, nil,
 		"go", "list", "-C", repo.Path("test/certmanager"), "-m", "-f", "{{.Dir}}", "github.com/cert-manager/cert-manager")
-	script := c.script(t, "cert-manager", "CERT_MANAGER="+controllers, "CRDS="+strings.TrimSpace(module)+"/deploy/crds")
+	return []string{"CERT_MANAGER=" + program.CertManager(t), "CRDS=" + strings.TrimSpace(module) + "/deploy/crds"}
+}
+
+func (c vaultClients) certManager(t *testing.T) {
+	needPrograms(t, "etcd", "kube-apiserver", "kubectl")
+	script := c.script(t, "cert-manager", certManagerVariables(t)...)
 	cluster := loopback.Start(t, script)
 	cluster.Until("the cluster has keys", func() bool { return strings.Contains(cluster.Output(), "\nthe cluster has keys") })
 

@@ -2,6 +2,7 @@ package console_test
 
 import (
 	"bytes"
+	"html"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -46,6 +47,61 @@ func TestJump(t *testing.T) {
 		strings.Contains(dan, "/console/officers") {
 		t.Error("dan finds what he may not see")
 	}
+}
+
+func TestJumpFindsActions(t *testing.T) {
+	v := Busy(t).As(t, "ada")
+	for q, want := range map[string]string{
+		"github": "/console/connect?use=github", "connect k8s": "/console/connect?use=kubernetes", "add switch": "/console/devices/invite",
+		"rotate": "/rotate", "add a colleague": "/console/officers/invite",
+	} {
+		Has(t, v.Get("/console/jump?"+Form("q", q), Header("HX-Request", "true"), Header("HX-Request-Type", "partial")), 200, want)
+	}
+}
+
+// A page whose address has no name or ID in it is found by following links from the overview.
+func TestTheMenuLeadsToEveryPage(t *testing.T) {
+	tier.WithoutRace(t)
+
+	f := Busy(t)
+	mux := http.NewServeMux()
+	unreached := map[string]bool{}
+	for _, r := range f.Routes() {
+		mux.Handle(r.Path, http.NotFoundHandler())
+		unreached[r.Path] = r.Get && !r.Public && !strings.Contains(r.Path, "{")
+	}
+
+	// One page of each route is opened, and for a route without a name or ID each of its tabs.
+	link := regexp.MustCompile(`(?:href|action|hx-get)="(/console/[^"#]*)`)
+	v := f.As(t, "ada")
+	opened := map[string]int{}
+	for queue := []string{"/console/"}; len(queue) > 0; queue = queue[1:] {
+		for _, m := range link.FindAllStringSubmatch(v.Get(queue[0]).Body.String(), -1) {
+			to := html.UnescapeString(m[1])
+			_, pattern := mux.Handler(&http.Request{Method: http.MethodGet, URL: Must(url.Parse(to))})
+			unreached[pattern] = false
+
+			const perRoute = 6
+			if opened[to] == 0 && opened["route "+pattern] < perRoute {
+				opened[to]++
+				opened["route "+pattern]++
+				queue = append(queue, to)
+			}
+		}
+	}
+
+	for path, lost := range unreached {
+		if lost && whyNoLink[path] == "" {
+			t.Errorf("no link leads to %s", path)
+		}
+	}
+}
+
+var whyNoLink = map[string]string{
+	"/console/events":          "a script opens it",
+	"/console/step-up":         "a dangerous act redirects to it",
+	"/console/step-up/options": "a script opens it",
+	"/console/policies":        "it is an earlier address of the profiles",
 }
 
 // pemOf returns a certificate as a browser's field takes it: without line breaks.
@@ -143,8 +199,8 @@ func TestMenu(t *testing.T) {
 	f.Board.Put("officer:bob", admin.GenerateKey, `{"name":"k"}`, "x")
 	v := f.As(t, "ada")
 	page := Has(t, v.Get("/console/settings"), 200, `Approvals <span class="count">`, `data-theme="system"`)
-	if !regexp.MustCompile(`(?s)Overview.*Approvals.*"group">Keys.*"group">Certificates.*Authorities.*"group">Infrastructure.*HSMs.*` +
-		`"group">Organisation.*People.*Service accounts.*Logins and mounts.*Audit log`).MatchString(page) {
+	if !regexp.MustCompile(`(?s)Overview.*Approvals.*Connect.*Keys.*"group">Certificates.*Authorities.*"group">Infrastructure.*HSMs.*` +
+		`"group">Organisation.*Access.*Audit log`).MatchString(page) {
 		t.Error("the menu is out of order")
 	}
 	Has(t, v.Post("/console/theme", "theme", "pink", "to", ""), 400)

@@ -2,6 +2,7 @@ package console_test
 
 import (
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -18,7 +19,7 @@ func TestFormsOfferNothingOfAFeatureThatIsOff(t *testing.T) {
 	for _, c := range []struct{ page, has, lacks string }{
 		{"keys/new", `value="code"`, `value="ssh-user"`},
 		{"keys/new", `value="ocsp"`, `value="sealing"`},
-		{"connect", `name="use" value="signing"`, "use=acme"},
+		{"connect", "use=signing", "use=acme"},
 		{"profiles", "profile/code-signing", "profile/network-device"},
 		{"acme/provisioners", "provisioners", "provisioner/default"},
 	} {
@@ -36,7 +37,13 @@ func TestFormsOfferNothingOfAFeatureThatIsOff(t *testing.T) {
 	}
 
 	withoutPrograms := Filled(t, only(feature.SSH)).As(t, "ada")
-	if page := Has(t, withoutPrograms.Get("/console/machines"), http.StatusOK); strings.Contains(page, "/console/connect") {
-		t.Error("the service accounts lead to a form that has no tab")
+	Lacks(t, Has(t, withoutPrograms.Get("/console/connect"), http.StatusOK, "use=ssh"), "use=encryption")
+}
+
+func TestTheMenuFitsTheInstallation(t *testing.T) {
+	small := Filled(t, func(_ *Fixture, b *Backend) { b.Features = feature.Only(feature.ACME, feature.Signing) }).As(t, "ada")
+	menu := regexp.MustCompile(`(?s)<nav aria-label.*?</nav>`).FindString(Has(t, small.Get("/console/keys"), http.StatusOK, `id="section-signing"`))
+	if items := strings.Count(menu, "<li>"); items == 0 || items > 12 {
+		t.Errorf("the menu has %d items, want at most 12:\n%s", items, menu)
 	}
 }

@@ -77,8 +77,9 @@ func (s *Face) landing(c web.Context) error {
 
 // Page is what the landing page shows besides URLs.
 type Page struct {
-	Name            string   // of the CA; "": the host of PublicURL
-	RootFingerprint string   // SHA-256 of the root certificate, in hex pairs with colons
+	Name            string // of the CA; "": the host of PublicURL
+	RootFingerprint string // SHA-256 of the root certificate, in hex pairs with colons
+	RootPEM         string
 	CertbotLine     string   // ready to be pasted into a shell
 	TrustLine       string   // saves the root where CertbotLine looks for it; "": it is there already
 	Program         string   // how a shell starts chancery; "": from the PATH

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 
+	"chancery/admin"
 	"chancery/cmd/features"
 	"chancery/ops/requests"
 	"chancery/ops/setup"
@@ -13,6 +14,14 @@ func (s *servingCA) newConnections(keys requests.Keys) *setup.Service {
 	return &setup.Service{
 		Declared: features.All(), Features: s.allFeatures(), On: s.on,
 		Keys: keys, Policies: s.policyActs(), Machines: s.machines, Dev: s.dev,
+		Traffic: setup.Traffic{
+			Certificates: s.authority.Inventory.Certificates,
+			Refusals:     s.db.Logins().Refusals,
+			// The board is built later, with the actions of this service.
+			Requests: func(ctx context.Context, state admin.State) ([]*admin.Approval, error) {
+				return s.board.List(ctx, state)
+			},
+		},
 		SaveManifests: func(ctx context.Context) (string, error) {
 			if dir := s.backupDir(); dir != "" {
 				return dir, nil

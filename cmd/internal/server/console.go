@@ -82,7 +82,7 @@ func (s *servingCA) newConsole(ctx context.Context, ofFeatures []console.Face) (
 // shell says where the lines that pages offer for pasting find programs and files.
 func (s *storage) shell(page landing.Page) kit.Shell {
 	shell := kit.Shell{
-		URL: s.cfg.PublicURL, HTTPURL: s.cfg.PublicHTTPURL, RootSHA256: page.RootFingerprint,
+		URL: s.cfg.PublicURL, HTTPURL: s.cfg.PublicHTTPURL, RootSHA256: page.RootFingerprint, RootPEM: page.RootPEM,
 		CertbotLine: page.CertbotLine, HTTP01Port: s.cfg.ACME.Validation.HTTPPort, WithoutVault: !s.on.Has(feature.Vault),
 	}
 	if s.dev {

@@ -11,6 +11,7 @@ import (
 	"chancery/ca"
 	"chancery/cmd/internal/config"
 	"chancery/feature"
+	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/web/console/kit"
 	"chancery/web/landing"
@@ -65,7 +66,7 @@ func (n *node) servingFacts(page landing.Page) []any {
 // landingPage describes the default issuer and its root.
 func landingPage(registry *ca.Registry, certbot string) landing.Page {
 	issuers, root := registry.MainChain()
-	return landing.Page{CertbotLine: certbot, Issuers: issuers, RootFingerprint: Fingerprint(root)}
+	return landing.Page{CertbotLine: certbot, Issuers: issuers, RootFingerprint: Fingerprint(root), RootPEM: string(certfile.PEM(root))}
 }
 
 // journaledSize returns how many entries an intent journal knows, or 0 if it cannot be read.

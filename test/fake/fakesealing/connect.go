@@ -8,6 +8,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/feature/connect"
 	"chancery/internal/refusal"
+	"chancery/ops/setup"
 )
 
 // Planner grants every wish that has a name, on a server without keys and policies.
@@ -25,6 +26,14 @@ func (Planner) HasBackupToken(context.Context) (bool, error) { return false, nil
 
 func (Planner) Collect(context.Context, connect.Site, connect.Parameters, connect.Result) ([]connect.Recipe, error) {
 	return nil, nil
+}
+
+// Arrival has a refusal for a request that is done.
+func (Planner) Arrival(_ context.Context, c setup.Connection) (*connect.Arrival, error) {
+	if c.Result == (connect.Result{}) {
+		return nil, nil
+	}
+	return &connect.Arrival{Progress: connect.Refused, Requester: "login:k8s/web/blog/api", Reason: "namespace blog is not authorized"}, nil
 }
 
 // Connection returns a pending request of the admin token, under any ID.

@@ -12,6 +12,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
+	"chancery/admin/rbac"
 	"chancery/feature"
 	"chancery/feature/connect"
 	"chancery/hsmstore"
@@ -22,35 +24,48 @@ import (
 )
 
 // formFields are named as the members of a wish are, so that a refusal finds its field.
-var formFields = []string{
+var formFields = append(approverFields(),
 	"use", "name", "key", "purpose", "days", "aws", "vendor_backup", "domains", "profile", "reason",
 	"approval", "repository", "issuer", "tags", "branches", "no_timestamps",
+	"approvers", "many", "exclusive", "namespace", "cluster",
+)
+
+// approverFields are the tick boxes of the people, whose values are their names.
+func approverFields() (names []string) {
+	for i := range quorum.MaxOfficers {
+		names = append(names, "approver."+strconv.Itoa(i))
+	}
+	return names
+}
+
+func chosenApprovers(r *kit.Request) (people []string) {
+	for _, field := range approverFields() {
+		if name := r.Fields.Get(field); name != "" {
+			people = append(people, name)
+		}
+	}
+	return people
 }
 
 type formData struct {
-	Offer    connect.Offer // of the current tab
-	Tabs     []kit.Tab
-	Key      string
-	Keys     []string     // that exist and suit the use
-	Uses     []kit.Choice // if the tab has several
-	Purposes []kit.Choice
-	AskAWS   bool // AWS access keys need a key that does not exist yet
-	NoBackup bool
-	Approval bool // its box is ticked
-	More     bool // the folded fields are shown
+	Offer     connect.Offer
+	Key       string
+	Keys      []string     // that exist and suit the use
+	Uses      []kit.Choice // if the form has several
+	Purposes  []kit.Choice
+	AskAWS    bool // AWS access keys need a key that does not exist yet
+	NoBackup  bool
+	Approval  bool         // its box is ticked
+	Approvers []kit.Choice // the people who can vote
+	More      bool         // the folded fields are shown
 }
 
-// tabs returns the offers that have a tab on the form. Those of features that are off have none.
-func (pg *Pages) tabs() connect.Offers {
-	return slices.DeleteFunc(pg.Features.Offers(), func(o connect.Offer) bool {
-		isOff := !pg.On.Has(pg.Features.Offering(o.Use)) || o.GivesLogin() && !pg.On.Has(feature.Vault)
-		return o.Gives == connect.NoCredential || o.VariantOf != "" || isOff
-	})
-}
+// DescribeCluster is the command whose output the form for a namespace takes.
+func (formData) DescribeCluster() kit.Snippet { return connect.DescribeCluster }
 
-// defaultOffer returns that of the first tab. If there is no tab, it is one that is off, and so is the form.
-func (pg *Pages) defaultOffer() connect.Offer {
-	first, _ := append(pg.tabs(), pg.Features.Offers()...).Find("")
+// firstOffer returns that of the first tile. If there is none, it is one that is off, and so is the page.
+func (pg *Pages) firstOffer() connect.Offer {
+	first, _ := append(pg.offered(), pg.Features.Offers()...).Find("")
 	return first
 }
 
@@ -67,15 +82,44 @@ func (pg *Pages) formPage(w http.ResponseWriter, r *kit.Request) error {
 	if err := pg.On.Require(pg.Features.Offering(use)); err != nil {
 		return err
 	}
-	return pg.showForm(w, r, http.StatusOK, r.View("machines", "connect.title", nil), use, query.Get("key"))
+	if own, declared := r.Site.Setup(use); declared {
+		return kit.Redirect(w, own.Form)
+	}
+
+	current, err := pg.offered().Find(cmp.Or(pg.offer(use).VariantOf, use))
+	isChosen := use != "" || query.Get("key") != "" && current.IsForKey()
+	if err != nil || !isChosen || current.Gives == connect.NoCredential {
+		return pg.showDoors(w, r)
+	}
+	return pg.showForm(w, r, http.StatusOK, pg.formView(r, use), use, query.Get("key"))
+}
+
+// formOf returns the offer whose form has a use.
+func (pg *Pages) formOf(use connect.Use) connect.Offer {
+	if offer, err := pg.offered().Find(cmp.Or(pg.offer(use).VariantOf, use)); err == nil {
+		return offer
+	}
+	return pg.firstOffer()
+}
+
+func (pg *Pages) formView(r *kit.Request, use connect.Use) *kit.View {
+	return r.View("connect", "connect.door."+string(pg.formOf(use).Use), nil)
+}
+
+// approverChoices lists the people who can vote on a release. Where approval is proposed, so are all of them but the user.
+func approverChoices(r *kit.Request, proposed bool) (choices []kit.Choice) {
+	roster := r.Session.Roster
+	for _, person := range roster.Officers {
+		if admin.PrincipalOf(roster, person).MaySome(rbac.Vote) {
+			chosen := proposed && person.Name != r.Session.Officer.Name || slices.Contains(chosenApprovers(r), person.Name)
+			choices = append(choices, kit.Choice{Value: person.Name, Text: kit.Sanitize(person.Name, 64), Chosen: chosen})
+		}
+	}
+	return choices
 }
 
 func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, use connect.Use, key string) error {
-	current, err := pg.tabs().Find(cmp.Or(pg.offer(use).VariantOf, use))
-	if err != nil {
-		current = pg.defaultOffer()
-	}
-
+	current := pg.formOf(use)
 	d := formData{Offer: current, Key: key, AskAWS: !v.Site.Dev && pg.On.Has(feature.Encryption) && current.GivesToken()}
 
 	// Approval is proposed for the jobs of a CI system, which anyone who can push may start. It would also hold up all who use an
@@ -83,11 +127,8 @@ func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *
 	proposed := current.GivesLogin() && key == "" && !v.Posted
 	d.Approval = proposed || v.Sent("approval") != ""
 
-	for _, o := range pg.tabs() {
-		name := string(o.Use)
-		tab := kit.Tab{Name: name, Text: v.Lang.Text("connect.tab." + name), To: urls.Connect.New(name, ""), Current: o.Use == current.Use}
-		d.Tabs = append(d.Tabs, tab)
-	}
+	d.Approvers = approverChoices(r, proposed)
+
 	for _, o := range pg.Features.Offers() {
 		if name := string(o.Use); cmp.Or(o.VariantOf, o.Use) == current.Use {
 			d.Uses = append(d.Uses, kit.Choice{Value: name, Text: v.Lang.Text("connect.use." + name), Chosen: o.Use == use})
@@ -113,7 +154,7 @@ func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *
 	}
 	d.NoBackup = !hasToken && !v.Site.Dev
 	isRefused := func(field string) bool { return v.FieldError(field) != nil }
-	d.More = slices.ContainsFunc([]string{"days", "profile", "issuer", "no_timestamps"}, isRefused)
+	d.More = slices.ContainsFunc([]string{"days", "profile", "issuer", "no_timestamps", "branches"}, isRefused)
 	v.Data = d
 	return bundle.Show(w, status, "form", v)
 }
@@ -124,12 +165,17 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 	wish := connect.Wish{
 		Name: field("name"), Use: connect.Use(field("use")), Key: field("key"), Purpose: field("purpose"), Profile: field("profile"),
 		AWS: field("aws") != "", VendorBackup: field("vendor_backup") != "", Domains: connect.Domains(field("domains")),
-		Approval: field("approval") != "",
+		Approval: field("approval") != "", Approvers: chosenApprovers(r),
+		Many: field("many") != "", Exclusive: field("exclusive") != "", Namespace: field("namespace"), Cluster: field("cluster"),
 		Jobs: connect.Jobs{
 			Repository: field("repository"), Issuer: field("issuer"), NoTimestamps: field("no_timestamps") != "",
 			Tags: connect.Items(field("tags")), Branches: connect.Items(field("branches")),
 		},
 	}
+	if !wish.Approval { // the people stay ticked when the box above them is cleared
+		wish.Approvers = nil
+	}
+
 	offer := pg.offer(wish.Use)
 	if offer.Gives == connect.NoCredential { // these are not programs, and have forms of their own
 		return kit.ErrBadForm
@@ -151,7 +197,7 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 
 	p, err := pg.Planner.Plan(r.Context(), r.Session.Principal.Requester(), wish)
 	if refused := refusal.As(err); refused != nil && slices.Contains(formFields, refused.Field) && refused.Field != "use" {
-		v := r.View("machines", "connect.title", nil)
+		v := pg.formView(r, wish.Use)
 		v.Reject(refused.Field, v.Lang.Message(refused.Detail))
 		return pg.showForm(w, r, http.StatusUnprocessableEntity, v, wish.Use, wish.Key)
 	}
@@ -163,7 +209,7 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 		kit.KeepToken(w, token)
 	}
 
-	return pg.Drafts.SubmittedTo(urls.Connect.Submit()).Show(w, r, "machines", admin.ConnectProgram, p)
+	return pg.Drafts.SubmittedTo(urls.Connect.Submit()).Show(w, r, "connect", admin.ConnectProgram, p)
 }
 
 // submit is POST /console/connect/ask: the draft, signed by the requester.
@@ -229,6 +275,7 @@ func explainProgram(v *kit.View, offer connect.Offer, p connect.Parameters) kit.
 	e := kit.Explanation{Title: v.Lang.Text("connect.gets", kit.Sanitize(p.Name, 64))}
 	v.AddRows(&e, "connect.may", v.Label("connect.use.", string(p.Use)), "connect.domains", strings.Join(p.Domains, ", "))
 
+	v.AddRows(&e, "connect.namespace", p.Namespace)
 	v.AddRows(&e, "connect.repository", p.Repository, "connect.tags", strings.Join(p.Tags, ", "),
 		"connect.branches", strings.Join(p.Branches, ", "))
 
@@ -262,7 +309,12 @@ func explainProgram(v *kit.View, offer connect.Offer, p connect.Parameters) kit.
 	}
 
 	credential := "connect.token"
-	if offer.Gives == connect.Secret {
+	switch {
+	case offer.GivesPodLogin():
+		return e
+	case p.Many:
+		credential = "connect.reusableKey"
+	case offer.GivesSecret():
 		credential = "connect.accountKey"
 	}
 	v.AddRows(&e, "connect.credential", v.Lang.Text(credential, p.Days, kit.Person(p.Owner)))

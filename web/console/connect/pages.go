@@ -1,5 +1,5 @@
-// Package connect is the console's one form that gives a program its key, policy and credential, and the page with the lines that
-// its operator pastes.
+// Package connect is the console's one door for everything that gets certificates or uses a key: a tile for each use, its form, and the
+// page with the lines to paste.
 package connect
 
 import (
@@ -38,17 +38,22 @@ func (pg *Pages) Table() kit.Table {
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{
-				Path: "/console/connect", Permission: rbac.Propose, Feature: pg.Features.Offering(pg.defaultOffer().Use),
-				Get: pg.formPage, Post: pg.review, Fields: formFields,
+				Path: "/console/connect", Permission: rbac.Propose, Feature: pg.Features.Offering(pg.firstOffer().Use),
+				Get: pg.formPage, Post: pg.review, MaxForm: kit.LongForm, Fields: formFields,
 			},
 			{
 				Path: "/console/connect/ask", Permission: rbac.Propose,
 				Post: pg.submit, MaxForm: kit.LongForm, Fields: approvals.SubmitFields,
 			},
 			{Path: "/console/connect/{id}", Permission: rbac.Propose, PartsPolled: true, Get: pg.setup},
+			{Path: "/console/connect/{id}/arrival", Permission: rbac.Propose, PartsPolled: true, Get: pg.arrival},
 			{Path: "/console/connect/{id}/saved", Permission: rbac.Propose, Post: pg.saved},
 		},
-		Unlisted:   []kit.MenuItem{{Text: "connect.title", AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Connect.New("", "")}},
+		Menu: []kit.MenuItem{{
+			Page: "connect", Text: "nav.connect", Icon: "plug", Shortcut: "n",
+			AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Connect.New("", ""),
+		}},
+		Unlisted:   pg.actions(),
 		Explainers: map[string]kit.Explainer{admin.ConnectProgram: pg.explain},
 		Reporters:  map[string]kit.Reporter{admin.ConnectProgram: report},
 	}

@@ -25,6 +25,7 @@ type setupData struct {
 	Panes      []kit.Pane
 	Token      string
 	Confirm    bool // the external account key is shown after a step-up
+	Arrival    *arrivalData
 }
 
 // UseName is the use as a URL takes it.
@@ -60,7 +61,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	v := r.View("machines", "connect.title", &d)
+	v := r.View("connect", "nav.connect", &d)
 	if r.Partial && d.Open() {
 		return bundle.ShowBlock(w, http.StatusOK, "setup", "state", v)
 	}
@@ -70,11 +71,12 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 
 	d.Buttons = []kit.ActionLink{{ID: "request", Text: v.Lang.Text("connect.request"), To: urls.Approvals.Show(a.ID)}}
 	site := r.Site.Shell.Site()
+	site.ForBrowser = true
 	if d.Token = r.KeptToken(p.TokenDigest); d.Token != "" && (d.Open() || d.State == admin.Done) {
 		d.Panes = v.Panes(pg.Features.Offers().Lines(site, p.Wish, connect.Credential{Token: d.Token}))
 	}
 
-	if p.Offer.GivesLogin() && (d.Open() || d.State == admin.Done) {
+	if p.Offer.Lines != nil && !p.Offer.GivesToken() && (d.Open() || d.State == admin.Done) {
 		d.Panes = v.Panes(pg.Features.Offers().Lines(site, p.Wish, connect.Credential{}))
 	}
 
@@ -85,6 +87,13 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	d.Confirm = withSecret != nil && !r.Session.IsFresh(v.Now)
 	if withSecret != nil && !d.Confirm {
 		d.Panes = v.Panes(withSecret)
+	}
+
+	if own, declared := v.Site.Setup(p.Use); declared && d.State == admin.Done {
+		d.Buttons = append(own.Report(v, p.Parameters).Links, d.Buttons...)
+	}
+	if d.Arrival, err = pg.describeArrival(r.Context(), v, a.ID, p); err != nil {
+		return err
 	}
 
 	return bundle.Show(w, http.StatusOK, "setup", v)
@@ -110,15 +119,18 @@ func report(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, err
 	if err != nil {
 		return kit.Outcome{}, err
 	}
-	if own, declared := v.Site.Setup(p.Use); declared {
-		return own.Report(v, p), nil
-	}
 
 	out := kit.Outcome{Text: v.Lang.Text("connect.done", kit.Untrusted(p.Name))}
-	if p.Owner == v.Session.Principal.Requester() {
-		out.Links = append(out.Links, kit.ActionLink{Text: v.Lang.Text("connect.paste"), To: urls.Connect.Show(a.ID), Main: true})
+	own, hasOwnForm := v.Site.Setup(p.Use)
+	if hasOwnForm {
+		out = own.Report(v, p)
 	}
-	if p.Key != "" {
+
+	if p.Owner == v.Session.Principal.Requester() {
+		paste := kit.ActionLink{ID: "to-lines", Text: v.Lang.Text("connect.paste"), To: urls.Connect.Show(a.ID), Main: !hasOwnForm}
+		out.Links = append(out.Links, paste)
+	}
+	if p.Key != "" && !hasOwnForm {
 		out.Links = append(out.Links, kit.ActionLink{Text: v.Lang.Text("connect.toKey", kit.Untrusted(p.Key)), To: urls.Keys.Show(p.Key)})
 	}
 	return out, nil

@@ -130,6 +130,12 @@ func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []k
 		if len(out) < kit.MaxHits && kit.Matches(k.Name, q) && may(v, rbac.ReadKeys, k) {
 			out = append(out, v.Hit("col.key", k.Name, urls.Keys.Show(k.Name)))
 		}
+
+		mayRotate := v.Session.Principal.MaySome(rbac.Propose) && k.MayRotate(pg.Life.Purposes) == nil
+		hit, found := v.FindAction(q, "jump.rotateKey", k.Name, urls.Keys.Act("rotate", k.Name))
+		if found && mayRotate && len(out) < kit.MaxHits {
+			out = append(out, hit)
+		}
 	}
 	return out, err
 }

@@ -7,6 +7,7 @@ import (
 	"chancery/admin/terms"
 	"chancery/feature/connect"
 	"chancery/internal/phrase"
+	"chancery/web/console/urls"
 )
 
 // People cannot read some parameters: a certificate, a statement about a file, the text of a profile. These are explained
@@ -83,6 +84,7 @@ func (s *Site) Reporter(action string) Reporter { return s.reporters[action] }
 
 // Setup is how a face tells of the request for one of its provisioners, which travels as a request to connect a program.
 type Setup struct {
+	Form    urls.Path // on which it is asked for
 	Explain func(v *View, p connect.Parameters) Explanation
 	Report  func(v *View, p connect.Parameters) Outcome
 }

@@ -17,28 +17,46 @@ type MenuItem struct {
 	Shortcut string            // the key to press after g; unique
 	AnyOf    []rbac.Permission // empty: everybody who is signed in
 	Unscoped bool              // a limited role is not enough
+	Unless   func(*View) bool  // if set, it hides the item
 	To       urls.Path
 	// Count, if set, is how many things wait there for the user.
 	Count func(ctx context.Context, v *View) (int, error)
 }
 
-// menuLayout is the order of the menu: the key of each group's heading, and its pages.
+// section is one item of the menu. If the user may see several of its pages, these are tabs.
+type section struct {
+	text  string // key of its text while it has tabs; "": that of its first page
+	pages []string
+}
+
+func sectionOf(pages ...string) section { return section{pages: pages} }
+
+// menuLayout is the order of the menu: the key of each group's heading, and its sections.
 var menuLayout = []struct {
-	heading string
-	pages   []string
+	heading  string
+	sections []section
 }{
-	{"", []string{"dashboard", "approvals"}},
-	{"group.keys", []string{"keys", "signing", "sealing"}},
-	{"group.certificates", []string{"certificates", "cas", "policies", "acme", "devices", "ssh", "endpoints"}},
-	{"group.infrastructure", []string{"hsm", "backups"}},
-	{"group.organisation", []string{"officers", "machines", "auth", "ledger", "settings"}},
+	{"", []section{sectionOf("dashboard"), sectionOf("approvals"), sectionOf("connect"), sectionOf("keys", "signing", "sealing")}},
+	{"group.certificates", []section{
+		sectionOf("certificates", "policies", "endpoints"), sectionOf("cas"), sectionOf("acme"), sectionOf("devices"), sectionOf("ssh"),
+	}},
+	{"group.infrastructure", []section{sectionOf("hsm"), sectionOf("backups")}},
+	{"group.organisation", []section{{"nav.access", []string{"officers", "machines", "auth"}}, sectionOf("ledger"), sectionOf("settings")}},
+}
+
+// sections returns those of all groups.
+func sections() (all []section) {
+	for _, group := range menuLayout {
+		all = append(all, group.sections...)
+	}
+	return all
 }
 
 // checkPlaces refuses an item that the menu would leave out.
 func checkPlaces(items []MenuItem) error {
 	var placed []string
-	for _, group := range menuLayout {
-		placed = append(placed, group.pages...)
+	for _, s := range sections() {
+		placed = append(placed, s.pages...)
 	}
 
 	for _, item := range items {
@@ -60,13 +78,15 @@ type MenuLink struct {
 	To      urls.Path
 	Text    string
 	Icon    string
-	Key     string
 	Count   int // 0: not shown
 	Current bool
 }
 
 // canSee reports whether the user may see a page.
 func (v *View) canSee(e MenuItem) bool {
+	if e.Unless != nil && e.Unless(v) {
+		return false
+	}
 	return len(e.AnyOf) == 0 || slices.ContainsFunc(e.AnyOf, func(p rbac.Permission) bool {
 		return v.Session != nil && v.Session.Principal.MaySome(p) && (!e.Unscoped || v.MayOn(p, rbac.Resource{}))
 	})
@@ -80,10 +100,9 @@ func (v *View) Menu() (out []MenuGroup) {
 			group.Heading = v.Lang.Text(layout.heading)
 		}
 
-		for _, page := range layout.pages {
-			i := slices.IndexFunc(v.Site.menu, func(e MenuItem) bool { return e.Page == page })
-			if i >= 0 && v.canSee(v.Site.menu[i]) {
-				group.Links = append(group.Links, v.menuLink(v.Site.menu[i]))
+		for _, s := range layout.sections {
+			if pages := v.visible(s); len(pages) > 0 {
+				group.Links = append(group.Links, v.menuLink(s, pages))
 			}
 		}
 
@@ -95,8 +114,48 @@ func (v *View) Menu() (out []MenuGroup) {
 	return out
 }
 
-func (v *View) menuLink(e MenuItem) MenuLink {
-	link := MenuLink{To: e.To, Text: v.Lang.Text(e.Text), Icon: e.Icon, Key: e.Shortcut, Current: e.Page == v.Page}
+// visible returns the pages of a section that the user may see.
+func (v *View) visible(s section) (items []MenuItem) {
+	for _, page := range s.pages {
+		i := slices.IndexFunc(v.Site.menu, func(e MenuItem) bool { return e.Page == page })
+		if i >= 0 && v.canSee(v.Site.menu[i]) {
+			items = append(items, v.Site.menu[i])
+		}
+	}
+	return items
+}
+
+// SectionTabs returns the pages that share a menu item with this one, if it is such a page itself and not one below it.
+func (v *View) SectionTabs() (tabs []Tab) {
+	for _, s := range sections() {
+		pages := v.visible(s)
+		isHere := func(e MenuItem) bool { return string(e.To) == v.request.URL.Path }
+		if len(pages) < 2 || !slices.ContainsFunc(pages, isHere) {
+			continue
+		}
+
+		for _, e := range pages {
+			tabs = append(tabs, Tab{Name: e.Page, To: e.To, Text: v.Lang.Text(e.Text), Current: isHere(e)})
+		}
+	}
+	return tabs
+}
+
+// Shortcuts returns all pages of the menu that the user may see, tabs included.
+func (v *View) Shortcuts() (items []MenuItem) {
+	for _, s := range sections() {
+		items = append(items, v.visible(s)...)
+	}
+	return items
+}
+
+// menuLink leads to the first of a section's pages.
+func (v *View) menuLink(s section, pages []MenuItem) MenuLink {
+	e := pages[0]
+	link := MenuLink{To: e.To, Text: v.Lang.Text(e.Text), Icon: e.Icon, Current: slices.Contains(s.pages, v.Page)}
+	if s.text != "" && len(pages) > 1 {
+		link.Text = v.Lang.Text(s.text)
+	}
 	if e.Count == nil {
 		return link
 	}

@@ -14,11 +14,11 @@ import (
 func (s Shell) Site() connect.Site {
 	return connect.Site{
 		URL: s.URL, HTTPURL: s.HTTPURL, RootSHA256: s.RootSHA256, BinDir: s.BinDir, HTTP01Port: s.HTTP01Port, DevDir: s.DevDir,
-		WithoutVault: s.WithoutVault,
+		WithoutVault: s.WithoutVault, RootPEM: s.RootPEM,
 	}
 }
 
-// BuildUse returns the tab on which a build is connected first. A login needs no stored token, so it is preferred if logins are on.
+// BuildUse returns the use by which a build is connected first. A login needs no stored token, so it is preferred if logins are on.
 func (s *Site) BuildUse() string {
 	if s.Features.Has(feature.Vault) {
 		return "github"

@@ -12,6 +12,7 @@ type Shell struct {
 	URL         string // of the API
 	HTTPURL     string // where the root is published
 	RootSHA256  string
+	RootPEM     string
 	CertbotLine string // gets a certificate from the default ACME directory
 	HTTP01Port  int    // that http-01 connects to; 0: 80
 	DevDir      string // the folder of chancery dev, absolute; "" in production

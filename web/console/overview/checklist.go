@@ -45,7 +45,7 @@ func (pg *Pages) checklist(r *kit.Request) (steps []firstStep, err error) {
 	}{
 		{"certificate", "", rbac.IssueCertificates, urls.Issue.New(), pg.hasIssued},
 		{"signature", feature.Signing, rbac.SignDocuments, urls.Use.Sign(""), pg.First.Signed},
-		{"encryption", feature.Encryption, rbac.Propose, urls.Connect.New("", ""), pg.First.Encrypted},
+		{"encryption", feature.Encryption, rbac.Propose, urls.Connect.New("encryption", ""), pg.First.Encrypted},
 	} {
 		if !r.Site.Features.Has(step.of) || !r.Session.Principal.May(step.needs, rbac.Resource{}) {
 			continue

@@ -12,6 +12,7 @@ import (
 	"chancery/web/console/approvals"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
+	"chancery/web/console/urls"
 )
 
 // newestShown is how many certificates the dashboard shows.
@@ -32,6 +33,10 @@ type dashboardData struct {
 // dashboard is GET /console/.
 func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("dashboard", "dashboard.title", nil)
+	if onlySigns(v) {
+		return kit.Redirect(w, urls.Use.Sign(""))
+	}
+
 	d, err := pg.dashboardData(r.Context(), v, pg.Health.Report(r.Context()))
 	if err != nil {
 		return err
@@ -56,6 +61,13 @@ func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
 
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "dashboard", v)
+}
+
+// onlySigns reports whether the overview has nothing for the user, who then starts on the page that signs a file.
+func onlySigns(v *kit.View) bool {
+	who := v.Session.Principal
+	hasOtherWork := who.MaySome(rbac.ReadCertificates) || who.MaySome(rbac.Vote)
+	return who.MaySome(rbac.SignDocuments) && !hasOtherWork && v.Site.Serves(urls.Use.Sign(""))
 }
 
 // dashboardLive is GET /console/live: the part that refreshes automatically.

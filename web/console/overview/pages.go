@@ -80,7 +80,7 @@ func (pg *Pages) Table() kit.Table {
 		},
 		Menu: []kit.MenuItem{{
 			Page: "dashboard", Text: "nav.dashboard", Icon: "home", Shortcut: "h",
-			To: urls.Overview.Page(),
+			Unless: onlySigns, To: urls.Overview.Page(),
 		}},
 		Unlisted: []kit.MenuItem{
 			{Text: "welcome.title", To: urls.Overview.Welcome()},

@@ -45,7 +45,7 @@ func (s *Face) plan(c web.Context) error {
 
 // lines handles GET /api/v1/connections/{id}, for the requester.
 func (s *Face) lines(c web.Context) error {
-	values, err := web.ReadQuery(c, "token_file")
+	values, err := web.ReadQuery(c, "token_file", "first_request")
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (s *Face) lines(c web.Context) error {
 	}
 
 	out := api.Connection{Recipes: []connect.Recipe{}}
-	if asked.Offer.IsForKey() {
+	if asked.Offer.Lines != nil {
 		credential := connect.Credential{File: cmp.Or(values.Get("token_file"), asked.Name+".token")}
 		out.Recipes = s.Offers.Lines(s.Site, asked.Wish, credential)
 	}
@@ -69,6 +69,12 @@ func (s *Face) lines(c web.Context) error {
 	}
 	if withSecret != nil {
 		out.Recipes = withSecret
+	}
+
+	if values.Get("first_request") == "true" {
+		if out.FirstRequest, err = s.Service.Arrival(c.Request().Context(), asked); err != nil {
+			return err
+		}
 	}
 
 	c.Response().Header().Set("Cache-Control", "no-store")

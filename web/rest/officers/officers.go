@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/admin/rbac"
 	"chancery/api"
 	"chancery/internal/refusal"

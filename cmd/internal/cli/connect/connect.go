@@ -1,4 +1,4 @@
-// Package connect is chancery connect: one request that gives a program its key, policy and credential.
+// Package connect is chancery connect: one request that sets up whatever is to get certificates or use a key.
 package connect
 
 import (
@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -15,7 +14,6 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/rbac"
-	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
@@ -24,6 +22,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
+	"chancery/internal/textfile"
 )
 
 // encryption is the default use, and the word for the purpose of its keys.
@@ -34,23 +33,30 @@ type connection struct {
 	wish         connect.Wish
 	use          string
 	out, request string
+	clusterFile  string
+	all, watch   bool
 }
 
 // Command returns chancery connect.
 func Command() *cobra.Command {
 	var o connection
 	c := &cobra.Command{
-		Use: "connect NAME", Short: "Give a program its key, policy and credential, in one request",
-		Long: "NAME becomes a service account, for GitHub and GitLab a login, and for ACME a provisioner. The key is generated\n" +
-			"and backed up unless it exists, and its policy is extended to the program. An API token is written to a file at once,\n" +
-			"and works when the officers have approved. The command ends with the lines or the workflow to paste for that program.",
+		Use: "connect NAME", Short: "Connect servers, a CI system, a namespace, devices, SSH or a program, in one request",
+		Long: "NAME becomes a service account, for GitHub and GitLab a login, for Kubernetes a login and a mount, for SSH a CA, and for\n" +
+			"ACME and devices a provisioner. A key is generated and backed up unless it exists, and its policy is extended to the\n" +
+			"program. An API token is written to a file at once, and works when the officers have approved. The command ends with the\n" +
+			"lines or the workflow to paste.",
 		Example: `  chancery connect shop --key orders --wait
   chancery connect ci --for signing --key release
   chancery connect release --for github --repository example/app --tags 'v*' --approval --wait
-  chancery connect web --for acme --domains web.example.internal --wait
+  chancery connect web --for acme --domains web.example.internal --many --wait --watch
+  chancery connect k8s --for kubernetes --namespace shop --cluster cluster.json
+  chancery connect switches --for devices --domains net.example.internal
+  chancery connect default --for ssh --users 'officer:*' --domains example.internal
   chancery connect --request 4f2a9c1b7d3e5a60`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			o.Done = func(a *approve.Proposal) error { return o.printLines(c, a.ID) }
+			o.Done = func(a *approve.Proposal) error { return o.finish(c, a.ID) }
+			o.Wait = o.Wait || o.watch
 			if o.request != "" && len(args) == 0 {
 				return o.Follow(c, o.request)
 			}
@@ -67,13 +73,14 @@ func Command() *cobra.Command {
 	o.CallerFlags(c)
 	f := c.Flags()
 	f.StringVar(&o.use, "for", encryption,
-		"what the program does: encryption, encrypt-only, decrypt-only, signing, github or gitlab (signing without a secret), or acme")
+		"what to connect: encryption, encrypt-only, decrypt-only, signing, github, gitlab, acme, kubernetes, devices or ssh")
 	f.StringVar(&o.wish.Key, "key", "", "the key to use or to generate; default NAME")
 	f.StringVar(&o.wish.Purpose, "purpose", "", "purpose of a new signing key: code (the default), document, digest or openpgp")
 	f.StringVar(&o.wish.Algorithm, "algorithm", "", "algorithm of a new signing key; default P-256, and RSA-3072 for github and gitlab")
 	f.IntVar(&o.wish.Days, "days", 0, "how long the credential is valid; default 365, and 7 for an external account key")
 
 	f.BoolVar(&o.wish.Approval, "approval", false, "each release that the key signs waits for approvers, and its files are checked")
+	f.StringSliceVar(&o.wish.Approvers, "approvers", nil, "one of these people approves each release, in place of the officers")
 	f.StringVar(&o.wish.Repository, "repository", "", "for github and gitlab: `OWNER/NAME` or URL of the repository whose jobs sign")
 	f.StringSliceVar(&o.wish.Tags, "tags", nil, "the tags whose jobs sign; each may end in *; default, without --branches: all")
 	f.StringSliceVar(&o.wish.Branches, "branches", nil, "the branches whose jobs sign; each may end in *")
@@ -82,13 +89,29 @@ func Command() *cobra.Command {
 
 	f.BoolVar(&o.wish.AWS, "aws", false, "the program uses the AWS KMS API; generates the key aws-access if there is none")
 	f.BoolVar(&o.wish.VendorBackup, "vendor-backup", false, "the HSM's vendor backs the key up, so it needs no backup token")
-	f.StringSliceVar(&o.wish.Domains, "domains", nil, "for ACME: the domains, with their subdomains, and networks that clients may get")
-	f.StringVar(&o.wish.Profile, "profile", "", "for ACME: the certificate profile; default tls-server")
+
+	f.StringSliceVar(&o.wish.Domains, "domains", nil, "the domains, with their subdomains, and networks that clients may get")
+	f.StringVar(&o.wish.Profile, "profile", "", "the certificate profile; default for ACME: tls-server")
+	f.BoolVar(&o.wish.Many, "many", false, "for acme: the same lines register any number of servers")
+	f.BoolVar(&o.wish.Exclusive, "exclusive", false, "for acme: the default directory no longer issues for the domains")
+	f.StringVar(&o.wish.Namespace, "namespace", "", "for kubernetes: the namespace whose cert-manager gets certificates")
+	f.StringVar(&o.clusterFile, "cluster", "", "for a cluster's first namespace: `FILE` with the output of "+connect.DescribeCluster)
+	f.StringSliceVar(&o.wish.Users, "users", nil, "for ssh: the requesters who log in under their own names, such as officer:*")
+
+	f.BoolVar(&o.all, "all", false, "on a terminal, print the lines for every client, and not only the first")
+	f.BoolVar(&o.watch, "watch", false, "after the lines, wait for the first request, and say why any is refused; implies --wait")
 	f.StringVar(&o.request, "request", "", "print the lines of your earlier request with this `ID` again")
 	command.OutFlag(c, &o.out, "new file for the API token; default NAME.token")
-	command.CompleteFlag(c, "for", command.FixedWords("encryption", "encrypt-only", "decrypt-only", "signing", "github", "gitlab", "acme"))
+	command.CompleteFlag(c, "for", command.FixedWords(useChoices()...))
 	command.CompleteFlag(c, "purpose", command.FixedWords(purposeChoices()...))
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
+}
+
+func useChoices() (all []string) {
+	for _, offer := range features.All().Offers() {
+		all = append(all, string(offer.Use))
+	}
+	return all
 }
 
 // purposeChoices returns the purposes of the uses that have more than one.
@@ -116,8 +139,8 @@ func (o *connection) chooseOffer(named bool) (connect.Offer, error) {
 	}
 
 	offer, _ := offers.Find(o.wish.Use) // the server refuses a use that it does not know
-	if offer.Gives == connect.NoCredential {
-		return offer, exit.Errorf(exit.Usage, "for %s, run %s %s", offer.Title, command.Program(), offer.Command)
+	if offer.Gives == connect.NoCredential && len(o.wish.Domains)+len(o.wish.Users) == 0 {
+		return offer, exit.Errorf(exit.Usage, "for %s, give --domains, or run %s %s", offer.Title, command.Program(), offer.Command)
 	}
 	return offer, nil
 }
@@ -133,8 +156,17 @@ func (o *connection) ask(c *cobra.Command) error {
 	if hasToken {
 		o.wish.TokenDigest = admin.TokenDigest(token)
 	} else if o.out != "" {
-		return exit.Errorf(exit.Usage, "--out is for an API token, and ACME clients and the jobs of a CI system get none")
+		return exit.Errorf(exit.Usage, "--out is for an API token, and this use gives none")
 	}
+
+	if o.clusterFile != "" {
+		text, err := command.ReadFile(o.clusterFile)
+		if err != nil {
+			return fmt.Errorf("--cluster: %w", err)
+		}
+		o.wish.Cluster = string(textfile.Text(text))
+	}
+
 	var p connect.Parameters
 	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", o.wish, &p); err != nil {
 		return err
@@ -165,37 +197,5 @@ func (o *connection) ask(c *cobra.Command) error {
 		}
 		fmt.Fprintf(c.OutOrStdout(), "Then this prints the lines to paste:\n\n  %s\n\n", again)
 	}
-	return err
-}
-
-func (o *connection) printLines(c *cobra.Command, id string) error {
-	if o.JSON {
-		return nil // the request has been printed
-	}
-
-	var setup api.Connection
-	path := "/api/v1/connections/" + url.PathEscape(id)
-	if o.out != "" {
-		path += "?token_file=" + url.QueryEscape(o.out)
-	}
-
-	if err := o.API.Get(c.Context(), path, &setup); err != nil {
-		return err
-	}
-	if len(setup.Recipes) == 0 {
-		return fmt.Errorf("the external account key of this request is used, revoked or has expired; %s acme eab create makes another",
-			command.Program())
-	}
-
-	var text strings.Builder
-	for _, r := range setup.Recipes {
-		fmt.Fprintf(&text, "# %s\n", plaintext.Visible(r.Title))
-		for line := range strings.SplitSeq(r.Lines, "\n") {
-			text.WriteString(plaintext.Visible(line) + "\n")
-		}
-		text.WriteString("\n")
-	}
-
-	_, err := fmt.Fprint(c.OutOrStdout(), text.String())
 	return err
 }

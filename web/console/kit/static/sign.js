@@ -22,7 +22,18 @@
     show('not-signed');
   };
 
+  // The page that checks a file takes none of the choices for signing.
+  let checks = false;
+  byID('do-check').hidden = false;
+  form.addEventListener('formdata', ({ formData }) => {
+    const choices = [...formData.keys()].filter(name => name !== 'form_token' && name !== 'file');
+    if (checks) for (const name of choices) formData.delete(name);
+  });
+
   form.addEventListener('submit', async e => {
+    checks = e.submitter?.id === 'do-check';
+    if (checks) return;
+
     const tooLarge = [...form.querySelectorAll('[data-most]:enabled')].find(field => field.files[0]?.size > field.dataset.most);
     if (tooLarge) {
       e.preventDefault();

@@ -1,0 +1,139 @@
+package connect
+
+import (
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin/requesters"
+	"chancery/api"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/feature/connect"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+)
+
+// finish prints the lines of a request that is done, and then waits for their first use if that was asked for.
+func (o *connection) finish(c *cobra.Command, id string) error {
+	path := "/api/v1/connections/" + url.PathEscape(id)
+	if !o.JSON { // with it, the request has been printed
+		if err := o.printLines(c, path, id); err != nil {
+			return err
+		}
+	}
+
+	if !o.watch {
+		return nil
+	}
+	return o.awaitArrival(c, path)
+}
+
+func (o *connection) printLines(c *cobra.Command, path, id string) error {
+	if o.out != "" {
+		path += "?token_file=" + url.QueryEscape(o.out)
+	}
+
+	var setup api.Connection
+	if err := o.API.Get(c.Context(), path, &setup); err != nil {
+		return err
+	}
+	if len(setup.Recipes) == 0 && !o.watch {
+		return fmt.Errorf("the external account key of this request is used, revoked or has expired; %s acme eab create makes another",
+			command.Program())
+	}
+
+	// A person gets one thing to paste. A pipe gets all, as it was released.
+	shown := setup.Recipes
+	forPerson := cmdline.IsTerminal(c.OutOrStdout())
+	if forPerson && !o.all {
+		shown = shown[:min(1, len(shown))]
+	}
+
+	var text strings.Builder
+	for _, r := range shown {
+		fmt.Fprintf(&text, "# %s\n", plaintext.Visible(r.Title))
+		for line := range strings.SplitSeq(r.Lines, "\n") {
+			text.WriteString(plaintext.Visible(line) + "\n")
+		}
+		text.WriteString("\n")
+	}
+
+	if forPerson {
+		o.pointFurther(&text, id, setup.Recipes[len(shown):])
+	}
+
+	_, err := fmt.Fprint(c.OutOrStdout(), text.String())
+	return err
+}
+
+// pointFurther names the commands for the lines that were left out, and for the first request.
+func (o *connection) pointFurther(w io.Writer, id string, others []connect.Recipe) {
+	again := command.Program() + " connect --request " + id
+	if o.out != "" {
+		again += " --out " + plaintext.ShellQuote(o.out)
+	}
+
+	var titles []string
+	for _, r := range others {
+		titles = append(titles, plaintext.Visible(r.Title))
+	}
+	if titles != nil {
+		fmt.Fprintf(w, "For %s: %s --all\n", strings.Join(titles, ", "), again)
+	}
+	if !o.watch {
+		fmt.Fprintf(w, "To see the first request arrive: %s --watch\n", again)
+	}
+}
+
+// awaitArrival reports each new refusal, until a request has worked. It writes to standard error, so that only the lines go to a file.
+func (o *connection) awaitArrival(c *cobra.Command, path string) error {
+	const every = time.Second
+	fmt.Fprintln(c.ErrOrStderr(), "Waiting for the first request…")
+
+	var reported time.Time
+	for {
+		var setup api.Connection
+		if err := o.API.Get(c.Context(), path+"?first_request=true", &setup); err != nil {
+			return err
+		}
+
+		first := setup.FirstRequest
+		switch {
+		case first == nil:
+			return fmt.Errorf("the first request is looked for only for two weeks; %s audit find shows later ones", command.Program())
+		case first.Progress == connect.Arrived:
+			printArrival(c.ErrOrStderr(), "The first request has arrived", first)
+			return nil
+		case first.Progress == connect.Refused && !first.At.Equal(reported):
+			reported = first.At
+			printArrival(c.ErrOrStderr(), "A request was refused", first)
+		}
+
+		select {
+		case <-c.Context().Done():
+			return exit.Errorf(exit.Pending, "no request has worked yet")
+		case <-time.After(every):
+		}
+	}
+}
+
+func printArrival(w io.Writer, headline string, a *connect.Arrival) {
+	fmt.Fprintln(w, headline+":")
+	for _, row := range []struct{ name, value string }{
+		{"from", requesters.InWords(a.Requester).String()},
+		{"names", strings.Join(a.Names, ", ")},
+		{"serial", a.Serial},
+		{"waits as", a.Request},
+		{"because", a.Reason},
+		{"note", a.Cure},
+	} {
+		if row.value != "" {
+			fmt.Fprintf(w, "  %-9s %s\n", row.name, plaintext.Visible(row.value))
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package mounts
+
+import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"errors"
+	"io"
+	"strings"
+
+	"chancery/admin/oidc"
+	"chancery/admin/workload"
+)
+
+// cluster is what a Kubernetes cluster says of its tokens, at /.well-known/openid-configuration and at /openid/v1/jwks (Kubernetes
+// documentation, "Service account issuer discovery").
+type cluster struct {
+	Issuer string         `json:"issuer,omitzero"`
+	Keys   jsontext.Value `json:"keys,omitzero"` // the member of a JWK set
+}
+
+var errNoCluster = errors.New("paste the whole output of kubectl, with the cluster's issuer and its keys")
+
+// readCluster reads those two documents, one after the other and in either order. It also reads its own encoding, which has both.
+func readCluster(text string) (c cluster, err error) {
+	documents := jsontext.NewDecoder(strings.NewReader(strings.TrimPrefix(text, "\ufeff")))
+	for {
+		err := json.UnmarshalDecode(documents, &c)
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return cluster{}, errNoCluster
+		}
+	}
+
+	if c.Issuer == "" {
+		return cluster{}, errNoCluster
+	}
+
+	// Pasted keys would end with the provider's next rotation, so these are fetched.
+	if workload.ReplacesItsKeys(c.Issuer) {
+		c.Keys = nil
+		return c, nil
+	}
+	if c.Keys.Kind() != '[' || c.Keys.Compact() != nil {
+		return cluster{}, errNoCluster
+	}
+	return c, nil
+}
+
+func (c cluster) trust() oidc.Trust {
+	if c.Keys == nil {
+		return oidc.Trust{Issuer: c.Issuer}
+	}
+	return oidc.Trust{Issuer: c.Issuer, Keys: []string{`{"keys":` + string(c.Keys) + `}`}}
+}

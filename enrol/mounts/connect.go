@@ -1,0 +1,229 @@
+package mounts
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json/v2"
+	"fmt"
+	"reflect"
+	"regexp"
+	"strings"
+	"time"
+
+	"chancery/admin/policy"
+	"chancery/admin/workload"
+	"chancery/enrol/namerules"
+	"chancery/feature/connect"
+	"chancery/feature/request"
+	"chancery/internal/period"
+	"chancery/internal/phrase"
+)
+
+// This file connects a Kubernetes namespace. A cluster is a login and a mount of the same name, and a namespace is a role in each.
+
+const (
+	// issuerAccount is the service account in a namespace as which cert-manager logs in.
+	issuerAccount = "chancery-issuer"
+	namespaceTTL  = period.Duration(30 * 24 * time.Hour)
+)
+
+// dnsLabel is the form of a namespace's name (RFC 1123 §2.1). A cluster's name takes it too, as it goes into a manifest unquoted.
+var dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+
+func offer() connect.Offer {
+	return connect.Offer{
+		Use: "kubernetes", Place: 6, Gives: connect.PodLogin, PolicyKind: PolicyKind, Example: "k8s",
+		Brief: offerBrief, Lines: issuerLines,
+		Traces: func(p connect.Parameters) connect.Traces {
+			return connect.Traces{Requesters: []string{podsOf(p.Wish)}, Paths: []string{"/auth/" + p.Name + "/login/"}}
+		},
+	}
+}
+
+// podsOf returns the beginning of the requesters of a namespace.
+func podsOf(w connect.Wish) string { return "login:" + w.Name + "/" + w.Namespace + "/" }
+
+// namesOf returns the rules for the names that a namespace gets.
+func namesOf(w connect.Wish) []string {
+	own := []string{"dns:*." + w.Namespace + ".svc", "dns:*." + w.Namespace + ".svc.cluster.local"}
+	return append(own, namerules.Typed(w.Domains...)...)
+}
+
+func offerBrief(p connect.Parameters) request.Brief {
+	var names []string
+	for _, rule := range namesOf(p.Wish) {
+		names = append(names, strings.TrimPrefix(rule, "dns:"))
+	}
+
+	return request.Wishes(phrase.Of("let the namespace %s of the cluster %s get certificates", p.Namespace, p.Name),
+		phrase.Of("Its cert-manager gets them for %s, without a further vote.", phrase.List(names)),
+		phrase.Of("So can anyone who administers that namespace or the cluster."))
+}
+
+// planConnection adds a namespace to the login and the mount of its cluster, or writes these.
+func planConnection(ctx context.Context, p *connect.Plan) error {
+	if p.Key+p.Purpose+p.Algorithm+p.TokenDigest != "" || p.Days != 0 || p.AWS || p.VendorBackup {
+		return connect.Refuse("use", "a namespace gets certificates; leave out what describes a key or a token")
+	}
+
+	p.Namespace = strings.ToLower(strings.TrimSpace(p.Namespace))
+	p.Domains = connect.Domains(p.Domains...)
+	switch {
+	case !dnsLabel.MatchString(p.Name):
+		return connect.Refuse("name", "the name must have 1 to 63 letters, digits and hyphens")
+	case !dnsLabel.MatchString(p.Namespace):
+		return connect.Refuse("namespace", "name one namespace, as kubectl get namespaces lists it")
+	}
+
+	if err := planLogin(p); err != nil {
+		return err
+	}
+	if err := planMount(p); err != nil {
+		return err
+	}
+
+	if p.Profile != "" {
+		return p.CheckPolicy(ctx, "profile")
+	}
+	return p.CheckPolicy(ctx, "name")
+}
+
+// inForce reads the cluster's policy of a kind without its defaults, so that writing it again changes nothing else.
+func inForce(p *connect.Plan, kind string, into any) (document policy.Document, exists bool, err error) {
+	document, exists = p.InForce.Find(kind, p.Name)
+	if exists && json.Unmarshal(document.JSON, into, json.RejectUnknownMembers(true)) != nil {
+		return document, true, connect.Refuse("name", "%s has a policy that this version cannot extend; choose another name", p.Name)
+	}
+	return document, exists, nil
+}
+
+func planLogin(p *connect.Plan) error {
+	login := workload.Login{Method: workload.Kubernetes, Roles: map[string]*workload.Role{}}
+	_, exists, err := inForce(p, workload.PolicyKind, &login)
+	if err != nil {
+		return err
+	}
+	if login.Method != workload.Kubernetes || login.Path != "" {
+		return connect.Refuse("name", "there is a login %s already, of another method or path; choose another name", p.Name)
+	}
+
+	// A cluster that is known keeps its keys. Replacing them would affect all its namespaces, and is a change of its policy.
+	if !exists || strings.TrimSpace(p.Cluster) != "" {
+		if err := takeCluster(p, &login, exists); err != nil {
+			return err
+		}
+	}
+
+	role := &workload.Role{Namespaces: []string{p.Namespace}, Accounts: []string{issuerAccount}}
+	if now := login.Roles[p.Namespace]; now != nil && !reflect.DeepEqual(now, role) {
+		return connect.Refuse("namespace", "login %s has another role named %s; change its policy", p.Name, p.Namespace)
+	}
+	login.Roles[p.Namespace] = role
+
+	text, err := json.Marshal(login)
+	if err != nil {
+		return err
+	}
+	if p.Login, err = p.Server.Canonical(workload.PolicyKind, p.Name, text); err != nil {
+		return connect.Refuse("cluster", "%v", err)
+	}
+	return nil
+}
+
+// takeCluster gives a new login the issuer and the keys of the wish, and compares those of a login that exists.
+func takeCluster(p *connect.Plan, login *workload.Login, exists bool) error {
+	described, err := readCluster(p.Cluster)
+	if err != nil {
+		return connect.Refuse("cluster", "%v", err)
+	}
+	if exists && !reflect.DeepEqual(login.Trust, described.trust()) {
+		return connect.Refuse("cluster", "cluster %s is known with another issuer or other keys; leave these out, or choose another name",
+			p.Name)
+	}
+
+	encoded, err := json.Marshal(described)
+	if err != nil {
+		return connect.Refuse("cluster", "%v", errNoCluster)
+	}
+	p.Cluster = string(encoded)
+	login.Trust = described.trust()
+	return nil
+}
+
+func planMount(p *connect.Plan) error {
+	mount := Mount{Roles: map[string]*Role{}}
+	now, exists, err := inForce(p, PolicyKind, &mount)
+	if err != nil {
+		return err
+	}
+	if mount.Path != "" || mount.Type == Transit {
+		return connect.Refuse("name", "there is a mount %s already, of another type or path; choose another name", p.Name)
+	}
+
+	_, hasRole := mount.Roles[p.Namespace]
+	mount.Roles[p.Namespace] = &Role{
+		Profile: p.Profile, Requesters: []string{podsOf(p.Wish) + "*"}, Names: namesOf(p.Wish), MaxTTL: namespaceTTL,
+	}
+	if err := p.SetPolicy(mount); err != nil {
+		return connect.Refuse("domains", "%v", err)
+	}
+
+	// The same role may be left over from a request that was interrupted before its login.
+	login, _ := p.InForce.Find(workload.PolicyKind, p.Name)
+	isLeftOver := exists && bytes.Equal(now.JSON, p.Policy) && !bytes.Equal(login.JSON, p.Login)
+	if hasRole && !isLeftOver {
+		return connect.Refuse("namespace", "namespace %s is connected already; to give it other names, change the mount %s",
+			p.Namespace, p.Name)
+	}
+	return nil
+}
+
+// issuerManifest lets cert-manager ask for tokens of a service account, and log in with them (cert-manager documentation, "Vault",
+// "Secretless Authentication with a Service Account"). Its values are the namespace, the service account, the server, the cluster and
+// the root. A namespace is quoted, as YAML takes some for numbers.
+const issuerManifest = `apiVersion: v1
+kind: ServiceAccount
+metadata: {name: %[2]s, namespace: %[1]q}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: %[2]s, namespace: %[1]q}
+rules:
+- {apiGroups: [""], resources: [serviceaccounts/token], resourceNames: [%[2]s], verbs: [create]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: %[2]s, namespace: %[1]q}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: %[2]s}
+subjects:
+- {kind: ServiceAccount, name: cert-manager, namespace: cert-manager}
+---
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata: {name: chancery, namespace: %[1]q}
+spec:
+  vault:
+    server: %[3]s
+    path: %[4]s/sign/%[1]s
+    caBundle: %[5]s
+    auth:
+      kubernetes:
+        mountPath: /v1/auth/%[4]s
+        role: %[1]q
+        serviceAccountRef: {name: %[2]s}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata: {name: chancery-example, namespace: %[1]q}
+spec:
+  secretName: chancery-example
+  dnsNames: [example.%[1]s.svc]
+  privateKey: {algorithm: ECDSA, size: 256}
+  issuerRef: {name: chancery}`
+
+func issuerLines(s connect.Site, w connect.Wish, _ connect.Credential) []connect.Recipe {
+	root := base64.StdEncoding.EncodeToString([]byte(s.RootPEM))
+	manifest := fmt.Sprintf(issuerManifest, w.Namespace, issuerAccount, strings.TrimSuffix(s.URL, "/"), w.Name, root)
+	return []connect.Recipe{connect.NewRecipe("cert-manager", "cert-manager", "kubectl apply -f - <<'END'", manifest, "END")}
+}
