@@ -153,10 +153,10 @@ func (s *Service) Issued(c ca.PutCertificate) []audit.Projection {
 	return s.toCertificate(targets, n, c, "issued")
 }
 
-// SigningDecided returns what commits with the end of a request for a signature.
-func (s *Service) SigningDecided(r Request, reason string) []audit.Projection {
+// SigningDecided returns what commits with the end of a request for a signature. sentence says who wanted what.
+func (s *Service) SigningDecided(r Request, sentence, reason string) []audit.Projection {
 	n := Notice{Type: event.Decided, Time: s.cfg.Now(), Data: Data{Subject: r.ID, Request: &r}}
-	n.Data.Text = fmt.Sprintf("The request %s of %s for a signature by key %s is %s.", r.ID, r.Requester, r.Key, r.State)
+	n.Data.Text = fmt.Sprintf("Request %s is %s: %s", r.ID, r.State, sentence)
 	if reason != "" {
 		n.Data.Text += " " + reason
 	}

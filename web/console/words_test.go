@@ -39,7 +39,7 @@ func TestMessagesInJapanese(t *testing.T) {
 	token := f.FormTokenOf(v)
 	Has(t, v.Post("/console/certificates/new", "form_token", token, "profile", "mtls", "names", "a..b"), 422, "は有効な名前ではありません")
 	Has(t, v.Post("/console/endpoints/edit", "form_token", token, "list", "<b>"), 422, "1 行目の &#34;&lt;b&gt;&#34;")
-	Has(t, v.Post("/console/officers/remove", "form_token", token, "name", "zoe"), 422, "は名簿にありません")
+	Has(t, v.Post("/console/officers/remove", "form_token", token, "name", "zoe"), 422, "はユーザー一覧にありません")
 	Has(t, v.Post("/console/policies/profile/web/preview", "form_token", token, "view", "text", "document", "aproval: true"),
 		200, "approval の誤りではありませんか")
 }
@@ -105,6 +105,7 @@ var oldWords = map[*regexp.Regexp]string{
 	regexp.MustCompile(`(?i)\b(seal(s|ed|ing|ers?)?|openers?)\b|封印`): "encrypt, decrypt",
 	regexp.MustCompile(`(?i)\bmachines?\b|マシン`):                      "service account; computer",
 	regexp.MustCompile(`(?i)\bmembers?\b|メンバー`):                      "HSM",
+	regexp.MustCompile(`(?i)\bledger\b|台帳`):                          "audit log",
 	regexp.MustCompile(`(?i)\broster\b|名簿`):                          "people",
 	regexp.MustCompile(`(?i)\bproposals?\b|\ban act\b`):              "request",
 	regexp.MustCompile(`(?i)\b(born|birth)\b`):                       "created",
@@ -113,7 +114,8 @@ var oldWords = map[*regexp.Regexp]string{
 
 // namesInTexts are settings, commands and compounds that contain an old word.
 var namesInTexts = regexp.MustCompile(
-	`(?i)hsm\.members|chancery [a-z]+|--[a-z-]+|\b[a-z]+[:,=][^ ]+|(API|HSM|ID|backup|Vault|admin|short|temporary) tokens?`)
+	`(?i)hsm\.members|chancery [a-z]+|--[a-z-]+|\b[a-z]+[:,=][^ ]+|(API|HSM|ID|backup|Vault|admin|short|temporary) tokens?|` +
+		`ledger (ID|checkpoint)|台帳( ID|の(署名付き)?チェックポイント)`)
 
 func TestTextsUseTheWordsOfTheTrade(t *testing.T) {
 	tier.WithoutRace(t)
@@ -130,6 +132,9 @@ func TestTextsUseTheWordsOfTheTrade(t *testing.T) {
 		}
 
 		for key, text := range texts {
+			if strings.HasPrefix(key, "synonyms.") { // they are searched, and never shown
+				continue
+			}
 			for old, better := range oldWords {
 				if word := old.FindString(namesInTexts.ReplaceAllString(text, "")); word != "" {
 					t.Errorf("%s: %s says %q; write: %s", file, key, word, better)

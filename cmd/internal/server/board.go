@@ -12,6 +12,8 @@ import (
 	"chancery/admin/logins"
 	"chancery/admin/quorum"
 	"chancery/admin/rbac"
+	"chancery/admin/requesters"
+	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/ops/notices"
@@ -201,7 +203,10 @@ func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason strin
 	r.ID = quorum.ProposalID(rec.Hash)
 	r.State = string(to)
 	r.URL = s.cfg.PublicURL + "/api/v1/sign/requests/" + url.PathEscape(r.ID)
-	return s.outbound.notices.SigningDecided(r, reason)
+
+	brief := requests.Declared(features.All()).Brief(p.Action, terms.Without(rec.Parameters))
+	sentence := brief.Sentence(requesters.InWords(r.Requester).String())
+	return s.outbound.notices.SigningDecided(r, sentence.String(), reason)
 }
 
 // signingNotice describes a request for signatures. Parameters that only an older version accepted count as none, since nobody waits

@@ -146,10 +146,20 @@ func rosterChanges(v *kit.View, h admin.History, parameters []byte) (out []kit.C
 				break
 			}
 		}
+		if strings.HasPrefix(d.What, "officer ") {
+			d.Before, d.After = presence(v, d.Before), presence(v, d.After)
+		}
 		out = append(out, kit.Change{What: kit.Untrusted(what), Before: kit.Verbatim(d.Before), After: kit.Verbatim(d.After)})
 	}
 
 	return out
+}
+
+func presence(v *kit.View, stated string) string {
+	if stated == "" {
+		return ""
+	}
+	return v.Lang.Text("difference.present")
 }
 
 // proposal is GET /console/approvals/{id}.

@@ -173,8 +173,8 @@ type overviewData struct {
 	head
 	Purpose     string
 	Algorithm   kit.Untrusted
-	Derives     bool // the algorithm is not the one that encrypts
-	Version     int  // 0: the kind of key has none
+	DerivedFrom kit.Untrusted // the algorithm of the key in the HSM, if that is not the one that encrypts
+	Version     int           // 0: the kind of key has none
 	Rotation    string
 	Witnesses   kit.Untrusted // that must have seen what it signs; "": none
 	Quorum      int           // of these
@@ -202,10 +202,12 @@ type overviewData struct {
 func (pg *Pages) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	ctx, current := r.Context(), k.InUse()
 	d := &overviewData{
-		head: h, Purpose: v.Label("purpose.", k.Purpose), Algorithm: kit.Untrusted(k.Algorithm), MayDescribe: may(v, rbac.ManageKeys, k),
+		head: h, Purpose: v.Label("purpose.", k.Purpose), Algorithm: algorithmOf(k), MayDescribe: may(v, rbac.ManageKeys, k),
 		Description: kit.Verbatim(k.Versions[0].Info.Description), More: urls.Ledger.Find(urls.LedgerFilter{Key: k.Name}),
 	}
-	d.Derives = k.Is(audit.PurposeSealing)
+	if k.Is(audit.PurposeSealing) {
+		d.DerivedFrom = kit.Untrusted(k.Algorithm)
+	}
 	if w := current.Info.Witnesses; w != nil {
 		d.Witnesses = kit.Untrusted(strings.Join(w.Names(), ", "))
 		d.Quorum = w.Need
@@ -363,4 +365,12 @@ func StateBadge(v *kit.View, k hsmstore.KeyInfo) kit.Badge {
 		return v.Badge("warn", "key.state.some", len(k.Ready), len(k.Members))
 	}
 	return stateBadge(v, keys.Usable)
+}
+
+// algorithmOf returns the algorithm with which a key does its work.
+func algorithmOf(k keys.Key) kit.Untrusted {
+	if k.Is(audit.PurposeSealing) {
+		return "AES-256-GCM"
+	}
+	return kit.Untrusted(k.Algorithm)
 }

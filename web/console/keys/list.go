@@ -47,7 +47,7 @@ func Rows(ctx context.Context, v *kit.View, life keys.Service, wanted func(keys.
 		due, _ := k.NextRotation()
 		rows = append(rows, Row{
 			Name: kit.Untrusted(k.Name), To: urls.Keys.Show(k.Name), Purpose: v.Label("purpose.", k.Purpose),
-			Algorithm: kit.Untrusted(k.Algorithm), State: Badge(v, k), Version: k.Current, Rotates: v.Timestamp(due),
+			Algorithm: algorithmOf(k), State: Badge(v, k), Version: k.Current, Rotates: v.Timestamp(due),
 			LastUse: lastUse(v, k, last),
 		})
 	}

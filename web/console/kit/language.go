@@ -3,6 +3,7 @@ package kit
 import (
 	"fmt"
 	"net/http"
+	"strings"
 
 	"golang.org/x/text/language"
 
@@ -86,8 +87,15 @@ func (l Lang) Message(english string) string {
 	if l.Tag == Japanese {
 		return messages.Japanese(english)
 	}
-	return english
+	return tradeWords.Replace(english)
 }
+
+// tradeWords gives messages the console's words. Commands print the same messages into pipes, where the released words must stay.
+var tradeWords = strings.NewReplacer(
+	"HSM member", "HSM", "this member", "this HSM", "of member ", "of HSM ", "the member then", "the HSM then",
+	"remove the member", "remove the HSM", "fence the member", "fence the HSM",
+	"on the roster", "among the people", "the roster of the officers", "the people or the rules of approval",
+)
 
 // form translates the wording of a phrase.
 func (l Lang) form(english string) string {

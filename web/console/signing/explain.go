@@ -39,8 +39,8 @@ func (pg *Pages) explainSignature(ctx context.Context, v *kit.View, parameters [
 		Title:   v.Lang.Text("signfile.title"),
 		Affects: []kit.Verbatim{kit.Verbatim(v.Lang.Text("signfile.unchecked"))},
 	}
-	v.AddRows(&e, "signfile.digest", s.Hash+" "+hex.EncodeToString(s.Digest), "signfile.format", s.Format, "signfile.key", p.Key,
-		"col.requester", p.Requester, "signfile.stamp", yesNo(v, p.Timestamp || always))
+	v.AddRows(&e, "signfile.digest", s.Hash+" "+hex.EncodeToString(s.Digest), "signfile.format", v.Label("format.", s.Format),
+		"signfile.key", p.Key, "col.requester", v.Requester(p.Requester).String(), "signfile.stamp", yesNo(v, p.Timestamp || always))
 
 	addStated := func(name, value string) {
 		e.Rows = append(e.Rows, kit.Row{Name: v.Stated(name), Value: kit.Verbatim(value)})

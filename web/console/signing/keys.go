@@ -122,7 +122,8 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	d.Next = next
 
 	for _, m := range made {
-		row := signatureRow{Done: m.Done, Key: m.Key, Format: kit.Untrusted(m.Format), Digest: hex.EncodeToString(m.Digest[:])}
+		row := signatureRow{Done: m.Done, Key: m.Key, Digest: hex.EncodeToString(m.Digest[:])}
+		row.Format = kit.Untrusted(v.Label("format.", m.Format))
 		row.At = v.Timestamp(m.At)
 		if row.By, err = pg.requester(ctx, v, m.Done); err != nil {
 			return err

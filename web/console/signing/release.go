@@ -10,7 +10,9 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/release"
@@ -47,14 +49,25 @@ type releaseRow struct {
 	State        kit.Badge
 }
 
-// explainRelease says who has checked the files. They have a page of their own.
-func explainRelease(_ context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
+// explainRelease names the first files, and says who has checked them. The whole list has a page of its own.
+func (pg *Pages) explainRelease(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
 	p, err := signing.SignRelease.Decode(parameters)
 	if err != nil {
 		return nil, nil
 	}
 
 	e := kit.Explanation{Title: v.Lang.Text("signrelease.title")}
+
+	// The list of an old request may have been erased. The general sentence is true as well.
+	asked := &admin.Approval{Asked: quorum.Proposal{Action: admin.SignRelease}, Record: admin.Record{Parameters: parameters}}
+	if _, list, err := pg.Releases.Files(ctx, asked); err == nil {
+		var names []phrase.Phrase
+		for _, f := range list.Files {
+			names = append(names, phrase.Of("“%s”", f.Name))
+		}
+		e.Wish = phrase.Of("sign %s with the key %s", phrase.List(names), p.Key)
+	}
+
 	if p.CheckedBy == audit.Unchecked {
 		e.Affects = []kit.Verbatim{kit.Verbatim(checksText(v, p))}
 	} else {
@@ -155,7 +168,7 @@ func fileRow(v *kit.View, f release.File, state kit.Badge) releaseRow {
 	return releaseRow{
 		Name:    kit.Verbatim(f.Name),
 		Details: kit.Verbatim(f.Details()),
-		Format:  kit.Verbatim(cmp.Or(f.Format(), "–")),
+		Format:  kit.Verbatim(v.Label("format.", cmp.Or(f.Format(), "–"))),
 		Size:    v.Lang.Text("octets", kit.Thousands(uint64(max(0, f.Size())))),
 		SHA256:  hex.EncodeToString(f.SHA256()),
 		State:   state,

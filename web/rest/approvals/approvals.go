@@ -13,11 +13,11 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/admin/rbac"
+	"chancery/admin/requesters"
 	"chancery/api"
 	"chancery/feature"
 	"chancery/feature/request"
 	"chancery/internal/phrase"
-	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/ops/keys"
 	"chancery/web"
@@ -214,7 +214,7 @@ func (s *Face) approval(c web.Context) error {
 func (s *Face) briefOf(ctx context.Context, reader admin.Principal, a *admin.Approval) *api.Brief {
 	brief := s.Briefer.Brief(ctx, a.Asked.Action, a.Parameters)
 	out := &api.Brief{
-		Sentence:     brief.Sentence(plaintext.Requester(a.Asked.Requester)).String(),
+		Sentence:     brief.Sentence(requesters.InWords(a.Asked.Requester).String()).String(),
 		Consequences: inEnglish(brief.Consequences),
 		Final:        brief.Final,
 	}
