@@ -54,7 +54,7 @@ func offerBrief(p connect.Parameters) officers.Brief {
 	}
 
 	others := phrase.Of("The default directory is not changed, and may issue for these names too.")
-	if p.Exclusive {
+	if p.Default != nil {
 		others = phrase.Of("The default directory then refuses these names, also to clients that renew there.")
 	}
 	return officers.Wishes(wish, registers, others)

@@ -123,8 +123,12 @@ func Merge(asked, approved, inForce Roster) (Roster, error) {
 // OnlyAddsTo reports whether r is the successor of a roster with further people, and no other change. If there was no relying party,
 // it may name one.
 func (r Roster) OnlyAddsTo(before Roster) bool {
-	added := r.addedTo(before)
+	// The digest of version 0 does not cover groups, so somebody could claim that it had those which came later.
+	if before.Check() != nil {
+		return false
+	}
 
+	added := r.addedTo(before)
 	want := before.Successor()
 	want.Officers = append(want.Officers, added...)
 	if before.RPID == "" {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,9 +57,22 @@ func offerBrief(p connect.Parameters) request.Brief {
 		names = append(names, strings.TrimPrefix(rule, "dns:"))
 	}
 
-	return request.Wishes(phrase.Of("let the namespace %s of the cluster %s get certificates", p.Namespace, p.Name),
+	b := request.Wishes(phrase.Of("let the namespace %s of the cluster %s get certificates", p.Namespace, p.Name),
 		phrase.Of("Its cert-manager gets them for %s, without a further vote.", phrase.List(names)),
 		phrase.Of("So can anyone who administers that namespace or the cluster."))
+	if described, err := readCluster(p.Cluster); err == nil {
+		b.Consequences = append(b.Consequences,
+			phrase.Of("The cluster is whoever signs as %s, with the keys that the requester has named.", described.Issuer))
+	}
+	return b
+}
+
+// hasServices reports whether a domain has the names of services in it, and so those of other namespaces.
+func hasServices(domain string) bool {
+	overlaps := func(zone string) bool {
+		return strings.HasSuffix("."+domain, "."+zone) || strings.HasSuffix("."+zone, "."+domain)
+	}
+	return strings.Contains(domain, "*") || overlaps("svc") || overlaps("svc.cluster.local")
 }
 
 // planConnection adds a namespace to the login and the mount of its cluster, or writes these.
@@ -74,6 +88,10 @@ func planConnection(ctx context.Context, p *connect.Plan) error {
 		return connect.Refuse("name", "the name must have 1 to 63 letters, digits and hyphens")
 	case !dnsLabel.MatchString(p.Namespace):
 		return connect.Refuse("namespace", "name one namespace, as kubectl get namespaces lists it")
+	case p.Name == string(workload.AppRole) || p.Name == string(workload.Certificate):
+		return connect.Refuse("name", "there is a login %s already, of another method or path; choose another name", p.Name)
+	case slices.ContainsFunc(p.Domains, hasServices):
+		return connect.Refuse("domains", "a namespace gets the names of its own services anyway, and none of others; list other domains")
 	}
 
 	if err := planLogin(p); err != nil {
@@ -152,13 +170,17 @@ func takeCluster(p *connect.Plan, login *workload.Login, exists bool) error {
 }
 
 func planMount(p *connect.Plan) error {
-	mount := Mount{Roles: map[string]*Role{}}
+	var mount Mount
 	now, exists, err := inForce(p, PolicyKind, &mount)
 	if err != nil {
 		return err
 	}
 	if mount.Path != "" || mount.Type == Transit {
 		return connect.Refuse("name", "there is a mount %s already, of another type or path; choose another name", p.Name)
+	}
+
+	if mount.Roles == nil {
+		mount.Roles = map[string]*Role{}
 	}
 
 	_, hasRole := mount.Roles[p.Namespace]

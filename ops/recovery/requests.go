@@ -229,6 +229,11 @@ func (r *run) roster(e *entry) (fate.Change, error) {
 		return fate.Change{}, err
 	}
 
+	// The entry is appended as it is. If an addition before it was not put back, it names another roster.
+	if version, _ := e.Uint(audit.TagVersion); version != next.Version || e.Digest(audit.TagRoster) != next.Digest() {
+		return fate.Change{}, fate.ErrMismatch
+	}
+
 	before := r.Rosters.Current()
 	c := quorum.RosterChange{Roster: next, Warrant: *q.warrant(r.Rosters)}
 	if err := r.Rosters.Tenure().Verify(c); err != nil {

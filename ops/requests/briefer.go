@@ -66,7 +66,7 @@ func (b *Briefer) Figures(ctx context.Context, reader admin.Principal, action st
 	}
 
 	count, has := map[string]func(context.Context, []byte) ([]phrase.Phrase, error){
-		quorum.ChangeRoster:   b.requestsCancelled,
+		quorum.ChangeRoster:   b.effectOnPeople,
 		admin.RevokeIssuer:    b.certificatesThatFail,
 		admin.RetireCluster:   b.certificatesLeftAlone,
 		admin.RemoveMember:    b.membersLeft,
@@ -84,8 +84,9 @@ func (b *Briefer) Figures(ctx context.Context, reader admin.Principal, action st
 	return figures
 }
 
-// requestsCancelled names the other pending requests. None outlasts a change of people that does more than add some.
-func (b *Briefer) requestsCancelled(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
+// effectOnPeople names those who were added since a change of people was asked for, as its brief does not count them, and the requests
+// that it cancels.
+func (b *Briefer) effectOnPeople(ctx context.Context, parameters []byte) (figures []phrase.Phrase, err error) {
 	change, err := admin.DecodeParameters[admin.RosterParameters](parameters)
 	if err != nil {
 		return nil, err
@@ -94,10 +95,23 @@ func (b *Briefer) requestsCancelled(ctx context.Context, parameters []byte) ([]p
 	if err != nil {
 		return nil, err
 	}
-	if next, err := history.Successor(change); err == nil && next.OnlyAddsTo(history.Current()) {
-		return nil, nil
+
+	next, unfit := history.Successor(change)
+	isInRequest := func(name string) bool { return slices.Contains(sortedNames(change.Roster.Officers), name) }
+	if added := slices.DeleteFunc(sortedNames(next.Officers), isInRequest); len(added) > 0 {
+		figures = append(figures, phrase.Of("These people were added after this request, and stay: %s.", phrase.List(added)),
+			whoDecides(history.Current(), next))
+	}
+	if unfit == nil && next.OnlyAddsTo(history.Current()) {
+		return figures, nil
 	}
 
+	cancelled, err := b.requestsCancelled(ctx, parameters)
+	return append(figures, cancelled...), err
+}
+
+// requestsCancelled names the other pending requests. None outlasts a change of people that does more than add some.
+func (b *Briefer) requestsCancelled(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
 	pending, err := b.Requests(ctx, admin.Pending)
 	if err != nil {
 		return nil, err

@@ -73,21 +73,22 @@ func (p production) connectServers() {
 	task := p.Task("a team's servers enrol")
 	task.Step(browse.Click(`.side a[href="/console/connect"]`))
 	task.Step(browse.Click("#connect-acme"), browse.Shown("#domains"))
-	task.Step(site.Enter("#domains", "*.Team.localhost"))
+	task.Step(site.Enter("#domains", "*.Team.example.lab"))
 	lines := p.submitAndCopy(task)
 	task.Step() // paste
 	task.Done(mostSteps)
 
-	onServer(p.t, "web1.other.localhost", lines)
+	onServer(p.t, "web1.other.example.lab", lines)
 	p.Do(browse.Shown("#arrival[data-progress=refused]"))
-	p.Contains(p.Text("#arrival"), "web1.other.localhost")
+	p.Contains(p.Text("#arrival"), "web1.other.example.lab")
 
-	for _, host := range []string{"web1.team.localhost", "web2.team.localhost"} {
+	for _, host := range []string{"web1.team.example.lab", "web2.team.example.lab"} {
+		p.dns.Set(host, "127.0.0.1")
 		out, _ := onServer(p.t, host, lines)
 		expect.Contains(p.t, "certbot on "+host, out, "Successfully received certificate")
 	}
 	p.Do(browse.Shown("#arrival[data-progress=arrived]"))
-	p.Contains(p.Text("#arrival"), ".team.localhost")
+	p.Contains(p.Text("#arrival"), ".team.example.lab")
 }
 
 func (p production) connectGitHub(ci *ciService) {
@@ -189,6 +190,8 @@ func TestConnectCommandKnowsEveryDoor(t *testing.T) {
 		for want, args := range map[string][]string{
 			"is connected already":   {"k8s", "--namespace", "shop"},
 			"name one namespace":     {"k8s", "--namespace", "team-*"},
+			"and none of others":     {"k8s", "--namespace", "bank", "--domains", "cluster.local"},
+			"there is a login cert":  {"cert", "--namespace", "shop"},
 			"paste the whole output": {"other", "--namespace", "shop"},
 		} {
 			out, _ := s.Try(append([]string{"connect", "--for", "kubernetes"}, args...)...)

@@ -16,6 +16,7 @@ import (
 	"github.com/chromedp/cdproto/webauthn"
 	"github.com/chromedp/chromedp"
 
+	"chancery/test/fake/nameserver"
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
 	"chancery/test/kit/expect"
@@ -28,12 +29,15 @@ import (
 type production struct {
 	*site.OnDevices
 	*site.Desk
-	t *testing.T
+	dns *nameserver.Server
+	t   *testing.T
 }
 
 // newProduction starts one; settings are further sections of its configuration.
 func newProduction(t *testing.T, settings string, env ...string) production {
 	ca := site.NewOnDevices(t)
+	dns := nameserver.New(t)
+	ca.Resolver = dns.Addr
 	ca.Env = env
 	ca.Hsm = site.PlainHSM(t, t.TempDir())
 	ca.ConfigureMembers(ca.Hsm.Member("one") + ca.Hsm.Ceremony)
@@ -49,7 +53,7 @@ func newProduction(t *testing.T, settings string, env ...string) production {
 	d.DownloadTo(d.Downloads)
 	d.Authenticator(webauthn.AuthenticatorTransportInternal)
 
-	p := production{ca, d, t}
+	p := production{ca, d, dns, t}
 	link := site.LinkIn(t, ca.Run(0, "officer", "invite", "ada", "--role", "administrator", "--role", "crypto-officer"))
 	d.Do(browse.Open(link), browse.Click("#make"), browse.Click("#alone"), browse.Click("#finish"), browse.Shown("#waiting"))
 	p.vote(d.Text("#proposal-id"))

@@ -81,7 +81,23 @@ func TestSignerKeepsRequestsWhilePeopleAreOnlyAdded(t *testing.T) {
 		expect.ErrorIs(t, "the delivery", knowing(t).receive(chain(addsDan, removesDan, again)), quorum.ErrNotGranted)
 	})
 
-	t.Run("nor with a made-up past", func(t *testing.T) {
+	t.Run("a group that came with an addition is not dated back", func(t *testing.T) {
+		groups := []quorum.Group{{Name: "security", Quorum: 1, Members: []string{"ada"}}}
+		addsGroup, withGroup := first.Succeed(t, 6, func(r *quorum.Roster) {
+			adding(t, "dan")(r)
+			r.Groups = groups
+		})
+		addsGus, _ := withGroup.Succeed(t, 7, adding(t, "gus"))
+		n := knowing(t, addsGroup)
+
+		addsGroup.Warrant.Roster.Groups = groups
+		d := chain(addsGroup, addsGus)
+		d.Resolutions = byFirst
+		check(t, n.receive(d))
+		expect.Equal(t, "whether the key is adopted", n.hasAdopted("by-first"), false)
+	})
+
+	t.Run("an addition is not replayed with a made-up past", func(t *testing.T) {
 		addsThree, withThree := withoutDan.Succeed(t, 5, func(r *quorum.Roster) {
 			for _, name := range []string{"gus", "hal", "ivy"} {
 				adding(t, name)(r)

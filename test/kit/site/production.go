@@ -28,6 +28,7 @@ type Production struct {
 	HTTPS     string
 	HTTP      string
 	Challenge int
+	Resolver  string              // the DNS server that ACME asks; "": the system's
 	Env       []string            // of the server, besides ours
 	User      *syscall.Credential // of the server; nil: ours
 }
@@ -54,6 +55,9 @@ func (p *Production) ConfigureMembers(members string) {
 			"    allow_networks: [127.0.0.0/8]\n",
 		p.HTTPS, p.HTTP, port, hport, p.Database, filepath.Join(p.Dir, "journal", "intents"),
 		filepath.Join(p.Dir, "journal", "checkpoints"), members, p.Challenge)
+	if p.Resolver != "" {
+		text += "    resolvers: ['" + p.Resolver + "']\n"
+	}
 	p.Config = p.Write("chancery.yaml", text)
 }
 

@@ -103,7 +103,8 @@ func (pg *Pages) requestFor(ctx context.Context, shell kit.Shell, roster quorum.
 			}
 		}
 
-		for _, o := range roster.ShareHolders() {
+		deciding, _ := a.Voters(roster)
+		for _, o := range deciding.ShareHolders() {
 			voted := slices.ContainsFunc(a.Votes, func(v quorum.VoteRecord) bool { return v.Officer == o.Name })
 			if !voted && !roster.Asked(a.Asked.Requester, o.Name) {
 				out.Lines = append(out.Lines, shell.AsOfficer("approve sign "+a.ID, o.Name))
