@@ -35,10 +35,20 @@ func (off *Office) arrival(ctx context.Context, p connect.Parameters, since conn
 	for _, i := range incidents {
 		isNewest := i.At.After(since.Time) && (failed == nil || i.At.After(failed.At))
 		if isNewest && strings.HasPrefix(i.Path, p.Name+"/") && i.Problem != nil {
-			return &connect.Arrival{Progress: connect.Refused, At: i.At, Reason: i.Problem.Detail}, nil
+			return refusalOf(i), nil
 		}
 	}
 	return failed, nil
+}
+
+func refusalOf(i Incident) *connect.Arrival {
+	found := &connect.Arrival{Progress: connect.Refused, At: i.At, Reason: i.Problem.Detail}
+	for _, about := range i.Problem.Subproblems {
+		if about.Identifier != nil {
+			found.Names = append(found.Names, about.Identifier.Value)
+		}
+	}
+	return found
 }
 
 // failedOrder explains the newest order of a filter, or returns nil if there is none.

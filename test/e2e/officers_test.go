@@ -105,7 +105,7 @@ func TestOfficers(t *testing.T) {
 	}
 
 	// Anyone who starts again, or verifies offline, gets the same result.
-	expect.Equal(t, "the ledger: Grants", s.AuditVerify().Grants, 5)
+	expect.Equal(t, "the ledger: Grants", s.AuditVerify().Grants, 6)
 	s.Kill()
 	s.Start()
 	if out := line.Run(0, "officer", "list"); !strings.Contains(out, "roster version 3") || strings.Contains(out, "officer-2") {

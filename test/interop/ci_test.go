@@ -55,8 +55,9 @@ func ends(t *testing.T, want int, step *exec.Cmd) string {
 }
 
 // expectSigned has foreign verifiers check what [built] left, and expects that no name was run as a command.
-func expectSigned(t *testing.T, root, dir string) {
+func expectSigned(t *testing.T, s *site.Site, dir string) {
 	t.Helper()
+	root := filepath.Join(s.Dir, "root.pem")
 	exe := must1(filepath.Glob(filepath.Join(dir, "dist", "*.exe")))[0]
 	expect.Contains(t, "osslsigncode", program.Must(t, nil, "osslsigncode", "verify", "-CAfile", root, "-TSA-CAfile", root, "-in", exe),
 		"Timestamp Server Signature verification: ok")
@@ -94,7 +95,6 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 	ci := newCIService(t)
 	s := site.New(t)
 	s.Start()
-	root := filepath.Join(s.Dir, "root.pem")
 
 	t.Run("timestamps that nothing makes are refused before the vote", func(t *testing.T) {
 		policies := t.TempDir()
@@ -122,7 +122,7 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 	t.Run("the action signs", func(t *testing.T) {
 		j := job{dir: built(t), repository: "example/app", tag: "v1$(touch${IFS}ran)", inputs: map[string]any{"report": "dist/signed.json"}}
 		ends(t, 0, ci.github(t, workflow, j))
-		expectSigned(t, root, j.dir)
+		expectSigned(t, s, j.dir)
 
 		var report struct {
 			Signed int `json:"signed"`
@@ -172,7 +172,7 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 		j := job{dir: built(t)}
 		env := append(ci.githubVariables("example/app", "v2"), "CHANCERY_URL="+s.URL(""), "CHANCERY_ROOT="+filepath.Join(s.Dir, "root.pem"))
 		ends(t, 0, j.shell(t, program.Chancery+" sign dist --key release --timestamp", env))
-		expectSigned(t, root, j.dir)
+		expectSigned(t, s, j.dir)
 	})
 
 	t.Run("the component signs after an approval", func(t *testing.T) {
@@ -203,7 +203,7 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 		if err := step.Wait(); err != nil {
 			t.Fatalf("the job: %v\n%s", err, log.String())
 		}
-		expectSigned(t, root, j.dir)
+		expectSigned(t, s, j.dir)
 	})
 
 	t.Run("a key that omits the login names the cure", func(t *testing.T) {

@@ -96,7 +96,9 @@ func (p production) connectGitHub(ci *ciService) {
 	task.Step(browse.Click(`.side a[href="/console/connect"]`))
 	task.Step(browse.Click("#connect-github"), browse.Shown("#repository"))
 	task.Step(site.Enter("#repository", "https://github.com/example/app"))
-	p.Do(site.Enter("#issuer", ci.issuer.URL)) // only the stand-in for GitHub needs this
+
+	// Only the test needs these: GitHub has a stand-in, and a production server stamps nothing while no time service sets its clock.
+	p.Do(browse.Click("#main form summary"), site.Enter("#issuer", ci.issuer.URL), browse.Click("#no_timestamps"))
 	workflow := p.submitAndCopy(task)
 	task.Step() // paste
 	task.Done(mostSteps)
@@ -114,13 +116,24 @@ func (p production) connectGitHub(ci *ciService) {
 		p.t.Fatal(err)
 	}
 
-	p.Do(browse.Shown("#arrival[data-progress=arrived]"), browse.Click("#arrival a"), browse.Shown("#progress"))
+	ended := make(chan error, 1)
+	go func() { ended <- step.Wait() }()
+	await.Until(p.t, "the job's request arrives", func() bool {
+		return len(ended) > 0 || strings.Contains(p.Text("#arrival"), "It waits for approval")
+	})
+	if len(ended) > 0 {
+		p.t.Fatalf("the job has ended without an approval: %v\n%s", <-ended, log.String())
+	}
+
+	p.Do(browse.Click("#arrival a"), browse.Shown("#progress"))
 	p.Contains(p.Text("#main"), "job of example/app at v1")
 	p.voteAs("bob", p.Script(`location.pathname.split('/').pop()`))
-	if err := step.Wait(); err != nil {
+	if err := <-ended; err != nil {
 		p.t.Fatalf("the job: %v\n%s", err, log.String())
 	}
-	expectSigned(p.t, filepath.Join(p.Dir, "root.pem"), release.dir)
+
+	signed := must1(filepath.Glob(filepath.Join(release.dir, "dist", "*.exe")))[0]
+	program.Must(p.t, nil, "osslsigncode", "verify", "-CAfile", filepath.Join(p.Dir, "root.pem"), "-in", signed)
 }
 
 func (p production) connectNamespace() {

@@ -44,7 +44,7 @@ func (a *Proposal) introduce(ctx context.Context, w io.Writer, r *client.Remote)
 
 	a.printBrief(w)
 	switch a.Action {
-	case admin.ChangePolicy:
+	case admin.ChangePolicy, admin.ConnectProgram:
 		a.printPolicyChanges(ctx, w, r)
 	case quorum.ChangeRoster:
 		a.printPeopleChanges(w)

@@ -9,18 +9,19 @@ import (
 	"text/tabwriter"
 
 	"chancery/admin"
-	"chancery/admin/policy"
 	"chancery/api"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/internal/jsondiff"
 	"chancery/internal/plaintext"
+	"chancery/ops/requests"
 )
 
 // printPolicyChanges lists the fields in which a pending request differs from the policies in force. Those are only the server's word,
 // so the rows that follow still have each document in full.
 func (a *Proposal) printPolicyChanges(ctx context.Context, w io.Writer, r *client.Remote) {
-	p, err := policy.ReadParameters(a.own())
-	if err != nil || a.State != admin.Pending {
+	effect, _ := requests.Declared(features.All()).Effect(a.Action, a.own())
+	if len(effect.Policies) == 0 || a.State != admin.Pending {
 		return
 	}
 
@@ -30,7 +31,7 @@ func (a *Proposal) printPolicyChanges(ctx context.Context, w io.Writer, r *clien
 		return
 	}
 
-	for _, change := range p.Changes {
+	for _, change := range effect.Policies {
 		var before []byte
 		if at := slices.IndexFunc(inForce, func(p api.Policy) bool { return p.Kind == change.Kind && p.Name == change.Name }); at >= 0 {
 			before = inForce[at].Document
