@@ -67,6 +67,8 @@ func (b *Briefer) Figures(ctx context.Context, reader admin.Principal, action st
 
 	count, has := map[string]func(context.Context, []byte) ([]phrase.Phrase, error){
 		quorum.ChangeRoster:   b.effectOnPeople,
+		admin.GenerateKey:     b.rivalsOf(admin.GenerateKey),
+		admin.ConnectProgram:  b.rivalsOf(admin.ConnectProgram),
 		admin.RevokeIssuer:    b.certificatesThatFail,
 		admin.RetireCluster:   b.certificatesLeftAlone,
 		admin.RemoveMember:    b.membersLeft,
@@ -130,6 +132,30 @@ func (b *Briefer) requestsCancelled(ctx context.Context, parameters []byte) ([]p
 	return []phrase.Phrase{phrase.Count(len(wishes),
 		"This cancels %s other pending request: %s.",
 		"This cancels %s other pending requests: %s.", phrase.List(wishes))}, nil
+}
+
+// rivalsOf names the other pending requests that create a key of the same name as one of this action.
+func (b *Briefer) rivalsOf(action string) func(context.Context, []byte) ([]phrase.Phrase, error) {
+	return func(ctx context.Context, parameters []byte) (figures []phrase.Phrase, err error) {
+		pending, err := b.Requests(ctx, admin.Pending)
+		if err != nil {
+			return nil, err
+		}
+
+		own, _ := b.Declared.Effect(action, parameters)
+		for _, key := range own.Keys {
+			// This request is among the pending ones, unless it is still a draft.
+			rivals := slices.DeleteFunc(slices.Clone(pending), func(other *admin.Approval) bool {
+				effect, _ := b.Declared.Effect(other.Asked.Action, other.Parameters)
+				return !slices.ContainsFunc(effect.Keys, func(k request.Key) bool { return k.Name == key.Name })
+			})
+			isOwn := func(other *admin.Approval) bool { return bytes.Equal(other.Parameters, parameters) }
+			if len(rivals) > 1 || len(rivals) == 1 && !isOwn(rivals[0]) {
+				figures = append(figures, phrase.Of("Another pending request creates a key %s too. Only the first to be approved works.", key.Name))
+			}
+		}
+		return figures, nil
+	}
 }
 
 // certificatesThatFail counts those of a CA that is to be revoked, and of the CAs below it.

@@ -148,3 +148,13 @@ func TestAChangeOfAPolicyShowsAsFields(t *testing.T) {
 		"Formats</th><td>pe</td><td>pe, msi</td>")
 	Lacks(t, above, "Maximum signatures in total")
 }
+
+func TestARequestWarnsOfAnotherForTheSameKey(t *testing.T) {
+	const parameters = `{"algorithm":"P-256","name":"release","purpose":"code"}`
+	f := NewFixture(t)
+	page := "/console/approvals/" + f.Board.Put("officer:bob", admin.GenerateKey, parameters, "x").ID
+	Lacks(t, Has(t, f.As(t, "ada").Get(page), 200), "Another pending request")
+
+	f.Board.Put("officer:cyd", admin.GenerateKey, parameters, "x")
+	Has(t, f.As(t, "ada").Get(page), 200, "Another pending request creates a key release too.")
+}

@@ -52,7 +52,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		rows = append(rows, loginRows(v, l)...)
 	}
 
-	v.SetEquivalent("auth list", "/api/v1/auth")
+	v.SetEquivalent("workload list", "/api/v1/auth")
 	return show(w, v, "logins", rows)
 }
 
@@ -127,7 +127,7 @@ func (pg *Pages) paths(w http.ResponseWriter, r *kit.Request) error {
 		rows = append(rows, mountRows(v, m)...)
 	}
 
-	v.SetEquivalent("auth list", "/api/v1/auth")
+	v.SetEquivalent("workload list", "/api/v1/auth")
 	return show(w, v, "paths", rows)
 }
 

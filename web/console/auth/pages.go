@@ -104,6 +104,6 @@ func (pg *Pages) refusals(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	v := r.View("auth", "nav.auth", nil)
-	v.SetEquivalent("auth refusals", "/api/v1/auth/refusals")
+	v.SetEquivalent("workload refusals", "/api/v1/auth/refusals")
 	return show(w, v, "refusals", refusals.Search(r, v, urls.Auth.Refusals(), all))
 }

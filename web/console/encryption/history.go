@@ -36,7 +36,7 @@ type eventsData struct {
 
 func (d *eventsData) fill(v *kit.View, page kms.Page, next urls.Path) {
 	for _, e := range page.Events {
-		row := eventRow{Event: e, State: badge(v, e.Outcome), Who: kit.Untrusted(e.Requester)}
+		row := eventRow{Event: e, State: badge(v, e.Outcome), Who: v.Requester(e.Requester)}
 		for _, line := range e.Note {
 			if strings.HasPrefix(line, "context.") {
 				row.Lines = append(row.Lines, kit.Untrusted(line))

@@ -33,7 +33,7 @@ type tenantRow struct {
 func newTenantRow(v *kit.View, k kms.TenantDescription) tenantRow {
 	row := tenantRow{
 		TenantDescription: k, Title: kit.Untrusted(k.Name), AllNames: kit.Untrusted(strings.Join(k.Names, ", ")),
-		Who: kit.Untrusted(k.Creator), About: kit.Untrusted(k.Description),
+		Who: v.Requester(k.Creator), About: kit.Untrusted(k.Description),
 		Badge: v.Badge(tenantTones[k.State], "tenant.state."+string(k.State)),
 	}
 	if k.Object != nil {
@@ -105,7 +105,7 @@ func (pg *Pages) tenantPage(w http.ResponseWriter, r *kit.Request) error {
 		d.History = append(d.History, tenantVersion{Number: i + 1, Created: v.Timestamp(created), Retired: i+1 < k.Oldest})
 	}
 	for _, u := range k.Uses {
-		d.Rows = append(d.Rows, tenantUse{Use: u, Who: kit.Untrusted(u.Requester)})
+		d.Rows = append(d.Rows, tenantUse{Use: u, Who: v.Requester(u.Requester)})
 	}
 
 	switch {
