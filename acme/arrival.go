@@ -3,6 +3,7 @@ package acme
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 
 	"chancery/feature/connect"
@@ -35,18 +36,22 @@ func (off *Office) arrival(ctx context.Context, p connect.Parameters, since conn
 	for _, i := range incidents {
 		isNewest := i.At.After(since.Time) && (failed == nil || i.At.After(failed.At))
 		if isNewest && strings.HasPrefix(i.Path, p.Name+"/") && i.Problem != nil {
-			return refusalOf(i), nil
+			return refusalOf(i, p.Domains), nil
 		}
 	}
 	return failed, nil
 }
 
-func refusalOf(i Incident) *connect.Arrival {
+func refusalOf(i Incident, domains []string) *connect.Arrival {
 	found := &connect.Arrival{Progress: connect.Refused, At: i.At, Reason: i.Problem.Detail}
 	for _, about := range i.Problem.Subproblems {
 		if about.Identifier != nil {
 			found.Names = append(found.Names, about.Identifier.Value)
 		}
+	}
+
+	if i.Problem.Type == RejectedIdentifier {
+		found.Cure = fmt.Sprintf("the provisioner was created for %s; ask for a full name below one of these", strings.Join(domains, ", "))
 	}
 	return found
 }

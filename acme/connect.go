@@ -50,7 +50,8 @@ func offerBrief(p connect.Parameters) officers.Brief {
 
 	registers := phrase.Of("The requester gets a key with which a client registers. Its certificates need no further vote.")
 	if p.Many {
-		registers = phrase.Of("The requester gets a key with which any number of clients register. Their certificates need no further vote.")
+		registers = phrase.Of(
+			"The requester gets a key with which any number of clients register. Their certificates need no further vote.")
 	}
 
 	others := phrase.Of("The default directory is not changed, and may issue for these names too.")

@@ -76,6 +76,13 @@ func (s *Signer) planConnection(ctx context.Context, p *connect.Plan) error {
 		rules.Requesters = append(rules.Requesters, requester)
 	}
 
+	namesApprovers := len(p.Approvers) > 0
+	if namesApprovers {
+		if err := nameApprovers(p, rules); err != nil {
+			return err
+		}
+	}
+
 	// A digest has no file that anyone could check.
 	checkable := p.Purpose != audit.PurposeDigest.String()
 	addsApproval := p.Approval && (!rules.Approval || checkable && !rules.Checked)
@@ -84,24 +91,20 @@ func (s *Signer) planConnection(ctx context.Context, p *connect.Plan) error {
 		rules.Checked = checkable
 	}
 
-	namesApprovers := len(p.Approvers) > 0
-	if namesApprovers {
-		if err := nameApprovers(p, rules); err != nil {
-			return err
-		}
-	}
-
 	if !addsRequester && !addsApproval && !namesApprovers {
 		return nil
 	}
 	return p.SetPolicy(rules)
 }
 
-// nameApprovers lets one of some people approve. It does not replace the approvers that a key has, who decide for others too.
+// nameApprovers lets one of some people approve. It does not replace those who approve now, as they decide for others too.
 func nameApprovers(p *connect.Plan, rules *Policy) error {
 	wished := &quorum.Panel{People: p.Approvers, Need: 1}
 	if err := wished.Check(); err != nil {
 		return connect.Refuse("approvers", "%v", err)
+	}
+	if rules.Approval && rules.Approvers == nil {
+		return connect.Refuse("approvers", "the officers approve each use of key %s; leave the approvers out, or change its policy", p.Key)
 	}
 	if rules.Approvers != nil && !rules.Approvers.Equal(wished) {
 		return connect.Refuse("approvers", "key %s has other approvers; leave these out, or change its policy", p.Key)

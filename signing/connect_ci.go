@@ -18,6 +18,7 @@ import (
 	"chancery/audit"
 	"chancery/feature/connect"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/period"
 )
 
 // ciSystem is a CI system whose jobs log in by their ID tokens.
@@ -101,6 +102,7 @@ func (c ciSystem) planLogin(p *connect.Plan) error {
 	}
 
 	role := &workload.Role{Claims: c.claims(p.Repository, refs), Grants: []string{string(rbac.Signer) + ",key=" + p.Key}}
+	role.Lifetimes = workload.Lifetimes{TTL: period.Duration(workload.BuildLife), MaxTTL: period.Duration(workload.BuildLife)}
 	login := workload.Login{Method: workload.JWT, Trust: oidc.Trust{Issuer: p.Issuer}, Roles: map[string]*workload.Role{jobRole: role}}
 	text, err := json.Marshal(login)
 	if err != nil {

@@ -133,3 +133,16 @@ func listedAs(requester string) string {
 	}
 	return requester
 }
+
+// KeysOfApprovers returns, by a person's name, the keys whose policies name that person as an approver.
+func KeysOfApprovers(set *policy.Set) map[string][]string {
+	keys := map[string][]string{}
+	for _, d := range set.Kind(PolicyKind) {
+		if panel := policyIn(set, d.Name).Approvers; panel != nil {
+			for _, person := range panel.People {
+				keys[person] = append(keys[person], d.Name)
+			}
+		}
+	}
+	return keys
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json/v2"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -42,7 +43,7 @@ func setupLines(s connect.Site, w connect.Wish, _ connect.Credential) []connect.
 // arrival looks for a certificate of a CA among the newest.
 func (s *Service) arrival(ctx context.Context, p connect.Parameters, since connect.Since) (*connect.Arrival, error) {
 	const searched = 200
-	newest, err := s.cfg.Storage.Find(ctx, Query{Limit: searched})
+	newest, err := s.cfg.Storage.Find(ctx, Query{Before: math.MaxInt64, Limit: searched})
 	if err != nil {
 		return nil, err
 	}

@@ -124,7 +124,7 @@ func Merge(asked, approved, inForce Roster) (Roster, error) {
 // it may name one.
 func (r Roster) OnlyAddsTo(before Roster) bool {
 	// The digest of version 0 does not cover groups, so somebody could claim that it had those which came later.
-	if before.Check() != nil {
+	if before.Version == 0 && before.Check() != nil {
 		return false
 	}
 

@@ -87,8 +87,12 @@ func afterCursor(q *gorm.DB, after acme.Cursor, limit int) *gorm.DB {
 	return q.Order("created DESC, id DESC").Limit(limit)
 }
 
-// withAuthz begins the condition that an order has an authorization a of some kind.
-const withAuthz = "id IN (SELECT oa.order_id FROM acme_authz a JOIN acme_order_authz oa ON oa.authz = a.id WHERE "
+// The conditions that an order has an authorization for one of some names, or for a name that matches a pattern.
+const (
+	withName     = "id IN (SELECT oa.order_id FROM acme_authz a JOIN acme_order_authz oa ON oa.authz = a.id WHERE a.name IN ?)"
+	withNameLike = "id IN (SELECT oa.order_id FROM acme_authz a JOIN acme_order_authz oa ON oa.authz = a.id " +
+		"WHERE lower(a.name) LIKE lower(?) ESCAPE '!')"
+)
 
 // containing returns the pattern for LIKE … ESCAPE '!' that matches every text with a part.
 func containing(part string) string {
@@ -125,10 +129,10 @@ func (s *Reader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, after
 			names = append(names, san.Name{Kind: kind, Value: name}.String())
 		}
 		names = append(names, san.Name{Kind: san.Device, Value: strings.ToUpper(name)}.String()) // the console lowers its case
-		q = q.Where(withAuthz+"a.name IN ?)", names)
+		q = q.Where(withName, names)
 	}
 	if f.NamePart != "" { // a stored name begins with its kind and a colon
-		q = q.Where(withAuthz+"lower(a.name) LIKE lower(?) ESCAPE '!')", "%:"+containing(acme.WithoutKind(f.NamePart)))
+		q = q.Where(withNameLike, "%:"+containing(acme.WithoutKind(f.NamePart)))
 	}
 
 	return s.pageOfOrders(ctx, q, after, limit)

@@ -4,7 +4,6 @@ import (
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
-	"io"
 	"strings"
 
 	"chancery/admin/oidc"
@@ -20,17 +19,15 @@ type cluster struct {
 
 var errNoCluster = errors.New("paste the whole output of kubectl, with the cluster's issuer and its keys")
 
-// readCluster reads those two documents, one after the other and in either order. It also reads its own encoding, which has both.
+// readCluster reads those two documents, in either order, and passes over the prompts of a shell around them. It also reads its own
+// encoding, which has both.
 func readCluster(text string) (c cluster, err error) {
-	documents := jsontext.NewDecoder(strings.NewReader(strings.TrimPrefix(text, "\ufeff")))
-	for {
-		err := json.UnmarshalDecode(documents, &c)
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
+	for start := strings.Index(text, "{"); start >= 0; start = strings.Index(text, "{") {
+		document := jsontext.NewDecoder(strings.NewReader(text[start:]))
+		if json.UnmarshalDecode(document, &c) != nil {
 			return cluster{}, errNoCluster
 		}
+		text = text[start+int(document.InputOffset()):]
 	}
 
 	if c.Issuer == "" {

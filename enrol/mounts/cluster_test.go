@@ -13,14 +13,16 @@ const (
 )
 
 func TestReadClusterAsPeoplePasteIt(t *testing.T) {
-	for _, text := range []string{discovery + keySet, keySet + "\r\n" + discovery + "\r\n", "\ufeff " + discovery + "\n\n" + keySet} {
+	for _, text := range []string{
+		discovery + keySet, keySet + "\r\n" + discovery + "\r\n", "\ufeff$ kubectl\n" + discovery + "$ kubectl\n" + keySet + "ada@lab:~$",
+	} {
 		c, err := readCluster(text)
 		expect.ErrorIs(t, text, err, nil)
 		expect.Equal(t, "the issuer", c.trust().Issuer, "https://kubernetes.default.svc")
 		expect.Equal(t, "the keys", c.trust().Keys, []string{`{"keys":[{"kty":"RSA"}]}`})
 	}
 
-	for _, text := range []string{"", discovery, keySet, discovery + keySet[:10], "$ kubectl\n" + discovery + keySet} {
+	for _, text := range []string{"", discovery, keySet, discovery + keySet[:10]} {
 		_, err := readCluster(text)
 		expect.ErrorIs(t, text, err, errNoCluster)
 	}

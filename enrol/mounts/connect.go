@@ -52,9 +52,9 @@ func namesOf(w connect.Wish) []string {
 }
 
 func offerBrief(p connect.Parameters) request.Brief {
-	var names []string
-	for _, rule := range namesOf(p.Wish) {
-		names = append(names, strings.TrimPrefix(rule, "dns:"))
+	names := []phrase.Phrase{phrase.Of("the services in %s", p.Namespace)}
+	for _, domain := range p.Domains {
+		names = append(names, phrase.Of("every host in %s", domain))
 	}
 
 	b := request.Wishes(phrase.Of("let the namespace %s of the cluster %s get certificates", p.Namespace, p.Name),
@@ -202,8 +202,10 @@ func planMount(p *connect.Plan) error {
 }
 
 // issuerManifest lets cert-manager ask for tokens of a service account, and log in with them (cert-manager documentation, "Vault",
-// "Secretless Authentication with a Service Account"). Its values are the namespace, the service account, the server, the cluster and
-// the root. A namespace is quoted, as YAML takes some for numbers.
+// "Secretless Authentication with a Service Account"). Only newer versions ask for the server as an audience by themselves.
+//
+// The values are the namespace, the service account, the server, the cluster and the root. A namespace is quoted, as YAML takes some
+// for numbers.
 const issuerManifest = `apiVersion: v1
 kind: ServiceAccount
 metadata: {name: %[2]s, namespace: %[1]q}
@@ -233,7 +235,7 @@ spec:
       kubernetes:
         mountPath: /v1/auth/%[4]s
         role: %[1]q
-        serviceAccountRef: {name: %[2]s}
+        serviceAccountRef: {name: %[2]s, audiences: [%[3]q]}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate

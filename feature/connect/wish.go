@@ -44,7 +44,7 @@ type Wish struct {
 
 	Users []string `json:"users,omitempty"` // the requesters who get SSH certificates under their own names
 
-	Provisioner jsontext.Value `json:"provisioner,omitzero"` // for a use that gives [NoCredential]: the whole policy, in place of an outline
+	Provisioner jsontext.Value `json:"provisioner,omitzero"` // for a use that gives [NoCredential]: the whole policy
 }
 
 // Parameters are those of [admin.ConnectProgram]: a wish, and what it takes on this server.

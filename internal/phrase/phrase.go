@@ -37,12 +37,17 @@ const maxListed = 5
 
 // List joins some items as "a, b and c". Of a long list it names the first ones, and counts the others.
 func List[T string | Phrase](items []T) Phrase {
+	named := items
+	if len(items) > maxListed+1 { // "1 more" would be no shorter than the item
+		named = items[:maxListed]
+	}
+
 	var values []any
-	for _, item := range items[:min(len(items), maxListed)] {
+	for _, item := range named {
 		values = append(values, item)
 	}
-	if len(items) > maxListed {
-		values = append(values, Of("%s more", len(items)-maxListed))
+	if len(named) < len(items) {
+		values = append(values, Of("%s more", len(items)-len(named)))
 	}
 	if len(values) == 0 {
 		return Of("none")

@@ -26,7 +26,9 @@ type Briefer struct {
 	InUse      func(ctx context.Context, issuer string) (certificates int, err error)
 	Members    func() []hsmstore.MemberStatus
 	Recipients func(context.Context) ([]hsmstore.RecipientRecord, error)
-	Log        *slog.Logger
+	// Approvers returns the keys whose policies name each person as an approver.
+	Approvers func(context.Context) (map[string][]string, error)
+	Log       *slog.Logger
 
 	// known saves a list from reading all rosters for each of its rows. Rosters are only ever added.
 	known atomic.Pointer[[]quorum.Roster]
@@ -86,54 +88,6 @@ func (b *Briefer) Figures(ctx context.Context, reader admin.Principal, action st
 	return figures
 }
 
-// effectOnPeople names those who were added since a change of people was asked for, as its brief does not count them, and the requests
-// that it cancels.
-func (b *Briefer) effectOnPeople(ctx context.Context, parameters []byte) (figures []phrase.Phrase, err error) {
-	change, err := admin.DecodeParameters[admin.RosterParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
-	history, err := b.Rosters(ctx)
-	if err != nil {
-		return nil, err
-	}
-
-	next, unfit := history.Successor(change)
-	isInRequest := func(name string) bool { return slices.Contains(sortedNames(change.Roster.Officers), name) }
-	if added := slices.DeleteFunc(sortedNames(next.Officers), isInRequest); len(added) > 0 {
-		figures = append(figures, phrase.Of("These people were added after this request, and stay: %s.", phrase.List(added)),
-			whoDecides(history.Current(), next))
-	}
-	if unfit == nil && next.OnlyAddsTo(history.Current()) {
-		return figures, nil
-	}
-
-	cancelled, err := b.requestsCancelled(ctx, parameters)
-	return append(figures, cancelled...), err
-}
-
-// requestsCancelled names the other pending requests. None outlasts a change of people that does more than add some.
-func (b *Briefer) requestsCancelled(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
-	pending, err := b.Requests(ctx, admin.Pending)
-	if err != nil {
-		return nil, err
-	}
-
-	var wishes []phrase.Phrase
-	for _, other := range pending {
-		if !bytes.Equal(other.Parameters, parameters) {
-			wishes = append(wishes, phrase.Of("“%s”", b.Brief(ctx, other.Asked.Action, other.Parameters).Wish))
-		}
-	}
-	if wishes == nil {
-		return nil, nil
-	}
-
-	return []phrase.Phrase{phrase.Count(len(wishes),
-		"This cancels %s other pending request: %s.",
-		"This cancels %s other pending requests: %s.", phrase.List(wishes))}, nil
-}
-
 // rivalsOf names the other pending requests that create a key of the same name as one of this action.
 func (b *Briefer) rivalsOf(action string) func(context.Context, []byte) ([]phrase.Phrase, error) {
 	return func(ctx context.Context, parameters []byte) (figures []phrase.Phrase, err error) {
@@ -151,7 +105,8 @@ func (b *Briefer) rivalsOf(action string) func(context.Context, []byte) ([]phras
 			})
 			isOwn := func(other *admin.Approval) bool { return bytes.Equal(other.Parameters, parameters) }
 			if len(rivals) > 1 || len(rivals) == 1 && !isOwn(rivals[0]) {
-				figures = append(figures, phrase.Of("Another pending request creates a key %s too. Only the first to be approved works.", key.Name))
+				figures = append(figures,
+					phrase.Of("Another pending request creates a key %s too. Only the first to be approved works.", key.Name))
 			}
 		}
 		return figures, nil

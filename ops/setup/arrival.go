@@ -136,10 +136,12 @@ func (s *Service) newestRefusal(ctx context.Context, c Connection) (*connect.Arr
 		return nil, err
 	}
 
-	paths := c.Offer.TracesOf(c.Parameters).Paths
+	traces := c.Offer.TracesOf(c.Parameters)
 	for _, r := range all {
-		atOwnPath := slices.ContainsFunc(paths, func(part string) bool { return strings.Contains("/"+r.Path+"/", part) })
-		if r.At.After(c.Since.Time) && (atOwnPath || c.isOwn(r.Requester)) {
+		// Several connections may share a path, as the namespaces of a cluster do.
+		atOwnPath := slices.ContainsFunc(traces.Paths, func(part string) bool { return strings.Contains("/"+r.Path+"/", part) })
+		mayBeOwn := r.Requester == "" || traces.Requesters == nil
+		if r.At.After(c.Since.Time) && (atOwnPath && mayBeOwn || c.isOwn(r.Requester)) {
 			return &connect.Arrival{Progress: connect.Refused, At: r.At, Requester: r.Requester, Reason: r.Told, Cure: r.Cause}, nil
 		}
 	}

@@ -33,7 +33,7 @@ func compromisedKey(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	public := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: must1(x509.MarshalPKIXPublicKey(&key.PublicKey))})
 	b.Do(browse.Open(base), browse.Shown("#who"))
 	k := b.Task("find and revoke by compromised key")
-	k.Step(browse.Click(`a[data-go="c"]`), browse.Shown("#q"))
+	k.Step(browse.Click("#menu-certificates"), browse.Shown("#q"))
 	k.Step(site.Enter("#q", string(public)), browse.Shown(`#results [data-rows="2"]`))
 	k.Step(browse.Click("#revoke-found"), browse.Shown("#do-bulk"))
 	k.Step(site.Enter("#why", "keyCompromise"))
@@ -45,7 +45,7 @@ func compromisedKey(t *testing.T, s *site.Site, b *site.Browser, base string) {
 func failedOrder(b *site.Browser, base string) {
 	b.Do(browse.Open(base), browse.Shown("#who"))
 	k := b.Task("explain a failed order")
-	k.Step(browse.Click(`a[data-go="e"]`), browse.Shown("#orders"))
+	k.Step(browse.Click("#menu-acme"), browse.Shown("#orders"))
 	k.Step(browse.Click("#orders tbody a"), browse.Shown("#remedy"))
 	if text := b.Text("#remedy"); !strings.Contains(text, "Open the port") {
 		b.T.Errorf("the remedy: %s", text)

@@ -33,7 +33,7 @@ func tracesInConsole(s *site.KMS, app site.KMSClient) {
 	d.Open("ciphertexts")
 	d.Script(fmt.Sprintf("document.getElementById('text').value = %q", blob.VaultText(sealed)))
 	d.Do(browse.Click("#main button.main"), browse.Shown(proofLink))
-	if text := d.Text("#main"); strings.Count(text, "machine:app") != 2 || strings.Count(text, "context.customer=jane-canary") != 2 {
+	if text := d.Text("#main"); strings.Count(text, "app (created by") != 2 || strings.Count(text, "context.customer=jane-canary") != 2 {
 		s.T.Errorf("the history of a ciphertext:\n%s", text)
 	}
 	file := filepath.Join(s.T.TempDir(), "proof.json")

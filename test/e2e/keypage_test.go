@@ -150,7 +150,7 @@ func TestKeyPage(whole *testing.T) {
 
 		k := d.Task("who used this key last month")
 		k.Step(browse.Click("#menu"))
-		k.Step(browse.Click(`a[data-go="k"]`), browse.Shown(`[data-key="orders"]`))
+		k.Step(browse.Click("#menu-keys"), browse.Shown(`[data-key="orders"]`))
 		k.Step(browse.Click(`[data-key="orders"] a`), browse.Shown("#period-last-month"))
 		k.Step(browse.Click("#period-last-month"), browse.Shown("#total"))
 		k.Done(4)

@@ -71,7 +71,7 @@ func onServer(t *testing.T, host, lines string) (out string, code int) {
 
 func (p production) connectServers() {
 	task := p.Task("a team's servers enrol")
-	task.Step(browse.Click(`.side a[href="/console/connect"]`))
+	task.Step(browse.Click("#menu-connect"))
 	task.Step(browse.Click("#connect-acme"), browse.Shown("#domains"))
 	task.Step(site.Enter("#domains", "*.Team.example.lab"))
 	lines := p.submitAndCopy(task)
@@ -93,7 +93,7 @@ func (p production) connectServers() {
 
 func (p production) connectGitHub(ci *ciService) {
 	task := p.Task("GitHub Actions signs with a second person's approval")
-	task.Step(browse.Click(`.side a[href="/console/connect"]`))
+	task.Step(browse.Click("#menu-connect"))
 	task.Step(browse.Click("#connect-github"), browse.Shown("#repository"))
 	task.Step(site.Enter("#repository", "https://github.com/example/app"))
 
@@ -222,12 +222,10 @@ func TestConnectCommandKnowsEveryDoor(t *testing.T) {
 		id, lines := connect("lab", "--for", "ssh", "--users", "officer:*", "--domains", "example.lab")
 		expect.Contains(t, "the setup", program.Must(t, nil, "sh", "-ec", lines), "TrustedUserCAKeys")
 
-		await.Until(t, "the server waits for a first request", func() bool {
-			var shown struct {
-				First struct{ Progress string } `json:"first_request"`
-			}
-			_, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/connections/"+id+"?first_request=true", nil, &shown)
-			return err == nil && shown.First.Progress == "waiting"
-		})
+		key := filepath.Join(t.TempDir(), "id")
+		program.Must(t, nil, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key)
+		officerKey := filepath.Join(s.Dir, "officers", "officer-1.pem")
+		s.Command(0, "ssh", "sign", key+".pub", "--ca", "lab", "--as", "officer-1", "--as-key", officerKey)
+		expect.Contains(t, "--watch", s.Command(0, "connect", "--request", id, "--watch"), "The first request has arrived")
 	})
 }

@@ -497,7 +497,7 @@ func auditor(d *site.Desk) {
 
 	k := d.Task("export who approved what in a quarter")
 	k.Step(browse.Shown("#menu"), browse.Click("#menu"))
-	k.Step(browse.Click(`[data-go="a"]`), browse.Shown("#quarters"))
+	k.Step(browse.Click("#menu-approvals"), browse.Shown("#quarters"))
 	k.Step(browse.Click("#quarters li:first-child a"), browse.Shown("#quarters [aria-current]"))
 	k.Step(browse.Click(`[data-export="csv"]`))
 	k.Done(4)

@@ -3,7 +3,10 @@ package console
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
+
+	"golang.org/x/text/width"
 
 	"chancery/ca/certsearch"
 	"chancery/web/console/kit"
@@ -21,7 +24,7 @@ func (c *Console) jump(w http.ResponseWriter, r *kit.Request) error {
 	d := jumpData{Query: kit.Sanitize(q, certsearch.MaxLength)}
 	var err error
 	if q != "" && len(q) <= certsearch.MaxLength {
-		if d.Hits, err = c.hits(r.Context(), v, q); err != nil {
+		if d.Hits, err = c.hitsForSome(r.Context(), v, q); err != nil {
 			return err
 		}
 	}
@@ -35,6 +38,23 @@ func (c *Console) jump(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	return bundle.Show(w, http.StatusOK, "jump", v)
+}
+
+// hitsForSome tries other readings of q until one finds something: without the full-width letters of Japanese input, and without the
+// verb in "revoke web1", as each thing's page has its acts.
+func (c *Console) hitsForSome(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
+	plain := width.Fold.String(q)
+	_, object, _ := strings.Cut(plain, " ")
+
+	for _, reading := range slices.Compact([]string{q, plain, strings.TrimSpace(object)}) {
+		if reading == "" {
+			continue
+		}
+		if found, err := c.hits(ctx, v, reading); len(found) > 0 || err != nil {
+			return found, err
+		}
+	}
+	return nil, nil
 }
 
 // hits asks every face for what q names and the user may see. An exact ID is the only hit.

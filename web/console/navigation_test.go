@@ -54,6 +54,7 @@ func TestJumpFindsActions(t *testing.T) {
 	for q, want := range map[string]string{
 		"github": "/console/connect?use=github", "connect k8s": "/console/connect?use=kubernetes", "add switch": "/console/devices/invite",
 		"rotate": "/rotate", "add a colleague": "/console/officers/invite",
+		"ｇｉｔｈｕｂ": "use=github", "remove bob": "/console/officers", "new profile": "/console/profiles",
 	} {
 		Has(t, v.Get("/console/jump?"+Form("q", q), Header("HX-Request", "true"), Header("HX-Request-Type", "partial")), 200, want)
 	}

@@ -42,7 +42,8 @@ func TestFormsOfferNothingOfAFeatureThatIsOff(t *testing.T) {
 
 func TestTheMenuFitsTheInstallation(t *testing.T) {
 	small := Filled(t, func(_ *Fixture, b *Backend) { b.Features = feature.Only(feature.ACME, feature.Signing) }).As(t, "ada")
-	menu := regexp.MustCompile(`(?s)<nav aria-label.*?</nav>`).FindString(Has(t, small.Get("/console/keys"), http.StatusOK, `id="section-signing"`))
+	page := Has(t, small.Get("/console/keys"), http.StatusOK, `id="section-signing"`)
+	menu := regexp.MustCompile(`(?s)<nav aria-label.*?</nav>`).FindString(page)
 	if items := strings.Count(menu, "<li>"); items == 0 || items > 12 {
 		t.Errorf("the menu has %d items, want at most 12:\n%s", items, menu)
 	}

@@ -113,6 +113,13 @@ func (s *servingCA) briefer() *requests.Briefer {
 		Declared: requests.Declared(features.All()), Rosters: s.board.Rosters, Requests: s.board.List,
 		Issuers: s.authority.Registry.Issuers, InUse: s.drill.InUse, Members: s.hsm.Members, Recipients: s.hsm.Backups.Recipients,
 		Log: s.log,
+		Approvers: func(ctx context.Context) (map[string][]string, error) {
+			set, err := s.policies.InForce(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return signing.KeysOfApprovers(set), nil
+		},
 	}
 }
 

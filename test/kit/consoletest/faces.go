@@ -245,5 +245,8 @@ func (f *Fixture) Briefer() *requests.Briefer {
 		InUse:      func(context.Context, string) (int, error) { return CertificatesInUse, nil },
 		Recipients: func(context.Context) ([]hsmstore.RecipientRecord, error) { return nil, nil },
 		Log:        slog.New(slog.NewTextHandler(f.Logged, nil)),
+		Approvers: func(context.Context) (map[string][]string, error) {
+			return map[string][]string{"eve": {"release"}, "gone": {"tools"}}, nil
+		},
 	}
 }

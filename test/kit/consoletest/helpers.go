@@ -19,11 +19,11 @@ func Lacks(t *testing.T, page string, texts ...string) {
 	}
 }
 
-// Has expects texts on a page.
+// Has expects texts on a page. It reads over the marks around the names in a sentence.
 func Has(t *testing.T, w *httptest.ResponseRecorder, status int, texts ...string) string {
 	t.Helper()
 
-	body := strings.ReplaceAll(w.Body.String(), "&#43;", "+")
+	body := strings.NewReplacer("&#43;", "+", "<bdi>", "", "</bdi>", "").Replace(w.Body.String())
 	if w.Code != status {
 		t.Fatalf("status %d, want %d: %.1500s", w.Code, status, body[max(0, strings.Index(body, "<main")):])
 	}

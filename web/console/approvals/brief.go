@@ -11,7 +11,8 @@ import (
 
 // brief is what the person who decides reads first.
 type brief struct {
-	Title, Wish string
+	Title string
+	Wish  []kit.Piece
 	// These are empty once the request is decided, because they speak of what would happen now.
 	Figures, Consequences []string
 	Final                 bool
@@ -44,7 +45,7 @@ func (d *proposalData) explain(ctx context.Context, v *kit.View, action string, 
 	}
 
 	d.Title = v.Headline(told.Wish)
-	d.Wish = v.Say(told.Sentence(v.Requester(string(d.Requester)).String()))
+	d.Wish = v.SayInPieces(told.Sentence(v.Requester(string(d.Requester)).String()))
 	if v.DecidedAt == 0 {
 		d.Figures = v.SayEach(v.Site.Briefer.Figures(ctx, v.Session.Principal, action, parameters))
 		d.Consequences = v.SayEach(told.Consequences)

@@ -113,7 +113,7 @@ func TestFiguresAreOnlyForThoseWhoMayReadRequests(t *testing.T) {
 	f := NewFixture(t)
 	f.Board.Put("officer:ada", admin.DestroyKey, `{"name":"old"}`, "x")
 
-	for role, want := range map[rbac.Role]int{rbac.CryptoOfficer: 1, rbac.Signer: 0} {
+	for role, want := range map[rbac.Role]int{rbac.CryptoOfficer: 2, rbac.Signer: 0} {
 		reader := admin.Principal{Kind: admin.ByOfficer, Name: "zoe", Assignments: []rbac.Assignment{{Role: role}}}
 		if figures := f.Briefer().Figures(t.Context(), reader, quorum.ChangeRoster, []byte(`{}`)); len(figures) != want {
 			t.Errorf("a %s is told %q, want %d figures", role, figures, want)
@@ -157,4 +157,27 @@ func TestARequestWarnsOfAnotherForTheSameKey(t *testing.T) {
 
 	f.Board.Put("officer:cyd", admin.GenerateKey, parameters, "x")
 	Has(t, f.As(t, "ada").Get(page), 200, "Another pending request creates a key release too.")
+}
+
+func TestAChangeOfPeopleWarnsOfWhatNamesStandFor(t *testing.T) {
+	add := func(name string) func(*quorum.Roster) {
+		return func(r *quorum.Roster) {
+			r.Officers = append(r.Officers, quorum.Officer{Name: name, Roles: []rbac.Assignment{{Role: rbac.Approver}}})
+		}
+	}
+
+	for warning, edit := range map[string]func(*quorum.Roster){
+		"eve approves the releases of release.":          func(r *quorum.Roster) { r.Officers = r.Officers[:4] },
+		"this person can approve the releases of tools.": add("gone"),
+		"Bob is another person than bob.":                add("Bob"),
+	} {
+		f := NewFixture(t)
+		Has(t, f.As(t, "ada").Get("/console/approvals/"+askToChangePeople(t, f, edit).ID), 200, warning)
+	}
+}
+
+func TestNamesInTheSentenceAreMarked(t *testing.T) {
+	f := NewFixture(t)
+	a := f.Board.Put("officer:bob", admin.DestroyKey, `{"name":"orders"}`, "x")
+	wantInOrder(t, f.As(t, "ada").Get("/console/approvals/"+a.ID).Body.String(), "<bdi>bob</bdi> wants to", "<bdi>orders</bdi>")
 }

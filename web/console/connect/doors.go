@@ -45,7 +45,9 @@ func (pg *Pages) showDoors(w http.ResponseWriter, r *kit.Request) error {
 func (pg *Pages) actions() (items []kit.MenuItem) {
 	for _, o := range pg.offered() {
 		use := string(o.Use)
-		items = append(items, kit.MenuItem{Text: "connect.door." + use, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Connect.New(use, "")})
+		items = append(items, kit.MenuItem{
+			Text: "connect.door." + use, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Connect.New(use, ""),
+		})
 	}
 	return items
 }

@@ -24,7 +24,7 @@ func TestKeySets(t *testing.T) {
 		t.Error("a member that lacks a key looks the same")
 	}
 	if page := f.SignedIn(t).Get("/console/hsm").Body.String(); !strings.Contains(page, "differences: 1") ||
-		!strings.Contains(page, "repair the key on this member") {
+		!strings.Contains(page, "repair the key on this HSM") {
 		t.Errorf("the check of keys is not shown:\n%s", page)
 	}
 }

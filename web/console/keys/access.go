@@ -263,10 +263,17 @@ func (r rules) inWords(v *kit.View) []kit.Row {
 		v.AddRows(&e, "rule.wait", v.Lang.Text("time.day", q.WaitDays))
 	}
 
+	switch {
+	case p.Approvers != nil:
+		v.AddRows(&e, "rule.approval", v.Lang.Text("rule.approvers", p.Approvers.Need, list(p.Approvers.People)))
+	case p.Approval:
+		v.AddRows(&e, "rule.approval", v.Lang.Text("rule.approval.yes"))
+	}
+
 	for _, flag := range []struct {
 		text string
 		set  bool
-	}{{"rule.approval", p.Approval}, {"rule.foreign", p.Certificates != ""}, {"rule.vendor", q.VendorBackup}, {"rule.pkcs1", q.PKCS1}} {
+	}{{"rule.foreign", p.Certificates != ""}, {"rule.vendor", q.VendorBackup}, {"rule.pkcs1", q.PKCS1}} {
 		if flag.set {
 			v.AddRows(&e, flag.text, v.Lang.Text(flag.text+".yes"))
 		}

@@ -75,6 +75,7 @@ type MenuGroup struct {
 
 // MenuLink is an entry as the frame shows it.
 type MenuLink struct {
+	Page    string
 	To      urls.Path
 	Text    string
 	Icon    string
@@ -152,7 +153,7 @@ func (v *View) Shortcuts() (items []MenuItem) {
 // menuLink leads to the first of a section's pages.
 func (v *View) menuLink(s section, pages []MenuItem) MenuLink {
 	e := pages[0]
-	link := MenuLink{To: e.To, Text: v.Lang.Text(e.Text), Icon: e.Icon, Current: slices.Contains(s.pages, v.Page)}
+	link := MenuLink{Page: e.Page, To: e.To, Text: v.Lang.Text(e.Text), Icon: e.Icon, Current: slices.Contains(s.pages, v.Page)}
 	if s.text != "" && len(pages) > 1 {
 		link.Text = v.Lang.Text(s.text)
 	}

@@ -40,10 +40,28 @@ func (v *View) Headline(wish phrase.Phrase) string {
 	return phrase.Capitalized(v.Say(wish))
 }
 
+// maxName is how much of a name a phrase shows.
+const maxName = 200
+
 // Say returns a phrase in the language of the page, with its names made harmless.
 func (v *View) Say(p phrase.Phrase) string {
-	const maxName = 200
 	return p.Render(v.Lang.form, func(name string) string { return Sanitize(name, maxName) })
+}
+
+// Piece is a part of a sentence.
+type Piece struct {
+	Text   string
+	IsName bool
+}
+
+// SayInPieces is [View.Say] for a page that marks the names, as "the CA issuing" and "the key orders" read like ordinary words.
+func (v *View) SayInPieces(p phrase.Phrase) (pieces []Piece) {
+	const edge = "\x00" // which no sanitized name has
+	text := p.Render(v.Lang.form, func(name string) string { return edge + Sanitize(name, maxName) + edge })
+	for i, part := range strings.Split(text, edge) {
+		pieces = append(pieces, Piece{Text: part, IsName: i%2 == 1})
+	}
+	return pieces
 }
 
 // SayEach is [View.Say] for several.

@@ -26,7 +26,7 @@ func TestOverview(t *testing.T) {
 		`{"name":"x","purpose":"code","algorithm":"P-256"}`, quorum.GenerateKeyAct("x", "code", "P-256", nil))
 
 	v := f.As(t, "ada")
-	page := Has(t, v.Get("/console/"), 200, "HSM member hsm-c is fenced", "CRL issuing.crl is stale", "look at the log", "profile smime",
+	page := Has(t, v.Get("/console/"), 200, "HSM hsm-c is fenced", "CRL issuing.crl is stale", "look at the log", "profile smime",
 		`href="/console/certificates?q=state%3Aoverdue"`, `href="/console/approvals"`, `<div class="plot">`,
 		"expires%3A2026-11-25..2026-12-01+state%3Agood")
 	if strings.Index(page, "is fenced") > strings.Index(page, "overdue for renewal") ||

@@ -66,6 +66,7 @@ func (pg *Pages) explainRelease(ctx context.Context, v *kit.View, parameters []b
 			names = append(names, phrase.Of("“%s”", f.Name))
 		}
 		e.Wish = phrase.Of("sign %s with the key %s", phrase.List(names), p.Key)
+		addFewHashes(v, &e, list, p.CheckedBy)
 	}
 
 	if p.CheckedBy == audit.Unchecked {
@@ -80,6 +81,22 @@ func (pg *Pages) explainRelease(ctx context.Context, v *kit.View, parameters []b
 	v.AddRows(&e, "signfile.stamp", yesNo(v, p.Timestamp))
 	addClaims(v, &e, p.Claims)
 	return []kit.Explanation{e}, nil
+}
+
+// addFewHashes shows the SHA-256 of each file of a small release, for the approver to compare.
+func addFewHashes(v *kit.View, e *kit.Explanation, list *release.List, by audit.CheckedBy) {
+	const few = 3
+	if len(list.Files) > few {
+		return
+	}
+
+	for _, f := range list.Files {
+		name := v.Lang.Text("signrelease.hashOf", kit.Sanitize(f.Name, 80))
+		if by != audit.CheckedByServer {
+			name = v.Stated(name)
+		}
+		e.Rows = append(e.Rows, kit.Row{Name: name, Value: kit.Verbatim(hex.EncodeToString(f.SHA256()))})
+	}
 }
 
 func checksText(v *kit.View, p admin.ReleaseParameters) string {

@@ -179,7 +179,9 @@ func TestOfficersReadTheWarningsOfACA(t *testing.T) {
 func TestAnSSHCAIsNotAProgram(t *testing.T) {
 	f := Filled(t)
 	ada := f.As(t, "ada")
-	Lacks(t, Has(t, ada.Get("/console/connect?use=ssh"), 200), `value="ssh"`)
+	if to := ada.Get("/console/connect?use=ssh").Header().Get("Location"); to != "/console/ssh/setup" {
+		t.Errorf("the tile leads to %q, want the form for an SSH CA", to)
+	}
 	Has(t, ada.Post("/console/connect", "form_token", f.FormTokenOf(ada), "name", "lab", "use", "ssh"), 400)
 }
 

@@ -688,5 +688,11 @@ func oneID(c *cobra.Command, args []string) (string, error) {
 	if len(args) != 1 {
 		return "", exit.Errorf(exit.Usage, "give one ID; chancery approve list shows them; see %s --help", c.CommandPath())
 	}
-	return args[0], nil
+
+	// People also paste the address of the request's page.
+	id := strings.TrimSpace(args[0])
+	if _, last, isURL := strings.Cut(id, "/console/approvals/"); isURL {
+		id = last
+	}
+	return strings.ToLower(id), nil
 }

@@ -95,7 +95,7 @@ func Command() *cobra.Command {
 	f.BoolVar(&o.wish.Many, "many", false, "for acme: the same lines register any number of servers")
 	f.BoolVar(&o.wish.Exclusive, "exclusive", false, "for acme: the default directory no longer issues for the domains")
 	f.StringVar(&o.wish.Namespace, "namespace", "", "for kubernetes: the namespace whose cert-manager gets certificates")
-	f.StringVar(&o.clusterFile, "cluster", "", "for a cluster's first namespace: `FILE` with the output of "+connect.DescribeCluster)
+	f.StringVar(&o.clusterFile, "cluster", "", "for a cluster's first namespace: `FILE` with its OpenID configuration and its JWK set")
 	f.StringSliceVar(&o.wish.Users, "users", nil, "for ssh: the requesters who log in under their own names, such as officer:*")
 
 	f.BoolVar(&o.all, "all", false, "on a terminal, print the lines for every client, and not only the first")

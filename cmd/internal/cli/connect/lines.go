@@ -107,7 +107,7 @@ func (o *connection) awaitArrival(c *cobra.Command, path string) error {
 		case first == nil:
 			return fmt.Errorf("the first request is looked for only for two weeks; %s audit find shows later ones", command.Program())
 		case first.Progress == connect.Arrived:
-			printArrival(c.ErrOrStderr(), "The first request has arrived", first)
+			printArrival(c.ErrOrStderr(), "The first request has arrived. The newest", first)
 			return nil
 		case first.Progress == connect.Refused && !first.At.Equal(reported):
 			reported = first.At

@@ -358,6 +358,10 @@ func (ps *pinShares) rosterInForce(ofWarrant, claimed quorum.Roster) (quorum.Ros
 		return quorum.Roster{}, err
 	}
 
+	if a.Roster == "" { // it knows of no other
+		return ofWarrant, nil
+	}
+
 	for _, roster := range []quorum.Roster{ofWarrant, claimed} {
 		if roster.Digest() == a.Tenure.InForce() && roster.Check() == nil {
 			return roster, nil

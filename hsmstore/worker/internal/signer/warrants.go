@@ -32,7 +32,9 @@ func (w *worker) judge(set *ceiling.Set, clock ceiling.Clock) (terms.Judge, erro
 
 	// No proposal matches the zeros of an account that lacks it.
 	ledger, _ := quorum.ParseHash(a.Ledger)
-	return terms.Judge{Ceilings: set, Clock: clock, Ledger: base.LedgerID(ledger), Tenure: a.Tenure, OwnKeys: w.ceilings.warrants.OwnKey}, nil
+	return terms.Judge{
+		Ceilings: set, Clock: clock, Ledger: base.LedgerID(ledger), Tenure: a.Tenure, OwnKeys: w.ceilings.warrants.OwnKey,
+	}, nil
 }
 
 // checkWarrants returns what the messages of a request would spend. encoded is the request's warrant, or empty. An error that is not a

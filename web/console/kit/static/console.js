@@ -52,12 +52,12 @@ function step(links, by) {
 
 let leads = 0; // until when a letter leads to a page
 document.addEventListener('keydown', e => {
-  if ((e.ctrlKey || e.metaKey) && !e.altKey && !e.shiftKey && e.key === 'k' && jump) {
+  if ((e.ctrlKey || e.metaKey) && !e.altKey && !e.shiftKey && e.key.toLowerCase() === 'k' && jump) {
     e.preventDefault();
     into(jump);
     return;
   }
-  if (e.ctrlKey || e.metaKey || e.altKey || help?.open) return;
+  if (e.ctrlKey || e.metaKey || e.altKey || e.isComposing || help?.open) return;
   const hits = e.target.closest?.('.jump')?.querySelectorAll('.hits a');
   if (hits) {
     if (e.key === 'ArrowDown' || e.key === 'ArrowUp') {

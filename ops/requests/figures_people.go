@@ -1,0 +1,117 @@
+package requests
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/internal/phrase"
+)
+
+// effectOnPeople says what a change of people would do now, beyond what its parameters show.
+func (b *Briefer) effectOnPeople(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
+	change, err := admin.DecodeParameters[admin.RosterParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	history, err := b.Rosters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	approvers, err := b.Approvers(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	now := history.Current()
+	next, unfit := history.Successor(change)
+	if unfit != nil { // it is about to be cancelled
+		next = change.Roster
+	}
+
+	figures := slices.Concat(addedSince(change.Roster, next), approversAffected(now, next, approvers), namesAlike(now, next))
+	if next.OnlyAddsTo(now) {
+		return figures, nil
+	}
+
+	cancelled, err := b.requestsCancelled(ctx, parameters)
+	return append(figures, cancelled...), err
+}
+
+// namesBeyond returns the names of a roster that another does not have.
+func namesBeyond(r, other quorum.Roster) []string {
+	return slices.DeleteFunc(sortedNames(r.Officers), func(name string) bool {
+		_, inOther := other.Officer(name)
+		return inOther
+	})
+}
+
+// addedSince corrects the brief, which counts the people of the request alone.
+func addedSince(asked, next quorum.Roster) []phrase.Phrase {
+	added := namesBeyond(next, asked)
+	if len(added) == 0 {
+		return nil
+	}
+
+	figures := []phrase.Phrase{phrase.Of("These people were added after this request, and stay: %s.", phrase.List(added))}
+	if voters := len(votersOf(next)); voters != len(votersOf(asked)) {
+		figures = append(figures,
+			phrase.Of("So there will be %s officers, and not the %s that are counted below.", voters, len(votersOf(asked))))
+	}
+	return figures
+}
+
+// approversAffected names the keys whose policies list somebody who leaves or comes. A policy lists names, and not people.
+func approversAffected(now, next quorum.Roster, approvers map[string][]string) (figures []phrase.Phrase) {
+	for _, name := range namesBeyond(now, next) {
+		if keys := approvers[name]; len(keys) > 0 {
+			figures = append(figures, phrase.Of("%s approves the releases of %s. Without enough approvers, a key signs nothing.",
+				name, phrase.List(keys)))
+		}
+	}
+
+	for _, name := range namesBeyond(next, now) {
+		if keys := approvers[name]; len(keys) > 0 {
+			figures = append(figures, phrase.Of("Policies still list the name %s, so this person can approve the releases of %s.",
+				name, phrase.List(keys)))
+		}
+	}
+	return figures
+}
+
+// namesAlike finds newcomers whom voters could take for somebody who is there.
+func namesAlike(now, next quorum.Roster) (figures []phrase.Phrase) {
+	for _, name := range namesBeyond(next, now) {
+		for _, other := range sortedNames(next.Officers) {
+			if other != name && strings.EqualFold(other, name) {
+				figures = append(figures, phrase.Of("%s is another person than %s.", name, other))
+			}
+		}
+	}
+	return figures
+}
+
+// requestsCancelled names the other pending requests. None outlasts a change of people that does more than add some.
+func (b *Briefer) requestsCancelled(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
+	pending, err := b.Requests(ctx, admin.Pending)
+	if err != nil {
+		return nil, err
+	}
+
+	var wishes []phrase.Phrase
+	for _, other := range pending {
+		if !bytes.Equal(other.Parameters, parameters) {
+			wishes = append(wishes, phrase.Of("“%s”", b.Brief(ctx, other.Asked.Action, other.Parameters).Wish))
+		}
+	}
+	if wishes == nil {
+		return nil, nil
+	}
+
+	return []phrase.Phrase{phrase.Count(len(wishes),
+		"This cancels %s other pending request: %s.",
+		"This cancels %s other pending requests: %s.", phrase.List(wishes))}, nil
+}
