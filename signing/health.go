@@ -4,8 +4,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"time"
 
+	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/feature/checkup"
 	"chancery/hsmstore"
@@ -17,6 +20,7 @@ import (
 // The kinds of findings about what keeps a key from signing.
 var (
 	KeyCertificate = &checkup.Kind{Name: "key-certificate", Job: checkup.Keys, Event: event.KeyExpiring}
+	NoApprovers    = &checkup.Kind{Name: "too-few-approvers", Job: checkup.Keys, Event: event.ServerProblem}
 	NoTimestamps   = &checkup.Kind{
 		Name: "no-timestamps", Job: checkup.Keys, Event: event.ServerProblem, NoticeSubject: "timestamps at {node}",
 	}
@@ -33,10 +37,11 @@ type health struct {
 	keys    Keys
 	storage Storage
 	blocked BlockedKeys
+	rosters func(context.Context) (admin.History, error)
 }
 
 func (s *Signer) healthCheck() checkup.Check {
-	h := health{keys: s.cfg.Keys, storage: s.cfg.Storage, blocked: s.cfg.Blocked}
+	h := health{keys: s.cfg.Keys, storage: s.cfg.Storage, blocked: s.cfg.Blocked, rosters: s.cfg.Rosters}
 	return checkup.Check{
 		Gather: h.gather,
 		Used:   h.hasSigned,
@@ -54,8 +59,9 @@ func (h health) hasSigned(ctx context.Context, _ *checkup.Setup) (bool, error) {
 
 // HealthFacts are what the health check has gathered.
 type HealthFacts struct {
-	Supplied map[string]time.Time // by key: when the certificate in its signing policy ends
-	Blocked  map[string]bool      // by key
+	Supplied     map[string]time.Time // by key: when the certificate in its signing policy ends
+	Blocked      map[string]bool      // by key
+	Unapprovable []string             // the keys of which too few approvers are left
 }
 
 func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
@@ -70,9 +76,20 @@ func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts
 		if err != nil { // a policy may precede its key
 			continue
 		}
-		if rules, err := ReadPolicy(d.JSON); err == nil {
-			limit := gather.Quota{Counter: key.Counter, PerHour: rules.PerHour, Total: rules.Total}
-			facts.Quotas = append(facts.Quotas, checkup.Quota{Key: d.Name, Quota: limit})
+		rules, err := ReadPolicy(d.JSON)
+		if err != nil {
+			continue
+		}
+
+		limit := gather.Quota{Counter: key.Counter, PerHour: rules.PerHour, Total: rules.Total}
+		facts.Quotas = append(facts.Quotas, checkup.Quota{Key: d.Name, Quota: limit})
+
+		lacks, err := h.lacksApprovers(ctx, rules.Approvers)
+		if err != nil {
+			return facts, err
+		}
+		if lacks {
+			own.Unapprovable = append(own.Unapprovable, d.Name)
 		}
 	}
 
@@ -93,8 +110,22 @@ func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts
 	return facts, nil
 }
 
-// Judge finds the keys whose certificates end, and a clock that stops timestamps. Certificates from this CA are issued and renewed
-// when they are needed, so their end is a finding only while that would fail.
+// lacksApprovers reports whether too few people of a panel can still vote. The panel may be nil.
+func (h health) lacksApprovers(ctx context.Context, panel *quorum.Panel) (bool, error) {
+	if panel == nil {
+		return false, nil
+	}
+	rosters, err := h.rosters(ctx)
+	if err != nil {
+		return false, fmt.Errorf("reading the people: %w", err)
+	}
+
+	left := slices.DeleteFunc(slices.Clone(panel.People), func(name string) bool { return !canApprove(rosters.Current(), name) })
+	return len(left) < panel.Need, nil
+}
+
+// Judge finds the keys whose certificates end or whose approvers have left, and a clock that stops timestamps. Certificates from this
+// CA are issued and renewed when they are needed, so their end is a finding only while that would fail.
 func (f HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
 	fromAnotherCA := &checkup.Obstacle{
 		Why:  checkup.Say("it comes from another CA"),
@@ -118,6 +149,14 @@ func (f HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
 				Cure: checkup.Say("Rotate or disable it: %s", "chancery key rotate NAME"),
 			})
 			continue
+		}
+
+		if slices.Contains(f.Unapprovable, k.Name) {
+			v.Add(checkup.Finding{
+				Kind: NoApprovers, Severity: checkup.Broken, Subject: k.Name, Public: checkup.SomeKey,
+				Text: checkup.Say("The key %s signs nothing, because too few of its approvers are left", k.Name),
+				Cure: checkup.Say("Name other approvers in the signing policy of the key: %s", "chancery apply -f DIR"),
+			})
 		}
 
 		if ends, supplied := f.Supplied[k.Name]; supplied {

@@ -4,6 +4,7 @@ import (
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
+	"regexp"
 	"strings"
 
 	"chancery/admin/oidc"
@@ -17,12 +18,15 @@ type cluster struct {
 	Keys   jsontext.Value `json:"keys,omitzero"` // the member of a JWK set
 }
 
+var objectStart = regexp.MustCompile(`\{\s*"`)
+
 var errNoCluster = errors.New("paste the whole output of kubectl, with the cluster's issuer and its keys")
 
 // readCluster reads those two documents, in either order, and passes over the prompts of a shell around them. It also reads its own
 // encoding, which has both.
 func readCluster(text string) (c cluster, err error) {
-	for start := strings.Index(text, "{"); start >= 0; start = strings.Index(text, "{") {
+	for at := objectStart.FindStringIndex(text); at != nil; at = objectStart.FindStringIndex(text) {
+		start := at[0]
 		document := jsontext.NewDecoder(strings.NewReader(text[start:]))
 		if json.UnmarshalDecode(document, &c) != nil {
 			return cluster{}, errNoCluster

@@ -14,7 +14,7 @@ const (
 
 func TestReadClusterAsPeoplePasteIt(t *testing.T) {
 	for _, text := range []string{
-		discovery + keySet, keySet + "\r\n" + discovery + "\r\n", "\ufeff$ kubectl\n" + discovery + "$ kubectl\n" + keySet + "ada@lab:~$",
+		discovery + keySet, keySet + "\r\n" + discovery + "\r\n", "\ufeff$ kubectl\n" + discovery + "$ kubectl\n" + keySet + "{lab}$",
 	} {
 		c, err := readCluster(text)
 		expect.ErrorIs(t, text, err, nil)

@@ -204,6 +204,7 @@ func TestJudge(t *testing.T) {
 		{"signing key quarantined", func(f *facts) { f.Keys[release].State = hsmstore.KeyQuarantined }, "key-stopped release!"},
 		{"signing key unproved", func(f *facts) { f.Keys[release].State = hsmstore.KeyUnproved }, "key-unproved release"},
 		{"signing certificate that renews", func(f *facts) { f.KeyCertificates[certificate("release", "code-signing")] = f.Now }, ""},
+		{"approvers have left", func(f *facts) { f.Unapprovable = []string{"release"} }, "too-few-approvers release!"},
 		{"supplied certificate ends", func(f *facts) { f.Supplied = map[string]time.Time{"release": f.Now.Add(29 * day)} },
 			"key-certificate release"},
 		{"signing key blocked", func(f *facts) { f.Blocked = map[string]bool{"release": true} }, "key-certificate release!"},

@@ -87,7 +87,7 @@ func namesAlike(now, next quorum.Roster) (figures []phrase.Phrase) {
 	for _, name := range namesBeyond(next, now) {
 		for _, other := range sortedNames(next.Officers) {
 			if other != name && strings.EqualFold(other, name) {
-				figures = append(figures, phrase.Of("%s is another person than %s.", name, other))
+				figures = append(figures, phrase.Of("%s is a different person from %s.", name, other))
 			}
 		}
 	}

@@ -356,6 +356,15 @@ func TestApproversCheckARelease(whole *testing.T) {
 		expect.Equal(t, "checked hashes", s.Settled().Hashes.Checked, uint64(7))
 		s.ExportVerify()
 	})
+
+	t.Step("status reports a key whose approvers have left", func() {
+		s.setPolicy(`{"approvers": {"people": ["rita", "ravi"], "need": 2}}`)
+		s.Decided("people", "remove", "ravi")
+		await.Until(t, "status names the key", func() bool {
+			out, _ := s.Try("status")
+			return strings.Contains(out, "too few of its approvers are left")
+		})
+	})
 }
 
 func TestTwoBuildersMustAgree(whole *testing.T) {

@@ -100,9 +100,10 @@ func vaultProvider(t *testing.T) string {
 
 // certManagerVariables tells a script where cert-manager's controllers and its definitions of resources are.
 func certManagerVariables(t *testing.T) []string {
+	controllers := program.CertManager(t) // building it downloads the module
 	module := program.Must(t, nil,
 		"go", "list", "-C", repo.Path("test/certmanager"), "-m", "-f", "{{.Dir}}", "github.com/cert-manager/cert-manager")
-	return []string{"CERT_MANAGER=" + program.CertManager(t), "CRDS=" + strings.TrimSpace(module) + "/deploy/crds"}
+	return []string{"CERT_MANAGER=" + controllers, "CRDS=" + strings.TrimSpace(module) + "/deploy/crds"}
 }
 
 func (c vaultClients) certManager(t *testing.T) {

@@ -218,7 +218,7 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 
 		for _, id := range append(colleagues, profile, key) {
 			outcome := p.Approve(id)
-			expect.Equal(t, "the state and the reason", string(outcome.State)+outcome.Reason, "done")
+			expect.Equal(t, "the state and the reason", outcome.State+outcome.Reason, "done")
 		}
 
 		c := must(issue(p, "", "lab", labHost))

@@ -208,7 +208,7 @@ func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []k
 
 	for _, o := range h.Current().Officers {
 		if len(out) < kit.MaxHits && kit.Matches(o.Name, q) {
-			out = append(out, v.Hit("col.officer", o.Name, urls.Officers.List()))
+			out = append(out, v.Hit("jump.person", o.Name, urls.Officers.List()))
 		}
 	}
 

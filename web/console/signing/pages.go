@@ -65,6 +65,7 @@ func (pg *Pages) Table() kit.Table {
 		Explainers: map[string]kit.Explainer{admin.SignFile: pg.explainSignature, admin.SignRelease: pg.explainRelease},
 		Places: map[*checkup.Kind]kit.Place{
 			signing.KeyCertificate: urls.Keys.Show,
+			signing.NoApprovers:    urls.Keys.Show,
 		},
 	}
 }

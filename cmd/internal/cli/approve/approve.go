@@ -16,6 +16,7 @@ import (
 	"maps"
 	"net/url"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -689,10 +690,10 @@ func oneID(c *cobra.Command, args []string) (string, error) {
 		return "", exit.Errorf(exit.Usage, "give one ID; chancery approve list shows them; see %s --help", c.CommandPath())
 	}
 
-	// People also paste the address of the request's page.
+	// People also paste the address of a page about the request.
 	id := strings.TrimSpace(args[0])
-	if _, last, isURL := strings.Cut(id, "/console/approvals/"); isURL {
-		id = last
+	if page, err := url.Parse(id); err == nil && page.Host != "" {
+		id = path.Base(page.Path)
 	}
 	return strings.ToLower(id), nil
 }
