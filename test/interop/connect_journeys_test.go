@@ -224,8 +224,11 @@ func TestConnectCommandKnowsEveryDoor(t *testing.T) {
 
 		key := filepath.Join(t.TempDir(), "id")
 		program.Must(t, nil, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key)
-		officerKey := filepath.Join(s.Dir, "officers", "officer-1.pem")
-		s.Command(0, "ssh", "sign", key+".pub", "--ca", "lab", "--as", "officer-1", "--as-key", officerKey)
+		jane := filepath.Join(t.TempDir(), "jane.pem")
+		program.Must(t, nil, program.Chancery, "people", "new-key", "jane", "--out", jane)
+		s.Decided("people", "add", "jane", "--public-key", jane+".pub", "--role", "enroller")
+
+		s.Command(0, "ssh", "sign", key+".pub", "--ca", "lab", "--as", "jane", "--as-key", jane)
 		expect.Contains(t, "--watch", s.Command(0, "connect", "--request", id, "--watch"), "The first request has arrived")
 	})
 }

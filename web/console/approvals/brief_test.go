@@ -169,7 +169,7 @@ func TestAChangeOfPeopleWarnsOfWhatNamesStandFor(t *testing.T) {
 	for warning, edit := range map[string]func(*quorum.Roster){
 		"eve approves the releases of release.":          func(r *quorum.Roster) { r.Officers = r.Officers[:4] },
 		"this person can approve the releases of tools.": add("gone"),
-		"Bob is a different person from bob.":                add("Bob"),
+		"Bob is a different person from bob.":            add("Bob"),
 	} {
 		f := NewFixture(t)
 		Has(t, f.As(t, "ada").Get("/console/approvals/"+askToChangePeople(t, f, edit).ID), 200, warning)
