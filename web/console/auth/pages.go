@@ -54,6 +54,7 @@ func (pg *Pages) Table() kit.Table {
 		Menu: []kit.MenuItem{{
 			Page: "auth", Text: "nav.auth", Icon: "person", Shortcut: "w",
 			AnyOf: []rbac.Permission{rbac.ReadPolicies}, To: urls.Auth.List(),
+			OwnTabs: []urls.Path{urls.Auth.Paths(), urls.Auth.Refusals()},
 		}},
 		Unlisted: []kit.MenuItem{{Text: "refusals.programs", AnyOf: []rbac.Permission{rbac.ReadMachines}, To: urls.Auth.Refusals()}},
 		PolicyHomes: map[string]kit.PolicyHome{

@@ -19,6 +19,7 @@ type MenuItem struct {
 	Unscoped bool              // a limited role is not enough
 	Unless   func(*View) bool  // if set, it hides the item
 	To       urls.Path
+	OwnTabs  []urls.Path // further addresses that look like the page at To
 	// Count, if set, is how many things wait there for the user.
 	Count func(ctx context.Context, v *View) (int, error)
 }
@@ -128,9 +129,11 @@ func (v *View) visible(s section) (items []MenuItem) {
 
 // SectionTabs returns the pages that share a menu item with this one, if it is such a page itself and not one below it.
 func (v *View) SectionTabs() (tabs []Tab) {
+	here := urls.Path(v.request.URL.Path)
+	isHere := func(e MenuItem) bool { return e.To == here || slices.Contains(e.OwnTabs, here) }
+
 	for _, s := range sections() {
 		pages := v.visible(s)
-		isHere := func(e MenuItem) bool { return string(e.To) == v.request.URL.Path }
 		if len(pages) < 2 || !slices.ContainsFunc(pages, isHere) {
 			continue
 		}
