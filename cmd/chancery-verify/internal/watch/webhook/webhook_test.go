@@ -36,6 +36,9 @@ func TestOutboxContinuesAfterAFailure(t *testing.T) {
 	}))
 	defer server.Close()
 
+	// On a kept connection, the last attempt could meet the closing server's EOF in place of a refusal.
+	server.Config.SetKeepAlivesEnabled(false)
+
 	folder, err := store.Open(t.TempDir())
 	expect.ErrorIs(t, "opening the folder", err, nil)
 	defer folder.Close()
