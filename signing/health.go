@@ -120,8 +120,7 @@ func (h health) lacksApprovers(ctx context.Context, panel *quorum.Panel) (bool, 
 		return false, fmt.Errorf("reading the people: %w", err)
 	}
 
-	left := slices.DeleteFunc(slices.Clone(panel.People), func(name string) bool { return !canApprove(rosters.Current(), name) })
-	return len(left) < panel.Need, nil
+	return !rosters.Current().Deciding(panel).CanStillApprove("", nil), nil
 }
 
 // Judge finds the keys whose certificates end or whose approvers have left, and a clock that stops timestamps. Certificates from this

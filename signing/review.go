@@ -10,7 +10,6 @@ import (
 	"chancery/admin"
 	"chancery/admin/patterns"
 	"chancery/admin/policy"
-	"chancery/admin/quorum"
 	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/audit"
@@ -59,19 +58,16 @@ func (s *Signer) checkApprovers(ctx context.Context, r *feature.Review) error {
 			return err
 		}
 
+		roster := rosters.Current()
 		for _, name := range panel.People {
-			if !canApprove(rosters.Current(), name) {
+			person, listed := roster.Officer(name)
+			if !listed || !admin.PrincipalOf(roster, person).MaySome(rbac.Vote) {
 				return fmt.Errorf("key %s: %q cannot approve; chancery people list must show that name, with the role approver",
 					c.Name, name)
 			}
 		}
 	}
 	return nil
-}
-
-func canApprove(roster quorum.Roster, name string) bool {
-	person, listed := roster.Officer(name)
-	return listed && admin.PrincipalOf(roster, person).MaySome(rbac.Vote)
 }
 
 // checkStamps refuses a policy that demands timestamps which no key makes. One that demands them already may be changed, so that an

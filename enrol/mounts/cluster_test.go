@@ -50,3 +50,13 @@ func FuzzReadCluster(f *testing.F) {
 		expect.Equal(t, "the issuer", again.Issuer, c.Issuer)
 	})
 }
+
+func TestANamespaceGetsNoNamesOfAnother(t *testing.T) {
+	for domain, want := range map[string]bool{
+		"shop.example.internal": true, "10.0.0.0/8": true,
+		"bank": false, "bank.svc": false, "svc.k8s.corp": false, "cluster.local": false, "bank.pod.cluster.local": false,
+		"uri:spiffe://cluster.local/ns/bank/sa/api": false, "*.example.internal": false,
+	} {
+		expect.Equal(t, "whether it may get "+domain, isFurtherDomain(domain), want)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json/v2"
 	"fmt"
+	"net/netip"
 	"reflect"
 	"regexp"
 	"slices"
@@ -67,12 +68,17 @@ func offerBrief(p connect.Parameters) request.Brief {
 	return b
 }
 
-// hasServices reports whether a domain has the names of services in it, and so those of other namespaces.
-func hasServices(domain string) bool {
-	overlaps := func(zone string) bool {
-		return strings.HasSuffix("."+domain, "."+zone) || strings.HasSuffix("."+zone, "."+domain)
+// isFurtherDomain reports whether a namespace may get the hosts in a domain or a network. A single label could be the name of another
+// namespace, and so could whatever is below svc or cluster.local.
+func isFurtherDomain(domain string) bool {
+	if _, err := netip.ParsePrefix(domain); err == nil {
+		return true
 	}
-	return strings.Contains(domain, "*") || overlaps("svc") || overlaps("svc.cluster.local")
+
+	labels := strings.Split(domain, ".")
+	isNoLabel := func(label string) bool { return !dnsLabel.MatchString(label) }
+	isDomain := len(labels) >= 2 && !slices.ContainsFunc(labels, isNoLabel)
+	return isDomain && !slices.Contains(labels, "svc") && !strings.HasSuffix("."+domain, ".cluster.local")
 }
 
 // planConnection adds a namespace to the login and the mount of its cluster, or writes these.
@@ -90,8 +96,8 @@ func planConnection(ctx context.Context, p *connect.Plan) error {
 		return connect.Refuse("namespace", "name one namespace, as kubectl get namespaces lists it")
 	case p.Name == string(workload.AppRole) || p.Name == string(workload.Certificate):
 		return connect.Refuse("name", "there is a login %s already, of another method or path; choose another name", p.Name)
-	case slices.ContainsFunc(p.Domains, hasServices):
-		return connect.Refuse("domains", "a namespace gets the names of its own services anyway, and none of others; list other domains")
+	case slices.ContainsFunc(p.Domains, func(domain string) bool { return !isFurtherDomain(domain) }):
+		return connect.Refuse("domains", "list domains like shop.example.internal; a namespace gets its own services, and none of others")
 	}
 
 	if err := planLogin(p); err != nil {

@@ -370,12 +370,12 @@ func printAccount(w io.Writer, a *api.ACMEAccountDetail) {
 
 func accountDeactivate() *cobra.Command {
 	c := &cobra.Command{
-		Use: "deactivate ACCOUNT|CONTACT", Short: "Deactivate an account permanently",
+		Use: "deactivate ACCOUNT", Short: "Deactivate an account permanently",
 		Long: "Its key can no longer place orders. Its certificates stay valid; revoke them with chancery cert revoke --search " +
 			"acct:ACCOUNT.",
 		Example: "  chancery acme account deactivate 4bX0yJ1mQ2uF8sT7wZk3dA",
 	}
-	ending{path: accountsPath, done: "deactivated", idOf: accountID}.complete(c)
+	ending{path: accountsPath, done: "deactivated", idOf: refuseContact}.complete(c)
 	return command.Needs(c, rbac.RevokeCertificates)
 }
 

@@ -1,6 +1,7 @@
 package acme
 
 import (
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
+	"chancery/internal/plaintext"
 )
 
 var (
@@ -37,6 +39,16 @@ func accountID(c *cobra.Command, r *client.Remote, contact string) (string, erro
 		return slices.ContainsFunc(a.Contact, isMeant)
 	})
 	return account.ID, err
+}
+
+// refuseContact only names the account that has a contact. Clients choose their contacts, so a thief could register a decoy.
+func refuseContact(c *cobra.Command, r *client.Remote, contact string) (string, error) {
+	id, err := accountID(c, r, contact)
+	if err != nil {
+		return "", err
+	}
+	return "", fmt.Errorf("account %s has that contact, but clients choose their own; check its orders, and give the ID",
+		plaintext.Visible(id))
 }
 
 func unrevokedBindingID(c *cobra.Command, r *client.Remote, label string) (string, error) {

@@ -35,9 +35,11 @@ type Selection struct {
 var Valid = Selection{noun: "valid certificate", admits: isValid}
 
 var (
-	anyState  = Selection{noun: "certificate", admits: func(api.Summary) bool { return true }, prefersValid: true}
-	onHold    = Selection{noun: "certificate on hold", admits: isOnHold}
-	revocable = Selection{noun: "valid certificate", admits: func(s api.Summary) bool { return isValid(s) || isOnHold(s) }}
+	anyState = Selection{noun: "certificate", admits: func(api.Summary) bool { return true }, prefersValid: true}
+	onHold   = Selection{noun: "certificate on hold", admits: isOnHold}
+
+	// Revoked ones count too. Otherwise a name would hit the replacement, when the key of its predecessor turns out to have leaked.
+	revocable = Selection{noun: "unexpired certificate", admits: func(s api.Summary) bool { return time.Now().Before(s.NotAfter) }}
 )
 
 func isValid(s api.Summary) bool { return s.Revoked == nil && time.Now().Before(s.NotAfter) }

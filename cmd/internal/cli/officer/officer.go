@@ -245,7 +245,7 @@ func officerWithdraw() *cobra.Command {
 			withdraw := func(id string) error {
 				return r.Post(c.Context(), "/api/v1/enrolments/"+url.PathEscape(id)+"/withdraw", struct{}{}, &e)
 			}
-			byName := func() (string, error) { return enrolmentID(c, &r, args[0], admin.EnrolmentOpen) }
+			byName := func() (string, error) { return openEnrolmentID(c, &r, args[0]) }
 			if err := client.ByIDOrName(args[0], withdraw, byName); err != nil {
 				return err
 			}
@@ -271,7 +271,7 @@ func officerAccept() *cobra.Command {
 
 			var e api.Enrolment
 			fetch := func(id string) error { return g.API.Get(c.Context(), "/api/v1/enrolments/"+url.PathEscape(id), &e) }
-			byName := func() (string, error) { return enrolmentID(c, &g.API, args[0], admin.EnrolmentDone) }
+			byName := func() (string, error) { return completedEnrolmentID(c, &g.API, args[0]) }
 			if err := client.ByIDOrName(args[0], fetch, byName); err != nil {
 				return err
 			}
@@ -293,16 +293,47 @@ func officerAccept() *cobra.Command {
 	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
-// enrolmentID finds the enrolment link of a person that is in a state.
-func enrolmentID(c *cobra.Command, r *client.Remote, name, state string) (string, error) {
+// enrolmentsOf lists the enrolment links of a person.
+func enrolmentsOf(c *cobra.Command, r *client.Remote, name string) ([]api.Enrolment, error) {
 	var list api.OfficerList
 	if err := r.Get(c.Context(), "/api/v1/officers", &list); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(list.Enrolments, func(e api.Enrolment) bool { return e.Name != name }), nil
+}
+
+func openEnrolmentID(c *cobra.Command, r *client.Remote, name string) (string, error) {
+	all, err := enrolmentsOf(c, r, name)
+	if err != nil {
 		return "", err
 	}
 
-	found := slices.DeleteFunc(list.Enrolments, func(e api.Enrolment) bool { return e.Name != name || e.State != state })
-	e, err := client.Listing[api.Enrolment]{Noun: state + " enrolment", Print: printEnrolments}.Choose(c, name, found)
+	open := slices.DeleteFunc(all, func(e api.Enrolment) bool { return e.State != admin.EnrolmentOpen })
+	e, err := client.Listing[api.Enrolment]{Noun: "open enrolment", Print: printEnrolments}.Choose(c, name, open)
 	return e.ID, err
+}
+
+// completedEnrolmentID takes only a person's newest link, and no old one. An earlier link may have been replaced because a thief
+// had completed it.
+func completedEnrolmentID(c *cobra.Command, r *client.Remote, name string) (string, error) {
+	const maxAge = 30 * 24 * time.Hour
+
+	all, err := enrolmentsOf(c, r, name)
+	if err != nil {
+		return "", err
+	}
+	if len(all) == 0 {
+		return "", fmt.Errorf("there is no enrolment for %s", plaintext.Visible(name))
+	}
+
+	newest := slices.MaxFunc(all, func(a, b api.Enrolment) int { return a.Created.Compare(b.Created) })
+	if newest.State != admin.EnrolmentDone || time.Since(newest.Created) > maxAge {
+		return "", fmt.Errorf("the newest link of %s is not completed, or is older than 30 days; for another link, give its ID",
+			plaintext.Visible(name))
+	}
+
+	fmt.Fprintf(c.ErrOrStderr(), "That is the link %s of %s.\n", plaintext.Visible(newest.ID), newest.Created.UTC().Format(time.RFC3339))
+	return newest.ID, nil
 }
 
 func printEnrolments(w io.Writer, enrolments []api.Enrolment) {

@@ -400,7 +400,9 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 	if err != nil {
 		return true, err
 	}
-	if d := q.Roster.Digest(); hex.EncodeToString(d[:]) != a.Roster {
+
+	// The digest covers only 16 bits of the quorum, so the roster must be a valid one too.
+	if d := q.Roster.Digest(); hex.EncodeToString(d[:]) != a.Roster || q.Roster.Check() != nil {
 		return true, protocol.Faultf(protocol.ExitGrant, "%w: the officers who are to get shares are not those in force",
 			quorum.ErrNotGranted)
 	}
