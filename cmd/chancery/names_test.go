@@ -117,7 +117,7 @@ func TestCertificateIsFoundByItsName(t *testing.T) {
 
 	for line, want := range map[string]string{
 		"cert show web.corp":         "there is no certificate for web.corp",
-		"cert revoke gone.corp":      "there is no valid certificate for gone.corp",
+		"cert revoke gone.corp":      "there is no unexpired certificate for gone.corp",
 		"cert release web1.corp":     "there is no certificate on hold for web1.corp",
 		"cert show 4f2a9c07d1e35b6g": `"g" is not a hexadecimal digit`,
 	} {
@@ -149,15 +149,35 @@ func TestNameStandsForAnID(t *testing.T) {
 	}
 
 	for line, want := range map[string]string{
-		"acme order show web1.corp":        " o1\n",
-		"acme account show ops@corp":       " a1\n",
-		"acme account deactivate ops@corp": "a1: deactivated\n",
-		"acme eab revoke web":              "k1: revoked\n",
-		"enrol revoke sw.corp":             "i1: revoked\n",
-		"people withdraw ada":              "e1: withdrawn\n",
+		"acme order show web1.corp":  " o1\n",
+		"acme account show ops@corp": " a1\n",
+		"acme account deactivate a1": "a1: deactivated\n",
+		"acme eab revoke web":        "k1: revoked\n",
+		"enrol revoke sw.corp":       "i1: revoked\n",
+		"people withdraw ada":        "e1: withdrawn\n",
 	} {
 		out, err := server.run(t, line)
 		expect.Outcome(t, line, err, "")
 		expect.Contains(t, line, out, want)
+	}
+}
+
+func TestANameDoesNotPickTheWrongThing(t *testing.T) {
+	server := cannedAPI{
+		"GET acme/accounts": `{"accounts": [{"id": "a1", "contact": ["mailto:ops@corp"]}]}`,
+		"GET officers": `{"enrolments": [{"id": "e1", "name": "ada", "state": "done", "created": "2999-01-01T00:00:00Z"},
+			{"id": "e2", "name": "ada", "state": "open", "created": "2999-01-02T00:00:00Z"}]}`,
+		"GET certificates": `{"certificates": [
+			{"serial": "0a", "common_name": "www.corp", "not_after": "2999-01-01T00:00:00Z", "revoked": {"reason": "superseded"}},
+			{"serial": "0b", "common_name": "www.corp", "not_after": "2999-01-01T00:00:00Z"}]}`,
+	}
+
+	for line, want := range map[string]string{
+		"acme account deactivate ops@corp": "clients choose their own",
+		"people accept ada":                "the newest link of ada is not completed",
+		"cert revoke www.corp":             "www.corp has 2 matches",
+	} {
+		_, err := server.run(t, line)
+		expect.Error(t, line, err, want)
 	}
 }
