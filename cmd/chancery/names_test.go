@@ -138,14 +138,13 @@ func TestNameStandsForAnID(t *testing.T) {
 		"GET acme/accounts":                `{"accounts": [{"id": "a0"}, {"id": "a1", "contact": ["mailto:ops@corp"]}]}`,
 		"GET acme/accounts/a1":             `{"account": {"id": "a1"}}`,
 		"POST acme/accounts/a1/deactivate": "{}",
-		"GET acme/eab": `{"bindings": [{"kid": "k0", "label": "web", "revoked": "2001-01-01T00:00:00Z"},
-			{"kid": "k1", "label": "web"}]}`,
-		"POST acme/eab/k1/revoke": "{}",
-		"GET enrol/invitations": `{"invitations": [{"id": "i0", "names": ["dns:sw.corp"], "state": "used"},
-			{"id": "i1", "names": ["dns:sw.corp"], "state": "open"}]}`,
+		"GET acme/eab":                     `{"bindings": [{"kid": "k0", "label": "mail"}, {"kid": "k1", "label": "web"}]}`,
+		"POST acme/eab/k1/revoke":          "{}",
+		"GET enrol/invitations":            `{"invitations": [{"id": "i1", "names": ["dns:sw.corp"], "state": "open"}]}`,
 		"POST enrol/invitations/i1/revoke": "{}",
-		"GET officers":                     `{"enrolments": [{"id": "e1", "name": "ada", "state": "open"}]}`,
-		"POST enrolments/e1/withdraw":      `{"id": "e1", "state": "withdrawn"}`,
+		"GET officers": `{"enrolments": [{"id": "e0", "name": "ada", "state": "done", "created": "2001-01-01T00:00:00Z"},
+			{"id": "e1", "name": "ada", "state": "open", "created": "2999-01-01T00:00:00Z"}]}`,
+		"POST enrolments/e1/withdraw": `{"id": "e1", "state": "withdrawn"}`,
 	}
 
 	for line, want := range map[string]string{
@@ -166,16 +165,26 @@ func TestANameDoesNotPickTheWrongThing(t *testing.T) {
 	server := cannedAPI{
 		"GET acme/accounts": `{"accounts": [{"id": "a1", "contact": ["mailto:ops@corp"]}]}`,
 		"GET officers": `{"enrolments": [{"id": "e1", "name": "ada", "state": "done", "created": "2999-01-01T00:00:00Z"},
-			{"id": "e2", "name": "ada", "state": "open", "created": "2999-01-02T00:00:00Z"}]}`,
+			{"id": "e2", "name": "ada", "state": "done", "created": "2999-01-02T00:00:00Z"}]}`,
+		"GET acme/eab": `{"bindings": [{"kid": "k0", "label": "web", "revoked": "2001-01-01T00:00:00Z"},
+			{"kid": "k1", "label": "web"}]}`,
+		"GET enrol/invitations": `{"invitations": [{"id": "i0", "names": ["dns:sw.corp"], "state": "used"},
+			{"id": "i1", "names": ["dns:sw.corp"], "state": "open"}]}`,
 		"GET certificates": `{"certificates": [
 			{"serial": "0a", "common_name": "www.corp", "not_after": "2999-01-01T00:00:00Z", "revoked": {"reason": "superseded"}},
-			{"serial": "0b", "common_name": "www.corp", "not_after": "2999-01-01T00:00:00Z"}]}`,
+			{"serial": "0b", "common_name": "www.corp", "not_after": "2999-01-01T00:00:00Z"},
+			{"serial": "0c", "common_name": "vpn.corp", "not_after": "2001-01-01T00:00:00Z"},
+			{"serial": "0d", "common_name": "vpn.corp", "not_after": "2999-01-01T00:00:00Z"}]}`,
 	}
 
 	for line, want := range map[string]string{
-		"acme account deactivate ops@corp": "clients choose their own",
-		"people accept ada":                "the newest link of ada is not completed",
-		"cert revoke www.corp":             "www.corp has 2 matches",
+		"acme account deactivate ops@corp":           "clients choose their own",
+		"people accept ada":                          "ada has 2 matches",
+		"people withdraw ada":                        "ada has 2 matches",
+		"acme eab revoke web":                        "web has 2 matches",
+		"enrol revoke sw.corp":                       "sw.corp has 2 matches",
+		"cert revoke vpn.corp --cause keycompromise": "vpn.corp has 2 matches",
+		"cert revoke www.corp":                       "www.corp has 2 matches",
 	} {
 		_, err := server.run(t, line)
 		expect.Error(t, line, err, want)

@@ -96,8 +96,12 @@ func planConnection(ctx context.Context, p *connect.Plan) error {
 		return connect.Refuse("namespace", "name one namespace, as kubectl get namespaces lists it")
 	case p.Name == string(workload.AppRole) || p.Name == string(workload.Certificate):
 		return connect.Refuse("name", "there is a login %s already, of another method or path; choose another name", p.Name)
-	case slices.ContainsFunc(p.Domains, func(domain string) bool { return !isFurtherDomain(domain) }):
-		return connect.Refuse("domains", "list domains like shop.example.internal; a namespace gets its own services, and none of others")
+	}
+	for _, domain := range p.Domains {
+		if !isFurtherDomain(domain) {
+			return connect.Refuse("domains", "a namespace cannot get %s, which could be another's; list domains like shop.example.internal",
+				domain)
+		}
 	}
 
 	if err := planLogin(p); err != nil {

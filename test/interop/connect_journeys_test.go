@@ -201,11 +201,11 @@ func TestConnectCommandKnowsEveryDoor(t *testing.T) {
 		}
 
 		for want, args := range map[string][]string{
-			"is connected already":   {"k8s", "--namespace", "shop"},
-			"name one namespace":     {"k8s", "--namespace", "team-*"},
-			"and none of others":     {"k8s", "--namespace", "bank", "--domains", "cluster.local"},
-			"there is a login cert":  {"cert", "--namespace", "shop"},
-			"paste the whole output": {"other", "--namespace", "shop"},
+			"is connected already":     {"k8s", "--namespace", "shop"},
+			"name one namespace":       {"k8s", "--namespace", "team-*"},
+			"cannot get cluster.local": {"k8s", "--namespace", "bank", "--domains", "cluster.local"},
+			"there is a login cert":    {"cert", "--namespace", "shop"},
+			"paste the whole output":   {"other", "--namespace", "shop"},
 		} {
 			out, _ := s.Try(append([]string{"connect", "--for", "kubernetes"}, args...)...)
 			expect.Contains(t, "the refusal", out, want)

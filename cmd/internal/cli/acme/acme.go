@@ -542,7 +542,7 @@ func eabRevoke() *cobra.Command {
 		Long:    "The key can no longer create accounts. Existing accounts are unaffected: use chancery acme account deactivate for those.",
 		Example: "  chancery acme eab revoke web-team",
 	}
-	ending{path: bindingsPath, done: "revoked", idOf: unrevokedBindingID}.complete(c)
+	ending{path: bindingsPath, done: "revoked", idOf: bindingID}.complete(c)
 	return command.Needs(c, rbac.IssueCertificates)
 }
 

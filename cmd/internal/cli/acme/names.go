@@ -51,7 +51,8 @@ func refuseContact(c *cobra.Command, r *client.Remote, contact string) (string, 
 		plaintext.Visible(id))
 }
 
-func unrevokedBindingID(c *cobra.Command, r *client.Remote, label string) (string, error) {
-	binding, err := bindings.Only(c, r, label, url.Values{}, func(b api.Binding) bool { return b.Label == label && b.Revoked == nil })
+// bindingID counts revoked keys too, so that a label never stands for the replacement of a key that has leaked.
+func bindingID(c *cobra.Command, r *client.Remote, label string) (string, error) {
+	binding, err := bindings.Only(c, r, label, url.Values{}, func(b api.Binding) bool { return b.Label == label })
 	return binding.KID, err
 }

@@ -16,7 +16,6 @@ import (
 	"maps"
 	"net/url"
 	"os"
-	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -54,7 +53,7 @@ type Proposal struct {
 	peopleShown bool // the introduction has listed the changes of people, so the rows need not
 }
 
-var requestID = regexp.MustCompile(`^[0-9a-f]{16}$`)
+var idOrAddress = regexp.MustCompile(`^[0-9a-f]{16}$|/console/`)
 
 // Command returns chancery approve.
 func Command() *cobra.Command {
@@ -64,7 +63,7 @@ func Command() *cobra.Command {
 			"done. Each signs on their own machine with the key from chancery people new-key.\n" +
 			"chancery approve ID is short for chancery approve sign ID.",
 	}
-	cmdline.Implies(c, "sign", requestID)
+	cmdline.Implies(c, "sign", idOrAddress)
 	cmdline.Lacks(c, "create", "a command that needs approval submits its own request, as chancery key create does")
 	c.AddCommand(approveList(), approveShow(), approveVote("sign", quorum.Approve), approveVote("reject", quorum.Reject), approveCancel())
 	return c
@@ -689,11 +688,5 @@ func oneID(c *cobra.Command, args []string) (string, error) {
 	if len(args) != 1 {
 		return "", exit.Errorf(exit.Usage, "give one ID; chancery approve list shows them; see %s --help", c.CommandPath())
 	}
-
-	// People also paste the address of a page about the request.
-	id := strings.TrimSpace(args[0])
-	if page, err := url.Parse(id); err == nil && page.Host != "" {
-		id = path.Base(page.Path)
-	}
-	return strings.ToLower(id), nil
+	return client.RequestID(args[0]), nil
 }

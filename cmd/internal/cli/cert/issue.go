@@ -122,7 +122,7 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 
 	var raw json.RawMessage
 	if is.request != "" {
-		err = is.API.Get(c.Context(), "/api/v1/certificate-requests/"+url.PathEscape(is.request), &raw)
+		err = is.API.Get(c.Context(), "/api/v1/certificate-requests/"+url.PathEscape(client.RequestID(is.request)), &raw)
 	} else {
 		raw, err = is.submit(c.Context(), names, key, fresh)
 	}

@@ -40,6 +40,9 @@ var (
 
 	// Revoked ones count too. Otherwise a name would hit the replacement, when the key of its predecessor turns out to have leaked.
 	revocable = Selection{noun: "unexpired certificate", admits: func(s api.Summary) bool { return time.Now().Before(s.NotAfter) }}
+
+	// A leak may be found only after the certificate has expired.
+	compromised = Selection{noun: "certificate", admits: anyState.admits}
 )
 
 func isValid(s api.Summary) bool { return s.Revoked == nil && time.Now().Before(s.NotAfter) }
@@ -101,7 +104,12 @@ func (v *revoker) resolveName(c *cobra.Command, args []string) ([]string, error)
 		return args, nil
 	}
 
-	number, err := revocable.Serial(c, &v.r, words[0])
+	candidates := revocable
+	if v.reason == ca.KeyCompromise.String() {
+		candidates = compromised
+	}
+
+	number, err := candidates.Serial(c, &v.r, words[0])
 	if err != nil {
 		return nil, err
 	}

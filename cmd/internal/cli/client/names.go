@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -93,4 +95,16 @@ func ByIDOrName(word string, act func(id string) error, find func() (id string, 
 	}
 
 	return act(id)
+}
+
+var requestInAddress = regexp.MustCompile(`/console/(?:[a-z-]+/)+([0-9a-f]{16})\b`)
+
+// RequestID returns the ID of a request that a word means. People also paste the address of a page about the request, or the end of a
+// sentence.
+func RequestID(word string) string {
+	word = strings.ToLower(strings.TrimSpace(word))
+	if found := requestInAddress.FindStringSubmatch(word); found != nil {
+		return found[1]
+	}
+	return strings.TrimSuffix(word, ".")
 }

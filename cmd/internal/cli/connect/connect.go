@@ -17,6 +17,7 @@ import (
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/feature/connect"
 	"chancery/internal/exit"
@@ -58,7 +59,7 @@ func Command() *cobra.Command {
 			o.Done = func(a *approve.Proposal) error { return o.finish(c, a.ID) }
 			o.Wait = o.Wait || o.watch
 			if o.request != "" && len(args) == 0 {
-				return o.Follow(c, o.request)
+				return o.Follow(c, client.RequestID(o.request))
 			}
 			if o.request != "" {
 				return exit.Errorf(exit.Usage, "--request shows the lines of an earlier request; leave NAME out")

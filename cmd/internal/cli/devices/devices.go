@@ -142,25 +142,26 @@ func revokeCommand() *cobra.Command {
 			_, err := fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(id))
 			return err
 		}
-		return client.ByIDOrName(id, revoke, func() (string, error) { return openInvitationID(c, &r, id) })
+		return client.ByIDOrName(id, revoke, func() (string, error) { return invitationID(c, &r, id) })
 	}
 
 	r.Flags(c)
 	return command.Needs(c, rbac.IssueCertificates)
 }
 
-// openInvitationID finds an invitation by one of its names, with or without the kind before it.
-func openInvitationID(c *cobra.Command, r *client.Remote, name string) (string, error) {
+// invitationID finds an invitation by one of its names, with or without the kind before it. Used ones count too: revoking their
+// replacement would not stop a thief.
+func invitationID(c *cobra.Command, r *client.Remote, name string) (string, error) {
 	isMeant := func(typed string) bool {
 		_, value, _ := strings.Cut(typed, ":")
 		return strings.EqualFold(typed, name) || strings.EqualFold(value, name)
 	}
 
 	listing := client.Listing[api.Invitation]{
-		Noun: "open invitation", Path: invitationsPath, Member: "invitations", Print: printInvitations,
+		Noun: "invitation", Path: invitationsPath, Member: "invitations", Print: printInvitations,
 	}
 	invitation, err := listing.Only(c, r, name, url.Values{}, func(i api.Invitation) bool {
-		return i.State == devices.Open && slices.ContainsFunc(i.Names, isMeant)
+		return slices.ContainsFunc(i.Names, isMeant)
 	})
 	return invitation.ID, err
 }

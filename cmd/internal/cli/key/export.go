@@ -56,7 +56,7 @@ func keyExportCommand() *cobra.Command {
 
 			if id != "" {
 				a := new(approve.Proposal)
-				if err := g.API.Get(c.Context(), "/api/v1/approvals/"+url.PathEscape(id), a); err != nil {
+				if err := g.API.Get(c.Context(), "/api/v1/approvals/"+url.PathEscape(client.RequestID(id)), a); err != nil {
 					return err
 				}
 				if a.State == admin.Pending && !g.Wait {

@@ -245,7 +245,7 @@ func officerWithdraw() *cobra.Command {
 			withdraw := func(id string) error {
 				return r.Post(c.Context(), "/api/v1/enrolments/"+url.PathEscape(id)+"/withdraw", struct{}{}, &e)
 			}
-			byName := func() (string, error) { return openEnrolmentID(c, &r, args[0]) }
+			byName := func() (string, error) { return recentEnrolmentID(c, &r, args[0]) }
 			if err := client.ByIDOrName(args[0], withdraw, byName); err != nil {
 				return err
 			}
@@ -271,7 +271,7 @@ func officerAccept() *cobra.Command {
 
 			var e api.Enrolment
 			fetch := func(id string) error { return g.API.Get(c.Context(), "/api/v1/enrolments/"+url.PathEscape(id), &e) }
-			byName := func() (string, error) { return completedEnrolmentID(c, &g.API, args[0]) }
+			byName := func() (string, error) { return recentEnrolmentID(c, &g.API, args[0]) }
 			if err := client.ByIDOrName(args[0], fetch, byName); err != nil {
 				return err
 			}
@@ -293,53 +293,31 @@ func officerAccept() *cobra.Command {
 	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 
-// enrolmentsOf lists the enrolment links of a person.
-func enrolmentsOf(c *cobra.Command, r *client.Remote, name string) ([]api.Enrolment, error) {
-	var list api.OfficerList
-	if err := r.Get(c.Context(), "/api/v1/officers", &list); err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(list.Enrolments, func(e api.Enrolment) bool { return e.Name != name }), nil
-}
-
-func openEnrolmentID(c *cobra.Command, r *client.Remote, name string) (string, error) {
-	all, err := enrolmentsOf(c, r, name)
-	if err != nil {
-		return "", err
-	}
-
-	open := slices.DeleteFunc(all, func(e api.Enrolment) bool { return e.State != admin.EnrolmentOpen })
-	e, err := client.Listing[api.Enrolment]{Noun: "open enrolment", Print: printEnrolments}.Choose(c, name, open)
-	return e.ID, err
-}
-
-// completedEnrolmentID takes only a person's newest link, and no old one. An earlier link may have been replaced because a thief
-// had completed it.
-func completedEnrolmentID(c *cobra.Command, r *client.Remote, name string) (string, error) {
+// recentEnrolmentID finds the one link that a person has got lately. Links in every state count, because a thief may have completed
+// an earlier or a later one.
+func recentEnrolmentID(c *cobra.Command, r *client.Remote, name string) (string, error) {
 	const maxAge = 30 * 24 * time.Hour
 
-	all, err := enrolmentsOf(c, r, name)
+	var list api.OfficerList
+	if err := r.Get(c.Context(), "/api/v1/officers", &list); err != nil {
+		return "", err
+	}
+
+	recent := slices.DeleteFunc(list.Enrolments, func(e api.Enrolment) bool { return e.Name != name || time.Since(e.Created) > maxAge })
+	e, err := client.Listing[api.Enrolment]{Noun: "enrolment link of the last 30 days", Print: printEnrolments}.Choose(c, name, recent)
 	if err != nil {
 		return "", err
 	}
-	if len(all) == 0 {
-		return "", fmt.Errorf("there is no enrolment for %s", plaintext.Visible(name))
-	}
 
-	newest := slices.MaxFunc(all, func(a, b api.Enrolment) int { return a.Created.Compare(b.Created) })
-	if newest.State != admin.EnrolmentDone || time.Since(newest.Created) > maxAge {
-		return "", fmt.Errorf("the newest link of %s is not completed, or is older than 30 days; for another link, give its ID",
-			plaintext.Visible(name))
-	}
-
-	fmt.Fprintf(c.ErrOrStderr(), "That is the link %s of %s.\n", plaintext.Visible(newest.ID), newest.Created.UTC().Format(time.RFC3339))
-	return newest.ID, nil
+	fmt.Fprintf(c.ErrOrStderr(), "That is the link %s, which %s created at %s.\n",
+		plaintext.Visible(e.ID), cmdline.Requester(c.ErrOrStderr(), e.By), e.Created.UTC().Format(time.RFC3339))
+	return e.ID, nil
 }
 
 func printEnrolments(w io.Writer, enrolments []api.Enrolment) {
-	client.Row(w, "NAME", "CREATED", "CREATED BY", "ID")
+	client.Row(w, "NAME", "STATE", "CREATED", "CREATED BY", "ID")
 	for _, e := range enrolments {
-		client.Row(w, e.Name, e.Created.UTC().Format(time.RFC3339), cmdline.Requester(w, e.By), e.ID)
+		client.Row(w, e.Name, e.State, e.Created.UTC().Format(time.RFC3339), cmdline.Requester(w, e.By), e.ID)
 	}
 }
 
