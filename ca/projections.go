@@ -1,6 +1,7 @@
 package ca
 
 import (
+	"crypto/x509"
 	"time"
 
 	"chancery/audit"
@@ -54,6 +55,15 @@ type RevokeSerial struct {
 
 	Since       time.Time `json:",omitzero"` // see [Revocation]
 	ListedUntil time.Time `json:",omitzero"` // CRLs list it until then; zero: until the certificate expires
+
+	// Known is the certificate, if the caller has just read it from the storage. It is not read again under the ledger's lock.
+	Known *KnownCertificate `json:"-"`
+}
+
+// KnownCertificate is a certificate with its authentic row.
+type KnownCertificate struct {
+	Row    *StoredCertificate
+	Parsed *x509.Certificate
 }
 
 // ReleaseSerial commits with the release entry: the hold of a certificate ends. One that is not on hold fails with

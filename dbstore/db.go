@@ -26,6 +26,8 @@ type DB struct {
 	parts   bool // there is an index of substrings of names
 	older   bool // a snapshot of a database from before there was an archive
 
+	withoutEndings bool // a snapshot of a database from before the table evidence_ending
+
 	protector     *protector // nil in a snapshot
 	rowKey        *dbkey.Key // of a snapshot
 	wrappingKey   *dbkey.Key // nil without the database secret
@@ -45,6 +47,9 @@ func (db *DB) HasTextIndex() bool { return db.parts }
 
 // HasArchive reports whether the tables of the archive exist. They may not in a snapshot, which is never migrated.
 func (db *DB) HasArchive() bool { return !db.older }
+
+// HasEndings reports whether the table evidence_ending exists, which it too may not in a snapshot.
+func (db *DB) HasEndings() bool { return !db.withoutEndings }
 
 // Archive returns the files with what has left the database.
 func (db *DB) Archive() *archive.Archive { return db.archive }
@@ -151,6 +156,16 @@ type reads struct {
 	pinned        bool // to a snapshot
 }
 
+// AtStatement is called for each statement that is sent to the database. The tests' build sets it at its start, to count them.
+var AtStatement = func() {}
+
+// count leaves out the copies in memory, which have no pool.
+func (r reads) count() {
+	if r.db != nil {
+		AtStatement()
+	}
+}
+
 // shouldRetry reports whether a query is to be sent again.
 func shouldRetry(ctx context.Context, err error) bool {
 	var pe *pgconn.PgError
@@ -160,6 +175,7 @@ func shouldRetry(ctx context.Context, err error) bool {
 // QueryContext sends a query; if the connection died while idle in the pool (after a database restart), it retries on
 // another.
 func (r reads) QueryContext(ctx context.Context, query string, args ...any) (rows *sql.Rows, err error) {
+	r.count()
 	for range retries {
 		if rows, err = r.ConnPool.QueryContext(ctx, r.rebind(query), args...); !shouldRetry(ctx, err) {
 			break
@@ -170,6 +186,7 @@ func (r reads) QueryContext(ctx context.Context, query string, args ...any) (row
 
 // QueryRowContext is QueryContext for one row.
 func (r reads) QueryRowContext(ctx context.Context, query string, args ...any) (row *sql.Row) {
+	r.count()
 	for range retries {
 		if row = r.ConnPool.QueryRowContext(ctx, r.rebind(query), args...); !shouldRetry(ctx, row.Err()) {
 			break

@@ -21,6 +21,7 @@ type deferred struct {
 	closed   []int64 // intents
 	gathered []gathered
 	openings []openingRow
+	bulk     bulkRows
 }
 
 // gathered are the projections that a writer of [WriteTogether] will store with one statement.

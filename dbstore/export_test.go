@@ -3,6 +3,7 @@ package dbstore
 import (
 	"context"
 	"database/sql"
+	"os"
 
 	"gorm.io/gorm"
 
@@ -62,3 +63,12 @@ func (e explaining) explain(ctx context.Context, query string, args []any) error
 func (s *Store) Explain(step func(step string)) {
 	s.db.rodb.ConnPool = explaining{s.db.rodb.ConnPool, step}
 }
+
+// AwaitCheckpointer returns when no pages are being copied from SQLite's log.
+func (s *Store) AwaitCheckpointer() {
+	s.wal.running.Lock()
+	defer s.wal.running.Unlock()
+}
+
+// SyncInstead has the checkpointer sync another file.
+func (s *Store) SyncInstead(f *os.File) { s.wal.file = int(f.Fd()) }

@@ -31,6 +31,9 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%w: %w", audit.ErrUnavailable, err)
 	}
+	if s.wal != nil && s.wal.failed != nil {
+		return s.wal.failed
+	}
 
 	// What other nodes have changed is best loaded before they have to wait for this one. If that fails, it fails again below.
 	if p := s.db.protector; p.working != nil && s.db.Postgres() {
@@ -74,6 +77,9 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 		return t.commitFailed(err)
 	}
 
+	if s.wal != nil {
+		s.wal.afterCommit()
+	}
 	return nil
 }
 

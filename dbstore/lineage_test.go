@@ -10,6 +10,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
+	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/expect"
 )
@@ -111,6 +112,35 @@ func TestRevokedSuccessor(t *testing.T) {
 	}
 	expect.Equal(t, "Expiry: Certificates", counts[0].Certificates, 2)
 	expect.Equal(t, "Expiry: Renewed", counts[0].Renewed, 2)
+}
+
+// PostgreSQL follows all revocations of a statement at once, where each changes the successor of the others.
+func TestSuccessorsRevokedTogether(t *testing.T) {
+	l, lapsed := newLineage(t), certsearch.Term{Key: certsearch.ByState, Text: string(certsearch.Lapsed)}
+	for range 5 {
+		l.issue(0)
+	}
+
+	after := func(statement string, wantLapsed byte, wantUnrevoked, wantRenewed int) {
+		t.Helper()
+		err := l.s.Update(t.Context(), func(tx audit.Tx) error {
+			_, err := tx.(*dbstore.Tx).Exec(statement)
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		l.finds(lapsed, nil, wantLapsed)
+		counts, err := l.s.Inventory().Expiry(t.Context(), benchNow, benchNow.AddDate(0, 0, 1))
+		if err != nil || len(counts) != 1 || counts[0].Certificates != wantUnrevoked || counts[0].Renewed != wantRenewed {
+			t.Errorf("Expiry: got %+v, %v; want %d, of which %d are renewed", counts, err, wantUnrevoked, wantRenewed)
+		}
+	}
+
+	after(`INSERT INTO revocation (issuer, serial, leaf, reason, revoked_at, not_after)
+		SELECT issuer, serial, done, 6, 1, not_after FROM certificate ORDER BY done DESC LIMIT 3`, 2, 2, 1)
+	after("DELETE FROM revocation", 5, 5, 4)
 }
 
 func TestOwnersByIssuer(t *testing.T) {

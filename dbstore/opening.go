@@ -222,9 +222,14 @@ func (s *Store) Scrub(ctx context.Context) error {
 // truncateWAL reports whether something is left because a reader still needs it. It never
 // waits for one: the next commit would wait with it.
 func (s *Store) truncateWAL(ctx context.Context) (left bool, err error) {
+	s.wal.running.Lock()
+	defer s.wal.running.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	if s.wal.failed != nil {
+		return true, s.wal.failed
+	}
 	if _, err := s.conn.ExecContext(ctx, "PRAGMA busy_timeout = 0"); err != nil {
 		return false, err
 	}

@@ -3,12 +3,14 @@ package dbstore
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"chancery/audit"
+	"chancery/dbstore/replica"
 )
 
 // The statements here decide nothing but whether their item fails. While the items of a batch are stored together on
@@ -19,7 +21,42 @@ import (
 func (t *Tx) pipelined() bool { return t.fast && t.Postgres() }
 
 func (t *Tx) queue(query string, args []any) *pgx.QueuedQuery {
+	if t.bulk.table != nil && strings.Contains(query, t.bulk.table.Name) {
+		t.queueBulk()
+	}
+
+	AtStatement()
 	return t.queued.Queue(t.s.db.rebind(query), args...)
+}
+
+// bulkRows are new rows for the mirror of one table. They are queued as one statement, before any other that names the table.
+type bulkRows struct {
+	table *replica.Layout
+	rows  [][]any
+}
+
+// mirror writes a change of a protected table to the database's own table.
+func (t *Tx) mirror(c replica.Change) error {
+	isNew := c.Old == nil && c.New != nil
+	if !t.pipelined() || !c.Table.InBulk || !isNew {
+		return c.Run(t.putStored)
+	}
+
+	if t.bulk.table != c.Table {
+		t.queueBulk()
+	}
+	t.bulk = bulkRows{c.Table, append(t.bulk.rows, c.New)}
+	return nil
+}
+
+func (t *Tx) queueBulk() {
+	if t.bulk.table == nil {
+		return
+	}
+
+	statement, args := t.bulk.table.InsertMany(t.bulk.rows)
+	t.bulk = bulkRows{}
+	t.queue(statement, args)
 }
 
 // Put is [Tx.Exec] for a statement whose number of rows does not matter.
@@ -79,6 +116,7 @@ func (t *Tx) Require(dest []any, judge func(found bool) error, query string, arg
 // flush sends what is queued. After a failure it fails for the rest of the transaction. The cause is not wrapped: it belongs to
 // an earlier statement, and the caller must not take it for the result of its own.
 func (t *Tx) flush() error {
+	t.queueBulk()
 	if t.queued.Len() == 0 || t.failed != nil {
 		return t.failed
 	}

@@ -97,7 +97,7 @@ func (t *Tx) runInMemory(statement string, run func(working *follower) error) er
 	t.protected.changes = append(t.protected.changes, changes...)
 
 	for _, c := range changes {
-		err := c.Redacted().Run(t.putStored)
+		err := t.mirror(c.Redacted())
 		if errors.Is(err, audit.ErrUnavailable) {
 			return err
 		}

@@ -41,9 +41,9 @@ const sqliteWriter = "sqlite3-writer"
 // writerPragmas are the settings that a URL cannot give (sqlite.org/pragma.html).
 //   - Serials and key hashes are random, so each row changes a different page of its index, and the log takes whole pages:
 //     smaller ones write less. An existing file keeps its page size.
-//   - A page that several commits have changed is copied from the log once, so checkpoints are rare.
+//   - The log is copied into the file beside the commits (wal.go). Only if that falls far behind does a commit do it.
 //   - What undoes a single statement stays in memory.
-const writerPragmas = `PRAGMA page_size = 2048; PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 12000;
+const writerPragmas = `PRAGMA page_size = 1024; PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 80000;
 	PRAGMA temp_store = MEMORY`
 
 func init() {
@@ -94,6 +94,9 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 	}
 	if err == nil {
 		s.db.parts, err = sqliteParts(ctx, rwdb)
+	}
+	if err == nil {
+		s.wal, err = newCheckpointer(path, common, &s.mu)
 	}
 	if err == nil {
 		s.conn, err = rwdb.Conn(ctx)
@@ -153,7 +156,13 @@ func (s *Store) readSQLite(dsn string) error {
 	db.SetMaxIdleConns(poolSize())
 	s.db.rodb = reads{ConnPool: db, db: db, rebind: s.db.rebind}
 	s.db.ro, err = gorm.Open(sqlite.Dialector{Conn: db}, gormConfig(true))
-	return err
+	if err != nil {
+		return err
+	}
+
+	// gorm prepares its statements, and so goes past rodb.
+	count := func(*gorm.DB) { AtStatement() }
+	return errors.Join(s.db.ro.Callback().Query().Register("count", count), s.db.ro.Callback().Row().Register("count", count))
 }
 
 func writable(path string) error {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/internal/dburl"
 )
@@ -24,6 +25,8 @@ type Store struct {
 	conn  *sql.Conn  // the only connection that writes; nil while there is none
 	stmts map[string]*sql.Stmt
 	node  string // the node whose advisory lock that connection holds (PostgreSQL)
+
+	wal *checkpointer // nil on PostgreSQL
 }
 
 func newStore(d dialect) *Store {
@@ -89,7 +92,11 @@ func OpenSnapshot(ctx context.Context, database string, nouns []Noun) (*Store, e
 		return nil, err
 	}
 
-	for table, lacking := range map[string]*bool{"archive_stretch": &s.db.older, "protected_change": &s.db.unprotectable} {
+	for table, lacking := range map[string]*bool{
+		"archive_stretch":  &s.db.older,
+		"protected_change": &s.db.unprotectable,
+		"evidence_ending":  &s.db.withoutEndings,
+	} {
 		if err := s.db.One(ctx, []any{lacking}, lacksTable, table); err != nil {
 			return nil, errors.Join(fmt.Errorf("database: %w", err), s.Close())
 		}
@@ -104,6 +111,13 @@ func OpenSnapshot(ctx context.Context, database string, nouns []Noun) (*Store, e
 // Close closes all connections. An SQLite file is then complete without its write-ahead log, so that it can be copied.
 func (s *Store) Close() error {
 	var errs []error
+	if s.wal != nil {
+		err := s.wal.close()
+		if errors.Is(err, audit.ErrDisk) {
+			return err
+		}
+		errs = append(errs, err)
+	}
 	if s.db.rodb.db != nil {
 		errs = append(errs, s.db.rodb.db.Close())
 	}

@@ -36,6 +36,8 @@ func (t *Tx) stmt(query string) (*sql.Stmt, error) {
 	if err := t.flush(); err != nil {
 		return nil, err
 	}
+
+	AtStatement()
 	if st, ok := t.s.stmts[query]; ok {
 		return st, nil
 	}

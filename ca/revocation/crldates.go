@@ -25,22 +25,30 @@ const maxLookups = 1000
 // No date is in the future. NSS ignores a revocation until its date, so one from a node with a fast clock would not take effect.
 func (pub *Publisher) revocationDates(ctx context.Context, is *ca.Issuer, plan crlPlan) []time.Time {
 	dates := make([]time.Time, len(plan.revoked))
-	lookups := 0
+	var recent []int
+	var serials [][]byte
 	for i, r := range plan.revoked {
 		dates[i] = earlier(ca.Revocation{At: r.At, Since: r.Since}.Date(), plan.made)
-		recent := dates[i].After(plan.scope.ThisUpdate)
 
 		// Beyond the bound, as in a mass revocation, the dates stay exact: a linter's finding does less harm than a late CRL.
-		if !recent || !r.Since.IsZero() || lookups == maxLookups {
-			continue
-		}
-		lookups++
-
-		if !pub.needsExactDate(ctx, is, r.Serial) {
-			dates[i] = plan.scope.ThisUpdate
+		if dates[i].After(plan.scope.ThisUpdate) && r.Since.IsZero() && len(recent) < maxLookups {
+			recent = append(recent, i)
+			serials = append(serials, r.Serial)
 		}
 	}
 
+	// Most are found with one query. If that fails, each is looked for alone.
+	found, _, _ := pub.cfg.Storage.Certificates.BySerials(ctx, [][32]byte{is.SPKI()}, serials)
+	certificates := map[string][]byte{}
+	for _, c := range found {
+		certificates[string(c.Serial)] = c.DER
+	}
+
+	for n, i := range recent {
+		if !pub.needsExactDate(ctx, is, serials[n], certificates[string(serials[n])]) {
+			dates[i] = plan.scope.ThisUpdate
+		}
+	}
 	return dates
 }
 
@@ -52,22 +60,25 @@ var (
 	oidDocumentSigning = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 36}
 )
 
-// needsExactDate reports whether a serial may be that of a certificate for such signatures.
-func (pub *Publisher) needsExactDate(ctx context.Context, is *ca.Issuer, serial []byte) bool {
-	rows := pub.cfg.Storage.Certificates
-	stored, err := rows.Certificate(ctx, is.SPKI(), serial)
-	if errors.Is(err, audit.ErrNotFound) {
-		stored, err = rows.Foreign(ctx, is.SPKI(), serial)
-	}
+// needsExactDate reports whether a serial may be that of a certificate for such signatures. der is nil unless it is at hand.
+func (pub *Publisher) needsExactDate(ctx context.Context, is *ca.Issuer, serial, der []byte) bool {
+	if der == nil {
+		rows := pub.cfg.Storage.Certificates
+		stored, err := rows.Certificate(ctx, is.SPKI(), serial)
+		if errors.Is(err, audit.ErrNotFound) {
+			stored, err = rows.Foreign(ctx, is.SPKI(), serial)
+		}
 
-	// A serial without a certificate signed nothing. After any other error the date stays exact, because a CRL must not fail for a
-	// row that only refines it.
-	if err != nil {
-		return !errors.Is(err, audit.ErrNotFound)
+		// A serial without a certificate signed nothing. After any other error the date stays exact, because a CRL must not fail for
+		// a row that only refines it.
+		if err != nil {
+			return !errors.Is(err, audit.ErrNotFound)
+		}
+		der = stored.DER
 	}
 
 	// Of a certificate from before an adoption, only the serial may be known.
-	cert, err := certfile.Parse(stored.DER)
+	cert, err := certfile.Parse(der)
 	if err != nil {
 		return true
 	}

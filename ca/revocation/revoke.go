@@ -315,7 +315,10 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r pendingRevocation, c 
 	r.shard = c.Shard
 	r.listedUntil = crlentry.RetainedUntil(c.DER)
 	rows := []audit.Projection{
-		ca.RevokeSerial{Issuer: r.is.SPKI(), Serial: r.serial, Reason: r.reason, At: at, Since: r.since, ListedUntil: r.listedUntil},
+		ca.RevokeSerial{
+			Issuer: r.is.SPKI(), Serial: r.serial, Reason: r.reason, At: at, Since: r.since, ListedUntil: r.listedUntil,
+			Known: &ca.KnownCertificate{Row: c, Parsed: cert},
+		},
 	}
 
 	// A compromised key is blocked in the same transaction, so there is no moment at which it could be certified again. Only

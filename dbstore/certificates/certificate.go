@@ -13,12 +13,18 @@ import (
 	"chancery/ca"
 	"chancery/dbstore"
 	"chancery/dbstore/internal/column"
+	"chancery/dbstore/internal/evidence"
 	"chancery/internal/crlentry"
 )
 
 func reserveSerial(t *dbstore.Tx, p ca.ReserveSerial, at *audit.StoredLeaf) error {
-	row := serialRow{intent: int64(at.Index), notAfter: p.NotAfter.Unix(), evidence: p.Evidence, shard: int64(p.Shard)}
-	err := t.Put(insertSerial, row.withTag(t.RowKey(), p.Issuer, p.Serial)...)
+	stored, err := evidence.Put(t, p.Evidence)
+	if err != nil {
+		return err
+	}
+
+	row := serialRow{intent: int64(at.Index), notAfter: p.NotAfter.Unix(), evidence: stored, shard: int64(p.Shard)}
+	err = t.Put(insertSerial, row.withTag(t.RowKey(), p.Issuer, p.Serial)...)
 	if errors.Is(err, audit.ErrExists) {
 		return fmt.Errorf("%w: %w", ca.ErrSerialTaken, err)
 	}

@@ -328,7 +328,7 @@ func (s *Reader) certificatesWithKey(
 	// What is found here may be revoked for its key, so the key is taken from the certificate, and not from the index that led to it.
 	if after < 0 {
 		wanted := func(c *ca.StoredCertificate) bool {
-			id, _ := revokedKey(c.DER)
+			id, _ := revokedKey(parseOrNil(c.DER))
 			return bytes.Equal(id, keyID(spki)) && counts(c)
 		}
 		out, err = firstOf(limit, after, wanted, func(after int64, size int) (page, error) {

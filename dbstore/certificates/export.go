@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/dbstore/internal/column"
+	"chancery/dbstore/internal/evidence"
 )
 
 // ExportOrphans calls fn for each intent to sign a certificate that was closed as an orphan below size, with the expiry of
@@ -43,7 +44,12 @@ func (s *Reader) Evidence(ctx context.Context, issuer [32]byte, serial []byte) (
 	case len(row.evidence) == 0:
 		return nil, audit.ErrNotFound
 	}
-	return row.evidence, nil
+
+	record, err = evidence.Complete(ctx, s.db, row.evidence)
+	if errors.Is(err, evidence.ErrNoEnding) {
+		return nil, ca.ErrEvidenceGone
+	}
+	return record, err
 }
 
 // ArchivedEntries implements [ca.CertificateRows].

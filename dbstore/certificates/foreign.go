@@ -92,7 +92,7 @@ func carryRevocation(t *dbstore.Tx, p ca.CarryRevocation, at *audit.StoredLeaf) 
 	}
 
 	row := ca.RevokeSerial{Issuer: p.Issuer, Serial: p.Serial, Reason: p.Reason, At: p.At, Since: p.Since, ListedUntil: p.ListedUntil}
-	return putRevocation(t, row, p.NotAfter.Unix(), int64(p.Shard), p.DER, at)
+	return putRevocation(t, row, p.NotAfter.Unix(), int64(p.Shard), parseOrNil(p.DER), at)
 }
 
 // adoptions reads the extra data of adopted issuers.

@@ -8,6 +8,7 @@ import (
 	"chancery/audit"
 	"chancery/dbstore"
 	"chancery/dbstore/dbkey"
+	"chancery/dbstore/internal/evidence"
 	"chancery/dbstore/internal/tagged"
 )
 
@@ -17,7 +18,7 @@ var protectedTables = []dbstore.Table{
 	{Name: "issuer_cross", Key: []string{"leaf"}},
 	{Name: "issuer_adopted"},
 	{Name: "subordinate", Review: "subordinate CAs"},
-	{Name: "revocation", Review: "revocations"},
+	{Name: "revocation", Review: "revocations", InBulk: true},
 	{Name: "hold_released"},
 	{Name: "blocked_key", Review: "blocked keys"},
 	{Name: "lasting_certificate"},
@@ -47,6 +48,7 @@ func tableChecks() []dbstore.TableCheck {
 	return []dbstore.TableCheck{
 		andFindsNothing(certificateTable.Check(), withoutCertificate, int(audit.KindDone)),
 		andFindsNothing(serialTable.Check(), withoutSerial),
+		evidence.Check(),
 		foreignTable.Check(),
 		requestTable.Check(),
 		{Table: "crl", Intact: crlsMatchState},
@@ -103,7 +105,7 @@ func adoptRevokedKeys(t *dbstore.Tx) error {
 			}
 
 			more = true
-			if id, client := revokedKey(der); id != nil {
+			if id, client := revokedKey(parseOrNil(der)); id != nil {
 				updates = append(updates, []any{id, client, issuer, serial})
 			}
 			return nil

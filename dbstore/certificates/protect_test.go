@@ -223,6 +223,38 @@ func TestForgedRevocationDoesNotHideAKeyInUse(t *testing.T) {
 	expect.Equal(t, "keys in use after a real revocation", len(must(f.CA().KeysInUse(t.Context(), keys, time.Time{}))), 0)
 }
 
+// PostgreSQL gets the new revocations of a transaction in one statement. That must come before whatever else changes their rows.
+func TestRevocationsOfOneTransactionReachTheMirror(t *testing.T) {
+	f := newProtected(t)
+	var changes []audit.Projection
+	for serial := range byte(4) {
+		c := f.issue(serial + 1)
+		changes = append(changes, ca.RevokeSerial{Issuer: issuer, Serial: c.Serial, Reason: ca.CertificateHold, At: f.now})
+	}
+
+	f.commit(append(changes,
+		ca.ReleaseSerial{Issuer: issuer, Serial: []byte{1}},
+		ca.RevokeSerial{Issuer: issuer, Serial: []byte{2}, Reason: ca.KeyCompromise, At: f.now})...)
+
+	reasons := must(f.DB().Numbers(t.Context(), "SELECT reason FROM revocation ORDER BY serial"))
+	expect.Equal(t, "the reasons in the database", reasons, []uint64{1, 6, 6})
+	f.wantDamaged()
+}
+
+// A certificate that the caller has read may have left for the archive since.
+func TestKnownCertificateMustStillBeThere(t *testing.T) {
+	f := newProtected(t)
+	c := f.issue(1)
+	known := &ca.KnownCertificate{Row: must(f.CA().Certificate(t.Context(), issuer, c.Serial))}
+
+	other := ca.RevokeSerial{Issuer: issuer, Serial: f.issue(2).Serial, Reason: ca.KeyCompromise, At: f.now, Known: known}
+	expect.ErrorIs(t, "with another certificate", f.try(other), audit.ErrNotFound)
+
+	f.sql("DELETE FROM certificate; DELETE FROM serial")
+	gone := ca.RevokeSerial{Issuer: issuer, Serial: c.Serial, Reason: ca.KeyCompromise, At: f.now, Known: known}
+	expect.ErrorIs(t, "without the row", f.try(gone), audit.ErrNotFound)
+}
+
 func TestChangedEvidenceIsGone(t *testing.T) {
 	f := newProtected(t)
 	c := f.issue(1)

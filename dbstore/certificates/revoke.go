@@ -1,6 +1,7 @@
 package certificates
 
 import (
+	"crypto/x509"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -13,24 +14,44 @@ import (
 )
 
 func revoke(t *dbstore.Tx, p ca.RevokeSerial, at *audit.StoredLeaf) error {
-	c, err := Find(t, bySerial, p.Issuer[:], p.Serial)
+	c, err := toRevoke(t, p)
 	if errors.Is(err, audit.ErrNotFound) {
 		return whyMissing(t, p.Issuer, p.Serial)
 	}
 	if err != nil {
 		return err
 	}
-	if !hasSerial(c, p.Issuer, p.Serial) {
+	if !hasSerial(c.Row, p.Issuer, p.Serial) {
 		return audit.ErrNotFound
 	}
 
-	return putRevocation(t, p, c.NotAfter.Unix(), int64(c.Shard), c.DER, at)
+	return putRevocation(t, p, c.Row.NotAfter.Unix(), int64(c.Row.Shard), c.Parsed, at)
+}
+
+// toRevoke returns the certificate of a revocation, or audit.ErrNotFound. Of one that is known, it only asks whether it has left for
+// the archive, which needs no round trip to PostgreSQL.
+func toRevoke(t *dbstore.Tx, p ca.RevokeSerial) (*ca.KnownCertificate, error) {
+	if p.Known == nil {
+		row, err := Find(t, bySerial, p.Issuer[:], p.Serial)
+		if err != nil {
+			return nil, err
+		}
+		return &ca.KnownCertificate{Row: row, Parsed: parseOrNil(row.DER)}, nil
+	}
+
+	mustExist := func(found bool) error {
+		if !found {
+			return audit.ErrNotFound
+		}
+		return nil
+	}
+	return p.Known, t.Require([]any{new(int)}, mustExist, "SELECT 1 FROM certificate c WHERE "+bySerial, p.Issuer[:], p.Serial)
 }
 
 // putRevocation stores a revocation, unless there is one that it does not replace (ca.Revocation.Replaces): then it returns
-// ca.ErrAlreadyRevoked. The date of an earlier revocation is kept, unless that was a hold (reason 6). der is the certificate, or nil.
-func putRevocation(t *dbstore.Tx, p ca.RevokeSerial, notAfter, shard int64, der []byte, at *audit.StoredLeaf) error {
-	id, client := revokedKey(der)
+// ca.ErrAlreadyRevoked. The date of an earlier revocation is kept, unless that was a hold (reason 6). cert may be nil.
+func putRevocation(t *dbstore.Tx, p ca.RevokeSerial, notAfter, shard int64, cert *x509.Certificate, at *audit.StoredLeaf) error {
+	id, client := revokedKey(cert)
 	n, err := t.Exec(`INSERT INTO revocation (issuer, serial, leaf, reason, revoked_at, not_after, shard, compromised_at, listed_until,
 		key_id, client) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
 		ON CONFLICT (issuer, serial) DO UPDATE SET leaf = excluded.leaf, reason = excluded.reason, compromised_at = excluded.compromised_at,

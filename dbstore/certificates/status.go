@@ -88,12 +88,19 @@ func (s *Reader) Unrevoked(ctx context.Context, issuer [32]byte, serial []byte) 
 func keyID(spki [32]byte) []byte { return spki[:16] }
 
 // revokedKey returns the columns key_id and client for the revocation of a certificate. The ID is nil if that is not known.
-func revokedKey(der []byte) (id []byte, client int) {
-	c, err := certfile.Parse(der)
-	if err != nil {
+func revokedKey(c *x509.Certificate) (id []byte, client int) {
+	if c == nil {
 		return nil, 0
 	}
 	return keyID(ca.KeyOf(c)), column.Flag(slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageClientAuth))
+}
+
+func parseOrNil(der []byte) *x509.Certificate {
+	c, err := certfile.Parse(der)
+	if err != nil {
+		return nil
+	}
+	return c
 }
 
 // Withdrawals implements [credential.Checker.Withdrawals]. It runs for every request with a client certificate.
@@ -126,7 +133,7 @@ func (s *Reader) withdrawalsByCertificate(ctx context.Context, spki [32]byte, si
 		}
 
 		// A certificate that cannot be read may be a client's.
-		if id, client := revokedKey(der); id == nil || client == 1 {
+		if id, client := revokedKey(parseOrNil(der)); id == nil || client == 1 {
 			found = append(found, w)
 		}
 		return nil

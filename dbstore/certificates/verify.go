@@ -10,6 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/dbstore/internal/column"
+	"chancery/dbstore/internal/evidence"
 	"chancery/internal/certfile"
 )
 
@@ -68,12 +69,15 @@ func (s *Reader) SerialRows(ctx context.Context, fn func(verify.SerialRow) error
 	return s.db.Each(ctx, func(r *sql.Rows) error {
 		var row verify.SerialRow
 		var issuer []byte
-		if err := r.Scan(&issuer, &row.Serial, &row.Intent, &row.Evidence, &row.Shard); err != nil {
+		var stored evidence.Stored
+		if err := r.Scan(&issuer, &row.Serial, &row.Intent, &row.Shard, &stored.Column, &stored.Ending); err != nil {
 			return err
 		}
+
+		row.Evidence, _ = stored.Record() // the verifier compares it with the intent
 		row.Issuer = column.Hash32(issuer)
 		return fn(row)
-	}, "SELECT issuer, serial, intent, evidence, shard FROM serial")
+	}, "SELECT issuer, serial, intent, shard, "+evidence.Columns(s.db)+" FROM serial")
 }
 
 // IssuerRows implements [verify.CertificateReader].

@@ -37,6 +37,11 @@ func (r *Reader) Collect(ctx context.Context, c *archive.Contents, ended time.Ti
 
 // collectEvidence goes by the entries, because serials have no index by intent.
 func (r *Reader) collectEvidence(ctx context.Context, c *archive.Contents) error {
+	keep := func(intent uint64, record []byte) error {
+		c.Evidence = append(c.Evidence, archive.Indexed{Index: intent, Value: record})
+		return nil
+	}
+
 	for i, raw := range c.Leaves {
 		l, err := audit.DecodeLeaf(raw)
 		if err != nil {
@@ -48,15 +53,9 @@ func (r *Reader) collectEvidence(ctx context.Context, c *archive.Contents) error
 
 		issuer, _ := l.Get(audit.TagIssuer)
 		serial, _ := l.Get(audit.TagSerial)
-		e := archive.Indexed{Index: c.From + uint64(i)}
-		err = r.db.Each(ctx, func(rows *sql.Rows) error { return rows.Scan(&e.Value) },
-			"SELECT evidence FROM serial WHERE issuer = ? AND serial = ? AND intent = ?", issuer, serial, int64(e.Index))
-		if err != nil {
+		intent := int64(c.From) + int64(i)
+		if err := r.evidenceWhere(ctx, keep, "issuer = ? AND serial = ? AND intent = ?", issuer, serial, intent); err != nil {
 			return err
-		}
-
-		if e.Value != nil {
-			c.Evidence = append(c.Evidence, e)
 		}
 	}
 

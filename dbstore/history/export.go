@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"chancery/audit/archive"
+	"chancery/dbstore/internal/evidence"
 )
 
 // EachCertificate calls fn for each certificate whose done entry is in from..size-1, in that order. from is where a stretch begins
@@ -51,8 +52,21 @@ func (r *Reader) EachEvidence(ctx context.Context, from, size uint64, fn func(in
 		return err
 	}
 
-	return r.eachIndexed(ctx, fn,
-		"SELECT intent, evidence FROM serial WHERE intent >= ? AND intent < ? AND evidence IS NOT NULL ORDER BY intent", archived, size)
+	return r.evidenceWhere(ctx, fn, "intent >= ? AND intent < ? ORDER BY intent", int64(archived), int64(size))
+}
+
+// evidenceWhere calls fn for the evidence of those serials that have some, and meet a condition. That may end with an order.
+func (r *Reader) evidenceWhere(ctx context.Context, fn func(intent uint64, record []byte) error, condition string, args ...any) error {
+	return r.db.Each(ctx, func(rows *sql.Rows) error {
+		var intent uint64
+		var stored evidence.Stored
+		if err := rows.Scan(&intent, &stored.Column, &stored.Ending); err != nil {
+			return err
+		}
+
+		record, _ := stored.Record() // whoever relies on it compares it with the intent
+		return fn(intent, record)
+	}, "SELECT intent, "+evidence.Columns(r.db)+" FROM serial WHERE evidence IS NOT NULL AND "+condition, args...)
 }
 
 func (r *Reader) eachIndexed(ctx context.Context, fn func(uint64, []byte) error, query string, from, to uint64) error {

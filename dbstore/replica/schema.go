@@ -17,6 +17,9 @@ type Table struct {
 	Review string
 	// Derived says that the table must agree with tagged ones, and so changes whenever these are taken as they are.
 	Derived bool
+	// InBulk says that rows come by the thousand, so that PostgreSQL gets those of a transaction in one statement. No other table may
+	// refer to such a table.
+	InBulk bool
 	// Redact removes the secrets from a row before it goes into the database's own table, or keeps the row out. It may be nil. It
 	// must be idempotent and leave the key alone, and what it leaves must give no access.
 	Redact func(Row) (keep bool)
@@ -35,6 +38,7 @@ type Layout struct {
 	create []string // the table and its indexes
 
 	selectAll, upsert, remove string // the same on both databases
+	upsertMany                string // for PostgreSQL, with an array for each column
 }
 
 // Schema lists the protected tables. One that refers to another comes after it.
@@ -90,8 +94,13 @@ func readLayout(db *sql.DB, table Table) (*Layout, error) {
 	columns := joinEach(l.Columns, `"%s"`, ", ")
 	l.selectAll = fmt.Sprintf("SELECT %s FROM %s", columns, l.Name)
 	l.remove = fmt.Sprintf("DELETE FROM %s WHERE %s", l.Name, joinEach(l.Key, `"%s" = ?`, " AND "))
-	l.upsert = fmt.Sprintf("INSERT INTO %s (%s) VALUES (%s) ON CONFLICT (%s) DO UPDATE SET %s", l.Name, columns,
-		joinEach(l.Columns, "?", ", "), joinEach(l.Key, `"%s"`, ", "), joinEach(l.Columns, `"%s" = excluded."%s"`, ", "))
+
+	const upsert = "INSERT INTO %s (%s) %s ON CONFLICT (%s) DO UPDATE SET %s"
+	key := joinEach(l.Key, `"%s"`, ", ")
+	assignments := joinEach(l.Columns, `"%s" = excluded."%s"`, ", ")
+	arrays := strings.ReplaceAll(joinEach(l.types, "?::%s[]", ", "), "BLOB", "BYTEA")
+	l.upsert = fmt.Sprintf(upsert, l.Name, columns, "VALUES ("+joinEach(l.Columns, "?", ", ")+")", key, assignments)
+	l.upsertMany = fmt.Sprintf(upsert, l.Name, columns, "SELECT * FROM unnest("+arrays+")", key, assignments)
 	return l, nil
 }
 

@@ -138,6 +138,7 @@ var verdicts = map[string]verdict{
 	"certificate":         isTagged,
 	"crl":                 isTagged.oftenRewritten().comparedWith("crl_state", tamperings...),
 	"document_signature":  isTagged.mayLoseRows("A repeated request without its row is authorized as a new one."),
+	"evidence_ending":     isTagged.except("An ending is read only by its hash.", inserting).emptyHere().oftenRewritten(),
 	"foreign_certificate": isTagged.mayLoseRows("The revocation of an imported certificate does not depend on its row.").emptyHere(),
 	"jobs":                isTagged.mayLoseRows("A delivery is left out or repeated.").emptyHere().oftenRewritten(),
 	"serial":              isTagged.triedAlone(),

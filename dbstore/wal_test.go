@@ -1,0 +1,90 @@
+package dbstore_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/dbstore/tables"
+	"chancery/test/kit/expect"
+)
+
+// ballast is a SQLite database whose commits write a quarter of a megabyte each.
+type ballast struct {
+	*tables.Store
+	t    *testing.T
+	path string
+}
+
+func newBallast(t *testing.T) *ballast {
+	b := &ballast{t: t, path: filepath.Join(t.TempDir(), "x.db")}
+	var err error
+	if b.Store, err = tables.Open(t.Context(), "sqlite:"+b.path); err != nil {
+		t.Fatal(err)
+	}
+	if err := b.exec("CREATE TABLE ballast (id INTEGER PRIMARY KEY, bytes BLOB)"); err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func (b *ballast) exec(statement string) error {
+	return b.Update(b.t.Context(), func(tx audit.Tx) error {
+		_, err := tx.(*dbstore.Tx).Exec(statement)
+		return err
+	})
+}
+
+// write commits that many megabytes, and lets each checkpoint end before it goes on.
+func (b *ballast) write(megabytes int) error {
+	for range 4 * megabytes {
+		if err := b.exec("REPLACE INTO ballast VALUES (1, randomblob(250000))"); err != nil {
+			return err
+		}
+		b.AwaitCheckpointer()
+	}
+	return nil
+}
+
+func (b *ballast) logMegabytes() int64 {
+	info, err := os.Stat(b.path + "-wal")
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return info.Size() / 1e6
+}
+
+// A commit would copy the log itself only at 80 MB.
+func TestLogIsCopiedBesideTheCommits(t *testing.T) {
+	b := newBallast(t)
+	defer b.Close()
+
+	if err := b.write(60); err != nil {
+		t.Fatal(err)
+	}
+	if size := b.logMegabytes(); size > 30 {
+		t.Errorf("the log has grown to %d MB", size)
+	}
+}
+
+func TestLogIsKeptAfterAFailedSync(t *testing.T) {
+	b := newBallast(t)
+
+	// A pipe cannot be synced.
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	defer w.Close()
+	b.SyncInstead(w)
+
+	expect.ErrorIs(t, "a later commit", b.write(60), audit.ErrDisk)
+	expect.ErrorIs(t, "Scrub", b.Scrub(t.Context()), audit.ErrDisk)
+	expect.ErrorIs(t, "Close", b.Close(), audit.ErrDisk)
+	if size := b.logMegabytes(); size < 20 {
+		t.Errorf("the log has only %d MB left", size)
+	}
+}
