@@ -98,12 +98,13 @@ type Authority struct {
 	cfg      *Config
 	keyCerts keyCerts
 	issued   tally
+	gate     *gate
 }
 
 // New returns an authority with the issuers that storage has.
 func New(ctx context.Context, cfg Config) (*Authority, error) {
 	cfg = cfg.WithDefaults()
-	a := &Authority{cfg: &cfg}
+	a := &Authority{cfg: &cfg, gate: newGate()}
 	reg, err := loadRegistry(ctx, a.cfg, a.keyCerts.forget)
 	if err != nil {
 		return nil, err

@@ -113,17 +113,39 @@ func (a *Authority) Admit(ctx context.Context, r Request) (*certprofile.Profile,
 }
 
 // Prepare decides whether and how a request becomes a certificate: steps 1 to 7 of the package comment. Nothing is written and no
-// HSM is called. It returns a [*refusal.Error], or an error of the database.
+// HSM is called. It returns a [*refusal.Error], an error of the database, or under overload [ErrBusy] or hsmstore.ErrBusy.
 func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
+	// What officers have approved waits for its turn under any load, since a failure would spend their votes in vain.
+	mayTryLater := r.Grant == nil
+	if mayTryLater && a.gate.overloaded() {
+		return nil, ErrBusy
+	}
+	if err := a.gate.enter(ctx); err != nil {
+		return nil, fmt.Errorf("waiting to prepare a certificate: %w", err)
+	}
+	defer a.gate.leave()
+
 	// Step 1: the profile.
 	prof, err := a.Admit(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 
+	is, err := a.chooseIssuer(prof, r)
+	if err != nil {
+		return nil, err
+	}
+
+	// No CPU is spent on a certificate that the HSMs have no room for.
+	if mayTryLater {
+		if err := is.key.CheckLoad(hsmstore.ClassAPI); err != nil {
+			return nil, err
+		}
+	}
+
 	// Steps 2 to 7 depend on the profile and the issuer, and are shared with previews. Whether this requester may have the
 	// resulting names is asked only here.
-	p, err := a.decide(ctx, prof, r)
+	p, err := a.decide(ctx, prof, is, r)
 	if err != nil {
 		return nil, err
 	}
@@ -143,8 +165,7 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 	return p, nil
 }
 
-// decide chooses the issuer, parses the CSR, and runs steps 2 to 7 of [Authority.Prepare].
-func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, r Request) (*Prepared, error) {
+func (a *Authority) chooseIssuer(prof *certprofile.Profile, r Request) (*Issuer, error) {
 	is, err := a.Registry.issuerFor(prof, a.Registry.inPlaceOf(r.Issuer))
 
 	// A renewal names the issuer of the old certificate. If that one no longer serves the profile, the current one takes over.
@@ -155,10 +176,11 @@ func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, r Req
 	if err != nil {
 		return nil, err
 	}
-	if err := is.checkDirect(prof); err != nil {
-		return nil, err
-	}
+	return is, is.checkDirect(prof)
+}
 
+// decide parses the CSR, and runs steps 2 to 7 of [Authority.Prepare].
+func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, is *Issuer, r Request) (*Prepared, error) {
 	// Step 2: the CSR. Parsing checks its encoding, its signature (the proof of possession), its key and its extensions.
 	req, err := certprofile.ParseCSRWith(r.CSR, prof, r.beside())
 	if err != nil {

@@ -24,7 +24,11 @@ func (a *Authority) Preview(ctx context.Context, name string, json []byte, r Req
 		return nil, err
 	}
 
-	p, err := a.decide(ctx, prof, r)
+	is, err := a.chooseIssuer(prof, r)
+	if err != nil {
+		return nil, err
+	}
+	p, err := a.decide(ctx, prof, is, r)
 	if err != nil {
 		return nil, err
 	}

@@ -132,7 +132,7 @@ func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempt
 		return nil, fmt.Errorf("%w: the message is not a checkpoint", ErrRefused)
 	}
 
-	if err := dr.cluster.queue.Acquire(ctx, ClassRevocation); err != nil {
+	if err := dr.cluster.queue.AcquireForCheckpoint(ctx); err != nil {
 		return nil, fmt.Errorf("%w: waiting to sign a checkpoint: %w", ErrUnavailable, err)
 	}
 	defer dr.cluster.queue.Release(ClassRevocation)

@@ -8,10 +8,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/hsmstore/internal/queue"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
 )
@@ -52,9 +54,9 @@ func TestQueueOrder(t *testing.T) {
 	}
 }
 
-// Bulk signing takes half of the slots at most, and one while others sign; a waiter that gives up leaks no slot.
+// Bulk signing takes half of the slots and one more at most, and one while others sign; a waiter that gives up leaks no slot.
 func TestQueueBoundsBulk(t *testing.T) {
-	const places = 16
+	const places, forBulk = 16, 9
 	q := hsmstore.NewQueue(places)
 	ctx, cancel := context.WithCancel(t.Context())
 	var got atomic.Int64
@@ -70,26 +72,26 @@ func TestQueueBoundsBulk(t *testing.T) {
 	}
 
 	until(t, "all to have come", func() bool { return int(got.Load())+q.Waiting() == 2*places })
-	if n := got.Load(); n != places/2 {
+	if n := got.Load(); n != forBulk {
 		t.Errorf("bulk signing has %d of %d places", n, places)
 	}
 
-	for range places / 2 { // the other half is for the others, without waiting
+	for range places - forBulk { // the rest is for the others, without waiting
 		must(q.Acquire(t.Context(), hsmstore.ClassOCSP))
 	}
-	for range places/2 - 1 {
+	for range forBulk - 1 {
 		q.Release(hsmstore.ClassBulk)
 	}
-	if n := got.Load(); n != places/2 {
-		t.Errorf("bulk signing took %d places again beside others", n-places/2)
+	if n := got.Load(); n != forBulk {
+		t.Errorf("bulk signing took %d places again beside others", n-forBulk)
 	}
 
 	q.Release(hsmstore.ClassBulk) // one is always for it
-	until(t, "bulk signing to go on", func() bool { return got.Load() == places/2+1 })
+	until(t, "bulk signing to go on", func() bool { return got.Load() == forBulk+1 })
 	cancel()
 	wg.Wait()
 	q.Release(hsmstore.ClassBulk)
-	for range places / 2 {
+	for range places - forBulk {
 		q.Release(hsmstore.ClassOCSP)
 	}
 
@@ -98,9 +100,28 @@ func TestQueueBoundsBulk(t *testing.T) {
 	}
 }
 
+func TestCheckpointDoesNotSlowBulkSigning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var q queue.Queue
+		q.Resize(8)
+		must(q.AcquireForCheckpoint(t.Context()))
+		for range 8 {
+			go func() { _ = q.Acquire(t.Context(), hsmstore.ClassBulk) }()
+		}
+
+		synctest.Wait()
+		if _, running := q.Depth(); running != 1+5 {
+			t.Errorf("%d signatures run, want the checkpoint and 5 in bulk", running)
+		}
+	})
+}
+
 // On a store whose HSM does not answer: bulk signing cannot take what revocations need.
 func TestBulkLeavesPlaces(t *testing.T) {
-	f := newFaulty(t, func(cfg *hsmstore.Config) { cfg.SignTimeout = await.Patience })
+	f := newFaulty(t, func(cfg *hsmstore.Config) {
+		cfg.SignTimeout = await.Patience
+		cfg.Concurrency = 8 // or the workers might open a session for each request that hangs
+	})
 	for _, ctl := range f.ctl {
 		ctl.ResetCounts()
 		ctl.Hang(hsmfault.Sign)
@@ -123,10 +144,10 @@ func TestBulkLeavesPlaces(t *testing.T) {
 	flood(64, hsmstore.ClassBulk)
 	until(t, "the flood", func() bool { n, _ := f.Store.Waiting(); return n == 64 })
 
-	const places = 2 * 2 * 4 // two members with four sessions
-	until(t, "bulk signing to take its half", func() bool { return running() == places/2 })
+	const forBulk = 9 // of the 16 places of two members
+	until(t, "bulk signing to take its part", func() bool { return running() == forBulk })
 	flood(3, hsmstore.ClassRevocation)
-	until(t, "the revocations to get places", func() bool { return running() == places/2+3 })
+	until(t, "the revocations to get places", func() bool { return running() == forBulk+3 })
 	for _, ctl := range f.ctl {
 		ctl.Release()
 	}

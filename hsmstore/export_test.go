@@ -135,6 +135,9 @@ func (q *Queue) Waiting() (n int) {
 	return n
 }
 
+// Overloaded reports whether new work of a class is refused.
+func (q *Queue) Overloaded(c Class) bool { return q.q.Overloaded(c) }
+
 // Running reports how many slots are taken.
 func (q *Queue) Running() int {
 	_, n := q.q.Depth()

@@ -9,6 +9,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/archive"
+	"chancery/ca"
 	"chancery/ca/answer"
 	"chancery/hsmstore"
 )
@@ -24,6 +25,7 @@ func TestErrorsGetTheAnswerOfTheirCause(t *testing.T) {
 		{errors.Join(audit.ErrUnavailable, audit.ErrDiskFull), 503, 5, "a disk of the server is full"},
 		{errors.Join(context.DeadlineExceeded, archive.ErrUnreadable), 503, 5, "in the archive"},
 		{hsmstore.ErrBusy, 503, 1, "waiting for the HSMs"},
+		{ca.ErrBusy, 503, 1, "waiting for the processor"},
 		{hsmstore.ErrPIN, 503, 5, "no HSM can sign"},
 		{audit.ErrTampered, 503, 5, "the ledger is closed"},
 		{audit.ErrConflict, 409, 0, "changed by another request"},

@@ -26,7 +26,7 @@ const (
 var classOrder = [...]Class{ClassRevocation, ClassOCSP, ClassAPI, ClassBulk}
 
 // Queue lets a number of signatures run at the same time and lets the others wait by class, first come first served within
-// one. A signature in progress cannot be preempted. Bulk signing therefore never takes more than half of the slots, and far
+// one. A signature in progress cannot be preempted. Bulk signing therefore takes little more than half of the slots, and far
 // fewer while others sign too.
 type Queue struct {
 	mu         sync.Mutex
@@ -35,7 +35,31 @@ type Queue struct {
 	running    int
 	bulk       int       // how many of the running are bulk signatures
 	lastUrgent time.Time // when the last non-bulk request arrived
-	waiting    [4][]chan struct{}
+	waiting    [4][]waiter
+}
+
+type waiter struct {
+	since    time.Time
+	admitted chan struct{} // is closed when it has a slot
+}
+
+// The HSMs are overloaded for a class if more than longLine wait, and the first of them has done so for longWait. So a burst is served
+// whole, and enough work is always waiting to keep the HSMs busy. A demand that stays above their limit is cut down to it.
+const (
+	longLine = 128
+	longWait = time.Second
+)
+
+// Overloaded reports whether new work of a class should be refused. That for CRLs and OCSP never should.
+func (q *Queue) Overloaded(c Class) bool {
+	if c != ClassAPI && c != ClassBulk {
+		return false
+	}
+
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	line := q.waiting[c]
+	return len(line) > longLine && time.Since(line[0].since) >= longWait
 }
 
 // Resize sets the number of slots.
@@ -48,15 +72,22 @@ func (q *Queue) Resize(places int) {
 
 // Acquire waits for a slot until ctx ends.
 func (q *Queue) Acquire(ctx context.Context, c Class) error {
+	c = min(c, ClassBulk)
+	return q.acquire(ctx, c, c != ClassBulk)
+}
+
+// AcquireForCheckpoint is Acquire in the class of revocations. Checkpoints come with any work, so they do not slow bulk signing down.
+func (q *Queue) AcquireForCheckpoint(ctx context.Context) error {
+	return q.acquire(ctx, ClassRevocation, false)
+}
+
+func (q *Queue) acquire(ctx context.Context, c Class, slowsBulk bool) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if int(c) >= len(q.waiting) {
-		c = ClassBulk
-	}
 
 	q.mu.Lock()
-	if c != ClassBulk {
+	if slowsBulk {
 		q.lastUrgent = time.Now()
 	}
 
@@ -68,7 +99,7 @@ func (q *Queue) Acquire(ctx context.Context, c Class) error {
 	}
 
 	ch := make(chan struct{})
-	q.waiting[c] = append(q.waiting[c], ch)
+	q.waiting[c] = append(q.waiting[c], waiter{time.Now(), ch})
 	q.mu.Unlock()
 
 	select {
@@ -80,7 +111,7 @@ func (q *Queue) Acquire(ctx context.Context, c Class) error {
 	// The caller has given up. If it is no longer in the list, it was granted a slot at the same moment, and must return that.
 	q.mu.Lock()
 	for i, w := range q.waiting[c] {
-		if w == ch {
+		if w.admitted == ch {
 			q.waiting[c] = append(q.waiting[c][:i], q.waiting[c][i+1:]...)
 			q.mu.Unlock()
 			return ctx.Err()
@@ -118,7 +149,8 @@ func (q *Queue) bulkSlots() int {
 	half := max(1, q.slots/2)
 	switch {
 	case time.Since(q.lastUrgent) >= quietPeriod:
-		return half
+		// Half of the slots fill the sessions. A worker opens another session only if one more request waits there.
+		return max(1, min(half+1, q.slots-1))
 	case q.BulkLimit == nil:
 		return 1
 	}
@@ -151,7 +183,7 @@ func (q *Queue) admitWaiters() {
 	for _, c := range classOrder {
 		for len(q.waiting[c]) > 0 && q.mayRun(c) {
 			q.occupy(c)
-			close(q.waiting[c][0])
+			close(q.waiting[c][0].admitted)
 			q.waiting[c] = q.waiting[c][1:]
 		}
 	}
