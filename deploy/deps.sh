@@ -54,6 +54,7 @@ if [ "$what" = image ] || [ "$what" = all ]; then
 	[ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || need="$need debian-archive-keyring"
 fi
 if [ "$what" = all ]; then
+	have strace strace # counts syncs
 	have nsupdate bind9-dnsutils
 	have dehydrated dehydrated
 	have hexdump bsdextrautils # dehydrated calls it

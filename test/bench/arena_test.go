@@ -57,6 +57,8 @@ func newArena(b *testing.B) *arena {
 
 func newP256() *ecdsa.PrivateKey { return must1(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)) }
 
+func newHostName() string { return "h" + strings.ToLower(rand.Text()[:12]) + ".bench.example" }
+
 // postgres starts a database server with the default amount of shared memory, and room for a connection per client.
 func (a *arena) postgres() *pgcluster.Cluster {
 	return pgcluster.New(a.b, "shared_buffers=128MB", "max_connections=300")
@@ -69,9 +71,14 @@ func withDatabase(pg *pgcluster.Cluster, pids ...int) []int {
 	return pids
 }
 
+// validationSettings returns the settings with which a node asks our name server, and finds our answers to http-01.
+func validationSettings(port int, resolver string) string {
+	return fmt.Sprintf("acme:\n  validation:\n    http_port: %d\n    resolvers: [%q]\n", port, resolver)
+}
+
 // start starts a node that validates names in the arena.
 func (a *arena) start(s *site.Site, settings ...string) *site.Site {
-	text := fmt.Sprintf("database: %s\nacme:\n  validation:\n    http_port: %d\n    resolvers: [%q]\n", s.DatabaseURL, a.port, a.resolver)
+	text := "database: " + s.DatabaseURL + "\n" + validationSettings(a.port, a.resolver)
 	if err := os.WriteFile(s.OverlayFile, []byte(text+strings.Join(settings, "\n")), 0o600); err != nil {
 		a.b.Fatal(err)
 	}
@@ -122,9 +129,10 @@ func (a *arena) enrol(c *contender, directory string, nodes ...*site.Site) {
 type figures [7]float64
 
 const (
-	figureP99    = 2
-	figureCPU    = 3
-	figureMemory = 6
+	figureP99     = 2
+	figureCPU     = 3
+	figureDirtied = 4
+	figureMemory  = 6
 )
 
 // aftermath is how long the sweeper and the inventory may take to process the last certificates. That work is counted too.
@@ -143,7 +151,7 @@ func (a *arena) compare(b *testing.B, way string, clients int, all ...*contender
 
 			disk[i] -= meter.Disk(os.TempDir())
 			if err := loads[i].Turn(clients, a.turn, func(caller int) error {
-				name := "h" + strings.ToLower(rand.Text()[:12]) + ".bench.example"
+				name := newHostName()
 				if way == "ACME" {
 					return a.host.Order(c.accounts[caller], name)
 				}

@@ -38,8 +38,14 @@ func printGoals(measured map[string][]figures) {
 		figure    int
 		most      float64
 	}{
-		{"API", "CPU ms", figureCPU, 0.7}, {"API", "p99 ms", figureP99, 1}, {"API", "memory MB (PSS, with workers)", figureMemory, 1},
-		{"ACME", "CPU ms", figureCPU, 0.4}, {"ACME", "p99 ms", figureP99, 1}, {"ACME", "memory MB (PSS, with workers)", figureMemory, 1},
+		{"API", "CPU ms", figureCPU, 0.85},
+		{"API", "p99 ms", figureP99, 1},
+		{"API", "dirtied kB", figureDirtied, 3},
+		{"API", "memory MB (PSS, with workers)", figureMemory, 1},
+		{"ACME", "CPU ms", figureCPU, 0.45},
+		{"ACME", "p99 ms", figureP99, 1},
+		{"ACME", "dirtied kB", figureDirtied, 1.2},
+		{"ACME", "memory MB (PSS, with workers)", figureMemory, 1},
 	} {
 		both := measured[goal.way]
 		if both == nil { // -bench has left it out

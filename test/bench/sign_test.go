@@ -10,13 +10,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"chancery/signing/artefact"
 	"chancery/signing/artefact/timestamp"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -36,16 +33,9 @@ func BenchmarkSigning(b *testing.B) {
 	for _, algorithm := range []string{"RSA-3072", "P-256"} {
 		key := "bench-" + strings.ToLower(algorithm)
 		s.Decided("key", "generate", key, "--purpose", "document", "--algorithm", algorithm)
-		var n atomic.Uint64
 		bare := cryptography(algorithm)
 		b.Run("digest/"+algorithm, func(b *testing.B) {
-			measureBeside(s, b, bare, func(int) error {
-				digest := crypto.SHA256.New().Sum(nil)
-				copy(digest, strconv.FormatUint(n.Add(1), 10))
-				_, err := s.API(client, token, "POST", "/api/v1/sign/attributes", map[string]any{"key": key,
-					"statement": artefact.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest}}, nil)
-				return err
-			})
+			measureBeside(s, b, bare, func(int) error { return signDigest(s, client, token, key) })
 		})
 	}
 

@@ -48,6 +48,12 @@ func Alone(pid int) (u Usage) {
 	return u
 }
 
+// WatchCores returns a function that says how many cores this process and its descendants have kept busy since.
+func WatchCores() func() float64 {
+	began, before := time.Now(), Of(os.Getpid())
+	return func() float64 { return Of(os.Getpid()).Since(before).CPU.Seconds() / time.Since(began).Seconds() }
+}
+
 func children(pid int) (out []int) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
 	for _, list := range lists {

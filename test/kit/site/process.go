@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -27,8 +28,9 @@ func (s *Site) Launch() (ready <-chan struct{}) {
 	}
 	s.giveDatabaseSecret()
 
-	s.Cmd = exec.Command(cmp.Or(s.Program, program.Chancery),
-		append([]string{"dev", "--dir", s.Dir, "--https", s.HTTPS, "--http", s.HTTP, "--log", "info"}, s.Args...)...)
+	server := []string{cmp.Or(s.Program, program.Chancery), "dev", "--dir", s.Dir, "--https", s.HTTPS, "--http", s.HTTP, "--log", "info"}
+	command := slices.Concat(s.Under, server, s.Args)
+	s.Cmd = exec.Command(command[0], command[1:]...)
 	out, err := s.Cmd.StdoutPipe()
 	if err != nil {
 		s.T.Fatal(err)

@@ -27,6 +27,7 @@ type Site struct {
 	Env         []string // of the server, besides ours
 	OverlayFile string   // laid over DIR/chancery.yaml
 	Program     string   // the server; "": [program.Chancery]
+	Under       []string // a command that the server is given to, such as a tracer
 	OwnGenesis  bool     // the first start creates the CA, and does not copy the template
 	Alarms      bool     // the sweeper is to find something
 	MayAlarm    string   // text of an alarm that has a cause, but comes only if the test runs long enough

@@ -1,0 +1,177 @@
+package bench
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/crypto/acme"
+
+	"chancery/test/fake/hsmfault"
+	"chancery/test/fake/nameserver"
+	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/ports"
+	"chancery/test/kit/site"
+)
+
+// cost is what the server spends on one request of a lone client, before it answers.
+type cost struct {
+	allocations int // of the server, without its workers
+	statements  int // sent to the database, with BEGIN and COMMIT
+	syncs       int // of the server and its workers; so the commits of SQLite, but not those of PostgreSQL
+	hsmCalls    int
+}
+
+// budgets are the most that a request may cost, by database. Allocations have a tenth to spare, and the rest is exact. If you must raise
+// one, say in the commit what the new cost buys.
+var budgets = map[string]map[string]cost{
+	"sqlite": {
+		"certificate": {allocations: 2150, statements: 17, syncs: 4, hsmCalls: 2},
+		"order":       {allocations: 4200, statements: 42, syncs: 6, hsmCalls: 2},
+		"signature":   {allocations: 900, statements: 19, syncs: 4, hsmCalls: 2},
+		"encryption":  {allocations: 640, statements: 15, syncs: 4, hsmCalls: 4},
+	},
+	"postgres": {
+		"certificate": {allocations: 2500, statements: 18, syncs: 2, hsmCalls: 2},
+		"order":       {allocations: 7900, statements: 66, syncs: 2, hsmCalls: 2},
+		"signature":   {allocations: 1380, statements: 22, syncs: 2, hsmCalls: 2},
+		"encryption":  {allocations: 940, statements: 16, syncs: 2, hsmCalls: 4},
+	},
+}
+
+// TestBudget keeps what the benchmarks have gained. It counts and measures no time, so it holds on any machine.
+func TestBudget(t *testing.T) {
+	t.Run("sqlite", func(t *testing.T) { newAccounted(t, "").check(budgets["sqlite"]) })
+	t.Run("postgres", func(t *testing.T) { newAccounted(t, pgcluster.New(t).Database()).check(budgets["postgres"]) })
+}
+
+// accounted is a CA whose costs are counted.
+type accounted struct {
+	*site.Counted
+	t      *testing.T
+	host   *site.Responder
+	socket string // see cmd/chancery/counts.go
+	trace  string // has a line for each sync
+}
+
+func newAccounted(t *testing.T, database string) *accounted {
+	port := ports.Free(t)
+	settings := validationSettings(port, nameserver.New(t).Addr) + "sealing:\n  timeout: 30s\n"
+	if database != "" {
+		settings += "database: " + database + "\n"
+	}
+
+	dir := t.TempDir()
+	a := &accounted{
+		Counted: site.NewCounted(t, settings, func(string) string { return "" }),
+		t:       t,
+		host:    site.NewResponder(t, port),
+		socket:  filepath.Join(dir, "counts"),
+		trace:   filepath.Join(dir, "syncs"),
+	}
+	if database != "" {
+		a.DatabaseURL = database
+	}
+
+	if _, err := exec.LookPath("strace"); err != nil {
+		t.Skip("strace is not installed")
+	}
+
+	// With -D the server stays our child, and gets our signals (strace(1)).
+	a.Env = []string{"CHANCERY_COUNTS=" + a.socket}
+	a.Under = []string{"strace", "-D", "-f", "-qq", "--seccomp-bpf", "-e", "trace=fsync,fdatasync", "-e", "signal=none", "-o", a.trace}
+	a.Start()
+	return a
+}
+
+// spent returns the costs since the start.
+func (a *accounted) spent() (c cost) {
+	conn := must1(net.Dial("unix", a.socket))
+	defer conn.Close()
+	must1(fmt.Fscan(conn, &c.allocations, &c.statements))
+
+	c.syncs = bytes.Count(must1(os.ReadFile(a.trace)), []byte("sync("))
+	for _, member := range a.Controls {
+		c.hsmCalls += int(member.Count(hsmfault.Any))
+	}
+	return c
+}
+
+// least returns the smallest counts among many requests. What the server does in the background, and a first request, only add to them.
+func (a *accounted) least(request func() error) (least cost) {
+	const requests = 40
+
+	for i := range requests {
+		before := a.spent()
+		if err := request(); err != nil {
+			a.t.Fatal(err)
+		}
+		after := a.spent()
+
+		one := cost{
+			allocations: after.allocations - before.allocations,
+			statements:  after.statements - before.statements,
+			syncs:       after.syncs - before.syncs,
+			hsmCalls:    after.hsmCalls - before.hsmCalls,
+		}
+		if i == 0 {
+			least = one
+		}
+
+		least.allocations = min(least.allocations, one.allocations)
+		least.statements = min(least.statements, one.statements)
+		least.syncs = min(least.syncs, one.syncs)
+		least.hsmCalls = min(least.hsmCalls, one.hsmCalls)
+	}
+	return least
+}
+
+// requests returns a way to make each kind of request.
+func (a *accounted) requests() map[string]func() error {
+	client, token := a.Client(), a.Token()
+	a.Decided("key", "create", "files", "--purpose", "document", "--algorithm", "P-256")
+
+	kms := &site.KMS{Site: a.Site}
+	kms.Generate("orders", "sealing", "HMAC-256")
+
+	account := &acme.Client{Key: newP256(), DirectoryURL: a.URL("/acme/directory"), HTTPClient: client}
+	must1(account.Register(a.t.Context(), &acme.Account{}, acme.AcceptTOS))
+
+	return map[string]func() error{
+		"certificate": func() error {
+			_, err := a.Issue(client, token, newHostName())
+			return err
+		},
+		"order":      func() error { return a.host.Order(account, newHostName()) },
+		"signature":  func() error { return signDigest(a.Site, client, token, "files") },
+		"encryption": caller(kms.Machine("app", "sealer"), "Encrypt", site.ToEncrypt),
+	}
+}
+
+func (a *accounted) check(budgets map[string]cost) {
+	for kind, request := range a.requests() {
+		got, budget := a.least(request), budgets[kind]
+		a.t.Logf("%s: %+v", kind, got)
+
+		for _, count := range []struct {
+			what      string
+			got, most int
+		}{
+			{"allocations", got.allocations, budget.allocations},
+			{"SQL statements", got.statements, budget.statements},
+			{"syncs", got.syncs, budget.syncs},
+			{"calls to the HSM", got.hsmCalls, budget.hsmCalls},
+		} {
+			if count.got == 0 {
+				a.t.Errorf("%s: no %s were counted", kind, count.what)
+			}
+			if count.got > count.most {
+				a.t.Errorf("%s: %d %s, above the budget of %d", kind, count.got, count.what, count.most)
+			}
+		}
+	}
+}
