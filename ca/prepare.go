@@ -116,7 +116,7 @@ func (a *Authority) Admit(ctx context.Context, r Request) (*certprofile.Profile,
 // HSM is called. It returns a [*refusal.Error], an error of the database, or under overload [ErrBusy] or hsmstore.ErrBusy.
 func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 	// What officers have approved waits for its turn under any load, since a failure would spend their votes in vain.
-	mayTryLater := r.Grant == nil
+	mayTryLater := r.Grant == nil && !r.Patient
 	if mayTryLater && a.gate.overloaded() {
 		return nil, ErrBusy
 	}

@@ -45,6 +45,8 @@ type Request struct {
 	Client string
 	// AccountKeysChecked says that the caller has already compared the key with those of ACME accounts.
 	AccountKeysChecked bool
+	// Patient says that the request waits for its turn under overload, because it cannot simply be repeated.
+	Patient bool
 
 	NotBefore, NotAfter time.Time    // exact times, of which fractions of a second are dropped; if zero, the profile decides
 	EndsBy              time.Time    // an upper bound in place of NotAfter: the profile or the issuer may make the end earlier

@@ -237,6 +237,10 @@ func (s *Store) truncateWAL(ctx context.Context) (left bool, err error) {
 
 	var busy, log, done int
 	err = s.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(TRUNCATE)").Scan(&busy, &log, &done)
+	if isFailedSync(err) {
+		s.wal.fail(err)
+		return true, s.wal.failed
+	}
 	if mapped := MapError(err); errors.Is(mapped, audit.ErrUnavailable) {
 		return true, nil // locked
 	}

@@ -112,11 +112,7 @@ func OpenSnapshot(ctx context.Context, database string, nouns []Noun) (*Store, e
 func (s *Store) Close() error {
 	var errs []error
 	if s.wal != nil {
-		err := s.wal.close()
-		if errors.Is(err, audit.ErrDisk) {
-			return err
-		}
-		errs = append(errs, err)
+		errs = append(errs, s.wal.close())
 	}
 	if s.db.rodb.db != nil {
 		errs = append(errs, s.db.rodb.db.Close())
@@ -125,7 +121,9 @@ func (s *Store) Close() error {
 	if !s.db.Postgres() && s.conn != nil {
 		// SQLite empties the log when its last connection closes, but one that still reads may be open until the process ends.
 		// If a reader keeps its snapshot for longer, the log stays, and nothing is lost.
-		_ = s.Scrub(context.Background())
+		if err := s.Scrub(context.Background()); errors.Is(err, audit.ErrDisk) {
+			return err // closing the last connection would remove the log; see checkpointer
+		}
 	}
 
 	for _, st := range s.stmts {

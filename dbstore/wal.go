@@ -17,7 +17,7 @@ import (
 //
 // What could not be copied stays in the log, so most errors are ignored. A failed sync is not. The kernel may then have dropped pages that
 // SQLite takes for copied, and the log has their only copy. It must neither begin anew nor be removed, so nothing more is written, and the
-// database is not closed. The next start copies the whole log again.
+// database is not closed. Whoever next opens it as its only user copies the whole log again.
 type checkpointer struct {
 	path string
 	pool *sql.DB
@@ -75,9 +75,19 @@ func (c *checkpointer) afterCommit() {
 			_, err = c.checkpoint("PASSIVE")
 		}
 		if err != nil {
-			c.failed = fmt.Errorf("%w: syncing the database file: %v", audit.ErrDisk, err)
+			c.fail(err)
 		}
 	}()
+}
+
+// fail is called with both locks.
+func (c *checkpointer) fail(err error) {
+	c.failed = fmt.Errorf("%w: syncing the database file: %v", audit.ErrDisk, err)
+}
+
+func isFailedSync(err error) bool {
+	failure, ok := errors.AsType[sqlite3.Error](err)
+	return ok && failure.ExtendedCode == sqlite3.ErrIoErrFsync
 }
 
 // copyMost copies a long log until little of it is left, and reports whether it has. An error is that of a sync.
@@ -119,7 +129,7 @@ func (c *checkpointer) checkpoint(mode string) (progress, error) {
 	var p progress
 	var busy bool
 	err := c.pool.QueryRow("PRAGMA wal_checkpoint("+mode+")").Scan(&busy, &p.length, &p.copied)
-	if failure, ok := errors.AsType[sqlite3.Error](err); ok && failure.ExtendedCode == sqlite3.ErrIoErrFsync {
+	if isFailedSync(err) {
 		return progress{}, err
 	}
 	if err != nil || busy {
@@ -143,14 +153,10 @@ func (c *checkpointer) openFile() bool {
 	return true
 }
 
-// close returns an error that wraps audit.ErrDisk if the database must stay open.
 func (c *checkpointer) close() error {
 	c.running.Lock()
 	defer c.running.Unlock()
 
 	c.closed = true
-	if c.failed != nil {
-		return c.failed
-	}
 	return c.pool.Close()
 }

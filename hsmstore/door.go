@@ -137,13 +137,6 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 	}
 
 	// Overload and an outage are refused here, before the intent, so that they leave nothing in the ledger to close.
-	// What people have approved, and the proof of a key, wait for their turn instead: a refusal would spend the votes in vain.
-	if onlyOn == nil && req.Grant == [32]byte{} {
-		if err := k.CheckLoad(req.Class); err != nil {
-			return nil, err
-		}
-	}
-
 	// Less urgent classes get a smaller part of the limit, which keeps room for CRLs and OCSP.
 	limit := dr.maxBegun * req.Class.Quarters() / 4
 	if dr.begun.Add(1) > int64(max(1, limit)) {
@@ -243,8 +236,8 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 	}, nil
 }
 
-// CheckLoad returns ErrBusy if more work of a class is asked of the HSMs than they can do. [Key.Begin] checks that too; this spares a
-// caller the preparation of a message that would be refused.
+// CheckLoad returns ErrBusy if more work of a class is asked of the HSMs than they can do. It is asked where a client's request begins,
+// before that has spent anything. [Key.Begin] does not ask, because it also serves the later steps of a request, such as a timestamp.
 func (k *Key) CheckLoad(c Class) error {
 	if k.door.cluster.queue.Overloaded(c) {
 		return fmt.Errorf("%w: the HSMs are at their limit; nothing was started, try again later", ErrBusy)

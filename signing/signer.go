@@ -301,6 +301,13 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 		}
 	}
 
+	// What people have approved waits for its turn under any load, since a failure would spend their votes in vain.
+	if consent.grant == ([32]byte{}) {
+		if err := plan.key.CheckLoad(hsmstore.ClassBulk); err != nil {
+			return nil, err
+		}
+	}
+
 	// 3. What exactly the key must sign. A second attempt under a warrant has the time of the first, but counts now.
 	now := plan.at
 	if err := plan.takeWarrants(); err != nil {

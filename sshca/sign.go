@@ -172,6 +172,10 @@ func (s *Service) issue(ctx context.Context, r *Role, o Order, e entitlement) (C
 	facts := audit.Evidence{{Name: "ssh", Value: r.Signer.CA.Name}, {Name: "role", Value: r.Name}, {Name: "proof", Value: e.proof},
 		{Name: "key", Value: ssh.FingerprintSHA256(o.Key)}}
 	evidence := append(facts, e.facts...).Record()
+	if err := key.CheckLoad(hsmstore.ClassAPI); err != nil {
+		return Certificate{}, err
+	}
+
 	op, err := key.Begin(ctx, hsmstore.SignRequest{
 		Op: r.Signer.Type.op(), Message: unsigned(cert), SSHSerial: cert.Serial, Profile: r.Signer.CA.digest,
 		Evidence: audit.EvidenceDigest(evidence), Requester: e.requester,

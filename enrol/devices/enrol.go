@@ -35,6 +35,8 @@ func (s *Service) Enrol(ctx context.Context, r Request, e *Entitlement) (*ca.Cer
 	if err != nil {
 		return nil, err
 	}
+
+	request.Patient = e.way == ByIntune // which has spent its challenge
 	prepared, err := s.cfg.CA.Prepare(ctx, request)
 	if err != nil {
 		return nil, err

@@ -222,15 +222,17 @@ func (s *Service) issue(
 	return out, nil
 }
 
-// issuePatiently rides out a short outage of the HSMs, as cert-manager takes any error as final and waits for an hour.
+// issuePatiently rides out overload and a short outage of the HSMs, as cert-manager takes any error as final and waits for an hour.
 func (s *Service) issuePatiently(ctx context.Context, prepare func() (*ca.Prepared, error)) (*ca.Certificate, error) {
 	for pause := 250 * time.Millisecond; ; pause *= 2 {
+		var cert *ca.Certificate
 		p, err := prepare()
-		if err != nil {
-			return nil, err
+		if err == nil {
+			cert, err = s.cfg.CA.Issue(ctx, p, ca.Projections{})
 		}
-		cert, err := s.cfg.CA.Issue(ctx, p, ca.Projections{})
-		if !errors.Is(err, hsmstore.ErrUnavailable) || pause > 8*time.Second {
+
+		mayPass := errors.Is(err, hsmstore.ErrUnavailable) || errors.Is(err, hsmstore.ErrBusy) || errors.Is(err, ca.ErrBusy)
+		if !mayPass || pause > 8*time.Second {
 			return cert, err
 		}
 

@@ -1,6 +1,9 @@
 -- +goose Up
 -- The inventory follows all revocations of a statement at once. Row by row, each wrote its certificate's row twice, and left two more
 -- versions of one row of expiry for the next to pass over.
+--
+-- A node that is running locks the two tables in either order, but only under the lock of the head.
+SELECT id FROM ledger_head FOR UPDATE;
 DROP TRIGGER revocation_inventory ON revocation;
 DROP TRIGGER inventory_relink ON inventory;
 DROP TRIGGER inventory_changed ON inventory;

@@ -6,6 +6,7 @@ CREATE TABLE evidence_ending (
 );
 
 -- +goose Down
+-- The rows that this changes no longer match their tags.
 UPDATE serial SET evidence = substr(evidence, 1, length(evidence) - 17) || e.text
   FROM evidence_ending e WHERE e.id = substr(evidence, length(evidence) - 15);
 DROP TABLE evidence_ending;

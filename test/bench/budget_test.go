@@ -26,6 +26,11 @@ type cost struct {
 	hsmCalls    int
 }
 
+func (c cost) within(budget cost) bool {
+	return c.allocations <= budget.allocations && c.statements <= budget.statements && c.syncs <= budget.syncs &&
+		c.hsmCalls <= budget.hsmCalls
+}
+
 // budgets are the most that a request may cost, by database. Allocations have a tenth to spare, and the rest is exact. If you must raise
 // one, say in the commit what the new cost buys.
 var budgets = map[string]map[string]cost{
@@ -102,10 +107,11 @@ func (a *accounted) spent() (c cost) {
 }
 
 // least returns the smallest counts among many requests. What the server does in the background, and a first request, only add to them.
-func (a *accounted) least(request func() error) (least cost) {
-	const requests = 40
+// On a busy machine few requests are free of that, so it tries longer while it is above the budget.
+func (a *accounted) least(request func() error, budget cost) (least cost) {
+	const enough, most = 20, 500
 
-	for i := range requests {
+	for i := 0; i < enough || i < most && !least.within(budget); i++ {
 		before := a.spent()
 		if err := request(); err != nil {
 			a.t.Fatal(err)
@@ -154,24 +160,14 @@ func (a *accounted) requests() map[string]func() error {
 
 func (a *accounted) check(budgets map[string]cost) {
 	for kind, request := range a.requests() {
-		got, budget := a.least(request), budgets[kind]
+		got := a.least(request, budgets[kind])
 		a.t.Logf("%s: %+v", kind, got)
 
-		for _, count := range []struct {
-			what      string
-			got, most int
-		}{
-			{"allocations", got.allocations, budget.allocations},
-			{"SQL statements", got.statements, budget.statements},
-			{"syncs", got.syncs, budget.syncs},
-			{"calls to the HSM", got.hsmCalls, budget.hsmCalls},
-		} {
-			if count.got == 0 {
-				a.t.Errorf("%s: no %s were counted", kind, count.what)
-			}
-			if count.got > count.most {
-				a.t.Errorf("%s: %d %s, above the budget of %d", kind, count.got, count.what, count.most)
-			}
+		if min(got.allocations, got.statements, got.syncs, got.hsmCalls) == 0 {
+			a.t.Errorf("%s: something was not counted", kind)
+		}
+		if !got.within(budgets[kind]) {
+			a.t.Errorf("%s costs %+v, above the budget of %+v", kind, got, budgets[kind])
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -68,10 +67,14 @@ func (l *limited) measureAll() {
 
 // signDigest has a key sign a file of which only the digest is sent.
 func signDigest(s *site.Site, client *http.Client, token, key string) error {
+	_, err := signatureRequest(s, client, token, key)
+	return err
+}
+
+func signatureRequest(s *site.Site, client *http.Client, token, key string) (status int, err error) {
 	digest := sha256.Sum256([]byte(rand.Text()))
 	statement := artefact.Statement{Format: "cms", Hash: "sha256", Digest: digest[:], Artefact: digest[:]}
-	_, err := s.API(client, token, "POST", "/api/v1/sign/attributes", members{"key": key, "statement": statement}, nil)
-	return err
+	return s.API(client, token, "POST", "/api/v1/sign/attributes", members{"key": key, "statement": statement}, nil)
 }
 
 // measure prints the rate of a load. The cores in use include the clients', and show whether the machine is the limit.
@@ -103,7 +106,9 @@ func (l *limited) overload() {
 	serials := issueMany(l.b, s, 2*revocations)
 	calm := l.timeRevocations(serials[:revocations])
 
-	f := startFlood(s, 2*l.limit)
+	client := s.Client()
+	client.Transport.(*http.Transport).ForceAttemptHTTP2 = true // a handshake for each waiting request would use up the cores
+	f := startFlood(2*l.limit, certificateRequest(s, client))
 	time.Sleep(untilFull)
 	f.forget()
 	began, cores := time.Now(), meter.WatchCores()
@@ -149,70 +154,4 @@ func (l *limited) timeRevocations(serials []string) (longest revocationTimes) {
 		longest.listed = max(longest.listed, time.Since(began))
 	}
 	return longest
-}
-
-// flood asks for certificates at a fixed rate, whatever becomes of the earlier requests.
-type flood struct {
-	ended   chan struct{}
-	running sync.WaitGroup
-
-	mu              sync.Mutex
-	issued, refused []time.Duration
-	err             error // of an answer that is neither
-}
-
-func startFlood(s *site.Site, perSecond int) *flood {
-	client, token := s.Client(), s.Token()
-	client.Transport.(*http.Transport).ForceAttemptHTTP2 = true // a handshake for each waiting request would use up the cores
-	body := members{"csr": must1(site.NewCSR(newHostName())), "profile": "tls-server"}
-
-	f := &flood{ended: make(chan struct{})}
-	ask := func() {
-		began := time.Now()
-		status, err := s.API(client, token, "POST", "/api/v1/certificates", body, nil)
-		f.note(status, err, time.Since(began))
-	}
-
-	ask()
-	f.running.Go(func() {
-		for next := time.Now(); ; next = next.Add(time.Second / time.Duration(perSecond)) {
-			select {
-			case <-f.ended:
-				return
-			case <-time.After(time.Until(next)):
-				f.running.Go(ask)
-			}
-		}
-	})
-	return f
-}
-
-func (f *flood) note(status int, err error, took time.Duration) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-
-	switch {
-	case err == nil:
-		f.issued = append(f.issued, took)
-	case status == http.StatusServiceUnavailable, status == http.StatusTooManyRequests:
-		f.refused = append(f.refused, took)
-	default:
-		f.err = err
-	}
-}
-
-// forget returns the times of the answers since its last call.
-func (f *flood) forget() (issued, refused []time.Duration) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-
-	issued, refused = f.issued, f.refused
-	f.issued, f.refused = nil, nil
-	return issued, refused
-}
-
-func (f *flood) stop() error {
-	close(f.ended)
-	f.running.Wait()
-	return f.err
 }

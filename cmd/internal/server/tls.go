@@ -300,7 +300,7 @@ func (o *ownCert) hosts() (dns []string, addresses []net.IP) {
 func (o *ownCert) prepare(ctx context.Context) (p *ca.Prepared, issuer string, err error) {
 	var tmpl x509.CertificateRequest
 	tmpl.DNSNames, tmpl.IPAddresses = o.hosts()
-	r := ca.Request{Profile: ownProfile, Names: o.names, Requester: "server:" + o.node,
+	r := ca.Request{Profile: ownProfile, Names: o.names, Requester: "server:" + o.node, Patient: true,
 		Evidence: audit.Evidence{{Name: "request", Value: "the server's own TLS certificate"}}}
 	if r.CSR, err = x509.CreateCertificateRequest(rand.Reader, &tmpl, o.key); err != nil {
 		return nil, "", err
