@@ -16,8 +16,8 @@ import (
 // does that inside a commit, for which all requests wait.
 //
 // What could not be copied stays in the log, so most errors are ignored. A failed sync is not. The kernel may then have dropped pages that
-// SQLite takes for copied, and the log has their only copy. It must neither begin anew nor be removed, so nothing more is written, and the
-// database is not closed. Whoever next opens it as its only user copies the whole log again.
+// SQLite takes for copied, and the log has their only copy. It must be neither restarted nor removed, so nothing more is written, and the
+// database is not closed. The next process that opens it alone copies the whole log again.
 type checkpointer struct {
 	path string
 	pool *sql.DB
@@ -68,7 +68,7 @@ func (c *checkpointer) afterCommit() {
 			return
 		}
 
-		// SQLite begins the log anew only if a write transaction finds all of it copied. Under load, the writer must pause for that.
+		// SQLite restarts the log only if a write transaction finds all of it copied. Under load, the writer must pause for that.
 		c.writer.Lock()
 		defer c.writer.Unlock()
 		if err == nil {

@@ -12,7 +12,7 @@ import (
 	"chancery/dbstore"
 )
 
-// With CHANCERY_COUNTS=PATH the process listens on a Unix socket there. It tells whoever connects how many allocations it has made, and how
+// With CHANCERY_COUNTS=PATH the process listens on a Unix socket there. It tells each client how many allocations it has made, and how
 // many SQL statements it has sent. TestBudget reads that.
 func init() {
 	path := os.Getenv("CHANCERY_COUNTS")

@@ -64,7 +64,7 @@ func (r *Reader) evidenceWhere(ctx context.Context, fn func(intent uint64, recor
 			return err
 		}
 
-		record, _ := stored.Record() // whoever relies on it compares it with the intent
+		record, _ := stored.Record() // the archiver and the verifier compare it with the intent
 		return fn(intent, record)
 	}, "SELECT intent, "+evidence.Columns(r.db)+" FROM serial WHERE evidence IS NOT NULL AND "+condition, args...)
 }
