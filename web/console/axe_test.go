@@ -106,7 +106,10 @@ var answers = []struct{ page, fill, button, shows string }{
 	{"/console/ssh/invite", `document.getElementById('names').value = 'web1.net.example'`, "#invite", "#password"},
 	{"/console/ssh/setup", `document.getElementById('users').value = 'officer:*'`, "#draft", "#ask"},
 	{"/console/ssh", ``, ".menu summary", ".menu .danger"},
-	{"/console/officers/invite", `document.getElementById('role-enroller').click()`, "#role-enroller-limit", "#role-enroller-limit + .picker"},
+	{
+		"/console/officers/invite", `document.getElementById('role-enroller').click()`,
+		"#role-enroller-limit", "#role-enroller-limit + .picker",
+	},
 	{"/console/backups", ``, "button[data-verify]", "#checks"},
 	{"/console/acme/orders/" + ACMEID, ``, "button.test", "#tested"},
 }
