@@ -62,7 +62,8 @@ func TestRequestIDAsPeoplePasteIt(t *testing.T) {
 	const id = "be0d099b027a894e"
 	for _, word := range []string{
 		id, " BE0D099B027A894E\r\n", id + ".", "https://ca.corp/console/approvals/" + id, "ca.corp:8443/console/connect/" + id + "?lang=ja",
-		"https://ca.corp/console/approvals/" + id + "/files",
+		"https://ca.corp/console/approvals/" + id + "/files", "https://ca.corp/api/v1/approvals/" + id,
+		"https://ca.corp/api/v1/certificate-requests/" + id,
 	} {
 		if got := RequestID(word); got != id {
 			t.Errorf("RequestID(%q) = %q, want %q", word, got, id)

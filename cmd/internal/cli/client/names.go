@@ -97,7 +97,7 @@ func ByIDOrName(word string, act func(id string) error, find func() (id string, 
 	return act(id)
 }
 
-var requestInAddress = regexp.MustCompile(`/console/(?:[a-z-]+/)+([0-9a-f]{16})\b`)
+var requestInAddress = regexp.MustCompile(`/(?:console|api/v1)/(?:[a-z-]+/)+([0-9a-f]{16})\b`)
 
 // RequestID returns the ID of a request that a word means. People also paste the address of a page about the request, or the end of a
 // sentence.
