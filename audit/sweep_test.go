@@ -59,6 +59,20 @@ func TestSweeperFollows(t *testing.T) {
 	}
 }
 
+func TestSweeperFollowsABusyLedgerBetweenItsChecks(t *testing.T) {
+	b := newLedger(t)
+	b.checkpoint()
+	s := b.sweeping(verify.SweepOptions{Every: time.Hour})
+	b.await("the first check and round are over", func() bool { return !s.State().Whole.IsZero() })
+	checked := s.State().At
+
+	b.fill(300)
+	b.await("all but one step is read", func() bool { return b.ledger.Head().Size-s.State().Swept <= 128 })
+	if st := s.State(); len(st.Alarms) != 0 || !st.At.Equal(checked) {
+		t.Errorf("alarms %v and last check %v, want none and %v", st.Alarms, st.At, checked)
+	}
+}
+
 // What TestTamper changes while the server is stopped is also found while it runs, and closes the ledger: what is in flight
 // is refused, and the sequencer keeps running.
 func TestSweeperFinds(t *testing.T) {

@@ -209,6 +209,7 @@ func (s *Sweeper) Run(ctx context.Context) error {
 	audit.Failpoint("sweep")
 
 	var nextCheck, nextStep time.Time // of the front and of the round
+	var nextFollow time.Time
 	for {
 		s.heartbeat()
 		now := time.Now()
@@ -228,8 +229,12 @@ func (s *Sweeper) Run(ctx context.Context) error {
 		case !now.Before(nextStep):
 			s.advanceRound(ctx)
 			nextStep = now.Add(s.pace())
+
+		case !now.Before(nextFollow):
+			wait := s.follow(ctx)
+			nextFollow = time.Now().Add(wait)
 		default:
-			pause = min(time.Until(nextCheck), time.Until(nextStep))
+			pause = min(time.Until(nextCheck), time.Until(nextStep), time.Until(nextFollow))
 		}
 
 		select {
@@ -238,6 +243,39 @@ func (s *Sweeper) Run(ctx context.Context) error {
 		case <-time.After(pause):
 		}
 	}
+}
+
+// Between two checks, the front follows a busy ledger in short steps.
+const (
+	followStep  = 128 // entries
+	followPause = 500 * time.Millisecond
+	followShare = 8 // it takes at most an eighth of the time
+)
+
+// follow moves the front by a short step if it is further behind than that, and returns how long to wait before the next. Reading all
+// new entries at each check would take a whole core for up to a second, and the requests of that second would be the slowest by far.
+//
+// It never reaches the head, and no promise depends on it: the next check reads whatever is left.
+func (s *Sweeper) follow(ctx context.Context) time.Duration {
+	if s.front == nil || s.hasFinished() {
+		return s.opt.Every
+	}
+
+	before := s.front.edge.Size()
+	if s.ledger.Head().Size <= before+followStep {
+		return followPause
+	}
+
+	began := time.Now()
+	s.step(ctx, &s.front, followStep, nil)
+	if s.front == nil || s.front.edge.Size() == before {
+		return s.opt.Every
+	}
+
+	s.mu.Lock()
+	s.state.Swept = s.front.edge.Size()
+	s.mu.Unlock()
+	return (followShare - 1) * time.Since(began)
 }
 
 // pace returns the time between two steps of the round. A small ledger is reread quickly; a large one, where every step is a
