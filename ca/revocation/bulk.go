@@ -133,10 +133,12 @@ func (rev *Revoker) RevokeMany(ctx context.Context, r BulkRequest, serials iter.
 func (rev *Revoker) findBySerials(ctx context.Context, page []string) ([]candidate, error) {
 	out := make([]candidate, len(page))
 	var octets [][]byte
+	var places []int // of each in the page
 	for i, text := range page {
 		out[i].serial = text
 		if n, err := ca.ReadSerial(text); err == nil && n.Decimal == nil {
 			octets = append(octets, n.Octets)
+			places = append(places, i)
 		}
 	}
 
@@ -165,13 +167,11 @@ func (rev *Revoker) findBySerials(ctx context.Context, page []string) ([]candida
 		}
 	}
 
-	for i := range out {
-		if n, err := ca.ReadSerial(out[i].serial); err == nil && n.Decimal == nil {
-			if s := unique[string(n.Octets)]; s != nil {
-				out[i].cert = rev.registry.Describe(s)
-				out[i].stored = s
-				out[i].bySerial = true
-			}
+	for n, i := range places {
+		if s := unique[string(octets[n])]; s != nil {
+			out[i].cert = rev.registry.Describe(s)
+			out[i].stored = s
+			out[i].bySerial = true
 		}
 	}
 

@@ -85,6 +85,8 @@ func Unlabel(text string) (s string, labelled bool) {
 	return strings.Trim(s[len(l):], " \"'"), l != ""
 }
 
+var withoutSeparators = strings.NewReplacer(":", "", " ", "", "-", "", "0x", "")
+
 // Parse reads a serial in any usual spelling: hexadecimal with or without 0x, colons, spaces, hyphens and leading zeros, or
 // decimal, also with what openssl writes before and after it. The error is an [*Error].
 func Parse(text string) (Number, error) {
@@ -118,7 +120,7 @@ func Parse(text string) (Number, error) {
 
 	grouped := groups.MatchString(s)
 	digits, marked := strings.CutPrefix(s, "0x")
-	digits = strings.NewReplacer(":", "", " ", "", "-", "", "0x", "").Replace(digits)
+	digits = withoutSeparators.Replace(digits)
 	marked = marked || grouped || strings.Contains(s, "0x")
 	for _, r := range digits {
 		if !strings.ContainsRune("0123456789abcdef", r) {

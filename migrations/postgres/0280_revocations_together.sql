@@ -2,8 +2,23 @@
 -- The inventory follows all revocations of a statement at once. Row by row, each wrote its certificate's row twice, and left two more
 -- versions of one row of expiry for the next to pass over.
 --
--- A node that is running locks the two tables in either order, but only under the lock of the head.
+-- A node that is running locks the two tables in either order. Its writers wait at the head. Its readers do not, so one table is given
+-- back if the other is not free. After a second of that, DROP TRIGGER waits for them, which also ends an autovacuum.
 SELECT id FROM ledger_head FOR UPDATE;
+-- +goose StatementBegin
+DO $$
+BEGIN
+  FOR attempt IN 1..20 LOOP
+    BEGIN
+      LOCK TABLE inventory;
+      LOCK TABLE revocation NOWAIT;
+      RETURN;
+    EXCEPTION WHEN lock_not_available THEN
+      PERFORM pg_sleep(0.05);
+    END;
+  END LOOP;
+END $$;
+-- +goose StatementEnd
 DROP TRIGGER revocation_inventory ON revocation;
 DROP TRIGGER inventory_relink ON inventory;
 DROP TRIGGER inventory_changed ON inventory;
