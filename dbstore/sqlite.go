@@ -42,9 +42,10 @@ const sqliteWriter = "sqlite3-writer"
 //   - Serials and key hashes are random, so each row changes a different page of its index, and the log takes whole pages:
 //     smaller ones write less. An existing file keeps its page size.
 //   - The log is copied into the file beside the commits (wal.go). Only if that falls far behind does a commit do it.
+//   - A log that has grown behind a slow reader is cut back to 64 MiB once it restarts.
 //   - What undoes a single statement stays in memory.
 const writerPragmas = `PRAGMA page_size = 1024; PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 80000;
-	PRAGMA temp_store = MEMORY`
+	PRAGMA journal_size_limit = 67108864; PRAGMA temp_store = MEMORY`
 
 func init() {
 	sql.Register(sqliteWriter, &sqlite3.SQLiteDriver{ConnectHook: func(c *sqlite3.SQLiteConn) error {

@@ -88,3 +88,26 @@ func TestLogIsKeptAfterAFailedSync(t *testing.T) {
 		t.Errorf("the log has only %d MB left", size)
 	}
 }
+
+func TestLogShrinksAfterASlowReader(t *testing.T) {
+	b := newBallast(t)
+	defer b.Close()
+
+	err := b.DB().Snapshot(t.Context(), func(snap *dbstore.DB) error {
+		if err := snap.One(t.Context(), []any{new(int)}, "SELECT count(*) FROM ballast"); err != nil {
+			return err
+		}
+		return b.write(75)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	held := b.logMegabytes()
+
+	if err := b.write(8); err != nil {
+		t.Fatal(err)
+	}
+	if size := b.logMegabytes(); held < 75 || size > 67 {
+		t.Errorf("the log had %d MB with the reader and %d MB after it, want at least 75 and at most 67", held, size)
+	}
+}
