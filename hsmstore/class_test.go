@@ -19,7 +19,9 @@ import (
 )
 
 // Waiters get a slot by class, first come first served within one.
-func TestQueueOrder(t *testing.T) {
+func TestQueueOrder(t *testing.T) { synctest.Test(t, checkQueueOrder) }
+
+func checkQueueOrder(t *testing.T) {
 	q := hsmstore.NewQueue(2)
 	ctx := t.Context()
 	must(q.Acquire(ctx, hsmstore.ClassAPI))
@@ -32,7 +34,7 @@ func TestQueueOrder(t *testing.T) {
 		hsmstore.ClassBulk, hsmstore.ClassAPI, hsmstore.ClassOCSP, hsmstore.ClassRevocation, hsmstore.ClassBulk, hsmstore.ClassAPI,
 		hsmstore.ClassRevocation,
 	}
-	for i, c := range arrive {
+	for _, c := range arrive {
 		wg.Go(func() {
 			must(q.Acquire(ctx, c))
 			mu.Lock()
@@ -40,7 +42,7 @@ func TestQueueOrder(t *testing.T) {
 			mu.Unlock()
 			q.Release(c)
 		})
-		until(t, "it to wait", func() bool { return q.Waiting() == i+1 })
+		synctest.Wait()
 	}
 
 	q.Release(hsmstore.ClassAPI) // one slot goes round; the other stays taken

@@ -50,6 +50,8 @@ type door struct {
 	usedSinceCounts atomic.Bool   // an operation has begun since the last hourly counts
 	failovers       atomic.Uint64 // attempts that failed or were too slow
 
+	lastOverload atomic.Pointer[time.Time] // see [Store.LastOverload]
+
 	// ownIntents is the set of the indexes of intents that this process will close. [Store.Reconcile] and the periodic
 	// [door.sweep] close this node's other open intents as orphans.
 	ownIntents sync.Map
@@ -240,6 +242,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 // before that has spent anything. [Key.Begin] does not ask, because it also serves the later steps of a request, such as a timestamp.
 func (k *Key) CheckLoad(c Class) error {
 	if k.door.cluster.queue.Overloaded(c) {
+		k.door.lastOverload.Store(new(time.Now()))
 		return fmt.Errorf("%w: the HSMs are at their limit; nothing was started, try again later", ErrBusy)
 	}
 	return nil
@@ -415,7 +418,11 @@ func (op *Operation) SignMessage(_ io.Reader, message []byte, opts crypto.Signer
 // for Commit.
 func (op *Operation) signAndCheckNonces(job *signJob) error {
 	dr := op.key.door
-	if err := dr.cluster.queue.Acquire(op.ctx, op.req.Class); err != nil {
+	acquire := dr.cluster.queue.Acquire
+	if op.req.Op.ListsUses() {
+		acquire = dr.cluster.queue.AcquireForBatch
+	}
+	if err := acquire(op.ctx, op.req.Class); err != nil {
 		return fmt.Errorf("%w: waiting for an HSM: %w", ErrUnavailable, err)
 	}
 	defer dr.cluster.queue.Release(op.req.Class)

@@ -22,7 +22,9 @@ func TestWhenTheQueueIsOverloaded(t *testing.T) {
 	}{
 		{hsmstore.ClassAPI, 129, time.Second, true},
 		{hsmstore.ClassBulk, 129, time.Second, true},
-		{hsmstore.ClassAPI, 128, time.Minute, false},
+		{hsmstore.ClassAPI, 128, time.Second, false},
+		{hsmstore.ClassAPI, 32, 4 * time.Second, false},
+		{hsmstore.ClassAPI, 32, 5 * time.Second, true},
 		{hsmstore.ClassAPI, 1000, 999 * time.Millisecond, false},
 		{hsmstore.ClassRevocation, 1000, time.Minute, false},
 		{hsmstore.ClassOCSP, 1000, time.Minute, false},
@@ -69,6 +71,9 @@ func TestLoadIsReportedWhileTheHSMsAreBehind(t *testing.T) {
 		})
 	}
 	until(t, "the overload", func() bool { return errors.Is(k.CheckLoad(hsmstore.ClassAPI), hsmstore.ErrBusy) })
+	if f.Store.LastOverload().IsZero() {
+		t.Error("LastOverload is zero after a refusal")
+	}
 
 	// A request that was let in may have more to sign.
 	op, err := k.Begin(t.Context(), issue(t, nil))

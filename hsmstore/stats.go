@@ -1,6 +1,10 @@
 package hsmstore
 
-import "chancery/hsmstore/internal/stats"
+import (
+	"time"
+
+	"chancery/hsmstore/internal/stats"
+)
 
 // Buckets are the upper bounds of the latency histogram of [MemberStats].
 var Buckets = stats.Buckets
@@ -37,4 +41,12 @@ func (s *Store) Stats() Stats {
 	}
 
 	return out
+}
+
+// LastOverload returns when [Key.CheckLoad] last refused a request, or zero if it never has.
+func (s *Store) LastOverload() time.Time {
+	if at := s.door.lastOverload.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
 }

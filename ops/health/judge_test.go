@@ -352,6 +352,7 @@ func TestJudge(t *testing.T) {
 		{"own certificate expired", func(f *facts) { f.HTTPS.NotAfter = f.Now.Add(-time.Hour) }, "https-certificate n1!"},
 		{"HSM down", func(f *facts) { f.Members[1].State = hsmstore.Down }, "hsm-down beta"},
 		{"no HSM", func(f *facts) { f.HSMsReady, f.Keys[release].Ready = false, nil }, "no-hsm HSMs!"},
+		{"HSMs at their limit", func(f *facts) { f.HSMsBusy = true }, "hsm-busy HSMs"},
 		{"disk low", func(f *facts) { f.Disks[0].Free = 4 << 30 }, "disk-low journal"},
 		{"disk full", func(f *facts) { f.Disks[0].Err, f.HSMsReady = audit.ErrDiskFull, false }, "disk-full journal!"},
 		{"database away", func(f *facts) { f.Unwritten = audit.ErrUnavailable },

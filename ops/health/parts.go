@@ -89,6 +89,9 @@ type Quotas interface {
 	QuotasUsed(ctx context.Context, counters [][32]byte, at time.Time) (map[[32]byte]gather.Used, error)
 }
 
+// busyFor bridges the moments of an overload in which requests are let in.
+const busyFor = 10 * time.Second
+
 // Live implements [Sources].
 func (p *Parts) Live(all bool) Live {
 	l := Live{Alarms: p.Sweeper.State().Alarms, HSMsReady: p.HSM.Ready()}
@@ -98,6 +101,7 @@ func (p *Parts) Live(all bool) Live {
 	}
 
 	l.Uptime = time.Since(p.Started)
+	l.HSMsBusy = time.Since(p.HSM.LastOverload()) < busyFor
 	l.Members = p.HSM.Members()
 	l.Keys = p.HSM.Keys()
 	l.Off = p.Features.off()

@@ -37,6 +37,7 @@ var (
 	}
 	NoHSM   = &checkup.Kind{Name: "no-hsm", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "HSMs at {node}"}
 	HSMDown = &checkup.Kind{Name: "hsm-down", Job: checkup.Server, Event: event.HSMMember, NoticeSubject: "{subject} at {node}"}
+	HSMBusy = &checkup.Kind{Name: "hsm-busy", Job: checkup.Server}
 	HSMIdle = &checkup.Kind{Name: "hsm-idle", Job: checkup.Server}
 )
 
@@ -198,6 +199,14 @@ func (j *judge) disks() {
 }
 
 func (j *judge) members() {
+	if j.HSMsBusy {
+		j.add(checkup.Finding{
+			Kind: HSMBusy, Severity: checkup.Warning, Subject: "HSMs",
+			Text: checkup.Say("The HSMs are at their limit, so some clients are told to try later"),
+			Cure: checkup.Say("Slow down the client that asks the most, or add an HSM"),
+		})
+	}
+
 	up := 0
 	for _, m := range j.Members {
 		f := checkup.Finding{Kind: HSMDown, Severity: checkup.Warning, Subject: m.Name, Cure: "chancery doctor --hsm " + m.Name}

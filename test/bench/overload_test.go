@@ -41,6 +41,9 @@ func TestOverload(t *testing.T) {
 		path := "/api/v1/certificates/" + earlier.Serial + "/revoke"
 		must1(s.API(client, token, "POST", path, api.RevokeRequest{Reason: "superseded"}, nil))
 		s.AwaitRevoked(earlier.Serial)
+		if kind == "certificates" {
+			must1(signatureRequest(s.Site, client, token, "files"))
+		}
 
 		setCapacity(0)
 		err := f.stop()

@@ -23,11 +23,11 @@ const (
 	ClassBulk       Class = 3 // bulk signing
 )
 
-var classOrder = [...]Class{ClassRevocation, ClassOCSP, ClassAPI, ClassBulk}
-
 // Queue lets a number of signatures run at the same time and lets the others wait by class, first come first served within
 // one. A signature in progress cannot be preempted. Bulk signing therefore takes little more than half of the slots, and far
 // fewer while others sign too.
+//
+// The line of ClassAPI may never end, so two kinds of work pass it: bulk signing that has waited for some time, and batches of uses.
 type Queue struct {
 	mu         sync.Mutex
 	slots      int        // how many may run; changes with the members and their sessions
@@ -35,20 +35,11 @@ type Queue struct {
 	running    int
 	bulk       int       // how many of the running are bulk signatures
 	lastUrgent time.Time // when the last non-bulk request arrived
-	waiting    [4][]waiter
-}
 
-type waiter struct {
-	since    time.Time
-	admitted chan struct{} // is closed when it has a slot
+	waiting      [4]line // by class
+	batches      line    // of ClassAPI; they take turns with the line of that class
+	batchWasLast bool
 }
-
-// The HSMs are overloaded for a class if more than longLine wait, and the first of them has done so for longWait. So a burst is served
-// whole, and enough work is always waiting to keep the HSMs busy. A demand that stays above their limit is cut down to it.
-const (
-	longLine = 128
-	longWait = time.Second
-)
 
 // Overloaded reports whether new work of a class should be refused. That for CRLs and OCSP never should.
 func (q *Queue) Overloaded(c Class) bool {
@@ -58,8 +49,7 @@ func (q *Queue) Overloaded(c Class) bool {
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	line := q.waiting[c]
-	return len(line) > longLine && time.Since(line[0].since) >= longWait
+	return q.waiting[c].overloaded()
 }
 
 // Resize sets the number of slots.
@@ -73,15 +63,24 @@ func (q *Queue) Resize(places int) {
 // Acquire waits for a slot until ctx ends.
 func (q *Queue) Acquire(ctx context.Context, c Class) error {
 	c = min(c, ClassBulk)
-	return q.acquire(ctx, c, c != ClassBulk)
+	return q.acquire(ctx, c, &q.waiting[c], c != ClassBulk)
+}
+
+// AcquireForBatch is Acquire for a batch of uses, such as encryptions or TLS handshakes. Their callers give up within seconds, so they
+// must not wait behind all certificates. They cannot crowd these out either, since they get every other slot at most.
+func (q *Queue) AcquireForBatch(ctx context.Context, c Class) error {
+	if c != ClassAPI {
+		return q.Acquire(ctx, c)
+	}
+	return q.acquire(ctx, c, &q.batches, true)
 }
 
 // AcquireForCheckpoint is Acquire in the class of revocations. Checkpoints come with any work, so they do not slow bulk signing down.
 func (q *Queue) AcquireForCheckpoint(ctx context.Context) error {
-	return q.acquire(ctx, ClassRevocation, false)
+	return q.acquire(ctx, ClassRevocation, &q.waiting[ClassRevocation], false)
 }
 
-func (q *Queue) acquire(ctx context.Context, c Class, slowsBulk bool) error {
+func (q *Queue) acquire(ctx context.Context, c Class, l *line, slowsBulk bool) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -91,34 +90,29 @@ func (q *Queue) acquire(ctx context.Context, c Class, slowsBulk bool) error {
 		q.lastUrgent = time.Now()
 	}
 
-	// A free slot is taken at once only if nobody of the same class has waited longer.
-	if q.mayRun(c) && !q.hasWaiters(c) {
+	// A free slot is taken at once only if nobody in the same line has waited longer.
+	if q.mayRun(c) && len(*l) == 0 {
 		q.occupy(c)
 		q.mu.Unlock()
 		return nil
 	}
 
-	ch := make(chan struct{})
-	q.waiting[c] = append(q.waiting[c], waiter{time.Now(), ch})
+	admitted := l.join()
 	q.mu.Unlock()
 
 	select {
-	case <-ch:
+	case <-admitted:
 		return nil
 	case <-ctx.Done():
 	}
 
 	// The caller has given up. If it is no longer in the list, it was granted a slot at the same moment, and must return that.
 	q.mu.Lock()
-	for i, w := range q.waiting[c] {
-		if w.admitted == ch {
-			q.waiting[c] = append(q.waiting[c][:i], q.waiting[c][i+1:]...)
-			q.mu.Unlock()
-			return ctx.Err()
-		}
-	}
+	wasWaiting := l.leave(admitted)
 	q.mu.Unlock()
-	q.Release(c)
+	if !wasWaiting {
+		q.Release(c)
+	}
 	return ctx.Err()
 }
 
@@ -147,8 +141,9 @@ const quietPeriod = 250 * time.Millisecond
 
 func (q *Queue) bulkSlots() int {
 	half := max(1, q.slots/2)
+	othersWait := len(q.waiting[ClassAPI])+len(q.batches) > 0
 	switch {
-	case time.Since(q.lastUrgent) >= quietPeriod:
+	case time.Since(q.lastUrgent) >= quietPeriod && !othersWait:
 		// Half of the slots fill the sessions. A worker opens another session only if one more request waits there.
 		return max(1, min(half+1, q.slots-1))
 	case q.BulkLimit == nil:
@@ -156,9 +151,6 @@ func (q *Queue) bulkSlots() int {
 	}
 	return min(half, max(1, q.BulkLimit()))
 }
-
-// hasWaiters reports whether others of the class came first.
-func (q *Queue) hasWaiters(c Class) bool { return len(q.waiting[c]) > 0 }
 
 func (q *Queue) occupy(c Class) {
 	q.running++
@@ -180,13 +172,46 @@ func (q *Queue) Release(c Class) {
 
 // admitWaiters admits the waiters for which there is a slot.
 func (q *Queue) admitWaiters() {
-	for _, c := range classOrder {
-		for len(q.waiting[c]) > 0 && q.mayRun(c) {
-			q.occupy(c)
-			close(q.waiting[c][0].admitted)
-			q.waiting[c] = q.waiting[c][1:]
+	for q.running < q.slots {
+		c, l := q.nextLine()
+		if l == nil {
+			return
+		}
+
+		if c == ClassAPI {
+			q.batchWasLast = l == &q.batches
+		}
+		q.occupy(c)
+		l.admitFirst()
+	}
+}
+
+// bulkPatience is how long bulk signing lets ClassAPI go first.
+const bulkPatience = 500 * time.Millisecond
+
+// nextLine returns the line that gets a free slot, or nil if none can use it.
+func (q *Queue) nextLine() (Class, *line) {
+	for _, c := range []Class{ClassRevocation, ClassOCSP} {
+		if len(q.waiting[c]) > 0 {
+			return c, &q.waiting[c]
 		}
 	}
+
+	api := &q.waiting[ClassAPI]
+	batchesHaveTurn := !q.batchWasLast || len(*api) == 0
+	if batchesHaveTurn && len(q.batches) > 0 {
+		api = &q.batches
+	}
+
+	bulk := &q.waiting[ClassBulk]
+	bulkHasTurn := bulk.longestWait() >= bulkPatience || len(*api) == 0
+	switch {
+	case bulkHasTurn && len(*bulk) > 0 && q.mayRun(ClassBulk):
+		return ClassBulk, bulk
+	case len(*api) > 0:
+		return ClassAPI, api
+	}
+	return 0, nil
 }
 
 // Depth reports how many wait, by class, and how many run.
@@ -196,6 +221,7 @@ func (q *Queue) Depth() (waiting [4]int, running int) {
 	for c := range q.waiting {
 		waiting[c] = len(q.waiting[c])
 	}
+	waiting[ClassAPI] += len(q.batches)
 	return waiting, q.running
 }
 

@@ -132,7 +132,7 @@ func placeOf(site *kit.Site, f checkup.Finding) urls.Path {
 	}
 
 	switch f.Kind {
-	case health.HSMDown, health.HSMIdle, health.NoHSM, health.KeyDrift:
+	case health.HSMDown, health.HSMBusy, health.HSMIdle, health.NoHSM, health.KeyDrift:
 		return urls.Members.List()
 	case health.LedgerAlarm, health.LedgerClosed:
 		return urls.Ledger.List()
