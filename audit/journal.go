@@ -11,6 +11,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -49,6 +50,7 @@ type Journal struct {
 	earlier    [][]byte      // archived pieces, oldest first
 	unreadable uint64        // see [Journal.Disregard]
 	trims      atomic.Uint64 // see [Journal.Trims]
+	trimmed    sync.Map      // see [Journal.Trimmed]
 }
 
 // journalRecord is what the intent journal keeps of one entry.

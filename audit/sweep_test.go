@@ -20,7 +20,10 @@ import (
 
 // sweeping runs a sweeper in the ledger of b until the test ends.
 func (b *bench) sweeping(opt verify.SweepOptions) *verify.Sweeper {
-	s := verify.NewSweeper(b.ledger, b.db, opt)
+	return b.runSweeper(verify.NewSweeper(b.ledger, b.db, opt))
+}
+
+func (b *bench) runSweeper(s *verify.Sweeper) *verify.Sweeper {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx) }()
@@ -254,6 +257,40 @@ func cpuTime(t testing.TB) time.Duration {
 		t.Fatal(err)
 	}
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+// No check has to come between a start or a trim and the truncation.
+func TestSweeperFindsAnEarlyTruncation(t *testing.T) {
+	for _, c := range []struct {
+		name, file string
+		trim       bool
+	}{
+		{"after a start", "anchor", false},
+		{"after a trim", "journal", true},
+		{"after a trim of the other file", "anchor", true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+
+			b := newLedger(t)
+			b.fill(800)
+			b.checkpoint()
+			s := verify.NewSweeper(b.ledger, b.db, verify.SweepOptions{Every: time.Hour, Chunk: 10_000})
+			if c.trim {
+				must(0, b.journal.Trim(1280, func([]byte) error { return nil }))
+				if b.journal.Trimmed(b.path("journal")) == nil {
+					t.Fatal("the journal was not trimmed")
+				}
+			}
+
+			must(0, os.Truncate(b.path(c.file), 10))
+			b.runSweeper(s)
+			b.await("the first check and round are over", func() bool { return !s.State().Whole.IsZero() })
+			if alarms := s.State().Alarms; len(alarms) != 1 || !strings.Contains(alarms[0].What, c.file) {
+				t.Errorf("alarms %v, want one about the %s", alarms, c.file)
+			}
+		})
+	}
 }
 
 // The files outside the database only grow. One that does not is an alarm until a restart, even if it looks intact again.

@@ -43,6 +43,17 @@ func (j *Journal) Trims() uint64 {
 	return j.trims.Load()
 }
 
+// Trimmed describes the journal or the anchor as its last trim left it. It returns nil if this process has not trimmed the file.
+// j may be nil.
+func (j *Journal) Trimmed(path string) os.FileInfo {
+	if j == nil {
+		return nil
+	}
+	stored, _ := j.trimmed.Load(path)
+	file, _ := stored.(os.FileInfo)
+	return file
+}
+
 // Trim moves the lines about entries below size out of the journal, and gives them to keep. Writers wait only for the final step.
 func (j *Journal) Trim(size uint64, keep PieceKeeper) error {
 	j.mu.Lock()
@@ -83,9 +94,6 @@ func (j *Journal) Trim(size uint64, keep PieceKeeper) error {
 		return err
 	}
 
-	j.trims.Add(1)
-	defer j.trims.Add(1)
-
 	return j.replace(&t)
 }
 
@@ -108,7 +116,7 @@ func (j *Journal) replace(t *trimming) error {
 	}
 
 	// commit can fail before or after the rename. If it was before, the old file is still the journal.
-	err = t.commit()
+	err = t.commit(j)
 	if !isAt(next, j.path) {
 		return errors.Join(err, next.Close())
 	}
@@ -183,11 +191,7 @@ func (c *Checkpointer) TrimAnchor(size uint64, keep PieceKeeper) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	j := c.ledger.opt.Journal
-	j.trims.Add(1)
-	defer j.trims.Add(1)
-
-	return t.commit()
+	return t.commit(c.ledger.opt.Journal)
 }
 
 // trimming is the removal of a file's first lines, while others keep appending to it.
@@ -278,7 +282,8 @@ func (t *trimming) copyRest(first []byte) (err error) {
 }
 
 // commit copies what has been appended meanwhile, and renames the new file over the old one. The caller must keep writers out.
-func (t *trimming) commit() error {
+// The sweeper learns of the new file from j.
+func (t *trimming) commit(j *Journal) error {
 	if _, err := io.Copy(t.next, io.NewSectionReader(t.old, t.length, AllEntries-t.length)); err != nil {
 		return fmt.Errorf("copying the newest lines: %w", err)
 	}
@@ -286,8 +291,21 @@ func (t *trimming) commit() error {
 	if err != nil {
 		return err
 	}
+	next, err := t.next.Stat()
+	if err != nil {
+		return err
+	}
 	Failpoint("trim-copied")
-	return safefile.Commit(t.next, t.path, st.Mode().Perm())
+
+	j.trims.Add(1)
+	defer j.trims.Add(1)
+
+	// An error can come before or after the rename.
+	err = safefile.Commit(t.next, t.path, st.Mode().Perm())
+	if !isAt(t.old, t.path) {
+		j.trimmed.Store(t.path, next)
+	}
+	return err
 }
 
 // discard removes the new file, unless commit has renamed it.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -158,7 +157,7 @@ func NewSweeper(l LiveLedger, src Snapshotter, opt SweepOptions) *Sweeper {
 
 	// Look at the files now, so that one that is removed before the first check does not pass for one that has yet to be created.
 	for _, k := range s.witnesses {
-		k.isIntact(l.Options().Journal.Trims)
+		k.isIntact(l.Options().Journal)
 	}
 
 	return s
@@ -720,53 +719,6 @@ func (s *Sweeper) checkOpenIntents() {
 	s.replaceAlarms("P1", bad)
 }
 
-// witnessFile is a journal or the anchor, which must only grow while the server runs.
-type witnessFile struct {
-	name, path string
-	seen       os.FileInfo // nil until the file has been found
-	size       [2]int64    // at the last two checks
-	gone       bool
-	trims      uint64 // [audit.Journal.Trims] at the last check
-}
-
-// isIntact reports whether the file is unchanged apart from appends, and from the ledger's own trimming. A loss is remembered
-// until a restart.
-func (k *witnessFile) isIntact(trims func() uint64) (intact bool) {
-	// This reads a seqlock. If a trim was in progress during the Stat, its result means nothing.
-	before := trims()
-	now, err := os.Stat(k.path)
-	if before%2 == 1 || before != trims() {
-		return !k.gone
-	}
-
-	if err != nil {
-		if k.seen == nil {
-			return true // not there yet
-		}
-		k.gone = true
-		return false
-	}
-
-	// A trim replaces the file by a shorter one, so the comparison starts afresh.
-	if before != k.trims {
-		k.trims = before
-		k.seen = nil
-		k.size = [2]int64{}
-	}
-
-	// A write to a full disk is truncated again. At most one check can have seen it, so the smaller of two sizes is safe.
-	replaced := k.seen != nil && !os.SameFile(now, k.seen)
-	truncated := now.Size() < min(k.size[0], k.size[1])
-	if replaced || truncated {
-		k.gone = true
-	}
-
-	k.seen = now
-	k.size = [2]int64{k.size[1], now.Size()}
-
-	return !k.gone
-}
-
 // checkWitnesses raises alarms for P9 (changes to the ledger can be detected): if a file outside the database is no longer
 // intact, or if new entries get no signed checkpoint.
 func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
@@ -777,7 +729,7 @@ func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
 
 	var bad []Alarm
 	for _, k := range s.witnesses {
-		if !k.isIntact(s.ledger.Options().Journal.Trims) {
+		if !k.isIntact(s.ledger.Options().Journal) {
 			bad = append(bad, Alarm{
 				Promise: "P9",
 				Index:   audit.NoIndex,
