@@ -81,10 +81,12 @@ func signatureRequest(s *site.Site, client *http.Client, token, key string) (sta
 func (l *limited) measure(what string, do func(caller int) error) {
 	const clients = 64
 
-	// A worker opens its sessions as the load demands them.
+	// A worker learns its HSM's distance from single requests, and opens sessions as the load demands them.
 	var warmUp, load meter.Load
-	if err := warmUp.Turn(clients, time.Second, do); err != nil {
-		l.b.Fatalf("%s: %v", what, err)
+	for _, callers := range []int{1, clients} {
+		if err := warmUp.Turn(callers, time.Second, do); err != nil {
+			l.b.Fatalf("%s: %v", what, err)
+		}
 	}
 
 	cores := meter.WatchCores()

@@ -30,6 +30,7 @@ const (
 type pool struct {
 	mu          sync.Mutex
 	n, max      int
+	signing     int           // requests that are in the module
 	pausedUntil time.Time     // no new session before this time
 	lastLatency time.Duration // latency of the last signature
 	slowdown    float64       // moving average of a signature's latency, divided by the best of its key
@@ -44,8 +45,22 @@ func (p *pool) size() int {
 	return p.n
 }
 
-// observe records how long a signature took in the module.
-func (p *pool) observe(k *workerKey, d time.Duration) {
+// enter counts a request that goes into the module until leave is called, and reports whether it is the only one there.
+func (p *pool) enter() (first bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.signing++
+	return p.signing == 1
+}
+
+func (p *pool) leave() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.signing--
+}
+
+// observe records how long a signature took in the module. first is the result of [pool.enter].
+func (p *pool) observe(k *workerKey, d time.Duration, first bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lastLatency = d
@@ -53,8 +68,13 @@ func (p *pool) observe(k *workerKey, d time.Duration) {
 		k.bestLatency = d
 	}
 
-	// The best latency drifts slowly towards the current one, so that one lucky signature does not count forever.
-	k.bestLatency += (d - k.bestLatency) >> 16
+	// The best latency drifts slowly towards the current one, so that one lucky signature does not count forever. A signature that
+	// waited for no other says much more: the HSM itself is further away, as after a failover, and must not pass for saturated.
+	if first {
+		k.bestLatency += (d - k.bestLatency) / 8
+	} else {
+		k.bestLatency += (d - k.bestLatency) >> 16
+	}
 	p.slowdown += (float64(d)/float64(k.bestLatency) - p.slowdown) / 8
 }
 

@@ -331,6 +331,9 @@ func (w *worker) signAll(
 		inputs = append(inputs, keyalg.CheckText)
 	}
 
+	first := w.pool.enter()
+	defer w.pool.leave()
+
 	// A retry continues after the inputs that are already signed, so that the HSM makes no more signatures than the journal
 	// counts.
 	var signed []token.Signed
@@ -344,7 +347,7 @@ func (w *worker) signAll(
 		return nil, 0, err
 	}
 
-	w.pool.observe(k, time.Since(began)/time.Duration(len(inputs)))
+	w.pool.observe(k, time.Since(began)/time.Duration(len(inputs)), first)
 	var check []byte
 	if k.Alg.Symmetric() {
 		check = signed[len(messages)].Value
