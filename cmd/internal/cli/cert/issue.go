@@ -356,7 +356,10 @@ func (is *issuance) submit(ctx context.Context, names []string, key crypto.Signe
 	if !fresh {
 		return nil, is.withHintOnNames(err)
 	}
-	if answer, _ := errors.AsType[client.StatusError](err); connected.Load() && answer.Status/100 != 4 {
+
+	answer, _ := errors.AsType[client.StatusError](err)
+	refused := answer.Status/100 == 4 || answer.Kind == problem.Busy
+	if connected.Load() && !refused {
 		return nil, fmt.Errorf("%w (the certificate may exist, so its key stays in %s)", err, file)
 	}
 

@@ -17,6 +17,14 @@ import (
 
 // A new key stays whenever the server may have issued a certificate for it.
 func TestIssueKeepsKeyOfLostAnswer(t *testing.T) {
+	unavailable := func(kind string) func(http.ResponseWriter) {
+		return func(w http.ResponseWriter) {
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.WriteHeader(http.StatusServiceUnavailable)
+			fmt.Fprintf(w, `{"type": "https://ca.example.lab/problems/%s", "title": "Later", "detail": "try again"}`, kind)
+		}
+	}
+
 	for name, c := range map[string]struct {
 		answer func(http.ResponseWriter) // nil: the server is not trusted
 		kept   bool
@@ -25,6 +33,8 @@ func TestIssueKeepsKeyOfLostAnswer(t *testing.T) {
 		"half an answer":  {func(w http.ResponseWriter) { w.Header().Set("Content-Length", "99"); fmt.Fprint(w, "{") }, true},
 		"proxy timed out": {func(w http.ResponseWriter) { w.WriteHeader(http.StatusGatewayTimeout) }, true},
 		"refused":         {func(w http.ResponseWriter) { w.WriteHeader(http.StatusUnprocessableEntity) }, false},
+		"timed out":       {unavailable("timed-out"), true},
+		"busy":            {unavailable("busy"), false},
 		"never sent":      {nil, false},
 	} {
 		t.Run(name, func(t *testing.T) {
