@@ -10,6 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/keyless"
 	"chancery/hsmstore"
+	"chancery/internal/gate"
 )
 
 // Keys finds keys of the cluster by name; [hsmstore.Store] is one.
@@ -98,7 +99,7 @@ type Authority struct {
 	cfg      *Config
 	keyCerts keyCerts
 	issued   tally
-	gate     *gate
+	gate     *gate.Gate
 }
 
 // New returns an authority with the issuers that storage has.

@@ -113,17 +113,17 @@ func (a *Authority) Admit(ctx context.Context, r Request) (*certprofile.Profile,
 }
 
 // Prepare decides whether and how a request becomes a certificate: steps 1 to 7 of the package comment. Nothing is written and no
-// HSM is called. It returns a [*refusal.Error], an error of the database, or under overload [ErrBusy] or hsmstore.ErrBusy.
+// HSM is called. It returns a [*refusal.Error], an error of the database, or under overload the ErrBusy of ca, hsmstore or audit.
 func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 	// What officers have approved waits for its turn under any load, since a failure would spend their votes in vain.
 	mayTryLater := r.Grant == nil && !r.Patient
-	if mayTryLater && a.gate.overloaded() {
+	if mayTryLater && a.gate.Overloaded() {
 		return nil, ErrBusy
 	}
-	if err := a.gate.enter(ctx); err != nil {
+	if err := a.gate.Enter(ctx); err != nil {
 		return nil, fmt.Errorf("waiting to prepare a certificate: %w", err)
 	}
-	defer a.gate.leave()
+	defer a.gate.Leave()
 
 	// Step 1: the profile.
 	prof, err := a.Admit(ctx, r)
@@ -136,11 +136,14 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 		return nil, err
 	}
 
-	// No CPU is spent on a certificate that the HSMs have no room for.
+	// No CPU is spent on a certificate that the HSMs or the ledger have no room for.
 	if mayTryLater {
 		if err := is.key.CheckLoad(hsmstore.ClassAPI); err != nil {
 			return nil, err
 		}
+	}
+	if err := is.key.AwaitLedger(ctx, hsmstore.ClassAPI); err != nil {
+		return nil, err
 	}
 
 	// Steps 2 to 7 depend on the profile and the issuer, and are shared with previews. Whether this requester may have the

@@ -20,6 +20,7 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/record"
+	"chancery/internal/gate"
 )
 
 // door is the one code path to a signature, apart from the tests of keys below. It commits the intent, finds a member that signs,
@@ -50,6 +51,7 @@ type door struct {
 	usedSinceCounts atomic.Bool   // an operation has begun since the last hourly counts
 	failovers       atomic.Uint64 // attempts that failed or were too slow
 
+	ledgerGates  map[Class]*gate.Gate
 	lastOverload atomic.Pointer[time.Time] // see [Store.LastOverload]
 
 	// ownIntents is the set of the indexes of intents that this process will close. [Store.Reconcile] and the periodic
@@ -216,7 +218,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 
 	// This is the write-ahead step. Once it has committed, the intent must be closed: by the operation, or after a crash by
 	// Reconcile.
-	opened, err := dr.ledger.Begin(ctx, in, req.Projections...)
+	opened, err := dr.commitIntent(ctx, in, req)
 	if err != nil {
 		dr.begun.Add(-1)
 		giveBack()
@@ -236,16 +238,6 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 			contents: dr.ceilings.contentsToSend(req), warrant: warrant, checked: checked,
 		},
 	}, nil
-}
-
-// CheckLoad returns ErrBusy if more work of a class is asked of the HSMs than they can do. It is asked where a client's request begins,
-// before that has spent anything. [Key.Begin] does not ask, because it also serves the later steps of a request, such as a timestamp.
-func (k *Key) CheckLoad(c Class) error {
-	if k.door.cluster.queue.Overloaded(c) {
-		k.door.lastOverload.Store(new(time.Now()))
-		return fmt.Errorf("%w: the HSMs are at their limit; nothing was started, try again later", ErrBusy)
-	}
-	return nil
 }
 
 // Check reports whether the key may be used for a message. Errors wrap ErrRefused.

@@ -1,12 +1,15 @@
 package hsmstore_test
 
 import (
+	"context"
 	"errors"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
@@ -89,4 +92,66 @@ func TestLoadIsReportedWhileTheHSMsAreBehind(t *testing.T) {
 	if err := k.CheckLoad(hsmstore.ClassAPI); err != nil {
 		t.Errorf("after the overload: %v", err)
 	}
+}
+
+// holdLedger stops the sequencer until release is called.
+func holdLedger(t *testing.T, ledger *audit.Ledger) (release func()) {
+	t.Helper()
+
+	hold, release := context.WithCancel(t.Context())
+	held := make(chan error, 2)
+	in := audit.Intent{
+		Op: audit.OpCMS, Purpose: audit.PurposeDocument, Key: [32]byte{1}, Algorithm: []byte{1}, TBSHash: [32]byte{1}, TBSLength: 1,
+		Requester: "test", MaxAttempts: 1,
+	}
+	in.Precondition = func() error {
+		held <- nil
+		<-hold.Done()
+		return hold.Err()
+	}
+
+	go func() {
+		_, err := ledger.Begin(t.Context(), in)
+		held <- err
+	}()
+	if err := <-held; err != nil {
+		t.Fatalf("holding the ledger: %v", err)
+	}
+	return release
+}
+
+func TestClientsWaitInFrontOfALedgerThatIsBehind(t *testing.T) {
+	t.Parallel()
+
+	backlog := 40 * runtime.GOMAXPROCS(0)
+	c := newCluster(t, patient, func(cfg *hsmstore.Config) { cfg.Queue = 2 * backlog })
+	k := c.Key(t, "issuing")
+	release := holdLedger(t, c.Ledger)
+
+	var wg sync.WaitGroup
+	for range backlog {
+		wg.Go(func() {
+			if err := once(t.Context(), k, issue(t, k)); err != nil {
+				t.Errorf("a request that has waited: %v", err)
+			}
+		})
+	}
+
+	until(t, "the ledger has no room for clients", func() bool {
+		briefly, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		return errors.Is(k.AwaitLedger(briefly, hsmstore.ClassAPI), audit.ErrUnavailable)
+	})
+
+	patiently, cancel := context.WithTimeout(t.Context(), await.Patience)
+	defer cancel()
+	for _, class := range []hsmstore.Class{hsmstore.ClassRevocation, hsmstore.ClassOCSP, hsmstore.ClassBulk} {
+		if err := k.AwaitLedger(patiently, class); err != nil {
+			t.Errorf("class %s waits behind certificates: %v", class, err)
+		}
+	}
+
+	release()
+	wg.Wait()
+	c.nothingHeld(t)
 }

@@ -43,7 +43,7 @@ func (s *Store) Stats() Stats {
 	return out
 }
 
-// LastOverload returns when [Key.CheckLoad] last refused a request, or zero if it never has.
+// LastOverload returns when [Key.CheckLoad] last found the HSMs at their limit, or zero if it never has.
 func (s *Store) LastOverload() time.Time {
 	if at := s.door.lastOverload.Load(); at != nil {
 		return *at

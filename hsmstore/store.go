@@ -65,7 +65,8 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	// The context of Open bounds only the startup. The workers run until Close.
 	s.cluster.running, s.cluster.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	s.door = &door{
-		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster,
+		ledgerGates: newLedgerGates(),
+		ledger:      s.ledger, log: s.log, keys: s.keys, cluster: s.cluster,
 		maxBegun: cfg.Queue, ceremonyOnly: cfg.CeremonyOnly, ceilings: newCeilings(s.cluster, cfg.Ceilings),
 	}
 	s.coordinator = &coordinator{log: s.log, keys: s.keys, cluster: s.cluster, door: s.door, nodes: cfg.Nodes}

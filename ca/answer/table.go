@@ -21,7 +21,7 @@ var table = []struct {
 	{audit.ErrDiskFull, Unavailable, "a disk of the server is full, so nothing is recorded or signed; tell its operator"},
 	{audit.ErrBusy, Busy, "too many requests are waiting for the ledger; nothing was changed; try again"},
 	{hsmstore.ErrBusy, Busy, "too many requests are waiting for the HSMs; nothing was changed; try again"},
-	{ca.ErrBusy, Busy, "too many requests are waiting for the processor; nothing was changed; try again"},
+	{ca.ErrBusy, Busy, "too many requests are waiting for the processor or the ledger; nothing was changed; try again"},
 	{hsmstore.ErrRate, Unavailable, "the key has been used as often as its ceiling allows in this hour; try again in the next one"},
 	{hsmstore.ErrUnwitnessed, Unavailable,
 		"the key signs only what its witnesses have seen, and too few of them answer; chancery status tells an operator which"},

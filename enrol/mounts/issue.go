@@ -231,7 +231,8 @@ func (s *Service) issuePatiently(ctx context.Context, prepare func() (*ca.Prepar
 			cert, err = s.cfg.CA.Issue(ctx, p, ca.Projections{})
 		}
 
-		mayPass := errors.Is(err, hsmstore.ErrUnavailable) || errors.Is(err, hsmstore.ErrBusy) || errors.Is(err, ca.ErrBusy)
+		busy := errors.Is(err, ca.ErrBusy) || errors.Is(err, hsmstore.ErrBusy) || errors.Is(err, audit.ErrBusy)
+		mayPass := busy || errors.Is(err, hsmstore.ErrUnavailable)
 		if !mayPass || pause > 8*time.Second {
 			return cert, err
 		}

@@ -3,6 +3,8 @@ package queue
 import (
 	"slices"
 	"time"
+
+	"chancery/internal/gate"
 )
 
 // line has those who wait for a slot, in the order of their arrival. The queue's lock guards it.
@@ -43,8 +45,8 @@ func (l *line) longestWait() time.Duration {
 }
 
 const (
-	longWait = time.Second     // nobody is refused before the first has waited this long, so a burst is served whole
-	longLine = 128             // is enough to keep fast HSMs busy
+	longWait = gate.LongWait   // nobody is refused before the first has waited this long, so a burst is served whole
+	longLine = gate.LongLine   // is enough to keep fast HSMs busy
 	maxWait  = 5 * time.Second // bounds the line of slow HSMs, which would otherwise sign only for clients that have given up
 
 	// minSample is the fewest places from which the pace of a line is estimated. With fewer, the pause of a failover would look like

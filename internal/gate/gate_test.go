@@ -1,7 +1,6 @@
-package ca
+package gate
 
 import (
-	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,28 +8,29 @@ import (
 
 func TestGateIsOverloadedWhileALongLineHasWaitedLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate()
+		const slots = 4
+		g := New(slots)
 		want := func(overloaded bool, when string) {
 			t.Helper()
 			synctest.Wait()
-			if g.overloaded() != overloaded {
+			if g.Overloaded() != overloaded {
 				t.Errorf("%s: overloaded is %t", when, !overloaded)
 			}
 		}
 
-		for range slotsPerCore*runtime.GOMAXPROCS(0) + longLine + 3 {
-			go func() { _ = g.enter(t.Context()) }()
+		for range slots + LongLine + 3 {
+			go func() { _ = g.Enter(t.Context()) }()
 		}
 		want(false, "in a burst")
 
-		g.leave()
+		g.Leave()
 		want(false, "while the line moves at once")
 
-		time.Sleep(longWait) // on the test's own clock
-		g.leave()
+		time.Sleep(LongWait) // on the test's own clock
+		g.Leave()
 		want(true, "after a long wait")
 
-		g.leave()
+		g.Leave()
 		want(false, "when the line is short again")
 	})
 }
