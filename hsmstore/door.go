@@ -20,7 +20,6 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/record"
-	"chancery/internal/gate"
 )
 
 // door is the one code path to a signature, apart from the tests of keys below. It commits the intent, finds a member that signs,
@@ -51,7 +50,7 @@ type door struct {
 	usedSinceCounts atomic.Bool   // an operation has begun since the last hourly counts
 	failovers       atomic.Uint64 // attempts that failed or were too slow
 
-	ledgerGates  map[Class]*gate.Gate
+	ledgerGates  ledgerGates
 	lastOverload atomic.Pointer[time.Time] // see [Store.LastOverload]
 
 	// ownIntents is the set of the indexes of intents that this process will close. [Store.Reconcile] and the periodic
@@ -218,7 +217,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 
 	// This is the write-ahead step. Once it has committed, the intent must be closed: by the operation, or after a crash by
 	// Reconcile.
-	opened, err := dr.commitIntent(ctx, in, req)
+	opened, err := k.commitIntent(ctx, in, req)
 	if err != nil {
 		dr.begun.Add(-1)
 		giveBack()

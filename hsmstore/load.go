@@ -10,17 +10,34 @@ import (
 	"chancery/internal/gate"
 )
 
-// newLedgerGates bounds the intents that clients can put into the ledger's queue. That queue has no priorities, so a revocation or the
-// intent of a CRL waits for all that is in it. The urgent classes have no gate.
-func newLedgerGates() map[Class]*gate.Gate {
-	const slotsPerCore = 32 // enough to share the cost of a commit
-	slots := slotsPerCore * runtime.GOMAXPROCS(0)
-	return map[Class]*gate.Gate{ClassAPI: gate.New(slots), ClassBulk: gate.New(slots)}
+// ledgerGates bound the intents that clients can put into the ledger's queue. That queue has no priorities, so a revocation or the intent
+// of a CRL waits for all that is in it. Each kind of work has its own gate, so that a flood of one does not starve the others.
+type ledgerGates struct{ certificates, bulk, other *gate.Gate }
+
+func newLedgerGates() ledgerGates {
+	// These are enough to share the cost of a commit. There is one sequencer, however many cores there are.
+	const slotsPerCore, mostSlots = 32, 256
+	slots := min(slotsPerCore*runtime.GOMAXPROCS(0), mostSlots)
+	return ledgerGates{certificates: gate.New(slots), bulk: gate.New(slots), other: gate.New(slots)}
+}
+
+// ledgerGate returns the gate for the key's intents of a class, or nil if the class is urgent.
+func (k *Key) ledgerGate(c Class) *gate.Gate {
+	gates := k.door.ledgerGates
+	switch {
+	case c == ClassBulk:
+		return gates.bulk
+	case c == ClassAPI && k.purpose == audit.PurposeIssuer:
+		return gates.certificates
+	case c == ClassAPI:
+		return gates.other
+	}
+	return nil
 }
 
 // enterLedger waits until the ledger has room for an intent of a class, and keeps that room until leave is called.
-func (dr *door) enterLedger(ctx context.Context, c Class) (leave func(), err error) {
-	g := dr.ledgerGates[c]
+func (k *Key) enterLedger(ctx context.Context, c Class) (leave func(), err error) {
+	g := k.ledgerGate(c)
 	if g == nil {
 		return func() {}, nil
 	}
@@ -34,21 +51,21 @@ func (dr *door) enterLedger(ctx context.Context, c Class) (leave func(), err err
 }
 
 // commitIntent writes an intent when it is its turn. A batch serves many callers with one entry, and so need not wait.
-func (dr *door) commitIntent(ctx context.Context, in audit.Intent, req SignRequest) (audit.Opened, error) {
+func (k *Key) commitIntent(ctx context.Context, in audit.Intent, req SignRequest) (audit.Opened, error) {
 	if req.batch == nil {
-		leave, err := dr.enterLedger(ctx, req.Class)
+		leave, err := k.enterLedger(ctx, req.Class)
 		if err != nil {
 			return audit.Opened{}, err
 		}
 		defer leave()
 	}
-	return dr.ledger.Begin(ctx, in, req.Projections...)
+	return k.door.ledger.Begin(ctx, in, req.Projections...)
 }
 
 // AwaitLedger waits while the ledger is behind with the intents of a class. Whoever prepared further messages meanwhile would take the
 // processor from the ledger, and put it further behind.
 func (k *Key) AwaitLedger(ctx context.Context, c Class) error {
-	leave, err := k.door.enterLedger(ctx, c)
+	leave, err := k.enterLedger(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -64,7 +81,7 @@ func (k *Key) CheckLoad(c Class) error {
 		k.door.lastOverload.Store(new(time.Now()))
 		return fmt.Errorf("%w: the HSMs are at their limit; nothing was started, try again later", ErrBusy)
 	}
-	if g := k.door.ledgerGates[c]; g != nil && g.Overloaded() {
+	if g := k.ledgerGate(c); g != nil && g.Overloaded() {
 		return audit.ErrBusy
 	}
 	return nil

@@ -3,7 +3,6 @@ package hsmstore_test
 import (
 	"context"
 	"errors"
-	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -123,7 +122,7 @@ func holdLedger(t *testing.T, ledger *audit.Ledger) (release func()) {
 func TestClientsWaitInFrontOfALedgerThatIsBehind(t *testing.T) {
 	t.Parallel()
 
-	backlog := 40 * runtime.GOMAXPROCS(0)
+	const backlog = 400
 	c := newCluster(t, patient, func(cfg *hsmstore.Config) { cfg.Queue = 2 * backlog })
 	k := c.Key(t, "issuing")
 	release := holdLedger(t, c.Ledger)
@@ -137,11 +136,13 @@ func TestClientsWaitInFrontOfALedgerThatIsBehind(t *testing.T) {
 		})
 	}
 
-	until(t, "the ledger has no room for clients", func() bool {
-		briefly, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-		defer cancel()
-		return errors.Is(k.AwaitLedger(briefly, hsmstore.ClassAPI), audit.ErrUnavailable)
-	})
+	until(t, "the overload", func() bool { return errors.Is(k.CheckLoad(hsmstore.ClassAPI), audit.ErrBusy) })
+
+	briefly, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	if err := k.AwaitLedger(briefly, hsmstore.ClassAPI); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("AwaitLedger behind the line = %v, want the end of its context", err)
+	}
 
 	patiently, cancel := context.WithTimeout(t.Context(), await.Patience)
 	defer cancel()
@@ -149,6 +150,9 @@ func TestClientsWaitInFrontOfALedgerThatIsBehind(t *testing.T) {
 		if err := k.AwaitLedger(patiently, class); err != nil {
 			t.Errorf("class %s waits behind certificates: %v", class, err)
 		}
+	}
+	if err := c.Key(t, "document").AwaitLedger(patiently, hsmstore.ClassAPI); err != nil {
+		t.Errorf("a key of another purpose waits behind certificates: %v", err)
 	}
 
 	release()

@@ -18,9 +18,9 @@ const (
 
 // Gate is a semaphore that watches its line.
 type Gate struct {
-	slots    *semaphore.Weighted
-	waiting  atomic.Int64
-	lastWait atomic.Int64 // how long the request that entered last had waited
+	slots   *semaphore.Weighted
+	waiting atomic.Int64
+	served  atomic.Pointer[time.Time] // when the request that entered last had arrived; all who wait came after it
 }
 
 // New returns a gate for so many requests at a time.
@@ -28,19 +28,20 @@ func New(slots int) *Gate { return &Gate{slots: semaphore.NewWeighted(int64(slot
 
 // Overloaded reports whether a newcomer should be refused.
 func (g *Gate) Overloaded() bool {
-	return g.waiting.Load() > LongLine && time.Duration(g.lastWait.Load()) >= LongWait
+	served := g.served.Load()
+	return served != nil && g.waiting.Load() > LongLine && time.Since(*served) >= LongWait
 }
 
 // Enter waits for a slot, or returns the error of ctx.
 func (g *Gate) Enter(ctx context.Context) error {
-	began := time.Now()
+	arrived := time.Now()
 	g.waiting.Add(1)
 	defer g.waiting.Add(-1)
 
 	if err := g.slots.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	g.lastWait.Store(int64(time.Since(began)))
+	g.served.Store(&arrived)
 	return nil
 }
 

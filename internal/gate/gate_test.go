@@ -27,6 +27,8 @@ func TestGateIsOverloadedWhileALongLineHasWaitedLong(t *testing.T) {
 		want(false, "while the line moves at once")
 
 		time.Sleep(LongWait) // on the test's own clock
+		want(true, "while the line stands still")
+
 		g.Leave()
 		want(true, "after a long wait")
 
