@@ -2,44 +2,73 @@ package dbstore
 
 import (
 	"context"
-	"sync/atomic"
+	"sync"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 )
 
 // sharedRead lets one read serve all callers that were waiting when it began, as a group commit does for writes. Unlike with
 // singleflight, nobody gets the result of a read that is older than their call.
 type sharedRead struct {
-	turn      *semaphore.Weighted
-	begun     atomic.Uint64 // counts the reads
-	succeeded uint64        // the number of the last good one; guarded by turn
+	mu                sync.Mutex
+	begun             uint64        // counts the reads
+	succeeded, failed uint64        // the highest number of a read with that outcome
+	nextAt            time.Time     // when another read may begin
+	ended             chan struct{} // is closed and replaced when a read ends
 }
 
-func newSharedRead() *sharedRead { return &sharedRead{turn: semaphore.NewWeighted(1)} }
+func newSharedRead() *sharedRead { return &sharedRead{ended: make(chan struct{})} }
 
-// longestShare keeps a connection that hangs from holding up more than its own caller.
+// longestShare is the time after which one more read begins, in case the last has met a connection that hangs. If all callers read for
+// themselves then, a database that is slow for a moment would get many times the load, and stay slow.
 const longestShare = 100 * time.Millisecond
 
 // do calls read, unless another call of it begins later than this one and succeeds.
 func (s *sharedRead) do(ctx context.Context, read func() error) error {
-	arrived := s.begun.Load()
+	s.mu.Lock()
+	arrived := s.begun
+	for s.succeeded <= arrived && s.failed <= arrived && time.Now().Before(s.nextAt) {
+		ended, wait := s.ended, time.Until(s.nextAt)
+		s.mu.Unlock()
 
-	waiting, cancel := context.WithTimeout(ctx, longestShare)
-	defer cancel()
-	if err := s.turn.Acquire(waiting, 1); err != nil {
-		return read()
+		select {
+		case <-ended:
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		s.mu.Lock()
 	}
-	defer s.turn.Release(1)
 
 	if s.succeeded > arrived {
+		s.mu.Unlock()
 		return nil
 	}
 
-	number := s.begun.Add(1)
-	if err := read(); err != nil {
-		return err
+	s.begun++
+	number := s.begun
+	s.nextAt = time.Now().Add(longestShare)
+	s.mu.Unlock()
+
+	err := read()
+	s.end(ctx, number, err)
+	return err
+}
+
+// end tells those who wait of a read's outcome. After a failure each reads at once, and so gets an error of its own.
+func (s *sharedRead) end(ctx context.Context, number uint64, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	switch {
+	case err == nil:
+		s.succeeded = max(s.succeeded, number)
+	case ctx.Err() == nil: // a caller that has left says nothing about the database
+		s.failed = max(s.failed, number)
 	}
-	s.succeeded = number
-	return nil
+
+	if number == s.begun {
+		s.nextAt = time.Time{}
+	}
+	close(s.ended)
+	s.ended = make(chan struct{})
 }

@@ -19,6 +19,7 @@ func TestWhichReadsAreShared(t *testing.T) {
 	}{
 		"the next read serves all that waited": {takes: time.Millisecond, reads: 2},
 		"a failure serves nobody":              {takes: time.Millisecond, err: io.EOF, reads: 5},
+		"a slow one is shared too":             {takes: 150 * time.Millisecond, reads: 3},
 		"nobody waits for one that hangs":      {takes: time.Hour, reads: 5},
 	} {
 		synctest.Test(t, func(t *testing.T) {

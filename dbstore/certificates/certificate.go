@@ -220,12 +220,12 @@ func (s *Reader) CertificateOfKey(ctx context.Context, issuer, spki [32]byte, pr
 // putOnce replaces an earlier attempt only if that one failed. An attempt of this same transaction is beyond the head: on
 // PostgreSQL it is not in ledger_open yet.
 func putOnce(t *dbstore.Tx, p ca.PutOnce, at *audit.StoredLeaf) error {
-	if _, err := t.Exec("DELETE FROM api_request WHERE created < ?", p.Expired.Unix()); err != nil {
+	if err := t.Put("DELETE FROM api_request WHERE created < ?", p.Expired.Unix()); err != nil {
 		return err
 	}
 
 	tag := requestTable.Tag(t.RowKey(), p.Key[:], p.Body[:], p.Issuer[:], p.Serial, p.At.Unix())
-	return t.CAS(`INSERT INTO api_request (key, body, issuer, serial, intent, created, tag) VALUES (?, ?, ?, ?, ?, ?, ?)
+	return t.Swap(`INSERT INTO api_request (key, body, issuer, serial, intent, created, tag) VALUES (?, ?, ?, ?, ?, ?, ?)
 		ON CONFLICT (key) DO UPDATE SET body = excluded.body, issuer = excluded.issuer, serial = excluded.serial, intent =
 		excluded.intent, created = excluded.created, tag = excluded.tag
 		WHERE NOT EXISTS (SELECT 1 FROM certificate AS c WHERE c.issuer = api_request.issuer AND c.serial = api_request.serial)

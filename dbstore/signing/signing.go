@@ -45,17 +45,19 @@ type Reader struct{ db *dbstore.DB }
 func NewReader(db *dbstore.DB) *Reader { return &Reader{db: db} }
 
 func beginSignature(t *dbstore.Tx, p signing.Begin, at *audit.StoredLeaf) error {
-	var made int
-	if err := t.Row([]any{&made}, "SELECT count(*) FROM document_signature WHERE request = ?", p.ID[:]); err != nil {
-		return err
+	notMade := func(found bool) error {
+		if found {
+			return audit.ErrConflict
+		}
+		return nil
 	}
-	if made > 0 {
-		return audit.ErrConflict
+	if err := t.Require([]any{new(int)}, notMade, "SELECT 1 FROM document_signature WHERE request = ?", p.ID[:]); err != nil {
+		return err
 	}
 
 	// An earlier attempt is replaced only if it failed. One of this same transaction is beyond the head: on PostgreSQL it is not
 	// in ledger_open yet.
-	if err := t.CAS(`INSERT INTO signing_request (request, wanted, intent) VALUES (?, ?, ?)
+	if err := t.Swap(`INSERT INTO signing_request (request, wanted, intent) VALUES (?, ?, ?)
 		ON CONFLICT (request) DO UPDATE SET wanted = excluded.wanted, intent = excluded.intent
 		WHERE NOT EXISTS (SELECT 1 FROM ledger_open AS o WHERE o.idx = signing_request.intent)
 		AND signing_request.intent < (SELECT size FROM ledger_head WHERE id = 1)`,
@@ -72,14 +74,13 @@ func putSignature(t *dbstore.Tx, p signing.PutSignature, at *audit.StoredLeaf) e
 		done: int64(at.Index), key: p.Key, digest: p.Digest[:], signedAt: p.At.Unix(), value: p.Value, request: p.ID[:],
 		wanted: p.Order[:], format: p.Format, chain: bytes.Join(p.Chain, nil), stamped: int64(column.Flag(p.Stamped)),
 	}
-	_, err := t.Exec("INSERT INTO document_signature ("+signatureTable.Columns+", tag) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+	err := t.Put("INSERT INTO document_signature ("+signatureTable.Columns+", tag) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
 		append(row.values(), signatureTable.Tag(t.RowKey(), row.values()...))...)
 	if err != nil {
 		return err
 	}
 
-	_, err = t.Exec("DELETE FROM signing_request WHERE request = ?", p.ID[:])
-	return err
+	return t.Put("DELETE FROM signing_request WHERE request = ?", p.ID[:])
 }
 
 // Signature implements [signing.Storage].
