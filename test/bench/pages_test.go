@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 )
 
@@ -158,7 +159,7 @@ func manySite(b *testing.B) (*site.Site, string) {
 		s.Stop()
 		fillMany(s, b)
 		s.SQL(manyOrders)
-		s.AdoptRows()
+		measured(b, "adopting the rows", program.Chancery, s.AdoptArgs()...) // it takes longer than a test would wait
 		if err := os.WriteFile(cookie, []byte(value), 0o600); err != nil {
 			b.Fatal(err)
 		}

@@ -45,8 +45,12 @@ func (s *Site) giveDatabaseSecret() {
 // AdoptRows has a stopped server believe what the test has written to its database.
 func (s *Site) AdoptRows() {
 	s.T.Helper()
-	program.Must(s.T, nil, program.Chancery, "audit", "adopt", "--dir", s.Dir, "--config", s.OverlayFile,
-		"--reason", "a test has changed rows", "--accept-loss")
+	program.Must(s.T, nil, program.Chancery, s.AdoptArgs()...)
+}
+
+// AdoptArgs returns the command line of [Site.AdoptRows].
+func (s *Site) AdoptArgs() []string {
+	return []string{"audit", "adopt", "--dir", s.Dir, "--config", s.OverlayFile, "--reason", "a test has changed rows", "--accept-loss"}
 }
 
 // OpenAsNode opens a database with its secret, so that what the test writes counts. The caller closes it.
