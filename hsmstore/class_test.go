@@ -105,7 +105,7 @@ func TestQueueBoundsBulk(t *testing.T) {
 func TestCheckpointDoesNotSlowBulkSigning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var q queue.Queue
-		q.Resize(8)
+		q.Resize(8, 8)
 		must(q.AcquireForCheckpoint(t.Context()))
 		for range 8 {
 			go func() { _ = q.Acquire(t.Context(), hsmstore.ClassBulk) }()

@@ -305,14 +305,15 @@ func (cl *cluster) background(do func(context.Context)) {
 // resizeQueue fits the number of signatures in progress to what the members can do: twice
 // their sessions, so that the next request is there when one ends.
 func (cl *cluster) resizeQueue() {
-	places := 0
+	var places, least int
 	for _, m := range cl.list() {
 		if m.live.Load() == nil {
 			continue
 		}
 		places += int(cl.slots(m))
+		least += max(cl.concurrency, 2*protocol.FirstSessions)
 	}
-	cl.queue.Resize(places)
+	cl.queue.Resize(places, least)
 }
 
 // bulkSlots returns how many bulk signatures may be in progress beside more urgent ones. Only slow members count, because they

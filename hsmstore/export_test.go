@@ -116,7 +116,7 @@ type Queue struct{ q queue.Queue }
 // NewQueue creates a queue with the given number of slots.
 func NewQueue(places int) *Queue {
 	q := &Queue{}
-	q.q.Resize(places)
+	q.q.Resize(places, places)
 	return q
 }
 

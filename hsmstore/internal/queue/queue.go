@@ -30,7 +30,9 @@ const (
 // The line of ClassAPI may never end, so two kinds of work pass it: bulk signing that has waited for some time, and batches of uses.
 type Queue struct {
 	mu         sync.Mutex
-	slots      int        // how many may run; changes with the members and their sessions
+	slots      int // how many may run; changes with the members and their sessions
+	least      int // how many of them need not be earned; see [Queue.usable]
+	pace       pace
 	BulkLimit  func() int // how many bulk signatures may run beside others; nil: one
 	running    int
 	bulk       int       // how many of the running are bulk signatures
@@ -52,13 +54,18 @@ func (q *Queue) Overloaded(c Class) bool {
 	return q.waiting[c].overloaded()
 }
 
-// Resize sets the number of slots.
-func (q *Queue) Resize(places int) {
+// Resize sets the number of slots, and how many of them are used whatever the pace of the HSMs.
+func (q *Queue) Resize(places, least int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.slots = max(places, 2)
+	q.least = max(least, 2)
 	q.admitWaiters()
 }
+
+// usable returns how many signatures may run now. Like TCP's slow start, it trusts the HSMs only with as many as they have just finished.
+// Sessions are never closed, so their number may come from a time when the HSMs were much faster.
+func (q *Queue) usable() int { return min(q.slots, max(q.least, q.pace.recent())) }
 
 // Acquire waits for a slot until ctx ends.
 func (q *Queue) Acquire(ctx context.Context, c Class) error {
@@ -118,7 +125,7 @@ func (q *Queue) acquire(ctx context.Context, c Class, l *line, slowsBulk bool) e
 
 // mayRun reports whether there is a slot for the class.
 func (q *Queue) mayRun(c Class) bool {
-	if q.running >= q.slots {
+	if q.running >= q.usable() {
 		return false
 	}
 	return c != ClassBulk || q.bulk < q.bulkSlots()
@@ -140,12 +147,13 @@ func (c Class) Quarters() int {
 const quietPeriod = 250 * time.Millisecond
 
 func (q *Queue) bulkSlots() int {
-	half := max(1, q.slots/2)
+	slots := q.usable()
+	half := max(1, slots/2)
 	othersWait := len(q.waiting[ClassAPI])+len(q.batches) > 0
 	switch {
 	case time.Since(q.lastUrgent) >= quietPeriod && !othersWait:
 		// Half of the slots fill the sessions. A worker opens another session only if one more request waits there.
-		return max(1, min(half+1, q.slots-1))
+		return max(1, min(half+1, slots-1))
 	case q.BulkLimit == nil:
 		return 1
 	}
@@ -164,6 +172,7 @@ func (q *Queue) Release(c Class) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.running--
+	q.pace.note(q.slots)
 	if int(c) >= len(q.waiting) || c == ClassBulk {
 		q.bulk--
 	}
@@ -172,7 +181,7 @@ func (q *Queue) Release(c Class) {
 
 // admitWaiters admits the waiters for which there is a slot.
 func (q *Queue) admitWaiters() {
-	for q.running < q.slots {
+	for q.running < q.usable() {
 		c, l := q.nextLine()
 		if l == nil {
 			return

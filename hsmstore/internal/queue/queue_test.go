@@ -25,7 +25,7 @@ type slowHSM struct {
 func onSlowHSM(t *testing.T, test func(*testing.T, *slowHSM)) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &slowHSM{t: t}
-		h.Resize(2)
+		h.Resize(2, 2)
 		test(t, h)
 	})
 }
@@ -96,7 +96,7 @@ func TestThoseWhoPassDoNotStarveCertificatesOrCRLs(t *testing.T) {
 
 func TestBulkSigningKeepsOneSlotDuringABurst(t *testing.T) {
 	onSlowHSM(t, func(_ *testing.T, h *slowHSM) {
-		h.Resize(4)
+		h.Resize(4, 4)
 		h.flood(h.Acquire, queue.ClassBulk)
 		for range 60 {
 			go h.sign(h.Acquire, queue.ClassAPI)
@@ -126,6 +126,37 @@ func TestTwiceTheLimitOfASlowHSMKeepsTheRateAndBoundsTheWait(t *testing.T) {
 		}
 		if longest := slices.Max(waits); admitted < asked/2 || longest > 6*time.Second {
 			t.Errorf("%d were signed, after up to %v; want at least %d, within 6s", admitted, longest, asked/2)
+		}
+	})
+}
+
+func TestSlotsFollowThePaceOfTheHSMs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var q queue.Queue
+		q.Resize(20, 4)
+		for range 100 {
+			go func() { _ = q.Acquire(t.Context(), queue.ClassAPI) }()
+		}
+		synctest.Wait()
+
+		for _, step := range []struct {
+			when     string
+			finished int
+			each     time.Duration
+			running  int
+		}{
+			{"at first", 0, 0, 4},
+			{"after ten quick signatures", 10, time.Millisecond, 10},
+			{"after many", 30, time.Millisecond, 20},
+			{"after slow ones", 30, 400 * time.Millisecond, 4},
+		} {
+			for range step.finished {
+				time.Sleep(step.each) // on the test's own clock
+				q.Release(queue.ClassAPI)
+			}
+			if _, running := q.Depth(); running != step.running {
+				t.Errorf("%s: %d run, want %d", step.when, running, step.running)
+			}
 		}
 	})
 }

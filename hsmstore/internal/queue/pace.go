@@ -1,0 +1,25 @@
+package queue
+
+import (
+	"slices"
+	"time"
+)
+
+// paceWindow is the most work, in time, that the HSMs are given at once. A worker that takes five times as long is killed.
+const paceWindow = time.Second
+
+// pace has the times at which the latest signatures ended, oldest first. The queue's lock guards it.
+type pace []time.Time
+
+// note adds a signature that has just ended, and keeps at most so many.
+func (p *pace) note(keep int) {
+	all := *p
+	all = append(all, time.Now())
+	*p = all[max(0, len(all)-keep):]
+}
+
+// recent returns how many signatures have ended within paceWindow.
+func (p *pace) recent() int {
+	older, _ := slices.BinarySearchFunc(*p, time.Now().Add(-paceWindow), time.Time.Compare)
+	return len(*p) - older
+}
