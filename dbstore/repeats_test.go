@@ -1,6 +1,7 @@
 package dbstore_test
 
 import (
+	"errors"
 	"testing"
 
 	"chancery/audit"
@@ -22,17 +23,11 @@ func TestAnIdempotencyKeyBeginsOneAttemptInATransaction(t *testing.T) {
 		}
 		defer s.Close()
 
-		var outcomes []error
-		err = s.Update(t.Context(), func(tx audit.Tx) error {
-			for index := range uint64(2) {
-				intent := audit.StoredLeaf{Index: index, Kind: audit.KindIntent, Closes: audit.NoIndex, Node: "one", Bytes: []byte{1}}
-				if err := tx.Append(intent); err != nil {
-					return err
-				}
-				outcomes = append(outcomes, tx.Apply(attempt, &intent))
-			}
-			return nil
-		})
+		// On PostgreSQL, the statements of a batch are sent together, and the ledger learns whose the conflict is from a second try.
+		outcomes, err := attemptTwice(t, s, attempt, false)
+		if errors.Is(err, audit.ErrTogether) {
+			outcomes, err = attemptTwice(t, s, attempt, true)
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,4 +35,24 @@ func TestAnIdempotencyKeyBeginsOneAttemptInATransaction(t *testing.T) {
 		expect.Outcome(t, "the first attempt at a "+name, outcomes[0], "")
 		expect.ErrorIs(t, "the second attempt at a "+name, outcomes[1], audit.ErrConflict)
 	}
+}
+
+// attemptTwice applies a projection for each of two intents in one transaction.
+func attemptTwice(t *testing.T, s *tables.Store, attempt audit.Projection, apart bool) (outcomes []error, err error) {
+	t.Helper()
+
+	err = s.Update(t.Context(), func(tx audit.Tx) error {
+		if apart {
+			tx.Apart()
+		}
+		for index := range uint64(2) {
+			intent := audit.StoredLeaf{Index: index, Kind: audit.KindIntent, Closes: audit.NoIndex, Node: "one", Bytes: []byte{1}}
+			if err := tx.Append(intent); err != nil {
+				return err
+			}
+			outcomes = append(outcomes, tx.Apply(attempt, &intent))
+		}
+		return nil
+	})
+	return outcomes, err
 }
