@@ -422,6 +422,7 @@ func (op *Operation) signAndCheckNonces(job *signJob) error {
 	if _, err := dr.sign(op.ctx, job); err != nil {
 		return fmt.Errorf("signing under intent %d: %w", op.opened.Index, err)
 	}
+	dr.cluster.queue.Signed()
 
 	// Two ECDSA signatures with one nonce reveal the private key, so the second must never be released. This check knows only the
 	// recent nonces of this process. Commit has the database compare with all others.

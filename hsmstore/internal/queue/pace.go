@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// paceWindow is the most work, in time, that the HSMs are given at once. A worker that takes five times as long is killed.
+// paceWindow is how far back the pace of the whole cluster is measured. It is well below the time after which a worker is killed.
 const paceWindow = time.Second
 
 // pace has the times at which the latest signatures ended, oldest first. The queue's lock guards it.

@@ -167,12 +167,18 @@ func (q *Queue) occupy(c Class) {
 	}
 }
 
+// Signed notes that the holder of a slot has got its signature. It comes before [Queue.Release]; a failure earns no further slots.
+func (q *Queue) Signed() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.pace.note(q.slots)
+}
+
 // Release frees the slot that Acquire took.
 func (q *Queue) Release(c Class) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.running--
-	q.pace.note(q.slots)
 	if int(c) >= len(q.waiting) || c == ClassBulk {
 		q.bulk--
 	}

@@ -139,19 +139,24 @@ func TestSlotsFollowThePaceOfTheHSMs(t *testing.T) {
 		}
 		synctest.Wait()
 
+		for range 8 {
+			q.Release(queue.ClassAPI)
+		}
+
 		for _, step := range []struct {
 			when     string
 			finished int
 			each     time.Duration
 			running  int
 		}{
-			{"at first", 0, 0, 4},
+			{"after failures", 0, 0, 4},
 			{"after ten quick signatures", 10, time.Millisecond, 10},
 			{"after many", 30, time.Millisecond, 20},
 			{"after slow ones", 30, 400 * time.Millisecond, 4},
 		} {
 			for range step.finished {
 				time.Sleep(step.each) // on the test's own clock
+				q.Signed()
 				q.Release(queue.ClassAPI)
 			}
 			if _, running := q.Depth(); running != step.running {
