@@ -12,6 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/dbstore/dbkey"
+	"chancery/dbstore/internal/manyrows"
 )
 
 // decisionRow is a row of ledger_lasting, which has an earlier name of decision records. The rows form a linked list whose end is in the
@@ -41,12 +42,14 @@ func (t *Tx) linkDecision(index int64, hash tlog.Hash, data []byte) decisionRow 
 	return r
 }
 
-// putDecisionRecord overwrites a row that somebody has put in its way, because a caller would take audit.ErrExists for "done already".
+// upsertDecision overwrites a row that somebody has put in its way, because a caller would take audit.ErrExists for "done already".
+var upsertDecision = manyrows.New("ledger_lasting",
+	[]string{"idx", "previous", "leaf_hash", "data", "tag"}, []string{"BIGINT", "BIGINT", "BLOB", "BLOB", "BLOB"},
+	"ON CONFLICT (idx) DO UPDATE SET previous = excluded.previous, leaf_hash = excluded.leaf_hash, data = excluded.data, tag = excluded.tag")
+
 func putDecisionRecord(t *Tx, p audit.PutDecisionRecord, at *audit.StoredLeaf) error {
 	r := t.linkDecision(int64(at.Index), audit.LeafHash(at.Bytes), p.Rows)
-	return t.Put(`INSERT INTO ledger_lasting (idx, previous, leaf_hash, data, tag) VALUES (?, ?, ?, ?, ?) ON CONFLICT (idx) DO UPDATE
-		SET previous = excluded.previous, leaf_hash = excluded.leaf_hash, data = excluded.data, tag = excluded.tag`,
-		r.index, r.previous, r.leafHash, r.data, r.tag)
+	return t.putInBulk(upsertDecision, r.index, r.previous, r.leafHash, r.data, r.tag)
 }
 
 // DecisionRecords implements [audit.DecisionReader].

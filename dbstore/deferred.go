@@ -20,8 +20,7 @@ type deferred struct {
 	leaves   []audit.StoredLeaf
 	closed   []int64 // intents
 	gathered []gathered
-	openings []openingRow
-	bulk     bulkRows
+	bulk     []bulkRows
 }
 
 // gathered are the projections that a writer of [WriteTogether] will store with one statement.
@@ -54,7 +53,7 @@ func (t *Tx) store() error {
 	return t.storeLeaves()
 }
 
-// storeLeaves adds the entries of a transaction, and the open intents and openings among them, in one statement each.
+// storeLeaves adds the entries of a transaction, and the open intents among them, in one statement each.
 func (t *Tx) storeLeaves() error {
 	if len(t.leaves) == 0 {
 		return nil
@@ -93,12 +92,8 @@ func (t *Tx) storeLeaves() error {
 		return err
 	}
 
-	if len(openIndex) > 0 {
-		if err := t.Put("INSERT INTO ledger_open (idx, node) SELECT * FROM unnest(?::bigint[], ?::text[])",
-			openIndex, openNode); err != nil {
-			return err
-		}
+	if len(openIndex) == 0 {
+		return nil
 	}
-
-	return t.storeOpenings()
+	return t.Put("INSERT INTO ledger_open (idx, node) SELECT * FROM unnest(?::bigint[], ?::text[])", openIndex, openNode)
 }

@@ -12,6 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/archive"
+	"chancery/dbstore/internal/manyrows"
 	"chancery/dbstore/protection"
 )
 
@@ -160,14 +161,14 @@ func (t *Tx) Item(fn func() error) error {
 		return unavailable(err)
 	}
 
-	waiting, applied := len(t.openings), len(t.applied)
+	applied := len(t.applied)
 	changes := len(t.protected.changes)
 	state := t.protected.head.State
 
 	ferr := fn()
 	if ferr != nil {
 		t.protected.head.State = state
-		t.openings, t.applied = t.openings[:waiting], t.applied[:applied]
+		t.applied = t.applied[:applied]
 		if err := t.undoChanges(changes); err != nil {
 			return unavailable(err)
 		}
@@ -215,6 +216,9 @@ func parseHead(size int64, nodes []byte) (audit.Head, error) {
 	return h, nil
 }
 
+var insertLeaf = manyrows.New("ledger_leaf",
+	[]string{"idx", "kind", "closes", "leaf"}, []string{"BIGINT", "SMALLINT", "BIGINT", "BLOB"}, "")
+
 // Append implements [audit.Tx].
 func (t *Tx) Append(l audit.StoredLeaf) error {
 	var closes any
@@ -236,8 +240,7 @@ func (t *Tx) Append(l audit.StoredLeaf) error {
 		return nil
 	}
 
-	if _, err := t.Exec("INSERT INTO ledger_leaf (idx, kind, closes, leaf) VALUES (?, ?, ?, ?)",
-		int64(l.Index), int64(l.Kind), closes, l.Bytes); err != nil {
+	if err := t.putInBulk(insertLeaf, int64(l.Index), int64(l.Kind), closes, l.Bytes); err != nil {
 		if errors.Is(err, audit.ErrExists) {
 			return fmt.Errorf("%w: leaf %d already exists", audit.ErrTampered, l.Index)
 		}

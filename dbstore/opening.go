@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/dbstore/internal/manyrows"
 )
 
 func keepNotes(t *Tx, p audit.KeepNotes, at *audit.StoredLeaf) error {
@@ -17,41 +18,12 @@ func keepNotes(t *Tx, p audit.KeepNotes, at *audit.StoredLeaf) error {
 	return err
 }
 
-// openingRow is a row of opening.
-type openingRow struct {
-	index, until int64
-	data         []byte
-}
+// upsertOpening overwrites a row that somebody has put in its way, for the reason given at [upsertDecision].
+var upsertOpening = manyrows.New("opening", []string{"idx", "retain_until", "data"}, []string{"BIGINT", "BIGINT", "BLOB"},
+	"ON CONFLICT (idx) DO UPDATE SET retain_until = excluded.retain_until, data = excluded.data")
 
-// putOpenings stores the openings of an entry; on PostgreSQL together with the leaves, as a statement for each would be a round
-// trip for each.
 func putOpenings(t *Tx, p audit.PutOpenings, at *audit.StoredLeaf) error {
-	r := openingRow{index: int64(at.Index), until: p.RetainUntil.Unix(), data: audit.EncodeOpenings(p.Openings)}
-	if t.Postgres() {
-		t.openings = append(t.openings, r)
-		return nil
-	}
-	_, err := t.Exec("INSERT INTO opening (idx, retain_until, data) VALUES (?, ?, ?)", r.index, r.until, r.data)
-	return err
-}
-
-// storeOpenings stores what putOpenings has collected.
-func (t *Tx) storeOpenings() error {
-	if len(t.openings) == 0 {
-		return nil
-	}
-
-	var index, until []int64
-	var data [][]byte
-	for _, r := range t.openings {
-		index = append(index, r.index)
-		until = append(until, r.until)
-		data = append(data, r.data)
-	}
-
-	t.openings = nil
-	return t.Put("INSERT INTO opening (idx, retain_until, data) SELECT * FROM unnest(?::bigint[], ?::bigint[], ?::bytea[])",
-		index, until, data)
+	return t.putInBulk(upsertOpening, int64(at.Index), p.RetainUntil.Unix(), audit.EncodeOpenings(p.Openings))
 }
 
 // eraseOpenings removes openings from their rows.

@@ -3,14 +3,12 @@ package dbstore
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"chancery/audit"
-	"chancery/dbstore/replica"
 )
 
 // The statements here decide nothing but whether their item fails. While the items of a batch are stored together on
@@ -21,42 +19,12 @@ import (
 func (t *Tx) pipelined() bool { return t.fast && t.Postgres() }
 
 func (t *Tx) queue(query string, args []any) *pgx.QueuedQuery {
-	if t.bulk.table != nil && strings.Contains(query, t.bulk.table.Name) {
+	if t.waitsForBulk(query) {
 		t.queueBulk()
 	}
 
 	AtStatement()
 	return t.queued.Queue(t.s.db.rebind(query), args...)
-}
-
-// bulkRows are new rows for the mirror of one table. They are queued as one statement, before any other that names the table.
-type bulkRows struct {
-	table *replica.Layout
-	rows  [][]any
-}
-
-// mirror writes a change of a protected table to the database's own table.
-func (t *Tx) mirror(c replica.Change) error {
-	isNew := c.Old == nil && c.New != nil
-	if !t.pipelined() || !c.Table.InBulk || !isNew {
-		return c.Run(t.putStored)
-	}
-
-	if t.bulk.table != c.Table {
-		t.queueBulk()
-	}
-	t.bulk = bulkRows{c.Table, append(t.bulk.rows, c.New)}
-	return nil
-}
-
-func (t *Tx) queueBulk() {
-	if t.bulk.table == nil {
-		return
-	}
-
-	statement, args := t.bulk.table.InsertMany(t.bulk.rows)
-	t.bulk = bulkRows{}
-	t.queue(statement, args)
 }
 
 // Put is [Tx.Exec] for a statement whose number of rows does not matter.
@@ -97,7 +65,8 @@ func (t *Tx) Expect(rows int, query string, args ...any) {
 	})
 }
 
-// Require reads one row into dest, and fails if judge does.
+// Require reads one row into dest, and fails if judge does. It sees the rows of bulk.go only in the tables that it names, and not what
+// their triggers change.
 func (t *Tx) Require(dest []any, judge func(found bool) error, query string, args ...any) error {
 	verdict := func(err error) error {
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
@@ -106,25 +75,48 @@ func (t *Tx) Require(dest []any, judge func(found bool) error, query string, arg
 		return judge(err == nil)
 	}
 
-	if !t.pipelined() || t.inMemory(query) {
+	if t.inMemory(query) {
 		return verdict(t.Row(dest, query, args...))
 	}
+
+	if !t.pipelined() {
+		if !t.waitsForBulk(query) {
+			waiting := t.takeBulk()
+			defer func() { t.bulk = waiting }()
+		}
+		return verdict(t.Row(dest, query, args...))
+	}
+
 	t.queue(query, args).QueryRow(func(r pgx.Row) error { return verdict(MapError(r.Scan(dest...))) })
 	return nil
 }
 
-// flush sends what is queued. After a failure it fails for the rest of the transaction. The cause is not wrapped: it belongs to
-// an earlier statement, and the caller must not take it for the result of its own.
+// flush sends what is queued, and the rows that wait. After a failure it fails for the rest of the transaction. The cause is not wrapped:
+// it belongs to an earlier statement, and the caller must not take it for the result of its own.
 func (t *Tx) flush() error {
-	t.queueBulk()
-	if t.queued.Len() == 0 || t.failed != nil {
+	if t.failed != nil {
 		return t.failed
 	}
-	batch := t.queued
-	t.queued = pgx.Batch{}
-	t.failed = MapError(t.s.conn.Raw(func(c any) error { return c.(*stdlib.Conn).Conn().SendBatch(t.ctx, &batch).Close() }))
+
+	if t.Postgres() {
+		t.failed = t.sendQueued()
+	} else {
+		t.failed = t.storeBulk()
+	}
+
 	if t.failed != nil && !errors.Is(t.failed, audit.ErrUnavailable) {
 		t.failed = fmt.Errorf("%w: %v", audit.ErrTogether, t.failed)
 	}
 	return t.failed
+}
+
+func (t *Tx) sendQueued() error {
+	t.queueBulk()
+	if t.queued.Len() == 0 {
+		return nil
+	}
+
+	batch := t.queued
+	t.queued = pgx.Batch{}
+	return MapError(t.s.conn.Raw(func(c any) error { return c.(*stdlib.Conn).Conn().SendBatch(t.ctx, &batch).Close() }))
 }

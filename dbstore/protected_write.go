@@ -108,6 +108,15 @@ func (t *Tx) runInMemory(statement string, run func(working *follower) error) er
 	return nil
 }
 
+// mirror writes a change of a protected table to the database's own table.
+func (t *Tx) mirror(c replica.Change) error {
+	isNew := c.Old == nil && c.New != nil
+	if isNew && c.Table.InBulk {
+		return t.putInBulk(c.Table.Upsert, c.Table.Arguments(c.New)...)
+	}
+	return c.Run(t.putStored)
+}
+
 // undoChanges takes back all but the first changes in the working copy.
 func (t *Tx) undoChanges(keep int) error {
 	for _, c := range slices.Backward(t.protected.changes[keep:]) {

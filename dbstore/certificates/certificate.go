@@ -129,18 +129,15 @@ func (s *Reader) BySerials(
 	}
 
 	var of [][]byte
-	var args []any
 	for _, i := range issuers {
 		of = append(of, i[:])
-		args = append(args, i[:])
 	}
 	asked := map[string]bool{}
 	for _, serial := range serials {
 		asked[string(serial)] = true
-		args = append(args, serial)
 	}
 
-	found, err = s.Matching(ctx, "c.issuer IN "+marks(len(issuers))+" AND c.serial IN "+marks(len(serials)), args...)
+	found, err = s.withSerials(ctx, of, serials)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -160,6 +157,22 @@ func (s *Reader) BySerials(
 	}
 
 	return found, elsewhere, nil
+}
+
+// withSerials reads the certificates that have one of the issuers and one of the serials.
+func (s *Reader) withSerials(ctx context.Context, issuers, serials [][]byte) ([]ca.StoredCertificate, error) {
+	// Each pair is looked up by itself. With statistics from before a burst of certificates, PostgreSQL would rather compare all that
+	// an issuer has with the whole list.
+	if s.db.Postgres() {
+		return s.Matching(ctx, `c.done = ANY (ARRAY(SELECT (SELECT x.done FROM certificate x WHERE x.issuer = i AND x.serial = s)
+			FROM unnest(?::bytea[]) i, unnest(?::bytea[]) s))`, issuers, serials)
+	}
+
+	var args []any
+	for _, value := range slices.Concat(issuers, serials) {
+		args = append(args, value)
+	}
+	return s.Matching(ctx, "c.issuer IN "+marks(len(issuers))+" AND c.serial IN "+marks(len(serials)), args...)
 }
 
 // KeysInUse implements [ca.KeyRows].

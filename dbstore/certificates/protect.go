@@ -20,7 +20,7 @@ var protectedTables = []dbstore.Table{
 	{Name: "subordinate", Review: "subordinate CAs"},
 	{Name: "revocation", Review: "revocations", InBulk: true},
 	{Name: "hold_released"},
-	{Name: "blocked_key", Review: "blocked keys"},
+	{Name: "blocked_key", Review: "blocked keys", InBulk: true},
 	{Name: "lasting_certificate"},
 	{Name: "crl_state", Derived: true},
 }

@@ -223,7 +223,7 @@ func TestForgedRevocationDoesNotHideAKeyInUse(t *testing.T) {
 	expect.Equal(t, "keys in use after a real revocation", len(must(f.CA().KeysInUse(t.Context(), keys, time.Time{}))), 0)
 }
 
-// PostgreSQL gets the new revocations of a transaction in one statement. That must come before whatever else changes their rows.
+// The new revocations of a transaction share a statement. That must come before whatever else changes their rows.
 func TestRevocationsOfOneTransactionReachTheMirror(t *testing.T) {
 	f := newProtected(t)
 	var changes []audit.Projection
@@ -239,6 +239,61 @@ func TestRevocationsOfOneTransactionReachTheMirror(t *testing.T) {
 	reasons := must(f.DB().Numbers(t.Context(), "SELECT reason FROM revocation ORDER BY serial"))
 	expect.Equal(t, "the reasons in the database", reasons, []uint64{1, 6, 6})
 	f.wantDamaged()
+}
+
+// SQLite takes 75 rows in statements of all three lengths.
+func TestManyCompromisesOfOneTransactionReachTheMirror(t *testing.T) {
+	const many = 75
+
+	f := newProtected(t)
+	var serials [][]byte
+	for serial := range byte(many) {
+		serials = append(serials, f.issue(serial+1).Serial)
+	}
+
+	unknown := []byte{many + 1}
+	found, _, err := f.CA().BySerials(t.Context(), [][32]byte{{9}, issuer}, append(serials, unknown))
+	expect.Outcome(t, "BySerials", err, "")
+	expect.Equal(t, "the certificates that were found", len(found), many)
+
+	var changes []audit.Projection
+	for _, c := range found {
+		changes = append(changes,
+			ca.RevokeSerial{Issuer: issuer, Serial: c.Serial, Reason: ca.KeyCompromise, At: f.now, Known: &ca.KnownCertificate{Row: &c}},
+			ca.BlockKey{SPKI: [32]byte{c.Serial[0]}, Reason: "keyCompromise", At: f.now})
+	}
+	f.commit(changes...)
+
+	for _, table := range []string{"revocation", "blocked_key"} {
+		expect.Equal(t, "the rows of "+table, must(f.DB().Numbers(t.Context(), "SELECT count(*) FROM "+table)), []uint64{many})
+	}
+	f.wantDamaged()
+}
+
+// The failure of a row that has waited arrives late, and must still be reported as that of its entry.
+func TestRefusedRevocationFailsItsEntry(t *testing.T) {
+	f := newProtected(t)
+	first := f.issue(1)
+	second := f.issue(2)
+	f.revoke(first, ca.Superseded)
+	f.sql("CREATE UNIQUE INDEX one_for_each_issuer ON revocation (issuer)")
+
+	size := f.ledger.Head().Size
+	err := f.try(ca.RevokeSerial{Issuer: issuer, Serial: second.Serial, Reason: ca.Superseded, At: f.now})
+	expect.ErrorIs(t, "the revocation", err, audit.ErrFromDatabase)
+	expect.Equal(t, "the size of the ledger", f.ledger.Head().Size, size)
+	expect.Equal(t, "Unrevoked", must(f.CA().Unrevoked(t.Context(), issuer, second.Serial)), true)
+}
+
+// Otherwise the entry would fail with audit.ErrExists, which its caller takes for "done already".
+func TestPlantedOpeningDoesNotStopAnEntry(t *testing.T) {
+	f := newProtected(t)
+	f.sql("INSERT INTO opening (idx, retain_until, data) SELECT size, 1, nodes FROM ledger_head")
+
+	entry := audit.Event(audit.OpRevoke, nil)
+	entry.Private = []audit.Private{{Tag: audit.TagAddress, Value: "192.0.2.7"}}
+	expect.Outcome(t, "Append", errorOf(f.ledger.Append(t.Context(), entry)), "")
+	expect.Equal(t, "planted rows", must(f.DB().Numbers(t.Context(), "SELECT count(*) FROM opening WHERE retain_until = 1")), []uint64{0})
 }
 
 // A certificate that the caller has read may have left for the archive since.

@@ -46,11 +46,11 @@ func (c Change) Run(exec func(statement string, args ...any) error) error {
 	if c.New == nil {
 		return nil
 	}
-	return exec(l.upsert, l.arguments(c.New)...)
+	return exec(l.Upsert.One(), l.Arguments(c.New)...)
 }
 
-// arguments returns the values of a row for a statement. PostgreSQL takes no number for a Boolean.
-func (l *Layout) arguments(row []any) []any {
+// Arguments returns the values of a row for a statement. PostgreSQL takes no number for a Boolean.
+func (l *Layout) Arguments(row []any) []any {
 	args := slices.Clone(row)
 	for i, value := range args {
 		if n, isNumber := value.(int64); isNumber && l.types[i] == "BOOLEAN" {
@@ -58,21 +58,6 @@ func (l *Layout) arguments(row []any) []any {
 		}
 	}
 	return args
-}
-
-// InsertMany returns the statement with which PostgreSQL stores new rows. Their keys must differ.
-func (l *Layout) InsertMany(rows [][]any) (statement string, args []any) {
-	columns := make([][]any, len(l.Columns))
-	for _, row := range rows {
-		for i, value := range l.arguments(row) {
-			columns[i] = append(columns[i], value)
-		}
-	}
-
-	for _, column := range columns {
-		args = append(args, column)
-	}
-	return l.upsertMany, args
 }
 
 // KeyOf returns the values that identify a row.

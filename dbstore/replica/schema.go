@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"chancery/dbstore/internal/manyrows"
 )
 
 // Table declares a protected table.
@@ -17,8 +19,8 @@ type Table struct {
 	Review string
 	// Derived says that the table must agree with tagged ones, and so changes whenever these are taken as they are.
 	Derived bool
-	// InBulk says that rows come by the thousand, so that PostgreSQL gets those of a transaction in one statement. No other table may
-	// refer to such a table.
+	// InBulk says that rows come by the thousand, so that those of a transaction share a statement. No other table may refer
+	// to such a table.
 	InBulk bool
 	// Redact removes the secrets from a row before it goes into the database's own table, or keeps the row out. It may be nil. It
 	// must be idempotent and leave the key alone, and what it leaves must give no access.
@@ -34,11 +36,12 @@ type Layout struct {
 	Columns []string
 	Parents []string // the tables to which its foreign keys refer
 
+	Upsert *manyrows.Insert // replaces a row with the same key
+
 	types  []string // as SQLite's migrations declare them
 	create []string // the table and its indexes
 
-	selectAll, upsert, remove string // the same on both databases
-	upsertMany                string // for PostgreSQL, with an array for each column
+	selectAll, remove string // the same on both databases
 }
 
 // Schema lists the protected tables. One that refers to another comes after it.
@@ -95,12 +98,9 @@ func readLayout(db *sql.DB, table Table) (*Layout, error) {
 	l.selectAll = fmt.Sprintf("SELECT %s FROM %s", columns, l.Name)
 	l.remove = fmt.Sprintf("DELETE FROM %s WHERE %s", l.Name, joinEach(l.Key, `"%s" = ?`, " AND "))
 
-	const upsert = "INSERT INTO %s (%s) %s ON CONFLICT (%s) DO UPDATE SET %s"
 	key := joinEach(l.Key, `"%s"`, ", ")
 	assignments := joinEach(l.Columns, `"%s" = excluded."%s"`, ", ")
-	arrays := strings.ReplaceAll(joinEach(l.types, "?::%s[]", ", "), "BLOB", "BYTEA")
-	l.upsert = fmt.Sprintf(upsert, l.Name, columns, "VALUES ("+joinEach(l.Columns, "?", ", ")+")", key, assignments)
-	l.upsertMany = fmt.Sprintf(upsert, l.Name, columns, "SELECT * FROM unnest("+arrays+")", key, assignments)
+	l.Upsert = manyrows.New(l.Name, l.Columns, l.types, fmt.Sprintf("ON CONFLICT (%s) DO UPDATE SET %s", key, assignments))
 	return l, nil
 }
 

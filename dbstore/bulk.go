@@ -1,0 +1,65 @@
+package dbstore
+
+import (
+	"slices"
+	"strings"
+
+	"chancery/dbstore/internal/manyrows"
+)
+
+// Some rows come by the thousand, as when many certificates are revoked. A statement costs more than such a row does, so while the items
+// of a batch are stored together, these rows wait and then share a statement. That runs before any other that could see them. As with
+// the statements of pipeline.go, a failure arrives late, and the batch is then repeated with each row stored at once.
+
+// bulkRows are the rows that wait for one statement.
+type bulkRows struct {
+	insert *manyrows.Insert
+	rows   [][]any
+}
+
+// putInBulk stores a row in one of the database's own tables. Two rows of a transaction must not have the same key.
+func (t *Tx) putInBulk(insert *manyrows.Insert, row ...any) error {
+	if !t.fast {
+		return t.putStored(insert.One(), row...)
+	}
+
+	i := slices.IndexFunc(t.bulk, func(b bulkRows) bool { return b.insert == insert })
+	if i < 0 {
+		i = len(t.bulk)
+		t.bulk = append(t.bulk, bulkRows{insert: insert})
+	}
+	t.bulk[i].rows = append(t.bulk[i].rows, row)
+	return nil
+}
+
+// waitsForBulk reports whether a statement names a table for which rows are waiting.
+func (t *Tx) waitsForBulk(statement string) bool {
+	return slices.ContainsFunc(t.bulk, func(b bulkRows) bool { return strings.Contains(statement, b.insert.Table) })
+}
+
+// takeBulk returns the rows that wait, which the caller must store.
+func (t *Tx) takeBulk() []bulkRows {
+	waiting := t.bulk
+	t.bulk = nil
+	return waiting
+}
+
+// queueBulk adds the rows that wait to the statements for PostgreSQL.
+func (t *Tx) queueBulk() {
+	for _, b := range t.takeBulk() {
+		statement, arrays := b.insert.Arrays(b.rows)
+		t.queue(statement, arrays)
+	}
+}
+
+// storeBulk stores the rows that wait in SQLite.
+func (t *Tx) storeBulk() error {
+	for _, b := range t.takeBulk() {
+		for statement, values := range b.insert.Chunks(b.rows) {
+			if _, err := t.execStored(statement, values...); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
