@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca/answer"
 )
 
 // writeReply writes a reply.
@@ -79,7 +80,7 @@ func (s *Server) writeProblem(w http.ResponseWriter, r *http.Request, dir direct
 	s.countRefusal(r, p)
 	s.recordIncident(r, req, p)
 	if internal {
-		s.cfg.Log.Error("acme request failed", "path", r.URL.Path, "status", p.Status, "err", err)
+		s.cfg.Log.Log(r.Context(), answer.For(err).LogLevel(), "acme request failed", "path", r.URL.Path, "status", p.Status, "err", err)
 	}
 
 	h := w.Header()

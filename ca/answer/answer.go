@@ -9,6 +9,7 @@ package answer
 
 import (
 	"errors"
+	"log/slog"
 	"net/http"
 	"strconv"
 )
@@ -48,6 +49,15 @@ func (c Class) RetryAfter() int { return classes[c].retryAfter }
 
 // Transient reports whether the same request may succeed later.
 func (c Class) Transient() bool { return c.RetryAfter() > 0 }
+
+// LogLevel returns the level at which a failed request is logged. An overload refuses thousands, and none of them is an error of the
+// server. What causes an outage is logged as an error where it is found.
+func (c Class) LogLevel() slog.Level {
+	if c.Transient() {
+		return slog.LevelWarn
+	}
+	return slog.LevelError
+}
 
 // SetRetryAfter sets the header Retry-After (RFC 9110 §10.2.3) if the class is transient.
 func (c Class) SetRetryAfter(h http.Header) {

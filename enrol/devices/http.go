@@ -115,7 +115,7 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 		s.cfg.Log.Info("a device was refused", "id", f.ID, "why", kept.Told) // not every refusal is kept
 	} else {
 		kept.Cause = err.Error()
-		s.cfg.Log.Error("a device was not enrolled", "id", f.ID, "err", err)
+		s.cfg.Log.Log(r.Context(), answer.For(err).LogLevel(), "a device was not enrolled", "id", f.ID, "err", err)
 	}
 
 	if _, err := s.cfg.Record(r.Context(), kept); err != nil {
