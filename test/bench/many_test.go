@@ -182,10 +182,11 @@ func (l *like) revoke(ctx context.Context, serial []byte, at time.Time) {
 		ca.RevokeSerial{Issuer: l.Issuer, Serial: serial, Reason: ca.Superseded, At: at}))
 }
 
-// manyOrders repeats that order a million times, with its authorization, challenges and ECDSA nonce, for 100,000 accounts.
+// manyOrders repeats that order a million times, with its authorization, challenges and ECDSA nonce, for 100,000 accounts. Like the
+// certificates, they are spread over two years, so all but the last have expired. Times are in microseconds.
 const manyOrders = `PRAGMA cache_size = -2000000; PRAGMA temp_store = MEMORY; BEGIN;
 	CREATE TEMP TABLE n AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000000)
-		SELECT i, printf('%021dA', i) AS id, printf('%021dA', i % 100000 + 1) AS account,
+		SELECT i, printf('%021dA', i) AS id, printf('%021dA', i % 100000 + 1) AS account, (1000001 - i) * 63000000 AS age,
 		'dns:h' || lower(hex(randomblob(6))) || '.old.example' AS name FROM n;
 	CREATE TEMP TABLE account AS SELECT * FROM acme_account;
 	CREATE TEMP TABLE authz AS SELECT * FROM acme_authz;
@@ -194,9 +195,9 @@ const manyOrders = `PRAGMA cache_size = -2000000; PRAGMA temp_store = MEMORY; BE
 	INSERT INTO acme_account (id, provisioner, thumbprint, jwk, contact, status, terms_agreed, created)
 		SELECT n.id, provisioner, hex(randomblob(21)), jwk, contact, status, 1, created - i FROM n, account WHERE i <= 100000;
 	INSERT INTO acme_order (id, account, status, names, authzs, created, expires, serial, error)
-		SELECT n.id, n.account, status, name, n.id, created - 1000001 + i, expires, serial, '' FROM n, o;
+		SELECT n.id, n.account, status, name, n.id, created - age, expires - age, serial, '' FROM n, o;
 	INSERT INTO acme_authz (id, account, name, status, created, expires)
-		SELECT n.id, n.account, n.name, status, created, expires FROM n, authz;
+		SELECT n.id, n.account, n.name, status, created - age, expires - age FROM n, authz;
 	INSERT INTO acme_order_authz (order_id, authz) SELECT id, id FROM n;
 	INSERT INTO acme_challenge (id, authz, type, token, status, validated, error, steps)
 		SELECT printf('%020d%dA', i, c.rowid), n.id, type, token, status, validated, error, steps FROM n CROSS JOIN challenge c;

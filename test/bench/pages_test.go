@@ -139,7 +139,7 @@ func manySite(b *testing.B) (*site.Site, string) {
 	}
 
 	s := site.New(b)
-	s.Dir = filepath.Join(cache, "chancery-bench", "site-3")
+	s.Dir = filepath.Join(cache, "chancery-bench", "site-4")
 	s.DatabaseURL = "sqlite:" + filepath.Join(s.Dir, "chancery.db")
 
 	cookie := filepath.Join(s.Dir, "cookie") // written last
