@@ -45,7 +45,8 @@ func (t *Tx) linkDecision(index int64, hash tlog.Hash, data []byte) decisionRow 
 // upsertDecision overwrites a row that somebody has put in its way, because a caller would take audit.ErrExists for "done already".
 var upsertDecision = manyrows.New("ledger_lasting",
 	[]string{"idx", "previous", "leaf_hash", "data", "tag"}, []string{"BIGINT", "BIGINT", "BLOB", "BLOB", "BLOB"},
-	"ON CONFLICT (idx) DO UPDATE SET previous = excluded.previous, leaf_hash = excluded.leaf_hash, data = excluded.data, tag = excluded.tag")
+	`ON CONFLICT (idx) DO UPDATE
+		SET previous = excluded.previous, leaf_hash = excluded.leaf_hash, data = excluded.data, tag = excluded.tag`)
 
 func putDecisionRecord(t *Tx, p audit.PutDecisionRecord, at *audit.StoredLeaf) error {
 	r := t.linkDecision(int64(at.Index), audit.LeafHash(at.Bytes), p.Rows)

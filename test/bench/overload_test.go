@@ -69,7 +69,8 @@ func TestOverloadSparesIntune(t *testing.T) {
 	s.Start()
 
 	s.Decided("key", "generate", "ra", "--purpose", "envelope", "--algorithm", "RSA-OAEP-2048")
-	const common = `"protocols": ["scep"], "profile": "managed-device", "names": ["subject:CN=*"], "scep": {"key": "ra", "per_second": 10000}`
+	const common = `"protocols": ["scep"], "profile": "managed-device", "names": ["subject:CN=*"],
+		"scep": {"key": "ra", "per_second": 10000}`
 	s.PutInForce(map[string]string{
 		"enrolments/others": `{` + common + `}`,
 		"enrolments/intune": `{` + common + `, "intune": ` + intune.Settings() + `}`,

@@ -225,7 +225,8 @@ func TestDatabaseIsCutByNoun(t *testing.T) {
 func checkDatabaseDependency(t *testing.T, pkg, dep string) {
 	t.Helper()
 	room, _ := roomOf(dep)
-	isPartOfCore := slices.Contains([]string{"dbstore/dbkey", "dbstore/protection", "dbstore/replica"}, dep)
+	partsOfCore := []string{"dbstore/dbkey", "dbstore/internal/manyrows", "dbstore/protection", "dbstore/replica"}
+	isPartOfCore := slices.Contains(partsOfCore, dep)
 	if pkg == "dbstore" && !isPartOfCore && !slices.Contains([]string{"audit", "internal", "migrations"}, room) {
 		t.Errorf("dbstore depends on %s: the core knows no domain", dep)
 	}
