@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,9 +45,10 @@ type ceilings struct {
 	read      int                 // resolutions that are in approved
 	delivered int                 // of these, those that the signer has
 
-	mu     sync.Mutex // guards the next two
+	mu     sync.Mutex // guards the rest
 	hour   uint64
 	counts map[string]uint64 // in that hour
+	spent  map[string]bool   // the counters that have refused a request in that hour, and have no room for any
 }
 
 func newCeilings(cl *cluster, readFirst func(context.Context) (ceiling.Entries, error)) *ceilings {
@@ -93,6 +96,11 @@ func (s *Store) NoteGrant(ctx context.Context) {
 func (c *ceilings) noteGrant() {
 	c.grants.Add(1)
 	c.retryAt.Store(0)
+
+	// The grant may have raised a rate. If it has not, the next request is refused and noted again.
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.spent)
 }
 
 // onForeignEntry follows the grants of other nodes. A node that signs nothing must tell its signer too, or a lower ceiling would wait.
@@ -308,20 +316,29 @@ func (c *ceilings) take(v ceiling.Verdict, n int) (giveBack func(), err error) {
 	if hour := rates.Hour(now); hour != c.hour {
 		c.hour = hour
 		c.counts = map[string]uint64{}
+		c.spent = map[string]bool{}
 	}
 
-	// The signer's counts outlast this process, and matter only near the limit.
+	// The signer's counts outlast this process, so its own begins with their sum. After that they matter only near the limit, where
+	// messages that were sent twice could bring one HSM to the signer's.
 	limit := v.PerHour - v.PerHour/10
 	counts := c.counts
 	count, counted := counts[v.Counter]
-	if !counted || count > limit/2 {
-		count = max(count, c.countAtSigner(v.Counter, now))
+	if !counted {
+		count, _ = c.countsAtSigner(v.Counter, now)
+	} else if count > limit/2 {
+		_, highest := c.countsAtSigner(v.Counter, now)
+		count = max(count, highest)
 	}
 
 	if count+uint64(n) > limit {
+		if count >= limit {
+			c.spent[v.Counter] = true
+		}
 		return nil, fmt.Errorf("%w: key %s, %d an hour", ErrRate, v.Counter, v.PerHour)
 	}
 	counts[v.Counter] = count + uint64(n)
+	delete(c.spent, v.Counter)
 
 	return func() {
 		c.mu.Lock()
@@ -330,15 +347,31 @@ func (c *ceilings) take(v ceiling.Verdict, n int) (giveBack func(), err error) {
 	}, nil
 }
 
-// countAtSigner returns the highest count of any HSM.
-func (c *ceilings) countAtSigner(counter string, now time.Time) (highest uint64) {
+// countsAtSigner returns the count of all HSMs together, and the highest of any one.
+func (c *ceilings) countsAtSigner(counter string, now time.Time) (sum, highest uint64) {
 	if c.atSigner == nil {
-		return 0
+		return 0, 0
 	}
+
 	for _, m := range c.cluster.list() {
-		highest = max(highest, rates.Read(c.cluster.mandates.Signer.Folder, m.cfg.Name, counter, now))
+		count := rates.Read(c.cluster.mandates.Signer.Folder, m.cfg.Name, counter, now)
+		sum += count
+		highest = max(highest, count)
 	}
-	return highest
+	return sum, highest
+}
+
+// SpentRates returns, sorted, the counters for which this node is refusing all requests with [ErrRate]. A counter has the name of its key.
+// That of an issuer's CRLs says so after the name.
+func (s *Store) SpentRates() []string {
+	c := s.door.ceilings
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	if rates.Hour(time.Now()) != c.hour {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(c.spent))
 }
 
 // contentsToSend returns the contents of a request as its workers get them: only a guarded one has a use for them.

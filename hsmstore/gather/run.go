@@ -13,13 +13,14 @@ import (
 
 const batchTimeout = 30 * time.Second
 
-// runWithinQuota gives each call its outcome. A batch that exceeds the quota is halved, so that the quota is used up exactly.
+// runWithinQuota gives each call its outcome. A batch that exceeds the quota, or the rate of the key's ceiling, is halved, so that these
+// are used up exactly.
 func runWithinQuota(lane Lane, batch []*call) {
 	err := run(lane, batch)
 	if err == nil {
 		return
 	}
-	if len(batch) == 1 || !errors.Is(err, ErrQuota) {
+	if len(batch) == 1 || !isAboveLimit(err) {
 		fail(batch, err)
 		return
 	}
@@ -28,11 +29,15 @@ func runWithinQuota(lane Lane, batch []*call) {
 	// need not be.
 	half := len(batch) / 2
 	runWithinQuota(lane, batch[:half])
-	if errors.Is(batch[half-1].err, ErrQuota) {
-		fail(batch[half:], err)
+	if last := batch[half-1].err; isAboveLimit(last) {
+		fail(batch[half:], last)
 		return
 	}
 	runWithinQuota(lane, batch[half:])
+}
+
+func isAboveLimit(err error) bool {
+	return errors.Is(err, ErrQuota) || errors.Is(err, hsmstore.ErrRate)
 }
 
 // fail gives each call the error instead of any result.

@@ -40,7 +40,8 @@ type Live struct {
 	CRLAhead        error    // one that is, and cannot be replaced
 	Unsynchronized  error    // no time service sets the clock
 	HSMsReady       bool
-	HSMsBusy        bool // requests are being refused because the HSMs are at their limit
+	HSMsBusy        bool     // requests are being refused because the HSMs are at their limit
+	SpentRates      []string // see [hsmstore.Store.SpentRates]
 	Members         []hsmstore.MemberStatus
 	Keys            []hsmstore.KeyInfo
 	Drift           []drift.Finding

@@ -73,7 +73,11 @@ func (j *judge) issuerObstacle(name string) *checkup.Obstacle {
 		return &checkup.Obstacle{Why: checkup.Say("its CRL is incorrect and has not been reissued yet"), Cure: "chancery audit verify"}
 	}
 
-	return j.keyObstacle(i.Key)
+	o := j.keyObstacle(i.Key)
+	if o == nil && slices.Contains(j.SpentRates, i.Key) { // its CRLs are counted apart
+		return rateObstacle()
+	}
+	return o
 }
 
 // issuance finds the profiles and provisioners that cannot issue. Those that one issuer stops are one finding.

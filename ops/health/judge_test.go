@@ -221,6 +221,11 @@ func TestJudge(t *testing.T) {
 		{"quota nearly used", func(f *facts) { quota(f, 9, 99, time.Minute) }, ""},
 		{"quota of the hour used", func(f *facts) { quota(f, 10, 99, time.Minute) }, "quota-spent release!"},
 		{"that hour is over", func(f *facts) { quota(f, 10, 99, 0) }, ""},
+		{"rate of a ceiling reached", func(f *facts) { f.SpentRates = []string{"release"} }, "quota-spent release!"},
+		{"rate and quota reached", func(f *facts) {
+			quota(f, 10, 99, time.Minute)
+			f.SpentRates = []string{"release"}
+		}, "quota-spent release!"},
 		{"total used", func(f *facts) { quota(f, 0, 100, 0) }, "quota-spent release"},
 		{"version without backup", func(f *facts) { f.Encryption[0].Waiting = "orders.v2" }, "key-needs-backup orders"},
 		{"no backup", func(f *facts) { f.Recipients = nil }, "no-backup backup"},

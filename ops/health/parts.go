@@ -102,6 +102,7 @@ func (p *Parts) Live(all bool) Live {
 
 	l.Uptime = time.Since(p.Started)
 	l.HSMsBusy = time.Since(p.HSM.LastOverload()) < busyFor
+	l.SpentRates = p.HSM.SpentRates()
 	l.Members = p.HSM.Members()
 	l.Keys = p.HSM.Keys()
 	l.Off = p.Features.off()

@@ -3,13 +3,14 @@ package health
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/feature/checkup"
 	"chancery/hsmstore/gather"
 )
 
-// QuotaSpent is a key whose policy allows no more uses.
+// QuotaSpent is a key whose policy or ceiling allows no more uses.
 var QuotaSpent = &checkup.Kind{Name: "quota-spent", Job: checkup.Keys}
 
 // Quota is the limit in the policy of a key, with what has been used of it.
@@ -59,5 +60,33 @@ func (j *judge) quotas() {
 				Cure: checkup.Say("Raise %s in the policy of the key: %s", "per_hour", "chancery apply -f DIR"),
 			})
 		}
+	}
+
+	j.spentRates()
+}
+
+// spentRates finds the keys that have reached the rate of their ceilings, unless that is reported for their policy or their issuer.
+func (j *judge) spentRates() {
+	for _, counter := range j.SpentRates {
+		ofPolicy := slices.ContainsFunc(j.report.Findings, func(f checkup.Finding) bool {
+			return f.Kind == QuotaSpent && f.Subject == counter
+		})
+		ofIssuer := slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == counter })
+		if ofPolicy || ofIssuer {
+			continue
+		}
+
+		o := rateObstacle()
+		j.add(checkup.Finding{
+			Kind: QuotaSpent, Severity: checkup.Broken, Subject: counter, Cure: o.Cure, Public: checkup.SomeKey,
+			Text: checkup.Say("Requests that need %s are refused: %s", counter, o.Why),
+		})
+	}
+}
+
+func rateObstacle() *checkup.Obstacle {
+	return &checkup.Obstacle{
+		Why:  checkup.Say("it has reached the rate of its ceiling, until the next full hour"),
+		Cure: checkup.Say("Stop the client that asks too often, or have the officers raise the rate: %s", "chancery hsm ceilings show"),
 	}
 }

@@ -21,10 +21,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 
 	"chancery/api"
+	"chancery/hsmstore/protocol/rates"
 	"chancery/signing/artefact/timestamp"
 	"chancery/sshca/sshapi"
 	"chancery/test/fake/device"
@@ -309,19 +311,28 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 		successor := must(issue(p, "", "tls-server", labHost)).Issuer
 		act(p, apply(p, "issuers/"+successor, `{"ceiling": {"per_hour": 10}}`)...)
 
-		reachRate := func() {
+		// A new hour begins the count again, and so this attempt too.
+		await.Until(t, "a restart within the hour in which the rate was reached", func() bool {
+			hour := rates.Hour(time.Now())
+			var before error
 			await.Until(t, "the server refuses", func() bool {
-				_, err := issue(p, "", "tls-server", labHost)
-				if err != nil {
-					expect.Error(t, "a certificate above the rate", err, "as often as its ceiling allows")
-				}
-				return err != nil
+				_, before = issue(p, "", "tls-server", labHost)
+				return before != nil
 			})
-		}
-		reachRate()
-		p.S.Stop()
-		p.S = p.Serve()
-		reachRate()
+
+			p.S.Stop()
+			p.S = p.Serve()
+			_, after := issue(p, "", "tls-server", labHost)
+			status, _ := p.Try("status")
+			if rates.Hour(time.Now()) != hour {
+				return false
+			}
+
+			expect.Error(t, "a certificate above the rate", before, "as often as its ceiling allows")
+			expect.Error(t, "the first certificate after the restart", after, "as often as its ceiling allows")
+			expect.Contains(t, "the status", status, "signs no certificates: it has reached the rate of its ceiling")
+			return true
+		})
 	})
 
 	t.Step("the signer has refused nothing, and the ledger verifies", func() {
