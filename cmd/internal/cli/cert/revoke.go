@@ -282,7 +282,7 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	if len(sum.Failed) > 0 {
-		return fmt.Errorf("%d certificates were not revoked", len(sum.Failed))
+		return fmt.Errorf("certificates that were not revoked: %d", len(sum.Failed))
 	}
 	if len(sum.Unpublished) > 0 {
 		return errors.New("not every revocation can be published, so clients still accept those certificates")

@@ -53,6 +53,6 @@ func TestLaterBatchRevokesSameKey(t *testing.T) {
 	c.SetErr(&out)
 	c.SetIn(strings.NewReader(strings.Repeat("4f2a\n", certBatch) + "7A:77\n8A88\n256\n"))
 	c.SetArgs(append(flags, "--reason", "keyCompromise", "--list", "-"))
-	expect.Error(t, "cert revoke", c.ExecuteContext(t.Context()), "1 certificates were not revoked")
+	expect.Error(t, "cert revoke", c.ExecuteContext(t.Context()), "certificates that were not revoked: 1")
 	expect.Contains(t, "its output", out.String(), "keyCompromise 8a88 9a99\n")
 }
