@@ -80,6 +80,7 @@ func (t *Tx) Require(dest []any, judge func(found bool) error, query string, arg
 	}
 
 	if !t.pipelined() {
+		// Any statement stores the rows that wait. They are set aside here, or a check before each of them would store them one by one.
 		if !t.waitsForBulk(query) {
 			waiting := t.takeBulk()
 			defer func() { t.bulk = waiting }()
