@@ -81,9 +81,6 @@ func (m Media) ContentKeys(ctx context.Context, c Caller, key string, asked []Co
 
 	lane := gather.Lane{Key: u.version.Key, Op: audit.OpSeal, Quota: u.key.Quota()}
 	results, err := m.Service.batches.DoTogether(ctx, lane, uses)
-	if err == nil && len(results) < len(uses) {
-		err = gather.ErrQuota
-	}
 	if err != nil {
 		return nil, u.explain(err, lane, uses[0].Message)
 	}

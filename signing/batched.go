@@ -26,8 +26,8 @@ func (s *Signer) SignBatched(ctx context.Context, o Order) (gather.Result, error
 	return results[0], nil
 }
 
-// SignTogether is SignBatched for the order's digest and for more by the same hash. If the key's quota runs out among them,
-// only the first ones get a result.
+// SignTogether is SignBatched for the order's digest and for more by the same hash. If the key's quota or rate runs out
+// among them, only the first ones get a result.
 func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]gather.Result, error) {
 	if o.Statement.Format != Digest {
 		return nil, refusal.New(refusal.BadStatement, "/statement/format", "only bare digests are signed in batches")
@@ -61,11 +61,14 @@ func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]ga
 	lane := gather.Lane{Key: p.key, Op: audit.OpDigestBatch,
 		Quota: gather.Quota{Counter: p.versions.Counter, PerHour: p.policy.PerHour, Total: p.policy.Total}}
 	results, err := s.batches.DoTogether(ctx, lane, uses)
+	if len(results) > 0 {
+		return results, nil // the ledger has them as done; the next request learns of the limit
+	}
 	if errors.Is(err, gather.ErrQuota) {
-		err = p.quotaSpent()
+		return nil, p.quotaSpent()
 	}
 
-	return results, err
+	return nil, err
 }
 
 // DigestStatement returns the statement of a bare digest. The digest's own hash stands for the file, which is not known.

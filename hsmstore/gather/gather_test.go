@@ -2,18 +2,22 @@ package gather_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"os"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
+	"chancery/admin/ceiling"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
+	"chancery/hsmstore/protocol/rates"
 	"chancery/hsmstore/worker"
 	"chancery/test/kit/tier"
 )
@@ -26,13 +30,13 @@ func TestMain(m *testing.M) {
 }
 
 // newLane returns the lane of a new encryption key, and the database of its ledger.
-func newLane(t *testing.T) (gather.Lane, *storetest.Memory) {
+func newLane(t *testing.T, change ...func(*hsmstore.Config)) (gather.Lane, *storetest.Memory) {
 	t.Helper()
 	tier.Real(t)
 	t.Parallel()
 
 	c := storetest.Copy(t)
-	c.Start(t)
+	c.Start(t, change...)
 	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256}
 	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), storetest.Granting(spec.Act()), spec)
 	if err != nil {
@@ -117,11 +121,35 @@ func TestQuotaIsUsedUpExactly(t *testing.T) {
 	lane, db := newLane(t)
 	limit(db, 5, audit.ErrConflict)
 	var g gather.Gatherer
-	if got, err := g.DoTogether(t.Context(), lane, numbered(8)); err != nil || len(got) != 5 {
-		t.Errorf("%d results and the error %v, want 5 and none", len(got), err)
+	if got, err := g.DoTogether(t.Context(), lane, numbered(8)); !errors.Is(err, gather.ErrQuota) || len(got) != 5 {
+		t.Errorf("%d results and the error %v, want 5 and ErrQuota", len(got), err)
 	}
 	if got, err := g.DoTogether(t.Context(), lane, numbered(2)); !errors.Is(err, gather.ErrQuota) || got != nil {
 		t.Errorf("with nothing left: %d results and the error %v, want ErrQuota", len(got), err)
+	}
+}
+
+func TestRateIsUsedUpExactly(t *testing.T) {
+	tenAnHour := ceiling.Allowance{Keys: []string{"orders"}, PerHour: 10, Use: ceiling.Encryption}
+	entries := ceiling.Entries{"key orders": {Version: 1, Allowances: []ceiling.Allowance{tenAnHour}}}
+	lane, _ := newLane(t, func(c *hsmstore.Config) {
+		c.Ceilings = func(context.Context) (ceiling.Entries, error) { return entries, nil }
+	})
+
+	hour := rates.Hour(time.Now())
+	var g gather.Gatherer
+	first, firstErr := g.DoTogether(t.Context(), lane, numbered(16))
+	second, secondErr := g.DoTogether(t.Context(), lane, numbered(2))
+	if rates.Hour(time.Now()) != hour {
+		t.Skip("a new hour began the count again")
+	}
+
+	// The server stops at nine tenths of a rate.
+	if !errors.Is(firstErr, hsmstore.ErrRate) || len(first) != 9 {
+		t.Errorf("%d results and the error %v, want 9 and ErrRate", len(first), firstErr)
+	}
+	if !errors.Is(secondErr, hsmstore.ErrRate) || second != nil {
+		t.Errorf("with nothing left: %d results and the error %v, want ErrRate", len(second), secondErr)
 	}
 }
 

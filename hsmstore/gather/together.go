@@ -2,7 +2,6 @@ package gather
 
 import (
 	"context"
-	"errors"
 	"fmt"
 )
 
@@ -10,8 +9,8 @@ import (
 const MaxTogether = 32
 
 // DoTogether is Do for a caller who has gathered uses itself. They form a batch of their own, which waits for nobody. If the
-// quota runs out among them, it returns the results of the first ones and no error. Any other failure, of whichever use, is
-// returned without results.
+// quota or the rate runs out among them, it returns the results of the first ones together with the error of that limit.
+// Any other failure, of whichever use, is returned without results.
 func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) ([]Result, error) {
 	if len(uses) == 0 || len(uses) > MaxTogether {
 		return nil, fmt.Errorf("%d uses at once; must be 1 to %d", len(uses), MaxTogether)
@@ -35,11 +34,11 @@ func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) ([]Res
 
 	runWithinQuota(lane, batch)
 
-	// The quota is spent in the order of the uses, so those that succeeded come first.
+	// A limit is spent in the order of the uses, so those that succeeded come first.
 	var results []Result
 	for _, c := range batch {
-		if errors.Is(c.err, ErrQuota) && len(results) > 0 {
-			break
+		if isAboveLimit(c.err) {
+			return results, c.err
 		}
 		if c.err != nil {
 			return nil, c.err

@@ -158,7 +158,7 @@ type BatchRequest struct {
 	SPKI    string   `json:"spki_sha256,omitempty"` // as in [Key]; the request is refused if the key was rotated since
 }
 
-// Batch answers a [BatchRequest], in the order of its digests. It is shorter if the key's quota ran out among them.
+// Batch answers a [BatchRequest], in the order of its digests. It is shorter if the key's quota or rate ran out among them.
 type Batch struct {
 	Signatures []Batched `json:"signatures"`
 }
