@@ -323,6 +323,7 @@ func (c *ceilings) take(v ceiling.Verdict, n int) (giveBack func(), err error) {
 	// messages that were sent twice could bring one HSM to the signer's.
 	limit := v.PerHour - v.PerHour/10
 	counts := c.counts
+	spent := c.spent
 	count, counted := counts[v.Counter]
 	if !counted {
 		count, _ = c.countsAtSigner(v.Counter, now)
@@ -333,17 +334,18 @@ func (c *ceilings) take(v ceiling.Verdict, n int) (giveBack func(), err error) {
 
 	if count+uint64(n) > limit {
 		if count >= limit {
-			c.spent[v.Counter] = true
+			spent[v.Counter] = true
 		}
 		return nil, fmt.Errorf("%w: key %s, %d an hour", ErrRate, v.Counter, v.PerHour)
 	}
 	counts[v.Counter] = count + uint64(n)
-	delete(c.spent, v.Counter)
+	delete(spent, v.Counter)
 
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		counts[v.Counter] -= uint64(n)
+		delete(spent, v.Counter)
 	}, nil
 }
 

@@ -222,6 +222,8 @@ func TestJudge(t *testing.T) {
 		{"quota of the hour used", func(f *facts) { quota(f, 10, 99, time.Minute) }, "quota-spent release!"},
 		{"that hour is over", func(f *facts) { quota(f, 10, 99, 0) }, ""},
 		{"rate of a ceiling reached", func(f *facts) { f.SpentRates = []string{"release"} }, "quota-spent release!"},
+		{"rate of an issuer reached", func(f *facts) { f.SpentRates = []string{"issuing"} }, "issuer-stopped issuing!"},
+		{"rate of an issuer that no profile names", func(f *facts) { f.SpentRates = []string{"root"} }, "quota-spent root!"},
 		{"rate and quota reached", func(f *facts) {
 			quota(f, 10, 99, time.Minute)
 			f.SpentRates = []string{"release"}

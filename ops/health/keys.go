@@ -105,8 +105,7 @@ func (j *judge) keys() {
 // and issuance judges only the issuers that profiles lead to.
 func unnoticedMLDSA(j *judge, i *Issuer) bool {
 	k := j.keyByName[i.Key]
-	isStopped := func(f checkup.Finding) bool { return f.Kind == IssuerStopped && f.Subject == i.Name }
-	reported := slices.ContainsFunc(j.report.Findings, isStopped)
+	reported := j.hasFinding(IssuerStopped, i.Name)
 	return k != nil && k.State == hsmstore.KeyUsable && keyalg.IsMLDSA(k.Algorithm) && !reported
 }
 

@@ -68,10 +68,8 @@ func (j *judge) quotas() {
 // spentRates finds the keys that have reached the rate of their ceilings, unless that is reported for their policy or their issuer.
 func (j *judge) spentRates() {
 	for _, counter := range j.SpentRates {
-		ofPolicy := slices.ContainsFunc(j.report.Findings, func(f checkup.Finding) bool {
-			return f.Kind == QuotaSpent && f.Subject == counter
-		})
-		ofIssuer := slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == counter })
+		ofPolicy := j.hasFinding(QuotaSpent, counter)
+		ofIssuer := slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == counter && j.hasFinding(IssuerStopped, i.Name) })
 		if ofPolicy || ofIssuer {
 			continue
 		}
@@ -82,6 +80,10 @@ func (j *judge) spentRates() {
 			Text: checkup.Say("Requests that need %s are refused: %s", counter, o.Why),
 		})
 	}
+}
+
+func (j *judge) hasFinding(kind *checkup.Kind, subject string) bool {
+	return slices.ContainsFunc(j.report.Findings, func(f checkup.Finding) bool { return f.Kind == kind && f.Subject == subject })
 }
 
 func rateObstacle() *checkup.Obstacle {
