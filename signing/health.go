@@ -170,7 +170,8 @@ func (f HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
 		if _, known := renewals[profile]; !known {
 			renewals[profile] = now.ProfileObstacle(profile)
 		}
-		judgeCertificate(&v, now, k, now.CertificateEnds(sha256.Sum256(k.SPKI), profile), renewals[profile])
+		ends := now.CertificateEnds(sha256.Sum256(k.SPKI), profile)
+		judgeCertificate(&v, now, k, ends, renewals[profile].ToRenewal(ends))
 	}
 
 	if stamps && now.Unsynchronized {

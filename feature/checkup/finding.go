@@ -84,6 +84,17 @@ type End struct {
 type Obstacle struct {
 	Why, Cure string
 	Offline   bool // its key waits for officers, as it is meant to
+
+	// Until is when it passes by itself. It is zero if somebody must act.
+	Until time.Time
+}
+
+// ToRenewal returns the obstacle, or nil if it passes while a certificate with that end is still valid. The obstacle may be nil.
+func (o *Obstacle) ToRenewal(ends time.Time) *Obstacle {
+	if o != nil && !o.Until.IsZero() && o.Until.Before(ends) {
+		return nil
+	}
+	return o
 }
 
 // KeyStopped is about a key that is disabled, quarantined or lost.

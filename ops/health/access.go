@@ -38,7 +38,7 @@ func (j *judge) https() {
 	}
 
 	late := j.within(c.NotAfter.Sub(c.NotBefore)/4, c.NotAfter)
-	renewal := j.routeObstacle("tls-server", "")
+	renewal := j.routeObstacle("tls-server", "").ToRenewal(c.NotAfter)
 	if at := slices.IndexFunc(j.Issuers, func(i Issuer) bool { return i.Default && i.NotAfter.Equal(c.NotAfter) }); at >= 0 {
 		renewal = cmp.Or(renewal, &checkup.Obstacle{Why: checkup.Say("it ends with its issuer"), Cure: j.successorCure(&j.Issuers[at])})
 	}

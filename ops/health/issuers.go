@@ -39,7 +39,7 @@ func (j *judge) chainOf(i *Issuer) (chain []*Issuer) {
 	return chain
 }
 
-// issuerObstacle returns why an issuer signs no certificates until somebody acts, or nil.
+// issuerObstacle returns why an issuer signs no certificates now, or nil.
 func (j *judge) issuerObstacle(name string) *checkup.Obstacle {
 	i := j.issuerByName[name]
 	if i == nil {
@@ -73,19 +73,11 @@ func (j *judge) issuerObstacle(name string) *checkup.Obstacle {
 		return &checkup.Obstacle{Why: checkup.Say("its CRL is incorrect and has not been reissued yet"), Cure: "chancery audit verify"}
 	}
 
-	return j.keyObstacle(i.Key)
-}
-
-// requestObstacle returns why an issuer refuses requests now, or nil. A spent rate does that for an hour at most, and so it endangers
-// no renewal.
-func (j *judge) requestObstacle(name string) *checkup.Obstacle {
-	if o := j.issuerObstacle(name); o != nil {
-		return o
+	o := j.keyObstacle(i.Key)
+	if o == nil && slices.Contains(j.SpentRates, i.Key) { // its CRLs are counted apart
+		return j.rateObstacle()
 	}
-	if slices.Contains(j.SpentRates, j.issuerByName[name].Key) { // its CRLs are counted apart
-		return rateObstacle()
-	}
-	return nil
+	return o
 }
 
 // issuance finds the profiles and provisioners that cannot issue. Those that one issuer stops are one finding.
@@ -127,7 +119,7 @@ func (j *judge) issuance() {
 			continue
 		}
 
-		o := j.requestObstacle(r.Issuer)
+		o := j.issuerObstacle(r.Issuer)
 		if o == nil || o.Offline && r.Policy == "" { // people can wait for officers, programs cannot
 			continue
 		}
@@ -140,7 +132,7 @@ func (j *judge) issuance() {
 	for _, r := range j.Routes {
 		if affects := stopped[r.Issuer]; affects != nil {
 			delete(stopped, r.Issuer)
-			o := j.requestObstacle(r.Issuer)
+			o := j.issuerObstacle(r.Issuer)
 			j.add(checkup.Finding{
 				Kind: IssuerStopped, Severity: checkup.Broken, Subject: r.Issuer, Affects: affects,
 				Text:   checkup.Say("The issuer %s signs no certificates: %s", r.Issuer, o.Why),

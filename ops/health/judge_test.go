@@ -222,7 +222,15 @@ func TestJudge(t *testing.T) {
 		{"quota of the hour used", func(f *facts) { quota(f, 10, 99, time.Minute) }, "quota-spent release!"},
 		{"that hour is over", func(f *facts) { quota(f, 10, 99, 0) }, ""},
 		{"rate of a ceiling reached", func(f *facts) { f.SpentRates = []string{"release"} }, "quota-spent release!"},
-		{"rate of an issuer reached", func(f *facts) { f.SpentRates = []string{"issuing"} }, "issuer-stopped issuing!"},
+		{"rate of an issuer reached, and certificates outlast the hour", func(f *facts) {
+			f.SpentRates = []string{"issuing"}
+			f.KeyCertificates[certificate("release", "code-signing")] = f.Now.Add(day)
+		}, "issuer-stopped issuing!"},
+		{"rate of an issuer reached, and certificates have ended", func(f *facts) {
+			f.SpentRates = []string{"issuing"}
+			f.KeyCertificates[certificate("release", "code-signing")] = f.Now
+			f.KeyCertificates[certificate("responder", "ocsp")] = f.Now
+		}, "issuer-stopped issuing!, ocsp issuing!, key-certificate release!"},
 		{"rate of an issuer that no profile names", func(f *facts) { f.SpentRates = []string{"root"} }, "quota-spent root!"},
 		{"rate and quota reached", func(f *facts) {
 			quota(f, 10, 99, time.Minute)

@@ -74,7 +74,7 @@ func (j *judge) spentRates() {
 			continue
 		}
 
-		o := rateObstacle()
+		o := j.rateObstacle()
 		j.add(checkup.Finding{
 			Kind: QuotaSpent, Severity: checkup.Broken, Subject: counter, Cure: o.Cure, Public: checkup.SomeKey,
 			Text: checkup.Say("Requests that need %s are refused: %s", counter, o.Why),
@@ -86,9 +86,10 @@ func (j *judge) hasFinding(kind *checkup.Kind, subject string) bool {
 	return slices.ContainsFunc(j.report.Findings, func(f checkup.Finding) bool { return f.Kind == kind && f.Subject == subject })
 }
 
-func rateObstacle() *checkup.Obstacle {
+func (j *judge) rateObstacle() *checkup.Obstacle {
 	return &checkup.Obstacle{
-		Why:  checkup.Say("it has reached the rate of its ceiling, until the next full hour"),
-		Cure: checkup.Say("Stop the client that asks too often, or have the officers raise the rate: %s", "chancery hsm ceilings show"),
+		Why:   checkup.Say("it has reached the rate of its ceiling, until the next full hour"),
+		Cure:  checkup.Say("Stop the client that asks too often, or have the officers raise the rate: %s", "chancery hsm ceilings show"),
+		Until: j.Now.Truncate(time.Hour).Add(time.Hour),
 	}
 }

@@ -165,7 +165,7 @@ func (j *judge) responders() {
 			ends = j.KeyCertificates[ca.KeyCertificate{Key: sha256.Sum256(k.SPKI), Issuer: i.SPKI, Profile: ca.OCSPProfile}]
 		}
 
-		renewal := j.routeObstacle(ca.OCSPProfile, i.Name)
+		renewal := j.routeObstacle(ca.OCSPProfile, i.Name).ToRenewal(ends)
 		if j.Now.Before(ends) {
 			j.addEnd(checkup.End{Kind: EndOfResponder, Name: i.Name, At: ends, Renews: renewal == nil})
 		}
