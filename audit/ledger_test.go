@@ -509,6 +509,40 @@ func TestAttack_AUD_04_OlderDatabase(t *testing.T) {
 	}
 }
 
+// Whoever meets a damaged table before the sweeper does must name it too, because the server may stop at once.
+func TestWritersNameTheDamagedTable(t *testing.T) {
+	onlySQLite(t)
+	const shorter = "UPDATE ledger_head SET size = size - 1"
+	const planted = "INSERT INTO ledger_leaf (idx, kind, leaf) SELECT (SELECT size FROM ledger_head), kind, leaf FROM ledger_leaf LIMIT 1"
+	entry := func(b *bench) error {
+		_, err := b.ledger.Begin(b.Context(), intent(1))
+		return err
+	}
+	checkpoint := func(b *bench) error { return b.db.PutCheckpoint(b.Context(), b.ledger.Head().Size, "body", "") }
+
+	for name, c := range map[string]struct {
+		damage string
+		write  func(*bench) error
+		table  string
+	}{
+		"an entry after a shorter head":   {shorter, entry, "ledger_head"},
+		"a checkpoint of a shorter head":  {shorter, checkpoint, "ledger_head"},
+		"an entry after a malformed head": {"UPDATE ledger_head SET nodes = x'00'", entry, "ledger_head"},
+		"an entry in an occupied place":   {planted, entry, "ledger_leaf"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newLedger(t)
+			b.fill(3)
+			b.exec(c.damage)
+
+			err := c.write(b)
+			if !errors.Is(err, audit.ErrTampered) || !strings.Contains(err.Error(), "table "+c.table) {
+				t.Errorf("got %v, want ErrTampered with the table %s", err, c.table)
+			}
+		})
+	}
+}
+
 // A checkpoint of another key or origin is refused (AUD-05).
 func TestAttack_AUD_05_ForeignCheckpoint(t *testing.T) {
 	b := newLedger(t)

@@ -33,7 +33,13 @@ var ErrLost = errors.New("the database lost entries that it had committed, as af
 // Lost returns the error for a database that has fewer entries than a process knows to be committed. It wraps [ErrTampered] and
 // [ErrLost].
 func Lost(has, known uint64) error {
-	return fmt.Errorf("%w: head has size %d, this process knows %d: %w", ErrTampered, has, known, ErrLost)
+	return fmt.Errorf("%w: %w", otherHead(has, known), ErrLost)
+}
+
+// otherHead returns the error for a stored head that is not the one that a process knows. Like the sweeper's, it names the table: which
+// of the two meets the damage first is a matter of chance.
+func otherHead(has, known uint64) error {
+	return fmt.Errorf("%w: the head in the table ledger_head has size %d, this process knows %d", ErrTampered, has, known)
 }
 
 // CheckHeadStored checks that the database still begins with the tree of head, which this process knows to be committed. After a
@@ -71,7 +77,7 @@ func CheckHeadStored(ctx context.Context, r Reader, head Head) error {
 // catchUp loads what other nodes have written, up to head, which differs from this node's own. Only the sequencer calls it.
 func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 	// The only innocent reason for another head is that other nodes have appended to an existing ledger.
-	unexpected := fmt.Errorf("%w: head has size %d, this process knows %d", ErrTampered, head.Size, l.edge.Size())
+	unexpected := otherHead(head.Size, l.edge.Size())
 	switch {
 	case !l.opt.Shared:
 		return unexpected
@@ -93,13 +99,13 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 	err := l.st.Leaves(ctx, l.edge.Size(), head.Size, func(index uint64, b []byte) error {
 		leaf, err := DecodeLeaf(b)
 		if err != nil {
-			return fmt.Errorf("%w: entry %d of another node: %v", ErrTampered, index, err)
+			return fmt.Errorf("%w: entry %d of another node in the table ledger_leaf: %v", ErrTampered, index, err)
 		}
 
 		node, _ := leaf.Get(TagNode)
 		intentInOurName := leaf.Kind == KindIntent && string(node) == l.opt.Node
 		if leaf.Ledger != id || intentInOurName {
-			return fmt.Errorf("%w: entry %d cannot have been written by another node", ErrTampered, index)
+			return fmt.Errorf("%w: entry %d in the table ledger_leaf cannot have been written by another node", ErrTampered, index)
 		}
 
 		next.Add(LeafHash(b))
@@ -111,7 +117,8 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 		return err
 	}
 	if !next.Equal(head) {
-		return fmt.Errorf("%w: entries %d to %d do not produce the head's tree", ErrTampered, l.edge.Size(), head.Size-1)
+		return fmt.Errorf("%w: entries %d to %d in the table ledger_leaf do not produce the tree in the table ledger_head",
+			ErrTampered, l.edge.Size(), head.Size-1)
 	}
 
 	// Every decision record is an event, or is followed by one: the result of its request. So mere issuance costs no query.

@@ -400,7 +400,7 @@ func (l *Ledger) resolveCommit(w *pendingBatch, cause error) error {
 				return fmt.Errorf("%w: COMMIT did not take effect: %v", ErrUnavailable, cause)
 			}
 		default:
-			return fmt.Errorf("%w: head has size %d, this process knows %d", ErrTampered, head.Size, l.edge.Size())
+			return otherHead(head.Size, l.edge.Size())
 		}
 
 		if time.Since(began) > resolveCommitFor {

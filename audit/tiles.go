@@ -47,7 +47,7 @@ func (c *Checkpointer) PublishedTile(ctx context.Context, level int, n, w uint64
 		below, err := st.Tile(ctx, level-1, n*TileWidth+i)
 		wrongLength := err == nil && len(below) != TileWidth*tlog.HashSize
 		if wrongLength || errors.Is(err, ErrNotFound) {
-			return nil, fmt.Errorf("%w: hash tile %d/%d is missing", ErrTampered, level-1, n*TileWidth+i)
+			return nil, fmt.Errorf("%w: hash tile %d/%d is missing from the table ledger_tile", ErrTampered, level-1, n*TileWidth+i)
 		}
 		if err != nil {
 			return nil, err

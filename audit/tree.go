@@ -122,7 +122,7 @@ func flatten(hs []tlog.Hash) []byte {
 // that they give the head's own root.
 func loadEdge(ctx context.Context, r Reader, head Head) (*Edge, error) {
 	if bits.OnesCount64(head.Size) != len(head.Range) {
-		return nil, fmt.Errorf("%w: head of size %d holds %d hashes", ErrTampered, head.Size, len(head.Range))
+		return nil, fmt.Errorf("%w: the head of size %d in the table ledger_head holds %d hashes", ErrTampered, head.Size, len(head.Range))
 	}
 
 	e := &Edge{n: head.Size, rng: append([]tlog.Hash(nil), head.Range...)}
@@ -263,7 +263,7 @@ func nodeHash(ctx context.Context, r Reader, size uint64, level int, n uint64) (
 		hs := unflatten(data)
 		at := first % TileWidth
 		if uint64(len(hs)) < at+count {
-			return tlog.Hash{}, fmt.Errorf("%w: tile %d/%d is truncated", ErrTampered, tileLevel, first/TileWidth)
+			return tlog.Hash{}, fmt.Errorf("%w: tile %d/%d in the table ledger_tile is truncated", ErrTampered, tileLevel, first/TileWidth)
 		}
 		return rootOf(hs[at : at+count]), nil
 	}

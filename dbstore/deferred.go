@@ -87,7 +87,7 @@ func (t *Tx) storeLeaves() error {
 		"INSERT INTO ledger_leaf (idx, kind, closes, leaf) SELECT * FROM unnest(?::bigint[], ?::smallint[], ?::bigint[], ?::bytea[])",
 		index, kind, closes, leaf); err != nil {
 		if errors.Is(err, audit.ErrExists) {
-			return fmt.Errorf("%w: a leaf from %d on already exists", audit.ErrTampered, index[0])
+			return fmt.Errorf("%w: a leaf from %d on already exists in the table ledger_leaf", audit.ErrTampered, index[0])
 		}
 		return err
 	}

@@ -207,7 +207,7 @@ func (t *Tx) Head() (audit.Head, error) {
 
 func parseHead(size int64, nodes []byte) (audit.Head, error) {
 	if size < 0 || len(nodes)%tlog.HashSize != 0 {
-		return audit.Head{}, fmt.Errorf("%w: head row", audit.ErrTampered)
+		return audit.Head{}, fmt.Errorf("%w: the row of the table ledger_head is malformed", audit.ErrTampered)
 	}
 	h := audit.Head{Size: uint64(size)}
 	for ; len(nodes) > 0; nodes = nodes[tlog.HashSize:] {
@@ -242,7 +242,7 @@ func (t *Tx) Append(l audit.StoredLeaf) error {
 
 	if err := t.putInBulk(insertLeaf, int64(l.Index), int64(l.Kind), closes, l.Bytes); err != nil {
 		if errors.Is(err, audit.ErrExists) {
-			return fmt.Errorf("%w: leaf %d already exists", audit.ErrTampered, l.Index)
+			return fmt.Errorf("%w: leaf %d already exists in the table ledger_leaf", audit.ErrTampered, l.Index)
 		}
 		return err
 	}
@@ -260,7 +260,7 @@ func (t *Tx) PutTiles(tiles []audit.Tile) error {
 	for _, x := range tiles {
 		if _, err := t.Exec("INSERT INTO ledger_tile (level, n, data) VALUES (?, ?, ?)", x.Level, int64(x.N), x.Data); err != nil {
 			if errors.Is(err, audit.ErrExists) {
-				return fmt.Errorf("%w: tile %d/%d already exists", audit.ErrTampered, x.Level, x.N)
+				return fmt.Errorf("%w: tile %d/%d already exists in the table ledger_tile", audit.ErrTampered, x.Level, x.N)
 			}
 			return err
 		}

@@ -227,7 +227,7 @@ func (p *protector) accept(row protection.Head, known *sighting) (*sighting, err
 
 	seen := &sighting{State: state, size: uint64(row.Size), key: known.key}
 	if known.Protected() && seen.size < known.size {
-		return nil, fmt.Errorf("the table ledger_head: %w", audit.Lost(seen.size, known.size))
+		return nil, audit.Lost(seen.size, known.size)
 	}
 	if !seen.MayFollow(known.Position) {
 		return nil, protection.ErrRolledBack

@@ -160,7 +160,7 @@ func (t *Tx) writeHead() error {
 	err := t.Swap("UPDATE ledger_head SET size = ?, nodes = ?, protection = ? WHERE id = 1",
 		int64(head.size), t.protected.nodes, authenticated)
 	if errors.Is(err, audit.ErrConflict) {
-		return fmt.Errorf("%w: there is no head row", audit.ErrTampered)
+		return fmt.Errorf("%w: the table ledger_head is empty", audit.ErrTampered)
 	}
 	return err
 }
