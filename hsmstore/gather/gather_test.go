@@ -30,10 +30,16 @@ func TestMain(m *testing.M) {
 }
 
 // newLane returns the lane of a new encryption key, and the database of its ledger.
-func newLane(t *testing.T, change ...func(*hsmstore.Config)) (gather.Lane, *storetest.Memory) {
+func newLane(t *testing.T) (gather.Lane, *storetest.Memory) {
 	t.Helper()
 	tier.Real(t)
 	t.Parallel()
+	return openLane(t)
+}
+
+// openLane is newLane for a test that has declared its tier itself.
+func openLane(t *testing.T, change ...func(*hsmstore.Config)) (gather.Lane, *storetest.Memory) {
+	t.Helper()
 
 	c := storetest.Copy(t)
 	c.Start(t, change...)
@@ -130,18 +136,27 @@ func TestQuotaIsUsedUpExactly(t *testing.T) {
 }
 
 func TestRateIsUsedUpExactly(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+
 	tenAnHour := ceiling.Allowance{Keys: []string{"orders"}, PerHour: 10, Use: ceiling.Encryption}
 	entries := ceiling.Entries{"key orders": {Version: 1, Allowances: []ceiling.Allowance{tenAnHour}}}
-	lane, _ := newLane(t, func(c *hsmstore.Config) {
+	withCeiling := func(c *hsmstore.Config) {
 		c.Ceilings = func(context.Context) (ceiling.Entries, error) { return entries, nil }
-	})
+	}
 
-	hour := rates.Hour(time.Now())
-	var g gather.Gatherer
-	first, firstErr := g.DoTogether(t.Context(), lane, numbered(16))
-	second, secondErr := g.DoTogether(t.Context(), lane, numbered(2))
-	if rates.Hour(time.Now()) != hour {
-		t.Skip("a new hour began the count again")
+	// A new hour begins the count again, and so this attempt too.
+	var first, second []gather.Result
+	var firstErr, secondErr error
+	for {
+		lane, _ := openLane(t, withCeiling)
+		hour := rates.Hour(time.Now())
+		var g gather.Gatherer
+		first, firstErr = g.DoTogether(t.Context(), lane, numbered(16))
+		second, secondErr = g.DoTogether(t.Context(), lane, numbered(2))
+		if rates.Hour(time.Now()) == hour {
+			break
+		}
 	}
 
 	// The server stops at nine tenths of a rate.
