@@ -76,6 +76,35 @@ func TestSweeperFollowsABusyLedgerBetweenItsChecks(t *testing.T) {
 	}
 }
 
+// On a slow machine a check may take longer than the time between two checks, so that the next one is always due. Old entries must
+// still be read again, and the checks must go on beside the round.
+func TestSweeperTakesTurnsWhenItIsLate(t *testing.T) {
+	t.Parallel()
+
+	b := newLedger(t)
+	b.fill(50)
+	b.checkpoint()
+	const chunk = 10
+	steps := int64(b.ledger.Head().Size+chunk-1) / chunk
+
+	var s *verify.Sweeper
+	var checks, checksInFirstRound atomic.Int64
+	countCheck := func(map[uint64]bool) (verify.CountsReading, error) {
+		if s.State().Whole.IsZero() {
+			checksInFirstRound.Add(1)
+		}
+		checks.Add(1)
+		return verify.CountsReading{}, nil
+	}
+	s = verify.NewSweeper(b.ledger, b.db, verify.SweepOptions{Every: time.Nanosecond, Chunk: chunk, Counts: countCheck})
+	b.runSweeper(s)
+
+	b.await("there were twice as many checks as a round has steps", func() bool { return checks.Load() >= 2*steps })
+	if got := checksInFirstRound.Load(); got != steps {
+		t.Errorf("%d checks before the first round ended, want one for each of its %d steps", got, steps)
+	}
+}
+
 // What TestTamper changes while the server is stopped is also found while it runs, and closes the ledger: what is in flight
 // is refused, and the sequencer keeps running.
 func TestSweeperFinds(t *testing.T) {

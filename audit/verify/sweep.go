@@ -222,7 +222,9 @@ func (s *Sweeper) Run(ctx context.Context) error {
 			if s.state.Swept == before {
 				pause = s.opt.Every
 			}
-		case !now.Before(nextCheck):
+		case !now.Before(nextCheck) && !nextStep.Before(nextCheck):
+			// If a step of the round is due too, the one that has waited longer goes first. Otherwise checks that take longer than
+			// their interval would follow each other for ever, and no old entry would be read again.
 			s.checkCurrent(ctx)
 			nextCheck = now.Add(s.opt.Every)
 		case !now.Before(nextStep):
