@@ -88,19 +88,19 @@ type Sweeper struct {
 	log    *slog.Logger
 
 	// Only the goroutine of Run uses the fields up to mu.
-	front, round    *verifier // nil when the pass has to begin again
-	reached         bool      // the front has been at the head
-	tally           *Tally    // of the front
-	archived        uint64    // number of entries that a pass has found in the archive
-	stretches       uint64    // number of stretches that they are in
-	seen            map[crlKey]crlSeen
-	turn            int                  // position of the next CRLs to be read again
-	overdue         map[uint64]time.Time // open intents that are too old, and when each was first noticed
-	unreadableSince time.Time            // since when the database has been unreadable
-	unlisted        map[string]time.Time // faults that the next CRL should cure, and when each was first noticed
-	surplus         *surplusWatch
-	witnesses       []*witnessFile
-	countsError     string // the last error from reading the counts
+	front, round *verifier // nil when the pass has to begin again
+	reached      bool      // the front has been at the head
+	tally        *Tally    // of the front
+	archived     uint64    // number of entries that a pass has found in the archive
+	stretches    uint64    // number of stretches that they are in
+	seen         map[crlKey]crlSeen
+	turn         int                  // position of the next CRLs to be read again
+	overdue      map[uint64]time.Time // open intents that are too old, and when each was first noticed
+	outages      [sweepJobs]outage    // since when each job has been unable to read
+	unlisted     map[string]time.Time // faults that the next CRL should cure, and when each was first noticed
+	surplus      *surplusWatch
+	witnesses    []*witnessFile
+	countsError  string // the last error from reading the counts
 	// Entries that are dated by a clock that jumps can look old or new, so waiting times begin when the sweeper notices something.
 	awaited   uint64    // the size that a signed checkpoint must reach
 	awaitedAt time.Time // since when
@@ -268,7 +268,7 @@ func (s *Sweeper) follow(ctx context.Context) time.Duration {
 	}
 
 	began := time.Now()
-	s.step(ctx, &s.front, followStep, nil)
+	s.step(ctx, frontJob, followStep, nil)
 	if s.front == nil || s.front.edge.Size() == before {
 		return s.opt.Every
 	}
@@ -464,9 +464,14 @@ func signedSize(ctx context.Context, src Source) (uint64, error) {
 	return strconv.ParseUint(line, 10, 63)
 }
 
-// step lets a pass check the next entries, and calls atHead in the same snapshot if it reaches the head. It sets *pass to nil if
-// the pass must begin again.
-func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHead func(Source) error) (reached bool) {
+// step lets the front or the round check the next entries, and calls atHead in the same snapshot if it reaches the head. It sets
+// that pass to nil if it must begin again.
+func (s *Sweeper) step(ctx context.Context, job sweepJob, limit uint64, atHead func(Source) error) (reached bool) {
+	pass := &s.front
+	if job == roundJob {
+		pass = &s.round
+	}
+
 	v := *pass
 	before := v.edge.Size()
 	err := s.src.Snapshot(ctx, func(src Source) (err error) {
@@ -482,7 +487,7 @@ func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHea
 	var bad *audit.Violation
 	switch {
 	case errors.As(err, &bad):
-		if closed := s.handleViolation(ctx, bad); !closed {
+		if closed := s.handleViolation(ctx, job, bad); !closed {
 			*pass = nil
 		}
 		return false
@@ -494,15 +499,20 @@ func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHea
 		if v.edge.Size() != before || reached {
 			*pass = nil
 		}
+		if reached {
+			job = job.atHead()
+		}
 		if ctx.Err() == nil {
-			s.noteUnreadable(err)
+			s.noteUnreadable(job, err)
 		}
 		return false
 	}
 
 	s.archived, s.stretches = max(s.archived, v.archived), max(s.stretches, v.stretches)
-	s.unreadableSince = time.Time{}
-	s.clear("sweep")
+	s.noteReadable(job)
+	if reached {
+		s.noteReadable(job.atHead())
+	}
 	return reached
 }
 
@@ -542,7 +552,7 @@ func (s *Sweeper) advanceFront(ctx context.Context) (reached bool) {
 		}
 
 		before := s.front.edge.Size()
-		reached = s.step(ctx, &s.front, s.opt.Chunk, func(src Source) error { return s.front.rows.approvals.checkPolicies(ctx, src) })
+		reached = s.step(ctx, frontJob, s.opt.Chunk, func(src Source) error { return s.front.rows.approvals.checkPolicies(ctx, src) })
 		if s.front == nil {
 			return false
 		}
@@ -581,7 +591,7 @@ func (s *Sweeper) advanceRound(ctx context.Context) {
 		s.round.rows.revocations.moving = true
 	}
 
-	ended := s.step(ctx, &s.round, s.opt.Chunk, func(src Source) error {
+	ended := s.step(ctx, roundJob, s.opt.Chunk, func(src Source) error {
 		n, table, err := src.Ledger.Beyond(ctx, s.round.head.Size)
 		if err != nil {
 			return fmt.Errorf("looking for rows beyond the head: %w", err)
@@ -645,12 +655,14 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 	})
 
 	var bad *audit.Violation
-	if errors.As(err, &bad) {
-		s.handleViolation(ctx, bad)
+	switch {
+	case errors.As(err, &bad):
+		s.handleViolation(ctx, checkJob, bad)
 		return
-	}
-	if err != nil && ctx.Err() == nil {
-		s.noteUnreadable(err)
+	case err == nil:
+		s.noteReadable(checkJob)
+	case ctx.Err() == nil:
+		s.noteUnreadable(checkJob, err)
 	}
 
 	if renew && s.opt.CRLs != nil {
@@ -778,14 +790,14 @@ func (s *Sweeper) checkCounts(r CountsReading, err error) {
 
 // handleViolation raises an alarm and closes the ledger, so that nothing is signed on top of entries that have changed. It
 // reports whether it did.
-func (s *Sweeper) handleViolation(ctx context.Context, v *audit.Violation) (closed bool) {
+func (s *Sweeper) handleViolation(ctx context.Context, job sweepJob, v *audit.Violation) (closed bool) {
 	// A failover that has lost entries looks like a violation, but is left to the sequencer. That can write nothing more, and its
 	// next poll stops the server and names the cause.
 	if s.ledger.Options().Shared {
 		known := s.ledger.Head() // read before the snapshot, which must therefore contain it
 		err := s.src.Snapshot(ctx, func(src Source) error { return audit.CheckHeadStored(ctx, src.Ledger, known) })
 		if errors.Is(err, audit.ErrLost) {
-			s.noteUnreadable(err)
+			s.noteUnreadable(job, err)
 			return false
 		}
 	}
@@ -797,25 +809,6 @@ func (s *Sweeper) handleViolation(ctx context.Context, v *audit.Violation) (clos
 	s.raise(a)
 	s.ledger.Halt(fmt.Errorf("%w: %s", audit.ErrTampered, a))
 	return true
-}
-
-// noteUnreadable logs that the sweeper cannot read the ledger, and raises an alarm once that has lasted too long.
-func (s *Sweeper) noteUnreadable(err error) {
-	now := time.Now()
-	if s.unreadableSince.IsZero() {
-		s.unreadableSince = now
-	}
-	if now.Sub(s.unreadableSince) < unreadFor {
-		s.log.Warn("the sweeper could not read the ledger; retrying", "err", err)
-		return
-	}
-
-	since := s.unreadableSince.UTC().Format(time.RFC3339)
-	s.replaceAlarms("sweep", []Alarm{{
-		Promise: "sweep",
-		Index:   audit.NoIndex,
-		What:    "the promises have not been checked since " + since + ": the ledger cannot be read",
-	}})
 }
 
 // replaceAlarms replaces the alarms of a promise that did not close the ledger by those that
@@ -842,8 +835,6 @@ func (s *Sweeper) replaceAlarms(promise string, now []Alarm) {
 		return over
 	})
 }
-
-func (s *Sweeper) clear(promise string) { s.replaceAlarms(promise, nil) }
 
 // raise adds an alarm and logs it once.
 func (s *Sweeper) raise(a Alarm) {

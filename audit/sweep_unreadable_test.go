@@ -1,0 +1,129 @@
+package audit_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"chancery/audit/verify"
+)
+
+// failingQuery lets one query of a database fail, and counts how often it has.
+type failingQuery struct {
+	database verify.Snapshotter
+	replace  func(*verify.Source, *failingQuery)
+	mended   atomic.Bool
+	failures atomic.Int64
+}
+
+func (q *failingQuery) Snapshot(ctx context.Context, fn func(verify.Source) error) error {
+	return q.database.Snapshot(ctx, func(src verify.Source) error {
+		if !q.mended.Load() {
+			q.replace(&src, q)
+		}
+		return fn(src)
+	})
+}
+
+func (q *failingQuery) fail() error {
+	q.failures.Add(1)
+	return errors.New("the query timed out")
+}
+
+// failingBeyond fails in a query that only the round makes.
+type failingBeyond struct {
+	verify.LedgerReader
+	query *failingQuery
+}
+
+func (r failingBeyond) Beyond(context.Context, uint64) (int, string, error) {
+	return 0, "", r.query.fail()
+}
+
+// failingIssuers fails in a query that every job makes.
+type failingIssuers struct {
+	verify.CertificateReader
+	query *failingQuery
+}
+
+func (r failingIssuers) IssuerRows(context.Context, func(verify.IssuerRow) error) error {
+	return r.query.fail()
+}
+
+// failingPolicies fails in a query that the front makes at the head.
+type failingPolicies struct {
+	verify.ApprovalReader
+	query *failingQuery
+}
+
+func (r failingPolicies) PolicyRows(context.Context, func(verify.PolicyRow) error) error {
+	return r.query.fail()
+}
+
+// failingCRLs fails in a query of the periodic check. It spares the round, which makes the same query after Beyond.
+type failingCRLs struct {
+	verify.LedgerReader
+	verify.RevocationReader
+	query   *failingQuery
+	inRound bool
+}
+
+func (r *failingCRLs) Beyond(ctx context.Context, size uint64) (int, string, error) {
+	r.inRound = true
+	return r.LedgerReader.Beyond(ctx, size)
+}
+
+func (r *failingCRLs) CRLRows(ctx context.Context, fn func(verify.CRLRow) error) error {
+	if r.inRound {
+		return r.RevocationReader.CRLRows(ctx, fn)
+	}
+	return r.query.fail()
+}
+
+// A job of the sweeper that keeps failing raises an alarm even if the others can read. The alarm ends when the problem does.
+func TestSweeperReportsAJobThatCannotRead(t *testing.T) {
+	for name, replace := range map[string]func(*verify.Source, *failingQuery){
+		"every job":    func(src *verify.Source, q *failingQuery) { src.Certificates = failingIssuers{src.Certificates, q} },
+		"the policies": func(src *verify.Source, q *failingQuery) { src.Approvals = failingPolicies{src.Approvals, q} },
+		"the rows":     func(src *verify.Source, q *failingQuery) { src.Ledger = failingBeyond{src.Ledger, q} },
+		"the check": func(src *verify.Source, q *failingQuery) {
+			failing := &failingCRLs{LedgerReader: src.Ledger, RevocationReader: src.Revocations, query: q}
+			src.Ledger, src.Revocations = failing, failing
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+
+			b := newLedger(t)
+			b.fill(5)
+			b.checkpoint()
+			query := &failingQuery{database: b.db, replace: replace}
+			options := verify.SweepOptions{Every: 20 * time.Millisecond, Chunk: 4} // a pass takes several steps
+			s := b.runSweeper(verify.NewSweeper(b.ledger, query, options))
+			alarmed := func() bool {
+				return slices.ContainsFunc(s.State().Alarms, func(a verify.Alarm) bool { return a.Promise == "sweep" })
+			}
+			awaitFailures := func() {
+				enough := query.failures.Load() + 4
+				b.await("the query has failed a few times", func() bool { return query.failures.Load() >= enough })
+			}
+
+			awaitFailures()
+			if alarmed() {
+				t.Errorf("alarms at once: %v", s.State().Alarms)
+			}
+
+			b.ahead.Store(int64(10 * time.Minute))
+			awaitFailures()
+			if !alarmed() || b.ledger.Broken() != nil {
+				t.Errorf("after ten minutes: alarms %v, ledger %v; want an alarm and an open ledger", s.State().Alarms, b.ledger.Broken())
+			}
+
+			query.mended.Store(true)
+			b.await("the alarm has ended", func() bool { return !alarmed() })
+		})
+	}
+}
