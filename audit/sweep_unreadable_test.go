@@ -43,7 +43,7 @@ func (r failingBeyond) Beyond(context.Context, uint64) (int, string, error) {
 	return 0, "", r.query.fail()
 }
 
-// failingIssuers fails in a query that every job makes.
+// failingIssuers fails in a query that every step makes.
 type failingIssuers struct {
 	verify.CertificateReader
 	query *failingQuery
@@ -51,6 +51,16 @@ type failingIssuers struct {
 
 func (r failingIssuers) IssuerRows(context.Context, func(verify.IssuerRow) error) error {
 	return r.query.fail()
+}
+
+// failingCheckpoint fails in a query that a pass makes in its last step, after the entries.
+type failingCheckpoint struct {
+	verify.RangeReader
+	query *failingQuery
+}
+
+func (r failingCheckpoint) LastCheckpoint(context.Context) (string, error) {
+	return "", r.query.fail()
 }
 
 // failingPolicies fails in a query that the front makes at the head.
@@ -86,9 +96,10 @@ func (r *failingCRLs) CRLRows(ctx context.Context, fn func(verify.CRLRow) error)
 // A job of the sweeper that keeps failing raises an alarm even if the others can read. The alarm ends when the problem does.
 func TestSweeperReportsAJobThatCannotRead(t *testing.T) {
 	for name, replace := range map[string]func(*verify.Source, *failingQuery){
-		"every job":    func(src *verify.Source, q *failingQuery) { src.Certificates = failingIssuers{src.Certificates, q} },
-		"the policies": func(src *verify.Source, q *failingQuery) { src.Approvals = failingPolicies{src.Approvals, q} },
-		"the rows":     func(src *verify.Source, q *failingQuery) { src.Ledger = failingBeyond{src.Ledger, q} },
+		"the last step": func(src *verify.Source, q *failingQuery) { src.Ranges = failingCheckpoint{src.Ranges, q} },
+		"every step":    func(src *verify.Source, q *failingQuery) { src.Certificates = failingIssuers{src.Certificates, q} },
+		"the policies":  func(src *verify.Source, q *failingQuery) { src.Approvals = failingPolicies{src.Approvals, q} },
+		"the rows":      func(src *verify.Source, q *failingQuery) { src.Ledger = failingBeyond{src.Ledger, q} },
 		"the check": func(src *verify.Source, q *failingQuery) {
 			failing := &failingCRLs{LedgerReader: src.Ledger, RevocationReader: src.Revocations, query: q}
 			src.Ledger, src.Revocations = failing, failing

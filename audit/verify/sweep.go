@@ -498,9 +498,7 @@ func (s *Sweeper) step(ctx context.Context, job sweepJob, limit uint64, atHead f
 		// An error in the middle of a step leaves the pass's state half updated, so it cannot be resumed.
 		if v.edge.Size() != before || reached {
 			*pass = nil
-		}
-		if reached {
-			job = job.atHead()
+			job = job.wholePass()
 		}
 		if ctx.Err() == nil {
 			s.noteUnreadable(job, err)
@@ -511,7 +509,7 @@ func (s *Sweeper) step(ctx context.Context, job sweepJob, limit uint64, atHead f
 	s.archived, s.stretches = max(s.archived, v.archived), max(s.stretches, v.stretches)
 	s.noteReadable(job)
 	if reached {
-		s.noteReadable(job.atHead())
+		s.noteReadable(job.wholePass())
 	}
 	return reached
 }

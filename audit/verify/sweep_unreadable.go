@@ -10,21 +10,21 @@ import (
 type sweepJob int
 
 const (
-	frontJob    sweepJob = iota // the front reads entries
-	policiesJob                 // the front checks the policies, at the head
-	roundJob                    // the round reads entries
-	rowsJob                     // the round checks the rows, at the head
-	checkJob                    // the periodic check reads what must hold now
+	frontJob      sweepJob = iota // the front takes a step
+	wholeFrontJob                 // the front gets to the head and through its checks there
+	roundJob                      // the round takes a step
+	wholeRoundJob                 // the round gets to its end
+	checkJob                      // the periodic check reads what must hold now
 	sweepJobs
 )
 
-// atHead returns the job that a pass does when it reaches the head. A pass that fails there begins again, and the steps that then
-// succeed must not end that outage.
-func (j sweepJob) atHead() sweepJob {
+// wholePass returns the job that has failed when a step makes its pass begin again. The steps that then succeed must not end that
+// outage, since the pass may fail at the same place every time.
+func (j sweepJob) wholePass() sweepJob {
 	if j == roundJob {
-		return rowsJob
+		return wholeRoundJob
 	}
-	return policiesJob
+	return wholeFrontJob
 }
 
 // outage is an unbroken series of failures of one job. The zero value means that the job's last reading succeeded.
