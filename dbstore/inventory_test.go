@@ -29,8 +29,29 @@ import (
 	"chancery/test/kit/tier"
 )
 
-// smallSteps let a few hundred rows be what millions are in service.
-var smallSteps = inventory.Steps{First: 5, Few: 20, AtOnce: 7, Round: 11, SegmentBits: 5}
+// smallSteps let a few hundred rows be what millions are in service. They give a search no time, so that on every machine
+// it stops as early as on the busiest.
+var smallSteps = inventory.Steps{First: 5, Few: 20, AtOnce: 7, Round: 11, Time: 0, SegmentBits: 5}
+
+// findAll follows a search to its last page.
+func findAll(t *testing.T, s *tables.Store, q ca.Query) (all []ca.StoredCertificate) {
+	t.Helper()
+	for {
+		found, next, err := s.Inventory().Certificates(t.Context(), q)
+		if err != nil {
+			t.Fatalf("Certificates(%+v): %v", q, err)
+		}
+
+		all = append(all, found...)
+		if next == 0 {
+			return all
+		}
+		if q.Before != 0 && next >= q.Before {
+			t.Fatalf("Certificates(%+v) continues at %d, want a lower position", q, next)
+		}
+		q.Before = next
+	}
+}
 
 // Whichever plan the SQL uses, it finds what the terms mean: random searches over random certificates, checked against
 // ca.Query.Matches.
@@ -89,26 +110,26 @@ func TestSearchFindsWhatItMeans(t *testing.T) {
 			}
 		}
 
-		for pages := 0; ; pages++ {
-			found, next, err := s.Inventory().Certificates(t.Context(), q)
-			if err != nil || pages > len(model) {
-				t.Fatalf("the search %q = %v after %d pages, want no more pages than certificates", text, err, pages)
-			}
+		// Seven shares no factor with the other periods here, so every kind of search runs both with time to spare and with none.
+		steps := smallSteps
+		if n%7 < 4 {
+			steps.Time = time.Hour
+		}
+		s.Inventory().ScaleDown(steps)
 
-			for _, c := range found {
-				got = append(got, hex.EncodeToString(c.Serial))
-			}
-			if q.Before = next; next == 0 {
-				break
-			}
+		for _, c := range findAll(t, s, q) {
+			got = append(got, hex.EncodeToString(c.Serial))
 		}
 
 		hits += len(got)
 		if !slices.Equal(got, want) {
 			t.Fatalf("%q within %v: found %d, not %d\n%v\n%v", text, q.Within, len(got), len(want), got, want)
 		}
-		if n%4 == 0 {
-			checkSorted(t, s, q, catalog.Orders[n%3], want)
+
+		order := catalog.Orders[n%3]
+		lacksTime := order == catalog.ByName && steps.Time == 0 // that order cannot continue on a next page
+		if n%4 == 0 && !lacksTime {
+			checkSorted(t, s, q, order, want)
 		}
 	}
 
@@ -336,10 +357,7 @@ func TestSearchBySerialPrefixFindsNoOthers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		found, _, err := s.Inventory().Certificates(t.Context(), ca.Query{Limit: 100, Terms: terms, At: benchNow})
-		if err != nil {
-			t.Fatal(err)
-		}
+		found := findAll(t, s, ca.Query{Limit: 100, Terms: terms, At: benchNow})
 
 		want := slices.DeleteFunc(slices.Clone(model), func(c *ca.Certificate) bool { return !strings.HasPrefix(c.Serial, prefix) })
 		if len(found) != len(want) {

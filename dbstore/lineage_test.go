@@ -73,13 +73,12 @@ func (l *lineage) findsWith(q ca.Query, want ...byte) {
 	q.Limit = 10
 	q.At = benchNow.Add(time.Hour)
 
-	found, _, err := l.s.Inventory().Certificates(l.Context(), q)
 	var got []byte
-	for _, c := range slices.Backward(found) {
+	for _, c := range slices.Backward(findAll(l.T, l.s, q)) {
 		got = append(got, c.Serial...)
 	}
-	if err != nil || !slices.Equal(got, want) {
-		l.Errorf("%+v finds %v, want %v: %v", q, got, want, err)
+	if !slices.Equal(got, want) {
+		l.Errorf("%+v finds %v, want %v", q, got, want)
 	}
 }
 

@@ -2,7 +2,6 @@ package dbstore_test
 
 import (
 	"encoding/hex"
-	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -28,9 +27,6 @@ func checkSorted(t *testing.T, s *tables.Store, q ca.Query, order catalog.Order,
 	var ends []time.Time
 	for q.Limit += 20; ; {
 		found, next, err := s.Inventory().Sorted(t.Context(), q, order)
-		if order == catalog.ByName && errors.Is(err, catalog.ErrTooMany) { // a busy machine ran out of time
-			return
-		}
 		if err != nil || len(got) > len(want) {
 			t.Fatalf("%+v by %s: %v after %d of %d", q.Terms, order, err, len(got), len(want))
 		}

@@ -36,7 +36,7 @@ type Index struct {
 
 // NewIndex returns one with the steps for a database in service.
 func NewIndex() *Index {
-	return &Index{steps: Steps{First: 1_000, Few: 10_000, AtOnce: 500, Round: 10_000, SegmentBits: 14}}
+	return &Index{steps: Steps{First: 1_000, Few: 10_000, AtOnce: 500, Round: 10_000, Time: searchTime, SegmentBits: 14}}
 }
 
 // writer has the writer that adds to the index of trigrams on PostgreSQL.
@@ -69,5 +69,6 @@ func NewReader(db *dbstore.DB, index *Index) *Reader {
 	return &Reader{db: db, index: index, certs: certificates.NewReader(db, certificates.Cache{})}
 }
 
-// ScaleDown replaces the steps of a new, empty store, so that in a test a few hundred rows are what millions are in service.
+// ScaleDown replaces the steps, so that in a test a few hundred rows are what millions are in service. Only an empty store may get
+// other SegmentBits.
 func (s *Reader) ScaleDown(steps Steps) { s.index.steps = steps }

@@ -29,12 +29,15 @@ import (
 // A search that exceeds searchTime stops there, and the page says where to continue.
 const searchTime = 20 * time.Millisecond
 
-// Steps say how many rows a search examines.
+// Steps say how many rows a search examines, and for how long.
 type Steps struct {
 	First  int // in step 1
 	Few    int // in step 2
 	AtOnce int // of them in one statement
 	Round  int // in a round of step 3
+
+	// Time is how long a search may take. Even with none, each page advances.
+	Time time.Duration
 
 	// SegmentBits are how many lower bits of done a segment of inventory_part has. The stored rows depend on it.
 	SegmentBits int
@@ -74,7 +77,7 @@ func (s *Reader) Certificates(ctx context.Context, q ca.Query) (out []ca.StoredC
 	}
 	defer leave()
 
-	over := time.Now().Add(searchTime)
+	over := time.Now().Add(s.index.steps.Time)
 	p, err := s.plan(ctx, &q)
 	if err != nil || p.never {
 		return nil, 0, err

@@ -45,7 +45,7 @@ func (s *Reader) Count(ctx context.Context, q ca.Query) (n catalog.Count, err er
 		return n, err
 	}
 
-	over := time.Now().Add(searchTime)
+	over := time.Now().Add(s.index.steps.Time)
 	if p.unrenewed && len(q.Terms) == 1 { // their index is shorter than any other list
 		found, next, err := s.walkExpiry(ctx, p, catalog.EndsFirst, 0, catalog.MaxSorted)
 		if err != nil || next == 0 || len(found) == catalog.MaxSorted {
@@ -119,13 +119,13 @@ func (s *Reader) Sorted(ctx context.Context, q ca.Query, o catalog.Order) ([]ca.
 func (s *Reader) sortedPlaces(
 	ctx context.Context, p *plan, o catalog.Order, after int64, limit int,
 ) (hits []int64, next int64, err error) {
-	over := time.Now().Add(searchTime)
+	over := time.Now().Add(s.index.steps.Time)
 	if o != catalog.ByName {
 		if hits, next, err = s.walkExpiry(ctx, p, o, after, limit); err != nil || next == 0 || len(hits) == limit {
 			return hits, next, err
 		}
 	} else {
-		over = over.Add(10 * searchTime) // it cannot continue on the next page, and must not fail because the server is busy
+		over = over.Add(10 * s.index.steps.Time) // it cannot continue on the next page, and must not fail because the server is busy
 	}
 
 	all, below, err := s.places(ctx, p, 0, catalog.MaxSorted+1, over)
