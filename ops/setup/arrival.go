@@ -93,7 +93,7 @@ func (s *Service) newestCertificate(ctx context.Context, c Connection) (*connect
 
 	for _, beginning := range c.Offer.TracesOf(c.Parameters).Requesters {
 		ofRequesters := []certsearch.Term{{Key: certsearch.ByAccount, Text: beginning + "*"}}
-		page, err := s.Traffic.Certificates(ctx, ca.Query{Terms: ofRequesters, At: time.Now(), Limit: 1})
+		page, err := ca.FillPage(ctx, s.Traffic.Certificates, ca.Query{Terms: ofRequesters, At: time.Now(), Limit: 1})
 		if err != nil {
 			return nil, err
 		}

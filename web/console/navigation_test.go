@@ -19,6 +19,16 @@ import (
 	"chancery/web/console/kit"
 )
 
+func TestJumpLeadsOnWhenItsSearchStopsEarly(t *testing.T) {
+	f := Busy(t)
+	f.CA.StopsEarly = true
+
+	const want = "/console/certificates?q=tea.corp"
+	if got := f.As(t, "ada").Get("/console/jump?q=tea.corp").Header().Get("Location"); got != want {
+		t.Errorf("tea.corp leads to %q, want %s", got, want)
+	}
+}
+
 // Ctrl-K finds anything by its name, serial or ID; a single match is opened.
 func TestJump(t *testing.T) {
 	f := Busy(t)

@@ -18,6 +18,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/big"
 	"net/http"
 	"net/http/httptest"
@@ -70,6 +71,9 @@ type FakeCA struct {
 	Lost     *ca.Certificate // that the database does not have any more
 
 	StopsWith *revocation.BulkResult // of a bulk revocation during which the ledger fails
+
+	// StopsEarly makes the first page of every filtered search empty, with a next one, as [ca.Page] allows.
+	StopsEarly bool
 }
 
 func (f *FakeCA) CertificateByDER(_ context.Context, der []byte) (*ca.Certificate, error) {
@@ -124,6 +128,9 @@ func (f *FakeCA) Certificates(_ context.Context, q ca.Query) (p ca.Page, err err
 	f.Queries = append(f.Queries, q)
 	if f.Err != nil {
 		return p, f.Err
+	}
+	if f.StopsEarly && q.Before == 0 && !q.IsUnfiltered() {
+		return ca.Page{Next: math.MaxInt64}, nil
 	}
 
 	for _, c := range slices.Backward(f.Certs) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"math"
 	"net"
 	"slices"
 	"sync"
@@ -62,6 +63,9 @@ func (c fakeCatalog) matching(q ca.Query) []*ca.Certificate {
 func (c fakeCatalog) Sorted(_ context.Context, q ca.Query, o catalog.Order) (out []ca.StoredCertificate, next int64, err error) {
 	if o == catalog.ByName {
 		return nil, 0, catalog.ErrTooMany
+	}
+	if c.f.CA.StopsEarly && q.Before == 0 {
+		return nil, math.MaxInt64, nil
 	}
 
 	all := c.matching(q)

@@ -23,16 +23,12 @@ func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []k
 	if errors.As(err, &bad) {
 		return nil, nil
 	}
+	if err != nil {
+		return nil, err
+	}
 
-	for i, row := range Rows(v, found.Certificates) {
-		if i == kit.MaxHits {
-			return append(out, kit.Hit{
-				Kind: v.Lang.Text("nav.certificates"),
-				Name: kit.Untrusted(v.Lang.Text("jump.all")),
-				To:   urls.Certificates.Search(q, 0),
-			}), nil
-		}
-
+	shown := found.Certificates[:min(len(found.Certificates), kit.MaxHits)]
+	for _, row := range Rows(v, shown) {
 		name := row.Name
 		if name == "" {
 			name = kit.Untrusted(row.Serial)
@@ -45,5 +41,10 @@ func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []k
 		})
 	}
 
-	return out, err
+	// This runs while the user types, so a search that has stopped early is not continued here.
+	if len(found.Certificates) > len(shown) || found.Next != 0 {
+		out = append(out, v.Hit("nav.certificates", v.Lang.Text("jump.all"), urls.Certificates.Search(q, 0)))
+	}
+
+	return out, nil
 }

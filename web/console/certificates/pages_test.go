@@ -196,6 +196,23 @@ func TestRevocationOfSameKey(t *testing.T) {
 	}
 }
 
+func TestAllRevokedWithAKeyAreListedWhenTheSearchStopsEarly(t *testing.T) {
+	f := Filled(t)
+	f.CA.StopsEarly = true
+	c := f.CA.Certs[4]
+	twin := *c
+	twin.Serial = "7777777777777777"
+	f.CA.Certs = append(f.CA.Certs, &twin)
+
+	v := f.SignedIn(t)
+	path := "/console/certificates/" + c.Serial + "/revoke"
+	h := HiddenFields(Has(t, v.Get(path), 200))
+	w := v.Post(path, "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
+		"reason", "keyCompromise", "same_key", "yes")
+
+	Has(t, v.Get(w.Header().Get("Location")), 200, `id="together"`, twin.Serial)
+}
+
 // A certificate that the database has lost is found by its PEM, and revoked by it.
 func TestRevocationOfLost(t *testing.T) {
 	f := Filled(t)

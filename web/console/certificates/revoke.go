@@ -130,7 +130,7 @@ func (pg *Pages) revokedWithKey(ctx context.Context, v *kit.View, spki string) (
 	if err != nil {
 		return nil, err
 	}
-	page, err := pg.Inventory.Certificates(ctx, q)
+	page, err := ca.FillPage(ctx, pg.Inventory.Certificates, q)
 	if err != nil {
 		return nil, err
 	}

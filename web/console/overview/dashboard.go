@@ -49,7 +49,8 @@ func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if r.Session.Principal.MaySome(rbac.ReadCertificates) {
-		found, err := pg.Certificates.Certificates(r.Context(), ca.Query{Limit: newestShown, Within: ca.Readable(r.Session.Principal)})
+		newest := ca.Query{Limit: newestShown, Within: ca.Readable(r.Session.Principal)}
+		found, err := ca.FillPage(r.Context(), pg.Certificates.Certificates, newest)
 		if err != nil {
 			return err
 		}

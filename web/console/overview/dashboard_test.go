@@ -49,6 +49,13 @@ func TestOverview(t *testing.T) {
 	}
 }
 
+func TestOverviewContinuesSearchesThatStopEarly(t *testing.T) {
+	f := Busy(t)
+	f.CA.StopsEarly = true
+
+	Has(t, f.As(t, "dan").Get("/console/"), 200, "overdue for renewal:", "expired without renewal:", `id="newest"`)
+}
+
 func TestTheHeadlineSpeaksOfTheCAAlone(t *testing.T) {
 	f := Busy(t)
 	f.Findings = []checkup.Finding{{Kind: health.EndpointBroken, Severity: checkup.Warning, Text: "www.lab is expired"}}

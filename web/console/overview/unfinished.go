@@ -33,7 +33,10 @@ func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) ([]notice, erro
 		Within: ca.Readable(v.Session.Principal),
 	}
 
-	page, err := pg.Catalog.Sorted(ctx, q, catalog.EndsLast)
+	latestFirst := func(ctx context.Context, q ca.Query) (ca.Page, error) {
+		return pg.Catalog.Sorted(ctx, q, catalog.EndsLast)
+	}
+	page, err := ca.FillPage(ctx, latestFirst, q)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +114,7 @@ func cappedCount(n int, more bool) string {
 func (pg *Pages) overdue(ctx context.Context, v *kit.View) (ca.Page, error) {
 	terms := []certsearch.Term{{Key: certsearch.ByState, Text: string(certsearch.Overdue)}}
 	q := ca.Query{Limit: maxCounted + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)}
-	return pg.Certificates.Certificates(ctx, q)
+	return ca.FillPage(ctx, pg.Certificates.Certificates, q)
 }
 
 // overdueNotices counts the certificates that are overdue for renewal.
