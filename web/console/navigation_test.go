@@ -19,13 +19,18 @@ import (
 	"chancery/web/console/kit"
 )
 
-func TestJumpLeadsOnWhenItsSearchStopsEarly(t *testing.T) {
+func TestJumpContinuesASearchThatStopsEarly(t *testing.T) {
 	f := Busy(t)
 	f.CA.StopsEarly = true
+	v := f.As(t, "ada")
 
-	const want = "/console/certificates?q=tea.corp"
-	if got := f.As(t, "ada").Get("/console/jump?q=tea.corp").Header().Get("Location"); got != want {
-		t.Errorf("tea.corp leads to %q, want %s", got, want)
+	for q, want := range map[string]string{
+		"tea.corp": "/console/certificates/" + f.CA.Certs[len(f.CA.Certs)-1].Serial,
+		"builder":  "/console/machines",
+	} {
+		if got := v.Get("/console/jump?q=" + q).Header().Get("Location"); got != want {
+			t.Errorf("%s leads to %q, want %s", q, got, want)
+		}
 	}
 }
 

@@ -72,7 +72,7 @@ type FakeCA struct {
 
 	StopsWith *revocation.BulkResult // of a bulk revocation during which the ledger fails
 
-	// StopsEarly makes the first page of every filtered search empty, with a next one, as [ca.Page] allows.
+	// StopsEarly makes the first page of every filtered search empty, with a next one, as [ca.Page] allows. Counts stop at 0.
 	StopsEarly bool
 }
 

@@ -85,6 +85,9 @@ func (c fakeCatalog) Sorted(_ context.Context, q ca.Query, o catalog.Order) (out
 }
 
 func (c fakeCatalog) Count(_ context.Context, q ca.Query) (catalog.Count, error) {
+	if c.f.CA.StopsEarly {
+		return catalog.Count{More: true}, nil
+	}
 	return catalog.Count{Number: len(c.matching(q))}, nil
 }
 

@@ -17,7 +17,7 @@ func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []k
 		return nil, nil // not a valid certificate search
 	}
 
-	found, err := pg.Inventory.Certificates(ctx,
+	found, err := ca.FillPage(ctx, pg.Inventory.Certificates,
 		ca.Query{Limit: kit.MaxHits + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)})
 	var bad *certsearch.Error
 	if errors.As(err, &bad) {
@@ -41,8 +41,9 @@ func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []k
 		})
 	}
 
-	// This runs while the user types, so a search that has stopped early is not continued here.
-	if len(found.Certificates) > len(shown) || found.Next != 0 {
+	// The link counts as a hit. Without a certificate beside it, it would keep the one match of another kind from being opened.
+	mayHaveMore := len(found.Certificates) > len(shown) || found.Next != 0
+	if mayHaveMore && len(shown) > 0 {
 		out = append(out, v.Hit("nav.certificates", v.Lang.Text("jump.all"), urls.Certificates.Search(q, 0)))
 	}
 

@@ -52,8 +52,11 @@ func TestOverview(t *testing.T) {
 func TestOverviewContinuesSearchesThatStopEarly(t *testing.T) {
 	f := Busy(t)
 	f.CA.StopsEarly = true
+	for _, c := range f.CA.Certs[:10] {
+		c.NotAfter = f.Clock().AddDate(0, 0, -1)
+	}
 
-	Has(t, f.As(t, "dan").Get("/console/"), 200, "overdue for renewal:", "expired without renewal:", `id="newest"`)
+	Has(t, f.As(t, "dan").Get("/console/"), 200, "overdue for renewal:", "expired without renewal: 3+", `id="newest"`)
 }
 
 func TestTheHeadlineSpeaksOfTheCAAlone(t *testing.T) {

@@ -55,6 +55,7 @@ func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) ([]notice, erro
 		if err != nil {
 			return nil, err
 		}
+		n.Number = max(n.Number, len(names)) // counting may stop before it has reached them
 		count = certificates.CountText(n)
 	}
 
