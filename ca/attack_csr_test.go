@@ -20,13 +20,13 @@ import (
 	"time"
 
 	"golang.org/x/net/idna"
-	"golang.org/x/sys/unix"
 
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/internal/csrtest"
 	"chancery/ca/san"
 	"chancery/internal/refusal"
+	"chancery/test/kit/await"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
@@ -439,42 +439,30 @@ func TestAttack_CA_11_BadWildcards(t *testing.T) {
 }
 
 // within checks that f takes less than d of CPU time in the best of three runs. d is meant for a processor that
-// hashes 8 MiB with SHA-512 in 10 ms; a slower one gets proportionally more.
+// hashes 8 MiB with SHA-512 in 10 ms; a slower one gets proportionally more. The race detector slows a parser several times,
+// but not the assembly code of the hash, so the test must have called [tier.WithoutRace].
 func within(t *testing.T, what string, d time.Duration, f func()) {
 	t.Helper()
 
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-
-	used := func() time.Duration {
-		var u unix.Rusage
-		if err := unix.Getrusage(unix.RUSAGE_THREAD, &u); err != nil {
-			t.Fatal(err)
-		}
-		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-	}
-
 	best := time.Hour
 	for range 3 {
-		began := used()
-		f()
-		best = min(best, used()-began)
+		best = min(best, await.CPUTime(f))
 	}
-
 	if best <= d {
 		return
 	}
 
 	data := bytes.Repeat([]byte{1}, 8<<20)
-	began := used()
-	sha512.Sum512(data)
-	if d = max(d, d*(used()-began)/(10*time.Millisecond)); best > d {
-		t.Errorf("%s took %v, at most %v are allowed", what, best, d)
+	hashing := await.CPUTime(func() { sha512.Sum512(data) })
+	allowed := max(d, d*hashing/(10*time.Millisecond))
+	if best > allowed {
+		t.Errorf("%s took %v, at most %v are allowed", what, best, allowed)
 	}
 }
 
 func TestAttack_CA_18_WeakRSAKey(t *testing.T) {
 	tier.Alone(t)
+	tier.WithoutRace(t)
 
 	h := home(t)
 	one := big.NewInt(1)
@@ -584,6 +572,7 @@ func dsaSPKI() []byte {
 
 func TestAttack_CA_34_HugeOrNestedCSR(t *testing.T) {
 	tier.Alone(t)
+	tier.WithoutRace(t)
 
 	h := home(t)
 	many := make([]string, 10_000)

@@ -51,8 +51,7 @@ func secondLane(r *report, packages []pkg) error {
 	err := errors.Join(
 		r.goTest(tier.Full, []string{interop}, "-count=1"),
 		r.runLong(packages),
-		r.runAlone(packages, false),
-		r.runAlone(packages, true))
+		r.runAlone(packages))
 
 	r.printSlowest(20)
 	return errors.Join(err, r.checkLeft(func(*result) bool { return false }))
@@ -70,21 +69,34 @@ func (r *report) runLong(packages []pkg) error {
 	return r.goTest(tier.Lengthy, waiting, "-count=1", "-run", exactly(names))
 }
 
-// runAlone runs the tests that call tier.Alone, in the packages that share state or in the others. The former have the race detector.
-func (r *report) runAlone(packages []pkg, sharingState bool) error {
-	var names, waiting []string
+// runAlone runs the tests that call tier.Alone. The run with the race detector comes first, as it shows which tests decline it.
+func (r *report) runAlone(packages []pkg) error {
+	run := func(raced bool, flags ...string) error {
+		names, waiting := r.alone(packages, raced)
+		flags = append(flags, "-count=1", "-p=1", "-parallel=1", "-run", exactly(names))
+		return r.goTest(tier.Solitary, waiting, flags...)
+	}
+
+	return errors.Join(run(true, "-race"), run(false))
+}
+
+// alone returns the names and packages of the tests that call tier.Alone and run with the race detector, or without it.
+// A test has the detector if its package shares state, unless it has called tier.WithoutRace.
+func (r *report) alone(packages []pkg, raced bool) (names, waiting []string) {
 	for _, p := range packages {
-		if len(p.alone) > 0 && p.sharesState == sharingState {
-			names = append(names, p.alone...)
-			waiting = append(waiting, p.path)
+		for _, name := range p.alone {
+			declined := slices.ContainsFunc(r.results, func(res *result) bool {
+				return res.Package == p.path && res.Test == name && res.Unraced
+			})
+			hasDetector := p.sharesState && !declined
+			if hasDetector == raced {
+				names = append(names, name)
+				waiting = append(waiting, p.path)
+			}
 		}
 	}
 
-	flags := []string{"-count=1", "-p=1", "-parallel=1", "-run", exactly(names)}
-	if sharingState {
-		flags = append(flags, "-race")
-	}
-	return r.goTest(tier.Solitary, waiting, flags...)
+	return names, slices.Compact(waiting)
 }
 
 // checkLeft fails for a test that still waits for a later tier, unless another lane will run it.

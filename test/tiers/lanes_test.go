@@ -38,6 +38,28 @@ func TestTestsThatRunAloneAreFound(t *testing.T) {
 	}
 }
 
+func TestTestThatRunsAloneMayDeclineTheDetector(t *testing.T) {
+	packages := []pkg{
+		{path: "p", sharesState: true, alone: []string{"TestFailover", "TestParser"}},
+		{path: "q", alone: []string{"TestStart", "TestStop"}},
+	}
+	r := &report{}
+
+	names, waiting := r.alone(packages, true)
+	if !slices.Equal(names, []string{"TestFailover", "TestParser"}) || !slices.Equal(waiting, []string{"p"}) {
+		t.Errorf("%v of %v run with the detector, want the tests of p", names, waiting)
+	}
+
+	r.results = []*result{
+		{Package: "p", Test: "TestFailover", Passed: true},
+		{Package: "p", Test: "TestParser", Unraced: true},
+	}
+	names, waiting = r.alone(packages, false)
+	if !slices.Equal(names, []string{"TestParser", "TestStart", "TestStop"}) || !slices.Equal(waiting, []string{"p", "q"}) {
+		t.Errorf("%v of %v run without the detector, want TestParser of p and the tests of q", names, waiting)
+	}
+}
+
 func TestQuickTakesTheNearestTests(t *testing.T) {
 	all := []pkg{
 		{path: module + "ca"},

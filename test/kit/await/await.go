@@ -114,6 +114,16 @@ func slownessNow() float64 {
 	return float64(time.Since(began)) / float64(work)
 }
 
+// CPUTime returns how long f keeps its own thread on a core.
+func CPUTime(f func()) time.Duration {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+
+	began := threadTime()
+	f()
+	return threadTime() - began
+}
+
 func threadTime() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts); err != nil {

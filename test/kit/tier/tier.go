@@ -119,6 +119,8 @@ const Unraced = "this test runs without the race detector"
 // WithoutRace is the first statement of a long test that does one thing at a time, such as a walk through all pages. The race
 // detector would make it many times slower, and see nothing that the other tests of its package do not show it. A quick test
 // that calls it does not run a second time, so not on PostgreSQL either. A plain go test -race still runs it.
+//
+// A test that limits the CPU time of a computation calls it right after [Alone], or it would measure the detector.
 func WithoutRace(t testing.TB) {
 	t.Helper()
 	t.Log(Unraced)
