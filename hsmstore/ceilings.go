@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -48,7 +47,6 @@ type ceilings struct {
 	mu     sync.Mutex // guards the rest
 	hour   uint64
 	counts map[string]uint64 // in that hour
-	spent  map[string]bool   // the counters that have refused a request in that hour, and have no room for any
 }
 
 func newCeilings(cl *cluster, readFirst func(context.Context) (ceiling.Entries, error)) *ceilings {
@@ -96,11 +94,6 @@ func (s *Store) NoteGrant(ctx context.Context) {
 func (c *ceilings) noteGrant() {
 	c.grants.Add(1)
 	c.retryAt.Store(0)
-
-	// The grant may have raised a rate. If it has not, the next request is refused and noted again.
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	clear(c.spent)
 }
 
 // onForeignEntry follows the grants of other nodes. A node that signs nothing must tell its signer too, or a lower ceiling would wait.
@@ -301,9 +294,6 @@ var refusalCodes = map[ceiling.Form]refusal.Code{
 }
 
 // take counts n messages, and returns the function that takes them back if no intent comes of them.
-//
-// It stops at nine tenths of the rate, counted over all HSMs, while the signer counts for each. The rest is for the messages that are
-// sent twice, or that are counted here in one hour and there in the next.
 func (c *ceilings) take(v ceiling.Verdict, n int) (giveBack func(), err error) {
 	if v.PerHour == 0 {
 		return func() {}, nil
@@ -316,64 +306,81 @@ func (c *ceilings) take(v ceiling.Verdict, n int) (giveBack func(), err error) {
 	if hour := rates.Hour(now); hour != c.hour {
 		c.hour = hour
 		c.counts = map[string]uint64{}
-		c.spent = map[string]bool{}
 	}
 
-	// The signer's counts outlast this process, so its own begins with their sum. After that they matter only near the limit, where
-	// messages that were sent twice could bring one HSM to the signer's.
-	limit := v.PerHour - v.PerHour/10
 	counts := c.counts
-	spent := c.spent
-	count, counted := counts[v.Counter]
-	if !counted {
-		count, _ = c.countsAtSigner(v.Counter, now)
-	} else if count > limit/2 {
-		_, highest := c.countsAtSigner(v.Counter, now)
-		count = max(count, highest)
-	}
-
+	limit := serverLimit(v.PerHour)
+	count := c.used(v.Counter, limit, now, c.countsAtSigner)
 	if count+uint64(n) > limit {
-		if count >= limit {
-			spent[v.Counter] = true
-		}
 		return nil, fmt.Errorf("%w: key %s, %d an hour", ErrRate, v.Counter, v.PerHour)
 	}
 	counts[v.Counter] = count + uint64(n)
-	delete(spent, v.Counter)
 
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		counts[v.Counter] -= uint64(n)
-		delete(spent, v.Counter)
 	}, nil
 }
 
-// countsAtSigner returns the count of all HSMs together, and the highest of any one.
-func (c *ceilings) countsAtSigner(counter string, now time.Time) (sum, highest uint64) {
+// serverLimit is where the server stops: at nine tenths of the rate, counted over all HSMs, while the signer counts for each. The rest
+// is for the messages that are sent twice, or that are counted here in one hour and there in the next.
+func serverLimit(perHour uint64) uint64 { return perHour - perHour/10 }
+
+// used returns how much of its limit a counter has used. The caller holds c.mu.
+//
+// The signer's counts outlast this process, so its own begins with their sum. After that they are read only near the limit, where
+// messages that were sent twice could bring one HSM to the signer's.
+func (c *ceilings) used(counter string, limit uint64, now time.Time, atSigner func() []rates.Snapshot) uint64 {
+	count, counted := c.counts[counter]
+	switch {
+	case !counted || c.hour != rates.Hour(now):
+		count = 0
+		for _, hsm := range atSigner() {
+			count += hsm.Count(counter, now)
+		}
+	case count > limit/2:
+		for _, hsm := range atSigner() {
+			count = max(count, hsm.Count(counter, now))
+		}
+	}
+	return count
+}
+
+// countsAtSigner reads the counts of each HSM. Without a signer there are none.
+func (c *ceilings) countsAtSigner() (all []rates.Snapshot) {
 	if c.atSigner == nil {
-		return 0, 0
+		return nil
 	}
 
 	for _, m := range c.cluster.list() {
-		count := rates.Read(c.cluster.mandates.Signer.Folder, m.cfg.Name, counter, now)
-		sum += count
-		highest = max(highest, count)
+		all = append(all, rates.Read(c.cluster.mandates.Signer.Folder, m.cfg.Name))
 	}
-	return sum, highest
+	return all
 }
 
-// SpentRates returns, sorted, the counters for which this node is refusing all requests with [ErrRate]. A counter has the name of its key.
+// SpentRates returns, sorted, the counters for which this node would refuse any request with [ErrRate]. A counter has the name of its key.
 // That of an issuer's CRLs says so after the name.
-func (s *Store) SpentRates() []string {
+func (s *Store) SpentRates() (spent []string) {
 	c := s.door.ceilings
+	set, _ := c.enforced() // the check of a message reports the error
+	inForce := set.Rates()
+	atSigner := c.countsAtSigner()
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if rates.Hour(time.Now()) != c.hour {
-		return nil
+	now := time.Now()
+	for counter, perHour := range inForce {
+		limit := serverLimit(perHour)
+		used := c.used(counter, limit, now, func() []rates.Snapshot { return atSigner })
+		if used >= limit {
+			spent = append(spent, counter)
+		}
 	}
-	return slices.Sorted(maps.Keys(c.spent))
+
+	slices.Sort(spent)
+	return spent
 }
 
 // contentsToSend returns the contents of a request as its workers get them: only a guarded one has a use for them.

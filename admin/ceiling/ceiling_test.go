@@ -471,6 +471,15 @@ func TestCRLsCountApartFromCertificates(t *testing.T) {
 	expect.Equal(t, "the counter of a CRL", must(check("issuing", ceiling.OfCRL, crl(now))).Counter, "issuing (CRLs)")
 }
 
+func TestRatesAreThoseOfTheVerdicts(t *testing.T) {
+	rates := must(ceiling.NewSet(lab())).Rates()
+	ofCRL := must(check("issuing", ceiling.OfCRL, crl(now)))
+
+	expect.Equal(t, "the rate of certificates", rates["issuing"], 500)
+	expect.Equal(t, "the rate of CRLs", rates[ofCRL.Counter], ofCRL.PerHour)
+	expect.Equal(t, "the number of rates without ceilings", len((*ceiling.Set)(nil).Rates()), 0)
+}
+
 func TestOnlyHigherVersionsReplace(t *testing.T) {
 	wide := ceiling.Needs{"encryption db": lab()["encryption db"].Allowances, "signing tsa": lab()["signing tsa"].Allowances}
 	first := ceiling.Entries{}.ChangeTo(wide)

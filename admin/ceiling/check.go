@@ -3,6 +3,7 @@ package ceiling
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/audit/cosign"
@@ -122,6 +123,25 @@ func (s *Set) Check(q Request, clock Clock) (Verdict, error) {
 
 	v.Counter, v.PerHour = rateOf(rules, q)
 	return v, nil
+}
+
+// Rates returns the rate of every counter that a [Verdict] can name.
+func (s *Set) Rates() map[string]uint64 {
+	if s == nil {
+		return nil
+	}
+
+	rates := map[string]uint64{}
+	for key, rules := range s.byKey {
+		if counter, perHour := rateOf(rules, Request{Key: key}); perHour > 0 {
+			rates[counter] = perHour
+		}
+		if slices.ContainsFunc(rules, func(r *rule) bool { return r.CA != nil }) {
+			counter, perHour := rateOf(rules, Request{Key: key, Form: OfCRL})
+			rates[counter] = perHour
+		}
+	}
+	return rates
 }
 
 // rateOf returns the counter and the rate of a key. If its allowances disagree, the lowest rate holds.

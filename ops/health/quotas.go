@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"chancery/audit"
 	"chancery/feature/checkup"
+	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 )
 
@@ -70,7 +72,7 @@ func (j *judge) spentRates() {
 	for _, counter := range j.SpentRates {
 		ofPolicy := j.hasFinding(QuotaSpent, counter)
 		ofIssuer := slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == counter && j.hasFinding(IssuerStopped, i.Name) })
-		if ofPolicy || ofIssuer {
+		if ofPolicy || ofIssuer || j.isOutOfUse(counter) {
 			continue
 		}
 
@@ -80,6 +82,22 @@ func (j *judge) spentRates() {
 			Text: checkup.Say("Requests that need %s are refused: %s", counter, o.Why),
 		})
 	}
+}
+
+// isOutOfUse reports whether the key of a counter was stopped or replaced, so that its rate holds nobody up.
+func (j *judge) isOutOfUse(counter string) bool {
+	k := j.keyByName[counter]
+	if k == nil {
+		return false // it counts CRLs, which go on after a rotation
+	}
+
+	retired, superseded := j.resting()[k.Name]
+	decrypts := k.Purpose == audit.PurposeSealing && !retired
+	if k.State != hsmstore.KeyUsable || superseded && !decrypts {
+		return true
+	}
+
+	return slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == k.Name && (i.Closed || i.Successor != "") })
 }
 
 func (j *judge) hasFinding(kind *checkup.Kind, subject string) bool {

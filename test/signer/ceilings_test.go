@@ -311,6 +311,9 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 		successor := must(issue(p, "", "tls-server", labHost)).Issuer
 		act(p, apply(p, "issuers/"+successor, `{"ceiling": {"per_hour": 10}}`)...)
 
+		const stopped = "signs no certificates: it has reached the rate of its ceiling"
+		otherRate := 1000
+
 		// A new hour begins the count again, and so this attempt too.
 		await.Until(t, "a restart within the hour in which the rate was reached", func() bool {
 			hour := rates.Hour(time.Now())
@@ -320,18 +323,29 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 				return before != nil
 			})
 
+			otherRate++
+			act(p, apply(p, "issuers/issuing", fmt.Sprintf(`{"ceiling": {"per_hour": %d}}`, otherRate))...)
+			statusAfterGrant, _ := p.Try("status")
+
 			p.S.Stop()
 			p.S = p.Serve()
+			statusAfterRestart, _ := p.Try("status")
 			_, after := issue(p, "", "tls-server", labHost)
-			status, _ := p.Try("status")
 			if rates.Hour(time.Now()) != hour {
 				return false
 			}
 
 			expect.Error(t, "a certificate above the rate", before, "as often as its ceiling allows")
 			expect.Error(t, "the first certificate after the restart", after, "as often as its ceiling allows")
-			expect.Contains(t, "the status", status, "signs no certificates: it has reached the rate of its ceiling")
+			expect.Contains(t, "the status after a change to another issuer", statusAfterGrant, stopped)
+			expect.Contains(t, "the status after the restart", statusAfterRestart, stopped)
 			return true
+		})
+
+		act(p, apply(p, "issuers/"+successor, `{"ceiling": {"per_hour": 1000}}`)...)
+		await.Until(t, "the status knows of the higher rate", func() bool {
+			status, _ := p.Try("status")
+			return strings.Contains(status, "can issue") && !strings.Contains(status, stopped)
 		})
 	})
 

@@ -121,8 +121,18 @@ func (c *Counts) end() (offset int64) {
 // Close closes the file.
 func (c *Counts) Close() error { return c.file.Close() }
 
-// Read returns a count of an HSM in the current hour. It is 0 if the file cannot be read, as before the HSM's first use.
-func Read(folder protocol.SignerFolder, member, counter string, now time.Time) uint64 {
+// Snapshot has the counts of one HSM as they were when [Read] was called.
+type Snapshot struct {
+	records map[[sha256.Size]byte]record
+}
+
+// Read returns the counts of an HSM. They are all 0 if the file cannot be read, as before the HSM's first use.
+func Read(folder protocol.SignerFolder, member string) Snapshot {
 	data, _ := os.ReadFile(path(folder, member))
-	return parse(data)[sha256.Sum256([]byte(counter))].countAt(now)
+	return Snapshot{parse(data)}
+}
+
+// Count returns a count in the current hour.
+func (s Snapshot) Count(counter string, now time.Time) uint64 {
+	return s.records[sha256.Sum256([]byte(counter))].countAt(now)
 }

@@ -41,10 +41,10 @@ func TestCountsOutlastTheirWorkerButNotTheirHour(t *testing.T) {
 	next := open(t, folder)
 	expect.ErrorIs(t, "three more", next.Take("a", 3, 10, noon.Add(59*time.Minute)), ErrSpent)
 	expect.Outcome(t, "two more", next.Take("a", 2, 10, noon), "")
-	expect.Equal(t, "the count that the server reads", Read(folder, "alpha", "a", noon), 10)
+	expect.Equal(t, "the count that the server reads", Read(folder, "alpha").Count("a", noon), 10)
 
 	expect.Outcome(t, "ten in the next hour", next.Take("a", 10, 10, noon.Add(time.Hour)), "")
-	expect.Equal(t, "the count of the other key", Read(folder, "alpha", "b", noon), 10)
+	expect.Equal(t, "the count of the other key", Read(folder, "alpha").Count("b", noon), 10)
 }
 
 // Whatever a power cut has left, the next count can be read again.
@@ -57,6 +57,6 @@ func FuzzOpen(f *testing.F) {
 		}
 
 		expect.Outcome(t, "Take", open(t, folder).Take("a", 3, 10, noon), "")
-		expect.Equal(t, "the count", Read(folder, "alpha", "a", noon), 3)
+		expect.Equal(t, "the count", Read(folder, "alpha").Count("a", noon), 3)
 	})
 }

@@ -1,0 +1,45 @@
+package health_test
+
+import (
+	"slices"
+	"testing"
+
+	"chancery/audit"
+	"chancery/feature/checkup"
+	"chancery/hsmstore"
+	"chancery/hsmstore/versions"
+	"chancery/ops/health"
+	"chancery/test/kit/expect"
+)
+
+func TestSpentRateIsReportedOnlyForAKeyInUse(t *testing.T) {
+	replaceRoot := func(f *facts) { f.Issuers[root].Successor = "root-2" }
+	rotate := func(name string, oldest int) func(*facts) {
+		return func(f *facts) {
+			f.Rotated = []health.Rotated{{Name: name, Schedule: versions.Schedule{Versions: 2, Oldest: oldest}}}
+		}
+	}
+
+	for _, c := range []struct {
+		name, counter string
+		change        func(*facts)
+		reported      bool
+	}{
+		{"a replaced issuer", "root", replaceRoot, false},
+		{"the CRLs of a replaced issuer", "root (CRLs)", replaceRoot, true},
+		{"a closed issuer", "root", func(f *facts) { f.Issuers[root].Closed = true }, false},
+		{"a disabled key", "release", func(f *facts) { f.Keys[release].State = hsmstore.KeyDisabled }, false},
+		{"an earlier version that signed", "release", rotate("release", 1), false},
+		{"the current version", "release.v2", rotate("release", 1), true},
+		{"an earlier version that still decrypts", "orders", rotate("orders", 1), true},
+		{"a retired version", "orders", rotate("orders", 2), false},
+	} {
+		f := sound(year)
+		f.Keys = append(f.Keys, key("release.v2", audit.PurposeCode))
+		f.SpentRates = []string{c.counter}
+		c.change(f)
+
+		reported := slices.ContainsFunc(f.report().Findings, func(found checkup.Finding) bool { return found.Kind == health.QuotaSpent })
+		expect.Equal(t, "whether there is a finding for "+c.name, reported, c.reported)
+	}
+}
