@@ -73,8 +73,13 @@ func (j *judge) issuerObstacle(name string) *checkup.Obstacle {
 		return &checkup.Obstacle{Why: checkup.Say("its CRL is incorrect and has not been reissued yet"), Cure: "chancery audit verify"}
 	}
 
-	o := j.keyObstacle(i.Key)
-	if o == nil && slices.Contains(j.SpentRates, i.Key) { // its CRLs are counted apart
+	return j.certifyingObstacle(i.Key)
+}
+
+// certifyingObstacle returns why a key signs no certificates now, or nil. It may still sign CRLs, which are counted apart.
+func (j *judge) certifyingObstacle(key string) *checkup.Obstacle {
+	o := j.keyObstacle(key)
+	if o == nil && slices.Contains(j.SpentRates, key) {
 		return j.rateObstacle()
 	}
 	return o
@@ -105,7 +110,7 @@ func (j *judge) issuance() {
 			continue
 		}
 
-		if o := j.keyObstacle(r.Key); r.Key != "" && o != nil {
+		if o := j.certifyingObstacle(r.Key); r.Key != "" && o != nil {
 			works[name] = false
 			j.add(checkup.Finding{
 				Kind: RouteBroken, Severity: checkup.Broken, Subject: name, Cure: o.Cure,
@@ -304,7 +309,7 @@ func (j *judge) routeObstacle(profile, issuer string) *checkup.Obstacle {
 	}
 	issuer = cmp.Or(issuer, r.Issuer)
 	if i := j.issuerByName[issuer]; i != nil && i.Closed && !i.Revoked && j.Now.Before(i.NotAfter) {
-		return j.keyObstacle(i.Key) // it is closed only to requests
+		return j.certifyingObstacle(i.Key) // it is closed only to requests
 	}
 
 	return j.issuerObstacle(issuer)

@@ -231,6 +231,18 @@ func TestJudge(t *testing.T) {
 			f.KeyCertificates[certificate("release", "code-signing")] = f.Now
 			f.KeyCertificates[certificate("responder", "ocsp")] = f.Now
 		}, "issuer-stopped issuing!, ocsp issuing!, key-certificate release!"},
+		{"rate of a closed issuer reached, and its responder's certificate has ended", func(f *facts) {
+			f.SpentRates = []string{"issuing"}
+			f.Issuers[issuing].Closed = true
+			f.Issuers[issuing].LastEnds = f.Now.Add(day)
+			f.Routes = slices.DeleteFunc(f.Routes, func(r checkup.Route) bool { return r.Profile != "ocsp" })
+			f.KeyCertificates[certificate("responder", "ocsp")] = f.Now
+		}, "ocsp issuing!"},
+		{"rate of an SSH CA reached", func(f *facts) {
+			f.Keys = append(f.Keys, key("ssh-user", audit.PurposeSSHUser))
+			f.Routes = append(f.Routes, checkup.Route{Policy: "ssh default users", KeyAlone: true, Key: "ssh-user"})
+			f.SpentRates = []string{"ssh-user"}
+		}, "policy-unusable ssh default users!"},
 		{"rate of an issuer that no profile names", func(f *facts) { f.SpentRates = []string{"root"} }, "quota-spent root!"},
 		{"rate and quota reached", func(f *facts) {
 			quota(f, 10, 99, time.Minute)

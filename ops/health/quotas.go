@@ -67,12 +67,10 @@ func (j *judge) quotas() {
 	j.spentRates()
 }
 
-// spentRates finds the keys that have reached the rate of their ceilings, unless that is reported for their policy or their issuer.
+// spentRates finds the keys that have reached the rate of their ceilings, unless that is reported already.
 func (j *judge) spentRates() {
 	for _, counter := range j.SpentRates {
-		ofPolicy := j.hasFinding(QuotaSpent, counter)
-		ofIssuer := slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == counter && j.hasFinding(IssuerStopped, i.Name) })
-		if ofPolicy || ofIssuer || j.isOutOfUse(counter) {
+		if j.isReportedAsStopped(counter) || j.isOutOfUse(counter) {
 			continue
 		}
 
@@ -84,6 +82,14 @@ func (j *judge) spentRates() {
 	}
 }
 
+// isReportedAsStopped reports whether the policy of a key, its issuer or its SSH CA has a finding that says that it signs nothing.
+func (j *judge) isReportedAsStopped(key string) bool {
+	ofPolicy := j.hasFinding(QuotaSpent, key)
+	ofIssuer := slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == key && j.hasFinding(IssuerStopped, i.Name) })
+	ofRoute := slices.ContainsFunc(j.Routes, func(r checkup.Route) bool { return r.Key == key && j.hasFinding(RouteBroken, nameOf(r)) })
+	return ofPolicy || ofIssuer || ofRoute
+}
+
 // isOutOfUse reports whether the key of a counter was stopped or replaced, so that its rate holds nobody up.
 func (j *judge) isOutOfUse(counter string) bool {
 	k := j.keyByName[counter]
@@ -92,12 +98,14 @@ func (j *judge) isOutOfUse(counter string) bool {
 	}
 
 	retired, superseded := j.resting()[k.Name]
-	decrypts := k.Purpose == audit.PurposeSealing && !retired
+	isForEncryption := k.Purpose == audit.PurposeSealing || k.Purpose == audit.PurposeDecrypt
+	decrypts := isForEncryption && !retired
 	if k.State != hsmstore.KeyUsable || superseded && !decrypts {
 		return true
 	}
 
-	return slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == k.Name && (i.Closed || i.Successor != "") })
+	// An issuer that has a successor serves the requests that name it until it is closed.
+	return slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == k.Name && i.Closed })
 }
 
 func (j *judge) hasFinding(kind *checkup.Kind, subject string) bool {

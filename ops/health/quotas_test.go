@@ -14,6 +14,7 @@ import (
 
 func TestSpentRateIsReportedOnlyForAKeyInUse(t *testing.T) {
 	replaceRoot := func(f *facts) { f.Issuers[root].Successor = "root-2" }
+	closeRoot := func(f *facts) { f.Issuers[root].Closed = true }
 	rotate := func(name string, oldest int) func(*facts) {
 		return func(f *facts) {
 			f.Rotated = []health.Rotated{{Name: name, Schedule: versions.Schedule{Versions: 2, Oldest: oldest}}}
@@ -25,17 +26,19 @@ func TestSpentRateIsReportedOnlyForAKeyInUse(t *testing.T) {
 		change        func(*facts)
 		reported      bool
 	}{
-		{"a replaced issuer", "root", replaceRoot, false},
-		{"the CRLs of a replaced issuer", "root (CRLs)", replaceRoot, true},
-		{"a closed issuer", "root", func(f *facts) { f.Issuers[root].Closed = true }, false},
+		{"a replaced issuer that is still open", "root", replaceRoot, true},
+		{"a closed issuer", "root", closeRoot, false},
+		{"the CRLs of a closed issuer", "root (CRLs)", closeRoot, true},
 		{"a disabled key", "release", func(f *facts) { f.Keys[release].State = hsmstore.KeyDisabled }, false},
 		{"an earlier version that signed", "release", rotate("release", 1), false},
 		{"the current version", "release.v2", rotate("release", 1), true},
 		{"an earlier version that still decrypts", "orders", rotate("orders", 1), true},
+		{"an earlier version of an RSA key that still decrypts", "inbox", rotate("inbox", 1), true},
 		{"a retired version", "orders", rotate("orders", 2), false},
 	} {
 		f := sound(year)
 		f.Keys = append(f.Keys, key("release.v2", audit.PurposeCode))
+		f.Keys = append(f.Keys, key("inbox", audit.PurposeDecrypt), key("inbox.v2", audit.PurposeDecrypt))
 		f.SpentRates = []string{c.counter}
 		c.change(f)
 
