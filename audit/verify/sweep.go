@@ -97,6 +97,7 @@ type Sweeper struct {
 	turn         int                  // position of the next CRLs to be read again
 	overdue      map[uint64]time.Time // open intents that are too old, and when each was first noticed
 	outages      [sweepJobs]outage    // since when each job has been unable to read
+	roundTime    roundTime            // how long the end of a round has been awaited
 	unlisted     map[string]time.Time // faults that the next CRL should cure, and when each was first noticed
 	surplus      *surplusWatch
 	witnesses    []*witnessFile
@@ -211,6 +212,8 @@ func (s *Sweeper) Run(ctx context.Context) error {
 	var nextFollow time.Time
 	for {
 		s.heartbeat()
+		s.timeRound()
+
 		now := time.Now()
 		pause := time.Duration(0)
 		switch {
@@ -621,6 +624,7 @@ func (s *Sweeper) advanceRound(ctx context.Context) {
 	}
 	if ended {
 		s.round = nil
+		s.roundTime.spent = 0
 		s.state.Whole = time.Now()
 	}
 }

@@ -201,6 +201,35 @@ func TestSweeperAwaitsHourlyCounts(t *testing.T) {
 	}
 }
 
+// A round is late after three days of work. A clock that is set, or a machine that is paused, does not make it so.
+func TestSweeperTimesTheRound(t *testing.T) {
+	now := time.Now()
+	l := idleLedger{opt: audit.Options{Log: slog.New(slog.DiscardHandler), Now: func() time.Time { return now }}}
+	s := NewSweeper(l, nil, SweepOptions{})
+	s.timeRound()
+
+	const year = 365 * 24 * time.Hour
+	for _, step := range []struct {
+		what   string
+		gap    time.Duration
+		times  int
+		alarms int
+	}{
+		{"a jump ahead", year, 1, 0},
+		{"a jump back", -year, 1, 0},
+		{"71 hours of work", time.Minute, 71 * 60, 0},
+		{"another hour", time.Minute, 60, 1},
+	} {
+		for range step.times {
+			now = now.Add(step.gap)
+			s.timeRound()
+		}
+		if len(s.state.Alarms) != step.alarms {
+			t.Errorf("after %s: %v, want %d alarms", step.what, s.state.Alarms, step.alarms)
+		}
+	}
+}
+
 // hanging is a database that does not answer.
 type hanging struct{}
 

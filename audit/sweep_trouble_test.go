@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -137,4 +138,27 @@ func TestSweeperReportsAJobThatCannotRead(t *testing.T) {
 			b.await("the alarm has ended", func() bool { return !alarmed() })
 		})
 	}
+}
+
+// A round that does not end raises an alarm, also if no job has been unable to read for long. The end of a round clears it.
+func TestSweeperReportsALateRound(t *testing.T) {
+	b := newLedger(t)
+	b.fill(5)
+	b.checkpoint()
+	failAtTheEnd := func(src *verify.Source, q *failingQuery) { src.Ledger = failingBeyond{src.Ledger, q} }
+	query := &failingQuery{database: b.db, replace: failAtTheEnd}
+	s := b.runSweeper(verify.NewSweeper(b.ledger, query, verify.SweepOptions{Every: 20 * time.Millisecond, Round: time.Minute}))
+	isLate := func() bool {
+		return slices.ContainsFunc(s.State().Alarms, func(a verify.Alarm) bool { return strings.Contains(a.What, "overdue") })
+	}
+
+	b.await("a round has failed", func() bool { return query.failures.Load() > 0 })
+	b.ahead.Store(int64(3 * time.Minute))
+	b.await("the round is reported as late", isLate)
+	if err := b.ledger.Broken(); err != nil {
+		t.Errorf("the ledger is closed: %v; want it open", err)
+	}
+
+	query.mended.Store(true)
+	b.await("the alarm has ended", func() bool { return !isLate() })
 }

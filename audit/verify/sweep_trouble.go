@@ -44,31 +44,63 @@ func (s *Sweeper) noteUnreadable(job sweepJob, err error) {
 	if !o.isTooLong() {
 		s.log.Warn("the sweeper could not read the ledger; retrying", "err", err)
 	}
-	s.reportOutages()
+	s.reportOwnTrouble()
 }
 
 // noteReadable ends the outage of a job, and leaves those of the others.
 func (s *Sweeper) noteReadable(job sweepJob) {
 	s.outages[job] = outage{}
-	s.reportOutages()
+	s.reportOwnTrouble()
 }
 
-// reportOutages raises one alarm, for the oldest outage that has lasted too long, or clears it if there is none.
-func (s *Sweeper) reportOutages() {
+// roundTime is how long the sweeper has been at work since a round ended, or since the start.
+type roundTime struct {
+	spent time.Duration
+	until time.Time // when spent was last brought up to date
+}
+
+// lateAfterRounds is the multiple of [SweepOptions.Round] at which a round is late. One that is paced properly can take twice that time,
+// if the ledger grows quickly under it.
+const lateAfterRounds = 3
+
+// timeRound counts the time since its last call towards the present round. No reading need fail for a round to be late: the periodic
+// checks may leave it too little time, or the archive may overtake it again and again.
+func (s *Sweeper) timeRound() {
+	now := s.now()
+	last := s.roundTime.until
+	s.roundTime.until = now
+	if last.IsZero() || s.hasFinished() {
+		return
+	}
+
+	// A longer gap means that the clock was set or the machine was paused, or else it has raised the alarm of a sweeper that waits.
+	gap := now.Sub(last)
+	if gap > 0 {
+		s.roundTime.spent += min(gap, s.opt.Every+stuckFor)
+	}
+	s.reportOwnTrouble()
+}
+
+// reportOwnTrouble raises one alarm if the sweeper cannot do its work, and clears it otherwise. The oldest outage that has lasted too long
+// comes first, as it would also explain a late round.
+func (s *Sweeper) reportOwnTrouble() {
 	var since time.Time
 	for _, o := range s.outages {
 		if o.isTooLong() && (since.IsZero() || o.first.Before(since)) {
 			since = o.first
 		}
 	}
-	if since.IsZero() {
+
+	alarm := Alarm{Promise: "sweep", Index: audit.NoIndex}
+	switch {
+	case !since.IsZero():
+		alarm.What = "the promises have not been checked since " + since.UTC().Format(time.RFC3339) + ": the ledger cannot be read"
+	case s.roundTime.spent >= lateAfterRounds*s.opt.Round:
+		alarm.What = "old entries are not being checked in time: the daily pass through all entries is long overdue"
+	default:
 		s.replaceAlarms("sweep", nil)
 		return
 	}
 
-	s.replaceAlarms("sweep", []Alarm{{
-		Promise: "sweep",
-		Index:   audit.NoIndex,
-		What:    "the promises have not been checked since " + since.UTC().Format(time.RFC3339) + ": the ledger cannot be read",
-	}})
+	s.replaceAlarms("sweep", []Alarm{alarm})
 }
