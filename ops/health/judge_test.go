@@ -494,6 +494,10 @@ func TestSummariesAgreeWithTheState(t *testing.T) {
 	if got := f.report().Summary[checkup.Keys]; got != "5 of 6 keys can be used" {
 		t.Errorf("with a used-up quota: %q", got)
 	}
+	f.SpentRates = []string{"issuing"}
+	if got := f.report().Summary[checkup.Keys]; got != "4 of 6 keys can be used" {
+		t.Errorf("with an issuer at its rate too: %q", got)
+	}
 	f.HSMsReady = false
 	if got := f.report().Summary[checkup.Revocation]; !strings.Contains(got, "cannot sign") {
 		t.Errorf("without an HSM: %q", got)

@@ -37,6 +37,11 @@ func (j *judge) keys() {
 	for _, f := range j.report.Findings {
 		spent[f.Subject] = spent[f.Subject] || f.Kind == QuotaSpent
 	}
+	for _, counter := range j.SpentRates { // those of issuers and SSH CAs have findings of other kinds
+		if !j.isOutOfUse(counter) {
+			spent[counter] = true
+		}
+	}
 
 	resting := j.resting()
 	ready, total := 0, 0
