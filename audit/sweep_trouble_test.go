@@ -140,6 +140,10 @@ func TestSweeperReportsAJobThatCannotRead(t *testing.T) {
 	}
 }
 
+func reportsLateRound(s *verify.Sweeper) bool {
+	return slices.ContainsFunc(s.State().Alarms, func(a verify.Alarm) bool { return strings.Contains(a.What, "overdue") })
+}
+
 // A round that does not end raises an alarm, also if no job has been unable to read for long. The end of a round clears it.
 func TestSweeperReportsALateRound(t *testing.T) {
 	b := newLedger(t)
@@ -148,17 +152,44 @@ func TestSweeperReportsALateRound(t *testing.T) {
 	failAtTheEnd := func(src *verify.Source, q *failingQuery) { src.Ledger = failingBeyond{src.Ledger, q} }
 	query := &failingQuery{database: b.db, replace: failAtTheEnd}
 	s := b.runSweeper(verify.NewSweeper(b.ledger, query, verify.SweepOptions{Every: 20 * time.Millisecond, Round: time.Minute}))
-	isLate := func() bool {
-		return slices.ContainsFunc(s.State().Alarms, func(a verify.Alarm) bool { return strings.Contains(a.What, "overdue") })
-	}
 
 	b.await("a round has failed", func() bool { return query.failures.Load() > 0 })
 	b.ahead.Store(int64(3 * time.Minute))
-	b.await("the round is reported as late", isLate)
+	b.await("the round is reported as late", func() bool { return reportsLateRound(s) })
 	if err := b.ledger.Broken(); err != nil {
 		t.Errorf("the ledger is closed: %v; want it open", err)
 	}
 
 	query.mended.Store(true)
-	b.await("the alarm has ended", func() bool { return !isLate() })
+	b.await("the alarm has ended", func() bool { return !reportsLateRound(s) })
+}
+
+// busyDatabase gets new entries before each snapshot, once it is busy.
+type busyDatabase struct {
+	bench *bench
+	busy  atomic.Bool
+}
+
+func (d *busyDatabase) Snapshot(ctx context.Context, fn func(verify.Source) error) error {
+	if d.busy.Load() {
+		d.bench.fill(2)
+	}
+	return d.bench.db.Snapshot(ctx, fn)
+}
+
+// A check that never catches up with the writers leaves the round no turn, and must not hide that.
+func TestSweeperReportsALateRoundWithinACheck(t *testing.T) {
+	b := newLedger(t)
+	b.checkpoint()
+	database := &busyDatabase{bench: b}
+	options := verify.SweepOptions{Every: 20 * time.Millisecond, Chunk: 1, Round: time.Minute}
+	s := b.runSweeper(verify.NewSweeper(b.ledger, database, options))
+	b.await("the front has been at the head", func() bool { return !s.State().At.IsZero() })
+
+	behind := b.ledger.Head().Size + 5
+	database.busy.Store(true)
+	b.await("the front follows the new entries", func() bool { return s.State().Swept >= behind })
+
+	b.ahead.Store(int64(3 * time.Minute))
+	b.await("the round is reported as late", func() bool { return reportsLateRound(s) })
 }

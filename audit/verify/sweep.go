@@ -195,10 +195,13 @@ func (s *Sweeper) State() Sweep {
 	return out
 }
 
+// heartbeat is called before each step, also within a check that never catches up with the writers.
 func (s *Sweeper) heartbeat() {
 	s.mu.Lock()
 	s.alive = time.Now()
 	s.mu.Unlock()
+
+	s.timeRound()
 }
 
 // firstShare limits the sweeper to a quarter of its time until it has read all entries once.
@@ -212,8 +215,6 @@ func (s *Sweeper) Run(ctx context.Context) error {
 	var nextFollow time.Time
 	for {
 		s.heartbeat()
-		s.timeRound()
-
 		now := time.Now()
 		pause := time.Duration(0)
 		switch {
@@ -510,6 +511,10 @@ func (s *Sweeper) step(ctx context.Context, job sweepJob, limit uint64, atHead f
 	}
 
 	s.archived, s.stretches = max(s.archived, v.archived), max(s.stretches, v.stretches)
+	if reached && job == roundJob {
+		s.roundTime.spent = 0
+	}
+
 	s.noteReadable(job)
 	if reached {
 		s.noteReadable(job.wholePass())
@@ -624,7 +629,6 @@ func (s *Sweeper) advanceRound(ctx context.Context) {
 	}
 	if ended {
 		s.round = nil
-		s.roundTime.spent = 0
 		s.state.Whole = time.Now()
 	}
 }
