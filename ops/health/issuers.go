@@ -80,7 +80,7 @@ func (j *judge) issuerObstacle(name string) *checkup.Obstacle {
 func (j *judge) certifyingObstacle(key string) *checkup.Obstacle {
 	o := j.keyObstacle(key)
 	if o == nil && slices.Contains(j.SpentRates, key) {
-		return j.rateObstacle()
+		return j.rateObstacle(key)
 	}
 	return o
 }

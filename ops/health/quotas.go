@@ -74,7 +74,7 @@ func (j *judge) spentRates() {
 			continue
 		}
 
-		o := j.rateObstacle()
+		o := j.rateObstacle(counter)
 		j.add(checkup.Finding{
 			Kind: QuotaSpent, Severity: checkup.Broken, Subject: counter, Cure: o.Cure, Public: checkup.SomeKey,
 			Text: checkup.Say("Requests that need %s are refused: %s", counter, o.Why),
@@ -112,10 +112,11 @@ func (j *judge) hasFinding(kind *checkup.Kind, subject string) bool {
 	return slices.ContainsFunc(j.report.Findings, func(f checkup.Finding) bool { return f.Kind == kind && f.Subject == subject })
 }
 
-func (j *judge) rateObstacle() *checkup.Obstacle {
+func (j *judge) rateObstacle(counter string) *checkup.Obstacle {
 	return &checkup.Obstacle{
-		Why:   checkup.Say("it has reached the rate of its ceiling, until the next full hour"),
-		Cure:  checkup.Say("Stop the client that asks too often, or have the officers raise the rate: %s", "chancery hsm ceilings show"),
+		Why: checkup.Say("the key %s has reached the rate of its ceiling, until the next full hour", counter),
+		Cure: checkup.Say("Stop the client that asks too often, or raise %s in the policy of the key, or %s in that of a CA: %s",
+			"per_hour", "ceiling.per_hour", "chancery apply -f DIR"),
 		Until: j.Now.Truncate(time.Hour).Add(time.Hour),
 	}
 }

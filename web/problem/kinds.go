@@ -144,7 +144,8 @@ var Kinds = []Kind{
 		"Give the operator the instance. Repeating the request may help; a certificate that was not handed out is revoked automatically.",
 		0},
 	{Unavailable, 503, "Temporarily unavailable", "The server cannot sign or record anything at the moment: " +
-		"no HSM or no database is available. No certificate was handed out.", "Repeat the request later; that is safe.",
+		"no HSM or no database is available, or a key has reached the rate of its ceiling. No certificate was handed out.",
+		"Repeat the request later; that is safe. A rate begins again at the next full hour.",
 		answer.Unavailable.RetryAfter()},
 	{Busy, 503, "Too busy", "More requests are waiting than the server can queue. Nothing was changed.",
 		"Repeat the request after the time in Retry-After.", answer.Busy.RetryAfter()},
