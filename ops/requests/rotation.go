@@ -119,8 +119,8 @@ func (a Rotations) checkCurrent(ctx context.Context, p RotationParameters) error
 	return nil
 }
 
-// rotate creates the successor and hands over to it. Wherever it is interrupted, the old issuer still works, and the next
-// request continues from there.
+// rotate creates the successor and hands over to it. Wherever it is interrupted, the old issuer still works, and a request
+// for the same successor continues from there.
 func (a Rotations) rotate(ctx context.Context, g *admin.Grant, p RotationParameters) (_ any, err error) {
 	if err := a.checkCurrent(ctx, p); err != nil {
 		return nil, err
@@ -135,15 +135,25 @@ func (a Rotations) rotate(ctx context.Context, g *admin.Grant, p RotationParamet
 
 	if p.CrossSign {
 		if result["cross_certificate"], err = a.crossSign(ctx, g, p.Name, *p.Issuer); err != nil {
-			return nil, err
+			return nil, unfinishedRotation(p, err)
 		}
 	}
 
 	if err := a.checkCurrent(ctx, withSuccessor(p)); err != nil { // a ceremony may have waited for shares
-		return nil, err
+		return nil, unfinishedRotation(p, err)
 	}
 
-	return result, a.Policies.Book.Activate(ctx, g, p.Changes, "officers")
+	if err := a.Policies.Book.Activate(ctx, g, p.Changes, "officers"); err != nil {
+		return nil, unfinishedRotation(p, err)
+	}
+	return result, nil
+}
+
+// unfinishedRotation says how to continue with a successor that exists. Before the old CA is due, nothing tells that successor from an
+// unrelated CA with the next number, so a request that does not name it would create another.
+func unfinishedRotation(p RotationParameters, cause error) error {
+	return fmt.Errorf("%s exists but has not taken over, so ask again with --one-vote, --to %[1]s and its --common-name: %w",
+		p.Successor, cause)
 }
 
 // withSuccessor returns the parameters as they are once the successor exists.

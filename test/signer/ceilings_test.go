@@ -18,6 +18,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -27,6 +28,7 @@ import (
 
 	"chancery/api"
 	"chancery/hsmstore/protocol/rates"
+	"chancery/ops/cas"
 	"chancery/signing/artefact/timestamp"
 	"chancery/sshca/sshapi"
 	"chancery/test/fake/device"
@@ -79,6 +81,20 @@ func act(p *site.WithSigner, args ...string) {
 // as returns the flags with which an officer signs.
 func as(p *site.WithSigner, officer string) []string {
 	return []string{"--officer", officer, "--officer-key", filepath.Join(p.Dir, officer+".pem")}
+}
+
+// spendRate has a root certify CAs until it has reached its rate.
+func spendRate(p *site.WithSigner, root string) {
+	p.T.Helper()
+
+	signed := 0
+	await.Until(p.T, root+" has reached its rate", func() bool {
+		signed++
+		name := fmt.Sprintf("below-%s-%d", root, signed)
+		sign := []string{"ca", "sign", name, "--csr", newCSR(p, name), "--issuer", root, "--permit", "dns:lab.example", "--validity", "1y"}
+		outcome := p.Approve(ask(p, append(sign, as(p, "carol")...)...))
+		return strings.Contains(outcome.Reason, "has reached the rate")
+	})
 }
 
 func post(p *site.WithSigner, path string, body, into any) error {
@@ -311,7 +327,7 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 		successor := must(issue(p, "", "tls-server", labHost)).Issuer
 		act(p, apply(p, "issuers/"+successor, `{"ceiling": {"per_hour": 10}}`)...)
 
-		const stopped = "signs no certificates: it has reached the rate of its ceiling"
+		stopped := "signs no certificates: the key " + successor + " has reached the rate of its ceiling"
 		otherRate := 1000
 
 		// A new hour begins the count again, and so this attempt too.
@@ -347,6 +363,31 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 			status, _ := p.Try("status")
 			return strings.Contains(status, "can issue") && !strings.Contains(status, stopped)
 		})
+	})
+
+	t.Step("the rotation of a root that fails halfway says how to continue", func() {
+		act(p, apply(p, "issuers/root", `{"ceiling": {"per_hour": 10}}`)...)
+		rotate := func(root string, flags ...string) []string {
+			return slices.Concat([]string{"ca", "rotate", root}, flags, as(p, "carol"))
+		}
+
+		// If a new hour begins in between, the rotation succeeds. The new root has the same rate, and is tried next.
+		old, next := "root", "root-2"
+		spendRate(p, old)
+		outcome := p.Approve(ask(p, rotate(old)...))
+		if outcome.State == "done" {
+			old, next = next, "root-3"
+			spendRate(p, old)
+			outcome = p.Approve(ask(p, rotate(old)...))
+		}
+		expect.Contains(t, "the reason", outcome.Reason, "--one-vote, --to "+next+" and its --common-name: the key has reached the rate")
+
+		act(p, apply(p, "issuers/"+old, `{"ceiling": {"per_hour": 1000}}`)...)
+		var all api.IssuerList
+		must(p.S.API(p.S.Client(), p.S.Token(), "GET", "/api/v1/issuers", nil, &all))
+		at := slices.IndexFunc(all.Issuers, func(i api.Issuer) bool { return i.Name == next })
+		commonName := must(cas.ParseCertificate(all.Issuers[at].Certificate)).Subject.CommonName
+		act(p, rotate(old, "--one-vote", "--to", next, "--common-name", commonName)...)
 	})
 
 	t.Step("the signer has refused nothing, and the ledger verifies", func() {
