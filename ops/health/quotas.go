@@ -113,10 +113,18 @@ func (j *judge) hasFinding(kind *checkup.Kind, subject string) bool {
 }
 
 func (j *judge) rateObstacle(counter string) *checkup.Obstacle {
+	cure := checkup.Say("Stop the client that asks too often, or raise %s in the policy of the key, or %s in that of a CA: %s",
+		"per_hour", "ceiling.per_hour", "chancery apply -f DIR")
+
+	// Neither setting raises the rate of CRLs or of OCSP responses.
+	k := j.keyByName[counter]
+	if k == nil || k.Purpose == audit.PurposeOCSP {
+		cure = checkup.Say("Stop the client that asks too often")
+	}
+
 	return &checkup.Obstacle{
-		Why: checkup.Say("the key %s has reached the rate of its ceiling, until the next full hour", counter),
-		Cure: checkup.Say("Stop the client that asks too often, or raise %s in the policy of the key, or %s in that of a CA: %s",
-			"per_hour", "ceiling.per_hour", "chancery apply -f DIR"),
+		Why:   checkup.Say("the key %s has reached the rate of its ceiling, until the next full hour", counter),
+		Cure:  cure,
 		Until: j.Now.Truncate(time.Hour).Add(time.Hour),
 	}
 }

@@ -2,6 +2,7 @@ package health_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"chancery/audit"
@@ -44,5 +45,17 @@ func TestSpentRateIsReportedOnlyForAKeyInUse(t *testing.T) {
 
 		reported := slices.ContainsFunc(f.report().Findings, func(found checkup.Finding) bool { return found.Kind == health.QuotaSpent })
 		expect.Equal(t, "whether there is a finding for "+c.name, reported, c.reported)
+	}
+}
+
+func TestCureOfASpentRateNamesOnlyASettingThatRaisesIt(t *testing.T) {
+	for counter, raises := range map[string]bool{"release": true, "root": true, "root (CRLs)": false, "responder": false} {
+		f := sound(year)
+		f.SpentRates = []string{counter}
+
+		namesSetting := slices.ContainsFunc(f.report().Findings, func(found checkup.Finding) bool {
+			return strings.Contains(found.Cure, "per_hour")
+		})
+		expect.Equal(t, "whether the cure for "+counter+" names per_hour", namesSetting, raises)
 	}
 }
