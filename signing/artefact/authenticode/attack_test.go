@@ -19,20 +19,25 @@ func TestAttack_SIG_06_AmbiguousProgram(t *testing.T) {
 	s := softsigner.New(t, "P-256")
 	plain := program{}.build()
 	for name, change := range map[string]func(b []byte) []byte{
-		"header outside the file":    func(b []byte) []byte { le.PutUint32(b[0x3c:], 1<<31); return b },
-		"header over that of DOS":    func(b []byte) []byte { copy(b[4:], b[peAt:headers]); le.PutUint32(b[0x3c:], 4); return b },
-		"table outside the file":     func(b []byte) []byte { le.PutUint32(b[entry:], 0x10000); le.PutUint32(b[entry+4:], 8); return b },
-		"table over a section":       func(b []byte) []byte { le.PutUint32(b[entry:], 0x400); le.PutUint32(b[entry+4:], 0x200); return b },
-		"table over the headers":     func(b []byte) []byte { le.PutUint32(b[entry:], 0x80); le.PutUint32(b[entry+4:], 0x580); return b },
-		"section outside the file":   func(b []byte) []byte { le.PutUint32(b[optional+240+16:], 1<<30); return b },
-		"65535 sections":             func(b []byte) []byte { le.PutUint16(b[peAt+6:], 0xffff); return b },
-		"optional header of 2":       func(b []byte) []byte { le.PutUint16(b[peAt+20:], 2); return b },
-		"cut off":                    func(b []byte) []byte { return b[:peAt+30] },
-		"certificate table, no size": func(b []byte) []byte { le.PutUint32(b[entry:], uint32(len(b))); return b },
+		"header outside the file":  func(b []byte) []byte { le.PutUint32(b[0x3c:], 1<<31); return b },
+		"header over that of DOS":  func(b []byte) []byte { copy(b[4:], b[peAt:headers]); le.PutUint32(b[0x3c:], 4); return b },
+		"table over a section":     func(b []byte) []byte { le.PutUint32(b[entry:], 0x400); le.PutUint32(b[entry+4:], 0x200); return b },
+		"table over the headers":   func(b []byte) []byte { le.PutUint32(b[entry:], 0x80); le.PutUint32(b[entry+4:], 0x580); return b },
+		"section outside the file": func(b []byte) []byte { le.PutUint32(b[optional+240+16:], 1<<30); return b },
+		"65535 sections":           func(b []byte) []byte { le.PutUint16(b[peAt+6:], 0xffff); return b },
+		"optional header of 2":     func(b []byte) []byte { le.PutUint16(b[peAt+20:], 2); return b },
+		"cut off":                  func(b []byte) []byte { return b[:peAt+30] },
 	} {
 		t.Run(name, func(t *testing.T) {
 			expect.ErrorIs(t, "Prepare", prepare(t, authenticode.PE, "a.exe", change(bytes.Clone(plain))), artefact.ErrMalformed)
 		})
+	}
+
+	for name, table := range map[string][2]int{"outside the file": {0x10000, 8}, "without a size": {len(plain), 0}} {
+		b := bytes.Clone(plain)
+		le.PutUint32(b[entry:], uint32(table[0]))
+		le.PutUint32(b[entry+4:], uint32(table[1]))
+		expect.Error(t, "Prepare with a table "+name, prepare(t, authenticode.PE, "a.exe", b), "malformed file: PE: the certificate table")
 	}
 
 	// Oddities that are not attacks: both are signed in full.

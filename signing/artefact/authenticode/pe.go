@@ -18,13 +18,32 @@ var le = binary.LittleEndian
 // that table, which must end the file [Authenticode_PE, "Calculating the PE Image Hash"]. Everything else is hashed as it is,
 // gaps between sections included, so that nothing can hide there.
 type image struct {
-	nesting
 	f             *os.File
 	checksumAt    int64
 	certificateAt int64 // the directory entry
 	end           int64 // of what is hashed; the certificate table begins here
 	size          int64
 	forUEFI       bool
+
+	sectionsEnd  int64 // of the headers and all that is loaded
+	burnHeaderAt int64 // 0: it is not a WiX bundle
+	// misplacedTable says why the certificate table that the directory names cannot be read. The whole file then counts as content.
+	misplacedTable error
+
+	// The new signature needs these bytes at this position, if the program ends with an archive; see [image.keepArchiveReadable].
+	commentLength   []byte
+	commentLengthAt int64
+}
+
+// begin implements [subject].
+func (p *image) begin(_ artefact.Options, shared bool) error {
+	if err := p.checkBundle(); err != nil {
+		return err
+	}
+	if p.forUEFI {
+		return nil
+	}
+	return p.keepArchiveReadable(shared)
 }
 
 // room is beside the others for UEFI: firmware tries each entry of the table, and reads no nested signature.
@@ -79,22 +98,25 @@ func openPE(f *os.File, size int64) (subject, error) {
 	p.certificateAt = at + coffHeader + int64(directory)
 
 	start, length := int64(le.Uint32(optional[directory:])), int64(le.Uint32(optional[directory+4:]))
-	if start != 0 || length != 0 {
-		if start%8 != 0 || length < 8 || start+length != size {
-			return nil, malformed(
-				"PE: the certificate table has %d bytes at %d; it must begin at a multiple of 8 and end with the file, "+
-					"which has %d bytes: something was appended or cut off", length, start, size)
-		}
+	switch {
+	case start == 0 && length == 0:
+	case start%8 != 0 || length < 8 || start+length != size:
+		// Tools that add a script to a signed program, such as postject for Node.js, leave the entry as it was.
+		p.misplacedTable = malformed(
+			"PE: the certificate table has %d bytes at %d; it must begin at a multiple of 8 and end with the file, "+
+				"which has %d bytes: something was inserted, appended or cut off after the program was signed", length, start, size)
+	default:
 		p.end = start
 	}
 
-	if headers := at + coffHeader + int64(len(tables)); headers > p.end {
+	p.sectionsEnd = at + coffHeader + int64(len(tables))
+	if p.sectionsEnd > p.end {
 		return nil, malformed("PE: the certificate table overlaps the headers")
 	}
 
 	subsystem := le.Uint16(optional[68:])
 	p.forUEFI = subsystem >= 10 && subsystem <= 13
-	return p, checkSections(sections, p.end, le.Uint32(optional[60:]), p.forUEFI)
+	return p, p.readSections(sections, le.Uint32(optional[60:]))
 }
 
 // certificateEntry returns the place of the fifth data directory within the optional header.
@@ -115,8 +137,8 @@ func certificateEntry(optional []byte) (int, error) {
 	return place, nil
 }
 
-// checkSections ensures that all that is loaded is also hashed.
-func checkSections(headers []byte, end int64, sizeOfHeaders uint32, forUEFI bool) error {
+// readSections ensures that all that is loaded is also hashed.
+func (p *image) readSections(headers []byte, sizeOfHeaders uint32) error {
 	type section struct{ start, end int64 }
 	var all []section
 	for h := range slices.Chunk(headers, sectionSize) {
@@ -124,13 +146,20 @@ func checkSections(headers []byte, end int64, sizeOfHeaders uint32, forUEFI bool
 		if s.end = s.start + int64(le.Uint32(h[16:])); s.end == s.start {
 			continue
 		}
-		if s.start > 0 && s.end > end { // offset 0 means no data in the file, whatever the size
-			return malformed("PE: section %.8q extends to byte %d, past the end of the signed data at %d", h[:8], s.end, end)
+		if s.start > 0 && s.end > p.end { // offset 0 means no data in the file, whatever the size
+			return malformed("PE: section %.8q extends to byte %d, past the end of the signed data at %d", h[:8], s.end, p.end)
 		}
 		all = append(all, s)
+
+		if s.start > 0 {
+			p.sectionsEnd = max(p.sectionsEnd, s.end)
+		}
+		if string(h[:8]) == burnSection {
+			p.burnHeaderAt = s.start
+		}
 	}
 
-	if !forUEFI {
+	if !p.forUEFI {
 		return nil
 	}
 
@@ -151,19 +180,33 @@ func checkSections(headers []byte, end int64, sizeOfHeaders uint32, forUEFI bool
 
 func (p *image) section(from, to int64) io.Reader { return io.NewSectionReader(p.f, from, to-from) }
 
-// padding brings what is hashed to a multiple of 8, where the certificate table may begin.
-func (p *image) padding() io.Reader { return bytes.NewReader(make([]byte, -p.end&7)) }
+// alignTable rounds up to a multiple of 8, where the certificate table and each of its entries begin.
+func alignTable(n int64) int64 { return (n + 7) &^ 7 }
+
+// body returns what is hashed after the directory's entry for the certificate table, up to where that table begins.
+func (p *image) body() io.Reader {
+	from := p.certificateAt + 8
+	zeros := bytes.NewReader(make([]byte, alignTable(p.end)-p.end))
+	if p.commentLength == nil {
+		return io.MultiReader(p.section(from, p.end), zeros)
+	}
+
+	after := p.commentLengthAt + int64(len(p.commentLength))
+	return io.MultiReader(p.section(from, p.commentLengthAt), bytes.NewReader(p.commentLength), p.section(after, p.end), zeros)
+}
 
 func (p *image) digest(hash crypto.Hash) ([]byte, error) {
 	h := hash.New()
-	_, err := io.Copy(h, io.MultiReader(p.section(0, p.checksumAt), p.section(p.checksumAt+4, p.certificateAt),
-		p.section(p.certificateAt+8, p.end), p.padding()))
+	_, err := io.Copy(h, io.MultiReader(p.section(0, p.checksumAt), p.section(p.checksumAt+4, p.certificateAt), p.body()))
 	return h.Sum(nil), err
 }
 
 // signatures reads the certificate table, which may have several entries (PE format, "The Attribute
 // Certificate Table").
 func (p *image) signatures() ([][]byte, error) {
+	if p.misplacedTable != nil {
+		return nil, p.misplacedTable
+	}
 	if p.size-p.end > maxSignature*maxSignatures {
 		return nil, malformed("PE: the certificate table has %d bytes", p.size-p.end)
 	}
@@ -180,13 +223,13 @@ func (p *image) signatures() ([][]byte, error) {
 		}
 
 		length, revision, kind := int64(le.Uint32(table)), le.Uint16(table[4:]), le.Uint16(table[6:])
-		padded := (length + 7) &^ 7
+		padded := alignTable(length)
 		if length < 8 || padded > int64(len(table)) || revision != certificateRevision || kind != certificatePKCS7 {
 			return nil, malformed(
 				"PE: the certificate table has an entry of type %d, revision %#x and %d bytes; type 2 and revision 0x200 are allowed",
 				kind, revision, length)
 		}
-		all = append(all, table[8:padded])
+		all = append(all, withoutPadding(table[8:padded]))
 		table = table[padded:]
 	}
 
@@ -202,8 +245,15 @@ const (
 
 func (p *image) embed(w io.Writer, signatures [][]byte) error {
 	var table []byte
-	for _, signature := range signatures {
-		entry := make([]byte, (8+len(signature)+7)&^7)
+	for i, signature := range signatures {
+		if p.commentLength != nil && i == len(signatures)-1 {
+			var err error
+			if signature, err = pad(signature, paddedTableSize-len(table)-8); err != nil {
+				return err
+			}
+		}
+
+		entry := make([]byte, alignTable(int64(8+len(signature))))
 		le.PutUint32(entry, uint32(len(entry)))
 		le.PutUint16(entry[4:], certificateRevision)
 		le.PutUint16(entry[6:], certificatePKCS7)
@@ -211,7 +261,7 @@ func (p *image) embed(w io.Writer, signatures [][]byte) error {
 		table = append(table, entry...)
 	}
 
-	start := (p.end + 7) &^ 7
+	start := alignTable(p.end)
 	if start+int64(len(table)) > maxImage {
 		return fmt.Errorf("%w: PE: the signed file would be larger than 4 GiB", artefact.ErrUnsupported)
 	}
@@ -219,8 +269,7 @@ func (p *image) embed(w io.Writer, signatures [][]byte) error {
 	entry := le.AppendUint32(le.AppendUint32(nil, uint32(start)), uint32(len(table)))
 	file := func(checksum uint32) io.Reader {
 		return io.MultiReader(p.section(0, p.checksumAt), bytes.NewReader(le.AppendUint32(nil, checksum)),
-			p.section(p.checksumAt+4, p.certificateAt), bytes.NewReader(entry),
-			p.section(p.certificateAt+8, p.end), p.padding(), bytes.NewReader(table))
+			p.section(p.checksumAt+4, p.certificateAt), bytes.NewReader(entry), p.body(), bytes.NewReader(table))
 	}
 
 	checksum, err := checksumPE(file(0))
