@@ -100,8 +100,11 @@ func (k Format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, erro
 
 	p := &prepared{sections: a.asItIs}
 	if slices.ContainsFunc(a.Entries, func(e *zipfile.Entry) bool { return jarSignatureKind(e.Name) != "" }) {
-		p.sections = a.withoutJARSignature // it would name another signer, or announce schemes that are no longer there
+		p.sections = a.rewritten // it would name another signer, or announce schemes that are no longer there
 		p.advice = append(p.advice, "the package's JAR signature (scheme v1) is removed; Android reads it only below version 7")
+	}
+	if slices.ContainsFunc(a.Entries, isMisaligned) {
+		p.sections = a.rewritten // zipalign would break the signature, so this is the last chance
 	}
 
 	chain, err := p.chooseChain(o)
@@ -114,6 +117,7 @@ func (k Format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, erro
 	}
 
 	p.signer = chain[0]
+	p.advice = append(p.advice, artefact.AdviceForPlay(p.signer)...)
 	p.statement = artefact.Statement{
 		Format: k.Name(),
 		Hash:   artefact.HashName(crypto.SHA256),

@@ -133,6 +133,30 @@ func TestFilesStayAlignedWhenAJARSignatureGoes(t *testing.T) {
 	expectVerified(t, sign(t, softsigner.New(t, "P-256"), plain, artefact.Options{Replace: true}))
 }
 
+func TestMisalignedPackageIsAligned(t *testing.T) {
+	var plain bytes.Buffer
+	w := zip.NewWriter(&plain)
+	for _, f := range packages.Files(t, packages.APK(t, 24, library, packages.File{Name: "resources.arsc", Content: "table"})) {
+		part, err := w.CreateHeader(&zip.FileHeader{Name: f.Name, Method: zip.Store})
+		expect.Outcome(t, "CreateHeader", err, "")
+		_, err = part.Write([]byte(f.Content))
+		expect.Outcome(t, "Write", err, "")
+	}
+	expect.Outcome(t, "Close", w.Close(), "")
+
+	signed := sign(t, softsigner.New(t, "P-256"), plain.Bytes(), artefact.Options{})
+	expectVerified(t, signed)
+	expect.Equal(t, "the files", packages.Files(t, signed), packages.Files(t, plain.Bytes()))
+
+	z, err := zip.NewReader(bytes.NewReader(signed), int64(len(signed)))
+	expect.Outcome(t, "NewReader", err, "")
+	for _, f := range z.File {
+		at, err := f.DataOffset()
+		expect.Outcome(t, "DataOffset", err, "")
+		expect.Equal(t, "the offset of "+f.Name+" modulo 4", at%4, 0)
+	}
+}
+
 func TestCertificateCanBePinned(t *testing.T) {
 	first := softsigner.New(t, "P-256")
 	plain := packages.APK(t, 24)

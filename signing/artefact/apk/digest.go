@@ -28,8 +28,8 @@ func (a *archive) asItIs(w io.Writer) (directory, end []byte, err error) {
 	return directory, end, err
 }
 
-// withoutJARSignature gives the sections of the package without the files of scheme v1. The others move, and stay aligned.
-func (a *archive) withoutJARSignature(w io.Writer) (directory, end []byte, err error) {
+// rewritten gives the sections of the package without the files of scheme v1, and with its stored files aligned.
+func (a *archive) rewritten(w io.Writer) (directory, end []byte, err error) {
 	z := a.NewWriter(w)
 	for _, e := range a.Entries {
 		switch {
@@ -47,14 +47,33 @@ func (a *archive) withoutJARSignature(w io.Writer) (directory, end []byte, err e
 	return z.Directory()
 }
 
-// alignmentOf returns the alignment that a stored file needs: 4 bytes, and for a native library the page size that it has now.
+// Android maps stored files into memory. It needs them aligned to 4 bytes, and native libraries to a page, which has 4 or 16 KiB
+// (Android Developers, "zipalign" and "Support 16 KB page sizes").
+const (
+	wordSize  = 4
+	smallPage = 4 << 10
+	largePage = 16 << 10
+)
+
+func isLibrary(e *zipfile.Entry) bool { return strings.HasSuffix(e.Name, ".so") }
+
+// alignmentOf returns the alignment that a stored file gets when it moves.
 func alignmentOf(e *zipfile.Entry) uint16 {
-	for _, page := range []uint16{16 << 10, 4 << 10} {
-		if strings.HasSuffix(e.Name, ".so") && e.DataStart()%int64(page) == 0 {
-			return page
-		}
+	if isLibrary(e) {
+		return largePage
 	}
-	return 4
+	return wordSize
+}
+
+// isMisaligned reports whether no device could map a file where it is.
+func isMisaligned(e *zipfile.Entry) bool {
+	switch {
+	case e.Method() != zipfile.Store || strings.HasSuffix(e.Name, "/"):
+		return false
+	case isLibrary(e):
+		return e.DataStart()%smallPage != 0
+	}
+	return e.DataStart()%wordSize != 0
 }
 
 // chunkSize is how many bytes of a section are hashed together.

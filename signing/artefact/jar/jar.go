@@ -37,7 +37,11 @@ type prepared struct {
 	signer    string // stem of its files
 	file      []byte // the signature file
 	statement artefact.Statement
+	advice    []string
 }
+
+// bundleConfig is the file that makes an archive an Android app bundle (Android Developers, "The Android App Bundle format").
+const bundleConfig = "BundleConfig.pb"
 
 // signerName matches valid base names of signature files.
 var signerName = regexp.MustCompile(`^[\w-]{1,8}$`)
@@ -89,6 +93,10 @@ func (format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 	h := o.Hash.New()
 	h.Write(p.file)
 	p.statement.Digest = h.Sum(nil)
+
+	if c.Find(bundleConfig) != nil {
+		p.advice = artefact.AdviceForPlay(o.Signer)
+	}
 	return p, nil
 }
 
@@ -128,6 +136,9 @@ func (c *content) complete(h crypto.Hash) error {
 func (p *prepared) Statement() artefact.Statement { return p.statement }
 
 func (p *prepared) Detached() (string, bool) { return "", false }
+
+// Advice says what would make Google Play refuse an app bundle.
+func (p *prepared) Advice() []string { return p.advice }
 
 // Embed writes the signed archive.
 func (p *prepared) Embed(w io.Writer, signature []byte) error {
