@@ -1,7 +1,6 @@
 package signclient
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/x509"
@@ -11,6 +10,7 @@ import (
 	"slices"
 
 	"chancery/internal/certfile"
+	"chancery/signing/artefact"
 	"chancery/signing/artefact/pdf"
 	"chancery/signing/signapi"
 )
@@ -19,6 +19,7 @@ import (
 type longTermSource struct {
 	server Server
 	key    string
+	warn   func(text string)
 }
 
 // Validation implements pdf.Source.
@@ -50,18 +51,99 @@ func (l longTermSource) Validation(ctx context.Context, of []*x509.Certificate) 
 		v.CRLs = append(v.CRLs, list)
 	}
 
-	others := crlCache{ctx: ctx}
-	for _, c := range v.Missing(of) { // of another CA
-		at := slices.IndexFunc(of, func(up *x509.Certificate) bool { return bytes.Equal(up.RawSubject, c.RawIssuer) })
-		if at < 0 {
+	for _, warning := range completeValidation(&crlCache{ctx: ctx}, v, of) {
+		l.warn(warning)
+	}
+	return v, nil
+}
+
+// maxFetchedIssuers bounds the chains that are followed from certificate to certificate.
+const maxFetchedIssuers = 16
+
+// completeValidation adds the certificates and CRLs of other CAs, up to their roots. Signatures and timestamps usually omit these roots.
+// It returns a warning for each CA whose status stays unknown without making the data incomplete for [pdf.Extend].
+func completeValidation(lists *crlCache, v *pdf.Validation, of []*x509.Certificate) (warnings []string) {
+	known := slices.Concat(of, v.Certificates)
+	limit := len(known) + maxFetchedIssuers
+
+	for i := 0; i < min(len(known), limit); i++ {
+		c := known[i]
+		if slices.ContainsFunc(known[:i], c.Equal) || v.HasStatus(c, known) {
 			continue
 		}
-		if list, err := others.crlFor(c, of[at]); err == nil {
-			v.CRLs = append(v.CRLs, list)
+
+		at := slices.IndexFunc(known, func(up *x509.Certificate) bool { return c.CheckSignatureFrom(up) == nil })
+		var issuer *x509.Certificate
+		var list *x509.RevocationList
+		var err error
+		if at >= 0 {
+			issuer = known[at]
+		} else {
+			issuer, err = fetchIssuer(lists.ctx, c)
+		}
+		if err == nil {
+			list, err = lists.crlFor(c, issuer)
+		}
+
+		if err != nil {
+			if at < 0 && c.IsCA {
+				warnings = append(warnings, fmt.Sprintf("the document has no revocation data for the CA %s, "+
+					"so verifiers must get them online or trust that CA directly: %v", artefact.QuoteName(artefact.NameOf(c)), err))
+			}
+			continue
+		}
+
+		v.CRLs = append(v.CRLs, list)
+		if at < 0 {
+			v.Certificates = append(v.Certificates, issuer)
+			known = append(known, issuer)
 		}
 	}
 
-	return v, nil
+	return warnings
+}
+
+// maxIssuerFile bounds the file that a certificate names as its issuer's, in bytes.
+const maxIssuerFile = 1 << 20
+
+// fetchIssuer finds the certificate of the CA that has signed c: among the system's roots, or where c says (RFC 5280 §4.2.2.1).
+func fetchIssuer(ctx context.Context, c *x509.Certificate) (*x509.Certificate, error) {
+	chains, err := c.Verify(x509.VerifyOptions{KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+	if err == nil && len(chains[0]) > 1 {
+		return chains[0][1], nil
+	}
+
+	err = errors.New("its certificate does not say where to get that of its issuer")
+	for _, url := range c.IssuingCertificateURL {
+		if !isHTTP(url) {
+			continue
+		}
+
+		var issuer *x509.Certificate
+		if issuer, err = fetchIssuerAt(ctx, url, c); err == nil {
+			return issuer, nil
+		}
+	}
+	return nil, err
+}
+
+func fetchIssuerAt(ctx context.Context, url string, c *x509.Certificate) (*x509.Certificate, error) {
+	file, err := download(ctx, url, maxIssuerFile)
+	if err != nil {
+		return nil, err
+	}
+	ders, err := certfile.Certificates(file)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", url, err)
+	}
+
+	for _, der := range ders {
+		issuer, err := certfile.Parse(der)
+		if err == nil && c.CheckSignatureFrom(issuer) == nil {
+			return issuer, nil
+		}
+	}
+	return nil, fmt.Errorf("%s does not have the certificate of its issuer", url)
 }
 
 // Stamp implements pdf.Source.

@@ -81,7 +81,7 @@ func (l *crlCache) lookUp(c, issuer *x509.Certificate) (*trust.Revocation, error
 func (l *crlCache) crlFor(c, issuer *x509.Certificate) (list *x509.RevocationList, err error) {
 	err = errors.New("it names no CRL that can be fetched")
 	for _, url := range c.CRLDistributionPoints {
-		if !strings.HasPrefix(url, "http://") && !strings.HasPrefix(url, "https://") {
+		if !isHTTP(url) {
 			continue
 		}
 		if list, err = l.current(url, issuer); err != nil {
@@ -120,7 +120,25 @@ func (l *crlCache) current(url string, issuer *x509.Certificate) (*x509.Revocati
 }
 
 func (l *crlCache) fetch(url string) (*x509.RevocationList, error) {
-	ctx, cancel := context.WithTimeout(l.ctx, listTime)
+	der, err := download(l.ctx, url, maxList)
+	if err != nil {
+		return nil, err
+	}
+
+	list, err := certfile.ParseCRL(der)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", url, err)
+	}
+	return list, nil
+}
+
+func isHTTP(url string) bool {
+	return strings.HasPrefix(url, "http://") || strings.HasPrefix(url, "https://")
+}
+
+// download returns at most limit bytes of a file that a certificate names.
+func download(ctx context.Context, url string, limit int64) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, listTime)
 	defer cancel()
 
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -134,17 +152,8 @@ func (l *crlCache) fetch(url string) (*x509.RevocationList, error) {
 	}
 	defer resp.Body.Close()
 
-	der, err := io.ReadAll(io.LimitReader(resp.Body, maxList))
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s", url, resp.Status)
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: %s", url, resp.Status)
 	}
-	if err != nil {
-		return nil, err
-	}
-
-	list, err := certfile.ParseCRL(der)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", url, err)
-	}
-	return list, nil
+	return io.ReadAll(io.LimitReader(resp.Body, limit))
 }

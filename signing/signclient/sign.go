@@ -241,7 +241,8 @@ func (s *session) prepare(ctx context.Context, content *os.File, j job, format a
 		}
 	}
 
-	t := &target{format: format, prepared: prepared, source: content, lasting: longTermSource{s.server, w.key}}
+	t := &target{format: format, prepared: prepared, source: content}
+	t.lasting = longTermSource{server: s.server, key: w.key, warn: func(text string) { s.warn("%s: %s", j.path, text) }}
 	if _, alone := prepared.Detached(); alone && w.format == "auto" && !w.detached {
 		t.notice = unsignedNotice(content, w)
 	}
@@ -250,11 +251,11 @@ func (s *session) prepare(ctx context.Context, content *os.File, j job, format a
 
 // unsignedNotice returns what to say about a file that gets a detached signature unasked, or "" if that is usual for its type.
 func unsignedNotice(f *os.File, w options) string {
-	if formats.ImpliesEmbedded(w.path) {
-		return fmt.Sprintf("%s itself stays unsigned: key %s gives such files a detached signature", w.path, w.key)
-	}
 	if hint := formats.Hint(f); hint != "" {
 		return w.path + ": " + hint
+	}
+	if formats.ImpliesEmbedded(w.path) {
+		return fmt.Sprintf("%s itself stays unsigned: key %s gives such files a detached signature", w.path, w.key)
 	}
 	return ""
 }

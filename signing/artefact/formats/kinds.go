@@ -114,6 +114,10 @@ func Embeds(f *os.File) bool {
 
 // Hint returns advice for a file that is about to get a detached signature, if its format must be asked for; "" otherwise.
 func Hint(f *os.File) string {
+	if extension(f.Name()) == ".aab" {
+		return "the app bundle itself stays unsigned; Google Play needs --format jar"
+	}
+
 	head, err := readHead(f)
 	if err != nil || !authenticode.LooksLikeJScript(head, f.Name()) && !authenticode.IsSignedJScript(f) {
 		return ""

@@ -145,18 +145,22 @@ func signers(f *os.File) (all []*x509.Certificate, err error) {
 
 func isRoot(c *x509.Certificate) bool { return bytes.Equal(c.RawIssuer, c.RawSubject) }
 
-// Missing returns those of the given certificates, and of the CAs above them, that have no revocation data here. The topmost
-// CA present needs no CRL: signatures often omit their root, which verifiers have.
+// HasStatus reports whether a certificate is a root, or is covered by a CRL here whose issuer is among some certificates.
+func (v *Validation) HasStatus(c *x509.Certificate, among []*x509.Certificate) bool {
+	return isRoot(c) || slices.ContainsFunc(v.CRLs, func(l *x509.RevocationList) bool {
+		return slices.ContainsFunc(among, func(up *x509.Certificate) bool {
+			return bytes.Equal(up.RawSubject, c.RawIssuer) && c.CheckSignatureFrom(up) == nil && Covers(l, c, up)
+		})
+	})
+}
+
+// Missing returns those of the given certificates, and of the CAs above them, that have no revocation data here. A CA whose issuer
+// the [Source] could not find needs no CRL: verifiers may trust it directly, and the command line warns of it.
 func (v *Validation) Missing(of []*x509.Certificate) (out []*x509.Certificate) {
 	all := slices.Concat(of, v.Certificates)
 	for _, c := range all {
 		top := c.IsCA && !slices.ContainsFunc(all, func(up *x509.Certificate) bool { return bytes.Equal(up.RawSubject, c.RawIssuer) })
-		known := isRoot(c) || top || slices.ContainsFunc(v.CRLs, func(l *x509.RevocationList) bool {
-			return slices.ContainsFunc(all, func(up *x509.Certificate) bool {
-				return bytes.Equal(up.RawSubject, c.RawIssuer) && c.CheckSignatureFrom(up) == nil && Covers(l, c, up)
-			})
-		})
-		if !known && !slices.ContainsFunc(out, c.Equal) {
+		if !top && !v.HasStatus(c, all) && !slices.ContainsFunc(out, c.Equal) {
 			out = append(out, c)
 		}
 	}
