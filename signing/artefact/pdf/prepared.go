@@ -20,6 +20,7 @@ type prepared struct {
 	increment []byte
 	gap       span // in the new file, with < and >
 	statement artefact.Statement
+	advice    []string
 }
 
 // seal writes the update and hashes the new file without the gap.
@@ -79,6 +80,9 @@ func (p *prepared) Statement() artefact.Statement { return p.statement }
 
 // Detached implements [artefact.Prepared].
 func (p *prepared) Detached() (string, bool) { return "", false }
+
+// Advice implements what [artefact.Advice] looks for.
+func (p *prepared) Advice() []string { return p.advice }
 
 // errChanged means that the file changed after it was hashed.
 var errChanged = errors.New("the PDF was changed while waiting for its signature; sign it again")

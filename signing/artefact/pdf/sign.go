@@ -32,6 +32,7 @@ func (Format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 		return nil, err
 	}
 
+	p.advice = u.advice
 	return p, nil
 }
 
@@ -125,6 +126,32 @@ func (f *file) allows(fields []field, w options) error {
 	return nil
 }
 
+// checkNewName catches the name of a new field that was meant to be that of an empty one. Readers often show only the last part of a
+// field's name, so that case is refused: a signature cannot be moved afterwards. Any other name gets a warning.
+func (u *update) checkNewName(fields []field, wanted string) error {
+	if wanted == "" {
+		return nil
+	}
+
+	var empty []string
+	for _, f := range fields {
+		if f.kind != "Sig" || f.dict["V"] != nil {
+			continue
+		}
+		if lastPart := f.name[strings.LastIndex(f.name, ".")+1:]; strings.EqualFold(lastPart, wanted) {
+			return unsupported("there is no field %q; for the empty signature field %.100q, give that full name", wanted, f.name)
+		}
+		empty = append(empty, f.name)
+	}
+
+	if len(empty) > 0 {
+		const maxListed = 10
+		u.advice = append(u.advice, fmt.Sprintf("there is no field %q, so it is added; the signature fields %.100q stay empty",
+			wanted, empty[:min(len(empty), maxListed)]))
+	}
+	return nil
+}
+
 // newField makes a field that is its own widget (§12.5.6.19, §12.7.4.5).
 func (u *update) newField(fields []field, w options) error {
 	if strings.Contains(w.field, ".") {
@@ -136,6 +163,10 @@ func (u *update) newField(fields []field, w options) error {
 	}
 	if w.field != "" && taken(w.field) {
 		return unsupported("%q is a group of fields; name one of them", w.field)
+	}
+
+	if err := u.checkNewName(fields, w.field); err != nil {
+		return err
 	}
 
 	for i := len(fields) + 1; w.field == ""; i++ {

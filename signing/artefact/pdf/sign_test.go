@@ -54,6 +54,19 @@ func TestExistingFields(t *testing.T) {
 	}
 }
 
+func TestNameOfANewFieldIsCheckedAgainstEmptyFields(t *testing.T) {
+	prepare := func(field string) (artefact.Prepared, error) {
+		return pdf.Format{}.Prepare(open(t, contract()), artefact.Options{Fields: pairs([]string{"field", field})})
+	}
+
+	_, err := prepare("Seller")
+	expect.Error(t, "Prepare with the last part of a name", err, `the empty signature field "party.seller"`)
+
+	p, err := prepare("seler")
+	expect.Outcome(t, "Prepare with a misspelt name", err, "")
+	expect.Contains(t, "the advice", strings.Join(artefact.Advice(p), "\n"), `"party.seller"`)
+}
+
 // A field can lock others when it is signed.
 func TestLockedFields(t *testing.T) {
 	signed := sign(t, softsigner.New(t, "P-256"), contract(), "field", "party.seller")

@@ -18,6 +18,7 @@ type update struct {
 	file    *file
 	changed map[ref]object
 	next    int // the first number that is free
+	advice  []string
 }
 
 // blob is a new stream.
