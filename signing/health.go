@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -60,12 +61,13 @@ func (h health) hasSigned(ctx context.Context, _ *checkup.Setup) (bool, error) {
 // HealthFacts are what the health check has gathered.
 type HealthFacts struct {
 	Supplied     map[string]time.Time // by key: when the certificate in its signing policy ends
+	Profiles     map[string]string    // by key: the profile that its signing policy names, or ""
 	Blocked      map[string]bool      // by key
 	Unapprovable []string             // the keys of which too few approvers are left
 }
 
 func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
-	own := HealthFacts{Supplied: map[string]time.Time{}, Blocked: map[string]bool{}}
+	own := HealthFacts{Supplied: map[string]time.Time{}, Profiles: map[string]string{}, Blocked: map[string]bool{}}
 	var facts checkup.Facts
 	for _, d := range setup.Policies.Kind(PolicyKind) {
 		if ends := SuppliedUntil(d.JSON); !ends.IsZero() {
@@ -80,6 +82,8 @@ func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts
 		if err != nil {
 			continue
 		}
+
+		own.Profiles[key.Current.Name()] = rules.Profile
 
 		limit := gather.Quota{Counter: key.Counter, PerHour: rules.PerHour, Total: rules.Total}
 		facts.Quotas = append(facts.Quotas, checkup.Quota{Key: d.Name, Quota: limit})
@@ -163,7 +167,7 @@ func (f HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
 			continue
 		}
 
-		profile := ProfileFor(k.Purpose)
+		profile := cmp.Or(f.Profiles[k.Name], ProfileFor(k.Purpose))
 		if profile == "" {
 			continue
 		}

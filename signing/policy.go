@@ -50,6 +50,8 @@ type Policy struct {
 	UserID string `json:"user_id,omitzero"`
 	// Certificates are the key's own certificate from another CA, and those above it, PEM; "": this CA's.
 	Certificates string `json:"certificates,omitzero"`
+	// Profile is the profile of the key's certificate from this CA; "": the usual one for the key's purpose.
+	Profile string `json:"profile,omitzero"`
 	// Approval requires the officers to approve each artefact, by its digest.
 	Approval bool `json:"approval,omitzero"`
 	// Checked requires that somebody other than the requester has derived the digest from the file.
@@ -105,6 +107,9 @@ func ReadPolicy(text []byte) (*Policy, error) {
 	}
 	if _, err := p.chain(); err != nil {
 		return nil, err
+	}
+	if p.Profile != "" && p.Certificates != "" {
+		return nil, errors.New("profile is for a certificate from this CA; omit either profile or certificates")
 	}
 
 	if err := p.checkDeciders(); err != nil {

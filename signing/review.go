@@ -13,6 +13,8 @@ import (
 	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/certprofile"
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
@@ -42,7 +44,38 @@ func (s *Signer) checkPolicies(ctx context.Context, r *feature.Review) error {
 	if err := s.checkStamps(r); err != nil {
 		return err
 	}
+	if err := checkProfiles(r); err != nil {
+		return err
+	}
 	return s.checkApprovers(ctx, r)
+}
+
+// checkProfiles refuses changes after which the profile that a key's policy names would not certify that key.
+func checkProfiles(r *feature.Review) error {
+	for _, d := range r.After.Kind(PolicyKind) {
+		profile := policyIn(r.After, d.Name).Profile
+		isAffected := r.Changed(PolicyKind, d.Name) || r.Changed(ca.ProfilePolicy, profile)
+		if profile == "" || !isAffected {
+			continue
+		}
+
+		key, keyExists := r.Key(d.Name) // a policy may precede its key
+		certifiesKey := func(p *certprofile.Profile) error {
+			signsFiles := p.Purpose == audit.PurposeCode || p.Purpose == audit.PurposeDocument
+			if !p.For(certprofile.ClusterKeys) || !signsFiles || keyExists && p.Purpose != key.Purpose {
+				return fmt.Errorf(`profile %s needs "certifies": ["cluster-keys"], and the key's purpose, code or document, as key_purpose`,
+					profile)
+			}
+			if !keyExists {
+				return nil
+			}
+			return p.CheckAlgorithm(profile, key.Algorithm)
+		}
+		if err := r.CheckRoute(r.After, profile, "", certifiesKey); err != nil {
+			return fmt.Errorf("key %s would get no certificate: %w", d.Name, err)
+		}
+	}
+	return nil
 }
 
 // checkApprovers refuses a policy that newly names an approver who could not vote, as after a slip in the name.

@@ -639,7 +639,7 @@ func (s *Signer) certificate(ctx context.Context, p *plan) ([]*x509.Certificate,
 		return s.chains.parse(p.order.Key, c)
 	}
 
-	c, err := s.cfg.CA.CertificateFor(ctx, p.key.Name(), keyProfiles[p.key.Purpose()])
+	c, err := s.cfg.CA.CertificateFor(ctx, p.key.Name(), cmp.Or(p.policy.Profile, keyProfiles[p.key.Purpose()]))
 	if err != nil {
 		return nil, fmt.Errorf("certificate of key %s: %w", p.order.Key, err)
 	}

@@ -65,6 +65,10 @@ func (s *Signer) find(ctx context.Context, name string, at time.Time) (versions.
 	if err != nil {
 		return versions.Signing{}, err
 	}
+	if all.Current.Purpose() == audit.PurposeTimestamp {
+		return versions.Signing{}, fmt.Errorf("%w: %w", hsmstore.ErrNoKey, StoppedError(fmt.Sprintf(
+			"no such signing key: %s only makes timestamps; docs/signing/cosign.md shows how to get its certificates", name)))
+	}
 	if signs[all.Current.Purpose()] == nil {
 		return versions.Signing{}, fmt.Errorf("%w: %q signs no files", hsmstore.ErrNoKey, name)
 	}
@@ -80,6 +84,10 @@ func (StoppedError) Unwrap() error   { return ErrNoKey }
 
 // noKey explains an [hsmstore.ErrNoKey] of [Signer.find].
 func (s *Signer) noKey(name string, cause error) error {
+	if explained, ok := errors.AsType[StoppedError](cause); ok {
+		return explained
+	}
+
 	version, state := hsmstore.StateIn(cause)
 	k, _ := s.cfg.Keys.KeyInAnyState(version) // nil if the cause is not a state
 	switch {

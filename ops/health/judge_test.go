@@ -207,6 +207,10 @@ func TestJudge(t *testing.T) {
 		{"approvers have left", func(f *facts) { f.Unapprovable = []string{"release"} }, "too-few-approvers release!"},
 		{"supplied certificate ends", func(f *facts) { f.Supplied = map[string]time.Time{"release": f.Now.Add(29 * day)} },
 			"key-certificate release"},
+		{"profile of the signing policy issues nothing", func(f *facts) {
+			f.Profiles = map[string]string{"release": "android"}
+			f.Routes = append(f.Routes, checkup.Route{Profile: "android", Issuer: "issuing", Err: ca.ErrNoNameLeft})
+		}, "key-certificate release"},
 		{"signing key blocked", func(f *facts) { f.Blocked = map[string]bool{"release": true} }, "key-certificate release!"},
 		{"supplied certificate ended", func(f *facts) { f.Supplied = map[string]time.Time{"release": f.Now} }, "key-certificate release!"},
 		{"one version disabled", func(f *facts) { f.Keys[orders].State = hsmstore.KeyDisabled }, "key-stopped orders"},

@@ -253,6 +253,12 @@ func TestSignFiles(t *testing.T) {
 		tar := st.file("app.tar", []byte("a program"))
 		st.do("cosign", "sign")
 		st.do("cosign", "ours")
+
+		expect.Contains(t, "policy explain", st.run(1, "policy", "explain", "tsa", "--public"), "only makes timestamps")
+		st.do("cosign", "tsa")
+		first := site.Certificate(t, filepath.Join(st.dir, "tsa.pem"))
+		expect.Contains(t, "the first certificate of tsa.pem", first.Subject.CommonName, "key tsa")
+
 		if _, err := exec.LookPath("cosign"); err != nil {
 			st.used["cosign trust"], st.used["cosign verify"] = true, true
 			t.Skip("cosign isn't in PATH: make test-all gets it where micromamba is")

@@ -33,7 +33,7 @@ func TestSignPlatformPackages(t *testing.T) {
 	t.Run("MSIX", func(t *testing.T) { signsMSIX(st.with(t)) })
 	t.Run("scripts", func(t *testing.T) { signsHostScripts(st.with(t)) })
 	t.Run("NuGet", func(t *testing.T) { signsNuGet(st.with(t)) })
-	t.Run("Android", func(t *testing.T) { signsAPK(st.with(t)) })
+	t.Run("Android", func(t *testing.T) { signsAPK(s, st.with(t)) })
 	t.Run("others", func(t *testing.T) { keepsVendorsSignature(st.with(t)) })
 	t.Run("Android, approved", func(t *testing.T) { signsAPKWithOneApproval(s, st.with(t)) })
 
@@ -137,12 +137,30 @@ func trustingDotnet(st *signStation) string {
 	return filepath.Join(own, "dotnet")
 }
 
-func signsAPK(st *signStation) {
-	path := st.file("app.apk", packages.APK(st.t, 24, packages.File{Name: "classes.dex", Content: "dex"}))
-	expect.Contains(st.t, "sign without a certificate", st.run(0, "sign", path, "--key", "release"), "only with the same certificate")
+// androidPolicies finds the policy files that the manual has for Android.
+var androidPolicies = regexp.MustCompile("(?s)```yaml\n# (policies/\\S+)\n(.*?)```")
 
-	out := st.says("formats", "apk", "app.apk (apk)", "(APK Signature Scheme v2): true", "(APK Signature Scheme v3): true")
+func signsAPK(s *site.Site, st *signStation) {
+	bundle := st.file("app.aab", packages.ZIP(st.t, packages.File{Name: "BundleConfig.pb"}))
+	expect.Contains(st.t, "sign without a format", st.run(0, "sign", bundle, "--key", "release"), "--format jar")
+	expect.Contains(st.t, "sign with the usual certificate",
+		st.run(0, "sign", bundle, "--key", "release", "--format", "jar", "--out", filepath.Join(st.dir, "short.aab")), "2033-10-22")
+
+	s.Decided("key", "generate", "android", "--purpose", "code", "--algorithm", "P-256")
+	for _, file := range androidPolicies.FindAllStringSubmatch(string(st.read(filepath.Join(signingPages, "formats.md"))), -1) {
+		st.file(file[1], []byte(file[2]))
+	}
+	s.Decided("apply", "-f", filepath.Join(st.dir, "policies"))
+	expect.Lacks(st.t, "sign with the long certificate", st.says("formats", "aab", "app.aab (jar)"), "Google Play")
+
+	path := st.file("app.apk", packages.APK(st.t, 24, packages.File{Name: "classes.dex", Content: "dex"}))
+	out := st.run(0, "sign", path, "--key", "release", "--out", filepath.Join(st.dir, "short.apk"))
+	expect.Contains(st.t, "sign without a certificate", out, "only with the same certificate")
+	expect.Contains(st.t, "sign with the usual certificate", out, "2033-10-22")
+
+	out = st.says("formats", "apk", "app.apk (apk)", "(APK Signature Scheme v2): true", "(APK Signature Scheme v3): true")
 	expect.Lacks(st.t, "sign with a certificate", out, "only with the same certificate")
+	expect.Lacks(st.t, "sign with the long certificate", out, "Google Play")
 	st.run(0, "verify", path)
 
 	st.tampered(path, firstFilesTime)
@@ -151,12 +169,12 @@ func signsAPK(st *signStation) {
 
 // signsAPKWithOneApproval checks that the two uses of the key need one vote, and count once.
 func signsAPKWithOneApproval(s *site.Site, st *signStation) {
-	s.Decided("key", "generate", "android", "--purpose", "code", "--algorithm", "P-256")
-	s.PutInForce(map[string]string{"signing/android": `{"approval": true, "total": 1}`})
+	s.Decided("key", "generate", "approved", "--purpose", "code", "--algorithm", "P-256")
+	s.PutInForce(map[string]string{"signing/approved": `{"approval": true, "total": 1}`})
 	path := st.file("app.apk", packages.APK(st.t, 24))
 
-	pinned := st.file("android.pem", []byte(st.run(0, "policy", "explain", "android", "--public")))
-	sign := []string{"sign", path, "--key", "android", "--apk-certificate", pinned}
+	pinned := st.file("android.pem", []byte(st.run(0, "policy", "explain", "approved", "--public")))
+	sign := []string{"sign", path, "--key", "approved", "--apk-certificate", pinned}
 
 	out := st.run(5, sign...)
 	request := regexp.MustCompile(`--request ((\S+)@\S+Z)`).FindStringSubmatch(out)

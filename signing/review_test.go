@@ -1,0 +1,42 @@
+package signing
+
+import (
+	"testing"
+
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/feature"
+	"chancery/hsmstore"
+	"chancery/test/kit/expect"
+)
+
+func TestProfileOfASigningPolicyMustCertifyItsKey(t *testing.T) {
+	check := func(inForce *policy.Set, change policy.Change) error {
+		r := feature.NewReview(inForce, change)
+		r.Route = func(*certprofile.Profile, string) (ca.Route, error) { return ca.Route{}, nil }
+		r.Key = func(string) (hsmstore.KeyInfo, bool) {
+			return hsmstore.KeyInfo{Purpose: audit.PurposeCode, Algorithm: "P-384"}, true
+		}
+		return checkProfiles(r)
+	}
+	naming := func(profile string) policy.Change {
+		return policy.Change{Kind: PolicyKind, Name: "app", Document: []byte(`{"profile": "` + profile + `"}`)}
+	}
+
+	onlyP256 := policy.Change{Kind: ca.ProfilePolicy, Name: "android", Document: []byte(`{"certifies": ["cluster-keys"],
+		"key_purpose": "code", "keys": ["P-256"], "validity": "25y", "key_usage": ["digitalSignature"], "ext_key_usage": ["codeSigning"]}`)}
+	for profile, reason := range map[string]string{
+		"code-signing":     "",
+		"document-signing": "key_purpose",
+		"tls-server":       "cluster-keys",
+		"android":          "P-384",
+		"andriod":          "there is no profile",
+	} {
+		expect.Outcome(t, "the profile "+profile, check(policy.NewSet().With(onlyP256), naming(profile)), reason)
+	}
+
+	removal := policy.Change{Kind: ca.ProfilePolicy, Name: "android"}
+	expect.Error(t, "removing the profile", check(policy.NewSet().With(onlyP256, naming("android")), removal), "would get no certificate")
+}
