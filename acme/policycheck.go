@@ -118,12 +118,21 @@ func (r review) checkProvisioners() error {
 		if err != nil {
 			return err
 		}
-		if err := r.checkOrders(r.After, p); err != nil && !r.onlyChangesIssuerOfBroken(c.Name, *p) {
+
+		err = r.checkOrders(r.After, p)
+		staysStopped := errors.Is(err, ca.ErrNoNameLeft) && r.isStoppedByNameList(c.Name)
+		if err != nil && !staysStopped && !r.onlyChangesIssuerOfBroken(c.Name, *p) {
 			return fmt.Errorf("provisioner %s could issue nothing: %w", c.Name, err)
 		}
 	}
 
 	return nil
+}
+
+// isStoppedByNameList reports whether server/names already stops a provisioner, which must not prevent changes to it.
+func (r review) isStoppedByNameList(name string) bool {
+	old := r.provisioner(r.Before, name)
+	return old != nil && errors.Is(r.checkOrders(r.Before, old), ca.ErrNoNameLeft)
 }
 
 // onlyChangesIssuerOfBroken reports whether a provisioner fails already, and the change only gives it another issuer. The

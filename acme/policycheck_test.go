@@ -1,6 +1,7 @@
 package acme
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
@@ -9,9 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/ca/san"
 	"chancery/feature"
 	"chancery/test/fake/attester"
+	"chancery/test/kit/expect"
 )
 
 func TestFirstDefaultProvisionerKeepsConfiguredNames(t *testing.T) {
@@ -59,4 +65,48 @@ func TestRootsOutOfDateAreNamedBeforeTheVote(t *testing.T) {
 			t.Errorf("valid from year %d: %s", years, got)
 		}
 	}
+}
+
+func TestProvisionerThatTheNameListStopsCanBeChanged(t *testing.T) {
+	lab := func(document string) policy.Change {
+		return policy.Change{Kind: PolicyKind, Name: "lab", Document: []byte(document)}
+	}
+	check := func(inForce ...policy.Change) error {
+		r := feature.NewReview(policy.NewSet().With(inForce...), lab(`{"external_account_required": true}`))
+		r.Route = func(*certprofile.Profile, string) (ca.Route, error) { return ca.Route{}, nil }
+		return review{Review: r}.checkProvisioners()
+	}
+	onlyMail := policy.Change{Kind: ca.ServerPolicy, Name: ca.NamesDocument, Document: []byte(`{"permit": ["email:lab.test"]}`)}
+
+	expect.ErrorIs(t, "a new provisioner", check(onlyMail), ca.ErrNoNameLeft)
+	expect.ErrorIs(t, "a provisioner that is stopped already", check(onlyMail, lab(`{}`)), nil)
+}
+
+// labAccounts has every account, each of the provisioner "lab".
+type labAccounts struct{ AccountRows }
+
+func (labAccounts) ACMEAccount(_ context.Context, id string) (Account, error) {
+	return Account{ID: id, Provisioner: "lab"}, nil
+}
+
+func TestChangeOfAProvisionerNamesTheRenewalsThatItStops(t *testing.T) {
+	issued := func(requester, name string) *ca.Certificate {
+		c := &ca.Certificate{Names: []san.Name{{Kind: san.DNS, Value: name}}}
+		c.Requester = requester
+		return c
+	}
+
+	inForce := policy.NewSet(policy.Document{Kind: PolicyKind, Name: "lab", JSON: []byte(`{}`)})
+	r := feature.NewReview(inForce, policy.Change{Kind: PolicyKind, Name: "lab", Document: []byte(`{"names": {"permit": ["lab.test"]}}`)})
+	r.Certificates = func(context.Context, ca.Query) (ca.Page, error) {
+		return ca.Page{Certificates: []*ca.Certificate{
+			issued(requester("1"), "www.lab.test"), issued(requester("1"), "pay.corp.test"), issued("officer:ada", "mail.corp.test"),
+		}}, nil
+	}
+
+	s := &Server{cfg: &Config{}}
+	s.cfg.Storage.Accounts = labAccounts{}
+	warnings, err := s.stoppedRenewals(t.Context(), review{Review: r}, admin.Principal{})
+	expect.Outcome(t, "stoppedRenewals", err, "")
+	expect.Contains(t, "the warnings", strings.Join(warnings, "\n"), "1 valid certificate could not be renewed: pay.corp.test")
 }

@@ -2,10 +2,12 @@ package devices
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"chancery/admin"
+	"chancery/ca"
 	"chancery/feature"
 	"chancery/internal/phrase"
 )
@@ -40,6 +42,9 @@ func checkPolicies(_ context.Context, r *feature.Review) error {
 		}
 
 		err := r.CheckRoute(r.After, p.Profile, p.Issuer, p.CheckProfile)
+		if errors.Is(err, ca.ErrNoNameLeft) && isStoppedByNameList(r, p.Name) {
+			err = nil
+		}
 		if key, exists := r.Key(p.SCEP.Key); err == nil && exists {
 			err = feature.WithoutCode(p.CheckKeyPurpose(key.Purpose))
 		}
@@ -49,6 +54,16 @@ func checkPolicies(_ context.Context, r *feature.Review) error {
 	}
 
 	return nil
+}
+
+// isStoppedByNameList reports whether server/names already stops a provisioner, which must not prevent changes to it.
+func isStoppedByNameList(r *feature.Review, name string) bool {
+	for _, p := range ProvisionersOf(r.Before, false) {
+		if p.Name == name {
+			return errors.Is(r.CheckRoute(r.Before, p.Profile, p.Issuer, p.CheckProfile), ca.ErrNoNameLeft)
+		}
+	}
+	return false
 }
 
 // warnOfPolicies says what a change means for devices.
