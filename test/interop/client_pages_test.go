@@ -16,6 +16,7 @@ import (
 
 	"chancery/test/fake/nameserver"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -72,7 +73,8 @@ type host struct {
 	name    string // of the page too
 	address string
 	dir     string
-	env     []string
+	env     []string          // all that its programs get: no variable of the test reaches them
+	profile string            // what the reader has typed into the shell before
 	replace []string          // pairs, besides the usual ones
 	binding map[string]string // in the place of KID and KEY
 }
@@ -89,12 +91,70 @@ func (e *enrolment) host(t *testing.T, name string) *host {
 		e.dns.Set(h.domain(label), h.address)
 	}
 
-	root := filepath.Join(e.Dir, "root.pem")
 	h.folder()
-	h.env = []string{
-		"HOME=" + h.dir, "XDG_CONFIG_HOME=" + h.dir, "REQUESTS_CA_BUNDLE=" + root, "SSL_CERT_FILE=" + root, "CURL_CA_BUNDLE=" + root,
-	}
+	h.env = []string{"HOME=" + h.dir, "XDG_CONFIG_HOME=" + h.dir, h.path()}
+	h.install("systemctl", `echo "$*" >>`+h.write("systemctl.log", ""))
 	return h
+}
+
+func (h *host) path() string { return "PATH=" + filepath.Join(h.dir, "bin") + ":" + os.Getenv("PATH") }
+
+// install puts a shell script on the host's PATH.
+func (h *host) install(name, script string) {
+	h.T.Helper()
+	if err := os.Chmod(h.write("bin/"+name, "#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
+		h.T.Fatal(err)
+	}
+}
+
+// systemctl returns the calls of systemctl since it was last asked, one per line.
+func (h *host) systemctl() string {
+	calls := h.ReadFile(filepath.Join(h.dir, "systemctl.log"))
+	h.write("systemctl.log", "")
+	return calls
+}
+
+// enableTimer runs the page's block that installs the renewal script.
+func (h *host) enableTimer() {
+	h.T.Helper()
+	h.do("timer")
+	expect.Contains(h.T, "the calls of systemctl", h.systemctl(), "enable --now chancery-renew@"+h.name+".timer\n")
+}
+
+// runTimer runs the renewal script as systemd does: in /, without a terminal, and with no variable except PATH.
+func (h *host) runTimer() (string, error) {
+	cmd := exec.CommandContext(h.T.Context(), filepath.Join(h.dir, "bin", "chancery-renew-"+h.name))
+	cmd.Dir = "/"
+	cmd.Env = []string{h.path()}
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// timerRenews checks that the timer leaves a certificate alone until makeDue is called, and then renews it and reloads the service.
+func (h *host) timerRenews(file string, makeDue func()) {
+	h.T.Helper()
+
+	renews := func() bool {
+		before := site.Certificate(h.T, file)
+		if out, err := h.runTimer(); err != nil {
+			h.T.Fatalf("the timer of %s.md: %v\n%s", h.name, err, out)
+		}
+		return site.Certificate(h.T, file).SerialNumber.Cmp(before.SerialNumber) != 0
+	}
+
+	h.systemctl()
+	expect.Equal(h.T, "whether a fresh certificate is renewed", renews(), false)
+	expect.Equal(h.T, "the calls of systemctl without a renewal", h.systemctl(), "")
+
+	makeDue()
+	expect.Equal(h.T, "whether a due certificate is renewed", renews(), true)
+	expect.Equal(h.T, "the calls of systemctl after a renewal", h.systemctl(), "reload nginx\n")
+}
+
+// revoke makes a certificate due for clients that ask the CA about it.
+func (h *host) revoke(c *x509.Certificate) {
+	h.T.Helper()
+	h.Command(0, "cert", "revoke", "--cause", "superseded", fmt.Sprintf("%x", c.SerialNumber.Bytes()))
 }
 
 func (h *host) domain(label string) string { return label + "." + h.name + ".internal" }
@@ -120,7 +180,8 @@ func (h *host) text(block string) string {
 		text := strings.NewReplacer(append(h.replace,
 			"https://ca.example.internal", h.URL(""), "http://ca.example.internal", "http://"+h.HTTP,
 			"ns.example.internal 53", ns+" "+port, "ns.example.internal:53", h.enrolment.dns.Addr,
-			"example.internal", h.name+".internal", "/etc/", h.dir+"/", "/var/", h.dir+"/")...).Replace(m[2])
+			"example.internal", h.name+".internal",
+			"/etc/", h.dir+"/", "/var/", h.dir+"/", "/usr/local/sbin/", h.dir+"/bin/")...).Replace(m[2])
 		return regexp.MustCompile(`\b(KID|KEY)\b`).ReplaceAllStringFunc(text, func(word string) string { return h.binding[word] })
 	}
 
@@ -133,8 +194,8 @@ func (h *host) do(blocks ...string) (out string) {
 	h.T.Helper()
 
 	for _, b := range blocks {
-		cmd := exec.CommandContext(h.T.Context(), "sh", "-ec", h.text(b))
-		cmd.Dir, cmd.Env = h.dir, append(os.Environ(), h.env...)
+		cmd := exec.CommandContext(h.T.Context(), "sh", "-ec", h.profile+h.text(b))
+		cmd.Dir, cmd.Env = h.dir, h.env
 		text, err := cmd.CombinedOutput()
 		if err != nil {
 			h.T.Fatalf("%s.md, %s: %v\n%s", h.name, b, err, text)
@@ -210,19 +271,30 @@ func (h *host) serves(name string) (c *x509.Certificate) {
 	return c
 }
 
+// servesNewer awaits a server that has replaced a certificate.
+func (h *host) servesNewer(old *x509.Certificate) {
+	h.T.Helper()
+	await.Until(h.T, "the server shows a renewed certificate", func() bool { return !h.serves(old.DNSNames[0]).Equal(old) })
+}
+
+// stopServer ends a server that [host.background] has started.
+func stopServer(cmd *exec.Cmd) {
+	_ = cmd.Process.Signal(syscall.SIGTERM)
+	_ = cmd.Wait()
+}
+
 // background starts a server that ends with the test.
 func (h *host) background(name string, args ...string) *exec.Cmd {
 	h.T.Helper()
 
 	cmd, log := exec.Command(name, args...), &program.Output{}
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = h.dir, append(os.Environ(), h.env...), log, log
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = h.dir, h.env, log, log
 	if err := cmd.Start(); err != nil {
 		h.T.Fatal(err)
 	}
 
 	h.T.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
+		stopServer(cmd)
 		if h.T.Failed() {
 			h.T.Logf("%s:\n%s", name, program.Tail(log.String(), 6000))
 		}

@@ -26,6 +26,7 @@ import (
 	"golang.org/x/crypto/acme/autocert"
 
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/repo"
 	"chancery/test/kit/site"
@@ -84,7 +85,9 @@ func TestClients(t *testing.T) {
 	}
 }
 
+// certbot has a variable in place of the system trust store. certbotPageRenews uses the real store, and the real timers.
 func certbot(h *host) {
+	h.env = append(h.env, "REQUESTS_CA_BUNDLE="+filepath.Join(h.dir, "ssl/chancery-root.pem"))
 	h.write("letsencrypt/cli.ini", fmt.Sprintf(
 		"non-interactive = true\nconfig-dir = %[1]s/letsencrypt\nwork-dir = %[1]s\nlogs-dir = %[1]s\nhttp-01-port = %[2]d\n"+
 			"http-01-address = %[3]s\nno-random-sleep-on-renew = true\n",
@@ -96,7 +99,8 @@ func certbot(h *host) {
 
 	h.do("enrol")
 	first := site.Certificate(h.T, live("www")).SerialNumber.Text(16)
-	h.do("renew", "revoke")
+	h.do("reload", "renew", "revoke")
+	expect.Equal(h.T, "the calls of systemctl after a renewal", h.systemctl(), "reload nginx\n")
 	second := site.Certificate(h.T, live("www")).SerialNumber.Text(16)
 	if first == second {
 		h.T.Error("renewal gave the same certificate")
@@ -116,26 +120,19 @@ func certbot(h *host) {
 
 // lego is built from a module of its own (test/lego), with one provider of DNS.
 func lego(h *host) {
-	bin := filepath.Dir(program.Lego(h.T))
+	h.install("lego", "LEGO_HTTP_ADDRESS="+h.at(h.Challenge)+" exec "+program.Lego(h.T)+` "$@"`)
+	h.profile = h.text("variables")
 	h.replace = []string{"/etc/lego/tsig.key", filepath.Join(h.dir, "tsig.key")}
-	h.env = append(h.env, "PATH="+bin+":"+os.Getenv("PATH"), "LEGO_NO_RANDOM_SLEEP=true", "LEGO_HTTP_ADDRESS="+h.at(h.Challenge),
-		"LEGO_TLS_ADDRESS="+h.at(h.tls),
+	h.env = append(h.env, "LEGO_TLS_ADDRESS="+h.at(h.tls),
 		"LEGO_DNS_RESOLVERS="+h.enrolment.dns.Addr, "LEGO_DNS_PROPAGATION_DISABLE_ANS=true", "DNSUPDATE_POLLING_INTERVAL=1")
 
-	got := func(name string) *x509.Certificate {
-		return site.Certificate(h.T, filepath.Join(h.dir, ".lego/certificates", name+".crt"))
+	file := func(label string) string {
+		return filepath.Join(h.dir, "lib/lego/certificates", h.domain(label)+".crt")
 	}
 	h.do("enrol")
-	first := got(h.domain("www"))
-	h.do("enrol")
-	if !got(h.domain("www")).Equal(first) {
-		h.T.Error("lego renewed, though the CA said nothing")
-	}
-
-	h.do("revoke", "enrol") // renewalInfo of a revoked certificate: now
-	if got(h.domain("www")).Equal(first) {
-		h.T.Error("lego did not renew when the CA wanted it")
-	}
+	first := site.Certificate(h.T, file("www"))
+	h.enableTimer()
+	h.timerRenews(file("www"), func() { h.do("revoke") }) // renewalInfo of a revoked certificate: now
 
 	serial, err := asn1.Marshal(first.SerialNumber)
 	if err != nil {
@@ -149,7 +146,7 @@ func lego(h *host) {
 	}
 
 	h.do("tls", "dns", "profile")
-	if c := got(h.domain("apps")); c.NotAfter.Sub(c.NotBefore) > 8*24*time.Hour {
+	if c := site.Certificate(h.T, file("apps")); c.NotAfter.Sub(c.NotBefore) > 8*24*time.Hour {
 		h.T.Errorf("profile short-lived: %s to %s", c.NotBefore, c.NotAfter)
 	}
 
@@ -174,6 +171,11 @@ func dehydrated(h *host) {
 	h.do("config", "enrol")
 
 	cert := filepath.Join(h.dir, "dehydrated/certs", h.domain("www"), "cert.pem")
+	h.enableTimer()
+	h.timerRenews(cert, func() {
+		h.write("dehydrated/config", h.ReadFile(filepath.Join(h.dir, "dehydrated/config"))+"RENEW_DAYS=91\n")
+	})
+
 	first := site.Certificate(h.T, cert).SerialNumber.Text(16)
 	h.do("renew")
 	second := site.Certificate(h.T, cert).SerialNumber.Text(16)
@@ -189,8 +191,24 @@ func dehydrated(h *host) {
 
 func tiny(h *host) {
 	h.serve()
+	h.do("keys")
+	h.enableTimer()
 	h.do("enrol")
-	site.Certificate(h.T, filepath.Join(h.dir, "www.pem"))
+
+	cert := filepath.Join(h.dir, "acme-tiny/www.pem")
+	makeDue := func() {
+		program.Must(h.T, nil, "openssl", "req", "-x509", "-days", "29", "-subj", "/CN=due", "-out", cert,
+			"-key", filepath.Join(h.dir, "acme-tiny/www.key"))
+	}
+	h.timerRenews(cert, makeDue)
+
+	makeDue()
+	old := h.ReadFile(cert)
+	h.write("ssl/chancery-root.pem", "")
+	if out, err := h.runTimer(); err == nil {
+		h.T.Errorf("the timer succeeded without the root:\n%s", out)
+	}
+	expect.Equal(h.T, "the certificate after a failed renewal", h.ReadFile(cert), old)
 }
 
 func trust(h *host) {
@@ -225,9 +243,15 @@ func runCaddy(h *host, path string) {
 	for block, label := range map[string]string{"site": "www", "eab": "apps"} {
 		file := h.write(block, strings.Replace(h.text(block), "{\n", confined, 1))
 		cmd := h.background(path, "run", "--adapter", "caddyfile", "--config", file)
-		h.serves(h.domain(label))
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
+		first := h.serves(h.domain(label))
+		stopServer(cmd)
+
+		// The certificate is due if the renewal window is its whole lifetime. Caddy 2.6 has that setting only in JSON.
+		adapted := must1(exec.Command(path, "adapt", "--adapter", "caddyfile", "--config", file).Output())
+		due := strings.ReplaceAll(string(adapted), `"issuers":`, `"renewal_window_ratio":1,"issuers":`)
+		cmd = h.background(path, "run", "--config", h.write(block+".json", due))
+		h.servesNewer(first)
+		stopServer(cmd)
 	}
 }
 
@@ -245,12 +269,16 @@ func traefik(h *host) {
 		}
 
 		h.write("lib/traefik/x", "")
-		file := h.write(block+".yaml", static+fmt.Sprintf("providers: {file: {filename: %s}}\n", dynamic))
-		h.env = append(h.env, "LEGO_CA_CERTIFICATES="+filepath.Join(h.dir, "ssl/chancery-root.pem"))
-		cmd := h.background("traefik", "--configfile="+file)
-		h.serves(h.domain("www"))
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
+		static += fmt.Sprintf("providers: {file: {filename: %s}}\n", dynamic)
+		cmd := h.background("traefik", "--configfile="+h.write(block+".yaml", static))
+		first := h.serves(h.domain("www"))
+		stopServer(cmd)
+
+		// If it expects certificates for a year, Traefik renews them four months before they expire.
+		static = strings.Replace(static, "certificatesDuration: 2160", "certificatesDuration: 8760", 1)
+		cmd = h.background("traefik", "--configfile="+h.write(block+".yaml", static))
+		h.servesNewer(first)
+		stopServer(cmd)
 	}
 }
 
@@ -274,19 +302,32 @@ MDPortMap 80:%[3]d 443:%[4]d
 	}
 
 	h.replace = append(h.replace, "*:443", h.at(h.tls))
+	h.enableTimer()
 	site := h.text("site")
 	authority, others, _ := strings.Cut(site, "\n")
 	for store, text := range map[string]string{"usual": authority + "\n" + others, "bound": h.text("eab") + others} {
 		file := h.write(store+".conf", modules.String()+base+"MDStoreDir "+store+"\n"+text)
 		cmd := h.background("/usr/sbin/apache2", "-DFOREGROUND", "-f", file)
-		await.Until(h.T, "mod_md has finished its job", func() bool {
-			job, _ := os.ReadFile(filepath.Join(h.dir, store, "staging", h.domain("www"), "job.json"))
-			return strings.Contains(string(job), `"finished": true`)
-		})
-		_ = cmd.Process.Signal(syscall.SIGUSR1) // a graceful restart
-		h.serves(h.domain("www"))
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
+		loadStaged := func() {
+			await.Until(h.T, "mod_md has finished its job", func() bool {
+				job, _ := os.ReadFile(filepath.Join(h.dir, store, "staging", h.domain("www"), "job.json"))
+				return strings.Contains(string(job), `"finished": true`)
+			})
+			if out, err := h.runTimer(); err != nil {
+				h.T.Fatalf("the timer of apache.md: %v\n%s", err, out)
+			}
+			expect.Equal(h.T, "the calls of systemctl", h.systemctl(), "reload apache2\n")
+			_ = cmd.Process.Signal(syscall.SIGUSR1) // the graceful restart that systemctl would cause
+		}
+		loadStaged()
+		first := h.serves(h.domain("www"))
+		stopServer(cmd)
+
+		h.revoke(first)
+		cmd = h.background("/usr/sbin/apache2", "-DFOREGROUND", "-f", file)
+		loadStaged()
+		h.servesNewer(first)
+		stopServer(cmd)
 	}
 }
 

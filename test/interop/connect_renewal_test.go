@@ -29,6 +29,9 @@ const removeClients = `sudo sh -c 'rm -rf /etc/letsencrypt /var/lib/lego /etc/ss
 rm -f /etc/systemd/system/chancery-renew-* /usr/local/bin/certbot /usr/local/bin/lego
 update-ca-certificates --fresh'`
 
+// makeCertbotDue makes all of certbot's certificates due for renewal.
+const makeCertbotDue = `sudo sed -i -e '1i renew_before_expiry = 91 days' -e '/^renew_before_expiry/d' /etc/letsencrypt/renewal/*.conf`
+
 var waitingRequest = regexp.MustCompile(`([0-9a-f]{16}) waits for`)
 
 // decideOn makes a request on a machine, has the officers of the installation approve it, and returns its ID.
@@ -101,4 +104,42 @@ func TestConnectedServersRenew(t *testing.T) {
 			}
 		})
 	}
+
+	t.Run("the manual's certbot", func(t *testing.T) {
+		certbotPageRenews(t, m, loader+`/bin/python3 `+newest+`/bin/certbot "$@"`)
+	})
+}
+
+// certbotPageRenews sets up certbot as docs/clients does, and has systemd run the package's renewal, and the manual's with another certbot.
+func certbotPageRenews(t *testing.T, m *machine.Machine, otherCertbot string) {
+	fingerprint := strings.TrimSpace(mustRun(t, m, "openssl x509 -in root.pem -noout -fingerprint -sha256 | cut -d= -f2"))
+	local := strings.NewReplacer("example.internal", "lab.internal", "FINGERPRINT", fingerprint+" --install",
+		"--standalone", "--standalone --non-interactive --http-01-port 8080", "systemctl reload nginx", "touch /run/reloaded")
+	paste := func(page, block string) {
+		found := manual.Find("(?ms)^```sh "+block+"\n(.*?)^```$", manual.Read(t, "docs/clients/"+page))
+		mustRun(t, m, "sudo sh -e <<'PASTED'\n"+local.Replace(found[0])+"PASTED")
+	}
+	renews := func(service string) {
+		const serial = "sudo openssl x509 -noout -serial -in /etc/letsencrypt/live/www.lab.internal/cert.pem"
+		before := mustRun(t, m, serial)
+		log, _ := m.Run("sudo systemctl start " + service + " || true; sudo journalctl --no-pager -n 20 -u " + service)
+		if mustRun(t, m, serial) == before {
+			t.Fatalf("%s.service did not renew the certificate:\n%s", service, log)
+		}
+		mustRun(t, m, "sudo rm /run/reloaded")
+	}
+
+	mustRun(t, m, removeClients)
+	paste("README.md", "trust")
+	paste("certbot.md", "enrol")
+	paste("certbot.md", "reload")
+	mustRun(t, m, makeCertbotDue)
+	renews("certbot")
+
+	mustRun(t, m, fmt.Sprintf("echo '#!/bin/sh\nexec %s' >client; sudo install client /usr/local/bin/certbot", otherCertbot))
+	paste("README.md", "systemd:units")
+	paste("certbot.md", "systemd:timer")
+	mustRun(t, m, "sudo systemctl is-enabled chancery-renew@certbot.timer; sudo systemctl is-active chancery-renew@certbot.timer")
+	mustRun(t, m, makeCertbotDue)
+	renews("chancery-renew@certbot")
 }
