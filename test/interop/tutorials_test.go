@@ -52,6 +52,12 @@ func TestTutorials(t *testing.T) {
 				follow(t, m, &reader, "docs/"+page+".md")
 			}
 
+			if name == "company-https" || name == "mutual-tls" {
+				mustRun(t, m, makeCertbotDue)
+				mustRun(t, m, "sudo sh -c 'before=$(cat /etc/letsencrypt/live/*/cert.pem); systemctl start certbot && "+
+					`test "$before" != "$(cat /etc/letsencrypt/live/*/cert.pem)"'`)
+			}
+
 			// An honest server is never refused.
 			expect.Contains(t, "the signer's status", mustRun(t, m, "sudo chancery-hsm status"), "Refusals     none")
 		})
