@@ -430,8 +430,8 @@ func eabCreate() *cobra.Command {
 	lifetime := 7 * 24 * time.Hour
 	c := &cobra.Command{
 		Use: "create LABEL", Short: "Create an external account key",
-		Long: "The key is shown once, with command lines for certbot and lego. Its accounts inherit the group's permitted names, " +
-			"and names that need\nno challenge (docs/certificates/acme.md). LABEL says whom it is for.",
+		Long: "The key is shown once. Its accounts inherit the group's permitted names, and names that need no challenge\n" +
+			"(docs/certificates/acme.md). LABEL says whom it is for. To set up a client with the key, see docs/clients/README.md.",
 		Example: "  chancery acme eab create web-team\n  chancery acme eab create ansible --provisioner internal --group servers " +
 			"--reusable --valid-for 720h",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -452,13 +452,7 @@ func eabCreate() *cobra.Command {
 			}
 
 			var b api.Binding
-			return v.Print(c, raw, &b, func(w io.Writer) {
-				fmt.Fprintf(w, "kid\t%s\nkey\t%s\nuntil\t%s\n",
-					plaintext.Visible(b.KID), plaintext.Visible(b.Key), b.Expires.UTC().Format(time.RFC3339))
-				for _, line := range acme.ClientLines(b.Directory, b.KID, b.Key) {
-					fmt.Fprintf(w, "\n%s\n", plaintext.Visible(line))
-				}
-			})
+			return v.Print(c, raw, &b, func(w io.Writer) { printNewKey(w, &b) })
 		},
 	}
 
@@ -469,6 +463,23 @@ func eabCreate() *cobra.Command {
 	cmdline.ValidFor(c.Flags(), &lifetime, lifetime,
 		"how long the key can be used to create accounts, at most 8784h; the accounts do not expire")
 	return command.Needs(c, rbac.IssueCertificates)
+}
+
+// printNewKey prints an external account key, and how to use it.
+func printNewKey(w io.Writer, b *api.Binding) {
+	fmt.Fprintf(w, "kid\t%s\nkey\t%s\nuntil\t%s\n",
+		plaintext.Visible(b.KID), plaintext.Visible(b.Key), b.Expires.UTC().Format(time.RFC3339))
+
+	// The released commands install neither the root nor a timer, so a server that is set up with them alone never renews.
+	if !cmdline.IsTerminal(w) {
+		for _, line := range acme.ClientLines(b.Directory, b.KID, b.Key) {
+			fmt.Fprintf(w, "\n%s\n", plaintext.Visible(line))
+		}
+		return
+	}
+
+	fmt.Fprintf(w, "\nGive both values to an ACME client, with the directory %s\n", plaintext.Visible(b.Directory))
+	fmt.Fprintln(w, "To keep renewing, the client also needs the root certificate and a timer. See docs/clients/README.md for each client.")
 }
 
 func eabList() *cobra.Command {
