@@ -117,6 +117,7 @@ cat >"$unit.service" <<UNIT
 Type=oneshot
 Environment={variable}=` + installedRoot + `
 ExecStart=$(command -v {program}) {arguments}
+# Add a line that reloads your service, such as: ExecStartPost=systemctl reload nginx
 UNIT
 cat >"$unit.timer" <<UNIT
 [Timer]
