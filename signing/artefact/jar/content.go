@@ -102,9 +102,14 @@ func readContent(a *zipfile.Archive) (*content, error) {
 		}
 	}
 
-	if len(c.signers) != len(blocks) || len(c.signers) > maxSigners || len(blocks) > 0 && c.manifest == nil {
-		return nil, malformed("%d signatures cover %d signature files, with at most %d and a manifest allowed",
-			len(blocks), len(c.signers), maxSigners)
+	for _, e := range a.Entries {
+		if stem, _, _ := signatureFile(e.Name); blocks[stem] == e && files[stem] == nil {
+			return nil, malformed("%s has the name of a signature, but no signature file; move it out of META-INF, or remove it", e.Name)
+		}
+	}
+
+	if len(c.signers) > maxSigners || len(c.signers) > 0 && c.manifest == nil {
+		return nil, malformed("it has %d signatures; at most %d are allowed, and only with a manifest", len(c.signers), maxSigners)
 	}
 
 	return c, nil

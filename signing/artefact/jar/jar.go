@@ -46,19 +46,36 @@ const bundleConfig = "BundleConfig.pb"
 // signerName matches valid base names of signature files.
 var signerName = regexp.MustCompile(`^[\w-]{1,8}$`)
 
-// Prepare hashes all files of an archive. Fields: "name" of the signature's files.
+// maxForJava is the size in bytes above which Java refuses a manifest or a signature file, unless jdk.jar.maxSignatureFileSize is
+// raised (SignatureFileVerifier of OpenJDK). Signing adds about 160 bytes to each for every file.
+const maxForJava = 16_000_000
+
+// readFields returns the name for the signature's files, or "", and whether these may exceed Java's limit.
+func readFields(fields map[string]string) (signer string, large bool, err error) {
+	for field, value := range fields {
+		upper := strings.ToUpper(value) // as jarsigner does with -sigfile
+		switch {
+		case field == "name" && signerName.MatchString(value) && !strings.HasPrefix(upper, "SIG-"):
+			signer = upper
+		case field == "large" && value == "allow":
+			large = true
+		default:
+			return "", false, fmt.Errorf("%w: jar has only the field name, of up to 8 characters A-Z 0-9 _ -, and large=allow, not %.32q=%.32q",
+				artefact.ErrUnsupported, field, value)
+		}
+	}
+	return signer, large, nil
+}
+
+// Prepare hashes all files of an archive. Fields: "name" of the signature's files, and "large".
 func (format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) {
 	if o.Hash == 0 {
 		o.Hash = crypto.SHA256
 	}
 
-	signer := ""
-	for field, value := range o.Fields {
-		signer = strings.ToUpper(value) // as jarsigner does with -sigfile
-		if field != "name" || !signerName.MatchString(value) || strings.HasPrefix(signer, "SIG-") {
-			return nil, fmt.Errorf("%w: jar has only the field name, of up to 8 characters A-Z 0-9 _ -, not %.32q=%.32q",
-				artefact.ErrUnsupported, field, value)
-		}
+	signer, large, err := readFields(o.Fields)
+	if err != nil {
+		return nil, err
 	}
 
 	if hashNames[o.Hash] == "" || o.Detached || o.Reserve != 0 {
@@ -73,6 +90,13 @@ func (format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 
 	if signer, err = c.keepOthers(signer, o); err != nil {
 		return nil, err
+	}
+
+	// A build that repacks a signed archive often keeps its manifest, whose digests then no longer match.
+	if o.Replace && c.manifest != nil {
+		for _, s := range c.manifest.sections[1:] {
+			s.dropDigests()
+		}
 	}
 
 	// Compute both hashes concurrently, so a large file takes only as long as one.
@@ -90,6 +114,12 @@ func (format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 	}
 
 	p.file = c.manifest.signatureFile(o.Hash)
+	if size := max(len(p.file), len(c.manifest.text())); size > maxForJava && !large {
+		return nil, fmt.Errorf("%w: Java would no longer open this archive, because signing its %d files needs a manifest of %d bytes; "+
+			"split it, or run it with -Djdk.jar.maxSignatureFileSize=%[3]d and sign with --field large=allow",
+			artefact.ErrUnsupported, len(c.Entries), size)
+	}
+
 	h := o.Hash.New()
 	h.Write(p.file)
 	p.statement.Digest = h.Sum(nil)
@@ -111,7 +141,11 @@ func (c *content) complete(h crypto.Hash) error {
 	before := c.manifest.text()
 	for _, e := range c.Entries {
 		if signed(e) {
-			if err := c.checkDigests(e, c.manifest.section(e.Name), h); err != nil {
+			err := c.checkDigests(e, c.manifest.section(e.Name), h)
+			if errors.Is(err, artefact.ErrTampered) {
+				return fmt.Errorf("%w; if your build has changed it, --replace computes the digests again", err)
+			}
+			if err != nil {
 				return err
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -339,4 +340,29 @@ func TestFrameRefusesUnknownField(t *testing.T) {
 	s.Fields = map[string]string{"other": ""}
 	_, err = jar.JAR.Frame(s)
 	expect.Error(t, "an unknown field", err, "has no field")
+}
+
+func TestStaleDigestsAreReplacedOnRequest(t *testing.T) {
+	const stale = "Manifest-Version: 1.0\r\n\r\nName: a.txt\r\nSHA-256-Digest: AA\r\n AA\r\nSealed: true\r\nSHA1-Digest: AAAA\r\n\r\n"
+	repacked := write(t, pack(t, "META-INF/MANIFEST.MF", stale, "a.txt", "changed"))
+	expect.Error(t, "Prepare", prepare(t, repacked, artefact.Options{}), "--replace")
+
+	s := softsigner.New(t, "P-256")
+	out := filepath.Join(t.TempDir(), "signed.jar")
+	s.Sign(t, jar.JAR, repacked, out, artefact.Options{Replace: true}, false)
+
+	report, err := jarsigner(t, trust(t, s), out)
+	expect.Outcome(t, "jarsigner: "+report, err, "")
+	expect.Contains(t, "the manifest", files(t, out)[1], "Name: a.txt\r\nSealed: true\r\nSHA-256-Digest: ")
+}
+
+func TestArchiveThatJavaCouldNotOpenIsRefused(t *testing.T) {
+	var namesAndContents []string
+	for i := range 270 {
+		namesAndContents = append(namesAndContents, strconv.Itoa(i)+strings.Repeat("x", 60_000), "")
+	}
+	path := write(t, pack(t, namesAndContents...))
+
+	expect.Error(t, "Prepare", prepare(t, path, artefact.Options{}), "jdk.jar.maxSignatureFileSize")
+	expect.Outcome(t, "Prepare with large=allow", prepare(t, path, artefact.Options{Fields: map[string]string{"large": "allow"}}), "")
 }

@@ -121,6 +121,25 @@ func (s *section) set(attribute, value string) {
 	s.attributes[strings.ToLower(attribute)] = value
 }
 
+// dropDigests removes the digests of a file, including those by functions that are not checked here.
+func (s *section) dropDigests() {
+	var kept []byte
+	isDigest := false
+	for line := range bytes.Lines(s.lines) {
+		if continues := line[0] == ' '; !continues {
+			name, _, _ := strings.Cut(strings.ToLower(string(line)), ": ")
+			isDigest = strings.HasSuffix(name, "-digest")
+			if isDigest {
+				delete(s.attributes, name)
+			}
+		}
+		if !isDigest {
+			kept = append(kept, line...)
+		}
+	}
+	s.lines = kept
+}
+
 // maxLine is the maximum line length in bytes, including the line ending; longer ones continue after a space.
 const maxLine = 72
 

@@ -126,7 +126,7 @@ func (a *Archive) readDirectory() error {
 			return err
 		}
 		if a.byName[e.Name] != nil {
-			return malformed("two files have the name %q", e.Name)
+			return malformed("two files have the name %q; build it without duplicates (Gradle: duplicatesStrategy = EXCLUDE)", e.Name)
 		}
 
 		e.listed = i
@@ -145,7 +145,7 @@ func (a *Archive) readDirectory() error {
 func checkName(name string) error {
 	for part := range strings.SplitSeq(strings.TrimSuffix(name, "/"), "/") {
 		if part == "" || part == "." || part == ".." {
-			return malformed("file name %q points outside the archive; use names relative to the archive, without . and ..", name)
+			return malformed("file name %q points outside the archive, or is ambiguous; use relative names without . and ..", name)
 		}
 	}
 
