@@ -136,7 +136,6 @@ func TestAttack_SIG_21_AmbiguousScript(t *testing.T) {
 		"block within a comment":       "<#" + block + "#>\r\n" + script,
 		"two blocks":                   good + block,
 		"code within the block":        strings.Replace(good, "# SIG # End", "Remove-Item *\r\n# SIG # End", 1),
-		"lines without CR":             strings.ReplaceAll(good, "\r\n", "\n"),
 		"no end":                       strings.Replace(good, "# SIG # End", "# SIG # Finish", 1),
 		"another case":                 strings.ReplaceAll(good, "SIG # Begin", "sig # begin"),
 		"UTF-8 without mark":           "# grüße\r\n" + script,

@@ -78,6 +78,7 @@ type hostScript struct {
 	wide       bool   // the file is in UTF-16LE
 	head, tail string // the text before and after the signature
 	found      []byte // signature in CMS
+	lost       error  // errConverted, or nil
 }
 
 func (l *language) open(f *os.File, size int64) (subject, error) {
@@ -111,6 +112,11 @@ func (l *language) open(f *os.File, size int64) (subject, error) {
 
 // split separates the signature from the text. As with PowerShell, anything that looks like one anywhere else is refused.
 func (s *hostScript) split() error {
+	if head, converted := cutConvertedBlock(s.head, s.first, s.last, comment{open: s.prefix}); converted {
+		s.head = head
+		s.lost = errConverted
+	}
+
 	head, block, signed := strings.Cut(s.head, "\r\n"+s.first+"\r\n")
 	misplaced := malformed("script: %q appears outside a signature, or the signature is not in its place; "+
 		"one is allowed, with lines that end in CR LF", s.first)
@@ -138,7 +144,7 @@ func (s *hostScript) digest(h crypto.Hash) ([]byte, error) {
 
 func (s *hostScript) signatures() ([][]byte, error) {
 	if s.found == nil {
-		return nil, nil
+		return nil, s.lost
 	}
 	return [][]byte{s.found}, nil
 }

@@ -143,3 +143,19 @@ func TestSignatureThatCannotBeKeptIsRefused(t *testing.T) {
 	f.data[le.Uint32(f.data[entry:])+8] = 0
 	expect.ErrorIs(t, "a damaged signature", prepare(t, f.format, f.name, f.data), artefact.ErrSignedByOther)
 }
+
+func TestSignatureWithConvertedLineEndingsGoesOnlyOnRequest(t *testing.T) {
+	s := softsigner.New(t, "P-256")
+	for _, f := range []sample{{"a.ps1", authenticode.PowerShell, []byte("Write-Output 1\r\n")}, hostScripts[0], hostScripts[3]} {
+		toLF := func(text []byte) []byte { return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")) }
+		converted := sample{f.name, f.format, toLF(signedBy(t, s, f).data)}
+
+		_, err := signatures(t, f.format, write(t, f.name, converted.data))
+		expect.ErrorIs(t, "Signatures of "+f.name, err, artefact.ErrMalformed)
+		expect.ErrorIs(t, "Prepare of "+f.name, prepare(t, f.format, f.name, converted.data), artefact.ErrSignedByOther)
+
+		signers, err := signatures(t, f.format, signed(t, s, converted, artefact.Options{Replace: true}, false))
+		expect.Outcome(t, "Signatures of "+f.name+" after --replace", err, "")
+		expect.Equal(t, "the number of signatures of "+f.name, len(signers), 1)
+	}
+}

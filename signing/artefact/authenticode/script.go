@@ -25,6 +25,7 @@ type script struct {
 	wide    bool   // the file is in UTF-16LE
 	comment comment
 	found   []byte // signature in CMS
+	lost    error  // errConverted, or nil
 }
 
 // comment is what surrounds each line of the signature.
@@ -164,6 +165,13 @@ func (s *script) split() error {
 		return nil
 	}
 
+	lineOf := func(text string) string { return s.comment.open + text + s.comment.close }
+	if text, converted := cutConvertedBlock(s.text, lineOf(blockBegin), lineOf(blockEnd), s.comment); converted {
+		s.text = text
+		s.lost = errConverted
+		return nil
+	}
+
 	text, block, ok := strings.Cut(s.text, "\r\n"+s.comment.line(blockBegin))
 	block, closed := strings.CutSuffix(block, s.comment.line(blockEnd))
 	found, decoded := decodeBlock(block, s.comment)
@@ -174,6 +182,19 @@ func (s *script) split() error {
 	}
 	s.text, s.found = text, found
 	return nil
+}
+
+var errConverted = malformed("script: the lines of its signature no longer end in CR LF; mark signed scripts -text in .gitattributes")
+
+// cutConvertedBlock removes a signature that ends a text, if its line endings were converted to LF, as git does it.
+func cutConvertedBlock(text, first, last string, c comment) (string, bool) {
+	before, block, found := strings.Cut(text, "\n"+first+"\n")
+	block, closed := strings.CutSuffix(block, last+"\n")
+	_, decoded := decodeBlock(strings.ReplaceAll(block, "\n", "\r\n"), c)
+
+	marker := strings.TrimSuffix(strings.TrimPrefix(first, c.open), c.close)
+	hasAnother := strings.Contains(strings.ToLower(before), strings.ToLower(marker))
+	return before, found && closed && decoded && !hasAnother
 }
 
 // decodeBlock reads lines of Base64, each in a comment.
@@ -198,7 +219,7 @@ func (s *script) digest(h crypto.Hash) ([]byte, error) {
 
 func (s *script) signatures() ([][]byte, error) {
 	if s.found == nil {
-		return nil, nil
+		return nil, s.lost
 	}
 	return [][]byte{s.found}, nil
 }
