@@ -88,7 +88,37 @@ func (f *file) sign(w options) (*update, error) {
 		return nil, err
 	}
 	d["SigFlags"] = int64(3)
+	if u.visible {
+		return u, u.keepAppearance(d, fields)
+	}
 	return u, nil
+}
+
+// keepAppearance deals with a form that asks readers to draw its fields themselves (Table 218), as LibreOffice writes it. Poppler then
+// omits a signature's appearance. The request is removed unless the values of fields depend on it, or earlier signatures cover it.
+func (u *update) keepAppearance(form dict, fields []field) error {
+	needed, err := u.file.resolve(form["NeedAppearances"])
+	if err != nil || needed != true {
+		return err
+	}
+
+	for _, f := range fields {
+		value, err := u.file.resolve(f.dict["V"])
+		if err != nil {
+			return err
+		}
+
+		written, isText := value.(text)
+		isEmpty := value == nil || value == name("Off") || isText && decodeText(written) == ""
+		if !isEmpty {
+			u.advice = append(u.advice, "some readers will not draw the signature, because the form has NeedAppearances; "+
+				"to avoid that, run qpdf --generate-appearances OLD NEW before the first signature")
+			return nil
+		}
+	}
+
+	form["NeedAppearances"] = false
+	return nil
 }
 
 // allows checks the options against what earlier signatures permit (ISO 32000-1 §12.8.2.2).
@@ -279,6 +309,7 @@ func (u *update) fill(d, widget dict, w options, page ref) error {
 
 	drawn := blob{dict: dict{"Type": name("XObject"), "Subtype": name("Form"), "BBox": box{}.array()}}
 	if w.box.visible() {
+		u.visible = true
 		rotate, err := u.file.rotation(page)
 		if err != nil {
 			return err

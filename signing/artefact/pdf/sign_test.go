@@ -67,6 +67,25 @@ func TestNameOfANewFieldIsCheckedAgainstEmptyFields(t *testing.T) {
 	expect.Contains(t, "the advice", strings.Join(artefact.Advice(p), "\n"), `"party.seller"`)
 }
 
+func TestVisibleSignatureOnAFormThatNeedsAppearances(t *testing.T) {
+	form := func(value string) []byte {
+		return document(with(map[int]string{
+			1:  "<</Type /Catalog /Pages 2 0 R /AcroForm <</Fields [20 0 R] /NeedAppearances true>>>>",
+			3:  "<</Type /Page /Parent 2 0 R /Contents 4 0 R /Resources <</Font <</F 5 0 R>>>> /Annots [20 0 R]>>",
+			20: "<</T (remark) /FT /Tx /Subtype /Widget /Rect [0 0 90 9] /P 3 0 R /V " + value + ">>",
+		}))
+	}
+	visible := []string{"rect", "20,20,180,90", "text", "Approved"}
+
+	signed := sign(t, softsigner.New(t, "P-256"), form("<FEFF>"), visible...)
+	valid(t, signed, 1)
+	expect.Contains(t, "pdftotext", softsigner.Must(t, "", "pdftotext", write(t, signed), "-"), "Approved")
+
+	p, err := pdf.Format{}.Prepare(open(t, form("(filled in)")), artefact.Options{Fields: pairs(visible)})
+	expect.Outcome(t, "Prepare of a form with a value", err, "")
+	expect.Contains(t, "the advice", strings.Join(artefact.Advice(p), "\n"), "NeedAppearances")
+}
+
 // A field can lock others when it is signed.
 func TestLockedFields(t *testing.T) {
 	signed := sign(t, softsigner.New(t, "P-256"), contract(), "field", "party.seller")

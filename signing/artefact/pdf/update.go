@@ -17,7 +17,8 @@ import (
 type update struct {
 	file    *file
 	changed map[ref]object
-	next    int // the first number that is free
+	next    int  // the first number that is free
+	visible bool // the signature has an appearance
 	advice  []string
 }
 
