@@ -45,6 +45,7 @@ func (s *session) runMany(ctx context.Context) error {
 		return err
 	}
 	passedOver += found - len(jobs)
+	s.warnOfIndexes(jobs)
 
 	s.openJournal(!s.options.dry)
 	defer s.journal.close()

@@ -76,6 +76,7 @@ func run(c *cobra.Command, server Server, w options) error {
 func (s *session) runOne(ctx context.Context) error {
 	w := s.options
 	one := &outcome{job: job{path: w.paths[0], out: w.out}}
+	s.warnOfIndexes([]job{one.job})
 	s.openJournal(s.asksForRelease())
 	defer s.journal.close()
 
@@ -229,7 +230,7 @@ func (s *session) prepare(ctx context.Context, content *os.File, j job, format a
 	w := s.options.of(j)
 	byName := w.format == "auto" && formats.ImpliesEmbedded(j.path)
 	if errors.Is(err, artefact.ErrMalformed) && byName {
-		return nil, fmt.Errorf("%s: %w; to sign it as it is, with a detached signature, use --detached", j.path, err)
+		return nil, fmt.Errorf("%s: %w; --detached would sign it as it is, but its platform ignores such a signature", j.path, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", j.path, err)

@@ -73,8 +73,12 @@ func checkWritable(path string) error {
 func (t *target) write(ctx context.Context, out string, level pdf.Level, standardOutput io.Writer) error {
 	_, alone := t.prepared.Detached()
 	mode := os.FileMode(0o644)
-	if info, err := t.source.Stat(); err == nil && !alone {
-		mode = info.Mode().Perm()
+	original, err := t.source.Stat()
+	if err != nil {
+		return err
+	}
+	if !alone {
+		mode = original.Mode().Perm()
 	}
 
 	beside := out
@@ -130,6 +134,10 @@ func (t *target) write(ctx context.Context, out string, level pdf.Level, standar
 		return err
 	}
 
+	// Root often signs the files of another user, as in a build container. Other users may not give a file away, so they keep it.
+	if replaced, err := os.Stat(out); err == nil {
+		_ = safefile.CopyOwner(f, replaced)
+	}
 	return safefile.Commit(f, out, mode)
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -80,8 +79,8 @@ func replaceToken(file, token string) error {
 	}
 
 	_, err = f.WriteString(token + "\n")
-	if was, ok := info.Sys().(*syscall.Stat_t); ok && err == nil {
-		err = f.Chown(int(was.Uid), int(was.Gid))
+	if err == nil {
+		err = safefile.CopyOwner(f, info)
 	}
 	if err != nil {
 		return errors.Join(err, f.Close(), os.Remove(f.Name()))

@@ -43,7 +43,7 @@ func (s *source) next() rune {
 	case err != nil:
 		s.err, c = err, eof
 	case c == utf8.RuneError && n == 1:
-		s.fail("a byte is not UTF-8")
+		s.fail("a byte is not UTF-8; convert the file: xmllint --encode UTF-8 FILE")
 		c = eof
 	case !legal(c):
 		s.fail("character %U is not allowed", c)
