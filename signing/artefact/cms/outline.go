@@ -40,12 +40,9 @@ func ReadOutline(der []byte) (*Outline, error) {
 		return nil, malformed("unsigned data follows it; only zero padding is allowed")
 	}
 
-	var signed cryptobyte.String
-	var kind asn1.ObjectIdentifier
-	info := cryptobyte.String(der)
-	if !info.ReadASN1(&info, tag.SEQUENCE) || !info.ReadASN1ObjectIdentifier(&kind) || !kind.Equal(oidSignedData) ||
-		!info.ReadASN1(&info, explicit0) || !info.ReadASN1(&signed, tag.SEQUENCE) {
-		return nil, malformed("not a SignedData (RFC 5652 §5.1)")
+	signed, err := readContentInfo(der)
+	if err != nil {
+		return nil, err
 	}
 
 	var content SignedData

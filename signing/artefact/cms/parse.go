@@ -20,6 +20,20 @@ func malformed(place string) error {
 	return fmt.Errorf("%w: signature: %s", artefact.ErrMalformed, place)
 }
 
+// readContentInfo returns the fields of the SignedData in a ContentInfo. Anything beside it would be a place for unsigned data.
+func readContentInfo(der cryptobyte.String) (signed cryptobyte.String, err error) {
+	var info, content cryptobyte.String
+	var kind asn1.ObjectIdentifier
+	if !der.ReadASN1(&info, tag.SEQUENCE) || !info.ReadASN1ObjectIdentifier(&kind) || !kind.Equal(oidSignedData) ||
+		!info.ReadASN1(&content, explicit0) || !content.ReadASN1(&signed, tag.SEQUENCE) {
+		return nil, malformed("not a SignedData (RFC 5652 §5.1)")
+	}
+	if !info.Empty() || !content.Empty() {
+		return nil, malformed("unsigned data follows its SignedData (RFC 5652 §3)")
+	}
+	return signed, nil
+}
+
 // Parse reads a signature. Zeros may follow it, as PDF and PE pad with them, but nothing else. Errors: artefact.ErrMalformed;
 // artefact.ErrUnsupported for several signers and obsolete algorithms; ErrNoSigner, together with what was read.
 func Parse(der []byte) (*SignedData, error) {
@@ -38,14 +52,12 @@ func Parse(der []byte) (*SignedData, error) {
 		return nil, malformed("unsigned data follows it; only zero padding is allowed")
 	}
 
-	var info, signed, encap, signers cryptobyte.String
-	var kind asn1.ObjectIdentifier
-	outer := cryptobyte.String(der)
-	if !outer.ReadASN1(&info, tag.SEQUENCE) || !info.ReadASN1ObjectIdentifier(&kind) || !kind.Equal(oidSignedData) ||
-		!info.ReadASN1(&info, explicit0) || !info.ReadASN1(&signed, tag.SEQUENCE) {
-		return nil, malformed("not a SignedData (RFC 5652 §5.1)")
+	signed, err := readContentInfo(der)
+	if err != nil {
+		return nil, err
 	}
 
+	var encap, signers cryptobyte.String
 	s := &SignedData{Raw: raw[:len(raw)-len(rest)]}
 	if !signed.SkipASN1(tag.INTEGER) || !signed.SkipASN1(tag.SET) || !signed.ReadASN1(&encap, tag.SEQUENCE) || !s.readContent(encap) {
 		return nil, malformed("content cannot be read (RFC 5652 §5.2)")
