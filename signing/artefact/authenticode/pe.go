@@ -229,7 +229,12 @@ func (p *image) signatures() ([][]byte, error) {
 				"PE: the certificate table has an entry of type %d, revision %#x and %d bytes; type 2 and revision 0x200 are allowed",
 				kind, revision, length)
 		}
-		all = append(all, withoutPadding(table[8:padded]))
+
+		signature := table[8:padded]
+		if p.size-p.end == paddedTableSize {
+			signature = withoutPadding(signature)
+		}
+		all = append(all, signature)
 		table = table[padded:]
 	}
 

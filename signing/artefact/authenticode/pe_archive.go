@@ -5,7 +5,6 @@ import (
 	"encoding/asn1"
 	"fmt"
 	"math"
-	"slices"
 
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/cms"
@@ -31,44 +30,39 @@ const (
 // EnableCertPaddingCheck it rejects extra bytes after a signature (MS13-098).
 var oidPadding = asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 42921, 1, 2, 1}
 
-// findArchive returns the position of the end record of an archive that follows the sections, or 0. covered reports whether its
-// comment reaches the end of the file. Otherwise it ends before the signatures, whose tool did not extend it.
-func (p *image) findArchive() (at int64, covered bool, err error) {
+// findArchive returns the position of the end record of an archive that follows the sections and whose comment ends the file, or 0.
+// So a program that another tool has signed without extending the comment stays as it is, whether that signature stays or not.
+func (p *image) findArchive() (int64, error) {
 	from := max(p.sectionsEnd, p.end-zipEndSize-math.MaxUint16)
 	if from >= p.end {
-		return 0, false, nil
+		return 0, nil
 	}
 
 	tail := make([]byte, p.end-from)
 	if _, err := p.f.ReadAt(tail, from); err != nil {
-		return 0, false, err
+		return 0, err
 	}
 
 	record := bytes.LastIndex(tail, []byte(zipEndSignature))
 	if record < 0 || len(tail)-record < zipEndSize {
-		return 0, false, nil
+		return 0, nil
 	}
 
-	at = from + int64(record)
-	commentEnd := at + zipEndSize + int64(le.Uint16(tail[record+atZipCommentLength:]))
-	covered = commentEnd == p.size
-	if covered || alignTable(commentEnd) == p.end {
-		return at, covered, nil
+	at := from + int64(record)
+	if commentEnd := at + zipEndSize + int64(le.Uint16(tail[record+atZipCommentLength:])); commentEnd != p.size {
+		return 0, nil
 	}
-	return 0, false, nil
+	return at, nil
 }
 
 // keepArchiveReadable plans the new length of the comment, if the program ends with an archive. shared says that signatures of others
 // stay, so that nothing which they cover may change.
 func (p *image) keepArchiveReadable(shared bool) error {
-	at, covered, err := p.findArchive()
+	at, err := p.findArchive()
 	if err != nil || at == 0 {
 		return err
 	}
 
-	if shared && !covered {
-		return nil // the program already works with a signature after its archive
-	}
 	if shared && p.size-p.end != paddedTableSize {
 		return artefact.SignedByOther("", "a further signature would hide the ZIP or JAR archive at the end of the program")
 	}
@@ -113,11 +107,8 @@ func withoutPadding(signature []byte) []byte {
 	}
 
 	const headerSize = 4
-	isOtherData := func(value []byte) bool {
-		return len(value) < headerSize || !bytes.Equal(value, padding(len(value)-headerSize))
-	}
 	values, err := outline.Take(oidPadding)
-	if err != nil || slices.ContainsFunc(values, isOtherData) {
+	if err != nil || len(values) != 1 || !bytes.Equal(values[0], padding(max(0, len(values[0])-headerSize))) {
 		return signature
 	}
 	return outline.Bytes()

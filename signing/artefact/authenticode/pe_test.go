@@ -52,9 +52,15 @@ func TestLauncherThatAnotherToolHasSigned(t *testing.T) {
 	expect.Equal(t, "whether Java finds the archive after osslsigncode", javaFindsArchive(t, theirs), false)
 	expectSigners(t, signedBy(t, own, theirs), vendor, own)
 
-	replaced := theirs
-	replaced.data = read(t, signed(t, own, theirs, artefact.Options{Replace: true}, false))
-	expect.Equal(t, "whether Java finds the archive after --replace", javaFindsArchive(t, replaced), true)
+	// An approver derives the digest as if all signatures were replaced.
+	digest := func(o artefact.Options) []byte {
+		p, err := theirs.format.Prepare(packages.Open(t, theirs.name, theirs.data), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return p.Statement().Digest
+	}
+	expect.Equal(t, "the digest with --replace", digest(artefact.Options{Replace: true}), digest(artefact.Options{}))
 
 	// sign4j signs twice, to make the comment exactly as long as the signature.
 	le.PutUint16(plain.data[len(plain.data)-2:], uint16(len(theirs.data)-len(plain.data)))
@@ -74,6 +80,16 @@ func TestArchiveInASectionIsNotChanged(t *testing.T) {
 
 	f := signedBy(t, softsigner.New(t, "P-256"), sample{"a.exe", authenticode.PE, plain})
 	expect.Equal(t, "the sections", f.data[headers:len(plain)], plain[headers:])
+}
+
+// An installer may store an archive last, and end with its own checksum.
+func TestArchiveBeforeATrailerIsNotChanged(t *testing.T) {
+	s := softsigner.New(t, "P-256")
+	for n := range 8 {
+		f := launcher(t, "")
+		f.data = slices.Concat(f.data, bytes.Repeat([]byte("x"), n+1))
+		expect.Equal(t, "the content", signedBy(t, s, f).data[headers:len(f.data)], f.data[headers:])
+	}
 }
 
 // The padding is not signed, so it must not be a place to hide data from a verifier.
