@@ -1,6 +1,7 @@
 package signclient
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/x509"
@@ -61,32 +62,21 @@ func (l longTermSource) Validation(ctx context.Context, of []*x509.Certificate) 
 const maxFetchedIssuers = 16
 
 // completeValidation adds the certificates and CRLs of other CAs, up to their roots. Signatures and timestamps usually omit these roots.
-// It returns a warning for each CA whose status stays unknown without making the data incomplete for [pdf.Extend].
+// It returns a warning for each CA below an omitted issuer whose status stays unknown. [pdf.Extend] refuses any other gap.
 func completeValidation(lists *crlCache, v *pdf.Validation, of []*x509.Certificate) (warnings []string) {
-	known := slices.Concat(of, v.Certificates)
-	limit := len(known) + maxFetchedIssuers
+	given := slices.Concat(of, v.Certificates)
+	known := slices.Clone(given)
 
-	for i := 0; i < min(len(known), limit); i++ {
+	for i := 0; i < min(len(known), len(given)+maxFetchedIssuers); i++ {
 		c := known[i]
 		if slices.ContainsFunc(known[:i], c.Equal) || v.HasStatus(c, known) {
 			continue
 		}
 
-		at := slices.IndexFunc(known, func(up *x509.Certificate) bool { return c.CheckSignatureFrom(up) == nil })
-		var issuer *x509.Certificate
-		var list *x509.RevocationList
-		var err error
-		if at >= 0 {
-			issuer = known[at]
-		} else {
-			issuer, err = fetchIssuer(lists.ctx, c)
-		}
-		if err == nil {
-			list, err = lists.crlFor(c, issuer)
-		}
-
+		issuer, list, err := fetchStatus(lists, c, known)
 		if err != nil {
-			if at < 0 && c.IsCA {
+			if c.IsCA && issuerAmong(given, c) == nil {
+				v.Unchecked = append(v.Unchecked, c)
 				warnings = append(warnings, fmt.Sprintf("the document has no revocation data for the CA %s, "+
 					"so verifiers must get them online or trust that CA directly: %v", artefact.QuoteName(artefact.NameOf(c)), err))
 			}
@@ -94,13 +84,37 @@ func completeValidation(lists *crlCache, v *pdf.Validation, of []*x509.Certifica
 		}
 
 		v.CRLs = append(v.CRLs, list)
-		if at < 0 {
+		if !slices.ContainsFunc(known, issuer.Equal) {
 			v.Certificates = append(v.Certificates, issuer)
 			known = append(known, issuer)
 		}
 	}
 
 	return warnings
+}
+
+// fetchStatus returns the issuer of a certificate, which it downloads unless it is known, and the CRL that covers the certificate.
+func fetchStatus(lists *crlCache, c *x509.Certificate, known []*x509.Certificate) (*x509.Certificate, *x509.RevocationList, error) {
+	issuer := issuerAmong(known, c)
+	if issuer == nil {
+		var err error
+		if issuer, err = fetchIssuer(lists.ctx, c); err != nil {
+			return nil, nil, err
+		}
+	}
+
+	list, err := lists.crlFor(c, issuer)
+	return issuer, list, err
+}
+
+// issuerAmong returns the certificate of the CA that has signed c, or nil.
+func issuerAmong(certificates []*x509.Certificate, c *x509.Certificate) *x509.Certificate {
+	for _, up := range certificates {
+		if bytes.Equal(up.RawSubject, c.RawIssuer) && c.CheckSignatureFrom(up) == nil {
+			return up
+		}
+	}
+	return nil
 }
 
 // maxIssuerFile bounds the file that a certificate names as its issuer's, in bytes.
@@ -139,7 +153,13 @@ func fetchIssuerAt(ctx context.Context, url string, c *x509.Certificate) (*x509.
 
 	for _, der := range ders {
 		issuer, err := certfile.Parse(der)
-		if err == nil && c.CheckSignatureFrom(issuer) == nil {
+		if err != nil || issuerAmong([]*x509.Certificate{issuer}, c) == nil {
+			continue
+		}
+
+		// The file travels without TLS. A root is checked here, and any other CA when its own issuer is fetched.
+		isRoot := bytes.Equal(issuer.RawSubject, issuer.RawIssuer)
+		if !isRoot || issuer.CheckSignature(issuer.SignatureAlgorithm, issuer.RawTBSCertificate, issuer.Signature) == nil {
 			return issuer, nil
 		}
 	}

@@ -1,6 +1,7 @@
 package signclient
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/x509"
 	"math/big"
@@ -24,8 +25,12 @@ func TestValidationDataReachTheRoot(t *testing.T) {
 	ofRoot, err := x509.CreateRevocationList(rand.Reader, emptyList, s.Root, s.RootKey)
 	expect.Outcome(t, "the root's CRL", err, "")
 
+	forged := bytes.Clone(s.Root.Raw)
+	forged[len(forged)-1] ^= 1
+
 	files := map[string][]byte{
 		"/issuer.crl": ofIssuer, "/root.crl": ofRoot, "/root.cer": s.Root.Raw, "/other.cer": softsigner.New(t, "P-256").Root.Raw,
+		"/forged.cer": forged,
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if files[r.URL.Path] == nil {
@@ -43,6 +48,7 @@ func TestValidationDataReachTheRoot(t *testing.T) {
 		{"/root.cer", "/root.crl", "", 1, 2},
 		{"/gone.cer", "/root.crl", "gone.cer: 404", 0, 1},
 		{"/other.cer", "/root.crl", "does not have the certificate of its issuer", 0, 1},
+		{"/forged.cer", "/root.crl", "does not have the certificate of its issuer", 0, 1},
 		{"/root.cer", "/gone.crl", "gone.crl: 404", 0, 1},
 	} {
 		signer, intermediate := *s.Chain[0], *s.Issuer()

@@ -23,6 +23,9 @@ type Validation struct {
 	Certificates []*x509.Certificate
 	CRLs         []*x509.RevocationList
 	OCSPs        [][]byte // DER of OCSPResponse (RFC 6960 §4.2.1)
+
+	// Unchecked are CAs for which the source has no CRL, and of which it has warned.
+	Unchecked []*x509.Certificate
 }
 
 // AddDSS writes a document with validation data appended (ETSI EN 319 142-1 §5.4.2). Signatures stay valid; with all that

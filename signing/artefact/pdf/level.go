@@ -160,7 +160,8 @@ func (v *Validation) Missing(of []*x509.Certificate) (out []*x509.Certificate) {
 	all := slices.Concat(of, v.Certificates)
 	for _, c := range all {
 		top := c.IsCA && !slices.ContainsFunc(all, func(up *x509.Certificate) bool { return bytes.Equal(up.RawSubject, c.RawIssuer) })
-		if !top && !v.HasStatus(c, all) && !slices.ContainsFunc(out, c.Equal) {
+		excused := top || slices.ContainsFunc(v.Unchecked, c.Equal)
+		if !excused && !v.HasStatus(c, all) && !slices.ContainsFunc(out, c.Equal) {
 			out = append(out, c)
 		}
 	}
