@@ -118,10 +118,7 @@ func (r review) checkProvisioners() error {
 		if err != nil {
 			return err
 		}
-
-		err = r.checkOrders(r.After, p)
-		staysStopped := errors.Is(err, ca.ErrNoNameLeft) && r.isStoppedByNameList(c.Name)
-		if err != nil && !staysStopped && !r.onlyChangesIssuerOfBroken(c.Name, *p) {
+		if err := r.checkOrders(r.After, p); err != nil && !r.staysStopped(c.Name, p) && !r.onlyChangesIssuerOfBroken(c.Name, *p) {
 			return fmt.Errorf("provisioner %s could issue nothing: %w", c.Name, err)
 		}
 	}
@@ -129,10 +126,22 @@ func (r review) checkProvisioners() error {
 	return nil
 }
 
-// isStoppedByNameList reports whether server/names already stops a provisioner, which must not prevent changes to it.
-func (r review) isStoppedByNameList(name string) bool {
+// staysStopped reports whether server/names is all that stops a changed provisioner, and stops no profile that works now.
+func (r review) staysStopped(name string, next *Provisioner) bool {
 	old := r.provisioner(r.Before, name)
-	return old != nil && errors.Is(r.checkOrders(r.Before, old), ca.ErrNoNameLeft)
+	if old == nil || !feature.OnlyNameListStops(r.After, func(set *policy.Set) error { return r.checkOrders(set, next) }) {
+		return false
+	}
+
+	for i, profile := range next.Offered() {
+		at := slices.Index(old.Offered(), profile)
+		becomesDefault := i == 0 && at != 0
+		wasStopped := at >= 0 && !becomesDefault && r.checkProfile(r.Before, old, profile) != nil
+		if !wasStopped && r.checkProfile(r.After, next, profile) != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // onlyChangesIssuerOfBroken reports whether a provisioner fails already, and the change only gives it another issuer. The

@@ -68,18 +68,27 @@ func TestRootsOutOfDateAreNamedBeforeTheVote(t *testing.T) {
 }
 
 func TestProvisionerThatTheNameListStopsCanBeChanged(t *testing.T) {
-	lab := func(document string) policy.Change {
-		return policy.Change{Kind: PolicyKind, Name: "lab", Document: []byte(document)}
-	}
-	check := func(inForce ...policy.Change) error {
-		r := feature.NewReview(policy.NewSet().With(inForce...), lab(`{"external_account_required": true}`))
-		r.Route = func(*certprofile.Profile, string) (ca.Route, error) { return ca.Route{}, nil }
-		return review{Review: r}.checkProvisioners()
-	}
-	onlyMail := policy.Change{Kind: ca.ServerPolicy, Name: ca.NamesDocument, Document: []byte(`{"permit": ["email:lab.test"]}`)}
+	const (
+		lab     = `{"names": {"permit": ["lab.test"]}}`
+		withKey = `{"names": {"permit": ["lab.test"]}, "external_account_required": true}`
+	)
+	list := policy.Change{Kind: ca.ServerPolicy, Name: ca.NamesDocument, Document: []byte(`{"permit": ["dns:corp.test"]}`)}
 
-	expect.ErrorIs(t, "a new provisioner", check(onlyMail), ca.ErrNoNameLeft)
-	expect.ErrorIs(t, "a provisioner that is stopped already", check(onlyMail, lab(`{}`)), nil)
+	for _, c := range []struct{ name, before, after, reason string }{
+		{"a new provisioner", "", lab, "server/names"},
+		{"one that works now", `{}`, lab, "server/names"},
+		{"one that is stopped already", lab, withKey, ""},
+		{"a further mistake", lab, `{"names": {"permit": ["lab.test"]}, "profiles": {"root": "Roots"}}`, "could issue nothing"},
+	} {
+		inForce := policy.NewSet().With(list)
+		if c.before != "" {
+			inForce = inForce.With(policy.Change{Kind: PolicyKind, Name: "lab", Document: []byte(c.before)})
+		}
+
+		r := feature.NewReview(inForce, policy.Change{Kind: PolicyKind, Name: "lab", Document: []byte(c.after)})
+		r.Route = func(*certprofile.Profile, string) (ca.Route, error) { return ca.Route{}, nil }
+		expect.Outcome(t, c.name, review{Review: r}.checkProvisioners(), c.reason)
+	}
 }
 
 // labAccounts has every account, each of the provisioner "lab".

@@ -132,6 +132,13 @@ func (r *Review) CheckRoute(set *policy.Set, name, issuer string, fits func(*cer
 	return nil
 }
 
+// OnlyNameListStops reports whether a check fails under a set of policies, and would pass without the policy server/names. What only
+// that list stops, both before and after a change, must not prevent the change.
+func OnlyNameListStops(set *policy.Set, check func(*policy.Set) error) bool {
+	withoutList := set.With(policy.Change{Kind: ca.ServerPolicy, Name: ca.NamesDocument})
+	return check(set) != nil && check(withoutList) == nil
+}
+
 // WithoutCode returns only the words of a refusal. Its code and field are about a client's request, and would mislead an author.
 func WithoutCode(err error) error {
 	if refused := refusal.As(err); refused != nil {

@@ -2,12 +2,12 @@ package devices
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/admin"
-	"chancery/ca"
+	"chancery/admin/policy"
 	"chancery/feature"
 	"chancery/internal/phrase"
 )
@@ -42,7 +42,7 @@ func checkPolicies(_ context.Context, r *feature.Review) error {
 		}
 
 		err := r.CheckRoute(r.After, p.Profile, p.Issuer, p.CheckProfile)
-		if errors.Is(err, ca.ErrNoNameLeft) && isStoppedByNameList(r, p.Name) {
+		if err != nil && staysStopped(r, p) {
 			err = nil
 		}
 		if key, exists := r.Key(p.SCEP.Key); err == nil && exists {
@@ -56,14 +56,14 @@ func checkPolicies(_ context.Context, r *feature.Review) error {
 	return nil
 }
 
-// isStoppedByNameList reports whether server/names already stops a provisioner, which must not prevent changes to it.
-func isStoppedByNameList(r *feature.Review, name string) bool {
-	for _, p := range ProvisionersOf(r.Before, false) {
-		if p.Name == name {
-			return errors.Is(r.CheckRoute(r.Before, p.Profile, p.Issuer, p.CheckProfile), ca.ErrNoNameLeft)
-		}
+// staysStopped reports whether server/names is all that stops a provisioner, both before and after a change.
+func staysStopped(r *feature.Review, next *Provisioner) bool {
+	isStopped := func(under *policy.Set, p *Provisioner) bool {
+		return feature.OnlyNameListStops(under, func(set *policy.Set) error { return r.CheckRoute(set, p.Profile, p.Issuer, p.CheckProfile) })
 	}
-	return false
+
+	wasStopped := func(old *Provisioner) bool { return old.Name == next.Name && isStopped(r.Before, old) }
+	return isStopped(r.After, next) && slices.ContainsFunc(ProvisionersOf(r.Before, false), wasStopped)
 }
 
 // warnOfPolicies says what a change means for devices.
