@@ -61,11 +61,15 @@ func (a *Authority) CertificateFor(ctx context.Context, key, profile string) (*C
 	return a.certificateFor(ctx, "", key, profile)
 }
 
-// MayCertify returns a [*refusal.Error] unless a profile in force certifies keys of an algorithm, as package hsmstore names it.
-func (a *Authority) MayCertify(ctx context.Context, profile, algorithm string) error {
+// MayCertify returns a [*refusal.Error] unless a profile in force certifies keys of a purpose and an algorithm, as package hsmstore
+// names it.
+func (a *Authority) MayCertify(ctx context.Context, profile string, purpose audit.Purpose, algorithm string) error {
 	p, err := a.Registry.profileFor(ctx, profile, certprofile.ClusterKeys)
 	if err != nil {
 		return err
+	}
+	if p.Purpose != purpose {
+		return refusal.New(refusal.BadProfile, "profile", "profile %s is for keys for %s", profile, p.Purpose)
 	}
 	return p.CheckAlgorithm(profile, algorithm)
 }

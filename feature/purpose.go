@@ -1,6 +1,7 @@
 package feature
 
 import (
+	"cmp"
 	"slices"
 
 	"chancery/admin/policy"
@@ -24,7 +25,9 @@ type Purpose struct {
 
 	// Profile is that under which this CA certifies such keys. Without its certificate the key signs nothing.
 	Profile string
-	// RevokedWithKey is set if that certificate is revoked when the key is destroyed.
+	// OwnProfile returns the profile that a key's policy names in its place, or ""; it may be nil.
+	OwnProfile func(inForce *policy.Set, key string) string
+	// RevokedWithKey is set if the key's certificates are revoked when the key is destroyed.
 	RevokedWithKey bool
 	// ServesJobs is set if the server uses such keys for jobs of its own, which stop with them.
 	ServesJobs bool
@@ -39,6 +42,14 @@ type Purpose struct {
 	// These are the sentences that officers are told besides those for every key. IfExported may be nil.
 	IfRotated, IfRetired, IfDestroyed []string
 	IfExported                        func(key string, version int) []string
+}
+
+// ProfileOf returns the profile under which this CA certifies one key, or "".
+func (p Purpose) ProfileOf(inForce *policy.Set, key string) string {
+	if p.OwnProfile == nil {
+		return p.Profile
+	}
+	return cmp.Or(p.OwnProfile(inForce, key), p.Profile)
 }
 
 // Standing is what a feature knows of a version of its key, and the cluster does not.

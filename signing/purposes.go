@@ -57,6 +57,7 @@ func purposes() []feature.Purpose {
 	for i, p := range all {
 		all[i].CheckNewVersion = checkOwnCertificate
 		all[i].Profile = ProfileFor(p.ID)
+		all[i].OwnProfile = func(inForce *policy.Set, key string) string { return policyIn(inForce, key).Profile }
 		all[i].CheckAlgorithm = func(algorithm string) error { return CanSign(p.ID, algorithm) }
 	}
 	return all

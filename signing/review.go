@@ -2,6 +2,7 @@ package signing
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/versions"
 )
 
 // policyIn returns the policy of a key. One that is missing, or that a newer version wrote, is returned as empty.
@@ -44,38 +46,74 @@ func (s *Signer) checkPolicies(ctx context.Context, r *feature.Review) error {
 	if err := s.checkStamps(r); err != nil {
 		return err
 	}
-	if err := checkProfiles(r); err != nil {
+
+	current := func(key string) (hsmstore.KeyInfo, bool) {
+		if all, err := versions.Find(s.cfg.Keys, r.After, key, s.cfg.Now()); err == nil {
+			key = all.Current.Name()
+		}
+		return r.Key(key)
+	}
+	if err := checkProfiles(r, current); err != nil {
 		return err
 	}
+
 	return s.checkApprovers(ctx, r)
 }
 
-// checkProfiles refuses changes after which the profile that a key's policy names would not certify that key.
-func checkProfiles(r *feature.Review) error {
+// namedProfile is a profile that the policy of a key names.
+type namedProfile struct{ key, profile string }
+
+// affectedProfiles lists the named profiles that a change sets, changes or removes.
+func affectedProfiles(r *feature.Review) (affected []namedProfile) {
 	for _, d := range r.After.Kind(PolicyKind) {
 		profile := policyIn(r.After, d.Name).Profile
-		isAffected := r.Changed(PolicyKind, d.Name) || r.Changed(ca.ProfilePolicy, profile)
-		if profile == "" || !isAffected {
-			continue
+		isNew := profile != policyIn(r.Before, d.Name).Profile
+		if profile != "" && (isNew || r.Changed(ca.ProfilePolicy, profile)) {
+			affected = append(affected, namedProfile{d.Name, profile})
 		}
+	}
+	return affected
+}
 
-		key, keyExists := r.Key(d.Name) // a policy may precede its key
+// checkProfiles refuses changes after which the profile that a key's policy names would not certify that key. current returns the
+// version of a key that signs, and false if the policy precedes its key.
+func checkProfiles(r *feature.Review, current func(key string) (hsmstore.KeyInfo, bool)) error {
+	for _, named := range affectedProfiles(r) {
+		key, keyExists := current(named.key)
 		certifiesKey := func(p *certprofile.Profile) error {
 			signsFiles := p.Purpose == audit.PurposeCode || p.Purpose == audit.PurposeDocument
-			if !p.For(certprofile.ClusterKeys) || !signsFiles || keyExists && p.Purpose != key.Purpose {
-				return fmt.Errorf(`profile %s needs "certifies": ["cluster-keys"], and the key's purpose, code or document, as key_purpose`,
-					profile)
+			switch {
+			case !p.For(certprofile.ClusterKeys) || !signsFiles || keyExists && p.Purpose != key.Purpose:
+				return fmt.Errorf("profile %s needs cluster-keys in certifies, and the key's purpose, code or document, as key_purpose",
+					p.Name)
+			case p.Purpose == audit.PurposeCode && !slices.Contains(p.EKU, x509.ExtKeyUsageCodeSigning):
+				return fmt.Errorf("profile %s needs codeSigning in ext_key_usage", p.Name)
+			case keyExists:
+				return feature.WithoutCode(p.CheckAlgorithm(p.Name, key.Algorithm))
 			}
-			if !keyExists {
-				return nil
-			}
-			return p.CheckAlgorithm(profile, key.Algorithm)
+			return nil
 		}
-		if err := r.CheckRoute(r.After, profile, "", certifiesKey); err != nil {
-			return fmt.Errorf("key %s would get no certificate: %w", d.Name, err)
+
+		if err := r.CheckRoute(r.After, named.profile, "", certifiesKey); err != nil {
+			return fmt.Errorf("key %s would get no certificate: %w", named.key, err)
 		}
 	}
 	return nil
+}
+
+// warnOfProfiles tells the officers which certificates they approve, because a key gets its own without a request.
+func warnOfProfiles(r *feature.Review) (warnings []string) {
+	for _, named := range affectedProfiles(r) {
+		profile, err := r.Profile(r.After, named.profile)
+		if err != nil {
+			continue // checkProfiles refuses the change
+		}
+		if route, err := r.RouteUnder(r.After)(profile, ""); err == nil {
+			warnings = append(warnings, fmt.Sprintf("key %s will get a certificate from %s for up to %s, without a further approval",
+				named.key, route.Issuer, profile.Validity))
+		}
+	}
+	return warnings
 }
 
 // checkApprovers refuses a policy that newly names an approver who could not vote, as after a slip in the name.
@@ -117,7 +155,7 @@ func (s *Signer) checkStamps(r *feature.Review) error {
 	return nil
 }
 
-// warnOfPolicies names the roles of logins that are given a key whose policy would refuse them.
+// warnOfPolicies names the roles of logins that are given a key whose policy would refuse them, and the certificates that keys will get.
 func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (w feature.Warnings, _ error) {
 	before := shutOutLogins(r.Before)
 	for _, warning := range shutOutLogins(r.After) {
@@ -125,6 +163,8 @@ func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (w 
 			w.Access = append(w.Access, warning)
 		}
 	}
+
+	w.Routes = warnOfProfiles(r)
 	return w, nil
 }
 

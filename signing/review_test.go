@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"bytes"
 	"testing"
 
 	"chancery/admin/policy"
@@ -16,10 +17,9 @@ func TestProfileOfASigningPolicyMustCertifyItsKey(t *testing.T) {
 	check := func(inForce *policy.Set, change policy.Change) error {
 		r := feature.NewReview(inForce, change)
 		r.Route = func(*certprofile.Profile, string) (ca.Route, error) { return ca.Route{}, nil }
-		r.Key = func(string) (hsmstore.KeyInfo, bool) {
+		return checkProfiles(r, func(string) (hsmstore.KeyInfo, bool) {
 			return hsmstore.KeyInfo{Purpose: audit.PurposeCode, Algorithm: "P-384"}, true
-		}
-		return checkProfiles(r)
+		})
 	}
 	naming := func(profile string) policy.Change {
 		return policy.Change{Kind: PolicyKind, Name: "app", Document: []byte(`{"profile": "` + profile + `"}`)}
@@ -36,6 +36,10 @@ func TestProfileOfASigningPolicyMustCertifyItsKey(t *testing.T) {
 	} {
 		expect.Outcome(t, "the profile "+profile, check(policy.NewSet().With(onlyP256), naming(profile)), reason)
 	}
+
+	forMail := onlyP256
+	forMail.Document = bytes.ReplaceAll(onlyP256.Document, []byte("codeSigning"), []byte("emailProtection"))
+	expect.Error(t, "a profile for mail", check(policy.NewSet().With(forMail), naming("android")), "needs codeSigning")
 
 	removal := policy.Change{Kind: ca.ProfilePolicy, Name: "android"}
 	expect.Error(t, "removing the profile", check(policy.NewSet().With(onlyP256, naming("android")), removal), "would get no certificate")

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"math"
 	"math/big"
 	"slices"
 	"strings"
@@ -476,26 +477,29 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 	return rev.requestCRL(is)
 }
 
-// RevokeOfKey revokes the unexpired certificates of a profile that a destroyed key of the cluster has.
-func (rev *Revoker) RevokeOfKey(ctx context.Context, key [32]byte, profile string) error {
-	// Each round finds the newest certificate that is not revoked yet, until that is an expired one or there is none.
-	for {
-		stored, err := rev.cfg.Storage.Keys.CertificateOfKey(ctx, [32]byte{}, key, profile)
-		if errors.Is(err, audit.ErrNotFound) {
-			return nil
-		}
+// RevokeOfKey revokes the unexpired certificates that a destroyed key of the cluster has under some profiles.
+func (rev *Revoker) RevokeOfKey(ctx context.Context, key [32]byte, hasProfile func(name string) bool) error {
+	for after := int64(math.MinInt64); ; {
+		page, err := rev.cfg.Storage.Keys.CertificatesWithKey(ctx, key, rev.cfg.Now(), after, bulkPage)
 		if err != nil {
 			return fmt.Errorf("looking for certificates of the key: %w", err)
 		}
 
-		c := rev.registry.Describe(stored)
-		if rev.cfg.Now().After(c.NotAfter) {
-			return nil
+		for i := range page {
+			after = page[i].Place
+			c := rev.registry.Describe(&page[i])
+			if !hasProfile(c.Profile) {
+				continue
+			}
+
+			err := rev.Revoke(ctx, Request{Issuer: c.Issuer, Serial: c.Serial, Reason: ca.CessationOfOperation, Requester: "officers"})
+			if err != nil && !refusal.Is(err, refusal.Unpublished) {
+				return err
+			}
 		}
 
-		err = rev.Revoke(ctx, Request{Issuer: c.Issuer, Serial: c.Serial, Reason: ca.CessationOfOperation, Requester: "officers"})
-		if err != nil && !refusal.Is(err, refusal.Unpublished) {
-			return err
+		if len(page) < bulkPage {
+			return nil
 		}
 	}
 }

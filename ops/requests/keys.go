@@ -69,21 +69,25 @@ func (a Keys) CheckGenerate(ctx context.Context, p admin.KeyParameters) error {
 	if err != nil {
 		return err
 	}
-	return a.mayCreate(ctx, spec)
+	return a.mayCreate(ctx, spec.Name, spec)
 }
 
-// mayCreate refuses a key that could not be generated, or would get no certificate.
-func (a Keys) mayCreate(ctx context.Context, spec hsmstore.KeySpec) error {
+// mayCreate refuses a version of a key that could not be generated, or would get no certificate.
+func (a Keys) mayCreate(ctx context.Context, key string, spec hsmstore.KeySpec) error {
 	if err := mayGenerate(a.HSM, spec); err != nil {
 		return err
 	}
 
-	profile := a.Life.Purposes.Named(spec.Purpose.String()).Profile
+	inForce, err := a.Life.Policies(ctx)
+	if err != nil {
+		return err
+	}
+	profile := a.Life.Purposes.Named(spec.Purpose.String()).ProfileOf(inForce, key)
 	if profile == "" {
 		return nil
 	}
 
-	err := a.Authority.MayCertify(ctx, profile, spec.Algorithm)
+	err = a.Authority.MayCertify(ctx, profile, spec.Purpose, spec.Algorithm)
 	if declined := (&refusal.Error{}); errors.As(err, &declined) {
 		return &refusal.Error{Code: refusal.BadProposal, Field: "algorithm", Detail: declined.Detail}
 	}
@@ -197,11 +201,16 @@ func (a Keys) destroyKey(ctx context.Context, g *admin.Grant, p admin.DestroyPar
 		return nil, err
 	}
 
+	key, err := a.Life.Find(ctx, p.Name)
+	if err != nil {
+		return nil, err
+	}
+
 	report, err := a.HSM.Lifecycle.Destroy(ctx, g, p.Name)
 	if err != nil {
 		return report, err
 	}
-	if err := a.revokeCertificatesOf(ctx, p.SPKI); err != nil {
+	if err := a.revokeCertificatesOf(ctx, key.Purpose, p.SPKI); err != nil {
 		return report, fmt.Errorf("key %s is destroyed, but a certificate of it is still valid; revoke that: %w", p.Name, err)
 	}
 
@@ -209,22 +218,17 @@ func (a Keys) destroyKey(ctx context.Context, g *admin.Grant, p admin.DestroyPar
 }
 
 // revokeCertificatesOf revokes those with which a destroyed key signed files.
-func (a Keys) revokeCertificatesOf(ctx context.Context, spki string) error {
+func (a Keys) revokeCertificatesOf(ctx context.Context, purpose, spki string) error {
 	hash, err := spkiHash(spki)
 	if err != nil {
 		return err
 	}
 
-	for _, purpose := range a.Life.Purposes {
-		if !purpose.RevokedWithKey {
-			continue
-		}
-		if err := a.Revoker.RevokeOfKey(ctx, hash, purpose.Profile); err != nil {
-			return err
-		}
-	}
-
-	return nil
+	// A key's policy may have named any profile. A key for digests has requested certificates, of which only some are for files.
+	all := a.Life.Purposes.Named(purpose).RevokedWithKey
+	return a.Revoker.RevokeOfKey(ctx, hash, func(profile string) bool {
+		return all || slices.ContainsFunc(a.Life.Purposes, func(p feature.Purpose) bool { return p.RevokedWithKey && p.Profile == profile })
+	})
 }
 
 func (a Keys) sparesOtherVersions(ctx context.Context, clusterKey string) error {

@@ -150,7 +150,9 @@ func signsAPK(s *site.Site, st *signStation) {
 	for _, file := range androidPolicies.FindAllStringSubmatch(string(st.read(filepath.Join(signingPages, "formats.md"))), -1) {
 		st.file(file[1], []byte(file[2]))
 	}
-	s.Decided("apply", "-f", filepath.Join(st.dir, "policies"))
+	apply := []string{"apply", "-f", filepath.Join(st.dir, "policies")}
+	expect.Contains(st.t, "the request", s.Command(0, append(apply, "--dry-run")...), "a certificate from root for up to 25y")
+	s.Decided(apply...)
 	expect.Lacks(st.t, "sign with the long certificate", st.says("formats", "aab", "app.aab (jar)"), "Google Play")
 
 	path := st.file("app.apk", packages.APK(st.t, 24, packages.File{Name: "classes.dex", Content: "dex"}))
@@ -165,6 +167,14 @@ func signsAPK(s *site.Site, st *signStation) {
 
 	st.tampered(path, firstFilesTime)
 	st.refuses("digest mismatch", "apksigner", "verify", path)
+
+	s.PutInForce(map[string]string{"signing/later": `{"profile": "android"}`})
+	out, _ = s.Try("key", "generate", "later", "--purpose", "code", "--algorithm", "P-384")
+	expect.Contains(st.t, "a key of an algorithm that the profile lacks", out, "profile android")
+
+	serial := site.Certificate(st.t, filepath.Join(st.dir, "android.pem")).SerialNumber.Text(16)
+	s.Decided("key", "destroy", "android")
+	expect.Contains(st.t, "the certificate of the destroyed key", s.Command(0, "cert", "show", serial), "cessationOfOperation")
 }
 
 // signsAPKWithOneApproval checks that the two uses of the key need one vote, and count once.

@@ -228,7 +228,7 @@ func (r rules) inWords(v *kit.View) []kit.Row {
 	p, q := r.signing, r.encryption
 	v.AddRows(&e, "rule.formats", list(p.Formats), "rule.hashes", list(p.Hashes), "rule.requesters", list(p.Requesters),
 		"rule.sealers", list(q.Sealers), "rule.openers", list(q.Openers), "rule.perHour", number(p.PerHour+q.PerHour),
-		"rule.total", number(p.Total), "rule.userID", p.UserID)
+		"rule.total", number(p.Total), "rule.userID", p.UserID, "rule.profile", p.Profile)
 
 	for _, name := range slices.Sorted(maps.Keys(p.Claims)) {
 		e.Rows = append(e.Rows, kit.Row{Name: v.Lang.Text("rule.claim", kit.Sanitize(name, 64)), Value: kit.Verbatim(list(p.Claims[name]))})
