@@ -155,7 +155,7 @@ func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k Ow
 	}
 
 	needsNew := c == nil || a.renewalIsDue(ctx, c, issuer, now)
-	if needsNew || len(c.Chain) == 0 {
+	if needsNew || !c.hasLoadedIssuer() {
 		next, err := a.certifyKey(ctx, issuer, k, profile)
 		switch {
 		case err == nil:
@@ -177,11 +177,14 @@ func signsFiles(p audit.Purpose) bool {
 	return p == audit.PurposeCode || p == audit.PurposeDocument || p == audit.PurposeTimestamp
 }
 
-// usableAt reports whether the certificate of one of the server's keys is valid at a time, and has a chain to be sent with it.
+// usableAt reports whether the certificate of one of the server's keys is valid at a time, and its chain is known.
 func (c *Certificate) usableAt(now time.Time) bool {
 	valid := now.Before(c.NotAfter) && !now.Before(c.NotBefore)
-	return valid && len(c.Chain) > 0
+	return valid && c.hasLoadedIssuer()
 }
+
+// hasLoadedIssuer reports whether the chain is known. That of a certificate from a root is empty.
+func (c *Certificate) hasLoadedIssuer() bool { return c.Issuer != "" }
 
 // CheckCertificateOfOwnKey returns the error that [Authority.CertificateOfOwnKey] would meet before it signs. It issues nothing.
 func (a *Authority) CheckCertificateOfOwnKey(ctx context.Context, issuer string, k OwnKey, profile string) error {

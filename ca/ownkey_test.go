@@ -69,6 +69,17 @@ func TestCachedOwnCertificateIsDroppedAfterARevocation(t *testing.T) {
 	expect.Error(t, "the certificate below a revoked root", err, "is revoked")
 }
 
+func TestOwnCertificateFromARootSurvivesARestart(t *testing.T) {
+	h := home(t)
+	key := newCodeKey()
+	serialAfterStart := func() string {
+		a := h.ownNode(t)
+		hooks(a).SwapProfile("code-signing", func(s *certprofile.Spec) { s.Issuers = []string{"root"} })
+		return must(a.CertificateOfOwnKey(t.Context(), "", key, "code-signing")).Serial
+	}
+	expect.Equal(t, "the serial after a restart", serialAfterStart(), serialAfterStart())
+}
+
 func TestCSRNeedsACertifiableKeyAndAValidSubject(t *testing.T) {
 	h := catest.New(t) // the grant below is not in the audit log, so the shared CA would no longer verify
 	spec := hsmstore.KeySpec{Name: "code-" + strings.ToLower(rand.Text()), Purpose: audit.PurposeCode, Algorithm: "P-256"}
