@@ -1,7 +1,6 @@
 package signing
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -12,7 +11,6 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/signing/artefact"
@@ -79,7 +77,7 @@ func (r *Releases) Ask(ctx context.Context, o ReleaseOrder) (*admin.Approval, er
 		return nil, err
 	}
 
-	twin, err := r.pendingTwin(ctx, ask)
+	twin, err := r.pendingTwin(ctx, key, o, ask)
 	if err != nil {
 		return nil, err
 	}
@@ -198,17 +196,36 @@ func (r *Releases) draft(ctx context.Context, key *KeyView, o ReleaseOrder, enco
 	return admin.Ask{Action: admin.SignRelease, Parameters: parameters, Requester: o.Proposer, Vouched: true}, nil
 }
 
-// pendingTwin finds a pending request that is exactly the same, as after an answer that was lost.
-func (r *Releases) pendingTwin(ctx context.Context, ask admin.Ask) (*admin.Approval, error) {
+// pendingTwin finds a pending request for the same files and the same reason, as after a lost answer or a retried job. A second
+// request would lack what approvers have noted on the first, such as a file that differs from their copy.
+func (r *Releases) pendingTwin(ctx context.Context, key *KeyView, o ReleaseOrder, ask admin.Ask) (*admin.Approval, error) {
+	wanted, err := SignRelease.Decode(ask.Parameters)
+	if err != nil {
+		return nil, err
+	}
 	pending, err := r.board.List(ctx, admin.Pending)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, a := range pending {
-		sameRequest := a.Asked.Action == ask.Action && bytes.Equal(terms.Without(a.Parameters), ask.Parameters)
-		if sameRequest && a.Asked.Requester == ask.Requester {
+		if a.Asked.Action != ask.Action || a.Asked.Requester != ask.Requester {
+			continue
+		}
+		asked, err := releaseParameters(a)
+		if err != nil {
+			return nil, err
+		}
+		if asked.Reason != wanted.Reason || asked.Signatures != wanted.Signatures || asked.CheckedBy != wanted.CheckedBy {
+			continue
+		}
+
+		err = r.checkCovers(ctx, a, key, o)
+		if err == nil {
 			return a, nil
+		}
+		if refusal.As(err) == nil {
+			return nil, err
 		}
 	}
 	return nil, nil

@@ -283,6 +283,20 @@ func TestAskFindsTheApprovalOfTheSameFiles(t *testing.T) {
 	expect.Equal(t, "the state for another requester", must(r.ask(r.board)).State, admin.Pending)
 }
 
+func TestRetriedJobJoinsItsPendingRequest(t *testing.T) {
+	r := newReleaser(t)
+	stray := r.file()
+	stray.Name = "stray"
+	r.request.List.Files = append(r.request.List.Files, stray)
+	first := must(r.ask(r.board)).ID
+
+	r.request.List.Recipe.Time = time.Now()
+	expect.Equal(t, "the request of a run without its journal", must(r.ask(r.board)).ID, first)
+
+	r.request.List.Files = r.request.List.Files[:1]
+	expect.Equal(t, "whether a run with fewer files joins it", must(r.ask(r.board)).ID == first, false)
+}
+
 func TestMismatchLastsUntilTheSameApproverHasAMatch(t *testing.T) {
 	r := newReleaser(t)
 	ctx := t.Context()
