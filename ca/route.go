@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"slices"
+	"time"
 
 	"chancery/ca/certprofile"
 	"chancery/internal/refusal"
@@ -14,6 +15,7 @@ type Route struct {
 	Issuer      string
 	Constraints []*certprofile.Constraints // on names: the issuer's, and those above it
 	NameLimits  *certprofile.Constraints   // set by [NameLimits.Restrict]; nil if there are none
+	Ends        time.Time                  // no certificate that it signs lasts longer
 	MLDSA       bool                       // the issuer or one above it signs with that, which older clients cannot check
 }
 
@@ -28,7 +30,7 @@ func (reg *Registry) Route(p *certprofile.Profile, issuer string) (Route, error)
 		return Route{}, err
 	}
 
-	route := Route{Issuer: is.name}
+	route := Route{Issuer: is.name, Ends: is.chainEnd()}
 	if p.For(certprofile.Requests) {
 		if err := is.checkDirect(p); err != nil {
 			return route, err

@@ -29,6 +29,7 @@ func purposes() []feature.Purpose {
 		},
 		{
 			ID: audit.PurposeCode, Listed: 2, InForm: 2, Algorithms: usual, RevokedWithKey: true,
+			IfRotated:   []string{"If it signs an Android app, devices will refuse that app's updates"},
 			IfDestroyed: certificatesEnd,
 			IfExported:  signsAnything,
 		},

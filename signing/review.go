@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"chancery/admin"
 	"chancery/admin/patterns"
@@ -104,14 +105,25 @@ func checkProfiles(r *feature.Review, current func(key string) (hsmstore.KeyInfo
 // warnOfProfiles tells the officers which certificates they approve, because a key gets its own without a request.
 func warnOfProfiles(r *feature.Review) (warnings []string) {
 	for _, named := range affectedProfiles(r) {
+		if named.profile == policyIn(r.Before, named.key).Profile {
+			continue // its certificate stays until it is due
+		}
+
 		profile, err := r.Profile(r.After, named.profile)
 		if err != nil {
 			continue // checkProfiles refuses the change
 		}
-		if route, err := r.RouteUnder(r.After)(profile, ""); err == nil {
-			warnings = append(warnings, fmt.Sprintf("key %s will get a certificate from %s for up to %s, without a further approval",
-				named.key, route.Issuer, profile.Validity))
+		route, err := r.RouteUnder(r.After)(profile, "")
+		if err != nil {
+			continue
 		}
+
+		ends := time.Now().Add(time.Duration(profile.Validity))
+		if route.Ends.Before(ends) {
+			ends = route.Ends
+		}
+		warnings = append(warnings, fmt.Sprintf("key %s will get a new certificate from %s, valid until %s, without a further approval",
+			named.key, route.Issuer, ends.UTC().Format(time.DateOnly)))
 	}
 	return warnings
 }

@@ -59,7 +59,8 @@ func checkPolicies(_ context.Context, r *feature.Review) error {
 // staysStopped reports whether server/names is all that stops a provisioner, both before and after a change.
 func staysStopped(r *feature.Review, next *Provisioner) bool {
 	isStopped := func(under *policy.Set, p *Provisioner) bool {
-		return feature.OnlyNameListStops(under, func(set *policy.Set) error { return r.CheckRoute(set, p.Profile, p.Issuer, p.CheckProfile) })
+		check := func(set *policy.Set) error { return r.CheckRoute(set, p.Profile, p.Issuer, p.CheckProfile) }
+		return feature.OnlyNameListStops(under, check)
 	}
 
 	wasStopped := func(old *Provisioner) bool { return old.Name == next.Name && isStopped(r.Before, old) }

@@ -1,6 +1,7 @@
 package signclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -202,6 +203,9 @@ func (s *session) describe(ctx context.Context, f *source) (release.File, *targe
 	t, err := s.prepare(ctx, f.File, f.job, format, s.recipe)
 	if err != nil {
 		return described, nil, err
+	}
+	if s.options.apkCertificate != "" && hasExtension(f.path, ".aab") {
+		t.notice = cmp.Or(t.notice, f.path+": --apk-certificate is only for APKs; an app bundle gets the key's current certificate")
 	}
 
 	described.Statement = new(t.prepared.Statement())

@@ -151,9 +151,11 @@ func signsAPK(s *site.Site, st *signStation) {
 		st.file(file[1], []byte(file[2]))
 	}
 	apply := []string{"apply", "-f", filepath.Join(st.dir, "policies")}
-	expect.Contains(st.t, "the request", s.Command(0, append(apply, "--dry-run")...), "a certificate from root for up to 25y")
+	expect.Contains(st.t, "the request", s.Command(0, append(apply, "--dry-run")...), "a new certificate from root, valid until")
 	s.Decided(apply...)
 	expect.Lacks(st.t, "sign with the long certificate", st.says("formats", "aab", "app.aab (jar)"), "Google Play")
+	expect.Outcome(st.t, "removing the detached signature", os.Remove(bundle+".p7s"), "")
+	expect.Contains(st.t, "verify without a format", st.run(7, "verify", bundle), "--format jar")
 
 	path := st.file("app.apk", packages.APK(st.t, 24, packages.File{Name: "classes.dex", Content: "dex"}))
 	out := st.run(0, "sign", path, "--key", "release", "--out", filepath.Join(st.dir, "short.apk"))

@@ -60,7 +60,8 @@ func readFields(fields map[string]string) (signer string, large bool, err error)
 		case field == "large" && value == "allow":
 			large = true
 		default:
-			return "", false, fmt.Errorf("%w: jar has only the field name, of up to 8 characters A-Z 0-9 _ -, and large=allow, not %.32q=%.32q",
+			return "", false, fmt.Errorf(
+				"%w: jar has only the field name, of up to 8 characters A-Z 0-9 _ -, and large=allow, not %.32q=%.32q",
 				artefact.ErrUnsupported, field, value)
 		}
 	}

@@ -2,6 +2,7 @@ package trust
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -27,6 +28,9 @@ func explainUnsigned(f *os.File, err error) error {
 	n, _ := f.ReadAt(head, 0) // a shorter file has no armour
 	if string(head[:n]) == armour || strings.EqualFold(filepath.Ext(f.Name()), ".p7s") {
 		return onlyASignatureError{err}
+	}
+	if strings.EqualFold(filepath.Ext(f.Name()), ".aab") {
+		return fmt.Errorf("%w with a detached signature; to check the signature inside an app bundle, add --format jar", err)
 	}
 	return err
 }
