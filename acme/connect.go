@@ -180,7 +180,8 @@ func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe 
 	}
 
 	client := connect.ACMEClient{
-		Site: s, Directory: DirectoryURL(s.URL, b.Provisioner), Host: host, RootPath: connect.RootFile,
+		Site: s, Directory: DirectoryURL(s.URL, b.Provisioner), Provisioner: b.Provisioner,
+		Host: host, RootPath: connect.RootFile,
 		KeyID: b.ID, Key: base64.RawURLEncoding.EncodeToString(b.Key),
 	}
 	return []connect.Recipe{

@@ -11,7 +11,8 @@ const installedRoot = "/etc/ssl/chancery-$name.pem"
 // ACMEClient writes the commands with which a client gets a certificate and keeps renewing it.
 type ACMEClient struct {
 	Site
-	Directory string
+	Directory   string
+	Provisioner string // only lego needs it
 
 	// These are quoted for the shell.
 	Host     string
@@ -48,7 +49,9 @@ func (c ACMEClient) Certbot() string {
 		request += folders
 		renew += folders
 	} else {
-		request += " --cert-name " + c.host() // by itself, certbot may lowercase or number the name that the timer uses
+		// By itself, certbot may lowercase or number the name that the timer uses. And if that certificate exists and is not due,
+		// certbot would do nothing, and later renew it at its earlier directory.
+		request += " --cert-name " + c.host() + " --force-renewal"
 	}
 
 	return c.script(clientCommands{rootVariable: "REQUESTS_CA_BUNDLE", request: request, renew: renew, prepare: trustSystemWide})
@@ -57,9 +60,15 @@ func (c ACMEClient) Certbot() string {
 // Lego5 returns the commands for lego 5, whose command run also renews.
 func (c ACMEClient) Lego5() string {
 	run := "lego run" + c.legoFlags() + c.portFlag(" --http.address :")
+	request := run + c.keyFlags(" --eab.kid=", " --eab.hmac=")
+	if c.DevDir == "" {
+		// A certificate from another directory must be replaced now, while the key is valid, and not as this account's renewal.
+		request += " --renew-force --ari-disable --no-random-sleep"
+	}
+
 	return c.script(clientCommands{
 		rootVariable: "LEGO_CA_CERTIFICATES",
-		request:      run + c.keyFlags(" --eab.kid=", " --eab.hmac="),
+		request:      request,
 		renew:        run + " --no-random-sleep",
 	})
 }
@@ -75,7 +84,9 @@ func (c ACMEClient) Lego4() string {
 }
 
 func (c ACMEClient) legoFlags() string {
-	flags := " --server " + quote(c.Directory) + " --accept-tos --email web@example.internal --http --domains " + c.host()
+	// lego keeps one account for each host and address, but each directory needs an account of its own.
+	email := "web+" + c.Provisioner + "@example.internal"
+	flags := " --server " + quote(c.Directory) + " --accept-tos --email " + quote(email) + " --http --domains " + c.host()
 	if c.DevDir == "" {
 		flags += " --path /var/lib/lego"
 	}
@@ -117,7 +128,6 @@ cat >"$unit.service" <<UNIT
 Type=oneshot
 Environment={variable}=` + installedRoot + `
 ExecStart=$(command -v {program}) {arguments}
-# Add a line that reloads your service, such as: ExecStartPost=systemctl reload nginx
 UNIT
 cat >"$unit.timer" <<UNIT
 [Timer]
@@ -128,6 +138,8 @@ Persistent=true
 WantedBy=timers.target
 UNIT
 systemctl enable --now "chancery-renew-$name.timer"
+echo "To make your service use each renewed certificate, add a line like this to $unit.service:"
+echo "ExecStartPost=systemctl reload nginx"
 )`
 
 // script returns the request, followed in production by a systemd timer. A development CA changes nothing on the machine, and shows the

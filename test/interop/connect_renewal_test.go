@@ -85,13 +85,22 @@ func TestConnectedServersRenew(t *testing.T) {
 			mustRun(t, m, removeClients)
 			mustRun(t, m, fmt.Sprintf("echo '#!/bin/sh\nexec %s' >client; sudo install client /usr/local/bin/%s", c.command, c.program))
 
-			id := decideOn(t, m, fmt.Sprintf("chancery connect web%d --for acme --domains www.lab.internal --profile overdue", i))
-			lines := recipes(mustRun(t, m, "chancery connect --request "+id))[c.recipe]
-			mustRun(t, m, "mkdir pasted; cd pasted; sudo sh <<'PASTED'\n"+lines+"PASTED\ncd; sudo rm -r pasted")
+			connect := func(provisioner, profile string) {
+				id := decideOn(t, m, "chancery connect "+provisioner+" --for acme --domains www.lab.internal --profile "+profile)
+				lines := recipes(mustRun(t, m, "chancery connect --request "+id))[c.recipe]
+				mustRun(t, m, "mkdir pasted; cd pasted; sudo sh <<'PASTED'\n"+lines+"PASTED\ncd; sudo rm -r pasted")
+			}
+			serial := func() string { return mustRun(t, m, "sudo openssl x509 -noout -serial -in "+c.certificate) }
+
+			// The server moves from another provisioner, whose certificate is not due.
+			connect(fmt.Sprint("earlier", i), "tls-server")
+			earlier := serial()
+			connect(fmt.Sprint("web", i), "overdue")
+			expect.Equal(t, "whether the earlier certificate is still in use", serial() == earlier, false)
+
 			mustRun(t, m, "sudo systemctl is-enabled "+unit+".timer; sudo systemctl is-active "+unit+".timer")
 			expect.Lacks(t, "the unit", mustRun(t, m, "cat /etc/systemd/system/"+unit+".service"), "hmac")
 
-			serial := func() string { return mustRun(t, m, "sudo openssl x509 -noout -serial -in "+c.certificate) }
 			for _, service := range c.services {
 				// Newer clients ask the CA when to renew (RFC 9773), and a revoked certificate is due at once.
 				before := serial()
