@@ -2,6 +2,7 @@ package acme
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -198,7 +199,7 @@ func (pr *prover) parseName(req *request, id Identifier, order []requestedIdenti
 	case p != nil:
 		return n, p
 	case !req.dir.permits(req.account, n):
-		return n, rejected("the policy of this CA does not permit this name")
+		return n, rejected(fmt.Sprintf("the provisioner %s does not permit this name: %s", req.dir.name, n.Value))
 	case !granted && len(req.dir.challengesFor(n, false)) == 0:
 		return n, rejected(
 			"no challenge of this provisioner can validate the name: a wildcard needs dns-01 (RFC 8555 §7.1.3), " +

@@ -164,7 +164,8 @@ func (s *Server) checkOrderOptions(
 ) (from, until time.Time, err error) {
 	if _, ok := dir.Profiles[profile]; profile != "" && !ok {
 		return from, until, problem(http.StatusBadRequest, InvalidProfile,
-			"there is no such profile; meta.profiles in the directory lists the available ones; omit it to let the CA choose")
+			"there is no such profile; meta.profiles in the directory lists those that an administrator has added to this provisioner; "+
+				"omit it to let the CA choose")
 	}
 
 	for _, t := range []struct {

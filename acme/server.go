@@ -370,7 +370,8 @@ func badNonce() *Problem {
 func (s *Server) resolveKID(ctx context.Context, req *request) error {
 	unknown := func() error {
 		return problem(http.StatusBadRequest, AccountDoesNotExist,
-			"kid must be the URL of an account on this server, as returned by newAccount in Location")
+			"kid must be the URL of an account on this server, as returned by newAccount in Location; "+
+				"an account works only in the directory where it was registered, so register again after changing directories")
 	}
 	id, err := req.dir.accountID(*req.env.header.KID)
 	if err != nil {
