@@ -32,7 +32,7 @@ func TestProfileOfASigningPolicyMustCertifyItsKey(t *testing.T) {
 		"document-signing": "key_purpose",
 		"tls-server":       "cluster-keys",
 		"android":          "P-384",
-		"andriod":          "there is no profile",
+		"unknown":          "there is no profile",
 	} {
 		expect.Outcome(t, "the profile "+profile, check(policy.NewSet().With(onlyP256), naming(profile)), reason)
 	}
