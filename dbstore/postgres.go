@@ -180,7 +180,7 @@ func checkEncoding(conn *pgconn.PgConn) error {
 	case database == "UTF8":
 		return errors.New("the client encoding must be UTF8; add client_encoding=UTF8 to the URL")
 	default:
-		return fmt.Errorf("its encoding is %s, and must be UTF8; drop it, and create it again like this: %s LOCALE 'C'", database, createDatabase)
+		return fmt.Errorf("its encoding is %s, and must be UTF8; drop it, and run: %s LOCALE 'C'", database, createDatabase)
 	}
 }
 

@@ -30,7 +30,7 @@ func explainUnsigned(f *os.File, err error) error {
 		return onlyASignatureError{err}
 	}
 	if strings.EqualFold(filepath.Ext(f.Name()), ".aab") {
-		return fmt.Errorf("%w with a detached signature; to check the signature inside an app bundle, add --format jar", err)
+		return fmt.Errorf("add --format jar to check the signature inside an app bundle; without that flag: %w", err)
 	}
 	return err
 }
