@@ -12,7 +12,7 @@ const installedRoot = "/etc/ssl/chancery-$name.pem"
 type ACMEClient struct {
 	Site
 	Directory   string
-	Provisioner string // only lego needs it
+	Provisioner string // "": the default one
 
 	// These are quoted for the shell.
 	Host     string
@@ -85,7 +85,11 @@ func (c ACMEClient) Lego4() string {
 
 func (c ACMEClient) legoFlags() string {
 	// lego keeps one account for each host and address, but each directory needs an account of its own.
-	email := "web+" + c.Provisioner + "@example.internal"
+	email := "web@example.internal"
+	if c.Provisioner != "" {
+		email = "web+" + c.Provisioner + "@example.internal"
+	}
+
 	flags := " --server " + quote(c.Directory) + " --accept-tos --email " + quote(email) + " --http --domains " + c.host()
 	if c.DevDir == "" {
 		flags += " --path /var/lib/lego"

@@ -35,12 +35,12 @@ certificatesResolvers:
   chancery:
     acme:
       caServer: DIRECTORY
+      caCertificates: [ROOT]
       email: web@example.internal
       storage: /var/lib/traefik/acme.json
       keyType: EC256
       certificatesDuration: 2160   # hours: the lifetime of your CA's certificates, by default 90 days
       httpChallenge: {entryPoint: web}
-      caCertificates: [ROOT]
 providers:
   file: {filename: /etc/traefik/routers.yaml}`
 	traefikRouters = `http:
