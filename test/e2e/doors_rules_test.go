@@ -48,19 +48,14 @@ func blockKey(which func(*visit) crypto.Signer) rule {
 	}}
 }
 
-// knockOnceSSHKnows gives the front node the time to learn of an SSH revocation. The other doors get none.
-func knockOnceSSHKnows(v *visit) error {
-	if slices.Contains(sshDoors, v.door) {
-		v.ca.awaitFront()
-	}
-	return v.door.knock(v)
-}
-
+// revokeForSSH waits until the front node has read the revocations. An SSH revocation names a key by its fingerprint, so the X.509
+// protocols also find it in the node's own list, and not in the database's table of blocked keys.
 func revokeForSSH(which func(*visit) crypto.Signer) rule {
-	return rule{again: knockOnceSSHKnows, apply: func(c *fullCA, visits []*visit) {
+	return rule{apply: func(c *fullCA, visits []*visit) {
 		for _, v := range visits {
 			c.Run(0, "ssh", "revoke", "--key", c.Write("key.pub", sshLine(which(v))))
 		}
+		c.awaitFront()
 	}}
 }
 
@@ -181,6 +176,14 @@ var removePeople = rule{
 		c.enact("people", "remove", "ada")
 		c.enact("people", "remove", c.orphan.name)
 	},
+}
+
+// knockOnceSSHKnows gives the front node time to learn of an SSH revocation. An X.509 revocation must hold without that wait.
+func knockOnceSSHKnows(v *visit) error {
+	if slices.Contains(sshDoors, v.door) {
+		v.ca.awaitFront()
+	}
+	return v.door.knock(v)
 }
 
 // revokeCredential runs cert revoke or cert hold on the certificate by which a client is known.
