@@ -15,7 +15,7 @@ GOVULNCHECK := bin/govulncheck-v1.9.0/govulncheck
 ACTIONLINT := bin/actionlint-v1.7.12/actionlint
 SBOM := bin/cyclonedx-gomod-v1.10.0/cyclonedx-gomod
 
-.PHONY: run build build-optimized build-server build-tools clients check check-style vulncheck released soak fuzz screenshots docs hsmfault
+.PHONY: run build build-optimized build-server build-tools clients check check-style vulncheck released soak fuzz screenshots docs diagrams hsmfault
 .PHONY: faults faults-planted mutants quick test test-all test-area test-lane-1 test-lane-2 test-machine deps-lane-1 deps-lane-2
 .PHONY: bench bench-all bench-peers bench-growth bench-ledger pgo deps-go deps-run deps-test deps-all install deb dist image
 
@@ -200,6 +200,14 @@ faults-planted: deps-test
 # The pages of docs/reference that are generated from the programs. One package at a time, as three of them write to the index.
 docs: deps-run
 	CHANCERY_WRITE_DOCS=1 go test -count=1 -p 1 -run TestDocsGenerated ./cmd/chancery ./cmd/chancery-sign ./cmd/chancery-verify
+
+# The diagrams of the manual. The SVG files are committed, so that only their authors need Graphviz.
+diagrams: $(patsubst %.dot,%.svg,$(wildcard docs/diagrams/*.dot))
+
+docs/diagrams/%.svg: docs/diagrams/%.dot
+	dot -Tsvg -Gbgcolor=white -Gpad=0.2 -Gfontname=Helvetica -Gfontsize=12 -Gcolor=gray60 -Gstyle=rounded \
+		-Nfontname=Helvetica -Nfontsize=12 -Nshape=box -Nstyle=rounded,filled -Nfillcolor=aliceblue -Ncolor=steelblue \
+		-Efontname=Helvetica -Efontsize=11 -Ecolor=gray40 -o $@ $<
 
 # Every page of the console, in both themes, both languages, wide and narrow.
 screenshots:

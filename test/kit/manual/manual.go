@@ -9,20 +9,31 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/docs"
 	"chancery/test/kit/repo"
 )
 
 // Repository holds the files of the checkout.
 var Repository = os.DirFS(repo.Path())
 
-// Read returns the text of a file, given its path in the repository.
+// Read returns the text of a file, given its path in the repository. For PAGE#ANCHOR it returns the section under that heading.
 func Read(t *testing.T, name string) string {
 	t.Helper()
-	text, err := fs.ReadFile(Repository, name)
+
+	file, anchor, _ := strings.Cut(name, "#")
+	text, err := fs.ReadFile(Repository, file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return string(text)
+	if anchor == "" {
+		return string(text)
+	}
+
+	section, found := docs.Section(string(text), anchor)
+	if !found {
+		t.Fatalf("%s has no section %s", file, anchor)
+	}
+	return section
 }
 
 // Pages returns the text of every page by its path.
