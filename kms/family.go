@@ -18,13 +18,20 @@ import (
 	"chancery/kms/tenant"
 )
 
-// Family is the part of a key's policy that lets programs create tenant keys below it.
+// Family is the part of an encryption key's policy that lets programs create tenant keys below the key.
 type Family struct {
-	Names    Patterns `json:"names"`
-	Creators Patterns `json:"creators"` // requesters, who also rotate, configure, disable and destroy
-	// Only keeps the requesters that match a pattern to some of the names. One that matches several must satisfy them all.
-	Only    map[string]Patterns `json:"only,omitzero"`
-	MaxKeys int                 `json:"max_keys,omitzero"` // that are not destroyed; 0: defaultMaxKeys
+	// Names lists the names that tenant keys may have, and is required. A name has up to 250 letters, digits and the characters
+	// _ . / and -. A final * matches any ending.
+	Names Patterns `json:"names"`
+	// Creators lists who may create, rotate, configure, rename, disable and destroy tenant keys, and is required. Creators also need
+	// the role encrypt.
+	Creators Patterns `json:"creators"`
+	// Only restricts requesters to some of the names, for example {"machine:shop/*": ["tenant-shop-*"]}. Such a requester cannot see
+	// or use other tenant keys, even by ID, but can still use the family's key itself. A requester that matches several patterns
+	// must satisfy them all, and a requester that matches none can reach every tenant key.
+	Only map[string]Patterns `json:"only,omitzero"`
+	// MaxKeys is the maximum number of tenant keys that are not destroyed: by default 10,000, and at most 100,000.
+	MaxKeys int `json:"max_keys,omitzero"`
 }
 
 const (

@@ -41,18 +41,38 @@ func (ps Patterns) matchRequester(requester string) bool {
 	return ps.Match(requester) || requester == quorum.AdminToken && slices.Contains(ps, whoamiOfAdminToken)
 }
 
-// Policy narrows what the roles allow with a key. Outside development, machines open only if it names them.
+// Policy restricts an encryption key beyond what the roles encrypt and decrypt allow. The policy has the name of its key, and every
+// field is optional. In names and context values, a final * matches any ending.
 type Policy struct {
-	Sealers       Patterns            `json:"sealers,omitzero"` // requesters, as the ledger names them
-	Openers       Patterns            `json:"openers,omitzero"`
-	Context       map[string]Patterns `json:"context,omitzero"`  // each must be present and match
-	PerHour       uint64              `json:"per_hour,omitzero"` // uses of all versions on all nodes
-	OldestVersion int                 `json:"oldest_version,omitzero"`
-	WaitDays      int                 `json:"wait_days,omitzero"`     // before destruction; 0: 30
-	VendorBackup  bool                `json:"vendor_backup,omitzero"` // the officers vouch for a backup outside Chancery
-	PKCS1         bool                `json:"pkcs1,omitzero"`         // a decryption key also accepts PKCS #1 v1.5 padding
-	Aliases       []string            `json:"aliases,omitzero"`       // further names of the key
-	Family        *Family             `json:"family,omitzero"`
+	// Sealers lists who may encrypt, as "chancery whoami" names them. "machine:app/officer:ada" is the service account app that ada
+	// created, and "machine:app/*" is that account regardless of its creator. The default is anyone who has the role.
+	Sealers Patterns `json:"sealers,omitzero"`
+	// Openers lists who may decrypt, in the same form. Without this field no service account may decrypt, except in development
+	// mode and for an external key store that lists the key. Write ["nobody"] to admit no caller at all.
+	Openers Patterns `json:"openers,omitzero"`
+	// Context lists the names that every encryption context must contain, each with its allowed values, for example
+	// {customer: ["*"]}. The context of a Vault request has the name "vault", the ID of a key that MariaDB fetches has the name
+	// "name", and a content key has "content", "kid" and "period". AES through PKCS #11 has no context.
+	Context map[string]Patterns `json:"context,omitzero"`
+	// PerHour is the maximum number of uses in one clock hour, over all versions, tenant keys and nodes. The default, 0, sets no quota.
+	PerHour uint64 `json:"per_hour,omitzero"`
+	// OldestVersion retires all earlier versions, which decrypt nothing until you lower the number again. It cannot be above the
+	// version that encrypts.
+	OldestVersion int `json:"oldest_version,omitzero"`
+	// WaitDays is how long a version or a tenant key must be out of use before it can be destroyed: 7 to 3650 days, by default 30.
+	// Any change of the policy restarts the waiting period of retired versions.
+	WaitDays int `json:"wait_days,omitzero"`
+	// VendorBackup lets the key encrypt although it is in no Chancery backup. Use it for adopted keys, keys pinned to certain HSMs,
+	// and HSM clusters that the vendor backs up. The officers vouch for that backup, and Chancery does not check it.
+	VendorBackup bool `json:"vendor_backup,omitzero"`
+	// PKCS1 lets an RSA decryption key accept PKCS #1 v1.5 padding as well as OAEP. An invalid v1.5 ciphertext decrypts to random
+	// bytes instead of an error, because padding errors would help an attacker to decrypt other messages.
+	PKCS1 bool `json:"pkcs1,omitzero"`
+	// Aliases lists further names of the key, which may contain capitals and slashes, for example [prod/Orders]. Roles still name
+	// the key itself.
+	Aliases []string `json:"aliases,omitzero"`
+	// Family lets programs create tenant keys below this key without a vote. Removing it stops all of these tenant keys.
+	Family *Family `json:"family,omitzero"`
 }
 
 // RequesterLists returns the lists that name callers.
@@ -199,15 +219,24 @@ func (k *Key) checkBoth(c Caller, context map[string]string) error {
 	return k.checkAccess(c, audit.PurposeSealing, rbac.OpenData, context)
 }
 
-// Store is an external key store of AWS KMS.
+// Store describes an external key store (XKS) through which AWS KMS uses encryption keys. The policy has the name of the store. The
+// server logs each refusal as "xks denied", with the list that refused and the values that AWS sent.
 type Store struct {
-	Name       string   `json:"-"`
-	Keys       []string `json:"keys"`
-	Machines   []string `json:"machines"`            // names; two, so that a credential can be replaced without a gap
-	Principals Patterns `json:"principals,omitzero"` // ARNs of the AWS callers, or the names of AWS's own services
-	KeyARNs    Patterns `json:"key_arns,omitzero"`
-	Services   Patterns `json:"via_services,omitzero"`
-	Glob       bool     `json:"glob,omitzero"` // each * in these three lists stands for any text, and not only a final one
+	Name string `json:"-"`
+	// Keys lists the encryption keys that AWS may use. It is required.
+	Keys []string `json:"keys"`
+	// Machines names the one or two service accounts as which AWS authenticates. With two, you can replace one credential while the
+	// other still works.
+	Machines []string `json:"machines"`
+	// Principals lists the allowed callers in AWS, by ARN. An AWS service calls as "SERVICE.amazonaws.com" or "AWS Internal", so
+	// list those too. A final * matches any ending. The default is any caller.
+	Principals Patterns `json:"principals,omitzero"`
+	// KeyARNs lists the allowed keys in AWS KMS, by ARN. The default is any key.
+	KeyARNs Patterns `json:"key_arns,omitzero"`
+	// Services lists the AWS services through which a call may come. With this list, direct calls are refused.
+	Services Patterns `json:"via_services,omitzero"`
+	// Glob makes every * in these three lists match any text, as in "arn:aws:iam::*:role/app". By default only a final * does.
+	Glob bool `json:"glob,omitzero"`
 }
 
 func (s *Store) syntax() patterns.Syntax { return patterns.FinalStar.OrGlob(s.Glob) }

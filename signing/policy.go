@@ -27,48 +27,67 @@ import (
 // PolicyKind is the kind of document that says what a signing key may do. Its name is the key's.
 const PolicyKind = "signing"
 
-// Policy is what one key may sign, for whom, how often, and who has to approve. Officers put it into force; without one a key
-// signs what its purpose allows for all who have the permission on it.
+// Policy restricts a signing key: what it signs, for whom, how often, and who must approve. The policy has the name of its key, and
+// every field is optional. A key without a policy signs whatever its purpose allows, for anyone who has the role signer for the key.
 type Policy struct {
-	Formats []string `json:"formats,omitzero"` // none: those of the key's purpose, except digests
-	Hashes  []string `json:"hashes,omitzero"`  // none: all
-	// Requesters are who may ask, as entries of the ledger name them ("machine:ci/*", "oidc:…"), or a prefix followed by *.
-	// None: anyone who has the permission.
+	// Formats lists the signature formats that the key may produce, for example [pe, msi, jar]. The default is every format of the
+	// key's purpose. "chancery sign --help" lists the names.
+	Formats []string `json:"formats,omitzero"`
+	// Hashes lists the allowed hash algorithms, out of sha256, sha384 and sha512. The default is all three.
+	Hashes []string `json:"hashes,omitzero"`
+	// Requesters lists who may sign, as the audit log names them: "machine:ci/*" is the service account ci, and "login:app/*" is
+	// every CI job of the login app. A final * matches any ending. The default is anyone who has the role.
 	Requesters []string `json:"requesters,omitzero"`
-	// Claims must all be in the token of a workload, with one of the values each: {"ref": ["refs/heads/main"]}.
-	Claims  map[string][]string `json:"claims,omitzero"`
-	Glob    bool                `json:"glob,omitzero"` // each * in a value of Claims stands for any text
-	Hours   *Hours              `json:"hours,omitzero"`
-	PerHour uint64              `json:"per_hour,omitzero"` // signatures per clock hour; 0: any number
-	Total   uint64              `json:"total,omitzero"`    // in the life of the key
-	MaxSize int64               `json:"max_size,omitzero"` // of a file, in bytes; 0: any
-	// Stamp says whether signatures get a time-stamp (RFC 3161): "always", "never", or "", as asked for.
+	// Claims lists the claims that a CI job's ID token must contain, each with its allowed values, for example
+	// {ref: [refs/heads/main]}.
+	Claims map[string][]string `json:"claims,omitzero"`
+	// Glob makes each * in the values of claims match any text. The default is false.
+	Glob bool `json:"glob,omitzero"`
+	// Hours restricts signing to certain days and times. By default the key signs at any time.
+	Hours *Hours `json:"hours,omitzero"`
+	// PerHour is the maximum number of signatures in one clock hour. An attempt is counted before the HSM is called, so it also
+	// counts if an external timestamp authority then fails. The default, 0, sets no quota.
+	PerHour uint64 `json:"per_hour,omitzero"`
+	// Total is the maximum number of signatures in the life of the key. The default, 0, sets no quota.
+	Total uint64 `json:"total,omitzero"`
+	// MaxSize is the size of the largest file, in bytes. Unless the file is uploaded, the server relies on the size that the
+	// requester states. The default, 0, allows any size.
+	MaxSize int64 `json:"max_size,omitzero"`
+	// Stamp is "always" or "never", and decides whether signatures get an RFC 3161 timestamp. By default the requester decides.
 	Stamp string `json:"stamp,omitzero"`
-	// StampURL is the time-stamping authority; "": this CA's own.
+	// StampURL is the URL of an external timestamp authority. The default is Chancery's own timestamp key.
 	StampURL string `json:"stamp_url,omitzero"`
-	// UserID is what a key for OpenPGP is called: "Releases <releases@example.org>".
+	// UserID is the user ID of an OpenPGP key, for example "Releases <releases@example.org>".
 	UserID string `json:"user_id,omitzero"`
-	// Certificates are the key's own certificate from another CA, and those above it, PEM; "": this CA's.
+	// Certificates holds the key's certificate from another CA, followed by its chain, in PEM. You must renew this certificate
+	// yourself. By default Chancery issues and renews the certificate.
 	Certificates string `json:"certificates,omitzero"`
-	// Profile is the profile of the key's certificate from this CA; "": the usual one for the key's purpose.
+	// Profile names the profile of the key's certificate from Chancery, and cannot be combined with certificates. The default is
+	// code-signing or document-signing, depending on the key's purpose.
 	Profile string `json:"profile,omitzero"`
-	// Approval requires the officers to approve each artefact, by its digest.
+	// Approval requires a quorum of officers to approve each release. The default is false.
 	Approval bool `json:"approval,omitzero"`
-	// Checked requires that somebody other than the requester has derived the digest from the file.
+	// Checked requires the server or each approver to compute the digests from the files again. Without an approval, the key then
+	// signs whatever a requester uploads. The default is false.
 	Checked bool `json:"checked,omitzero"`
-	// Approvers approve in place of the officers. They imply Approval.
+	// Approvers names the people who approve each release instead of the officers. It implies approval.
 	Approvers *quorum.Panel `json:"approvers,omitzero"`
-	// Builders are independent requesters, written like Requesters. A file is signed, without a vote, when two of them have sent it.
+	// Builders lists at least two independent build systems, written like requesters. A file is signed without a vote once two of
+	// them have sent it with the same options within a day. Only these builders can use the key, and no caller may match two entries.
+	// The signed files contain neither a signing time nor a name, because the builders would differ in those.
 	Builders []string `json:"builders,omitzero"`
 
 	document []byte // the JSON that it was read from
 }
 
-// Hours are when a key signs.
+// Hours are the days and times at which a key signs, in UTC.
 type Hours struct {
-	Days []string `json:"days,omitzero"` // "mon" to "sun"; none: all
-	From string   `json:"from"`          // "08:00", UTC
-	To   string   `json:"to"`            // "18:00"; earlier than From: across midnight
+	// Days lists the days of the week, from "mon" to "sun". The default is every day.
+	Days []string `json:"days,omitzero"`
+	// From is the time of day at which signing starts, for example "08:00".
+	From string `json:"from"`
+	// To is the time of day at which signing stops, for example "18:00". If it is earlier than from, the period spans midnight.
+	To string `json:"to"`
 }
 
 var (

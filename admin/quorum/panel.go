@@ -9,11 +9,13 @@ import (
 	"chancery/audit/base"
 )
 
-// Panel is the approvers of a signing key, who decide on its releases in place of the officers. The officers name them in the
-// key's policy. They are people of the roster, and need not be officers who vote.
+// Panel names the approvers of a signing key, who decide on its releases instead of the officers. They must be users of this CA, and
+// need not be officers.
 type Panel struct {
+	// People lists the approvers by their user names.
 	People []string `json:"people"`
-	Need   int      `json:"need"` // how many of them must approve
+	// Need is the number of approvers who must approve a release.
+	Need int `json:"need"`
 }
 
 // Check validates the panel by itself. Whether its people are on the roster shows when a request is made.
