@@ -15,15 +15,28 @@ import (
 	"chancery/ca/san"
 )
 
-// Attestation makes a provisioner one for devices. It then certifies nothing else.
+// Attestation makes a provisioner certify devices by the challenge device-attest-01. The provisioner then certifies nothing else.
 type Attestation struct {
-	// Roots are the CAs that vouch for devices, by format. A format without roots is refused.
+	// Roots holds the PEM certificates of the CAs that vouch for devices, by format: "apple" or "tpm". A format without roots is
+	// refused. Use one provisioner for each format, because the list of devices applies to all roots. The revocation of attestation
+	// certificates is not checked.
 	Roots map[attest.Format]attest.Roots `json:"roots"`
-	// Devices may enrol. An attestation alone shows only that a device is genuine, not that it is ours.
-	Devices   Devices `json:"devices,omitzero"`
-	AnyDevice bool    `json:"any_device,omitzero"` // instead of Devices
-	Deny      Devices `json:"deny,omitzero"`       // wins over both
-	// AllowSHA1 accepts TPMs whose attestation key signs with SHA-1.
+
+	// Devices lists the identifiers that may enrol, because an attestation alone shows only that a device is genuine. Case is ignored,
+	// and a final * matches any ending. An identifier has up to 64 letters, digits and characters of ._:+=-, including an optional /
+	// with the OID of its assigner.
+	Devices Devices `json:"devices,omitzero"`
+
+	// AnyDevice admits every device that the roots vouch for, instead of a list. With Apple's root, that is every Apple device in the
+	// world.
+	AnyDevice bool `json:"any_device,omitzero"`
+
+	// Deny lists identifiers that may not enrol, even if they are admitted above. An Apple device is denied by either its serial
+	// number or its UDID.
+	Deny Devices `json:"deny,omitzero"`
+
+	// AllowSHA1 accepts TPMs whose attestation key signs with RSA and SHA-1 (RS1), as many older TPMs do. The holder of such a TPM
+	// could forge an attestation with a SHA-1 collision.
 	AllowSHA1 bool `json:"allow_sha1,omitzero"`
 }
 

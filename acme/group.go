@@ -8,10 +8,14 @@ import (
 
 // Group holds the rights of the accounts that were created with one of its external account keys.
 type Group struct {
-	Names Names `json:"names,omitzero"` // the provisioner's limits apply as well
-	// Preapproved are names that need no challenge: domains with their subdomains, and networks.
+	// Names narrows the names for the group's accounts. The provisioner's names apply as well.
+	Names Names `json:"names,omitzero"`
+
+	// Preapproved lists names that need no challenge: domains with their subdomains, and networks.
 	Preapproved []string `json:"preapproved,omitzero"`
-	// Devices narrows the devices of the provisioner's [Attestation] for these accounts. If it is empty, they may order all.
+
+	// Devices narrows the attested devices that the group's accounts may order. If the list is empty, they may order all devices of
+	// the provisioner.
 	Devices Devices `json:"devices,omitzero"`
 }
 

@@ -40,13 +40,19 @@ func clientOf(r *http.Request) string {
 	return ap.Addr().Unmap().String()
 }
 
-// Limits bound what clients of a provisioner can ask for. 0: the default; negative: unlimited.
+// Limits holds the rate limits of a provisioner. Zero selects the default, and a negative number removes the limit.
 type Limits struct {
-	Accounts  int `json:"accounts_per_hour,omitzero"`  // new ones per address (IPv6: /64), except loopback; 1,000
-	Orders    int `json:"orders_per_hour,omitzero"`    // per account; 10,000
-	SameNames int `json:"same_names_per_day,omitzero"` // orders per account with exactly the same names; 1,000
-	// Failures is the number of failed validations after which an account cannot start more; 1,000. Refused finalizations are
-	// counted separately, up to the same number.
+	// Accounts is the number of new accounts per hour from one address (for IPv6, one /64), except loopback. The default is 1,000.
+	Accounts int `json:"accounts_per_hour,omitzero"`
+
+	// Orders is the number of orders per hour for one account. The default is 10,000.
+	Orders int `json:"orders_per_hour,omitzero"`
+
+	// SameNames is the number of orders per day from one account for exactly the same names. The default is 1,000.
+	SameNames int `json:"same_names_per_day,omitzero"`
+
+	// Failures is the number of failed validations per hour after which an account cannot start more. The default is 1,000. Refused
+	// finalizations are counted separately, up to the same number.
 	Failures int `json:"failures_per_hour,omitzero"`
 }
 

@@ -14,11 +14,17 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Names says for which names certificates may be ordered. What is not permitted is denied; an empty Permit permits all. An
-// entry is a domain ("corp.example": the name and its subdomains) or a network ("10.0.0.0/8": IP identifiers).
+// Names specifies the names for which certificates may be ordered. An entry is a domain with its subdomains, such as "corp.example",
+// or a network, such as "10.0.0.0/8".
 type Names struct {
+	// Permit lists the allowed domains and networks. An empty list allows all names. A public suffix such as co.uk is refused unless
+	// it is listed; a short host name such as wiki passes in an order that also has the full name.
 	Permit []string `json:"permit,omitzero"`
-	Deny   []string `json:"deny,omitzero"` // wins over Permit
+
+	// Deny lists domains and networks that are refused even if they are permitted. A wildcard that would cover a denied name is
+	// refused too.
+	Deny []string `json:"deny,omitzero"`
+
 	// PrivateOnly refuses names below a public top-level domain.
 	PrivateOnly bool `json:"private_only,omitzero"`
 }

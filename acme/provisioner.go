@@ -12,31 +12,49 @@ import (
 	"chancery/internal/jsondoc"
 )
 
-// Provisioner defines what one ACME directory offers: certificates of a profile, from an issuer, for certain names.
+// Provisioner defines one ACME directory, at /acme/NAME/directory: which names can be ordered there, by whom, and with which profile.
+// Changes apply immediately, also to orders whose challenges have already been passed.
 type Provisioner struct {
-	Profile string `json:"profile,omitzero"` // "": tls-server
-	// Profiles are those that a client may choose, with a short description or a URL (draft-ietf-acme-profiles); the default
-	// is Profile.
-	Profiles map[string]string `json:"profiles,omitzero"`
-	Issuer   string            `json:"issuer,omitzero"` // "": the profile's, or the default
-	Names    Names             `json:"names,omitzero"`
+	// Profile is the profile for orders that choose none. The default is tls-server.
+	Profile string `json:"profile,omitzero"`
 
-	// IncludeRoot makes the chain with its root the default. Most clients choose among chains by the name of the root, which is the same.
+	// Profiles maps the profiles that a client may choose to a short description or a URL (draft-ietf-acme-profiles). By default, only
+	// the provisioner's own profile is offered.
+	Profiles map[string]string `json:"profiles,omitzero"`
+
+	// Issuer is the CA that signs. The default is the profile's issuer, or else the server's default issuer.
+	Issuer string `json:"issuer,omitzero"`
+
+	// Names limits the names that can be ordered.
+	Names Names `json:"names,omitzero"`
+
+	// IncludeRoot ends the default chain with the root. certbot and lego cannot select that chain as an alternate, because they choose
+	// by the name of the root, which is the same.
 	IncludeRoot bool `json:"include_root,omitzero"`
 
-	// ExternalAccount requires an external account key from an administrator to create an account.
-	ExternalAccount bool             `json:"external_account_required,omitzero"`
-	Groups          map[string]Group `json:"groups,omitzero"`
+	// ExternalAccount requires an external account key (EAB) from an administrator to create an account.
+	ExternalAccount bool `json:"external_account_required,omitzero"`
 
+	// Groups gives some accounts rules of their own, by group name. An account joins a group through its external account key. If you
+	// remove a group, its accounts get no certificates until you restore it.
+	Groups map[string]Group `json:"groups,omitzero"`
+
+	// Limits holds the rate limits.
 	Limits Limits `json:"limits,omitzero"`
 
-	Challenges []validation.Method `json:"challenges,omitzero"` // accepted challenges; default: http-01, dns-01, tls-alpn-01
-	Validation validation.Zone     `json:"validation,omitzero"`
-	// Subdomains lets the holder of a domain prove it together with its subdomains (RFC 9444).
+	// Challenges lists the accepted challenges: http-01, dns-01, tls-alpn-01 and dns-account-01. The default is the first three.
+	Challenges []validation.Method `json:"challenges,omitzero"`
+
+	// Validation selects the DNS resolvers and networks for this provisioner's challenges.
+	Validation validation.Zone `json:"validation,omitzero"`
+
+	// Subdomains lets one challenge prove a domain together with its subdomains (RFC 9444).
 	Subdomains bool `json:"subdomains,omitzero"`
-	// CAA are this CA's issuer domain names; if set, DNS must let it issue (RFC 8659).
+
+	// CAA lists this CA's issuer domain names. If any is set, the CAA records in DNS must allow this CA to issue (RFC 8659).
 	CAA []string `json:"caa,omitzero"`
 
+	// Attestation makes this a provisioner for Apple devices or TPMs instead of hosts.
 	Attestation *Attestation `json:"attestation,omitzero"`
 }
 

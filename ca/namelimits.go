@@ -18,9 +18,11 @@ import (
 // default issuer can drop it.
 const NamesDocument = "names"
 
-// NameLimits are the only names that any issuer certifies, whatever its profiles allow. Each issuer's ceiling refers to them. The
-// zero value allows any name.
+// NameLimits lists the only names that any CA certifies, whatever its profiles allow. The signing limit of each CA refers to this
+// list. An empty policy allows any name.
 type NameLimits struct {
+	// Permit lists the allowed names, as rules such as "dns:lab.internal" or "ip:10.0.0.0/8". A kind of name that has no rule is
+	// refused. The list must include the names of the CA's own server.
 	Permit []certprofile.NameRule `json:"permit"`
 }
 

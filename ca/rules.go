@@ -31,7 +31,8 @@ type Policies interface {
 
 // ServerSettings are the settings of the whole CA.
 type ServerSettings struct {
-	Issuer string `json:"issuer"` // signs requests that name no issuer
+	// Issuer is the default CA, which signs requests that name no issuer.
+	Issuer string `json:"issuer"`
 }
 
 // CheckServer checks a policy of the kind [ServerPolicy].

@@ -9,33 +9,46 @@ import (
 	"chancery/ca/certprofile"
 )
 
-// IssuerSettings are what can be changed about an issuer without changing its certificate. The zero value of each part means its
-// defaults. They are a policy, so officers activate each version.
+// IssuerSettings holds what can be changed about a CA without a new certificate. The policy has the name of the CA, and every field is
+// optional.
 type IssuerSettings struct {
-	CRL  CRLSettings  `json:"crl,omitzero"`
+	// CRL controls the CA's certificate revocation lists.
+	CRL CRLSettings `json:"crl,omitzero"`
+
+	// OCSP controls the CA's OCSP responder.
 	OCSP OCSPSettings `json:"ocsp,omitzero"`
-	// Closed means that it accepts no more certificate requests; CRLs and OCSP responses continue.
+
+	// Closed stops the CA from issuing certificates. Its CRLs and OCSP responses continue.
 	Closed bool `json:"closed,omitzero"`
-	// Successor is the issuer that took its place. Roles and client certificates of this one are valid for that one too, and
-	// once this one is closed, that one serves the requests that name it.
+
+	// Successor is the CA that has replaced this CA. Roles and client certificates of this CA are valid for the successor too. Once
+	// this CA is closed, the successor serves the requests that name this CA.
 	Successor string `json:"successor,omitzero"`
-	// Last means that it is meant to end: the server prepares no successor.
+
+	// Last marks a CA that is meant to expire, so that the server does not request a successor.
 	Last bool `json:"last,omitzero"`
-	// ChainVia is, for a root, the issuer whose cross-certificate of it comes with every chain until it expires.
+
+	// ChainVia names, for a new root, the old root whose cross-certificate is sent with every chain until it expires.
 	ChainVia string `json:"chain_via,omitzero"`
-	// Ceiling has the rate of its certificates, which holds once the installation has ceilings.
+
+	// Ceiling holds the signing limit for the CA's certificates.
 	Ceiling ceiling.Limits `json:"ceiling,omitzero"`
 }
 
 // CRLSettings say how an issuer publishes revocations (RFC 5280 §5).
 type CRLSettings struct {
-	// Validity is the time from thisUpdate to nextUpdate. The default is 1 day, 30 for a root, and 180 for an offline key.
+	// Validity is the time from thisUpdate to nextUpdate. A new CRL is signed halfway. The default is 1 day, 30 days for a root, and
+	// 180 days for an offline CA.
 	Validity certprofile.Duration `json:"validity,omitzero"`
-	// ShardSize is roughly how many certificates share a CRL. The default is 10,000.
+
+	// ShardSize is the approximate number of certificates that share a CRL. The default is 10,000, and the maximum is 1,000,000.
 	ShardSize int `json:"shard_size,omitzero"`
-	// Delta publishes delta CRLs beside the complete ones (RFC 5280 §5.2.4).
+
+	// Delta publishes delta CRLs beside the complete CRLs, at /crl/ISSUER/N-delta.crl (RFC 5280 §5.2.4).
 	Delta bool `json:"delta,omitzero"`
-	// Within is how long a revocation may wait for its CRL, so that several share one. The default is 1 s.
+
+	// Within is how long a revocation may wait for its CRL, so that several revocations share one CRL. The default is 1s, and the
+	// maximum is 10s.
 	Within certprofile.Duration `json:"within,omitzero"`
 }
 
@@ -99,14 +112,22 @@ func (i *Issuer) CRLSettings() CRLSettings {
 
 // OCSPSettings say whether and how an issuer answers OCSP requests (RFC 6960).
 type OCSPSettings struct {
+	// Enabled turns the responder on. Only certificates that are issued afterwards have its URL.
 	Enabled bool `json:"enabled,omitzero"`
-	// Key names the responder's key, which has the purpose ocsp. Its certificate is renewed automatically.
+
+	// Key names the responder's key, which has the purpose ocsp. Its 30-day certificate is renewed automatically.
 	Key string `json:"key,omitzero"`
-	// Presign has the responses for all valid certificates signed in advance, in batches.
+
+	// Presign signs the responses for all valid certificates in advance, three times per validity period, in batches of 256 per entry
+	// of the audit log. By default, a response is signed when it is first requested, and cached for half of its validity.
 	Presign bool `json:"presign,omitzero"`
+
 	// Validity is the time from thisUpdate to nextUpdate. The default is 1 day.
 	Validity certprofile.Duration `json:"validity,omitzero"`
-	// Live is how many responses a second may be signed for a single request, such as one with a nonce. The default is 10.
+
+	// Live is the number of requests per second that get a response of their own, as requests with a nonce, several certificates or an
+	// unknown serial need. The default is 10, and one client address gets a fifth. Above the limit, a request with a nonce gets the
+	// cached response (RFC 5019), and the others get tryLater or unauthorized.
 	Live int `json:"live,omitzero"`
 }
 

@@ -22,9 +22,13 @@ type WitnessedKeys map[string]ceiling.Witnessed
 // readWitnessed fills in the quorum of a key that names none, which is all its witnesses.
 func readWitnessed(text []byte) (WitnessedKeys, error) {
 	var document struct {
+		// Keys lists, by name, the keys that sign only what witnesses have seen.
 		Keys map[string]struct {
+			// Witnesses lists the public keys of the witnesses.
 			Witnesses []string `json:"witnesses"`
-			Quorum    *int     `json:"quorum"`
+
+			// Quorum is the number of witnesses that must cosign. The default is all of them.
+			Quorum *int `json:"quorum"`
 		} `json:"keys"`
 	}
 	if err := jsondoc.Decode(text, &document); err != nil {

@@ -59,46 +59,86 @@ func (t Type) Purpose() audit.Purpose {
 	return audit.PurposeSSHUser
 }
 
-// CA is a pair of signing keys that servers and clients trust together.
+// CA is an SSH certificate authority, with one signing key for users and another for hosts.
 type CA struct {
 	Name   string `json:"-"`
 	Entry  uint64 `json:"-"` // that put it into force; 0: it is built in
 	Broken error  `json:"-"` // this node cannot read it, so it signs nothing
 
+	// Users holds the key and the roles for user certificates.
 	Users *Signer `json:"users,omitzero"`
+
+	// Hosts holds the key and the roles for host certificates.
 	Hosts *Signer `json:"hosts,omitzero"`
 
 	digest [32]byte
 }
 
-// Signer is the part of a CA for one type.
+// Signer is the part of an SSH CA for either users or hosts.
 type Signer struct {
-	Key   string           `json:"key,omitzero"`
-	Path  string           `json:"path,omitzero"` // in Vault's API, after /v1/
+	// Key names the signing key. The default is ssh-user or ssh-host, and ssh-NAME-user or ssh-NAME-host for a CA that is not named
+	// default. Servers trust keys, so the users of CAs that share a key can log in to each other's servers.
+	Key string `json:"key,omitzero"`
+
+	// Path is the mount in Vault's API, after /v1/. The default is ssh or ssh-host, and ssh-NAME or ssh-NAME-host for a CA that is not
+	// named default.
+	Path string `json:"path,omitzero"`
+
+	// Roles specifies, by role name, who gets which certificates. A request that names no role gets the role default if it fits, or
+	// else the only role that fits.
 	Roles map[string]*Role `json:"roles"`
 
-	Ceiling ceiling.Limits `json:"ceiling,omitzero"` // it holds once the installation has ceilings
+	// Ceiling holds the signing limit for this key.
+	Ceiling ceiling.Limits `json:"ceiling,omitzero"`
 
 	Type Type `json:"-"`
 	CA   *CA  `json:"-"`
 }
 
-// Role is who gets which certificates.
+// Role specifies who gets which SSH certificates.
 type Role struct {
-	Requesters []string        `json:"requesters,omitzero"` // hosts also come by invitation
-	Principals []string        `json:"principals"`
-	Deny       []string        `json:"deny,omitzero"`
-	TTL        period.Duration `json:"ttl,omitzero"`
-	MaxTTL     period.Duration `json:"max_ttl,omitzero"` // default: ttl
+	// Requesters lists who may ask: officer:NAME for users with a passkey, group:GROUP or oidc:SUBJECT for single sign-on,
+	// machine:NAME/* or login:LOGIN/ROLE/*. A final * matches any ending, except in a group's name. Hosts can also enrol by
+	// invitation.
+	Requesters []string `json:"requesters,omitzero"`
 
-	// For users.
-	Domain          string   `json:"domain,omitzero"`     // of people who sign on with an address: {user} is the part before it
-	Extensions      []string `json:"extensions,omitzero"` // default: those of ssh-keygen
+	// Principals lists, for users, account names, patterns with *, or names with one value in braces, such as {user} or ci-{account}.
+	// For hosts, it lists rules with dns: and ip:. A * alone allows every principal, including root; any other * matches no \ or /. An
+	// account name has up to 128 bytes: letters of any script, digits, the characters _.-@$+:=#'/, single spaces, and one backslash.
+	Principals []string `json:"principals"`
+
+	// Deny lists rules whose principals are always refused, ignoring case and accents. A rule without a domain applies in all domains,
+	// so administrator also refuses CORP\Administrator and administrator@corp.example.
+	Deny []string `json:"deny,omitzero"`
+
+	// TTL is the default lifetime. The default is 8h for users and 30d for hosts.
+	TTL period.Duration `json:"ttl,omitzero"`
+
+	// MaxTTL is the longest lifetime that a request may ask for, at most 366d. The default is the value of ttl.
+	MaxTTL period.Duration `json:"max_ttl,omitzero"`
+
+	// Domain is the mail domain of users with single sign-on, whose {user} is then the part of the address before the @. A role with a
+	// domain accepts only addresses of that domain.
+	Domain string `json:"domain,omitzero"`
+
+	// Extensions lists the extensions of user certificates. The default is permit-pty, permit-port-forwarding,
+	// permit-agent-forwarding, permit-X11-forwarding and permit-user-rc. You can also list no-touch-required and vendors' extensions,
+	// such as "login@github.com={user}". A request can omit extensions, but cannot choose their values.
+	Extensions []string `json:"extensions,omitzero"`
+
+	// CriticalOptions lists verify-required, which makes a FIDO token ask for its PIN and refuses other keys, and vendors' options.
+	// OpenSSH refuses a certificate with a critical option that it does not know.
 	CriticalOptions []string `json:"critical_options,omitzero"`
-	ForceCommand    string   `json:"force_command,omitzero"`
-	SourceAddress   []string `json:"source_address,omitzero"`
 
-	Renewal *bool `json:"renewal,omitzero"` // of invited hosts; default: true
+	// ForceCommand is the only command that a user certificate can run.
+	ForceCommand string `json:"force_command,omitzero"`
+
+	// SourceAddress lists the networks or addresses from which a user certificate works.
+	SourceAddress []string `json:"source_address,omitzero"`
+
+	// Renewal lets invited hosts renew their certificates, and is on by default. If it is off, a host needs a new invitation each
+	// time.
+	Renewal *bool `json:"renewal,omitzero"`
 
 	Name   string  `json:"-"`
 	Signer *Signer `json:"-"`

@@ -247,10 +247,13 @@ func (a *attempt) digest() [32]byte { return sha256.Sum256([]byte(a.KeyAuthoriza
 
 func base64url(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
 
-// Zone is a part of the network with resolvers of its own.
+// Zone is a part of the network that has its own DNS resolvers.
 type Zone struct {
-	Resolvers []string `json:"resolvers,omitzero"` // host:port; none: those of the configuration
-	// Networks are where hosts must be; none: anywhere. They cannot allow what the configuration forbids.
+	// Resolvers lists the DNS servers to ask, as host:port. The default is the resolvers of the configuration file.
+	Resolvers []string `json:"resolvers,omitzero"`
+
+	// Networks lists the networks in which hosts must have their addresses. By default, hosts can be anywhere. The list cannot allow
+	// addresses that the configuration file forbids.
 	Networks []netip.Prefix `json:"networks,omitzero"`
 }
 

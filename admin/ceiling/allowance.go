@@ -145,8 +145,10 @@ func RateAbove(quota, usual uint64) uint64 {
 	return min(3*min(quota, MostRate)+LeastRate, MostRate)
 }
 
-// Limits are what a policy says about its ceiling and about nothing else, as its member "ceiling".
+// Limits holds the part of a policy that concerns only its signing limit. Policies call it "ceiling".
 type Limits struct {
+	// PerHour is the number of certificates that the key may sign per hour. The default is 100,000. The server answers 503 from nine
+	// tenths of this rate until the next hour.
 	PerHour uint64 `json:"per_hour,omitzero"`
 }
 

@@ -21,13 +21,27 @@ import (
 	"chancery/internal/certfile"
 )
 
-// Trust says where the keys of an issuer of workload tokens come from. With neither Keys nor KeysURL, its metadata names them.
+// Trust specifies where the keys of an issuer of workload tokens come from. Without keys and keys_url, they are found through the
+// issuer's metadata.
 type Trust struct {
-	Issuer     string   `json:"issuer,omitzero"`      // as it names itself in tokens; "": they have no iss, as Nomad's by default
-	Keys       []string `json:"keys,omitzero"`        // each is PEM, or a JWK set (RFC 7517 §5)
-	KeysURL    string   `json:"keys_url,omitzero"`    // of a JWK set
-	Roots      string   `json:"roots,omitzero"`       // PEM; what its servers' certificates chain to, instead of the system's and ours
-	BearerFile string   `json:"bearer_file,omitzero"` // on the server: a token of that issuer, if strangers may not read its keys
+	// Issuer is the exact value of the tokens' claim iss. A jwt login with keys or keys_url can omit it, and then accepts only tokens
+	// without iss, such as Nomad's by default.
+	Issuer string `json:"issuer,omitzero"`
+
+	// Keys lists public keys or certificates in PEM, or JWK sets (RFC 7517 §5). They are never refreshed, so add the next key before
+	// the issuer uses it.
+	Keys []string `json:"keys,omitzero"`
+
+	// KeysURL is the https URL of a JWK set. Fetched keys are used for five minutes, and for a day while the issuer is unreachable.
+	// For an issuer at a loopback or link-local address, add the address to the setting signing.allow_networks.
+	KeysURL string `json:"keys_url,omitzero"`
+
+	// Roots holds the PEM roots of the issuer's HTTPS servers, instead of the system's roots and this CA's roots.
+	Roots string `json:"roots,omitzero"`
+
+	// BearerFile is a file on each node with a token of the same issuer, for issuers such as Kubernetes that show their keys only to
+	// authenticated clients.
+	BearerFile string `json:"bearer_file,omitzero"`
 }
 
 // ErrNoIssuer is for a [Trust] that cannot do without the name of its issuer.

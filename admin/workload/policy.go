@@ -43,26 +43,41 @@ var Methods = []Method{Kubernetes, JWT, AppRole, Certificate}
 // TakesJWT reports whether an issuer vouches for the program. Otherwise it is a service account.
 func (m Method) TakesJWT() bool { return m == Kubernetes || m == JWT }
 
-// Login is one way for programs to log in.
+// Login lets programs exchange a credential, such as a Kubernetes or CI token, for a temporary token of Chancery.
 type Login struct {
-	Name   string `json:"-"`
-	Entry  uint64 `json:"-"` // that put it into force; 0: it is built in
+	Name  string `json:"-"`
+	Entry uint64 `json:"-"` // that put it into force; 0: it is built in
+
+	// Method is kubernetes, jwt, approle or cert. The last two take only path, ttl and max_ttl.
 	Method Method `json:"method"`
-	Path   string `json:"path,omitzero"` // between /v1/auth/ and /login; default: the name
+
+	// Path is the part of the URL between /v1/auth/ and /login, and may contain slashes. The default is the name of the policy.
+	Path string `json:"path,omitzero"`
+
 	oidc.Trust
-	Audiences   []string         `json:"audiences,omitzero"` // a token must have one of them
-	DefaultRole string           `json:"default_role,omitzero"`
-	Roles       map[string]*Role `json:"roles,omitzero"`
-	Lifetimes                    // for roles that have none
+
+	// Audiences lists the accepted audiences; a token must have one of them. The default is the server's public_url and earlier_urls.
+	Audiences []string `json:"audiences,omitzero"`
+
+	// DefaultRole is the role for a login request that names none.
+	DefaultRole string `json:"default_role,omitzero"`
+
+	// Roles specifies, by role name, which pods or jobs can log in and what they may do. Changing a role revokes its temporary tokens.
+	Roles map[string]*Role `json:"roles,omitzero"`
+
+	Lifetimes // for roles that have none
 
 	issuer *oidc.Issuer
 	broken error // this node cannot use it
 }
 
-// Lifetimes limit tokens.
+// Lifetimes limits how long temporary tokens are valid. A role's values override the login's values.
 type Lifetimes struct {
-	TTL    period.Duration `json:"ttl,omitzero"`     // from the login, and from each renewal
-	MaxTTL period.Duration `json:"max_ttl,omitzero"` // from the login, whatever the renewals
+	// TTL is a token's lifetime from the login, and from each renewal. The default is 1h, and the maximum is 1d.
+	TTL period.Duration `json:"ttl,omitzero"`
+
+	// MaxTTL is a token's longest lifetime from the login, including renewals. The default and maximum is 32d.
+	MaxTTL period.Duration `json:"max_ttl,omitzero"`
 }
 
 // The default is Vault's limit: Vault Agent asks for all its certificates again after each login.
@@ -91,13 +106,27 @@ func (l Lifetimes) check() error {
 	return nil
 }
 
-// Role is which pods or jobs get in, and what they may then do. In namespaces and accounts, each * stands for any text.
+// Role specifies which pods or jobs can log in, and what they may then do.
 type Role struct {
-	Namespaces []string            `json:"namespaces,omitzero"`
-	Accounts   []string            `json:"service_accounts,omitzero"`
-	Claims     map[string][]string `json:"claims,omitzero"` // each must have one of its values
-	Glob       bool                `json:"glob,omitzero"`   // so does each * in claims, and not only a final one
-	Grants     []string            `json:"grants,omitzero"` // roles of Chancery; default: enroller
+	// Namespaces lists the allowed Kubernetes namespaces, and is required for the method kubernetes. Each * matches any text, as in
+	// "*-prod".
+	Namespaces []string `json:"namespaces,omitzero"`
+
+	// Accounts lists the allowed Kubernetes service accounts, and is required for the method kubernetes. Each * matches any text.
+	Accounts []string `json:"service_accounts,omitzero"`
+
+	// Claims maps claims to their allowed values, and is required for the method jwt. Every listed claim must have one of its values,
+	// and a final * matches any ending. If a claim is a list, one element must match. Quote numbers and booleans, and name nested
+	// claims by a JSON pointer, such as /realm_access/roles.
+	Claims map[string][]string `json:"claims,omitzero"`
+
+	// Glob makes each * in claims match any text, including / and :, like Vault's bound_claims_type=glob.
+	Glob bool `json:"glob,omitzero"`
+
+	// Grants lists the roles that the program gets: enroller (the default), registration-officer, signer, encrypt and decrypt, or
+	// auditor. A role can be limited, as in "encrypt,key=orders".
+	Grants []string `json:"grants,omitzero"`
+
 	Lifetimes
 
 	assignments []rbac.Assignment

@@ -12,12 +12,17 @@ import (
 	"chancery/internal/period"
 )
 
-// TemplateBounds says what a template may write besides that which the profile has itself, and which it writes for a sample name. A
-// template is a program, so its ceiling cannot be derived from it.
+// TemplateBounds lists what a template may write in addition to the profile's own values and to the template's output for a sample
+// name. A template is a program, so its signing limit cannot be derived automatically.
 type TemplateBounds struct {
-	KeyUsage    []string `json:"key_usage,omitzero"`
+	// KeyUsage lists further key usages that the template may write.
+	KeyUsage []string `json:"key_usage,omitzero"`
+
+	// ExtKeyUsage lists further extended key usages that the template may write.
 	ExtKeyUsage []string `json:"ext_key_usage,omitzero"`
-	Extensions  []OID    `json:"extensions,omitzero"`
+
+	// Extensions lists the OIDs of further extensions that the template may write.
+	Extensions []OID `json:"extensions,omitzero"`
 }
 
 func (p *Profile) checkTemplateBounds() error {

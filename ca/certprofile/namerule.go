@@ -209,8 +209,13 @@ func hostMatches(host, rule string) bool {
 // refused too, even a name of another kind: the safe reading of RFC 5280 §4.2.1.10, by which a CA that may only name hosts
 // cannot name a mailbox.
 type Constraints struct {
+	// Permit lists the allowed names, as rules such as "dns:lab.internal" (with its subdomains), "ip:10.0.0.0/8",
+	// "email:lab.internal", "uri:spiffe://lab.internal/build", "upn:corp.example", "sid:S-1-5-21-1-2-3" or "device:LAB-*". Once the
+	// list has a rule, every name of every kind must match a rule.
 	Permit []NameRule `json:"permit,omitzero"`
-	Deny   []NameRule `json:"deny,omitzero"`
+
+	// Deny lists names that are refused even if they are permitted, as rules of the same form.
+	Deny []NameRule `json:"deny,omitzero"`
 
 	// byKind is set for the constraints that were read from a certificate. Verifiers apply a permit rule only to names of its kind.
 	byKind bool
@@ -306,14 +311,30 @@ func (c *Constraints) check() error {
 
 // NamesSpec says which subject alternative names a certificate may have.
 type NamesSpec struct {
-	Kinds     []san.Kind `json:"kinds,omitzero"`
-	Wildcards bool       `json:"wildcards,omitzero"`
-	Min       *int       `json:"min,omitzero"` // default: 1 if there are kinds
-	Max       int        `json:"max,omitzero"` // default and maximum: 100
+	// Kinds lists the allowed kinds of names: dns, ip, email, uri, upn and sid (Active Directory accounts), and device (a permanent
+	// identifier, RFC 4043).
+	Kinds []san.Kind `json:"kinds,omitzero"`
+
+	// Wildcards allows names such as *.lab.internal.
+	Wildcards bool `json:"wildcards,omitzero"`
+
+	// Min is the smallest number of names in a certificate. The default is 1 if any kinds are allowed.
+	Min *int `json:"min,omitzero"`
+
+	// Max is the largest number of names in a certificate. The default and maximum is 100.
+	Max int `json:"max,omitzero"`
+
 	Constraints
-	Underscores *bool    `json:"underscores,omitzero"` // in hosts; see [NamesSpec.allowsPrivate]
-	URNs        *bool    `json:"urns,omitzero"`        // among the URIs; likewise
-	Entitled    []string `json:"entitled,omitzero"`    // requesters who may choose UPNs, SIDs and devices: "machine:mdm/*"
+
+	// Underscores allows host names such as shop_db_1, except in ACME orders. It is off by default, unless kinds includes upn or sid.
+	Underscores *bool `json:"underscores,omitzero"`
+
+	// URNs allows URIs without a host, such as urn:line4:Vendor:Server, except under a CA with name constraints. It is off by default,
+	// unless kinds includes upn or sid.
+	URNs *bool `json:"urns,omitzero"`
+
+	// Entitled lists the requesters who may choose a UPN, SID or device name without the officers' approval, such as "machine:mdm/*".
+	Entitled []string `json:"entitled,omitzero"`
 }
 
 func (s *NamesSpec) check() error {

@@ -33,42 +33,100 @@ const (
 	MaxBackdate     = time.Hour
 )
 
-// Spec is a certificate profile as people write it: JSON, in which an unknown member is an error. Certificates contain only
-// what it specifies.
+// Spec is a certificate profile: what one kind of certificate contains, and who can get it. Certificates contain only what the profile
+// specifies, and an unknown field is an error.
 type Spec struct {
+	// Description is a short text that lists of profiles show.
 	Description string `json:"description,omitzero"`
 
-	// Who gets such certificates, and how.
-	Certifies  []Subject `json:"certifies,omitzero"`   // default: requests
-	KeyPurpose string    `json:"key_purpose,omitzero"` // of keys of the cluster: text of an audit.Purpose
-	SelfSigned bool      `json:"self_signed,omitzero"` // a root
-	Issuers    []string  `json:"issuers,omitzero"`     // that may sign it, the default first; none: all
-	Requesters []string  `json:"requesters,omitzero"`  // who may ask: "acme:*", "machine:build/*"; none: anyone with access
-	Approval   bool      `json:"approval,omitzero"`    // officers decide on each certificate
+	// Certifies lists the kinds of keys that the profile is for: "requests" (keys that come with a CSR), "cluster-keys" (keys in the
+	// HSMs) or "issuers" (keys of CAs). The default is "requests".
+	Certifies []Subject `json:"certifies,omitzero"`
 
-	Keys     []KeyAlgorithm `json:"keys"`
-	FreshKey bool           `json:"fresh_key,omitzero"` // refuse a key that already has a certificate
-	Validity Duration       `json:"validity"`           // from notBefore to notAfter, inclusive
-	Backdate Duration       `json:"backdate,omitzero"`  // default 5m, at most 1h
+	// KeyPurpose is the purpose that a key in the HSMs must have, such as "code". It is required with "cluster-keys", and not allowed
+	// otherwise.
+	KeyPurpose string `json:"key_purpose,omitzero"`
 
+	// SelfSigned makes this a profile for root CAs.
+	SelfSigned bool `json:"self_signed,omitzero"`
+
+	// Issuers lists the CAs that may sign, with the default CA first. If the list is empty, every CA may sign.
+	Issuers []string `json:"issuers,omitzero"`
+
+	// Requesters lists who may use the profile, such as "officer:ada", "machine:build/*", "acme:*" or "est:NAME/*". A final * matches
+	// any ending. If the list is empty, everyone who may request certificates can use the profile.
+	Requesters []string `json:"requesters,omitzero"`
+
+	// Approval requires the officers to approve each certificate. The caller gets a request ID with which to collect the certificate.
+	Approval bool `json:"approval,omitzero"`
+
+	// Keys lists the allowed key types: P-256, P-384, P-521, RSA sizes such as RSA-3072, Ed25519, ML-DSA-44, ML-DSA-65 and ML-DSA-87.
+	Keys []KeyAlgorithm `json:"keys"`
+
+	// FreshKey refuses a key that already has a certificate.
+	FreshKey bool `json:"fresh_key,omitzero"`
+
+	// Validity is the default and longest lifetime, such as "30d" or "1y". It counts from notBefore to notAfter inclusive, so it
+	// includes the backdating unless the request specifies a lifetime.
+	Validity Duration `json:"validity"`
+
+	// Backdate is how far in the past a certificate begins, for clients whose clocks are behind. The default is 5m, and the maximum is
+	// 1h.
+	Backdate Duration `json:"backdate,omitzero"`
+
+	// Subject specifies which attributes of the subject are taken from the request, and which are added.
 	Subject SubjectSpec `json:"subject,omitzero"`
-	Names   NamesSpec   `json:"names,omitzero"`
 
-	KeyUsage            []string     `json:"key_usage"`              // RFC 5280 §4.2.1.3; usages that a key type cannot have are omitted
-	ExtKeyUsage         []string     `json:"ext_key_usage,omitzero"` // names of RFC 5280 §4.2.1.12, or OIDs
-	ExtKeyUsageCritical bool         `json:"ext_key_usage_critical,omitzero"`
-	CSRExtKeyUsage      []string     `json:"csr_ext_key_usage,omitzero"` // a request may ask for these; it gets those above
-	PathLen             *int         `json:"path_len,omitzero"`          // of CAs; none: no limit
-	Constraints         *Constraints `json:"name_constraints,omitzero"`  // of CAs
-	Policies            []PolicyID   `json:"policies,omitzero"`          // RFC 5280 §4.2.1.4
-	Revocation          Pointers     `json:"revocation,omitzero"`        // default: crl
-	SubjectKeyID        string       `json:"subject_key_id,omitzero"`    // sha-256 (default, RFC 7093), sha-1 (RFC 5280 §4.2.1.2)
-	Extensions          []Extension  `json:"extensions,omitzero"`        // added unchanged to every certificate
-	CSRExtensions       []string     `json:"csr_extensions,omitzero"`    // OIDs copied unchanged from the request
-	Template            string       `json:"template,omitzero"`          // see template.go
+	// Names specifies which subject alternative names a certificate may have.
+	Names NamesSpec `json:"names,omitzero"`
 
-	Ceiling *TemplateBounds `json:"ceiling,omitzero"` // with a template
+	// KeyUsage lists the key usages by their names in RFC 5280 §4.2.1.3. Usages that a key type cannot have are omitted. Give TLS
+	// servers keyEncipherment too, because NSS requires it of RSA keys.
+	KeyUsage []string `json:"key_usage"`
 
+	// ExtKeyUsage lists the extended key usages, by their names in RFC 5280 §4.2.1.12 or as OIDs.
+	ExtKeyUsage []string `json:"ext_key_usage,omitzero"`
+
+	// ExtKeyUsageCritical marks the extended key usage extension as critical.
+	ExtKeyUsageCritical bool `json:"ext_key_usage_critical,omitzero"`
+
+	// CSRExtKeyUsage lists further extended key usages that a CSR may ask for without being refused. The certificate still gets only
+	// those in ext_key_usage.
+	CSRExtKeyUsage []string `json:"csr_ext_key_usage,omitzero"`
+
+	// PathLen is, for a CA, the number of levels of CAs that may follow below it. By default there is no limit.
+	PathLen *int `json:"path_len,omitzero"`
+
+	// Constraints holds the name constraints of a CA.
+	Constraints *Constraints `json:"name_constraints,omitzero"`
+
+	// Policies lists the certificate policies (RFC 5280 §4.2.1.4).
+	Policies []PolicyID `json:"policies,omitzero"`
+
+	// Revocation selects what the certificate says about its revocation status. With "crl", the default, it has the CRL's URL, and the
+	// OCSP URL if the issuer has a responder. With "none" it declares that it cannot be revoked (RFC 9608), which limits validity to 7
+	// days. With "unstated" it says nothing.
+	Revocation Pointers `json:"revocation,omitzero"`
+
+	// SubjectKeyID selects how the subject key identifier is computed: "sha-256" (the default, RFC 7093) or "sha-1" (RFC 5280
+	// §4.2.1.2).
+	SubjectKeyID string `json:"subject_key_id,omitzero"`
+
+	// Extensions lists extensions that are added unchanged to every certificate.
+	Extensions []Extension `json:"extensions,omitzero"`
+
+	// CSRExtensions lists the OIDs of extensions that are copied unchanged from the CSR. Extensions that the CA writes itself are
+	// ignored in a CSR, and unknown extensions are refused. Listing 1.3.6.1.4.1.311.25.2 allows SIDs, for entitled requesters.
+	CSRExtensions []string `json:"csr_extensions,omitzero"`
+
+	// Template is a template in the language of step-ca's X.509 templates, for content that depends on the names. It cannot change the
+	// names, key, validity or issuer, or write a SID.
+	Template string `json:"template,omitzero"`
+
+	// Ceiling tells the signing limits what else the template may write. It is used only with a template.
+	Ceiling *TemplateBounds `json:"ceiling,omitzero"`
+
+	// Lints adds or skips zlint checks. A certificate that fails a check is not signed.
 	Lints LintSpec `json:"lints,omitzero"`
 }
 
@@ -95,23 +153,34 @@ const (
 // maxUnrevocable is the maximum lifetime of a certificate that cannot be revoked.
 const maxUnrevocable = 7 * day
 
-// PolicyID is a certificate policy with the address of its statement, if there is one.
+// PolicyID is a certificate policy, optionally with the address of its certification practice statement.
 type PolicyID struct {
-	ID  OID    `json:"id"`
+	// ID is the OID of the policy.
+	ID OID `json:"id"`
+
+	// CPS is the URL of the certification practice statement.
 	CPS string `json:"cps,omitzero"`
 }
 
 // Extension is an extension as it appears in the certificate.
 type Extension struct {
-	ID       OID    `json:"id"`
-	Critical bool   `json:"critical,omitzero"`
-	Value    []byte `json:"value"` // DER, in base64
+	// ID is the OID of the extension.
+	ID OID `json:"id"`
+
+	// Critical marks the extension as critical.
+	Critical bool `json:"critical,omitzero"`
+
+	// Value is the content of the extension, as DER in base64.
+	Value []byte `json:"value"`
 }
 
 // LintSpec changes which lints a certificate must pass.
 type LintSpec struct {
-	Add  []string `json:"add,omitzero"`  // by name, e.g. of CABF_CS_BR
-	Skip []string `json:"skip,omitzero"` // by name
+	// Add lists further zlint checks by name, for example checks of the code signing Baseline Requirements (CABF_CS_BR).
+	Add []string `json:"add,omitzero"`
+
+	// Skip lists the names of zlint checks whose failure you accept.
+	Skip []string `json:"skip,omitzero"`
 }
 
 // Profile is a validated [Spec]: what a kind of certificate looks like.

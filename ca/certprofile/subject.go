@@ -12,15 +12,35 @@ import (
 	"chancery/internal/refusal"
 )
 
-// SubjectSpec says what appears in the subject (RFC 5280 §4.1.2.6). Attributes are named as [dn.TypeNamed] reads them.
+// SubjectSpec specifies the subject (RFC 5280 §4.1.2.6). The attributes are DC, C, ST, L, STREET, postalCode, O,
+// organizationIdentifier, businessCategory, OU, CN, GN, SN, initials, generationQualifier, pseudonym, title, description, UID,
+// serialNumber, dnQualifier, unstructuredName, unstructuredAddress and emailAddress. Long names such as givenName and OIDs work too.
 type SubjectSpec struct {
-	Take       []string       `json:"take,omitzero"`    // from the request, if present
-	Require    []string       `json:"require,omitzero"` // of those
-	Fixed      dn.Name        `json:"fixed,omitzero"`   // whatever the request says
+	// Take lists the attributes that are taken from the request, each as often as it occurs there. Other attributes are left out with
+	// a warning. If emailAddress is taken and email names are allowed, the address also becomes an alternative name.
+	Take []string `json:"take,omitzero"`
+
+	// Require lists the attributes that the request must have.
+	Require []string `json:"require,omitzero"`
+
+	// Fixed holds attributes that are added to every subject, as in {"O": "Lab"} or "/DC=example/DC=corp".
+	Fixed dn.Name `json:"fixed,omitzero"`
+
+	// CommonName is "name" to keep a CN that repeats one of the certificate's names, or "any" to keep any text. In a profile for
+	// servers, a CN that looks like a host name or IP address must pass the rules for names in either case. If CN is only listed in
+	// take, it must repeat a name if the profile allows hosts, and can otherwise be any text.
 	CommonName CommonNameRule `json:"common_name,omitzero"`
-	Order      string         `json:"order,omitzero"`  // "request": always as requested; see [Profile.keepsOrder]
-	Permit     []string       `json:"permit,omitzero"` // "CN=app-*": once a type has a rule, its values must match one
-	Deny       []string       `json:"deny,omitzero"`   // "O=system:*", without regard to case
+
+	// Order is "request" to always keep the order of the request. By default that order is kept too, with one exception: if the
+	// profile takes only C, ST, L, STREET, postalCode, O, OU, CN, GN, SN, title, UID and serialNumber, and the request repeats none of
+	// them except OU, the attributes are sorted into this order.
+	Order string `json:"order,omitzero"`
+
+	// Permit lists the allowed values of attributes, such as "CN=app-*". Once an attribute has a rule, its values must match a rule.
+	Permit []string `json:"permit,omitzero"`
+
+	// Deny lists forbidden values, such as "O=system:*". Case is ignored.
+	Deny []string `json:"deny,omitzero"`
 }
 
 // CommonNameRule says which CN a request may have. Either value takes it from the request. Without one, a CN must repeat a

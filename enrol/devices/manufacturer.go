@@ -23,9 +23,16 @@ import (
 
 // Manufacturer vouches for devices by the certificates that it built into them (IDevID, IEEE 802.1AR).
 type Manufacturer struct {
-	Roots   string    `json:"roots"`   // PEM
-	Serials []string  `json:"serials"` // of the devices that are ours; one may end in *
-	Names   Templates `json:"names"`
+	// Roots holds the manufacturer's CA certificates in PEM. SHA-1 signatures are not accepted, so list an intermediate CA itself if
+	// its root signed it with SHA-1. The manufacturer's revocation lists are not checked.
+	Roots string `json:"roots"`
+
+	// Serials lists the serial numbers of your devices, and a final * matches any ending. The serial number is the subject's attribute
+	// serialNumber, or the last part of Cisco's "PID:MODEL SN:SERIAL". Case matters.
+	Serials []string `json:"serials"`
+
+	// Names lists the names that each device gets, such as "dns:{serial}.net.example".
+	Names Templates `json:"names"`
 
 	roots    *x509.CertPool
 	rootList []*x509.Certificate

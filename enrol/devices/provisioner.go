@@ -43,39 +43,66 @@ const (
 // RAProfile certifies the key of a SCEP server.
 const RAProfile = "scep-ra"
 
-// Provisioner says which devices get which certificates.
+// Provisioner specifies which devices get which certificates by EST and SCEP. Only protocols and names are required.
 type Provisioner struct {
 	Name   string `json:"-"`
 	Entry  uint64 `json:"-"` // that put it into force; 0: it is built in
 	Broken error  `json:"-"` // this node cannot read it, so it serves nothing
 
+	// Protocols lists est, scep or both.
 	Protocols []Protocol `json:"protocols"`
-	Profile   string     `json:"profile,omitzero"`
-	Issuer    string     `json:"issuer,omitzero"`  // default: the profile's
-	Names     []string   `json:"names"`            // rules for every certificate, however its device proves itself
-	Renewal   *bool      `json:"renewal,omitzero"` // by the old certificate; default: true, except with Intune
 
-	ServiceAccounts *Accounts        `json:"service_accounts,omitzero"` // EST
-	Manufacturers   []*Manufacturer  `json:"manufacturers,omitzero"`    // EST
-	SCEP            SCEPSettings     `json:"scep,omitzero"`
-	Intune          *intune.Settings `json:"intune,omitzero"`
-	Jamf            *Jamf            `json:"jamf,omitzero"`
+	// Profile is the certificate profile. The default is network-device. The profile must not need approval, and if it has requesters,
+	// they must include est:NAME/* or scep:NAME/*.
+	Profile string `json:"profile,omitzero"`
+
+	// Issuer is the CA that signs. The default is the profile's issuer, or else the server's default issuer.
+	Issuer string `json:"issuer,omitzero"`
+
+	// Names lists the rules for every certificate, however the device authenticates, such as "dns:*.net.example", "ip:10.0.0.0/8" or
+	// "subject:CN=printer-*". The rule "*" allows whatever the profile allows.
+	Names []string `json:"names"`
+
+	// Renewal lets a device get a new certificate by presenting its old certificate. It is on by default, and always off with Intune.
+	Renewal *bool `json:"renewal,omitzero"`
+
+	// ServiceAccounts lets service accounts enrol devices by EST.
+	ServiceAccounts *Accounts `json:"service_accounts,omitzero"`
+
+	// Manufacturers lets devices enrol by EST with their factory certificates.
+	Manufacturers []*Manufacturer `json:"manufacturers,omitzero"`
+
+	// SCEP holds the options for SCEP.
+	SCEP SCEPSettings `json:"scep,omitzero"`
+
+	// Intune has Microsoft Intune confirm each SCEP request. Such a provisioner has no other way to enrol.
+	Intune *intune.Settings `json:"intune,omitzero"`
+
+	// Jamf lets Jamf Pro fetch a SCEP password for each device.
+	Jamf *Jamf `json:"jamf,omitzero"`
 
 	rules namerules.Rules
 }
 
 // Accounts are the service accounts that enrol with their API token.
 type Accounts struct {
+	// Requesters lists the service accounts, such as "machine:switches/*". They need the role enroller.
 	Requesters []string `json:"requesters"`
-	Names      []string `json:"names,omitzero"` // further rules, which can use {account}
+
+	// Names lists further name rules for these accounts. The rules can use {account}.
+	Names []string `json:"names,omitzero"`
 
 	rules namerules.Rules
 }
 
 // Jamf lets a device manager fetch a password for each device.
 type Jamf struct {
-	Requesters []string  `json:"requesters"`
-	Names      Templates `json:"names"`
+	// Requesters lists the service accounts that may fetch passwords, such as "machine:jamf/*".
+	Requesters []string `json:"requesters"`
+
+	// Names lists the names that each device gets. They can use {serial}, {udid}, {username} and {email}. A device's subject may also
+	// have one renewal marker (a UUID, or Fleet's renewal ID) in an OU or after the CN. The marker's value is not verified.
+	Names Templates `json:"names"`
 }
 
 // JamfValues are what the names of [Jamf] can use. They leave out what a device's user can change, such as its name.
@@ -83,10 +110,20 @@ var JamfValues = []string{"serial", "udid", "username", "email"}
 
 // SCEPSettings adapt a provisioner to its clients.
 type SCEPSettings struct {
-	Key       string `json:"key,omitzero"`        // of the purpose envelope; or secret, which protects a key in software
-	Send      string `json:"send,omitzero"`       // with the RA's certificate
-	AllowDES  bool   `json:"allow_des,omitzero"`  // single DES
-	PerSecond int    `json:"per_second,omitzero"` // requests on each node; a fifth of it from one address
+	// Key names the key of the registration authority (RA), which provisioners can share. The default is scep-ra. A key with the
+	// purpose envelope is used inside the HSMs; a key with the purpose secret protects an RSA key in software.
+	Key string `json:"key,omitzero"`
+
+	// Send selects what follows the RA's certificate in the answer to GetCACert: the whole "chain" (the default), only the "issuer",
+	// or nothing ("ra"). Try the shorter answers if a client picks the wrong certificate.
+	Send string `json:"send,omitzero"`
+
+	// AllowDES accepts requests that are encrypted with single DES, which hides a password from eavesdroppers for hours at most.
+	AllowDES bool `json:"allow_des,omitzero"`
+
+	// PerSecond limits the requests to this provisioner on each node, and one address gets a fifth of the limit. The default is 100.
+	// Further requests get status 429 before the HSMs are used. Raise the limit if devices connect through one proxy.
+	PerSecond int `json:"per_second,omitzero"`
 }
 
 // The values of [SCEPSettings.Send].

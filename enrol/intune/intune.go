@@ -21,14 +21,23 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Settings name an app registration. Its secret is among the server's settings.
+// Settings identifies an application that is registered in Entra ID. Its secret is in the configuration file, under
+// enrol.intune_secrets.
 type Settings struct {
-	Tenant   string `json:"tenant"`
+	// Tenant is the directory (tenant) ID.
+	Tenant string `json:"tenant"`
+
+	// ClientID is the application (client) ID.
 	ClientID string `json:"client_id"`
-	// For national clouds.
-	LoginURL  string `json:"login_url,omitzero"`
-	GraphURL  string `json:"graph_url,omitzero"`
-	IntuneURL string `json:"intune_url,omitzero"` // the resource for which tokens are issued
+
+	// LoginURL replaces the address of the login service, for national clouds.
+	LoginURL string `json:"login_url,omitzero"`
+
+	// GraphURL replaces the address of Microsoft Graph, for national clouds.
+	GraphURL string `json:"graph_url,omitzero"`
+
+	// IntuneURL replaces the Intune resource for which tokens are issued, for national clouds.
+	IntuneURL string `json:"intune_url,omitzero"`
 }
 
 var plainID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]{0,252}$`)

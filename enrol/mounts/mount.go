@@ -35,37 +35,74 @@ const (
 	Transit = "transit" // another path to the encryption keys
 )
 
-// Mount is a path of Vault's API.
+// Mount is a path of Vault's API, with the rules for who gets which certificates there.
 type Mount struct {
-	Name         string           `json:"-"`
-	Entry        uint64           `json:"-"` // that put it into force; 0: it is built in
-	Broken       error            `json:"-"` // this node cannot read it, so it serves nothing
-	Type         string           `json:"type,omitzero"`
-	Path         string           `json:"path,omitzero"`   // after /v1/; default: the name
-	Issuer       string           `json:"issuer,omitzero"` // default: that of each profile
-	Roles        map[string]*Role `json:"roles,omitzero"`
-	Intermediate *Intermediate    `json:"intermediate,omitzero"`
+	Name   string `json:"-"`
+	Entry  uint64 `json:"-"` // that put it into force; 0: it is built in
+	Broken error  `json:"-"` // this node cannot read it, so it serves nothing
+
+	// Type is "pki" (the default) or "transit". A transit mount is another path for the transit engine, with the same keys.
+	Type string `json:"type,omitzero"`
+
+	// Path is the part of the URL after /v1/. The default is the name of the policy. It may contain slashes, but cannot be below
+	// another mount, sys, auth or transit.
+	Path string `json:"path,omitzero"`
+
+	// Issuer is the CA that signs, or its successor once it is closed. The default is the issuer of each role's profile.
+	Issuer string `json:"issuer,omitzero"`
+
+	// Roles specifies, by role name, who gets which certificates.
+	Roles map[string]*Role `json:"roles,omitzero"`
+
+	// Intermediate lets programs such as SPIRE get short-lived CA certificates at root/sign-intermediate.
+	Intermediate *Intermediate `json:"intermediate,omitzero"`
 }
 
-// Role is who gets which certificates.
+// Role specifies who gets which certificates at sign/ROLE and issue/ROLE.
 type Role struct {
-	Profile     string          `json:"profile,omitzero"`
-	Requesters  []string        `json:"requesters,omitzero"`
-	Names       []string        `json:"names,omitzero"`
-	TTL         period.Duration `json:"ttl,omitzero"`          // if the request names none
-	MaxTTL      period.Duration `json:"max_ttl,omitzero"`      // 0: the profile's validity
-	GenerateKey string          `json:"generate_key,omitzero"` // "": the requester must bring a CSR
+	// Profile is the certificate profile, which must not need approval. The default is workload, which is for TLS servers and clients
+	// with any common name.
+	Profile string `json:"profile,omitzero"`
+
+	// Requesters lists who may use the role, such as "login:k8s/web/*", "machine:deploy/*" or "admin-token". A final * matches any
+	// ending.
+	Requesters []string `json:"requesters,omitzero"`
+
+	// Names lists the rules that every name and subject attribute must match, such as "dns:*.{namespace}.svc". The rule "*" allows
+	// whatever the profile allows. A value in braces fills one label or segment, and a label cannot combine it with another value or
+	// with *. The rule matches nothing if the value contains / or *, or in a host name a dot or a capital letter.
+	Names []string `json:"names,omitzero"`
+
+	// TTL is the lifetime if the request specifies none. The default is 32d.
+	TTL period.Duration `json:"ttl,omitzero"`
+
+	// MaxTTL is the longest lifetime; longer requests are shortened with a warning. The default is the profile's validity.
+	MaxTTL period.Duration `json:"max_ttl,omitzero"`
+
+	// GenerateKey is the type of key that the server generates for issue/ROLE: P-256, P-384, P-521, RSA-2048, RSA-3072, RSA-4096 or
+	// Ed25519. By default, the requester must send a CSR.
+	GenerateKey string `json:"generate_key,omitzero"`
 
 	rules namerules.Rules
 }
 
-// Intermediate is a standing approval of CAs whose keys are elsewhere.
+// Intermediate approves in advance short-lived CAs whose keys are outside Chancery. Each such CA has path length 0 and is limited to
+// TLS.
 type Intermediate struct {
-	Issuer     string          `json:"issuer,omitzero"` // default: the mount's
-	Requesters []string        `json:"requesters,omitzero"`
-	MaxTTL     period.Duration `json:"max_ttl,omitzero"`
-	Permit     []string        `json:"permit,omitzero"`
-	Deny       []string        `json:"deny,omitzero"`
+	// Issuer is the CA that signs. It must be online and allow a CA below it. The default is the mount's issuer.
+	Issuer string `json:"issuer,omitzero"`
+
+	// Requesters lists who may request a CA certificate.
+	Requesters []string `json:"requesters,omitzero"`
+
+	// MaxTTL is the longest lifetime of such a CA, at most 30d.
+	MaxTTL period.Duration `json:"max_ttl,omitzero"`
+
+	// Permit lists the permitted name constraints, such as "uri:example.org". Kinds of names without a rule are forbidden.
+	Permit []string `json:"permit,omitzero"`
+
+	// Deny lists the excluded name constraints.
+	Deny []string `json:"deny,omitzero"`
 }
 
 // Approval returns the terms that the CA applies.
