@@ -52,7 +52,7 @@ func TestProfileLimits(t *testing.T) {
 	}
 }
 
-// The module that each device's page names is recognized as a kind of its own.
+// The module that each device's section of the manual names is recognized as a kind of its own.
 func TestDocsModulesHaveVendors(t *testing.T) {
 	pages, _ := filepath.Glob("../../docs/hsms/*.md")
 	kinds := map[string]string{}
@@ -62,14 +62,14 @@ func TestDocsModulesHaveVendors(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if m := regexp.MustCompile(`module: (/\S+)`).FindSubmatch(text); m != nil {
+		for _, m := range regexp.MustCompile(`module: (/\S+)`).FindAllSubmatch(text, -1) {
 			kind := device.VendorOf(string(m[1]), "", "").Hints.Kind
 			if kind == "" {
 				t.Errorf("%s: no vendor is known for the module %s", page, m[1])
 			} else if other := kinds[kind]; other != "" {
-				t.Errorf("%s and %s are both of the kind %q", page, other, kind)
+				t.Errorf("%s and %s are both of the kind %q", m[1], other, kind)
 			}
-			kinds[kind] = page
+			kinds[kind] = string(m[1])
 		}
 	}
 

@@ -89,12 +89,13 @@ func startWithCopies(t testing.TB, s *site.Site, rehearse []string) {
 func checkCloudWatchPage(t testing.TB, metrics string) {
 	t.Helper()
 
-	page, err := os.ReadFile("../../docs/operating/cloudwatch.md")
+	page, err := os.ReadFile("../../docs/tutorials/aws.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	block := manual.Find("(?ms)^```json\n(.*?)^```$", string(page))[0]
+	_, section, _ := strings.Cut(string(page), "\n## Send metrics to CloudWatch\n")
+	block := manual.Find("(?ms)^```json\n(.*?)^```$", section)[0]
 	_, list, _ := strings.Cut(block, `"metric_declaration":`)
 	var declarations []struct {
 		Dimensions [][]string `json:"dimensions"`

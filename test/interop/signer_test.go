@@ -13,7 +13,10 @@ import (
 	"chancery/test/kit/tier"
 )
 
-const signerPage = "docs/operating/signer.md"
+const (
+	signerPage = "docs/operating/signer.md"
+	moveSteps  = "docs/operating/upgrade.md#move-to-the-signer"
+)
 
 // mustRun runs a script that has to succeed on a machine, and returns what it printed.
 func mustRun(t testing.TB, m *machine.Machine, script string) string {
@@ -192,7 +195,7 @@ func TestMoveToSigner(t *testing.T) {
 			awaitIssuing(t, m)
 			expect.Equal(t, "the signer's process after an upgrade with one user", mainPID(t, m, "chancery-hsm"), "0")
 
-			follow(t, m, &reader, signerPage)
+			follow(t, m, &reader, moveSteps)
 			awaitIssuing(t, m)
 			checkSeparated(t, m)
 			mustRun(t, m, "sudo chancery audit verify; sudo chancery-hsm status")

@@ -4,12 +4,14 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/manual"
 )
 
 // The examples in the manual are valid as written.
 func TestExamplesOfNotices(t *testing.T) {
 	var raw []byte
-	for _, page := range []string{"../../../docs/operating/notices.md", "../../../docs/certificates/revocation.md"} {
+	for _, page := range []string{"../../../docs/operating/monitoring.md", "../../../docs/certificates/revocation.md"} {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
@@ -18,8 +20,8 @@ func TestExamplesOfNotices(t *testing.T) {
 	}
 
 	found := 0
-	for i, block := range strings.Split(string(raw), "\n```\n") {
-		if i%2 == 0 || !strings.HasPrefix(block, "notices:") && !strings.HasPrefix(block, "publish:") {
+	for _, block := range manual.Find("(?ms)^```yaml\n(.*?)^```$", string(raw)) {
+		if !strings.HasPrefix(block, "notices:") && !strings.HasPrefix(block, "publish:") {
 			continue
 		}
 

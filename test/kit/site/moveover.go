@@ -42,7 +42,7 @@ func (s *Site) ApproveCeilings() {
 	}
 }
 
-// MoveBehindSigner takes a stopped node through the steps of docs/operating/signer.md, and starts its signer. From then on the server
+// MoveBehindSigner takes a stopped node through the steps of docs/operating/upgrade.md, and starts its signer. From then on the server
 // runs as [ServerUser]. The test fails at its end if the signer has refused anything.
 //
 // Ask [CanHaveSigner] first. The CA must have had [Site.ApproveCeilings], and its tokens must be SoftHSM's.
