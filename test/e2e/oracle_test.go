@@ -41,7 +41,7 @@ func (k masterKey) label() string { return "ORACLE.TDE.HSM.MK." + k.id }
 
 func (k masterKey) dataLabel() string { return fmt.Sprintf("ORACLE.SECURITY.KM.ENCRYPTION.%X", k.id) }
 
-// tde is a database that is set up as docs/encryption/oracle.md says.
+// tde is a database that is set up as docs/encryption/integrations.md says.
 type tde struct {
 	*past
 	page       *site.PKCS11Page
@@ -110,7 +110,7 @@ func newTDE(t testing.TB, database string) *tde {
 	}
 	d := &tde{past: newPast(t, database, 1)}
 	d.page = site.NewPKCS11Page(d.Site)
-	d.page.Text = d.ReadFile(repo.Path("docs/encryption/oracle.md"))
+	d.page.Text = d.ReadFile(repo.Path("docs/encryption/integrations.md"))
 	d.paths = strings.NewReplacer("/opt/p11-kit/lib/pkcs11/p11-kit-client.so", module, "/opt/oracle", d.page.Dir,
 		"/usr/local/bin/chancery", program.Chancery, "oinstall", strconv.Itoa(os.Getgid()), "oracle=", strconv.Itoa(os.Getuid())+"=")
 	return d

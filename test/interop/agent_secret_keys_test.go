@@ -15,12 +15,13 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/test/kit/manual"
 	"chancery/test/kit/repo"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
 )
 
-// TestAgentSecretKeys follows docs/encryption/pkcs11.md and java.md with a family whose key is known. What pkcs11-tool and Java get
+// TestAgentSecretKeys follows docs/signing/pkcs11.md#aes-and-hmac with a family whose key is known. What pkcs11-tool and Java get
 // from the agent must equal what OpenSSL computes from that key.
 func TestAgentSecretKeys(t *testing.T) {
 	tier.Real(t)
@@ -58,7 +59,7 @@ type knownFamily struct {
 func newKnownFamily(t *testing.T) *knownFamily {
 	s := site.NewKMS(t, "", "")
 	f := &knownFamily{PKCS11Page: site.NewPKCS11Page(s.Site), server: s, generated: map[string]uint32{}}
-	f.Text = s.ReadFile(repo.Path("docs/encryption/pkcs11.md")) + s.ReadFile(repo.Path("docs/encryption/java.md"))
+	f.Text = manual.Read(t, "docs/signing/pkcs11.md#aes-and-hmac")
 	f.setupDir = f.Dir
 	f.key = []byte("thirty-two bytes that are known.")
 

@@ -115,7 +115,7 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 
 	t.Run("actionlint accepts the workflow", func(t *testing.T) { actionlint(t, workflow) })
 	t.Run("actionlint accepts the manual's workflow", func(t *testing.T) {
-		page := string(must1(os.ReadFile(filepath.Join(signingPages, "ci.md"))))
+		page := string(must1(os.ReadFile("../../docs/tutorials/signing-in-ci.md")))
 		actionlint(t, regexp.MustCompile("(?s)```yaml\n(name: .*?)```").FindStringSubmatch(page)[1])
 	})
 

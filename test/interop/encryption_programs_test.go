@@ -21,7 +21,7 @@ func TestEncryptionPrograms(t *testing.T) {
 	door := ports.Addr(t)
 	s := site.NewKMS(t, "", "listen:\n  admin: "+door+"\n")
 	files := map[string]string{"root.pem": s.Read("root.pem")}
-	for _, page := range must1(filepath.Glob("../../docs/encryption/*.md")) {
+	for _, page := range append(must1(filepath.Glob("../../docs/encryption/*.md")), "../../docs/signing/pkcs11.md") {
 		text, err := os.ReadFile(page)
 		s.Check(err)
 		for _, m := range tested.FindAllStringSubmatch(string(text), -1) {

@@ -232,7 +232,7 @@ func TestSignFiles(t *testing.T) {
 	t.Run("JAR", func(t *testing.T) {
 		st := st.with(t)
 		jar, store := st.file("app.jar", oneJAR(t)), filepath.Join(st.dir, "trust.p12")
-		st.do("java", "jar")
+		st.do("README", "jar")
 		const quick = "-J-XX:TieredStopAtLevel=1" // lets Java start in less time
 		signer := st.file("release.pem", []byte(st.run(0, "policy", "explain", "release", "--public")))
 
@@ -251,11 +251,11 @@ func TestSignFiles(t *testing.T) {
 	t.Run("cosign", func(t *testing.T) {
 		st := st.with(t)
 		tar := st.file("app.tar", []byte("a program"))
-		st.do("cosign", "sign")
-		st.do("cosign", "ours")
+		st.do("README", "cosign-sign")
+		st.do("README", "cosign-ours")
 
 		expect.Contains(t, "policy explain", st.run(1, "policy", "explain", "tsa", "--public"), "only makes timestamps")
-		st.do("cosign", "tsa")
+		st.do("README", "tsa")
 		first := site.Certificate(t, filepath.Join(st.dir, "tsa.pem"))
 		expect.Contains(t, "the first certificate of tsa.pem", first.Subject.CommonName, "key tsa")
 
@@ -264,18 +264,18 @@ func TestSignFiles(t *testing.T) {
 			t.Skip("cosign isn't in PATH: make test-all gets it where micromamba is")
 		}
 
-		st.do("cosign", "trust")
-		st.says("cosign", "verify", "Verified OK")
+		st.do("README", "cosign-trust")
+		st.says("README", "cosign-verify", "Verified OK")
 		st.tampered(tar, 3, "--signer", filepath.Join(st.dir, "release.pem"))
 	})
 	t.Run("git", func(t *testing.T) {
 		st := st.with(t)
 		notes := st.file("notes.txt", []byte("Notes for friends of SSH\n"))
 		program.Must(t, st.env, "git", "init", "-q", st.dir)
-		st.do("git", "setup")
-		st.do("git", "allow")
-		st.says("git", "commit", `Good "git" signature for builds@example.org`)
-		st.says("git", "file", `Good "file" signature for builds@example.org`)
+		st.do("README", "git-setup")
+		st.do("README", "git-allow")
+		st.says("README", "git-commit", `Good "git" signature for builds@example.org`)
+		st.says("README", "git-file", `Good "file" signature for builds@example.org`)
 
 		signer := st.file("release.pem", []byte(st.run(0, "policy", "explain", "release", "--public")))
 		st.run(0, "verify", notes, "--signer", signer)
@@ -291,12 +291,12 @@ func TestSignFiles(t *testing.T) {
 			[]byte("Package: hello\nVersion: 1\nArchitecture: all\nMaintainer: E <e@example.org>\nDescription: x\n"))
 
 		program.Must(t, st.env, "dpkg-deb", "--build", "--root-owner-group", filepath.Join(st.dir, "hello"))
-		st.do("packages", "key")
+		st.do("README", "packages-key")
 		signsSourcePackage(st)
-		expect.Lacks(t, "rpm", st.says("packages", "rpm", "RSA/SHA256 Signature"), "NOKEY")
-		st.says("packages", "deb", "OK: hello.deb")
-		st.says("packages", "apt", "Good signature")
-		st.says("packages", "file", "Good signature")
+		expect.Lacks(t, "rpm", st.says("README", "rpm", "RSA/SHA256 Signature"), "NOKEY")
+		st.says("README", "deb", "OK: hello.deb")
+		st.says("README", "apt", "Good signature")
+		st.says("README", "packages-file", "Good signature")
 
 		keys := filepath.Join(st.dir, "packages.asc")
 		st.run(0, "verify", rpm, "--keyring", keys)
@@ -372,9 +372,9 @@ func TestSignFiles(t *testing.T) {
 	if strings.Contains(flag.Lookup("test.run").Value.String(), "/") {
 		return // a part of the test was chosen
 	}
-	for _, page := range []string{"README", "git", "packages", "java", "ci", "pdf", "cosign"} {
+	for _, page := range []string{"README", "keys", "pdf"} {
 		for _, m := range tested.FindAllStringSubmatch(string(st.read(filepath.Join(signingPages, page+".md"))), -1) {
-			if !st.used[page+" "+m[1]] {
+			if !st.used[page+" "+m[1]] && !strings.HasPrefix(m[1], platformBlocks) {
 				t.Errorf("no test does what stands in docs/signing: %s %s", page, m[1])
 			}
 		}

@@ -20,7 +20,10 @@ import (
 	"chancery/test/kit/site"
 )
 
-// TestSignPlatformPackages does what docs/signing/formats.md tells, and has each platform's verifier judge the result.
+// platformBlocks begins the names of the blocks that TestSignPlatformPackages runs.
+const platformBlocks = "platform-"
+
+// TestSignPlatformPackages does what docs/signing/README.md tells, and has each platform's verifier judge the result.
 func TestSignPlatformPackages(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)
@@ -37,8 +40,10 @@ func TestSignPlatformPackages(t *testing.T) {
 	t.Run("others", func(t *testing.T) { keepsVendorsSignature(st.with(t)) })
 	t.Run("Android, approved", func(t *testing.T) { signsAPKWithOneApproval(s, st.with(t)) })
 
-	for _, m := range tested.FindAllStringSubmatch(string(st.read(filepath.Join(signingPages, "formats.md"))), -1) {
-		expect.Equal(t, "whether a test runs the block "+m[1], st.used["formats "+m[1]], true)
+	for _, m := range tested.FindAllStringSubmatch(string(st.read(filepath.Join(signingPages, "README.md"))), -1) {
+		if strings.HasPrefix(m[1], platformBlocks) {
+			expect.Equal(t, "whether a test runs the block "+m[1], st.used["README "+m[1]], true)
+		}
 	}
 	if rep := s.AuditVerify(); rep.Orphans != 0 || rep.Failed != 0 {
 		t.Errorf("audit verify = %+v, want no orphans and no failures", rep)
@@ -77,7 +82,7 @@ func signsMSIX(st *signStation) {
 		`write Publisher="CN=&quot;Code signing, key release&quot;, O=Example"`)
 
 	st.file("app.msix", packages.MSIX(st.t, `CN="Code signing, key release", O=Example`, hello))
-	st.says("formats", "msix", "app.msix (msix)", "Timestamp Server Signature verification: ok", "Succeeded")
+	st.says("README", "platform-msix", "app.msix (msix)", "Timestamp Server Signature verification: ok", "Succeeded")
 	st.run(0, "verify", path)
 
 	st.tampered(path, firstFilesTime)
@@ -89,7 +94,7 @@ func signsHostScripts(st *signStation) {
 	expect.Contains(st.t, "sign without a format", st.run(0, "sign", js, "--key", "release"), "needs --format jscript")
 	expect.Equal(st.t, "the script", string(st.read(js)), "WScript.Echo(1);\r\n")
 
-	st.says("formats", "scripts", "logon.vbs (vbscript)", "logon.js (jscript)", "OK: logon.js")
+	st.says("README", "platform-scripts", "logon.vbs (vbscript)", "logon.js (jscript)", "OK: logon.js")
 	st.run(0, "verify", vbs)
 	st.tampered(vbs, 3)
 
@@ -102,7 +107,7 @@ func signsNuGet(st *signStation) {
 	dotnet := trustingDotnet(st)
 	path := st.file("Example.1.0.0.nupkg", packages.NuGet(st.t, packages.File{Name: "lib/net8.0/Example.dll", Content: "MZ"}))
 
-	out := st.says("formats", "nuget", "Example.1.0.0.nupkg (nuget)", "Signature type: Author")
+	out := st.says("README", "platform-nuget", "Example.1.0.0.nupkg (nuget)", "Signature type: Author")
 	expect.Lacks(st.t, "dotnet nuget verify", out, "NU3027") // no timestamp
 	st.run(0, "verify", path)
 
@@ -147,13 +152,13 @@ func signsAPK(s *site.Site, st *signStation) {
 		st.run(0, "sign", bundle, "--key", "release", "--format", "jar", "--out", filepath.Join(st.dir, "short.aab")), "2033-10-22")
 
 	s.Decided("key", "generate", "android", "--purpose", "code", "--algorithm", "P-256")
-	for _, file := range androidPolicies.FindAllStringSubmatch(string(st.read(filepath.Join(signingPages, "formats.md"))), -1) {
+	for _, file := range androidPolicies.FindAllStringSubmatch(string(st.read(filepath.Join(signingPages, "README.md"))), -1) {
 		st.file(file[1], []byte(file[2]))
 	}
 	apply := []string{"apply", "-f", filepath.Join(st.dir, "policies")}
 	expect.Contains(st.t, "the request", s.Command(0, append(apply, "--dry-run")...), "a new certificate from root, valid until")
 	s.Decided(apply...)
-	expect.Lacks(st.t, "sign with the long certificate", st.says("formats", "aab", "app.aab (jar)"), "Google Play")
+	expect.Lacks(st.t, "sign with the long certificate", st.says("README", "platform-aab", "app.aab (jar)"), "Google Play")
 	expect.Outcome(st.t, "removing the detached signature", os.Remove(bundle+".p7s"), "")
 	expect.Contains(st.t, "verify without a format", st.run(7, "verify", bundle), "--format jar")
 
@@ -162,7 +167,7 @@ func signsAPK(s *site.Site, st *signStation) {
 	expect.Contains(st.t, "sign without a certificate", out, "only with the same certificate")
 	expect.Contains(st.t, "sign with the usual certificate", out, "2033-10-22")
 
-	out = st.says("formats", "apk", "app.apk (apk)", "(APK Signature Scheme v2): true", "(APK Signature Scheme v3): true")
+	out = st.says("README", "platform-apk", "app.apk (apk)", "(APK Signature Scheme v2): true", "(APK Signature Scheme v3): true")
 	expect.Lacks(st.t, "sign with a certificate", out, "only with the same certificate")
 	expect.Lacks(st.t, "sign with the long certificate", out, "Google Play")
 	st.run(0, "verify", path)
@@ -206,7 +211,7 @@ func keepsVendorsSignature(st *signStation) {
 	program.Must(st.t, nil, "osslsigncode", "sign", "-certs", vendor.ChainFile(st.t), "-key", vendor.KeyFile(st.t),
 		"-in", filepath.Join(goroot, "src/debug/pe/testdata/gcc-amd64-mingw-exec"), "-out", path)
 
-	st.says("formats", "others", "Test Signer,O=Test\" stays", "Number of verified signatures: 2")
+	st.says("README", "platform-others", "Test Signer,O=Test\" stays", "Number of verified signatures: 2")
 	program.Must(st.t, nil, "osslsigncode", "verify", "-CAfile", vendor.RootFile(st.t), "-in", path)
 
 	st.run(0, "verify", path)
@@ -225,7 +230,7 @@ func signsSourcePackage(st *signStation) {
 	dsc := st.file("hello_1.dsc", list("1.0", "", st.file("hello_1.tar.gz", []byte("sources"))))
 	st.file("hello_1.changes", list("1.8", "misc optional ", dsc))
 
-	st.says("packages", "dsc", "All files validated successfully")
+	st.says("README", "dsc", "All files validated successfully")
 	st.run(0, "sign", dsc, "--key", "packages") // its own signature needs no --replace
 	st.tampered(dsc, bytes.Index(st.read(dsc), []byte("hello")), "--keyring", filepath.Join(st.dir, "packages.asc"))
 	st.refuses("failed signature check", "dscverify", "--no-default-keyrings", "--keyring", filepath.Join(st.dir, "packages.gpg"), dsc)

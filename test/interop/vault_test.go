@@ -50,7 +50,7 @@ func TestVaultAnswersAsWeDo(t *testing.T) {
 	original.must("keys/release", `{"type": "ecdsa-p256"}`)
 	original.must("keys/pss", `{"type": "rsa-2048"}`)
 	c.compare(vaultRequests)
-	c.checkPage("encryption/vault.md")
+	c.checkPage("encryption/compatible-apis.md")
 }
 
 // manyMembers stands for the members that differ where two answers have little in common.

@@ -46,6 +46,12 @@ func NewPKCS11Page(s *Site) *PKCS11Page {
 		t.Fatal(err)
 	}
 
+	// The later sections have tests of their own, and reuse the names of blocks.
+	signing, _, found := strings.Cut(string(page), "\n## Decrypt with RSA\n")
+	if !found {
+		t.Fatal("pkcs11.md has no section Decrypt with RSA")
+	}
+
 	for pattern, from := range map[string]string{
 		"/usr/lib/*/pkcs11/p11-kit-client.so": "p11-kit-modules", "/usr/lib/*/engines-3/pkcs11.so": "libengine-pkcs11-openssl",
 		"/usr/bin/pkcs11-tool": "opensc",
@@ -62,7 +68,7 @@ func NewPKCS11Page(s *Site) *PKCS11Page {
 	}
 
 	me := strconv.Itoa(os.Getuid())
-	p := &PKCS11Page{Site: s, Dir: dir, Worker: "www-data", Text: string(page), Used: map[string]bool{}}
+	p := &PKCS11Page{Site: s, Dir: dir, Worker: "www-data", Text: signing, Used: map[string]bool{}}
 	if me != "0" {
 		p.Worker = me
 	}
