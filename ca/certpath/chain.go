@@ -4,6 +4,11 @@
 // tolerates old practices that they tolerate. [Path.Allows], in path.go, refuses a new certificate that would not verify under its
 // issuer's chain, because of path lengths, name constraints (names.go), extended key usages or policies (policies.go). Where OpenSSL
 // and Go differ about a new certificate, the stricter one decides. The package has no keys and no state.
+//
+// Some other clients fail on constraints that OpenSSL and Go handle, and certificates are still issued under those constraints. GnuTLS
+// rejects every certificate under a CA that excludes a subject, and every URI under a CA that excludes a URI. Java 17 rejects every
+// certificate under an empty DNS constraint or under two CAs that both constrain UPNs, IPv6 addresses where all of IPv4 is excluded,
+// and a CA whose common name is a single word outside the permitted hosts.
 package certpath
 
 import (

@@ -1,4 +1,6 @@
 // Package est serves Enrollment over Secure Transport (RFC 7030, RFC 8951). Package devices decides everything.
+//
+// It has cacerts, csrattrs, simpleenroll and simplereenroll. It does not have serverkeygen, fullcmc, Digest authentication or TLS-SRP.
 package est
 
 import (

@@ -2,6 +2,14 @@
 //
 // Anyone can make the server decrypt and sign, so requests are counted before that. The protocol runs over plain HTTP and its
 // failures are not encrypted, so whatever follows from a decrypted request is told only to administrators.
+//
+// The operations are GetCACaps, GetCACert and PKIOperation, and the messages are PKCSReq and RenewalReq. GetNextCACert, CertPoll, GetCert
+// and GetCRL are not supported, so no request waits for a person. A reply has the new certificate without its chain.
+//
+// An eavesdropper on plain HTTP can send a device's encrypted request under another signature before the original arrives. That reveals
+// the certificate, which is still for the device's key, and which the device still gets. An attacker who controls the server gets only
+// content keys from the worker. By our estimate, tens of millions of recorded uses would still let that attacker compute one arbitrary
+// signature of the RA's key, as PKCS #1 v1.5 allows. No CA's key is affected.
 package scep
 
 import (

@@ -30,7 +30,17 @@ func Command() *cobra.Command {
 		Use: "ceremony", Short: "Create or change a CA hierarchy from one reviewed file",
 		Long: "A ceremony is a YAML file of steps: roots, intermediates, cross-certificates, the default issuer. Review it as you\n" +
 			"review code; rehearse it on scratch tokens; run it with the officers, who sign each step; keep its transcript.\n" +
-			"A run that was interrupted resumes with the same command: completed steps are skipped.",
+			"A run that was interrupted resumes with the same command: completed steps are skipped.\n\n" +
+			"The file has a title (ceremony:) and a list (steps:). The steps and their fields are:\n\n" +
+			"  root               name, subject; optional algorithm (P-384), profile, permit, deny, members (the HSMs for the key)\n" +
+			"  intermediate       the same, and issuer; the default algorithm is P-256, or ML-DSA-65 below an ML-DSA issuer\n" +
+			"  cross_certificate  by, of; optional profile\n" +
+			"  default_issuer     issuer\n" +
+			"  ocsp_key           name; optional algorithm (P-256), members\n" +
+			"  ocsp_responder     issuer, key; optional presign\n" +
+			"  acme_profile       name, issuer; optional provisioner (default), like (the profile to copy), keys, description\n\n" +
+			"acme_profile lets ACME clients choose the issuer through a copy of the provisioner's profile. The provisioner must not\n" +
+			"have an issuer of its own, and later changes to the original profile do not affect the copy.",
 		Example: "  chancery ceremony plan lab.yaml\n  chancery ceremony rehearse lab.yaml\n" +
 			"  chancery ceremony run lab.yaml --transcript lab.json\n  chancery ceremony verify lab.json --ledger ID",
 	}

@@ -44,6 +44,19 @@ const searchHelp = "Words match parts of names; all must match. cn: san: serial:
 	"search other fields; a\nleading minus means \"not\" (write -- before it). States: valid, revoked, held, expired, expiring, " +
 	"overdue (should have\nbeen renewed and has not), lapsed (expired without a successor)."
 
+// searchTerms describes each term of a search.
+const searchTerms = "Terms, in which quotes protect spaces and colons:\n\n" +
+	"  vpn.corp          part of an alternative name or a common name; the rest of the subject is not searched\n" +
+	"  san:vpn, cn:Jane  only alternative names (also dns: ip: email: uri: upn: sid: device:), or only common names\n" +
+	"  serial:4f2a*      a serial number or its beginning; serial:4f2a,77c1 is a list of up to 100\n" +
+	"  PEM text          that certificate; for a CSR or a public key, all certificates with that key\n" +
+	"  key:HEX           a public key, by the SHA-256 of its SubjectPublicKeyInfo\n" +
+	"  expires:<30d      also >8w, 2027, 2027-01, >=2027-01-15 and 2027-01-01..2027-01-31\n" +
+	"  issuer: profile:  the exact name of a CA or a profile\n" +
+	"  acct:est:*        the requester; a final * matches any ending\n" +
+	"  owner:NAME        the owner that was noted in the console\n\n" +
+	"Imported certificates sort last, and have no profile or requester."
+
 var states = cmdline.States{"good": "valid", "good, renewed": "valid, renewed", "revoked: certificateHold": "on hold"}
 
 func certificateState(c *api.CertificateDetail) string {
@@ -63,7 +76,7 @@ func certListCommand() *cobra.Command {
 	var order string
 	limit := 50
 	c := &cobra.Command{
-		Use: "list [SEARCH…]", Short: "Find certificates", Long: searchHelp,
+		Use: "list [SEARCH…]", Short: "Find certificates", Long: searchHelp + "\n\n" + searchTerms,
 		Example: "  chancery cert list vpn.corp\n  chancery cert list state:overdue profile:tls-server --sort name\n" +
 			"  chancery cert list 'expires:<30d' -- -test.example\n  chancery cert list -- \"$(cat server.pem)\"",
 		RunE: func(c *cobra.Command, args []string) error {

@@ -45,7 +45,11 @@ func certLook() *cobra.Command {
 		Use: "look FILE", Short: "Show which certificates the listed TLS endpoints present",
 		Long: "FILE has HOST:PORT on each line, optionally followed by a server name; # begins a comment. " +
 			"This machine connects to those\n" +
-			"endpoints and to the CA, and to nothing else. The exit code is 1 if clients of any endpoint would fail.",
+			"endpoints and to the CA, and to nothing else. The exit code is 1 if clients of any endpoint would fail.\n\n" +
+			"Clients fail with the statuses unreachable, revoked, expired, not-yet-valid, wrong-name, wrong-purpose (not a certificate\n" +
+			"for TLS servers) and incomplete-chain. The status outdated means that a renewed certificate exists but is not installed.\n\n" +
+			"For certificates of other CAs, neither the chain nor revocation is checked. STARTTLS is not supported. An endpoint with a\n" +
+			"Brainpool key, or with an RSA key below 1,024 bits, is reported as unreachable.",
 		Example: "  chancery cert look endpoints.txt",
 		RunE: func(c *cobra.Command, args []string) error {
 			file, err := command.OneFile(c, args)

@@ -41,7 +41,22 @@ func Command() *cobra.Command {
 			"CREDENTIAL is one of:\n\n" +
 			"  machine:NAME   officer:NAME   oidc:SUBJECT   login:NAME/ROLE   admin-token\n" +
 			"  acme:ACCOUNT   eab:KID        invitation:ID  cert:SERIAL       ssh:SERIAL\n\n" +
-			"--revoke ends them all, and cannot be undone. First end the leaked account or token itself, or it can obtain more.",
+			"--revoke ends them all, and cannot be undone. First end the leaked account or token itself, or it can obtain more.\n\n" +
+			"Doubtful findings are listed separately. --revoke leaves them alone, and exits with code 1 while any are listed.\n" +
+			"The column THROUGH gives the reason:\n\n" +
+			"  its key logs in as ACCOUNT\n" +
+			"    Revoking it would stop that service account. If the account is unaffected, first issue and install another\n" +
+			"    certificate for the same key. Then revoke the listed certificate with --cause superseded.\n" +
+			"  the key of a service account may be somebody else's\n" +
+			"    If that key has leaked, use cert revoke --of-key. If it belongs to someone else, revoke the service account.\n" +
+			"  after the name was given again\n" +
+			"    It belongs to the new user or account of that name. If their credential is the one that leaked, specify --since\n" +
+			"    with a time after they got the name.\n" +
+			"  or its adopted namesake\n" +
+			"    Two accounts of that name may have obtained it. Revoke it unless the adopted account uses it.\n\n" +
+			"Findings without a reason are renewal chains whose origin is unknown, or, with --since, accounts that an older credential\n" +
+			"has renewed or registered since then. Certificates that a CA for SPIRE or a service mesh has signed are not listed.\n" +
+			"Among hundreds of thousands of device certificates, a search takes minutes.",
 		Example: "  chancery trace machine:helpdesk\n" +
 			"  chancery trace machine:helpdesk --since 2027-01-31 --revoke --reason \"token leaked\"",
 		RunE: t.run,
