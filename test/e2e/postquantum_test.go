@@ -26,7 +26,7 @@ import (
 // postQuantumCeremony is the file of the manual.
 func postQuantumCeremony(t testing.TB) string {
 	page := string(must1(os.ReadFile(repo.Path("docs", "certificates", "post-quantum.md"))))
-	return regexp.MustCompile("(?s)```\n(ceremony: .*?)```").FindStringSubmatch(page)[1]
+	return regexp.MustCompile("(?s)```yaml\n(ceremony: .*?)```").FindStringSubmatch(page)[1]
 }
 
 // A new development CA certifies ML-DSA keys, though its HSMs have none, and says so when asked for such a key.

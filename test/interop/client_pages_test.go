@@ -14,16 +14,18 @@ import (
 	"syscall"
 	"testing"
 
+	"chancery/docs"
 	"chancery/test/fake/nameserver"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
+	"chancery/test/kit/repo"
 	"chancery/test/kit/site"
 )
 
-// enrolment is a CA that serves real ACME clients: with the lines of docs/clients, where a
-// block of code with a second word ("sh enrol") is tested by that name.
+// enrolment is a CA that serves real ACME clients: with the lines of docs/clients/README.md, where a
+// block of code with a second word ("sh enrol") is tested by that name within its section.
 type enrolment struct {
 	*site.Site
 	dns *nameserver.Server
@@ -34,7 +36,10 @@ type enrolment struct {
 	used  map[string]bool // blocks of pages
 }
 
-const clientPages = "../../docs/clients"
+const (
+	clientPages = "../../docs/clients"
+	acmeClients = "docs/clients/README.md"
+)
 
 // newEnrolment starts the CA. The provisioner guests requires an external account key; the default one lets clients choose a
 // profile.
@@ -70,7 +75,7 @@ func newEnrolment(t *testing.T) *enrolment {
 type host struct {
 	*site.Site // whose failures are this host's
 	*enrolment
-	name    string // of the page too
+	name    string // and the anchor of its section in the page
 	address string
 	dir     string
 	env     []string          // all that its programs get: no variable of the test reaches them
@@ -137,7 +142,7 @@ func (h *host) timerRenews(file string, makeDue func()) {
 	renews := func() bool {
 		before := site.Certificate(h.T, file)
 		if out, err := h.runTimer(); err != nil {
-			h.T.Fatalf("the timer of %s.md: %v\n%s", h.name, err, out)
+			h.T.Fatalf("the timer of %s: %v\n%s", h.name, err, out)
 		}
 		return site.Certificate(h.T, file).SerialNumber.Cmp(before.SerialNumber) != 0
 	}
@@ -159,16 +164,12 @@ func (h *host) revoke(c *x509.Certificate) {
 
 func (h *host) domain(label string) string { return label + "." + h.name + ".internal" }
 
-// text returns a block of the client's page, as it is on this host.
+// text returns a block of the client's section, as it is on this host.
 func (h *host) text(block string) string {
 	h.T.Helper()
 
-	page, err := os.ReadFile(filepath.Join(clientPages, h.name+".md"))
-	if err != nil {
-		h.T.Fatal(err)
-	}
-
-	for _, m := range tested.FindAllStringSubmatch(string(page), -1) {
+	section, _ := docs.Section(h.ReadFile(repo.Path(acmeClients)), h.name)
+	for _, m := range tested.FindAllStringSubmatch(section, -1) {
 		if m[1] != block {
 			continue
 		}
@@ -185,7 +186,7 @@ func (h *host) text(block string) string {
 		return regexp.MustCompile(`\b(KID|KEY)\b`).ReplaceAllStringFunc(text, func(word string) string { return h.binding[word] })
 	}
 
-	h.T.Fatalf("%s.md has no block %q", h.name, block)
+	h.T.Fatalf("the section %s has no block %q", h.name, block)
 	return ""
 }
 
@@ -198,7 +199,7 @@ func (h *host) do(blocks ...string) (out string) {
 		cmd.Dir, cmd.Env = h.dir, h.env
 		text, err := cmd.CombinedOutput()
 		if err != nil {
-			h.T.Fatalf("%s.md, %s: %v\n%s", h.name, b, err, text)
+			h.T.Fatalf("%s, %s: %v\n%s", h.name, b, err, text)
 		}
 		out += string(text)
 	}

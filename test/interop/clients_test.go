@@ -25,6 +25,7 @@ import (
 	"golang.org/x/crypto/acme"
 	"golang.org/x/crypto/acme/autocert"
 
+	"chancery/docs"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
@@ -40,9 +41,9 @@ func TestClients(t *testing.T) {
 	e := newEnrolment(t)
 	clients := map[string]func(h *host){
 		"certbot": certbot, "lego": lego, "dehydrated": dehydrated, "caddy": caddy, "apache": apache, "acme-tiny": tiny,
-		"autocert": auto, "README": trust,
+		"autocert": auto, "trust-the-root": trust,
 	}
-	missing := map[string]bool{"traefik.md": true}
+	missing := map[string]bool{"traefik": true}
 	if _, err := exec.LookPath("traefik"); err == nil { // make test-all gets it where micromamba is
 		clients["traefik"] = traefik
 		missing = nil
@@ -67,19 +68,18 @@ func TestClients(t *testing.T) {
 	}
 
 	for _, path := range pages {
-		if missing[filepath.Base(path)] {
-			continue
-		}
+		page := e.ReadFile(path)
+		for _, heading := range docs.Headings(page) {
+			if heading.Level != 2 || missing[heading.Anchor] {
+				continue
+			}
 
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		for _, m := range tested.FindAllStringSubmatch(string(text), -1) {
-			name := strings.TrimSuffix(filepath.Base(path), ".md") + " " + m[1]
-			if !e.used[name] && !strings.HasPrefix(m[1], vaultBlocks) {
-				t.Errorf("no test does what stands in docs/clients: %s", name)
+			section, _ := docs.Section(page, heading.Anchor)
+			for _, m := range tested.FindAllStringSubmatch(section, -1) {
+				name := heading.Anchor + " " + m[1]
+				if !e.used[name] && !strings.HasPrefix(m[1], vaultBlocks) {
+					t.Errorf("no test does what stands in docs/clients: %s", name)
+				}
 			}
 		}
 	}
@@ -314,7 +314,7 @@ MDPortMap 80:%[3]d 443:%[4]d
 				return strings.Contains(string(job), `"finished": true`)
 			})
 			if out, err := h.runTimer(); err != nil {
-				h.T.Fatalf("the timer of apache.md: %v\n%s", err, out)
+				h.T.Fatalf("the timer of apache: %v\n%s", err, out)
 			}
 			expect.Equal(h.T, "the calls of systemctl", h.systemctl(), "reload apache2\n")
 			_ = cmd.Process.Signal(syscall.SIGUSR1) // the graceful restart that systemctl would cause

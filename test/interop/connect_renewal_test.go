@@ -124,8 +124,8 @@ func certbotPageRenews(t *testing.T, m *machine.Machine, otherCertbot string) {
 	fingerprint := strings.TrimSpace(mustRun(t, m, "openssl x509 -in root.pem -noout -fingerprint -sha256 | cut -d= -f2"))
 	local := strings.NewReplacer("example.internal", "lab.internal", "FINGERPRINT", fingerprint+" --install",
 		"--standalone", "--standalone --non-interactive --http-01-port 8080", "systemctl reload nginx", "touch /run/reloaded")
-	paste := func(page, block string) {
-		found := manual.Find("(?ms)^```sh "+block+"\n(.*?)^```$", manual.Read(t, "docs/clients/"+page))
+	paste := func(section, block string) {
+		found := manual.Find("(?ms)^```sh "+block+"\n(.*?)^```$", manual.Read(t, acmeClients+"#"+section))
 		mustRun(t, m, "sudo sh -e <<'PASTED'\n"+local.Replace(found[0])+"PASTED")
 	}
 	renews := func(service string) {
@@ -139,15 +139,15 @@ func certbotPageRenews(t *testing.T, m *machine.Machine, otherCertbot string) {
 	}
 
 	mustRun(t, m, removeClients)
-	paste("README.md", "trust")
-	paste("certbot.md", "enrol")
-	paste("certbot.md", "reload")
+	paste("trust-the-root", "trust")
+	paste("certbot", "enrol")
+	paste("certbot", "reload")
 	mustRun(t, m, makeCertbotDue)
 	renews("certbot")
 
 	mustRun(t, m, fmt.Sprintf("echo '#!/bin/sh\nexec %s' >client; sudo install client /usr/local/bin/certbot", otherCertbot))
-	paste("README.md", "systemd:units")
-	paste("certbot.md", "systemd:timer")
+	paste("install-the-renewal-timer", "systemd:units")
+	paste("certbot", "systemd:timer")
 	mustRun(t, m, "sudo systemctl is-enabled chancery-renew@certbot.timer; sudo systemctl is-active chancery-renew@certbot.timer")
 	mustRun(t, m, makeCertbotDue)
 	renews("chancery-renew@certbot")

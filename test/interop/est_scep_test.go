@@ -31,14 +31,14 @@ func TestESTAndSCEPClients(t *testing.T) {
 	s.Start()
 
 	clients := []struct {
-		name, page, host, program, from string
-		run                             func(*appliance)
+		name, host, program, from string
+		run                       func(*appliance)
 	}{
-		{"strongSwan by EST", "strongswan", "gw", "pki", "strongswan-pki", strongSwanByEST},
-		{"strongSwan by SCEP", "strongswan", "gw", "pki", "strongswan-pki", strongSwanBySCEP},
-		{"curl", "scep-est-tools", "kiosk", "curl", "curl", curlByEST},
-		{"scepclient", "scep-est-tools", "kiosk", "scepclient", "scep", scepclient},
-		{"certmonger", "scep-est-tools", "kiosk", "getcert", "certmonger", certmonger},
+		{"strongSwan by EST", "gw", "pki", "strongswan-pki", strongSwanByEST},
+		{"strongSwan by SCEP", "gw", "pki", "strongswan-pki", strongSwanBySCEP},
+		{"curl", "kiosk", "curl", "curl", curlByEST},
+		{"scepclient", "kiosk", "scepclient", "scep", scepclient},
+		{"certmonger", "kiosk", "getcert", "certmonger", certmonger},
 	}
 
 	var used sync.Map
@@ -48,7 +48,7 @@ func TestESTAndSCEPClients(t *testing.T) {
 			t.Run(c.name, func(t *testing.T) {
 				t.Parallel()
 				installed(t, c.program, c.from)
-				c.run(newAppliance(t, s, c.page, c.host+".example.internal", &used))
+				c.run(newAppliance(t, s, c.host+".example.internal", &used))
 				finished.Add(1)
 			})
 		}
@@ -75,10 +75,10 @@ type appliance struct {
 	used            *sync.Map // blocks of pages
 }
 
-func newAppliance(t *testing.T, s *site.Site, page, name string, used *sync.Map) *appliance {
+func newAppliance(t *testing.T, s *site.Site, name string, used *sync.Map) *appliance {
 	own := *s
 	own.T = t
-	a := &appliance{Site: &own, page: filepath.Join(clientPages, page+".md"), name: name, dir: t.TempDir(), used: used}
+	a := &appliance{Site: &own, page: filepath.Join(clientPages, "devices.md"), name: name, dir: t.TempDir(), used: used}
 	write(t, a.dir, "ssl/chancery-root.pem", []byte(s.Read("root.pem")))
 	if err := json.Unmarshal([]byte(a.Command(0, "enrol", "invite", name, "--json")), &a.invitation); err != nil {
 		t.Fatal(err)

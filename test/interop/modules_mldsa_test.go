@@ -134,7 +134,7 @@ func TestModulesWithMLDSA(t *testing.T) {
 // mldsaHierarchy runs the ceremony of the manual, without its step for ACME.
 func mldsaHierarchy(p *site.OnDevices) {
 	page := string(must1(os.ReadFile(repo.Path("docs", "certificates", "post-quantum.md"))))
-	file := p.Write("pq.yaml", regexp.MustCompile("(?s)```\n(ceremony: .*?)- acme_profile").FindStringSubmatch(page)[1])
+	file := p.Write("pq.yaml", regexp.MustCompile("(?s)```yaml\n(ceremony: .*?)- acme_profile").FindStringSubmatch(page)[1])
 
 	for {
 		out, code := p.Try("ceremony", "run", file, "--no-wait")

@@ -30,7 +30,7 @@ const sshPolicy = `{
 		"backup": {"requesters": ["machine:jane/*"], "principals": [%[1]q], "force_command": "echo forced"}}},
 	"hosts": {"key": "%[2]s-host", "roles": {"default": {"principals": ["dns:*.example.internal"], "ttl": "5m"}}}}`
 
-// TestOpenSSH has the real sshd and ssh do what docs/clients/openssh.md says, configured with the lines that ssh setup prints.
+// TestOpenSSH has the real sshd and ssh do what docs/certificates/ssh.md says, configured with the lines that ssh setup prints.
 func TestOpenSSH(whole *testing.T) {
 	tier.Real(whole)
 	needPrograms(whole, sshd, "ssh", "ssh-agent", "ssh-keygen")
@@ -118,7 +118,7 @@ func TestOpenSSH(whole *testing.T) {
 	})
 	for _, block := range sshBlock.FindAllStringSubmatch(m.page, -1) {
 		if !m.used[block[1]] {
-			t.Errorf("no step runs the block %s of openssh.md", block[1])
+			t.Errorf("no step runs the block %s of ssh.md", block[1])
 		}
 	}
 }
@@ -149,7 +149,7 @@ func newSSHMachine(t testing.TB) *sshMachine {
 	m.dir = must1(os.MkdirTemp("", "ssh")) // short enough for the agent's socket
 	t.Cleanup(func() { os.RemoveAll(m.dir) })
 
-	m.page = m.ReadFile(clientPages + "/openssh.md")
+	m.page = m.ReadFile("../../docs/certificates/ssh.md")
 	m.here = strings.NewReplacer("https://ca.example.internal", m.URL(""), "/etc/", m.dir+"/", "jane", m.account, "deploy", m.account)
 	m.token = m.Machine("jane", "enroller").Token
 	m.env = []string{
@@ -182,7 +182,7 @@ func (m *sshMachine) block(name string) string {
 			return m.here.Replace(block[2])
 		}
 	}
-	m.T.Fatalf("openssh.md has no block %q", name)
+	m.T.Fatalf("ssh.md has no block %q", name)
 	return ""
 }
 

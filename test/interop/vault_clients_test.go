@@ -16,10 +16,10 @@ import (
 	"chancery/test/kit/site"
 )
 
-// vaultBlocks begins the names of the blocks in docs/clients that TestVaultClients runs.
+// vaultBlocks begins the names of the manual's blocks that TestVaultClients runs.
 const vaultBlocks = "vault-"
 
-// TestVaultClients runs the scripts of testdata/vault: real clients of Vault's PKI engine, unchanged, set up as docs/clients says.
+// TestVaultClients runs the scripts of testdata/vault: real clients of Vault's PKI engine, unchanged, set up as the manual says.
 func TestVaultClients(t *testing.T) {
 	t.Parallel()
 	programs := ports.Addr(t)
@@ -50,7 +50,7 @@ func TestEveryVaultBlockIsRun(t *testing.T) {
 	for name := range readVaultBlocks() {
 		runs := func(script string) bool { return strings.Contains(script, "doc."+name) }
 		if !slices.ContainsFunc(scripts, runs) && !slices.Contains(policies, name) {
-			t.Errorf("no script runs the block %s of docs/clients", vaultBlocks+name)
+			t.Errorf("no script runs the block %s of the manual", vaultBlocks+name)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func (c vaultClients) script(t *testing.T, name string, env ...string) loopback.
 
 func readVaultBlocks() map[string]string {
 	blocks := map[string]string{}
-	for _, page := range must1(filepath.Glob(clientPages + "/*.md")) {
+	for _, page := range []string{repo.Path("docs/certificates/vault.md"), repo.Path("docs/clients/cert-manager.md")} {
 		for _, m := range tested.FindAllStringSubmatch(string(must1(os.ReadFile(page))), -1) {
 			if name, ok := strings.CutPrefix(m[1], vaultBlocks); ok {
 				blocks[name] = m[2]

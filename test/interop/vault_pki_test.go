@@ -46,7 +46,7 @@ func TestVaultIssuesAsWeDo(t *testing.T) {
 	c.compare(loginRequests)
 	c.compare(pkiRequests)
 	c.compare(sshRequests)
-	c.checkPage("certificates/vault-differences.md")
+	c.checkPage("certificates/vault.md")
 }
 
 // chanceryWithPKI has the mounts pki, with an issuing CA, and top, with the root above it, the login ci, and an SSH CA.

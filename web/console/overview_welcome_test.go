@@ -19,16 +19,14 @@ func TestClientLines(t *testing.T) {
 	page := Has(t, f.As(t, "ada").Get("/console/welcome"), 200)
 	page = strings.NewReplacer("&#34;", `"`, "&#39;", "'", "\\u{9}", "\t").Replace(page)
 	page = strings.ReplaceAll(page, `"$(hostname -f)"`, "www.example.internal")
-	for file, block := range map[string]string{
-		"README.md": "sh trust", "caddy.md": "caddyfile site", "traefik.md": "yaml static",
-	} {
-		b, err := os.ReadFile("../../docs/clients/" + file)
-		if err != nil {
-			t.Fatal(err)
-		}
+	b, err := os.ReadFile("../../docs/clients/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, block := range []string{"sh trust", "caddyfile site", "yaml static"} {
 		m := regexp.MustCompile("(?s)```" + block + "\n(.*?)\n```").FindSubmatch(b)
 		if m == nil || !strings.Contains(page, string(m[1])) {
-			t.Errorf("the page lacks the block %q of %s", block, file)
+			t.Errorf("the page lacks the block %q of docs/clients/README.md", block)
 		}
 	}
 
