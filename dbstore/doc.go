@@ -35,6 +35,10 @@
 // A database of an earlier version is not protected, and is believed, until [Store.Adopt] has taken its rows as they are. Read
 // protected.go, protected_write.go and protected_read.go, in this order.
 //
+// Large tables are checked in the background with a fiftieth of a core, so a modified row can go unreported for more than a minute unless a
+// request reads it. Memory and startup time grow with the protected rows. Adopting the rows is one transaction, during which no node issues
+// anything. A recovery repairs only the protected tables, and stops if a trigger or constraint rejects a revocation that it repeats.
+//
 // # PostgreSQL and mixed versions
 //
 // On PostgreSQL, nodes take turns writing under the lock on the head row. The committing connection also holds its node's

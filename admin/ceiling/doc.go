@@ -15,4 +15,19 @@
 // keys that sign only what witnesses have seen.
 //
 // Begin with allowance.go, and then read [Set.Check].
+//
+// # What signing limits do not prevent
+//
+// An attacker in the server obtains everything that the limits allow. In particular:
+//
+//   - The signer does not know who is asking, so {user} in an SSH role stands for any name except root. The limit of an SSH role is also
+//     wider than the role: it omits a denied host pattern with a single *, lets a permitted pattern match at any depth, and denies a user
+//     only as written (admin, but not admin@corp).
+//   - Extension values, CRL numbers, and what CRLs and OCSP responses say about a certificate are not limited.
+//   - Where SCEP's key is in software, the attacker can have a key of their own certified as a SCEP server.
+//   - The attacker can deliver the limits of a request that had all its votes and was then cancelled. An approved entry whose version is
+//     too high outranks later changes, so the attacker can withhold it and deliver it after them.
+//   - A closed issuer keeps its limits, and the profiles that named it.
+//
+// A request holds 256 KiB, which is enough for the initial limits of about 1,500 keys.
 package ceiling

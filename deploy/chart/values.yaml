@@ -1,4 +1,13 @@
 # The steps are in docs/operating/kubernetes.md. A key that is not listed here is refused.
+#
+# Notes for particular clusters:
+# - A drain evicts one ready pod at a time, and any pod that is not ready. Those still serve CRLs during an outage; to keep them, set
+#   podDisruptionBudget.unhealthyPodEvictionPolicy to IfHealthyBudget.
+# - With podManagementPolicy OrderedReady, you must delete each pod that is not ready yourself, also for a wrong PIN or a recovery.
+# - A storage driver that sets group permissions at every mount makes file: secrets on its volumes unusable. Keep them in the Secret.
+# - An archive in a directory needs a ReadWriteMany volume in extraVolumes and extraVolumeMounts.
+# - SoftHSM is for trials with one replica: mount a volume at /var/lib/softhsm/tokens with signer.extraVolumeMounts.
+# - Timestamps need the kernel's clock status, which a sandboxed runtime such as gVisor may not provide.
 
 # Below a parent chart: enabled is there for its condition. Of global, this chart reads commonLabels, imagePullSecrets and
 # priorityClassName.

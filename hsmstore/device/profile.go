@@ -24,6 +24,10 @@ import (
 const Version = 1
 
 // Profile is what is known about a device. A zero value means that it is unknown, or that there is no limit.
+//
+// A new key is first requested with the full template. Only if the device refuses that are the listed attributes omitted, and the result is
+// always read back. Editing a profile therefore cannot weaken a key on a device that accepts the full template. Key operations refuse the
+// profile of another manufacturer or model, and signing ignores it.
 type Profile struct {
 	Version      int       `json:"version"`
 	Qualified    time.Time `json:"qualified,omitzero"` // zero: only what the token and its vendor's documents say

@@ -8,7 +8,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// Vendor is what a vendor documents about its devices. The sources are on each device's page in docs/hsms.
+// Vendor is what a vendor documents about its devices. The comments in [known] name the sources.
 type Vendor struct {
 	Hints   Profile // where a qualification finds something else, it wins
 	Service string  // the daemon without which the module does not start
@@ -49,10 +49,15 @@ type Catalogue struct {
 
 // known lists the vendors. The first match wins, so "azcloudhsm" must come before "cloudhsm".
 var known = []Vendor{
+	// Sources: "Authentication in Azure Cloud HSM" and "Troubleshoot Azure Cloud HSM" (MicrosoftDocs/azure-security-docs), and Cosmian
+	// KMS's page on it. The library of Managed HSM is a subset that Microsoft supports only for TLS offload.
 	{
 		words: []string{"azcloudhsm"}, Service: "azure-cloud-hsm",
 		Hints: Profile{Kind: "Azure Cloud HSM", Login: "USER:PASSWORD"},
 	},
+	// Sources: the AWS CloudHSM User Guide on PKCS #11 mechanisms, attributes and key synchronization;
+	// aws-samples/aws-cloudhsm-pkcs11-examples issue 59 for the token and its PIN; mtrojnar/osslsigncode issue 421 for the label hsm1.
+	// It is unknown whether the serial number survives the replacement of an HSM.
 	{
 		words: []string{"cloudhsm"},
 		Hints: Profile{Kind: "AWS CloudHSM", Login: "USER:PASSWORD", SO: "none", NewKeys: Late, Sessions: 1024, IVs: "device"},
@@ -64,6 +69,9 @@ var known = []Vendor{
 		KWP:     cloudHSMZeroPad,
 		NoMLDSA: "CloudHSM has it by numbers of its own, which the setting mldsa takes (docs/hsms/cloudhsm.md)",
 	},
+	// Sources: the YubiHSM 2 User Guide, pkcs11/yubihsm_pkcs11.c of Yubico/yubihsm-shell, and gravitational/teleport pull request 25370
+	// for long key IDs, which modules before 2.4 cut to two bytes. Each process takes one of the 16 sessions, and the session of a
+	// killed process expires only after 30 seconds. The module does not enforce CKA_MODIFIABLE=false.
 	{
 		words: []string{"yubihsm"}, Service: "yubihsm-connector",
 		Hints: Profile{
@@ -72,6 +80,8 @@ var known = []Vendor{
 			Lacks: []string{keyalg.AES256, "RSA-OAEP-2048", "RSA-OAEP-3072", "RSA-OAEP-4096"}, // the module has neither CMAC nor raw RSA
 		},
 	},
+	// Sources: docs/INITIALIZING.md of tpm2-software/tpm2-pkcs11, and trials with 1.9 on swtpm. tpm2-abrmd keeps 27 objects loaded for
+	// a process, and /dev/tpmrm0 only three. The module does not enforce CKA_MODIFIABLE=false.
 	{
 		words: []string{"tpm2_pkcs11"}, Service: "tpm2-abrmd", PairsPerProcess: 10, // two objects each; seen with 1.9
 		// 1.9 encodes P-521 points wrongly, and then cannot read them itself. It generates no HMAC keys.
@@ -79,16 +89,21 @@ var known = []Vendor{
 			Kind: "TPM 2.0", NewKeys: AfterRestart, TokenObjectsOnly: true, Objects: 27, Lacks: []string{"P-521", keyalg.HMAC256},
 		},
 	},
+	// Sources: the nShield PKCS #11 guide of Security World 13.6, on load sharing, environment variables and preload. A process sees
+	// the keys of another only with CKNFAST_ASSUME_SINGLE_PROCESS=0. The SO role needs preload and cksotool.
 	{
 		words: []string{"ncipher", "cknfast"}, Service: "the hardserver",
 		HMACKeyGen: 0xDE436997, // CKM_NC_SHA256_HMAC_KEY_GEN of the vendor's pkcs11extra.h
 		Hints:      Profile{Kind: "Entrust nShield", Login: "the passphrase of the softcard or card set"},
 	},
+	// Sources: the Luna 7 documentation on HA groups, activation, cloning and key export, and RSA in FIPS mode. By default, ten failed
+	// logins lock the Crypto Officer, ten by the Partition SO erase the partition, and three by the HSM SO erase the HSM.
 	{
 		words: []string{"luna", "libcryptoki2"},
 		NoRSA: "in FIPS mode, use Luna HSM Client 10.1 or later, or enable RSAKeyGenMechRemap in Chrystoki.conf",
 		Hints: Profile{Kind: "Thales Luna", Login: "the Crypto Officer's password or challenge secret"},
 	},
+	// Sources: kmsp11/docs/user_guide.md, object.cc and token.cc of GoogleCloudPlatform/kms-integrations at 032d57b6.
 	{
 		words: []string{"cloud kms token", "kmsp11"},
 		Hints: Profile{
@@ -101,13 +116,20 @@ var known = []Vendor{
 			"RSA-PSS-2048": 2, "RSA-PSS-3072": 3, "RSA-PSS-4096": 4, "RSA-PSS-4096-SHA512": 15,
 		}},
 	},
+	// Sources: its README, and its issues 445 and 230. Version 3.27 refuses to unwrap a key with the attributes that a copy needs, and
+	// 3.23 has no AES key wrapping.
 	{words: []string{"opencryptoki"}, Service: "pkcsslotd", Hints: Profile{Kind: "openCryptoki"}},
+	// Source: sc-hsm-tool(1). It is unknown whether the module honours CKA_DERIVE=false, whether two processes can stay logged in, and
+	// whether key generation blocks the card beyond the deadline of a signature.
 	{words: []string{"cardcontact", "sc-hsm"}, Service: "pcscd", Hints: Profile{Kind: "SmartCard-HSM"}},
 	{words: []string{"opensc"}, Service: "pcscd", Hints: Profile{Kind: "smart card"}},
+	// Sources: OpenBao's and EJBCA's guides, not Utimaco's manuals. It is unknown whether keys can be copied by wrapping.
 	{words: []string{"utimaco", "cs_pkcs11"}, Hints: Profile{Kind: "Utimaco"}},
+	// Sources: kryoptic(7), and a trial with 1.5.2, which lacks CKA_UNWRAP_TEMPLATE and cannot unwrap ML-DSA keys.
 	{words: []string{"kryoptic"}, Hints: Profile{Kind: "Kryoptic"}},
 	// NSS lists Ed25519 since 3.110 and then refuses the buffer that it asked for (lib/softoken/pkcs11c.c).
 	{words: []string{"mozilla", "softokn"}, Hints: Profile{Kind: "NSS", SO: "none", Lacks: []string{keyalg.Ed25519}}},
+	// In trials, p11-kit 0.24 to 0.26 did not forward AES key wrapping. Version 0.24 also lacks Ed25519, and serves one call at a time.
 	{words: []string{"p11-kit-client"}, Service: "p11-kit server", Hints: Profile{Kind: "p11-kit"}},
 	{words: []string{"softhsm"}, Hints: Profile{Kind: "SoftHSM"}},
 }

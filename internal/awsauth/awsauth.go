@@ -1,5 +1,9 @@
 // Package awsauth finds the credentials with which Chancery calls AWS. It asks the sources that AWS's own tools ask, in their order:
 // variables, a web identity token (IRSA), the shared files, the agent of an ECS task or EKS pod, and the instance's role.
+//
+// All buckets without a permanent key share the process's one role, so a bucket in another account must allow that role in its policy.
+// AWS_CA_BUNDLE and AWS_ENDPOINT_URL do not apply to buckets. STS is called in AWS_REGION, or else in the bucket's region, unless
+// AWS_ENDPOINT_URL_STS names another endpoint.
 package awsauth
 
 import (

@@ -3,6 +3,18 @@
 //
 // Every step can be interrupted and repeated. One node at a time writes stretches and deletes rows. Every node checks each stretch
 // once, and trims its own journals only as far as it has checked.
+//
+// # Verification and loss
+//
+// Each node reads every segment once, and records its progress in intents.archived beside the journal. After that it reads one random
+// segment an hour. Until a node has read a segment, it cannot tell it from one that was invented to hide the removal of entries. A failed
+// first reading is therefore an alarm: immediately for a missing or altered file, and after 15 minutes for an unreachable archive.
+//
+// Nothing is archived to a location that lacks the newest segment, because that may be an empty mount point. An operator who has
+// deliberately emptied the location before the first segment deletes intents.archived and restarts.
+//
+// An HSM that was unavailable for longer than archive.after needs the archive to prove its next checkpoint. If that part of the archive is
+// lost, the operator stops the server and moves the HSM's journal aside, but leaves its .mandates file.
 package archiver
 
 import (

@@ -20,4 +20,13 @@
 //   - A tenant key is repeated, since the officers approved its family and its data depends on it.
 //   - The end of a withdrawal, such as enabling a key, is repeated only if the withdrawal was lost too. The result is never wider
 //     than the database was, and anyone who could forge that line could as well delete the withdrawal.
+//
+// # Several nodes
+//
+// A node may have recorded more than the signed request covers. Its own run then repeats those changes under the same rules, and moves its
+// later checkpoints to a file beside its anchor. An auditor who kept one of those checkpoints sees a violation. A second request, made on
+// that node, is needed only for a change of users that the first request lacks.
+//
+// An HSM that was unreachable learns of the recovery when it returns. If it has signed a later checkpoint than the request knows of, it
+// stops all signing until the last command is repeated or a new request is approved.
 package recovery

@@ -4,6 +4,10 @@
 // Nothing in the file is derived from a PIN. Whatever could tell a corrected PIN from the rejected one would also let its reader
 // test guesses, and a rejected PIN is often close to the right one, or is the right one of another token. So the file says where
 // the PIN came from, and a PIN counts as corrected when it comes from somewhere else or its file was written again.
+//
+// Only the last source is remembered, so returning to an earlier name, as helm rollback may, tries that PIN again. A container whose
+// journal volume is not persistent remembers nothing. A module that neither blames the PIN nor sets the token's flags looks like an
+// unavailable HSM, and is retried indefinitely. chancery doctor neither obeys nor changes the record.
 package pintries
 
 import (

@@ -3,6 +3,21 @@
 // Both are kept for the whole node, because the workers of all HSMs must know them. They are files in a folder that the workers write
 // and the server can read. They are not lines of the node's account, since that is read as a whole, and one release can have ten
 // thousand signatures.
+//
+// A record must not be deleted until it is eight days old, because its approval may be valid until then.
+//
+// # What signed approvals do not prevent
+//
+// An attacker in the server can still:
+//
+//   - Use an approval once on each node, and once more on a signer that has lost its directory. Each result has the approved content.
+//   - Use the approval of a request that was cancelled after its last vote, or spend an approval so that the legitimate attempt fails.
+//   - Choose or omit the serial number, key identifiers, and CRL and issuer URLs of an approved certificate.
+//   - Choose the key version of an approved signature, the certificate that it names, and its time between the request and now.
+//   - Choose the subject attributes other than the CN and email address, and the beginning of the URI, in a certificate for one of the
+//     signer's own keys. A separate key named release.v2 can get the names of the key release.
+//   - Have an OpenPGP key sign any user ID and key.
+//   - Claim that the server has checked a release's files, or that two builders agree, because only the server sees these.
 package warrants
 
 import (

@@ -32,7 +32,10 @@ func auditEraseCommand() *cobra.Command {
 		Example: "  chancery audit erase --value ada@example.org --reason \"request to be forgotten\"",
 		Long: "Has the running server erase the personal values behind the commitments of an entry, or of every entry that holds a " +
 			"value:\na client's address, a name, or an attribute of a subject, matched in full, ignoring case. Entries, proofs and\n" +
-			"certificates stay as they are. The erasure is an entry of its own, with the reason: do not repeat the value there.",
+			"certificates stay as they are. The erasure is an entry of its own, with the reason: do not repeat the value there.\n\n" +
+			"If an archive file with personal data cannot be read, the command erases the rest, fails and names the file. Restore the\n" +
+			"file and repeat the command. If the file is permanently lost, stop the server and destroy its key by hand: in the table\n" +
+			"archive_key, set secret to 32 zero bytes where begins is the segment's first entry. audit verify keeps reporting the loss.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if c.Flags().Changed("entry") == (value != "") || reason == "" {

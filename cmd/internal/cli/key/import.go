@@ -173,8 +173,14 @@ func keyImportCommand() *cobra.Command {
 	var p admin.ImportParameters
 	var files importFiles
 	c := &cobra.Command{
-		Use:     "import NAME --session ID --blob FILE --public-key FILE.pem",
-		Short:   "Ask the officers to import a key that was wrapped for an import session",
+		Use:   "import NAME --session ID --blob FILE --public-key FILE.pem",
+		Short: "Ask the officers to import a key that was wrapped for an import session",
+		Long: "The blob is an AES-256 key encrypted with RSA-OAEP, followed by the PKCS #8 key wrapped with that AES key\n" +
+			"(RFC 5649). An EC key is small enough for --mechanism RSA-OAEP alone. The check value is a CMAC for an AES-256 key,\n" +
+			"and an HMAC for an HMAC-256 key. A key that was destroyed in this CA cannot be imported again.\n" +
+			"\n" +
+			"A blob that does not match the public key is normally refused without a trace. On an HSM without temporary objects,\n" +
+			"a wrong EC or ML-DSA key is noticed only after it has been recorded, and its name and public key cannot be used again.",
 		Example: "  chancery key import release --session ID --blob key.blob --public-key public.pem --purpose code",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)

@@ -51,7 +51,11 @@ func devCommand() *cobra.Command {
 		Example: "  chancery dev\n  chancery dev --dir /tmp/ca --https 127.0.0.1:9443 --http 127.0.0.1:9080",
 		Long: "On the first start everything is created under DIR: two SoftHSM tokens, keys, root and issuing CA,\n" +
 			"audit log, database. Later starts reuse it. For evaluation and tests only: PINs are stored in DIR and\n" +
-			"ACME validation may reach this machine.",
+			"ACME validation may reach this machine.\n" +
+			"\n" +
+			"DIR holds chancery.yaml (the configuration, which you can edit), chancery.db, root.pem, admin.token, officers/ (the two\n" +
+			"officers' keys), hsm/ (the tokens and their PINs), journal/ and backups/. The first sign-in, or --approve, adds the backup\n" +
+			"HSM dev-backup. --config overrides settings for one start: maps are merged, and lists and single values are replaced.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			d.Out, d.FlagGiven = c.OutOrStdout(), c.Flags().Changed
