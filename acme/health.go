@@ -88,6 +88,8 @@ func (h health) routesOf(ctx context.Context, setup *checkup.Setup, d policy.Doc
 }
 
 // hasClients reports whether one of the newest orders got a certificate from a provisioner, which its client will want to renew.
+//
+// Only the newest 500 valid orders are read, so the health check can miss a blocked provisioner that is rarely used.
 func (h health) hasClients(ctx context.Context, provisioner string, validity time.Duration) (bool, error) {
 	newest, err := h.records.ACMESearchOrders(ctx, OrderFilter{Status: Valid}, Cursor{}, 500)
 	if err != nil {

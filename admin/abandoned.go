@@ -17,6 +17,8 @@ import (
 const abandonedAfter = 15 * time.Minute
 
 // failAbandoned ends the approved requests of other nodes that have stopped.
+//
+// The request may be half done, so operators must look at what exists before they ask again.
 func (b *Board) failAbandoned(ctx context.Context) error {
 	recs, err := b.cfg.Storage.Proposals(ctx, Approved, maxPending)
 	if err != nil {

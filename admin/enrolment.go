@@ -20,6 +20,9 @@ import (
 
 // Enrolment is an invitation to register passkeys for an officer through a single-use link. It changes nothing on its own:
 // the passkeys come into force with a roster that the officers approve.
+//
+// A stolen link lets anyone enrol a passkey, and the officers who approve it see only its SHA-256. The person who completes an
+// enrolment sees all passkeys that were made with the link, and none can be added afterwards.
 type Enrolment struct {
 	ID       string            // 16 hex digits
 	Name     string            // of the officer

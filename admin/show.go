@@ -114,6 +114,9 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 }
 
 // obsolete returns why a pending request can no longer work, or nil.
+//
+// The answer is only advice: it is one node's view at this moment, and a request without it can still fail. It blocks a request only if
+// the policy that the request would replace has changed.
 func (a Action) obsolete(ctx context.Context, rec Record) error {
 	if a.Overtaken != nil {
 		if err := a.Overtaken(ctx, rec.Leaf, rec.Parameters); errors.Is(err, ErrOvertaken) {

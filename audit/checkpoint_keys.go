@@ -68,6 +68,11 @@ func (l *Ledger) addCheckpointKey(ctx context.Context, index uint64) (spki []byt
 
 // Replaced returns the index of the newest replacement of lost HSMs (OpReplace), or 0. The next entry generates its checkpoint
 // key.
+//
+// The server and "audit verify" accept any replacement that is in their database, so only the journals and anchors expose a forged one;
+// "audit verify" prints the number of replacements. chancery-verify demands --replacement-key instead. A lost HSM that turns up again
+// still has its checkpoint key. If that is a key of entry 0, a proof bundle, manifest or transcript that it signs still verifies, and
+// only a full export shows that the key has been retired.
 func (l *Ledger) Replaced() uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -97,6 +102,9 @@ func generatedCheckpointKey(leaf Leaf, genesis [32]byte) []byte {
 
 // CheckpointKeys returns the keys (SPKI DER) that sign a ledger's checkpoints: those of entry 0, then those that the entries at
 // keyEntries generated under grants of the officers. It trusts the stored entries, which package verify does not.
+//
+// One stolen checkpoint key and write access to the database are enough to fork the log. The key of a removed HSM can fork only the
+// time before its removal. Anchors, the workers' journals and checkpoints that others have kept expose the fork.
 func CheckpointKeys(ctx context.Context, r Reader, keyEntries []uint64) (id LedgerID, origin string, keys [][]byte, err error) {
 	var genesis [32]byte
 	err = r.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error {

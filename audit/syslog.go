@@ -13,6 +13,8 @@ import (
 
 // Syslog sends signed checkpoints to a syslog receiver (RFC 5424). On another machine, they are out of the reach of somebody who
 // rewrites the database, the journal and the anchor together. It connects when there is something to send.
+//
+// Checkpoints travel to the receiver signed, but not encrypted.
 type Syslog struct {
 	network, addr string
 	host          string

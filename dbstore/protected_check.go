@@ -14,6 +14,20 @@ import (
 )
 
 // TableCheck finds out whether somebody else has written to a table that is too large to be protected in memory.
+//
+// Not every loss is reported. A certificate or ACME account that was deleted from the database or its indexes is missed by searches and
+// by fresh_key, and a closed CRL shard without its certificates is no longer renewed. A writer can drop or repeat queued notifications
+// and uploads, change ACME's rate limits and renewal advice, and empty the memory of ECDSA nonces. If a stored signature is deleted, a
+// repeated request has the same file signed again.
+//
+// A writer can also hold changes back. A node that has not seen them acts without them, and the node that made them notices within
+// seconds, or at its next start. A decision can stay out of the other nodes' journals, which is reported, so a recovery should use the
+// journal of every node. A writer can make a transaction fail and keep its rows: for example the account of a single-use external
+// account key that stays unspent, or a certificate that OCSP calls good although no entry records it as done.
+//
+// A node that has never seen the protected database trusts the one that it finds, even an older one or, on PostgreSQL, one whose
+// protection was removed. That applies to a new node, to a node that was stopped when the protection began, and after a recovery that
+// has warned of it.
 type TableCheck struct {
 	Table string
 	// Intact reads a snapshot of a protected database.

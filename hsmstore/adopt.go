@@ -58,6 +58,8 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte
 // once it has signed a proof.
 //
 // The report is complete even with an error. Errors wrap quorum.ErrNotGranted, audit.ErrExists, ErrNoKey, ErrUnavailable, ErrWeak.
+//
+// No ceremony process checks the grant again. The server checks it, a separate signer does too, and "audit verify" does later.
 func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSpec) (AdoptReport, error) {
 	unlock, err := lc.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {

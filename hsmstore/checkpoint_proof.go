@@ -24,6 +24,15 @@ import (
 var errNoProof = errors.New("the proof for a checkpoint cannot be made")
 
 // lastCheckpoints remembers what each key has signed last on each member.
+//
+// An HSM that has missed recent checkpoints would sign one for a shortened log, and an HSM with an empty journal signs any first
+// checkpoint. The anchor then shows the rollback. An HSM that has seen the later checkpoints refuses, even after the log has grown
+// again, which stops all signing. Each node has its own journals, so a compromised server can show different logs to the signers of
+// different nodes.
+//
+// An HSM that was not told of a recovery accepts it from the server once, with the officers' signed approval, if its last checkpoint
+// has a size that they gave up. Until the log has outgrown those sizes, an HSM that joined later can be rolled back to that recovery
+// too. A recovery applies to a whole token, including a second checkpoint key there.
 type lastCheckpoints struct {
 	mu     sync.Mutex
 	signed map[keyOnMember]signedBy

@@ -13,6 +13,12 @@ import (
 )
 
 // Custody manages the PINs that officers hold in shares: split SO PINs, and the user PINs that activate offline members.
+//
+// The officers' shares of a PIN go only to the node that asked for them.
+//
+// Without a separate signer, an attacker in the server can steal the keys of a ceremony by having them wrapped for a key of their own,
+// and learns the PINs that are used. Other keys are not part of that transfer. An SO PIN from shares changes after the ceremony, but
+// the user PINs and an SO PIN from a file do not.
 type Custody struct {
 	cluster     *cluster
 	mandates    *mandate.Source

@@ -115,6 +115,10 @@ func noImport(id string) error {
 
 // FinishImport imports a session's blob and ends the session, whether or not it succeeds. Errors are those of
 // [ImportSession.Finish].
+//
+// The key is used once before it is recorded, to check that the blob holds the key that was named. A secret key computes its check
+// value, and a throwaway copy of an EC key signs the same fixed text. That signature never leaves the ceremony process, and has no
+// entry. An HSM that cannot make a throwaway copy, but passes the trial import, checks an EC key only after it has been recorded.
 func (im *Imports) FinishImport(ctx context.Context, grant *admin.Grant, id string, spec ImportSpec) (*Key, error) {
 	im.opened.mu.Lock()
 	sess := im.opened.session

@@ -55,6 +55,10 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 // Export wraps a key to a public key outside the cluster, and returns the blob once the ledger has recorded it. The key stays
 // usable here. It needs the SO of one member, whose shares can take minutes to come; so all conditions, and the caller's own in
 // allowed, are checked before and after the ceremony.
+//
+// The audit log cannot see what the exported copy does. The configuration keeps the keys of CAs, OCSP responders and timestamp
+// authorities from being exported, but without a separate signer a compromised server can ignore it, so officers must read which key a
+// request names.
 func (lc *Lifecycle) Export(
 	ctx context.Context, grant *admin.Grant, p admin.ExportParameters, allowed func() error,
 ) (*protocol.Exported, error) {

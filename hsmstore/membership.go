@@ -47,6 +47,9 @@ func (ms *Membership) recordActive(ctx context.Context, m *member, reason string
 // a restart, until [Membership.Admit].
 //
 // With force, even the last member that can sign with some key is taken out.
+//
+// Draining or fencing takes a second or two to reach the other nodes. Disabling a key and retiring the cluster apply everywhere at
+// once.
 func (ms *Membership) Drain(ctx context.Context, name, reason string, force bool) error {
 	unlock, err := ms.coordinator.lock(ctx, shortLockTimeout)
 	if err != nil {
@@ -210,6 +213,9 @@ func (ms *Membership) proveKeysOn(ctx context.Context, m *member) error {
 // RemoveMember removes a member from the cluster permanently. It must be drained or fenced. The keys on its token are not
 // touched: destroy them with the vendor's tools, or wipe the token. Its probe and checkpoint keys count as destroyed from
 // then on; the last member with a checkpoint key of entry 0 cannot leave. The act is quorum.RemoveMemberAct.
+//
+// Only the server checks the grant, and "audit verify" does later. A dead HSM that has the only copy of a key cannot be removed, and
+// that key cannot be destroyed; fence the HSM and disable the key instead.
 func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name string) error {
 	unlock, err := ms.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {

@@ -74,6 +74,9 @@ func (k *Key) Offline() (member string, inactive error) {
 // Activate starts to activate an offline member, and returns as soon as officers can give their shares with [Custody.GiveShare].
 // With the last share the member comes up, and stays so for lasts (0: DefaultActivation). Errors wrap ErrNoMember, ErrStanding,
 // ErrPIN, ErrToken, ErrModule.
+//
+// While the HSM is active, it and its user PIN are as exposed as any other. The PIN changes only at the next activation, so after the
+// last one it must be changed with the vendor's tools. The HSM's SO PIN should be split into shares too.
 func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time.Duration) (Collection, error) {
 	m := cu.cluster.member(name)
 	switch {

@@ -45,6 +45,11 @@ func (cl *cluster) broadcastCurrentRosters(ctx context.Context) error {
 
 // tellSigner delivers what the officers have decided to the signer, before its workers are asked for something that depends on that.
 // A failure is only logged: the keys that the signer knows already must work while the database does not.
+//
+// A compromised server can withhold a change, so that a removed officer's votes still count at the signer. It can also deliver two
+// approved changes in a different order than the audit log has. No other votes count then, but that signer refuses the true history
+// from there on and learns of no later removal. The server reports this as tampering, and the remedy is "chancery hsm trust", as on a
+// new machine.
 func (cl *cluster) tellSigner(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cl.signTimeout)
 	defer cancel()

@@ -131,6 +131,8 @@ func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, s
 }
 
 // History lists the uses of a ciphertext below an entry (0: all). The caller checks the permission to read the ledger.
+//
+// The result relies on an index, which the sweeper and "audit verify" check. Run "audit verify" before relying on a trace.
 func (s *Service) History(ctx context.Context, id string, before uint64) (Page, error) {
 	if !blob.IsID(id) {
 		return Page{}, Refuse(refusal.Invalid,
@@ -229,6 +231,8 @@ func (s *Service) Copies(ctx context.Context, id string, history Page) ([]string
 // empty and still have a next one. The caller checks the permission to read the ledger.
 //
 // The ledger does not know what a key sealed before it was restored, imported or adopted, nor in the time that a recovery gave up.
+//
+// A ciphertext leaves this list once the server has re-encrypted it. The server cannot know whether the program stored the new one.
 func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (Page, error) {
 	k, err := s.Key(ctx, p, key)
 	if err != nil {

@@ -19,6 +19,13 @@ import (
 
 // Objects keeps what programs create through PKCS #11. Each object is a tenant key, and so is stopped, journalled, restored and
 // exported like one. A data object's value is in its record, sealed under that tenant key.
+//
+// An object's key follows from its label, type and length, and from the version of the family's key that was current. Generating it
+// again after a restore therefore also revives a key that had been disabled or destroyed: an operator must generate and stop such a key
+// before programs start. A derived key has at most 256 bits of strength.
+//
+// A data object that is replaced cannot be restored, but its encrypted value stays in the journal and in earlier manifests. AES needs
+// both the roles encrypt and decrypt, because a program that chooses the IV could decrypt by encrypting.
 type Objects struct{ service *Service }
 
 var notInNames = regexp.MustCompile(`[^\w./-]`)

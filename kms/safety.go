@@ -264,6 +264,10 @@ func (s *Service) stoppedByAnother(ctx context.Context, k *Key, v Version) (time
 }
 
 // CheckDestroy refuses to destroy a key of the cluster on which data may still depend, and says who used it last.
+//
+// Disabling a key starts the waiting period of all its versions, and enabling the key cancels it. The versions of a disabled key must
+// be destroyed newest first, because the disabled version is what stops the others. A version that was lost with its HSMs needs no wait
+// once a newer version encrypts.
 func (s *Service) CheckDestroy(ctx context.Context, clusterKey string) error {
 	c, err := s.catalogue(ctx)
 	if err != nil {

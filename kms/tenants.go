@@ -558,6 +558,10 @@ type LostTenant struct {
 
 // Recover writes a record for the key that a ciphertext names, as after a restore from a manifest that is older than the key.
 // It refuses a key that has a record, so it brings back none that this database knows as destroyed.
+//
+// Tags and settings are not recovered, and neither is a key that only computed HMACs. Other HMACs verify again if the ciphertext is of
+// the key's newest version and the family's key was not rotated during the key's life. A ciphertext does not show its family, and the
+// key cannot be moved to another family afterwards.
 func (ts Tenants) Recover(ctx context.Context, c Caller, in LostTenant) (*Key, error) {
 	family, err := ts.service.Key(ctx, c.Principal, in.Family)
 	if err != nil {

@@ -93,6 +93,9 @@ func (s *Server) healthz(c Context) error {
 
 // readyz handles GET /readyz: the server can sign and commit; alarms appear in the following lines. Whatever else goes wrong
 // in the check is "not ready", too.
+//
+// Anyone can learn here that some key cannot be used, though not which key. A program that reaches its key's per_hour raises that alarm
+// too.
 func (s *Server) readyz(c Context) error {
 	err := s.ready.status(c.Request().Context())
 	if err == nil {

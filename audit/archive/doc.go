@@ -25,4 +25,10 @@
 // A locked bucket deletes nothing, so personal values are erased by crypto-shredding. The openings of a stretch are archived
 // encrypted, under a key that only the database has. To erase one, all openings of the stretch return to the database and the key
 // is destroyed. What remains after the erasure is archived again under a new key.
+//
+// # Limits
+//
+// Nothing checks the hashes by which archived certificates are looked up. A certificate whose hash is lost is still in the log, in
+// exports and in the archive's lists. The database also no longer refuses the serial number of an archived certificate. Serial numbers
+// are random, and chancery-verify checks that none repeats.
 package archive

@@ -78,6 +78,8 @@ func (m *mandate) find(how actMatch, words []string) bool {
 
 // allows reports whether an event carries out an act of the grant, and uses the act up if it counts only once. Details that
 // entries lack, such as the members that get a new key, are not compared: they are the further words of an act.
+//
+// For a renewal of service accounts, the verifiers check how many accounts the officers approved, but not which ones or for how long.
 func (m *mandate) allows(l audit.Leaf) bool {
 	if m.ended {
 		return false

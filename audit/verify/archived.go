@@ -224,6 +224,10 @@ func unexpired(days []archive.Expiring, horizon time.Time) []archive.Expiring {
 
 // passBySummary passes an archived stretch without reading the archive: the entries that stay and the summary stand in for it.
 // Each node checks once that the summary is true, with [CheckCopy].
+//
+// The sweeper trusts a segment's summary until this node has read the segment once. Missing files raise the alarm archive-unverified
+// and fail "audit verify", but signing continues. The sweeper also skips the rows of certificates that had expired by the date of the
+// newest archived entry, which "audit verify" does check.
 func (v *verifier) passBySummary(ctx context.Context, s archive.Stretch) error {
 	kept, arts, err := v.readKept(ctx, s)
 	if err != nil {

@@ -32,6 +32,9 @@ var countColumns = []string{"token_serial", "key_spki_sha256", "count", "from", 
 //
 // key_spki_sha256 is 64 hex digits; from and to are RFC 3339 times; an empty from means since the key was put on the token.
 // An error names the line.
+//
+// The file is trusted. Its author can raise a false alarm, or omit a key, which "audit surplus" notes. The file must not be a pipe or
+// endless.
 func ReadCounts(r io.Reader) ([]SignatureCount, error) {
 	headed := false
 	heading := func(row []string) (bool, error) {

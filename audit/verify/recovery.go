@@ -22,6 +22,10 @@ func warrantNamesRoot(leaf []byte) bool {
 
 // recovery checks the warrant in the entry of a recovery. The officers' signatures are verified at the end, when the rosters are
 // known.
+//
+// Checkpoints from the lost period are excused by their size alone, so the verifiers accept any conflicting checkpoint whose size lies
+// in the lost range. Until the log has grown beyond that range, only the journals, the anchors or the --state file of an auditor's
+// earlier run reveal replaced entries. A checkpoint that reached no backup and no surviving journal cannot be excused.
 func (a *approvals) recovery(index uint64, l audit.Leaf) error {
 	w, err := audit.RecoveryWarrant(index, l, a.ledger, a.root, a.inForce)
 	if err != nil {

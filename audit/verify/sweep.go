@@ -796,6 +796,10 @@ func (s *Sweeper) checkCounts(r CountsReading, err error) {
 
 // handleViolation raises an alarm and closes the ledger, so that nothing is signed on top of entries that have changed. It
 // reports whether it did.
+//
+// The stop is kept in memory only. After a restart the server signs again until the sweeper has found the violation again, which takes
+// seconds in a log of a million entries. OCSP responses that were signed earlier are still served during the stop. Until the sweeper
+// reaches a modified entry, lists of the audit log can show it.
 func (s *Sweeper) handleViolation(ctx context.Context, job sweepJob, v *audit.Violation) (closed bool) {
 	// A failover that has lost entries looks like a violation, but is left to the sequencer. That can write nothing more, and its
 	// next poll stops the server and names the cause.

@@ -13,6 +13,13 @@
 //   - A new HSM has a new checkpoint key. The witness ignores that key's line, and refuses once no key that it knows has signed.
 //   - Not every witness takes P-256, which an HSM without Ed25519 uses. One HSM with Ed25519 is then enough, while it is up.
 //
+// # Limits
+//
+// A witness trusts the first checkpoint that it gets, and learns the log's name and how fast it grows. What is rolled back before it is
+// cosigned, a second or two later, no witness has seen. The checkpoint that a server signs as it stops is cosigned at its next start. A
+// proof has the checkpoint with the most cosignatures, so it can lack slow witnesses while the CA is busy. The alarm
+// witness-contradicts is kept in memory only, and returns after a restart once the witness answers.
+//
 // # Where to begin
 //
 // Package cosign has the cosignatures, client.go the protocol, submitter.go the loop, and cosigned.go what proofs and exports carry.

@@ -25,6 +25,16 @@ const (
 )
 
 // Waiter serves the keys that sign only what witnesses have seen. It sends nothing itself, and waits for a running [Submitter].
+//
+// The signer checks only the intent's key, operation, time and hashes; its requester and serial number are the server's word. A
+// compromised server can withhold the rule from a signer that does not have it yet, and it is the server that passes the rule to a CA's
+// successor. It can also show the witnesses a history of its own, so auditors must require a quorum that overlaps with any that the key
+// accepts.
+//
+// A witness that hangs can hold up the CRLs of other CAs once, for up to 15 seconds. The cosignatures of a witness whose clock is more
+// than 10 minutes behind do not count. If a crash interrupts the certificate of a new CA, a witnessed key does not finish it at the
+// next start. If the CA of the server's own HTTPS certificate is witnessed, that certificate is renewed only after the server has
+// started.
 type Waiter struct {
 	Submitter *Submitter
 	Storage   Storage

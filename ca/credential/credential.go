@@ -2,6 +2,10 @@
 // with a key pair asks here, after it has shown that the caller holds the private key. A way of getting a certificate, such as
 // ACME, EST or the API, is called a [Door].
 //
+// Anyone who may revoke one certificate of a key can stop that key everywhere, even with a limited role or as an ACME account that
+// controls the certificate's names. A revocation for keyCompromise blocks the key and revokes its SSH certificates, and any revocation
+// of a client certificate stops the service account that is bound to its key.
+//
 // Begin with [Checker.Check], which is for certificates of this CA. It works from an allow-list, [allowed]: a certificate that
 // came through a new door is good for no renewal until that door is added there. [Checker.CheckKey] is the part of it that also
 // applies to keys which this CA did not certify, such as those of ACME accounts and of manufacturers' certificates.

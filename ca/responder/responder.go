@@ -47,6 +47,9 @@ type Storage interface {
 }
 
 // Responder answers OCSP requests for all issuers that have it enabled.
+//
+// Responses for existing certificates are not rate-limited. An attacker can take serial numbers from a long CRL and keep the responder
+// busy: each serial number costs one signature for each form of the request, every half validity period of a response.
 type Responder struct {
 	cfg     Config
 	answers ocspCache

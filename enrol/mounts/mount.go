@@ -3,6 +3,9 @@
 // ACME proves a name from outside. Here officers say instead which requesters may have which names, and a rule can depend on the
 // requester's namespace and account. Rules are applied to the prepared certificate, so it does not matter where in a request
 // a name came from.
+//
+// A private key that Vault's "issue" endpoint generates passes through the server's memory. What a short-lived CA signs is not in the
+// audit log.
 package mounts
 
 import (

@@ -10,6 +10,10 @@
 // the certificate, which is still for the device's key, and which the device still gets. An attacker who controls the server gets only
 // content keys from the worker. By our estimate, tens of millions of recorded uses would still let that attacker compute one arbitrary
 // signature of the RA's key, as PKCS #1 v1.5 allows. No CA's key is affected.
+//
+// SCEP over HTTP exposes a device's password to an impostor unless the device checks the CA's fingerprint, and with allow_des also to
+// eavesdroppers. Anyone can make SCEP's key decrypt and sign, up to scep.per_second, which grows the audit log and can crowd out real
+// devices. A key in software is in the server's memory, and its uses are not recorded.
 package scep
 
 import (

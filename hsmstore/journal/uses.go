@@ -11,6 +11,12 @@ import (
 
 // Uses counts the uses of keys in a worker's journal, and verifies its chain on the way. It counts all checkpoints and probes,
 // and the uses under selected intents. Each Read continues where the last one stopped.
+//
+// A power cut can lose the last records of a journal, though never that of a checkpoint or a probe. The journal notes this, or that its
+// worker was killed, when the HSM is next up. Each signature that a crash has interrupted until then counts with all its allowed
+// attempts, so compare counts only afterwards. Probes are counted in advance, up to 1,024 too many for each start; only the probe key,
+// which signs nothing else, could be used that often unnoticed. Somebody who has the user PIN and can write the journal can hide
+// signatures by the checkpoint and probe keys. Nothing reports a journal that root has removed.
 type Uses struct {
 	path   string
 	next   uint64                 // record to be read next

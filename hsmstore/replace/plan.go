@@ -7,6 +7,10 @@
 //  2. [Plan.Generate] generates the new member's own keys, and [Plan.Parameters] gives the officers what they sign.
 //  3. [Plan.Unwrap] has a ceremony process check their warrant and unwrap the keys.
 //  4. [Unwrapped.Record] commits all entries in one transaction, so an interrupted replacement leaves the database as it was.
+//
+// The officers cannot tell from the request that the new checkpoint key was generated on the token, so they should watch while the
+// request is made. Only the journal and the officers vouch for the entries after the last checkpoint of the lost HSMs. Without the
+// journals, the anchors and the token's .mandates file, a replacement trusts the database about who the officers are.
 package replace
 
 import (

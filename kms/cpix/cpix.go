@@ -3,6 +3,14 @@
 //
 // [Read] refuses everything that can be refused and fills in the signalling, which needs no key. So keys are derived, and recorded as
 // delivered, only for a request that [Request.Fill] will answer. What a request has and this package does not know is refused by name.
+//
+// Usage rules are returned as they were sent: nothing checks their values, or whether they suit a DRM system's security levels. No IV
+// is generated, and PlayReady's optional checksum is omitted. The issuer and dates of a recipient's certificate are not checked,
+// because the token alone decides who gets keys. If a quota is reached within a document, its first keys are recorded although nobody
+// received them.
+//
+// According to its source, Shaka Packager refuses a usage rule that has both a video and an audio filter, and reads encrypted keys only
+// in SPEKE's form.
 package cpix
 
 import (

@@ -1,5 +1,8 @@
 // Package kmsplugin is a KMS v2 provider for the Kubernetes API server. The service (apis/v2/api.proto of k8s.io/kms) is three
 // unary gRPC calls whose fields are all strings or bytes, so it is served by net/http and needs no gRPC library.
+//
+// Kubernetes requires that a key ID never becomes current again once it has been replaced. To switch --key back to an earlier key,
+// rotate that key first, which gives it a new ID.
 package kmsplugin
 
 import (

@@ -3,6 +3,14 @@
 // A record holds no secret. The HSM derives each message's key from the family's key, the tenant key's ID and its version, and a
 // ciphertext names all three. So losing a record loses no data, and destroying a tenant key erases no key material: it is the
 // record that makes the server refuse. Records are therefore never deleted.
+//
+// Destruction lasts through a recovery, and through a restore from a manifest that was written after the key was stopped. It does not
+// hold against somebody who can change the database, set the server's clock back or restore an older manifest. After a restore, a key
+// that was waiting for destruction waits for at least 7 more days, in case the destruction had been cancelled.
+//
+// An officers' key or alias takes precedence over a tenant key of the same name, which is then reached by its ID. Retiring a version of
+// the family's key stops what tenant keys encrypted under it, and the HMACs of the tenant versions that were created under it. A new
+// key adds about 250 bytes to each manifest.
 package tenant
 
 import (

@@ -237,6 +237,8 @@ func (a *Archiver) retryDamaged(ctx context.Context) error {
 }
 
 // rereadOne checks a stretch again. It is drawn by lot, so that restarts do not keep any from its turn.
+//
+// The server finds damage only in the segments that it happens to read. The verifiers read all segments.
 func (a *Archiver) rereadOne(ctx context.Context) error {
 	if a.checked == 0 || time.Since(a.reread) < rereadEvery {
 		return nil

@@ -50,6 +50,14 @@ type Database struct {
 }
 
 // Replayer puts lost entries back into one ledger.
+//
+// Somebody who can write to the decision journal can remove or add a revocation of access, or add entries that change nobody's access,
+// such as a false record of a backup, but cannot gain access. The officers see the list of changes before they sign, though only the
+// number of revoked certificates. Every repeated entry has the tag "replays". If a change of users is lost from both the database and
+// the journal, ceremonies and recovery are blocked.
+//
+// A node that missed a recovery accepts the same approval again until it expires, if its journal has nothing later. Anyone with a shell
+// there can restore the old database and repeat the recovery without the officers. The other nodes then refuse to start.
 type Replayer struct {
 	table   *Table
 	db      Database

@@ -21,6 +21,8 @@ import (
 )
 
 // Policies puts policy documents into force.
+//
+// Two requests for the same policy can both run if they are approved at the same moment on two nodes. The later one wins.
 type Policies struct {
 	Book  *policy.Book
 	Kinds feature.PolicyKinds

@@ -9,4 +9,9 @@
 //
 // With a [Family], programs also keep AES keys, HMAC keys and data objects. The server computes with those, so the agent holds no
 // secret key either: only the state of operations, and the seeds of session keys, which are useless without its token.
+//
+// A call waits up to 30 seconds for the server, and so outlasts a restart or a failover. If it then fails to create an object, the
+// object may exist anyway. The agent needs the server to start. p11-kit has one connection for each process, so the calls of a
+// program's threads are answered in turn. Each part of a CBC message is one recorded use, so programs should pass large buffers; a GCM
+// message or an HMAC is one use. Random bytes come from this machine's kernel, and are not recorded.
 package agent

@@ -7,4 +7,8 @@
 //
 // A package whose content is signed first has no statement until those signatures exist. A [List] therefore has the SHA-256 of the
 // unsigned package, and [Recipe.Rebuild] makes the same signed content from it on the client and on the server.
+//
+// The files of a Debian upload (.dsc, .buildinfo and .changes) need one approval each, because each depends on the signature before it.
+// For the later two, an approver needs the requester's copy with its corrected checksums. An approver who checks a PDF draws its
+// visible signature again and must arrive at the same bytes, so both sides need the same release of Chancery.
 package release

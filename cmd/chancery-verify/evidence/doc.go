@@ -12,4 +12,9 @@
 //
 // The log is read twice: once for the times of its entries, and once in full. Rows are written as their entries pass, so memory
 // grows with keys, people and requests, and by the 40 bytes that package check keeps for each certificate.
+//
+// Because the server uses this code too, verifying finds a forgery but would repeat a bug. Only the server states that a failed use
+// released no signature. The roles omit the admin token, and whatever policies allow to ACME accounts, devices and workload logins. The
+// log does not say when a replaced credential expires or why a request was made, and a key that was restored from another log's backup
+// has no earlier history. The counts of checkpoints and probes lag by up to two hours.
 package evidence

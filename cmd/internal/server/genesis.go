@@ -377,6 +377,9 @@ type Created struct {
 var ErrNoFirstBackup = errors.New("the CA has been created, but its first backup failed")
 
 // Init carries out the genesis of a production CA, or finishes one that was interrupted, and writes its first backup.
+//
+// Init trusts the database until it has finished once on this machine. It must therefore never run with HSMs that hold the keys of a
+// CA, as on a further node: an attacker who has prepared the database could have those keys sign.
 func Init(ctx context.Context, cfg *config.Config, o Options, f Founding) (made Created, err error) {
 	n, err := newNode(cfg, o)
 	if err != nil {

@@ -84,6 +84,9 @@ func HasImportedLists(ctx context.Context, db *tables.Store, grant [32]byte) (bo
 
 // FinishRecovery opens a recovered CA once. It revokes what the lists have and the database lacks, so that the server never answers
 // without that, and has a checkpoint signed.
+//
+// Commands that root runs sign CRLs, proofs and checkpoints on the database's word about the keys' names, adoptions and recoveries, and
+// without witnesses. Such a CRL can last up to 366 days. These commands sign no certificate.
 func FinishRecovery(ctx context.Context, cfg *config.Config, o Options, lists KeptLists) (imported Imported, err error) {
 	n, err := newNode(cfg, o)
 	if err != nil {

@@ -32,6 +32,10 @@ import (
 var ErrHalfRestored = errors.New("the restore had begun; run the command again with an empty database and journal")
 
 // Restore makes a CA from a backup, on an empty database. tokenHash is the SHA-256 of the new admin token.
+//
+// A restore trusts the manifest about each key's purpose and public half, and derives the new signing limits from its policies. The new
+// audit log does not cover the CAs whose keys were not restored. Clients still check the signatures on their certificates and last
+// CRLs.
 func Restore(
 	ctx context.Context, cfg *config.Config, o Options, m *backup.Manifest, w *quorum.Warrant, tokenHash [32]byte,
 ) (made Created, err error) {

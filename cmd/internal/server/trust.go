@@ -22,6 +22,11 @@ import (
 
 // Decisions are what the officers of a ledger have decided, as a database has it. Their chain from entry 0 is verified. But only
 // people can tell whether this is their ledger, and whether the chain is complete.
+//
+// A new signer trusts what former officers have decided, such as signing limits, and cannot tell whether the newest limits were left
+// out. Operators must compare the digests of "chancery-hsm status" with those of a trusted node. Moving an installation behind a
+// signer, and a recovery on a new machine, also trust the HSMs' files about the purposes of adopted keys, the sets of shares, the roles
+// of the tokens, and earlier recoveries and retirements.
 type Decisions struct {
 	trust       hsmstore.Trust
 	hasCeilings bool

@@ -31,6 +31,9 @@ type Restoration struct {
 }
 
 // Restore is a restore that the predecessor's officers have approved. The store takes its steps between those of a genesis.
+//
+// The user PIN of the backup HSM is enough to clear the token's record that an approval was used, and so to use that approval again for
+// the at most seven days of its validity.
 type Restore struct {
 	ledger *audit.Ledger
 	log    *slog.Logger

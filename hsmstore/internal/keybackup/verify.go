@@ -22,6 +22,8 @@ import (
 // VerifyBackup runs a key proof on the recipient for every key that it has: unwrapped as a session object, it signs a
 // challenge and is destroyed again. Each proof is recorded in the ledger. Errors mean that the check could not be made; they
 // wrap ErrNoRecipient, ErrModule, ErrToken, ErrPIN.
+//
+// The proof is in no worker's journal and needs no witness. Its text is fixed, so it is useless as any other signature.
 func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.BackupCheck, error) {
 	if s.cfg.Cluster.Retired() {
 		return nil, protocol.ErrRetired

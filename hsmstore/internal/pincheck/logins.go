@@ -34,6 +34,15 @@ type Token struct {
 func (t Token) FindUserPIN() error { return userLogin(t).missing }
 
 // Checker remembers what tokens have answered.
+//
+// An SO PIN in a file is used before anybody has voted, though only to log in. Operators should remove the file between ceremonies,
+// especially if the token shares a login between processes.
+//
+// Wrong PINs can still add up. Each node can try a request's wrong PIN once after each start, until the token reports its last attempt,
+// which not all tokens do. While a request is pending, every node tries a PIN that has changed. Somebody else's wrong login holds up
+// requests until an operator logs in once with the vendor's tools. Two kinds of PIN may use up the last attempt: the user PIN of a
+// running CA on SQLite, and a PIN from shares. If a crash has left two sets of shares and only one attempt remains, neither set is
+// tried.
 type Checker struct {
 	lock    func(context.Context) (unlock func(), err error)
 	timeout time.Duration // for the check of one account
@@ -295,6 +304,9 @@ func (c *Checker) probe(ctx context.Context, l login) error {
 }
 
 // tryWithTimeout tries a login within the time limit.
+//
+// A token that hangs here delays other requests for keys and HSMs, including "hsm drain", by up to 20 seconds at a time. Cancelling the
+// request that needs the token ends the delay. Fencing an HSM does not wait.
 func (c *Checker) tryWithTimeout(ctx context.Context, l login, before state) (after state, failure error) {
 	began := time.Now()
 	// A caller who leaves must not cut a login short: nobody would know how it ended.

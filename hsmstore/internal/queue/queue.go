@@ -28,6 +28,10 @@ const (
 // fewer while others sign too.
 //
 // The line of ClassAPI may never end, so two kinds of work pass it: bulk signing that has waited for some time, and batches of uses.
+//
+// No priority overtakes what the HSMs have already been given. HSMs that slow down abruptly can therefore miss their five seconds and
+// have their workers restarted, and while one hangs at full load, encryptions can time out until its worker has been ended. Clients
+// that ask for the same class of work share one queue, so a client that floods it gets the others refused too.
 type Queue struct {
 	mu         sync.Mutex
 	slots      int // how many may run; changes with the members and their sessions

@@ -17,4 +17,8 @@
 // against the ledger's ID, and an update must repeat a secret that is inside its set.
 //
 // [Keeper] is the server's side. [Find] and [Set.Unpack] are the side of a recovery.
+//
+// Somebody who can delete from the destination can hide the last updates or whole sets, and with them revocations of access; the
+// officers see the date of the last update. Without the whole archive, a recovery verifies the missing history only by its summaries,
+// and does not check personal values.
 package sets

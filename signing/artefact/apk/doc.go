@@ -6,4 +6,8 @@
 //
 // Android ignores issuer and validity of a certificate, but takes an update only if it has the same certificate as the installed
 // app. The field "certificate" therefore names the one to use, which may be an earlier one of the key.
+//
+// Neither scheme v4 (.idsig) nor the proof of rotation of scheme v3 is written, so an app's key must never be rotated. The schemes have
+// no timestamps: chancery-sign verify rejects a package once its certificate has expired, although Android and apksigner do not. A
+// package takes two uses of the key, which need one approval and count once in a quota.
 package apk

@@ -3,4 +3,6 @@
 //
 // The layout follows Microsoft's MSIX SDK (microsoft/msix-packaging: AppxBlockMapWriter.cpp, AppxPackageObject.cpp), and the digests
 // appx.c of osslsigncode and packages that SignTool has signed.
+//
+// AppxMetadata/CodeIntegrity.cat, which SignTool generates for App Control, is not written.
 package appx

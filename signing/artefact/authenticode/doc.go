@@ -7,4 +7,7 @@
 //
 // Signatures of others stay, and the new one is nested in the first. Images for UEFI get a further entry instead, because
 // firmware reads no nested ones, and MSIX has room for one only. An earlier signature by the same key is replaced.
+//
+// After a rotation, a signature by an earlier version of the key counts as another signer's. A trusted signature does not cover the
+// signatures of others: anyone can add one, under any name and with any data in it.
 package authenticode

@@ -2,6 +2,8 @@
 //
 // The signature is a last, uncompressed file of the archive. It is a CMS that contains a short text with the hash of the archive as
 // it is without that file, so signing does not change the content hash in lock files. A package has room for one signature.
+//
+// Verification checks the author's signature, and not a repository's countersignature.
 package nuget
 
 import (

@@ -1,6 +1,10 @@
 // Package oracle stands in for the processes of an Oracle database whose keystore is an HSM. It makes the PKCS #11 calls that are
 // known of Transparent Data Encryption, through a real module. No trace of a real database was at hand: the calls are those that
 // the makers of other modules describe.
+//
+// Sources: Oracle's reference of ADMINISTER KEY MANAGEMENT (19c), "Configuring United Mode" (21c) and "Ability to Control Heartbeats in
+// United Mode and Isolated Mode PDBs"; "Oracle TDE" in awsdocs/aws-cloudhsm-user-guide, for the library's directory and CKA_MODIFIABLE;
+// and the module and guide in Cosmian/kms, for the calls, the labels and the steps of a migration.
 package oracle
 
 import (

@@ -148,6 +148,8 @@ func cfsslVerifies(key []byte, r *auth.AuthenticatedRequest) bool {
 }
 
 // cfsslAuthSign handles POST /api/v1/cfssl/authsign: the client's auth_key comes from an API token.
+//
+// A captured request can be replayed for as long as its token is valid. It yields a certificate for the same key and names.
 func (s *Issuance) cfsslAuthSign(c web.Context) error {
 	var body auth.AuthenticatedRequest
 	if err := web.ReadJSON(c, &body); err != nil {

@@ -5,6 +5,11 @@
 // saved seldom, and what it lacks at a start is fetched and verified again.
 //
 // These packages are the only ones of chancery-verify that use the network. All rules are in package check, which does not.
+//
+// A watch applies the rules of an export, except that it reads neither CRLs nor personal data, and does not check that an entry records
+// each CA's own certificate. It sees only what the log records, so a compromised server can sign without an entry, or swap the names of
+// two new keys. After a recovery, the watch takes the officers' word for which entries were kept. Its memory and follower.json grow
+// with the number of certificates, and only the disk limits the events that wait for a webhook.
 package watch
 
 import (

@@ -2,6 +2,14 @@
 // and puts them into words. It does the same whether the records come from the database or through the API.
 //
 // Files stay on this machine. A question has a certificate, a signature without its content, or the ID of a ciphertext.
+//
+// The checks find damage, but are no proof against the server, because the checkpoint keys come from the same source as the answer. The
+// names of keys, approvers and profiles, a certificate's names and revocation, and the findings that there is no entry, that a value
+// was erased or which policy was in force all come from the database without a proof.
+//
+// Only the header of a ciphertext is read, and anybody can make one up. A ciphertext without an entry is therefore no violation until
+// this CA has decrypted it. Likewise, a detached signature without its file is found only in the form in which the server returned it.
+// The evidence of an SSH certificate is kept for 400 days after it expires; later, only its file finds it, and not its serial number.
 package explain
 
 import (

@@ -203,6 +203,8 @@ func unjournaled(common uint64, losses []audit.Loss) (n int) {
 const moreLines = "more, which were printed when the request was written"
 
 // shortened cuts a list so that two fit into the parameters of a request.
+//
+// "audit recover" checks the lists against the entries that it repeats. If a list was cut, it cannot check that nothing was left out.
 func shortened(lines []string) []string {
 	room := 12 << 10
 	for i, line := range lines {

@@ -149,6 +149,10 @@ func (c *ceremony) checkOwnName(member string) error {
 
 // useOnce refuses an act that was already carried out on this token under the same warrant. It is for acts whose repetition would
 // make another key, destroy a copy again, or open an offline HSM again. Repeating the others can only leave more copies on the token.
+//
+// The count is kept for each HSM of each node, and starts again behind a signer that "hsm trust" has just set up. Generating a key,
+// clearing a copy and splitting the first user PIN work once there. Other acts can be repeated for two hours, in which a compromised
+// server can also destroy the ceremony's keys, including a new backup HSM's key, or discard the new shares of a PIN.
 func (c *ceremony) useOnce(act string) error {
 	if !c.setup.Guarded() {
 		return nil

@@ -2,6 +2,10 @@
 //
 // Its key and its last checkpoint are in the state folder. A checkpoint is on disk before its cosignature leaves the process, and one
 // lock covers the comparison and the write.
+//
+// A cosignature says only that the log has grown, and is given before the watch has verified the entries. After an accepted recovery
+// the witness has cosigned two histories. An operator who has promised that it never will must delete witness.key and hand out the new
+// key.
 package witness
 
 import (
