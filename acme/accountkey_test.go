@@ -6,6 +6,8 @@ import (
 )
 
 // Anyone who runs the host that has a certificate must not control an account through its key (RFC 8555 §11.1).
+//
+// Requirement (RFC 8555 §11.1, MUST NOT): a key that has a certificate gets an account.
 func TestKeyOfCertificateHasNoAccount(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t)

@@ -9,6 +9,9 @@ import (
 )
 
 // Clients keep their accounts when the server gets another address.
+//
+// Requirement (RFC 8555 §6.2, MUST): `kid` is the URL that newAccount gave the account, even after an address change; another server's
+// URL is refused.
 func TestEarlierAddress(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t)

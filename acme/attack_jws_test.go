@@ -39,6 +39,18 @@ func body(v any) []byte {
 
 // Algorithm confusion: none, MAC with the public key as secret, another key's
 // algorithm, extensions that are not understood.
+//
+// Threat ACME-01 (ACME): JWS algorithm confusion. Defence: allow-list matched to the key.
+//
+// Requirement (RFC 8555 §6.2, MUST): the signature is verified before anything is done.
+//
+// Requirement (RFC 8555 §6.2, MUST NOT): the unencoded payload option (`b64`) is accepted.
+//
+// Requirement (RFC 8555 §6.2, MUST NOT): `alg` is `none` or a MAC.
+//
+// Requirement (RFC 8555 §6.2, MUST): an unknown `alg` gets 400 badSignatureAlgorithm with the list `algorithms`.
+//
+// Requirement (RFC 8555 §8.1, MUST): leading zeros in a key's numbers do not change its thumbprint.
 func TestAttack_ACME_01_AlgorithmConfusion(t *testing.T) {
 	t.Parallel()
 
@@ -173,6 +185,17 @@ func TestWeakAccountKeys(t *testing.T) {
 }
 
 // Two signatures, unprotected headers, jwk and kid together or missing.
+//
+// Threat ACME-02 (ACME): Ambiguous JWS. Defence: one signature, one key, protected header.
+//
+// Requirement (RFC 8555 §6.2, MUST): a JWS is flattened, with one signature, an attached payload and only protected headers.
+//
+// Requirement (RFC 8555 §6.2, MUST): `jwk` together with `kid` is refused.
+//
+// Requirement (RFC 8555 §6.2, MUST NOT): `jku` and `x5u` alongside `kid` are fetched or trusted: only the account's key is used.
+//
+// Requirement (RFC 8555 §6.2, MUST): newAccount, and revocation by the certificate's key, are signed with `jwk`; all else with `kid`.
+// See also TestRevocation.
 func TestAttack_ACME_02_AmbiguousJWS(t *testing.T) {
 	t.Parallel()
 
@@ -231,6 +254,14 @@ func TestAttack_ACME_02_AmbiguousJWS(t *testing.T) {
 }
 
 // The url header is not the request's URL.
+//
+// Threat ACME-04 (ACME): Request sent to another URL. Defence: signed URL must match.
+//
+// Requirement (RFC 8555 §6.4, MUST): a `url` that differs from the request URL gets unauthorized.
+//
+// Requirement (RFC 8555 §6.4, SHOULD): URLs are compared octet by octet with those the server issued.
+//
+// Requirement (RFC 8555 §6.4.1, MUST): `url` appears in the protected header.
 func TestAttack_ACME_04_WrongURL(t *testing.T) {
 	t.Parallel()
 
@@ -260,6 +291,18 @@ func TestAttack_ACME_04_WrongURL(t *testing.T) {
 }
 
 // Nonces: missing, reused in parallel, from another node, old, long.
+//
+// Threat ACME-05 (ACME): Nonce replay. Defence: authenticated, single-use nonces. See also TestAttack_ACME_05*.
+//
+// Requirement (RFC 8555 §6.5, SHOULD): errors have one too.
+//
+// Requirement (RFC 8555 §6.5, MUST): only this server's nonces are accepted, each once.
+//
+// Requirement (RFC 8555 §6.5, MUST): a bad or missing nonce gets 400 badNonce, with a fresh one for the retry.
+//
+// Requirement (RFC 8555 §6.5.1, MUST): nonces are unique and unforgeable. See also TestAttack_ACME_06_NonceFlood.
+//
+// Requirement (RFC 8555 §6.5.2, MUST): a `nonce` that is not base64url is malformed.
 func TestAttack_ACME_05_BadNonces(t *testing.T) {
 	t.Parallel()
 
@@ -341,6 +384,8 @@ func TestAttack_ACME_05_BadNonces(t *testing.T) {
 }
 
 // A million nonces cost no memory, and the server still answers.
+//
+// Threat ACME-06 (ACME): Nonce flood. Defence: bounded memory.
 func TestAttack_ACME_06_NonceFlood(t *testing.T) {
 	tier.Slow(t)
 
@@ -378,6 +423,17 @@ func TestAttack_ACME_06_NonceFlood(t *testing.T) {
 }
 
 // Bodies that are not a flattened JWS.
+//
+// Threat ACME-07 (ACME): Malformed or huge body. Defence: strict JSON, size limit. See also TestAttack_ACME_07*.
+//
+// Requirement (RFC 8555 §5, MUST): requests that are not UTF-8 are refused; all responses are UTF-8.
+//
+// Requirement (RFC 8555 §6.1, MUST): binary fields are base64url; with trailing `=` they are refused. See also
+// TestAttack_ACME_14_CSRForOtherNames.
+//
+// Requirement (RFC 8555 §6.2, MUST): a Content-Type other than application/jose+json gets 415.
+//
+// Requirement (RFC 8555 §6.7, SHOULD): errors are problem documents. See also TestAttack_ACME_11_ObjectsOfAnotherAccount.
 func TestAttack_ACME_07_NotAFlattenedJWS(t *testing.T) {
 	t.Parallel()
 

@@ -88,6 +88,8 @@ func TestAttack_ACME_31_OpenOrders(t *testing.T) {
 }
 
 // Accounts from one address are bounded.
+//
+// Threat ACME-31 (ACME): Order or account flood. Defence: limits per account and address. See also TestAttack_ACME_31*.
 func TestAttack_ACME_31_Accounts(t *testing.T) {
 	t.Parallel()
 
@@ -133,6 +135,10 @@ func TestAttack_ACME_31_Finalize(t *testing.T) {
 
 // Orders, repetitions of the same names and failures of one account have limits of their own, which survive a restart. A
 // renewal that the CA asked for is free.
+//
+// Requirement (RFC 8555 §6.6, MUST): a client that exceeds a limit gets rateLimited.
+//
+// Requirement (RFC 8555 §6.6, SHOULD): with Retry-After.
 func TestAttack_ACME_31_Rates(t *testing.T) {
 	t.Parallel()
 

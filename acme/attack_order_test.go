@@ -23,6 +23,15 @@ import (
 )
 
 // keyChange: who may not, and races.
+//
+// Threat ACME-10 (ACME): Key change abuse. Defence: all RFC checks; one winner in a race.
+//
+// Requirement (RFC 8555 §7.3.5, MUST): all nine checks of a key change are made.
+//
+// Requirement (RFC 8555 §7.3.5, SHOULD): a new key that has an account gets 409 and Location.
+//
+// Requirement (RFC 8555 §11.1, MUST NOT): two accounts share a key. Each provisioner is a separate ACME server. See also TestAccounts,
+// TestProvisioners.
 func TestAttack_ACME_10_KeyChange(t *testing.T) {
 	t.Parallel()
 
@@ -98,6 +107,16 @@ func TestAttack_ACME_10_KeyChange(t *testing.T) {
 }
 
 // Another account's objects, and guessed ids.
+//
+// Threat ACME-11 (ACME): Access to another account's objects. Defence: ownership checks, at least 92 random bits in an ID.
+//
+// Requirement (RFC 8555 §6.3, MUST): POST-as-GET is authenticated, and shows an account only its own resources.
+//
+// Requirement (RFC 8555 §7.3.6, MUST): only an account's own key deactivates it.
+//
+// Requirement (RFC 8555 §7.5.2, MUST): only its account deactivates an authorization.
+//
+// Requirement (RFC 8555 §10.5, SHOULD): URLs cannot be guessed.
 func TestAttack_ACME_11_ObjectsOfAnotherAccount(t *testing.T) {
 	t.Parallel()
 
@@ -146,6 +165,12 @@ func TestAttack_ACME_11_ObjectsOfAnotherAccount(t *testing.T) {
 }
 
 // A deactivated account can do nothing.
+//
+// Threat ACME-12 (ACME): Deactivated account. Defence: rejected.
+//
+// Requirement (RFC 8555 §7.3.6, MUST): a deactivated account gets 401 unauthorized.
+//
+// Requirement (RFC 8555 §7.3.6, MUST NOT): further requests with its key are accepted.
 func TestAttack_ACME_12_DeactivatedAccount(t *testing.T) {
 	t.Parallel()
 
@@ -175,6 +200,10 @@ func TestAttack_ACME_12_DeactivatedAccount(t *testing.T) {
 }
 
 // The order's state machine, and exactly one certificate.
+//
+// Threat ACME-13 (ACME): Early or repeated finalization. Defence: compare-and-swap on state. See also TestAttack_ACME_13*.
+//
+// Requirement (RFC 8555 §7.4, MUST): finalizing an order that is not ready gets 403 orderNotReady.
 func TestAttack_ACME_13_OneCertificatePerOrder(t *testing.T) {
 	t.Parallel()
 
@@ -256,6 +285,22 @@ func TestFinalizeOnTwoNodes(t *testing.T) {
 }
 
 // The names of the CSR are not those of the order.
+//
+// Threat ACME-14 (ACME): CSR differs from the order. Defence: names must match exactly. See also TestAttack_ACME_14*.
+//
+// Requirement (RFC 8555 §7.4, MUST NOT): a certificate has names or dates other than those ordered. See also TestProfilesAndTimes.
+//
+// Requirement (RFC 8555 §7.4, MUST): the CSR has exactly the identifiers of the order.
+//
+// Requirement (RFC 8555 §7.4, MUST): they may appear in commonName, subjectAltName or both. See also TestOrderObjects.
+//
+// Requirement (RFC 8555 §7.4, SHOULD): a bad CSR gets badCSR, with the reason.
+//
+// Requirement (RFC 8555 §7.4, SHOULD): the order stays ready for a corrected CSR.
+//
+// Requirement (RFC 8555 §11.1, MUST NOT): the key of an account is certified.
+//
+// Requirement (RFC 8555 §11.1, MUST): the CSR's key is compared with that of the requesting account, and with all others.
 func TestAttack_ACME_14_CSRForOtherNames(t *testing.T) {
 	t.Parallel()
 
@@ -317,6 +362,8 @@ func TestAttack_ACME_14_CSRForOtherNames(t *testing.T) {
 }
 
 // Every name is checked, not one name N times; and one proven name is not enough.
+//
+// Threat ACME-15 (ACME): Only some names are authorized. Defence: every name checked.
 func TestAttack_ACME_15_EveryNameIsValidated(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
@@ -372,6 +419,17 @@ func TestAttack_ACME_15_EveryNameIsValidated(t *testing.T) {
 }
 
 // Names that nobody gets.
+//
+// Threat ACME-26 (ACME): Order for a denied name. Defence: policy checked per name. See also TestAttack_ACME_26*.
+//
+// Requirement (RFC 8555 §6.7.1, MUST): `identifier` in a subproblem is an ACME identifier.
+//
+// Requirement (RFC 8555 §6.7.1, MUST NOT): `identifier` appears at the top level of a problem document. See also
+// TestFailedChallengeEndsOrderAtOnce.
+//
+// Requirement (RFC 8555 §7.1.4, MUST): names are written as in certificates, and `xn--` labels are checked.
+//
+// Requirement (RFC 8555 §7.4, MUST): an order that cannot be fulfilled as requested is refused. See also TestProfilesAndTimes.
 func TestAttack_ACME_26_ForbiddenNames(t *testing.T) {
 	t.Parallel()
 
@@ -439,6 +497,22 @@ func plain(t *testing.T, b []byte) {
 }
 
 // Accounts: what else may be asked.
+//
+// Requirement (RFC 8555 §7.3, MUST NOT): `onlyReturnExisting` creates an account.
+//
+// Requirement (RFC 8555 §7.3, SHOULD): contacts are checked.
+//
+// Requirement (RFC 8555 §7.3, MUST): `mailto:` is supported.
+//
+// Requirement (RFC 8555 §7.3, SHOULD): `mailto:` with header fields or several addresses is refused.
+//
+// Requirement (RFC 8555 §7.3, MUST): another scheme gets unsupportedContact, naming the supported one.
+//
+// Requirement (RFC 8555 §7.3, MUST): a bad address gets invalidContact.
+//
+// Requirement (RFC 8555 §7.3.1, MUST): an existing account is returned with 200 and Location; the rest of the request is ignored.
+//
+// Requirement (RFC 8555 §7.3.1, MUST): `onlyReturnExisting` with an unknown key gets 400 accountDoesNotExist.
 func TestAccounts(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t, func(c *acme.Config) { c.TermsOfService = "https://ca.example/terms" })
@@ -506,6 +580,14 @@ func TestAccounts(t *testing.T) {
 	}
 }
 
+// Requirement (RFC 8555 §7.6, MUST): revocation requests are authorized.
+//
+// Requirement (RFC 8555 §7.6, MUST): the ordering account, accounts authorized for all its names, and the certificate's key may revoke
+// it. DIFFERS: a device's attestation counts for its own order only. See also TestAttestationDoesNotEntitleToRevoke.
+//
+// Requirement (RFC 8555 §7.6, MUST): a reason that is not allowed gets badRevocationReason.
+//
+// Requirement (RFC 8555 §7.6, SHOULD): the error lists the allowed reasons.
 func TestRevocation(t *testing.T) {
 	t.Parallel()
 

@@ -15,6 +15,8 @@ import (
 )
 
 // What a stranger's host sends back can always be stored: a result that cannot be would be fetched again forever.
+//
+// Threat ACME-22 (ACME): Errors leak internal responses. Defence: details only for administrators. See also TestAttack_ACME_22*.
 func TestAttack_ACME_22_NotText(t *testing.T) {
 	t.Parallel()
 
@@ -77,6 +79,8 @@ func TestAttack_ACME_26_Wildcard(t *testing.T) {
 }
 
 // A permission that officers withdraw is also withdrawn for ready orders and earlier validations.
+//
+// Threat (ACME): Order placed before a policy was tightened. Defence: checked again at issuance.
 func TestPolicyTakenBack(t *testing.T) {
 	t.Parallel()
 
@@ -152,6 +156,8 @@ func TestProvisionerTakenBack(t *testing.T) {
 }
 
 // One certificate gives one order that is exempt from the rate limits, however many ask at once.
+//
+// Threat ACME-29 (ACME): Abuse of `replaces`. Defence: counts once, for the account's own certificate. See also TestAttack_ACME_29*.
 func TestAttack_ACME_29_Race(t *testing.T) {
 	t.Parallel()
 

@@ -128,6 +128,8 @@ func (c *client) fails(name string) problem {
 func kind(p problem) string { return strings.TrimPrefix(p.Type, "urn:ietf:params:acme:error:") }
 
 // Targets inside this host or its cloud: a problem, and no packet.
+//
+// Threat ACME-17 (ACME): Validation as a proxy (SSRF). Defence: every address of every hop checked.
 func TestAttack_ACME_17_InternalTargets(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
@@ -186,6 +188,8 @@ func TestOwnListenerIsNeverReached(t *testing.T) {
 }
 
 // Rebinding: only what was checked is dialed, and each hop is checked again.
+//
+// Threat ACME-18 (ACME): DNS rebinding. Defence: only the checked address is dialled.
 func TestAttack_ACME_18_DNSRebinding(t *testing.T) {
 	t.Parallel()
 
@@ -212,6 +216,8 @@ func TestAttack_ACME_18_DNSRebinding(t *testing.T) {
 }
 
 // Redirects: where they may lead.
+//
+// Requirement (RFC 8555 §8.3, SHOULD): redirects are followed.
 func TestRedirects(t *testing.T) {
 	t.Parallel()
 
@@ -257,6 +263,8 @@ func TestRedirects(t *testing.T) {
 }
 
 // Bodies that are endless, slow, compressed, or hold more than the key authorization.
+//
+// Threat ACME-20 (ACME): Endless, slow or compressed response. Defence: size and time limits.
 func TestAttack_ACME_20_HostileResponses(t *testing.T) {
 	tier.Alone(t)
 
@@ -351,6 +359,8 @@ func TestAttack_ACME_20_HostileResponses(t *testing.T) {
 }
 
 // Tokens and ids have one alphabet; paths lead nowhere else.
+//
+// Threat ACME-21 (ACME): Path traversal in a token. Defence: random base64url tokens.
 func TestAttack_ACME_21_TokensAndPaths(t *testing.T) {
 	t.Parallel()
 
@@ -425,6 +435,11 @@ func TestAttack_ACME_22_ResponseIsNotEchoed(t *testing.T) {
 
 // One challenge answered a thousand times is validated once, and an account with
 // many slow targets does not keep others waiting.
+//
+// Requirement (RFC 8555 §8.2, SHOULD): a repeated response triggers an immediate retry. DIFFERS: all attempts finish within 10 s (30 s
+// with slow DNS), and one validation of a name at a time is enough for a client.
+//
+// Requirement (RFC 8555 §8.2, SHOULD): repeated responses are limited.
 func TestAttack_ACME_31_ValidationFlood(t *testing.T) {
 	tier.Alone(t)
 

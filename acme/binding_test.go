@@ -60,6 +60,16 @@ func (c *client) enrol(b acme.Binding) {
 	c.kid = a.header.Get("Location")
 }
 
+// Threat ACME-09 (ACME): Forged or reused external account key. Defence: verified and spent atomically.
+//
+// Requirement (RFC 8555 §7.3.4, MUST): the key identifier of a binding is ASCII.
+//
+// Requirement (RFC 8555 §7.3.4, SHOULD): a missing or empty binding then gets externalAccountRequired. See also TestEmptyBinding.
+//
+// Requirement (RFC 8555 §7.3.4, MUST NOT): an account shows an unverified binding.
+//
+// Requirement (RFC 8555 §7.3.4, MUST): form, header, key identifier, MAC and account key of a binding are verified; if one fails no
+// account is created.
 func TestAttack_ACME_09_ForgedOrReusedBinding(t *testing.T) {
 	t.Parallel()
 
@@ -177,6 +187,14 @@ func evidence(e audit.Evidence) (out string) {
 }
 
 // A name can be proved before there is an order, including its subdomains.
+//
+// Requirement (RFC 8555 §7.1.1, MUST): newAuthz is in the directory only if supported.
+//
+// Requirement (RFC 8555 §7.4.1, SHOULD): whether a name may be issued is decided before it is authorized.
+//
+// Requirement (RFC 8555 §7.4.1, SHOULD): if not, the response is 403 with the reason.
+//
+// Requirement (RFC 8555 §7.4.1, MUST): the new authorization is pending.
 func TestPreauthorization(t *testing.T) {
 	t.Parallel()
 

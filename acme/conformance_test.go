@@ -7,10 +7,8 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/json"
-	"io/fs"
 	"net/http"
 	"os"
-	"path/filepath"
 	"reflect"
 	"regexp"
 	"strings"
@@ -21,60 +19,17 @@ import (
 	"chancery/test/kit/expect"
 )
 
-// Each line of docs/reference/acme-conformance.md names a requirement and tests that exist.
-func TestConformanceTable(t *testing.T) {
-	tests := map[string]bool{}
-	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, "_test.go") {
-			return err
-		}
-		source, err := os.ReadFile(path)
-		for _, m := range regexp.MustCompile(`(?m)^func (Test\w+)\(t \*testing\.T\)`).FindAllSubmatch(source, -1) {
-			tests[string(m[1])] = true
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	page, err := os.ReadFile("../docs/reference/acme-conformance.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	line := regexp.MustCompile(`^\| \d+(\.\d+){0,3} \| (MUST|MUST NOT|SHOULD|SHOULD NOT) \| \S.{9,} \| (Test\w+(?:, Test\w+)*) \|$`)
-	rows, rfc := map[string]int{}, ""
-	for i, text := range strings.Split(string(page), "\n") {
-		if title, ok := strings.CutPrefix(text, "## "); ok {
-			rfc, _, _ = strings.Cut(title, ":")
-		}
-		if !strings.HasPrefix(text, "|") || strings.HasPrefix(text, "| § ") || strings.HasPrefix(text, "| --- ") {
-			continue
-		}
-
-		rows[rfc]++
-		m := line.FindStringSubmatch(text)
-		if m == nil {
-			t.Errorf("line %d must be like | 7.1.2 | MUST | what | TestName |: %s", i+1, text)
-			continue
-		}
-
-		for _, name := range strings.Split(m[3], ", ") {
-			if !tests[name] {
-				t.Errorf("line %d: there is no %s", i+1, name)
-			}
-		}
-	}
-
-	for _, rfc := range []string{"RFC 8555", "RFC 8737", "RFC 8738", "RFC 9773", "RFC 9444"} {
-		if rows[rfc] == 0 {
-			t.Errorf("nothing of %s", rfc)
-		}
-	}
-}
-
 // Unsigned requests get the directory and nonces, and nothing else; signed ones may fetch these too.
+//
+// Requirement (RFC 8555 §6.1, SHOULD): `Access-Control-Allow-Origin: *`, for clients in browsers.
+//
+// Requirement (RFC 8555 §6.3, MUST): GET of other resources gets 405 malformed.
+//
+// Requirement (RFC 8555 §6.3, MUST): POST-as-GET returns what GET would.
+//
+// Requirement (RFC 8555 §6.3, MUST): the directory and newNonce support both GET and POST-as-GET.
+//
+// Requirement (RFC 9773 §3, MUST): renewalInfo is in the directory.
 func TestUnsignedRequests(t *testing.T) {
 	t.Parallel()
 
@@ -109,6 +64,30 @@ func TestUnsignedRequests(t *testing.T) {
 }
 
 // An account has what the client may set, and nothing that the server does not know.
+//
+// Requirement (RFC 8555 §7.1.1, MUST): `meta` is an object.
+//
+// Requirement (RFC 8555 §7.3, MUST): `orders` and unknown fields of a new account are ignored.
+//
+// Requirement (RFC 8555 §7.3, MUST NOT): unknown fields are shown in the account.
+//
+// Requirement (RFC 8555 §7.3, MUST): terms that must be agreed to are in the directory.
+//
+// Requirement (RFC 8555 §7.3, MUST): a client that does not agree gets no account.
+//
+// Requirement (RFC 8555 §7.3.2, MUST): changes to `orders`, `termsOfServiceAgreed`, unknown fields and, except for deactivation,
+// `status` are ignored.
+//
+// Requirement (RFC 8555 §7.3.2, MUST): an update gets 200 and the account.
+//
+// Requirement (RFC 8555 §7.3.3, MUST): a client that must agree to terms gets 403 userActionRequired with a Link to them. Only new
+// accounts are asked.
+//
+// Requirement (RFC 8555 §7.3.3, MUST): `instance` is a URL of a human-readable page.
+//
+// Requirement (RFC 8555 §7.3.4, MUST): if bindings are required, the directory says so.
+//
+// Requirement (RFC 8555 §7.3.4, MUST): the new account is returned with its `externalAccountBinding`.
 func TestAccountObject(t *testing.T) {
 	t.Parallel()
 
@@ -163,6 +142,14 @@ func TestAccountObject(t *testing.T) {
 
 // An account key is changed and nothing else; an Ed25519 key is as good as another. Deactivating an account does not revoke
 // its certificates.
+//
+// Requirement (RFC 8555 §6.2, SHOULD): EdDSA with Ed25519 is accepted, and so is ML-DSA (RFC 9964). See also TestMLDSAAccount.
+//
+// Requirement (RFC 8555 §7.3.5, SHOULD NOT): a key change has other effects.
+//
+// Requirement (RFC 8555 §7.3.5, MUST NOT): a key change invalidates orders or authorizations.
+//
+// Requirement (RFC 8555 §7.3.6, SHOULD NOT): its certificates are revoked.
 func TestNewKeyOfAccount(t *testing.T) {
 	t.Parallel()
 
@@ -228,6 +215,58 @@ func TestMLDSAAccount(t *testing.T) {
 }
 
 // Orders, authorizations and challenges at each stage, member by member.
+//
+// Requirement (RFC 8555 §6.5, MUST): each successful response to a POST has a Replay-Nonce.
+//
+// Requirement (RFC 8555 §7.1.2.1, MUST): the list of orders is an object with the URLs of the account's orders. See also
+// TestOrdersList.
+//
+// Requirement (RFC 8555 §7.1.2.1, SHOULD): pending orders are listed.
+//
+// Requirement (RFC 8555 §7.1.2.1, SHOULD NOT): invalid orders are listed.
+//
+// Requirement (RFC 8555 §7.1.3, MUST): pending and valid orders have `expires`.
+//
+// Requirement (RFC 8555 §7.1.3, MUST NOT): `identifiers` and `authorizations` of an order change.
+//
+// Requirement (RFC 8555 §7.1.4, MUST): valid authorizations have `expires`.
+//
+// Requirement (RFC 8555 §7.1.4, MUST): `wildcard` is absent from all others.
+//
+// Requirement (RFC 8555 §7.5.1, MUST): unknown fields of a challenge response are ignored.
+//
+// Requirement (RFC 8555 §7.5.1, MUST): an authorization that became valid has `expires`.
+//
+// Requirement (RFC 8555 §7.5.1, SHOULD NOT): invalid challenges are removed from it.
+//
+// Requirement (RFC 8555 §7.5.1, MUST): polling gets 200 while a validation is in progress.
+//
+// Requirement (RFC 8555 §8, MUST): a valid challenge has `validated`.
+//
+// Requirement (RFC 8555 §8, MUST): a challenge with `error` is invalid.
+//
+// Requirement (RFC 8555 §8, SHOULD): an invalid challenge has `error`. See also TestFailedChallengeEndsOrderAtOnce.
+//
+// Requirement (RFC 8555 §8.2, MUST): clients see the retry state through Retry-After and `error`. DIFFERS: `error` comes with the last
+// attempt, as §8 allows it in invalid challenges only; administrators see each attempt. See also TestInspector.
+//
+// Requirement (RFC 8555 §8.2, SHOULD): Retry-After indicates when the state may change.
+//
+// Requirement (RFC 8555 §8.3, MUST): a token has at least 128 random bits: it has 256.
+//
+// Requirement (RFC 8555 §8.3, MUST NOT): a token has characters outside base64url.
+//
+// Requirement (RFC 8555 §8.4, MUST): the token of dns-01 is generated in the same way.
+//
+// Requirement (RFC 8737 §3, MUST): the token has at least 128 random bits.
+//
+// Requirement (RFC 8737 §3, MUST NOT): it has characters outside base64url.
+//
+// Requirement (RFC 8738 §3, MUST): the authorization for an address has the type `ip`.
+//
+// Requirement (RFC 8738 §3, MUST): an address is written as in RFC 1123 or RFC 5952.
+//
+// Requirement (RFC 8738 §7, MUST NOT): dns-01 validates an address.
 func TestOrderObjects(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t)
@@ -311,6 +350,9 @@ func TestOrderObjects(t *testing.T) {
 }
 
 // Error types are those of IANA's registry, and one of a draft that clients know.
+//
+// Requirement (RFC 8555 §6.7, MUST NOT): types that IANA did not register are used in ACME's namespace. DIFFERS: invalidProfile
+// (draft-ietf-acme-profiles) and badAttestationStatement (draft-ietf-acme-device-attest), which clients expect.
 func TestErrorTypes(t *testing.T) {
 	source, err := os.ReadFile("problem.go")
 	if err != nil {
@@ -334,6 +376,8 @@ func TestErrorTypes(t *testing.T) {
 }
 
 // A credential for one interface works for no other: a binding's key, bearer tokens, names of policies.
+//
+// Threat ACME-27 (ACME): Credential used at another endpoint. Defence: denied by default. See also TestAttack_ACME_27*.
 func TestAttack_ACME_27_CredentialOfAnotherInterface(t *testing.T) {
 	t.Parallel()
 
@@ -374,6 +418,10 @@ func TestAttack_ACME_27_CredentialOfAnotherInterface(t *testing.T) {
 }
 
 // Challenges that nobody offered or knows, and odd answers, prove nothing and break nothing.
+//
+// Threat ACME-28 (ACME): Unknown challenge or odd response. Defence: never counts as a validation.
+//
+// Requirement (RFC 8555 §7.5.1, MUST): a response that is not an object gets an HTTP error.
 func TestAttack_ACME_28_UnknownChallenges(t *testing.T) {
 	t.Parallel()
 

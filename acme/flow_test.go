@@ -16,6 +16,8 @@ import (
 )
 
 // The whole journey with the client that half the Go world uses.
+//
+// Requirement (RFC 8555 §6.2, MUST): ES256 is accepted.
 func TestJourneyWithGoClient(t *testing.T) {
 	t.Parallel()
 
@@ -105,6 +107,17 @@ func TestJourneyWithGoClient(t *testing.T) {
 	}
 }
 
+// Requirement (RFC 8555 §6.5.1, MUST): a Replay-Nonce is base64url.
+//
+// Requirement (RFC 8555 §7.1, MUST): the directory and newNonce exist.
+//
+// Requirement (RFC 8555 §7.2, MUST): HEAD of newNonce returns a nonce.
+//
+// Requirement (RFC 8555 §7.2, SHOULD): with status 200.
+//
+// Requirement (RFC 8555 §7.2, MUST): GET returns one with status 204 and no body.
+//
+// Requirement (RFC 8555 §7.2, MUST): neither is stored by caches.
 func TestDirectoryAndNonce(t *testing.T) {
 	t.Parallel()
 
@@ -135,6 +148,13 @@ func TestDirectoryAndNonce(t *testing.T) {
 	}
 }
 
+// Requirement (RFC 8555 §9.1, MUST): certificates are strict PEM.
+//
+// Requirement (RFC 8555 §9.1, MUST NOT): there is other text between them.
+//
+// Requirement (RFC 8555 §9.1, MUST): the first one is the end entity's.
+//
+// Requirement (RFC 8555 §9.1, SHOULD): each certificate certifies the preceding one.
 func TestDownloadIsPEM(t *testing.T) {
 	t.Parallel()
 
@@ -166,6 +186,10 @@ func TestDownloadIsPEM(t *testing.T) {
 }
 
 // A second order for the same name needs no new proof, until the authorization is deactivated.
+//
+// Requirement (RFC 8555 §7.1.3, SHOULD): `authorizations` lists all that the order needs, including reused ones.
+//
+// Requirement (RFC 8555 §7.5.2, MUST NOT): a deactivated authorization is enough for a certificate.
 func TestAuthzReuse(t *testing.T) {
 	t.Parallel()
 
@@ -224,6 +248,7 @@ func TestFailedChallengeEndsOrderAtOnce(t *testing.T) {
 	}
 }
 
+// Requirement (RFC 8555 §7.4, SHOULD): an order that is not completed in time becomes invalid.
 func TestExpiry(t *testing.T) {
 	t.Parallel()
 

@@ -38,6 +38,10 @@ func (c *client) proveByDNS(url string) authz {
 }
 
 // A wildcard is proved by dns-01 alone, at the domain without it.
+//
+// Requirement (RFC 8555 §7.1.3, MUST NOT): `*.` appears in the identifier of an authorization.
+//
+// Requirement (RFC 8555 §7.1.3, MUST): the authorization for a wildcard has `wildcard` true.
 func TestWildcard(t *testing.T) {
 	t.Parallel()
 
@@ -64,6 +68,8 @@ func TestWildcard(t *testing.T) {
 }
 
 // An account that proves a domain with its subdomains needs no further proof for any name below.
+//
+// Requirement (RFC 9444 §4.1, MUST): an authorization that covers subdomains has `subdomainAuthAllowed` true.
 func TestSubdomains(t *testing.T) {
 	t.Parallel()
 
@@ -135,6 +141,8 @@ func authzOf(t *testing.T, h *fixture, o order) acme.Authz {
 }
 
 // CAA is checked for each name when it is proved, and again when the certificate is issued.
+//
+// Requirement (RFC 8555 §7.1.1, MUST): `caaIdentities` are exactly the names matched in CAA records.
 func TestCAA(t *testing.T) {
 	t.Parallel()
 

@@ -58,6 +58,8 @@ func (c *client) got(names ...string) (*x509.Certificate, string) {
 
 // Clients are told when to renew: in the last third, at once if it was revoked, and
 // earlier if the operator says so, never later.
+//
+// Requirement (RFC 9773 §4.2, MUST NOT): a window ends before it begins, or in the same second.
 func TestRenewalInfo(t *testing.T) {
 	t.Parallel()
 
@@ -131,6 +133,20 @@ func TestRenewalInfo(t *testing.T) {
 }
 
 // An unknown certificate, someone else's, and one that was replaced.
+//
+// Requirement (RFC 9773 §4.1, MUST): certificate identifiers have no `=`; padded ones match nothing.
+//
+// Requirement (RFC 9773 §5, SHOULD): an order is refused if its `replaces` names a certificate that has a successor, or an order for
+// one that is not invalid. DIFFERS: while the earlier order is not finalized, the new one is accepted and normal rate limits apply, so
+// that an interrupted renewal does not block the next.
+//
+// Requirement (RFC 9773 §5, MUST): it gets 409 alreadyReplaced.
+//
+// Requirement (RFC 9773 §5, SHOULD): an order is refused if its `replaces` names a certificate of another account, or without a name in
+// common. DIFFERS: `replaces` is ignored and normal rate limits apply, because clients that moved from another CA could not renew
+// otherwise. See also TestAttack_ACME_31_Rates.
+//
+// Requirement (RFC 9773 §5, MUST): the order shows `replaces` in every response.
 func TestAttack_ACME_29_ReplacingAnotherCertificate(t *testing.T) {
 	t.Parallel()
 
@@ -249,6 +265,8 @@ func TestProfilesAndTimes(t *testing.T) {
 }
 
 // All chains can be fetched; browsers may ask.
+//
+// Requirement (RFC 8555 §7.4.2, SHOULD): alternate chains begin with the same certificate.
 func TestAlternateChains(t *testing.T) {
 	t.Parallel()
 

@@ -8,6 +8,8 @@ import (
 )
 
 // A client that polls while a name is being validated learns when to ask again (RFC 8555 §7.5.1).
+//
+// Requirement (RFC 8555 §7.5.1, SHOULD): with Retry-After, at the authorization and at the challenge.
 func TestRetryAfterWhileValidating(t *testing.T) {
 	t.Parallel()
 

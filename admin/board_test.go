@@ -653,6 +653,8 @@ func TestHSM12ParallelApprovals(t *testing.T) {
 }
 
 // A crash between grant and result: nothing is carried out twice.
+//
+// Threat HSM-12 (HSMs and officers): Approvals race. Defence: an approved request runs only once. See also TestHSM12*.
 func TestHSM12Crash(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	a, b, c := r.propose("k1"), r.propose("k2"), r.propose("k3")

@@ -85,6 +85,7 @@ func (a authenticator) vote(d quorum.Decision, proposal []byte) []byte {
 	return a.assert(quorum.ApprovalDigest(d, proposal), nil).Encode()
 }
 
+// Threat (HSMs and officers): Passkey assertion from elsewhere. Defence: origin, user verification and challenge checked.
 func TestAssertion(t *testing.T) {
 	challenge := sha256.Sum256([]byte("x"))
 	_, ed, _ := ed25519.GenerateKey(rand.Reader)
@@ -412,6 +413,9 @@ func TestAttack_WEB_09_HiddenLink(t *testing.T) {
 }
 
 // An officer who asks by passkey signs the request, and has no vote, nor has a machine's owner.
+//
+// Threat (HSMs and officers): One person with two identities. Defence: service accounts count as their owner; OIDC users cannot make
+// requests. See also TestRevokerWithoutPasskey.
 func TestOwnRequest(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()

@@ -393,6 +393,9 @@ func withOneStretch(t testing.TB) *bench {
 }
 
 // What stays of an archived stretch is guarded as it was before, without the archive.
+//
+// Threat AUD-20 (audit log and deployment): Hiding changes behind the archive. Defence: what stays is summed up in an entry; each node
+// compares that with the archive. See also TestAttack_AUD_20*.
 func TestAttack_AUD_20_KeptRowsChanged(t *testing.T) {
 	onlySQLite(t)
 	const drop = "DROP TRIGGER ledger_leaf_keep_u; DROP TRIGGER ledger_leaf_keep_d; DROP TRIGGER ledger_tile_keep_u;"

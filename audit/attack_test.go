@@ -83,6 +83,8 @@ func (b *bench) verified(n, open uint64) {
 }
 
 // The database is down before an intent: 503, nothing is there; then it continues.
+//
+// Threat AUD-07 (audit log and deployment): Database fails before the intent. Defence: nothing is signed.
 func TestAttack_AUD_07_DatabaseDownBeforeIntent(t *testing.T) {
 	b, f := newFaulty(t)
 	fails(&f.before, "%w: connection refused", audit.ErrUnavailable)
@@ -93,6 +95,8 @@ func TestAttack_AUD_07_DatabaseDownBeforeIntent(t *testing.T) {
 }
 
 // The database goes away between intent and completion: the intent stays open, and the next start finds it.
+//
+// Threat AUD-08 (audit log and deployment): Database fails after it. Defence: result withheld; serial revoked.
 func TestAttack_AUD_08_DatabaseDownAfterIntent(t *testing.T) {
 	b, f := newFaulty(t)
 	ctx := context.Background()
@@ -127,6 +131,8 @@ func TestAttack_AUD_08_DatabaseDownAfterIntent(t *testing.T) {
 }
 
 // The answer to COMMIT is lost: the head decides, nothing is written twice.
+//
+// Threat AUD-09 (audit log and deployment): Reply to COMMIT lost. Defence: outcome read back. See also TestAttack_AUD_09*.
 func TestAttack_AUD_09_CommitAnswerLost(t *testing.T) {
 	b, f := newFaulty(t)
 	ctx := context.Background()
@@ -193,6 +199,8 @@ func (b *bench) closed(why error) {
 }
 
 // A failed fsync is not tried again: the sequencer ends (fsyncgate).
+//
+// Threat AUD-14 (audit log and deployment): fsync fails. Defence: the server stops. See also TestAttack_AUD_14*.
 func TestAttack_AUD_14_FailedFsync(t *testing.T) {
 	t.Run("database", func(t *testing.T) {
 		b, f := newFaulty(t)
@@ -242,6 +250,8 @@ func tmpfs(t *testing.T, dir, size string) (resize func(size string)) {
 
 // A full disk under the database, the journal, or both, as with chancery dev:
 // intents are refused, nothing is half written, and it continues when there is room.
+//
+// Threat AUD-10 (audit log and deployment): Disk full. Defence: no partial batch; resumes automatically. See also TestAttack_AUD_10*.
 func TestAttack_AUD_10_DiskFull(t *testing.T) {
 	tier.Slow(t)
 
@@ -391,6 +401,8 @@ func (b *bench) untilFull() uint64 {
 }
 
 // Two servers on one ledger: the second does not start.
+//
+// Threat AUD-13 (audit log and deployment): Duplicate node ID. Defence: node lock.
 func TestAttack_AUD_13_SecondServer(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
@@ -403,6 +415,8 @@ func TestAttack_AUD_13_SecondServer(t *testing.T) {
 }
 
 // The tail is cut with all that belongs to it, as a DBA would: the witnesses outside the database reveal it.
+//
+// Threat AUD-03 (audit log and deployment): Audit log truncated. Defence: journal and anchors.
 func TestAttack_AUD_03_TailCutOff(t *testing.T) {
 	for _, left := range []string{"journal", "anchor"} {
 		t.Run(left, func(t *testing.T) {
@@ -700,6 +714,8 @@ func (l *logged) count(what string) int {
 
 // The clock jumps: the order of entries is their index, an alarm reports more than two seconds backwards, and nothing that
 // was proved before becomes wrong.
+//
+// Threat AUD-21 (audit log and deployment): Clock jumps. Defence: ordered by index; alarm.
 func TestAttack_AUD_21_ClockJumps(t *testing.T) {
 	b := newLedger(t)
 	b.stop()

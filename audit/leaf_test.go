@@ -186,6 +186,8 @@ func TestLeafRefused(t *testing.T) {
 }
 
 // TestAttack_AUD_16_HostileText puts hostile text into a leaf.
+//
+// Threat AUD-16 (audit log and deployment): Log injection. Defence: canonical, length-prefixed encoding.
 func TestAttack_AUD_16_HostileText(t *testing.T) {
 	for _, s := range []string{"a\nb", "\u2028", "\x1b[31mred", `"}],`, "\xff\xfe", strings.Repeat("x", 1<<20), "u\u0308\u0000"} {
 		var f audit.Fields

@@ -413,7 +413,11 @@ func TestIntentIsClosedOnce(t *testing.T) {
 }
 
 // These change what is stored as someone with full access to the database would.
-func TestAttack_AUD_01_EntryEdited(t *testing.T)               { tamper(t, "AUD-01") }
+//
+// Threat AUD-01 (audit log and deployment): Entry edited. Defence: Merkle tree, signed checkpoints.
+func TestAttack_AUD_01_EntryEdited(t *testing.T) { tamper(t, "AUD-01") }
+
+// Threat AUD-02 (audit log and deployment): Entries deleted, inserted or reordered. Defence: the same.
 func TestAttack_AUD_02_EntriesDeletedOrReordered(t *testing.T) { tamper(t, "AUD-02") }
 func TestTamper(t *testing.T)                                  { tamper(t, "other") }
 
@@ -544,6 +548,9 @@ func TestWritersNameTheDamagedTable(t *testing.T) {
 }
 
 // A checkpoint of another key or origin is refused (AUD-05).
+//
+// Threat AUD-05 (audit log and deployment): Audit log signed with another key. Defence: keys bound to entry 0, or, when HSMs are lost,
+// signed by the officers and named by the auditor. See also TestAttack_AUD_05*.
 func TestAttack_AUD_05_ForeignCheckpoint(t *testing.T) {
 	b := newLedger(t)
 	b.fill(3)

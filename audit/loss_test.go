@@ -135,6 +135,9 @@ func TestLostShard(t *testing.T) {
 }
 
 // Access to the database alone cannot excuse the anchored checkpoints with a recovery that no officer signed (AUD-04).
+//
+// Threat AUD-04 (audit log and deployment): Database rollback; forged or reused recovery; forged journal. Defence: no start without an
+// approval for that exact state of the audit log; signatures verified again. See also TestAttack_AUD_04*.
 func TestAttack_AUD_04_ForgedRecovery(t *testing.T) {
 	b := newLedger(t)
 	b.fill(3)

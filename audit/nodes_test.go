@@ -420,6 +420,9 @@ func (z zombie) Update(ctx context.Context, fn func(audit.Tx) error) error {
 
 // A server is started again at once after kill -9, while the backend of the old one still
 // commits: it waits for that, and only then looks for what is open.
+//
+// Threat AUD-12 (audit log and deployment): A crashed server's database session commits after the restart. Defence: startup waits for
+// the node lock.
 func TestAttack_AUD_12_RestartWhileOldNodeCommits(t *testing.T) {
 	b, all := nodes(t, "a")
 	all[0].close()

@@ -159,6 +159,9 @@ func TestOpeningIs(t *testing.T) {
 
 // TestAttack_AUD_18_ErasureKeepsProofs erases what is personal: hashes, proofs and every check stay as they
 // are, and the value is in no file of the database any more.
+//
+// Threat AUD-18 (audit log and deployment): Erasure breaks proofs. Defence: only data outside the entries is erased, and the erasure is
+// recorded. See also TestAttack_AUD_18*.
 func TestAttack_AUD_18_ErasureKeepsProofs(t *testing.T) {
 	b := newLedger(t)
 	h := newHouse(b)
@@ -440,6 +443,8 @@ func (b *bench) absent(value string) {
 
 // TestAttack_AUD_19_GuessingACommitment tries to find a value from its commitment: the dictionary has it, the
 // salt is gone.
+//
+// Threat AUD-19 (audit log and deployment): Guessing personal data from its hash. Defence: 256-bit salt.
 func TestAttack_AUD_19_GuessingACommitment(t *testing.T) {
 	b := newLedger(t)
 	a := b.appended(audit.Private{Tag: audit.TagAddress, Value: "10.0.3.77"})
@@ -598,6 +603,8 @@ func TestRetention(t *testing.T) {
 }
 
 // TestRefusals has a stranger refused very often: a few entries say so.
+//
+// Threat (audit log and deployment): Rejections fill the disk. Defence: one entry per kind and minute.
 func TestRefusals(t *testing.T) {
 	b := newLedger(t)
 	ctx, cancel := context.WithCancel(context.Background())

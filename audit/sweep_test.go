@@ -107,6 +107,9 @@ func TestSweeperTakesTurnsWhenItIsLate(t *testing.T) {
 
 // What TestTamper changes while the server is stopped is also found while it runs, and closes the ledger: what is in flight
 // is refused, and the sequencer keeps running.
+//
+// Threat (audit log and deployment): Rows or policies edited; lagging standby promoted. Defence: checked against the audit log; signing
+// stops. See also TestTamperRows, TestFailoverLosesEntries.
 func TestSweeperFinds(t *testing.T) {
 	onlySQLite(t)
 	const drop = "DROP TRIGGER ledger_leaf_keep_u; DROP TRIGGER ledger_leaf_keep_d; DROP TRIGGER ledger_tile_keep_u;"

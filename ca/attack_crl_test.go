@@ -62,6 +62,9 @@ func (h *fixture) fresh(t testing.TB) {
 }
 
 // Revocations, CRLs of one node and CRLs of another, all at once.
+//
+// Threat CA-29 (certificates): Revocation races with a CRL. Defence: each CRL records up to which audit log entry it is complete. See
+// also TestAttack_CA_29*.
 func TestAttack_CA_29_RevocationRacesWithCRL(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
@@ -267,6 +270,7 @@ func TestRevokedAhead(t *testing.T) {
 	}
 }
 
+// Threat CA-30 (certificates): Clock set back before a CRL. Defence: number and thisUpdate only increase.
 func TestAttack_CA_30_ClockSetBackBeforeCRL(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
@@ -417,6 +421,7 @@ func TestCRLFromTheFutureIsReplaced(t *testing.T) {
 	}
 }
 
+// Requirement (RFC 8555 §7.6, SHOULD): without a reason there is none in the CRL.
 func TestKeyCompromiseReplacesReasonOnCRL(t *testing.T) {
 	h := home(t)
 	c := h.Issue(t, h.Authority, csrtest.GoodWithNewKey("lost.lab.example"))

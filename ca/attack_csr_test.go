@@ -32,6 +32,7 @@ import (
 	"chancery/test/kit/tier"
 )
 
+// Threat CA-01 (certificates): CSR with a bad signature. Defence: signature verified.
 func TestAttack_CA_01_BadCSRSignature(t *testing.T) {
 	h := home(t)
 	csr := csrtest.Good()
@@ -45,6 +46,7 @@ func TestAttack_CA_01_BadCSRSignature(t *testing.T) {
 	h.Refuses(t, "another name under the signature", func() error { return h.Prepare(signed) }, refusal.BadCSR)
 }
 
+// Threat CA-02 (certificates): CSR signed by another key. Defence: proof of possession.
 func TestAttack_CA_02_CSRSignedByAnotherKey(t *testing.T) {
 	h := home(t)
 	other := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
@@ -62,6 +64,7 @@ func TestAttack_CA_02_CSRSignedByAnotherKey(t *testing.T) {
 		func() error { return h.Prepare(csrtest.WithKey(issuing.RawSubjectPublicKeyInfo)) }, refusal.BadCSR)
 }
 
+// Threat CA-03 (certificates): Ambiguous DER, duplicate extensions. Defence: strict parsing.
 func TestAttack_CA_03_AmbiguousDER(t *testing.T) {
 	h := home(t)
 	der := csrtest.Good()
@@ -128,6 +131,7 @@ func TestAttack_CA_03_AmbiguousDER(t *testing.T) {
 	}
 }
 
+// Threat CA-04 (certificates): Leaf CSR asks for CA rights. Defence: the profile decides the content, not the CSR.
 func TestAttack_CA_04_CSRAsksForCARights(t *testing.T) {
 	h := home(t)
 	usage := func(bits byte) pkix.Extension {
@@ -173,6 +177,7 @@ func TestAttack_CA_04_CSRAsksForCARights(t *testing.T) {
 	}
 }
 
+// Threat CA-05 (certificates): EKU outside the profile. Defence: rejected.
 func TestAttack_CA_05_EKUOutsideProfile(t *testing.T) {
 	h := home(t)
 	eku := func(ids ...asn1.ObjectIdentifier) []byte {
@@ -198,6 +203,7 @@ func TestAttack_CA_05_EKUOutsideProfile(t *testing.T) {
 	}
 }
 
+// Threat CA-06 (certificates): Unknown or dangerous extension. Defence: allow-list.
 func TestAttack_CA_06_UnknownExtension(t *testing.T) {
 	h := home(t)
 	name := csrtest.DNS("www.lab.example")
@@ -258,6 +264,7 @@ func TestAttack_CA_06_UnknownExtension(t *testing.T) {
 	}
 }
 
+// Threat CA-07 (certificates): NUL, control characters or bad lengths in names. Defence: name syntax checked.
 func TestAttack_CA_07_MalformedNames(t *testing.T) {
 	h := home(t)
 	for _, name := range []string{
@@ -290,6 +297,7 @@ func TestAttack_CA_07_MalformedNames(t *testing.T) {
 	h.Refuses(t, "kind", func() error { _, err := san.Parse("x400", "a@b"); return err }, refusal.BadName)
 }
 
+// Threat CA-08 (certificates): Raw Unicode, bad punycode. Defence: only valid A-labels.
 func TestAttack_CA_08_UnicodeAndPunycode(t *testing.T) {
 	h := home(t)
 	a := func(u string) string { return must(idna.Punycode.ToASCII(u)) } // encodes anything
@@ -324,6 +332,8 @@ func TestAttack_CA_08_UnicodeAndPunycode(t *testing.T) {
 	}
 }
 
+// Threat CA-09 (certificates): Misleading common name. Defence: must be one of the names, unless the profile allows any. See also
+// TestFreeCommonNameOfServers.
 func TestAttack_CA_09_MisleadingCommonName(t *testing.T) {
 	h := home(t)
 	long := strings.Repeat("a", 60) + ".lab.example"
@@ -376,6 +386,7 @@ func TestAttack_CA_09_MisleadingCommonName(t *testing.T) {
 	}
 }
 
+// Threat CA-10 (certificates): Case variants of a name. Defence: lower-cased and deduplicated.
 func TestAttack_CA_10_CaseVariants(t *testing.T) {
 	h := home(t)
 	r := csrtest.Asking(append(csrtest.DNS("OK.Lab", "b.lab", "ok.lab", "B.LAB"), csrtest.IP("192.0.2.1", "192.0.2.1", "2001:db8::1")...))
@@ -420,6 +431,7 @@ func TestAttack_CA_10_CaseVariants(t *testing.T) {
 	}
 }
 
+// Threat CA-11 (certificates): Malformed or forbidden wildcard. Defence: rejected.
 func TestAttack_CA_11_BadWildcards(t *testing.T) {
 	h := home(t)
 	for _, name := range []string{
@@ -462,6 +474,7 @@ func within(t *testing.T, what string, d time.Duration, f func()) {
 	}
 }
 
+// Threat CA-18 (certificates): Weak RSA key. Defence: size, exponent, factor and ROCA checks.
 func TestAttack_CA_18_WeakRSAKey(t *testing.T) {
 	tier.Alone(t)
 	tier.WithoutRace(t)
@@ -525,6 +538,7 @@ func TestAttack_CA_18_WeakRSAKey(t *testing.T) {
 	}
 }
 
+// Threat CA-20 (certificates): Key type outside the profile. Defence: rejected.
 func TestAttack_CA_20_KeyTypeOutsideProfile(t *testing.T) {
 	h := home(t)
 	_, ed, _ := ed25519.GenerateKey(rand.Reader)
@@ -572,6 +586,7 @@ func dsaSPKI() []byte {
 	return out.BytesOrPanic()
 }
 
+// Threat CA-34 (certificates): Huge or deeply nested CSR. Defence: size limits.
 func TestAttack_CA_34_HugeOrNestedCSR(t *testing.T) {
 	tier.Alone(t)
 	tier.WithoutRace(t)

@@ -42,6 +42,7 @@ func parseTBS(t testing.TB, tbs []byte) *x509.Certificate {
 	return c
 }
 
+// Threat CA-14 (certificates): Sub-CA exceeds its parent. Defence: rejected.
 func TestAttack_CA_14_SubCAExceedsParent(t *testing.T) {
 	h := home(t)
 	issuer := func(g *admin.Grant, spec ca.IssuerSpec) func() error {
@@ -83,6 +84,7 @@ func TestAttack_CA_14_SubCAExceedsParent(t *testing.T) {
 	}, refusal.IssuerUnavailable)
 }
 
+// Threat CA-15 (certificates): Issuer is invalid or expires first. Defence: issuer validity checked.
 func TestAttack_CA_15_InvalidIssuer(t *testing.T) {
 	h := home(t)
 	issuing := must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("issuing"))))
@@ -177,6 +179,7 @@ func (h *fixture) lasting(t testing.TB) catest.Rows {
 	return border{h.DB.CA(), "issuing", must(x509.CreateCertificate(nil, tmpl, parent, k.Public(), csrtest.ECKey()))}
 }
 
+// Threat CA-16 (certificates): Off-by-one validity, date boundaries. Defence: exact, inclusive end.
 func TestAttack_CA_16_ValidityBoundaries(t *testing.T) {
 	h := home(t)
 	st := h.lasting(t)
@@ -226,6 +229,8 @@ func TestAttack_CA_16_ValidityBoundaries(t *testing.T) {
 }
 
 // No request carries a validity; that leaves a wrong CA clock and wrong templates.
+//
+// Threat CA-17 (certificates): Absurd dates from a clock or template. Defence: rejected.
 func TestAttack_CA_17_AbsurdDates(t *testing.T) {
 	h := home(t)
 	st := h.lasting(t)
@@ -263,6 +268,7 @@ func TestAttack_CA_17_AbsurdDates(t *testing.T) {
 	}
 }
 
+// Threat CA-22 (certificates): Predictable serials. Defence: 126 random bits.
 func TestAttack_CA_22_PredictableSerials(t *testing.T) {
 	const n = 100_000
 	seen := make(map[[16]byte]bool, n)
@@ -309,6 +315,7 @@ func (h *fixture) spki(t testing.TB, name string) [32]byte {
 	return k.SPKIHash()
 }
 
+// Threat CA-23 (certificates): Duplicate serial. Defence: reserved before signing.
 func TestAttack_CA_23_DuplicateSerial(t *testing.T) {
 	h := home(t)
 	issuing := h.spki(t, "issuing")
@@ -393,6 +400,7 @@ func TestAttack_CA_23_DuplicateSerial(t *testing.T) {
 	}
 }
 
+// Threat CA-24 (certificates): Profile changes during issuance. Defence: the linted bytes are signed.
 func TestAttack_CA_24_ProfileChangesDuringIssuance(t *testing.T) {
 	h := home(t)
 	p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
@@ -452,6 +460,8 @@ func TestAttack_CA_24_ProfileChangesDuringIssuance(t *testing.T) {
 }
 
 // Text from a requester is data, never structure.
+//
+// Threat CA-27 (certificates): Template injection. Defence: input is data, never structure.
 func TestAttack_CA_27_TemplateInjection(t *testing.T) {
 	h := home(t)
 	h.Ensure(t, catest.OddSpec)
@@ -486,6 +496,7 @@ func TestAttack_CA_27_TemplateInjection(t *testing.T) {
 	}
 }
 
+// Threat CA-28 (certificates): Invalid or repeated revocation. Defence: validated and idempotent.
 func TestAttack_CA_28_InvalidOrRepeatedRevocation(t *testing.T) {
 	h := home(t)
 	a := h.Authority
@@ -540,6 +551,8 @@ func TestAttack_CA_28_InvalidOrRepeatedRevocation(t *testing.T) {
 
 // Names outside of an issuer's constraints are refused before anything is signed; one inside, however it is written, makes a
 // chain that all verifiers accept.
+//
+// Threat CA-13 (certificates): Evading name constraints. Defence: checked before signing.
 func TestAttack_CA_13_NameConstraints(t *testing.T) {
 	h := home(t)
 	ask := func(profile string, r csrtest.Request) func() error {

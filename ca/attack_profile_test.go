@@ -32,6 +32,9 @@ func (h *fixture) asks(r ca.Request) func() error {
 }
 
 // One person with a role that issues must not be able to have a root sign (P7).
+//
+// Threat (certificates): Profile used to reach a root or another issuer. Defence: the role must cover the actual issuer. See also
+// TestIssuerOfProfileNeedsRole.
 func TestRootSignsNoRequests(t *testing.T) {
 	h := home(t)
 	ask := h.asks(ca.Request{Profile: "tls-server", Issuer: "root", CSR: csrtest.Good("a.lab")})
@@ -110,6 +113,9 @@ func TestTemplateRefuses(t *testing.T) {
 }
 
 // Renewal cannot change a certificate's subject, names, extensions or lifetime.
+//
+// Threat (certificates): Renewal adds rights, or uses a revoked issuer. Defence: content copied; issuer checked. See also
+// TestNoRenewalByRevokedIssuer.
 func TestRenewalSaysNothingNew(t *testing.T) {
 	h := home(t)
 	id := asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 99999, 9}
@@ -145,6 +151,8 @@ func TestRenewalSaysNothingNew(t *testing.T) {
 }
 
 // Someone who can write to the database cannot get a CA of their own by faking a certificate left pending by a crash (P7).
+//
+// Threat (certificates): Forged unfinished CA in the database. Defence: must match a generated issuer key.
 func TestForgedPendingIssuer(t *testing.T) {
 	h := home(t)
 	root, spare := must(h.HSM.Key("root")), must(h.HSM.Key("spare"))

@@ -99,6 +99,8 @@ func TestOfCA(t *testing.T) {
 
 // The holder of one of the certificates cannot stop the officers by revoking or renewing it while they decide, whatever the
 // search says of states.
+//
+// Threat (certificates): A certificate's holder disrupts a bulk revocation. Defence: officers approve a fixed list.
 func TestNobodyStopsRevocation(t *testing.T) {
 	h := home(t)
 	for _, state := range []string{"", " state:good", " -state:overdue"} {

@@ -12,6 +12,7 @@ import (
 	"chancery/internal/refusal"
 )
 
+// Threat (ACME): A device's name by the API, another protocol or a renewal. Defence: only an attestation or the officers vouch for it.
 func TestOnlyAnAttestationVouchesForADevice(t *testing.T) {
 	h := home(t)
 	const profile = "attested-device"

@@ -302,6 +302,8 @@ func atRandom(t *testing.T, f func(i int, c chance)) (n int) {
 }
 
 // Whatever the CA issues, other people's programs accept, and so does its own standard library.
+//
+// Threat (certificates): Verifiers read a name differently. Defence: compared in Go, OpenSSL, GnuTLS and NSS.
 func TestVerifiersAgree(t *testing.T) {
 	tier.WithoutRace(t)
 

@@ -225,6 +225,8 @@ func TestOtherNamesDropTheCommonName(t *testing.T) {
 	}
 }
 
+// Threat (certificates): A request names somebody else's Windows account (UPN or SID). Defence: the requester must be entitled to it,
+// or officers must approve.
 func TestNobodyWritesThemselvesAnAccount(t *testing.T) {
 	h := home(t)
 	const requester = "machine:web/admin-token"

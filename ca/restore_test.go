@@ -42,6 +42,8 @@ func TestNumbersBegin(t *testing.T) {
 
 // What the predecessor ledger issued is revoked by the certificate itself, under the issuer that signed it and until it
 // expires; nothing else is.
+//
+// Threat (HSMs and officers): Invented serials revoked after a restore. Defence: the certificate must be presented.
 func TestRevokePredecessors(t *testing.T) {
 	h := home(t)
 	c := h.Issue(t, h.Authority, csrtest.Good())

@@ -82,6 +82,8 @@ func (h *fixture) checks(t *testing.T, ok bool, c *ca.Certificate, crls [][]byte
 
 // An issuer's certificates are split among CRLs of bounded size. While there is one shard its CRL is complete as every client
 // knows it; then each names its scope, and one does not cover another's certificates.
+//
+// Threat (certificates): CRL of another shard is substituted. Defence: critical scope extension. See also TestVerifyShards.
 func TestShards(t *testing.T) {
 	h := home(t)
 	a := h.parted(t, ca.CRLSettings{ShardSize: 3})
@@ -335,6 +337,8 @@ func TestRevokeMany(t *testing.T) {
 
 // Everything that has a key is revoked by the key, which can no longer be certified: also after one certificate was revoked
 // for keyCompromise.
+//
+// Threat (certificates): Compromised key is reused. Defence: key blocked, even during issuance.
 func TestBlockedKeys(t *testing.T) {
 	h := home(t)
 	a := h.Authority

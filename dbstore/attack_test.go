@@ -11,6 +11,8 @@ import (
 
 // Several nodes that start at once bring one schema up to date once (SQLite is for one node: the others may be
 // refused, without harm); an older program does not touch a newer schema.
+//
+// Threat CFG-06 (audit log and deployment): Downgrade, concurrent migration. Defence: version check and lock.
 func TestAttack_CFG_06_ConcurrentMigrationAndNewerSchema(t *testing.T) {
 	url := database(t)
 	const nodes = 3

@@ -17,6 +17,8 @@ import (
 )
 
 // WEB-08: what someone sends in place of an ID, a name or a search stays a value: it finds nothing, and changes nothing.
+//
+// Threat WEB-08 (API and console): SQL injection. Defence: bound parameters. See also TestAttack_WEB_08*.
 func TestAttack_WEB_08_SQLInjection(t *testing.T) {
 	r := newACMERoom(t)
 	ctx := t.Context()

@@ -309,6 +309,9 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 }
 
 // However many searches run, half of the connections are left for issuance, status responses and sign-ins.
+//
+// Threat (API and console): Searches crowd out issuance. Defence: searches get at most half the read connections, and end when the
+// client leaves.
 func TestAttack_SearchersCrowdOut(t *testing.T) {
 	s, err := tables.Open(t.Context(), ready(t))
 	if err != nil {

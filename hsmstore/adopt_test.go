@@ -213,6 +213,9 @@ func TestAdoptFindsPublicHalf(t *testing.T) {
 
 // A key whose value the token would give away is never adopted, whatever is accepted:
 // SENSITIVE=false, EXTRACTABLE=true without WRAP_WITH_TRUSTED, a TRUSTED public half.
+//
+// Threat HSM-06 (HSMs and officers): Weak or relabelled key. Defence: weaknesses need approval; purpose is pinned. See also
+// TestAttack_HSM_06*.
 func TestAttack_HSM_06_ExtractableKeyIsNotAdopted(t *testing.T) {
 	c := newCluster(t)
 	for i, tc := range []struct {

@@ -227,6 +227,8 @@ func TestWorkerNoticesRollback(t *testing.T) {
 }
 
 // A module in a folder where anyone can put another one (HSM-16).
+//
+// Threat HSM-16 (HSMs and officers): Replaceable module file. Defence: permissions checked.
 func TestAttack_HSM_16_ModuleInWritableFolder(t *testing.T) {
 	t.Parallel()
 

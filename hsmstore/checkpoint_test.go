@@ -178,6 +178,8 @@ func TestOneMemberNoticesRollback(t *testing.T) {
 // A member of role checkpoint holds its own keys and nothing else: the store gives it none,
 // its token takes none and signs nothing else, and the role cannot be changed behind the
 // officers' backs.
+//
+// Threat (HSMs and officers): Checkpoint PIN stolen. Defence: its token holds nothing else.
 func TestRoleCheckpoint(t *testing.T) {
 	c := begin(t, usual, "m1", "m2:checkpoint", "m3")
 	ctx := t.Context()

@@ -162,6 +162,8 @@ func TestDriftAndRepair(t *testing.T) {
 
 // A token that is restored from a backup shows: a destroyed key is back and is not used, a key that was generated later is
 // gone, and both are alarms.
+//
+// Threat HSM-13 (HSMs and officers): Token restored to an old state. Defence: compared with the audit log; alarm.
 func TestAttack_HSM_13_TokenRestoredFromBackup(t *testing.T) {
 	t.Parallel()
 

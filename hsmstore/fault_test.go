@@ -138,6 +138,7 @@ func (c *cluster) hang(t *testing.T, member string) {
 	})
 }
 
+// Threat HSM-04 (HSMs and officers): Signing hangs. Defence: failover; worker killed; one signature released.
 func TestAttack_HSM_04_HangUnderLoad(t *testing.T) {
 	tier.Alone(t)
 
@@ -324,6 +325,7 @@ func TestAllMembersDown(t *testing.T) {
 	}
 }
 
+// Threat HSM-19 (HSMs and officers): Signing overload. Defence: bounded queue. See also TestAttack_HSM_19*.
 func TestAttack_HSM_19_QueueIsBounded(t *testing.T) {
 	t.Parallel()
 

@@ -150,6 +150,8 @@ func isUp(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up }
 // TestAttack_HSM_03_FaultUnderLoad lets member m2 of two fail in one way after another while 24 callers issue. Nobody may see
 // an error or wait longer than one deadline and a little, nothing may be left in the ledger, and the member comes back on its
 // own.
+//
+// Threat HSM-03 (HSMs and officers): Module crash or lost session. Defence: separate process; failover.
 func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 	tier.Alone(t)
 
@@ -272,6 +274,8 @@ func (c *cluster) initToken(t *testing.T, m hsmstore.MemberConfig, label string,
 
 // A token that is not the enrolled one, or was wiped, is never used, even when its label, PIN and serial number are right.
 // The other member continues.
+//
+// Threat (HSMs and officers): Token swapped or wiped. Defence: identified by serial and probe key.
 func TestForeignToken(t *testing.T) {
 	tier.Real(t)
 
@@ -391,6 +395,9 @@ func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
 
 // Signatures that are wrong in any way are never released; the second fences the member, in the ledger too, and the other one
 // serves.
+//
+// Threat CA-25 (certificates): HSM returns a wrong signature. Defence: verified against the recorded public key; the HSM is taken out
+// of service.
 func TestAttack_CA_25_WrongSignatures(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()

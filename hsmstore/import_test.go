@@ -168,6 +168,8 @@ func TestImport(t *testing.T) {
 
 // Whatever is wrong with a blob, the answer is the same, the session is over, and
 // nothing stays on the token.
+//
+// Threat HSM-09 (HSMs and officers): Unwrap oracle on import. Defence: one uniform error.
 func TestAttack_HSM_09_ImportIsNotAnOracle(t *testing.T) {
 	c := newCluster(t)
 	ctx := t.Context()

@@ -420,6 +420,8 @@ func TestDestroyIsRepeatable(t *testing.T) {
 
 // A token whose random source is constant, or starts from one state every time, is fenced before it signs; the others
 // continue.
+//
+// Threat HSM-15 (HSMs and officers): Broken random source. Defence: tested at startup; the HSM is taken out of service.
 func TestAttack_HSM_15_BrokenRandomSource(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()

@@ -164,6 +164,8 @@ func TestNativeRateFollowsSessions(t *testing.T) {
 }
 
 // A key that is generated in a vendor's cluster cannot leave it, and is used only when all nodes have it.
+//
+// Threat HSM-14 (HSMs and officers): Vendor node lacks a new key. Defence: used only once all nodes have it.
 func TestAttack_HSM_14_NativeBirth(t *testing.T) {
 	f, ctl := vendor(t, 0)
 	ctl.SetInvisible(300 * time.Millisecond)

@@ -154,6 +154,8 @@ func (c *cluster) states(name string) (out []string) {
 // An HSM that uses one nonce for two messages: the second signature, which would give
 // the private key away together with the first, is not released by any way, its serial
 // is revoked, and the key is out of use.
+//
+// Threat CA-26 (certificates): HSM reuses an ECDSA nonce. Defence: signature withheld; key quarantined.
 func TestAttack_CA_26_NonceReuse(t *testing.T) {
 	f, known := faultyKnown(t)
 	one, two := known.repeat(t, f.ctl["m1"], f.ctl["m2"])

@@ -69,6 +69,8 @@ func (r *restarted) withheld(err error) {
 	}
 }
 
+// Threat HSM-01 (HSMs and officers): Wrong PIN locks the token. Defence: a PIN is tried only once, also across restarts. See also
+// TestAttack_HSM_01*.
 func TestAttack_HSM_01_RestartsDoNotRepeatARejectedPIN(t *testing.T) {
 	r := newRestarted(t)
 	r.pin = "1234"

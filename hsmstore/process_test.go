@@ -80,6 +80,8 @@ func reporting(t *testing.T) (c *cluster, pid int, r report) {
 
 // A PIN is in no argument and no environment of a worker and in no log, and a core
 // dump is impossible.
+//
+// Threat HSM-02 (HSMs and officers): PIN leaks from a process. Defence: passed by pipe; no core dumps.
 func TestAttack_HSM_02_SecretsOfWorker(t *testing.T) {
 	c, pid, r := reporting(t)
 	pin, err := c.Members[0].PIN()
@@ -146,6 +148,8 @@ func zombie(pid int) bool {
 
 // Nobody but the server can talk to a worker: its socket is one half of a pair without
 // a name, it listens on nothing, and the program does not play worker for a shell.
+//
+// Threat HSM-18 (HSMs and officers): Another process talks to a worker. Defence: unnamed socket pair.
 func TestAttack_HSM_18_WorkerSocket(t *testing.T) {
 	t.Parallel()
 

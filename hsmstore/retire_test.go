@@ -13,6 +13,8 @@ import (
 
 // A retired cluster signs nothing any more, whatever the database says later: workers
 // and ceremony processes have written it down themselves.
+//
+// Threat (HSMs and officers): Retired cluster revived. Defence: workers record the retirement.
 func TestRetire(t *testing.T) {
 	t.Parallel()
 

@@ -156,6 +156,8 @@ func (c *cluster) give(t *testing.T, one hsmstore.Collection, k *admin.OfficerKe
 }
 
 // A key is generated with the shares of two officers, and the PIN is another one afterwards.
+//
+// Threat (HSMs and officers): Too few or wrong PIN shares. Defence: checked against commitments before login.
 func TestSplitSOPIN(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()

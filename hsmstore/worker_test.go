@@ -60,6 +60,10 @@ func otherAlgorithm(t *testing.T) []byte {
 
 // The worker signs what the key's purpose allows and nothing else. The messages go
 // straight to it, past the same checks in Begin.
+//
+// Threat HSM-07 (HSMs and officers): Compromised server asks for blind signatures. Defence: the worker parses and hashes the message.
+//
+// Threat HSM-08 (HSMs and officers): Key used for another purpose. Defence: the worker enforces the purpose.
 func TestAttack_HSM_07_08_WorkerPolicy(t *testing.T) {
 	t.Parallel()
 

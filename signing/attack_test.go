@@ -38,6 +38,8 @@ func (h *fixture) foreign(t testing.TB, key string, c x509.Certificate) string {
 }
 
 // SIG-14: a certificate that is not valid signs nothing, and nothing is recorded in the ledger.
+//
+// Threat SIG-14 (signing): Unusable signing certificate. Defence: checked before anything is recorded or signed.
 func TestAttack_SIG_14_InvalidCertificate(t *testing.T) {
 	h := useFixture(t)
 	o, _, _ := h.order(t, "release", "cms", []byte("release 1"))
@@ -85,6 +87,8 @@ func TestAttack_SIG_14_InvalidCertificate(t *testing.T) {
 }
 
 // SIG-19: an idempotency key is valid for what it was first used for, and nothing else.
+//
+// Threat SIG-19 (signing): Idempotency key reused. Defence: conflict.
 func TestAttack_SIG_19_ReusedIdempotencyKey(t *testing.T) {
 	h := useFixture(t)
 	o, _, _ := h.order(t, "document", "cms", []byte("one"))
@@ -114,6 +118,8 @@ const approvedFiles = 8
 var runs atomic.Int64
 
 // SIG-20: officers approve bytes. A file that changes afterwards, however little, is another one.
+//
+// Threat SIG-20 (signing): File changes after approval. Defence: approval is bound to its digest. See also TestAttack_SIG_20*.
 func TestAttack_SIG_20_FileChangedAfterApproval(t *testing.T) {
 	h := useFixture(t)
 	h.policy(t, "document", `{"approval": true}`)

@@ -128,6 +128,9 @@ func TestSign(t *testing.T) {
 }
 
 // SIG-13: bare digests are signed by keys that were generated for them, if they are as long as their hash.
+//
+// Threat SIG-13 (signing): Digest of another kind of object. Defence: the server builds the message; separate purposes. See also
+// TestAttack_SIG_13*.
 func TestAttack_SIG_13_BareDigest(t *testing.T) {
 	h := useFixture(t)
 	sum := sha256.Sum256([]byte("client hello"))
@@ -164,6 +167,8 @@ func TestAttack_SIG_13_BareDigest(t *testing.T) {
 
 // SIG-18, SIG-19: a request that comes again gets the same signature, even while the first one runs, and another one under
 // its name is refused.
+//
+// Threat SIG-18 (signing): Client disconnects. Defence: a retry gets the same signature.
 func TestAttack_SIG_18_RepeatedRequest(t *testing.T) {
 	h := useFixture(t)
 	o, _, _ := h.order(t, "document", "cms", []byte("once"))
@@ -209,6 +214,8 @@ func TestAttack_SIG_18_RepeatedRequest(t *testing.T) {
 }
 
 // A policy also holds for concurrent requests.
+//
+// Threat (signing): Build or local user signs too much. Defence: policy per key; the agent checks SO_PEERCRED. See also TestAgent.
 func TestPolicy(t *testing.T) {
 	tier.Journey(t)
 

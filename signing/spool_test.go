@@ -12,6 +12,8 @@ import (
 )
 
 // SIG-22, SIG-23: whatever comes in and however it ends, no file has a name, and the space is released.
+//
+// Threat SIG-23 (signing): Huge or many uploads. Defence: streamed, and limited to the caller's share. See also TestAttack_SIG_23*.
 func TestAttack_SIG_23_Spool(t *testing.T) {
 	dir := t.TempDir()
 	s := NewSpool(dir, 10)

@@ -69,6 +69,8 @@ func TestStamp(t *testing.T) {
 }
 
 // SIG-15: what a request may not ask for is refused with the right bit, so that nothing comes to be signed.
+//
+// Threat SIG-15 (signing): Malformed timestamp request. Defence: RFC 3161 failure, no signature.
 func TestAttack_SIG_15_BadTimestampRequest(t *testing.T) {
 	h := useFixture(t)
 	good := must(timestamp.Request{Imprint: timestamp.Imprint{Hash: crypto.SHA256, Digest: make([]byte, 32)}}.Encode())
@@ -101,6 +103,9 @@ func TestAttack_SIG_15_BadTimestampRequest(t *testing.T) {
 }
 
 // SIG-16: with a clock that jumps nothing is stamped, and time never goes back.
+//
+// Threat SIG-16 (signing): Backdated timestamp. Defence: clock checked against audit log, uptime and kernel. See also
+// TestAttack_SIG_16*.
 func TestAttack_SIG_16_ClockJump(t *testing.T) {
 	h := useFixture(t)
 	sum := sha256.Sum256(nil)

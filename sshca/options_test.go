@@ -13,6 +13,8 @@ import (
 const withOptions = `"principals": ["git"], "extensions": ["permit-pty", "login@github.com={user}_corp", "audit@corp.example"],
 	"critical_options": ["verify-required", "tier@corp.example={\"n\": 1}"], "source_address": ["192.0.2.7", "fd00::/8"]`
 
+// Threat (SSH): A person names another's account in an extension such as `login@github.com`. Defence: values come only from the role
+// and the requester's own facts.
 func TestARequestNarrowsOptionsAndChoosesNoValue(t *testing.T) {
 	const critical = ` | source-address=192.0.2.7,fd00::/8 tier@corp.example={"n": 1} verify-required`
 	r := role(t, users(withOptions))

@@ -60,6 +60,8 @@ func role(t *testing.T, text string) *Role {
 	return c.Signers()[0].Roles["r"]
 }
 
+// Threat (SSH): A guest's address, or a user named `root`, becomes a local account. Defence: only addresses of the role's domain,
+// without a capital that shares its lower case with another; no value stands for `root`.
 func TestEveryoneGetsTheirOwnName(t *testing.T) {
 	r := role(t, users(`"principals": ["{user}", "ci-{account}", "pod-{namespace}"], "domain": "corp.example", "deny": ["post*"]`))
 	for want, all := range map[string][]admin.Principal{
@@ -105,6 +107,7 @@ func TestHostsAreJudgedAsSSHComparesThem(t *testing.T) {
 	}
 }
 
+// Threat (SSH): A host's name reaches a shell or `known_hosts`. Defence: names are checked as hosts; `ssh setup` prints no script.
 func FuzzPolicy(f *testing.F) {
 	for text := range doomed {
 		f.Add(text, "jane")

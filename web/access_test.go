@@ -205,6 +205,8 @@ func TestAttack_WEB_05_ObjectsOfOthers(t *testing.T) {
 }
 
 // WEB-07: nobody gives themselves anything by members that a request does not have.
+//
+// Threat WEB-07 (API and console): Mass assignment. Defence: unknown fields rejected. See also TestAttack_WEB_07*.
 func TestAttack_WEB_07_EveryRoute(t *testing.T) {
 	f := NewFixture(t)
 	for _, r := range f.Routes() {
@@ -254,6 +256,9 @@ func TestWhoami(t *testing.T) {
 }
 
 // On the admin listener only a verified client certificate identifies the caller.
+//
+// Threat WEB-10 (API and console): Bad client certificate, forged headers. Defence: chain, EKU, key and revocation checked. See also
+// TestAttack_WEB_10*.
 func TestAttack_WEB_10_AdminDoor(t *testing.T) {
 	f := NewFixture(t)
 	for name, h := range map[string]map[string]string{

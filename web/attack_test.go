@@ -15,6 +15,8 @@ import (
 )
 
 // A page of another site, or a form, cannot change anything; GET changes nothing.
+//
+// Threat WEB-02 (API and console): Cross-site request forgery. Defence: cross-origin writes rejected. See also TestAttack_WEB_02*.
 func TestAttack_WEB_02_CrossSiteRequest(t *testing.T) {
 	f := NewFixture(t)
 	for name, h := range map[string]map[string]string{
@@ -146,6 +148,8 @@ func TestAttack_WEB_10_Tokens(t *testing.T) {
 }
 
 // There is no redirect at all, so none that leads away.
+//
+// Threat WEB-12 (API and console): Open redirect. Defence: local paths only. See also TestAttack_WEB_12*.
 func TestAttack_WEB_12_OpenRedirect(t *testing.T) {
 	f := NewFixture(t)
 	for _, plain := range []bool{false, true} {
@@ -170,6 +174,7 @@ func TestAttack_WEB_12_OpenRedirect(t *testing.T) {
 	}
 }
 
+// Threat WEB-15 (API and console): Huge or ambiguous body. Defence: strict JSON, size limits. See also TestAttack_WEB_15*.
 func TestAttack_WEB_15_HugeOrAmbiguousBody(t *testing.T) {
 	f := NewFixture(t)
 	deep := strings.Repeat("[", 10000) + strings.Repeat("]", 10000)
@@ -227,6 +232,8 @@ func TestAttack_WEB_15_HugeOrAmbiguousBody(t *testing.T) {
 }
 
 // What is downloaded says what it is and is interpreted as nothing else.
+//
+// Threat WEB-17 (API and console): Content sniffing. Defence: exact types, nosniff. See also TestAttack_WEB_17*.
 func TestAttack_WEB_17_ContentSniffing(t *testing.T) {
 	f := NewFixture(t, func(c *Parts) { c.Dev = true })
 	for path, want := range map[string]string{
@@ -265,6 +272,8 @@ func TestAttack_WEB_17_ContentSniffing(t *testing.T) {
 }
 
 // Nothing for developers is open, and errors do not say what runs here.
+//
+// Threat WEB-23 (API and console): Debug endpoints, version leaks. Defence: not exposed.
 func TestAttack_WEB_23_DebugRoutesAndBanners(t *testing.T) {
 	f := NewFixture(t)
 	for _, plain := range []bool{false, true} {

@@ -46,6 +46,10 @@ func TestRunServesBothDoors(t *testing.T) {
 }
 
 // No client gets an old version of TLS, or a cipher suite without AEAD.
+//
+// Threat CFG-04 (audit log and deployment): Weak TLS. Defence: TLS 1.2 or later, AEAD only.
+//
+// Requirement (RFC 8555 §6.1, SHOULD): TLS as RFC 7525 recommends: 1.2 or newer, AEAD suites.
 func TestAttack_CFG_04_WeakTLS(t *testing.T) {
 	r := run(t)
 	for name, edit := range map[string]func(*tls.Config){
@@ -307,6 +311,8 @@ func TestAttack_WEB_14_Slowloris(t *testing.T) {
 	})
 }
 
+// Threat WEB-14 (API and console): Smuggling, slow clients, floods. Defence: header, time and connection limits. See also
+// TestAttack_WEB_14*.
 func TestAttack_WEB_14_Crowd(t *testing.T) {
 	onPipes(t, func(t *testing.T, plain *pipeListener) {
 		var open []net.Conn

@@ -85,6 +85,8 @@ func TestWhatIsAttested(t *testing.T) {
 
 func says(err error, text string) bool { return err != nil && strings.Contains(err.Error(), text) }
 
+// Requirement (draft-ietf-acme-device-attest §5, MUST): the attestation is verified by the procedure of its format. DIFFERS: an AK
+// certificate may have a subject, and need not name the TPM's model.
 func TestRefusals(t *testing.T) {
 	good := apple.Apple(mac, key.Public())
 	chain := func(x5c ...[]byte) []byte { return attester.Object("apple", map[string]any{"x5c": x5c}) }

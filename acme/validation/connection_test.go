@@ -23,6 +23,26 @@ import (
 
 // What a host sees of a challenge: the port, its own name, one protocol, and the end of the
 // connection when there is nothing more to say. Addresses are not looked up.
+//
+// Requirement (RFC 8555 §8.3, MUST): http-01 connects to port 80.
+//
+// Requirement (RFC 8555 §8.3, SHOULD): white space at the end of the file is ignored.
+//
+// Requirement (RFC 8737 §3, MUST): the connection goes to port 443.
+//
+// Requirement (RFC 8737 §3, MUST): ClientHello offers only acme-tls/1, and names the domain.
+//
+// Requirement (RFC 8737 §3, MUST): after the handshake the connection is closed at once.
+//
+// Requirement (RFC 8737 §4, MUST): acme-tls/1 is used only for this challenge.
+//
+// Requirement (RFC 8737 §4, MUST NOT): anything is sent after the handshake.
+//
+// Requirement (RFC 8738 §4, MUST): an address is not looked up: the connection goes to it.
+//
+// Requirement (RFC 8738 §5, MUST): Host is the address.
+//
+// Requirement (RFC 8738 §6, MUST): SNI is the reverse name, in in-addr.arpa or ip6.arpa.
 func TestConnections(t *testing.T) {
 	t.Parallel()
 

@@ -61,6 +61,10 @@ func (b *bench) fails(kind validation.Kind, r validation.Report) {
 	}
 }
 
+// Requirement (RFC 8555 §11.2, SHOULD): DNS is queried over TCP. DIFFERS: UDP first, TCP for long answers: the resolvers are the
+// operator's own and nearby.
+//
+// Requirement (RFC 8555 §11.2, SHOULD): resolvers validate DNSSEC. They are configurable; a bogus answer fails validation.
 func TestDNS01(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
@@ -107,6 +111,8 @@ func TestDNS01(t *testing.T) {
 }
 
 // A record that comes a moment late is found; a name server that stays down is not queried forever.
+//
+// Requirement (RFC 8555 §8.2, SHOULD): a failed query is retried.
 func TestRetry(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
@@ -129,6 +135,14 @@ func TestRetry(t *testing.T) {
 }
 
 // Only the certificate that RFC 8737 §3 describes proves a name.
+//
+// Threat ACME-23 (ACME): Flawed tls-alpn-01 certificate. Defence: all RFC 8737 checks.
+//
+// Requirement (RFC 8737 §3, MUST): the certificate has exactly one name and the critical digest of RFC 8737.
+//
+// Requirement (RFC 8737 §3, MUST): names are compared without regard to case.
+//
+// Requirement (RFC 8738 §6, MUST): the certificate of tls-alpn-01 has exactly one iPAddress.
 func TestAttack_ACME_23_WrongALPNCertificate(t *testing.T) {
 	t.Parallel()
 
@@ -260,6 +274,8 @@ func newKey(t *testing.T) *ecdsa.PrivateKey {
 }
 
 // Any doubt leads to a refusal.
+//
+// Threat ACME-25 (ACME): CAA bypass. Defence: fails closed.
 func TestAttack_ACME_25_DoubtfulCAA(t *testing.T) {
 	t.Parallel()
 
@@ -323,6 +339,9 @@ func TestAttack_ACME_25_DoubtfulCAA(t *testing.T) {
 }
 
 // A zone has resolvers of its own, and its networks open nothing that is closed.
+//
+// Requirement (RFC 8555 §10.2, SHOULD): names are validated from several network vantage points. DIFFERS: a private CA validates from
+// inside the network that it serves; each zone has its own resolvers.
 func TestZone(t *testing.T) {
 	t.Parallel()
 

@@ -118,6 +118,9 @@ func TestAttack_WEB_21_Workloads(t *testing.T) {
 }
 
 // Two issuers on one host are two: a workload of one is never taken for one of the other.
+//
+// Threat WEB-21 (API and console): Forged OIDC or CI token. Defence: issuer keys, audience and claims; nonce, state and PKCE for
+// sign-in. See also TestAttack_WEB_21*.
 func TestAttack_WEB_21_IssuersOfOneHost(t *testing.T) {
 	seen := map[string]string{}
 	for _, x := range [][2]string{

@@ -130,6 +130,9 @@ func TestAttackForeignRevokesCA(t *testing.T) {
 }
 
 // An importer states when certificates expire, but cannot take a revocation off the CRL that way.
+//
+// Threat (certificates): Import revokes a CA, expires early or lowers CRL numbers. Defence: checked on import and by both verifiers.
+// See also TestForeignRows, TestAttackForeign*.
 func TestAttackForeignEndsEarly(t *testing.T) {
 	h := catest.Shared(t)
 	h.Ensure(t, catest.OddSpec)

@@ -404,6 +404,9 @@ func TestClosedShardAndDelta(t *testing.T) {
 }
 
 // CA-33: a database that was rolled back does not bring an older CRL back, even if the newer one is not in memory.
+//
+// Threat CA-33 (certificates): Old CRL or OCSP status replayed. Defence: numbers never fall; revoked stays revoked. See also
+// TestAttack_CA_33*.
 func TestAttack_CA_33_Evicted(t *testing.T) {
 	onNode(t, 1, func(t *testing.T, n *node) {
 		n.store(shard(0), 2)

@@ -273,6 +273,9 @@ func TestOCSPExtensionsOfOtherPrograms(t *testing.T) {
 
 // TestAttack_CA_32_OCSP: an operation that crashed after its intent may have left a certificate. Its serial is revoked, and
 // no response says otherwise.
+//
+// Threat CA-32 (certificates): Status of a serial lost in a crash. Defence: a serial whose outcome is unknown is revoked. See also
+// TestAttack_CA_32*.
 func TestAttack_CA_32_OCSP(t *testing.T) {
 	r := newResponder(t, catest.Shared(t), ca.OCSPSettings{})
 	if got := r.status(t, r.orphan(t)); got.Status != ocsp.Revoked {
@@ -358,6 +361,8 @@ func TestOCSPAfterRevocation(t *testing.T) {
 }
 
 // Responses come from memory, one signature each; those for one request alone have a budget.
+//
+// Threat (certificates): OCSP flood. Defence: signing budget per address and overall.
 func TestOCSPSignsLittle(t *testing.T) {
 	h := catest.Shared(t)
 	r := newResponder(t, h, ca.OCSPSettings{Live: 1})

@@ -12,6 +12,8 @@ import (
 	"chancery/test/kit/expect"
 )
 
+// Requirement (draft-ietf-acme-device-attest §3.1, MUST): a `permanent-identifier` is a value and an optional assigner. DIFFERS: at
+// most 64 letters, digits and `._:+=-`.
 func TestDevices(t *testing.T) {
 	for _, text := range []string{"C02XK1JHJG5H", "00008112-000A68263C06201E", "urn:ek:sha256:aB+c=", "ABC/1.2.3.4"} {
 		n, err := san.Typed("device:" + text)

@@ -637,6 +637,8 @@ func (l *made) finish() string {
 
 // TestVerifyCheats has a CA write what its promises forbid, in an export that is sealed
 // as it must be: chancery-verify names the entry all the same.
+//
+// Threat (audit log and deployment): Operator has checkpoints signed for a dishonest audit log. Defence: independent verifier.
 func TestVerifyCheats(t *testing.T) {
 	t.Parallel()
 
@@ -1295,6 +1297,8 @@ func follow(edit func(p *quorum.Proposal)) func(old *made) {
 
 // CFG-09: someone who has the export on a medium that cannot be written, and neither network nor HSM nor database, verifies
 // it.
+//
+// Threat CFG-09 (audit log and deployment): Verification depends on the server. Defence: works offline and read-only.
 func TestAttack_CFG_09_OfflineReadOnlyExport(t *testing.T) {
 	program.NeedNamespaces(t, "--net")
 	l := newMade(t, nil)

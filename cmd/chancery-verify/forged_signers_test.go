@@ -75,6 +75,9 @@ func (l *made) grantFor(acts ...string) [32]byte {
 }
 
 // TestVerifySigners has keys sign checkpoints that may, and others that may not.
+//
+// Threat (audit log and deployment): Checkpoint key inserted in the database. Defence: an earlier key must vouch for it. See also
+// TestSignersLostNotes.
 func TestVerifySigners(t *testing.T) {
 	const born = "generate-key checkpoint-gamma checkpoint Ed25519 on gamma"
 	for name, story := range map[string]struct {

@@ -11,6 +11,8 @@ import (
 
 // No command takes a secret as an argument, where everybody on the machine reads it: secrets come from
 // files, credentials and the environment.
+//
+// Threat CFG-03 (audit log and deployment): PIN on the command line. Defence: no such flag.
 func TestAttack_CFG_03_SecretAsArgument(t *testing.T) {
 	names := regexp.MustCompile(`(^|-)(pin|password|passphrase|passwd|secret|token|hmac|credential)$`)
 	n := 0

@@ -19,6 +19,10 @@ import (
 )
 
 // The address rules hold behind a proxy, and the proxy's own address is open to nothing else.
+//
+// Threat WEB-20 (API and console): Configured URL reaches internal services. Defence: the address guard of ACME-17; behind a proxy, for
+// the names that the server can resolve. A role's credentials are fetched by a separate client, which gets no such URL. See also
+// TestAttack_WEB_20*.
 func TestAttack_WEB_20_BehindProxy(t *testing.T) {
 	asked := make(chan string, 1)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

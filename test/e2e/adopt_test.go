@@ -446,6 +446,8 @@ func TestAdoptCA(whole *testing.T) {
 }
 
 // A client accepts the root whose fingerprint it knows over an unprotected connection, and no other.
+//
+// Threat (certificates): Impostor serves a root. Defence: fingerprint pinned.
 func TestBootstrap(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)

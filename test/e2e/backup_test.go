@@ -42,6 +42,9 @@ import (
 // TestBackupAndRestore loses a whole CA and continues elsewhere from a backup token, the
 // manifest and two officers: the same CAs, a new ledger, CRLs in a range of their own
 // with all that was revoked. The old CA, found again, is retired.
+//
+// Threat (HSMs and officers): Forged manifest or partial restore. Defence: audit log ID and final entry required. See also
+// TestAttackRestored.
 func TestBackupAndRestore(whole *testing.T) {
 	tier.Journey(whole)
 	whole.Parallel()

@@ -177,6 +177,8 @@ func TestCeremony(whole *testing.T) {
 
 // A crash between the generation of a root's key and the end of its certificate leaves one key and one root (CFG-07): the
 // same bytes are signed again under the same intent, or the key is used.
+//
+// Threat CFG-07 (audit log and deployment): Interrupted ceremony yields two roots. Defence: resumes with the same key and bytes.
 func TestAttack_CFG_07_CrashDuringRootCeremony(t *testing.T) {
 	t.Parallel()
 

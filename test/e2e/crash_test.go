@@ -53,6 +53,9 @@ func seed(t testing.TB) *rand.Rand {
 
 // TestCrash (AUD-11) kills the server under load, again and again, at random moments, and checks the promises P1, P3 and P4
 // against three witnesses outside it: what the clients were told, the journals of the HSM workers, and the CRL.
+//
+// Threat (audit log and deployment): Crash at any moment. Defence: each signature is recorded first; serials with an unknown outcome
+// are revoked. See also TestLongRecoveryCutShort.
 func TestCrash(t *testing.T) {
 	t.Parallel()
 
@@ -266,6 +269,8 @@ func TestCrashDuringGenesis(t *testing.T) {
 }
 
 // At SIGTERM what is in flight is finished, and within ten seconds.
+//
+// Threat CFG-10 (audit log and deployment): Shutdown under load. Defence: operations closed or reconciled.
 func TestAttack_CFG_10_SIGTERMUnderLoad(t *testing.T) {
 	tier.Alone(t)
 

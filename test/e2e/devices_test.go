@@ -191,6 +191,16 @@ func greedyRequests() map[string]x509.CertificateRequest {
 	}
 }
 
+// Threat (EST and SCEP): A device asks for another's name or SID by EST or SCEP, in any part of its request. Defence: the prepared
+// certificate is checked against its proof and the provisioner's rules.
+//
+// Threat (EST and SCEP): A device's password is missing, shared, reused or forged in the database. Defence: required; bound to names, a
+// provisioner and an audit log entry; expires; spent with the certificate.
+//
+// Threat (EST and SCEP): Renewal by a foreign or revoked certificate, or at another provisioner. Defence: the exact certificate and its
+// key; never from a proxy's header.
+//
+// Threat (EST and SCEP): A retired provisioner's name is used again. Defence: its invitations and renewals end with it.
 func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 	whole.Parallel()
 	t := story.Of(whole)
@@ -384,6 +394,17 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 	})
 }
 
+// Threat (EST and SCEP): Unknown EST label, a provisioner of the other protocol, a huge body, a channel binding as password. Defence:
+// 404, never the default; 64 KiB however it is sent; EST ignores `challengePassword`.
+//
+// Threat (EST and SCEP): A SCEP message type that skips the challenge, or a replayed renewal. Defence: two types allowed, and checked
+// alike; a replay gets the same certificate.
+//
+// Threat (EST and SCEP): Padding oracle in SCEP. Defence: random content key; one answer and one delay; never a CA's key.
+//
+// Threat (EST and SCEP): Anonymous callers keep the HSMs busy with SCEP. Defence: counted by address and parsed before any key is used.
+//
+// Threat (EST and SCEP): A name that Intune has not checked. Defence: asked before signing; a SID in its own extension is refused.
 func TestDevices_Protocols(whole *testing.T) {
 	whole.Parallel()
 	t := story.Of(whole)

@@ -157,6 +157,9 @@ func nowhere(c site.CommandLine, pin string) {
 
 // An offline root is made by a ceremony, signs only while officers have activated its member,
 // and everything else continues without it.
+//
+// Threat (HSMs and officers): A compromised server asks for the offline root, or collects shares for another use. Defence: its PIN
+// exists only in shares; officers see duration and reason. See also TestWantsShare.
 func TestOfflineRoot(whole *testing.T) {
 	whole.Parallel()
 	t := story.Of(whole)

@@ -385,6 +385,8 @@ func twice(b []byte, index uint64) (out []byte) {
 
 // TestAttack_AUD_17_SecretsInLogsAndExports looks for secrets in everything that is meant to be read: entries, logs,
 // witnesses and exports.
+//
+// Threat AUD-17 (audit log and deployment): Secrets in audit log or logs. Defence: only digests and commitments.
 func TestAttack_AUD_17_SecretsInLogsAndExports(whole *testing.T) {
 	whole.Parallel()
 	t := story.Of(whole)

@@ -233,6 +233,8 @@ func TestManyFilesAreSignedOnce(whole *testing.T) {
 	})
 }
 
+// Threat (signing): A build shows one file and has another signed. Defence: with `checked` or `builders`, somebody else derives the
+// digest. See also TestTwoBuildersMustAgree.
 func TestApproversCheckARelease(whole *testing.T) {
 	whole.Parallel()
 	t := story.Of(whole)

@@ -188,6 +188,21 @@ func TestSSH_AccountsOfDomainsAndOptionsOfVendors(t *testing.T) {
 	expect.Contains(t, "ssh list", d.Command(0, "ssh", "list", `corp\jörg`, "--json"), "login@github.com=jane")
 }
 
+// Threat (SSH): A person or program asks for another's principal. Defence: each principal is checked against the role, with the
+// requester's own values.
+//
+// Threat (SSH): A password of EST is used for SSH, or the reverse. Defence: an invitation names its provisioner, under the digest of
+// its entry.
+//
+// Threat (SSH): Renewal with a copied, forged or user's certificate. Defence: the CA's signature, a key ID that only invitations give,
+// and a fresh signature by the host's key.
+//
+// Threat (SSH): A thief renews before the revocation. Defence: the list names the key ID that all renewals share.
+//
+// Threat (SSH): Revoking the certificates of others, or the CA's key. Defence: a role that covers the certificate; a CA's key only
+// after a crypto officer has stopped it.
+//
+// Threat (SSH): Another CA becomes the default, and its users can log in. Defence: a machine's folder stays with its CA.
 func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 	whole.Parallel()
 	t := story.Of(whole)

@@ -107,6 +107,8 @@ func behind(c *site.Counted, member, key string) {
 
 // AUD-22: a signature that an insider makes straight on the HSM is a surplus over what
 // the ledger records.
+//
+// Threat AUD-22 (audit log and deployment): Signing directly on the HSM. Defence: detected by counts, not prevented.
 func TestAttack_AUD_22_SignatureDirectlyOnHSM(t *testing.T) {
 	t.Parallel()
 	c := site.NewCounted(t, "", func(string) string { return "" })

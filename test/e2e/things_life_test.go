@@ -184,6 +184,8 @@ func (l *lives) endsAreAnnouncedAndCured() {
 	}
 }
 
+// Threat (SSH): A revocation is removed from the database. Defence: the list is made from the audit log's entries, and is withheld once
+// the audit log fails its check. See also TestSSH_NobodyGetsAnothersName.
 func TestTheLifeOfEveryThing(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()

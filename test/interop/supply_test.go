@@ -29,6 +29,8 @@ func inRepository(t *testing.T, env []string, name string, args ...string) (stri
 
 // A dependency with a known vulnerability, one with content that differs from go.sum, and one that is replaced by something
 // local fail the checks that each submission must pass.
+//
+// Threat CFG-13 (audit log and deployment): Modified or vulnerable dependency. Defence: `make check` fails.
 func TestAttack_CFG_13_VulnerableOrReplacedDependency(t *testing.T) {
 	out, err := inRepository(t, nil, "go", "mod", "edit", "-json")
 	var mod struct{ Replace []any }
@@ -124,6 +126,8 @@ func TestFailureOfGovulncheckFailsTheCheck(t *testing.T) {
 
 // The same source gives the same program in any folder, and the program itself lists all modules in it with their sums (go
 // version -m).
+//
+// Threat CFG-14 (audit log and deployment): Modified binary. Defence: reproducible build that lists its modules.
 func TestAttack_CFG_14_ReproducibleBuild(t *testing.T) {
 	files, err := inRepository(t, nil, "git", "ls-files", "-co", "--exclude-standard")
 	if err != nil {

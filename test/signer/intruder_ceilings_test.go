@@ -96,6 +96,8 @@ func (in *intruder) deliverCeilings(people []*admin.OfficerKey, change ceiling.E
 	return in.service().ask(protocol.OpDeliver, protocol.ServiceRequest{Delivery: &d}, nil)
 }
 
+// Threat (HSMs and officers): An intruder in the server asks for 100 years or a foreign name. Defence: the signer enforces signing
+// limits.
 func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
 	whole.Parallel()
 

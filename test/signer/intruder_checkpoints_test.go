@@ -34,6 +34,8 @@ func (tree inventedTree) ReadHashes(indexes []int64) (hashes []tlog.Hash, _ erro
 
 func (tree inventedTree) root(size uint64) tlog.Hash { return must(tlog.TreeHash(int64(size), tree)) }
 
+// Threat (HSMs and officers): An intruder in the server forks the audit log. Defence: a checkpoint needs a proof that it continues the
+// last.
 func TestIntruderCannotForkTheLedger(whole *testing.T) {
 	whole.Parallel()
 	in := takeOver(whole, func(*site.WithSigner) {})

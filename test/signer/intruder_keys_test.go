@@ -22,6 +22,8 @@ import (
 	"chancery/test/kit/story"
 )
 
+// Threat (HSMs and officers): An intruder in the server reads a PIN, takes a key or edits a journal. Defence: the signer has its own
+// user.
 func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 	whole.Parallel()
 	in := takeOver(whole, func(p *site.WithSigner) { foreignKey(p, "alpha", "other", "c0ffee") })

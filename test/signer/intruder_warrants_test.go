@@ -64,6 +64,8 @@ func attributesOf(file string, more ...artefact.Attribute) []byte {
 	return must(cms.AttributesOfContent(&artefact.CMS{ContentType: cms.OIDData, Digest: digest[:], Attributes: more}))
 }
 
+// Threat (HSMs and officers): An intruder in the server asks for a CA or an unapproved release. Defence: the signer demands a signed
+// approval, and accepts it once.
 func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 	whole.Parallel()
 

@@ -245,6 +245,8 @@ func (in *intruder) evidenceOf(genesis audit.Leaf, key string, f forgery) []byte
 	return must(json.Marshal(e))
 }
 
+// Threat (HSMs and officers): An intruder in the server signs with a root or a release key, and leaves it out of the audit log.
+// Defence: the signer demands that witnesses have seen the intent, if the officers say so.
 func TestIntruderGetsNothingThatWitnessesHaveNotSeen(whole *testing.T) {
 	whole.Parallel()
 	one, two := fakewitness.New("one.example"), fakewitness.NewMLDSA("two.example")

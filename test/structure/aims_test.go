@@ -6,13 +6,12 @@ import (
 	"go/scanner"
 	"go/token"
 	"go/types"
-	"io/fs"
-	"os"
 	"path"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
+	"chancery/test/kit/manual"
 	"chancery/test/kit/tier"
 )
 
@@ -50,25 +49,8 @@ var reasons = map[string]string{
 // eachGoFile calls fn with the path and text of every Go file of the repository.
 func eachGoFile(t *testing.T, fn func(name, text string)) {
 	t.Helper()
-
-	root, files := os.DirFS("../.."), 0
-	err := fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && (name == "bin" || name == "data" || name == ".git"):
-			return fs.SkipDir
-		case path.Ext(name) != ".go":
-			return nil
-		}
-
-		text, err := fs.ReadFile(root, name)
-		fn(name, string(text))
-		files++
-		return err
-	})
-	if err != nil || files == 0 {
-		t.Fatalf("%d Go files, %v", files, err)
+	for _, name := range manual.GoFiles(t) {
+		fn(name, manual.Read(t, name))
 	}
 }
 

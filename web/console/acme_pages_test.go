@@ -99,6 +99,8 @@ func TestBindingPages(t *testing.T) {
 }
 
 // WEB-03, WEB-19: what clients and hosts wrote is shown for what it is.
+//
+// Threat WEB-19 (API and console): Deceptive Unicode. Defence: made visible. See also TestAttack_WEB_19*.
 func TestAttack_WEB_19_ACME(t *testing.T) {
 	for _, s := range append([]string{"ada\u202egnp", "a\u200b"}, HostileTexts...) {
 		f := NewFixture(t)

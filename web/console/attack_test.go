@@ -93,6 +93,8 @@ func poisonedPaths(f *Fixture, s string) []string {
 }
 
 // Whatever appears in a name, label, reason or error text, it stays text.
+//
+// Threat WEB-01 (API and console): Cross-site scripting. Defence: escaping, strict CSP.
 func TestAttack_WEB_01_CrossSiteScripting(t *testing.T) {
 	tier.WithoutRace(t)
 

@@ -28,6 +28,8 @@ func noAccess(t *testing.T, f *Fixture, when string) {
 	}
 }
 
+// Threat WEB-24 (API and console): Phished or replayed command-line login. Defence: the code is typed, never in a link; it works once,
+// after a fresh passkey; only the terminal has the token; limits. See also TestAttack_WEB_24*.
 func TestAttack_WEB_24_ConfirmingALogin(t *testing.T) {
 	f := Filled(t)
 	one := ask(t, f)

@@ -103,6 +103,8 @@ func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 }
 
 // WEB-06: someone who may see one key is told nothing about the others.
+//
+// Threat WEB-06 (API and console): Access without the role. Defence: every route names a permission. See also TestAttack_WEB_06*.
 func TestAttack_WEB_06_Count(t *testing.T) {
 	f := Filled(t)
 	f.Keys = append(f.Keys, hsmstore.KeyInfo{

@@ -127,6 +127,9 @@ func (tb *tab) sign(t *testing.T, button, then string) {
 // WEB-18: one officer asks for a key and cannot decide it; a page that shows anything other than the bytes is not signed; two
 // others approve, each in their own browser; and an officer who is removed from the roster is signed out, with their pending
 // votes void.
+//
+// Threat WEB-18 (API and console): Clickjacking, swapped approval. Defence: no framing; the vote covers the digest shown. See also
+// TestAttack_WEB_18*.
 func TestAttack_WEB_18_Browser(t *testing.T) {
 	tier.WithoutRace(t)
 	browser := browse.Chromium(t)

@@ -75,6 +75,8 @@ func TestAttack_WEB_06_WhoMayOpenWhichPage(t *testing.T) {
 }
 
 // Someone who has a role for one issuer sees and revokes the certificates of that one alone.
+//
+// Threat WEB-05 (API and console): Access outside a role's scope. Defence: checked per resource. See also TestAttack_WEB_05*.
 func TestAttack_WEB_05_CertificatesOfAnotherIssuer(t *testing.T) {
 	f := Busy(t)
 	mine, others := f.CA.Certs[1], f.CA.Certs[2]

@@ -11,6 +11,9 @@ import (
 
 // WEB-09: another site makes the browser of an officer call the provider's callback, as an
 // image does. That locks nobody out: there is no sign-in in progress that could be guessed at.
+//
+// Threat WEB-09 (API and console): Sign-in probing, replayed requests. Defence: uniform errors; single-use challenges and nonces. See
+// also TestAttack_WEB_09*.
 func TestAttack_WEB_09_CallbackFromElsewhere(t *testing.T) {
 	f := NewFixture(t, WithProvider)
 	v := f.NewVisitor()
@@ -40,6 +43,9 @@ func TestAttack_WEB_09_CallbackFromElsewhere(t *testing.T) {
 
 // WEB-03: the provider sends the browser back from another site, so that it does not send
 // the cookie of its session. The session that it had ends all the same.
+//
+// Threat WEB-03 (API and console): Session fixation or reuse. Defence: new ID at sign-in; invalid after sign-out. See also
+// TestAttack_WEB_03*.
 func TestAttack_WEB_03_Provider(t *testing.T) {
 	f := NewFixture(t, WithProvider)
 	v := f.NewVisitor()

@@ -9,6 +9,8 @@ import (
 )
 
 // The next page begins where the last ended; the key of a binding is shown once.
+//
+// Requirement (RFC 8555 §7.3.4, SHOULD): the key of a binding is provided in base64url.
 func TestACMEOffice(t *testing.T) {
 	f := NewFixture(t)
 	office := f.Parts.Office.(*FakeOffice)

@@ -22,6 +22,8 @@ import (
 )
 
 // No cell of an export is a formula (OWASP, CSV injection), whatever someone had certified.
+//
+// Threat (API and console): Spreadsheet formula in a name. Defence: escaped on export.
 func TestAttack_CSVFormulas(t *testing.T) {
 	f := NewFixture(t)
 	odd := []string{

@@ -50,6 +50,8 @@ func TestSignFile(t *testing.T) {
 }
 
 // SIG-22: a name is not a path, and is in no header.
+//
+// Threat SIG-22 (signing): Hostile file name. Defence: never used as a path.
 func TestAttack_SIG_22_PathInFileName(t *testing.T) {
 	f := NewFixture(t)
 	w := f.Do(Call{

@@ -182,6 +182,8 @@ func TestRevokeAlone(t *testing.T) {
 }
 
 // A configuration with a mistake is refused with its position; a secret that others can read is not a secret.
+//
+// Threat CFG-01 (audit log and deployment): Malformed configuration. Defence: rejected with its position.
 func TestAttack_CFG_01_BadConfigurationOrOpenSecret(t *testing.T) {
 	dir := t.TempDir()
 	put := func(name string, b []byte, mode os.FileMode) string {

@@ -124,6 +124,8 @@ func TestMetricsAreConsistent(t *testing.T) {
 
 // WEB-22: outsiders cannot create series: labels are names of the configuration and words of the program. All that is counted
 // is turned into metrics when someone asks, so that no request can add one.
+//
+// Threat WEB-22 (API and console): Metric label flood. Defence: no labels from user input.
 func TestAttack_WEB_22_OutsidersCreateSeries(t *testing.T) {
 	r := prometheus.NewPedanticRegistry()
 	r.MustRegister(hsmMetrics{sampleStats}, ledgerMetrics{func() verify.Sweep {

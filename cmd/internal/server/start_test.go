@@ -21,6 +21,8 @@ import (
 )
 
 // The server does not start with a clock that the ledger shows to be wrong, unless someone says that it is right.
+//
+// Threat CFG-11 (audit log and deployment): Wrong clock at startup. Defence: checked against the last entry.
 func TestAttack_CFG_11_WrongClockAtStart(t *testing.T) {
 	last := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
 	for _, x := range []struct {

@@ -32,6 +32,8 @@ func TestAttack_HSM_LooksAtOnce(t *testing.T) {
 }
 
 // An invalid configuration that is reread while the server runs changes nothing.
+//
+// Threat CFG-05 (audit log and deployment): Bad configuration read at run time. Defence: nothing changes.
 func TestAttack_CFG_05_InvalidReload(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "chancery.yaml")
 	write := func(text string) {

@@ -259,6 +259,8 @@ func TestBackupRecipientAway(t *testing.T) {
 
 // Anyone who has the recipient's user PIN exchanges a KEK, with a twin that decrypts: nothing is ever wrapped to it, as every
 // ceremony makes its own, and the daily proof notices.
+//
+// Threat (HSMs and officers): Backup wrapping key replaced. Defence: a new one per ceremony; daily proof.
 func TestAttack_HSM_BackupKEKExchanged(t *testing.T) {
 	c, tokens := withBackups(t, "far")
 	rec := c.Designate(t, tokens["far"])

@@ -20,6 +20,9 @@ import (
 
 // A ceremony process checks each mandate against its own account, whatever the server
 // and its database say.
+//
+// Threat HSM-11 (HSMs and officers): Forged, replayed or own approval; old list of users. Defence: M signatures over the exact request,
+// checked again in the ceremony. See also TestHSM11*, TestAttack_HSM_11*.
 func TestAttack_HSM_11_CeremonyChecksTheWarrant(t *testing.T) {
 	c := officertest.New(t)
 	digest := c.Roster.Digest()

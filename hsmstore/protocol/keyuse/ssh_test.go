@@ -35,6 +35,11 @@ func sshMessage(change func(*ssh.Certificate)) []byte {
 	return whole[:len(whole)-4]
 }
 
+// Threat (SSH): A compromised server has a key sign the other type, or something else. Defence: each key has one purpose, and the
+// worker parses the certificate.
+//
+// Threat (SSH): No principal, which meant everyone; a comma or wildcard in one. Defence: refused by the role, and again by the worker.
+// See also TestSSH_NobodyGetsAnothersName.
 func TestSSHKeysSignCertificatesOfTheirType(t *testing.T) {
 	user := sshMessage(func(*ssh.Certificate) {})
 	host := sshMessage(func(c *ssh.Certificate) { c.CertType = ssh.HostCert })

@@ -15,6 +15,8 @@ import (
 
 // Programs that other readers would see in two ways are refused; what is outside the digest is
 // exactly checksum, directory entry and certificate table.
+//
+// Threat SIG-06 (signing): Data hidden in a PE file. Defence: layout checked.
 func TestAttack_SIG_06_AmbiguousProgram(t *testing.T) {
 	s := softsigner.New(t, "P-256")
 	plain := program{}.build()
@@ -95,6 +97,8 @@ func TestAttack_SIG_06_AmbiguousProgram(t *testing.T) {
 }
 
 // Directories of packages and sizes in cabinets that lie are refused, without a loop.
+//
+// Threat SIG-08 (signing): Malformed MSI or CAB. Defence: rejected.
 func TestAttack_SIG_08_MalformedInstallerOrCabinet(t *testing.T) {
 	msi, cab := read(t, "testdata/hello.msi"), read(t, "testdata/hello.cab")
 	directory := 512 * (int(le.Uint32(msi[48:])) + 1)
@@ -126,6 +130,8 @@ func TestAttack_SIG_08_MalformedInstallerOrCabinet(t *testing.T) {
 }
 
 // A signature block that is not the end of a script, or a text that has two readings, is refused.
+//
+// Threat SIG-21 (signing): Injected script signature block. Defence: rejected.
 func TestAttack_SIG_21_AmbiguousScript(t *testing.T) {
 	s := softsigner.New(t, "P-256")
 	script := "Write-Output 'hello'\r\n"

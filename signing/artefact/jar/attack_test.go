@@ -50,6 +50,8 @@ func write(t testing.TB, b []byte) string {
 }
 
 // Archives in which two readers find different files, or too much, are neither signed nor valid.
+//
+// Threat SIG-09 (signing): ZIP bombs, ambiguous archives. Defence: strict, bounded parsing.
 func TestAttack_SIG_09_AmbiguousArchive(t *testing.T) {
 	good := pack(t, "META-INF/MANIFEST.MF", "Manifest-Version: 1.0\r\n\r\n", "a.txt", "a", "b.txt", "b")
 	directory := bytes.Index(good, []byte("PK\x01\x02"))

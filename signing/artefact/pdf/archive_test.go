@@ -40,6 +40,9 @@ func list(t testing.TB, s *softsigner.Signer) *x509.RevocationList {
 }
 
 // A CRL applies to a certificate only if the certificate's issuer signed it and it covers the certificate's partition.
+//
+// Threat (signing): Stale or unrelated CRL, or only a timestamp, in a document. Defence: newest applicable CRL counts; signature
+// required. See also TestAttack_OldListFirst, TestAttack_StampAlone.
 func TestAttack_ListOfOthers(t *testing.T) {
 	up, other := softsigner.New(t, "P-256"), softsigner.New(t, "P-256")
 	make := func(s *softsigner.Signer, part string, more ...pkix.Extension) *x509.RevocationList {

@@ -29,6 +29,8 @@ func annotated(signed []byte, more string) string {
 }
 
 // Visible changes after a signature are not covered by it, and are reported.
+//
+// Threat SIG-01 (signing): PDF edited after signing. Defence: changes reported.
 func TestAttack_SIG_01_ChangeAfterSignature(t *testing.T) {
 	s := softsigner.New(t, "P-256")
 	form := "<</FT /Tx /Subtype /Widget /Rect [0 0 90 9] /T (amount) %s>>"
@@ -106,6 +108,8 @@ func TestAttack_SIG_01_ChangeAfterSignature(t *testing.T) {
 }
 
 // Only one /ByteRange is right: all but the bytes of /Contents.
+//
+// Threat SIG-02 (signing): Deceptive PDF ByteRange. Defence: rejected.
 func TestAttack_SIG_02_WrongByteRange(t *testing.T) {
 	signed := sign(t, softsigner.New(t, "P-256"), document(base()))
 	var a, b, c, d int
@@ -152,6 +156,8 @@ func TestAttack_SIG_02_WrongByteRange(t *testing.T) {
 }
 
 // Files built to exhaust or confuse readers are refused at once.
+//
+// Threat SIG-03 (signing): PDF loops and bombs. Defence: bounded parsing.
 func TestAttack_SIG_03_PDFThatExhaustsReaders(t *testing.T) {
 	tier.Real(t)
 
@@ -211,6 +217,8 @@ func TestAttack_SIG_03_PDFThatExhaustsReaders(t *testing.T) {
 }
 
 // What the author certified stays as it was allowed.
+//
+// Threat SIG-04 (signing): Certified PDF altered. Defence: the author's permissions enforced.
 func TestAttack_SIG_04_ChangeOfCertifiedDocument(t *testing.T) {
 	s := softsigner.New(t, "P-256")
 	for p, test := range map[string]struct{ sign, draw, annotate bool }{
@@ -254,6 +262,8 @@ func TestAttack_SIG_04_ChangeOfCertifiedDocument(t *testing.T) {
 }
 
 // Documents that act, or fetch what they show, are listed and refused where that is wanted.
+//
+// Threat SIG-05 (signing): Active PDF content. Defence: listed; rejected on request.
 func TestAttack_SIG_05_ActiveContent(t *testing.T) {
 	for want, objects := range map[string]map[int]string{
 		"JavaScript (object 20)":                    {20: "<</S /JavaScript /JS (app.alert\\(1\\))>>"},

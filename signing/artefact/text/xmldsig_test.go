@@ -90,6 +90,8 @@ func TestXMLBesideFile(t *testing.T) {
 }
 
 // XML that could be read in two ways is neither signed nor trusted, and nothing is fetched for it.
+//
+// Threat SIG-11 (signing): XML entities, signature wrapping. Defence: whole document only; nothing fetched.
 func TestAttack_SIG_11_AmbiguousXML(t *testing.T) {
 	s := signers()["P-256"]
 	secret := write(t, "secret", []byte("secret"))

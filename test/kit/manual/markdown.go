@@ -1,12 +1,15 @@
 package manual
 
 import (
+	"io/fs"
 	"regexp"
 	"strings"
+
+	"chancery/docs"
 )
 
 // literal matches what plain text has that Markdown should show as code or as a link.
-var literal = regexp.MustCompile("`[^`]+`" + `|docs/[\w/.-]+\.md|\B--[a-z][a-z0-9-]*`)
+var literal = regexp.MustCompile("`[^`]+`" + `|docs/[\w/.-]+\.md(?:#[\w-]+)?|\B--[a-z][a-z0-9-]*`)
 
 // Inline turns a line of a help text or message into Markdown for a page in docs/reference.
 func Inline(text string) string {
@@ -17,7 +20,7 @@ func Inline(text string) string {
 		b.WriteString(escape.Replace(text[done:at[0]]))
 		word := text[at[0]:at[1]]
 		if page, isPage := strings.CutPrefix(word, "docs/"); isPage {
-			b.WriteString("[" + page + "](../" + page + ")")
+			b.WriteString("[" + titleOf(word) + "](../" + page + ")")
 		} else {
 			b.WriteString("`" + strings.Trim(word, "`") + "`")
 		}
@@ -25,6 +28,18 @@ func Inline(text string) string {
 	}
 
 	return b.String() + escape.Replace(text[done:])
+}
+
+// titleOf returns the heading of a cited page or section. Other tests report a citation that leads nowhere.
+func titleOf(cited string) string {
+	file, anchor, _ := strings.Cut(cited, "#")
+	text, _ := fs.ReadFile(Repository, file)
+	for _, heading := range docs.Headings(string(text)) {
+		if anchor == "" || heading.Anchor == anchor {
+			return heading.Text
+		}
+	}
+	return cited
 }
 
 // Row returns a row of a table.

@@ -139,6 +139,8 @@ func weakPrivate(typ uint, change ...*pkcs11.Attribute) []*pkcs11.Attribute {
 	return base
 }
 
+// Threat (HSMs and officers): User PIN holder extracts a key. Defence: SENSITIVE keys, trusted wrapping, unwrap template tested first.
+// See also TestSecondVendor.
 func TestExtractionAttacks(t *testing.T) {
 	for _, algorithm := range []string{"P-256", "P-384", "RSA-2048"} {
 		t.Run(algorithm, func(t *testing.T) { extractionAttacks(t, newStage(t, algorithm)) })
