@@ -71,7 +71,7 @@
 // If the database, the journals and the anchor are rolled back together, only a checkpoint kept elsewhere shows it. A stolen
 // checkpoint key and access to the database are enough to sign a second history, which only the witnesses expose. The ledger
 // does not see an HSM that is used with the vendor's tools. It proves what a requester said, not that it was true.
-// docs/security/limits-of-the-audit-log.md has the full list.
+// docs/security/model.md#what-the-audit-log-cannot-prove has the full list.
 //
 // # Where to begin
 //

@@ -3,20 +3,24 @@ package audit
 import "fmt"
 
 // The numbers in this file are part of the leaves' encoding. New ones may be added, but none ever changes its meaning.
-// docs/reference/encoding-tables.md lists them for outsiders, and cmd/chancery-verify has its own copy. A new one also needs a line in
-// [laterForms].
+// make docs writes docs/reference/encoding-tables.md from their comments, and cmd/chancery-verify has its own copy. A new one also
+// needs a line in [laterForms].
 
 // Kind is the role of an entry in the ledger.
 type Kind uint8
 
 // The kinds of entries. Append-only.
 const (
-	KindGenesis Kind = 0 // index 0 only
-	KindIntent  Kind = 1 // a key is about to be used
-	KindDone    Kind = 2 // the signature was made, verified and recorded
-	KindFailed  Kind = 3 // the HSM was never called, or gave no signature that verifies
-	KindOrphan  Kind = 4 // it is not known whether a signature was made; nothing was released
-	KindEvent   Kind = 5 // something that uses no key, such as a vote or a revocation
+	// entry 0 only: random value, mode, domain, predecessor, checkpoint keys and the list of users
+	KindGenesis Kind = 0
+	// a key is about to be used: key, purpose, algorithm, message hash and length, requester and context
+	KindIntent Kind = 1
+	// the signature was made, verified and recorded: hashes of intent, signature and artefact, and the attempts
+	KindDone   Kind = 2
+	KindFailed Kind = 3 // the HSM was never called, or gave no signature that verifies
+	// nothing was released. The outcome is unknown, unless `reason` is `a signature was made and not released`
+	KindOrphan Kind = 4
+	KindEvent  Kind = 5 // something that uses no key, such as a vote or a revocation
 )
 
 var kindNames = [...]string{"genesis", "intent", "done", "failed", "orphan", "event"}
@@ -55,59 +59,78 @@ const (
 	OpKeyDestroy   Op = 11 // every copy of a key was destroyed
 	OpMemberAdd    Op = 12 // an HSM member joined the cluster
 	OpRevoke       Op = 13 // a certificate was revoked, RFC 5280 §5.3.1
-	OpCounts       Op = 14 // hourly counts of exempt signatures per member, with journal heads
-	OpConfig       Op = 15 // rows of the database were taken as they are, or repaired
-	OpMemberState  Op = 32 // an HSM member was drained, fenced, admitted or removed
-	OpKeyState     Op = 33 // a key was disabled, enabled or quarantined
-	OpKeyAdopt     Op = 34 // an existing key was adopted in place
-	OpKeyImport    Op = 35 // a key came in from outside, wrapped
-	OpKeyDrift     Op = 36 // a key on a member differs from its generation entry, or matches it again
-	OpBackup       Op = 37 // keys were wrapped for a backup recipient
-	OpRestore      Op = 38 // keys of a predecessor were restored from a backup
-	OpSecret       Op = 39 // a secret of the server was derived from an AES key, NIST SP 800-108r1
-	OpRecovery     Op = 40 // the ledger continues from an older database, as the officers decided
-	OpRoster       Op = 41 // the officers' roster changed, as the previous officers decided: people, roles, keys, quorum
-	OpMachine      Op = 42 // an API token or client certificate got access, or lost it
-	OpEnrol        Op = 43 // a link to enrol a passkey was made, used or withdrawn
-	OpPolicy       Op = 51 // a profile, an issuer's settings or a provisioner came into force, or left it, as the officers decided
-	OpACME         Op = 56 // an administrator changed ACME state: an external account key, an account, renewal times
-	OpReport       Op = 57 // a report on an issuer, or a list to revoke, was stored: the report's hash
-	OpIssuerRenew  Op = 55 // an issuer has a new certificate for its key, from an external CA
-	OpActivate     Op = 52 // officers gave their shares: an offline HSM member can sign, until a time
-	OpDeactivate   Op = 53 // such an activation ended
-	OpErase        Op = 48 // personal values of entries were erased
-	OpRefusals     Op = 49 // how often policy or authentication refused, per kind and minute
-	OpSession      Op = 50 // someone signed in or out, at the console or the command line
-	OpRelease      Op = 60 // the hold of a certificate ended, RFC 5280 §5.3.1
-	OpKeyBlock     Op = 61 // a public key gets no more certificates
-	OpKeyUnblock   Op = 62 // the block of a public key was lifted
-	OpIssuerAdopt  Op = 66 // an issuer of another CA continues here, with its key, certificate and CRL numbers
-	OpRequest      Op = 67 // CertificationRequestInfo, RFC 2986 §4.1: a key asks another CA for its certificate
-	OpDigest       Op = 68 // a caller's digest of data that the server has not seen
-	OpOpenPGP      Op = 69 // an OpenPGP signature of version 4, RFC 9580 §5.2.4
-	OpXML          Op = 54 // SignedInfo of an XML signature over a document, XML Signature 1.1 §4.4
-	OpKeyExport    Op = 70 // a key was wrapped to a public key outside the cluster, as the officers decided
+	// counts of probe and checkpoint signatures for each HSM, with journal heads: hourly, or every two hours while the node signs
+	// nothing else
+	OpCounts Op = 14
+	// rows of the database were accepted as they are (state `rows-adopted`), or repaired (`rows-repaired`)
+	OpConfig      Op = 15
+	OpMemberState Op = 32 // an HSM member was drained, fenced, admitted or removed
+	OpKeyState    Op = 33 // a key was disabled, enabled or quarantined
+	OpKeyAdopt    Op = 34 // an existing key was adopted in place
+	OpKeyImport   Op = 35 // a key came in from outside, wrapped
+	OpKeyDrift    Op = 36 // a key on a member differs from its generation entry, or matches it again
+	OpBackup      Op = 37 // keys were wrapped for a backup recipient
+	OpRestore     Op = 38 // keys of a predecessor were restored from a backup
+	OpSecret      Op = 39 // a secret of the server was derived from an AES key, NIST SP 800-108r1
+	OpRecovery    Op = 40 // the ledger continues from an older database, as the officers decided
+	OpRoster      Op = 41 // the officers' roster changed, as the previous officers decided: people, roles, keys, quorum
+	OpMachine     Op = 42 // an API token or client certificate got access, or lost it
+	OpEnrol       Op = 43 // a link to enrol a passkey was made, used or withdrawn
+	OpPolicy      Op = 51 // a profile, an issuer's settings or a provisioner came into force, or left it, as the officers decided
+	OpACME        Op = 56 // an administrator changed ACME state: an external account key, an account, renewal times
+	OpReport      Op = 57 // a report on an issuer, or a list to revoke, was stored: the report's hash
+	OpIssuerRenew Op = 55 // an issuer has a new certificate for its key, from an external CA
+	OpActivate    Op = 52 // officers gave their shares: an offline HSM member can sign, until a time
+	OpDeactivate  Op = 53 // such an activation ended
+	OpErase       Op = 48 // personal values of entries were erased
+	OpRefusals    Op = 49 // how often policy or authentication refused, per kind and minute
+	OpSession     Op = 50 // someone signed in or out, at the console or the command line
+	OpRelease     Op = 60 // the hold of a certificate ended, RFC 5280 §5.3.1
+	OpKeyBlock    Op = 61 // a public key gets no more certificates
+	OpKeyUnblock  Op = 62 // the block of a public key was lifted
+	OpIssuerAdopt Op = 66 // an issuer of another CA continues here, with its key, certificate and CRL numbers
+	OpRequest     Op = 67 // CertificationRequestInfo, RFC 2986 §4.1: a key asks another CA for its certificate
+	OpDigest      Op = 68 // a caller's digest of data that the server has not seen
+	OpOpenPGP     Op = 69 // an OpenPGP signature of version 4, RFC 9580 §5.2.4
+	OpXML         Op = 54 // SignedInfo of an XML signature over a document, XML Signature 1.1 §4.4
+	// a key was wrapped to an outside public key, as the officers decided. `recipient` is the SHA-256 of that key's SPKI in hex, and
+	// `subject` is the SHA-256 of the result
+	OpKeyExport    Op = 70
 	OpMemberDevice Op = 71 // a device with another serial number proved that it holds a member's keys
-	OpEndpoints    Op = 72 // the list of TLS endpoints that the server connects to was replaced
-	OpReplace      Op = 73 // the officers replaced lost HSMs, and named the key that signs checkpoints from here on
-	OpTenantKey    Op = 90 // a tenant key was created, rotated, renamed, configured, stopped or started
-	OpArchive      Op = 91 // a stretch of the ledger is in the archive; see package archive
-	OpInvitation   Op = 92 // a one-time password for a device was created or revoked
-	OpSSHRevoke    Op = 93 // an SSH certificate, the certificates of a host, or a public key was revoked
-	OpSSHUser      Op = 86 // an SSH certificate of a user (OpenSSH, PROTOCOL.certkeys)
-	OpSSHHost      Op = 87 // an SSH certificate of a host
-	OpProposal     Op = 16 // a sensitive act was requested
-	OpVote         Op = 17 // an officer approved or rejected a proposal
-	OpGrant        Op = 18 // enough officers approved: the proposal is spent on a grant
-	OpGrantResult  Op = 19 // the outcome of the acts of a grant
-	OpProposalEnd  Op = 20 // a proposal ended without a grant: rejected, expired, cancelled
+	// the list of TLS endpoints that the server connects to was replaced; `asked` commits to the new list
+	OpEndpoints Op = 72
+	// the officers replaced lost HSMs. `warrant` has the act `replace-hsms INDEX ROOT KEY`: the tree before this entry, and the SHA-256
+	// of `spki`, which signs checkpoints from here on. `checkpoint` is the last one by a key of entry 0. If `state` is `with-recovery`,
+	// the entry directly follows a recovery, and the act names the tree before that recovery
+	OpReplace Op = 73
+	// a tenant key of the family `key_name` was created, rotated, renamed, configured, stopped or started. `state` says which,
+	// `subject` is the digest of its record, and from `expires` on it is destroyed
+	OpTenantKey Op = 90
+	// the `count` entries before entry `covers` are archived. `manifest` is the SHA-256 of their `SHA256SUMS`, and `subject` is
+	// H("archive", the record in the database)
+	OpArchive Op = 91
+	// a one-time password for a device. `state` is `created` or `revoked`, `policy_name` is its provisioner, and `subject` is its
+	// digest
+	OpInvitation Op = 92
+	// `ssh_key` is revoked permanently; or `ssh_serial` or `ssh_key_id` is revoked under each of `ssh_cas`, whose certificates expire
+	// by `not_after`
+	OpSSHRevoke Op = 93
+	// an SSH certificate of a user (OpenSSH, PROTOCOL.certkeys). `profile` is the digest of the CA's policy, and the artefact is the
+	// certificate's wire format
+	OpSSHUser     Op = 86
+	OpSSHHost     Op = 87 // an SSH certificate of a host
+	OpProposal    Op = 16 // a sensitive act was requested
+	OpVote        Op = 17 // an officer approved or rejected a proposal
+	OpGrant       Op = 18 // enough officers approved: the proposal is spent on a grant
+	OpGrantResult Op = 19 // the outcome of the acts of a grant
+	OpProposalEnd Op = 20 // a proposal ended without a grant: rejected, expired, cancelled
 
 	// Operations whose intents list uses; see [Uses].
 	OpSeal           Op = 80 // keys of messages were derived from a sealing key
 	OpDecrypt        Op = 81 // RSA ciphertexts were decrypted
-	OpDigestBatch    Op = 82 // as OpDigest
-	OpTimestampBatch Op = 83 // as OpTimestamp
-	OpOCSPBatch      Op = 84 // as OpOCSP, on demand
+	OpDigestBatch    Op = 82 // several uses of a digest key
+	OpTimestampBatch Op = 83 // concurrent timestamps
+	OpOCSPBatch      Op = 84 // concurrent OCSP responses, signed on demand
 	OpEnvelope       Op = 85 // content keys of SCEP requests were opened, or replies signed
 )
 
@@ -276,7 +299,8 @@ const (
 	TagBaseNumber Tag = 141 // u64: of a delta CRL: the number of its base (RFC 5280 §5.2.4)
 	TagBaseCovers Tag = 142 // u64: of a delta CRL: the ledger size that its base covers; it has every change from there on
 	TagBlocked    Tag = 143 // 32 bytes: SHA-256 of the SPKI DER of a subject's key that is blocked from now on, or unblocked
-	// u64: seconds since 1970: since when the key of a revoked certificate is compromised (RFC 5280 §5.3.2)
+	// u64, seconds since 1970: since when the key is compromised (RFC 5280 §5.3.2). Only with the reason `keyCompromise`; a later
+	// revocation of the serial may add it, or make it earlier
 	TagCompromised Tag = 158
 	// 32 bytes: SHA-256 of the evidence that another CA issued a certificate, which is its DER or the record that lists it
 	TagForeign    Tag = 155
@@ -305,7 +329,8 @@ const (
 	TagCallers   Tag = 33002 // list of text: action, a space, requester
 	TagNotesRoot Tag = 33003 // batch root over the hashes of the notes
 	TagNotes     Tag = 33004 // commitment: the notes, compressed
-	TagResults   Tag = 33005 // 32 bytes for each use: SHA-256 of its finished artefact
+	// 32 bytes for each use: SHA-256 of its finished artefact; absent for the operations seal, decrypt and envelope
+	TagResults   Tag = 33005
 	TagWithheld  Tag = 33006 // positions u8, ascending, of the uses that released nothing
 	TagNotesOf   Tag = 33007 // u64: the intent whose remaining notes an erasure keeps
 	TagReplays   Tag = 33008 // u64: the index that the entry had before it was lost, and a recovery put it back
@@ -314,7 +339,8 @@ const (
 	TagSSHKeyID  Tag = 33031 // text: the key ID that the SSH certificates of one host share
 	TagSSHKey    Tag = 33032 // text: the SHA-256 fingerprint of an SSH key, as ssh-keygen prints it
 	TagSSHCAs    Tag = 33033 // list of SPKI DER: the keys of SSH CAs for which a revocation holds
-	TagChecked   Tag = 33060 // text: who besides the requester vouches for the hash of a signed file; see [CheckedBy]
+	// text: who besides the requester derived the signed digest from the file: `server`, `approvers`, or `builder` and a requester
+	TagChecked Tag = 33060
 
 	TagListedUntil Tag = 33050 // u64: seconds since 1970: until when CRLs list a revocation, if that is after its certificate's end
 )

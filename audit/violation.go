@@ -6,7 +6,7 @@ import "fmt"
 type Violation struct {
 	Index   uint64 // the first entry that is affected
 	What    string
-	Promise string // its number, such as "P1", from the table in docs/security/verifying.md
+	Promise string // its number, such as "P1", from the table in docs/security/model.md#the-promises
 	Table   string // of the database, in which the fault lies; "a or b" if two contradict each other; "": not known
 }
 

@@ -19,18 +19,21 @@ const WitnessedDocument = "witnessed"
 // WitnessedKeys has the witnesses of keys, by the keys' names.
 type WitnessedKeys map[string]ceiling.Witnessed
 
+// witnessedPolicy is the policy `server/witnessed`: the keys that sign only what witnesses have seen.
+type witnessedPolicy struct {
+	// Keys lists those keys by name.
+	Keys map[string]struct {
+		// Witnesses lists the public keys of the witnesses.
+		Witnesses []string `json:"witnesses"`
+
+		// Quorum is the number of witnesses that must cosign. The default is all of them.
+		Quorum *int `json:"quorum"`
+	} `json:"keys"`
+}
+
 // readWitnessed fills in the quorum of a key that names none, which is all its witnesses.
 func readWitnessed(text []byte) (WitnessedKeys, error) {
-	var document struct {
-		// Keys lists, by name, the keys that sign only what witnesses have seen.
-		Keys map[string]struct {
-			// Witnesses lists the public keys of the witnesses.
-			Witnesses []string `json:"witnesses"`
-
-			// Quorum is the number of witnesses that must cosign. The default is all of them.
-			Quorum *int `json:"quorum"`
-		} `json:"keys"`
-	}
+	var document witnessedPolicy
 	if err := jsondoc.Decode(text, &document); err != nil {
 		return nil, err
 	}

@@ -71,7 +71,7 @@
 //
 // The door guards against accidents, and against callers who have too little access. It does not stop an intruder who
 // controls the server's process: that has the user PINs, and a worker checks only the form of what it signs. Such an intruder
-// can also steal the keys of a ceremony while it runs. docs/security/limits.md has the whole list.
+// can also steal the keys of a ceremony while it runs. docs/security/model.md has the whole list.
 //
 // # Where to read
 //

@@ -71,7 +71,7 @@ type IndexRow struct {
 	Intent  uint64
 }
 
-// The files of a stretch besides its tiles. docs/security/export.md describes them.
+// The files of a stretch besides its tiles. docs/reference/encodings.md#export-format describes them.
 const (
 	sumsFile         = "SHA256SUMS"
 	certificatesFile = "chancery/certificates.bin"

@@ -19,8 +19,8 @@ const (
 	PurposeOpenPGP    Purpose = 9  // OpenPGP signatures of version 4, RFC 9580 §5.2.4
 	PurposeDigest     Purpose = 10 // digests that callers supply
 	PurposeSealing    Purpose = 11 // inputs from which the keys of messages are derived
-	PurposeDecrypt    Purpose = 12 // RSA ciphertexts
-	PurposeEnvelope   Purpose = 13 // content keys of SCEP requests, and the replies to them
+	PurposeDecrypt    Purpose = 12 // nothing; it decrypts RSA ciphertexts
+	PurposeEnvelope   Purpose = 13 // signed attributes of SCEP replies; it also decrypts the content keys of SCEP requests
 	PurposeSSHUser    Purpose = 14 // SSH certificates of users
 	PurposeSSHHost    Purpose = 15 // SSH certificates of hosts
 )

@@ -1,7 +1,7 @@
 // Package verify checks a stored ledger against itself, against its witnesses outside the database, and against the rows that
 // its entries produced. Its adversary is anyone who can write to the database, so it takes no row on trust: it replays the
 // entries, works out what the rows must be, and compares. A finding is an [audit.Violation], which names the entry and the
-// promise (docs/security/verifying.md) that is broken.
+// promise (docs/security/model.md#the-promises) that is broken.
 //
 // [Ledger] does all this at once, for `chancery audit verify`. A [Sweeper] does it in small steps while the server runs. The
 // program chancery-verify is a second implementation that shares no code with this one.

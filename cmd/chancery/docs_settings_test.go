@@ -5,23 +5,20 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/goccy/go-yaml"
-
 	"chancery/admin/rbac"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
+	"chancery/hsmstore/device"
 	"chancery/internal/event"
 	"chancery/ops/notices"
 	"chancery/test/kit/manual"
-	"chancery/test/kit/repo"
 )
 
-const settingsFile = "docs/reference/chancery.yaml"
+const settingsPage = "docs/reference/settings.md"
 
 // settingNames lists the settings of a section, such as hsm.members.pin.
 func settingNames(section reflect.Type, prefix string) (names []string) {
@@ -46,48 +43,20 @@ func settingNames(section reflect.Type, prefix string) (names []string) {
 	return names
 }
 
-// keysOf lists the keys below a YAML value in the same form.
-func keysOf(value any, prefix string) (keys []string) {
-	switch value := value.(type) {
-	case map[string]any:
-		for key, inner := range value {
-			keys = append(keys, prefix+key)
-			keys = append(keys, keysOf(inner, prefix+key+".")...)
-		}
-	case []any:
-		for _, item := range value {
-			keys = append(keys, keysOf(item, prefix)...)
-		}
+// Together, the examples of the reference are a valid configuration file.
+func TestDocsSettingsExamplesAreValid(t *testing.T) {
+	examples := manual.Find("(?ms)^```yaml\n(.*?)^```$", manual.Read(t, settingsPage))
+	file := filepath.Join(t.TempDir(), "chancery.yaml")
+	if err := os.WriteFile(file, []byte(strings.Join(examples, "")), 0o600); err != nil {
+		t.Fatal(err)
 	}
 
-	return keys
-}
-
-func TestDocsSettingsFileIsValidAndComplete(t *testing.T) {
-	cfg, err := config.LoadChecked(repo.Path(settingsFile))
+	cfg, err := config.LoadChecked(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-
-	for i := range cfg.HSM.Members {
-		cfg.HSM.Members[i].Profile = "" // this machine lacks the file
-	}
 	if _, err := cfg.Members(); err != nil {
 		t.Error(err)
-	}
-
-	var document any
-	if err := yaml.Unmarshal([]byte(manual.Read(t, settingsFile)), &document); err != nil {
-		t.Fatal(err)
-	}
-
-	shown := keysOf(document, "")
-	writtenLike := strings.NewReplacer("hsm.backups.", "hsm.members.", "hsm.backup_copies.", "publish.targets.",
-		"archive.s3.", "publish.targets.s3.")
-	for _, name := range settingNames(reflect.TypeFor[config.Config](), "") {
-		if !slices.Contains(shown, writtenLike.Replace(name)) {
-			t.Errorf("%s lacks the setting %s", settingsFile, name)
-		}
 	}
 }
 
@@ -134,6 +103,7 @@ func programDefaults(t *testing.T) map[string]any {
 
 	defaults["signing.max_file"] = cfg.Signing.MaxFileBytes() >> 20
 	defaults["hsm.members.weak_unwrap"] = config.MemberConfig{}.WeakUnwrap
+	defaults["hsm.members.mldsa.external_mu"] = device.MLDSA{}.ExternalMu
 	defaults["hsm.members.replication"] = hsmstore.ReplicateWrap
 	defaults["hsm.members.sessions"] = inSource("hsmstore/worker/internal/signer/sessions.go", `defaultSessions += (\d+)`)
 	defaults["oidc.groups_claim"] = inSource("admin/oidc/oidc.go", `cfg.GroupsClaim = "(\w+)"`)
@@ -142,26 +112,29 @@ func programDefaults(t *testing.T) map[string]any {
 	return defaults
 }
 
-func TestDocsSettingsFileStatesTheDefaults(t *testing.T) {
-	comments := yaml.CommentMap{}
-	if err := yaml.UnmarshalWithOptions([]byte(manual.Read(t, settingsFile)), new(any), yaml.CommentToMap(comments)); err != nil {
-		t.Fatal(err)
-	}
-
-	var stated, actual []string
-	notName := regexp.MustCompile(`^\$\.|\[\d+\]`)
-	for path, list := range comments {
-		for _, comment := range list {
-			if value, found := strings.CutPrefix(comment.Texts[0], " default: "); found {
-				stated = append(stated, notName.ReplaceAllString(path, "")+" has the default "+value)
-			}
+// statedDefaults returns the defaults in the descriptions of settings. The fields of a Go type count only at its first use.
+func statedDefaults(prefix string, fields []manual.Field, seen map[string]bool) (stated []string) {
+	for _, field := range fields {
+		for _, value := range manual.Find("Default: `([^`]+)`", manual.OneLine(field.Text)) {
+			stated = append(stated, prefix+field.Name+" has the default "+value)
+		}
+		if field.Struct == "" || !seen[field.Struct] {
+			seen[field.Struct] = true
+			stated = append(stated, statedDefaults(prefix+field.Name+".", field.Children, seen)...)
 		}
 	}
+	return stated
+}
 
+func TestDocsSettingsStateTheDefaults(t *testing.T) {
+	_, settings := manual.Document(t, "cmd/internal/config.Config", "yaml")
+	stated := statedDefaults("", settings, map[string]bool{})
+
+	var actual []string
 	for name, value := range programDefaults(t) {
 		actual = append(actual, fmt.Sprintf("%s has the default %v", name, value))
 	}
-	manual.Compare(t, settingsFile, stated, actual)
+	manual.Compare(t, settingsPage, stated, actual)
 }
 
 // Every setting that a page names exists.

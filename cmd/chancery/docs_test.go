@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"go/types"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,6 +51,7 @@ func TestDocsGeneratedProblems(t *testing.T) {
 		if kind.Retry > 0 {
 			cure += fmt.Sprintf(" (`Retry-After: %d`)", kind.Retry)
 		}
+		cure += " See " + manual.Inline(kind.Manual()) + "."
 		table += manual.Row("`"+string(kind.Slug)+"`", strconv.Itoa(kind.Status), manual.Inline(kind.Meaning), cure)
 	}
 	manual.GeneratePart(t, "docs/reference/api-errors.md", "web/problem/kinds.go", table)
@@ -58,24 +61,37 @@ func TestDocsCommands(t *testing.T) { manual.CheckCommands(t, root()) }
 
 func TestEveryCommandHasAnExample(t *testing.T) { manual.CheckExamples(t, root) }
 
-// The page lists every kind, operation, purpose and tag under its number.
-func TestDocsEncodings(t *testing.T) {
-	const page = "docs/reference/encoding-tables.md"
-	for heading, goType := range map[string]string{"Kinds": "Kind", "Operations": "Op", "Purposes": "Purpose", "Tags": "Tag"} {
-		var actual []string
-		source := manual.Read(t, "audit/table.go") + manual.Read(t, "audit/base/purpose.go")
-		for _, constant := range manual.Find(`(?m)^\t`+goType+`(\w+ +`+goType+` = \w+)`, source) {
-			words := strings.Fields(constant)
-			n, err := strconv.ParseUint(words[3], 0, 16)
+func TestDocsGeneratedEncodings(t *testing.T) {
+	page := "# Numbers in audit log entries\n\n" +
+		"Use these tables to decode an entry of the audit log; [File and wire formats](encodings.md) has its layout and the types of\n" +
+		"values. An entry has one *kind*, one *operation*, and fields that are identified by *tags*. Numbers are never changed\n" +
+		"or reused. In these names, a *member* is an HSM, a *machine* is a service account, the *roster* is the list of users with the\n" +
+		"quorum, and to *seal* is to encrypt.\n"
+
+	constants := append(manual.Values(t, "audit/table.go"), manual.Values(t, "audit/base/purpose.go")...)
+	for _, table := range []struct{ goType, title, meaning string }{
+		{"Kind", "Kinds", "Meaning"}, {"Op", "Operations", "Records"}, {"Purpose", "Purposes", "The key signs"}, {"Tag", "Tags", "Value"},
+	} {
+		rows := map[uint64]string{}
+		for _, constant := range constants {
+			if constant.Type == nil || types.ExprString(constant.Type) != table.goType {
+				continue
+			}
+
+			n, err := strconv.ParseUint(types.ExprString(constant.Value), 0, 16)
 			if err != nil {
 				t.Fatal(err)
 			}
-			name := map[string]any{"Kind": audit.Kind(n), "Op": audit.Op(n), "Purpose": audit.Purpose(n), "Tag": words[0]}[goType]
-			actual = append(actual, fmt.Sprintf("%d | %s", n, name))
+			names := map[string]any{
+				"Kind": audit.Kind(n), "Op": audit.Op(n), "Purpose": audit.Purpose(n), "Tag": strings.TrimPrefix(constant.Name, "Tag"),
+			}
+			rows[n] = manual.Row(fmt.Sprint(n), fmt.Sprint(names[table.goType]), manual.Inline(manual.OneLine(constant.Comment)))
 		}
 
-		_, section, _ := strings.Cut(manual.Read(t, page), "\n## "+heading+"\n")
-		section, _, _ = strings.Cut(section, "\n## ")
-		manual.Compare(t, page+", "+heading, manual.Find(`(?m)^\| (\d+ \| \S+)`, section), actual)
+		page += "\n## " + table.title + "\n\n" + manual.Heading("Number", "Name", table.meaning)
+		for _, n := range slices.Sorted(maps.Keys(rows)) {
+			page += rows[n]
+		}
 	}
+	manual.Generate(t, "docs/reference/encoding-tables.md", "audit/table.go and audit/base/purpose.go", page)
 }

@@ -97,7 +97,8 @@ func (o *Obstacle) ToRenewal(ends time.Time) *Obstacle {
 	return o
 }
 
-// KeyStopped is about a key that is disabled, quarantined or lost.
+// KeyStopped reports that a key is quarantined, disabled or lost. A disabled key is only a warning. A lost key is also a warning,
+// unless it blocks other versions of the key. See docs/operating/keys.md.
 var KeyStopped = &Kind{Name: "key-stopped", Job: Keys, Event: event.KeyStopped}
 
 // SomeKey is all that anonymous callers learn about a key that cannot be used.

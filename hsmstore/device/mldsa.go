@@ -14,12 +14,23 @@ import (
 //
 // Wrong numbers can only make keys fail, because every signature is verified with the pinned public key before it is released.
 type MLDSA struct {
-	Generate     uint   `json:"generate" yaml:"generate"`                 // the mechanism that generates a key pair
-	Sign         uint   `json:"sign" yaml:"sign"`                         // the mechanism that signs, without a parameter
-	ExternalMu   bool   `json:"external_mu" yaml:"external_mu,omitempty"` // it takes μ (FIPS 204 §6.2) in place of the message
-	ParameterSet uint   `json:"parameter_set" yaml:"parameter_set"`       // the attribute that selects the parameter set
-	Sets         []uint `json:"sets" yaml:"sets"`                         // its values, in the order of keyalg.MLDSA
-	PublicKey    uint   `json:"public_key" yaml:"public_key,omitempty"`   // the attribute with the public key; 0: CKA_VALUE
+	// Generate is the mechanism that generates a key pair.
+	Generate uint `json:"generate" yaml:"generate"`
+
+	// Sign is the mechanism that signs, without a parameter.
+	Sign uint `json:"sign" yaml:"sign"`
+
+	// ExternalMu states that this mechanism takes the hash μ (FIPS 204 §6.2) instead of the message. Default: `false`.
+	ExternalMu bool `json:"external_mu" yaml:"external_mu,omitempty"`
+
+	// ParameterSet is the attribute that selects the parameter set.
+	ParameterSet uint `json:"parameter_set" yaml:"parameter_set"`
+
+	// Sets lists the values of that attribute for ML-DSA-44, ML-DSA-65 and ML-DSA-87.
+	Sets []uint `json:"sets" yaml:"sets"`
+
+	// PublicKey is the attribute that holds the public key. By default this is CKA_VALUE.
+	PublicKey uint `json:"public_key" yaml:"public_key,omitempty"`
 }
 
 // StandardMLDSA has the numbers of PKCS#11 v3.2 §6.67. It must not be changed.

@@ -67,7 +67,7 @@ var known = []Vendor{
 			{cloudHSMZeroPad, "CKM_CLOUDHSM_AES_KEY_WRAP_ZERO_PAD"},
 		},
 		KWP:     cloudHSMZeroPad,
-		NoMLDSA: "CloudHSM has it by numbers of its own, which the setting mldsa takes (docs/hsms/cloudhsm.md)",
+		NoMLDSA: "CloudHSM has it by numbers of its own, which the setting mldsa takes (docs/hsms/hardware.md#aws-cloudhsm)",
 	},
 	// Sources: the YubiHSM 2 User Guide, pkcs11/yubihsm_pkcs11.c of Yubico/yubihsm-shell, and gravitational/teleport pull request 25370
 	// for long key IDs, which modules before 2.4 cut to two bytes. Each process takes one of the 16 sessions, and the session of a
@@ -80,7 +80,7 @@ var known = []Vendor{
 			Lacks: []string{keyalg.AES256, "RSA-OAEP-2048", "RSA-OAEP-3072", "RSA-OAEP-4096"}, // the module has neither CMAC nor raw RSA
 		},
 	},
-	// Sources: docs/INITIALIZING.md of tpm2-software/tpm2-pkcs11, and trials with 1.9 on swtpm. tpm2-abrmd keeps 27 objects loaded for
+	// Sources: INITIALIZING.md of tpm2-software/tpm2-pkcs11, and trials with 1.9 on swtpm. tpm2-abrmd keeps 27 objects loaded for
 	// a process, and /dev/tpmrm0 only three. The module does not enforce CKA_MODIFIABLE=false.
 	{
 		words: []string{"tpm2_pkcs11"}, Service: "tpm2-abrmd", PairsPerProcess: 10, // two objects each; seen with 1.9
@@ -103,7 +103,7 @@ var known = []Vendor{
 		NoRSA: "in FIPS mode, use Luna HSM Client 10.1 or later, or enable RSAKeyGenMechRemap in Chrystoki.conf",
 		Hints: Profile{Kind: "Thales Luna", Login: "the Crypto Officer's password or challenge secret"},
 	},
-	// Sources: kmsp11/docs/user_guide.md, object.cc and token.cc of GoogleCloudPlatform/kms-integrations at 032d57b6.
+	// Sources: kmsp11's user_guide.md, object.cc and token.cc of GoogleCloudPlatform/kms-integrations at 032d57b6.
 	{
 		words: []string{"cloud kms token", "kmsp11"},
 		Hints: Profile{

@@ -16,27 +16,64 @@ import (
 
 // Settings are one token as the configuration file has it. The server and the signer each read them from there.
 type Settings struct {
-	Name   string            `yaml:"name"`
-	URI    string            `yaml:"uri"`    // RFC 7512: pkcs11:module-path=…;token=… or …;serial=…
-	Module string            `yaml:"module"` // instead of uri, together with token
-	Token  string            `yaml:"token"`  // token label
-	PIN    string            `yaml:"pin"`    // file:PATH, env:NAME, credential:NAME; shares: for an offline member
-	SOPIN  string            `yaml:"so_pin"` // file:PATH; shares: held by officers, M of N; device: the vendor's quorum
-	Env    map[string]string `yaml:"env"`
-	// How keys get there: wrap (default), or native for a vendor's cluster behind one module.
+	// Name is the name by which commands and the console know this HSM.
+	Name string `yaml:"name"`
+
+	// URI specifies the vendor's PKCS #11 library and the token in it, as an RFC 7512 URI with `token` or `serial`. Slot attributes are
+	// refused.
+	URI string `yaml:"uri"`
+
+	// Module is the path of the PKCS #11 library. Use it together with `token`, instead of `uri`.
+	Module string `yaml:"module"`
+
+	// Token is the label of the token.
+	Token string `yaml:"token"`
+
+	// PIN is the user PIN, which is needed to sign. It is a secret reference, or `"shares:"` for an offline HSM. With a signer,
+	// `credential:NAME` is the file `/etc/chancery/pins/NAME`.
+	PIN string `yaml:"pin"`
+
+	// SOPIN is the security officer (SO) PIN, which is needed only to create and copy keys. It is a reference to a secret that the
+	// running server must not be able to read. Write `"shares:"` if the officers hold the PIN in M-of-N shares, or `device` if the
+	// vendor's own quorum replaces it. It is not needed with native replication or `weak_unwrap`.
+	SOPIN string `yaml:"so_pin"`
+
+	// Env holds environment variables for the process that loads the library, such as `SOFTHSM2_CONF`. The server can read them, so
+	// they must contain no secret.
+	Env map[string]string `yaml:"env"`
+
+	// Replication specifies how keys get onto this HSM. With `wrap`, Chancery copies them in encrypted form. With `native`, the vendor
+	// replicates them, or they cannot leave the device. Default: `wrap`.
 	Replication string `yaml:"replication,omitempty"`
-	// What the member is for: if unset, keys of all purposes; checkpoint: only its own checkpoint key, with a separate token
-	// and PIN; offline: keys of issuers that sign only while officers have activated it.
+
+	// Role restricts the HSM, and cannot be changed later. With `checkpoint`, it holds only a key that signs the audit log. With
+	// `offline`, it signs only while officers have activated it, as for a root CA. Without a role, it holds keys of all kinds.
 	Role string `yaml:"role,omitempty"`
-	// File with the HSM's own signature counts (chancery audit surplus --help), read every minute.
-	Counts     string `yaml:"counts,omitempty"`
-	Sessions   int    `yaml:"sessions,omitempty"`    // maximum concurrent signing sessions; 0: 64
-	Reserved   string `yaml:"reserved,omitempty"`    // pReserved of C_Initialize (NSS)
-	WeakUnwrap bool   `yaml:"weak_unwrap,omitempty"` // accept a module without CKA_UNWRAP_TEMPLATE (NSS)
-	Profile    string `yaml:"profile,omitempty"`     // file that chancery hsm qualify --profile wrote
-	// Serial number of the device that now holds the keys of a native member, or any.
+
+	// Counts is a file with the HSM's own signature counts, which the server compares with the audit log every minute. The help of
+	// `chancery audit surplus` describes the file.
+	Counts string `yaml:"counts,omitempty"`
+
+	// Sessions is the largest number of sessions that sign at the same time. The device's profile or the token's own limit can lower
+	// the default. Default: `64`.
+	Sessions int `yaml:"sessions,omitempty"`
+
+	// Reserved is text that is passed to the library's C_Initialize as pReserved. NSS takes its configuration that way.
+	Reserved string `yaml:"reserved,omitempty"`
+
+	// WeakUnwrap accepts a library that cannot restrict the attributes of the keys that it unwraps (CKA_UNWRAP_TEMPLATE), such as NSS.
+	// Default: `false`.
+	WeakUnwrap bool `yaml:"weak_unwrap,omitempty"`
+
+	// Profile is the file in which `chancery hsm qualify` has recorded the device's quirks and limits. See docs/hsms/README.md.
+	Profile string `yaml:"profile,omitempty"`
+
+	// ReplacementSerial is the serial number of the device that now holds the keys, after the device of a native HSM was replaced. It
+	// can also be `any`.
 	ReplacementSerial string `yaml:"replacement_serial,omitempty"`
-	// The vendor's own numbers for ML-DSA, for a module that lacks those of PKCS#11 3.2.
+
+	// MLDSA is for a native HSM that offers ML-DSA under the vendor's own numbers instead of those of PKCS #11 3.2. Copy the numbers
+	// from the vendor's header file.
 	MLDSA *device.MLDSA `yaml:"mldsa,omitempty"`
 }
 

@@ -23,7 +23,7 @@
 // That stops a faulty server, and keeps somebody who can write to the database from forging an approval or changing a key's
 // purpose. With one user it does not stop an intruder in the server's process, who has the user PINs and tells the children where
 // their files are. Behind a signer they are guarded, and the files guard.go have what they then refuse besides. See
-// docs/security/limits.md.
+// docs/security/model.md.
 //
 // # What they write
 //

@@ -13,18 +13,36 @@ import (
 
 // What keeps programs out.
 var (
+	// HTTPSEnds reports that the server's own TLS certificate is not being renewed. See docs/operating/troubleshooting.md.
 	HTTPSEnds = &checkup.Kind{
 		Name: "https-certificate", Job: checkup.Access, Event: event.ServerProblem, NoticeSubject: "certificate of {node}",
 	}
+
+	// CredentialEnds reports that a service account expires within 30 days and is in the last third of its lifetime. The state is
+	// broken if an account that was in use has expired, or if its credential was lost in a recovery. See
+	// docs/operating/service-accounts.md.
 	CredentialEnds = &checkup.Kind{Name: "credential-ends", Job: checkup.Access, Event: event.MachineExpiring}
-	Ownerless      = &checkup.Kind{Name: "credential-ownerless", Job: checkup.Access, Event: event.MachineStopped}
-	AccountKey     = &checkup.Kind{
+
+	// Ownerless reports that a service account has lost a role, because its owner has left or may no longer grant that role. The state
+	// is broken if the account was in use. See docs/operating/service-accounts.md.
+	Ownerless = &checkup.Kind{Name: "credential-ownerless", Job: checkup.Access, Event: event.MachineStopped}
+
+	// AccountKey reports that the key of a service account is blocked, or one of its client certificates is revoked or on hold. The
+	// state is broken if the account was in use. See docs/operating/service-accounts.md.
+	AccountKey = &checkup.Kind{
 		Name: "credential-key", Job: checkup.Access, Event: event.MachineStopped, NoticeSubject: "key of {subject}",
 	}
+
+	// Superseded reports that a program has not switched to its new credential. The state is broken once the old credential has
+	// expired. The check also reports a program that renews its own token and has not connected since a restore. See
+	// docs/operating/service-accounts.md.
 	Superseded = &checkup.Kind{
 		Name: "credential-replaced", Job: checkup.Access, Event: event.MachineExpiring, NoticeSubject: "old credential of {subject}",
 	}
 
+	// ClientCertificate reports that a service account has not renewed its client certificate, and at most a quarter of the lifetime is
+	// left. The state is broken if the account has no valid certificate, for example after a restore. See
+	// docs/operating/service-accounts.md.
 	ClientCertificate = &checkup.Kind{
 		Name: "client-certificate", Job: checkup.Access, Event: event.MachineExpiring, NoticeSubject: "certificate of {subject}",
 	}

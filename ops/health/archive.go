@@ -7,15 +7,23 @@ import (
 
 // What is wrong with the archive. The CA works without it.
 var (
+	// ArchiveStopped reports that the archive of the audit log cannot be written or read. See docs/operating/archive.md.
 	ArchiveStopped = &checkup.Kind{Name: "archive", Job: checkup.Server, Event: event.ServerProblem}
+
+	// ArchiveDamaged reports that a file of the archive is missing or has been modified. See docs/operating/archive.md.
 	ArchiveDamaged = &checkup.Kind{Name: "archive-damaged", Job: checkup.Server, Event: event.ServerProblem}
 )
 
 // What may hide tampering with the database.
 var (
+	// ArchiveUnverified reports that entries have been moved to the archive, and this node has never been able to verify the archived
+	// copy. See docs/operating/archive.md.
 	ArchiveUnverified = &checkup.Kind{
 		Name: "archive-unverified", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "archive at {node}",
 	}
+
+	// ArchiveAhead reports that the archive contains dates in the future, so certificates that are still valid may have been moved out
+	// of the database. See docs/operating/archive.md.
 	ArchiveAhead = &checkup.Kind{
 		Name: "archive-ahead", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "dates in the archive",
 	}

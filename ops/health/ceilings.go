@@ -40,7 +40,7 @@ func (j *judge) ceilings() {
 
 	if j.Ceilings.Lacking {
 		j.report.Notes = append(j.report.Notes, api.Note{
-			Check: "no-ceilings",
+			Check: noteNoLimits,
 			Text:  checkup.Say("The signer has no ceilings, and signs no certificate, CRL or file until the officers approve them"),
 			Cure:  cure,
 		})
@@ -49,7 +49,7 @@ func (j *judge) ceilings() {
 
 	if j.Ceilings.Differing > 0 {
 		j.report.Notes = append(j.report.Notes, api.Note{
-			Check: "ceilings-differ",
+			Check: noteLimitsDiffer,
 			Text: checkup.Say("The ceilings differ from what the policies need, so clients may be refused. Entries that differ: %d",
 				j.Ceilings.Differing),
 			Cure: cure,

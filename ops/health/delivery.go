@@ -12,8 +12,11 @@ import (
 
 // What does not reach other hosts.
 var (
+	// CRLNotPublished reports that three consecutive uploads of a CRL to another host have failed. See docs/certificates/revocation.md.
 	CRLNotPublished = &checkup.Kind{Name: "crl-upload", Job: checkup.Revocation, Event: event.CRLOld, NoticeSubject: "uploads to {subject}"}
-	NoticesFail     = &checkup.Kind{Name: "notices", Job: checkup.Server}
+
+	// NoticesFail reports that sending a notification has failed three times. See docs/operating/monitoring.md.
+	NoticesFail = &checkup.Kind{Name: "notices", Job: checkup.Server}
 )
 
 // deliveries names each target once. The key of a job begins with its target.
@@ -51,19 +54,21 @@ func (j *judge) deliveries() {
 	}
 }
 
+const bucketPage = "docs/operating/backup.md#back-up-to-a-bucket"
+
 // bucketCure returns the cure for a failure that is due to the credentials of a bucket, and otherwise the general one.
 func bucketCure(cause error, general string) string {
 	switch {
 	case errors.Is(cause, awsauth.ErrIncomplete):
-		return checkup.Say("Set the missing variable too, and restart the server; see docs/operating/buckets.md")
+		return checkup.Say("Set the missing variable too, and restart the server; see %s", bucketPage)
 	case errors.Is(cause, awsauth.ErrRoleRefused):
-		return checkup.Say("Check that the AWS role exists, and that its trust policy admits this server; see docs/operating/buckets.md")
+		return checkup.Say("Check that the AWS role exists, and that its trust policy admits this server; see %s", bucketPage)
 	case errors.Is(cause, awsauth.ErrSourceFailed):
-		return checkup.Say("Repair the source of AWS credentials that the cause names; see docs/operating/buckets.md")
+		return checkup.Say("Repair the source of AWS credentials that the cause names; see %s", bucketPage)
 	case errors.Is(cause, awsauth.ErrMissing):
-		return checkup.Say("Give the server an AWS role, or give the bucket access_key and secret_key; see docs/operating/buckets.md")
+		return checkup.Say("Give the server an AWS role, or give the bucket access_key and secret_key; see %s", bucketPage)
 	case errors.Is(cause, publish.ErrCredentialsRejected):
-		return checkup.Say("Renew the bucket's credentials, and restart the server if they are in variables; see docs/operating/buckets.md")
+		return checkup.Say("Renew the bucket's credentials, and restart the server if they are in variables; see %s", bucketPage)
 	}
 	return general
 }

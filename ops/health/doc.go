@@ -7,5 +7,5 @@
 // This package checks what every CA has. Each feature declares its own [checkup.Check], and [Features] only loops over them.
 //
 // To add a check here: put what it needs into [Facts], declare its [checkup.Kind], and report a [checkup.Finding] from one of [checks].
-// Its texts need entries in web/console/messages/health.ja.json, and its kind a row in docs/operating/monitoring.md.
+// Its texts need entries in web/console/messages/health.ja.json, and its kind a comment, from which make docs writes the reference.
 package health

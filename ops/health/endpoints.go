@@ -6,7 +6,8 @@ import (
 	"chancery/internal/event"
 )
 
-// EndpointBroken is a listed TLS endpoint whose clients fail. It is a warning, because the CA itself works.
+// EndpointBroken reports that clients would fail to connect to a TLS endpoint that you monitor. This is a warning, because the CA
+// itself works. See docs/certificates/issuing.md.
 var EndpointBroken = &checkup.Kind{Name: "endpoint", Job: checkup.Access, Event: event.EndpointBroken}
 
 func (j *judge) endpoints() {

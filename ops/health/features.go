@@ -196,7 +196,7 @@ func (j *judge) unusedFeatures() {
 	}
 
 	j.report.Notes = append(j.report.Notes, api.Note{
-		Check: "features-unused",
+		Check: noteFeaturesUnused,
 		Text:  checkup.Say("These features are on, and nothing shows that they have been used: %s", feature.Only(j.Use.Unused...)),
 		Cure:  checkup.Say("To turn them off, restart the server with the setting features: %s", feature.Only(j.Use.Used...)),
 	})

@@ -136,7 +136,7 @@ func TestUnusedFeaturesAreOnlyANote(t *testing.T) {
 	if !strings.HasSuffix(note.Text, "[devices, vault]") || !strings.HasSuffix(note.Cure, "features: [acme, signing]") {
 		t.Errorf("the note is %+v, want the unused features and the setting", note)
 	}
-	if status.State != "ok" || len(status.Findings) > 0 || len(r.Troubles()) > 0 || len(r.Public()) > 0 {
+	if status.State != "ok" || len(status.Findings) > 0 || len(r.Troubles("https://ca.example")) > 0 || len(r.Public()) > 0 {
 		t.Errorf("the note has changed the report: %+v", status)
 	}
 }

@@ -16,12 +16,28 @@ import (
 
 // What stops certificates, now or later.
 var (
-	IssuerStopped  = &checkup.Kind{Name: "issuer-stopped", Job: checkup.Certificates, Event: event.IssuanceStopped}
-	RouteBroken    = &checkup.Kind{Name: "policy-unusable", Job: checkup.Certificates, Event: event.IssuanceStopped}
-	IssuerShortens = &checkup.Kind{Name: "issuer-shortens", Job: checkup.Certificates, Event: event.IssuerShortening}
-	IssuerEnds     = &checkup.Kind{Name: "issuer-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
+	// IssuerStopped reports that the issuing CA of a profile or provisioner cannot sign. The CA has expired, is revoked or closed,
+	// cannot use its key, or has reached the hourly rate of its signing limit. See docs/certificates/authorities.md.
+	IssuerStopped = &checkup.Kind{Name: "issuer-stopped", Job: checkup.Certificates, Event: event.IssuanceStopped}
 
-	DeviceRootEnds  = &checkup.Kind{Name: "device-root-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
+	// RouteBroken reports that a profile, provisioner or Vault role cannot issue certificates. Either it is incompatible with its
+	// issuing CA, or no name is allowed by both, or a key that it needs cannot sign. The keys of SSH CAs are checked too. See
+	// docs/certificates/profiles.md.
+	RouteBroken = &checkup.Kind{Name: "policy-unusable", Job: checkup.Certificates, Event: event.IssuanceStopped}
+
+	// IssuerShortens reports that a CA expires sooner than the certificates that it signs should, so new certificates get a shorter
+	// lifetime. See docs/certificates/authorities.md.
+	IssuerShortens = &checkup.Kind{Name: "issuer-shortens", Job: checkup.Certificates, Event: event.IssuerShortening}
+
+	// IssuerEnds reports that a root or issuing CA expires within 30 days. See docs/certificates/authorities.md.
+	IssuerEnds = &checkup.Kind{Name: "issuer-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
+
+	// DeviceRootEnds reports that the last trusted root of a device manufacturer, or of device attestations, expires within 90 days.
+	// See docs/certificates/devices.md.
+	DeviceRootEnds = &checkup.Kind{Name: "device-root-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
+
+	// SubordinateEnds reports that a subordinate CA whose key is outside Chancery expires within 90 days, or within a third of its
+	// lifetime. See docs/certificates/authorities.md.
 	SubordinateEnds = &checkup.Kind{Name: "subordinate-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
 )
 

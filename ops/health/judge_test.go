@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +24,7 @@ import (
 	"chancery/hsmstore/drift"
 	"chancery/hsmstore/gather"
 	"chancery/internal/awsauth"
+	"chancery/internal/doclink"
 	"chancery/internal/event"
 	"chancery/kms"
 	"chancery/ops/backup"
@@ -161,11 +161,6 @@ func found(r *health.Report) string {
 }
 
 func TestJudge(t *testing.T) {
-	page, err := fs.ReadFile(manual.Repository, "docs/operating/monitoring.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-
 	for _, c := range []struct {
 		name   string
 		change func(f *facts)
@@ -413,9 +408,7 @@ func TestJudge(t *testing.T) {
 			if one.Text == "" || one.Cure == "" || strings.Contains(one.Text+one.Cure, "%!") {
 				t.Errorf("%s: text %q, cure %q", c.name, one.Text, one.Cure)
 			}
-			if !strings.Contains(string(page), "`"+one.Kind.Name+"`") {
-				t.Errorf("docs/operating/monitoring.md lacks the check %s", one.Kind.Name)
-			}
+			manual.Read(t, doclink.Check(one.Kind.Name)) // fails unless the link of the finding works
 			if one.Kind.Event != "" && !slices.Contains(event.Subscribable, one.Kind.Event) {
 				t.Errorf("no target can ask for %s", one.Kind.Event)
 			}
@@ -554,7 +547,7 @@ func TestTroubles(t *testing.T) {
 	}
 
 	var got []string
-	for _, trouble := range f.report().Troubles() {
+	for _, trouble := range f.report().Troubles("https://ca.example") {
 		got = append(got, string(trouble.Event)+" "+trouble.Subject)
 	}
 

@@ -14,9 +14,15 @@ import (
 
 // What keeps a key from signing or decrypting.
 var (
-	KeyAway     = &checkup.Kind{Name: "key-away", Job: checkup.Keys, Event: event.HSMMember, NoticeSubject: "key {subject} at {node}"}
+	// KeyAway reports that none of the HSMs that hold a key can use it. See docs/operating/hsms.md.
+	KeyAway = &checkup.Kind{Name: "key-away", Job: checkup.Keys, Event: event.HSMMember, NoticeSubject: "key {subject} at {node}"}
+
+	// KeyUnproved reports that the generation of a key has not finished. See docs/operating/keys.md.
 	KeyUnproved = &checkup.Kind{Name: "key-unproved", Job: checkup.Keys}
-	KeyDrift    = &checkup.Kind{Name: "key-drift", Job: checkup.Keys, Event: event.ServerProblem, NoticeSubject: "{subject} at {node}"}
+
+	// KeyDrift reports that the attributes of a key in an HSM differ from those that were recorded for it. The command `chancery hsm
+	// verify` detects this. See docs/operating/hsms.md.
+	KeyDrift = &checkup.Kind{Name: "key-drift", Job: checkup.Keys, Event: event.ServerProblem, NoticeSubject: "{subject} at {node}"}
 )
 
 // keys judges each key by itself. Somebody chose to disable a key, so that is a warning; where it stops another job, the check of

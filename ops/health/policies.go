@@ -8,7 +8,8 @@ import (
 	"chancery/feature/checkup"
 )
 
-// MatchesNobody is about a pattern that an earlier release let into a policy.
+// MatchesNobody reports that a stored policy contains a requester name or another pattern that can never match. See
+// docs/operating/policies.md.
 var MatchesNobody = &checkup.Kind{Name: "matches-nobody", Job: checkup.Access}
 
 // PolicyMistake is the first pattern of a policy in force that matches nobody.

@@ -12,7 +12,8 @@ import (
 // ProtectionPage is the page of the manual about the protection of the database.
 const ProtectionPage = "docs/operating/database-secret.md"
 
-// DatabaseRows is about tables that somebody else has written to.
+// DatabaseRows reports that somebody other than the server has written to the database. The finding names the tables. See
+// docs/operating/database-secret.md.
 var DatabaseRows = &checkup.Kind{Name: "database-rows", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "tables at {node}"}
 
 // Protection is how the database is protected against those who can write to it.
@@ -46,7 +47,7 @@ func (j *judge) damagedTables() {
 
 func (j *judge) protection() {
 	note := api.Note{
-		Check: "database-unprotected",
+		Check: noteDatabaseUnprotected,
 		Text:  checkup.Say("Anybody who can write to the database can get certificates, signatures and plaintext"),
 	}
 
@@ -56,7 +57,7 @@ func (j *judge) protection() {
 	case p.Waits:
 		note.Cure = checkup.Say("The protection begins once all running nodes are upgraded and have the same database secret")
 	case j.Now.Sub(p.Adopted) < reviewTime:
-		note.Check = "database-adopted"
+		note.Check = noteDatabaseAdopted
 		note.Text = checkup.Say("On %s these rows of the database were taken as they were: %s",
 			checkup.Date(p.Adopted), strings.Join(p.ToReview, ", "))
 		note.Cure = checkup.Say("Look through them for any that nobody has asked for; see %s", ProtectionPage)

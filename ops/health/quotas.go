@@ -12,7 +12,8 @@ import (
 	"chancery/hsmstore/gather"
 )
 
-// QuotaSpent is a key whose policy or ceiling allows no more uses.
+// QuotaSpent reports that a key has reached the limit `per_hour` of its policy, or the hourly rate of its signing limit on this node.
+// The key works again at the next full hour. Reaching the limit `total` is a warning. See docs/operating/signer.md.
 var QuotaSpent = &checkup.Kind{Name: "quota-spent", Job: checkup.Keys}
 
 // Quota is the limit in the policy of a key, with what has been used of it.

@@ -8,6 +8,7 @@ import (
 
 	"chancery/api"
 	"chancery/feature/checkup"
+	"chancery/internal/doclink"
 	"chancery/ops/notices"
 )
 
@@ -116,8 +117,8 @@ func (r *Report) Public() (out []api.Finding) {
 	return out
 }
 
-// Troubles returns the findings that are sent as notices.
-func (r *Report) Troubles() (out []notices.Trouble) {
+// Troubles returns the findings that are sent as notifications. They link to the manual below publicURL.
+func (r *Report) Troubles(publicURL string) (out []notices.Trouble) {
 	for _, f := range r.Shown() {
 		if f.Kind.Event == "" {
 			continue
@@ -127,7 +128,10 @@ func (r *Report) Troubles() (out []notices.Trouble) {
 		if len(f.Affects) > 0 {
 			text += " Affected: " + strings.Join(f.Affects, ", ") + "."
 		}
-		out = append(out, notices.Trouble{Event: f.Kind.Event, Subject: subject, Text: text, Cure: f.Cure, Fatal: f.Kind == LedgerClosed})
+		out = append(out, notices.Trouble{
+			Event: f.Kind.Event, Subject: subject, Text: text, Cure: f.Cure, Fatal: f.Kind == LedgerClosed,
+			Help: publicURL + doclink.Path(doclink.Check(f.Kind.Name)),
+		})
 	}
 
 	return out

@@ -13,17 +13,31 @@ import (
 
 // What would go wrong in a restore. All are warnings, because nothing has stopped yet.
 var (
-	NoBackup    = &checkup.Kind{Name: "no-backup", Job: checkup.Restore, Event: event.BackupIncomplete}
+	// NoBackup reports that there is no backup HSM, so the keys would be lost together with the HSMs. See docs/operating/backup.md.
+	NoBackup = &checkup.Kind{Name: "no-backup", Job: checkup.Restore, Event: event.BackupIncomplete}
+
+	// KeysMissing reports that some keys have not been wrapped for the backup HSM. See docs/operating/backup.md.
 	KeysMissing = &checkup.Kind{
 		Name: "backup-keys-missing", Job: checkup.Restore, Event: event.BackupIncomplete, NoticeSubject: "keys of {subject}",
 	}
+
+	// NoManifest reports that no backup manifest contains all the keys that were wrapped for a backup HSM. See
+	// docs/operating/backup.md.
 	NoManifest = &checkup.Kind{
 		Name: "backup-manifest", Job: checkup.Restore, Event: event.BackupIncomplete, NoticeSubject: "manifest of {subject}",
 	}
+
+	// BackupFails reports that the last test of the backed-up keys on this server failed. A backup HSM that is not connected does not
+	// count as a failure. See docs/operating/backup.md.
 	BackupFails = &checkup.Kind{
 		Name: "backup-unverified", Job: checkup.Restore, Event: event.BackupIncomplete, NoticeSubject: "{subject} at {node}",
 	}
-	BackupOld     = &checkup.Kind{Name: "backup-old", Job: checkup.Restore, Event: event.BackupOld}
+
+	// BackupOld reports that the latest backup manifest is 30 days old, or is a day old and lacks revocations. The check also reports a
+	// daily manifest that failed or is two days old. See docs/operating/backup.md.
+	BackupOld = &checkup.Kind{Name: "backup-old", Job: checkup.Restore, Event: event.BackupOld}
+
+	// BackupNotSent reports that copying backup manifests to another site has been failing for an hour. See docs/operating/backup.md.
 	BackupNotSent = &checkup.Kind{Name: "backup-copy", Job: checkup.Restore, Event: event.BackupOld}
 )
 

@@ -13,7 +13,11 @@ import (
 
 // What keeps clients from learning whether a certificate is revoked.
 var (
-	CRLOld    = &checkup.Kind{Name: "crl-old", Job: checkup.Revocation, Event: event.CRLOld}
+	// CRLOld reports that a CRL has expired, is in the last quarter of its validity, cannot be renewed, or is waiting for an offline
+	// key. See docs/certificates/revocation.md.
+	CRLOld = &checkup.Kind{Name: "crl-old", Job: checkup.Revocation, Event: event.CRLOld}
+
+	// Responder reports that an OCSP responder cannot sign, or its certificate cannot be renewed. See docs/certificates/revocation.md.
 	Responder = &checkup.Kind{Name: "ocsp", Job: checkup.Revocation, Event: event.OCSPOld}
 )
 

@@ -9,7 +9,8 @@ import (
 	"chancery/internal/event"
 )
 
-// RotationDue is a key on a schedule that has no prepared version left.
+// RotationDue reports that a scheduled key rotation is due within 30 days, and no new version of the key has been prepared. See
+// docs/operating/keys.md.
 var RotationDue = &checkup.Kind{Name: "rotation-due", Job: checkup.Keys, Event: event.KeyExpiring, NoticeSubject: "versions of {subject}"}
 
 // Rotated is a key with a schedule.

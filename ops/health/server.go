@@ -16,28 +16,84 @@ import (
 
 // What can be wrong with a node itself.
 var (
-	LedgerClosed  = &checkup.Kind{Name: "ledger-closed", Job: checkup.Server, Event: event.LedgerAlarm}
-	LedgerAlarm   = &checkup.Kind{Name: "ledger-alarm", Job: checkup.Server, Event: event.LedgerAlarm}
-	CRLWrong      = &checkup.Kind{Name: "crl-wrong", Job: checkup.Revocation, Event: event.LedgerAlarm}
-	CRLAhead      = &checkup.Kind{Name: "crl-ahead", Job: checkup.Revocation, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
+	// LedgerClosed reports that the audit log is inconsistent, and all signing has stopped. The server checks new entries at the
+	// interval `ledger.sweep`, and once a day it checks all entries with their database rows. It has found an entry, tree hash,
+	// checkpoint or row that breaks one of the promises P1, P3, P4, P7, P8 or P9.
+	//
+	// `/readyz` names the entry, and the log has a line that begins with `ALARM:`. Run `chancery audit verify` before you restart the
+	// server. After a restart, the server signs again until its check reaches that entry.
+	//
+	// See docs/security/verifying.md.
+	LedgerClosed = &checkup.Kind{Name: "ledger-closed", Job: checkup.Server, Event: event.LedgerAlarm}
+
+	// LedgerAlarm reports that the server's check of the audit log has found a problem that does not stop signing. The finding names
+	// one of the following causes.
+	//
+	// A journal or the checkpoint file was removed, replaced or truncated. The alarm lasts until a restart. Never let logrotate or a
+	// similar tool change these files; archiving keeps them short.
+	//
+	// An operation has had no recorded outcome for several minutes (15 minutes if another node began it), a checkpoint or a periodic
+	// signature count is missing, or the audit log cannot be read. The alarm ends with the problem. If repeated errors made the check
+	// start again at the first entry, the alarm ends when all entries have been read, which can take a day.
+	//
+	// The daily check of all entries has not finished in three days. Add cores, raise `ledger.sweep`, or archive old entries.
+	//
+	// An HSM has made more signatures than the audit log records (`surplus`). The alarm lasts until a restart. Investigate it, because
+	// somebody else may have used the key.
+	//
+	// See docs/security/verifying.md.
+	LedgerAlarm = &checkup.Kind{Name: "ledger-alarm", Job: checkup.Server, Event: event.LedgerAlarm}
+
+	// CRLWrong reports that a CRL lacks a revocation, differs from the one in the audit log, or has expired. The server issues a new
+	// CRL immediately. Until it has done so, that CA signs no certificates, and `/readyz` returns 503. See
+	// docs/certificates/revocation.md.
+	CRLWrong = &checkup.Kind{Name: "crl-wrong", Job: checkup.Revocation, Event: event.LedgerAlarm}
+
+	// CRLAhead reports that a CRL is dated later than the server's clock. See docs/certificates/revocation.md.
+	CRLAhead = &checkup.Kind{Name: "crl-ahead", Job: checkup.Revocation, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
+
+	// ClockRanAhead reports that the server had to replace a CRL that was dated in the future, within the last hour. See
+	// docs/certificates/revocation.md.
 	ClockRanAhead = &checkup.Kind{Name: "clock-ran-ahead", Job: checkup.Server, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
-	ClockJumped   = &checkup.Kind{
+
+	// ClockJumped reports that the server's clock has jumped within the last hour.
+	ClockJumped = &checkup.Kind{
 		Name: "clock-jumped", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "clock jump at {node}",
 	}
-	ClockDiffers   = &checkup.Kind{Name: "clock-differs", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "time at {node}"}
+
+	// ClockDiffers reports that the server's clock differs from the clock of PostgreSQL.
+	ClockDiffers = &checkup.Kind{Name: "clock-differs", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "time at {node}"}
+
+	// Unsynchronized reports that no time service, such as chrony or systemd-timesyncd, sets the server's clock. Development mode skips
+	// this check.
 	Unsynchronized = &checkup.Kind{
 		Name: "clock-unsynchronized", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "clock of {node}",
 	}
+
+	// Database reports that the database is unavailable, so nothing can be recorded or signed. See docs/operating/high-availability.md.
 	Database = &checkup.Kind{Name: "database", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "database at {node}"}
+
+	// DiskFull reports that a disk is full, so nothing can be recorded or signed. See docs/operating/troubleshooting.md.
 	DiskFull = &checkup.Kind{
 		Name: "disk-full", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "writing {subject} at {node}",
 	}
+
+	// DiskLow reports that less than 1 GiB or 5% of a disk is free. See docs/operating/archive.md.
 	DiskLow = &checkup.Kind{
 		Name: "disk-low", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "room for {subject} at {node}",
 	}
-	NoHSM   = &checkup.Kind{Name: "no-hsm", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "HSMs at {node}"}
+
+	// NoHSM reports that no HSM is available, so nothing can be signed. See docs/operating/hsms.md.
+	NoHSM = &checkup.Kind{Name: "no-hsm", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "HSMs at {node}"}
+
+	// HSMDown reports that an HSM is down, fenced or still starting. See docs/operating/hsms.md.
 	HSMDown = &checkup.Kind{Name: "hsm-down", Job: checkup.Server, Event: event.HSMMember, NoticeSubject: "{subject} at {node}"}
+
+	// HSMBusy reports that this node has refused to sign a certificate or file within the last ten seconds, because the HSMs are
+	// overloaded. See docs/reference/performance.md.
 	HSMBusy = &checkup.Kind{Name: "hsm-busy", Job: checkup.Server}
+
+	// HSMIdle reports that an HSM has been drained, and gets no work. See docs/operating/hsms.md.
 	HSMIdle = &checkup.Kind{Name: "hsm-idle", Job: checkup.Server}
 )
 
@@ -240,8 +296,13 @@ func (j *judge) members() {
 
 // What a running server can live with, but not the next start.
 var (
+	// SettingsInvalid reports that the configuration file no longer loads, so the next start would fail. See
+	// docs/reference/settings.md.
 	SettingsInvalid = &checkup.Kind{Name: "settings", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "settings of {node}"}
-	HSMPIN          = &checkup.Kind{
+
+	// HSMPIN reports that an HSM no longer accepts the configured user PIN, so the next start would fail. The server tests the PIN
+	// every hour, and `chancery hsm verify` tests it too. See docs/operating/hsms.md.
+	HSMPIN = &checkup.Kind{
 		Name: "hsm-pin", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "PIN of {subject} on {node}",
 	}
 )

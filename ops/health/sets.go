@@ -12,10 +12,18 @@ import (
 
 // What would be lost with the database. All are warnings, because nothing has stopped yet.
 var (
+	// NoSets reports that the database is not backed up: neither `backup.to` nor `backup.external` is set. See
+	// docs/operating/backup.md.
 	NoSets = &checkup.Kind{Name: "database-not-backed-up", Job: checkup.Restore, Event: event.BackupIncomplete}
+
+	// SetOld reports that the last backup to a destination failed, or no backup has reached that destination for two days. See
+	// docs/operating/backup.md.
 	SetOld = &checkup.Kind{
 		Name: "backup-failed", Job: checkup.Restore, Event: event.BackupOld, NoticeSubject: "backup from {node} to {subject}",
 	}
+
+	// SetBehind reports that approved requests and revocations have not reached a backup destination for a minute. See
+	// docs/operating/backup.md.
 	SetBehind = &checkup.Kind{
 		Name: "backup-behind", Job: checkup.Restore, Event: event.BackupOld, NoticeSubject: "updates from {node} to {subject}",
 	}

@@ -10,8 +10,13 @@ import (
 
 // What can be wrong with the signer, apart from the HSMs that are down without it.
 var (
+	// SignerRefused reports that the signer has refused a request that a correctly working server never makes. The state is broken
+	// until you run `sudo chancery-hsm acknowledge`. An intruder in the server can hide this finding, so also monitor `chancery-hsm
+	// status`. See docs/operating/signer.md.
 	SignerRefused = &checkup.Kind{Name: "signer-refused", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "signer of {node}"}
-	SignerUnread  = &checkup.Kind{Name: "signer-unread", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "signer of {node}"}
+
+	// SignerUnread reports that the server cannot read the signer's record of refused requests. See docs/operating/signer.md.
+	SignerUnread = &checkup.Kind{Name: "signer-unread", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "signer of {node}"}
 )
 
 // Signer is what the server can see of this node's signer.
@@ -62,8 +67,8 @@ func (j *judge) oneUser() {
 	}
 
 	j.report.Notes = append(j.report.Notes, api.Note{
-		Check: "one-user",
+		Check: noteNoSigner,
 		Text:  checkup.Say("The server's user can read the PINs, so an intruder in the server could sign anything without the officers"),
-		Cure:  checkup.Say("To give the PINs to a signer with its own user, follow %s", "docs/operating/signer.md"),
+		Cure:  checkup.Say("To give the PINs to a signer with its own user, follow %s", "docs/operating/upgrade.md#move-to-the-signer"),
 	})
 }

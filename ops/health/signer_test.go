@@ -17,7 +17,9 @@ func TestRefusalOfTheSignerIsAnAlarm(t *testing.T) {
 	expect.Equal(t, "the state", r.Status().State, "broken")
 	expect.Equal(t, "the check", r.Findings[0].Kind.Name, health.SignerRefused.Name)
 	expect.Equal(t, "the part that makes the node unready", r.Findings[0].Part, "")
-	expect.Equal(t, "the notice", r.Troubles()[0].Event, event.LedgerAlarm)
+	expect.Equal(t, "the notice", r.Troubles("https://ca.example")[0].Event, event.LedgerAlarm)
+	expect.Equal(t, "its link", r.Troubles("https://ca.example")[0].Help,
+		"https://ca.example/docs/reference/health-checks.html#signer-refused")
 }
 
 func TestUnreadRefusalsAreAWarning(t *testing.T) {
@@ -35,8 +37,8 @@ func TestOneUserIsOnlyANote(t *testing.T) {
 	if len(status.Notes) != 1 {
 		t.Fatalf("the notes are %+v, want one", status.Notes)
 	}
-	expect.Contains(t, "the cure", status.Notes[0].Cure, "docs/operating/signer.md")
-	if status.State != "ok" || len(status.Findings) > 0 || len(r.Troubles()) > 0 || len(r.Public()) > 0 {
+	expect.Contains(t, "the cure", status.Notes[0].Cure, "docs/operating/upgrade.md#move-to-the-signer")
+	if status.State != "ok" || len(status.Findings) > 0 || len(r.Troubles("https://ca.example")) > 0 || len(r.Public()) > 0 {
 		t.Errorf("the note has changed the report: %+v", status)
 	}
 }

@@ -11,10 +11,16 @@ import (
 
 // What the CA needs in order to outlive its certificates (P13).
 var (
+	// SuccessorDue reports that a CA is in the last third of its lifetime, and its successor is waiting for approval or cannot be
+	// requested. See docs/certificates/authorities.md.
 	SuccessorDue = &checkup.Kind{Name: "successor-due", Job: checkup.Certificates, Event: event.SuccessorDue}
-	RootRetires  = &checkup.Kind{
+
+	// RootRetires reports that a root CA that has been replaced expires within 180 days. See docs/certificates/authorities.md.
+	RootRetires = &checkup.Kind{
 		Name: "root-retires", Job: checkup.Certificates, Event: event.IssuerExpiring, NoticeSubject: "trust in {subject}",
 	}
+
+	// IssuerUnusable reports that a CA could not be loaded, or its constraints cannot be applied. See docs/certificates/authorities.md.
 	IssuerUnusable = &checkup.Kind{
 		Name: "issuer-unusable", Job: checkup.Certificates, Event: event.IssuanceStopped, NoticeSubject: "loading {subject}",
 	}

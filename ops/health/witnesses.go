@@ -12,20 +12,25 @@ import (
 
 const (
 	witnessesPage     = "docs/security/witnesses.md"
-	witnessedKeysPage = "docs/security/witnessed-keys.md"
+	witnessedKeysPage = "docs/security/witnesses.md#require-witnesses-for-a-key"
 )
 
 // What is wrong with a witness. The CA works without it, apart from the keys that demand it.
 var (
+	// WitnessAway reports that a witness is not cosigning new checkpoints. See docs/security/witnesses.md.
 	WitnessAway = &checkup.Kind{
 		Name: "witness", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "witness {subject} at {node}",
 	}
+
+	// WitnessContradicts reports that a witness has seen a later state of the audit log, or a different audit log. See
+	// docs/security/witnesses.md.
 	WitnessContradicts = &checkup.Kind{
 		Name: "witness-contradicts", Job: checkup.Server, Event: event.LedgerAlarm, NoticeSubject: "witness {subject}",
 	}
 )
 
-// KeyUnwitnessed is a key that signs only what witnesses have seen, while too few of them cosign.
+// KeyUnwitnessed reports that a key requires witnesses, and too few of them are cosigning. The key signs nothing until enough witnesses
+// are back. See docs/security/witnesses.md.
 var KeyUnwitnessed = &checkup.Kind{
 	Name: "key-unwitnessed", Job: checkup.Keys, Event: event.ServerProblem, NoticeSubject: "key {subject} at {node}",
 }

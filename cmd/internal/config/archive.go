@@ -20,10 +20,17 @@ import (
 
 // ArchiveConfig says where old history goes, and when.
 type ArchiveConfig struct {
-	After         string    `yaml:"after,omitempty"` // how long history stays in the database; empty: nothing more is archived
-	Folder        string    `yaml:"folder,omitempty"`
-	S3            *S3Config `yaml:"s3,omitempty"`
-	AllowNetworks []string  `yaml:"allow_networks,omitempty"` // special-purpose CIDRs allowed for the bucket: loopback, link-local
+	// After is how long history stays in the database, at least `1d`. Without this setting, nothing more is archived.
+	After string `yaml:"after,omitempty"`
+
+	// Folder is the directory of the archive, which must exist.
+	Folder string `yaml:"folder,omitempty"`
+
+	// S3 is a bucket of S3 or a compatible store, instead of `folder`.
+	S3 *S3Config `yaml:"s3,omitempty"`
+
+	// AllowNetworks lists the special-purpose networks, such as loopback or link-local, in which the bucket may be.
+	AllowNetworks []string `yaml:"allow_networks,omitempty"`
 }
 
 // Place names the folder, or the bucket with its prefix.

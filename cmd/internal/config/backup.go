@@ -20,19 +20,38 @@ import (
 
 // BackupConfig says where the daily backup of the database and the journals goes.
 type BackupConfig struct {
-	EncryptTo     []string            `yaml:"encrypt_to,omitempty"` // public halves of recovery keys, or their files
-	To            []DestinationConfig `yaml:"to,omitempty"`
-	Keep          string              `yaml:"keep,omitempty"`           // how long a folder keeps a set: 30d (default)
-	WorkDir       string              `yaml:"work_dir,omitempty"`       // holds a copy of the database while a set is written
-	AllowNetworks []string            `yaml:"allow_networks,omitempty"` // special-purpose CIDRs allowed for buckets: loopback, link-local
-	External      bool                `yaml:"external,omitempty"`       // other tools back up the database, so status does not ask for it
+	// EncryptTo lists the recovery keys that can decrypt a backup: the `.pub` files from `chancery backup new-key`, or age public keys.
+	EncryptTo []string `yaml:"encrypt_to,omitempty"`
+
+	// To lists the destinations of backups.
+	To []DestinationConfig `yaml:"to,omitempty"`
+
+	// Keep is how long a directory keeps a backup. The latest seven backups always stay, and nothing is deleted from a bucket. Default:
+	// `30d`.
+	Keep string `yaml:"keep,omitempty"`
+
+	// WorkDir holds a copy of the database while a backup is written. By default the copy is beside a SQLite database, or else in
+	// `TMPDIR`.
+	WorkDir string `yaml:"work_dir,omitempty"`
+
+	// AllowNetworks lists the special-purpose networks, such as loopback or link-local, in which a bucket may be.
+	AllowNetworks []string `yaml:"allow_networks,omitempty"`
+
+	// External states that other tools back up the database and the journals, so that `chancery status` does not ask for `backup.to`.
+	// Default: `false`.
+	External bool `yaml:"external,omitempty"`
 }
 
 // DestinationConfig is a folder or a bucket.
 type DestinationConfig struct {
-	Name   string    `yaml:"name"`
-	Folder string    `yaml:"folder,omitempty"`
-	S3     *S3Config `yaml:"s3,omitempty"`
+	// Name is the name of the destination in messages and metrics.
+	Name string `yaml:"name"`
+
+	// Folder is a directory, which must exist.
+	Folder string `yaml:"folder,omitempty"`
+
+	// S3 is a bucket, instead of `folder`. It must allow writing, reading and listing.
+	S3 *S3Config `yaml:"s3,omitempty"`
 }
 
 const defaultKeep = 30 * 24 * time.Hour

@@ -18,66 +18,253 @@ import (
 
 // Config is the configuration file. Unknown keys are errors.
 type Config struct {
-	// Features lists those that are on; nil: all are. See [Config.FeaturesOn].
+	// Features lists what the server offers besides X.509 certificates through its API and console: any of `acme`, `signing`,
+	// `encryption`, `devices`, `ssh` and `vault`. With `[]`, none is on. Default: `all`.
+	//
+	//	features: [acme, signing]
 	Features *[]string `yaml:"features,omitempty"`
 
+	// Listen holds the addresses on which the server listens, each as HOST:PORT.
+	//
+	//	listen:
+	//	  https: 10.0.0.10:443
+	//	  metrics: 127.0.0.1:9190
 	Listen struct {
-		HTTPS string `yaml:"https"` // ACME, API, console: host:port
-		HTTP  string `yaml:"http"`  // CRLs, issuer certificates: host:port
-		// Prometheus metrics: host:port; empty: off. For monitoring only.
+		// HTTPS serves ACME, the API, the console and the manual. Default: `0.0.0.0:443`.
+		HTTPS string `yaml:"https"`
+
+		// HTTP serves CRLs, OCSP and CA certificates. These are signed, so they need no TLS. Default: `0.0.0.0:80`.
+		HTTP string `yaml:"http"`
+
+		// Metrics serves metrics for Prometheus. They need no authentication, so restrict who can reach this address.
 		Metrics string `yaml:"metrics,omitempty"`
-		Admin   string `yaml:"admin,omitempty"` // the API for client certificates; "": none
-		// Vault's API for programs that log in with a client certificate; "": none.
+
+		// Admin serves the API to programs that authenticate with a client certificate.
+		Admin string `yaml:"admin,omitempty"`
+
+		// Programs serves the Vault-compatible API to programs that log in with a client certificate.
 		Programs string `yaml:"programs,omitempty"`
-		EST      string `yaml:"est,omitempty"` // EST with client certificates; "": none
+
+		// EST serves EST to devices, which may present a client certificate. Devices need this listener to renew.
+		EST string `yaml:"est,omitempty"`
 	} `yaml:"listen"`
-	PublicURL string `yaml:"public_url"` // base of all ACME and API URLs
-	// Previous values of public_url that still lead here: the server's certificate names these hosts too.
-	EarlierURLs   []string `yaml:"earlier_urls,omitempty"`
-	ServerNames   []string `yaml:"server_names,omitempty"` // further DNS names and addresses for the server's certificate
-	PublicHTTPURL string   `yaml:"public_http_url"`        // base of the URLs in certificates (AIA, CDP)
-	NodeID        string   `yaml:"node_id"`                // the file may say env:NAME, which [Load] resolves
-	Database      string   `yaml:"database"`               // sqlite:PATH or postgres://…
-	// PostgreSQL settings that may be off because its storage makes each commit durable: fsync, full_page_writes.
-	DatabaseWithout []string      `yaml:"database_without,omitempty"`
-	Ledger          LedgerConfig  `yaml:"ledger"`
-	Archive         ArchiveConfig `yaml:"archive,omitempty"`
-	Backup          BackupConfig  `yaml:"backup,omitempty"`
-	HSM             struct {
-		// Socket of the signer, the service chancery-hsm, which alone has the PINs and the modules; empty: the server has them.
+
+	// PublicURL is the address at which clients reach ACME, the API and the console, as `https://HOST[:PORT]`. Its host goes into the
+	// server's own certificate. This setting is required.
+	//
+	//	public_url: https://ca.example.internal
+	PublicURL string `yaml:"public_url"`
+
+	// EarlierURLs lists previous values of `public_url` that still lead to this server. The server's certificate names their hosts too,
+	// and CI tokens may have them as their audience. See docs/operating/high-availability.md.
+	//
+	//	earlier_urls: [https://pki.example.internal]
+	EarlierURLs []string `yaml:"earlier_urls,omitempty"`
+
+	// ServerNames lists further DNS names and IP addresses for the server's certificate, such as the name of a Kubernetes Service. The
+	// REST API and the Vault-compatible API answer under any name. ACME and passkeys work only at `public_url`.
+	//
+	//	server_names: [chancery.pki.svc, 10.0.0.10]
+	ServerNames []string `yaml:"server_names,omitempty"`
+
+	// PublicHTTPURL is the base of the CRL and issuer URLs that are written into certificates, as `http://HOST[:PORT]`. By default it
+	// has the host of `public_url` and the port of `listen.http`.
+	//
+	//	public_http_url: http://crl.example.internal
+	PublicHTTPURL string `yaml:"public_http_url"`
+
+	// NodeID is this server's name in the audit log, with at most 64 characters. Servers that share a database need different names.
+	// Write `env:NAME` to read the name from an environment variable, so that they can share one file. Default: `ca-1`.
+	//
+	//	node_id: ca-east
+	NodeID string `yaml:"node_id"`
+
+	// Database is `sqlite:/PATH`, without parameters, or `postgres://USER@HOST/DATABASE`, with the password in `.pgpass`. See
+	// docs/operating/high-availability.md. Default: `sqlite:/var/lib/chancery/chancery.db`.
+	//
+	//	database: postgres://ca@db.example.internal/ca
+	Database string `yaml:"database"`
+
+	// DatabaseWithout lists the PostgreSQL settings that may be off: `fsync`, `full_page_writes` or both. The server otherwise refuses
+	// such a database. Use this only if the storage below PostgreSQL makes every commit durable without them.
+	DatabaseWithout []string `yaml:"database_without,omitempty"`
+
+	// Ledger configures the audit log.
+	//
+	//	ledger:
+	//	  journal: /srv/disk2/chancery/intents
+	//	  anchors: [file:/srv/disk2/chancery/checkpoints, syslog:tcp:logs.example.internal:514]
+	//	  secret: credential:database-secret
+	//	  witnesses:
+	//	    - url: https://witness.example.org
+	//	      public_key: witness.example.org+2117e12c+BFDYWOCYXsx/YEGKrwzFq1h/QsJXCohAlanozKzQ9lRc
+	Ledger LedgerConfig `yaml:"ledger"`
+
+	// Archive moves old history out of the database, so that the database stops growing. See docs/operating/archive.md.
+	//
+	//	archive:
+	//	  after: 90d
+	//	  folder: /srv/archive/chancery
+	Archive ArchiveConfig `yaml:"archive,omitempty"`
+
+	// Backup configures the daily backup of the database, the journals, the configuration file and the wrapped keys. See
+	// docs/operating/backup.md.
+	//
+	//	backup:
+	//	  encrypt_to: [/etc/chancery/recovery.key.pub]
+	//	  to:
+	//	    - {name: other-site, folder: /var/backups/chancery}
+	//	    - name: osaka
+	//	      s3: {endpoint: "https://s3.ap-northeast-3.amazonaws.com", region: ap-northeast-3, bucket: ca-backups}
+	Backup BackupConfig `yaml:"backup,omitempty"`
+
+	// HSM configures the HSMs. At least one entry in `hsm.members` is required. See docs/operating/hsms.md.
+	//
+	//	hsm:
+	//	  signer: /run/chancery-hsm/socket
+	//	  members:
+	//	    - name: alpha
+	//	      uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-alpha
+	//	      pin: credential:alpha-pin
+	//	      so_pin: file:/run/chancery-hsm/so-pins/alpha-so-pin
+	//	    - name: beta
+	//	      module: /opt/vendor/lib/libpkcs11.so
+	//	      token: ca-beta
+	//	      pin: credential:beta-pin
+	//	      replication: native
+	//	  backups:
+	//	    - name: far
+	//	      uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-far
+	//	      pin: credential:far-pin
+	//	      so_pin: file:/run/chancery-hsm/so-pins/far-so-pin
+	HSM struct {
+		// Signer is the socket of the signer, a separate service that keeps the PINs from the server. Without this setting, the server
+		// reads the PINs and starts the HSM worker processes itself. See docs/operating/signer.md.
 		Signer string `yaml:"signer,omitempty"`
-		// Folder of the signer's journals and keys; empty: /var/lib/chancery-hsm.
+
+		// SignerFolder is where the signer keeps its journals and its identity key. By default this is `/var/lib/chancery-hsm`.
 		SignerFolder string `yaml:"signer_folder,omitempty"`
 
+		// Members lists the HSMs that hold the keys.
 		Members []MemberConfig `yaml:"members"`
-		// Tokens outside the cluster that keys are wrapped to: designate each, hsm backup --designate.
+
+		// Backups lists the backup HSMs: tokens outside the cluster for which every key is wrapped. They cannot have PIN shares,
+		// `replication`, `role`, `sessions` or `weak_unwrap`. The list is read again on each use, so it needs no restart. See
+		// docs/operating/backup.md.
 		Backups []MemberConfig `yaml:"backups,omitempty"`
-		// Folder for the daily manifest of each recipient; empty: off.
+
+		// BackupDir is a directory that gets a backup manifest, the file with the wrapped keys, every day. The latest 30 are kept. The
+		// server also tests every backed-up key once a day, if the backup HSM is connected. With `backup.to`, the default is the
+		// directory `manifests` beside the journals.
 		BackupDir string `yaml:"backup_dir,omitempty"`
-		// Other sites that get each daily manifest.
+
+		// BackupCopies lists other sites that get each daily manifest. Each copy is read back, a failed one is retried every ten
+		// minutes, and none is deleted. `publish.allow_networks` applies to them.
 		BackupCopies []PublishTargetConfig `yaml:"backup_copies,omitempty"`
-		// The officers may export the keys of issuers, OCSP responders and timestamps.
+
+		// ExportCAKeys lets the officers export the keys of CAs, OCSP responders and timestamp authorities. See docs/operating/keys.md.
+		// Default: `false`.
 		ExportCAKeys bool `yaml:"export_ca_keys,omitempty"`
 	} `yaml:"hsm"`
+
+	// ACME configures the ACME server. See docs/certificates/acme.md.
+	//
+	//	acme:
+	//	  names:
+	//	    permit: [example.internal, 10.0.0.0/8]
+	//	    deny: [admin.example.internal]
+	//	  validation:
+	//	    resolvers: ["10.0.0.53:53", "10.0.1.53:53"]
+	//	    deny_networks: [10.0.9.0/24]
 	ACME struct {
+		// Validation specifies how the server checks that a client controls a name.
 		Validation ValidationConfig `yaml:"validation"`
-		Names      NamesConfig      `yaml:"names"`
-		// Key of purpose secret from which the nonce key is derived; empty: it is in the database.
+
+		// Names restricts the names that ACME clients may order. A provisioner named `default` replaces this setting.
+		Names NamesConfig `yaml:"names"`
+
+		// NonceSecret is the name of a key with the purpose `secret`. The key that protects ACME nonces is then derived from it at each
+		// start. Without this setting, that key is kept in the database.
 		NonceSecret string `yaml:"nonce_secret,omitempty"`
 	} `yaml:"acme"`
-	OIDC *OIDCConfig `yaml:"oidc,omitempty"` // nil: no OIDC sign-in
-	// Clients of cfssl may authenticate with a key derived from their API token.
+
+	// OIDC configures single sign-on (SSO) with an OpenID Connect provider. See docs/operating/users.md.
+	//
+	//	oidc:
+	//	  issuer: https://idp.example.internal
+	//	  client_id: chancery
+	//	  client_secret: credential:oidc
+	//	  scopes: [groups]
+	//	  roles:
+	//	    pki-desk: [registration-officer]
+	//	    audit: [auditor]
+	OIDC *OIDCConfig `yaml:"oidc,omitempty"`
+
+	// CfsslAuth accepts cfssl auth keys, which are derived from API tokens, so that cfssl clients can get certificates. Default:
+	// `false`.
 	CfsslAuth bool `yaml:"cfssl_auth,omitempty"`
-	// How many certificates from a search one person may revoke at once: 100 (default); -1: unlimited. More need the
-	// officers' approval.
-	RevokeAlone int           `yaml:"revoke_alone,omitempty"`
-	Enrol       EnrolConfig   `yaml:"enrol,omitempty"`
-	Proxy       ProxyConfig   `yaml:"proxy,omitempty"`
-	Notices     NoticesConfig `yaml:"notices,omitempty"`
-	Signing     SigningConfig `yaml:"signing,omitempty"`
-	Sealing     SealingConfig `yaml:"sealing,omitempty"`
-	Publish     PublishConfig `yaml:"publish,omitempty"`
-	Owners      []OwnerConfig `yaml:"owners,omitempty"` // name owners: each is notified of every certificate for their names
+
+	// RevokeAlone is the largest number of certificates that one caller may revoke with a search, without the officers' approval. -1
+	// means no limit. Default: `100`.
+	RevokeAlone int `yaml:"revoke_alone,omitempty"`
+
+	// Enrol configures EST and SCEP. The rules for devices are in provisioners. See docs/certificates/devices.md.
+	//
+	//	enrol:
+	//	  est_url: https://est.example.internal
+	//	  intune_secrets:
+	//	    3f2b8c1e-7a54-4d09-9c66-0b1d5e8a2f47: credential:intune
+	Enrol EnrolConfig `yaml:"enrol,omitempty"`
+
+	// Proxy is the proxy for the server's own HTTP requests. See docs/operating/high-availability.md.
+	//
+	//	proxy:
+	//	  url: http://proxy.example.internal:3128
+	//	  direct: [example.internal, 10.0.0.0/8]
+	Proxy ProxyConfig `yaml:"proxy,omitempty"`
+
+	// Notices configures notifications about expiring certificates and other problems. See docs/operating/monitoring.md.
+	//
+	//	notices:
+	//	  targets:
+	//	    - name: ops
+	//	      url: https://hooks.example.internal/chancery
+	//	      secret: credential:ops-webhook
+	//	      events: [certificate.expiring, ledger.alarm]
+	//	    - {name: chat, url: "https://chat.example.internal/services/T0/B0/X0", format: slack}
+	//	    - name: pay-team
+	//	      smtp:
+	//	        address: mail.example.internal:587
+	//	        from: Chancery <ca@example.internal>
+	//	        to: [pay@example.internal]
+	Notices NoticesConfig `yaml:"notices,omitempty"`
+
+	// Signing configures timestamps, uploads and CI jobs that may sign. See docs/signing/keys.md.
+	//
+	//	signing:
+	//	  workloads:
+	//	    - issuer: https://token.actions.githubusercontent.com
+	//	      claims: {repository: [example/app], ref: ["refs/tags/*"]}
+	//	      roles: ["signer,key=release"]
+	Signing SigningConfig `yaml:"signing,omitempty"`
+
+	// Sealing configures encryption.
+	Sealing SealingConfig `yaml:"sealing,omitempty"`
+
+	// Publish uploads a copy of each CRL to other hosts. See docs/certificates/revocation.md.
+	//
+	//	publish:
+	//	  targets:
+	//	    - {name: web, url: "https://crl.example.internal/upload", bearer: "credential:crl-token"}
+	//	    - {name: share, folder: /mnt/www/crl}
+	Publish PublishConfig `yaml:"publish,omitempty"`
+
+	// Owners lists who is responsible for which names. An owner is notified about the certificates for those names.
+	//
+	//	owners:
+	//	  - names: [pay.example.internal, 10.20.0.0/16, "@pay.example.internal"]
+	//	    target: pay-team
+	Owners []OwnerConfig `yaml:"owners,omitempty"`
 
 	files          []string // see [Config.Files]
 	databaseSecret []byte   // see [Config.HoldDatabaseSecret]
@@ -90,14 +277,30 @@ type Config struct {
 
 // OIDCConfig is an OpenID provider with which people sign in at the console.
 type OIDCConfig struct {
-	Issuer       string              `yaml:"issuer"` // as the provider names itself
-	ClientID     string              `yaml:"client_id"`
-	ClientSecret string              `yaml:"client_secret"` // file:PATH, env:NAME, credential:NAME
-	GroupsClaim  string              `yaml:"groups_claim,omitempty"`
-	UserClaim    string              `yaml:"username_claim,omitempty"`
-	Scopes       []string            `yaml:"scopes,omitempty"`
-	Roles        map[string][]string `yaml:"roles"` // by group
-	// Special-purpose CIDRs (loopback, link-local) in which the provider is allowed.
+	// Issuer is the issuer URL of the provider.
+	Issuer string `yaml:"issuer"`
+
+	// ClientID is the client ID under which you registered Chancery with the provider.
+	ClientID string `yaml:"client_id"`
+
+	// ClientSecret is the client secret. It is a secret reference.
+	ClientSecret string `yaml:"client_secret"`
+
+	// GroupsClaim is the claim that lists a user's groups. Write a nested claim as a JSON pointer, such as Keycloak's
+	// `/realm_access/roles`. Default: `groups`.
+	GroupsClaim string `yaml:"groups_claim,omitempty"`
+
+	// UserClaim is the claim with the name under which a user logs in by SSH, such as `email`. Users must not be able to change it.
+	// Without this setting, single sign-on users have no such name.
+	UserClaim string `yaml:"username_claim,omitempty"`
+
+	// Scopes lists the scopes to request in addition to `openid`.
+	Scopes []string `yaml:"scopes,omitempty"`
+
+	// Roles lists, for each group, the roles that its members get.
+	Roles map[string][]string `yaml:"roles"`
+
+	// AllowNetworks lists the special-purpose networks, such as loopback or link-local, in which the provider may be.
 	AllowNetworks []string `yaml:"allow_networks,omitempty"`
 }
 
@@ -160,17 +363,36 @@ func (c *Config) RevokeAloneLimit() int {
 
 // LedgerConfig is where the ledger leaves traces outside the database.
 type LedgerConfig struct {
-	Domain  string   `yaml:"domain"`          // operator domain; default: host of public_url
-	Journal string   `yaml:"journal"`         // intent journal, on a different disk from the database
-	Sweep   string   `yaml:"sweep,omitempty"` // how often the promises are checked: 10s (default); 100ms to 1m
-	Anchors []string `yaml:"anchors"`         // file:PATH, append-only; syslog:unix:/dev/log, syslog:udp:HOST:PORT, syslog:tcp:HOST:PORT
-	// How long clients' addresses and what they asked for are retained: 7y (default), 90d, 36h.
+	// Domain is the domain in the name of the audit log, which every signed checkpoint carries. It is fixed when the CA is created. By
+	// default it is the host of `public_url`.
+	Domain string `yaml:"domain"`
+
+	// Journal is the file in which each use of a key is recorded before it happens, so that the server notices if the database loses
+	// entries. Put it on a different disk from the database. Default: `/var/lib/chancery-journal/intents`.
+	Journal string `yaml:"journal"`
+
+	// Sweep is how often the server checks new entries of its audit log, from `100ms` to `1m`. Default: `10s`.
+	Sweep string `yaml:"sweep,omitempty"`
+
+	// Anchors lists where each signed checkpoint is copied, so that nobody can rewrite the audit log unnoticed: `file:/PATH` (at most
+	// one), `syslog:unix:/dev/log`, `syslog:udp:HOST:PORT` or `syslog:tcp:HOST:PORT`. By default this is the file `checkpoints` beside
+	// the journal.
+	Anchors []string `yaml:"anchors"`
+
+	// RetainPersonal is how long new entries keep personal data, such as client addresses: a whole number with `h`, `d` or `y`, from
+	// `1h` to `100y`. Default: `7y`.
 	RetainPersonal string `yaml:"retain_personal,omitempty"`
-	// Source of the database secret, the same on all nodes; empty: the file beside the journal, which a server on SQLite creates.
+
+	// Secret is a reference to the database secret, which must be the same on all nodes. By default the secret is in the file whose
+	// name is the journal's path followed by `.secret`. Only a server on SQLite creates that file. See
+	// docs/operating/database-secret.md.
 	Secret string `yaml:"secret,omitempty"`
 
-	Witnesses     []WitnessConfig `yaml:"witnesses,omitempty"`
-	AllowNetworks []string        `yaml:"allow_networks,omitempty"` // special-purpose CIDRs allowed for witnesses: loopback, link-local
+	// Witnesses lists other people's services that cosign each checkpoint. See docs/security/witnesses.md.
+	Witnesses []WitnessConfig `yaml:"witnesses,omitempty"`
+
+	// AllowNetworks lists the special-purpose networks, such as loopback or link-local, in which a witness may be.
+	AllowNetworks []string `yaml:"allow_networks,omitempty"`
 }
 
 // Retention returns the typed form of retain_personal.
@@ -195,17 +417,32 @@ func (c *LedgerConfig) Retention() (time.Duration, error) {
 
 // ValidationConfig says how ACME challenges are checked.
 type ValidationConfig struct {
-	HTTPPort      int      `yaml:"http_port"`
-	TLSPort       int      `yaml:"tls_port,omitempty"` // of tls-alpn-01; 0: the RFC's, 443
-	Resolvers     []string `yaml:"resolvers"`          // host:port; default: the system's
-	AllowNetworks []string `yaml:"allow_networks"`     // CIDRs that may be reached besides public and private ones
-	DenyNetworks  []string `yaml:"deny_networks"`      // CIDRs that may not: those of HSMs and databases
+	// HTTPPort is the port to which the server connects for the http-01 challenge. Default: `80`.
+	HTTPPort int `yaml:"http_port"`
+
+	// TLSPort is the port for the tls-alpn-01 challenge. Default: `443`.
+	TLSPort int `yaml:"tls_port,omitempty"`
+
+	// Resolvers lists DNS servers, as HOST:PORT, to use instead of the system's. The next server is asked after 2 seconds, and the
+	// first answer within 10 seconds counts. Waiting for them can add 20 seconds to the 10 seconds that a validation may take.
+	Resolvers []string `yaml:"resolvers"`
+
+	// AllowNetworks lists special-purpose networks that validation may reach, such as loopback, link-local or `100.64.0.0/10`. Public
+	// and private addresses are always allowed, unless they are denied.
+	AllowNetworks []string `yaml:"allow_networks"`
+
+	// DenyNetworks lists networks that validation must not reach, such as those of HSMs and databases. The most specific match in the
+	// two lists wins, and `deny_networks` wins a tie.
+	DenyNetworks []string `yaml:"deny_networks"`
 }
 
 // NamesConfig says which names may be ordered. A domain stands for itself and its subdomains, a CIDR for its addresses.
 type NamesConfig struct {
-	Permit []string `yaml:"permit"` // empty: all
-	Deny   []string `yaml:"deny"`
+	// Permit lists the allowed domains, with their subdomains, and networks. If it is empty, every name that is not denied is allowed.
+	Permit []string `yaml:"permit"`
+
+	// Deny lists the forbidden domains and networks.
+	Deny []string `yaml:"deny"`
 }
 
 // ValidationNetworks returns the typed form of a list of networks.

@@ -17,7 +17,7 @@ import (
 	"chancery/internal/yamlfile"
 )
 
-// defaults are the values of omitted settings; docs/reference/chancery.yaml lists them too.
+// defaults are the values of omitted settings; docs/reference/settings.md lists them too.
 var defaults = map[string]string{
 	"features":                 "all",
 	"acme.validation.tls_port": "443",

@@ -7,10 +7,15 @@ import (
 
 // EnrolConfig is what devices need of the server's settings; the rest is in their provisioners.
 type EnrolConfig struct {
-	ESTURL string `yaml:"est_url,omitempty"` // where listen.est is reached; default: the host of public_url with its port
-	// Client secrets of app registrations, by their client_id: file:PATH, env:NAME, credential:NAME.
+	// ESTURL is the address at which devices reach `listen.est`. By default it has the host of `public_url` and the port of
+	// `listen.est`.
+	ESTURL string `yaml:"est_url,omitempty"`
+
+	// IntuneSecrets holds a secret reference to the client secret of each application that is registered for Intune, by its client ID.
 	IntuneSecrets map[string]string `yaml:"intune_secrets,omitempty"`
-	AllowNetworks []string          `yaml:"allow_networks,omitempty"` // special-purpose CIDRs in which Intune is allowed
+
+	// AllowNetworks lists the special-purpose networks, such as loopback or link-local, in which Intune may be.
+	AllowNetworks []string `yaml:"allow_networks,omitempty"`
 }
 
 func (e EnrolConfig) check() error {

@@ -137,7 +137,7 @@ func parseConfig(path string, raw []byte) (*Config, error) {
 		return nil, exit.Errorf(exit.Config, "config %s: %w", path, err)
 	}
 	if err := yamlfile.Decode(raw, &c); err != nil {
-		return nil, exit.Errorf(exit.Config, "config %s: %w; allowed keys are listed in docs/reference/chancery.yaml", path, err)
+		return nil, exit.Errorf(exit.Config, "config %s: %w; allowed keys are listed in docs/reference/settings.md", path, err)
 	}
 	if err := checkValuesGiven(raw); err != nil {
 		return nil, exit.Errorf(exit.Config, "config %s: %w", path, err)

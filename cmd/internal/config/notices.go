@@ -13,35 +13,64 @@ import (
 
 // NoticesConfig says who is notified of what.
 type NoticesConfig struct {
-	AllowNetworks []string       `yaml:"allow_networks,omitempty"` // special-purpose CIDRs allowed for receivers: loopback, link-local
-	Targets       []TargetConfig `yaml:"targets"`
+	// AllowNetworks lists the special-purpose networks, such as loopback or link-local, in which targets may be.
+	AllowNetworks []string `yaml:"allow_networks,omitempty"`
+
+	// Targets lists the recipients. Each has either `url` or `smtp`.
+	Targets []TargetConfig `yaml:"targets"`
 }
 
 // TargetConfig is a receiver: a webhook (url, secret) or email (smtp).
 type TargetConfig struct {
+	// Name is the name of the target.
 	Name string `yaml:"name"`
-	// default: all but certificate.issued and signing.decided; for an owner's target: only that owner's
-	Events []string    `yaml:"events,omitempty"`
-	URL    string      `yaml:"url,omitempty"`
-	Secret string      `yaml:"secret,omitempty"` // file:PATH, env:NAME, credential:NAME
-	Format string      `yaml:"format,omitempty"` // of a webhook: standard (default), slack, teams; a chat has no secret
-	SMTP   *SMTPConfig `yaml:"smtp,omitempty"`
+
+	// Events lists the events that the target gets; see docs/reference/notifications.md. By default it gets all except
+	// `certificate.issued` and `signing.decided`. The target of an owner gets only the events about that owner's names.
+	Events []string `yaml:"events,omitempty"`
+
+	// URL is the address of a webhook.
+	URL string `yaml:"url,omitempty"`
+
+	// Secret is the key with which webhook messages are signed. It is a secret reference.
+	Secret string `yaml:"secret,omitempty"`
+
+	// Format is `standard` for JSON, or `slack` or `teams` for a short text. The last two take no `secret`, because their URL is the
+	// secret. Default: `standard`.
+	Format string `yaml:"format,omitempty"`
+
+	// SMTP sends notifications by email.
+	SMTP *SMTPConfig `yaml:"smtp,omitempty"`
 }
 
 // SMTPConfig is a mail server and its recipients.
 type SMTPConfig struct {
-	Address  string   `yaml:"address"`            // host:port
-	Security string   `yaml:"security,omitempty"` // starttls (default), tls, none
-	Username string   `yaml:"username,omitempty"`
-	Password string   `yaml:"password,omitempty"` // file:PATH, env:NAME, credential:NAME
-	From     string   `yaml:"from"`
-	To       []string `yaml:"to"`
+	// Address is the mail server, as HOST:PORT.
+	Address string `yaml:"address"`
+
+	// Security is `starttls`, `tls`, or `none` for a relay that needs no password. Default: `starttls`.
+	Security string `yaml:"security,omitempty"`
+
+	// Username is the user name for the mail server.
+	Username string `yaml:"username,omitempty"`
+
+	// Password is the password for the mail server. It is a secret reference.
+	Password string `yaml:"password,omitempty"`
+
+	// From is the sender.
+	From string `yaml:"from"`
+
+	// To lists the recipients.
+	To []string `yaml:"to"`
 }
 
 // OwnerConfig is the owner of some names.
 type OwnerConfig struct {
-	Names  []string `yaml:"names"` // domains with their subdomains, CIDRs, email domains as "@example.com"
-	Target string   `yaml:"target"`
+	// Names lists domains with their subdomains, networks, and mail domains with a leading `@`.
+	Names []string `yaml:"names"`
+
+	// Target is the name of one of `notices.targets`.
+	Target string `yaml:"target"`
 }
 
 // NoticeTargets returns the typed form of targets and owners.

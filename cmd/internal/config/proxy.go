@@ -16,10 +16,18 @@ import (
 
 // ProxyConfig is the proxy of the server's own HTTP requests.
 type ProxyConfig struct {
-	URL      string   `yaml:"url,omitempty"` // empty: HTTPS_PROXY and HTTP_PROXY; none: no proxy
-	Username string   `yaml:"username,omitempty"`
-	Password string   `yaml:"password,omitempty"` // file:PATH, env:NAME, credential:NAME
-	Direct   []string `yaml:"direct,omitempty"`   // as the entries of NO_PROXY
+	// URL is `http://HOST:PORT`, `https://HOST:PORT`, `socks5://HOST:PORT` or `none`. Without this setting, `HTTPS_PROXY`, `HTTP_PROXY`
+	// and `NO_PROXY` apply.
+	URL string `yaml:"url,omitempty"`
+
+	// Username is the user name for the proxy.
+	Username string `yaml:"username,omitempty"`
+
+	// Password is the password for the proxy. It is a secret reference.
+	Password string `yaml:"password,omitempty"`
+
+	// Direct lists the domains (with their subdomains), addresses and networks that are reached without the proxy.
+	Direct []string `yaml:"direct,omitempty"`
 }
 
 // Network returns what all outgoing connections of a process have in common. With loopback, they may all stay on this machine.

@@ -13,29 +13,57 @@ import (
 
 // PublishConfig says where CRLs are served besides here.
 type PublishConfig struct {
-	AllowNetworks []string              `yaml:"allow_networks,omitempty"` // special-purpose CIDRs allowed for targets: loopback, link-local
-	Targets       []PublishTargetConfig `yaml:"targets"`
+	// AllowNetworks lists the special-purpose networks, such as loopback or link-local, in which targets may be.
+	AllowNetworks []string `yaml:"allow_networks,omitempty"`
+
+	// Targets lists the hosts. Each has one of `url`, `folder` and `s3`.
+	Targets []PublishTargetConfig `yaml:"targets"`
 }
 
 // PublishTargetConfig is one such place: url, s3 or folder.
 type PublishTargetConfig struct {
-	Name     string    `yaml:"name"`
-	URL      string    `yaml:"url,omitempty"`      // PUT URL/issuing.crl
-	Bearer   string    `yaml:"bearer,omitempty"`   // file:PATH, env:NAME, credential:NAME
-	Username string    `yaml:"username,omitempty"` // or these two
-	Password string    `yaml:"password,omitempty"`
-	S3       *S3Config `yaml:"s3,omitempty"`
-	Folder   string    `yaml:"folder,omitempty"`
+	// Name is the name of the target.
+	Name string `yaml:"name"`
+
+	// URL is where the server sends an HTTP PUT request, with the file's name appended.
+	URL string `yaml:"url,omitempty"`
+
+	// Bearer is a bearer token for `url`. It is a secret reference.
+	Bearer string `yaml:"bearer,omitempty"`
+
+	// Username is the user name for HTTP Basic authentication, instead of `bearer`.
+	Username string `yaml:"username,omitempty"`
+
+	// Password is the password for HTTP Basic authentication. It is a secret reference.
+	Password string `yaml:"password,omitempty"`
+
+	// S3 is a bucket of S3 or a compatible store.
+	S3 *S3Config `yaml:"s3,omitempty"`
+
+	// Folder is a directory, as an absolute path.
+	Folder string `yaml:"folder,omitempty"`
 }
 
 // S3Config is a bucket of an object store.
 type S3Config struct {
-	Endpoint  string `yaml:"endpoint"`
-	Region    string `yaml:"region"`
-	Bucket    string `yaml:"bucket"`
-	Prefix    string `yaml:"prefix,omitempty"`
-	AccessKey string `yaml:"access_key,omitempty"` // without it and secret_key: a role, or AWS's variables and files
-	SecretKey string `yaml:"secret_key,omitempty"` // file:PATH, env:NAME, credential:NAME
+	// Endpoint is the URL of the service, such as `https://s3.eu-central-1.amazonaws.com`.
+	Endpoint string `yaml:"endpoint"`
+
+	// Region is the region of the bucket.
+	Region string `yaml:"region"`
+
+	// Bucket is the name of the bucket.
+	Bucket string `yaml:"bucket"`
+
+	// Prefix is put before each file's name.
+	Prefix string `yaml:"prefix,omitempty"`
+
+	// AccessKey is the access key ID. Without `access_key` and `secret_key`, the server uses an IAM role, or AWS's environment
+	// variables and files.
+	AccessKey string `yaml:"access_key,omitempty"`
+
+	// SecretKey is the secret access key. It is a secret reference.
+	SecretKey string `yaml:"secret_key,omitempty"`
 
 	held hsmconfig.Secret // the secret key, if it was read while the process still had access; see [Config.BecomeServiceUser]
 }

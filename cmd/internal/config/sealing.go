@@ -8,7 +8,8 @@ import (
 
 // SealingConfig configures the APIs of AWS KMS, Vault and XKS.
 type SealingConfig struct {
-	// How long a request may take before it gets an error that clients retry.
+	// Timeout is the time after which a request to the AWS KMS, Vault or XKS API, or an item of a batch, gets an error that clients
+	// retry. It can be from `100ms` to `30s`. Default: `1900ms`.
 	Timeout string `yaml:"timeout,omitempty"`
 }
 

@@ -7,27 +7,45 @@ import (
 
 // SigningConfig configures file signing.
 type SigningConfig struct {
-	// OID of the policy under which time-stamps are made (RFC 3161 §2.1); default: one specific to this ledger.
+	// TSAPolicy is the policy OID in timestamps (RFC 3161 §2.1). Programs written in Go cannot read an OID with a number above
+	// 2147483647. By default it is 1.2.840.113556.1.8000.2554, followed by numbers from the audit log ID. Clients may also ask for the
+	// earlier default, which begins with 2.25.
 	TSAPolicy string `yaml:"tsa_policy,omitempty"`
-	// Time-stamps per second at /tsa, for all anonymous clients together; default 50.
+
+	// TSARate is the number of timestamps per second that `/tsa` gives to all anonymous clients together. Default: `50`.
 	TSARate int `yaml:"tsa_rate,omitempty"`
-	// Builds that sign without a secret of ours, as their CI system vouches for them.
+
+	// Workloads lists CI jobs that sign without a stored secret, because their CI system gives them an ID token.
 	Workloads []WorkloadConfig `yaml:"workloads,omitempty"`
-	// Special-purpose CIDRs in which external time-stamping authorities and workload issuers are allowed.
+
+	// AllowNetworks lists the special-purpose networks, such as loopback or link-local, in which CI systems, the identity providers of
+	// logins and outside timestamp services may be.
 	AllowNetworks []string `yaml:"allow_networks,omitempty"`
-	// Folder for files while they are signed here, and their maximum size in MiB; default the system's, 2048.
-	Spool   string `yaml:"spool,omitempty"`
-	MaxFile int64  `yaml:"max_file,omitempty"`
+
+	// Spool is the directory for files that are uploaded to be signed, at most 64 at a time. By default it is the system's temporary
+	// directory.
+	Spool string `yaml:"spool,omitempty"`
+
+	// MaxFile is the size of the largest upload, in MiB. Default: `2048`.
+	MaxFile int64 `yaml:"max_file,omitempty"`
 }
 
 // WorkloadConfig is the claims that a CI system's token must have, and what it grants.
 type WorkloadConfig struct {
-	// as it names itself: https://token.actions.githubusercontent.com, https://gitlab.com
-	Issuer   string              `yaml:"issuer"`
-	Audience string              `yaml:"audience,omitempty"` // required audience; default: public_url
-	Claims   map[string][]string `yaml:"claims"`             // each must match one value; refs/tags/* matches by prefix
-	Glob     bool                `yaml:"glob,omitempty"`     // each * in claims stands for any text, and not only a final one
-	Roles    []string            `yaml:"roles"`              // signer,key=release
+	// Issuer is the issuer URL in the CI system's tokens.
+	Issuer string `yaml:"issuer"`
+
+	// Audience is the audience that the token must have. By default it is `public_url` or one of `earlier_urls`.
+	Audience string `yaml:"audience,omitempty"`
+
+	// Claims lists the allowed values of each claim. A final `*` matches any ending.
+	Claims map[string][]string `yaml:"claims"`
+
+	// Glob makes each `*` in `claims` match any text, and not only a final one.
+	Glob bool `yaml:"glob,omitempty"`
+
+	// Roles lists the roles that such a job gets.
+	Roles []string `yaml:"roles"`
 }
 
 func (c *SigningConfig) check() error {

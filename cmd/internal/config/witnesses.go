@@ -12,8 +12,11 @@ import (
 
 // WitnessConfig is a witness that cosigns checkpoints.
 type WitnessConfig struct {
-	URL       string `yaml:"url"`        // its submission prefix
-	PublicKey string `yaml:"public_key"` // NAME+ID+KEY
+	// URL is the witness's submission URL.
+	URL string `yaml:"url"`
+
+	// PublicKey is the key that the witness publishes, as `NAME+ID+KEY`.
+	PublicKey string `yaml:"public_key"`
 }
 
 // TypedWitnesses returns the typed form of witnesses.

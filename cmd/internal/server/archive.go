@@ -35,7 +35,7 @@ func (s *openCA) newArchiver() (*archiver.Archiver, error) {
 // archiveMetrics show how far history is archived.
 type archiveMetrics struct{ state func() archiver.State }
 
-var archivedEntries = prometheus.NewDesc("chancery_archive_entries", "Entries of the audit log that are in the archive.", nil, nil)
+var archivedEntries = describe("chancery_archive_entries", "Entries of the audit log that are in the archive.")
 
 // Describe implements prometheus.Collector.
 func (m archiveMetrics) Describe(ch chan<- *prometheus.Desc) { ch <- archivedEntries }

@@ -11,8 +11,9 @@ import (
 // copyMetrics show how old the backups at other sites are.
 type copyMetrics struct{ states func() []backup.CopyState }
 
-var copyAge = prometheus.NewDesc("chancery_backup_copy_age_seconds",
-	"Age of the newest manifest that was read back from the site; -1 before the first.", []string{"recipient", "site"}, nil)
+var copyAge = describe("chancery_backup_copy_age_seconds",
+	"Age of the latest backup manifest that was read back from another site; -1 before the first.",
+	"recipient", "site")
 
 // Describe implements prometheus.Collector.
 func (m copyMetrics) Describe(ch chan<- *prometheus.Desc) { ch <- copyAge }

@@ -25,25 +25,28 @@ type healthMetrics struct {
 
 // The label for a job of the model is area, because Prometheus sets job itself.
 var (
-	healthState = prometheus.NewDesc("chancery_health_state", "State of a job of the CA: 0 ok, 1 warning, 2 broken.",
-		[]string{"area"}, nil)
-	healthFindings = prometheus.NewDesc("chancery_health_findings", "Findings of a check; chancery status shows them with their cures.",
-		[]string{"area", "check", "severity"}, nil)
-	endTime = prometheus.NewDesc("chancery_end_timestamp_seconds",
-		"When something in use ends. Of the certificates of keys and of credentials only the earliest is given, without a name.",
-		[]string{"kind", "name"}, nil)
-	databaseUp = prometheus.NewDesc("chancery_database_up", "1 while the database can be read.", nil, nil)
-	diskFree   = prometheus.NewDesc("chancery_disk_free_bytes", "Room on the disk of a folder that the server writes to.",
-		[]string{"use"}, nil)
-	manifestTime = prometheus.NewDesc("chancery_backup_manifest_timestamp_seconds",
-		"When the newest manifest for a backup token was made; 0: never.", []string{"recipient"}, nil)
+	healthState = describe("chancery_health_state",
+		"State of each area of chancery status: 0 ok, 1 warning, 2 broken.", "area")
+	healthFindings = describe("chancery_health_findings",
+		"Number of findings of each health check; absent if there are none.", "area", "check", "severity")
+	endTime = describe("chancery_end_timestamp_seconds",
+		"Expiry of each issuer, root, subordinate-ca, crl and ocsp-responder. The kinds signing-certificate, "+
+			"timestamp-certificate, https-certificate and credential have no name, and give the earliest expiry.",
+		"kind", "name")
+	databaseUp = describe("chancery_database_up", "1 while the database can be read.")
+	diskFree   = describe("chancery_disk_free_bytes",
+		"Free space for journal, database (SQLite), signer, backups and spool (uploads).", "use")
+	manifestTime = describe("chancery_backup_manifest_timestamp_seconds",
+		"When the latest manifest for a backup HSM (recipient) was written; 0 if there is none.",
+		"recipient")
 
-	jobCount = prometheus.NewDesc("chancery_jobs", "Jobs across all nodes that are waiting, running, or have failed permanently.",
-		[]string{"kind", "state"}, nil)
-	unexpired = prometheus.NewDesc("chancery_certificates_valid", "Certificates of all nodes that end today or later.",
-		[]string{"issuer", "profile"}, nil)
-	expiring = prometheus.NewDesc("chancery_certificates_expiring", "Those of them that end within 7 days and have no successor.",
-		[]string{"issuer", "profile"}, nil)
+	jobCount = describe("chancery_jobs",
+		"Notifications and CRL uploads of all nodes that are waiting, running or have failed permanently.",
+		"kind", "state")
+	unexpired = describe("chancery_certificates_valid",
+		"Certificates of all nodes that are not revoked, and expire today or later.", "issuer", "profile")
+	expiring = describe("chancery_certificates_expiring",
+		"Certificates of all nodes that expire within 7 days and have not been renewed.", "issuer", "profile")
 )
 
 // Describe implements prometheus.Collector.

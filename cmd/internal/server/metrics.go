@@ -20,24 +20,30 @@ import (
 // them; nothing is counted twice.
 type hsmMetrics struct{ stats func() hsmstore.Stats }
 
+// describe declares a metric. The reference of metrics is generated from the calls of this function.
 func describe(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc("chancery_hsm_"+name, help, labels, nil)
+	return prometheus.NewDesc(name, help, labels, nil)
 }
 
 var (
-	memberState    = describe("member_state", "1 for the state that the member is in.", "member", "state")
-	inFlight       = describe("in_flight", "Signatures in progress on the member.", "member")
-	sessions       = describe("sessions", "Sessions that can sign concurrently.", "member")
-	signatureCount = describe("signatures_total", "Signatures that were verified, by the key's purpose and the PKCS#11 mechanism.",
-		"member", "purpose", "mechanism")
-	signSeconds = describe("sign_seconds", "Time from request to verified signature.", "member")
-	failures    = describe("failures_total", "Attempts that produced no signature.", "member")
-	deadlines   = describe("deadlines_total", "Attempts that missed their deadline; the worker was killed.", "member")
-	starts      = describe("worker_starts_total", "Worker processes started.", "member")
-	failovers   = describe("failovers_total", "Attempts that were retried.")
-	waiting     = describe("queue_waiting", "Operations waiting for a slot, by class.", "class")
-	running     = describe("queue_running", "Signatures in progress in the cluster.")
-	findings    = describe("drift_findings", "Keys whose attributes differed from those recorded at generation at the last check.")
+	memberState = describe("chancery_hsm_member_state",
+		"1 for the state that an HSM is in. The label member is the name of the HSM.", "member", "state")
+	inFlight = describe("chancery_hsm_in_flight",
+		"Signatures that have been sent to an HSM and are not finished. An HSM gets two for each session.",
+		"member")
+	sessions       = describe("chancery_hsm_sessions", "Sessions of an HSM that can sign concurrently.", "member")
+	signatureCount = describe("chancery_hsm_signatures_total",
+		"Signatures that were verified, by the key's purpose and the PKCS#11 mechanism.", "member", "purpose", "mechanism")
+	signSeconds = describe("chancery_hsm_sign_seconds", "Histogram of the time from request to verified signature.", "member")
+	failures    = describe("chancery_hsm_failures_total", "Signing attempts that failed.", "member")
+	deadlines   = describe("chancery_hsm_deadlines_total",
+		"Signing attempts that timed out, after which the HSM's worker process was stopped.", "member")
+	starts    = describe("chancery_hsm_worker_starts_total", "Starts of the worker process that talks to an HSM.", "member")
+	failovers = describe("chancery_hsm_failovers_total", "Signing attempts that were retried.")
+	waiting   = describe("chancery_hsm_queue_waiting", "Operations that are waiting for an HSM, by class.", "class")
+	running   = describe("chancery_hsm_queue_running", "Signatures in progress in the cluster.")
+	findings  = describe("chancery_hsm_drift_findings",
+		"Keys whose attributes differed from their records at the last check, such as chancery hsm verify.")
 )
 
 var allMetrics = []*prometheus.Desc{
@@ -108,17 +114,17 @@ func (m hsmMetrics) Collect(ch chan<- prometheus.Metric) {
 // ledgerMetrics are what the sweeper has found.
 type ledgerMetrics struct{ sweep func() verify.Sweep }
 
-func describeLedger(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc("chancery_ledger_"+name, help, labels, nil)
-}
-
 var (
-	violations = describeLedger("violations", "Unresolved promise violations, by promise.", "promise")
-	closed     = describeLedger("closed", "1 while the ledger is closed and nothing is signed.")
-	swept      = describeLedger("swept", "Entries below this index are checked.")
-	sweptAge   = describeLedger("swept_age_seconds", "Time since the newest entry was reached; -1 before the first time.")
-	reread     = describeLedger("reread", "Entries that the current round has read again.")
-	rereadAge  = describeLedger("reread_age_seconds", "Time since a round last reread all entries; -1 before the first time.")
+	violations = describe("chancery_ledger_violations",
+		"Unresolved violations that the server's check of the audit log has found, by promise.",
+		"promise")
+	closed   = describe("chancery_ledger_closed", "1 while all signing has stopped because the audit log is inconsistent.")
+	swept    = describe("chancery_ledger_swept", "Index of the audit log up to which new entries have been checked.")
+	sweptAge = describe("chancery_ledger_swept_age_seconds",
+		"Time since that check last reached the newest entry; -1 before the first time.")
+	reread    = describe("chancery_ledger_reread", "Progress of the daily check of the whole audit log, in entries.")
+	rereadAge = describe("chancery_ledger_reread_age_seconds",
+		"Time since the daily check last finished; -1 before the first time.")
 )
 
 // promises are the values of the label, so that a series exists before it is needed.
@@ -167,7 +173,7 @@ func (m ledgerMetrics) Collect(ch chan<- prometheus.Metric) {
 // buildMetric is the version of the program, so that a dashboard shows which nodes have been upgraded.
 type buildMetric string
 
-var buildInfo = prometheus.NewDesc("chancery_build_info", "Always 1; the label is the version of this node.", []string{"version"}, nil)
+var buildInfo = describe("chancery_build_info", "Always 1; the label is the version of this node.", "version")
 
 // Describe implements prometheus.Collector.
 func (buildMetric) Describe(ch chan<- *prometheus.Desc) { ch <- buildInfo }

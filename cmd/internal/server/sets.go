@@ -132,8 +132,8 @@ func (s *openCA) writeBackup(ctx context.Context) (written []api.BackupSet, err 
 // setMetrics show how old the backups are.
 type setMetrics struct{ states func() []sets.State }
 
-var setTime = prometheus.NewDesc("chancery_backup_set_timestamp_seconds",
-	"When the newest backup of the database at a destination was made; 0 if there is none.", []string{"to"}, nil)
+var setTime = describe("chancery_backup_set_timestamp_seconds",
+	"When this node wrote its latest backup to a destination; 0 if there is none.", "to")
 
 // Describe implements prometheus.Collector.
 func (m setMetrics) Describe(ch chan<- *prometheus.Desc) { ch <- setTime }

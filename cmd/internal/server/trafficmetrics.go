@@ -16,11 +16,14 @@ type trafficMetrics struct {
 }
 
 var (
-	requestCount = prometheus.NewDesc("chancery_http_requests_total", "Requests that were answered, by the class of the status.",
-		[]string{"service", "code"}, nil)
-	requestSeconds = prometheus.NewDesc("chancery_http_request_seconds", "Time from request to response.", []string{"service"}, nil)
-	issuedCount    = prometheus.NewDesc("chancery_certificates_issued_total", "Certificates that this node has issued.",
-		[]string{"issuer", "profile"}, nil)
+	requestCount = describe("chancery_http_requests_total",
+		"Requests by class of status, such as 5xx. The services are acme, est, scep, api, console, ocsp, crl, aws, vault, xks, "+
+			"probe and other. OCSP errors count as 5xx (tryLater) or 4xx, although their HTTP status is 200. A SCEP refusal after "+
+			"decryption counts as 2xx.",
+		"service", "code")
+	requestSeconds = describe("chancery_http_request_seconds", "Histogram of the time from request to response.", "service")
+	issuedCount    = describe("chancery_certificates_issued_total",
+		"Certificates that this node has issued since it started.", "issuer", "profile")
 )
 
 // Describe implements prometheus.Collector.

@@ -1,0 +1,30 @@
+package health
+
+// The IDs of notes. A note is advice: only the status shows it, and it changes no state.
+const (
+	// noteNoLimits reports that the signer has no signing limits yet. It signs no certificate, CRL or file until the officers approve
+	// limits. See docs/operating/signer.md.
+	noteNoLimits = "no-ceilings"
+
+	// noteLimitsDiffer reports that the signing limits differ from what the policies need, so the signer may refuse clients. See
+	// docs/operating/signer.md.
+	noteLimitsDiffer = "ceilings-differ"
+
+	// noteFeaturesUnused reports that features are on that show no sign of use, so you can turn them off with the setting `features`. A
+	// feature counts as used if it has a policy, a key other than the `document` key of a new CA, an ACME account or a signature. The
+	// feature `vault` also counts as used if there is a key that its API could serve. Using only built-in profiles, or verifying files,
+	// does not count. See docs/operating/install.md.
+	noteFeaturesUnused = "features-unused"
+
+	// noteDatabaseUnprotected reports that database rows are not authenticated yet, because a node lacks the database secret or has not
+	// been upgraded. See docs/operating/database-secret.md.
+	noteDatabaseUnprotected = "database-unprotected"
+
+	// noteDatabaseAdopted reports that existing database rows were accepted without verification within the last 14 days. Review them
+	// once. See docs/operating/database-secret.md.
+	noteDatabaseAdopted = "database-adopted"
+
+	// noteNoSigner reports that the server can read the HSM PINs, because the CA runs without a separate signer. See
+	// docs/operating/upgrade.md#move-to-the-signer.
+	noteNoSigner = "one-user"
+)
