@@ -15,7 +15,7 @@ GOVULNCHECK := bin/govulncheck-v1.9.0/govulncheck
 ACTIONLINT := bin/actionlint-v1.7.12/actionlint
 SBOM := bin/cyclonedx-gomod-v1.10.0/cyclonedx-gomod
 
-.PHONY: run build build-optimized build-server build-tools clients check check-style vulncheck released soak fuzz screenshots docs diagrams hsmfault
+.PHONY: run build build-optimized build-server build-tools clients check check-style vulncheck released soak fuzz screenshots docs diagrams site hsmfault
 .PHONY: faults faults-planted mutants quick test test-all test-area test-lane-1 test-lane-2 test-machine deps-lane-1 deps-lane-2
 .PHONY: bench bench-all bench-peers bench-growth bench-ledger pgo deps-go deps-run deps-test deps-all install deb dist image
 
@@ -144,7 +144,7 @@ bench: bench-peers bin/foreign bin/foreign-pq
 	go test ./test/bench -v -run '^$$' -bench 'HSMLimit|MassRevocation' -benchtime 1x -timeout 30m
 	go test ./test/bench -run '^$$' -bench 'Limits|Signing$$|SignFile|SignRelease|Sealing|OCSP|Devices|PostQuantum|AgentAES|TwoUsers' -benchtime 3s -timeout 30m
 
-# Every part, as ratios to its limit and with its goal: docs/developing/benchmarks.md.
+# Every part, as ratios to its limit and with its goal: docs/developing/testing.md#benchmarks.
 bench-all: bench-peers bin/foreign bin/foreign-pq
 	@mkdir -p bin
 	go test -run '^$$' -bench . -skip 'Pages|Peers|HSMLimit|MassRevocation|TwoUsers|Protect|Evidence|Growth|Nodes|LedgerLimit' -benchtime 2s -timeout 30m ./hsmstore ./ca/... ./audit ./test/bench | tee bin/bench.txt
@@ -199,7 +199,12 @@ faults-planted: deps-test
 
 # The pages of docs/reference that are generated from the programs. One package at a time, as three of them write to the index.
 docs: deps-run
-	CHANCERY_WRITE_DOCS=1 go test -count=1 -p 1 -run TestDocsGenerated ./cmd/chancery ./cmd/chancery-sign ./cmd/chancery-verify
+	CHANCERY_WRITE_DOCS=1 go test -count=1 -p 1 -run TestDocsGenerated ./test/structure ./cmd/chancery ./cmd/chancery-sign ./cmd/chancery-verify
+
+# The manual as a static web site, as the server has it at /docs.
+site: build-server
+	rm -rf dist/site
+	bin/chancery docs --site dist/site
 
 # The diagrams of the manual. The SVG files are committed, so that only their authors need Graphviz.
 diagrams: $(patsubst %.dot,%.svg,$(wildcard docs/diagrams/*.dot))

@@ -25,6 +25,7 @@ go=$(go env GOROOT)
 [ ! -e "$go/LICENSE" ] || notices "$(go env GOVERSION)" "$go" # distributions move that file
 if go list -deps "$@" | grep -qx chancery/web/console/kit; then
 	notices "the console's pdf.js" web/console/licences
+	notices "the manual's MiniSearch" web/manual/static
 fi
 linked=$(go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}}|{{.Dir}}|{{$.Dir}}{{end}}{{end}}' "$@")
 IFS='

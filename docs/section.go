@@ -2,6 +2,7 @@ package docs
 
 import (
 	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -18,14 +19,15 @@ var (
 	punctuation = regexp.MustCompile(`[^\w -]`)
 )
 
-// Anchor returns the anchor that GitHub gives to a heading, so that one link works in the repository and on the site.
-func Anchor(heading string) string {
+// anchorOf returns the anchor that GitHub gives to a heading, so that one link works in the repository and on the site.
+func anchorOf(heading string) string {
 	return strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
 }
 
 // Headings returns the headings of a page, in order.
 func Headings(page string) []Heading {
 	var headings []Heading
+	taken := map[string]int{}
 	inCode := false
 	offset := 0
 	for line := range strings.Lines(page) {
@@ -33,7 +35,13 @@ func Headings(page string) []Heading {
 			inCode = !inCode
 		}
 		if m := headingLine.FindStringSubmatch(line); m != nil && !inCode {
-			headings = append(headings, Heading{Level: len(m[1]), Text: m[2], Anchor: Anchor(m[2]), Offset: offset})
+			anchor := anchorOf(m[2])
+			earlier := taken[anchor]
+			taken[anchor]++
+			if earlier > 0 {
+				anchor += "-" + strconv.Itoa(earlier)
+			}
+			headings = append(headings, Heading{Level: len(m[1]), Text: m[2], Anchor: anchor, Offset: offset})
 		}
 		offset += len(line)
 	}
@@ -57,4 +65,26 @@ func Section(page, anchor string) (section string, found bool) {
 	}
 
 	return "", false
+}
+
+// Part is a heading with the text up to the next heading of any level.
+type Part struct {
+	Heading Heading
+	Text    string // without the heading
+}
+
+// Parts cuts a page at its headings.
+func (p Page) Parts() []Part {
+	headings := Headings(p.Text)
+	parts := make([]Part, len(headings))
+	for i, heading := range headings {
+		end := len(p.Text)
+		if i+1 < len(headings) {
+			end = headings[i+1].Offset
+		}
+		_, text, _ := strings.Cut(p.Text[heading.Offset:end], "\n")
+		parts[i] = Part{Heading: heading, Text: text}
+	}
+
+	return parts
 }

@@ -78,6 +78,7 @@ type Problem struct {
 	Status      int
 	Meaning     string
 	Cure        string
+	ManualURL   string
 	Retry       int // seconds after which a retry makes sense; 0: retrying alone does not help
 }
 

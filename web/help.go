@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"chancery/internal/doclink"
 	"chancery/templates"
 	"chancery/web/problem"
 )
@@ -24,7 +25,10 @@ func ShowPage(c Context, p templates.Page) error {
 
 // help returns the help page of a problem type.
 func help(k problem.Kind) templates.Problem {
-	return templates.Problem{Slug: string(k.Slug), Title: k.Title, Status: k.Status, Meaning: k.Meaning, Cure: k.Cure, Retry: k.Retry}
+	return templates.Problem{
+		Slug: string(k.Slug), Title: k.Title, Status: k.Status, Meaning: k.Meaning, Cure: k.Cure, Retry: k.Retry,
+		ManualURL: doclink.Path(k.Manual()),
+	}
 }
 
 // problemIndex handles GET /problems.

@@ -84,6 +84,7 @@ func TestOpenAPIDescribesExactlyTheRoutes(t *testing.T) {
 	}
 }
 
+// Requirement (RFC 8555 §6.1, MUST): ACME is served only over HTTPS.
 func TestEveryRouteIsServedWhereTheTableSays(t *testing.T) {
 	f := NewFixture(t)
 	fill := strings.NewReplacer("/sign/keys/{name}", "/sign/keys/document", "/sign/requests/{id}", "/sign/requests/"+SignatureID,
@@ -833,6 +834,8 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"Vault", Call{Path: "/v1/directory"}, nil, 200, ""},
 		{"XKS", Call{Path: "/xks/directory"}, nil, 200, ""},
 		{"landing", Call{Path: "/", NoToken: true}, nil, 200, ""},
+		{"manual", Call{Path: "/docs", NoToken: true}, nil, 302, ""},
+		{"page of the manual", Call{Path: "/docs/index.html", NoToken: true}, nil, 200, ""},
 		{"problems", Call{Path: "/problems", NoToken: true}, nil, 200, ""},
 		{"problem", Call{Path: "/problems/bad-csr", NoToken: true}, nil, 200, ""},
 		{"no problem", Call{Path: "/problems/luck", NoToken: true}, nil, 404, "not-found"},

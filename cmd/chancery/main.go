@@ -14,6 +14,7 @@ import (
 
 	"chancery/cmd/internal/cli"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/docs"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/heapsize"
 	"chancery/cmd/internal/selfcheck"
@@ -36,6 +37,9 @@ func main() {
 	defer stop()
 	if err := cmdline.Execute(ctx, root(), os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "chancery: "+strings.ReplaceAll(err.Error(), "\n", "; "))
+		if cmdline.IsTerminal(os.Stderr) {
+			fmt.Fprint(os.Stderr, docs.Hints(err.Error()))
+		}
 		os.Exit(exitCode(err))
 	}
 }

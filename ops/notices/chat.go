@@ -77,6 +77,9 @@ func (n Notice) short() string {
 	if n.Data.Cure != "" {
 		lines = append(lines, "What to do: "+n.Data.Cure)
 	}
+	if n.Data.Help != "" {
+		lines = append(lines, "Learn more: "+n.Data.Help)
+	}
 	if c := n.Data.Certificate; c != nil {
 		lines = append(lines, fmt.Sprintf("Serial %s, by %s, valid until %s",
 			c.Serial, c.Issuer, c.NotAfter.Format("2006-01-02 15:04 MST")))

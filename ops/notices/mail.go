@@ -251,6 +251,9 @@ func (n Notice) plain() string {
 	if n.Data.Cure != "" {
 		b.WriteString("\r\nWhat to do: " + n.Data.Cure + "\r\n")
 	}
+	if n.Data.Help != "" {
+		b.WriteString("\r\nLearn more: " + n.Data.Help + "\r\n")
+	}
 
 	if c := n.Data.Certificate; c != nil {
 		fmt.Fprintf(&b,

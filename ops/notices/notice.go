@@ -20,7 +20,8 @@ type Data struct {
 	Subject     string       `json:"subject"` // what it is about: a name, an issuer, a member
 	Text        string       `json:"text"`
 	Cure        string       `json:"cure,omitempty"`
-	Over        bool         `json:"over"` // the trouble has ended
+	Help        string       `json:"help,omitempty"` // the URL of the manual's section about it
+	Over        bool         `json:"over"`           // the trouble has ended
 	Since       *time.Time   `json:"since,omitempty"`
 	Certificate *Certificate `json:"certificate,omitempty"`
 	Request     *Request     `json:"request,omitempty"`
@@ -66,6 +67,7 @@ type Trouble struct {
 	Subject string
 	Text    string
 	Cure    string
+	Help    string // a URL
 	// Fatal trouble is reported immediately, other trouble once it has lasted a while.
 	Fatal bool
 }

@@ -95,7 +95,7 @@ func resolvedNotice(e event.Type, subject, text string, since, now time.Time) No
 }
 
 func (t Trouble) notice(now time.Time) Notice {
-	return Notice{Type: t.Event, Time: now, Data: Data{Subject: t.Subject, Text: t.Text, Cure: t.Cure, Since: &now}}
+	return Notice{Type: t.Event, Time: now, Data: Data{Subject: t.Subject, Text: t.Text, Cure: t.Cure, Help: t.Help, Since: &now}}
 }
 
 // reportTrouble records a trouble with its notices. While the ledger accepts no writes, because it is closed or its database is

@@ -2,7 +2,6 @@ package structure_test
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -38,17 +37,6 @@ func TestDocsRoutes(t *testing.T) {
 			if !described(m[1], strings.TrimRight(m[2], ".…")) && !described(m[1], m[2]) {
 				t.Errorf("%s: the API has no route %s", page, m[0])
 			}
-		}
-	}
-}
-
-func TestDocsLinksOfTheSettingsFile(t *testing.T) {
-	const file = "docs/reference/chancery.yaml"
-	pages := manual.Pages(t)
-	for _, link := range manual.Find(`(docs/[\w/.-]+\.md[\w#-]*)`, manual.Read(t, file)) {
-		page, anchor, _ := strings.Cut(link, "#")
-		if !exists(page) || anchor != "" && !slices.Contains(anchors(pages[page]), anchor) {
-			t.Errorf("%s: the link %s is broken", file, link)
 		}
 	}
 }

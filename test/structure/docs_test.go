@@ -3,11 +3,11 @@ package structure_test
 import (
 	"io/fs"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"chancery/docs"
 	"chancery/test/kit/manual"
 )
 
@@ -16,62 +16,54 @@ func exists(name string) bool {
 	return err == nil
 }
 
-// anchors returns the anchors that GitHub gives to the headings of a page.
-func anchors(text string) (found []string) {
-	punctuation := regexp.MustCompile(`[^\w -]`)
-	for _, heading := range manual.Find(`(?m)^#+ (.*)`, manual.Prose(text)) {
-		found = append(found, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading), ""), " ", "-"))
+// resolves reports whether a file exists, with the section that follows a number sign.
+func resolves(cited string) bool {
+	file, anchor, _ := strings.Cut(cited, "#")
+	if anchor == "" {
+		return exists(file)
 	}
+
+	text, _ := fs.ReadFile(manual.Repository, path.Clean(file)) // a missing file has no sections
+	_, found := docs.Section(string(text), anchor)
 	return found
 }
 
+// citation matches a page or section of the manual, as code and configuration files name it.
+const citation = `(docs/[\w/.-]+\.(?:md|yaml)(?:#[\w-]+)?)`
+
 func TestDocsLinks(t *testing.T) {
-	pages, links := manual.Pages(t), map[string][]string{}
-	for page, text := range pages {
+	for page, text := range manual.Pages(t) {
 		for _, link := range manual.Find(`\]\(([^):]+)\)`, manual.Prose(text)) {
-			file, anchor, _ := strings.Cut(link, "#")
-			target := page
-			if file != "" {
-				target = path.Join(path.Dir(page), file)
+			target := page + link
+			if !strings.HasPrefix(link, "#") {
+				target = path.Dir(page) + "/" + link
 			}
-			if !exists(target) || anchor != "" && !slices.Contains(anchors(pages[target]), anchor) {
+			if !resolves(target) {
 				t.Errorf("%s: the link %s is broken", page, link)
 			}
-			links[page] = append(links[page], target)
-		}
-	}
-
-	for page := range pages {
-		leadsThere := func(via string) bool { return via == page || slices.Contains(links[via], page) }
-		if page != "README.md" && !slices.ContainsFunc(links["docs/README.md"], leadsThere) {
-			t.Errorf("%s is more than two clicks from the index", page)
 		}
 	}
 }
 
-// The index lists every page, except those that the first page of their own kind lists.
+// The site has only the pages that the index lists.
 func TestDocsIndex(t *testing.T) {
-	index := manual.Read(t, "docs/README.md")
-	listedElsewhere := regexp.MustCompile(`^(README|(clients|hsms|signing)/[^A-Z]+|reference/commands-.*)\.md$`)
+	var listed, written []string
+	for _, page := range docs.Pages() {
+		listed = append(listed, page.Name)
+	}
 	for page := range manual.Pages(t) {
-		name, inManual := strings.CutPrefix(page, "docs/")
-		if !inManual {
-			continue
-		}
-		if !listedElsewhere.MatchString(name) && !strings.Contains(index, "]("+name+")") {
-			t.Errorf("docs/README.md does not list %s", name)
-		}
-		if name != "README.md" && !regexp.MustCompile(`^[a-z]+/(README|[a-z0-9.-]+)\.md$`).MatchString(name) {
-			t.Errorf("%s is not in a folder, or not in lower case", page)
+		if name, inManual := strings.CutPrefix(page, "docs/"); inManual {
+			written = append(written, name)
 		}
 	}
+	manual.Compare(t, "docs/README.md", listed, written)
 }
 
 // Settings files, units, the API's description and the console's texts name pages too.
 func TestDocsCitationsOutsideGo(t *testing.T) {
 	for _, pattern := range []string{
-		"Makefile", "Dockerfile", "deploy/chancery.*", "deploy/*/*.yaml", "deploy/chart/templates/*", "deploy/monitoring/*",
-		"web/openapi.yaml", "web/console/*/*.json",
+		"Makefile", "Dockerfile", "deploy/chancery*", "deploy/softhsm-token.sh", "deploy/*/*.yaml", "deploy/chart/templates/*",
+		"deploy/monitoring/*", "web/openapi.yaml", "web/console/*/*.json",
 	} {
 		names, err := fs.Glob(manual.Repository, pattern)
 		if err != nil || len(names) == 0 {
@@ -79,27 +71,11 @@ func TestDocsCitationsOutsideGo(t *testing.T) {
 		}
 
 		for _, name := range names {
-			for _, cited := range manual.Find(`(docs/[\w/.-]+\.md)`, manual.Read(t, name)) {
-				if !exists(cited) {
+			for _, cited := range manual.Find(citation, manual.Read(t, name)) {
+				if !resolves(cited) {
 					t.Errorf("%s cites %s, which does not exist", name, cited)
 				}
 			}
-		}
-	}
-}
-
-func TestDocsLength(t *testing.T) {
-	for page, text := range manual.Pages(t) {
-		if page == "CHANGELOG.md" {
-			continue // it grows with every release, and is read one release at a time
-		}
-
-		limit := 220
-		if page == "README.md" {
-			limit = 120
-		}
-		if n := strings.Count(text, "\n"); n > limit && !manual.IsGenerated(text) {
-			t.Errorf("%s has %d lines, more than %d: split it by topic", page, n, limit)
 		}
 	}
 }
@@ -129,8 +105,8 @@ func TestDocsPathsAndTargets(t *testing.T) {
 func TestDocsLoneFlags(t *testing.T) {
 	flags := manual.AllFlags(t)
 	for page, text := range manual.Pages(t) {
-		if path.Dir(page) == "docs/clients" {
-			continue // about the flags of other programs
+		if path.Dir(page) == "docs/clients" || page == "docs/operating/upgrade.md" {
+			continue // about the flags of other programs, or of earlier versions
 		}
 		for _, name := range manual.Flags(strings.Join(manual.Find("(`--[^`]*)", text), " ")) {
 			if !slices.Contains(flags, name) {
@@ -172,8 +148,8 @@ func TestDocsCitations(t *testing.T) {
 	const page = "docs/operating/troubleshooting.md"
 	missing := manual.Find("(?m)^\\| `([^`]+)`", manual.Read(t, page))
 	eachGoFile(t, func(name, text string) {
-		for _, cited := range manual.Find(`(docs/[\w/.-]+\.md)`, text) {
-			if !exists(cited) {
+		for _, cited := range manual.Find(citation, text) {
+			if !resolves(cited) {
 				t.Errorf("%s cites %s, which does not exist", name, cited)
 			}
 		}

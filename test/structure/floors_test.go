@@ -15,7 +15,7 @@ import (
 // floors lists the rooms from the ground up. A room is a folder with everything below it that is not listed itself.
 // It imports only from lower floors, so no arrow points up and no circle can form.
 var floors = [][]string{
-	{"internal", "migrations", "templates"},
+	{"docs", "internal", "migrations", "templates"},
 	{"audit"},
 	{"admin"},
 	{"hsmstore"},
@@ -78,6 +78,7 @@ var only = []struct{ imported, by, why string }{
 	{"github.com/coreos/go-oidc", "admin/oidc", "one room decides who signs in"},
 	{"github.com/aws/aws-sdk-go-v2/config", "internal/awsauth", "the clients that it makes would connect past package egress"},
 	{"github.com/aws/aws-sdk-go-v2/service", "ops/publish", "each service of AWS adds megabytes to a program"},
+	{"github.com/yuin/goldmark", "web/manual", "one package renders Markdown"},
 	{"github.com/labstack/echo", "web", "the HTTP framework can be replaced in one room"},
 }
 
@@ -97,6 +98,7 @@ var walls = []struct{ folder, pkg, why string }{
 	{"signing/agent", "hsmstore", "the agent is a client"},
 	{"kms/kmsplugin", "hsmstore", "the plugin is a client"},
 	{"cmd/chancery-sign", "internal/awsauth", "the signing client stays small"},
+	{"cmd/chancery-sign", "docs", "the signing client stays small"},
 	{"cmd/internal/config", "dbstore", "a command that only reads settings needs no database driver"},
 	{"cmd/internal/server", "cmd/internal/cli", "the server is wired without the command line"},
 }

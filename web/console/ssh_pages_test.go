@@ -189,8 +189,8 @@ func TestAnSSHCAIsNotAProgram(t *testing.T) {
 
 func TestEditorsNameTheirPageOfTheManual(t *testing.T) {
 	ada := Filled(t).As(t, "ada")
-	Has(t, ada.Get("/console/policies/ssh/new/edit"), 200, "docs/certificates/ssh.md", "{user}")
-	Has(t, ada.Get("/console/policies/enrolment/new/edit"), 200, "docs/certificates/devices.md")
+	Has(t, ada.Get("/console/policies/ssh/new/edit"), 200, "/docs/reference/policies.html#ssh", "{user}")
+	Has(t, ada.Get("/console/policies/enrolment/new/edit"), 200, "/docs/reference/policies.html#enrolment")
 	Has(t, ada.Get("/console/policies/ssh/missing"), 404)
 }
 

@@ -31,7 +31,7 @@ func TestVendor(t *testing.T) {
 		}
 	}
 
-	if n != 5 {
+	if n != 6 {
 		t.Errorf("%d files in VENDOR", n)
 	}
 }

@@ -1,6 +1,10 @@
 package problem
 
-import "chancery/ca/answer"
+import (
+	"cmp"
+
+	"chancery/ca/answer"
+)
 
 // Slug is the last part of a problem type's URL.
 type Slug string
@@ -82,8 +86,7 @@ var Kinds = []Kind{
 		"Use one of the reasons that the detail lists.", 0},
 	{BadPolicy, 400, "Bad policy",
 		"The profile, issuer's settings or provisioner cannot be used: an unknown member, a value out of range, or members that conflict.",
-		"The detail names the member and what is allowed; see docs/certificates/profiles.md, " +
-			"docs/certificates/authorities.md and docs/certificates/acme.md.", 0},
+		"The detail names the field and what is allowed.", 0},
 	{BadValidity, 400, "Bad validity", "The requested validity is outside what the profile allows.",
 		"Omit the lifetime and the times, or keep within the bounds given in the detail.", 0},
 	{BadDigest, 400, "Bad digest", "The document's digest is missing or is not a SHA-256.",
@@ -158,6 +161,34 @@ var Kinds = []Kind{
 	{proofPending, 503, "Proof not made yet", "The certificate is in the ledger, but no signed checkpoint covers it yet.",
 		"Ask again after the time in Retry-After.", 2},
 }
+
+// manualPages has the page of the manual that helps with a problem type, where that is not the page about the API.
+var manualPages = map[Slug]string{
+	BadCSR:         "docs/certificates/issuing.md",
+	badPublicKey:   "docs/certificates/profiles.md",
+	RejectedName:   "docs/certificates/profiles.md",
+	BadProfile:     "docs/certificates/profiles.md",
+	BadValidity:    "docs/certificates/issuing.md",
+	BadReason:      "docs/certificates/revocation.md",
+	notHeld:        "docs/certificates/revocation.md",
+	BadPolicy:      "docs/reference/policies.md",
+	BadCiphertext:  "docs/tutorials/encrypting-data.md",
+	TokenRefused:   "docs/tutorials/signing-in-ci.md",
+	SigningRefused: "docs/signing/keys.md",
+	Unauthorized:   "docs/operating/service-accounts.md",
+	Forbidden:      "docs/operating/users.md",
+	NeedsOfficers:  "docs/operating/users.md",
+	voteRefused:    "docs/operating/users.md",
+	FeatureOff:     "docs/reference/settings.md#features",
+	HSMConflict:    "docs/operating/hsms.md",
+	HSMFault:       "docs/operating/troubleshooting.md",
+	Unavailable:    "docs/operating/troubleshooting.md",
+	NotReady:       "docs/operating/troubleshooting.md",
+	Busy:           "docs/reference/performance.md",
+}
+
+// Manual returns the citation of the manual for this problem type.
+func (k Kind) Manual() string { return cmp.Or(manualPages[k.Slug], "docs/reference/api.md") }
 
 // KindOf looks up a problem type. An unknown one is [Internal].
 func KindOf(s Slug) Kind {

@@ -16,6 +16,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/connect"
 	"chancery/cmd/internal/cli/devices"
+	"chancery/cmd/internal/cli/docs"
 	"chancery/cmd/internal/cli/encryption"
 	"chancery/cmd/internal/cli/hsms"
 	"chancery/cmd/internal/cli/key"
@@ -35,7 +36,7 @@ import (
 
 // Groups arranges the first help.
 var Groups = []cmdline.Group{
-	{Title: "Start here", Names: "dev login status connect"},
+	{Title: "Start here", Names: "dev login status connect docs"},
 	{Title: "Keys, encryption and signing", Names: "key encrypt decrypt reencrypt encryption sign verify"},
 	{Title: "Certificates", Names: "cert ca profile acme enrol ssh bootstrap algorithms"},
 	{Title: "Approvals and access", Names: "approve policy apply people service-account workload auth trace whoami logout"},
@@ -62,7 +63,7 @@ func AddCommands(root *cobra.Command) {
 		officer.Command(), auth.Command(), workloads.Command(), serviceaccounts.Command(), approve.Command(), trace.Command(),
 		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(), devices.Command(), ssh.Command(),
 		policies.Command(), policies.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
-		status.Command(), algorithms.Command(), notices.Command(), auditGroup, backupGroup,
+		status.Command(), algorithms.Command(), notices.Command(), auditGroup, backupGroup, docs.Command(),
 		signing.SignCommand(), signing.VerifyCommand(), policyGroup, signing.AgentCommand(), signing.AgentRelayCommand(),
 		encryption.SealCommand(), encryption.OpenCommand(), encryption.ResealCommand(), encryption.Command(), encryption.KMSPluginCommand(),
 		command.NeedsNone(signclient.ManualCommand(), "writes files of this program"),

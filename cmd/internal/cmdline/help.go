@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"chancery/internal/doclink"
 )
 
 // Group is a heading in the first help, with the names of its commands in the order shown.
@@ -22,7 +24,7 @@ func Finish(root *cobra.Command, groups ...Group) {
 		if !strings.HasPrefix(about, c.Short[:min(len(c.Short), 20)]) { // some begin with their own summary
 			about = c.Short + ".\n\n" + about
 		}
-		fmt.Fprintln(c.OutOrStdout(), strings.TrimSpace(about))
+		fmt.Fprintln(c.OutOrStdout(), doclink.AsCommands(strings.TrimSpace(about)))
 		writeUsage(c.OutOrStdout(), c, groups)
 	})
 	nameProgram(root)

@@ -192,7 +192,7 @@ func (s *servingCA) offerCeilings(ctx context.Context) error {
 }
 
 const reasonForCeilings = "These are the ceilings that today's policies need. A signer enforces them, whatever the server asks for. " +
-	"Read docs/operating/ceilings.md before you vote."
+	"Read docs/operating/signer.md#signing-limits before you vote."
 
 func (s *servingCA) askForCeilings(ctx context.Context) error {
 	_, err := s.db.Setting(ctx, s.ceilingsOfferedSetting())

@@ -190,7 +190,7 @@ func (d *DevCA) writeConfig() (err error) {
 		return err
 	}
 
-	head := "# Written once by chancery dev; edit as you like. Keys: docs/reference/chancery.yaml.\n"
+	head := "# Written once by chancery dev; edit as you like. Keys: docs/reference/settings.md.\n"
 	return safefile.Write(d.path("chancery.yaml"), append([]byte(head), b...), 0o600)
 }
 

@@ -16,6 +16,7 @@ import (
 	"chancery/ops/descent"
 	"chancery/web"
 	"chancery/web/landing"
+	"chancery/web/manual"
 	"chancery/web/repository"
 	"chancery/web/rest/algorithms"
 	"chancery/web/rest/approvals"
@@ -109,6 +110,7 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 		&settings.Face{TestNotice: s.outbound.notices.Try, Settings: s.service().Settings, Status: s.health.status},
 		&repository.Face{Registry: s.authority.Registry, Publisher: s.crls, Responder: s.ocsp, Keyless: s.keyless},
 		&landing.Face{Landing: s.landing},
+		&manual.Face{},
 	}
 }
 

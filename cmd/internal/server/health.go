@@ -40,7 +40,7 @@ func (s *servingCA) newHealth() healthViews {
 	if !s.dev { // whose machine often has no time service
 		parts.Synchronized = synchronized
 	}
-	return healthViews{health.New(s.cfg.NodeID, parts)}
+	return healthViews{Monitor: health.New(s.cfg.NodeID, parts), publicURL: s.cfg.PublicURL}
 }
 
 // disksOf returns the folders on this machine that grow.
@@ -63,7 +63,10 @@ func disksOf(cfg *config.Config, on feature.Set) []health.Disk {
 }
 
 // healthViews give the edge and the notices what they need of the model.
-type healthViews struct{ *health.Monitor }
+type healthViews struct {
+	*health.Monitor
+	publicURL string
+}
 
 // ready reports whether this node can sign and record now.
 func (h healthViews) ready(ctx context.Context) error {
@@ -84,5 +87,5 @@ func (h healthViews) public(ctx context.Context) []api.Finding { return h.Recent
 // troubles returns what notices report. With an error, what is missing from them may still be wrong.
 func (h healthViews) troubles(ctx context.Context) ([]notices.Trouble, error) {
 	r := h.Report(ctx)
-	return r.Troubles(), r.Facts.Unread
+	return r.Troubles(h.publicURL), r.Facts.Unread
 }

@@ -192,7 +192,8 @@ func (s *storage) openCluster(ctx context.Context) error {
 	// every further start would try it again.
 	for _, m := range s.hsm.Members() {
 		if errors.Is(m.Err, hsmstore.ErrPIN) {
-			return fmt.Errorf("HSM member %s: %w; hsm.members names its PIN, and docs/operating/rejected-pin.md the steps", m.Name, m.Err)
+			return fmt.Errorf("HSM member %s: %w; its PIN is set in hsm.members; see docs/operating/hsms.md#recover-from-a-rejected-pin",
+				m.Name, m.Err)
 		}
 	}
 	return nil

@@ -29,6 +29,7 @@ import (
 	"chancery/web/bodies"
 	"chancery/web/compat/gateway"
 	"chancery/web/landing"
+	"chancery/web/manual"
 	"chancery/web/repository"
 	acmerest "chancery/web/rest/acme"
 	algorithmsrest "chancery/web/rest/algorithms"
@@ -257,6 +258,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Responder: role[repository.Responder](p.CA),
 		},
 		&landing.Face{Landing: p.Landing},
+		&manual.Face{},
 	)
 }
 

@@ -353,7 +353,8 @@ func (r route) match(path []string) (variables []string, ok bool) {
 // route finds the operation, and notes the variables of its path.
 func (c *call) route(table []route, method, path string) (route, error) {
 	if c.query.Get("help") != "" { // Vault then does nothing
-		return route{}, kms.Refuse(gateway.Unsupported, "paths have no help here; docs/encryption/vault.md describes them")
+		return route{}, kms.Refuse(gateway.Unsupported,
+			"paths have no help here; see docs/encryption/compatible-apis.md#vault-transit-api")
 	}
 
 	if list := c.query.Get("list"); list != "" && method == http.MethodGet {

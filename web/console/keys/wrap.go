@@ -13,7 +13,7 @@ import (
 )
 
 // A key is imported only wrapped, so neither the browser nor the server ever has it. This file has the script that wraps it on its
-// owner's computer, as docs/operating/import-export.md does step by step, and reads what that script prints.
+// owner's computer, as docs/operating/keys.md#import-a-key does step by step, and reads what that script prints.
 
 const (
 	wrappedBlock = "WRAPPED KEY"

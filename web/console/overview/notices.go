@@ -8,6 +8,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/rbac"
 	"chancery/feature/checkup"
+	"chancery/internal/doclink"
 	"chancery/ops/health"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
@@ -22,6 +23,7 @@ type notice struct {
 	Detail  kit.Untrusted
 	Affects kit.Untrusted
 	Cure    kit.Untrusted
+	Manual  urls.Path // "": there is no link
 }
 
 // toDo lists what waits for the user while the CA works. What is the user's own comes before the troubles of clients.
@@ -111,6 +113,7 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 			To:      placeOf(v.Site, f),
 			Affects: kit.Untrusted(strings.Join(f.Affects, ", ")),
 			Cure:    kit.Untrusted(v.Advice(rbac.Propose, f.Cure)),
+			Manual:  urls.Manual(doclink.Check(f.Kind.Name)),
 		})
 	}
 

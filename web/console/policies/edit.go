@@ -30,10 +30,10 @@ type editData struct {
 	Kind, Name string
 	Home       home
 	Text       string
-	Manual     string // the page that describes it
-	Test       string // names, or a request in PEM
-	Known      bool   // it has a version already
-	Profile    bool   // there is a certificate to look at
+	Manual     urls.Path // the page that describes it
+	Test       string    // names, or a request in PEM
+	Known      bool      // it has a version already
+	Profile    bool      // there is a certificate to look at
 	Problem    kit.Untrusted
 	Reason     string
 	AsForm     bool // the fields are shown, not the text
@@ -56,21 +56,6 @@ type previewData struct {
 	Parts    []certificates.Extension
 	Lints    []kit.Untrusted
 	Text     string // PEM
-}
-
-// manualPages describe the members of each kind of policy. They are installed with the program.
-var manualPages = map[string]string{
-	"profile":     "docs/certificates/profiles.md",
-	"issuer":      "docs/certificates/revocation.md",
-	"server":      "docs/certificates/authorities.md",
-	"provisioner": "docs/certificates/acme.md",
-	"enrolment":   "docs/certificates/devices.md",
-	"ssh":         "docs/certificates/ssh.md",
-	"mount":       "docs/certificates/vault.md",
-	"login":       "docs/operating/program-logins.md",
-	"signing":     "docs/signing/server.md",
-	"sealing":     "docs/encryption/keys.md",
-	"xks":         "docs/encryption/aws.md",
 }
 
 // editable returns a kind of which documents can be written here. It refuses that of a feature that is off.
@@ -147,7 +132,7 @@ func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d
 	d.Kind, d.Name = r.PathValue("kind"), r.PathValue("name")
 	v := pg.policyView(r, d.Kind, d.Name)
 	d.Home, d.Profile = pg.homeOf(v, d.Kind, d.Name), d.Kind == ca.ProfilePolicy
-	d.Manual = manualPages[d.Kind]
+	d.Manual = urls.Manual("docs/reference/policies.md#" + d.Kind)
 
 	kind := pg.kind(d.Kind)
 	existing, err := pg.existing(r.Context(), v, kind, d.Name, d.Text)

@@ -2,7 +2,6 @@ package policies
 
 import (
 	"net/url"
-	"os"
 	"reflect"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"chancery/kms"
 	"chancery/ops/requests"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/manual"
 )
 
 var allKinds = requests.PolicyKinds(features.All())
@@ -142,15 +142,10 @@ func TestEachEditorNamesThePageThatDescribesItsFields(t *testing.T) {
 			continue
 		}
 
-		page, err := os.ReadFile("../../../" + manualPages[kind.Name])
-		if err != nil {
-			t.Errorf("%s has no page of the manual: %v", kind.Name, err)
-			continue
-		}
-
+		section := manual.Read(t, "docs/reference/policies.md#"+kind.Name)
 		first := kind.Form[0].Path
-		if member := first[strings.LastIndex(first, ".")+1:]; !strings.Contains(string(page), member) {
-			t.Errorf("%s does not describe %s of %s", manualPages[kind.Name], member, kind.Name)
+		if member := first[strings.LastIndex(first, ".")+1:]; !strings.Contains(section, member) {
+			t.Errorf("the reference does not describe %s of %s", member, kind.Name)
 		}
 	}
 }

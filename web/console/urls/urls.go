@@ -9,6 +9,8 @@ import (
 	neturl "net/url"
 	"strconv"
 	"strings"
+
+	"chancery/internal/doclink"
 )
 
 // Path is the path, with query, of a page of this console. Only urls makes one, so
@@ -24,6 +26,9 @@ func join(segments ...string) Path {
 	}
 	return Path(root + strings.Join(segments, "/"))
 }
+
+// Manual is a cited page or section of the manual, such as docs/operating/backup.md#test-a-backup.
+func Manual(cited string) Path { return Path(doclink.Path(cited)) }
 
 // With adds a query from pairs of name and value, leaving out empty values.
 func (p Path) With(pairs ...string) Path {

@@ -17,10 +17,15 @@ import (
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/internal/doclink"
 	"chancery/internal/plaintext"
 )
 
 const broken = "broken"
+
+// notReady is the check of the finding that this command makes up for a server without its database.
+const notReady = "not-ready"
 
 // Command returns chancery status.
 func Command() *cobra.Command {
@@ -66,7 +71,7 @@ func fetch(ctx context.Context, r *client.Remote) (raw json.RawMessage, err erro
 	}
 
 	first := api.Finding{
-		Job: "server", Check: "not-ready", Severity: broken, Text: unready.Error(),
+		Job: "server", Check: notReady, Severity: broken, Text: unready.Error(),
 		Cure: "Check the database and the disks, then run on the server: chancery doctor",
 	}
 	return json.Marshal(api.Status{
@@ -85,6 +90,11 @@ func show(w io.Writer, s api.Status) {
 		fmt.Fprintf(w, format+"\n", args...)
 	}
 
+	remedyLabel := "cure" // as released, for scripts
+	if cmdline.IsTerminal(w) {
+		remedyLabel = "fix"
+	}
+
 	line("JOB\tSTATE\tSUMMARY")
 	for _, j := range s.Jobs {
 		line("%s\t%s\t%s", j.Name, j.State, j.Summary)
@@ -96,7 +106,10 @@ func show(w io.Writer, s api.Status) {
 			line("  affects: %s", strings.Join(f.Affects, ", "))
 		}
 		if f.Cure != "" {
-			line("  cure: %s", f.Cure)
+			line("  %s: %s", remedyLabel, f.Cure)
+		}
+		if cmdline.IsTerminal(w) {
+			line("  help: %s", helpCommand(f.Check))
 		}
 	}
 
@@ -116,6 +129,14 @@ func show(w io.Writer, s api.Status) {
 		}
 		line("%s\t%s\t%s\t%s", e.At.Format(time.RFC3339), e.Kind, e.Name, renewal)
 	}
+}
+
+// helpCommand returns the command that explains a check.
+func helpCommand(check string) string {
+	if check == notReady {
+		return doclink.Command("docs/operating/troubleshooting.md")
+	}
+	return doclink.Command(doclink.Check(check))
 }
 
 func verdict(s api.Status) error {

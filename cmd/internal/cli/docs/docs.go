@@ -1,0 +1,109 @@
+// Package docs has the command that prints the manual. It needs no server.
+package docs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/docs"
+	"chancery/internal/doclink"
+	"chancery/internal/exit"
+	"chancery/web/manual"
+)
+
+// Command returns chancery docs.
+func Command() *cobra.Command {
+	var siteDir string
+	c := &cobra.Command{
+		Use: "docs [TOPIC…]", Short: "Read or search the manual, without a server",
+		Long: "Without TOPIC, lists the pages. TOPIC is the name or title of a page, optionally with #SECTION.\n" +
+			"Other words are searched for. On a terminal, the text is shown in PAGER (default: less).\n\n" +
+			"A running server has the same manual at /docs.",
+		Example: "  chancery docs\n  chancery docs disaster recovery\n  chancery docs operating/backup#test-a-backup\n" +
+			"  chancery docs --site ./manual",
+		RunE: func(c *cobra.Command, words []string) error {
+			if siteDir != "" && len(words) > 0 {
+				return exit.Errorf(exit.Usage, "--site writes the whole manual; leave out the topic")
+			}
+			if siteDir != "" {
+				return writeSite(c.OutOrStdout(), siteDir)
+			}
+
+			text, err := lookUp(strings.Join(words, " "))
+			if err != nil {
+				return err
+			}
+			return show(c.OutOrStdout(), text)
+		},
+	}
+
+	c.Flags().Var(command.Path(&siteDir), "site", "write the manual as a static web site into `DIR`")
+	command.CompleteArg(c, topics)
+	return command.NeedsNone(c, "the manual is part of the program")
+}
+
+// Hints returns a line with the command for each page of the manual that a message cites.
+func Hints(message string) string {
+	var b strings.Builder
+	for _, cited := range doclink.Find(message) {
+		name, _, _ := strings.Cut(cited, "#")
+		if _, found := findPage(name); found { // it may be a file of the user
+			fmt.Fprintf(&b, "To read the manual, run: %s\n", doclink.Command(cited))
+		}
+	}
+	return b.String()
+}
+
+func topics(context.Context, *cobra.Command) []string {
+	var words []string
+	for _, page := range docs.Pages() {
+		words = append(words, command.Described(doclink.Topic(page.Name), page.Title))
+	}
+	return words
+}
+
+// show prints a text, through the user's pager if there is a terminal.
+func show(w io.Writer, text string) error {
+	pager := strings.Fields(cmp.Or(strings.TrimSpace(os.Getenv("PAGER")), "less -FX"))
+	_, missing := exec.LookPath(pager[0])
+	if missing != nil || !cmdline.IsTerminal(w) {
+		_, err := io.WriteString(w, text)
+		return err
+	}
+
+	run := exec.Command(pager[0], pager[1:]...) // without a context: Ctrl-C is the pager's key
+	run.Stdin = strings.NewReader(text)
+	run.Stdout = w
+	run.Stderr = os.Stderr
+	return run.Run()
+}
+
+func writeSite(w io.Writer, dir string) error {
+	site, err := manual.Build()
+	if err != nil {
+		return err
+	}
+
+	for name, content := range site {
+		file := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+			return err
+		}
+		if err := os.WriteFile(file, content, 0o644); err != nil {
+			return err
+		}
+	}
+
+	_, err = fmt.Fprintln(w, filepath.Join(dir, "index.html"))
+	return err
+}

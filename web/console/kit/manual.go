@@ -1,0 +1,48 @@
+package kit
+
+import (
+	"cmp"
+	"fmt"
+
+	"chancery/internal/doclink"
+	"chancery/web/console/urls"
+)
+
+// manualPages has the page of the manual that explains each page of the console.
+var manualPages = map[string]string{
+	"account":      "docs/operating/users.md",
+	"acme":         "docs/certificates/acme.md",
+	"approvals":    "docs/operating/users.md",
+	"auth":         "docs/operating/service-accounts.md",
+	"backups":      "docs/operating/backup.md",
+	"cas":          "docs/certificates/authorities.md",
+	"certificates": "docs/certificates/issuing.md",
+	"connect":      "docs/operating/service-accounts.md",
+	"dashboard":    "docs/operating/monitoring.md",
+	"devices":      "docs/certificates/devices.md",
+	"endpoints":    "docs/certificates/issuing.md",
+	"hsm":          "docs/operating/hsms.md",
+	"keys":         "docs/operating/keys.md",
+	"ledger":       "docs/security/verifying.md",
+	"machines":     "docs/operating/service-accounts.md",
+	"officers":     "docs/operating/users.md",
+	"policies":     "docs/operating/policies.md",
+	"sealing":      "docs/encryption/keys.md",
+	"settings":     "docs/reference/settings.md",
+	"signing":      "docs/signing/keys.md",
+	"ssh":          "docs/certificates/ssh.md",
+}
+
+// Manual returns the address of the manual for this page.
+func (v *View) Manual() urls.Path {
+	return urls.Manual(cmp.Or(manualPages[v.Page], "docs/operating/console.md"))
+}
+
+// Cited returns the address of the section that a message cites, or "" if it cites none.
+func (v *View) Cited(message any) urls.Path {
+	cited := doclink.Find(fmt.Sprint(message))
+	if len(cited) == 0 {
+		return ""
+	}
+	return urls.Manual(cited[0])
+}
