@@ -64,7 +64,7 @@
 // A validation believes the configured resolvers and the network, and looks from one place only. Anyone who can answer for a name
 // there gets its certificate. A request that was recorded in the last minutes can be replayed once at each other process (nonce.go).
 // Anyone who can write to the database can mark an authorization as valid, and anyone who can read it has the external account keys.
-// See docs/security/limits.md.
+// See docs/security/model.md.
 //
 // # Where to begin
 //

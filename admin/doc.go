@@ -78,7 +78,7 @@
 // A quorum of officers can do anything. A passkey cannot show what it signs, so a compromised server can mislead an officer who
 // votes in the console; Roster.CLI requires some votes from the command line. Roles and service accounts are enforced by the
 // server alone, from rows of its database. A ceremony process does not count acts: it refuses a warrant that its account has seen
-// in another session, but the same session can present it again for two hours. docs/security/limits.md has the rest.
+// in another session, but the same session can present it again for two hours. docs/security/model.md has the rest.
 //
 // # Where to begin
 //

@@ -71,12 +71,12 @@
 //
 // Callers authenticate the requester, check roles and validate names: [Request] is believed. Anyone who controls the server's
 // process can bypass this package, and anyone who can write to an unprotected database can forge what callers rely on. See
-// docs/security/limits.md. The promises that comments cite as P1 to P15 are listed in docs/security/verifying.md.
+// docs/security/model.md. The promises that comments cite as P1 to P15 are listed in docs/security/model.md#the-promises.
 //
 // # Where to begin
 //
-// Read prepare.go, encode.go and issue.go, beside docs/developing/issuance.md, and then hsmstore/door.go for the intent. The
-// limits of a chain are in validity.go and checkissuer.go. makeissuer.go and pending.go create issuers, registry.go and rules.go
-// keep them and the policies in memory, and projections.go lists the main writes. [Inventory] finds certificates. The rules
+// Read prepare.go, encode.go and issue.go, beside docs/developing/architecture.md#issuing-a-certificate, and then hsmstore/door.go for
+// the intent. The limits of a chain are in validity.go and checkissuer.go. makeissuer.go and pending.go create issuers, registry.go and
+// rules.go keep them and the policies in memory, and projections.go lists the main writes. [Inventory] finds certificates. The rules
 // for CSRs and profiles are in package certprofile, and OCSP is in package responder.
 package ca

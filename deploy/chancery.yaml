@@ -1,5 +1,5 @@
 # Configuration of chancery. An omitted setting has its default: chancery config show
-# names each value and where it comes from. All settings: /usr/share/doc/chancery/docs/reference/chancery.yaml
+# names each value and where it comes from. All settings: /usr/share/doc/chancery/docs/reference/settings.md
 
 public_url: https://ca.example.internal   # where clients reach ACME, API and console; its host goes into certificates
 

@@ -53,15 +53,18 @@ install -D -m 755 deploy/credentials-generator.sh "$root/lib/systemd/system-gene
 # The manual keeps its layout, so that its links, and the pages that messages name, are found below this folder.
 manual="$root/share/doc/chancery"
 for file in README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md test/released/README.md docs/README.md \
-	$(find docs/*/ -type f ! -path 'docs/screenshots/*') $(sed -n 's|^!/\(docs/screenshots/\)|\1|p' .gitignore); do
+	$(find docs/*/ -type f ! -path 'docs/screenshots/*' ! -name '*.dot') $(sed -n 's|^!/\(docs/screenshots/\)|\1|p' .gitignore); do
 	install -D -m 644 "$file" "$manual/$file"
 done
 # Units and settings that version 0.2.0 installed name these two, and outlive an upgrade.
 ln -sf docs/operating/install.md "$manual/production.md"
 ln -sf docs/reference/settings.md "$manual/configuration.md"
+# Configuration files that versions up to 0.4.0 installed name this one.
+ln -sf settings.md "$manual/docs/reference/chancery.yaml"
 # Settings that were copied from the annotated file of version 0.3.0 name these two.
 install -d "$manual/docs/devices"
-ln -sf ../hsms/README.md ../hsms/qualifying.md "$manual/docs/devices"
+ln -sf ../hsms/README.md "$manual/docs/devices"
+ln -sf ../hsms/README.md "$manual/docs/devices/qualifying.md"
 sh deploy/licences.sh ./cmd/chancery ./cmd/chancery-hsm ./cmd/chancery-sign ./cmd/chancery-verify >"$manual/third-party.txt"
 install -m 644 deploy/chancery.yaml "$manual/examples"
 install -m 644 deploy/debian/postinst "$manual/examples/prepare.sh"

@@ -35,7 +35,7 @@ done
 # The group softhsm can rename and add tokens, so the signer takes the server's place in it.
 if [ $owner = chancery-hsm ]; then
 	[ -z "$(find /var/lib/softhsm -user chancery)" ] ||
-		fail 1 "the server's user has tokens in /var/lib/softhsm; first move them to the signer, as docs/operating/signer.md says"
+		fail 1 "the server's user has tokens in /var/lib/softhsm; first move them to the signer, as docs/operating/upgrade.md#move-to-the-signer says"
 	usermod -aG softhsm chancery-hsm
 	if id -nG chancery | tr ' ' '\n' | grep -qx softhsm; then
 		gpasswd --delete chancery softhsm >/dev/null

@@ -13,7 +13,8 @@ import (
 	"chancery/kms/tenant"
 )
 
-// KeyNeedsBackup is the kind of finding about a version that does not encrypt, because no backup has it.
+// KeyNeedsBackup reports that a new encryption key, or a new version of one, has not been backed up yet. It encrypts nothing until a
+// backup manifest contains it. See docs/encryption/keys.md.
 var KeyNeedsBackup = &checkup.Kind{
 	Name: "key-needs-backup", Job: checkup.Restore, Event: event.BackupIncomplete, NoticeSubject: "key {subject}",
 }

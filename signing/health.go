@@ -20,9 +20,16 @@ import (
 
 // The kinds of findings about what keeps a key from signing.
 var (
+	// KeyCertificate reports that a signing or timestamp key is blocked, or its certificate expires within 30 days and the server
+	// cannot renew it. See docs/signing/keys.md.
 	KeyCertificate = &checkup.Kind{Name: "key-certificate", Job: checkup.Keys, Event: event.KeyExpiring}
-	NoApprovers    = &checkup.Kind{Name: "too-few-approvers", Job: checkup.Keys, Event: event.ServerProblem}
-	NoTimestamps   = &checkup.Kind{
+
+	// NoApprovers reports that so many approvers of a signing key have left that no release can be approved. See docs/signing/keys.md.
+	NoApprovers = &checkup.Kind{Name: "too-few-approvers", Job: checkup.Keys, Event: event.ServerProblem}
+
+	// NoTimestamps reports that the server refuses to issue timestamps, because its clock is not synchronized. See
+	// docs/signing/keys.md.
+	NoTimestamps = &checkup.Kind{
 		Name: "no-timestamps", Job: checkup.Keys, Event: event.ServerProblem, NoticeSubject: "timestamps at {node}",
 	}
 )

@@ -67,7 +67,8 @@ func (s *Signer) find(ctx context.Context, name string, at time.Time) (versions.
 	}
 	if all.Current.Purpose() == audit.PurposeTimestamp {
 		return versions.Signing{}, fmt.Errorf("%w: %w", hsmstore.ErrNoKey, StoppedError(fmt.Sprintf(
-			"no such signing key: %s only makes timestamps; docs/signing/cosign.md shows how to get its certificates", name)))
+			"no such signing key: %s only makes timestamps; to get its certificates, see "+
+				"docs/signing/README.md#attestations-for-cosign", name)))
 	}
 	if signs[all.Current.Purpose()] == nil {
 		return versions.Signing{}, fmt.Errorf("%w: %q signs no files", hsmstore.ErrNoKey, name)

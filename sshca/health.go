@@ -10,7 +10,8 @@ import (
 	"chancery/internal/event"
 )
 
-// HostEnds is the kind of finding about hosts that have not renewed their certificates.
+// HostEnds reports that SSH hosts have not renewed their certificates. Once a certificate has expired, the state is broken until that
+// host enrols again or is revoked, for at most 400 days. See docs/certificates/ssh.md.
 var HostEnds = &checkup.Kind{Name: "ssh-host-ends", Job: checkup.Certificates, Event: event.Expiring}
 
 func (s *Service) healthCheck() checkup.Check {

@@ -52,7 +52,7 @@ secret: ""
 #   resources
 signer: {}
 
-# The server's settings (docs/reference/chancery.yaml). public_url, public_http_url and hsm.members are required.
+# The server's settings (docs/reference/settings.md). public_url, public_http_url and hsm.members are required.
 # The chart sets listen, node_id, ledger.journal and hsm.signer.
 config: {}
 
@@ -97,7 +97,7 @@ resources:
   requests: {cpu: 100m, memory: 256Mi}
 
 # For AWS CloudHSM: a sidecar finds the cluster's HSMs when the pod starts, and again every refreshSeconds (300). It needs clusterID
-# and region, and also takes resources, and extraArgs for configure-pkcs11. See docs/operating/hsm-images.md.
+# and region, and also takes resources, and extraArgs for configure-pkcs11. See docs/operating/containers.md#add-your-hsms-module.
 cloudHSM: {}
 
 # With create, the chart makes an account of that name, or RELEASE. It takes labels, and annotations such as eks.amazonaws.com/role-arn.

@@ -1,4 +1,4 @@
-# The settings of both nodes of compose.yaml. All settings: docs/reference/chancery.yaml
+# The settings of both nodes of compose.yaml. All settings: docs/reference/settings.md
 
 # These two go into certificates. For clients on other machines, name a load balancer before you run chancery init.
 public_url: https://localhost:8443

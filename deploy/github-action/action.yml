@@ -1,4 +1,4 @@
-# A composite action (GitHub Docs, "Metadata syntax reference"). docs/signing/ci.md shows how to use it.
+# A composite action (GitHub Docs, "Metadata syntax reference"). docs/tutorials/signing-in-ci.md#github-actions-and-gitlab-ci shows how to use it.
 name: Sign with Chancery
 description: 'Signs files with a key in the HSMs of a Chancery server. The job needs the permission id-token: write, and no secret.'
 

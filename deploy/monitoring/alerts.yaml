@@ -1,4 +1,4 @@
-# Alert rules for Prometheus; see docs/operating/metrics.md. They expect the scrape job to be named chancery.
+# Alert rules for Prometheus; see docs/operating/monitoring.md#prometheus-and-grafana. They expect the scrape job to be named chancery.
 # The server judges its own health, so the rules named after jobs cover every check, also those of later versions.
 groups:
   - name: chancery

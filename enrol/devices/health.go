@@ -15,10 +15,12 @@ import (
 	"chancery/internal/refusal"
 )
 
-// NoESTListener is the kind of finding about devices that cannot renew.
+// NoESTListener reports that devices cannot renew by EST, because `listen.est` is not set. See docs/certificates/devices.md.
 var NoESTListener = &checkup.Kind{Name: "no-est-listener", Job: checkup.Certificates, Event: event.IssuanceStopped}
 
-// Lapsed is the kind of finding about devices whose certificates have expired.
+// Lapsed reports that a certificate that a device obtained by EST or SCEP, without a service account, has expired and was not replaced.
+// The state is broken until the device enrols again, or the certificate is revoked, dismissed or archived. See
+// docs/certificates/devices.md.
 var Lapsed = &checkup.Kind{Name: "device-lapsed", Job: checkup.Certificates, Event: event.Expiring}
 
 // Node is what the health check must know of the server that it runs in.

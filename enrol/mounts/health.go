@@ -12,7 +12,8 @@ import (
 	"chancery/internal/event"
 )
 
-// LoginFails is the kind of finding about a login of programs.
+// LoginFails reports that a workload login cannot fetch the public keys of its identity provider. See
+// docs/operating/service-accounts.md.
 var LoginFails = &checkup.Kind{Name: "login-fails", Job: checkup.Certificates, Event: event.IssuanceStopped}
 
 // API is what Vault's API serves besides the mounts, as far as the health check must know it.

@@ -16,5 +16,5 @@ func AdviceForPlay(c *x509.Certificate) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("Google Play requires a certificate that is valid after 2033-10-22, and this one expires on %s; "+
-		"docs/signing/formats.md shows how to give the key a longer one", c.NotAfter.Format(time.DateOnly))}
+		"docs/signing/README.md shows how to give the key a longer one", c.NotAfter.Format(time.DateOnly))}
 }

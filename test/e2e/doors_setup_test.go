@@ -335,7 +335,7 @@ func (c *fullCA) retire(profile string) {
 }
 
 // awaitFront waits until the front node has read the other's entries. Only then does it know of a changed policy or an SSH
-// revocation, as docs/security/limits-of-the-audit-log.md says. All other rules must hold without this wait.
+// revocation, as docs/security/model.md#what-the-audit-log-cannot-prove says. All other rules must hold without this wait.
 func (c *fullCA) awaitFront() {
 	newest := c.newestEntries(c.S, 1)[0].Index
 	await.Until(c.t, "the front node has read the other's entries", func() bool { return c.newestEntries(c.front, 1)[0].Index >= newest })

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"encoding/pem"
 	"net/http"
@@ -21,8 +22,8 @@ import (
 	"chancery/test/kit/tier"
 )
 
-// TestReadme does what the README says, in a clean folder: the certbot line as
-// printed, renewal, revocation, the CRL, the ledger, and a second start.
+// TestReadme does what the quick start says, in a clean folder: the certbot line as
+// printed, renewal, revocation, the CRL, the audit log, and a second start.
 func TestReadme(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
@@ -112,10 +113,15 @@ func TestReadmeFirstSteps(t *testing.T) {
 		}
 	}
 
-	step := manual.Steps(manual.Read(t, "README.md"))[0]
-	out := program.Must(t, nil, "env", "-C", checkout, "sh", "-ec", step.Commands)
-	if err := new(manual.Reader).Check(step.Output, out); err != nil {
-		t.Error(err)
+	steps := manual.Steps(manual.Read(t, "README.md"))
+	if len(steps) == 0 {
+		t.Fatal("the README has no steps")
+	}
+	for _, step := range steps {
+		out := program.Must(t, nil, "env", "-C", checkout, "sh", "-ec", step.Commands)
+		if err := new(manual.Reader).Check(cmp.Or(step.Output, "…"), out); err != nil {
+			t.Error(err)
+		}
 	}
 }
 

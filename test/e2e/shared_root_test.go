@@ -23,7 +23,7 @@ type branch struct {
 	issued []site.Issued
 }
 
-// certifyBranch follows docs/operating/sizing.md.
+// certifyBranch follows docs/reference/performance.md.
 func certifyBranch(root, s *site.Site, name string) *branch {
 	dir := s.T.TempDir()
 	csr := filepath.Join(dir, name+".csr")

@@ -30,7 +30,7 @@ func addSigningKey(f *knownFamily) {
 	f.Do(strings.ReplaceAll(f.block("java-token"), "\n", " --dir "+f.server.Dir+"\n"))
 }
 
-// secretKeysOfJava follows docs/encryption/java.md with Debian's Java or the foreign one, as far as the module goes.
+// secretKeysOfJava follows docs/signing/pkcs11.md#java with Debian's Java or the foreign one, as far as the module goes.
 func secretKeysOfJava(f *knownFamily, java string) {
 	if java == "foreign" {
 		bin := repo.Path("bin", "foreign-java", "bin")

@@ -52,14 +52,14 @@ func TestDashboardQueries(t *testing.T) {
 	})
 
 	test := "tests:\n- interval: 1m\n  input_series:\n  - {series: 'up{job=\"chancery\"}', values: 1x10}\n"
-	page := s.ReadFile("../../docs/operating/metrics.md")
+	page := s.ReadFile("../../docs/reference/metrics.md")
 	for _, m := range regexp.MustCompile(`(?m)^(chancery_\w+)(?:\{(.*)\})? (\S+)$`).FindAllStringSubmatch(served, -1) {
 		test += fmt.Sprintf("  - {series: '%s{job=\"chancery\",instance=\"a\",%s}', values: %s+0x10}\n",
 			m[1], m[2], strings.Replace(m[3], "e+", "e", 1))
 	}
 	for _, name := range manual.Find(`(?m)^# TYPE (chancery_\w+)`, served) {
 		if !regexp.MustCompile("`" + name + "[`{]").MatchString(page) {
-			t.Errorf("docs/operating/metrics.md does not describe %s", name)
+			t.Errorf("docs/reference/metrics.md does not describe %s", name)
 		}
 	}
 	queries := dashboardQueries(t)

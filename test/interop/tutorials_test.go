@@ -37,7 +37,7 @@ func TestTutorials(t *testing.T) {
 	// A guide for migrating is typed if a script supplies the old CA.
 	for _, script := range must1(fs.Glob(manual.Repository, "test/interop/testdata/tutorials/from-*.sh")) {
 		name := strings.TrimSuffix(path.Base(script), ".sh")
-		journeys[name] = []string{"migrating/" + name}
+		journeys[name] = []string{migrationGuide(name)}
 	}
 
 	for name, pages := range journeys {
@@ -48,8 +48,13 @@ func TestTutorials(t *testing.T) {
 			follow(t, m, &reader, installation)
 			checkInstalled(t, m)
 			for _, page := range pages {
-				prepare(t, m, path.Base(page))
-				follow(t, m, &reader, "docs/"+page+".md")
+				file, section, isSection := strings.Cut(page, "#")
+				if isSection {
+					prepare(t, m, section)
+				} else {
+					prepare(t, m, path.Base(page))
+				}
+				follow(t, m, &reader, "docs/"+file+".md#"+section)
 			}
 
 			if name == "company-https" || name == "mutual-tls" {
@@ -62,6 +67,14 @@ func TestTutorials(t *testing.T) {
 			expect.Contains(t, "the signer's status", mustRun(t, m, "sudo chancery-hsm status"), "Refusals     none")
 		})
 	}
+}
+
+// migrationGuide returns the page and section for an old CA, such as from-ejbca.
+func migrationGuide(name string) string {
+	if name == "from-signserver" {
+		return "migrating/from-cloudhsm#" + name
+	}
+	return "migrating/README#" + name
 }
 
 const installation = "docs/operating/install.md"

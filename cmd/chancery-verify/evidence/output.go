@@ -130,7 +130,7 @@ func (f *comparedFile) Close() error {
 	return nil
 }
 
-// exportFile matches the files of an export (docs/security/export.md).
+// exportFile matches the files of an export (docs/reference/encodings.md#export-format).
 var exportFile = regexp.MustCompile(`^(checkpoint|tile/(entries|\d)/(x\d{3}/)*\d{3}(\.p/\d+)?|` +
 	`chancery/(export\.json|roster\.json|checkpoints|archived|(certificates|issuers|crls|evidence|openings|orphans)\.bin))$`)
 

@@ -1,5 +1,6 @@
 // Package cijob logs a CI job in without a secret. Its CI system vouches for it with an ID token, which the server exchanges for a
-// short-lived token of its own (RFC 8693). chancery and chancery-sign share it, and docs/signing/ci.md describes the variables.
+// short-lived token of its own (RFC 8693). chancery and chancery-sign share it, and
+// docs/tutorials/signing-in-ci.md#github-actions-and-gitlab-ci describes the variables.
 package cijob
 
 import (

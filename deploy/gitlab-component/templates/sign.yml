@@ -1,4 +1,4 @@
-# A CI/CD component (GitLab Docs, "CI/CD inputs"). docs/signing/ci.md shows how to use it.
+# A CI/CD component (GitLab Docs, "CI/CD inputs"). docs/tutorials/signing-in-ci.md#github-actions-and-gitlab-ci shows how to use it.
 # A component is one file, so its script is a copy of deploy/github-action/sign.sh; TestComponentHasTheScriptOfTheAction compares them.
 spec:
   inputs:

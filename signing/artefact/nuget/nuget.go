@@ -128,7 +128,7 @@ func checkOptions(o artefact.Options) error {
 	}
 	if !isSignedByRSA(o.Signer) {
 		return fmt.Errorf("%w: the key's certificate is signed with %v, and NuGet accepts only RSA there; "+
-			"docs/signing/formats.md says how to get one from an RSA issuer", artefact.ErrUnsupported, o.Signer.SignatureAlgorithm)
+			"docs/signing/README.md says how to get one from an RSA issuer", artefact.ErrUnsupported, o.Signer.SignatureAlgorithm)
 	}
 	return nil
 }
@@ -196,7 +196,7 @@ func checkStamps(signature []byte) error {
 	for _, token := range signed.Unsigned(oidStampToken) {
 		if authority := cms.SignerOf(token); authority != nil && (CheckKey(authority.PublicKey) != nil || !isSignedByRSA(authority)) {
 			return fmt.Errorf("%w: NuGet accepts only timestamps by an RSA key from an RSA issuer, and that of %s is not one; "+
-				"docs/signing/formats.md says how to get them", artefact.ErrUnsupported, artefact.QuoteName(artefact.NameOf(authority)))
+				"docs/signing/README.md says how to get them", artefact.ErrUnsupported, artefact.QuoteName(artefact.NameOf(authority)))
 		}
 	}
 

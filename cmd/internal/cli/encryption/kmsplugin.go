@@ -38,7 +38,7 @@ func KMSPluginCommand() *cobra.Command {
 		Use: "kms-plugin --key NAME", Short: "Let a Kubernetes API server encrypt its secrets", Args: command.NoArgs,
 		Example: "  chancery kms-plugin --key etcd --socket /run/chancery-kms/kms.sock",
 		Long: "Serves KMS v2 on a unix socket. It starts and keeps running while the server is away. With --client-cert it renews that\n" +
-			"file when half of its lifetime has passed. See docs/encryption/kubernetes.md.",
+			"file when half of its lifetime has passed. See docs/encryption/integrations.md#kubernetes-secrets.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			logger, err := command.NewLog(level)
 			if err = cmp.Or(err, requireKey(k.key), k.server.KeepConnections()); err != nil {

@@ -55,7 +55,8 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	if cfg.HSM.Signer == "" {
-		return exit.Errorf(exit.Config, "config: %s has no hsm.signer, so there is no signer to tell; see docs/operating/signer.md", t.file)
+		return exit.Errorf(exit.Config,
+			"config: %s has no hsm.signer, so there is no signer to tell; see docs/operating/upgrade.md#move-to-the-signer", t.file)
 	}
 	if err := cfg.BecomeOperator(); err != nil {
 		return err

@@ -48,7 +48,7 @@ func AgentCommand() *cobra.Command {
 			"and --allow says to whom; " +
 			"root can\nuse every served key. docs/signing/pkcs11.md has examples for each program.\n" +
 			"With --family, programs also generate and use AES and HMAC keys, which needs the roles encrypt and decrypt:\n" +
-			"docs/encryption/pkcs11.md.",
+			"docs/signing/pkcs11.md#aes-and-hmac.",
 		Example: "  chancery agent --socket /run/chancery/agent.sock --group www-data --allow www-data=web --cert web=/etc/nginx/web.pem",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
