@@ -90,6 +90,7 @@ func TestEveryRouteIsServedWhereTheTableSays(t *testing.T) {
 	fill := strings.NewReplacer("/sign/keys/{name}", "/sign/keys/document", "/sign/requests/{id}", "/sign/requests/"+SignatureID,
 		"/certificate-requests/{id}", "/certificate-requests/"+RequestID, "/members/{name}", "/members/alpha", "{serial}", f.Leaf,
 		"/ssh/{name}", "/ssh/default", "/tasks/{id}", "/tasks/done",
+		"/docs/{path}", "/docs/index.html",
 		"{issuer}", "issuing", "{slug}", "bad-csr", "/tile/{path}", "/tile/0/000", "{path}", "directory", "{index}", "7", "{entry}", "7",
 		"{file}", "all.pem", "{key}", strings.Repeat("ab", 32), "{id}", ApprovalID, "{name}", "issuing", "{target}", "ops", "{use}", "0")
 
