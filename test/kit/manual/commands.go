@@ -10,22 +10,24 @@ import (
 
 const flagPattern = "(?:^|[ `[])--([a-z][a-z0-9-]*)"
 
-// CheckCommands checks every command line on any page against a program. Only names are compared.
+// CheckCommands checks every command line on any page against a program. Only names are compared. Hidden earlier names may
+// appear only on the pages about earlier versions.
 func CheckCommands(t *testing.T, root *cobra.Command) {
 	t.Helper()
 
 	root.InitDefaultCompletionCmd()
 	call := regexp.MustCompile(`(?:^|bin/|sudo |run: |- |[(|] ?)` + root.Name() + ` ([^|#;&)]*)`)
 	for page, text := range Pages(t) {
+		current := page != "CHANGELOG.md" && page != "docs/operating/upgrade.md"
 		for _, line := range Code(text) {
 			// Pages may omit the program's name before a group of commands, as in "hsm verify".
-			first, _, _ := strings.Cut(line, " ")
+			first, _, hasMore := strings.Cut(line, " ")
 			isOpenSSH := first == "ssh" && strings.Contains(line, "@")
-			if group := subcommand(root, first); group != nil && group.HasSubCommands() && !isOpenSSH {
+			if group := subcommand(root, first); group != nil && group.HasSubCommands() && hasMore && !isOpenSSH {
 				line = root.Name() + " " + line
 			}
 			for _, m := range call.FindAllStringSubmatch(line, -1) {
-				checkCall(t, page, root, m[1], false)
+				checkCall(t, page, root, m[1], current)
 			}
 		}
 	}
@@ -46,7 +48,8 @@ func checkCall(t *testing.T, page string, c *cobra.Command, args string, current
 		if sub == nil && runsAlone(c) {
 			break
 		}
-		if sub == nil || current && sub.Name() != word {
+		// Hidden commands at the top are short forms, such as chancery context.
+		if sub == nil || current && (sub.Name() != word || sub.Hidden && c.HasParent()) {
 			t.Errorf("%s: %s has no command %q", page, c.CommandPath(), word)
 			return
 		}
