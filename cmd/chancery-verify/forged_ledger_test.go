@@ -721,7 +721,7 @@ func TestVerifyCheats(t *testing.T) {
 		"a signature without an intent": {"is not of kind event", func(l *made) uint64 {
 			return l.event(audit.OpCMS, func(f *audit.Fields) { f.Hash(audit.TagKey, [32]byte{1}) })
 		}},
-		"an entry of another ledger": {"belongs to ledger", func(l *made) uint64 {
+		"an entry of another ledger": {"belongs to audit log", func(l *made) uint64 {
 			l.id[0]++
 			return l.event(audit.OpConfig, func(*audit.Fields) {})
 		}},
@@ -943,7 +943,7 @@ func TestVerifyCheats(t *testing.T) {
 			i, _ := l.grant(next, v, l.approve(next, 1))
 			return i
 		}},
-		"a proposal of another ledger": {"another ledger", func(l *made) uint64 {
+		"a proposal of another ledger": {"another audit log", func(l *made) uint64 {
 			return l.propose(l.proposal(func(p *quorum.Proposal) { p.Ledger[3]++ }))
 		}},
 		"a proposal for other officers": {"other officers", func(l *made) uint64 {

@@ -48,7 +48,7 @@ func TestVerifyRecovered(t *testing.T) {
 		"other entries": {change{proposal: func(p *quorum.Proposal) { p.Acts[0] = p.Acts[0][:20] + "x" + p.Acts[0][21:] }}, 0,
 			"something else"},
 		"another act":    {change{proposal: func(p *quorum.Proposal) { p.Action = "restore" }}, 0, "something else"},
-		"another ledger": {change{proposal: func(p *quorum.Proposal) { p.Ledger[0]++ }}, 0, "another ledger"},
+		"another ledger": {change{proposal: func(p *quorum.Proposal) { p.Ledger[0]++ }}, 0, "another audit log"},
 		"a warrant that is over": {change{proposal: func(p *quorum.Proposal) { p.NotBefore, p.Expires = time.Unix(1, 0), time.Unix(2, 0) }},
 			0, "not in force"},
 		"another grant":           {change{grant: true}, 0, "its grant is not that"},

@@ -83,7 +83,7 @@ func TestAttack_AUD_05_Replacement(t *testing.T) {
 		"another key":       {replacing{otherKey: true}, "something else", false},
 		"another tree":      {replacing{otherTree: true}, "something else", true},
 		"another action":    {replacing{proposal: func(p *quorum.Proposal) { p.Action = admin.Restore }}, "something else", false},
-		"another ledger":    {replacing{proposal: func(p *quorum.Proposal) { p.Ledger[0]++ }}, "another ledger", false},
+		"another ledger":    {replacing{proposal: func(p *quorum.Proposal) { p.Ledger[0]++ }}, "another audit log", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, k := newMade(t, nil), newLate(t)

@@ -479,23 +479,23 @@ func TestHSM11Rosters(t *testing.T) {
 			_, grant, _, _ := l.decide(raw, dan, l.cliVoter(1))
 			return l.follows(next, grant)
 		}},
-		"a version is left out": {"does not follow a roster of version 6", "after roster 2", func(l *made) uint64 {
+		"a version is left out": {"does not follow version 6", "after version 2", func(l *made) uint64 {
 			next := l.roster.Successor()
 			next.Version = 7
 			at, _ := l.change(next, dan, l.cliVoter(1))
 			return at
 		}},
-		"a roster that the database lost": {"does not contain the roster", "does not contain the roster", func(l *made) uint64 {
+		"a roster that the database lost": {"not contain the list of users", "not contain the list of users", func(l *made) uint64 {
 			at, _ := l.change(l.roster.Successor(), dan, l.cliVoter(1))
 			l.changes = l.changes[:2]
 			return at
 		}},
-		"another roster in the database": {"does not contain the roster", "did not approve", func(l *made) uint64 {
+		"another roster in the database": {"does not contain the list of users", "did not approve", func(l *made) uint64 {
 			at, _ := l.change(l.roster.Successor(), dan, l.cliVoter(1))
 			l.changes[2].Roster.Quorum = 1 + l.changes[2].Roster.Quorum
 			return at
 		}},
-		"a roster of another entry": {"does not contain the roster", "does not contain the roster", func(l *made) uint64 {
+		"a roster of another entry": {"does not contain the list of users", "does not contain the list of users", func(l *made) uint64 {
 			at, _ := l.change(l.roster.Successor(), dan, l.cliVoter(1))
 			l.changes[2].Leaf--
 			return at
@@ -577,7 +577,7 @@ func TestHSM11Rosters(t *testing.T) {
 			}), l.cliVoter(1), dan)
 			return none
 		}},
-		"a roster that lets one decide": {"roster 3 lets 1 officers decide", "quorum of 1", func(l *made) uint64 {
+		"a roster that lets one decide": {"version 3 of the list of users lets 1 officers decide", "quorum of 1", func(l *made) uint64 {
 			n := l.roster.Successor()
 			n.Quorum, n.CLI, n.Groups = 1, 0, nil
 			at, _ := l.change(n, dan, l.cliVoter(1))
@@ -602,7 +602,7 @@ func TestHSM11Rosters(t *testing.T) {
 			}
 
 			at := index
-			if strings.HasPrefix(story.says, "roster ") { // of all rosters of the export, before any entry
+			if strings.HasPrefix(story.says, "version ") { // of all rosters of the export, before any entry
 				at = 0
 			}
 

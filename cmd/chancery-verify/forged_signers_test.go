@@ -118,7 +118,7 @@ func TestVerifySigners(t *testing.T) {
 			l.notes = append(l.notes, l.by(k))
 			return l.by(k2)
 		}},
-		"a key without a birth": {"not signed by the ledger's key", func(l *made, k late) string {
+		"a key without a birth": {"not signed by the audit log's key", func(l *made, k late) string {
 			l.mark()
 			return l.by(k)
 		}},
@@ -139,7 +139,7 @@ func TestVerifySigners(t *testing.T) {
 			l.mark()
 			return l.by(k)
 		}},
-		"a key for something else": {"not signed by the ledger's key", func(l *made, k late) string {
+		"a key for something else": {"not signed by the audit log's key", func(l *made, k late) string {
 			g := l.grantFor("generate-key checkpoint-gamma document Ed25519 on gamma")
 			l.event(audit.OpKeyGenerate, func(f *audit.Fields) {
 				f.Hash(audit.TagKey, sha256.Sum256(k.spki))
@@ -165,12 +165,12 @@ func TestVerifySigners(t *testing.T) {
 			l.mark()
 			return l.by(k)
 		}},
-		"a forged line of a late key beside a good one": {"not signed by the ledger's key", func(l *made, k late) string {
+		"a forged line of a late key beside a good one": {"not signed by the audit log's key", func(l *made, k late) string {
 			l.joins(k, l.grantFor(born))
 			l.mark()
 			return l.note() + k.line(l.origin, l.body()+"x")
 		}},
-		"a forged line of the first key": {"not signed by the ledger's key", func(l *made, k late) string {
+		"a forged line of the first key": {"not signed by the audit log's key", func(l *made, k late) string {
 			l.joins(k, l.grantFor(born))
 			l.mark()
 			good := l.note()
@@ -253,7 +253,7 @@ func TestVerifySigners(t *testing.T) {
 			l.on(l.grantFor("generate-key docs document P-256"), audit.OpKeyGenerate, []byte("spki"), "0c")
 			return l.note()
 		}},
-		"a key that leaves an offline member": {"offline member", func(l *made, k late) string {
+		"a key that leaves an offline member": {"offline HSM", func(l *made, k late) string {
 			l.on(l.deep(), audit.OpKeyReplicate, []byte("deep"), "0a")
 			return l.note()
 		}},

@@ -45,7 +45,7 @@ const usage = `usage: chancery-verify [flags] FOLDER [FILE…]
        chancery-verify [flags] EVIDENCE.zip [FILE…]
        chancery-verify [--ledger ID] [--policy FILE] [--json] PROOF.json [FILE…]
 
-Verifies the audit log (ledger) that chancery audit export wrote to FOLDER, without Chancery: the
+Verifies the audit log that chancery audit export wrote to FOLDER, without Chancery: the
 order and hashes of all entries, the signed checkpoints, that each use of a key has one outcome,
 certificates and CRLs against their entries, and the officers' signatures. Each FILE (a certificate,
 CRL or CMS signature in PEM or DER, or a report in JSON) must be recorded by exactly one entry.
@@ -97,16 +97,17 @@ func run(args []string, out, errs io.Writer) int {
 	fl.SetOutput(errs)
 	fl.Usage = func() { fmt.Fprint(errs, usage, "\n"); fl.PrintDefaults() }
 	fl.BoolVar(&s.asJSON, "json", false, "print the report as JSON")
-	fl.StringVar(&s.ledger, "ledger", "", "`ID` of the ledger, 64 hexadecimal digits, from your own records")
+	fl.StringVar(&s.ledger, "ledger", "", "the audit log `ID`, 64 hexadecimal digits, from your own records")
 	fl.Var((*list)(&s.trusted), "trusted-checkpoint",
 		"`FILE` with a signed checkpoint or evidence that you have kept: the log must continue it; may be given more than once")
 
 	fl.Var((*list)(&s.replacements), "replacement-key",
 		"checkpoint `KEY` that replaced lost HSMs, 64 hexadecimal digits, from your own records; may be given more than once")
-	fl.StringVar(&s.state, "state", "", "`FILE` that is read if it exists, then written, so that the next run continues from there")
+	fl.StringVar(&s.state, "state", "", "state `FILE`, which is read if it exists and then written, "+
+		"so that the next run continues where this run stopped")
 	fl.BoolVar(&s.signatures, "signatures", false,
-		"verify the signature of each certificate too, not only that it is the one that was recorded")
-	fl.StringVar(&s.keysFrom, "keys-from", "", "any proof `BUNDLE` of the same ledger, to verify a bare tlog-proof with")
+		"verify the signature of each certificate too, not only that it matches the recorded certificate")
+	fl.StringVar(&s.keysFrom, "keys-from", "", "any proof `BUNDLE` of the same audit log, whose keys are used to verify a bare tlog-proof")
 	fl.StringVar(&s.archive, "archive", "", "`FOLDER` with the archive or a copy of it, for an export that was made with --without-archive")
 	fl.StringVar(&s.policy, "policy", "", "`FILE` that names witnesses (C2SP tlog-policy): their quorum must have cosigned the checkpoint")
 
@@ -280,9 +281,8 @@ func (s settings) prove() (p check.Proven, err error) {
 // bundleAround completes a bare tlog-proof, which a receipt links to, with the entry 0 of another bundle.
 func (s settings) bundleAround(proof []byte) ([]byte, error) {
 	if s.keysFrom == "" {
-		return nil, errors.New("a bare tlog-proof does not contain the ledger's keys; for a certificate, fetch its URL with " +
-			".json at the end; " +
-			"or add --keys-from with any proof bundle of this ledger")
+		return nil, errors.New("a bare tlog-proof does not contain the audit log's keys; for a certificate, " +
+			"fetch its URL with .json at the end; or add --keys-from with any proof bundle of this audit log")
 	}
 
 	b, err := readFile(s.keysFrom, check.MaxProof)

@@ -88,7 +88,7 @@ func TestLaterEntryNeedsTheLedgersSignature(t *testing.T) {
 	dir := l.finish()
 	write(t, dir, "checkpoint", []byte(l.by(newLate(t))))
 
-	says(t, 7, "not signed by the ledger's key", dir)
+	says(t, 7, "not signed by the audit log's key", dir)
 }
 
 func TestLaterProofsAreDeclined(t *testing.T) {

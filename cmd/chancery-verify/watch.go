@@ -32,7 +32,7 @@ webhook. With --listen it is also a witness (C2SP tlog-witness), which cosigns t
 It needs an API token with the permission ledger.read, from --token-file or the variable CHANCERY_TOKEN.
 
 Exit code 7: the log was rolled back or forked, or breaks a rule; the evidence is in the state folder.
-1: the log is newer than this program, or the watch cannot go on. 0: it was stopped, or is done.
+1: the log is newer than this program, or the watch cannot continue. 0: it was stopped, or is done.
 
 Examples:
   chancery-verify watch --server https://ca.example.com --ledger 4f2a… --state watch-state --name pay.example.com --key release
@@ -70,7 +70,7 @@ type watchFlags struct {
 
 func (f *watchFlags) declare(fl *flag.FlagSet) {
 	fl.StringVar(&f.server, "server", "", "`URL` of the CA")
-	fl.StringVar(&f.ledger, "ledger", "", "`ID` of the ledger, 64 hexadecimal digits, from your own records")
+	fl.StringVar(&f.ledger, "ledger", "", "the audit log `ID`, 64 hexadecimal digits, from your own records")
 	fl.StringVar(&f.state, "state", "", "`FOLDER` in which the watch keeps its progress, its key and evidence; it is created")
 	fl.StringVar(&f.tokenFile, "token-file", "", "`FILE` with the API token, which is read again for each request")
 	fl.StringVar(&f.roots, "roots", "", "`FILE` with the root certificates for TLS, if the system does not trust the CA")
@@ -81,14 +81,14 @@ func (f *watchFlags) declare(fl *flag.FlagSet) {
 		"report certificates for this `NAME`: a domain, IP network, email address, @domain, URI or cn:TEXT; may be given more than once")
 	fl.Var((*list)(&f.keys), "key", "report each use of the key with this `NAME`, in all its versions; may be given more than once")
 	fl.BoolVar(&f.selfTests, "self-tests", false, "report the daily test signatures of these keys too")
-	fl.StringVar(&f.from, "from", "", "at the first start, report from this `ENTRY` on, and not only what is new; 0 is the whole log")
+	fl.StringVar(&f.from, "from", "", "at the first start, report from this `ENTRY` on, instead of only new entries; 0 is the whole log")
 	fl.BoolVar(&f.asJSON, "json", false, "print each event as a line of JSON")
 
 	fl.StringVar(&f.webhook, "webhook", "", "post each event to this `URL`; file:PATH reads it from a file")
 	fl.StringVar(&f.webhookFormat, "webhook-format", "", "`FORMAT` of the webhook: standard, which is the default, slack or teams")
 	fl.StringVar(&f.webhookSecret, "webhook-secret-file", "", "`FILE` with the key that signs each event, as Standard Webhooks describes")
 
-	fl.StringVar(&f.listen, "listen", "", "be a witness at this `ADDRESS`, HOST:PORT, over plain HTTP")
+	fl.StringVar(&f.listen, "listen", "", "act as a witness at this `ADDRESS`, HOST:PORT, over plain HTTP")
 	fl.StringVar(&f.witnessName, "witness-name", "", "`NAME` of the witness, for the key that is generated at the first start")
 
 	fl.BoolVar(&f.once, "once", false, "report what is new and exit, as for cron")

@@ -65,7 +65,7 @@ func TestWatchReportsHistoryOnRequest(t *testing.T) {
 	_, messages := w.once(1, "--from", "3")
 	expect.Contains(t, "the messages", messages, "--from is for the first start")
 	_, messages = w.once(1, "--ledger", strings.Repeat("0", 64))
-	expect.Contains(t, "the messages", messages, "is the state of ledger")
+	expect.Contains(t, "the messages", messages, "is the state of audit log")
 }
 
 func TestWatchAsksOnlyForWhatIsNew(t *testing.T) {

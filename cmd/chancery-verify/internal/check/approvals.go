@@ -115,7 +115,7 @@ func (v *verifier) propose(index uint64, l *leaf.Leaf, hash leaf.Hash) error {
 	case err != nil:
 		return bad(index, "%v", err)
 	case q.ledger != v.s.Ledger || v.rosters.by[q.roster] == nil:
-		return bad(index, "the proposal is for another ledger or other officers")
+		return bad(index, "the proposal is for another audit log or other officers")
 	}
 
 	r := v.rosters.by[q.roster]

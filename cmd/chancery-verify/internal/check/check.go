@@ -234,7 +234,7 @@ func (v *verifier) begin() error {
 
 	claims := sizeOf(text)
 	if claims == 0 {
-		return errors.New("checkpoint: it is not for a ledger with entries")
+		return errors.New("checkpoint: it is not for an audit log with entries")
 	}
 
 	first, err := v.f.Bundle(0, min(claims, folder.Width))
@@ -256,7 +256,7 @@ func (v *verifier) begin() error {
 	}
 	v.report.Origin, v.report.Ledger = origin, g.Ledger.String()
 	if v.opt.Ledger != "" && v.opt.Ledger != g.Ledger.String() {
-		return bad(0, "it begins ledger %s, not the expected one", g.Ledger)
+		return bad(0, "it begins audit log %s, not the expected one", g.Ledger)
 	}
 
 	v.genesisGrant = genesisGrant(&g)
@@ -264,7 +264,7 @@ func (v *verifier) begin() error {
 		return bad(0, "%v", err)
 	}
 	if v.newest, err = v.notary.open(text, "the checkpoint"); err != nil {
-		return bad(claims, "its checkpoint is not signed by the ledger's key: %v", err)
+		return bad(claims, "its checkpoint is not signed by the audit log's key: %v", err)
 	}
 
 	if v.report.Cosigned, err = v.opt.checkPolicy(text, claims); err != nil {
@@ -286,9 +286,9 @@ func (v *verifier) begin() error {
 	case v.s == nil:
 		v.s = newState(origin, g.Ledger)
 	case v.s.Origin != origin || v.s.Ledger != g.Ledger:
-		return bad(0, "it begins ledger %s, the state is for %s", g.Ledger, v.s.Ledger)
+		return bad(0, "it begins audit log %s, the state is for %s", g.Ledger, v.s.Ledger)
 	case v.s.Edge.Size > v.newest.size:
-		return bad(v.newest.size, "%d entries were verified before, now the ledger ends here: entries were cut off", v.s.Edge.Size)
+		return bad(v.newest.size, "%d entries were verified before, now the audit log ends here: entries were cut off", v.s.Edge.Size)
 	case whole, !v.s.HasExports: // what was verified before must still be a prefix
 		if v.s.Edge.Size > 0 {
 			v.marks = append(v.marks,
@@ -325,7 +325,7 @@ func (v *verifier) mustReadAll() (bool, error) {
 func (v *verifier) readWitnesses() error {
 	for _, t := range v.opt.Trusted {
 		if origin, _, _ := strings.Cut(t.Note, "\n"); origin != v.notary.origin {
-			return bad(0, "it begins ledger %s, but %s is a checkpoint of %.100q", v.notary.origin, t.Name, origin)
+			return bad(0, "it begins audit log %s, but %s is a checkpoint of %.100q", v.notary.origin, t.Name, origin)
 		}
 		if err := v.addTrusted(t.Note, t.Name); err != nil {
 			return err
@@ -373,13 +373,13 @@ func (v *verifier) addTrusted(text, from string) error {
 // addCheckpoint adds a checkpoint, given the result of opening it.
 func (v *verifier) addCheckpoint(text string, c checkpoint, err error) error {
 	if err != nil {
-		return bad(min(sizeOf(text), v.newest.size), "%s is not signed by the ledger's key: %v", c.from, err)
+		return bad(min(sizeOf(text), v.newest.size), "%s is not signed by the audit log's key: %v", c.from, err)
 	}
 
 	v.report.Checkpoints++
 	v.notes = append(v.notes, c)
 	if c.size > v.newest.size && !c.kept {
-		return bad(v.newest.size, "%s has %d entries, but the ledger ends here: entries were cut off", c.from, c.size)
+		return bad(v.newest.size, "%s has %d entries, but the audit log ends here: entries were cut off", c.from, c.size)
 	}
 
 	if c.size > v.newest.size {
@@ -503,7 +503,7 @@ func (v *verifier) tile(level int, n uint64, hashes []leaf.Hash) error {
 func (v *verifier) checkNothingCutOff() error {
 	for _, c := range v.beyond {
 		if !v.s.gaveUp(c.size) {
-			return bad(v.newest.size, "%s has %d entries, but the ledger ends here: entries were cut off", c.from, c.size)
+			return bad(v.newest.size, "%s has %d entries, but the audit log ends here: entries were cut off", c.from, c.size)
 		}
 	}
 	return nil
@@ -573,7 +573,7 @@ func (v *verifier) finish() error {
 
 	for i := range v.opt.Files {
 		if f := &v.opt.Files[i]; !f.found {
-			return &Violation{Index: v.newest.size, File: f.Name, What: "no done entry of this ledger records it"}
+			return &Violation{Index: v.newest.size, File: f.Name, What: "no done entry of this audit log records it"}
 		}
 	}
 

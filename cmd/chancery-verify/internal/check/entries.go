@@ -99,7 +99,7 @@ func (v *verifier) entry(index uint64, h leaf.Hash, l *leaf.Leaf) error {
 	signs := l.Kind != leaf.Genesis && l.Kind != leaf.Event
 	switch {
 	case l.Ledger != s.Ledger:
-		return bad(index, "it belongs to ledger %s", l.Ledger)
+		return bad(index, "it belongs to audit log %s", l.Ledger)
 	case (index == 0) != (l.Kind == leaf.Genesis):
 		return bad(index, "entry 0, and only entry 0, must be a genesis")
 	case l.Op.Signs() != signs:
@@ -405,7 +405,7 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 		needs = state == "removed" || state == "retired"
 		member := l.Text(leaf.TagMember)
 		if was := s.Members[member]; state != "" && was != state && (was == "removed" || was == "retired") {
-			return bad(index, "a member that was %s is %.20q again", was, state)
+			return bad(index, "an HSM that was %s is %.20q again", was, state)
 		} else if state != "" { // else its SO PIN was split
 			s.Members[member] = state
 		}

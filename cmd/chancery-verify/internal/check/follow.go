@@ -153,7 +153,7 @@ func (f *Follower) begin(genesis []byte) error {
 		return bad(0, "%v", err)
 	}
 	if v.opt.Ledger != g.Ledger.String() {
-		return bad(0, "it begins ledger %s, not the expected one", g.Ledger)
+		return bad(0, "it begins audit log %s, not the expected one", g.Ledger)
 	}
 	if v.notary, err = newNotary(origin, keys); err != nil {
 		return bad(0, "%v", err)
@@ -281,7 +281,7 @@ func (f *Follower) checkSignatures(checkpoints []Checkpoint) error {
 	for _, c := range checkpoints {
 		opened, err := v.notary.open(c.Note, "the checkpoint")
 		if err != nil {
-			return bad(c.Size, "its checkpoint is not signed by the ledger's key: %v", err)
+			return bad(c.Size, "its checkpoint is not signed by the audit log's key: %v", err)
 		}
 		v.notes = append(v.notes, opened)
 		v.newest = opened

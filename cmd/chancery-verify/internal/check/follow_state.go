@@ -57,7 +57,7 @@ func ResumeFollower(saved Followed, opt Options) (*Follower, error) {
 
 	matches := state.Edge.Size == f.signed.Size && state.Edge.root() == f.signed.Root
 	if !matches || f.begin(saved.Genesis) != nil || f.checkSerials() != nil {
-		return nil, errors.New("it is damaged, or of another ledger")
+		return nil, errors.New("it is damaged, or of another audit log")
 	}
 	return f, nil
 }

@@ -16,7 +16,7 @@ type newerEntry struct {
 }
 
 func (e *newerEntry) Error() string {
-	return fmt.Sprintf("entry %d: %v; the ledger is NOT verified: use a newer chancery-verify", e.index, e.why)
+	return fmt.Sprintf("entry %d: %v; the audit log is NOT verified: use a newer chancery-verify", e.index, e.why)
 }
 
 func (e *newerEntry) Unwrap() error { return e.why }

@@ -193,7 +193,7 @@ func (v *verifier) erasure(index uint64, l *leaf.Leaf) error {
 func (v *verifier) finishSideRecords() error {
 	for _, b := range []*sideFile{&v.evidence, &v.openings} {
 		if b.any {
-			return bad(b.index, "%s has a record for it, but the ledger ends before it", b.name)
+			return bad(b.index, "%s has a record for it, but the audit log ends before it", b.name)
 		}
 	}
 

@@ -65,7 +65,7 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 	}
 	p.Origin, p.Ledger = origin, g.Ledger.String()
 	if opt.Ledger != "" && opt.Ledger != p.Ledger {
-		return p, bad(0, "it begins ledger %s, not the expected one", g.Ledger)
+		return p, bad(0, "it begins audit log %s, not the expected one", g.Ledger)
 	}
 
 	if bundle.Replacement != nil {
@@ -92,7 +92,8 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 	c, err := n.open(text, "the checkpoint")
 	if err == nil && len(c.by) == 0 {
 		err = errors.New(
-			"only keys that were generated later have signed it; export the ledger, which records their generation (chancery audit export)")
+			"only keys that were generated later have signed it; export the audit log, " +
+				"which records their generation (chancery audit export)")
 	}
 	if err != nil {
 		return p, bad(index, "its checkpoint is not signed by a key that leaf 0 names: %v", err)
@@ -121,7 +122,7 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 		return p, &newerEntry{index, err}
 	}
 	if l.Ledger != g.Ledger {
-		return p, bad(index, "it claims to belong to ledger %s", l.Ledger)
+		return p, bad(index, "it claims to belong to audit log %s", l.Ledger)
 	}
 
 	p.Kind, p.Op, p.Time = l.Kind.String(), l.Op.String(), time.UnixMicro(l.Time).UTC()

@@ -69,15 +69,15 @@ func (v *verifier) fileWarrant(index uint64, l *leaf.Leaf, fits func(request) bo
 	grant, _ := l.Hash(leaf.TagGrant)
 	switch {
 	case !fits(q):
-		return bad(index, "its warrant is for something else, not for continuing from the entries before it")
+		return bad(index, "its signed approval is for something else, not for continuing from the entries before it")
 	case q.ledger != v.s.Ledger || q.roster != v.s.Roster:
-		return bad(index, "its warrant is for another ledger or other officers")
+		return bad(index, "its signed approval is for another audit log or other officers")
 	case v.rosters.why != "":
 		return bad(0, "%s", v.rosters.why)
 	case l.Time/1_000_000 < q.notBefore || l.Time/1_000_000 > q.expires+int64(warrantSlack/time.Second):
-		return bad(index, "its warrant was not in force")
+		return bad(index, "its signed approval was not in force")
 	case leaf.Digest("grant", hash[:], places) != grant:
-		return bad(index, "its grant is not that of its warrant")
+		return bad(index, "its grant is not that of its signed approval")
 	}
 
 	if err := v.warrantVotes(index, items, q); err != nil {
@@ -91,10 +91,10 @@ func (v *verifier) fileWarrant(index uint64, l *leaf.Leaf, fits func(request) bo
 // warrantIn returns the proposal and votes in an entry, and what the proposal says.
 func warrantIn(index uint64, l *leaf.Leaf) (items [][]byte, q request, err error) {
 	if items, err = leaf.List(l.Get(leaf.TagWarrant)); err != nil || len(items) < 2 {
-		return nil, q, bad(index, "its warrant cannot be read")
+		return nil, q, bad(index, "its signed approval cannot be read")
 	}
 	if q, err = readRequest(items[0]); err != nil {
-		return nil, q, bad(index, "its warrant: %v", err)
+		return nil, q, bad(index, "its signed approval: %v", err)
 	}
 	return items, q, nil
 }

@@ -90,10 +90,10 @@ func (r *replaced) key(genesis *leaf.Leaf) (spki []byte, by Replacement, err err
 	}
 
 	if q.action != replaceHSMs || q.ledger != genesis.Ledger || len(words) != 4 || words[0] != replaceHSMs || words[3] != by.Key.String() {
-		return nil, by, errors.New("its warrant is for something else")
+		return nil, by, errors.New("its signed approval is for something else")
 	}
 	if by.Entry, err = strconv.ParseUint(words[1], 10, 63); err != nil {
-		return nil, by, errors.New("its warrant names no entry")
+		return nil, by, errors.New("its signed approval names no entry")
 	}
 
 	v := verifier{rosters: rosters{by: map[leaf.Hash]*roster{}}}
@@ -108,7 +108,7 @@ func (r *replaced) key(genesis *leaf.Leaf) (spki []byte, by Replacement, err err
 
 	first, _ := genesis.Hash(leaf.TagRoster)
 	if err := v.rosters.checkSuccession(first, q.roster, genesis.Ledger); err != nil {
-		return nil, by, errors.New("its warrant is not from officers of this ledger")
+		return nil, by, errors.New("its signed approval is not from officers of this audit log")
 	}
 
 	return spki, by, v.warrantVotes(by.Entry, items, q)

@@ -36,7 +36,7 @@ func (v *verifier) restored(index uint64, l *leaf.Leaf) error {
 	case r.Ended:
 		return bad(index, "it restores something after the restore had ended")
 	case (warrant != nil) == r.Warranted:
-		return bad(index, "a restore must begin with exactly one warrant")
+		return bad(index, "a restore must begin with exactly one signed approval")
 	case warrant != nil:
 		r.Manifest, r.Warranted = manifest, true
 		return v.warrant(index, l)
@@ -93,12 +93,12 @@ func (v *verifier) warrant(index uint64, l *leaf.Leaf) error {
 		}
 	}
 	if err != nil {
-		return bad(0, "the checkpoint of the predecessor that it names is not signed by that ledger's keys: %v", err)
+		return bad(0, "the checkpoint of the predecessor that it names is not signed by that audit log's keys: %v", err)
 	}
 
 	items, err := leaf.List(l.Get(leaf.TagWarrant))
 	if err != nil || len(items) == 0 {
-		return bad(index, "its warrant cannot be read")
+		return bad(index, "its signed approval cannot be read")
 	}
 
 	q, err := readRequest(items[0])
@@ -107,15 +107,15 @@ func (v *verifier) warrant(index uint64, l *leaf.Leaf) error {
 	allows := slices.ContainsFunc(q.targets, func(t []byte) bool { return string(t) == act })
 	switch {
 	case err != nil:
-		return bad(index, "its warrant: %v", err)
+		return bad(index, "its signed approval: %v", err)
 	case origin != r.origin() || q.ledger != zero.Ledger || q.action != "restore" || !allows:
-		return bad(index, "its warrant is for something else")
+		return bad(index, "its signed approval is for something else")
 	case v.rosters.why != "":
 		return bad(0, "%s", v.rosters.why)
 	case q.roster != v.s.Roster || v.rosters.checkSuccession(rosterOfZero, v.s.Roster, zero.Ledger) != nil:
-		return bad(index, "its warrant is from other officers, not the predecessor's")
+		return bad(index, "its signed approval is from other officers, not the predecessor's")
 	case l.Time/1_000_000 < q.notBefore || l.Time/1_000_000 > q.expires+int64(warrantSlack/time.Second):
-		return bad(index, "its warrant was not in force")
+		return bad(index, "its signed approval was not in force")
 	}
 
 	if err := v.warrantVotes(index, items, q); err != nil {
@@ -131,27 +131,27 @@ func (v *verifier) warrant(index uint64, l *leaf.Leaf) error {
 func (v *verifier) warrantVotes(index uint64, items [][]byte, q request) error {
 	r := v.rosters.by[q.roster]
 	if r == nil { // an earlier run knew them, this export does not
-		return bad(index, "the export does not contain the officers of its warrant")
+		return bad(index, "the export does not contain the officers of its signed approval")
 	}
 
 	seen := map[string]bool{}
 	var keys []leaf.Hash
 	for _, vote := range items[1:] {
 		if len(vote) <= 32 {
-			return bad(index, "a vote of its warrant cannot be read")
+			return bad(index, "a vote of its signed approval cannot be read")
 		}
 
 		by := leaf.Hash(vote[:32])
 		name := r.keys[by].officer
 		if seen[name] || isRequester(q.requester, name) || !r.signed(by, approves, items[0], vote[32:]) {
-			return bad(index, "a vote of its warrant is not from an officer, or is a duplicate")
+			return bad(index, "a vote of its signed approval is not from an officer, or is a duplicate")
 		}
 		seen[name] = true
 		keys = append(keys, by)
 	}
 
 	if why := r.shortfall(keys); why != "" {
-		return bad(index, "its warrant has only %s", why)
+		return bad(index, "its signed approval has only %s", why)
 	}
 
 	return nil

@@ -87,14 +87,14 @@ func (r *rosters) add(one *roster) {
 	put := func(k key) {
 		h := leaf.Sum(k.spki)
 		if _, twice := one.keys[h]; twice { // whose vote would it be?
-			r.why = fmt.Sprintf("roster %d has a key of officer %.64q twice", one.Version, k.officer)
+			r.why = fmt.Sprintf("version %d of the list of users has a key of officer %.64q twice", one.Version, k.officer)
 		}
 		one.keys[h] = k
 	}
 
 	for _, o := range one.Officers {
 		if names[o.Name] {
-			r.why = fmt.Sprintf("roster %d has officer %.64q twice", one.Version, o.Name)
+			r.why = fmt.Sprintf("version %d of the list of users has officer %.64q twice", one.Version, o.Name)
 		}
 		names[o.Name] = true
 
@@ -110,7 +110,7 @@ func (r *rosters) add(one *roster) {
 	}
 
 	if why := flaw(one.Roster); why != "" {
-		r.why = fmt.Sprintf("roster %d %s", one.Version, why)
+		r.why = fmt.Sprintf("version %d of the list of users %s", one.Version, why)
 	}
 	r.by[one.digest] = one
 	r.all = append(r.all, one)
@@ -343,7 +343,7 @@ func (r rosters) checkSuccession(from, to, ledger leaf.Hash) error {
 			return err
 		}
 		if next.entry != 0 {
-			return fmt.Errorf("roster %d came into force in this ledger, not before it", next.Version)
+			return fmt.Errorf("version %d of the list of users came into force in this audit log, not before it", next.Version)
 		}
 	}
 
@@ -355,7 +355,7 @@ func (r rosters) checkApproved(next, before *roster, ledger leaf.Hash) error {
 	q, err := readRequest(next.warrant.Proposal)
 	isChange := err == nil && q.ledger == ledger && q.action == "change-roster" && len(q.targets) == 1
 	if !isChange || !slices.Contains(r.actsFor(next, before, q.roster), string(q.targets[0])) {
-		return fmt.Errorf("roster %d was not approved after roster %d", next.Version, before.Version)
+		return fmt.Errorf("version %d of the list of users was not approved after version %d", next.Version, before.Version)
 	}
 	return next.checkVotes(r.by[q.roster], q)
 }
@@ -368,14 +368,14 @@ func (r *roster) checkVotes(before *roster, q request) error {
 		by := leaf.Sum(v.SPKI)
 		name := before.keys[by].officer
 		if seen[name] || isRequester(q.requester, name) || !before.signed(by, approves, r.warrant.Proposal, v.Signature) {
-			return fmt.Errorf("roster %d relies on an invalid vote", r.Version)
+			return fmt.Errorf("version %d of the list of users relies on an invalid vote", r.Version)
 		}
 		seen[name] = true
 		keys = append(keys, by)
 	}
 
 	if why := before.shortfall(keys); why != "" {
-		return fmt.Errorf("roster %d has only %s", r.Version, why)
+		return fmt.Errorf("version %d of the list of users has only %s", r.Version, why)
 	}
 
 	return nil
@@ -400,18 +400,18 @@ func (v *verifier) rosterChange(index uint64, l *leaf.Leaf) error {
 
 	switch {
 	case !named || !says || !counts:
-		return bad(index, "it changes the roster without a grant, or without saying to what")
+		return bad(index, "it changes the list of users without a grant, or without saying to what")
 	case m == nil || m.Ended || !slices.ContainsFunc(acts, spend):
-		return bad(index, "no officers approved this roster as the successor of the one in force")
+		return bad(index, "no officers approved this list of users as the successor of the one in force")
 	}
 
 	if v.rosters.why == "" {
 		r := v.rosters.by[digest]
 		if r == nil || r.entry != index || r.Version != version {
-			return bad(index, "the export does not contain the roster that it put into force")
+			return bad(index, "the export does not contain the list of users that it put into force")
 		}
 		if before := v.rosters.by[v.s.Roster]; before == nil || version != before.Version+1 {
-			return bad(index, "roster %d does not follow a roster of version %d", version, version-1)
+			return bad(index, "version %d of the list of users does not follow version %d", version, version-1)
 		}
 	}
 

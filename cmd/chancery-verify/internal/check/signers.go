@@ -114,7 +114,7 @@ func (v *verifier) checkNotes() error {
 	for i, err := range errs {
 		if err != nil {
 			c := v.notes[i]
-			return bad(min(c.size, v.newest.size), "%s is not signed by the ledger's key: %v", c.from, err)
+			return bad(min(c.size, v.newest.size), "%s is not signed by the audit log's key: %v", c.from, err)
 		}
 	}
 
@@ -159,7 +159,7 @@ func (s *State) checkRole(index uint64, l *leaf.Leaf) error {
 	switch l.Op {
 	case leaf.OpMemberAdd:
 		if role != "" && (role != "checkpoint" && role != "offline" || s.Others[token]) {
-			return bad(index, "a member joins with role %.20q, which is not known or not for a token that has other keys", role)
+			return bad(index, "an HSM joins with role %.20q, which is not known or not for a token that has other keys", role)
 		}
 		s.Roles[token] = role
 
@@ -181,7 +181,7 @@ func (s *State) checkRole(index uint64, l *leaf.Leaf) error {
 		case role != "":
 			return bad(index, "token %.50q has the role %.20s and gets another key", token, role)
 		case s.Offline[key]:
-			return bad(index, "a key of an offline member is copied to token %.50q", token)
+			return bad(index, "a key of an offline HSM is copied to token %.50q", token)
 		}
 	}
 

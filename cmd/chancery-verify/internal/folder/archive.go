@@ -79,7 +79,7 @@ func parseStretches(text string) (all []stretch, err error) {
 			return nil, fmt.Errorf("chancery/archived: line %d: %w", len(all)+1, err)
 		}
 		if s.from != end || s.to <= s.from || s.to%Width != 0 {
-			return nil, fmt.Errorf("chancery/archived: line %d does not continue the stretches before it", len(all)+1)
+			return nil, fmt.Errorf("chancery/archived: line %d does not continue the archive segments before it", len(all)+1)
 		}
 		all = append(all, s)
 		end = s.to

@@ -275,7 +275,7 @@ func GenesisOf(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 
 	var zero Hash
 	if id := Digest("ledger", b[:7], zero[:], b[39:]); l.Kind != Genesis || id != l.Ledger {
-		return l, "", nil, errors.New("it is not a genesis: the ledger id is not its digest")
+		return l, "", nil, errors.New("it is not a genesis: the audit log ID is not its digest")
 	}
 	if keys, err = List(l.Get(TagCheckpointKeys)); err == nil && len(keys) == 0 {
 		err = errors.New("it names no checkpoint key")

@@ -67,7 +67,7 @@ func (w *Watch) loadPosition() error {
 		p.Ledger = w.Ledger
 		p.From = w.From
 	case p.Ledger != w.Ledger:
-		return fmt.Errorf("%s is the state of ledger %s; give each ledger a folder of its own", w.Folder, p.Ledger)
+		return fmt.Errorf("%s is the state of audit log %s; give each audit log a folder of its own", w.Folder, p.Ledger)
 	case w.From != nil && (p.From == nil || *p.From != *w.From):
 		return fmt.Errorf("--from is for the first start, and %s has begun elsewhere; leave it out, or name a new folder", w.Folder)
 	}

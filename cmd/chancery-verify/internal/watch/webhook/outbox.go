@@ -120,7 +120,7 @@ func (o *Outbox) Deliver(ctx context.Context) (sent int, err error) {
 	for name := o.first(); name != ""; name = o.first() {
 		var events []report.Event
 		if _, err := o.folder.ReadJSON(name, &events); err != nil {
-			return sent, fmt.Errorf("%w; later events wait until you repair it or move it away", err)
+			return sent, fmt.Errorf("%w; later events wait until you repair it or move it elsewhere", err)
 		}
 
 		for i, e := range events {
