@@ -25,12 +25,12 @@ import (
 	"chancery/internal/systemd"
 )
 
-const usage = `chancery-hsm is the signer: it has the PINs of the HSMs, and does not trust the server.
+const usage = `chancery-hsm is the signer: it holds the PINs of the HSMs, and does not trust the server.
 
 Usage:
   chancery-hsm serve [--config FILE]         run the service, as the signer's user
   chancery-hsm status [--config FILE]        show whom it trusts and what it has refused; exit code 7 after a refusal
-  chancery-hsm acknowledge [--config FILE]   print the refusals, and forget them
+  chancery-hsm acknowledge [--config FILE]   print the refusals, and clear them
   chancery-hsm version
 
 The default FILE is ` + hsmconfig.InstalledFile + `. Run status and acknowledge as root or as the signer's user.
@@ -85,7 +85,7 @@ func withSettings(args []string, command func(*service.Settings) error) error {
 		return exit.With(exit.Usage, err)
 	}
 	if flags.NArg() > 0 {
-		return exit.Errorf(exit.Usage, "%q is not expected; the file of settings goes after --config", flags.Arg(0))
+		return exit.Errorf(exit.Usage, "%q is not expected; the configuration file goes after --config", flags.Arg(0))
 	}
 
 	settings, err := service.Load(*file)

@@ -66,7 +66,7 @@ func status(settings *service.Settings) error {
 	case !running:
 		return exit.Errorf(exit.Unavailable, "nothing answers at %s; start or restart the service chancery-hsm", settings.Socket)
 	case ofOtherVersion:
-		return exit.Errorf(exit.Unavailable, "the service is of another version than this program; restart chancery-hsm and chancery")
+		return exit.Errorf(exit.Unavailable, "the service has a different version from this program; restart chancery-hsm and chancery")
 	}
 	return nil
 }

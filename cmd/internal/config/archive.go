@@ -99,7 +99,8 @@ func (c *ArchiveConfig) Risk() string {
 		return fmt.Sprintf("archive.folder %q cannot be used: %v", c.Folder, err)
 	}
 	if disk.Type == unix.TMPFS_MAGIC || disk.Type == unix.OVERLAYFS_SUPER_MAGIC {
-		return fmt.Sprintf("archive.folder %q is in memory or in a container's own layer; the only copy of old history would end with it",
+		return fmt.Sprintf("archive.folder %q is in memory or in a container's own layer; "+
+			"the only copy of old history would be lost with it",
 			c.Folder)
 	}
 

@@ -16,7 +16,7 @@ type MemberConfig = hsmconfig.Settings
 // Members returns the typed form of the HSM members.
 func (c *Config) Members() ([]hsmstore.MemberConfig, error) {
 	if len(c.HSM.Members) == 0 {
-		return nil, exit.Errorf(exit.Config, "config: hsm.members is empty; name at least one HSM member")
+		return nil, exit.Errorf(exit.Config, "config: hsm.members is empty; name at least one HSM")
 	}
 	return c.tokens("members", c.HSM.Members, false)
 }
@@ -28,12 +28,12 @@ func (c *Config) Backups() ([]hsmstore.MemberConfig, error) {
 		switch {
 		case m.SOPIN == hsmconfig.SharesPIN:
 			return nil, exit.Errorf(exit.Config,
-				"%s: so_pin: the SO PIN of a backup token cannot be held in shares; allowed: file:PATH, env:NAME, credential:NAME, "+
+				"%s: so_pin: the SO PIN of a backup HSM cannot be held in shares; allowed: file:PATH, env:NAME, credential:NAME, "+
 					"for the duration of a ceremony", at)
 		case m.Replication != "" || m.Role != "" || m.WeakUnwrap || m.Sessions != 0:
 			return nil, exit.Errorf(exit.Config,
-				"%s: replication, role, sessions and weak_unwrap are for members; "+
-					"a backup token needs a module that enforces unwrap templates", at)
+				"%s: replication, role, sessions and weak_unwrap are for hsm.members; "+
+					"a backup HSM needs a module that enforces unwrap templates", at)
 		case slices.ContainsFunc(c.HSM.Backups[:i], func(o MemberConfig) bool { return o.Name == m.Name }):
 			return nil, exit.Errorf(exit.Config, "%s: the name appears twice", at)
 		}

@@ -27,7 +27,7 @@ func (c *Config) BecomeOperator(needs ...func(MemberConfig) string) error {
 // CheckOperator refuses a command that has to reach the HSMs through the signer's socket, and so can do no more than the server.
 func (c *Config) CheckOperator() error {
 	if c.Signer().IsRemote() {
-		return exit.Errorf(exit.Usage, "the settings have hsm.signer, so this command must write to %s; run it with sudo",
+		return exit.Errorf(exit.Usage, "the configuration file has hsm.signer, so this command must write to %s; run it with sudo",
 			c.signerFolder())
 	}
 	return nil
@@ -78,7 +78,7 @@ func (c *Config) BorrowSignerUser(needs ...func(MemberConfig) string) error {
 func (c *Config) checkFilesProtected() error {
 	for _, file := range c.files {
 		if err := protocol.CheckProtected(file); err != nil {
-			return exit.Errorf(exit.Config, "config: with hsm.signer, only root may be able to change the settings: %w", err)
+			return exit.Errorf(exit.Config, "config: with hsm.signer, only root may be able to change the configuration file: %w", err)
 		}
 	}
 	return nil

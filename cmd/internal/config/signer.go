@@ -89,7 +89,7 @@ func (c *Config) CheckSeparation() error {
 	for _, path := range append([]string{string(c.signerFolder()), c.WorkerFolder()}, c.files...) {
 		if unix.Access(path, unix.W_OK) == nil {
 			return exit.Errorf(exit.Config, "config: the server's user can change %s, on which the signer relies; "+
-				"run the server and the signer as two users, and give the settings to root", path)
+				"run the server and the signer as two users, and make root the owner of the configuration file", path)
 		}
 	}
 	return nil

@@ -21,7 +21,7 @@ func (c *Config) WithTakeover(name string, alone bool) (*Config, error) {
 	all := slices.Concat(c.HSM.Members, c.HSM.Backups)
 	at := slices.IndexFunc(all, isToken)
 	if at < 0 {
-		return nil, fmt.Errorf("config: neither hsm.backups nor hsm.members names the backup token %q", name)
+		return nil, fmt.Errorf("config: neither hsm.backups nor hsm.members names the backup HSM %q", name)
 	}
 
 	isGone := func(m MemberConfig) bool { return alone || m.PIN != hsmconfig.SharesPIN }

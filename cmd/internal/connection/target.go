@@ -82,7 +82,7 @@ func (t *Target) Flags(f *pflag.FlagSet) {
 	f.StringVar(&t.Roots, "roots", "", "PEM `FILE` of the trusted roots (CHANCERY_ROOT); default: the context's, or the system's")
 	f.StringVar(&t.TokenFile, "token-file", "", "`FILE` that holds an API token (CHANCERY_TOKEN_FILE, or CHANCERY_TOKEN)")
 	f.StringVar(&t.ClientCert, "client-cert", "", "PEM `FILE` of a client certificate and chain, for listen.admin (CHANCERY_CLIENT_CERT)")
-	f.StringVar(&t.ClientKey, "client-key", "", "PEM `FILE` of its private key (CHANCERY_CLIENT_KEY)")
+	f.StringVar(&t.ClientKey, "client-key", "", "PEM `FILE` of the client certificate's private key (CHANCERY_CLIENT_KEY)")
 	cmdline.MarkConnection(f, "context", "server", "roots", "token-file", "client-cert", "client-key")
 }
 

@@ -113,7 +113,7 @@ func Open(
 
 		over := time.Now().After(end)
 		if e.Size == 0 && over {
-			return nil, errors.Join(errors.New("the ledger has no signed checkpoint yet; start the server once"), st.Close())
+			return nil, errors.Join(errors.New("the audit log has no signed checkpoint yet; start the server once"), st.Close())
 		}
 		if complete := e.Size == e.head && e.LacksCosignatures == 0; complete || over {
 			return e, nil
@@ -148,7 +148,7 @@ func (e *Snapshot) begin(ctx context.Context) error {
 		return err
 	}
 	if e.head = head.Size; e.head == 0 {
-		return errors.New("the ledger is empty")
+		return errors.New("the audit log is empty")
 	}
 
 	if e.id, e.Origin, e.keys, err = CheckpointKeys(ctx, e.st); err != nil {
@@ -294,9 +294,9 @@ func checkFolder(dir string, next exportInfo, continues func(note string) (bool,
 	case was.Version > audit.Format3:
 		return fmt.Errorf("the folder holds an export of version %d, which is newer than this program; name another", was.Version)
 	case was.Ledger != next.Ledger:
-		return fmt.Errorf("the folder holds an export of another ledger, %s; name another", audit.Text(was.Ledger, 64))
+		return fmt.Errorf("the folder holds an export of another audit log, %s; name another", audit.Text(was.Ledger, 64))
 	case was.Size > next.Size:
-		return fmt.Errorf("%w: the folder holds %d entries, the ledger's newest checkpoint %d: it was rolled back",
+		return fmt.Errorf("%w: the folder holds %d entries, the audit log's newest checkpoint %d: it was rolled back",
 			audit.ErrTampered, was.Size, next.Size)
 	}
 
@@ -314,7 +314,7 @@ func checkFolder(dir string, next exportInfo, continues func(note string) (bool,
 	}
 	if !same {
 		return fmt.Errorf(
-			"%w: the folder holds an export of other entries under the same ledger id: keep it, find out which one is right, "+
+			"%w: the folder holds an export of other entries under the same audit log ID: keep it, find out which one is right, "+
 				"and name another folder", audit.ErrTampered)
 	}
 

@@ -67,15 +67,16 @@ func Unpack(ctx context.Context, sent fs.FS, dir string) error {
 // with a checkpoint that nobody has signed, and so destroy what was kept.
 func checkSent(sent fs.FS, state exportInfo) error {
 	if state.Version > audit.Format1 && !state.Whole {
-		return errors.New("an export without the archive cannot be verified here, so it replaces none; name another folder")
+		return errors.New("an export without the archive cannot be verified here, so it cannot replace an existing export; " +
+			"name another folder")
 	}
 
 	err := evidence.CheckExport(sent)
 	if _, violated := errors.AsType[*evidence.Violation](err); violated {
-		return exit.Errorf(exit.Verify, "the server's does not verify: %w; keep this one, and name another folder", err)
+		return exit.Errorf(exit.Verify, "the server's export does not verify: %w; keep the existing export, and name another folder", err)
 	}
 	if err != nil {
-		return fmt.Errorf("the server's cannot be verified: %w; name another folder", err)
+		return fmt.Errorf("the server's export cannot be verified: %w; name another folder", err)
 	}
 	return nil
 }

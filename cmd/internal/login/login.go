@@ -49,7 +49,7 @@ func (cs Commands) Login() *cobra.Command {
 		Use: "login [URL] --fingerprint SHA256", Short: "Log in to a server, and make it the default of all commands",
 		Long: "Stores the server, its root certificate and your credential as a named context. Get the root's fingerprint from\n" +
 			"somebody you trust. Without URL or CHANCERY_URL, it logs in to the current context again.\n\n" +
-			"People get a link and a code, and confirm in a browser on any device. Programs give --token-file,\n" +
+			"Users get a link and a code, and confirm in a browser on any device. Programs give --token-file,\n" +
 			"or set CHANCERY_TOKEN or CHANCERY_TOKEN_FILE.",
 		Example: "  login https://ca.example --fingerprint AB:CD:…\n" +
 			"  login https://ca.example --fingerprint AB:CD:… --token-file token.txt\n" +
@@ -64,7 +64,7 @@ func (cs Commands) Login() *cobra.Command {
 	f.StringVar(&a.Context, "context", "", "`NAME` for this login; default: the server's host")
 	f.StringVar(&a.TokenFile, "token-file", "", "log in with the API token in this `FILE`, or - for standard input")
 	f.StringVar(&a.ClientCert, "client-cert", "", "log in to listen.admin with the client certificate in this PEM `FILE`")
-	f.StringVar(&a.ClientKey, "client-key", "", "PEM `FILE` of its private key")
+	f.StringVar(&a.ClientKey, "client-key", "", "PEM `FILE` of the client certificate's private key")
 	f.BoolVar(&a.noBrowser, "no-browser", false, "only print the link; do not open it")
 
 	if cs.OfficerKeys {

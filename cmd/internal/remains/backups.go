@@ -39,7 +39,8 @@ func (r *Remains) openNamed(ctx context.Context, s Search, all []candidate) erro
 	ours := ofLedger(all, s.Ledger)
 	switch {
 	case len(ours) == 0:
-		return exit.Errorf(exit.Verify, "no backup in %s is of the ledger that --ledger names; check both against your records", all[0].in)
+		return exit.Errorf(exit.Verify, "no backup in %s is of the audit log that --ledger names; "+
+			"check both against your records", all[0].in)
 	case len(s.Keys) == 0:
 		return exit.Errorf(exit.Usage, "backups are encrypted; give the recovery key with --key FILE")
 	}
@@ -133,7 +134,7 @@ func (r *Remains) open(ctx context.Context, s Search, all []candidate) error {
 	}
 
 	if r.Backup == nil {
-		return exit.Errorf(exit.Verify, "no backup can be opened. The newest: %w", failure)
+		return exit.Errorf(exit.Verify, "no backup can be decrypted. The newest: %w", failure)
 	}
 
 	slices.SortStableFunc(r.Journals, func(a, b Journals) int { return b.Updated.Compare(a.Updated) })

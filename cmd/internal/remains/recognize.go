@@ -134,8 +134,8 @@ func (r *Remains) recognizeFile(path string) error {
 		r.Copies = append(r.Copies, Copy{Path: copied, From: path})
 		return err
 	case postgresDump:
-		return exit.Errorf(exit.Usage, "%s is a dump of PostgreSQL. Load it into the empty database of the settings, with pg_restore or "+
-			"psql, and run this again without it", path)
+		return exit.Errorf(exit.Usage, "%s is a dump of PostgreSQL. Load it into the configured database, which must be empty, "+
+			"with pg_restore or psql, and run this again without it", path)
 	case intentJournal:
 		return r.addJournals(path)
 	case recoveryKey:

@@ -115,7 +115,7 @@ func (n Node) VerifiedSnapshot(ctx context.Context, check Verification, checkTab
 	tablesErr := checkTables(ctx, cfg, st, marked)
 	rep, err := check(ctx, st.VerifySource(), intents, anchors...)
 	if err := errors.Join(err, tablesErr); err != nil {
-		return nil, rep, errors.Join(fmt.Errorf("ledger of %s: %w", n.Name, err), st.Close())
+		return nil, rep, errors.Join(fmt.Errorf("audit log of %s: %w", n.Name, err), st.Close())
 	}
 
 	return st, rep, nil

@@ -102,7 +102,7 @@ func (s *storage) nonceKey(ctx context.Context) ([]byte, error) {
 		k, err := s.hsm.KeyInAnyState(name) // a disabled key must not keep the server down
 		if err != nil {
 			return nil, exit.Errorf(exit.Config,
-				"acme.nonce_secret: %w; ask for it: chancery key generate %s --purpose secret --algorithm HMAC-256", err, name)
+				"acme.nonce_secret: %w; ask for it: chancery key create %s --purpose secret --algorithm HMAC-256", err, name)
 		}
 
 		secret, err := k.Secret(ctx, "acme/nonces", "node:"+s.cfg.NodeID)

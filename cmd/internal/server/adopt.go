@@ -95,7 +95,7 @@ func (s *storage) salvageIntact(ctx context.Context, marked protection.Position)
 		return err
 	}
 	if len(damaged) > 0 {
-		return exit.Errorf(exit.Verify, "somebody else has written to these tables of the database: %s. Put the previous secret back, "+
+		return exit.Errorf(exit.Verify, "somebody else has written to these tables of the database: %s. Restore the previous secret, "+
 			"and run chancery audit repair first; see %s", strings.Join(damaged, ", "), health.ProtectionPage)
 	}
 	return s.db.SalvageStrictly(ctx, s.adoption.Previous, marked)
@@ -122,8 +122,8 @@ func (s *storage) salvageReadable(ctx context.Context, marked protection.Positio
 	case s.adoption.AcceptLoss:
 		return nil
 	case damaged:
-		return exit.Errorf(exit.Verify, "%w. Nothing was changed. Put the rows back, or recover from a backup. If you cannot, add "+
-			"--accept-loss: then %s", err, LostWithSecret)
+		return exit.Errorf(exit.Verify, "%w. Nothing was changed. Restore the rows, or recover from a backup. If you cannot, "+
+			"add --accept-loss: then %s", err, LostWithSecret)
 	case otherSecret, locked:
 		return exit.Errorf(exit.Usage, "the database holds data that is encrypted under another secret. Nothing was changed. Name that "+
 			"secret with --previous-secret, or mount the journals' disk. If it is lost, add --accept-loss: then %s", LostWithSecret)
@@ -147,7 +147,7 @@ func (s *storage) checkRepaired(ctx context.Context, marked protection.Position)
 	if len(repairable) == 0 {
 		return nil
 	}
-	return exit.Errorf(exit.Verify, "somebody else has written to these tables of the database: %s. Nothing was changed. Run chancery "+
-		"audit repair first, or what was withdrawn there would be valid again; see %s",
+	return exit.Errorf(exit.Verify, "somebody else has written to these tables of the database: %s. Nothing was changed. "+
+		"Run chancery audit repair first, or access that was revoked there would be valid again; see %s",
 		strings.Join(repairable, ", "), health.ProtectionPage)
 }

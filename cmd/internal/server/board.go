@@ -151,7 +151,7 @@ func (s *storage) announceRosters(ctx context.Context, rosters admin.History) er
 		}
 	}
 	if err != nil {
-		s.log.Error("some HSM members could not be sent the roster; they will refuse ceremonies, or receive it at the next one",
+		s.log.Error("some HSMs could not be sent the list of users; they will refuse ceremonies, or receive the list at the next ceremony",
 			"err", err)
 	}
 

@@ -47,12 +47,12 @@ func (s *storage) storeFirstCeilings(ctx context.Context, stock feature.Stock) (
 	}
 	text, err := json.Marshal(first, json.Deterministic(true))
 	if err != nil {
-		return nil, fmt.Errorf("encoding the first ceilings: %w", err)
+		return nil, fmt.Errorf("encoding the first signing limits: %w", err)
 	}
 
 	err = s.ledger.Write(ctx, ca.PutSetting{Name: firstCeilingsSetting(first.Digest()), Value: text})
 	if err != nil && !errors.Is(err, audit.ErrExists) {
-		return nil, fmt.Errorf("storing the first ceilings: %w", err)
+		return nil, fmt.Errorf("storing the first signing limits: %w", err)
 	}
 	return []string{quorum.FirstCeilingsAct(first.Digest())}, nil
 }
@@ -73,10 +73,10 @@ func readFirstCeilings(ctx context.Context, db *tables.Store, genesis audit.Leaf
 
 		text, err := db.Setting(ctx, firstCeilingsSetting(digest))
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
-			return nil, fmt.Errorf("reading the first ceilings: %w", err)
+			return nil, fmt.Errorf("reading the first signing limits: %w", err)
 		}
 		if json.Unmarshal(text, &first) != nil || first.Digest() != digest {
-			return nil, fmt.Errorf("%w: the table setting lacks the ceilings that entry 0 names", audit.ErrTampered)
+			return nil, fmt.Errorf("%w: the table setting lacks the signing limits that entry 0 names", audit.ErrTampered)
 		}
 	}
 	return first, nil
@@ -121,7 +121,7 @@ func (s *storage) checkSignerAwaitsGenesis(ctx context.Context) error {
 	if err := s.recordEndOfGenesis(ctx); err != nil {
 		return err
 	}
-	return exit.Errorf(exit.Config, "the signer has its CA already, and the services can be started. If that CA has served before, "+
+	return exit.Errorf(exit.Config, "the signer already has its CA, and the services can be started. If that CA has served before, "+
 		"somebody has changed the database")
 }
 
@@ -132,9 +132,11 @@ func (s *storage) checkResumedSigner(ctx context.Context) error {
 	case err != nil:
 		return err
 	case first == nil && s.cfg.Signer() != nil:
-		return exit.Errorf(exit.Config, "the ledger was started with one user; finish it without hsm.signer, and then move it over")
+		return exit.Errorf(exit.Config, "the audit log was started without a separate signer; finish it without hsm.signer, "+
+			"and then move it to the signer")
 	case first != nil && s.cfg.Signer() == nil:
-		return exit.Errorf(exit.Config, "the ledger was started behind a signer; continue with hsm.signer in the settings")
+		return exit.Errorf(exit.Config, "the audit log was started with a separate signer; "+
+			"continue with hsm.signer in the configuration file")
 	}
 	return nil
 }
@@ -162,7 +164,7 @@ func (n *node) ceilingsOfferedSetting() string { return "ceilings-offered " + n.
 func (s *storage) noteCeilingsOffered(ctx context.Context) error {
 	err := s.ledger.Write(ctx, ca.PutSetting{Name: s.ceilingsOfferedSetting(), Value: []byte{1}})
 	if err != nil && !errors.Is(err, audit.ErrExists) {
-		return fmt.Errorf("noting that this version has offered its ceilings: %w", err)
+		return fmt.Errorf("noting that this version has offered its signing limits: %w", err)
 	}
 	return nil
 }
@@ -180,7 +182,7 @@ func (s *servingCA) offerCeilings(ctx context.Context) error {
 			return nil
 		}
 		if refusal.As(err) == nil && ctx.Err() == nil {
-			s.log.Warn("the request for the ceilings could not be prepared", "err", err)
+			s.log.Warn("the request for the signing limits could not be prepared", "err", err)
 		}
 
 		select {
@@ -234,6 +236,6 @@ func (s *servingCA) askForCeilings(ctx context.Context) error {
 		return err
 	}
 
-	s.log.Warn("a request for the ceilings waits for the officers", "id", asked.ID)
+	s.log.Warn("a request for the signing limits waits for the officers", "id", asked.ID)
 	return s.noteCeilingsOffered(ctx)
 }

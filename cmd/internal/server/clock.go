@@ -30,11 +30,12 @@ func checkClock(now, newest time.Time) error {
 	const cure = "correct it. If it is right, and the server was down that long or the clock was wrong then, " +
 		"start once with --clock-is-right"
 	if back := newest.Sub(now); back > clockSlow {
-		return exit.Errorf(exit.Failure, "the clock says %s, but the newest entry of the ledger is dated %s; %s",
+		return exit.Errorf(exit.Failure, "the clock says %s, but the newest entry of the audit log is dated %s; %s",
 			says, newest.UTC().Format(time.RFC3339), cure)
 	}
 	if now.Sub(newest) > clockAway {
-		return exit.Errorf(exit.Failure, "the clock says %s, and the newest entry of the ledger is dated %s, more than a year earlier; %s",
+		return exit.Errorf(exit.Failure, "the clock says %s, and the newest entry of the audit log is dated %s, "+
+			"more than a year earlier; %s",
 			says, newest.UTC().Format(time.RFC3339), cure)
 	}
 
@@ -60,7 +61,7 @@ func (s *storage) verifyClock(ctx context.Context, now time.Time) error {
 
 	ahead, err := s.ledger.RanAhead(ctx, size-1, now, newest.Time)
 	if err == nil && ahead { // its effects are corrected automatically
-		s.log.Error("ALARM: the clock had run ahead; the newest entries of the ledger are dated later than now",
+		s.log.Error("ALARM: the clock had run ahead; the newest entries of the audit log are dated later than now",
 			"clock", now.UTC(), "newest", newest.Time)
 		return nil
 	}

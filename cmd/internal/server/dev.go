@@ -311,7 +311,7 @@ func (d *DevCA) genesis(ctx context.Context, s *storage, tokenHash [32]byte) (*o
 		return nil, err
 	}
 	if d.Progress != nil {
-		done := d.Progress("generating keys, copying them to every member and verifying them")
+		done := d.Progress("generating keys, copying them to every HSM and verifying them")
 		defer done()
 	}
 	return s.genesis(ctx, Founding{Roster: roster, TokenHash: tokenHash})
@@ -341,8 +341,8 @@ func (d *DevCA) tokens(ctx context.Context, cfg *config.Config) error {
 	}
 
 	if cfg.HSM.Signer != "" {
-		return exit.Errorf(exit.Config, "config: hsm.signer: chancery dev creates a CA with one user; "+
-			"remove the setting, and move the CA over afterwards (docs/operating/development-mode.md)")
+		return exit.Errorf(exit.Config, "config: hsm.signer: chancery dev creates a CA without a separate signer; remove the setting, "+
+			"and move the CA to the signer afterwards (docs/operating/development-mode.md)")
 	}
 
 	members, err := cfg.Members()
@@ -355,17 +355,17 @@ func (d *DevCA) tokens(ctx context.Context, cfg *config.Config) error {
 			continue // a token of the user's own
 		}
 		if err := removeAll(ctx, d.path("hsm", m.Name)); err != nil {
-			return fmt.Errorf("member %s: %w", m.Name, err)
+			return fmt.Errorf("HSM %s: %w", m.Name, err)
 		}
 
 		if _, err := softhsm.WriteConfig(d.Dir, m.Name); err != nil {
-			return fmt.Errorf("member %s: %w", m.Name, err)
+			return fmt.Errorf("HSM %s: %w", m.Name, err)
 		}
 		if err := os.Remove(members[i].JournalPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		if err := softhsm.InitToken(ctx, members[i], m.Token); err != nil {
-			return fmt.Errorf("member %s: %w", m.Name, err)
+			return fmt.Errorf("HSM %s: %w", m.Name, err)
 		}
 	}
 

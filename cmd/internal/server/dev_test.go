@@ -21,7 +21,7 @@ func TestDevCreatesNoCABehindASigner(t *testing.T) {
 
 	d := DevCA{Dir: t.TempDir(), HTTPS: ports.Addr(t), HTTP: ports.Addr(t), Overlay: overlay, Out: io.Discard}
 	err := d.Run(t.Context(), Options{})
-	expect.Error(t, "the first start", err, "creates a CA with one user")
+	expect.Error(t, "the first start", err, "creates a CA without a separate signer")
 	expect.Equal(t, "the exit code", exit.Code(err), exit.Config)
 
 	_, err = os.Stat(d.path("hsm"))

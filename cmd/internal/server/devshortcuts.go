@@ -87,7 +87,7 @@ func (d *devShortcuts) firstBackup() *atomic.Bool {
 
 func (d *devShortcuts) backUpOrWarn(ctx context.Context) {
 	if err := d.backUp(ctx); err != nil && ctx.Err() == nil {
-		d.log.Warn("the backup token is not ready; the next start tries again", "err", err)
+		d.log.Warn("the backup HSM is not ready; the next start tries again", "err", err)
 	}
 }
 

@@ -148,7 +148,7 @@ func (p *genesisPlan) checkResumed(leaf0 audit.Leaf) error {
 		for _, act := range begun {
 			if words := strings.Fields(string(act)); len(words) > 3 && words[0] == admin.GenerateKey && words[1] == k.Name &&
 				words[3] != k.Algorithm {
-				return exit.Errorf(exit.Config, "the ledger was started with %s for key %s; continue with --%s-algorithm %s",
+				return exit.Errorf(exit.Config, "the audit log was started with %s for key %s; continue with --%s-algorithm %s",
 					words[3], k.Name, k.Name, words[3])
 			}
 		}
@@ -264,7 +264,7 @@ func (s *storage) resumeGenesis(ctx context.Context, p *genesisPlan, roster quor
 		return nil, err
 	}
 	if was, _ := leaf0.Hash(audit.TagRoster); was != roster.Digest() {
-		return nil, exit.Errorf(exit.Config, "the ledger was started with other officers, roles or another quorum; continue with those")
+		return nil, exit.Errorf(exit.Config, "the audit log was started with other officers, roles or another quorum; continue with those")
 	}
 
 	if err := s.checkResumedSigner(ctx); err != nil {

@@ -39,14 +39,14 @@ func (s *storage) tryRecipients(ctx context.Context, p *genesisPlan) (acts []str
 	for _, token := range p.recipients {
 		found, err := s.hsm.Bootstrap.TryRecipient(ctx, token)
 		if err != nil {
-			return nil, fmt.Errorf("backup token %s: %w", token.Name, err)
+			return nil, fmt.Errorf("backup HSM %s: %w", token.Name, err)
 		}
 
 		if strings.Contains(found.Label, config.DevTokenLabel) {
-			return nil, exit.Errorf(exit.Config, "backup token %s: it was made by chancery dev; create one for production", token.Name)
+			return nil, exit.Errorf(exit.Config, "backup HSM %s: it was made by chancery dev; create one for production", token.Name)
 		}
 		if other, twice := names[found.Serial]; twice {
-			return nil, exit.Errorf(exit.Config, "the backup tokens %s and %s are the same token, %s", other, token.Name, found.Serial)
+			return nil, exit.Errorf(exit.Config, "the backup HSMs %s and %s are the same token, %s", other, token.Name, found.Serial)
 		}
 
 		names[found.Serial] = token.Name
@@ -79,10 +79,10 @@ func (p *genesisPlan) checkResumedRecipients(leaf0 audit.Leaf) error {
 	case slices.Equal(begun, asked):
 		return nil
 	case len(begun) == 0:
-		return exit.Errorf(exit.Config, "the ledger was started without a backup token; continue without --designate, "+
+		return exit.Errorf(exit.Config, "the audit log was started without a backup HSM; continue without --designate, "+
 			"and have the officers designate it afterwards")
 	}
-	return exit.Errorf(exit.Config, "the ledger was started with other backup tokens; continue with --designate %s",
+	return exit.Errorf(exit.Config, "the audit log was started with other backup HSMs; continue with --designate %s",
 		strings.Join(begun, " --designate "))
 }
 

@@ -205,7 +205,7 @@ func (v ledgerView) proof(ctx context.Context, serial string) ([]byte, error) {
 		return nil, &refusal.Error{
 			Code:   refusal.NotFound,
 			Field:  "serial",
-			Detail: fmt.Sprintf("certificate %s was issued before its issuer was adopted; no entry of this ledger records it", c.Serial),
+			Detail: fmt.Sprintf("certificate %s was issued before its issuer was adopted; no entry of this audit log records it", c.Serial),
 		}
 	}
 

@@ -100,7 +100,7 @@ func (s *storage) withProtectionCure(err error) error {
 		return exit.Errorf(exit.Config, "%w. Mount the journals' disk, name the database secret in ledger.secret, or put it into %s. "+
 			"If it is lost, see %s", err, s.cfg.SecretFile(), health.ProtectionPage)
 	case errors.Is(err, audit.ErrTampered):
-		return fmt.Errorf("%w. Put the newer database back, or run chancery recover; see %s", err, health.ProtectionPage)
+		return fmt.Errorf("%w. Restore the newer database, or run chancery recover; see %s", err, health.ProtectionPage)
 	}
 	return err
 }
@@ -114,7 +114,7 @@ func (s *storage) adoptRows(ctx context.Context) (done bool) {
 	err := s.db.Adopt(ctx, s.ledger, "the first start with this database secret")
 	switch {
 	case err == nil:
-		s.log.Warn("the database's rows were taken as they are, and are protected from now on; look through them",
+		s.log.Warn("the database's rows were accepted as they are, and are protected from now on; review them",
 			"rows", strings.Join(s.db.ToReview(), ", "), "see", health.ProtectionPage)
 	case errors.Is(err, dbstore.ErrNodesLackSecret), errors.Is(err, audit.ErrConflict), ctx.Err() != nil:
 	default:

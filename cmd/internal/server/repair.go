@@ -18,7 +18,7 @@ func (s *storage) onLedger(ctx context.Context, work func() error) error {
 		return err
 	}
 	if empty {
-		return exit.Errorf(exit.Config, "the database holds no ledger")
+		return exit.Errorf(exit.Config, "the database holds no audit log")
 	}
 
 	if err := s.openLedger(ctx); err != nil {

@@ -86,11 +86,11 @@ func (n *node) openForProduction(ctx context.Context) (*openCA, error) {
 	}
 	if known := journaledSize(n.cfg.Ledger.Journal); empty && known > 0 {
 		return nil, exit.Errorf(exit.Config, "the database is empty, but the intent journal records %d entries: the database was lost. "+
-			"Bring it back with chancery recover (docs/operating/recovery.md)", known)
+			"Recover it with chancery recover (docs/operating/recovery.md)", known)
 	}
 	if empty {
-		return nil, exit.Errorf(exit.Config, "the database holds no ledger yet; create the CA first: chancery init --config FILE. "+
-			"If the CA was lost, bring it back with chancery recover instead")
+		return nil, exit.Errorf(exit.Config, "the database holds no audit log yet; create the CA first: chancery init --config FILE. "+
+			"If the CA was lost, recover it with chancery recover instead")
 	}
 
 	return n.open(ctx, func(s *storage) (*openCA, error) {
@@ -108,7 +108,7 @@ func (s *storage) checkForProduction(ctx context.Context) error {
 		return err
 	}
 	if !forProduction(leaf) {
-		return exit.Errorf(exit.Config, "the ledger was started by chancery dev and is permanently marked as such; use another database")
+		return exit.Errorf(exit.Config, "the audit log was started by chancery dev and is permanently marked as such; use another database")
 	}
 
 	whole, err := GenesisFinished(ctx, s.db)

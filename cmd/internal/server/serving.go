@@ -111,7 +111,7 @@ func (s *openCA) newServing(ctx context.Context, l listeners, page landing.Page,
 		s.log.Warn("published files could not be queued for resending at this start", "err", err)
 	}
 	if err := s.outbound.notices.Start(ctx); err != nil {
-		s.log.Warn("queued notices keep their times at this start", "err", err)
+		s.log.Warn("queued notifications keep their times at this start", "err", err)
 	}
 
 	own, err := s.ownCertificate(ctx)

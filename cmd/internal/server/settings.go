@@ -23,7 +23,7 @@ type service struct {
 func (s service) Settings() api.Settings {
 	values, err := config.Effective(s.cfg, s.settings...)
 	if err != nil {
-		s.log.Warn("the origin of the settings cannot be shown", "err", err) // the file may have changed by now
+		s.log.Warn("the source of each setting cannot be shown", "err", err) // the file may have changed by now
 	}
 
 	out := api.Settings{

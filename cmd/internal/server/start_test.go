@@ -32,7 +32,7 @@ func TestAttack_CFG_11_WrongClockAtStart(t *testing.T) {
 		{last, last, ""}, {last.Add(-30 * time.Second), last, ""}, {last.AddDate(1, 0, 0), last, ""}, {last, time.Time{}, ""},
 		{time.Unix(0, 0), last, "before this program existed"},
 		{time.Unix(0, 0), time.Time{}, "before this program existed"},
-		{last.Add(-time.Hour), last, "but the newest entry of the ledger is dated"},
+		{last.Add(-time.Hour), last, "but the newest entry of the audit log is dated"},
 		{last.AddDate(73, 0, 0), last, "more than a year earlier"},
 	} {
 		expect.Outcome(t, fmt.Sprintf("a start at %s after an entry of %s", x.now, x.newest), checkClock(x.now, x.newest), x.reason)

@@ -62,8 +62,8 @@ func (o *ownCert) useStopgap() error {
 		return nil
 	}
 
-	o.log.Error("ALARM: the server has no valid HTTPS certificate and uses a self-signed one, which clients reject; "+
-		"to cure the CA, run commands with --roots FILE", "file", path, "sha256", Fingerprint(c.Leaf.Raw))
+	o.log.Error("ALARM: the server has no valid HTTPS certificate and uses a self-signed one, which clients reject; to fix the CA, "+
+		"run commands with --roots FILE", "file", path, "sha256", Fingerprint(c.Leaf.Raw))
 	return nil
 }
 

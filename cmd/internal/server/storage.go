@@ -192,7 +192,7 @@ func (s *storage) openCluster(ctx context.Context) error {
 	// every further start would try it again.
 	for _, m := range s.hsm.Members() {
 		if errors.Is(m.Err, hsmstore.ErrPIN) {
-			return fmt.Errorf("HSM member %s: %w; its PIN is set in hsm.members; see docs/operating/hsms.md#recover-from-a-rejected-pin",
+			return fmt.Errorf("HSM %s: %w; its PIN is set in hsm.members; see docs/operating/hsms.md#recover-from-a-rejected-pin",
 				m.Name, m.Err)
 		}
 	}

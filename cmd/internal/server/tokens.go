@@ -129,7 +129,7 @@ func (t hsmTokens) Candidate(ctx context.Context, name string) (admin.MemberPara
 
 	for _, m := range t.hsm.Members() {
 		if m.Name == cfg.Name && m.State != hsmstore.Out {
-			return admin.MemberParameters{}, fmt.Errorf("%w: member %s is already in the cluster and is %s",
+			return admin.MemberParameters{}, fmt.Errorf("%w: HSM %s is already in the cluster and is %s",
 				hsmstore.ErrStanding, name, m.State)
 		}
 	}
@@ -186,7 +186,7 @@ func (t hsmTokens) Inspect(ctx context.Context, name string) (hsmstore.MemberCon
 			cand, err := t.hsm.Membership.Inspect(ctx, m)
 			if err == nil && !t.dev && strings.Contains(cand.Label, config.DevTokenLabel) {
 				err = fmt.Errorf(
-					"%w: the token of member %s was made by chancery dev, which stores the PINs next to it; create one for production",
+					"%w: the token of HSM %s was made by chancery dev, which stores the PINs next to it; create one for production",
 					hsmstore.ErrToken, name)
 			}
 			return m, cand, err

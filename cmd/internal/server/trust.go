@@ -105,7 +105,7 @@ func (d Decisions) Found(ctx context.Context, cfg *config.Config, ledger string,
 		return nil
 	}
 	if d.Ledger() != ledger || d.Officers().Digest() != officers {
-		return exit.Errorf(exit.Verify, "the database holds another ledger or other officers than those that the signer is to trust")
+		return exit.Errorf(exit.Verify, "the database holds another audit log or other officers than those that the signer is to trust")
 	}
 
 	if err := CheckServes(cfg, ledger); err != nil {
@@ -155,8 +155,8 @@ func CheckServes(cfg *config.Config, ledger string) error {
 }
 
 func errServesAnother(cfg *config.Config, served string) error {
-	return exit.Errorf(exit.Config, "the signer serves ledger %s, which is not in this database. If that CA is lost, use "+
-		"chancery recover. To give it up, stop the signer and move all files out of %s", served, cfg.WorkerFolder())
+	return exit.Errorf(exit.Config, "the signer serves audit log %s, which is not in this database. If that CA is lost, "+
+		"use chancery recover. To give it up, stop the signer and move all files out of %s", served, cfg.WorkerFolder())
 }
 
 // admitLedger keeps an operator's command from teaching the signer a ledger that nobody has named. It runs before any worker starts.

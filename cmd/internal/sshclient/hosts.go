@@ -98,9 +98,9 @@ func RenewCommand(connect Connect) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
 		Use: "renew [KEY]", Short: "Renew this host's certificate when it is due",
-		Long: "That is once half of its time has passed, or the CA's key has been rotated. Until then it checks that it could.\n" +
-			"Run it several times a day, and reload sshd after it. It needs no login: the host's key signs the request.\n" +
-			"KEY is " + usualHostKey + " unless you name another.",
+		Long: "Renewal is due when half of the certificate's lifetime has passed, or when the CA's key has been rotated. Until then,\n" +
+			"the command only checks that it could renew. Run it several times a day, and reload sshd afterwards. It needs no login:\n" +
+			"the host's key signs the request. KEY is " + usualHostKey + " unless you name another.",
 		Example: example("renew --server https://ca.example --roots root.pem"),
 	}
 

@@ -57,7 +57,7 @@ func (send Send) updateKRL(ctx context.Context, folder string) error {
 	file := filepath.Join(folder, krlFile)
 	own, err := ownKRL(file)
 	if err != nil {
-		return fmt.Errorf("%s is kept, because it cannot be compared with the new list: %w; move it away", file, err)
+		return fmt.Errorf("%s is kept, because it cannot be compared with the new list: %w; move it elsewhere", file, err)
 	}
 
 	// The version of a list says nothing, as a restored CA raises it with its next revocation.
@@ -79,9 +79,9 @@ func (send Send) updateKRL(ctx context.Context, folder string) error {
 		}
 	}
 
-	return fmt.Errorf("the server lacks %d of the revocations that this machine has, as after a restore from a backup. "+
-		"They are kept, and the CA's keys are not updated. An administrator gives them back with: chancery ssh import-krl %s "+
-		"(delete that file only if this machine has moved to another CA)", len(lost), plaintext.ShellQuote(file))
+	return fmt.Errorf("the server lacks %d of the revocations that this machine has, as after a restore from a backup. They are kept, "+
+		"and the CA's keys are not updated. An administrator can restore them with: "+
+		"chancery ssh import-krl %s (delete that file only if this machine has moved to another CA)", len(lost), plaintext.ShellQuote(file))
 }
 
 // ownKRL reads the list that a machine has. One that is missing or damaged revokes nothing that OpenSSH could tell.

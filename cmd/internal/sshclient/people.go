@@ -98,9 +98,10 @@ func LoginCommand(connect Connect) *cobra.Command {
 	var o order
 	var file string
 	c := &cobra.Command{
-		Use: "login", Short: "Get your SSH certificate for the next hours",
-		Long: "With an ssh-agent, it gives the agent a new key with its certificate, and nothing is written. Without one, it certifies\n" +
-			"your key in ~/.ssh, and ssh finds the certificate beside it. Log in to Chancery first, with the command login.",
+		Use: "login", Short: "Get a short-lived SSH certificate for yourself",
+		Long: "If an ssh-agent is running, the command adds a new key and its certificate to the agent, and writes no files.\n" +
+			"Otherwise, it certifies your key in ~/.ssh, and ssh finds the certificate beside it. Log in to Chancery first, with the\n" +
+			"command login.",
 		Example: example("login", "login --role admins --key ~/.ssh/id_ed25519_sk.pub"),
 	}
 
@@ -134,7 +135,7 @@ func LoginCommand(connect Connect) *cobra.Command {
 	}
 
 	o.flags(c, connect)
-	c.Flags().StringVar(&file, "key", "", "certify the public key in this `FILE`, also if there is an agent")
+	c.Flags().StringVar(&file, "key", "", "certify the public key in this `FILE`, even if an ssh-agent is running")
 	return c
 }
 

@@ -43,7 +43,7 @@ type setup struct {
 func SetupCommand(connect Connect) *cobra.Command {
 	var s setup
 	c := &cobra.Command{
-		Use: "setup", Short: "Print the lines with which sshd and ssh trust an SSH CA, and fetch its keys and revocations",
+		Use: "setup", Short: "Print the configuration that makes sshd and ssh trust an SSH CA, and fetch its keys and revocations",
 		Long: "It needs no login, and changes no configuration. With --out it writes " + userKeysFile + ", " + knownHostsFile + " and " +
 			krlFile + ".\nRun that every few minutes: revocations reach a machine only this way. The folder stays with its CA,\n" +
 			"unless --ca names another.",

@@ -92,12 +92,12 @@ func (r *Records) certificate(ctx context.Context, der []byte) (whyapi.Answer, e
 	switch {
 	case errors.Is(err, audit.ErrNotFound):
 		return whyapi.Answer{}, unrecorded(
-			"issuer %s signed it, but no entry of this ledger records serial %x; a ledger from before a restore may record it",
+			"issuer %s signed it, but no entry of this audit log records serial %x; an audit log from before a restore may record it",
 			issuer.Name, number)
 	case err != nil:
 		return whyapi.Answer{}, err
 	case !bytes.Equal(row.DER, cert.Raw):
-		return whyapi.Answer{}, unrecorded("issuer %s signed it, but the ledger records a different certificate with serial %x",
+		return whyapi.Answer{}, unrecorded("issuer %s signed it, but the audit log records a different certificate with serial %x",
 			issuer.Name, number)
 	}
 
@@ -143,7 +143,7 @@ func (r *Records) issuerOf(ctx context.Context, cert *x509.Certificate) (ca.Issu
 		}
 	}
 
-	return ca.IssuerRecord{}, unknown("no issuer of this ledger signed it")
+	return ca.IssuerRecord{}, unknown("no issuer of this audit log signed it")
 }
 
 // addOldOrder finds the ACME order of a certificate from the time before evidence was kept.

@@ -35,7 +35,7 @@ func (r *Records) ciphertext(ctx context.Context, c whyapi.Ciphertext) (whyapi.A
 	first, err := r.firstUse(ctx, subject)
 	isForRSA := len(subject) == audit.OpDecrypt.SubjectSize()
 	if errors.Is(err, audit.ErrNotFound) && isForRSA {
-		return whyapi.Answer{}, unknown("no entry of this ledger records it; a ciphertext for an RSA key gets one when it is decrypted")
+		return whyapi.Answer{}, unknown("no entry of this audit log records it; a ciphertext for an RSA key gets one when it is decrypted")
 	}
 	if errors.Is(err, audit.ErrNotFound) {
 		return whyapi.Answer{}, r.neverUsed(ctx, keyID)
@@ -89,10 +89,10 @@ func (r *Records) neverUsed(ctx context.Context, id blob.KeyID) error {
 	}
 
 	if name == "" {
-		return unknown("no entry of this ledger records this ciphertext")
+		return unknown("no entry of this audit log records this ciphertext")
 	}
-	return unknown("no entry of this ledger records this ciphertext; it names a key %s, as those of another CA with such a key do. "+
-		"Only a decryption shows whether our key made it: if that works, ask again", name)
+	return unknown("no entry of this audit log records this ciphertext; it names a key %s, as those of another CA with such a key do. "+
+		"Only a decryption shows whether this CA's key made it: if decryption works, ask again", name)
 }
 
 // tenantName returns the names of a tenant key, or its ID if it has none left. It is "" for any other ID.

@@ -139,7 +139,7 @@ func (r *Records) search(ctx context.Context, key hsmstore.KeyRecord, hashes [][
 	for to := head.Size; to > key.CreationEntry; {
 		from := max(key.CreationEntry, to-min(to, searchChunk))
 		if err := r.db.Searched().Leaves(ctx, from, to, inspect); err != nil {
-			return 0, fmt.Errorf("searching the ledger: %w", err)
+			return 0, fmt.Errorf("searching the audit log: %w", err)
 		}
 		if found != audit.NoIndex {
 			return found, nil

@@ -70,7 +70,7 @@ func (r *Records) signature(ctx context.Context, s whyapi.Signature) (whyapi.Ans
 // built it around a signed digest, as through PKCS #11, or somebody has added to it since, such as a time-stamp.
 func (r *Records) searchSignature(ctx context.Context, s whyapi.Signature) (done uint64, err error) {
 	if s.Key == "" {
-		return 0, unknown("no entry of this ledger records the signature")
+		return 0, unknown("no entry of this audit log records the signature")
 	}
 
 	key, err := r.keyWhere(ctx, func(k hsmstore.KeyRecord) bool { return k.Name == s.Key })

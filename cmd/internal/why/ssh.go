@@ -43,7 +43,7 @@ func (r *Records) sshCertificate(ctx context.Context, wire []byte) (whyapi.Answe
 	signer, _ := sshca.SPKIHash(cert.SignatureKey) // a key of another type is none of ours
 	key, err := r.keyWithHash(ctx, signer)
 	if errors.Is(err, audit.ErrNotFound) {
-		return whyapi.Answer{}, unknown("no SSH CA of this ledger signed it; its CA has the key %s",
+		return whyapi.Answer{}, unknown("no SSH CA of this audit log signed it; its CA has the key %s",
 			ssh.FingerprintSHA256(cert.SignatureKey))
 	}
 	if err != nil {

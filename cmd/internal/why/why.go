@@ -83,11 +83,11 @@ func (r *Records) noEntry(ctx context.Context, key hsmstore.KeyRecord, did strin
 		return err
 	}
 
-	explanation := "a ledger from before a recovery may record it"
+	explanation := "an audit log from before a recovery may record it"
 	if creation.Op != audit.OpKeyGenerate {
-		explanation = fmt.Sprintf("the key came from elsewhere on %s (entry %d), and this ledger lacks what it did before",
+		explanation = fmt.Sprintf("the key came from elsewhere on %s (entry %d), and this audit log lacks what it did before",
 			creation.Time.Format("2006-01-02"), key.CreationEntry)
 	}
 
-	return unrecorded("key %s %s, but no entry of this ledger records that; %s", key.Name, did, explanation)
+	return unrecorded("key %s %s, but no entry of this audit log records that; %s", key.Name, did, explanation)
 }

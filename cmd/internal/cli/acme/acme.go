@@ -34,10 +34,10 @@ const (
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "acme", Short: "Manage ACME provisioners, orders, accounts, external account keys and early renewal"}
 	order := &cobra.Command{Use: "order", Short: "Find orders, see why one failed, and retest it"}
-	cmdline.Lacks(order, "create", "ACME clients place orders; chancery cert issue gets a certificate without one")
+	cmdline.Lacks(order, "create", "ACME clients place orders; chancery cert issue gets a certificate without an order")
 	order.AddCommand(orderList(), orderShow(), orderTest())
 	account := &cobra.Command{Use: "account", Short: "Manage ACME accounts"}
-	cmdline.Lacks(account, "create", "ACME clients register themselves; chancery acme eab create gives one the key for that")
+	cmdline.Lacks(account, "create", "ACME clients register themselves; chancery acme eab create creates a key for registration")
 	account.AddCommand(accountList(), accountShow(), accountDeactivate())
 	eab := &cobra.Command{Use: "eab", Short: "Manage external account keys, which clients use to register (RFC 8555 §7.3.4)"}
 	eab.AddCommand(eabCreate(), eabList(), eabShow(), eabRevoke())
@@ -107,9 +107,10 @@ func orderShow() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
 		Use: "show ORDER|NAME", Short: "Show an order's outcome and how to fix it",
-		Long: "Shows what this CA did to validate each name (DNS answers, addresses, redirects, status, TLS), the requests that it " +
-			"refused,\nand a remedy. ORDER is the id at the end of the order's URL, or the URL; a problem's URL (its instance) works\n" +
-			"too. NAME is one that was ordered. If several orders have it, they are listed.",
+		Long: "Shows what this CA did to validate each name (DNS answers, addresses, redirects, status, TLS), " +
+			"the requests that it refused,\n" +
+			"and a remedy. ORDER is the ID at the end of the order's URL, or the URL; a problem's URL (its instance) works\n" +
+			"too. NAME is a name that was ordered. If several orders have that name, they are listed.",
 		Example: "  chancery acme order show www.lab.example\n  chancery acme order show 4bX0yJ1mQ2uF8sT7wZk3dA\n" +
 			"  chancery acme order show https://ca.example/console/acme/problems/4bX0yJ1mQ2uF8sT7wZk3dA",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -457,7 +458,7 @@ func eabCreate() *cobra.Command {
 	}
 
 	v.Flags(c)
-	c.Flags().StringVar(&provisioner, "provisioner", "", "provisioner that it is for; default: the one at /acme/directory")
+	c.Flags().StringVar(&provisioner, "provisioner", "", "provisioner that the key is for; default: the provisioner at /acme/directory")
 	c.Flags().StringVar(&group, "group", "", "group of the provisioner that the accounts belong to")
 	c.Flags().BoolVar(&reusable, "reusable", false, "allow any number of accounts instead of one")
 	cmdline.ValidFor(c.Flags(), &lifetime, lifetime,
@@ -564,9 +565,9 @@ func renewEarly() *cobra.Command {
 	var waves int
 	c := &cobra.Command{
 		Use: "renew-early [SERIAL|NAME…]", Short: "Ask ACME clients to renew early",
-		Long: "Clients that support RFC 9773 (ARI) poll for their renewal window every few hours, and renew at a random moment between " +
-			"--after and\n--within from now. For a mass revocation, tell them first, and revoke when they have renewed: " +
-			"chancery cert list state:valid.\nCertificates that are issued later are not affected. The command is safe to repeat.\n\n" +
+		Long: "Clients that support RFC 9773 (ARI) poll for their renewal window every few hours, and renew at a random moment between\n" +
+			"--after and --within from now. For a mass revocation, run this first, and revoke when the clients have renewed:\n" +
+			"chancery cert list state:valid. Certificates that are issued later are not affected. The command is safe to repeat.\n\n" +
 			cert.NameHelp,
 		Example: "  chancery acme renew-early --issuer issuing --within 48h --why https://status.example/2026-12\n" +
 			"  chancery acme renew-early --search 'profile:tls-server state:valid'\n" +

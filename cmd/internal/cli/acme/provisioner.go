@@ -47,8 +47,8 @@ func provisionerCreate() *cobra.Command {
 	var o provisionerCreation
 	c := &cobra.Command{
 		Use: "create NAME", Short: "Ask the officers for a new provisioner",
-		Long: "Its clients use the directory /acme/NAME/directory. For groups, limits and the other settings, write it into a file\n" +
-			"(docs/certificates/acme.md).",
+		Long: "Its clients use the directory /acme/NAME/directory. For groups, limits and the other settings, define the provisioner\n" +
+			"in a file (docs/certificates/acme.md).",
 		Example: "  chancery acme provisioner create lab --permit lab.example --external-account\n" +
 			"  chancery acme provisioner create plant --file plant.yaml",
 		RunE: o.run,
@@ -59,9 +59,9 @@ func provisionerCreate() *cobra.Command {
 	f.StringSliceVar(&o.settings.Names.Permit, "permit", nil, "the only domains and networks that clients may order; default: any")
 	f.StringSliceVar(&o.settings.Names.Deny, "deny", nil, "domains and networks that clients may not order")
 	f.StringVar(&o.settings.Profile, "profile", "", "the certificate profile; default tls-server")
-	f.StringVar(&o.settings.Issuer, "issuer", "", "the CA that signs; default: that of the profile")
+	f.StringVar(&o.settings.Issuer, "issuer", "", "the CA that signs; default: the profile's issuer")
 	f.StringSliceVar(&o.challenges, "challenges", nil, "the accepted challenges; default: http-01, dns-01 and tls-alpn-01")
-	f.BoolVar(&o.settings.ExternalAccount, "external-account", false, "admit only clients with a key of chancery acme eab create")
+	f.BoolVar(&o.settings.ExternalAccount, "external-account", false, "admit only clients with a key from chancery acme eab create")
 	f.StringVarP(&o.file, "file", "f", "", "`FILE` with the whole provisioner, in JSON or YAML")
 
 	command.CompleteArg(c, command.NoWords)

@@ -77,7 +77,7 @@ const maxAttempts = 300
 func tables(w io.Writer, r *algorithms.Report) {
 	fmt.Fprintf(w, "%d of %d valid certificates are quantum-resistant, %d partly\n", r.Resistant, r.Certificates, r.Partly)
 	if !r.LastClassical.IsZero() {
-		fmt.Fprintf(w, "the last one that depends on a classical algorithm expires on %s\n", r.LastClassical.Format(time.DateOnly))
+		fmt.Fprintf(w, "the last certificate that depends on a classical algorithm expires on %s\n", r.LastClassical.Format(time.DateOnly))
 	}
 
 	fmt.Fprintln(w, "\nKEY ALGORITHM\tRESISTANT\tCERTIFICATES\tCAS\tHSM KEYS")

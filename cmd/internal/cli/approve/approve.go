@@ -59,8 +59,8 @@ var idOrAddress = regexp.MustCompile(`^[0-9a-f]{16}$|/console/`)
 func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use: "approve", Short: "Review requests, and vote on them",
-		Long: "A new key, a new HSM, a backup and the like wait until enough officers have signed exactly what will be\n" +
-			"done. Each signs on their own machine with the key from chancery people new-key.\n" +
+		Long: "Sensitive operations, such as adding a key or an HSM, wait until enough officers have signed exactly what will be\n" +
+			"done. Each officer signs on their own machine, with the CLI key from chancery people new-key.\n" +
 			"chancery approve ID is short for chancery approve sign ID.",
 	}
 	cmdline.Implies(c, "sign", idOrAddress)
@@ -290,8 +290,8 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 
 	if d == quorum.Approve {
 		c.Flags().StringArrayVarP(&files, "file", "f", nil,
-			"with ID: your own copy of a `FILE` that the request would sign, or their folder; "+
-				"without: a request of recover, hsm restore, hsm replace or audit recover, which is signed without a server")
+			"with ID: your own copy of a `FILE` that the request would sign, or a folder of such files; without ID: "+
+				"a request file from recover, hsm restore, hsm replace or audit recover, which is signed without a server")
 		c.Flags().BoolVar(&wait, "wait", false, "wait until the request is approved and carried out; exit code 1 if it fails")
 	} else {
 		c.Flags().StringVar(&reason, "reason", "", "why you reject it, for the requester and the audit log")
@@ -305,7 +305,7 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 func approveCancel() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
-		Use: "cancel ID", Short: "Withdraw a pending request",
+		Use: "cancel ID", Short: "Cancel a pending request",
 		Example: "  chancery approve cancel 4f2a9c07d1e35b68",
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := oneID(c, args)
@@ -563,7 +563,7 @@ func (a *Proposal) printSubordinate(b *bytes.Buffer) error {
 	}
 
 	line := func(format string, args ...any) { fmt.Fprintln(b, plaintext.Visible(fmt.Sprintf(format, args...))) }
-	line("a CA whose key is elsewhere; what it signs will not be in the ledger")
+	line("a CA whose key is elsewhere; what it signs will not be in the audit log")
 	line("  subject    %s", strings.Join(asked, "; "))
 	line("  its key    SHA-256 %x", sha256.Sum256(r.RawSubjectPublicKeyInfo))
 	line("  CAs below  %d", p.PathLen)
@@ -619,13 +619,15 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 		return nil
 	}
 	if err := a.inForce.Check(); err != nil { // its digest does not cover everything that the server could add
-		return exit.Errorf(exit.Verify, "the roster in force, as the server says: %w; do not sign, and tell the other officers", err)
+		return exit.Errorf(exit.Verify, "the current list of users, as the server reports it: %w; do not sign, "+
+			"and tell the other officers", err)
 	}
 
 	if !a.changesRosterInForce(next) {
 		// the server may lie about the one in force
 		fmt.Fprintf(b,
-			"  it is based on a roster other than the one in force: it is obsolete, or was already carried out\n  the whole roster: %s\n",
+			"  it is based on a list of users other than the current one: it is obsolete, or was already carried out\n"+
+				"  the whole roster: %s\n",
 			plaintext.Visible(string(a.Parameters)))
 		return nil
 	}

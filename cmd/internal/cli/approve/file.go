@@ -100,7 +100,7 @@ func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer 
 	listed, known := roster.Officer(signer.Name)
 	switch {
 	case !known || !bytes.Equal(listed.SPKI, signer.SPKI) || roster.Digest() != p.Roster:
-		return exit.Errorf(exit.Auth, "officer %s with this key is not one of the CA's people", plaintext.Visible(signer.Name))
+		return exit.Errorf(exit.Auth, "officer %s with this key is not one of the CA's users", plaintext.Visible(signer.Name))
 	case slices.ContainsFunc(w.Warrant.Votes, func(v quorum.VoteRecord) bool { return v.Officer == signer.Name }):
 		return exit.Errorf(exit.Auth, "officer %s has already signed", plaintext.Visible(signer.Name))
 	}

@@ -163,7 +163,7 @@ func (g *Request) sign(ctx context.Context, action string, acts []string, canoni
 	ledger, err := hex.DecodeString(list.Terms.Ledger)
 	roster := list.Terms.Roster
 	if err != nil || len(ledger) != len(audit.LedgerID{}) {
-		return nil, by, exit.Errorf(exit.Verify, "the server sent no ledger id")
+		return nil, by, exit.Errorf(exit.Verify, "the server sent no audit log ID")
 	}
 
 	signed = canonical

@@ -99,13 +99,13 @@ func warnOfWiderLimits(ctx context.Context, w io.Writer, r *client.Remote, p adm
 // waitNote says what the request lacks besides votes or why it can no longer work, or returns "".
 func (a *Proposal) waitNote() string {
 	if a.Obsolete != "" {
-		return fmt.Sprintf("It can no longer work: %s.\nReject it, or withdraw it: %s approve cancel %s\n",
+		return fmt.Sprintf("It can no longer work: %s.\nReject it, or cancel it: %s approve cancel %s\n",
 			plaintext.Visible(a.Obsolete), command.Program(), plaintext.Visible(a.ID))
 	}
 	if a.WaitsFor == "" {
 		return ""
 	}
-	return fmt.Sprintf("It cannot run yet: %s.\nVotes are kept: once approved, it runs as soon as that is mended, unless it has expired.\n",
+	return fmt.Sprintf("It cannot run yet: %s.\nVotes are kept: once approved, it runs as soon as that is fixed, unless it has expired.\n",
 		plaintext.Visible(a.WaitsFor))
 }
 

@@ -30,12 +30,14 @@ func auditEraseCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "erase (--entry N | --value TEXT) --reason TEXT", Short: "Erase personal data permanently",
 		Example: "  chancery audit erase --value ada@example.org --reason \"request to be forgotten\"",
-		Long: "Has the running server erase the personal values behind the commitments of an entry, or of every entry that holds a " +
-			"value:\na client's address, a name, or an attribute of a subject, matched in full, ignoring case. Entries, proofs and\n" +
-			"certificates stay as they are. The erasure is an entry of its own, with the reason: do not repeat the value there.\n\n" +
-			"If an archive file with personal data cannot be read, the command erases the rest, fails and names the file. Restore the\n" +
-			"file and repeat the command. If the file is permanently lost, stop the server and destroy its key by hand: in the table\n" +
-			"archive_key, set secret to 32 zero bytes where begins is the segment's first entry. audit verify keeps reporting the loss.",
+		Long: "Erases the personal data of one audit log entry, or of every entry that contains a value. The server must be running. A\n" +
+			"value is a client's address, a name, or an attribute of a subject, matched in full, ignoring case. Entries, proofs and\n" +
+			"certificates stay as they are. The erasure and its reason are recorded in a new entry, so do not repeat the value in\n" +
+			"the reason.\n\n" +
+			"If an archive file with personal data cannot be read, the command erases the rest, fails and names the file. Restore\n" +
+			"the file and repeat the command. If the file is permanently lost, stop the server and destroy its key by hand: in the\n" +
+			"table archive_key, set secret to 32 zero bytes where the column begins is the segment's first entry. audit verify keeps\n" +
+			"reporting the loss.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if c.Flags().Changed("entry") == (value != "") || reason == "" {
@@ -69,6 +71,6 @@ func auditEraseCommand() *cobra.Command {
 	r.Flags(c)
 	c.Flags().Uint64Var(&entry, "entry", 0, "index of the entry")
 	c.Flags().StringVar(&value, "value", "", "value to erase wherever it occurs; - reads it from standard input")
-	c.Flags().StringVar(&reason, "reason", "", "why; it is recorded in the audit log permanently")
+	c.Flags().StringVar(&reason, "reason", "", "the reason; it is recorded in the audit log permanently")
 	return command.Needs(c, rbac.EraseLedger)
 }

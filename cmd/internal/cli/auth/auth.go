@@ -13,7 +13,7 @@ import (
 // Command returns chancery auth.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "auth", Short: "Log yourself in and out, switch between servers, and end people's logins",
+		Use: "auth", Short: "Log in and out, switch between servers, and revoke users' logins",
 		Long: "For the logins of pods and jobs, see chancery workload.",
 	}
 	c.AddCommand(client.LoginCommands()...)

@@ -17,7 +17,7 @@ import (
 
 // loginsCommand is about the terminals at which people are logged in.
 func loginsCommand() *cobra.Command {
-	c := &cobra.Command{Use: "logins", Short: "List and revoke people's command-line logins"}
+	c := &cobra.Command{Use: "logins", Short: "List and revoke users' command-line logins"}
 	cmdline.Lacks(c, "create", "chancery login creates one")
 	cmdline.Lacks(c, "show", "the list has all that is known of a login")
 	c.AddCommand(listCommand(), revokeCommand())
@@ -27,7 +27,7 @@ func loginsCommand() *cobra.Command {
 func listCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use: "list", Short: "List your logins, and everyone's if you may see the people", Args: command.NoArgs,
+		Use: "list", Short: "List your logins, and everyone's if you may list users", Args: command.NoArgs,
 		Example: "  logins list",
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -51,7 +51,7 @@ func listCommand() *cobra.Command {
 func revokeCommand() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
-		Use: "revoke ID", Short: "End a login at once: your own, or anyone's if you are an administrator", Args: cobra.ExactArgs(1),
+		Use: "revoke ID", Short: "Revoke a login immediately: your own, or anyone's if you are an administrator", Args: cobra.ExactArgs(1),
 		Example: "  logins revoke 4f2a9c07d1e35b68",
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {

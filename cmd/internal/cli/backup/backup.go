@@ -38,9 +38,9 @@ func writeCommand(use, example string) *cobra.Command {
 	c := &cobra.Command{
 		Use: use, Short: "Back up the database, the journals and the wrapped keys now",
 		Example: example,
-		Long: "Has the server write a backup to each folder or bucket of backup.to, as it does every day. A backup is encrypted to the\n" +
-			"recovery keys of backup.encrypt_to, and is read back before it counts. Exit code 1 if a destination did not get it.\n" +
-			"To set backups up, run chancery backup new-key and add to the settings:\n\n" +
+		Long: "Makes the server write a backup to each folder or bucket of backup.to, as it does every day. A backup is encrypted to\n" +
+			"the recovery keys of backup.encrypt_to, and is read back to verify it. Exit code 1 if a destination did not get it. To\n" +
+			"set up backups, run chancery backup new-key and add to the configuration file:\n\n" +
 			"  backup:\n" +
 			"    encrypt_to: [/etc/chancery/recovery.key.pub]\n" +
 			"    to: [{name: other-site, folder: /var/backups/chancery}]",
@@ -60,7 +60,8 @@ func writeCommand(use, example string) *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
-	c.Flags().BoolVar(&asked.StartOver, "start-over", false, "also write to a folder that was emptied, or over a later history")
+	c.Flags().BoolVar(&asked.StartOver, "start-over", false, "write even to a folder that was emptied, "+
+		"or that holds backups of a later history")
 	return command.Needs(c, rbac.ManageBackups)
 }
 
@@ -92,7 +93,8 @@ func newKeyCommand() *cobra.Command {
 		Use: "new-key --out FILE", Short: "Generate the recovery key, to which backups are encrypted",
 		Example: "  chancery backup new-key --out recovery.key",
 		Long: "Writes the private key to FILE (0600), and the public key to FILE.pub. The server gets only the public key, in\n" +
-			"backup.encrypt_to. Keep the private key away from the server and from the backups: no backup opens without it.",
+			"backup.encrypt_to. Keep the private key away from the server and from the backups: no backup can be decrypted without\n" +
+			"it.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if out == "" {

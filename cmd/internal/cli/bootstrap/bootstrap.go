@@ -38,9 +38,8 @@ func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bootstrap --server URL --fingerprint SHA256 [--install]",
 		Short: "Fetch the root certificate, verify its fingerprint, and trust it on this machine",
-		Long: "Only the certificate whose SHA-256 fingerprint is the given one is accepted, so the connection needs no protection: " +
-			"get the\nfingerprint from somebody you trust, not from the server. While a root is being replaced, " +
-			"give --fingerprint for each.",
+		Long: "Only a certificate with the given SHA-256 fingerprint is accepted, so the connection needs no protection. Get the\n" +
+			"fingerprint from somebody you trust, not from the server. While a root is being replaced, give --fingerprint for each.",
 		Example: "  chancery bootstrap --server http://ca.example:8080 --fingerprint AB:CD:… --install\n" +
 			"  chancery bootstrap --fingerprint AB:CD:… --uninstall",
 		Args: command.NoArgs,

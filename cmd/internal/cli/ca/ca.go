@@ -42,9 +42,9 @@ import (
 func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use: "ca", Short: "Manage this server's CAs, adopt an existing CA, or have another CA sign ours",
-		Long: "To migrate an existing CA: adopt or import its key (chancery key adopt, key import), then its certificate with\n" +
-			"the last CRL (ca adopt), then what it has issued (ca import-certificates). Before that, ca shadow shows what a profile\n" +
-			"would have made of the same requests. For an issuer under an external root: key create --purpose issuer, ca csr, ca import.",
+		Long: "To migrate an existing CA: adopt or import its key (chancery key adopt, key import), then its certificate with the last\n" +
+			"CRL (ca adopt), then what it has issued (ca import-certificates). Before that, ca shadow shows how a profile would have\n" +
+			"handled the same requests. For an issuer under an external root: key create --purpose issuer, ca csr, ca import.",
 		Example: "  chancery ca shadow --profile tls-server --from openssl /etc/pki/CA\n" +
 			"  chancery ca adopt corp --cert ca.pem --crl crl.pem\n  chancery ca import-certificates corp --from openssl /etc/pki/CA",
 	}
@@ -104,9 +104,10 @@ type adoption struct {
 
 func (a *adoption) flags(c *cobra.Command) {
 	a.g.Flags(c)
-	c.Flags().StringVar(&a.p.Key, "issuer-key", "", "name of its key in the cluster; default NAME")
-	c.Flags().StringVar(&a.cert, "cert", "", "`FILE` of its certificate: PEM, DER or PKCS #7")
-	c.Flags().StringVar(&a.chain, "chain", "", "`FILE` of the certificates above it, in any order, with the root; none for a root")
+	c.Flags().StringVar(&a.p.Key, "issuer-key", "", "name of the CA's key in the cluster; default NAME")
+	c.Flags().StringVar(&a.cert, "cert", "", "`FILE` of the CA's certificate: PEM, DER or PKCS #7")
+	c.Flags().StringVar(&a.chain, "chain", "", "`FILE` of the certificates above the CA, in any order, including the root; "+
+		"omit it for a root")
 }
 
 func caAdoptCommand() *cobra.Command {
@@ -115,9 +116,9 @@ func caAdoptCommand() *cobra.Command {
 		Use:     "adopt NAME --cert FILE --crl FILE [--chain FILE]",
 		Short:   "Ask the officers to adopt an existing CA with its certificate and CRL",
 		Example: "  chancery ca adopt corp --cert corp.pem --crl corp.crl --chain root.pem",
-		Long: "Its key must be in the cluster (chancery key adopt or key import). First all entries of its last CRL are imported;\n" +
-			"then the officers decide. Its CRLs continue above that number, with those entries. Stop the old CA first: what it revokes\n" +
-			"or issues later must be imported with ca import-certificates.",
+		Long: "The CA's key must already be in the cluster (chancery key adopt or key import). The command imports all entries of the\n" +
+			"CA's last CRL, and then asks the officers. New CRLs keep those entries and continue from that CRL's number. Stop the\n" +
+			"old CA first: anything that it revokes or issues later must be imported with ca import-certificates.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if a.crl == "" {
 				return exit.Errorf(exit.Usage,
@@ -128,9 +129,10 @@ func caAdoptCommand() *cobra.Command {
 	}
 
 	a.flags(c)
-	c.Flags().StringVar(&a.crl, "crl", "", "`FILE` of its last CRL, PEM or DER")
-	c.Flags().Uint64Var(&a.p.CRLNumber, "crl-number", 0, "the last CRL number that it used, if higher than that of --crl")
-	c.Flags().StringSliceVar(&a.p.CRLURLs, "crl-url", nil, "URL of the CRL as given in its certificates; publish ours there")
+	c.Flags().StringVar(&a.crl, "crl", "", "`FILE` of the CA's last CRL, PEM or DER")
+	c.Flags().Uint64Var(&a.p.CRLNumber, "crl-number", 0, "the last CRL number that the CA used, if higher than that of --crl")
+	c.Flags().StringSliceVar(&a.p.CRLURLs, "crl-url", nil, "URL of the CRL as given in the old CA's certificates; "+
+		"publish the new CRLs there")
 	command.CompleteFlag(c, "issuer-key", client.KeyNames(func(k api.Key) bool { return k.Purpose == audit.PurposeIssuer.String() }))
 	return command.Needs(c, rbac.RevokeCertificates, rbac.ReadApprovals, rbac.Propose)
 }
@@ -139,10 +141,10 @@ func caImportCommand() *cobra.Command {
 	var a adoption
 	c := &cobra.Command{
 		Use:   "import NAME --cert FILE --chain FILE",
-		Short: "Ask the officers for an issuer whose certificate another CA has signed, or for its next certificate",
-		Long: "The certificate is the answer to chancery ca csr. If the key has signed nothing yet, there is no CRL to continue from. " +
-			"If NAME\nis already an issuer, its certificate is renewed: key, name and CRLs stay, and the previous chain is " +
-			"published until it expires.",
+		Short: "Ask the officers to add or renew an issuer whose certificate another CA has signed",
+		Long: "The certificate is the one that the other CA issued for the CSR from chancery ca csr. If the key has signed nothing\n" +
+			"yet, there is no CRL to continue from. If NAME is already an issuer, its certificate is renewed: key, name and CRLs\n" +
+			"stay, and the previous chain is published until it expires.",
 		Example: "  chancery ca csr inner --out inner.csr\n  chancery ca import inner --cert inner.pem --chain root.pem",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -373,7 +375,7 @@ func caShowCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	command.OutFlag(c, &out, "also write its certificate and all above it, with the root, to this file")
+	command.OutFlag(c, &out, "also write the CA's certificate and its chain, including the root, to this file")
 	command.CompleteArg(c, caNames)
 	return command.Needs(c, rbac.ReadCertificates)
 }
@@ -457,9 +459,9 @@ func caRevokeCommand() *cobra.Command {
 	var serials []string
 	c := &cobra.Command{
 		Use: "revoke ISSUER --cause CODE", Short: "Ask the officers to revoke the certificate of an issuer",
-		Long: "From then on it signs nothing but its CRLs, and nobody trusts what it has issued. " +
-			"The CA that signed its certificate has to sign a\nCRL: if that key is on an offline HSM, officers activate it for " +
-			"that (chancery hsm activate).",
+		Long: "The issuer then signs nothing but its CRLs, and the certificates that it has issued are no longer trusted. Its parent\n" +
+			"CA must sign a new CRL. If the parent's key is on an offline HSM, the officers must activate that HSM (chancery hsm\n" +
+			"activate).",
 		Example: "  chancery ca revoke issuing --cause cACompromise --reason \"key found in a backup\"",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)

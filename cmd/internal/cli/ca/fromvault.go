@@ -41,9 +41,10 @@ func caFromVaultCommand() *cobra.Command {
 	var v vaultMove
 	c := &cobra.Command{
 		Use: "from-vault MOUNT --out FOLDER", Short: "Import a Vault PKI mount's certificates and revocations, and draft its roles",
-		Long: "Reads the Vault that VAULT_ADDR, VAULT_TOKEN, VAULT_CACERT and VAULT_NAMESPACE describe, and changes nothing.\n" +
-			"FOLDER gets the files of each issuer, and in FOLDER/policies the drafts for chancery apply. The records of each issuer\n" +
-			"that was adopted here are imported. Repeat it with the same FOLDER: it fetches only what is new, and keeps your drafts.",
+		Long: "Connects to Vault with VAULT_ADDR, VAULT_TOKEN, VAULT_CACERT and VAULT_NAMESPACE, and changes nothing there. Writes\n" +
+			"each issuer's files to FOLDER, and draft policies for chancery apply to FOLDER/policies. The records of each issuer\n" +
+			"that was adopted here are imported. You can repeat the command with the same FOLDER: it fetches only what is new, and\n" +
+			"keeps your drafts.",
 		Example: "  chancery ca from-vault pki --out from-vault",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 || v.out == "" {
@@ -56,7 +57,7 @@ func caFromVaultCommand() *cobra.Command {
 
 	v.r.Flags(c)
 	command.OutFlag(c, &v.out, "`FOLDER` for the copy and the drafts, one for each mount")
-	c.Flags().StringVar(&v.issuer, "issuer", "", "the issuer here that the drafts use in place of those that are not adopted")
+	c.Flags().StringVar(&v.issuer, "issuer", "", "the Chancery issuer that the drafts use in place of Vault issuers that are not adopted")
 	c.Flags().StringArrayVar(&v.requesters, "requester", nil, "who may use the drafted roles, such as login:k8s/web/*; repeatable")
 	c.Flags().BoolVar(&v.dry, "dry-run", false, "write FOLDER and check the records, but import nothing")
 	c.Flags().BoolVar(&v.lenient, "skip-mistakes", false, "skip records that cannot be imported")
@@ -169,7 +170,7 @@ func (v *vaultMove) draft() error {
 func (v *vaultMove) writeDraft(file string, draft []byte) error {
 	there, err := os.ReadFile(file)
 	if err == nil && !bytes.Equal(there, draft) {
-		v.say("%s is kept, although today's draft differs; delete it to get that", file)
+		v.say("%s is kept, although today's draft differs; delete it to get the new draft", file)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err

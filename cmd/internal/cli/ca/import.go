@@ -324,8 +324,8 @@ func caShadowCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "shadow --profile P --from KIND PATH", Short: "Show how a profile would have handled another CA's requests",
 		Example: "  chancery ca shadow --profile tls-server --from openssl /etc/pki/CA",
-		Long: "Each certificate of the old CA is treated as the answer to a request for its key, subject and names. Nothing is signed. " +
-			"Run it\nagain with newer records for as long as both CAs run side by side.\n\n" + fromHelp,
+		Long: "Each certificate of the old CA is treated as a request for its key, subject and names. Nothing is signed. Run the\n" +
+			"command again with newer records for as long as both CAs run side by side.\n\n" + fromHelp,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 || from.kind == "" || profileName == "" {
 				return exit.Errorf(exit.Usage, "give --profile P, --from KIND and PATH; see chancery ca shadow --help")

@@ -33,14 +33,15 @@ func caRotateCommand() *cobra.Command {
 	w := waves{number: 1, every: 24 * time.Hour}
 	c := &cobra.Command{
 		Use: "rotate ISSUER", Short: "Replace an issuer with a new one, step by step",
-		Long: "Checks the current state, shows all steps, and asks the officers for the next one: a new issuer like the old one, " +
-			"under the\nsame parent; then profiles, provisioners and the default switch to it, and the old one issues no more " +
-			"certificates. Its\nCRLs and OCSP responses continue until its last certificate has expired; then it can be revoked. " +
-			"Call it again after each step.\nWith --compromised nobody waits for that: ACME clients are told to renew now, in waves, " +
-			"and then the old one is revoked.\nRehearse it first: chancery ca drill.\n" +
-			"With --one-vote, and for an issuer in the last third of its life, one request has the first two steps; roles and " +
-			"programs that name\nthe old issuer then follow to the new one. For a root, it guides the rollover.\n" +
-			"Under an external root, the first steps are a new key, ca csr and ca import.",
+		Long: "Checks the current state, shows all steps, and asks the officers to approve the next step. First, a new issuer like the\n" +
+			"old one is created under the same parent. Then profiles, provisioners and the default issuer switch to the new issuer,\n" +
+			"and the old issuer stops issuing certificates. Its CRLs and OCSP responses continue until its last certificate has\n" +
+			"expired; then it can be revoked. Run the command again after each step.\n\n" +
+			"With --compromised, ACME clients are told to renew now, in waves, and the old issuer is then revoked without waiting\n" +
+			"for its certificates to expire. Rehearse this first with chancery ca drill.\n\n" +
+			"With --one-vote, and for an issuer in the last third of its lifetime, one request covers the first two steps; roles and\n" +
+			"programs that name the old issuer then use the new issuer. For a root, the command guides you through the rollover.\n" +
+			"Under an external root, the first steps are key create, ca csr and ca import.",
 		Example: "  chancery ca rotate issuing --plan\n  chancery ca rotate issuing\n" +
 			"  chancery ca rotate issuing --to issuing-2027 --common-name \"Lab Issuing 2027\"\n" +
 			"  chancery ca rotate issuing --compromised --waves 6 --every 1h",
@@ -108,7 +109,7 @@ func caRotateCommand() *cobra.Command {
 	c.Flags().StringVar(&commonName, "common-name", "", "CN of the new issuer; default: the old one's with the next number")
 	c.Flags().BoolVar(&plan, "plan", false, "show the steps, and do nothing")
 	c.Flags().BoolVar(&oneVote, "one-vote", false, "create the successor and switch to it in one request")
-	c.Flags().BoolVar(&compromised, "compromised", false, "its key is compromised: replace its certificates, and revoke it")
+	c.Flags().BoolVar(&compromised, "compromised", false, "the issuer's key is compromised: replace its certificates, and revoke it")
 	c.Flags().IntVar(&w.number, "waves", w.number, "with --compromised: number of waves in which ACME clients renew")
 	cmdline.Duration(c.Flags(), &w.every, "every", w.every, "with --compromised: length of each wave")
 	c.MarkFlagsMutuallyExclusive("one-vote", "compromised")
@@ -201,10 +202,10 @@ func caDrillCommand() *cobra.Command {
 	var out, reason string
 	c := &cobra.Command{
 		Use: "drill ISSUER [--out FILE]", Short: "Rehearse an issuer key compromise and report the result",
-		Long: "Prepares the successor of each certificate that the issuer has signed, for the same names and key, with all checks, " +
-			"and signs\nnone of them. The report says how many would renew automatically, who must reapply, what would be refused and by " +
-			"which rule,\nand how long it takes. Its hash is recorded in the audit log: chancery-verify PROOF.json FILE verifies it. " +
-			"During a real replacement\n(chancery ca rotate --compromised) it is the evidence of what was done.",
+		Long: "Prepares a replacement for each certificate that the issuer has signed, for the same names and key, with all checks,\n" +
+			"and signs none of them. The report says how many would renew automatically, who must reapply, what would be refused and\n" +
+			"by which rule, and how long it takes. Its hash is recorded in the audit log: chancery-verify PROOF.json FILE verifies\n" +
+			"it. During a real replacement (chancery ca rotate --compromised) the report is the evidence of what was done.",
 		Example: "  chancery ca drill issuing --out drill.json\n  chancery ca drill issuing --reason \"yearly exercise\" --json",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)

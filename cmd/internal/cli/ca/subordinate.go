@@ -67,7 +67,7 @@ func printSubordinate(w io.Writer, all []subordinate) {
 		{"name", s.Name}, {"state", subordinateState(s.Subordinate)}, {"signed by", s.Parent}, {"subject", s.Subject}, {"serial", s.Serial},
 		{"valid until", s.NotAfter.Format(time.RFC3339)}, {"CAs below", fmt.Sprint(s.PathLen)},
 		{"only names", strings.Join(s.Permit, ", ")}, {"no names", strings.Join(s.Deny, ", ")},
-		{"note", "its key is elsewhere, so what it signs is not in the ledger"},
+		{"note", "its key is elsewhere, so what it signs is not in the audit log"},
 	} {
 		if line[1] != "" {
 			fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
@@ -108,9 +108,9 @@ func caSignCommand() *cobra.Command {
 	var s signing
 	c := &cobra.Command{
 		Use: "sign NAME --csr FILE --issuer ISSUER", Short: "Ask the officers to certify a CA whose key is elsewhere", RunE: s.run,
-		Long: "For the CA of a service mesh, Vault, FreeIPA, AD CS or a firewall. What that CA signs is not in the audit log, so limit " +
-			"it with\n--permit. If NAME exists, it is renewed, with the issuer, path length and name constraints that it has unless you " +
-			"give others.\nAfter approval, chancery ca show NAME --out FILE writes the certificate with its chain.",
+		Long: "For the CA of a service mesh, Vault, FreeIPA, AD CS or a firewall. What that CA signs is not in the audit log, so limit\n" +
+			"it with --permit. If NAME exists, it is renewed, with its current issuer, path length and name constraints unless you\n" +
+			"give others. After approval, chancery ca show NAME --out FILE writes the certificate with its chain.",
 		Example: "  chancery ca sign mesh --csr mesh.csr --issuer root --permit uri:cluster.local --valid-for 1y\n" +
 			"  chancery ca show mesh --out mesh.pem",
 	}
@@ -173,7 +173,8 @@ func (s *signing) run(c *cobra.Command, args []string) (err error) {
 // checkRules refuses an empty value, as an unset shell variable gives, which would lift a limit.
 func checkRules(flag string, values []string) error {
 	if slices.ContainsFunc(values, func(v string) bool { return len(certprofile.SplitRules(v)) == 0 }) {
-		return exit.Errorf(exit.Usage, "--%s has an empty value; give names, or leave it out, which at a renewal keeps them", flag)
+		return exit.Errorf(exit.Usage, "--%s has an empty value; give names, or omit the flag, "+
+			"so that a renewal keeps the current names", flag)
 	}
 	return nil
 }

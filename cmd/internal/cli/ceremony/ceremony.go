@@ -153,7 +153,7 @@ func ceremonyRunCommand() *cobra.Command {
 	}
 
 	g.Flags(c)
-	c.Flags().Lookup("reason").Usage = "not allowed: the officers get the ceremony's file as the reason"
+	c.Flags().Lookup("reason").Usage = "not allowed: the officers see the ceremony file as the reason"
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 at each step that waits for the officers; the next run resumes")
 	c.Flags().Var(command.Path(&out), "transcript", "file for the transcript; default: next to FILE")
 	return command.Needs(c, rbac.ReadCertificates, rbac.ReadKeys, rbac.ReadHSM, rbac.ManageHSM, rbac.ReadApprovals, rbac.Propose,
@@ -249,8 +249,8 @@ func ceremonyVerifyCommand() *cobra.Command {
 		Use: "verify TRANSCRIPT", Short: "Check a ceremony's transcript without the server, and print it",
 		Example: "  chancery ceremony verify lab.transcript.json",
 		Long: "Checks the officers' signatures, that each step is in the audit log, and that its certificate is the one recorded\n" +
-			"there. Give the id of the ledger, from an independent source, with --ledger; without it the transcript only\n" +
-			"proves that it is consistent.",
+			"there. Specify the audit log ID with --ledger, from an independent source. Without the ID, the command checks only that\n" +
+			"the transcript is consistent.",
 		RunE: func(c *cobra.Command, args []string) error {
 			file, err := command.OneFile(c, args)
 			if err != nil {
@@ -282,7 +282,7 @@ func ceremonyVerifyCommand() *cobra.Command {
 		},
 	}
 
-	c.Flags().StringVar(&ledger, "ledger", "", "id of the ledger, 64 hex digits, from a source other than the transcript")
+	c.Flags().StringVar(&ledger, "ledger", "", "the audit log ID, 64 hex digits, from a source other than the transcript")
 	replacements.Flag(c)
 	return command.NeedsNone(c, "verifies a file")
 }

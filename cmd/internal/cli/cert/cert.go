@@ -41,8 +41,9 @@ func Command() *cobra.Command {
 
 // searchHelp explains what can be searched for.
 const searchHelp = "Words match parts of names; all must match. cn: san: serial: issuer: state: expires: acct: profile: key: owner: " +
-	"search other fields; a\nleading minus means \"not\" (write -- before it). States: valid, revoked, held, expired, expiring, " +
-	"overdue (should have\nbeen renewed and has not), lapsed (expired without a successor)."
+	"search other fields; a\n" +
+	"leading minus means \"not\" (write -- before it). States: valid, revoked, held, expired, expiring, overdue (should have\n" +
+	"been renewed and was not), lapsed (expired without a successor)."
 
 // searchTerms describes each term of a search.
 const searchTerms = "Terms, in which quotes protect spaces and colons:\n\n" +
@@ -103,7 +104,7 @@ func certListCommand() *cobra.Command {
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
 	c.Flags().StringVar(&order, "sort", "",
-		strings.Join(orders, ", ")+"; default: newest, but a table of a search by expiry begins with what ends first")
+		strings.Join(orders, ", ")+"; default: newest, but a table of a search by expiry begins with what expires first")
 	command.CompleteFlag(c, "sort", command.FixedWords(orders...))
 	command.CompleteArg(c, searchWords)
 	return command.Needs(c, rbac.ReadCertificates)
@@ -147,7 +148,7 @@ func certShowCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "show SERIAL|NAME",
 		Short: "Show a certificate",
-		Long: "A NAME stands for the certificate that has exactly that name, and for the valid one if others have ended.\n" +
+		Long: "A NAME stands for the certificate that has exactly that name, and for the valid one if the others are no longer valid.\n" +
 			"If there are several, they are listed. With --json, certinfo matches the output of cfssl certinfo.",
 		Example: "  chancery cert show www.example.internal\n  chancery cert show 4F:2A:9C:07:D1:E3:5B:68 --json",
 		RunE: func(c *cobra.Command, args []string) error {

@@ -65,8 +65,8 @@ func certIssue() *cobra.Command {
 		Use: "issue [NAME…] --out PREFIX", Aliases: []string{"create"}, RunE: is.run,
 		Short: "Issue a certificate for a key that stays on this machine",
 		Long: "Writes a new key to PREFIX.key, the certificate with its chain to PREFIX.pem, and with --p12-password-file both to\n" +
-			"PREFIX.p12. A key is never overwritten: to renew, name it with --key. If the profile needs approval, the exit code is 5;\n" +
-			"collect the certificate later with --request.",
+			"PREFIX.p12. A key is never overwritten: to renew, specify the existing key with --key. If the profile needs approval,\n" +
+			"the exit code is 5; collect the certificate later with --request.",
 		Example: "  chancery cert issue www.example.internal 10.0.0.5 --out www\n" +
 			"  chancery cert issue jane@example.com --profile smime --subject 'CN=Jane Doe' --out jane --p12-password-file password.txt\n" +
 			"  chancery cert issue upn:jane@corp.example sid:S-1-5-21-1-2-3-1104 --profile smartcard-logon --out jane\n" +
@@ -83,11 +83,11 @@ func certIssue() *cobra.Command {
 		"subject, as O=Corp,CN=Jane or /DC=test/DC=corp/CN=Jane; the profile says which parts are used")
 	f.StringVar(&is.keyType, "key-type", "P-256", "type of the new key: "+strings.Join(csr.EveryKeyType, ", "))
 	f.StringVar(&is.keyFile, "key", "", "use this private key (PEM) instead of a new one")
-	f.StringVar(&is.csrFile, "csr", "", "use this certificate request instead of a key; each NAME is added to its names")
-	f.BoolVar(&is.ask.ReplaceNames, "replace-names", false, "with --csr: leave its own names out")
+	f.StringVar(&is.csrFile, "csr", "", "use this certificate request instead of a key; each NAME is added to the names in the CSR")
+	f.BoolVar(&is.ask.ReplaceNames, "replace-names", false, "with --csr: ignore the names in the CSR")
 	cmdline.ValidFor(f, &is.lifetime, 0, "how long the certificate is valid, from now; default: as long as the profile allows")
-	f.StringVar(&is.notBefore, "not-before", "", "start, as 2027-01-31 or 2027-01-31T12:00:00Z; in UTC unless it has a zone")
-	f.StringVar(&is.notAfter, "not-after", "", "end, in place of --valid-for; a date means its last second")
+	f.StringVar(&is.notBefore, "not-before", "", "start of validity, as 2027-01-31 or 2027-01-31T12:00:00Z; in UTC unless it has a zone")
+	f.StringVar(&is.notAfter, "not-after", "", "end of validity, in place of --valid-for; a date means its last second")
 
 	command.OutFlag(c, &is.out, "path of the files to write, without extension")
 	f.StringVar(&is.request, "request", "", "collect the certificate of this approved request")
@@ -208,7 +208,7 @@ func (is *issuance) checkFlags(names []string) error {
 	case is.csrFile != "" && (len(is.subject) > 0 || needsKey):
 		return errors.New("--csr has its own subject and key; leave out --subject, --key and --p12-password-file")
 	case is.ask.ReplaceNames && (is.csrFile == "" || len(names) == 0):
-		return errors.New("--replace-names needs --csr, and the names that are to replace its own")
+		return errors.New("--replace-names needs --csr, and the names that are to replace those in the CSR")
 	case is.csrFile == "" && is.request == "" && !named:
 		return errors.New("give names, --subject or --csr")
 	}

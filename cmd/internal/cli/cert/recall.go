@@ -126,7 +126,8 @@ func (v *revoker) lookFirst(c *cobra.Command, args []string, sum *revocationView
 
 	aboutKeys := v.reason == ca.KeyCompromise.String() && v.found == ""
 	if onlyLooks && !aboutKeys {
-		return nil, exit.Errorf(exit.Usage, "--dry-run --json lists what a compromise takes back: give --cause keyCompromise, no --search")
+		return nil, exit.Errorf(exit.Usage, "--dry-run --json lists the signatures that a compromise invalidates: "+
+			"give --cause keyCompromise, no --search")
 	}
 	wanted := dated || named || v.asJSON || (dry || atTerminal) && v.list == ""
 	if v.looked || !aboutKeys || !wanted {

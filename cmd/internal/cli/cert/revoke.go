@@ -395,13 +395,14 @@ func certRevoke() *cobra.Command {
 		Long: "Revocation is permanent, unless the reason is certificateHold. When the command exits, all revocations are in the\n" +
 			"audit log; the CRLs have them within seconds. --list takes any number of serials. It is safe to repeat: existing\n" +
 			"revocations are unchanged, but keyCompromise replaces another reason, and any reason replaces a hold.\n" +
-			"After keyCompromise the key is blocked, its SSH certificates are revoked, and its other certificates are listed.\n" +
-			"With --since, signatures that were time-stamped before that time stay valid; without it, none of the key does. The date\n" +
-			"goes to all certificates of the key, and a later call can make it earlier. What the key has signed since is listed\n" +
-			"first; --dry-run only lists it. A certificate is for one version of a signing key; --key-name covers each version\n" +
-			"that has signed since the date, and leaves the others usable.\n" +
+			"After keyCompromise the key is blocked, its SSH certificates are revoked, and its other certificates are listed.\n\n" +
+			"With --since, signatures that were time-stamped before that time stay valid; without --since, all of the key's\n" +
+			"signatures become invalid. The date applies to all certificates of the key, and you can make it earlier by running the\n" +
+			"command again. The command first lists what the key has signed since that date; with --dry-run it does nothing else. A\n" +
+			"certificate is for one version of a signing key; --key-name covers each version that has signed since the date, and\n" +
+			"leaves the others usable.\n\n" +
 			"Serials are accepted as openssl, browsers and lists write them. Given a file, the certificate itself is sent: that\n" +
-			"also works for one that the database does not have, as after a restore. Every end-entity certificate in the\n" +
+			"also works for a certificate that the database does not have, as after a restore. Every end-entity certificate in the\n" +
 			"file is revoked; the CA certificates of their chains are not.\n\n" + NameHelp,
 		Example: "  chancery cert revoke 4F:2A:9C:07:D1:E3:5B:68 --cause superseded\n" +
 			"  chancery cert revoke server.pem --cause keyCompromise --same-key\n" +
@@ -413,10 +414,10 @@ func certRevoke() *cobra.Command {
 	c.Flags().BoolVar(&v.same, "same-key", false, "with keyCompromise: also revoke all other certificates that have the same keys")
 	c.Flags().StringVar(&v.keyName, "key-name", "",
 		"with keyCompromise: the `NAME` of a signing key; its versions that have signed since the date are revoked and blocked")
-	c.Flags().StringSliceVar(&v.except, "except", nil, "with --key-name: a `VERSION` to leave alone, such as release.v3")
+	c.Flags().StringSliceVar(&v.except, "except", nil, "with --key-name: a `VERSION` not to revoke, such as release.v3")
 	c.Flags().StringVar(&v.sinceText, "since", "",
 		"with keyCompromise: the `TIME` of the compromise: 2027-01-31 (UTC), 2027-01-31T08:00:00+01:00, or 36h for that long ago")
-	c.Flags().BoolVarP(&v.yes, "yes", "y", false, "with a NAME, --since or --key-name: do not ask at a terminal")
+	c.Flags().BoolVarP(&v.yes, "yes", "y", false, "with a NAME, --since or --key-name: do not ask for confirmation")
 	c.Flags().BoolVar(&v.asJSON, "json", false, "print the outcome as JSON, with what a compromised key has signed")
 	c.Flags().StringVar(&v.reason, "cause", "unspecified",
 		"unspecified, keyCompromise, affiliationChanged, superseded, cessationOfOperation, "+
@@ -509,7 +510,7 @@ func certBlockKey() *cobra.Command {
 		Use: "block-key KEY --reason TEXT", Short: "Block a public key from being certified",
 		Example: "  chancery cert block-key leaked.pem --reason \"found in a public repository\"",
 		Long: "KEY is the SHA-256 of its SubjectPublicKeyInfo in hex, or a PEM file of the public key, of a certificate or of a\n" +
-			"request. The key then gets no certificate, and is no credential for a renewal or a login. Its existing\n" +
+			"request. A blocked key cannot be certified, and cannot be used to renew or to log in. Its existing\n" +
 			"certificates stay valid for others; chancery cert revoke --of-key revokes those too.",
 	}, func(r *client.Remote, c *cobra.Command, key, reason string) error {
 		var out api.ChangedKey

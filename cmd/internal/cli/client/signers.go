@@ -28,7 +28,8 @@ type Signers struct {
 // Flag adds --signer.
 func (s *Signers) Flag(c *cobra.Command) {
 	c.Flags().StringSliceVar(&s.flag, "signer", nil,
-		"`FINGERPRINT` from chancery-hsm status, one for each node: accept only a key that it endorses; your login remembers it")
+		"`FINGERPRINT` of a signer, from chancery-hsm status, one for each node: accept only keys that these signers endorse; "+
+			"stored with your login")
 	command.CompleteFlag(c, "signer", command.NoWords)
 }
 

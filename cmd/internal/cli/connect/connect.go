@@ -43,10 +43,10 @@ func Command() *cobra.Command {
 	var o connection
 	c := &cobra.Command{
 		Use: "connect NAME", Short: "Connect servers, a CI system, a namespace, devices, SSH or a program, in one request",
-		Long: "NAME becomes a service account, for GitHub and GitLab a login, for Kubernetes a login and a mount, for SSH a CA, and for\n" +
-			"ACME and devices a provisioner. A key is generated and backed up unless it exists, and its policy is extended to the\n" +
-			"program. An API token is written to a file at once, and works when the officers have approved. The command ends with the\n" +
-			"lines or the workflow to paste.",
+		Long: "NAME becomes a service account, for GitHub and GitLab a login, for Kubernetes a login and a mount, for SSH a CA, and\n" +
+			"for ACME and devices a provisioner. A key is generated and backed up unless it exists, and its policy is extended to\n" +
+			"the program. An API token is written to a file at once, and works once the officers have approved. Finally, the command\n" +
+			"prints the commands or the workflow to paste.",
 		Example: `  chancery connect shop --key orders --wait
   chancery connect ci --for signing --key release
   chancery connect release --for github --repository example/app --tags 'v*' --approval --wait
@@ -62,7 +62,7 @@ func Command() *cobra.Command {
 				return o.Follow(c, client.RequestID(o.request))
 			}
 			if o.request != "" {
-				return exit.Errorf(exit.Usage, "--request shows the lines of an earlier request; leave NAME out")
+				return exit.Errorf(exit.Usage, "--request shows the instructions for an earlier request; leave NAME out")
 			}
 			if o.wish.Name, err = command.OneName(c, args); err != nil {
 				return err
@@ -78,30 +78,31 @@ func Command() *cobra.Command {
 	f.StringVar(&o.wish.Key, "key", "", "the key to use or to generate; default NAME")
 	f.StringVar(&o.wish.Purpose, "purpose", "", "purpose of a new signing key: code (the default), document, digest or openpgp")
 	f.StringVar(&o.wish.Algorithm, "algorithm", "", "algorithm of a new signing key; default P-256, and RSA-3072 for github and gitlab")
-	f.IntVar(&o.wish.Days, "days", 0, "how long the credential is valid; default 365, and 7 for an external account key")
+	f.IntVar(&o.wish.Days, "days", 0, "how many days the credential is valid; default 365, and 7 for an external account key")
 
 	f.BoolVar(&o.wish.Approval, "approval", false, "each release that the key signs waits for approvers, and its files are checked")
-	f.StringSliceVar(&o.wish.Approvers, "approvers", nil, "one of these people approves each release, in place of the officers")
+	f.StringSliceVar(&o.wish.Approvers, "approvers", nil, "any one of these users can approve each release, in place of the officers")
 	f.StringVar(&o.wish.Repository, "repository", "", "for github and gitlab: `OWNER/NAME` or URL of the repository whose jobs sign")
 	f.StringSliceVar(&o.wish.Tags, "tags", nil, "the tags whose jobs sign; each may end in *; default, without --branches: all")
 	f.StringSliceVar(&o.wish.Branches, "branches", nil, "the branches whose jobs sign; each may end in *")
 	f.StringVar(&o.wish.Issuer, "token-issuer", "", "`URL` of the issuer of the jobs' ID tokens; default: that of the repository's host")
-	f.BoolVar(&o.wish.NoTimestamps, "no-timestamps", false, "the jobs ask for no timestamps, so no key for them is generated")
+	f.BoolVar(&o.wish.NoTimestamps, "no-timestamps", false, "do not generate a timestamp key, because the jobs ask for no timestamps")
 
 	f.BoolVar(&o.wish.AWS, "aws", false, "the program uses the AWS KMS API; generates the key aws-access if there is none")
-	f.BoolVar(&o.wish.VendorBackup, "vendor-backup", false, "the HSM's vendor backs the key up, so it needs no backup token")
+	f.BoolVar(&o.wish.VendorBackup, "vendor-backup", false, "the HSM's vendor backs the key up, so it needs no backup HSM")
 
 	f.StringSliceVar(&o.wish.Domains, "domains", nil, "the domains, with their subdomains, and networks that clients may get")
 	f.StringVar(&o.wish.Profile, "profile", "", "the certificate profile; default for ACME: tls-server")
-	f.BoolVar(&o.wish.Many, "many", false, "for acme: the same lines register any number of servers")
-	f.BoolVar(&o.wish.Exclusive, "exclusive", false, "for acme: the default directory no longer issues for the domains")
+	f.BoolVar(&o.wish.Many, "many", false, "for acme: let any number of servers register with the same key")
+	f.BoolVar(&o.wish.Exclusive, "exclusive", false, "for acme: stop the default directory from issuing for these domains")
 	f.StringVar(&o.wish.Namespace, "namespace", "", "for kubernetes: the namespace whose cert-manager gets certificates")
 	f.StringVar(&o.clusterFile, "cluster", "", "for a cluster's first namespace: `FILE` with its OpenID configuration and its JWK set")
 	f.StringSliceVar(&o.wish.Users, "users", nil, "for ssh: the requesters who log in under their own names, such as officer:*")
 
-	f.BoolVar(&o.all, "all", false, "on a terminal, print the lines for every client, and not only the first")
-	f.BoolVar(&o.watch, "watch", false, "after the lines, wait for the first request, and say why any is refused; implies --wait")
-	f.StringVar(&o.request, "request", "", "print the lines of your earlier request with this `ID` again")
+	f.BoolVar(&o.all, "all", false, "on a terminal, print the instructions for every client, not only the first")
+	f.BoolVar(&o.watch, "watch", false, "after printing the instructions, wait for the client's first request, and explain any refusal; "+
+		"implies --wait")
+	f.StringVar(&o.request, "request", "", "print the instructions for your earlier request with this `ID` again")
 	command.OutFlag(c, &o.out, "new file for the API token; default NAME.token")
 	command.CompleteFlag(c, "for", command.FixedWords(useChoices()...))
 	command.CompleteFlag(c, "purpose", command.FixedWords(purposeChoices()...))

@@ -44,7 +44,7 @@ func (o *connection) printLines(c *cobra.Command, path, id string) error {
 		return err
 	}
 	if len(setup.Recipes) == 0 && !o.watch {
-		return fmt.Errorf("the external account key of this request is used, revoked or has expired; %s acme eab create makes another",
+		return fmt.Errorf("the external account key of this request is used, revoked or has expired; %s acme eab create creates another",
 			command.Program())
 	}
 

@@ -33,7 +33,7 @@ func Command() *cobra.Command {
 		Use: "enrol", Aliases: []string{"enroll"}, Short: "Enrol devices by EST and SCEP: invite them, and see why one failed",
 	}
 	c.AddCommand(setupCommand(), inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(), showCommand(), retireCommand(),
-		workloads.RefusalsCommand("enrol", "/api/v1/enrol/refusals", "Say why devices were refused, and what to do",
+		workloads.RefusalsCommand("enrol", "/api/v1/enrol/refusals", "Show why devices were refused, and what to do",
 			rbac.ReadCertificates))
 	return c
 }
@@ -95,7 +95,7 @@ func invitationsCommand() *cobra.Command {
 	var v client.View
 	limit := 50
 	c := &cobra.Command{
-		Use: "invitations", Short: "List invitations, newest first, with the certificate that each gave", Args: command.NoArgs,
+		Use: "invitations", Short: "List invitations, newest first, with the certificate that was issued for each", Args: command.NoArgs,
 		Example: "  chancery enrol invitations",
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -172,7 +172,7 @@ func retireCommand() *cobra.Command {
 	return provisioners.Retire(&cobra.Command{
 		Use: "retire NAME", Aliases: []string{"remove"}, Short: "Ask the officers to deactivate a provisioner",
 		Long: "Its devices can then neither enrol nor renew. Their certificates stay valid, and its key stays.\n" +
-			"A later provisioner of the same name takes neither its invitations nor its certificates.",
+			"A later provisioner of the same name inherits neither its invitations nor its certificates.",
 		Example: "  chancery enrol retire printers --reason \"all replaced\"",
 	})
 }
@@ -180,7 +180,7 @@ func retireCommand() *cobra.Command {
 func listCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use: "list", Short: "List the provisioners of devices, with their URLs", Args: command.NoArgs, Example: "  chancery enrol list",
+		Use: "list", Short: "List the EST and SCEP provisioners, with their URLs", Args: command.NoArgs, Example: "  chancery enrol list",
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var list api.DeviceProvisionerList
@@ -198,7 +198,7 @@ func listCommand() *cobra.Command {
 
 func showCommand() *cobra.Command {
 	var v client.View
-	c := &cobra.Command{Use: "show NAME", Short: "Show a provisioner of devices", Example: "  chancery enrol show network"}
+	c := &cobra.Command{Use: "show NAME", Short: "Show an EST or SCEP provisioner", Example: "  chancery enrol show network"}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)
 		if err != nil {

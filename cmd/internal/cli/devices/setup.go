@@ -30,10 +30,11 @@ type setupOptions struct {
 func setupCommand() *cobra.Command {
 	var o setupOptions
 	c := &cobra.Command{
-		Use: "create NAME", Aliases: []string{"setup"}, Short: "Ask for a provisioner of devices and its SCEP key, in one request",
-		Long: "The provisioner says which names devices may have. It replaces one of that name, with all its settings. For Intune,\n" +
-			"Jamf, service accounts or manufacturers' certificates, write it into a file. SCEP's key is generated unless it exists.\n" +
-			"A rule is a domain, which stands for all hosts below it, a network, or a pattern like dns:sw-*.net.example.",
+		Use: "create NAME", Aliases: []string{"setup"}, Short: "Ask for an EST or SCEP provisioner and its key, in one request",
+		Long: "The provisioner says which names devices may have. It replaces any provisioner of that name, including all its\n" +
+			"settings. For Intune, Jamf, service accounts or manufacturers' certificates, define the provisioner in a file. SCEP's\n" +
+			"key is generated unless it exists. A rule is a domain, which stands for all hosts below it, a network, or a pattern\n" +
+			"like dns:sw-*.net.example.",
 		Example: "  chancery enrol create network --names net.example.internal,10.0.0.0/8 --wait\n" +
 			"  chancery enrol create laptops --file intune.yaml",
 		RunE: o.run,
@@ -44,9 +45,10 @@ func setupCommand() *cobra.Command {
 	f.StringArrayVar(&o.wish.Names, "names", nil, "`RULES` for the devices' names, with commas; '*' for whatever the profile allows")
 	f.StringSliceVar(&o.wish.Protocols, "protocols", []string{"est", "scep"}, "est, scep or both")
 	f.StringVar(&o.wish.Profile, "profile", "", "the certificate profile; default "+devices.DefaultProfile)
-	f.StringVar(&o.wish.Issuer, "issuer", "", "the CA that signs; default: that of the profile")
+	f.StringVar(&o.wish.Issuer, "issuer", "", "the CA that signs; default: the profile's issuer")
 	f.StringVar(&o.wish.Key, "key", "", "the key for SCEP, to use or to generate; default "+devices.DefaultKey)
-	f.BoolVar(&o.softwareKey, "software-key", false, "for HSMs in FIPS mode: SCEP's key is in software, encrypted under a key of the HSMs")
+	f.BoolVar(&o.softwareKey, "software-key", false, "for HSMs in FIPS mode: keep the SCEP key in software, "+
+		"encrypted under a key in the HSMs")
 	f.StringVarP(&o.file, "file", "f", "", "`FILE` with the whole provisioner, in JSON or YAML")
 	command.CompleteFlag(c, "protocols", command.FixedWords("est", "scep"))
 	return command.Needs(c, rbac.ReadPolicies, rbac.ReadApprovals, rbac.Propose)

@@ -172,7 +172,7 @@ func sealingTraceCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{Use: "trace FILE|CIPHERTEXT|ID", Short: "List everybody who encrypted or decrypted a ciphertext",
 		Example: "  chancery encryption trace report.pdf.sealed",
-		Long:    "Only the IDs of the ciphertexts are sent. The console has the proof of each line."}
+		Long:    "Only the IDs of the ciphertexts are sent. The console has the proof for each use."}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		file, err := command.OneFile(c, args)
 		if err != nil {
@@ -195,7 +195,7 @@ func sealingTraceCommand() *cobra.Command {
 			if n, err := printEvents(c, &v, "/api/v1/sealing/ciphertexts/"+id+"?"); err != nil {
 				return err
 			} else if n == 0 {
-				fmt.Fprintf(c.ErrOrStderr(), "this ledger has no use of ciphertext %s\n", id)
+				fmt.Fprintf(c.ErrOrStderr(), "this audit log has no use of ciphertext %s\n", id)
 			}
 		}
 
@@ -212,7 +212,7 @@ func sealingPendingCommand() *cobra.Command {
 	c := &cobra.Command{Use: "pending NAME --version N", Short: "List the ciphertexts of a key's version that have not been re-encrypted",
 		Example: "  chancery encryption pending orders --version 1",
 		Long: "A ciphertext leaves the list when the server re-encrypts it, whether or not the caller has stored the new one.\n" +
-			"Exit code 1 if the audit log does not know the whole life of the version, as after a restore."}
+			"Exit code 1 if the audit log does not cover the whole lifetime of the version, as after a restore."}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)
 		if err == nil {

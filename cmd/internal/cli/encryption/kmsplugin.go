@@ -37,8 +37,9 @@ func KMSPluginCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "kms-plugin --key NAME", Short: "Let a Kubernetes API server encrypt its secrets", Args: command.NoArgs,
 		Example: "  chancery kms-plugin --key etcd --socket /run/chancery-kms/kms.sock",
-		Long: "Serves KMS v2 on a unix socket. It starts and keeps running while the server is away. With --client-cert it renews that\n" +
-			"file when half of its lifetime has passed. See docs/encryption/integrations.md#kubernetes-secrets.",
+		Long: "Serves KMS v2 on a unix socket. It starts and keeps running while the Chancery server is unavailable. With\n" +
+			"--client-cert it renews that file when half of its lifetime has passed. See\n" +
+			"docs/encryption/integrations.md#kubernetes-secrets.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			logger, err := command.NewLog(level)
 			if err = cmp.Or(err, requireKey(k.key), k.server.KeepConnections()); err != nil {

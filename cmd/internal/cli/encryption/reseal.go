@@ -47,8 +47,8 @@ func ResealCommand() *cobra.Command {
 		Short: "Move ciphertexts to a new version or key, or between here, AWS KMS and Vault",
 		Example: "  chancery reencrypt report.pdf.sealed --to orders --out new.sealed\n" +
 			"  chancery reencrypt ciphertexts.txt --from vault:transit/orders --to orders",
-		Long: "FILE (- for standard input) is a file of chancery encrypt, one binary ciphertext, or a list. Each line of a list is a\n" +
-			"ciphertext, or a JSON object with ciphertext and optionally context and associated_data; its other members are kept.\n" +
+		Long: "FILE (- for standard input) is a file from chancery encrypt, one binary ciphertext, or a list. Each line of a list is a\n" +
+			"ciphertext, or a JSON object with ciphertext and optionally context and associated_data; its other fields are kept.\n" +
 			"The output has the same form with new ciphertexts. If a list fails between two keys of this server, OUT.partial-NUMBER\n" +
 			"or standard output gets all its lines, with the new ciphertexts that were made.\n\n" +
 			"A key is NAME, aws:KEY-ID or vault:MOUNT/NAME. AWS needs AWS_ENDPOINT_URL_KMS, AWS_REGION, and credentials where its\n" +
@@ -76,7 +76,7 @@ func ResealCommand() *cobra.Command {
 	m.server.Flags(c)
 	c.Flags().StringVar(&m.fromName, "from", "", "where the ciphertexts are from: aws: or vault:MOUNT/NAME; default here")
 	c.Flags().StringVar(&m.toName, "to", "", "the key to encrypt with")
-	encryptionContextFlag(c, &m.context, "`NAME=VALUE` pairs for ciphertexts that come without one")
+	encryptionContextFlag(c, &m.context, "encryption context, as `NAME=VALUE` pairs, for ciphertexts that have none in the input")
 	c.Flags().StringVarP(&m.out, "out", "o", stdio, "new `FILE`, written only if every ciphertext succeeds")
 	c.Flags().BoolVar(&m.dry, "dry-run", false, "check the form of the input, and send nothing")
 	command.CompleteFlag(c, "to", sealingNames)
@@ -164,8 +164,8 @@ func (m *resealer) run(c *cobra.Command, file io.Reader) error {
 // resealFile gives a file of chancery encrypt a new header.
 func (m *resealer) resealFile(ctx context.Context, w io.Writer, in io.Reader) error {
 	if !m.staysHere() {
-		return exit.Errorf(exit.Usage, "a file of chancery encrypt moves only between keys of this server; decrypt it with "+
-			"chancery decrypt")
+		return exit.Errorf(exit.Usage, "a file from chancery encrypt can be re-encrypted only between keys of this server; "+
+			"decrypt it with chancery decrypt")
 	}
 	if m.dry {
 		w = io.Discard

@@ -156,8 +156,8 @@ func SealCommand() *cobra.Command {
 		Use: "encrypt FILE --key NAME", Aliases: []string{"seal"}, Short: "Encrypt a file",
 		Example: "  chancery encrypt report.pdf --key orders\n" +
 			"  chancery encrypt - --key orders --encryption-context app=shop < dump.sql > dump.sealed",
-		Long: "The file stays on this machine: the server gives a data key for it. FILE may be - for standard input.\n" +
-			"If the program that writes to the pipe fails, what came so far is encrypted: check its exit code too.",
+		Long: "The file stays on this machine: the server provides a data key for it. FILE may be - for standard input.\n" +
+			"If the program that writes to the pipe fails, the partial input is encrypted: check its exit code too.",
 		RunE: func(c *cobra.Command, args []string) error {
 			file, err := command.OneFile(c, args)
 			if err = cmp.Or(err, requireKey(q.Key)); err != nil {
@@ -198,7 +198,8 @@ func OpenCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "decrypt FILE", Aliases: []string{"open"}, Short: "Decrypt a file that chancery encrypt wrote",
 		Example: "  chancery decrypt report.pdf.sealed\n  chancery decrypt dump.sealed --out -",
-		Long:    "FILE may be - for standard input. Exit code 7 if it was changed; standard output may have got its beginning by then.",
+		Long: "FILE may be - for standard input. Exit code 7 if the file was modified; " +
+			"part of the plaintext may already have been written to standard output.",
 		RunE: func(c *cobra.Command, args []string) error {
 			file, err := command.OneFile(c, args)
 			if err != nil {

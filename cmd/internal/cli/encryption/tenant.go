@@ -29,15 +29,15 @@ import (
 const tenantsPath = "/api/v1/sealing/tenant-keys"
 
 func tenantCommand() *cobra.Command {
-	c := &cobra.Command{Use: "tenant", Short: "Manage the keys that programs create in a family, without a vote for each"}
+	c := &cobra.Command{Use: "tenant", Short: "Manage tenant keys, which programs create in a key family without a vote for each"}
 	c.AddCommand(
 		tenantListCommand(),
 		tenantShowCommand(),
 		tenantCreateCommand(),
 		tenantActCommand(kms.RotateAct, "Add a version to a tenant key", &kms.TenantRequest{}),
-		withReason(kms.DisableAct, "Stop a tenant key, so that only a crypto officer can enable it"),
-		withReason(kms.EnableAct, "Let a tenant key work again, and cancel its destruction"),
-		withReason(kms.DestroyAct, "Stop a tenant key now, and for good after its family's waiting time"),
+		withReason(kms.DisableAct, "Disable a tenant key, so that only a crypto officer can enable it"),
+		withReason(kms.EnableAct, "Enable a tenant key again, and cancel its destruction"),
+		withReason(kms.DestroyAct, "Disable a tenant key now, and destroy it after its family's waiting period"),
 		tenantRecoverCommand(),
 	)
 
@@ -82,7 +82,7 @@ func tenantListCommand() *cobra.Command {
 	v.Flags(c)
 	familyFlag(c, &family, "only the keys below this encryption key")
 	c.Flags().StringVar(&text, "search", "", "only keys with this text in a name or in the ID")
-	c.Flags().IntVar(&limit, "limit", 1000, "the most keys to list")
+	c.Flags().IntVar(&limit, "limit", 1000, "maximum number of keys to list")
 	command.CompleteFlag(c, "search", command.NoWords)
 	return command.NeedsNone(c, "lists the caller's own keys; open to any authenticated caller")
 }
@@ -121,7 +121,7 @@ func tenantShowCommand() *cobra.Command {
 	}
 
 	v.Flags(c)
-	c.Flags().StringVar(&period, "period", "", "the days of the uses: today, 90d, last-month, 2026-Q4 or all; default 30d")
+	c.Flags().StringVar(&period, "period", "", "the period to show uses for: today, 90d, last-month, 2026-Q4 or all; default 30d")
 	c.Flags().BoolVar(&asCSV, "csv", false, "print only the uses, as CSV")
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "period", command.FixedWords(activity.Presets...))
@@ -200,17 +200,18 @@ func tenantCreateCommand() *cobra.Command {
 	c := tenantActCommand(kms.CreateAct, "Create a tenant key in a family that lists you among its creators", &request)
 	c.Use = "create NAME"
 	familyFlag(c, &request.Family, "the family, if more than one has this name")
-	c.Flags().BoolVar(&request.MACOnly, "hmac", false, "a key that makes HMACs, and does not encrypt")
+	c.Flags().BoolVar(&request.MACOnly, "hmac", false, "create a key for HMACs instead of encryption")
 	return c
 }
 
 func tenantRecoverCommand() *cobra.Command {
 	var request kms.TenantRequest
 	var from string
-	c := tenantActCommand(kms.RecoverAct, "Bring back a tenant key that a restore has lost, from one of its ciphertexts", &request)
+	c := tenantActCommand(kms.RecoverAct, "Recover a tenant key that was lost in a restore, from one of its ciphertexts", &request)
 	c.Use = "recover NAME --family KEY --from FILE"
-	c.Long = "Only the header of the ciphertext is sent. If another key has the name by now, the recovered one still decrypts under it.\n" +
-		"The server cannot know whether the key had been disabled or deleted: check that first.\n\n" + c.Long
+	_, permissions, _ := strings.Cut(c.Long, "\n\n") // without the summary, which the help prints itself
+	c.Long = "Only the header of the ciphertext is sent. If another key has the name by now, the recovered key still decrypts under it.\n" +
+		"The server cannot know whether the key had been disabled or deleted: check that first.\n\n" + permissions
 	c.Example += " --family customers --from invoice.sealed"
 
 	post := c.RunE
@@ -240,7 +241,7 @@ func tenantRecoverCommand() *cobra.Command {
 	}
 
 	familyFlag(c, &request.Family, "the encryption key below which the key was created")
-	c.Flags().StringVar(&from, "from", "", "a file with a ciphertext of the key, best one of its newest version; - for standard input")
+	c.Flags().StringVar(&from, "from", "", "a file with a ciphertext of the key, preferably of its newest version; - for standard input")
 	c.Flags().StringVar(&request.Reason, "reason", "", "the reason, recorded in the audit log")
 	return c
 }

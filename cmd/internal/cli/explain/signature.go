@@ -102,7 +102,7 @@ func (f *signedFile) explainOne(ctx context.Context, from Source, s artefact.Sig
 		r.File = notChecked
 	case by == nil || s.Err != nil:
 		r.File = changed
-		return outcome{r, errors.New("the ledger records the signature, but it does not fit this file, which may have been changed")}
+		return outcome{r, errors.New("the audit log records the signature, but it does not fit this file, which may have been changed")}
 	}
 
 	return outcome{report: r}
@@ -112,10 +112,10 @@ func (f *signedFile) explainOne(ctx context.Context, from Source, s artefact.Sig
 func (f *signedFile) notOurs(s artefact.Signature) error {
 	switch {
 	case f.alone:
-		return unknownError("no entry of this ledger records the signature; to see whether a key of this CA made it, " +
+		return unknownError("no entry of this audit log records the signature; to see whether a key of this CA made it, " +
 			"give the file that was signed, with this one as --sig")
 	case s.Err != nil:
-		return unknownError("no entry of this ledger records the signature, and it is not valid: " + plaintext.Visible(s.Err.Error()))
+		return unknownError("no entry of this audit log records the signature, and it is not valid: " + plaintext.Visible(s.Err.Error()))
 	}
 
 	if name := statedSigner(s); name != "" {

@@ -24,15 +24,16 @@ func hsmBackupCommand() *cobra.Command {
 	var g approve.Request
 	var b backupRequest
 	c := &cobra.Command{
-		Use: "backup RECIPIENT", Short: "Back up keys: encrypt them for a backup token, and write them to a manifest file",
+		Use: "backup RECIPIENT", Short: "Back up keys: encrypt them for a backup HSM, and write them to a manifest file",
 		Example: "  chancery hsm backup far --designate\n" +
 			"  chancery hsm backup far --wait --out backups\n" +
 			"  chancery hsm backup far --verify",
-		Long: "RECIPIENT is one of hsm.backups: a token outside the cluster. --designate asks the officers to make it a\n" +
-			"recipient; from then on every new key is wrapped to it when generated, so it must be reachable with both PINs\n" +
-			"at that time. Without --designate the command asks the officers to wrap the keys that it does not have yet (exit code\n" +
-			"5 while they decide), or, if it has them all, writes manifest and proof into --out: two files that only that\n" +
-			"token can use. Copy them to where the token is.",
+		Long: "RECIPIENT is a backup HSM: a token outside the cluster, listed in hsm.backups. --designate asks the officers to make it\n" +
+			"a backup recipient. From then on, every new key is wrapped for it when the key is generated, so it must be reachable\n" +
+			"with both PINs at that time.\n\n" +
+			"Without --designate, the command asks the officers to wrap the keys that are not backed up yet (exit code 5 while they\n" +
+			"decide). If all keys are backed up, it writes the manifest and its proof to --out. Only that backup HSM can use these\n" +
+			"two files, so copy them to its site.",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
@@ -46,9 +47,9 @@ func hsmBackupCommand() *cobra.Command {
 	}
 
 	g.Flags(c)
-	c.Flags().BoolVar(&b.designate, "designate", false, "ask the officers to make it a recipient")
-	c.Flags().BoolVar(&b.remove, "remove", false, "ask the officers to stop wrapping keys to it; existing backups are kept")
-	c.Flags().BoolVar(&b.verify, "verify", false, "also verify every key on the backup token")
+	c.Flags().BoolVar(&b.designate, "designate", false, "ask the officers to make this HSM a backup recipient")
+	c.Flags().BoolVar(&b.remove, "remove", false, "ask the officers to stop wrapping keys for this HSM; existing backups are kept")
+	c.Flags().BoolVar(&b.verify, "verify", false, "also verify every key on the backup HSM")
 	b.out = "."
 	command.OutFlag(c, &b.out, "folder for manifest and proof")
 	command.CompleteArg(c, recipientNames)
@@ -70,7 +71,7 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 
 		err := g.Run(c, admin.BackupRecipient, p)
 		if g.Ledger != (audit.LedgerID{}) {
-			fmt.Fprintf(c.ErrOrStderr(), "ledger   %x\n\nKeep the ledger's id with the officers: a restore from this token asks for it.\n",
+			fmt.Fprintf(c.ErrOrStderr(), "ledger   %x\n\nKeep the audit log ID with the officers: a restore from this token asks for it.\n",
 				g.Ledger)
 		}
 
@@ -144,8 +145,12 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 	}
 
 	_, err = fmt.Fprintf(c.OutOrStdout(),
-		"manifest %s\nproof    %s\nkeys     %d, for token %s only\nsha256   %x\nledger   %x\n\n"+
-			"Keep the ledger's id separate from these files: a restore asks for it.\n", file,
+		"manifest %s\n"+
+			"proof    %s\n"+
+			"keys     %d, for token %s only\n"+
+			"sha256   %x\n"+
+			"ledger   %x\n\n"+
+			"Keep the audit log ID separate from these files: a restore asks for it.\n", file,
 		strings.TrimSuffix(file, backup.ManifestSuffix)+
 			backup.ProofSuffix, len(opened.WrappedKeys), plaintext.Visible(opened.Recipient.Serial), opened.Hash, opened.LedgerID)
 

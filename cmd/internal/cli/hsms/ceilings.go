@@ -20,7 +20,7 @@ import (
 )
 
 func ceilingsCommand() *cobra.Command {
-	c := &cobra.Command{Use: "ceilings", Short: "Show and set the most that each key may ever sign"}
+	c := &cobra.Command{Use: "ceilings", Short: "Show and set signing limits: the most that each key may sign"}
 	c.AddCommand(ceilingsShowCommand(), ceilingsProposeCommand())
 	return c
 }
@@ -29,7 +29,7 @@ func ceilingsShowCommand() *cobra.Command {
 	var r client.Remote
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "show", Short: "Show the ceilings, and where they differ from what the policies need", Args: command.NoArgs,
+		Use: "show", Short: "Show the signing limits, and where they differ from what the policies need", Args: command.NoArgs,
 		Example: "  chancery hsm ceilings show",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var answer json.RawMessage
@@ -64,7 +64,7 @@ func printCeilings(w io.Writer, report api.Ceilings) {
 	printEntries(w, report.Approved)
 
 	if len(report.Needed) == 0 {
-		fmt.Fprintln(w, "\nThe ceilings allow what the policies need, and no more.")
+		fmt.Fprintln(w, "\nThe signing limits allow what the policies need, and no more.")
 		return
 	}
 	fmt.Fprintln(w, "\nThe policies need these instead; chancery hsm ceilings propose asks the officers for them:")
@@ -83,10 +83,11 @@ func printEntries(w io.Writer, entries ceiling.Entries) {
 func ceilingsProposeCommand() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
-		Use: "propose", Short: "Ask the officers for the ceilings that today's policies need", Args: command.NoArgs,
+		Use: "propose", Short: "Ask the officers for the signing limits that today's policies need", Args: command.NoArgs,
 		Example: "  chancery hsm ceilings propose --wait",
-		Long: "A CA with one user needs this before it moves to a signer. Later requests raise and lower the ceilings as they change\n" +
-			"policies, keys and CAs, so it is needed again only if chancery hsm ceilings show says so, as after a recovery.",
+		Long: "A CA without a separate signer needs this before it moves to one. Later requests raise and lower the signing limits as\n" +
+			"they change policies, keys and CAs, so you need this command again only if chancery hsm ceilings show says so, as after\n" +
+			"a recovery.",
 		RunE: func(c *cobra.Command, _ []string) error { return g.Run(c, admin.SetCeilings, admin.Why{}) },
 	}
 

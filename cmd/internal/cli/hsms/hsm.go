@@ -41,7 +41,7 @@ func Command() *cobra.Command {
 			client.MemberNames(hsmstore.Out, hsmstore.Fenced)),
 		hsmVerifyCommand(), hsmSplitCommand(), hsmShareCommand(), hsmCeremoniesCommand())
 
-	cmdline.Lacks(c, "create", "an HSM exists outside of Chancery; chancery hsm add lets one join")
+	cmdline.Lacks(c, "create", "an HSM exists outside of Chancery; chancery hsm add adds one to the cluster")
 	c.AddCommand(hsmBackupCommand(), hsmRetireCommand(), ceilingsCommand())
 	return c
 }
@@ -142,10 +142,10 @@ func hsmInfoCommand() *cobra.Command {
 func hsmAddCommand() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
-		Use: "add NAME", Short: "Ask the officers to let a token join the cluster",
+		Use: "add NAME", Short: "Ask the officers to add an HSM to the cluster",
 		Example: "  chancery hsm add gamma --reason \"third site\" --wait",
-		Long: "Add the HSM to hsm.members of the server's configuration first; no restart is needed. The server inspects\n" +
-			"its token, and its serial number is part of what the officers sign. When enough have approved, the HSM\n" +
+		Long: "Add the HSM to hsm.members in the configuration file first; no restart is needed. The server inspects\n" +
+			"its token, and its serial number is part of what the officers sign. When enough officers have approved, the HSM\n" +
 			"joins while the others keep signing.",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
@@ -246,7 +246,7 @@ func hsmSplitCommand() *cobra.Command {
 	var g approve.Request
 	var threshold int
 	c := &cobra.Command{
-		Use: "split-so-pin NAME --threshold M", Short: "Ask the officers to hold an HSM's SO PIN in shares, M of them needed",
+		Use: "split-so-pin NAME --threshold M", Short: "Ask the officers to split an HSM's SO PIN into M-of-N shares",
 		Example: "  chancery hsm split-so-pin alpha --threshold 2",
 		Long: "The ceremony generates a new SO PIN that nobody sees and splits it among the officers. Afterwards write\n" +
 			"so_pin: \"shares:\" for the HSM and remove its SO PIN file.",
@@ -365,7 +365,7 @@ func hsmShareCommand() *cobra.Command {
 	approve.OfficerFlags(c, &officer, &key)
 	r.Officer, r.OfficerKey = &officer, &key
 	cmdline.Duration(c.Flags(), &longest, "for", DefaultActivation,
-		"the longest activation of an offline HSM that you agree to; 0: none, the share is for another ceremony")
+		"the longest activation of an offline HSM that you agree to; 0 gives the share to a ceremony that is not an activation")
 	command.CompleteArg(c, collectingMembers)
 	return command.Needs(c, rbac.ReadHSM, rbac.Vote)
 }
@@ -476,7 +476,7 @@ func Activate(c *cobra.Command, r *client.Remote, name, reason string, lasts tim
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "member %s waits for %s\n", plaintext.Visible(name), plaintext.Visible(client.WaitsFor(one)))
 	if !wait {
-		return m, exit.Errorf(exit.Pending, "member %s waits for the officers' shares", name)
+		return m, exit.Errorf(exit.Pending, "HSM %s waits for the officers' shares", name)
 	}
 
 	for {

@@ -26,7 +26,7 @@ func keyActivityCommand() *cobra.Command {
 	var asCSV bool
 	c := &cobra.Command{
 		Use: "activity NAME [--period P | --from DATE --to DATE]", Short: "Show who used a key, for what and how often",
-		Long: "It covers all versions of the key. Days are those of UTC. Self-tests and failed operations are not uses.",
+		Long: "The report covers all versions of the key. Days are in UTC. Self-tests and failed operations are not counted.",
 		Example: "  chancery key activity orders --period last-month\n" +
 			"  chancery key activity issuing --from 2026-01-01 --to 2026-03-31 --csv > q1.csv",
 	}

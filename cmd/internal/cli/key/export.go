@@ -35,10 +35,10 @@ func keyExportCommand() *cobra.Command {
 		Use:     "export NAME (--to FILE.pem [--wait --out FILE] | --request ID --out FILE)",
 		Short:   "Ask the officers to export a key, encrypted for an RSA public key",
 		Example: "  chancery key export release --to recipient.pem --wait --out release.wrapped",
-		Long: "The holder of that RSA key can then use the key without the audit log knowing, so keys of CAs, OCSP responders and\n" +
-			"timestamps need the server's setting hsm.export_ca_keys. The ceremony needs an HSM's SO PIN. With --wait the wrapped key\n" +
-			"is written to --out; otherwise fetch it with --request once the officers have approved.\n" +
-			"NAME means the current version; NAME.v1, NAME.v2 and so on mean that one. A rotated encryption key needs that form.",
+		Long: "The holder of that RSA key can then use the key without any record in the audit log, so keys of CAs, OCSP responders\n" +
+			"and timestamps need the server's setting hsm.export_ca_keys. The ceremony needs an HSM's SO PIN. With --wait the\n" +
+			"wrapped key is written to --out; otherwise fetch it with --request once the officers have approved. NAME means the\n" +
+			"current version; NAME.v1, NAME.v2 and so on mean a specific version. A rotated encryption key needs that form.",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if p.Name, err = command.OneName(c, args); err != nil {
 				return err

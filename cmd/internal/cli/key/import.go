@@ -38,7 +38,7 @@ func keyImportSessionCommand() *cobra.Command {
 	var end bool
 	c := &cobra.Command{
 		Use:     "import-session (--hsm HSM --out FILE.pem | --close)",
-		Short:   "Begin an import: get the one-time key to wrap a private key to",
+		Short:   "Begin an import: get the one-time key for wrapping a private key",
 		Example: "  chancery key import-session --hsm alpha --out wrap.pem",
 		Long: "The private key, as PKCS #8 DER, is wrapped at its source: RSA-AES is RSA_AES_KEY_WRAP of PKCS#11 (an AES-256 key\n" +
 			"under RSA-OAEP, followed by the private key under that AES key by RFC 5649). The session expires after 15 minutes, " +
@@ -208,7 +208,7 @@ func keyImportCommand() *cobra.Command {
 	f.StringSliceVar(&p.Members, "hsm", nil, "HSMs that should hold it; default all")
 
 	cmdline.Alias(f, "members", "hsm")
-	f.StringVar(&files.certificate, "cert", "", "PEM `FILE` of the CA's certificate, whose subject an issuer key is bound to")
+	f.StringVar(&files.certificate, "cert", "", "PEM `FILE` of the CA's certificate, to whose subject an issuer key is bound")
 	cmdline.Alias(f, "certificate", "cert")
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "session", command.NoWords)

@@ -135,12 +135,12 @@ func keyCreateCommand() *cobra.Command {
 		Use: "create NAME --purpose P [--algorithm A]", Aliases: []string{"generate"}, Short: "Ask the officers for a new key",
 		Example: "  chancery key create orders --purpose encryption --wait\n" +
 			"  chancery key create release --purpose code --algorithm RSA-3072",
-		Long: "The key is generated when enough officers have approved (chancery approve); until then the command exits with\n" +
-			"code 5. With --officer and --officer-key the requester is that officer, who then cannot approve; otherwise it is the " +
-			"caller.\n" +
-			"\nDocuments, programs and time-stamps are signed with P-256, P-384, RSA-3072 or RSA-4096, unless their profiles say " +
-			"otherwise; OpenPGP\nhas no P-521, and RSA-PSS is only for digest and ocsp keys. " +
-			"A key that could never sign is refused immediately.",
+		Long: "The key is generated when enough officers have approved (chancery approve); until then the command exits with code 5.\n" +
+			"With --officer and --officer-key, that officer is the requester, and cannot approve; otherwise the caller is the\n" +
+			"requester.\n\n" +
+			"Documents, programs and time-stamps are signed with P-256, P-384, RSA-3072 or RSA-4096, " +
+			"unless their profiles say otherwise; OpenPGP\n" +
+			"has no P-521, and RSA-PSS is only for digest and ocsp keys. A key that could never sign is refused immediately.",
 	}
 
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -209,7 +209,7 @@ func keyListCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "list",
 		Short:   "List the keys",
-		Long:    "Each key has one row, that of its current version. --json lists every version.",
+		Long:    "Each key has one row, which shows its current version. --json lists every version.",
 		Example: "  chancery key list",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -367,7 +367,7 @@ func keyDestroyCommand() *cobra.Command {
 		Use:   "destroy NAME [--version N]",
 		Short: "Ask the officers to destroy a key, or one version of it",
 		Long: "Versions are destroyed one by one: give --version N, or NAME.vN. Without either, NAME means version 1 of an\n" +
-			"encryption key, or a version 1 that is retired. It first lists what uses the key and would stop working.",
+			"encryption key, or a retired version 1 of any key. The command first lists what uses the key and would stop working.",
 		Example: "  chancery key destroy release --reason \"no longer needed\"\n  chancery key destroy orders --version 2",
 		RunE: func(c *cobra.Command, args []string) error {
 			if c.Flags().Changed("version") && number < 1 {
@@ -492,14 +492,15 @@ func keyAdoptCommand() *cobra.Command {
 	cmdline.Alias(f, "member", "hsm")
 	f.StringVar(&p.CKAID, "cka-id", "", "CKA_ID of the key, hex")
 	f.StringVar(&p.Label, "label", "", "CKA_LABEL of the key")
-	addPurposeFlag(c, &p.Purpose, "document", "permanent purpose: issuer, document, code, ocsp, timestamp")
-	f.StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
+	addPurposeFlag(c, &p.Purpose, "document", "permanent purpose: issuer, document, code, ocsp, timestamp, "+
+		"or any other purpose of chancery key create except secret")
+	f.StringVar(&p.Algorithm, "algorithm", "P-256", "algorithm of the key, such as P-256 or RSA-3072; --dry-run lists those that fit it")
 	f.StringSliceVar(&p.AcceptWeak, "accept", nil, "weak attributes that are accepted, e.g. MODIFIABLE=true")
-	f.StringVar(&subject, "cert", "", "PEM `FILE` of the CA's certificate, whose subject an issuer key is bound to")
+	f.StringVar(&subject, "cert", "", "PEM `FILE` of the CA's certificate, to whose subject an issuer key is bound")
 
 	cmdline.Alias(f, "certificate", "cert")
 	f.StringVar(&attestation, "attestation", "", "`FILE` with the vendor's evidence for the key; it is kept in the audit log")
-	f.BoolVar(&dry, "dry-run", false, "show the key and its weak attributes, and ask nothing of the officers")
+	f.BoolVar(&dry, "dry-run", false, "show the key and its weak attributes, without submitting a request")
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "hsm", client.MemberNames())
 	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))

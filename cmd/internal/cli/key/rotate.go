@@ -71,9 +71,9 @@ func RotateCommand() *cobra.Command {
 
 	c := &cobra.Command{
 		Use: "rotate NAME [--every 90d] [--ahead N]", Short: "Ask the officers for the next version of a key, now or on a schedule",
-		Long: "Programs, roles and policies go on using NAME. The new version signs or encrypts; earlier ones still verify or decrypt.\n" +
+		Long: "Programs, roles and policies keep using NAME. The new version signs or encrypts; earlier ones still verify or decrypt.\n" +
 			"With --every or --ahead the current version stays, unless you add --now. Prepared versions are generated and wrapped for\n" +
-			"the backup tokens under this one vote, so they need no ceremony and no SO PIN when their turn comes.\n" +
+			"the backup HSMs under this one approval, so they need no ceremony and no SO PIN when they become current.\n" +
 			"Versions made with --hsm have no backup. Except for encryption keys, later rotations keep those HSMs until --all-hsms.",
 		Example: "  chancery key rotate release --reason \"yearly change\" --wait\n" +
 			"  chancery key rotate orders --every 90d --ahead 8\n  chancery key rotate orders --every never",
@@ -116,11 +116,11 @@ func RotateCommand() *cobra.Command {
 
 	g.Flags(c)
 	f := c.Flags()
-	f.StringVar(&every, "every", "", "rotate automatically with this period, such as 90d or 1y; the word never ends a schedule")
-	f.IntVar(&ahead, "ahead", 0, fmt.Sprintf("have this many versions prepared; a new schedule gets %d", keys.DefaultAhead))
+	f.StringVar(&every, "every", "", "rotate automatically with this period, such as 90d or 1y; the value never removes the schedule")
+	f.IntVar(&ahead, "ahead", 0, fmt.Sprintf("keep this many versions prepared; a new schedule gets %d", keys.DefaultAhead))
 	f.BoolVar(&wish.Now, "now", false, "with --every or --ahead: also rotate at once")
 	f.StringSliceVar(&wish.Members, "hsm", nil, "HSMs that should hold new versions; default all, or those named for the current one")
-	f.BoolVar(&wish.AllHSMs, "all-hsms", false, "put new versions on all HSMs and into backups, also after a rotation with --hsm")
+	f.BoolVar(&wish.AllHSMs, "all-hsms", false, "put new versions on all HSMs and into backups, even after a rotation with --hsm")
 	cmdline.Alias(f, "members", "hsm")
 	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
 	command.CompleteFlag(c, "every", command.FixedWords("30d", "90d", "1y", "never"))
@@ -131,7 +131,7 @@ func RotateCommand() *cobra.Command {
 // reportUnchanged lets a script repeat a schedule.
 func reportUnchanged(w io.Writer, k keys.Key, asJSON bool) error {
 	if !asJSON {
-		_, err := fmt.Fprintf(w, "Nothing to do: key %s is as you ask already.\n", plaintext.Visible(k.Name))
+		_, err := fmt.Fprintf(w, "Nothing to do: key %s already has these settings.\n", plaintext.Visible(k.Name))
 		return err
 	}
 	raw, err := json.Marshal(k)
@@ -176,7 +176,7 @@ func keyRetireCommand() *cobra.Command {
 	var version int
 	c := &cobra.Command{
 		Use: "retire NAME --version N", Short: "Ask the officers to take old versions of a key out of use",
-		Long:    "The version and all earlier ones no longer decrypt or verify, and can then be destroyed. The key goes on working.",
+		Long:    "The version and all earlier ones no longer decrypt or verify, and can then be destroyed. The key keeps working.",
 		Example: "  chancery key retire orders --version 1 --reason \"everything is re-encrypted\"",
 	}
 

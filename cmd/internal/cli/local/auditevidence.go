@@ -28,13 +28,13 @@ func auditEvidenceCommand() *cobra.Command {
 
 	c := &cobra.Command{
 		Use:   "evidence (--from DATE [--to DATE] | --period PERIOD) --out FILE.zip",
-		Short: "Write what an auditor asks about a period into one file",
+		Short: "Write the audit evidence for a period to one file",
 		Example: "  chancery audit evidence --from 2026-12-01 --to 2026-12-31 --out december.zip\n" +
 			"  chancery audit evidence --period 2026-Q4 --seed \"chosen by the auditor\" --out q4.zip",
-		Long: "Writes a zip file with a report to print, tables for a spreadsheet, and the audit log from which they follow: each key's\n" +
-			"signatures and whether all are accounted for, certificates, revocations, roles, votes, ceremonies, keys, and a sample of\n" +
-			"certificates that were linted again. chancery-verify FILE.zip computes it all again, offline. Days are in UTC, and both\n" +
-			"are included. Exit code 7 if the log does not verify.\n\n" + sourceHelp,
+		Long: "Writes a zip file with a report to print, tables for a spreadsheet, and the audit log from which they are derived: each\n" +
+			"key's signatures and whether all are accounted for, certificates, revocations, roles, votes, ceremonies, keys, and a\n" +
+			"sample of certificates that were linted again. chancery-verify FILE.zip recomputes everything, offline. Days are in\n" +
+			"UTC, and the first and last day are included. Exit code 7 if the log does not verify.\n\n" + sourceHelp,
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if out == "" {
@@ -67,7 +67,7 @@ func auditEvidenceCommand() *cobra.Command {
 	c.Flags().StringVar(&order.From, "from", "", "first `DATE`, as 2026-12-01")
 	c.Flags().StringVar(&order.To, "to", "", "last `DATE`; default today")
 	c.Flags().StringVar(&order.Period, "period", "", "`PERIOD` instead of dates: last-month, last-year, 90d, 2026-12, 2026-Q4 and the like")
-	c.Flags().StringVar(&order.Seed, "seed", "", "any `TEXT`, which decides the sample of certificates; default a random one")
+	c.Flags().StringVar(&order.Seed, "seed", "", "any `TEXT`, from which the sample of certificates is derived; default: random")
 	c.Flags().BoolVar(&order.PersonalData, "with-personal-data", false, "include the addresses of clients, and subjects of certificates")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the summary as JSON")
 	command.CompleteFlag(c, "period", command.FixedWords(activity.Presets...))

@@ -28,10 +28,10 @@ func auditKeysCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "keys [--dir DIR | --config FILE]", Short: "Print the keys that sign checkpoints, for others to verify with",
 		Example: "  chancery audit keys",
-		Long: "Prints each checkpoint key as a verifier key of C2SP signed-note, name+ID+key, which tools for transparency\n" +
-			"logs accept: give them to anyone who keeps checkpoints of this ledger. Keys of entry 0 are bound to the ledger's id;\n" +
-			"those of HSMs that joined later are bound to the entry that records their generation, which officers granted. " +
-			"One valid line\nis enough to verify a checkpoint; keys that are no longer usable signed older ones.",
+		Long: "Prints each checkpoint key as a verifier key of C2SP signed-note, name+ID+key, which tools for transparency logs\n" +
+			"accept: give them to anyone who keeps checkpoints of this audit log. The keys in entry 0 are bound to the audit log ID;\n" +
+			"the keys of HSMs that joined later are bound to the entry that records their generation, which officers approved. One\n" +
+			"valid signature line is enough to verify a checkpoint; keys that are no longer usable signed older ones.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := at.config(c)
@@ -47,7 +47,7 @@ func auditKeysCommand() *cobra.Command {
 
 			list, err := checkpointKeyList(c.Context(), st)
 			if err != nil {
-				return fmt.Errorf("ledger of %s: %w", at.name(c), err)
+				return fmt.Errorf("audit log of %s: %w", at.name(c), err)
 			}
 			if asJSON {
 				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(list)

@@ -48,7 +48,7 @@ func auditOpenCommand() *cobra.Command {
 				return err
 			}
 			if entry >= head.Size {
-				return fmt.Errorf("the ledger has %d entries, the last is %d", head.Size, head.Size-1)
+				return fmt.Errorf("the audit log has %d entries, the last is %d", head.Size, head.Size-1)
 			}
 
 			records := why.In(st)

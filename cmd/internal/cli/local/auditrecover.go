@@ -38,21 +38,19 @@ func auditRecoverCommand() *cobra.Command {
 		Example: "  chancery audit recover --request recovery.json --reason \"database restored from last night\"\n" +
 			"  chancery audit recover --warrant recovery.json",
 		Long: "The server refuses to start on a database that is behind the intent journal and anchors. Restore a newer copy if you\n" +
-			"have one. If not, the officers can decide to continue from what is left; that decision is recorded in the audit log\n" +
-			"permanently. With the servers stopped, --request FILE shows what comes back from the journal and what does not, and\n" +
-			"writes the request. A quorum of officers signs it with chancery approve sign --file FILE --officer NAME " +
-			"--officer-key FILE.\n" +
-			"Then --warrant FILE puts back keys, the officers' decisions and withdrawals of access, revokes every certificate of the\n" +
-			"lost time, and lets CRLs and checkpoints resume.\n" +
-			"With several nodes, run it with the same warrant on each before starting any server.\n" +
-			"chancery recover does all this too, and also finds the backup and replaces lost HSMs.",
+			"have one. If not, the officers can decide to continue from the older database; that decision is recorded in the audit\n" +
+			"log permanently. With the servers stopped, --request FILE shows what can and cannot be restored from the journal, and\n" +
+			"writes the request. A quorum of officers signs it with chancery approve sign --file FILE --officer NAME --officer-key\n" +
+			"FILE. Then --warrant FILE restores keys, the officers' decisions and revocations of access, revokes every certificate\n" +
+			"from the lost period, and lets CRLs and checkpoints resume. With several nodes, run it with the same signed approval on\n" +
+			"each before starting any server. chancery recover does all this too, and also finds the backup and replaces lost HSMs.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if (r.request == "") == (r.warrant == "") || (r.request != "") != (r.reason != "") || r.warrant != "" && journals != nil {
 				return exit.Errorf(exit.Usage, "give either --request FILE, --reason TEXT and any --journal FILE, or --warrant FILE")
 			}
 			if r.oldCopy && r.request == "" {
-				return exit.Errorf(exit.Usage, "--old-copy belongs to --request")
+				return exit.Errorf(exit.Usage, "--old-copy requires --request")
 			}
 
 			for _, path := range journals {
@@ -65,7 +63,7 @@ func auditRecoverCommand() *cobra.Command {
 	at.flags(c)
 	c.Flags().StringVar(&r.reason, "reason", "", "what happened; the officers sign it and it is recorded in the audit log")
 	c.Flags().StringArrayVar(&journals, "journal", nil, "intent journal of another node, with its FILE.decisions beside it; repeatable")
-	c.Flags().BoolVar(&r.oldCopy, "old-copy", false, "the database and the journals are both from a backup, so nothing shows the loss")
+	c.Flags().BoolVar(&r.oldCopy, "old-copy", false, "the database and the journals are both from a backup, so the loss cannot be detected")
 	r.flags(c)
 	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
 }
@@ -241,9 +239,9 @@ func (r *recoverer) checkOfficers(loss audit.Loss, state *recovery.Outcome) erro
 	err = rollback.CheckRosters(members, loss.Ledger, first, state.Rosters)
 	if errors.Is(err, quorum.ErrNotGranted) {
 		return exit.Errorf(exit.Verify,
-			"the officers changed in the lost entries, the request lacks that change, and the HSMs follow only the later "+
-				"officers: %w. Nothing was changed. Make the request on the node that ran last, or name its journal with --journal. "+
-				"If no journal has the change, continue with the keys in a new ledger: chancery hsm restore", err)
+			"the officers changed in the lost entries, the request lacks that change, and the HSMs follow only the later officers: %w. "+
+				"Nothing was changed. Make the request on the node that ran last, or name its journal with --journal. "+
+				"If no journal has the change, continue with the keys in a new audit log: chancery hsm restore", err)
 	}
 
 	return err

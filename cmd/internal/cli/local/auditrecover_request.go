@@ -65,8 +65,8 @@ func (r *recoverer) plan(ctx context.Context) (p plannedRecovery, err error) {
 	}
 
 	if !p.provesLoss() && !r.oldCopy {
-		return p, exit.Errorf(exit.Failure, "nothing is lost: the database holds the %d entries known to the intent journal and "+
-			"anchor; start the server. If all of these were put back from a backup, add --old-copy", p.loss.Size)
+		return p, exit.Errorf(exit.Failure, "nothing is lost: the database holds the %d entries known to the intent journal and anchor; "+
+			"start the server. If all of these were restored from a backup, add --old-copy", p.loss.Size)
 	}
 	if err := r.openLedger(ctx, false); err != nil {
 		return p, err
@@ -152,7 +152,7 @@ func (r *recoverer) allLosses(ctx context.Context) ([]audit.Loss, error) {
 			return nil, fmt.Errorf("%s: %w", other.From, err)
 		}
 		if loss.Common == 0 {
-			return nil, exit.Errorf(exit.Usage, "%s belongs to another ledger", other.From)
+			return nil, exit.Errorf(exit.Usage, "%s belongs to another audit log", other.From)
 		}
 		losses = append(losses, loss)
 	}

@@ -36,7 +36,7 @@ type approved struct {
 func (r *recoverer) checkWarrant(ctx context.Context) (*approved, error) {
 	a, err := r.readWarrant()
 	if err != nil {
-		return nil, exit.Errorf(exit.Verify, "warrant %s: %w", r.warrant, err)
+		return nil, exit.Errorf(exit.Verify, "signed approval %s: %w", r.warrant, err)
 	}
 	if a.loss, err = r.loss(ctx, r.journal, r.anchor, a.decided.Size-a.decided.Replayed); err != nil {
 		return nil, err
@@ -125,8 +125,8 @@ func (a *approved) carryOut(ctx context.Context) error {
 		a.report.WriteString("\nA CA whose key needs witnesses publishes these revocations only once they have accepted the recovery.\n")
 	}
 
-	a.report.WriteString("\nOn other nodes run it with the same warrant, then start the servers. Tell your auditors: " +
-		"checkpoints that cover lost entries are no longer a prefix of the ledger.\n")
+	a.report.WriteString("\nOn other nodes run it with the same signed approval, then start the servers. Tell your auditors: " +
+		"checkpoints that cover lost entries are no longer a prefix of the audit log.\n")
 	return nil
 }
 
@@ -216,7 +216,7 @@ func (a *approved) check(ctx context.Context, recorded bool) (state *recovery.Ou
 		err = a.checkToldOfRows()
 	}
 	if err != nil {
-		return nil, exit.Errorf(exit.Auth, "warrant %s: %w", a.warrant, err)
+		return nil, exit.Errorf(exit.Auth, "signed approval %s: %w", a.warrant, err)
 	}
 
 	return state, nil
@@ -254,8 +254,8 @@ func (a *approved) checkSignatures(roster quorum.Roster) error {
 // checkHead checks that the officers signed for continuing from exactly this tree.
 func (a *approved) checkHead(head audit.Head) error {
 	if here := quorum.RecoverAct(head.Size, head.Root(), a.decided.Common, a.decided.Known); here != a.act() {
-		return fmt.Errorf("%w: the officers signed %q; here it would be %q: this warrant was already used, or the database has changed. "+
-			"Ask them again: --request", quorum.ErrNotGranted, a.act(), here)
+		return fmt.Errorf("%w: the officers signed %q; here it would be %q: this signed approval was already used, "+
+			"or the database has changed. Ask them again: --request", quorum.ErrNotGranted, a.act(), here)
 	}
 	return nil
 }
@@ -291,7 +291,7 @@ func isCut(line string) bool {
 func (a *approved) checkLoss(recorded bool) error {
 	switch done := a.loss.Recovered[a.grant]; {
 	case done && !recorded:
-		return fmt.Errorf("%w: this warrant was already used. Ask the officers again: --request", quorum.ErrNotGranted)
+		return fmt.Errorf("%w: this signed approval was already used. Ask the officers again: --request", quorum.ErrNotGranted)
 	case !done && (a.loss.Common < a.decided.Common || a.loss.Known > a.decided.Known && !a.db.Shared()):
 		return fmt.Errorf(
 			"%w: the officers signed that entries %d to %d are abandoned; here it would be %d to %d. Ask them again: --request",
@@ -379,7 +379,7 @@ func (a *approved) revoke(ctx context.Context, serials []audit.LostSerial) error
 	}
 
 	fmt.Fprintf(&a.report,
-		"\nThe ledger continues after entry %d: that is on record, with the officers' signatures. %d serials were revoked.\n",
+		"\nThe audit log continues after entry %d: that is on record, with the officers' signatures. %d serials were revoked.\n",
 		a.decided.Size-1, revoked)
 	if strange > 0 {
 		fmt.Fprintf(&a.report, "%d serials belong to issuers that did not come back: they cannot be revoked here.\n", strange)
@@ -395,7 +395,7 @@ func (a *approved) setAsideAnchors(ctx context.Context) error {
 	aside := fmt.Sprintf("%s.before-%x", a.anchor, a.grant[:4])
 	moved, err := a.ledger.SetAsideAnchors(ctx, a.anchor, aside, a.decided.Known)
 	if moved > 0 {
-		fmt.Fprintf(&a.report, "This node knew %d entries, the request %d. The ledger does not explain %d checkpoints between these "+
+		fmt.Fprintf(&a.report, "This node knew %d entries, the request %d. The audit log does not explain %d checkpoints between these "+
 			"sizes; they are now only in %s. Keep that file for your auditors.\n", a.loss.Known, a.decided.Known, moved, aside)
 	}
 	return err

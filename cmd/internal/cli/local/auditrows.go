@@ -22,10 +22,10 @@ func auditRepairCommand() *cobra.Command {
 	var at snapshotFlags
 	c := &cobra.Command{
 		Use:     "repair [--dir DIR | --config FILE]",
-		Short:   "Undo what somebody else has written to the database",
+		Short:   "Undo unauthorized changes to the database",
 		Example: "  chancery audit repair",
-		Long: "Writes the tables that grant and withdraw access again, from the copy that the database secret protects, and records\n" +
-			"that in the audit log. Stop this node's server first. Exit code 7 if damaged tables remain, which have no such copy.",
+		Long: "Rewrites the tables that grant and revoke access from the copy that the database secret protects, and records\n" +
+			"that in the audit log. Stop this node's server first. Exit code 7 if damaged tables remain that have no such copy.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, options, err := at.stoppedNode(c)
@@ -60,12 +60,12 @@ func auditAdoptCommand() *cobra.Command {
 	var previousSource string
 	c := &cobra.Command{
 		Use:   "adopt [--dir DIR | --config FILE] --reason TEXT [--previous-secret SOURCE | --accept-loss]",
-		Short: "Take the database as it is, under this node's database secret",
+		Short: "Accept the database as it is, and protect it with this node's database secret",
 		Example: "  chancery audit adopt --reason \"the secret is lost\" --accept-loss\n" +
 			"  chancery audit adopt --reason \"a new secret\" --previous-secret file:old-secret",
-		Long: "For a database secret that is lost or must be changed, and for tables that audit repair cannot repair. Run that first.\n" +
-			"Without --previous-secret, the rows of those tables then count, no matter who wrote them. With --accept-loss, all rows\n" +
-			"do. The audit log records the reason. Stop every server first.",
+		Long: "Use this if the database secret is lost or must be changed, or if audit repair cannot repair some tables. Run audit\n" +
+			"repair first. Without --previous-secret, the rows of those tables are then trusted, no matter who wrote them. With\n" +
+			"--accept-loss, all rows are trusted. The audit log records the reason. Stop every server first.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if strings.TrimSpace(asked.Reason) == "" {
@@ -94,7 +94,8 @@ func auditAdoptCommand() *cobra.Command {
 			}
 
 			var b strings.Builder
-			b.WriteString("The database's rows were taken as they are, and are protected from now on. Short tokens have ended.\n")
+			b.WriteString("The database's rows were accepted as they are, and are protected from now on. " +
+				"Temporary tokens are no longer valid.\n")
 			if !adopted.KeptSecrets {
 				b.WriteString("Their secrets could not be read: " + server.LostWithSecret + ".\n")
 			}
@@ -106,8 +107,9 @@ func auditAdoptCommand() *cobra.Command {
 
 	at.flags(c)
 	c.Flags().StringVar(&asked.Reason, "reason", "", "what happened; it is recorded in the audit log")
-	c.Flags().StringVar(&previousSource, "previous-secret", "", "`SOURCE` of the secret so far: file:PATH, env:NAME or credential:NAME")
-	c.Flags().BoolVar(&asked.AcceptLoss, "accept-loss", false, "believe every row, and give up for good what a lost secret has encrypted")
+	c.Flags().StringVar(&previousSource, "previous-secret", "", "`SOURCE` of the previous secret: file:PATH, env:NAME or credential:NAME")
+	c.Flags().BoolVar(&asked.AcceptLoss, "accept-loss", false, "trust every row, and permanently give up the data that "+
+		"the lost secret encrypted")
 	c.MarkFlagsMutuallyExclusive("previous-secret", "accept-loss")
 	return command.NeedsNone(c, "works on a database that no server uses, with the database secret")
 }
@@ -129,8 +131,8 @@ func refuseContradiction(ctx context.Context, cfg *config.Config) error {
 	if !contradicts {
 		return nil
 	}
-	return exit.Errorf(exit.Verify, "the database contradicts its audit log, which no adoption cures: %w. Nothing was changed. If "+
-		"chancery audit repair cannot repair that table, put its rows back, or recover from a backup; see %s",
+	return exit.Errorf(exit.Verify, "the database contradicts its audit log, which audit adopt cannot fix: %w. Nothing was changed. "+
+		"If chancery audit repair cannot repair that table, restore its rows, or recover from a backup; see %s",
 		violation, health.ProtectionPage)
 }
 

@@ -23,9 +23,9 @@ func auditSurplusCommand() *cobra.Command {
 		Use:     "surplus --counts FILE.csv [--counts LATER.csv] [--dir DIR | --config FILE]",
 		Short:   "Compare the HSMs' own counts of signatures with the audit log",
 		Example: "  chancery audit surplus --counts january.csv --counts february.csv",
-		Long: `Checks what an HSM, or its vendor's audit log, says about the use of keys against what the ledger
-records. More signatures than the ledger accounts for mean that the server was bypassed: exit code 7, and the
-key is named. Fewer only produce a note: the counter began later or was reset.
+		Long: `Compares the signature counts from an HSM, or from its vendor's log, with Chancery's audit log. More signatures than
+the audit log accounts for mean that the server was bypassed: exit code 7, and the key is named. Fewer only produce a
+note: the counter began later or was reset.
 
 FILE.csv has a header and one line for each key on each token:
 
@@ -113,12 +113,12 @@ func showSurplus(out io.Writer, tally *verify.Tally, counts []verify.SignatureCo
 	}
 
 	for _, missing := range tally.Uncounted(counts) {
-		fmt.Fprintf(out, "note: key %s (%x) on token %s has no count; the ledger shows that it was used\n",
+		fmt.Fprintf(out, "note: key %s (%x) on token %s has no count; the audit log shows that it was used\n",
 			missing.Name, missing.Key, missing.Token)
 	}
 
 	if surplus > 0 {
-		return exit.Errorf(exit.Verify, "%d of %d counts show signatures that bypassed the ledger", surplus, len(counts))
+		return exit.Errorf(exit.Verify, "%d of %d counts show signatures that bypassed the audit log", surplus, len(counts))
 	}
 
 	return nil

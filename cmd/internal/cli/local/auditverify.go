@@ -86,7 +86,8 @@ func verifyOnServer(c *cobra.Command, server *client.Remote) (selfcheck.Report, 
 		return selfcheck.Report{}, fmt.Errorf("the server's report: %w", err)
 	}
 
-	fmt.Fprintln(c.ErrOrStderr(), "note: the server has verified itself; chancery-verify checks evidence or an export without believing it")
+	fmt.Fprintln(c.ErrOrStderr(), "note: the server has verified itself; chancery-verify checks evidence or an export "+
+		"without trusting the server")
 	return rep, nil
 }
 

@@ -29,12 +29,12 @@ func auditWhyCommand() *cobra.Command {
 	var w whyFlags
 	c := &cobra.Command{
 		Use:   "why FILE|SERIAL|CIPHERTEXT",
-		Short: "Explain a certificate, signed file or ciphertext: who asked, on what grounds, which key, and the proof",
+		Short: "Explain a certificate, signed file or ciphertext: who requested it, on what grounds, with which key, and the proof",
 		Example: "  chancery audit why www.pem\n  chancery audit why setup.exe\n  chancery audit why notes.txt --sig notes.txt.asc\n" +
 			"  chancery audit why id_ed25519-cert.pub\n  chancery audit why report.pdf.sealed",
 		Long: "Finds the entries of an X.509 or SSH certificate, a signed file or a ciphertext in the audit log, checks them against\n" +
 			"it, and proves that the newest signed checkpoint contains them. The content of a file is not sent anywhere. Exit code 7 if\n" +
-			"one of our keys made it and no entry records it.\n\n" + sourceHelp,
+			"one of this CA's keys made it and no entry records it.\n\n" + sourceHelp,
 		RunE: w.run,
 	}
 

@@ -23,8 +23,8 @@ func configShow() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "show", Short: "Show each effective value and its source: file and line, or default",
-		Long: "Reads the file as chancery serve does. Secrets are named, never shown. For the values that a running server started " +
-			"with:\nSettings in the console.",
+		Long: "Reads the file as chancery serve does. Shows where each secret comes from, but never its value. For the values that a\n" +
+			"running server started with, see Settings in the console.",
 		Example: "  chancery config show --config /etc/chancery/chancery.yaml", Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := config.LoadChecked(file)

@@ -72,7 +72,8 @@ func auditExportCommand() *cobra.Command {
 	command.OutOrStdoutFlag(c, &out, "folder to write to; with --format jsonl or syslog: file, default standard output")
 	c.Flags().StringVar(&format, "format", export.FormatTiles, "tiles: a folder for chancery-verify; jsonl or syslog: a line per entry")
 	c.Flags().BoolVar(&openings, "with-openings", false, "export personal values too")
-	c.Flags().BoolVar(&withoutArchive, "without-archive", false, "leave out what is archived; chancery-verify --archive reads it in place")
+	c.Flags().BoolVar(&withoutArchive, "without-archive", false, "leave out what is archived; chancery-verify --archive "+
+		"reads the archive in place")
 	c.Flags().Uint64Var(&from, "from", 0, "first entry, with --format jsonl or syslog")
 	command.CompleteFlag(c, "format", command.FixedWords(export.FormatTiles, export.FormatJSONL, export.FormatSyslog))
 	return command.Needs(c, rbac.ReadLedger)

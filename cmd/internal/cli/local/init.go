@@ -31,9 +31,9 @@ func initCommand() *cobra.Command {
 			"  chancery init --designate far --officer ada=ada.pem.pub --officer bob=bob.pem.pub --officer cy=cy.pem.pub \\\n" +
 			"    --role ada=administrator --role ada=registration-officer",
 		Long: "Runs the ceremony that starts the audit log. The tokens must be initialized with user PIN and SO PIN; so_pin must be\n" +
-			"readable now and removed afterwards. The keys go to every HSM of hsm.members, and are wrapped for each backup\n" +
-			"token. The officers' public keys are recorded: later sensitive requests need M of them. It ends by saying\n" +
-			"what the CA still lacks. If interrupted, run it again to resume.",
+			"readable now and removed afterwards. The keys go to every HSM of hsm.members, and are wrapped for each backup HSM. The\n" +
+			"officers' public keys are recorded: later sensitive requests need M of them. Finally, the command lists what the CA\n" +
+			"still lacks. If interrupted, run it again to resume.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			in.out = c.OutOrStdout()
@@ -47,7 +47,7 @@ func initCommand() *cobra.Command {
 	c.Flags().StringArrayVar(&in.officers, "officer", nil, "officer's name and public key (PEM), at least two")
 	c.Flags().StringArrayVar(&in.roles, "role", nil, "`NAME=ROLE` gives an officer a role besides crypto-officer (repeatable)")
 	c.Flags().StringArrayVar(&in.backupTokens, "designate", nil,
-		"`NAME` in hsm.backups: make it a backup token, and wrap the keys for it (repeatable)")
+		"`NAME` in hsm.backups: make it a backup HSM, and wrap the keys for it (repeatable)")
 	c.Flags().IntVar(&in.quorum, "quorum", 2, "how many officers a request needs, 2 to 20")
 	c.Flags().StringArrayVar(&in.administrators, "administrator", nil,
 		"name of an administrator (repeatable); prints a link for creating a passkey")

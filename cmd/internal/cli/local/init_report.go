@@ -64,7 +64,7 @@ func (in *initCA) reportLacks(cfg *config.Config, roster quorum.Roster, made ser
 		lacks = append(lacks, "daily backups of its database: see chancery backup --help")
 	}
 	if len(roster.Officers) == roster.Quorum {
-		lacks = append(lacks, "a spare officer, so one lost key ends all decisions: chancery people add NAME --role crypto-officer")
+		lacks = append(lacks, "a spare officer, so one lost key blocks all approvals: chancery people add NAME --role crypto-officer")
 	}
 
 	if len(lacks) > 0 {

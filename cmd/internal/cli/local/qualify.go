@@ -30,14 +30,14 @@ func hsmQualifyCommand() *cobra.Command {
 	var q qualify
 	c := &cobra.Command{
 		Use:     "qualify (--hsm NAME | --module PATH --token LABEL --pin file:PATH)",
-		Short:   "Find out what an unknown HSM can do, and write a report",
+		Short:   "Test what an HSM supports, and write a report",
 		Example: "  chancery hsm qualify --hsm gamma --config chancery.yaml",
 		Long: "Tests everything from loading the module to signing with every algorithm, probes key protections as an\n" +
 			"attacker with the PIN would, and measures sessions and speed. With --so-pin, it also copies\n" +
 			"throwaway keys by wrapping, end to end. Every object that it creates is destroyed afterwards. The server\n" +
 			"is neither needed nor contacted. Exit code 6 if the HSM is not usable.\n\n" +
-			"--profile also asks the device for its quirks and limits, and writes them to a file.\n" +
-			"Name that file as profile in the HSM's settings.",
+			"--profile also probes the device's quirks and limits, and writes them to a file.\n" +
+			"Name that file as profile in the HSM's entry in the configuration file.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return q.run(c) },
 	}
@@ -59,7 +59,7 @@ func hsmQualifyCommand() *cobra.Command {
 	f.StringVar(&q.config, "config", config.InstalledFile, "configuration file, with --hsm")
 	f.StringVar(&q.profile, "profile", "", "`FILE` for the device's profile; it replaces an earlier profile, and no other file")
 	f.StringSliceVar(&q.algorithms, "algorithms", nil,
-		"test only these besides P-256 and HMAC-256; for HSMs where keys are slow or cost money")
+		"test only these algorithms besides P-256 and HMAC-256; for HSMs where keys are slow or cost money")
 	command.CompleteFlag(c, "hsm", configuredMembers)
 	command.CompleteFlag(c, "algorithms", command.FixedWords(keyalg.Names()...))
 	command.CompleteFlag(c, "pin", command.FixedWords("file:", "env:", "credential:"))

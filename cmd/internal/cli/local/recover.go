@@ -34,17 +34,18 @@ func recoverCommand() *cobra.Command {
 	d := disaster{requestFiles: &requestFiles{}}
 	c := &cobra.Command{
 		Use:   "recover [FOLDER | FILE]… --ledger ID [--key FILE] [--warrant FILE | --rehearse]",
-		Short: "Bring the CA back after the loss of its database, its HSMs or its site",
+		Short: "Recover the CA after the loss of its database, its HSMs or its site",
 		Example: "  chancery recover --ledger 4f2a… --key recovery.key\n" +
 			"  chancery recover --ledger 4f2a… --key recovery.key --warrant recovery.json\n" +
 			"  chancery recover /mnt/backups last.crl revoked.krl --ledger 4f2a… --key recovery.key\n" +
 			"  chancery recover /mnt/backups --ledger 4f2a… --key recovery.key --rehearse",
-		Long: "Stop every server first. The command looks at the database, the journals, the backups, the archive and the tokens of the\n" +
-			"settings, and at what you name: folders of backups, manifests or journals, a copy of a SQLite database, CRLs, and the\n" +
-			"revoked.krl of SSH hosts. It says what will come back and what will not, and writes one request. A quorum of officers\n" +
-			"signs that with chancery approve sign --file FILE. The same command with --warrant FILE then carries it out.\n\n" +
-			"If no HSM answers, the backup token takes their place. If there is no database at all, the keys are restored from a\n" +
-			"manifest into a new installation. Invitations, logins and short tokens always end.\n\n" +
+		Long: "Stop every server first. The command inspects the database, the journals, the backups, the archive and the tokens in\n" +
+			"the configuration file, and any files that you specify: folders of backups, manifests or journals, a copy of a SQLite\n" +
+			"database, CRLs, and the revoked.krl of SSH hosts. It reports what can and cannot be recovered, and writes one request.\n" +
+			"A quorum of officers signs the request with chancery approve sign --file FILE. The same command with --warrant FILE\n" +
+			"then carries it out.\n\n" +
+			"If no HSM responds, the backup HSM replaces them. If there is no database at all, the keys are restored from a\n" +
+			"manifest into a new installation. Invitations, logins and temporary tokens are always revoked.\n\n" +
 			"--rehearse tries the newest backup in a temporary folder. It needs no officers, and may run beside a server.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := d.checkFlags(c); err != nil {
@@ -64,7 +65,7 @@ func recoverCommand() *cobra.Command {
 	d.at.flags(c)
 	d.backupFlags(c)
 	c.Flags().StringVar(&d.reason, "reason", "", "what happened; the officers sign it and it is recorded in the audit log")
-	c.Flags().BoolVar(&d.rehearse, "rehearse", false, "only test the newest backup, and the backup token if it is connected")
+	c.Flags().BoolVar(&d.rehearse, "rehearse", false, "only test the newest backup, and the backup HSM if it is connected")
 	cmdline.Duration(c.Flags(), &d.maxAge, "max-age", 0, "with --rehearse, exit with code 7 if the backup is older than this")
 	c.Flags().StringVar(&d.tokenFile, "admin-token", "admin.token", "`FILE` for the new admin token, if a manifest is restored")
 	d.replacementKeys.Flag(c)
@@ -100,8 +101,8 @@ type disaster struct {
 
 // backupFlags adds those that find and open a backup.
 func (d *disaster) backupFlags(c *cobra.Command) {
-	c.Flags().StringVar(&d.ledger, "ledger", "", "the CA's ledger ID, 64 hex digits, from your own records: chancery init printed it")
-	c.Flags().StringArrayVar(&d.keyFiles, "key", nil, "`FILE` with the recovery key, which opens backups; may be given more than once")
+	c.Flags().StringVar(&d.ledger, "ledger", "", "the CA's audit log ID, 64 hex digits, from your own records: chancery init printed it")
+	c.Flags().StringArrayVar(&d.keyFiles, "key", nil, "`FILE` with the recovery key, which decrypts backups; may be given more than once")
 }
 
 func (d *disaster) checkFlags(c *cobra.Command) error {
@@ -111,7 +112,7 @@ func (d *disaster) checkFlags(c *cobra.Command) error {
 	case d.rehearse && (d.warrant != "" || d.request != ""):
 		return exit.Errorf(exit.Usage, "--rehearse needs no officers; leave out --request and --warrant")
 	case c.Flags().Changed("max-age") && !d.rehearse:
-		return exit.Errorf(exit.Usage, "--max-age belongs to --rehearse")
+		return exit.Errorf(exit.Usage, "--max-age requires --rehearse")
 	case d.warrant == "" && d.request == "" && !d.rehearse:
 		d.request = defaultRequest
 	}
@@ -196,7 +197,7 @@ func (d *disaster) loadSettings(c *cobra.Command, optional bool) (err error) {
 		d.cfg = &config.Config{}
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%w; chancery backup settings prints the settings that a backup holds", err)
+		return fmt.Errorf("%w; chancery backup settings prints the configuration file from a backup", err)
 	case err != nil, optional:
 		return err
 	}
@@ -304,10 +305,11 @@ func (d *disaster) options() server.Options { return server.Options{Build: d.bui
 func backupSettingsCommand() *cobra.Command {
 	d := disaster{requestFiles: &requestFiles{}}
 	c := &cobra.Command{
-		Use: "settings [FOLDER] --ledger ID --key FILE", Short: "Print the settings that the newest backup holds",
+		Use: "settings [FOLDER] --ledger ID --key FILE", Short: "Print the configuration file from the newest backup",
 		Example: "  chancery backup settings /mnt/backups --ledger 4f2a… --key recovery.key",
-		Long: "For a new machine, before chancery recover. Read them before you install them: they name the programs that will get the\n" +
-			"PINs. Without FOLDER, the backups are those of backup.to in --config, which needs no other setting.",
+		Long: "Use this on a new machine, before chancery recover. Read the file before you install it: it names the programs that\n" +
+			"will get the PINs. Without FOLDER, the command reads the backups from backup.to in --config, which needs no other\n" +
+			"setting.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := d.checkLedger(); err != nil {
 				return err
@@ -345,7 +347,7 @@ func (d *disaster) printSettings(c *cobra.Command) error {
 		return err
 	}
 	if len(files) == 0 {
-		return exit.Errorf(exit.Failure, "%s holds no settings", d.left.Backup.From)
+		return exit.Errorf(exit.Failure, "%s holds no configuration file", d.left.Backup.From)
 	}
 
 	for _, file := range files {
@@ -368,5 +370,5 @@ func (d *disaster) errNoBackup() error {
 	case len(d.warnings) > 0:
 		return exit.Errorf(exit.Verify, "no backup was found: %s", strings.Join(d.warnings, "; "))
 	}
-	return exit.Errorf(exit.Verify, "no backup was found; name its folder, or give settings with backup.to")
+	return exit.Errorf(exit.Verify, "no backup was found; name its folder, or give a configuration file with backup.to")
 }

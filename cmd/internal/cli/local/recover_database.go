@@ -49,7 +49,7 @@ func (db *leftDatabase) in(cfg *config.Config) *config.Config {
 	return &changed
 }
 
-var errNoLedger = errors.New("it has no ledger")
+var errNoLedger = errors.New("it has no audit log")
 
 // measure reads how far the database goes. It refuses that of another CA.
 func (db *leftDatabase) measure(ctx context.Context, cfg *config.Config, ledger string) error {
@@ -79,15 +79,15 @@ func (db *leftDatabase) measure(ctx context.Context, cfg *config.Config, ledger 
 		return err
 	}
 	if fmt.Sprintf("%x", id[:]) != ledger {
-		return exit.Errorf(exit.Verify, "%s holds %w than --ledger names; check the ID against your records. If a new CA was created "+
-			"here by mistake, move its database and journals away", db.from, errOtherLedger)
+		return exit.Errorf(exit.Verify, "%s holds %w than --ledger names; check the ID against your records. "+
+			"If a new CA was created here by mistake, move its database and journals elsewhere", db.from, errOtherLedger)
 	}
 
 	db.recoveries, err = snapshot.Recoveries(ctx)
 	return err
 }
 
-var errOtherLedger = errors.New("another ledger")
+var errOtherLedger = errors.New("another audit log")
 
 func isPostgres(cfg *config.Config) bool { return !strings.HasPrefix(cfg.Database, "sqlite:") }
 
@@ -213,8 +213,8 @@ func (d *disaster) checkFits(ctx context.Context, db *leftDatabase, occupied boo
 	case !fromPostgres && isPostgres(d.cfg):
 		return exit.Errorf(exit.Config, "%s is of a SQLite database; write sqlite:PATH in the setting database", db.from)
 	case fromPostgres && occupied:
-		return exit.Errorf(exit.Config, "the PostgreSQL database of the settings is damaged or older than %s, and nothing in it is ever "+
-			"overwritten. Rename it, create an empty one in its place, and run this again", db.from)
+		return exit.Errorf(exit.Config, "the configured PostgreSQL database is damaged or older than %s, "+
+			"and nothing in it is ever overwritten. Rename it, create an empty one in its place, and run this again", db.from)
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func silent(tokens []token) (lines []string) {
 }
 
 func errNoToken(what string, tokens []token) error {
-	cure := what + ". Connect the backup token, list it in hsm.backups with its PIN, and run this again"
+	cure := what + ". Connect the backup HSM, list it in hsm.backups with its PIN, and run this again"
 	return exit.Errorf(exit.HSM, "%s", strings.Join(append([]string{cure}, silent(tokens)...), "; "))
 }
 
@@ -165,7 +165,7 @@ func (d *disaster) planReplacement(ctx context.Context, db *tables.Store, token 
 	r.size = head.Size
 	r.root = fmt.Sprintf("%x", root[:])
 
-	command.Stderr.Show("proving the keys on the backup token")
+	command.Stderr.Show("verifying the keys on the backup HSM")
 	return r, r.makePlan(ctx, db)
 }
 
@@ -183,8 +183,8 @@ func (s *settingsFile) open() {
 // takeOver makes the token the only HSM, and says what it did, or what the operator must do instead.
 func (s *settingsFile) takeOver(token string, alone bool) string {
 	if err := s.rewrite(token, alone); err != nil {
-		return fmt.Sprintf("Before you start the server, change the settings: delete the lost HSMs from hsm.members, and move %s there "+
-			"from hsm.backups. (%s was not changed: %v.)", token, s.path, err)
+		return fmt.Sprintf("Before you start the server, change the configuration file: delete the lost HSMs from hsm.members, "+
+			"and move %s there from hsm.backups. (%s was not changed: %v.)", token, s.path, err)
 	}
 	return fmt.Sprintf("%s has %s in hsm.members, in the place of the lost HSMs.", s.path, token)
 }

@@ -107,8 +107,8 @@ func issuersIn(ctx context.Context, db *tables.Store) (map[string][]byte, error)
 func (d *disaster) finish(ctx context.Context, lists server.KeptLists) (done []string, err error) {
 	imported, err := server.FinishRecovery(ctx, d.cfg, d.options(), lists)
 	if err != nil {
-		return nil, fmt.Errorf("the CA is back, but the last step has failed: %w. Mend that and start the server, which says if lists are "+
-			"still to be imported", err)
+		return nil, fmt.Errorf("the CA is recovered, but the last step has failed: %w. Fix that and start the server, "+
+			"which says if lists are still to be imported", err)
 	}
 
 	if d.hasLists() {

@@ -83,7 +83,7 @@ func (d *disaster) writeRequest(ctx context.Context) error {
 		nothingLost := db.inPlace() && journals.local && hasSecret && !plan.provesLoss() && takeover == ""
 		if nothingLost && len(d.warnings) == 0 {
 			b.WriteString("\nNothing shows a loss. If the database and the journals are current, just start the server.\n" +
-				"Continue if they were put back from a copy.\n")
+				"Continue if they were restored from a copy.\n")
 		}
 		return d.printRequest(strings.TrimPrefix(b.String(), "\n"), plan.Rosters.Current())
 	})
@@ -140,7 +140,7 @@ func (d *disaster) draftReplacement(
 		return nil, "", err
 	}
 	if replacement == nil {
-		return nil, "", errNoToken("none of the CA's HSMs answers, and no backup token of it does", tokens)
+		return nil, "", errNoToken("none of the CA's HSMs answers, and none of its backup HSMs does", tokens)
 	}
 
 	w, p, err := replacement.draft(ctx)
@@ -148,7 +148,7 @@ func (d *disaster) draftReplacement(
 		return nil, "", err
 	}
 	return w, "\n" + replacementInWords(p, "would become") +
-		"\nThe lost HSMs are removed for good. If they are only out of reach, connect them and run this again instead.\n", nil
+		"\nThe lost HSMs are removed for good. If they are only unreachable, connect them and run this again instead.\n", nil
 }
 
 // findReplacement plans the replacement by a backup token that answers. It returns nil if none does.
@@ -243,14 +243,14 @@ func (d *disaster) rehearsal(ctx context.Context) error {
 
 // judgeRehearsal ends the report, and returns an error if a recovery would lose what the backup should hold.
 func (d *disaster) judgeRehearsal(report *strings.Builder, db *leftDatabase, replacement *replacer) error {
-	keys := "The keys were not tested, because no backup token is connected."
+	keys := "The keys were not tested, because no backup HSM is connected."
 	if replacement != nil {
 		passed, failed := replacement.plan.Proved()
 		writeList(report, "Keys that would be lost with the HSMs", replacement.plan.NotBack())
 		if failed > 0 {
-			return exit.Errorf(exit.Verify, "the backup token cannot restore %d of its keys", failed)
+			return exit.Errorf(exit.Verify, "the backup HSM cannot restore %d of its keys", failed)
 		}
-		keys = fmt.Sprintf("The backup token %s has proved its keys (%d).", replacement.member, passed)
+		keys = fmt.Sprintf("The backup HSM %s has proved its keys (%d).", replacement.member, passed)
 	}
 
 	if b := d.left.Backup; b != nil && d.maxAge > 0 && time.Since(b.Made).Abs() > d.maxAge {
@@ -262,7 +262,7 @@ func (d *disaster) judgeRehearsal(report *strings.Builder, db *leftDatabase, rep
 	}
 
 	if len(db.unread) > 0 {
-		report.WriteString("\nThe archive was not tested in full; --config names settings that say where it is.")
+		report.WriteString("\nThe archive was not tested in full; use --config with a configuration file that says where it is.")
 	}
 	fmt.Fprintf(report, "\nThe CA could be recovered from this backup. %s\n", keys)
 	return nil

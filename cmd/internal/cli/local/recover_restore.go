@@ -65,7 +65,7 @@ func (d *disaster) chooseManifest(tokens []token) (newest leftManifest, err erro
 	}
 
 	if newest.Manifest == nil {
-		return newest, errNoToken("there is no database, and the backup token of the manifest does not answer", tokens)
+		return newest, errNoToken("there is no database, and the backup HSM of the manifest does not answer", tokens)
 	}
 	return newest, d.replacementKeys.Check(newest.Replacement)
 }
@@ -105,10 +105,10 @@ func (d *disaster) requestRestore(tokens []token) error {
 	}
 
 	var b strings.Builder
-	writeList(&b, "Found", slices.Concat([]string{"the manifest " + m.from, "its backup token " + m.token}, lists))
+	writeList(&b, "Found", slices.Concat([]string{"the manifest " + m.from, "its backup HSM " + m.token}, lists))
 	writeList(&b, "Warnings", d.warnings)
 	fmt.Fprintf(&b, "\nNo database is left, so the manifest would be restored into a new installation, with a new audit log and\n"+
-		"%s as its only HSM. If you have a backup or a copy of the database, name it instead: much more comes back.\n\n", m.token)
+		"%s as its only HSM. If you have a backup or a copy of the database, name it instead: much more can be recovered.\n\n", m.token)
 
 	command.Stderr.End()
 	if _, err := io.WriteString(d.out, strings.TrimPrefix(b.String(), "\n")); err != nil {

@@ -21,7 +21,7 @@ import (
 func (d *disaster) carryOut(ctx context.Context) error {
 	proposal, err := quorum.DecodeProposal(d.file.Warrant.Proposal)
 	if err != nil {
-		return exit.Errorf(exit.Verify, "warrant %s: %w", d.warrant, err)
+		return exit.Errorf(exit.Verify, "signed approval %s: %w", d.warrant, err)
 	}
 
 	switch proposal.Action {
@@ -46,7 +46,7 @@ func (d *disaster) carryOutRecovery(ctx context.Context) error {
 	// 1. Find the database again, and the settings that the CA will have.
 	decided, takeover, err := d.readDecision()
 	if err != nil {
-		return exit.Errorf(exit.Verify, "warrant %s: %w", d.warrant, err)
+		return exit.Errorf(exit.Verify, "signed approval %s: %w", d.warrant, err)
 	}
 	if takeover != nil {
 		d.settings.open()
@@ -225,7 +225,8 @@ func (d *disaster) checkRecordedTakeover(ctx context.Context, a *approved) error
 	grant, _ := entry.Hash(audit.TagGrant)
 	recorded := entry.ReplacesWithRecovery() && grant == w.Warrant.Grant()
 	if !recorded || proposal.Parameters != quorum.ParametersDigest(parameters) {
-		return exit.Errorf(exit.Auth, "warrant %s: the ledger has its recovery, but not the replacement of HSMs that it names", d.warrant)
+		return exit.Errorf(exit.Auth, "signed approval %s: the audit log has its recovery, "+
+			"but not the replacement of HSMs that it names", d.warrant)
 	}
 	return nil
 }
@@ -254,7 +255,7 @@ func (d *disaster) checkReplacement(ctx context.Context, a *approved, token stri
 	}
 
 	if _, err := r.approved(d.file.Replacement); err != nil {
-		return nil, exit.Errorf(exit.Auth, "warrant %s: %w", d.warrant, err)
+		return nil, exit.Errorf(exit.Auth, "signed approval %s: %w", d.warrant, err)
 	}
 	return r, nil
 }

@@ -24,10 +24,9 @@ func hsmRehearseCommand() *cobra.Command {
 		Use:     "rehearse --manifest FILE --ledger ID --config BACKUP-SITE.yaml",
 		Short:   "Prove that a backup can be restored, without a server",
 		Example: "  chancery hsm rehearse --manifest backups --ledger 4f2a… --config site.yaml",
-		Long: "Verifies the manifest and its proof from their bytes alone, then has the recipient's token (hsm.backups or\n" +
-			"hsm.members of the configuration) unwrap every key as a session object, sign a challenge and discard it;\n" +
-			"and makes sure that none comes out weaker than it was. Needs the token's user PIN only. Exit code 7 if a key\n" +
-			"cannot be restored.",
+		Long: "Verifies the manifest and its proof offline. The backup HSM (in hsm.backups or hsm.members of the configuration file)\n" +
+			"then unwraps every key as a session object, signs a challenge with it, and discards it. The command also checks that no\n" +
+			"key has weaker attributes than before. Needs the token's user PIN only. Exit code 7 if a key cannot be restored.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if manifestFile == "" || configFile == "" {
@@ -86,11 +85,11 @@ func hsmRehearseCommand() *cobra.Command {
 		},
 	}
 
-	c.Flags().StringVar(&manifestFile, "manifest", "", "the manifest, with its proof beside it; or a folder, for the newest one there")
+	c.Flags().StringVar(&manifestFile, "manifest", "", "the manifest, with its proof beside it; or a folder, to use its newest manifest")
 	cmdline.Duration(c.Flags(), &maxAge, "max-age", 0, "exit with code 7 if the manifest is older than this")
 	c.Flags().StringVar(&ledger, "ledger", "", ledgerUsage)
 	replacements.Flag(c)
-	c.Flags().StringVar(&configFile, "config", "", "configuration that names the recipient's token")
+	c.Flags().StringVar(&configFile, "config", "", "configuration file that names the backup HSM")
 	command.OutOrStdoutFlag(c, &out, "write the report to this file: .json, or text for any other name; default standard output")
 	return command.NeedsNone(c, "tries a backup on tokens of its own")
 }
@@ -146,4 +145,4 @@ func recipientToken(cfg *config.Config, name string) (hsmstore.MemberConfig, err
 		"config: neither hsm.backups nor hsm.members names %q, the recipient of the backup", name)
 }
 
-const ledgerUsage = "id of the ledger that was backed up, 64 hex digits, from your own records: hsm backup and audit verify show it"
+const ledgerUsage = "ID of the audit log that was backed up, 64 hex digits, from your own records: hsm backup and audit verify show it"

@@ -35,14 +35,14 @@ func hsmReplaceCommand() *cobra.Command {
 	r := replacer{requestFiles: &requestFiles{}}
 	c := &cobra.Command{
 		Use:   "replace --hsm NAME --ledger ID [--dir DIR | --config FILE] (--request FILE | --warrant FILE)",
-		Short: "Replace lost HSMs with the backup token, and keep the database",
+		Short: "Replace lost HSMs with the backup HSM, and keep the database",
 		Example: "  chancery hsm replace --hsm far --ledger 4f2a… --request replace.json\n" +
 			"  chancery hsm replace --hsm far --ledger 4f2a… --warrant replace.json",
-		Long: "For a CA that has lost every HSM, but not its database. Stop all nodes. In the configuration, delete the lost HSMs\n" +
-			"and move the backup token from hsm.backups to hsm.members. --request FILE verifies the database, proves the keys on\n" +
+		Long: "For a CA that has lost every HSM, but not its database. Stop all nodes. In the configuration file, delete the lost HSMs\n" +
+			"and move the backup HSM from hsm.backups to hsm.members. --request FILE verifies the database, verifies the keys on\n" +
 			"the token, generates a checkpoint key there, and writes the request. A quorum of officers signs it with\n" +
-			"chancery approve sign --file FILE --officer NAME --officer-key FILE. Then --warrant FILE unwraps the keys, makes " +
-			"the token an\n" +
+			"chancery approve sign --file FILE --officer NAME --officer-key FILE. Then --warrant FILE unwraps the keys, " +
+			"makes the token an\n" +
 			"HSM of the cluster and removes the lost ones. Keys that the token lacks stay lost. If interrupted, run it again.\n" +
 			"chancery recover does all this too, also if the database is lost or behind its journals.",
 		Args: command.NoArgs,
@@ -65,7 +65,7 @@ func hsmReplaceCommand() *cobra.Command {
 	}
 
 	at.flags(c)
-	c.Flags().StringVar(&r.member, "hsm", "", "the backup token's name in hsm.members")
+	c.Flags().StringVar(&r.member, "hsm", "", "the backup HSM's name in hsm.members")
 	cmdline.Alias(c.Flags(), "member", "hsm")
 	c.Flags().StringVar(&r.ledger, "ledger", "", ledgerUsage)
 	r.flags(c)
@@ -107,7 +107,7 @@ func (r *replacer) run(ctx context.Context, cfg *config.Config) error {
 		return fmt.Errorf("ledger.journal: %w", err)
 	}
 
-	command.Stderr.Show("verifying the database and the keys of the backup token")
+	command.Stderr.Show("verifying the database and the keys of the backup HSM")
 	switch err := r.read(ctx); {
 	case errors.Is(err, errReplaced):
 		command.Stderr.End()
@@ -122,7 +122,7 @@ func (r *replacer) run(ctx context.Context, cfg *config.Config) error {
 	return r.replace(ctx)
 }
 
-var errReplaced = errors.New("the database has the replacement of this warrant")
+var errReplaced = errors.New("the database already records the replacement in this signed approval")
 
 // checkNotReplaced returns errReplaced if the warrant's checkpoint key is in use.
 func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store) error {
@@ -132,7 +132,7 @@ func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store) error
 
 	asked, err := admin.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
 	if err != nil {
-		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
+		return exit.Errorf(exit.Auth, "signed approval %s: %w", r.warrant, err)
 	}
 
 	keys, err := db.Cluster().Keys(ctx)
@@ -173,7 +173,7 @@ func (r *replacer) read(ctx context.Context) error {
 	}
 
 	if !strings.EqualFold(r.ledger, verified.Ledger) {
-		return exit.Errorf(exit.Verify, "the database holds another ledger than %s; check both against your records", r.ledger)
+		return exit.Errorf(exit.Verify, "the database holds another audit log than %s; check both against your records", r.ledger)
 	}
 	if err := r.checkNotReplaced(ctx, db); err != nil {
 		return err
@@ -309,16 +309,16 @@ func (r *replacer) replace(ctx context.Context) error {
 	return r.report(p, "is now", afterReplacement)
 }
 
-const afterReplacement = "" +
-	"Keep the checkpoint key with the ledger ID: audits and manifests now need it as --replacement-key. Start the\n" +
-	"server, add HSMs, designate a new backup token, and back up the database: until then this token has the only copy\n" +
+const afterReplacement = "Keep the checkpoint key with the audit log ID: audits and manifests now need it as --replacement-key. " +
+	"Start the\n" +
+	"server, add HSMs, designate a new backup HSM, and back up the database: until then this token has the only copy\n" +
 	"of the keys."
 
 // unwrap checks a signed request, and stores the keys on the token.
 func (r *replacer) unwrap(ctx context.Context, file *requests.WarrantFile) (*replace.Unwrapped, admin.ReplaceParameters, error) {
 	p, err := r.approved(file)
 	if err != nil {
-		return nil, p, exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
+		return nil, p, exit.Errorf(exit.Auth, "signed approval %s: %w", r.warrant, err)
 	}
 
 	// For a signer on a new machine, the operator has named the ledger, and the officers have shown with their signatures who they are.

@@ -41,7 +41,7 @@ func (r *requestFiles) flags(c *cobra.Command) {
 	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
 	cmdline.RequestExpires(c.Flags(), &r.lifetime, quorum.DefaultLifetime,
 		"how long the request may be signed and used, at most 168h")
-	c.Flags().StringVar(&r.warrant, "warrant", "", "`FILE` of --request, after the officers have signed it")
+	c.Flags().StringVar(&r.warrant, "warrant", "", "request `FILE` from --request, after the officers have signed it")
 	c.Flags().StringVar(&r.level, "log", "warn", "log level for standard error: debug, info, warn, error")
 	command.CompleteFlag(c, "log", command.LogLevels)
 }

@@ -37,13 +37,13 @@ func hsmRestoreCommand() *cobra.Command {
 		Short: "Restore the keys of a backup into a new installation, with a new audit log",
 		Example: "  chancery hsm restore --manifest manifest.json --ledger 4f2a… --request restore.json\n" +
 			"  chancery hsm restore --manifest manifest.json --ledger 4f2a… --config new.yaml --warrant restore.json",
-		Long: "First --request FILE writes the request for the old CA's officers; a quorum of them signs it without a\n" +
-			"server: chancery approve sign --file FILE --officer NAME --officer-key FILE. Then --warrant FILE restores: the\n" +
-			"configuration names an empty database and, as the only HSM, the recipient's token. A new audit log begins whose\n" +
-			"entry 0 names the last checkpoint of the old one; the keys are unwrapped and verified; the CAs\nkeep their certificates; " +
-			"their CRLs continue in a new number range and list everything on the old CRLs.\n" +
-			"Retire the old cluster first if it still runs: chancery hsm retire. If interrupted, start again with an empty\n" +
-			"database and journal. If only the HSMs are lost, keep the database: chancery hsm replace.",
+		Long: "First --request FILE writes the request for the old CA's officers; a quorum of them signs it without a server: chancery\n" +
+			"approve sign --file FILE --officer NAME --officer-key FILE. Then --warrant FILE performs the restore. The configuration\n" +
+			"file must name an empty database, and the backup HSM as the only HSM. A new audit log begins whose entry 0 names the\n" +
+			"last checkpoint of the old one; the keys are unwrapped and verified; the CAs keep their certificates; their CRLs\n" +
+			"continue in a new number range and list everything on the old CRLs. Retire the old cluster first if it still runs:\n" +
+			"chancery hsm retire. If interrupted, start again with an empty database and journal. If only the HSMs are lost, keep\n" +
+			"the database: chancery hsm replace.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if r.manifest == "" || (r.request == "") == (r.warrant == "") || r.warrant != "" && r.config == "" {
@@ -80,7 +80,7 @@ func hsmRestoreCommand() *cobra.Command {
 	c.Flags().StringVar(&r.ledger, "ledger", "", ledgerUsage)
 	replacements.Flag(c)
 	c.Flags().BoolVar(&r.oldOK, "old-manifest-ok", false, "accept a manifest that is older than two days")
-	c.Flags().StringVar(&r.config, "config", "", "configuration of the new CA")
+	c.Flags().StringVar(&r.config, "config", "", "configuration file of the new CA")
 	c.Flags().StringVar(&r.tokenFile, "admin-token", "admin.token", "`FILE` for the new admin token (0600); an existing one is reused")
 	r.flags(c)
 	return command.NeedsNone(c, "begins a ledger, with the officers' warrant")
@@ -203,14 +203,14 @@ func (r *restore) checkWarrant(m *backup.Manifest) error {
 
 	signed, _, err := w.Warrant.Check(m.LedgerID, m.Rosters.Current().Digest(), time.Now())
 	if err != nil {
-		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
+		return exit.Errorf(exit.Auth, "signed approval %s: %w", r.warrant, err)
 	}
 	p, err := quorum.DecodeProposal(w.Warrant.Proposal)
 	if err != nil {
-		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
+		return exit.Errorf(exit.Auth, "signed approval %s: %w", r.warrant, err)
 	}
 	if !slices.Equal(signed, want) || p.Action != admin.Restore || p.Parameters != quorum.ParametersDigest(parameters) {
-		return exit.Errorf(exit.Auth, "warrant %s: %w: the officers signed %s %s, this restore is %s",
+		return exit.Errorf(exit.Auth, "signed approval %s: %w: the officers signed %s %s, this restore is %s",
 			r.warrant, quorum.ErrNotGranted, audit.Text(p.Action, 64), audit.Text(string(w.Parameters), 1000), parameters)
 	}
 
@@ -243,7 +243,7 @@ func (r *restore) restoreInto(ctx context.Context, cfg *config.Config, m *backup
 
 	if refused := made.Origin == "" && !errors.Is(err, server.ErrHalfRestored); refused && r.tokenIsNew {
 		if os.Remove(r.tokenFile) != nil { // root made it, and this is the server's user by now
-			err = fmt.Errorf("%w; the token in %s opens nothing until a restore succeeds with it", err, r.tokenFile)
+			err = fmt.Errorf("%w; the token in %s is not valid until a restore succeeds with it", err, r.tokenFile)
 		}
 	}
 	if err != nil {

@@ -20,9 +20,9 @@ func hsmRetryPINCommand() *cobra.Command {
 		Use: "retry-pin NAME", Short: "Let this server try an HSM's PIN again after it was rejected",
 		Example: "  chancery hsm retry-pin alpha",
 		Long: "A server remembers that an HSM rejected its PIN, and does not log in again however often it is started.\n" +
-			"Correct the PIN, run this on each such server, and start it. The command does not contact the HSM.\n" +
+			"Correct the PIN, run this on each affected server, and start it. The command does not contact the HSM.\n" +
 			"For a server that is still running, use chancery hsm admit. A signer also remembers SO PINs and the PINs of\n" +
-			"backup tokens, and forgets only when root runs this command.",
+			"backup HSMs, and forgets a rejection only when root runs this command.",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {

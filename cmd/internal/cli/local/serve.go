@@ -19,7 +19,7 @@ func serveCommand() *cobra.Command {
 		Use: "serve --config FILE", Short: "Run the CA that chancery init created",
 		Example: "  chancery serve --config /etc/chancery/chancery.yaml",
 		Long: "Serves ACME, the API, CRLs and issuer certificates. It refuses a database without an audit log, an audit log or\n" +
-			"token that chancery dev made, and any SO PIN that it could read: outside a ceremony nobody holds both PINs.",
+			"token that chancery dev created, and any SO PIN that it could read: outside a ceremony nobody holds both PINs.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			log, err := command.NewLog(level)
@@ -78,7 +78,7 @@ func devCommand() *cobra.Command {
 	c.Flags().StringVar(&d.HTTPS, "https", "127.0.0.1:8443", "`HOST:PORT` for ACME, API and console; kept for later starts")
 	c.Flags().StringVar(&d.HTTP, "http", "127.0.0.1:8080", "`HOST:PORT` for CRLs and CA certificates; kept for later starts")
 	c.Flags().StringVar(&d.Overlay, "config", "", "YAML `FILE` that overrides DIR/chancery.yaml")
-	c.Flags().BoolVar(&d.Approve, "approve", false, "approve every request as both development officers, and prepare a backup token")
+	c.Flags().BoolVar(&d.Approve, "approve", false, "approve every request as both development officers, and prepare a backup HSM")
 	c.Flags().StringVar(&d.CPUProfile, "cpuprofile", "", "write a CPU profile of the running server to this file (make bench)")
 	clockFlag(c, &clockRight)
 	c.Flags().StringVar(&level, "log", "warn", "log level for standard error: debug, info, warn, error")

@@ -14,8 +14,9 @@ import (
 )
 
 // sourceHelp is the paragraph of a command's help that explains [sourceFlags].
-const sourceHelp = "With --dir or --config, or where it can read the server's settings, it reads the database and needs no permission.\n" +
-	"With --context or --server, or on any other machine, it asks the server that you are logged in to."
+const sourceHelp = "With --dir or --config, or if the server's configuration file is readable, " +
+	"the command reads the database and needs no\n" +
+	"permission. With --context or --server, or on any other machine, it asks the server that you are logged in to."
 
 // sourceFlags says where a command reads the ledger: in the database, or through the API of a running server.
 type sourceFlags struct {

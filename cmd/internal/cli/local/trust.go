@@ -26,18 +26,17 @@ func hsmTrustCommand() *cobra.Command {
 		Short: "Tell this machine's signer which CA it serves",
 		Example: "  chancery hsm trust --ledger 4f2a…\n" +
 			"  chancery hsm trust --ledger 4f2a… --officers 9c41…",
-		Long: "For a signer whose CA exists already: on a further node, or when an installation with one user moves over. Run it\n" +
-			"as root. The database is the server's to write, so you confirm both the ledger and its newest officers. Without\n" +
-			"--officers, it shows those and their digest, changes nothing, and exits with code 2.\n\n" +
-			"The first time, it also copies the HSMs' journals from the server's folder to the signer's, if there are any; stop\n" +
-			"the server for that. The CA must have ceilings. The command can be repeated. chancery init and chancery recover tell\n" +
-			"the signer themselves.",
+		Long: "Use this when the CA already exists: on an additional node, or when you move an installation to a separate signer. Run\n" +
+			"it as root. Because the server can write to the database, you must confirm both the audit log ID and the current\n" +
+			"officers. Without --officers, the command shows the officers and their digest, changes nothing, and exits with code 2.\n\n" +
+			"The first run also copies any HSM journals from the server's folder to the signer's folder; stop the server first. The\n" +
+			"CA must have signing limits. The command is safe to repeat. After chancery init or chancery recover, it is not needed.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return t.run(c.Context(), c.OutOrStdout()) },
 	}
 
 	c.Flags().StringVar(&t.file, "config", config.InstalledFile, "configuration `FILE`")
-	c.Flags().StringVar(&t.ledger, "ledger", "", "the CA's ledger `ID`, 64 hex digits, from your own records: chancery init printed it")
+	c.Flags().StringVar(&t.ledger, "ledger", "", "the CA's audit log `ID`, 64 hex digits, from your own records: chancery init printed it")
 	c.Flags().StringVar(&t.officers, "officers", "", "`DIGEST` of the officers in force, 64 hex digits, once you have compared them")
 	return command.NeedsNone(c, "writes the files of this machine's signer, as root")
 }
@@ -67,8 +66,9 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	if !decisions.HasCeilings() {
-		return exit.Errorf(exit.Config, "this CA has no ceilings, so its signer would sign nothing. While the server still runs with one "+
-			"user, have the officers approve: chancery hsm ceilings propose. Nothing was changed")
+		return exit.Errorf(exit.Config, "this CA has no signing limits, so its signer would sign nothing. "+
+			"While the server still runs without a separate signer, have the officers approve: chancery hsm ceilings propose. "+
+			"Nothing was changed")
 	}
 	if err := t.checkOfficers(out, decisions.Officers()); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (t *trust) readDecisions(ctx context.Context, cfg *config.Config) (server.D
 	}
 	if decisions.Ledger() != t.ledger {
 		return server.Decisions{}, exit.Errorf(exit.Verify,
-			"the database holds another ledger than --ledger names; check the ID against your records. Nothing was changed")
+			"the database holds another audit log than --ledger names; check the ID against your records. Nothing was changed")
 	}
 
 	finished, err := server.GenesisFinished(ctx, db)

@@ -16,7 +16,7 @@ import (
 
 // Command returns chancery notices.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "notices", Short: "Test webhook and email notices about problems and certificates"}
+	c := &cobra.Command{Use: "notices", Short: "Test webhook and email notifications about problems and certificates"}
 	c.AddCommand(noticesTest())
 	return c
 }
@@ -24,10 +24,10 @@ func Command() *cobra.Command {
 func noticesTest() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
-		Use: "test TARGET", Short: "Have the server send a test notice",
+		Use: "test TARGET", Short: "Send a test notification from the server",
 		Example: "  chancery notices test ops",
-		Long: "TARGET is the name of one of notices.targets. The running server sends the notice, with its own settings and\n" +
-			"secrets, once, and reports any error. Exit code 1 if it did not arrive.",
+		Long: "TARGET is the name of one of notices.targets. The running server sends the notification once, with its own\n" +
+			"configuration and secrets, and reports any error. Exit code 1 if the notification did not arrive.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one TARGET; see chancery notices test --help")
@@ -38,10 +38,10 @@ func noticesTest() *cobra.Command {
 				return err
 			}
 			if !out.Delivered {
-				return fmt.Errorf("%s did not get the notice: %s", args[0], out.Problem)
+				return fmt.Errorf("%s did not get the notification: %s", args[0], out.Problem)
 			}
 
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%s accepted the test notice\n", args[0])
+			_, err := fmt.Fprintf(c.OutOrStdout(), "%s accepted the test notification\n", args[0])
 			return err
 		},
 	}

@@ -34,8 +34,8 @@ import (
 // Command returns chancery officer.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "people", Aliases: []string{"officer"}, Short: "Manage people, their roles and the quorum",
-		Long: "Officers are the people who vote. Only they can change who has access, with which keys and roles, and the quorum:\n" +
+		Use: "people", Aliases: []string{"officer"}, Short: "Manage users, their roles and the quorum",
+		Long: "Officers are the users who vote. Only they can change who has access, with which keys and roles, and the quorum:\n" +
 			"each command that does so submits a request (chancery approve).",
 	}
 	c.AddCommand(officerNew(), officerList(), officerShow(), officerInvite(), officerWithdraw(), officerAccept(), officerAdd(),
@@ -47,7 +47,7 @@ func officerList() *cobra.Command {
 	var r client.Remote
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "list", Short: "List the people, the quorum and open enrolment links", Args: command.NoArgs,
+		Use: "list", Short: "List the users, the quorum and open enrolment links", Args: command.NoArgs,
 		Example: "  chancery people list",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var raw json.RawMessage
@@ -114,7 +114,7 @@ func rolesOf(o quorum.Officer) string {
 
 func officerShow() *cobra.Command {
 	var v client.View
-	c := &cobra.Command{Use: "show NAME", Short: "Show a person's roles, keys and groups", Example: "  chancery people show ada"}
+	c := &cobra.Command{Use: "show NAME", Short: "Show a user's roles, keys and groups", Example: "  chancery people show ada"}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)
 		if err != nil {
@@ -168,10 +168,10 @@ func officerInvite() *cobra.Command {
 	var lifetime time.Duration
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "invite NAME --role ROLE", Aliases: []string{"create"}, Short: "Create a link with which a person enrols passkeys",
+		Use: "invite NAME --role ROLE", Aliases: []string{"create"}, Short: "Create a link with which a user enrols passkeys",
 		Example: "  chancery people invite ada --role administrator --role crypto-officer",
-		Long: "The link works once. The passkeys take effect when the officers approve them. NAME may already have\n" +
-			"access: to add another passkey, or when all were lost; then no role is needed.",
+		Long: "The link works once. The passkeys take effect when the officers approve them. NAME may be an existing user who needs\n" +
+			"another passkey or has lost all passkeys; then no role is needed.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME; see chancery people invite --help")
@@ -199,7 +199,7 @@ func officerInvite() *cobra.Command {
 			}
 
 			_, err := fmt.Fprintf(c.OutOrStdout(),
-				"Give this link to %s; it works once, until %s:\n\n  %s\n\nWithdraw it with: %s people withdraw %s\n",
+				"Give this link to %s; it works once, until %s:\n\n  %s\n\nRevoke it with: %s people withdraw %s\n",
 				plaintext.Visible(e.Name), e.Expires.UTC().Format(time.RFC3339), plaintext.Visible(e.Link), command.Program(),
 				plaintext.Visible(e.ID))
 			return err
@@ -234,7 +234,7 @@ func ParseRoles(texts []string) (out []rbac.Assignment, err error) {
 func officerWithdraw() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
-		Use: "withdraw NAME|ID", Short: "Withdraw an unused enrolment link",
+		Use: "withdraw NAME|ID", Short: "Revoke an unused enrolment link",
 		Example: "  chancery people withdraw ada",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
@@ -346,7 +346,7 @@ func officerIn(r *quorum.Roster, name string) (int, error) {
 	i := slices.IndexFunc(r.Officers, func(o quorum.Officer) bool { return o.Name == name })
 	if i < 0 {
 		return i, cmdline.UnknownName(
-			exit.Errorf(exit.Usage, "there is no person %s; chancery people list shows all", plaintext.Visible(name)))
+			exit.Errorf(exit.Usage, "there is no user %s; chancery people list shows all", plaintext.Visible(name)))
 	}
 	return i, nil
 }
@@ -364,7 +364,7 @@ func officerAdd() *cobra.Command {
 	var roles []string
 	c := &cobra.Command{
 		Use:     "add NAME --public-key FILE --role ROLE",
-		Short:   "Ask the officers to add a person with a CLI key, or to give a person one",
+		Short:   "Ask the officers to add a user with a CLI key, or to give a user a CLI key",
 		Example: "  chancery people add bob --public-key bob.pem.pub --role crypto-officer",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 || public == "" {
@@ -385,7 +385,7 @@ func officerAdd() *cobra.Command {
 				i, err := officerIn(next, args[0])
 				if err != nil {
 					if len(as) == 0 {
-						return exit.Errorf(exit.Usage, "%s is a new person: give at least one --role", plaintext.Visible(args[0]))
+						return exit.Errorf(exit.Usage, "%s is a new user: give at least one --role", plaintext.Visible(args[0]))
 					}
 					i, next.Officers = len(next.Officers), append(next.Officers, quorum.Officer{Name: args[0]})
 				}
@@ -410,9 +410,9 @@ func officerAdd() *cobra.Command {
 func officerRemove() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
-		Use: "remove NAME", Short: "Ask the officers to remove a person",
+		Use: "remove NAME", Short: "Ask the officers to remove a user",
 		Example: "  chancery people remove bob --reason \"left the company\"",
-		Long:    "Their sessions, logins, service accounts and pending votes end as soon as the officers have approved.",
+		Long:    "Their sessions, logins, service accounts and pending votes become invalid as soon as the officers have approved.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME")
@@ -444,7 +444,7 @@ func officerRoles() *cobra.Command {
 	var g approve.Request
 	var roles []string
 	c := &cobra.Command{
-		Use: "roles NAME --role ROLE", Short: "Ask the officers to replace someone's roles",
+		Use: "roles NAME --role ROLE", Short: "Ask the officers to replace a user's roles",
 		Example: "  chancery people roles ada --role auditor",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 || len(roles) == 0 {
@@ -537,7 +537,7 @@ func officerChange() *cobra.Command {
 	var g approve.Request
 	var file string
 	c := &cobra.Command{
-		Use: "change --file FILE", Short: "Ask the officers to approve an edited list of all people, roles and the quorum",
+		Use: "change --file FILE", Short: "Ask the officers to approve an edited list of all users, roles and the quorum",
 		Example: "  chancery people change --file people.json",
 		Long: "The file holds what chancery people list --json shows under \"roster\", with your changes; " +
 			"its version is set by\nthis command.",
@@ -556,7 +556,7 @@ func officerChange() *cobra.Command {
 			d.DisallowUnknownFields()
 			var wanted quorum.Roster
 			if err := d.Decode(&wanted); err != nil {
-				return exit.Errorf(exit.Usage, "%s is not a list of people: %w",
+				return exit.Errorf(exit.Usage, "%s is not a list of users: %w",
 					file, cmp.Or(jsondoc.CheckSpaces(textfile.Text(b)), err))
 			}
 
@@ -569,7 +569,7 @@ func officerChange() *cobra.Command {
 	}
 
 	g.Flags(c)
-	c.Flags().StringVarP(&file, "file", "f", "", "JSON `FILE` with the people, their roles and the quorum")
+	c.Flags().StringVarP(&file, "file", "f", "", "JSON `FILE` with the users, their roles and the quorum")
 	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
 

@@ -45,9 +45,9 @@ func ApplyCommand() *cobra.Command {
 		Use: "apply -f DIR", Short: "Apply profiles, provisioners and other policies from files",
 		Long: "DIR holds one document per file, JSON or YAML: profiles/NAME.json, issuers/NAME.yaml, provisioners/NAME.yaml,\n" +
 			"signing/KEY.yaml, sealing/KEY.yaml, xks/NAME.yaml, logins/NAME.yaml, mounts/NAME.yaml, enrolments/NAME.yaml,\n" +
-			"server/server.yaml and server/names.yaml. Differences from the policies in force are shown field by field.\n" +
-			"Without --plan, all changes go to the officers as one request. Run it again after approval to confirm that " +
-			"nothing is left to do.",
+			"ssh/NAME.yaml, server/server.yaml, server/names.yaml and server/witnessed.yaml. Differences from the policies in force\n" +
+			"are shown field by field. Without --plan, all changes go to the officers as one request. Run it again after approval to\n" +
+			"confirm that nothing is left to do.",
 		Example: "  chancery apply -f policies --plan\n  chancery apply -f policies --reason \"shorter lives\" --wait",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -328,7 +328,7 @@ func ocspCosts(ctx context.Context, w io.Writer, r *client.Remote, changes []pol
 			"    OCSP of %s: %d valid certificates that expire within %d days; %s, about %.0f signatures a day (%.2f a second).\n",
 			plaintext.Visible(c.Name), valid, expiryDays, how, maxDaily, maxDaily/86400)
 		fmt.Fprintf(w,
-			"    The HSM members make about %.0f a day now, in total. Responses with a nonce are additional: at most %d a second.\n",
+			"    The HSMs make about %.0f a day now, in total. Responses with a nonce are additional: at most %d a second.\n",
 			now, s.OCSP.MaxLive())
 	}
 

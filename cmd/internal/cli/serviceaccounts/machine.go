@@ -52,7 +52,7 @@ type machineMaker struct {
 func (m *machineMaker) flags(c *cobra.Command) {
 	m.r.Flags(c)
 	officer.RoleFlags(c, &m.roles)
-	cmdline.ValidFor(c.Flags(), &m.lifetime, 90*24*time.Hour, "how long it is valid, at most 8784h")
+	cmdline.ValidFor(c.Flags(), &m.lifetime, 90*24*time.Hour, "how long the credential is valid, at most 8784h")
 	c.Flags().BoolVar(&m.json, "json", false, "print the server's response")
 }
 
@@ -335,7 +335,8 @@ func machineRevoke() *cobra.Command {
 
 	r.Flags(c)
 	c.Flags().StringVar(&body.Reason, "reason", "", "the reason, recorded in the audit log")
-	c.Flags().BoolVar(&body.Replaced, "replaced", false, "revoke only the credential that was replaced; otherwise all of them end")
+	c.Flags().BoolVar(&body.Replaced, "replaced", false, "revoke only the credential that was replaced; "+
+		"otherwise all credentials are revoked")
 	command.CompleteArg(c, accountNames)
 	return command.Needs(c, rbac.ManageMachines, rbac.ReadMachines)
 }
@@ -399,8 +400,9 @@ func machineAWSKey() *cobra.Command {
 	c := &cobra.Command{
 		Use: "aws-key --token-file FILE", Short: "Print the AWS access key for an API token", Args: command.NoArgs,
 		Example: "  chancery service-account aws-key --token-file shop.token",
-		Long: "The server derives it from the token and its key aws-access. It has the roles of the token, and ends with it.\n" +
-			"A development server works without that key; generating it there ends the access keys that were printed before.",
+		Long: "The server derives it from the token and its key aws-access. It has the roles of the token, and is valid as long as the\n" +
+			"token is. A development server works without that key; generating the key there invalidates the access keys that were\n" +
+			"printed before.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var key kms.AccessKey
 			if err := r.Get(c.Context(), "/api/v1/sealing/access-key", &key); err != nil {

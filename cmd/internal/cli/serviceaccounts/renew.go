@@ -21,8 +21,8 @@ func machineRenew() *cobra.Command {
 	c := &cobra.Command{
 		Use: "renew NAME|ID...", Short: "Ask the officers to extend the access of service accounts",
 		Example: "  chancery service-account renew ci shop --valid-for 8760h",
-		Long: "The programs keep their credentials and roles, also if these have expired. The server asks for this automatically\n" +
-			"in the last 30 days of a service account that is in use.",
+		Long: "The programs keep their credentials and roles, even if the credentials have expired. The server asks for this\n" +
+			"automatically in the last 30 days of a service account that is in use.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return exit.Errorf(exit.Usage, "give at least one NAME or ID, as chancery service-account list shows them")
@@ -56,10 +56,11 @@ func machineRenew() *cobra.Command {
 func machineAdopt() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
-		Use: "adopt NAME|ID", Short: "Ask the officers to give a service account to the organisation",
+		Use: "adopt NAME|ID", Short: "Ask the officers to transfer a service account to the organisation",
 		Example: "  chancery service-account adopt shop --reason \"ada is leaving\"",
-		Long: "It then keeps its access when its creator leaves, or gets it back. Its credentials, roles and name in policies stay.\n" +
-			"It can no longer make requests that need approval, and the officers decide when a person gets a new token for it.",
+		Long: "The account then keeps its access when its creator leaves, or regains access if the creator has already left. Its\n" +
+			"credentials, roles and name in policies are unchanged. It can no longer make requests that need approval, and the\n" +
+			"officers decide when a user gets a new token for it.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME or ID, as chancery service-account list shows it")

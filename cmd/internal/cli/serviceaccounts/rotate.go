@@ -52,8 +52,8 @@ func machineRotate() *cobra.Command {
 	c := &cobra.Command{
 		Use: "rotate NAME|ID", Short: "Give a service account a new credential, while the old one keeps working",
 		Example: "  chancery service-account rotate shop --overlap 48h --out shop-new.token",
-		Long: "Its name, roles and end stay. Only its owner can do this. For an account of the organisation it asks the officers,\n" +
-			"and the token in --out works once they have approved.",
+		Long: "The account's name, roles and expiry are unchanged. Only its owner can do this. For an account of the organisation, the\n" +
+			"command asks the officers, and the token in --out works once they have approved.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME or ID, as chancery service-account list shows it")
@@ -170,7 +170,7 @@ func machineRenewOwn() *cobra.Command {
 				return err
 			}
 			if err := replaceToken(file, one.Token); err != nil {
-				return fmt.Errorf("the new token cannot be written; mend this and repeat the command within the overlap: %w", err)
+				return fmt.Errorf("the new token cannot be written; fix this and repeat the command within the overlap: %w", err)
 			}
 
 			// Once the new token is used, the old one can no longer renew.

@@ -66,7 +66,7 @@ func AgentCommand() *cobra.Command {
 	c.Flags().StringVar(&f.socket, "socket", "/run/chancery/agent.sock",
 		"path of the socket; programs get it in P11_KIT_SERVER_ADDRESS=unix:path=PATH")
 	c.Flags().StringVar(&f.mode, "mode", "0660", "mode of the socket; anyone with write access can connect")
-	c.Flags().StringVar(&f.group, "group", "", "group of the socket, by name or number; default that of this process")
+	c.Flags().StringVar(&f.group, "group", "", "group of the socket, by name or number; default: the group of this process")
 	c.Flags().StringArrayVar(&f.allow, "allow", nil, "USER=KEY,KEY or %GROUP=KEY,KEY: who may use which keys; repeatable")
 	c.Flags().StringArrayVar(&f.certs, "cert", nil,
 		"KEY=FILE: PEM file with the key's certificate and chain, for programs that look for them in the module")
@@ -76,7 +76,7 @@ func AgentCommand() *cobra.Command {
 	c.Flags().StringVar(&f.family, "family", "",
 		"an encryption key with a family, in which programs keep AES keys, HMAC keys and data objects; name it in --allow too")
 	c.Flags().BoolVar(&f.heartbeats, "heartbeats", false,
-		"answer an AES-CBC encryption that repeats an earlier one from memory, unrecorded and also without the server; for Oracle")
+		"answer a repeated AES-CBC encryption from memory, without recording it and even if the server is unavailable; for Oracle")
 	c.Flags().StringVar(&f.level, "log", "info", "log level: debug, info, warn or error")
 	c.Flags().BoolVar(&f.dry, "dry-run", false, "show the keys that would be served, and exit")
 	command.CompleteFlag(c, "log", command.LogLevels)
@@ -253,8 +253,8 @@ func AgentRelayCommand() *cobra.Command {
 	var socket string
 	c := &cobra.Command{
 		Use: "agent-relay", Short: "Keep a PKCS #11 program connected while the agent restarts", Args: command.NoArgs,
-		Long: "p11-kit starts this command for each process of a program. It passes calls to the agent, and waits up to 10 s for one\n" +
-			"that is restarting.",
+		Long: "p11-kit starts this command for each process of a program. It passes calls to the agent, and waits up to 10 s for an\n" +
+			"agent that is restarting.",
 		Example: "  # Programs start it themselves, as:\n  chancery agent-relay --socket /run/chancery/agent.sock\n" +
 			"  export P11_KIT_SERVER_ADDRESS='|/usr/local/bin/chancery agent-relay --socket /run/chancery/agent.sock'",
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -27,9 +27,10 @@ type creation struct {
 func createCommand() *cobra.Command {
 	var o creation
 	c := &cobra.Command{
-		Use: "create [NAME]", Short: "Ask for an SSH CA and its keys, in one request", Args: cobra.MaximumNArgs(1),
-		Long: "With --users, these people log in under their own names. With --hosts, invited hosts get these names. For other roles,\n" +
-			"write the CA into a file. It replaces the one of that name, which is default unless you give another, and keeps its keys.",
+		Use: "create [NAME]", Short: "Ask the officers for an SSH CA and its keys, in one request", Args: cobra.MaximumNArgs(1),
+		Long: "With --users, the listed users log in under their own names. With --hosts, invited hosts get certificates for the\n" +
+			"listed names. For other roles, define the CA in a file. The CA is named default unless you give a NAME. It replaces any\n" +
+			"SSH CA of that name, and keeps that CA's keys.",
 		Example: "  chancery ssh create --users 'officer:*,group:staff' --domain example.com --hosts example.internal,10.0.0.0/8 --wait\n" +
 			"  chancery ssh create production --file ssh.yaml",
 		RunE: o.run,
@@ -38,9 +39,10 @@ func createCommand() *cobra.Command {
 	o.CallerFlags(c)
 	f := c.Flags()
 	f.StringArrayVar(&o.wish.Users, "users", nil, "`REQUESTERS` with commas, like officer:* or group:staff")
-	f.StringVar(&o.wish.Domain, "domain", "", "the `DOMAIN` of people who sign on with an address; their name is the part before it")
+	f.StringVar(&o.wish.Domain, "domain", "", "the `DOMAIN` of users whose single sign-on name is an email address; "+
+		"their login name is the part before the @")
 	f.StringArrayVar(&o.wish.Hosts, "hosts", nil, "`RULES` for the hosts' names, with commas: a domain, a network or a pattern")
-	f.StringVar(&o.algorithm, "algorithm", "", "of new keys: P-256 (default), P-384, P-521, RSA-3072 or RSA-4096")
+	f.StringVar(&o.algorithm, "algorithm", "", "algorithm of new keys: P-256 (default), P-384, P-521, RSA-3072 or RSA-4096")
 	f.StringVarP(&o.file, "file", "f", "", "`FILE` with the whole CA, in JSON or YAML")
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }

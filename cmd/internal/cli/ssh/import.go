@@ -28,10 +28,10 @@ func importCommand() *cobra.Command {
 	var reason string
 	var plan bool
 	c := &cobra.Command{
-		Use: "import-krl FILE", Short: "Take back the revocations that a machine's list has and this CA has lost",
-		Long: "After a restore, ssh setup --out fails on machines that know later revocations. FILE is the revoked.krl of such a\n" +
-			"machine. Nobody signs that file, and nothing can be undone: take it from a machine that you trust,\n" +
-			"and look first with --plan.",
+		Use: "import-krl FILE", Short: "Import revocations that this CA has lost from a host's revocation list (KRL)",
+		Long: "After a restore, ssh setup --out fails on hosts that have later revocations. FILE is the revoked.krl of such a host.\n" +
+			"The file is not signed, and revocations cannot be undone, so take it from a host that you trust, and preview the result\n" +
+			"with --plan.",
 		Example: "  chancery ssh import-krl revoked.krl --plan\n  chancery ssh import-krl revoked.krl",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -72,7 +72,7 @@ func importCommand() *cobra.Command {
 	}
 
 	r.Flags(c)
-	c.Flags().StringVar(&reason, "reason", "imported from a machine's list", "why, for the audit log")
+	c.Flags().StringVar(&reason, "reason", "imported from a machine's list", "the reason, for the audit log")
 	c.Flags().BoolVar(&plan, "plan", false, "only show what would be revoked")
 	return command.Needs(c, rbac.RevokeCertificates)
 }

@@ -33,8 +33,8 @@ import (
 
 // Command returns chancery ssh.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "ssh", Short: "Issue and revoke SSH certificates for people and hosts"}
-	refusals := workloads.RefusalsCommand("ssh", "/api/v1/enrol/refusals", "Say why people, hosts and devices were refused, and what to do",
+	c := &cobra.Command{Use: "ssh", Short: "Issue and revoke SSH certificates for users and hosts"}
+	refusals := workloads.RefusalsCommand("ssh", "/api/v1/enrol/refusals", "Show why users, hosts and devices were refused, and what to do",
 		rbac.ReadCertificates)
 
 	const public = "its routes are public"
@@ -88,7 +88,8 @@ func inviteCommand() *cobra.Command {
 	var lifetime time.Duration
 	c := &cobra.Command{
 		Use: "invite HOST…", Short: "Create a one-time password with which a host gets a certificate for these names",
-		Long:    "The password is shown once. chancery enrol invitations lists invitations, and chancery enrol revoke ends one.",
+		Long: "The password is shown once. chancery enrol invitations lists invitations, " +
+			"and chancery enrol revoke revokes an invitation.",
 		Example: "  chancery ssh invite web1.example.internal 10.0.0.7",
 	}
 
@@ -154,7 +155,8 @@ func listCommand() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&kind, "type", "", "user or host")
 	f.BoolVar(&expired, "expired", false, "list expired certificates too")
-	cmdline.Duration(f, &within, "ends-within", 0, "only those that end this soon, without hosts that have a newer one")
+	cmdline.Duration(f, &within, "ends-within", 0, "only certificates that expire within this time, "+
+		"except for hosts that have a newer certificate")
 	f.IntVar(&limit, "limit", limit, "maximum number of results")
 	command.CompleteFlag(c, "type", command.FixedWords("user", "host"))
 	return command.Needs(c, rbac.ReadCertificates)
@@ -222,8 +224,8 @@ func revokeCommand() *cobra.Command {
 	var key, reason string
 	c := &cobra.Command{
 		Use: "revoke SERIAL|FILE…", Short: "Revoke SSH certificates, or a key with all its certificates",
-		Long: "The certificate of an invited host takes all its renewals with it. A revoked key is refused for good, also in\n" +
-			"authorized_keys. Nothing can be undone. Machines learn of it when they next run ssh setup --out.",
+		Long: "Revoking the certificate of an invited host also revokes all its renewals. A revoked key is refused permanently, even\n" +
+			"in authorized_keys. Revocation cannot be undone. Hosts learn of it when they next run ssh setup --out.",
 		Example: "  chancery ssh revoke 7342980114563029541 --reason \"left the company\"\n" +
 			"  chancery ssh revoke --key id_ed25519.pub --reason \"laptop stolen\"",
 	}
@@ -250,8 +252,8 @@ func revokeCommand() *cobra.Command {
 	}
 
 	r.Flags(c)
-	c.Flags().StringVar(&key, "key", "", "revoke this `KEY` instead: its fingerprint (SHA256:…), or a file with it or its certificate")
-	c.Flags().StringVar(&reason, "reason", "", "why, for the audit log")
+	c.Flags().StringVar(&key, "key", "", "revoke this `KEY` instead: its fingerprint (SHA256:…), or a file with the key or its certificate")
+	c.Flags().StringVar(&reason, "reason", "", "the reason, for the audit log")
 	return command.Needs(c, rbac.RevokeCertificates)
 }
 

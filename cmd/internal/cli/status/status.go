@@ -31,9 +31,10 @@ const notReady = "not-ready"
 func Command() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use: "status", Short: "Show whether the CA can do its jobs, what expires soon, and what to do", Args: command.NoArgs,
+		Use: "status", Short: "Show whether the CA is healthy, what expires soon, and what to fix", Args: command.NoArgs,
 		Long: "Asks one node about issuance, CRLs and OCSP, keys, backups, credentials, and its own database, HSMs, clock and disks.\n" +
-			"Nothing is signed. The exit code is 0 unless a job is broken now; warnings, such as a missing backup, do not change it.",
+			"Nothing is signed. The exit code is 0 unless something is broken now; warnings, such as a missing backup, do not change\n" +
+			"it.",
 		Example: "  chancery status\n  chancery status --json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			raw, err := fetch(c.Context(), &v.API)

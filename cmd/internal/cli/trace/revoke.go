@@ -101,7 +101,7 @@ func (r *revocation) untilNoneIsLeft(ctx context.Context, path string, found api
 	if len(r.untried(found.Descendants)) == 0 {
 		return nil
 	}
-	return errors.New("new descendants keep appearing, so the credential or one of them is in use; end its access first")
+	return errors.New("new descendants keep appearing, so the credential or one of them is in use; revoke its access first")
 }
 
 // untried returns the descendants that no earlier round has had, and remembers them.

@@ -35,13 +35,14 @@ type tracer struct {
 func Command() *cobra.Command {
 	var t tracer
 	c := &cobra.Command{
-		Use: "trace CREDENTIAL", Short: "Show or revoke all that was obtained with a credential",
-		Long: "After a leak, this lists what descends from a credential and still works: service accounts, pending requests,\n" +
-			"invitations, external account keys, ACME accounts, and X.509 and SSH certificates with their renewals.\n" +
+		Use: "trace CREDENTIAL", Short: "Show or revoke everything that was obtained with a credential",
+		Long: "After a leak, this lists everything that was obtained with a credential and is still valid: service accounts, pending\n" +
+			"requests, invitations, external account keys, ACME accounts, and X.509 and SSH certificates with their renewals.\n" +
 			"CREDENTIAL is one of:\n\n" +
 			"  machine:NAME   officer:NAME   oidc:SUBJECT   login:NAME/ROLE   admin-token\n" +
 			"  acme:ACCOUNT   eab:KID        invitation:ID  cert:SERIAL       ssh:SERIAL\n\n" +
-			"--revoke ends them all, and cannot be undone. First end the leaked account or token itself, or it can obtain more.\n\n" +
+			"--revoke revokes them all, and cannot be undone. First revoke the leaked account or token itself, or it can obtain\n" +
+			"more.\n\n" +
 			"Doubtful findings are listed separately. --revoke leaves them alone, and exits with code 1 while any are listed.\n" +
 			"The column THROUGH gives the reason:\n\n" +
 			"  its key logs in as ACCOUNT\n" +
@@ -65,9 +66,9 @@ func Command() *cobra.Command {
 	t.view.Flags(c)
 	c.Flags().StringVar(&t.since, "since", "",
 		"only what the credential has obtained since this `TIME`: 2027-01-31 (UTC), 2027-01-31T08:00:00+01:00, or 36h for that long ago")
-	c.Flags().BoolVar(&t.revoke, "revoke", false, "revoke all that is listed")
-	c.Flags().StringVar(&t.reason, "reason", "", "with --revoke: why, for the audit log")
-	c.Flags().BoolVarP(&t.yes, "yes", "y", false, "with --revoke: do not ask")
+	c.Flags().BoolVar(&t.revoke, "revoke", false, "revoke everything that is listed")
+	c.Flags().StringVar(&t.reason, "reason", "", "with --revoke: the reason, for the audit log")
+	c.Flags().BoolVarP(&t.yes, "yes", "y", false, "with --revoke: do not ask for confirmation")
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
@@ -160,8 +161,8 @@ func printNotes(w io.Writer, credential string, found api.Descendants) {
 		_ = table.Flush() // nobody can be told that standard error has failed
 
 		if slices.ContainsFunc(found.Untraced, func(d tracing.Descendant) bool { return d.Kind == tracing.CertificateKind }) {
-			fmt.Fprintln(w, "If a certificate's key logs in as an innocent account, first issue it another one for the same key,\n"+
-				"or it is locked out. Then revoke the listed one with --cause superseded.")
+			fmt.Fprintln(w, "If a certificate's key logs in as an unaffected account, first issue another certificate for the same key,\n"+
+				"or the account is locked out. Then revoke the listed certificate with --cause superseded.")
 		}
 	}
 }

@@ -52,8 +52,8 @@ func tokenCommand() *cobra.Command {
 	var aws bool
 	c := &cobra.Command{
 		Use: "token LOGIN", Short: "Log a program in, and print its temporary token", Args: cobra.ExactArgs(1),
-		Long: "LOGIN is the path of a login, such as k8s. A pod or job gives --role and --jwt-file. A service account gives its name as\n" +
-			"--role with --token-file at the login approle, or --client-cert and --client-key at the login cert.",
+		Long: "LOGIN is the path of a login, such as k8s. A pod or job gives --role and --jwt-file. A service account uses either the\n" +
+			"login approle, with its name as --role and with --token-file, or the login cert, with --client-cert and --client-key.",
 		Example: "  chancery workload token k8s --role web --jwt-file /var/run/secrets/chancery/token",
 	}
 

@@ -24,7 +24,7 @@ import (
 
 // Command returns chancery workload.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "workload", Short: "Log a pod or job in; see the logins of programs, and why one was refused"}
+	c := &cobra.Command{Use: "workload", Short: "Log in a pod or job, list workload logins, and see why one was refused"}
 	cmdline.Lacks(c, "create", "chancery connect creates a login with all that it needs, and chancery apply one from a file")
 	c.AddCommand(ReleasedCommands()...)
 	c.AddCommand(showCommand())
@@ -33,7 +33,7 @@ func Command() *cobra.Command {
 
 // ReleasedCommands returns those that were released below chancery auth.
 func ReleasedCommands() []*cobra.Command {
-	refusals := RefusalsCommand("workload", "/api/v1/auth/refusals", "Say why logins, tokens and requests to PKI mounts were refused",
+	refusals := RefusalsCommand("workload", "/api/v1/auth/refusals", "Show why logins, tokens and requests to PKI mounts were refused",
 		rbac.ReadMachines)
 	return []*cobra.Command{listCommand(), refusals, revokeCommand(), tokenCommand()}
 }
@@ -84,7 +84,8 @@ func RefusalsCommand(group, path, short string, needs rbac.Permission) *cobra.Co
 	var v client.View
 	c := &cobra.Command{
 		Use: "refusals [ID]", Short: short, Args: cobra.MaximumNArgs(1),
-		Long:    "Lists the newest refusals. With an ID, which is also in the error that the client got, it shows one with its cause.",
+		Long: "Lists the newest refusals. With an ID, which is also in the error that the client got, " +
+			"it shows that refusal and its cause.",
 		Example: fmt.Sprintf("  chancery %s refusals\n  chancery %[1]s refusals a5ff3ebc-793d-4e93-aa3d-58f3b4c9509f", group),
 	}
 
@@ -136,7 +137,7 @@ func revokeCommand() *cobra.Command {
 	var r client.Remote
 	var reason string
 	c := &cobra.Command{
-		Use: "revoke SCOPE", Short: "End the temporary tokens of a login, a role or one requester at once", Args: cobra.ExactArgs(1),
+		Use: "revoke SCOPE", Short: "Revoke the temporary tokens of a login, a role or one requester immediately", Args: cobra.ExactArgs(1),
 		Long: "SCOPE is login:LOGIN, login:LOGIN/ROLE, machine:NAME, a whole requester name, or '*' for all temporary tokens.\n" +
 			"Their holders can log in again. To prevent that, change the login's policy or revoke the service account.",
 		Example: "  chancery workload revoke login:k8s/web/shop/api --reason 'token in a log file'",
@@ -154,6 +155,6 @@ func revokeCommand() *cobra.Command {
 	}
 
 	r.Flags(c)
-	c.Flags().StringVar(&reason, "reason", "", "why; it is recorded in the audit log")
+	c.Flags().StringVar(&reason, "reason", "", "the reason; it is recorded in the audit log")
 	return command.Needs(c, rbac.ManageMachines)
 }
