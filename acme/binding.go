@@ -169,7 +169,7 @@ func (s *Server) checkBinding(ctx context.Context, req *request, text []byte) (B
 		return Binding{}, err
 	}
 	if orphaned {
-		return refuse("the external account key ended with the access of its creator; ask an administrator for another")
+		return refuse("the external account key became invalid when its creator lost access; ask an administrator for another")
 	}
 	return b, nil
 }

@@ -36,7 +36,7 @@ func TestBindingNeedsACreatorWhoMayStillIssue(t *testing.T) {
 
 	h.registerWith(createdBy("officer:ada")).wantStatus(t, 201)
 	for _, creator := range []string{"officer:demoted", "officer:removed"} {
-		h.registerWith(createdBy(creator)).wants(t, 401, "unauthorized").wantDetail(t, "the access of its creator")
+		h.registerWith(createdBy(creator)).wants(t, 401, "unauthorized").wantDetail(t, "its creator lost access")
 	}
 }
 

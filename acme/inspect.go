@@ -193,7 +193,7 @@ var Remedies = map[string]string{
 	"caa": "Add a CAA record that names this CA, or remove those that do not; " +
 		"the CA's names are listed in the provisioner's caa field.",
 	"rejectedIdentifier": "Permit the name in the provisioner's names, or order another.",
-	"device-rejectedIdentifier": "The problem says what keeps the device out. If it is in attestation.deny, officers have shut it out: " +
+	"device-rejectedIdentifier": "The problem says why the device is refused. If it is in attestation.deny, officers have blocked it: " +
 		"find out who has the device before you change that.",
 	"badAttestationStatement": "The device's attestation was not accepted; the problem says why. Correct the device's ACME profile " +
 		"or the provisioner's attestation settings, then let the device order again.",
@@ -209,7 +209,7 @@ var Remedies = map[string]string{
 		"it will create a new order.",
 	"order-ready": "All names are validated; the client has not sent its CSR (finalize) yet. " +
 		"If it has stopped, start it again.",
-	"order-processing": "The certificate is being issued. If this persists, check the HSM members: chancery hsm list.",
+	"order-processing": "The certificate is being issued. If this persists, check the HSMs: chancery hsm list.",
 	"order-refused": "The names were validated, but the provisioner, its profile or the name constraints of its issuer do not allow " +
 		"the certificate. Correct these, or order other names; chancery status names provisioners that can issue nothing.",
 	"order-invalid": "The order expired before the client finished it. Start the client again: it will create a new order.",

@@ -241,7 +241,7 @@ func (r review) droppedNames() []string {
 	if !dropsPermit && !dropsDeny {
 		return nil
 	}
-	return []string{"the policy of the default provisioner replaces acme.names of the settings, and lacks its limits"}
+	return []string{"the policy of the default provisioner replaces acme.names of the configuration file, and lacks its limits"}
 }
 
 // admittedDevices says which devices and roots a changed provisioner lets in.

@@ -26,7 +26,7 @@ func (s *Service) Pepper(ctx context.Context) ([]byte, error) {
 		return []byte("development"), nil
 	case c.pepper == nil || c.pepper.State() != hsmstore.KeyUsable:
 		return nil, Refuse(refusal.Denied,
-			"AWS access keys need the usable key %s: chancery key generate %[1]s --purpose secret --algorithm HMAC-256",
+			"AWS access keys need the usable key %s: chancery key create %[1]s --purpose secret --algorithm HMAC-256",
 			PepperKey)
 	}
 

@@ -105,7 +105,7 @@ func requireBackupToken(ctx context.Context, p *connect.Plan) error {
 	}
 
 	if !has {
-		return connect.Refuse("vendor_backup", "a key encrypts nothing until it is backed up, and there is no backup token; "+
+		return connect.Refuse("vendor_backup", "a key encrypts nothing until it is backed up, and there is no backup HSM; "+
 			"designate one first, or confirm that the HSM's vendor backs the key up")
 	}
 	return nil

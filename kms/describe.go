@@ -175,7 +175,7 @@ func (s *Service) Show(ctx context.Context, p admin.Principal, name string) (Des
 	return s.Inventory().describeWithUses(ctx, k)
 }
 
-var errNoKeyToRead = Refuse(refusal.NoSuchItem, "there is no such sealing key that you may read")
+var errNoKeyToRead = Refuse(refusal.NoSuchItem, "there is no such encryption key that you may read")
 
 func (s *Service) addTimesAndUses(ctx context.Context, k *Key, d *VersionDescription) (err error) {
 	v, _ := k.Version(d.Number) // d was made from it

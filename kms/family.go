@@ -193,7 +193,7 @@ func (ts Tenants) explainDeleted(ctx context.Context, p admin.Principal, in Seal
 	if k == nil || k.Tenant.Former != in.Key || k.TenantState() != tenant.Doomed {
 		return err
 	}
-	return Refuse(refusal.NoSuchItem, "key %s was deleted; until %s, chancery encryption tenant enable %s brings it back",
+	return Refuse(refusal.NoSuchItem, "key %s was deleted; until %s, chancery encryption tenant enable %s restores it",
 		in.Key, k.Tenant.DestroyAt.Format("2006-01-02"), k.ID)
 }
 
@@ -214,10 +214,10 @@ func (k *Key) checkTenantState(version int) error {
 	case tenant.Destroyed:
 		return Refuse(refusal.WrongState, "key %s was destroyed", k.Name)
 	case tenant.Doomed:
-		return Refuse(refusal.WrongState, "key %s waits for its destruction; until %s, chancery encryption tenant enable %s brings it back",
+		return Refuse(refusal.WrongState, "key %s is scheduled for destruction; until %s, chancery encryption tenant enable %s restores it",
 			k.Name, k.Tenant.DestroyAt.Format("2006-01-02"), k.ID)
 	case tenant.Disabled:
-		return Refuse(refusal.KeyDisabled, "key %s is disabled; chancery encryption tenant enable %[1]s lets it work again", k.Name)
+		return Refuse(refusal.KeyDisabled, "key %s is disabled; chancery encryption tenant enable %[1]s enables it", k.Name)
 	}
 
 	if version < k.Tenant.Oldest {

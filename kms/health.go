@@ -206,7 +206,7 @@ func (k KeyHealth) newVersionCure(now *checkup.Present) string {
 		return "chancery key rotate " + k.Name
 	case now.LeftOut[k.Waiting] != "":
 		return checkup.Say(
-			"No manifest can have %s. Back it up with the vendor's tools, and set vendor_backup: true in its sealing policy: %s",
+			"No manifest can have %s. Back it up with the vendor's tools, and set vendor_backup: true in its encryption policy: %s",
 			k.Waiting, "chancery apply -f DIR")
 	}
 	return now.BackupCure

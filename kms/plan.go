@@ -62,8 +62,8 @@ func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
 		return err
 	}
 	if then.Policy.OldestVersion > current.Number {
-		return fmt.Errorf("oldest_version %d would stop key %s, because that version does not seal yet; rotate and back up the key first, "+
-			"or stop it with chancery key disable", then.Policy.OldestVersion, then.Name)
+		return fmt.Errorf("oldest_version %d would stop key %s, because that version does not encrypt yet; "+
+			"rotate and back up the key first, or stop it with chancery key disable", then.Policy.OldestVersion, then.Name)
 	}
 
 	return nil
@@ -207,7 +207,8 @@ func (s *Service) refusedUsers(ctx context.Context, now, then *Key) (warnings []
 		before, demanded := now.Policy.Context[name]
 		if used && (!demanded || !then.Policy.Context[name].covers(before)) {
 			warnings = append(warnings, fmt.Sprintf(
-				"key %s is in use, and what was sealed without an allowed value for the context %q would no longer open", now.Name, name))
+				"key %s is in use, and what was encrypted without an allowed value for the context %q "+
+					"would no longer decrypt", now.Name, name))
 		}
 	}
 

@@ -48,7 +48,7 @@ func TestWarningsNameWhoIsAffected(t *testing.T) {
 		{change(kms.PolicyKind, "orders", `{}`), "machine:shop/officer:ada would be refused; it has used key orders in that way 1 times"},
 		{policy.Change{Kind: kms.PolicyKind, Name: "orders"}, "machine:shop/officer:ada would be refused"},
 		{change(kms.PolicyKind, "orders", `{"openers": ["nobody"], "sealers": ["nobody"]}`), "in that way 2 times"},
-		{change(kms.PolicyKind, "orders", `{"openers": ["*"], "context": {"app": []}}`), `context "app" would no longer open`},
+		{change(kms.PolicyKind, "orders", `{"openers": ["*"], "context": {"app": []}}`), `context "app" would no longer decrypt`},
 		{change(kms.PolicyKind, "orders", `{"openers": ["*"], "oldest_version": 2}`), "ciphertexts that were not re-encrypted: 1"},
 		{change(kms.PolicyKind, "ordrs", `{}`), "there is no key ordrs"},
 		{change(kms.StoreKind, "aws", `{"keys": ["orders", "ordrs"], "machines": ["aws-1"]}`), "there is no key ordrs"},

@@ -289,9 +289,9 @@ func ReadStore(name string, text []byte) (*Store, error) {
 	case slices.ContainsFunc(slices.Concat(s.Keys, s.Machines), func(n string) bool { return hsmconfig.CheckName("", n) != nil }):
 		return nil, errors.New("keys and machines must be lists of names")
 	case len(s.Keys) == 0:
-		return nil, errors.New("keys must name at least one sealing key")
+		return nil, errors.New("keys must name at least one encryption key")
 	case len(s.Machines) == 0 || len(s.Machines) > 2:
-		return nil, errors.New("machines must name one or two machines, whose tokens are the credentials")
+		return nil, errors.New("machines must name one or two service accounts, whose tokens are the credentials")
 	}
 
 	return s, nil

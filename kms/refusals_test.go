@@ -152,7 +152,7 @@ func refusesChangesOfHeldKey(t *testing.T, f family) {
 
 	expect.Error(t, "Rotate", errOf(f.Tenants.Rotate(ctx, maker, key)), "is disabled")
 	expect.Error(t, "Destroy", errOf(f.Tenants.Destroy(ctx, maker, key, kms.Destruction{})), "only a crypto officer")
-	expect.Error(t, "CancelDestruction", errOf(f.Tenants.CancelDestruction(ctx, maker, key)), "does not wait")
+	expect.Error(t, "CancelDestruction", errOf(f.Tenants.CancelDestruction(ctx, maker, key)), "is not scheduled")
 
 	// Disabling the key again must not lift the officer's hold.
 	must(f.Tenants.Disable(ctx, maker, key, ""))

@@ -38,8 +38,8 @@ func (s *Service) Current(ctx context.Context, k *Key) (Version, error) {
 	}
 
 	return Version{}, Refuse(refusal.WrongState,
-		"key %s seals nothing until a backup manifest has it: chancery hsm backup TOKEN --out DIR. If the HSM's vendor backs it up, "+
-			"its sealing policy needs vendor_backup: true", k.governing().Name)
+		"key %s encrypts nothing until a backup manifest has it: chancery hsm backup TOKEN --out DIR. If the HSM's vendor backs it up, "+
+			"its encryption policy needs vendor_backup: true", k.governing().Name)
 }
 
 // backupState caches the search for a version's backup. Once one is found, the ledger is not searched again. If none was found,
@@ -297,7 +297,8 @@ func (s *Service) checkSucceeded(ctx context.Context, k *Key, v Version) error {
 		return err
 	}
 	if current.Number <= v.Number {
-		return Refuse(refusal.WrongState, "a newer version of %s must seal first; chancery status shows the next step", k.Name)
+		return Refuse(refusal.WrongState, "a newer version of %s must be able to encrypt first; "+
+			"chancery status shows the next step", k.Name)
 	}
 
 	return nil

@@ -79,7 +79,7 @@ func (u *use) checkState() error {
 	case k.retired(v):
 		return Refuse(refusal.WrongState, "version %d of key %s is retired by oldest_version in its policy", v.Number, k.Name)
 	case !k.Enabled():
-		return Refuse(refusal.KeyDisabled, "key %s is disabled; chancery key enable %[1]s lets it work again", k.Name)
+		return Refuse(refusal.KeyDisabled, "key %s is disabled; chancery key enable %[1]s enables it", k.Name)
 	}
 
 	return u.key.checkTenantState(int(u.header.Version))
@@ -209,7 +209,7 @@ func (k *Key) NewHeader(v Version) blob.Header {
 }
 
 // errDoesNotOpen is a fault of the server, so it must not wrap blob.ErrInvalid.
-var errDoesNotOpen = errors.New("a new ciphertext does not open")
+var errDoesNotOpen = errors.New("a new ciphertext cannot be decrypted")
 
 func (s *Service) seal(ctx context.Context, u *use, action string, plaintext []byte) (Result, error) {
 	done, err := s.run(ctx, u, action, u.header.Message(), func(derived []byte) ([]byte, error) {
@@ -317,9 +317,9 @@ func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Sealed) (k
 		return nil, h, err
 	case unknown && h.Key.OfTenant():
 		return nil, h, Refuse(refusal.Denied, "the ciphertext names the tenant key %s, which does not exist or is not yours; "+
-			"if a restore lost it, chancery encryption tenant recover brings it back", h.Key)
+			"if a restore lost it, chancery encryption tenant recover restores it", h.Key)
 	case in.Key != "" && (unknown || !k.precedes(named, in.Key)):
-		return nil, h, Refuse(refusal.WrongKey, "the ciphertext was not sealed with key %s", in.Key)
+		return nil, h, Refuse(refusal.WrongKey, "the ciphertext was not encrypted with key %s", in.Key)
 	case unknown:
 		return nil, h, Refuse(refusal.Denied, "the ciphertext names a key that does not exist, or for which you have no role")
 	case named != nil && named.Tenant != nil: // stopping the key that has a name stops all that opens under it
@@ -550,7 +550,7 @@ func (s *Service) decrypt(ctx context.Context, u *use, ciphertext []byte, oaep *
 	}
 	if oaep == nil && !k.Policy.PKCS1 {
 		return Result{}, Refuse(refusal.Denied,
-			"key %s decrypts only OAEP; for PKCS #1 v1.5 its sealing policy needs pkcs1: true", k.Name)
+			"key %s decrypts only OAEP; for PKCS #1 v1.5 its encryption policy needs pkcs1: true", k.Name)
 	}
 
 	number := new(big.Int).SetBytes(ciphertext) // OpenPGP drops leading zeros

@@ -40,8 +40,9 @@ type NewTenant struct {
 }
 
 // ErrNoCreator refuses a key that no family lets the caller create.
-var ErrNoCreator = Refuse(refusal.Denied, "no family lets you create a key of this name; the officers list names and creators "+
-	"under family in the policy of an encryption key, for which you need the role encrypt; or: chancery key generate")
+var ErrNoCreator = Refuse(refusal.Denied, "no family lets you create a key of this name; "+
+	"the officers list names and creators under family in the policy of an encryption key, for which you need the role encrypt; or: "+
+	"chancery key create")
 
 // creates reports whether a principal is among the creators of a key's family.
 func (k *Key) creates(p admin.Principal) bool {
@@ -449,7 +450,7 @@ func (ts Tenants) Destroy(ctx context.Context, c Caller, key string, in Destruct
 func (ts Tenants) CancelDestruction(ctx context.Context, c Caller, key string) (*Key, error) {
 	return ts.apply(ctx, c, key, change{event: tenant.Cancelled, whenDoomed: true, edit: func(k *Key, t *tenant.Key) error {
 		if t.DestroyAt.IsZero() {
-			return Refuse(refusal.WrongState, "key %s does not wait for its destruction", k.Name)
+			return Refuse(refusal.WrongState, "key %s is not scheduled for destruction", k.Name)
 		}
 		t.DestroyAt = time.Time{}
 		return nil

@@ -128,7 +128,7 @@ func (h health) lacksApprovers(ctx context.Context, panel *quorum.Panel) (bool, 
 	}
 	rosters, err := h.rosters(ctx)
 	if err != nil {
-		return false, fmt.Errorf("reading the people: %w", err)
+		return false, fmt.Errorf("reading the users: %w", err)
 	}
 
 	return !rosters.Current().Deciding(panel).CanStillApprove("", nil), nil
@@ -217,7 +217,7 @@ func judgeCertificate(v *checkup.Verdict, now *checkup.Present, k hsmstore.KeyIn
 	case valid:
 		f.Text = checkup.Say("The key %s signs nothing from %s, because its certificate cannot be renewed: %s",
 			k.Name, checkup.Date(ends), renewal.Why)
-		f.Public = "the certificate of a signing key ends within 30 days"
+		f.Public = "the certificate of a signing key expires within 30 days"
 	default:
 		f.Severity = checkup.Broken
 		f.Public = checkup.SomeKey

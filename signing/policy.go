@@ -166,7 +166,7 @@ func (p *Policy) checkDeciders() error {
 	for i, one := range p.Builders {
 		isAdmitted := slices.ContainsFunc(p.Requesters, func(listed string) bool { return overlap(one, listed) })
 		if len(p.Requesters) > 0 && !isAdmitted {
-			return fmt.Errorf("builders: requesters shuts out %q; only builders can sign anyway, so omit requesters", audit.Text(one, 200))
+			return fmt.Errorf("builders: requesters excludes %q; only builders can sign anyway, so omit requesters", audit.Text(one, 200))
 		}
 
 		for _, other := range p.Builders[:i] {

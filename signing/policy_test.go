@@ -52,7 +52,7 @@ func TestPolicyRefusesDecidersThatCannotWork(t *testing.T) {
 		`{"builders": ["login:b/main", "login:b/*"]}`:                "one caller could be both",
 		`{"builders": ["login:a/*", "login:b/*"], "approval": true}`: "take the place of a vote",
 
-		`{"builders": ["login:a/*", "login:b/*"], "requesters": ["login:a/*"]}`: "shuts out",
+		`{"builders": ["login:a/*", "login:b/*"], "requesters": ["login:a/*"]}`: "excludes",
 	} {
 		_, err := ReadPolicy([]byte(text))
 		expect.Outcome(t, text, err, reason)

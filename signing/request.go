@@ -40,7 +40,7 @@ func readOrder(parameters []byte) (o Order, err error) {
 	copy(o.ID[:], p.Request)
 
 	if err := json.Unmarshal(p.Statement, &o.Statement, json.RejectUnknownMembers(true)); err != nil {
-		return o, fmt.Errorf("statement: it must have the members format, hash, digest, fields, artefact and size: %w", err)
+		return o, fmt.Errorf("statement: it must have the fields format, hash, digest, fields, artefact and size: %w", err)
 	}
 	return o, CheckStatement(o.Statement)
 }

@@ -161,7 +161,7 @@ func (s *Signer) checkStamps(r *feature.Review) error {
 		key, _ := r.Key(c.Name)
 		if newlyDemands && !s.hasStampKey(keyalg.IsMLDSA(key.Algorithm)) {
 			return fmt.Errorf("key %s would sign nothing, because stamp is always and no key makes timestamps; set stamp_url, "+
-				"or first run chancery key generate tsa --purpose timestamp --algorithm P-256", c.Name)
+				"or first run chancery key create tsa --purpose timestamp --algorithm P-256", c.Name)
 		}
 	}
 	return nil

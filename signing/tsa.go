@@ -56,7 +56,7 @@ var ErrClock = answer.NewError("the clock is unreliable", answer.Unavailable,
 
 // ErrNoStamps means that the cluster has no key for time-stamps.
 var ErrNoStamps = answer.NewError(
-	"there is no key for time-stamps; officers can generate one: chancery key generate tsa --purpose timestamp --algorithm P-256",
+	"there is no key for time-stamps; officers can generate one: chancery key create tsa --purpose timestamp --algorithm P-256",
 	answer.Unavailable,
 	"there is no key for time-stamps here (ML-DSA keys stamp only ML-DSA signatures); ask without one, or have the officers generate one")
 

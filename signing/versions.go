@@ -99,7 +99,7 @@ func (s *Signer) noKey(name string, cause error) error {
 		return StoppedError(fmt.Sprintf("the current version of key %s is destroyed; use another key, or have officers approve "+
 			"a new version: chancery key rotate %[1]s", name))
 	case state == hsmstore.KeyQuarantined:
-		return StoppedError(fmt.Sprintf("key %s is quarantined; chancery status tells an operator the cure", name))
+		return StoppedError(fmt.Sprintf("key %s is quarantined; chancery status tells an operator how to fix it", name))
 	}
 
 	return fmt.Errorf("%w: %.64q", ErrNoKey, name)

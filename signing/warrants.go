@@ -54,8 +54,9 @@ func leavesOfList(list *release.List) (*leaves, error) {
 	for _, f := range list.Files {
 		if f.Package != nil && f.Format() != "" {
 			return nil, refusal.New(refusal.AgainstPolicy, "/files",
-				"%s: under ceilings, one approval cannot cover a package and the files inside it, because its digest depends on their "+
-					"signatures; sign the files before you pack them, and then the package without --inside", audit.Text(f.Name, 200))
+				"%s: under signing limits, one approval cannot cover a package and the files inside it, "+
+					"because its digest depends on their signatures; sign the files before you pack them, "+
+					"and then the package without --inside", audit.Text(f.Name, 200))
 		}
 		statements = slices.AppendSeq(statements, f.Statements())
 	}
@@ -88,7 +89,7 @@ func messagesOf(s artefact.Statement) ([][]byte, error) {
 		}
 		return [][]byte{f.Message, f.Second}, nil
 	}
-	return nil, refusal.New(refusal.AgainstPolicy, "/statement/format", "under ceilings, the format %s cannot be approved", s.Format)
+	return nil, refusal.New(refusal.AgainstPolicy, "/statement/format", "under signing limits, the format %s cannot be approved", s.Format)
 }
 
 // termsFor returns those of a request that has these messages signed by a key.

@@ -86,7 +86,7 @@ func (hosts overdueHosts) judge(now *checkup.Present) (v checkup.Verdict) {
 	f := checkup.Finding{Kind: HostEnds, Subject: "ssh", Ends: hosts[0].ends}
 	if expired == 0 {
 		f.Severity = checkup.Warning
-		f.Text = checkup.Say("SSH hosts that have not renewed their certificates: %d. From %s on, these end first: %s",
+		f.Text = checkup.Say("SSH hosts that have not renewed their certificates: %d. From %s on, these expire first: %s",
 			len(hosts), checkup.Date(hosts[0].ends), hosts.firstNames())
 		f.Cure = checkup.Say("Renew on the hosts, or revoke those that are gone: %s", "chancery ssh list --type host --ends-within 30d")
 	} else {

@@ -187,7 +187,7 @@ func (s *Service) Renew(ctx context.Context, address string, asked Renewal) (Cer
 		return Certificate{}, refusal.New(refusal.Denied, "", format, args...)
 	}
 	if !isLineage(old) {
-		return deny("only the certificate of an invited host renews itself; ask for the next one as for this one")
+		return deny("only the certificate of an invited host renews itself; request the next certificate in the same way as this one")
 	}
 	r, err := s.hostRole(ctx, old.KeyId)
 	if err != nil {

@@ -108,7 +108,7 @@ func checkOptionList(options, ofOpenSSH []string) error {
 		name := optionName(option)
 		switch {
 		case name == "force-command" || name == "source-address":
-			return errors.New("force_command and source_address are members of the role")
+			return errors.New("force_command and source_address are fields of the role")
 		case !isVendors(option):
 			return fmt.Errorf("%q is not one of OpenSSH's (%s), nor a vendor's like login@github.com=VALUE",
 				refusal.Clip(option), strings.Join(ofOpenSSH, ", "))

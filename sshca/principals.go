@@ -126,13 +126,13 @@ func (r *Role) checkVariables() error {
 	}
 	for _, sign := range variable.FindAllString(strings.Join(r.Principals, " "), -1) {
 		if sign != "{"+userVariable+"}" && sign != "{account}" {
-			return fmt.Errorf("principals: no requester has %s; people have the value user, and service accounts the value account", sign)
+			return fmt.Errorf("principals: no requester has %s; users have the value user, and service accounts the value account", sign)
 		}
 	}
 	return nil
 }
 
-var errDenyVariable = errors.New("deny holds for all requesters, so it has nothing in braces")
+var errDenyVariable = errors.New("deny applies to all requesters, so it cannot have placeholders in braces")
 
 func readHostRules(texts []string) (namerules.Rules, error) {
 	for _, text := range texts {

@@ -124,7 +124,7 @@ func (s *Service) checkNotKeyInUse(ctx context.Context, fingerprint string) erro
 	}
 	if _, inUse := isInUse(set, k); inUse {
 		return refusal.New(refusal.WrongState, "key",
-			"that is key %s of an SSH CA, and would end all its certificates; to do so, disable or retire it first", k.Name)
+			"that is key %s of an SSH CA, and would revoke all its certificates; to do so, disable or retire it first", k.Name)
 	}
 
 	return nil

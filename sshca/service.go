@@ -149,7 +149,7 @@ func (s *Signer) CurrentKey(keys versions.Cluster, set *policy.Set, now time.Tim
 	found, err := versions.Find(keys, set, s.Key, now)
 	if err != nil {
 		return nil, refusal.New(refusal.KeyDisabled, "",
-			"SSH CA %s needs the usable key %s: chancery key enable %[2]s, or chancery key generate %[2]s --purpose %s",
+			"SSH CA %s needs the usable key %s: chancery key enable %[2]s, or chancery key create %[2]s --purpose %s",
 			s.CA.Name, s.Key, s.Type.Purpose())
 	}
 	return found.Current, s.CheckKeyPurpose(found.Current.Purpose())
@@ -241,7 +241,7 @@ func (s *Service) Trusted(ctx context.Context, signer *Signer) (keys []ssh.Publi
 	}
 
 	if keys == nil { // an empty file would lock everyone out
-		return nil, refusal.New(refusal.KeyDisabled, "", "SSH CA %s has no key yet: chancery key generate %s --purpose %s",
+		return nil, refusal.New(refusal.KeyDisabled, "", "SSH CA %s has no key yet: chancery key create %s --purpose %s",
 			signer.CA.Name, signer.Key, signer.Type.Purpose())
 	}
 

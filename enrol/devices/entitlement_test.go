@@ -118,7 +118,7 @@ func TestEnrolByManufacturerRefuses(t *testing.T) {
 		{"no serial", "must be a device's", func(_ *fixture, m *factory) { m.template.Subject = pkix.Name{CommonName: "sw1"} }},
 		{"serial with a dot", "cannot be made with", func(_ *fixture, m *factory) { m.template.Subject.SerialNumber = "sw1.core" }},
 		{"name of another device", "asks for dns:sw1", func(_ *fixture, m *factory) { m.template.Subject.SerialNumber = "sw2" }},
-		{"blocked key", "entitles to nothing: its key has been blocked", func(f *fixture, m *factory) { f.block(m.deviceKey) }},
+		{"blocked key", "does not authorize enrolment: its key has been blocked", func(f *fixture, m *factory) { f.block(m.deviceKey) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := newFixture(t)

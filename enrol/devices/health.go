@@ -166,7 +166,7 @@ const intuneWait = 2 * time.Second
 func (h health) checkSCEP(ctx context.Context, setup *checkup.Setup, p *Provisioner, issuer string) error {
 	key, err := h.node.Key(p.SCEP.Key) // its state is judged with those of all keys
 	if err != nil {
-		return fmt.Errorf("there is no key %s; ask for it: chancery key generate %[1]s --purpose envelope", p.SCEP.Key)
+		return fmt.Errorf("there is no key %s; ask for it: chancery key create %[1]s --purpose envelope", p.SCEP.Key)
 	}
 	if err := p.CheckKeyPurpose(key.Purpose()); err != nil {
 		return err
@@ -199,7 +199,7 @@ func cureOf(err error) string {
 	switch {
 	case errors.Is(err, errRAKey):
 		return checkup.Say("Generate another key, and name it as scep.key in the provisioner: %s",
-			"chancery key generate NAME --purpose envelope")
+			"chancery key create NAME --purpose envelope")
 	case !errors.Is(err, intune.ErrUnavailable):
 		return ""
 	case errors.Is(err, intune.ErrSecret):

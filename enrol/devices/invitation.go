@@ -220,7 +220,7 @@ func (s *Service) toInviteAt(ctx context.Context, name string) (*Provisioner, er
 	}
 
 	if names == nil {
-		return nil, refusal.New(refusal.Invalid, "provisioner", "no provisioner takes invitations; ask for one with chancery enrol setup")
+		return nil, refusal.New(refusal.Invalid, "provisioner", "no provisioner takes invitations; ask for one with chancery enrol create")
 	}
 
 	return nil, refusal.New(refusal.Invalid, "provisioner", "name a provisioner that takes invitations: %s", strings.Join(names, ", "))

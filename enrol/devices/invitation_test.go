@@ -71,7 +71,7 @@ func TestInviteForJamfRefusesUnlistedAccount(t *testing.T) {
 	f.accepts(invite, f.enrolByPassword, invite)
 
 	f.editPolicy("machine:sw1", "machine:jamf")
-	f.refuses("access of its creator", f.enrolByPassword)
+	f.refuses("its creator lost access", f.enrolByPassword)
 	f.refuses("in jamf.requesters", invite)
 }
 
@@ -85,8 +85,8 @@ func TestEnrolByPasswordRefuses(t *testing.T) {
 		{"used", "is used", func(f *fixture) { f.accepts(f.enrolByPassword) }},
 		{"revoked", "is revoked", func(f *fixture) { f.accepts(f.revokeInvitation) }},
 		{"in use by another request", "just now", func(f *fixture) { f.t.Cleanup(must(f.Reserve(f.invited.ID))) }},
-		{"creator removed", "access of its creator", func(f *fixture) { f.callerErr = admin.ErrAccessEnded }},
-		{"creator without the role", "access of its creator", func(f *fixture) { f.caller.Assignments[0].Role = rbac.Auditor }},
+		{"creator removed", "its creator lost access", func(f *fixture) { f.callerErr = admin.ErrAccessEnded }},
+		{"creator without the role", "its creator lost access", func(f *fixture) { f.caller.Assignments[0].Role = rbac.Auditor }},
 		{"creator unavailable", "looking for the creator", func(f *fixture) { f.callerErr = audit.ErrUnavailable }},
 		{"another provisioner", "is for provisioner net", func(f *fixture) { f.policy.Name = "other" }},
 		{"provisioner moved to Intune", "is for provisioner net", func(f *fixture) { f.useIntune() }},

@@ -117,7 +117,7 @@ func (s *Service) ByManufacturer(ctx context.Context, p *Provisioner, sent []*x5
 }
 
 func entitlesToNothing(cert *x509.Certificate, why string) error {
-	return refusal.New(refusal.Denied, "", "the client certificate from %s entitles to nothing: %s",
+	return refusal.New(refusal.Denied, "", "the client certificate from %s does not authorize enrolment: %s",
 		audit.Text(cert.Issuer.String(), 200), why)
 }
 

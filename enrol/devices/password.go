@@ -38,7 +38,8 @@ func (s *Service) Lookup(ctx context.Context, password string) (Invitation, erro
 		return i, err
 	}
 	if orphaned {
-		return i, refusal.New(refusal.Denied, "", "invitation %s ended with the access of its creator; run %s again", i.ID, i.command())
+		return i, refusal.New(refusal.Denied, "", "invitation %s became invalid when its creator lost access; "+
+			"run %s again", i.ID, i.command())
 	}
 	return i, nil
 }
@@ -63,7 +64,7 @@ func (s *Service) CheckSameTenure(ctx context.Context, i Invitation, kind, name 
 		return err
 	}
 	if retired {
-		return refusal.New(refusal.Denied, "", "invitation %s ended when %s was retired; run %s again", i.ID, name, i.command())
+		return refusal.New(refusal.Denied, "", "invitation %s became invalid when %s was retired; run %s again", i.ID, name, i.command())
 	}
 	return nil
 }

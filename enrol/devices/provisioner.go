@@ -183,7 +183,7 @@ func (p *Provisioner) checkNames() (err error) {
 	}
 	if len(p.rules.Variables()) > 0 {
 		return errors.New(
-			"names holds for all devices, so it has nothing in braces; that belongs to service_accounts, manufacturers or jamf")
+			"names applies to all devices, so it cannot have placeholders in braces; use those in service_accounts, manufacturers or jamf")
 	}
 
 	return nil
@@ -293,7 +293,7 @@ func (p *Provisioner) CheckProfile(profile *certprofile.Profile) error {
 	case !profile.For(certprofile.Requests):
 		return fmt.Errorf("profile %s is not for requests", profile.Name)
 	case profile.Approval:
-		return fmt.Errorf("profile %s needs the officers' approval, for which no device waits", profile.Name)
+		return fmt.Errorf("profile %s needs the officers' approval, which devices cannot wait for", profile.Name)
 	}
 
 	for _, requester := range p.Requesters() {
@@ -371,7 +371,7 @@ func (p *Provisioner) RAKey(keys Cluster) (*hsmstore.Key, error) {
 	key, err := keys.Key(p.SCEP.Key)
 	if err != nil {
 		return nil, refusal.New(refusal.KeyDisabled, "scep.key",
-			"SCEP needs the usable key %s: chancery key enable %[1]s, or chancery key generate %[1]s --purpose envelope", p.SCEP.Key)
+			"SCEP needs the usable key %s: chancery key enable %[1]s, or chancery key create %[1]s --purpose envelope", p.SCEP.Key)
 	}
 	return key, p.CheckKeyPurpose(key.Purpose())
 }

@@ -16,7 +16,7 @@ var mistakes = map[string]string{
 	`"names": ["*"]`:                                        "protocols must list",
 	`"protocols": ["cmp"], "names": ["*"]`:                  "protocols must list",
 	`"protocols": ["est"]`:                                  "names is empty",
-	`"protocols": ["est"], "names": ["dns:{serial}.x"]`:     "nothing in braces",
+	`"protocols": ["est"], "names": ["dns:{serial}.x"]`:     "cannot have placeholders in braces",
 	`"protocols": ["est"], "names": ["*"], "challenge": ""`: "challenge",
 
 	`"protocols": ["est"], "names": ["*"], "scep": {"allow_des": true}`:                                "add scep",

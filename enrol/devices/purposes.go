@@ -13,7 +13,7 @@ func envelopePurpose() feature.Purpose {
 		Algorithms: []string{"RSA-OAEP-2048", "RSA-OAEP-3072", "RSA-OAEP-4096"}, // not every device takes more than 2048 bits
 		CannotRotate: func(key string) error {
 			return refusal.New(refusal.BadProposal, "name",
-				"key %s opens SCEP requests; generate another one, and name it as scep.key in its provisioners", key)
+				"key %s decrypts SCEP requests; generate another one, and name it as scep.key in its provisioners", key)
 		},
 	}
 }

@@ -156,8 +156,8 @@ func (s *Server) newcomer(r *http.Request, p *devices.Provisioner) (*devices.Ent
 		return entitlement, err
 	}
 	if len(p.Manufacturers) == 0 {
-		return nil, refusal.New(refusal.Denied, "", "provisioner %s has no manufacturers, so the client certificate entitles to nothing; "+
-			"name another provisioner in the URL, or %s", p.Name, howToAuthenticate)
+		return nil, refusal.New(refusal.Denied, "", "provisioner %s has no manufacturers, "+
+			"so the client certificate does not authorize enrolment; name another provisioner in the URL, or %s", p.Name, howToAuthenticate)
 	}
 
 	return s.Devices.ByManufacturer(r.Context(), p, sent)

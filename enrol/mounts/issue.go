@@ -197,7 +197,7 @@ func (s *Service) issue(
 	now := s.cfg.Now().Truncate(time.Second)
 	asked := cmp.Or(o.NotAfter, now.Add(cmp.Or(o.TTL, usual.Std()))).Truncate(time.Second)
 	if !asked.After(now) {
-		return nil, refusal.New(refusal.BadValidity, "", "the certificate would have expired already; ask for a later end")
+		return nil, refusal.New(refusal.BadValidity, "", "the certificate would have expired already; ask for a later expiry")
 	}
 
 	endsBy := asked

@@ -217,7 +217,7 @@ func (r *Role) CheckProfile(p *certprofile.Profile) error {
 	case !p.For(certprofile.Requests):
 		return fmt.Errorf("profile %s is not for requests", p.Name)
 	case p.Approval:
-		return fmt.Errorf("profile %s needs the officers' approval, for which no client of Vault waits", p.Name)
+		return fmt.Errorf("profile %s needs the officers' approval, which Vault clients cannot wait for", p.Name)
 	case r.GenerateKey != "" && !slices.Contains(p.Keys, certprofile.KeyAlgorithm(r.GenerateKey)):
 		return fmt.Errorf("profile %s does not allow the key %s", p.Name, r.GenerateKey)
 	}

@@ -165,7 +165,7 @@ func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (fe
 	logins := workload.LoginsOf(r.After)
 	for _, old := range workload.LoginsOf(r.Before) {
 		for _, role := range old.EndedBy(logins) {
-			warnings = append(warnings, fmt.Sprintf("the tokens of role %s of login %s would end at once", role, old.Name))
+			warnings = append(warnings, fmt.Sprintf("the tokens of role %s of login %s would become invalid at once", role, old.Name))
 		}
 	}
 

@@ -15,8 +15,8 @@ func TestSigningAloneAllowsOnlyLoginsOfJobs(t *testing.T) {
 
 	for document, refusal := range map[string]string{
 		fmt.Sprintf(job, "signer"):   "",
-		fmt.Sprintf(job, "enroller"): "the feature vault is off",
-		`{"method": "approle"}`:      "the feature vault is off",
+		fmt.Sprintf(job, "enroller"): "the feature vault is disabled",
+		`{"method": "approle"}`:      "the feature vault is disabled",
 	} {
 		r := feature.NewReview(policy.NewSet(), policy.Change{Kind: workload.PolicyKind, Name: "ci", Document: []byte(document)})
 		r.On = feature.Only(feature.Signing)

@@ -122,7 +122,7 @@ func (r rule) checkSigns() error {
 				return errors.New("** must be the first label of a host, the last segment of a path, or the whole value of an attribute")
 			}
 		case strings.ContainsAny(part, "{}*"):
-			return errors.New("the signs of a rule are *, ** and a name in braces, like {namespace}")
+			return errors.New("a rule's wildcards are *, ** and a name in braces, like {namespace}")
 		case strings.ContainsAny(part, r.separators(at+1)):
 			values, others = 0, 0
 		}

@@ -130,7 +130,7 @@ func (e *Examiner) anchors(ctx context.Context) (a trust.Anchors, err error) {
 		var denial *refusal.Error
 		switch {
 		case errors.As(err, &denial):
-			return nil, errors.New("another CA issued it, or this one before its ledger began")
+			return nil, errors.New("another CA issued it, or this one before its audit log began")
 		case err != nil:
 			e.Log.Warn("revocation could not be looked up", "err", err)
 			return nil, errors.New("the database does not respond")

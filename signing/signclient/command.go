@@ -47,14 +47,14 @@ const stdout = "-"
 const signHelp = `Hashes each FILE locally, has the server sign the data that its format requires with a key in the HSM cluster, verifies
 the signature, and only then writes it.
 
-Formats that embed signatures, such as pe, msi, jar, pdf, nuget, apk and rpm, are signed in place: the signed file replaces FILE
-atomically. Signatures of others stay. With --out, FILE is left unchanged. A Release file produces InRelease next to it. All other
-files, formats that the key does not sign, and any file with --detached get a detached signature: FILE.p7s (CMS), or FILE.asc with
-an OpenPGP key. A detached signature is never written to an --out that is named like a signed file. A file whose content does not
-match its name is refused, with the reason.
+Formats that embed signatures, such as pe, msi, jar, pdf, nuget, apk and rpm, are signed in place: the signed file
+replaces FILE atomically. Existing signatures by others are kept. With --out, FILE is left unchanged. A Release file
+produces InRelease next to it. All other files, formats that the key does not sign, and any file with --detached get a
+detached signature: FILE.p7s (CMS), or FILE.asc with an OpenPGP key. A detached signature is never written to an --out
+that is named like a signed file. A file whose content does not match its name is refused, with the reason.
 
 A FOLDER stands for the files below it whose names imply an embedded signature, or with --detached for all of them. Many files
-need one approval. If a run is cut off, the same command continues it, and signs nothing twice.
+need one approval. If a run is interrupted, the same command resumes it, and signs nothing twice.
 
 Exit code 5: an approval or a second builder is missing; the message says how to continue.`
 
@@ -106,11 +106,11 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 	f.StringVar(&w.picture, "picture", "", "PNG or JPEG `FILE` to show in a visible PDF signature")
 	f.StringVar(&w.apkCertificate, "apk-certificate", "", "`FILE` with the certificate of an Android app's earlier releases")
 
-	f.BoolVar(&w.upload, "upload", false, "send the files to the server, which checks that the digests are theirs and keeps nothing")
+	f.BoolVar(&w.upload, "upload", false, "send the files to the server, which checks the digests against them and keeps nothing")
 	f.BoolVar(&w.wait, "wait", false, "wait for the approval, or for the second builder")
 	f.BoolVar(&w.wait, "wait-approval", false, "the released name of --wait")
 	f.Lookup("wait-approval").Hidden = true
-	f.StringVar(&w.reason, "reason", "", "reason shown to those who approve")
+	f.StringVar(&w.reason, "reason", "", "reason shown to the approvers")
 	f.StringVar(&request, "request", "", "`ID@TIME` of a request that has since been approved")
 	f.BoolVar(&w.dry, "dry-run", false, "only ask the server whether it would sign; nothing is written")
 	f.BoolVar(&w.asJSON, "json", false, "print the result as JSON")

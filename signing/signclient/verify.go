@@ -31,12 +31,12 @@ func VerifyCommand(roots func() (string, error)) *cobra.Command {
 	var v verifyOptions
 	c := &cobra.Command{
 		Use: "verify FILE|FOLDER...", Short: "Check the signatures of files, without the server",
-		Long: "Every signature in FILE, or its detached signature (FILE.p7s, FILE.asc, FILE.sig …), must be valid and chain to a trusted " +
-			"root.\nOnly a vendor's Authenticode signature may stand beside a trusted one. A FOLDER stands for the files below it that " +
-			"have a\nformat with embedded signatures, or a detached signature beside them. With several files, each gets one line.\n" +
-			"Revocation is checked against the CRL that the signer's certificate names; an unreachable CRL is reported but is not " +
-			"an\nerror. After a key compromise, only what was time-stamped before its date is valid, and nothing if it has no date.\n" +
-			"Exit code 7: a signature is invalid, or there is none.",
+		Long: "Every signature in FILE, or its detached signature (FILE.p7s, FILE.asc, FILE.sig …), must be valid and chain to a\n" +
+			"trusted root. The only exception is a vendor's Authenticode signature beside a trusted signature. A FOLDER stands for\n" +
+			"the files below it that have a format with embedded signatures, or a detached signature beside them. With several\n" +
+			"files, each gets one line. Revocation is checked against the CRL that the signer's certificate names; an unreachable\n" +
+			"CRL is reported but is not an error. After a key compromise, only signatures that were time-stamped before the\n" +
+			"compromise are valid, and none are if it has no date. Exit code 7: a signature is invalid, or there is none.",
 		Example: "  verify setup.exe --roots root.pem\n  verify notes.txt --sig notes.txt.p7s --roots root.pem --offline\n" +
 			"  verify app.deb --keyring packages.asc\n  verify dist --roots root.pem --json",
 		RunE: func(c *cobra.Command, args []string) error {

@@ -56,7 +56,7 @@ func isFolder(path string) bool {
 // runMany verifies files and folders. A file that fails does not keep the others from being checked.
 func (v *verifyOptions) runMany(c *cobra.Command, paths []string) error {
 	if v.sig != "" {
-		return usage("--sig is the signature of one FILE; those of several must lie beside them")
+		return usage("--sig is the signature of one FILE; with several files, each signature must be beside its file")
 	}
 
 	anchors, err := v.anchors(c)
