@@ -37,14 +37,14 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte
 
 	switch len(objects) {
 	case 0:
-		return report, fmt.Errorf("%w: member %s has no private key with CKA_ID %x, label %q", ErrNoKey, member, ckaID, label)
+		return report, fmt.Errorf("%w: HSM %s has no private key with CKA_ID %x, label %q", ErrNoKey, member, ckaID, label)
 	case 1:
 	default:
 		var ids []string
 		for _, o := range objects {
 			ids = append(ids, fmt.Sprintf("CKA_ID %s label %q", o.CKAID, o.Label))
 		}
-		return report, fmt.Errorf("member %s has %d private keys that match; name one by CKA_ID and label: %s",
+		return report, fmt.Errorf("HSM %s has %d private keys that match; name one by CKA_ID and label: %s",
 			member, len(objects), strings.Join(ids, "; "))
 	}
 
@@ -118,7 +118,7 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 			spec.Name, spec.Purpose)
 	}
 	if m := lc.cluster.member(spec.Member); m != nil && !m.mayHold(spec.Purpose) {
-		return fmt.Errorf("key %q: member %s has the role %s and holds no keys for %s",
+		return fmt.Errorf("key %q: HSM %s has the role %s and holds no keys for %s",
 			spec.Name, spec.Member, m.cfg.Role, spec.Purpose)
 	}
 

@@ -92,10 +92,10 @@ func TestAdopt(t *testing.T) {
 		"an issuer without a subject":  {func(s *adoptSpec) { s.Purpose = audit.PurposeIssuer }, "issuer keys have a subject"},
 		"a checkpoint key":             {func(s *adoptSpec) { s.Purpose = audit.PurposeCheckpoint }, "must be generated here"},
 		"too much evidence":            {func(s *adoptSpec) { s.Attestation = make([]byte, 1<<16) }, "attestation evidence of 65536 bytes"},
-		"no member of that name":       {func(s *adoptSpec) { s.Member = "m9" }, `"m9" is not a member`},
+		"no member of that name":       {func(s *adoptSpec) { s.Member = "m9" }, `"m9" is not an HSM`},
 		"neither CKA_ID nor label":     {func(s *adoptSpec) { s.Label = "" }, "give the CKA_ID or the label"},
 		"a label that nothing has":     {func(s *adoptSpec) { s.Label = "signKey2" }, "has no private key"},
-		"one of our own keys":          {func(s *adoptSpec) { s.Label, s.AcceptWeak = "chancery:ocsp:ocsp", nil }, "is one of ours"},
+		"one of our own keys":          {func(s *adoptSpec) { s.Label, s.AcceptWeak = "chancery:ocsp:ocsp", nil }, "belongs to Chancery"},
 		"a grant that accepts nothing": {func(*adoptSpec) {}, "is not in the grant"},
 	} {
 		t.Run(what, func(t *testing.T) {

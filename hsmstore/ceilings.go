@@ -21,7 +21,7 @@ import (
 )
 
 // ErrRate means that a key has been used as often as its ceiling allows in this hour. No intent was written.
-var ErrRate = errors.New("the key has reached the rate of its ceiling")
+var ErrRate = errors.New("the key has reached its hourly signing limit")
 
 // ceilings is the server's side of the ceilings. It reads those that the officers have approved, delivers them to the signer, and
 // applies the signer's check before each intent, so that the signer never has to refuse.
@@ -116,7 +116,7 @@ func (c *ceilings) catchUpIfBehind(ctx context.Context) {
 	bounded, cancel := context.WithTimeout(ctx, c.cluster.signTimeout)
 	defer cancel()
 	if err := c.catchUp(bounded); err != nil && ctx.Err() == nil {
-		c.retryLater("the ceilings could not be read", err)
+		c.retryLater("the signing limits could not be read", err)
 	}
 }
 
@@ -128,7 +128,7 @@ func (c *ceilings) retryLater(failure string, err error) {
 // catchUp reads the requests that were granted since the last time, and delivers them. A signer that is away is only logged.
 func (c *ceilings) catchUp(ctx context.Context) error {
 	if err := c.reading.Acquire(ctx, 1); err != nil {
-		return fmt.Errorf("waiting for the ceilings: %w", err)
+		return fmt.Errorf("waiting for the signing limits: %w", err)
 	}
 	defer c.reading.Release(1)
 
@@ -144,7 +144,7 @@ func (c *ceilings) catchUp(ctx context.Context) error {
 	}
 	for ; c.read < len(resolutions); c.read++ {
 		if err := c.add(resolutions[c.read]); err != nil {
-			c.cluster.log.Error("the ceilings of an approved request are left out", "err", err)
+			c.cluster.log.Error("the signing limits of an approved request are left out", "err", err)
 		}
 	}
 
@@ -169,7 +169,7 @@ func (c *ceilings) addFirst(ctx context.Context) error {
 
 	first, err := c.readFirst(ctx)
 	if errors.Is(err, audit.ErrTampered) {
-		c.cluster.log.Error("the first ceilings are left out", "err", err)
+		c.cluster.log.Error("the first signing limits are left out", "err", err)
 		return nil
 	}
 	if err != nil {
@@ -220,7 +220,7 @@ func (c *ceilings) ofOperator() bool {
 
 // errOperatorCertifies keeps what an intruder has left in the database from being signed by a worker that is not guarded.
 var errOperatorCertifies = fmt.Errorf(
-	"%w: behind a signer, a command of root's signs certificates only while it creates the CA", ErrRefused)
+	"%w: with a separate signer, a command run by root can sign certificates only while it creates the CA", ErrRefused)
 
 // MayCertify reports whether this process can have certificates signed. An operator's command behind a signer can only in a genesis,
 // until that has given the signer its ceilings.
@@ -269,7 +269,8 @@ func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (ceiling.
 func refusalAbove(form ceiling.Form, err error) error {
 	if form == ceiling.OfCertificate {
 		return refusal.New(refusalCodes[form], "profile",
-			"%v; see chancery hsm ceilings show. If the profile has a template, its member ceiling must state what that writes", err)
+			"%v; see chancery hsm ceilings show. If the profile has a template, its field \"ceiling\" must state what the template writes",
+			err)
 	}
 	return refusal.New(refusalCodes[form], "key", "%v; see chancery hsm ceilings show", err)
 }

@@ -88,7 +88,7 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 	for i, k := range keys {
 		lines[i] = audit.CheckpointLine{Key: k.name, SPKI: k.SPKI(), CreationEntry: k.creationEntry}
 		if len(up) > 0 && !up[k] {
-			lines[i].Err = fmt.Errorf("%w: member %s is not up", ErrUnavailable, strings.Join(k.Members(), ", "))
+			lines[i].Err = fmt.Errorf("%w: HSM %s is not up", ErrUnavailable, strings.Join(k.Members(), ", "))
 			continue
 		}
 

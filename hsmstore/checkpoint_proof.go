@@ -163,7 +163,7 @@ func (a checkpointAttempt) proveFrom(ctx context.Context, last protocol.LastChec
 
 // noProof only quotes its cause, because damage in the archive must not close the ledger.
 func (a checkpointAttempt) noProof(last protocol.LastCheckpoint, cause error) error {
-	return fmt.Errorf("%w: member %s signed %d entries last: %v", errNoProof, a.member.cfg.Name, last.Size, cause)
+	return fmt.Errorf("%w: HSM %s last signed a checkpoint of %d entries: %v", errNoProof, a.member.cfg.Name, last.Size, cause)
 }
 
 // askLast asks the worker from which tree to prove. recovery is the act of one that it may have missed, or "".
@@ -179,16 +179,16 @@ func (a checkpointAttempt) askLast(recovery string) (last protocol.LastCheckpoin
 	}
 	f, err := a.door.cluster.roundTrip(a.member, a.worker, request, a.timeout)
 	if err != nil {
-		return last, fmt.Errorf("member %s: %w", name, err)
+		return last, fmt.Errorf("HSM %s: %w", name, err)
 	}
 
 	switch f.Op {
 	case protocol.StatusOK:
 		err = json.Unmarshal(f.Payload, &last)
 	case protocol.StatusRefused:
-		err = fmt.Errorf("%w: member %s: %s", ErrRefused, name, f.Payload)
+		err = fmt.Errorf("%w: HSM %s: %s", ErrRefused, name, f.Payload)
 	default:
-		err = fmt.Errorf("member %s: %w: %s", name, errKeyFault, f.Payload)
+		err = fmt.Errorf("HSM %s: %w: %s", name, errKeyFault, f.Payload)
 	}
 	return last, err
 }

@@ -53,7 +53,7 @@ func TestWorkerNoticesForkThatHasGrown(t *testing.T) {
 
 	_, err := signer.SignCheckpoint(t.Context(), c.grow(t, 3))
 	expect.ErrorIs(t, "the checkpoint of another tree", err, audit.ErrTampered)
-	expect.Error(t, "the checkpoint of another tree", err, "the ledger has forked")
+	expect.Error(t, "the checkpoint of another tree", err, "the audit log has forked")
 }
 
 // The proof for a member that was away for long needs a tile from the archive. Without that, only its own line is missing.

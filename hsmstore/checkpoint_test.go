@@ -153,7 +153,7 @@ func TestCheckpointLines(t *testing.T) {
 		expect.Error(t, "a checkpoint key for all members", err, "never leaves")
 
 		err = c.Store.Lifecycle.Repair(ctx, granting(quorum.RepairKeyAct(name, k.Members()[0])), name, k.Members()[0])
-		expect.Error(t, "Repair of "+name, err, "is a member's own and has no copy")
+		expect.Error(t, "Repair of "+name, err, "belongs to a single HSM and has no copy")
 	}
 }
 

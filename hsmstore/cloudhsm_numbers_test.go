@@ -88,7 +88,7 @@ func TestCloudHSMOwnMLDSAQualify(t *testing.T) {
 	m.SOPIN = nil
 
 	steps := doctor.Diagnose(t.Context(), m, doctor.Options{Timeout: await.Patience}).Steps
-	expect.Contains(t, "the diagnosis without the setting", fmt.Sprint(steps), "which the setting mldsa takes")
+	expect.Contains(t, "the diagnosis without the setting", fmt.Sprint(steps), "which you specify in the setting mldsa")
 
 	m.MLDSA = ownMLDSA(true)
 	q := qualify(t, m, keyalg.MLDSA...)

@@ -59,7 +59,7 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 	var out []*member
 	for _, c := range cl.configured {
 		if records == nil && c.Role == RoleOffline {
-			cl.log.Warn("an offline member can join only once there is a CA, whose officers hold its PIN: chancery hsm add",
+			cl.log.Warn("an offline HSM can be added only after the CA exists, because the officers hold its PIN: chancery hsm add",
 				"member", c.Name)
 		} else if records == nil {
 			out = append(out, cl.newMember(c, Starting))
@@ -81,7 +81,7 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 	if records != nil && slices.ContainsFunc(out, func(m *member) bool { return m.state != Absent && m.cfg.Role != RoleOffline }) {
 		for _, c := range cl.configured {
 			if findMember(out, c.Name) == nil {
-				cl.log.Warn("configured HSM member is not enrolled; add it: chancery hsm add", "member", c.Name)
+				cl.log.Warn("configured HSM is not enrolled; add it: chancery hsm add", "member", c.Name)
 			}
 		}
 	}
@@ -100,7 +100,7 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 
 	// The enrolment decides which token a member is, and below which role it has. The configuration cannot change either.
 	if c.TokenSerial != "" && c.TokenSerial != r.Serial {
-		return nil, fmt.Errorf("%w: member %s: token %s is enrolled, the configuration names %s", ErrToken, r.Name, r.Serial, c.TokenSerial)
+		return nil, fmt.Errorf("%w: HSM %s: token %s is enrolled, the configuration names %s", ErrToken, r.Name, r.Serial, c.TokenSerial)
 	}
 
 	// The recorded standing decides the first state, so a member that was drained or fenced gets no worker after a restart.
@@ -123,14 +123,14 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 
 	if configured && c.Role != r.Role {
 		return nil, fmt.Errorf(
-			"%w: member %s was enrolled with %s, the configuration says %s; a role cannot be changed: correct hsm.members, "+
-				"or remove the member and add another", ErrToken, r.Name, protocol.RoleText(r.Role), protocol.RoleText(c.Role))
+			"%w: HSM %s was enrolled with %s, the configuration says %s; a role cannot be changed: correct hsm.members, "+
+				"or remove the HSM and add another", ErrToken, r.Name, protocol.RoleText(r.Role), protocol.RoleText(c.Role))
 	}
 
 	// A signer goes by its settings alone, so there the enrolment cannot make up for them.
 	sameReplication := (c.Replication == ReplicateNative) == (r.Replication == ReplicateNative)
 	if c.Signer != nil && !sameReplication {
-		return nil, fmt.Errorf("%w: member %s was enrolled with replication %s; write that in hsm.members", ErrToken, r.Name, r.Replication)
+		return nil, fmt.Errorf("%w: HSM %s was enrolled with replication %s; write that in hsm.members", ErrToken, r.Name, r.Replication)
 	}
 
 	// The enrolled serial number is required of the token even if the configuration gives only a label.
@@ -142,9 +142,9 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 	m.label = r.Label
 	m.standing = r.Standing
 	if state == Absent {
-		m.err = fmt.Errorf("%w: the configuration of this node has no member %s; add module and PIN to hsm.members and restart it",
+		m.err = fmt.Errorf("%w: the configuration of this node has no HSM %s; add module and PIN to hsm.members and restart it",
 			ErrModule, r.Name)
-		m.log.Error("enrolled HSM member is not configured on this node")
+		m.log.Error("enrolled HSM is not configured on this node")
 	}
 
 	return m, nil
@@ -221,7 +221,7 @@ func (cl *cluster) memberInState(name string, states ...State) (*member, error) 
 		return nil, fmt.Errorf("%w: %q", ErrNoMember, name)
 	}
 	if st := m.status().State; !slices.Contains(states, st) {
-		return nil, fmt.Errorf("%w: member %s is %s; for this it must be one of %v", ErrStanding, name, st, states)
+		return nil, fmt.Errorf("%w: HSM %s is %s; for this it must be one of %v", ErrStanding, name, st, states)
 	}
 	return m, nil
 }
@@ -269,7 +269,7 @@ func (cl *cluster) bringUp(ctx context.Context, m *member) error {
 
 	if st := m.status(); st.State != Up {
 		m.halt()
-		return fmt.Errorf("member %s failed to start: %w", m.cfg.Name, st.whyNotUp())
+		return fmt.Errorf("HSM %s failed to start: %w", m.cfg.Name, st.whyNotUp())
 	}
 
 	return nil
@@ -405,7 +405,7 @@ func (cl *cluster) reloadKeys(ctx context.Context) error {
 			continue
 		}
 		if err := m.sendLoad(ctx, l, cl.loadRequest(m.cfg.Name)); err != nil {
-			return fmt.Errorf("registering keys with member %s: %w", m.cfg.Name, err)
+			return fmt.Errorf("registering keys with HSM %s: %w", m.cfg.Name, err)
 		}
 	}
 
@@ -437,7 +437,7 @@ func (cl *cluster) recordMember(ctx context.Context, grant *admin.Grant, st Memb
 	}
 
 	if _, err := cl.ledger.Append(ctx, audit.Event(audit.OpMemberAdd, f), row); err != nil {
-		return fmt.Errorf("enrolling member %s: %w", st.Name, err)
+		return fmt.Errorf("enrolling HSM %s: %w", st.Name, err)
 	}
 
 	return nil
@@ -454,8 +454,8 @@ func (cl *cluster) recordStanding(ctx context.Context, m *member, to Standing, r
 	_, err := cl.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpMemberState, f),
 		record.SetStanding{Member: m.cfg.Name, To: to})
 	if err != nil {
-		m.log.Error("state of an HSM member could not be recorded", "standing", to, "err", err)
-		return fmt.Errorf("recording that member %s is %s: %w", m.cfg.Name, to, err)
+		m.log.Error("state of an HSM could not be recorded", "standing", to, "err", err)
+		return fmt.Errorf("recording that HSM %s is %s: %w", m.cfg.Name, to, err)
 	}
 
 	m.noteOwnDecision(to)

@@ -47,10 +47,10 @@ type Config struct {
 // validate checks the configuration and fills in its defaults.
 func (c *Config) validate() error {
 	if c.Ledger == nil {
-		return errors.New("hsmstore: a ledger is required: no key is used without one")
+		return errors.New("hsmstore: an audit log is required: no key is used without one")
 	}
 	if len(c.Members) == 0 {
-		return errors.New("hsmstore: at least one HSM member is required")
+		return errors.New("hsmstore: at least one HSM is required")
 	}
 
 	seen := map[string]bool{}
@@ -60,14 +60,14 @@ func (c *Config) validate() error {
 			return err
 		}
 		if seen[m.Name] {
-			return fmt.Errorf("member %s: the name appears twice", m.Name)
+			return fmt.Errorf("HSM %s: the name appears twice", m.Name)
 		}
 		seen[m.Name] = true
 		someHoldsAllKeys = someHoldsAllKeys || m.Role == RoleAll
 	}
 
 	if !someHoldsAllKeys {
-		return errors.New("hsmstore: every HSM member has a role; at least one must have none and hold the other keys")
+		return errors.New("hsmstore: every HSM has a role; at least one must have none and hold the other keys")
 	}
 
 	if c.Log == nil {

@@ -52,7 +52,7 @@ func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock 
 		cancel()
 		if err != nil {
 			return nil, fmt.Errorf(
-				"%w: another act on keys or members is in progress, here or on another node (it may be waiting for officers' shares: "+
+				"%w: another operation on keys or HSMs is in progress, here or on another node (it may be waiting for officers' shares: "+
 					"chancery hsm share); try again later: %w", ErrBusy, err)
 		}
 	}
@@ -61,7 +61,7 @@ func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock 
 		if time.Now().After(end) {
 			release()
 			return nil, fmt.Errorf(
-				"%w: another act on keys or members is in progress (it may be waiting for officers' shares: "+
+				"%w: another operation on keys or HSMs is in progress (it may be waiting for officers' shares: "+
 					"chancery hsm share); try again later", ErrBusy)
 		}
 		if err := sleep(ctx, lockPollInterval); err != nil {
@@ -73,7 +73,7 @@ func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock 
 	// The previous act may have run on another node, and this one must start from its result.
 	if co.nodes != nil {
 		if err := co.syncLocked(ctx); err != nil {
-			co.log.Error("changes to keys and members made by other nodes could not be loaded yet", "err", err)
+			co.log.Error("changes to keys and HSMs made by other nodes could not be loaded yet", "err", err)
 		}
 	}
 
@@ -164,7 +164,7 @@ func (co *coordinator) followNodes(ctx context.Context) {
 		}
 
 		if err := co.sync(ctx); err != nil && ctx.Err() == nil {
-			co.log.Error("changes to keys and members made by other nodes could not be loaded yet", "err", err)
+			co.log.Error("changes to keys and HSMs made by other nodes could not be loaded yet", "err", err)
 			co.cluster.requestSync()
 			if sleep(ctx, backoffMax) != nil {
 				return
@@ -173,7 +173,7 @@ func (co *coordinator) followNodes(ctx context.Context) {
 		}
 
 		if err := co.cluster.broadcastCurrentRosters(ctx); err != nil && ctx.Err() == nil {
-			co.log.Error("the roster could not be sent to every HSM member", "err", err)
+			co.log.Error("the list of users could not be sent to every HSM", "err", err)
 		}
 	}
 }
@@ -195,7 +195,7 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 	was := co.snapshot()
 	keys, members, err := co.nodes.Rows(ctx)
 	if err != nil {
-		return fmt.Errorf("reading keys and members: %w", err)
+		return fmt.Errorf("reading keys and HSMs: %w", err)
 	}
 
 	// As at startup, a key that cannot be loaded does not hold up the other keys and the members.
@@ -291,7 +291,7 @@ func (co *coordinator) syncMember(ctx context.Context, r MemberRecord, decisions
 	if was == r.Standing || !applied {
 		return nil
 	}
-	m.log.Warn("state of an HSM member changed by another node", "from", was, "to", r.Standing)
+	m.log.Warn("state of an HSM changed by another node", "from", was, "to", r.Standing)
 
 	if r.Standing == StandingDrained || r.Standing == StandingRemoved {
 		if err := co.cluster.deactivate(ctx, m, "another node took the member out"); err != nil {

@@ -52,12 +52,12 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 		return protocol.DeviceSOError(name)
 	}
 	if !cu.shares.HasStore() || cu.mandates.History == nil {
-		return fmt.Errorf("%w: there are no officers to split the SO PIN of member %s among", ErrStanding, name)
+		return fmt.Errorf("%w: there are no officers to split the SO PIN of HSM %s among", ErrStanding, name)
 	}
 
 	act := quorum.RotateSOPINAct(name, threshold)
 	if err := grant.Spend(act); err != nil {
-		return fmt.Errorf("member %s: %w", name, err)
+		return fmt.Errorf("HSM %s: %w", name, err)
 	}
 
 	// Nobody has the user PIN of an inactive member, and the SO does not need it.

@@ -211,7 +211,7 @@ func TestReadsOnce(t *testing.T) {
 			if err := once(t.Context(), k, hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32)}); err != nil {
 				t.Error(err)
 			}
-			if n := strings.Count(f.Log.String(), "key cannot be used on this member"); n > 0 {
+			if n := strings.Count(f.Log.String(), "key cannot be used on this HSM"); n > 0 {
 				t.Errorf("%d error lines about a key that was not seen yet", n)
 			}
 		})
@@ -234,7 +234,7 @@ func TestJoinNative(t *testing.T) {
 	}
 
 	everywhere := hsmstore.KeySpec{Name: "everywhere", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
-	expect.Error(t, "MayGenerate of a key for all members", f.Store.Lifecycle.MayGenerate(everywhere), "name the one member")
+	expect.Error(t, "MayGenerate of a key for all members", f.Store.Lifecycle.MayGenerate(everywhere), "name the one HSM")
 
 	spec := everywhere
 	spec.Name, spec.Members = "mine", []string{"m3"}

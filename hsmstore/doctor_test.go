@@ -89,7 +89,7 @@ func TestDoctorBrokenSetups(t *testing.T) {
 			if _, err := os.Stat(x.m.Module); err != nil {
 				t.Skip(err)
 			}
-		}, "dlopen", "DLOPEN", "another library than the HSM's PKCS#11 module", 0},
+		}, "dlopen", "DLOPEN", "is not the HSM's PKCS#11 module", 0},
 		{"missing dependency", func(t *testing.T, x *examination) { x.m.Module = withoutDependency(t) }, "dlopen", "DLOPEN",
 			"libchancerymissing.so", 0},
 		{"C_Initialize fails", func(_ *testing.T, x *examination) {
@@ -124,7 +124,7 @@ func TestDoctorBrokenSetups(t *testing.T) {
 		}, "C_GetSlotList", "CKR_DEVICE_ERROR", "not reachable", 0},
 		{"no more sessions", func(_ *testing.T, x *examination) {
 			x.ctl["m2"].FailOpenSession(pkcs11.CKR_SESSION_COUNT, hsmfault.Always)
-		}, "C_OpenSession", "CKR_SESSION_COUNT", "no more sessions", 0},
+		}, "C_OpenSession", "CKR_SESSION_COUNT", "cannot open more sessions", 0},
 		{"wrong PIN", func(_ *testing.T, x *examination) {
 			x.m.PIN = func() (string, error) { return wrong, nil }
 		}, "C_Login", "CKR_PIN_INCORRECT", "used one try", 1},

@@ -69,7 +69,7 @@ func (dc *DriftChecker) Verify(ctx context.Context) (Drift, error) { return dc.v
 // verify is Verify, but skips the proof of an intact copy that has passed one within the given time.
 func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift, error) {
 	if dc.ledger.ID() == (audit.LedgerID{}) {
-		return Drift{}, fmt.Errorf("%w: there is no ledger yet", ErrUnavailable)
+		return Drift{}, fmt.Errorf("%w: there is no audit log yet", ErrUnavailable)
 	}
 
 	// The lock keeps ceremonies away, whose half-finished keys would look like drift.
@@ -105,7 +105,7 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 			// A worker that ends during the check does not keep the other members from being checked.
 			workerEnded := m.worker() != l
 			if ctx.Err() != nil || !workerEnded {
-				return d, fmt.Errorf("checking the keys of member %s: %w", m.cfg.Name, err)
+				return d, fmt.Errorf("checking the keys of HSM %s: %w", m.cfg.Name, err)
 			}
 			d.Unasked = append(d.Unasked, m.cfg.Name)
 			continue

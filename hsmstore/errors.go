@@ -69,7 +69,7 @@ func (e stateError) Unwrap() error {
 	if e.state != KeyLost {
 		return nil
 	}
-	return refusal.New(refusal.WrongState, "", "key %s was lost with its HSMs; chancery status tells an operator the cure", e.name)
+	return refusal.New(refusal.WrongState, "", "key %s was lost with its HSMs; chancery status shows an operator the fix", e.name)
 }
 
 // StateIn returns the key that an error refuses for its state, and that state. Both are empty for any other error.
@@ -82,5 +82,5 @@ func StateIn(err error) (name string, state KeyState) {
 type InactiveError struct{ Member string }
 
 func (e *InactiveError) Error() string {
-	return "HSM member " + e.Member + " is offline and inactive; its officers activate it: chancery hsm activate " + e.Member
+	return "HSM " + e.Member + " is offline and inactive; its officers activate it: chancery hsm activate " + e.Member
 }

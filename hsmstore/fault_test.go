@@ -289,7 +289,7 @@ func TestOpenSaysWhy(t *testing.T) {
 	}
 
 	_, err := hsmstore.Open(t.Context(), hsmstore.Config{Members: copyCluster(t).Members})
-	expect.Error(t, "Open without a ledger", err, "a ledger is required")
+	expect.Error(t, "Open without a ledger", err, "an audit log is required")
 }
 
 func TestAllMembersDown(t *testing.T) {

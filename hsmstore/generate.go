@@ -99,7 +99,7 @@ func (lc *Lifecycle) GenerateKeys(ctx context.Context, grant *admin.Grant, specs
 		// A known name is exempt, because the shared checkpoint key of an older genesis may have to be finished.
 		newCheckpointKey := p.Purpose == audit.PurposeCheckpoint && lc.keys.lookup(p.Name) == nil
 		if newCheckpointKey && len(p.Members) != 1 {
-			return nil, fmt.Errorf("key %q: a checkpoint key never leaves its member; name the one that is to hold it", p.Name)
+			return nil, fmt.Errorf("key %q: a checkpoint key never leaves its HSM; name the one that is to hold it", p.Name)
 		}
 	}
 
@@ -251,7 +251,7 @@ func (lc *Lifecycle) planAndSpend(grant *admin.Grant, specs []KeySpec) ([]*pendi
 				return nil, nil, fmt.Errorf("key %q: %w", spec.Name, err)
 			}
 			if st := m.status(); st.State != Up {
-				return nil, nil, fmt.Errorf("%w: key %q: member %s is %s; all members of a new key must be up",
+				return nil, nil, fmt.Errorf("%w: key %q: HSM %s is %s; all HSMs of a new key must be up",
 					ErrUnavailable, spec.Name, m.cfg.Name, st.State)
 			}
 		}
@@ -260,7 +260,7 @@ func (lc *Lifecycle) planAndSpend(grant *admin.Grant, specs []KeySpec) ([]*pendi
 		if pk.fresh && len(pk.members) > 0 {
 			pk.origin = originAmong(pk.members)
 		} else if pk.origin = lc.cluster.member(pk.rec.Origin); pk.origin == nil {
-			return nil, nil, fmt.Errorf("key %q: its origin %q is not a member", spec.Name, pk.rec.Origin)
+			return nil, nil, fmt.Errorf("key %q: its origin %q is not an HSM of the cluster", spec.Name, pk.rec.Origin)
 		}
 
 		out = append(out, pk)
@@ -297,8 +297,8 @@ func (lc *Lifecycle) checkNameUnused(ctx context.Context, pk *pendingKey) error 
 			return err
 		}
 		if len(found) > 0 {
-			return fmt.Errorf("key %q: member %s already holds a key of that name, which the database does not know and which may hold "+
-				"data. Keep it, and use another name or the next version with chancery key generate", pk.spec.Name, m.cfg.Name)
+			return fmt.Errorf("key %q: HSM %s already holds a key of that name, which the database does not know and which may hold "+
+				"data. Keep it, and use another name or the next version with chancery key create", pk.spec.Name, m.cfg.Name)
 		}
 	}
 
@@ -316,13 +316,13 @@ func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
 		}
 		if named && !m.mayHold(spec.Purpose) {
 			return nil, fmt.Errorf(
-				"key %q: member %s has the role %s and holds no keys for %s; name other members, or none for all that may",
+				"key %q: HSM %s has the role %s and holds no keys for %s; name other HSMs, or omit them to use all eligible HSMs",
 				spec.Name, m.cfg.Name, m.cfg.Role, spec.Purpose)
 		}
 
 		if named || spec.goesByDefaultTo(m) {
 			if err := m.status().Profile.CheckKey(spec.Name, spec.Algorithm); err != nil {
-				return nil, fmt.Errorf("key %q: member %s: %w", spec.Name, m.cfg.Name, err)
+				return nil, fmt.Errorf("key %q: HSM %s: %w", spec.Name, m.cfg.Name, err)
 			}
 			all = append(all, m)
 		}
@@ -334,7 +334,7 @@ func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
 	}
 	someUnknown := spec.Members != nil && len(all) != len(spec.Members)
 	if len(all) == 0 || someUnknown {
-		return nil, fmt.Errorf("key %q: its members %v are not all members of the cluster", spec.Name, spec.Members)
+		return nil, fmt.Errorf("key %q: its HSMs %v are not all in the cluster", spec.Name, spec.Members)
 	}
 
 	return all, checkCopyable(spec, all)
@@ -378,20 +378,20 @@ func checkCopyable(spec KeySpec, members []*member) error {
 	for _, m := range members {
 		if !m.replicates() {
 			return fmt.Errorf(
-				"key %q: member %s is offline: keys generated there stay there, and nothing is copied to it; "+
-					"name that member alone, or others, of %s", spec.Name, m.cfg.Name, strings.Join(names, ", "))
+				"key %q: HSM %s is offline: keys generated there stay there, and nothing is copied to it; "+
+					"name only that HSM, or choose others from %s", spec.Name, m.cfg.Name, strings.Join(names, ", "))
 		}
 		if m.native() {
 			return fmt.Errorf(
-				"key %q: member %s replicates natively, so its keys are non-extractable and live on that one member; "+
-					"name the one member that is to hold the key, one of %s", spec.Name, m.cfg.Name, strings.Join(names, ", "))
+				"key %q: HSM %s replicates natively, so its keys are non-extractable and exist only on that HSM; "+
+					"name the one HSM that is to hold the key, one of %s", spec.Name, m.cfg.Name, strings.Join(names, ", "))
 		}
 	}
 
 	if spec.Algorithm == keyalg.Ed25519 {
 		return fmt.Errorf(
 			"key %q: Ed25519 keys cannot be copied between HSMs (SoftHSM 2.6 refuses to wrap them, CKR_KEY_UNEXTRACTABLE); "+
-				"name the one member that is to hold the key, one of %s, or use P-256", spec.Name, strings.Join(names, ", "))
+				"name the one HSM that is to hold the key, one of %s, or use P-256", spec.Name, strings.Join(names, ", "))
 	}
 
 	return nil
@@ -451,13 +451,13 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 
 		// The results are paired with the requests by position.
 		if !slices.EqualFunc(created, objects, func(k protocol.CreatedKey, o protocol.KeyObject) bool { return k.ID == o.ID }) {
-			return nil, fmt.Errorf("ceremony on member %s: other keys were generated than were requested", m.cfg.Name)
+			return nil, fmt.Errorf("ceremony on HSM %s: other keys were generated than were requested", m.cfg.Name)
 		}
 
 		for i, pk := range mine {
 			// This public key is pinned from now on: every later signature is verified with it.
 			if _, _, err := keyalg.ParseSPKI(created[i].SPKI, pk.spec.Algorithm); err != nil {
-				return nil, fmt.Errorf("member %s: key %q was generated as a different kind of key", m.cfg.Name, pk.spec.Name)
+				return nil, fmt.Errorf("HSM %s: key %q was generated as a different kind of key", m.cfg.Name, pk.spec.Name)
 			}
 
 			pk.created = created[i]

@@ -45,7 +45,7 @@ func (gs generators) undo(ctx context.Context, unrecorded []*pendingKey) error {
 }
 
 func errKeysLeft(m *member, keys []protocol.KeyObject, cause error) error {
-	return fmt.Errorf("the unused keys of this attempt could not be removed from member %s; "+
+	return fmt.Errorf("the unused keys of this attempt could not be removed from HSM %s; "+
 		"remove the objects with the CKA_ID %s, and no others: %v", m.cfg.Name, idsOf(keys), cause)
 }
 

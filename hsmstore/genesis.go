@@ -59,7 +59,7 @@ func (bs *Bootstrap) GenesisActs(more ...KeySpec) []string {
 // knows them, so start again with empty tokens. After entry 0, admin.ResumeGenesis and [Bootstrap.ResumeGenesis] continue.
 func (bs *Bootstrap) Genesis(ctx context.Context, grant *admin.Grant, g audit.Genesis, more ...KeySpec) error {
 	if head := bs.ledger.Head(); head.Size != 0 {
-		return fmt.Errorf("genesis: %w: the ledger has %d entries", audit.ErrExists, head.Size)
+		return fmt.Errorf("genesis: %w: the audit log has %d entries", audit.ErrExists, head.Size)
 	}
 	for _, a := range bs.GenesisActs(more...) {
 		if !slices.Contains(g.Acts, a) {
@@ -70,7 +70,7 @@ func (bs *Bootstrap) Genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 	// The workers of an operator's command would sign with a key that an intruder has listed in the database.
 	ceilings := bs.lifecycle.door.ceilings
 	if ceilings.ofOperator() && len(bs.keys.all()) > 0 {
-		return fmt.Errorf("genesis: %w: the database has keys, and no ledger", audit.ErrTampered)
+		return fmt.Errorf("genesis: %w: the database has keys, and no audit log", audit.ErrTampered)
 	}
 
 	ceilings.inGenesis.Store(true)
@@ -353,7 +353,7 @@ func (bs *Bootstrap) enrol(ctx context.Context, grant *admin.Grant) error {
 func (bs *Bootstrap) SealGenesis(ctx context.Context) error {
 	// A signer serves the server only once an operator's command has founded its account.
 	if err := bs.cluster.mandates.Deliver(ctx); err != nil {
-		return fmt.Errorf("telling the signer of the officers: %w", err)
+		return fmt.Errorf("sending the officers to the signer: %w", err)
 	}
 
 	for _, m := range bs.cluster.list() {
@@ -373,7 +373,7 @@ func (bs *Bootstrap) SealGenesis(ctx context.Context) error {
 
 		var ok json.RawMessage
 		if err := l.Control(ctx, protocol.OpSeal, struct{}{}, &ok); err != nil {
-			return fmt.Errorf("sealing the genesis of member %s: %w", m.cfg.Name, err)
+			return fmt.Errorf("completing the genesis of HSM %s: %w", m.cfg.Name, err)
 		}
 	}
 

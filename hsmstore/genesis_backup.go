@@ -17,7 +17,7 @@ import (
 // that entry 0 lists. The caller adds the acts of the result to those of the genesis.
 func (bs *Bootstrap) TryRecipient(ctx context.Context, cfg MemberConfig) (Candidate, error) {
 	if head := bs.ledger.Head(); head.Size != 0 {
-		return Candidate{}, fmt.Errorf("%w: the ledger has begun; ask the officers to designate %s", quorum.ErrNotGranted, cfg.Name)
+		return Candidate{}, fmt.Errorf("%w: the audit log already exists; ask the officers to designate %s", quorum.ErrNotGranted, cfg.Name)
 	}
 
 	backups := bs.lifecycle.backups
@@ -50,7 +50,7 @@ func (bs *Bootstrap) BackUp(ctx context.Context, grant *admin.Grant, recipients 
 	var missing []string
 	for _, cfg := range recipients {
 		if err := bs.designate(ctx, grant, cfg); err != nil {
-			return fmt.Errorf("backup token %s: %w", cfg.Name, err)
+			return fmt.Errorf("backup HSM %s: %w", cfg.Name, err)
 		}
 
 		lacks, err := bs.lifecycle.backups.MissingBackups(ctx, cfg.Name)
@@ -69,7 +69,7 @@ func (bs *Bootstrap) BackUp(ctx context.Context, grant *admin.Grant, recipients 
 
 	for _, cfg := range recipients {
 		if err := sealRecipient(cfg); err != nil {
-			return fmt.Errorf("sealing the genesis of backup token %s: %w", cfg.Name, err)
+			return fmt.Errorf("completing the genesis of backup HSM %s: %w", cfg.Name, err)
 		}
 	}
 	return nil
@@ -91,7 +91,7 @@ func (bs *Bootstrap) designate(ctx context.Context, grant *admin.Grant, cfg Memb
 		return err
 	}
 	if err := grant.Spend(quorum.BackupRecipientAct(cand.Name, cand.Serial)); err != nil {
-		return fmt.Errorf("%w: the ledger was started with another token than %s; continue with that one", ErrToken, cand.Serial)
+		return fmt.Errorf("%w: the audit log was started with another token than %s; continue with that one", ErrToken, cand.Serial)
 	}
 
 	return backups.hooks.RecordDesignation(ctx, grant, cand.asRecipient())
@@ -108,7 +108,7 @@ func (bs *Bootstrap) wrapToRecipients(ctx context.Context, grant *admin.Grant, s
 		}
 		from := bs.cluster.wrappingSource(k)
 		if from == nil {
-			return fmt.Errorf("%w: no member that can wrap key %s is up", ErrUnavailable, spec.Name)
+			return fmt.Errorf("%w: no HSM that can wrap key %s is up", ErrUnavailable, spec.Name)
 		}
 
 		object := k.record().Object()

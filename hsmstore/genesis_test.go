@@ -62,7 +62,7 @@ func TestFailedGenesisRemovesItsKeys(t *testing.T) {
 	}{
 		"copies are not sensitive": {
 			func(_ *testing.T, ctl *hsmfault.Control) { ctl.SetBareUnwrap(true) },
-			"write replication: native for a member whose device cannot copy keys",
+			"write replication: native for an HSM whose device cannot copy keys",
 		},
 		"a later key cannot be generated": {
 			func(t *testing.T, ctl *hsmfault.Control) { ctl.HideMechanisms(t, pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN) }, "key papers",

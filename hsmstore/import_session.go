@@ -75,10 +75,10 @@ type ImportSession struct {
 func (im *Imports) BeginImport(ctx context.Context, memberName string) (*ImportSession, error) {
 	m := im.cluster.member(memberName)
 	if m == nil || m.worker() == nil {
-		return nil, fmt.Errorf("%w: import on member %q: it is not up; members are %v", ErrUnavailable, memberName, im.cluster.names())
+		return nil, fmt.Errorf("%w: import on HSM %q: it is not up; the HSMs are %v", ErrUnavailable, memberName, im.cluster.names())
 	}
 	if m.cfg.WeakUnwrap {
-		return nil, fmt.Errorf("%w: the module of member %s ignores unwrap templates (weak_unwrap); import on another member",
+		return nil, fmt.Errorf("%w: the module of HSM %s ignores unwrap templates (weak_unwrap); import on another HSM",
 			ErrModule, memberName)
 	}
 	if !im.importing.CompareAndSwap(false, true) {
@@ -305,7 +305,7 @@ func (sess *ImportSession) command(ctx context.Context, op byte, q, a any) error
 	sess.mu.Lock()
 	defer sess.mu.Unlock()
 	if sess.closed {
-		return fmt.Errorf("%w: the import session has ended; start another", ErrUsed)
+		return fmt.Errorf("%w: the import session is closed or has expired; start another", ErrUsed)
 	}
 	return sess.proc.Do(ctx, op, q, a)
 }
@@ -353,10 +353,10 @@ func (sess *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 			if spec.Members == nil && m != sess.member {
 				continue
 			}
-			return nil, fmt.Errorf("key %q: member %s has no %s keys; import it on one that has", spec.Name, m.cfg.Name, spec.Algorithm)
+			return nil, fmt.Errorf("key %q: HSM %s has no %s keys; import it on one that has", spec.Name, m.cfg.Name, spec.Algorithm)
 		}
 		if m.worker() == nil {
-			return nil, fmt.Errorf("%w: key %q: member %s is %s; all members of a new key must be up",
+			return nil, fmt.Errorf("%w: key %q: HSM %s is %s; all HSMs of a new key must be up",
 				ErrUnavailable, spec.Name, m.cfg.Name, m.status().State)
 		}
 		members = append(members, m)
@@ -365,7 +365,7 @@ func (sess *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 	someUnsuitable := spec.Members != nil && len(members) != len(spec.Members)
 	if !slices.Contains(members, sess.member) || someUnsuitable {
 		return nil, fmt.Errorf(
-			"key %q: its members %v must be members of the cluster whose role allows it, and the session's %s one of them",
+			"key %q: its HSMs %v must be in the cluster, have a role that allows the key, and include the session's HSM %s",
 			spec.Name, spec.Members, sess.member.cfg.Name)
 	}
 	if err := checkCopyable(k, members); err != nil {
@@ -398,7 +398,7 @@ func (sess *ImportSession) tryDevice(spec ImportSpec) error {
 		return err
 	}
 	if why != "" {
-		return fmt.Errorf("key %q: the device of member %s cannot import %s keys by %s, whatever the blob holds; "+
+		return fmt.Errorf("key %q: the device of HSM %s cannot import %s keys by %s, whatever the blob holds; "+
 			"import it on another HSM, or generate a new key. With a throwaway key: %s",
 			spec.Name, sess.member.cfg.Name, spec.Algorithm, spec.Mechanism, why)
 	}
@@ -452,7 +452,7 @@ func (sess *ImportSession) proveImport(ctx context.Context, grant *admin.Grant, 
 	}
 
 	_, err = im.ledger.Append(context.WithoutCancel(ctx),
-		audit.Event(audit.OpKeyState, k.stateFields(KeyDestroyed, "the imported key did not prove itself against its public half")),
+		audit.Event(audit.OpKeyState, k.stateFields(KeyDestroyed, "the imported key does not match its public key")),
 		record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved}, To: KeyDestroyed},
 		record.KeyGone{ID: k.id, Member: sess.member.cfg.Name})
 	if err != nil {

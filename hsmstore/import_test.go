@@ -308,7 +308,7 @@ func TestImportRefuses(t *testing.T) {
 		"a name that is taken":     {func(s *spec) { s.Name = "ocsp" }, `key "ocsp" with SPKI`},
 		"a key that is here":       {func(s *spec) { s.SPKI = c.Key(t, "document").SPKI() }, `key "document" with SPKI`},
 		"another algorithm":        {func(s *spec) { s.Algorithm = "P-256" }, "is not of algorithm P-256"},
-		"no members of the kind":   {func(s *spec) { s.Members = []string{"m2"} }, "the session's m1 one of them"},
+		"no members of the kind":   {func(s *spec) { s.Members = []string{"m2"} }, "include the session's HSM m1"},
 		"a blob that is too short": {func(s *spec) { s.Blob = s.Blob[:100] }, "not a wrapped key"},
 		"a key in clear":           {func(s *spec) { s.Blob = inClear }, "not a wrapped key"},
 		"the exponent 3":           {func(s *spec) { s.SPKI = marshalSPKI(&rsa.PublicKey{N: key.N, E: 3}) }, "its RSA exponent is 3"},

@@ -58,12 +58,12 @@ func (k *Key) objectsRequest() protocol.ObjectsRequest {
 func (cl *cluster) objectsOn(ctx context.Context, member string, q protocol.ObjectsRequest) ([]TokenObject, error) {
 	m := cl.member(member)
 	if m == nil {
-		return nil, fmt.Errorf("%w: %q is not a member; members are %v", ErrUnavailable, member, cl.names())
+		return nil, fmt.Errorf("%w: %q is not an HSM of the cluster; its HSMs are %v", ErrUnavailable, member, cl.names())
 	}
 
 	l := m.worker()
 	if l == nil {
-		return nil, fmt.Errorf("%w: member %s is %s", ErrUnavailable, member, m.status().State)
+		return nil, fmt.Errorf("%w: HSM %s is %s", ErrUnavailable, member, m.status().State)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, process.StartTimeout)
@@ -71,7 +71,7 @@ func (cl *cluster) objectsOn(ctx context.Context, member string, q protocol.Obje
 
 	var out []TokenObject
 	if err := l.Control(ctx, protocol.OpObjects, q, &out); err != nil {
-		return nil, fmt.Errorf("%w: asking member %s for its objects: %w", ErrUnavailable, member, err)
+		return nil, fmt.Errorf("%w: asking HSM %s for its objects: %w", ErrUnavailable, member, err)
 	}
 
 	return out, nil

@@ -77,7 +77,7 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 		m := lc.cluster.member(member)
 		if m == nil {
 			report.Left = append(report.Left, member)
-			failed = append(failed, fmt.Errorf("member %s is no longer in the cluster", member))
+			failed = append(failed, fmt.Errorf("HSM %s is no longer in the cluster", member))
 			continue
 		}
 		if err := lc.destroyOn(ctx, m, auth.For(act), k); err != nil {
@@ -99,7 +99,7 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 	k.setMembers(report.Left)
 	if len(failed) > 0 {
 		return report, fmt.Errorf(
-			"key %q is disabled, and its copies on %s could not be destroyed; bring the members up and destroy it again: %w",
+			"key %q is disabled, and its copies on %s could not be destroyed; bring the HSMs up and destroy it again: %w",
 			name, strings.Join(report.Left, ", "), errors.Join(failed...))
 	}
 
@@ -114,21 +114,21 @@ func (lc *Lifecycle) checkDestroy(k *Key) error {
 		return fmt.Errorf("%w: key %q is already destroyed", ErrNoKey, k.name)
 	}
 	if k.purpose == audit.PurposeProbe {
-		return fmt.Errorf("key %q is the probe key of a member; it is removed with the member", k.name)
+		return fmt.Errorf("key %q is the probe key of an HSM; it is removed with the HSM", k.name)
 	}
 	if k.purpose == audit.PurposeCheckpoint {
-		return fmt.Errorf("key %q signs the checkpoints of this ledger; it is removed with its member", k.name)
+		return fmt.Errorf("key %q signs the checkpoints of this audit log; it is removed with its HSM", k.name)
 	}
 
 	if lc.inUse != nil {
 		if why := lc.inUse(k.name); why != "" {
-			return fmt.Errorf("key %q is in use: %s; end that first", k.name, why)
+			return fmt.Errorf("key %q is in use: %s; stop that use first", k.name, why)
 		}
 	}
 
 	for _, member := range k.Members() {
 		if m := lc.cluster.member(member); m != nil && m.worker() == nil {
-			return fmt.Errorf("%w: key %q: member %s is %s; every member that holds the key must be up, so that no copy stays behind",
+			return fmt.Errorf("%w: key %q: HSM %s is %s; every HSM that holds the key must be up, so that no copy stays behind",
 				ErrUnavailable, k.name, member, m.status().State)
 		}
 	}
@@ -150,7 +150,7 @@ func (lc *Lifecycle) destroyUnrecordedCopies(ctx context.Context, auth protocol.
 		}
 
 		if err := lc.destroyOn(ctx, m, auth, k); err != nil {
-			return fmt.Errorf("key %q: looking for an unfinished copy on member %s: %w", k.name, m.cfg.Name, err)
+			return fmt.Errorf("key %q: looking for an unfinished copy on HSM %s: %w", k.name, m.cfg.Name, err)
 		}
 		lc.evictFromWorker(ctx, m, k)
 	}

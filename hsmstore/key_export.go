@@ -40,7 +40,7 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 	case mayBeServersOwn && lc.inUse(k.name) != "":
 		err = fmt.Errorf("name: key %s is the server's own: %s", k.name, lc.inUse(k.name))
 	case lc.door.ceilings.witnessesOf(k.name) != nil:
-		err = fmt.Errorf("name: key %s has witnesses, and a copy would sign unseen; change the policy server/witnessed first", k.name)
+		err = fmt.Errorf("name: key %s has witnesses, and a copy could sign without them; change the policy server/witnessed first", k.name)
 	case lc.cluster.offlineHolder(k) != nil:
 		err = fmt.Errorf("name: key %s is on an offline HSM, which it never leaves", k.name)
 	case protocol.IsCAPurpose(q.Key.Purpose) && k.record().Confined:

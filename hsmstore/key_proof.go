@@ -53,7 +53,7 @@ func (lc *Lifecycle) proveKeys(ctx context.Context, grant *admin.Grant, pending 
 				proof = lc.door.proveNative
 			}
 			if err := proof(ctx, grant, keys[i], m, last...); err != nil {
-				return nil, fmt.Errorf("proving key %q on member %s: %w", pk.spec.Name, m.cfg.Name, err)
+				return nil, fmt.Errorf("proving key %q on HSM %s: %w", pk.spec.Name, m.cfg.Name, err)
 			}
 		}
 

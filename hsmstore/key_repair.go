@@ -67,7 +67,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 	}
 	if err := lc.door.proveOn(ctx, grant, k, m); err != nil {
 		m.markDrift(k, "its repair was not proved")
-		return fmt.Errorf("proving key %q on member %s: %w", name, memberName, err)
+		return fmt.Errorf("proving key %q on HSM %s: %w", name, memberName, err)
 	}
 
 	lc.log.Warn("key is repaired", "key", name, "member", memberName, "from", from.cfg.Name)
@@ -85,17 +85,17 @@ func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member
 	ownCheckpointKey := k.purpose == audit.PurposeCheckpoint && k.confined
 	switch {
 	case m == nil || !slices.Contains(k.Members(), memberName):
-		return nil, nil, nil, fmt.Errorf("key %q is not on member %q; its members are %v", name, memberName, k.Members())
+		return nil, nil, nil, fmt.Errorf("key %q is not on HSM %q; its HSMs are %v", name, memberName, k.Members())
 	case k.State() == KeyDestroyed || k.State() == KeyUnproved:
 		return nil, nil, nil, stateError{name, k.ShownState()}
 	case k.adopted != nil:
 		return nil, nil, nil, fmt.Errorf("key %q was adopted where it is and has no other copy; repair it with the vendor's tools", name)
 	case k.purpose == audit.PurposeProbe || ownCheckpointKey:
-		return nil, nil, nil, fmt.Errorf("key %q is a member's own and has no copy; remove the member and add it again", name)
+		return nil, nil, nil, fmt.Errorf("key %q belongs to a single HSM and has no copy; remove the HSM and add it again", name)
 	case m.native():
-		return nil, nil, nil, fmt.Errorf("member %s replicates natively; its vendor's tools restore keys there", memberName)
+		return nil, nil, nil, fmt.Errorf("HSM %s replicates natively; its vendor's tools restore keys there", memberName)
 	case m.worker() == nil:
-		return nil, nil, nil, fmt.Errorf("%w: member %s is %s", ErrUnavailable, memberName, m.status().State)
+		return nil, nil, nil, fmt.Errorf("%w: HSM %s is %s", ErrUnavailable, memberName, m.status().State)
 	}
 
 	for _, from := range lc.cluster.list() {
@@ -107,7 +107,7 @@ func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member
 		}
 	}
 
-	return nil, nil, nil, fmt.Errorf("%w: no other member that is up has a good copy of key %q; restore it from a backup",
+	return nil, nil, nil, fmt.Errorf("%w: no other HSM that is up has a good copy of key %q; restore it from a backup",
 		ErrUnavailable, name)
 }
 

@@ -67,7 +67,7 @@ func (lc *Lifecycle) Disable(ctx context.Context, name, reason string) error {
 		return err
 	}
 	if isMembersOwn(k.purpose) {
-		return fmt.Errorf("key %q is for %s: without it nothing else is signed; to stop a member drain it instead", name, k.purpose)
+		return fmt.Errorf("key %q is for %s: without it nothing else is signed; to stop an HSM, drain it instead", name, k.purpose)
 	}
 	return lc.changeState(ctx, k, KeyUsable, KeyDisabled, reason)
 }

@@ -45,7 +45,7 @@ func (k *Key) enterLedger(ctx context.Context, c Class) (leave func(), err error
 		return nil, err
 	}
 	if err := g.Enter(ctx); err != nil {
-		return nil, fmt.Errorf("%w: the ledger had no room in time, and nothing was written: %w", audit.ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: timed out waiting for the audit log, and nothing was written: %w", audit.ErrUnavailable, err)
 	}
 	return g.Leave, nil
 }

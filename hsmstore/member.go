@@ -194,7 +194,7 @@ func (m *member) supervise(ctx context.Context, run *supervision) {
 			foreignSince = time.Time{}
 		case foreignSince.IsZero():
 			foreignSince = time.Now()
-			m.log.Warn("the HSM member seems to have a different token; checking again before the member is fenced",
+			m.log.Warn("the HSM seems to have a different token; checking again before the HSM is fenced",
 				"for", m.cluster.foreignTokenGrace, "err", err)
 		}
 		mayComeBack := !foreignSince.IsZero() && time.Since(foreignSince) < m.cluster.foreignTokenGrace
@@ -323,7 +323,7 @@ func (m *member) recordReplacement(ctx context.Context) error {
 		return nil
 	}
 	if m.cluster.keys.usableProbeKey(st.Name) == nil {
-		return protocol.Faultf(protocol.ExitForeign, "%w: a member without a probe key cannot have a replacement", ErrForeign)
+		return protocol.Faultf(protocol.ExitForeign, "%w: an HSM without a probe key cannot have a replacement", ErrForeign)
 	}
 
 	var f audit.Fields
@@ -331,7 +331,7 @@ func (m *member) recordReplacement(ctx context.Context) error {
 	f.Text(audit.TagSerialNumber, cmp.Or(st.Replacement, st.Serial))
 	f.Text(audit.TagReason, "it signed with the probe key of token "+st.Serial)
 	if _, err := m.cluster.ledger.Append(ctx, audit.Event(audit.OpMemberDevice, f)); err != nil {
-		return fmt.Errorf("recording the member's device: %w", err)
+		return fmt.Errorf("recording the HSM's device: %w", err)
 	}
 
 	m.recordedReplacement = st.Replacement
@@ -365,7 +365,7 @@ func (m *member) sendLoad(ctx context.Context, l *process.Link, req protocol.Loa
 		if why, bad := reply.Bad[id]; bad {
 			// A missing key that is still unproved is not an error, because it may become visible later.
 			if m.unusable[k.ID] != why && !unproved[k.ID] {
-				m.log.Error("key cannot be used on this member", "key_id", id, "why", why)
+				m.log.Error("key cannot be used on this HSM", "key_id", id, "why", why)
 			}
 			m.unusable[k.ID] = why
 		} else {
@@ -395,7 +395,8 @@ func (m *member) setSessions(n int) {
 func (m *member) serve(ctx context.Context, l *process.Link, run *supervision) error {
 	// The officers may have changed while the member was down. Its account learns that before it gets requests.
 	if err := m.cluster.sendRostersAtStart(ctx, m, l); err != nil {
-		m.log.Error("the roster could not be sent to the worker; it will get it at the next ceremony, or refuse that ceremony", "err", err)
+		m.log.Error("the list of users could not be sent to the worker; it will get it at the next ceremony, or refuse that ceremony",
+			"err", err)
 	}
 
 	m.mu.Lock()
@@ -461,7 +462,7 @@ func (m *member) setStateLocked(s State, err error) {
 
 		switch s {
 		case Fenced:
-			m.log.Error("HSM member is fenced and needs an operator; if the server keeps running, fix the cause and run: "+
+			m.log.Error("HSM is fenced and needs an operator; if the server keeps running, fix the cause and run: "+
 				"chancery hsm admit "+m.cfg.Name, attrs...)
 			if m.activation != nil {
 				m.cluster.background(func(ctx context.Context) { _ = m.cluster.deactivate(ctx, m, "it is fenced") })

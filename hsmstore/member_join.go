@@ -49,7 +49,7 @@ func (ms *Membership) Inspect(ctx context.Context, cfg MemberConfig) (Candidate,
 
 	for _, k := range keys {
 		if err := cand.profile.CheckKey(k.Name, k.Algorithm); err != nil {
-			return cand, fmt.Errorf("%w: member %s could not hold key %s: %w", ErrStanding, cfg.Name, k.Name, err)
+			return cand, fmt.Errorf("%w: HSM %s could not hold key %s: %w", ErrStanding, cfg.Name, k.Name, err)
 		}
 	}
 
@@ -139,7 +139,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 		return err
 	}
 	if err := grant.Spend(cand.Acts[0]); err != nil {
-		return fmt.Errorf("member %s: %w", cfg.Name, err)
+		return fmt.Errorf("HSM %s: %w", cfg.Name, err)
 	}
 
 	// 2. Start the sources now, so that they generate their transport keys while the new member's worker starts.
@@ -154,7 +154,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 			return err
 		}
 		defer m.endKeeper()
-		progress("a user PIN that nobody has seen is split among the officers")
+		progress("a new random user PIN is split among the officers")
 	}
 
 	// 3. Enrol the member as drained. A failure or crash from here on leaves it so, and another AddMember continues.
@@ -165,20 +165,20 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	defer func() {
 		if err != nil {
 			m.halt()
-			err = fmt.Errorf("%w; member %s stays drained: run hsm add again once the cause is fixed, or hsm remove", err, cfg.Name)
+			err = fmt.Errorf("%w; HSM %s stays drained: run hsm add again once the cause is fixed, or hsm remove", err, cfg.Name)
 			if m.status().State != Fenced { // bad signatures or an operator may have fenced it meanwhile
 				m.setState(Out, err)
 			}
 		}
 	}()
 
-	progress("worker is up, member is enrolled and still drained")
+	progress("worker is up, HSM is enrolled and still drained")
 
 	// 4. Generate its own keys, and copy the others to it. These copies are recorded without a row: the member counts as a holder
 	// of a key only from the proof on.
 	if specs := ms.keys.stillToGenerate(cand.Own); len(specs) > 0 {
 		if _, err := ms.lifecycle.generate(ctx, grant, auth, specs); err != nil {
-			return fmt.Errorf("member %s: its own keys: %w", cfg.Name, err)
+			return fmt.Errorf("HSM %s: its own keys: %w", cfg.Name, err)
 		}
 	}
 
@@ -205,12 +205,12 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	m.proofsOnly.Store(false)
 	if cfg.Role == RoleOffline {
 		m.goInactive()
-		progress("the member is offline and inactive; to use it: chancery hsm activate " + cfg.Name)
+		progress("the HSM is offline and inactive; to use it: chancery hsm activate " + cfg.Name)
 		return nil
 	}
 
 	ms.cluster.signalUp()
-	progress("every copy passed its key proof; the member now receives requests")
+	progress("every copy passed its key proof; the HSM now receives requests")
 	return nil
 }
 
@@ -227,7 +227,7 @@ func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, 
 
 		if m.cfg.Name != cfg.Name {
 			if slices.Contains([]string{st.Serial, st.Replacement, protocol.SharedSerial(st.Serial, st.Label)}, cand.Serial) {
-				return nil, fmt.Errorf("%w: token %s is already member %s", audit.ErrExists, cand.Serial, m.cfg.Name)
+				return nil, fmt.Errorf("%w: token %s is already HSM %s", audit.ErrExists, cand.Serial, m.cfg.Name)
 			}
 			continue
 		}
@@ -235,10 +235,10 @@ func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, 
 		switch {
 		case m.cfg.Role != cfg.Role:
 			return nil, fmt.Errorf(
-				"%w: member %s is enrolled with %s, the configuration says %s; a role cannot be changed: correct hsm.members, "+
-					"or remove the member first", ErrStanding, cfg.Name, protocol.RoleText(m.cfg.Role), protocol.RoleText(cfg.Role))
+				"%w: HSM %s is enrolled with %s, the configuration says %s; a role cannot be changed: correct hsm.members, "+
+					"or remove the HSM first", ErrStanding, cfg.Name, protocol.RoleText(m.cfg.Role), protocol.RoleText(cfg.Role))
 		case m.native() != (cfg.Replication == ReplicateNative):
-			return nil, fmt.Errorf("%w: member %s is enrolled with replication %s; to change that, remove the member first",
+			return nil, fmt.Errorf("%w: HSM %s is enrolled with replication %s; to change that, remove the HSM first",
 				ErrStanding, cfg.Name, st.Replication)
 		case sameTokenDrained && !ms.hasAllKeys(m):
 			// This continues an earlier AddMember, with the configuration as it is now.
@@ -248,7 +248,7 @@ func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, 
 			return m, nil
 		default:
 			return nil, fmt.Errorf(
-				"%w: member %s is enrolled with token %s and is %s; to readmit a drained or fenced member: chancery hsm admit",
+				"%w: HSM %s is enrolled with token %s and is %s; to readmit a drained or fenced HSM: chancery hsm admit",
 				audit.ErrExists, cfg.Name, st.Serial, st.State)
 		}
 	}
@@ -315,7 +315,7 @@ func (ms *Membership) openSourcesFor(
 	for _, k := range ms.missingOn(m) {
 		from := ms.cluster.wrappingSource(k)
 		if from == nil {
-			return out, nil, fmt.Errorf("%w: no member that can copy key %s is up", ErrUnavailable, k.name)
+			return out, nil, fmt.Errorf("%w: no HSM that can copy key %s is up", ErrUnavailable, k.name)
 		}
 
 		if out[from] == nil {
@@ -371,15 +371,15 @@ func (ms *Membership) proveCopies(ctx context.Context, grant *admin.Grant, m *me
 
 	l := m.worker()
 	if l == nil {
-		return fmt.Errorf("%w: member %s went down while joining", ErrUnavailable, m.cfg.Name)
+		return fmt.Errorf("%w: HSM %s went down while joining", ErrUnavailable, m.cfg.Name)
 	}
 	if err := m.sendLoad(ctx, l, load); err != nil {
-		return fmt.Errorf("registering keys with member %s: %w", m.cfg.Name, err)
+		return fmt.Errorf("registering keys with HSM %s: %w", m.cfg.Name, err)
 	}
 
 	for _, k := range missing {
 		if err := ms.door.proveOn(ctx, grant, k, m, record.KeyCopied{ID: k.id, Member: m.cfg.Name}); err != nil {
-			return fmt.Errorf("proving key %q on member %s: %w", k.name, m.cfg.Name, err)
+			return fmt.Errorf("proving key %q on HSM %s: %w", k.name, m.cfg.Name, err)
 		}
 		k.setMembers(append(k.Members(), m.cfg.Name))
 		progress(fmt.Sprintf("key %s passed its key proof", k.name))

@@ -39,7 +39,7 @@ func (ms *Membership) recordActive(ctx context.Context, m *member, reason string
 	if m.status().State != Fenced {
 		return nil
 	}
-	err := fmt.Errorf("%w: member %s has been fenced in the meantime", ErrStanding, m.cfg.Name)
+	err := fmt.Errorf("%w: HSM %s has been fenced in the meantime", ErrStanding, m.cfg.Name)
 	return errors.Join(err, ms.cluster.recordStanding(ctx, m, StandingFenced, "fenced while it was let in"))
 }
 
@@ -99,7 +99,7 @@ func (ms *Membership) checkNotLast(m *member) error {
 		}
 
 		if !ms.cluster.anotherCanSign(k, m) {
-			return fmt.Errorf("%w: member %s is the only one that can sign with key %s now; bring up or add another member first",
+			return fmt.Errorf("%w: HSM %s is the only one that can sign with key %s now; bring up or add another HSM first",
 				ErrStanding, m.cfg.Name, k.name)
 		}
 	}
@@ -179,7 +179,7 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 		m.err = err
 		m.live.Store(nil)
 		m.mu.Unlock()
-		return fmt.Errorf("member %s is not admitted: %w", name, err)
+		return fmt.Errorf("HSM %s is not admitted: %w", name, err)
 	}
 
 	m.proofsOnly.Store(false)
@@ -233,7 +233,7 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 		return err
 	}
 	if err := grant.Spend(quorum.RemoveMemberAct(name, m.status().Serial)); err != nil {
-		return fmt.Errorf("member %s: %w", name, err)
+		return fmt.Errorf("HSM %s: %w", name, err)
 	}
 
 	// The checkpoint keys end first, so that a crash in between leaves a member whose removal can be repeated.
@@ -262,7 +262,7 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 	f.Text(audit.TagSerialNumber, m.status().Serial)
 	f.Text(audit.TagState, string(StandingRemoved))
 	if _, err := ms.ledger.Append(ctx, audit.Event(audit.OpMemberState, f), rows...); err != nil {
-		return fmt.Errorf("removing member %s: %w", name, err)
+		return fmt.Errorf("removing HSM %s: %w", name, err)
 	}
 
 	for _, k := range held {

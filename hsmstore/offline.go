@@ -83,11 +83,11 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 	case m == nil:
 		return Collection{}, fmt.Errorf("%w: %q", ErrNoMember, name)
 	case m.cfg.Role != RoleOffline:
-		return Collection{}, fmt.Errorf("%w: member %s is not offline; only members of role offline are activated", ErrStanding, name)
+		return Collection{}, fmt.Errorf("%w: HSM %s is not offline; only HSMs of role offline are activated", ErrStanding, name)
 	case lasts < 0 || lasts > MaxActivation:
 		return Collection{}, fmt.Errorf("%w: an activation lasts at most %v", ErrStanding, MaxActivation)
 	case !cu.shares.HasStore() || cu.mandates.History == nil:
-		return Collection{}, fmt.Errorf("%w: there are no officers who hold the PIN of member %s", ErrStanding, name)
+		return Collection{}, fmt.Errorf("%w: there are no officers who hold the PIN of HSM %s", ErrStanding, name)
 	}
 
 	if _, err := cu.cluster.memberInState(name, Inactive); err != nil {
@@ -108,7 +108,7 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 		case one.Member != name || one.Lasts() == 0:
 		case one.Minutes != wanted.Minutes():
 			return Collection{}, fmt.Errorf(
-				"%w: member %s is waiting for the shares of an activation of %d minutes, until %s; "+
+				"%w: HSM %s is waiting for the shares of an activation of %d minutes, until %s; "+
 					"request the same duration, or try again later", ErrStanding, name, one.Minutes, one.Expires.UTC().Format(time.RFC3339))
 		default:
 			return one, nil
@@ -116,7 +116,7 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 	}
 
 	if !m.activating.CompareAndSwap(false, true) {
-		return Collection{}, fmt.Errorf("%w: member %s is being activated", ErrStanding, name)
+		return Collection{}, fmt.Errorf("%w: HSM %s is being activated", ErrStanding, name)
 	}
 
 	// The officers may take minutes, so the activation outlives the caller's context.
@@ -124,7 +124,7 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 		defer m.activating.Store(false)
 		err := cu.activate(ctx, m, wanted)
 		if err != nil && ctx.Err() == nil {
-			m.log.Error("offline HSM member is not activated", "err", err)
+			m.log.Error("offline HSM is not activated", "err", err)
 			m.mu.Lock()
 			m.err = err
 			m.mu.Unlock()
@@ -174,7 +174,7 @@ func (cu *Custody) activate(ctx context.Context, m *member, wanted *shares.Activ
 
 	now, err := cu.cluster.memberInState(m.cfg.Name, Inactive)
 	if err == nil && now != m {
-		err = fmt.Errorf("%w: member %s has been replaced", ErrStanding, m.cfg.Name)
+		err = fmt.Errorf("%w: HSM %s has been replaced", ErrStanding, m.cfg.Name)
 	}
 	if err != nil {
 		p.End()
@@ -235,7 +235,7 @@ func (cu *Custody) Deactivate(ctx context.Context, name, reason string) error {
 		return err
 	}
 	if m.cfg.Role != RoleOffline {
-		return fmt.Errorf("%w: member %s is not offline; to take it out: chancery hsm drain %s", ErrStanding, name, name)
+		return fmt.Errorf("%w: HSM %s is not offline; to take it out: chancery hsm drain %s", ErrStanding, name, name)
 	}
 	return cu.cluster.deactivate(ctx, m, reason)
 }
@@ -294,7 +294,7 @@ func (cl *cluster) recordActivation(ctx context.Context, m *member, op audit.Op,
 	}
 
 	if _, err := cl.ledger.Append(context.WithoutCancel(ctx), audit.Event(op, f)); err != nil {
-		return fmt.Errorf("recording that offline member %s was activated or deactivated: %w", m.cfg.Name, err)
+		return fmt.Errorf("recording that offline HSM %s was activated or deactivated: %w", m.cfg.Name, err)
 	}
 	if op == audit.OpDeactivate {
 		return a.Append("inactive")
@@ -324,7 +324,7 @@ func (cu *Custody) recordCrashedActivations(ctx context.Context) {
 // process stays as its keeper for the rest of the joining. It needs the SO PIN.
 func (cu *Custody) generateUserPIN(ctx context.Context, auth protocol.Mandate, m *member, cand Candidate) error {
 	if !cu.shares.HasStore() || cu.mandates.History == nil {
-		return fmt.Errorf("%w: there are no officers to split the PIN of member %s among", ErrStanding, m.cfg.Name)
+		return fmt.Errorf("%w: there are no officers to split the PIN of HSM %s among", ErrStanding, m.cfg.Name)
 	}
 
 	rosters, err := cu.mandates.History(ctx)
@@ -335,7 +335,7 @@ func (cu *Custody) generateUserPIN(ctx context.Context, auth protocol.Mandate, m
 	roster := rosters.Current()
 	if n := len(roster.ShareHolders()); n < roster.Quorum {
 		return fmt.Errorf(
-			"%w: the PIN of an offline member is held in shares, of which %d are needed, and %d officers have a CLI key for one; "+
+			"%w: the PIN of an offline HSM is held in shares, of which %d are needed, and %d officers have a CLI key for one; "+
 				"give others one first: chancery people change", ErrStanding, roster.Quorum, n)
 	}
 

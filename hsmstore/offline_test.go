@@ -86,7 +86,7 @@ func TestOfflineMemberKeepsItsKeys(t *testing.T) {
 	both := deepSpec
 	both.Members = []string{"m1", "vault"}
 	_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(both.Act()), both)
-	expect.Error(t, "a key on an offline member and on another one", err, "member vault is offline")
+	expect.Error(t, "a key on an offline member and on another one", err, "HSM vault is offline")
 
 	everywhere := hsmstore.KeySpec{Name: "shallow", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: issuerSpec.Subject}
 	if k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(everywhere.Act()), everywhere); err != nil || len(k.Members()) != 2 {

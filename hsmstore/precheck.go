@@ -53,12 +53,12 @@ func (ms *Membership) planRemoval(m *member, name string) (held, ends []*Key, er
 		case !onlyCopy, k.purpose == audit.PurposeProbe:
 		// Another member has the key, or it is a probe key, which nothing else needs.
 		case k.purpose != audit.PurposeCheckpoint:
-			return nil, nil, fmt.Errorf("%w: member %s holds the only copy of key %s; destroy that key or copy it first",
+			return nil, nil, fmt.Errorf("%w: HSM %s holds the only copy of key %s; destroy that key or copy it first",
 				ErrStanding, name, k.name)
 		case !ms.hasSuccessor(k, m):
 			return nil, nil, fmt.Errorf(
-				"%w: member %s holds the last checkpoint key that entry 0 or a replacement names, %s: without it no manifest of a backup "+
-					"can be verified; to end the use of its token, restore into a new ledger", ErrStanding, name, k.name)
+				"%w: HSM %s holds the last checkpoint key that entry 0 or a replacement names, %s: without it no manifest of a backup "+
+					"can be verified; to stop using its token, restore into a new audit log", ErrStanding, name, k.name)
 		default:
 			ends = append(ends, k)
 		}

@@ -147,7 +147,7 @@ func TestReplacement(t *testing.T) {
 	}
 
 	f.initToken(t, f.Members[0], f.Members[0].TokenLabel, true)
-	refused("does not hold the member's probe key")
+	refused("does not hold the HSM's probe key")
 }
 
 // An idle member whose token is gone is down within ten seconds, says why and what to do, and stays so through every retry.

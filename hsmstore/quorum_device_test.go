@@ -107,7 +107,7 @@ func TestVendorQuorum(t *testing.T) {
 					t.Errorf("a share for a device: %v", err)
 				}
 
-				says := "member " + one.Member + " waits for the vendor's quorum at the device"
+				says := "HSM " + one.Member + " waits for the vendor's quorum at the device"
 				until(t, "the log says "+says, func() bool { return strings.Contains(f.Log.String(), says) })
 				ctl.PresentCards(quorumCards - 1)
 
@@ -170,7 +170,7 @@ func TestVendorQuorumRefused(t *testing.T) {
 	first := f.waiting()[0]
 	f.ctl[first].PresentCards(quorumCards - 1)
 	f.ctl[first].RefuseQuorum()
-	if err := <-ended; !errors.Is(err, hsmstore.ErrPIN) || !strings.Contains(err.Error(), "member "+first) ||
+	if err := <-ended; !errors.Is(err, hsmstore.ErrPIN) || !strings.Contains(err.Error(), "HSM "+first) ||
 		!strings.Contains(err.Error(), "refused or aborted at the device") || !strings.Contains(err.Error(), "CKR_FUNCTION_CANCELED") {
 		t.Errorf("refused: %v", err)
 	}
@@ -217,7 +217,7 @@ func TestVendorQuorumNoDevice(t *testing.T) {
 		t.Fatalf("generating a key without a device for the quorum: got %v, want ErrPIN", err)
 	}
 
-	for _, says := range []string{"ceremony on member m", "serial number", "CKF_PROTECTED_AUTHENTICATION_PATH is not set", "file:PATH"} {
+	for _, says := range []string{"ceremony on HSM m", "serial number", "CKF_PROTECTED_AUTHENTICATION_PATH is not set", "file:PATH"} {
 		if !strings.Contains(err.Error(), says) {
 			t.Errorf("the error does not say %q: %v", says, err)
 		}
@@ -228,7 +228,7 @@ func TestVendorQuorumNoDevice(t *testing.T) {
 	}
 
 	d := doctor.Diagnose(t.Context(), f.Members[0], doctor.Options{})
-	if s, bad := d.Trouble(); !bad || s.Code != "CKF_PROTECTED_AUTHENTICATION_PATH" || !strings.Contains(s.Next, "member m1") {
+	if s, bad := d.Trouble(); !bad || s.Code != "CKF_PROTECTED_AUTHENTICATION_PATH" || !strings.Contains(s.Next, "HSM m1") {
 		t.Errorf("the doctor says %+v", s)
 	}
 }
@@ -249,7 +249,7 @@ func TestVendorQuorumNoPIN(t *testing.T) {
 
 	grant := granting(quorum.RotateSOPINAct("m1", 2))
 	err = f.Store.Custody.SplitSOPIN(t.Context(), grant, "m1", 2)
-	if !errors.Is(err, hsmstore.ErrStanding) || !strings.Contains(err.Error(), "member m1") ||
+	if !errors.Is(err, hsmstore.ErrStanding) || !strings.Contains(err.Error(), "HSM m1") ||
 		!strings.Contains(err.Error(), "the vendor's tools") {
 		t.Errorf("splitting: %v", err)
 	}

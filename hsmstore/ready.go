@@ -37,7 +37,7 @@ func (lc *Lifecycle) ReadyToGenerate(ctx context.Context, effort admin.Effort, s
 			return err
 		}
 		if state := m.status().State; state != Up {
-			return fmt.Errorf("member %s is %s; all members of a new key must be up", m.cfg.Name, state)
+			return fmt.Errorf("HSM %s is %s; all HSMs of a new key must be up", m.cfg.Name, state)
 		}
 	}
 
@@ -82,7 +82,7 @@ func (im *Imports) ReadyToImport(ctx context.Context, effort admin.Effort, id st
 	// Any node may pick up an approved request. One without the session must leave it to the node that has it.
 	if session == nil && im.lifecycle.coordinator.nodes != nil {
 		return errors.New("its import session is not on this node, and only the node that has it can run the request; " +
-			"if the session has ended, cancel the request")
+			"if the session is closed or has expired, cancel the request")
 	}
 	if session == nil {
 		return nil
@@ -122,7 +122,7 @@ func (lc *Lifecycle) ReadyToExport(ctx context.Context, effort admin.Effort, p a
 	k := lc.keys.lookup(p.Name)
 	usable := k != nil && k.usable()
 	if usable && lc.cluster.wrappingSource(k) == nil {
-		return fmt.Errorf("no member that can wrap key %s is up", k.name)
+		return fmt.Errorf("no HSM that can wrap key %s is up", k.name)
 	}
 	_, from, err := lc.planExport(p)
 	if err != nil {
@@ -134,7 +134,7 @@ func (lc *Lifecycle) ReadyToExport(ctx context.Context, effort admin.Effort, p a
 // ReadyToAdopt reports what [Lifecycle.Adopt] lacks.
 func (lc *Lifecycle) ReadyToAdopt(name string) error {
 	if m := lc.cluster.member(name); m != nil && m.worker() == nil {
-		return fmt.Errorf("member %s is %s; all members of a new key must be up", name, m.status().State)
+		return fmt.Errorf("HSM %s is %s; all HSMs of a new key must be up", name, m.status().State)
 	}
 	return nil
 }
@@ -159,7 +159,7 @@ func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg M
 	for _, k := range ms.missingOn(joining) {
 		from := ms.cluster.wrappingSource(k)
 		if from == nil {
-			return fmt.Errorf("no member that can wrap key %s is up", k.name)
+			return fmt.Errorf("no HSM that can wrap key %s is up", k.name)
 		}
 		if !slices.Contains(sources, from) {
 			sources = append(sources, from)

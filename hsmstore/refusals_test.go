@@ -179,13 +179,13 @@ func TestGenesisRefusesUnlistedActsAndExistingKeys(t *testing.T) {
 	c.Start(t, func(cfg *hsmstore.Config) { cfg.Keys = keys })
 
 	acts := c.Store.Bootstrap.GenesisActs(issuerSpec)
-	for reason, listed := range map[string][]string{"entry 0 must list": acts[:len(acts)-1], "has keys, and no ledger": acts} {
+	for reason, listed := range map[string][]string{"entry 0 must list": acts[:len(acts)-1], "has keys, and no audit log": acts} {
 		err := c.Store.Bootstrap.Genesis(t.Context(), granting(acts...), audit.Genesis{Domain: "ca.example", Acts: listed}, issuerSpec)
 		expect.Error(t, "Genesis", err, reason)
 	}
 
 	_, err := c.Store.Drift.Verify(t.Context())
-	expect.Error(t, "the drift check", err, "there is no ledger yet")
+	expect.Error(t, "the drift check", err, "there is no audit log yet")
 	expect.Equal(t, "the size of the audit log", c.DB.Size(), 0)
 }
 
@@ -207,7 +207,7 @@ func TestChangesOfHSMsAndKeysNeedTheirOwnGrant(t *testing.T) {
 	expect.Error(t, "AddMember", c.Store.Membership.AddMember(ctx, other, spare, nil), "is not in the grant")
 	expect.Error(t, "BackUp", c.Store.Bootstrap.BackUp(ctx, other, []hsmstore.MemberConfig{spare}, nil), "started with another token")
 	_, err := c.Store.Bootstrap.TryRecipient(ctx, spare)
-	expect.Error(t, "TryRecipient after genesis", err, "the ledger has begun")
+	expect.Error(t, "TryRecipient after genesis", err, "the audit log already exists")
 
 	session := c.importing(t)
 	_, err = session.Finish(ctx, other, hsmstore.ImportSpec{
@@ -240,7 +240,7 @@ func TestHSMGetsNoKeyThatItMayNotHold(t *testing.T) {
 
 	named := hsmstore.KeySpec{Name: "k", Purpose: audit.PurposeCode, Algorithm: "P-256", Members: []string{"m2"}}
 	_, err = c.Store.Lifecycle.GenerateKey(t.Context(), granting(named.Act()), named)
-	expect.Error(t, "GenerateKey", err, "holds no keys for code; name other members")
+	expect.Error(t, "GenerateKey", err, "holds no keys for code; name other HSMs")
 }
 
 func TestBatchAboveTheHourlyLimitIsRefused(t *testing.T) {

@@ -37,7 +37,7 @@ func (lc *Lifecycle) replicate(
 			return report(keyCopy{key: key, member: target, mechanism: mechanism, created: created})
 		}
 		if err := lc.copier.Copy(ctx, src, target.cfg, target.status().Serial, auth, keys[target], done); err != nil {
-			return fmt.Errorf("copying keys from member %s to %s: %w", from.cfg.Name, target.cfg.Name, err)
+			return fmt.Errorf("copying keys from HSM %s to %s: %w", from.cfg.Name, target.cfg.Name, err)
 		}
 	}
 
@@ -139,7 +139,7 @@ func (lc *Lifecycle) recordCopy(ctx context.Context, grant *admin.Grant, c keyCo
 	f.Text(audit.TagSource, pk.rec.Origin)
 	f.Text(audit.TagMechanism, c.mechanism)
 	if _, err := lc.ledger.Append(ctx, audit.Event(audit.OpKeyReplicate, f), p...); err != nil {
-		return fmt.Errorf("recording the copy of key %q on member %s: %w", pk.rec.Name, c.member.cfg.Name, err)
+		return fmt.Errorf("recording the copy of key %q on HSM %s: %w", pk.rec.Name, c.member.cfg.Name, err)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ import (
 // are on the token by then are taken as they are. Errors wrap quorum.ErrNotGranted, ErrToken, audit.ErrExists.
 func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Genesis, r Restoration) error {
 	if head := bs.ledger.Head(); head.Size != 0 {
-		return fmt.Errorf("restore: %w: the ledger has %d entries; restore into an empty database", audit.ErrExists, head.Size)
+		return fmt.Errorf("restore: %w: the audit log has %d entries; restore into an empty database", audit.ErrExists, head.Size)
 	}
 
 	m, err := bs.restoreMember(r)
@@ -125,19 +125,19 @@ func (bs *Bootstrap) restoreMember(r Restoration) (*member, error) {
 			st := m.status()
 			neverOpened := st.Serial == "" && st.Err != nil
 			if len(list) == 1 && neverOpened {
-				return nil, fmt.Errorf("%w: member %s: %w", ErrUnavailable, st.Name, st.Err)
+				return nil, fmt.Errorf("%w: HSM %s: %w", ErrUnavailable, st.Name, st.Err)
 			}
 			have = append(have, fmt.Sprintf("%s (token %s)", m.cfg.Name, m.status().Serial))
 		}
 
 		return nil, fmt.Errorf(
-			"%w: a restore begins with one member, the recipient %s with token %s; hsm.members names %v. Name only it; "+
-				"others join afterwards by hsm add", ErrForeign, r.Recipient.Name, r.Recipient.Serial, have)
+			"%w: a restore begins with one HSM, the recipient %s with token %s; hsm.members names %v. List only the recipient; add "+
+				"others afterwards with hsm add", ErrForeign, r.Recipient.Name, r.Recipient.Serial, have)
 	}
 
 	switch st := list[0].status(); {
 	case st.State != Up:
-		return nil, fmt.Errorf("%w: member %s is %s", ErrUnavailable, st.Name, st.State)
+		return nil, fmt.Errorf("%w: HSM %s is %s", ErrUnavailable, st.Name, st.State)
 	case st.Role != RoleAll:
 		return nil, fmt.Errorf("%w: hsm.members gives %s role: %s, but the keys of the backup are restored there; omit the role",
 			ErrForeign, st.Name, st.Role)

@@ -52,12 +52,12 @@ func TestRestoreStartsOnlyAsApproved(t *testing.T) {
 		return c.Store.Bootstrap.Restore(t.Context(), granting(r.granted...), r.genesis, r.Restoration)
 	}
 	for reason, change := range map[string]func(*restoreRequest){
-		"a restore begins with one member": func(r *restoreRequest) { r.Recipient.Serial = "other" },
-		"omit the role":                    func(r *restoreRequest) { r.role = hsmstore.RoleCheckpoint },
-		"begins with officers other than":  func(r *restoreRequest) { r.genesis.Roster[0]++ },
-		"the officers did not sign":        func(r *restoreRequest) { r.Manifest[0]++ },
-		"entry 0 must list":                func(r *restoreRequest) { r.genesis.Acts = otherActs },
-		"is not in the grant":              func(r *restoreRequest) { r.granted = otherActs },
+		"a restore begins with one HSM":   func(r *restoreRequest) { r.Recipient.Serial = "other" },
+		"omit the role":                   func(r *restoreRequest) { r.role = hsmstore.RoleCheckpoint },
+		"begins with officers other than": func(r *restoreRequest) { r.genesis.Roster[0]++ },
+		"the officers did not sign":       func(r *restoreRequest) { r.Manifest[0]++ },
+		"entry 0 must list":               func(r *restoreRequest) { r.genesis.Acts = otherActs },
+		"is not in the grant":             func(r *restoreRequest) { r.granted = otherActs },
 	} {
 		r := valid
 		change(&r)
@@ -76,5 +76,5 @@ func TestRestoreRefusesASecondHSM(t *testing.T) {
 
 	r := hsmstore.Restoration{Recipient: hsmstore.RecipientRecord{Name: "m1", Serial: c.status("m1").Serial}}
 	err := c.Store.Bootstrap.Restore(t.Context(), granting(quorum.RestoreAct(r.Manifest)), audit.Genesis{}, r)
-	expect.Error(t, "Restore", err, "a restore begins with one member")
+	expect.Error(t, "Restore", err, "a restore begins with one HSM")
 }

@@ -62,7 +62,7 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 		f.Hash(audit.TagGrant, grant.Hash())
 		if _, err := s.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpMemberState, f),
 			record.SetStanding{Member: m.cfg.Name, To: StandingRetired}); err != nil {
-			return fmt.Errorf("recording that member %s is retired: %w; signing has stopped here regardless", m.cfg.Name, err)
+			return fmt.Errorf("recording that HSM %s is retired: %w; signing has stopped here regardless", m.cfg.Name, err)
 		}
 	}
 

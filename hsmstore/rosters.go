@@ -71,7 +71,7 @@ func (cl *cluster) signerWouldRefuse(act string) bool {
 	if err == nil && a.Approved(act) {
 		return false
 	}
-	cl.log.Error("the signer does not know of an approved act; restart the server once the signer can be told", "act", act)
+	cl.log.Error("the signer has not received an approved request; restart the server once the signer is reachable", "act", act)
 	return true
 }
 
@@ -87,7 +87,7 @@ func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterCh
 			continue // it learns when it is activated
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("sending the roster to member %s: %w", m.cfg.Name, err))
+			errs = append(errs, fmt.Errorf("sending the list of users to HSM %s: %w", m.cfg.Name, err))
 		}
 	}
 

@@ -262,23 +262,23 @@ func (cl *cluster) attempt(m *member, l *process.Link, job *signJob, timeout tim
 		// Without an answer, nobody knows whether the HSM has signed.
 		job.maybeSigned = true
 		m.stats.Failed(err)
-		return nil, fmt.Errorf("member %s: %w", m.cfg.Name, err)
+		return nil, fmt.Errorf("HSM %s: %w", m.cfg.Name, err)
 	}
 
 	switch f.Op {
 	case protocol.StatusRefused:
-		return nil, fmt.Errorf("%w: member %s: %s", ErrRefused, m.cfg.Name, f.Payload)
+		return nil, fmt.Errorf("%w: HSM %s: %s", ErrRefused, m.cfg.Name, f.Payload)
 	case protocol.StatusKeyFault:
-		return nil, fmt.Errorf("member %s: %w: %s", m.cfg.Name, errKeyFault, f.Payload)
+		return nil, fmt.Errorf("HSM %s: %w: %s", m.cfg.Name, errKeyFault, f.Payload)
 	case protocol.StatusBusy:
 		// The HSM was called and returned no signature, but it is not certain that it made none.
 		job.maybeSigned = true
-		return nil, fmt.Errorf("member %s: %w: %s", m.cfg.Name, errBusy, f.Payload)
+		return nil, fmt.Errorf("HSM %s: %w: %s", m.cfg.Name, errBusy, f.Payload)
 	case protocol.StatusOK:
 	default:
 		// A worker that breaks the protocol cannot be relied on, so it is killed.
 		l.FailWith(protocol.ErrDied)
-		return nil, fmt.Errorf("member %s: unknown status %d", m.cfg.Name, f.Op)
+		return nil, fmt.Errorf("HSM %s: unknown status %d", m.cfg.Name, f.Op)
 	}
 
 	job.maybeSigned = true
@@ -288,7 +288,7 @@ func (cl *cluster) attempt(m *member, l *process.Link, job *signJob, timeout tim
 		if job.key.State() != KeyUnproved {
 			m.noteWrongSignature(l)
 		}
-		return nil, fmt.Errorf("member %s: %w", m.cfg.Name, errBadSig)
+		return nil, fmt.Errorf("HSM %s: %w", m.cfg.Name, errBadSig)
 	}
 
 	now := time.Now()
@@ -332,7 +332,7 @@ func (dr *door) chooseOrWait(ctx context.Context, job *signJob, avoid *member) (
 		select {
 		case <-woken:
 		case <-deadline.C:
-			return nil, nil, fmt.Errorf("%w: key %s: no member that holds it came up within %v",
+			return nil, nil, fmt.Errorf("%w: key %s: no HSM that holds it came up within %v",
 				ErrUnavailable, job.key.name, dr.cluster.signTimeout)
 		case <-ctx.Done():
 			return nil, nil, fmt.Errorf("%w: key %s: %w", ErrUnavailable, job.key.name, ctx.Err())
@@ -361,7 +361,7 @@ func (dr *door) awaitMember(ctx context.Context, job *signJob) error {
 			if m := dr.cluster.offlineHolder(job.key); m != nil && m.errIfInactive() != nil {
 				return fmt.Errorf("key %s: %w", job.key.name, m.errIfInactive())
 			}
-			return fmt.Errorf("%w: no member that holds key %s is up; nothing was started, try again later", ErrUnavailable, job.key.name)
+			return fmt.Errorf("%w: no HSM that holds key %s is up; nothing was started, try again later", ErrUnavailable, job.key.name)
 		}
 
 		deadline := time.NewTimer(left)
@@ -376,7 +376,7 @@ func (dr *door) awaitMember(ctx context.Context, job *signJob) error {
 
 		deadline.Stop()
 		if left == 0 {
-			return fmt.Errorf("%w: waiting for a member that holds key %s; nothing was started", ErrUnavailable, job.key.name)
+			return fmt.Errorf("%w: waiting for an HSM that holds key %s; nothing was started", ErrUnavailable, job.key.name)
 		}
 	}
 }

@@ -172,15 +172,15 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		return s, nil
 	}
 
-	err = fmt.Errorf("%w: no member came up", ErrUnavailable)
+	err = fmt.Errorf("%w: no HSM came up", ErrUnavailable)
 	for _, st := range s.Members() {
-		err = fmt.Errorf("%w; member %s: %w", err, st.Name, st.whyNotUp())
+		err = fmt.Errorf("%w; HSM %s: %w", err, st.Name, st.whyNotUp())
 	}
 	switch {
 	case errors.Is(err, protocol.ErrSigner):
 		err = fmt.Errorf("%w. Start the service chancery-hsm, and read its log", err)
 	case cfg.Enrolled != nil && !errors.Is(err, ErrPIN):
-		err = fmt.Errorf("%w. If every HSM is lost for good, see chancery hsm replace --help", err)
+		err = fmt.Errorf("%w. If every HSM is permanently lost, see chancery hsm replace --help", err)
 	}
 
 	s.Close()

@@ -148,7 +148,8 @@ func TestGenerateNeedsGrant(t *testing.T) {
 		"issuer without subject": {hsmstore.KeySpec{Name: "x", Purpose: audit.PurposeIssuer, Algorithm: "P-256"}, "have a subject"},
 		"name with a colon":      {hsmstore.KeySpec{Name: "x:y", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}, `key name "x:y"`},
 		"member that is not here": {
-			hsmstore.KeySpec{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m9"}}, "are not all members",
+			hsmstore.KeySpec{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m9"}},
+			"are not all in the cluster",
 		},
 	} {
 		t.Run(what, func(t *testing.T) {

@@ -115,7 +115,7 @@ func TestImportIsTriedBeforeTheVote(t *testing.T) {
 
 	f.ctl["m1"].SetBareUnwrap(true)
 	err = check()
-	expect.Error(t, "an import on a device that ignores the template", err, "the device of member m1 cannot import P-256 keys")
+	expect.Error(t, "an import on a device that ignores the template", err, "the device of HSM m1 cannot import P-256 keys")
 	expect.Error(t, "an import on a device that ignores the template", err, "did not honour SENSITIVE=true")
 	wantVerdict(t, qualify(t, f.Members[0], keyalg.Probe), doctor.VerdictNative, "import of P-256: the token did not honour SENSITIVE=true")
 	f.ctl["m1"].SetBareUnwrap(false)

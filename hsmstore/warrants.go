@@ -108,12 +108,12 @@ func (dr *door) readyWarrant(ctx context.Context, req SignRequest, use terms.Use
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	if !known {
-		return nil, refusalOfWarrant(req.Op, errors.New("the signer has other officers than those of the request"))
+		return nil, refusalOfWarrant(req.Op, errors.New("the signer and the request have different officers"))
 	}
 
 	encoded, err := json.Marshal(req.Warrant)
 	if err != nil {
-		return nil, fmt.Errorf("encoding the warrant: %w", err)
+		return nil, fmt.Errorf("encoding the signed approval: %w", err)
 	}
 	return encoded, nil
 }

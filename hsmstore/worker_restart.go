@@ -93,7 +93,7 @@ func (cl *cluster) restartWorker(ctx context.Context, m *member) error {
 		select {
 		case <-woken:
 		case <-ctx.Done():
-			return fmt.Errorf("%w: member %s did not come up again to read new keys: %w", ErrUnavailable, m.cfg.Name, ctx.Err())
+			return fmt.Errorf("%w: HSM %s did not come up again to read new keys: %w", ErrUnavailable, m.cfg.Name, ctx.Err())
 		}
 	}
 }

@@ -27,7 +27,7 @@ type Report struct {
 func (r *Report) Assess() {
 	o := r.Object
 	if strings.HasPrefix(o.Label, "chancery:") {
-		r.Never = append(r.Never, fmt.Sprintf("the label %q is one of ours: a key that was generated here cannot be adopted", o.Label))
+		r.Never = append(r.Never, fmt.Sprintf("the label %q belongs to Chancery: a key that was generated here cannot be adopted", o.Label))
 	}
 
 	pub, err := keyalg.ParsePublic(o.SPKI)

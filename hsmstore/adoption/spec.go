@@ -44,20 +44,20 @@ func (r *Report) Check(spec Spec) error {
 	switch {
 	case len(spec.Attestation) > maxAttestation:
 		return fmt.Errorf(
-			"key %q: attestation evidence of %d bytes; at most %d fit into the ledger, so give the essential part or a digest",
+			"key %q: attestation evidence of %d bytes; at most %d fit into the audit log, so give the essential part or a digest",
 			spec.Name, len(spec.Attestation), maxAttestation)
 	case len(r.Never) > 0:
-		return fmt.Errorf("%w: key %q on member %s can never be adopted: %s; generate a new key instead",
+		return fmt.Errorf("%w: key %q on HSM %s can never be adopted: %s; generate a new key instead",
 			ErrWeak, spec.Name, spec.Member, strings.Join(r.Never, "; "))
 	case !slices.Contains(r.Algorithms, withoutHash):
-		return fmt.Errorf("key %q: the key on member %s is not for %s; it fits %s",
+		return fmt.Errorf("key %q: the key on HSM %s is not for %s; it fits %s",
 			spec.Name, spec.Member, spec.Algorithm, strings.Join(r.Algorithms, ", "))
 	}
 
 	accept := slices.Sorted(slices.Values(spec.AcceptWeak))
 	if !slices.Equal(slices.Compact(accept), r.Weak) {
 		return fmt.Errorf(
-			"%w: key %q on member %s has %s; officers must accept exactly that, but they accepted %s. "+
+			"%w: key %q on HSM %s has %s; officers must accept exactly that, but they accepted %s. "+
 				"Or change the attributes with the vendor's tool", ErrWeak, spec.Name, spec.Member,
 			listOr(r.Weak, "no weak attribute"), listOr(accept, "nothing"))
 	}

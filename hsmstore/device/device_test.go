@@ -45,7 +45,7 @@ func TestProfileLimits(t *testing.T) {
 
 	noSealing := device.Profile{Lacks: []string{"HMAC-256"}}
 	err = noSealing.CheckKey("orders", "HMAC-256")
-	expect.Error(t, "an encryption key, for which there is no other algorithm", err, "cannot hold encryption keys; choose another member")
+	expect.Error(t, "an encryption key, for which there is no other algorithm", err, "cannot hold encryption keys; choose another HSM")
 	expect.Error(t, "a name of 7 characters with name_length 4", p.CheckKey("issuing", "P-256"), "key names of 4 characters")
 	if got := p.SigningSessions(); got != 4 {
 		t.Errorf("%d of 16 sessions sign, want 4", got)

@@ -122,9 +122,9 @@ func (p Profile) Has(algorithm string) bool {
 func (p Profile) CheckKey(name, algorithm string) error {
 	switch {
 	case !p.Has(algorithm) && algorithm == keyalg.HMAC256:
-		return errors.New("the device has no HMAC-256 keys, so it cannot hold encryption keys; choose another member")
+		return errors.New("the device has no HMAC-256 keys, so it cannot hold encryption keys; choose another HSM")
 	case !p.Has(algorithm):
-		return fmt.Errorf("the device has no %s keys; choose another algorithm or member", algorithm)
+		return fmt.Errorf("the device has no %s keys; choose another algorithm or HSM", algorithm)
 	case p.NameLength > 0 && len(name) > p.NameLength:
 		return fmt.Errorf("the device has room for key names of %d characters, %s has %d; choose a shorter name",
 			p.NameLength, name, len(name))
@@ -137,7 +137,7 @@ func (p Profile) CheckKey(name, algorithm string) error {
 
 // ShortIDError says that a module does not keep the identifiers by which keys are found.
 func ShortIDError(kept int) error {
-	return fmt.Errorf("the module does not keep a key's CKA_ID (it shows %d bytes in place of our 16), so keys could not be told apart; "+
+	return fmt.Errorf("the module does not keep a key's CKA_ID (it shows %d bytes in place of 16), so keys could not be told apart; "+
 		"update the module (Yubico's needs 2.4 or later)", kept)
 }
 

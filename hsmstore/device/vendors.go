@@ -66,8 +66,9 @@ var known = []Vendor{
 			{0x80002109, "CKM_CLOUDHSM_AES_KEY_WRAP_NO_PAD"}, {0x8000210A, "CKM_CLOUDHSM_AES_KEY_WRAP_PKCS5_PAD"},
 			{cloudHSMZeroPad, "CKM_CLOUDHSM_AES_KEY_WRAP_ZERO_PAD"},
 		},
-		KWP:     cloudHSMZeroPad,
-		NoMLDSA: "CloudHSM has it by numbers of its own, which the setting mldsa takes (docs/hsms/hardware.md#aws-cloudhsm)",
+		KWP: cloudHSMZeroPad,
+		NoMLDSA: "CloudHSM uses vendor-specific numbers for it, which you specify in the setting mldsa " +
+			"(docs/hsms/hardware.md#aws-cloudhsm)",
 	},
 	// Sources: the YubiHSM 2 User Guide, pkcs11/yubihsm_pkcs11.c of Yubico/yubihsm-shell, and gravitational/teleport pull request 25370
 	// for long key IDs, which modules before 2.4 cut to two bytes. Each process takes one of the 16 sessions, and the session of a

@@ -81,7 +81,7 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 		d.Steps = []protocol.Step{{
 			Name:   "signer",
 			Detail: "the signer lets only an operator examine a token",
-			Cause:  "the settings have hsm.signer, and this is the server or a command that root did not run",
+			Cause:  "the configuration file has hsm.signer, and this is the server or a command that root did not run",
 			Next:   hints(m).Replace("sudo " + protocol.NextDoctor),
 		}}
 		return d, facts
@@ -181,8 +181,8 @@ func (e *examination) correctAdviceOnPIN(s *protocol.Step, inShares, behindSigne
 		s.Cause = "an offline HSM has no PIN on this machine"
 		s.Next = e.hints.Replace(protocol.NextDoctor + " --no-login")
 	case behindSigner:
-		s.Next = e.hints.Replace("put the PIN where pin: of member MEMBER names it, in a file of mode 0600 that is not the server's, " +
-			"then sudo " + protocol.NextDoctor)
+		s.Next = e.hints.Replace("put the PIN in the file that pin: of HSM MEMBER names, with mode 0600 and not owned by the server's " +
+			"user, then sudo " + protocol.NextDoctor)
 	}
 }
 

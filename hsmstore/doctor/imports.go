@@ -44,7 +44,7 @@ func (q *Qualification) testImports(ctx context.Context, m hsmconfig.Member) err
 		}
 		if why != "" {
 			what := fmt.Sprintf("import of %s: %s", a.Name, why)
-			q.Weaknesses = append(q.Weaknesses, Weakness{what, "such keys cannot be imported on this member"})
+			q.Weaknesses = append(q.Weaknesses, Weakness{what, "such keys cannot be imported on this HSM"})
 		}
 	}
 

@@ -113,7 +113,7 @@ func Qualify(ctx context.Context, m hsmconfig.Member, o Options) Qualification {
 	if q.Verdict != VerdictNone {
 		o.report("throwaway keys are imported")
 		if err := q.testImports(ctx, m); err != nil {
-			q.Weaknesses = append(q.Weaknesses, Weakness{"import: " + clip(err), "keys cannot be imported on this member"})
+			q.Weaknesses = append(q.Weaknesses, Weakness{"import: " + clip(err), "keys cannot be imported on this HSM"})
 		}
 	}
 
@@ -236,7 +236,7 @@ func (q *Qualification) setVerdict() {
 		because(VerdictNone, "%s: %s", stepName(trouble), trouble.Detail)
 		return
 	case !probe:
-		because(VerdictNone, "it cannot hold the probe key that each member has: %s keys cannot be generated or do not sign", keyalg.Probe)
+		because(VerdictNone, "it cannot hold the probe key that each HSM needs: %s keys cannot be generated or do not sign", keyalg.Probe)
 		return
 	case !q.honoured(protocol.CheckSensitive, protocol.CheckSticky):
 		because(VerdictNone, "private keys are not secret in it: they can be read, or made readable")
@@ -315,7 +315,7 @@ func (q *Qualification) collectWeaknesses() {
 
 	for _, a := range q.Facts.Algorithms {
 		if !a.OK && a.Call != "" { // without a call, the module does not claim to have it
-			add("no keys of this algorithm on this member, and no copies of such keys to it", "%s: %s %s", a.Name, a.Call, a.Detail)
+			add("no keys of this algorithm on this HSM, and no copies of such keys to it", "%s: %s %s", a.Name, a.Call, a.Detail)
 		}
 	}
 
@@ -324,7 +324,7 @@ func (q *Qualification) collectWeaknesses() {
 			add("ML-DSA keys must be confined to this HSM, and get no backup", "no wrapping method works for %s: %s", j.Algorithm, j.Why)
 		}
 		if j.Weak {
-			add("anyone with this member's PIN during a ceremony can read the keys that it is given",
+			add("anyone with this HSM's PIN during a ceremony can read the keys that it is given",
 				"CKA_UNWRAP_TEMPLATE is ignored for %s", j.Algorithm)
 		}
 	}

@@ -59,16 +59,16 @@ const (
 
 // Cures gives the remedy for each kind of finding. None advises destroying a key unless officers have: it may hold data.
 var Cures = map[Kind]string{
-	Absent:   "repair the key on this member",
-	Changed:  "find out who changed it, then repair the key on this member",
-	Unproved: "repair the key on this member; if that does not help remove the member",
-	NoOrigin: "someone wrote to the database, or the ledger does not belong to it: disable the key and restore the database",
-	Returned: "a backup of the token was restored, and officers had destroyed this key: destroy the object with the vendor's tool, " +
-		"and revoke what the key signed if anyone could have used it",
+	Absent:   "repair the key on this HSM",
+	Changed:  "find out who changed it, then repair the key on this HSM",
+	Unproved: "repair the key on this HSM; if that does not help, remove the HSM",
+	NoOrigin: "someone wrote to the database, or the audit log does not belong to it: disable the key and restore the database",
+	Returned: "a backup of the token was restored, and officers had already destroyed this key: destroy the object with the vendor's " +
+		"tool, and revoke what the key signed if anyone could have used it",
 	Misplaced: "an interrupted ceremony left it: repeat that ceremony, and keep the object until then",
-	Unknown: "keep it: if an older database was restored, it may hold data, and a newer backup of the database knows it. " +
+	Unknown: "keep it: if an older database was restored, this key may protect data, and a newer database backup contains its record. " +
 		"Otherwise a ceremony was interrupted, or someone created it",
-	PIN:       "make the PIN of the token and that of the settings the same before the server restarts, then run chancery hsm verify",
-	Duplicate: "keep both: give the one that is not ours another CKA_ID with the vendor's tool, then repair the key on this member",
-	Wrapping:  "find out who created it and what it protects; it does not belong on this token, so fence the member until it has moved",
+	PIN:       "make the PIN in the configuration match the token's PIN before the server restarts, then run chancery hsm verify",
+	Duplicate: "keep both: change the CKA_ID of the object that is not Chancery's with the vendor's tool, then repair the key on this HSM",
+	Wrapping:  "find out who created it and what it protects; it does not belong on this token, so fence the HSM until it has moved",
 }

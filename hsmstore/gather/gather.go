@@ -106,7 +106,7 @@ func (g *Gatherer) Do(ctx context.Context, lane Lane, use Use) (Result, error) {
 	case <-c.finished:
 		return c.result, c.err
 	case <-ctx.Done():
-		return Result{}, fmt.Errorf("waiting for the ledger and key %s: %w", lane.Key.Name(), ctx.Err())
+		return Result{}, fmt.Errorf("waiting for the audit log and key %s: %w", lane.Key.Name(), ctx.Err())
 	}
 }
 

@@ -67,30 +67,30 @@ func (c Member) Validate() error {
 
 	switch {
 	case c.Module == "":
-		return fmt.Errorf("member %s: module is missing; give the path of the PKCS#11 library", c.Name)
+		return fmt.Errorf("HSM %s: module is missing; give the path of the PKCS#11 library", c.Name)
 	case c.TokenLabel == "" && c.TokenSerial == "":
-		return fmt.Errorf("member %s: token is missing; give its label or serial number", c.Name)
+		return fmt.Errorf("HSM %s: token is missing; give its label or serial number", c.Name)
 	case c.Role == protocol.RoleOffline && onlineSettings:
 		return fmt.Errorf(
-			"member %s: role offline is for one token whose PIN is stored nowhere; "+
+			"HSM %s: role offline is for one token whose PIN is stored nowhere; "+
 				"its pin is shares, and replication and weak_unwrap do not apply", c.Name)
 	case c.PIN == nil && c.Role != protocol.RoleOffline:
-		return fmt.Errorf("member %s: pin is missing", c.Name)
+		return fmt.Errorf("HSM %s: pin is missing", c.Name)
 	case c.JournalPath == "":
-		return fmt.Errorf("member %s: journal path is missing", c.Name)
+		return fmt.Errorf("HSM %s: journal path is missing", c.Name)
 	case !knownReplication:
-		return fmt.Errorf("member %s: replication %q is not known; allowed: wrap, native", c.Name, c.Replication)
+		return fmt.Errorf("HSM %s: replication %q is not known; allowed: wrap, native", c.Name, c.Replication)
 	case !knownRole:
-		return fmt.Errorf("member %s: role %q is not known; allowed: checkpoint, offline, or none for all keys", c.Name, c.Role)
+		return fmt.Errorf("HSM %s: role %q is not known; allowed: checkpoint, offline, or none for all keys", c.Name, c.Role)
 	case c.DeviceSO && hasSOPIN:
-		return fmt.Errorf("member %s: so_pin must be only one of device, a PIN or shares", c.Name)
+		return fmt.Errorf("HSM %s: so_pin must be only one of device, a PIN or shares", c.Name)
 	case c.Replacement != "" && c.Replication != ReplicateNative:
-		return fmt.Errorf("member %s: replacement_serial needs replication: native; replace any other member with hsm remove and hsm add",
+		return fmt.Errorf("HSM %s: replacement_serial needs replication: native; replace any other HSM with hsm remove and hsm add",
 			c.Name)
 	case c.Replacement == protocol.AnySerial && c.TokenLabel == "":
-		return fmt.Errorf("member %s: replacement_serial: any needs the token's label", c.Name)
+		return fmt.Errorf("HSM %s: replacement_serial: any needs the token's label", c.Name)
 	case c.Sessions < 0 || c.Sessions > 1024:
-		return fmt.Errorf("member %s: sessions must be 0 to 1,024", c.Name)
+		return fmt.Errorf("HSM %s: sessions must be 0 to 1,024", c.Name)
 	}
 
 	return c.ValidateMLDSA()
@@ -102,10 +102,10 @@ func (c Member) ValidateMLDSA() error {
 		return nil
 	}
 	if c.Replication != ReplicateNative {
-		return fmt.Errorf("member %s: mldsa needs replication: native, because keys with a vendor's own numbers cannot be copied", c.Name)
+		return fmt.Errorf("HSM %s: mldsa needs replication: native, because keys with vendor-specific numbers cannot be copied", c.Name)
 	}
 	if err := c.MLDSA.Validate(); err != nil {
-		return fmt.Errorf("member %s: mldsa: %w", c.Name, err)
+		return fmt.Errorf("HSM %s: mldsa: %w", c.Name, err)
 	}
 
 	return nil
@@ -120,7 +120,7 @@ func (c Member) CheckNew() error {
 
 	getsCopies := c.Replication == ReplicateWrap && c.Role == protocol.RoleAll
 	if getsCopies && !c.WeakUnwrap {
-		return fmt.Errorf("%w: member %s: its profile says that keys cannot be copied (%s); write replication: native",
+		return fmt.Errorf("%w: HSM %s: its profile says that keys cannot be copied (%s); write replication: native",
 			protocol.ErrStanding, c.Name, p.NoCopies)
 	}
 	return nil

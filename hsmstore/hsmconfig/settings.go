@@ -185,7 +185,7 @@ func (s Settings) applyURI(to *Member) error {
 func (s Settings) applyPINs(to *Member, pins PINSources) (err error) {
 	offline := to.Role == protocol.RoleOffline
 	if offline != (s.PIN == SharesPIN) {
-		return errors.New("role offline and pin: \"shares:\" must be used together: the PIN of an offline member is not stored anywhere; " +
+		return errors.New("role offline and pin: \"shares:\" must be used together: the PIN of an offline HSM is not stored anywhere; " +
 			"its officers hold it in shares")
 	}
 

@@ -53,13 +53,13 @@ func Cure(member string, err error) string {
 	case errors.Is(err, ErrSigner):
 		what = "start the service chancery-hsm, and read its log"
 	case errors.Is(err, ErrForeign):
-		what = "put the enrolled token back"
+		what = "reconnect or restore the enrolled token"
 	case errors.Is(err, ErrToken):
 		what = "reconnect the HSM or restore its token"
 	case errors.Is(err, ErrModule):
 		what = "repair the PKCS#11 module"
 	}
-	return what + "; the member then returns automatically. For details: chancery doctor --hsm " + member
+	return what + "; the HSM then returns automatically. For details: chancery doctor --hsm " + member
 }
 
 // GivenUp returns the protections that a key's list of attributes records as left out.

@@ -72,9 +72,9 @@ const (
 	NextDoctor = "chancery doctor --hsm MEMBER"
 	NextSlots  = "pkcs11-tool --module MODULE --list-token-slots"
 	NextVendor = "check the vendor's log and tools for the state of the HSM, then chancery doctor --hsm MEMBER"
-	NextPIN    = "put the right PIN where pin: of member MEMBER points, before starting anything that would retry the wrong one; " +
+	NextPIN    = "correct the PIN in the source that pin: of HSM MEMBER names, before starting anything that would retry the wrong PIN; " +
 		"then chancery doctor --hsm MEMBER"
-	NextReport = "keep the output of chancery doctor --hsm MEMBER --json and ask the vendor"
+	NextReport = "save the output of chancery doctor --hsm MEMBER --json and send it to the vendor"
 	NextCopy   = "chancery hsm qualify shows what this HSM offers; choose another algorithm or replication method for it"
 )
 

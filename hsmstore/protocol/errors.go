@@ -9,7 +9,7 @@ import (
 
 // ErrUnavailable means that no member that holds the key can sign now, and that the caller may try later. If hsmstore.Key.Begin
 // returns it, no intent was written.
-var ErrUnavailable = errors.New("no HSM member is available")
+var ErrUnavailable = errors.New("no HSM is available")
 
 // ErrRefused means that the key may not be used for this. A retry will be refused as well.
 var ErrRefused = errors.New("refused by the key's purpose")
@@ -72,6 +72,6 @@ var ErrAbsent = errors.New("the token has no such object")
 // DeviceSOError refuses to change or split the SO PIN of a member whose SO logs in at the device, and so has no PIN.
 func DeviceSOError(member string) error {
 	return fmt.Errorf(
-		"%w: member %s: its SO logs in through the vendor's quorum at the device (so_pin: device), so there is no SO PIN to change or "+
+		"%w: HSM %s: its SO logs in through the vendor's quorum at the device (so_pin: device), so there is no SO PIN to change or "+
 			"split; change who belongs to the quorum with the vendor's tools", ErrStanding, member)
 }

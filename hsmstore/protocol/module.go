@@ -111,7 +111,7 @@ func checkOneProtected(path string) error {
 	writableByOtherGroup := st.Mode().Perm()&0o020 != 0 && sys.Gid != 0
 	sticky := st.IsDir() && st.Mode()&os.ModeSticky != 0
 	if (worldWritable || writableByOtherGroup) && !sticky {
-		return fmt.Errorf("%s can be written by others (mode %04o); take that right away: chmod go-w", path, st.Mode().Perm())
+		return fmt.Errorf("%s can be written by others (mode %04o); remove that permission: chmod go-w", path, st.Mode().Perm())
 	}
 	return nil
 }

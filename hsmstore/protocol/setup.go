@@ -67,7 +67,8 @@ func (s Setup) EnrolledSerial(claimed string) (string, error) {
 	}
 
 	if s.Serial != "" && claimed != "" && s.Serial != claimed {
-		return "", Faultf(ExitForeign, "%w: token %.80q is enrolled, but the signer's settings name %s", ErrForeign, claimed, s.Serial)
+		return "", Faultf(ExitForeign, "%w: token %.80q is enrolled, but the signer's configuration names %s",
+			ErrForeign, claimed, s.Serial)
 	}
 	return cmp.Or(s.Serial, claimed), nil
 }

@@ -80,7 +80,7 @@ type Unsealer interface {
 func (s ShareSet) OpenFor(officer string, key Unsealer, ceremony []byte) ([]byte, error) {
 	box, ok := s.Boxes[officer]
 	if !ok {
-		return nil, fmt.Errorf("officer %s has no share of the %s of member %s", officer, s.Of, s.Member)
+		return nil, fmt.Errorf("officer %s has no share of the %s of HSM %s", officer, s.Of, s.Member)
 	}
 	plain, err := key.Unseal(s.OfficerInfo(), box)
 	if err != nil {

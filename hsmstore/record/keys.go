@@ -149,7 +149,7 @@ func (PutMember) Projection()    {}
 func (Orphaned) Projection()     {}
 
 // ErrNoMember means that there is no member of that name.
-var ErrNoMember = errors.New("no such HSM member")
+var ErrNoMember = errors.New("no such HSM")
 
 // Object returns the key as tokens hold it, for a copy or a backup.
 func (k KeyRecord) Object() protocol.KeyObject {

@@ -53,13 +53,13 @@ type Plan struct {
 func NewPlan(ctx context.Context, ledger audit.LedgerID, rows Rows, configured []hsmconfig.Member, name string) (*Plan, error) {
 	at := slices.IndexFunc(configured, func(m hsmconfig.Member) bool { return m.Name == name })
 	if at < 0 {
-		return nil, exit.Errorf(exit.Config, "hsm.members has no %q; move the backup token there from hsm.backups", audit.Text(name, 64))
+		return nil, exit.Errorf(exit.Config, "hsm.members has no %q; move the backup HSM there from hsm.backups", audit.Text(name, 64))
 	}
 
 	p := &Plan{member: configured[at]}
 	wrapsKeys := p.member.Replication != hsmconfig.ReplicateNative && !p.member.WeakUnwrap
 	if p.member.Role != protocol.RoleAll || !wrapsKeys {
-		return nil, exit.Errorf(exit.Config, "omit role, replication and weak_unwrap of member %s", name)
+		return nil, exit.Errorf(exit.Config, "omit role, replication and weak_unwrap of HSM %s", name)
 	}
 	if err := p.findLost(ctx, rows, configured); err != nil {
 		return nil, err
@@ -95,8 +95,8 @@ func (p *Plan) findLost(ctx context.Context, rows Rows, configured []hsmconfig.M
 		case m.Standing == record.StandingRetired:
 			return protocol.ErrRetired
 		case m.Name == p.member.Name:
-			return exit.Errorf(exit.Config, "%s is or was a member. If it has replaced the lost ones, start the server; "+
-				"otherwise give the backup token a new name in hsm.members", m.Name)
+			return exit.Errorf(exit.Config, "%s is or was in the cluster. If it has replaced the lost HSMs, start the server; "+
+				"otherwise give the backup HSM a new name in hsm.members", m.Name)
 		case m.Standing == record.StandingRemoved, m.Role == protocol.RoleOffline:
 		case slices.ContainsFunc(configured, func(c hsmconfig.Member) bool { return c.Name == m.Name }):
 			return exit.Errorf(exit.Config,
@@ -129,10 +129,10 @@ func (p *Plan) findRecipient(ctx context.Context, rows Rows) error {
 
 	at := slices.IndexFunc(all, func(r record.RecipientRecord) bool { return r.Serial == p.token.Serial })
 	if at < 0 {
-		return fmt.Errorf("%w: token %s of member %s is not a backup token of this CA", protocol.ErrToken, p.token.Serial, p.member.Name)
+		return fmt.Errorf("%w: token %s of HSM %s is not a backup HSM of this CA", protocol.ErrToken, p.token.Serial, p.member.Name)
 	}
 	if slices.ContainsFunc(p.lost, func(m record.MemberRecord) bool { return m.Serial == p.token.Serial }) {
-		return exit.Errorf(exit.Config, "token %s is a member already; list it under that name and start the server", p.token.Serial)
+		return exit.Errorf(exit.Config, "token %s is already in the cluster; list it under that name and start the server", p.token.Serial)
 	}
 
 	p.recipient = all[at]
@@ -182,7 +182,7 @@ func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) 
 	}
 
 	if len(p.backed) == 0 {
-		return fmt.Errorf("%w: backup token %s can restore no key: %q", protocol.ErrToken, p.recipient.Name, p.notBack)
+		return fmt.Errorf("%w: backup HSM %s can restore no key: %q", protocol.ErrToken, p.recipient.Name, p.notBack)
 	}
 
 	return nil

@@ -41,7 +41,7 @@ func (u *Unwrapped) Append(tx *audit.Replay, ledger audit.LedgerID, signed audit
 		next++
 	}
 	if !sameTree || tx.Head().Size != next {
-		return fmt.Errorf("%w: the ledger has changed since the request; stop every node and make a new one", quorum.ErrNotGranted)
+		return fmt.Errorf("%w: the audit log has changed since the request; stop every node and make a new one", quorum.ErrNotGranted)
 	}
 
 	generated, err := u.generationEvents()

@@ -21,7 +21,7 @@ func TestReplacementNeedsTheApprovedTree(t *testing.T) {
 	key := ownKey{}
 	key.Algorithm = "made-up"
 
-	const changed = "the ledger has changed since the request"
+	const changed = "the audit log has changed since the request"
 	for name, c := range map[string]struct {
 		approved admin.ReplaceParameters
 		reason   string

@@ -151,7 +151,7 @@ func (p *Plan) findOwn(ctx context.Context, k admin.OwnKey, purpose audit.Purpos
 		return ownKey{}, fmt.Errorf("nothing was changed, so run the same command again: %w", err)
 	}
 	if found[k.Name] != rollback.Present {
-		return ownKey{}, fmt.Errorf("%w: member %s does not have key %s of the request; make a new request",
+		return ownKey{}, fmt.Errorf("%w: HSM %s does not have key %s of the request; make a new request",
 			protocol.ErrToken, p.member.Name, audit.Text(k.Name, 64))
 	}
 

@@ -45,7 +45,7 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 
 		steps := doctor.Diagnose(ctx, m, o).Steps
 		if slices.ContainsFunc(steps, isWrongPIN) {
-			return nil, fmt.Errorf("HSM member %s: %w, which used one try; put the right one in place", m.Name, protocol.ErrPIN)
+			return nil, fmt.Errorf("HSM %s: %w, which used one try; put the right one in place", m.Name, protocol.ErrPIN)
 		}
 
 		// The diagnosis has a step for each key that it got to. A key without a step stays as it was, because the member could

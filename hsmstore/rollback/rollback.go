@@ -60,7 +60,7 @@ func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
 			c.End()
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("member %s: %w", m.Name, err))
+			errs = append(errs, fmt.Errorf("HSM %s: %w", m.Name, err))
 		}
 	}
 
@@ -81,7 +81,7 @@ func CheckRosters(members []hsmconfig.Member, ledger audit.LedgerID, first [32]b
 			_, err = a.NewRosters(protocol.NewRosterChain(ledger, first, changes))
 		}
 		if err != nil {
-			return fmt.Errorf("member %s: %w", m.Name, err)
+			return fmt.Errorf("HSM %s: %w", m.Name, err)
 		}
 	}
 

@@ -69,7 +69,7 @@ func WriteConfig(dir, member string) (hsmconfig.Member, error) {
 
 	for name, text := range files {
 		if err := writeNew(filepath.Join(home, name), text); err != nil {
-			return hsmconfig.Member{}, fmt.Errorf("setting up member %s: %w", member, err)
+			return hsmconfig.Member{}, fmt.Errorf("setting up HSM %s: %w", member, err)
 		}
 	}
 
@@ -88,7 +88,7 @@ func writeNew(path, text string) error {
 // cfg. It is for dev and tests; a token of that label is left alone. The directories of cfg.Env must exist.
 func InitToken(ctx context.Context, cfg hsmconfig.Member, label string) error {
 	if cfg.PIN == nil || cfg.SOPIN == nil {
-		return fmt.Errorf("%w: member %s: creating a token needs both PINs", protocol.ErrPIN, cfg.Name)
+		return fmt.Errorf("%w: HSM %s: creating a token needs both PINs", protocol.ErrPIN, cfg.Name)
 	}
 
 	// The token does not exist yet, so the process must not look for it.

@@ -78,7 +78,7 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 
 		from, ok := s.cfg.Cluster.WrappingSource(k.Name)
 		if !ok {
-			return nil, fmt.Errorf("%w: no member that can wrap key %s is up", protocol.ErrUnavailable, k.Name)
+			return nil, fmt.Errorf("%w: no HSM that can wrap key %s is up", protocol.ErrUnavailable, k.Name)
 		}
 		sources[from.Name] = from
 		keys[from.Name] = append(keys[from.Name], k.Object())
@@ -93,7 +93,7 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 		err = s.wrapTo(ctx, grant, src, r, objects)
 		src.End()
 		if err != nil {
-			return nil, fmt.Errorf("backup of member %s to %s: %w", from, name, err)
+			return nil, fmt.Errorf("backup of HSM %s to %s: %w", from, name, err)
 		}
 	}
 

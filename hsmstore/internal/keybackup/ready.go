@@ -30,7 +30,7 @@ func (s *Service) CheckRecipients(ctx context.Context, effort admin.Effort, reci
 func (s *Service) ReadyToDesignate(ctx context.Context, effort admin.Effort, name, serial string) error {
 	from, ok := s.testSource()
 	if !ok {
-		return errors.New("no member that can wrap keys is up")
+		return errors.New("no HSM that can wrap keys is up")
 	}
 	return s.readyToWrap(ctx, effort, record.RecipientRecord{Name: name, Serial: serial}, from)
 }
@@ -46,7 +46,7 @@ func (s *Service) ReadyToBackUp(ctx context.Context, effort admin.Effort, name, 
 	for _, key := range keys {
 		from, ok := s.cfg.Cluster.WrappingSource(key)
 		if !ok {
-			return fmt.Errorf("no member that can wrap key %s is up", key)
+			return fmt.Errorf("no HSM that can wrap key %s is up", key)
 		}
 		if !slices.ContainsFunc(sources, func(m Member) bool { return m.Name == from.Name }) {
 			sources = append(sources, from)

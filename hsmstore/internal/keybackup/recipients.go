@@ -64,7 +64,7 @@ func (s *Service) checkDesignation(ctx context.Context, rec record.RecipientReco
 	thisRecipient := text(audit.TagRecipient) == rec.Name && text(audit.TagSerialNumber) == rec.Serial
 	if !designates || !thisRecipient {
 		return fmt.Errorf(
-			"%w: the database has a backup recipient %s with token %s, whose designation is not entry %d of the ledger: "+
+			"%w: the database has a backup recipient %s with token %s, whose designation is not entry %d of the audit log: "+
 				"someone wrote to the database; chancery audit verify", audit.ErrTampered, rec.Name, rec.Serial, rec.Leaf)
 	}
 
@@ -173,7 +173,7 @@ func (s *Service) testSource() (Member, bool) {
 func (s *Service) tryRecipient(ctx context.Context, cfg hsmconfig.Member, rec record.RecipientRecord, auth protocol.Mandate) error {
 	from, ok := s.testSource()
 	if !ok {
-		return fmt.Errorf("%w: no member that can wrap keys is up", protocol.ErrUnavailable)
+		return fmt.Errorf("%w: no HSM that can wrap keys is up", protocol.ErrUnavailable)
 	}
 
 	proc, err := process.StartCeremony(ctx, process.Launcher{Member: cfg, AtDevice: s.cfg.AtDevice}, rec.Serial, auth, true)
@@ -205,7 +205,7 @@ func recipientFields(rec record.RecipientRecord, grant *admin.Grant, state strin
 func (s *Service) MayDesignate(ctx context.Context, name, serial string) error {
 	for _, m := range s.cfg.Cluster.Members() {
 		if m.Serial == serial {
-			return fmt.Errorf("%w: token %s is member %s of the cluster; a backup belongs on a token elsewhere",
+			return fmt.Errorf("%w: token %s is HSM %s in the cluster; a backup belongs on a token elsewhere",
 				audit.ErrExists, serial, m.Name)
 		}
 	}

@@ -85,7 +85,7 @@ func rosterChain(r Restoration, now [32]byte) (protocol.RosterChain, error) {
 		return protocol.RosterChain{}, err
 	}
 	if r.Rosters.Current().Digest() != now {
-		return protocol.RosterChain{}, fmt.Errorf("%w: the new ledger begins with officers other than those the predecessor ended with",
+		return protocol.RosterChain{}, fmt.Errorf("%w: the new audit log begins with officers other than those the predecessor ended with",
 			quorum.ErrNotGranted)
 	}
 
@@ -141,7 +141,7 @@ func (rs *Restore) RecordWarrant(ctx context.Context) error {
 	f.List(audit.TagWarrant, rs.from.Warrant.Evidence()...)
 	f.Bytes(audit.TagPredecessor, rs.from.Genesis)
 	if _, err := rs.ledger.Append(ctx, audit.Event(audit.OpRestore, f)); err != nil {
-		return fmt.Errorf("recording the officers' warrant: %w", err)
+		return fmt.Errorf("recording the officers' signed approval: %w", err)
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func (rs *Restore) Complete(ctx context.Context, carried uint64, done []audit.Pr
 	if err := c.Do(ctx, protocol.CmdRestoreMark,
 		protocol.RestoreMark{Manifest: hex.EncodeToString(rs.from.Manifest[:]), Ledger: hex.EncodeToString(id[:])},
 		&struct{}{}); err != nil {
-		rs.log.Warn("the token could not record that the warrant was used: make sure that nobody else uses it", "err", err)
+		rs.log.Warn("the token could not record that the signed approval was used: make sure that nobody else uses it", "err", err)
 	}
 
 	var f audit.Fields

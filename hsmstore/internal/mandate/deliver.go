@@ -27,7 +27,7 @@ func (s *Source) Deliver(ctx context.Context) error {
 
 	// An operator's command may found the signer with this entry, and the server's user can write to the database meanwhile.
 	if !s.Signer.IsRemote() && !genesis.IsGenesisOf(s.Ledger.ID()) {
-		return fmt.Errorf("%w: entry 0 is no longer that of this ledger", audit.ErrTampered)
+		return fmt.Errorf("%w: entry 0 is no longer that of this audit log", audit.ErrTampered)
 	}
 
 	d, err := s.delivery(ctx, s.Ledger.ID(), genesis)

@@ -36,6 +36,6 @@ func TestSignerGetsNoDeliveryThatContradictsIt(t *testing.T) {
 	// Nothing listens on this socket: the server must decide from the signer's account.
 	signer.Socket = filepath.Join(t.TempDir(), "socket")
 	expect.Outcome(t, "the same state", deliver(officers.Ledger, change), "")
-	expect.Error(t, "another log", deliver(audit.LedgerID{8}, change), "the signer serves ledger")
+	expect.Error(t, "another log", deliver(audit.LedgerID{8}, change), "the signer serves audit log")
 	expect.Error(t, "an older roster", deliver(officers.Ledger), "the database was rolled back")
 }

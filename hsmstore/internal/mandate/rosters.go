@@ -14,7 +14,7 @@ import (
 )
 
 // ErrNotTold means that a member needs the rosters and has no worker.
-var ErrNotTold = errors.New("its worker is not running; it gets the roster at its next ceremony")
+var ErrNotTold = errors.New("its worker is not running; it gets the list of users at its next ceremony")
 
 // SendRosters sends a member's worker the rosters, if its account does not know the current one yet. l is nil if no worker runs.
 func SendRosters(ctx context.Context, m hsmconfig.Member, l *process.Link, c protocol.RosterChain) error {

@@ -36,10 +36,10 @@ const DeviceTimeout = 5 * time.Minute
 // CKR_GENERAL_ERROR if two processes do so at the same moment.
 func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protocol.Mandate, so bool) (*Ceremony, error) {
 	if err := cfg.CheckModule(); err != nil {
-		return nil, fmt.Errorf("member %s: %w", cfg.Name, err)
+		return nil, fmt.Errorf("HSM %s: %w", cfg.Name, err)
 	}
 	if auth.Err != nil {
-		return nil, fmt.Errorf("ceremony on member %s: %w", cfg.Name, auth.Err)
+		return nil, fmt.Errorf("ceremony on HSM %s: %w", cfg.Name, auth.Err)
 	}
 
 	cfg = cfg.Current()
@@ -50,7 +50,7 @@ func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protoc
 	givenByPeople := shared || cfg.DeviceSO
 	pins := protocol.PINs{User: true, SO: so && !givenByPeople}
 	if pins.SO && cfg.SOPIN == nil {
-		return nil, fmt.Errorf("%w: member %s: copying keys needs the SO PIN; give so_pin for the time of the ceremony",
+		return nil, fmt.Errorf("%w: HSM %s: copying keys needs the SO PIN; give so_pin for the time of the ceremony",
 			protocol.ErrPIN, cfg.Name)
 	}
 
@@ -129,11 +129,11 @@ func (c *Ceremony) Do(ctx context.Context, op byte, q, a any) error {
 		err = errors.New("reply to another command")
 	}
 	if err != nil {
-		return fmt.Errorf("ceremony on member %s: %w", c.Member, err)
+		return fmt.Errorf("ceremony on HSM %s: %w", c.Member, err)
 	}
 
 	if err := json.Unmarshal(f.Payload, a); err != nil {
-		return fmt.Errorf("decoding the reply of the ceremony on member %s: %w", c.Member, err)
+		return fmt.Errorf("decoding the reply of the ceremony on HSM %s: %w", c.Member, err)
 	}
 	return nil
 }

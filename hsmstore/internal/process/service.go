@@ -124,7 +124,7 @@ func (c *remoteChild) Wait() protocol.Exit {
 		defer c.call.conn.Close()
 
 		if err := c.call.receive(&c.exit); err != nil {
-			c.exit = protocol.Exit{Code: -1, How: "the signer has ended"}
+			c.exit = protocol.Exit{Code: -1, How: "the signer has stopped"}
 		}
 	})
 	return c.exit

@@ -119,11 +119,11 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 	}
 
 	if len(sets) == 0 && of == protocol.PINOfUser {
-		return fmt.Errorf("%w: member %s: its user PIN was never split; remove the member and add it again", protocol.ErrPIN, cfg.Name)
+		return fmt.Errorf("%w: HSM %s: its user PIN was never split; remove the HSM and add it again", protocol.ErrPIN, cfg.Name)
 	}
 	if len(sets) == 0 {
 		return fmt.Errorf(
-			"%w: member %s: so_pin says shares, but its SO PIN was never split; give it as a file once and split it: "+
+			"%w: HSM %s: so_pin says shares, but its SO PIN was never split; give it as a file once and split it: "+
 				"chancery hsm split-so-pin", protocol.ErrPIN, cfg.Name)
 	}
 
@@ -158,10 +158,10 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 	select {
 	case <-c.full:
 	case <-c.dead:
-		return fmt.Errorf("%w: the ceremony process of member %s exited while officers were submitting their shares",
+		return fmt.Errorf("%w: the ceremony process of HSM %s exited while officers were submitting their shares",
 			protocol.ErrUnavailable, cfg.Name)
 	case <-time.After(shareTimeout):
-		return fmt.Errorf("%w: member %s: fewer than %d officers gave their shares within %v",
+		return fmt.Errorf("%w: HSM %s: fewer than %d officers gave their shares within %v",
 			protocol.ErrPIN, cfg.Name, sets[0].Threshold, shareTimeout)
 	case <-ctx.Done():
 		return ctx.Err()
@@ -222,7 +222,7 @@ func (sc *Collector) RotatePIN(ctx context.Context, member string, p *process.Ce
 	// The new shares must be durable before the token's PIN changes, or a crash would lose the PIN for good. They become the
 	// current set only afterwards. A crash in between leaves both sets, and the next ceremony tries both.
 	if err := sc.ledger.Write(ctx, record.PutShares{Set: set}); err != nil {
-		return fmt.Errorf("storing the new shares of member %s: %w", member, err)
+		return fmt.Errorf("storing the new shares of HSM %s: %w", member, err)
 	}
 	if err := p.Do(ctx, protocol.CmdRotate, struct{}{}, &struct{}{}); err != nil {
 		return err
@@ -240,11 +240,11 @@ func (sc *Collector) recordShares(ctx context.Context, member string, set protoc
 
 	b, err := json.Marshal(set)
 	if err != nil {
-		return fmt.Errorf("encoding the new shares of member %s: %w", member, err)
+		return fmt.Errorf("encoding the new shares of HSM %s: %w", member, err)
 	}
 	f.Hash(audit.TagSubject, sha256.Sum256(b))
 	if _, err := sc.ledger.Append(ctx, audit.Event(audit.OpMemberState, f), record.PutShares{Set: set, Current: true}); err != nil {
-		return fmt.Errorf("recording the new shares of member %s: %w", member, err)
+		return fmt.Errorf("recording the new shares of HSM %s: %w", member, err)
 	}
 
 	return nil
@@ -273,7 +273,7 @@ func (c *collections) remove(one *collection) {
 // WaitAtDevice puts a ceremony that waits for the vendor's quorum on the list of [Collector.Collecting] and notifies people.
 // done takes it off again.
 func (sc *Collector) WaitAtDevice(member, token string) (done func()) {
-	sc.log.Warn("member "+member+" waits for the vendor's quorum at the device (token "+token+")", "member", member,
+	sc.log.Warn("HSM "+member+" waits for the vendor's quorum at the device (token "+token+")", "member", member,
 		"at_most", process.DeviceTimeout)
 
 	one := &collection{

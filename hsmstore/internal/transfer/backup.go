@@ -162,7 +162,7 @@ func backupWay(ctx context.Context, src *process.Ceremony, r *Recipient, keyType
 
 	switch {
 	case v.Way < 0 || v.Way >= len(protocol.Ways):
-		return 0, protocol.Limitf("no wrapping method works between the modules for %s keys; use a backup token whose device can copy "+
+		return 0, protocol.Limitf("no wrapping method works between the modules for %s keys; use a backup HSM whose device can copy "+
 			"keys, which chancery hsm qualify shows. The last error was: %s", alg, v.Why)
 	case len(v.Weak) > 0:
 		return 0, fmt.Errorf(

@@ -233,11 +233,11 @@ func (p *Copier) chooseWay(ctx context.Context, src, dst *process.Ceremony, targ
 
 	switch {
 	case v.Way < 0 || v.Way >= len(protocol.Ways):
-		return 0, protocol.Limitf("no wrapping method works between the modules for %s keys; write replication: native for a member "+
+		return 0, protocol.Limitf("no wrapping method works between the modules for %s keys; write replication: native for an HSM "+
 			"whose device cannot copy keys, which chancery hsm qualify shows. The last error was: %s", alg, v.Why)
 	case v.Weak && !target.WeakUnwrap:
 		return 0, fmt.Errorf(
-			"%w: the module of member %s ignores CKA_UNWRAP_TEMPLATE: it accepted a throwaway key with SENSITIVE=false, "+
+			"%w: the module of HSM %s ignores CKA_UNWRAP_TEMPLATE: it accepted a throwaway key with SENSITIVE=false, "+
 				"so anyone with its PIN could read the keys. Accept that with weak_unwrap: true, or do not copy keys there",
 			protocol.ErrModule, target.Name)
 	}

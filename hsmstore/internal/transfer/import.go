@@ -30,12 +30,12 @@ func NewImportPair(ctx context.Context, proc *process.Ceremony, member string) (
 
 	pub, err := x509.ParsePKIXPublicKey(pair.SPKI)
 	if err != nil {
-		return ImportPair{}, fmt.Errorf("wrapping key of member %s: %w", member, err)
+		return ImportPair{}, fmt.Errorf("wrapping key of HSM %s: %w", member, err)
 	}
 
 	key, ok := pub.(*rsa.PublicKey)
 	if !ok || key.N.BitLen() < protocol.ImportBits {
-		return ImportPair{}, fmt.Errorf("wrapping key of member %s is not an RSA key of %d bits", member, protocol.ImportBits)
+		return ImportPair{}, fmt.Errorf("wrapping key of HSM %s is not an RSA key of %d bits", member, protocol.ImportBits)
 	}
 
 	return ImportPair{ImportPair: pair, member: member, modulus: key.Size()}, nil
@@ -44,7 +44,7 @@ func NewImportPair(ctx context.Context, proc *process.Ceremony, member string) (
 // CheckBlob refuses a mechanism that the member lacks or that does not suit the key, and a blob of the wrong length.
 func (p ImportPair) CheckBlob(key, algorithm string, pub crypto.PublicKey, mechanism string, blob []byte) error {
 	if !slices.Contains(p.Mechanisms, mechanism) {
-		return fmt.Errorf("key %q: mechanism %q cannot be unwrapped on member %s; allowed: %s",
+		return fmt.Errorf("key %q: mechanism %q cannot be unwrapped on HSM %s; allowed: %s",
 			key, mechanism, p.member, strings.Join(p.Mechanisms, ", "))
 	}
 

@@ -99,7 +99,7 @@ func Read(path string) (*Account, error) {
 		return a, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the mandates file: %w", err)
+		return nil, fmt.Errorf("reading the .mandates file: %w", err)
 	}
 
 	if len(b) > 0 && !bytes.HasSuffix(b, []byte("\n")) {
@@ -115,7 +115,7 @@ func Read(path string) (*Account, error) {
 	// A line that cannot be read is not skipped, because it may have sealed the account or spent a warrant.
 	for n, line := range strings.Split(strings.TrimSuffix(string(b), "\n"), "\n") {
 		if ok := a.applyRecord(strings.Fields(line)); !ok {
-			return nil, fmt.Errorf("mandates file %s: line %d is damaged; restore the file, never delete it", path, n+1)
+			return nil, fmt.Errorf("the file %s: line %d is damaged; restore the file, never delete it", path, n+1)
 		}
 	}
 
@@ -192,24 +192,24 @@ func truncateTornLine(path string, read []byte) ([]byte, error) {
 		return read[:bytes.LastIndexByte(read, '\n')+1], nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the mandates file: %w", err)
+		return nil, fmt.Errorf("reading the .mandates file: %w", err)
 	}
 	defer f.Close() // this also releases the lock
 
 	// The line may be incomplete only because another process is writing it. So the file is read again under the writers' lock.
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
-		return nil, fmt.Errorf("locking the mandates file: %w", err)
+		return nil, fmt.Errorf("locking the .mandates file: %w", err)
 	}
 
 	b, err := io.ReadAll(f)
 	if err != nil {
-		return nil, fmt.Errorf("reading the mandates file: %w", err)
+		return nil, fmt.Errorf("reading the .mandates file: %w", err)
 	}
 
 	cut := bytes.LastIndexByte(b, '\n') + 1
 	if cut < len(b) {
 		if err := errors.Join(f.Truncate(int64(cut)), f.Sync()); err != nil {
-			return nil, fmt.Errorf("truncating the torn end of the mandates file: %w", err)
+			return nil, fmt.Errorf("truncating the incomplete end of the .mandates file: %w", err)
 		}
 	}
 
@@ -221,7 +221,7 @@ func truncateTornLine(path string, read []byte) ([]byte, error) {
 func (a *Account) Append(format string, args ...any) error {
 	f, err := os.OpenFile(a.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
-		return fmt.Errorf("writing the mandates file: %w", err)
+		return fmt.Errorf("writing the .mandates file: %w", err)
 	}
 
 	// The directory entry of a new file must be durable too, or a power cut could lose the whole account.
@@ -231,7 +231,7 @@ func (a *Account) Append(format string, args ...any) error {
 			derr = errors.Join(dir.Sync(), dir.Close())
 		}
 		if derr != nil {
-			return errors.Join(fmt.Errorf("writing the mandates file: %w", derr), f.Close())
+			return errors.Join(fmt.Errorf("writing the .mandates file: %w", derr), f.Close())
 		}
 	}
 
@@ -239,7 +239,7 @@ func (a *Account) Append(format string, args ...any) error {
 		_, err = fmt.Fprintf(f, format+"\n", args...)
 	}
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("writing the mandates file: %w", err)
+		return fmt.Errorf("writing the .mandates file: %w", err)
 	}
 
 	return nil

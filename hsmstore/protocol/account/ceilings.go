@@ -35,7 +35,7 @@ func (a *Account) recordCeilings(action string, parameters []byte) error {
 // recordFirstCeilings records those of a delivery, if it has any. Entry 0 must name them.
 func (a *Account) recordFirstCeilings(d protocol.Delivery) error {
 	if len(d.FirstCeilings) > 0 && !slices.Contains(d.Genesis, quorum.FirstCeilingsAct(d.FirstCeilings.Digest())) {
-		return fmt.Errorf("%w: entry 0 does not name these ceilings", quorum.ErrNotGranted)
+		return fmt.Errorf("%w: entry 0 does not name these signing limits", quorum.ErrNotGranted)
 	}
 	return a.changeCeilings(d.FirstCeilings)
 }
@@ -62,10 +62,10 @@ func (a *Account) changeCeilings(change ceiling.Entries) error {
 
 	text, err := json.Marshal(now.Entries().With(change), json.Deterministic(true))
 	if err != nil {
-		return fmt.Errorf("encoding the ceilings: %w", err)
+		return fmt.Errorf("encoding the signing limits: %w", err)
 	}
 	if err := safefile.Write(c.path, text, protocol.SharedMode); err != nil {
-		return fmt.Errorf("writing the ceilings: %w", err)
+		return fmt.Errorf("writing the signing limits: %w", err)
 	}
 
 	if a.HasCeilings {
@@ -104,7 +104,7 @@ func (c *Ceilings) Current() (set *ceiling.Set, since time.Time, err error) {
 		err = c.read()
 	}
 	if err != nil {
-		return nil, since, fmt.Errorf("reading the signer's ceilings: %w; restore the file, never delete it", err)
+		return nil, since, fmt.Errorf("reading the signing limits: %w; restore the file, never delete it", err)
 	}
 	return c.set, c.info.ModTime(), nil
 }

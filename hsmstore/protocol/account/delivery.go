@@ -140,7 +140,7 @@ func (a *Account) CheckLedger(id string) error {
 		return fmt.Errorf("%w: %s", protocol.ErrSigner, NoLedger)
 	}
 	if id != a.Ledger {
-		return fmt.Errorf("%w: the signer serves ledger %s, and not %.64q", quorum.ErrNotGranted, a.Ledger, id)
+		return fmt.Errorf("%w: the signer serves audit log %s, and not %.64q", quorum.ErrNotGranted, a.Ledger, id)
 	}
 	return nil
 }

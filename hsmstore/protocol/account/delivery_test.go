@@ -63,7 +63,7 @@ func TestOnlyAnOperatorFoundsASigner(t *testing.T) {
 	expect.Equal(t, "whether a second genesis counts", n.hasAdopted("later"), false)
 
 	other := protocol.Delivery{RosterChain: protocol.NewRosterChain([32]byte{9}, first.Roster.Digest(), nil)}
-	expect.Error(t, "the founding with another ledger", n.found(other), "the signer serves ledger")
+	expect.Error(t, "the founding with another ledger", n.found(other), "the signer serves audit log")
 }
 
 func TestFirstCeilingsAreThoseOfEntryZero(t *testing.T) {

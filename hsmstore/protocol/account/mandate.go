@@ -73,7 +73,7 @@ func accept(s protocol.Setup, m protocol.Mandate, now time.Time) error {
 	// Genesis needs no warrant, because there are no officers in a ledger yet. Behind a signer it is the operator's alone.
 	if m.Warrant == nil {
 		if token.Sealed || s.Guarded() {
-			return fmt.Errorf("%w: genesis is over; a ceremony needs the officers' warrant", quorum.ErrNotGranted)
+			return fmt.Errorf("%w: genesis is over; a ceremony needs the officers' signed approval", quorum.ErrNotGranted)
 		}
 		return a.RecordRosters(learn)
 	}
@@ -105,7 +105,7 @@ func accept(s protocol.Setup, m protocol.Mandate, now time.Time) error {
 func (a *Account) UseOnce(w *quorum.Warrant, act string) error {
 	use := hashOf(quorum.HexHash(quorum.ProposalHash(w.Proposal)) + " " + act)
 	if a.used[use] {
-		return fmt.Errorf("%w: %q was already carried out under this warrant", quorum.ErrNotGranted, act)
+		return fmt.Errorf("%w: %q was already carried out under this signed approval", quorum.ErrNotGranted, act)
 	}
 	return a.Append("used %s", use)
 }
@@ -124,7 +124,7 @@ func checkWarrant(m protocol.Mandate, a *Account, unrecorded []quorum.Tenure, no
 	// The session becomes a field of the account, so it must not be able to add fields or lines.
 	sessionValid := m.Session != "" && len(m.Session) <= 128 && !strings.ContainsFunc(m.Session, unicode.IsSpace)
 	if !digestsValid || !sessionValid {
-		return "", protocol.Faultf(protocol.ExitProtocol, "mandate is malformed")
+		return "", protocol.Faultf(protocol.ExitProtocol, "signed approval is malformed")
 	}
 
 	// An act may outlast its proposal. So the later processes of a session check the validity at the time of its first one.
@@ -145,9 +145,10 @@ func checkWarrant(m protocol.Mandate, a *Account, unrecorded []quorum.Tenure, no
 	if old, used := a.spent[nonce]; used {
 		switch {
 		case old.session != m.Session:
-			return "", fmt.Errorf("%w: this warrant was already used on %s", quorum.ErrNotGranted, old.at.UTC().Format(time.RFC3339))
+			return "", fmt.Errorf("%w: this signed approval was already used on %s",
+				quorum.ErrNotGranted, old.at.UTC().Format(time.RFC3339))
 		case now.Sub(old.at) > warrantLifetime:
-			return "", fmt.Errorf("%w: this warrant was first used on %s, too long ago",
+			return "", fmt.Errorf("%w: this signed approval was first used on %s, too long ago",
 				quorum.ErrNotGranted, old.at.UTC().Format(time.RFC3339))
 		}
 	}

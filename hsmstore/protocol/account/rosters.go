@@ -48,8 +48,8 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []quorum.Tenure, err
 
 	if at < 0 {
 		return nil, fmt.Errorf(
-			"%w: the officers in the database are older than those that this token knows (%.16s), or different: "+
-				"the database was rolled back, or someone wrote to it. Use a database that has the newest roster",
+			"%w: the officers in the database are older than those recorded for this token (%.16s), or different: "+
+				"the database was rolled back, or someone wrote to it. Use a database that has the newest list of users",
 			quorum.ErrNotGranted, known)
 	}
 
@@ -72,7 +72,8 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []quorum.Tenure, err
 		p, err := quorum.DecodeProposal(change.Warrant.Proposal)
 		inThisLedger := err == nil && p.Ledger == base.LedgerID(ledger)
 		if !inThisLedger {
-			return nil, fmt.Errorf("%w: roster %d was approved in another ledger", quorum.ErrNotGranted, change.Roster.Version)
+			return nil, fmt.Errorf("%w: version %d of the list of users was approved in another audit log",
+				quorum.ErrNotGranted, change.Roster.Version)
 		}
 
 		tenure = tenure.Then(change)

@@ -25,7 +25,7 @@ func TestSignerAcceptsOnlyApprovalsForItsOwnLog(t *testing.T) {
 	m := protocol.Mandate{Acts: []string{"act"}, Session: "one", RosterChain: chain}
 
 	_, err := Accept(setup, m, officers.Now)
-	expect.Error(t, "no approval", err, "needs the officers' warrant")
+	expect.Error(t, "no approval", err, "needs the officers' signed approval")
 
 	m.Warrant = officers.Warrant(t, 1, "act")
 	_, err = Accept(setup, m, officers.Now)
@@ -35,7 +35,7 @@ func TestSignerAcceptsOnlyApprovalsForItsOwnLog(t *testing.T) {
 	m.Ledger = quorum.HexHash(officers.Ledger)
 	m.Warrant = officers.Warrant(t, 2, "act")
 	_, err = Accept(setup, m, officers.Now)
-	expect.Error(t, "another log with the same officers", err, "the signer serves ledger")
+	expect.Error(t, "another log with the same officers", err, "the signer serves audit log")
 }
 
 func TestApprovedActIsCarriedOutOnce(t *testing.T) {

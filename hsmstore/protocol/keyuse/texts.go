@@ -20,7 +20,7 @@ func parseCheckpoint(b *Binding, message []byte) (Parsed, error) {
 		return Parsed{}, fmt.Errorf("checkpoint: three lines expected")
 	}
 	if b.Origin == "" || lines[0] != b.Origin {
-		return Parsed{}, fmt.Errorf("checkpoint: origin is not that of this ledger")
+		return Parsed{}, fmt.Errorf("checkpoint: origin is not that of this audit log")
 	}
 
 	// Leading zeros are refused, so that a size has only one encoding.
@@ -80,7 +80,7 @@ func parseProof(b *Binding, message []byte) (Parsed, error) {
 
 	ledgerKnown := b.Ledger != (base.LedgerID{})
 	if !ledgerKnown || string(message) != string(ProofText(b.Ledger, b.SPKIHash, serial, [32]byte(nonce))) {
-		return Parsed{}, fmt.Errorf("key proof: ledger, key and token must be this ledger, this key and this token")
+		return Parsed{}, fmt.Errorf("key proof: audit log, key and token must be this audit log, this key and this token")
 	}
 
 	return Parsed{Kind: KindProof}, nil

@@ -30,7 +30,7 @@ func TestKeyProofNamesThisLogKeyAndToken(t *testing.T) {
 	zeros := lines[4]
 
 	checkParts(t, b.Purpose, concat, lines, map[string]replacement{
-		"other log":   {1, zeros, "must be this ledger"},
+		"other log":   {1, zeros, "must be this audit log"},
 		"other key":   {2, zeros, "this key"},
 		"other token": {3, "18\n", "this token"},
 		"short nonce": {4, "00\n", "hex of 32 bytes"},
@@ -97,7 +97,7 @@ func TestIncompleteBindingDoesNotMatchEmptyFields(t *testing.T) {
 	}{
 		{audit.PurposeCheckpoint, []byte("\n7\n" + strings.Repeat("A", 43) + "=\n"), "origin is not"},
 		{audit.PurposeProbe, ProbeText(""), "probe text of this token"},
-		{audit.PurposeIssuer, ProofText(audit.LedgerID{}, [32]byte{}, "17", [32]byte{}), "must be this ledger"},
+		{audit.PurposeIssuer, ProofText(audit.LedgerID{}, [32]byte{}, "17", [32]byte{}), "must be this audit log"},
 	} {
 		_, err := (&Binding{Purpose: c.purpose}).Parse(c.message)
 		expect.Error(t, c.purpose.String(), err, c.reason)

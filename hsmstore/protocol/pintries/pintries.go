@@ -103,7 +103,7 @@ func (r Record) Withheld(member string, pin protocol.PINSource, count protocol.P
 	case r.Rejected >= maxRejected, r.Rejected > 0 && !rewritten:
 		why = fmt.Errorf("the token has rejected the PIN in %s, so it is not tried again", r.Source)
 	case r.Unanswered >= maxUnanswered, r.Unanswered > 0 && count.Low:
-		why = fmt.Errorf("a login with the PIN in %s was cut short and may have failed, so it is not tried again", r.Source)
+		why = fmt.Errorf("a login with the PIN in %s was interrupted and may have failed, so it is not tried again", r.Source)
 	default:
 		return nil
 	}

@@ -33,7 +33,7 @@ type record struct {
 func Hour(t time.Time) uint64 { return uint64(t.Unix() / 3600) }
 
 // ErrSpent means that a key has reached its rate.
-var ErrSpent = errors.New("above the rate of its ceiling")
+var ErrSpent = errors.New("above its signing limit")
 
 // Counts are those of one HSM, for its one worker. They are safe for concurrent use.
 type Counts struct {
@@ -49,16 +49,16 @@ func path(folder protocol.SignerFolder, member string) string {
 // Open opens the counts of an HSM, and creates their file if it is missing.
 func Open(folder protocol.SignerFolder, member string) (*Counts, error) {
 	if err := protocol.Share(path(folder, member)); err != nil {
-		return nil, fmt.Errorf("creating the counts of the ceilings: %w", err)
+		return nil, fmt.Errorf("creating the counts of the signing limits: %w", err)
 	}
 	file, err := os.OpenFile(path(folder, member), os.O_RDWR, 0)
 	if err != nil {
-		return nil, fmt.Errorf("opening the counts of the ceilings: %w", err)
+		return nil, fmt.Errorf("opening the counts of the signing limits: %w", err)
 	}
 
 	data, err := io.ReadAll(file)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("reading the counts of the ceilings: %w", err), file.Close())
+		return nil, errors.Join(fmt.Errorf("reading the counts of the signing limits: %w", err), file.Close())
 	}
 	return &Counts{file: file, records: parse(data)}, nil
 }
@@ -104,7 +104,7 @@ func (c *Counts) Take(counter string, n, perHour uint64, now time.Time) error {
 	data := binary.BigEndian.AppendUint64(id[:], r.hour)
 	data = binary.BigEndian.AppendUint64(data, r.count)
 	if _, err := c.file.WriteAt(data, r.offset); err != nil {
-		return fmt.Errorf("writing the counts of the ceilings: %w", err)
+		return fmt.Errorf("writing the counts of the signing limits: %w", err)
 	}
 	c.records[id] = r
 	return nil

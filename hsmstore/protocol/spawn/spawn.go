@@ -105,10 +105,10 @@ func secretsPipe(o Order) (*os.File, error) {
 	}
 	text, err := json.Marshal(setup)
 	if err != nil {
-		return nil, fmt.Errorf("encoding the settings of member %s: %w", o.Member.Name, err)
+		return nil, fmt.Errorf("encoding the configuration of HSM %s: %w", o.Member.Name, err)
 	}
 	if len(text) > maxSetup {
-		return nil, fmt.Errorf("the settings and the profile of member %s have more than %d bytes", o.Member.Name, maxSetup)
+		return nil, fmt.Errorf("the configuration and the profile of HSM %s have more than %d bytes", o.Member.Name, maxSetup)
 	}
 	if longest := max(len(soPIN), len(userPIN)); longest > maxPIN {
 		return nil, fmt.Errorf("%w: a PIN of %d bytes", protocol.ErrPIN, longest)
@@ -146,12 +146,12 @@ func prepare(o Order) (setup protocol.Setup, soPIN, userPIN string, err error) {
 
 	if o.PINs.SO {
 		if soPIN, setup.SOPIN, err = o.Member.ReadPIN(protocol.PINOfSO); err != nil {
-			return setup, "", "", fmt.Errorf("getting the SO PIN of member %s: %w", o.Member.Name, err)
+			return setup, "", "", fmt.Errorf("getting the SO PIN of HSM %s: %w", o.Member.Name, err)
 		}
 	}
 	if o.PINs.User && o.Keeper == nil {
 		if userPIN, setup.UserPIN, err = o.Member.ReadPIN(protocol.PINOfUser); err != nil {
-			return setup, "", "", fmt.Errorf("getting the PIN of member %s: %w", o.Member.Name, err)
+			return setup, "", "", fmt.Errorf("getting the PIN of HSM %s: %w", o.Member.Name, err)
 		}
 	}
 	return setup, soPIN, userPIN, nil

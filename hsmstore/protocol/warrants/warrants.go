@@ -40,7 +40,7 @@ import (
 )
 
 // ErrSpent means that a certificate or a signature of a request was made with other bytes.
-var ErrSpent = errors.New("the warrant was already spent on another message")
+var ErrSpent = errors.New("the signed approval was already used for another message")
 
 // Records are those of one signer. They are safe for concurrent use, also by several processes.
 type Records struct{ signer protocol.SignerFolder }
@@ -69,13 +69,13 @@ func (r Records) Spent(request [32]byte, index int64) (*terms.Use, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading which warrants are spent: %w", err)
+		return nil, fmt.Errorf("reading which signed approvals are used: %w", err)
 	}
 	defer file.Close()
 
 	var slot [slotSize]byte
 	if _, err := file.ReadAt(slot[:], index*slotSize); err != nil && err != io.EOF {
-		return nil, fmt.Errorf("reading which warrants are spent: %w", err)
+		return nil, fmt.Errorf("reading which signed approvals are used: %w", err)
 	}
 	if slot == [slotSize]byte{} {
 		return nil, nil
@@ -115,7 +115,7 @@ func (r Records) Spend(use terms.Use) error {
 
 	// The same message is written again, because a process may have died before it had flushed it.
 	if err := r.write(use); err != nil {
-		return fmt.Errorf("spending a warrant: %w", err)
+		return fmt.Errorf("recording the use of a signed approval: %w", err)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (r Records) lock() (unlock func(), err error) {
 
 	if err := r.createFolder(); err != nil {
 		unlock()
-		return nil, fmt.Errorf("creating the folder of the warrants: %w", err)
+		return nil, fmt.Errorf("creating the folder of the signed approvals: %w", err)
 	}
 	return unlock, nil
 }

@@ -76,7 +76,7 @@ func originOf(id base.LedgerID, genesis []byte) (string, error) {
 	withoutID := bytes.Clone(genesis)
 	clear(withoutID[ledgerAt:][:len(id)])
 	if base.Digest("ledger", withoutID) != id {
-		return "", errors.New("entry 0 is that of another ledger")
+		return "", errors.New("entry 0 is that of another audit log")
 	}
 	return base.Origin(string(l.fields[tagDomain]), id), nil
 }

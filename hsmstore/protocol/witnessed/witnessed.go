@@ -93,7 +93,7 @@ func check(witnesses *cosign.Quorum, q Request, e Evidence, clock ceiling.Clock)
 		return err
 	}
 	if age := clock.Now.Sub(intent.time); age > window || age < -clock.Slack {
-		return fmt.Errorf("the intent is not of this time, but of %s", intent.time.Format(time.RFC3339))
+		return fmt.Errorf("the intent is not current, but dated %s", intent.time.Format(time.RFC3339))
 	}
 	return checkAnnounces(intent, q)
 }
@@ -102,7 +102,7 @@ func check(witnesses *cosign.Quorum, q Request, e Evidence, clock ceiling.Clock)
 func checkAnnounces(intent leaf, q Request) error {
 	switch {
 	case intent.kind != kindIntent || intent.ledger != q.Ledger:
-		return errors.New("the entry is not an intent of this ledger")
+		return errors.New("the entry is not an intent of this audit log")
 	case !slices.Equal(intent.fields[tagKey], q.SPKIHash[:]):
 		return errors.New("the intent is for another key")
 	case !slices.Contains(opsOf[q.Form], intent.op):

@@ -129,9 +129,9 @@ func TestOnlyAWitnessedIntentOfTheMessagePasses(t *testing.T) {
 		"one witness twice":         {func(a *attempt) { a.cosigners = witnesses{{one, one}, {one}} }, "1 of its witnesses"},
 		"too many checkpoints":      {func(a *attempt) { a.cosigners = witnesses{{one}, {one}, {two}} }, "more checkpoints"},
 		"another log":               {func(a *attempt) { a.origin = audit.Origin("evil.example", a.Ledger) }, "is of the log"},
-		"entry 0 of another log":    {func(a *attempt) { a.genesis = otherGenesis }, "another ledger"},
-		"an intent of another log":  {func(a *attempt) { a.intent.Ledger = otherID }, "not an intent of this ledger"},
-		"an event":                  {func(a *attempt) { a.intent.Kind = audit.KindEvent }, "not an intent of this ledger"},
+		"entry 0 of another log":    {func(a *attempt) { a.genesis = otherGenesis }, "another audit log"},
+		"an intent of another log":  {func(a *attempt) { a.intent.Ledger = otherID }, "not an intent of this audit log"},
+		"an event":                  {func(a *attempt) { a.intent.Kind = audit.KindEvent }, "not an intent of this audit log"},
 		"another index":             {func(a *attempt) { a.Intent = 0 }, "does not contain it"},
 		"an index that is negative": {func(a *attempt) { a.Intent = 1 << 63 }, "does not contain it"},
 		"another key":               {func(a *attempt) { a.SPKIHash[0]++ }, "another key"},
@@ -140,8 +140,8 @@ func TestOnlyAWitnessedIntentOfTheMessagePasses(t *testing.T) {
 		"one that no batch lists":   {func(a *attempt) { a.asBatch(); a.Messages[1] = message }, "another message"},
 		"announced as a key proof":  {func(a *attempt) { a.intent.Op = audit.OpKeyProof }, "another operation"},
 		"a timestamp":               {func(a *attempt) { a.Form = ceiling.OfTimestamp }, "another operation"},
-		"an old intent":             {func(a *attempt) { a.intent.Time = now.Add(-16 * time.Minute) }, "not of this time"},
-		"an intent for later":       {func(a *attempt) { a.intent.Time = now.Add(6 * time.Minute) }, "not of this time"},
+		"an old intent":             {func(a *attempt) { a.intent.Time = now.Add(-16 * time.Minute) }, "not current"},
+		"an intent for later":       {func(a *attempt) { a.intent.Time = now.Add(6 * time.Minute) }, "not current"},
 		"old cosignatures":          {func(a *attempt) { a.cosigned = now.Add(-16 * time.Minute) }, "too old"},
 	} {
 		a := newAttempt()

@@ -55,7 +55,7 @@ func (s *service) launch(ctx context.Context, conn *net.UnixConn, q protocol.Ser
 	s.mu.Unlock()
 
 	if exit.Code != protocol.ExitOK {
-		s.log.Warn("a process has ended", "hsm", q.Member, "kind", q.Command, "how", exit.How)
+		s.log.Warn("a process has exited", "hsm", q.Member, "kind", q.Command, "how", exit.How)
 	}
 	_ = conn.SetWriteDeadline(time.Now().Add(requestTimeout))
 	return protocol.WriteJSON(conn, 2, protocol.StatusOK, exit)
@@ -68,7 +68,7 @@ func (s *service) orderFor(q protocol.ServiceRequest) (order spawn.Order, keeper
 	case !isWorker && q.Command != protocol.CeremonyCommand:
 		return order, nil, refusal("the server cannot start %.40q", q.Command)
 	case isWorker && (q.Backup || q.PINs != protocol.PINs{User: true}):
-		return order, nil, refusal("a worker is for a member, and gets its user PIN alone")
+		return order, nil, refusal("a worker serves one HSM, and gets only its user PIN")
 	}
 
 	a, err := account.Read(s.folder.Authority())
@@ -94,7 +94,7 @@ func (s *service) orderFor(q protocol.ServiceRequest) (order spawn.Order, keeper
 
 	// Without a keeper, the worker of an offline member would try an empty PIN.
 	if q.Keeper == 0 && isWorker && m.PIN == nil {
-		return order, nil, refusal("the worker of an offline member needs the keeper of its PIN")
+		return order, nil, refusal("the worker of an offline HSM needs the keeper of its PIN")
 	}
 	if q.Keeper == 0 {
 		return order, nil, nil

@@ -49,8 +49,8 @@ func TestServerCanStartOnlyRestrictedProcesses(t *testing.T) {
 	}{
 		"unchanged":          {func(*request) {}, ""},
 		"other command":      {func(q *request) { q.Command = "doctor" }, "cannot start"},
-		"SO PIN":             {func(q *request) { q.PINs.SO = true }, "its user PIN alone"},
-		"backup HSM":         {func(q *request) { q.Backup = true }, "a worker is for a member"},
+		"SO PIN":             {func(q *request) { q.PINs.SO = true }, "only its user PIN"},
+		"backup HSM":         {func(q *request) { q.Backup = true }, "a worker serves one HSM"},
 		"offline HSM":        {func(q *request) { q.Member = "safe" }, "needs the keeper of its PIN"},
 		"PIN of another HSM": {func(q *request) { q.Keeper = 7 }, "not running for this HSM"},
 	} {

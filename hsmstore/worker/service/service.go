@@ -261,9 +261,9 @@ func (s *service) current() *Settings {
 	now, err := Load(s.settings.file)
 	switch {
 	case err != nil:
-		s.log.Warn("the changed settings are not used", "err", err)
+		s.log.Warn("the changed configuration is not applied", "err", err)
 	case now.Folder != s.folder:
-		s.log.Warn("the changed settings are not used: another hsm.signer_folder needs a restart")
+		s.log.Warn("the changed configuration is not applied: changing hsm.signer_folder needs a restart")
 	default:
 		s.settings = now
 	}

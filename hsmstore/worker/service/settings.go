@@ -61,7 +61,7 @@ func Load(file string) (*Settings, error) {
 	s.Folder = cmp.Or(protocol.SignerFolder(hsm.SignerFolder), hsmconfig.DefaultSignerFolder)
 	s.exportCAKeys = hsm.ExportCAKeys
 	if s.Socket == "" {
-		return nil, fmt.Errorf("%s has no hsm.signer, so this installation has one user and no signer", file)
+		return nil, fmt.Errorf("%s has no hsm.signer, so this installation runs without a separate signer", file)
 	}
 	if !filepath.IsAbs(s.Socket) || !filepath.IsAbs(string(s.Folder)) {
 		return nil, errors.New("hsm.signer and hsm.signer_folder must begin with /")
@@ -104,7 +104,7 @@ func (s *Settings) token(name string, backup bool) (hsmconfig.Member, error) {
 
 	at := slices.IndexFunc(list, func(token hsmconfig.Settings) bool { return token.Name == name })
 	if at < 0 {
-		return hsmconfig.Member{}, unavailable("its settings, %s, have no HSM %.64q", s.file, name)
+		return hsmconfig.Member{}, unavailable("its configuration file, %s, has no HSM %.64q", s.file, name)
 	}
 	return s.typed(list[at], backup)
 }

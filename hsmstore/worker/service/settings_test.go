@@ -55,7 +55,7 @@ func TestTokensComeFromTheSettings(t *testing.T) {
 			expect.Equal(t, "its journal", far.JournalPath, "/var/lib/chancery-hsm/journals/hsm-backup-far.journal")
 
 			_, err = s.token("far", false)
-			expect.Error(t, "the backup token as a member", err, "have no HSM")
+			expect.Error(t, "the backup token as a member", err, "has no HSM")
 		})
 	}
 }

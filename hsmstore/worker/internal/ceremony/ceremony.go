@@ -191,7 +191,7 @@ func (c *ceremony) login(user uint, spareLast bool) (*keyops.Token, error) {
 	}
 	switch {
 	case secret == "" && user == pkcs11.CKU_SO:
-		return nil, protocol.Faultf(protocol.ExitPIN, "%w: this ceremony needs the SO PIN of the member", protocol.ErrPIN)
+		return nil, protocol.Faultf(protocol.ExitPIN, "%w: this ceremony needs the SO PIN of the HSM", protocol.ErrPIN)
 	case secret == "" && c.setup.Guarded():
 		return nil, errNoUserPIN
 	case t.User == user:
@@ -217,7 +217,7 @@ func (c *ceremony) login(user uint, spareLast bool) (*keyops.Token, error) {
 	})
 }
 
-var errNoUserPIN = protocol.Faultf(protocol.ExitPIN, "%w: this ceremony needs the user PIN of the member", protocol.ErrPIN)
+var errNoUserPIN = protocol.Faultf(protocol.ExitPIN, "%w: this ceremony needs the user PIN of the HSM", protocol.ErrPIN)
 
 // initToken creates a token in the first empty slot and gives it its user PIN (PKCS#11 §5.5, C_InitToken and C_InitPIN). A
 // token of that label is left alone.

@@ -65,7 +65,7 @@ func (d dispatcher) checkOffered(command byte) error {
 	case !slices.Contains(withWarrant, command):
 		return fmt.Errorf("%w: ceremony command %d is for an operator's command on the signer's machine", quorum.ErrNotGranted, command)
 	case d.ceremony.open.Warrant == nil:
-		return fmt.Errorf("%w: ceremony command %d needs the officers' warrant", quorum.ErrNotGranted, command)
+		return fmt.Errorf("%w: ceremony command %d needs the officers' signed approval", quorum.ErrNotGranted, command)
 	}
 	return nil
 }

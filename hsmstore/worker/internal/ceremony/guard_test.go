@@ -126,7 +126,7 @@ func TestCeremonyOpensOnlyWithAValidApproval(t *testing.T) {
 
 	checkVariants(t, "act", open, map[string]variant{
 		"approved":    {unchanged, ""},
-		"no approval": {noApproval, "needs the officers' warrant"},
+		"no approval": {noApproval, "needs the officers' signed approval"},
 		"other act":   {func(g *guarded) { g.open.Acts = []string{"act", "other"} }, `did not sign "other"`},
 	})
 }
@@ -138,7 +138,7 @@ func TestKeyIsGeneratedOnceAndWhereApproved(t *testing.T) {
 	checkVariants(t, key.Act, generate, map[string]variant{
 		"approved":        {unchanged, reachesLogin},
 		"no act":          {noActs, notInGrant},
-		"no approval":     {noApproval, "needs the officers' warrant"},
+		"no approval":     {noApproval, "needs the officers' signed approval"},
 		"former officers": {afterRosterChange, "the officers have changed"},
 		"other HSM":       {onOtherHSM, "belongs on m1,m3, not on m2"},
 		"checkpoint HSM":  {onCheckpointHSM, "accepts no keys for issuer"},
@@ -196,7 +196,7 @@ func TestKeyIsImportedOnlyAsApproved(t *testing.T) {
 	checkVariants(t, act, importKey, map[string]variant{
 		"approved, so the blob is next": {unchanged, "after its wrapping key pair was generated"},
 		"no act":                        {noActs, notInGrant},
-		"no approval":                   {noApproval, "needs the officers' warrant"},
+		"no approval":                   {noApproval, "needs the officers' signed approval"},
 		"checkpoint HSM":                {onCheckpointHSM, "accepts no keys for code"},
 		"native HSM":                    {onNativeHSM, "must not be able to leave"},
 	})
@@ -257,6 +257,6 @@ func TestRestoreIsMarkedOnlyAsApproved(t *testing.T) {
 	checkVariants(t, quorum.RestoreAct([32]byte{1}), mark, map[string]variant{
 		"approved":    {unchanged, reachesLogin},
 		"no act":      {noActs, notInGrant},
-		"no approval": {noApproval, "needs the officers' warrant"},
+		"no approval": {noApproval, "needs the officers' signed approval"},
 	})
 }

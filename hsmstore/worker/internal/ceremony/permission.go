@@ -57,7 +57,7 @@ func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 		}
 	}
 
-	return fmt.Errorf("%w: a copy of key %s to member %s is not in the grant of this ceremony", quorum.ErrNotGranted, w.Key.Name, w.Target)
+	return fmt.Errorf("%w: a copy of key %s to HSM %s is not in the grant of this ceremony", quorum.ErrNotGranted, w.Key.Name, w.Target)
 }
 
 // mayHold refuses a key that is not for the role which the token was bound to.

@@ -227,7 +227,7 @@ func (wr *wrapper) wrap(keys []protocol.WrappedKey) ([]protocol.WrappedKey, erro
 			// This process may have started before another one generated the key.
 			return nil, fmt.Errorf(
 				"key %s: %w; the module seems to read its token only at startup: nShield needs CKNFAST_ASSUME_SINGLE_PROCESS: "+
-					"\"0\" in env: of the member", w.Key.Name, err)
+					"\"0\" in env: of the HSM", w.Key.Name, err)
 		}
 		if err != nil {
 			return nil, err

@@ -147,7 +147,7 @@ func TestBackupHSMChecksEachStep(t *testing.T) {
 	t.Run("it refuses the profile of another device", func(t *testing.T) {
 		far.ceremony.open.SO = true
 		far.ceremony.address.Label = "target"
-		for reason, profile := range map[string]*device.Profile{"": nil, "the member's profile is that of": {Model: "other"}} {
+		for reason, profile := range map[string]*device.Profile{"": nil, "the HSM's profile is that of": {Model: "other"}} {
 			far.ceremony.address.Profile = profile
 			_, err := far.ceremony.describeToken()
 			expect.Outcome(t, "describeToken", err, reason)

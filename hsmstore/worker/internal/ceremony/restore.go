@@ -62,7 +62,7 @@ func (wr *wrapper) restoreKeys(q protocol.RestoreKeys) ([]protocol.CreatedKey, e
 // warrantNonce returns the nonce of the ceremony's warrant, in hex.
 func (wr *wrapper) warrantNonce() (string, error) {
 	if wr.ceremony.open.Warrant == nil {
-		return "", protocol.Faultf(protocol.ExitGrant, "%w: a restore needs the officers' warrant", quorum.ErrNotGranted)
+		return "", protocol.Faultf(protocol.ExitGrant, "%w: a restore needs the officers' signed approval", quorum.ErrNotGranted)
 	}
 	p, err := quorum.DecodeProposal(wr.ceremony.open.Warrant.Proposal)
 	return hex.EncodeToString(p.Nonce[:]), err
@@ -91,7 +91,8 @@ func (wr *wrapper) checkWarrantUnused(t *keyops.Token) error {
 			return err
 		}
 		if was, ledger, _ := strings.Cut(string(v[pkcs11.CKA_VALUE]), " "); was == nonce {
-			return protocol.Faultf(protocol.ExitGrant, "%w: this warrant has already restored ledger %s; ask the officers for another",
+			return protocol.Faultf(protocol.ExitGrant,
+				"%w: this signed approval has already restored audit log %s; ask the officers for another",
 				quorum.ErrNotGranted, base.Text(ledger, 64))
 		}
 	}
@@ -122,7 +123,7 @@ func (wr *wrapper) markRestored(q protocol.RestoreMark) (none struct{}, err erro
 		token.Attr(pkcs11.CKA_MODIFIABLE, false),
 	})
 	if err != nil {
-		return none, token.Classify("recording that the warrant was used", err)
+		return none, token.Classify("recording that the signed approval was used", err)
 	}
 
 	return none, nil

@@ -281,7 +281,7 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 	case q.Of != protocol.PINOfUser && q.Of != protocol.PINOfSO:
 		return protocol.Faultf(protocol.ExitProtocol, "a token has no PIN %.20q", q.Of)
 	case q.Of == protocol.PINOfUser && setup.Guarded() && setup.Role != protocol.RoleOffline:
-		return fmt.Errorf("%w: only the user PIN of an offline member is split", quorum.ErrNotGranted)
+		return fmt.Errorf("%w: only the user PIN of an offline HSM is split", quorum.ErrNotGranted)
 	case q.Of == protocol.PINOfUser:
 		act = quorum.AddMemberAct(q.Member, ps.ceremony.serial, string(protocol.RoleOffline))
 	case setup.DeviceSO:
@@ -385,7 +385,7 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 
 	// A process that was opened without acts gets this far without a warrant.
 	if q.Of != protocol.PINOfUser {
-		return true, protocol.Faultf(protocol.ExitGrant, "%w: genesis is over; a new SO PIN needs the officers' warrant",
+		return true, protocol.Faultf(protocol.ExitGrant, "%w: genesis is over; a new SO PIN needs the officers' signed approval",
 			quorum.ErrNotGranted)
 	}
 

@@ -29,7 +29,7 @@ func splitAgain(of protocol.PINOf) func(*guarded) error {
 func TestSOPINIsSplitOnlyAmongCurrentOfficers(t *testing.T) {
 	checkVariants(t, "act", splitAgain(protocol.PINOfSO), map[string]variant{
 		"approved":        {unchanged, ""},
-		"no approval":     {noApproval, "a new SO PIN needs the officers' warrant"},
+		"no approval":     {noApproval, "a new SO PIN needs the officers' signed approval"},
 		"other HSM":       {onOtherHSM, "this is HSM m2"},
 		"former officers": {afterRosterChange, "are not those in force"},
 	})
@@ -43,7 +43,7 @@ func TestUserPINIsSplitOnlyForAnOfflineHSMAndAQuorum(t *testing.T) {
 
 	checkVariants(t, "act", splitAgain(protocol.PINOfUser), map[string]variant{
 		"activation": {activation, ""},
-		"online HSM": {unchanged, "only the user PIN of an offline member"},
+		"online HSM": {unchanged, "only the user PIN of an offline HSM"},
 		"former officers": {func(g *guarded) {
 			activation(g)
 			afterRosterChange(g)

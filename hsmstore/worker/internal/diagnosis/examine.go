@@ -136,8 +136,8 @@ func (e *examiner) check(err error) bool {
 		} else if e.tok == nil && likeStoppedService {
 			// Nothing has been asked of the HSM yet, so it cannot be overloaded.
 			service := cmp.Or(e.service(), "the vendor's client service")
-			s.Cause = service + " is not running, this user may not reach it, or the module's configuration is missing"
-			s.Next = "start " + service + " and check env: of the member, then " + protocol.NextDoctor
+			s.Cause = service + " is not running, this user cannot access it, or the module's configuration is missing"
+			s.Next = "start " + service + " and check env: of the HSM, then " + protocol.NextDoctor
 		}
 	}
 
@@ -194,12 +194,12 @@ func (e *examiner) loadLibrary() bool {
 			Call:   e.announced.Call,
 			Code:   "UNTRUSTED",
 			Detail: strings.TrimPrefix(err.Error(), protocol.ErrModule.Error()+": "),
-			Cause:  "somebody else could have put another library there, which would get the PIN",
+			Cause:  "another user could have replaced the library, which would then receive the PIN",
 			Next:   "ls -lL MODULE; ls -ld $(dirname MODULE)",
 		}
 		if errors.Is(err, protocol.ErrModule) && missing(path) {
 			s.Code = "ENOENT"
-			s.Cause = "the vendor's client is not installed, or the settings of the member name another path"
+			s.Cause = "the vendor's client is not installed, or the HSM's configuration has the wrong path"
 			s.Next = findModules
 		}
 		e.send(protocol.OpStep, s)
@@ -211,7 +211,7 @@ func (e *examiner) loadLibrary() bool {
 	e.begin("library", "dlopen")
 	why, loaded := dlopen(path)
 	if why != "" && loaded {
-		e.fail("DLOPEN", "the settings name another library than the HSM's PKCS#11 module", findModules, "%s", why)
+		e.fail("DLOPEN", "the configured library is not the HSM's PKCS#11 module", findModules, "%s", why)
 		return false
 	}
 	if !loaded {
@@ -301,7 +301,7 @@ func (e *examiner) findToken() bool {
 			token.TrimPadding(e.info.Model), e.info.FirmwareVersion.Major, e.info.FirmwareVersion.Minor)
 		if err := at.CheckProfile(info); err != nil {
 			e.begin("profile", "C_GetTokenInfo")
-			e.fail("PROFILE", "the device was changed, or profile: names another member's file",
+			e.fail("PROFILE", "the device was changed, or profile: names another HSM's file",
 				"chancery hsm qualify --hsm MEMBER --profile FILE", "%v", err)
 		}
 		return true
@@ -312,11 +312,11 @@ func (e *examiner) findToken() bool {
 		what = "there are: " + strings.Join(there, ", ")
 	}
 
-	cause, next := "the HSM or its partition is missing, or the label in the settings is wrong", protocol.NextSlots
+	cause, next := "the HSM or its partition is missing, or the label in the configuration file is wrong", protocol.NextSlots
 	var f *protocol.Fault
 	foreign := errors.As(err, &f) && f.Code == protocol.ExitForeign
 	if foreign {
-		cause = "the HSM was replaced, restored from another, or reinitialized; its keys are not those that are enrolled"
+		cause = "the HSM was replaced, restored from another HSM, or reinitialized; it does not have the enrolled keys"
 	} else if errors.Is(err, token.ErrAmbiguousLabel) {
 		cause = "several tokens have this label; add serial= to the HSM's uri"
 	} else if why, cure := e.softHSMHint(); why != "" {
@@ -379,7 +379,7 @@ func (e *examiner) checkFlags() bool {
 		if e.req.Device && e.info.Flags&pkcs11.CKF_PROTECTED_AUTHENTICATION_PATH == 0 {
 			e.fail("CKF_PROTECTED_AUTHENTICATION_PATH",
 				"so_pin says device, but the token has no login at the device: ceremonies will fail",
-				"write so_pin: file:PATH or \"shares:\" for member MEMBER", "the flag is not set")
+				"write so_pin: file:PATH or \"shares:\" for HSM MEMBER", "the flag is not set")
 			return login
 		}
 		detail = flagNames(e.info.Flags)
@@ -394,7 +394,7 @@ func (e *examiner) checkFlags() bool {
 		e.fail(code, "the HSM is broken or was tampered with", protocol.NextVendor, "%s", detail)
 	default:
 		e.fail(code, token.Explanations[pkcs11.CKR_PIN_LOCKED].Cause,
-			"make sure that pin: of member MEMBER names the right PIN, then chancery doctor --hsm MEMBER --force-login", "%s", detail)
+			"make sure that pin: of HSM MEMBER names the right PIN, then chancery doctor --hsm MEMBER --force-login", "%s", detail)
 		login = e.req.Force
 	}
 
@@ -424,14 +424,14 @@ func (e *examiner) login(may bool) bool {
 		e.skip("login", "--no-login")
 		return false
 	case !may:
-		e.skip("login", "the flags of the token advise against a login; the PIN was not tried")
+		e.skip("login", "the token's flags show that a login could lock it; the PIN was not tried")
 		return false
 	}
 
 	e.begin("login", "C_Login")
 	if e.req.NoPIN != "" {
 		e.fail("NO_PIN", "the file or variable that pin: names is missing or not readable by this user",
-			"give the server's user access to what pin: of member MEMBER names (a file of mode 0600), and as that user: "+
+			"give the server's user access to the source that pin: of HSM MEMBER names (a file of mode 0600), then run as that user: "+
 				protocol.NextDoctor, "the PIN was not tried: %s", e.req.NoPIN)
 		return false
 	}
@@ -497,8 +497,8 @@ var needed = []struct {
 	means string
 	must  bool // every member needs it
 }{
-	{pkcs11.CKM_EC_KEY_PAIR_GEN, "CKM_EC_KEY_PAIR_GEN", "no EC keys can be generated here, not even the member's probe key", true},
-	{pkcs11.CKM_ECDSA, "CKM_ECDSA", "no EC key signs here, not even the member's probe key", true},
+	{pkcs11.CKM_EC_KEY_PAIR_GEN, "CKM_EC_KEY_PAIR_GEN", "no EC keys can be generated here, not even the HSM's probe key", true},
+	{pkcs11.CKM_ECDSA, "CKM_ECDSA", "no EC key signs here, not even the HSM's probe key", true},
 	{pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN, "CKM_RSA_PKCS_KEY_PAIR_GEN", "no RSA keys and no transport keys can be generated here", false},
 	{pkcs11.CKM_RSA_PKCS, "CKM_RSA_PKCS", "no RSA PKCS #1 signatures", false},
 	{pkcs11.CKM_RSA_PKCS_PSS, "CKM_RSA_PKCS_PSS", "no RSA-PSS signatures", false},
@@ -609,7 +609,7 @@ func (e *examiner) checkKeys() {
 		return
 	}
 	if len(e.req.Keys) == 0 {
-		e.skip("keys", "the database has no keys on this member")
+		e.skip("keys", "the database has no keys on this HSM")
 	}
 
 	for _, k := range e.req.Keys {
@@ -643,7 +643,7 @@ func (e *examiner) checkKey(k protocol.NamedKey) {
 		return
 	}
 	if err != nil {
-		e.fail("KEY_AMBIGUOUS", "somebody made another key with its identifier",
+		e.fail("KEY_AMBIGUOUS", "someone created another key with the same identifier",
 			"pkcs11-tool --module MODULE --token-label TOKEN --login --list-objects", "%v", err)
 		return
 	}

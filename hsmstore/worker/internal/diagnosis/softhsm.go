@@ -27,13 +27,13 @@ func (e *examiner) softHSMHint() (cause, next string) {
 		if !strings.Contains(filepath.Base(e.req.Module), "softhsm") {
 			return "", ""
 		}
-		reads := "SoftHSM reads another configuration with other tokens"
-		next = "write SOFTHSM2_CONF: PATH-OF-softhsm2.conf under env: of member MEMBER, then " + protocol.NextDoctor
+		reads := "SoftHSM is reading a different configuration file, which has other tokens"
+		next = "write SOFTHSM2_CONF: PATH-OF-softhsm2.conf under env: of HSM MEMBER, then " + protocol.NextDoctor
 		if _, err := os.ReadFile(defaultSoftHSMConf); err != nil {
 			reads = fmt.Sprintf("SoftHSM looks for its default configuration, which user %s cannot read: %v", userName(), err)
 			next += "; or " + accessAdvice(defaultSoftHSMConf, err)
 		}
-		return "SOFTHSM2_CONF is not in env: of the member (the environment of a shell does not reach the HSM's process), so " + reads, next
+		return "SOFTHSM2_CONF is not in env: of the HSM (the HSM's process does not inherit the shell's environment), so " + reads, next
 	}
 
 	b, err := os.ReadFile(conf)
@@ -66,7 +66,7 @@ func (e *examiner) softHSMHint() (cause, next string) {
 // accessAdvice says how this user can get access to a path that it could not read.
 func accessAdvice(path string, err error) string {
 	if !errors.Is(err, fs.ErrPermission) {
-		return "restore what is missing, or correct the path in the settings: ls -ld " + protocol.ShellWord(path)
+		return "restore what is missing, or correct the path in the configuration file: ls -ld " + protocol.ShellWord(path)
 	}
 
 	// What keeps this user out is the path itself, or a folder above it that cannot be entered.

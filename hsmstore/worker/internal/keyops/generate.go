@@ -103,7 +103,7 @@ func (t *Token) GeneratePair(
 // explainGenerationFailure adds the likely cause and cure to a module's refusal to generate a key pair.
 func (t *Token) explainGenerationFailure(err error, o protocol.KeyObject, alg *keyalg.Algorithm, mech uint) error {
 	if errors.Is(err, pkcs11.Error(pkcs11.CKR_MECHANISM_INVALID)) {
-		cure := "use P-256, or another member"
+		cure := "use P-256, or another HSM"
 		if alg.Bits > 0 {
 			cure = cmp.Or(t.Vendor.NoRSA, cure)
 		}
@@ -114,7 +114,7 @@ func (t *Token) explainGenerationFailure(err error, o protocol.KeyObject, alg *k
 	if o.Replicable && t.Forms().probeForms() {
 		return fmt.Errorf(
 			"the device only generates keys that cannot be copied to another HSM (%w); write replication: "+
-				"native for this member in hsm.members", err)
+				"native for this HSM in hsm.members", err)
 	}
 
 	return token.Classify("generating the "+alg.Name+" key pair", err)

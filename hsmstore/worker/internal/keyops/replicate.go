@@ -230,7 +230,7 @@ func copyFault(doing string, err error) error {
 	lacksMechanism := rv == pkcs11.CKR_MECHANISM_INVALID || rv == pkcs11.CKR_MECHANISM_PARAM_INVALID ||
 		rv == pkcs11.CKR_FUNCTION_NOT_SUPPORTED
 	if RefusesTemplate(err) || lacksMechanism {
-		err = fmt.Errorf("%w; the device cannot protect keys in transit, so it can only be a member with replication: native", err)
+		err = fmt.Errorf("%w; the device cannot protect keys in transit, so it can only be used with replication: native", err)
 	}
 	return token.Classify(doing, err)
 }

@@ -29,7 +29,7 @@ func NewSurveyor(t *Token) *Surveyor { return &Surveyor{t: t} }
 func (s *Surveyor) Survey(withRetries func(func() error) error) (device.Profile, error) {
 	p := s.t.Profile
 	if !s.t.Forms().probeForms() {
-		return p, errors.New("the device generates a P-256 key from none of our templates")
+		return p, errors.New("the device cannot generate a P-256 key from any of Chancery's templates")
 	}
 
 	f := s.tighten(s.t.Forms().current())

@@ -27,7 +27,7 @@ type witness struct {
 
 // errOvertaken is no refusal. A request that the server has given up waiting for can come after the next one, or change the tree from
 // which that had to continue.
-var errOvertaken = errors.New("another checkpoint came between; ask again which one is the last")
+var errOvertaken = errors.New("another checkpoint was signed in the meantime; fetch the latest checkpoint again")
 
 // checkpointJob unwraps an [protocol.OpSignCheckpoint]. A malformed one becomes an empty request, which ends the worker.
 func checkpointJob(f protocol.Frame) job {
@@ -85,7 +85,7 @@ func checkContinues(last protocol.LastCheckpoint, origin string, tree tlog.Tree,
 	fromLast := last.HasRoot(origin, proof.Root)
 	consistent := tlog.CheckTree(proof.Proof, tree.N, tree.Hash, int64(last.Size), proof.Root) == nil
 	if !fromLast || !consistent {
-		return fmt.Errorf("checkpoint of size %d does not continue the one of size %d: the ledger has forked", size, last.Size)
+		return fmt.Errorf("checkpoint of size %d does not continue the one of size %d: the audit log has forked", size, last.Size)
 	}
 	return nil
 }

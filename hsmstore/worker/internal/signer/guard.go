@@ -47,7 +47,7 @@ func (w *worker) checkAdoption(k *workerKey, p protocol.PinnedKey) error {
 	}
 
 	if p.Adopted == nil {
-		return fmt.Errorf("%w: key %.64q has none of our labels, and is not an adopted one", quorum.ErrNotGranted, p.Name)
+		return fmt.Errorf("%w: key %.64q has no Chancery label, and is not an adopted key", quorum.ErrNotGranted, p.Name)
 	}
 	act := quorum.AdoptKeyAct(p.Name, p.Purpose.String(), p.Algorithm, p.Subject, k.binding.SPKIHash, p.Adopted.Weak...)
 	if !a.Approved(act) {

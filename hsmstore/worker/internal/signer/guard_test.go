@@ -69,9 +69,9 @@ func TestWorkerServesOnlyTheSignersLog(t *testing.T) {
 		return w.pinLedger(protocol.LoadRequest{Ledger: ledger, Origin: origin})
 	}
 
-	expect.Error(t, "another log", load(quorum.HexHash([32]byte{2}), "log"), "the signer serves ledger")
+	expect.Error(t, "another log", load(quorum.HexHash([32]byte{2}), "log"), "the signer serves audit log")
 	expect.Outcome(t, "its own log", load(own, "log"), "")
-	expect.Error(t, "another origin afterwards", load(own, "other"), "this worker serves ledger")
+	expect.Error(t, "another origin afterwards", load(own, "other"), "this worker serves audit log")
 }
 
 func workerWithToken(t *testing.T) *worker {
@@ -122,7 +122,7 @@ func TestWorkerLoadsKeysOnlyAsApproved(t *testing.T) {
 		"adopted":                {adopted, func(*pin) {}, ""},
 		"adopted, other purpose": {adopted, func(p *pin) { p.Purpose = base.PurposeDigest }, "have not approved"},
 		"adopted, other name":    {adopted, func(p *pin) { p.Name = "other" }, "have not approved"},
-		"adopted as own":         {adopted, func(p *pin) { p.Adopted = nil }, "none of our labels"},
+		"adopted as own":         {adopted, func(p *pin) { p.Adopted = nil }, "no Chancery label"},
 	} {
 		c.change(&c.key)
 		_, err := w.findKey(c.key)

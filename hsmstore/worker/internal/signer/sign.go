@@ -86,7 +86,7 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 		return nil, err
 	}
 	if !w.role.MayHold(k.binding.Purpose) {
-		return nil, fmt.Errorf("it is for %s, the member has the role %s", k.binding.Purpose, w.role)
+		return nil, fmt.Errorf("it is for %s, the HSM has the role %s", k.binding.Purpose, w.role)
 	}
 
 	if k.binding.Purpose == base.PurposeCheckpoint {

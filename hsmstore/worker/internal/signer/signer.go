@@ -370,8 +370,8 @@ func (w *worker) load(id uint64, req protocol.LoadRequest) {
 		// A serial number can outlast a wiped token. The probe key, which exists on this token only, cannot.
 		if p.ID == req.Probe && errors.Is(err, protocol.ErrAbsent) {
 			w.fail(protocol.Faultf(protocol.ExitForeign,
-				"%w: token %s does not hold the member's probe key: it was reinitialized, or is another one with that serial number; "+
-					"if on purpose, remove the member and add it again", protocol.ErrForeign, w.serial))
+				"%w: token %s does not hold the HSM's probe key: it was reinitialized, or is another one with that serial number; "+
+					"if that was intended, remove the HSM and add it again", protocol.ErrForeign, w.serial))
 			return
 		}
 
@@ -469,7 +469,7 @@ func (w *worker) pinLedger(req protocol.LoadRequest) error {
 	id, err := hex.DecodeString(req.Ledger)
 	validID := err == nil && len(id) == 32
 	if !validID || req.Origin == "" {
-		return fmt.Errorf("load request: ledger id or origin is malformed")
+		return fmt.Errorf("load request: audit log ID or origin is malformed")
 	}
 	if err := w.checkLedger(req.Ledger); err != nil {
 		return err
@@ -481,7 +481,7 @@ func (w *worker) pinLedger(req protocol.LoadRequest) error {
 	pinned := w.ledger != (base.LedgerID{})
 	differs := w.ledger != base.LedgerID(id) || w.origin != req.Origin
 	if pinned && differs {
-		return fmt.Errorf("load request: this worker serves ledger %x", w.ledger[:8])
+		return fmt.Errorf("load request: this worker serves audit log %x", w.ledger[:8])
 	}
 
 	w.ledger = base.LedgerID(id)
@@ -531,7 +531,7 @@ func (w *worker) learnRosters(f protocol.Frame) {
 	learn, err := a.NewRosters(c)
 	ofOtherLedger := ledger != (base.LedgerID{}) && c.Ledger != hex.EncodeToString(ledger[:])
 	if err == nil && ofOtherLedger {
-		err = fmt.Errorf("%w: the rosters belong to another ledger", quorum.ErrNotGranted)
+		err = fmt.Errorf("%w: the lists of users belong to another audit log", quorum.ErrNotGranted)
 	}
 	if err != nil {
 		w.refuse(f.ID, err)

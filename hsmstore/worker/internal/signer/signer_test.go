@@ -120,7 +120,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 	}
 
 	if _, err := account.Accept(w.child.Setup, old, a.Now); !errors.Is(err, quorum.ErrNotGranted) ||
-		!strings.Contains(err.Error(), "older than those that this token knows") {
+		!strings.Contains(err.Error(), "older than those recorded for this token") {
 		t.Errorf("ATTACK WORKED: the warrant of a revoked officer: %v", err)
 	}
 	if got := tell(protocol.NewRosterChain(a.Ledger, first, nil)); got != protocol.StatusRefused {

@@ -54,7 +54,7 @@ func (w *worker) checkWarrants(
 	var warrant *terms.Warrant
 	if len(encoded) > 0 {
 		if err := json.Unmarshal(encoded, &warrant); err != nil {
-			return nil, fmt.Errorf("the warrant is malformed: %.200v", err)
+			return nil, fmt.Errorf("the signed approval is malformed: %.200v", err)
 		}
 	}
 

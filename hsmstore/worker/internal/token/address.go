@@ -107,7 +107,7 @@ func (a Address) CheckProfile(info pkcs11.TokenInfo) error {
 	}
 	if p.Manufacturer != printable(info.ManufacturerID) || p.Model != printable(info.Model) {
 		return protocol.Faultf(protocol.ExitToken,
-			"%w: the member's profile is that of %s %s, but the token is %s; write a new one with chancery hsm qualify --profile",
+			"%w: the HSM's profile is that of %s %s, but the token is %s; write a new one with chancery hsm qualify --profile",
 			protocol.ErrToken, p.Manufacturer, p.Model, ModelOf(info))
 	}
 	return nil

@@ -112,8 +112,8 @@ func FindSlot(m *pkcs11.Ctx, label, serial string, others ...string) (uint, pkcs
 	case instead >= 0:
 		ti := strangers[instead]
 		return 0, none, protocol.Faultf(protocol.ExitForeign,
-			"%w: token %q has serial number %s, %s is enrolled; if the HSM was replaced on purpose, add it as a new member, "+
-				"or for a native member that has the same keys set replacement_serial",
+			"%w: token %q has serial number %s, %s is enrolled; if the HSM was replaced on purpose, add it as a new HSM, "+
+				"or for a native HSM that has the same keys set replacement_serial",
 			protocol.ErrForeign, ti.Label, SerialOf(ti), serial)
 	}
 
