@@ -48,7 +48,7 @@ func (m *Machines) ByAccessKey(ctx context.Context, id string, pepper []byte, si
 	wellFormed := id == accessKeyPrefix+accessKeyEncoding.EncodeToString(machine)
 	one, err := m.Storage.Machine(ctx, hex.EncodeToString(machine))
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
-		return Principal{}, fmt.Errorf("reading a machine: %w", err)
+		return Principal{}, fmt.Errorf("reading a service account: %w", err)
 	}
 	isToken := err == nil && one.Kind == MachineToken
 

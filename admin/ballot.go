@@ -100,7 +100,7 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 	case rec.State != Pending:
 		return o, nil, refusal.New(refusal.Closed, "", "the request is %s; voting is closed", rec.State)
 	case p.Ledger != b.cfg.Ledger.ID():
-		return o, nil, refusal.New(refusal.VoteRefused, "", "the request belongs to another ledger")
+		return o, nil, refusal.New(refusal.VoteRefused, "", "the request belongs to another audit log")
 	case !inTenure:
 		return o, nil, refusal.New(refusal.VoteRefused, "",
 			"the officers or the quorum have changed since the request was made; make a new one")
@@ -113,7 +113,8 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o quorum.Officer, key 
 	case !now.Before(p.Expires):
 		return o, nil, refusal.New(refusal.Closed, "", "the request expired at %s; make a new one", p.Expires.Format(time.RFC3339))
 	case isThere && !wasThere:
-		return o, nil, refusal.New(refusal.VoteRefused, "officer", "%s was added after this request was made; the others decide it",
+		return o, nil, refusal.New(refusal.VoteRefused, "officer",
+			"%s was added after this request was made; only the earlier officers can vote on it",
 			audit.Text(v.Officer, 64))
 	case !onRoster && conditions.Panel != nil:
 		return o, nil, refusal.New(refusal.VoteRefused, "officer", "%q is not an approver of this key; its approvers are %s",

@@ -59,7 +59,7 @@ type Action struct {
 var ErrUnchecked = errors.New("it is checked within ten seconds")
 
 // ErrOvertaken is wrapped by the finding of an [Action.Overtaken].
-var ErrOvertaken = errors.New("this request would undo a later change, so make a new one")
+var ErrOvertaken = errors.New("this request would undo a later change, so make a new request")
 
 // Effort is how far an [Action.Obstacle] may go to find out.
 type Effort int

@@ -130,7 +130,7 @@ func (r *room) execute(_ context.Context, g *admin.Grant, parameters []byte) (an
 	acts, _ := testActs(parameters)
 	w, ok := g.Warrant()
 	if !ok {
-		return nil, errors.New("no warrant")
+		return nil, errors.New("no signed approval")
 	}
 
 	if _, _, err := w.Check(r.ledger.ID(), r.roster.Digest(), time.Unix(r.now.Load(), 0)); err != nil {
@@ -561,15 +561,15 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 		ask  admin.Ask
 		says string
 	}{
-		"in another's name": {func() admin.Ask { x := ask(0, same); x.Officer = "bob"; return x }(), "not for this ledger"},
+		"in another's name": {func() admin.Ask { x := ask(0, same); x.Officer = "bob"; return x }(), "not for this audit log"},
 		"without signature": {func() admin.Ask { x := ask(0, same); x.Signature = nil; return x }(), "not by officer ada"},
 		"other parameters": {func() admin.Ask { x := ask(0, same); x.Parameters = []byte(`{"name":"k2"}`); return x }(),
-			"not for this ledger"},
-		"other acts":         {ask(0, func(p *quorum.Proposal) { p.Acts = []string{"sign-root root"} }), "not for this ledger"},
-		"other ledger":       {ask(0, func(p *quorum.Proposal) { p.Ledger[0]++ }), "not for this ledger"},
-		"other roster":       {ask(0, func(p *quorum.Proposal) { p.Roster[0]++ }), "not for this ledger"},
-		"other policy":       {ask(0, func(p *quorum.Proposal) { p.Policy[0]++ }), "not for this ledger"},
-		"as the admin token": {ask(0, func(p *quorum.Proposal) { p.Requester = quorum.AdminToken }), "not for this ledger"},
+			"not for this audit log"},
+		"other acts":         {ask(0, func(p *quorum.Proposal) { p.Acts = []string{"sign-root root"} }), "not for this audit log"},
+		"other ledger":       {ask(0, func(p *quorum.Proposal) { p.Ledger[0]++ }), "not for this audit log"},
+		"other roster":       {ask(0, func(p *quorum.Proposal) { p.Roster[0]++ }), "not for this audit log"},
+		"other policy":       {ask(0, func(p *quorum.Proposal) { p.Policy[0]++ }), "not for this audit log"},
+		"as the admin token": {ask(0, func(p *quorum.Proposal) { p.Requester = quorum.AdminToken }), "not for this audit log"},
 		"long over": {ask(0, func(p *quorum.Proposal) {
 			p.NotBefore, p.Expires = time.Unix(1700000000, 0), time.Unix(1700000060, 0)
 		}), "set the clock"},

@@ -175,7 +175,7 @@ func randomHex(n int) string {
 // check rejects an enrolment that could never be added to the roster.
 func (en Enrolment) check(r quorum.Roster) error {
 	if _, known := r.Officer(en.Name); !known && len(en.Roles) == 0 {
-		return refusal.New(refusal.BadProposal, "roles", "%q is not on the roster: name at least one role; allowed: %v",
+		return refusal.New(refusal.BadProposal, "roles", "%q is not a user yet: name at least one role; allowed: %v",
 			audit.Text(en.Name, 64), rbac.Roles)
 	}
 
@@ -335,7 +335,7 @@ func (e *Enrolments) Parameters(ctx context.Context, en Enrolment) ([]byte, erro
 	}
 	if en.Used(rosters) {
 		return nil, refusal.New(refusal.Closed, "id",
-			"the passkeys of this link are on the roster, or were removed from it; create a new link")
+			"the passkeys of this link are already registered, or were removed; create a new link")
 	}
 
 	now := rosters.Current()

@@ -27,7 +27,7 @@ type Grant struct {
 // empty. The caller records the acts unchanged in entry 0 (audit.Genesis.Acts).
 func Genesis(head audit.Head, acts []string) (*Grant, error) {
 	if head.Size != 0 {
-		return nil, fmt.Errorf("%w: the ledger has %d entries; the genesis grant exists only while it is empty, ask the officers",
+		return nil, fmt.Errorf("%w: the audit log has %d entries; the genesis grant exists only while it is empty, ask the officers",
 			quorum.ErrNotGranted, head.Size)
 	}
 	return genesis(acts, nil)

@@ -43,7 +43,8 @@ func (h History) Rows() ([]audit.RosterRow, error) {
 	for _, c := range h.Changes {
 		p, err := quorum.DecodeProposal(c.Warrant.Proposal)
 		if err != nil {
-			return nil, fmt.Errorf("%w: the warrant of roster %d: %w", audit.ErrTampered, c.Roster.Version, err)
+			return nil, fmt.Errorf("%w: the signed approval of version %d of the list of users: %w",
+				audit.ErrTampered, c.Roster.Version, err)
 		}
 
 		before := tenure
@@ -119,14 +120,14 @@ func (h History) Check(ctx context.Context, leaf func(ctx context.Context, index
 func checkRecorded(ctx context.Context, c quorum.RosterChange, leaf func(ctx context.Context, index uint64) (audit.Leaf, error)) error {
 	l, err := leaf(ctx, c.Leaf)
 	if err != nil {
-		return fmt.Errorf("reading the entry of roster %d: %w", c.Roster.Version, err)
+		return fmt.Errorf("reading the entry of version %d of the list of users: %w", c.Roster.Version, err)
 	}
 	digest, _ := l.Hash(audit.TagRoster)
 	grant, _ := l.Hash(audit.TagGrant)
 	isRosterEntry := c.Leaf != 0 && l.Op == audit.OpRoster
 	namesThisChange := digest == c.Roster.Digest() && grant == c.Warrant.Grant()
 	if !isRosterEntry || !namesThisChange {
-		return fmt.Errorf("%w: entry %d does not record roster %d", audit.ErrTampered, c.Leaf, c.Roster.Version)
+		return fmt.Errorf("%w: entry %d does not record version %d of the list of users", audit.ErrTampered, c.Leaf, c.Roster.Version)
 	}
 	return nil
 }
@@ -195,7 +196,7 @@ func (b *Board) returnedAt(name string) time.Time {
 func (b *Board) currentRoster(ctx context.Context) (quorum.Roster, error) {
 	version, err := b.cfg.Storage.RosterVersion(ctx)
 	if err != nil {
-		return quorum.Roster{}, fmt.Errorf("reading the roster: %w", err)
+		return quorum.Roster{}, fmt.Errorf("reading the list of users: %w", err)
 	}
 
 	now := b.verified()
@@ -225,12 +226,13 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 
 	stored, err := b.cfg.Storage.Rosters(ctx)
 	if err != nil {
-		return inForce{}, fmt.Errorf("reading the roster: %w", err)
+		return inForce{}, fmt.Errorf("reading the list of users: %w", err)
 	}
 
 	// A rollback of the database could bring back officers who were removed.
 	if len(stored.Changes) < len(now.history.Changes) {
-		return inForce{}, fmt.Errorf("%w: the database lost roster %d; restore it from a backup", audit.ErrTampered, now.roster.Version)
+		return inForce{}, fmt.Errorf("%w: the database lost version %d of the list of users; restore it from a backup",
+			audit.ErrTampered, now.roster.Version)
 	}
 
 	// Each new roster must be approved by the one before it, and be recorded in the ledger.
@@ -248,7 +250,7 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 	}
 
 	if got := stored.Current().Digest(); got != next.digest {
-		return inForce{}, fmt.Errorf("%w: the roster in the database differs from the one this server knows", audit.ErrTampered)
+		return inForce{}, fmt.Errorf("%w: the list of users in the database differs from the one this server knows", audit.ErrTampered)
 	}
 
 	b.mu.Lock()
@@ -291,13 +293,13 @@ func RosterActs(parameters []byte) ([]string, error) {
 
 	before, ok := quorum.ParseHash(p.Before)
 	if !ok {
-		return nil, errors.New("before must be the digest of the roster in force, 64 hex digits")
+		return nil, errors.New("before must be the digest of the current list of users, 64 hex digits")
 	}
 	if err := p.Roster.Check(); err != nil {
 		return nil, err
 	}
 	if p.Roster.Version == 0 {
-		return nil, errors.New("roster.version must be one more than that of the roster in force")
+		return nil, errors.New("roster.version must be one more than the current version")
 	}
 
 	return []string{quorum.ChangeRosterAct(p.Roster.Version, before, p.Roster.Digest())}, nil
@@ -305,7 +307,7 @@ func RosterActs(parameters []byte) ([]string, error) {
 
 func rosterParameters(parameters []byte) (p RosterParameters, err error) {
 	if err := json.Unmarshal(parameters, &p, json.RejectUnknownMembers(true)); err != nil {
-		return p, fmt.Errorf("the roster: %w", err)
+		return p, fmt.Errorf("the list of users: %w", err)
 	}
 	return p, nil
 }
@@ -322,7 +324,7 @@ func (f inForce) mayChange(action string, parameters []byte) error {
 	}
 	if p.Before != hex.EncodeToString(f.digest[:]) || p.Roster.Version != f.roster.Version+1 {
 		return refusal.New(refusal.BadProposal, "parameters",
-			"the roster in force has version %d and digest %x; the next one must have version %d and name that digest",
+			"the current list of users has version %d and digest %x; the next list must have version %d and name that digest",
 			f.roster.Version, f.digest, f.roster.Version+1)
 	}
 
@@ -359,7 +361,7 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 
 	w, ok := g.Warrant()
 	if !ok {
-		return nil, fmt.Errorf("%w: only the officers can change the roster", quorum.ErrNotGranted)
+		return nil, fmt.Errorf("%w: only the officers can change the list of users", quorum.ErrNotGranted)
 	}
 
 	// Another change may have come into force since this one was requested.
@@ -390,10 +392,10 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 	// Rows are unique by version, so of two nodes that change the roster at once only one succeeds.
 	leaf, err := b.cfg.Ledger.Append(ctx, audit.Event(audit.OpRoster, fields), PutRosterChange{c})
 	if errors.Is(err, audit.ErrExists) {
-		return nil, errors.New("another roster change came first; review it, then submit a new request")
+		return nil, errors.New("another change to the users came first; review it, then submit a new request")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("recording the roster: %w", err)
+		return nil, fmt.Errorf("recording the list of users: %w", err)
 	}
 
 	result := map[string]any{"version": c.Roster.Version, "roster": hex.EncodeToString(digest[:]), "entry": leaf.Index}
@@ -404,7 +406,7 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 	// The new roster is in force already, so a failure to announce it does not fail the act.
 	if b.cfg.RosterChanged != nil {
 		if err := b.cfg.RosterChanged(ctx, f.history); err != nil {
-			b.cfg.Log.Warn("the roster is in force; components that could not be notified will load it at the next act",
+			b.cfg.Log.Warn("the new list of users is in force; components that could not be notified will load it at the next operation",
 				"version", c.Roster.Version, "err", err)
 			result["note"] = audit.Text(err.Error(), 500)
 		}

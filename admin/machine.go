@@ -175,7 +175,7 @@ func (m *Machines) ByToken(ctx context.Context, token string) (Principal, error)
 	// A missing row is not refused yet, so that an unknown ID takes the same steps as a wrong secret.
 	one, err := m.Storage.Machine(ctx, id)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
-		return Principal{}, fmt.Errorf("reading a machine: %w", err)
+		return Principal{}, fmt.Errorf("reading a service account: %w", err)
 	}
 
 	isToken := err == nil && one.Kind == MachineToken
@@ -201,7 +201,7 @@ func (m *Machines) ByToken(ctx context.Context, token string) (Principal, error)
 func MACKey(token string) ([]byte, error) {
 	_, secret, ok := splitToken(token)
 	if !ok {
-		return nil, errors.New("it is not the API token of a service account; chancery service-account new-token creates one")
+		return nil, errors.New("it is not the API token of a service account; chancery service-account create creates one")
 	}
 	sum := sha256.Sum256([]byte(secret))
 	return macKey(sum), nil
@@ -218,7 +218,7 @@ func macKey(secret [32]byte) []byte {
 func (m *Machines) ByMACKey(ctx context.Context, made func(key []byte) bool) (Principal, error) {
 	live, err := m.Storage.LiveMachines(ctx, m.now())
 	if err != nil {
-		return Principal{}, fmt.Errorf("listing machines: %w", err)
+		return Principal{}, fmt.Errorf("listing service accounts: %w", err)
 	}
 
 	// The request does not say whose key it used, so every token is tried.
@@ -242,7 +242,7 @@ func (m *Machines) ByCertificate(ctx context.Context, issuer, spki [32]byte) (Pr
 	for _, by := range issuers {
 		one, err := m.Storage.MachineByCertificate(ctx, by, spki)
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
-			return Principal{}, fmt.Errorf("reading a machine: %w", err)
+			return Principal{}, fmt.Errorf("reading a service account: %w", err)
 		}
 		if err == nil && one.Expires.After(m.now()) {
 			return m.principal(ctx, one)
@@ -473,7 +473,7 @@ func (m *Machines) checkNew(ctx context.Context, by Principal, one Machine, life
 
 	live, err := m.Storage.LiveMachines(ctx, m.now())
 	if err != nil {
-		return fmt.Errorf("listing machines: %w", err)
+		return fmt.Errorf("listing service accounts: %w", err)
 	}
 
 	// Policies name an account by its name, so no two with access may share one. The transaction checks this again.
@@ -513,7 +513,7 @@ func (m *Machines) create(ctx context.Context, by Principal, one Machine, lifeti
 		return one, errTaken
 	}
 	if err != nil {
-		return one, fmt.Errorf("recording a machine: %w", err)
+		return one, fmt.Errorf("recording a service account: %w", err)
 	}
 
 	return one, nil
@@ -556,7 +556,7 @@ func (one Machine) fields(state, by, reason string) (f audit.Fields) {
 func (m *Machines) List(ctx context.Context) ([]Machine, error) {
 	all, err := m.Storage.Machines(ctx, 2*maxMachines)
 	if err != nil {
-		return nil, fmt.Errorf("listing machines: %w", err)
+		return nil, fmt.Errorf("listing service accounts: %w", err)
 	}
 	slices.SortStableFunc(all, func(a, b Machine) int {
 		return cmp.Or(b.Created.Compare(a.Created), strings.Compare(a.AccountID(), b.AccountID()), a.Replaced.Compare(b.Replaced))
@@ -577,7 +577,7 @@ func (m *Machines) Revoke(ctx context.Context, by Principal, id, reason string) 
 func (m *Machines) revocable(ctx context.Context, by Principal, id, reason string) (Credentials, error) {
 	if audit.Text(reason, 256) != reason || reason == "" {
 		return nil, refusal.New(refusal.BadProposal, "reason",
-			"give a reason, in 1 to 256 bytes of plain text; it is recorded in the ledger")
+			"give a reason, in 1 to 256 bytes of plain text; it is recorded in the audit log")
 	}
 
 	all, err := m.credentials(ctx, id)
@@ -603,7 +603,7 @@ func (m *Machines) revoke(ctx context.Context, one Machine, by Principal, reason
 		return refusal.New(refusal.Closed, "id", "service account %s is already revoked", one.Name)
 	}
 	if err != nil {
-		return fmt.Errorf("recording the revocation of a machine: %w", err)
+		return fmt.Errorf("recording the revocation of a service account: %w", err)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ func (m *Machines) ByID(ctx context.Context, id string) (Principal, error) {
 		return Principal{}, ErrUnknownMachine
 	}
 	if err != nil {
-		return Principal{}, fmt.Errorf("reading a machine: %w", err)
+		return Principal{}, fmt.Errorf("reading a service account: %w", err)
 	}
 	return m.principal(ctx, one)
 }

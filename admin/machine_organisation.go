@@ -88,7 +88,7 @@ func (m *Machines) Adopt(ctx context.Context, g *Grant, p AdoptMachineParameters
 		return refusal.New(refusal.Closed, "id", "service account %s has just changed; try again", one.Name)
 	}
 	if err != nil {
-		return fmt.Errorf("recording the adoption of a machine: %w", err)
+		return fmt.Errorf("recording the adoption of a service account: %w", err)
 	}
 
 	return nil

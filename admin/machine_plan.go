@@ -80,7 +80,7 @@ func (m *Machines) newCredential(ctx context.Context, digest string) (Machine, e
 	// The requester chose the ID and the digest, which must not be those of a credential that exists or existed.
 	same, err := m.Storage.Credentials(ctx, one.ID)
 	if err != nil {
-		return one, fmt.Errorf("reading a machine: %w", err)
+		return one, fmt.Errorf("reading a service account: %w", err)
 	}
 	if len(same) > 0 || slices.ContainsFunc(all, func(o Machine) bool { return o.Subject() == one.Verifier }) {
 		return one, errNotNew

@@ -77,7 +77,7 @@ func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error)
 	now := m.now()
 	recent, err := m.Storage.LiveMachines(ctx, now.Add(-renewalWindow))
 	if err != nil {
-		return nil, fmt.Errorf("listing machines: %w", err)
+		return nil, fmt.Errorf("listing service accounts: %w", err)
 	}
 	recent = slices.DeleteFunc(recent, func(one Machine) bool { return !one.dueForRenewal(now) })
 	if len(recent) == 0 {
@@ -121,7 +121,7 @@ func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) erro
 
 	live, err := m.Storage.LiveMachines(ctx, now)
 	if err != nil {
-		return fmt.Errorf("listing machines: %w", err)
+		return fmt.Errorf("listing service accounts: %w", err)
 	}
 
 	for _, asked := range p.Machines {
@@ -198,7 +198,7 @@ func (m *Machines) Renew(ctx context.Context, g *Grant, p RenewMachinesParameter
 		case refusal.Is(err, refusal.Closed), errors.Is(err, audit.ErrConflict):
 			result.Skipped = append(result.Skipped, asked.Name)
 		default:
-			return result, fmt.Errorf("renewing machine %s: %w", asked.Name, err)
+			return result, fmt.Errorf("renewing service account %s: %w", asked.Name, err)
 		}
 	}
 

@@ -107,7 +107,7 @@ func (one *Machine) EndAccountAt(end, now time.Time) {
 func (m *Machines) credentials(ctx context.Context, id string) (Credentials, error) {
 	all, err := m.Storage.Credentials(ctx, id)
 	if err != nil {
-		return nil, fmt.Errorf("reading a machine: %w", err)
+		return nil, fmt.Errorf("reading a service account: %w", err)
 	}
 	if len(all) == 0 {
 		return nil, refusal.New(refusal.NoSuchItem, "id", "there is no service account with this id")
@@ -284,7 +284,7 @@ func (m *Machines) rotate(ctx context.Context, change RotateMachine, f audit.Fie
 	case errors.Is(err, audit.ErrExists):
 		return Machine{}, errTaken
 	case err != nil:
-		return Machine{}, fmt.Errorf("recording a machine's new credential: %w", err)
+		return Machine{}, fmt.Errorf("recording a service account's new credential: %w", err)
 	}
 	return change.To, nil
 }

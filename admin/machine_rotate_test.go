@@ -223,7 +223,7 @@ func TestAnAccountOfTheOrganisation(t *testing.T) {
 		t.Errorf("ownerless: %v", lost)
 	}
 	who := must(s.m.ByToken(ctx, second))
-	s.refused(s.board.Room(ctx, who.Proposer()), "cannot ask the officers")
+	s.refused(s.board.Room(ctx, who.Proposer()), "cannot request approval")
 	if !slices.Equal(who.Assignments, role(rbac.Opener)) {
 		t.Errorf("roles: %v", who.Assignments)
 	}

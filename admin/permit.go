@@ -56,7 +56,8 @@ func (b *Board) Permit(ctx context.Context, id string) (*Permit, error) {
 	case rec.State != Done:
 		return nil, refusal.New(refusal.Closed, "", "request %s is %s; only an approved release is signed", id, rec.State)
 	case !b.cfg.Now().Before(ends):
-		return nil, refusal.New(refusal.Closed, "", "the approval of request %s ended at %s; make a new one", id, ends.Format(time.RFC3339))
+		return nil, refusal.New(refusal.Closed, "", "the approval of request %s expired at %s; make a new one",
+			id, ends.Format(time.RFC3339))
 	case !f.tenure.Includes(p.Roster):
 		return nil, refusal.New(refusal.Closed, "", "the officers or the quorum have changed since the request was made; make a new one")
 	}
@@ -94,7 +95,7 @@ func (b *Board) verifyGrant(ctx context.Context, f inForce, rec Record, p quorum
 
 	grant, _ := entry.Hash(audit.TagGrant)
 	if entry.Op != audit.OpGrant || grant != w.Grant() {
-		return nil, fmt.Errorf("%w: proposal %s: the ledger has no such grant", audit.ErrTampered, quorum.ProposalID(rec.Hash))
+		return nil, fmt.Errorf("%w: proposal %s: the audit log has no such grant", audit.ErrTampered, quorum.ProposalID(rec.Hash))
 	}
 	return w, nil
 }

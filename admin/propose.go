@@ -127,7 +127,8 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 func (b *Board) Room(ctx context.Context, requester string) error {
 	if requester == organisation {
 		return refusal.New(refusal.NotAllowed, "",
-			"an account of the organisation cannot ask the officers, as any of them might hold its token; use an account that has an owner")
+			"an account of the organisation cannot request approval, because any officer might hold its token; use an account that has "+
+				"an owner")
 	}
 
 	waiting, err := b.cfg.Storage.Proposals(ctx, Pending, maxPending)
@@ -209,7 +210,7 @@ func (b *Board) verifySignedProposal(f inForce, a Ask, parameters []byte, acts [
 		return p, nil, nil, refusal.New(refusal.BadProposal, "", "%v", err)
 	case !bytes.Equal(expected, a.Proposal):
 		return p, nil, nil, refusal.New(refusal.BadProposal, "proposal",
-			"it is not for this ledger, these parameters, these officers and this policy")
+			"it is not for this audit log, these parameters, these officers and this policy")
 	case p.NotBefore.After(now.Add(maxSkew)) || !p.Expires.After(now):
 		return p, nil, nil, refusal.New(refusal.BadProposal, "proposal",
 			"it is valid from %s to %s, but the server's time is %s; set the clock",

@@ -49,7 +49,7 @@ func (h History) warrantIn(entry []byte) (w quorum.Warrant, known bool, err erro
 	evidence, _ := leaf.Get(audit.TagWarrant)
 	items, _ := audit.ParseList(evidence) // a list that is cut short has no items
 	if len(items) == 0 {
-		return w, false, errors.New("its warrant cannot be read")
+		return w, false, errors.New("its signed approval cannot be read")
 	}
 
 	w.Proposal = items[0]

@@ -116,7 +116,7 @@ func TestPermitExpires(t *testing.T) {
 	request := r.approvedRelease()
 	expires := request.Asked.Expires.Add(admin.PermitGrace).Unix()
 
-	for now, reason := range map[int64]string{expires - 1: "", expires: "ended at"} {
+	for now, reason := range map[int64]string{expires - 1: "", expires: "expired at"} {
 		r.now.Store(now)
 		_, err := r.board.Permit(t.Context(), request.ID)
 		expect.Outcome(t, "Permit", err, reason)
@@ -142,7 +142,7 @@ func (changingLimits) For(context.Context, string, []byte) (terms.Terms, error) 
 
 func TestReleaseCannotChangeSigningLimits(t *testing.T) {
 	board := newRoom(t, 2, "ada", "bob").anotherBoard(func(cfg *admin.Config) { cfg.SignerTerms = changingLimits{} })
-	for action, reason := range map[string]string{"change-policy": "", admin.SignRelease: "cannot change ceilings"} {
+	for action, reason := range map[string]string{"change-policy": "", admin.SignRelease: "cannot change signing limits"} {
 		_, err := board.WithTerms(t.Context(), action, []byte(`{}`))
 		expect.Outcome(t, action, err, reason)
 	}

@@ -122,7 +122,7 @@ func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
 	_, err = fmt.Sscanf(p.Acts[0], ReplaceHSMs+" %d %x", &size, &root)
 	namesTree := err == nil && len(root) == sha256.Size
 	if !namesTree {
-		return k, errors.New("its warrant is for something else")
+		return k, errors.New("its signed approval is for something else")
 	}
 
 	roster, err := r.Officers.rosterInLedger(genesis, p.Roster)
@@ -162,7 +162,7 @@ func (h History) rosterInLedger(genesis audit.Leaf, digest [32]byte) (quorum.Ros
 
 	at := slices.IndexFunc(all, func(r quorum.Roster) bool { return r.Digest() == digest })
 	if at < 0 {
-		return quorum.Roster{}, errors.New("its warrant is not from officers of this ledger")
+		return quorum.Roster{}, errors.New("its signed approval is not from officers of this audit log")
 	}
 
 	return all[at], nil

@@ -380,7 +380,7 @@ func TestAttack_WEB_09_UsedLink(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p, err := e.Parameters(ctx, en); !refused(err, refusal.Closed, "removed from") {
+	if p, err := e.Parameters(ctx, en); !refused(err, refusal.Closed, "or were removed") {
 		t.Errorf("ATTACK WORKED: the passkeys of a removed officer are asked for again: %s %v", p, err)
 	}
 }
@@ -573,7 +573,7 @@ func TestRosterRefused(t *testing.T) {
 			n.Groups = []quorum.Group{{Name: "g", Quorum: 2, Members: []string{"ada", "ada"}}}
 		}, "twice"},
 		"more CLI votes than keys": {func(n *quorum.Roster) { n.CLI = 4 }, "have a CLI key"},
-		"a version too many":       {func(n *quorum.Roster) { n.Version = 2 }, "the next one must have version 1"},
+		"a version too many":       {func(n *quorum.Roster) { n.Version = 2 }, "the next list must have version 1"},
 		"a slash in a name": {func(n *quorum.Roster) {
 			n.Officers = append(n.Officers,
 				quorum.Officer{Name: "a/officer:ada", SPKI: must(must(admin.NewOfficerKey("x")).Officer()).SPKI, Roles: co})

@@ -181,7 +181,7 @@ func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			b.cfg.Log.Error("an approved act panicked", "id", quorum.ProposalID(j.rec.Hash), "panic", r)
-			err = errors.New("the server failed in a way that it did not foresee; its log has the cause")
+			err = errors.New("the server failed unexpectedly; its log has the cause")
 		}
 	}()
 

@@ -110,7 +110,7 @@ func whyUnfit(h History, parameters []byte) string {
 	if err == nil {
 		return ""
 	}
-	return audit.Text("it does not fit with the people who were added since: "+err.Error(), 500)
+	return audit.Text("it conflicts with users who were added since: "+err.Error(), 500)
 }
 
 // waitsFor returns why this node would not carry out a pending proposal now, or "".

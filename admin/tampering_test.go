@@ -41,7 +41,7 @@ func TestVoteChecksTheStoredProposal(t *testing.T) {
 		change func(*quorum.Proposal)
 		reason string
 	}{
-		{"another CA", func(p *quorum.Proposal) { p.Ledger[0]++ }, "belongs to another ledger"},
+		{"another CA", func(p *quorum.Proposal) { p.Ledger[0]++ }, "belongs to another audit log"},
 		{"other officers", func(p *quorum.Proposal) { p.Roster[0]++ }, "the quorum have changed"},
 		{"another policy", func(p *quorum.Proposal) { p.Policy[0]++ }, "the policy has changed"},
 		{"unchanged", func(*quorum.Proposal) {}, ""},
@@ -134,8 +134,8 @@ func TestStoredRosterChangeMustBeSignedAndRecorded(t *testing.T) {
 	}{
 		{"unchanged", func(*quorum.RosterChange) {}, ""},
 		{"a forged vote", func(c *quorum.RosterChange) { c.Warrant.Votes[1].Signature = nil }, "not by officer bob"},
-		{"another entry", func(c *quorum.RosterChange) { c.Leaf-- }, "does not record roster"},
-		{"another grant", func(c *quorum.RosterChange) { c.Warrant.Votes[1].Leaf++ }, "does not record roster"},
+		{"another entry", func(c *quorum.RosterChange) { c.Leaf-- }, "does not record version 1 of the list of users"},
+		{"another grant", func(c *quorum.RosterChange) { c.Warrant.Votes[1].Leaf++ }, "does not record version 1 of the list of users"},
 	} {
 		change := stored
 		change.Warrant.Votes = slices.Clone(stored.Warrant.Votes)
@@ -154,7 +154,7 @@ func TestStoredRosterChangeMustBeSignedAndRecorded(t *testing.T) {
 		return entry, err
 	}
 	history := admin.History{Base: r.roster, Changes: []quorum.RosterChange{stored}}
-	expect.Error(t, "another operation", history.Check(t.Context(), asOtherOperation), "does not record roster")
+	expect.Error(t, "another operation", history.Check(t.Context(), asOtherOperation), "does not record version 1 of the list of users")
 }
 
 func TestFirstRosterHasOnlyWhatItsDigestCovers(t *testing.T) {
@@ -178,7 +178,7 @@ func (l listedRecoveries) Recoveries(context.Context) ([]uint64, error) { return
 
 func TestRecoveryWithoutAnApprovalIsReportedAsTampering(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
-	for reason, entries := range map[string][]uint64{"": nil, "its warrant cannot be read": {0}} {
+	for reason, entries := range map[string][]uint64{"": nil, "its signed approval cannot be read": {0}} {
 		_, err := admin.RecoveryResolutions(t.Context(), listedRecoveries{r.db, entries}, admin.History{Base: r.roster})
 		expect.Outcome(t, "RecoveryResolutions", err, reason)
 	}

@@ -51,7 +51,7 @@ func TestANewColleagueCancelsNoOtherRequest(t *testing.T) {
 	removesCyd := r.askToChange(func(next *quorum.Roster) { next.Officers = next.Officers[:2] })
 
 	r.complete(addsDan)
-	expect.Contains(t, "the reason of the second dan", r.wait(addsDanAgain.ID, admin.Cancelled).Reason, "does not fit")
+	expect.Contains(t, "the reason of the second dan", r.wait(addsDanAgain.ID, admin.Cancelled).Reason, "conflicts with users")
 
 	byDan := admin.Ballot{Officer: "dan", Decision: quorum.Approve, Signature: must(dan.SignVote(quorum.Approve, key.Proposal))}
 	if _, err := r.board.Vote(t.Context(), key.ID, byDan); !refused(err, refusal.VoteRefused, "was added after") {

@@ -92,13 +92,13 @@ func (b *Board) completeAsk(ctx context.Context, a Ask, parameters []byte) ([]by
 	alreadyFixed := a.Officer != "" || terms.In(parameters)
 	if alreadyFixed && !bytes.Equal(parameters, complete) {
 		return nil, refusal.New(refusal.BadProposal, "parameters",
-			"the request does not have the terms that the ceilings need now; ask again, with the same version as the server")
+			"the request does not have the terms that the signing limits need now; ask again, with the same version as the server")
 	}
 	return complete, nil
 }
 
 // errTermsChanged is why a request can no longer work whose terms were derived from another state of the policies.
-var errTermsChanged = fmt.Errorf("the ceilings that it needs have changed in the meantime: %w", ErrOvertaken)
+var errTermsChanged = fmt.Errorf("the signing limits that it needs have changed in the meantime: %w", ErrOvertaken)
 
 // checkTerms returns errTermsChanged for a pending request that would get other terms if it were made now, or none at all.
 func (b *Board) checkTerms(ctx context.Context, action string, rec Record) error {

@@ -108,11 +108,11 @@ func TestWarrantCheck(t *testing.T) {
 		"same key, other name": {edit: func(w *quorum.Warrant) {
 			w.Votes[1] = w.Votes[0]
 			w.Votes[1].Officer, w.Votes[1].Leaf = "bob", 5
-		}, says: "has this key on the roster"},
+		}, says: "has this key in the list of users"},
 		"signed again": {edit: func(w *quorum.Warrant) { w.Votes[1] = c.vote(0, w.Proposal, 5) }, says: "approved twice"},
 		"requester":    {edit: func(w *quorum.Warrant) { w.Votes[1] = c.vote(2, w.Proposal, 5) }, says: "cannot approve it"},
 		"stranger": {
-			edit: func(w *quorum.Warrant) { w.Votes[1] = stranger.vote(0, w.Proposal, 5) }, says: "has this key on the roster",
+			edit: func(w *quorum.Warrant) { w.Votes[1] = stranger.vote(0, w.Proposal, 5) }, says: "has this key in the list of users",
 		},
 		"rejection": {
 			edit: func(w *quorum.Warrant) {
@@ -132,7 +132,7 @@ func TestWarrantCheck(t *testing.T) {
 		"other proposal":   {edit: func(w *quorum.Warrant) { w.Proposal = fresh().Proposal }, says: "not by officer ada"},
 		"cut proposal":     {edit: func(w *quorum.Warrant) { w.Proposal = w.Proposal[:40] }, says: "invalid proposal"},
 		"one bad of three": {edit: func(w *quorum.Warrant) { w.Votes = append(w.Votes, w.Votes[1]) }, says: "approved twice"},
-		"other ledger":     {led: audit.LedgerID{8}, says: "belongs to ledger"},
+		"other ledger":     {led: audit.LedgerID{8}, says: "belongs to audit log"},
 		"too early":        {at: time.Unix(1789999999, 0), says: "is valid from"},
 		"the last second":  {at: time.Unix(1790003600, 0), says: "is valid from"},
 		"old policy":       {of: func(p *quorum.Proposal) { p.Policy[0]++ }, says: "another policy"},

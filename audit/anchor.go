@@ -111,8 +111,8 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 	if head.Size == 0 {
 		if st.Size() > 0 {
 			return 0, fmt.Errorf(
-				"%w: the database is empty, but %s anchors a ledger: the database was lost. "+
-					"Restore it, or name another anchor for a new ledger", ErrTampered, l.opt.Anchor)
+				"%w: the database is empty, but %s has checkpoints of an audit log: the database was lost. "+
+					"Restore it, or name another anchor for a new audit log", ErrTampered, l.opt.Anchor)
 		}
 		return 0, nil
 	}

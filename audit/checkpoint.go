@@ -500,7 +500,7 @@ func (c *Checkpointer) logMissing(lines []CheckpointLine) {
 	case missing == "":
 		c.log.Info("every checkpoint key signs again")
 	default:
-		c.log.Warn("checkpoint lacks signatures from some keys; the others vouch for it",
+		c.log.Warn("checkpoint lacks signatures from some keys; the other signatures are sufficient",
 			"keys", missing, "signed", len(lines)-len(names), "err", errors.Join(why...))
 	}
 

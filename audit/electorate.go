@@ -47,10 +47,10 @@ func ReadElectorates(ctx context.Context, src rosterReader, leaf0 [32]byte) (e E
 
 		before := e.Rows[i-1]
 		if r.Version != before.Version+1 {
-			return e, violate(r.Leaf, "the database holds roster %d after roster %d", r.Version, before.Version)
+			return e, violate(r.Leaf, "the database holds version %d of the list of users after version %d", r.Version, before.Version)
 		}
 		if err := r.Verify(); err != nil {
-			return e, violate(r.Leaf, "the database contains a roster that the officers did not approve: %v", err)
+			return e, violate(r.Leaf, "the database contains a list of users that the officers did not approve: %v", err)
 		}
 	}
 

@@ -239,7 +239,7 @@ func (j *Journal) compareSize(h Head) error {
 			ErrTampered, j.path)
 	case h.Size < j.base:
 		return fmt.Errorf(
-			"%w: the intent journal %s knows a ledger of %d entries, the database holds %d: it was rolled back "+
+			"%w: the intent journal %s knows an audit log of %d entries, the database holds %d: it was rolled back "+
 				"(table ledger_head). %s. Nothing is signed until then",
 			ErrTampered, j.path, j.base, h.Size, rollbackCure)
 	}

@@ -99,7 +99,7 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 
 	head, err := st.Head(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("reading the ledger's head: %w", err)
+		return nil, fmt.Errorf("reading the audit log's head: %w", err)
 	}
 	l.head = head
 	if l.edge, err = loadEdge(ctx, st, head); err != nil {
@@ -181,7 +181,7 @@ func (l *Ledger) readGenesis(ctx context.Context) error {
 		return fmt.Errorf("%w: leaf 0: %v", ErrTampered, err)
 	}
 	if id := LedgerID(Digest("ledger", b)); id != g.Ledger || g.Kind != KindGenesis {
-		return fmt.Errorf("%w: leaf 0 is not the genesis of this ledger", ErrTampered)
+		return fmt.Errorf("%w: leaf 0 is not the genesis of this audit log", ErrTampered)
 	}
 
 	domain, _ := g.Get(TagDomain)
@@ -211,7 +211,7 @@ func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended
 	case e.Kind == KindGenesis:
 		return Appended{}, fmt.Errorf("%w: only Genesis can write a genesis leaf", ErrLeaf)
 	case leaf.Ledger == (LedgerID{}):
-		return Appended{}, fmt.Errorf("%w: the ledger has no genesis yet", ErrUnavailable)
+		return Appended{}, fmt.Errorf("%w: the audit log has no genesis yet", ErrUnavailable)
 	}
 
 	if leaf.ID == (OpID{}) {
@@ -434,7 +434,7 @@ func (l *Ledger) Genesis(ctx context.Context, g Genesis, p ...Projection) error 
 		return err
 	}
 	if l.Head().Size != 0 {
-		return fmt.Errorf("%w: the ledger already has a genesis", ErrExists)
+		return fmt.Errorf("%w: the audit log already has a genesis", ErrExists)
 	}
 
 	sl := &StoredLeaf{Kind: KindGenesis, Closes: NoIndex, Bytes: b}

@@ -201,7 +201,7 @@ func OpenGenesis(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 	clear(withoutID[len(leafMagic)+1+2:][:len(l.Ledger)])
 	idIsOwnHash := LedgerID(Digest("ledger", withoutID)) == l.Ledger
 	if l.Kind != KindGenesis || !idIsOwnHash {
-		return l, "", nil, fmt.Errorf("%w: it is not a genesis: the ledger id is not the digest of the leaf", ErrLeaf)
+		return l, "", nil, fmt.Errorf("%w: it is not a genesis: the audit log ID is not the digest of the leaf", ErrLeaf)
 	}
 
 	domain, _ := l.Get(TagDomain)

@@ -82,7 +82,7 @@ type RecoveryReader interface {
 }
 
 // ErrNoLedger means that a recovery was given an empty database.
-var ErrNoLedger = fmt.Errorf("%w: the database is empty: there is no ledger to recover", ErrTampered)
+var ErrNoLedger = fmt.Errorf("%w: the database is empty: there is no audit log to recover", ErrTampered)
 
 // FindLoss compares a database that no server is using with the journals and the anchor file ("" for none). It changes nothing.
 //

@@ -103,7 +103,7 @@ func (l *Ledger) RunRefusals(ctx context.Context) error {
 		}
 
 		if err := l.flushRefusals(ctx); err != nil && ctx.Err() == nil {
-			l.opt.Log.Warn("refusals could not be written to the ledger yet", "err", err)
+			l.opt.Log.Warn("refusals could not be written to the audit log yet", "err", err)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func (l *Ledger) lastRefusals(ctx context.Context) error {
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
 	if err := l.flushRefusals(last); err != nil {
-		l.opt.Log.Warn("the last refusals were not written to the ledger", "err", err)
+		l.opt.Log.Warn("the last refusals were not written to the audit log", "err", err)
 	}
 	return nil
 }

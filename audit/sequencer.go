@@ -136,10 +136,10 @@ func (l *Ledger) commit(batch []*item) error {
 		l.Halt(err)
 		err = fmt.Errorf("%w: %w", ErrUnavailable, err)
 	case IsDiskFull(err):
-		l.opt.Log.Error("ledger cannot be written", "err", err)
+		l.opt.Log.Error("audit log cannot be written", "err", err)
 		err = fmt.Errorf("%w: %w: %v", ErrUnavailable, ErrDiskFull, err)
 	default:
-		l.opt.Log.Error("ledger cannot be written", "err", err)
+		l.opt.Log.Error("audit log cannot be written", "err", err)
 		err = fmt.Errorf("%w: %v", ErrUnavailable, err)
 	}
 
@@ -429,7 +429,7 @@ func (l *Ledger) fence(err error) {
 	defer l.mu.Unlock()
 	if l.broken == nil {
 		l.broken = err
-		l.opt.Log.Error("ALARM: the ledger is closed until a restart; nothing is signed", "err", err)
+		l.opt.Log.Error("ALARM: the audit log is closed until a restart; nothing is signed", "err", err)
 
 		// Wake the checkpointer, so that it stops too.
 		select {
@@ -516,7 +516,7 @@ func (l *Ledger) submit(ctx context.Context, it *item) error {
 			return it.err
 		case <-cancelled:
 			if it.claim() {
-				return fmt.Errorf("%w: the ledger did not get to it in time, and nothing was written: %w", ErrUnavailable, ctx.Err())
+				return fmt.Errorf("%w: timed out waiting for the audit log, and nothing was written: %w", ErrUnavailable, ctx.Err())
 			}
 		case <-l.stop:
 			select {

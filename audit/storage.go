@@ -14,11 +14,11 @@ import (
 var (
 	// ErrUnavailable means that the ledger cannot be written now; try later. Nothing was changed, unless the error also wraps
 	// [ErrDisk] or [ErrTampered], or the COMMIT of a [Ledger.Write] gave no clear answer.
-	ErrUnavailable = errors.New("ledger unavailable")
+	ErrUnavailable = errors.New("audit log unavailable")
 	// ErrDiskFull says why something is unavailable: the disk of a journal or of the database has no room.
 	ErrDiskFull = base.ErrDiskFull
 	// ErrBusy means that the ledger's queue is full. Nothing was changed; try later.
-	ErrBusy = errors.New("ledger queue is full")
+	ErrBusy = errors.New("audit log queue is full")
 	// ErrConflict means that a projection found a state other than the one it expects.
 	ErrConflict = errors.New("state changed concurrently")
 	// ErrIntentClosed is the [ErrConflict] of an entry that closes an intent a second time. Other nodes close the intents of one
@@ -29,7 +29,7 @@ var (
 	// ErrNotFound means that there is no such row, leaf or tile.
 	ErrNotFound = errors.New("not found")
 	// ErrTampered means that what is stored contradicts itself or what this process has seen.
-	ErrTampered = errors.New("ledger was changed outside the server")
+	ErrTampered = errors.New("audit log was changed outside the server")
 	// ErrFromDatabase is also wrapped by an error that a protected database has raised itself, such as [ErrExists] for a unique index.
 	// Anybody who can write to the database can cause that with a trigger, so it is no reason to give up a withdrawal of access.
 	ErrFromDatabase = errors.New("the database has refused a statement")

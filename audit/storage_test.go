@@ -198,7 +198,7 @@ func TestOpenRefusesADamagedTree(t *testing.T) {
 		"short tile":      {truncateTile, "tile has 32 bytes"},
 		"changed tile":    {changeTile, "do not produce the root"},
 		"changed entry":   {func(s *plainStorage) { s.leaves[0] = s.leaves[1] }, "not the one that the head commits to"},
-		"no genesis":      {deleteGenesis, "not the genesis of this ledger"},
+		"no genesis":      {deleteGenesis, "not the genesis of this audit log"},
 		"changed genesis": {func(s *plainStorage) { s.rewrite(s.entry(audit.KindGenesis, audit.OpGenesis, nil)) }, "not the genesis"},
 		"event with the ID of a genesis": {func(s *plainStorage) {
 			s.id = audit.LedgerID{}
@@ -242,7 +242,7 @@ func TestOpenRefusesALogThatContradictsItsAnchor(t *testing.T) {
 		"false recovery":               {func(s *plainStorage) { s.recoveries = []uint64{1} }, "listed as a recovery, which it is not"},
 		"recovery without officers":    {recoversWith(), "there are no officers"},
 		"recovery with other officers": {recoversWith(plainRoster(2)), "not those that it names"},
-		"recovery without approval":    {recoversWith(plainRoster(1)), "its warrant cannot be read"},
+		"recovery without approval":    {recoversWith(plainRoster(1)), "its signed approval cannot be read"},
 		"forged anchor": {func(s *plainStorage) {
 			forged := strings.Replace(s.checkpoint, "\n258\n", "\n257\n", 1)
 			must(0, os.WriteFile(anchor, []byte(forged+"\n"), 0o600))
@@ -281,7 +281,7 @@ func TestFindLossRefusesADamagedLog(t *testing.T) {
 	}
 
 	checkDamage(t, find, map[string]storageDamage{
-		"empty":         {deleteAll, "no ledger to recover"},
+		"empty":         {deleteAll, "no audit log to recover"},
 		"no genesis":    {deleteGenesis, "it is not a genesis"},
 		"changed entry": {func(s *plainStorage) { s.leaves[1] = nil }, "not those that the head commits to"},
 	})

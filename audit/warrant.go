@@ -40,19 +40,19 @@ func (w *Warrant) CheckVotes(e Electorate) error {
 	cliVotes := 0
 	for _, v := range w.Votes {
 		if len(v) <= 32 {
-			return violate(w.Leaf, "a vote of its warrant cannot be read")
+			return violate(w.Leaf, "a vote of its signed approval cannot be read")
 		}
 
 		officer, cli, err := e.Signer([32]byte(v[:32]), DecisionApprove, w.Proposal, v[32:])
 		if err != nil {
-			return violate(w.Leaf, "a vote of its warrant is not from an officer, or is a duplicate")
+			return violate(w.Leaf, "a vote of its signed approval is not from an officer, or is a duplicate")
 		}
 
 		// An officer may have several keys, so duplicates are found by name. Nobody can approve their own request.
 		duplicate := slices.Contains(approved, officer)
 		isRequester := e.Asked(string(ProposalField(w.Proposal, ProposalRequester)), officer)
 		if duplicate || isRequester {
-			return violate(w.Leaf, "a vote of its warrant is not from an officer, or is a duplicate")
+			return violate(w.Leaf, "a vote of its signed approval is not from an officer, or is a duplicate")
 		}
 
 		approved = append(approved, officer)
@@ -62,7 +62,7 @@ func (w *Warrant) CheckVotes(e Electorate) error {
 	}
 
 	if err := e.Enough(approved, cliVotes); err != nil {
-		return violate(w.Leaf, "its warrant has too few approvals: %v", err)
+		return violate(w.Leaf, "its signed approval has too few votes: %v", err)
 	}
 
 	return nil
@@ -108,7 +108,7 @@ func readWarrant(index uint64, l Leaf, ledger LedgerID, roster [32]byte, action,
 	items, err := ParseList(list)
 	hasProposalAndVote := err == nil && len(items) >= 2
 	if !hasProposalAndVote {
-		return nil, violate(index, "its warrant cannot be read")
+		return nil, violate(index, "its signed approval cannot be read")
 	}
 
 	w := &Warrant{Leaf: index, At: l.Time, Proposal: items[0], Votes: items[1:]}
@@ -129,13 +129,13 @@ func readWarrant(index uint64, l Leaf, ledger LedgerID, roster [32]byte, action,
 
 	switch {
 	case !sameAction || !hasAct:
-		return nil, violate(index, "its warrant is for something else, not for continuing from the entries before it")
+		return nil, violate(index, "its signed approval is for something else, not for continuing from the entries before it")
 	case !sameLedger || !sameRoster:
-		return nil, violate(index, "its warrant is for another ledger or other officers")
+		return nil, violate(index, "its signed approval is for another audit log or other officers")
 	case !w.UsedInTime():
-		return nil, violate(index, "its warrant was not in force")
+		return nil, violate(index, "its signed approval was not in force")
 	case Digest("grant", preimage) != grant:
-		return nil, violate(index, "its grant is not that of its warrant")
+		return nil, violate(index, "its grant is not that of its signed approval")
 	}
 
 	return w, nil

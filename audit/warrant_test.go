@@ -44,9 +44,9 @@ func TestRostersMustFormAnApprovedChain(t *testing.T) {
 	unapproved.Verify = func() error { return errors.New("no quorum") }
 
 	for reason, last := range map[string]audit.RosterRow{
-		"":                         plainRoster(3),
-		"roster 4 after roster 2":  plainRoster(4),
-		"officers did not approve": unapproved,
+		"": plainRoster(3),
+		"version 4 of the list of users after version 2": plainRoster(4),
+		"officers did not approve":                       unapproved,
 	} {
 		s := &plainStorage{rosters: []audit.RosterRow{plainRoster(1), plainRoster(2), last}}
 		_, err := audit.ReadElectorates(t.Context(), s, [32]byte{1})
@@ -117,14 +117,14 @@ func TestRecoveryNeedsAMatchingApproval(t *testing.T) {
 		"more lost":        {func(c *recoveryClaim) { c.common = 4 }, "for something else"},
 		"other action":     {func(c *recoveryClaim) { c.action = "restore" }, "for something else"},
 		"other tree":       {func(c *recoveryClaim) { c.root[0]++ }, "for something else"},
-		"other log":        {func(c *recoveryClaim) { c.ledger[0]++ }, "for another ledger"},
+		"other log":        {func(c *recoveryClaim) { c.ledger[0]++ }, "for another audit log"},
 		"other roster":     {func(c *recoveryClaim) { c.roster[0]++ }, "or other officers"},
 		"other grant":      {func(c *recoveryClaim) { c.otherGrant = true }, "its grant is not"},
 		"early":            {func(c *recoveryClaim) { c.at = c.at.Add(-time.Second) }, "not in force"},
 		"late":             {func(c *recoveryClaim) { c.at = c.at.Add(time.Hour + time.Second) }, "not in force"},
-		"no votes":         {func(c *recoveryClaim) { c.voters = nil }, "its warrant cannot be read"},
-		"one vote":         {func(c *recoveryClaim) { c.voters = c.voters[:1] }, "too few approvals"},
-		"unsigned vote":    {func(c *recoveryClaim) { c.voters[1] = "" }, "a vote of its warrant cannot be read"},
+		"no votes":         {func(c *recoveryClaim) { c.voters = nil }, "its signed approval cannot be read"},
+		"one vote":         {func(c *recoveryClaim) { c.voters = c.voters[:1] }, "too few votes"},
+		"unsigned vote":    {func(c *recoveryClaim) { c.voters[1] = "" }, "a vote of its signed approval cannot be read"},
 		"forged vote":      {func(c *recoveryClaim) { c.voters[1] = "forged" }, "not from an officer"},
 		"repeated vote":    {func(c *recoveryClaim) { c.voters[1] = "bob" }, "is a duplicate"},
 		"requester's vote": {func(c *recoveryClaim) { c.voters[1] = "alice" }, "not from an officer"},

@@ -49,7 +49,7 @@ func (arc *Archive) Keep(ctx context.Context, issuer string, f audit.Fields, bod
 func (arc *Archive) Report(ctx context.Context, entry uint64) (*ReportRecord, error) {
 	r, err := arc.cfg.Storage.Issuers.Report(ctx, entry)
 	if errors.Is(err, audit.ErrNotFound) {
-		return nil, refusal.New(refusal.NotFound, "entry", "entry %d of the ledger does not record a report", entry)
+		return nil, refusal.New(refusal.NotFound, "entry", "entry %d of the audit log does not record a report", entry)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the report of entry %d: %w", entry, err)
@@ -61,7 +61,7 @@ func (arc *Archive) Report(ctx context.Context, entry uint64) (*ReportRecord, er
 		return nil, fmt.Errorf("reading the entry of the report: %w", err)
 	}
 	if sum, ok := leaf.Hash(audit.TagArtefact); !ok || sum != sha256.Sum256(r.Body) {
-		return nil, fmt.Errorf("the report of entry %d does not match the hash in the ledger", entry)
+		return nil, fmt.Errorf("the report of entry %d does not match the hash in the audit log", entry)
 	}
 
 	return r, nil

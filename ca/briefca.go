@@ -27,7 +27,7 @@ type StandingApproval struct {
 // names the requester.
 func (h *Hierarchy) PrepareBriefCA(ctx context.Context, approval StandingApproval, r Request) (*Prepared, error) {
 	if len(approval.Permit) == 0 || r.EndsBy.IsZero() {
-		return nil, refusal.New(refusal.BadProfile, "limits", "a CA without a vote needs name constraints and an end")
+		return nil, refusal.New(refusal.BadProfile, "limits", "a CA without a vote needs name constraints and an expiry date")
 	}
 
 	prof, err := h.registry.profileFor(ctx, BriefCAProfile, certprofile.Issuers)

@@ -23,7 +23,8 @@ func (i *Issuer) checkCovers(tmpl *x509.Certificate, names []san.Name) error {
 			start.Format(time.RFC3339), end.Format(time.RFC3339))
 	case tmpl.NotAfter.After(end):
 		return refusal.New(refusal.BadValidity, "not_after",
-			"the certificate would outlive its issuer, which expires at %s; ask for an earlier end, or for none", end.Format(time.RFC3339))
+			"the certificate would outlive its issuer, which expires at %s; request an earlier expiry, or omit it",
+			end.Format(time.RFC3339))
 	case tmpl.NotBefore.Before(start):
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
 			"the certificate would become valid before its issuer, which is valid from %s", start.Format(time.RFC3339))

@@ -120,7 +120,7 @@ func TestRequestedValidityMustFitTheProfile(t *testing.T) {
 		{"the longest lifetime", ca.Request{Choices: ca.Choices{Lifetime: longest}}, ""},
 		{"a longer lifetime", ca.Request{Choices: ca.Choices{Lifetime: longest + time.Second}}, "allows 1m to"},
 		{"a second's lifetime", ca.Request{Choices: ca.Choices{Lifetime: time.Second}}, "allows 1m to"},
-		{"an end and a lifetime", ca.Request{NotAfter: now.Add(aDay), Choices: ca.Choices{Lifetime: aDay}}, "not for both"},
+		{"an end and a lifetime", ca.Request{NotAfter: now.Add(aDay), Choices: ca.Choices{Lifetime: aDay}}, "not both"},
 	} {
 		c.request.Profile = "tls-server"
 		c.request.CSR = serverRequest().CSR

@@ -87,7 +87,7 @@ func CheckSettingsWith(keys Keys) policy.Check {
 		key, err := keys.Key(s.OCSP.Key)
 		switch {
 		case errors.Is(err, hsmstore.ErrNoKey):
-			return fmt.Errorf("ocsp.key: there is no usable key %q; generate one with chancery key generate %s --purpose ocsp",
+			return fmt.Errorf("ocsp.key: there is no usable key %q; create one with chancery key create %s --purpose ocsp",
 				refusal.Clip(s.OCSP.Key), refusal.Clip(s.OCSP.Key))
 		case err != nil:
 			return fmt.Errorf("ocsp.key: %w", err)

@@ -146,7 +146,7 @@ func (o OCSPSettings) Check() error {
 	case o.Enabled && o.Key == "":
 		return errors.New(
 			"ocsp.key is missing: name the key of purpose ocsp that signs the responses; " +
-				"generate one with chancery key generate NAME --purpose ocsp")
+				"create one with chancery key create NAME --purpose ocsp")
 	case outOfRange(o.Validity, minOCSPValidity, maxOCSPValidity):
 		return fmt.Errorf("ocsp.validity is %s; allowed: 1m to 10d, a day is typical", o.Validity)
 	case o.Live < 0 || o.Live > maxLive:

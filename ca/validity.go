@@ -96,10 +96,10 @@ func (p *Prepared) decideStart(now time.Time) (time.Time, error) {
 func (p *Prepared) checkEnd(end, countsFrom time.Time) error {
 	const field = "not_after"
 	if p.req.Choices.Lifetime != 0 {
-		return refusal.New(refusal.BadValidity, field, "ask either for an end or for a lifetime, not for both")
+		return refusal.New(refusal.BadValidity, field, "specify either an expiry time or a lifetime, not both")
 	}
 	if !end.After(countsFrom) {
-		return refusal.New(refusal.BadValidity, field, "%s is too early: the end must be after %s",
+		return refusal.New(refusal.BadValidity, field, "%s is too early: the expiry must be after %s",
 			end.Format(time.RFC3339), countsFrom.Format(time.RFC3339))
 	}
 

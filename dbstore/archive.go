@@ -75,7 +75,7 @@ func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any
 			return err
 		}
 		if uint64(begins) != s.From || uint64(ends) != s.To {
-			return fmt.Errorf("%w: the row of the archived %s has other numbers than its record", audit.ErrTampered, s)
+			return fmt.Errorf("%w: the row of the archived %s has different numbers from its record", audit.ErrTampered, s)
 		}
 
 		s.Cleared = cleared != 0

@@ -140,7 +140,7 @@ func (db *DB) Snapshot(ctx context.Context, fn func(snap *DB) error) error {
 // that can be computed again from other rows. Its statements need [DB.Rebind].
 func (db *DB) BeginAside(ctx context.Context) (*sql.Tx, error) {
 	if !db.Postgres() || db.rodb.pinned {
-		return nil, errors.New("dbstore: here only the ledger's transaction writes")
+		return nil, errors.New("dbstore: only the audit log's transaction may write here")
 	}
 	return db.rwdb.BeginTx(ctx, nil)
 }

@@ -28,7 +28,7 @@ func checkDurable(ctx context.Context, db interface {
 		case slices.Contains(without, want.name):
 			risks = append(risks, fmt.Sprintf(
 				"PostgreSQL runs with %s=%s, which database_without allows: if its storage does not make each commit durable on its own, "+
-					"a crash loses ledger entries", want.name, v))
+					"a crash loses audit log entries", want.name, v))
 		case dburl.CanBeWaived(want.name):
 			return nil, fmt.Errorf(
 				"PostgreSQL runs with %[1]s=%[2]s: a commit could be lost after a crash; set %[1]s=on in postgresql.conf (also for the "+

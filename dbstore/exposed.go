@@ -35,7 +35,7 @@ func Exposed(dsn string) []string {
 
 	return []string{
 		fmt.Sprintf(
-			"nothing verifies that %s is your PostgreSQL, and the connection may be in clear text: "+
+			"the identity of the PostgreSQL server %s is not verified, and the connection may be in clear text: "+
 				"add ?sslmode=verify-full&sslrootcert=FILE to the database URL", open),
 	}
 }

@@ -208,7 +208,7 @@ func (s *Store) Risks(ctx context.Context) (out []string, err error) {
 	case standbys > 0 && (names == "" || commit == "local"):
 		out = append(out, fmt.Sprintf(
 			"PostgreSQL has standbys and does not wait for them (synchronous_standby_names=%q, synchronous_commit=%s): "+
-				"a failover would lose the newest entries, and the ledger would have to be recovered", names, commit))
+				"a failover would lose the newest entries, and the audit log would have to be recovered", names, commit))
 	}
 
 	return out, nil
@@ -294,7 +294,7 @@ func checkRole(ctx context.Context, db *sql.DB) error {
 	}
 	if super {
 		return errors.New(
-			"the role is a superuser, who can change the ledger; make one for the service: CREATE ROLE chancery LOGIN; " +
+			"the role is a superuser, who can change the audit log; make one for the service: CREATE ROLE chancery LOGIN; " +
 				createDatabase)
 	}
 

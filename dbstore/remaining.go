@@ -57,6 +57,6 @@ func (s LedgerReader) EachRemainingLeaf(ctx context.Context, head audit.Head, fr
 }
 
 func notAnnounced(stretch archive.Stretch) error {
-	return fmt.Errorf("%w: the table archive_stretch lists the %s, which the ledger does not record as archived",
+	return fmt.Errorf("%w: the table archive_stretch lists the %s, which the audit log does not record as archived",
 		audit.ErrTampered, stretch)
 }

@@ -81,7 +81,7 @@ func (s Set) Require(n Name) error {
 		return nil
 	}
 	return refusal.New(refusal.FeatureOff, "",
-		"the feature %s is off on this server; to turn it on, add it to the setting features and restart the server", n.Owner())
+		"the feature %s is disabled on this server; to enable it, add it to the setting features and restart the server", n.Owner())
 }
 
 // String returns the features that are on as the setting lists them, such as "[acme, signing]".

@@ -153,10 +153,11 @@ func UnusableRoots(provisioner string, roots []*x509.Certificate, now time.Time)
 		name := refusal.Clip(root.Subject.String())
 		switch {
 		case now.After(root.NotAfter):
-			warnings = append(warnings, fmt.Sprintf("the root %q of provisioner %s has expired, on %s, and vouches for no device",
+			warnings = append(warnings, fmt.Sprintf("the root %q of provisioner %s has expired, on %s, and no device is accepted under it",
 				name, provisioner, root.NotAfter.Format(time.DateOnly)))
 		case now.Before(root.NotBefore):
-			warnings = append(warnings, fmt.Sprintf("the root %q of provisioner %s is not valid yet, and vouches for no device before %s",
+			warnings = append(warnings, fmt.Sprintf("the root %q of provisioner %s is not valid yet, and no device is accepted under it "+
+				"before %s",
 				name, provisioner, root.NotBefore.Format(time.RFC3339)))
 		}
 	}

@@ -113,7 +113,7 @@ func (s *Set) CheckApproved(a Approved, signer string, tbs []byte, asked time.Ti
 	case whenAsked.isTooEarly(c.notBefore, approvedBackdate):
 		return errors.New("it starts too early")
 	case clock.isTooLate(c.notAfter, a.Lifetime):
-		return errors.New("it ends too late")
+		return errors.New("it expires too late")
 	}
 	return nil
 }

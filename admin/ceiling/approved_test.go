@@ -64,7 +64,7 @@ func TestOnlyTheApprovedCertificatePasses(t *testing.T) {
 	}{
 		{"another serial and CRL", func(c *cert) { c.SerialNumber.SetInt64(9); c.CRLDistributionPoints[0] += "x" }, ""},
 		{"a shorter one", func(c *cert) { c.NotAfter = now.Add(day) }, ""},
-		{"a longer one", func(c *cert) { c.NotAfter = now.Add(91 * day) }, "ends too late"},
+		{"a longer one", func(c *cert) { c.NotAfter = now.Add(91 * day) }, "expires too late"},
 		{"an earlier one", func(c *cert) { c.NotBefore = now.Add(-2 * time.Hour) }, "starts too early"},
 		{"another subject", func(c *cert) { c.Subject.CommonName = "Bank" }, "another subject"},
 		{"a longer path", func(c *cert) { c.MaxPathLen = 1 }, "other names, usages, constraints"},

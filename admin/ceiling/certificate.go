@@ -161,7 +161,7 @@ func checkCertificate(rules []*rule, tbs []byte, clock Clock) (*Allowance, Cause
 
 	for _, r := range rules {
 		if foreign, has := r.issuerNames.foreignName(c); has {
-			return nil, 0, fmt.Errorf("the ceiling of %s does not allow the name %.100q", r.entry, foreign)
+			return nil, 0, fmt.Errorf("the signing limit of %s does not allow the name %.100q", r.entry, foreign)
 		}
 	}
 	return fitting, cause, nil

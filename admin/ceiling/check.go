@@ -96,7 +96,7 @@ const (
 )
 
 // ErrExceeded is wrapped by every refusal of [Set.Check].
-var ErrExceeded = errors.New("above the ceiling")
+var ErrExceeded = errors.New("above the signing limit")
 
 // Check refuses a request unless each of its messages fits one allowance wholly, or is the certificate of a CA. The nil Set refuses
 // nothing.

@@ -39,14 +39,14 @@ func NewSet(entries Entries) (*Set, error) {
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
 		rules, err := readEntry(name, entries[name])
 		if err != nil {
-			return nil, fmt.Errorf("the ceiling of %.100q: %w", name, err)
+			return nil, fmt.Errorf("the signing limit of %.100q: %w", name, err)
 		}
 		all = append(all, rules...)
 	}
 
 	nameList, err := readNameList(entries.nameList())
 	if err != nil {
-		return nil, fmt.Errorf("the ceiling of %q: %w", NameListEntry, err)
+		return nil, fmt.Errorf("the signing limit of %q: %w", NameListEntry, err)
 	}
 
 	s := &Set{entries: entries, byKey: map[string][]*rule{}, witnesses: map[string]*cosign.Quorum{}}

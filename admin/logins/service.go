@@ -26,7 +26,7 @@ type Service struct {
 }
 
 // ErrUnknown is returned for a token or code that is not valid, whatever the reason.
-var ErrUnknown = errors.New("there is no such login, or it has ended")
+var ErrUnknown = errors.New("there is no such login, or it is no longer valid")
 
 // maxDevice is the longest name of a terminal, in bytes.
 const maxDevice = 100

@@ -297,7 +297,7 @@ func canonical(check Check, name string, json []byte) ([]byte, error) {
 		return nil, &refusal.Error{
 			Code:   refusal.BadDocument,
 			Field:  "document",
-			Detail: "it is not valid JSON (RFC 8259), or names a member twice: " + oneLine(err),
+			Detail: "it is not valid JSON (RFC 8259), or names a field twice: " + oneLine(err),
 		}
 	}
 

@@ -21,27 +21,28 @@ type RosterChange struct {
 // chain of changes, use [Tenure.Verify].
 func (c RosterChange) Follows(before [32]byte) error {
 	if err := c.Roster.Check(); err != nil {
-		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
+		return fmt.Errorf("list of users, version %d: %w", c.Roster.Version, err)
 	}
 
 	p, err := DecodeProposal(c.Warrant.Proposal)
 	if err != nil {
-		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
+		return fmt.Errorf("list of users, version %d: %w", c.Roster.Version, err)
 	}
 
 	// The ledger and the time are the proposal's own: a restored CA keeps the rosters that were decided in its predecessor's
 	// ledger.
 	acts, _, err := c.Warrant.Check(p.Ledger, before, p.NotBefore)
 	if err != nil {
-		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
+		return fmt.Errorf("list of users, version %d: %w", c.Roster.Version, err)
 	}
 
 	want := ChangeRosterAct(c.Roster.Version, before, c.Roster.Digest())
 	switch {
 	case p.Action != ChangeRoster || !slices.Equal(acts, []string{want}):
-		return fmt.Errorf("%w: roster %d: the officers did not sign %q", ErrNotGranted, c.Roster.Version, want)
+		return fmt.Errorf("%w: list of users, version %d: the officers did not sign %q", ErrNotGranted, c.Roster.Version, want)
 	case c.Roster.Version == 0 || c.Roster.Version != c.Warrant.Roster.Version+1: // the sum may have wrapped around
-		return fmt.Errorf("%w: roster %d cannot follow roster %d", ErrNotGranted, c.Roster.Version, c.Warrant.Roster.Version)
+		return fmt.Errorf("%w: version %d of the list of users cannot follow version %d",
+			ErrNotGranted, c.Roster.Version, c.Warrant.Roster.Version)
 	}
 
 	return nil

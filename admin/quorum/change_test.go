@@ -77,7 +77,7 @@ func TestMergedRosterHasOnlyApprovedChanges(t *testing.T) {
 	expect.Error(t, "a third addition", verify(approved, successor(second, "fay", "mallory")), "did not sign")
 
 	merged.Officers[len(merged.Officers)-1].SPKI = spkiOf("mallory")
-	expect.Error(t, "another key for dan", verify(approved, merged), "is not the approved one")
+	expect.Error(t, "another key for dan", verify(approved, merged), "is not the approved list")
 
 	approved.Officers[len(approved.Officers)-1].SPKI = spkiOf("dan")
 	expect.Error(t, "one key for fay and dan", verify(approved, successor(approved, "dan")), "name or key twice")

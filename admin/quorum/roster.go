@@ -56,7 +56,7 @@ const (
 func (r Roster) Check() error {
 	tooLarge := len(r.Officers) > MaxOfficers || len(r.Groups) > maxGroups || len(r.Origins) > maxOrigins
 	if tooLarge {
-		return fmt.Errorf("a roster has at most %d officers, %d groups and %d origins", MaxOfficers, maxGroups, maxOrigins)
+		return fmt.Errorf("a list of users has at most %d officers, %d groups and %d origins", MaxOfficers, maxGroups, maxOrigins)
 	}
 	if voters := len(r.voting()); r.Quorum < MinQuorum || r.Quorum > min(MaxQuorum, voters) {
 		return fmt.Errorf("a quorum of %d of %d officers is not possible; M is %d to %d and at most the number of voting officers",
@@ -93,7 +93,7 @@ func (r Roster) Check() error {
 		hasFurtherQuorums := len(r.Groups) > 0 || r.CLI != 0
 		hasRelyingParty := r.RPID != "" || len(r.Origins) > 0
 		if hasFurtherQuorums || hasRelyingParty {
-			return fmt.Errorf("the roster of version 0 has neither groups nor passkeys")
+			return fmt.Errorf("version 0 of the list of users has neither groups nor passkeys")
 		}
 		return nil
 	}
@@ -112,7 +112,7 @@ func (r Roster) CheckOfficer(o Officer) error {
 
 	if r.Version == 0 {
 		if len(o.Passkeys)+len(o.Roles) > 0 {
-			return fmt.Errorf("officer %s: the roster of version 0 has CLI keys only", o.Name)
+			return fmt.Errorf("officer %s: version 0 of the list of users has CLI keys only", o.Name)
 		}
 		_, err := ParseOfficer(o.Name, o.SPKI)
 		return err
@@ -363,7 +363,7 @@ func (r Roster) Signer(key [32]byte, decision uint8, proposal, signature []byte)
 		}
 	}
 
-	return "", false, errors.New("the key is not on this roster")
+	return "", false, errors.New("the key is not in this list of users")
 }
 
 // Enough implements base.Electorate.

@@ -18,21 +18,21 @@ import (
 func SealTo(spki []byte, info string, plain []byte) ([]byte, error) {
 	parsed, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {
-		return nil, fmt.Errorf("sealing: %w", err)
+		return nil, fmt.Errorf("encrypting: %w", err)
 	}
 
 	pub, ok := parsed.(*ecdsa.PublicKey)
 	if !ok || pub.Curve != elliptic.P256() {
-		return nil, fmt.Errorf("sealing: the key must be P-256")
+		return nil, fmt.Errorf("encrypting: the key must be P-256")
 	}
 
 	dh, err := pub.ECDH()
 	if err != nil {
-		return nil, fmt.Errorf("sealing: %w", err)
+		return nil, fmt.Errorf("encrypting: %w", err)
 	}
 	to, err := hpke.NewDHKEMPublicKey(dh)
 	if err != nil {
-		return nil, fmt.Errorf("sealing: %w", err)
+		return nil, fmt.Errorf("encrypting: %w", err)
 	}
 
 	return hpke.Seal(to, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(info), plain)
@@ -42,11 +42,11 @@ func SealTo(spki []byte, info string, plain []byte) ([]byte, error) {
 func Unseal(key *ecdh.PrivateKey, info string, box []byte) ([]byte, error) {
 	k, err := hpke.NewDHKEMPrivateKey(key)
 	if err != nil {
-		return nil, fmt.Errorf("opening sealed data: %w", err)
+		return nil, fmt.Errorf("decrypting: %w", err)
 	}
 	plain, err := hpke.Open(k, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(info), box)
 	if err != nil {
-		return nil, fmt.Errorf("opening sealed data: it is for another key or purpose, or was changed")
+		return nil, fmt.Errorf("decrypting: it is for another key or purpose, or was changed")
 	}
 	return plain, nil
 }

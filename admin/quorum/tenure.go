@@ -90,10 +90,11 @@ func (t Tenure) verifyMerged(c RosterChange, approved Roster) error {
 
 	merged, err := Merge(asked, approved, *t.inForce)
 	if err != nil {
-		return fmt.Errorf("%w: roster %d: %w", ErrNotGranted, c.Roster.Version, err)
+		return fmt.Errorf("%w: list of users, version %d: %w", ErrNotGranted, c.Roster.Version, err)
 	}
 	if merged.Digest() != c.Roster.Digest() {
-		return fmt.Errorf("%w: roster %d is not the approved one with the people who were added since", ErrNotGranted, c.Roster.Version)
+		return fmt.Errorf("%w: version %d of the list of users is not the approved list plus the users who were added since",
+			ErrNotGranted, c.Roster.Version)
 	}
 	return c.Roster.Check()
 }

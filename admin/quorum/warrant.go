@@ -43,7 +43,7 @@ func (w *Warrant) Check(ledger base.LedgerID, rosterDigest [32]byte, now time.Ti
 // CheckFor is [Warrant.Check] with the votes of a panel, if there is one, in place of the officers' quorum.
 func (w *Warrant) CheckFor(panel *Panel, ledger base.LedgerID, rosterDigest [32]byte, now time.Time) (Proposal, error) {
 	if w == nil {
-		return Proposal{}, fmt.Errorf("%w: there is no warrant", ErrNotGranted)
+		return Proposal{}, fmt.Errorf("%w: there is no signed approval", ErrNotGranted)
 	}
 
 	p, err := DecodeProposal(w.Proposal)
@@ -60,7 +60,7 @@ func (w *Warrant) CheckFor(panel *Panel, ledger base.LedgerID, rosterDigest [32]
 	digest := roster.Digest()
 	switch {
 	case p.Ledger != ledger:
-		err = fmt.Errorf("the proposal belongs to ledger %x, this is ledger %x", p.Ledger[:8], ledger[:8])
+		err = fmt.Errorf("the proposal belongs to audit log %x, this is audit log %x", p.Ledger[:8], ledger[:8])
 	case digest != rosterDigest || p.Roster != rosterDigest:
 		err = fmt.Errorf("the officers or the quorum are not those in force")
 	case p.Policy != roster.PolicyDigest():
@@ -89,7 +89,7 @@ func (w *Warrant) checkVotes(p Proposal, roster Roster) error {
 		isVoter := onRoster && roster.Votes(o)
 		switch {
 		case !isVoter || !o.Holds(v.SPKI):
-			return fmt.Errorf("vote %d: no voting officer %q has this key on the roster", i, v.Officer)
+			return fmt.Errorf("vote %d: no voting officer %q has this key in the list of users", i, v.Officer)
 		case IsOwnRequest(p.Requester, o.Name):
 			return fmt.Errorf("vote %d: officer %s is the requester and cannot approve it", i, o.Name)
 		case voted[o.Name]:

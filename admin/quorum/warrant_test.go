@@ -105,7 +105,7 @@ func TestApprovalIsBoundToItsCAAndPeriod(t *testing.T) {
 		{"valid from now", func(p *quorum.Proposal) { p.NotBefore = now }, ""},
 		{"not yet valid", func(p *quorum.Proposal) { p.NotBefore = now.Add(time.Second) }, "the proposal is valid from"},
 		{"expired", func(p *quorum.Proposal) { p.Expires = now }, "the proposal is valid from"},
-		{"another CA", func(p *quorum.Proposal) { p.Ledger[0]++ }, "belongs to ledger"},
+		{"another CA", func(p *quorum.Proposal) { p.Ledger[0]++ }, "belongs to audit log"},
 		{"other officers", func(p *quorum.Proposal) { p.Roster[0]++ }, "not those in force"},
 		{"another policy", func(p *quorum.Proposal) { p.Policy[0]++ }, "another policy"},
 		{"a voter's request", func(p *quorum.Proposal) { p.Requester = "officer:bob" }, "bob is the requester"},

@@ -31,7 +31,7 @@ func (s *Signatures) check() error {
 	_, isHash := quorum.ParseHash(s.Root)
 	inRange := s.Count > 0 && s.Count <= MaxSignatures
 	if s.Ceiling == "" || !inRange || !isHash {
-		return errors.New("signatures need a ceiling, a count and a root")
+		return errors.New("signatures need a signing limit, a count and a root")
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func MayChangeCeilings(action string) bool { return slices.Contains(changesCeili
 // Check refuses terms that an action may not have, or that this version does not wholly understand.
 func (t Terms) Check(action string) error {
 	if len(t.Ceilings) > 0 && !MayChangeCeilings(action) {
-		return fmt.Errorf("terms: a request to %.64q cannot change ceilings", action)
+		return fmt.Errorf("terms: a request to %.64q cannot change signing limits", action)
 	}
 	if _, err := ceiling.NewSet(t.Ceilings); err != nil {
 		return fmt.Errorf("terms: %w", err)

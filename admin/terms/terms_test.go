@@ -38,7 +38,7 @@ func TestEmptyTermsChangeNothing(t *testing.T) {
 
 func TestTermsThatCannotBeShownAreRefused(t *testing.T) {
 	for _, c := range []struct{ action, text, reason string }{
-		{"sign-release", ofKey, "cannot change ceilings"},
+		{"sign-release", ofKey, "cannot change signing limits"},
 		{"generate-key", `{"newer":1}`, "cannot read them"},
 		{"generate-key", `{"ceilings":{"x":{"version":1,"allowances":[{"newer":1}]}}}`, "cannot read them"},
 		{"generate-key", `{"ceilings":{"x":{"version":1,"allowances":[{}]}}}`, "exactly one known kind"},

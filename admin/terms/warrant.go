@@ -56,12 +56,12 @@ func (j Judge) Check(key string, need ceiling.NeededWarrant, message []byte, w *
 		return nil, nil
 	}
 	if w == nil {
-		return nil, fmt.Errorf("key %s signs %s only with a warrant, and there is none", key, why)
+		return nil, fmt.Errorf("key %s signs %s only with a signed approval, and there is none", key, why)
 	}
 
 	use, err := j.check(key, need, message, w)
 	if err != nil {
-		return nil, fmt.Errorf("the warrant does not let key %s sign this: %w", key, err)
+		return nil, fmt.Errorf("the signed approval does not let key %s sign this: %w", key, err)
 	}
 	use.Request = quorum.ProposalHash(w.Votes.Proposal)
 	use.Message = sha256.Sum256(message)

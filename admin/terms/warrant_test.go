@@ -144,7 +144,7 @@ func TestOnlyTheApproversOfTheCeilingDecide(t *testing.T) {
 		warrant   *terms.Warrant
 		reason    string
 	}{
-		{"no warrant", "release", nil, "there is none"},
+		{"no signed approval", "release", nil, "there is none"},
 		{"an officer who is no approver", "release", c.warrant(0, "approvers", c.people[0]), "no voting officer"},
 		{"files that nobody has checked", "release", c.warrant(0, "nobody", c.people[1]), "nobody has checked"},
 		{"other parameters", "release", edited, "not those that were signed"},

@@ -43,7 +43,7 @@ func (s *Service) Exchange(ctx context.Context, token, choice string) (*Token, e
 		return s.exchangeByLogin(ctx, candidates, token)
 	case choice != "":
 		return nil, oidc.TokenErrorf("iss",
-			"there is no login %q that lets jobs of the issuer %q sign; chancery auth list shows the logins",
+			"there is no login %q that lets jobs of the issuer %q sign; chancery workload list shows the logins",
 			audit.Text(choice, 200), audit.Text(issuer, 200))
 	}
 	return nil, oidc.TokenErrorf("iss", "no login lets jobs of the issuer %q sign; an administrator can make one with chancery connect "+

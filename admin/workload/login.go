@@ -83,7 +83,8 @@ func (s *Service) byAppRole(ctx context.Context, _ *Login, p Proof) (content, er
 	wrong := deny("invalid role or secret ID: role_id is the name of a service account, and secret_id its API token")
 	who, err := s.cfg.Machines.ByToken(ctx, strings.TrimSpace(p.SecretID))
 	if errors.Is(err, admin.ErrUnknownMachine) {
-		return content{}, wrong.because("secret_id is not an API token, or it has ended, or its owner may no longer grant its roles")
+		return content{}, wrong.because("secret_id is not an API token, or it is no longer valid, or its owner may no longer grant its " +
+			"roles")
 	}
 	if err != nil {
 		return content{}, err

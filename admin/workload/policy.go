@@ -282,7 +282,7 @@ func (l *Login) readRole(name string, r *Role) error {
 	}
 
 	if len(r.assignments) == 0 {
-		return errors.New("grants is empty; to shut the role, remove it")
+		return errors.New("grants is empty; to disable the role, remove it")
 	}
 	if err := admin.CheckProgramRoles(r.assignments); err != nil {
 		return fmt.Errorf("grants: %w", err)
@@ -327,7 +327,7 @@ func claimSyntax(glob bool) patterns.Syntax { return patterns.FinalStar.OrGlob(g
 func checkClaims(claims map[string][]string, glob bool) error {
 	if len(claims) == 0 {
 		return errors.New(
-			"claims is empty: the issuer vouches for everybody who builds there; name your repository, like repository: [example/app]")
+			"claims is empty: any job on that CI system could log in; name your repository, like repository: [example/app]")
 	}
 
 	// A value that matches the empty text is empty itself, or has nothing but stars.

@@ -76,7 +76,7 @@ func (c content) marksIn(states map[string]State) []byte {
 func (s *Service) Renew(ctx context.Context, t *Token, increment time.Duration, client []byte) (*Token, error) {
 	c := t.content
 	if !t.Renewable {
-		return nil, refusal.New(refusal.Invalid, "", "lease is not renewable; a login gives a token that is")
+		return nil, refusal.New(refusal.Invalid, "", "lease is not renewable; log in to get a renewable token")
 	}
 
 	boundToCertificate := c.Certificate != nil && t.Orphan
@@ -122,7 +122,7 @@ func (s *Service) Revoke(ctx context.Context, t *Token) error {
 // holders can log in again. Errors: *refusal.Error, and those of the ledger.
 func (s *Service) RevokeScope(ctx context.Context, by admin.Principal, scope, reason string) error {
 	if audit.Text(reason, 256) != reason || reason == "" {
-		return refusal.New(refusal.BadProposal, "reason", "give a reason, in 1 to 256 bytes of plain text; it is recorded in the ledger")
+		return refusal.New(refusal.BadProposal, "reason", "give a reason, in 1 to 256 bytes of plain text; it is recorded in the audit log")
 	}
 
 	// People copy a scope from a policy, where it ends in a wildcard.

@@ -211,7 +211,7 @@ func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
 	case fromLoginInForce, fromConfiguredBuild:
 		t.Principal, err = c.programPrincipal()
 	default:
-		return deny("the server's settings no longer give this token; log in again")
+		return deny("the server's configuration no longer allows this token; log in again")
 	}
 	if errors.Is(err, admin.ErrUnknownMachine) {
 		return deny("the credential that the token was made from is revoked or expired")

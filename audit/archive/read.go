@@ -82,7 +82,7 @@ func (a *Archive) Certificates(ctx context.Context, r Record) ([]Certificate, er
 		return nil, err
 	}
 	if !slices.EqualFunc(certs, ders, func(c Certificate, der Indexed) bool { return c.Done == der.Index }) {
-		return nil, malformed(r, inventoryFile, errors.New("it lists other certificates than the stretch has"))
+		return nil, malformed(r, inventoryFile, errors.New("it lists other certificates than the archive segment has"))
 	}
 
 	for i := range certs {

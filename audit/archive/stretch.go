@@ -111,15 +111,15 @@ type Stretch struct {
 func ParseRecord(raw []byte) (Record, error) {
 	var r Record
 	if err := json.Unmarshal(raw, &r); err != nil {
-		return r, fmt.Errorf("%w: the record of an archived stretch: %w", audit.ErrTampered, err)
+		return r, fmt.Errorf("%w: the record of an archive segment: %w", audit.ErrTampered, err)
 	}
 	if r.Version != Version {
-		return r, fmt.Errorf("%w: the archive has a stretch of version %d; run a newer version of Chancery", audit.ErrSchema, r.Version)
+		return r, fmt.Errorf("%w: the archive has a segment of version %d; run a newer version of Chancery", audit.ErrSchema, r.Version)
 	}
 
 	// The record comes from the database, and its folder becomes part of a path, so the name must have the exact form.
 	if !r.hasValidRange() || !folderName.MatchString(r.Folder) {
-		return r, fmt.Errorf("%w: the record of the archived stretch from entry %d is malformed", audit.ErrTampered, r.From)
+		return r, fmt.Errorf("%w: the record of the archive segment from entry %d is malformed", audit.ErrTampered, r.From)
 	}
 
 	return r, nil
@@ -142,7 +142,7 @@ func (r Record) String() string { return fmt.Sprintf("entries %d to %d", r.From,
 func (r Record) Announce() (audit.Entry, Put, error) {
 	raw, err := json.Marshal(r)
 	if err != nil {
-		return audit.Entry{}, Put{}, fmt.Errorf("encoding the record of a stretch: %w", err)
+		return audit.Entry{}, Put{}, fmt.Errorf("encoding the record of an archive segment: %w", err)
 	}
 	var f audit.Fields
 	f.Uint64(audit.TagCovers, r.To)

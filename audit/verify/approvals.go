@@ -220,7 +220,7 @@ func (a *approvals) changeRoster(index uint64, l audit.Leaf) error {
 	version, hasVersion := l.Uint(audit.TagVersion)
 	namesSuccessor := hasDigest && hasVersion
 	if !hasGrant || !namesSuccessor {
-		return violate(index, "it changes the roster without a grant, or without saying to what")
+		return violate(index, "it changes the list of users without a grant, or without naming the new list")
 	}
 
 	// The act names both rosters, so an approval cannot be applied on top of any other. If people were added since, it names neither
@@ -234,7 +234,7 @@ func (a *approvals) changeRoster(index uint64, l audit.Leaf) error {
 		seen.mergedGrant = g
 	}
 	if !grantIsOpen || !m.spend(act) {
-		return violate(index, "no officers approved this roster as the successor of the one in force")
+		return violate(index, "no officers approved this list of users as the successor of the current list")
 	}
 
 	a.inForce = digest
@@ -346,7 +346,7 @@ func (a *approvals) grant(index uint64, l audit.Leaf, p *proposalSeen, hash [32]
 	sameRoster := bytes.Equal(audit.ProposalField(p.raw, audit.ProposalRoster), asked[:])
 	decidedHere := sameLedger && sameRoster
 	if !decidedHere || !p.inForce(l.Time) {
-		return violate(index, "the proposal is for another ledger or other officers, or was granted outside its validity period")
+		return violate(index, "the proposal is for another audit log or other officers, or was granted outside its validity period")
 	}
 
 	// A grant is the hash over its proposal and the indexes of its votes. A proposal gives at most one.
@@ -460,7 +460,7 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 	for _, w := range slices.AppendSeq(slices.Clone(a.replacements), maps.Values(a.recoveries)) {
 		electorate, ok := e.WithDigest(audit.ProposalField(w.Proposal, audit.ProposalRoster))
 		if !ok {
-			return violate(w.Leaf, "its warrant is from officers that the database does not contain")
+			return violate(w.Leaf, "its signed approval is from officers that the database does not contain")
 		}
 		if err := w.CheckVotes(electorate); err != nil {
 			return err
@@ -510,23 +510,24 @@ func (a *approvals) checkRosters(e audit.Electorates) error {
 	stored := e.Changes()
 	for _, r := range e.Inherited() {
 		if r.Leaf != 0 {
-			return violate(r.Leaf, "the database says that it put a roster into force that was already in force before this ledger")
+			return violate(r.Leaf,
+				"the database says that it put a list of users into force that was already in force before this audit log")
 		}
 	}
 
 	for i, c := range a.changes {
 		if i >= len(stored) || !c.matches(stored[i]) {
-			return violate(c.leaf, "the database does not contain the roster that it put into force")
+			return violate(c.leaf, "the database does not contain the list of users that it put into force")
 		}
 	}
 
 	if len(stored) > len(a.changes) {
-		return violate(stored[len(a.changes)].Leaf, "the database contains a roster that no entry put into force")
+		return violate(stored[len(a.changes)].Leaf, "the database contains a list of users that no entry put into force")
 	}
 
 	for _, grant := range a.outlasted {
 		if !e.InTenure(grant.asked, grant.inForce) {
-			return violate(grant.leaf, "the request was made before a change of the roster that did more than add people")
+			return violate(grant.leaf, "the request was made before a change of the list of users that did more than add users")
 		}
 	}
 
@@ -548,7 +549,7 @@ func (a *approvals) checkRostersKept(ctx context.Context, src Source) error {
 
 	for _, c := range a.changes {
 		if !slices.ContainsFunc(rows, c.matches) {
-			return withPromise("P7", violate(c.leaf, "the database does not contain the roster that it put into force"))
+			return withPromise("P7", violate(c.leaf, "the database does not contain the list of users that it put into force"))
 		}
 	}
 

@@ -186,8 +186,8 @@ func completedRequest(l *testLog) {
 
 func TestInvalidGrantsAreReported(t *testing.T) {
 	checkTampering(t, byBoth, completedRequest, map[string]tampering{
-		"other log":       field("proposal", audit.ProposalLedger, otherHash, "for another ledger or other officers"),
-		"other roster":    field("proposal", audit.ProposalRoster, otherHash, "for another ledger or other officers"),
+		"other log":       field("proposal", audit.ProposalLedger, otherHash, "for another audit log or other officers"),
+		"other roster":    field("proposal", audit.ProposalRoster, otherHash, "for another audit log or other officers"),
 		"other act":       field("proposal", audit.ProposalActs, listOf("retire-cluster"), "is for something else"),
 		"other hash":      field("grant", audit.TagGrant, otherHash, "or with another hash"),
 		"unknown grant":   field("act", audit.TagGrant, otherHash, "was never made"),
@@ -203,7 +203,7 @@ func TestInvalidGrantsAreReported(t *testing.T) {
 		}),
 		"request from before officers were removed": {
 			changes: map[string]tags{"proposal": {audit.ProposalRoster: otherHash}, "grant": {audit.TagEarlierRoster: otherHash}},
-			reason:  "did more than add people",
+			reason:  "did more than add users",
 		},
 	})
 }
@@ -272,14 +272,14 @@ func changedRoster(l *testLog) {
 }
 
 func TestUnapprovedRostersAreReported(t *testing.T) {
-	const missing = "does not contain the roster that it put into force"
+	const missing = "does not contain the list of users that it put into force"
 	checkTampering(t, byBoth, changedRoster, map[string]tampering{
-		"no grant":        field("change", audit.TagGrant, nil, "changes the roster without a grant"),
-		"no roster":       field("change", audit.TagRoster, nil, "without saying to what"),
-		"no version":      field("change", audit.TagVersion, nil, "without saying to what"),
-		"unknown grant":   field("change", audit.TagGrant, otherHash, "no officers approved this roster"),
-		"other roster":    field("change", audit.TagRoster, otherHash, "no officers approved this roster"),
-		"other base":      field("change", audit.TagEarlierRoster, otherHash, "no officers approved this roster"),
+		"no grant":        field("change", audit.TagGrant, nil, "changes the list of users without a grant"),
+		"no roster":       field("change", audit.TagRoster, nil, "without naming the new list"),
+		"no version":      field("change", audit.TagVersion, nil, "without naming the new list"),
+		"unknown grant":   field("change", audit.TagGrant, otherHash, "no officers approved this list of users"),
+		"other roster":    field("change", audit.TagRoster, otherHash, "no officers approved this list of users"),
+		"other base":      field("change", audit.TagEarlierRoster, otherHash, "no officers approved this list of users"),
 		"row's grant":     field("change", audit.TagEarlierRoster, rosterDigest(1), missing),
 		"row deleted":     then(missing, func(l *testLog) { l.rosters = l.rosters[:1] }),
 		"row moved":       then(missing, func(l *testLog) { l.rosters[1].Leaf++ }),
@@ -297,7 +297,7 @@ func TestPeriodicCheckReportsARolledBackRoster(t *testing.T) {
 	}
 
 	checkTampering(t, verifiers{"the periodic check": periodic}, changedRoster, map[string]tampering{
-		"row deleted": then("does not contain the roster", func(l *testLog) { l.rosters = l.rosters[:1] }),
+		"row deleted": then("does not contain the list of users", func(l *testLog) { l.rosters = l.rosters[:1] }),
 	})
 }
 
@@ -321,7 +321,7 @@ func TestEndedGrantDoesNotChangeTheRoster(t *testing.T) {
 	}
 
 	checkTampering(t, byBoth, approved, map[string]tampering{
-		"late change": then("no officers approved this roster", func(l *testLog) {
+		"late change": then("no officers approved this list of users", func(l *testLog) {
 			l.event("", audit.OpRoster, tags{audit.TagGrant: l.proposals[0].Grant, audit.TagRoster: rosterDigest(2), audit.TagVersion: 2})
 		}),
 	})

@@ -40,7 +40,7 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 
 	announcedAfterwards := s.Entry >= s.To && s.Entry < v.head.Size
 	if s.From != next || !announcedAfterwards {
-		return s, false, violate(next, "the database has a record of archived %s that does not fit the ledger", s)
+		return s, false, violate(next, "the database has a record of archived %s that does not fit the audit log", s)
 	}
 
 	if err := v.checkNoOverlap(ctx, s); err != nil {
@@ -271,7 +271,7 @@ func (v *verifier) passBySummary(ctx context.Context, s archive.Stretch) error {
 	// The stretch's checkpoints have left too. The summary keeps those that a later checkpoint key may need in order to count.
 	for _, note := range s.Summary.Vouching {
 		if _, err := v.signers.add(note); err != nil {
-			return violate(s.From, "a checkpoint of the archived %s is not signed by the ledger's key: %v", s, err)
+			return violate(s.From, "a checkpoint of the archived %s is not signed by the audit log's key: %v", s, err)
 		}
 	}
 

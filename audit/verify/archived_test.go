@@ -48,12 +48,12 @@ func archivedLog(l *testLog) {
 }
 
 func TestChangedArchiveRecordsAreReported(t *testing.T) {
-	const tampered = "entry 0: ledger was changed outside the server"
+	const tampered = "entry 0: audit log was changed outside the server"
 	checkTampering(t, byBoth, archivedLog, map[string]tampering{
 		"malformed":     then(tampered, func(l *testLog) { l.segmentErr = audit.ErrTampered }),
 		"first deleted": then("none of the entries before them", func(l *testLog) { l.segments = l.segments[1:] }),
-		"early entry":   then("does not fit the ledger", func(l *testLog) { l.segments[0].Entry = 1 }),
-		"future entry":  then("does not fit the ledger", func(l *testLog) { l.segments[0].Entry = l.head.Size }),
+		"early entry":   then("does not fit the audit log", func(l *testLog) { l.segments[0].Entry = 1 }),
+		"future entry":  then("does not fit the audit log", func(l *testLog) { l.segments[0].Entry = l.head.Size }),
 		"overlap":       then("a second record", func(l *testLog) { l.segments[1].From-- }),
 		"other record":  field("announcement", audit.TagSubject, otherHash, "not the one that it commits to"),
 		"other files":   field("announcement", audit.TagManifest, otherHash, "not the one that it commits to"),
@@ -63,7 +63,7 @@ func TestChangedArchiveRecordsAreReported(t *testing.T) {
 		"not cleared":   then("marked as still in the database", func(l *testLog) { l.segments[0].Cleared = false }),
 		"gap":           extra(audit.OpArchive, tags{audit.TagCovers: 1024, audit.TagCount: 256}, "the archive ended at 512"),
 		"empty range":   extra(audit.OpArchive, tags{audit.TagCovers: 512, audit.TagCount: 0}, "the archive ended at 512"),
-		"starts too early": then("does not fit the ledger", func(l *testLog) {
+		"starts too early": then("does not fit the audit log", func(l *testLog) {
 			l.segments[1].From--
 			slices.Reverse(l.segments)
 		}),

@@ -101,7 +101,7 @@ func (c *cluster) event(index uint64, l audit.Leaf) error {
 			was := c.standings[text(audit.TagMember)]
 			final := was == "removed" || was == "retired"
 			if final && state != was {
-				return violate(index, "a member that was %s is %s again", was, state)
+				return violate(index, "an HSM that was %s is %s again", was, state)
 			}
 			c.standings[text(audit.TagMember)] = state
 			c.retired = c.retired || state == "retired"
@@ -150,7 +150,7 @@ func (c *cluster) checkRole(index uint64, l audit.Leaf) error {
 		knownRole := role == "checkpoint" || role == "offline"
 		mayHaveRole := knownRole && !c.hasOtherKeys[serial]
 		if role != "" && !mayHaveRole {
-			return violate(index, "a member joins with role %q, which is not known or not for a token that has other keys", role)
+			return violate(index, "an HSM joins with role %q, which is not known or not for a token that has other keys", role)
 		}
 		c.roles[serial] = role
 
@@ -177,7 +177,7 @@ func (c *cluster) checkRole(index uint64, l audit.Leaf) error {
 			return violate(index, "token %q has the role %s and gets another key", serial, role)
 		}
 		if from := text(audit.TagSource); l.Op == audit.OpKeyReplicate && c.roles[c.joined[from]] == "offline" {
-			return violate(index, "a key leaves the offline member %s", from)
+			return violate(index, "a key leaves the offline HSM %s", from)
 		}
 	}
 
@@ -229,14 +229,14 @@ func (c *cluster) finish(ctx context.Context, src Source, checkpointKeys [][]byt
 	err = src.Cluster.MemberRows(ctx, func(m MemberRow) error {
 		there[m.Name] = true
 		if !c.members[audit.Text(m.Name, 1024)+"\n"+audit.Text(m.Serial, 1024)] {
-			return violate(0, "no entry records that HSM member %q joined with token %q", m.Name, m.Serial)
+			return violate(0, "no entry records that HSM %q joined with token %q", m.Name, m.Serial)
 		}
 		if m.Role != c.roles[m.Serial] {
-			return violate(0, "HSM member %q has role %q in the database, %q according to the entries", m.Name, m.Role, c.roles[m.Serial])
+			return violate(0, "HSM %q has role %q in the database, %q according to the entries", m.Name, m.Role, c.roles[m.Serial])
 		}
 
 		if !matchesLastState(c.standings, m.Name, m.Standing, "active", "drained") {
-			return violate(0, "HSM member %q is %q in the database, which does not match the entries", m.Name, m.Standing)
+			return violate(0, "HSM %q is %q in the database, which does not match the entries", m.Name, m.Standing)
 		}
 
 		return nil
@@ -248,7 +248,7 @@ func (c *cluster) finish(ctx context.Context, src Source, checkpointKeys [][]byt
 	// The row of a removed member may be gone: it is deleted when its token rejoins under another name.
 	for name := range c.joined {
 		if !there[name] && c.standings[name] != "removed" {
-			return violate(0, "HSM member %q is not in the database", name)
+			return violate(0, "HSM %q is not in the database", name)
 		}
 	}
 

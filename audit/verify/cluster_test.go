@@ -45,7 +45,7 @@ func TestMisusedKeysAndHSMsAreReported(t *testing.T) {
 		"other purpose":       field("use", audit.TagPurpose, audit.PurposeCode, "generated for issuer, is used for code"),
 		"unknown role":        field("a", audit.TagRole, "other", `joins with role "other"`),
 		"on a checkpoint HSM": field("a", audit.TagRole, "checkpoint", "has the role checkpoint and gets another key"),
-		"from an offline HSM": field("a", audit.TagRole, "offline", "a key leaves the offline member a"),
+		"from an offline HSM": field("a", audit.TagRole, "offline", "a key leaves the offline HSM a"),
 		"to an offline HSM":   field("b", audit.TagRole, "offline", "has the role offline and gets another key"),
 		"role after keys":     extra(audit.OpMemberAdd, tags{audit.TagSerialNumber: "a", audit.TagRole: "offline"}, "joins with role"),
 		"enabled again":       then("", keyBecomes("disabled", "usable")),

@@ -39,7 +39,7 @@ func (v *verifier) declineIfNewer(ctx context.Context, ended error, checkpoints 
 		return withPromise("P9", err)
 	}
 
-	return fmt.Errorf("entry %d: %w; the ledger is not verified: use the version of Chancery that wrote it", index, unknown)
+	return fmt.Errorf("entry %d: %w; the audit log is not verified: use the version of Chancery that wrote it", index, unknown)
 }
 
 // checkTreeAlone hashes all entries again, without looking at what they say.

@@ -47,7 +47,7 @@ func (r *restoring) event(index uint64, l audit.Leaf) error {
 	case r.ended:
 		return violate(index, "it restores something after the restore had ended")
 	case isWarrant == (r.warrant != nil):
-		return violate(index, "a restore must begin with exactly one warrant")
+		return violate(index, "a restore must begin with exactly one signed approval")
 	case !isWarrant && manifest != r.manifest:
 		return violate(index, "it restores from a manifest other than the one the officers approved")
 	}
@@ -56,7 +56,7 @@ func (r *restoring) event(index uint64, l audit.Leaf) error {
 		items, err := audit.ParseList(list)
 		hasProposal := err == nil && len(items) > 0
 		if !hasProposal {
-			return violate(index, "its warrant cannot be read")
+			return violate(index, "its signed approval cannot be read")
 		}
 
 		predecessor, _ := l.Get(audit.TagPredecessor)
@@ -129,7 +129,7 @@ func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 		return "", violate(w.Leaf, "leaf 0 of the predecessor: %v", err)
 	}
 	if _, err := audit.OpenCheckpoint(r.previous, origin, spkis); err != nil {
-		return "", violate(0, "the checkpoint of the predecessor that it names is not signed by that ledger's keys: %v", err)
+		return "", violate(0, "the checkpoint of the predecessor that it names is not signed by that audit log's keys: %v", err)
 	}
 
 	field := func(tag uint16) []byte { return audit.ProposalField(w.Proposal, tag) }
@@ -142,16 +142,16 @@ func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 
 	switch {
 	case !forThisRestore || !forPredecessor:
-		return "", violate(w.Leaf, "its warrant is for something else")
+		return "", violate(w.Leaf, "its signed approval is for something else")
 	case !e.FollowsPredecessor(roster, leaf0.Ledger) || !bytes.Equal(field(audit.ProposalRoster), r.roster[:]):
-		return "", violate(w.Leaf, "its warrant is from other officers, not the predecessor's")
+		return "", violate(w.Leaf, "its signed approval is from other officers, not the predecessor's")
 	case !w.UsedInTime():
-		return "", violate(w.Leaf, "its warrant was not in force")
+		return "", violate(w.Leaf, "its signed approval was not in force")
 	}
 
 	electorate, ok := e.WithDigest(r.roster[:])
 	if !ok {
-		return "", violate(w.Leaf, "the database does not contain the officers of its warrant")
+		return "", violate(w.Leaf, "the database does not contain the officers of its signed approval")
 	}
 	if err := w.CheckVotes(electorate); err != nil {
 		return "", err

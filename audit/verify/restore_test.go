@@ -48,11 +48,11 @@ func TestUnapprovedRestoresAreReported(t *testing.T) {
 
 	checkTampering(t, byBoth, restoredLog, map[string]tampering{
 		"other source":        field("start", audit.TagSource, "other", `it restores from "other"`),
-		"no approval":         field("start", audit.TagWarrant, nil, "exactly one warrant"),
-		"second approval":     field("end", audit.TagWarrant, "x", "exactly one warrant"),
-		"malformed approval":  field("start", audit.TagWarrant, "x", "its warrant cannot be read"),
+		"no approval":         field("start", audit.TagWarrant, nil, "exactly one signed approval"),
+		"second approval":     field("end", audit.TagWarrant, "x", "exactly one signed approval"),
+		"malformed approval":  field("start", audit.TagWarrant, "x", "its signed approval cannot be read"),
 		"no predecessor":      field("start", audit.TagPredecessor, nil, "leaf 0 of the predecessor"),
-		"other predecessor":   field("start", audit.TagPredecessor, unrelated.leaves[0].Bytes, "not signed by that ledger's keys"),
+		"other predecessor":   field("start", audit.TagPredecessor, unrelated.leaves[0].Bytes, "not signed by that audit log's keys"),
 		"unapproved manifest": field("start", audit.TagManifest, otherHash, "is for something else, or is used up"),
 		"second manifest":     field("end", audit.TagManifest, otherHash, "it restores from a manifest other"),
 		"lost revocation":     field("end", audit.TagCount, 2, "2 revocations were carried over, 1 were"),
@@ -60,12 +60,12 @@ func TestUnapprovedRestoresAreReported(t *testing.T) {
 		"early revocation":    field("revocation", audit.TagNotAfter, nextYear, "has ended or not yet ended"),
 		"foreign revocation":  field("revocation", audit.TagSource, "other", `it revokes what "other" issued`),
 		"unlisted revocation": field("revocation", audit.TagManifest, otherHash, "carries a revocation over from a manifest other"),
-		"other action":        field("proposal", audit.ProposalAction, "backup", "its warrant is for something else"),
-		"other act":           field("proposal", audit.ProposalActs, listOf("restore 00"), "its warrant is for something else"),
-		"other log":           field("proposal", audit.ProposalLedger, otherHash, "its warrant is for something else"),
+		"other action":        field("proposal", audit.ProposalAction, "backup", "its signed approval is for something else"),
+		"other act":           field("proposal", audit.ProposalActs, listOf("restore 00"), "its signed approval is for something else"),
+		"other log":           field("proposal", audit.ProposalLedger, otherHash, "its signed approval is for something else"),
 		"other roster":        field("proposal", audit.ProposalRoster, otherHash, "from other officers"),
 		"expired":             field("proposal", audit.ProposalExpires, yesterday, "was not in force"),
-		"requester approves":  field("proposal", audit.ProposalRequester, "officer:bob", "a vote of its warrant"),
+		"requester approves":  field("proposal", audit.ProposalRequester, "officer:bob", "a vote of its signed approval"),
 		"officers that the predecessor never had": then("from other officers", func(l *testLog) {
 			old := newLog(l.t)
 			genesis := must(audit.Genesis{Domain: "ca.example", CheckpointKeys: [][]byte{testSPKI}, Roster: otherHash}.Leaf(today))
@@ -96,8 +96,8 @@ func TestUnapprovedRecoveriesAreReported(t *testing.T) {
 	}
 
 	checkTampering(t, byBoth, scenario, map[string]tampering{
-		"larger loss":        field("recovery", audit.TagKnown, 10, "its warrant is for something else"),
-		"requester approves": field("proposal", audit.ProposalRequester, "officer:bob", "a vote of its warrant"),
+		"larger loss":        field("recovery", audit.TagKnown, 10, "its signed approval is for something else"),
+		"requester approves": field("proposal", audit.ProposalRequester, "officer:bob", "a vote of its signed approval"),
 		"other entry listed": then("entry 0 is listed as a recovery", func(l *testLog) { l.recoveries[0] = 0 }),
 		"later entry of the recovery listed": then("the database lists it as a recovery", func(l *testLog) {
 			first := must(audit.DecodeLeaf(l.leaves[1].Bytes))
@@ -118,9 +118,9 @@ func TestUnapprovedReplacementsAreReported(t *testing.T) {
 	}
 
 	checkTampering(t, byBoth, scenario, map[string]tampering{
-		"other key":          field("replacement", audit.TagSPKI, testSPKI, "its warrant is for something else"),
+		"other key":          field("replacement", audit.TagSPKI, testSPKI, "its signed approval is for something else"),
 		"no recovery":        field("replacement", audit.TagState, audit.StateWithRecovery, "does not follow one"),
-		"requester approves": field("proposal", audit.ProposalRequester, "officer:bob", "a vote of its warrant"),
+		"requester approves": field("proposal", audit.ProposalRequester, "officer:bob", "a vote of its signed approval"),
 		"no rosters":         then("from officers that the database does not contain", func(l *testLog) { l.rosters = nil }),
 		"invalid key":        then("its checkpoint key is invalid", func(l *testLog) { l.replaceHSMs([]byte("x")) }),
 	})

@@ -145,7 +145,7 @@ func (p *revocationHistory) checkPage(ctx context.Context, src Source, from, to 
 	}
 
 	for leaf, row := range rows.released {
-		return violate(leaf, "the database ends the hold of %x, which no entry does", row.Serial)
+		return violate(leaf, "the database releases the hold on %x, which no entry does", row.Serial)
 	}
 	for leaf, row := range rows.blocked {
 		return violate(leaf, "the database has a record for key %x that no entry supports", row.SPKI)
@@ -266,7 +266,7 @@ func (p *revocationHistory) checkRelease(ctx context.Context, src Source, e rowE
 		mayBeOnHold = before.reason == reasonHold
 	}
 	if !mayBeOnHold {
-		return violate(e.index, "it ends the hold of %x, which is not on hold", e.serial)
+		return violate(e.index, "it releases the hold on %x, which is not on hold", e.serial)
 	}
 
 	row, here := rows.released[e.index]
@@ -278,7 +278,7 @@ func (p *revocationHistory) checkRelease(ctx context.Context, src Source, e rowE
 
 	later, err := changedAfter(ctx, src, e)
 	if err == nil && !later {
-		err = violate(e.index, "it ends the hold of %x, which the database does not", e.serial)
+		err = violate(e.index, "it releases the hold on %x, which the database does not", e.serial)
 	}
 
 	return err

@@ -178,7 +178,7 @@ func (s *signers) checkNotes() error {
 		if n := &s.notes[i]; n.text != "" {
 			_, opened, err := audit.OpenNote(n.text, s.origin, s.keysAt(n.size))
 			if err != nil {
-				return violate(n.size, "its checkpoint is not signed by the ledger's key: %v", err)
+				return violate(n.size, "its checkpoint is not signed by the audit log's key: %v", err)
 			}
 			n.by = verifiedBy(opened)
 		}

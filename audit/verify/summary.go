@@ -338,7 +338,7 @@ func CheckCopy(ctx context.Context, tree audit.Reader, size uint64, r archive.Re
 
 	have, err := json.Marshal(sum)
 	if err != nil {
-		return fmt.Errorf("encoding the summary of a stretch: %w", err)
+		return fmt.Errorf("encoding the summary of an archive segment: %w", err)
 	}
 	if want, _ := json.Marshal(r.Summary); !bytes.Equal(have, want) {
 		return violate(r.From, "the summary of the archived %s is not what the archive has", r)

@@ -412,7 +412,7 @@ func (c Comparison) String() string {
 	s := fmt.Sprintf("%s (%x) on token %s: %d signatures %s to %s", name, c.Key, c.Token, c.Count, since, c.To.UTC().Format(time.RFC3339))
 	switch {
 	case c.Surplus:
-		return fmt.Sprintf("%s, the ledger accounts for %d at most: %d were made outside it", s, c.Most, c.Count-c.Most)
+		return fmt.Sprintf("%s, the audit log accounts for %d at most: %d were made outside it", s, c.Most, c.Count-c.Most)
 	case c.Note != "":
 		return s + ": " + c.Note
 	}
@@ -436,7 +436,7 @@ func (t *Tally) compare(c SignatureCount, e beforeSpan, w Witness, skew time.Dur
 
 	switch {
 	case !known:
-		out.Note = "not compared: the ledger does not know the key, so no artefact of this CA comes from it"
+		out.Note = "not compared: the audit log does not know the key, so no artefact of this CA comes from it"
 		return out
 	case purpose == audit.PurposeSecret:
 		out.Note = "not compared: keys for secrets make no signatures"
@@ -465,7 +465,7 @@ func (t *Tally) compare(c SignatureCount, e beforeSpan, w Witness, skew time.Dur
 	case c.Count > out.Most:
 		out.Surplus = true
 	case c.Count < out.Least:
-		out.Note = fmt.Sprintf("the ledger records at least %d: the counter began later, or was reset", out.Least)
+		out.Note = fmt.Sprintf("the audit log records at least %d: the counter began later, or was reset", out.Least)
 	}
 
 	return out

@@ -317,7 +317,7 @@ func (v *verifier) checkNext(ctx context.Context, src Source, limit uint64) (atH
 	from := v.edge.Size()
 	to := min(from+limit, head.Size)
 	if head.Size < from || head.Size == 0 {
-		return false, violate(head.Size, "the ledger ends at %d but had %d entries: entries were cut off", head.Size, max(from, 1)).
+		return false, violate(head.Size, "the audit log ends at %d but had %d entries: entries were cut off", head.Size, max(from, 1)).
 			In("ledger_head")
 	}
 
@@ -378,7 +378,7 @@ func (v *verifier) checkNext(ctx context.Context, src Source, limit uint64) (atH
 		return false, err
 	}
 	if signed > head.Size {
-		return false, violate(head.Size, "there is a checkpoint of %d entries, but the ledger ends at %d: entries were cut off",
+		return false, violate(head.Size, "there is a checkpoint of %d entries, but the audit log ends at %d: entries were cut off",
 			signed, head.Size).In("ledger_head")
 	}
 
@@ -442,7 +442,7 @@ func (v *verifier) loadLateNotes(ctx context.Context, src Source) error {
 		}
 
 		if _, err := v.signers.add(note); err != nil {
-			return violate(size, "its checkpoint is not signed by the ledger's key: %v", err).In("ledger_checkpoint")
+			return violate(size, "its checkpoint is not signed by the audit log's key: %v", err).In("ledger_checkpoint")
 		}
 
 		return nil

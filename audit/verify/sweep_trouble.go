@@ -42,7 +42,7 @@ func (s *Sweeper) noteUnreadable(job sweepJob, err error) {
 		o.first = o.last
 	}
 	if !o.isTooLong() {
-		s.log.Warn("the sweeper could not read the ledger; retrying", "err", err)
+		s.log.Warn("the sweeper could not read the audit log; retrying", "err", err)
 	}
 	s.reportOwnTrouble()
 }
@@ -94,7 +94,7 @@ func (s *Sweeper) reportOwnTrouble() {
 	alarm := Alarm{Promise: "sweep", Index: audit.NoIndex}
 	switch {
 	case !since.IsZero():
-		alarm.What = "the promises have not been checked since " + since.UTC().Format(time.RFC3339) + ": the ledger cannot be read"
+		alarm.What = "the promises have not been checked since " + since.UTC().Format(time.RFC3339) + ": the audit log cannot be read"
 	case s.roundTime.spent >= lateAfterRounds*s.opt.Round:
 		alarm.What = "old entries are not being checked in time: the daily pass through all entries is long overdue"
 	default:

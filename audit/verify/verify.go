@@ -162,7 +162,7 @@ func (v *verifier) verifyAll(ctx context.Context, journal io.Reader, anchors []i
 	}
 	v.head = head
 	if head.Size == 0 {
-		return v.report, violate(0, "the ledger is empty: there is no genesis").In("ledger_head")
+		return v.report, violate(0, "the audit log is empty: there is no genesis").In("ledger_head")
 	}
 
 	// The pass ends at the head, so it would never see rows that belong to later entries.
@@ -258,7 +258,7 @@ func (v *verifier) readWitnesses(ctx context.Context, journal io.Reader, anchors
 			return fmt.Errorf("reading the intent journal: %w", err)
 		}
 		if base > v.head.Size {
-			return violate(v.head.Size, "the intent journal knows %d entries, the ledger ends at %d: entries were cut off",
+			return violate(v.head.Size, "the intent journal knows %d entries, the audit log ends at %d: entries were cut off",
 				base, v.head.Size).In("ledger_head")
 		}
 	}
@@ -307,7 +307,7 @@ func (v *verifier) addStoredCheckpoint(size uint64, body, note string) error {
 func (v *verifier) addNote(note string, anchored bool) error {
 	c, err := v.signers.add(note)
 	if err != nil {
-		return violate(sizeOfNote(note), "its checkpoint is not signed by the ledger's key: %v", err).In("ledger_checkpoint")
+		return violate(sizeOfNote(note), "its checkpoint is not signed by the audit log's key: %v", err).In("ledger_checkpoint")
 	}
 	if c.Size <= v.head.Size {
 		v.report.Signed = max(v.report.Signed, c.Size)
@@ -332,7 +332,7 @@ func (v *verifier) expectCheckpoint(c audit.Checkpoint, anchored bool) error {
 			v.signers.forget(c)
 			return nil
 		}
-		return violate(v.head.Size, "there is a checkpoint of %d entries, but the ledger ends at %d: entries were cut off",
+		return violate(v.head.Size, "there is a checkpoint of %d entries, but the audit log ends at %d: entries were cut off",
 			c.Size, v.head.Size).In("ledger_head")
 	}
 
@@ -459,7 +459,7 @@ func (v *verifier) checkEntry(ctx context.Context, s audit.StoredLeaf, h tlog.Ha
 		return violate(index, "%v", err).In("ledger_leaf")
 	}
 	if l.Ledger != v.ledger || (index == 0) != (l.Kind == audit.KindGenesis) {
-		return violate(index, "it belongs to another ledger or index").In("ledger_leaf")
+		return violate(index, "it belongs to another audit log or index").In("ledger_leaf")
 	}
 
 	// The row repeats these two in columns of their own, which the tree does not cover.

@@ -27,7 +27,7 @@ func TestChangedEntriesAreReported(t *testing.T) {
 		"deleted":         then("entry 2: it is missing", func(l *testLog) { l.deleted[2] = true }),
 		"last deleted":    then("entry 3: it is missing", func(l *testLog) { l.deleted[3] = true }),
 		"malformed":       then("invalid leaf", func(l *testLog) { l.leaves[3].Bytes = nil }),
-		"second genesis":  then("another ledger or index", func(l *testLog) { l.leaves[3].Bytes = l.leaves[0].Bytes }),
+		"second genesis":  then("another audit log or index", func(l *testLog) { l.leaves[3].Bytes = l.leaves[0].Bytes }),
 		"row's kind":      then("its row is of kind event", func(l *testLog) { l.leaves[2].Kind = audit.KindEvent }),
 		"row's intent":    then("and closes 0", func(l *testLog) { l.leaves[2].Closes = 0 }),
 		"closed twice":    then("not an open intent", func(l *testLog) { l.done("", audit.OpCMS, 1, nil) }),
@@ -42,7 +42,7 @@ func TestChangedEntriesAreReported(t *testing.T) {
 			done.ID[0]++
 			l.append(done)
 		}),
-		"other log": then("another ledger or index", func(l *testLog) {
+		"other log": then("another audit log or index", func(l *testLog) {
 			l.id = otherHash
 			l.fillTo(5)
 		}),
@@ -56,7 +56,7 @@ func TestChangedEntriesAreReported(t *testing.T) {
 func TestInvalidCheckpointsAreReported(t *testing.T) {
 	const different = "contains a different checkpoint"
 	checkTampering(t, byBoth, checkpointedLog, map[string]tampering{
-		"forged":      then("not signed by the ledger's key", func(l *testLog) { l.checkpoints[0] = l.signedBy(otherKey, l.head) }),
+		"forged":      then("not signed by the audit log's key", func(l *testLog) { l.checkpoints[0] = l.signedBy(otherKey, l.head) }),
 		"other tree":  then("do not hash to the checkpoint", func(l *testLog) { l.checkpoint(audit.Head{Size: 4}) }),
 		"larger tree": then("entries were cut off", func(l *testLog) { l.checkpoint(audit.Head{Size: 5}) }),
 		"row's size":  then(different, func(l *testLog) { l.checkpoints[0].size++ }),
@@ -79,7 +79,7 @@ func TestInvalidCheckpointsAreReported(t *testing.T) {
 }
 
 func TestSweeperRefusesAForgedLateCheckpoint(t *testing.T) {
-	for reason, key := range map[string]ed25519.PrivateKey{"": testKey, "not signed by the ledger's key": otherKey} {
+	for reason, key := range map[string]ed25519.PrivateKey{"": testKey, "not signed by the audit log's key": otherKey} {
 		l := newLog(t)
 		l.begin()
 		l.checkpoint(l.head)

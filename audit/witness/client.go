@@ -98,7 +98,7 @@ func (w Witness) cosignatureIn(lines, signed string) (string, error) {
 	// Lines that contain an empty one would make a note with another text.
 	opened, err := note.Open([]byte(text+"\n"+lines), note.VerifierList(w.Key))
 	if err != nil || opened.Text != text {
-		return "", errors.New("its answer has no valid cosignature of the key in the settings")
+		return "", errors.New("its answer has no valid cosignature of the key in the configuration file")
 	}
 	return fmt.Sprintf("\u2014 %s %s\n", opened.Sigs[0].Name, opened.Sigs[0].Base64), nil
 }

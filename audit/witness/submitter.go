@@ -288,7 +288,7 @@ func (s *Submitter) record(p *peer, result error) {
 	contradiction, contradicts := errors.AsType[*Contradiction](result)
 	switch {
 	case contradicts && p.state.Contradiction == nil:
-		s.log.Error("ALARM: a witness knows another audit log", "witness", p.state.Name, "err", result)
+		s.log.Error("ALARM: a witness has seen a different audit log", "witness", p.state.Name, "err", result)
 	case result != nil && p.state.Failure == nil:
 		s.log.Warn("a witness does not cosign", "witness", p.state.Name, "err", result)
 	case result == nil && p.state.Failure != nil:

@@ -27,10 +27,10 @@ func TestErrorsGetTheAnswerOfTheirCause(t *testing.T) {
 		{hsmstore.ErrBusy, 503, 1, "waiting for the HSMs"},
 		{ca.ErrBusy, 503, 1, "waiting for the processor"},
 		{hsmstore.ErrPIN, 503, 5, "no HSM can sign"},
-		{audit.ErrTampered, 503, 5, "the ledger is closed"},
+		{audit.ErrTampered, 503, 5, "the audit log is closed"},
 		{audit.ErrConflict, 409, 0, "changed by another request"},
 		{own, 503, 1, "wait for a slot"},
-		{errors.Join(own, audit.ErrUnavailable), 503, 5, "the ledger cannot be written"},
+		{errors.Join(own, audit.ErrUnavailable), 503, 5, "the audit log cannot be written"},
 		{errors.New("unforeseen"), 500, 0, "its log has the cause"},
 	} {
 		got := answer.For(fmt.Errorf("at /secret/path: %w", c.err))

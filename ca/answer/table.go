@@ -19,13 +19,13 @@ var table = []struct {
 	message string
 }{
 	{audit.ErrDiskFull, Unavailable, "a disk of the server is full, so nothing is recorded or signed; tell its operator"},
-	{audit.ErrBusy, Busy, "too many requests are waiting for the ledger; nothing was changed; try again"},
+	{audit.ErrBusy, Busy, "too many requests are waiting for the audit log; nothing was changed; try again"},
 	{hsmstore.ErrBusy, Busy, "too many requests are waiting for the HSMs; nothing was changed; try again"},
-	{ca.ErrBusy, Busy, "too many requests are waiting for the processor or the ledger; nothing was changed; try again"},
+	{ca.ErrBusy, Busy, "too many requests are waiting for the processor or the audit log; nothing was changed; try again"},
 	{hsmstore.ErrRate, Unavailable,
-		"a key that the request needs has been used as often as its ceiling allows in this hour; try again in the next one"},
+		"a key that the request needs has reached its hourly signing limit; try again in the next hour"},
 	{hsmstore.ErrUnwitnessed, Unavailable,
-		"the key signs only what its witnesses have seen, and too few of them answer; chancery status tells an operator which"},
+		"the key signs only what its witnesses have seen, and too few of them answer; chancery status shows an operator which witnesses"},
 	{ca.ErrInProgress, Busy, "a request with the same Idempotency-Key is in progress; repeat it to get its certificate"},
 
 	// These two also wrap the error of a context when the other side has not answered in time.
@@ -34,19 +34,19 @@ var table = []struct {
 	{oidc.ErrAway, Unavailable, "the keys of the token's issuer cannot be fetched; try again later"},
 
 	{context.DeadlineExceeded, TimedOut,
-		"it was not finished within the time limit and may have been carried out after all; look it up before you repeat the request"},
+		"the request timed out, but may still have been carried out; check the result before you repeat the request"},
 	{context.Canceled, TimedOut, "the request was cancelled before it was finished; look the object up before you repeat it"},
 
 	{audit.ErrSchema, Unavailable, "this node runs a different version of Chancery from the one that migrated the database, " +
 		"and will serve again once it is upgraded; use another node"},
-	{audit.ErrUnavailable, Unavailable, "the ledger cannot be written at the moment, and without it nothing is signed; try again later"},
+	{audit.ErrUnavailable, Unavailable, "the audit log cannot be written at the moment, so nothing is signed; try again later"},
 	{audit.ErrTampered, Unavailable,
-		"the ledger is closed until its operator has investigated, and without it nothing is signed; try again later"},
-	{audit.ErrIntentClosed, Unavailable, "this node stalled, and another one ended the request; nothing was released; try again"},
+		"the audit log is closed until its operator has investigated, so nothing is signed; try again later"},
+	{audit.ErrIntentClosed, Unavailable, "this node stalled, and another node cancelled the request; nothing was released; try again"},
 
 	{hsmstore.ErrUnavailable, Unavailable, noHSM},
 	{hsmstore.ErrClosed, Unavailable, "the server is stopping; try again later"},
-	{hsmstore.ErrKeyStopped, Unavailable, "the key that would sign is disabled or quarantined; chancery status tells an operator the cure"},
+	{hsmstore.ErrKeyStopped, Unavailable, "the key that would sign is disabled or quarantined; chancery status shows an operator the fix"},
 	{hsmstore.ErrNoKey, Unavailable, "the issuer's key is not available in the HSMs at the moment; try again later"},
 	{hsmstore.ErrToken, Unavailable, noHSM},
 	{hsmstore.ErrPIN, Unavailable, noHSM},

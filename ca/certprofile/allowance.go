@@ -30,7 +30,7 @@ func (p *Profile) checkTemplateBounds() error {
 		return nil
 	}
 	if p.Template == "" {
-		return errors.New("ceiling: it bounds a template; the ceiling of any other profile follows from its members")
+		return errors.New("ceiling: it applies only to a template; the signing limit of any other profile follows from its fields")
 	}
 
 	usage, err := keyUsage(p.Ceiling.KeyUsage)

@@ -138,7 +138,7 @@ func TestCeilingOfATemplate(t *testing.T) {
 	expect.Equal(t, "the stated extensions", stated.Extensions, []string{"1.2.3"})
 
 	_, err := certprofile.Read("lab", []byte(`{"keys": ["P-256"], "validity": "1d", "key_usage": ["digitalSignature"], "ceiling": {}}`))
-	expect.Error(t, "bounds without a template", err, "it bounds a template")
+	expect.Error(t, "bounds without a template", err, "it applies only to a template")
 }
 
 func TestConstrainedCAFitsItsCeiling(t *testing.T) {

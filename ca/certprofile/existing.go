@@ -26,7 +26,7 @@ type Difference struct {
 func RequestFor(cert *x509.Certificate, prof *Profile) (*CSR, error) {
 	if cert.IsCA {
 		return nil, refusal.New(refusal.BadCSR, "csr.basicConstraints",
-			"it is the certificate of a CA; officers decide about those (chancery ceremony)")
+			"it is the certificate of a CA; officers must approve CA certificates (chancery ceremony)")
 	}
 	if err := CheckKey("csr.subjectPublicKeyInfo", cert.PublicKey, prof.Keys); err != nil {
 		return nil, err

@@ -128,7 +128,7 @@ func (p *Profile) render(cn string, names []san.Name) (out rendered, err error) 
 
 	for name := range out.Subject {
 		if templateAttributes[name] == "" {
-			return out, fmt.Errorf("template: its output: subject has no member %q", refusal.Clip(name))
+			return out, fmt.Errorf("template: its output: subject has no field %q", refusal.Clip(name))
 		}
 	}
 

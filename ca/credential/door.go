@@ -14,7 +14,7 @@ type Door string
 const (
 	Direct        Door = "it was issued to a registration officer; renew it at POST /api/v1/renew"
 	ACME          Door = "it was issued through ACME; renew it with its ACME client"
-	Program       Door = "it was issued after a login or at a PKI mount; ask there for the next one"
+	Program       Door = "it was issued after a login or at a PKI mount; request the next certificate there"
 	Device        Door = "it was issued by EST or SCEP; renew it there"
 	DeviceAccount Door = "it was issued by EST or SCEP to a service account; send its API token there for the next one"
 	OwnServer     Door = "it is the CA server's own certificate, which the server renews itself"

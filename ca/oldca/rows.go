@@ -186,7 +186,7 @@ func (r row) certificate(t *notation) (c *Certificate, err error) {
 		return nil, errors.New("it has a different number of fields from the header")
 	}
 	if name := r[disputed]; name != "" {
-		return nil, fmt.Errorf("it has two members %q that disagree about a revocation; remove the one that means something else", name)
+		return nil, fmt.Errorf("it has two fields %q that disagree about a revocation; remove the one that means something else", name)
 	}
 
 	c = &Certificate{}

@@ -171,10 +171,10 @@ func (c certID) hasRareHash() bool {
 }
 
 // errNotOurs means that nothing authoritative can be said of a serial.
-var errNotOurs = errors.New("the serial predates this ledger, or was never issued")
+var errNotOurs = errors.New("the serial predates this audit log, or was never issued")
 
 // errNoDatabase means that the status of a certificate could not be read in time.
-var errNoDatabase = errors.New("the database is away")
+var errNoDatabase = errors.New("the database is unavailable")
 
 // readStates reads what is committed about certificates. The error is errNotOurs, or wraps errNoDatabase if the database is away.
 func (r *Responder) readStates(ctx context.Context, is *issuer, certs []certID) ([]ca.SerialState, error) {

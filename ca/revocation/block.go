@@ -27,7 +27,7 @@ func (c KeyChange) reason() string { return audit.Text(c.Reason, ca.MaxKeyReason
 func (rev *Revoker) BlockKey(ctx context.Context, c KeyChange) error {
 	// One person may block a key. That must not be a way to stop the CA's own keys without a vote.
 	if rev.registry.IsIssuerKey(c.Key) || rev.cfg.Keys.PurposeOf(c.Key) != 0 {
-		return refusal.New(refusal.BadPublicKey, "key", "it is a key of this CA; officers decide on those")
+		return refusal.New(refusal.BadPublicKey, "key", "it is a key of this CA; officers must approve changes to CA keys")
 	}
 	return rev.changeKey(ctx, audit.OpKeyBlock, c, func(at time.Time) audit.Projection {
 		return ca.BlockKey{SPKI: c.Key, Reason: c.reason(), At: at}
@@ -40,7 +40,7 @@ func (rev *Revoker) UnblockKey(ctx context.Context, c KeyChange) error {
 		return ca.UnblockKey{SPKI: c.Key, Reason: c.reason(), At: at}
 	})
 	if errors.Is(err, audit.ErrNotFound) {
-		return refusal.New(refusal.NotFound, "key", "key %x is not blocked, unless by a revocation for SSH, which is for good", c.Key)
+		return refusal.New(refusal.NotFound, "key", "key %x is not blocked, unless by a revocation for SSH, which is permanent", c.Key)
 	}
 	return err
 }

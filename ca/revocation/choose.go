@@ -157,7 +157,7 @@ func (rev *Revoker) KeepChosen(ctx context.Context, c *Chosen, p *admin.RevokeMa
 // ReadChosen reads the list stored in a record.
 func ReadChosen(r *ca.ReportRecord) (l ChosenList, err error) {
 	if err = json.Unmarshal(r.Body, &l); err == nil && r.Issuer != "" {
-		err = refusal.New(refusal.NotFound, "list", "entry %d of the ledger does not record a list of certificates", r.Entry)
+		err = refusal.New(refusal.NotFound, "list", "entry %d of the audit log does not record a list of certificates", r.Entry)
 	}
 	return l, err
 }

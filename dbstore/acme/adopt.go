@@ -15,7 +15,7 @@ func adopt(t *dbstore.Tx) error {
 		return fmt.Errorf("looking for expired orders: %w", err)
 	}
 	if err := reconcileWithdrawals(t); err != nil {
-		return fmt.Errorf("adopting what ACME has withdrawn: %w", err)
+		return fmt.Errorf("adopting ACME revocations: %w", err)
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 func keyCopied(t *dbstore.Tx, p record.KeyCopied) error {
 	return keyMembers(t, p.ID, func(list []string) ([]string, error) {
 		if slices.Contains(list, p.Member) {
-			return nil, fmt.Errorf("key %x on member %s: %w", p.ID, p.Member, audit.ErrExists)
+			return nil, fmt.Errorf("key %x on HSM %s: %w", p.ID, p.Member, audit.ErrExists)
 		}
 		return append(list, p.Member), nil
 	})

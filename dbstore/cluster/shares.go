@@ -49,7 +49,7 @@ func (s *Reader) Shares(ctx context.Context, member string, of hsmstore.PINOf) (
 
 		var set hsmstore.ShareSet
 		if err := json.Unmarshal([]byte(data), &set); err != nil {
-			return fmt.Errorf("row of the shares of member %s: %w", member, err)
+			return fmt.Errorf("row of the shares of HSM %s: %w", member, err)
 		}
 
 		if now == 1 {

@@ -48,7 +48,7 @@ func spend(t *dbstore.Tx, p admin.SpendProposal, at *audit.StoredLeaf) error {
 		return err
 	}
 	if uint64(version) != p.Roster {
-		return fmt.Errorf("roster %d came into force: %w", version, audit.ErrConflict)
+		return fmt.Errorf("version %d of the list of users came into force: %w", version, audit.ErrConflict)
 	}
 
 	for _, leaf := range p.Votes {

@@ -84,7 +84,7 @@ func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
 		c.Leaf = uint64(leaf)
 		decoded := errors.Join(json.Unmarshal(roster, &c.Roster), json.Unmarshal(warrant, &c.Warrant)) == nil
 		if !decoded || c.Roster.Version != uint64(version) {
-			return fmt.Errorf("%w: the row of roster %d cannot be read", audit.ErrTampered, version)
+			return fmt.Errorf("%w: the row of version %d of the list of users cannot be read", audit.ErrTampered, version)
 		}
 
 		// Like every first roster, this one counts only if its digest is that of entry 0, or leads to it.

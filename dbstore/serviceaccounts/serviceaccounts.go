@@ -91,7 +91,7 @@ func putMachine(t *dbstore.Tx, p admin.Machine, at time.Time) error {
 		return err
 	}
 	if n > 0 {
-		return fmt.Errorf("%w: the name of a machine", audit.ErrExists)
+		return fmt.Errorf("%w: the name of a service account", audit.ErrExists)
 	}
 
 	if p.Kind == admin.MachineCertificate {
@@ -100,7 +100,7 @@ func putMachine(t *dbstore.Tx, p admin.Machine, at time.Time) error {
 			return err
 		}
 		if n > 0 {
-			return fmt.Errorf("%w: the certificate of a machine", audit.ErrExists)
+			return fmt.Errorf("%w: the certificate of a service account", audit.ErrExists)
 		}
 	}
 
@@ -254,7 +254,7 @@ func (s *Reader) machines(ctx context.Context, query string, args ...any) (out [
 		m.TokenLife = time.Duration(life) * time.Second
 		m.RenewedItself = renewedItself != 0
 		if err := json.Unmarshal([]byte(roles), &m.Roles); err != nil {
-			return fmt.Errorf("%w: the roles of machine %s cannot be read", audit.ErrTampered, m.ID)
+			return fmt.Errorf("%w: the roles of service account %s cannot be read", audit.ErrTampered, m.ID)
 		}
 
 		out = append(out, m)

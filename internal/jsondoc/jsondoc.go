@@ -207,7 +207,7 @@ func describeExpected(t reflect.Type, value jsontext.Value) string {
 		case reflect.Slice, reflect.Array:
 			what = "a list is expected, like [a, b]"
 		case reflect.Map, reflect.Struct:
-			what = "an object with named members is expected"
+			what = "an object with named fields is expected"
 		}
 	}
 

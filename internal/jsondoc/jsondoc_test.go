@@ -36,7 +36,7 @@ func TestMistakesNameTheCure(t *testing.T) {
 		`{"zebra": 1}`:                      `zebra is not known; there are approval, formats, per_hour, hours, groups`,
 		`{"approval": true,`:                `it is not JSON: see byte 18`,
 		`{"approval":true,"approval":true}`: `approval appears twice`,
-		`[]`:                                `the document: an object with named members is expected`,
+		`[]`:                                `the document: an object with named fields is expected`,
 	} {
 		var d document
 		if err := jsondoc.Decode([]byte(text), &d); err == nil || !strings.HasPrefix(err.Error(), want) {
