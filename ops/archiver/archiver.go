@@ -136,7 +136,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 
 		pause := every
 		if err != nil {
-			a.Log.Error("archiving has stopped; it is tried again", "err", err)
+			a.Log.Error("archiving has stopped; it will be retried", "err", err)
 		} else if a.After > 0 && a.Swept() == 0 { // the server has just started
 			pause = min(every, time.Second)
 		}

@@ -37,7 +37,7 @@ const (
 var (
 	ErrUnknown = errors.New("this node has no such task of yours: it has expired, the server was restarted, or another node has it")
 	ErrNoFile  = errors.New("the task has no file, or not yet")
-	ErrFull    = errors.New("too many tasks are waiting or kept; try again when one has ended, or discard one")
+	ErrFull    = errors.New("too many tasks are waiting or kept; try again when one has finished, or discard one")
 )
 
 // Progress is told the step that the work has reached, and how much of it is done.
@@ -221,7 +221,8 @@ func (q *Queue) runNext(ctx context.Context) bool {
 	out, err := q.carryOut(ctx, t.Order, progress)
 	q.end(t, out, err)
 
-	q.log.Info("a task on the audit log has ended", "kind", t.Order.Kind, "requester", t.requester, "personal_data", t.Order.PersonalData,
+	q.log.Info("a task on the audit log has finished",
+		"kind", t.Order.Kind, "requester", t.requester, "personal_data", t.Order.PersonalData,
 		"took", time.Since(began).Round(time.Millisecond), "err", err)
 	return true
 }

@@ -55,7 +55,7 @@ func (j *dailyJob) run(ctx context.Context, now time.Time) error {
 
 	all = slices.DeleteFunc(all, func(r hsmstore.RecipientRecord) bool { return r.Removed })
 	if len(all) == 0 {
-		return errors.New("no backup token is designated, so no backup has the keys: chancery hsm backup NAME --designate")
+		return errors.New("no backup HSM is designated, so no backup has the keys: chancery hsm backup NAME --designate")
 	}
 	if j.unwritten = os.MkdirAll(j.dir, 0o700); j.unwritten != nil {
 		return fmt.Errorf("hsm.backup_dir: %w", j.unwritten)
@@ -129,7 +129,7 @@ func (j *dailyJob) verifyKeys(ctx context.Context, name string) error {
 
 	checks, err := j.keys.VerifyBackup(ctx, name)
 	if errors.Is(err, hsmstore.ErrTokenAway) {
-		j.log.Info("the backup token is not connected, so its keys are not verified today", "recipient", name)
+		j.log.Info("the backup HSM is not connected, so its keys are not verified today", "recipient", name)
 		return nil
 	}
 	if err != nil {

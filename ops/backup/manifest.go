@@ -207,7 +207,7 @@ func Open(features feature.List, text, proof []byte) (*Manifest, error) {
 	}
 	m.leaf0, m.LedgerID = leaf0, leaf0.Ledger
 	if m.Ledger != hex.EncodeToString(leaf0.Ledger[:]) || m.Origin != origin {
-		return nil, fmt.Errorf("it names ledger %s, but entry 0 belongs to %s", audit.Text(m.Origin, 100), origin)
+		return nil, fmt.Errorf("it names audit log %s, but entry 0 belongs to %s", audit.Text(m.Origin, 100), origin)
 	}
 
 	if m.Roster != nil && len(m.Rosters.Base.Officers) == 0 {
@@ -241,9 +241,9 @@ func Open(features feature.List, text, proof []byte) (*Manifest, error) {
 	recipient, _ := p.Leaf.Get(audit.TagRecipient)
 	switch {
 	case p.Leaf.Ledger != leaf0.Ledger || p.Leaf.Kind != audit.KindEvent || p.Leaf.Op != audit.OpBackup:
-		return nil, errors.New("the proof is not for a backup of this ledger")
+		return nil, errors.New("the proof is not for a backup of this audit log")
 	case recorded != m.Hash:
-		return nil, fmt.Errorf("its SHA-256 is %x, the ledger recorded %x: it was changed, or the proof belongs to another manifest",
+		return nil, fmt.Errorf("its SHA-256 is %x, the audit log recorded %x: it was changed, or the proof belongs to another manifest",
 			m.Hash, recorded)
 	case string(recipient) != m.Recipient.Name:
 		return nil, errors.New("the proof is for another recipient")
@@ -378,11 +378,11 @@ func (m *Manifest) CheckLedger(ledger string) error {
 	id, err := hex.DecodeString(ledger)
 	if err != nil || len(id) != len(m.LedgerID) {
 		return exit.Errorf(exit.Usage,
-			"--ledger ID is needed: the 64 hex digits of the ledger's id, from your own records, not from the manifest; "+
+			"--ledger ID is needed: the 64 hex digits of the audit log ID, from your own records, not from the manifest; "+
 				"chancery hsm backup and chancery audit verify show it")
 	}
 	if !bytes.Equal(id, m.LedgerID[:]) {
-		return exit.Errorf(exit.Verify, "the manifest belongs to ledger %x, not to %x", m.LedgerID, id)
+		return exit.Errorf(exit.Verify, "the manifest belongs to audit log %x, not to %x", m.LedgerID, id)
 	}
 	return nil
 }

@@ -210,7 +210,7 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	var unsigned *note.UnverifiedNoteError
 	if _, err := Open(s.Features, out.Manifest, out.Proof); errors.As(err, &unsigned) {
 		return out, fmt.Errorf(
-			"%w: a manifest needs a checkpoint signed by a key from entry 0 or a replacement, and no member with one is up "+
+			"%w: a manifest needs a checkpoint signed by a key from entry 0 or a replacement, and no HSM with one is up "+
 				"(chancery audit keys)",
 			hsmstore.ErrUnavailable)
 	} else if err != nil {

@@ -72,7 +72,7 @@ func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err e
 		return nil, err
 	}
 	if p.Issuer != "" && p.Issuer != r.Issuer {
-		return nil, fmt.Errorf("provisioner %s has all its orders signed by %s; first move that from its issuer to the issuers of "+
+		return nil, fmt.Errorf("provisioner %s has all its orders signed by %s; first move that setting from its issuer to the issuers of "+
 			"its profiles, or name another provisioner", r.Provisioner, p.Issuer)
 	}
 

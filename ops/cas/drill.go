@@ -301,7 +301,7 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 	for below, end := d.records.Head().Size, time.Now().Add(entriesTime); below > 0 && len(out) < maxEntries && time.Now().Before(end); {
 		page, err := audit.Find(ctx, d.records.Search, d.records.Head().Size, below, f, 200, time.Second)
 		if err != nil {
-			return nil, fmt.Errorf("reading the ledger: %w", err)
+			return nil, fmt.Errorf("reading the audit log: %w", err)
 		}
 
 		for _, found := range page.Found {

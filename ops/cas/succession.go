@@ -123,7 +123,7 @@ func PlanSuccession(h *Snapshot, policies []api.Policy, name, to, commonName str
 func (h *Snapshot) checkSuccessor(old api.Issuer, p requests.RotationParameters) error {
 	root := old.Parent == old.Name
 	if root != (p.Issuer.Parent == p.Successor) || p.CrossSign && !root {
-		return errors.New("only a root succeeds a root, and only a root is cross-signed in a rotation")
+		return errors.New("the successor of a root must be a root, and only a root is cross-signed in a rotation")
 	}
 	if p.CrossSign && old.Lost {
 		return fmt.Errorf("the key of %s was lost, so it cannot cross-sign; ask again: chancery ca rotate %[1]s", old.Name)

@@ -57,7 +57,7 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 		return err
 	}
 	if ledger != "" && ledger != hex.EncodeToString(genesis.Ledger[:]) {
-		return fmt.Errorf("it belongs to ledger %x, not to %s", genesis.Ledger, plaintext.Visible(ledger))
+		return fmt.Errorf("it belongs to audit log %x, not to %s", genesis.Ledger, plaintext.Visible(ledger))
 	}
 
 	var replaced string
@@ -81,7 +81,7 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 			return fmt.Errorf("the officers: %w", err)
 		}
 		if named, _ := p.Leaf.Hash(audit.TagRoster); p.Leaf.Op != audit.OpRoster || named != digest {
-			return errors.New("the officers do not match the entry that recorded their roster")
+			return errors.New("the officers do not match the entry that recorded their list of users")
 		}
 	}
 
@@ -130,7 +130,7 @@ func (s *TranscriptStep) verify(w io.Writer, ledger audit.LedgerID, t *Transcrip
 			return err
 		}
 		if raw, _ := asked.Leaf.Get(audit.TagProposal); !bytes.Equal(raw, s.Warrant.Proposal) {
-			return errors.New("the ledger entry records a different request")
+			return errors.New("the audit log entry records a different request")
 		}
 
 		fmt.Fprintf(w, "proposal      %s, entry %d\n", plaintext.Visible(s.ID), asked.Index)

@@ -136,7 +136,7 @@ func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, ofF
 		return err
 	}
 	if ofKey > found.Sure {
-		found = tracing.Finding{Sure: ofKey, Doubt: "the key of a service account may be somebody else's"}
+		found = tracing.Finding{Sure: ofKey, Doubt: "the key of a service account may belong to someone else"}
 	}
 
 	// Revoking a client certificate stops the account that logs in with its key. That may be an innocent one whose CSR a thief has used.

@@ -79,7 +79,7 @@ func (s *Service) Find(ctx context.Context, text string, since time.Time) (api.D
 	isOneLine := from.Requester == "" && from.AccountKey == ""
 	if isOneLine && !since.IsZero() {
 		return api.Descendants{}, refusal.New(refusal.Invalid, "since",
-			"a certificate or an invitation is traced with its whole line of renewals; leave the time out")
+			"a certificate or an invitation is traced with its whole renewal chain; leave the time out")
 	}
 
 	f := s.newSearch(from, since)

@@ -58,7 +58,8 @@ func (j *judge) https() {
 	late := j.within(c.NotAfter.Sub(c.NotBefore)/4, c.NotAfter)
 	renewal := j.routeObstacle("tls-server", "").ToRenewal(c.NotAfter)
 	if at := slices.IndexFunc(j.Issuers, func(i Issuer) bool { return i.Default && i.NotAfter.Equal(c.NotAfter) }); at >= 0 {
-		renewal = cmp.Or(renewal, &checkup.Obstacle{Why: checkup.Say("it ends with its issuer"), Cure: j.successorCure(&j.Issuers[at])})
+		renewal = cmp.Or(renewal, &checkup.Obstacle{Why: checkup.Say(
+			"it expires together with its issuer"), Cure: j.successorCure(&j.Issuers[at])})
 	}
 	if j.NotRenewed != "" {
 		cure := checkup.Say("The profile tls-server and an open issuer must permit the server's name: %s", "chancery apply -f DIR")
@@ -70,7 +71,7 @@ func (j *judge) https() {
 		if !late && !j.Now.Before(c.NotBefore) {
 			return
 		}
-		renewal = &checkup.Obstacle{Why: checkup.Say("its successor is overdue, and the server's log says why"), Cure: "chancery doctor"}
+		renewal = &checkup.Obstacle{Why: checkup.Say("its renewal is overdue, and the server's log has the cause"), Cure: "chancery doctor"}
 	}
 
 	f := checkup.Finding{Kind: HTTPSEnds, Severity: checkup.Warning, Subject: j.Node, Ends: c.NotAfter, Cure: renewal.Cure}
@@ -82,7 +83,7 @@ func (j *judge) https() {
 		f.Public = "this server has no valid certificate"
 		f.Text = checkup.Say("Clients cannot connect, because the server's own certificate is not valid now: %s", renewal.Why)
 	case j.within(checkup.Horizon, c.NotAfter):
-		f.Text = checkup.Say("Clients cannot connect from %s, when the server's own certificate ends: %s",
+		f.Text = checkup.Say("Clients cannot connect from %s, when the server's own certificate expires: %s",
 			checkup.Date(c.NotAfter), renewal.Why)
 	default:
 		return
@@ -120,7 +121,7 @@ func (j *judge) credentials() {
 		}
 	}
 
-	j.summarize(checkup.Access, "valid credentials of programs: %d", valid)
+	j.summarize(checkup.Access, "valid credentials of service accounts: %d", valid)
 }
 
 // account is what the credentials of a service account show together.
@@ -190,9 +191,9 @@ func (j *judge) endingCredential(m admin.Machine, a *account) {
 
 	j.add(checkup.Finding{
 		Kind: CredentialEnds, Severity: checkup.Warning, Subject: m.Name, Ends: m.Expires,
-		Text:   checkup.Say("The program %s loses its access at %s", m.Name, checkup.Date(m.Expires)),
+		Text:   checkup.Say("The service account %s loses access at %s", m.Name, checkup.Date(m.Expires)),
 		Cure:   j.credentialCure(m),
-		Public: "the credential of a program ends within 30 days",
+		Public: "the credential of a service account expires within 30 days",
 	})
 }
 
@@ -203,8 +204,8 @@ func (j *judge) expiredCredential(m admin.Machine, a *account) {
 
 	j.add(checkup.Finding{
 		Kind: CredentialEnds, Severity: checkup.Broken, Subject: m.Name, Ends: m.Expires,
-		Text: checkup.Say("The program %s lost its access at %s", m.Name, checkup.Date(m.Expires)),
-		Cure: checkup.Say("Give it access again with %s or, if it is gone: %s", j.credentialCure(m), revokeCommand(m)),
+		Text: checkup.Say("The service account %s lost access at %s", m.Name, checkup.Date(m.Expires)),
+		Cure: checkup.Say("Restore its access with %s or, if it is no longer used: %s", j.credentialCure(m), revokeCommand(m)),
 	})
 }
 
@@ -221,8 +222,8 @@ func (j *judge) withoutCredential(m admin.Machine, a *account) {
 
 	j.add(checkup.Finding{
 		Kind: CredentialEnds, Severity: checkup.Broken, Subject: m.Name,
-		Text: checkup.Say("The program %s is locked out, because a recovery has lost its newest credential", m.Name),
-		Cure: checkup.Say("Give it access again with %s or, if it is gone: %s",
+		Text: checkup.Say("The service account %s is locked out, because its newest credential was lost in a recovery", m.Name),
+		Cure: checkup.Say("Restore its access with %s or, if it is no longer used: %s",
 			"chancery service-account rotate "+m.Name, revokeCommand(m)),
 	})
 }
@@ -236,7 +237,8 @@ func (j *judge) restoredToken(m admin.Machine, a *account) {
 
 	j.add(checkup.Finding{
 		Kind: Superseded, Severity: checkup.Warning, Subject: m.Name,
-		Text: checkup.Say("The program %s has not been seen since the restore. If it renewed its token after the backup, it is locked out",
+		Text: checkup.Say(
+			"The service account %s has not been seen since the restore. If it renewed its token after the backup, it is locked out",
 			m.Name),
 		Cure: "chancery service-account rotate " + m.Name,
 	})
@@ -257,15 +259,16 @@ func (j *judge) clientCertificate(m admin.Machine) {
 	}
 
 	f := checkup.Finding{Kind: ClientCertificate, Severity: checkup.Broken, Subject: m.Name, Ends: ends}
-	f.Text = checkup.Say("The program %s has no valid client certificate from %s on", m.Name, checkup.Date(ends))
-	f.Cure = checkup.Say("Certify its key again with %s or, if it is gone: %s",
+	f.Text = checkup.Say("The service account %s has no valid client certificate after %s", m.Name, checkup.Date(ends))
+	f.Cure = checkup.Say("Issue a new certificate for its key with %s or, if it is no longer used: %s",
 		"chancery cert issue NAME --profile "+cmp.Or(profile, "tls-client")+" --key FILE --out FILE", revokeCommand(m))
 
 	at := slices.IndexFunc(j.Routes, func(r checkup.Route) bool { return r.Profile == profile })
 	switch {
 	case ends.IsZero():
 		// A restore has lost them, or they are revoked or archived. A certificate without a record gives no access.
-		f.Text = checkup.Say("The program %s is locked out, because this CA has no record of a valid certificate for its key", m.Name)
+		f.Text = checkup.Say("The service account %s is locked out, because this CA has no record of a valid certificate for its key",
+			m.Name)
 	case j.Now.After(ends):
 	case at >= 0 && ends.Before(m.Expires) && j.within(min(checkup.Horizon, j.Routes[at].Validity/4), ends):
 		f.Severity = checkup.Warning
@@ -295,9 +298,9 @@ func (j *judge) superseded(old, current admin.Machine) {
 	if hasEnded && untouched && !current.RenewedItself {
 		j.add(checkup.Finding{
 			Kind: Superseded, Severity: checkup.Broken, Subject: old.Name, Ends: old.Expires,
-			Text: checkup.Say("The program %s has not switched to its new credential, and its old one ended at %s",
+			Text: checkup.Say("The service account %s has not switched to its new credential, and the old credential expired at %s",
 				old.Name, checkup.Date(old.Expires)),
-			Cure: checkup.Say("Switch it or, if it is gone: %s", revokeCommand(current)),
+			Cure: checkup.Say("Switch it to the new credential or, if it is no longer used: %s", revokeCommand(current)),
 		})
 	}
 	if hasEnded {
@@ -306,9 +309,10 @@ func (j *judge) superseded(old, current admin.Machine) {
 
 	j.add(checkup.Finding{
 		Kind: Superseded, Severity: checkup.Warning, Subject: old.Name, Ends: old.Expires,
-		Text: checkup.Say("The program %s has not switched to its new credential, and its old one works only until %s",
+		Text: checkup.Say("The service account %s has not switched to its new credential, and the old credential works only until %s",
 			old.Name, checkup.Date(old.Expires)),
-		Cure: checkup.Say("Switch it, or revoke the account if you did not ask for the new one. After switching: %s",
+		Cure: checkup.Say(
+			"Switch it to the new credential, or revoke the account if you did not request that credential. After switching: %s",
 			"chancery service-account revoke "+old.Name+" --replaced --reason TEXT"),
 	})
 }
@@ -325,8 +329,8 @@ func (j *judge) credentialCure(m admin.Machine) string {
 func ownerlessFinding(m admin.Machine, severity checkup.Severity) checkup.Finding {
 	return checkup.Finding{
 		Kind: Ownerless, Severity: severity, Subject: m.Name,
-		Text: checkup.Say("The program %s has lost access, because its owner %s may no longer give it", m.Name, m.Owner),
-		Cure: checkup.Say("Keep it with %s, or give it a new credential, then: %s",
+		Text: checkup.Say("The service account %s has lost access, because its owner %s may no longer grant its roles", m.Name, m.Owner),
+		Cure: checkup.Say("Transfer it to the organisation with %s, or give it a new credential, then: %s",
 			"chancery service-account adopt "+m.Name, revokeCommand(m)),
 	}
 }
@@ -335,8 +339,8 @@ func ownerlessFinding(m admin.Machine, severity checkup.Severity) checkup.Findin
 func keyFinding(m admin.Machine, severity checkup.Severity) checkup.Finding {
 	return checkup.Finding{
 		Kind: AccountKey, Severity: severity, Subject: m.Name,
-		Text: checkup.Say("The program %s has lost access: %s", m.Name, m.KeyProblem),
-		Cure: checkup.Say("Release the hold or unblock the key, or give it a certificate for a new key with %s, or end it: %s",
+		Text: checkup.Say("The service account %s has lost access: %s", m.Name, m.KeyProblem),
+		Cure: checkup.Say("Release the hold or unblock the key, or give it a certificate for a new key with %s, or revoke it: %s",
 			"chancery service-account rotate "+m.Name+" --cert FILE", "chancery service-account revoke "+m.Name+" --reason TEXT"),
 	}
 }

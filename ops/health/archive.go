@@ -36,7 +36,7 @@ func (j *judge) archive() {
 			Text: checkup.Say("Entries may have been removed from the audit log, because this node has never seen their archived copy: %s",
 				err),
 			Cure: checkup.Say(
-				"Give this node the whole archive. If there is none with these entries, somebody has tampered with the database"),
+				"Give this node access to the complete archive. If no archive has these entries, someone has tampered with the database"),
 		})
 	}
 
@@ -45,7 +45,7 @@ func (j *judge) archive() {
 			Kind: ArchiveAhead, Severity: checkup.Warning, Subject: "archive",
 			Text: checkup.Say("Valid certificates that expire before %s may be in the archive, where they cannot be revoked",
 				checkup.Date(horizon)),
-			Cure: checkup.Say("If no clock has run ahead that far, somebody has tampered with the database and the archive"),
+			Cure: checkup.Say("Unless a clock was set that far ahead, someone has tampered with the database and the archive"),
 		})
 	}
 
@@ -60,8 +60,8 @@ func (j *judge) archive() {
 	if damaged := j.Archive.Damaged; len(damaged) > 0 {
 		j.add(checkup.Finding{
 			Kind: ArchiveDamaged, Severity: checkup.Warning, Subject: "archive",
-			Text: checkup.Say("Parts of the archive are damaged (%d), first %s", len(damaged), damaged[0].Error()),
-			Cure: checkup.Say("Put the file back from a copy or an earlier version; the server notices within a minute"),
+			Text: checkup.Say("Parts of the archive are damaged (%d), starting with %s", len(damaged), damaged[0].Error()),
+			Cure: checkup.Say("Restore the file from a copy or an earlier version; the server detects it within a minute"),
 		})
 	}
 }

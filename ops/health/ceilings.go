@@ -27,7 +27,7 @@ func (p *Parts) readCeilings(ctx context.Context, s *Stored) error {
 
 	report, err := p.Ceilings.Report(ctx)
 	if err != nil {
-		return fmt.Errorf("reading the ceilings: %w", err)
+		return fmt.Errorf("reading the signing limits: %w", err)
 	}
 	s.Ceilings = Ceilings{Lacking: report.Enforced == "", Differing: len(report.Needed)}
 	return nil
@@ -41,8 +41,9 @@ func (j *judge) ceilings() {
 	if j.Ceilings.Lacking {
 		j.report.Notes = append(j.report.Notes, api.Note{
 			Check: noteNoLimits,
-			Text:  checkup.Say("The signer has no ceilings, and signs no certificate, CRL or file until the officers approve them"),
-			Cure:  cure,
+			Text: checkup.Say(
+				"The signer has no signing limits yet, and signs no certificate, CRL or file until the officers approve limits"),
+			Cure: cure,
 		})
 		return
 	}
@@ -50,7 +51,7 @@ func (j *judge) ceilings() {
 	if j.Ceilings.Differing > 0 {
 		j.report.Notes = append(j.report.Notes, api.Note{
 			Check: noteLimitsDiffer,
-			Text: checkup.Say("The ceilings differ from what the policies need, so clients may be refused. Entries that differ: %d",
+			Text: checkup.Say("The signing limits differ from what the policies need, so clients may be refused. Entries that differ: %d",
 				j.Ceilings.Differing),
 			Cure: cure,
 		})

@@ -31,13 +31,13 @@ func (j *judge) deliveries() {
 
 		f := checkup.Finding{
 			Kind: NoticesFail, Severity: checkup.Warning, Subject: target,
-			Text: checkup.Say("Notices do not reach %s", target),
+			Text: checkup.Say("Notifications do not reach %s", target),
 			Cure: "chancery notices test " + target,
 		}
 		if job.Kind == publish.JobKind {
 			f.Kind = CRLNotPublished
 			f.Text = checkup.Say("New CRLs do not reach %s, so clients that fetch them there miss revocations", target)
-			f.Cure = checkup.Say("The server's log says why; check that entry of publish.targets")
+			f.Cure = checkup.Say("The server's log has the cause; check that entry of publish.targets")
 
 			// Only a node that has tried knows what kind of failure it is. The others have its text.
 			cause := j.Uploads[job.Key]
@@ -64,7 +64,7 @@ func bucketCure(cause error, general string) string {
 	case errors.Is(cause, awsauth.ErrRoleRefused):
 		return checkup.Say("Check that the AWS role exists, and that its trust policy admits this server; see %s", bucketPage)
 	case errors.Is(cause, awsauth.ErrSourceFailed):
-		return checkup.Say("Repair the source of AWS credentials that the cause names; see %s", bucketPage)
+		return checkup.Say("Repair the source of AWS credentials named in the error; see %s", bucketPage)
 	case errors.Is(cause, awsauth.ErrMissing):
 		return checkup.Say("Give the server an AWS role, or give the bucket access_key and secret_key; see %s", bucketPage)
 	case errors.Is(cause, publish.ErrCredentialsRejected):

@@ -18,7 +18,7 @@ func (j *judge) endpoints() {
 		switch e.Status {
 		case endpoint.Unreachable:
 			f.Text = checkup.Say("The endpoint %s cannot be reached: %s", f.Subject, e.Problem)
-			f.Cure = checkup.Say("Check the service, or take it off the list of endpoints")
+			f.Cure = checkup.Say("Check the service, or remove it from the list of endpoints")
 		case endpoint.Revoked:
 			f.Text = checkup.Say("The endpoint %s serves a revoked certificate", f.Subject)
 		case endpoint.Expired:

@@ -197,7 +197,7 @@ func (j *judge) unusedFeatures() {
 
 	j.report.Notes = append(j.report.Notes, api.Note{
 		Check: noteFeaturesUnused,
-		Text:  checkup.Say("These features are on, and nothing shows that they have been used: %s", feature.Only(j.Use.Unused...)),
-		Cure:  checkup.Say("To turn them off, restart the server with the setting features: %s", feature.Only(j.Use.Used...)),
+		Text:  checkup.Say("These features are enabled, but appear to be unused: %s", feature.Only(j.Use.Unused...)),
+		Cure:  checkup.Say("To disable them, restart the server with the setting features: %s", feature.Only(j.Use.Used...)),
 	})
 }

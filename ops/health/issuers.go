@@ -225,13 +225,13 @@ func (j *judge) deviceRootEnds() {
 		ends := checkup.Date(r.RootsEnd)
 		f := checkup.Finding{
 			Kind: DeviceRootEnds, Severity: checkup.Warning, Subject: name, Ends: r.RootsEnd,
-			Text: checkup.Say("A root that vouches for the devices of %s ends on %s", name, ends),
-			Cure: checkup.Say("Add its successor to the policy: %s", "chancery apply -f DIR"),
+			Text: checkup.Say("A root CA trusted for the devices of %s expires on %s", name, ends),
+			Cure: checkup.Say("Add the new root to the policy: %s", "chancery apply -f DIR"),
 		}
 		if j.within(0, r.RootsEnd) {
 			f.Severity = checkup.Broken
-			f.Text = checkup.Say("A root that vouches for the devices of %s expired on %s, so they are refused", name, ends)
-			f.Public = "a root that vouches for devices has expired"
+			f.Text = checkup.Say("A root CA trusted for the devices of %s expired on %s, so these devices are refused", name, ends)
+			f.Public = "a root CA trusted for devices has expired"
 		}
 		j.add(f)
 	}
@@ -306,13 +306,13 @@ func (j *judge) issuerEnds() {
 
 		if len(shortened) > 0 {
 			f.Kind, f.Affects = IssuerShortens, shortened
-			f.Text = checkup.Say("Certificates from %s are shortened to the end of its chain, %s", i.Name, checkup.Date(i.NotAfter))
+			f.Text = checkup.Say("Certificates from %s are shortened, because its chain expires at %s", i.Name, checkup.Date(i.NotAfter))
 			j.add(f)
 		}
 
 		if j.within(checkup.Horizon, i.NotAfter) {
 			f.Kind, f.Affects = IssuerEnds, all
-			f.Text = checkup.Say("Clients reject all certificates of %s from %s, the end of its chain", i.Name, checkup.Date(i.NotAfter))
+			f.Text = checkup.Say("Clients reject all certificates of %s from %s, when its chain expires", i.Name, checkup.Date(i.NotAfter))
 			j.add(f)
 		}
 	}
@@ -336,8 +336,8 @@ func (j *judge) subordinateEnds() {
 			renew := "chancery ca sign " + s.Name + " --csr FILE"
 			j.add(checkup.Finding{
 				Kind: SubordinateEnds, Severity: checkup.Warning, Subject: s.Name, Ends: ends,
-				Text: checkup.Say("Clients reject all certificates of %s from %s, the end of its chain", s.Name, checkup.Date(ends)),
-				Cure: checkup.Say("Have its owner create a request, or revoke it if it is no longer used: %s", renew),
+				Text: checkup.Say("Clients reject all certificates of %s from %s, when its chain expires", s.Name, checkup.Date(ends)),
+				Cure: checkup.Say("Have its owner create a new CSR, or revoke it if it is no longer used: %s", renew),
 			})
 		}
 	}

@@ -103,7 +103,7 @@ func (j *judge) keyObstacle(name string) *checkup.Obstacle {
 	case k.State == hsmstore.KeyUnproved:
 		return &checkup.Obstacle{
 			Why:  checkup.Say("the key %s has not been verified on every HSM", name),
-			Cure: checkup.Say("Unless a repeated request creates it under this name, have it removed: %s", "chancery key destroy "+name),
+			Cure: checkup.Say("Repeat the request that creates this key, or remove the key: %s", "chancery key destroy "+name),
 		}
 	case len(k.Ready) > 0 && k.Unwitnessed != nil:
 		return unwitnessed(k)

@@ -105,7 +105,7 @@ func (j *judge) keys() {
 		}
 		j.add(checkup.Finding{
 			Kind: KeyDrift, Severity: checkup.Warning, Subject: d.Key + " on " + d.Member, Cure: d.Cure,
-			Text: checkup.Say("An HSM differs from what the ledger records: %s", d),
+			Text: checkup.Say("An HSM differs from what the audit log records: %s", d),
 		})
 	}
 

@@ -14,9 +14,10 @@ func (j *judge) lostKeyCure(k *hsmstore.KeyInfo) string {
 		return j.lostIssuerCure(&j.Issuers[at])
 	}
 	if k.Purpose == audit.PurposeSealing {
-		return checkup.Say("What it encrypted cannot be opened. Record that it is gone: %s", "chancery key destroy "+k.Name)
+		return checkup.Say("Data encrypted with this key cannot be decrypted. Record that the key is gone: %s",
+			"chancery key destroy "+k.Name)
 	}
-	return checkup.Say("Put a new key in its place, then record that this one is gone: %s", "chancery key destroy "+k.Name)
+	return checkup.Say("Replace it with a new key, then record that this key is gone: %s", "chancery key destroy "+k.Name)
 }
 
 // lostIssuerCure returns the next step for an issuer whose key is lost. CAs are replaced from the top down.
@@ -35,17 +36,17 @@ func (j *judge) lostIssuerCure(i *Issuer) string {
 	parent := j.issuerByName[i.Parent]
 	switch {
 	case i.External:
-		return checkup.Say("Repeat this until it is done: %s", rotate+" --compromised")
+		return checkup.Say("Repeat this command until the rotation is complete: %s", rotate+" --compromised")
 	case parent == i && i.Successor != "":
-		return checkup.Say("Put another CA in its place, and close this one: %s", "chancery ceremony run FILE; chancery apply -f DIR")
+		return checkup.Say("Replace it with another CA, and close this CA: %s", "chancery ceremony run FILE; chancery apply -f DIR")
 	case parent == i:
 		return rotate
 	case parent != nil && parent.Lost && parent.Parent == parent.Name && !parent.External:
-		return checkup.Say("Have every client trust the root %s. Then repeat this until it is done: %s",
+		return checkup.Say("Have every client trust the root %s. Then repeat this command until the rotation is complete: %s",
 			parent.Successor, rotate+" --compromised")
 	}
 
-	return checkup.Say("Repeat this until it is done: %s", rotate+" --compromised")
+	return checkup.Say("Repeat this command until the rotation is complete: %s", rotate+" --compromised")
 }
 
 // openBelow returns the highest open issuer below one, or nil.

@@ -147,7 +147,7 @@ func (p *Parts) Probe(ctx context.Context) (out Probed) {
 // Stored implements [Sources].
 func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 	if s.Machines, err = p.Machines.Storage.LiveMachines(ctx, time.Unix(0, 0)); err != nil {
-		return s, fmt.Errorf("reading machines: %w", err)
+		return s, fmt.Errorf("reading service accounts: %w", err)
 	}
 
 	genesis, err := p.Ledger.Leaf(ctx, 0)
@@ -166,10 +166,10 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 	}
 
 	if s.Machines, err = p.Machines.WithKeyProblems(ctx, s.Machines); err != nil {
-		return s, fmt.Errorf("checking the keys of machines: %w", err)
+		return s, fmt.Errorf("checking the keys of service accounts: %w", err)
 	}
 	if s.Ownerless, err = p.Machines.Ownerless(ctx, s.Machines); err != nil {
-		return s, fmt.Errorf("reading the owners of machines: %w", err)
+		return s, fmt.Errorf("reading the owners of service accounts: %w", err)
 	}
 
 	return s, nil

@@ -51,7 +51,7 @@ func policyMistakes(j *judge) {
 	for _, m := range j.PolicyMistakes {
 		j.add(checkup.Finding{
 			Kind: MatchesNobody, Severity: checkup.Warning, Subject: m.Policy,
-			Text: checkup.Say("In the policy %s, %q in %s matches nobody, so it neither admits nor confines anyone",
+			Text: checkup.Say("In the policy %s, %q in %s matches nobody, so it has no effect",
 				m.Policy, m.Pattern, m.Member),
 			Cure: checkup.Say("Write one of %s, then: %s", m.Hint, "chancery apply -f DIR"),
 		})

@@ -34,7 +34,7 @@ func (j *judge) damagedTables() {
 	finding := checkup.Finding{Kind: DatabaseRows, Severity: checkup.Broken, Subject: "database"}
 	switch p := j.Protection; {
 	case len(p.Damaged) > 0:
-		finding.Text = checkup.Say("Somebody else has written to these tables of the database: %s", strings.Join(p.Damaged, ", "))
+		finding.Text = checkup.Say("These database tables were changed outside the server: %s", strings.Join(p.Damaged, ", "))
 	case p.Unchecked != nil:
 		finding.Text = checkup.Say("The tables of the database cannot be checked: %s", p.Unchecked)
 	default:
@@ -48,7 +48,7 @@ func (j *judge) damagedTables() {
 func (j *judge) protection() {
 	note := api.Note{
 		Check: noteDatabaseUnprotected,
-		Text:  checkup.Say("Anybody who can write to the database can get certificates, signatures and plaintext"),
+		Text:  checkup.Say("Anyone who can write to the database can get certificates, signatures and plaintext"),
 	}
 
 	switch p := j.Protection; {
@@ -58,9 +58,9 @@ func (j *judge) protection() {
 		note.Cure = checkup.Say("The protection begins once all running nodes are upgraded and have the same database secret")
 	case j.Now.Sub(p.Adopted) < reviewTime:
 		note.Check = noteDatabaseAdopted
-		note.Text = checkup.Say("On %s these rows of the database were taken as they were: %s",
+		note.Text = checkup.Say("On %s these database rows were accepted without verification: %s",
 			checkup.Date(p.Adopted), strings.Join(p.ToReview, ", "))
-		note.Cure = checkup.Say("Look through them for any that nobody has asked for; see %s", ProtectionPage)
+		note.Cure = checkup.Say("Review them for entries that nobody requested; see %s", ProtectionPage)
 	default:
 		return
 	}

@@ -114,17 +114,17 @@ func (j *judge) hasFinding(kind *checkup.Kind, subject string) bool {
 }
 
 func (j *judge) rateObstacle(counter string) *checkup.Obstacle {
-	cure := checkup.Say("Stop the client that asks too often, or raise %s in the policy of the key, or %s in that of a CA: %s",
+	cure := checkup.Say("Stop the client that sends too many requests, or raise %s in the key's policy, or %s in the CA's policy: %s",
 		"per_hour", "ceiling.per_hour", "chancery apply -f DIR")
 
 	// Neither setting raises the rate of CRLs or of OCSP responses.
 	k := j.keyByName[counter]
 	if k == nil || k.Purpose == audit.PurposeOCSP {
-		cure = checkup.Say("Stop the client that asks too often")
+		cure = checkup.Say("Stop the client that sends too many requests")
 	}
 
 	return &checkup.Obstacle{
-		Why:   checkup.Say("the key %s has reached the rate of its ceiling, until the next full hour", counter),
+		Why:   checkup.Say("the key %s has reached its hourly signing limit, until the next full hour", counter),
 		Cure:  cure,
 		Until: j.Now.Truncate(time.Hour).Add(time.Hour),
 	}

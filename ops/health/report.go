@@ -70,7 +70,7 @@ func (r *Report) Shown() (out []checkup.Finding) {
 			out = append(out, checkup.Finding{
 				Kind: f.Kind, Severity: f.Severity, Subject: "more",
 				Text: checkup.Say("More findings of the kind %s: %d", f.Kind.Name, total[f.Kind]-checkup.MaxShown),
-				Cure: checkup.Say("Cure those that are listed, then look again"),
+				Cure: checkup.Say("Fix the listed findings, then check again"),
 			})
 		}
 	}

@@ -82,7 +82,7 @@ func (r Recipient) Restorable() bool {
 
 func (j *judge) backupCure() string {
 	if len(j.Recipients) == 0 {
-		return checkup.Say("Add a token to hsm.backups in the settings, then: %s", "chancery hsm backup NAME --designate")
+		return checkup.Say("Add a token to hsm.backups in the configuration file, then: %s", "chancery hsm backup NAME --designate")
 	}
 	return "chancery hsm backup " + j.Recipients[0].Name + " --out DIR"
 }
@@ -99,7 +99,7 @@ func (j *judge) restore() {
 	if unsaved := j.Unsaved(); len(j.Recipients) == 0 && len(unsaved) > 0 {
 		j.add(checkup.Finding{
 			Kind: NoBackup, Severity: checkup.Warning, Subject: "backup", Cure: j.backupCure(),
-			Text: checkup.Say("There is no backup, so these keys are lost with the HSMs: %s", someOf(unsaved)),
+			Text: checkup.Say("There is no backup, so these keys would be lost with the HSMs: %s", someOf(unsaved)),
 		})
 	}
 
@@ -162,12 +162,12 @@ func (j *judge) recipient(r Recipient) {
 			r.Name, r.Failure), command+" --verify --out DIR")
 	}
 
-	cure := checkup.Say("The server's log says why; this tests the token: %s", command+" --verify --out DIR")
+	cure := checkup.Say("The server's log has the cause; to test the backup HSM: %s", command+" --verify --out DIR")
 	switch {
 	case !r.Daily:
 	case j.UnwrittenBackup != nil && j.Now.Sub(r.NewestFile) >= backup.Interval:
 		warn(BackupOld, checkup.Say("The daily manifest for %s cannot be written: %s", r.Name, j.UnwrittenBackup.Error()),
-			checkup.Say("Mend that; the server tries again within ten minutes"))
+			checkup.Say("Fix the cause; the server tries again within ten minutes"))
 	case r.NewestFile.IsZero() && j.Uptime >= 2*backup.CheckInterval:
 		warn(BackupOld, checkup.Say("hsm.backup_dir has no manifest for %s", r.Name), cure)
 	case !r.NewestFile.IsZero() && j.Now.Sub(r.NewestFile) >= 2*backup.Interval:

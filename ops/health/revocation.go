@@ -131,7 +131,7 @@ func (j *judge) crl(i *Issuer, c ca.CRLRecord) {
 	// CRLs are renewed when half of their validity has passed.
 	late := j.within(c.NextUpdate.Sub(c.ThisUpdate)/4, c.NextUpdate)
 	if o == nil && late {
-		o = &checkup.Obstacle{Why: checkup.Say("its successor is overdue, and the server's log says why"), Cure: "chancery doctor"}
+		o = &checkup.Obstacle{Why: checkup.Say("its renewal is overdue, and the server's log has the cause"), Cure: "chancery doctor"}
 	}
 
 	due := slices.ContainsFunc(i.Due, func(d ca.CRLRecord) bool { return d.Shard == c.Shard })

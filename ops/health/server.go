@@ -107,7 +107,7 @@ func (j *judge) readiness() {
 		case a.Closed:
 			explained = true
 			f.Kind, f.Part = LedgerClosed, "ledger"
-			f.Text = checkup.Say("The ledger is closed, and nothing is signed: %s", a)
+			f.Text = checkup.Say("The audit log is closed, and nothing is signed: %s", a)
 			f.Public = "the ledger is closed, nothing is signed: " + a.String()
 		case a.Promise == "P4":
 			f.Kind, f.Part = CRLWrong, "ca"
@@ -137,7 +137,7 @@ func (j *judge) readiness() {
 			j.add(checkup.Finding{
 				Kind: DiskFull, Severity: checkup.Broken, Subject: d.Use, Part: "ledger",
 				Text: checkup.Say("Nothing is signed, because %s cannot be written: %s", d.Dir, d.Err),
-				Cure: checkup.Say("Make room on that disk, or repair it; never delete or shorten a journal"),
+				Cure: checkup.Say("Free up space on that disk, or repair it; never delete or shorten a journal"),
 				Err:  fmt.Errorf("%w: nothing can be recorded in %s: %w", audit.ErrUnavailable, d.Dir, d.Err),
 			})
 		}
@@ -150,7 +150,7 @@ func (j *judge) readiness() {
 	if !j.HSMsReady && !slices.ContainsFunc(j.Disks, func(d Disk) bool { return d.Err != nil }) { // workers stop on a full disk
 		j.add(checkup.Finding{
 			Kind: NoHSM, Severity: checkup.Broken, Subject: "HSMs", Part: "hsm",
-			Text: checkup.Say("No HSM can sign for an issuer or for the ledger"),
+			Text: checkup.Say("No HSM can sign for an issuer or for the audit log"),
 			Cure: j.noHSMCure(),
 			Err:  fmt.Errorf("hsm: %w", hsmstore.ErrUnavailable),
 		})
@@ -161,14 +161,14 @@ func (j *judge) noHSMCure() string {
 	if slices.ContainsFunc(j.Members, func(m hsmstore.MemberStatus) bool { return errors.Is(m.Err, protocol.ErrSigner) }) {
 		return checkup.Say("The signer is not available. Start or restart the service chancery-hsm, and read its log")
 	}
-	return checkup.Say("%s names the cause. If every HSM is lost for good: %s", "chancery doctor", "chancery hsm replace --help")
+	return checkup.Say("%s shows the cause. If every HSM is permanently lost: %s", "chancery doctor", "chancery hsm replace --help")
 }
 
 func databaseFinding(err error, unwritten bool) checkup.Finding {
 	f := checkup.Finding{
 		Kind: Database, Severity: checkup.Broken, Subject: "database",
 		Text:   checkup.Say("Health could not be read from the database, so this report may be out of date: %s", err),
-		Cure:   checkup.Say("Check the database and the network to it, then: %s", "chancery doctor"),
+		Cure:   checkup.Say("Check the database and its network connection, then: %s", "chancery doctor"),
 		Public: "the database cannot be read",
 	}
 	if unwritten {
@@ -180,7 +180,7 @@ func databaseFinding(err error, unwritten bool) checkup.Finding {
 	case errors.Is(err, audit.ErrSchema):
 		f.Cure = checkup.Say("Upgrade this node")
 	case errors.Is(err, audit.ErrDiskFull):
-		f.Cure = checkup.Say("Make room on that disk, or enlarge it; never delete or shorten a journal")
+		f.Cure = checkup.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal")
 	}
 
 	return f
@@ -189,7 +189,7 @@ func databaseFinding(err error, unwritten bool) checkup.Finding {
 func alarmFinding(a verify.Alarm) checkup.Finding {
 	f := checkup.Finding{
 		Kind: LedgerAlarm, Severity: checkup.Warning, Subject: a.Promise,
-		Text:   checkup.Say("The ledger has an alarm: %s", a),
+		Text:   checkup.Say("The audit log has an alarm: %s", a),
 		Cure:   "chancery audit verify",
 		Public: a.String(),
 	}
@@ -213,7 +213,7 @@ func (j *judge) clock() {
 		j.add(checkup.Finding{
 			Kind: ClockRanAhead, Severity: checkup.Warning, Subject: "clock",
 			Text:   checkup.Say("Clients may reject new certificates: %s", what),
-			Cure:   checkup.Say("Find out what set the clock, and renew certificates whose notBefore is in the future"),
+			Cure:   checkup.Say("Find out what changed the clock, and renew certificates whose notBefore is in the future"),
 			Public: what,
 		})
 	}
@@ -233,7 +233,7 @@ func (j *judge) clock() {
 	if j.Unsynchronized != nil {
 		j.add(checkup.Finding{
 			Kind: Unsynchronized, Severity: checkup.Warning, Subject: "clock",
-			Text: checkup.Say("No time service sets the clock, so certificates and CRLs may get wrong dates"),
+			Text: checkup.Say("The clock is not synchronized by a time service, so certificates and CRLs may get wrong dates"),
 			Cure: "timedatectl set-ntp true",
 		})
 	}
@@ -248,7 +248,7 @@ func (j *judge) disks() {
 			j.add(checkup.Finding{
 				Kind: DiskLow, Severity: checkup.Warning, Subject: d.Use,
 				Text: checkup.Say("The disk of %s is nearly full: %d MiB are left", d.Dir, d.Free>>20),
-				Cure: checkup.Say("Make room on that disk, or enlarge it; never delete or shorten a journal"),
+				Cure: checkup.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal"),
 			})
 		}
 	}
@@ -259,7 +259,7 @@ func (j *judge) members() {
 		j.add(checkup.Finding{
 			Kind: HSMBusy, Severity: checkup.Warning, Subject: "HSMs",
 			Text: checkup.Say("The HSMs are at their limit, so some clients are told to try later"),
-			Cure: checkup.Say("Slow down the client that asks the most, or add an HSM"),
+			Cure: checkup.Say("Slow down the client that sends the most requests, or add an HSM"),
 		})
 	}
 
@@ -274,15 +274,15 @@ func (j *judge) members() {
 			continue
 		case hsmstore.Out:
 			f.Kind = HSMIdle
-			f.Text = checkup.Say("HSM member %s is drained and gets no requests", m.Name)
+			f.Text = checkup.Say("HSM %s is drained and gets no requests", m.Name)
 			f.Cure = "chancery hsm admit " + m.Name + " --reason TEXT"
 		case hsmstore.Starting:
-			f.Text = checkup.Say("HSM member %s is starting", m.Name)
+			f.Text = checkup.Say("HSM %s is starting", m.Name)
 		case hsmstore.Fenced:
-			f.Text = checkup.Say("HSM member %s is fenced and needs an operator", m.Name)
+			f.Text = checkup.Say("HSM %s is fenced and needs an operator", m.Name)
 			f.Cure += "; chancery hsm admit " + m.Name + " --reason TEXT"
 		default:
-			f.Text = checkup.Say("HSM member %s is down", m.Name)
+			f.Text = checkup.Say("HSM %s is down", m.Name)
 		}
 
 		if m.Err != nil {
@@ -315,7 +315,7 @@ func (j *judge) settings() {
 
 	j.add(checkup.Finding{
 		Kind: SettingsInvalid, Severity: checkup.Warning, Subject: j.Node,
-		Text: checkup.Say("This server would not start again, because its settings no longer load: %s", j.Settings.Error()),
+		Text: checkup.Say("This server would not start again, because its configuration file no longer loads: %s", j.Settings.Error()),
 		Cure: "chancery config check",
 	})
 }

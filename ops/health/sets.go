@@ -38,7 +38,8 @@ func (j *judge) databaseBackups() {
 		j.add(checkup.Finding{
 			Kind: NoSets, Severity: checkup.Warning, Subject: "database",
 			Text: checkup.Say("The database and the journals are not backed up"),
-			Cure: checkup.Say("Set backup.to and backup.encrypt_to, or backup.external if other tools do it: %s", "chancery backup --help"),
+			Cure: checkup.Say("Set backup.to and backup.encrypt_to, or backup.external if other tools make the backups: %s",
+				"chancery backup --help"),
 		})
 	}
 
@@ -61,7 +62,7 @@ func (j *judge) destination(st sets.State) {
 	warn := func(kind *checkup.Kind, text, cure string) {
 		j.add(checkup.Finding{Kind: kind, Severity: checkup.Warning, Subject: st.Name, Text: text, Cure: cure})
 	}
-	mend := checkup.Say("Mend that, and then: %s", "chancery backup")
+	mend := checkup.Say("Fix the cause, then: %s", "chancery backup")
 
 	// A set that is due is begun at the start, and a large one takes its time.
 	overdue := j.Now.Sub(st.Made) > 2*sets.Interval && j.Uptime > time.Hour
@@ -78,7 +79,7 @@ func (j *judge) destination(st sets.State) {
 	case overdue:
 		warn(SetOld, checkup.Say("No backup has reached %s for two days", st.Name), "chancery backup")
 	case st.UpdateErr != nil && j.Now.Sub(st.Behind) > withdrawalsFollow:
-		warn(SetBehind, checkup.Say("The backup in %s lacks what was decided or withdrawn since %s: %s",
+		warn(SetBehind, checkup.Say("The backup in %s lacks the decisions and revocations since %s: %s",
 			st.Name, checkup.Date(st.Behind), st.UpdateErr), bucketCure(st.UpdateErr, mend))
 	}
 }

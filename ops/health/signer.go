@@ -54,7 +54,7 @@ func (j *judge) signer() {
 
 	j.add(checkup.Finding{
 		Kind: SignerRefused, Severity: checkup.Broken, Subject: "signer",
-		Text: checkup.Say("The signer has refused requests that an honest server never makes, so this node may have an intruder: %d",
+		Text: checkup.Say("The signer has refused requests that a healthy server never makes, so this node may be compromised: %d",
 			refused.Count),
 		Cure: checkup.Say("Find the cause with %s, then: %s", "sudo chancery-hsm status", "sudo chancery-hsm acknowledge"),
 	})
@@ -68,7 +68,8 @@ func (j *judge) oneUser() {
 
 	j.report.Notes = append(j.report.Notes, api.Note{
 		Check: noteNoSigner,
-		Text:  checkup.Say("The server's user can read the PINs, so an intruder in the server could sign anything without the officers"),
-		Cure:  checkup.Say("To give the PINs to a signer with its own user, follow %s", "docs/operating/upgrade.md#move-to-the-signer"),
+		Text: checkup.Say(
+			"The server's user can read the PINs, so an attacker who controls the server could sign anything without the officers"),
+		Cure: checkup.Say("To move the PINs to a separate signer, follow %s", "docs/operating/upgrade.md#move-to-the-signer"),
 	})
 }

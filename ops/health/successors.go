@@ -33,7 +33,7 @@ const distributeHorizon = 180 * day
 // successorCure returns the step that replaces an issuer.
 func (j *judge) successorCure(i *Issuer) string {
 	if i.External && !i.Closed {
-		return checkup.Say("Have the CA above it sign this request, then import the certificate: %s", "chancery ca csr "+i.Key)
+		return checkup.Say("Have its parent CA sign this CSR, then import the certificate: %s", "chancery ca csr "+i.Key)
 	}
 
 	for _, up := range j.chainOf(i) { // it may have to wait for the successor of a CA above it
@@ -65,10 +65,10 @@ func (j *judge) waitingRequest(matches func(successors.Need) bool) string {
 	case n.Obstacle == "":
 		return vote
 	case n.Approved:
-		return checkup.Say("Request %s is approved, and waits for this: %s", n.Request, n.Obstacle)
+		return checkup.Say("Request %s is approved, and is waiting for this: %s", n.Request, n.Obstacle)
 	}
 
-	return checkup.Say("Officers vote with %s and it also waits for this: %s", vote, n.Obstacle)
+	return checkup.Say("Officers vote with %s and the request is also waiting for this: %s", vote, n.Obstacle)
 }
 
 // successors reports the issuers that are in the last third of their lives, and the roots that clients must stop relying on.
@@ -82,12 +82,12 @@ func (j *judge) successors() {
 		f := checkup.Finding{Kind: SuccessorDue, Severity: checkup.Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
 		switch {
 		case n.Request != "":
-			f.Text = checkup.Say("%s needs a successor, as its end is %s, and the server has requested one",
+			f.Text = checkup.Say("%s needs a successor, because it expires at %s, and the server has requested one",
 				i.Name, checkup.Date(i.NotAfter))
 		case i.External:
-			f.Text = checkup.Say("%s needs a new certificate, as its end is %s", i.Name, checkup.Date(i.NotAfter))
+			f.Text = checkup.Say("%s needs a new certificate, because it expires at %s", i.Name, checkup.Date(i.NotAfter))
 		default:
-			f.Text = checkup.Say("%s needs a successor, as its end is %s, and none can be requested now: %s",
+			f.Text = checkup.Say("%s needs a successor, because it expires at %s, and none can be requested now: %s",
 				i.Name, checkup.Date(i.NotAfter), n.Obstacle)
 		}
 

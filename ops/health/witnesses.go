@@ -46,7 +46,7 @@ func lacksWitnesses(k *hsmstore.KeyInfo) checkup.Finding {
 func unwitnessed(k *hsmstore.KeyInfo) *checkup.Obstacle {
 	return &checkup.Obstacle{
 		Why: checkup.Say("the key %s signs only what its witnesses have seen, and too few of them answer (%s)", k.Name, k.Unwitnessed),
-		Cure: checkup.Say("Bring its witnesses back, or have the officers change the policy server/witnessed. Until then, no "+
+		Cure: checkup.Say("Make its witnesses available again, or have the officers change the policy server/witnessed. Until then, no "+
 			"revocation reaches a CRL of this key; see %s", witnessedKeysPage),
 	}
 }
@@ -74,12 +74,12 @@ func contradicts(name string, c *witness.Contradiction) checkup.Finding {
 
 	switch {
 	case c.Recovery > 0:
-		f.Text = checkup.Say("The witness %s has seen other entries, perhaps those that the recovery at entry %d gave up", name, c.Recovery)
-		f.Cure = checkup.Say("Have its operator check that before it begins again; see %s", witnessesPage)
+		f.Text = checkup.Say("The witness %s has seen different entries, perhaps those lost in the recovery at entry %d", name, c.Recovery)
+		f.Cure = checkup.Say("Have its operator confirm this before resetting the witness; see %s", witnessesPage)
 	case c.Later:
 		f.Text = checkup.Say("The witness %s has seen %d entries of the audit log, which now has fewer", name, c.Size)
 	default:
-		f.Text = checkup.Say("The witness %s has seen other entries than the first %d of the audit log", name, c.Size)
+		f.Text = checkup.Say("The witness %s has seen entries that differ from the first %d of the audit log", name, c.Size)
 	}
 	return f
 }
@@ -89,9 +89,9 @@ func witnessCure(failure error) string {
 	case errors.Is(failure, audit.ErrTampered):
 		return checkup.Say("The cause is in the audit log, and not at the witness: %s", "chancery audit verify")
 	case errors.Is(failure, witness.ErrUnknownLog):
-		return checkup.Say("Check its URL in ledger.witnesses, and give its operator what this prints: %s", "chancery audit keys")
+		return checkup.Say("Check its URL in ledger.witnesses, and give its operator the output of: %s", "chancery audit keys")
 	case errors.Is(failure, witness.ErrUnknownKey):
-		return checkup.Say("Give its operator the keys of all HSMs, which this prints: %s", "chancery audit keys")
+		return checkup.Say("Give its operator the keys of all HSMs, as printed by: %s", "chancery audit keys")
 	}
-	return checkup.Say("Check that the witness runs, and its entry in ledger.witnesses; the server keeps trying")
+	return checkup.Say("Check that the witness is running, and check its entry in ledger.witnesses; the server keeps trying")
 }

@@ -116,7 +116,7 @@ func (r *Runner) Resume(ctx context.Context, kind string, targets []string) erro
 	}
 
 	if dropped > 0 {
-		r.cfg.Log.Info("jobs were dropped, because their targets are no longer in the settings", "kind", kind, "jobs", dropped)
+		r.cfg.Log.Info("jobs were dropped, because their targets are no longer in the configuration file", "kind", kind, "jobs", dropped)
 	}
 	return nil
 }

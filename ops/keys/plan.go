@@ -175,7 +175,7 @@ func (k Key) Plan(purposes feature.Purposes, w Wish) (Rotation, error) {
 	}
 
 	if len(p.Generate) == 0 && p.Schedule.Versions == 0 {
-		return Rotation{}, unchangedError{refuse("name", "key %s is as you ask already; nothing would change", k.Name)}
+		return Rotation{}, unchangedError{refuse("name", "key %s is already in the requested state; nothing would change", k.Name)}
 	}
 	if w.AllHSMs && len(p.Generate) == 0 {
 		return Rotation{}, refuse("all_hsms", "this request generates no version, and prepared ones stay on their HSMs; add --ahead")

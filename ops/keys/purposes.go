@@ -28,7 +28,7 @@ func Purposes(features feature.List) feature.Purposes {
 			ID: audit.PurposeOCSP, Listed: 5, InForm: 11, Algorithms: feature.UsualAlgorithms(), Profile: ca.OCSPProfile, ServesJobs: true,
 			CannotRotate: func(key string) error {
 				return refuse("name",
-					"key %s answers OCSP requests; generate another one, and name it as ocsp.key in the settings of its CA", key)
+					"key %s answers OCSP requests; create another key, and name it as ocsp.key in the settings of its CA", key)
 			},
 			IfExported: func(key string, _ int) []string {
 				return []string{say("The recipient can answer with key %s that a revoked certificate is good", key)}

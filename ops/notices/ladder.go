@@ -115,11 +115,11 @@ func (s *Service) expiryNotice(c ca.StoredCertificate, r *Reminder, now time.Tim
 	serial := fmt.Sprintf("%x", c.Serial)
 	name := nameOf(c.PutCertificate)
 	n := Notice{Type: r.Event, Time: now, Data: Data{Subject: name,
-		Text: fmt.Sprintf("The certificate %s for %s expires at %s, in %s, and there is no newer one for the same names.",
+		Text: fmt.Sprintf("The certificate %s for %s expires at %s, in %s, and there is no newer certificate for the same names.",
 			serial, name, c.NotAfter.UTC().Format(time.RFC3339), roughDuration(c.NotAfter.Sub(now))),
 		Cure: "Renew it, or revoke it if it is no longer needed."}}
 	if r.Event == event.Expired {
-		n.Data.Text = fmt.Sprintf("The certificate %s for %s expired at %s, and there is no newer one for the same names.",
+		n.Data.Text = fmt.Sprintf("The certificate %s for %s expired at %s, and there is no newer certificate for the same names.",
 			serial, name, c.NotAfter.UTC().Format(time.RFC3339))
 		n.Data.Cure = "Clients now reject it. Renew it, or dismiss it in the console if it is no longer needed."
 	}

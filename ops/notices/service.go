@@ -122,7 +122,7 @@ func (s *Service) jobsFor(targets []string, n Notice, serial, key string) (out [
 	for _, t := range targets {
 		b, err := json.Marshal(delivery{Target: t, Notice: n, Serial: serial})
 		if err != nil {
-			s.cfg.Log.Error("a notice cannot be queued", "event", n.Type, "err", err)
+			s.cfg.Log.Error("a notification cannot be queued", "event", n.Type, "err", err)
 			continue
 		}
 		out = append(out, s.cfg.Jobs.Put(JobKind, t+"/"+string(n.Type)+"/"+key, b))
@@ -147,7 +147,7 @@ func (s *Service) Issued(c ca.PutCertificate) []audit.Projection {
 		return nil
 	}
 	n := Notice{Type: event.Issued, Time: s.cfg.Now(), Data: Data{Subject: nameOf(c),
-		Cure: "If nobody on your team requested it, have it revoked and find out who did."}}
+		Cure: "If nobody on your team requested this certificate, revoke it and find out who requested it."}}
 	n.Data.Text = fmt.Sprintf("The certificate %x for %s was issued to %s (profile %s), valid until %s.",
 		c.Serial, n.Data.Subject, c.Requester, c.Profile, c.NotAfter.UTC().Format(time.RFC3339))
 	return s.toCertificate(targets, n, c, "issued")
@@ -194,7 +194,7 @@ func (s *Service) GaveUp(j jobs.Job, why string) []audit.Projection {
 
 	n := Notice{Type: event.JobFailed, Time: s.cfg.Now(), Data: Data{Subject: j.Kind + " " + j.Key,
 		Text: fmt.Sprintf("A job of kind %s failed %d times and will not be retried: %s", j.Kind, j.Attempts, why),
-		Cure: "Correct the cause; for a notice try chancery notices test " + p.Target + "."}}
+		Cure: "Correct the cause; for a notification, try chancery notices test " + p.Target + "."}}
 	if p.Target == "" {
 		n.Data.Cure = "Correct the cause; the next CRL, or a restart of the server, triggers another attempt."
 	}
@@ -207,7 +207,7 @@ func (s *Service) GaveUp(j jobs.Job, why string) []audit.Projection {
 func (s *Service) deliver(ctx context.Context, j jobs.Job) error {
 	var p delivery
 	if err := json.Unmarshal(j.Payload, &p); err != nil {
-		return fmt.Errorf("reading the notice: %w", err)
+		return fmt.Errorf("reading the notification: %w", err)
 	}
 
 	t, err := s.target(p.Target)
@@ -226,7 +226,7 @@ func (s *Service) deliver(ctx context.Context, j jobs.Job) error {
 	err = t.Sender.Send(ctx, idOf(j.Key), p.Notice)
 	var some *LeftOut
 	if errors.As(err, &some) { // another attempt would not reach them either
-		s.cfg.Log.Warn("a notice did not reach all its recipients", "target", p.Target, "err", err)
+		s.cfg.Log.Warn("a notification did not reach all its recipients", "target", p.Target, "err", err)
 		return nil
 	}
 
@@ -265,7 +265,7 @@ func (s *Service) Try(ctx context.Context, target string) (known bool, err error
 	n := Notice{
 		Type: event.Test,
 		Time: s.cfg.Now(),
-		Data: Data{Subject: "test", Text: "This is a test notice from this certificate authority. Nothing is wrong."},
+		Data: Data{Subject: "test", Text: "This is a test notification from this certificate authority. Nothing is wrong."},
 	}
 	return true, t.Sender.Send(ctx, idOf(target+n.Time.String()), n)
 }
@@ -285,7 +285,7 @@ func (s *Service) Run(ctx context.Context) error {
 
 	for len(s.cfg.Targets) > 0 {
 		if err := s.checkOnce(ctx); err != nil && ctx.Err() == nil {
-			s.cfg.Log.Warn("some checks for due notices failed", "err", err)
+			s.cfg.Log.Warn("some checks for due notifications failed", "err", err)
 		}
 
 		select {

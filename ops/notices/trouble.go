@@ -132,7 +132,7 @@ func (s *Service) sendDirect(ctx context.Context, n Notice, key string) {
 					return
 				}
 
-				s.cfg.Log.Warn("a notice that could not be queued was not sent",
+				s.cfg.Log.Warn("a notification that could not be queued was not sent",
 					"target", name, "event", n.Type, "attempt", attempt, "err", err)
 
 				select {

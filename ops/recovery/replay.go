@@ -108,7 +108,7 @@ func (p *Replayer) read(ctx context.Context, head audit.Head) error {
 
 	// A damaged backup must still be recoverable. Without its record, an entry that the journals have is repeated.
 	if err != nil && !errors.Is(err, audit.ErrDecisionsMissing) {
-		return fmt.Errorf("reading the ledger's decisions: %w", err)
+		return fmt.Errorf("reading the audit log's decisions: %w", err)
 	}
 
 	events, err := p.judgingEvents(ctx, head)
@@ -144,7 +144,7 @@ func (p *Replayer) judgingEvents(ctx context.Context, head audit.Head) ([]*entry
 		}
 	})
 	if err != nil {
-		return nil, fmt.Errorf("reading the ledger's events: %w", err)
+		return nil, fmt.Errorf("reading the audit log's events: %w", err)
 	}
 	return events, unreadable
 }

@@ -46,7 +46,7 @@ func (a Ceilings) check(ctx context.Context, _ admin.Why) error {
 		return err
 	}
 	if len(report.Needed) == 0 {
-		return errors.New("the ceilings already allow what the policies need, and no more")
+		return errors.New("the signing limits already allow exactly what the policies need")
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func issuerPlan(p admin.IssuerParameters) (key hsmstore.KeySpec, spec ca.IssuerS
 	}
 
 	for _, name := range append([]string{p.Name, p.Parent}, p.Members...) {
-		if err := hsmconfig.CheckName("issuer or member", name); err != nil {
+		if err := hsmconfig.CheckName("issuer or HSM", name); err != nil {
 			return key, spec, err
 		}
 	}

@@ -41,7 +41,7 @@ func keySpec(purposes feature.Purposes, p admin.KeyParameters) (spec hsmstore.Ke
 		return spec, err
 	}
 	for _, name := range append([]string{p.Name}, p.Members...) {
-		if err := hsmconfig.CheckName("key or member", name); err != nil {
+		if err := hsmconfig.CheckName("key or HSM", name); err != nil {
 			return spec, err
 		}
 	}
@@ -49,7 +49,7 @@ func keySpec(purposes feature.Purposes, p admin.KeyParameters) (spec hsmstore.Ke
 		return spec, err
 	}
 	if purpose.ID == audit.PurposeCheckpoint && len(p.Members) != 1 {
-		return spec, errors.New("members: a checkpoint key never leaves its member; name the one that should hold it")
+		return spec, errors.New("members: a checkpoint key never leaves its HSM; name the one that should hold it")
 	}
 	return hsmstore.KeySpec{Name: p.Name, Purpose: purpose.ID, Algorithm: p.Algorithm, Members: p.Members}, nil
 }
@@ -62,7 +62,7 @@ func issuerKey(p admin.KeyParameters) (spec hsmstore.KeySpec, err error) {
 	}
 
 	for _, name := range append([]string{p.Name}, p.Members...) {
-		if err := hsmconfig.CheckName("key or member", name); err != nil {
+		if err := hsmconfig.CheckName("key or HSM", name); err != nil {
 			return spec, err
 		}
 	}

@@ -75,7 +75,7 @@ func (a Members) addMember(ctx context.Context, g *admin.Grant, p admin.MemberPa
 
 	steps := []string{}
 	err = a.HSM.Membership.AddMember(ctx, g, cfg, func(step string) {
-		a.Log.Info("adding HSM member", "member", p.Name, "step", step)
+		a.Log.Info("adding HSM", "member", p.Name, "step", step)
 		steps = append(steps, step)
 	})
 	return map[string]any{"member": p.Name, "serial": p.Serial, "steps": steps}, err

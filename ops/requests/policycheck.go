@@ -64,7 +64,7 @@ func (a Policies) checkNameLimits(ctx context.Context, r *feature.Review) error 
 	}
 
 	if a.HasCeilings == nil || !a.HasCeilings(ctx) {
-		return errors.New("the list needs ceilings, and this CA has no ceilings yet; ask for them with chancery hsm ceilings propose")
+		return errors.New("the list needs signing limits, and this CA has none yet; ask for them with chancery hsm ceilings propose")
 	}
 	if own, has := limits.Outside(a.OwnNames); has {
 		return fmt.Errorf("permit: it leaves out %s, which the server needs for its own certificate", own)
@@ -140,10 +140,11 @@ func checkRetired(r *feature.Review) error {
 		return nil
 	}
 	if c.Kind == ca.ProfilePolicy {
-		return fmt.Errorf("officers have put no %s %s into force; a built-in profile stays, and is narrowed with requesters",
+		return fmt.Errorf(
+			"officers have put no %s %s into force; a built-in profile cannot be removed, but can be restricted with requesters",
 			c.Kind, c.Name)
 	}
-	return fmt.Errorf("officers have put no %s %s into force; chancery policy list shows what is", c.Kind, c.Name)
+	return fmt.Errorf("officers have put no %s %s into force; chancery policy list shows the policies in force", c.Kind, c.Name)
 }
 
 func checkSchedules(r *feature.Review) error {

@@ -68,7 +68,7 @@ func (a Keys) recheckAdopt(_ context.Context, p admin.AdoptParameters) error {
 func (a Members) recheckAdd(ctx context.Context, p admin.MemberParameters) error {
 	for _, m := range a.HSM.Members() {
 		if m.Name == p.Name && m.State != hsmstore.Out {
-			return fmt.Errorf("member %s is already in the cluster and is %s", m.Name, m.State)
+			return fmt.Errorf("HSM %s is already in the cluster and is %s", m.Name, m.State)
 		}
 	}
 	return a.HSM.Backups.NotRecipient(ctx, p.Serial)

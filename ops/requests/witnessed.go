@@ -35,7 +35,7 @@ func (a Policies) checkWitnessed(ctx context.Context, r *feature.Review) error {
 		}
 
 		if a.HasCeilings == nil || !a.HasCeilings(ctx) {
-			return errors.New("witnesses need ceilings, and this CA has none yet; ask for them with chancery hsm ceilings propose")
+			return errors.New("witnesses need signing limits, and this CA has none yet; ask for them with chancery hsm ceilings propose")
 		}
 		if err := a.checkWitnessesOf(name, after[name]); err != nil {
 			return fmt.Errorf("keys.%s: %w", refusal.Clip(name), err)
@@ -65,7 +65,8 @@ func (a Policies) checkWitnessesOf(name string, w ceiling.Witnessed) error {
 	}
 	for _, witness := range quorum.Keys {
 		if !slices.ContainsFunc(a.Witnesses, witness.Equal) {
-			return fmt.Errorf("the witness %s is not in the settings; add it to ledger.witnesses on every node, and restart them", witness)
+			return fmt.Errorf("the witness %s is not in the configuration file; add it to ledger.witnesses on every node, and restart them",
+				witness)
 		}
 	}
 	return nil

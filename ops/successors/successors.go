@@ -278,7 +278,7 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 
 	n.Request = a.ID
 	n.Obstacle = a.WaitsFor
-	s.log.Warn("something is near its end; a request for its successor waits for the officers",
+	s.log.Warn("a certificate or credential expires soon; a request to replace it is waiting for the officers",
 		"what", n.Issuer+strings.Join(n.Machines, ", "), "ends", n.Ends, "id", a.ID)
 	return nil
 }

@@ -260,7 +260,7 @@ func TestNodeThatWasPutBackDoesNotBuryTheLaterHistory(t *testing.T) {
 			n.restart()
 			n.decide("another history\n")
 			n.keeper.writeDue(t.Context(), time.Now().Add(Interval))
-			expect.Error(t, "the state", n.keeper.States()[0].Err, newest+" knows more than this node")
+			expect.Error(t, "the state", n.keeper.States()[0].Err, newest+" has newer data than this node")
 			expect.ErrorIs(t, "a set on request", n.keeper.WriteNow(t.Context(), false)[0].Err, ErrPutBack)
 			expect.Equal(t, "the newest set", n.found()[0].Name, newest)
 			decisions, _ := n.unpacked(n.found()[0], Decisions)

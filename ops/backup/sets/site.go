@@ -123,7 +123,7 @@ func (s *site) begin(set string, p progress) error {
 var errEmptied = errors.New("has lost all its backups; mount it, or run chancery backup --start-over if it was emptied on purpose")
 
 // ErrPutBack means that a destination has a later history of this node than the node itself.
-var ErrPutBack = errors.New("knows more than this node, which seems to have been put back from a copy")
+var ErrPutBack = errors.New("has newer data than this node, which seems to have been restored from a copy")
 
 // distrust notes that a new set is begun. If that fails half way, the place may have a newer set than the one that gets the updates,
 // so a set stays due until one has succeeded.
