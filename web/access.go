@@ -109,7 +109,7 @@ func Forbidden(p admin.Principal, needs rbac.Permission) error {
 			return problem.New(problem.Forbidden, "a command-line login cannot vote; vote in the console, or with a CLI key")
 		}
 		return problem.New(problem.Forbidden,
-			"granting and withdrawing access needs a login from the last %.0f minutes; run chancery login", logins.FreshTime.Minutes())
+			"granting and revoking access needs a login from the last %.0f minutes; run chancery login", logins.FreshTime.Minutes())
 	}
 
 	var roles []string

@@ -109,7 +109,7 @@ func ofStatus(status int) *problem.Problem {
 	}
 
 	return problem.New(problem.Internal,
-		"the server failed; its log has the cause under this problem's instance; give that instance to the operator")
+		"the server failed; its log has the cause under the \"instance\" ID of this error; give that ID to the operator")
 }
 
 // acmeTypes are for the errors that hit a request to ACME before or in its handler (too many, a panic): ACME's clients know

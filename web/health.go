@@ -110,7 +110,7 @@ func (s *Server) readyz(c Context) error {
 	p := problem.For(err)
 	if p.Slug == problem.Internal {
 		s.site.Log.Error("readiness check failed", "id", RequestID(c), "err", err)
-		p = problem.New(problem.NotReady, "the check failed; the log has the cause under this problem's instance")
+		p = problem.New(problem.NotReady, "the check failed; the log has the cause under the \"instance\" ID of this error")
 	}
 	p.Slug = problem.NotReady
 

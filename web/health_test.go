@@ -52,7 +52,7 @@ func TestReadiness(t *testing.T) {
 
 		for want, err := range map[string]error{
 			"hsm: one member of two answers": &problem.NotReadyError{Part: "hsm", Detail: "one member of two answers"},
-			"ledger":                         audit.ErrUnavailable, "HSM": hsmstore.ErrUnavailable, "time limit": context.DeadlineExceeded,
+			"audit log":                      audit.ErrUnavailable, "HSM": hsmstore.ErrUnavailable, "timed out": context.DeadlineExceeded,
 			"the check failed": errors.New("dial /run/secret.sock"),
 		} {
 			time.Sleep(time.Second)

@@ -39,7 +39,7 @@ func ReadLongJSON(c Context, dst any, limit int64) error {
 		return err
 	}
 	if len(bytes.TrimSpace(body)) == 0 {
-		return problem.New(problem.BadJSON, "the body is empty; send a JSON object with the members %s", memberNames(dst))
+		return problem.New(problem.BadJSON, "the body is empty; send a JSON object with the fields %s", memberNames(dst))
 	}
 
 	if err := checkDepth(body); err != nil {
@@ -106,13 +106,13 @@ func ExplainJSON(err error, dst any) error {
 	var semantic *json.SemanticError
 	switch {
 	case errors.As(err, &syntax) && errors.Is(err, jsontext.ErrDuplicateName):
-		return problem.New(problem.BadJSON, "member %s appears twice; send it once", quoteMember(syntax.JSONPointer)).
+		return problem.New(problem.BadJSON, "field %s appears twice; send it once", quoteMember(syntax.JSONPointer)).
 			At(pointer(syntax.JSONPointer), "")
 	case errors.As(err, &syntax):
 		return problem.New(problem.BadJSON, "it is not JSON (RFC 8259) in valid UTF-8: the error is at byte %d of the body",
 			syntax.ByteOffset).At(pointer(syntax.JSONPointer), "")
 	case errors.As(err, &semantic) && errors.Is(err, json.ErrUnknownName):
-		return problem.New(problem.BadJSON, "member %s is unknown; allowed: %s",
+		return problem.New(problem.BadJSON, "field %s is unknown; allowed: %s",
 			quoteMember(semantic.JSONPointer), memberNames(dst)).
 			At(pointer(semantic.JSONPointer), "")
 	case errors.As(err, &semantic):
@@ -120,7 +120,7 @@ func ExplainJSON(err error, dst any) error {
 			kindName(semantic.JSONKind), wanted(semantic.GoType)).At(pointer(semantic.JSONPointer), "")
 	}
 
-	return problem.New(problem.BadJSON, "the body cannot be read; send a JSON object with the members %s", memberNames(dst))
+	return problem.New(problem.BadJSON, "the body cannot be read; send a JSON object with the fields %s", memberNames(dst))
 }
 
 // pointer is p, unless the client's own member names in it are too long or too odd to

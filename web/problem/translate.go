@@ -98,7 +98,7 @@ func For(err error) *Problem {
 		return New(slug, "%s", told.Message)
 	}
 
-	return New(Internal, "the server failed; its log has the cause under this problem's instance; give that instance to the operator")
+	return New(Internal, "the server failed; its log has the cause under the \"instance\" ID of this error; give that ID to the operator")
 }
 
 // refused translates a refusal, and names its field as the client knows it.

@@ -174,7 +174,7 @@ func answer(b *gateway.Backend, r *http.Request, body []byte) (any, error) {
 	name := strings.TrimPrefix(r.Header.Get("X-Amz-Target"), "TrentService.")
 	do, ok := operations[name]
 	if !ok && administrative.MatchString(name) {
-		return nil, kms.Refuse(refusal.Denied, "officers manage keys and policies here: chancery key generate NAME --purpose sealing")
+		return nil, kms.Refuse(refusal.Denied, "officers manage keys and policies here: chancery key create NAME --purpose encryption")
 	}
 	if !ok {
 		return nil, kms.Refuse(gateway.Unsupported, "X-Amz-Target must name one of %v", slices.Sorted(maps.Keys(operations)))

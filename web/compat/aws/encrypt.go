@@ -19,7 +19,7 @@ var oaepHashes = map[string]crypto.Hash{"RSAES_OAEP_SHA_1": crypto.SHA1, "RSAES_
 
 func checkSymmetric(algorithm string) error {
 	if algorithm != "" && algorithm != symmetric {
-		return kms.Refuse(refusal.WrongUsage, "the encryption algorithm of sealing keys is %s", symmetric)
+		return kms.Refuse(refusal.WrongUsage, "the encryption algorithm of encryption keys is %s", symmetric)
 	}
 	return nil
 }

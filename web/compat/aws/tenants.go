@@ -63,7 +63,7 @@ func (c *call) createKey(ctx context.Context, in createKeyRequest) (*describeKey
 	switch {
 	case !key.MACOnly && kind != [2]string{symmetric, "ENCRYPT_DECRYPT"}:
 		return nil, kms.Refuse(refusal.Denied, "programs create keys of the KeySpec %s, or %s for %s; the officers generate others: "+
-			"chancery key generate", symmetric, macSpec, macUsage)
+			"chancery key create", symmetric, macSpec, macUsage)
 	case in.Policy != "":
 		return nil, kms.Refuse(refusal.Invalid, "Policy is not supported: the roles and the policy of the key's family apply")
 	case cmp.Or(in.Origin, "AWS_KMS") != "AWS_KMS", in.MultiRegion, in.Store != "", in.ExternalKey != "":

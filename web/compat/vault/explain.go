@@ -60,7 +60,7 @@ func (c *call) explain(id, path string, err error) error {
 		return kms.Refuse(code, "%s", r.Told)
 	}
 
-	return kms.Refuse(code, "%s (chancery auth refusals %s)", r.Told, id)
+	return kms.Refuse(code, "%s (chancery workload refusals %s)", r.Told, id)
 }
 
 // errInvalidToken has the words at which Vault Agent logs in again.

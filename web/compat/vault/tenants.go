@@ -59,7 +59,7 @@ func createTenant(ctx context.Context, c *call, in createRequest) error {
 	switch {
 	case in.Type != "" && in.Type != typeAES && in.Type != typeHMAC:
 		return kms.Refuse(refusal.Invalid, "programs create keys of the types %s and %s; the officers generate others: "+
-			"chancery key generate", typeAES, typeHMAC)
+			"chancery key create", typeAES, typeHMAC)
 	case in.Size != 0 && (!key.MACOnly || in.Size != 32):
 		return kms.Refuse(refusal.Invalid, "key_size is for keys of the type hmac, and must be 32")
 	}

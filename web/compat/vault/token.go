@@ -17,7 +17,7 @@ import (
 )
 
 var errOtherToken = kms.Refuse(gateway.Unsupported,
-	"unsupported path; a token looks up, renews and revokes only itself (-self), and chancery auth revoke ends those of others")
+	"unsupported path; a token looks up, renews and revokes only itself (-self), and chancery workload revoke revokes other tokens")
 
 // authAnswer is what a login, a renewal and a new child token answer with. It is not data, and has its own place in the envelope.
 type authAnswer struct {

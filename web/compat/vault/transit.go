@@ -44,7 +44,7 @@ func (c *call) sealer(in sealingMembers, padding text) (kms.Caller, error) {
 }
 
 var (
-	errPadding    = kms.Refuse(refusal.Invalid, "a padding scheme is for RSA, and transit/ encrypts only with sealing keys")
+	errPadding    = kms.Refuse(refusal.Invalid, "a padding scheme is for RSA, and transit/ encrypts only with encryption keys")
 	errConvergent = kms.Refuse(refusal.Invalid, "convergent_encryption is not supported: equal plaintexts never give equal ciphertexts")
 )
 

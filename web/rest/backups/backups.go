@@ -110,7 +110,8 @@ func (s *Face) writeSets(c web.Context) error {
 
 	written := s.WriteSets(ctx, body.StartOver)
 	if len(written) == 0 {
-		return problem.New(problem.HSMConflict, "the server's settings have no backup.to; add it and restart, see chancery backup --help")
+		return problem.New(problem.HSMConflict,
+			"the server's configuration file has no backup.to; add it and restart, see chancery backup --help")
 	}
 	return web.WriteJSON(c, http.StatusOK, api.BackupSets{Sets: written})
 }

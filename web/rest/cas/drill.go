@@ -90,7 +90,7 @@ func (s *Face) drill(c web.Context) error {
 func (s *Face) report(c web.Context) error {
 	entry, err := strconv.ParseUint(web.Param(c, "entry", ""), 10, 62)
 	if err != nil {
-		return problem.New(problem.BadParameter, "the path must give the number of a report's ledger entry").At("", "entry")
+		return problem.New(problem.BadParameter, "the path must give the number of a report's audit log entry").At("", "entry")
 	}
 
 	r, err := s.Archive.Report(c.Request().Context(), entry)

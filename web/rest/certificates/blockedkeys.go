@@ -125,7 +125,7 @@ func (s *BlockedKeys) changeKey(
 	c web.Context, key [32]byte, reason string, change func(context.Context, revocation.KeyChange) error,
 ) error {
 	if strings.TrimSpace(reason) == "" || len(reason) > ca.MaxKeyReason {
-		return problem.New(problem.BadParameter, "reason is recorded in the ledger and must be 1 to %d bytes", ca.MaxKeyReason).
+		return problem.New(problem.BadParameter, "reason is recorded in the audit log and must be 1 to %d bytes", ca.MaxKeyReason).
 			At("/reason", "")
 	}
 

@@ -84,7 +84,7 @@ func (s *Face) list(c web.Context) error {
 
 	before, err := strconv.ParseUint(query.Get("before"), 10, 63)
 	if err != nil && query.Has("before") {
-		return problem.New(problem.BadParameter, "before must be as the member next has it").At("", "before")
+		return problem.New(problem.BadParameter, "before must be the value of the field \"next\" in the previous response").At("", "before")
 	}
 	list, next, err := s.Devices.Invitations(c.Request().Context(), web.Principal(c), before, limit)
 	if err != nil {

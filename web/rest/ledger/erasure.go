@@ -31,11 +31,11 @@ func (s *Face) erase(c web.Context) error {
 		return problem.New(problem.BadParameter, "value has %d bytes, at most %d are allowed", len(body.Value), maxErase).At("/value", "")
 	case body.Reason == "" || len(body.Reason) > maxErase:
 		return problem.New(problem.BadParameter,
-			"reason must say why, in 1 to %d bytes; it is recorded in the ledger permanently, so do not repeat what is to be erased",
+			"reason must say why, in 1 to %d bytes; it is recorded in the audit log permanently, so do not repeat what is to be erased",
 			maxErase).
 			At("/reason", "")
 	case body.Value != "" && strings.Contains(strings.ToLower(body.Reason), strings.ToLower(body.Value)):
-		return problem.New(problem.BadParameter, "reason repeats what is to be erased, and it is recorded in the ledger permanently").
+		return problem.New(problem.BadParameter, "reason repeats what is to be erased, and it is recorded in the audit log permanently").
 			At("/reason", "")
 	}
 

@@ -87,7 +87,7 @@ func (s *Face) findEntries(c web.Context) error {
 	}
 	if op := asked.Get("op"); op != "" {
 		if f.Op = audit.ParseOp(op); f.Op == 0 {
-			return bad("op", "%s is not a ledger operation; each entry names its operation", problem.Quote(op))
+			return bad("op", "%s is not an audit log operation; each entry names its operation", problem.Quote(op))
 		}
 	}
 

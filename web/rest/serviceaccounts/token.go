@@ -73,7 +73,7 @@ func (s *Face) refuseJob(c web.Context, denied *workload.Denial) error {
 
 	told := denied.Told
 	if kept, _ := s.Workloads.Record(c.Request().Context(), r); kept { // the job is refused either way
-		told += " (chancery auth refusals " + r.ID + ")"
+		told += " (chancery workload refusals " + r.ID + ")"
 	}
 	return problem.New(problem.TokenRefused, "%s", told).At("/subject_token", "")
 }

@@ -21,7 +21,7 @@ func (s *Face) testNotice(c web.Context) error {
 	known, err := s.TestNotice(ctx, web.Param(c, "target", ""))
 	switch {
 	case !known:
-		return problem.New(problem.NotFound, "the configuration has no such notice target; see notices.targets")
+		return problem.New(problem.NotFound, "the configuration has no such notification target; see notices.targets")
 	case err != nil:
 		return web.WriteJSON(c, http.StatusOK, api.Delivery{Problem: err.Error()})
 	}

@@ -228,7 +228,7 @@ func (s *Face) list(c web.Context) error {
 		return err
 	}
 	if q.Before, err = strconv.ParseUint(cmp.Or(query.Get("before"), "0"), 10, 63); err != nil {
-		return problem.New(problem.BadParameter, "before must be as the member next has it").At("", "before")
+		return problem.New(problem.BadParameter, "before must be the value of the field \"next\" in the previous response").At("", "before")
 	}
 
 	if query.Has("ends_within") {
