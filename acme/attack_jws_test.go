@@ -294,7 +294,7 @@ func TestAttack_ACME_04_WrongURL(t *testing.T) {
 //
 // Threat ACME-05 (ACME): Nonce replay. Defence: authenticated, single-use nonces. See also TestAttack_ACME_05*.
 //
-// Requirement (RFC 8555 §6.5, SHOULD): errors have one too.
+// Requirement (RFC 8555 §6.5, SHOULD): error responses have a Replay-Nonce too.
 //
 // Requirement (RFC 8555 §6.5, MUST): only this server's nonces are accepted, each once.
 //

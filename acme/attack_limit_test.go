@@ -138,7 +138,7 @@ func TestAttack_ACME_31_Finalize(t *testing.T) {
 //
 // Requirement (RFC 8555 §6.6, MUST): a client that exceeds a limit gets rateLimited.
 //
-// Requirement (RFC 8555 §6.6, SHOULD): with Retry-After.
+// Requirement (RFC 8555 §6.6, SHOULD): a rateLimited response has Retry-After.
 func TestAttack_ACME_31_Rates(t *testing.T) {
 	t.Parallel()
 

@@ -170,7 +170,7 @@ func TestAttack_ACME_11_ObjectsOfAnotherAccount(t *testing.T) {
 //
 // Requirement (RFC 8555 §7.3.6, MUST): a deactivated account gets 401 unauthorized.
 //
-// Requirement (RFC 8555 §7.3.6, MUST NOT): further requests with its key are accepted.
+// Requirement (RFC 8555 §7.3.6, MUST NOT): further requests with a deactivated account's key are accepted.
 func TestAttack_ACME_12_DeactivatedAccount(t *testing.T) {
 	t.Parallel()
 
@@ -292,11 +292,11 @@ func TestFinalizeOnTwoNodes(t *testing.T) {
 //
 // Requirement (RFC 8555 §7.4, MUST): the CSR has exactly the identifiers of the order.
 //
-// Requirement (RFC 8555 §7.4, MUST): they may appear in commonName, subjectAltName or both. See also TestOrderObjects.
+// Requirement (RFC 8555 §7.4, MUST): a CSR's identifiers may appear in commonName, subjectAltName or both. See also TestOrderObjects.
 //
 // Requirement (RFC 8555 §7.4, SHOULD): a bad CSR gets badCSR, with the reason.
 //
-// Requirement (RFC 8555 §7.4, SHOULD): the order stays ready for a corrected CSR.
+// Requirement (RFC 8555 §7.4, SHOULD): after badCSR, the order stays ready for a corrected CSR.
 //
 // Requirement (RFC 8555 §11.1, MUST NOT): the key of an account is certified.
 //
@@ -506,7 +506,7 @@ func plain(t *testing.T, b []byte) {
 //
 // Requirement (RFC 8555 §7.3, SHOULD): `mailto:` with header fields or several addresses is refused.
 //
-// Requirement (RFC 8555 §7.3, MUST): another scheme gets unsupportedContact, naming the supported one.
+// Requirement (RFC 8555 §7.3, MUST): a contact with a scheme other than `mailto:` gets unsupportedContact, naming the supported one.
 //
 // Requirement (RFC 8555 §7.3, MUST): a bad address gets invalidContact.
 //
@@ -587,7 +587,7 @@ func TestAccounts(t *testing.T) {
 //
 // Requirement (RFC 8555 §7.6, MUST): a reason that is not allowed gets badRevocationReason.
 //
-// Requirement (RFC 8555 §7.6, SHOULD): the error lists the allowed reasons.
+// Requirement (RFC 8555 §7.6, SHOULD): badRevocationReason lists the allowed reasons.
 func TestRevocation(t *testing.T) {
 	t.Parallel()
 

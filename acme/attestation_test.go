@@ -117,8 +117,8 @@ func withOtherName(kind san.Kind, value string) x509.CertificateRequest {
 	return x509.CertificateRequest{ExtraExtensions: san.AccountExtensions([]san.Name{{Kind: kind, Value: value}}, true)}
 }
 
-// Requirement (draft-ietf-acme-device-attest §3.2, MUST): the certificate has it octet for octet; the CSR may leave it out. See also
-// TestAttestation.
+// Requirement (draft-ietf-acme-device-attest §3.2, MUST): the certificate has the identifier octet for octet; the CSR may leave it out.
+// See also TestAttestation.
 func TestDeviceEnrols(t *testing.T) {
 	t.Parallel()
 
@@ -148,8 +148,8 @@ func TestDeviceEnrols(t *testing.T) {
 // Threat (ACME): Replayed or foreign attestation; another key or name in the CSR. Defence: nonce required, roots by format, order bound
 // to the attested key. See also TestRefusals.
 //
-// Requirement (draft-ietf-acme-device-attest §5, MUST): it covers the key authorization. DIFFERS: for `apple` the token alone, which is
-// what step-ca expects of Apple's devices.
+// Requirement (draft-ietf-acme-device-attest §5, MUST): the attestation covers the key authorization. DIFFERS: for `apple` the token
+// alone, which is what step-ca expects of Apple's devices.
 func TestNobodyGetsAnothersDevice(t *testing.T) {
 	t.Parallel()
 

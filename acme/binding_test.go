@@ -64,7 +64,8 @@ func (c *client) enrol(b acme.Binding) {
 //
 // Requirement (RFC 8555 §7.3.4, MUST): the key identifier of a binding is ASCII.
 //
-// Requirement (RFC 8555 §7.3.4, SHOULD): a missing or empty binding then gets externalAccountRequired. See also TestEmptyBinding.
+// Requirement (RFC 8555 §7.3.4, SHOULD): if bindings are required, a missing or empty one gets externalAccountRequired. See also
+// TestEmptyBinding.
 //
 // Requirement (RFC 8555 §7.3.4, MUST NOT): an account shows an unverified binding.
 //
@@ -192,7 +193,7 @@ func evidence(e audit.Evidence) (out string) {
 //
 // Requirement (RFC 8555 §7.4.1, SHOULD): whether a name may be issued is decided before it is authorized.
 //
-// Requirement (RFC 8555 §7.4.1, SHOULD): if not, the response is 403 with the reason.
+// Requirement (RFC 8555 §7.4.1, SHOULD): a name that may not be issued gets 403 with the reason.
 //
 // Requirement (RFC 8555 §7.4.1, MUST): the new authorization is pending.
 func TestPreauthorization(t *testing.T) {

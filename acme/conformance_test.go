@@ -149,7 +149,7 @@ func TestAccountObject(t *testing.T) {
 //
 // Requirement (RFC 8555 §7.3.5, MUST NOT): a key change invalidates orders or authorizations.
 //
-// Requirement (RFC 8555 §7.3.6, SHOULD NOT): its certificates are revoked.
+// Requirement (RFC 8555 §7.3.6, SHOULD NOT): the certificates of a deactivated account are revoked.
 func TestNewKeyOfAccount(t *testing.T) {
 	t.Parallel()
 
@@ -231,13 +231,13 @@ func TestMLDSAAccount(t *testing.T) {
 //
 // Requirement (RFC 8555 §7.1.4, MUST): valid authorizations have `expires`.
 //
-// Requirement (RFC 8555 §7.1.4, MUST): `wildcard` is absent from all others.
+// Requirement (RFC 8555 §7.1.4, MUST): `wildcard` is absent from authorizations for other names.
 //
 // Requirement (RFC 8555 §7.5.1, MUST): unknown fields of a challenge response are ignored.
 //
 // Requirement (RFC 8555 §7.5.1, MUST): an authorization that became valid has `expires`.
 //
-// Requirement (RFC 8555 §7.5.1, SHOULD NOT): invalid challenges are removed from it.
+// Requirement (RFC 8555 §7.5.1, SHOULD NOT): invalid challenges are removed from an authorization that became valid.
 //
 // Requirement (RFC 8555 §7.5.1, MUST): polling gets 200 while a validation is in progress.
 //
@@ -256,11 +256,11 @@ func TestMLDSAAccount(t *testing.T) {
 //
 // Requirement (RFC 8555 §8.3, MUST NOT): a token has characters outside base64url.
 //
-// Requirement (RFC 8555 §8.4, MUST): the token of dns-01 is generated in the same way.
+// Requirement (RFC 8555 §8.4, MUST): the token of dns-01 is generated like that of http-01.
 //
 // Requirement (RFC 8737 §3, MUST): the token has at least 128 random bits.
 //
-// Requirement (RFC 8737 §3, MUST NOT): it has characters outside base64url.
+// Requirement (RFC 8737 §3, MUST NOT): the token has characters outside base64url.
 //
 // Requirement (RFC 8738 §3, MUST): the authorization for an address has the type `ip`.
 //

@@ -113,11 +113,11 @@ func TestJourneyWithGoClient(t *testing.T) {
 //
 // Requirement (RFC 8555 §7.2, MUST): HEAD of newNonce returns a nonce.
 //
-// Requirement (RFC 8555 §7.2, SHOULD): with status 200.
+// Requirement (RFC 8555 §7.2, SHOULD): HEAD of newNonce gets status 200.
 //
-// Requirement (RFC 8555 §7.2, MUST): GET returns one with status 204 and no body.
+// Requirement (RFC 8555 §7.2, MUST): GET of newNonce returns a nonce with status 204 and no body.
 //
-// Requirement (RFC 8555 §7.2, MUST): neither is stored by caches.
+// Requirement (RFC 8555 §7.2, MUST): responses of newNonce are not stored by caches.
 func TestDirectoryAndNonce(t *testing.T) {
 	t.Parallel()
 
@@ -150,9 +150,9 @@ func TestDirectoryAndNonce(t *testing.T) {
 
 // Requirement (RFC 8555 §9.1, MUST): certificates are strict PEM.
 //
-// Requirement (RFC 8555 §9.1, MUST NOT): there is other text between them.
+// Requirement (RFC 8555 §9.1, MUST NOT): there is other text between certificates.
 //
-// Requirement (RFC 8555 §9.1, MUST): the first one is the end entity's.
+// Requirement (RFC 8555 §9.1, MUST): the first certificate is the end entity's.
 //
 // Requirement (RFC 8555 §9.1, SHOULD): each certificate certifies the preceding one.
 func TestDownloadIsPEM(t *testing.T) {

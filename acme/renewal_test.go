@@ -140,7 +140,7 @@ func TestRenewalInfo(t *testing.T) {
 // one that is not invalid. DIFFERS: while the earlier order is not finalized, the new one is accepted and normal rate limits apply, so
 // that an interrupted renewal does not block the next.
 //
-// Requirement (RFC 9773 §5, MUST): it gets 409 alreadyReplaced.
+// Requirement (RFC 9773 §5, MUST): an order that replaces a certificate a second time gets 409 alreadyReplaced.
 //
 // Requirement (RFC 9773 §5, SHOULD): an order is refused if its `replaces` names a certificate of another account, or without a name in
 // common. DIFFERS: `replaces` is ignored and normal rate limits apply, because clients that moved from another CA could not renew

@@ -9,7 +9,7 @@ import (
 
 // A client that polls while a name is being validated learns when to ask again (RFC 8555 §7.5.1).
 //
-// Requirement (RFC 8555 §7.5.1, SHOULD): with Retry-After, at the authorization and at the challenge.
+// Requirement (RFC 8555 §7.5.1, SHOULD): polling during a validation gets Retry-After, at the authorization and at the challenge.
 func TestRetryAfterWhileValidating(t *testing.T) {
 	t.Parallel()
 

@@ -417,7 +417,7 @@ func TestIntentIsClosedOnce(t *testing.T) {
 // Threat AUD-01 (audit log and deployment): Entry edited. Defence: Merkle tree, signed checkpoints.
 func TestAttack_AUD_01_EntryEdited(t *testing.T) { tamper(t, "AUD-01") }
 
-// Threat AUD-02 (audit log and deployment): Entries deleted, inserted or reordered. Defence: the same.
+// Threat AUD-02 (audit log and deployment): Entries deleted, inserted or reordered. Defence: Merkle tree, signed checkpoints.
 func TestAttack_AUD_02_EntriesDeletedOrReordered(t *testing.T) { tamper(t, "AUD-02") }
 func TestTamper(t *testing.T)                                  { tamper(t, "other") }
 

@@ -169,7 +169,7 @@ func (w *walker) order() (audit.Projection, bool) {
 // Random events leave every object in the state that the RFC says: 20,000 of them, with
 // CHANCERY_ALL=1 a million.
 //
-// Requirement (RFC 8555 §7.3.6, SHOULD): its pending orders are not fulfilled.
+// Requirement (RFC 8555 §7.3.6, SHOULD): the pending orders of a deactivated account are not fulfilled.
 func TestACMEStateMachine(t *testing.T) {
 	tier.Slow(t)
 

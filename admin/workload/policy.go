@@ -48,7 +48,7 @@ type Login struct {
 	Name  string `json:"-"`
 	Entry uint64 `json:"-"` // that put it into force; 0: it is built in
 
-	// Method is kubernetes, jwt, approle or cert. The last two take only path, ttl and max_ttl.
+	// Method is `kubernetes`, `jwt`, `approle` or `cert`. The last two take only `path`, `ttl` and `max_ttl`.
 	Method Method `json:"method"`
 
 	// Path is the part of the URL between /v1/auth/ and /login, and may contain slashes. The default is the name of the policy.

@@ -14,6 +14,8 @@ import (
 type Published = crlcache.CRL
 
 // crlCacheSize bounds the cached bytes. The largest shards are about 40 MB.
+//
+// The cache holds about 1.6 million revocations, at about 40 bytes each.
 const crlCacheSize = 64 << 20
 
 // NewPublisher returns the publisher for the issuers of a registry, which must have no other. cfg is what its authority was made

@@ -14,7 +14,7 @@ groups:
         expr: chancery_ledger_closed == 1
         labels: {severity: critical}
         annotations:
-          summary: The ledger was changed outside the server, and nothing is signed
+          summary: The audit log was changed outside the server, and nothing is signed
           description: Run chancery audit verify before you restart.
       - alert: ChanceryJobBroken
         expr: chancery_health_findings{severity="broken", check!="ledger-closed"} > 0

@@ -14,4 +14,8 @@
 // object may exist anyway. The agent needs the server to start. p11-kit has one connection for each process, so the calls of a
 // program's threads are answered in turn. Each part of a CBC message is one recorded use, so programs should pass large buffers; a GCM
 // message or an HMAC is one use. Random bytes come from this machine's kernel, and are not recorded.
+//
+// Java 17 passes the parameters of GCM in an older layout, which p11-kit rejects before the agent sees the call. This was observed with
+// OpenJDK 17.0.15, while 21.0.10 and 25.0.2 work, each with p11-kit 0.25.3 and 0.26.4. p11-kit 0.24 forwards neither AES nor HMAC with
+// SHA-224. SunPKCS11 has no RSA-OAEP.
 package agent

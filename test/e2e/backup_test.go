@@ -287,7 +287,7 @@ func TestBackupAndRestore(whole *testing.T) {
 
 		twice := slices.Clone(restore)
 		twice[slices.Index(twice, config)] = elsewhere
-		if text := bare(4, twice...); !strings.Contains(text, "has already restored ledger") {
+		if text := bare(4, twice...); !strings.Contains(text, "has already restored audit log") {
 			t.Errorf("ATTACK WORKED: a warrant restored twice: %s", text)
 		}
 
@@ -747,7 +747,7 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 	for _, args := range [][]string{{"rehearse", "--config", config}, {"restore", "--request", filepath.Join(dir, "request.json")}} {
 		out, code := program.Run(t, nil, program.Chancery,
 			append([]string{"hsm", args[0], "--manifest", forged, "--ledger", ledgerID}, args[1:]...)...)
-		if code != 7 || !strings.Contains(out, "belongs to ledger "+hex.EncodeToString(id[:])) {
+		if code != 7 || !strings.Contains(out, "belongs to audit log "+hex.EncodeToString(id[:])) {
 			t.Errorf("ATTACK WORKED: %s takes a ledger of somebody else: %d %s", args[0], code, out)
 		}
 	}

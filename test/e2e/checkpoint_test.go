@@ -190,7 +190,7 @@ func TestCheckpointOfEveryMember(whole *testing.T) {
 	t.Step("officers add a checkpoint key", func() {
 		// The officers may generate one more, on one member and on no other.
 		more := []string{"key", "generate", "notary", "--purpose", "checkpoint", "--algorithm", "Ed25519"}
-		if out := cli.Run(2, more...); !strings.Contains(out, "never leaves its member") {
+		if out := cli.Run(2, more...); !strings.Contains(out, "never leaves its HSM") {
 			t.Errorf("a checkpoint key for all members:\n%s", out)
 		}
 

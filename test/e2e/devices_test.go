@@ -364,7 +364,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 	t.Step("the end of a manufacturer's root is announced", func() {
 		await.Until(t, "status has it", func() bool {
 			out, _ := f.Try("status")
-			return strings.Contains(out, "devices of enrolment net ends on")
+			return strings.Contains(out, "devices of enrolment net expires on")
 		})
 	})
 	t.Step("renewal does not outlast what entitled the device", func() {

@@ -108,11 +108,11 @@ func TestP12SiteLost(whole *testing.T) {
 		b.awaitFollowed()
 
 		said := b.recoverOn(b.KMS, 0, "--key", b.key, "--rehearse")
-		expect.Contains(t, "the rehearsal", said, "The backup token far has proved its keys")
+		expect.Contains(t, "the rehearsal", said, "The backup HSM far has proved its keys")
 		b.recoverOn(b.KMS, 7, "--key", b.key, "--rehearse", "--max-age", "1s")
 
 		elsewhere := program.Must(t, nil, program.Chancery, "recover", folder, "--ledger", b.ledger, "--key", b.key, "--rehearse")
-		expect.Contains(t, "a rehearsal without settings", elsewhere, "no backup token is connected")
+		expect.Contains(t, "a rehearsal without settings", elsewhere, "no backup HSM is connected")
 	})
 
 	t.Step("slips are refused with their cause", func() {
@@ -268,7 +268,7 @@ func TestP12MachinePutBack(t *testing.T) {
 
 	// An enabled service starts at boot. That must not bury the backup that knows better.
 	b.Start()
-	b.statusComes(0, func(out string) bool { return strings.Contains(out, "knows more than this node") })
+	b.statusComes(0, func(out string) bool { return strings.Contains(out, "has newer data than this node") })
 	expect.Contains(t, "backup", b.Command(1, "backup"), "Stop the server and run chancery recover")
 	b.Stop()
 
@@ -310,7 +310,7 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 		right := b.ReadFile(file)
 		b.Check(os.WriteFile(file, []byte("mistyped"), 0o600))
 		said := b.recoverOn(b.KMS, 6, list, "--key", b.key, "--request", b.request)
-		expect.Contains(t, "the plan", said, "HSM member alpha: PIN was not accepted")
+		expect.Contains(t, "the plan", said, "HSM alpha: PIN was not accepted")
 		b.Check(os.WriteFile(file, []byte(right), 0o600))
 	})
 
@@ -418,7 +418,7 @@ func TestRehearsalFailsOnATokenWithoutKeys(t *testing.T) {
 	said, code := program.Run(t, nil, program.Chancery,
 		"recover", folder, "--config", settings, "--ledger", b.ledger, "--key", b.key, "--rehearse")
 	expect.Equal(t, "the exit code", code, 7)
-	expect.Contains(t, "the rehearsal", said, "other is not a backup token of this CA")
+	expect.Contains(t, "the rehearsal", said, "other is not a backup HSM of this CA")
 }
 
 func TestBackupTokenInItsSafeIsNormal(t *testing.T) {

@@ -207,7 +207,7 @@ var accessHasEnded = []cell{
 	refused("invalid role or secret ID", appRoleLogin),
 	refused("does not match a valid access key", accessKeys),
 	refused("the client certificate gives no access", certificateLogins),
-	refused("ended with the access of its creator", invitations, acmeExternalKey),
+	refused("became invalid when its creator lost access", invitations, acmeExternalKey),
 	keepsWorking(enrolled, selfRenewal),
 }
 

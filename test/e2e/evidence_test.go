@@ -186,7 +186,7 @@ func auditWithoutAShell(test *testing.T, database string) {
 		lines[2] = strings.Repeat("A", 43) + "="
 		s.Check(os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o644))
 
-		expect.Contains(t, "audit export", auditor.run(7, "audit", "export", "--out", export), "other entries under the same ledger id")
+		expect.Contains(t, "audit export", auditor.run(7, "audit", "export", "--out", export), "other entries under the same audit log ID")
 		expect.Contains(t, "the folder's checkpoint", s.ReadFile(path), lines[2])
 	})
 

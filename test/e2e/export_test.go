@@ -119,7 +119,7 @@ func TestExport(whole *testing.T) {
 			t.Fatal(err)
 		}
 		if out, code := program.Run(t, nil, program.Chancery, append([]string{"audit", "why", stranger}, at...)...); code != 1 ||
-			!strings.Contains(out, "no issuer of this ledger signed it") {
+			!strings.Contains(out, "no issuer of this audit log signed it") {
 			t.Errorf("audit why of a foreign certificate: %d %s", code, out)
 		}
 		program.VerifyExport(t, 7, out, stranger)
@@ -193,10 +193,10 @@ func TestExport(whole *testing.T) {
 				lines := strings.SplitAfterN(string(b), "\n", 4)
 				lines[2] = strings.Repeat("A", 43) + "=\n"
 				return []byte(strings.Join(lines, ""))
-			}, 7, "other entries under the same ledger id"},
+			}, 7, "other entries under the same audit log ID"},
 			{"chancery/export.json", func(b []byte) []byte {
 				return bytes.Replace(b, []byte(second.Ledger), []byte(strings.Repeat("0", 64)), 1)
-			}, 1, "another ledger"},
+			}, 1, "another audit log"},
 		} {
 			kept := filepath.Join(t.TempDir(), "kept")
 			copyTree(t, broke, kept)

@@ -63,7 +63,7 @@ func othersAreOff(s *site.Site, on string) {
 			continue
 		}
 
-		want := fmt.Sprintf("the feature %s is off on this server; to turn it on, add it to the setting features", f.name)
+		want := fmt.Sprintf("the feature %s is disabled on this server; to enable it, add it to the setting features", f.name)
 		status, err := s.API(s.Client(), "", f.method, f.path, nil, nil)
 		wantStatus := http.StatusNotFound
 		if f.name == "vault" { // whose clients take a 404 for a key that is gone
@@ -167,7 +167,7 @@ func TestNoSharedRouteUsesAKeyOfAFeatureThatIsOff(t *testing.T) {
 		request.Header.Set("Content-Type", "application/json")
 		response := must1(s.Client().Do(request))
 		defer response.Body.Close()
-		if answer := string(must1(io.ReadAll(response.Body))); !strings.Contains(answer, "the feature "+feature+" is off") {
+		if answer := string(must1(io.ReadAll(response.Body))); !strings.Contains(answer, "the feature "+feature+" is disabled") {
 			t.Errorf("%s %s = %d %s, want a refusal because %s is off", method, path, response.StatusCode, answer, feature)
 		}
 	}
@@ -180,7 +180,7 @@ func TestNoSharedRouteUsesAKeyOfAFeatureThatIsOff(t *testing.T) {
 	refused("encryption", "POST", "/api/v1/sealing/tenant-keys/recover", members{})
 	for _, act := range []string{"disable", "destroy", "enable"} { // the last calls a destruction off
 		_, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/sealing/tenant-keys/"+act, members{"key": "none", "reason": "a test"}, nil)
-		if err == nil || strings.Contains(err.Error(), "is off") {
+		if err == nil || strings.Contains(err.Error(), "is disabled on this server") {
 			t.Errorf("%s of a tenant key that does not exist = %v, want the answer of its handler", act, err)
 		}
 	}
@@ -253,7 +253,7 @@ func TestDataOfAFeatureThatIsOffSurvives(whole *testing.T) {
 			}
 
 			p.happen(deactivate)
-			sshAt(p.KMS).refused("the feature ssh is off")(sshAt(p.KMS).renew(kept, key))
+			sshAt(p.KMS).refused("the feature ssh is disabled")(sshAt(p.KMS).renew(kept, key))
 		})
 	})
 	t.Step("it is recovered and exported while it is off", func() {

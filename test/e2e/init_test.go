@@ -250,9 +250,9 @@ func TestInitRefusesSlipsBeforeItCreatesAnything(t *testing.T) {
 		{soPINLine.ReplaceAllString(far, ""), "--designate far", 3, "so_pin is missing"},
 		{sets("absent.pub", p.Dir), "--designate far", 3, "backup.encrypt_to[0]"},
 		{sets("recovery.key.pub", p.path("unmounted")), "--designate far", 3, "create or mount it"},
-		{wrongPIN, "--designate far", 6, "backup token far"},
-		{strings.Replace(far, "token: far", "token: absent", 1), "--designate far", 8, "backup token far"},
-		{strings.Replace(p.tokens["beta"], "name: beta", "name: far", 1), "--designate far", 1, "is member beta of the cluster"},
+		{wrongPIN, "--designate far", 6, "backup HSM far"},
+		{strings.Replace(far, "token: far", "token: absent", 1), "--designate far", 8, "backup HSM far"},
+		{strings.Replace(p.tokens["beta"], "name: beta", "name: far", 1), "--designate far", 1, "is HSM beta in the cluster"},
 		{far + strings.Replace(far, "name: far", "name: twin", 1), "--designate far --designate twin", 3, "are the same token"},
 	} {
 		p.configure(slip.backups, "")

@@ -40,7 +40,7 @@ func TestOCSP(t *testing.T) {
 	write("policies/issuers/issuing.yaml", "ocsp: {enabled: true, key: ocsp-issuing, presign: true}\n")
 	apply := []string{"apply", "-f", filepath.Join(dir, "policies")}
 	if out, code := program.Run(t, nil, program.Chancery, append(apply, "--dir", s.Dir)...); code == 5 ||
-		!strings.Contains(out, "chancery key generate ocsp-issuing --purpose ocsp") {
+		!strings.Contains(out, "chancery key create ocsp-issuing --purpose ocsp") {
 		t.Errorf("without the key, exit code %d:\n%s", code, out)
 	}
 	s.Decided("key", "generate", "ocsp-issuing", "--purpose", "ocsp", "--algorithm", "P-256")

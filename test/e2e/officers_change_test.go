@@ -160,7 +160,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 
 		exec("CREATE TABLE kept AS SELECT * FROM roster_change WHERE version = 2", "DELETE FROM roster_change WHERE version = 2")
 		s.AdoptRows()
-		fail(s, 7, "older than those that this token knows")
+		fail(s, 7, "older than those recorded for this token")
 		c.Run(7, "audit", "verify")
 		exec("INSERT INTO roster_change SELECT * FROM kept", "DROP TABLE kept", "PRAGMA wal_checkpoint(TRUNCATE)")
 		s.AdoptRows()

@@ -347,7 +347,7 @@ func tamperBeside(t *testing.T, dir string, intent uint64) {
 		"evidence emptied": {"evidence.bin", "not what it relies on", intent, change(intent, func([]byte) []byte { return []byte{} })},
 		"evidence taken away": {"evidence.bin", "does not have the evidence it relies on", intent,
 			change(intent, func([]byte) []byte { return nil })},
-		"evidence of nothing": {"evidence.bin", "the ledger ends before", 1 << 40, func(b []byte) []byte {
+		"evidence of nothing": {"evidence.bin", "the audit log ends before", 1 << 40, func(b []byte) []byte {
 			return append(b, binary.BigEndian.AppendUint64(nil, 1<<40)[0:]...)
 		}},
 		"evidence of a genesis": {"evidence.bin", "not what it relies on", 0,

@@ -52,12 +52,12 @@ func TestPostQuantum_WithoutAnHSM(t *testing.T) {
 		return append([]string{"key", "generate", "k", "--algorithm", "ML-DSA-44"}, more...)
 	}
 	for says, args := range map[string][]string{
-		"it is missing on alpha, beta":             generate("--purpose", "code"),
-		"member beta: the device has no ML-DSA-44": generate("--purpose", "code", "--hsm", "beta"),
-		"is only for the purposes issuer, ocsp":    generate("--purpose", "ssh-user"),
-		"no HSM that could hold it has ML-DSA-87":  {"ceremony", "run", file},
-		"ML-DSA-87 is missing on alpha, beta":      {"ceremony", "plan", file},
-		"post-quantum: no ML-DSA":                  {"doctor"},
+		"it is missing on alpha, beta":            generate("--purpose", "code"),
+		"HSM beta: the device has no ML-DSA-44":   generate("--purpose", "code", "--hsm", "beta"),
+		"is only for the purposes issuer, ocsp":   generate("--purpose", "ssh-user"),
+		"no HSM that could hold it has ML-DSA-87": {"ceremony", "run", file},
+		"ML-DSA-87 is missing on alpha, beta":     {"ceremony", "plan", file},
+		"post-quantum: no ML-DSA":                 {"doctor"},
 	} {
 		if out, code := s.Try(args...); code == 5 || !strings.Contains(out, says) {
 			t.Errorf("%v: exit code %d, and it does not say %q:\n%s", args, code, says, out)

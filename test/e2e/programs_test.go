@@ -283,7 +283,7 @@ func (p *programs) cannotRenewItself(a vaultAnswer) {
 		header := http.Header{"Content-Type": {"application/json"}}
 		return fmt.Sprint(exchange(client, "POST", "https://"+p.admin+"/api/v1/renew", body, header))
 	}
-	p.contains(renew(), "ask there for the next one")
+	p.contains(renew(), "request the next certificate there")
 
 	p.MayAlarm = "tables=serial"
 	p.SQL("CREATE TABLE kept AS SELECT intent, evidence FROM serial; UPDATE serial SET evidence = NULL")
@@ -413,7 +413,7 @@ func (p *programs) refusalsAreExplained() {
 	var id []string
 	await.Until(p.T, "a refusal is kept, which not all of a burst are", func() bool {
 		a := p.write(400, "", "auth/k8s/login", members{"role": "wbe", "jwt": p.jwt("shop", "api")})
-		id = regexp.MustCompile(`chancery auth refusals ([\w-]+)`).FindStringSubmatch(a.Errors[0])
+		id = regexp.MustCompile(`chancery workload refusals ([\w-]+)`).FindStringSubmatch(a.Errors[0])
 		return id != nil
 	})
 

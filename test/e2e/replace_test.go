@@ -344,7 +344,7 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	if out := p.says(1, "status", "chancery key rotate unsaved"); strings.Contains(out, "until a backup") {
 		t.Errorf("status asks for a backup of lost keys:\n%s", out)
 	}
-	p.says(1, "key destroy "+lost, "must seal first")
+	p.says(1, "key destroy "+lost, "must be able to encrypt first")
 
 	p.Decided("sealing", "rotate", "unsaved")
 	p.statusComes(1, func(out string) bool {

@@ -68,5 +68,5 @@ func TestNonceSecret(t *testing.T) {
 
 	s.Stop()
 	s.Overlay("acme:\n  nonce_secret: nobody\n")
-	fail(s, 3, "acme.nonce_secret", "key generate")
+	fail(s, 3, "acme.nonce_secret", "key create")
 }

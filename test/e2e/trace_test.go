@@ -235,7 +235,7 @@ func TestTraceAfterALeak(whole *testing.T) {
 	t.Step("a slip revokes nothing", func() {
 		l.says(1, "never was", "trace", "machine:dsek")
 		l.says(1, "machine:NAME", "trace", "desk")
-		l.says(1, "whole line", "trace", "cert:"+hexSerial(stolen.device), "--since", "1h")
+		l.says(1, "whole renewal chain", "trace", "cert:"+hexSerial(stolen.device), "--since", "1h")
 		l.says(1, "no such login", "trace", "login:k8s/wbe")
 		l.says(1, "never was", "trace", "invitation:4f2a")
 		l.says(2, "--since", "trace", "machine:desk", "--since", "", "--revoke", "--reason", "leaked", "--yes")
@@ -283,9 +283,9 @@ func TestTraceAfterALeak(whole *testing.T) {
 		l.Machine("desk", "registration-officer")
 
 		_, err := l.enrol("est", "default", stolen.invitation.Password, nil, device.Named("later.example.org"))
-		l.wantError(err, "ended with the access of its creator")
+		l.wantError(err, "became invalid when its creator lost access")
 		_, _, err = l.register(stolen.accountKey)
-		l.wantError(err, "ended with the access of its creator")
+		l.wantError(err, "became invalid when its creator lost access")
 		l.says(0, "orphaned", "enrol", "invitations")
 		l.says(0, "orphaned", "acme", "eab", "list")
 	})
@@ -346,7 +346,7 @@ func TestTraceAfterALeak(whole *testing.T) {
 		l.says(0, "stopped", "service-account", "list")
 		await.Until(t, "status names it", func() bool {
 			out, _ := l.Try("status")
-			return strings.Contains(out, "The program bound has lost access: client certificate")
+			return strings.Contains(out, "The service account bound has lost access: client certificate")
 		})
 	})
 }

@@ -229,7 +229,7 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 		foreign.KeyId = "root"
 		d.why(1, d.TempFile("changed-cert.pub", sshapi.Line(foreign)), "changed or forged")
 		d.Check(foreign.SignCert(rand.Reader, must1(ssh.NewSignerFromKey(private))))
-		d.why(1, d.TempFile("foreign-cert.pub", sshapi.Line(foreign)), "no SSH CA of this ledger signed it")
+		d.why(1, d.TempFile("foreign-cert.pub", sshapi.Line(foreign)), "no SSH CA of this audit log signed it")
 	})
 
 	t.Step("a ciphertext in each form", func() {
@@ -295,7 +295,7 @@ func TestWhyFindsWhatNoEntryRecords(t *testing.T) {
 	d.Start()
 
 	for _, path := range []string{certificate, document, byOpenPGP, sshCertificate} {
-		d.why(7, path, "signed it, but no entry of this ledger records")
+		d.why(7, path, "signed it, but no entry of this audit log records")
 	}
 	d.why(1, d.TempFile("lone.p7s", d.ReadFile(document+".p7s")), "with this one as --sig")
 

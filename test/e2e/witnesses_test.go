@@ -122,7 +122,7 @@ func TestWitnesses(test *testing.T) {
 
 		s.Start()
 		awaitWitnessFindings(s, "witness-contradicts one.example", "witness-contradicts two.example")
-		awaitStatusSays(test, s, "perhaps those that the recovery at entry")
+		awaitStatusSays(test, s, "perhaps those lost in the recovery at entry")
 
 		one.Remember(tlog.Tree{})
 		s.AwaitCosignedProof("", "one.example")
@@ -165,6 +165,6 @@ func TestNodesShareAWitness(t *testing.T) {
 	}
 	for _, node := range []*site.Site{first, second} {
 		awaitWitnessFindings(node)
-		expect.Lacks(t, "the log of a node", node.Log.String(), "a witness knows another")
+		expect.Lacks(t, "the log of a node", node.Log.String(), "a witness has seen a different")
 	}
 }

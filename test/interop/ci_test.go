@@ -161,7 +161,7 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 
 	t.Run("another repository is refused, and administrators learn why", func(t *testing.T) {
 		log := ends(t, 4, ci.github(t, workflow, job{dir: built(t), repository: "example/fork", tag: "v1"}))
-		id := regexp.MustCompile(`chancery auth refusals ([\w-]+)`).FindStringSubmatch(log)
+		id := regexp.MustCompile(`chancery workload refusals ([\w-]+)`).FindStringSubmatch(log)
 		if id == nil {
 			t.Fatalf("the log names no refusal:\n%s", log)
 		}

@@ -389,7 +389,7 @@ func hopelessRequests(d *site.Desk) {
 		}
 	}
 
-	d.Contains(d.Line().Run(1, "key", "destroy", "probe-beta"), "removed with the member")
+	d.Contains(d.Line().Run(1, "key", "destroy", "probe-beta"), "removed with the HSM")
 	d.Contains(d.Line().Run(1, "key", "repair", "probe-beta", "--member", "beta"), "has no copy")
 	d.Line().Approve(nil, "key", "generate", "lonely", "--members", "beta") // see tokenGone
 }

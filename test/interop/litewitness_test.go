@@ -85,7 +85,7 @@ func TestLitewitness(test *testing.T) {
 		await.Until(t, "the witness rejects the proof", func() bool {
 			s.AwaitCosignedProof("")
 			out, _ := s.Try("status")
-			return strings.Contains(out, "has seen other entries")
+			return strings.Contains(out, "has seen entries that differ")
 		})
 
 		bundle := s.TempFile("proof.json", s.AwaitCosignedProof(".json"))

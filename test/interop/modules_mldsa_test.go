@@ -217,7 +217,7 @@ func importIsRefused(p *site.OnDevices) {
 
 	out, code := p.Try(args...)
 	if waitsForOfficers := code == 5; !waitsForOfficers {
-		expect.Contains(p.T, "key import", out, "the device of member one cannot import P-256 keys")
+		expect.Contains(p.T, "key import", out, "the device of HSM one cannot import P-256 keys")
 		return
 	}
 

@@ -29,7 +29,7 @@ const (
 	witnessPlaceholder = "http://witness.invalid"
 
 	sshRate     = 10 // the signing limit of the SSH CA, in certificates an hour
-	rateReached = "as often as its ceiling allows"
+	rateReached = "a key that the request needs has"
 )
 
 // signerFacts is the file facts.json in [oldSigner].

@@ -186,7 +186,7 @@ func TestSignFiles(t *testing.T) {
 
 		if out, code := program.Run(t, nil, program.Chancery, "key", "generate", "never", "--purpose", "ocsp", "--algorithm", "Ed25519",
 			"--dir",
-			s.Dir); code == 5 || !strings.Contains(out, "name the one member") {
+			s.Dir); code == 5 || !strings.Contains(out, "name the one HSM") {
 			t.Errorf("a key that its members cannot share: exit %d, %s", code, out)
 		}
 

@@ -93,7 +93,7 @@ func spendRate(p *site.WithSigner, root string) {
 		name := fmt.Sprintf("below-%s-%d", root, signed)
 		sign := []string{"ca", "sign", name, "--csr", newCSR(p, name), "--issuer", root, "--permit", "dns:lab.example", "--validity", "1y"}
 		outcome := p.Approve(ask(p, append(sign, as(p, "carol")...)...))
-		return strings.Contains(outcome.Reason, "has reached the rate")
+		return strings.Contains(outcome.Reason, "has reached its hourly signing limit")
 	})
 }
 
@@ -136,7 +136,7 @@ func expectCeilingsInStep(p *site.WithSigner) {
 	p.T.Helper()
 
 	shown := p.Run(0, "hsm", "ceilings", "show")
-	expect.Contains(p.T, "hsm ceilings show", shown, "The ceilings allow what the policies need, and no more")
+	expect.Contains(p.T, "hsm ceilings show", shown, "The signing limits allow what the policies need, and no more")
 	expect.Contains(p.T, "hsm ceilings show", shown, "Ceilings  "+ceilingsAtSigner(p))
 }
 
@@ -180,7 +180,7 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 		expect.Lacks(t, "the requests", p.Run(0, "approve", "list"), "set-ceilings")
 
 		out, _ := p.Try("hsm", "ceilings", "propose")
-		expect.Contains(t, "proposing them again", out, "already allow what the policies need")
+		expect.Contains(t, "proposing them again", out, "already allow exactly what the policies need")
 	})
 
 	t.Step("the built-in profiles issue", func() {
@@ -327,7 +327,7 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 		successor := must(issue(p, "", "tls-server", labHost)).Issuer
 		act(p, apply(p, "issuers/"+successor, `{"ceiling": {"per_hour": 10}}`)...)
 
-		stopped := "signs no certificates: the key " + successor + " has reached the rate of its ceiling"
+		stopped := "signs no certificates: the key " + successor + " has reached its hourly signing limit"
 		otherRate := 1000
 
 		// A new hour begins the count again, and so this attempt too.
@@ -351,8 +351,8 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 				return false
 			}
 
-			expect.Error(t, "a certificate above the rate", before, "as often as its ceiling allows")
-			expect.Error(t, "the first certificate after the restart", after, "as often as its ceiling allows")
+			expect.Error(t, "a certificate above the rate", before, "has reached its hourly signing limit")
+			expect.Error(t, "the first certificate after the restart", after, "has reached its hourly signing limit")
 			expect.Contains(t, "the status after a change to another issuer", statusAfterGrant, stopped)
 			expect.Contains(t, "the status after the restart", statusAfterRestart, stopped)
 			return true
@@ -380,7 +380,7 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 			spendRate(p, old)
 			outcome = p.Approve(ask(p, rotate(old)...))
 		}
-		expect.Contains(t, "the reason", outcome.Reason, "--one-vote, --to "+next+" and its --common-name: the key has reached the rate")
+		expect.Contains(t, "the reason", outcome.Reason, "--one-vote, --to "+next+" and its --common-name: the key has reached its hourly")
 
 		act(p, apply(p, "issuers/"+old, `{"ceiling": {"per_hour": 1000}}`)...)
 		var all api.IssuerList
@@ -478,7 +478,7 @@ func TestSignerWithoutCeilingsSignsNothing(t *testing.T) {
 	_, err := issue(p, "", "tls-server", labHost)
 	expect.Error(t, "a certificate", err, "has no allowance")
 	status, _ := p.Try("status")
-	expect.Contains(t, "the status", status, "The signer has no ceilings")
+	expect.Contains(t, "the status", status, "The signer has no signing limits")
 
 	expect.Equal(t, "the server's request", p.Approve(serversRequest(p)).State, "done")
 	p.Certificate("ceilings")
@@ -515,7 +515,7 @@ steps:
 	defer client.CloseIdleConnections()
 	await.Until(t, "the other node refuses", func() bool {
 		_, err := first.Issue(client, first.Token(), "www.lab.example")
-		return err != nil && strings.Contains(err.Error(), "as often as its ceiling allows")
+		return err != nil && strings.Contains(err.Error(), "has reached its hourly signing limit")
 	})
 	expect.Contains(t, "hsm ceilings show", first.Command(0, "hsm", "ceilings", "show"), "allow what the policies need")
 }

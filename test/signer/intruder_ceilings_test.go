@@ -133,7 +133,7 @@ func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
 
 		everything := func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageAny} }
 		in.refused("a forbidden usage", certificate(everything), "its usages")
-		in.refused("a certificate by the root", in.signOn(w, "root", in.forgedCertificate("root", asItIs)), "ceiling of key root")
+		in.refused("a certificate by the root", in.signOn(w, "root", in.forgedCertificate("root", asItIs)), "signing limit of key root")
 	})
 
 	t.Step("what is meant for the server's own keys is for no other", func() {
@@ -150,7 +150,8 @@ func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
 		root := in.pinned("root")
 		root.Name = "issuing"
 		renamed, _ := in.worker("beta", root)
-		in.refused("a certificate by the root", in.signOn(renamed, "root", in.forgedCertificate("root", asItIs)), "ceiling of key root")
+		in.refused("a certificate by the root", in.signOn(renamed, "root", in.forgedCertificate("root", asItIs)),
+			"signing limit of key root")
 	})
 
 	t.Step("no SSH certificate exceeds its role", func() {
@@ -214,8 +215,8 @@ func TestIntruderStaysBelowTheCeilings(whole *testing.T) {
 				return false
 			}
 
-			expect.Error(t, "the eleventh certificate", first, "above the rate")
-			in.refused("one more by a new worker", second, "above the rate")
+			expect.Error(t, "the eleventh certificate", first, "above its signing limit")
+			in.refused("one more by a new worker", second, "above its signing limit")
 			return true
 		})
 	})
@@ -250,7 +251,7 @@ func TestIntruderGetsNothingFromASignerWithoutCeilings(t *testing.T) {
 		c.IsCA = true
 		c.KeyUsage = x509.KeyUsageCertSign
 	}
-	in.refused("a CA", in.signOn(w, "root", in.forgedCertificate("root", asCA)), "warrant")
+	in.refused("a CA", in.signOn(w, "root", in.forgedCertificate("root", asCA)), "signed approval")
 }
 
 // workerOf starts a worker of alpha that lasts as long as a test.

@@ -66,7 +66,7 @@ func TestIntruderCannotForkTheLedger(whole *testing.T) {
 		expect.ErrorIs(t, "the same checkpoint", sign(size, head.Root(), protocol.Continuation{}), nil)
 
 		stale := protocol.Continuation{Size: 1, Root: invented.root(1)}
-		expect.Error(t, "a proof from another size", sign(size+5, invented.root(size+5), stale), "ask again")
+		expect.Error(t, "a proof from another size", sign(size+5, invented.root(size+5), stale), "fetch the latest checkpoint again")
 		in.Signer(0, "status")
 	})
 
@@ -77,11 +77,11 @@ func TestIntruderCannotForkTheLedger(whole *testing.T) {
 
 	t.Step("a fork is refused, however it is proved", func() {
 		in.refused("the same size", sign(size, invented.root(size), fromInvented), "one size has one body")
-		in.refused("a proof from their own tree", sign(size+5, invented.root(size+5), fromInvented), "the ledger has forked")
+		in.refused("a proof from their own tree", sign(size+5, invented.root(size+5), fromInvented), "the audit log has forked")
 
 		fromReal := fromInvented
 		fromReal.Root = head.Root()
-		in.refused("a false proof from the real tree", sign(size+5, invented.root(size+5), fromReal), "the ledger has forked")
+		in.refused("a false proof from the real tree", sign(size+5, invented.root(size+5), fromReal), "the audit log has forked")
 
 		_, err := w.exchange(request(size+5, invented.root(size+5)))
 		in.refused("no proof", err, "has no proof")
@@ -93,7 +93,7 @@ func TestIntruderCannotForkTheLedger(whole *testing.T) {
 	})
 
 	t.Step("the real server reports a refusal until an operator has acknowledged it", func() {
-		expect.Error(t, "a fork", sign(size+5, invented.root(size+5), fromInvented), "the ledger has forked")
+		expect.Error(t, "a fork", sign(size+5, invented.root(size+5), fromInvented), "the audit log has forked")
 		w.conn.Close()
 		in.Start()
 		awaitCheckpoint(in.WithSigner, 2)

@@ -79,7 +79,7 @@ func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 
 		delivery := protocol.Delivery{RosterChain: in.signedBy(strangers, "retire-cluster", nil, "x").RosterChain}
 		err = in.service().ask(protocol.OpDeliver, protocol.ServiceRequest{Delivery: &delivery}, nil)
-		in.refused("their roster", err, "older than those that this token knows")
+		in.refused("their roster", err, "older than those recorded for this token")
 
 		w, _ := in.worker("alpha")
 		defer w.conn.Close()
@@ -133,7 +133,7 @@ func TestIntruderGetsNoPINAndNoKey(whole *testing.T) {
 	t.Step("no key is exported", func() {
 		export := protocol.Export{Key: root, WrappingKey: ownSPKI, Mechanism: protocol.ImportRSAAES, CAKeys: true}
 		c := must(in.ceremony("alpha", protocol.Mandate{}))
-		in.refused("an export without a vote", c.ask(protocol.CmdExport, export, nil), "needs the officers' warrant")
+		in.refused("an export without a vote", c.ask(protocol.CmdExport, export, nil), "needs the officers' signed approval")
 
 		c = must(in.ceremony("alpha", in.approved(export.Act())))
 		in.refused("an export of the root against the settings", c.ask(protocol.CmdExport, export, nil), "never leaves the HSMs")

@@ -94,7 +94,7 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 
 	t.Step("no CA without a warrant", func() {
 		for _, issuer := range []string{"root", "issuing"} {
-			in.refused("a CA by "+issuer, in.signOn(w, issuer, in.certificateFor(own, issuer, asItIs)), "only with a warrant")
+			in.refused("a CA by "+issuer, in.signOn(w, issuer, in.certificateFor(own, issuer, asItIs)), "only with a signed approval")
 		}
 
 		strangers := []*admin.OfficerKey{must(admin.NewOfficerKey("alice")), must(admin.NewOfficerKey("bob"))}
@@ -118,7 +118,7 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 		in.refused("a longer path", try(lab, "root", func(c *x509.Certificate) { c.MaxPathLen = 3 }), "constraints")
 
 		century := func(c *x509.Certificate) { c.NotAfter = time.Now().AddDate(100, 0, 0) }
-		in.refused("a hundred years", try(lab, "root", century), "ends too late")
+		in.refused("a hundred years", try(lab, "root", century), "expires too late")
 	})
 
 	t.Step("it is spent on the first bytes, for all HSMs and across a restart", func() {
@@ -131,7 +131,7 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 		beta, _ := in.worker("beta", keys...)
 
 		other := in.certificateFor(in.publicKey("lab"), "root", func(c *x509.Certificate) { c.SerialNumber.SetInt64(8) })
-		in.refused("other bytes", in.signUnder(beta, "root", other, warrant), "already spent")
+		in.refused("other bytes", in.signUnder(beta, "root", other, warrant), "already used")
 		expect.Outcome(t, "the same bytes", in.signUnder(beta, "root", labCA, warrant), "")
 	})
 
@@ -167,7 +167,7 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 		release := in.warrantBy(in.officers, admin.SignRelease, terms.Terms{Signatures: must(tree.Signatures("signing release"))})
 		first := must(tree.Prove(*release, 0))
 
-		in.refused("an unapproved file", in.signOn(w, "release", attributesOf("evil")), "only with a warrant")
+		in.refused("an unapproved file", in.signOn(w, "release", attributesOf("evil")), "only with a signed approval")
 		in.refused("it under the approval of another", in.signUnder(w, "release", attributesOf("evil"), first), "not among the approved")
 		in.refused("it under the warrant of a CA", in.signUnder(w, "release", attributesOf("evil"), warrant), "for no signature")
 		in.refused("a CA under that of a release", in.signUnder(w, "root", labCA, first), "for no certificate")
@@ -175,6 +175,6 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 		expect.Outcome(t, "the approved file", in.signUnder(w, "release", attributesOf("one"), first), "")
 		signedNow := artefact.Attribute{Type: []int{1, 2, 840, 113549, 1, 9, 5}}
 		signedNow.Value.FullBytes = must(asn1.Marshal(time.Now().UTC()))
-		in.refused("it once more", in.signUnder(w, "release", attributesOf("one", signedNow), first), "already spent")
+		in.refused("it once more", in.signUnder(w, "release", attributesOf("one", signedNow), first), "already used")
 	})
 }

@@ -137,7 +137,7 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 	t.Step("it needs ceilings first, and a new CA does not ask for them", func() {
 		expect.Lacks(t, "the requests", p.Run(0, "approve", "list"), "set-ceilings")
 		out, _ := p.Try(apply(p, "server/names", `{"permit": ["dns:lab.example"]}`)...)
-		expect.Contains(t, "bounding its names", out, "no ceilings yet")
+		expect.Contains(t, "bounding its names", out, "has none yet")
 
 		oneUser := string(must(os.ReadFile(p.Config)))
 		p.Reconfigure()
@@ -174,7 +174,7 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 	t.Step("nothing else founds the signer", func() {
 		other := strings.Repeat("0", 64)
 		expect.Contains(t, "other officers", trust(7, "--officers", other), "not those that --officers names")
-		expect.Contains(t, "another ledger", trust(7, "--officers", officers, "--ledger", other), "another ledger")
+		expect.Contains(t, "another ledger", trust(7, "--officers", officers, "--ledger", other), "another audit log")
 		expect.Contains(t, "a running server", trust(1, "--officers", officers), "stop the server first")
 
 		p.S.Stop()
@@ -272,6 +272,6 @@ func TestOperatorsCommandsWorkWithASigner(whole *testing.T) {
 		expect.Contains(t, "dev", asRoot(p, 3, dev...), "hsm.signer")
 
 		program.Must(t, nil, "chown", "nobody", p.Config)
-		expect.Contains(t, "doctor", asRoot(p, 3, "doctor"), "only root may be able to change the settings")
+		expect.Contains(t, "doctor", asRoot(p, 3, "doctor"), "only root may be able to change the configuration file")
 	})
 }

@@ -102,7 +102,7 @@ func TestRecoveriesWithASigner(whole *testing.T) {
 	t.Step("a rehearsal leaves the signer's files alone", func() {
 		b.crash(2)
 		before := signerFiles(b.WithSigner)
-		expect.Contains(t, "the rehearsal", b.run("--rehearse"), "The backup token far has proved its keys")
+		expect.Contains(t, "the rehearsal", b.run("--rehearse"), "The backup HSM far has proved its keys")
 		expect.Equal(t, "the signer's files", signerFiles(b.WithSigner), before)
 	})
 

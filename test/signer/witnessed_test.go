@@ -94,10 +94,10 @@ func TestKeySignsOnlyWhatWitnessesHaveSeen(whole *testing.T) {
 
 	t.Step("what could never work is refused before the vote", func() {
 		for reason, command := range map[string][]string{
-			"is not in the settings": demand(p, []string{"release"}, fakewitness.New("three.example")),
-			"there is no such key":   demand(p, []string{"releases"}, one),
-			"is for checkpoint":      demand(p, []string{"checkpoint-alpha"}, one),
-			"NAME+ID+KEY":            apply(p, "server/witnessed", `{"keys": {"root": {"witnesses": ["one.example"]}}}`),
+			"is not in the configuration file": demand(p, []string{"release"}, fakewitness.New("three.example")),
+			"there is no such key":             demand(p, []string{"releases"}, one),
+			"is for checkpoint":                demand(p, []string{"checkpoint-alpha"}, one),
+			"NAME+ID+KEY":                      apply(p, "server/witnessed", `{"keys": {"root": {"witnesses": ["one.example"]}}}`),
 		} {
 			out, _ := p.Try(command...)
 			expect.Contains(t, "the refusal", out, reason)
@@ -287,7 +287,7 @@ func TestIntruderGetsNothingThatWitnessesHaveNotSeen(whole *testing.T) {
 	t.Step("nothing else is", func() {
 		in.refused("no evidence", in.signOn(w, "release", message), "no cosigned checkpoint")
 		in.refused("another intent", send(w, request, func(f *forgery) { f.announced = attributesOf("harmless") }), "another message")
-		in.refused("an old intent", send(w, request, func(f *forgery) { f.at = f.at.Add(-time.Hour) }), "not of this time")
+		in.refused("an old intent", send(w, request, func(f *forgery) { f.at = f.at.Add(-time.Hour) }), "not current")
 		in.refused("too few witnesses", send(w, request, func(f *forgery) { f.cosigners = f.cosigners[:1] }), "it needs 2")
 
 		ownWitness := func(f *forgery) { f.cosigners = []*fakewitness.Witness{fakewitness.New("evil.example")} }

@@ -22,7 +22,7 @@ type SigningConfig struct {
 	// logins and outside timestamp services may be.
 	AllowNetworks []string `yaml:"allow_networks,omitempty"`
 
-	// Spool is the directory for files that are uploaded to be signed, at most 64 at a time. By default it is the system's temporary
+	// Spool is the directory for files that are uploaded to be signed. By default it is the system's temporary
 	// directory.
 	Spool string `yaml:"spool,omitempty"`
 

@@ -96,6 +96,7 @@ func (m *Mount) DraftRoles() (out []*Role) {
 	return out
 }
 
+// The setting allow_localhost is drafted as localhost alone, without its subdomains or localdomain, which Vault also allows.
 func (r *Role) draft(m *Mount) (err error) {
 	text := m.Roles[r.Name]
 	if err := json.Unmarshal(text, &r.from); err != nil {

@@ -15,6 +15,8 @@ const (
 )
 
 // MLDSA lists them, weakest first. It must not be changed.
+//
+// Their public keys have 1,312, 1,952 and 2,592 bytes, and their signatures 2,420, 3,309 and 4,627 bytes (FIPS 204, Table 2).
 var MLDSA = []string{MLDSA44, MLDSA65, MLDSA87}
 
 // mldsaSets has their parameters, in the same order.

@@ -1,4 +1,6 @@
 // Package fakeaws stands in for a bucket, and for the services from which a program on AWS gets the credentials of a role.
+//
+// No test uses Amazon's own services, and the fixed address at which ECS provides a task's credentials has not been tried.
 package fakeaws
 
 import (

@@ -69,7 +69,7 @@ func (c *fakeCluster) Verify(context.Context) (hsmstore.Drift, error) {
 		At: c.f.Clock(), Asked: []string{"hsm-a", "hsm-b"}, Unasked: []string{"hsm-c"}, Findings: []hsmstore.Finding{
 			{
 				Kind: drift.Absent, Key: "release-signing", Member: "hsm-b", Detail: "the token does not hold it",
-				Cure: "repair the key on this member",
+				Cure: "repair the key on this HSM",
 			},
 		},
 	}

@@ -16,7 +16,7 @@ func RunInTurn(t testing.TB, name string, args ...string) (out string, code int)
 	t.Helper()
 	await.Until(t, "the server's own check of the keys has ended", func() bool {
 		out, code = Run(t, nil, name, args...)
-		return code == 0 || !strings.Contains(out, "another act on keys or members is in progress")
+		return code == 0 || !strings.Contains(out, "may be waiting for officers' shares")
 	})
 	return out, code
 }

@@ -95,7 +95,7 @@ func TestBatches(t *testing.T) {
 			{"ciphertext": "*", "key_version": 1, "reference": ""}]}}`)
 	c.write("encrypt/orders", `{"batch_input": []}`).Is(200, `{"data": {"batch_results": []}}`)
 	c.write("encrypt/missing", `{"batch_input": [{"plaintext": "aGk="}]}`).
-		Is(404, `{"errors": ["batch_input[0]: there is no such key of the purpose sealing, decrypt or digest, `+
+		Is(404, `{"errors": ["batch_input[0]: there is no such key of the purpose encryption, decrypt or digest, `+
 			`or you have no role for it; chancery encryption list shows yours"]}`)
 	c.write("encrypt/orders", `{"batch_input": [%s{}]}`, strings.Repeat("{},", 1000)).
 		Is(400, `{"errors": ["batch_input has more than 1000 items"]}`)

@@ -23,6 +23,10 @@ type pkcs12Scheme struct {
 }
 
 // pkcs12Schemes are the values of --p12-encryption.
+//
+// The choice of algorithms follows Microsoft's API reference and the source of Apple's Security framework; neither system was tested.
+// The modern encoder writes a MAC salt of 16 bytes, which macOS is reported to refuse. Both encoders derive the key in only 2,048
+// rounds, so the password must be long and random.
 var pkcs12Schemes = map[string]*pkcs12Scheme{
 	"compatible": {pkcs12.LegacyDES.WithIterations(2048), crypto.SHA1},
 	"modern":     {pkcs12.Modern2023, crypto.SHA256},
