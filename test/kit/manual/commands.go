@@ -23,7 +23,8 @@ func CheckCommands(t *testing.T, root *cobra.Command) {
 			// Pages may omit the program's name before a group of commands, as in "hsm verify".
 			first, _, hasMore := strings.Cut(line, " ")
 			isOpenSSH := first == "ssh" && strings.Contains(line, "@")
-			if group := subcommand(root, first); group != nil && group.HasSubCommands() && hasMore && !isOpenSSH {
+			isMessage := strings.HasPrefix(line, "audit log ")
+			if group := subcommand(root, first); group != nil && group.HasSubCommands() && hasMore && !isOpenSSH && !isMessage {
 				line = root.Name() + " " + line
 			}
 			for _, m := range call.FindAllStringSubmatch(line, -1) {
