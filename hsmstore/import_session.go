@@ -452,7 +452,7 @@ func (sess *ImportSession) proveImport(ctx context.Context, grant *admin.Grant, 
 	}
 
 	_, err = im.ledger.Append(context.WithoutCancel(ctx),
-		audit.Event(audit.OpKeyState, k.stateFields(KeyDestroyed, "the imported key does not match its public key")),
+		audit.Event(audit.OpKeyState, k.stateFields(KeyDestroyed, "the imported key did not prove itself against its public half")),
 		record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved}, To: KeyDestroyed},
 		record.KeyGone{ID: k.id, Member: sess.member.cfg.Name})
 	if err != nil {

@@ -632,24 +632,24 @@ func TestAttack_HSM_11_UnboundRoster(t *testing.T) {
 		says string
 		do   func(l *made)
 	}{
-		"passkeys for the officers of leaf 0": {"roster 0 has more than its digest covers", func(l *made) {
+		"passkeys for the officers of leaf 0": {"version 0 of the list of users has more than its digest covers", func(l *made) {
 			l.base.RPID, l.base.Origins, l.base.Officers = "ca.example", []string{"https://ca.example"}, slices.Clone(l.base.Officers)
 			for i, v := range []voter{mal, mel} {
 				l.base.Officers[i].Passkeys = []quorum.Passkey{{ID: []byte{1}, SPKI: v.spki}}
 			}
 			l.decide(l.proposal(nil), mal, mel)
 		}},
-		"a group's quorum beyond 16 bits": {"roster 1 has a group", func(l *made) {
+		"a group's quorum beyond 16 bits": {"version 1 of the list of users has a group", func(l *made) {
 			grouped(l, "officer-1", "officer-2")
 			l.changes[0].Roster.Groups[0].Quorum -= 1 << 16
 			l.decide(l.proposal(nil), l.cliVoter(1), l.cliVoter(2))
 		}},
-		"CLI votes beyond 16 bits": {"roster 1 requires", func(l *made) {
+		"CLI votes beyond 16 bits": {"version 1 of the list of users requires", func(l *made) {
 			grouped(l, "officer-1", "officer-2")
 			l.changes[0].Roster.CLI -= 1 << 16
 			l.decide(l.proposal(nil), l.cliVoter(0), l.cliVoter(1))
 		}},
-		"a member of a group twice": {"roster 1 has a group", func(l *made) {
+		"a member of a group twice": {"version 1 of the list of users has a group", func(l *made) {
 			grouped(l, "officer-2", "officer-2", "officer-1")
 			l.decide(l.proposal(nil), l.cliVoter(1), l.cliVoter(2))
 		}},

@@ -371,6 +371,7 @@ func (r *run) replay(e *entry) error {
 		return err
 	case errors.Is(err, fate.ErrNothing), c.Optional && errors.Is(err, audit.ErrConflict):
 	case err != nil:
+		// The officers sign this line, and the run that follows compares it. So both runs need a version with the same wording.
 		r.notBack("entry %d (%s): %v", e.index, e.Op, err)
 	default:
 		if c.Then != nil {
