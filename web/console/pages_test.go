@@ -295,7 +295,7 @@ func TestTemplateRules(t *testing.T) {
 	// Data of continue.html is a Path; html/template cares for href and action, but not for hx-*
 	fixed := map[string]bool{"href #main": true, "hx-replace-url true": true, "href {{.Data}}": true, "href {{.}}": true}
 	fixed["action {{.Data.To}}"], fixed["href {{.Here.Path}}"], fixed["href #without-order"] = true, true, true
-	for _, path := range []string{"To", "Back", "More", "Has", "Signed", "KeyTo", "Issued", "Join"} {
+	for _, path := range []string{"To", "Back", "More", "Has", "Signed", "KeyTo", "Issued", "Join", "Manual"} {
 		fixed["href {{."+path+"}}"] = true
 	}
 	for _, path := range []string{"To", "Again", "Verify", "Ask", "Repair"} {
