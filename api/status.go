@@ -28,6 +28,7 @@ type Finding struct {
 	Subject  string    `json:"subject,omitempty"`
 	Text     string    `json:"text"`
 	Cure     string    `json:"cure,omitempty"`
+	Help     string    `json:"help,omitempty"` // the URL of the manual's section about the check
 	Affects  []string  `json:"affects,omitempty"`
 	Ends     time.Time `json:"ends,omitzero"`
 }

@@ -36,10 +36,8 @@ func main() {
 	ctx, stop := cmdline.Context()
 	defer stop()
 	if err := cmdline.Execute(ctx, root(), os.Args[1:]); err != nil {
-		fmt.Fprintln(os.Stderr, "chancery: "+strings.ReplaceAll(err.Error(), "\n", "; "))
-		if cmdline.IsTerminal(os.Stderr) {
-			fmt.Fprint(os.Stderr, docs.Hints(err.Error()))
-		}
+		message := docs.WithCommands(err.Error())
+		fmt.Fprintln(os.Stderr, "chancery: "+strings.ReplaceAll(message, "\n", "; "))
 		os.Exit(exitCode(err))
 	}
 }

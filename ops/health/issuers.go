@@ -16,8 +16,9 @@ import (
 
 // What stops certificates, now or later.
 var (
-	// IssuerStopped reports that the issuing CA of a profile or provisioner cannot sign. The CA has expired, is revoked or closed,
-	// cannot use its key, or has reached the hourly rate of its signing limit. See docs/certificates/authorities.md.
+	// IssuerStopped reports that the issuing CA of a profile or provisioner cannot sign. If its key is unavailable, see
+	// docs/operating/troubleshooting.md#hsms-and-keys. If the CA has expired, or is revoked or closed, see
+	// docs/certificates/authorities.md. If it has reached the hourly rate of its signing limit, see docs/operating/signer.md.
 	IssuerStopped = &checkup.Kind{Name: "issuer-stopped", Job: checkup.Certificates, Event: event.IssuanceStopped}
 
 	// RouteBroken reports that a profile, provisioner or Vault role cannot issue certificates. Either it is incompatible with its

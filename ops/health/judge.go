@@ -78,7 +78,7 @@ func (j *judge) qualifySummaries() {
 		return
 	}
 	for _, job := range []checkup.Job{checkup.Certificates, checkup.Revocation, checkup.Keys} {
-		j.summarize(job, "this node cannot sign; otherwise %s", j.report.Summary[job])
+		j.summarize(job, "this node cannot sign; %s", j.report.Summary[job])
 	}
 }
 

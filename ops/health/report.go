@@ -117,6 +117,9 @@ func (r *Report) Public() (out []api.Finding) {
 	return out
 }
 
+// HelpURL returns the section of a server's manual that explains a check.
+func HelpURL(publicURL, check string) string { return publicURL + doclink.Path(doclink.Check(check)) }
+
 // Troubles returns the findings that are sent as notifications. They link to the manual below publicURL.
 func (r *Report) Troubles(publicURL string) (out []notices.Trouble) {
 	for _, f := range r.Shown() {
@@ -130,7 +133,7 @@ func (r *Report) Troubles(publicURL string) (out []notices.Trouble) {
 		}
 		out = append(out, notices.Trouble{
 			Event: f.Kind.Event, Subject: subject, Text: text, Cure: f.Cure, Fatal: f.Kind == LedgerClosed,
-			Help: publicURL + doclink.Path(doclink.Check(f.Kind.Name)),
+			Help: HelpURL(publicURL, f.Kind.Name),
 		})
 	}
 

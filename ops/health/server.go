@@ -83,7 +83,8 @@ var (
 		Name: "disk-low", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "room for {subject} at {node}",
 	}
 
-	// NoHSM reports that no HSM is available, so nothing can be signed. See docs/operating/hsms.md.
+	// NoHSM reports that no HSM can sign on this node. If all HSMs failed together, check that the signer is running, with `sudo
+	// systemctl status chancery-hsm`. See docs/operating/troubleshooting.md#hsms-and-keys.
 	NoHSM = &checkup.Kind{Name: "no-hsm", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "HSMs at {node}"}
 
 	// HSMDown reports that an HSM is down, fenced or still starting. See docs/operating/hsms.md.

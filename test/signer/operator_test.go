@@ -126,7 +126,7 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 	var officers string
 
 	t.Step("the status says what it lacks", func() {
-		p.Says(0, "docs/operating/upgrade.md#move-to-the-signer", "status")
+		p.Says(0, "chancery docs operating/upgrade#move-to-the-signer", "status")
 		expect.Contains(t, "hsm trust without a signer", trust(3), "has no hsm.signer")
 
 		key := filepath.Join(p.Dir, "carol.pem")

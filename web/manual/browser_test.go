@@ -77,6 +77,7 @@ func TestBrowserSearchFindsTheWordsOfTheTrade(t *testing.T) {
 		"disaster recovery": "operating/recovery.html",
 		"SSO":               "operating/users.html",
 		"how do I upgrade":  "operating/upgrade.html",
+		"reverse proxy":     "operating/high-availability.html",
 		"revoking":          "certificates/revocation.html",
 		"cert-manger":       "clients/cert-manager.html",
 	} {

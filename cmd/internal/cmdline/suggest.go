@@ -19,7 +19,7 @@ import (
 var habits = map[string]string{
 	"ls": "list", "get": "show", "info": "show", "view": "show", "rm": "remove", "delete": "remove", "auth": "login", "signin": "login",
 	"certificate": "cert", "certificates": "cert", "request": "approve", "requests": "approve", "approvals": "approve", "user": "people",
-	"new": "create", "add": "create", "make": "create",
+	"new": "create", "add": "create", "make": "create", "restore": "recover",
 }
 
 // suggestCommand returns the hint for a word that is not a command of a group, or "".

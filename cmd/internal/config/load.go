@@ -91,7 +91,7 @@ const maxConfig = 1 << 20
 func readConfig(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if path == InstalledFile && errors.Is(err, fs.ErrPermission) {
-		return nil, exit.Errorf(exit.Config, "config: %w; use sudo, and let the server's group read the file", err)
+		return nil, exit.Errorf(exit.Config, "config: %w; use sudo. If that fails too, let the server's group read the file", err)
 	}
 	if err != nil {
 		return nil, exit.Errorf(exit.Config, "config: %w", err)
@@ -137,7 +137,7 @@ func parseConfig(path string, raw []byte) (*Config, error) {
 		return nil, exit.Errorf(exit.Config, "config %s: %w", path, err)
 	}
 	if err := yamlfile.Decode(raw, &c); err != nil {
-		return nil, exit.Errorf(exit.Config, "config %s: %w; allowed keys are listed in docs/reference/settings.md", path, err)
+		return nil, exit.Errorf(exit.Config, "config %s: %w; for the settings and their syntax, see docs/reference/settings.md", path, err)
 	}
 	if err := checkValuesGiven(raw); err != nil {
 		return nil, exit.Errorf(exit.Config, "config %s: %w", path, err)

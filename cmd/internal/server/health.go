@@ -80,7 +80,13 @@ func (h healthViews) ready(ctx context.Context) error {
 	}
 }
 
-func (h healthViews) status(ctx context.Context) api.Status { return h.Report(ctx).Status() }
+func (h healthViews) status(ctx context.Context) api.Status {
+	status := h.Report(ctx).Status()
+	for i, finding := range status.Findings {
+		status.Findings[i].Help = health.HelpURL(h.publicURL, finding.Check)
+	}
+	return status
+}
 
 func (h healthViews) public(ctx context.Context) []api.Finding { return h.Recent(ctx).Public() }
 

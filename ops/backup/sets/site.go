@@ -155,7 +155,7 @@ func (s *site) check(ctx context.Context) error {
 func (s *site) compare(ctx context.Context, has progress) error {
 	files, err := s.place.List(ctx, has.Set)
 	if err != nil {
-		return fmt.Errorf("looking at set %s: %w", has.Set, err)
+		return fmt.Errorf("checking backup %s: %w", has.Set, err)
 	}
 
 	later, err := s.laterSet(ctx, has)

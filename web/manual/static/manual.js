@@ -71,8 +71,14 @@ function resultLink(hit) {
   const start = hit.text.lastIndexOf(" ", at - 40) + 1;
   const title = hit.heading === hit.page ? hit.page : `${hit.page} › ${hit.heading}`;
 
+  // A term is a stem of letters and digits, and matches the beginning of a word. Every second piece is a match.
+  const matches = new RegExp(`\\b((?:${hit.terms.join("|").replace(/[^\w|]/g, ".")})\\w*)`, "i");
+  const pieces = ((start > 0 ? "…" : "") + hit.text.slice(start, start + 170) + "…").split(matches);
+  const snippet = create("span");
+  snippet.append(...pieces.map((piece, i) => (i % 2 ? create("mark", { textContent: piece }) : piece)));
+
   const link = create("a", { href: page.dataset.root + hit.id });
-  link.append(create("b", { textContent: title }), create("span", { textContent: hit.text.slice(start, start + 170) + "…" }));
+  link.append(create("b", { textContent: title }), snippet);
   return link;
 }
 

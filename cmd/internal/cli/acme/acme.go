@@ -20,6 +20,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
+	"chancery/internal/doclink"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
@@ -480,7 +481,8 @@ func printNewKey(w io.Writer, b *api.Binding) {
 	}
 
 	fmt.Fprintf(w, "\nGive both values to an ACME client, with the directory %s\n", plaintext.Visible(b.Directory))
-	fmt.Fprintln(w, "To keep renewing, the client also needs the root certificate and a timer. See docs/clients/README.md for each client.")
+	fmt.Fprintln(w, "To keep renewing, the client also needs the root certificate and a timer. For each client, see: "+
+		doclink.Command("docs/clients/README.md"))
 }
 
 func eabList() *cobra.Command {

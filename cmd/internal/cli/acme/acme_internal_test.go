@@ -18,7 +18,7 @@ func TestNewKeyComesWithClientCommandsOnlyInAPipe(t *testing.T) {
 
 	var screen terminal
 	printNewKey(&screen, key)
-	for _, want := range []string{credentials, key.Directory, "docs/clients/README.md"} {
+	for _, want := range []string{credentials, key.Directory, "chancery docs clients"} {
 		expect.Contains(t, "the output on a terminal", screen.String(), want)
 	}
 	expect.Lacks(t, "the output on a terminal", screen.String(), "--server")

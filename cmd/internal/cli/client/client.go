@@ -314,7 +314,8 @@ func (r *Remote) do(client *http.Client, req *http.Request) (*http.Response, err
 		return nil, fmt.Errorf("contacting %s: %w", r.Server, proxy)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("contacting %s: %w; is the server running?", r.Server, exit.RootCause(err))
+		return nil, fmt.Errorf("contacting %s: %w; is the server running? See docs/operating/troubleshooting.md",
+			r.Server, exit.RootCause(err))
 	}
 	if resp.StatusCode/100 == 2 {
 		return resp, nil

@@ -52,16 +52,16 @@ func Command() *cobra.Command {
 	return command.NeedsNone(c, "the manual is part of the program")
 }
 
-// Hints returns a line with the command for each page of the manual that a message cites.
-func Hints(message string) string {
-	var b strings.Builder
+// WithCommands replaces each citation of the manual in an error by the command that shows it. It leaves the names of the user's own files
+// alone, and docs/README.md is more likely one of those.
+func WithCommands(message string) string {
 	for _, cited := range doclink.Find(message) {
-		name, _, _ := strings.Cut(cited, "#")
-		if _, found := findPage(name); found { // it may be a file of the user
-			fmt.Fprintf(&b, "To read the manual, run: %s\n", doclink.Command(cited))
+		name, _, _ := strings.Cut(strings.TrimPrefix(cited, "docs/"), "#")
+		if _, found := docs.Read(name); found && name != docs.Index {
+			message = strings.Replace(message, cited, doclink.AsCommands(cited), 1)
 		}
 	}
-	return b.String()
+	return message
 }
 
 func topics(context.Context, *cobra.Command) []string {

@@ -71,7 +71,17 @@ func TestTheSiteIsWrittenToAFolder(t *testing.T) {
 	expect.Error(t, "a site of one topic", err, "leave out the topic")
 }
 
-func TestHintsNameOnlyPagesThatExist(t *testing.T) {
-	hints := Hints("cannot sign docs/design/" + "plan.md; see docs/operating/backup.md#test-a-backup")
-	expect.Equal(t, "the hints", hints, "To read the manual, run: chancery docs operating/backup#test-a-backup\n")
+func TestAnErrorNamesTheCommandThatShowsItsPage(t *testing.T) {
+	expect.Equal(t, "the message", WithCommands("see docs/operating/backup.md#test-a-backup"),
+		`see "chancery docs operating/backup#test-a-backup"`)
+
+	ownFiles := "cannot sign docs/README.md or docs/design/" + "plan.md"
+	expect.Equal(t, "a message about the user's files", WithCommands(ownFiles), ownFiles)
+}
+
+func TestAMessageLeadsToItsRemedy(t *testing.T) {
+	for _, message := range []string{"no HSM can sign", "connection refused", "unknown field", "folder does not exist"} {
+		best := strings.Join(strings.Split(mustRun(t, message), "\n")[:6], "\n")
+		expect.Contains(t, "the three best results for "+message, best, "operating/troubleshooting#")
+	}
 }

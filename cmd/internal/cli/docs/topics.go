@@ -116,7 +116,8 @@ func search(query string) (string, error) {
 	return b.String(), nil
 }
 
-// scoreOf values a word in a heading above any number of mentions in the text. It returns 0 if a word is missing.
+// scoreOf values a word in a heading above any number of mentions in the text, and a whole phrase, such as a message, above both. A guide
+// counts more than the reference. The score is 0 if a word is missing.
 func scoreOf(page docs.Page, part docs.Part, words []string) int {
 	const maxMentions = 5
 
@@ -135,5 +136,12 @@ func scoreOf(page docs.Page, part docs.Part, words []string) int {
 		total += score
 	}
 
+	prose := strings.Join(strings.Fields(strings.ToLower(part.Heading.Text+" "+part.Text)), " ")
+	if len(words) > 1 && strings.Contains(prose, strings.Join(words, " ")) {
+		total += 2 * maxMentions * len(words)
+	}
+	if !strings.HasPrefix(page.Name, "reference/") {
+		total *= 2
+	}
 	return total
 }

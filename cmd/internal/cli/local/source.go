@@ -83,7 +83,7 @@ func checkReadable(path string) error {
 func noSource(unreadable error) error {
 	onServer := "give --config FILE, or --dir FOLDER for chancery dev"
 	if errors.Is(unreadable, os.ErrPermission) {
-		onServer = "use sudo, and let the server's group read the file"
+		onServer = "use sudo"
 	}
 
 	login := fmt.Sprintf("%s login https://HOST --fingerprint SHA256", command.Program())

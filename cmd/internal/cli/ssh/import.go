@@ -28,7 +28,7 @@ func importCommand() *cobra.Command {
 	var reason string
 	var plan bool
 	c := &cobra.Command{
-		Use: "import-krl FILE", Short: "Import revocations that this CA has lost from a host's revocation list (KRL)",
+		Use: "import-krl FILE", Short: "Restore lost revocations from a host's revocation list (KRL)",
 		Long: "After a restore, ssh setup --out fails on hosts that have later revocations. FILE is the revoked.krl of such a host.\n" +
 			"The file is not signed, and revocations cannot be undone, so take it from a host that you trust, and preview the result\n" +
 			"with --plan.",

@@ -107,7 +107,7 @@ func show(w io.Writer, s api.Status) {
 			line("  affects: %s", strings.Join(f.Affects, ", "))
 		}
 		if f.Cure != "" {
-			line("  %s: %s", remedyLabel, f.Cure)
+			line("  %s: %s", remedyLabel, doclink.AsCommands(f.Cure))
 		}
 		if cmdline.IsTerminal(w) {
 			line("  help: %s", helpCommand(f.Check))
@@ -116,7 +116,7 @@ func show(w io.Writer, s api.Status) {
 
 	for _, n := range s.Notes {
 		line("\nNOTE: %s", n.Text)
-		line("  %s", n.Cure)
+		line("  %s", doclink.AsCommands(n.Cure))
 	}
 
 	if len(s.Ends) > 0 {
