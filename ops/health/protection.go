@@ -34,7 +34,7 @@ func (j *judge) damagedTables() {
 	finding := checkup.Finding{Kind: DatabaseRows, Severity: checkup.Broken, Subject: "database"}
 	switch p := j.Protection; {
 	case len(p.Damaged) > 0:
-		finding.Text = checkup.Say("These database tables were changed outside the server: %s", strings.Join(p.Damaged, ", "))
+		finding.Text = checkup.Say("Somebody else has written to these tables of the database: %s", strings.Join(p.Damaged, ", "))
 	case p.Unchecked != nil:
 		finding.Text = checkup.Say("The tables of the database cannot be checked: %s", p.Unchecked)
 	default:
