@@ -121,6 +121,9 @@ document.addEventListener("DOMContentLoaded", () => {
   for (const heading of document.querySelectorAll("main :is(h2, h3, h4)")) {
     heading.append(create("a", { className: "permalink", href: "#" + heading.id, textContent: "#", ariaLabel: "Link to this section" }));
   }
+  for (const cell of document.querySelectorAll("td")) {
+    cell.dataset.label = cell.closest("table").rows[0].cells[cell.cellIndex].textContent;
+  }
   for (const scrollable of document.querySelectorAll("pre, table")) scrollable.tabIndex = 0;
 
   // Browsers offer the clipboard only to secure pages.
