@@ -300,7 +300,7 @@ func TestFinalizeOnTwoNodes(t *testing.T) {
 //
 // Requirement (RFC 8555 §11.1, MUST NOT): the key of an account is certified.
 //
-// Requirement (RFC 8555 §11.1, MUST): the CSR's key is compared with that of the requesting account, and with all others.
+// Requirement (RFC 8555 §11.1, MUST): the CSR's key is compared with the key of every account, including the requester's.
 func TestAttack_ACME_14_CSRForOtherNames(t *testing.T) {
 	t.Parallel()
 

@@ -62,7 +62,7 @@ func (j *judge) destination(st sets.State) {
 	warn := func(kind *checkup.Kind, text, cure string) {
 		j.add(checkup.Finding{Kind: kind, Severity: checkup.Warning, Subject: st.Name, Text: text, Cure: cure})
 	}
-	mend := checkup.Say("Fix the cause, then: %s", "chancery backup")
+	remedy := checkup.Say("Fix the cause, then: %s", "chancery backup")
 
 	// A set that is due is begun at the start, and a large one takes its time.
 	overdue := j.Now.Sub(st.Made) > 2*sets.Interval && j.Uptime > time.Hour
@@ -72,14 +72,14 @@ func (j *judge) destination(st sets.State) {
 		warn(SetOld, checkup.Say("Revoked access may work again, because in %s %s", st.Name, putBack),
 			checkup.Say("Stop the server, and then: %s", "chancery recover --help"))
 	case st.Err != nil && st.Set == "":
-		warn(SetOld, checkup.Say("No backup can be written to %s: %s", st.Name, st.Err), bucketCure(st.Err, mend))
+		warn(SetOld, checkup.Say("No backup can be written to %s: %s", st.Name, st.Err), bucketCure(st.Err, remedy))
 	case st.Err != nil:
 		warn(SetOld, checkup.Say("The last backup in %s is from %s, and the next one fails: %s", st.Name, checkup.Date(st.Made), st.Err),
-			bucketCure(st.Err, mend))
+			bucketCure(st.Err, remedy))
 	case overdue:
 		warn(SetOld, checkup.Say("No backup has reached %s for two days", st.Name), "chancery backup")
 	case st.UpdateErr != nil && j.Now.Sub(st.Behind) > withdrawalsFollow:
 		warn(SetBehind, checkup.Say("The backup in %s lacks the decisions and revocations since %s: %s",
-			st.Name, checkup.Date(st.Behind), st.UpdateErr), bucketCure(st.UpdateErr, mend))
+			st.Name, checkup.Date(st.Behind), st.UpdateErr), bucketCure(st.UpdateErr, remedy))
 	}
 }
