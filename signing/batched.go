@@ -7,12 +7,12 @@ import (
 	"fmt"
 
 	"chancery/audit"
+	"chancery/formats"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/internal/refusal"
-	"chancery/signing/artefact"
 )
 
 // SignBatched signs a bare digest under an intent that it shares with concurrent callers, as TLS handshakes need. The policy
@@ -72,9 +72,9 @@ func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]ga
 }
 
 // DigestStatement returns the statement of a bare digest. The digest's own hash stands for the file, which is not known.
-func DigestStatement(hash string, digest []byte) artefact.Statement {
+func DigestStatement(hash string, digest []byte) formats.Statement {
 	sum := sha256.Sum256(digest)
-	return artefact.Statement{Format: Digest, Hash: hash, Digest: digest, Artefact: sum[:]}
+	return formats.Statement{Format: Digest, Hash: hash, Digest: digest, Artefact: sum[:]}
 }
 
 // OfMessage returns the order for a message that an Ed25519 key signs whole. Only [Signer.SignBatched] and [Signer.Check] take it.
@@ -85,13 +85,13 @@ func (o Order) OfMessage(message []byte) Order {
 }
 
 // frame builds the data that a key signs for the order.
-func (o Order) frame(key *hsmstore.Key) (artefact.Frame, error) {
+func (o Order) frame(key *hsmstore.Key) (formats.Frame, error) {
 	switch {
 	case key.Algorithm() == keyalg.Ed25519 && !o.whole:
 		return nil, refusal.New(refusal.AgainstPolicy, "/key",
 			"key %s is Ed25519, which signs whole messages: use transit/sign of the Vault API, or Sign of the AWS API", o.Key)
 	case o.whole:
-		return &artefact.Bare{Digest: o.Statement.Digest}, nil
+		return &formats.Bare{Digest: o.Statement.Digest}, nil
 	}
 	return frameOf(o.Statement)
 }

@@ -7,12 +7,12 @@ import (
 	"strings"
 
 	"chancery/audit"
+	"chancery/formats"
+	"chancery/formats/cms"
+	"chancery/formats/registry"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/refusal"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
-	"chancery/signing/artefact/formats"
 )
 
 // algorithms are those that the signatures of a purpose can be made with, as package hsmstore names them. CMS as
@@ -28,7 +28,7 @@ var algorithms = map[audit.Purpose][]string{
 	},
 }
 
-// cmsAlgorithms are those of RFC 5754 and RFC 9882. [formats.CheckKey] limits the formats of ML-DSA keys.
+// cmsAlgorithms are those of RFC 5754 and RFC 9882. [registry.CheckKey] limits the formats of ML-DSA keys.
 var cmsAlgorithms = append([]string{"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096"}, keyalg.MLDSA...)
 
 // CanSign reports why a key of a purpose could never sign with an algorithm; nil: it can. Officers should not be asked
@@ -50,7 +50,7 @@ func CanSign(purpose audit.Purpose, algorithm string) error {
 
 // checkFormat refuses a format that the algorithm of a key cannot sign; field is where the request names the format.
 func checkFormat(name string, key *hsmstore.Key, format, field string) error {
-	if err := formats.CheckKey(format, key.Public()); err != nil {
+	if err := registry.CheckKey(format, key.Public()); err != nil {
 		return refusal.New(refusal.AgainstPolicy, field, "key %s: %v", name, err)
 	}
 	return nil
@@ -72,7 +72,7 @@ func checkHash(name string, key *hsmstore.Key, hash crypto.Hash) error {
 		}
 	} else if hash != key.Hash() {
 		return refusal.New(refusal.BadStatement, "/statement/hash", "key %s signs with %s; hash the file with that",
-			name, artefact.HashName(key.Hash()))
+			name, formats.HashName(key.Hash()))
 	}
 	return nil
 }

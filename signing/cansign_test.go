@@ -5,10 +5,10 @@ import (
 	"testing"
 
 	"chancery/audit"
+	"chancery/formats"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/refusal"
 	"chancery/signing"
-	"chancery/signing/artefact"
 )
 
 // For each purpose, what is refused beforehand is what package cms or openpgp could not sign with, and what is not
@@ -60,7 +60,7 @@ func TestKeysThatCannotSign(t *testing.T) {
 
 	sum := make([]byte, 32)
 	_, err = h.signer.Sign(t.Context(), signing.Order{Key: "b-bad-package", Requester: "test",
-		Statement: artefact.Statement{Format: "openpgp", Hash: "sha256", Digest: sum, Artefact: sum}})
+		Statement: formats.Statement{Format: "openpgp", Hash: "sha256", Digest: sum, Artefact: sum}})
 	if denial := (&refusal.Error{}); !errors.As(err, &denial) || denial.Code != refusal.AgainstPolicy {
 		t.Errorf("signing with it: %v", err)
 	}

@@ -13,9 +13,9 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/formats"
+	"chancery/formats/timestamp"
 	"chancery/signing"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/timestamp"
 	"chancery/signing/release"
 	"chancery/test/kit/expect"
 )
@@ -169,7 +169,7 @@ func TestSignRefusesDigest(t *testing.T) {
 
 func TestSignRefusesTextForKeyWithAnotherHash(t *testing.T) {
 	c := newClient(t, `{}`)
-	c.order.Statement = artefact.Statement{
+	c.order.Statement = formats.Statement{
 		Format: "sigstore", Hash: "sha256", Digest: make([]byte, 32), Artefact: make([]byte, 32),
 		Fields: map[string]string{"predicateType": "urn:test", "subject": "file"},
 	}

@@ -1,6 +1,6 @@
 // Package signing signs files with keys of the HSM cluster.
 //
-// A client hashes its file and sends a statement (package artefact); the file itself need not be uploaded. What the key signs
+// A client hashes its file and sends a statement (package formats); the file itself need not be uploaded. What the key signs
 // is built here, from the statement, and the worker process refuses what is not in the frame of the key's purpose: a caller's
 // bytes are never signed as they are.
 //
@@ -16,7 +16,7 @@
 // An XML signature is a fixed text in which only the digest and algorithm vary. The server writes it, the
 // worker parses it again, and our verifier accepts no other form. That rules out references by ID, computing
 // transforms and remote hosts. It covers the whole document with inclusive canonicalization, because the
-// exclusive form drops the meaning of prefixes inside values. Our canonicalizer (signing/artefact/text/c14n, tested
+// exclusive form drops the meaning of prefixes inside values. Our canonicalizer (formats/text/c14n, tested
 // against libxml2) rejects ambiguous input that other parsers repair.
 //
 // Time-stamps never go backwards: none is earlier than this node's previous one or the newest entry of the

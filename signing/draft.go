@@ -9,11 +9,11 @@ import (
 	"fmt"
 
 	"chancery/audit"
+	"chancery/formats"
+	"chancery/formats/cms"
+	"chancery/formats/timestamp"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/internal/refusal"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
-	"chancery/signing/artefact/timestamp"
 )
 
 // draft is a signature that awaits its value.
@@ -29,10 +29,10 @@ type draft interface {
 // draft builds the data to sign for a plan.
 func (s *Signer) draft(ctx context.Context, p *plan) (draft, error) {
 	switch f := p.frame.(type) {
-	case *artefact.OpenPGP:
+	case *formats.OpenPGP:
 		return s.draftPGP(ctx, p, f)
 
-	case *artefact.Bare:
+	case *formats.Bare:
 		d := &plainDraft{text: keyuse.DigestMessage(f.Digest)}
 		if p.order.Statement.Format == Digest {
 			return d, nil
@@ -50,11 +50,11 @@ func (s *Signer) draft(ctx context.Context, p *plan) (draft, error) {
 	if err != nil {
 		return nil, err
 	}
-	if text, ok := p.frame.(*artefact.Text); ok {
+	if text, ok := p.frame.(*formats.Text); ok {
 		return &plainDraft{text.Message, chain}, nil
 	}
 
-	d, err := cms.New(p.frame.(*artefact.CMS), artefact.Hashes[p.order.Statement.Hash], chain, p.at)
+	d, err := cms.New(p.frame.(*formats.CMS), formats.Hashes[p.order.Statement.Hash], chain, p.at)
 	if err != nil {
 		return nil, refusal.New(refusal.BadStatement, "/statement", "%v", err)
 	}

@@ -14,7 +14,7 @@ import (
 	"chancery/hsmstore"
 )
 
-// Support for examining uploaded files. Package signing/artefact/trust verifies them.
+// Support for examining uploaded files. Package formats/trust verifies them.
 
 // Keep spools an upload. Errors: as for [Spool.Keep].
 func (s *Signer) Keep(u Upload) (*Spooled, error) { return s.cfg.Spool.Keep(u) }

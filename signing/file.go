@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/formats"
+	"chancery/formats/pdf"
+	"chancery/formats/registry"
 	"chancery/internal/refusal"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
-	"chancery/signing/artefact/pdf"
 )
 
 // FileOrder asks for a signature on an uploaded file, for clients that cannot hash it as its format requires. The order's
@@ -26,7 +26,7 @@ type FileOrder struct {
 	Format string // "": detect it
 	Fields map[string]string
 	Level  pdf.Level // of the signature in a PDF; "": as Stamp says
-	// Attachments and Replace are those of [artefact.Options].
+	// Attachments and Replace are those of [formats.Options].
 	Attachments map[string][]byte
 	Replace     bool
 }
@@ -58,7 +58,7 @@ func (s *Signer) File(ctx context.Context, o FileOrder, u Upload) (*SignedFile, 
 			"key %s signs only what two builders have sent; each runs chancery-sign sign FILE --key %s --wait", o.Key, o.Key)
 	}
 
-	if format := cmp.Or(o.Format, formats.Implied(u.Name)); format != "" {
+	if format := cmp.Or(o.Format, registry.Implied(u.Name)); format != "" {
 		if err := checkFormat(o.Key, v.versions.Current, format, "format"); err != nil {
 			return nil, err
 		}
@@ -105,11 +105,11 @@ func (s *Signer) file(ctx context.Context, o FileOrder, name string, file *Spool
 	}
 
 	prepared, err := format.Prepare(file.File, options)
-	if errors.Is(err, artefact.ErrMalformed) && o.Format == "" {
+	if errors.Is(err, formats.ErrMalformed) && o.Format == "" {
 		return nil, refusal.New(refusal.BadStatement, "", "%v; format=cms signs any file as it is, and returns only the signature",
 			err)
 	}
-	if errors.Is(err, artefact.ErrMalformed) || errors.Is(err, artefact.ErrUnsupported) || errors.Is(err, artefact.ErrStatement) {
+	if errors.Is(err, formats.ErrMalformed) || errors.Is(err, formats.ErrUnsupported) || errors.Is(err, formats.ErrStatement) {
 		return nil, refusal.New(refusal.BadStatement, "", "%v", err)
 	}
 	if err != nil {
@@ -148,8 +148,8 @@ func (s *Signer) file(ctx context.Context, o FileOrder, name string, file *Spool
 
 // formatOf returns the format that was asked for, or the one that the file shows by its name and content. Someone who sends a
 // script without its name expects a signed script, so it is not signed as a generic file.
-func (s *Signer) formatOf(ctx context.Context, o FileOrder, name string, file *Spooled) (artefact.Format, error) {
-	if format := formats.ByName(o.Format); format != nil {
+func (s *Signer) formatOf(ctx context.Context, o FileOrder, name string, file *Spooled) (formats.Format, error) {
+	if format := registry.ByName(o.Format); format != nil {
 		return format, nil
 	}
 
@@ -158,11 +158,11 @@ func (s *Signer) formatOf(ctx context.Context, o FileOrder, name string, file *S
 		return nil, err
 	}
 	if name != "" {
-		return formats.ToSignAmong(file.File, v.Formats)
+		return registry.ToSignAmong(file.File, v.Formats)
 	}
 
-	format, err := formats.Nameless(file.File, v.Formats)
-	if errors.Is(err, formats.ErrNameless) {
+	format, err := registry.Nameless(file.File, v.Formats)
+	if errors.Is(err, registry.ErrNameless) {
 		err = refusal.New(refusal.BadStatement, "name", "%v: send name, such as name=setup.ps1, or format, one of %v", err, v.Formats)
 	}
 
@@ -171,7 +171,7 @@ func (s *Signer) formatOf(ctx context.Context, o FileOrder, name string, file *S
 
 // identifyOrder identifies the order by the uploaded content, and sets its time.
 func (s *Signer) identifyOrder(ctx context.Context, o *FileOrder, format string, file *Spooled) error {
-	sum, _, err := artefact.Identify(file.File)
+	sum, _, err := formats.Identify(file.File)
 	if err != nil {
 		return err
 	}
@@ -204,19 +204,19 @@ func (s *Signer) identifyOrder(ctx context.Context, o *FileOrder, format string,
 	return err
 }
 
-func (s *Signer) options(ctx context.Context, o FileOrder, format string) (artefact.Options, error) {
+func (s *Signer) options(ctx context.Context, o FileOrder, format string) (formats.Options, error) {
 	all, err := s.find(ctx, o.Key, o.at)
 	if err != nil {
-		return artefact.Options{}, err
+		return formats.Options{}, err
 	}
 
 	key := all.Current
 	if err := checkFormat(o.Key, key, format, "format"); err != nil { // it may be known only from the content
-		return artefact.Options{}, err
+		return formats.Options{}, err
 	}
 
-	out := artefact.Options{Fields: o.Fields, Now: o.at, Attachments: o.Attachments, Replace: o.Replace, Requester: o.Name}
-	if !slices.Contains(formats.Textual, format) {
+	out := formats.Options{Fields: o.Fields, Now: o.at, Attachments: o.Attachments, Replace: o.Replace, Requester: o.Name}
+	if !slices.Contains(registry.Textual, format) {
 		out.Hash = contentHash(key)
 	}
 	if key.Purpose() == audit.PurposeOpenPGP {

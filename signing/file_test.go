@@ -16,11 +16,11 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/formats/pdf"
+	"chancery/formats/timestamp"
+	"chancery/formats/trust"
 	"chancery/internal/refusal"
 	"chancery/signing"
-	"chancery/signing/artefact/pdf"
-	"chancery/signing/artefact/timestamp"
-	"chancery/signing/artefact/trust"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )

@@ -23,11 +23,11 @@ import (
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/dbstore/tables"
+	"chancery/formats"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
 	"chancery/hsmstore/worker"
 	"chancery/signing"
-	"chancery/signing/artefact"
 	"chancery/test/kit/tier"
 )
 
@@ -197,7 +197,7 @@ func (h *fixture) genesis(ctx context.Context, log *slog.Logger, more []hsmstore
 	for i := range approvedFiles {
 		sum := sha256.Sum256(approved(i))
 		acts = append(acts, must(signing.Order{
-			Key: "document", Statement: artefact.Statement{
+			Key: "document", Statement: formats.Statement{
 				Format: "cms", Hash: "sha256", Digest: sum[:], Artefact: sum[:], Size: int64(len(approved(i))),
 			},
 		}.Act()))

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/formats"
+	"chancery/formats/registry"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
 )
 
 // KeyView is what a signer needs to know about a key.
@@ -89,14 +89,14 @@ func (s *Signer) view(ctx context.Context, name string) (*KeyView, error) {
 
 	key := all.Current
 	v := &KeyView{Name: name, Purpose: key.Purpose(), Algorithm: key.Algorithm(), SPKI: key.SPKI(), versions: all}
-	v.Hash = artefact.HashName(contentHash(key))
+	v.Hash = formats.HashName(contentHash(key))
 	if v.Policy, err = s.policy(ctx, name); err != nil {
 		return nil, err
 	}
 
 	for _, f := range signs[key.Purpose()] {
 		allowed := len(v.Policy.Formats) == 0 || slices.Contains(v.Policy.Formats, f)
-		if allowed && formats.CheckKey(f, key.Public()) == nil {
+		if allowed && registry.CheckKey(f, key.Public()) == nil {
 			v.Formats = append(v.Formats, f)
 		}
 	}

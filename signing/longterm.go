@@ -10,11 +10,11 @@ import (
 	"os"
 	"slices"
 
+	"chancery/formats"
+	"chancery/formats/pdf"
+	"chancery/formats/timestamp"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/pdf"
-	"chancery/signing/artefact/timestamp"
 )
 
 // Signatures in documents outlive their certificates if the document contains validation data (ETSI EN 319 142-1 §6).
@@ -56,7 +56,7 @@ func (s *Signer) StampDocument(ctx context.Context, o Order, over timestamp.Impr
 			o.Key, v.Formats)
 	}
 
-	o.Stamp, o.Statement = true, artefact.Statement{Format: "pdf", Hash: v.Hash}
+	o.Stamp, o.Statement = true, formats.Statement{Format: "pdf", Hash: v.Hash}
 	if err := v.Policy.permits(o, s.cfg.Now()); err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func (s *Signer) extend(ctx context.Context, o FileOrder, out *SignedFile) error
 	if err == nil {
 		last, err = pdf.Extend(ctx, signed, o.Level, scratch, longTermSource{s, o.Order})
 	}
-	if errors.Is(err, artefact.ErrUnsupported) || errors.Is(err, artefact.ErrMalformed) {
+	if errors.Is(err, formats.ErrUnsupported) || errors.Is(err, formats.ErrMalformed) {
 		err = refusal.New(refusal.BadStatement, "level", "%v", err)
 	}
 	if err != nil {

@@ -11,15 +11,15 @@ import (
 	"testing/iotest"
 
 	"chancery/audit"
+	"chancery/formats"
+	"chancery/formats/cms"
+	"chancery/formats/registry"
+	"chancery/formats/timestamp"
+	"chancery/formats/trust"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/refusal"
 	"chancery/signing"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
-	"chancery/signing/artefact/formats"
-	"chancery/signing/artefact/timestamp"
-	"chancery/signing/artefact/trust"
 	"chancery/test/fake/pqhsm"
 	"chancery/test/kit/expect"
 )
@@ -51,7 +51,7 @@ func TestMLDSA(t *testing.T) {
 		}
 		expect.Equal(t, "the signed file: hash", o.Statement.Hash, "sha512")
 
-		signer := must(must(cms.Parse(sig.Value)).Verify(&artefact.CMS{ContentType: cms.OIDData, Digest: o.Statement.Digest}))
+		signer := must(must(cms.Parse(sig.Value)).Verify(&formats.CMS{ContentType: cms.OIDData, Digest: o.Statement.Digest}))
 		if _, ok := must(timestamp.Read(signer.Stamps[0])).Chain[0].PublicKey.(*mldsa.PublicKey); !ok {
 			t.Error("another key made the time-stamp")
 		}
@@ -86,7 +86,7 @@ func TestMLDSA(t *testing.T) {
 			return err
 		}
 		unread := iotest.ErrReader(errors.New("the upload was read"))
-		for _, format := range formats.Names() {
+		for _, format := range registry.Names() {
 			if !strings.HasPrefix(format, "cms") {
 				refused(t, upload(format, signing.Upload{Body: unread, Size: -1}), "the format "+format+"; use the format cms")
 			}
@@ -98,7 +98,7 @@ func TestMLDSA(t *testing.T) {
 		sum := make([]byte, 32)
 		for format, says := range map[string]string{"pdf": "the format pdf;", "cms": "hash the file with sha512"} {
 			o := order
-			o.Statement = artefact.Statement{Format: format, Hash: "sha256", Digest: sum, Artefact: sum}
+			o.Statement = formats.Statement{Format: format, Hash: "sha256", Digest: sum, Artefact: sum}
 			_, err := h.signer.Sign(t.Context(), o)
 			refused(t, err, says)
 		}

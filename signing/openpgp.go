@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/formats"
+	"chancery/formats/openpgp"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/openpgp"
 )
 
 // pgpDraft becomes a signature packet.
@@ -36,7 +36,7 @@ func noStamp() *refusal.Error {
 	return refusal.New(refusal.AgainstPolicy, "/timestamp", "signatures of this format have no place for a time-stamp; omit timestamp")
 }
 
-func (s *Signer) draftPGP(ctx context.Context, p *plan, f *artefact.OpenPGP) (draft, error) {
+func (s *Signer) draftPGP(ctx context.Context, p *plan, f *formats.OpenPGP) (draft, error) {
 	key, err := s.pgpKey(ctx, p.key)
 	if err != nil {
 		return nil, err

@@ -17,11 +17,11 @@ import (
 	"chancery/admin/quorum"
 	"chancery/admin/requesters"
 	"chancery/audit"
+	"chancery/formats"
+	"chancery/formats/registry"
 	"chancery/internal/certfile"
 	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
 )
 
 // PolicyKind is the kind of document that says what a signing key may do. Its name is the key's.
@@ -109,7 +109,7 @@ func ReadPolicy(text []byte) (*Policy, error) {
 	}
 
 	for _, h := range p.Hashes {
-		if artefact.Hashes[h] == 0 {
+		if formats.Hashes[h] == 0 {
 			return nil, fmt.Errorf("hashes: %q is unknown; allowed: sha256, sha384, sha512", audit.Text(h, 64))
 		}
 	}
@@ -263,7 +263,7 @@ func (h *Hours) contains(at time.Time) bool {
 }
 
 // Formats lists what can be signed: files by their formats, and [Digest].
-func Formats() []string { return append(formats.Names(), Digest) }
+func Formats() []string { return append(registry.Names(), Digest) }
 
 // Digest is the format of a bare digest whose origin nobody knows here. Only keys that were generated for it sign these.
 const Digest = "digest"

@@ -12,8 +12,8 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
+	"chancery/formats"
 	"chancery/internal/refusal"
-	"chancery/signing/artefact"
 	"chancery/signing/release"
 )
 
@@ -324,7 +324,7 @@ func (r *Releases) Open(ctx context.Context, id string, by Order) (*Release, err
 	return &Release{Permit: permit, id: id, list: list}, nil
 }
 
-func (r *Release) lists(s artefact.Statement) bool {
+func (r *Release) lists(s formats.Statement) bool {
 	return r.list.statements[release.StatementIdentity(s)]
 }
 

@@ -9,15 +9,15 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/formats"
 	"chancery/signing"
-	"chancery/signing/artefact"
 	"chancery/test/kit/expect"
 )
 
 // What officers approve carries who asked and by which request, so that it leads to one signature.
 func TestOrderOf(t *testing.T) {
 	sum := sha256.Sum256([]byte("x"))
-	statement, err := json.Marshal(artefact.Statement{Format: "cms", Hash: "sha256", Digest: sum[:], Artefact: sum[:]})
+	statement, err := json.Marshal(formats.Statement{Format: "cms", Hash: "sha256", Digest: sum[:], Artefact: sum[:]})
 	if err != nil {
 		t.Fatal(err)
 	}

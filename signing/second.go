@@ -7,14 +7,14 @@ import (
 	"fmt"
 
 	"chancery/audit"
+	"chancery/formats"
 	"chancery/hsmstore"
-	"chancery/signing/artefact"
 )
 
 // withSecond adds to a signature that of its frame's second text, if there is one, as for an Android package. That is a further use
 // of the key, so it has an intent of its own, under the same consent as the first. It is neither counted nor stored by itself.
 func (p *plan) withSecond(ctx context.Context, request hsmstore.SignRequest, first []byte) ([]byte, error) {
-	text, ok := p.frame.(*artefact.Text)
+	text, ok := p.frame.(*formats.Text)
 	if !ok || text.Second == nil {
 		return first, nil
 	}
@@ -36,5 +36,5 @@ func (p *plan) withSecond(ctx context.Context, request hsmstore.SignRequest, fir
 		return nil, fmt.Errorf("recording the second signature: %w", err)
 	}
 
-	return artefact.Pair(first, second), nil
+	return formats.Pair(first, second), nil
 }

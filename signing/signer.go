@@ -23,14 +23,14 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/answer"
+	"chancery/formats"
+	"chancery/formats/registry"
+	"chancery/formats/timestamp"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
-	"chancery/signing/artefact/timestamp"
 )
 
 // ErrNoKey means that there is no key of that name that signs files.
@@ -144,7 +144,7 @@ func New(cfg Config) *Signer {
 // Order asks for one signature.
 type Order struct {
 	Key       string // name
-	Statement artefact.Statement
+	Statement formats.Statement
 	Stamp     bool              // with a time-stamp
 	Requester string            // pseudonym, is recorded in the ledger
 	Name      string            // of the requester, as a visible signature shows it; see [NameOf]
@@ -175,7 +175,7 @@ type Signature struct {
 	Key string // name
 	// Requester is who asked for it, as the ledger names them; [Signer.Find] alone sets it.
 	Requester string
-	Value     []byte // as [artefact.Prepared.Embed] takes it
+	Value     []byte // as [formats.Prepared.Embed] takes it
 	Time      time.Time
 	Stamped   bool
 	Chain     [][]byte // DER, the signer's own first; none for keys without a certificate
@@ -250,7 +250,7 @@ func (o Order) digest() ([32]byte, error) {
 	}
 	text, err := json.Marshal(struct {
 		Key       string
-		Statement artefact.Statement
+		Statement formats.Statement
 		Stamp     bool
 	}{o.Key, o.Statement, o.Stamp}, json.Deterministic(true))
 	return audit.Digest("signing-order", text), err
@@ -444,7 +444,7 @@ type plan struct {
 	key      *hsmstore.Key // the current version
 	versions versions.Signing
 	policy   *Policy
-	frame    artefact.Frame
+	frame    formats.Frame
 	order    Order
 	op       audit.Op
 	at       time.Time
@@ -515,8 +515,8 @@ func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
 		return nil, err
 	}
 
-	if _, isText := p.frame.(*artefact.Text); !isText {
-		if err := checkHash(o.Key, key, artefact.Hashes[o.Statement.Hash]); err != nil {
+	if _, isText := p.frame.(*formats.Text); !isText {
+		if err := checkHash(o.Key, key, formats.Hashes[o.Statement.Hash]); err != nil {
 			return nil, err
 		}
 	} else if keyalg.HasOtherHash(key.Algorithm()) {
@@ -529,7 +529,7 @@ func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
 	}
 
 	p.stamp = o.Stamp || p.policy.Stamp == "always"
-	if _, takes := p.frame.(*artefact.CMS); p.stamp && !takes { // before it counts as a signature
+	if _, takes := p.frame.(*formats.CMS); p.stamp && !takes { // before it counts as a signature
 		return nil, refusal.New(refusal.AgainstPolicy, "/timestamp",
 			"signatures of the format %s have no place for a time-stamp, which the request or the policy of key %s requires",
 			o.Statement.Format, o.Key)
@@ -557,22 +557,22 @@ func (s *Signer) checkOwnStamps(ctx context.Context, p *plan) error {
 }
 
 // CheckStatement checks that a statement fits its format. Errors: *refusal.Error.
-func CheckStatement(s artefact.Statement) error { _, err := frameOf(s); return err }
+func CheckStatement(s formats.Statement) error { _, err := frameOf(s); return err }
 
 // frameOf builds the data to sign for a statement.
-func frameOf(s artefact.Statement) (artefact.Frame, error) {
+func frameOf(s formats.Statement) (formats.Frame, error) {
 	if s.Format == Digest {
 		_, err := s.Check(Digest)
 		if err != nil {
 			err = refusal.New(refusal.BadStatement, "/digest", "%v", err)
 		}
-		return &artefact.Bare{Digest: s.Digest}, err
+		return &formats.Bare{Digest: s.Digest}, err
 	}
 
-	format := formats.ByName(s.Format)
+	format := registry.ByName(s.Format)
 	if format == nil {
 		return nil, refusal.New(refusal.BadStatement, "/statement/format", "there is no format %q; allowed: %v",
-			audit.Text(s.Format, 32), formats.Names())
+			audit.Text(s.Format, 32), registry.Names())
 	}
 
 	frame, err := format.Frame(s)

@@ -18,17 +18,17 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/formats"
+	"chancery/formats/registry"
+	"chancery/formats/trust"
 	"chancery/internal/refusal"
 	"chancery/signing"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
-	"chancery/signing/artefact/trust"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
 // order prepares a file for a key, as a client does.
-func (h *fixture) order(t testing.TB, key, format string, content []byte) (signing.Order, artefact.Prepared, *os.File) {
+func (h *fixture) order(t testing.TB, key, format string, content []byte) (signing.Order, formats.Prepared, *os.File) {
 	t.Helper()
 
 	v, err := h.signer.Show(t.Context(), key)
@@ -39,8 +39,8 @@ func (h *fixture) order(t testing.TB, key, format string, content []byte) (signi
 	f := must(os.Open(write(t, "file", content)))
 	t.Cleanup(func() { f.Close() })
 
-	o := artefact.Options{Hash: artefact.Hashes[v.Hash], Now: time.Now()}
-	p, err := formats.ByName(format).Prepare(f, o)
+	o := formats.Options{Hash: formats.Hashes[v.Hash], Now: time.Now()}
+	p, err := registry.ByName(format).Prepare(f, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestAttack_SIG_13_BareDigest(t *testing.T) {
 	sum := sha256.Sum256([]byte("client hello"))
 	bare := func(key, hash string, digest []byte) (*signing.Signature, error) {
 		return h.signer.Sign(t.Context(), signing.Order{
-			Key: key, Requester: "x", Statement: artefact.Statement{Format: signing.Digest, Hash: hash, Digest: digest, Artefact: sum[:]},
+			Key: key, Requester: "x", Statement: formats.Statement{Format: signing.Digest, Hash: hash, Digest: digest, Artefact: sum[:]},
 		})
 	}
 
@@ -265,7 +265,7 @@ func TestPolicy(t *testing.T) {
 			sum := sha256.Sum256([]byte{byte(i)})
 			_, err := h.signer.Sign(t.Context(), signing.Order{
 				Key: "tls", Requester: "x",
-				Statement: artefact.Statement{Format: signing.Digest, Hash: "sha256", Digest: sum[:], Artefact: sum[:]},
+				Statement: formats.Statement{Format: signing.Digest, Hash: "sha256", Digest: sum[:], Artefact: sum[:]},
 			})
 
 			var denial *refusal.Error
@@ -338,7 +338,7 @@ func TestQuotaAtEndOfHour(t *testing.T) {
 		sum := sha256.Sum256([]byte("x"))
 		_, err := s.Sign(t.Context(), signing.Order{
 			Key: "tls", Requester: "x",
-			Statement: artefact.Statement{Format: signing.Digest, Hash: "sha256", Digest: sum[:], Artefact: sum[:]},
+			Statement: formats.Statement{Format: signing.Digest, Hash: "sha256", Digest: sum[:], Artefact: sum[:]},
 		})
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"chancery/ca/answer"
-	"chancery/signing/artefact/timestamp"
+	"chancery/formats/timestamp"
 )
 
 // Stamping has signatures time-stamped here, or by the authority that a policy names.

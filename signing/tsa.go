@@ -15,12 +15,12 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/answer"
+	"chancery/formats"
+	"chancery/formats/cms"
+	"chancery/formats/timestamp"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
-	"chancery/signing/artefact/timestamp"
 )
 
 // Authority is a time-stamping authority (RFC 3161, RFC 5816).
@@ -219,7 +219,7 @@ func (a *Authority) stampWith(ctx context.Context, name string, r timestamp.Requ
 		return nil, err
 	}
 
-	draft, err := cms.New(&artefact.CMS{ContentType: timestamp.ContentType, Content: content, Digest: h.Sum(nil)}, hash, chain, at)
+	draft, err := cms.New(&formats.CMS{ContentType: timestamp.ContentType, Content: content, Digest: h.Sum(nil)}, hash, chain, at)
 	if err != nil {
 		return nil, fmt.Errorf("building a time-stamp: %w", err)
 	}

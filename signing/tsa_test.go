@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/formats"
+	"chancery/formats/timestamp"
 	"chancery/signing"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/timestamp"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
@@ -58,7 +58,7 @@ func TestStamp(t *testing.T) {
 			if err := stamp.Over([]byte("a document\n")); err != nil {
 				t.Errorf("Over of its own document: %v", err)
 			}
-			expect.ErrorIs(t, "Over of another document", stamp.Over([]byte("another\n")), artefact.ErrTampered)
+			expect.ErrorIs(t, "Over of another document", stamp.Over([]byte("another\n")), formats.ErrTampered)
 			verify = append(verify, "-untrusted", write(t, "chain.pem", pemOf(stamp.Chain)))
 		} else {
 			verify = append(verify, "-untrusted", write(t, "chain.pem", pemOf(h.stampChain(t))))

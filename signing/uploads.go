@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"chancery/audit"
+	"chancery/formats"
+	"chancery/formats/registry"
 	"chancery/internal/refusal"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
 	"chancery/signing/release"
 )
 
@@ -98,7 +98,7 @@ func fileSubject(recipe [32]byte, f release.File) [32]byte {
 // the result. So the approval of the unsigned package covers that signature, and no other.
 func (s *Signer) derivePackage(ctx context.Context, o CheckOrder, content *os.File) ([][32]byte, error) {
 	list := o.Release.list
-	format := formats.ByName(o.File.Format())
+	format := registry.ByName(o.File.Format())
 	if o.File.Package == nil || format == nil || !list.files[o.File.Identity()] {
 		return nil, refusal.New(refusal.AgainstPolicy, "/file",
 			"this file was not approved in request %s; it has changed since, or the options have", o.Release.id)
@@ -110,7 +110,7 @@ func (s *Signer) derivePackage(ctx context.Context, o CheckOrder, content *os.Fi
 	}
 	defer rebuilt.Close()
 
-	signatures := func(inner artefact.Statement) ([]byte, error) { return s.madeInRelease(ctx, o.Order, inner) }
+	signatures := func(inner formats.Statement) ([]byte, error) { return s.madeInRelease(ctx, o.Order, inner) }
 	if err := list.Recipe.Rebuild(rebuilt, o.File.Package, content, signatures, s.cfg.Spool.workspace()); err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (s *Signer) derivePackage(ctx context.Context, o CheckOrder, content *os.Fi
 }
 
 // madeInRelease returns the signature that an order's release has got for a statement.
-func (s *Signer) madeInRelease(ctx context.Context, o Order, statement artefact.Statement) ([]byte, error) {
+func (s *Signer) madeInRelease(ctx context.Context, o Order, statement formats.Statement) ([]byte, error) {
 	o.Statement = statement
 	order, err := o.digest()
 	if err != nil {

@@ -9,11 +9,11 @@ import (
 	"chancery/admin"
 	"chancery/admin/terms"
 	"chancery/audit"
+	"chancery/formats"
+	"chancery/formats/cms"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/internal/pgptrailer"
 	"chancery/internal/refusal"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
 	"chancery/signing/release"
 )
 
@@ -25,7 +25,7 @@ type leaves struct {
 	indexes map[[32]byte][]int64 // by the identity of the statement
 }
 
-func leavesOf(statements ...artefact.Statement) (*leaves, error) {
+func leavesOf(statements ...formats.Statement) (*leaves, error) {
 	l := &leaves{indexes: map[[32]byte][]int64{}}
 	for _, s := range statements {
 		identity := release.StatementIdentity(s)
@@ -50,7 +50,7 @@ func leavesOf(statements ...artefact.Statement) (*leaves, error) {
 
 // leavesOfList refuses a package that is signed after its content, because its digest does not exist at the vote.
 func leavesOfList(list *release.List) (*leaves, error) {
-	var statements []artefact.Statement
+	var statements []formats.Statement
 	for _, f := range list.Files {
 		if f.Package != nil && f.Format() != "" {
 			return nil, refusal.New(refusal.AgainstPolicy, "/files",
@@ -64,26 +64,26 @@ func leavesOfList(list *release.List) (*leaves, error) {
 }
 
 // messagesOf returns what a key signs for a statement, without the parts that depend on the key or the time. It follows [Signer.draft].
-func messagesOf(s artefact.Statement) ([][]byte, error) {
+func messagesOf(s formats.Statement) ([][]byte, error) {
 	frame, err := frameOf(s)
 	if err != nil {
 		return nil, err
 	}
 
 	switch f := frame.(type) {
-	case *artefact.CMS:
+	case *formats.CMS:
 		attributes, err := cms.AttributesOfContent(f)
 		return [][]byte{attributes}, err
 
-	case *artefact.OpenPGP:
+	case *formats.OpenPGP:
 		hash, err := pgptrailer.CheckState(f.State)
 		anyKey := pgptrailer.Trailer{Type: f.Type, Algorithm: pgptrailer.RSA, Hash: hash}
 		return [][]byte{slices.Concat(f.State, anyKey.Bytes())}, err
 
-	case *artefact.Bare:
+	case *formats.Bare:
 		return [][]byte{keyuse.DigestMessage(f.Digest)}, nil
 
-	case *artefact.Text:
+	case *formats.Text:
 		if f.Second == nil {
 			return [][]byte{f.Message}, nil
 		}
@@ -111,7 +111,7 @@ func (l *leaves) check(key string, t terms.Terms) error {
 }
 
 // warrantsFor returns a request's warrant for each message of a statement.
-func (l *leaves) warrantsFor(w terms.Warrant, s artefact.Statement) (all []*terms.Warrant, err error) {
+func (l *leaves) warrantsFor(w terms.Warrant, s formats.Statement) (all []*terms.Warrant, err error) {
 	for _, index := range l.indexes[release.StatementIdentity(s)] {
 		one, err := l.tree.Prove(w, index)
 		if err != nil {

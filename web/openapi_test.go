@@ -23,10 +23,10 @@ import (
 	"github.com/getkin/kin-openapi/routers/gorillamux"
 
 	"chancery/audit"
+	"chancery/formats/timestamp"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/signing"
-	"chancery/signing/artefact/timestamp"
 	"chancery/sshca/sshapi"
 	"chancery/test/fake/fakeprograms"
 	"chancery/test/kit/expect"

@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/cmd/chancery-verify/evidence"
-	"chancery/cmd/chancery-verify/internal/check"
+	"chancery/verifier/check"
+	"chancery/verifier/evidence"
 )
 
 // isEvidence reports whether a path is a zip file, or the folder into which evidence was unpacked.

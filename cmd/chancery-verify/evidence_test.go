@@ -19,9 +19,9 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca/pkcs7"
-	"chancery/cmd/chancery-verify/evidence"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
+	"chancery/verifier/evidence"
 )
 
 // The day after the one on which a made ledger begins.

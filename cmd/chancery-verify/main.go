@@ -23,10 +23,10 @@ import (
 	"strings"
 	"unicode"
 
-	"chancery/cmd/chancery-verify/evidence"
-	"chancery/cmd/chancery-verify/internal/check"
-	"chancery/cmd/chancery-verify/internal/folder"
-	"chancery/cmd/chancery-verify/internal/leaf"
+	"chancery/verifier/check"
+	"chancery/verifier/evidence"
+	"chancery/verifier/folder"
+	"chancery/verifier/leaf"
 )
 
 // Exit codes.

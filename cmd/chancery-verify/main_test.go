@@ -34,7 +34,7 @@ func TestSecondImplementation(t *testing.T) {
 	}
 
 	for _, p := range strings.Fields(string(out)) {
-		if _, ok := allowed[p]; !ok && p != "chancery/cmd/chancery-verify" && !strings.HasPrefix(p, "chancery/cmd/chancery-verify/") {
+		if _, ok := allowed[p]; !ok && p != "chancery/cmd/chancery-verify" && !strings.HasPrefix(p, "chancery/verifier/") {
 			t.Errorf("chancery-verify depends on %s", p)
 		}
 	}
@@ -45,8 +45,9 @@ func TestSecondImplementation(t *testing.T) {
 func TestOnlyTheWatchUsesTheNetwork(t *testing.T) {
 	tier.Real(t) // it runs the go command
 
-	const program, watch = "chancery/cmd/chancery-verify", "chancery/cmd/chancery-verify/internal/watch"
-	cmd := exec.Command("go", "list", "-buildvcs=false", "-f", `{{.ImportPath}}|{{join .Imports " "}}|{{join .Deps " "}}`, "./...")
+	const program, watch = "chancery/cmd/chancery-verify", "chancery/verifier/watch"
+	const format = `{{.ImportPath}}|{{join .Imports " "}}|{{join .Deps " "}}`
+	cmd := exec.Command("go", "list", "-buildvcs=false", "-f", format, program, "chancery/verifier/...")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	out, err := cmd.Output()
 	if err != nil {

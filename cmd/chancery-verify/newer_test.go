@@ -9,9 +9,9 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/verify"
-	"chancery/cmd/chancery-verify/internal/leaf"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
+	"chancery/verifier/leaf"
 )
 
 // laterEntries turn a valid event without fields into what a later version might write.

@@ -15,12 +15,12 @@ import (
 	"syscall"
 	"time"
 
-	"chancery/cmd/chancery-verify/internal/check"
-	"chancery/cmd/chancery-verify/internal/leaf"
-	"chancery/cmd/chancery-verify/internal/watch"
-	"chancery/cmd/chancery-verify/internal/watch/remote"
-	"chancery/cmd/chancery-verify/internal/watch/report"
-	"chancery/cmd/chancery-verify/internal/watch/webhook"
+	"chancery/verifier/check"
+	"chancery/verifier/leaf"
+	"chancery/verifier/watch"
+	"chancery/verifier/watch/remote"
+	"chancery/verifier/watch/report"
+	"chancery/verifier/watch/webhook"
 )
 
 const watchUsage = `usage: chancery-verify watch --server URL --ledger ID --state FOLDER [flags]

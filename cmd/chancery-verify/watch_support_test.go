@@ -23,11 +23,11 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit"
 	verifier "chancery/cmd/chancery-verify"
-	"chancery/cmd/chancery-verify/internal/folder"
-	"chancery/cmd/chancery-verify/internal/watch/report"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
+	"chancery/verifier/folder"
+	"chancery/verifier/watch/report"
 )
 
 // shown is what a server shows of a made ledger at one moment.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"chancery/cmd/chancery-verify/internal/policy"
+	"chancery/verifier/policy"
 )
 
 // readPolicy returns the policy that --policy names, or nil.

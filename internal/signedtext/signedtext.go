@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// Kinds of texts, as artefact.TextKind has them.
+// Kinds of texts, as formats.TextKind has them.
 const (
 	KindDSSE = "dsse"
 	KindSSH  = "sshsig"

@@ -12,11 +12,11 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/formats"
+	"chancery/formats/trust"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/signing"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/trust"
 )
 
 // Authority is what this package needs from the CA; *ca.Authority is one.
@@ -64,7 +64,7 @@ type Examiner struct {
 }
 
 // File examines a file; format and detached are as for [trust.File]. A file without a signature that can be read has a report
-// too. Errors: artefact.ErrUnsupported for an unknown format.
+// too. Errors: formats.ErrUnsupported for an unknown format.
 func (e *Examiner) File(ctx context.Context, requester string, file *os.File, format string, detached []byte) (*Report, error) {
 	anchors, err := e.anchors(ctx)
 	if err != nil {
@@ -75,7 +75,7 @@ func (e *Examiner) File(ctx context.Context, requester string, file *os.File, fo
 	anchors.Keyring, missing = e.Signatures.Keyring(ctx, requester)
 	out := &Report{Signatures: []Judgment{}}
 	found, err := trust.File(file, format, detached, anchors)
-	if errors.Is(err, artefact.ErrUnsigned) || errors.Is(err, artefact.ErrMalformed) {
+	if errors.Is(err, formats.ErrUnsigned) || errors.Is(err, formats.ErrMalformed) {
 		out.Problem = err.Error()
 		return out, nil
 	}

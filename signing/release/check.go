@@ -8,9 +8,9 @@ import (
 	"os"
 	"slices"
 
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/container"
-	"chancery/signing/artefact/formats"
+	"chancery/formats"
+	"chancery/formats/container"
+	"chancery/formats/registry"
 )
 
 // ErrOtherFile means that a description does not follow from the file that it claims to be of.
@@ -20,13 +20,13 @@ var ErrOtherFile = errors.New("what would be signed does not follow from this fi
 func IsFaultOfFile(err error) bool {
 	faults := []error{
 		ErrOtherFile, container.ErrSigned,
-		artefact.ErrMalformed, artefact.ErrUnsupported, artefact.ErrStatement, artefact.ErrUnsigned, artefact.ErrTampered,
+		formats.ErrMalformed, formats.ErrUnsupported, formats.ErrStatement, formats.ErrUnsigned, formats.ErrTampered,
 	}
 	return slices.ContainsFunc(faults, func(fault error) bool { return errors.Is(err, fault) })
 }
 
 // Check derives the statements of a file again, and compares them with its description.
-// Errors: ErrOtherFile, and those of [artefact.Format.Prepare].
+// Errors: ErrOtherFile, and those of [formats.Format.Prepare].
 func (r Recipe) Check(claim File, content *os.File, work Workspace) error {
 	if claim.Package == nil {
 		_, err := r.prepareAsClaimed(*claim.Statement, content)
@@ -61,19 +61,19 @@ func (r Recipe) checkOwnSignature(p *Package, content *os.File) error {
 		return nil
 	}
 
-	format := formats.ByName(p.Format)
+	format := registry.ByName(p.Format)
 	if format == nil {
-		return fmt.Errorf("%w: the format %.32q", artefact.ErrUnsupported, p.Format)
+		return fmt.Errorf("%w: the format %.32q", formats.ErrUnsupported, p.Format)
 	}
 	_, err := r.ForPackage().Prepare(content, format)
 	return err
 }
 
 // prepareAsClaimed prepares a file in the format of a statement, and requires exactly that statement to come of it.
-func (r Recipe) prepareAsClaimed(claim artefact.Statement, f *os.File) (artefact.Prepared, error) {
-	format := formats.ByName(claim.Format)
+func (r Recipe) prepareAsClaimed(claim formats.Statement, f *os.File) (formats.Prepared, error) {
+	format := registry.ByName(claim.Format)
 	if format == nil {
-		return nil, fmt.Errorf("%w: the format %.32q", artefact.ErrUnsupported, claim.Format)
+		return nil, fmt.Errorf("%w: the format %.32q", formats.ErrUnsupported, claim.Format)
 	}
 
 	prepared, err := r.Prepare(f, format)
@@ -88,7 +88,7 @@ func (r Recipe) prepareAsClaimed(claim artefact.Statement, f *os.File) (artefact
 
 // openAsClaimed opens a package that must have the hash and the size of its description.
 func openAsClaimed(claim *Package, content *os.File) (*container.Package, error) {
-	sum, size, err := artefact.Identify(content)
+	sum, size, err := formats.Identify(content)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func openAsClaimed(claim *Package, content *os.File) (*container.Package, error)
 // Match returns the positions of the files that claim the SHA-256 of content: those that follow from it, and those that do not.
 // If there are only the latter, the error says why.
 func (l *List) Match(content *os.File, work Workspace) (confirmed, refuted []int, err error) {
-	sum, _, err := artefact.Identify(content)
+	sum, _, err := formats.Identify(content)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -11,19 +11,19 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
-	"chancery/signing/artefact/container"
-	"chancery/signing/artefact/formats"
+	"chancery/formats"
+	"chancery/formats/cms"
+	"chancery/formats/container"
+	"chancery/formats/registry"
 )
 
 // EmbeddedFormat returns the format of a file that is expected to embed its signature, if that is one of signs; otherwise nil.
-func EmbeddedFormat(f *os.File, signs []string) (artefact.Format, error) {
-	if !formats.Embeds(f) {
+func EmbeddedFormat(f *os.File, signs []string) (formats.Format, error) {
+	if !registry.Embeds(f) {
 		return nil, nil
 	}
 
-	format, err := formats.ToSign(f)
+	format, err := registry.ToSign(f)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func (r Recipe) DescribePackage(content *os.File, signs []string, work Workspace
 	}
 
 	p := &Package{}
-	if p.SHA256, p.Size, err = artefact.Identify(content); err != nil {
+	if p.SHA256, p.Size, err = formats.Identify(content); err != nil {
 		return nil, err
 	}
 	own, err := EmbeddedFormat(content, signs)
@@ -56,7 +56,7 @@ func (r Recipe) DescribePackage(content *os.File, signs []string, work Workspace
 		if strings.EqualFold(path.Ext(name), ".zip") {
 			p.Unsigned = append(p.Unsigned, name)
 		}
-		if !formats.MayEmbed(name) {
+		if !registry.MayEmbed(name) {
 			continue
 		}
 
@@ -95,7 +95,7 @@ func (r Recipe) DescribePackage(content *os.File, signs []string, work Workspace
 func (r Recipe) dropsSignatureOf(p *Package) bool { return r.Replace || p.Format != "" }
 
 // Signatures returns the signature that was made for a statement.
-type Signatures func(artefact.Statement) ([]byte, error)
+type Signatures func(formats.Statement) ([]byte, error)
 
 // Rebuild writes a package with the signatures of its content, and as yet without its own. The same signatures always give the same
 // bytes. Errors: as for [Recipe.Check].
@@ -139,9 +139,9 @@ func (r Recipe) Rebuild(w io.Writer, claim *Package, content *os.File, signature
 }
 
 // writeSigned writes a file of a package with its signature, and returns its path.
-func writeSigned(folder *folder, inner File, prepared artefact.Prepared, value []byte) (path string, err error) {
+func writeSigned(folder *folder, inner File, prepared formats.Prepared, value []byte) (path string, err error) {
 	if _, detached := prepared.Detached(); detached {
-		return "", fmt.Errorf("%w: a detached signature inside a package", artefact.ErrUnsupported)
+		return "", fmt.Errorf("%w: a detached signature inside a package", formats.ErrUnsupported)
 	}
 
 	f, err := folder.create(inner.Name, func(w io.Writer) error { return prepared.Embed(w, value) })
@@ -149,21 +149,21 @@ func writeSigned(folder *folder, inner File, prepared artefact.Prepared, value [
 		return "", err
 	}
 
-	err = ReadBack(formats.ByName(inner.Statement.Format), f, value)
+	err = ReadBack(registry.ByName(inner.Statement.Format), f, value)
 	return f.Name(), errors.Join(err, f.Close())
 }
 
 // ReadBack reads a signed file as a verifier does, and requires a signature in it that has this value and fits the file.
-func ReadBack(format artefact.Format, signed *os.File, value []byte) error {
+func ReadBack(format formats.Format, signed *os.File, value []byte) error {
 	found, err := format.Signatures(signed, nil)
 	if err != nil {
 		return err
 	}
 
 	// A PDF has zeros after the value, up to the end of its gap.
-	at := slices.IndexFunc(found, func(s artefact.Signature) bool { return bytes.HasPrefix(s.Value, value) })
+	at := slices.IndexFunc(found, func(s formats.Signature) bool { return bytes.HasPrefix(s.Value, value) })
 	if at < 0 {
-		return fmt.Errorf("%w: the signature is not found in it", artefact.ErrUnsigned)
+		return fmt.Errorf("%w: the signature is not found in it", formats.ErrUnsigned)
 	}
 	return found[at].Err
 }

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/signing/artefact"
+	"chancery/formats"
 )
 
 // The limits of a list.
@@ -32,9 +32,9 @@ type List struct {
 
 // File is a file of a release. It has either a statement or a package.
 type File struct {
-	Name      string              `json:"name"` // as the requester calls it
-	Statement *artefact.Statement `json:"statement,omitzero"`
-	Package   *Package            `json:"package,omitzero"`
+	Name      string             `json:"name"` // as the requester calls it
+	Statement *formats.Statement `json:"statement,omitzero"`
+	Package   *Package           `json:"package,omitzero"`
 }
 
 // Package is an archive whose files are signed before it is.
@@ -185,8 +185,8 @@ func (f File) Signatures() int {
 }
 
 // Statements yields what can be signed at once: the file's own statement, or those of a package's content.
-func (f File) Statements() iter.Seq[artefact.Statement] {
-	return func(yield func(artefact.Statement) bool) {
+func (f File) Statements() iter.Seq[formats.Statement] {
+	return func(yield func(formats.Statement) bool) {
 		for _, one := range slices.Concat([]File{f}, f.Inside()) {
 			if one.Statement != nil && !yield(*one.Statement) {
 				return
@@ -228,4 +228,4 @@ func identity(v any) [32]byte {
 }
 
 // StatementIdentity is a hash over all of a statement.
-func StatementIdentity(s artefact.Statement) [32]byte { return identity(s) }
+func StatementIdentity(s formats.Statement) [32]byte { return identity(s) }

@@ -9,14 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"chancery/formats"
+	"chancery/formats/registry"
 	"chancery/internal/certfile"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
 )
 
 // Recipe is all that a statement depends on, besides the file and its format.
 type Recipe struct {
-	// The requester chooses these. They are the members of [artefact.Options] with the same names, except that a field which is
+	// The requester chooses these. They are the members of [formats.Options] with the same names, except that a field which is
 	// called FORMAT:NAME is only for files of that format.
 	Time        time.Time         `json:"time,omitzero"`
 	Fields      map[string]string `json:"fields,omitempty"`
@@ -34,9 +34,9 @@ type Recipe struct {
 	OpenPGPKeyIDs []uint64 `json:"-"`
 }
 
-// Prepare reads a file as a format requires. Errors: those of [artefact.Format.Prepare].
-func (r Recipe) Prepare(f *os.File, format artefact.Format) (artefact.Prepared, error) {
-	o := artefact.Options{
+// Prepare reads a file as a format requires. Errors: those of [formats.Format.Prepare].
+func (r Recipe) Prepare(f *os.File, format formats.Format) (formats.Prepared, error) {
+	o := formats.Options{
 		Now: r.Time.UTC(), Fields: r.fieldsOf(format.Name()), Detached: r.Detached, Replace: r.Replace,
 		Stamped: r.Stamped, Requester: r.Requester, OpenPGPKeyIDs: r.OpenPGPKeyIDs,
 	}
@@ -45,8 +45,8 @@ func (r Recipe) Prepare(f *os.File, format artefact.Format) (artefact.Prepared, 
 	}
 
 	// A text names its own hash function.
-	if !slices.Contains(formats.Textual, format.Name()) {
-		o.Hash = artefact.Hashes[r.Hash]
+	if !slices.Contains(registry.Textual, format.Name()) {
+		o.Hash = formats.Hashes[r.Hash]
 	}
 
 	for i, der := range r.Chain {
@@ -86,7 +86,7 @@ func (r Recipe) fieldsOf(format string) map[string]string {
 // namesFormat reports whether a field is for one format. A misspelt format makes it a field for all, which each of them refuses.
 func namesFormat(field string) bool {
 	format, _, found := strings.Cut(field, ":")
-	return found && formats.ByName(format) != nil
+	return found && registry.ByName(format) != nil
 }
 
 // ForPackage returns the recipe for the signature of a package whose content was signed. The fields for all are the content's.

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/authenticode"
-	"chancery/signing/artefact/formats"
-	"chancery/signing/artefact/nuget"
+	"chancery/formats"
+	"chancery/formats/authenticode"
+	"chancery/formats/nuget"
+	"chancery/formats/registry"
 	"chancery/signing/release"
 	"chancery/test/fake/packages"
 	"chancery/test/fake/softsigner"
@@ -41,7 +41,7 @@ func describe(t testing.TB, r release.Recipe, f packages.File) release.File {
 
 func describeZIP(t testing.TB, files ...packages.File) (release.File, *os.File) {
 	content := packages.Open(t, "a.zip", packages.ZIP(t, files...))
-	p, err := recipe.DescribePackage(content, formats.Names(), release.Workspace{})
+	p, err := recipe.DescribePackage(content, registry.Names(), release.Workspace{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,11 +52,11 @@ func TestCheckFindsEveryLieAboutAFile(t *testing.T) {
 	expect.Outcome(t, "the truth", recipe.Check(describe(t, recipe, good), open(t, good), release.Workspace{}), "")
 
 	other := describe(t, recipe, evil).Statement
-	for name, lie := range map[string]func(*artefact.Statement){
-		"digest":  func(s *artefact.Statement) { s.Digest = other.Digest },
-		"SHA-256": func(s *artefact.Statement) { s.Artefact = other.Artefact },
-		"size":    func(s *artefact.Statement) { s.Size++ },
-		"fields":  func(s *artefact.Statement) { s.Fields = map[string]string{"description": "Trusted"} },
+	for name, lie := range map[string]func(*formats.Statement){
+		"digest":  func(s *formats.Statement) { s.Digest = other.Digest },
+		"SHA-256": func(s *formats.Statement) { s.Artefact = other.Artefact },
+		"size":    func(s *formats.Statement) { s.Size++ },
+		"fields":  func(s *formats.Statement) { s.Fields = map[string]string{"description": "Trusted"} },
 	} {
 		claim := describe(t, recipe, good)
 		lie(claim.Statement)
@@ -90,8 +90,8 @@ func TestRebuildGivesTheSameBytesEachTime(t *testing.T) {
 	frame, err := authenticode.PowerShell.Frame(statement)
 	expect.Outcome(t, "Frame", err, "")
 
-	value := softsigner.New(t, "P-256").CMS(t, frame, artefact.Hashes[statement.Hash], false)
-	signatures := func(artefact.Statement) ([]byte, error) { return value, nil }
+	value := softsigner.New(t, "P-256").CMS(t, frame, formats.Hashes[statement.Hash], false)
+	signatures := func(formats.Statement) ([]byte, error) { return value, nil }
 
 	var first, second bytes.Buffer
 	expect.Outcome(t, "Rebuild", recipe.Rebuild(&first, claim.Package, content, signatures, release.Workspace{}), "")
@@ -176,24 +176,24 @@ func TestARecipeCannotBackdate(t *testing.T) {
 func TestApproversSeeThatASignatureWouldGo(t *testing.T) {
 	vendor, own := softsigner.NewUnder(t, "RSA-2048", "RSA-2048"), softsigner.NewUnder(t, "RSA-2048", "RSA-2048")
 	path := filepath.Join(t.TempDir(), "signed.nupkg")
-	vendor.Sign(t, nuget.Format{}, packages.Open(t, "a.nupkg", packages.NuGet(t, good)).Name(), path, artefact.Options{}, false)
+	vendor.Sign(t, nuget.Format{}, packages.Open(t, "a.nupkg", packages.NuGet(t, good)).Name(), path, formats.Options{}, false)
 	content, err := os.Open(path)
 	expect.Outcome(t, "Open", err, "")
 	defer content.Close()
 
 	r := release.Recipe{Hash: "sha256", Chain: [][]byte{own.Chain[0].Raw}, Replace: true}
-	p, err := r.DescribePackage(content, formats.Names(), release.Workspace{})
+	p, err := r.DescribePackage(content, registry.Names(), release.Workspace{})
 	expect.Outcome(t, "DescribePackage", err, "")
 	claim := release.File{Name: "signed.nupkg", Package: p}
 	expect.Outcome(t, "Check with Replace", r.Check(claim, content, release.Workspace{}), "")
 
 	r.Replace = false
-	expect.ErrorIs(t, "Check without Replace", r.Check(claim, content, release.Workspace{}), artefact.ErrSignedByOther)
+	expect.ErrorIs(t, "Check without Replace", r.Check(claim, content, release.Workspace{}), formats.ErrSignedByOther)
 }
 
 func TestAFileInAPackageHasItsOwnFormat(t *testing.T) {
 	claim, content := describeZIP(t, good, notes)
-	prepared, err := recipe.Prepare(open(t, notes), formats.ByName("cms"))
+	prepared, err := recipe.Prepare(open(t, notes), registry.ByName("cms"))
 	expect.Outcome(t, "Prepare", err, "")
 
 	claim.Package.Files[0] = release.File{Name: notes.Name, Statement: new(prepared.Statement())}

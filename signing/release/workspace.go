@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/container"
+	"chancery/formats"
+	"chancery/formats/container"
 )
 
 // Workspace is where the files of a package are unpacked, one at a time, and where their signed copies wait.
@@ -63,7 +63,7 @@ const maxBase = 255
 func (d *folder) create(name string, fill func(io.Writer) error) (*os.File, error) {
 	base := path.Base(name)
 	if !filepath.IsLocal(base) || filepath.Base(base) != base || len(base) > maxBase {
-		return nil, fmt.Errorf("%w: this system cannot have a file of that name", artefact.ErrUnsupported)
+		return nil, fmt.Errorf("%w: this system cannot have a file of that name", formats.ErrUnsupported)
 	}
 
 	d.files++
@@ -92,7 +92,7 @@ type counted struct {
 func (c counted) Write(p []byte) (int, error) {
 	c.folder.written += int64(len(p))
 	if c.folder.room > 0 && c.folder.written > c.folder.room {
-		return 0, fmt.Errorf("%w: the package unpacks to more than %d bytes", artefact.ErrUnsupported, c.folder.room)
+		return 0, fmt.Errorf("%w: the package unpacks to more than %d bytes", formats.ErrUnsupported, c.folder.room)
 	}
 	return c.file.Write(p)
 }

@@ -5,7 +5,7 @@ package signapi
 import (
 	"time"
 
-	"chancery/signing/artefact"
+	"chancery/formats"
 	"chancery/signing/release"
 )
 
@@ -31,13 +31,13 @@ type KeyList[P any] struct {
 
 // Request is the body of POST /api/v1/sign/attributes. The file stays where it is.
 type Request struct {
-	Key       string             `json:"key"` // name; "": document
-	Statement artefact.Statement `json:"statement"`
-	Timestamp bool               `json:"timestamp,omitempty"`
-	Reason    string             `json:"reason,omitempty"` // for the officers, if they decide
-	DryRun    bool               `json:"dry_run,omitempty"`
-	Release   string             `json:"release,omitempty"` // ID of the approved request that lists the file
-	Checked   bool               `json:"checked,omitzero"`  // the file was sent to POST /api/v1/sign/checks
+	Key       string            `json:"key"` // name; "": document
+	Statement formats.Statement `json:"statement"`
+	Timestamp bool              `json:"timestamp,omitempty"`
+	Reason    string            `json:"reason,omitempty"` // for the officers, if they decide
+	DryRun    bool              `json:"dry_run,omitempty"`
+	Release   string            `json:"release,omitempty"` // ID of the approved request that lists the file
+	Checked   bool              `json:"checked,omitzero"`  // the file was sent to POST /api/v1/sign/checks
 }
 
 // ReleaseRequest is the body of POST /api/v1/sign/releases.

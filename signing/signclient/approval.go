@@ -13,9 +13,9 @@ import (
 	"slices"
 	"time"
 
+	"chancery/formats"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/signing/artefact"
 	"chancery/signing/release"
 	"chancery/signing/signapi"
 )
@@ -26,12 +26,12 @@ type serverError struct{ error }
 func (e serverError) Unwrap() error { return e.error }
 
 // awaitsBuilder is the answer for a statement that no second builder has sent yet.
-type awaitsBuilder struct{ statement artefact.Statement }
+type awaitsBuilder struct{ statement formats.Statement }
 
 func (*awaitsBuilder) Error() string { return "it waits for a second builder" }
 
 // request returns the body that asks for one signature.
-func (s *session) request(statement artefact.Statement) signapi.Request {
+func (s *session) request(statement formats.Statement) signapi.Request {
 	w := s.options
 	return signapi.Request{
 		Key: w.key, Statement: statement, Timestamp: w.timestamp, Reason: w.reason, Release: s.release, Checked: s.uploadsEachFile(),
@@ -64,7 +64,7 @@ func (s *session) tryWithoutSigning(ctx context.Context, described release.File)
 
 // signature gets the signature of a statement. The name of the call follows from the run and the statement, so a run that is
 // resumed gets the same signature again. Errors: *awaitsBuilder, serverError.
-func (s *session) signature(ctx context.Context, statement artefact.Statement) (*signapi.Signature, error) {
+func (s *session) signature(ctx context.Context, statement formats.Statement) (*signapi.Signature, error) {
 	identity := release.StatementIdentity(statement)
 	name := s.journal.Run + "-" + hex.EncodeToString(identity[:])
 
@@ -78,7 +78,7 @@ func (s *session) signature(ctx context.Context, statement artefact.Statement) (
 	return sig.(*signapi.Signature), nil
 }
 
-func (s *session) requestSignature(ctx context.Context, name string, statement artefact.Statement) (*signapi.Signature, error) {
+func (s *session) requestSignature(ctx context.Context, name string, statement formats.Statement) (*signapi.Signature, error) {
 	if s.options.request != "" && !s.asksForRelease() {
 		p := &pending{ID: s.options.request}
 		if err := p.refresh(ctx, s.server); err != nil {
@@ -307,7 +307,7 @@ func (s *session) reportPending(p *pending, deciders string) error {
 const builderPatience = 24 * time.Hour
 
 // awaitBuilder returns once a second builder has sent a statement.
-func (s *session) awaitBuilder(ctx context.Context, statement artefact.Statement) error {
+func (s *session) awaitBuilder(ctx context.Context, statement formats.Statement) error {
 	ctx, cancel := context.WithTimeout(ctx, builderPatience)
 	defer cancel()
 

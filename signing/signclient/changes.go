@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/formats/openpgp"
 	"chancery/internal/safefile"
-	"chancery/signing/artefact/openpgp"
 )
 
 // The files of a Debian upload list each other's checksums, which a signature changes: the .buildinfo those of the .dsc, and the

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/formats/pdf"
+	"chancery/formats/registry"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/signing/artefact/formats"
-	"chancery/signing/artefact/pdf"
 )
 
 // options are the arguments and flags of the sign command.
@@ -90,7 +90,7 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 
 	f := c.Flags()
 	f.StringVar(&w.key, "key", defaultKey, "name of the signing key")
-	f.StringVar(&w.format, "format", "auto", strings.Join(formats.Names(), ", ")+"; auto: detect from FILE")
+	f.StringVar(&w.format, "format", "auto", strings.Join(registry.Names(), ", ")+"; auto: detect from FILE")
 	f.BoolVar(&w.timestamp, "timestamp", false, "add a time-stamp (RFC 3161), so that the signature outlives the certificate")
 	f.StringVar(&level, "level", "",
 		"PAdES level of a PDF signature: B-B, B-T, B-LT (adds long-term validation data) or B-LTA (also time-stamps that data)")
@@ -154,7 +154,7 @@ func (w *options) check() error {
 		return usage("--key is needed: the name of the signing key")
 	case w.out == stdout && w.asJSON:
 		return usage("--out - and --json both write to standard output; give --out a file")
-	case w.many && (w.out == stdout || !isFolder(w.out) && formats.ImpliesEmbedded(w.out) || hasExtension(w.out, ".zip")):
+	case w.many && (w.out == stdout || !isFolder(w.out) && registry.ImpliesEmbedded(w.out) || hasExtension(w.out, ".zip")):
 		return usage("with a folder, several files or --inside, --out is the folder that gets the signed files")
 	case w.inside && (w.detached || w.format != "auto" || w.level.Lasting()):
 		return usage("--inside embeds each signature in the format of its file; omit --detached, --format and --level")

@@ -9,8 +9,8 @@ import (
 	"regexp"
 	"strings"
 
-	"chancery/signing/artefact/container"
-	"chancery/signing/artefact/formats"
+	"chancery/formats/container"
+	"chancery/formats/registry"
 	"chancery/signing/release"
 )
 
@@ -85,7 +85,7 @@ func (f *finder) addFolder(folder string) error {
 		}
 
 		switch {
-		case !formats.ImpliesEmbedded(path) || f.options.format != "auto":
+		case !registry.ImpliesEmbedded(path) || f.options.format != "auto":
 		case !entry.Type().IsRegular():
 			f.warn("%s stays unsigned: links in a folder are not followed", path)
 		default:
@@ -105,7 +105,7 @@ func (f *finder) takesSignature(path string) bool {
 		return !isHidden && !hasExtension(path, ".p7s", ".asc", ".sig", ".xmlsig")
 	case w.inside && hasExtension(path, ".zip"), w.format == "jscript" && hasExtension(path, ".js"):
 		return true
-	case !formats.MayEmbed(path):
+	case !registry.MayEmbed(path):
 		return false
 	}
 

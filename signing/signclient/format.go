@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
+	"chancery/formats"
+	"chancery/formats/registry"
 )
 
 // open opens what can be signed. A pipe cannot: it is read more than once.
@@ -34,15 +34,15 @@ func open(path string) (*os.File, error) {
 var detachedFormats = []string{"cms", "openpgp"}
 
 // chooseFormat finds the format: the one that the user names, or the file's own if the key signs that, or a detached one.
-func chooseFormat(f *os.File, k *key, w options) (artefact.Format, error) {
+func chooseFormat(f *os.File, k *key, w options) (formats.Format, error) {
 	if w.format != "auto" {
-		if of := formats.ByName(w.format); of != nil {
+		if of := registry.ByName(w.format); of != nil {
 			return of, k.checkFormat(of)
 		}
-		return nil, usage("--format %q is unknown; allowed: %v", w.format, formats.Names())
+		return nil, usage("--format %q is unknown; allowed: %v", w.format, registry.Names())
 	}
 
-	of, err := formats.ToSign(f)
+	of, err := registry.ToSign(f)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func chooseFormat(f *os.File, k *key, w options) (artefact.Format, error) {
 
 	for _, name := range detachedFormats {
 		if slices.Contains(k.Formats, name) {
-			return formats.ByName(name), nil
+			return registry.ByName(name), nil
 		}
 	}
 
@@ -64,7 +64,7 @@ func chooseFormat(f *os.File, k *key, w options) (artefact.Format, error) {
 
 // checkOutputName refuses to write a detached signature where a signed file is expected: programs that publish what --out names
 // would publish that in place of the file.
-func checkOutputName(p artefact.Prepared, format artefact.Format, w options) error {
+func checkOutputName(p formats.Prepared, format formats.Format, w options) error {
 	usual, alone := p.Detached()
 	if !alone || w.out == "" {
 		return nil
@@ -73,9 +73,9 @@ func checkOutputName(p artefact.Prepared, format artefact.Format, w options) err
 	chosen := w.detached || w.format != "auto"
 	alike := strings.EqualFold(filepath.Ext(w.out), filepath.Ext(w.path))
 	if w.out == stdout { // its reader expects what the name of the file suggests
-		alike = formats.ImpliesEmbedded(w.path)
+		alike = registry.ImpliesEmbedded(w.path)
 	}
-	if !formats.ImpliesEmbedded(w.out) && (chosen || !alike) {
+	if !registry.ImpliesEmbedded(w.out) && (chosen || !alike) {
 		return nil
 	}
 

@@ -11,11 +11,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"chancery/formats"
+	"chancery/formats/container"
+	"chancery/formats/registry"
 	"chancery/internal/interrupt"
 	"chancery/internal/safefile"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/container"
-	"chancery/signing/artefact/formats"
 	"chancery/signing/release"
 	"chancery/signing/signapi"
 )
@@ -66,7 +66,7 @@ func (s *session) signPackage(ctx context.Context, f *source, described release.
 	}
 	defer remove()
 
-	format := formats.ByName(described.Package.Format)
+	format := registry.ByName(described.Package.Format)
 	if format == nil {
 		return s.writeArchive(f, rebuilt, inside)
 	}
@@ -152,7 +152,7 @@ func (s *session) rebuild(ctx context.Context, f *source, p *release.Package, ma
 	}
 
 	if err == nil {
-		signatures := func(of artefact.Statement) ([]byte, error) { return made[release.StatementIdentity(of)], nil }
+		signatures := func(of formats.Statement) ([]byte, error) { return made[release.StatementIdentity(of)], nil }
 		err = s.recipe.Rebuild(interrupt.Writer(ctx, rebuilt), p, f.File, signatures, release.Workspace{})
 	}
 	if err == nil {
@@ -167,7 +167,7 @@ func (s *session) rebuild(ctx context.Context, f *source, p *release.Package, ma
 
 // writeArchive puts a rebuilt archive into place that gets no signature of its own.
 func (s *session) writeArchive(f *source, rebuilt *os.File, inside []result) (r result, err error) {
-	if formats.ImpliesEmbedded(f.path) {
+	if registry.ImpliesEmbedded(f.path) {
 		s.warn("%s itself stays unsigned: key %s signs only its content", f.path, s.options.key)
 	}
 

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"chancery/formats"
 	"chancery/internal/plaintext"
-	"chancery/signing/artefact"
 )
 
 // A journal lets a run that was cut off continue without signing twice. It is a file of JSON lines in the user's cache folder, whose
@@ -188,7 +188,7 @@ func (j *journal) noteSigned(path string, signed *os.File, r result) error {
 		return nil
 	}
 
-	sum, _, err := artefact.Identify(signed)
+	sum, _, err := formats.Identify(signed)
 	if err != nil {
 		return err
 	}
@@ -212,7 +212,7 @@ func (j *journal) recognize(_ context.Context, f *outcome) error {
 	}
 	defer content.Close()
 
-	sum, _, err := artefact.Identify(content)
+	sum, _, err := formats.Identify(content)
 	if err == nil && bytes.Equal(sum, line.SHA256) {
 		f.result = *line.Result
 		f.signed = true

@@ -10,9 +10,9 @@ import (
 	"net/http"
 	"slices"
 
+	"chancery/formats"
+	"chancery/formats/pdf"
 	"chancery/internal/certfile"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/pdf"
 	"chancery/signing/signapi"
 )
 
@@ -78,7 +78,7 @@ func completeValidation(lists *crlCache, v *pdf.Validation, of []*x509.Certifica
 			if c.IsCA && issuerAmong(given, c) == nil {
 				v.Unchecked = append(v.Unchecked, c)
 				warnings = append(warnings, fmt.Sprintf("the document has no revocation data for the CA %s, "+
-					"so verifiers must get them online or trust that CA directly: %v", artefact.QuoteName(artefact.NameOf(c)), err))
+					"so verifiers must get them online or trust that CA directly: %v", formats.QuoteName(formats.NameOf(c)), err))
 			}
 			continue
 		}

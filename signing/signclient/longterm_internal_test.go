@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/signing/artefact/pdf"
+	"chancery/formats/pdf"
 	"chancery/test/fake/softsigner"
 	"chancery/test/kit/expect"
 )

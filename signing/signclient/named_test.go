@@ -15,7 +15,7 @@ import (
 // that is not what its name says.
 func TestSignedFileOrNone(t *testing.T) {
 	own := softsigner.New(t, "P-256")
-	msi, err := os.ReadFile("../artefact/authenticode/testdata/hello.msi")
+	msi, err := os.ReadFile("../../formats/authenticode/testdata/hello.msi")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"chancery/formats/pdf"
+	"chancery/formats/trust"
 	"chancery/internal/certfile"
 	"chancery/internal/egress"
-	"chancery/signing/artefact/pdf"
-	"chancery/signing/artefact/trust"
 )
 
 // crlCache fetches lists of revoked certificates (CRLs). It asks each URL once, even if that fails.

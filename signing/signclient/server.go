@@ -12,10 +12,10 @@ import (
 	"net/url"
 	"slices"
 
+	"chancery/formats"
+	"chancery/formats/openpgp"
+	"chancery/formats/registry"
 	"chancery/internal/certfile"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
-	"chancery/signing/artefact/openpgp"
 	"chancery/signing/release"
 	"chancery/signing/signapi"
 )
@@ -181,11 +181,11 @@ func (k *key) checkOptions(w options) error {
 }
 
 // checkFormat refuses a format that the key's algorithm cannot sign.
-func (k *key) checkFormat(format artefact.Format) error {
+func (k *key) checkFormat(format formats.Format) error {
 	if k.signer == nil {
 		return nil
 	}
-	if err := formats.CheckKey(format.Name(), k.signer.PublicKey); err != nil {
+	if err := registry.CheckKey(format.Name(), k.signer.PublicKey); err != nil {
 		return usage("key %s: %v", k.Name, err)
 	}
 	return nil

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/singleflight"
 
+	"chancery/formats"
+	"chancery/formats/registry"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
 	"chancery/signing/release"
 )
 
@@ -213,7 +213,7 @@ func (s *session) describe(ctx context.Context, f *source) (release.File, *targe
 }
 
 // checkPDFOptions refuses options that only a PDF takes for another file. Among many files they are for the PDFs.
-func (s *session) checkPDFOptions(path string, format artefact.Format) error {
+func (s *session) checkPDFOptions(path string, format formats.Format) error {
 	switch w := s.options; {
 	case w.many || format.Name() == "pdf":
 		return nil
@@ -226,14 +226,14 @@ func (s *session) checkPDFOptions(path string, format artefact.Format) error {
 }
 
 // prepare hashes content, which is the job's file or takes its place.
-func (s *session) prepare(ctx context.Context, content *os.File, j job, format artefact.Format, recipe release.Recipe) (*target, error) {
+func (s *session) prepare(ctx context.Context, content *os.File, j job, format formats.Format, recipe release.Recipe) (*target, error) {
 	done := s.showStep("hashing " + filepath.Base(j.path))
-	prepared, err := interrupt.Call(ctx, func() (artefact.Prepared, error) { return recipe.Prepare(content, format) })
+	prepared, err := interrupt.Call(ctx, func() (formats.Prepared, error) { return recipe.Prepare(content, format) })
 	done()
 
 	w := s.options.of(j)
-	byName := w.format == "auto" && formats.ImpliesEmbedded(j.path)
-	if errors.Is(err, artefact.ErrMalformed) && byName {
+	byName := w.format == "auto" && registry.ImpliesEmbedded(j.path)
+	if errors.Is(err, formats.ErrMalformed) && byName {
 		return nil, fmt.Errorf("%s: %w; --detached would sign it as it is, but its platform ignores such a signature", j.path, err)
 	}
 	if err != nil {
@@ -256,10 +256,10 @@ func (s *session) prepare(ctx context.Context, content *os.File, j job, format a
 
 // unsignedNotice returns what to say about a file that gets a detached signature unasked, or "" if that is usual for its type.
 func unsignedNotice(f *os.File, w options) string {
-	if hint := formats.Hint(f); hint != "" {
+	if hint := registry.Hint(f); hint != "" {
 		return w.path + ": " + hint
 	}
-	if formats.ImpliesEmbedded(w.path) {
+	if registry.ImpliesEmbedded(w.path) {
 		return fmt.Sprintf("%s itself stays unsigned: key %s gives such files a detached signature", w.path, w.key)
 	}
 	return ""
@@ -270,7 +270,7 @@ func (s *session) finish(ctx context.Context, f *source, t *target) (result, err
 	if t.notice != "" {
 		s.warn("%s", t.notice)
 	}
-	for _, advice := range artefact.Advice(t.prepared) {
+	for _, advice := range formats.Advice(t.prepared) {
 		s.warn("%s: %s", f.path, advice)
 	}
 

@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/formats"
+	"chancery/formats/registry"
 	"chancery/internal/exit"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
 	"chancery/signing/signclient"
 	"chancery/test/fake/softsigner"
 )
@@ -28,7 +28,7 @@ type server struct {
 	t      *testing.T
 	shown  *softsigner.Signer // whose certificate the key has
 	signs  *softsigner.Signer // who signs
-	change func(*artefact.Statement)
+	change func(*formats.Statement)
 	state  string // of requests: officers decide
 	mldsa  bool   // the key signs CMS only, with SHA-512
 }
@@ -51,7 +51,7 @@ func (s *server) Send(_ context.Context, method, path, id string, body []byte) (
 	case s.state != "":
 		status, answer = http.StatusAccepted, map[string]any{"id": "r1", "state": "pending"}
 	default:
-		var order struct{ Statement artefact.Statement }
+		var order struct{ Statement formats.Statement }
 		if err := json.Unmarshal(body, &order); err != nil {
 			return nil, err
 		}
@@ -59,12 +59,12 @@ func (s *server) Send(_ context.Context, method, path, id string, body []byte) (
 			s.change(&order.Statement)
 		}
 
-		frame, err := formats.ByName(order.Statement.Format).Frame(order.Statement)
+		frame, err := registry.ByName(order.Statement.Format).Frame(order.Statement)
 		if err != nil {
 			return nil, err
 		}
 
-		signature := s.signs.CMS(s.t, frame, artefact.Hashes[order.Statement.Hash], false)
+		signature := s.signs.CMS(s.t, frame, formats.Hashes[order.Statement.Hash], false)
 		status, answer = http.StatusCreated, map[string]any{"signature": signature, "timestamped": true}
 	}
 
@@ -111,7 +111,7 @@ func TestServerIsChecked(t *testing.T) {
 		"good":             {server: server{signs: own}},
 		"good, beside":     {server: server{signs: own}, flags: []string{"--detached"}},
 		"another key":      {server{signs: other}, nil, 7},
-		"another file":     {server{signs: own, change: func(s *artefact.Statement) { s.Digest[0]++ }}, nil, 7},
+		"another file":     {server{signs: own, change: func(s *formats.Statement) { s.Digest[0]++ }}, nil, 7},
 		"no time-stamp":    {server{signs: own}, []string{"--timestamp"}, 7}, // although the server says so
 		"officers decide":  {server{signs: own, state: "pending"}, nil, 5},
 		"officers refused": {server{signs: own, state: "rejected"}, []string{"--wait-approval"}, 1},
@@ -175,7 +175,7 @@ func TestAttack_SIG_20_FileChangedWhileWaiting(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		s := &server{t: t, shown: own, signs: own, change: func(*artefact.Statement) {
+		s := &server{t: t, shown: own, signs: own, change: func(*formats.Statement) {
 			if err := os.WriteFile(path, []byte("Remove-Item *\r\n"), 0o600); err != nil {
 				t.Error(err)
 			}
@@ -195,7 +195,7 @@ func TestInstallers(t *testing.T) {
 	own := softsigner.New(t, "RSA-2048")
 	root := own.RootFile(t)
 	for _, name := range []string{"hello.msi", "hello.cab"} {
-		data, err := os.ReadFile("../artefact/authenticode/testdata/" + name)
+		data, err := os.ReadFile("../../formats/authenticode/testdata/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,12 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/formats"
+	"chancery/formats/trust"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/trust"
 )
 
 // verifyOptions are the flags of the verify command.
@@ -155,8 +155,8 @@ func (v *verifyOptions) examine(f *os.File, a trust.Anchors) (*trust.Report, err
 	}
 
 	r, err := trust.File(f, v.format, nil, a)
-	if err == nil || !errors.Is(err, artefact.ErrUnsigned) && !errors.Is(err, artefact.ErrMalformed) &&
-		!errors.Is(err, artefact.ErrUnsupported) {
+	if err == nil || !errors.Is(err, formats.ErrUnsigned) && !errors.Is(err, formats.ErrMalformed) &&
+		!errors.Is(err, formats.ErrUnsupported) {
 		return r, err
 	}
 

@@ -12,14 +12,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/formats"
+	"chancery/formats/authenticode"
+	"chancery/formats/cms"
+	"chancery/formats/registry"
+	"chancery/formats/trust"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/authenticode"
-	"chancery/signing/artefact/cms"
-	"chancery/signing/artefact/formats"
-	"chancery/signing/artefact/trust"
 )
 
 // verifySummary is the report on several files.
@@ -151,7 +151,7 @@ func (m *manyVerifier) examine(path string, inFolder bool) (*trust.Report, error
 		return m.options.examine(f, m.anchors)
 	}
 
-	format, err := formats.Detect(f)
+	format, err := registry.Detect(f)
 	if err != nil {
 		return nil, err
 	}
@@ -161,8 +161,8 @@ func (m *manyVerifier) examine(path string, inFolder bool) (*trust.Report, error
 
 	// A file must have a signature if signing its folder would have given it one. Others, such as XML, only may.
 	report, err := m.options.examine(f, m.anchors)
-	hasNone := errors.Is(err, artefact.ErrUnsigned) || errors.Is(err, artefact.ErrMalformed) || errors.Is(err, artefact.ErrUnsupported)
-	if hasNone && !formats.Embeds(f) && format != authenticode.JScript {
+	hasNone := errors.Is(err, formats.ErrUnsigned) || errors.Is(err, formats.ErrMalformed) || errors.Is(err, formats.ErrUnsupported)
+	if hasNone && !registry.Embeds(f) && format != authenticode.JScript {
 		return nil, passOver(f)
 	}
 	return report, err
@@ -171,7 +171,7 @@ func (m *manyVerifier) examine(path string, inFolder bool) (*trust.Report, error
 // passOver returns errPassedOver for a file in which no signature could be read, unless it shows that something was signed,
 // or has a name that promises a signature.
 func passOver(f *os.File) error {
-	switch implied := formats.Promised(f); {
+	switch implied := registry.Promised(f); {
 	case isDetachedSignature(f):
 		return errors.New("the file of this signature is missing")
 	case authenticode.HasTraceOfSignature(f):

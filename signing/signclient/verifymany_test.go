@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
+	"chancery/formats"
+	"chancery/formats/registry"
 	"chancery/signing/signclient"
 	"chancery/test/fake/softsigner"
 	"chancery/test/kit/expect"
@@ -48,14 +48,14 @@ func (r releaseFolder) signedScript(name string) string {
 	r.t.Helper()
 	plain := releaseFolder{t: r.t, dir: r.t.TempDir()}.write("plain.ps1", "Write-Output 'hello'\r\n")
 	path := r.write(name, "")
-	r.signer.Sign(r.t, formats.ByName("powershell"), plain, path, artefact.Options{}, false)
+	r.signer.Sign(r.t, registry.ByName("powershell"), plain, path, formats.Options{}, false)
 	return path
 }
 
 func (r releaseFolder) signedText(name string) string {
 	r.t.Helper()
 	path := r.write(name, "notes\n")
-	r.signer.Sign(r.t, formats.ByName("cms"), path, path+".p7s", artefact.Options{}, false)
+	r.signer.Sign(r.t, registry.ByName("cms"), path, path+".p7s", formats.Options{}, false)
 	return path
 }
 
@@ -121,7 +121,7 @@ func TestVerifyFolderFailsWhatWasSigned(t *testing.T) {
 		"appended.bin":  {"pe", program, "", "payload"},
 	} {
 		path := r.write(name, "")
-		r.signer.Sign(t, formats.ByName(c.format), c.plain, path, artefact.Options{}, false)
+		r.signer.Sign(t, registry.ByName(c.format), c.plain, path, formats.Options{}, false)
 		r.write(name, c.before+readText(t, path)+c.after)
 		failing = append(failing, name)
 	}

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/formats"
+	"chancery/formats"
+	"chancery/formats/registry"
 	"chancery/test/fake/softsigner"
 	"chancery/test/kit/expect"
 )
@@ -27,7 +27,7 @@ func nest(t *testing.T, by *softsigner.Signer, in string, more ...string) string
 
 func TestVerifyBesideAVendorsSignature(t *testing.T) {
 	r, vendor := newReleaseFolder(t), softsigner.New(t, "P-256")
-	plain, err := filepath.Abs("../artefact/authenticode/testdata/hello.msi")
+	plain, err := filepath.Abs("../../formats/authenticode/testdata/hello.msi")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestVerifyBesideAVendorsSignature(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	found, err := formats.ByName("msi").Signatures(f, nil)
+	found, err := registry.ByName("msi").Signatures(f, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func (r releaseFolder) vendorsScript(vendor *softsigner.Signer, args ...string) 
 	softsigner.Must(r.t, "", "osslsigncode", append(sign, args...)...)
 
 	both := filepath.Join(r.dir, "both.ps1")
-	r.signer.Sign(r.t, formats.ByName("powershell"), theirs, both, artefact.Options{Signer: r.signer.Chain[0]}, false)
+	r.signer.Sign(r.t, registry.ByName("powershell"), theirs, both, formats.Options{Signer: r.signer.Chain[0]}, false)
 	return both
 }
 
@@ -137,9 +137,9 @@ func TestVerifyRefusesAStrangerInAJAR(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	jar, ours, both := formats.ByName("jar"), filepath.Join(r.dir, "ours.jar"), filepath.Join(r.dir, "both.jar")
-	r.signer.Sign(t, jar, r.write("app.jar", archive.String()), ours, artefact.Options{}, false)
-	stranger.Sign(t, jar, ours, both, artefact.Options{Fields: map[string]string{"name": "OTHER"}}, false)
+	jar, ours, both := registry.ByName("jar"), filepath.Join(r.dir, "ours.jar"), filepath.Join(r.dir, "both.jar")
+	r.signer.Sign(t, jar, r.write("app.jar", archive.String()), ours, formats.Options{}, false)
+	stranger.Sign(t, jar, ours, both, formats.Options{Fields: map[string]string{"name": "OTHER"}}, false)
 
 	code, said := r.verify(ours, both, "--offline")
 	expect.Equal(t, "the exit code", code, 7)

@@ -11,23 +11,23 @@ import (
 	"os"
 	"path/filepath"
 
+	"chancery/formats"
+	"chancery/formats/cms"
+	"chancery/formats/openpgp"
+	"chancery/formats/pdf"
+	"chancery/formats/registry"
+	"chancery/formats/text"
+	"chancery/formats/timestamp"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/safefile"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
-	"chancery/signing/artefact/formats"
-	"chancery/signing/artefact/openpgp"
-	"chancery/signing/artefact/pdf"
-	"chancery/signing/artefact/text"
-	"chancery/signing/artefact/timestamp"
 	"chancery/signing/release"
 )
 
 // target is a signed file that is to be written.
 type target struct {
-	format    artefact.Format
-	prepared  artefact.Prepared
+	format    formats.Format
+	prepared  formats.Prepared
 	source    *os.File // the unsigned file
 	signature []byte
 	lasting   longTermSource
@@ -142,8 +142,8 @@ func (t *target) write(ctx context.Context, out string, level pdf.Level, standar
 }
 
 // checkAnswer checks that the server has sent a signature of this statement by this key.
-func (k *key) checkAnswer(statement artefact.Statement, value []byte, stamped bool) error {
-	frame, err := formats.ByName(statement.Format).Frame(statement)
+func (k *key) checkAnswer(statement formats.Statement, value []byte, stamped bool) error {
+	frame, err := registry.ByName(statement.Format).Frame(statement)
 	if err == nil {
 		err = k.checkSignature(frame, value)
 	}
@@ -158,8 +158,8 @@ func (k *key) checkAnswer(statement artefact.Statement, value []byte, stamped bo
 }
 
 // hasStamp looks for a time-stamp over a signature. The server's claim is not enough.
-func hasStamp(frame artefact.Frame, value []byte) error {
-	f, ok := frame.(*artefact.CMS)
+func hasStamp(frame formats.Frame, value []byte) error {
+	f, ok := frame.(*formats.CMS)
 	if !ok {
 		return errors.New("it has no place for a time-stamp")
 	}
@@ -199,8 +199,8 @@ func (t *target) verifyWritten(written *os.File, alone bool) error {
 }
 
 // checkSignature checks that a signature is by this key and over a frame.
-func (k *key) checkSignature(frame artefact.Frame, value []byte) error {
-	if frame, ok := frame.(*artefact.OpenPGP); ok {
+func (k *key) checkSignature(frame formats.Frame, value []byte) error {
+	if frame, ok := frame.(*formats.OpenPGP); ok {
 		_, err := openpgp.Verify(frame, value, []byte(k.OpenPGP))
 		return err
 	}
@@ -209,11 +209,11 @@ func (k *key) checkSignature(frame artefact.Frame, value []byte) error {
 	}
 
 	switch frame := frame.(type) {
-	case *artefact.Text:
+	case *formats.Text:
 		return text.Verify(frame, value, k.signer.PublicKey)
-	case *artefact.Bare:
+	case *formats.Bare:
 		return cms.VerifyPlain(k.signer.PublicKey, frame.Digest, value)
-	case *artefact.CMS:
+	case *formats.CMS:
 		signed, err := cms.Parse(value)
 		if err != nil {
 			return err
@@ -228,5 +228,5 @@ func (k *key) checkSignature(frame artefact.Frame, value []byte) error {
 		return nil
 	}
 
-	return fmt.Errorf("%w: a signature of this kind", artefact.ErrUnsupported)
+	return fmt.Errorf("%w: a signature of this kind", formats.ErrUnsupported)
 }

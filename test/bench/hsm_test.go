@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/signing/artefact"
+	"chancery/formats"
 	"chancery/test/kit/await"
 	"chancery/test/kit/meter"
 	"chancery/test/kit/site"
@@ -73,7 +73,7 @@ func signDigest(s *site.Site, client *http.Client, token, key string) error {
 
 func signatureRequest(s *site.Site, client *http.Client, token, key string) (status int, err error) {
 	digest := sha256.Sum256([]byte(rand.Text()))
-	statement := artefact.Statement{Format: "cms", Hash: "sha256", Digest: digest[:], Artefact: digest[:]}
+	statement := formats.Statement{Format: "cms", Hash: "sha256", Digest: digest[:], Artefact: digest[:]}
 	return s.API(client, token, "POST", "/api/v1/sign/attributes", members{"key": key, "statement": statement}, nil)
 }
 

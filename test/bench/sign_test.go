@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/signing/artefact/timestamp"
+	"chancery/formats/timestamp"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 )

@@ -25,7 +25,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"golang.org/x/crypto/ocsp"
 
-	"chancery/signing/artefact"
+	"chancery/formats"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
@@ -166,7 +166,7 @@ func everyClient(s *site.KMS) map[string]func() error {
 				exchange(client, "POST", plain+"/ocsp", status, http.Header{"Content-Type": {"application/ocsp-request"}}))
 		},
 		"signatures": func() error {
-			statement := artefact.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest}
+			statement := formats.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest}
 			return errors.Join(api("POST", "/api/v1/sign/attributes", members{"key": "document", "statement": statement}),
 				api("POST", "/api/v1/sign/batched", members{"key": "tls", "hash": "sha256", "digests": [][]byte{digest}}))
 		},

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"chancery/api"
+	"chancery/formats/trust"
 	"chancery/internal/crlentry"
-	"chancery/signing/artefact/trust"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"

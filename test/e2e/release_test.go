@@ -17,8 +17,8 @@ import (
 	"github.com/chromedp/cdproto/webauthn"
 	"github.com/chromedp/chromedp"
 
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/authenticode"
+	"chancery/formats"
+	"chancery/formats/authenticode"
 	"chancery/signing/release"
 	"chancery/signing/signapi"
 	"chancery/test/fake/packages"
@@ -137,14 +137,14 @@ func writeFile(t testing.TB, path, content string) {
 	expect.Outcome(t, "writing "+path, os.WriteFile(path, []byte(content), 0o600), "")
 }
 
-func statementOf(t testing.TB, script string) artefact.Statement {
+func statementOf(t testing.TB, script string) formats.Statement {
 	f := must1(os.Open(script))
 	t.Cleanup(func() { f.Close() })
-	return must1(authenticode.PowerShell.Prepare(f, artefact.Options{})).Statement()
+	return must1(authenticode.PowerShell.Prepare(f, formats.Options{})).Statement()
 }
 
 // lie returns a statement that has the SHA-256 of one script, and the digest of another.
-func lie(t testing.TB, shown string) artefact.Statement {
+func lie(t testing.TB, shown string) formats.Statement {
 	claim := statementOf(t, shown)
 	claim.Digest = statementOf(t, filepath.Join(scripts(t, "evil", 1), "s0.ps1")).Digest
 	return claim

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"chancery/api"
-	"chancery/signing/artefact"
+	"chancery/formats"
 	"chancery/signing/signapi"
 	"chancery/test/kit/site"
 )
@@ -21,7 +21,7 @@ func TestTheHashOfAFileIsShownAsTheRequestersStatement(t *testing.T) {
 	s.PutInForce(map[string]string{"signing/release": `{"approval": true}`})
 
 	named, signed := sha256.Sum256([]byte("reviewed")), sha256.Sum256([]byte("other"))
-	statement := artefact.Statement{Format: "powershell", Hash: "sha256", Digest: signed[:], Artefact: named[:], Size: 8}
+	statement := formats.Statement{Format: "powershell", Hash: "sha256", Digest: signed[:], Artefact: named[:], Size: 8}
 	var pending signapi.Pending
 	request := signapi.Request{Key: "release", Statement: statement, Reason: "release"}
 	must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/sign/attributes", request, &pending))

@@ -141,12 +141,12 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 			"authenticode/testdata/hello.msi": "release", "authenticode/testdata/hello.cab": "release",
 			"openpgp/testdata/small.rpm": "packages",
 		} {
-			d.why(0, d.signedFile(filepath.Base(name), d.ReadFile("../../signing/artefact/"+name), "--key", key), "it fits")
+			d.why(0, d.signedFile(filepath.Base(name), d.ReadFile("../../formats/"+name), "--key", key), "it fits")
 		}
 	})
 
 	t.Step("the signatures of others stand beside ours", func() {
-		pdf := d.ReadFile("../../signing/artefact/pdf/testdata/two-visible-by-pdfbox.pdf")
+		pdf := d.ReadFile("../../formats/pdf/testdata/two-visible-by-pdfbox.pdf")
 		d.why(1, d.TempFile("theirs.pdf", pdf), "no key of this CA signed it")
 		d.why(0, d.signedFile("both.pdf", pdf), "format pdf; it fits", "Note: ", "signature 1 of 3: no key of this CA signed it")
 	})

@@ -131,7 +131,7 @@ func TestAgent(t *testing.T) {
 		_, end := p.Serve(agent+" --cert program=program.pem --cert web=web.pem", "Programs find it")
 		defer end()
 
-		msi, err := filepath.Abs("../../signing/artefact/authenticode/testdata/hello.msi")
+		msi, err := filepath.Abs("../../formats/authenticode/testdata/hello.msi")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -284,7 +284,7 @@ func TestSignFiles(t *testing.T) {
 	})
 	t.Run("packages", func(t *testing.T) {
 		st := st.with(t)
-		rpm := st.file("small.rpm", st.read("../../signing/artefact/openpgp/testdata/small.rpm"))
+		rpm := st.file("small.rpm", st.read("../../formats/openpgp/testdata/small.rpm"))
 		archive := st.file("source.tar", []byte("any file"))
 		st.file("Release", []byte("Origin: Example\n"))
 		st.file("hello/DEBIAN/control",

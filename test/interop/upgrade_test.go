@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/signing/artefact/timestamp"
+	"chancery/formats/timestamp"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/ports"

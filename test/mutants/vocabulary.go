@@ -6,7 +6,7 @@ import (
 )
 
 // trees are the top-level folders whose checks are disabled.
-var trees = []string{"hsmstore", "ca", "audit", "admin", "acme", "signing", "kms", "sshca", "enrol"}
+var trees = []string{"hsmstore", "ca", "audit", "admin", "acme", "signing", "formats", "kms", "sshca", "enrol"}
 
 // denials are the names of the codes and errors that deny access, or reject a key, certificate or signature. Those for malformed
 // input, invalid configuration, missing items and outages are not among them.
@@ -26,7 +26,7 @@ var denials = strings.Fields(`
 // gatekeepers are the folders and files that exist to accept or reject. They refuse with plain errors, so each new error counts.
 var gatekeepers = strings.Fields(`
 	acme/attest admin/ceiling admin/quorum/passkey.go admin/quorum/vote.go admin/quorum/warrant.go audit/cosign enrol/namerules
-	hsmstore/protocol/keyuse hsmstore/protocol/witnessed signing/artefact/trust
+	hsmstore/protocol/keyuse hsmstore/protocol/witnessed formats/trust
 `)
 
 var (

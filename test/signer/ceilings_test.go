@@ -27,9 +27,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/api"
+	"chancery/formats/timestamp"
 	"chancery/hsmstore/protocol/rates"
 	"chancery/ops/cas"
-	"chancery/signing/artefact/timestamp"
 	"chancery/sshca/sshapi"
 	"chancery/test/fake/device"
 	"chancery/test/kit/await"

@@ -19,10 +19,10 @@ import (
 	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
 	"chancery/admin/terms"
+	"chancery/formats"
+	"chancery/formats/cms"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/period"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -59,9 +59,9 @@ func (in *intruder) publicKey(name string) crypto.PublicKey {
 }
 
 // attributesOf returns what a key signs for a file, with any further attributes.
-func attributesOf(file string, more ...artefact.Attribute) []byte {
+func attributesOf(file string, more ...formats.Attribute) []byte {
 	digest := sha256.Sum256([]byte(file))
-	return must(cms.AttributesOfContent(&artefact.CMS{ContentType: cms.OIDData, Digest: digest[:], Attributes: more}))
+	return must(cms.AttributesOfContent(&formats.CMS{ContentType: cms.OIDData, Digest: digest[:], Attributes: more}))
 }
 
 // Threat (HSMs and officers): An intruder in the server asks for a CA or an unapproved release. Defence: the signer demands a signed
@@ -173,7 +173,7 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 		in.refused("a CA under that of a release", in.signUnder(w, "root", labCA, first), "for no certificate")
 
 		expect.Outcome(t, "the approved file", in.signUnder(w, "release", attributesOf("one"), first), "")
-		signedNow := artefact.Attribute{Type: []int{1, 2, 840, 113549, 1, 9, 5}}
+		signedNow := formats.Attribute{Type: []int{1, 2, 840, 113549, 1, 9, 5}}
 		signedNow.Value.FullBytes = must(asn1.Marshal(time.Now().UTC()))
 		in.refused("it once more", in.signUnder(w, "release", attributesOf("one", signedNow), first), "already used")
 	})

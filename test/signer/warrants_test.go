@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/signing/artefact"
+	"chancery/formats"
 	"chancery/signing/release"
 	"chancery/signing/signapi"
 	"chancery/test/kit/await"
@@ -162,7 +162,7 @@ func TestHonestServerSignsUnderWarrants(whole *testing.T) {
 
 	t.Step("a package that is signed after its content is refused", func() {
 		digest := make([]byte, sha256.Size)
-		statement := &artefact.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest}
+		statement := &formats.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest}
 		content := []release.File{{Name: "a.txt", Statement: statement}}
 		nupkg := release.File{Name: "app.nupkg", Package: &release.Package{SHA256: digest, Format: "nuget", Files: content}}
 

@@ -32,7 +32,7 @@ var ownConnections = map[string]string{
 	"signing/signclient/verify.go":         "the system's roots verify a signed file",
 	"web/server.go":                        "it configures the listeners",
 
-	"cmd/chancery-verify/internal/watch/remote/connect.go": "the second verifier shares no code with the server",
+	"verifier/watch/remote/connect.go": "the second verifier shares no code with the server",
 }
 
 // A connection that is made elsewhere lacks the proxy, this CA's roots or the rules for addresses.

@@ -16,6 +16,7 @@ import (
 // It imports only from lower floors, so no arrow points up and no circle can form.
 var floors = [][]string{
 	{"docs", "internal", "migrations", "templates"},
+	{"formats", "verifier"},
 	{"audit"},
 	{"admin"},
 	{"hsmstore"},
@@ -42,6 +43,7 @@ var folders = map[string]string{
 	"docs":       "the manual",
 	"enrol":      "enrolment of programs that have logged in, and of devices",
 	"feature":    "the vocabulary in which features declare themselves",
+	"formats":    "the formats of the files that are signed",
 	"hsmstore":   "the only way to a key",
 	"internal":   "small utilities",
 	"kms":        "encryption",
@@ -51,10 +53,11 @@ var folders = map[string]string{
 	"sshca":      "SSH certificates",
 	"templates":  "certificate profiles and the public pages",
 	"test":       "tests of the assembled programs, and what all tests share",
+	"verifier":   "the independent verifier of the audit log",
 	"web":        "the REST API, the console and the protocols of other products",
 }
 
-const maxFolders = 21
+const maxFolders = 23
 
 // only names the folders that may import a package or anything below it, and why.
 var only = []struct{ imported, by, why string }{
@@ -93,7 +96,6 @@ var walls = []struct{ folder, pkg, why string }{
 	{"ca/oldca", "hsmstore", "the files of other CAs are parsed without keys"},
 	{"acme/validation", "hsmstore", "what connects to strangers has no keys"},
 	{"acme/attest", "hsmstore", "attestations of strangers are parsed without keys"},
-	{"signing/artefact", "hsmstore", "file formats are parsed without keys"},
 	{"signing/signclient", "hsmstore", "the client runs on build machines, without cgo"},
 	{"signing/agent", "hsmstore", "the agent is a client"},
 	{"kms/kmsplugin", "hsmstore", "the plugin is a client"},
@@ -178,12 +180,13 @@ func checkImport(t *testing.T, pkg, imp string) {
 		return
 	}
 
-	const verifier = "cmd/chancery-verify"
-	if within(pkg, verifier) && !within(target, verifier) {
+	isVerifier := within(pkg, "verifier") || pkg == "cmd/chancery-verify"
+	if isVerifier && !within(target, "verifier") {
 		t.Errorf("%s imports %s: a verifier that shares code with what it verifies shares its faults", pkg, imp)
 	}
 
-	if !within(pkg, verifier) && within(target, verifier) && !(pkg == "cmd/internal/export" && target == verifier+"/evidence") {
+	makesEvidence := pkg == "cmd/internal/export" && target == "verifier/evidence"
+	if !isVerifier && within(target, "verifier") && !makesEvidence {
 		t.Errorf("%s imports %s: the server checks itself with its own code, and uses the verifier's only to make evidence", pkg, imp)
 	}
 

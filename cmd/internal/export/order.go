@@ -11,8 +11,8 @@ import (
 
 	"chancery/api"
 	"chancery/ca/certprofile"
-	"chancery/cmd/chancery-verify/evidence"
 	"chancery/internal/exit"
+	"chancery/verifier/evidence"
 )
 
 // CarryOut writes the one file of an order that package audittask has completed.

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
-	"chancery/cmd/chancery-verify/evidence"
 	"chancery/internal/exit"
+	"chancery/verifier/evidence"
 )
 
 // Unpack writes an export that a server has sent into a folder, under the rules of [Snapshot.WriteLedger]. An earlier export there

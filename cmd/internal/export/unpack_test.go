@@ -14,7 +14,7 @@ import (
 
 // sentExport returns a true export, whose files a test may change.
 func sentExport(t *testing.T) fstest.MapFS {
-	z, err := zip.OpenReader("../../chancery-verify/evidence/testdata/version1.zip")
+	z, err := zip.OpenReader("../../../verifier/evidence/testdata/version1.zip")
 	expect.ErrorIs(t, "opening the evidence", err, nil)
 	defer z.Close()
 

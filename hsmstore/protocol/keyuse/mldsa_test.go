@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/formats"
+	"chancery/formats/cms"
+	"chancery/formats/timestamp"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/signedtext"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
-	"chancery/signing/artefact/timestamp"
 	"chancery/test/fake/softsigner"
 	"chancery/test/kit/expect"
 )
@@ -21,7 +21,7 @@ import (
 // An ML-DSA key signs the attributes that package cms writes for it, and no others.
 func TestMLDSAAttributes(t *testing.T) {
 	draft := func(algorithm string, hash crypto.Hash, content asn1.ObjectIdentifier) []byte {
-		frame := &artefact.CMS{ContentType: content, Digest: make([]byte, hash.Size())}
+		frame := &formats.CMS{ContentType: content, Digest: make([]byte, hash.Size())}
 		d, err := cms.New(frame, hash, softsigner.New(t, algorithm).Chain, time.Now())
 		if err != nil {
 			t.Fatal(err)

@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
+	"chancery/formats"
+	"chancery/formats/cms"
 )
 
 // Algorithms are the keys that every format is tested with.
@@ -160,16 +160,16 @@ func writePEM(t testing.TB, path, kind string, der []byte) string {
 }
 
 // CMS signs a frame as the server does, with a time-stamp if wanted.
-func (s *Signer) CMS(t testing.TB, frame artefact.Frame, hash crypto.Hash, stamped bool) []byte {
+func (s *Signer) CMS(t testing.TB, frame formats.Frame, hash crypto.Hash, stamped bool) []byte {
 	t.Helper()
-	signed := sign(t, s.Key, s.Chain, frame.(*artefact.CMS), hash)
+	signed := sign(t, s.Key, s.Chain, frame.(*formats.CMS), hash)
 	if stamped {
 		signed.Stamp(s.stamp.token(t, signed.Value))
 	}
 	return encode(t, signed)
 }
 
-func sign(t testing.TB, key crypto.Signer, chain []*x509.Certificate, frame *artefact.CMS, hash crypto.Hash) *cms.Signature {
+func sign(t testing.TB, key crypto.Signer, chain []*x509.Certificate, frame *formats.CMS, hash crypto.Hash) *cms.Signature {
 	t.Helper()
 
 	draft, err := cms.New(frame, hash, chain, time.Now())
@@ -202,10 +202,10 @@ func encode(t testing.TB, signed *cms.Signature) []byte {
 }
 
 // signFrame returns the plain signature of a text, and a CMS for other frames.
-func (s *Signer) signFrame(t testing.TB, frame artefact.Frame, hash crypto.Hash, stamped bool) []byte {
+func (s *Signer) signFrame(t testing.TB, frame formats.Frame, hash crypto.Hash, stamped bool) []byte {
 	t.Helper()
 
-	text, ok := frame.(*artefact.Text)
+	text, ok := frame.(*formats.Text)
 	if !ok {
 		return s.CMS(t, frame, hash, stamped)
 	}
@@ -218,7 +218,7 @@ func (s *Signer) signFrame(t testing.TB, frame artefact.Frame, hash crypto.Hash,
 		return value
 	}
 	if text.Second != nil {
-		return artefact.Pair(sign(text.Message), sign(text.Second))
+		return formats.Pair(sign(text.Message), sign(text.Second))
 	}
 	return sign(text.Message)
 }
@@ -236,7 +236,7 @@ func (s *Signer) Renewed(t testing.TB) *Signer {
 }
 
 // Sign lets a file go the whole way of a format: hashed, framed, signed, written to path.
-func (s *Signer) Sign(t testing.TB, format artefact.Format, in, out string, o artefact.Options, stamped bool) {
+func (s *Signer) Sign(t testing.TB, format formats.Format, in, out string, o formats.Options, stamped bool) {
 	t.Helper()
 
 	f, err := os.Open(in)
@@ -261,7 +261,7 @@ func (s *Signer) Sign(t testing.TB, format artefact.Format, in, out string, o ar
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := prepared.Embed(w, s.signFrame(t, frame, artefact.Hashes[prepared.Statement().Hash], stamped)); err != nil {
+	if err := prepared.Embed(w, s.signFrame(t, frame, formats.Hashes[prepared.Statement().Hash], stamped)); err != nil {
 		t.Fatalf("embedding into %s: %v", in, err)
 	}
 	if err := w.Close(); err != nil {

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/timestamp"
+	"chancery/formats"
+	"chancery/formats/timestamp"
 )
 
 // authority stamps the time with openssl, so that the tokens are not our own work either. With ML-DSA, which Debian's
@@ -101,7 +101,7 @@ func (a *authority) ownToken(t testing.TB, digest []byte) []byte {
 	}
 
 	sum := sha512.Sum512(info)
-	frame := &artefact.CMS{ContentType: timestamp.ContentType, Content: content, Digest: sum[:]}
+	frame := &formats.CMS{ContentType: timestamp.ContentType, Content: content, Digest: sum[:]}
 	return encode(t, sign(t, a.key, a.chain, frame, crypto.SHA512))
 }
 

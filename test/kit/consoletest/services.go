@@ -24,11 +24,11 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/revocation"
 	"chancery/feature/checkup"
+	"chancery/formats/trust"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/ops/health"
 	"chancery/signing"
-	"chancery/signing/artefact/trust"
 	"chancery/signing/examine"
 )
 

@@ -21,12 +21,12 @@ import (
 	"chancery/ca/answer"
 	"chancery/enrol/mounts"
 	"chancery/feature"
+	"chancery/formats"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/signing"
-	"chancery/signing/artefact"
 	"chancery/sshca"
 	"chancery/web"
 	"chancery/web/bodies"
@@ -308,7 +308,7 @@ func (b *Backend) Sign(ctx context.Context, c kms.Caller, k *kms.Key, current km
 		return nil, kms.Refuse(refusal.Denied, "%s needs the role signer,key=%s", c.Requester(), k.Name)
 	}
 
-	order := signing.Order{Key: k.Name, Statement: signing.DigestStatement(artefact.HashName(k.Newest().Hash()), digest),
+	order := signing.Order{Key: k.Name, Statement: signing.DigestStatement(formats.HashName(k.Newest().Hash()), digest),
 		Requester: c.Requester(), Claims: c.Claims, Client: c.Note.Get("address"), Expect: fmt.Sprintf("%x", current.SPKIHash())}
 	if current.Algorithm() == keyalg.Ed25519 {
 		order = order.OfMessage(digest)

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/formats"
 	"chancery/signing"
-	"chancery/signing/artefact"
 	"chancery/web/console/kit"
 )
 
@@ -25,7 +25,7 @@ func (pg *Pages) alwaysStamps(ctx context.Context, key string) (bool, error) {
 
 func (pg *Pages) explainSignature(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
 	var p admin.SignParameters
-	var s artefact.Statement
+	var s formats.Statement
 	if json.Unmarshal(parameters, &p) != nil || json.Unmarshal(p.Statement, &s) != nil {
 		return nil, nil
 	}

@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"strings"
 
+	"chancery/formats"
+	"chancery/formats/trust"
 	"chancery/internal/refusal"
 	"chancery/signing"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/trust"
 	"chancery/signing/examine"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -147,7 +147,7 @@ func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
 	switch {
 	case errors.As(err, &denial):
 		d.Problem = kit.Untrusted(denial.Detail)
-	case errors.Is(err, artefact.ErrUnsupported):
+	case errors.Is(err, formats.ErrUnsupported):
 		d.Problem = kit.Untrusted(err.Error())
 	case err != nil:
 		return err

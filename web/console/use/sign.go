@@ -12,10 +12,10 @@ import (
 
 	"chancery/admin/rbac"
 	"chancery/audit"
+	"chancery/formats/pdf"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/signing"
-	"chancery/signing/artefact/pdf"
 	"chancery/web/console/kit"
 )
 

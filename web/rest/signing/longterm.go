@@ -5,10 +5,10 @@ import (
 	"net/http"
 
 	"chancery/admin/rbac"
+	"chancery/formats"
+	"chancery/formats/timestamp"
 	"chancery/internal/certfile"
 	"chancery/signing"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/timestamp"
 	"chancery/signing/signapi"
 	"chancery/web"
 	"chancery/web/problem"
@@ -77,7 +77,7 @@ func (s *Signing) stampDocument(c web.Context) error {
 	ctx, cancel := web.Detach(c)
 	defer cancel()
 
-	token, err := s.Signer.StampDocument(ctx, o, timestamp.Imprint{Hash: artefact.Hashes[body.Hash], Digest: body.Digest})
+	token, err := s.Signer.StampDocument(ctx, o, timestamp.Imprint{Hash: formats.Hashes[body.Hash], Digest: body.Digest})
 	if err != nil {
 		return s.refusedToSign(c, o, err)
 	}

@@ -8,10 +8,10 @@ import (
 	"crypto/x509"
 
 	"chancery/admin"
+	"chancery/formats/pdf"
+	"chancery/formats/timestamp"
 	"chancery/hsmstore/gather"
 	"chancery/signing"
-	"chancery/signing/artefact/pdf"
-	"chancery/signing/artefact/timestamp"
 )
 
 // TSA is the time-stamping authority.

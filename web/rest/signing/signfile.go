@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"chancery/admin/rbac"
+	"chancery/formats/pdf"
 	"chancery/internal/refusal"
 	"chancery/signing"
-	"chancery/signing/artefact/pdf"
 	"chancery/web"
 	"chancery/web/problem"
 )

@@ -15,9 +15,9 @@ import (
 	"chancery/admin"
 	"chancery/admin/rbac"
 	"chancery/audit"
+	"chancery/formats"
 	"chancery/internal/refusal"
 	"chancery/signing"
-	"chancery/signing/artefact"
 	"chancery/signing/signapi"
 	"chancery/web"
 	"chancery/web/problem"
@@ -145,7 +145,7 @@ func (s *Signing) signCMS(c web.Context) error {
 		return problem.New(problem.BadDigest, "sha256 must be the SHA-256 of the document: 64 hex digits, as sha256sum prints them").
 			At("/sha256", "")
 	}
-	o.Statement = artefact.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest}
+	o.Statement = formats.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest}
 	ctx, cancel := web.Detach(c)
 	defer cancel()
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"chancery/admin/rbac"
+	"chancery/formats"
 	"chancery/internal/refusal"
 	"chancery/signing"
-	"chancery/signing/artefact"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -56,7 +56,7 @@ func (s *Signing) signAsWorker(c web.Context) error {
 	sum := sha256.Sum256(body.Data) // as in signDigest
 	o, err := s.order(c, signing.Order{
 		Key:       name,
-		Statement: artefact.Statement{Format: signing.Digest, Hash: hash, Digest: body.Data, Artefact: sum[:]},
+		Statement: formats.Statement{Format: signing.Digest, Hash: hash, Digest: body.Data, Artefact: sum[:]},
 	})
 	if err != nil {
 		return err

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"chancery/formats/timestamp"
 	"chancery/internal/ratelimit"
-	"chancery/signing/artefact/timestamp"
 	"chancery/web"
 	"chancery/web/problem"
 )

@@ -8,9 +8,9 @@ import (
 	"net/http"
 	"slices"
 
+	"chancery/formats"
 	"chancery/internal/refusal"
 	"chancery/signing"
-	"chancery/signing/artefact"
 	"chancery/signing/examine"
 	"chancery/web"
 	"chancery/web/bodies"
@@ -53,7 +53,7 @@ func (s *Verification) verify(c web.Context) error {
 	defer cancel()
 
 	report, err := s.Examiner.File(ctx, web.Requester(c), file.File, format, detached)
-	if errors.Is(err, artefact.ErrUnsupported) {
+	if errors.Is(err, formats.ErrUnsupported) {
 		return problem.New(problem.BadParameter, "%v", err).At("", "format")
 	}
 	if err != nil {

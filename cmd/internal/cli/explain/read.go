@@ -14,11 +14,11 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/api/whyapi"
+	"chancery/formats"
 	"chancery/internal/certfile"
 	"chancery/internal/serial"
 	"chancery/internal/textfile"
 	"chancery/kms/blob"
-	"chancery/signing/artefact"
 	"chancery/sshca/sshapi"
 )
 
@@ -79,7 +79,7 @@ func readFile(f *os.File, signature string) (Subject, error) {
 		return Subject{}, err
 	}
 
-	unsigned := artefact.ErrUnsigned
+	unsigned := formats.ErrUnsigned
 	if isRegular {
 		var signed *signedFile
 		if signed, unsigned = ownSignatures(f, head); unsigned == nil {
@@ -96,7 +96,7 @@ func readFile(f *os.File, signature string) (Subject, error) {
 		signed, err := withDetached(f, beside)
 		return Subject{signed: signed}, err
 	}
-	if !errors.Is(unsigned, artefact.ErrUnsigned) {
+	if !errors.Is(unsigned, formats.ErrUnsigned) {
 		return Subject{}, fmt.Errorf("its signature cannot be read: %w", unsigned)
 	}
 

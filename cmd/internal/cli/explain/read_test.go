@@ -20,10 +20,10 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/api/whyapi"
+	"chancery/formats"
+	"chancery/formats/cms"
 	"chancery/internal/certfile"
 	"chancery/kms/blob"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
 	"chancery/test/kit/expect"
 )
 
@@ -65,7 +65,7 @@ func newSamples() samples {
 
 	s.document = []byte("a confidential contract")
 	digest := sha256.Sum256(s.document)
-	draft := must(cms.New(&artefact.CMS{ContentType: cms.OIDData, Digest: digest[:]}, crypto.SHA256, []*x509.Certificate{cert}, time.Now()))
+	draft := must(cms.New(&formats.CMS{ContentType: cms.OIDData, Digest: digest[:]}, crypto.SHA256, []*x509.Certificate{cert}, time.Now()))
 	message := sha256.Sum256(draft.Message())
 	s.signature = must(must(draft.FinishVerified(must(ecdsa.SignASN1(rand.Reader, key, message[:])), key.Public())).DER())
 	return s

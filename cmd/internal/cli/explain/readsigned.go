@@ -8,15 +8,15 @@ import (
 	"strings"
 
 	"chancery/cmd/internal/cli/command"
+	"chancery/formats"
+	"chancery/formats/cms"
+	"chancery/formats/registry"
+	"chancery/formats/timestamp"
 	"chancery/internal/textfile"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
-	"chancery/signing/artefact/formats"
-	"chancery/signing/artefact/timestamp"
 	"chancery/signing/signclient"
 )
 
-// ownSignatures reads a file that has signatures in it, or that is a detached signature. Errors: artefact.ErrUnsigned if it is neither.
+// ownSignatures reads a file that has signatures in it, or that is a detached signature. Errors: formats.ErrUnsigned if it is neither.
 func ownSignatures(f *os.File, head []byte) (*signedFile, error) {
 	// A signature is checked against the file that it is named after, if that is there.
 	if content := signedBeside(f.Name()); content != "" {
@@ -25,7 +25,7 @@ func ownSignatures(f *os.File, head []byte) (*signedFile, error) {
 		}
 	}
 
-	format, err := formats.Detect(f)
+	format, err := registry.Detect(f)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func ownSignatures(f *os.File, head []byte) (*signedFile, error) {
 		return signed, nil
 	}
 
-	if formats.OfSignature(head) == (cms.Document{}) {
+	if registry.OfSignature(head) == (cms.Document{}) {
 		if signed, err := signaturesOf(cms.Attached{}, f, nil); err == nil {
 			return signed, nil
 		}
@@ -89,17 +89,17 @@ func cleaned(detached []byte) []byte {
 }
 
 // formatOfDetached returns nil if neither the name nor the first bytes are those of a signature.
-func formatOfDetached(path string, detached []byte) artefact.Format {
+func formatOfDetached(path string, detached []byte) formats.Format {
 	for _, e := range signclient.DetachedExtensions {
 		if e.Format != "" && strings.HasSuffix(strings.ToLower(path), e.Ending) {
-			return formats.ByName(e.Format)
+			return registry.ByName(e.Format)
 		}
 	}
-	return formats.OfSignature(cleaned(detached))
+	return registry.OfSignature(cleaned(detached))
 }
 
 // signaturesOf leaves out the time-stamps over a document, which anybody can get, and a signature that a file has twice.
-func signaturesOf(format artefact.Format, f *os.File, detached []byte) (*signedFile, error) {
+func signaturesOf(format formats.Format, f *os.File, detached []byte) (*signedFile, error) {
 	found, err := format.Signatures(f, detached)
 	if err != nil {
 		return nil, err
@@ -107,16 +107,16 @@ func signaturesOf(format artefact.Format, f *os.File, detached []byte) (*signedF
 
 	signed := &signedFile{format: format.Name()}
 	for _, s := range found {
-		frame, isCMS := s.Frame.(*artefact.CMS)
+		frame, isCMS := s.Frame.(*formats.CMS)
 		isTimestamp := isCMS && frame != nil && frame.ContentType.Equal(timestamp.ContentType)
-		isRepeated := slices.ContainsFunc(signed.signatures, func(o artefact.Signature) bool { return bytes.Equal(o.Value, s.Value) })
+		isRepeated := slices.ContainsFunc(signed.signatures, func(o formats.Signature) bool { return bytes.Equal(o.Value, s.Value) })
 		if !isTimestamp && !isRepeated {
 			signed.signatures = append(signed.signatures, s)
 		}
 	}
 
 	if len(signed.signatures) == 0 {
-		return nil, artefact.ErrUnsigned
+		return nil, formats.ErrUnsigned
 	}
 	return signed, nil
 }

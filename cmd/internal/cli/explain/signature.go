@@ -10,14 +10,14 @@ import (
 	"chancery/api/whyapi"
 	"chancery/audit"
 	"chancery/cmd/internal/why"
+	"chancery/formats"
 	"chancery/internal/plaintext"
-	"chancery/signing/artefact"
 )
 
 // signedFile has the signatures that were found in a file, or beside it.
 type signedFile struct {
 	format     string
-	signatures []artefact.Signature
+	signatures []formats.Signature
 	alone      bool // it is a detached signature, and the file that it is for is not at hand
 }
 
@@ -70,7 +70,7 @@ func numbered(err error, n, of int) error {
 	return fmt.Errorf("%s: %w", prefix, err)
 }
 
-func (f *signedFile) explainOne(ctx context.Context, from Source, s artefact.Signature, keys []whyapi.Key) outcome {
+func (f *signedFile) explainOne(ctx context.Context, from Source, s formats.Signature, keys []whyapi.Key) outcome {
 	by := signerOf(s, keys)
 	value := storedForm(f.format, s)
 	if len(value) > whyapi.MaxSignature {
@@ -109,7 +109,7 @@ func (f *signedFile) explainOne(ctx context.Context, from Source, s artefact.Sig
 }
 
 // notOurs words the error for a signature that no entry records, and that no key of this CA verifies.
-func (f *signedFile) notOurs(s artefact.Signature) error {
+func (f *signedFile) notOurs(s formats.Signature) error {
 	switch {
 	case f.alone:
 		return unknownError("no entry of this audit log records the signature; to see whether a key of this CA made it, " +

@@ -13,10 +13,10 @@ import (
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
 
 	"chancery/api/whyapi"
+	"chancery/formats"
+	"chancery/formats/cms"
+	"chancery/formats/text"
 	"chancery/internal/pgptrailer"
-	"chancery/signing/artefact"
-	"chancery/signing/artefact/cms"
-	"chancery/signing/artefact/text"
 )
 
 // signer is a key of this CA that has made a signature. Only the mathematics decides that: certificates, their validity and the state of
@@ -29,7 +29,7 @@ type signer struct {
 }
 
 // signerOf returns the key among some that has made a signature, or nil.
-func signerOf(s artefact.Signature, keys []whyapi.Key) *signer {
+func signerOf(s formats.Signature, keys []whyapi.Key) *signer {
 	for _, k := range keys {
 		public, err := x509.ParsePKIXPublicKey(k.SPKI)
 		if err != nil {
@@ -44,15 +44,15 @@ func signerOf(s artefact.Signature, keys []whyapi.Key) *signer {
 }
 
 // plainSignatures verifies a signature with a key, and takes it out of its format. It returns nil if the key did not make it.
-func plainSignatures(s artefact.Signature, public crypto.PublicKey, spki []byte) [][]byte {
+func plainSignatures(s formats.Signature, public crypto.PublicKey, spki []byte) [][]byte {
 	switch frame := s.Frame.(type) {
-	case *artefact.CMS:
+	case *formats.CMS:
 		return plainOfCMS(frame, s.Value, spki)
-	case *artefact.OpenPGP:
+	case *formats.OpenPGP:
 		return plainOfOpenPGP(frame, s.Value, public)
-	case *artefact.Text:
+	case *formats.Text:
 		return plainOfText(frame, s.Value, public)
-	case *artefact.Bare:
+	case *formats.Bare:
 		if frame != nil && cms.VerifyPlain(public, frame.Digest, s.Value) == nil {
 			return [][]byte{s.Value}
 		}
@@ -60,7 +60,7 @@ func plainSignatures(s artefact.Signature, public crypto.PublicKey, spki []byte)
 	return nil
 }
 
-func plainOfCMS(frame *artefact.CMS, value, spki []byte) [][]byte {
+func plainOfCMS(frame *formats.CMS, value, spki []byte) [][]byte {
 	signed, err := cms.Parse(value)
 	if err != nil || frame == nil {
 		return nil
@@ -75,7 +75,7 @@ func plainOfCMS(frame *artefact.CMS, value, spki []byte) [][]byte {
 	return [][]byte{signed.Value}
 }
 
-func plainOfText(frame *artefact.Text, value []byte, public crypto.PublicKey) [][]byte {
+func plainOfText(frame *formats.Text, value []byte, public crypto.PublicKey) [][]byte {
 	if frame == nil || text.Verify(frame, value, public) != nil {
 		return nil
 	}
@@ -83,7 +83,7 @@ func plainOfText(frame *artefact.Text, value []byte, public crypto.PublicKey) []
 		return [][]byte{value}
 	}
 
-	first, second := artefact.SplitPair(value)
+	first, second := formats.SplitPair(value)
 	return [][]byte{first, second}
 }
 
@@ -91,7 +91,7 @@ func plainOfText(frame *artefact.Text, value []byte, public crypto.PublicKey) []
 type ecdsaSignature struct{ R, S *big.Int }
 
 // plainOfOpenPGP ignores the key ID in the packet (RFC 9580 §5.2.3), because whoever has a key sign can write any.
-func plainOfOpenPGP(frame *artefact.OpenPGP, value []byte, public crypto.PublicKey) [][]byte {
+func plainOfOpenPGP(frame *formats.OpenPGP, value []byte, public crypto.PublicKey) [][]byte {
 	parsed, err := packet.Read(bytes.NewReader(value))
 	signature, ok := parsed.(*packet.Signature)
 	if err != nil || !ok || frame == nil {
@@ -144,8 +144,8 @@ func (by *signer) hashes(part int) [][]byte {
 }
 
 // storedForm returns a signature as the signing service returned it: without the padding or the content that were added afterwards.
-func storedForm(format string, s artefact.Signature) []byte {
-	if _, isCMS := s.Frame.(*artefact.CMS); !isCMS {
+func storedForm(format string, s formats.Signature) []byte {
+	if _, isCMS := s.Frame.(*formats.CMS); !isCMS {
 		return s.Value
 	}
 
@@ -165,7 +165,7 @@ func storedForm(format string, s artefact.Signature) []byte {
 }
 
 // statedSigner returns the subject of the certificate in a signature, or "".
-func statedSigner(s artefact.Signature) string {
+func statedSigner(s formats.Signature) string {
 	if len(s.Chain) > 0 {
 		return s.Chain[0].Subject.String()
 	}

@@ -21,11 +21,11 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
+	"chancery/formats"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/signing/agent"
-	"chancery/signing/artefact"
 	"chancery/signing/signapi"
 )
 
@@ -193,7 +193,7 @@ func digestKeys(ctx context.Context, r *client.Remote) (out []agent.Key, err err
 	}
 
 	for _, k := range answer.Keys {
-		hash := artefact.Hashes[k.Hash]
+		hash := formats.Hashes[k.Hash]
 		if k.Purpose != audit.PurposeDigest.String() || hash == 0 || k.Algorithm == keyalg.Secp256k1 { // Ed25519 signs no digests
 			continue
 		}

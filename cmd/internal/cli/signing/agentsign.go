@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"chancery/cmd/internal/cli/client"
+	"chancery/formats"
 	"chancery/internal/exit"
 	"chancery/signing/agent"
-	"chancery/signing/artefact"
 	"chancery/signing/signapi"
 )
 
@@ -30,7 +30,7 @@ func newDigests(server *client.Remote, keys []agent.Key, batched []string) *dige
 		d.spki[k.Name] = k.SPKI
 		if slices.Contains(batched, k.Name) {
 			d.batched[k.Name] = &agent.Groups{Send: func(ctx context.Context, group [][]byte) ([][]byte, error) {
-				return d.signGroup(ctx, signapi.BatchRequest{Key: k.Name, Hash: artefact.HashName(k.Hash), Digests: group, SPKI: k.SPKI})
+				return d.signGroup(ctx, signapi.BatchRequest{Key: k.Name, Hash: formats.HashName(k.Hash), Digests: group, SPKI: k.SPKI})
 			}}
 		}
 	}
@@ -42,7 +42,7 @@ func (d *digests) Sign(ctx context.Context, key string, hash crypto.Hash, digest
 		return groups.Sign(ctx, digest)
 	}
 	var answer struct{ Signature []byte }
-	request := signapi.DigestRequest{Key: key, Hash: artefact.HashName(hash), Digest: digest, SPKI: d.spki[key]}
+	request := signapi.DigestRequest{Key: key, Hash: formats.HashName(hash), Digest: digest, SPKI: d.spki[key]}
 	err := d.post(ctx, "/api/v1/sign/digest", request, &answer)
 	if err == nil && len(answer.Signature) == 0 { // 202
 		err = fmt.Errorf("%w: officers must approve each signature of key %s, and programs cannot wait for that", agent.ErrRefused, key)

@@ -1,0 +1,103 @@
+package check
+
+import (
+	"slices"
+
+	"chancery/verifier/folder"
+	"chancery/verifier/leaf"
+)
+
+// A request outlasts the changes of the roster that only add people. The people of the roster that it names decide it, and their
+// votes would count under the roster in force too (docs/reference/encodings.md).
+
+// stillCounts reports whether the request of a grant was made under the roster in force, or under an earlier one that the entry
+// names and to which people were only added.
+func (v *verifier) stillCounts(grant *leaf.Leaf, asked leaf.Hash) bool {
+	named, isEarlier := grant.Hash(leaf.TagEarlierRoster)
+	if !isEarlier {
+		return asked == v.s.Roster
+	}
+	return named == asked && v.rosters.onlyAddedBetween(asked, v.s.Roster)
+}
+
+// onlyAddedBetween reports whether each roster after one, up to another, only adds people to the one before it.
+func (r rosters) onlyAddedBetween(from, to leaf.Hash) bool {
+	at := slices.IndexFunc(r.all, func(one *roster) bool { return one.digest == from })
+	if at < 0 {
+		return false
+	}
+
+	for ; r.all[at].digest != to; at++ {
+		if at+1 == len(r.all) || !r.all[at+1].onlyAddsTo(r.all[at]) {
+			return false
+		}
+	}
+	return true
+}
+
+// onlyAddsTo reports whether r follows a roster with further people and no other change. If that had no relying party, r may name one.
+func (r *roster) onlyAddsTo(before *roster) bool {
+	added := except(r.Officers, before.Officers)
+
+	want := before.Roster
+	want.Version++
+	want.Officers = slices.Clone(before.Officers)
+	if before.Version == 0 {
+		for i := range want.Officers {
+			want.Officers[i].Roles = []folder.Role{{Role: "crypto-officer"}}
+		}
+	}
+	want.Officers = append(want.Officers, added...)
+	if before.RPID == "" {
+		want.RPID = r.RPID
+		want.Origins = r.Origins
+	}
+
+	return len(added) > 0 && digestOf(want) == r.digest
+}
+
+// actsFor returns the acts, any of which lets a roster follow another, in a request that was made under the roster asked. If people
+// were added since then, the officers approved the roster without them, and they must have stayed as they were.
+func (r rosters) actsFor(next, before *roster, asked leaf.Hash) []string {
+	if next == nil || before == nil || next.Version != before.Version+1 {
+		return nil
+	}
+	if asked == before.digest {
+		return []string{changeRoster(next.Version, asked, next.digest)}
+	}
+	if !r.onlyAddedBetween(asked, before.digest) {
+		return nil
+	}
+
+	then := r.by[asked]
+	added := except(before.Officers, then.Officers)
+	approved := next.Roster
+	approved.Officers = except(next.Officers, added)
+
+	withThem := approved
+	withThem.Officers = slices.Concat(approved.Officers, added)
+	if digestOf(withThem) != next.digest {
+		return nil
+	}
+
+	approved.Version = then.Version + 1
+	acts := []string{changeRoster(approved.Version, asked, digestOf(approved))}
+	if then.RPID != "" || before.RPID == "" {
+		return acts
+	}
+
+	// The relying party came with those people. The request either names the same one, or none.
+	if next.RPID != before.RPID || !slices.Equal(next.Origins, before.Origins) {
+		return nil
+	}
+	approved.RPID = ""
+	approved.Origins = nil
+	return append(acts, changeRoster(approved.Version, asked, digestOf(approved)))
+}
+
+// except returns the people whose names are not among others.
+func except(people, others []folder.Officer) []folder.Officer {
+	return slices.DeleteFunc(slices.Clone(people), func(o folder.Officer) bool {
+		return slices.ContainsFunc(others, func(other folder.Officer) bool { return other.Name == o.Name })
+	})
+}

@@ -1,0 +1,109 @@
+package evidence
+
+import (
+	"archive/zip"
+	"encoding/csv"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery/verifier/check"
+)
+
+// Evidence that somebody has kept must verify for good. If this test fails, do not write the file again: compute version 1 as before,
+// and give the change a new version.
+func TestVersion1IsFrozen(t *testing.T) {
+	z, err := zip.OpenReader("testdata/version1.zip")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer z.Close()
+
+	summary, _, err := Verify(z, check.Options{})
+	if err != nil {
+		t.Fatalf("Verify(version1.zip) = %v, want nil", err)
+	}
+	if summary.Certificates == 0 || summary.Revocations == 0 {
+		t.Errorf("the summary is %+v, want certificates and revocations", summary)
+	}
+}
+
+func TestALongTableContinuesInAnotherFile(t *testing.T) {
+	dir := t.TempDir()
+	long := newTable(toFolder(dir), "long", "Number")
+	long.rows = rowsPerFile - 1
+	long.add("last")
+	long.add("first")
+	if err := long.close(); err != nil {
+		t.Fatal(err)
+	}
+
+	for name, want := range map[string]string{"long.csv": "\ufeffNumber\r\nlast\r\n", "long-2.csv": "\ufeffNumber\r\nfirst\r\n"} {
+		if got, err := os.ReadFile(filepath.Join(dir, name)); string(got) != want {
+			t.Errorf("%s = %q, %v; want %q", name, got, err, want)
+		}
+	}
+}
+
+func TestARecoveryIsAGapOfEachPeriodThatItTouches(t *testing.T) {
+	period := span{first: 100, last: 200}
+	for _, c := range []struct {
+		kept, entry uint64
+		gap         bool
+	}{
+		{kept: 50, entry: 99, gap: false},
+		{kept: 50, entry: 100, gap: true},
+		{kept: 150, entry: 150, gap: true},
+		{kept: 201, entry: 201, gap: true}, // What was lost followed the period's last entry, and may have been in the period.
+		{kept: 202, entry: 202, gap: false},
+	} {
+		gaps := gapsOfRecoveries([]check.Recovery{{Entry: c.entry, Kept: c.kept}}, period)
+		if got := len(gaps) > 0; got != c.gap {
+			t.Errorf("a recovery at %d that kept %d entries is a gap: %v, want %v", c.entry, c.kept, got, c.gap)
+		}
+	}
+}
+
+func FuzzManifest(f *testing.F) {
+	f.Add([]byte(`{"version":1,"from":"2026-12-01","to":"2026-12-31","seed":"s","stated":{"findings":{"7":"e_x"}}}`))
+	f.Add([]byte(`{"version":2,"from":7}`))
+
+	f.Fuzz(func(t *testing.T, text []byte) {
+		m, err := parseManifest(text)
+		if err != nil {
+			return
+		}
+
+		encoded, err := m.encode()
+		if err != nil {
+			t.Fatalf("a manifest that was read cannot be written: %v", err)
+		}
+		if _, err := parseManifest(encoded); err != nil {
+			t.Errorf("a manifest that was written cannot be read: %v", err)
+		}
+	})
+}
+
+func FuzzCell(f *testing.F) {
+	for _, seed := range []string{"=1", `a;"=1`, "a\n=1", "; +1", "\xff"} {
+		f.Add(seed)
+	}
+
+	f.Fuzz(func(t *testing.T, text string) {
+		var file strings.Builder
+		w := csv.NewWriter(&file)
+		if err := w.WriteAll([][]string{{"first", inert(visible(text))}}); err != nil {
+			t.Fatal(err)
+		}
+
+		if lines := strings.Count(file.String(), "\n"); lines != 1 {
+			t.Errorf("%q takes %d lines, want 1", text, lines)
+		}
+		for cell := range strings.SplitSeq(strings.TrimPrefix(file.String(), "first,"), ";") {
+			if startsFormula(cell) {
+				t.Errorf("%q gives the formula %q", text, cell)
+			}
+		}
+	})
+}

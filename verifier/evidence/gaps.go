@@ -1,0 +1,80 @@
+package evidence
+
+import (
+	"fmt"
+	"strings"
+
+	"chancery/verifier/check"
+)
+
+// Cause is a reason why the log cannot account for all that a key did.
+type Cause string
+
+// The causes.
+const (
+	UnknownOutcome Cause = "unknown"
+	NoOutcomeYet   Cause = "open"
+	Exported       Cause = "exported"
+	Recovered      Cause = "recovery"
+	Unnamed        Cause = "unnamed"
+)
+
+// Gap is one such reason, with the number of uses or the entry that it is about.
+type Gap struct {
+	Cause Cause  `json:"cause"`
+	Uses  uint64 `json:"uses,omitzero"`
+	Entry uint64 `json:"entry,omitzero"`
+}
+
+func (g Gap) String() string {
+	uses := counted(g.Uses, "use", "uses")
+	switch g.Cause {
+	case UnknownOutcome:
+		return "it is not known whether the HSM signed for " + uses + ", though nobody was given a result"
+	case NoOutcomeYet:
+		return "the log ends before the outcome of " + uses
+	case Unnamed:
+		return "no entry says where it came from, and it has " + uses
+	case Exported:
+		return fmt.Sprintf("entry %d exported it, and the log does not see what that copy does", g.Entry)
+	}
+	return fmt.Sprintf("the recovery of entry %d gave up entries of this time", g.Entry)
+}
+
+// Gaps are all that one key has.
+type Gaps []Gap
+
+func (gaps Gaps) String() string {
+	texts := make([]string, len(gaps))
+	for i, g := range gaps {
+		texts[i] = g.String()
+	}
+	return strings.Join(texts, "; ")
+}
+
+func gapsOf(k *key) (gaps Gaps) {
+	if k.uses.unknown > 0 {
+		gaps = append(gaps, Gap{Cause: UnknownOutcome, Uses: k.uses.unknown})
+	}
+	if k.uses.open > 0 {
+		gaps = append(gaps, Gap{Cause: NoOutcomeYet, Uses: k.uses.open})
+	}
+	if k.origin == "" && k.uses.all > 0 {
+		gaps = append(gaps, Gap{Cause: Unnamed, Uses: k.uses.all})
+	}
+	if k.exportedBy > 0 {
+		gaps = append(gaps, Gap{Cause: Exported, Entry: k.exportedBy})
+	}
+	return gaps
+}
+
+// gapsOfRecoveries names the recoveries that may have given up entries of the period. Such entries were written after the last one
+// that was kept, and before the recovery, which may itself be later than the period.
+func gapsOfRecoveries(all []check.Recovery, period span) (gaps Gaps) {
+	for _, r := range all {
+		if r.Kept <= period.last+1 && r.Entry >= period.first {
+			gaps = append(gaps, Gap{Cause: Recovered, Entry: r.Entry})
+		}
+	}
+	return gaps
+}
