@@ -9,7 +9,7 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature/connect"
 	"chancery/test/kit/expect"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 )
 
 // PrincipalKind is how a caller authenticated.

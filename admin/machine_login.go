@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/internal/refusal"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )

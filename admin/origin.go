@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 )
 
 // An invitation or an external account key is a credential that another credential has made. It carries its origin, and works only

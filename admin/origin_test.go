@@ -8,7 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 )
 
 func creatorOf(who admin.Principal) admin.Creator {

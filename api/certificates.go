@@ -3,20 +3,18 @@ package api
 import (
 	"time"
 
-	"chancery/admin"
 	"chancery/internal/period"
-	"chancery/signing/signapi"
 )
 
 // CertificateDetail is a certificate with all its details.
 type CertificateDetail struct {
 	Summary
 	Renewal
-	Certificate string           `json:"certificate,omitempty"` // PEM
-	Chain       string           `json:"chain"`                 // PEM, nearest first, without the root
-	Receipt     *signapi.Receipt `json:"receipt,omitempty"`
-	Warnings    []string         `json:"warnings,omitempty"`
-	LeftOut     []string         `json:"left_out,omitempty"` // what the request asked for and it lacks; only in the answer to that
+	Certificate string   `json:"certificate,omitempty"` // PEM
+	Chain       string   `json:"chain"`                 // PEM, nearest first, without the root
+	Receipt     *Receipt `json:"receipt,omitempty"`
+	Warnings    []string `json:"warnings,omitempty"`
+	LeftOut     []string `json:"left_out,omitempty"` // what the request asked for and it lacks; only in the answer to that
 }
 
 // Summary is a certificate in a list.
@@ -74,13 +72,13 @@ type RenewRequest struct {
 
 // CertificateRequest is a request for a certificate that officers decide on.
 type CertificateRequest struct {
-	ID          string      `json:"id"`
-	State       admin.State `json:"state"`
-	Expires     time.Time   `json:"expires"`
-	Reason      string      `json:"reason,omitempty"`
-	Certificate string      `json:"certificate,omitempty"` // URL, once issued
-	Warnings    []string    `json:"warnings,omitempty"`    // only in the answer to the request, like LeftOut
-	LeftOut     []string    `json:"left_out,omitempty"`
+	ID          string    `json:"id"`
+	State       string    `json:"state"` // of the request for approval
+	Expires     time.Time `json:"expires"`
+	Reason      string    `json:"reason,omitempty"`
+	Certificate string    `json:"certificate,omitempty"` // URL, once issued
+	Warnings    []string  `json:"warnings,omitempty"`    // only in the answer to the request, like LeftOut
+	LeftOut     []string  `json:"left_out,omitempty"`
 }
 
 // Expiry is the response to GET /api/v1/certificates/expiry.
@@ -107,4 +105,12 @@ type Evidence struct {
 type Fact struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`
+}
+
+// Receipt is an audit.Receipt as the API writes it.
+type Receipt struct {
+	Origin   string `json:"origin"`
+	Index    uint64 `json:"index"`
+	Leaf     []byte `json:"leaf,omitempty"` // only in the response to the issuance
+	ProofURL string `json:"proof_url"`
 }

@@ -1,4 +1,7 @@
-// Package api holds the request and response types of the REST API, which web/openapi.yaml describes. The server encodes them
-// and the command line decodes them, so the two cannot drift apart. It has no behaviour. The types of the signing routes are
-// in package signapi.
+// Package api declares the operations of the REST API, and their request and response types. An [Operation] has its method, path and
+// permission in one place. The server's routes, the command line's requests and the OpenAPI document all follow from it.
+//
+// This package imports nothing of the CA, so that every client can use it and a change elsewhere does not recompile its importers.
+// An operation whose bodies contain the types of another layer is declared in that layer: in adminapi, hsmapi, opsapi, and the
+// features' packages acmeapi, kmsapi, signapi and sshapi.
 package api

@@ -141,3 +141,19 @@ type BlockedPage struct {
 type ChangedKey struct {
 	Key string `json:"key"` // SHA-256 of its SPKI, hex
 }
+
+// RenewalsRequest is the body of POST /api/v1/renewals.
+type RenewalsRequest struct {
+	Serials     []string  `json:"serials"`
+	Query       string    `json:"query"`  // see [certsearch.Parse]
+	Issuer      string    `json:"issuer"` // all of its certificates
+	Start       time.Time `json:"start"`
+	End         time.Time `json:"end"`
+	Explanation string    `json:"explanation"` // URL
+	Waves       int       `json:"waves"`       // of an issuer's certificates, one after another
+}
+
+// RenewalsResult is the response to POST /api/v1/renewals.
+type RenewalsResult struct {
+	Certificates *int `json:"certificates,omitempty"` // absent: all of the issuer's
+}

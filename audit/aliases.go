@@ -1,6 +1,9 @@
 package audit
 
-import "chancery/audit/base"
+import (
+	"chancery/audit/base"
+	"chancery/internal/plaintext"
+)
 
 // Package base declares and documents what the HSM processes share with the ledger. These are the same names for all other code.
 
@@ -40,8 +43,8 @@ func ParsePurpose(s string) (Purpose, error) { return base.ParsePurpose(s) }
 // Digest is [base.Digest].
 func Digest(name string, x []byte) [32]byte { return base.Digest(name, x) }
 
-// Text is [base.Text].
-func Text(s string, max int) string { return base.Text(s, max) }
+// Text is [plaintext.Normalize].
+func Text(s string, max int) string { return plaintext.Normalize(s, max) }
 
 // BatchRoot is [base.BatchRoot].
 func BatchRoot(items [][]byte) [32]byte { return base.BatchRoot(items) }

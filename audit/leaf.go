@@ -13,6 +13,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit/base"
+	"chancery/internal/plaintext"
 )
 
 // MaxLeaf is the largest leaf in bytes: a tlog-tiles entry carries its length in
@@ -194,7 +195,7 @@ func (s shape) check(v []byte) error {
 			return errors.New("not 1..20 bytes without a leading zero")
 		}
 	case s == shapeText:
-		return base.CheckText(v)
+		return plaintext.CheckNormalized(v)
 	}
 
 	return nil

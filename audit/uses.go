@@ -13,6 +13,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit/base"
+	"chancery/internal/plaintext"
 )
 
 // Frequent uses of a key, such as encryptions, timestamps and OCSP responses, do not get two entries each. One intent stands for
@@ -163,7 +164,7 @@ func (l Leaf) Uses() (u Uses, err error) {
 	callers := make([]Use, len(texts))
 	var ok bool
 	for i, text := range texts {
-		if callers[i].Action, callers[i].Requester, ok = strings.Cut(string(text), " "); !ok || base.CheckText(text) != nil {
+		if callers[i].Action, callers[i].Requester, ok = strings.Cut(string(text), " "); !ok || plaintext.CheckNormalized(text) != nil {
 			return u, fmt.Errorf("%w: a caller is not an action and a requester", ErrLeaf)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/kms/blob"
 	"chancery/kms/tenant"

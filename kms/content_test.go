@@ -6,7 +6,7 @@ import (
 	"uuid"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/hsmstore/gather"
 	"chancery/internal/refusal"
 	"chancery/kms"

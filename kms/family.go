@@ -11,7 +11,7 @@ import (
 	"uuid"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"

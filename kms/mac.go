@@ -6,7 +6,7 @@ import (
 	"crypto/hmac"
 	"hash"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"

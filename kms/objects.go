@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/p11object"
 	"chancery/internal/refusal"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/internal/p11object"
 	"chancery/internal/refusal"
 	"chancery/kms"

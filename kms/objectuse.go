@@ -12,7 +12,7 @@ import (
 	_ "crypto/sha512"
 	"encoding/hex"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/p11object"
 	"chancery/internal/refusal"

@@ -6,7 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/test/kit/expect"

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/audit/activity"
 	"chancery/hsmstore"

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/hsmstore/worker"
 	"chancery/internal/refusal"
 	"chancery/kms"

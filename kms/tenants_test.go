@@ -10,7 +10,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit/activity"
 	"chancery/internal/refusal"
 	"chancery/kms"

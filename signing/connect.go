@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature/connect"
 	"chancery/internal/plaintext"

@@ -13,8 +13,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/oidc"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature/connect"
 	"chancery/hsmstore/protocol/keyalg"

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/sshca/sshapi"

@@ -17,7 +17,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/dbstore/tables"

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca/credential"
 	"chancery/enrol/devices"

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca/credential"
 	"chancery/enrol/devices"
 	"chancery/sshca"

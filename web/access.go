@@ -7,7 +7,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/logins"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/internal/plaintext"
 	"chancery/web/problem"
 )

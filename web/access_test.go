@@ -25,7 +25,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"

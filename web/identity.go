@@ -11,9 +11,9 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/logins"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/credential"
 	"chancery/web/problem"
@@ -181,7 +181,7 @@ func (s *Server) ByCertificate(r *http.Request) (admin.Principal, *x509.Certific
 func (s *Server) whoami(c Context) error {
 	p := Principal(c)
 	out := api.Whoami{
-		Kind:        p.Kind,
+		Kind:        string(p.Kind),
 		Name:        p.Name,
 		Requester:   Requester(c),
 		Roles:       RoleTexts(p.Assignments),

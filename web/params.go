@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/web/problem"

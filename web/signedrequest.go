@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/web/problem"
 )
 
@@ -23,7 +23,7 @@ func (s *Server) byOfficer(c Context, text string) (admin.Principal, error) {
 		"the request is not signed by an officer's CLI key, for this host, within %s, or was replayed; "+
 			"check that this officer has that key, check the clock and send it to %s",
 		admin.RequestTime, s.site.Base)
-	var h api.OfficerHeader
+	var h adminapi.OfficerHeader
 	raw, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(raw) > 4096 || json.Unmarshal(raw, &h, json.RejectUnknownMembers(true)) != nil || len(h.Nonce) != 16 {
 		return admin.Principal{}, none

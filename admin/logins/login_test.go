@@ -9,8 +9,8 @@ import (
 	"chancery/admin"
 	"chancery/admin/logins"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
 	"chancery/admin/sessions"
+	"chancery/api/rbac"
 	"chancery/test/fake/fakelogins"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/logins"
-	"chancery/admin/rbac"
 	"chancery/admin/sessions"
+	"chancery/api/rbac"
 	"chancery/test/fake/fakelogins"
 	"chancery/test/kit/expect"
 )

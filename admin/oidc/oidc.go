@@ -27,7 +27,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 )
 

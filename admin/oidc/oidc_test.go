@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"chancery/admin/oidc"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/expect"
 )

@@ -8,8 +8,9 @@ import (
 	"fmt"
 	"sort"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit/base"
+	"chancery/internal/plaintext"
 )
 
 // Officer is one person, as the roster knows them.
@@ -30,7 +31,7 @@ type Passkey struct {
 // ParseOfficer makes an officer of a name and the DER of a P-256 public key
 // (SubjectPublicKeyInfo, RFC 5280 §4.1.2.7).
 func ParseOfficer(name string, spki []byte) (Officer, error) {
-	if name == "" || base.Text(name, 64) != name {
+	if name == "" || plaintext.Normalize(name, 64) != name {
 		return Officer{}, fmt.Errorf("officer name %q: must be 1 to 64 bytes of plain text", name)
 	}
 

@@ -5,8 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit/base"
+	"chancery/internal/plaintext"
 )
 
 // Panel names the approvers of a signing key, who decide on its releases instead of the officers. They must be users of this CA, and
@@ -25,8 +26,8 @@ func (p *Panel) Check() error {
 	}
 
 	for i, name := range p.People {
-		if name == "" || base.Text(name, 64) != name {
-			return fmt.Errorf("people: %q is not the name of a person", base.Text(name, 64))
+		if name == "" || plaintext.Normalize(name, 64) != name {
+			return fmt.Errorf("people: %q is not the name of a person", plaintext.Normalize(name, 64))
 		}
 		if slices.Contains(p.People[:i], name) {
 			return fmt.Errorf("people: %s is listed twice", name)

@@ -16,6 +16,7 @@ import (
 	"slices"
 
 	"chancery/audit/base"
+	"chancery/internal/plaintext"
 )
 
 // Assertion is what a passkey signs (W3C WebAuthn Level 3 §6.3.3): the signature covers authenticatorData ‖
@@ -77,11 +78,11 @@ func (a Assertion) Verify(spki []byte, rpID string, origins []string, challenge 
 	fromOurOrigin := slices.Contains(origins, client.Origin) && !client.CrossOrigin
 	switch {
 	case client.Type != "webauthn.get":
-		return fmt.Errorf("it is of type %q", base.Text(client.Type, 64))
+		return fmt.Errorf("it is of type %q", plaintext.Normalize(client.Type, 64))
 	case client.Challenge != base64.RawURLEncoding.EncodeToString(challenge[:]):
 		return errors.New("it answers a different challenge")
 	case rpID == "" || !fromOurOrigin:
-		return fmt.Errorf("it comes from the origin %q; allowed: %q", base.Text(client.Origin, 128), origins)
+		return fmt.Errorf("it comes from the origin %q; allowed: %q", plaintext.Normalize(client.Origin, 128), origins)
 	case len(a.AuthenticatorData) < minAuthenticatorData || !bytes.HasPrefix(a.AuthenticatorData, rp[:]):
 		return fmt.Errorf("it is for a relying party other than %s", rpID)
 	case a.AuthenticatorData[flagsOffset]&flagUserPresent == 0 || a.AuthenticatorData[flagsOffset]&flagUserVerified == 0:
@@ -96,7 +97,7 @@ func (a Assertion) Verify(spki []byte, rpID string, origins []string, challenge 
 // Check checks that the passkey can be on a roster.
 func (k Passkey) Check() error {
 	validID := len(k.ID) >= 1 && len(k.ID) <= 1023
-	if !validID || base.Text(k.Label, 64) != k.Label {
+	if !validID || plaintext.Normalize(k.Label, 64) != k.Label {
 		return errors.New("a passkey must have an ID of 1 to 1023 bytes and a label of at most 64")
 	}
 	_, err := passkeyPublic(k.SPKI)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/audit/base"
+	"chancery/internal/plaintext"
 )
 
 // Proposal is the request for a sensitive act, exactly as officers sign it. The
@@ -184,7 +185,7 @@ func splitProposal(b []byte) (values [pEnd][]byte, err error) {
 // check enforces the rules that the byte layout alone does not.
 func (p Proposal) check() error {
 	for name, s := range map[string]string{"action": p.Action, "requester": p.Requester} {
-		if s == "" || base.Text(s, maxText) != s {
+		if s == "" || plaintext.Normalize(s, maxText) != s {
 			return fmt.Errorf("%w: %s %q is not plain text of 1 to %d bytes", ErrProposal, name, s, maxText)
 		}
 	}
@@ -194,7 +195,7 @@ func (p Proposal) check() error {
 	}
 
 	for _, a := range p.Acts {
-		if a == "" || base.Text(a, MaxAct) != a {
+		if a == "" || plaintext.Normalize(a, MaxAct) != a {
 			return fmt.Errorf("%w: act %q is not plain text of 1 to %d bytes", ErrProposal, a, MaxAct)
 		}
 	}

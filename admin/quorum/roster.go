@@ -12,8 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit/base"
+	"chancery/internal/plaintext"
 )
 
 // Roster lists the people of a CA, what each may do, and how many must approve a sensitive act. The first roster has version 0, in
@@ -106,7 +107,7 @@ func (r Roster) Check() error {
 
 // CheckOfficer validates one person as an entry of this roster.
 func (r Roster) CheckOfficer(o Officer) error {
-	if o.Name == "" || base.Text(o.Name, 64) != o.Name {
+	if o.Name == "" || plaintext.Normalize(o.Name, 64) != o.Name {
 		return fmt.Errorf("officer name %q: must be 1 to 64 bytes of plain text", o.Name)
 	}
 
@@ -161,13 +162,13 @@ func (r Roster) checkRelyingParty() error {
 		return nil
 	}
 	if !isRelyingPartyID(r.RPID) || len(r.Origins) == 0 {
-		return fmt.Errorf("passkeys need rp_id, a host name, and origins; rp_id is %q", base.Text(r.RPID, 128))
+		return fmt.Errorf("passkeys need rp_id, a host name, and origins; rp_id is %q", plaintext.Normalize(r.RPID, 128))
 	}
 
 	for _, o := range r.Origins {
 		if !isOriginOf(r.RPID, o) {
 			return fmt.Errorf("origin %q: https://HOST[:PORT] with the host %s or one below it; http://localhost in dev",
-				base.Text(o, 128), r.RPID)
+				plaintext.Normalize(o, 128), r.RPID)
 		}
 	}
 
@@ -211,10 +212,10 @@ func (r Roster) checkGroups() error {
 
 	names := map[string]bool{}
 	for _, g := range r.Groups {
-		plain := g.Name != "" && base.Text(g.Name, 64) == g.Name
+		plain := g.Name != "" && plaintext.Normalize(g.Name, 64) == g.Name
 		oneWord := plain && !strings.ContainsAny(g.Name, " \n")
 		if !oneWord || names[g.Name] {
-			return fmt.Errorf("group name %q: must be unique, and 1 to 64 bytes without spaces", base.Text(g.Name, 64))
+			return fmt.Errorf("group name %q: must be unique, and 1 to 64 bytes without spaces", plaintext.Normalize(g.Name, 64))
 		}
 
 		names[g.Name] = true
@@ -222,7 +223,7 @@ func (r Roster) checkGroups() error {
 			o, onRoster := r.Officer(m)
 			isVoter := onRoster && o.votes(r.Version)
 			if !isVoter || slices.Contains(g.Members[:i], m) {
-				return fmt.Errorf("group %s: %q is not a voting officer, or is listed twice", g.Name, base.Text(m, 64))
+				return fmt.Errorf("group %s: %q is not a voting officer, or is listed twice", g.Name, plaintext.Normalize(m, 64))
 			}
 		}
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit/base"
 	"chancery/test/kit/expect"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 )
 
 // signOn is what an OpenID provider said of a person, besides the subject.

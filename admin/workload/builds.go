@@ -12,7 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/oidc"
 	"chancery/admin/patterns"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/internal/period"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"chancery/admin/oidc"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/logintest"

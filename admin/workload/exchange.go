@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"chancery/admin/oidc"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/period"
 )

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/logintest"

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 )
 
 // contentOf returns what a token says.

@@ -16,8 +16,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/oidc"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"

@@ -17,7 +17,7 @@ import (
 	"chancery/admin/oidc"
 	"chancery/admin/patterns"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/jsondoc"
 	"chancery/internal/period"

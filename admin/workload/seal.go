@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 )
 
 // prefix marks short tokens, for scanners of leaked secrets and to distinguish them from other tokens.

@@ -19,7 +19,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/audit/verify"

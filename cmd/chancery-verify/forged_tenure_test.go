@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/test/kit/program"

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/hsmstore/device"

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/cli"
 	"chancery/internal/plaintext"

@@ -26,7 +26,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/certfile"

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca/credential"
 	"chancery/ca/san"

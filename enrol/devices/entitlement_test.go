@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca/credential"
 	"chancery/enrol/devices"
 	"chancery/test/kit/catest"

@@ -15,7 +15,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/credential"
 	"chancery/ca/revocation"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/enrol/devices"
 	"chancery/test/fake/device"

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/internal/certfile"

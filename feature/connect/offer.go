@@ -3,8 +3,8 @@ package connect
 import (
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature/request"
 	"chancery/hsmstore/protocol/keyalg"

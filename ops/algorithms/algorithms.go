@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"

@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery/api"
 	"chancery/feature"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 )
 
 const (
@@ -29,7 +29,7 @@ type dailyJob struct {
 	dir      string // hsm.backup_dir
 	features feature.List
 	keys     backupKeys
-	manifest func(ctx context.Context, name string) (api.BackupManifest, error)
+	manifest func(ctx context.Context, name string) (hsmapi.BackupManifest, error)
 	copies   *Copies // may be nil
 	log      *slog.Logger
 

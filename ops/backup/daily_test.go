@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/api"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 )
 
 // backupFaults stands for a cluster whose backups fail in ways that cannot be provoked on tokens in a test.
@@ -35,9 +35,9 @@ func newBackupJob(t *testing.T, f *backupFaults) *dailyJob {
 	made := 0
 	return &dailyJob{
 		dir: t.TempDir(), keys: f, log: slog.New(slog.DiscardHandler), proved: map[string]time.Time{},
-		manifest: func(context.Context, string) (api.BackupManifest, error) {
+		manifest: func(context.Context, string) (hsmapi.BackupManifest, error) {
 			made++
-			return api.BackupManifest{
+			return hsmapi.BackupManifest{
 				Name: fmt.Sprintf("far-20260101T0000%02dZ-%08x", made%60, made), Manifest: []byte("{}"), Proof: []byte("p"),
 			}, nil
 		},
@@ -85,7 +85,7 @@ func TestManifestsOf(t *testing.T) {
 	for _, name := range []string{
 		"far-20261125T000000Z-00000001", "far-abcdefghijklmnop-20261125T000000Z-00000002", "far-20261124T000000Z-00000003",
 	} {
-		if _, err := Save(dir, (api.BackupManifest{Name: name, Manifest: []byte("m"), Proof: []byte("p")})); err != nil {
+		if _, err := Save(dir, (hsmapi.BackupManifest{Name: name, Manifest: []byte("m"), Proof: []byte("p")})); err != nil {
 			t.Fatal(err)
 		}
 	}

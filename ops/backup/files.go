@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery/api"
 	"chancery/feature"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
 )
@@ -52,7 +52,7 @@ func ProofOf(manifest string) string {
 }
 
 // Save writes manifest and proof, so that every existing manifest has its proof beside it.
-func Save(dir string, b api.BackupManifest) (path string, err error) {
+func Save(dir string, b hsmapi.BackupManifest) (path string, err error) {
 	if b.Name != filepath.Base(b.Name) || strings.HasPrefix(b.Name, ".") {
 		return "", exit.Errorf(exit.Verify, "the manifest has the name %q", b.Name)
 	}

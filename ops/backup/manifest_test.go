@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
 	"chancery/test/kit/expect"
 )
@@ -25,7 +25,7 @@ import (
 func TestManifestFiles(t *testing.T) {
 	dir := t.TempDir()
 	for i, at := range []string{"20261124T000000Z", "20261125T000000Z"} {
-		b := api.BackupManifest{Name: "far-" + at + "-0000000" + string(rune('0'+i)), Manifest: []byte("{}"), Proof: []byte("p")}
+		b := hsmapi.BackupManifest{Name: "far-" + at + "-0000000" + string(rune('0'+i)), Manifest: []byte("{}"), Proof: []byte("p")}
 		if _, err := Save(dir, b); err != nil {
 			t.Fatal(err)
 		}
@@ -52,7 +52,7 @@ func TestManifestFiles(t *testing.T) {
 
 	// The name comes from a server: it stays in the folder.
 	for _, name := range []string{"../far", "a/b", ".hidden", ""} {
-		_, err := Save(dir, (api.BackupManifest{Name: name}))
+		_, err := Save(dir, (hsmapi.BackupManifest{Name: name}))
 		expect.Error(t, "Save of a manifest called "+name, err, "the manifest has the name")
 	}
 

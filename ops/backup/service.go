@@ -13,7 +13,6 @@ import (
 	"golang.org/x/mod/sumdb/note"
 
 	"chancery/admin"
-	"chancery/api"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca"
@@ -21,6 +20,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/feature"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/certfile"
 )
@@ -49,15 +49,15 @@ type Rows struct {
 }
 
 // Recipients lists the recipients with the keys that each has and lacks.
-func (s *Service) Recipients(ctx context.Context) ([]api.BackupRecipient, error) {
+func (s *Service) Recipients(ctx context.Context) ([]hsmapi.BackupRecipient, error) {
 	all, err := s.HSM.Backups.RecipientStatuses(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	out := []api.BackupRecipient{}
+	out := []hsmapi.BackupRecipient{}
 	for _, r := range all {
-		out = append(out, api.BackupRecipient{
+		out = append(out, hsmapi.BackupRecipient{
 			Name:    r.Name,
 			Serial:  r.Serial,
 			Label:   r.Label,
@@ -118,7 +118,7 @@ type Storage interface {
 }
 
 // Manifest writes a manifest's hash into the ledger and returns the manifest with its proof.
-func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupManifest, err error) {
+func (s *Service) Manifest(ctx context.Context, name string) (out hsmapi.BackupManifest, err error) {
 	// The CRLs should list every revocation so far. But an issuer whose key is disabled, or lacks its witnesses, must not stop a backup.
 	err = s.Publisher.FreshCRLs(ctx)
 	staleCRLs := errors.Is(err, hsmstore.ErrNoKey) || errors.Is(err, hsmstore.ErrUnwitnessed)

@@ -10,8 +10,8 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
-	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/feature"
@@ -58,7 +58,7 @@ func (s *Step) setACMEProfile(r *acmeProfileStep) error {
 }
 
 // changes returns what is left to do.
-func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err error) {
+func (r acmeProfileStep) changes(all adminapi.PolicyList) (out []policy.Change, err error) {
 	text := documentIn(all, feature.ProvisionerPolicy, r.Provisioner)
 	if text == nil && r.Provisioner == feature.DefaultProvisioner {
 		text = all.DefaultProvisioner
@@ -98,7 +98,7 @@ func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err e
 }
 
 // profile returns the profile as it is to be, or nil if it is in force. Of one that exists, only the keys are changed.
-func (r acmeProfileStep) profile(all api.PolicyList, like string) (jsontext.Value, error) {
+func (r acmeProfileStep) profile(all adminapi.PolicyList, like string) (jsontext.Value, error) {
 	members := map[string]any{}
 	if r.Keys != nil {
 		members["keys"] = r.Keys
@@ -140,7 +140,7 @@ func (r acmeProfileStep) profile(all api.PolicyList, like string) (jsontext.Valu
 	return text, nil
 }
 
-func documentIn(all api.PolicyList, kind, name string) jsontext.Value {
+func documentIn(all adminapi.PolicyList, kind, name string) jsontext.Value {
 	for _, p := range all.Policies {
 		if p.Kind == kind && p.Name == name {
 			return p.Document

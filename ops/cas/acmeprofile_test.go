@@ -5,8 +5,10 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api"
+	"chancery/hsmstore/hsmapi"
 )
 
 func ceremonyOf(t *testing.T, steps string) *Ceremony {
@@ -22,9 +24,9 @@ func TestACMEProfileKeepsTheRulesInForce(t *testing.T) {
 	step := ceremonyOf(t, "- acme_profile: {name: pq, issuer: pq-ca, keys: [ML-DSA-87]}\n").Steps[0]
 	const rules = `"names":{"kinds":["dns"]},"requesters":["acme:*"],"validity":"1d"}`
 	const old = `"ext_key_usage":["serverAuth"],"keys":["P-256"],"issuers":["old"],`
-	with := func(provisioner string, more ...api.Policy) *Snapshot {
-		web := api.Policy{Kind: "profile", Name: "web", Document: []byte(`{"key_usage":["digitalSignature"],` + old + rules)}
-		all := api.PolicyList{Policies: append(more, web), DefaultProvisioner: []byte(provisioner)}
+	with := func(provisioner string, more ...adminapi.Policy) *Snapshot {
+		web := adminapi.Policy{Kind: "profile", Name: "web", Document: []byte(`{"key_usage":["digitalSignature"],` + old + rules)}
+		all := adminapi.PolicyList{Policies: append(more, web), DefaultProvisioner: []byte(provisioner)}
 		return &Snapshot{Issuers: []api.Issuer{{Name: "pq-ca"}}, Policies: all}
 	}
 
@@ -40,7 +42,7 @@ func TestACMEProfileKeepsTheRulesInForce(t *testing.T) {
 		}
 	}
 
-	made := api.Policy{Kind: "profile", Name: "pq", Document: changes[0].Document}
+	made := adminapi.Policy{Kind: "profile", Name: "pq", Document: changes[0].Document}
 	if _, done, err := step.Done(with(string(changes[1].Document), made)); !done || err != nil {
 		t.Errorf("Done afterwards = %t, %v; want true", done, err)
 	}
@@ -63,7 +65,7 @@ func TestACMEProfileKeepsTheRulesInForce(t *testing.T) {
 		"there is no issuer pq-ca":         {},
 		"has all its orders signed by old": with(`{"profile":"web","issuer":"old"}`),
 		"there is no profile tls-server":   with(`{}`),
-		"profile pq already exists":        with(`{"profile":"web"}`, api.Policy{Kind: "profile", Name: "pq", Document: []byte(`{}`)}),
+		"profile pq already exists":        with(`{"profile":"web"}`, adminapi.Policy{Kind: "profile", Name: "pq", Document: []byte(`{}`)}),
 	} {
 		if _, _, err := step.Done(h); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v, want %q", err, says)
@@ -79,7 +81,7 @@ func TestAnIntermediateFollowsAnMLDSAParent(t *testing.T) {
 - intermediate: {name: d, issuer: new, algorithm: P-384, subject: {CN: D}}
 `)
 
-	h := &Snapshot{Issuers: []api.Issuer{{Name: "earlier", Key: "k"}}, Keys: []api.Key{{Name: "k", Algorithm: "ML-DSA-44"}}}
+	h := &Snapshot{Issuers: []api.Issuer{{Name: "earlier", Key: "k"}}, Keys: []hsmapi.Key{{Name: "k", Algorithm: "ML-DSA-44"}}}
 	for i, want := range []string{"ML-DSA-87", "ML-DSA-65", "ML-DSA-65", "P-256", "P-384"} {
 		if got := c.Steps[i].ParametersFor(h).(admin.IssuerParameters).Algorithm; got != want {
 			t.Errorf("%s: %s, want %s", c.Steps[i].What, got, want)

@@ -17,10 +17,10 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/feature"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
@@ -403,7 +403,7 @@ func newKeyOf(parameters any) (algorithm string, members []string) {
 // withoutMLDSA names the HSMs that cannot hold the key of a step.
 func (h *Snapshot) withoutMLDSA(parameters any) []string {
 	algorithm, members := newKeyOf(parameters)
-	lacking := api.MemberList{Members: h.Members}.Without(algorithm, members)
+	lacking := hsmapi.MemberList{Members: h.Members}.Without(algorithm, members)
 	if lacking == nil {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api"
 	"chancery/ca"
@@ -20,7 +21,7 @@ type document = map[string]any
 
 // editor collects changes to the policies in force.
 type editor struct {
-	policies []api.Policy
+	policies []adminapi.Policy
 	changes  []policy.Change
 	err      error
 }
@@ -112,7 +113,7 @@ func (e *editor) redirect(old api.Issuer, to string) {
 }
 
 // isNamed reports whether an issuer is the default, or a profile or provisioner names it.
-func isNamed(i api.Issuer, policies []api.Policy) bool {
+func isNamed(i api.Issuer, policies []adminapi.Policy) bool {
 	e := editor{policies: policies}
 	e.redirect(i, "-")
 	return len(e.changes) > 0
@@ -121,7 +122,7 @@ func isNamed(i api.Issuer, policies []api.Policy) bool {
 // handOver returns the changes that put a successor in an issuer's place, in an order in which every state between them works:
 // the successor gets the settings, policies name it, and the old one is closed. With follow, roles and requests that name the old
 // one follow it too.
-func handOver(policies []api.Policy, old api.Issuer, to string, follow bool) ([]policy.Change, error) {
+func handOver(policies []adminapi.Policy, old api.Issuer, to string, follow bool) ([]policy.Change, error) {
 	e := editor{policies: policies}
 	if !old.Closed {
 		e.inherit(old.Name, to, nil)
@@ -142,7 +143,7 @@ func handOver(policies []api.Policy, old api.Issuer, to string, follow bool) ([]
 }
 
 // succession returns the changes of a rotation in one vote. A root stays open, since it signs issuers for years to come.
-func succession(policies []api.Policy, old api.Issuer, to string) ([]policy.Change, error) {
+func succession(policies []adminapi.Policy, old api.Issuer, to string) ([]policy.Change, error) {
 	if old.Parent != old.Name {
 		return handOver(policies, old, to, true)
 	}

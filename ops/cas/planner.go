@@ -7,10 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/ops/requests"
@@ -90,7 +92,7 @@ func (c Planner) HandOver(ctx context.Context, p requests.RotationParameters) ([
 	return succession(policies, old, p.Successor)
 }
 
-func (c Planner) state(ctx context.Context) (*Snapshot, []api.Policy, error) {
+func (c Planner) state(ctx context.Context) (*Snapshot, []adminapi.Policy, error) {
 	h, err := c.snapshot(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -100,13 +102,13 @@ func (c Planner) state(ctx context.Context) (*Snapshot, []api.Policy, error) {
 }
 
 // policies returns all policies in force, including built-in ones.
-func (c Planner) policies(ctx context.Context) (now []api.Policy, err error) {
+func (c Planner) policies(ctx context.Context) (now []adminapi.Policy, err error) {
 	set, err := c.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for _, d := range ca.WithBuiltinProfiles(set.All()) {
-		now = append(now, api.Policy{Kind: d.Kind, Name: d.Name, State: d.State, Document: json.RawMessage(d.JSON)})
+		now = append(now, adminapi.Policy{Kind: d.Kind, Name: d.Name, State: d.State, Document: json.RawMessage(d.JSON)})
 	}
 	return now, nil
 }
@@ -155,11 +157,11 @@ func (c Planner) snapshot(ctx context.Context) (*Snapshot, error) {
 
 	for _, k := range c.HSM.Keys() {
 		h.Keys = append(h.Keys,
-			api.Key{Name: k.Name, Purpose: k.Purpose.String(), Algorithm: k.Algorithm, State: k.State, Members: k.Members})
+			hsmapi.Key{Name: k.Name, Purpose: k.Purpose.String(), Algorithm: k.Algorithm, State: k.State, Members: k.Members})
 	}
 
 	for _, m := range c.HSM.Members() {
-		h.Members = append(h.Members, api.Member{Name: m.Name, State: m.State, Role: m.Role})
+		h.Members = append(h.Members, hsmapi.Member{Name: m.Name, State: m.State, Role: m.Role})
 	}
 
 	return h, nil

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api"
 	"chancery/audit"
@@ -66,7 +67,7 @@ func (r *Rotation) Print(w io.Writer) error {
 }
 
 // PlanRotation finds out where the rotation of an issuer stands. With now, its key is compromised.
-func PlanRotation(h *Snapshot, policies []api.Policy, name, to, commonName string, now *Compromise) (*Rotation, error) {
+func PlanRotation(h *Snapshot, policies []adminapi.Policy, name, to, commonName string, now *Compromise) (*Rotation, error) {
 	old, _, err := h.find(name)
 	if err != nil {
 		return nil, err
@@ -121,7 +122,7 @@ func PlanRotation(h *Snapshot, policies []api.Policy, name, to, commonName strin
 }
 
 // addCreation adds the steps that give the successor its key and certificates.
-func (r *Rotation) addCreation(h *Snapshot, policies []api.Policy, old api.Issuer, commonName string, compromised bool) error {
+func (r *Rotation) addCreation(h *Snapshot, policies []adminapi.Policy, old api.Issuer, commonName string, compromised bool) error {
 	create, err := successorStep(h, policies, old, r.New, commonName)
 	if err != nil {
 		return err
@@ -213,7 +214,7 @@ func successorName(h *Snapshot, old api.Issuer) (name, commonName string, err er
 }
 
 // successorStep returns an issuer like another one, with a name and a key of its own.
-func successorStep(h *Snapshot, policies []api.Policy, old api.Issuer, to, commonName string) (s Step, err error) {
+func successorStep(h *Snapshot, policies []adminapi.Policy, old api.Issuer, to, commonName string) (s Step, err error) {
 	cert, err := ParseCertificate(old.Certificate)
 	if err != nil {
 		return s, err
@@ -257,7 +258,7 @@ func successorStep(h *Snapshot, policies []api.Policy, old api.Issuer, to, commo
 
 // useProfile names the profile of the issuer that is replaced, if it is still in force, and leaves out the name constraints that
 // the profile brings.
-func (p *caStep) useProfile(policies []api.Policy, name string) {
+func (p *caStep) useProfile(policies []adminapi.Policy, name string) {
 	prof := profileIn(policies, name)
 	if prof == nil || !prof.IsCA() {
 		return
@@ -277,8 +278,8 @@ func (p *caStep) useProfile(policies []api.Policy, name string) {
 }
 
 // profileIn reads a profile; nil if there is none that this version understands.
-func profileIn(policies []api.Policy, name string) *certprofile.Profile {
-	at := slices.IndexFunc(policies, func(d api.Policy) bool { return d.Kind == ca.ProfilePolicy && d.Name == name })
+func profileIn(policies []adminapi.Policy, name string) *certprofile.Profile {
+	at := slices.IndexFunc(policies, func(d adminapi.Policy) bool { return d.Kind == ca.ProfilePolicy && d.Name == name })
 	if at < 0 {
 		return nil
 	}

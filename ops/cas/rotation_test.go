@@ -14,8 +14,10 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api"
+	"chancery/hsmstore/hsmapi"
 )
 
 func TestNumbered(t *testing.T) {
@@ -43,15 +45,15 @@ func TestRotationSteps(t *testing.T) {
 	old := api.Issuer{Name: "issuing", Parent: "root", Key: "issuing", Certificate: cert, Default: true}
 	next := api.Issuer{Name: "issuing-2", Parent: "root", Certificate: cert}
 
-	policies := []api.Policy{
+	policies := []adminapi.Policy{
 		{Kind: "profile", Name: "web", Document: json.RawMessage(`{"issuers": ["issuing", "other"], "validity": "1d"}`)},
 		{Kind: "provisioner", Name: "default", Document: json.RawMessage(`{"issuer": "issuing"}`)},
 		{Kind: "issuer", Name: "issuing", Document: json.RawMessage(`{"crl": {"validity": "2d"}}`)},
 	}
 
-	steps := func(policies []api.Policy, issuers ...api.Issuer) *Rotation {
+	steps := func(policies []adminapi.Policy, issuers ...api.Issuer) *Rotation {
 		t.Helper()
-		return must(PlanRotation(&Snapshot{Issuers: issuers, Keys: []api.Key{{Name: "issuing", Algorithm: "P-384"}}}, policies,
+		return must(PlanRotation(&Snapshot{Issuers: issuers, Keys: []hsmapi.Key{{Name: "issuing", Algorithm: "P-384"}}}, policies,
 			"issuing", "", "", nil))
 	}
 

@@ -11,10 +11,12 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/ops/requests"
@@ -23,15 +25,15 @@ import (
 // Snapshot is what a server shows of its CAs and keys.
 type Snapshot struct {
 	Issuers []api.Issuer
-	Keys    []api.Key
-	Members []api.Member
+	Keys    []hsmapi.Key
+	Members []hsmapi.Member
 
-	Policies api.PolicyList `json:"-"` // only if [Ceremony.NeedsPolicies]
+	Policies adminapi.PolicyList `json:"-"` // only if [Ceremony.NeedsPolicies]
 }
 
 // OfflineMembers returns the offline members that a step needs: where its key is to be generated, or where the signing key
 // is.
-func (h *Snapshot) OfflineMembers(s *Step) (out []api.Member) {
+func (h *Snapshot) OfflineMembers(s *Step) (out []hsmapi.Member) {
 	var names []string
 	signer := ""
 	switch p := s.Parameters.(type) {
@@ -74,7 +76,7 @@ func (h *Snapshot) Issuer(name string) (api.Issuer, bool) {
 // signsWithMLDSA reports whether an issuer's key is of that kind.
 func (h *Snapshot) signsWithMLDSA(issuer string) bool {
 	i, ok := h.Issuer(issuer)
-	return ok && slices.ContainsFunc(h.Keys, func(k api.Key) bool { return k.Name == i.Key && keyalg.IsMLDSA(k.Algorithm) })
+	return ok && slices.ContainsFunc(h.Keys, func(k hsmapi.Key) bool { return k.Name == i.Key && keyalg.IsMLDSA(k.Algorithm) })
 }
 
 // hasIssuer checks an existing issuer against what the ceremony wants: a different one with the same name is a mistake that
@@ -125,7 +127,7 @@ func (h *Snapshot) hasCrossCertificate(by, of string) (string, bool, error) {
 
 // hasUsableKey reports whether a key was generated, e.g. that of an issuer by an interrupted step.
 func (h *Snapshot) hasUsableKey(name string, purpose audit.Purpose) bool {
-	return slices.ContainsFunc(h.Keys, func(k api.Key) bool {
+	return slices.ContainsFunc(h.Keys, func(k hsmapi.Key) bool {
 		return k.Name == name && k.Purpose == purpose.String() && k.State == "usable"
 	})
 }

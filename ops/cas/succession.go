@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca/certprofile"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
@@ -33,7 +35,7 @@ func successorDue(notBefore, notAfter time.Time) time.Time {
 }
 
 // NeedsSuccessor reports whether an issuer is to continue beyond its end, and nothing replaces it yet.
-func (h *Snapshot) NeedsSuccessor(i api.Issuer, policies []api.Policy, now time.Time) bool {
+func (h *Snapshot) NeedsSuccessor(i api.Issuer, policies []adminapi.Policy, now time.Time) bool {
 	if i.Revoked || i.Closed || i.Last || i.Successor != "" {
 		return false
 	}
@@ -63,7 +65,7 @@ func (h *Snapshot) children(of api.Issuer) (out []api.Issuer) {
 
 // PlanSuccession returns the request that replaces an issuer in one vote. to and commonName name the successor; "": with the next
 // number.
-func PlanSuccession(h *Snapshot, policies []api.Policy, name, to, commonName string) (p requests.RotationParameters, err error) {
+func PlanSuccession(h *Snapshot, policies []adminapi.Policy, name, to, commonName string) (p requests.RotationParameters, err error) {
 	old, cert, err := h.replaceable(name)
 	if err != nil {
 		return p, err
@@ -142,7 +144,7 @@ func (h *Snapshot) checkSuccessor(old api.Issuer, p requests.RotationParameters)
 
 // widening tells officers what an issuer's certificate limits and its successor's would not; "": nothing. The profile that made
 // it may be unknown, as after an adoption or a restore, or have changed.
-func widening(old *x509.Certificate, next admin.IssuerParameters, policies []api.Policy) string {
+func widening(old *x509.Certificate, next admin.IssuerParameters, policies []adminapi.Policy) string {
 	prof := profileIn(policies, next.Profile)
 	if prof == nil {
 		return ""
@@ -201,7 +203,7 @@ func (h *Snapshot) freeName(old api.Issuer, cert *x509.Certificate) (name, commo
 	for {
 		name, commonName = numbered(name, "-"), numbered(commonName, " ")
 		next, there := h.Issuer(name)
-		hasKey := slices.ContainsFunc(h.Keys, func(k api.Key) bool { return k.Name == name })
+		hasKey := slices.ContainsFunc(h.Keys, func(k hsmapi.Key) bool { return k.Name == name })
 		if !there && (!hasKey || h.hasUsableKey(name, audit.PurposeIssuer)) {
 			return name, commonName
 		}
@@ -248,7 +250,7 @@ const waitForParent = 90 * 24 * time.Hour
 
 // checkParent refuses a successor that would end no later than the issuer it replaces. It also has an issuer wait while its parent
 // is being replaced and would shorten the successor.
-func (h *Snapshot) checkParent(old api.Issuer, parent string, policies []api.Policy) error {
+func (h *Snapshot) checkParent(old api.Issuer, parent string, policies []adminapi.Policy) error {
 	if err := h.checkNotLost(parent); err != nil {
 		return err
 	}
@@ -272,7 +274,7 @@ func (h *Snapshot) checkParent(old api.Issuer, parent string, policies []api.Pol
 }
 
 // planRollover returns the steps from a root to its successor.
-func planRollover(h *Snapshot, policies []api.Policy, old api.Issuer, to, commonName string) (*Rotation, error) {
+func planRollover(h *Snapshot, policies []adminapi.Policy, old api.Issuer, to, commonName string) (*Rotation, error) {
 	r := &Rotation{Old: old.Name, New: old.Successor}
 	var act Step
 	if old.Successor == "" {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/ca/certprofile"
 	"chancery/internal/certfile"
@@ -42,7 +43,7 @@ func TestPlanSuccession(t *testing.T) {
 		i.Profile, c.PermittedDNSDomains = "lab", []string{"lab.internal"}
 	}
 	shallow := func(_ *api.Issuer, c *x509.Certificate) { c.MaxPathLen = 1 }
-	policies := []api.Policy{{Kind: "profile", Name: "lab", Document: json.RawMessage(`{"certifies": ["issuers"], "keys": ["P-256"],
+	policies := []adminapi.Policy{{Kind: "profile", Name: "lab", Document: json.RawMessage(`{"certifies": ["issuers"], "keys": ["P-256"],
 		"validity": "5y", "key_usage": ["keyCertSign", "cRLSign"], "name_constraints": {"permit": ["dns:lab.internal"]}}`)}}
 
 	root, team := aged("root", "root", -4, 16), aged("team-1", "root", -4, 1)
@@ -79,7 +80,7 @@ func TestPlanSuccession(t *testing.T) {
 
 // Officers are told to just approve, so they must be told if the successor may do more.
 func TestAWiderSuccessorIsAnnounced(t *testing.T) {
-	policies := []api.Policy{{Kind: "profile", Name: "issuing", Document: certprofile.ShippedProfiles()["issuing"]}}
+	policies := []adminapi.Policy{{Kind: "profile", Name: "issuing", Document: certprofile.ShippedProfiles()["issuing"]}}
 	forServers := func(_ *api.Issuer, c *x509.Certificate) {
 		c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	}

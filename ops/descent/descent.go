@@ -14,13 +14,13 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/workload"
-	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/credential"
 	"chancery/feature"
 	"chancery/feature/tracing"
 	"chancery/internal/refusal"
+	"chancery/ops/opsapi"
 )
 
 // Inventory finds X.509 certificates; *ca.Inventory is one.
@@ -65,20 +65,20 @@ type search struct {
 	ownKeyIs  map[uint64]tracing.Certainty // how sure that is for each of them, by its done entry
 	keysInUse map[[32]byte]string          // with which other service accounts log in, and their requesters
 
-	result api.Descendants
+	result opsapi.Descendants
 }
 
 // Find lists what descends from the credential that a text names. With a time, it leaves out what the credential had obtained before.
 // Errors: *refusal.Error, and those of the storage.
-func (s *Service) Find(ctx context.Context, text string, since time.Time) (api.Descendants, error) {
+func (s *Service) Find(ctx context.Context, text string, since time.Time) (opsapi.Descendants, error) {
 	from, err := s.read(ctx, text)
 	if err != nil {
-		return api.Descendants{}, err
+		return opsapi.Descendants{}, err
 	}
 
 	isOneLine := from.Requester == "" && from.AccountKey == ""
 	if isOneLine && !since.IsZero() {
-		return api.Descendants{}, refusal.New(refusal.Invalid, "since",
+		return opsapi.Descendants{}, refusal.New(refusal.Invalid, "since",
 			"a certificate or an invitation is traced with its whole renewal chain; leave the time out")
 	}
 
@@ -91,13 +91,13 @@ func (s *Service) Find(ctx context.Context, text string, since time.Time) (api.D
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
-			return api.Descendants{}, err
+			return opsapi.Descendants{}, err
 		}
 	}
 
 	if len(f.result.Descendants) == 0 && from.CheckExists != nil {
 		if err := from.CheckExists(ctx); err != nil {
-			return api.Descendants{}, err
+			return opsapi.Descendants{}, err
 		}
 	}
 	return f.result, nil

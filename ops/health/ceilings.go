@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/feature/checkup"
 )
@@ -11,7 +12,7 @@ import (
 // CeilingSource compares the ceilings that officers have approved with those that the policies need.
 type CeilingSource interface {
 	InUse(ctx context.Context) bool
-	Report(ctx context.Context) (api.Ceilings, error)
+	Report(ctx context.Context) (adminapi.Ceilings, error)
 }
 
 // Ceilings is what the officers have yet to approve. It is empty in development.

@@ -12,7 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature"
 	"chancery/hsmstore"

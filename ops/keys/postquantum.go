@@ -4,7 +4,7 @@ import (
 	"encoding/json/v2"
 
 	"chancery/admin"
-	"chancery/api"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol/keyalg"
 )
 
@@ -14,7 +14,7 @@ func MakesMLDSA(action string, parameters []byte) bool {
 }
 
 // PassedOver names the HSMs that get no copy of a request's new key because they lack its algorithm.
-func PassedOver(action string, parameters []byte, cluster api.MemberList) (out []string) {
+func PassedOver(action string, parameters []byte, cluster hsmapi.MemberList) (out []string) {
 	key := newKeyIn(action, parameters)
 	for _, name := range cluster.Without(key.Algorithm, key.Members) {
 		out = append(out, say("HSM %s has no %s: it gets no copy of the key, and cannot take over when the others fail",

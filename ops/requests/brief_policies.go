@@ -6,7 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/feature/connect"
 	"chancery/feature/request"

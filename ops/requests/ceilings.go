@@ -5,11 +5,11 @@ import (
 	"errors"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/ceiling"
 	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/admin/terms"
-	"chancery/api"
 	"chancery/ca"
 	"chancery/feature"
 	"chancery/feature/request"
@@ -65,17 +65,17 @@ func (a Ceilings) set(ctx context.Context, g *admin.Grant, _ admin.Why) (any, er
 }
 
 // Report returns the ceilings, and how they differ from what the policies need.
-func (a Ceilings) Report(ctx context.Context) (api.Ceilings, error) {
+func (a Ceilings) Report(ctx context.Context) (adminapi.Ceilings, error) {
 	approved, enforced, err := a.HSM.Ceilings(ctx)
 	if err != nil {
-		return api.Ceilings{}, err
+		return adminapi.Ceilings{}, err
 	}
 	stock, err := a.stock(ctx)
 	if err != nil {
-		return api.Ceilings{}, err
+		return adminapi.Ceilings{}, err
 	}
 
-	return api.Ceilings{
+	return adminapi.Ceilings{
 		Digest:   approved.Digest(),
 		Enforced: enforced.Digest(),
 		Approved: approved,

@@ -5,6 +5,7 @@ package signapi
 import (
 	"time"
 
+	"chancery/api"
 	"chancery/formats"
 	"chancery/signing/release"
 )
@@ -65,20 +66,12 @@ type Verdict struct {
 
 // Signature is a signature with its ledger receipt.
 type Signature struct {
-	ID          string    `json:"id"`        // of the request
-	Signature   []byte    `json:"signature"` // as the format needs it: CMS in DER, an OpenPGP packet, or the plain signature
-	SignedAt    time.Time `json:"signed_at"`
-	Timestamped bool      `json:"timestamped"`
-	Chain       string    `json:"chain,omitempty"` // PEM, the signer's certificate first
-	Receipt     Receipt   `json:"receipt"`
-}
-
-// Receipt is an audit.Receipt as the API writes it.
-type Receipt struct {
-	Origin   string `json:"origin"`
-	Index    uint64 `json:"index"`
-	Leaf     []byte `json:"leaf,omitempty"` // only in the response to the issuance
-	ProofURL string `json:"proof_url"`
+	ID          string      `json:"id"`        // of the request
+	Signature   []byte      `json:"signature"` // as the format needs it: CMS in DER, an OpenPGP packet, or the plain signature
+	SignedAt    time.Time   `json:"signed_at"`
+	Timestamped bool        `json:"timestamped"`
+	Chain       string      `json:"chain,omitempty"` // PEM, the signer's certificate first
+	Receipt     api.Receipt `json:"receipt"`
 }
 
 // AwaitsBuilder is the [Pending].WaitsFor of a file that no second builder has sent yet. It has no ID: the request is repeated.
@@ -112,9 +105,9 @@ type CMSRequest struct {
 
 // CMS is the response to POST /api/v1/sign/cms.
 type CMS struct {
-	CMS      []byte    `json:"cms"`       // DER of a detached SignedData
-	SignedAt time.Time `json:"signed_at"` // as in the signed attributes
-	Receipt  Receipt   `json:"receipt"`
+	CMS      []byte      `json:"cms"`       // DER of a detached SignedData
+	SignedAt time.Time   `json:"signed_at"` // as in the signed attributes
+	Receipt  api.Receipt `json:"receipt"`
 }
 
 // ValidationRequest is the body of POST /api/v1/sign/validation.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/chromedp/cdproto/webauthn"
 
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/test/kit/browse"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
@@ -113,7 +113,7 @@ func TestDeviceSetupRefusesBeforeTheVote(t *testing.T) {
 		}
 	}
 
-	var pending api.ApprovalList
+	var pending adminapi.ApprovalList
 	_, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/approvals?state=pending", nil, &pending)
 	s.Check(err)
 	if len(pending.Approvals) != 0 {

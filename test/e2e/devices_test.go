@@ -25,6 +25,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
@@ -327,7 +328,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 			expect.Error(t, "an invitation for "+name, err, want)
 		}
 
-		var list api.RefusalList
+		var list adminapi.RefusalList
 		if must1(f.API(f.web, officer.Token, "GET", "/api/v1/enrol/refusals", nil, &list)); len(list.Refusals) == 0 {
 			t.Error("who invites sees no refusals")
 		}

@@ -16,7 +16,7 @@ import (
 
 	"github.com/go-webauthn/webauthn/protocol/webauthncbor"
 
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/consoletest"
 )
@@ -35,8 +35,8 @@ func (c *fullCA) enrolPerson(name string, roles []string) *person {
 	p := &person{base: c.front.URL(""), browser: c.front.Client(), passkey: consoletest.NewAuthenticator(name)}
 	p.browser.Jar = must1(cookiejar.New(nil))
 
-	var invitation api.Enrolment
-	c.call("POST", "enrolments", api.InviteRequest{Name: name, Roles: roles}, &invitation)
+	var invitation adminapi.Enrolment
+	c.call("POST", "enrolments", adminapi.InviteRequest{Name: name, Roles: roles}, &invitation)
 	_, secret, _ := strings.Cut(invitation.Link, "#")
 
 	options, err := p.submit("enrol/options", url.Values{"secret": {secret}})
@@ -46,7 +46,7 @@ func (c *fullCA) enrolPerson(name string, roles []string) *person {
 	_, err = p.submit("enrol/finish", url.Values{"secret": {secret}, "passkeys": {"1"}, "alone": {"yes"}})
 	c.check(err)
 
-	var pending api.ApprovalList
+	var pending adminapi.ApprovalList
 	c.call("GET", "approvals?state=pending", nil, &pending)
 	if len(pending.Approvals) != 1 {
 		c.t.Fatalf("%d requests are pending, want only that for %s", len(pending.Approvals), name)

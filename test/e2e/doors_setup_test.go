@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"chancery/api"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/certfile"
 	"chancery/internal/p11object"
 	"chancery/test/fake/idp"
@@ -416,7 +417,7 @@ var usedKeys = []string{"issuing", "root", "ssh-user", "ssh-host", "data", "rele
 func (c *fullCA) awaitKeys() {
 	for _, name := range usedKeys {
 		await.Until(c.t, "the front node can use the key "+name, func() bool {
-			var key api.Key
+			var key hsmapi.Key
 			c.read(c.front, "/api/v1/keys/"+name, &key)
 			return key.State == "usable"
 		})

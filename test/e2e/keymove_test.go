@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/api"
+	"chancery/hsmstore/hsmapi"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -52,7 +52,7 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		return shown
 	}
 	publicKey := func(name string) string {
-		var k api.Key
+		var k hsmapi.Key
 		if err := json.Unmarshal([]byte(from.Command(0, "key", "show", name, "--json")), &k); err != nil {
 			t.Fatal(err)
 		}

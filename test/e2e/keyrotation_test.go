@@ -19,10 +19,11 @@ import (
 	"testing"
 	"time"
 
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/audit/activity"
 	"chancery/internal/certfile"
 	"chancery/kms"
+	"chancery/kms/kmsapi"
 	"chancery/ops/keys"
 	"chancery/signing/signapi"
 	"chancery/test/kit/await"
@@ -173,7 +174,7 @@ func TestKeysRotate(whole *testing.T) {
 		says(7, "key verify tls "+first+signature, "that version is retired")
 	})
 	t.Step("the API brings a key back to all HSMs", func() {
-		var asked api.Approval
+		var asked adminapi.Approval
 		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/keys/tls/rotate", members{"all_hsms": true}, &asked))
 		s.Approve(asked.ID)
 		k := key("tls")
@@ -276,7 +277,7 @@ func TestUsesAreCountedOnce(t *testing.T) {
 	s.Decided("key", "generate", "orders", "--purpose", "encryption")
 
 	const uses = 150
-	client, request := s.Client(), api.SealRequest{Key: "orders", Plaintext: []byte("text")}
+	client, request := s.Client(), kmsapi.SealRequest{Key: "orders", Plaintext: []byte("text")}
 	for range uses {
 		must1(s.API(client, s.Token(), "POST", "/api/v1/sealing/seal", request, &struct{}{}))
 	}

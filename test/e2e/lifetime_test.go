@@ -16,6 +16,7 @@ import (
 	"golang.org/x/crypto/ocsp"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/internal/certfile"
 	"chancery/test/kit/await"
@@ -77,10 +78,10 @@ func (l *life) restartAt(at time.Time) {
 }
 
 // waiting returns the requests that wait for the officers. Only the server makes any.
-func (l *life) waiting() []api.Approval {
+func (l *life) waiting() []adminapi.Approval {
 	l.T.Helper()
 
-	var list api.ApprovalList
+	var list adminapi.ApprovalList
 	if err := json.Unmarshal([]byte(l.Command(0, "approve", "list", "--json")), &list); err != nil {
 		l.T.Fatal(err)
 	}
@@ -118,7 +119,7 @@ func (l *life) warns(code int, findings ...string) {
 	for _, want := range findings {
 		if !slices.ContainsFunc(status.Findings, func(f api.Finding) bool {
 			return f.Check+" "+f.Subject == want &&
-				slices.ContainsFunc(waiting, func(a api.Approval) bool { return strings.Contains(f.Cure, "approve sign "+a.ID) })
+				slices.ContainsFunc(waiting, func(a adminapi.Approval) bool { return strings.Contains(f.Cure, "approve sign "+a.ID) })
 		}) {
 			l.T.Errorf("%s: no finding %q with its request: %+v", l.Now().Format(time.DateOnly), want, status.Findings)
 		}
@@ -289,7 +290,7 @@ func TestTheRequestForASuccessor(t *testing.T) {
 	}
 
 	l.PutInForce(map[string]string{"issuers/issuing": `{"crl": {"validity": "3d"}}`})
-	var next []api.Approval
+	var next []adminapi.Approval
 	await.Until(t, "another request takes its place", func() bool {
 		next = l.waiting()
 		return len(next) == 1 && next[0].ID != first[0].ID

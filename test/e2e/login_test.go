@@ -16,6 +16,7 @@ import (
 
 	"github.com/chromedp/cdproto/webauthn"
 
+	"chancery/admin/adminapi"
 	"chancery/admin/sessions"
 	"chancery/api"
 	"chancery/internal/certfile"
@@ -122,7 +123,7 @@ func (p *past) loginThing() thing {
 
 // signedIn gives an officer a console session without a browser, and returns what posts their forms to the page of codes.
 func (p *past) signedIn(on *site.KMS, name string) func(url.Values) string {
-	var people api.OfficerList
+	var people adminapi.OfficerList
 	must1(p.API(p.Client(), p.Token(), "GET", "/api/v1/officers", nil, &people))
 	officer, _ := people.Roster.Officer(name)
 	entry := must1(sessions.EntryDigest(people.Roster, officer))

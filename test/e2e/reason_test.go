@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/test/kit/manual"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -42,7 +42,7 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 		t.Helper()
 
 		ran[strings.Join(args[:words], " ")] = true
-		var asked api.Approval
+		var asked adminapi.Approval
 		out := s.Command(5, append(args, "--reason", "ticket 4711", "--json")...)
 		_, out, _ = strings.Cut("\n"+out, "\n{")
 		if err := json.Unmarshal([]byte(site.LastObject("{"+out)), &asked); err != nil {
@@ -92,7 +92,7 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 		public := must1(x509.MarshalPKIXPublicKey(newECDSA(t).Public()))
 		write(t, dir, "dan.pub", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public}))
 		decide(2, "people", "add", "dan", "--public", in("dan.pub"), "--role", "signer")
-		var list api.OfficerList
+		var list adminapi.OfficerList
 		if err := json.Unmarshal([]byte(s.Command(0, "officer", "list", "--json")), &list); err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/test/fake/idp"
@@ -80,8 +80,8 @@ func (c *exposedCA) noteSecretsOf(v *visit) {
 
 // leaveSecretsOpen creates those that the doors have always spent by the time of a dump.
 func (c *exposedCA) leaveSecretsOpen() {
-	var enrolment api.Enrolment
-	c.call("POST", "enrolments", api.InviteRequest{Name: "newcomer", Roles: clientRoles}, &enrolment)
+	var enrolment adminapi.Enrolment
+	c.call("POST", "enrolments", adminapi.InviteRequest{Name: "newcomer", Roles: clientRoles}, &enrolment)
 	_, secret, _ := strings.Cut(enrolment.Link, "#")
 	c.noteSecret("an enrolment link", secret)
 

@@ -18,10 +18,13 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	acmeserver "chancery/acme"
+	"chancery/acme/acmeapi"
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/enrol/devices"
 	"chancery/feature/tracing"
 	"chancery/internal/certfile"
+	"chancery/ops/opsapi"
 	"chancery/sshca"
 	"chancery/sshca/sshapi"
 	"chancery/test/fake/device"
@@ -47,8 +50,8 @@ type haul struct {
 	device     *x509.Certificate // by EST, renewed twice
 	host       *ssh.Certificate  // renewed twice
 	hostKey    ssh.Signer
-	invitation api.Invitation // unused
-	accountKey api.Binding    // reusable, and used once
+	invitation api.Invitation  // unused
+	accountKey acmeapi.Binding // reusable, and used once
 
 	all []string // as "KIND ID"
 }
@@ -141,7 +144,7 @@ func (l *leak) obtainHost(h *haul, name string) {
 }
 
 func (l *leak) obtainACME(h *haul, name string) {
-	l.post(h.token, "/api/v1/acme/eab", api.BindingRequest{Label: name, Reusable: true, Lifetime: 3600}, &h.accountKey)
+	l.post(h.token, "/api/v1/acme/eab", acmeapi.BindingRequest{Label: name, Reusable: true, Lifetime: 3600}, &h.accountKey)
 	h.note(acmeserver.AccountKeyKind, h.accountKey.KID)
 
 	client, account, err := l.register(h.accountKey)
@@ -153,7 +156,7 @@ func (l *leak) obtainACME(h *haul, name string) {
 	h.note(tracing.CertificateKind, hexSerial(must1(x509.ParseCertificate(chain[0]))))
 }
 
-func (l *leak) register(key api.Binding) (*acme.Client, *acme.Account, error) {
+func (l *leak) register(key acmeapi.Binding) (*acme.Client, *acme.Account, error) {
 	client := &acme.Client{Key: newECDSA(l.T), DirectoryURL: key.Directory, HTTPClient: l.web}
 	binding := &acme.ExternalAccountBinding{KID: key.KID, Key: must1(base64.RawURLEncoding.DecodeString(key.Key))}
 	account, err := client.Register(l.T.Context(), &acme.Account{ExternalAccountBinding: binding}, acme.AcceptTOS)
@@ -163,7 +166,7 @@ func (l *leak) register(key api.Binding) (*acme.Client, *acme.Account, error) {
 // finds checks what chancery trace lists.
 func (l *leak) finds(want []string, args ...string) {
 	l.T.Helper()
-	var found api.Descendants
+	var found opsapi.Descendants
 	l.Check(json.Unmarshal([]byte(l.Command(0, append([]string{"trace", "--json"}, args...)...)), &found))
 
 	var got []string
@@ -224,7 +227,7 @@ func TestTraceAfterALeak(whole *testing.T) {
 	t.Step("a time leaves out what was obtained before", func() {
 		l.finds(stolen.all, "machine:desk", "--since", "1h")
 
-		var found api.Descendants
+		var found opsapi.Descendants
 		later := time.Now().Add(time.Minute).UTC().Format(time.RFC3339)
 		_, err := l.API(l.web, l.Token(), "GET", "/api/v1/descendants?of=machine:desk&since="+later, nil, &found)
 		if err != nil || len(found.Descendants) != 0 {
@@ -246,14 +249,14 @@ func TestTraceAfterALeak(whole *testing.T) {
 	})
 
 	t.Step("an older account that renews its own token is not taken for its owner's doing", func() {
-		var made api.Machine
+		var made adminapi.Machine
 		account := members{"name": "own", "roles": []string{"signer"}, "lifetime": 86400, "token_lifetime": 3600}
 		l.post(l.Token(), "/api/v1/machines", account, &made)
 		since := made.Created.Add(time.Second)
 		await.Until(t, "the second of its creation is over", func() bool { return time.Now().After(since) })
 		l.post(made.Token, "/api/v1/token/renew", members{}, new(json.RawMessage))
 
-		var found api.Descendants
+		var found opsapi.Descendants
 		_, err := l.API(l.web, l.Token(), "GET", "/api/v1/descendants?of=admin-token&since="+since.UTC().Format(time.RFC3339), nil, &found)
 		if err != nil || len(found.Descendants) != 0 || len(found.Untraced) != 1 {
 			t.Errorf("got %+v, %v; want the account as untraced, and nothing else", found, err)

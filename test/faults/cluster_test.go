@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"chancery/admin"
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/test/fake/device"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/faults/clients"
@@ -265,8 +265,8 @@ func (c *cluster) setUpFeatures(n *node) {
 // describe collects what the clients must know, and gives them a service account.
 func (c *cluster) describe(n *node) clients.CA {
 	const year = 365 * 86400
-	var app api.Machine
-	account := api.MachineRequest{Name: "app", Roles: []string{"encrypt", "decrypt"}, Lifetime: year}
+	var app adminapi.Machine
+	account := adminapi.MachineRequest{Name: "app", Roles: []string{"encrypt", "decrypt"}, Lifetime: year}
 	_, err := n.API(n.Client(), n.Token(), "POST", "/api/v1/machines", account, &app)
 	c.check(err)
 

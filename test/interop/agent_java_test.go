@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/api"
+	"chancery/hsmstore/hsmapi"
 	"chancery/test/kit/repo"
 )
 
@@ -22,7 +22,7 @@ const briefJVM = "-XX:TieredStopAtLevel=1"
 // addSigningKey generates the key program, and writes its certificate and a token that may use it too.
 func addSigningKey(f *knownFamily) {
 	f.server.Generate("program", "digest", "P-256")
-	var key api.Key
+	var key hsmapi.Key
 	f.server.Check(json.Unmarshal([]byte(f.Command(0, "key", "show", "program", "--json")), &key))
 	f.openssl(key.PublicKey, "pkey", "-pubin", "-inform", "DER", "-out", "program.pub")
 	f.openssl(nil, "genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256", "-out", "issuer.key")

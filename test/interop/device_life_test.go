@@ -12,9 +12,9 @@ import (
 
 	"github.com/miekg/pkcs11"
 
-	"chancery/api"
 	"chancery/hsmstore"
 	hsmdevice "chancery/hsmstore/device"
+	"chancery/hsmstore/hsmapi"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/fake/lookalike"
 	"chancery/test/kit/await"
@@ -24,10 +24,10 @@ import (
 )
 
 // once waits until member one is in a state.
-func once(p *site.OnDevices, state hsmstore.State) (m api.Member) {
+func once(p *site.OnDevices, state hsmstore.State) (m hsmapi.Member) {
 	p.T.Helper()
 	await.Until(p.T, "the member is "+string(state), func() bool {
-		m = api.Member{}
+		m = hsmapi.Member{}
 		p.Get("hsm/members/one", &m)
 		return m.State == state
 	})

@@ -18,7 +18,7 @@ import (
 	"testing"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"

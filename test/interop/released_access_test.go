@@ -22,6 +22,7 @@ import (
 	"golang.org/x/crypto/acme"
 	gossh "golang.org/x/crypto/ssh"
 
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/internal/certfile"
 	"chancery/sshca/sshapi"
@@ -363,7 +364,7 @@ func (c clients) logInAgain(held credentials) {
 
 // approveRequestsOfUpgrade has the officers approve what the new version has asked them for at its start.
 func approveRequestsOfUpgrade(s *site.Site) {
-	var pending api.ApprovalList
+	var pending adminapi.ApprovalList
 	must1(s.API(s.Client(), s.Token(), "GET", "/api/v1/approvals?state=pending", nil, &pending))
 	for _, request := range pending.Approvals {
 		s.Approve(request.ID)

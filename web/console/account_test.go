@@ -7,7 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	. "chancery/test/kit/consoletest"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/expect"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"chancery/admin/logins"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	. "chancery/test/kit/consoletest"
 )
 

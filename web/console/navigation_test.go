@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/internal/certfile"
 	. "chancery/test/kit/consoletest"

@@ -7,7 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature/checkup"
 	"chancery/hsmstore"

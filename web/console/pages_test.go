@@ -15,7 +15,7 @@ import (
 	"golang.org/x/net/html"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"

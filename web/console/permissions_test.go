@@ -9,7 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/tier"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/expect"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"uuid"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web/bodies"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -8,7 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/expect"
 	"chancery/web/console/signin"

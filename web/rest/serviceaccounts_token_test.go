@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/signing"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/expect"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"chancery/admin/oidc"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/egress"

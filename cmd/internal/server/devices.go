@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/enrol/devices"
 	"chancery/enrol/est"

@@ -16,7 +16,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/cmd/internal/config"

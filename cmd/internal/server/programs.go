@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/ca/credential"
 	"chancery/cmd/internal/config"
 	"chancery/feature"

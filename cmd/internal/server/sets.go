@@ -12,8 +12,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chancery/api"
 	"chancery/dbstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol"
 	"chancery/ops/backup"
 	"chancery/ops/backup/sets"
@@ -103,22 +103,22 @@ func (s *openCA) filesOfSet(ctx context.Context) map[string]string {
 }
 
 // writeSets writes a set to each destination now, and says for each how it went.
-func (s *openCA) writeSets(ctx context.Context, startOver bool) (out []api.BackupSet) {
+func (s *openCA) writeSets(ctx context.Context, startOver bool) (out []hsmapi.BackupSet) {
 	for _, st := range s.sets.WriteNow(ctx, startOver) {
 		if errors.Is(st.Err, sets.ErrPutBack) {
 			st.Err = fmt.Errorf("%w. Stop the server and run chancery recover; --start-over would give that history up", st.Err)
 		}
 		if st.Err != nil {
-			out = append(out, api.BackupSet{To: st.Name, Error: st.Err.Error()})
+			out = append(out, hsmapi.BackupSet{To: st.Name, Error: st.Err.Error()})
 			continue
 		}
-		out = append(out, api.BackupSet{To: st.Name, Name: st.Set, Made: st.Made, Bytes: st.Size})
+		out = append(out, hsmapi.BackupSet{To: st.Name, Name: st.Set, Made: st.Made, Bytes: st.Size})
 	}
 	return out
 }
 
 // writeBackup is [openCA.writeSets] with the failures as an error. Without backup.to it does nothing.
-func (s *openCA) writeBackup(ctx context.Context) (written []api.BackupSet, err error) {
+func (s *openCA) writeBackup(ctx context.Context) (written []hsmapi.BackupSet, err error) {
 	for _, set := range s.writeSets(ctx, false) {
 		if set.Error != "" {
 			err = errors.Join(err, fmt.Errorf("backup to %s: %s", set.To, set.Error))

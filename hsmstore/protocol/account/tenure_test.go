@@ -5,7 +5,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
 	"chancery/test/kit/expect"

@@ -13,8 +13,8 @@ import (
 	"slices"
 	"time"
 
-	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
+	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
 )
 
@@ -86,7 +86,7 @@ func readListed(folder protocol.SignerFolder) (r Record, err error) {
 // Report records a refusal, and writes it to standard error, which is the signer's log. One that is only counted is logged at every
 // power of two, so that a flood cannot push the others out of the log.
 func Report(folder protocol.SignerFolder, member, reason string) {
-	one := Refusal{Time: time.Now().UTC(), Member: base.Text(member, 64), Reason: base.Text(reason, maxReason)}
+	one := Refusal{Time: time.Now().UTC(), Member: plaintext.Normalize(member, 64), Reason: plaintext.Normalize(reason, maxReason)}
 	count, listed, err := add(folder, one)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "ALARM: a refusal could not be recorded: %v\n", errors.Join(err, os.Truncate(lostMark(folder), 1)))

@@ -7,7 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
 )

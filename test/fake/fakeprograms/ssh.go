@@ -14,8 +14,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
 	"chancery/sshca"

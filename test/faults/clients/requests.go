@@ -7,8 +7,8 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
-	"chancery/api"
 	"chancery/test/faults/model"
 )
 
@@ -48,21 +48,21 @@ func (c *Clients) request() (revisit func() error, err error) {
 	})
 }
 
-func (c *Clients) askForPolicies(changes ...members) (asked api.Approval, err error) {
+func (c *Clients) askForPolicies(changes ...members) (asked adminapi.Approval, err error) {
 	proposal := members{"action": admin.ChangePolicy, "parameters": members{"changes": changes}, "lifetime": requestLifetime}
 	err = c.ask(model.Call{Kind: "request: policy"}, c.asAdmin("/api/v1/approvals", proposal), &asked)
 	return asked, err
 }
 
-func (c *Clients) vote(asked api.Approval, officer int) error {
+func (c *Clients) vote(asked adminapi.Approval, officer int) error {
 	key := c.ca.Officers[officer]
 	signature := must(key.SignVote(quorum.Approve, asked.Proposal))
-	vote := api.VoteRequest{Officer: key.Name, Decision: quorum.Approve.String(), Signature: signature}
+	vote := adminapi.VoteRequest{Officer: key.Name, Decision: quorum.Approve.String(), Signature: signature}
 	call := model.Call{Kind: "request: vote", Object: "request " + asked.ID, Op: model.Vote, Value: key.Name}
 	return c.ask(call, c.asAdmin("/api/v1/approvals/"+asked.ID+"/votes", vote), nil)
 }
 
-func (c *Clients) show(asked api.Approval) (shown api.Approval, err error) {
+func (c *Clients) show(asked adminapi.Approval) (shown adminapi.Approval, err error) {
 	call := model.Call{Kind: "request: show", Object: "request " + asked.ID, Op: model.Show, Volatile: true}
 	err = c.do(call, func(n *node, call *model.Call) error {
 		err := n.send(c.asAdmin("/api/v1/approvals/"+asked.ID, nil), &shown)
@@ -75,13 +75,13 @@ func (c *Clients) show(asked api.Approval) (shown api.Approval, err error) {
 // ErrNeverEnds means that a request with all its votes was neither carried out nor given up.
 var ErrNeverEnds = errors.New("an approved request does not end")
 
-func (c *Clients) approve(asked api.Approval) error {
+func (c *Clients) approve(asked adminapi.Approval) error {
 	return errors.Join(c.vote(asked, 0), c.vote(asked, 1))
 }
 
 // awaitDone waits for the end of a request that has its votes.
-func (c *Clients) awaitDone(asked api.Approval) error {
-	var shown api.Approval
+func (c *Clients) awaitDone(asked adminapi.Approval) error {
+	var shown adminapi.Approval
 	err := persist(func() (err error) {
 		shown, err = c.show(asked)
 		waitsToRun := shown.State == admin.Pending && len(shown.Votes) == len(c.ca.Officers) // a recovery may have lost votes
@@ -103,7 +103,7 @@ func (c *Clients) awaitDone(asked api.Approval) error {
 // Rotate has the officers approve the rotation of a key, which is then in progress. If faults strike meanwhile, awaitDone may return
 // any error but [ErrNeverEnds].
 func (c *Clients) Rotate(key string) (awaitDone func() error, err error) {
-	var asked api.Approval
+	var asked adminapi.Approval
 	rotate := c.asAdmin("/api/v1/keys/"+key+"/rotate", members{"lifetime": requestLifetime})
 	if err := c.ask(model.Call{Kind: "request: rotation"}, rotate, &asked); err != nil {
 		return nil, err

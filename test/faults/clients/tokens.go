@@ -3,7 +3,7 @@ package clients
 import (
 	"errors"
 
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/test/faults/model"
 )
 
@@ -12,8 +12,8 @@ import (
 func (c *Clients) tokens() (revisit func() error, err error) {
 	const year = 365 * 86400
 	name := c.newName("program")
-	var account api.Machine
-	create := c.asAdmin("/api/v1/machines", api.MachineRequest{Name: name, Roles: []string{"encrypt"}, Lifetime: year})
+	var account adminapi.Machine
+	create := c.asAdmin("/api/v1/machines", adminapi.MachineRequest{Name: name, Roles: []string{"encrypt"}, Lifetime: year})
 	if err := c.ask(model.Call{Kind: "service account: create"}, create, &account); err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (c *Clients) tokens() (revisit func() error, err error) {
 	object := "service account " + name
 	tokens := []string{account.Token, logins[1].Auth.Token}
 	use := func(contender int) error { return c.encryptByVault(object, tokens[contender%len(tokens)]) }
-	revoke := c.asAdmin("/api/v1/machines/"+account.ID+"/revoke", api.MachineRevocation{Reason: "a test"})
+	revoke := c.asAdmin("/api/v1/machines/"+account.ID+"/revoke", adminapi.MachineRevocation{Reason: "a test"})
 	revisitAccount, accountErr := useAndStop(use, func() error {
 		return c.ask(model.Call{Kind: "service account: revoke", Object: object, Op: model.Stop}, revoke, nil)
 	})

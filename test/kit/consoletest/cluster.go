@@ -10,13 +10,13 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/admin"
-	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/drift"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
@@ -233,15 +233,15 @@ func (fakeBackups) Holders(context.Context, hsmstore.KeyID) ([]string, error) {
 	return []string{"far"}, nil
 }
 
-func (b fakeBackups) Manifest(_ context.Context, name string) (api.BackupManifest, error) {
+func (b fakeBackups) Manifest(_ context.Context, name string) (hsmapi.BackupManifest, error) {
 	if name != "far" {
-		return api.BackupManifest{}, fmt.Errorf("%w: %s", hsmstore.ErrNoRecipient, name)
+		return hsmapi.BackupManifest{}, fmt.Errorf("%w: %s", hsmstore.ErrNoRecipient, name)
 	}
 	if b.f.BackupFault != nil {
-		return api.BackupManifest{}, b.f.BackupFault
+		return hsmapi.BackupManifest{}, b.f.BackupFault
 	}
 	b.f.Backup.Manifest = health.Entry{Index: 11, At: Start}
-	return api.BackupManifest{Name: "far-1", Manifest: []byte("{}"), Proof: []byte("proof")}, nil
+	return hsmapi.BackupManifest{Name: "far-1", Manifest: []byte("{}"), Proof: []byte("proof")}, nil
 }
 
 func (b fakeBackups) VerifyBackup(_ context.Context, name string) ([]hsmstore.BackupCheck, error) {

@@ -9,7 +9,7 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca/endpoint"
 	"chancery/ca/recall"

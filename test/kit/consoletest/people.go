@@ -18,8 +18,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
 	"chancery/admin/sessions"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery/admin/oidc"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 )
 
 // fakeProvider vouches for one person.

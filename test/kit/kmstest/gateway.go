@@ -20,8 +20,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/enrol/mounts"
 	"chancery/hsmstore"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/api"
+	"chancery/hsmstore/hsmapi"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/fake/lookalike"
 	"chancery/test/kit/await"
@@ -169,7 +169,7 @@ func (p *OnDevices) Get(path string, into any) {
 	}
 }
 
-func (p *OnDevices) Key(name string) (k api.Key) {
+func (p *OnDevices) Key(name string) (k hsmapi.Key) {
 	p.T.Helper()
 	p.Get("keys/"+name, &k)
 	return k

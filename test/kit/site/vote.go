@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
-	"chancery/api"
 )
 
 // voteAsDevOfficers has the two officers of development mode approve a request.
@@ -22,7 +22,7 @@ func (s *Site) vote(t testing.TB, id, keys string, officers ...string) {
 	client := s.Client()
 	defer client.CloseIdleConnections()
 
-	var request api.Approval
+	var request adminapi.Approval
 	if _, err := s.API(client, s.Token(), "GET", "/api/v1/approvals/"+id, nil, &request); err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func (s *Site) vote(t testing.TB, id, keys string, officers ...string) {
 		}
 
 		signature := must1(key.SignVote(quorum.Approve, request.Proposal))
-		vote := api.VoteRequest{Officer: name, Decision: quorum.Approve.String(), Signature: signature}
+		vote := adminapi.VoteRequest{Officer: name, Decision: quorum.Approve.String(), Signature: signature}
 		if _, err := s.API(client, s.Token(), "POST", "/api/v1/approvals/"+id+"/votes", vote, nil); err != nil {
 			t.Fatalf("the vote of %s: %v", name, err)
 		}

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/feature/tracing"
 	"chancery/internal/refusal"
+	"chancery/ops/opsapi"
 	"chancery/sshca/krl"
 	"chancery/sshca/sshapi"
 	"chancery/test/fake/fakeprograms"
@@ -141,13 +141,13 @@ func (m FakeMachines) RenewOwnToken(context.Context, string, time.Duration) (str
 }
 
 // fakeDescendants finds a service account and a certificate for the one person that it knows.
-func fakeDescendants(_ context.Context, credential string, _ time.Time) (api.Descendants, error) {
+func fakeDescendants(_ context.Context, credential string, _ time.Time) (opsapi.Descendants, error) {
 	if credential != "officer:ada" {
-		return api.Descendants{}, refusal.New(refusal.NotFound, "of", "there is no such credential")
+		return opsapi.Descendants{}, refusal.New(refusal.NotFound, "of", "there is no such credential")
 	}
 
 	ends := time.Unix(1790000000, 0).UTC()
-	return api.Descendants{Descendants: []tracing.Descendant{
+	return opsapi.Descendants{Descendants: []tracing.Descendant{
 		{Kind: tracing.ServiceAccountKind, ID: ApprovalID, Names: []string{"ci"}, Through: credential, Expires: ends},
 		{Kind: tracing.CertificateKind, ID: "4f2a", Names: []string{"www.example.org"}, Through: "renewal of 51", Expires: ends},
 	}}, nil

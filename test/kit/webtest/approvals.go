@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/ceiling"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/feature/request"
 	"chancery/internal/phrase"
 	"chancery/internal/refusal"
@@ -60,10 +60,10 @@ func (b *FakeBoard) WithTerms(_ context.Context, _ string, parameters []byte) ([
 }
 
 // fakeCeilings are those of a CA with one key.
-func fakeCeilings(context.Context) (api.Ceilings, error) {
+func fakeCeilings(context.Context) (adminapi.Ceilings, error) {
 	allowance := ceiling.Allowance{Keys: []string{"orders"}, PerHour: ceiling.BulkRate, Use: ceiling.Encryption}
 	entries := ceiling.Entries{"encryption orders": {Version: 1, Allowances: []ceiling.Allowance{allowance}}}
-	return api.Ceilings{Digest: entries.Digest(), Enforced: entries.Digest(), Approved: entries}, nil
+	return adminapi.Ceilings{Digest: entries.Digest(), Enforced: entries.Digest(), Approved: entries}, nil
 }
 
 func (b *FakeBoard) Rosters(context.Context) (admin.History, error) { return fakeRosters(), *b.fail }

@@ -46,6 +46,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/gather"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
@@ -983,8 +984,8 @@ func (t fakeTokens) Doctor(_ context.Context, name string) (doctor.Diagnosis, er
 }
 
 // writeSets has one destination that works, and one that does not.
-func writeSets(context.Context, bool) []api.BackupSet {
-	return []api.BackupSet{
+func writeSets(context.Context, bool) []hsmapi.BackupSet {
+	return []hsmapi.BackupSet{
 		{To: "osaka", Name: "000001-20260102T030405Z-9f3a", Made: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Bytes: 4096},
 		{To: "share", Error: "the folder does not exist"},
 	}
@@ -993,16 +994,16 @@ func writeSets(context.Context, bool) []api.BackupSet {
 // fakeBackup has one recipient; it fails on command.
 type fakeBackup struct{ fail *error }
 
-func (b fakeBackup) Recipients(context.Context) ([]api.BackupRecipient, error) {
-	return []api.BackupRecipient{{Name: "far", Serial: "5e71a1", Missing: []string{}}}, *b.fail
+func (b fakeBackup) Recipients(context.Context) ([]hsmapi.BackupRecipient, error) {
+	return []hsmapi.BackupRecipient{{Name: "far", Serial: "5e71a1", Missing: []string{}}}, *b.fail
 }
 
 func (b fakeBackup) Candidate(_ context.Context, name string) (admin.RecipientParameters, error) {
 	return admin.RecipientParameters{Name: name, Serial: "5e71a1"}, *b.fail
 }
 
-func (b fakeBackup) Manifest(context.Context, string) (api.BackupManifest, error) {
-	return api.BackupManifest{Name: "far-1", Manifest: []byte("{}"), Proof: []byte("c2sp")}, *b.fail
+func (b fakeBackup) Manifest(context.Context, string) (hsmapi.BackupManifest, error) {
+	return hsmapi.BackupManifest{Name: "far-1", Manifest: []byte("{}"), Proof: []byte("c2sp")}, *b.fail
 }
 
 func (b fakeBackup) Verify(context.Context, string) ([]hsmstore.BackupCheck, error) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/kms"
 	"chancery/test/kit/kmstest"
 )

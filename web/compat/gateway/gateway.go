@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca/answer"
 	"chancery/enrol/mounts"

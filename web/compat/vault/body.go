@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/web/bodies"

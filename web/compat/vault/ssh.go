@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/enrol/mounts"
 	"chancery/feature"
 	"chancery/internal/refusal"

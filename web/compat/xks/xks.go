@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"chancery/acme"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

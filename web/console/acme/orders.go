@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"chancery/acme"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca/san"
 	"chancery/web/console/kit"
 )

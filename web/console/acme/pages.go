@@ -10,7 +10,7 @@ import (
 	"chancery/acme"
 	"chancery/acme/validation"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -8,7 +8,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ops/algorithms"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	"chancery/web/console/urls"

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/enrol/mounts"
 	"chancery/feature"
 	"chancery/web/console/kit"

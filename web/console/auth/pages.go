@@ -8,8 +8,8 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/enrol/mounts"
 	"chancery/feature"
 	"chancery/feature/checkup"

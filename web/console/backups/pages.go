@@ -7,9 +7,9 @@ import (
 	"embed"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/ops/health"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
@@ -34,7 +34,7 @@ type Pages struct {
 	Backups Store
 	Health  func(ctx context.Context) *health.Report
 	// Manifest records a manifest in the ledger and returns it with its proof.
-	Manifest func(ctx context.Context, name string) (api.BackupManifest, error)
+	Manifest func(ctx context.Context, name string) (hsmapi.BackupManifest, error)
 	// Configured names the tokens of hsm.backups, and Candidate examines one.
 	Configured func() ([]string, error)
 	Candidate  func(ctx context.Context, name string) (admin.RecipientParameters, error)

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"slices"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature/checkup"
 	"chancery/hsmstore"

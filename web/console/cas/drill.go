@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ops/cas"
 	"chancery/web/console/kit"

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"

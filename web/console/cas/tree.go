@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certpath"
 	"chancery/hsmstore"

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"

@@ -3,7 +3,7 @@ package certificates
 import (
 	"net/http"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca/pkcs7"
 	"chancery/internal/certfile"
 	"chancery/web/console/kit"

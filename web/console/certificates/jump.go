@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/web/console/kit"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/admin/sessions"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"chancery/acme"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/internal/certfile"

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"slices"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/internal/certfile"

@@ -13,7 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/feature/connect"
 	"chancery/hsmstore"

@@ -7,7 +7,7 @@ import (
 	"embed"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/ops/setup"

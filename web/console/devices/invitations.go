@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"

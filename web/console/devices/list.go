@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/enrol/devices"

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/enrol/devices"
 	"chancery/feature"

@@ -5,7 +5,7 @@ import (
 	"path"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -6,7 +6,7 @@ import (
 	"context"
 	"net/http"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

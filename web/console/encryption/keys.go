@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	opskeys "chancery/ops/keys"

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit/activity"
 	"chancery/internal/refusal"
 	"chancery/kms"

@@ -11,7 +11,7 @@ import (
 	"net/http"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca/endpoint"
 	"chancery/web/console/kit"

@@ -10,8 +10,8 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit/activity"
 	"chancery/ops/audittask"
 	"chancery/web/console/kit"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/hsmstore"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"slices"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"

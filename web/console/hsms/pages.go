@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/web/console/approvals"

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"

@@ -13,7 +13,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certprofile"

@@ -9,8 +9,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature"
 	"chancery/kms"

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit/activity"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"

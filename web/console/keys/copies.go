@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/hsmstore"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"

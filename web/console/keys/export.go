@@ -8,7 +8,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature/connect"
 	"chancery/hsmstore"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/audit/activity"
 	"chancery/ca"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

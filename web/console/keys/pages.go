@@ -8,7 +8,7 @@ import (
 	"embed"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/feature"
 	"chancery/hsmstore"

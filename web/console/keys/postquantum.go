@@ -4,8 +4,8 @@ import (
 	"context"
 	"encoding/json/v2"
 
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/dn"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"
@@ -24,9 +24,9 @@ func (pg *Pages) withPassedOver(action string, explain kit.Explainer) kit.Explai
 			return all, nil
 		}
 
-		var cluster api.MemberList
+		var cluster hsmapi.MemberList
 		for _, m := range pg.Cluster.Members() {
-			cluster.Members = append(cluster.Members, api.Member{Name: m.Name, Role: m.Role, Profile: m.Profile})
+			cluster.Members = append(cluster.Members, hsmapi.Member{Name: m.Name, Role: m.Role, Profile: m.Profile})
 		}
 
 		e := kit.Explanation{Title: v.Lang.Text("keys.passedOver")}

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/text/width"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca/answer"
 	"chancery/hsmstore"

@@ -3,7 +3,7 @@ package kit
 import (
 	"fmt"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web/console/urls"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web/console/urls"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 )
 
 // RoleText is a role with its limits, in words.

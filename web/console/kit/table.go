@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/feature/checkup"
 	"chancery/feature/connect"

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web/console/urls"
 )
 

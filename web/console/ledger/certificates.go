@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/internal/certfile"

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

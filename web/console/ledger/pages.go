@@ -6,7 +6,7 @@ import (
 	"context"
 	"embed"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/hsmstore"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"

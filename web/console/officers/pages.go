@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web/console/kit"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

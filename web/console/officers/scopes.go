@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ops/health"
 	"chancery/web/console/approvals"

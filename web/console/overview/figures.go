@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ops/health"

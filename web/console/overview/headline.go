@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/ops/health"

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/feature/checkup"
 	"chancery/internal/doclink"
 	"chancery/ops/health"

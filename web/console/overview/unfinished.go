@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"

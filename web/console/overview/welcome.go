@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

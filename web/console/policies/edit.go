@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/admin/requesters"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/feature"

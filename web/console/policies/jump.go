@@ -3,7 +3,7 @@ package policies
 import (
 	"context"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

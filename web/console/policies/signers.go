@@ -5,7 +5,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web/console/kit"
 )
 

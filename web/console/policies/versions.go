@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/feature"
 	acmepages "chancery/web/console/acme"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/feature/connect"
 	"chancery/hsmstore"
 	"chancery/web/console/approvals"

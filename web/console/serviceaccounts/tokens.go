@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/feature/connect"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"

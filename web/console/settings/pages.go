@@ -6,8 +6,8 @@ import (
 	"context"
 	"embed"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ops/notices"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

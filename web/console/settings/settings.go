@@ -3,7 +3,7 @@ package settings
 import (
 	"net/http"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ops/notices"
 	"chancery/web/console/kit"
 )

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	opskeys "chancery/ops/keys"
 	"chancery/signing"
 	"chancery/web/console/approvals"

@@ -8,7 +8,7 @@ import (
 	"embed"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/feature/checkup"
 	"chancery/ops/keys"

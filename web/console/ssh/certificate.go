@@ -11,7 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/enrol/devices"
 	"chancery/sshca"

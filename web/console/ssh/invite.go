@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
 	"chancery/sshca"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/sshca"
 	"chancery/sshca/sshapi"
 	"chancery/web/console/kit"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/feature"
 	"chancery/feature/checkup"

@@ -7,7 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/feature/connect"
 	"chancery/internal/refusal"
 	"chancery/sshca"

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"slices"
 
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/sshca"
 	devicespages "chancery/web/console/devices"

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/formats/pdf"
 	"chancery/hsmstore"

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"chancery/acme"
+	"chancery/acme/acmeapi"
 	"chancery/acme/validation"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca/san"
 	"chancery/web"
 	"chancery/web/problem"
@@ -70,8 +70,8 @@ type Office interface {
 	Deactivate(ctx context.Context, account, by string) error
 }
 
-func acmeOrderOf(o acme.Order) api.ACMEOrder {
-	out := api.ACMEOrder{
+func acmeOrderOf(o acme.Order) acmeapi.ACMEOrder {
+	out := acmeapi.ACMEOrder{
 		ID:          o.ID,
 		Account:     o.Account,
 		Provisioner: o.Provisioner,
@@ -90,8 +90,8 @@ func acmeOrderOf(o acme.Order) api.ACMEOrder {
 	return out
 }
 
-func acmeAccountOf(a acme.Account) api.ACMEAccount {
-	return api.ACMEAccount{
+func acmeAccountOf(a acme.Account) acmeapi.ACMEAccount {
+	return acmeapi.ACMEAccount{
 		ID:          a.ID,
 		Provisioner: a.Provisioner,
 		Status:      a.Status,
@@ -103,8 +103,8 @@ func acmeAccountOf(a acme.Account) api.ACMEAccount {
 	}
 }
 
-func incidentOf(i acme.Incident) api.ACMEIncident {
-	return api.ACMEIncident{
+func incidentOf(i acme.Incident) acmeapi.ACMEIncident {
+	return acmeapi.ACMEIncident{
 		ID:      i.ID,
 		At:      i.At.UTC(),
 		Account: i.Account,
@@ -117,27 +117,27 @@ func incidentOf(i acme.Incident) api.ACMEIncident {
 	}
 }
 
-func incidentsOf(list []acme.Incident) []api.ACMEIncident {
-	out := []api.ACMEIncident{}
+func incidentsOf(list []acme.Incident) []acmeapi.ACMEIncident {
+	out := []acmeapi.ACMEIncident{}
 	for _, i := range list {
 		out = append(out, incidentOf(i))
 	}
 	return out
 }
 
-func acmeAuthzOf(a acme.Authz) api.ACMEAuthorization {
-	out := api.ACMEAuthorization{
+func acmeAuthzOf(a acme.Authz) acmeapi.ACMEAuthorization {
+	out := acmeapi.ACMEAuthorization{
 		ID:         a.ID,
 		Name:       web.NamesOf([]san.Name{a.Name})[0],
 		Subdomains: a.Subdomains,
 		Approved:   a.Granted,
 		Status:     a.At(time.Now()),
 		Expires:    a.Expires.UTC(),
-		Challenges: []api.ACMEChallenge{},
+		Challenges: []acmeapi.ACMEChallenge{},
 	}
 
 	for _, c := range a.Challenges {
-		one := api.ACMEChallenge{ID: c.ID, Type: c.Type, Status: c.Status, Problem: c.Error, Steps: append([]validation.Step{}, c.Steps...)}
+		one := acmeapi.ACMEChallenge{ID: c.ID, Type: c.Type, Status: c.Status, Problem: c.Error, Steps: append([]validation.Step{}, c.Steps...)}
 		if !c.Validated.IsZero() {
 			at := c.Validated.UTC()
 			one.Validated = &at
@@ -202,7 +202,7 @@ func (s *Face) acmeOrders(c web.Context) error {
 		return err
 	}
 
-	out := api.ACMEOrderList{Orders: []api.ACMEOrder{}}
+	out := acmeapi.ACMEOrderList{Orders: []acmeapi.ACMEOrder{}}
 	var last acme.Cursor
 	for _, o := range found {
 		out.Orders = append(out.Orders, acmeOrderOf(o))
@@ -220,10 +220,10 @@ func (s *Face) acmeOrder(c web.Context) error {
 		return err
 	}
 
-	out := api.ACMETimeline{
+	out := acmeapi.ACMETimeline{
 		Order:   acmeOrderOf(t.Order),
 		Account: acmeAccountOf(t.Account),
-		Authzs:  []api.ACMEAuthorization{},
+		Authzs:  []acmeapi.ACMEAuthorization{},
 		Refused: incidentsOf(t.Incidents),
 		Remedy:  t.Remedy.Text,
 	}
@@ -249,7 +249,7 @@ func (s *Face) testChallenge(c web.Context) error {
 		return err
 	}
 
-	out := api.ChallengeTest{
+	out := acmeapi.ChallengeTest{
 		Proved: r.Failure == nil,
 		Remedy: acme.RemedyFor(r.Failure).Text,
 		Steps:  append([]validation.Step{}, r.Steps...),
@@ -272,7 +272,7 @@ func (s *Face) acmeAccounts(c web.Context) error {
 		return err
 	}
 
-	out := api.ACMEAccountList{Accounts: []api.ACMEAccount{}}
+	out := acmeapi.ACMEAccountList{Accounts: []acmeapi.ACMEAccount{}}
 	var last acme.Cursor
 	for _, a := range found {
 		out.Accounts = append(out.Accounts, acmeAccountOf(a))
@@ -294,7 +294,7 @@ func (s *Face) acmeAccount(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	return web.WriteJSON(c, http.StatusOK, api.ACMEAccountDetail{Account: acmeAccountOf(a), Refused: incidentsOf(refused)})
+	return web.WriteJSON(c, http.StatusOK, acmeapi.ACMEAccountDetail{Account: acmeAccountOf(a), Refused: incidentsOf(refused)})
 }
 
 // changeHandler handles a request without members that changes the object in the path.
@@ -325,8 +325,8 @@ func (s *Face) acmeProblem(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, incidentOf(i))
 }
 
-func (s *Face) bindingOf(b acme.Binding) api.Binding {
-	out := api.Binding{
+func (s *Face) bindingOf(b acme.Binding) acmeapi.Binding {
+	out := acmeapi.Binding{
 		KID:         b.ID,
 		Provisioner: b.Provisioner,
 		Label:       b.Label,
@@ -358,7 +358,7 @@ func (s *Face) bindings(c web.Context) error {
 		return err
 	}
 
-	out := api.BindingList{Bindings: []api.Binding{}}
+	out := acmeapi.BindingList{Bindings: []acmeapi.Binding{}}
 	var last acme.Cursor
 	for _, b := range found {
 		one := s.bindingOf(b)
@@ -375,7 +375,7 @@ func (s *Face) bindings(c web.Context) error {
 
 // makeBinding handles POST /api/v1/acme/eab. The key is only in this response.
 func (s *Face) makeBinding(c web.Context) error {
-	var body api.BindingRequest
+	var body acmeapi.BindingRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}

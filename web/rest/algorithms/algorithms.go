@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ops/algorithms"
 	"chancery/web"
 	"chancery/web/problem"

@@ -11,12 +11,13 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
 	"chancery/admin/requesters"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/feature/request"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/ops/keys"
@@ -30,7 +31,7 @@ type Face struct {
 	Briefer  request.Briefer
 	Key      func(ctx context.Context, name string) (keys.Key, error)
 	Purposes feature.Purposes
-	Ceilings func(ctx context.Context) (api.Ceilings, error)
+	Ceilings func(ctx context.Context) (adminapi.Ceilings, error)
 
 	site web.Site
 }
@@ -69,7 +70,7 @@ type Board interface {
 
 // proposeKey handles POST /api/v1/keys: a key is generated when officers have approved.
 func (s *Face) proposeKey(c web.Context) error {
-	var body api.KeyRequest
+	var body hsmapi.KeyRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -79,7 +80,7 @@ func (s *Face) proposeKey(c web.Context) error {
 
 // proposeRotation handles POST /api/v1/keys/{name}/rotate.
 func (s *Face) proposeRotation(c web.Context) error {
-	var body api.RotateRequest
+	var body hsmapi.RotateRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -96,12 +97,12 @@ func (s *Face) proposeRotation(c web.Context) error {
 		return err
 	}
 	plan.Reason = body.Reason
-	return s.propose(c, admin.RotateKey, plan, api.AskedBy{Lifetime: body.Lifetime})
+	return s.propose(c, admin.RotateKey, plan, adminapi.AskedBy{Lifetime: body.Lifetime})
 }
 
 // propose has an act decided by the officers: every route for a sensitive act ends here. The response is 202 with the
 // proposal and how to approve it.
-func (s *Face) propose(c web.Context, action string, parameters any, by api.AskedBy) error {
+func (s *Face) propose(c web.Context, action string, parameters any, by adminapi.AskedBy) error {
 	if limit := int64(quorum.MaxLifetime / time.Second); by.Lifetime < 0 || by.Lifetime > limit {
 		return problem.New(problem.BadProposal, "lifetime must be a number of seconds from 1 to %d", limit).At("/lifetime", "")
 	}
@@ -123,8 +124,8 @@ func (s *Face) propose(c web.Context, action string, parameters any, by api.Aske
 	return web.WriteJSON(c, http.StatusAccepted, approvalOf(a))
 }
 
-func approvalOf(a *admin.Approval) api.Approval {
-	out := api.Approval{
+func approvalOf(a *admin.Approval) adminapi.Approval {
+	out := adminapi.Approval{
 		ID:         a.ID,
 		State:      a.State,
 		Action:     a.Asked.Action,
@@ -135,7 +136,7 @@ func approvalOf(a *admin.Approval) api.Approval {
 		NotBefore:  a.Asked.NotBefore,
 		Expires:    a.Asked.Expires,
 		Quorum:     a.Quorum,
-		Votes:      []api.Vote{},
+		Votes:      []adminapi.Vote{},
 		Leaf:       a.Leaf,
 		Result:     a.Result,
 		Reason:     a.Reason,
@@ -145,7 +146,7 @@ func approvalOf(a *admin.Approval) api.Approval {
 	}
 
 	for _, v := range a.Votes {
-		out.Votes = append(out.Votes, api.Vote{
+		out.Votes = append(out.Votes, adminapi.Vote{
 			Officer: v.Officer, Decision: v.Decision.String(), Signature: v.Signature, Leaf: v.Leaf, Reason: a.Objections[v.Officer],
 		})
 	}
@@ -185,7 +186,7 @@ func (s *Face) approvals(c web.Context) error {
 		t.Roster = quorum.Roster{}
 	}
 
-	out := api.ApprovalList{Approvals: []api.Approval{}, Terms: api.Terms{Ledger: hex.EncodeToString(t.Ledger[:]), Roster: t.Roster,
+	out := adminapi.ApprovalList{Approvals: []adminapi.Approval{}, Terms: adminapi.Terms{Ledger: hex.EncodeToString(t.Ledger[:]), Roster: t.Roster,
 		RosterDigest: hex.EncodeToString(t.RosterDigest[:]), PolicyDigest: hex.EncodeToString(t.PolicyDigest[:]), ForSigner: t.ForSigner}}
 	for _, a := range found {
 		if web.Principal(c).MayReview(a) {
@@ -211,9 +212,9 @@ func (s *Face) approval(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
-func (s *Face) briefOf(ctx context.Context, reader admin.Principal, a *admin.Approval) *api.Brief {
+func (s *Face) briefOf(ctx context.Context, reader admin.Principal, a *admin.Approval) *adminapi.Brief {
 	brief := s.Briefer.Brief(ctx, a.Asked.Action, a.Parameters)
-	out := &api.Brief{
+	out := &adminapi.Brief{
 		Sentence:     brief.Sentence(requesters.InWords(a.Asked.Requester).String()).String(),
 		Consequences: inEnglish(brief.Consequences),
 		Final:        brief.Final,
@@ -245,7 +246,7 @@ func (s *Face) reviewed(c web.Context) (*admin.Approval, error) {
 
 // vote handles POST /api/v1/approvals/{id}/votes.
 func (s *Face) vote(c web.Context) error {
-	var body api.VoteRequest
+	var body adminapi.VoteRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -285,7 +286,7 @@ func (s *Face) cancelApproval(c web.Context) error {
 
 // addTerms handles POST /api/v1/approvals/terms. It stores nothing.
 func (s *Face) addTerms(c web.Context) error {
-	var draft api.Draft
+	var draft adminapi.Draft
 	if err := web.ReadPolicyJSON(c, &draft); err != nil {
 		return err
 	}
@@ -294,7 +295,7 @@ func (s *Face) addTerms(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	return web.WriteJSON(c, http.StatusOK, api.Draft{Action: draft.Action, Parameters: parameters})
+	return web.WriteJSON(c, http.StatusOK, adminapi.Draft{Action: draft.Action, Parameters: parameters})
 }
 
 // ceilings handles GET /api/v1/hsm/ceilings.
@@ -308,7 +309,7 @@ func (s *Face) ceilings(c web.Context) error {
 
 // proposeAction handles POST /api/v1/approvals: any act that officers decide on.
 func (s *Face) proposeAction(c web.Context) error {
-	var body api.ProposalRequest
+	var body adminapi.ProposalRequest
 	if err := web.ReadPolicyJSON(c, &body); err != nil {
 		return err
 	}

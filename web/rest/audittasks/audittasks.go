@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ops/audittask"
 	"chancery/web"
 	"chancery/web/problem"

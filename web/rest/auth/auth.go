@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/admin/adminapi"
 	"chancery/admin/workload"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/enrol/mounts"
 	"chancery/feature"
@@ -54,15 +54,15 @@ func (s *Face) list(c web.Context) error {
 		return err
 	}
 
-	var out api.Auth
+	var out adminapi.Auth
 	for _, l := range logins {
-		out.Logins = append(out.Logins, api.ProgramLogin{
+		out.Logins = append(out.Logins, adminapi.ProgramLogin{
 			Name: l.Name, Path: l.Path, Method: l.Method, Issuer: l.Issuer, Roles: slices.Sorted(maps.Keys(l.Roles)), BuiltIn: l.Entry == 0,
 		})
 	}
 
 	for _, m := range mounts {
-		out.Mounts = append(out.Mounts, api.Mount{
+		out.Mounts = append(out.Mounts, adminapi.Mount{
 			Name: m.Name, Path: m.Path, Type: m.Type, Issuer: m.Issuer, Roles: m.RoleNames(), Intermediate: m.Intermediate != nil,
 			BuiltIn: m.Entry == 0,
 		})
@@ -77,7 +77,7 @@ func (s *Face) refusals(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	return web.WriteJSON(c, http.StatusOK, api.RefusalList{Refusals: all})
+	return web.WriteJSON(c, http.StatusOK, adminapi.RefusalList{Refusals: all})
 }
 
 // refusalsOfDevices handles GET /api/v1/enrol/refusals.
@@ -86,12 +86,12 @@ func (s *Face) refusalsOfDevices(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	return web.WriteJSON(c, http.StatusOK, api.RefusalList{Refusals: devices.RefusalsFor(web.Principal(c), all)})
+	return web.WriteJSON(c, http.StatusOK, adminapi.RefusalList{Refusals: devices.RefusalsFor(web.Principal(c), all)})
 }
 
 // revoke handles POST /api/v1/auth/revoke.
 func (s *Face) revoke(c web.Context) error {
-	var body api.RevokeTokens
+	var body adminapi.RevokeTokens
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}

@@ -6,9 +6,9 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -19,7 +19,7 @@ type Face struct {
 	// BackupCandidate inspects a token that hsm.backups names.
 	BackupCandidate func(ctx context.Context, name string) (admin.RecipientParameters, error)
 	// WriteSets backs the database up to each destination of the settings.
-	WriteSets func(ctx context.Context, startOver bool) []api.BackupSet
+	WriteSets func(ctx context.Context, startOver bool) []hsmapi.BackupSet
 }
 
 // Routes implements [web.Face].
@@ -36,9 +36,9 @@ func (s *Face) Routes(web.Site) []web.Route {
 // Backups makes and verifies backups. Errors are those of hsmstore.
 type Backups interface {
 	// Recipients lists them by name.
-	Recipients(ctx context.Context) ([]api.BackupRecipient, error)
+	Recipients(ctx context.Context) ([]hsmapi.BackupRecipient, error)
 	// Manifest records a manifest in the ledger and returns it with its proof.
-	Manifest(ctx context.Context, name string) (api.BackupManifest, error)
+	Manifest(ctx context.Context, name string) (hsmapi.BackupManifest, error)
 	// Verify verifies every key on a recipient's token.
 	Verify(ctx context.Context, name string) ([]hsmstore.BackupCheck, error)
 }
@@ -49,7 +49,7 @@ func (s *Face) listBackups(c web.Context) error {
 	if err != nil {
 		return problem.ForHSM(err)
 	}
-	return web.WriteJSON(c, http.StatusOK, api.BackupRecipients{Recipients: list})
+	return web.WriteJSON(c, http.StatusOK, hsmapi.BackupRecipients{Recipients: list})
 }
 
 // backupCandidate handles GET /api/v1/hsm/backup-candidates/{name}: a configured token, as the parameters of a
@@ -95,12 +95,12 @@ func (s *Face) verifyBackup(c web.Context) error {
 		return problem.ForHSM(err)
 	}
 
-	return web.WriteJSON(c, http.StatusOK, api.BackupChecks{Keys: checks})
+	return web.WriteJSON(c, http.StatusOK, hsmapi.BackupChecks{Keys: checks})
 }
 
 // writeSets handles POST /api/v1/backups.
 func (s *Face) writeSets(c web.Context) error {
-	var body api.WriteBackup
+	var body hsmapi.WriteBackup
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -113,5 +113,5 @@ func (s *Face) writeSets(c web.Context) error {
 		return problem.New(problem.HSMConflict,
 			"the server's configuration file has no backup.to; add it and restart, see chancery backup --help")
 	}
-	return web.WriteJSON(c, http.StatusOK, api.BackupSets{Sets: written})
+	return web.WriteJSON(c, http.StatusOK, hsmapi.BackupSets{Sets: written})
 }

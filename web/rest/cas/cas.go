@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/certpath"

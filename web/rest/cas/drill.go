@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strconv"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ops/cas"
 	"chancery/web"
 	"chancery/web/problem"

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/revocation"

@@ -11,15 +11,14 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	"chancery/internal/certfile"
-	"chancery/signing/signapi"
 	"chancery/web"
 )
 
@@ -163,13 +162,13 @@ func certificateOf(c *ca.Certificate) api.CertificateDetail {
 	}
 	out.Warnings = c.Warnings()
 	if !c.Predecessor {
-		out.Receipt = &signapi.Receipt{Origin: c.Receipt.Origin, Index: c.Receipt.Index, Leaf: c.Receipt.Leaf, ProofURL: c.Receipt.ProofURL}
+		out.Receipt = &api.Receipt{Origin: c.Receipt.Origin, Index: c.Receipt.Index, Leaf: c.Receipt.Leaf, ProofURL: c.Receipt.ProofURL}
 	}
 	return out
 }
 
 func requestOf(a *admin.Approval) api.CertificateRequest {
-	out := api.CertificateRequest{ID: a.ID, State: a.State, Expires: a.Asked.Expires, Reason: a.Reason}
+	out := api.CertificateRequest{ID: a.ID, State: string(a.State), Expires: a.Asked.Expires, Reason: a.Reason}
 	var result struct{ Certificate string }
 	if a.State == admin.Done && json.Unmarshal(a.Result, &result, json.MatchCaseInsensitiveNames(true)) == nil {
 		out.Certificate = result.Certificate

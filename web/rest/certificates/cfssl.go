@@ -12,7 +12,7 @@ import (
 	"github.com/cloudflare/cfssl/signer"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/web"

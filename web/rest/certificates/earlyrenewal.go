@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/renewal"

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/recall"

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"

@@ -7,9 +7,9 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/feature/connect"
+	"chancery/ops/opsapi"
 	"chancery/ops/setup"
 	"chancery/web"
 )
@@ -58,7 +58,7 @@ func (s *Face) lines(c web.Context) error {
 		return err
 	}
 
-	out := api.Connection{Recipes: []connect.Recipe{}}
+	out := opsapi.Connection{Recipes: []connect.Recipe{}}
 	if asked.Offer.Lines != nil {
 		credential := connect.Credential{File: cmp.Or(values.Get("token_file"), asked.Name+".token")}
 		out.Recipes = s.Offers.Lines(s.Site, asked.Wish, credential)

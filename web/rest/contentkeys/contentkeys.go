@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/kms"
 	"chancery/kms/cpix"

@@ -7,16 +7,16 @@ import (
 	"slices"
 	"time"
 
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/feature/tracing"
+	"chancery/ops/opsapi"
 	"chancery/web"
 	"chancery/web/problem"
 )
 
 // Face holds what the route needs.
 type Face struct {
-	Find func(ctx context.Context, credential string, since time.Time) (api.Descendants, error)
+	Find func(ctx context.Context, credential string, since time.Time) (opsapi.Descendants, error)
 }
 
 // Routes implements [web.Face]. A role that is limited to some certificates would get an incomplete answer, and so gets none.

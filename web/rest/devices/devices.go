@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/web"
 	"chancery/web/problem"

@@ -12,12 +12,12 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
+	"chancery/kms/kmsapi"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -81,31 +81,31 @@ func keyHandler[Body keyRequest](needs rbac.Permission, do func(context.Context,
 			return cmp.Or(web.Require(c, needs, rbac.Resource{Key: body.KeyName()}), err)
 		}
 
-		return web.WriteJSON(c, http.StatusOK, api.Sealed{
+		return web.WriteJSON(c, http.StatusOK, kmsapi.Sealed{
 			Plaintext: r.Plaintext, Ciphertext: r.Ciphertext, Key: r.Key, Version: r.Version, VersionEntry: r.Generated,
 			Entry: r.Done, Use: r.Position,
 		})
 	}
 }
 
-func binding(q api.SealRequest) blob.Binding { return blob.Binding{Context: q.Context, AAD: q.AAD} }
+func binding(q kmsapi.SealRequest) blob.Binding { return blob.Binding{Context: q.Context, AAD: q.AAD} }
 
-func (s *Face) seal(ctx context.Context, c kms.Caller, q api.SealRequest) (kms.Result, error) {
+func (s *Face) seal(ctx context.Context, c kms.Caller, q kmsapi.SealRequest) (kms.Result, error) {
 	if q.Plaintext == nil {
 		return kms.Result{}, problem.New(problem.BadParameter, "plaintext is missing; send it in base64").At("/plaintext", "")
 	}
 	return s.Service.Seal(ctx, c, q.Key, q.Plaintext, binding(q))
 }
 
-func (s *Face) dataKey(ctx context.Context, c kms.Caller, q api.SealRequest) (kms.Result, error) {
+func (s *Face) dataKey(ctx context.Context, c kms.Caller, q kmsapi.SealRequest) (kms.Result, error) {
 	return s.Service.DataKey(ctx, c, q.Key, kms.RandomKey(cmp.Or(q.Bytes, 32)), true, binding(q))
 }
 
-func (s *Face) open(ctx context.Context, c kms.Caller, q api.SealRequest) (kms.Result, error) {
+func (s *Face) open(ctx context.Context, c kms.Caller, q kmsapi.SealRequest) (kms.Result, error) {
 	return s.Service.Open(ctx, c, kms.Sealed{Key: q.Key, Blob: q.Ciphertext, Binding: binding(q)})
 }
 
-func (s *Face) reseal(ctx context.Context, c kms.Caller, q api.SealRequest) (kms.Result, error) {
+func (s *Face) reseal(ctx context.Context, c kms.Caller, q kmsapi.SealRequest) (kms.Result, error) {
 	return s.Service.Reseal(ctx, c, kms.Sealed{Blob: q.Ciphertext, Binding: binding(q)}, q.Key, binding(q))
 }
 
@@ -113,7 +113,7 @@ var hashes = map[string]crypto.Hash{
 	"SHA-1": crypto.SHA1, "SHA-224": crypto.SHA224, "SHA-256": crypto.SHA256, "SHA-384": crypto.SHA384, "SHA-512": crypto.SHA512,
 }
 
-func (s *Face) decrypt(ctx context.Context, c kms.Caller, q api.DecryptRequest) (kms.Result, error) {
+func (s *Face) decrypt(ctx context.Context, c kms.Caller, q kmsapi.DecryptRequest) (kms.Result, error) {
 	oaep := &rsa.OAEPOptions{Hash: hashes[q.Hash], MGFHash: hashes[cmp.Or(q.MGFHash, q.Hash)], Label: q.Label}
 	if q.Padding == "pkcs1" {
 		oaep = nil
@@ -139,7 +139,7 @@ func (s *Face) list(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	return web.WriteJSON(c, http.StatusOK, api.SealingKeys{Keys: keys})
+	return web.WriteJSON(c, http.StatusOK, kmsapi.SealingKeys{Keys: keys})
 }
 
 func (s *Face) show(c web.Context) error {

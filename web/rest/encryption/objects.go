@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/p11object"
 	"chancery/kms"

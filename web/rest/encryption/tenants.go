@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/audit/activity"
 	"chancery/kms"
+	"chancery/kms/kmsapi"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -57,7 +57,7 @@ func (s *Face) listTenants(c web.Context) error {
 		return err
 	}
 
-	page := api.TenantKeys{Keys: append([]kms.TenantDescription{}, keys...)}
+	page := kmsapi.TenantKeys{Keys: append([]kms.TenantDescription{}, keys...)}
 	if more {
 		query.Set("before", keys[len(keys)-1].ID)
 		page.Next = tenantsPath + "?" + query.Encode()

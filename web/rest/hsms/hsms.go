@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
+	"chancery/hsmstore/hsmapi"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -86,8 +86,8 @@ type Drift interface {
 }
 
 // members returns the members with that name; "" is all.
-func (s *Face) members(name string) (out []api.Member) {
-	out = []api.Member{}
+func (s *Face) members(name string) (out []hsmapi.Member) {
+	out = []hsmapi.Member{}
 	keys := s.Cluster.Keys()
 	counted := map[string]hsmstore.MemberStats{}
 	for _, m := range s.Cluster.Stats().Members {
@@ -99,7 +99,7 @@ func (s *Face) members(name string) (out []api.Member) {
 			continue
 		}
 
-		v := api.Member{
+		v := hsmapi.Member{
 			Name:        m.Name,
 			State:       m.State,
 			Since:       m.Since.UTC(),
@@ -148,7 +148,7 @@ func (s *Face) members(name string) (out []api.Member) {
 
 // listMembers handles GET /api/v1/hsm/members.
 func (s *Face) listMembers(c web.Context) error {
-	return web.WriteJSON(c, http.StatusOK, api.MemberList{Members: s.members("")})
+	return web.WriteJSON(c, http.StatusOK, hsmapi.MemberList{Members: s.members("")})
 }
 
 // showMember handles GET /api/v1/hsm/members/{name}.
@@ -164,7 +164,7 @@ func (s *Face) showMember(c web.Context) error {
 
 // drainMember handles POST /api/v1/hsm/members/{name}/drain.
 func (s *Face) drainMember(c web.Context) error {
-	var body api.DrainRequest
+	var body hsmapi.DrainRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (s *Face) drainMember(c web.Context) error {
 
 // activateMember handles POST /api/v1/hsm/members/{name}/activate: it answers when officers can give their shares.
 func (s *Face) activateMember(c web.Context) error {
-	var body api.ActivateRequest
+	var body hsmapi.ActivateRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -245,12 +245,12 @@ func (s *Face) verifyKeys(c web.Context) error {
 
 // ceremonies handles GET /api/v1/hsm/ceremonies.
 func (s *Face) ceremonies(c web.Context) error {
-	return web.WriteJSON(c, http.StatusOK, api.Ceremonies{Ceremonies: s.Custody.Collecting()})
+	return web.WriteJSON(c, http.StatusOK, hsmapi.Ceremonies{Ceremonies: s.Custody.Collecting()})
 }
 
 // giveShare handles POST /api/v1/hsm/ceremonies/{id}/shares.
 func (s *Face) giveShare(c web.Context) error {
-	var body api.ShareRequest
+	var body hsmapi.ShareRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}

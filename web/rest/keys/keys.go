@@ -10,10 +10,11 @@ import (
 	"net/http"
 	"slices"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/dn"
 	"chancery/internal/plaintext"
 	"chancery/ops/keys"
@@ -87,7 +88,7 @@ type Authority interface {
 
 // listKeys handles GET /api/v1/keys.
 func (s *Face) listKeys(c web.Context) error {
-	out := api.KeyList{Keys: []api.Key{}}
+	out := hsmapi.KeyList{Keys: []hsmapi.Key{}}
 	who := web.Principal(c)
 	all, err := s.Life.List(c.Request().Context())
 	if err != nil {
@@ -98,7 +99,7 @@ func (s *Face) listKeys(c web.Context) error {
 		for _, v := range k.Versions {
 			if who.May(rbac.ReadKeys, rbac.Resource{Key: k.Name}) || who.May(rbac.ReadKeys, rbac.Resource{Key: v.ClusterKey}) {
 				one := keyOf(v.Info)
-				one.Of = api.KeyVersion{
+				one.Of = hsmapi.KeyVersion{
 					Key: k.Name, KeyState: string(k.State), Version: v.Number, State: string(v.State), Current: k.Current,
 				}
 				out.Keys = append(out.Keys, one)
@@ -106,7 +107,7 @@ func (s *Face) listKeys(c web.Context) error {
 		}
 	}
 
-	slices.SortFunc(out.Keys, func(a, b api.Key) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(out.Keys, func(a, b hsmapi.Key) int { return cmp.Compare(a.Name, b.Name) })
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -151,7 +152,7 @@ func (s *Face) withExistingKey(act web.Handler) web.Handler {
 
 // inspectKey handles POST /api/v1/keys/inspect: a key generated elsewhere, before it is adopted.
 func (s *Face) inspectKey(c web.Context) error {
-	var body api.InspectRequest
+	var body hsmapi.InspectRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -181,7 +182,7 @@ func (s *Face) inspectKey(c web.Context) error {
 // openImport handles POST /api/v1/keys/import-sessions: a one-time key to wrap a private key to. The officers decide on the
 // import itself.
 func (s *Face) openImport(c web.Context) error {
-	var body api.ImportRequest
+	var body hsmapi.ImportRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -215,7 +216,7 @@ func (s *Face) certificateRequest(c web.Context) error {
 		return err
 	}
 
-	var body api.CSRRequest
+	var body hsmapi.CSRRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -240,7 +241,7 @@ func (s *Face) certificateRequest(c web.Context) error {
 		return err
 	}
 
-	return web.WriteJSON(c, http.StatusOK, api.CSR{CSR: der})
+	return web.WriteJSON(c, http.StatusOK, hsmapi.CSR{CSR: der})
 }
 
 // requireMember returns a problem if a body names no member of the cluster, or nil.
@@ -264,9 +265,9 @@ func (s *Face) key(c web.Context, name string) (hsmstore.KeyInfo, error) {
 		At("", "name")
 }
 
-func keyOf(k hsmstore.KeyInfo) api.Key {
+func keyOf(k hsmstore.KeyInfo) hsmapi.Key {
 	hash := sha256.Sum256(k.SPKI)
-	return api.Key{
+	return hsmapi.Key{
 		Name:        k.Name,
 		ID:          hex.EncodeToString(k.ID[:]),
 		Purpose:     k.Purpose.String(),
@@ -285,9 +286,9 @@ func keyOf(k hsmstore.KeyInfo) api.Key {
 	}
 }
 
-func witnessesOf(k hsmstore.KeyInfo) api.KeyWitnesses {
+func witnessesOf(k hsmstore.KeyInfo) hsmapi.KeyWitnesses {
 	if k.Witnesses == nil {
-		return api.KeyWitnesses{}
+		return hsmapi.KeyWitnesses{}
 	}
-	return api.KeyWitnesses{Keys: k.Witnesses.Names(), Quorum: k.Witnesses.Need}
+	return hsmapi.KeyWitnesses{Keys: k.Witnesses.Names(), Quorum: k.Witnesses.Need}
 }

@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"time"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/api/whyapi"
 	"chancery/audit"
 	"chancery/internal/serial"

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/web"
 	"chancery/web/problem"
 )

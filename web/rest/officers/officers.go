@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/internal/refusal"
 	"chancery/web"
 	"chancery/web/problem"
@@ -55,8 +55,8 @@ type Enrolments interface {
 	Parameters(ctx context.Context, e admin.Enrolment) ([]byte, error)
 }
 
-func enrolmentOf(e admin.Enrolment) api.Enrolment {
-	return api.Enrolment{
+func enrolmentOf(e admin.Enrolment) adminapi.Enrolment {
+	return adminapi.Enrolment{
 		ID:       e.ID,
 		Name:     e.Name,
 		Roles:    web.RoleTexts(e.Roles),
@@ -78,7 +78,7 @@ func (s *Face) officers(c web.Context) error {
 
 	r := h.Current()
 	digest := r.Digest()
-	out := api.OfficerList{Version: r.Version, RosterDigest: hex.EncodeToString(digest[:]), Roster: r, Enrolments: []api.Enrolment{}}
+	out := adminapi.OfficerList{Version: r.Version, RosterDigest: hex.EncodeToString(digest[:]), Roster: r, Enrolments: []adminapi.Enrolment{}}
 	if n := len(h.Changes); n > 0 {
 		out.Entry = h.Changes[n-1].Leaf
 	}
@@ -102,7 +102,7 @@ func (s *Face) officers(c web.Context) error {
 
 // invite handles POST /api/v1/enrolments.
 func (s *Face) invite(c web.Context) error {
-	var body api.InviteRequest
+	var body adminapi.InviteRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}

@@ -8,9 +8,9 @@ import (
 	"regexp"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/feature"
@@ -61,8 +61,8 @@ type Authority interface {
 	Shadow(ctx context.Context, profile string, json []byte, issuer string, der []byte) (ca.Shadow, error)
 }
 
-func documentOf(d policy.Document) api.Policy {
-	out := api.Policy{Kind: d.Kind, Name: d.Name, Version: d.Version, State: d.State, Author: d.Author, Leaf: d.Leaf, Document: d.JSON}
+func documentOf(d policy.Document) adminapi.Policy {
+	out := adminapi.Policy{Kind: d.Kind, Name: d.Name, Version: d.Version, State: d.State, Author: d.Author, Leaf: d.Leaf, Document: d.JSON}
 	if d.Version > 0 { // not built in
 		out.Made = &d.Made
 	}
@@ -76,7 +76,7 @@ func (s *Face) policies(c web.Context) error {
 		return err
 	}
 
-	out := api.PolicyList{Policies: []api.Policy{}}
+	out := adminapi.PolicyList{Policies: []adminapi.Policy{}}
 	for _, d := range ca.WithBuiltinProfiles(set.All()) {
 		if !feature.IsWithheld(s.Withheld, d) {
 			out.Policies = append(out.Policies, documentOf(d))
@@ -98,7 +98,7 @@ func (s *Face) policyVersions(c web.Context) error {
 		return policyProblem(err)
 	}
 
-	out := api.PolicyList{Policies: []api.Policy{}}
+	out := adminapi.PolicyList{Policies: []adminapi.Policy{}}
 	for _, d := range found {
 		out.Policies = append(out.Policies, documentOf(d))
 	}
@@ -139,7 +139,7 @@ func asWord(kind string) string {
 
 // draftPolicy handles POST /api/v1/policies/{kind}/{name}: it puts nothing into force.
 func (s *Face) draftPolicy(c web.Context) error {
-	var body api.DraftRequest
+	var body adminapi.DraftRequest
 	if err := web.ReadPolicyJSON(c, &body); err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (s *Face) draftPolicy(c web.Context) error {
 
 // plan handles POST /api/v1/policies/plan: nothing is stored.
 func (s *Face) plan(c web.Context) error {
-	var body api.PlanRequest
+	var body adminapi.PlanRequest
 	if err := web.ReadPolicyJSON(c, &body); err != nil {
 		return err
 	}
@@ -165,12 +165,12 @@ func (s *Face) plan(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	return web.WriteJSON(c, http.StatusOK, api.PolicyPlan{Warnings: warnings})
+	return web.WriteJSON(c, http.StatusOK, adminapi.PolicyPlan{Warnings: warnings})
 }
 
 // previewProfile handles POST /api/v1/profiles/{name}/preview: nothing is signed or stored.
 func (s *Face) previewProfile(c web.Context) error {
-	var body api.PreviewRequest
+	var body adminapi.PreviewRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (s *Face) previewProfile(c web.Context) error {
 		return err
 	}
 
-	out := api.Preview{Certificate: web.PEMText(p.DER), Issuer: p.Issuer, Notices: p.Notices}
+	out := adminapi.Preview{Certificate: web.PEMText(p.DER), Issuer: p.Issuer, Notices: p.Notices}
 	out.LeftOut = certprofile.LeftOut(csr, p.DER).Texts()
 	if out.Notices == nil {
 		out.Notices = []string{}
@@ -222,7 +222,7 @@ func checkMayPreview(c web.Context, document []byte) error {
 // shadow handles POST /api/v1/profiles/{name}/shadow: what a profile would make of requests that another CA answered. Nothing
 // is signed or stored.
 func (s *Face) shadow(c web.Context) error {
-	var body api.ShadowRequest
+	var body adminapi.ShadowRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -233,7 +233,7 @@ func (s *Face) shadow(c web.Context) error {
 		return problem.New(problem.BadParameter, "give 1 to %d certificates", maxShadows).At("/certificates", "")
 	}
 
-	out := api.ShadowResults{Results: []api.ShadowResult{}}
+	out := adminapi.ShadowResults{Results: []adminapi.ShadowResult{}}
 	for _, der := range body.Certificates {
 		one, err := s.shadowOf(c.Request().Context(), web.Param(c, "name", ""), body, der)
 		if err != nil {
@@ -245,19 +245,19 @@ func (s *Face) shadow(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
-func (s *Face) shadowOf(ctx context.Context, profile string, body api.ShadowRequest, der []byte) (api.ShadowResult, error) {
+func (s *Face) shadowOf(ctx context.Context, profile string, body adminapi.ShadowRequest, der []byte) (adminapi.ShadowResult, error) {
 	found, err := s.Authority.Shadow(ctx, profile, body.Document, body.Issuer, der)
 	if err != nil {
-		return api.ShadowResult{}, err
+		return adminapi.ShadowResult{}, err
 	}
 
-	out := api.ShadowResult{Differs: []api.ShadowDifference{}}
+	out := adminapi.ShadowResult{Differs: []adminapi.ShadowDifference{}}
 	if found.Refused != nil {
 		out.Refused = problem.For(found.Refused).Detail
 	}
 
 	for _, d := range found.Differs {
-		out.Differs = append(out.Differs, api.ShadowDifference{Member: d.Member, Was: d.Was, Would: d.Would})
+		out.Differs = append(out.Differs, adminapi.ShadowDifference{Member: d.Member, Was: d.Was, Would: d.Would})
 	}
 
 	return out, nil

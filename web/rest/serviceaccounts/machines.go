@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/admin/adminapi"
 	"chancery/admin/workload"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/feature"
 	"chancery/internal/certfile"
@@ -88,7 +88,7 @@ func (s *Face) machines(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	out := api.MachineList{Machines: []api.Machine{}}
+	out := adminapi.MachineList{Machines: []adminapi.Machine{}}
 	for _, m := range all {
 		out.Machines = append(out.Machines, machineOf(m))
 	}
@@ -97,7 +97,7 @@ func (s *Face) machines(c web.Context) error {
 
 // makeMachine handles POST /api/v1/machines.
 func (s *Face) makeMachine(c web.Context) error {
-	var body api.MachineRequest
+	var body adminapi.MachineRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (s *Face) clientKey(ctx context.Context, text string) (issuer, spki [32]byt
 
 // revokeMachine handles POST /api/v1/machines/{id}/revoke.
 func (s *Face) revokeMachine(c web.Context) error {
-	var body api.MachineRevocation
+	var body adminapi.MachineRevocation
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -188,8 +188,8 @@ func (s *Face) revokeMachine(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, struct{}{})
 }
 
-func machineOf(m admin.Machine) api.Machine {
-	out := api.Machine{
+func machineOf(m admin.Machine) adminapi.Machine {
+	out := adminapi.Machine{
 		ID:      m.ID,
 		Name:    m.Name,
 		Kind:    m.Kind,

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/web"
 	"chancery/web/problem"
 )
 
 // rotate handles POST /api/v1/machines/{id}/rotate.
 func (s *Face) rotate(c web.Context) error {
-	var body api.RotationRequest
+	var body adminapi.RotationRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (s *Face) rotate(c web.Context) error {
 
 // renewOwnToken handles POST /api/v1/token/renew.
 func (s *Face) renewOwnToken(c web.Context) error {
-	var body api.OwnTokenRequest
+	var body adminapi.OwnTokenRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func writeToken(c web.Context, m admin.Machine, token string) error {
 	return web.WriteJSON(c, http.StatusCreated, out)
 }
 
-func overlapOf(body api.OwnTokenRequest) time.Duration {
+func overlapOf(body adminapi.OwnTokenRequest) time.Duration {
 	if body.Overlap == nil {
 		return admin.DefaultOverlap
 	}

@@ -5,8 +5,8 @@ import (
 	"context"
 	"net/http"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/web"
 )
 

@@ -4,7 +4,7 @@ import (
 	"crypto/x509"
 	"net/http"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/formats"
 	"chancery/formats/timestamp"
 	"chancery/internal/certfile"

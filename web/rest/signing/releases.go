@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
-	"chancery/api"
 	"chancery/signing"
 	"chancery/signing/release"
 	"chancery/signing/signapi"
@@ -117,7 +117,7 @@ func (s *Signing) listMismatches(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	return web.WriteJSON(c, http.StatusOK, api.MismatchList{Mismatches: found})
+	return web.WriteJSON(c, http.StatusOK, adminapi.MismatchList{Mismatches: found})
 }
 
 // reportMismatches handles POST /api/v1/sign/releases/{id}/mismatches: the result of a comparison on the approver's machine.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/formats/pdf"
 	"chancery/internal/refusal"
 	"chancery/signing"

@@ -13,7 +13,8 @@ import (
 	"strconv"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/formats"
 	"chancery/internal/refusal"
@@ -404,7 +405,7 @@ func signatureOf(sig *signing.Signature) signapi.Signature {
 		SignedAt:    sig.Time,
 		Timestamped: sig.Stamped,
 		Chain:       web.PEMText(sig.Chain...),
-		Receipt: signapi.Receipt{
+		Receipt: api.Receipt{
 			Origin: sig.Receipt.Origin, Index: sig.Receipt.Index, Leaf: sig.Receipt.Leaf, ProofURL: sig.Receipt.ProofURL},
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/formats"
 	"chancery/internal/refusal"
 	"chancery/signing"

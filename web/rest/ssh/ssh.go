@@ -13,9 +13,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/admin/workload"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
 	"chancery/sshca"

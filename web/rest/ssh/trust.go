@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/internal/refusal"
 	"chancery/sshca"
 	"chancery/sshca/sshapi"

@@ -13,9 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/acme"
+	"chancery/acme/acmeapi"
 	"chancery/acme/validation"
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/cert"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -81,7 +82,7 @@ func orderList() *cobra.Command {
 				}
 			}
 
-			var list api.ACMEOrderList
+			var list acmeapi.ACMEOrderList
 			return v.List(c, ordersPath, q, "orders", limit, &list, func(w io.Writer) { printOrders(w, list.Orders) })
 		},
 	}
@@ -96,7 +97,7 @@ func orderList() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printOrders(w io.Writer, orders []api.ACMEOrder) {
+func printOrders(w io.Writer, orders []acmeapi.ACMEOrder) {
 	fmt.Fprintln(w, "NAMES\tSTATE\tCREATED\tORDER\tPROBLEM")
 	for _, o := range orders {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(client.JoinNames(o.Names)), states.Shown(w, string(o.Status)),
@@ -131,7 +132,7 @@ func orderShow() *cobra.Command {
 }
 
 func showOrder(c *cobra.Command, v *client.View, id string) error {
-	var t api.ACMETimeline
+	var t acmeapi.ACMETimeline
 	return v.Show(c, "/api/v1/acme/orders/"+url.PathEscape(id), &t, func(w io.Writer) { printTimeline(w, &t) })
 }
 
@@ -142,7 +143,7 @@ func showRefused(c *cobra.Command, v *client.View, id string) error {
 		return fmt.Errorf("%w; problems that clients recover from automatically, like badNonce, are not kept", err)
 	}
 
-	var r api.ACMEIncident
+	var r acmeapi.ACMEIncident
 	if err := json.Unmarshal(raw, &r); err != nil {
 		return fmt.Errorf("reading the server's response: %w", err)
 	}
@@ -156,13 +157,13 @@ func showRefused(c *cobra.Command, v *client.View, id string) error {
 	})
 }
 
-func printIncident(w io.Writer, r *api.ACMEIncident) {
+func printIncident(w io.Writer, r *acmeapi.ACMEIncident) {
 	fmt.Fprintf(w, "refused\t%s: %s from %s (%s)\n\t%s\n",
 		r.At.UTC().Format(time.RFC3339), plaintext.Visible(r.Path), plaintext.Visible(r.Client), plaintext.Visible(r.Agent),
 		plaintext.Visible(problemText(r.Problem)))
 }
 
-func printTimeline(w io.Writer, t *api.ACMETimeline) {
+func printTimeline(w io.Writer, t *acmeapi.ACMETimeline) {
 	lines := [][2]string{
 		{"order", t.Order.ID}, {"status", states.Shown(w, string(t.Order.Status))}, {"names", client.JoinNames(t.Order.Names)},
 		{"made", t.Order.Created.UTC().Format(time.RFC3339)}, {"expires", t.Order.Expires.UTC().Format(time.RFC3339)},
@@ -247,7 +248,7 @@ type attempt struct {
 }
 
 func testOrder(c *cobra.Command, v *client.View, id string) error {
-	var t api.ACMETimeline
+	var t acmeapi.ACMETimeline
 	if err := v.API.Get(c.Context(), "/api/v1/acme/orders/"+url.PathEscape(id), &t); err != nil {
 		return err
 	}
@@ -291,8 +292,8 @@ func testOrder(c *cobra.Command, v *client.View, id string) error {
 }
 
 // toTest returns the challenges that the client chose or, if it chose none, all.
-func toTest(all []api.ACMEChallenge) []api.ACMEChallenge {
-	var tried []api.ACMEChallenge
+func toTest(all []acmeapi.ACMEChallenge) []acmeapi.ACMEChallenge {
+	var tried []acmeapi.ACMEChallenge
 	for _, ch := range all {
 		if len(ch.Steps) > 0 || ch.Problem != nil {
 			tried = append(tried, ch)
@@ -310,7 +311,7 @@ func accountList() *cobra.Command {
 	c := &cobra.Command{
 		Use: "list", Short: "List accounts, newest first", Args: command.NoArgs, Example: "  chancery acme account list --limit 500",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list api.ACMEAccountList
+			var list acmeapi.ACMEAccountList
 			return v.List(c, accountsPath, url.Values{}, "accounts", limit, &list, func(w io.Writer) { printAccounts(w, list.Accounts) })
 		},
 	}
@@ -320,7 +321,7 @@ func accountList() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printAccounts(w io.Writer, accounts []api.ACMEAccount) {
+func printAccounts(w io.Writer, accounts []acmeapi.ACMEAccount) {
 	fmt.Fprintln(w, "CONTACT\tSTATE\tCREATED\tPROVISIONER\tGROUP\tACCOUNT")
 	for _, a := range accounts {
 		contact := cmp.Or(strings.ReplaceAll(strings.Join(a.Contact, ", "), "mailto:", ""), "-")
@@ -342,7 +343,7 @@ func accountShow() *cobra.Command {
 			}
 
 			show := func(id string) error {
-				var a api.ACMEAccountDetail
+				var a acmeapi.ACMEAccountDetail
 				return v.Show(c, accountsPath+"/"+url.PathEscape(id), &a, func(w io.Writer) { printAccount(w, &a) })
 			}
 			return client.ByIDOrName(id, show, func() (string, error) { return accountID(c, &v.API, id) })
@@ -353,7 +354,7 @@ func accountShow() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printAccount(w io.Writer, a *api.ACMEAccountDetail) {
+func printAccount(w io.Writer, a *acmeapi.ACMEAccountDetail) {
 	for _, l := range [][2]string{
 		{"account", a.Account.ID}, {"status", string(a.Account.Status)}, {"contact", strings.Join(a.Account.Contact, " ")},
 		{"made", a.Account.Created.UTC().Format(time.RFC3339)},
@@ -410,7 +411,7 @@ func (e ending) complete(c *cobra.Command) {
 	r.Flags(c)
 }
 
-func bindingState(b *api.Binding) string {
+func bindingState(b *acmeapi.Binding) string {
 	switch {
 	case b.Revoked != nil:
 		return "revoked"
@@ -453,7 +454,7 @@ func eabCreate() *cobra.Command {
 				return err
 			}
 
-			var b api.Binding
+			var b acmeapi.Binding
 			return v.Print(c, raw, &b, func(w io.Writer) { printNewKey(w, &b) })
 		},
 	}
@@ -468,7 +469,7 @@ func eabCreate() *cobra.Command {
 }
 
 // printNewKey prints an external account key, and how to use it.
-func printNewKey(w io.Writer, b *api.Binding) {
+func printNewKey(w io.Writer, b *acmeapi.Binding) {
 	fmt.Fprintf(w, "kid\t%s\nkey\t%s\nuntil\t%s\n",
 		plaintext.Visible(b.KID), plaintext.Visible(b.Key), b.Expires.UTC().Format(time.RFC3339))
 
@@ -491,7 +492,7 @@ func eabList() *cobra.Command {
 	c := &cobra.Command{
 		Use: "list", Short: "List external account keys, newest first", Args: command.NoArgs, Example: "  chancery acme eab list",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list api.BindingList
+			var list acmeapi.BindingList
 			return v.List(c, bindingsPath, url.Values{}, "bindings", limit, &list, func(w io.Writer) { printBindings(w, list.Bindings) })
 		},
 	}
@@ -501,7 +502,7 @@ func eabList() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printBindings(w io.Writer, bindings []api.Binding) {
+func printBindings(w io.Writer, bindings []acmeapi.Binding) {
 	fmt.Fprintln(w, "LABEL\tSTATE\tEXPIRES\tPROVISIONER\tGROUP\tACCOUNTS\tKID")
 	for _, b := range bindings {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n",
@@ -521,7 +522,7 @@ func eabShow() *cobra.Command {
 			return err
 		}
 
-		b, err := bindings.Only(c, &v.API, word, url.Values{}, func(b api.Binding) bool { return b.KID == word || b.Label == word })
+		b, err := bindings.Only(c, &v.API, word, url.Values{}, func(b acmeapi.Binding) bool { return b.KID == word || b.Label == word })
 		if err != nil {
 			return err
 		}
@@ -532,7 +533,7 @@ func eabShow() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printBinding(w io.Writer, b api.Binding) {
+func printBinding(w io.Writer, b acmeapi.Binding) {
 	allowed := "one"
 	if b.Reusable {
 		allowed = "any number"

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/api"
+	"chancery/acme/acmeapi"
 	"chancery/test/kit/expect"
 )
 
@@ -13,7 +13,7 @@ type terminal struct{ strings.Builder }
 func (*terminal) TerminalWidth() int { return 100 }
 
 func TestNewKeyComesWithClientCommandsOnlyInAPipe(t *testing.T) {
-	key := &api.Binding{KID: "KID", Key: "KEY", Directory: "https://ca.test/acme/directory"}
+	key := &acmeapi.Binding{KID: "KID", Key: "KEY", Directory: "https://ca.test/acme/directory"}
 	const credentials = "kid\tKID\nkey\tKEY\nuntil\t0001-01-01T00:00:00Z\n\n"
 
 	var screen terminal

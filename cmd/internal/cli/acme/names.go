@@ -8,21 +8,21 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/api"
+	"chancery/acme/acmeapi"
 	"chancery/cmd/internal/cli/client"
 	"chancery/internal/plaintext"
 )
 
 var (
-	orders   = client.Listing[api.ACMEOrder]{Noun: "order", Path: ordersPath, Member: "orders", Print: printOrders}
-	accounts = client.Listing[api.ACMEAccount]{Noun: "account", Path: accountsPath, Member: "accounts", Print: printAccounts}
-	bindings = client.Listing[api.Binding]{Noun: "external account key", Path: bindingsPath, Member: "bindings", Print: printBindings}
+	orders   = client.Listing[acmeapi.ACMEOrder]{Noun: "order", Path: ordersPath, Member: "orders", Print: printOrders}
+	accounts = client.Listing[acmeapi.ACMEAccount]{Noun: "account", Path: accountsPath, Member: "accounts", Print: printAccounts}
+	bindings = client.Listing[acmeapi.Binding]{Noun: "external account key", Path: bindingsPath, Member: "bindings", Print: printBindings}
 )
 
 // withOrder acts on the order that a word means: its ID, its URL, or a name in it.
 func withOrder(c *cobra.Command, v *client.View, word string, act func(*cobra.Command, *client.View, string) error) error {
 	byName := func() (string, error) {
-		order, err := orders.Only(c, &v.API, word, url.Values{"name": {word}}, func(api.ACMEOrder) bool { return true })
+		order, err := orders.Only(c, &v.API, word, url.Values{"name": {word}}, func(acmeapi.ACMEOrder) bool { return true })
 		return order.ID, err
 	}
 
@@ -35,7 +35,7 @@ func accountID(c *cobra.Command, r *client.Remote, contact string) (string, erro
 	isMeant := func(given string) bool {
 		return strings.EqualFold(given, contact) || strings.EqualFold(given, "mailto:"+contact)
 	}
-	account, err := accounts.Only(c, r, contact, url.Values{}, func(a api.ACMEAccount) bool {
+	account, err := accounts.Only(c, r, contact, url.Values{}, func(a acmeapi.ACMEAccount) bool {
 		return slices.ContainsFunc(a.Contact, isMeant)
 	})
 	return account.ID, err
@@ -53,6 +53,6 @@ func refuseContact(c *cobra.Command, r *client.Remote, contact string) (string, 
 
 // bindingID counts revoked keys too, so that a label never stands for the replacement of a key that has leaked.
 func bindingID(c *cobra.Command, r *client.Remote, label string) (string, error) {
-	binding, err := bindings.Only(c, r, label, url.Values{}, func(b api.Binding) bool { return b.Label == label })
+	binding, err := bindings.Only(c, r, label, url.Values{}, func(b acmeapi.Binding) bool { return b.Label == label })
 	return binding.KID, err
 }

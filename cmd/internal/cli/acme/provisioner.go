@@ -10,8 +10,8 @@ import (
 
 	"chancery/acme"
 	"chancery/acme/validation"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/admin/adminapi"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -108,7 +108,7 @@ func provisionerList() *cobra.Command {
 			return err
 		}
 
-		list := api.PolicyList{Policies: append([]api.Policy{}, inForce...)}
+		list := adminapi.PolicyList{Policies: append([]adminapi.Policy{}, inForce...)}
 		return v.PrintItem(c, list, func(w io.Writer) { printProvisioners(w, inForce) })
 	}
 
@@ -116,7 +116,7 @@ func provisionerList() *cobra.Command {
 	return command.Needs(c, rbac.ReadPolicies)
 }
 
-func printProvisioners(w io.Writer, list []api.Policy) {
+func printProvisioners(w io.Writer, list []adminapi.Policy) {
 	client.Row(w, "NAME", "PROFILE", "NAMES", "ACCOUNTS", "DIRECTORY")
 	for _, one := range list {
 		var p acme.Provisioner

@@ -27,10 +27,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
 	"chancery/admin/terms"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca/certprofile"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
@@ -47,7 +47,7 @@ import (
 
 // Proposal is a proposal as the server presents it, which an officer checks before signing.
 type Proposal struct {
-	api.Approval
+	adminapi.Approval
 	inForce *quorum.Roster // as reported by the server; nil: not fetched
 
 	peopleShown bool // the introduction has listed the changes of people, so the rows need not
@@ -91,7 +91,7 @@ func approveList() *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), answer)
 			}
 
-			var list api.ApprovalList
+			var list adminapi.ApprovalList
 			if err := json.Unmarshal(answer, &list); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
@@ -128,7 +128,7 @@ func approveList() *cobra.Command {
 	return command.Needs(c, rbac.ReviewApprovals)
 }
 
-func approvalCount(votes []api.Vote) (n int) {
+func approvalCount(votes []adminapi.Vote) (n int) {
 	for _, v := range votes {
 		if v.Decision == quorum.Approve.String() {
 			n++
@@ -259,7 +259,7 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 			}
 
 			var answer json.RawMessage
-			body := api.VoteRequest{Officer: officer, Decision: d.String(), Signature: sig, Reason: reason, Checked: checked}
+			body := adminapi.VoteRequest{Officer: officer, Decision: d.String(), Signature: sig, Reason: reason, Checked: checked}
 			if err := r.Post(c.Context(), "/api/v1/approvals/"+url.PathEscape(id)+"/votes", body, &answer); err != nil {
 				return err
 			}
@@ -360,7 +360,7 @@ func fetchFrom(ctx context.Context, r *client.Remote, path string) (a *Proposal,
 	}
 
 	if a.Action == quorum.ChangeRoster {
-		var v api.OfficerList
+		var v adminapi.OfficerList
 		asked, _ := quorum.DecodeProposal(a.Proposal) // check refuses one that cannot be read
 		if err := r.Get(ctx, "/api/v1/officers?earlier="+quorum.HexHash(asked.Roster), &v); err != nil {
 			return nil, nil, err

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 )
@@ -19,7 +19,7 @@ func requestIDs(state string) command.Words {
 			path += "?state=" + state
 		}
 
-		var list api.ApprovalList
+		var list adminapi.ApprovalList
 		if !client.FetchForCompletion(ctx, c, path, &list) {
 			return nil
 		}
@@ -33,7 +33,7 @@ func requestIDs(state string) command.Words {
 }
 
 func officerNames(ctx context.Context, c *cobra.Command) (out []string) {
-	var list api.ApprovalList
+	var list adminapi.ApprovalList
 	if !client.FetchForCompletion(ctx, c, "/api/v1/approvals?state=pending", &list) {
 		return nil
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
-	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/plaintext"
@@ -60,7 +60,7 @@ var (
 )
 
 // summary says on one line, in the released words, what a request is for. chancery approve show has what the officers sign.
-func summary(a api.Approval) string {
+func summary(a adminapi.Approval) string {
 	if p, err := signing.SignRelease.Decode(a.Parameters); err == nil && a.Action == admin.SignRelease {
 		return fmt.Sprintf("sign a release with key %s (signatures: %d)", p.Key, p.Signatures)
 	}

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/api"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cmdline"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/plaintext"
 	"chancery/ops/keys"
 )
@@ -69,7 +69,7 @@ func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote)
 
 // warnOfFewerHSMs names the HSMs that will not hold a new ML-DSA key.
 func (a *Proposal) warnOfFewerHSMs(ctx context.Context, w io.Writer, r *client.Remote) {
-	var cluster api.MemberList
+	var cluster hsmapi.MemberList
 	if !keys.MakesMLDSA(a.Action, a.Parameters) || r.Get(ctx, "/api/v1/hsm/members", &cluster) != nil {
 		return
 	}

@@ -19,9 +19,9 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
 	"chancery/admin/terms"
-	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -174,7 +174,7 @@ func (a *Proposal) printMismatches(ctx context.Context, w io.Writer, r *client.R
 		return nil
 	}
 
-	var all api.MismatchList
+	var all adminapi.MismatchList
 	path := "/api/v1/sign/releases/" + url.PathEscape(a.ID) + "/mismatches"
 	if own != nil && a.State == admin.Pending && !command.IsDryRun(ctx) {
 		err = r.Post(ctx, path, own, &all)

@@ -13,14 +13,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
 	"chancery/admin/terms"
-	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/ops/requests"
@@ -147,7 +148,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 }
 
 // sign makes the proposal of an officer who asks, and returns it with the parameters that it is for.
-func (g *Request) sign(ctx context.Context, action string, acts []string, canonical []byte) (signed []byte, by api.AskedBy, err error) {
+func (g *Request) sign(ctx context.Context, action string, acts []string, canonical []byte) (signed []byte, by adminapi.AskedBy, err error) {
 	if g.officer == "" || g.key == "" {
 		return nil, by, exit.Errorf(exit.Usage, "--officer NAME and --officer-key FILE must be used together")
 	}
@@ -156,7 +157,7 @@ func (g *Request) sign(ctx context.Context, action string, acts []string, canoni
 		return nil, by, exit.With(exit.Auth, err)
 	}
 
-	var list api.ApprovalList
+	var list adminapi.ApprovalList
 	if err := g.API.Get(ctx, "/api/v1/approvals?state=pending", &list); err != nil {
 		return nil, by, err
 	}
@@ -184,8 +185,8 @@ func (g *Request) sign(ctx context.Context, action string, acts []string, canoni
 
 // withTerms adds the terms that the server derives. It takes nothing else from the server, and no terms that the voters could not read.
 func (g *Request) withTerms(ctx context.Context, action string, canonical []byte) ([]byte, error) {
-	var draft api.Draft
-	err := g.API.Post(command.ChangesNothing(ctx), "/api/v1/approvals/terms", api.Draft{Action: action, Parameters: canonical}, &draft)
+	var draft adminapi.Draft
+	err := g.API.Post(command.ChangesNothing(ctx), "/api/v1/approvals/terms", adminapi.Draft{Action: action, Parameters: canonical}, &draft)
 	if err != nil {
 		return nil, err
 	}
@@ -275,7 +276,7 @@ func (g *Request) stage(ctx context.Context, a *Proposal) string {
 		return fmt.Sprintf("waits for %d more approvals", max(0, a.Quorum-approvalCount(a.Votes)))
 	}
 
-	var list api.Ceremonies
+	var list hsmapi.Ceremonies
 	if err := g.API.Get(ctx, "/api/v1/hsm/ceremonies", &list); err == nil && len(list.Ceremonies) > 0 {
 		return "HSM " + list.Ceremonies[0].Member + " waits for " + client.WaitsFor(list.Ceremonies[0])
 	}
@@ -294,7 +295,7 @@ func (g *Request) Resume(cmd *cobra.Command, action string, parameters any) (ask
 		return false, err
 	}
 
-	var list api.ApprovalList
+	var list adminapi.ApprovalList
 	if err := g.API.Get(cmd.Context(), "/api/v1/approvals?state=pending", &list); err != nil {
 		return false, err
 	}

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
-	"chancery/api"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -26,8 +26,8 @@ var cannotPlan = []int{http.StatusForbidden, http.StatusNotFound, http.StatusMet
 
 // PlanPolicies has the server check changes as it would for a request, and prints whom they affect.
 func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []policy.Change) error {
-	var plan api.PolicyPlan
-	err := r.Post(command.ChangesNothing(ctx), "/api/v1/policies/plan", api.PlanRequest{Changes: changes}, &plan)
+	var plan adminapi.PolicyPlan
+	err := r.Post(command.ChangesNothing(ctx), "/api/v1/policies/plan", adminapi.PlanRequest{Changes: changes}, &plan)
 	if answer, ok := errors.AsType[client.StatusError](err); ok && slices.Contains(cannotPlan, answer.Status) {
 		_, err := fmt.Fprintf(w, "The server has not checked these changes: %s\n", plaintext.Visible(err.Error()))
 		return err

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
@@ -33,7 +33,7 @@ func Command() *cobra.Command {
 
 func writeCommand(use, example string) *cobra.Command {
 	r := client.Remote{Slow: true}
-	var asked api.WriteBackup
+	var asked hsmapi.WriteBackup
 	var asJSON bool
 	c := &cobra.Command{
 		Use: use, Short: "Back up the database, the journals and the wrapped keys now",
@@ -48,7 +48,7 @@ func writeCommand(use, example string) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			progress := command.ProgressOf(c)
 			progress.Show("writing the backup")
-			var answer api.BackupSets
+			var answer hsmapi.BackupSets
 			err := r.Post(c.Context(), "/api/v1/backups", asked, &answer)
 			progress.End()
 			if err != nil {
@@ -66,7 +66,7 @@ func writeCommand(use, example string) *cobra.Command {
 }
 
 // report prints the sets that were written, and returns the failures.
-func report(c *cobra.Command, answer api.BackupSets, asJSON bool) error {
+func report(c *cobra.Command, answer hsmapi.BackupSets, asJSON bool) error {
 	var text strings.Builder
 	var failures []error
 	for _, set := range answer.Sets {

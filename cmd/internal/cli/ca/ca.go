@@ -19,8 +19,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
@@ -29,6 +29,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
@@ -71,7 +72,7 @@ func caRequestCommand() *cobra.Command {
 				return err
 			}
 
-			var answer api.CSR
+			var answer hsmapi.CSR
 			if err := r.Post(c.Context(), "/api/v1/keys/"+url.PathEscape(name)+"/certificate-request", map[string]any{"subject": subject},
 				&answer); err != nil {
 				return err
@@ -91,7 +92,7 @@ func caRequestCommand() *cobra.Command {
 	command.OutOrStdoutFlag(c, &out, "file for the request, PEM; default standard output")
 	c.Flags().Var(dn.Flag{Name: &subject}, "subject",
 		"subject for a key that signs code, documents or time-stamps; an issuer's key has its own")
-	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.Purpose == audit.PurposeIssuer.String() }))
+	command.CompleteArg(c, client.KeyNames(func(k hsmapi.Key) bool { return k.Purpose == audit.PurposeIssuer.String() }))
 	return command.Needs(c, rbac.ManageKeys)
 }
 
@@ -133,7 +134,7 @@ func caAdoptCommand() *cobra.Command {
 	c.Flags().Uint64Var(&a.p.CRLNumber, "crl-number", 0, "the last CRL number that the CA used, if higher than that of --crl")
 	c.Flags().StringSliceVar(&a.p.CRLURLs, "crl-url", nil, "URL of the CRL as given in the old CA's certificates; "+
 		"publish the new CRLs there")
-	command.CompleteFlag(c, "issuer-key", client.KeyNames(func(k api.Key) bool { return k.Purpose == audit.PurposeIssuer.String() }))
+	command.CompleteFlag(c, "issuer-key", client.KeyNames(func(k hsmapi.Key) bool { return k.Purpose == audit.PurposeIssuer.String() }))
 	return command.Needs(c, rbac.RevokeCertificates, rbac.ReadApprovals, rbac.Propose)
 }
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca/oldca"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"

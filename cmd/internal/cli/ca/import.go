@@ -15,8 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
+	"chancery/admin/adminapi"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca/oldca"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -313,7 +314,7 @@ func caCertificatesCommand() *cobra.Command {
 type shadowResult struct {
 	Where  string `json:"where"`
 	Serial string `json:"serial"`
-	api.ShadowResult
+	adminapi.ShadowResult
 }
 
 func caShadowCommand() *cobra.Command {

@@ -11,8 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/admin/adminapi"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/drill"
 	"chancery/ca/renewal"
@@ -56,7 +57,7 @@ func caRotateCommand() *cobra.Command {
 				return err
 			}
 
-			var now api.PolicyList
+			var now adminapi.PolicyList
 			if err := g.API.Get(c.Context(), "/api/v1/policies", &now); err != nil {
 				return err
 			}
@@ -119,7 +120,7 @@ func caRotateCommand() *cobra.Command {
 }
 
 // requestSuccession asks the officers to replace an issuer in one vote, unless the server has asked already.
-func requestSuccession(c *cobra.Command, g *approve.Request, h *cas.Snapshot, policies []api.Policy, name, to, cn string) error {
+func requestSuccession(c *cobra.Command, g *approve.Request, h *cas.Snapshot, policies []adminapi.Policy, name, to, cn string) error {
 	p, err := cas.PlanSuccession(h, policies, name, to, cn)
 	if err != nil {
 		return err

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/approve"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
-	"chancery/api"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -218,7 +218,7 @@ func signAll(ctx context.Context, r client.Remote, dir string) error {
 	}
 
 	for {
-		var list api.ApprovalList
+		var list adminapi.ApprovalList
 		if err := r.Get(ctx, "/api/v1/approvals?state=pending", &list); err != nil && ctx.Err() == nil {
 			return err
 		}

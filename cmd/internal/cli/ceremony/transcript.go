@@ -12,8 +12,8 @@ import (
 	"golang.org/x/mod/sumdb/note"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
-	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/ops/cas"
@@ -35,7 +35,7 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*c
 	}
 	t.Replacement = bundle.Replacement
 
-	var officers api.OfficerList
+	var officers adminapi.OfficerList
 	if err := r.Get(ctx, "/api/v1/officers", &officers); err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*c
 		}
 	}
 
-	var list api.ApprovalList
+	var list adminapi.ApprovalList
 	if err := r.Get(ctx, "/api/v1/approvals?state=done", &list); err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func addCertificate(
 }
 
 // warrantOf joins a proposal with the signatures that approved it.
-func warrantOf(a *api.Approval, roster quorum.Roster) *quorum.Warrant {
+func warrantOf(a *adminapi.Approval, roster quorum.Roster) *quorum.Warrant {
 	w := &quorum.Warrant{Proposal: a.Proposal, Roster: roster}
 	for _, v := range a.Votes {
 		o, ok := roster.Officer(v.Officer)

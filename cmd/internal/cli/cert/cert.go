@@ -16,8 +16,8 @@ import (
 	"github.com/cloudflare/cfssl/certinfo"
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
 	"chancery/cmd/internal/cli/client"
@@ -28,7 +28,6 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
-	"chancery/signing/signapi"
 )
 
 // Command returns chancery cert.
@@ -167,7 +166,7 @@ func certShowCommand() *cobra.Command {
 
 			var f api.CertificateDetail
 			return v.Print(c, raw, &f, func(w io.Writer) {
-				receipt, none := cmp.Or(f.Receipt, &signapi.Receipt{}), new(string)
+				receipt, none := cmp.Or(f.Receipt, &api.Receipt{}), new(string)
 				ledger := fmt.Sprintf("entry %d, proof: %s", receipt.Index, receipt.ProofURL)
 				if f.Foreign {
 					ledger = "no entry: another CA issued it before its issuer was adopted"

@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca/endpoint"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"

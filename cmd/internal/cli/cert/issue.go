@@ -27,9 +27,10 @@ import (
 	"go.step.sm/crypto/pemutil"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
 	"chancery/cmd/internal/cli/client"
@@ -168,9 +169,9 @@ var spacedWords = regexp.MustCompile(`^\s*[^\s.:@,]+,?\s+\S`)
 // may list several hosts. For a caller who may not read policies, the built-in profile of that name decides.
 func (is *issuance) takesAnyCommonName(ctx context.Context) bool {
 	prof := certprofile.Builtin()[is.ask.Profile]
-	var list api.PolicyList
+	var list adminapi.PolicyList
 	if err := is.API.Get(ctx, "/api/v1/policies/profile/"+url.PathEscape(is.ask.Profile), &list); err == nil {
-		if at := slices.IndexFunc(list.Policies, func(p api.Policy) bool { return p.State == policy.Active }); at >= 0 {
+		if at := slices.IndexFunc(list.Policies, func(p adminapi.Policy) bool { return p.State == policy.Active }); at >= 0 {
 			prof, _ = certprofile.Read(is.ask.Profile, list.Policies[at].Document) // a newer server's may be unreadable
 		}
 	}
@@ -392,7 +393,7 @@ func (is *issuance) issuedSerial(c *cobra.Command, raw json.RawMessage) (string,
 	}
 
 	id := plaintext.Visible(answer.ID)
-	switch answer.State {
+	switch admin.State(answer.State) {
 	case admin.Done:
 		return path.Base(answer.Certificate), nil
 	case admin.Pending, admin.Approved:

@@ -16,8 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/cmd/internal/cli/client"

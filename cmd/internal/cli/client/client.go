@@ -27,6 +27,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -450,8 +451,8 @@ func (r *Remote) sign(req *http.Request, body []byte, name, file string) error {
 		return err
 	}
 
-	header := api.OfficerHeader{Officer: name, Time: now.Unix(), Nonce: nonce[:], Signature: sig}
-	if len(body) > api.LongSignedBody { // servers up to 0.4.0 refuse the member
+	header := adminapi.OfficerHeader{Officer: name, Time: now.Unix(), Nonce: nonce[:], Signature: sig}
+	if len(body) > adminapi.LongSignedBody { // servers up to 0.4.0 refuse the member
 		header.BodySHA256 = sum[:]
 	}
 	text, err := json.Marshal(header)

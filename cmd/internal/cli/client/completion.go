@@ -6,10 +6,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/ca"
 	"chancery/cmd/internal/cli/command"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 )
 
 // FetchForCompletion queries the server with a command's flags. On failure the result is empty.
@@ -27,7 +28,7 @@ func FetchForCompletion(ctx context.Context, c *cobra.Command, path string, into
 // MemberNames returns the members in any of the given states, or all if none is given.
 func MemberNames(states ...hsmstore.State) command.Words {
 	return func(ctx context.Context, c *cobra.Command) (out []string) {
-		var list api.MemberList
+		var list hsmapi.MemberList
 		if !FetchForCompletion(ctx, c, "/api/v1/hsm/members", &list) {
 			return nil
 		}
@@ -43,9 +44,9 @@ func MemberNames(states ...hsmstore.State) command.Words {
 }
 
 // KeyNames are the keys that match a condition; nil: all.
-func KeyNames(which func(api.Key) bool) command.Words {
+func KeyNames(which func(hsmapi.Key) bool) command.Words {
 	return func(ctx context.Context, c *cobra.Command) (out []string) {
-		var list api.KeyList
+		var list hsmapi.KeyList
 		if !FetchForCompletion(ctx, c, "/api/v1/keys", &list) {
 			return nil
 		}
@@ -77,7 +78,7 @@ func NamesIn[Response any](path string, names func(Response) []string) command.W
 
 // PolicyNames returns the policies of a kind that are in force.
 func PolicyNames(kind string) command.Words {
-	return NamesIn("/api/v1/policies", func(list api.PolicyList) (names []string) {
+	return NamesIn("/api/v1/policies", func(list adminapi.PolicyList) (names []string) {
 		for _, p := range withDefaultProvisioner(list) {
 			if p.Kind == kind {
 				names = append(names, p.Name)

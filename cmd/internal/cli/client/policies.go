@@ -3,26 +3,26 @@ package client
 import (
 	"context"
 
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
-	"chancery/api"
 	"chancery/feature"
 )
 
 // PoliciesInForce returns the policies that apply now. The API lists the built-in ACME provisioner apart; here it is one of them.
-func (r *Remote) PoliciesInForce(ctx context.Context) ([]api.Policy, error) {
-	var list api.PolicyList
+func (r *Remote) PoliciesInForce(ctx context.Context) ([]adminapi.Policy, error) {
+	var list adminapi.PolicyList
 	if err := r.Get(ctx, "/api/v1/policies", &list); err != nil {
 		return nil, err
 	}
 	return withDefaultProvisioner(list), nil
 }
 
-func withDefaultProvisioner(list api.PolicyList) []api.Policy {
+func withDefaultProvisioner(list adminapi.PolicyList) []adminapi.Policy {
 	if list.DefaultProvisioner == nil {
 		return list.Policies
 	}
 
-	return append(list.Policies, api.Policy{
+	return append(list.Policies, adminapi.Policy{
 		Kind:     feature.ProvisionerPolicy,
 		Name:     feature.DefaultProvisioner,
 		State:    policy.Active,

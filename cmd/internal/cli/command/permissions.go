@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 )
 
 // The annotations in which a command carries its declaration.

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"

@@ -11,12 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin/requesters"
-	"chancery/api"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/feature/connect"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/ops/opsapi"
 )
 
 // finish prints the lines of a request that is done, and then waits for their first use if that was asked for.
@@ -39,7 +39,7 @@ func (o *connection) printLines(c *cobra.Command, path, id string) error {
 		path += "?token_file=" + url.QueryEscape(o.out)
 	}
 
-	var setup api.Connection
+	var setup opsapi.Connection
 	if err := o.API.Get(c.Context(), path, &setup); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (o *connection) awaitArrival(c *cobra.Command, path string) error {
 
 	var reported time.Time
 	for {
-		var setup api.Connection
+		var setup opsapi.Connection
 		if err := o.API.Get(c.Context(), path+"?first_request=true", &setup); err != nil {
 			return err
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"

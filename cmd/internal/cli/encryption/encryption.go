@@ -15,15 +15,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/key"
 	"chancery/cmd/internal/cmdline"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/plaintext"
 	"chancery/kms"
 	"chancery/kms/blob"
+	"chancery/kms/kmsapi"
 )
 
 // Command returns chancery sealing.
@@ -36,10 +37,10 @@ func Command() *cobra.Command {
 	return c
 }
 
-var sealingNames = client.KeyNames(func(k api.Key) bool { return k.Purpose == "sealing" && !strings.Contains(k.Name, ".v") })
+var sealingNames = client.KeyNames(func(k hsmapi.Key) bool { return k.Purpose == "sealing" && !strings.Contains(k.Name, ".v") })
 
 func findSealingKey(ctx context.Context, r *client.Remote, name string) (kms.Description, error) {
-	var list api.SealingKeys
+	var list kmsapi.SealingKeys
 	err := r.Get(ctx, "/api/v1/sealing/keys", &list)
 	for _, k := range list.Keys {
 		if k.Name == name && k.Purpose == "sealing" && len(k.Versions) > 0 {
@@ -59,7 +60,7 @@ func sealingListCommand() *cobra.Command {
 		Use: "list", Short: "List the encryption and decryption keys that you may use or read", Args: command.NoArgs,
 		Example: "  chancery encryption list",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list api.SealingKeys
+			var list kmsapi.SealingKeys
 			return v.Show(c, "/api/v1/sealing/keys", &list, func(w io.Writer) {
 				fmt.Fprintln(w, "NAME\tALGORITHM\tSTATE\tVERSION\tID")
 				for _, k := range list.Keys {

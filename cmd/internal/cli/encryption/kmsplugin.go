@@ -16,8 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -25,6 +25,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
+	"chancery/kms/kmsapi"
 	"chancery/kms/kmsplugin"
 	"chancery/signing/agent"
 )
@@ -146,15 +147,15 @@ func (k *clusterSealer) checkOpens(ctx context.Context) error {
 }
 
 func (k *clusterSealer) Encrypt(ctx context.Context, plaintext []byte) ([]byte, string, error) {
-	var r api.Sealed
-	err := k.server.Post(ctx, "/api/v1/sealing/seal", api.SealRequest{Key: k.key, Plaintext: plaintext, Context: kubernetesContext}, &r)
+	var r kmsapi.Sealed
+	err := k.server.Post(ctx, "/api/v1/sealing/seal", kmsapi.SealRequest{Key: k.key, Plaintext: plaintext, Context: kubernetesContext}, &r)
 	return r.Ciphertext, kubernetesKeyID(r.Key, r.Version, r.VersionEntry), err
 }
 
 // Decrypt names no key, so that what an earlier --key sealed still opens.
 func (k *clusterSealer) Decrypt(ctx context.Context, ciphertext []byte) ([]byte, error) {
-	var r api.Sealed
-	err := k.server.Post(ctx, "/api/v1/sealing/open", api.SealRequest{Ciphertext: ciphertext, Context: kubernetesContext}, &r)
+	var r kmsapi.Sealed
+	err := k.server.Post(ctx, "/api/v1/sealing/open", kmsapi.SealRequest{Ciphertext: ciphertext, Context: kubernetesContext}, &r)
 	return r.Plaintext, err
 }
 

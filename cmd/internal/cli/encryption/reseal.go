@@ -12,8 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
@@ -21,6 +20,7 @@ import (
 	"chancery/kms/blob"
 	"chancery/kms/envelope"
 	"chancery/kms/foreign"
+	"chancery/kms/kmsapi"
 )
 
 // The prefixes of keys at other services.
@@ -258,26 +258,26 @@ type ownKey struct {
 	name   string
 }
 
-func (k ownKey) request(ciphertext string, b blob.Binding) api.SealRequest {
+func (k ownKey) request(ciphertext string, b blob.Binding) kmsapi.SealRequest {
 	sealed, _ := blob.FromText(ciphertext) // its form has been checked
-	return api.SealRequest{Key: k.name, Ciphertext: sealed, Context: b.Context, AAD: b.AAD}
+	return kmsapi.SealRequest{Key: k.name, Ciphertext: sealed, Context: b.Context, AAD: b.AAD}
 }
 
 func (k ownKey) Encrypt(ctx context.Context, plaintext []byte, b blob.Binding) (string, error) {
-	var r api.Sealed
+	var r kmsapi.Sealed
 	err := k.server.Post(ctx,
-		"/api/v1/sealing/seal", api.SealRequest{Key: k.name, Plaintext: plaintext, Context: b.Context, AAD: b.AAD}, &r)
+		"/api/v1/sealing/seal", kmsapi.SealRequest{Key: k.name, Plaintext: plaintext, Context: b.Context, AAD: b.AAD}, &r)
 	return base64.StdEncoding.EncodeToString(r.Ciphertext), err
 }
 
 func (k ownKey) Decrypt(ctx context.Context, ciphertext string, b blob.Binding) ([]byte, error) {
-	var r api.Sealed
+	var r kmsapi.Sealed
 	err := k.server.Post(ctx, "/api/v1/sealing/open", k.request(ciphertext, b), &r)
 	return r.Plaintext, err
 }
 
 func (k ownKey) reseal(ctx context.Context, ciphertext string, b blob.Binding) (string, error) {
-	var r api.Sealed
+	var r kmsapi.Sealed
 	err := k.server.Post(ctx, "/api/v1/sealing/reseal", k.request(ciphertext, b), &r)
 	return base64.StdEncoding.EncodeToString(r.Ciphertext), err
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/safefile"
 	"chancery/kms/envelope"
+	"chancery/kms/kmsapi"
 )
 
 const sealedEnding = ".sealed"
@@ -150,7 +150,7 @@ func (e eitherContext) Set(text string) error {
 // SealCommand returns chancery encrypt.
 func SealCommand() *cobra.Command {
 	var r client.Remote
-	var q api.SealRequest
+	var q kmsapi.SealRequest
 	var out string
 	c := &cobra.Command{
 		Use: "encrypt FILE --key NAME", Aliases: []string{"seal"}, Short: "Encrypt a file",
@@ -173,7 +173,7 @@ func SealCommand() *cobra.Command {
 			}
 
 			return convertFile(c, file, out, func(to io.Writer, from io.Reader) error {
-				var key api.Sealed
+				var key kmsapi.Sealed
 				if err := r.Post(c.Context(), "/api/v1/sealing/data-key", q, &key); err != nil {
 					return err
 				}
@@ -211,8 +211,8 @@ func OpenCommand() *cobra.Command {
 					if err := requireContext(h.Context, expected); err != nil {
 						return nil, err
 					}
-					var key api.Sealed
-					err := r.Post(c.Context(), "/api/v1/sealing/open", api.SealRequest{Ciphertext: h.Key, Context: h.Context}, &key)
+					var key kmsapi.Sealed
+					err := r.Post(c.Context(), "/api/v1/sealing/open", kmsapi.SealRequest{Ciphertext: h.Key, Context: h.Context}, &key)
 					return key.Plaintext, err
 				})
 			})

@@ -12,8 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit/activity"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -23,6 +22,7 @@ import (
 	"chancery/internal/plaintext"
 	"chancery/kms"
 	"chancery/kms/blob"
+	"chancery/kms/kmsapi"
 	"chancery/kms/tenant"
 )
 
@@ -68,7 +68,7 @@ func tenantListCommand() *cobra.Command {
 		Use: "list", Short: "List the tenant keys that you may use or read", Args: command.NoArgs,
 		Example: "  chancery encryption tenant list --family customers",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list api.TenantKeys
+			var list kmsapi.TenantKeys
 			return v.List(c, tenantsPath, url.Values{"family": {family}, "q": {text}}, "keys", limit, &list, func(w io.Writer) {
 				fmt.Fprintln(w, "NAME\tFAMILY\tSTATE\tVERSION\tID")
 				for _, k := range list.Keys {

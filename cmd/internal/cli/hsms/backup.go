@@ -9,12 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/ops/backup"
@@ -78,12 +78,12 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 		return err
 	}
 
-	var list api.BackupRecipients
+	var list hsmapi.BackupRecipients
 	if err := g.API.Get(ctx, base, &list); err != nil {
 		return err
 	}
 
-	var rec *api.BackupRecipient
+	var rec *hsmapi.BackupRecipient
 	for i := range list.Recipients {
 		if r := &list.Recipients[i]; r.Name == name && !r.Removed {
 			rec = r
@@ -117,7 +117,7 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 	defer p.End()
 
 	if b.verify {
-		var checks api.BackupChecks
+		var checks hsmapi.BackupChecks
 		p.Show("verifying every key on %s", name)
 		if err := g.API.Post(ctx, path+"/verify", struct{}{}, &checks); err != nil {
 			return err
@@ -127,7 +127,7 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 		}
 	}
 
-	var m api.BackupManifest
+	var m hsmapi.BackupManifest
 	p.Show("writing the manifest")
 	if err := g.API.Post(ctx, path+"/manifest", struct{}{}, &m); err != nil {
 		return err

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/ceiling"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -40,7 +40,7 @@ func ceilingsShowCommand() *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), answer)
 			}
 
-			var report api.Ceilings
+			var report adminapi.Ceilings
 			if err := jsonv2.Unmarshal(answer, &report); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
@@ -54,7 +54,7 @@ func ceilingsShowCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadApprovals)
 }
 
-func printCeilings(w io.Writer, report api.Ceilings) {
+func printCeilings(w io.Writer, report adminapi.Ceilings) {
 	// People compare this line with their signer's, so it must be the digest of what they read below, whatever the server says.
 	digest := report.Approved.Digest()
 	fmt.Fprintf(w, "Ceilings  %s\n", cmp.Or(digest, "none"))

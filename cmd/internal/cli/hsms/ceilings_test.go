@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/admin/adminapi"
 	"chancery/admin/ceiling"
-	"chancery/api"
 	"chancery/test/kit/expect"
 )
 
@@ -14,7 +14,7 @@ func TestDigestIsThatOfTheCeilingsShown(t *testing.T) {
 	atSigner := ceiling.Entries{"profile lab": {Version: 1}}.Digest()
 
 	var out strings.Builder
-	printCeilings(&out, api.Ceilings{Digest: atSigner, Enforced: atSigner, Approved: withheld})
+	printCeilings(&out, adminapi.Ceilings{Digest: atSigner, Enforced: atSigner, Approved: withheld})
 
 	expect.Contains(t, "the digest to compare", out.String(), "Ceilings  "+withheld.Digest())
 	expect.Contains(t, "the signer's digest", out.String(), "Enforced  "+atSigner)

@@ -6,14 +6,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/hsmstore/hsmapi"
 )
 
 // collectingMembers returns the members whose ceremonies wait for shares.
 func collectingMembers(ctx context.Context, c *cobra.Command) (out []string) {
-	var list api.Ceremonies
+	var list hsmapi.Ceremonies
 	if !client.FetchForCompletion(ctx, c, "/api/v1/hsm/ceremonies", &list) {
 		return nil
 	}
@@ -28,7 +28,7 @@ func collectingMembers(ctx context.Context, c *cobra.Command) (out []string) {
 // recipientNames returns the designated recipients and, with --designate, what the configuration of this machine names
 // besides.
 func recipientNames(ctx context.Context, c *cobra.Command) (out []string) {
-	var list api.BackupRecipients
+	var list hsmapi.BackupRecipients
 	if !client.FetchForCompletion(ctx, c, "/api/v1/hsm/backups", &list) {
 		return nil
 	}
@@ -56,12 +56,12 @@ func recipientNames(ctx context.Context, c *cobra.Command) (out []string) {
 // candidateMembers are members that the configuration of this machine names and the server
 // does not have.
 func candidateMembers(ctx context.Context, c *cobra.Command) (out []string) {
-	var list api.MemberList
+	var list hsmapi.MemberList
 	if !client.FetchForCompletion(ctx, c, "/api/v1/hsm/members", &list) {
 		return nil
 	}
 	for _, m := range command.LocalConfig(c).HSM.Members {
-		if !slices.ContainsFunc(list.Members, func(v api.Member) bool { return v.Name == m.Name }) {
+		if !slices.ContainsFunc(list.Members, func(v hsmapi.Member) bool { return v.Name == m.Name }) {
 			out = append(out, command.Described(m.Name, "not an HSM yet"))
 		}
 	}

@@ -14,13 +14,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -54,7 +54,7 @@ func memberAction(act, short string, names command.Words) *cobra.Command {
 }
 
 // activationEnd returns when an offline member becomes inactive again.
-func activationEnd(m *api.Member) string {
+func activationEnd(m *hsmapi.Member) string {
 	if m.Until.IsZero() {
 		return ""
 	}
@@ -62,7 +62,7 @@ func activationEnd(m *api.Member) string {
 }
 
 // whyState explains the state of a member, with the cure if it is down.
-func whyState(m *api.Member) string {
+func whyState(m *hsmapi.Member) string {
 	if m.Cure != "" {
 		return m.Why + "; " + m.Cure
 	}
@@ -82,7 +82,7 @@ func hsmListCommand() *cobra.Command {
 		Example: "  chancery hsm list",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list api.MemberList
+			var list hsmapi.MemberList
 			return v.Show(c, "/api/v1/hsm/members", &list, func(w io.Writer) {
 				fmt.Fprintln(w, "NAME\tSTATE\tSESSIONS\tIN FLIGHT\tSIGNATURES\tKEYS\tSINCE\tWHY")
 				for _, m := range list.Members {
@@ -111,7 +111,7 @@ func hsmInfoCommand() *cobra.Command {
 				return err
 			}
 
-			var m api.Member
+			var m hsmapi.Member
 			return v.Show(c, MemberPath(name), &m, func(w io.Writer) {
 				for _, line := range [][2]string{
 					{"name", m.Name}, {"state", states.Shown(w, string(m.State))}, {"since", m.Since.Format(time.RFC3339)},
@@ -180,7 +180,7 @@ func hsmRemoveCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var m api.Member
+			var m hsmapi.Member
 			if err := g.API.Get(c.Context(), MemberPath(name), &m); err != nil {
 				return err
 			}
@@ -274,7 +274,7 @@ func hsmCeremoniesCommand() *cobra.Command {
 		Example: "  chancery hsm ceremonies",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list api.Ceremonies
+			var list hsmapi.Ceremonies
 			return v.Show(c, "/api/v1/hsm/ceremonies", &list, func(w io.Writer) {
 				fmt.Fprintln(w, "HSM\tUNTIL\tWAITS FOR")
 				for _, one := range list.Ceremonies {
@@ -320,7 +320,7 @@ func hsmShareCommand() *cobra.Command {
 				return err
 			}
 
-			var list api.Ceremonies
+			var list hsmapi.Ceremonies
 			if err := r.Get(c.Context(), "/api/v1/hsm/ceremonies", &list); err != nil {
 				return err
 			}
@@ -468,7 +468,7 @@ func hsmActivateCommand() *cobra.Command {
 }
 
 // Activate asks for an activation and waits for the officers.
-func Activate(c *cobra.Command, r *client.Remote, name, reason string, lasts time.Duration, wait bool) (m api.Member, err error) {
+func Activate(c *cobra.Command, r *client.Remote, name, reason string, lasts time.Duration, wait bool) (m hsmapi.Member, err error) {
 	var one hsmstore.Collection
 	if err := r.Post(c.Context(), MemberPath(name)+"/activate", map[string]any{"reason": reason, "minutes": int(lasts / time.Minute)},
 		&one); err != nil {

@@ -8,11 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/client"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
@@ -26,7 +27,7 @@ func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm s
 		return nil
 	}
 
-	var policies api.PolicyList
+	var policies adminapi.PolicyList
 	if name := purposes().Named(purpose).Profile; name != "" && r.Get(ctx, "/api/v1/policies", &policies) == nil {
 		for _, p := range policies.Policies {
 			var spec certprofile.Spec
@@ -39,7 +40,7 @@ func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm s
 		}
 	}
 
-	var cluster api.MemberList
+	var cluster hsmapi.MemberList
 	if algorithm != keyalg.Ed25519 || len(members) == 1 || r.Get(ctx, "/api/v1/hsm/members", &cluster) != nil {
 		return nil
 	}

@@ -13,13 +13,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/versions"
 	"chancery/internal/exit"
@@ -80,7 +80,7 @@ func keyExportCommand() *cobra.Command {
 			}
 
 			p.Name = t.version.ClusterKey
-			var k api.Key
+			var k hsmapi.Key
 			if err := g.API.Get(c.Context(), keyPath(p.Name), &k); err != nil {
 				return err
 			}
@@ -103,7 +103,7 @@ func keyExportCommand() *cobra.Command {
 	f.StringVar(&p.Hash, "hash", "", "hash of OAEP and MGF1, SHA-256 or SHA-1; default the best that the HSM has")
 	f.StringVar(&id, "request", "", "fetch the result of this request")
 	command.OutFlag(c, &out, "file for the wrapped key")
-	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyUsable }))
+	command.CompleteArg(c, client.KeyNames(func(k hsmapi.Key) bool { return k.State == hsmstore.KeyUsable }))
 	command.CompleteFlag(c, "mechanism", command.FixedWords(hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP))
 	command.CompleteFlag(c, "hash", command.FixedWords("SHA-256", "SHA-1"))
 	command.CompleteFlag(c, "request", command.NoWords)

@@ -15,13 +15,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
@@ -32,7 +32,7 @@ import (
 // keyFilter is what key find looks for. An empty field matches every key.
 type keyFilter struct{ text, purpose, algorithm, state, member, spki string }
 
-func (f keyFilter) matches(k api.Key) bool {
+func (f keyFilter) matches(k hsmapi.Key) bool {
 	is := func(want, got string) bool { return want == "" || strings.EqualFold(want, got) }
 	text := strings.ToLower(f.text)
 	digits := strings.ReplaceAll(strings.TrimPrefix(text, "0x"), ":", "")
@@ -67,11 +67,11 @@ func keyFindCommand() *cobra.Command {
 				f.spki = fmt.Sprintf("%x", sha256.Sum256(spki))
 			}
 
-			var list api.KeyList
+			var list hsmapi.KeyList
 			if err := v.API.Get(c.Context(), "/api/v1/keys", &list); err != nil {
 				return err
 			}
-			list.Keys = slices.DeleteFunc(list.Keys, func(k api.Key) bool { return !f.matches(k) })
+			list.Keys = slices.DeleteFunc(list.Keys, func(k hsmapi.Key) bool { return !f.matches(k) })
 
 			raw, err := json.Marshal(list)
 			if err == nil {
@@ -139,7 +139,7 @@ func keyAttributesCommand() *cobra.Command {
 				return err
 			}
 
-			var k api.Key
+			var k hsmapi.Key
 			return v.Show(c, keyPath(t.version.ClusterKey), &k, func(w io.Writer) {
 				fmt.Fprintln(w, "HSM\tATTRIBUTE\tVALUE")
 				for _, on := range k.Attributes {

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"

@@ -16,8 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
@@ -26,6 +25,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/feature"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
@@ -43,9 +43,9 @@ func Command() *cobra.Command {
 		keyDestroyCommand(), keyRepairCommand(), keyFindCommand(), keyAttributesCommand(), keyExportCommand(), keyVerifyCommand(),
 		RotateCommand(), keyRetireCommand(), keyVersionsCommand(), keyActivityCommand(),
 		switchCommand("disable", "Disable a key with all its versions; it can be enabled again",
-			client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyUsable })),
+			client.KeyNames(func(k hsmapi.Key) bool { return k.State == hsmstore.KeyUsable })),
 		switchCommand("enable", "Re-enable a disabled key",
-			client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyDisabled })),
+			client.KeyNames(func(k hsmapi.Key) bool { return k.State == hsmstore.KeyDisabled })),
 		keyDescribeCommand())
 	return c
 }
@@ -213,9 +213,9 @@ func keyListCommand() *cobra.Command {
 		Example: "  chancery key list",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list api.KeyList
+			var list hsmapi.KeyList
 			return v.Show(c, "/api/v1/keys", &list, func(w io.Writer) {
-				var current []api.Key
+				var current []hsmapi.Key
 				for _, k := range list.Keys {
 					if k.Of.Version == k.Of.Current {
 						k.Name = cmp.Or(k.Of.Key, k.Name)
@@ -233,7 +233,7 @@ func keyListCommand() *cobra.Command {
 
 var states = cmdline.States{string(hsmstore.KeyUnproved): "not yet verified", "needs-backup": "needs a backup"}
 
-func printKeys(w io.Writer, keys []api.Key) {
+func printKeys(w io.Writer, keys []hsmapi.Key) {
 	fmt.Fprintln(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tVERSION\tREADY\tHSMS\tSPKI SHA-256")
 	for _, k := range keys {
 		state := states.Shown(w, shownState(k))
@@ -245,7 +245,7 @@ func printKeys(w io.Writer, keys []api.Key) {
 }
 
 // shownState is that of the whole key for its current version, and otherwise that of the version.
-func shownState(k api.Key) string {
+func shownState(k hsmapi.Key) string {
 	if k.Of.Version == k.Of.Current {
 		return cmp.Or(k.Of.KeyState, string(k.State))
 	}
@@ -289,7 +289,7 @@ func keyShowCommand() *cobra.Command {
 				return err
 			}
 
-			var k api.Key
+			var k hsmapi.Key
 			return v.Show(c, keyPath(t.version.ClusterKey), &k, func(w io.Writer) {
 				printIdentity(w, t, k)
 				for _, line := range [][2]string{
@@ -328,7 +328,7 @@ func keyShowCommand() *cobra.Command {
 }
 
 // printIdentity writes the first lines of key show. k is the version of t.
-func printIdentity(w io.Writer, t target, k api.Key) {
+func printIdentity(w io.Writer, t target, k hsmapi.Key) {
 	line := func(label, text string) { fmt.Fprintf(w, "%s\t%s\n", label, plaintext.Visible(text)) }
 	name, state := k.Name, string(k.State)
 	if t.several() {
@@ -383,7 +383,7 @@ func keyDestroyCommand() *cobra.Command {
 				return err
 			}
 
-			var k api.Key
+			var k hsmapi.Key
 			if err := g.API.Get(c.Context(), keyPath(v.ClusterKey), &k); err != nil {
 				return err
 			}
@@ -408,7 +408,7 @@ func keyDestroyCommand() *cobra.Command {
 
 	g.Flags(c)
 	c.Flags().IntVar(&number, "version", 0, "the version to destroy")
-	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
+	command.CompleteArg(c, client.KeyNames(func(k hsmapi.Key) bool { return k.State != hsmstore.KeyDestroyed }))
 	return command.Needs(c, rbac.ReadKeys, rbac.ReadApprovals, rbac.Propose)
 }
 
@@ -431,7 +431,7 @@ func keyRepairCommand() *cobra.Command {
 	g.Flags(c)
 	c.Flags().StringVar(&member, "hsm", "", "HSM whose copy should be replaced")
 	cmdline.Alias(c.Flags(), "member", "hsm")
-	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
+	command.CompleteArg(c, client.KeyNames(func(k hsmapi.Key) bool { return k.State != hsmstore.KeyDestroyed }))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }

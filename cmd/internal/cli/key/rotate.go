@@ -13,14 +13,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/admin/adminapi"
+	"chancery/api/rbac"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
@@ -122,7 +123,7 @@ func RotateCommand() *cobra.Command {
 	f.StringSliceVar(&wish.Members, "hsm", nil, "HSMs that should hold new versions; default all, or those named for the current one")
 	f.BoolVar(&wish.AllHSMs, "all-hsms", false, "put new versions on all HSMs and into backups, even after a rotation with --hsm")
 	cmdline.Alias(f, "members", "hsm")
-	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
+	command.CompleteArg(c, client.KeyNames(func(k hsmapi.Key) bool { return k.State != hsmstore.KeyDestroyed }))
 	command.CompleteFlag(c, "every", command.FixedWords("30d", "90d", "1y", "never"))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, rbac.ReadKeys, rbac.ReadApprovals, rbac.Propose)
@@ -225,7 +226,7 @@ func encryptionPolicy(ctx context.Context, r *client.Remote, k keys.Key) ([]byte
 		return nil, nil
 	}
 
-	var list api.PolicyList
+	var list adminapi.PolicyList
 	if err := r.Get(ctx, "/api/v1/policies", &list); err != nil {
 		return nil, err
 	}

@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
@@ -99,7 +99,7 @@ func reportSigner(w io.Writer, k keys.Key, v keys.Version, used crypto.Hash) err
 
 // verifyWith checks a signature with one version, and returns its hash.
 func verifyWith(c *cobra.Command, r *client.Remote, v keys.Version, hash string, signed *os.File, sig []byte) (crypto.Hash, error) {
-	k := api.Key{Name: v.ClusterKey}
+	k := hsmapi.Key{Name: v.ClusterKey}
 	if err := r.Get(c.Context(), keyPath(v.ClusterKey), &k); err != nil {
 		return 0, err
 	}
@@ -115,7 +115,7 @@ func verifyWith(c *cobra.Command, r *client.Remote, v keys.Version, hash string,
 }
 
 // verifyBare checks a signature by the key's scheme with the named hash, and returns that hash.
-func verifyBare(k api.Key, hash string, signed io.Reader, sig []byte) (crypto.Hash, error) {
+func verifyBare(k hsmapi.Key, hash string, signed io.Reader, sig []byte) (crypto.Hash, error) {
 	pub, own, err := keyalg.ParseSPKI(k.PublicKey, k.Algorithm)
 	if err != nil {
 		return 0, fmt.Errorf("reading the server's response: %w", err)

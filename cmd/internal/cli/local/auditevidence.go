@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit/activity"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/export"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/api/whyapi"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"

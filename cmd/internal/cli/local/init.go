@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"

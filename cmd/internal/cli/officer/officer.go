@@ -17,9 +17,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -58,7 +58,7 @@ func officerList() *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
 
-			var v api.OfficerList
+			var v adminapi.OfficerList
 			if err := json.Unmarshal(raw, &v); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
@@ -72,7 +72,7 @@ func officerList() *cobra.Command {
 	return command.Needs(c, rbac.ReadOfficers)
 }
 
-func printOfficers(out io.Writer, v *api.OfficerList) error {
+func printOfficers(out io.Writer, v *adminapi.OfficerList) error {
 	b := cmdline.NewTable(out)
 	if cmdline.IsTerminal(out) {
 		fmt.Fprintf(b, "%d officers must approve a request (version %d, entry %d of the audit log)\n", v.Roster.Quorum, v.Version, v.Entry)
@@ -121,7 +121,7 @@ func officerShow() *cobra.Command {
 			return err
 		}
 
-		var list api.OfficerList
+		var list adminapi.OfficerList
 		if err := v.API.Get(c.Context(), "/api/v1/officers", &list); err != nil {
 			return err
 		}
@@ -193,7 +193,7 @@ func officerInvite() *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
 
-			var e api.Enrolment
+			var e adminapi.Enrolment
 			if err := json.Unmarshal(raw, &e); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
@@ -241,7 +241,7 @@ func officerWithdraw() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give one NAME or ID; chancery people list shows them")
 			}
 
-			var e api.Enrolment
+			var e adminapi.Enrolment
 			withdraw := func(id string) error {
 				return r.Post(c.Context(), "/api/v1/enrolments/"+url.PathEscape(id)+"/withdraw", struct{}{}, &e)
 			}
@@ -269,7 +269,7 @@ func officerAccept() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give one NAME or ID; chancery people list --json shows them")
 			}
 
-			var e api.Enrolment
+			var e adminapi.Enrolment
 			fetch := func(id string) error { return g.API.Get(c.Context(), "/api/v1/enrolments/"+url.PathEscape(id), &e) }
 			byName := func() (string, error) { return recentEnrolmentID(c, &g.API, args[0]) }
 			if err := client.ByIDOrName(args[0], fetch, byName); err != nil {
@@ -298,13 +298,13 @@ func officerAccept() *cobra.Command {
 func recentEnrolmentID(c *cobra.Command, r *client.Remote, name string) (string, error) {
 	const maxAge = 30 * 24 * time.Hour
 
-	var list api.OfficerList
+	var list adminapi.OfficerList
 	if err := r.Get(c.Context(), "/api/v1/officers", &list); err != nil {
 		return "", err
 	}
 
-	recent := slices.DeleteFunc(list.Enrolments, func(e api.Enrolment) bool { return e.Name != name || time.Since(e.Created) > maxAge })
-	e, err := client.Listing[api.Enrolment]{Noun: "enrolment link of the last 30 days", Print: printEnrolments}.Choose(c, name, recent)
+	recent := slices.DeleteFunc(list.Enrolments, func(e adminapi.Enrolment) bool { return e.Name != name || time.Since(e.Created) > maxAge })
+	e, err := client.Listing[adminapi.Enrolment]{Noun: "enrolment link of the last 30 days", Print: printEnrolments}.Choose(c, name, recent)
 	if err != nil {
 		return "", err
 	}
@@ -314,7 +314,7 @@ func recentEnrolmentID(c *cobra.Command, r *client.Remote, name string) (string,
 	return e.ID, nil
 }
 
-func printEnrolments(w io.Writer, enrolments []api.Enrolment) {
+func printEnrolments(w io.Writer, enrolments []adminapi.Enrolment) {
 	client.Row(w, "NAME", "STATE", "CREATED", "CREATED BY", "ID")
 	for _, e := range enrolments {
 		client.Row(w, e.Name, e.State, e.Created.UTC().Format(time.RFC3339), cmdline.Requester(w, e.By), e.ID)
@@ -323,7 +323,7 @@ func printEnrolments(w io.Writer, enrolments []api.Enrolment) {
 
 // changeRoster asks the officers to approve the current roster as modified by edit.
 func changeRoster(c *cobra.Command, g *approve.Request, edit func(next *quorum.Roster) error) error {
-	var v api.OfficerList
+	var v adminapi.OfficerList
 	if err := g.API.Get(c.Context(), "/api/v1/officers", &v); err != nil {
 		return err
 	}
@@ -351,7 +351,7 @@ func officerIn(r *quorum.Roster, name string) (int, error) {
 	return i, nil
 }
 
-var peopleNames = client.NamesIn("/api/v1/officers", func(list api.OfficerList) (names []string) {
+var peopleNames = client.NamesIn("/api/v1/officers", func(list adminapi.OfficerList) (names []string) {
 	for _, o := range list.Roster.Officers {
 		names = append(names, o.Name)
 	}

@@ -18,15 +18,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/feature"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/versions"
 	"chancery/internal/exit"
 	"chancery/internal/jsondoc"
@@ -60,7 +62,7 @@ func ApplyCommand() *cobra.Command {
 				return exit.With(exit.Usage, err)
 			}
 
-			var now api.PolicyList
+			var now adminapi.PolicyList
 			if err := g.API.Get(c.Context(), "/api/v1/policies", &now); err != nil {
 				return err
 			}
@@ -179,11 +181,11 @@ func readPolicy(kind feature.PolicyKind, path string) (none policy.Change, _ err
 }
 
 // difference prints what is to change and returns it.
-func difference(w io.Writer, wanted []policy.Change, now []api.Policy, prune bool) (changes []policy.Change, err error) {
-	find := func(kind, name string) (api.Policy, bool) {
-		i := slices.IndexFunc(now, func(p api.Policy) bool { return p.Kind == kind && p.Name == name })
+func difference(w io.Writer, wanted []policy.Change, now []adminapi.Policy, prune bool) (changes []policy.Change, err error) {
+	find := func(kind, name string) (adminapi.Policy, bool) {
+		i := slices.IndexFunc(now, func(p adminapi.Policy) bool { return p.Kind == kind && p.Name == name })
 		if i < 0 {
-			return api.Policy{}, false
+			return adminapi.Policy{}, false
 		}
 		return now[i], true
 	}
@@ -352,7 +354,7 @@ func countValid(ctx context.Context, r *client.Remote, issuer string) (n int, er
 
 // signsDaily returns how many signatures the members make per day, based on their counts since they came up.
 func signsDaily(ctx context.Context, r *client.Remote) (sum float64, err error) {
-	var out api.MemberList
+	var out hsmapi.MemberList
 	err = r.Get(ctx, "/api/v1/hsm/members", &out)
 	for _, m := range out.Members {
 		sum += float64(m.Signatures) / max(time.Since(m.Since), time.Minute).Hours() * 24

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/approve"

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -30,9 +30,9 @@ type Kind struct {
 }
 
 // InForce returns the policies of the kind that apply now, the built-in ones included.
-func (k Kind) InForce(ctx context.Context, r *client.Remote) ([]api.Policy, error) {
+func (k Kind) InForce(ctx context.Context, r *client.Remote) ([]adminapi.Policy, error) {
 	all, err := r.PoliciesInForce(ctx)
-	return slices.DeleteFunc(all, func(p api.Policy) bool { return p.Kind != k.Name }), err
+	return slices.DeleteFunc(all, func(p adminapi.Policy) bool { return p.Kind != k.Name }), err
 }
 
 // Show makes c the command that prints a policy in force as JSON.
@@ -49,7 +49,7 @@ func (k Kind) Show(c *cobra.Command) *cobra.Command {
 			return err
 		}
 
-		at := slices.IndexFunc(inForce, func(p api.Policy) bool { return p.Name == name })
+		at := slices.IndexFunc(inForce, func(p adminapi.Policy) bool { return p.Name == name })
 		if at < 0 {
 			return cmdline.UnknownName(
 				fmt.Errorf("there is no %s %s; %s list shows all", k.Noun, plaintext.Visible(name), c.Parent().CommandPath()))
@@ -93,7 +93,7 @@ func (k Kind) Create(c *cobra.Command, g *approve.Request, name string, document
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(inForce, func(p api.Policy) bool { return p.Name == name }) {
+	if slices.ContainsFunc(inForce, func(p adminapi.Policy) bool { return p.Name == name }) {
 		return fmt.Errorf("the %s %s exists; to change it, save what %s show %[2]s prints, edit it, and use chancery apply",
 			k.Noun, plaintext.Visible(name), c.Parent().CommandPath())
 	}

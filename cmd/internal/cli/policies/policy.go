@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/admin/adminapi"
+	"chancery/api/rbac"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -44,7 +44,7 @@ func policyListCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{Use: "list", Short: "List the policies in force", Example: "  chancery policy list", Args: command.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		var list api.PolicyList
+		var list adminapi.PolicyList
 		return v.Show(c, "/api/v1/policies", &list, func(w io.Writer) {
 			fmt.Fprintln(w, "NAME\tKIND\tVERSION\tAUTHOR")
 			for _, p := range list.Policies {

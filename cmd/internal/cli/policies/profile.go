@@ -19,9 +19,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
@@ -65,7 +65,7 @@ func profileListCommand() *cobra.Command {
 		Example: "  chancery profile list",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list api.PolicyList
+			var list adminapi.PolicyList
 			return v.Show(c, "/api/v1/policies", &list, func(w io.Writer) {
 				fmt.Fprintln(w, "NAME\tVERSION\tVALIDITY\tKEYS\tDESCRIPTION")
 				for _, p := range list.Policies {
@@ -100,10 +100,10 @@ func profileListCommand() *cobra.Command {
 }
 
 // fetchPolicy gets a version of a policy; 0: the one in force, or the newest.
-func fetchPolicy(c *cobra.Command, r *client.Remote, kind, name string, version uint64) (api.Policy, error) {
-	var list api.PolicyList
+func fetchPolicy(c *cobra.Command, r *client.Remote, kind, name string, version uint64) (adminapi.Policy, error) {
+	var list adminapi.PolicyList
 	if err := r.Get(c.Context(), policyPath(kind, name), &list); err != nil {
-		return api.Policy{}, err
+		return adminapi.Policy{}, err
 	}
 
 	for _, p := range list.Policies {
@@ -116,7 +116,7 @@ func fetchPolicy(c *cobra.Command, r *client.Remote, kind, name string, version 
 		return list.Policies[0], nil
 	}
 
-	return api.Policy{}, fmt.Errorf("%s %s has no version %d", kind, plaintext.Visible(name), version)
+	return adminapi.Policy{}, fmt.Errorf("%s %s has no version %d", kind, plaintext.Visible(name), version)
 }
 
 func profileShowCommand() *cobra.Command {
@@ -184,7 +184,7 @@ func profileDraftCommand() *cobra.Command {
 				return err
 			}
 
-			var p api.Policy
+			var p adminapi.Policy
 			if err := r.Post(c.Context(), policyPath(ca.ProfilePolicy, name),
 				map[string]any{"document": doc}, &p); err != nil {
 				return err
@@ -240,7 +240,7 @@ func profilePreviewCommand() *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
 
-			var p api.Preview
+			var p adminapi.Preview
 			if err := json.Unmarshal(raw, &p); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
@@ -272,7 +272,7 @@ func readRequest(path string) (string, error) {
 }
 
 // showCertificate prints what a certificate says, and the certificate.
-func showCertificate(c *cobra.Command, p api.Preview) error {
+func showCertificate(c *cobra.Command, p adminapi.Preview) error {
 	block, _ := pem.Decode([]byte(p.Certificate))
 	if block == nil {
 		return errors.New("the server's response holds no certificate")

@@ -16,12 +16,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/admin/adminapi"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/officer"
 	"chancery/cmd/internal/cmdline"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/textfile"
@@ -56,7 +57,7 @@ func (m *machineMaker) flags(c *cobra.Command) {
 	c.Flags().BoolVar(&m.json, "json", false, "print the server's response")
 }
 
-func (m *machineMaker) make(c *cobra.Command, name, certificate string) (one api.Machine, raw json.RawMessage, err error) {
+func (m *machineMaker) make(c *cobra.Command, name, certificate string) (one adminapi.Machine, raw json.RawMessage, err error) {
 	roles, err := officer.ParseRoles(m.roles)
 	if err != nil {
 		return one, nil, err
@@ -86,7 +87,7 @@ func (m *machineMaker) make(c *cobra.Command, name, certificate string) (one api
 
 // warnOfMissingKeys catches a misspelt key. It refuses nothing, because scripts may create the key later.
 func (m *machineMaker) warnOfMissingKeys(c *cobra.Command, roles []rbac.Assignment) {
-	var list api.KeyList
+	var list hsmapi.KeyList
 	limited := slices.ContainsFunc(roles, func(a rbac.Assignment) bool { return a.Key != "" })
 	if !limited || m.r.Get(c.Context(), "/api/v1/keys", &list) != nil {
 		return
@@ -117,7 +118,7 @@ func machineNewToken() *cobra.Command {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME; see chancery service-account create --help")
 			}
-			return deliverToken(c, out, m.json, func() (api.Machine, json.RawMessage, error) { return m.make(c, args[0], "") })
+			return deliverToken(c, out, m.json, func() (adminapi.Machine, json.RawMessage, error) { return m.make(c, args[0], "") })
 		},
 	}
 
@@ -179,7 +180,7 @@ func machineList() *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
 
-			var list api.MachineList
+			var list adminapi.MachineList
 			if err := json.Unmarshal(raw, &list); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
@@ -223,7 +224,7 @@ func machineShow() *cobra.Command {
 	return command.Needs(c, rbac.ReadMachines)
 }
 
-func printAccount(w io.Writer, m api.Machine) {
+func printAccount(w io.Writer, m adminapi.Machine) {
 	client.Row(w, "name", m.Name)
 	client.Row(w, "ID", accountID(m))
 	client.Row(w, "state", states.Shown(w, stateOf(m)))
@@ -241,7 +242,7 @@ func printAccount(w io.Writer, m api.Machine) {
 
 var states = cmdline.States{"active": "valid"}
 
-func stateOf(m api.Machine) string {
+func stateOf(m adminapi.Machine) string {
 	switch {
 	case m.Revoked != nil:
 		return "revoked"
@@ -255,7 +256,7 @@ func stateOf(m api.Machine) string {
 	return "active"
 }
 
-func kindOf(m api.Machine) string {
+func kindOf(m adminapi.Machine) string {
 	kind := plaintext.Visible(string(m.Kind))
 	if m.TokenLifetime > 0 && m.Replaced == nil {
 		kind += ", renews until " + m.AccountEnds.UTC().Format(time.DateOnly)
@@ -263,14 +264,14 @@ func kindOf(m api.Machine) string {
 	return kind
 }
 
-func lastUseOf(m api.Machine) string {
+func lastUseOf(m adminapi.Machine) string {
 	if m.LastUsed == nil {
 		return "never"
 	}
 	return m.LastUsed.UTC().Format(time.RFC3339)
 }
 
-func creatorOf(w io.Writer, m api.Machine) string {
+func creatorOf(w io.Writer, m adminapi.Machine) string {
 	creator := cmdline.Requester(w, m.Owner)
 	if m.Organisation {
 		creator += " (now the organisation's)"
@@ -306,7 +307,7 @@ func machineCfsslKey() *cobra.Command {
 
 func machineRevoke() *cobra.Command {
 	var r client.Remote
-	var body api.MachineRevocation
+	var body adminapi.MachineRevocation
 	c := &cobra.Command{
 		Use: "revoke NAME|ID --reason TEXT", Short: "Revoke a service account's access immediately",
 		Example: "  chancery service-account revoke shop --reason leaked",
@@ -353,20 +354,20 @@ func idToRevoke(ctx context.Context, r *client.Remote, word string) (string, err
 }
 
 // findAccount finds a service account by its name or an ID. Of those with that name it takes the active one, or else the newest.
-func findAccount(ctx context.Context, r *client.Remote, word string) (api.Machine, error) {
-	var list api.MachineList
+func findAccount(ctx context.Context, r *client.Remote, word string) (adminapi.Machine, error) {
+	var list adminapi.MachineList
 	if err := r.Get(ctx, "/api/v1/machines", &list); err != nil {
-		return api.Machine{}, err
+		return adminapi.Machine{}, err
 	}
 
-	named := slices.DeleteFunc(list.Machines, func(m api.Machine) bool { return m.Name != word && m.ID != word && m.Account != word })
-	active := slices.DeleteFunc(slices.Clone(named), func(m api.Machine) bool { return m.Revoked != nil || !m.Expires.After(time.Now()) })
-	active = slices.CompactFunc(active, func(a, b api.Machine) bool { return accountID(a) == accountID(b) })
+	named := slices.DeleteFunc(list.Machines, func(m adminapi.Machine) bool { return m.Name != word && m.ID != word && m.Account != word })
+	active := slices.DeleteFunc(slices.Clone(named), func(m adminapi.Machine) bool { return m.Revoked != nil || !m.Expires.After(time.Now()) })
+	active = slices.CompactFunc(active, func(a, b adminapi.Machine) bool { return accountID(a) == accountID(b) })
 	switch {
 	case len(named) == 0:
-		return api.Machine{}, noAccount(word)
+		return adminapi.Machine{}, noAccount(word)
 	case len(active) > 1:
-		return api.Machine{}, fmt.Errorf("%d service accounts have this name; give an ID from chancery service-account list", len(active))
+		return adminapi.Machine{}, fmt.Errorf("%d service accounts have this name; give an ID from chancery service-account list", len(active))
 	case len(active) == 1:
 		return active[0], nil
 	}
@@ -379,7 +380,7 @@ func noAccount(name string) error {
 		fmt.Errorf("there is no service account %s; chancery service-account list shows all", plaintext.Visible(name)))
 }
 
-var accountNames = client.NamesIn("/api/v1/machines", func(list api.MachineList) (names []string) {
+var accountNames = client.NamesIn("/api/v1/machines", func(list adminapi.MachineList) (names []string) {
 	for _, m := range list.Machines {
 		names = append(names, m.Name)
 	}
@@ -387,10 +388,10 @@ var accountNames = client.NamesIn("/api/v1/machines", func(list api.MachineList)
 })
 
 // accountID also suits a server of an earlier release, which names no account.
-func accountID(m api.Machine) string { return cmp.Or(m.Account, m.ID) }
+func accountID(m adminapi.Machine) string { return cmp.Or(m.Account, m.ID) }
 
 // described returns an account as a request to the officers names it.
-func described(m api.Machine) admin.RenewedMachine {
+func described(m adminapi.Machine) admin.RenewedMachine {
 	return admin.RenewedMachine{ID: accountID(m), Name: m.Name, Owner: m.Owner, Roles: m.Roles}
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/admin/adminapi"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -28,14 +28,14 @@ func machineRenew() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give at least one NAME or ID, as chancery service-account list shows them")
 			}
 
-			var list api.MachineList
+			var list adminapi.MachineList
 			if err := g.API.Get(c.Context(), "/api/v1/machines", &list); err != nil {
 				return err
 			}
 
 			p := admin.RenewMachinesParameters{Until: time.Now().UTC().Add(life).Truncate(time.Second)}
 			for _, word := range args {
-				at := slices.IndexFunc(list.Machines, func(m api.Machine) bool { return m.ID == word || m.Name == word }) // the newest
+				at := slices.IndexFunc(list.Machines, func(m adminapi.Machine) bool { return m.ID == word || m.Name == word }) // the newest
 				if at < 0 {
 					return noAccount(word)
 				}

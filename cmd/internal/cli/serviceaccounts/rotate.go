@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/admin/adminapi"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -83,11 +83,11 @@ func machineRotate() *cobra.Command {
 	return command.Needs(c, rbac.ManageMachines, rbac.ReadMachines)
 }
 
-func (r *rotation) asOwner(c *cobra.Command, account api.Machine) error {
-	body := api.RotationRequest{TokenLifetime: int64(wholeSeconds(r.tokenLife))}
+func (r *rotation) asOwner(c *cobra.Command, account adminapi.Machine) error {
+	body := adminapi.RotationRequest{TokenLifetime: int64(wholeSeconds(r.tokenLife))}
 	body.Overlap = new(int64(wholeSeconds(r.overlap)))
 
-	post := func() (one api.Machine, raw json.RawMessage, err error) {
+	post := func() (one adminapi.Machine, raw json.RawMessage, err error) {
 		if err := r.g.API.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(accountID(account))+"/rotate", body, &raw); err != nil {
 			return one, nil, err
 		}
@@ -122,7 +122,7 @@ func (r *rotation) asOwner(c *cobra.Command, account api.Machine) error {
 	return err
 }
 
-func (r *rotation) askOfficers(c *cobra.Command, account api.Machine) error {
+func (r *rotation) askOfficers(c *cobra.Command, account adminapi.Machine) error {
 	if r.out == "" {
 		return exit.Errorf(exit.Usage,
 			"%s belongs to the organisation, so the officers decide, and only on a token; give --out FILE for it",
@@ -164,8 +164,8 @@ func machineRenewOwn() *cobra.Command {
 				return exit.Errorf(exit.Usage, "--token-file must name a file that can be replaced")
 			}
 
-			var one api.Machine
-			body := api.OwnTokenRequest{Overlap: new(int64(wholeSeconds(overlap)))}
+			var one adminapi.Machine
+			body := adminapi.OwnTokenRequest{Overlap: new(int64(wholeSeconds(overlap)))}
 			if err := r.Post(c.Context(), "/api/v1/token/renew", body, &one); err != nil {
 				return err
 			}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/api"
+	"chancery/admin/adminapi"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
@@ -25,7 +25,7 @@ func reserve(out string) error {
 }
 
 // deliverToken has a token created, and writes it to a new file, or prints it if out is "".
-func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (api.Machine, json.RawMessage, error)) error {
+func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (adminapi.Machine, json.RawMessage, error)) error {
 	if out != "" {
 		if err := reserve(out); err != nil {
 			return err
@@ -60,7 +60,7 @@ func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (api.
 	return err
 }
 
-func reportToken(c *cobra.Command, one api.Machine, file string) error {
+func reportToken(c *cobra.Command, one adminapi.Machine, file string) error {
 	_, err := fmt.Fprintf(c.OutOrStdout(), "%s: token of %s in %s, until %s\n",
 		plaintext.Visible(one.ID), plaintext.Visible(one.Name), file, one.Expires.UTC().Format(time.RFC3339))
 	return err

@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"

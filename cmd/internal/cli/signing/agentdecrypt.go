@@ -6,15 +6,15 @@ import (
 	"crypto/x509"
 	"fmt"
 
-	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/internal/exit"
+	"chancery/kms/kmsapi"
 	"chancery/signing/agent"
 )
 
 // decryptionKeys asks for the keys that the agent can decrypt with.
 func decryptionKeys(ctx context.Context, r *client.Remote) (out []agent.Key, err error) {
-	var list api.SealingKeys
+	var list kmsapi.SealingKeys
 	err = r.Get(ctx, "/api/v1/sealing/keys", &list)
 	for _, k := range list.Keys {
 		if public, bad := x509.ParsePKIXPublicKey(k.PublicKey); bad == nil {
@@ -31,12 +31,12 @@ func (d decryptions) Decrypt(ctx context.Context, key string, ciphertext []byte,
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 
-	q := api.DecryptRequest{Key: key, Ciphertext: ciphertext, Padding: "pkcs1"}
+	q := kmsapi.DecryptRequest{Key: key, Ciphertext: ciphertext, Padding: "pkcs1"}
 	if oaep != nil {
 		q.Padding, q.Hash, q.MGFHash, q.Label = "oaep", oaep.Hash.String(), oaep.MGFHash.String(), oaep.Label
 	}
 
-	var r api.Sealed
+	var r kmsapi.Sealed
 	err := d.server.Post(ctx, "/api/v1/sealing/decrypt", q, &r)
 	switch exit.Code(err) {
 	case exit.Auth:

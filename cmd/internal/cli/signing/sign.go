@@ -12,14 +12,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/cijob"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/connection"
+	"chancery/hsmstore/hsmapi"
 	"chancery/signing/signclient"
 )
 
@@ -89,7 +89,7 @@ func SignCommand() *cobra.Command {
 	var s signServer
 	c := signclient.SignCommand(&s, config.DocumentName)
 	s.Flags(c)
-	command.CompleteFlag(c, "key", client.KeyNames(func(k api.Key) bool { return k.Purpose == audit.PurposeDocument.String() }))
+	command.CompleteFlag(c, "key", client.KeyNames(func(k hsmapi.Key) bool { return k.Purpose == audit.PurposeDocument.String() }))
 	return command.Needs(c, rbac.SignDocuments)
 }
 

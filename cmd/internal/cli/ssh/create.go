@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/policies"

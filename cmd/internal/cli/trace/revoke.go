@@ -20,6 +20,7 @@ import (
 	"chancery/feature/tracing"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/ops/opsapi"
 )
 
 // maxRounds bounds how often the search is repeated. A thief can renew a certificate between the search and its revocation, but each
@@ -41,7 +42,7 @@ type revocation struct {
 }
 
 // revokeAll revokes what was found, and searches again until nothing new turns up.
-func (t *tracer) revokeAll(c *cobra.Command, path string, found api.Descendants) error {
+func (t *tracer) revokeAll(c *cobra.Command, path string, found opsapi.Descendants) error {
 	if err := t.confirm(c, len(found.Descendants)); err != nil {
 		return err
 	}
@@ -82,7 +83,7 @@ func (t *tracer) confirm(c *cobra.Command, count int) error {
 	return nil
 }
 
-func (r *revocation) untilNoneIsLeft(ctx context.Context, path string, found api.Descendants) error {
+func (r *revocation) untilNoneIsLeft(ctx context.Context, path string, found opsapi.Descendants) error {
 	for range maxRounds {
 		fresh := r.untried(found.Descendants)
 		if len(fresh) == 0 {
@@ -92,7 +93,7 @@ func (r *revocation) untilNoneIsLeft(ctx context.Context, path string, found api
 			return err
 		}
 
-		found = api.Descendants{}
+		found = opsapi.Descendants{}
 		if err := r.api.Get(ctx, path, &found); err != nil {
 			return fmt.Errorf("looking for what was obtained meanwhile: %w", err)
 		}

@@ -11,8 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -20,6 +19,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/period"
 	"chancery/internal/plaintext"
+	"chancery/ops/opsapi"
 )
 
 // tracer holds the flags of the command.
@@ -95,7 +95,7 @@ func (t *tracer) run(c *cobra.Command, args []string) error {
 	path := "/api/v1/descendants?" + query.Encode()
 
 	t.view.API.Slow = true
-	var found api.Descendants
+	var found opsapi.Descendants
 	err := t.view.Show(c, path, &found, func(w io.Writer) { printRows(w, found.Descendants) })
 	if err != nil || t.view.JSON {
 		return err
@@ -145,7 +145,7 @@ func printRows(w io.Writer, rows []tracing.Descendant) {
 }
 
 // printNotes says what the table does not show.
-func printNotes(w io.Writer, credential string, found api.Descendants) {
+func printNotes(w io.Writer, credential string, found opsapi.Descendants) {
 	if len(found.Descendants) == 0 {
 		fmt.Fprintf(w, "Nothing that still works was found for %s.\n", plaintext.Visible(credential))
 	}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin/rbac"
+	"chancery/admin/adminapi"
 	"chancery/admin/workload"
-	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/policies"
@@ -52,7 +52,7 @@ func listCommand() *cobra.Command {
 		Example: "  chancery workload list",
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		var all api.Auth
+		var all adminapi.Auth
 		return v.Show(c, "/api/v1/auth", &all, func(w io.Writer) {
 			client.Row(w, "PATH", "TYPE", "POLICY", "ROLES", "ISSUER")
 			for _, l := range all.Logins {
@@ -94,7 +94,7 @@ func RefusalsCommand(group, path, short string, needs rbac.Permission) *cobra.Co
 			return showRefusal(c, &v, path, args[0])
 		}
 
-		var list api.RefusalList
+		var list adminapi.RefusalList
 		return v.Show(c, path, &list, func(w io.Writer) {
 			client.Row(w, "TIME", "ID", "PATH", "REQUESTER", "ANSWER")
 			for _, r := range list.Refusals {
@@ -109,7 +109,7 @@ func RefusalsCommand(group, path, short string, needs rbac.Permission) *cobra.Co
 }
 
 func showRefusal(c *cobra.Command, v *client.View, path, id string) error {
-	var list api.RefusalList
+	var list adminapi.RefusalList
 	if err := v.API.Get(c.Context(), path, &list); err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func revokeCommand() *cobra.Command {
 		if reason == "" {
 			return exit.Errorf(exit.Usage, "give --reason; it is recorded in the audit log")
 		}
-		if err := r.Post(c.Context(), "/api/v1/auth/revoke", api.RevokeTokens{Scope: args[0], Reason: reason}, &struct{}{}); err != nil {
+		if err := r.Post(c.Context(), "/api/v1/auth/revoke", adminapi.RevokeTokens{Scope: args[0], Reason: reason}, &struct{}{}); err != nil {
 			return err
 		}
 		_, err := fmt.Fprintf(c.OutOrStdout(), "Any tokens of exactly %s are revoked. It can log in again.\n", plaintext.Visible(args[0]))

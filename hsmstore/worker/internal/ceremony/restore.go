@@ -8,10 +8,10 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/worker/internal/keyops"
 	"chancery/hsmstore/worker/internal/token"
+	"chancery/internal/plaintext"
 )
 
 // restoredLabel is the label of the data objects in which a token records which warrants it has served: hex of the warrant's
@@ -93,7 +93,7 @@ func (wr *wrapper) checkWarrantUnused(t *keyops.Token) error {
 		if was, ledger, _ := strings.Cut(string(v[pkcs11.CKA_VALUE]), " "); was == nonce {
 			return protocol.Faultf(protocol.ExitGrant,
 				"%w: this signed approval has already restored audit log %s; ask the officers for another",
-				quorum.ErrNotGranted, base.Text(ledger, 64))
+				quorum.ErrNotGranted, plaintext.Normalize(ledger, 64))
 		}
 	}
 

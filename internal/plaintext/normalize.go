@@ -1,4 +1,4 @@
-package base
+package plaintext
 
 import (
 	"errors"
@@ -9,9 +9,9 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Text makes s fit for a text field: it normalizes s to NFC, replaces control characters and invalid UTF-8 by U+FFFD, and
-// truncates the result to max bytes.
-func Text(s string, max int) string {
+// Normalize makes s fit for a text field of the audit log: it normalizes s to NFC, replaces control characters and invalid UTF-8
+// by U+FFFD, and truncates the result to max bytes.
+func Normalize(s string, max int) string {
 	if len(s) <= max && printableASCII(s) {
 		return s
 	}
@@ -32,8 +32,8 @@ func Text(s string, max int) string {
 	return norm.NFC.String(string(out))
 }
 
-// CheckText checks the value of a text field: UTF-8 in NFC, without control characters.
-func CheckText(v []byte) error {
+// CheckNormalized checks the value of a text field: UTF-8 in NFC, without control characters.
+func CheckNormalized(v []byte) error {
 	if printableASCII(string(v)) {
 		return nil
 	}

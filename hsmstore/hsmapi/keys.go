@@ -1,8 +1,9 @@
-package api
+package hsmapi
 
 import (
 	"time"
 
+	"chancery/admin/adminapi"
 	"chancery/hsmstore"
 	"chancery/internal/dn"
 )
@@ -52,7 +53,7 @@ type RotateRequest struct {
 	Members   []string `json:"members"`
 	AllHSMs   bool     `json:"all_hsms"`
 	Reason    string   `json:"reason"`
-	Lifetime  int64    `json:"lifetime"` // as in [AskedBy]
+	Lifetime  int64    `json:"lifetime"` // as in [adminapi.AskedBy]
 }
 
 // KeyList is the response to GET /api/v1/keys.
@@ -66,7 +67,7 @@ type KeyRequest struct {
 	Purpose   string   `json:"purpose"`   // as in the ledger: code, document, …
 	Algorithm string   `json:"algorithm"` // e.g. P-256
 	Members   []string `json:"members"`   // that should hold the key; absent: all
-	AskedBy
+	adminapi.AskedBy
 }
 
 // InspectRequest is the body of POST /api/v1/keys/inspect.

@@ -1,4 +1,4 @@
-package api
+package hsmapi
 
 import (
 	"slices"
@@ -43,11 +43,6 @@ type Member struct {
 // MemberList is the response to GET /api/v1/hsm/members.
 type MemberList struct {
 	Members []Member `json:"members"`
-}
-
-// ReasonRequest is the body of what an administrator does to a member or key.
-type ReasonRequest struct {
-	Reason string `json:"reason"` // appears in the ledger
 }
 
 // DrainRequest is the body of POST /api/v1/hsm/members/{name}/drain.

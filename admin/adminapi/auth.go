@@ -1,4 +1,4 @@
-package api
+package adminapi
 
 import "chancery/admin/workload"
 

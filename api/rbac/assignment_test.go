@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/test/kit/expect"
 )
 

@@ -1,4 +1,4 @@
-package api
+package opsapi
 
 import (
 	"chancery/feature/connect"

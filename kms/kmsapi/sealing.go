@@ -1,4 +1,4 @@
-package api
+package kmsapi
 
 import "chancery/kms"
 

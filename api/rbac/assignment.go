@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/audit/base"
 	"chancery/internal/plaintext"
 )
 
@@ -70,7 +69,7 @@ func ParseAssignment(s string) (a Assignment, err error) {
 		knownAndUnset := known && *into == ""
 		if !knownAndUnset || value == "" {
 			return a, fmt.Errorf("role %q: %q is not a limit; allowed, each once: issuer=NAME, profile=NAME, key=NAME",
-				base.Text(s, 200), base.Text(field, 100))
+				plaintext.Normalize(s, 200), plaintext.Normalize(field, 100))
 		}
 		*into = value
 	}
@@ -81,11 +80,11 @@ func ParseAssignment(s string) (a Assignment, err error) {
 // Check checks that the role exists and accepts these limits.
 func (a Assignment) Check() error {
 	if !slices.Contains(Roles, a.Role) {
-		return fmt.Errorf("there is no role %q; allowed: %v", base.Text(string(a.Role), 64), RoleWords())
+		return fmt.Errorf("there is no role %q; allowed: %v", plaintext.Normalize(string(a.Role), 64), RoleWords())
 	}
 
 	for _, limit := range []string{a.Issuer, a.Profile, a.Key} {
-		if base.Text(limit, 128) != limit || strings.ContainsAny(limit, ",=") {
+		if plaintext.Normalize(limit, 128) != limit || strings.ContainsAny(limit, ",=") {
 			return fmt.Errorf("role %s: a limit is the name of an issuer, profile or key", a.Role)
 		}
 	}

@@ -1,4 +1,4 @@
-package api
+package adminapi
 
 import (
 	"encoding/json/jsontext"

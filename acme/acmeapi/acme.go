@@ -1,10 +1,11 @@
-package api
+package acmeapi
 
 import (
 	"time"
 
 	"chancery/acme"
 	"chancery/acme/validation"
+	"chancery/api"
 )
 
 // ACMEOrder is an order in a list.
@@ -13,7 +14,7 @@ type ACMEOrder struct {
 	Account     string        `json:"account"`
 	Provisioner string        `json:"provisioner"`
 	Status      acme.Status   `json:"status"`
-	Names       []Name        `json:"names"`
+	Names       []api.Name    `json:"names"`
 	Profile     string        `json:"profile,omitempty"` // if the client asked for one
 	Created     time.Time     `json:"created"`
 	Expires     time.Time     `json:"expires"`
@@ -39,7 +40,7 @@ type ACMETimeline struct {
 // ACMEAuthorization is the authorization of one name in an order.
 type ACMEAuthorization struct {
 	ID         string          `json:"id"`
-	Name       Name            `json:"name"`
+	Name       api.Name        `json:"name"`
 	Subdomains bool            `json:"subdomains"` // it also covers subdomains
 	Approved   bool            `json:"approved"`   // pre-approved: it needs no challenge
 	Status     acme.Status     `json:"status"`
@@ -132,20 +133,4 @@ type BindingRequest struct {
 	Group       string `json:"group"`
 	Reusable    bool   `json:"reusable"`
 	Lifetime    int64  `json:"lifetime"` // seconds
-}
-
-// RenewalsRequest is the body of POST /api/v1/renewals.
-type RenewalsRequest struct {
-	Serials     []string  `json:"serials"`
-	Query       string    `json:"query"`  // see [certsearch.Parse]
-	Issuer      string    `json:"issuer"` // all of its certificates
-	Start       time.Time `json:"start"`
-	End         time.Time `json:"end"`
-	Explanation string    `json:"explanation"` // URL
-	Waves       int       `json:"waves"`       // of an issuer's certificates, one after another
-}
-
-// RenewalsResult is the response to POST /api/v1/renewals.
-type RenewalsResult struct {
-	Certificates *int `json:"certificates,omitempty"` // absent: all of the issuer's
 }

@@ -1,0 +1,9 @@
+package api
+
+// Empty is a body without members.
+type Empty struct{}
+
+// ReasonRequest is the body of an operation that takes only a reason.
+type ReasonRequest struct {
+	Reason string `json:"reason"` // appears in the ledger
+}

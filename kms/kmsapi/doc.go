@@ -1,0 +1,2 @@
+// Package kmsapi declares the REST operations on encryption keys and tenant keys.
+package kmsapi

@@ -1,0 +1,2 @@
+// Package opsapi declares the REST operations that span features.
+package opsapi
