@@ -3,6 +3,20 @@ package api
 import (
 	"encoding/json/jsontext"
 	"time"
+
+	"chancery/api/rbac"
+)
+
+// The operations on tasks.
+var (
+	// StartAuditTask starts creating evidence or an export, or verifying the audit log.
+	StartAuditTask = Post[AuditOrder, AuditTask]("/api/v1/ledger/tasks", rbac.ReadLedger, Accepted)
+	// ShowAuditTask shows the progress and the result of a task.
+	ShowAuditTask = Get[AuditTask]("/api/v1/ledger/tasks/{id}", rbac.ReadLedger)
+	// DownloadAuditTask returns the file of a finished task.
+	DownloadAuditTask = Get[Raw]("/api/v1/ledger/tasks/{id}/file", rbac.ReadLedger)
+	// DiscardAuditTask stops a task, and deletes its file.
+	DiscardAuditTask = Post[Empty, Empty]("/api/v1/ledger/tasks/{id}/discard", rbac.ReadLedger)
 )
 
 // AuditTaskKind is what a task does with the audit log.

@@ -7,3 +7,6 @@ type Empty struct{}
 type ReasonRequest struct {
 	Reason string `json:"reason"` // appears in the ledger
 }
+
+// Raw stands for a body that is a file or a stream, or JSON in a format that another package defines.
+type Raw []byte

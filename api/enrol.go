@@ -1,6 +1,22 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"chancery/api/rbac"
+)
+
+// The operations on the enrolment of devices.
+var (
+	// ListDeviceProvisioners lists the provisioners of devices, with their URLs.
+	ListDeviceProvisioners = Get[DeviceProvisionerList]("/api/v1/enrol", rbac.ReadPolicies)
+	// ListInvitations lists the invitations of devices, newest first, until 30 days after they expire.
+	ListInvitations = Get[InvitationList]("/api/v1/enrol/invitations", rbac.ReadCertificates)
+	// InviteDevice creates a one-time password with which a device gets a certificate for certain names.
+	InviteDevice = Post[InvitationRequest, Invitation]("/api/v1/enrol/invitations", rbac.IssueCertificates, Created)
+	// RevokeInvitation revokes an unused invitation.
+	RevokeInvitation = Post[Empty, Empty]("/api/v1/enrol/invitations/{id}/revoke", rbac.IssueCertificates)
+)
 
 // DeviceProvisioner is a policy by which devices enrol.
 type DeviceProvisioner struct {

@@ -2,6 +2,24 @@ package api
 
 import (
 	"time"
+
+	"chancery/api/rbac"
+)
+
+// The operations on issuers.
+var (
+	// ListIssuers lists the CAs of this server.
+	ListIssuers = Get[IssuerList]("/api/v1/issuers", rbac.ReadCertificates)
+	// ShowReplacement shows the progress of replacing a compromised issuer.
+	ShowReplacement = Get[Replacement]("/api/v1/issuers/{name}/replacement", rbac.ReadCertificates)
+	// RunDrill rehearses the compromise of an issuer's key, and records the report.
+	RunDrill = Post[DrillRequest, DrillResult]("/api/v1/issuers/{name}/reports", rbac.RevokeCertificates, Created, Cancellable)
+	// ShowReport returns a report on an issuer or a list of certificates to revoke, as the bytes whose hash is in the audit log.
+	ShowReport = Get[Raw]("/api/v1/reports/{entry}", rbac.ReadCertificates)
+	// ImportCertificates imports certificates that another CA issued with an issuer's key, and their revocations.
+	ImportCertificates = Post[ForeignRequest, ForeignResult]("/api/v1/issuers/{name}/foreign-certificates", rbac.RevokeCertificates, Slow)
+	// ImportCRL imports a published CRL after an older database was restored.
+	ImportCRL = Post[CRLRequest, ImportedCRL]("/api/v1/issuers/{name}/crl", rbac.RevokeCertificates, Slow).UpTo(maxCRLBody)
 )
 
 // Issuer is an issuer as the API shows it.
@@ -146,3 +164,6 @@ type ImportedCRL struct {
 	Revoked int    `json:"revoked"`
 	Already int    `json:"already"`
 }
+
+// maxCRLBody bounds the body with a CRL: an entry is about 40 bytes, in base64 a third more.
+const maxCRLBody = 96 << 20

@@ -2,6 +2,18 @@ package api
 
 import "time"
 
+// The operations on logins.
+var (
+	// StartLogin starts a user's login at the command line.
+	StartLogin = Post[LoginRequest, LoginCode]("/api/v1/logins", Public, Created)
+	// PollLogin reports whether a login is confirmed; call it at most once a second.
+	PollLogin = Post[LoginPoll, LoginState]("/api/v1/logins/poll", Public, Cancellable)
+	// ListLogins lists the caller's logins; with the permission officers.read, everyone's.
+	ListLogins = Get[LoginList]("/api/v1/logins", Authenticated)
+	// RevokeLogin revokes one of the caller's logins; with the permission officers.manage, anyone's.
+	RevokeLogin = Post[Empty, Empty]("/api/v1/logins/{id}/revoke", Authenticated)
+)
+
 // LoginRequest is the body of POST /api/v1/logins.
 type LoginRequest struct {
 	TokenSHA256 string `json:"token_sha256"` // hex

@@ -2,6 +2,20 @@ package api
 
 import (
 	"time"
+
+	"chancery/api/rbac"
+)
+
+// The operations on the server itself.
+var (
+	// ShowStatus shows the health of this node, what expires within 30 days, and the remedies.
+	ShowStatus = Get[Status]("/api/v1/status", rbac.ReadSettings)
+	// ShowSettings shows the server's configuration, and where each value comes from.
+	ShowSettings = Get[Settings]("/api/v1/settings", rbac.ReadSettings)
+	// TestNotification sends a test notification.
+	TestNotification = Post[Empty, Delivery]("/api/v1/notices/{target}/test", rbac.TestNotices, Slow)
+	// OpenAPI returns this description.
+	OpenAPI = Get[Raw]("/api/v1/openapi.yaml", Public)
 )
 
 // Settings is the response to GET /api/v1/settings: what the server runs with, without secrets.

@@ -5,6 +5,14 @@ import (
 	"time"
 )
 
+// The operations on the caller's own identity.
+var (
+	// ShowCaller shows the identity and permissions of the caller.
+	ShowCaller = Get[Whoami]("/api/v1/whoami", Authenticated)
+	// ExchangeToken exchanges the ID token of a CI system for a short-lived token.
+	ExchangeToken = Post[TokenRequest, Token]("/api/v1/token", Public)
+)
+
 // Whoami is the response to GET /api/v1/whoami.
 type Whoami struct {
 	Kind        string            `json:"kind"`

@@ -7,15 +7,10 @@ import (
 	"chancery/admin"
 	"chancery/admin/logins"
 	"chancery/admin/quorum"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/internal/plaintext"
 	"chancery/web/problem"
-)
-
-// What a route may need besides the permissions of admin: nothing, or just authentication.
-const (
-	Public        rbac.Permission = "public"
-	Authenticated rbac.Permission = "somebody" // any authenticated caller, whatever their roles
 )
 
 const keyPrincipal = "chancery.principal"
@@ -42,14 +37,14 @@ func (s *Server) allow(r Route) (Handler, error) {
 	}
 
 	switch {
-	case r.needs == Public:
+	case r.op.Permission == api.Public:
 		return r.handle, nil
-	case r.basic && r.needs.Known():
-		return basicAsBearer(s.authorized(r.needs, r.handle)), nil
-	case r.needs == Authenticated || r.needs.Known():
-		return s.authorized(r.needs, r.handle), nil
+	case r.basic && r.op.Permission.Known():
+		return basicAsBearer(s.authorized(r.op, r.handle)), nil
+	case r.op.Permission == api.Authenticated || r.op.Permission.Known():
+		return s.authorized(r.op, r.handle), nil
 	}
-	return nil, fmt.Errorf("web: route %s %s does not say which permission it needs", r.method, r.path)
+	return nil, fmt.Errorf("web: route %s %s does not say which permission it needs", r.op.Method, r.op.Path)
 }
 
 // basicAsBearer passes the password of Basic authentication on as a bearer token. Some clients send it only after a challenge.
@@ -69,7 +64,8 @@ func basicAsBearer(next Handler) Handler {
 
 // authorized authenticates the caller and checks whether they have the permission on anything. A handler whose permission can
 // be limited checks again, with [Require].
-func (s *Server) authorized(needs rbac.Permission, next Handler) Handler {
+func (s *Server) authorized(op api.Operation, next Handler) Handler {
+	needs := op.Permission
 	return func(c Context) error {
 		p, err := s.authenticate(c)
 		if err != nil {
@@ -77,12 +73,15 @@ func (s *Server) authorized(needs rbac.Permission, next Handler) Handler {
 		}
 		p = p.Following(s.cfg.Lineage)
 		c.Set(keyPrincipal, p)
-		if needs != Authenticated && !p.MaySome(needs) {
+		if needs != api.Authenticated && !p.MaySome(needs) {
+			return Forbidden(p, needs)
+		}
+		if op.Has(api.Unscoped) && !p.May(needs, rbac.Resource{}) {
 			return Forbidden(p, needs)
 		}
 
 		open := s.cfg.Bodies.Open
-		if needs == Authenticated {
+		if needs == api.Authenticated {
 			open = s.cfg.Bodies.OpenWithoutRole
 		}
 		body := open(c.Response().Writer, c.Request(), p)
@@ -140,14 +139,3 @@ func RequireRequester(c Context) error {
 
 // ClientAddress returns the address that a request came from; no header can change it.
 func ClientAddress(c Context) string { return c.RealIP() }
-
-// Unlimited is for what belongs to no issuer or profile: a role that is limited to one does not
-// suffice.
-func Unlimited(needs rbac.Permission, next Handler) Handler {
-	return func(c Context) error {
-		if err := Require(c, needs, rbac.Resource{}); err != nil {
-			return err
-		}
-		return next(c)
-	}
-}

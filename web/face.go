@@ -9,6 +9,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"chancery/api"
 	"chancery/feature"
 )
 
@@ -55,7 +56,7 @@ type Mount struct {
 
 // Routes implements [Face].
 func (m *Mount) Routes(site Site) []Route {
-	r := Route{method: anyMethod, path: m.Prefix + "{path}", doors: DoorHTTPS, needs: Public, handle: echo.WrapHandler(m.Handler)}
+	r := Custom(api.Operation{Method: anyMethod, Path: m.Prefix + "{path}", Permission: api.Public}, echo.WrapHandler(m.Handler))
 	r.moreMethods = m.Methods
 	if m.Pages {
 		r.doors = site.PageDoors()

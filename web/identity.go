@@ -178,7 +178,7 @@ func (s *Server) ByCertificate(r *http.Request) (admin.Principal, *x509.Certific
 }
 
 // whoami handles GET /api/v1/whoami.
-func (s *Server) whoami(c Context) error {
+func (s *Server) whoami(_ context.Context, c Context) (api.Whoami, error) {
 	p := Principal(c)
 	out := api.Whoami{
 		Kind:        string(p.Kind),
@@ -196,5 +196,5 @@ func (s *Server) whoami(c Context) error {
 		}
 	}
 
-	return WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }

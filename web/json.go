@@ -26,10 +26,9 @@ const bodyDepth = 16
 
 // ReadJSON reads a request's body into a struct, strictly: RFC 8259 with the restrictions of RFC 7493 (I-JSON), one object,
 // no duplicate members, none that dst does not know. So two parsers cannot interpret it differently.
-func ReadJSON(c Context, dst any) error { return ReadLongJSON(c, dst, bodies.Small) }
+func ReadJSON(c Context, dst any) error { return readJSON(c, dst, bodies.Small) }
 
-// ReadLongJSON is ReadJSON for requests that carry more than most.
-func ReadLongJSON(c Context, dst any, limit int64) error {
+func readJSON(c Context, dst any, limit int64) error {
 	if err := wantJSON(c.Request().Header); err != nil {
 		return err
 	}

@@ -1,9 +1,9 @@
 package web
 
 import (
-	"net/http"
 	"strings"
 
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/templates"
@@ -31,27 +31,26 @@ func (d Door) String() string {
 // anyMethod marks a route whose handler examines the method itself.
 const anyMethod = "*"
 
-// Route is one line of the table. Paths are written as in OpenAPI.
+// Route is one line of the table.
 type Route struct {
-	method, path string
-	moreMethods  []string // with anyMethod: those that HTTP does not define
-	doors        Door
-	needs        rbac.Permission // public, authenticated, or an admin permission; the zero value is invalid, so a route must choose
-	handle       Handler
-	basic        bool
-	feature      feature.Name // "": every CA has it
-	evenIfOff    bool
+	op          api.Operation
+	moreMethods []string // with anyMethod: those that HTTP does not define
+	doors       Door
+	handle      Handler
+	basic       bool
+	feature     feature.Name // "": every CA has it
+	evenIfOff   bool
 }
 
 // Get returns a route for GET and HEAD on the HTTPS listener. The edge calls h only for a requester who has the permission on
 // at least one resource; if it can be limited, h checks it again with [Require].
 func Get(path string, needs rbac.Permission, h Handler) Route {
-	return Route{method: http.MethodGet, path: path, doors: DoorHTTPS, needs: needs, handle: h}
+	return Custom(api.Get[api.Raw](path, needs).Operation, h)
 }
 
 // Post is like [Get], for POST.
 func Post(path string, needs rbac.Permission, h Handler) Route {
-	return Route{method: http.MethodPost, path: path, doors: DoorHTTPS, needs: needs, handle: h}
+	return Custom(api.Post[api.Raw, api.Raw](path, needs).Operation, h)
 }
 
 // At serves the route on these listeners instead.
@@ -86,8 +85,9 @@ func (s *Server) routeTable(faces []Face) []Route {
 	}
 
 	for i := range table { // the whole API is on the admin listener too
-		if r := &table[i]; r.doors&DoorHTTPS != 0 && (strings.HasPrefix(r.path, "/api/v1/") || strings.HasPrefix(r.path, "/ledger/") ||
-			strings.HasPrefix(r.path, SignServerPrefix) || r.path == "/healthz" || r.path == "/readyz") {
+		if r := &table[i]; r.doors&DoorHTTPS != 0 &&
+			(strings.HasPrefix(r.op.Path, "/api/v1/") || strings.HasPrefix(r.op.Path, "/ledger/") ||
+				strings.HasPrefix(r.op.Path, SignServerPrefix) || r.op.Path == "/healthz" || r.op.Path == "/readyz") {
 			r.doors |= DoorAdmin
 		}
 	}
@@ -98,19 +98,19 @@ func (s *Server) routeTable(faces []Face) []Route {
 // ownRoutes returns those that every edge has, whatever its faces.
 func (s *Server) ownRoutes() []Route {
 	return []Route{
-		Get("/api/v1/whoami", Authenticated, s.whoami),
-		Get("/api/v1/openapi.yaml", Public, s.openAPI),
-		Get("/healthz", Public, s.healthz).At(DoorHTTPS | DoorHTTP),
-		Get("/readyz", Public, s.readyz),
-		Get("/problems", Public, s.problemIndex).At(s.site.PageDoors()),
-		Get("/problems/{slug}", Public, s.problemPage).At(s.site.PageDoors()),
-		Get(templates.CSSPath, Public, s.css).At(s.site.PageDoors()),
+		Query(api.ShowCaller, s.whoami),
+		Custom(api.OpenAPI.Operation, s.openAPI),
+		Get("/healthz", api.Public, s.healthz).At(DoorHTTPS | DoorHTTP),
+		Get("/readyz", api.Public, s.readyz),
+		Get("/problems", api.Public, s.problemIndex).At(s.site.PageDoors()),
+		Get("/problems/{slug}", api.Public, s.problemPage).At(s.site.PageDoors()),
+		Get(templates.CSSPath, api.Public, s.css).At(s.site.PageDoors()),
 	}
 }
 
 // echoPath writes the path as echo expects it: {x} is :x, and everything below a {path} is one route.
 func (r Route) echoPath() string {
-	return strings.NewReplacer("{path}", "*", "{", ":", "}", "").Replace(r.path)
+	return strings.NewReplacer("{path}", "*", "{", ":", "}", "").Replace(r.op.Path)
 }
 
 // RouteInfo describes a route for those who compare or document them.
@@ -142,15 +142,15 @@ func (s *Server) Routes() []RouteInfo {
 		}
 
 		out = append(out, RouteInfo{
-			Method:     r.method,
-			Path:       r.path,
+			Method:     r.op.Method,
+			Path:       r.op.Path,
 			HTTPS:      r.doors&DoorHTTPS != 0,
 			HTTP:       r.doors&DoorHTTP != 0,
 			Admin:      r.doors&DoorAdmin != 0,
 			Feature:    r.feature,
 			EvenIfOff:  r.evenIfOff,
-			Public:     r.needs == Public,
-			Permission: r.needs,
+			Public:     r.op.Permission == api.Public,
+			Permission: r.op.Permission,
 		})
 	}
 

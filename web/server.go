@@ -139,14 +139,14 @@ func (s *Server) door(d Door) (http.Handler, error) {
 		if err != nil {
 			return nil, err
 		}
-		if r.method == anyMethod {
+		if r.op.Method == anyMethod {
 			e.Any(r.echoPath(), h)
 			e.Match(r.moreMethods, r.echoPath(), h)
 			continue
 		}
 
-		e.Add(r.method, r.echoPath(), h)
-		if r.method == http.MethodGet {
+		e.Add(r.op.Method, r.echoPath(), h)
+		if r.op.Method == http.MethodGet {
 			e.Add(http.MethodHead, r.echoPath(), h)
 		}
 	}

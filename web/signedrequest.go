@@ -75,7 +75,7 @@ func (s *Server) byOfficer(c Context, text string) (admin.Principal, error) {
 
 // bufferBody returns the SHA-256 of the body, and leaves the body for the handler to read.
 func bufferBody(c Context) (sum [sha256.Size]byte, err error) {
-	body, err := ReadBody(c, maxPolicyBody)
+	body, err := ReadBody(c, adminapi.MaxPolicyBody)
 	if err != nil {
 		return sum, err
 	}

@@ -6,10 +6,35 @@ import (
 	"chancery/acme"
 	"chancery/acme/validation"
 	"chancery/api"
+	"chancery/api/rbac"
 )
 
-// ACMEOrder is an order in a list.
-type ACMEOrder struct {
+// The operations.
+var (
+	// ListOrders lists the orders of ACME clients, newest first.
+	ListOrders = api.Get[OrderList]("/api/v1/acme/orders", rbac.ReadCertificates, api.Unscoped)
+	// ShowOrder shows the history of an order, and the remedy if it failed.
+	ShowOrder = api.Get[Timeline]("/api/v1/acme/orders/{id}", rbac.ReadCertificates, api.Unscoped)
+	// TestChallenge validates a challenge again, without changing it.
+	TestChallenge = api.Post[api.Empty, ChallengeTest]("/api/v1/acme/challenges/{id}/test", rbac.IssueCertificates, api.Unscoped, api.Slow)
+	// ListAccounts lists the accounts of ACME clients, newest first.
+	ListAccounts = api.Get[AccountList]("/api/v1/acme/accounts", rbac.ReadCertificates, api.Unscoped)
+	// ShowAccount shows an account with its refused requests.
+	ShowAccount = api.Get[AccountDetail]("/api/v1/acme/accounts/{id}", rbac.ReadCertificates, api.Unscoped)
+	// DeactivateAccount deactivates an account permanently (RFC 8555 §7.3.6).
+	DeactivateAccount = api.Post[api.Empty, api.Empty]("/api/v1/acme/accounts/{id}/deactivate", rbac.RevokeCertificates, api.Unscoped)
+	// ListBindings lists the external account keys, newest first.
+	ListBindings = api.Get[BindingList]("/api/v1/acme/eab", rbac.ReadCertificates, api.Unscoped)
+	// CreateBinding creates an external account key (RFC 8555 §7.3.4).
+	CreateBinding = api.Post[BindingRequest, Binding]("/api/v1/acme/eab", rbac.IssueCertificates, api.Unscoped, api.Created)
+	// RevokeBinding revokes an external account key; its accounts are unaffected.
+	RevokeBinding = api.Post[api.Empty, api.Empty]("/api/v1/acme/eab/{id}/revoke", rbac.IssueCertificates, api.Unscoped)
+	// ShowProblem shows a refused request of an ACME client.
+	ShowProblem = api.Get[Incident]("/api/v1/acme/problems/{id}", rbac.ReadCertificates, api.Unscoped)
+)
+
+// Order is an order in a list.
+type Order struct {
 	ID          string        `json:"id"`
 	Account     string        `json:"account"`
 	Provisioner string        `json:"provisioner"`
@@ -22,34 +47,34 @@ type ACMEOrder struct {
 	Problem     *acme.Problem `json:"problem,omitempty"`
 }
 
-// ACMEOrderList is the response to GET /api/v1/acme/orders.
-type ACMEOrderList struct {
-	Orders []ACMEOrder `json:"orders"`
-	Next   string      `json:"next,omitempty"`
+// OrderList is the response to GET /api/v1/acme/orders.
+type OrderList struct {
+	Orders []Order `json:"orders"`
+	Next   string  `json:"next,omitempty"`
 }
 
-// ACMETimeline is the response to GET /api/v1/acme/orders/{id}.
-type ACMETimeline struct {
-	Order   ACMEOrder           `json:"order"`
-	Account ACMEAccount         `json:"account"`
-	Authzs  []ACMEAuthorization `json:"authorizations"`
-	Refused []ACMEIncident      `json:"refused"`
-	Remedy  string              `json:"remedy"` // "": nothing is wrong
+// Timeline is the response to GET /api/v1/acme/orders/{id}.
+type Timeline struct {
+	Order   Order           `json:"order"`
+	Account Account         `json:"account"`
+	Authzs  []Authorization `json:"authorizations"`
+	Refused []Incident      `json:"refused"`
+	Remedy  string          `json:"remedy"` // "": nothing is wrong
 }
 
-// ACMEAuthorization is the authorization of one name in an order.
-type ACMEAuthorization struct {
-	ID         string          `json:"id"`
-	Name       api.Name        `json:"name"`
-	Subdomains bool            `json:"subdomains"` // it also covers subdomains
-	Approved   bool            `json:"approved"`   // pre-approved: it needs no challenge
-	Status     acme.Status     `json:"status"`
-	Expires    time.Time       `json:"expires"`
-	Challenges []ACMEChallenge `json:"challenges"`
+// Authorization is the authorization of one name in an order.
+type Authorization struct {
+	ID         string      `json:"id"`
+	Name       api.Name    `json:"name"`
+	Subdomains bool        `json:"subdomains"` // it also covers subdomains
+	Approved   bool        `json:"approved"`   // pre-approved: it needs no challenge
+	Status     acme.Status `json:"status"`
+	Expires    time.Time   `json:"expires"`
+	Challenges []Challenge `json:"challenges"`
 }
 
-// ACMEChallenge is a challenge with the steps of its last validation.
-type ACMEChallenge struct {
+// Challenge is a challenge with the steps of its last validation.
+type Challenge struct {
 	ID        string            `json:"id"`
 	Type      string            `json:"type"`
 	Status    acme.Status       `json:"status"`
@@ -66,8 +91,8 @@ type ChallengeTest struct {
 	Steps   []validation.Step `json:"steps"`
 }
 
-// ACMEAccount is the account of an ACME client.
-type ACMEAccount struct {
+// Account is the account of an ACME client.
+type Account struct {
 	ID          string      `json:"id"`
 	Provisioner string      `json:"provisioner"`
 	Status      acme.Status `json:"status"`
@@ -78,20 +103,20 @@ type ACMEAccount struct {
 	Thumbprint  string      `json:"thumbprint"` // of its key (RFC 7638)
 }
 
-// ACMEAccountList is the response to GET /api/v1/acme/accounts.
-type ACMEAccountList struct {
-	Accounts []ACMEAccount `json:"accounts"`
-	Next     string        `json:"next,omitempty"`
+// AccountList is the response to GET /api/v1/acme/accounts.
+type AccountList struct {
+	Accounts []Account `json:"accounts"`
+	Next     string    `json:"next,omitempty"`
 }
 
-// ACMEAccountDetail is the response to GET /api/v1/acme/accounts/{id}.
-type ACMEAccountDetail struct {
-	Account ACMEAccount    `json:"account"`
-	Refused []ACMEIncident `json:"refused"`
+// AccountDetail is the response to GET /api/v1/acme/accounts/{id}.
+type AccountDetail struct {
+	Account Account    `json:"account"`
+	Refused []Incident `json:"refused"`
 }
 
-// ACMEIncident is a request that was refused.
-type ACMEIncident struct {
+// Incident is a request that was refused.
+type Incident struct {
 	ID      string        `json:"id"`
 	At      time.Time     `json:"at"`
 	Account string        `json:"account,omitempty"`

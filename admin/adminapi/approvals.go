@@ -6,6 +6,24 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/api"
+	"chancery/api/rbac"
+)
+
+// The operations on requests for approval.
+var (
+	// ListApprovals lists the newest requests, and what a client needs to make a request.
+	ListApprovals = api.Get[ApprovalList]("/api/v1/approvals", rbac.ReviewApprovals)
+	// Propose requests the officers' approval for any action.
+	Propose = api.Post[ProposalRequest, Approval]("/api/v1/approvals", rbac.Propose, api.Accepted).UpTo(MaxPolicyBody)
+	// AddTerms adds the terms that the signer needs to the parameters of a request.
+	AddTerms = api.Post[Draft, Draft]("/api/v1/approvals/terms", rbac.Propose, api.ReadOnly).UpTo(MaxPolicyBody)
+	// ShowApproval shows one request with its votes and its outcome.
+	ShowApproval = api.Get[Approval]("/api/v1/approvals/{id}", rbac.ReviewApprovals)
+	// CastVote casts an officer's vote, which is final.
+	CastVote = api.Post[VoteRequest, Approval]("/api/v1/approvals/{id}/votes", rbac.Vote)
+	// CancelApproval cancels a pending request.
+	CancelApproval = api.Post[api.Empty, Approval]("/api/v1/approvals/{id}/cancel", rbac.CancelApprovals, api.IgnoresBody)
 )
 
 // Approval is a proposal with its votes and what became of it.
@@ -86,9 +104,4 @@ type VoteRequest struct {
 	Signature []byte `json:"signature"`        // ECDSA P-256, DER
 	Reason    string `json:"reason,omitempty"` // of a rejection
 	Checked   bool   `json:"checked,omitzero"` // the voter has derived the digests of a release from its files
-}
-
-// MismatchList is the answer of GET /api/v1/sign/releases/{id}/mismatches.
-type MismatchList struct {
-	Mismatches []admin.Mismatch `json:"mismatches"`
 }

@@ -1,6 +1,22 @@
 package adminapi
 
-import "chancery/admin/workload"
+import (
+	"chancery/admin/workload"
+	"chancery/api"
+	"chancery/api/rbac"
+)
+
+// The operations on workload logins.
+var (
+	// ListAuth lists the workload logins, and the mounts of Vault's API.
+	ListAuth = api.Get[Auth]("/api/v1/auth", rbac.ReadPolicies)
+	// ListRefusals lists the newest refusals of logins, tokens, requests to PKI mounts and devices, with their causes.
+	ListRefusals = api.Get[RefusalList]("/api/v1/auth/refusals", rbac.ReadMachines)
+	// ListDeviceRefusals lists the newest refusals of devices by EST and SCEP.
+	ListDeviceRefusals = api.Get[RefusalList]("/api/v1/enrol/refusals", rbac.ReadCertificates, api.Unscoped)
+	// RevokeShortTokens revokes the short-lived tokens of a login, a role or a requester; their holders can log in again.
+	RevokeShortTokens = api.Post[RevokeTokens, api.Empty]("/api/v1/auth/revoke", rbac.ManageMachines)
+)
 
 // ProgramLogin is a way for programs to log in.
 type ProgramLogin struct {

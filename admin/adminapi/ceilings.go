@@ -4,7 +4,12 @@ import (
 	"encoding/json/jsontext"
 
 	"chancery/admin/ceiling"
+	"chancery/api"
+	"chancery/api/rbac"
 )
+
+// ShowLimits shows each key's signing limits, and where they differ from what the policies need.
+var ShowLimits = api.Get[Ceilings]("/api/v1/hsm/ceilings", rbac.ReadApprovals)
 
 // Ceilings is the response to GET /api/v1/hsm/ceilings.
 type Ceilings struct {

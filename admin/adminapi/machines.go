@@ -4,6 +4,22 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api"
+	"chancery/api/rbac"
+)
+
+// The operations on service accounts.
+var (
+	// ListServiceAccounts lists the API tokens and client certificates, newest first.
+	ListServiceAccounts = api.Get[MachineList]("/api/v1/machines", rbac.ReadMachines)
+	// CreateServiceAccount gives a program access, by a token or by a client certificate.
+	CreateServiceAccount = api.Post[MachineRequest, Machine]("/api/v1/machines", rbac.ManageMachines, api.Created)
+	// RotateServiceAccount gives one of the caller's service accounts a new credential.
+	RotateServiceAccount = api.Post[RotationRequest, Machine]("/api/v1/machines/{id}/rotate", rbac.ManageMachines, api.Created)
+	// RevokeServiceAccount revokes all credentials of a service account immediately.
+	RevokeServiceAccount = api.Post[MachineRevocation, api.Empty]("/api/v1/machines/{id}/revoke", rbac.ManageMachines)
+	// RenewOwnToken exchanges the API token that authenticates this request for its successor.
+	RenewOwnToken = api.Post[OwnTokenRequest, Machine]("/api/v1/token/renew", api.Authenticated, api.Created)
 )
 
 // Machine is a machine as the API shows it.

@@ -5,6 +5,20 @@ import (
 	"time"
 
 	"chancery/admin/quorum"
+	"chancery/api"
+	"chancery/api/rbac"
+)
+
+// The operations on users.
+var (
+	// ListOfficers lists the users, and the enrolment links.
+	ListOfficers = api.Get[OfficerList]("/api/v1/officers", rbac.ReadOfficers)
+	// Invite creates a link with which a user enrols passkeys.
+	Invite = api.Post[InviteRequest, Enrolment]("/api/v1/enrolments", rbac.ManageOfficers, api.Created)
+	// ShowEnrolment shows one enrolment; once it is complete and until it is used, with the parameters of change-roster.
+	ShowEnrolment = api.Get[Enrolment]("/api/v1/enrolments/{id}", rbac.ReadOfficers)
+	// WithdrawEnrolment withdraws an unused link.
+	WithdrawEnrolment = api.Post[api.Empty, Enrolment]("/api/v1/enrolments/{id}/withdraw", rbac.ManageOfficers, api.IgnoresBody)
 )
 
 // OfficerList is the response to GET /api/v1/officers.

@@ -5,6 +5,25 @@ import (
 	"time"
 
 	"chancery/admin/policy"
+	"chancery/admin/quorum"
+	"chancery/api"
+	"chancery/api/rbac"
+)
+
+// The operations on policies.
+var (
+	// ListPolicies lists the policies in force, including built-in policies.
+	ListPolicies = api.Get[PolicyList]("/api/v1/policies", rbac.ReadPolicies)
+	// ShowPolicy lists the versions of one policy, newest first.
+	ShowPolicy = api.Get[PolicyList]("/api/v1/policies/{kind}/{name}", rbac.ReadPolicies)
+	// DraftPolicy saves a draft.
+	DraftPolicy = api.Post[DraftRequest, Policy]("/api/v1/policies/{kind}/{name}", rbac.WritePolicies, api.Created).UpTo(MaxPolicyBody)
+	// PlanPolicies checks policy changes as a request would be checked, and reports whom they affect.
+	PlanPolicies = api.Post[PlanRequest, PolicyPlan]("/api/v1/policies/plan", rbac.Propose, api.ReadOnly).UpTo(MaxPolicyBody)
+	// PreviewProfile previews the certificate that a profile would issue for a CSR.
+	PreviewProfile = api.Post[PreviewRequest, Preview]("/api/v1/profiles/{name}/preview", rbac.ReadPolicies, api.Cancellable)
+	// ShadowProfile compares another CA's certificates with those that a profile would issue.
+	ShadowProfile = api.Post[ShadowRequest, ShadowResults]("/api/v1/profiles/{name}/shadow", rbac.ReadPolicies, api.Cancellable)
 )
 
 // Policy is a version of a policy as the API shows it.
@@ -80,3 +99,7 @@ type PlanRequest struct {
 type PolicyPlan struct {
 	Warnings []string `json:"warnings"`
 }
+
+// MaxPolicyBody bounds a request that can carry policies. It leaves room for indentation, so that a long policy is refused by its own
+// limit, whose message says how to continue.
+const MaxPolicyBody = 4 * quorum.MaxParameters

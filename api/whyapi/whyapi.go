@@ -4,12 +4,11 @@
 // inclusion proofs. So the client can check them against the thing that it asked about, and need not take the server's word.
 package whyapi
 
-import "time"
+import (
+	"time"
 
-// The routes.
-const (
-	Path     = "/api/v1/ledger/why"
-	KeysPath = "/api/v1/ledger/why/keys"
+	"chancery/api"
+	"chancery/api/rbac"
 )
 
 // The limits of a question.
@@ -17,6 +16,14 @@ const (
 	MaxSignature = 1 << 20 // bytes of [Signature].Value
 	MaxHashes    = 2       // an ECDSA signature has two forms
 	MaxQuestion  = 2 << 20 // bytes of JSON
+)
+
+// The operations.
+var (
+	// FindRecords finds the entries that record a certificate, a signature or a ciphertext, with their proofs.
+	FindRecords = api.Post[Question, Answer]("/api/v1/ledger/why", rbac.ReadLedger, api.Cancellable).UpTo(MaxQuestion)
+	// ListKeys lists the public keys whose signature on a file must have an entry.
+	ListKeys = api.Get[KeyList]("/api/v1/ledger/why/keys", rbac.ReadLedger)
 )
 
 // Question names one thing that a key may have made. Exactly one member is set.

@@ -26,6 +26,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
@@ -152,7 +153,7 @@ func answers(t *testing.T, roster quorum.Roster) (id string, out map[string]stri
 		"enrolments/4f2a9c07d1e35b68": text(map[string]any{
 			"id": "4f2a9c07d1e35b68", "state": "done", "parameters": json.RawMessage(parameters),
 		}),
-		sshapi.KRLPath: string(krl.Of().Marshal(0)),
+		sshapi.DownloadKRL.Path: string(krl.Of().Marshal(0)),
 
 		"keys/k":       text(map[string]any{"spki_sha256": strings.Repeat("ab", 32)}),
 		"keys/inspect": text(map[string]any{"member": "alpha", "cka_id": "ab", "spki_sha256": strings.Repeat("ab", 32)}),
@@ -373,7 +374,7 @@ func TestEveryCommandNamesItsPermission(t *testing.T) {
 			if p == rbac.ReadOfficers && strings.HasPrefix(path, "approve ") { // for a change of the roster, which no approver sees
 				continue
 			}
-			if !ok || p != web.Authenticated && p != web.Public && !slices.Contains(permissions, p) {
+			if !ok || p != api.Authenticated && p != api.Public && !slices.Contains(permissions, p) {
 				t.Errorf("%s asks %s, which needs %q; it declares %v", path, a, p, permissions)
 			}
 			left = slices.DeleteFunc(left, func(l rbac.Permission) bool { return l == p })
@@ -427,7 +428,7 @@ func permissionOf(asked string) (rbac.Permission, bool) {
 	for _, r := range routes {
 		if slices.EqualFunc(strings.Split(r.Method+" "+r.Path, "/"), strings.Split(asked, "/"), fitsSegment) {
 			if r.Public {
-				return web.Public, true
+				return api.Public, true
 			}
 			return r.Permission, true
 		}

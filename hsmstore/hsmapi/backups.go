@@ -3,7 +3,24 @@ package hsmapi
 import (
 	"time"
 
+	"chancery/admin"
+	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/hsmstore"
+)
+
+// The operations on backups.
+var (
+	// CreateBackup backs up the database, the journals and the wrapped keys to each configured destination.
+	CreateBackup = api.Post[WriteBackup, BackupSets]("/api/v1/backups", rbac.ManageBackups, api.Slow)
+	// ListBackupHSMs lists the backup recipients, and the keys that they have.
+	ListBackupHSMs = api.Get[BackupRecipients]("/api/v1/hsm/backups", rbac.ReadBackups)
+	// ShowBackupCandidate describes a configured backup HSM, as the parameters of a backup-recipient request.
+	ShowBackupCandidate = api.Get[admin.RecipientParameters]("/api/v1/hsm/backup-candidates/{name}", rbac.ManageBackups)
+	// CreateManifest records a manifest of a recipient's backup, and returns it with its proof.
+	CreateManifest = api.Post[api.Empty, BackupManifest]("/api/v1/hsm/backups/{name}/manifest", rbac.ManageBackups, api.Slow)
+	// VerifyBackup verifies every key of a backup on its recipient.
+	VerifyBackup = api.Post[api.Empty, BackupChecks]("/api/v1/hsm/backups/{name}/verify", rbac.ManageBackups, api.Slow)
 )
 
 // BackupRecipient is a recipient in responses.

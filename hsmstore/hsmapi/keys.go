@@ -4,8 +4,36 @@ import (
 	"time"
 
 	"chancery/admin/adminapi"
+	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/hsmstore"
 	"chancery/internal/dn"
+)
+
+// The operations on keys.
+var (
+	// ListKeys lists the keys of the cluster.
+	ListKeys = api.Get[KeyList]("/api/v1/keys", rbac.ReadKeys)
+	// ShowKey shows one key, with the attributes that the HSMs report now.
+	ShowKey = api.Get[Key]("/api/v1/keys/{name}", rbac.ReadKeys)
+	// ProposeKey requests approval for a new key.
+	ProposeKey = api.Post[KeyRequest, adminapi.Approval]("/api/v1/keys", rbac.Propose, api.Accepted)
+	// ProposeRotation requests approval for the next version of a key, now or on a schedule.
+	ProposeRotation = api.Post[RotateRequest, adminapi.Approval]("/api/v1/keys/{name}/rotate", rbac.Propose, api.Accepted)
+	// DisableKey disables a key.
+	DisableKey = api.Post[api.ReasonRequest, api.Empty]("/api/v1/keys/{name}/disable", rbac.ManageKeys)
+	// EnableKey enables a disabled key.
+	EnableKey = api.Post[api.ReasonRequest, api.Empty]("/api/v1/keys/{name}/enable", rbac.ManageKeys)
+	// DescribeKey sets the description of a key to the text in the field reason.
+	DescribeKey = api.Post[api.ReasonRequest, api.Empty]("/api/v1/keys/{name}/describe", rbac.ManageKeys)
+	// CreateCSR creates a CSR with which another CA can certify a key.
+	CreateCSR = api.Post[CSRRequest, CSR]("/api/v1/keys/{name}/certificate-request", rbac.ManageKeys)
+	// InspectKey inspects an existing key on a token for weak attributes.
+	InspectKey = api.Post[InspectRequest, hsmstore.AdoptReport]("/api/v1/keys/inspect", rbac.ManageHSM, api.Cancellable)
+	// OpenImport creates a one-time key for wrapping a private key; the import itself needs approval.
+	OpenImport = api.Post[ImportRequest, hsmstore.ImportTerms]("/api/v1/keys/import-sessions", rbac.ManageHSM, api.Cancellable)
+	// CloseImport closes the open import session, if any, and destroys its one-time key.
+	CloseImport = api.Post[api.Empty, api.Empty]("/api/v1/keys/import-sessions/close", rbac.ManageHSM, api.IgnoresBody)
 )
 
 // Key is a key in responses.

@@ -4,9 +4,44 @@ import (
 	"slices"
 	"time"
 
+	"chancery/admin"
+	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/hsmstore"
 	"chancery/hsmstore/device"
+	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/protocol/keyalg"
+)
+
+// The operations on HSMs.
+var (
+	// ListHSMs lists the HSMs and their states.
+	ListHSMs = api.Get[MemberList]("/api/v1/hsm/members", rbac.ReadHSM)
+	// ShowHSM shows one HSM.
+	ShowHSM = api.Get[Member]("/api/v1/hsm/members/{name}", rbac.ReadHSM)
+	// ActivateHSM begins to activate an offline HSM, which starts when enough officers have given their shares.
+	ActivateHSM = api.Post[ActivateRequest, hsmstore.Collection](
+		"/api/v1/hsm/members/{name}/activate", rbac.ManageHSM, api.Accepted, api.Cancellable)
+	// DeactivateHSM deactivates an offline HSM now.
+	DeactivateHSM = api.Post[api.ReasonRequest, api.Empty]("/api/v1/hsm/members/{name}/deactivate", rbac.ManageHSM)
+	// DrainHSM drains an HSM; operations in progress finish first.
+	DrainHSM = api.Post[DrainRequest, api.Empty]("/api/v1/hsm/members/{name}/drain", rbac.ManageHSM)
+	// FenceHSM fences an untrusted HSM immediately.
+	FenceHSM = api.Post[api.ReasonRequest, api.Empty]("/api/v1/hsm/members/{name}/fence", rbac.ManageHSM)
+	// AdmitHSM returns a drained or fenced HSM to service after verifying each of its keys.
+	AdmitHSM = api.Post[api.ReasonRequest, api.Empty]("/api/v1/hsm/members/{name}/admit", rbac.ManageHSM)
+	// DiagnoseHSM diagnoses an HSM or a candidate, call by call.
+	DiagnoseHSM = api.Post[api.Empty, doctor.Diagnosis]("/api/v1/hsm/members/{name}/doctor", rbac.ManageHSM, api.Slow)
+	// ListCandidates lists the HSMs that are configured but not in the cluster.
+	ListCandidates = api.Get[CandidateList]("/api/v1/hsm/candidates", rbac.ManageHSM)
+	// ShowCandidate describes a configured HSM that is not in the cluster, as the parameters of an add-member request.
+	ShowCandidate = api.Get[admin.MemberParameters]("/api/v1/hsm/candidates/{name}", rbac.ManageHSM)
+	// VerifyKeys checks every key on every HSM now.
+	VerifyKeys = api.Post[api.Empty, hsmstore.Drift]("/api/v1/hsm/verify", rbac.ManageHSM, api.Cancellable)
+	// ListCeremonies lists the ceremonies that are waiting for PIN shares, or for the vendor's quorum at the device.
+	ListCeremonies = api.Get[Ceremonies]("/api/v1/hsm/ceremonies", rbac.ReadHSM)
+	// GiveShare submits an officer's share, encrypted to the ceremony.
+	GiveShare = api.Post[ShareRequest, api.Empty]("/api/v1/hsm/ceremonies/{id}/shares", rbac.Vote, api.Cancellable)
 )
 
 // Member is a member in responses.
@@ -78,4 +113,9 @@ func (l MemberList) Without(algorithm string, named []string) (out []string) {
 		}
 	}
 	return out
+}
+
+// CandidateList names the HSMs that are configured but not in the cluster.
+type CandidateList struct {
+	Candidates []string `json:"candidates"`
 }

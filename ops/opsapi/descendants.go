@@ -1,6 +1,13 @@
 package opsapi
 
-import "chancery/feature/tracing"
+import (
+	"chancery/api"
+	"chancery/api/rbac"
+	"chancery/feature/tracing"
+)
+
+// ListDescendants lists everything that was obtained with a credential and still works.
+var ListDescendants = api.Get[Descendants]("/api/v1/descendants", rbac.ReadCertificates, api.Unscoped)
 
 // Descendants is the response to GET /api/v1/descendants.
 type Descendants struct {

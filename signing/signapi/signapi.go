@@ -3,6 +3,7 @@
 package signapi
 
 import (
+	"encoding/json/jsontext"
 	"time"
 
 	"chancery/api"
@@ -10,24 +11,24 @@ import (
 	"chancery/signing/release"
 )
 
-// Key is a key as a signing client needs it. P is the type of its policy, so that clients need not link the signer.
-type Key[P any] struct {
-	Name      string   `json:"name"`
-	Purpose   string   `json:"purpose"`
-	Algorithm string   `json:"algorithm"`
-	PublicKey string   `json:"public_key"`            // PEM, SubjectPublicKeyInfo
-	SPKI      string   `json:"spki_sha256,omitempty"` // of that, in hex
-	Hash      string   `json:"hash"`                  // by which files are hashed for it
-	Formats   []string `json:"formats"`
-	Policy    P        `json:"policy"`
-	Chain     string   `json:"chain,omitempty"`   // PEM, its certificate first
-	OpenPGP   string   `json:"openpgp,omitempty"` // public key, armored
-	Caller    string   `json:"caller,omitempty"`  // the name that a visible signature shows for the one who asks
+// Key is a key as a signing client needs it. Its policy is left as JSON, so that clients need not link the signer.
+type Key struct {
+	Name      string         `json:"name"`
+	Purpose   string         `json:"purpose"`
+	Algorithm string         `json:"algorithm"`
+	PublicKey string         `json:"public_key"`            // PEM, SubjectPublicKeyInfo
+	SPKI      string         `json:"spki_sha256,omitempty"` // of that, in hex
+	Hash      string         `json:"hash"`                  // by which files are hashed for it
+	Formats   []string       `json:"formats"`
+	Policy    jsontext.Value `json:"policy"`
+	Chain     string         `json:"chain,omitempty"`   // PEM, its certificate first
+	OpenPGP   string         `json:"openpgp,omitempty"` // public key, armored
+	Caller    string         `json:"caller,omitempty"`  // the name that a visible signature shows for the one who asks
 }
 
 // KeyList is the response to GET /api/v1/sign/keys.
-type KeyList[P any] struct {
-	Keys []Key[P] `json:"keys"`
+type KeyList struct {
+	Keys []Key `json:"keys"`
 }
 
 // Request is the body of POST /api/v1/sign/attributes. The file stays where it is.
@@ -161,4 +162,16 @@ type Batched struct {
 	Signature []byte `json:"signature"`
 	Entry     uint64 `json:"entry"` // the done entry
 	Use       int    `json:"use"`   // position in its batch
+}
+
+// MismatchList lists the files of a release that differ from the copies of approvers.
+type MismatchList struct {
+	Mismatches []Mismatch `json:"mismatches"`
+}
+
+// Mismatch is one such file.
+type Mismatch struct {
+	Position int    `json:"position"` // in the list of files
+	Name     string `json:"name"`
+	Approver string `json:"approver"`
 }

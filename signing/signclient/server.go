@@ -64,7 +64,9 @@ func callAPI(ctx context.Context, s Server, method, path, id string, v, out any)
 
 // key is a signing key with its certificates parsed.
 type key struct {
-	signapi.Key[policy]
+	signapi.Key
+	Policy policy `json:"policy"` // in place of the undecoded policy
+
 	signer *x509.Certificate   // first of Chain; nil: the key has no certificate
 	above  []*x509.Certificate // the others of Chain
 }

@@ -9,20 +9,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// The routes.
-const (
-	CertificatesPath = "/api/v1/ssh/certificates"
-	EnrolPath        = "/api/v1/ssh/enrol"
-	RenewPath        = "/api/v1/ssh/renew"
-	TrustPath        = "/api/v1/ssh/trust"
-	RolesPath        = "/api/v1/ssh/roles"
-	InvitationsPath  = "/api/v1/ssh/invitations"
-	RevokePath       = "/api/v1/ssh/revoke"
-	ImportPath       = "/api/v1/ssh/import-krl"
-	KRLPath          = "/ssh/revoked.krl"
-)
-
-// SignRequest is the body of POST [CertificatesPath].
+// SignRequest is the body of [SignKey].
 type SignRequest struct {
 	PublicKey  string   `json:"public_key"`
 	Type       string   `json:"type,omitzero"` // user, the default, or host
@@ -34,13 +21,13 @@ type SignRequest struct {
 	Role       string   `json:"role,omitzero"`
 }
 
-// EnrolRequest is the body of POST [EnrolPath].
+// EnrolRequest is the body of [EnrolHost].
 type EnrolRequest struct {
 	Password  string `json:"password"`
 	PublicKey string `json:"public_key"`
 }
 
-// RenewRequest is the body of POST [RenewPath].
+// RenewRequest is the body of [RenewHost].
 type RenewRequest struct {
 	Certificate string `json:"certificate"`
 	Time        int64  `json:"time"`      // seconds since 1970
@@ -81,13 +68,13 @@ type Certificate struct {
 	CriticalOptions []string `json:"critical_options,omitempty"`
 }
 
-// CertificateList is the answer of GET [CertificatesPath].
+// CertificateList is the answer of [ListCertificates].
 type CertificateList struct {
 	Certificates []Certificate `json:"certificates"`
 	Next         string        `json:"next,omitzero"`
 }
 
-// RevokeRequest is the body of POST [RevokePath]. It has one of the first three members.
+// RevokeRequest is the body of [Revoke]. It has one of the first three members.
 type RevokeRequest struct {
 	Serial      string `json:"serial,omitzero"`
 	Certificate string `json:"certificate,omitzero"`
@@ -107,10 +94,10 @@ type Revocation struct {
 	Unknown bool `json:"unknown_key,omitzero"`
 }
 
-// WithExpired is the parameter of [KRLPath] that adds the revocations of certificates that have long ended.
+// WithExpired is the parameter of [DownloadKRL] that adds the revocations of certificates that have long ended.
 const WithExpired = "expired"
 
-// ImportRequest is the body of POST [ImportPath].
+// ImportRequest is the body of [ImportKRL].
 type ImportRequest struct {
 	KRL    []byte `json:"krl"`
 	Reason string `json:"reason,omitzero"`
@@ -121,7 +108,7 @@ type Imported struct {
 	Revocations []Revocation `json:"revocations"` // those that were not recorded before
 }
 
-// InvitationRequest is the body of POST [InvitationsPath].
+// InvitationRequest is the body of [InviteHost].
 type InvitationRequest struct {
 	Names    []string `json:"names"`
 	Lifetime int64    `json:"lifetime,omitzero"` // seconds
@@ -129,7 +116,7 @@ type InvitationRequest struct {
 	Role     string   `json:"role,omitzero"`
 }
 
-// Trust is the answer of GET [TrustPath]: what servers and clients need to know of a CA.
+// Trust is the answer of [ShowTrust]: what servers and clients need to know of a CA.
 type Trust struct {
 	CA          string   `json:"ca"`
 	UserKeys    []string `json:"user_keys"`   // lines for TrustedUserCAKeys
@@ -159,7 +146,7 @@ type Role struct {
 	CriticalOptions []string `json:"critical_options,omitempty"`
 }
 
-// RoleList is the answer of GET [RolesPath].
+// RoleList is the answer of [ListRoles].
 type RoleList struct {
 	Roles []Role `json:"roles"`
 }

@@ -54,7 +54,7 @@ func BenchmarkDevices(b *testing.B) {
 		},
 		"SSH": func(api.Invitation) (*x509.Certificate, error) {
 			order := sshapi.SignRequest{PublicKey: sshapi.Line(sshKey), Principals: []string{"bench"}}
-			_, err := s.API(client, token, "POST", sshapi.CertificatesPath, order, nil)
+			_, err := s.API(client, token, "POST", sshapi.SignKey.Path, order, nil)
 			return nil, err
 		},
 		"EST": func(i api.Invitation) (*x509.Certificate, error) {

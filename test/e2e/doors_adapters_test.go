@@ -339,7 +339,7 @@ func (v *visit) askSSH(token, path string, request any) (err error) {
 }
 
 func signSSHByREST(v *visit) error {
-	return v.askSSH(v.token, sshapi.CertificatesPath, sshapi.SignRequest{PublicKey: sshLine(v.key), Principals: []string{v.principal}})
+	return v.askSSH(v.token, sshapi.SignKey.Path, sshapi.SignRequest{PublicKey: sshLine(v.key), Principals: []string{v.principal}})
 }
 
 func signSSHByVault(v *visit) (err error) {
@@ -359,11 +359,11 @@ func signSSHByVault(v *visit) (err error) {
 }
 
 func inviteHost(v *visit) error {
-	return v.getInvitations(sshapi.InvitationsPath, sshapi.InvitationRequest{Names: []string{v.host}})
+	return v.getInvitations(sshapi.InviteHost.Path, sshapi.InvitationRequest{Names: []string{v.host}})
 }
 
 func enrolHost(v *visit) error {
-	return v.askSSH("", sshapi.EnrolPath, sshapi.EnrolRequest{Password: v.nextPassword(), PublicKey: sshLine(v.key)})
+	return v.askSSH("", sshapi.EnrolHost.Path, sshapi.EnrolRequest{Password: v.nextPassword(), PublicKey: sshLine(v.key)})
 }
 
 func enrolHostAhead(v *visit) error {
@@ -381,7 +381,7 @@ func renewHost(v *visit) error {
 	now := time.Now()
 	proof := must1(sshSigner(v.holder).Sign(rand.Reader, sshapi.RenewalMessage(v.sshCertificate, now)))
 	request := sshapi.RenewRequest{Certificate: sshapi.Line(v.sshCertificate), Time: now.Unix(), Signature: ssh.Marshal(proof)}
-	return v.askSSH("", sshapi.RenewPath, request)
+	return v.askSSH("", sshapi.RenewHost.Path, request)
 }
 
 // --- Logins

@@ -70,7 +70,7 @@ var revokeAllOfKey = rule{
 		if v.issuedSSH != nil {
 			v.ca.awaitFront()
 			var list sshapi.CertificateList
-			v.ca.read(v.ca.front, fmt.Sprint(sshapi.CertificatesPath, "?q=", v.issuedSSH.Serial), &list)
+			v.ca.read(v.ca.front, fmt.Sprint(sshapi.SignKey.Path, "?q=", v.issuedSSH.Serial), &list)
 			if len(list.Certificates) != 1 {
 				return fmt.Sprintf("%d certificates with its serial", len(list.Certificates))
 			}

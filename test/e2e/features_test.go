@@ -46,7 +46,7 @@ var ofFeatures = []struct {
 	{"signing", "POST", "/tsa", []string{"key", "generate", "k", "--purpose", "code"}, "code-signing"},
 	{"encryption", "POST", "/", []string{"connect", "shop", "--key", "orders", "--reason", "a test"}, ""},
 	{"devices", "GET", "/.well-known/est/cacerts", []string{"enrol", "invite", "a.localhost"}, "network-device"},
-	{"ssh", "GET", sshapi.KRLPath, []string{"ssh", "invite", "a.localhost"}, ""},
+	{"ssh", "GET", sshapi.DownloadKRL.Path, []string{"ssh", "invite", "a.localhost"}, ""},
 	{"vault", "GET", "/v1/sys/health", []string{"auth", "list"}, "workload"},
 }
 
@@ -246,9 +246,9 @@ func TestDataOfAFeatureThatIsOffSurvives(whole *testing.T) {
 	t.Step("what it has issued is revoked while it is off", func() {
 		setFeatures(p.Site, "[]")
 		p.withinLostTime(func() {
-			_, before := p.Get(p.Client(), sshapi.KRLPath)
+			_, before := p.Get(p.Client(), sshapi.DownloadKRL.Path)
 			p.Command(0, "ssh", "revoke", fmt.Sprint(gone.Serial))
-			if status, after := p.Get(p.Client(), sshapi.KRLPath); status != http.StatusOK || len(after) <= len(before) {
+			if status, after := p.Get(p.Client(), sshapi.DownloadKRL.Path); status != http.StatusOK || len(after) <= len(before) {
 				t.Errorf("the list of revocations answers %d with %d bytes, and had %d", status, len(after), len(before))
 			}
 
@@ -274,7 +274,7 @@ func TestDataOfAFeatureThatIsOffSurvives(whole *testing.T) {
 		p.Start()
 
 		p.checks = append(p.checks, func(on *site.KMS) {
-			status, list := on.Get(on.Client(), sshapi.KRLPath)
+			status, list := on.Get(on.Client(), sshapi.DownloadKRL.Path)
 			if status != http.StatusOK || !strings.Contains(list, gone.KeyId) { // a host is revoked with its renewals, by their key ID
 				t.Errorf("the list of revocations answers %d, without SSH certificate %d", status, gone.Serial)
 			}

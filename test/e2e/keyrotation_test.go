@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -72,7 +71,7 @@ func TestKeysRotate(whole *testing.T) {
 		return k
 	}
 	current := func(name string) keys.Version { return key(name).InUse() }
-	signingKey := func(name string) (k signapi.Key[json.RawMessage]) {
+	signingKey := func(name string) (k signapi.Key) {
 		must1(s.API(s.Client(), s.Token(), "GET", "/api/v1/sign/keys/"+name, nil, &k))
 		return k
 	}

@@ -57,16 +57,16 @@ func (d sshDesk) ask(token, path string, body any) (*ssh.Certificate, error) {
 
 func (d sshDesk) sign(token string, key ssh.PublicKey, r sshapi.SignRequest) (*ssh.Certificate, error) {
 	r.PublicKey = sshapi.Line(key)
-	return d.ask(token, sshapi.CertificatesPath, r)
+	return d.ask(token, sshapi.SignKey.Path, r)
 }
 
 func (d sshDesk) invite(ca string, names ...string) (i api.Invitation, err error) {
-	_, err = d.API(d.web, d.Token(), "POST", sshapi.InvitationsPath, sshapi.InvitationRequest{CA: ca, Names: names}, &i)
+	_, err = d.API(d.web, d.Token(), "POST", sshapi.InviteHost.Path, sshapi.InvitationRequest{CA: ca, Names: names}, &i)
 	return i, err
 }
 
 func (d sshDesk) enrol(password string, key ssh.Signer) (*ssh.Certificate, error) {
-	return d.ask("", sshapi.EnrolPath, sshapi.EnrolRequest{Password: password, PublicKey: sshapi.Line(key.PublicKey())})
+	return d.ask("", sshapi.EnrolHost.Path, sshapi.EnrolRequest{Password: password, PublicKey: sshapi.Line(key.PublicKey())})
 }
 
 func (d sshDesk) enrolled(ca, name string, key ssh.Signer) (*ssh.Certificate, error) {
@@ -79,7 +79,7 @@ func (d sshDesk) enrolled(ca, name string, key ssh.Signer) (*ssh.Certificate, er
 
 func (d sshDesk) renewAt(at time.Time, old *ssh.Certificate, key ssh.Signer) (*ssh.Certificate, error) {
 	proof := ssh.Marshal(must1(key.Sign(rand.Reader, sshapi.RenewalMessage(old, at))))
-	return d.ask("", sshapi.RenewPath, sshapi.RenewRequest{Certificate: sshapi.Line(old), Time: at.Unix(), Signature: proof})
+	return d.ask("", sshapi.RenewHost.Path, sshapi.RenewRequest{Certificate: sshapi.Line(old), Time: at.Unix(), Signature: proof})
 }
 
 func (d sshDesk) renew(old *ssh.Certificate, key ssh.Signer) (*ssh.Certificate, error) {
@@ -294,7 +294,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		d.Check(forged.SignCert(rand.Reader, key))
 
 		d.refused("signed the certificate")(d.renew(&forged, key))
-		d.refused("not that of an SSH CA")(d.ask(d.Token(), sshapi.RevokePath, sshapi.RevokeRequest{Certificate: sshapi.Line(&forged)}))
+		d.refused("not that of an SSH CA")(d.ask(d.Token(), sshapi.Revoke.Path, sshapi.RevokeRequest{Certificate: sshapi.Line(&forged)}))
 		for _, r := range []sshapi.SignRequest{{}, {Type: "host", Principals: []string{ownHost}}} {
 			d.refused("only the certificate of an invited host")(d.renew(must1(d.sign(account, key.PublicKey(), r)), key))
 		}
@@ -340,19 +340,19 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 			"no SSH certificate": {Serial: fmt.Sprint(first.Serial)}, "without limits": {Certificate: sshapi.Line(first)},
 			"limits for this": {Key: ssh.FingerprintSHA256(first.Key)},
 		} {
-			d.refused(want)(d.ask(limited, sshapi.RevokePath, r))
+			d.refused(want)(d.ask(limited, sshapi.Revoke.Path, r))
 		}
 
 		for text, want := range map[string]int{"lost": 0, "jane": 1} {
 			var list sshapi.CertificateList
-			must1(d.API(d.web, limited, "GET", sshapi.CertificatesPath+"?limit=1&q="+text, nil, &list))
+			must1(d.API(d.web, limited, "GET", sshapi.SignKey.Path+"?limit=1&q="+text, nil, &list))
 			if len(list.Certificates) != want || want == 0 && list.Next != "" {
 				t.Errorf("a role for users finds %+v", list)
 			}
 		}
 
 		ofCA := sshapi.RevokeRequest{Key: ssh.FingerprintSHA256(host.SignatureKey)}
-		d.refused("disable or retire it first")(d.ask(d.Token(), sshapi.RevokePath, ofCA))
+		d.refused("disable or retire it first")(d.ask(d.Token(), sshapi.Revoke.Path, ofCA))
 		d.Command(0, "ssh", "revoke", fmt.Sprint(first.Serial))
 		d.refused("has been revoked")(d.renew(second, key))
 		if list := d.Command(0, "ssh", "list", "LOST"); strings.Count(list, " revoked ") != 2 || strings.Contains(list, ownHost) {
@@ -453,7 +453,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		d.Alarms = true
 		d.Start()
 		await.Until(t, "the list is withheld", func() bool {
-			status, _ := d.Get(d.web, sshapi.KRLPath)
+			status, _ := d.Get(d.web, sshapi.DownloadKRL.Path)
 			return status == http.StatusServiceUnavailable
 		})
 	})
@@ -512,10 +512,10 @@ func sshClients(s *site.KMS) func() error {
 		}
 
 		revocation := sshapi.RevokeRequest{Serial: fmt.Sprint(c.Serial)}
-		if _, err := d.API(d.web, d.Token(), "POST", sshapi.RevokePath, revocation, nil); err != nil {
+		if _, err := d.API(d.web, d.Token(), "POST", sshapi.Revoke.Path, revocation, nil); err != nil {
 			return err
 		}
 
-		return exchange(d.web, "GET", d.URL(sshapi.KRLPath), nil, nil)
+		return exchange(d.web, "GET", d.URL(sshapi.DownloadKRL.Path), nil, nil)
 	}
 }

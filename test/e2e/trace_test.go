@@ -133,7 +133,7 @@ func (l *leak) obtainDevice(h *haul, name string) {
 
 func (l *leak) obtainHost(h *haul, name string) {
 	var i api.Invitation
-	l.post(h.token, sshapi.InvitationsPath, sshapi.InvitationRequest{Names: []string{name}}, &i)
+	l.post(h.token, sshapi.InviteHost.Path, sshapi.InvitationRequest{Names: []string{name}}, &i)
 	h.host = must1(l.ssh.enrol(i.Password, h.hostKey))
 	h.note(sshca.CertificateKind, sshca.Serial(h.host.Serial).String())
 

@@ -89,7 +89,7 @@ func (d auditorDesk) sshCertificate(token string) (file string, issued sshapi.Ce
 	d.T.Helper()
 	public, _, _ := ed25519.GenerateKey(nil)
 	request := sshapi.SignRequest{PublicKey: sshapi.Line(must1(ssh.NewPublicKey(public)))}
-	must1(d.API(d.Client(), token, "POST", sshapi.CertificatesPath, request, &issued))
+	must1(d.API(d.Client(), token, "POST", sshapi.SignKey.Path, request, &issued))
 	return d.TempFile("id-cert.pub", issued.Certificate), issued
 }
 
@@ -316,7 +316,7 @@ func TestWhyChecksTheAnswerOfTheServer(t *testing.T) {
 	d.AwaitCheckpoint()
 
 	var ofOther whyapi.Answer
-	must1(d.API(d.Client(), d.Token(), "POST", whyapi.Path, whyapi.Question{Serial: other.Serial}, &ofOther))
+	must1(d.API(d.Client(), d.Token(), "POST", whyapi.FindRecords.Path, whyapi.Question{Serial: other.Serial}, &ofOther))
 	otherUse := func(a *whyapi.Answer) { a.Use, a.Tree = ofOther.Use, ofOther.Tree }
 
 	for _, c := range []struct {
@@ -348,15 +348,15 @@ func TestWhyChecksTheAnswerOfTheServer(t *testing.T) {
 // changingAnswers stands before a server, and changes what that answers to a question.
 func changingAnswers(d auditorDesk, change func(*whyapi.Answer)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == whyapi.KeysPath {
+		if r.URL.Path == whyapi.ListKeys.Path {
 			var keys json.RawMessage
-			must1(d.API(d.Client(), d.Token(), "GET", whyapi.KeysPath, nil, &keys))
+			must1(d.API(d.Client(), d.Token(), "GET", whyapi.ListKeys.Path, nil, &keys))
 			w.Write(keys)
 			return
 		}
 
 		var answer whyapi.Answer
-		must1(d.API(d.Client(), d.Token(), "POST", whyapi.Path, json.RawMessage(must1(io.ReadAll(r.Body))), &answer))
+		must1(d.API(d.Client(), d.Token(), "POST", whyapi.FindRecords.Path, json.RawMessage(must1(io.ReadAll(r.Body))), &answer))
 		change(&answer)
 		w.Write(must1(json.Marshal(answer)))
 	}

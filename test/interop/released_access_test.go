@@ -149,20 +149,20 @@ func (c clients) askSSH(k keyed, token, path string, request any) (keyed, error)
 
 func (c clients) signUser(k keyed) (keyed, error) {
 	request := sshapi.SignRequest{PublicKey: sshapi.Line(k.sshSigner().PublicKey())}
-	return c.askSSH(k, c.Token(), sshapi.CertificatesPath, request)
+	return c.askSSH(k, c.Token(), "/api/v1/ssh/certificates", request)
 }
 
 func (c clients) enrolHost(password string) (keyed, error) {
 	k := newKeyed()
 	request := sshapi.EnrolRequest{Password: password, PublicKey: sshapi.Line(k.sshSigner().PublicKey())}
-	return c.askSSH(k, "", sshapi.EnrolPath, request)
+	return c.askSSH(k, "", "/api/v1/ssh/enrol", request)
 }
 
 func (c clients) renewHost(k keyed) (keyed, error) {
 	now := c.Now()
 	message := sshapi.RenewalMessage(must1(sshapi.ReadCertificate(k.Certificate)), now)
 	proof := gossh.Marshal(must1(k.sshSigner().Sign(rand.Reader, message)))
-	return c.askSSH(k, "", sshapi.RenewPath, sshapi.RenewRequest{Certificate: string(k.Certificate), Time: now.Unix(), Signature: proof})
+	return c.askSSH(k, "", "/api/v1/ssh/renew", sshapi.RenewRequest{Certificate: string(k.Certificate), Time: now.Unix(), Signature: proof})
 }
 
 // invite returns the password of a new invitation.
@@ -177,7 +177,7 @@ func (c clients) inviteDevice(token, name string) string {
 }
 
 func (c clients) inviteHost(token, name string) string {
-	return c.invite(token, sshapi.InvitationsPath, sshapi.InvitationRequest{Names: []string{name}})
+	return c.invite(token, "/api/v1/ssh/invitations", sshapi.InvitationRequest{Names: []string{name}})
 }
 
 // handOutCredentials sets up logins, devices and SSH, and leaves what their clients hold in the folder.

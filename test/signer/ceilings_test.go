@@ -247,7 +247,7 @@ func TestHonestServerStaysBelowItsCeilings(whole *testing.T) {
 	t.Step("an SSH role signs", func() {
 		p.Act("ssh", "create", "--file", p.Write("ssh.json", deployRole))
 		order := sshapi.SignRequest{PublicKey: string(ssh.MarshalAuthorizedKey(newSSHKey())), Principals: []string{"deploy"}}
-		expect.Outcome(t, "an SSH certificate", post(p, sshapi.CertificatesPath, order, nil), "")
+		expect.Outcome(t, "an SSH certificate", post(p, sshapi.SignKey.Path, order, nil), "")
 	})
 
 	t.Step("a new key signs, and so does its next version", func() {

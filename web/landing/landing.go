@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 
+	"chancery/api"
 	"chancery/feature"
 	"chancery/templates"
 	"chancery/web"
@@ -22,7 +23,7 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/", web.Public, s.landing).At(s.site.PageDoors()),
+		web.Get("/", api.Public, s.landing).At(s.site.PageDoors()),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery/api"
 	"chancery/internal/doclink"
 	"chancery/web"
 	"chancery/web/problem"
@@ -34,8 +35,8 @@ type Face struct{}
 // Routes implements [web.Face].
 func (*Face) Routes(site web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/docs", web.Public, serve).At(site.PageDoors()),
-		web.Get("/docs/{path}", web.Public, serve).At(site.PageDoors()),
+		web.Get("/docs", api.Public, serve).At(site.PageDoors()),
+		web.Get("/docs/{path}", api.Public, serve).At(site.PageDoors()),
 	}
 }
 

@@ -150,6 +150,10 @@ var officersFields = map[string]location{
 // ForHSM tells the administrator what the cluster said. Errors common to all requests (the ledger, a full queue, a time
 // limit) are handled as usual; every other error of the cluster is a refusal, and its text gives the remedy.
 func ForHSM(err error) error {
+	if err == nil {
+		return nil
+	}
+
 	for _, t := range []struct {
 		is   error
 		slug Slug

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/api"
 	"chancery/ca/keyless"
 	"chancery/ca/responder"
 	"chancery/ca/revocation"
@@ -30,14 +31,14 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/roots.pem", web.Public, s.roots).At(web.DoorHTTPS | web.DoorHTTP),
-		web.Get("/roots.p7c", web.Public, s.rootsPKCS7).At(web.DoorHTTPS | web.DoorHTTP),
-		web.Get("/roots.mobileconfig", web.Public, s.rootsProfile).At(web.DoorHTTPS | web.DoorHTTP),
-		web.Get("/crl/{issuer}.crl", web.Public, s.crl).At(web.DoorHTTP),
-		web.Get("/crl/{issuer}/{file}", web.Public, s.crlOf).At(web.DoorHTTP),
-		web.Get("/ca/{issuer}.cer", web.Public, s.issuerCertificate).At(web.DoorHTTP),
-		web.Post("/ocsp", web.Public, s.ocspPost).At(web.DoorHTTP),
-		web.Get("/ocsp/{path}", web.Public, s.ocspGet).At(web.DoorHTTP),
+		web.Get("/roots.pem", api.Public, s.roots).At(web.DoorHTTPS | web.DoorHTTP),
+		web.Get("/roots.p7c", api.Public, s.rootsPKCS7).At(web.DoorHTTPS | web.DoorHTTP),
+		web.Get("/roots.mobileconfig", api.Public, s.rootsProfile).At(web.DoorHTTPS | web.DoorHTTP),
+		web.Get("/crl/{issuer}.crl", api.Public, s.crl).At(web.DoorHTTP),
+		web.Get("/crl/{issuer}/{file}", api.Public, s.crlOf).At(web.DoorHTTP),
+		web.Get("/ca/{issuer}.cer", api.Public, s.issuerCertificate).At(web.DoorHTTP),
+		web.Post("/ocsp", api.Public, s.ocspPost).At(web.DoorHTTP),
+		web.Get("/ocsp/{path}", api.Public, s.ocspGet).At(web.DoorHTTP),
 	}
 }
 

@@ -97,7 +97,7 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 		}
 	}
 
-	raw, err := s.send.read(c.Context(), http.MethodGet, sshapi.TrustPath+"?"+url.Values{"ca": {s.ca}}.Encode(), nil)
+	raw, err := s.send.read(c.Context(), http.MethodGet, sshapi.ShowTrust.Path+"?"+url.Values{"ca": {s.ca}}.Encode(), nil)
 	if err != nil && s.folder != "" {
 		return fmt.Errorf("%s is up to date, but the keys are not: %w", krlFile, err)
 	}
@@ -199,7 +199,7 @@ func (s *setup) printLines(w io.Writer, trust sshapi.Trust, folder string) {
 		"# While the list of revocations is missing, OpenSSH refuses all keys.\n"+
 		"#   %s ssh setup --ca %s --out %s --quiet --server %s --roots root.pem\n",
 		cmdline.Name(), plaintext.ShellQuote(trust.CA), plaintext.ShellQuote(folder),
-		plaintext.ShellQuote(strings.TrimSuffix(trust.KRLURL, sshapi.KRLPath)))
+		plaintext.ShellQuote(strings.TrimSuffix(trust.KRLURL, sshapi.DownloadKRL.Path)))
 	fmt.Fprint(w, "\n# On servers, in sshd_config, before any Match:\n")
 	if len(trust.UserKeys) > 0 {
 		fmt.Fprintf(w, "TrustedUserCAKeys %s\nRevokedKeys %s\n", in(userKeysFile), in(krlFile))

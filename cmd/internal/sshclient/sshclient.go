@@ -67,7 +67,7 @@ func (send Send) askForCertificate(ctx context.Context, path string, request any
 	}
 
 	var young sshapi.NotDue
-	if path == sshapi.RenewPath && json.Unmarshal(got.raw, &young) == nil && !young.Due.IsZero() {
+	if path == sshapi.RenewHost.Path && json.Unmarshal(got.raw, &young) == nil && !young.Due.IsZero() {
 		got.due = young.Due
 		return got, nil
 	}

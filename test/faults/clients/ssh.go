@@ -12,9 +12,9 @@ import (
 func newSSHKey() string { return sshapi.Line(must(ssh.NewPublicKey(newKey().Public()))) }
 
 func (c *Clients) sshHost() (revisit func() error, err error) {
-	return c.contendForInvitation("SSH host", sshapi.InvitationsPath, func(n *node, call *model.Call, _, password string, _ int) error {
+	return c.contendForInvitation("SSH host", sshapi.InviteHost.Path, func(n *node, call *model.Call, _, password string, _ int) error {
 		var got sshapi.Certificate
-		err := n.send(request{path: sshapi.EnrolPath, body: sshapi.EnrolRequest{Password: password, PublicKey: newSSHKey()}}, &got)
+		err := n.send(request{path: sshapi.EnrolHost.Path, body: sshapi.EnrolRequest{Password: password, PublicKey: newSSHKey()}}, &got)
 		call.Value = got.Serial
 		return err
 	})
@@ -23,7 +23,7 @@ func (c *Clients) sshHost() (revisit func() error, err error) {
 // sshUser gets a certificate, and revokes it.
 func (c *Clients) sshUser() (revisit func() error, err error) {
 	var issued sshapi.Certificate
-	sign := c.asAdmin(sshapi.CertificatesPath, sshapi.SignRequest{PublicKey: newSSHKey(), Principals: []string{"deploy"}})
+	sign := c.asAdmin(sshapi.SignKey.Path, sshapi.SignRequest{PublicKey: newSSHKey(), Principals: []string{"deploy"}})
 	err = c.do(model.Call{Kind: "SSH user: sign", Op: model.Store, Volatile: true}, func(n *node, call *model.Call) error {
 		err := n.send(sign, &issued)
 		call.Object = "SSH certificate " + issued.Serial
@@ -37,7 +37,7 @@ func (c *Clients) sshUser() (revisit func() error, err error) {
 	object := "SSH certificate " + issued.Serial
 	find := func(n *node) (sshapi.Certificate, error) {
 		var list sshapi.CertificateList
-		err := n.send(c.asAdmin(sshapi.CertificatesPath+"?q="+issued.Serial, nil), &list)
+		err := n.send(c.asAdmin(sshapi.SignKey.Path+"?q="+issued.Serial, nil), &list)
 		if len(list.Certificates) == 0 {
 			return sshapi.Certificate{Certificate: model.Missing}, err
 		}
@@ -58,6 +58,6 @@ func (c *Clients) sshUser() (revisit func() error, err error) {
 		return errors.Join(kept, status)
 	}
 
-	revoke := c.asAdmin(sshapi.RevokePath, sshapi.RevokeRequest{Serial: issued.Serial})
+	revoke := c.asAdmin(sshapi.Revoke.Path, sshapi.RevokeRequest{Serial: issued.Serial})
 	return revisit, c.ask(model.Call{Kind: "SSH user: revoke", Object: object, Op: model.Stop}, revoke, nil)
 }

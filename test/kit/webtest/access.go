@@ -100,9 +100,9 @@ var SignatureID = "01" + strings.Repeat("00", 31)
 
 // ValidBodies are good enough to get past the permission.
 var ValidBodies = map[string]string{
-	sshapi.CertificatesPath:                `{"public_key": "` + sshapi.Line(fakeprograms.SSHCertificates()[0].Key) + `"}`,
-	sshapi.ImportPath:                      `{"krl": "` + base64.StdEncoding.EncodeToString(new(krl.List).Marshal(0)) + `"}`,
-	sshapi.RevokePath:                      `{"serial": "` + fakeprograms.SSHSerial.String() + `"}`,
+	sshapi.SignKey.Path:                    `{"public_key": "` + sshapi.Line(fakeprograms.SSHCertificates()[0].Key) + `"}`,
+	sshapi.ImportKRL.Path:                  `{"krl": "` + base64.StdEncoding.EncodeToString(new(krl.List).Marshal(0)) + `"}`,
+	sshapi.Revoke.Path:                     `{"serial": "` + fakeprograms.SSHSerial.String() + `"}`,
 	"/api/v1/renewals":                     `{"serials": ["4f2a"], "start": "2027-01-02T03:04:05Z", "end": "2027-01-03T03:04:05Z"}`,
 	"/api/v1/sign/cms":                     `{"sha256": "` + strings.Repeat("00", 32) + `"}`,
 	"/api/v1/certificates/{serial}/revoke": `{"reason": "superseded"}`,

@@ -16,6 +16,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/workload"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca/answer"
@@ -342,7 +343,7 @@ type Root struct{ Handler http.Handler }
 
 // Routes implements [web.Face].
 func (f *Root) Routes(web.Site) []web.Route {
-	return []web.Route{web.Post("/", web.Public, func(c web.Context) error {
+	return []web.Route{web.Post("/", api.Public, func(c web.Context) error {
 		f.Handler.ServeHTTP(c.Response(), c.Request())
 		return nil
 	})}

@@ -157,7 +157,7 @@ func setEquivalent(v *kit.View, f urls.SSHFilter) {
 		query.Set("expired", "true")
 	}
 
-	path := url.URL{Path: sshapi.CertificatesPath, RawQuery: query.Encode()}
+	path := url.URL{Path: sshapi.SignKey.Path, RawQuery: query.Encode()}
 	v.SetEquivalent(command, path.String(), f.Text)
 }
 

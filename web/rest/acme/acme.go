@@ -4,14 +4,13 @@ package acme
 import (
 	"context"
 	"encoding/base64"
-	"net/http"
 	"net/url"
 	"time"
 
 	"chancery/acme"
 	"chancery/acme/acmeapi"
 	"chancery/acme/validation"
-	"chancery/api/rbac"
+	"chancery/api"
 	"chancery/ca/san"
 	"chancery/web"
 	"chancery/web/problem"
@@ -29,19 +28,16 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/api/v1/acme/orders", rbac.ReadCertificates, web.Unlimited(rbac.ReadCertificates, s.acmeOrders)),
-		web.Get("/api/v1/acme/orders/{id}", rbac.ReadCertificates, web.Unlimited(rbac.ReadCertificates, s.acmeOrder)),
-		web.Post("/api/v1/acme/challenges/{id}/test", rbac.IssueCertificates, web.Unlimited(rbac.IssueCertificates, s.testChallenge)),
-		web.Get("/api/v1/acme/accounts", rbac.ReadCertificates, web.Unlimited(rbac.ReadCertificates, s.acmeAccounts)).EvenIfOff(),
-		web.Get("/api/v1/acme/accounts/{id}", rbac.ReadCertificates,
-			web.Unlimited(rbac.ReadCertificates, s.acmeAccount)).EvenIfOff(),
-		web.Post("/api/v1/acme/accounts/{id}/deactivate", rbac.RevokeCertificates,
-			web.Unlimited(rbac.RevokeCertificates, changeHandler(s.Office, Office.Deactivate))).EvenIfOff(),
-		web.Get("/api/v1/acme/eab", rbac.ReadCertificates, web.Unlimited(rbac.ReadCertificates, s.bindings)).EvenIfOff(),
-		web.Post("/api/v1/acme/eab", rbac.IssueCertificates, web.Unlimited(rbac.IssueCertificates, s.makeBinding)),
-		web.Post("/api/v1/acme/eab/{id}/revoke", rbac.IssueCertificates,
-			web.Unlimited(rbac.IssueCertificates, changeHandler(s.Office, Office.RevokeBinding))).EvenIfOff(),
-		web.Get("/api/v1/acme/problems/{id}", rbac.ReadCertificates, web.Unlimited(rbac.ReadCertificates, s.acmeProblem)),
+		web.Query(acmeapi.ListOrders, s.acmeOrders),
+		web.Query(acmeapi.ShowOrder, s.acmeOrder),
+		web.Action(acmeapi.TestChallenge, s.testChallenge),
+		web.Query(acmeapi.ListAccounts, s.acmeAccounts).EvenIfOff(),
+		web.Query(acmeapi.ShowAccount, s.acmeAccount).EvenIfOff(),
+		web.Command(acmeapi.DeactivateAccount, s.deactivate).EvenIfOff(),
+		web.Query(acmeapi.ListBindings, s.bindings).EvenIfOff(),
+		web.Action(acmeapi.CreateBinding, s.makeBinding),
+		web.Command(acmeapi.RevokeBinding, s.revokeBinding).EvenIfOff(),
+		web.Query(acmeapi.ShowProblem, s.acmeProblem),
 	}
 }
 
@@ -70,8 +66,8 @@ type Office interface {
 	Deactivate(ctx context.Context, account, by string) error
 }
 
-func acmeOrderOf(o acme.Order) acmeapi.ACMEOrder {
-	out := acmeapi.ACMEOrder{
+func acmeOrderOf(o acme.Order) acmeapi.Order {
+	out := acmeapi.Order{
 		ID:          o.ID,
 		Account:     o.Account,
 		Provisioner: o.Provisioner,
@@ -90,8 +86,8 @@ func acmeOrderOf(o acme.Order) acmeapi.ACMEOrder {
 	return out
 }
 
-func acmeAccountOf(a acme.Account) acmeapi.ACMEAccount {
-	return acmeapi.ACMEAccount{
+func acmeAccountOf(a acme.Account) acmeapi.Account {
+	return acmeapi.Account{
 		ID:          a.ID,
 		Provisioner: a.Provisioner,
 		Status:      a.Status,
@@ -103,8 +99,8 @@ func acmeAccountOf(a acme.Account) acmeapi.ACMEAccount {
 	}
 }
 
-func incidentOf(i acme.Incident) acmeapi.ACMEIncident {
-	return acmeapi.ACMEIncident{
+func incidentOf(i acme.Incident) acmeapi.Incident {
+	return acmeapi.Incident{
 		ID:      i.ID,
 		At:      i.At.UTC(),
 		Account: i.Account,
@@ -117,27 +113,27 @@ func incidentOf(i acme.Incident) acmeapi.ACMEIncident {
 	}
 }
 
-func incidentsOf(list []acme.Incident) []acmeapi.ACMEIncident {
-	out := []acmeapi.ACMEIncident{}
+func incidentsOf(list []acme.Incident) []acmeapi.Incident {
+	out := []acmeapi.Incident{}
 	for _, i := range list {
 		out = append(out, incidentOf(i))
 	}
 	return out
 }
 
-func acmeAuthzOf(a acme.Authz) acmeapi.ACMEAuthorization {
-	out := acmeapi.ACMEAuthorization{
+func acmeAuthzOf(a acme.Authz) acmeapi.Authorization {
+	out := acmeapi.Authorization{
 		ID:         a.ID,
 		Name:       web.NamesOf([]san.Name{a.Name})[0],
 		Subdomains: a.Subdomains,
 		Approved:   a.Granted,
 		Status:     a.At(time.Now()),
 		Expires:    a.Expires.UTC(),
-		Challenges: []acmeapi.ACMEChallenge{},
+		Challenges: []acmeapi.Challenge{},
 	}
 
 	for _, c := range a.Challenges {
-		one := acmeapi.ACMEChallenge{ID: c.ID, Type: c.Type, Status: c.Status, Problem: c.Error, Steps: append([]validation.Step{}, c.Steps...)}
+		one := acmeapi.Challenge{ID: c.ID, Type: c.Type, Status: c.Status, Problem: c.Error, Steps: append([]validation.Step{}, c.Steps...)}
 		if !c.Validated.IsZero() {
 			at := c.Validated.UTC()
 			one.Validated = &at
@@ -177,11 +173,11 @@ func (s *Face) nextLink(c web.Context, l list, n int, last acme.Cursor) string {
 	return next
 }
 
-// acmeOrders handles GET /api/v1/acme/orders: keyset pages, newest first.
-func (s *Face) acmeOrders(c web.Context) error {
+// acmeOrders handles [acmeapi.ListOrders]: keyset pages, newest first.
+func (s *Face) acmeOrders(ctx context.Context, c web.Context) (none acmeapi.OrderList, _ error) {
 	l, err := readList(c, "status", "account", "name")
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	f := acme.OrderFilter{
@@ -194,15 +190,15 @@ func (s *Face) acmeOrders(c web.Context) error {
 	switch f.Status {
 	case "", acme.Pending, acme.Ready, acme.Processing, acme.Valid, acme.Invalid:
 	default:
-		return problem.New(problem.BadParameter, "status must be pending, ready, processing, valid or invalid").At("", "status")
+		return none, problem.New(problem.BadParameter, "status must be pending, ready, processing, valid or invalid").At("", "status")
 	}
 
-	found, err := s.Records.ACMESearchOrders(c.Request().Context(), f, l.after, l.limit)
+	found, err := s.Records.ACMESearchOrders(ctx, f, l.after, l.limit)
 	if err != nil {
-		return err
+		return none, err
 	}
 
-	out := acmeapi.ACMEOrderList{Orders: []acmeapi.ACMEOrder{}}
+	out := acmeapi.OrderList{Orders: []acmeapi.Order{}}
 	var last acme.Cursor
 	for _, o := range found {
 		out.Orders = append(out.Orders, acmeOrderOf(o))
@@ -210,20 +206,20 @@ func (s *Face) acmeOrders(c web.Context) error {
 	}
 
 	out.Next = s.nextLink(c, l, len(found), last)
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// acmeOrder handles GET /api/v1/acme/orders/{id}: what became of an order, and what to do.
-func (s *Face) acmeOrder(c web.Context) error {
-	t, err := s.Office.Inspect(c.Request().Context(), web.Param(c, "id", ""))
+// acmeOrder handles [acmeapi.ShowOrder]: what became of an order, and what to do.
+func (s *Face) acmeOrder(ctx context.Context, c web.Context) (acmeapi.Timeline, error) {
+	t, err := s.Office.Inspect(ctx, c.Param("id"))
 	if err != nil {
-		return err
+		return acmeapi.Timeline{}, err
 	}
 
-	out := acmeapi.ACMETimeline{
+	out := acmeapi.Timeline{
 		Order:   acmeOrderOf(t.Order),
 		Account: acmeAccountOf(t.Account),
-		Authzs:  []acmeapi.ACMEAuthorization{},
+		Authzs:  []acmeapi.Authorization{},
 		Refused: incidentsOf(t.Incidents),
 		Remedy:  t.Remedy.Text,
 	}
@@ -231,22 +227,14 @@ func (s *Face) acmeOrder(c web.Context) error {
 		out.Authzs = append(out.Authzs, acmeAuthzOf(a))
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// testChallenge handles POST /api/v1/acme/challenges/{id}/test. It changes nothing.
-func (s *Face) testChallenge(c web.Context) error {
-	var body struct{}
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.DetachSlow(c)
-	defer cancel()
-
-	r, err := s.Office.Try(ctx, web.Param(c, "id", ""))
+// testChallenge handles [acmeapi.TestChallenge]. It changes nothing.
+func (s *Face) testChallenge(ctx context.Context, c web.Context, _ api.Empty) (acmeapi.ChallengeTest, error) {
+	r, err := s.Office.Try(ctx, c.Param("id"))
 	if err != nil {
-		return err
+		return acmeapi.ChallengeTest{}, err
 	}
 
 	out := acmeapi.ChallengeTest{
@@ -258,21 +246,20 @@ func (s *Face) testChallenge(c web.Context) error {
 		out.Problem = r.Failure.Detail
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// acmeAccounts handles GET /api/v1/acme/accounts.
-func (s *Face) acmeAccounts(c web.Context) error {
+func (s *Face) acmeAccounts(ctx context.Context, c web.Context) (acmeapi.AccountList, error) {
 	l, err := readList(c)
 	if err != nil {
-		return err
+		return acmeapi.AccountList{}, err
 	}
-	found, err := s.Records.ACMEAccounts(c.Request().Context(), l.after, l.limit)
+	found, err := s.Records.ACMEAccounts(ctx, l.after, l.limit)
 	if err != nil {
-		return err
+		return acmeapi.AccountList{}, err
 	}
 
-	out := acmeapi.ACMEAccountList{Accounts: []acmeapi.ACMEAccount{}}
+	out := acmeapi.AccountList{Accounts: []acmeapi.Account{}}
 	var last acme.Cursor
 	for _, a := range found {
 		out.Accounts = append(out.Accounts, acmeAccountOf(a))
@@ -280,49 +267,36 @@ func (s *Face) acmeAccounts(c web.Context) error {
 	}
 
 	out.Next = s.nextLink(c, l, len(found), last)
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// acmeAccount handles GET /api/v1/acme/accounts/{id}.
-func (s *Face) acmeAccount(c web.Context) error {
-	ctx := c.Request().Context()
-	a, err := s.Records.ACMEAccount(ctx, web.Param(c, "id", ""))
+func (s *Face) acmeAccount(ctx context.Context, c web.Context) (acmeapi.AccountDetail, error) {
+	a, err := s.Records.ACMEAccount(ctx, c.Param("id"))
 	if err != nil {
-		return err
+		return acmeapi.AccountDetail{}, err
 	}
 	refused, err := s.Records.ACMEIncidents(ctx, a.ID, "", web.DefaultLimit)
 	if err != nil {
-		return err
+		return acmeapi.AccountDetail{}, err
 	}
-	return web.WriteJSON(c, http.StatusOK, acmeapi.ACMEAccountDetail{Account: acmeAccountOf(a), Refused: incidentsOf(refused)})
+	return acmeapi.AccountDetail{Account: acmeAccountOf(a), Refused: incidentsOf(refused)}, nil
 }
 
-// changeHandler handles a request without members that changes the object in the path.
-func changeHandler(o Office, change func(o Office, ctx context.Context, id, by string) error) web.Handler {
-	return func(c web.Context) error {
-		var body struct{}
-		if err := web.ReadJSON(c, &body); err != nil {
-			return err
-		}
-
-		ctx, cancel := web.Detach(c)
-		defer cancel()
-
-		if err := change(o, ctx, web.Param(c, "id", ""), web.Requester(c)); err != nil {
-			return err
-		}
-
-		return web.WriteJSON(c, http.StatusOK, struct{}{})
-	}
+func (s *Face) deactivate(ctx context.Context, c web.Context, _ api.Empty) error {
+	return s.Office.Deactivate(ctx, c.Param("id"), web.Requester(c))
 }
 
-// acmeProblem handles GET /api/v1/acme/problems/{id}: where the instance of a problem document leads.
-func (s *Face) acmeProblem(c web.Context) error {
-	i, err := s.Records.ACMEIncident(c.Request().Context(), web.Param(c, "id", ""))
+func (s *Face) revokeBinding(ctx context.Context, c web.Context, _ api.Empty) error {
+	return s.Office.RevokeBinding(ctx, c.Param("id"), web.Requester(c))
+}
+
+// acmeProblem handles [acmeapi.ShowProblem]: where the instance of a problem document leads.
+func (s *Face) acmeProblem(ctx context.Context, c web.Context) (acmeapi.Incident, error) {
+	i, err := s.Records.ACMEIncident(ctx, c.Param("id"))
 	if err != nil {
-		return err
+		return acmeapi.Incident{}, err
 	}
-	return web.WriteJSON(c, http.StatusOK, incidentOf(i))
+	return incidentOf(i), nil
 }
 
 func (s *Face) bindingOf(b acme.Binding) acmeapi.Binding {
@@ -347,45 +321,38 @@ func (s *Face) bindingOf(b acme.Binding) acmeapi.Binding {
 	return out
 }
 
-// bindings handles GET /api/v1/acme/eab.
-func (s *Face) bindings(c web.Context) error {
+func (s *Face) bindings(ctx context.Context, c web.Context) (none acmeapi.BindingList, _ error) {
 	l, err := readList(c)
 	if err != nil {
-		return err
+		return none, err
 	}
-	found, err := s.Records.ACMEBindings(c.Request().Context(), l.after, l.limit)
+	found, err := s.Records.ACMEBindings(ctx, l.after, l.limit)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	out := acmeapi.BindingList{Bindings: []acmeapi.Binding{}}
 	var last acme.Cursor
 	for _, b := range found {
 		one := s.bindingOf(b)
-		if one.Orphaned, err = s.Office.IsOrphaned(c.Request().Context(), b); err != nil {
-			return err
+		if one.Orphaned, err = s.Office.IsOrphaned(ctx, b); err != nil {
+			return none, err
 		}
 		out.Bindings = append(out.Bindings, one)
 		last = acme.Cursor{Created: b.Created, ID: b.ID}
 	}
 
 	out.Next = s.nextLink(c, l, len(found), last)
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// makeBinding handles POST /api/v1/acme/eab. The key is only in this response.
-func (s *Face) makeBinding(c web.Context) error {
-	var body acmeapi.BindingRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+// makeBinding handles [acmeapi.CreateBinding]. The key is only in this response.
+func (s *Face) makeBinding(ctx context.Context, c web.Context, body acmeapi.BindingRequest) (acmeapi.Binding, error) {
 	if body.Lifetime < 60 || body.Lifetime > int64(acme.MaxBindingLife/time.Second) {
-		return problem.New(problem.BadParameter, "lifetime is in seconds, 60 to %d", int64(acme.MaxBindingLife/time.Second)).
+		return acmeapi.Binding{}, problem.New(problem.BadParameter, "lifetime is in seconds, 60 to %d",
+			int64(acme.MaxBindingLife/time.Second)).
 			At("/lifetime", "")
 	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
 
 	b, err := s.Office.NewBinding(ctx, acme.Binding{
 		Provisioner: body.Provisioner,
@@ -397,10 +364,10 @@ func (s *Face) makeBinding(c web.Context) error {
 		Expires:     time.Now().Add(time.Duration(body.Lifetime) * time.Second),
 	})
 	if err != nil {
-		return err
+		return acmeapi.Binding{}, err
 	}
 
 	out := s.bindingOf(b)
 	out.Key = base64.RawURLEncoding.EncodeToString(b.Key)
-	return web.WriteJSON(c, http.StatusCreated, out)
+	return out, nil
 }

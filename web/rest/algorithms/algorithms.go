@@ -7,8 +7,8 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/api/rbac"
 	"chancery/ops/algorithms"
+	"chancery/ops/opsapi"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -21,21 +21,15 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/api/v1/algorithms", rbac.ReadCertificates, s.show),
-		web.Get("/api/v1/algorithms/cbom", rbac.ReadCertificates, s.cbom),
+		web.Query(opsapi.ShowAlgorithms, s.show),
+		web.Custom(opsapi.ShowCBOM.Operation, s.cbom),
 	}
 }
 
-// show handles GET /api/v1/algorithms.
-func (s *Face) show(c web.Context) error {
-	r, err := s.report(c)
-	if err != nil {
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, r)
+func (s *Face) show(_ context.Context, c web.Context) (*algorithms.Report, error) {
+	return s.report(c)
 }
 
-// cbom handles GET /api/v1/algorithms/cbom.
 func (s *Face) cbom(c web.Context) error {
 	r, err := s.report(c)
 	if err != nil {

@@ -6,20 +6,18 @@ import (
 	"encoding/hex"
 	"encoding/json/v2"
 	"fmt"
-	"net/http"
-	"net/url"
 	"time"
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
 	"chancery/admin/requesters"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/feature/request"
 	"chancery/hsmstore/hsmapi"
 	"chancery/internal/phrase"
-	"chancery/internal/refusal"
 	"chancery/ops/keys"
 	"chancery/web"
 	"chancery/web/problem"
@@ -40,15 +38,15 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Post("/api/v1/keys", rbac.Propose, s.proposeKey),
-		web.Post("/api/v1/keys/{name}/rotate", rbac.Propose, s.proposeRotation),
-		web.Get("/api/v1/approvals", rbac.ReviewApprovals, s.approvals),
-		web.Post("/api/v1/approvals", rbac.Propose, s.proposeAction),
-		web.Post("/api/v1/approvals/terms", rbac.Propose, s.addTerms),
-		web.Get("/api/v1/hsm/ceilings", rbac.ReadApprovals, s.ceilings),
-		web.Get("/api/v1/approvals/{id}", rbac.ReviewApprovals, s.approval),
-		web.Post("/api/v1/approvals/{id}/votes", rbac.Vote, s.vote),
-		web.Post("/api/v1/approvals/{id}/cancel", rbac.CancelApprovals, s.cancelApproval),
+		web.Action(hsmapi.ProposeKey, s.proposeKey),
+		web.Action(hsmapi.ProposeRotation, s.proposeRotation),
+		web.Query(adminapi.ListApprovals, s.approvals),
+		web.Action(adminapi.Propose, s.proposeAction),
+		web.Action(adminapi.AddTerms, s.addTerms),
+		web.Query(adminapi.ShowLimits, s.ceilings),
+		web.Query(adminapi.ShowApproval, s.approval),
+		web.Action(adminapi.CastVote, s.vote),
+		web.Action(adminapi.CancelApproval, s.cancelApproval),
 	}
 }
 
@@ -68,60 +66,49 @@ type Board interface {
 	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
 }
 
-// proposeKey handles POST /api/v1/keys: a key is generated when officers have approved.
-func (s *Face) proposeKey(c web.Context) error {
-	var body hsmapi.KeyRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-	return s.propose(c, admin.GenerateKey,
+// proposeKey handles [hsmapi.ProposeKey]: a key is generated when officers have approved.
+func (s *Face) proposeKey(ctx context.Context, c web.Context, body hsmapi.KeyRequest) (none adminapi.Approval, _ error) {
+	return s.propose(ctx, c, admin.GenerateKey,
 		admin.KeyParameters{Name: body.Name, Purpose: body.Purpose, Algorithm: body.Algorithm, Members: body.Members}, body.AskedBy)
 }
 
-// proposeRotation handles POST /api/v1/keys/{name}/rotate.
-func (s *Face) proposeRotation(c web.Context) error {
-	var body hsmapi.RotateRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	k, err := s.Key(c.Request().Context(), web.Param(c, "name", ""))
+func (s *Face) proposeRotation(ctx context.Context, c web.Context, body hsmapi.RotateRequest) (none adminapi.Approval, _ error) {
+	k, err := s.Key(ctx, c.Param("name"))
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	now := body.Now || body.EveryDays == nil && body.Ahead == nil
 	wish := keys.Wish{Now: now, EveryDays: body.EveryDays, Ahead: body.Ahead, Members: body.Members, AllHSMs: body.AllHSMs}
 	plan, err := k.Plan(s.Purposes, wish)
 	if err != nil {
-		return err
+		return none, err
 	}
 	plan.Reason = body.Reason
-	return s.propose(c, admin.RotateKey, plan, adminapi.AskedBy{Lifetime: body.Lifetime})
+	return s.propose(ctx, c, admin.RotateKey, plan, adminapi.AskedBy{Lifetime: body.Lifetime})
 }
 
 // propose has an act decided by the officers: every route for a sensitive act ends here. The response is 202 with the
 // proposal and how to approve it.
-func (s *Face) propose(c web.Context, action string, parameters any, by adminapi.AskedBy) error {
+func (s *Face) propose(
+	ctx context.Context, c web.Context, action string, parameters any, by adminapi.AskedBy,
+) (none adminapi.Approval, _ error) {
 	if limit := int64(quorum.MaxLifetime / time.Second); by.Lifetime < 0 || by.Lifetime > limit {
-		return problem.New(problem.BadProposal, "lifetime must be a number of seconds from 1 to %d", limit).At("/lifetime", "")
+		return none, problem.New(problem.BadProposal, "lifetime must be a number of seconds from 1 to %d", limit).At("/lifetime", "")
 	}
 
 	j, err := json.Marshal(parameters)
 	if err != nil {
-		return fmt.Errorf("encoding the parameters of %s: %w", action, err)
+		return none, fmt.Errorf("encoding the parameters of %s: %w", action, err)
 	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
 
 	a, err := s.Board.Propose(ctx, admin.Ask{Action: action, Parameters: j, Lifetime: time.Duration(by.Lifetime) * time.Second,
 		Officer: by.Officer, Proposal: by.Proposal, Signature: by.Signature, Requester: web.Principal(c).Proposer()})
 	if err != nil {
-		return err
+		return none, err
 	}
-	c.Response().Header().Set("Location", s.site.Base+"/api/v1/approvals/"+url.PathEscape(a.ID))
-	return web.WriteJSON(c, http.StatusAccepted, approvalOf(a))
+	c.Response().Header().Set("Location", s.site.Base+adminapi.ShowApproval.For(a.ID).Path)
+	return approvalOf(a), nil
 }
 
 func approvalOf(a *admin.Approval) adminapi.Approval {
@@ -158,58 +145,50 @@ func approvalOf(a *admin.Approval) adminapi.Approval {
 	return out
 }
 
-// approvals handles GET /api/v1/approvals.
-func (s *Face) approvals(c web.Context) error {
-	values, err := url.ParseQuery(c.Request().URL.RawQuery)
+func (s *Face) approvals(ctx context.Context, c web.Context) (none adminapi.ApprovalList, _ error) {
+	values, err := web.ReadQuery(c, "state")
 	if err != nil {
-		return problem.New(problem.BadParameter, "the query cannot be read; write ?state=pending")
+		return none, err
 	}
 
-	for key, vs := range values {
-		if key != "state" || len(vs) != 1 {
-			return problem.New(problem.BadParameter, "%s is unknown or appears twice; allowed: state, once",
-				problem.Quote(key)).
-				At("", refusal.Clip(key))
-		}
+	found, err := s.Board.List(ctx, admin.State(values.Get("state")))
+	if err != nil {
+		return none, err
 	}
 
-	found, err := s.Board.List(c.Request().Context(), admin.State(values.Get("state")))
+	t, err := s.Board.Terms(ctx)
 	if err != nil {
-		return err
-	}
-
-	t, err := s.Board.Terms(c.Request().Context())
-	if err != nil {
-		return err
+		return none, err
 	}
 	if !web.Principal(c).May(rbac.ReadApprovals, rbac.Resource{}) { // an approver makes no proposals, and need not know all people
 		t.Roster = quorum.Roster{}
 	}
 
-	out := adminapi.ApprovalList{Approvals: []adminapi.Approval{}, Terms: adminapi.Terms{Ledger: hex.EncodeToString(t.Ledger[:]), Roster: t.Roster,
-		RosterDigest: hex.EncodeToString(t.RosterDigest[:]), PolicyDigest: hex.EncodeToString(t.PolicyDigest[:]), ForSigner: t.ForSigner}}
+	out := adminapi.ApprovalList{Approvals: []adminapi.Approval{},
+		Terms: adminapi.Terms{Ledger: hex.EncodeToString(t.Ledger[:]), Roster: t.Roster,
+			RosterDigest: hex.EncodeToString(t.RosterDigest[:]), PolicyDigest: hex.EncodeToString(t.PolicyDigest[:]),
+			ForSigner: t.ForSigner}}
 	for _, a := range found {
 		if web.Principal(c).MayReview(a) {
 			out.Approvals = append(out.Approvals, approvalOf(a))
 		}
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// approval handles GET /api/v1/approvals/{id}.
-func (s *Face) approval(c web.Context) error {
+func (s *Face) approval(ctx context.Context, c web.Context) (adminapi.Approval, error) {
 	a, err := s.reviewed(c)
 	if err != nil {
-		return err
+		return adminapi.Approval{}, err
 	}
 
 	// Clients that wait for a request ask twice a second, and need no words.
 	out := approvalOf(a)
 	if c.Request().URL.Query().Get("brief") == "true" {
-		out.Brief = s.briefOf(c.Request().Context(), web.Principal(c), a)
+		out.Brief = s.briefOf(ctx, web.Principal(c), a)
 	}
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 func (s *Face) briefOf(ctx context.Context, reader admin.Principal, a *admin.Approval) *adminapi.Brief {
@@ -234,7 +213,7 @@ func inEnglish(phrases []phrase.Phrase) (texts []string) {
 
 // reviewed returns the request in the path, if the caller may see it.
 func (s *Face) reviewed(c web.Context) (*admin.Approval, error) {
-	a, err := s.Board.Show(c.Request().Context(), web.Param(c, "id", ""))
+	a, err := s.Board.Show(c.Request().Context(), c.Param("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -244,74 +223,48 @@ func (s *Face) reviewed(c web.Context) (*admin.Approval, error) {
 	return a, nil
 }
 
-// vote handles POST /api/v1/approvals/{id}/votes.
-func (s *Face) vote(c web.Context) error {
-	var body adminapi.VoteRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
+func (s *Face) vote(ctx context.Context, c web.Context, body adminapi.VoteRequest) (none adminapi.Approval, _ error) {
 	d, err := quorum.ParseVote(body.Decision)
 	if err != nil {
-		return problem.New(problem.BadProposal, "%v", err).At("/decision", "")
+		return none, problem.New(problem.BadProposal, "%v", err).At("/decision", "")
 	}
 	if !web.Principal(c).May(rbac.ReadApprovals, rbac.Resource{}) {
 		if _, err := s.reviewed(c); err != nil {
-			return err
+			return none, err
 		}
 	}
 
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-
 	ballot := admin.Ballot{Officer: body.Officer, Decision: d, Signature: body.Signature, Reason: body.Reason, Checked: body.Checked}
-	a, err := s.Board.Vote(ctx, web.Param(c, "id", ""), ballot)
+	a, err := s.Board.Vote(ctx, c.Param("id"), ballot)
 	if err != nil {
-		return err
+		return none, err
 	}
 
-	return web.WriteJSON(c, http.StatusOK, approvalOf(a))
+	return approvalOf(a), nil
 }
 
-// cancelApproval handles POST /api/v1/approvals/{id}/cancel.
-func (s *Face) cancelApproval(c web.Context) error {
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-	a, err := s.Board.Cancel(ctx, web.Param(c, "id", ""))
+func (s *Face) cancelApproval(ctx context.Context, c web.Context, _ api.Empty) (adminapi.Approval, error) {
+	a, err := s.Board.Cancel(ctx, c.Param("id"))
 	if err != nil {
-		return err
+		return adminapi.Approval{}, err
 	}
-	return web.WriteJSON(c, http.StatusOK, approvalOf(a))
+	return approvalOf(a), nil
 }
 
-// addTerms handles POST /api/v1/approvals/terms. It stores nothing.
-func (s *Face) addTerms(c web.Context) error {
-	var draft adminapi.Draft
-	if err := web.ReadPolicyJSON(c, &draft); err != nil {
-		return err
-	}
-
-	parameters, err := s.Board.WithTerms(c.Request().Context(), draft.Action, draft.Parameters)
+// addTerms handles [adminapi.AddTerms]. It stores nothing.
+func (s *Face) addTerms(ctx context.Context, _ web.Context, draft adminapi.Draft) (adminapi.Draft, error) {
+	parameters, err := s.Board.WithTerms(ctx, draft.Action, draft.Parameters)
 	if err != nil {
-		return err
+		return adminapi.Draft{}, err
 	}
-	return web.WriteJSON(c, http.StatusOK, adminapi.Draft{Action: draft.Action, Parameters: parameters})
+	return adminapi.Draft{Action: draft.Action, Parameters: parameters}, nil
 }
 
-// ceilings handles GET /api/v1/hsm/ceilings.
-func (s *Face) ceilings(c web.Context) error {
-	report, err := s.Ceilings(c.Request().Context())
-	if err != nil {
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, report)
+func (s *Face) ceilings(ctx context.Context, _ web.Context) (adminapi.Ceilings, error) {
+	return s.Ceilings(ctx)
 }
 
-// proposeAction handles POST /api/v1/approvals: any act that officers decide on.
-func (s *Face) proposeAction(c web.Context) error {
-	var body adminapi.ProposalRequest
-	if err := web.ReadPolicyJSON(c, &body); err != nil {
-		return err
-	}
-	return s.propose(c, body.Action, body.Parameters, body.AskedBy)
+// proposeAction handles [adminapi.Propose]: any act that officers decide on.
+func (s *Face) proposeAction(ctx context.Context, c web.Context, body adminapi.ProposalRequest) (none adminapi.Approval, _ error) {
+	return s.propose(ctx, c, body.Action, body.Parameters, body.AskedBy)
 }

@@ -2,6 +2,7 @@
 package audittasks
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,7 +10,6 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/ops/audittask"
 	"chancery/web"
 	"chancery/web/problem"
@@ -31,39 +31,32 @@ type Tasks interface {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/api/v1/ledger/tasks", rbac.ReadLedger, s.start),
-		web.Get("/api/v1/ledger/tasks/{id}", rbac.ReadLedger, s.show),
-		web.Get("/api/v1/ledger/tasks/{id}/file", rbac.ReadLedger, s.download),
-		web.Post("/api/v1/ledger/tasks/{id}/discard", rbac.ReadLedger, s.discard),
+		web.Action(api.StartAuditTask, s.start),
+		web.Query(api.ShowAuditTask, s.show),
+		web.Custom(api.DownloadAuditTask.Operation, s.download),
+		web.Command(api.DiscardAuditTask, s.discard),
 	}
 }
 
-// start handles POST /api/v1/ledger/tasks.
-func (s *Face) start(c web.Context) error {
-	var order api.AuditOrder
-	if err := web.ReadJSON(c, &order); err != nil {
-		return err
-	}
-
+func (s *Face) start(_ context.Context, c web.Context, order api.AuditOrder) (api.AuditTask, error) {
 	task, err := s.Tasks.Start(web.Requester(c), order)
 	if err != nil {
-		return problemOf(err)
+		return api.AuditTask{}, problemOf(err)
 	}
-	return web.WriteJSON(c, http.StatusAccepted, task)
+	return task, nil
 }
 
-// show handles GET /api/v1/ledger/tasks/{id}.
-func (s *Face) show(c web.Context) error {
-	task, err := s.Tasks.Task(web.Requester(c), web.Param(c, "id", ""))
+func (s *Face) show(_ context.Context, c web.Context) (api.AuditTask, error) {
+	task, err := s.Tasks.Task(web.Requester(c), c.Param("id"))
 	if err != nil {
-		return problemOf(err)
+		return api.AuditTask{}, problemOf(err)
 	}
-	return web.WriteJSON(c, http.StatusOK, task)
+	return task, nil
 }
 
-// download handles GET /api/v1/ledger/tasks/{id}/file. A client whose download was interrupted can ask for the rest as a range.
+// download handles [api.DownloadAuditTask]. A client whose download was interrupted can ask for the rest as a range.
 func (s *Face) download(c web.Context) error {
-	task, file, err := s.Tasks.File(web.Requester(c), web.Param(c, "id", ""))
+	task, file, err := s.Tasks.File(web.Requester(c), c.Param("id"))
 	if err != nil {
 		return problemOf(err)
 	}
@@ -79,16 +72,11 @@ func (s *Face) download(c web.Context) error {
 	return nil
 }
 
-// discard handles POST /api/v1/ledger/tasks/{id}/discard.
-func (s *Face) discard(c web.Context) error {
-	var body struct{}
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-	if err := s.Tasks.Discard(web.Requester(c), web.Param(c, "id", "")); err != nil {
+func (s *Face) discard(_ context.Context, c web.Context, _ api.Empty) error {
+	if err := s.Tasks.Discard(web.Requester(c), c.Param("id")); err != nil {
 		return problemOf(err)
 	}
-	return web.WriteJSON(c, http.StatusOK, struct{}{})
+	return nil
 }
 
 func problemOf(err error) error {

@@ -5,13 +5,11 @@ package auth
 import (
 	"context"
 	"maps"
-	"net/http"
 	"slices"
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/workload"
-	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/enrol/mounts"
 	"chancery/feature"
@@ -34,24 +32,22 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/api/v1/auth", rbac.ReadPolicies, s.list).Of(feature.Logins),
-		web.Get("/api/v1/auth/refusals", rbac.ReadMachines, s.refusals).EvenIfOff(),
-		web.Get("/api/v1/enrol/refusals", rbac.ReadCertificates,
-			web.Unlimited(rbac.ReadCertificates, s.refusalsOfDevices)).EvenIfOff(),
-		web.Post("/api/v1/auth/revoke", rbac.ManageMachines, s.revoke).EvenIfOff(),
+		web.Query(adminapi.ListAuth, s.list).Of(feature.Logins),
+		web.Query(adminapi.ListRefusals, s.refusals).EvenIfOff(),
+		web.Query(adminapi.ListDeviceRefusals, s.refusalsOfDevices).EvenIfOff(),
+		web.Command(adminapi.RevokeShortTokens, s.revoke).EvenIfOff(),
 	}
 }
 
-// list handles GET /api/v1/auth.
-func (s *Face) list(c web.Context) error {
-	logins, err := s.Workloads.Logins(c.Request().Context())
+func (s *Face) list(ctx context.Context, _ web.Context) (adminapi.Auth, error) {
+	logins, err := s.Workloads.Logins(ctx)
 	if err != nil {
-		return err
+		return adminapi.Auth{}, err
 	}
 
-	mounts, err := s.Mounts(c.Request().Context())
+	mounts, err := s.Mounts(ctx)
 	if err != nil {
-		return err
+		return adminapi.Auth{}, err
 	}
 
 	var out adminapi.Auth
@@ -68,35 +64,25 @@ func (s *Face) list(c web.Context) error {
 		})
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// refusals handles GET /api/v1/auth/refusals.
-func (s *Face) refusals(c web.Context) error {
-	all, err := s.Workloads.Refusals(c.Request().Context())
+func (s *Face) refusals(ctx context.Context, _ web.Context) (adminapi.RefusalList, error) {
+	all, err := s.Workloads.Refusals(ctx)
 	if err != nil {
-		return err
+		return adminapi.RefusalList{}, err
 	}
-	return web.WriteJSON(c, http.StatusOK, adminapi.RefusalList{Refusals: all})
+	return adminapi.RefusalList{Refusals: all}, nil
 }
 
-// refusalsOfDevices handles GET /api/v1/enrol/refusals.
-func (s *Face) refusalsOfDevices(c web.Context) error {
-	all, err := s.Workloads.Refusals(c.Request().Context())
+func (s *Face) refusalsOfDevices(ctx context.Context, c web.Context) (adminapi.RefusalList, error) {
+	all, err := s.Workloads.Refusals(ctx)
 	if err != nil {
-		return err
+		return adminapi.RefusalList{}, err
 	}
-	return web.WriteJSON(c, http.StatusOK, adminapi.RefusalList{Refusals: devices.RefusalsFor(web.Principal(c), all)})
+	return adminapi.RefusalList{Refusals: devices.RefusalsFor(web.Principal(c), all)}, nil
 }
 
-// revoke handles POST /api/v1/auth/revoke.
-func (s *Face) revoke(c web.Context) error {
-	var body adminapi.RevokeTokens
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-	if err := s.Workloads.RevokeScope(c.Request().Context(), web.Principal(c), body.Scope, body.Reason); err != nil {
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, struct{}{})
+func (s *Face) revoke(ctx context.Context, c web.Context, body adminapi.RevokeTokens) error {
+	return s.Workloads.RevokeScope(ctx, web.Principal(c), body.Scope, body.Reason)
 }

@@ -3,10 +3,9 @@ package backups
 
 import (
 	"context"
-	"net/http"
 
 	"chancery/admin"
-	"chancery/api/rbac"
+	"chancery/api"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
 	"chancery/web"
@@ -25,11 +24,11 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/api/v1/backups", rbac.ManageBackups, s.writeSets),
-		web.Get("/api/v1/hsm/backups", rbac.ReadBackups, s.listBackups),
-		web.Get("/api/v1/hsm/backup-candidates/{name}", rbac.ManageBackups, s.backupCandidate),
-		web.Post("/api/v1/hsm/backups/{name}/manifest", rbac.ManageBackups, s.makeManifest),
-		web.Post("/api/v1/hsm/backups/{name}/verify", rbac.ManageBackups, s.verifyBackup),
+		web.Action(hsmapi.CreateBackup, s.writeSets),
+		web.Query(hsmapi.ListBackupHSMs, s.listBackups),
+		web.Query(hsmapi.ShowBackupCandidate, s.backupCandidate),
+		web.Action(hsmapi.CreateManifest, s.makeManifest),
+		web.Action(hsmapi.VerifyBackup, s.verifyBackup),
 	}
 }
 
@@ -43,75 +42,47 @@ type Backups interface {
 	Verify(ctx context.Context, name string) ([]hsmstore.BackupCheck, error)
 }
 
-// listBackups handles GET /api/v1/hsm/backups.
-func (s *Face) listBackups(c web.Context) error {
-	list, err := s.Backups.Recipients(c.Request().Context())
+func (s *Face) listBackups(ctx context.Context, _ web.Context) (hsmapi.BackupRecipients, error) {
+	list, err := s.Backups.Recipients(ctx)
 	if err != nil {
-		return problem.ForHSM(err)
+		return hsmapi.BackupRecipients{}, problem.ForHSM(err)
 	}
-	return web.WriteJSON(c, http.StatusOK, hsmapi.BackupRecipients{Recipients: list})
+	return hsmapi.BackupRecipients{Recipients: list}, nil
 }
 
-// backupCandidate handles GET /api/v1/hsm/backup-candidates/{name}: a configured token, as the parameters of a
+// backupCandidate handles [hsmapi.ShowBackupCandidate]: a configured token, as the parameters of a
 // backup-recipient proposal.
-func (s *Face) backupCandidate(c web.Context) error {
-	p, err := s.BackupCandidate(c.Request().Context(), web.Param(c, "name", ""))
+func (s *Face) backupCandidate(ctx context.Context, c web.Context) (admin.RecipientParameters, error) {
+	p, err := s.BackupCandidate(ctx, c.Param("name"))
 	if err != nil {
-		return problem.ForHSM(err)
+		return admin.RecipientParameters{}, problem.ForHSM(err)
 	}
-	return web.WriteJSON(c, http.StatusOK, p)
+	return p, nil
 }
 
-// makeManifest handles POST /api/v1/hsm/backups/{name}/manifest.
-func (s *Face) makeManifest(c web.Context) error {
-	var body struct{}
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.DetachSlow(c)
-	defer cancel()
-
-	m, err := s.Backups.Manifest(ctx, web.Param(c, "name", ""))
+func (s *Face) makeManifest(ctx context.Context, c web.Context, _ api.Empty) (hsmapi.BackupManifest, error) {
+	m, err := s.Backups.Manifest(ctx, c.Param("name"))
 	if err != nil {
-		return problem.ForHSM(err)
+		return hsmapi.BackupManifest{}, problem.ForHSM(err)
 	}
 
-	return web.WriteJSON(c, http.StatusOK, m)
+	return m, nil
 }
 
-// verifyBackup handles POST /api/v1/hsm/backups/{name}/verify.
-func (s *Face) verifyBackup(c web.Context) error {
-	var body struct{}
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.DetachSlow(c)
-	defer cancel()
-
-	checks, err := s.Backups.Verify(ctx, web.Param(c, "name", ""))
+func (s *Face) verifyBackup(ctx context.Context, c web.Context, _ api.Empty) (hsmapi.BackupChecks, error) {
+	checks, err := s.Backups.Verify(ctx, c.Param("name"))
 	if err != nil {
-		return problem.ForHSM(err)
+		return hsmapi.BackupChecks{}, problem.ForHSM(err)
 	}
 
-	return web.WriteJSON(c, http.StatusOK, hsmapi.BackupChecks{Keys: checks})
+	return hsmapi.BackupChecks{Keys: checks}, nil
 }
 
-// writeSets handles POST /api/v1/backups.
-func (s *Face) writeSets(c web.Context) error {
-	var body hsmapi.WriteBackup
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.DetachSlow(c)
-	defer cancel()
-
+func (s *Face) writeSets(ctx context.Context, _ web.Context, body hsmapi.WriteBackup) (hsmapi.BackupSets, error) {
 	written := s.WriteSets(ctx, body.StartOver)
 	if len(written) == 0 {
-		return problem.New(problem.HSMConflict,
+		return hsmapi.BackupSets{}, problem.New(problem.HSMConflict,
 			"the server's configuration file has no backup.to; add it and restart, see chancery backup --help")
 	}
-	return web.WriteJSON(c, http.StatusOK, hsmapi.BackupSets{Sets: written})
+	return hsmapi.BackupSets{Sets: written}, nil
 }

@@ -38,12 +38,12 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/api/v1/issuers", rbac.ReadCertificates, s.issuers),
-		web.Get("/api/v1/issuers/{name}/replacement", rbac.ReadCertificates, s.replacement),
-		web.Post("/api/v1/issuers/{name}/reports", rbac.RevokeCertificates, s.drill),
-		web.Get("/api/v1/reports/{entry}", rbac.ReadCertificates, s.report),
-		web.Post("/api/v1/issuers/{name}/foreign-certificates", rbac.RevokeCertificates, s.importCertificates),
-		web.Post("/api/v1/issuers/{name}/crl", rbac.RevokeCertificates, s.importCRL),
+		web.Query(api.ListIssuers, s.issuers),
+		web.Query(api.ShowReplacement, s.replacement),
+		web.Custom(api.RunDrill.Operation, s.drill),
+		web.Custom(api.ShowReport.Operation, s.report),
+		web.Custom(api.ImportCertificates.Operation, s.importCertificates),
+		web.Custom(api.ImportCRL.Operation, s.importCRL),
 	}
 }
 
@@ -76,11 +76,10 @@ type Importer interface {
 	ImportCRL(ctx context.Context, r revocation.CRLRequest) (revocation.CRLResult, error)
 }
 
-// issuers handles GET /api/v1/issuers.
-func (s *Face) issuers(c web.Context) error {
-	found, err := s.Registry.Issuers(c.Request().Context())
+func (s *Face) issuers(ctx context.Context, c web.Context) (none api.IssuerList, _ error) {
+	found, err := s.Registry.Issuers(ctx)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	out := api.IssuerList{Issuers: []api.Issuer{}}
@@ -92,7 +91,7 @@ func (s *Face) issuers(c web.Context) error {
 
 		cert, err := certfile.Parse(i.DER)
 		if err != nil {
-			return fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
+			return none, fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
 		}
 
 		sum := sha256.Sum256(i.DER)
@@ -134,7 +133,7 @@ func (s *Face) issuers(c web.Context) error {
 			if by == "" { // an external CA
 				cert, err := certfile.Parse(x.DER)
 				if err != nil {
-					return fmt.Errorf("reading a certificate of issuer %s: %w", i.Name, err)
+					return none, fmt.Errorf("reading a certificate of issuer %s: %w", i.Name, err)
 				}
 				by = cert.Issuer.String()
 			}
@@ -144,7 +143,7 @@ func (s *Face) issuers(c web.Context) error {
 		out.Issuers = append(out.Issuers, one)
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 func subordinateOf(s ca.Subordinate) api.Subordinate {
@@ -164,15 +163,15 @@ func subordinateOf(s ca.Subordinate) api.Subordinate {
 	}
 }
 
-// importCertificates handles POST /api/v1/issuers/{name}/foreign-certificates. It is safe to repeat.
+// importCertificates handles [api.ImportCertificates]. It is safe to repeat.
 func (s *Face) importCertificates(c web.Context) error {
-	name := web.Param(c, "name", "")
+	name := c.Param("name")
 	if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{Issuer: name}); err != nil {
 		return err
 	}
 
-	var body api.ForeignRequest
-	if err := web.ReadJSON(c, &body); err != nil {
+	body, err := web.Body(c, api.ImportCertificates)
+	if err != nil {
 		return err
 	}
 
@@ -227,15 +226,15 @@ func (s *Face) importCertificates(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
-// importCRL handles POST /api/v1/issuers/{name}/crl. It is safe to repeat.
+// importCRL handles [api.ImportCRL]. It is safe to repeat.
 func (s *Face) importCRL(c web.Context) error {
-	name := web.Param(c, "name", "")
+	name := c.Param("name")
 	if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{Issuer: name}); err != nil {
 		return err
 	}
 
-	var body api.CRLRequest
-	if err := web.ReadLongJSON(c, &body, crlBytes); err != nil {
+	body, err := web.Body(c, api.ImportCRL)
+	if err != nil {
 		return err
 	}
 
@@ -250,6 +249,3 @@ func (s *Face) importCRL(c web.Context) error {
 
 	return web.WriteJSON(c, http.StatusOK, api.ImportedCRL(res))
 }
-
-// crlBytes bounds the body with a CRL: an entry is about 40 bytes, in base64 a third more.
-const crlBytes = 96 << 20

@@ -1,6 +1,7 @@
 package cas
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 
 // issuerNamed returns the issuer of the path, if the caller may do that with it.
 func (s *Face) issuerNamed(c web.Context, may rbac.Permission) (string, error) {
-	name := web.Param(c, "name", "")
+	name := c.Param("name")
 	if err := web.Require(c, may, rbac.Resource{Issuer: name}); err != nil {
 		return "", err
 	}
@@ -24,15 +25,14 @@ func (s *Face) issuerNamed(c web.Context, may rbac.Permission) (string, error) {
 	return name, err
 }
 
-// replacement handles GET /api/v1/issuers/{name}/replacement.
-func (s *Face) replacement(c web.Context) error {
+func (s *Face) replacement(ctx context.Context, c web.Context) (api.Replacement, error) {
 	name, err := s.issuerNamed(c, rbac.ReadCertificates)
 	if err != nil {
-		return err
+		return api.Replacement{}, err
 	}
-	r, err := s.Drills.Replacement(c.Request().Context(), name)
+	r, err := s.Drills.Replacement(ctx, name)
 	if err != nil {
-		return err
+		return api.Replacement{}, err
 	}
 
 	out := api.Replacement{
@@ -51,18 +51,18 @@ func (s *Face) replacement(c web.Context) error {
 		out.Steps = append(out.Steps, api.ReplacementStep{What: step.What, State: step.State})
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// drill handles POST /api/v1/issuers/{name}/reports: it signs nothing, and may take minutes.
+// drill handles [api.RunDrill]: it signs nothing, and may take minutes.
 func (s *Face) drill(c web.Context) error {
 	name, err := s.issuerNamed(c, rbac.RevokeCertificates)
 	if err != nil {
 		return err
 	}
 
-	var body api.DrillRequest
-	if err := web.ReadJSON(c, &body); err != nil {
+	body, err := web.Body(c, api.RunDrill)
+	if err != nil {
 		return err
 	}
 
@@ -76,19 +76,20 @@ func (s *Face) drill(c web.Context) error {
 	}
 
 	sum := sha256.Sum256(r.Body)
-	url := fmt.Sprintf("%s/api/v1/reports/%d", s.site.Base, r.Entry)
+	entry := strconv.FormatUint(r.Entry, 10)
+	url := s.site.Base + api.ShowReport.For(entry).Path
 	c.Response().Header().Set("Location", url)
 	return web.WriteJSON(c, http.StatusCreated, api.DrillResult{
 		Entry:  r.Entry,
 		SHA256: hex.EncodeToString(sum[:]),
 		Report: url,
-		Proof:  fmt.Sprintf("%s/ledger/bundle/%d", s.site.Base, r.Entry),
+		Proof:  s.site.Base + api.BundleEntry.For(entry).Path,
 	})
 }
 
-// report handles GET /api/v1/reports/{entry}: the bytes whose hash the ledger has.
+// report handles [api.ShowReport]: the bytes whose hash the ledger has.
 func (s *Face) report(c web.Context) error {
-	entry, err := strconv.ParseUint(web.Param(c, "entry", ""), 10, 62)
+	entry, err := strconv.ParseUint(c.Param("entry"), 10, 62)
 	if err != nil {
 		return problem.New(problem.BadParameter, "the path must give the number of a report's audit log entry").At("", "entry")
 	}

@@ -38,10 +38,10 @@ func (s *Issuance) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
 		web.Post("/api/v1/certificates", rbac.IssueCertificates, s.issue),
-		web.Post("/api/v1/renew", web.Public, s.renew).At(web.DoorAdmin),
-		web.Post("/api/v1/cfssl/info", web.Public, s.cfsslInfo),
+		web.Post("/api/v1/renew", api.Public, s.renew).At(web.DoorAdmin),
+		web.Post("/api/v1/cfssl/info", api.Public, s.cfsslInfo),
 		web.Post("/api/v1/cfssl/sign", rbac.IssueCertificates, s.cfsslSign),
-		web.Post("/api/v1/cfssl/authsign", web.Public, s.cfsslAuthSign),
+		web.Post("/api/v1/cfssl/authsign", api.Public, s.cfsslAuthSign),
 		web.Get("/api/v1/certificate-requests/{id}", rbac.IssueCertificates, s.certificateRequest),
 	}
 }

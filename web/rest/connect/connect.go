@@ -4,10 +4,8 @@ package connect
 import (
 	"cmp"
 	"context"
-	"net/http"
 
 	"chancery/admin"
-	"chancery/api/rbac"
 	"chancery/feature/connect"
 	"chancery/ops/opsapi"
 	"chancery/ops/setup"
@@ -25,37 +23,29 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/api/v1/connections/plan", rbac.Propose, s.plan),
-		web.Get("/api/v1/connections/{id}", rbac.Propose, s.lines),
+		web.Action(opsapi.PlanConnection, s.plan),
+		web.Query(opsapi.ShowConnection, s.lines),
 	}
 }
 
-// plan handles POST /api/v1/connections/plan. It stores nothing.
-func (s *Face) plan(c web.Context) error {
-	var wish connect.Wish
-	if err := web.ReadPolicyJSON(c, &wish); err != nil {
-		return err
-	}
-	p, err := s.Service.Plan(c.Request().Context(), web.Principal(c).Requester(), wish)
-	if err != nil {
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, p)
+// plan handles [opsapi.PlanConnection]. It stores nothing.
+func (s *Face) plan(ctx context.Context, c web.Context, wish connect.Wish) (connect.Parameters, error) {
+	return s.Service.Plan(ctx, web.Principal(c).Requester(), wish)
 }
 
-// lines handles GET /api/v1/connections/{id}, for the requester.
-func (s *Face) lines(c web.Context) error {
+// lines handles [opsapi.ShowConnection], for the requester.
+func (s *Face) lines(ctx context.Context, c web.Context) (none opsapi.Connection, _ error) {
 	values, err := web.ReadQuery(c, "token_file", "first_request")
 	if err != nil {
-		return err
+		return none, err
 	}
-	a, err := s.Request(c.Request().Context(), web.Param(c, "id", ""))
+	a, err := s.Request(ctx, c.Param("id"))
 	if err != nil {
-		return err
+		return none, err
 	}
 	asked, err := setup.Read(s.Offers, a, web.Principal(c).Requester())
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	out := opsapi.Connection{Recipes: []connect.Recipe{}}
@@ -63,20 +53,20 @@ func (s *Face) lines(c web.Context) error {
 		credential := connect.Credential{File: cmp.Or(values.Get("token_file"), asked.Name+".token")}
 		out.Recipes = s.Offers.Lines(s.Site, asked.Wish, credential)
 	}
-	withSecret, err := s.Service.Collect(c.Request().Context(), s.Site, asked.Parameters, asked.Result)
+	withSecret, err := s.Service.Collect(ctx, s.Site, asked.Parameters, asked.Result)
 	if err != nil {
-		return err
+		return none, err
 	}
 	if withSecret != nil {
 		out.Recipes = withSecret
 	}
 
 	if values.Get("first_request") == "true" {
-		if out.FirstRequest, err = s.Service.Arrival(c.Request().Context(), asked); err != nil {
-			return err
+		if out.FirstRequest, err = s.Service.Arrival(ctx, asked); err != nil {
+			return none, err
 		}
 	}
 
 	c.Response().Header().Set("Cache-Control", "no-store")
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }

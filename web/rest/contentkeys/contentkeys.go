@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"net/http"
 
-	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/kms"
 	"chancery/kms/cpix"
+	"chancery/kms/kmsapi"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -26,7 +26,7 @@ type Face struct{ Service Service }
 
 // Routes implements [web.Face]. SPEKE has packagers outside AWS authenticate by Basic or Digest.
 func (f *Face) Routes(web.Site) []web.Route {
-	return []web.Route{web.Post("/api/v1/cpix/{name}", rbac.OpenData, f.deliver).WithBasic()}
+	return []web.Route{web.Custom(kmsapi.ContentKeys.Operation, f.deliver).WithBasic()}
 }
 
 const spekeHeader = "X-Speke-Version"
@@ -68,7 +68,7 @@ func (f *Face) deliver(c web.Context) error {
 		asked = append(asked, kms.ContentKey{Content: request.Content, ID: k.ID, Period: k.Period})
 	}
 
-	values, err := f.Service.ContentKeys(c.Request().Context(), caller, web.Param(c, "name", ""), asked)
+	values, err := f.Service.ContentKeys(c.Request().Context(), caller, c.Param("name"), asked)
 	if err != nil {
 		return err
 	}

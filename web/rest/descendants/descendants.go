@@ -3,7 +3,6 @@ package descendants
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"time"
 
@@ -21,22 +20,21 @@ type Face struct {
 
 // Routes implements [web.Face]. A role that is limited to some certificates would get an incomplete answer, and so gets none.
 func (s *Face) Routes(web.Site) []web.Route {
-	return []web.Route{web.Get("/api/v1/descendants", rbac.ReadCertificates, web.Unlimited(rbac.ReadCertificates, s.list))}
+	return []web.Route{web.Query(opsapi.ListDescendants, s.list)}
 }
 
-// list handles GET /api/v1/descendants.
-func (s *Face) list(c web.Context) error {
+func (s *Face) list(ctx context.Context, c web.Context) (none opsapi.Descendants, _ error) {
 	query, err := web.ReadQuery(c, "of", "since")
 	if err != nil {
-		return err
+		return none, err
 	}
 	if query.Get("of") == "" {
-		return problem.New(problem.BadParameter, "name the credential in the parameter of, such as of=machine:NAME").At("", "of")
+		return none, problem.New(problem.BadParameter, "name the credential in the parameter of, such as of=machine:NAME").At("", "of")
 	}
 	var since time.Time
 	if query.Has("since") {
 		if since, err = time.Parse(time.RFC3339, query.Get("since")); err != nil {
-			return problem.New(problem.BadParameter, "since must be a time such as 2027-01-31T08:00:00Z").At("", "since")
+			return none, problem.New(problem.BadParameter, "since must be a time such as 2027-01-31T08:00:00Z").At("", "since")
 		}
 	}
 
@@ -44,7 +42,7 @@ func (s *Face) list(c web.Context) error {
 	defer cancel()
 	found, err := s.Find(ctx, query.Get("of"), since)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	if !web.Principal(c).May(rbac.ReadMachines, rbac.Resource{}) {
@@ -54,5 +52,5 @@ func (s *Face) list(c web.Context) error {
 		found.Untraced = slices.DeleteFunc(found.Untraced, isAccount)
 		found.HiddenAccounts = all - len(found.Descendants) - len(found.Untraced)
 	}
-	return web.WriteJSON(c, http.StatusOK, found)
+	return found, nil
 }

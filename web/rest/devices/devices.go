@@ -3,13 +3,11 @@ package devices
 
 import (
 	"context"
-	"net/http"
 	"strconv"
 	"time"
 
 	"chancery/admin"
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/web"
 	"chancery/web/problem"
@@ -32,25 +30,21 @@ type Face struct {
 	base string
 }
 
-const invitationsPath = "/api/v1/enrol/invitations"
-
 // Routes implements [web.Face].
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.base = site.Base
 	return []web.Route{
-		web.Get("/api/v1/enrol", rbac.ReadPolicies, s.provisioners),
-		web.Get(invitationsPath, rbac.ReadCertificates, s.list).EvenIfOff(),
-		web.Post(invitationsPath, rbac.IssueCertificates, s.invite),
-		web.Post(invitationsPath+"/{id}/revoke", rbac.IssueCertificates, s.revoke).EvenIfOff(),
+		web.Query(api.ListDeviceProvisioners, s.provisioners),
+		web.Query(api.ListInvitations, s.list).EvenIfOff(),
+		web.Action(api.InviteDevice, s.invite),
+		web.Command(api.RevokeInvitation, s.revoke).EvenIfOff(),
 	}
 }
 
-// provisioners handles GET /api/v1/enrol.
-func (s *Face) provisioners(c web.Context) error {
-	ctx := c.Request().Context()
+func (s *Face) provisioners(ctx context.Context, _ web.Context) (api.DeviceProvisionerList, error) {
 	all, err := s.Devices.Provisioners(ctx)
 	if err != nil {
-		return err
+		return api.DeviceProvisionerList{}, err
 	}
 
 	var out api.DeviceProvisionerList
@@ -61,7 +55,7 @@ func (s *Face) provisioners(c web.Context) error {
 		})
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 func shown(i devices.Invitation) api.Invitation {
@@ -71,24 +65,24 @@ func shown(i devices.Invitation) api.Invitation {
 	}
 }
 
-// list handles GET /api/v1/enrol/invitations.
-func (s *Face) list(c web.Context) error {
+func (s *Face) list(ctx context.Context, c web.Context) (none api.InvitationList, _ error) {
 	query, err := web.ReadQuery(c, "before", "limit")
 	if err != nil {
-		return err
+		return none, err
 	}
 	limit, err := web.ReadLimit(query)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	before, err := strconv.ParseUint(query.Get("before"), 10, 63)
 	if err != nil && query.Has("before") {
-		return problem.New(problem.BadParameter, "before must be the value of the field \"next\" in the previous response").At("", "before")
+		return none, problem.New(problem.BadParameter, "before must be the value of the field \"next\" in the previous response").
+			At("", "before")
 	}
-	list, next, err := s.Devices.Invitations(c.Request().Context(), web.Principal(c), before, limit)
+	list, next, err := s.Devices.Invitations(ctx, web.Principal(c), before, limit)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	var out api.InvitationList
@@ -97,45 +91,27 @@ func (s *Face) list(c web.Context) error {
 	}
 	if next != 0 {
 		query.Set("before", strconv.FormatUint(next, 10))
-		out.Next = s.base + invitationsPath + "?" + query.Encode()
+		out.Next = s.base + api.ListInvitations.Where(query).Path
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// invite handles POST /api/v1/enrol/invitations.
-func (s *Face) invite(c web.Context) error {
-	var body api.InvitationRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-
+func (s *Face) invite(ctx context.Context, c web.Context, body api.InvitationRequest) (api.Invitation, error) {
 	seconds := min(max(body.Lifetime, -1), int64(devices.MaxLifetime/time.Second)+1) // it must not overflow into what is allowed
 	wish := devices.Wish{Provisioner: body.Provisioner, Names: body.Names, Lifetime: time.Duration(seconds) * time.Second}
 	invited, err := s.Devices.Invite(ctx, web.Principal(c), wish)
 	if err != nil {
-		return err
+		return api.Invitation{}, err
 	}
 
 	out := shown(invited.Invitation)
 	out.Password = invited.Secret
 	out.ESTURL = invited.ESTURL
 	out.SCEPURL = invited.SCEPURL
-	return web.WriteJSON(c, http.StatusCreated, out)
+	return out, nil
 }
 
-// revoke handles POST /api/v1/enrol/invitations/{id}/revoke.
-func (s *Face) revoke(c web.Context) error {
-	if err := web.ReadJSON(c, &struct{}{}); err != nil {
-		return err
-	}
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-	if err := s.Devices.Revoke(ctx, web.Principal(c), web.Param(c, "id", "")); err != nil {
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, struct{}{})
+func (s *Face) revoke(ctx context.Context, c web.Context, _ api.Empty) error {
+	return s.Devices.Revoke(ctx, web.Principal(c), c.Param("id"))
 }

@@ -6,12 +6,12 @@ import (
 	"context"
 	"crypto"
 	"crypto/rsa"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/internal/refusal"
@@ -46,46 +46,46 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return slices.Concat([]web.Route{
-		web.Post("/api/v1/sealing/seal", rbac.SealData, keyHandler(rbac.SealData, s.seal)),
-		web.Post("/api/v1/sealing/data-key", rbac.SealData, keyHandler(rbac.SealData, s.dataKey)),
-		web.Post("/api/v1/sealing/reseal", rbac.SealData, keyHandler(rbac.SealData, s.reseal)),
-		web.Post("/api/v1/sealing/open", rbac.OpenData, keyHandler(rbac.OpenData, s.open)),
-		web.Post("/api/v1/sealing/decrypt", rbac.OpenData, keyHandler(rbac.OpenData, s.decrypt)),
-		web.Get("/api/v1/sealing/access-key", web.Authenticated, s.accessKey),
-		web.Get("/api/v1/sealing/keys", web.Authenticated, s.list),
-		web.Get("/api/v1/sealing/keys/{name}", rbac.ReadKeys, s.show),
-		web.Get("/api/v1/sealing/keys/{name}/pending", rbac.ReadLedger, s.pending),
-		web.Get("/api/v1/sealing/ciphertexts/{id}", rbac.ReadLedger, s.history),
+		keyRoute(kmsapi.Encrypt, s.seal),
+		keyRoute(kmsapi.GenerateDataKey, s.dataKey),
+		keyRoute(kmsapi.Reencrypt, s.reseal),
+		keyRoute(kmsapi.Decrypt, s.open),
+		keyRoute(kmsapi.DecryptRSA, s.decrypt),
+		web.Query(kmsapi.ShowAccessKey, s.accessKey),
+		web.Query(kmsapi.ListKeys, s.list),
+		web.Query(kmsapi.ShowKey, s.show),
+		web.Query(kmsapi.ListPending, s.pending),
+		web.Query(kmsapi.ShowHistory, s.history),
 	}, s.tenantRoutes(), s.objectRoutes())
 }
 
 // keyRequest is a body that may name a key.
 type keyRequest interface{ KeyName() string }
 
-// keyHandler makes the handler of a route that uses a key. A caller without the permission on the named key is refused, whatever
+// keyRoute returns the route of an operation that uses a key. A caller without the permission on the named key is refused, whatever
 // else is wrong with the request; the service's own refusals say more, so they are kept.
-func keyHandler[Body keyRequest](needs rbac.Permission, do func(context.Context, kms.Caller, Body) (kms.Result, error)) web.Handler {
-	return func(c web.Context) error {
-		var body Body
-		if err := web.ReadJSON(c, &body); err != nil {
-			return err
-		}
-
-		r, err := do(c.Request().Context(),
-			kms.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}, body)
+func keyRoute[Body keyRequest](
+	op api.Action[Body, kmsapi.Sealed], use func(context.Context, kms.Caller, Body) (kms.Result, error),
+) web.Route {
+	return web.Action(op, func(ctx context.Context, c web.Context, body Body) (none kmsapi.Sealed, _ error) {
+		r, err := use(ctx, callerOf(c), body)
 		if err != nil {
 			saysMore := refusal.Is(err, refusal.NoSuchItem, refusal.Denied, refusal.KeyDisabled, refusal.WrongState, refusal.WrongUsage)
 			if body.KeyName() == "" || saysMore {
-				return err
+				return none, err
 			}
-			return cmp.Or(web.Require(c, needs, rbac.Resource{Key: body.KeyName()}), err)
+			return none, cmp.Or(web.Require(c, op.Permission, rbac.Resource{Key: body.KeyName()}), err)
 		}
 
-		return web.WriteJSON(c, http.StatusOK, kmsapi.Sealed{
+		return kmsapi.Sealed{
 			Plaintext: r.Plaintext, Ciphertext: r.Ciphertext, Key: r.Key, Version: r.Version, VersionEntry: r.Generated,
 			Entry: r.Done, Use: r.Position,
-		})
-	}
+		}, nil
+	})
+}
+
+func callerOf(c web.Context) kms.Caller {
+	return kms.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}
 }
 
 func binding(q kmsapi.SealRequest) blob.Binding { return blob.Binding{Context: q.Context, AAD: q.AAD} }
@@ -124,34 +124,30 @@ func (s *Face) decrypt(ctx context.Context, c kms.Caller, q kmsapi.DecryptReques
 	return s.Service.Decrypt(ctx, c, q.Key, q.Ciphertext, oaep)
 }
 
-func (s *Face) accessKey(c web.Context) error {
+func (s *Face) accessKey(ctx context.Context, c web.Context) (kms.AccessKey, error) {
 	_, token, _ := strings.Cut(c.Request().Header.Get("Authorization"), " ")
-	key, err := s.Service.AccessKey(c.Request().Context(), strings.TrimSpace(token))
+	key, err := s.Service.AccessKey(ctx, strings.TrimSpace(token))
 	if err != nil {
-		return err
+		return kms.AccessKey{}, err
 	}
 	c.Response().Header().Set("Cache-Control", "no-store")
-	return web.WriteJSON(c, http.StatusOK, key)
+	return key, nil
 }
 
-func (s *Face) list(c web.Context) error {
-	keys, err := s.Service.List(c.Request().Context(), web.Principal(c))
+func (s *Face) list(ctx context.Context, c web.Context) (kmsapi.SealingKeys, error) {
+	keys, err := s.Service.List(ctx, web.Principal(c))
 	if err != nil {
-		return err
+		return kmsapi.SealingKeys{}, err
 	}
-	return web.WriteJSON(c, http.StatusOK, kmsapi.SealingKeys{Keys: keys})
+	return kmsapi.SealingKeys{Keys: keys}, nil
 }
 
-func (s *Face) show(c web.Context) error {
-	name := web.Param(c, "name", "")
+func (s *Face) show(ctx context.Context, c web.Context) (kms.Description, error) {
+	name := c.Param("name")
 	if err := web.Require(c, rbac.ReadKeys, rbac.Resource{Key: name}); err != nil {
-		return err
+		return kms.Description{}, err
 	}
-	key, err := s.Service.Show(c.Request().Context(), web.Principal(c), name)
-	if err != nil {
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, key)
+	return s.Service.Show(ctx, web.Principal(c), name)
 }
 
 // readNumbers reads a query of numbers; a missing one is 0.
@@ -171,26 +167,18 @@ func readNumbers(c web.Context, names ...string) ([]uint64, error) {
 	return out, nil
 }
 
-func (s *Face) history(c web.Context) error {
+func (s *Face) history(ctx context.Context, c web.Context) (kms.Page, error) {
 	n, err := readNumbers(c, "before")
 	if err != nil {
-		return err
+		return kms.Page{}, err
 	}
-	page, err := s.Service.History(c.Request().Context(), web.Param(c, "id", ""), n[0])
-	if err != nil {
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, page)
+	return s.Service.History(ctx, c.Param("id"), n[0])
 }
 
-func (s *Face) pending(c web.Context) error {
+func (s *Face) pending(ctx context.Context, c web.Context) (kms.Page, error) {
 	n, err := readNumbers(c, "version", "before")
 	if err != nil {
-		return err
+		return kms.Page{}, err
 	}
-	page, err := s.Service.Pending(c.Request().Context(), web.Principal(c), web.Param(c, "name", ""), int(max(1, n[0])), n[1])
-	if err != nil {
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, page)
+	return s.Service.Pending(ctx, web.Principal(c), c.Param("name"), int(max(1, n[0])), n[1])
 }

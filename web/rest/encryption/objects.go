@@ -2,15 +2,12 @@ package encryption
 
 import (
 	"context"
-	"net/http"
 
 	"chancery/admin"
-	"chancery/api/rbac"
-	"chancery/audit"
 	"chancery/internal/p11object"
 	"chancery/kms"
+	"chancery/kms/kmsapi"
 	"chancery/web"
-	"chancery/web/bodies"
 )
 
 // Objects is what the routes of the PKCS #11 agent need of kms.Objects, which checks the permissions on each family.
@@ -21,42 +18,31 @@ type Objects interface {
 	Use(ctx context.Context, c kms.Caller, in p11object.Use) (p11object.Result, error)
 }
 
-const objectsPath = "/api/v1/sealing/objects"
-
 func (s *Face) objectRoutes() []web.Route {
 	return []web.Route{
-		web.Get(objectsPath, web.Authenticated, s.listObjects),
-		web.Post(objectsPath+"/create", rbac.SealData, objectHandler(s, Objects.Create, bodies.Small)),
-		web.Post(objectsPath+"/read", rbac.OpenData, objectHandler(s, Objects.Read, bodies.Small)),
-		web.Post(objectsPath+"/use", rbac.SealData, objectHandler(s, Objects.Use, 2*p11object.MaxMessage)),
+		web.Query(kmsapi.ListObjects, s.listObjects),
+		web.Action(kmsapi.CreateObject, s.createObject),
+		web.Action(kmsapi.ReadObject, s.readObject),
+		web.Action(kmsapi.UseObject, s.useObject),
 	}
 }
 
-func (s *Face) listObjects(c web.Context) error {
+func (s *Face) listObjects(ctx context.Context, c web.Context) (p11object.List, error) {
 	query, err := web.ReadQuery(c, "family", "label")
 	if err != nil {
-		return err
+		return p11object.List{}, err
 	}
-	list, err := s.Objects.List(c.Request().Context(), web.Principal(c), query.Get("family"), query.Get("label"))
-	if err != nil {
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, list)
+	return s.Objects.List(ctx, web.Principal(c), query.Get("family"), query.Get("label"))
 }
 
-func objectHandler[In, Out any](s *Face, do func(Objects, context.Context, kms.Caller, In) (Out, error), limit int64) web.Handler {
-	return func(c web.Context) error {
-		var in In
-		if err := web.ReadLongJSON(c, &in, limit); err != nil {
-			return err
-		}
+func (s *Face) createObject(ctx context.Context, c web.Context, body p11object.New) (p11object.Object, error) {
+	return s.Objects.Create(ctx, callerOf(c), body)
+}
 
-		caller := kms.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}
-		out, err := do(s.Objects, c.Request().Context(), caller, in)
-		if err != nil {
-			return err
-		}
+func (s *Face) readObject(ctx context.Context, c web.Context, body p11object.Read) (p11object.Result, error) {
+	return s.Objects.Read(ctx, callerOf(c), body)
+}
 
-		return web.WriteJSON(c, http.StatusOK, out)
-	}
+func (s *Face) useObject(ctx context.Context, c web.Context, body p11object.Use) (p11object.Result, error) {
+	return s.Objects.Use(ctx, callerOf(c), body)
 }

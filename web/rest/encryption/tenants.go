@@ -2,12 +2,10 @@ package encryption
 
 import (
 	"context"
-	"net/http"
 	"time"
 
 	"chancery/admin"
 	"chancery/api/rbac"
-	"chancery/audit"
 	"chancery/audit/activity"
 	"chancery/kms"
 	"chancery/kms/kmsapi"
@@ -22,89 +20,73 @@ type Tenants interface {
 	Do(ctx context.Context, c kms.Caller, act kms.TenantAct, in kms.TenantRequest) (kms.TenantDescription, error)
 }
 
-const tenantsPath = "/api/v1/sealing/tenant-keys"
-
-// tenantRoutes have no name in their paths, because names can have slashes.
 func (s *Face) tenantRoutes() []web.Route {
-	routes := []web.Route{
-		web.Get(tenantsPath, web.Authenticated, s.listTenants).EvenIfOff(),
-		web.Get(tenantsPath+"/show", rbac.ReadKeys, s.showTenant).EvenIfOff(),
+	return []web.Route{
+		web.Query(kmsapi.ListTenantKeys, s.listTenants).EvenIfOff(),
+		web.Query(kmsapi.ShowTenantKey, s.showTenant).EvenIfOff(),
+		s.tenantRoute(kmsapi.CreateTenantKey, kms.CreateAct),
+		s.tenantRoute(kmsapi.RotateTenantKey, kms.RotateAct),
+		s.tenantRoute(kmsapi.RecoverTenantKey, kms.RecoverAct),
+		s.tenantRoute(kmsapi.DisableTenantKey, kms.DisableAct).EvenIfOff(),
+		s.tenantRoute(kmsapi.DestroyTenantKey, kms.DestroyAct).EvenIfOff(),
+		// Enabling a key also cancels its destruction, so it must be possible whenever destroying is.
+		s.tenantRoute(kmsapi.EnableTenantKey, kms.EnableAct).EvenIfOff(),
 	}
-
-	act := func(act kms.TenantAct) web.Route {
-		return web.Post(tenantsPath+"/"+string(act), act.Permission(), s.actOnTenant(act))
-	}
-	routes = append(routes, act(kms.CreateAct), act(kms.RotateAct), act(kms.RecoverAct))
-
-	// Enabling a key is also what calls its destruction off, so it must stay while destroying does.
-	routes = append(routes, act(kms.DisableAct).EvenIfOff(), act(kms.DestroyAct).EvenIfOff(), act(kms.EnableAct).EvenIfOff())
-	return routes
 }
 
-func (s *Face) listTenants(c web.Context) error {
+func (s *Face) listTenants(ctx context.Context, c web.Context) (none kmsapi.TenantKeys, _ error) {
 	query, err := web.ReadQuery(c, "family", "q", "before", "limit")
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	q := kms.TenantQuery{Family: query.Get("family"), Text: query.Get("q"), After: query.Get("before")}
 	if q.Limit, err = web.ReadLimit(query); err != nil {
-		return err
+		return none, err
 	}
 
-	keys, more, err := s.Tenants.List(c.Request().Context(), web.Principal(c), q)
+	keys, more, err := s.Tenants.List(ctx, web.Principal(c), q)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	page := kmsapi.TenantKeys{Keys: append([]kms.TenantDescription{}, keys...)}
 	if more {
 		query.Set("before", keys[len(keys)-1].ID)
-		page.Next = tenantsPath + "?" + query.Encode()
+		page.Next = kmsapi.ListTenantKeys.Where(query).Path
 	}
 
-	return web.WriteJSON(c, http.StatusOK, page)
+	return page, nil
 }
 
-func (s *Face) showTenant(c web.Context) error {
+func (s *Face) showTenant(ctx context.Context, c web.Context) (none kms.TenantDescription, _ error) {
 	query, err := web.ReadQuery(c, "key", "period")
 	if err != nil {
-		return err
+		return none, err
 	}
 	period, err := activity.ParsePeriod(query.Get("period"), "", "", time.Now())
 	if err != nil {
-		return problem.New(problem.BadParameter, "%v", err).At("", "period")
+		return none, problem.New(problem.BadParameter, "%v", err).At("", "period")
 	}
 
-	key, err := s.Tenants.Show(c.Request().Context(), web.Principal(c), query.Get("key"), period)
+	key, err := s.Tenants.Show(ctx, web.Principal(c), query.Get("key"), period)
 	if err != nil {
-		return err
+		return none, err
 	}
 	if err := web.Require(c, rbac.ReadKeys, rbac.Resource{Key: key.Family}); err != nil {
-		return err
+		return none, err
 	}
 
-	return web.WriteJSON(c, http.StatusOK, key)
+	return key, nil
 }
 
-func (s *Face) actOnTenant(act kms.TenantAct) web.Handler {
-	return func(c web.Context) error {
-		var in kms.TenantRequest
-		if err := web.ReadJSON(c, &in); err != nil {
-			return err
-		}
+func (s *Face) tenantRoute(op kmsapi.TenantAction, act kms.TenantAct) web.Route {
+	return web.Action(op, func(ctx context.Context, c web.Context, in kms.TenantRequest) (kms.TenantDescription, error) {
 		if err := s.requireOfficer(c, act, in); err != nil {
-			return err
+			return kms.TenantDescription{}, err
 		}
-
-		caller := kms.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}
-		key, err := s.Tenants.Do(c.Request().Context(), caller, act, in)
-		if err != nil {
-			return err
-		}
-
-		return web.WriteJSON(c, http.StatusOK, key)
-	}
+		return s.Tenants.Do(ctx, callerOf(c), act, in)
+	})
 }
 
 // requireOfficer checks the permission of a crypto officer's act on the family that it concerns.

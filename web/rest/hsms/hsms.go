@@ -4,12 +4,11 @@ package hsms
 import (
 	"context"
 	"encoding/hex"
-	"net/http"
 	"slices"
 	"time"
 
 	"chancery/admin"
-	"chancery/api/rbac"
+	"chancery/api"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/hsmapi"
@@ -31,22 +30,19 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/api/v1/hsm/members", rbac.ReadHSM, s.listMembers),
-		web.Get("/api/v1/hsm/members/{name}", rbac.ReadHSM, s.showMember),
-		web.Post("/api/v1/hsm/members/{name}/activate", rbac.ManageHSM, s.activateMember),
-		web.Post("/api/v1/hsm/members/{name}/deactivate", rbac.ManageHSM,
-			web.WithReason(func(ctx context.Context, name, reason string) error { return s.Custody.Deactivate(ctx, name, reason) })),
-		web.Post("/api/v1/hsm/members/{name}/drain", rbac.ManageHSM, s.drainMember),
-		web.Post("/api/v1/hsm/members/{name}/fence", rbac.ManageHSM,
-			web.WithReason(func(ctx context.Context, name, reason string) error { return s.Membership.Fence(ctx, name, reason) })),
-		web.Post("/api/v1/hsm/members/{name}/admit", rbac.ManageHSM,
-			web.WithReason(func(ctx context.Context, name, reason string) error { return s.Membership.Admit(ctx, name, reason) })),
-		web.Post("/api/v1/hsm/members/{name}/doctor", rbac.ManageHSM, s.doctor),
-		web.Get("/api/v1/hsm/candidates", rbac.ManageHSM, s.candidates),
-		web.Get("/api/v1/hsm/candidates/{name}", rbac.ManageHSM, s.candidate),
-		web.Post("/api/v1/hsm/verify", rbac.ManageHSM, s.verifyKeys),
-		web.Get("/api/v1/hsm/ceremonies", rbac.ReadHSM, s.ceremonies),
-		web.Post("/api/v1/hsm/ceremonies/{id}/shares", rbac.Vote, s.giveShare),
+		web.Query(hsmapi.ListHSMs, s.listMembers),
+		web.Query(hsmapi.ShowHSM, s.showMember),
+		web.Action(hsmapi.ActivateHSM, s.activateMember),
+		web.Command(hsmapi.DeactivateHSM, s.deactivate),
+		web.Command(hsmapi.DrainHSM, s.drainMember),
+		web.Command(hsmapi.FenceHSM, s.fence),
+		web.Command(hsmapi.AdmitHSM, s.admit),
+		web.Action(hsmapi.DiagnoseHSM, s.doctor),
+		web.Query(hsmapi.ListCandidates, s.candidates),
+		web.Query(hsmapi.ShowCandidate, s.candidate),
+		web.Action(hsmapi.VerifyKeys, s.verifyKeys),
+		web.Query(hsmapi.ListCeremonies, s.ceremonies),
+		web.Command(hsmapi.GiveShare, s.giveShare),
 	}
 }
 
@@ -146,113 +142,93 @@ func (s *Face) members(name string) (out []hsmapi.Member) {
 	return out
 }
 
-// listMembers handles GET /api/v1/hsm/members.
-func (s *Face) listMembers(c web.Context) error {
-	return web.WriteJSON(c, http.StatusOK, hsmapi.MemberList{Members: s.members("")})
+func (s *Face) listMembers(_ context.Context, _ web.Context) (hsmapi.MemberList, error) {
+	return hsmapi.MemberList{Members: s.members("")}, nil
 }
 
-// showMember handles GET /api/v1/hsm/members/{name}.
-func (s *Face) showMember(c web.Context) error {
-	name := web.Param(c, "name", "")
+func (s *Face) showMember(_ context.Context, c web.Context) (hsmapi.Member, error) {
+	name := c.Param("name")
 	one := s.members(name)
 	if len(one) != 1 {
-		return problem.New(problem.NotFound, "HSM %s does not exist; chancery hsm list shows the HSMs", problem.Quote(name)).
+		return hsmapi.Member{}, problem.New(problem.NotFound, "HSM %s does not exist; chancery hsm list shows the HSMs",
+			problem.Quote(name)).
 			At("", "name")
 	}
-	return web.WriteJSON(c, http.StatusOK, one[0])
+	return one[0], nil
 }
 
-// drainMember handles POST /api/v1/hsm/members/{name}/drain.
-func (s *Face) drainMember(c web.Context) error {
-	var body hsmapi.DrainRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-	return web.Done(c, s.Membership.Drain(ctx, web.Param(c, "name", ""), web.ReasonOf(c, body.Reason), body.Force))
+func (s *Face) drainMember(ctx context.Context, c web.Context, body hsmapi.DrainRequest) error {
+	return problem.ForHSM(s.Membership.Drain(ctx, c.Param("name"), web.ReasonOf(c, body.Reason), body.Force))
 }
 
-// activateMember handles POST /api/v1/hsm/members/{name}/activate: it answers when officers can give their shares.
-func (s *Face) activateMember(c web.Context) error {
-	var body hsmapi.ActivateRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+// activateMember handles [hsmapi.ActivateHSM]: it answers when officers can give their shares.
+func (s *Face) activateMember(ctx context.Context, c web.Context, body hsmapi.ActivateRequest) (hsmstore.Collection, error) {
 	if limit := int(hsmstore.MaxActivation / time.Minute); body.Minutes < 0 || body.Minutes > limit {
-		return problem.New(problem.MalformedRequest, "minutes is %d; allowed: 1 to %d, or 0 for %d",
+		return hsmstore.Collection{}, problem.New(problem.MalformedRequest, "minutes is %d; allowed: 1 to %d, or 0 for %d",
 			body.Minutes, limit, int(hsmstore.DefaultActivation/time.Minute)).At("/minutes", "")
 	}
 
-	waits, err := s.Custody.Activate(c.Request().Context(), web.Param(c, "name", ""), web.ReasonOf(c, body.Reason),
+	waits, err := s.Custody.Activate(ctx, c.Param("name"), web.ReasonOf(c, body.Reason),
 		time.Duration(body.Minutes)*time.Minute)
 	if err != nil {
-		return problem.ForHSM(err)
+		return hsmstore.Collection{}, problem.ForHSM(err)
 	}
 
-	return web.WriteJSON(c, http.StatusAccepted, waits)
+	return waits, nil
 }
 
-// candidate handles GET /api/v1/hsm/candidates/{name}: the token of a member that the server's configuration names and the
+// candidate handles [hsmapi.ShowCandidate]: the token of a member that the server's configuration names and the
 // cluster does not have, as the parameters of an add-member proposal.
-func (s *Face) candidate(c web.Context) error {
-	p, err := s.Candidate(c.Request().Context(), web.Param(c, "name", ""))
+func (s *Face) candidate(ctx context.Context, c web.Context) (admin.MemberParameters, error) {
+	p, err := s.Candidate(ctx, c.Param("name"))
 	if err != nil {
-		return problem.ForHSM(err)
+		return admin.MemberParameters{}, problem.ForHSM(err)
 	}
-	return web.WriteJSON(c, http.StatusOK, p)
+	return p, nil
 }
 
-// candidates handles GET /api/v1/hsm/candidates.
-func (s *Face) candidates(c web.Context) error {
-	names, err := s.Tokens.Candidates(c.Request().Context())
+func (s *Face) candidates(ctx context.Context, _ web.Context) (hsmapi.CandidateList, error) {
+	names, err := s.Tokens.Candidates(ctx)
 	if err != nil {
-		return problem.ForHSM(err)
+		return hsmapi.CandidateList{}, problem.ForHSM(err)
 	}
-	return web.WriteJSON(c, http.StatusOK, map[string][]string{"candidates": names})
+	return hsmapi.CandidateList{Candidates: names}, nil
 }
 
-// doctor handles POST /api/v1/hsm/members/{name}/doctor, for members and candidates.
-func (s *Face) doctor(c web.Context) error {
-	var body struct{}
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.DetachSlow(c)
-	defer cancel()
-
-	d, err := s.Tokens.Doctor(ctx, web.Param(c, "name", ""))
+// doctor handles [hsmapi.DiagnoseHSM], for members and candidates.
+func (s *Face) doctor(ctx context.Context, c web.Context, _ api.Empty) (doctor.Diagnosis, error) {
+	d, err := s.Tokens.Doctor(ctx, c.Param("name"))
 	if err != nil {
-		return problem.ForHSM(err)
+		return doctor.Diagnosis{}, problem.ForHSM(err)
 	}
 
-	return web.WriteJSON(c, http.StatusOK, d)
+	return d, nil
 }
 
-// verifyKeys handles POST /api/v1/hsm/verify.
-func (s *Face) verifyKeys(c web.Context) error {
-	var body struct{}
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-	d, err := s.Drift.Verify(c.Request().Context())
+func (s *Face) verifyKeys(ctx context.Context, _ web.Context, _ api.Empty) (hsmstore.Drift, error) {
+	d, err := s.Drift.Verify(ctx)
 	if err != nil {
-		return problem.ForHSM(err)
+		return hsmstore.Drift{}, problem.ForHSM(err)
 	}
-	return web.WriteJSON(c, http.StatusOK, d)
+	return d, nil
 }
 
-// ceremonies handles GET /api/v1/hsm/ceremonies.
-func (s *Face) ceremonies(c web.Context) error {
-	return web.WriteJSON(c, http.StatusOK, hsmapi.Ceremonies{Ceremonies: s.Custody.Collecting()})
+func (s *Face) ceremonies(_ context.Context, _ web.Context) (hsmapi.Ceremonies, error) {
+	return hsmapi.Ceremonies{Ceremonies: s.Custody.Collecting()}, nil
 }
 
-// giveShare handles POST /api/v1/hsm/ceremonies/{id}/shares.
-func (s *Face) giveShare(c web.Context) error {
-	var body hsmapi.ShareRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-	return web.Done(c, s.Custody.GiveShare(c.Request().Context(), web.Param(c, "id", ""), body.Officer, body.Set, body.Box))
+func (s *Face) giveShare(ctx context.Context, c web.Context, body hsmapi.ShareRequest) error {
+	return problem.ForHSM(s.Custody.GiveShare(ctx, c.Param("id"), body.Officer, body.Set, body.Box))
+}
+
+func (s *Face) deactivate(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+	return problem.ForHSM(s.Custody.Deactivate(ctx, c.Param("name"), web.ReasonOf(c, body.Reason)))
+}
+
+func (s *Face) fence(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+	return problem.ForHSM(s.Membership.Fence(ctx, c.Param("name"), web.ReasonOf(c, body.Reason)))
+}
+
+func (s *Face) admit(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+	return problem.ForHSM(s.Membership.Admit(ctx, c.Param("name"), web.ReasonOf(c, body.Reason)))
 }

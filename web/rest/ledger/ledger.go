@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/api/whyapi"
 	"chancery/audit"
 	"chancery/internal/serial"
@@ -55,30 +54,30 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/api/v1/certificates/{serial}/proof", web.Public, s.proof),
-		web.Get("/api/v1/certificates/{serial}/proof.json", web.Public, s.publicBundle),
-		web.Get("/api/v1/ledger/entries", rbac.ReadLedger, s.findEntries),
-		web.Post(whyapi.Path, rbac.ReadLedger, s.why),
-		web.Get(whyapi.KeysPath, rbac.ReadLedger, s.whyKeys),
-		web.Post("/api/v1/ledger/erase", rbac.EraseLedger, s.erase),
-		web.Get("/ledger/checkpoint", web.Public, s.checkpoint),
-		web.Get("/ledger/tile/{path}", rbac.ReadLedger, s.tile),
-		web.Get("/ledger/proof/{index}", rbac.ReadLedger, s.leafProof),
-		web.Get("/ledger/bundle/{index}", rbac.ReadLedger, s.proofBundle),
-		web.Get("/ledger/bundle/{index}/{use}", rbac.ReadLedger, s.useBundle),
+		web.Custom(api.ProveCertificate.Operation, s.proof),
+		web.Custom(api.BundleCertificate.Operation, s.publicBundle),
+		web.Query(api.FindEntries, s.findEntries),
+		web.Action(whyapi.FindRecords, s.why),
+		web.Query(whyapi.ListKeys, s.whyKeys),
+		web.Action(api.ErasePersonalData, s.erase),
+		web.Custom(api.Checkpoint.Operation, s.checkpoint),
+		web.Custom(api.Tile.Operation, s.tile),
+		web.Custom(api.ProveEntry.Operation, s.leafProof),
+		web.Custom(api.BundleEntry.Operation, s.proofBundle),
+		web.Custom(api.BundleUse.Operation, s.useBundle),
 	}
 }
 
-// findEntries handles GET /api/v1/ledger/entries: it returns a full page, or as much as was found within the request's time
+// findEntries handles [api.FindEntries]: it returns a full page, or as much as was found within the request's time
 // limit.
-func (s *Face) findEntries(c web.Context) error {
+func (s *Face) findEntries(ctx context.Context, c web.Context) (none api.EntryList, _ error) {
 	asked, err := web.ReadQuery(c, "op", "outcome", "key", "member", "serial", "requester", "since", "until", "before", "limit")
 	if err != nil {
-		return err
+		return none, err
 	}
 	limit, err := web.ReadLimit(asked)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	f := audit.Filter{Member: asked.Get("member"), Actor: asked.Get("requester")}
@@ -87,7 +86,7 @@ func (s *Face) findEntries(c web.Context) error {
 	}
 	if op := asked.Get("op"); op != "" {
 		if f.Op = audit.ParseOp(op); f.Op == 0 {
-			return bad("op", "%s is not an audit log operation; each entry names its operation", problem.Quote(op))
+			return none, bad("op", "%s is not an audit log operation; each entry names its operation", problem.Quote(op))
 		}
 	}
 
@@ -100,13 +99,13 @@ func (s *Face) findEntries(c web.Context) error {
 	case audit.KindOrphan.String():
 		f.Outcome = audit.KindOrphan
 	default:
-		return bad("outcome", "must be done, failed or orphan")
+		return none, bad("outcome", "must be done, failed or orphan")
 	}
 
 	if key := asked.Get("key"); key != "" {
 		b, err := hex.DecodeString(key)
 		if err != nil || len(b) != sha256.Size {
-			return bad("key", "must be the SHA-256 of the key's SPKI, 64 hex digits")
+			return none, bad("key", "must be the SHA-256 of the key's SPKI, 64 hex digits")
 		}
 		f.Keys = [][32]byte{[32]byte(b)}
 	}
@@ -114,7 +113,7 @@ func (s *Face) findEntries(c web.Context) error {
 	if text := asked.Get("serial"); text != "" {
 		n, err := serial.Parse(text)
 		if err != nil {
-			return problem.New(problem.BadParameter, "%s", err).At("", "serial")
+			return none, problem.New(problem.BadParameter, "%s", err).At("", "serial")
 		}
 		f.Serial = n.Octets
 	}
@@ -122,7 +121,7 @@ func (s *Face) findEntries(c web.Context) error {
 	for name, into := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
 		if text := asked.Get(name); text != "" {
 			if *into, err = time.Parse(time.RFC3339, text); err != nil {
-				return bad(name, "must be a time like 2027-01-31T00:00:00Z")
+				return none, bad(name, "must be a time like 2027-01-31T00:00:00Z")
 			}
 		}
 	}
@@ -130,13 +129,13 @@ func (s *Face) findEntries(c web.Context) error {
 	below := uint64(math.MaxUint64)
 	if text := asked.Get("before"); text != "" {
 		if below, err = strconv.ParseUint(text, 10, 63); err != nil {
-			return bad("before", "must be the index of an entry")
+			return none, bad("before", "must be the index of an entry")
 		}
 	}
 
-	page, err := s.Find(c.Request().Context(), below, f, limit)
+	page, err := s.Find(ctx, below, f, limit)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	out := api.EntryList{Entries: []api.Entry{}, Looked: page.Looked}
@@ -150,7 +149,7 @@ func (s *Face) findEntries(c web.Context) error {
 		c.Response().Header().Set("Link", "<"+out.Next+`>; rel="next"`)
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 func entryOf(f audit.Found) api.Entry {
@@ -178,7 +177,7 @@ func entryOf(f audit.Found) api.Entry {
 	return e
 }
 
-// proofBundle handles GET /ledger/bundle/{index}: the proof of an entry with what chancery-verify needs.
+// proofBundle handles [api.BundleEntry]: the proof of an entry with what chancery-verify needs.
 func (s *Face) proofBundle(c web.Context) error {
 	index, err := indexOf(c)
 	if err != nil {
@@ -194,7 +193,7 @@ func (s *Face) proofBundle(c web.Context) error {
 
 // indexOf reads the index in the path.
 func indexOf(c web.Context) (uint64, error) {
-	text := web.Param(c, "index", "")
+	text := c.Param("index")
 	index, err := strconv.ParseUint(text, 10, 63)
 	if err != nil || strconv.FormatUint(index, 10) != text {
 		return 0, problem.New(problem.NotFound, "%s is not an index; write the decimal number of an entry", problem.Quote(text)).
@@ -203,7 +202,7 @@ func indexOf(c web.Context) (uint64, error) {
 	return index, nil
 }
 
-// checkpoint handles GET /ledger/checkpoint (C2SP tlog-checkpoint).
+// checkpoint handles [api.Checkpoint] (C2SP tlog-checkpoint).
 func (s *Face) checkpoint(c web.Context) error {
 	note, err := s.Checkpoint(c.Request().Context())
 	if err != nil {
@@ -212,26 +211,25 @@ func (s *Face) checkpoint(c web.Context) error {
 	return web.ServeBytes(c, "text/plain; charset=utf-8", []byte(note), time.Time{}, 0)
 }
 
-// proof handles GET /api/v1/certificates/{serial}/proof (C2SP tlog-proof). It is public: only those who have the certificate
+// proof handles [api.ProveCertificate] (C2SP tlog-proof). It is public: only those who have the certificate
 // know its serial, and they may check it.
 func (s *Face) proof(c web.Context) error {
-	text, err := s.Proof(c.Request().Context(), web.Param(c, "serial", ""))
+	text, err := s.Proof(c.Request().Context(), c.Param("serial"))
 	if err != nil {
 		return err
 	}
 	return web.ServeBytes(c, "text/plain; charset=utf-8", text, time.Time{}, 0)
 }
 
-// publicBundle handles GET /api/v1/certificates/{serial}/proof.json.
 func (s *Face) publicBundle(c web.Context) error {
-	text, err := s.PublicBundle(c.Request().Context(), web.Param(c, "serial", ""))
+	text, err := s.PublicBundle(c.Request().Context(), c.Param("serial"))
 	if err != nil {
 		return err
 	}
 	return web.ServeBytes(c, "application/json", text, time.Time{}, 0)
 }
 
-// leafProof handles GET /ledger/proof/{index}: the proof of any entry, for callers who may see the ledger.
+// leafProof handles [api.ProveEntry]: the proof of any entry, for callers who may see the ledger.
 func (s *Face) leafProof(c web.Context) error {
 	index, err := indexOf(c)
 	if err != nil {
@@ -244,11 +242,10 @@ func (s *Face) leafProof(c web.Context) error {
 	return web.ServeBytes(c, "text/plain; charset=utf-8", proof, time.Time{}, 0)
 }
 
-// useBundle handles GET /ledger/bundle/{index}/{use}.
 func (s *Face) useBundle(c web.Context) error {
 	missing := problem.New(problem.NotFound, "there is no such use; give the index of a batch's done entry and a position in it, from 0")
-	index, badIndex := strconv.ParseUint(web.Param(c, "index", ""), 10, 63)
-	position, badPosition := strconv.ParseUint(web.Param(c, "use", ""), 10, 8)
+	index, badIndex := strconv.ParseUint(c.Param("index"), 10, 63)
+	position, badPosition := strconv.ParseUint(c.Param("use"), 10, 8)
 	if badIndex != nil || badPosition != nil {
 		return missing
 	}

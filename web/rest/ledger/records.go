@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"chancery/admin"
-	"chancery/api/rbac"
+	"chancery/api"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -45,12 +45,11 @@ type Authorities struct {
 // Routes implements [web.Face].
 func (s *Feed) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/ledger/records", rbac.ReadLedger, s.records),
-		web.Get("/ledger/authorities", rbac.ReadLedger, s.authorities),
+		web.Custom(api.LedgerRecords.Operation, s.records),
+		web.Custom(api.LedgerAuthorities.Operation, s.authorities),
 	}
 }
 
-// records handles GET /ledger/records.
 func (s *Feed) records(c web.Context) error {
 	asked, err := web.ReadQuery(c, "from", "to")
 	if err != nil {
@@ -83,7 +82,6 @@ func indexIn(query url.Values, name string) (uint64, error) {
 	return index, nil
 }
 
-// authorities handles GET /ledger/authorities.
 func (s *Feed) authorities(c web.Context) error {
 	all, err := s.Authorities(c.Request().Context())
 	if err != nil {

@@ -3,7 +3,6 @@ package ledger
 import (
 	"context"
 	"crypto/sha256"
-	"net/http"
 	"slices"
 
 	"chancery/api/whyapi"
@@ -18,25 +17,17 @@ type Why interface {
 	Keys(ctx context.Context) (whyapi.KeyList, error)
 }
 
-// why handles POST /api/v1/ledger/why. It changes nothing, and is a POST only because a certificate does not fit into a URL.
-func (s *Face) why(c web.Context) error {
-	var q whyapi.Question
-	if err := web.ReadLongJSON(c, &q, whyapi.MaxQuestion); err != nil {
-		return err
-	}
+// why handles [whyapi.FindRecords]. It changes nothing, and is a POST only because a certificate does not fit into a URL.
+func (s *Face) why(ctx context.Context, c web.Context, q whyapi.Question) (whyapi.Answer, error) {
 	if err := checkQuestion(q); err != nil {
-		return err
+		return whyapi.Answer{}, err
 	}
 
 	// What no table lists is searched for in the whole log.
 	ctx, cancel := web.UntilHangUp(c)
 	defer cancel()
 
-	answer, err := s.Why.Find(ctx, q)
-	if err != nil {
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, answer)
+	return s.Why.Find(ctx, q)
 }
 
 func checkQuestion(q whyapi.Question) error {
@@ -67,11 +58,6 @@ func checkQuestion(q whyapi.Question) error {
 	return nil
 }
 
-// whyKeys handles GET /api/v1/ledger/why/keys.
-func (s *Face) whyKeys(c web.Context) error {
-	keys, err := s.Why.Keys(c.Request().Context())
-	if err != nil {
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, keys)
+func (s *Face) whyKeys(ctx context.Context, _ web.Context) (whyapi.KeyList, error) {
+	return s.Why.Keys(ctx)
 }

@@ -2,9 +2,9 @@
 package logins
 
 import (
+	"context"
 	"encoding/hex"
 	"errors"
-	"net/http"
 	"net/netip"
 	"time"
 
@@ -27,39 +27,30 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Post("/api/v1/logins", web.Public, s.start),
-		web.Post("/api/v1/logins/poll", web.Public, s.poll),
-		web.Get("/api/v1/logins", web.Authenticated, s.list),
-		web.Post("/api/v1/logins/{id}/revoke", web.Authenticated, s.revoke),
+		web.Action(api.StartLogin, s.start),
+		web.Action(api.PollLogin, s.poll),
+		web.Query(api.ListLogins, s.list),
+		web.Command(api.RevokeLogin, s.revoke),
 	}
 }
 
 // startRate is how many logins anonymous clients may start per second. With the life of a code, it bounds the table.
 const startRate = 10
 
-// start handles POST /api/v1/logins.
-func (s *Face) start(c web.Context) error {
-	var body api.LoginRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
+func (s *Face) start(ctx context.Context, c web.Context, body api.LoginRequest) (none api.LoginCode, _ error) {
 	digest, _ := hex.DecodeString(body.TokenSHA256)
 	if len(digest) != len(logins.Digest{}) || len(body.TokenSHA256) != 2*len(digest) {
-		return problem.New(problem.BadParameter, "token_sha256 must be 64 hex digits").At("/token_sha256", "")
+		return none, problem.New(problem.BadParameter, "token_sha256 must be 64 hex digits").At("/token_sha256", "")
 	}
 
 	from, _ := netip.ParseAddr(web.ClientAddress(c))
 	if !s.starts.Take(from, time.Now(), startRate) {
-		return problem.New(problem.Busy, "too many logins are being started; try again later")
+		return none, problem.New(problem.Busy, "too many logins are being started; try again later")
 	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
 
 	one, err := s.Logins.Ask(ctx, logins.Digest(digest), body.Device, web.ClientAddress(c))
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	base := s.site.Base
@@ -68,35 +59,28 @@ func (s *Face) start(c web.Context) error {
 	}
 
 	code := api.LoginCode{URL: base + "/console/cli", Code: one.Code, ExpiresIn: int64(logins.CodeLife / time.Second)}
-	return web.WriteJSON(c, http.StatusCreated, code)
+	return code, nil
 }
 
-// poll handles POST /api/v1/logins/poll.
-func (s *Face) poll(c web.Context) error {
-	var body api.LoginPoll
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	one, err := s.Logins.Find(c.Request().Context(), body.Token)
+func (s *Face) poll(ctx context.Context, _ web.Context, body api.LoginPoll) (api.LoginState, error) {
+	one, err := s.Logins.Find(ctx, body.Token)
 	state := "confirmed"
 	switch {
 	case errors.Is(err, logins.ErrUnknown):
 		state = "ended"
 	case err != nil:
-		return err
+		return api.LoginState{}, err
 	case one.Waits():
 		state = "waiting"
 	}
 
-	return web.WriteJSON(c, http.StatusOK, api.LoginState{State: state})
+	return api.LoginState{State: state}, nil
 }
 
-// list handles GET /api/v1/logins.
-func (s *Face) list(c web.Context) error {
-	all, err := s.Logins.List(c.Request().Context(), web.Principal(c))
+func (s *Face) list(ctx context.Context, c web.Context) (api.LoginList, error) {
+	all, err := s.Logins.List(ctx, web.Principal(c))
 	if err != nil {
-		return err
+		return api.LoginList{}, err
 	}
 
 	out := api.LoginList{Logins: []api.Login{}}
@@ -107,18 +91,9 @@ func (s *Face) list(c web.Context) error {
 		})
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// revoke handles POST /api/v1/logins/{id}/revoke.
-func (s *Face) revoke(c web.Context) error {
-	if err := web.ReadJSON(c, &struct{}{}); err != nil {
-		return err
-	}
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-	if err := s.Logins.Revoke(ctx, web.Principal(c), web.Param(c, "id", "")); err != nil {
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, struct{}{})
+func (s *Face) revoke(ctx context.Context, c web.Context, _ api.Empty) error {
+	return s.Logins.Revoke(ctx, web.Principal(c), c.Param("id"))
 }

@@ -4,12 +4,12 @@ package officers
 import (
 	"context"
 	"encoding/hex"
-	"net/http"
 	"time"
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/internal/refusal"
 	"chancery/web"
@@ -28,10 +28,10 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/api/v1/officers", rbac.ReadOfficers, s.officers),
-		web.Post("/api/v1/enrolments", rbac.ManageOfficers, s.invite),
-		web.Get("/api/v1/enrolments/{id}", rbac.ReadOfficers, s.enrolmentByID),
-		web.Post("/api/v1/enrolments/{id}/withdraw", rbac.ManageOfficers, s.withdrawEnrolment),
+		web.Query(adminapi.ListOfficers, s.officers),
+		web.Action(adminapi.Invite, s.invite),
+		web.Query(adminapi.ShowEnrolment, s.enrolmentByID),
+		web.Action(adminapi.WithdrawEnrolment, s.withdrawEnrolment),
 	}
 }
 
@@ -68,17 +68,17 @@ func enrolmentOf(e admin.Enrolment) adminapi.Enrolment {
 	}
 }
 
-// officers handles GET /api/v1/officers.
-func (s *Face) officers(c web.Context) error {
-	ctx := c.Request().Context()
+func (s *Face) officers(ctx context.Context, c web.Context) (adminapi.OfficerList, error) {
 	h, err := s.Board.Rosters(ctx)
 	if err != nil {
-		return err
+		return adminapi.OfficerList{}, err
 	}
 
 	r := h.Current()
 	digest := r.Digest()
-	out := adminapi.OfficerList{Version: r.Version, RosterDigest: hex.EncodeToString(digest[:]), Roster: r, Enrolments: []adminapi.Enrolment{}}
+	out := adminapi.OfficerList{
+		Version: r.Version, RosterDigest: hex.EncodeToString(digest[:]), Roster: r, Enrolments: []adminapi.Enrolment{},
+	}
 	if n := len(h.Changes); n > 0 {
 		out.Entry = h.Changes[n-1].Leaf
 	}
@@ -90,43 +90,35 @@ func (s *Face) officers(c web.Context) error {
 
 	all, err := s.Enrolments.List(ctx)
 	if err != nil {
-		return err
+		return adminapi.OfficerList{}, err
 	}
 
 	for _, e := range all {
 		out.Enrolments = append(out.Enrolments, enrolmentOf(e))
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// invite handles POST /api/v1/enrolments.
-func (s *Face) invite(c web.Context) error {
-	var body adminapi.InviteRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+func (s *Face) invite(ctx context.Context, c web.Context, body adminapi.InviteRequest) (none adminapi.Enrolment, _ error) {
 	if body.Lifetime < 0 || body.Lifetime > web.MaxSeconds {
-		return problem.New(problem.BadProposal, "lifetime is in seconds, at most %d", int64(admin.MaxEnrolment/time.Second)).
+		return none, problem.New(problem.BadProposal, "lifetime is in seconds, at most %d", int64(admin.MaxEnrolment/time.Second)).
 			At("/lifetime", "")
 	}
 
 	roles, err := web.ReadRoles(body.Roles)
 	if err != nil {
-		return err
+		return none, err
 	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
 
 	secret, e, err := s.Enrolments.Open(ctx, body.Name, roles, web.Principal(c).Requester(), time.Duration(body.Lifetime)*time.Second)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	out := enrolmentOf(e)
 	out.Link = s.enrolmentLink(secret)
-	return web.WriteJSON(c, http.StatusCreated, out)
+	return out, nil
 }
 
 // enrolmentLink puts the secret after the #, which browsers keep to themselves (RFC 9110 §7.1), so that it appears in no log.
@@ -138,37 +130,32 @@ func (s *Face) enrolmentLink(secret string) string {
 	return base + "/console/enrol#" + secret
 }
 
-// enrolmentByID handles GET /api/v1/enrolments/{id}.
-func (s *Face) enrolmentByID(c web.Context) error {
-	e, err := s.Enrolments.Named(c.Request().Context(), web.Param(c, "id", ""))
+func (s *Face) enrolmentByID(ctx context.Context, c web.Context) (adminapi.Enrolment, error) {
+	e, err := s.Enrolments.Named(ctx, c.Param("id"))
 	if err != nil {
-		return err
+		return adminapi.Enrolment{}, err
 	}
 
 	out := enrolmentOf(e)
 	if e.State == admin.EnrolmentDone {
-		if out.Parameters, err = s.Enrolments.Parameters(c.Request().Context(), e); err != nil && !refusal.Is(err, refusal.Closed) {
-			return err
+		if out.Parameters, err = s.Enrolments.Parameters(ctx, e); err != nil && !refusal.Is(err, refusal.Closed) {
+			return adminapi.Enrolment{}, err
 		}
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// withdrawEnrolment handles POST /api/v1/enrolments/{id}/withdraw.
-func (s *Face) withdrawEnrolment(c web.Context) error {
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-
-	id := web.Param(c, "id", "")
+func (s *Face) withdrawEnrolment(ctx context.Context, c web.Context, _ api.Empty) (adminapi.Enrolment, error) {
+	id := c.Param("id")
 	if err := s.Enrolments.Withdraw(ctx, id, web.Principal(c).Requester()); err != nil {
-		return err
+		return adminapi.Enrolment{}, err
 	}
 
 	e, err := s.Enrolments.Named(ctx, id)
 	if err != nil {
-		return err
+		return adminapi.Enrolment{}, err
 	}
 
-	return web.WriteJSON(c, http.StatusOK, enrolmentOf(e))
+	return enrolmentOf(e), nil
 }

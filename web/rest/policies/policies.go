@@ -4,7 +4,6 @@ package policies
 import (
 	"context"
 	"errors"
-	"net/http"
 	"regexp"
 
 	"chancery/admin"
@@ -35,12 +34,12 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/api/v1/policies", rbac.ReadPolicies, s.policies),
-		web.Post("/api/v1/policies/plan", rbac.Propose, s.plan),
-		web.Get("/api/v1/policies/{kind}/{name}", rbac.ReadPolicies, s.policyVersions),
-		web.Post("/api/v1/policies/{kind}/{name}", rbac.WritePolicies, s.draftPolicy),
-		web.Post("/api/v1/profiles/{name}/preview", rbac.ReadPolicies, s.previewProfile),
-		web.Post("/api/v1/profiles/{name}/shadow", rbac.ReadPolicies, s.shadow),
+		web.Query(adminapi.ListPolicies, s.policies),
+		web.Action(adminapi.PlanPolicies, s.plan),
+		web.Query(adminapi.ShowPolicy, s.policyVersions),
+		web.Action(adminapi.DraftPolicy, s.draftPolicy),
+		web.Action(adminapi.PreviewProfile, s.previewProfile),
+		web.Action(adminapi.ShadowProfile, s.shadow),
 	}
 }
 
@@ -69,11 +68,11 @@ func documentOf(d policy.Document) adminapi.Policy {
 	return out
 }
 
-// policies handles GET /api/v1/policies: all policies in force, including built-in ones.
-func (s *Face) policies(c web.Context) error {
-	set, err := s.Book.InForce(c.Request().Context())
+// policies handles [adminapi.ListPolicies]: all policies in force, including built-in ones.
+func (s *Face) policies(ctx context.Context, _ web.Context) (adminapi.PolicyList, error) {
+	set, err := s.Book.InForce(ctx)
 	if err != nil {
-		return err
+		return adminapi.PolicyList{}, err
 	}
 
 	out := adminapi.PolicyList{Policies: []adminapi.Policy{}}
@@ -84,18 +83,17 @@ func (s *Face) policies(c web.Context) error {
 	}
 
 	if out.DefaultProvisioner, err = s.DefaultProvisioner(set); err != nil {
-		return err
+		return adminapi.PolicyList{}, err
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// policyVersions handles GET /api/v1/policies/{kind}/{name}.
-func (s *Face) policyVersions(c web.Context) error {
-	kind, name := web.Param(c, "kind", ""), web.Param(c, "name", "")
-	found, err := s.Book.Versions(c.Request().Context(), kind, name)
+func (s *Face) policyVersions(ctx context.Context, c web.Context) (none adminapi.PolicyList, _ error) {
+	kind, name := c.Param("kind"), c.Param("name")
+	found, err := s.Book.Versions(ctx, kind, name)
 	if err != nil {
-		return policyProblem(err)
+		return none, policyProblem(err)
 	}
 
 	out := adminapi.PolicyList{Policies: []adminapi.Policy{}}
@@ -103,9 +101,9 @@ func (s *Face) policyVersions(c web.Context) error {
 		out.Policies = append(out.Policies, documentOf(d))
 	}
 
-	set, err := s.Book.InForce(c.Request().Context())
+	set, err := s.Book.InForce(ctx)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	for _, d := range ca.BuiltinProfiles(set.All()) {
@@ -118,13 +116,13 @@ func (s *Face) policyVersions(c web.Context) error {
 	}
 
 	if off := s.Withheld[name]; len(out.Policies) == 0 && kind == ca.ProfilePolicy && off != nil {
-		return off
+		return none, off
 	}
 	if len(out.Policies) == 0 {
-		return problem.New(problem.NotFound, "there is no %s %s; chancery policy list shows them", asWord(kind), problem.Quote(name))
+		return none, problem.New(problem.NotFound, "there is no %s %s; chancery policy list shows them", asWord(kind), problem.Quote(name))
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 var plainWord = regexp.MustCompile(`^[a-z]{1,32}$`)
@@ -137,56 +135,40 @@ func asWord(kind string) string {
 	return problem.Quote(kind)
 }
 
-// draftPolicy handles POST /api/v1/policies/{kind}/{name}: it puts nothing into force.
-func (s *Face) draftPolicy(c web.Context) error {
-	var body adminapi.DraftRequest
-	if err := web.ReadPolicyJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-
-	d, err := s.Book.Write(ctx, web.Param(c, "kind", ""), web.Param(c, "name", ""), body.Document, web.Principal(c).Requester())
+// draftPolicy handles [adminapi.DraftPolicy]: it puts nothing into force.
+func (s *Face) draftPolicy(ctx context.Context, c web.Context, body adminapi.DraftRequest) (adminapi.Policy, error) {
+	d, err := s.Book.Write(ctx, c.Param("kind"), c.Param("name"), body.Document, web.Principal(c).Requester())
 	if err != nil {
-		return policyProblem(err)
+		return adminapi.Policy{}, policyProblem(err)
 	}
 
-	return web.WriteJSON(c, http.StatusCreated, documentOf(d))
+	return documentOf(d), nil
 }
 
-// plan handles POST /api/v1/policies/plan: nothing is stored.
-func (s *Face) plan(c web.Context) error {
-	var body adminapi.PlanRequest
-	if err := web.ReadPolicyJSON(c, &body); err != nil {
-		return err
-	}
-	warnings, err := s.Plan(c.Request().Context(), web.Principal(c), body.Changes)
+// plan handles [adminapi.PlanPolicies]: nothing is stored.
+func (s *Face) plan(ctx context.Context, c web.Context, body adminapi.PlanRequest) (adminapi.PolicyPlan, error) {
+	warnings, err := s.Plan(ctx, web.Principal(c), body.Changes)
 	if err != nil {
-		return err
+		return adminapi.PolicyPlan{}, err
 	}
-	return web.WriteJSON(c, http.StatusOK, adminapi.PolicyPlan{Warnings: warnings})
+	return adminapi.PolicyPlan{Warnings: warnings}, nil
 }
 
-// previewProfile handles POST /api/v1/profiles/{name}/preview: nothing is signed or stored.
-func (s *Face) previewProfile(c web.Context) error {
-	var body adminapi.PreviewRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+// previewProfile handles [adminapi.PreviewProfile]: nothing is signed or stored.
+func (s *Face) previewProfile(ctx context.Context, c web.Context, body adminapi.PreviewRequest) (none adminapi.Preview, _ error) {
 	if err := checkMayPreview(c, body.Document); err != nil {
-		return err
+		return none, err
 	}
 
 	csr, err := web.ReadCSR(body.CSR)
 	if err != nil {
-		return err
+		return none, err
 	}
 
-	p, err := s.Authority.Preview(c.Request().Context(), web.Param(c, "name", ""), body.Document,
+	p, err := s.Authority.Preview(ctx, c.Param("name"), body.Document,
 		ca.Request{CSR: csr, Issuer: body.Issuer, Requester: web.Principal(c).Requester()})
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	out := adminapi.Preview{Certificate: web.PEMText(p.DER), Issuer: p.Issuer, Notices: p.Notices}
@@ -195,7 +177,7 @@ func (s *Face) previewProfile(c web.Context) error {
 		out.Notices = []string{}
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 // policyProblem translates what the book of policies refuses.
@@ -219,30 +201,26 @@ func checkMayPreview(c web.Context, document []byte) error {
 	return web.Require(c, rbac.WritePolicies, rbac.Resource{})
 }
 
-// shadow handles POST /api/v1/profiles/{name}/shadow: what a profile would make of requests that another CA answered. Nothing
+// shadow handles [adminapi.ShadowProfile]: what a profile would make of requests that another CA answered. Nothing
 // is signed or stored.
-func (s *Face) shadow(c web.Context) error {
-	var body adminapi.ShadowRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+func (s *Face) shadow(ctx context.Context, c web.Context, body adminapi.ShadowRequest) (none adminapi.ShadowResults, _ error) {
 	if err := checkMayPreview(c, body.Document); err != nil {
-		return err
+		return none, err
 	}
 	if n := len(body.Certificates); n == 0 || n > maxShadows {
-		return problem.New(problem.BadParameter, "give 1 to %d certificates", maxShadows).At("/certificates", "")
+		return none, problem.New(problem.BadParameter, "give 1 to %d certificates", maxShadows).At("/certificates", "")
 	}
 
 	out := adminapi.ShadowResults{Results: []adminapi.ShadowResult{}}
 	for _, der := range body.Certificates {
-		one, err := s.shadowOf(c.Request().Context(), web.Param(c, "name", ""), body, der)
+		one, err := s.shadowOf(ctx, c.Param("name"), body, der)
 		if err != nil {
-			return err
+			return none, err
 		}
 		out.Results = append(out.Results, one)
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 func (s *Face) shadowOf(ctx context.Context, profile string, body adminapi.ShadowRequest, der []byte) (adminapi.ShadowResult, error) {

@@ -7,13 +7,13 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/workload"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/feature"
@@ -38,12 +38,12 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Post("/api/v1/token", web.Public, s.token).Of(feature.Signing),
-		web.Get("/api/v1/machines", rbac.ReadMachines, s.machines),
-		web.Post("/api/v1/machines", rbac.ManageMachines, s.makeMachine),
-		web.Post("/api/v1/machines/{id}/revoke", rbac.ManageMachines, s.revokeMachine),
-		web.Post("/api/v1/machines/{id}/rotate", rbac.ManageMachines, s.rotate),
-		web.Post("/api/v1/token/renew", web.Authenticated, s.renewOwnToken),
+		web.Custom(api.ExchangeToken.Operation, s.token).Of(feature.Signing),
+		web.Query(adminapi.ListServiceAccounts, s.machines),
+		web.Action(adminapi.CreateServiceAccount, s.makeMachine),
+		web.Command(adminapi.RevokeServiceAccount, s.revokeMachine),
+		web.Action(adminapi.RotateServiceAccount, s.rotate),
+		web.Action(adminapi.RenewOwnToken, s.renewOwnToken),
 	}
 }
 
@@ -82,61 +82,53 @@ type Workloads interface {
 	Record(ctx context.Context, r workload.Refusal) (bool, error)
 }
 
-// machines handles GET /api/v1/machines.
-func (s *Face) machines(c web.Context) error {
-	all, err := s.Machines.List(c.Request().Context())
+func (s *Face) machines(ctx context.Context, _ web.Context) (adminapi.MachineList, error) {
+	all, err := s.Machines.List(ctx)
 	if err != nil {
-		return err
+		return adminapi.MachineList{}, err
 	}
 	out := adminapi.MachineList{Machines: []adminapi.Machine{}}
 	for _, m := range all {
 		out.Machines = append(out.Machines, machineOf(m))
 	}
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// makeMachine handles POST /api/v1/machines.
-func (s *Face) makeMachine(c web.Context) error {
-	var body adminapi.MachineRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+func (s *Face) makeMachine(ctx context.Context, c web.Context, body adminapi.MachineRequest) (none adminapi.Machine, _ error) {
 	if body.Lifetime < 0 || body.Lifetime > web.MaxSeconds {
-		return problem.New(problem.BadProposal, "a service account's access must last 1m to %dh; in the API, lifetime is 60 to %d seconds",
+		return none, problem.New(problem.BadProposal,
+			"a service account's access must last 1m to %dh; in the API, lifetime is 60 to %d seconds",
 			admin.MaxMachineLife/time.Hour, admin.MaxMachineLife/time.Second).At("/lifetime", "")
 	}
 
 	roles, err := web.ReadRoles(body.Roles)
 	if err != nil {
-		return err
+		return none, err
 	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
 
 	lifetime := time.Duration(body.Lifetime) * time.Second
 	if body.Certificate == "" {
 		token, m, err := s.Machines.NewRenewableToken(ctx, web.Principal(c), body.Name, roles, lifetime, seconds(body.TokenLifetime))
 		if err != nil {
-			return err
+			return none, err
 		}
-		return writeToken(c, m, token)
+		return withToken(m, token), nil
 	}
 
 	if body.TokenLifetime != 0 {
-		return admin.ErrTokenLifeOfCertificate
+		return none, admin.ErrTokenLifeOfCertificate
 	}
 
 	issuer, spki, err := s.clientKey(ctx, body.Certificate)
 	if err != nil {
-		return err
+		return none, err
 	}
 	m, err := s.Machines.AddCertificate(ctx, web.Principal(c), body.Name, issuer, spki, roles, lifetime)
 	if err != nil {
-		return err
+		return none, err
 	}
 
-	return web.WriteJSON(c, http.StatusCreated, machineOf(m))
+	return machineOf(m), nil
 }
 
 // clientKey reads a client certificate of this CA: SHA-256 of its issuer's SPKI and of its own.
@@ -167,25 +159,12 @@ func (s *Face) clientKey(ctx context.Context, text string) (issuer, spki [32]byt
 	return sha256.Sum256(over.RawSubjectPublicKeyInfo), sha256.Sum256(cert.RawSubjectPublicKeyInfo), nil
 }
 
-// revokeMachine handles POST /api/v1/machines/{id}/revoke.
-func (s *Face) revokeMachine(c web.Context) error {
-	var body adminapi.MachineRevocation
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-
+func (s *Face) revokeMachine(ctx context.Context, c web.Context, body adminapi.MachineRevocation) error {
 	revoke := s.Machines.Revoke
 	if body.Replaced {
 		revoke = s.Rotations.EndOverlap
 	}
-	if err := revoke(ctx, web.Principal(c), web.Param(c, "id", ""), body.Reason); err != nil {
-		return err
-	}
-
-	return web.WriteJSON(c, http.StatusOK, struct{}{})
+	return revoke(ctx, web.Principal(c), c.Param("id"), body.Reason)
 }
 
 func machineOf(m admin.Machine) adminapi.Machine {

@@ -1,8 +1,8 @@
 package serviceaccounts
 
 import (
+	"context"
 	"errors"
-	"net/http"
 	"strings"
 	"time"
 
@@ -12,64 +12,46 @@ import (
 	"chancery/web/problem"
 )
 
-// rotate handles POST /api/v1/machines/{id}/rotate.
-func (s *Face) rotate(c web.Context) error {
-	var body adminapi.RotationRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-
-	id := web.Param(c, "id", "")
+func (s *Face) rotate(ctx context.Context, c web.Context, body adminapi.RotationRequest) (none adminapi.Machine, _ error) {
+	id := c.Param("id")
 	how := admin.Rotation{Overlap: overlapOf(body.OwnTokenRequest), TokenLife: seconds(body.TokenLifetime)}
 	if body.Certificate == "" {
 		token, m, err := s.Rotations.RotateToken(ctx, web.Principal(c), id, how)
 		if err != nil {
-			return err
+			return none, err
 		}
-		return writeToken(c, m, token)
+		return withToken(m, token), nil
 	}
 
 	issuer, spki, err := s.clientKey(ctx, body.Certificate)
 	if err != nil {
-		return err
+		return none, err
 	}
 	m, err := s.Rotations.RotateCertificate(ctx, web.Principal(c), id, issuer, spki, how)
 	if err != nil {
-		return err
+		return none, err
 	}
 
-	return web.WriteJSON(c, http.StatusCreated, machineOf(m))
+	return machineOf(m), nil
 }
 
-// renewOwnToken handles POST /api/v1/token/renew.
-func (s *Face) renewOwnToken(c web.Context) error {
-	var body adminapi.OwnTokenRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-
+func (s *Face) renewOwnToken(ctx context.Context, c web.Context, body adminapi.OwnTokenRequest) (none adminapi.Machine, _ error) {
 	_, presented, _ := strings.Cut(c.Request().Header.Get("Authorization"), " ")
 	token, m, err := s.Rotations.RenewOwnToken(ctx, presented, overlapOf(body))
 	if errors.Is(err, admin.ErrUnknownMachine) {
-		return problem.New(problem.Forbidden, "only the API token of a service account can renew itself")
+		return none, problem.New(problem.Forbidden, "only the API token of a service account can renew itself")
 	}
 	if err != nil {
-		return err
+		return none, err
 	}
 
-	return writeToken(c, m, token)
+	return withToken(m, token), nil
 }
 
-func writeToken(c web.Context, m admin.Machine, token string) error {
+func withToken(m admin.Machine, token string) adminapi.Machine {
 	out := machineOf(m)
 	out.Token = token
-	return web.WriteJSON(c, http.StatusCreated, out)
+	return out
 }
 
 func overlapOf(body adminapi.OwnTokenRequest) time.Duration {

@@ -1,30 +1,21 @@
 package settings
 
 import (
-	"net/http"
+	"context"
 
 	"chancery/api"
 	"chancery/web"
 	"chancery/web/problem"
 )
 
-// testNotice handles POST /api/v1/notices/{target}/test.
-func (s *Face) testNotice(c web.Context) error {
-	var body struct{}
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.DetachSlow(c)
-	defer cancel()
-
-	known, err := s.TestNotice(ctx, web.Param(c, "target", ""))
+func (s *Face) testNotice(ctx context.Context, c web.Context, _ api.Empty) (api.Delivery, error) {
+	known, err := s.TestNotice(ctx, c.Param("target"))
 	switch {
 	case !known:
-		return problem.New(problem.NotFound, "the configuration has no such notification target; see notices.targets")
+		return api.Delivery{}, problem.New(problem.NotFound, "the configuration has no such notification target; see notices.targets")
 	case err != nil:
-		return web.WriteJSON(c, http.StatusOK, api.Delivery{Problem: err.Error()})
+		return api.Delivery{Problem: err.Error()}, nil
 	}
 
-	return web.WriteJSON(c, http.StatusOK, api.Delivery{Delivered: true})
+	return api.Delivery{Delivered: true}, nil
 }

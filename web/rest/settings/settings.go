@@ -3,10 +3,8 @@ package settings
 
 import (
 	"context"
-	"net/http"
 
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/web"
 )
 
@@ -23,18 +21,17 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Get("/api/v1/status", rbac.ReadSettings, s.status),
-		web.Get("/api/v1/settings", rbac.ReadSettings, s.settings),
-		web.Post("/api/v1/notices/{target}/test", rbac.TestNotices, s.testNotice),
+		web.Query(api.ShowStatus, s.status),
+		web.Query(api.ShowSettings, s.settings),
+		web.Action(api.TestNotification, s.testNotice),
 	}
 }
 
-// settings handles GET /api/v1/settings.
-func (s *Face) settings(c web.Context) error {
-	return web.WriteJSON(c, http.StatusOK, s.Settings())
+func (s *Face) settings(_ context.Context, _ web.Context) (api.Settings, error) {
+	return s.Settings(), nil
 }
 
-// status handles GET /api/v1/status. It answers 200 whatever is broken.
-func (s *Face) status(c web.Context) error {
-	return web.WriteJSON(c, http.StatusOK, s.Status(c.Request().Context()))
+// status handles [api.ShowStatus]. It answers 200 whatever is broken.
+func (s *Face) status(ctx context.Context, _ web.Context) (api.Status, error) {
+	return s.Status(ctx), nil
 }

@@ -1,8 +1,8 @@
 package signing
 
 import (
+	"context"
 	"crypto/x509"
-	"net/http"
 
 	"chancery/api/rbac"
 	"chancery/formats"
@@ -19,21 +19,18 @@ import (
 // maxProved bounds the certificates of one document that are asked for at once.
 const maxProved = 64
 
-// validation handles POST /api/v1/sign/validation: the CAs above some certificates, and CRLs for all of them.
-func (s *Signing) validation(c web.Context) error {
-	var body signapi.ValidationRequest
-	if err := web.ReadLongJSON(c, &body, signBody); err != nil {
-		return err
-	}
+// validation handles [signapi.GetValidationData]: the CAs above some certificates, and CRLs for all of them.
+func (s *Signing) validation(ctx context.Context, c web.Context, body signapi.ValidationRequest) (none signapi.Validation, _ error) {
 	if body.Key == "" {
 		body.Key = defaultKey
 	}
 
 	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: body.Key}); err != nil {
-		return err
+		return none, err
 	}
 	if len(body.Certificates) == 0 || len(body.Certificates) > maxProved {
-		return problem.New(problem.BadStatement, "1 to %d certificates are expected, those of the signers and time-stamping authorities",
+		return none, problem.New(problem.BadStatement,
+			"1 to %d certificates are expected, those of the signers and time-stamping authorities",
 			maxProved).At("/certificates", "")
 	}
 
@@ -41,14 +38,15 @@ func (s *Signing) validation(c web.Context) error {
 	for _, der := range body.Certificates {
 		one, err := certfile.Parse(der)
 		if err != nil {
-			return problem.New(problem.BadStatement, "one of them is not a certificate: DER in base64 is expected").At("/certificates", "")
+			return none, problem.New(problem.BadStatement, "one of them is not a certificate: DER in base64 is expected").
+				At("/certificates", "")
 		}
 		of = append(of, one)
 	}
 
-	v, err := s.Signer.Validation(c.Request().Context(), of)
+	v, err := s.Signer.Validation(ctx, of)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	out := signapi.Validation{Certificates: [][]byte{}, CRLs: [][]byte{}}
@@ -59,28 +57,20 @@ func (s *Signing) validation(c web.Context) error {
 		out.CRLs = append(out.CRLs, l.Raw)
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// stampDocument handles POST /api/v1/sign/timestamp: a time-stamp over a whole document, as the policy of the key requires.
-func (s *Signing) stampDocument(c web.Context) error {
-	var body signapi.DigestRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
+// stampDocument handles [signapi.TimestampDocument]: a time-stamp over a whole document, as the policy of the key requires.
+func (s *Signing) stampDocument(ctx context.Context, c web.Context, body signapi.DigestRequest) (signapi.Timestamp, error) {
 	o, err := s.order(c, signing.Order{Key: body.Key})
 	if err != nil {
-		return err
+		return signapi.Timestamp{}, err
 	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
 
 	token, err := s.Signer.StampDocument(ctx, o, timestamp.Imprint{Hash: formats.Hashes[body.Hash], Digest: body.Digest})
 	if err != nil {
-		return s.refusedToSign(c, o, err)
+		return signapi.Timestamp{}, s.refusedToSign(c, o, err)
 	}
 
-	return web.WriteJSON(c, http.StatusCreated, signapi.Timestamp{Token: token})
+	return signapi.Timestamp{Token: token}, nil
 }

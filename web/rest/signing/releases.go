@@ -9,12 +9,10 @@ import (
 	"mime"
 	"mime/multipart"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
 	"chancery/signing"
 	"chancery/signing/release"
@@ -33,23 +31,14 @@ type Releases interface {
 	RecordMismatches(ctx context.Context, a *admin.Approval, approver string, result release.Result) error
 }
 
-// askForRelease handles POST /api/v1/sign/releases.
-func (s *Signing) askForRelease(c web.Context) error {
-	var body signapi.ReleaseRequest
-	if err := web.ReadLongJSON(c, &body, release.MaxList); err != nil {
-		return err
-	}
-
+func (s *Signing) askForRelease(ctx context.Context, c web.Context, body signapi.ReleaseRequest) (none signapi.Pending, _ error) {
 	o, err := s.order(c, signing.Order{Key: body.Key, Stamp: body.Timestamp})
 	if err != nil {
-		return err
+		return none, err
 	}
 	if err := web.RequireRequester(c); err != nil {
-		return err
+		return none, err
 	}
-
-	ctx, cancel := web.DetachSlow(c)
-	defer cancel()
 
 	a, err := s.Releases.Ask(ctx, signing.ReleaseOrder{
 		Order:     o,
@@ -59,11 +48,11 @@ func (s *Signing) askForRelease(c web.Context) error {
 		Continues: body.Continues,
 	})
 	if err != nil {
-		return s.refusedToSign(c, o, err)
+		return none, s.refusedToSign(c, o, err)
 	}
 
-	c.Response().Header().Set("Location", s.site.Base+"/api/v1/sign/requests/"+url.PathEscape(a.ID))
-	return web.WriteJSON(c, http.StatusAccepted, pendingOf(a))
+	c.Response().Header().Set("Location", s.site.Base+signapi.ShowRequest.For(a.ID).Path)
+	return pendingOf(a), nil
 }
 
 func pendingOf(a *admin.Approval) signapi.Pending {
@@ -82,7 +71,7 @@ func pendingOf(a *admin.Approval) signapi.Pending {
 
 // findRelease reads the request in the path, if the caller may see it.
 func (s *Signing) findRelease(c web.Context) (*admin.Approval, error) {
-	a, err := s.Board.Show(c.Request().Context(), web.Param(c, "id", ""))
+	a, err := s.Board.Show(c.Request().Context(), c.Param("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -92,51 +81,50 @@ func (s *Signing) findRelease(c web.Context) (*admin.Approval, error) {
 	return a, nil
 }
 
-// releaseList handles GET /api/v1/sign/releases/{id}: the files of a request, for those who decide it.
-func (s *Signing) releaseList(c web.Context) error {
+// releaseList handles [signapi.ShowRelease]: the files of a request, for those who decide it.
+func (s *Signing) releaseList(ctx context.Context, c web.Context) (*release.List, error) {
 	a, err := s.findRelease(c)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	_, list, err := s.Releases.Files(c.Request().Context(), a)
+	_, list, err := s.Releases.Files(ctx, a)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return web.WriteJSON(c, http.StatusOK, list)
+	return list, nil
 }
 
-// listMismatches handles GET /api/v1/sign/releases/{id}/mismatches.
-func (s *Signing) listMismatches(c web.Context) error {
+func (s *Signing) listMismatches(ctx context.Context, c web.Context) (signapi.MismatchList, error) {
 	a, err := s.findRelease(c)
 	if err != nil {
-		return err
+		return signapi.MismatchList{}, err
 	}
 
-	found, err := s.Releases.Mismatches(c.Request().Context(), a)
+	found, err := s.Releases.Mismatches(ctx, a)
 	if err != nil {
-		return err
+		return signapi.MismatchList{}, err
 	}
-	return web.WriteJSON(c, http.StatusOK, adminapi.MismatchList{Mismatches: found})
+	var list signapi.MismatchList
+	for _, m := range found {
+		list.Mismatches = append(list.Mismatches, signapi.Mismatch(m))
+	}
+	return list, nil
 }
 
-// reportMismatches handles POST /api/v1/sign/releases/{id}/mismatches: the result of a comparison on the approver's machine.
-func (s *Signing) reportMismatches(c web.Context) error {
-	var result release.Result
-	if err := web.ReadJSON(c, &result); err != nil {
-		return err
-	}
+// reportMismatches handles [signapi.ReportMismatches]: the result of a comparison on the approver's machine.
+func (s *Signing) reportMismatches(ctx context.Context, c web.Context, result release.Result) (none signapi.MismatchList, _ error) {
 	a, err := s.findRelease(c)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	// The console knows an approver by name. Any other caller keeps its kind, so it cannot withdraw that person's report.
 	approver := strings.TrimPrefix(web.Principal(c).Requester(), quorum.OfficerRequester(""))
-	if err := s.Releases.RecordMismatches(c.Request().Context(), a, approver, result); err != nil {
-		return err
+	if err := s.Releases.RecordMismatches(ctx, a, approver, result); err != nil {
+		return none, err
 	}
-	return s.listMismatches(c)
+	return s.listMismatches(ctx, c)
 }
 
 // inRelease adds the approved release with this ID to an order; "" names none.
@@ -150,7 +138,7 @@ func (s *Signing) inRelease(ctx context.Context, o signing.Order, id string) (si
 	return o, err
 }
 
-// checkUpload handles POST /api/v1/sign/checks: a form with what the requester says about a file, and then that file.
+// checkUpload handles [signapi.CheckFile]: a form with what the requester says about a file, and then that file.
 func (s *Signing) checkUpload(c web.Context) error {
 	query, err := web.ReadQuery(c, "key")
 	if err != nil {

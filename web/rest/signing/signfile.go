@@ -13,6 +13,7 @@ import (
 	"chancery/formats/pdf"
 	"chancery/internal/refusal"
 	"chancery/signing"
+	"chancery/signing/signapi"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -20,7 +21,7 @@ import (
 // maxFields bounds the field parameters in a query.
 const maxFields = 32
 
-// signFile handles POST /api/v1/sign/file: the file is uploaded and returned signed.
+// signFile handles [signapi.SignUpload]: the file is uploaded and returned signed.
 func (s *Signing) signFile(c web.Context) error {
 	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: cmp.Or(c.QueryParam("key"), defaultKey)}); err != nil {
 		return err
@@ -55,7 +56,7 @@ func (s *Signing) signFile(c web.Context) error {
 	h := c.Response().Header()
 	h.Set("Chancery-Format", file.Format)
 	h.Set("Chancery-Receipt", string(text))
-	h.Set("Location", s.site.Base+"/api/v1/sign/requests/"+out.ID)
+	h.Set("Location", s.site.Base+signapi.ShowRequest.For(out.ID).Path)
 	h.Set("Content-Disposition", `attachment; filename="signed`+file.Ending+`"`)
 	h.Set("Cache-Control", "no-store")
 	return web.Stream(c, http.StatusCreated, file.Write)

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strconv"
 
 	"chancery/admin"
@@ -40,45 +39,39 @@ type Signing struct {
 func (s *Signing) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Post("/api/v1/sign/cms", rbac.SignDocuments, s.signCMS),
-		web.Post("/api/v1/sign/attributes", rbac.SignDocuments, s.signAttributes),
-		web.Post("/api/v1/sign/file", rbac.SignDocuments, s.signFile),
-		web.Post("/api/v1/sign/checks", rbac.SignDocuments, s.checkUpload),
-		web.Post("/api/v1/sign/releases", rbac.SignDocuments, s.askForRelease),
-		web.Get("/api/v1/sign/releases/{id}", rbac.ReviewApprovals, s.releaseList),
-		web.Get("/api/v1/sign/releases/{id}/mismatches", rbac.ReviewApprovals, s.listMismatches),
-		web.Post("/api/v1/sign/releases/{id}/mismatches", rbac.Vote, s.reportMismatches),
-		web.Post("/api/v1/sign/digest", rbac.SignDocuments, s.signDigest),
-		web.Post("/api/v1/sign/batched", rbac.SignDocuments, s.signBatched),
-		web.Post("/api/v1/sign/validation", rbac.SignDocuments, s.validation),
-		web.Post("/api/v1/sign/timestamp", rbac.SignDocuments, s.stampDocument),
-		web.Post(web.SignServerPrefix+"rest/v1/workers/{name}/process", rbac.SignDocuments, s.signAsWorker),
-		web.Get("/api/v1/sign/requests", rbac.SignDocuments, s.signatures),
-		web.Get("/api/v1/sign/requests/{id}", rbac.SignDocuments, s.signingRequest),
-		web.Get("/api/v1/sign/keys", rbac.SignDocuments, s.signingKeys),
-		web.Get("/api/v1/sign/keys/{name}", rbac.SignDocuments, s.signingKey),
+		web.Action(signapi.SignCMS, s.signCMS),
+		web.CustomResponse(signapi.SignStatement, s.signAttributes),
+		web.Custom(signapi.SignUpload.Operation, s.signFile),
+		web.Custom(signapi.CheckFile.Operation, s.checkUpload),
+		web.Action(signapi.RequestRelease, s.askForRelease),
+		web.Query(signapi.ShowRelease, s.releaseList),
+		web.Query(signapi.ListMismatches, s.listMismatches),
+		web.Action(signapi.ReportMismatches, s.reportMismatches),
+		web.CustomResponse(signapi.SignDigest, s.signDigest),
+		web.Action(signapi.SignBatch, s.signBatched),
+		web.Action(signapi.GetValidationData, s.validation),
+		web.Action(signapi.TimestampDocument, s.stampDocument),
+		web.Custom(processAsWorker.Operation, s.signAsWorker),
+		web.Query(signapi.ListSignatures, s.signatures),
+		web.Query(signapi.ShowRequest, s.signingRequest),
+		web.Query(signapi.ListKeys, s.signingKeys),
+		web.Query(signapi.ShowKey, s.signingKey),
 	}
 }
 
-// signAttributes handles POST /api/v1/sign/attributes.
-func (s *Signing) signAttributes(c web.Context) error {
-	var body signapi.Request
-	if err := web.ReadLongJSON(c, &body, signBody); err != nil {
-		return err
-	}
-
+func (s *Signing) signAttributes(ctx context.Context, c web.Context, body signapi.Request) error {
 	o, err := s.order(c, signing.Order{Key: body.Key, Statement: body.Statement, Stamp: body.Timestamp, Checked: body.Checked})
 	if err != nil {
 		return err
 	}
-	if o, err = s.inRelease(c.Request().Context(), o, body.Release); err != nil {
+	if o, err = s.inRelease(ctx, o, body.Release); err != nil {
 		return err
 	}
 	if !body.DryRun {
-		return s.sign(c, o, body.Reason)
+		return s.sign(ctx, c, o, body.Reason)
 	}
 
-	approval, err := s.Signer.Check(c.Request().Context(), o)
+	approval, err := s.Signer.Check(ctx, o)
 	if err != nil {
 		return s.refusedToSign(c, o, err)
 	}
@@ -86,39 +79,29 @@ func (s *Signing) signAttributes(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, signapi.Verdict{Approval: approval})
 }
 
-// signDigest handles POST /api/v1/sign/digest: for keys that were generated for digests of unknown origin.
-func (s *Signing) signDigest(c web.Context) error {
-	var body signapi.DigestRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
+// signDigest handles [signapi.SignDigest]: for keys that were generated for digests of unknown origin.
+func (s *Signing) signDigest(ctx context.Context, c web.Context, body signapi.DigestRequest) error {
 	o, err := s.order(c, signing.Order{Key: body.Key, Statement: signing.DigestStatement(body.Hash, body.Digest), Expect: body.SPKI})
 	if err != nil {
 		return err
 	}
-	return s.sign(c, o, "")
+	return s.sign(ctx, c, o, "")
 }
 
-// signBatched handles POST /api/v1/sign/batched: as signDigest, for digests that share an intent.
-func (s *Signing) signBatched(c web.Context) error {
-	var body signapi.BatchRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
+// signBatched handles [signapi.SignBatch]: as signDigest, for digests that share an intent.
+func (s *Signing) signBatched(ctx context.Context, c web.Context, body signapi.BatchRequest) (none signapi.Batch, _ error) {
 	o, err := s.order(c, signing.Order{Key: body.Key, Expect: body.SPKI})
 	if err != nil {
-		return err
+		return none, err
 	}
 	if len(body.Digests) == 0 {
-		return problem.New(problem.BadDigest, "digests is empty; list at least one, in base64").At("/digests", "")
+		return none, problem.New(problem.BadDigest, "digests is empty; list at least one, in base64").At("/digests", "")
 	}
 
 	o.Statement = signing.DigestStatement(body.Hash, body.Digests[0])
-	results, err := s.Signer.SignTogether(c.Request().Context(), o, body.Digests[1:])
+	results, err := s.Signer.SignTogether(ctx, o, body.Digests[1:])
 	if err != nil {
-		return s.refusedToSign(c, o, err)
+		return none, s.refusedToSign(c, o, err)
 	}
 
 	var out signapi.Batch
@@ -126,37 +109,29 @@ func (s *Signing) signBatched(c web.Context) error {
 		out.Signatures = append(out.Signatures, signapi.Batched{Signature: r.Value, Entry: r.Done, Use: r.Position})
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// signCMS handles POST /api/v1/sign/cms, the short form for documents: a SHA-256 in, a CMS out.
-func (s *Signing) signCMS(c web.Context) error {
-	var body signapi.CMSRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
+// signCMS handles [signapi.SignCMS], the short form for documents: a SHA-256 in, a CMS out.
+func (s *Signing) signCMS(ctx context.Context, c web.Context, body signapi.CMSRequest) (none signapi.CMS, _ error) {
 	o, err := s.order(c, signing.Order{Key: body.Key})
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	digest, err := hex.DecodeString(body.SHA256)
 	if err != nil || len(digest) != 32 {
-		return problem.New(problem.BadDigest, "sha256 must be the SHA-256 of the document: 64 hex digits, as sha256sum prints them").
+		return none, problem.New(problem.BadDigest, "sha256 must be the SHA-256 of the document: 64 hex digits, as sha256sum prints them").
 			At("/sha256", "")
 	}
 	o.Statement = formats.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest}
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-
 	sig, err := s.Signer.Sign(ctx, o)
 	if err != nil {
-		return s.refusedToSign(c, o, err)
+		return none, s.refusedToSign(c, o, err)
 	}
 
 	out := signatureOf(sig)
-	return web.WriteJSON(c, http.StatusCreated, signapi.CMS{CMS: out.Signature, SignedAt: out.SignedAt, Receipt: out.Receipt})
+	return signapi.CMS{CMS: out.Signature, SignedAt: out.SignedAt, Receipt: out.Receipt}, nil
 }
 
 // order adds the requester, and the id by which the request can be repeated.
@@ -179,9 +154,7 @@ func (s *Signing) order(c web.Context, o signing.Order) (signing.Order, error) {
 }
 
 // sign answers with the signature, or with 202 and where to ask for it once officers have approved it.
-func (s *Signing) sign(c web.Context, o signing.Order, reason string) error {
-	ctx, cancel := web.Detach(c)
-	defer cancel()
+func (s *Signing) sign(ctx context.Context, c web.Context, o signing.Order, reason string) error {
 
 	sig, err := s.Signer.Sign(ctx, o)
 	if refusal.Is(err, refusal.NeedsVotes) {
@@ -195,7 +168,7 @@ func (s *Signing) sign(c web.Context, o signing.Order, reason string) error {
 	}
 
 	out := signatureOf(sig)
-	c.Response().Header().Set("Location", s.site.Base+"/api/v1/sign/requests/"+out.ID)
+	c.Response().Header().Set("Location", s.site.Base+signapi.ShowRequest.For(out.ID).Path)
 	return web.WriteJSON(c, http.StatusCreated, out)
 }
 
@@ -245,85 +218,89 @@ func (s *Signing) askToSign(ctx context.Context, c web.Context, o signing.Order,
 	if err != nil {
 		return err
 	}
-	c.Response().Header().Set("Location", s.site.Base+"/api/v1/sign/requests/"+url.PathEscape(a.ID))
+	c.Response().Header().Set("Location", s.site.Base+signapi.ShowRequest.For(a.ID).Path)
 	return web.WriteJSON(c, http.StatusAccepted, signapi.Pending{ID: a.ID, State: string(a.State), Expires: a.Asked.Expires})
 }
 
-// signingRequest handles GET /api/v1/sign/requests/{id}, for the requester.
-func (s *Signing) signingRequest(c web.Context) error {
-	ctx, id := c.Request().Context(), web.Param(c, "id", "")
+// signingRequest handles [signapi.ShowRequest], for the requester.
+func (s *Signing) signingRequest(ctx context.Context, c web.Context) (none signapi.Pending, _ error) {
+	id := c.Param("id")
 	missing := problem.New(problem.NotFound, "you have no signing request %s", problem.Quote(id)).At("", "id")
 	if raw, err := hex.DecodeString(id); err == nil && len(raw) == 32 {
 		sig, err := s.Signer.Find(ctx, [32]byte(raw))
 		if errors.Is(err, audit.ErrNotFound) {
-			return missing
+			return none, missing
 		}
 		if err != nil {
-			return err
+			return none, err
 		}
 
 		// Anyone who knows the Idempotency-Key of someone else knows the id too.
 		if sig.Requester != audit.Text(web.Requester(c), 1024) || !web.Principal(c).May(rbac.SignDocuments, rbac.Resource{Key: sig.Key}) {
-			return missing
+			return none, missing
 		}
 
 		out := signatureOf(sig)
-		return web.WriteJSON(c, http.StatusOK, signapi.Pending{ID: id, State: string(admin.Done), Signature: &out})
+		return signapi.Pending{ID: id, State: string(admin.Done), Signature: &out}, nil
 	}
 
 	a, err := s.Board.Show(ctx, id)
 	if err != nil {
-		return err
+		return none, err
 	}
 	isForSignatures := a.Asked.Action == admin.SignFile || a.Asked.Action == admin.SignRelease
 	if !isForSignatures || a.Asked.Requester != web.Principal(c).VouchedProposer() {
-		return missing
+		return none, missing
 	}
 
 	out := pendingOf(a)
 	if a.State == admin.Done && !out.Release {
 		var result struct{ ID []byte }
 		if err := json.Unmarshal(a.Result, &result, json.MatchCaseInsensitiveNames(true)); err != nil || len(result.ID) != 32 {
-			return fmt.Errorf("reading the outcome of request %s: %w", a.ID, err)
+			return none, fmt.Errorf("reading the outcome of request %s: %w", a.ID, err)
 		}
 
 		sig, err := s.Signer.Find(ctx, [32]byte(result.ID))
 		if err != nil {
-			return err
+			return none, err
 		}
 		if !web.Principal(c).May(rbac.SignDocuments, rbac.Resource{Key: sig.Key}) { // any more
-			return missing
+			return none, missing
 		}
 
 		made := signatureOf(sig)
 		out.Signature = &made
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// signingKeys handles GET /api/v1/sign/keys: those that the principal may sign with.
-func (s *Signing) signingKeys(c web.Context) error {
-	all, err := s.Keys.List(c.Request().Context())
+// signingKeys handles [signapi.ListKeys]: those that the principal may sign with.
+func (s *Signing) signingKeys(ctx context.Context, c web.Context) (signapi.KeyList, error) {
+	all, err := s.Keys.List(ctx)
 	if err != nil {
-		return err
+		return signapi.KeyList{}, err
 	}
 
-	out := []signapi.Key[*signing.Policy]{}
+	out := []signapi.Key{}
 	for _, v := range all {
 		if web.Principal(c).May(rbac.SignDocuments, rbac.Resource{Key: v.Name}) {
-			out = append(out, signingKeyOf(v))
+			key, err := signingKeyOf(v)
+			if err != nil {
+				return signapi.KeyList{}, err
+			}
+			out = append(out, key)
 		}
 	}
 
-	return web.WriteJSON(c, http.StatusOK, signapi.KeyList[*signing.Policy]{Keys: out})
+	return signapi.KeyList{Keys: out}, nil
 }
 
-// signingKey handles GET /api/v1/sign/keys/{name}, with what a verifier needs of the key.
-func (s *Signing) signingKey(c web.Context) error {
-	name := web.Param(c, "name", "")
+// signingKey handles [signapi.ShowKey], with what a verifier needs of the key.
+func (s *Signing) signingKey(ctx context.Context, c web.Context) (none signapi.Key, _ error) {
+	name := c.Param("name")
 	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: name}); err != nil {
-		return err
+		return none, err
 	}
 
 	ctx, cancel := web.Detach(c)
@@ -331,45 +308,48 @@ func (s *Signing) signingKey(c web.Context) error {
 
 	v, err := s.Keys.Show(ctx, name)
 	if err != nil {
-		return s.refusedToSign(c, signing.Order{Key: name}, err)
+		return none, s.refusedToSign(c, signing.Order{Key: name}, err)
 	}
 
-	out := signingKeyOf(*v)
+	out, err := signingKeyOf(*v)
+	if err != nil {
+		return none, err
+	}
 	out.Caller = signing.NameOf(web.Principal(c))
 	if v.Purpose == audit.PurposeOpenPGP {
 		key, err := s.Keys.OpenPGPKey(ctx, name, web.Requester(c))
 		if err != nil {
-			return err
+			return none, err
 		}
 		out.OpenPGP = string(key)
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// signatures handles GET /api/v1/sign/requests: the signatures of the keys that the caller may sign with.
-func (s *Signing) signatures(c web.Context) error {
+// signatures handles [signapi.ListSignatures]: the signatures of the keys that the caller may sign with.
+func (s *Signing) signatures(ctx context.Context, c web.Context) (none signapi.Page, _ error) {
 	values, err := web.ReadQuery(c, "limit", "before")
 	if err != nil {
-		return err
+		return none, err
 	}
 	limit, err := web.ReadLimit(values)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	var before uint64
 	if text := values.Get("before"); text != "" {
 		if before, err = strconv.ParseUint(text, 10, 63); err != nil {
-			return problem.New(problem.BadParameter, "before must be taken from the link to the next page").At("", "before")
+			return none, problem.New(problem.BadParameter, "before must be taken from the link to the next page").At("", "before")
 		}
 	}
 
-	found, next, err := s.Signer.Newest(c.Request().Context(), before, limit, func(key string) bool {
+	found, next, err := s.Signer.Newest(ctx, before, limit, func(key string) bool {
 		return web.Principal(c).May(rbac.SignDocuments, rbac.Resource{Key: key})
 	})
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	out := signapi.Page{Signatures: []signapi.Summary{}}
@@ -385,18 +365,15 @@ func (s *Signing) signatures(c web.Context) error {
 	}
 
 	if next != 0 {
-		out.Next = fmt.Sprintf("%s/api/v1/sign/requests?limit=%d&before=%d", s.site.Base, limit, next)
+		out.Next = fmt.Sprintf("%s%s?limit=%d&before=%d", s.site.Base, signapi.ListSignatures.Path, limit, next)
 		c.Response().Header().Set("Link", "<"+out.Next+`>; rel="next"`)
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 // defaultKey is the document key that a request without a name means.
 const defaultKey = "document"
-
-// signBody bounds a request to sign: formats that sign texts send them whole.
-const signBody = 1 << 20
 
 func signatureOf(sig *signing.Signature) signapi.Signature {
 	return signapi.Signature{
@@ -410,8 +387,13 @@ func signatureOf(sig *signing.Signature) signapi.Signature {
 	}
 }
 
-func signingKeyOf(v signing.KeyView) signapi.Key[*signing.Policy] {
-	return signapi.Key[*signing.Policy]{
+func signingKeyOf(v signing.KeyView) (signapi.Key, error) {
+	policy, err := json.Marshal(v.Policy)
+	if err != nil {
+		return signapi.Key{}, fmt.Errorf("encoding the policy of key %s: %w", v.Name, err)
+	}
+
+	return signapi.Key{
 		Name:      v.Name,
 		Purpose:   v.Purpose.String(),
 		Algorithm: v.Algorithm,
@@ -419,7 +401,7 @@ func signingKeyOf(v signing.KeyView) signapi.Key[*signing.Policy] {
 		SPKI:      fmt.Sprintf("%x", sha256.Sum256(v.SPKI)),
 		Hash:      v.Hash,
 		Formats:   v.Formats,
-		Policy:    v.Policy,
+		Policy:    policy,
 		Chain:     web.PEMText(v.Chain...),
-	}
+	}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/formats"
 	"chancery/internal/refusal"
@@ -35,15 +36,17 @@ type workerAnswer struct {
 	Certificate []byte            `json:"signerCertificate"` // DER
 }
 
-// signAsWorker handles POST /signserver/rest/v1/workers/{name}/process, for keys that sign bare digests.
+// processAsWorker signs a bare digest, for clients of SignServer such as jsign.
+var processAsWorker = api.Post[workerRequest, workerAnswer](web.SignServerPrefix+"rest/v1/workers/{name}/process", rbac.SignDocuments)
+
 func (s *Signing) signAsWorker(c web.Context) error {
-	name := web.Param(c, "name", "")
+	name := c.Param("name")
 	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: name}); err != nil {
 		return err
 	}
 
-	var body workerRequest
-	if err := web.ReadJSON(c, &body); err != nil {
+	body, err := web.Body(c, processAsWorker)
+	if err != nil {
 		return err
 	}
 	if body.Encoding != "BASE64" || !strings.EqualFold(body.MetaData[clientHash], "true") {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/api"
 	"chancery/formats/timestamp"
 	"chancery/internal/ratelimit"
 	"chancery/web"
@@ -27,7 +28,7 @@ type Timestamps struct {
 // Routes implements [web.Face].
 func (s *Timestamps) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/tsa", web.Public, s.stamp).At(web.DoorHTTPS | web.DoorHTTP),
+		web.Post("/tsa", api.Public, s.stamp).At(web.DoorHTTPS | web.DoorHTTP),
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/examine"
+	"chancery/signing/signapi"
 	"chancery/web"
 	"chancery/web/bodies"
 	"chancery/web/problem"
@@ -26,14 +27,14 @@ type Verification struct {
 // Routes implements [web.Face].
 func (s *Verification) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/api/v1/verify", web.Authenticated, s.verify),
+		web.Custom(signapi.VerifyFile.Operation, s.verify),
 	}
 }
 
 // maxSignature bounds a detached signature, in bytes.
 const maxSignature = 4 << 20
 
-// verify handles POST /api/v1/verify: it reports on a file's signatures, checked against the roots of this CA.
+// verify handles [signapi.VerifyFile]: it reports on a file's signatures, checked against the roots of this CA.
 func (s *Verification) verify(c web.Context) error {
 	format, name := "", ""
 	for key, values := range c.QueryParams() {

@@ -15,7 +15,6 @@ import (
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
 	"chancery/sshca"
@@ -60,24 +59,24 @@ func (s *Face) Routes(site web.Site) []web.Route {
 	s.base = site.Base
 
 	// A revocation reaches the hosts only by this list, so it stays for as long as they may trust a key of ours.
-	revoked := web.Get(sshapi.KRLPath, web.Public, s.krl)
+	revoked := web.Custom(sshapi.DownloadKRL.Operation, s.krl)
 	if s.HasKeys {
 		revoked = revoked.EvenIfOff()
 	}
 
 	return []web.Route{
-		web.Post(sshapi.CertificatesPath, rbac.EnrolCertificates, s.issuing(s.sign)),
-		web.Post(sshapi.EnrolPath, web.Public, s.issuing(s.enrol)),
-		web.Post(sshapi.RenewPath, web.Public, s.issuing(s.renew)),
-		web.Post(sshapi.InvitationsPath, rbac.IssueCertificates, s.invite),
-		web.Get(sshapi.CertificatesPath, rbac.ReadCertificates, s.list).EvenIfOff(),
-		web.Post(sshapi.RevokePath, rbac.RevokeCertificates, s.revoke).EvenIfOff(),
-		web.Post(sshapi.ImportPath, rbac.RevokeCertificates, s.importKRL).EvenIfOff(),
-		web.Get(sshapi.RolesPath, web.Authenticated, s.roles),
-		web.Get(sshapi.TrustPath, web.Public, s.trust),
+		web.Custom(sshapi.SignKey.Operation, s.issuing(s.sign)),
+		web.Custom(sshapi.EnrolHost.Operation, s.issuing(s.enrol)),
+		web.Custom(sshapi.RenewHost.Operation, s.issuing(s.renew)),
+		web.Action(sshapi.InviteHost, s.invite),
+		web.Query(sshapi.ListCertificates, s.list).EvenIfOff(),
+		web.Action(sshapi.Revoke, s.revoke).EvenIfOff(),
+		web.Action(sshapi.ImportKRL, s.importKRL).EvenIfOff(),
+		web.Query(sshapi.ListRoles, s.roles),
+		web.Query(sshapi.ShowTrust, s.trust),
 		revoked,
-		web.Get("/ssh/{name}/user_ca.pub", web.Public, s.lines(sshca.User)),
-		web.Get("/ssh/{name}/known_hosts", web.Public, s.lines(sshca.Host)),
+		web.Custom(sshapi.UserCAKeys.Operation, s.lines(sshca.User)),
+		web.Custom(sshapi.KnownHosts.Operation, s.lines(sshca.Host)),
 	}
 }
 
@@ -126,10 +125,9 @@ func readType(text string) (sshca.Type, error) {
 	return "", refusal.New(refusal.Invalid, "type", "type must be user or host")
 }
 
-// sign handles POST /api/v1/ssh/certificates.
 func (s *Face) sign(ctx context.Context, c web.Context) (none sshca.Certificate, err error) {
-	var body sshapi.SignRequest
-	if err := web.ReadJSON(c, &body); err != nil {
+	body, err := web.Body(c, sshapi.SignKey)
+	if err != nil {
 		return none, err
 	}
 
@@ -154,10 +152,9 @@ func (s *Face) sign(ctx context.Context, c web.Context) (none sshca.Certificate,
 	return s.Issuer.Sign(ctx, sshca.Caller{Principal: web.Principal(c), Address: web.ClientAddress(c)}, signer, o)
 }
 
-// enrol handles POST /api/v1/ssh/enrol.
 func (s *Face) enrol(ctx context.Context, c web.Context) (none sshca.Certificate, err error) {
-	var body sshapi.EnrolRequest
-	if err := web.ReadJSON(c, &body); err != nil {
+	body, err := web.Body(c, sshapi.EnrolHost)
+	if err != nil {
 		return none, err
 	}
 	key, err := readKey(body.PublicKey)
@@ -167,10 +164,9 @@ func (s *Face) enrol(ctx context.Context, c web.Context) (none sshca.Certificate
 	return s.Issuer.Enrol(ctx, web.ClientAddress(c), body.Password, key)
 }
 
-// renew handles POST /api/v1/ssh/renew.
 func (s *Face) renew(ctx context.Context, c web.Context) (none sshca.Certificate, err error) {
-	var body sshapi.RenewRequest
-	if err := web.ReadJSON(c, &body); err != nil {
+	body, err := web.Body(c, sshapi.RenewHost)
+	if err != nil {
 		return none, err
 	}
 
@@ -188,68 +184,59 @@ func (s *Face) renew(ctx context.Context, c web.Context) (none sshca.Certificate
 	return s.Issuer.Renew(ctx, web.ClientAddress(c), asked)
 }
 
-// invite handles POST /api/v1/ssh/invitations.
-func (s *Face) invite(c web.Context) error {
-	var body sshapi.InvitationRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-
+func (s *Face) invite(ctx context.Context, c web.Context, body sshapi.InvitationRequest) (api.Invitation, error) {
 	signer, err := s.Issuer.Signer(ctx, body.CA, sshca.Host)
 	if err != nil {
-		return err
+		return api.Invitation{}, err
 	}
 	i, err := s.Issuer.Invite(ctx, web.Principal(c), signer, body.Role, body.Names, sshca.Seconds(body.Lifetime))
 	if err != nil {
-		return err
+		return api.Invitation{}, err
 	}
 
-	return web.WriteJSON(c, http.StatusCreated, api.Invitation{
+	return api.Invitation{
 		ID: i.ID, Provisioner: i.Provisioner, Names: i.Names, State: devices.Open, Inviter: i.Inviter,
 		Created: i.Created, Expires: i.Expires, Password: i.Secret,
-	})
+	}, nil
 }
 
-// list handles GET /api/v1/ssh/certificates.
-func (s *Face) list(c web.Context) error {
+func (s *Face) list(ctx context.Context, c web.Context) (none sshapi.CertificateList, _ error) {
 	query, err := web.ReadQuery(c, "q", "type", "expired", "ends_within", "before", "limit")
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	q := sshca.Query{Text: query.Get("q"), EndsAfter: time.Now()}
 	if q.Type, err = readType(query.Get("type")); err != nil {
-		return err
+		return none, err
 	}
 	if q.Limit, err = web.ReadLimit(query); err != nil {
-		return err
+		return none, err
 	}
 	if q.Before, err = strconv.ParseUint(cmp.Or(query.Get("before"), "0"), 10, 63); err != nil {
-		return problem.New(problem.BadParameter, "before must be the value of the field \"next\" in the previous response").At("", "before")
+		return none, problem.New(problem.BadParameter, "before must be the value of the field \"next\" in the previous response").
+			At("", "before")
 	}
 
 	if query.Has("ends_within") {
 		seconds, err := strconv.ParseUint(query.Get("ends_within"), 10, 63)
 		if err != nil {
-			return problem.New(problem.BadParameter, "ends_within must be a number of seconds").At("", "ends_within")
+			return none, problem.New(problem.BadParameter, "ends_within must be a number of seconds").At("", "ends_within")
 		}
 		q.EndsBefore = q.EndsAfter.Add(sshca.Seconds(int64(seconds)))
 	}
 
 	expired, err := strconv.ParseBool(cmp.Or(query.Get("expired"), "false"))
 	if err != nil {
-		return problem.New(problem.BadParameter, "expired must be true or false").At("", "expired")
+		return none, problem.New(problem.BadParameter, "expired must be true or false").At("", "expired")
 	}
 	if expired {
 		q.EndsAfter = time.Time{}
 	}
 
-	list, next, err := s.Inventory.List(c.Request().Context(), web.Principal(c), q)
+	list, next, err := s.Inventory.List(ctx, web.Principal(c), q)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	var out sshapi.CertificateList
@@ -258,25 +245,16 @@ func (s *Face) list(c web.Context) error {
 	}
 	if next != 0 {
 		query.Set("before", strconv.FormatUint(next, 10))
-		out.Next = s.base + sshapi.CertificatesPath + "?" + query.Encode()
+		out.Next = s.base + sshapi.ListCertificates.Where(query).Path
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// revoke handles POST /api/v1/ssh/revoke.
-func (s *Face) revoke(c web.Context) error {
-	var body sshapi.RevokeRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
-
+func (s *Face) revoke(ctx context.Context, c web.Context, body sshapi.RevokeRequest) (*sshapi.Revocation, error) {
 	r, err := s.revokeOne(ctx, web.Principal(c), body)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	out := r.Shown()
@@ -285,33 +263,25 @@ func (s *Face) revoke(c web.Context) error {
 		out.Unknown = err == nil && len(found) == 0
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// importKRL handles POST /api/v1/ssh/import-krl.
-func (s *Face) importKRL(c web.Context) error {
-	var body sshapi.ImportRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+func (s *Face) importKRL(ctx context.Context, c web.Context, body sshapi.ImportRequest) (sshapi.Imported, error) {
 	list, err := krl.Parse(body.KRL)
 	if err != nil {
-		return refusal.New(refusal.Invalid, "/krl", "%v", err)
+		return sshapi.Imported{}, refusal.New(refusal.Invalid, "/krl", "%v", err)
 	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
 
 	added, err := s.Inventory.Import(ctx, web.Principal(c), list, body.Reason)
 	if err != nil {
-		return err
+		return sshapi.Imported{}, err
 	}
 
 	out := sshapi.Imported{Revocations: []sshapi.Revocation{}}
 	for _, r := range added {
 		out.Revocations = append(out.Revocations, *r.Shown())
 	}
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 func (s *Face) revokeOne(ctx context.Context, by admin.Principal, body sshapi.RevokeRequest) (none sshca.Revocation, err error) {

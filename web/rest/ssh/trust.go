@@ -2,7 +2,6 @@ package ssh
 
 import (
 	"context"
-	"net/http"
 	"strings"
 	"time"
 
@@ -21,11 +20,11 @@ type CAs interface {
 	KRL(ctx context.Context, withExpired bool) ([]byte, error)
 }
 
-// roles handles GET /api/v1/ssh/roles. Anyone who cannot read policies sees those that list them.
-func (s *Face) roles(c web.Context) error {
-	all, err := s.CAs.CAs(c.Request().Context())
+// roles handles [sshapi.ListRoles]. Anyone who cannot read policies sees those that list them.
+func (s *Face) roles(ctx context.Context, c web.Context) (sshapi.RoleList, error) {
+	all, err := s.CAs.CAs(ctx)
 	if err != nil {
-		return err
+		return sshapi.RoleList{}, err
 	}
 
 	caller := sshca.Caller{Principal: web.Principal(c)}
@@ -49,14 +48,13 @@ func (s *Face) roles(c web.Context) error {
 		}
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// trust handles GET /api/v1/ssh/trust.
-func (s *Face) trust(c web.Context) error {
+func (s *Face) trust(ctx context.Context, c web.Context) (none sshapi.Trust, _ error) {
 	query, err := web.ReadQuery(c, "ca")
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	ctx, cancel := web.Detach(c) // development may generate keys
@@ -64,25 +62,25 @@ func (s *Face) trust(c web.Context) error {
 
 	ca, err := s.CAs.Find(ctx, query.Get("ca"))
 	if err != nil {
-		return err
+		return none, err
 	}
 
-	out := sshapi.Trust{CA: ca.Name, KRLURL: s.base + sshapi.KRLPath}
+	out := sshapi.Trust{CA: ca.Name, KRLURL: s.base + sshapi.DownloadKRL.Path}
 	if ca.Users != nil {
 		out.UserKeysURL = s.base + "/ssh/" + ca.Name + "/user_ca.pub"
 		if out.UserKeys, out.UsersProblem, err = s.half(ctx, ca.Users); err != nil {
-			return err
+			return none, err
 		}
 	}
 
 	if ca.Hosts != nil {
 		out.HostsURL = s.base + "/ssh/" + ca.Name + "/known_hosts"
 		if out.KnownHosts, out.HostsProblem, err = s.half(ctx, ca.Hosts); err != nil {
-			return err
+			return none, err
 		}
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 // half makes no error of a missing key, which must not keep a change of the other half from the machines.
@@ -94,13 +92,13 @@ func (s *Face) half(ctx context.Context, signer *sshca.Signer) (lines []string, 
 	return lines, "", err
 }
 
-// lines handles GET /ssh/{name}/user_ca.pub and known_hosts.
+// lines handles [sshapi.UserCAKeys] and known_hosts.
 func (s *Face) lines(t sshca.Type) web.Handler {
 	return func(c web.Context) error {
 		ctx, cancel := web.Detach(c)
 		defer cancel()
 
-		signer, err := s.Issuer.Signer(ctx, web.Param(c, "name", ""), t)
+		signer, err := s.Issuer.Signer(ctx, c.Param("name"), t)
 		if err != nil {
 			return err
 		}
@@ -113,7 +111,7 @@ func (s *Face) lines(t sshca.Type) web.Handler {
 	}
 }
 
-// krl handles GET /ssh/revoked.krl. Nothing signs it, so plain HTTP does not serve it.
+// krl handles [sshapi.DownloadKRL]. Nothing signs it, so plain HTTP does not serve it.
 func (s *Face) krl(c web.Context) error {
 	list, err := s.CAs.KRL(c.Request().Context(), c.Request().URL.Query().Get(sshapi.WithExpired) == "true")
 	if err != nil {

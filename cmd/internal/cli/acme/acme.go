@@ -82,7 +82,7 @@ func orderList() *cobra.Command {
 				}
 			}
 
-			var list acmeapi.ACMEOrderList
+			var list acmeapi.OrderList
 			return v.List(c, ordersPath, q, "orders", limit, &list, func(w io.Writer) { printOrders(w, list.Orders) })
 		},
 	}
@@ -97,7 +97,7 @@ func orderList() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printOrders(w io.Writer, orders []acmeapi.ACMEOrder) {
+func printOrders(w io.Writer, orders []acmeapi.Order) {
 	fmt.Fprintln(w, "NAMES\tSTATE\tCREATED\tORDER\tPROBLEM")
 	for _, o := range orders {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(client.JoinNames(o.Names)), states.Shown(w, string(o.Status)),
@@ -132,7 +132,7 @@ func orderShow() *cobra.Command {
 }
 
 func showOrder(c *cobra.Command, v *client.View, id string) error {
-	var t acmeapi.ACMETimeline
+	var t acmeapi.Timeline
 	return v.Show(c, "/api/v1/acme/orders/"+url.PathEscape(id), &t, func(w io.Writer) { printTimeline(w, &t) })
 }
 
@@ -143,7 +143,7 @@ func showRefused(c *cobra.Command, v *client.View, id string) error {
 		return fmt.Errorf("%w; problems that clients recover from automatically, like badNonce, are not kept", err)
 	}
 
-	var r acmeapi.ACMEIncident
+	var r acmeapi.Incident
 	if err := json.Unmarshal(raw, &r); err != nil {
 		return fmt.Errorf("reading the server's response: %w", err)
 	}
@@ -157,13 +157,13 @@ func showRefused(c *cobra.Command, v *client.View, id string) error {
 	})
 }
 
-func printIncident(w io.Writer, r *acmeapi.ACMEIncident) {
+func printIncident(w io.Writer, r *acmeapi.Incident) {
 	fmt.Fprintf(w, "refused\t%s: %s from %s (%s)\n\t%s\n",
 		r.At.UTC().Format(time.RFC3339), plaintext.Visible(r.Path), plaintext.Visible(r.Client), plaintext.Visible(r.Agent),
 		plaintext.Visible(problemText(r.Problem)))
 }
 
-func printTimeline(w io.Writer, t *acmeapi.ACMETimeline) {
+func printTimeline(w io.Writer, t *acmeapi.Timeline) {
 	lines := [][2]string{
 		{"order", t.Order.ID}, {"status", states.Shown(w, string(t.Order.Status))}, {"names", client.JoinNames(t.Order.Names)},
 		{"made", t.Order.Created.UTC().Format(time.RFC3339)}, {"expires", t.Order.Expires.UTC().Format(time.RFC3339)},
@@ -248,7 +248,7 @@ type attempt struct {
 }
 
 func testOrder(c *cobra.Command, v *client.View, id string) error {
-	var t acmeapi.ACMETimeline
+	var t acmeapi.Timeline
 	if err := v.API.Get(c.Context(), "/api/v1/acme/orders/"+url.PathEscape(id), &t); err != nil {
 		return err
 	}
@@ -292,8 +292,8 @@ func testOrder(c *cobra.Command, v *client.View, id string) error {
 }
 
 // toTest returns the challenges that the client chose or, if it chose none, all.
-func toTest(all []acmeapi.ACMEChallenge) []acmeapi.ACMEChallenge {
-	var tried []acmeapi.ACMEChallenge
+func toTest(all []acmeapi.Challenge) []acmeapi.Challenge {
+	var tried []acmeapi.Challenge
 	for _, ch := range all {
 		if len(ch.Steps) > 0 || ch.Problem != nil {
 			tried = append(tried, ch)
@@ -311,7 +311,7 @@ func accountList() *cobra.Command {
 	c := &cobra.Command{
 		Use: "list", Short: "List accounts, newest first", Args: command.NoArgs, Example: "  chancery acme account list --limit 500",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list acmeapi.ACMEAccountList
+			var list acmeapi.AccountList
 			return v.List(c, accountsPath, url.Values{}, "accounts", limit, &list, func(w io.Writer) { printAccounts(w, list.Accounts) })
 		},
 	}
@@ -321,7 +321,7 @@ func accountList() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printAccounts(w io.Writer, accounts []acmeapi.ACMEAccount) {
+func printAccounts(w io.Writer, accounts []acmeapi.Account) {
 	fmt.Fprintln(w, "CONTACT\tSTATE\tCREATED\tPROVISIONER\tGROUP\tACCOUNT")
 	for _, a := range accounts {
 		contact := cmp.Or(strings.ReplaceAll(strings.Join(a.Contact, ", "), "mailto:", ""), "-")
@@ -343,7 +343,7 @@ func accountShow() *cobra.Command {
 			}
 
 			show := func(id string) error {
-				var a acmeapi.ACMEAccountDetail
+				var a acmeapi.AccountDetail
 				return v.Show(c, accountsPath+"/"+url.PathEscape(id), &a, func(w io.Writer) { printAccount(w, &a) })
 			}
 			return client.ByIDOrName(id, show, func() (string, error) { return accountID(c, &v.API, id) })
@@ -354,7 +354,7 @@ func accountShow() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printAccount(w io.Writer, a *acmeapi.ACMEAccountDetail) {
+func printAccount(w io.Writer, a *acmeapi.AccountDetail) {
 	for _, l := range [][2]string{
 		{"account", a.Account.ID}, {"status", string(a.Account.Status)}, {"contact", strings.Join(a.Account.Contact, " ")},
 		{"made", a.Account.Created.UTC().Format(time.RFC3339)},

@@ -14,15 +14,15 @@ import (
 )
 
 var (
-	orders   = client.Listing[acmeapi.ACMEOrder]{Noun: "order", Path: ordersPath, Member: "orders", Print: printOrders}
-	accounts = client.Listing[acmeapi.ACMEAccount]{Noun: "account", Path: accountsPath, Member: "accounts", Print: printAccounts}
+	orders   = client.Listing[acmeapi.Order]{Noun: "order", Path: ordersPath, Member: "orders", Print: printOrders}
+	accounts = client.Listing[acmeapi.Account]{Noun: "account", Path: accountsPath, Member: "accounts", Print: printAccounts}
 	bindings = client.Listing[acmeapi.Binding]{Noun: "external account key", Path: bindingsPath, Member: "bindings", Print: printBindings}
 )
 
 // withOrder acts on the order that a word means: its ID, its URL, or a name in it.
 func withOrder(c *cobra.Command, v *client.View, word string, act func(*cobra.Command, *client.View, string) error) error {
 	byName := func() (string, error) {
-		order, err := orders.Only(c, &v.API, word, url.Values{"name": {word}}, func(acmeapi.ACMEOrder) bool { return true })
+		order, err := orders.Only(c, &v.API, word, url.Values{"name": {word}}, func(acmeapi.Order) bool { return true })
 		return order.ID, err
 	}
 
@@ -35,7 +35,7 @@ func accountID(c *cobra.Command, r *client.Remote, contact string) (string, erro
 	isMeant := func(given string) bool {
 		return strings.EqualFold(given, contact) || strings.EqualFold(given, "mailto:"+contact)
 	}
-	account, err := accounts.Only(c, r, contact, url.Values{}, func(a acmeapi.ACMEAccount) bool {
+	account, err := accounts.Only(c, r, contact, url.Values{}, func(a acmeapi.Account) bool {
 		return slices.ContainsFunc(a.Contact, isMeant)
 	})
 	return account.ID, err

@@ -33,7 +33,8 @@ func (a *Proposal) printPolicyChanges(ctx context.Context, w io.Writer, r *clien
 
 	for _, change := range effect.Policies {
 		var before []byte
-		if at := slices.IndexFunc(inForce, func(p adminapi.Policy) bool { return p.Kind == change.Kind && p.Name == change.Name }); at >= 0 {
+		if at := slices.IndexFunc(inForce,
+			func(p adminapi.Policy) bool { return p.Kind == change.Kind && p.Name == change.Name }); at >= 0 {
 			before = inForce[at].Document
 		}
 

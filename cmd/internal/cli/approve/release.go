@@ -19,7 +19,6 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
 	"chancery/admin/terms"
 	"chancery/audit"
@@ -29,6 +28,7 @@ import (
 	"chancery/internal/plaintext"
 	"chancery/signing"
 	"chancery/signing/release"
+	"chancery/signing/signapi"
 )
 
 // maxShownFiles bounds the files that are shown before a vote. approve show lists them all.
@@ -174,7 +174,7 @@ func (a *Proposal) printMismatches(ctx context.Context, w io.Writer, r *client.R
 		return nil
 	}
 
-	var all adminapi.MismatchList
+	var all signapi.MismatchList
 	path := "/api/v1/sign/releases/" + url.PathEscape(a.ID) + "/mismatches"
 	if own != nil && a.State == admin.Pending && !command.IsDryRun(ctx) {
 		err = r.Post(ctx, path, own, &all)

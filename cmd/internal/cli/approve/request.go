@@ -148,7 +148,9 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 }
 
 // sign makes the proposal of an officer who asks, and returns it with the parameters that it is for.
-func (g *Request) sign(ctx context.Context, action string, acts []string, canonical []byte) (signed []byte, by adminapi.AskedBy, err error) {
+func (g *Request) sign(
+	ctx context.Context, action string, acts []string, canonical []byte,
+) (signed []byte, by adminapi.AskedBy, err error) {
 	if g.officer == "" || g.key == "" {
 		return nil, by, exit.Errorf(exit.Usage, "--officer NAME and --officer-key FILE must be used together")
 	}

@@ -105,11 +105,11 @@ func (w *whyFlags) print(c *cobra.Command, argument string, result explain.Resul
 type remoteRecords struct{ server *client.Remote }
 
 func (r remoteRecords) Find(ctx context.Context, q whyapi.Question) (answer whyapi.Answer, err error) {
-	err = r.server.Post(ctx, whyapi.Path, q, &answer)
+	err = r.server.Post(ctx, whyapi.FindRecords.Path, q, &answer)
 	return answer, err
 }
 
 func (r remoteRecords) Keys(ctx context.Context) (list whyapi.KeyList, err error) {
-	err = r.server.Get(ctx, whyapi.KeysPath, &list)
+	err = r.server.Get(ctx, whyapi.ListKeys.Path, &list)
 	return list, err
 }

@@ -303,7 +303,9 @@ func recentEnrolmentID(c *cobra.Command, r *client.Remote, name string) (string,
 		return "", err
 	}
 
-	recent := slices.DeleteFunc(list.Enrolments, func(e adminapi.Enrolment) bool { return e.Name != name || time.Since(e.Created) > maxAge })
+	recent := slices.DeleteFunc(list.Enrolments, func(e adminapi.Enrolment) bool {
+		return e.Name != name || time.Since(e.Created) > maxAge
+	})
 	e, err := client.Listing[adminapi.Enrolment]{Noun: "enrolment link of the last 30 days", Print: printEnrolments}.Choose(c, name, recent)
 	if err != nil {
 		return "", err

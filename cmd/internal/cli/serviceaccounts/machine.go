@@ -361,13 +361,16 @@ func findAccount(ctx context.Context, r *client.Remote, word string) (adminapi.M
 	}
 
 	named := slices.DeleteFunc(list.Machines, func(m adminapi.Machine) bool { return m.Name != word && m.ID != word && m.Account != word })
-	active := slices.DeleteFunc(slices.Clone(named), func(m adminapi.Machine) bool { return m.Revoked != nil || !m.Expires.After(time.Now()) })
+	active := slices.DeleteFunc(slices.Clone(named), func(m adminapi.Machine) bool {
+		return m.Revoked != nil || !m.Expires.After(time.Now())
+	})
 	active = slices.CompactFunc(active, func(a, b adminapi.Machine) bool { return accountID(a) == accountID(b) })
 	switch {
 	case len(named) == 0:
 		return adminapi.Machine{}, noAccount(word)
 	case len(active) > 1:
-		return adminapi.Machine{}, fmt.Errorf("%d service accounts have this name; give an ID from chancery service-account list", len(active))
+		return adminapi.Machine{}, fmt.Errorf("%d service accounts have this name; give an ID from chancery service-account list",
+			len(active))
 	case len(active) == 1:
 		return active[0], nil
 	}

@@ -3,7 +3,6 @@ package signing
 import (
 	"context"
 	"crypto/x509"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -187,7 +186,7 @@ func agentKeys(ctx context.Context, r *client.Remote, wanted []string) ([]agent.
 
 // digestKeys asks for the keys that sign digests.
 func digestKeys(ctx context.Context, r *client.Remote) (out []agent.Key, err error) {
-	var answer signapi.KeyList[json.RawMessage]
+	var answer signapi.KeyList
 	if err := r.Get(ctx, "/api/v1/sign/keys", &answer); err != nil {
 		return nil, err
 	}

@@ -65,7 +65,7 @@ func rolesCommand() *cobra.Command {
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var list sshapi.RoleList
-		return v.Show(c, sshapi.RolesPath, &list, func(w io.Writer) {
+		return v.Show(c, sshapi.ListRoles.Path, &list, func(w io.Writer) {
 			client.Row(w, "CA", "TYPE", "ROLE", "PRINCIPALS", "TTL", "REQUESTERS", "KEY")
 			for _, r := range list.Roles {
 				var who []string
@@ -104,7 +104,7 @@ func inviteCommand() *cobra.Command {
 		body.Names = sshclient.Split(args)
 		body.Lifetime = int64(lifetime / time.Second)
 		var raw json.RawMessage
-		if err := v.API.Post(c.Context(), sshapi.InvitationsPath, body, &raw); err != nil {
+		if err := v.API.Post(c.Context(), sshapi.InviteHost.Path, body, &raw); err != nil {
 			return err
 		}
 
@@ -148,7 +148,7 @@ func listCommand() *cobra.Command {
 		}
 
 		var list sshapi.CertificateList
-		return v.List(c, sshapi.CertificatesPath, q, "certificates", limit, &list, func(w io.Writer) { printList(w, list.Certificates) })
+		return v.List(c, sshapi.SignKey.Path, q, "certificates", limit, &list, func(w io.Writer) { printList(w, list.Certificates) })
 	}
 
 	v.Flags(c)
@@ -187,7 +187,7 @@ func showCommand() *cobra.Command {
 		isSerial := err == nil
 		query := url.Values{"q": {word}, "expired": {strconv.FormatBool(isSerial)}}
 		listing := client.Listing[sshapi.Certificate]{
-			Noun: "SSH certificate", Path: sshapi.CertificatesPath, Member: "certificates", Print: printList,
+			Noun: "SSH certificate", Path: sshapi.SignKey.Path, Member: "certificates", Print: printList,
 		}
 
 		found, err := listing.Only(c, &v.API, word, query, func(one sshapi.Certificate) bool {
@@ -259,7 +259,7 @@ func revokeCommand() *cobra.Command {
 
 func revoke(c *cobra.Command, r *client.Remote, body sshapi.RevokeRequest) error {
 	var done sshapi.Revocation
-	if err := r.Post(c.Context(), sshapi.RevokePath, body, &done); err != nil {
+	if err := r.Post(c.Context(), sshapi.Revoke.Path, body, &done); err != nil {
 		return err
 	}
 

@@ -147,7 +147,8 @@ func revokeCommand() *cobra.Command {
 		if reason == "" {
 			return exit.Errorf(exit.Usage, "give --reason; it is recorded in the audit log")
 		}
-		if err := r.Post(c.Context(), "/api/v1/auth/revoke", adminapi.RevokeTokens{Scope: args[0], Reason: reason}, &struct{}{}); err != nil {
+		if err := r.Post(c.Context(), "/api/v1/auth/revoke", adminapi.RevokeTokens{Scope: args[0], Reason: reason},
+			&struct{}{}); err != nil {
 			return err
 		}
 		_, err := fmt.Fprintf(c.OutOrStdout(), "Any tokens of exactly %s are revoked. It can log in again.\n", plaintext.Visible(args[0]))
