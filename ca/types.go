@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
@@ -98,6 +99,11 @@ type Certificate struct {
 	Namesakes []string
 
 	leftOut func() certprofile.Omissions // set by Issue, which has request and certificate parsed
+}
+
+// Resource returns what a role must cover to act on the certificate.
+func (c *Certificate) Resource() rbac.Resource {
+	return rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}
 }
 
 // LeftOut returns what a CSR, given as DER, asked for and the certificate does not have.

@@ -2,14 +2,10 @@ package web
 
 import (
 	"fmt"
-	"strings"
 
 	"chancery/admin"
-	"chancery/admin/logins"
-	"chancery/admin/quorum"
 	"chancery/api"
 	"chancery/api/rbac"
-	"chancery/internal/plaintext"
 	"chancery/web/problem"
 )
 
@@ -21,14 +17,13 @@ func Principal(c Context) admin.Principal {
 	return p
 }
 
-// Requester returns how the caller is recorded in the ledger. The admin token was written this way before there was anybody
-// else.
-func Requester(c Context) string {
-	if p := Principal(c); p.Kind != admin.ByAdminToken {
-		return p.Requester()
-	}
-	return "api:" + quorum.AdminToken
+// Caller returns the requester with its address, for a service.
+func Caller(c Context) admin.Caller {
+	return admin.Caller{Principal: Principal(c), Address: ClientAddress(c)}
 }
+
+// Requester returns how the audit log names the caller.
+func Requester(c Context) string { return Principal(c).Actor() }
 
 // allow wraps a route's handler in its permission check.
 func (s *Server) allow(r Route) (Handler, error) {
@@ -92,50 +87,18 @@ func (s *Server) authorized(op api.Operation, next Handler) Handler {
 	}
 }
 
-// Forbidden is the problem for an authenticated caller who lacks a permission.
+// Forbidden is the error for an authenticated caller who lacks a permission.
 func Forbidden(p admin.Principal, needs rbac.Permission) error {
-	if p.NeedsPasskey(needs) {
-		return problem.New(problem.Forbidden, "with single sign-on you cannot submit requests, vote or grant access, whatever your roles; "+
-			"log in with a passkey, or ask an administrator to invite you: chancery people invite NAME")
-	}
-
-	atConsole := p
-	atConsole.Login = ""
-	atConsole.Stale = false
-
-	if !p.MaySome(needs) && atConsole.MaySome(needs) {
-		if needs == rbac.Vote {
-			return problem.New(problem.Forbidden, "a command-line login cannot vote; vote in the console, or with a CLI key")
-		}
-		return problem.New(problem.Forbidden,
-			"granting and revoking access needs a login from the last %.0f minutes; run chancery login", logins.FreshTime.Minutes())
-	}
-
-	var roles []string
-	for _, r := range needs.Roles() {
-		roles = append(roles, plaintext.Roles([]string{string(r)}))
-	}
-
-	return problem.New(problem.Forbidden, "%s lacks the permission %s here; roles that have it: %s",
-		p.Requester(), needs, strings.Join(roles, ", "))
+	return &admin.PermissionError{Principal: p, Needs: needs}
 }
 
 // Require checks the permission on one resource.
 func Require(c Context, needs rbac.Permission, on rbac.Resource) error {
-	if p := Principal(c); !p.May(needs, on) {
-		return Forbidden(p, needs)
-	}
-	return nil
+	return Principal(c).Require(needs, on)
 }
 
-// RequireRequester guards the requests to officers that need no permission to submit them: a certificate, a signature, a large
-// revocation. A user of single sign-on could be one of the officers who then vote.
-func RequireRequester(c Context) error {
-	if p := Principal(c); p.NeedsPasskey(rbac.Propose) {
-		return Forbidden(p, rbac.Propose)
-	}
-	return nil
-}
+// RequireRequester is [admin.Principal.RequireRequester] for the caller.
+func RequireRequester(c Context) error { return Principal(c).RequireRequester() }
 
 // ClientAddress returns the address that a request came from; no header can change it.
 func ClientAddress(c Context) string { return c.RealIP() }

@@ -67,7 +67,7 @@ func Choose(
 		q.Terms = append(terms, certsearch.Term{Not: true, Key: certsearch.ByState, Text: string(certsearch.Expired)},
 			certsearch.Term{Not: true, Key: certsearch.ByState, Text: string(certsearch.Revoked)})
 	}
-	q.Limit = 500
+	q.Limit = 501 // one page shows whether there are more than the 500 that the console counts at first
 	out.Query = q
 
 	for more := len(terms) > 0; more; more = q.Before != 0 {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"chancery/admin"
 	"chancery/ca/answer"
 	"chancery/ca/certsearch"
 	"chancery/feature"
@@ -65,6 +66,7 @@ var classes = map[answer.Class]Slug{
 // For turns any error into what the client is told.
 func For(err error) *Problem {
 	var p *Problem
+	var denied *admin.PermissionError
 	var inactive *hsmstore.InactiveError
 	var declined *refusal.Error
 	var search *certsearch.Error
@@ -73,6 +75,8 @@ func For(err error) *Problem {
 	switch {
 	case errors.As(err, &p):
 		return p
+	case errors.As(err, &denied):
+		return forbidden(denied.Principal, denied.Needs)
 	case errors.As(err, &inactive):
 		return New(HSMConflict, "%s", inactive.Error())
 	case errors.As(err, &declined):

@@ -71,7 +71,7 @@ type bulkFailure struct {
 // revocableCheck returns a function that says, in an error meant for the user, why the user may not revoke a certificate.
 func (pg *Pages) revocableCheck(r *kit.Request) func(*ca.Certificate) error {
 	return func(f *ca.Certificate) error {
-		on := rbac.Resource{Issuer: f.Issuer, Profile: f.Profile}
+		on := f.Resource()
 		if !r.Session.Principal.May(rbac.ReadCertificates, on) || !r.Session.Principal.May(rbac.RevokeCertificates, on) {
 			return r.Forbidden(rbac.RevokeCertificates)
 		}

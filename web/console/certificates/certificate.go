@@ -73,7 +73,7 @@ func (pg *Pages) load(ctx context.Context, r *kit.Request, may rbac.Permission) 
 		return nil, kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 	}
 	found, err := pg.Inventory.Certificate(ctx, (&ca.Certificate{Serial: serial}).HexSerial())
-	if err == nil && !r.Session.Principal.May(may, rbac.Resource{Issuer: found.Issuer, Profile: found.Profile}) {
+	if err == nil && !r.Session.Principal.May(may, found.Resource()) {
 		return nil, r.Forbidden(may)
 	}
 	return found, err
@@ -101,7 +101,7 @@ func (pg *Pages) loadByPEM(ctx context.Context, r *kit.Request, text string) (*c
 		return nil, none
 	}
 	found, err := pg.Inventory.CertificateByDER(ctx, all[0])
-	if err == nil && !r.Session.Principal.May(rbac.RevokeCertificates, rbac.Resource{Issuer: found.Issuer, Profile: found.Profile}) {
+	if err == nil && !r.Session.Principal.May(rbac.RevokeCertificates, found.Resource()) {
 		return nil, r.Forbidden(rbac.RevokeCertificates)
 	}
 
@@ -149,7 +149,7 @@ func newCertificateData(v *kit.View, c *ca.Certificate) (certificateData, error)
 	}
 
 	for _, x := range []change{release, hold, revoke, date} {
-		if len(c.DER) > 0 && x.appliesTo(c) && v.MayOn(rbac.RevokeCertificates, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}) {
+		if len(c.DER) > 0 && x.appliesTo(c) && v.MayOn(rbac.RevokeCertificates, c.Resource()) {
 			d.May = append(d.May, x)
 		}
 	}

@@ -49,7 +49,7 @@ func newRow(v *kit.View, c *ca.Certificate) Row {
 	if c.Revoked != nil {
 		row.Reason, row.RevokedAt = reasonText(v, c.Revoked.Reason), v.Timestamp(c.Revoked.At)
 		row.NotAfter.Ago = "" // its end no longer matters
-		row.Replaceable = len(c.DER) > 0 && v.MayOn(rbac.IssueCertificates, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile})
+		row.Replaceable = len(c.DER) > 0 && v.MayOn(rbac.IssueCertificates, c.Resource())
 	}
 
 	if len(row.Short) > 16 {

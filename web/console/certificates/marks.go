@@ -30,7 +30,7 @@ var (
 )
 
 func (m mark) allows(v *kit.View, c *ca.Certificate) bool {
-	return v.MayOn(m.permission, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}) && (m.state == "" || c.Is(m.state, v.Now))
+	return v.MayOn(m.permission, c.Resource()) && (m.state == "" || c.Is(m.state, v.Now))
 }
 
 func (m mark) query(v *kit.View, text string) (ca.Query, error) {
@@ -214,7 +214,7 @@ func (pg *Pages) addCare(ctx context.Context, v *kit.View, d *certificateData, c
 		Lapsed:     c.Is(certsearch.Lapsed, v.Now) && d.RenewedBy == "",
 		KeyUnsaved: slices.ContainsFunc(unsaved, func(u *ca.Certificate) bool { return u.Done == c.Done }),
 		MayIssue:   ownership.allows(v, c),
-		MayRevoke:  v.MayOn(rbac.RevokeCertificates, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}),
+		MayRevoke:  v.MayOn(rbac.RevokeCertificates, c.Resource()),
 		Itself:     serialSearch(c.Serial), OfKey: "key:" + d.SPKI,
 	}
 

@@ -130,7 +130,7 @@ func (pg *Pages) renewals(ctx context.Context, v *kit.View, found *ca.Certificat
 			}
 
 			// the same names may be another issuer's
-			if !v.MayOn(rbac.ReadCertificates, rbac.Resource{Issuer: at.Issuer, Profile: at.Profile}) {
+			if !v.MayOn(rbac.ReadCertificates, at.Resource()) {
 				break
 			}
 

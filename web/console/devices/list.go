@@ -104,7 +104,7 @@ func (pg *Pages) search(r *kit.Request, v *kit.View, d listData, provisioners []
 func actsOn(v *kit.View, c *ca.Certificate, name string) []kit.ActionLink {
 	acts := []kit.ActionLink{{Text: v.Lang.Text("devices.history"), To: urls.Certificates.Search(`"`+name+`"`, 0)}}
 
-	on := rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}
+	on := c.Resource()
 	if c.Is(certsearch.Good, v.Now) && v.MayOn(rbac.RevokeCertificates, on) {
 		revoke := urls.Certificates.Change("revoke", c.Serial)
 		acts = append(acts, kit.ActionLink{Text: v.Lang.Text("revoke.button"), To: revoke, Danger: true})

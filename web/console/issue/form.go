@@ -260,7 +260,7 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues,
 
 func mayRevoke(r *kit.Request, c *ca.Certificate) bool {
 	return !c.Is(certsearch.Revoked, r.Site.Now()) &&
-		r.Session.Principal.May(rbac.RevokeCertificates, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile})
+		r.Session.Principal.May(rbac.RevokeCertificates, c.Resource())
 }
 
 // formPage is GET /console/certificates/new, and renew and reissue of a certificate.

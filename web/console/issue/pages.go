@@ -112,7 +112,7 @@ func (pg *Pages) pathCertificate(r *kit.Request) (*ca.Certificate, *x509.Certifi
 	if err != nil {
 		return nil, nil, err
 	}
-	if !r.Session.Principal.May(rbac.IssueCertificates, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}) {
+	if !r.Session.Principal.May(rbac.IssueCertificates, c.Resource()) {
 		return nil, nil, r.Forbidden(rbac.IssueCertificates)
 	}
 

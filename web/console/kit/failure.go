@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca/answer"
@@ -34,10 +35,17 @@ func (f Failure) Error() string { return strconv.Itoa(f.Status) + " " + f.Text }
 // AsFailure returns what the user may be told about an error. Unknown errors are "internal".
 func AsFailure(err error) Failure {
 	var f Failure
+	var denied *admin.PermissionError
 	var denial *refusal.Error
 	switch {
 	case errors.As(err, &f):
 		return f
+
+	case errors.As(err, &denied):
+		if denied.Principal.NeedsPasskey(denied.Needs) {
+			return Failure{Status: http.StatusForbidden, Text: "error.needsPasskey"}
+		}
+		return Failure{Status: http.StatusForbidden, Text: "error.forbidden"}
 
 	case errors.As(err, &denial):
 		switch denial.Code {
@@ -113,6 +121,10 @@ type errorData struct {
 // Fail answers with a page that says what went wrong and what to do. It never shows
 // the text of an error that is not made for people.
 func Fail(w http.ResponseWriter, r *Request, err error) {
+	if denied, ok := errors.AsType[*admin.PermissionError](err); ok {
+		err = r.Forbidden(denied.Needs) // adds the roles that would help, in the user's language
+	}
+
 	f := AsFailure(err)
 	if f.Status >= 500 {
 		r.Site.Log.Error("console request failed", "id", r.ID, "method", r.Method, "status", f.Status, "err", err)

@@ -8,6 +8,7 @@ import (
 	neturl "net/url"
 	"time"
 
+	"chancery/admin"
 	"chancery/web/bodies"
 )
 
@@ -73,4 +74,9 @@ func (r *Request) ClientAddr() string {
 		return a.String()
 	}
 	return ""
+}
+
+// Caller returns the signed-in user with the browser's address, for a service.
+func (r *Request) Caller() admin.Caller {
+	return admin.Caller{Principal: r.Session.Principal, Address: r.ClientAddr()}
 }

@@ -39,7 +39,7 @@ func (rd *Reader) certificateNames(ctx context.Context, v *kit.View, serial stri
 
 	// Adopted issuers can share a serial, and the name of the wrong certificate would mislead.
 	isAmbiguous := len(c.Namesakes) > 0
-	if isAmbiguous || !v.MayOn(rbac.ReadCertificates, rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}) {
+	if isAmbiguous || !v.MayOn(rbac.ReadCertificates, c.Resource()) {
 		return nil
 	}
 	return NamesOf(c)
