@@ -188,8 +188,8 @@ func TestRevocationOfSameKey(t *testing.T) {
 		"reason", "keyCompromise", "same_key", "yes"); w.Code != 303 {
 		t.Fatalf("revoking with the same key: status %d, want 303: %s", w.Code, w.Body)
 	}
-	if got := f.CA.Revocations(); len(got) != 2 || got[0].Serial != twin.Serial || got[1].Serial != c.Serial {
-		t.Errorf("the revocations are %+v, want the twin and then the certificate", got)
+	if got := f.CA.Revocations(); len(got) != 2 || got[0].Serial != c.Serial || got[1].Serial != twin.Serial {
+		t.Errorf("the revocations are %+v, want the certificate and then its twin", got)
 	}
 	if !strings.Contains(page, "Revoke 2 certificates") {
 		t.Error("the button counts one")

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"chancery/admin"
-	"chancery/admin/rbac"
+	"chancery/api/rbac"
 	"chancery/ca"
 	. "chancery/test/kit/webtest"
 )

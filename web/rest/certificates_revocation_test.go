@@ -101,11 +101,12 @@ func (breaking) RevokeFound(context.Context, revocation.BulkRequest, ca.Query) (
 	return revocation.BulkResult{Revoked: 1, SameKey: twins}, audit.ErrUnavailable
 }
 
+// Revoke records the named certificate, and fails at the others of its key.
 func (b breaking) Revoke(ctx context.Context, r revocation.Request) error {
-	if r.Serial != "4f2a" {
-		return audit.ErrUnavailable
+	if outcome := b.FakeCA.Revoke(ctx, r); r.Others == nil {
+		return outcome
 	}
-	return b.FakeCA.Revoke(ctx, r)
+	return audit.ErrUnavailable
 }
 
 // twins have the key of a certificate that is revoked.

@@ -27,7 +27,7 @@ func (s *servingCA) buildACME(ctx context.Context) (_ servedFeature, err error) 
 	faces := func(*consoleParts) ([]web.Face, []console.Face) {
 		api := []web.Face{
 			&acmerest.Face{Records: s.db.ACME(), Office: s.acme.Office},
-			&certificates.EarlyRenewal{Registry: s.authority.Registry, Inventory: s.authority.Inventory, Office: s.acme.Office},
+			&certificates.EarlyRenewal{RA: s.ra(), Registry: s.authority.Registry, Office: s.acme.Office},
 		}
 		return api, []console.Face{&acmepages.Pages{Records: s.db.ACME(), Office: s.acme.Office, Policies: s.policies.InForce}}
 	}

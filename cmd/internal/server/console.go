@@ -128,14 +128,10 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 			ACMEDirectory: s.cfg.PublicURL + "/acme/directory", First: s.firstUses(),
 		},
 		&certificates.Pages{
-			Inventory: s.authority.Inventory, Revoker: s.revoker, Report: s.authority.Archive.Report, SavedViews: views,
-			Ledger: entries, Drafts: drafts, Catalog: catalog, RevokeAlone: s.cfg.RevokeAloneLimit(),
-			OtherVersions: s.recalls().OtherVersions,
+			RA: s.ra(), Inventory: s.authority.Inventory, Report: s.authority.Archive.Report, SavedViews: views,
+			Ledger: entries, Drafts: drafts, Catalog: catalog,
 		},
-		&issue.Pages{
-			Registry: s.authority.Registry, Authority: s.authority, Certificate: s.authority.Inventory.Certificate,
-			Revoke: s.revoker.Revoke, Request: s.board.Show, Catalog: catalog, Drafts: drafts,
-		},
+		&issue.Pages{RA: s.ra(), Registry: s.authority.Registry, Catalog: catalog, Drafts: drafts},
 		&endpoints.Pages{Watcher: s.endpoints, Append: s.ledger.Append},
 		&algorithms.Pages{Report: s.algorithms.Report},
 		&hsms.Pages{

@@ -14,6 +14,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/cmd/internal/why"
 	"chancery/ops/descent"
+	"chancery/ops/ra"
 	"chancery/web"
 	"chancery/web/landing"
 	"chancery/web/manual"
@@ -55,6 +56,15 @@ func (s *servingCA) buildEdge(ctx context.Context, pages http.Handler, ofFeature
 	return err
 }
 
+// ra returns the registration authority, which has no state of its own.
+func (s *servingCA) ra() *ra.Service {
+	return &ra.Service{
+		Registry: s.authority.Registry, Authority: s.authority, Inventory: s.authority.Inventory, Archive: s.authority.Archive,
+		Revoker: s.revoker, Lists: s.revoker, Recalls: s.recalls(), Board: s.board, Credentials: s.credentials,
+		RevokeAlone: s.cfg.RevokeAloneLimit(),
+	}
+}
+
 // apiFaces lists the parts of the edge that belong to no feature.
 func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 	sorted := &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe}
@@ -63,15 +73,9 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 
 	return []web.Face{
 		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},
-		&certificates.Issuance{
-			Registry: s.authority.Registry, Inventory: s.authority.Inventory, Authority: s.authority,
-			Renewals: s.credentials, Board: s.board, Machines: s.machines, CfsslAuth: s.cfg.CfsslAuth,
-		},
-		&certificates.Search{Inventory: s.authority.Inventory, Sorted: sorted.Sorted},
-		&certificates.Revocation{
-			Inventory: s.authority.Inventory, Revoker: s.revoker, Selections: s.revoker,
-			Board: s.board, RevokeAlone: s.cfg.RevokeAloneLimit(), Preview: s.recalls().Preview,
-		},
+		&certificates.Issuance{RA: s.ra(), Registry: s.authority.Registry, Machines: s.machines, CfsslAuth: s.cfg.CfsslAuth},
+		&certificates.Search{RA: s.ra(), Inventory: s.authority.Inventory, Sorted: sorted.Sorted},
+		&certificates.Revocation{RA: s.ra()},
 		&certificates.BlockedKeys{Blocklist: s.revoker, OfOtherKinds: s.otherKinds.blockedKeys},
 		&hsms.Face{
 			Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift,

@@ -12,13 +12,13 @@ import (
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca/endpoint"
-	"chancery/ca/recall"
 	"chancery/cmd/features"
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/internal/event"
 	opskeys "chancery/ops/keys"
 	"chancery/ops/notices"
+	"chancery/ops/ra"
 	"chancery/ops/requests"
 	"chancery/test/fake/fakeprograms"
 	"chancery/test/fake/fakesealing"
@@ -104,10 +104,11 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 
 	catalog := f.catalog()
 	invitations := fakeprograms.DevicesAndHost{Devices: b.Devices}
-	revoker := struct {
-		*FakeCA
-		*FakeDrills
-	}{f.CA, b.Drills}
+	authority := &ra.Service{
+		Registry: fakeHierarchy{}, Authority: fakeAuthority{f: f}, Inventory: f.CA, Revoker: f.CA, Lists: b.Drills,
+		Archive: b.Drills, Recalls: fakeprograms.Recalls{}, Board: b.Board, RevokeAlone: b.RevokeAlone,
+	}
+
 	return []console.Face{
 		&signin.Pages{
 			Sessions: open, Board: b.Board, Enrolments: b.Enrolments, Provider: b.Provider, Secret: b.Secret,
@@ -120,17 +121,10 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			ACMEDirectory: b.ACMEDirectory, First: &overview.FirstUses{Signed: yes, Encrypted: yes},
 		},
 		&certificates.Pages{
-			Inventory: b.Certificates, Revoker: revoker, Report: b.Drills.Report, SavedViews: b.Sessions, Ledger: b.Ledger, Drafts: drafts,
-			Catalog: catalog, RevokeAlone: b.RevokeAlone,
-			OtherVersions: func(context.Context, [32]byte) ([]recall.Version, error) {
-				return []recall.Version{{KeyName: "release", Name: "release.v2", Signatures: 3, Last: time.Unix(1790000000, 0)}}, nil
-			},
+			RA: authority, Inventory: b.Certificates, Report: b.Drills.Report, SavedViews: b.Sessions, Ledger: b.Ledger, Drafts: drafts,
+			Catalog: catalog,
 		},
-		&issue.Pages{
-			Registry: fakeHierarchy{}, Authority: fakeAuthority{f}, Certificate: f.CA.Certificate, Revoke: f.CA.Revoke,
-			Request: b.Board.Show,
-			Catalog: catalog, Drafts: drafts,
-		},
+		&issue.Pages{RA: authority, Registry: fakeHierarchy{}, Catalog: catalog, Drafts: drafts},
 		&endpoints.Pages{
 			Watcher: &endpoint.Watcher{
 				Results: f.endpoints, Certificate: f.CA.CertificateByDER, Write: catalog.Write, Dial: noNetwork,

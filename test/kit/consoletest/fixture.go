@@ -46,6 +46,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/ops/health"
+	"chancery/ops/ra"
 	"chancery/sshca"
 	"chancery/test/fake/fakelogins"
 	"chancery/test/fake/fakeprograms"
@@ -60,6 +61,8 @@ const origin = "ca.example/ledger/5f1e0b7a9c3d2e41"
 
 // FakeCA keeps certificates in memory.
 type FakeCA struct {
+	ra.Revoker // for the methods that the console does not call
+
 	mu       sync.Mutex
 	Certs    []*ca.Certificate // oldest first
 	asked    []revocation.Request
@@ -118,7 +121,7 @@ func (f *FakeCA) Certificate(_ context.Context, serial string) (*ca.Certificate,
 		}
 	}
 
-	return nil, &refusal.Error{Code: refusal.NotFound, Field: "serial", Detail: "no certificate has the serial"}
+	return nil, f.Missing(serial)
 }
 
 func (f *FakeCA) Certificates(_ context.Context, q ca.Query) (p ca.Page, err error) {
@@ -178,7 +181,27 @@ func (f *FakeCA) Expiry(_ context.Context, from, until time.Time, _ []ca.Scope) 
 	return out, f.Err
 }
 
-func (f *FakeCA) Revoke(_ context.Context, r revocation.Request) error {
+func (f *FakeCA) Missing(string) error {
+	return &refusal.Error{Code: refusal.NotFound, Field: "serial", Detail: "no certificate has the serial"}
+}
+
+// Revoke revokes the named certificate, and then the others of its key if the request extends to them.
+func (f *FakeCA) Revoke(ctx context.Context, r revocation.Request) error {
+	if err := f.revokeOne(r); err != nil || r.Others == nil {
+		return err
+	}
+
+	others, err := f.SameKey(ctx, Must(f.Certificate(ctx, r.Serial)))
+	for _, other := range others {
+		if r.Others(other) == nil {
+			next := revocation.Request{Issuer: other.Issuer, Serial: other.Serial, Reason: r.Reason, Since: r.Since}
+			err = errors.Join(err, f.revokeOne(next))
+		}
+	}
+	return err
+}
+
+func (f *FakeCA) revokeOne(r revocation.Request) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 

@@ -19,6 +19,8 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/endpoint"
 	"chancery/ops/algorithms"
+	"chancery/ops/ra"
+	"chancery/test/fake/fakeprograms"
 )
 
 // fakeCatalog sorts the fixture's certificates. The SQL behind the real one is tested in dbstore, and both together in ./test.
@@ -143,7 +145,15 @@ func (fakeHierarchy) IssuerFor(_ context.Context, _, issuer string) string {
 }
 
 // fakeAuthority answers every request with the fixture's second certificate.
-type fakeAuthority struct{ f *Fixture }
+type fakeAuthority struct {
+	ra.Authority // for the methods that the console does not call
+
+	f *Fixture
+}
+
+func (fakeAuthority) Admit(_ context.Context, r ca.Request) (*certprofile.Profile, error) {
+	return fakeprograms.Admit(shippedProfiles(), r)
+}
 
 func (fakeAuthority) Preview(_ context.Context, _ string, _ []byte, r ca.Request) (*ca.Preview, error) {
 	return &ca.Preview{Issuer: r.Issuer}, nil

@@ -117,6 +117,10 @@ func (f *FakeCA) Prepare(_ context.Context, r ca.Request) (*ca.Prepared, error) 
 	return &ca.Prepared{}, nil
 }
 
+func (*FakeCA) Admit(context.Context, ca.Request) (*certprofile.Profile, error) {
+	return nil, errors.ErrUnsupported
+}
+
 func (*FakeCA) ProfileOfCAs(context.Context, string) *certprofile.Profile { return nil }
 
 func (f *FakeCA) IssuerFor(_ context.Context, profile, issuer string) string {

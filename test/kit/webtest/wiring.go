@@ -14,12 +14,12 @@ import (
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/credential"
-	"chancery/ca/recall"
 	"chancery/cmd/features"
 	"chancery/enrol/devices"
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/ops/algorithms"
+	"chancery/ops/ra"
 	"chancery/signing/examine"
 	"chancery/test/fake/fakelogins"
 	"chancery/test/fake/fakeprograms"
@@ -105,7 +105,7 @@ type Parts struct {
 // One fake serves several faces.
 type (
 	Approvals interface {
-		certificates.Board
+		ra.Board
 		signingrest.Board
 		approvals.Board
 		officers.Board
@@ -117,7 +117,7 @@ type (
 		web.Machines
 	}
 	Drills interface {
-		certificates.Selections
+		ra.Lists
 		cas.Drills
 		cas.Archive
 	}
@@ -153,37 +153,30 @@ func (p Parts) NewServer() (*web.Server, error) {
 		PublicURL: p.PublicURL, PublicHTTPURL: p.PublicHTTPURL, Dev: p.Dev, Log: p.Log, GetCertificate: p.GetCertificate,
 	}
 
+	authority := &ra.Service{
+		Registry: role[ra.Registry](p.CA), Authority: role[ra.Authority](p.CA), Inventory: role[ra.Inventory](p.CA),
+		Revoker: role[ra.Revoker](p.CA), Lists: p.Drills, Archive: p.Drills, Recalls: fakeprograms.Recalls{}, Board: p.Approvals,
+		Credentials: credentials, RevokeAlone: p.RevokeAlone,
+	}
+
 	return web.New(cfg,
 		&web.Mount{Prefix: "/acme/", Handler: p.ACME},
 		&web.Mount{Prefix: "/console/", Handler: p.Console, Pages: true},
-		&certificates.Issuance{
-			Registry:  role[certificates.Registry](p.CA),
-			Inventory: role[certificates.Inventory](p.CA),
-			Authority: role[certificates.Authority](p.CA),
-			Renewals:  credentials,
-			Board:     p.Approvals, Machines: p.Machines, CfsslAuth: p.CfsslAuth,
-		},
+		&certificates.Issuance{RA: authority, Registry: role[certificates.Registry](p.CA), Machines: p.Machines, CfsslAuth: p.CfsslAuth},
 		&certificates.Search{
+			RA:        authority,
 			Inventory: role[certificates.Inventory](p.CA),
 			Sorted:    func(context.Context, ca.Query, catalog.Order) (ca.Page, error) { return ca.Page{}, catalog.ErrTooMany },
 		},
-		&certificates.Revocation{
-			Inventory: role[certificates.Inventory](p.CA), Revoker: role[certificates.Revoker](p.CA), Selections: p.Drills,
-			Board: p.Approvals, RevokeAlone: p.RevokeAlone,
-			Preview: func(context.Context, recall.Request) (*recall.Preview, error) {
-				one := recall.Signature{Entry: 7, At: time.Unix(1790000000, 0), Op: audit.OpCode, Requester: "machine:ci", File: "a.exe"}
-				requesters := []recall.Requester{{Name: one.Requester, Signatures: 1}}
-				return &recall.Preview{Signed: &recall.Signed{Total: 1, Requesters: requesters, Newest: []recall.Signature{one}}}, nil
-			},
-		},
+		&certificates.Revocation{RA: authority},
 		&certificates.BlockedKeys{
 			Blocklist:    role[certificates.Blocklist](p.CA),
 			OfOtherKinds: func(context.Context) ([]api.BlockedKey, error) { return nil, nil },
 		},
 		&certificates.EarlyRenewal{
-			Registry:  role[certificates.Registry](p.CA),
-			Inventory: role[certificates.Inventory](p.CA),
-			Office:    role[certificates.Office](p.Office),
+			Registry: role[certificates.Registry](p.CA),
+			RA:       authority,
+			Office:   role[certificates.Office](p.Office),
 		},
 		&acmerest.Face{Records: role[acmerest.Records](p.Office), Office: role[acmerest.Office](p.Office)},
 		&hsms.Face{

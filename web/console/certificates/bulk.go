@@ -14,7 +14,8 @@ import (
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
-	"chancery/ca/revocation"
+	"chancery/internal/refusal"
+	"chancery/ops/ra"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -45,7 +46,7 @@ type bulkData struct {
 	Officers      bool   // so many that officers must approve
 	CannotRequest bool   // … and the user cannot submit a request
 	Asked         string // ID of the submitted request
-	chosen        revocation.Chosen
+	selection     *ra.Selection
 }
 
 // bulkDone is the result.
@@ -68,58 +69,50 @@ type bulkFailure struct {
 	Why    kit.Untrusted
 }
 
-// revocableCheck returns a function that says, in an error meant for the user, why the user may not revoke a certificate.
-func (pg *Pages) revocableCheck(r *kit.Request) func(*ca.Certificate) error {
-	return func(f *ca.Certificate) error {
-		on := f.Resource()
-		if !r.Session.Principal.May(rbac.ReadCertificates, on) || !r.Session.Principal.May(rbac.RevokeCertificates, on) {
-			return r.Forbidden(rbac.RevokeCertificates)
-		}
-		if len(f.DER) == 0 { // of another CA: the serial is all that is known
-			return kit.Failure{Status: http.StatusConflict, Text: "error.refused"}
-		}
-
-		of, err := f.OfCA()
-		if of {
-			return kit.Failure{Status: http.StatusForbidden, Text: "error.needsOfficers"}
-		}
-
-		return err
+// notRevoked says why one result of a search was not revoked.
+func notRevoked(err error) kit.Failure {
+	switch {
+	case errors.As(err, &ra.UncountedError{}):
+		return kit.Failure{Text: "error.later"}
+	case refusal.Is(err, refusal.NeedsApproval):
+		return errNeedsOfficers
+	case refusal.Is(err, refusal.NotFound): // it is of another CA, and only the serial is known
+		return kit.Failure{Text: "error.refused"}
 	}
+	return kit.AsFailure(err)
 }
 
-// countRevocable counts the search results that the user may revoke.
-func (pg *Pages) countRevocable(ctx context.Context, v *kit.View, r *kit.Request, q string, most int) (d bulkData, err error) {
-	d = bulkData{Query: q}
-	find := func(ctx context.Context, q ca.Query) (ca.Page, error) {
-		q.Limit = bulkCountLimit + 1 // so that one page shows whether there are more
-		return pg.Inventory.Certificates(ctx, q)
-	}
-	d.chosen, err = revocation.Choose(ctx, find, q, ca.Query{At: v.Now, Within: ca.Revocable(r.Session.Principal)}, most,
-		pg.revocableCheck(r))
-	d.Number, d.TooMany, d.First, d.Shown = d.chosen.Number, d.chosen.More &&
-		most == bulkLimit, Rows(v, d.chosen.First), hex.EncodeToString(d.chosen.Digest[:])
-	d.Uncounted = d.chosen.More && !d.TooMany
-	d.Officers = pg.RevokeAlone > 0 && d.Number > pg.RevokeAlone
-	d.CannotRequest = d.Officers && r.Session.Officer.Name == ""
-
-	var bad *certsearch.Error
-	if errors.As(err, &bad) {
-		d.Bad, err = SearchError(v, bad), nil
-	}
-
+// countRevocable counts the search results that the user may revoke, up to a limit.
+func (pg *Pages) countRevocable(v *kit.View, r *kit.Request, q string, limit int) (bulkData, error) {
+	d := bulkData{Query: q, Line: v.Site.Shell.Command("cert revoke --search " + kit.ShellQuote(q) + " --cause superseded")}
 	for _, why := range allowedReasons {
 		d.Reasons = append(d.Reasons, kit.Choice{Value: why.String(), Text: reasonText(v, why)})
 	}
 
-	d.Line = v.Site.Shell.Command("cert revoke --search " + kit.ShellQuote(q) + " --cause superseded")
-	return d, err
+	selection, err := pg.RA.Select(r.Context(), r.Caller(), ra.Search{Text: q, At: v.Now, Limit: limit})
+	if bad, ok := errors.AsType[*certsearch.Error](err); ok {
+		d.Bad = SearchError(v, bad)
+		return d, nil
+	}
+	if err != nil {
+		return d, err
+	}
+
+	d.selection = selection
+	d.Number = selection.Number
+	d.First = Rows(v, selection.First)
+	d.Shown = hex.EncodeToString(selection.Digest[:])
+	d.TooMany = selection.More && limit == bulkLimit
+	d.Uncounted = selection.More && !d.TooMany
+	d.Officers = selection.NeedsApproval()
+	d.CannotRequest = d.Officers && v.NeedsPasskey()
+	return d, nil
 }
 
 // revokeFoundPage is GET /console/certificates/revoke: it changes nothing.
 func (pg *Pages) revokeFoundPage(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("certificates", "bulk.title", nil)
-	d, err := pg.countRevocable(r.Context(), v, r, strings.TrimSpace(r.URL.Query().Get("q")), bulkCountLimit)
+	d, err := pg.countRevocable(v, r, strings.TrimSpace(r.URL.Query().Get("q")), bulkCountLimit)
 	if err != nil {
 		return err
 	}
@@ -131,7 +124,7 @@ func (pg *Pages) revokeFoundPage(w http.ResponseWriter, r *kit.Request) error {
 func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("certificates", "bulk.title", nil)
 	// the usual time limit applies to the search
-	d, err := pg.countRevocable(r.Context(), v, r, strings.TrimSpace(r.Fields.Get("q")), bulkLimit)
+	d, err := pg.countRevocable(v, r, strings.TrimSpace(r.Fields.Get("q")), bulkLimit)
 	if err != nil {
 		return err
 	}
@@ -154,13 +147,9 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 		return again(http.StatusConflict)
 	}
 
-	if d.CannotRequest { // an OIDC user could be one of the officers who then vote
-		return r.Forbidden(rbac.Propose)
-	}
-
 	if d.Officers {
-		p := admin.RevokeManyParameters{Search: d.Query, Cause: allowedReasons[reason].String()}
-		if err := pg.Revoker.KeepChosen(r.Context(), &d.chosen, &p, r.Session.Principal.Requester(), r.ClientAddr()); err != nil {
+		p, err := d.selection.Draft(r.Context(), allowedReasons[reason])
+		if err != nil {
 			return err
 		}
 		r.Fields.Set("reason", r.Fields.Get("why")) // the justification, under its usual field name
@@ -171,27 +160,14 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 	defer cancel()
 
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bulkTime)) // on failure the server's deadline applies
-	may := pg.revocableCheck(r)
-	only := func(f *ca.Certificate) error {
-		if err := may(f); err != nil || d.chosen.Has(f) {
-			return err
-		}
-		return kit.Failure{Status: http.StatusConflict, Text: "error.later"} // issued just now
-	}
-
-	res, err := pg.Revoker.RevokeFound(ctx, revocation.BulkRequest{
-		Reason:    allowedReasons[reason],
-		Requester: r.Session.Principal.Requester(),
-		Client:    r.ClientAddr(),
-		May:       only,
-	}, d.chosen.Query)
+	res, err := d.selection.Revoke(ctx, allowedReasons[reason])
 	r.Site.Log.Info("certificates revoked at the console",
 		"id", r.ID, "search", d.Query, "revoked", res.Revoked, "failed", len(res.Failed), "remote", r.Addr(), "err", err)
 	d.Done = &bulkDone{Revoked: res.Revoked, Already: res.Already}
 
 	status := http.StatusOK
 	if err != nil {
-		if res.Revoked == 0 && len(res.SameKey) == 0 {
+		if res.Revoked == 0 && res.Exposed == 0 {
 			return err
 		}
 		why := kit.AsFailure(err)
@@ -207,18 +183,18 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 
 	var serials []string
 	for _, other := range res.SameKey {
-		if may(other) == nil && len(serials) < kit.PerPage {
+		if ra.MayRevoke(r.Session.Principal, other) == nil && len(serials) < kit.PerPage {
 			d.Done.SameKey, serials = append(d.Done.SameKey, newRow(v, other)), append(serials, other.Serial)
 		}
 	}
 
-	d.Done.Exposed, d.Done.Search = len(res.SameKey), serialSearch(serials...)
+	d.Done.Exposed, d.Done.Search = res.Exposed, serialSearch(serials...)
 	for _, why := range res.Unpublished {
 		d.Done.Unpublished = append(d.Done.Unpublished, kit.Untrusted(why))
 	}
 
 	for _, f := range res.Failed {
-		why := kit.AsFailure(f.Err)
+		why := notRevoked(f.Err)
 		text := kit.Untrusted(v.Lang.Text(why.Text))
 		if why.Detail != "" {
 			text += kit.Untrusted(" " + v.Lang.Message(string(why.Detail)))
@@ -235,7 +211,13 @@ func (pg *Pages) askRevocation(w http.ResponseWriter, r *kit.Request) error {
 	if r.Fields.Get("action") != admin.RevokeMany {
 		return kit.ErrBadForm
 	}
-	if err := pg.checkListOwner(r); err != nil {
+
+	var draft admin.RevokeManyParameters
+	parameters, err := hex.DecodeString(r.Fields.Get("parameters"))
+	if err != nil || json.Unmarshal(parameters, &draft) != nil {
+		return kit.ErrBadForm
+	}
+	if err := pg.RA.CheckRevocationDraft(r.Context(), r.Session.Principal, draft); err != nil {
 		return err
 	}
 
@@ -245,26 +227,6 @@ func (pg *Pages) askRevocation(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	return pg.showRequested(w, r, a)
-}
-
-// checkListOwner refuses a request for a list made by another user, who may be allowed to revoke different certificates.
-func (pg *Pages) checkListOwner(r *kit.Request) error {
-	var p admin.RevokeManyParameters
-	parameters, err := hex.DecodeString(r.Fields.Get("parameters"))
-	if err != nil || json.Unmarshal(parameters, &p) != nil {
-		return kit.ErrBadForm
-	}
-
-	kept, err := pg.Report(r.Context(), p.List)
-	if err != nil {
-		return err
-	}
-	list, err := revocation.ReadChosen(kept)
-	if err == nil && list.By != r.Session.Principal.Requester() {
-		err = r.Forbidden(rbac.RevokeCertificates)
-	}
-
-	return err
 }
 
 // showRequested says that officers were asked: not everybody who may revoke may look at requests.

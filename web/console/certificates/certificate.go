@@ -14,6 +14,7 @@ import (
 	"chancery/ca"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
+	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -96,15 +97,10 @@ func (pg *Pages) loadByPEM(ctx context.Context, r *kit.Request, text string) (*c
 		return nil, none
 	}
 
-	all, err := certfile.Certificates([]byte(text))
-	if err != nil {
+	found, err := pg.RA.FindByFile(ctx, r.Session.Principal, text)
+	if refusal.Is(err, refusal.Invalid) {
 		return nil, none
 	}
-	found, err := pg.Inventory.CertificateByDER(ctx, all[0])
-	if err == nil && !r.Session.Principal.May(rbac.RevokeCertificates, found.Resource()) {
-		return nil, r.Forbidden(rbac.RevokeCertificates)
-	}
-
 	return found, err
 }
 

@@ -1,6 +1,6 @@
 // Package certificates is the console's certificate inventory: search, saved searches, details, downloads, and revocation of
-// one certificate or of all search results. A role can be limited to an issuer or profile, so handlers check the permission on
-// each certificate. A revocation form repeats a digest of what the page showed, and nothing else is revoked.
+// one certificate or of all search results. Package ra decides who may revoke what. A revocation form repeats a digest of
+// what the page showed, and nothing else is revoked.
 package certificates
 
 import (
@@ -14,8 +14,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
-	"chancery/ca/recall"
-	"chancery/ca/revocation"
+	"chancery/ops/ra"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -33,8 +32,6 @@ type Inventory interface {
 	// Certificate finds a certificate by its serial in lower-case hex, or refuses
 	// with ca.NotFound.
 	Certificate(ctx context.Context, serial string) (*ca.Certificate, error)
-	// CertificateByDER finds one by its bytes, even if the database has lost it, or refuses with ca.NotFound.
-	CertificateByDER(ctx context.Context, der []byte) (*ca.Certificate, error)
 	// SameKey finds the others that have the key of a certificate and are valid.
 	SameKey(ctx context.Context, c *ca.Certificate) ([]*ca.Certificate, error)
 	// Certificates finds certificates, newest first. Errors: *certsearch.Error.
@@ -45,19 +42,6 @@ type Inventory interface {
 	Expiry(ctx context.Context, from, until time.Time, within []ca.Scope) ([]ca.ExpiryCount, error)
 	// Evidence returns the evidence for an issuance, or audit.ErrNotFound if none was recorded.
 	Evidence(ctx context.Context, c *ca.Certificate) (audit.Evidence, error)
-}
-
-// Revoker is the part of the CA that revokes.
-type Revoker interface {
-	// Revoke returns nil only once the revocation is durable. A certificate that is
-	// revoked already is a *refusal.Error with ca.AlreadyRevoked.
-	Revoke(ctx context.Context, r revocation.Request) error
-	// RevokeFound revokes what a search finds.
-	RevokeFound(ctx context.Context, r revocation.BulkRequest, q ca.Query) (revocation.BulkResult, error)
-	// Release ends a hold, durably. A certificate that is not on hold is a *refusal.Error with ca.NotHeld.
-	Release(ctx context.Context, r revocation.ReleaseRequest) error
-	// KeepChosen stores a list of certificates for a revocation request, and fills in p to refer to it.
-	KeepChosen(ctx context.Context, c *revocation.Chosen, p *admin.RevokeManyParameters, by, client string) error
 }
 
 // SavedViews keeps named searches; package dbstore/sessions has one.
@@ -73,16 +57,12 @@ type SavedViews interface {
 type Pages struct {
 	Inventory Inventory
 	Catalog   *catalog.Catalog
-	Revoker   Revoker
+	RA        *ra.Service
 	// Report finds the report of a ledger entry.
-	Report      func(ctx context.Context, entry uint64) (*ca.ReportRecord, error)
-	SavedViews  SavedViews
-	Ledger      *ledger.Reader
-	Drafts      *approvals.Drafts
-	RevokeAlone int // how many certificates one person may revoke at once without approval; 0: any number
-
-	// OtherVersions is [recall.Service.OtherVersions].
-	OtherVersions func(ctx context.Context, key [32]byte) ([]recall.Version, error)
+	Report     func(ctx context.Context, entry uint64) (*ca.ReportRecord, error)
+	SavedViews SavedViews
+	Ledger     *ledger.Reader
+	Drafts     *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"chancery/internal/crlentry"
 	"chancery/internal/period"
 	"chancery/internal/refusal"
+	"chancery/ops/ra"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -29,6 +29,8 @@ const (
 	release change = "release" // of a hold
 	date    change = "date"    // the compromise of one that is revoked
 )
+
+var errNeedsOfficers = kit.Failure{Status: http.StatusForbidden, Text: "error.needsOfficers"}
 
 // changeForm is what was typed into the form of a change, if it is shown again.
 type changeForm struct {
@@ -109,18 +111,6 @@ func (pg *Pages) loadForChange(ctx context.Context, r *kit.Request, x change, te
 	return found, err
 }
 
-// sameKey lists the other certificates with the same key that the user may revoke.
-func (pg *Pages) sameKey(ctx context.Context, r *kit.Request, of *ca.Certificate) (out []*ca.Certificate, err error) {
-	all, err := pg.Inventory.SameKey(ctx, of)
-	may := pg.revocableCheck(r)
-	for _, o := range all {
-		if may(o) == nil {
-			out = append(out, o)
-		}
-	}
-	return out, err
-}
-
 // WithSameKey is how many certificates a revocation for key compromise covers.
 func (d certificateData) WithSameKey() int { return len(d.SameKey) + 1 }
 
@@ -160,7 +150,7 @@ func (pg *Pages) showChange(w http.ResponseWriter, r *kit.Request, status int, x
 			d.Reasons = append(d.Reasons, kit.Choice{Value: why.String(), Text: reasonText(v, why), Chosen: why.String() == form.Reason})
 		}
 
-		others, err := pg.sameKey(r.Context(), r, found)
+		others, err := pg.RA.RevocableWithKey(r.Context(), r.Session.Principal, found)
 		if err != nil {
 			return err
 		}
@@ -189,16 +179,12 @@ type versionRow struct {
 // otherVersions lists the other versions of a certificate's key that have signed, for a user who may read the ledger. A failure is
 // only logged, since it must not keep a stolen key valid.
 func (pg *Pages) otherVersions(r *kit.Request, v *kit.View, of *ca.Certificate) (rows []versionRow) {
-	if !r.Session.Principal.May(rbac.ReadLedger, rbac.Resource{}) {
-		return nil
-	}
-
 	cert, err := certfile.Parse(of.DER)
 	if err != nil {
 		return nil
 	}
 
-	others, err := pg.OtherVersions(r.Context(), ca.KeyOf(cert))
+	others, err := pg.RA.OtherVersions(r.Context(), r.Session.Principal, ca.KeyOf(cert))
 	if err != nil {
 		r.Site.Log.Warn("the other versions of a key cannot be listed", "id", r.ID, "serial", of.Serial, "err", err)
 	}
@@ -233,8 +219,8 @@ func (pg *Pages) applyChange(x change) kit.Handler {
 			}
 		} else if cert, err := certfile.Parse(found.DER); err != nil {
 			return fmt.Errorf("reading stored certificate %s: %w", found.Serial, err)
-		} else if cert.IsCA {
-			return kit.Failure{Status: http.StatusForbidden, Text: "error.needsOfficers"}
+		} else if cert.IsCA { // the page has no form for any CA, not even for a short-lived one
+			return errNeedsOfficers
 		}
 
 		why, form := readChange(r, x, found)
@@ -242,20 +228,19 @@ func (pg *Pages) applyChange(x change) kit.Handler {
 			return pg.showChange(w, r, http.StatusUnprocessableEntity, x, found, form)
 		}
 
+		var revoked ra.Revoked
 		if x == release {
-			err = pg.Revoker.Release(ctx, revocation.ReleaseRequest{
-				Issuer:    found.Issuer,
-				Serial:    found.Serial,
-				Requester: r.Session.Principal.Requester(),
-				Client:    r.ClientAddr(),
-			})
+			err = pg.RA.Release(ctx, r.Caller(), found)
 		} else {
-			err = pg.revokeWithSameKey(ctx, r, found, why)
+			sameKey := r.Fields.Get("same_key") == "yes"
+			revoked, err = pg.RA.Revoke(ctx, r.Caller(), found, ra.Revocation{Reason: why.Reason, Since: why.Since, SameKey: sameKey})
 		}
 
-		var denial *refusal.Error
-		if errors.As(err, &denial) && (denial.Code == refusal.AlreadyRevoked || denial.Code == refusal.NotHeld) { // somebody was faster
+		if somebodyWasFaster := err == nil && revoked.Already || refusal.Is(err, refusal.NotHeld); somebodyWasFaster {
 			return kit.Redirect(w, urls.Certificates.Show(found.Serial))
+		}
+		if refusal.Is(err, refusal.WrongState) { // the page of other refusals says that nothing was changed
+			return kit.Failure{Status: http.StatusConflict, Text: "error.partlyRevoked", Detail: kit.Untrusted(refusal.As(err).Detail)}
 		}
 		if err != nil {
 			return err
@@ -294,48 +279,4 @@ func readChange(r *kit.Request, x change, found *ca.Certificate) (why ca.Revocat
 	movesNothing := x == date && (since.IsZero() || !why.Replaces(found.Revoked))
 	form.BadSince = err != nil || movesNothing
 	return why, form
-}
-
-// revokeWithSameKey revokes a certificate, and with it all others of its key if that is compromised and the form asks for it, or gives
-// a date.
-func (pg *Pages) revokeWithSameKey(ctx context.Context, r *kit.Request, found *ca.Certificate, why ca.Revocation) error {
-	all := []*ca.Certificate{found}
-	wholeKey := why.Reason == ca.KeyCompromise && (r.Fields.Get("same_key") == "yes" || !why.Since.IsZero())
-	if wholeKey {
-		others, err := pg.sameKey(ctx, r, found)
-		if err != nil {
-			return err
-		}
-		all = append(others, found) // the one that is asked about comes last: until then the form can be sent again
-	}
-
-	var unpublished error
-	for _, one := range all {
-		ask := revocation.Request{
-			Issuer:    one.Issuer,
-			Serial:    one.Serial,
-			Reason:    why.Reason,
-			Since:     why.Since,
-			Requester: r.Session.Principal.Requester(),
-			Client:    r.ClientAddr(),
-		}
-		if one.Predecessor {
-			ask.Certificate = one.DER
-		}
-		if wholeKey && one == found {
-			ask.Others = pg.revocableCheck(r)
-		}
-
-		err := pg.Revoker.Revoke(ctx, ask)
-		if refusal.Is(err, refusal.WrongState) { // the page of other refusals says that nothing was changed
-			return kit.Failure{Status: http.StatusConflict, Text: "error.partlyRevoked", Detail: kit.Untrusted(refusal.As(err).Detail)}
-		}
-		if refusal.Is(err, refusal.Unpublished) {
-			unpublished = err
-		} else if err != nil && (one == found || !refusal.Is(err, refusal.AlreadyRevoked)) {
-			return err
-		}
-	}
-
-	return unpublished
 }

@@ -110,10 +110,12 @@ func (pg *Pages) requestPage(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrNotFound
 	}
 
-	a, err := pg.Request(r.Context(), r.PathValue("id"))
+	a, err := pg.RA.OwnRequest(r.Context(), r.Session.Principal, r.PathValue("id"))
 	if err != nil {
 		return err
 	}
+
+	// Only a request that the user signed here can have its key in this browser.
 	if a.Asked.Action != admin.IssueCertificate || a.Asked.Requester != r.Session.Principal.Requester() {
 		return kit.ErrNotFound
 	}

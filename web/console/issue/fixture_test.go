@@ -27,7 +27,9 @@ import (
 	"chancery/ca/csr"
 	"chancery/ca/revocation"
 	"chancery/ca/san"
+	"chancery/ops/ra"
 	"chancery/ops/requests"
+	"chancery/test/fake/fakeprograms"
 	"chancery/web/bodies"
 	"chancery/web/console"
 	"chancery/web/console/approvals"
@@ -53,6 +55,9 @@ const (
 type fixture struct {
 	catalog.Storage    // only UnsavedKeys is called
 	approvals.Proposer // not called
+	ra.Authority       // only for forms
+	ra.Inventory       // only Certificate is called
+	ra.Revoker         // only Revoke is called
 
 	t       *testing.T
 	handler http.Handler
@@ -73,10 +78,13 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, roster: quorum.Roster{Version: 1, Officers: []quorum.Officer{{Name: "dan", Roles: roles}}}}
 	rosters := func(context.Context) (admin.History, error) { return admin.History{Base: f.roster}, nil }
 	pages := &issue.Pages{
-		Registry: f, Authority: f, Certificate: certificate, Revoke: f.revoke,
-		Request: func(context.Context, string) (*admin.Approval, error) { return f.request, nil },
-		Catalog: &catalog.Catalog{Storage: f, Describe: func([]ca.StoredCertificate) []*ca.Certificate { return nil }, Write: f.Write},
-		Drafts:  &approvals.Drafts{Board: f, Acts: func(string, []byte) ([]string, error) { return nil, errors.ErrUnsupported }},
+		RA: &ra.Service{
+			Registry: f, Authority: f, Inventory: f, Revoker: f, Board: f,
+			Lists: struct{ ra.Lists }{}, Archive: struct{ ra.Archive }{}, Recalls: fakeprograms.Recalls{},
+		},
+		Registry: f,
+		Catalog:  &catalog.Catalog{Storage: f, Describe: func([]ca.StoredCertificate) []*ca.Certificate { return nil }, Write: f.Write},
+		Drafts:   &approvals.Drafts{Board: f, Acts: func(string, []byte) ([]string, error) { return nil, errors.ErrUnsupported }},
 	}
 
 	config := console.Config{
@@ -125,22 +133,28 @@ func (*fixture) IssuerFor(_ context.Context, _, issuer string) string {
 	return cmp.Or(issuer, "issuing")
 }
 
-func (*fixture) Preview(context.Context, string, []byte, ca.Request) (*ca.Preview, error) {
-	return &ca.Preview{}, nil
+func (f *fixture) Admit(ctx context.Context, r ca.Request) (*certprofile.Profile, error) {
+	return fakeprograms.Admit(must(f.Profiles(ctx)), r)
 }
+
+func (*fixture) Preview(_ context.Context, _ string, _ []byte, r ca.Request) (*ca.Preview, error) {
+	return &ca.Preview{Issuer: r.Issuer}, nil
+}
+
+func (f *fixture) Show(context.Context, string) (*admin.Approval, error) { return f.request, nil }
 
 func (f *fixture) IssueOnce(ctx context.Context, _ ca.Request, once ca.Once) (*ca.Certificate, error) {
 	f.issued = append(f.issued, once)
-	return certificate(ctx, newSerial)
+	return f.Certificate(ctx, newSerial)
 }
 
-func (f *fixture) revoke(_ context.Context, r revocation.Request) error {
+func (f *fixture) Revoke(_ context.Context, r revocation.Request) error {
 	f.revoked = append(f.revoked, r)
 	return f.revokeErr
 }
 
-// certificate finds one for old.example under any serial.
-func certificate(_ context.Context, serial string) (*ca.Certificate, error) {
+// Certificate finds one for old.example under any serial.
+func (*fixture) Certificate(_ context.Context, serial string) (*ca.Certificate, error) {
 	key := must(csr.GenerateKey("P-256"))
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
 	return &ca.Certificate{

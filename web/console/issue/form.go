@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/certsearch"
@@ -19,6 +18,7 @@ import (
 	"chancery/internal/dn"
 	"chancery/internal/period"
 	"chancery/internal/refusal"
+	"chancery/ops/ra"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -167,29 +167,6 @@ type formData struct {
 	Problem    kit.Verbatim
 }
 
-// usableIssuers lists the issuers with which the user can get a certificate of a profile, the default first.
-func (pg *Pages) usableIssuers(r *kit.Request, p *certprofile.Profile, all []ca.IssuerInfo) (out []string) {
-	who := r.Session.Principal
-	if !p.For(certprofile.Requests) || !p.MayAsk(who.Requester()) {
-		return nil
-	}
-
-	defaultIssuer := pg.Registry.IssuerFor(r.Context(), p.Name, "")
-	for _, i := range all {
-		if i.Revoked || i.Closed || !who.May(rbac.IssueCertificates, rbac.Resource{Issuer: i.Name, Profile: p.Name}) {
-			continue
-		}
-		switch {
-		case i.Name == defaultIssuer:
-			out = slices.Insert(out, 0, i.Name)
-		case slices.Contains(p.Issuers, i.Name) || len(p.Issuers) == 0 && (!i.IsRoot() || i.Adopted):
-			out = append(out, i.Name)
-		}
-	}
-
-	return out
-}
-
 // newForm fills the form; earlier is nil for a new certificate.
 func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues, earlier *ca.Certificate) (formData, error) {
 	d := formData{formValues: values, Mode: m, To: urls.Issue.New(), Once: rand.Text()}
@@ -210,7 +187,7 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues,
 
 	var offered, attributes, withheld []string
 	for _, p := range profiles {
-		usable := pg.usableIssuers(r, p, issuers)
+		usable := pg.RA.UsableIssuers(r.Context(), r.Session.Principal, p, issuers)
 		if len(usable) == 0 {
 			continue
 		}
@@ -259,8 +236,7 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues,
 }
 
 func mayRevoke(r *kit.Request, c *ca.Certificate) bool {
-	return !c.Is(certsearch.Revoked, r.Site.Now()) &&
-		r.Session.Principal.May(rbac.RevokeCertificates, c.Resource())
+	return !c.Is(certsearch.Revoked, r.Site.Now()) && ra.MayRevoke(r.Session.Principal, c) == nil
 }
 
 // formPage is GET /console/certificates/new, and renew and reissue of a certificate.

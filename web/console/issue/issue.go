@@ -3,25 +3,23 @@ package issue
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json/v2"
-	"fmt"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
 
 	"chancery/admin"
-	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
-	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
+	"chancery/ops/ra"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -109,8 +107,9 @@ func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formVa
 		return err
 	}
 	asked.CSR = der
+	asked.Evidence = audit.Evidence{{Name: "request", Value: "the console, by " + r.Session.Principal.Requester()}}
 
-	req, needsApproval, err := pg.checkRequest(ctx, r, asked)
+	order, draft, err := pg.newOrder(ctx, r, asked)
 	if err != nil {
 		return err
 	}
@@ -121,16 +120,11 @@ func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formVa
 		}
 	}
 
-	if needsApproval {
-		p, err := req.ForOfficers(req.Issuer)
-		if err != nil {
-			return err
-		}
-		return pg.drafts().Show(w, r, "certificates", admin.IssueCertificate, p)
+	if draft != nil {
+		return pg.drafts().Show(w, r, "certificates", admin.IssueCertificate, draft)
 	}
 
-	requestID := sha256.Sum256(fmt.Appendf(nil, "console %q %q %x", req.Requester, r.Fields.Get("once"), req.Digest()))
-	c, err := pg.Authority.IssueOnce(ctx, req, ca.Once{Key: requestID, Body: requestID})
+	c, err := order.IssueForForm(ctx, asked, r.Fields.Get("once"))
 	if err != nil {
 		return err
 	}
@@ -142,10 +136,8 @@ func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formVa
 	}
 
 	if values.Revoke && mayRevoke(r, earlier) {
-		err := pg.Revoke(ctx, revocation.Request{
-			Issuer: earlier.Issuer, Serial: earlier.Serial, Reason: ca.Superseded, Requester: req.Requester, Client: req.Client,
-		})
-		if err != nil && !refusal.Is(err, refusal.AlreadyRevoked) { // the new key must still be downloaded
+		_, err := pg.RA.Revoke(ctx, r.Caller(), earlier, ra.Revocation{Reason: ca.Superseded})
+		if err != nil { // the new key must still be downloaded
 			r.Site.Log.Error("a reissued certificate could not be revoked", "id", r.ID, "serial", earlier.Serial, "err", err)
 			unrevoked = earlier.Serial
 		}
@@ -155,39 +147,18 @@ func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formVa
 	return kit.Redirect(w, urls.Issue.Download(c.Serial).With("left-out", leftOut, "unrevoked", unrevoked))
 }
 
-// checkRequest refuses what the user may not ask for. If officers must approve, it also refuses what could not be issued.
-func (pg *Pages) checkRequest(ctx context.Context, r *kit.Request, asked ca.Request) (req ca.Request, needsApproval bool, err error) {
-	who := r.Session.Principal
-	profile := asked.Profile
-
-	req = asked
-	req.Issuer = pg.Registry.IssuerFor(ctx, profile, asked.Issuer)
-	req.Requester = who.Requester()
-	req.Client = r.ClientAddr()
-	req.Evidence = audit.Evidence{{Name: "request", Value: "the console, by " + who.Requester()}}
-	if !who.May(rbac.IssueCertificates, rbac.Resource{Issuer: req.Issuer, Profile: profile}) {
-		return ca.Request{}, false, r.Forbidden(rbac.IssueCertificates)
-	}
-
-	all, err := pg.Registry.Profiles(ctx)
+// newOrder refuses what the user may not ask for. If officers must approve, it also returns the draft of the request to them.
+func (pg *Pages) newOrder(ctx context.Context, r *kit.Request, asked ca.Request) (*ra.Order, *admin.IssueParameters, error) {
+	order, err := pg.RA.NewOrder(ctx, r.Caller(), asked.Profile, asked.Issuer)
 	if err != nil {
-		return ca.Request{}, false, err
+		return nil, nil, err
 	}
 
-	at := slices.IndexFunc(all, func(p *certprofile.Profile) bool { return p.Name == profile && p.MayAsk(req.Requester) })
-	if at < 0 || all[at].Approval && who.Kind != admin.ByOfficer {
-		return ca.Request{}, false, refusal.New(refusal.BadProfile, "", "%s", r.Lang.Text("issue.badProfile"))
+	draft, err := order.Draft(ctx, asked)
+	if _, needsPasskey := errors.AsType[*admin.PermissionError](err); needsPasskey { // the form does not offer this profile
+		err = refusal.New(refusal.BadProfile, "", "%s", r.Lang.Text("issue.badProfile"))
 	}
-	if !all[at].Approval {
-		return req, false, nil
-	}
-
-	would, err := pg.Authority.Preview(ctx, profile, nil, req)
-	if err != nil {
-		return ca.Request{}, false, err
-	}
-
-	return req.Settled(would), true, nil
+	return order, draft, err
 }
 
 // keyOfRequest is the SHA-256 of a request's SPKI; zero if it cannot be read.
@@ -230,11 +201,11 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	req, needsApproval, err := pg.checkRequest(r.Context(), r, asked)
+	_, draft, err := pg.newOrder(r.Context(), r, asked)
 	if err != nil {
 		return err
 	}
-	if !needsApproval || p.Requester != req.Requester || p.Issuer != req.Issuer {
+	if draft == nil || p.Requester != draft.Requester || p.Issuer != draft.Issuer {
 		return kit.ErrBadForm
 	}
 

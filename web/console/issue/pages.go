@@ -12,13 +12,12 @@ import (
 	"embed"
 	"net/http"
 
-	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certprofile"
-	"chancery/ca/revocation"
 	"chancery/internal/certfile"
+	"chancery/ops/ra"
 	"chancery/web/console/approvals"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
@@ -34,26 +33,14 @@ var bundle = kit.NewBundle(files, certificates.Bundle)
 type Registry interface {
 	Profiles(ctx context.Context) ([]*certprofile.Profile, error)
 	Issuers(ctx context.Context) ([]ca.IssuerInfo, error)
-	// IssuerFor returns the issuer that would sign; issuer may be "".
-	IssuerFor(ctx context.Context, profile, issuer string) string
-}
-
-// Authority is the part of the CA that issues; *ca.Authority is one.
-type Authority interface {
-	Preview(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
-	// IssueOnce returns the same certificate if a request is repeated.
-	IssueOnce(ctx context.Context, r ca.Request, once ca.Once) (*ca.Certificate, error)
 }
 
 // Pages is this face of the console.
 type Pages struct {
-	Registry    Registry
-	Authority   Authority
-	Certificate func(ctx context.Context, serial string) (*ca.Certificate, error)
-	Revoke      func(ctx context.Context, r revocation.Request) error
-	Request     func(ctx context.Context, id string) (*admin.Approval, error)
-	Catalog     *catalog.Catalog
-	Drafts      *approvals.Drafts
+	Registry Registry
+	RA       *ra.Service
+	Catalog  *catalog.Catalog
+	Drafts   *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.
@@ -108,12 +95,12 @@ func (pg *Pages) pathCertificate(r *kit.Request) (*ca.Certificate, *x509.Certifi
 		return nil, nil, none
 	}
 
-	c, err := pg.Certificate(r.Context(), (&ca.Certificate{Serial: r.PathValue("serial")}).HexSerial())
+	c, err := pg.RA.Inventory.Certificate(r.Context(), (&ca.Certificate{Serial: r.PathValue("serial")}).HexSerial())
 	if err != nil {
 		return nil, nil, err
 	}
-	if !r.Session.Principal.May(rbac.IssueCertificates, c.Resource()) {
-		return nil, nil, r.Forbidden(rbac.IssueCertificates)
+	if err := r.Session.Principal.Require(rbac.IssueCertificates, c.Resource()); err != nil {
+		return nil, nil, err
 	}
 
 	x, err := certfile.Parse(c.DER)

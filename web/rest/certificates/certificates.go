@@ -1,18 +1,18 @@
 // Package certificates serves the routes that issue, find, revoke and renew certificates.
 //
-// Permissions on certificates can be limited to an issuer or a profile, so the handlers check them again for each one. A
-// certificate that the requester may not read gets the same response as one that does not exist.
+// The route table checks that the caller has a permission at all. Package ra checks it on each certificate.
 package certificates
 
 import (
 	"context"
 	"encoding/json/v2"
-	"iter"
+	"net/http"
+	"net/url"
+	"slices"
 	"time"
 
 	"chancery/admin"
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -37,60 +37,14 @@ type Blocklist interface {
 	BlockedKeys(ctx context.Context, before uint64, limit int) ([]ca.BlockedKey, error)
 }
 
-// Selections keeps the lists of certificates that officers decide on.
-type Selections interface {
-	// KeepChosen records the certificates that officers are asked to revoke, and completes p.
-	KeepChosen(ctx context.Context, c *revocation.Chosen, p *admin.RevokeManyParameters, by, client string) error
-}
-
-// Revoker revokes certificates and releases them from hold.
-type Revoker interface {
-	// Revoke returns nil only once the revocation is durable. A certificate that is already revoked is a *refusal.Error with
-	// refusal.AlreadyRevoked.
-	Revoke(ctx context.Context, r revocation.Request) error
-	// Release ends the hold of a certificate. Errors: *refusal.Error.
-	Release(ctx context.Context, r revocation.ReleaseRequest) error
-	// RevokeMany revokes certificates by their serials, RevokeKey those that have a key, which
-	// it blocks.
-	RevokeMany(ctx context.Context, r revocation.BulkRequest, serials iter.Seq2[string, error]) (revocation.BulkResult, error)
-	RevokeKey(ctx context.Context, r revocation.BulkRequest, key [32]byte) (revocation.BulkResult, error)
-	// RevokeFound revokes what a search finds.
-	RevokeFound(ctx context.Context, r revocation.BulkRequest, q ca.Query) (revocation.BulkResult, error)
-}
-
 // Machines are the programs that have access to the API.
 type Machines interface {
 	// ByMACKey is for clients that authenticate a request with admin.MACKey of their token.
 	ByMACKey(ctx context.Context, made func(key []byte) bool) (admin.Principal, error)
 }
 
-// Board is where officers decide. Access to a route decides nothing: only their signatures count.
-type Board interface {
-	// Propose returns once the proposal is durable and in the ledger.
-	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
-	// Room refuses when too many proposals are already pending.
-	Room(ctx context.Context, requester string) error
-	Show(ctx context.Context, id string) (*admin.Approval, error)
-}
-
-// Authority is the part of the CA that these routes use.
-type Authority interface {
-	// Prepare decides on a request and changes nothing. Errors: *refusal.Error.
-	Prepare(ctx context.Context, r ca.Request) (*ca.Prepared, error)
-	// IssueOnce is Prepare and Issue for a request that may be repeated.
-	IssueOnce(ctx context.Context, r ca.Request, o ca.Once) (*ca.Certificate, error)
-	// Issue returns a certificate only once it is durable and in the ledger.
-	Issue(ctx context.Context, p *ca.Prepared, with ca.Projections) (*ca.Certificate, error)
-	// ProfileOfCAs returns the active profile of that name if it is for CAs, or nil.
-	ProfileOfCAs(ctx context.Context, name string) *certprofile.Profile
-	// Preview decides as Prepare does, even under a profile that is not in force, and stores nothing.
-	Preview(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
-}
-
 // Registry knows the issuers and profiles in force.
 type Registry interface {
-	// IssuerFor names the issuer that would sign a request for a profile that names an issuer, or none ("").
-	IssuerFor(ctx context.Context, profile, issuer string) string
 	// Profile returns the active request profile of that name. Errors: *refusal.Error.
 	Profile(ctx context.Context, name string) (*certprofile.Profile, error)
 	// IssuerCertificate returns the certificate of an issuer, DER.
@@ -99,12 +53,6 @@ type Registry interface {
 
 // Inventory finds certificates that were issued.
 type Inventory interface {
-	// Certificate finds a certificate by its serial in any notation.
-	Certificate(ctx context.Context, serial string) (*ca.Certificate, error)
-	// Missing returns the error that Certificate gives for a serial that no certificate has.
-	Missing(serial string) error
-	// CertificateByDER finds a certificate, including one from the predecessor ledger.
-	CertificateByDER(ctx context.Context, der []byte) (*ca.Certificate, error)
 	// Evidence returns what a certificate is based on; audit.ErrNotFound: none was kept.
 	Evidence(ctx context.Context, c *ca.Certificate) (audit.Evidence, error)
 	// Certificates finds certificates, newest first. Errors: *certsearch.Error.
@@ -113,25 +61,18 @@ type Inventory interface {
 	Renewal(ctx context.Context, c *ca.Certificate) (ca.Renewal, error)
 	// Expiry counts the certificates that expire on each day of a period.
 	Expiry(ctx context.Context, from, until time.Time, within []ca.Scope) ([]ca.ExpiryCount, error)
-	// SameKey finds the others that have the key of a certificate and are valid.
-	SameKey(ctx context.Context, c *ca.Certificate) ([]*ca.Certificate, error)
 }
 
-// findReadable finds a certificate for the requester. One that they may not read gets the same response as one that does not
-// exist.
-func findReadable(ctx context.Context, c web.Context, inventory Inventory, serial string) (*ca.Certificate, error) {
-	found, err := inventory.Certificate(ctx, serial)
-	if err != nil {
-		return nil, err
-	}
-	if !web.Principal(c).May(rbac.ReadCertificates, resourceOf(found)) {
-		return nil, inventory.Missing(serial)
-	}
-	return found, nil
+func exactlyOne(given ...bool) bool {
+	first := slices.Index(given, true)
+	return first >= 0 && !slices.Contains(given[first+1:], true)
 }
 
-func resourceOf(c *ca.Certificate) rbac.Resource {
-	return rbac.Resource{Issuer: c.Issuer, Profile: c.Profile}
+func summariesOf(certs []*ca.Certificate) (out []api.Summary) {
+	for _, c := range certs {
+		out = append(out, summaryOf(c))
+	}
+	return out
 }
 
 func summaryOf(c *ca.Certificate) api.Summary {
@@ -174,4 +115,10 @@ func requestOf(a *admin.Approval) api.CertificateRequest {
 		out.Certificate = result.Certificate
 	}
 	return out
+}
+
+// accepted answers with a request that waits for the officers, and with the URL at which its requester can follow it.
+func accepted(c web.Context, site web.Site, request api.CertificateRequest) error {
+	c.Response().Header().Set("Location", site.Base+"/api/v1/certificate-requests/"+url.PathEscape(request.ID))
+	return web.WriteJSON(c, http.StatusAccepted, request)
 }

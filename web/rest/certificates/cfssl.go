@@ -12,7 +12,6 @@ import (
 	"github.com/cloudflare/cfssl/signer"
 
 	"chancery/admin"
-	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/web"
@@ -89,22 +88,14 @@ func (s *Issuance) cfsslSign(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
-	return s.cfsslIssue(c, web.Principal(c), web.Requester(c), body)
+	return s.cfsslIssue(c, web.Principal(c), body)
 }
 
-func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester string, body cfsslSignRequest) error {
-	profile := cmp.Or(body.Profile, cfsslProfile)
-	r := ca.Request{
-		Profile:   profile,
-		Issuer:    s.Registry.IssuerFor(c.Request().Context(), profile, body.Label),
-		Requester: requester,
-		Client:    web.ClientAddress(c),
-		NotBefore: body.NotBefore,
-		NotAfter:  body.NotAfter,
-		Evidence:  audit.Evidence{{Name: "request", Value: "cfssl sign by " + requester}},
-	}
-	if on := (rbac.Resource{Issuer: r.Issuer, Profile: r.Profile}); !who.May(rbac.IssueCertificates, on) {
-		return web.Forbidden(who, rbac.IssueCertificates)
+func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, body cfsslSignRequest) error {
+	by := admin.Caller{Principal: who, Address: web.ClientAddress(c)}
+	order, err := s.RA.NewOrder(c.Request().Context(), by, cmp.Or(body.Profile, cfsslProfile), body.Label)
+	if err != nil {
+		return err
 	}
 
 	if m := body.memberOfProfile(); m != "" {
@@ -112,7 +103,11 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester stri
 			At("/"+m, "")
 	}
 
-	var err error
+	r := ca.Request{
+		NotBefore: body.NotBefore,
+		NotAfter:  body.NotAfter,
+		Evidence:  audit.Evidence{{Name: "request", Value: "cfssl sign by " + who.Actor()}},
+	}
 	if r.CSR, err = web.ReadCSR(body.Request); err != nil {
 		return err
 	}
@@ -127,10 +122,15 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester stri
 	}
 	r.Choices.ReplaceNames = len(hosts) > 0
 
+	key, err := web.IdempotencyKey(c)
+	if err != nil {
+		return err
+	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
 
-	issued, err := s.issueFor(ctx, c, r)
+	issued, err := order.Issue(ctx, r, key)
 	if err != nil {
 		return err
 	}
@@ -176,5 +176,5 @@ func (s *Issuance) cfsslAuthSign(c web.Context) error {
 		return web.ExplainJSON(err, &in)
 	}
 
-	return s.cfsslIssue(c, who, who.Requester(), in)
+	return s.cfsslIssue(c, who, in)
 }

@@ -1,21 +1,17 @@
 package certificates
 
 import (
-	"context"
+	"cmp"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"net/http"
-	"slices"
 	"time"
 
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/ca"
-	"chancery/ca/certsearch"
 	"chancery/ca/recall"
 	"chancery/ca/revocation"
-	"chancery/internal/certfile"
+	"chancery/ops/ra"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -41,7 +37,7 @@ func (s *Revocation) preview(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
-	if err := checkSelection(c, body); err != nil {
+	if err := checkSelection(body); err != nil {
 		return err
 	}
 	if body.Limit < 0 || body.Limit > recall.MaxListed {
@@ -56,26 +52,10 @@ func (s *Revocation) preview(c web.Context) error {
 	ctx, stop := web.UntilHangUp(c)
 	defer stop()
 
-	keys, named, err := s.keysOf(ctx, c, body)
-	if err != nil {
-		return err
-	}
-
-	ask := recall.Request{
-		Keys:       keys,
-		Named:      named,
-		KeyName:    body.KeyName,
-		Except:     body.Except,
-		Since:      since,
-		MaySee:     func(f *ca.Certificate) bool { return web.Principal(c).May(rbac.ReadCertificates, resourceOf(f)) },
-		Signatures: web.Principal(c).May(rbac.ReadLedger, rbac.Resource{}),
-		Limit:      body.Limit,
-	}
-	if ask.Limit == 0 {
-		ask.Limit = defaultListed
-	}
-
-	found, err := s.Preview(ctx, ask)
+	found, err := s.RA.PreviewCompromise(ctx, web.Principal(c), ra.Compromise{
+		Serials: body.Serials, PublicKeys: body.Keys,
+		Request: recall.Request{KeyName: body.KeyName, Except: body.Except, Since: since, Limit: cmp.Or(body.Limit, defaultListed)},
+	})
 	if errors.Is(err, recall.ErrName) {
 		return problem.New(problem.BadParameter, "%s", err.Error()).At("/key_name", "")
 	}
@@ -83,9 +63,9 @@ func (s *Revocation) preview(c web.Context) error {
 		return err
 	}
 
-	out := recallOf(found)
+	out := recallOf(found.Preview)
 	out.Since = since.UTC()
-	out.SignedHidden = !ask.Signatures && found.KeysElsewhere < len(keys)
+	out.SignedHidden = found.SignaturesHidden
 	for _, v := range found.Versions {
 		switch {
 		case body.KeyName != "":
@@ -97,9 +77,8 @@ func (s *Revocation) preview(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
-// checkSelection checks that a preview names its keys in one way. A name needs the permission to revoke any certificate, and that to
-// read the ledger, which says which versions have signed.
-func checkSelection(c web.Context, body api.RecallRequest) error {
+// checkSelection checks that a preview names its keys in one way.
+func checkSelection(body api.RecallRequest) error {
 	n := len(body.Serials) + len(body.Keys)
 	byName := body.KeyName != ""
 	switch {
@@ -107,14 +86,8 @@ func checkSelection(c web.Context, body api.RecallRequest) error {
 		return problem.New(problem.BadParameter, "give 1 to %d serials and keys, or key_name", web.MaxSerials).At("/serials", "")
 	case !byName && len(body.Except) > 0:
 		return problem.New(problem.BadParameter, "except requires key_name").At("/except", "")
-	case !byName:
-		return nil
 	}
-
-	if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{}); err != nil {
-		return err
-	}
-	return web.Require(c, rbac.ReadLedger, rbac.Resource{})
+	return nil
 }
 
 func versionOf(v recall.Version) api.RecallVersion {
@@ -122,54 +95,6 @@ func versionOf(v recall.Version) api.RecallVersion {
 		KeyName: v.KeyName, Name: v.Name, Key: hex.EncodeToString(v.Key[:]),
 		Signatures: v.Signatures, Unsearched: v.Unsearched, Covered: v.Covered, Serials: v.Serials,
 	}
-}
-
-// keysOf returns the keys that a request names, each once, and the certificates by which it names them. Naming a key itself needs the
-// permission that revoking by key does.
-func (s *Revocation) keysOf(
-	ctx context.Context, c web.Context, body api.RecallRequest,
-) (keys [][32]byte, named []*ca.Certificate, err error) {
-	add := func(key [32]byte) {
-		if !slices.Contains(keys, key) {
-			keys = append(keys, key)
-		}
-	}
-
-	for _, text := range body.Keys {
-		if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{}); err != nil {
-			return nil, nil, err
-		}
-		key, err := certsearch.KeyOf(text)
-		if err != nil {
-			return nil, nil, err
-		}
-		add(key)
-	}
-
-	for _, text := range body.Serials {
-		found, err := findReadable(ctx, c, s.Inventory, text)
-		if err == nil {
-			err = web.Require(c, rbac.RevokeCertificates, resourceOf(found))
-		}
-		if err == nil {
-			err = found.Unique()
-		}
-		if err == nil {
-			err = requireEndEntity(found)
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-
-		cert, err := certfile.Parse(found.DER)
-		if err != nil {
-			return nil, nil, fmt.Errorf("reading stored certificate %s: %w", found.Serial, err)
-		}
-		add(ca.KeyOf(cert))
-		named = append(named, found)
-	}
-
-	return keys, named, nil
 }
 
 func recallOf(p *recall.Preview) api.Recall {

@@ -1,41 +1,27 @@
 package certificates
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"chancery/admin"
 	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/ca"
-	"chancery/ca/certsearch"
-	"chancery/ca/recall"
-	"chancery/ca/revocation"
-	"chancery/internal/certfile"
 	"chancery/internal/refusal"
-	"chancery/internal/serial"
+	"chancery/ops/ra"
 	"chancery/web"
 	"chancery/web/problem"
 )
 
 // Revocation revokes certificates, one or many, and releases them from hold.
 type Revocation struct {
-	Inventory   Inventory
-	Revoker     Revoker
-	Selections  Selections
-	Board       Board
-	RevokeAlone int // certificates of a search that one person may revoke at once; officers decide on more; 0: any number
-	Preview     func(context.Context, recall.Request) (*recall.Preview, error)
+	RA *ra.Service
 
 	site web.Site
 }
@@ -54,235 +40,86 @@ func (s *Revocation) Routes(site web.Site) []web.Route {
 // revoke handles POST /api/v1/certificates/{serial}/revoke. A second revocation answers with the first one's date and reason,
 // so that a client may repeat a request whose response it lost.
 func (s *Revocation) revoke(c web.Context) error {
-	if err := s.refuseBySerial(c); err != nil {
-		return err
-	}
-
 	var body api.RevokeRequest
-	if err := web.ReadJSON(c, &body); err != nil {
+	if err := s.readBody(c, &body); err != nil {
 		return err
 	}
-
-	reason, err := readReason(body.Reason)
+	why, err := readRevocation(body.Reason, body.SameKey, body.Since)
 	if err != nil {
 		return err
 	}
-	if body.SameKey && reason != ca.KeyCompromise {
-		return problem.New(problem.BadParameter, "same_key requires the reason keyCompromise").At("/same_key", "")
-	}
-
-	since, err := readSince(body.Since, reason)
-	if err != nil {
-		return err
-	}
-	wholeKey := body.SameKey || !since.IsZero()
 
 	ctx, cancel := web.Detach(c)
 	defer cancel()
 
-	found, shown, err := s.revocable(ctx, c, web.Param(c, "serial", ""), body.Certificate)
-	if err == nil {
-		err = web.Require(c, rbac.RevokeCertificates, resourceOf(found))
-	}
+	cert, byFile, err := s.RA.Identify(ctx, web.Principal(c), web.Param(c, "serial", ""), body.Certificate)
 	if err != nil {
 		return err
 	}
-	if err := requireEndEntity(found); err != nil {
-		return err
-	}
 
-	ask := revocation.Request{
-		Issuer:    found.Issuer,
-		Serial:    found.Serial,
-		Reason:    reason,
-		Requester: web.Requester(c),
-		Client:    web.ClientAddress(c),
-		Since:     since,
-	}
-	if found.Predecessor {
-		ask.Certificate = found.DER
-	}
-	if wholeKey {
-		ask.Others = s.mayRevoke(c)
-	}
-
-	outcome := s.Revoker.Revoke(ctx, ask)
-	if outcome != nil && !refusal.Is(outcome, refusal.AlreadyRevoked, refusal.Unpublished) {
-		return outcome
-	}
-
-	others, err := s.sameKey(ctx, c, found, reason, wholeKey)
+	revoked, err := s.RA.Revoke(ctx, web.Caller(c), cert, why)
+	others := summariesOf(revoked.StillValid)
 	if err != nil {
-		return withSameKey(err, others)
-	}
-	if refusal.Is(outcome, refusal.Unpublished) {
-		p := *problem.For(outcome)
-		p.SameKey, p.Already = others, revocation.WasRevoked(outcome)
-		return fmt.Errorf("%w: %w", &p, outcome)
+		return withOutcome(err, others, revoked.Already)
 	}
 
 	// A certificate from before a restore gets the same response when the request is repeated, although its serial is known
 	// by then.
-	if found.Predecessor && (shown || body.Certificate != "" && !found.Adopted) {
+	if cert.Predecessor && (byFile || body.Certificate != "" && !cert.Adopted) {
 		return web.WriteJSON(c, http.StatusAccepted, struct {
 			SameKey []api.Summary `json:"same_key,omitempty"`
 		}{others})
 	}
-	if found, err = s.Inventory.Certificate(ctx, found.HexSerial()); err != nil {
-		return withSameKey(fmt.Errorf("reading certificate after its revocation: %w", err), others)
+	if cert, err = s.RA.Find(ctx, web.Principal(c), cert.HexSerial()); err != nil {
+		return withOutcome(fmt.Errorf("reading certificate after its revocation: %w", err), others, false)
 	}
 
-	result := api.RevokeResult{CertificateDetail: certificateOf(found), SameKey: others, Already: revocation.WasRevoked(outcome)}
+	result := api.RevokeResult{CertificateDetail: certificateOf(cert), SameKey: others, Already: revoked.Already}
 	return web.WriteJSON(c, http.StatusOK, result)
 }
 
-// mayRevoke returns the check of whether the caller may revoke a certificate. One that it may not read seems not to exist.
-func (s *Revocation) mayRevoke(c web.Context) func(*ca.Certificate) error {
-	return func(f *ca.Certificate) error {
-		if !web.Principal(c).May(rbac.ReadCertificates, resourceOf(f)) {
-			return s.Inventory.Missing(f.Serial)
+// readBody reads the body of a request about the certificate in the path. If the path alone shows that the caller may not revoke the
+// certificate, that refusal comes before any complaint about the body.
+func (s *Revocation) readBody(c web.Context, body any) error {
+	if by := web.Principal(c); !by.May(rbac.RevokeCertificates, rbac.Resource{}) {
+		cert, err := s.RA.Find(c.Request().Context(), by, web.Param(c, "serial", ""))
+		identified := err == nil && cert.Unique() == nil && len(cert.DER) > 0
+		if identified && !by.May(rbac.RevokeCertificates, cert.Resource()) {
+			return web.Forbidden(by, rbac.RevokeCertificates)
 		}
-		if err := web.Require(c, rbac.RevokeCertificates, resourceOf(f)); err != nil {
-			return err
-		}
-		return requireEndEntity(f)
 	}
+	return web.ReadJSON(c, body)
 }
 
-// refuseBySerial checks the permission before the body is read, if the path alone identifies the certificate. It does not
-// replace the check on the certificate that is finally found.
-func (s *Revocation) refuseBySerial(c web.Context) error {
-	if web.Principal(c).May(rbac.RevokeCertificates, rbac.Resource{}) {
-		return nil
-	}
-	found, err := findReadable(c.Request().Context(), c, s.Inventory, web.Param(c, "serial", ""))
-	if identified := err == nil && found.Unique() == nil && len(found.DER) > 0; !identified {
-		return nil
-	}
-	return web.Require(c, rbac.RevokeCertificates, resourceOf(found))
-}
-
-// revocable finds what is to be revoked: by its serial, and if that does not suffice, by the certificate itself. After a
-// restore the database does not have all that the CA has issued. shown reports that the certificate was needed.
-func (s *Revocation) revocable(
-	ctx context.Context, c web.Context, text, certificate string,
-) (found *ca.Certificate, shown bool, err error) {
-	found, err = findReadable(ctx, c, s.Inventory, text)
-	if err == nil {
-		err = found.Unique()
-	}
-
-	var declined *refusal.Error
-	unclear := errors.As(err, &declined) && (declined.Code == refusal.NotFound || declined.Code == refusal.BadSerial)
-	if alone := err == nil && len(found.DER) == 0; certificate == "" || !unclear && !alone { // alone: only its serial is known
-		return found, false, err
-	}
-
-	der, err := web.ReadCertificate(certificate)
-	if err != nil {
-		return nil, true, err
-	}
-	if found, err = s.Inventory.CertificateByDER(ctx, der); err != nil {
-		return nil, true, err
-	}
-
-	n, err := serial.Parse(text)
-	if own, _ := serial.Parse("0x" + found.Serial); err != nil ||
-		!bytes.Equal(own.Octets, n.Octets) && !bytes.Equal(own.Octets, n.Decimal) {
-		return nil, true, problem.New(problem.BadParameter, "the certificate has the serial %s, but the URL has %s",
-			found.Serial, problem.Quote(text)).At("/certificate", "")
-	}
-
-	return found, true, nil
-}
-
-// sameKey lists the certificates that are still valid although they have the key of one that was revoked for key compromise,
-// as far as the caller may read them; with all it revokes them first. If that stops, it returns the rest with the error.
-func (s *Revocation) sameKey(
-	ctx context.Context, c web.Context, of *ca.Certificate, reason ca.Reason, all bool,
-) (out []api.Summary, stop error) {
-	if reason != ca.KeyCompromise {
-		return nil, nil
-	}
-
-	others, err := s.Inventory.SameKey(ctx, of)
-	if err != nil {
-		return nil, err
-	}
-
-	var declined *refusal.Error
-	var unpublished error
-	for _, o := range others {
-		if !web.Principal(c).May(rbac.ReadCertificates, resourceOf(o)) {
-			continue
-		}
-
-		if all && stop == nil && web.Principal(c).May(rbac.RevokeCertificates, resourceOf(o)) && requireEndEntity(o) == nil {
-			err := s.Revoker.Revoke(ctx, revocation.Request{
-				Issuer:      o.Issuer,
-				Serial:      o.Serial,
-				Reason:      reason,
-				Requester:   web.Requester(c),
-				Client:      web.ClientAddress(c),
-				Certificate: o.DER,
-			})
-			if err == nil || errors.As(err, &declined) && declined.Code == refusal.AlreadyRevoked {
-				continue
-			}
-			if refusal.Is(err, refusal.Unpublished) {
-				unpublished = err
-				continue
-			}
-			if !errors.As(err, &declined) {
-				stop = err
-			}
-		}
-
-		out = append(out, summaryOf(o))
-	}
-
-	return out, cmp.Or(stop, unpublished)
+// withOutcome adds to the problem of a revocation what it has done nevertheless, and what stays valid with a compromised key.
+func withOutcome(err error, sameKey []api.Summary, already bool) error {
+	p := *problem.For(err)
+	p.SameKey = sameKey
+	p.Already = already
+	return fmt.Errorf("%w: %w", &p, err) // the log and the readiness check need the cause
 }
 
 // release handles POST /api/v1/certificates/{serial}/release.
 func (s *Revocation) release(c web.Context) error {
-	if err := s.refuseBySerial(c); err != nil {
-		return err
-	}
-
-	var body struct{}
-	if err := web.ReadJSON(c, &body); err != nil {
+	if err := s.readBody(c, &struct{}{}); err != nil {
 		return err
 	}
 
 	ctx, cancel := web.Detach(c)
 	defer cancel()
 
-	found, err := findReadable(ctx, c, s.Inventory, web.Param(c, "serial", ""))
-	if err == nil {
-		err = web.Require(c, rbac.RevokeCertificates, resourceOf(found))
-	}
-	if err == nil {
-		err = found.Unique()
-	}
+	cert, err := s.RA.FindToRevoke(ctx, web.Principal(c), web.Param(c, "serial", ""))
 	if err != nil {
 		return err
 	}
-
-	if err := s.Revoker.Release(ctx, revocation.ReleaseRequest{
-		Issuer:    found.Issuer,
-		Serial:    found.Serial,
-		Requester: web.Requester(c),
-		Client:    web.ClientAddress(c),
-	}); err != nil {
+	if err := s.RA.Release(ctx, web.Caller(c), cert); err != nil {
 		return err
 	}
 
-	if found, err = s.Inventory.Certificate(ctx, found.HexSerial()); err != nil {
+	if cert, err = s.RA.Find(ctx, web.Principal(c), cert.HexSerial()); err != nil {
 		return fmt.Errorf("reading certificate after its release: %w", err)
 	}
-
-	return web.WriteJSON(c, http.StatusOK, certificateOf(found))
+	return web.WriteJSON(c, http.StatusOK, certificateOf(cert))
 }
 
 // revokeMany handles POST /api/v1/revocations. It is safe to repeat.
@@ -291,184 +128,79 @@ func (s *Revocation) revokeMany(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
-
-	if body.Key != "" { // it blocks the key for everything
+	if body.Key != "" { // the service checks this too, but the refusal comes before any complaint about the other members
 		if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{}); err != nil {
 			return err
 		}
 	}
 
-	reason, err := readReason(body.Reason)
+	why, err := readRevocation(body.Reason, body.SameKey, body.Since)
 	if err != nil {
 		return err
 	}
 
-	body.Query = strings.TrimSpace(body.Query)
-	given := 0
-	for _, there := range []bool{len(body.Serials) > 0, body.Key != "", body.Query != ""} {
-		if there {
-			given++
-		}
-	}
-
-	if given != 1 || len(body.Serials) > web.MaxSerials {
+	query := strings.TrimSpace(body.Query)
+	if !exactlyOne(len(body.Serials) > 0, body.Key != "", query != "") || len(body.Serials) > web.MaxSerials {
 		return problem.New(problem.BadParameter, "give one of serials, 1 to %d, key and query", web.MaxSerials).At("/serials", "")
-	}
-	if body.SameKey && reason != ca.KeyCompromise {
-		return problem.New(problem.BadParameter, "same_key requires the reason keyCompromise").At("/same_key", "")
-	}
-
-	since, err := readSince(body.Since, reason)
-	if err != nil {
-		return err
-	}
-	if !since.IsZero() && body.Query != "" {
-		return problem.New(problem.BadParameter, "since is for keys that you name: give serials or key, not query").At("/since", "")
 	}
 
 	ctx, cancel := web.DetachSlow(c) // a key may have many certificates
 	defer cancel()
 
-	ask := revocation.BulkRequest{
-		Reason:    reason,
-		Requester: web.Requester(c),
-		Client:    web.ClientAddress(c),
-		SameKey:   body.SameKey,
-		Since:     since,
-		May:       s.mayRevoke(c),
+	var outcome ra.BulkOutcome
+	switch {
+	case query != "":
+		outcome, err = s.revokeFound(ctx, c, query, why)
+	case body.Key != "":
+		outcome, err = s.RA.RevokeKey(ctx, web.Caller(c), body.Key, why)
+	default:
+		outcome, err = s.RA.RevokeSerials(ctx, web.Caller(c), body.Serials, why)
 	}
-
-	var res revocation.BulkResult
-	if body.Query != "" {
-		counting, stop := web.UntilHangUp(c)
-		defer stop()
-
-		var found revocation.Chosen
-		q := ca.Query{At: time.Now(), Within: ca.Revocable(web.Principal(c))}
-		p := admin.RevokeManyParameters{Search: body.Query, Cause: reason.String()}
-		found, err = revocation.Choose(counting, s.Inventory.Certificates, body.Query, q, maxChosen, ask.May)
-		needsOfficers := s.RevokeAlone > 0 && found.Number > s.RevokeAlone
-		if err == nil && !found.More && needsOfficers && body.SameKey {
-			if web.Principal(c).MustSign() {
-				return problem.New(problem.NeedsOfficers,
-					"revoking %d certificates needs the officers' approval, and an officer's own request cannot include same_key; "+
-						"send it with a token, or revoke by key (--of-key)", found.Number).At("/same_key", "")
-			}
-			p.Reason = "includes all other certificates with the same keys"
-			found, err = revocation.Choose(counting, s.findWithSameKey(ask.May), body.Query, q, maxChosen, ask.May)
-		}
-
-		switch {
-		case err != nil:
-			return err
-		case found.More:
-			return problem.New(problem.BadParameter, "the search finds more than %d certificates; narrow it, e.g. by expires: or profile:",
-				maxChosen).At("/query", "")
-		case needsOfficers:
-			return s.askToRevoke(ctx, c, p, found)
-		}
-
-		ask.May = restrictToCounted(ask, &found)
-		res, err = s.Revoker.RevokeFound(ctx, ask, found.Query)
-	} else if body.Key == "" {
-		res, err = s.Revoker.RevokeMany(ctx, ask, func(yield func(string, error) bool) {
-			for _, serial := range body.Serials {
-				if !yield(serial, nil) {
-					return
-				}
-			}
-		})
-	} else {
-		var key [32]byte
-		if key, err = certsearch.KeyOf(body.Key); err == nil {
-			res, err = s.Revoker.RevokeKey(ctx, ask, key)
-		}
+	if err != nil {
+		return withOutcome(err, summariesOf(outcome.SameKey), false)
+	}
+	if outcome.Request != nil {
+		return accepted(c, s.site, requestOf(outcome.Request))
 	}
 
 	out := api.BulkResult{
-		Revoked: res.Revoked, OtherKinds: res.OtherKinds, Already: res.Already, Failed: []api.BulkFailure{}, Unpublished: res.Unpublished,
+		Revoked: outcome.Revoked, OtherKinds: outcome.OtherKinds, Already: outcome.Already, Unpublished: outcome.Unpublished,
+		Failed: []api.BulkFailure{}, SameKey: summariesOf(outcome.SameKey),
 	}
-	for _, f := range res.Failed {
+	for _, f := range outcome.Failed {
 		p := problem.For(f.Err)
 		out.Failed = append(out.Failed,
 			api.BulkFailure{Serial: refusal.Clip(f.Serial), Type: problem.URL(s.site.Base, p.Slug), Detail: p.Detail})
 	}
-
-	for _, f := range res.SameKey {
-		if web.Principal(c).May(rbac.ReadCertificates, resourceOf(f)) {
-			out.SameKey = append(out.SameKey, summaryOf(f))
-		}
-	}
-	if err != nil {
-		return withSameKey(err, out.SameKey)
-	}
-
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
-// restrictToCounted narrows a request's check to the certificates that were counted, and with SameKey the others of their keys, which
-// are checked after them.
-func restrictToCounted(ask revocation.BulkRequest, found *revocation.Chosen) func(*ca.Certificate) error {
-	var keys sync.Map
-	return func(f *ca.Certificate) error {
-		if err := ask.May(f); err != nil {
-			return err
-		}
+// maxSelected is how many certificates officers may be asked about at once.
+const maxSelected = 200_000
 
-		allowed := found.Has(f)
-		if ask.SameKey {
-			x, err := certfile.Parse(f.DER)
-			if err != nil {
-				return err
-			}
-
-			key := sha256.Sum256(x.RawSubjectPublicKeyInfo)
-			if allowed {
-				keys.Store(key, true)
-			} else {
-				_, allowed = keys.Load(key)
-			}
-		}
-
-		if allowed {
-			return nil
-		}
-
-		return problem.New(problem.Conflict,
-			"%s was issued after the certificates were counted; send the request again to revoke it, too", f.Serial).At("", "serial")
-	}
-}
-
-// askToRevoke has the officers decide on the certificates that a search finds.
-func (s *Revocation) askToRevoke(ctx context.Context, c web.Context, p admin.RevokeManyParameters, found revocation.Chosen) error {
-	if web.Principal(c).MustSign() {
-		return problem.New(problem.NeedsOfficers,
-			"revoking %d certificates needs the officers' approval; an officer must sign their own request, "+
-				"so submit it at %s/console/certificates/revoke?q=%s", found.Number, s.site.Base, url.QueryEscape(p.Search)).
-			At("/query", "")
+// revokeFound revokes the results of a search. The search ends when the client hangs up; the revocation does not.
+func (s *Revocation) revokeFound(ctx context.Context, c web.Context, query string, why ra.Revocation) (ra.BulkOutcome, error) {
+	if !why.Since.IsZero() {
+		return ra.BulkOutcome{},
+			problem.New(problem.BadParameter, "since is for keys that you name: give serials or key, not query").At("/since", "")
 	}
 
-	if err := web.RequireRequester(c); err != nil {
-		return err
-	}
-	if err := s.Board.Room(ctx, web.Principal(c).Proposer()); err != nil { // the list is recorded permanently
-		return err
-	}
-	if err := s.Selections.KeepChosen(ctx, &found, &p, web.Requester(c), web.ClientAddress(c)); err != nil {
-		return err
-	}
+	searching, stop := web.UntilHangUp(c)
+	defer stop()
 
-	j, err := json.Marshal(p)
+	search := ra.Search{Text: query, At: time.Now(), Limit: maxSelected, SameKey: why.SameKey}
+	selection, err := s.RA.Select(searching, web.Caller(c), search)
 	if err != nil {
-		return fmt.Errorf("encoding the request for the officers: %w", err)
+		return ra.BulkOutcome{}, err
 	}
 
-	a, err := s.Board.Propose(ctx, admin.Ask{Action: admin.RevokeMany, Parameters: j, Requester: web.Principal(c).Proposer()})
-	if err != nil {
-		return err
+	outcome, err := selection.Revoke(ctx, why.Reason)
+	if errors.Is(err, ra.ErrMustSign) {
+		err = problem.New(problem.NeedsOfficers,
+			"revoking %d certificates needs the officers' approval; %v, so submit it at %s/console/certificates/revoke?q=%s",
+			selection.Number, err, s.site.Base, url.QueryEscape(query)).At("/query", "")
 	}
-	c.Response().Header().Set("Location", s.site.Base+"/api/v1/certificate-requests/"+url.PathEscape(a.ID))
-	return web.WriteJSON(c, http.StatusAccepted, requestOf(a))
+	return outcome, err
 }
 
 // reasons are the reasons that may be asked for by name. CA certificates, which have one more, are revoked by the officers.
@@ -477,36 +209,22 @@ var reasons = []ca.Reason{
 	ca.PrivilegeWithdrawn,
 }
 
-func readReason(name string) (ca.Reason, error) {
-	var all []string
-	for _, r := range reasons {
-		if r.String() == name {
-			return r, nil
-		}
-		all = append(all, r.String())
+// readRevocation reads the members that say why certificates are revoked.
+func readRevocation(name string, sameKey bool, since *time.Time) (ra.Revocation, error) {
+	var names []string
+	for _, reason := range reasons {
+		names = append(names, reason.String())
 	}
-	return 0, problem.New(problem.BadReason, "reason must be one of %s", strings.Join(all, ", ")).At("/reason", "")
-}
-
-// maxChosen is how many certificates officers may be asked about at once.
-const maxChosen = 200_000
-
-// requireEndEntity refuses to let the admin token take a CA down: that needs officers (P7).
-func requireEndEntity(c *ca.Certificate) error {
-	if len(c.DER) == 0 {
-		return problem.New(problem.NotFound,
-			"certificate %s was issued by another CA and only the serial is known; revoke it by sending the certificate itself", c.Serial).
-			At("", "serial")
+	at := slices.Index(names, name)
+	if at < 0 {
+		return ra.Revocation{}, problem.New(problem.BadReason, "reason must be one of %s", strings.Join(names, ", ")).At("/reason", "")
 	}
 
-	of, err := c.OfCA()
-	if err != nil {
-		return err
-	}
-	if of {
-		return problem.New(problem.NeedsOfficers, "%s is the certificate of a CA; officers must approve its revocation", c.Serial).
-			At("", "serial")
+	reason := reasons[at]
+	if sameKey && reason != ca.KeyCompromise {
+		return ra.Revocation{}, problem.New(problem.BadParameter, "same_key requires the reason keyCompromise").At("/same_key", "")
 	}
 
-	return nil
+	date, err := readSince(since, reason)
+	return ra.Revocation{Reason: reason, SameKey: sameKey, Since: date}, err
 }

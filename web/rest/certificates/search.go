@@ -19,12 +19,14 @@ import (
 	"chancery/ca/certsearch"
 	"chancery/ca/pkcs7"
 	"chancery/internal/refusal"
+	"chancery/ops/ra"
 	"chancery/web"
 	"chancery/web/problem"
 )
 
 // Search finds, shows and exports certificates.
 type Search struct {
+	RA        *ra.Service
 	Inventory Inventory
 	// Sorted finds a page in another order than newest first. Errors: catalog.ErrTooMany.
 	Sorted func(ctx context.Context, q ca.Query, o catalog.Order) (ca.Page, error)
@@ -53,7 +55,7 @@ func (s *Search) Routes(site web.Site) []web.Route {
 
 // show handles GET /api/v1/certificates/{serial}.
 func (s *Search) show(c web.Context) error {
-	found, err := findReadable(c.Request().Context(), c, s.Inventory, web.Param(c, "serial", ""))
+	found, err := s.RA.Find(c.Request().Context(), web.Principal(c), web.Param(c, "serial", ""))
 	if err != nil {
 		return err
 	}
@@ -67,7 +69,7 @@ func (s *Search) show(c web.Context) error {
 // evidence handles GET /api/v1/certificates/{serial}/evidence: what the decision to issue is based on.
 func (s *Search) evidence(c web.Context) error {
 	ctx := c.Request().Context()
-	found, err := findReadable(ctx, c, s.Inventory, web.Param(c, "serial", ""))
+	found, err := s.RA.Find(ctx, web.Principal(c), web.Param(c, "serial", ""))
 	if err != nil {
 		return err
 	}
@@ -285,7 +287,7 @@ func (s *Search) expiry(c web.Context) error {
 // download sends a certificate as a file in the given format.
 func (s *Search) download(kind, suffix string, make func(*ca.Certificate) ([]byte, error)) web.Handler {
 	return func(c web.Context) error {
-		found, err := findReadable(c.Request().Context(), c, s.Inventory, web.Param(c, "serial", ""))
+		found, err := s.RA.Find(c.Request().Context(), web.Principal(c), web.Param(c, "serial", ""))
 		if err != nil {
 			return err
 		}
@@ -330,7 +332,7 @@ func (s *Search) renewal(ctx context.Context, c web.Context, f *ca.Certificate) 
 		}
 
 		var declined *refusal.Error
-		switch _, err := findReadable(ctx, c, s.Inventory, n.serial); {
+		switch _, err := s.RA.Find(ctx, web.Principal(c), n.serial); {
 		case err == nil:
 			*n.into = &n.serial
 		case !errors.As(err, &declined):

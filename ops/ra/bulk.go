@@ -1,0 +1,284 @@
+package ra
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"chancery/admin"
+	"chancery/api/rbac"
+	"chancery/ca"
+	"chancery/ca/certsearch"
+	"chancery/ca/revocation"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
+)
+
+// BulkOutcome is the outcome of revoking many certificates. With an error it says what was done until then.
+type BulkOutcome struct {
+	revocation.BulkResult // its SameKey has only the certificates that the caller may read
+
+	Exposed int             // all certificates that are still valid with a compromised key
+	Request *admin.Approval // if not nil, nothing was revoked, and this request waits for the officers
+}
+
+func (s *Service) bulkRequest(by admin.Caller, why Revocation) revocation.BulkRequest {
+	return revocation.BulkRequest{
+		Reason: why.Reason, Since: why.Since, SameKey: why.SameKey,
+		Requester: by.Actor(), Client: by.Address, May: s.revocableBy(by.Principal),
+	}
+}
+
+func bulkOutcome(by admin.Caller, result revocation.BulkResult) BulkOutcome {
+	exposed := len(result.SameKey)
+	result.SameKey = readable(by.Principal, result.SameKey)
+	return BulkOutcome{BulkResult: result, Exposed: exposed}
+}
+
+// RevokeSerials revokes certificates by their serials. Those that the caller may not revoke are reported as failed.
+func (s *Service) RevokeSerials(ctx context.Context, by admin.Caller, serials []string, why Revocation) (BulkOutcome, error) {
+	result, err := s.Revoker.RevokeMany(ctx, s.bulkRequest(by, why), func(yield func(string, error) bool) {
+		for _, serial := range serials {
+			if !yield(serial, nil) {
+				return
+			}
+		}
+	})
+	return bulkOutcome(by, result), err
+}
+
+// RevokeKey blocks a key, in any form that [certsearch.KeyOf] reads, and revokes its certificates.
+func (s *Service) RevokeKey(ctx context.Context, by admin.Caller, text string, why Revocation) (BulkOutcome, error) {
+	key, err := readKey(by.Principal, text)
+	if err != nil {
+		return BulkOutcome{}, err
+	}
+
+	result, err := s.Revoker.RevokeKey(ctx, s.bulkRequest(by, why), key)
+	return bulkOutcome(by, result), err
+}
+
+// readKey reads a key that a caller names. A key belongs to no issuer or profile, so a limited role does not suffice.
+func readKey(by admin.Principal, text string) ([32]byte, error) {
+	if err := by.Require(rbac.RevokeCertificates, rbac.Resource{}); err != nil {
+		return [32]byte{}, err
+	}
+	return certsearch.KeyOf(text)
+}
+
+// Search asks for the certificates to revoke.
+type Search struct {
+	Text    string
+	At      time.Time
+	Limit   int  // the most certificates to select
+	SameKey bool // also the other certificates of their keys
+}
+
+// Selection is the result of [Service.Select]. Only the certificates that were counted can be revoked with it.
+type Selection struct {
+	revocation.Chosen
+
+	service *Service
+	by      admin.Caller
+	search  Search
+}
+
+// Select finds the results of a search that the caller may revoke. It changes nothing. Errors: [*certsearch.Error].
+func (s *Service) Select(ctx context.Context, by admin.Caller, search Search) (*Selection, error) {
+	sel := &Selection{service: s, by: by, search: search}
+	if err := sel.choose(ctx, s.Inventory.Certificates); err != nil {
+		return nil, err
+	}
+	if !search.SameKey || sel.More || !sel.NeedsApproval() {
+		return sel, nil
+	}
+
+	// Officers approve a fixed list, so the other certificates of the keys must be on it.
+	if by.MustSign() {
+		return nil, refusal.New(refusal.NeedsVotes, "/same_key",
+			"revoking %d certificates needs the officers' approval, and an officer's own request cannot include same_key; "+
+				"send it with a token, or revoke by key (--of-key)", sel.Number)
+	}
+	if err := sel.choose(ctx, sel.findWithSameKey()); err != nil {
+		return nil, err
+	}
+	return sel, nil
+}
+
+// finder returns a page of search results.
+type finder = func(context.Context, ca.Query) (ca.Page, error)
+
+func (sel *Selection) choose(ctx context.Context, find finder) (err error) {
+	query := ca.Query{At: sel.search.At, Within: ca.Revocable(sel.by.Principal)}
+	sel.Chosen, err = revocation.Choose(ctx, find, sel.search.Text, query, sel.search.Limit, sel.service.revocableBy(sel.by.Principal))
+	return err
+}
+
+// findWithSameKey returns a search in which each certificate that may be revoked is followed by the others of its key. It fails if it
+// would have to leave one of those out.
+func (sel *Selection) findWithSameKey() finder {
+	inventory := sel.service.Inventory
+	listed := map[[2]string]bool{}
+
+	return func(ctx context.Context, q ca.Query) (ca.Page, error) {
+		page, err := inventory.Certificates(ctx, q)
+		if err != nil {
+			return page, err
+		}
+
+		out := ca.Page{Next: page.Next}
+		for _, cert := range page.Certificates {
+			if listed[[2]string{cert.Issuer, cert.Serial}] || MayRevoke(sel.by.Principal, cert) != nil || len(listed) > sel.search.Limit {
+				continue
+			}
+
+			others, err := inventory.SameKey(ctx, cert)
+			if err != nil {
+				return out, err
+			}
+			if len(others)+1 >= ca.MaxSameKey {
+				return out, refusal.New(refusal.Invalid, "/same_key",
+					"the key of %s has %d or more certificates; revoke by that key first (--of-key), then repeat this request",
+					cert.Serial, ca.MaxSameKey)
+			}
+
+			for _, one := range append([]*ca.Certificate{cert}, others...) {
+				if MayRevoke(sel.by.Principal, one) != nil {
+					return out, refusal.New(refusal.Invalid, "/same_key",
+						"the key of %s has a certificate that you may not revoke; leave out same_key and tell an administrator",
+						cert.Serial)
+				}
+				if id := [2]string{one.Issuer, one.Serial}; !listed[id] {
+					listed[id] = true
+					out.Certificates = append(out.Certificates, one)
+				}
+			}
+		}
+
+		return out, nil
+	}
+}
+
+// NeedsApproval reports whether the certificates are so many that officers must approve their revocation.
+func (sel *Selection) NeedsApproval() bool {
+	return sel.service.RevokeAlone > 0 && sel.Number > sel.service.RevokeAlone
+}
+
+// ErrMustSign refuses to submit a request for an officer, who must sign the result of [Selection.Draft] instead.
+var ErrMustSign = errors.New("an officer must sign their own request")
+
+// Revoke revokes the selected certificates, or asks the officers to. Errors: [ErrMustSign].
+func (sel *Selection) Revoke(ctx context.Context, reason ca.Reason) (BulkOutcome, error) {
+	if sel.More {
+		return BulkOutcome{}, refusal.New(refusal.Invalid, "/query",
+			"the search finds more than %d certificates; narrow it, e.g. by expires: or profile:", sel.search.Limit)
+	}
+	if sel.NeedsApproval() {
+		request, err := sel.request(ctx, reason)
+		return BulkOutcome{Request: request}, err
+	}
+
+	bulk := sel.service.bulkRequest(sel.by, Revocation{Reason: reason, SameKey: sel.search.SameKey})
+	bulk.May = sel.onlyCounted(bulk.May)
+	result, err := sel.service.Revoker.RevokeFound(ctx, bulk, sel.Query)
+	return bulkOutcome(sel.by, result), err
+}
+
+// UncountedError refuses a certificate that matches a search, but was issued after the results were counted.
+type UncountedError struct{ Serial string }
+
+func (e UncountedError) Error() string {
+	return fmt.Sprintf("%s was issued after the certificates were counted; send the request again to revoke it, too", e.Serial)
+}
+
+// Objection implements [feature.Objection].
+func (e UncountedError) Objection() (detail string, conflict bool) { return e.Error(), true }
+
+// onlyCounted narrows a check to the certificates that were counted. With SameKey it also admits the others of their keys, which are
+// checked after them.
+func (sel *Selection) onlyCounted(may func(*ca.Certificate) error) func(*ca.Certificate) error {
+	var keys sync.Map
+
+	return func(cert *ca.Certificate) error {
+		if err := may(cert); err != nil {
+			return err
+		}
+
+		allowed := sel.Has(cert)
+		if sel.search.SameKey {
+			parsed, err := certfile.Parse(cert.DER)
+			if err != nil {
+				return err
+			}
+
+			key := sha256.Sum256(parsed.RawSubjectPublicKeyInfo)
+			if allowed {
+				keys.Store(key, true)
+			} else {
+				_, allowed = keys.Load(key)
+			}
+		}
+
+		if !allowed {
+			return UncountedError{cert.Serial}
+		}
+		return nil
+	}
+}
+
+func (sel *Selection) request(ctx context.Context, reason ca.Reason) (*admin.Approval, error) {
+	if sel.by.MustSign() {
+		return nil, ErrMustSign
+	}
+
+	parameters, err := sel.Draft(ctx, reason)
+	if err != nil {
+		return nil, err
+	}
+	return sel.service.propose(ctx, admin.Ask{Action: admin.RevokeMany, Requester: sel.by.Proposer()}, parameters)
+}
+
+// Draft records the list of certificates, and returns the parameters of the request to revoke them.
+func (sel *Selection) Draft(ctx context.Context, reason ca.Reason) (*admin.RevokeManyParameters, error) {
+	if err := sel.by.RequireRequester(); err != nil {
+		return nil, err
+	}
+
+	// The list is recorded permanently, so the board must have room for the request. Officers who sign have no limit of their own.
+	limited := sel.by.Proposer()
+	if sel.by.MustSign() {
+		limited = ""
+	}
+	if err := sel.service.Board.Room(ctx, limited); err != nil {
+		return nil, err
+	}
+
+	parameters := &admin.RevokeManyParameters{Search: sel.search.Text, Cause: reason.String()}
+	if sel.search.SameKey {
+		parameters.Reason = "includes all other certificates with the same keys"
+	}
+	if err := sel.service.Lists.KeepChosen(ctx, &sel.Chosen, parameters, sel.by.Actor(), sel.by.Address); err != nil {
+		return nil, err
+	}
+	return parameters, nil
+}
+
+// CheckRevocationDraft refuses a draft whose list was made by another user, who may be allowed to revoke different certificates.
+func (s *Service) CheckRevocationDraft(ctx context.Context, by admin.Principal, draft admin.RevokeManyParameters) error {
+	record, err := s.Archive.Report(ctx, draft.List)
+	if err != nil {
+		return err
+	}
+
+	list, err := revocation.ReadChosen(record)
+	if err != nil {
+		return err
+	}
+	if list.By != by.Actor() {
+		return &admin.PermissionError{Principal: by, Needs: rbac.RevokeCertificates}
+	}
+	return nil
+}

@@ -1,0 +1,139 @@
+// Package ra is the registration authority: it decides who may have which certificates issued and revoked, and whether officers must
+// approve. The REST API, cfssl's API and the console call it with the authenticated caller, and decide nothing themselves.
+//
+// A role can be limited to an issuer or a profile, so each method checks the permission on each certificate that it touches, and
+// refuses with an [*admin.PermissionError]. What a certificate may contain is decided by package ca, and package revocation records
+// revocations. ACME and the other enrolment protocols authorize their own clients.
+//
+// Begin with [Service.NewOrder] in issue.go, [Service.Revoke] in revoke.go, and [Service.Select] in bulk.go.
+package ra
+
+import (
+	"context"
+	"encoding/json/v2"
+	"fmt"
+	"iter"
+	"slices"
+
+	"chancery/admin"
+	"chancery/api/rbac"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/ca/credential"
+	"chancery/ca/recall"
+	"chancery/ca/revocation"
+	"chancery/internal/refusal"
+)
+
+// Service is the registration authority of a CA.
+type Service struct {
+	Registry    Registry
+	Authority   Authority
+	Inventory   Inventory
+	Revoker     Revoker
+	Lists       Lists
+	Archive     Archive
+	Recalls     Recalls
+	Board       Board
+	Credentials *credential.Checker `optional:"true"` // only for [Service.Renew]
+
+	// RevokeAlone is how many results of a search one caller may revoke without approval; 0 means any number.
+	RevokeAlone int
+}
+
+// Registry is implemented by [*ca.Registry].
+type Registry interface {
+	IssuerFor(ctx context.Context, profile, issuer string) string
+}
+
+// Authority is implemented by [*ca.Authority].
+type Authority interface {
+	Admit(ctx context.Context, r ca.Request) (*certprofile.Profile, error)
+	Preview(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
+	Prepare(ctx context.Context, r ca.Request) (*ca.Prepared, error)
+	Issue(ctx context.Context, p *ca.Prepared, with ca.Projections) (*ca.Certificate, error)
+	IssueOnce(ctx context.Context, r ca.Request, o ca.Once) (*ca.Certificate, error)
+	ProfileOfCAs(ctx context.Context, name string) *certprofile.Profile
+}
+
+// Inventory is implemented by [*ca.Inventory].
+type Inventory interface {
+	Certificate(ctx context.Context, serial string) (*ca.Certificate, error)
+	CertificateByDER(ctx context.Context, der []byte) (*ca.Certificate, error)
+	Certificates(ctx context.Context, q ca.Query) (ca.Page, error)
+	SameKey(ctx context.Context, c *ca.Certificate) ([]*ca.Certificate, error)
+	Missing(serial string) error
+}
+
+// Revoker is implemented by [*revocation.Revoker].
+type Revoker interface {
+	Revoke(ctx context.Context, r revocation.Request) error
+	Release(ctx context.Context, r revocation.ReleaseRequest) error
+	RevokeMany(ctx context.Context, r revocation.BulkRequest, serials iter.Seq2[string, error]) (revocation.BulkResult, error)
+	RevokeKey(ctx context.Context, r revocation.BulkRequest, key [32]byte) (revocation.BulkResult, error)
+	RevokeFound(ctx context.Context, r revocation.BulkRequest, q ca.Query) (revocation.BulkResult, error)
+}
+
+// Lists is implemented by [*revocation.Revoker].
+type Lists interface {
+	KeepChosen(ctx context.Context, c *revocation.Chosen, p *admin.RevokeManyParameters, by, client string) error
+}
+
+// Archive is implemented by [*ca.Archive].
+type Archive interface {
+	Report(ctx context.Context, entry uint64) (*ca.ReportRecord, error)
+}
+
+// Recalls is implemented by [*recall.Service].
+type Recalls interface {
+	Preview(ctx context.Context, r recall.Request) (*recall.Preview, error)
+	OtherVersions(ctx context.Context, key [32]byte) ([]recall.Version, error)
+}
+
+// Board is implemented by [*admin.Board].
+type Board interface {
+	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
+	Room(ctx context.Context, requester string) error
+	Show(ctx context.Context, id string) (*admin.Approval, error)
+}
+
+// Find finds a certificate by its serial in any notation. A certificate that the caller may not read gets the same refusal as one
+// that does not exist, so that nobody can probe for serials.
+func (s *Service) Find(ctx context.Context, by admin.Principal, serial string) (*ca.Certificate, error) {
+	cert, err := s.Inventory.Certificate(ctx, serial)
+	if err != nil {
+		return nil, err
+	}
+	if !by.May(rbac.ReadCertificates, cert.Resource()) {
+		return nil, s.Inventory.Missing(serial)
+	}
+	return cert, nil
+}
+
+// readable returns those of the certificates that the caller may read.
+func readable(by admin.Principal, certs []*ca.Certificate) []*ca.Certificate {
+	return slices.DeleteFunc(slices.Clone(certs), func(c *ca.Certificate) bool { return !by.May(rbac.ReadCertificates, c.Resource()) })
+}
+
+// propose submits a request to the officers, with the parameters encoded.
+func (s *Service) propose(ctx context.Context, ask admin.Ask, parameters any) (_ *admin.Approval, err error) {
+	if ask.Parameters, err = json.Marshal(parameters); err != nil {
+		return nil, fmt.Errorf("encoding the request for the officers: %w", err)
+	}
+	return s.Board.Propose(ctx, ask)
+}
+
+// OwnRequest returns a request for issuance or revocation to its requester, who need not be allowed to read other requests.
+func (s *Service) OwnRequest(ctx context.Context, by admin.Principal, id string) (*admin.Approval, error) {
+	request, err := s.Board.Show(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+
+	aboutCertificates := slices.Contains([]string{admin.IssueCertificate, admin.SignSubordinate, admin.RevokeMany}, request.Asked.Action)
+	own := request.Asked.Requester == by.Proposer() || request.Asked.Requester == by.VouchedProposer()
+	if !aboutCertificates || !own {
+		return nil, refusal.New(refusal.NoSuchItem, "id", "you have no request %q", request.ID)
+	}
+	return request, nil
+}
