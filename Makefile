@@ -197,9 +197,10 @@ faults: deps-test
 faults-planted: deps-test
 	go test -count=1 -timeout 0 -v -run TestPlanted ./test/faults -planted -seed $(or $(SEED),1)
 
-# The pages of docs/reference that are generated from the programs. One package at a time, as three of them write to the index.
+# The OpenAPI document and the generated pages of docs/reference. One package at a time, as three of them write to the index.
 docs: deps-run
-	CHANCERY_WRITE_DOCS=1 go test -count=1 -p 1 -run TestDocsGenerated ./test/structure ./cmd/chancery ./cmd/chancery-sign ./cmd/chancery-verify
+	CHANCERY_WRITE_DOCS=1 go test -count=1 -p 1 -run TestDocsGenerated \
+		./web ./test/structure ./cmd/chancery ./cmd/chancery-sign ./cmd/chancery-verify
 
 # The manual as a static web site, as the server has it at /docs.
 site: build-server

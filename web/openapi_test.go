@@ -22,6 +22,7 @@ import (
 	"github.com/getkin/kin-openapi/routers"
 	"github.com/getkin/kin-openapi/routers/gorillamux"
 
+	"chancery/api"
 	"chancery/audit"
 	"chancery/formats/timestamp"
 	"chancery/hsmstore"
@@ -30,6 +31,8 @@ import (
 	"chancery/sshca/sshapi"
 	"chancery/test/fake/fakeprograms"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/manual"
+	"chancery/test/kit/openapi"
 	. "chancery/test/kit/webtest"
 )
 
@@ -45,43 +48,12 @@ func loadOpenAPI(t *testing.T) *openapi3.T {
 	return doc
 }
 
-func TestOpenAPIDescribesExactlyTheRoutes(t *testing.T) {
-	doc := loadOpenAPI(t)
-	described := map[string]bool{}
-	secured, permission := map[string]bool{}, map[string]string{}
-	for path, item := range doc.Paths.Map() {
-		for method, op := range item.Operations() {
-			key := method + " " + path
-			described[key] = true
-			secured[key] = op.Security != nil && len(*op.Security) > 0
-			permission[key], _ = op.Extensions["x-permission"].(string)
-		}
-	}
-
+func TestDocsGeneratedOpenAPI(t *testing.T) {
+	var operations []api.Operation
 	for _, r := range NewFixture(t).Routes() {
-		methods := []string{r.Method}
-		if r.Method == "*" {
-			methods = []string{"GET", "POST"}
-		}
-
-		for _, m := range methods {
-			key := m + " " + r.Path
-			if !described[key] {
-				t.Errorf("openapi.yaml lacks %s", key)
-			}
-			if !r.Public && permission[key] != string(r.Permission) {
-				t.Errorf("%s: openapi.yaml says that it needs %q, the table %q", key, permission[key], r.Permission)
-			}
-			if secured[key] == r.Public {
-				t.Errorf("%s: openapi.yaml says admin token %v, the table says public %v", key, secured[key], r.Public)
-			}
-			delete(described, key)
-		}
+		operations = append(operations, r.Operation)
 	}
-
-	for key := range described {
-		t.Errorf("openapi.yaml describes %s, which does not exist", key)
-	}
+	manual.Update(t, "web/openapi.yaml", openapi.Generate(t, operations))
 }
 
 // Requirement (RFC 8555 §6.1, MUST): ACME is served only over HTTPS.

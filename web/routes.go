@@ -115,15 +115,14 @@ func (r Route) echoPath() string {
 
 // RouteInfo describes a route for those who compare or document them.
 type RouteInfo struct {
-	Method     string       // "*": the handler examines it
-	Path       string       // as in OpenAPI: /crl/{issuer}.crl
-	HTTPS      bool         // on the HTTPS listener
-	HTTP       bool         // on the HTTP listener
-	Admin      bool         // on the admin listener
-	Feature    feature.Name // that it belongs to, or ""
-	EvenIfOff  bool         // it is served while its feature is off
-	Public     bool
-	Permission rbac.Permission // that it needs, unless it is public; "somebody": only authentication
+	api.Operation // its method is "*" if the handler examines the method
+
+	HTTPS     bool         // on the HTTPS listener
+	HTTP      bool         // on the HTTP listener
+	Admin     bool         // on the admin listener
+	Feature   feature.Name // that it belongs to, or ""
+	EvenIfOff bool         // it is served while its feature is off
+	Public    bool
 }
 
 // Routes lists the routes that an edge with these faces would have. The faces may be empty values.
@@ -142,15 +141,13 @@ func (s *Server) Routes() []RouteInfo {
 		}
 
 		out = append(out, RouteInfo{
-			Method:     r.op.Method,
-			Path:       r.op.Path,
-			HTTPS:      r.doors&DoorHTTPS != 0,
-			HTTP:       r.doors&DoorHTTP != 0,
-			Admin:      r.doors&DoorAdmin != 0,
-			Feature:    r.feature,
-			EvenIfOff:  r.evenIfOff,
-			Public:     r.op.Permission == api.Public,
-			Permission: r.op.Permission,
+			Operation: r.op,
+			HTTPS:     r.doors&DoorHTTPS != 0,
+			HTTP:      r.doors&DoorHTTP != 0,
+			Admin:     r.doors&DoorAdmin != 0,
+			Feature:   r.feature,
+			EvenIfOff: r.evenIfOff,
+			Public:    r.op.Permission == api.Public,
 		})
 	}
 

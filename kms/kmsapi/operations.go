@@ -53,22 +53,24 @@ var (
 	// ShowTenantKey shows a tenant key, and who asked to use it.
 	ShowTenantKey = api.Get[kms.TenantDescription]("/api/v1/sealing/tenant-keys/show", rbac.ReadKeys)
 	// CreateTenantKey creates a tenant key; the family must list the caller among its creators.
-	CreateTenantKey = onTenantKey(kms.CreateAct)
+	CreateTenantKey = api.Post[kms.TenantRequest, kms.TenantDescription](
+		"/api/v1/sealing/tenant-keys/create", kms.CreateAct.Permission(), api.Cancellable)
 	// RotateTenantKey adds a version to a tenant key; the caller must be a creator.
-	RotateTenantKey = onTenantKey(kms.RotateAct)
+	RotateTenantKey = api.Post[kms.TenantRequest, kms.TenantDescription](
+		"/api/v1/sealing/tenant-keys/rotate", kms.RotateAct.Permission(), api.Cancellable)
 	// DestroyTenantKey disables a tenant key and starts its waiting period; the caller must be a creator.
-	DestroyTenantKey = onTenantKey(kms.DestroyAct)
+	DestroyTenantKey = api.Post[kms.TenantRequest, kms.TenantDescription](
+		"/api/v1/sealing/tenant-keys/destroy", kms.DestroyAct.Permission(), api.Cancellable)
 	// DisableTenantKey disables a tenant key.
-	DisableTenantKey = onTenantKey(kms.DisableAct)
+	DisableTenantKey = api.Post[kms.TenantRequest, kms.TenantDescription](
+		"/api/v1/sealing/tenant-keys/disable", kms.DisableAct.Permission(), api.Cancellable)
 	// EnableTenantKey enables a tenant key, and cancels its destruction.
-	EnableTenantKey = onTenantKey(kms.EnableAct)
+	EnableTenantKey = api.Post[kms.TenantRequest, kms.TenantDescription](
+		"/api/v1/sealing/tenant-keys/enable", kms.EnableAct.Permission(), api.Cancellable)
 	// RecoverTenantKey recovers the lost tenant key that `ciphertext` names.
-	RecoverTenantKey = onTenantKey(kms.RecoverAct)
+	RecoverTenantKey = api.Post[kms.TenantRequest, kms.TenantDescription](
+		"/api/v1/sealing/tenant-keys/recover", kms.RecoverAct.Permission(), api.Cancellable)
 )
 
 // TenantAction is an operation that changes a tenant key.
 type TenantAction = api.Action[kms.TenantRequest, kms.TenantDescription]
-
-func onTenantKey(act kms.TenantAct) TenantAction {
-	return api.Post[kms.TenantRequest, kms.TenantDescription]("/api/v1/sealing/tenant-keys/"+string(act), act.Permission(), api.Cancellable)
-}

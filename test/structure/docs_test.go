@@ -63,7 +63,7 @@ func TestDocsIndex(t *testing.T) {
 func TestDocsCitationsOutsideGo(t *testing.T) {
 	for _, pattern := range []string{
 		"Makefile", "Dockerfile", "deploy/chancery*", "deploy/softhsm-token.sh", "deploy/*/*.yaml", "deploy/chart/templates/*",
-		"deploy/monitoring/*", "web/openapi.yaml", "web/console/*/*.json",
+		"deploy/monitoring/*", "web/openapi-details.yaml", "web/console/*/*.json",
 	} {
 		names, err := fs.Glob(manual.Repository, pattern)
 		if err != nil || len(names) == 0 {

@@ -197,7 +197,7 @@ func TestDocsGeneratedRoutes(t *testing.T) {
 
 	page := "# Routes\n\n" +
 		"These are all HTTP routes of the server, by their OpenAPI tags. `GET /api/v1/openapi.yaml` returns their parameters and\n" +
-		"schemas, and [REST API](api.md) explains authentication, errors and retries. The permission `someone` means any authenticated\n" +
+		"schemas, and [REST API](api.md) explains authentication, errors and retries. The permission `somebody` means any authenticated\n" +
 		"caller; [roles](commands.md#permissions) grant the others.\n"
 	for _, tag := range slices.Sorted(maps.Keys(byTag)) {
 		page += "\n## " + tag + "\n\n" + manual.Heading("Route", "Purpose", "Permission") + byTag[tag]

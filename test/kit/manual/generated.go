@@ -17,7 +17,7 @@ func IsGenerated(text string) bool { return strings.Contains(text, marker) }
 // Generate fails if a page does not have this text. Under make docs, it writes the page instead. source says what to edit.
 func Generate(t *testing.T, page, source, text string) {
 	t.Helper()
-	update(t, page, marker+" from "+source+". Do not edit. -->\n"+text)
+	Update(t, page, marker+" from "+source+". Do not edit. -->\n"+text)
 }
 
 // GeneratePart is [Generate] for the part of a page between the comment that names source and the next end comment.
@@ -30,10 +30,11 @@ func GeneratePart(t *testing.T, page, source, text string) {
 	if !found {
 		t.Fatalf("%s lacks these two lines:\n%s%s", page, begin, end)
 	}
-	update(t, page, before+begin+"\n"+strings.TrimSpace(text)+"\n\n"+end+after)
+	Update(t, page, before+begin+"\n"+strings.TrimSpace(text)+"\n\n"+end+after)
 }
 
-func update(t *testing.T, page, text string) {
+// Update writes a generated file if make docs runs the test. Otherwise it checks that the file has this text.
+func Update(t *testing.T, page, text string) {
 	t.Helper()
 	if os.Getenv("CHANCERY_WRITE_DOCS") != "" {
 		if err := os.WriteFile(repo.Path(page), []byte(text), 0o644); err != nil {
