@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"chancery/api"
 	"chancery/audit"
 	"chancery/feature/tracing"
 )
@@ -20,8 +21,8 @@ const tracePage = 500
 
 func endings() []tracing.Ending {
 	return []tracing.Ending{
-		{Kind: AccountKeyKind, Path: "/api/v1/acme/eab/{id}/revoke"},
-		{Kind: AccountKind, Path: "/api/v1/acme/accounts/{id}/deactivate"},
+		{Kind: AccountKeyKind, Operation: api.RevokeACMEBinding.Operation},
+		{Kind: AccountKind, Operation: api.DeactivateACMEAccount.Operation},
 	}
 }
 

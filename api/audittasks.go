@@ -14,7 +14,7 @@ var (
 	// ShowAuditTask shows the progress and the result of a task.
 	ShowAuditTask = Get[AuditTask]("/api/v1/ledger/tasks/{id}", rbac.ReadLedger)
 	// DownloadAuditTask returns the file of a finished task.
-	DownloadAuditTask = Get[Raw]("/api/v1/ledger/tasks/{id}/file", rbac.ReadLedger)
+	DownloadAuditTask = Get[Raw]("/api/v1/ledger/tasks/{id}/file", rbac.ReadLedger, Slow)
 	// DiscardAuditTask stops a task, and deletes its file.
 	DiscardAuditTask = Post[Empty, Empty]("/api/v1/ledger/tasks/{id}/discard", rbac.ReadLedger)
 )

@@ -13,7 +13,7 @@ var (
 	// ShowReplacement shows the progress of replacing a compromised issuer.
 	ShowReplacement = Get[Replacement]("/api/v1/issuers/{name}/replacement", rbac.ReadCertificates)
 	// RunDrill rehearses the compromise of an issuer's key, and records the report.
-	RunDrill = Post[DrillRequest, DrillResult]("/api/v1/issuers/{name}/reports", rbac.RevokeCertificates, Created, Cancellable)
+	RunDrill = Post[DrillRequest, DrillResult]("/api/v1/issuers/{name}/reports", rbac.RevokeCertificates, Created, Cancellable, Slow)
 	// ShowReport returns a report on an issuer or a list of certificates to revoke, as the bytes whose hash is in the audit log.
 	ShowReport = Get[Raw]("/api/v1/reports/{entry}", rbac.ReadCertificates)
 	// ImportCertificates imports certificates that another CA issued with an issuer's key, and their revocations.

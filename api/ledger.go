@@ -59,9 +59,9 @@ type EntryList struct {
 
 // EraseRequest is the body of POST /api/v1/ledger/erase: entry or value.
 type EraseRequest struct {
-	Entry  *uint64 `json:"entry"`  // all personal values of one entry
-	Value  string  `json:"value"`  // the personal values of all entries that hold it
-	Reason string  `json:"reason"` // appears in the ledger forever
+	Entry  *uint64 `json:"entry,omitzero"` // all personal values of one entry
+	Value  string  `json:"value,omitzero"` // the personal values of all entries that hold it
+	Reason string  `json:"reason"`         // appears in the ledger forever
 }
 
 // Erased is the response to POST /api/v1/ledger/erase.

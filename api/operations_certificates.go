@@ -15,9 +15,9 @@ var (
 	// ListCertificates lists certificates, newest first.
 	ListCertificates = Get[CertificatePage]("/api/v1/certificates", rbac.ReadCertificates)
 	// ExportCertificatesCSV exports all certificates that a search finds, as CSV (RFC 4180).
-	ExportCertificatesCSV = Get[Raw]("/api/v1/certificates.csv", rbac.ReadCertificates)
+	ExportCertificatesCSV = Get[Raw]("/api/v1/certificates.csv", rbac.ReadCertificates, Slow)
 	// ExportCertificatesJSONL exports all certificates that a search finds, as one JSON object per line.
-	ExportCertificatesJSONL = Get[Raw]("/api/v1/certificates.jsonl", rbac.ReadCertificates)
+	ExportCertificatesJSONL = Get[Raw]("/api/v1/certificates.jsonl", rbac.ReadCertificates, Slow)
 	// CountExpiry counts the certificates that expire per day or week, by issuer and profile.
 	CountExpiry = Get[Expiry]("/api/v1/certificates/expiry", rbac.ReadCertificates)
 	// ShowCertificate shows one certificate.

@@ -13,9 +13,9 @@ type Revocation struct {
 
 // RevokeRequest is the body of POST /api/v1/certificates/{serial}/revoke.
 type RevokeRequest struct {
-	Reason      string `json:"reason"`      // as RFC 5280 §5.3.1 writes it
-	Certificate string `json:"certificate"` // PEM or DER in base64; for one that has no entry in this ledger
-	SameKey     bool   `json:"same_key"`    // with keyCompromise: revoke all others that have the key
+	Reason      string `json:"reason"`            // as RFC 5280 §5.3.1 writes it
+	Certificate string `json:"certificate"`       // PEM or DER in base64; for one that has no entry in this ledger
+	SameKey     bool   `json:"same_key,omitzero"` // with keyCompromise: revoke all others that have the key
 
 	Since *time.Time `json:"since,omitempty"` // with keyCompromise: when the key was compromised; implies SameKey
 }
@@ -29,11 +29,11 @@ type RevokeResult struct {
 
 // BulkRequest is the body of POST /api/v1/revocations.
 type BulkRequest struct {
-	Serials []string `json:"serials"`
-	Key     string   `json:"key"`   // see [certsearch.KeyOf]
-	Query   string   `json:"query"` // see [certsearch.Parse]
+	Serials []string `json:"serials,omitzero"`
+	Key     string   `json:"key,omitzero"`   // see [certsearch.KeyOf]
+	Query   string   `json:"query,omitzero"` // see [certsearch.Parse]
 	Reason  string   `json:"reason"`
-	SameKey bool     `json:"same_key"` // with keyCompromise: also revoke all with the same keys
+	SameKey bool     `json:"same_key,omitzero"` // with keyCompromise: also revoke all with the same keys
 
 	Since *time.Time `json:"since,omitempty"` // as in [RevokeRequest]; not with Query
 }
@@ -144,13 +144,13 @@ type ChangedKey struct {
 
 // RenewalsRequest is the body of POST /api/v1/renewals.
 type RenewalsRequest struct {
-	Serials     []string  `json:"serials"`
-	Query       string    `json:"query"`  // see [certsearch.Parse]
-	Issuer      string    `json:"issuer"` // all of its certificates
+	Serials     []string  `json:"serials,omitzero"`
+	Query       string    `json:"query,omitzero"`  // see [certsearch.Parse]
+	Issuer      string    `json:"issuer,omitzero"` // all of its certificates
 	Start       time.Time `json:"start"`
 	End         time.Time `json:"end"`
-	Explanation string    `json:"explanation"` // URL
-	Waves       int       `json:"waves"`       // of an issuer's certificates, one after another
+	Explanation string    `json:"explanation,omitzero"` // URL
+	Waves       int       `json:"waves,omitzero"`       // of an issuer's certificates, one after another
 }
 
 // RenewalsResult is the response to POST /api/v1/renewals.

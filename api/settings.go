@@ -14,6 +14,8 @@ var (
 	ShowSettings = Get[Settings]("/api/v1/settings", rbac.ReadSettings)
 	// TestNotification sends a test notification.
 	TestNotification = Post[Empty, Delivery]("/api/v1/notices/{target}/test", rbac.TestNotices, Slow)
+	// Readiness reports whether this node can issue certificates.
+	Readiness = Get[Raw]("/readyz", Public)
 	// OpenAPI returns this description.
 	OpenAPI = Get[Raw]("/api/v1/openapi.yaml", Public)
 )

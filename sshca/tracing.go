@@ -15,7 +15,7 @@ const CertificateKind tracing.Kind = "ssh-certificate"
 
 func endings() []tracing.Ending {
 	body := func(serial, reason string) any { return sshapi.RevokeRequest{Serial: serial, Reason: reason} }
-	return []tracing.Ending{{Kind: CertificateKind, Path: sshapi.Revoke.Path, Body: body}}
+	return []tracing.Ending{{Kind: CertificateKind, Operation: sshapi.Revoke.Operation, Body: body}}
 }
 
 func (s *Service) tracer() tracing.Tracer {

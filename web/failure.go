@@ -10,6 +10,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"chancery/api"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
@@ -21,7 +22,7 @@ func (s *Server) fail(err error, c Context) {
 	p := *problem.For(err)
 	if he, ok := errors.AsType[*echo.HTTPError](err); ok && p.Slug == problem.Internal {
 		p = *ofStatus(he.Code)
-		if he.Code == http.StatusNotFound && c.Request().URL.Path == "/api/v1/renew" {
+		if he.Code == http.StatusNotFound && c.Request().URL.Path == api.RenewCertificate.Path {
 			p.Detail = "renewal is served on the listener for client certificates, listen.admin, and not here"
 		}
 		if he.Code == http.StatusNotFound && c.QueryParam("operation") != "" {

@@ -479,7 +479,6 @@ paths:
     parameters: [{name: id, in: path, required: true, description: Id of the account., schema: {type: string, maxLength: 64}, example: 4bX0yJ1mQ2uF8sT7wZk3dA}]
     post:
       tags: [acme]
-      operationId: deactivateACMEAccount
       description: |
         Its certificates remain valid; `acct:` finds them.
       requestBody:
@@ -512,6 +511,7 @@ paths:
     parameters: [{name: id, in: path, required: true, description: The kid., schema: {type: string, maxLength: 64}, example: 4bX0yJ1mQ2uF8sT7wZk3dA}]
     post:
       tags: [acme]
+      operationId: revokeBinding
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/Nothing'}}}

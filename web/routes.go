@@ -101,7 +101,7 @@ func (s *Server) ownRoutes() []Route {
 		Query(api.ShowCaller, s.whoami),
 		Custom(api.OpenAPI.Operation, s.openAPI),
 		Get("/healthz", api.Public, s.healthz).At(DoorHTTPS | DoorHTTP),
-		Get("/readyz", api.Public, s.readyz),
+		Custom(api.Readiness.Operation, s.readyz),
 		Get("/problems", api.Public, s.problemIndex).At(s.site.PageDoors()),
 		Get("/problems/{slug}", api.Public, s.problemPage).At(s.site.PageDoors()),
 		Get(templates.CSSPath, api.Public, s.css).At(s.site.PageDoors()),

@@ -21,14 +21,10 @@ var (
 	ListAccounts = api.Get[AccountList]("/api/v1/acme/accounts", rbac.ReadCertificates, api.Unscoped)
 	// ShowAccount shows an account with its refused requests.
 	ShowAccount = api.Get[AccountDetail]("/api/v1/acme/accounts/{id}", rbac.ReadCertificates, api.Unscoped)
-	// DeactivateAccount deactivates an account permanently (RFC 8555 §7.3.6).
-	DeactivateAccount = api.Post[api.Empty, api.Empty]("/api/v1/acme/accounts/{id}/deactivate", rbac.RevokeCertificates, api.Unscoped)
 	// ListBindings lists the external account keys, newest first.
 	ListBindings = api.Get[BindingList]("/api/v1/acme/eab", rbac.ReadCertificates, api.Unscoped)
 	// CreateBinding creates an external account key (RFC 8555 §7.3.4).
 	CreateBinding = api.Post[BindingRequest, Binding]("/api/v1/acme/eab", rbac.IssueCertificates, api.Unscoped, api.Created)
-	// RevokeBinding revokes an external account key; its accounts are unaffected.
-	RevokeBinding = api.Post[api.Empty, api.Empty]("/api/v1/acme/eab/{id}/revoke", rbac.IssueCertificates, api.Unscoped)
 	// ShowProblem shows a refused request of an ACME client.
 	ShowProblem = api.Get[Incident]("/api/v1/acme/problems/{id}", rbac.ReadCertificates, api.Unscoped)
 )

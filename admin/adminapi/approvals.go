@@ -84,10 +84,10 @@ type Terms struct {
 
 // AskedBy is what every request for a sensitive act may have besides its own members: the requester, if that is an officer.
 type AskedBy struct {
-	Officer   string `json:"officer"`   // "": the requester is the caller, who is not an officer
-	Proposal  []byte `json:"proposal"`  // of an officer: the proposal, made on the officer's machine
-	Signature []byte `json:"signature"` // of an officer: over decision "request" and the proposal
-	Lifetime  int64  `json:"lifetime"`  // seconds that the request may wait; 0: 24 h. An officer's proposal carries its own
+	Officer   string `json:"officer,omitzero"`   // "": the requester is the caller, who is not an officer
+	Proposal  []byte `json:"proposal,omitzero"`  // of an officer: the proposal, made on the officer's machine
+	Signature []byte `json:"signature,omitzero"` // of an officer: over decision "request" and the proposal
+	Lifetime  int64  `json:"lifetime,omitzero"`  // seconds that the request may wait; 0: 24 h. An officer's proposal carries its own
 }
 
 // ProposalRequest is the body of POST /api/v1/approvals.

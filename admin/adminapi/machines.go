@@ -52,9 +52,9 @@ type MachineList struct {
 // MachineRequest is the body of POST /api/v1/machines.
 type MachineRequest struct {
 	Name        string   `json:"name"`
-	Roles       []string `json:"roles"`       // e.g. "signer,key=release"
-	Lifetime    int64    `json:"lifetime"`    // seconds
-	Certificate string   `json:"certificate"` // PEM, or DER in base64: a client certificate of this CA; "": a token is made
+	Roles       []string `json:"roles"`                // e.g. "signer,key=release"
+	Lifetime    int64    `json:"lifetime"`             // seconds
+	Certificate string   `json:"certificate,omitzero"` // PEM, or DER in base64: a client certificate of this CA; "": a token is made
 
 	TokenLifetime int64 `json:"token_lifetime,omitzero"` // seconds; the account renews its own tokens, which last this long
 }

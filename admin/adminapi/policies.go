@@ -52,9 +52,9 @@ type DraftRequest struct {
 
 // PreviewRequest is the body of POST /api/v1/profiles/{name}/preview.
 type PreviewRequest struct {
-	CSR      string         `json:"csr"`      // PEM
-	Issuer   string         `json:"issuer"`   // "": as for an issuance
-	Document jsontext.Value `json:"document"` // of a profile that is not in force; absent: the one that is
+	CSR      string         `json:"csr"`               // PEM
+	Issuer   string         `json:"issuer"`            // "": as for an issuance
+	Document jsontext.Value `json:"document,omitzero"` // of a profile that is not in force; absent: the one that is
 }
 
 // Preview is the response to a [PreviewRequest].
@@ -67,9 +67,9 @@ type Preview struct {
 
 // ShadowRequest is the body of POST /api/v1/profiles/{name}/shadow.
 type ShadowRequest struct {
-	Certificates [][]byte       `json:"certificates"` // DER
-	Issuer       string         `json:"issuer"`       // "": as for an issuance
-	Document     jsontext.Value `json:"document"`     // of a profile that is not in force; absent: the one that is
+	Certificates [][]byte       `json:"certificates"`      // DER
+	Issuer       string         `json:"issuer"`            // "": as for an issuance
+	Document     jsontext.Value `json:"document,omitzero"` // of a profile that is not in force; absent: the one that is
 }
 
 // ShadowResults is the response to POST /api/v1/profiles/{name}/shadow.

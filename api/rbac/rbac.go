@@ -132,3 +132,12 @@ func (p Permission) Known() bool { _, ok := permissions[p]; return ok }
 
 // Roles returns the roles that have the permission.
 func (p Permission) Roles() []Role { return slices.Clone(permissions[p].roles) }
+
+// Join lists permissions with sep between them.
+func Join(permissions []Permission, sep string) string {
+	var names []string
+	for _, p := range permissions {
+		names = append(names, string(p))
+	}
+	return strings.Join(names, sep)
+}

@@ -21,7 +21,7 @@ const (
 // The operations.
 var (
 	// FindRecords finds the entries that record a certificate, a signature or a ciphertext, with their proofs.
-	FindRecords = api.Post[Question, Answer]("/api/v1/ledger/why", rbac.ReadLedger, api.Cancellable).UpTo(MaxQuestion)
+	FindRecords = api.Post[Question, Answer]("/api/v1/ledger/why", rbac.ReadLedger, api.Cancellable, api.Slow).UpTo(MaxQuestion)
 	// ListKeys lists the public keys whose signature on a file must have an entry.
 	ListKeys = api.Get[KeyList]("/api/v1/ledger/why/keys", rbac.ReadLedger)
 )

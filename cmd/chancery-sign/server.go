@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/cmd/internal/cijob"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/connection"
@@ -47,26 +48,26 @@ func (s *server) flags(c *cobra.Command) {
 }
 
 // get is a [login.Getter].
-func (s *server) get(ctx context.Context, path string) (connection.Target, *http.Response, error) {
-	resp, err := s.Send(ctx, http.MethodGet, path, "", nil)
+func (s *server) get(ctx context.Context, op api.Operation) (connection.Target, *http.Response, error) {
+	resp, err := s.Send(ctx, op, "", nil)
 	return s.Target, resp, err
 }
 
 // forSSH is a [sshclient.Connect]. The root command has the flags.
 func (s *server) forSSH(_ *cobra.Command, anonymous bool) sshclient.Send {
-	return func(ctx context.Context, method, path string, body []byte) (*http.Response, error) {
+	return func(ctx context.Context, op api.Operation, body []byte) (*http.Response, error) {
 		s.anonymous = anonymous
-		return s.Send(ctx, method, path, "", body)
+		return s.Send(ctx, op, "", body)
 	}
 }
 
 // send is a [login.Sender].
-func send(ctx context.Context, to connection.Target, method, path string, body []byte) (*http.Response, error) {
+func send(ctx context.Context, to connection.Target, op api.Operation, body []byte) (*http.Response, error) {
 	s := server{Target: to}
 	if err := s.open(); err != nil {
 		return nil, err
 	}
-	return s.Send(ctx, method, path, "", body)
+	return s.Send(ctx, op, "", body)
 }
 
 // connect decides on the server and the credential, and creates the client.
@@ -139,10 +140,10 @@ func (s *server) credential(ctx context.Context) (string, error) {
 }
 
 // Send implements signclient.Server.
-func (s *server) Send(ctx context.Context, method, path, id string, body []byte) (*http.Response, error) {
+func (s *server) Send(ctx context.Context, op api.Operation, id string, body []byte) (*http.Response, error) {
 	for pause, left := 500*time.Millisecond, attempts-1; ; pause, left = 2*pause, left-1 {
-		resp, later, err := s.sendOnce(ctx, method, path, id, body)
-		if err == nil || !later || left == 0 || id == "" && method != http.MethodGet {
+		resp, later, err := s.sendOnce(ctx, op, id, body)
+		if err == nil || !later || left == 0 || id == "" && op.Method != http.MethodGet {
 			return resp, err
 		}
 		select {
@@ -154,13 +155,13 @@ func (s *server) Send(ctx context.Context, method, path, id string, body []byte)
 }
 
 // sendOnce sends a request; later indicates that a retry may succeed.
-func (s *server) sendOnce(ctx context.Context, method, path, id string, body []byte) (resp *http.Response, later bool, err error) {
+func (s *server) sendOnce(ctx context.Context, op api.Operation, id string, body []byte) (resp *http.Response, later bool, err error) {
 	token, err := s.credential(ctx)
 	if err != nil {
 		return nil, false, err
 	}
 
-	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(s.Server, "/")+path, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, op.Method, strings.TrimSuffix(s.Server, "/")+op.Path, bytes.NewReader(body))
 	if err != nil {
 		return nil, false, err
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"chancery/signing/signapi"
 	"chancery/test/kit/expect"
 )
 
@@ -31,7 +32,7 @@ func TestAttack_RedirectGetsToken(t *testing.T) {
 	}
 
 	s := &server{Server: front.URL, Token: "secret", Roots: root}
-	_, err := s.Send(t.Context(), http.MethodPost, "/api/v1/sign/attributes", "x", []byte("{}"))
+	_, err := s.Send(t.Context(), signapi.SignStatement.Operation, "x", []byte("{}"))
 	if asked {
 		t.Error("ATTACK WORKED: the request went on to another server, without TLS")
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/api"
 	"chancery/internal/egress"
 )
 
@@ -15,13 +16,13 @@ import (
 const uploadTime = 15 * time.Minute
 
 // Upload implements signclient.Server.
-func (s *server) Upload(ctx context.Context, path, contentType string, body io.Reader) (*http.Response, error) {
+func (s *server) Upload(ctx context.Context, op api.Operation, contentType string, body io.Reader) (*http.Response, error) {
 	token, err := s.credential(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(s.Server, "/")+path, body)
+	req, err := http.NewRequestWithContext(ctx, op.Method, strings.TrimSuffix(s.Server, "/")+op.Path, body)
 	if err != nil {
 		return nil, err
 	}

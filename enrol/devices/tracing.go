@@ -7,6 +7,7 @@ import (
 	"math"
 	"strings"
 
+	"chancery/api"
 	"chancery/audit"
 	"chancery/feature/tracing"
 	"chancery/internal/refusal"
@@ -16,7 +17,7 @@ import (
 const InvitationKind tracing.Kind = "invitation"
 
 func endings() []tracing.Ending {
-	return []tracing.Ending{{Kind: InvitationKind, Path: "/api/v1/enrol/invitations/{id}/revoke"}}
+	return []tracing.Ending{{Kind: InvitationKind, Operation: api.RevokeInvitation.Operation}}
 }
 
 func (s stored) tracer() tracing.Tracer {

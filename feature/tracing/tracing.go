@@ -9,6 +9,7 @@ import (
 	"context"
 	"time"
 
+	"chancery/api"
 	"chancery/ca/credential"
 )
 
@@ -45,9 +46,9 @@ func Through(serial string, origin credential.Origin) string {
 
 // Ending is the POST to the REST API that revokes a descendant of one kind.
 type Ending struct {
-	Kind Kind
-	Path string // in which {id} stands for the descendant's ID
-	// Body returns what is sent as JSON. If it is nil, that is an empty object.
+	Kind      Kind
+	Operation api.Operation // whose path has the descendant's ID as its parameter, unless Body is set
+	// Body returns the request that names the descendant. If it is nil, the request is an empty object.
 	Body func(id, reason string) any
 }
 

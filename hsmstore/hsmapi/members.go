@@ -83,7 +83,7 @@ type MemberList struct {
 // DrainRequest is the body of POST /api/v1/hsm/members/{name}/drain.
 type DrainRequest struct {
 	Reason string `json:"reason"`
-	Force  bool   `json:"force"` // even if it is the last member that can sign with some key
+	Force  bool   `json:"force,omitzero"` // even if it is the last member that can sign with some key
 }
 
 // ActivateRequest is the body of POST /api/v1/hsm/members/{name}/activate.

@@ -36,7 +36,7 @@ var (
 // The operations of the PKCS #11 agent.
 var (
 	// ListObjects lists the PKCS #11 objects of a family.
-	ListObjects = api.Get[p11object.List]("/api/v1/sealing/objects", api.Authenticated)
+	ListObjects = api.Get[p11object.List]("/api/v1/sealing/objects", api.Authenticated, api.Slow)
 	// CreateObject generates a key, or creates or replaces a data object; the caller must be a creator.
 	CreateObject = api.Post[p11object.New, p11object.Object]("/api/v1/sealing/objects/create", rbac.SealData, api.Cancellable)
 	// ReadObject reads the value of a data object.

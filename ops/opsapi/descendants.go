@@ -7,7 +7,7 @@ import (
 )
 
 // ListDescendants lists everything that was obtained with a credential and still works.
-var ListDescendants = api.Get[Descendants]("/api/v1/descendants", rbac.ReadCertificates, api.Unscoped)
+var ListDescendants = api.Get[Descendants]("/api/v1/descendants", rbac.ReadCertificates, api.Unscoped, api.Slow)
 
 // Descendants is the response to GET /api/v1/descendants.
 type Descendants struct {

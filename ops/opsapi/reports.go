@@ -17,7 +17,7 @@ var (
 	// ShowKeyImpact shows what and who would stop working without a key or a version.
 	ShowKeyImpact = api.Get[keys.Impact]("/api/v1/keys/{name}/impact", rbac.ReadKeys)
 	// ShowAlgorithms reports which algorithms the valid certificates, the CAs and the keys use.
-	ShowAlgorithms = api.Get[*algorithms.Report]("/api/v1/algorithms", rbac.ReadCertificates)
+	ShowAlgorithms = api.Get[*algorithms.Report]("/api/v1/algorithms", rbac.ReadCertificates, api.Slow)
 	// ShowCBOM returns the algorithms in use as a cryptographic bill of materials.
-	ShowCBOM = api.Get[api.Raw]("/api/v1/algorithms/cbom", rbac.ReadCertificates)
+	ShowCBOM = api.Get[api.Raw]("/api/v1/algorithms/cbom", rbac.ReadCertificates, api.Slow)
 )

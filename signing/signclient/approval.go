@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -50,7 +49,7 @@ func (s *session) tryWithoutSigning(ctx context.Context, described release.File)
 	for statement := range described.Statements() {
 		ask := s.request(statement)
 		ask.DryRun = true
-		if _, err := callAPI(ctx, s.server, http.MethodPost, "/api/v1/sign/attributes", "", ask, &signapi.Verdict{}); err != nil {
+		if _, err := callAPI(ctx, s.server, signapi.SignStatement.Operation, "", ask, &signapi.Verdict{}); err != nil {
 			return result{}, serverError{err}
 		}
 	}
@@ -88,7 +87,7 @@ func (s *session) requestSignature(ctx context.Context, name string, statement f
 	}
 
 	var answer json.RawMessage
-	status, err := callAPI(ctx, s.server, http.MethodPost, "/api/v1/sign/attributes", name, s.request(statement), &answer)
+	status, err := callAPI(ctx, s.server, signapi.SignStatement.Operation, name, s.request(statement), &answer)
 	if err != nil {
 		return nil, err
 	}
@@ -198,7 +197,7 @@ func (s *session) askForRelease(ctx context.Context, files []*outcome) (*pending
 	}
 
 	p := &pending{}
-	_, err = callAPI(ctx, s.server, http.MethodPost, "/api/v1/sign/releases", s.journal.Run, json.RawMessage(body), p)
+	_, err = callAPI(ctx, s.server, signapi.RequestRelease.Operation, s.journal.Run, json.RawMessage(body), p)
 	switch {
 	case err != nil:
 		return nil, err
@@ -325,7 +324,7 @@ func (s *session) awaitBuilder(ctx context.Context, statement formats.Statement)
 
 // refresh fetches the current state of a request.
 func (p *pending) refresh(ctx context.Context, s Server) error {
-	_, err := callAPI(ctx, s, http.MethodGet, "/api/v1/sign/requests/"+url.PathEscape(p.ID), "", nil, p)
+	_, err := callAPI(ctx, s, signapi.ShowRequest.For(p.ID).Operation, "", nil, p)
 	return err
 }
 

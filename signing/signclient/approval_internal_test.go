@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/test/kit/expect"
 )
 
@@ -18,7 +19,7 @@ var errSent = errors.New("the request was sent")
 // rejectingServer fails each request with errSent.
 type rejectingServer struct{ Server }
 
-func (rejectingServer) Send(context.Context, string, string, string, []byte) (*http.Response, error) {
+func (rejectingServer) Send(context.Context, api.Operation, string, []byte) (*http.Response, error) {
 	return nil, errSent
 }
 

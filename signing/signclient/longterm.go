@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 
 	"chancery/formats"
@@ -31,7 +30,7 @@ func (l longTermSource) Validation(ctx context.Context, of []*x509.Certificate) 
 	}
 
 	var answer signapi.Validation
-	if _, err := callAPI(ctx, l.server, http.MethodPost, "/api/v1/sign/validation", rand.Text(), body, &answer); err != nil {
+	if _, err := callAPI(ctx, l.server, signapi.GetValidationData.Operation, rand.Text(), body, &answer); err != nil {
 		return nil, err
 	}
 
@@ -170,7 +169,7 @@ func fetchIssuerAt(ctx context.Context, url string, c *x509.Certificate) (*x509.
 func (l longTermSource) Stamp(ctx context.Context, digest []byte) ([]byte, error) {
 	body := signapi.DigestRequest{Key: l.key, Hash: "sha256", Digest: digest}
 	var answer signapi.Timestamp
-	_, err := callAPI(ctx, l.server, http.MethodPost, "/api/v1/sign/timestamp", rand.Text(), body, &answer)
+	_, err := callAPI(ctx, l.server, signapi.TimestampDocument.Operation, rand.Text(), body, &answer)
 	if err == nil && len(answer.Token) == 0 {
 		err = errors.New("the server sent no time-stamp")
 	}

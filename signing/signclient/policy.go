@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
 	"chancery/internal/plaintext"
 
+	"chancery/signing/signapi"
 	"github.com/spf13/cobra"
 )
 
@@ -73,7 +72,7 @@ func explainCommand(s Server) *cobra.Command {
 
 			if asJSON {
 				var answer json.RawMessage
-				if _, err := callAPI(c.Context(), s, http.MethodGet, "/api/v1/sign/keys/"+url.PathEscape(args[0]), "", nil,
+				if _, err := callAPI(c.Context(), s, signapi.ShowKey.For(args[0]).Operation, "", nil,
 					&answer); err != nil {
 					return err
 				}

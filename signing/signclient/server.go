@@ -9,9 +9,9 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 
+	"chancery/api"
 	"chancery/formats"
 	"chancery/formats/openpgp"
 	"chancery/formats/registry"
@@ -22,19 +22,19 @@ import (
 
 // Server is a connection to a Chancery server. Once a first call has returned, it is safe for concurrent use.
 type Server interface {
-	// Send calls the API; path begins with /api/. id names the request, so that it can be repeated (Idempotency-Key); "" for
+	// Send calls the API. id names the request, so that it can be repeated (Idempotency-Key); "" for
 	// none. Without an error the response is 2xx, and the caller closes it. Errors report what the server said, and have an
 	// exit code where that is not 1.
-	Send(ctx context.Context, method, path, id string, body []byte) (*http.Response, error)
+	Send(ctx context.Context, op api.Operation, id string, body []byte) (*http.Response, error)
 	// Upload is Send for a POST whose body is long. It is not repeated.
-	Upload(ctx context.Context, path, contentType string, body io.Reader) (*http.Response, error)
+	Upload(ctx context.Context, op api.Operation, contentType string, body io.Reader) (*http.Response, error)
 }
 
 // maxAnswer bounds an answer of the server, in bytes.
 const maxAnswer = 16 << 20
 
 // callAPI sends v as JSON, if there is one, and reads the answer into out.
-func callAPI(ctx context.Context, s Server, method, path, id string, v, out any) (status int, err error) {
+func callAPI(ctx context.Context, s Server, op api.Operation, id string, v, out any) (status int, err error) {
 	var body []byte
 	if v != nil {
 		if body, err = json.Marshal(v); err != nil {
@@ -42,7 +42,7 @@ func callAPI(ctx context.Context, s Server, method, path, id string, v, out any)
 		}
 	}
 
-	resp, err := s.Send(ctx, method, path, id, body)
+	resp, err := s.Send(ctx, op, id, body)
 	if err != nil {
 		return 0, err
 	}
@@ -73,7 +73,7 @@ type key struct {
 
 func findKey(ctx context.Context, s Server, name string) (*key, error) {
 	k := &key{}
-	if _, err := callAPI(ctx, s, http.MethodGet, "/api/v1/sign/keys/"+url.PathEscape(name), "", nil, k); err != nil {
+	if _, err := callAPI(ctx, s, signapi.ShowKey.For(name).Operation, "", nil, k); err != nil {
 		return nil, err
 	}
 	if k.Chain == "" {

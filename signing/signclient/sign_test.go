@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/formats"
 	"chancery/formats/registry"
 	"chancery/internal/exit"
@@ -33,10 +34,10 @@ type server struct {
 	mldsa  bool   // the key signs CMS only, with SHA-512
 }
 
-func (s *server) Send(_ context.Context, method, path, id string, body []byte) (*http.Response, error) {
+func (s *server) Send(_ context.Context, op api.Operation, id string, body []byte) (*http.Response, error) {
 	status, answer := http.StatusOK, any(nil)
 	switch {
-	case strings.HasPrefix(path, "/api/v1/sign/keys/"):
+	case strings.HasPrefix(op.Path, "/api/v1/sign/keys/"):
 		chain := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.shown.Chain[0].Raw})
 		answer = map[string]any{
 			"name": "release", "hash": "sha256", "formats": []string{"powershell", "msi", "cab", "cms"}, "chain": string(chain),
@@ -44,9 +45,9 @@ func (s *server) Send(_ context.Context, method, path, id string, body []byte) (
 		if s.mldsa {
 			answer = map[string]any{"name": "release", "hash": "sha512", "formats": []string{"cms", "cms-attached"}, "chain": string(chain)}
 		}
-	case strings.HasPrefix(path, "/api/v1/sign/requests/"):
+	case strings.HasPrefix(op.Path, "/api/v1/sign/requests/"):
 		answer = map[string]any{"id": "r1", "state": s.state, "reason": "not today"}
-	case method == http.MethodPost && id == "":
+	case op.Method == http.MethodPost && id == "":
 		return nil, errors.New("a request without a name would be signed twice")
 	case s.state != "":
 		status, answer = http.StatusAccepted, map[string]any{"id": "r1", "state": "pending"}
@@ -72,7 +73,7 @@ func (s *server) Send(_ context.Context, method, path, id string, body []byte) (
 	return &http.Response{StatusCode: status, Body: io.NopCloser(bytes.NewReader(text))}, err
 }
 
-func (s *server) Upload(context.Context, string, string, io.Reader) (*http.Response, error) {
+func (s *server) Upload(context.Context, api.Operation, string, io.Reader) (*http.Response, error) {
 	return nil, errors.New("a file has left the machine")
 }
 

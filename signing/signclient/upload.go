@@ -38,7 +38,8 @@ func (s *session) upload(ctx context.Context, recipe release.Recipe, described r
 	defer done()
 
 	body := io.MultiReader(bytes.NewReader(frame.Bytes()[:head]), whole(content), bytes.NewReader(frame.Bytes()[head:]))
-	resp, err := s.server.Upload(ctx, "/api/v1/sign/checks?key="+url.QueryEscape(s.options.key), form.FormDataContentType(), body)
+	resp, err := s.server.Upload(ctx, signapi.CheckFile.Where(url.Values{"key": {s.options.key}}).
+		Operation, form.FormDataContentType(), body)
 	if err != nil {
 		return serverError{err}
 	}

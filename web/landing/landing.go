@@ -54,8 +54,8 @@ func (s *Face) landing(c web.Context) error {
 		RootsProfileURL: s.site.HTTPBase + "/roots.mobileconfig",
 		BootstrapLine: cmp.Or(l.Program, "chancery") + " bootstrap --server " + s.site.HTTPBase + " --fingerprint " +
 			l.RootFingerprint + " --install",
-		CheckpointURL: s.site.Base + "/ledger/checkpoint",
-		OpenAPIURL:    s.site.Base + "/api/v1/openapi.yaml",
+		CheckpointURL: s.site.Base + api.Checkpoint.Path,
+		OpenAPIURL:    s.site.Base + api.OpenAPI.Path,
 		ProblemsURL:   s.site.Base + "/problems",
 	}
 

@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery/api"
 	"chancery/cmd/internal/connection"
 	"chancery/internal/egress"
 	"chancery/internal/exit"
@@ -133,20 +134,17 @@ func (s *Session) exchange(ctx context.Context, id string) (token string, life t
 		form.Set("login", login)
 	}
 
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.server+"/api/v1/token", strings.NewReader(form.Encode()))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.server+api.ExchangeToken.Path, strings.NewReader(form.Encode()))
 	if err != nil {
 		return "", 0, err
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 
-	var answer struct {
-		Token   string `json:"access_token"`
-		Seconds int64  `json:"expires_in"`
-	}
+	var answer api.Token
 	if err := fetch(s.client, req, &answer); err != nil {
 		return "", 0, err
 	}
-	return answer.Token, time.Duration(answer.Seconds) * time.Second, nil
+	return answer.AccessToken, time.Duration(answer.ExpiresIn) * time.Second, nil
 }
 
 // idToken returns an ID token for this server only: its URL is the audience, or what CHANCERY_AUDIENCE says.

@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"encoding/json/v2"
 	"fmt"
-	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
@@ -19,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"chancery/api"
 	"chancery/cmd/internal/connection"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
@@ -27,29 +27,23 @@ import (
 
 // The server's side of this file is package admin/logins.
 const (
-	loginsPath = "/api/v1/logins"
-	pollEvery  = time.Second
+	pollEvery = time.Second
 	// maxFailures is how many polls in a row may fail, as they do while a node restarts.
 	maxFailures = 30
 )
 
-// invitation is what the server tells the terminal to show.
-type invitation struct {
-	URL       string `json:"url"`
-	Code      string `json:"code"`
-	ExpiresIn int    `json:"expires_in"`
-}
-
-func (cs Commands) post(ctx context.Context, to connection.Target, path string, body map[string]string, into any) error {
+func (cs Commands) post[In, Out any](ctx context.Context, to connection.Target, op api.Action[In, Out], body In) (out Out, err error) {
 	text, err := json.Marshal(body)
 	if err != nil {
-		return err
+		return out, err
 	}
-	resp, err := cs.Send(ctx, to, http.MethodPost, path, text)
+	resp, err := cs.Send(ctx, to, op.Operation, text)
 	if err != nil {
-		return err
+		return out, err
 	}
-	return decode(resp, into)
+
+	err = decode(resp, &out)
+	return out, err
 }
 
 // inBrowser generates a token, and returns it once the person has confirmed its code in the console.
@@ -58,9 +52,9 @@ func (a *attempt) inBrowser(c *cobra.Command) (string, error) {
 	rand.Read(secret[:]) // never fails
 	token := connection.BrowserTokenPrefix + hex.EncodeToString(secret[:])
 	digest := sha256.Sum256([]byte(token))
-	var shown invitation
-	ask := map[string]string{"token_sha256": hex.EncodeToString(digest[:]), "device": deviceName()}
-	if err := a.post(c.Context(), a.Target, loginsPath, ask, &shown); err != nil {
+	ask := api.LoginRequest{TokenSHA256: hex.EncodeToString(digest[:]), Device: deviceName()}
+	shown, err := a.post(c.Context(), a.Target, api.StartLogin, ask)
+	if err != nil {
 		return "", err
 	}
 
@@ -82,10 +76,7 @@ func (a *attempt) awaitConfirmation(ctx context.Context, token string) error {
 		case <-time.After(pollEvery):
 		}
 
-		var answer struct {
-			State string `json:"state"`
-		}
-		err := a.post(ctx, a.Target, loginsPath+"/poll", map[string]string{"token": token}, &answer)
+		answer, err := a.post(ctx, a.Target, api.PollLogin, api.LoginPoll{Token: token})
 		switch {
 		case err != nil && failures < maxFailures:
 			failures++
@@ -148,7 +139,7 @@ func (cs Commands) endAtServer(ctx context.Context, stored *connection.Context) 
 	to := connection.Target{Server: stored.Server, Roots: stored.RootsFile(), Credential: stored.Credential, Source: connection.LoggingIn}
 	who, err := cs.identify(ctx, to)
 	if err == nil {
-		err = cs.post(ctx, to, loginsPath+"/"+url.PathEscape(who.Login)+"/revoke", map[string]string{}, &struct{}{})
+		_, err = cs.post(ctx, to, api.RevokeLogin.For(who.Login), api.Empty{})
 	}
 	if exit.Code(err) == exit.Auth { // it has ended already
 		return nil

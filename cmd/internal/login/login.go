@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
+	"chancery/api"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/connection"
 	"chancery/internal/certfile"
@@ -25,7 +26,7 @@ import (
 )
 
 // Sender sends a request to a resolved target, which may lack a credential. It returns only successful responses.
-type Sender func(ctx context.Context, to connection.Target, method, path string, body []byte) (*http.Response, error)
+type Sender func(ctx context.Context, to connection.Target, op api.Operation, body []byte) (*http.Response, error)
 
 // Commands builds the commands for one program.
 type Commands struct {
@@ -123,7 +124,9 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 		return err
 	}
 
-	stored := connection.Context{Name: a.Context, Server: a.Server, Credential: a.Credential, Identity: who.String(), Expires: who.Expires}
+	stored := connection.Context{
+		Name: a.Context, Server: a.Server, Credential: a.Credential, Identity: plaintext.Requester(who.Requester), Expires: who.Expires,
+	}
 	if err := stored.Save(a.RootsPEM); err != nil {
 		return err
 	}
@@ -144,7 +147,7 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 }
 
 // announce makes a stored login the current one, and says so. A program's login that was given a name leaves a person's in place.
-func (a *attempt) announce(c *cobra.Command, stored *connection.Context, who identity) error {
+func (a *attempt) announce(c *cobra.Command, stored *connection.Context, who api.Whoami) error {
 	done := fmt.Sprintf("Logged in to %s as %s%s.", a.Server, plaintext.Visible(stored.Identity), until(stored.Expires))
 	ofProgram := strings.HasPrefix(who.Requester, "machine:") && !isPersons(stored)
 	current, _ := connection.Current() // one that cannot be read is replaced

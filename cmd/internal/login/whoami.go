@@ -7,31 +7,19 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/connection"
 	"chancery/internal/plaintext"
 )
 
-const whoamiPath = "/api/v1/whoami"
-
-// identity is the response of [whoamiPath]. Package api has the type too, but chancery-sign is built without the server's code.
-type identity struct {
-	Requester   string    `json:"requester"`
-	Roles       []string  `json:"roles"`
-	Permissions []string  `json:"permissions"`
-	Login       string    `json:"login"`
-	Expires     time.Time `json:"expires"`
-}
-
-func (who identity) String() string { return plaintext.Requester(who.Requester) }
-
-func (cs Commands) identify(ctx context.Context, to connection.Target) (who identity, err error) {
-	resp, err := cs.Send(ctx, to, http.MethodGet, whoamiPath, nil)
+func (cs Commands) identify(ctx context.Context, to connection.Target) (who api.Whoami, err error) {
+	resp, err := cs.Send(ctx, to, api.ShowCaller.Operation, nil)
 	if err != nil {
 		return who, err
 	}
@@ -55,7 +43,7 @@ func until(expires time.Time) string {
 }
 
 // Getter sends a GET request as the flags of a command say, and returns where it went.
-type Getter func(ctx context.Context, path string) (connection.Target, *http.Response, error)
+type Getter func(ctx context.Context, op api.Operation) (connection.Target, *http.Response, error)
 
 // Whoami returns the command whoami.
 func Whoami(get Getter) *cobra.Command {
@@ -64,7 +52,7 @@ func Whoami(get Getter) *cobra.Command {
 		Use: "whoami", Short: "Show who you are, on which server, and what you may do", Args: cobra.NoArgs,
 		Example: "  whoami\n  whoami --context test --json",
 		RunE: func(c *cobra.Command, _ []string) error {
-			to, resp, err := get(c.Context(), whoamiPath)
+			to, resp, err := get(c.Context(), api.ShowCaller.Operation)
 			if err != nil {
 				return err
 			}
@@ -77,14 +65,14 @@ func Whoami(get Getter) *cobra.Command {
 				return printJSON(c, raw)
 			}
 
-			var who identity
+			var who api.Whoami
 			if err := json.Unmarshal(raw, &who); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
 
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s\nroles        %s\npermissions  %s\nserver       %s (%s)%s\n",
 				cmdline.RequesterWithNotation(c.OutOrStdout(), who.Requester), plaintext.Visible(plaintext.Roles(who.Roles)),
-				plaintext.Visible(strings.Join(who.Permissions, " ")), to.Server, to.Source, until(who.Expires))
+				plaintext.Visible(rbac.Join(who.Permissions, " ")), to.Server, to.Source, until(who.Expires))
 			return err
 		},
 	}

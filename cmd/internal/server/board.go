@@ -19,6 +19,7 @@ import (
 	"chancery/ops/notices"
 	"chancery/ops/requests"
 	"chancery/signing"
+	"chancery/signing/signapi"
 )
 
 // buildBoard makes the board on which officers decide, with all that it can carry out.
@@ -213,7 +214,7 @@ func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason strin
 
 	r.ID = quorum.ProposalID(rec.Hash)
 	r.State = string(to)
-	r.URL = s.cfg.PublicURL + "/api/v1/sign/requests/" + url.PathEscape(r.ID)
+	r.URL = s.cfg.PublicURL + signapi.ShowRequest.For(r.ID).Path
 
 	brief := requests.Declared(features.All()).Brief(p.Action, terms.Without(rec.Parameters))
 	sentence := brief.Sentence(requesters.InWords(r.Requester).String())

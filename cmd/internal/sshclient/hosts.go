@@ -61,7 +61,7 @@ func EnrolCommand(connect Connect) *cobra.Command {
 		}
 
 		request := sshapi.EnrolRequest{Password: password, PublicKey: sshapi.Line(key)}
-		return o.write(c, send, sshapi.EnrolHost.Path, request, certificateFile(file))
+		return o.write(c, send, sshapi.EnrolHost.Operation, request, certificateFile(file))
 	}
 
 	o.flags(c)
@@ -120,7 +120,7 @@ func RenewCommand(connect Connect) *cobra.Command {
 			return err
 		}
 		request.IfDue = !force
-		return o.write(c, send, sshapi.RenewHost.Path, request, certificateFile(file))
+		return o.write(c, send, sshapi.RenewHost.Operation, request, certificateFile(file))
 	}
 
 	o.flags(c)

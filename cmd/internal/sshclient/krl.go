@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"time"
@@ -16,8 +16,8 @@ import (
 )
 
 // fetchKRL returns the server's list of revocations, as it is and parsed.
-func (send Send) fetchKRL(ctx context.Context, path string) ([]byte, *krl.List, error) {
-	raw, err := send.read(ctx, http.MethodGet, path, nil)
+func (send Send) fetchKRL(ctx context.Context, query url.Values) ([]byte, *krl.List, error) {
+	raw, err := send.read(ctx, sshapi.DownloadKRL.Where(query).Operation, nil)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -36,7 +36,7 @@ func (send Send) fetchKRL(ctx context.Context, path string) ([]byte, *krl.List, 
 
 // Unknown returns the entries of a list of which the server has no record, not even one that has expired.
 func (send Send) Unknown(ctx context.Context, list *krl.List) ([]krl.Entry, error) {
-	_, ever, err := send.fetchKRL(ctx, sshapi.DownloadKRL.Path+"?"+sshapi.WithExpired+"=true")
+	_, ever, err := send.fetchKRL(ctx, url.Values{sshapi.WithExpired: {"true"}})
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (send Send) Unknown(ctx context.Context, list *krl.List) ([]krl.Entry, erro
 // updateKRL brings the list in a folder up to date. A revocation cannot be undone, but a CA that was restored from a backup may have
 // lost some. This machine may then have their only record, so it keeps them.
 func (send Send) updateKRL(ctx context.Context, folder string) error {
-	raw, fetched, err := send.fetchKRL(ctx, sshapi.DownloadKRL.Path)
+	raw, fetched, err := send.fetchKRL(ctx, nil)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/api"
 	"chancery/sshca/krl"
 	"chancery/sshca/sshapi"
 	"chancery/test/kit/expect"
@@ -17,9 +18,9 @@ import (
 
 // serverWith answers with a list of the current revocations, and adds the expired ones if they are asked for.
 func serverWith(current, expired []krl.Entry) Send {
-	return func(_ context.Context, _, path string, _ []byte) (*http.Response, error) {
+	return func(_ context.Context, op api.Operation, _ []byte) (*http.Response, error) {
 		list := krl.Of(current...)
-		if strings.Contains(path, sshapi.WithExpired) {
+		if strings.Contains(op.Path, sshapi.WithExpired) {
 			list = krl.Of(append(list.Entries(), expired...)...)
 		}
 		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(list.Marshal(9)))}, nil

@@ -57,7 +57,7 @@ func (o *order) signFile(c *cobra.Command, file, out string) error {
 		return err
 	}
 	o.request.PublicKey = sshapi.Line(key)
-	return o.write(c, o.send, sshapi.SignKey.Path, o.request, cmp.Or(out, certificateFile(file)))
+	return o.write(c, o.send, sshapi.SignKey.Operation, o.request, cmp.Or(out, certificateFile(file)))
 }
 
 // SignCommand returns ssh sign.
@@ -174,7 +174,7 @@ func (o *order) signIntoAgent(c *cobra.Command, keys agent.Agent) error {
 	}
 
 	o.request.PublicKey = sshapi.Line(key)
-	got, err := o.send.askForCertificate(c.Context(), sshapi.SignKey.Path, o.request)
+	got, err := o.send.askForCertificate(c.Context(), sshapi.SignKey.Operation, o.request)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -97,7 +96,7 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 		}
 	}
 
-	raw, err := s.send.read(c.Context(), http.MethodGet, sshapi.ShowTrust.Path+"?"+url.Values{"ca": {s.ca}}.Encode(), nil)
+	raw, err := s.send.read(c.Context(), sshapi.ShowTrust.Where(url.Values{"ca": {s.ca}}).Operation, nil)
 	if err != nil && s.folder != "" {
 		return fmt.Errorf("%s is up to date, but the keys are not: %w", krlFile, err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/crypto/ssh"
 
+	"chancery/api"
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -23,7 +24,7 @@ import (
 )
 
 // Send sends a request to the server. It returns only successful responses.
-type Send func(ctx context.Context, method, path string, body []byte) (*http.Response, error)
+type Send func(ctx context.Context, op api.Operation, body []byte) (*http.Response, error)
 
 // Connect gives a command the flags that name the server, and returns how it is reached. An anonymous command needs no login.
 type Connect func(c *cobra.Command, anonymous bool) Send
@@ -31,8 +32,8 @@ type Connect func(c *cobra.Command, anonymous bool) Send
 // maxAnswer bounds a response in bytes. A revocation list has 8 for each certificate.
 const maxAnswer = 64 << 20
 
-func (send Send) read(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	resp, err := send(ctx, method, path, body)
+func (send Send) read(ctx context.Context, op api.Operation, body []byte) ([]byte, error) {
+	resp, err := send(ctx, op, body)
 	if err != nil {
 		return nil, err
 	}
@@ -57,17 +58,17 @@ type issued struct {
 	due  time.Time // in place of a certificate; see [sshapi.NotDue]
 }
 
-func (send Send) askForCertificate(ctx context.Context, path string, request any) (got issued, err error) {
+func (send Send) askForCertificate(ctx context.Context, op api.Operation, request any) (got issued, err error) {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return got, exit.Errorf(exit.Usage, "an argument is not text in UTF-8")
 	}
-	if got.raw, err = send.read(ctx, http.MethodPost, path, body); err != nil {
+	if got.raw, err = send.read(ctx, op, body); err != nil {
 		return got, err
 	}
 
 	var young sshapi.NotDue
-	if path == sshapi.RenewHost.Path && json.Unmarshal(got.raw, &young) == nil && !young.Due.IsZero() {
+	if op.Path == sshapi.RenewHost.Path && json.Unmarshal(got.raw, &young) == nil && !young.Due.IsZero() {
 		got.due = young.Due
 		return got, nil
 	}
@@ -92,9 +93,9 @@ func (o *output) flags(c *cobra.Command) {
 }
 
 // write asks for a certificate and puts it into a file. It learns first whether it can: an invitation works only once.
-func (o output) write(c *cobra.Command, send Send, path string, request any, file string) error {
+func (o output) write(c *cobra.Command, send Send, op api.Operation, request any, file string) error {
 	if file == "-" {
-		got, err := send.askForCertificate(c.Context(), path, request)
+		got, err := send.askForCertificate(c.Context(), op, request)
 		if err != nil {
 			return err
 		}
@@ -112,7 +113,7 @@ func (o output) write(c *cobra.Command, send Send, path string, request any, fil
 	defer os.Remove(f.Name())
 	defer f.Close()
 
-	got, err := send.askForCertificate(c.Context(), path, request)
+	got, err := send.askForCertificate(c.Context(), op, request)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chancery/acme"
+	"chancery/acme/acmeapi"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -59,7 +60,7 @@ func (pg *Pages) account(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	v := r.View("acme", "account.title", nil)
-	v.SetEquivalent("acme account show", "/api/v1/acme/accounts/"+a.ID, a.ID)
+	v.SetEquivalent("acme account show", acmeapi.ShowAccount.For(a.ID).Path, a.ID)
 	v.Data = struct {
 		accountRow
 		Refused []refusedRow

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/acme"
+	"chancery/acme/acmeapi"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -170,7 +171,7 @@ func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	v.SetEquivalent("acme eab list", "/api/v1/acme/eab")
+	v.SetEquivalent("acme eab list", acmeapi.ListBindings.Path)
 	v.Data = d
 	return Bundle.Show(w, status, "newbinding", v)
 }

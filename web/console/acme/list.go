@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"chancery/acme"
+	"chancery/acme/acmeapi"
 	"chancery/web/console/kit"
 )
 
@@ -38,9 +39,9 @@ func showList[T, R any](
 	}
 
 	if name == "bindings" {
-		v.SetEquivalent("acme eab list", "/api/v1/acme/eab")
+		v.SetEquivalent("acme eab list", acmeapi.ListBindings.Path)
 	} else {
-		v.SetEquivalent("acme account list", "/api/v1/acme/accounts")
+		v.SetEquivalent("acme account list", acmeapi.ListAccounts.Path)
 	}
 
 	v.Data = d

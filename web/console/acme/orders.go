@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/acme"
+	"chancery/acme/acmeapi"
 	"chancery/api/rbac"
 	"chancery/ca/san"
 	"chancery/web/console/kit"
@@ -126,7 +127,7 @@ func (pg *Pages) orders(w http.ResponseWriter, r *kit.Request) error {
 		d.Refused = refusedRows(v, refused)
 	}
 
-	v.SetEquivalent("acme order list", "/api/v1/acme/orders")
+	v.SetEquivalent("acme order list", acmeapi.ListOrders.Path)
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "orders", v)
 }
@@ -191,7 +192,7 @@ func (pg *Pages) order(w http.ResponseWriter, r *kit.Request) error {
 		d.Authzs = append(d.Authzs, row)
 	}
 
-	v.SetEquivalent("acme order show", "/api/v1/acme/orders/"+t.Order.ID, t.Order.ID)
+	v.SetEquivalent("acme order show", acmeapi.ShowOrder.For(t.Order.ID).Path, t.Order.ID)
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "order", v)
 }

@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/ops/algorithms"
+	"chancery/ops/opsapi"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -61,7 +62,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request) error {
 		return nil
 	}
 
-	v.SetEquivalent("algorithms", "/api/v1/algorithms")
+	v.SetEquivalent("algorithms", opsapi.ShowAlgorithms.Path)
 	return bundle.Show(w, http.StatusOK, "algorithms", v.With(pageData{report, map[algorithms.Resistance]kit.Badge{
 		algorithms.Yes:    v.Badge("ok", "yes"),
 		algorithms.Partly: v.Badge("warn", "algorithms.partly"),

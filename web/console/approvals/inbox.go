@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/internal/refusal"
@@ -109,7 +110,7 @@ func (pg *Pages) inbox(w http.ResponseWriter, r *kit.Request) error {
 		d.Tabs = append(d.Tabs, t)
 	}
 
-	v.SetEquivalent("approve list", "/api/v1/approvals")
+	v.SetEquivalent("approve list", adminapi.ListApprovals.Path)
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "approvals", v)
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/ops/requests"
@@ -242,7 +243,7 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 		d.Buttons = append(d.Buttons, cancel)
 	}
 
-	v.SetEquivalent("approve show "+a.ID, "/api/v1/approvals/"+a.ID)
+	v.SetEquivalent("approve show "+a.ID, adminapi.ShowApproval.For(a.ID).Path)
 	v.Data = d
 	return bundle.Show(w, status, "proposal", v)
 }

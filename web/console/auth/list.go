@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/admin/adminapi"
 	"chancery/admin/workload"
 	"chancery/api/rbac"
 	"chancery/enrol/mounts"
@@ -55,7 +56,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	v.SetEquivalent("workload list", "/api/v1/auth")
+	v.SetEquivalent("workload list", adminapi.ListAuth.Path)
 	return show(w, v, "logins", rows)
 }
 
@@ -130,7 +131,7 @@ func (pg *Pages) paths(w http.ResponseWriter, r *kit.Request) error {
 		rows = append(rows, mountRows(v, m)...)
 	}
 
-	v.SetEquivalent("workload list", "/api/v1/auth")
+	v.SetEquivalent("workload list", adminapi.ListAuth.Path)
 	return show(w, v, "paths", rows)
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/workload"
 	"chancery/api/rbac"
 	"chancery/enrol/mounts"
@@ -106,6 +107,6 @@ func (pg *Pages) refusals(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	v := r.View("auth", "nav.auth", nil)
-	v.SetEquivalent("workload refusals", "/api/v1/auth/refusals")
+	v.SetEquivalent("workload refusals", adminapi.ListRefusals.Path)
 	return show(w, v, "refusals", refusals.Search(r, v, urls.Auth.Refusals(), all))
 }

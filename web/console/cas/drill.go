@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ops/cas"
@@ -103,7 +104,7 @@ func (pg *Pages) showDrill(w http.ResponseWriter, r *kit.Request, block string) 
 	if err != nil {
 		return err
 	}
-	v.SetEquivalent("ca drill "+d.ID, "/api/v1/issuers/"+d.ID+"/replacement")
+	v.SetEquivalent("ca drill "+d.ID, api.ShowReplacement.For(d.ID).Path)
 	v.Data = d
 	return bundle.ShowBlock(w, http.StatusOK, "drill", block, v)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/drill"
@@ -146,7 +147,7 @@ func (pg *Pages) reportPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Rate, d.Signing = kit.ShortNumber(p.PerSecond), (time.Duration(p.Signing) * time.Second).String()
 	}
 
-	v.SetEquivalent("ca drill "+report.Issuer+" --out report.json", "/api/v1/reports/"+strconv.FormatUint(kept.Entry, 10))
+	v.SetEquivalent("ca drill "+report.Issuer+" --out report.json", api.ShowReport.For(strconv.FormatUint(kept.Entry, 10)).Path)
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "report", v)
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/internal/certfile"
@@ -199,7 +200,7 @@ func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	v.SetEquivalent("cert show "+found.Serial, "/api/v1/certificates/"+found.Serial)
+	v.SetEquivalent("cert show "+found.Serial, api.ShowCertificate.For(found.Serial).Path)
 	if x := change(r.URL.Query().Get("done")); x.isApplied(found) {
 		d.Just = x
 	}

@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	neturl "net/url"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
 
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certsearch"
@@ -175,7 +176,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	d.Revoke = q != "" && len(d.Rows) > 0 && r.Session.Principal.MaySome(rbac.RevokeCertificates)
-	v.SetEquivalent("cert list", "/api/v1/certificates?q="+neturl.QueryEscape(q), q)
+	v.SetEquivalent("cert list", api.ListCertificates.Where(url.Values{"q": {q}}).Path, q)
 	v.Data = d
 	return Bundle.ShowBlock(w, http.StatusOK, "certificates", block, v)
 }

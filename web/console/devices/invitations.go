@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
@@ -70,7 +71,7 @@ func (in Invitations) List(r *kit.Request, v *kit.View) (list InvitationList, er
 		list.More = in.URLs.Invitations(next)
 	}
 
-	v.SetEquivalent("enrol invitations", "/api/v1/enrol/invitations")
+	v.SetEquivalent("enrol invitations", api.ListInvitations.Path)
 	return list, nil
 }
 

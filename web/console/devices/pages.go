@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/workload"
 	"chancery/api/rbac"
 	"chancery/ca"
@@ -139,6 +140,6 @@ func (pg *Pages) refusals(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	v := r.View("devices", "nav.devices", nil)
-	v.SetEquivalent("enrol refusals", "/api/v1/enrol/refusals")
+	v.SetEquivalent("enrol refusals", adminapi.ListDeviceRefusals.Path)
 	return pg.show(w, r, v, "refusals", refusals.Search(r, v, urls.Devices.Refusals(), readable))
 }

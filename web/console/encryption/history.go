@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/kms"
 	"chancery/kms/blob"
+	"chancery/kms/kmsapi"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -72,7 +73,7 @@ func (pg *Pages) history(w http.ResponseWriter, r *kit.Request) error {
 		d.Copies, err = pg.Service.Copies(r.Context(), d.ID, page)
 	}
 	d.fill(v, page, urls.Sealing.History(d.ID, page.Before))
-	v.SetEquivalent("sealing trace "+d.ID, "/api/v1/sealing/ciphertexts/"+d.ID)
+	v.SetEquivalent("sealing trace "+d.ID, kmsapi.ShowHistory.For(d.ID).Path)
 	return show(w, "uses", v, err)
 }
 

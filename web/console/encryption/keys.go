@@ -9,6 +9,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/internal/refusal"
 	"chancery/kms"
+	"chancery/kms/kmsapi"
 	opskeys "chancery/ops/keys"
 	"chancery/web/console/keys"
 	"chancery/web/console/kit"
@@ -34,7 +35,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		d.Stores, err = pg.Service.Stores(r.Context())
 	}
 
-	v.SetEquivalent("sealing list", "/api/v1/sealing/keys")
+	v.SetEquivalent("sealing list", kmsapi.ListKeys.Path)
 	return show(w, "sealing", v, err)
 }
 

@@ -3,6 +3,7 @@ package encryption
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"chancery/admin"
@@ -10,6 +11,7 @@ import (
 	"chancery/audit/activity"
 	"chancery/internal/refusal"
 	"chancery/kms"
+	"chancery/kms/kmsapi"
 	"chancery/kms/tenant"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -65,7 +67,7 @@ func (pg *Pages) tenantList(w http.ResponseWriter, r *kit.Request) error {
 		d.Next = urls.Sealing.TenantsAfter(d.Text, keys[len(keys)-1].ID)
 	}
 
-	v.SetEquivalent("encryption tenant list", "/api/v1/sealing/tenant-keys")
+	v.SetEquivalent("encryption tenant list", kmsapi.ListTenantKeys.Path)
 	return show(w, "tenants", v, err)
 }
 
@@ -116,7 +118,7 @@ func (pg *Pages) tenantPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Act = kms.EnableAct
 	}
 
-	v.SetEquivalent("encryption tenant show "+k.ID, "/api/v1/sealing/tenant-keys/show?key="+k.ID)
+	v.SetEquivalent("encryption tenant show "+k.ID, kmsapi.ShowTenantKey.Where(url.Values{"key": {k.ID}}).Path)
 	return show(w, "tenant", v, err)
 }
 

@@ -3,11 +3,13 @@ package keys
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"strconv"
 
 	"chancery/api/rbac"
 	"chancery/audit/activity"
 	"chancery/ops/keys"
+	"chancery/ops/opsapi"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -116,7 +118,8 @@ func (pg *Pages) activity(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 	d.Export = exportURL(k, period)
 
 	from := period.From.String()
-	v.SetEquivalent("key activity --from "+from+" --to "+d.To, "/api/v1/keys/"+k.Name+"/activity?from="+from+"&to="+d.To, k.Name)
+	v.SetEquivalent("key activity --from "+from+" --to "+d.To, opsapi.ShowKeyActivity.For(k.Name).
+		Where(url.Values{"from": {from}, "to": {d.To}}).Path, k.Name)
 	return d, nil
 }
 

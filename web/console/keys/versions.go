@@ -17,6 +17,7 @@ import (
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/ops/keys"
+	"chancery/ops/opsapi"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -78,7 +79,7 @@ func (pg *Pages) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 		})
 	}
 
-	v.SetEquivalent("key versions", "/api/v1/keys/"+k.Name+"/versions", k.Name)
+	v.SetEquivalent("key versions", opsapi.ListKeyVersions.For(k.Name).Path, k.Name)
 	return d, nil
 }
 

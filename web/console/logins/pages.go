@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin/logins"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/internal/ratelimit"
 	"chancery/web/console/kit"
@@ -122,7 +123,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	v := r.View("account", "logins.title", nil)
-	v.SetEquivalent("logins list", "/api/v1/logins")
+	v.SetEquivalent("logins list", api.ListLogins.Path)
 	var rows []row
 	for _, one := range all {
 		rows = append(rows, row{

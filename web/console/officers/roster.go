@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/web/console/kit"
@@ -143,7 +144,7 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Matrix = append(d.Matrix, row)
 	}
 
-	v.SetEquivalent("officer list", "/api/v1/officers")
+	v.SetEquivalent("officer list", adminapi.ListOfficers.Path)
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "officers", v)
 }

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api/rbac"
 	"chancery/ca"
@@ -161,7 +162,7 @@ func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d
 	}
 
 	if d.Known {
-		v.SetEquivalent("", "/api/v1/policies/"+d.Kind+"/"+d.Name)
+		v.SetEquivalent("", adminapi.ShowPolicy.For(d.Kind, d.Name).Path)
 	}
 
 	v.Data = d

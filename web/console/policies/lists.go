@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api/rbac"
 	"chancery/ca"
@@ -77,7 +78,7 @@ func (pg *Pages) profiles(w http.ResponseWriter, r *kit.Request) error {
 		rows[i].Acts = actsOnProfile(v, row)
 	}
 
-	v.SetEquivalent("profile list", "/api/v1/policies")
+	v.SetEquivalent("profile list", adminapi.ListPolicies.Path)
 	return bundle.Show(w, http.StatusOK, "profiles", v.With(rows))
 }
 
@@ -111,7 +112,7 @@ func (pg *Pages) provisioners(w http.ResponseWriter, r *kit.Request) error {
 		rows[i].Provisioner = acmepages.DescribeProvisioner(r.Site, row.Name, row.json)
 	}
 
-	v.SetEquivalent("", "/api/v1/policies")
+	v.SetEquivalent("", adminapi.ListPolicies.Path)
 	return bundle.Show(w, http.StatusOK, "provisioners", v.With(rows))
 }
 

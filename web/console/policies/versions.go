@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api/rbac"
 	"chancery/ca"
@@ -213,7 +214,7 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 		command = "profile show " + name
 	}
 	if found[at].Version > 0 || kind == ca.ProfilePolicy {
-		v.SetEquivalent(command, "/api/v1/policies/"+kind+"/"+name)
+		v.SetEquivalent(command, adminapi.ShowPolicy.For(kind, name).Path)
 	}
 
 	v.Data = d

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/api/rbac"
 	"chancery/feature/connect"
 	"chancery/hsmstore"
@@ -110,7 +111,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		rows = append(rows, newMachineRow(v, m))
 	}
 
-	v.SetEquivalent("service-account list", "/api/v1/machines")
+	v.SetEquivalent("service-account list", adminapi.ListServiceAccounts.Path)
 	v.Data = rows
 	return bundle.Show(w, http.StatusOK, "machines", v)
 }

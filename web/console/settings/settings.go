@@ -3,6 +3,7 @@ package settings
 import (
 	"net/http"
 
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/ops/notices"
 	"chancery/web/console/kit"
@@ -40,7 +41,7 @@ func (pg *Pages) showSettings(w http.ResponseWriter, r *kit.Request, d settingsD
 			settingRow{kit.Untrusted(one.Key), kit.Untrusted(one.Value), kit.Untrusted(one.Source), one.Source == "default"})
 	}
 
-	v.SetEquivalent("", "/api/v1/settings")
+	v.SetEquivalent("", api.ShowSettings.Path)
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "settings", v)
 }

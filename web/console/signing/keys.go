@@ -11,6 +11,7 @@ import (
 	"chancery/api/rbac"
 	opskeys "chancery/ops/keys"
 	"chancery/signing"
+	"chancery/signing/signapi"
 	"chancery/web/console/approvals"
 	"chancery/web/console/keys"
 	"chancery/web/console/kit"
@@ -140,7 +141,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		d.Made = append(d.Made, row)
 	}
 
-	v.SetEquivalent("", "/api/v1/sign/requests")
+	v.SetEquivalent("", signapi.ListSignatures.Path)
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "signing", v)
 }

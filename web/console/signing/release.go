@@ -16,6 +16,7 @@ import (
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/release"
+	"chancery/signing/signapi"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -196,7 +197,7 @@ func (pg *Pages) showRelease(ctx context.Context, w http.ResponseWriter, r *kit.
 		status = http.StatusUnprocessableEntity
 	}
 
-	v.SetEquivalent("approve show "+d.ID, "/api/v1/sign/releases/"+d.ID)
+	v.SetEquivalent("approve show "+d.ID, signapi.ShowRelease.For(d.ID).Path)
 	v.Data = d
 	return bundle.Show(w, status, "release", v)
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 
+	"chancery/admin/adminapi"
 	"chancery/admin/workload"
 	"chancery/api/rbac"
 	"chancery/enrol/devices"
@@ -72,7 +73,7 @@ func (pg *Pages) refusals(w http.ResponseWriter, r *kit.Request) error {
 	ofSSH := slices.DeleteFunc(devices.RefusalsFor(r.Session.Principal, all), isOfDevice)
 
 	v := r.View("ssh", "nav.ssh", nil)
-	v.SetEquivalent("enrol refusals", "/api/v1/enrol/refusals")
+	v.SetEquivalent("enrol refusals", adminapi.ListDeviceRefusals.Path)
 	return pg.show(w, r, v, "refusals", refusals.Search(r, v, urls.SSH.Refusals(), ofSSH))
 }
 

@@ -33,10 +33,10 @@ func (s *Face) Routes(site web.Site) []web.Route {
 		web.Action(acmeapi.TestChallenge, s.testChallenge),
 		web.Query(acmeapi.ListAccounts, s.acmeAccounts).EvenIfOff(),
 		web.Query(acmeapi.ShowAccount, s.acmeAccount).EvenIfOff(),
-		web.Command(acmeapi.DeactivateAccount, s.deactivate).EvenIfOff(),
+		web.Command(api.DeactivateACMEAccount, s.deactivate).EvenIfOff(),
 		web.Query(acmeapi.ListBindings, s.bindings).EvenIfOff(),
 		web.Action(acmeapi.CreateBinding, s.makeBinding),
-		web.Command(acmeapi.RevokeBinding, s.revokeBinding).EvenIfOff(),
+		web.Command(api.RevokeACMEBinding, s.revokeBinding).EvenIfOff(),
 		web.Query(acmeapi.ShowProblem, s.acmeProblem),
 	}
 }

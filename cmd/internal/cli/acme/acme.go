@@ -3,7 +3,6 @@ package acme
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/url"
@@ -24,12 +23,6 @@ import (
 	"chancery/internal/doclink"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-)
-
-const (
-	ordersPath   = "/api/v1/acme/orders"
-	accountsPath = "/api/v1/acme/accounts"
-	bindingsPath = "/api/v1/acme/eab"
 )
 
 // Command returns chancery acme.
@@ -82,8 +75,9 @@ func orderList() *cobra.Command {
 				}
 			}
 
-			var list acmeapi.OrderList
-			return v.List(c, ordersPath, q, "orders", limit, &list, func(w io.Writer) { printOrders(w, list.Orders) })
+			return v.List(c, acmeapi.ListOrders, q, "orders", limit, func(w io.Writer, list acmeapi.OrderList) {
+				printOrders(w, list.Orders)
+			})
 		},
 	}
 
@@ -132,26 +126,21 @@ func orderShow() *cobra.Command {
 }
 
 func showOrder(c *cobra.Command, v *client.View, id string) error {
-	var t acmeapi.Timeline
-	return v.Show(c, "/api/v1/acme/orders/"+url.PathEscape(id), &t, func(w io.Writer) { printTimeline(w, &t) })
+	return v.Show(c, acmeapi.ShowOrder.For(id), func(w io.Writer, t acmeapi.Timeline) { printTimeline(w, &t) })
 }
 
 // showRefused shows the order of a request that was refused or, if it had none, the request.
 func showRefused(c *cobra.Command, v *client.View, id string) error {
-	var raw json.RawMessage
-	if err := v.API.Get(c.Context(), "/api/v1/acme/problems/"+url.PathEscape(id), &raw); err != nil {
+	reply, err := v.API.GetReply(c.Context(), acmeapi.ShowProblem.For(id))
+	if err != nil {
 		return fmt.Errorf("%w; problems that clients recover from automatically, like badNonce, are not kept", err)
 	}
 
-	var r acmeapi.Incident
-	if err := json.Unmarshal(raw, &r); err != nil {
-		return fmt.Errorf("reading the server's response: %w", err)
-	}
-	if r.Order != "" {
-		return showOrder(c, v, r.Order)
+	if order := reply.Value.Order; order != "" {
+		return showOrder(c, v, order)
 	}
 
-	return v.Print(c, raw, &r, func(w io.Writer) {
+	return v.Print(c, reply, func(w io.Writer, r acmeapi.Incident) {
 		printIncident(w, &r)
 		fmt.Fprintf(w, "what to do\t%s\n", plaintext.Visible(r.Remedy))
 	})
@@ -228,7 +217,6 @@ func orderTest() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			v.API.Slow = true
 			return withOrder(c, &v, id, testOrder)
 		},
 	}
@@ -239,38 +227,30 @@ func orderTest() *cobra.Command {
 
 // attempt is the outcome of a challenge that was retried.
 type attempt struct {
-	Name      string     `json:"name"`
-	Challenge string     `json:"challenge"`
-	Proved    bool       `json:"proved"`
-	Problem   string     `json:"problem,omitempty"`
-	Remedy    string     `json:"remedy,omitempty"`
-	Steps     []stepView `json:"steps"`
+	Name      string `json:"name"`
+	Challenge string `json:"challenge"`
+	acmeapi.ChallengeTest
 }
 
 func testOrder(c *cobra.Command, v *client.View, id string) error {
-	var t acmeapi.Timeline
-	if err := v.API.Get(c.Context(), "/api/v1/acme/orders/"+url.PathEscape(id), &t); err != nil {
+	t, err := v.API.Get(c.Context(), acmeapi.ShowOrder.For(id))
+	if err != nil {
 		return err
 	}
 
 	all := []attempt{}
 	for _, a := range t.Authzs {
 		for _, ch := range toTest(a.Challenges) {
-			one := attempt{Name: a.Name.Value, Challenge: ch.Type}
-			if err := v.API.Post(c.Context(), "/api/v1/acme/challenges/"+url.PathEscape(ch.ID)+"/test", struct{}{}, &one); err != nil {
+			result, err := v.API.Post(c.Context(), acmeapi.TestChallenge.For(ch.ID), api.Empty{})
+			if err != nil {
 				return err
 			}
-			all = append(all, one)
+			all = append(all, attempt{Name: a.Name.Value, Challenge: ch.Type, ChallengeTest: result})
 		}
 	}
 
-	raw, err := json.Marshal(all)
-	if err != nil {
-		return err
-	}
-
 	bad := 0
-	err = v.Print(c, raw, &all, func(w io.Writer) {
+	err = v.PrintItem(c, all, func(w io.Writer) {
 		for _, one := range all {
 			result := "proved"
 			if !one.Proved {
@@ -311,8 +291,9 @@ func accountList() *cobra.Command {
 	c := &cobra.Command{
 		Use: "list", Short: "List accounts, newest first", Args: command.NoArgs, Example: "  chancery acme account list --limit 500",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list acmeapi.AccountList
-			return v.List(c, accountsPath, url.Values{}, "accounts", limit, &list, func(w io.Writer) { printAccounts(w, list.Accounts) })
+			return v.List(c, acmeapi.ListAccounts, url.Values{}, "accounts", limit, func(w io.Writer, list acmeapi.AccountList) {
+				printAccounts(w, list.Accounts)
+			})
 		},
 	}
 
@@ -343,8 +324,7 @@ func accountShow() *cobra.Command {
 			}
 
 			show := func(id string) error {
-				var a acmeapi.AccountDetail
-				return v.Show(c, accountsPath+"/"+url.PathEscape(id), &a, func(w io.Writer) { printAccount(w, &a) })
+				return v.Show(c, acmeapi.ShowAccount.For(id), func(w io.Writer, a acmeapi.AccountDetail) { printAccount(w, &a) })
 			}
 			return client.ByIDOrName(id, show, func() (string, error) { return accountID(c, &v.API, id) })
 		},
@@ -378,18 +358,18 @@ func accountDeactivate() *cobra.Command {
 			"acct:ACCOUNT.",
 		Example: "  chancery acme account deactivate 4bX0yJ1mQ2uF8sT7wZk3dA",
 	}
-	ending{path: accountsPath, done: "deactivated", idOf: refuseContact}.complete(c)
+	ending{op: api.DeactivateACMEAccount, done: "deactivated", idOf: refuseContact}.complete(c)
 	return command.Needs(c, rbac.RevokeCertificates)
 }
 
 // ending permanently deactivates or revokes one object.
 type ending struct {
-	path string
+	op   api.Action[api.Empty, api.Empty]
 	done string
 	idOf func(c *cobra.Command, r *client.Remote, name string) (string, error)
 }
 
-// complete gives a command its flags and its work. The command's name is the last part of its route.
+// complete gives a command its flags and its work.
 func (e ending) complete(c *cobra.Command) {
 	var r client.Remote
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -399,7 +379,7 @@ func (e ending) complete(c *cobra.Command) {
 		}
 
 		end := func(id string) error {
-			if err := r.Post(c.Context(), e.path+"/"+url.PathEscape(id)+"/"+c.Name(), struct{}{}, &json.RawMessage{}); err != nil {
+			if _, err := r.Post(c.Context(), e.op.For(id), api.Empty{}); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", plaintext.Visible(id), e.done)
@@ -443,19 +423,13 @@ func eabCreate() *cobra.Command {
 				return err
 			}
 
-			var raw json.RawMessage
-			if err := v.API.Post(c.Context(), "/api/v1/acme/eab", map[string]any{
-				"label":       label,
-				"provisioner": provisioner,
-				"group":       group,
-				"reusable":    reusable,
-				"lifetime":    int64(lifetime / time.Second),
-			}, &raw); err != nil {
-				return err
-			}
-
-			var b acmeapi.Binding
-			return v.Print(c, raw, &b, func(w io.Writer) { printNewKey(w, &b) })
+			return v.Run(c, acmeapi.CreateBinding, acmeapi.BindingRequest{
+				Label:       label,
+				Provisioner: provisioner,
+				Group:       group,
+				Reusable:    reusable,
+				Lifetime:    int64(lifetime / time.Second),
+			}, func(w io.Writer, b acmeapi.Binding) { printNewKey(w, &b) })
 		},
 	}
 
@@ -492,8 +466,9 @@ func eabList() *cobra.Command {
 	c := &cobra.Command{
 		Use: "list", Short: "List external account keys, newest first", Args: command.NoArgs, Example: "  chancery acme eab list",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list acmeapi.BindingList
-			return v.List(c, bindingsPath, url.Values{}, "bindings", limit, &list, func(w io.Writer) { printBindings(w, list.Bindings) })
+			return v.List(c, acmeapi.ListBindings, url.Values{}, "bindings", limit, func(w io.Writer, list acmeapi.BindingList) {
+				printBindings(w, list.Bindings)
+			})
 		},
 	}
 
@@ -557,7 +532,7 @@ func eabRevoke() *cobra.Command {
 		Long:    "The key can no longer create accounts. Existing accounts are unaffected: use chancery acme account deactivate for those.",
 		Example: "  chancery acme eab revoke web-team",
 	}
-	ending{path: bindingsPath, done: "revoked", idOf: bindingID}.complete(c)
+	ending{op: api.RevokeACMEBinding, done: "revoked", idOf: bindingID}.complete(c)
 	return command.Needs(c, rbac.IssueCertificates)
 }
 
@@ -587,36 +562,27 @@ func renewEarly() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give serials, or --search SEARCH, or --issuer NAME; see chancery acme renew-early --help")
 			}
 
-			v.API.Slow = true
 			now := time.Now().UTC().Truncate(time.Second)
-			body := map[string]any{"start": now.Add(after), "end": now.Add(within), "explanation": why}
+			body := api.RenewalsRequest{Start: now.Add(after), End: now.Add(within), Explanation: why}
 			switch {
 			case issuer != "":
-				body["issuer"] = issuer
+				body.Issuer = issuer
 				if waves > 1 {
-					body["waves"] = waves
+					body.Waves = waves
 				}
 			case search != "":
-				body["query"] = search
+				body.Query = search
 			default:
-				var serials []string
 				for _, s := range args {
 					one, err := cert.Valid.Serial(c, &v.API, s)
 					if err != nil {
 						return err
 					}
-					serials = append(serials, one)
+					body.Serials = append(body.Serials, one)
 				}
-				body["serials"] = serials
 			}
 
-			var raw json.RawMessage
-			if err := v.API.Post(c.Context(), "/api/v1/renewals", body, &raw); err != nil {
-				return err
-			}
-
-			var out api.RenewalsResult
-			return v.Print(c, raw, &out, func(w io.Writer) {
+			return v.Run(c, api.RenewEarly, body, func(w io.Writer, out api.RenewalsResult) {
 				which := "all certificates of " + issuer
 				if out.Certificates != nil {
 					which = fmt.Sprint(*out.Certificates, " certificates")

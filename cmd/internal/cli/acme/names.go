@@ -14,9 +14,13 @@ import (
 )
 
 var (
-	orders   = client.Listing[acmeapi.Order]{Noun: "order", Path: ordersPath, Member: "orders", Print: printOrders}
-	accounts = client.Listing[acmeapi.Account]{Noun: "account", Path: accountsPath, Member: "accounts", Print: printAccounts}
-	bindings = client.Listing[acmeapi.Binding]{Noun: "external account key", Path: bindingsPath, Member: "bindings", Print: printBindings}
+	orders   = client.Listing[acmeapi.Order]{Noun: "order", List: acmeapi.ListOrders.Operation, Member: "orders", Print: printOrders}
+	accounts = client.Listing[acmeapi.Account]{
+		Noun: "account", List: acmeapi.ListAccounts.Operation, Member: "accounts", Print: printAccounts,
+	}
+	bindings = client.Listing[acmeapi.Binding]{
+		Noun: "external account key", List: acmeapi.ListBindings.Operation, Member: "bindings", Print: printBindings,
+	}
 )
 
 // withOrder acts on the order that a word means: its ID, its URL, or a name in it.

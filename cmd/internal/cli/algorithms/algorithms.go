@@ -11,17 +11,19 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/safefile"
 	"chancery/ops/algorithms"
+	"chancery/ops/opsapi"
 	"chancery/web/problem"
 )
 
 // Command returns chancery algorithms.
 func Command() *cobra.Command {
-	v := client.View{API: client.Remote{Slow: true}}
+	var v client.View
 	var cbom bool
 	var out string
 	c := &cobra.Command{
@@ -30,18 +32,18 @@ func Command() *cobra.Command {
 		Long: "Counts the valid certificates, the CAs and the keys in the HSMs that you may read. A certificate is quantum-resistant\n" +
 			"if its key and every signature up to its root are ML-DSA, and partly so if only some of them are.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			path := "/api/v1/algorithms"
+			op := opsapi.ShowAlgorithms
 			if cbom {
-				path += "/cbom"
+				op.Operation = opsapi.ShowCBOM.Operation // it is printed as it comes
 				v.JSON = true
 			}
 			if out == "" {
-				return show(c, &v, path)
+				return show(c, &v, op)
 			}
 
 			var file bytes.Buffer
 			c.SetOut(&file)
-			if err := show(c, &v, path); err != nil {
+			if err := show(c, &v, op); err != nil {
 				return err
 			}
 
@@ -56,10 +58,9 @@ func Command() *cobra.Command {
 }
 
 // show asks until the server has finished counting.
-func show(c *cobra.Command, v *client.View, path string) error {
-	var r algorithms.Report
+func show(c *cobra.Command, v *client.View, op api.Query[*algorithms.Report]) error {
 	for asked := 1; ; asked++ {
-		err := v.Show(c, path, &r, func(w io.Writer) { tables(w, &r) })
+		err := v.Show(c, op, tables)
 		status, _ := errors.AsType[client.StatusError](err)
 		if status.Kind != problem.Busy || asked == maxAttempts {
 			return err

@@ -30,6 +30,7 @@ import (
 	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
 	"chancery/admin/terms"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/ca/certprofile"
 	"chancery/cmd/features"
@@ -78,23 +79,20 @@ func approveList() *cobra.Command {
 		Example: "  chancery approve list\n  chancery approve list --state all --json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			state = strings.ToLower(state)
-			path := "/api/v1/approvals"
+			query := url.Values{}
 			if state != "all" {
-				path += "?state=" + url.QueryEscape(state)
+				query.Set("state", state)
 			}
 
-			var answer json.RawMessage
-			if err := r.Get(c.Context(), path, &answer); err != nil {
+			reply, err := r.GetReply(c.Context(), adminapi.ListApprovals.Where(query))
+			if err != nil {
 				return err
 			}
 			if asJSON {
-				return command.PrintJSON(c.OutOrStdout(), answer)
+				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 			}
 
-			var list adminapi.ApprovalList
-			if err := json.Unmarshal(answer, &list); err != nil {
-				return fmt.Errorf("reading the server's response: %w", err)
-			}
+			list := reply.Value
 
 			w := cmdline.NewTable(c.OutOrStdout())
 			fmt.Fprintln(w, "REQUEST\tSTATE\tAPPROVALS\tEXPIRES\tREQUESTED BY\tID")
@@ -258,23 +256,20 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 				}
 			}
 
-			var answer json.RawMessage
 			body := adminapi.VoteRequest{Officer: officer, Decision: d.String(), Signature: sig, Reason: reason, Checked: checked}
-			if err := r.Post(c.Context(), "/api/v1/approvals/"+url.PathEscape(id)+"/votes", body, &answer); err != nil {
+			reply, err := r.PostReply(c.Context(), adminapi.CastVote.For(id), body)
+			if err != nil {
 				return err
 			}
 
-			var after Proposal
-			if err := json.Unmarshal(answer, &after); err != nil {
-				return fmt.Errorf("reading the server's response: %w", err)
-			}
+			after := Proposal{Approval: reply.Value}
 			if wait && after.State != admin.Done { // one that has ended in another way is a failure, with its reason
 				fmt.Fprint(c.ErrOrStderr(), after.waitNote())
 				follower := Request{API: r, JSON: asJSON}
 				return follower.Await(c, &after)
 			}
 			if asJSON {
-				return command.PrintJSON(c.OutOrStdout(), answer)
+				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 			}
 
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s, %d of %d approvals\n%s",
@@ -313,8 +308,8 @@ func approveCancel() *cobra.Command {
 				return err
 			}
 
-			var after Proposal
-			if err := r.Post(c.Context(), "/api/v1/approvals/"+url.PathEscape(id)+"/cancel", struct{}{}, &after); err != nil {
+			after, err := r.Post(c.Context(), adminapi.CancelApproval.For(id), api.Empty{})
+			if err != nil {
 				return err
 			}
 
@@ -341,28 +336,26 @@ func OfficerFlags(c *cobra.Command, officer, key *string) {
 
 // fetchApproval fetches one proposal.
 func fetchApproval(ctx context.Context, r *client.Remote, id string) (*Proposal, json.RawMessage, error) {
-	return fetchFrom(ctx, r, "/api/v1/approvals/"+url.PathEscape(id))
+	return fetchFrom(ctx, r, adminapi.ShowApproval.For(id))
 }
 
 // fetchToRead is fetchApproval with the server's figures.
 func fetchToRead(ctx context.Context, r *client.Remote, id string) (*Proposal, json.RawMessage, error) {
-	return fetchFrom(ctx, r, "/api/v1/approvals/"+url.PathEscape(id)+"?brief=true")
+	return fetchFrom(ctx, r, adminapi.ShowApproval.For(id).Where(url.Values{"brief": {"true"}}))
 }
 
-func fetchFrom(ctx context.Context, r *client.Remote, path string) (a *Proposal, raw json.RawMessage, err error) {
-	if err := r.Get(ctx, path, &raw); err != nil {
+func fetchFrom(ctx context.Context, r *client.Remote, op api.Query[adminapi.Approval]) (*Proposal, json.RawMessage, error) {
+	reply, err := r.GetReply(ctx, op)
+	if err != nil {
 		return nil, nil, err
 	}
 
-	a = new(Proposal)
-	if err := json.Unmarshal(raw, a); err != nil {
-		return nil, nil, fmt.Errorf("reading the server's response: %w", err)
-	}
+	a := &Proposal{Approval: reply.Value}
 
 	if a.Action == quorum.ChangeRoster {
-		var v adminapi.OfficerList
 		asked, _ := quorum.DecodeProposal(a.Proposal) // check refuses one that cannot be read
-		if err := r.Get(ctx, "/api/v1/officers?earlier="+quorum.HexHash(asked.Roster), &v); err != nil {
+		v, err := r.Get(ctx, adminapi.ListOfficers.Where(url.Values{"earlier": {quorum.HexHash(asked.Roster)}}))
+		if err != nil {
 			return nil, nil, err
 		}
 
@@ -373,7 +366,7 @@ func fetchFrom(ctx context.Context, r *client.Remote, path string) (a *Proposal,
 		}
 	}
 
-	return a, raw, nil
+	return a, reply.JSON, nil
 }
 
 // check recomputes everything that the server says about a proposal from the bytes that would be signed: an officer need not

@@ -2,6 +2,7 @@ package approve
 
 import (
 	"context"
+	"net/url"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,13 +15,13 @@ import (
 // requestIDs returns the ids of proposals in a state; "all": of every one.
 func requestIDs(state string) command.Words {
 	return func(ctx context.Context, c *cobra.Command) (out []string) {
-		path := "/api/v1/approvals"
+		query := url.Values{}
 		if state != "all" {
-			path += "?state=" + state
+			query.Set("state", state)
 		}
 
-		var list adminapi.ApprovalList
-		if !client.FetchForCompletion(ctx, c, path, &list) {
+		list, ok := client.FetchForCompletion(ctx, c, adminapi.ListApprovals.Where(query))
+		if !ok {
 			return nil
 		}
 
@@ -33,8 +34,8 @@ func requestIDs(state string) command.Words {
 }
 
 func officerNames(ctx context.Context, c *cobra.Command) (out []string) {
-	var list adminapi.ApprovalList
-	if !client.FetchForCompletion(ctx, c, "/api/v1/approvals?state=pending", &list) {
+	list, ok := client.FetchForCompletion(ctx, c, adminapi.ListApprovals.Where(url.Values{"state": {"pending"}}))
+	if !ok {
 		return nil
 	}
 	for _, o := range list.Terms.Roster.Officers {

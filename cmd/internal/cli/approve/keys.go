@@ -16,6 +16,7 @@ import (
 	"chancery/hsmstore/hsmapi"
 	"chancery/internal/plaintext"
 	"chancery/ops/keys"
+	"chancery/ops/opsapi"
 )
 
 // PrintImpact tells what and whom it would stop to take a key out of use. version 0 is the one that has the name. In an emergency
@@ -25,13 +26,13 @@ func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 
-	path := fmt.Sprintf("/api/v1/keys/%s/impact?of=%s", url.PathEscape(name), stop)
+	query := url.Values{"of": {string(stop)}}
 	if version > 0 {
-		path += fmt.Sprint("&version=", version)
+		query.Set("version", fmt.Sprint(version))
 	}
 
-	var impact keys.Impact
-	if err := r.Get(ctx, path, &impact); err != nil {
+	impact, err := r.Get(ctx, opsapi.ShowKeyImpact.For(name).Where(query))
+	if err != nil {
 		fmt.Fprintln(w, "warning    the server did not say whom this affects")
 		return
 	}
@@ -69,8 +70,11 @@ func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote)
 
 // warnOfFewerHSMs names the HSMs that will not hold a new ML-DSA key.
 func (a *Proposal) warnOfFewerHSMs(ctx context.Context, w io.Writer, r *client.Remote) {
-	var cluster hsmapi.MemberList
-	if !keys.MakesMLDSA(a.Action, a.Parameters) || r.Get(ctx, "/api/v1/hsm/members", &cluster) != nil {
+	if !keys.MakesMLDSA(a.Action, a.Parameters) {
+		return
+	}
+	cluster, err := r.Get(ctx, hsmapi.ListHSMs)
+	if err != nil {
 		return
 	}
 	for _, line := range keys.PassedOver(a.Action, a.Parameters, cluster) {
@@ -84,8 +88,8 @@ func warnOfExport(ctx context.Context, w io.Writer, r *client.Remote, parameters
 		return
 	}
 	fmt.Fprintf(w, "note       confirm the SHA-256 of the recipient's key with them: %x\n", sha256.Sum256(p.WrappingKey))
-	var k keys.Key
-	if err := r.Get(ctx, "/api/v1/keys/"+url.PathEscape(p.Name)+"/versions", &k); err != nil {
+	k, err := r.Get(ctx, opsapi.ListKeyVersions.For(p.Name))
+	if err != nil {
 		fmt.Fprintln(w, "warning    the server did not say what this key is for")
 	}
 

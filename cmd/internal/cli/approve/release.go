@@ -5,14 +5,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"maps"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,6 +19,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/admin/terms"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -41,8 +40,9 @@ func (a *Proposal) fetchList(ctx context.Context, r *client.Remote) (*release.Li
 		return nil, exit.With(exit.Verify, err)
 	}
 
-	var answer json.RawMessage
-	if err := r.Get(ctx, "/api/v1/sign/releases/"+url.PathEscape(a.ID), &answer); err != nil {
+	// The list is decoded strictly below.
+	answer, err := r.GetBytes(ctx, api.Query[api.Raw](signapi.ShowRelease.For(a.ID)))
+	if err != nil {
 		return nil, err
 	}
 	list, err := release.Decode(answer)
@@ -175,11 +175,10 @@ func (a *Proposal) printMismatches(ctx context.Context, w io.Writer, r *client.R
 	}
 
 	var all signapi.MismatchList
-	path := "/api/v1/sign/releases/" + url.PathEscape(a.ID) + "/mismatches"
 	if own != nil && a.State == admin.Pending && !command.IsDryRun(ctx) {
-		err = r.Post(ctx, path, own, &all)
+		all, err = r.Post(ctx, signapi.ReportMismatches.For(a.ID), *own)
 	} else {
-		err = r.Get(ctx, path, &all)
+		all, err = r.Get(ctx, signapi.ListMismatches.For(a.ID))
 	}
 	if answer, ok := errors.AsType[client.StatusError](err); ok && answer.Status == http.StatusNotFound { // a server of 0.4.0
 		return nil

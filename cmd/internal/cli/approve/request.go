@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -85,7 +86,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 		return exit.Errorf(exit.Usage, "--request-expires %s must be 1s to %s", g.Lifetime, quorum.MaxLifetime)
 	}
 
-	body := map[string]any{"action": action, "parameters": json.RawMessage(canonical)}
+	body := adminapi.ProposalRequest{Action: action, Parameters: canonical}
 	if err := g.API.Resolve(); err != nil {
 		return err
 	}
@@ -96,21 +97,18 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 		if err != nil {
 			return err
 		}
-		body["parameters"] = json.RawMessage(signed)
-		body["officer"], body["proposal"], body["signature"] = by.Officer, by.Proposal, by.Signature
+		body.Parameters = signed
+		body.AskedBy = by
 	} else {
-		body["lifetime"] = int64(g.Lifetime / time.Second)
+		body.Lifetime = int64(g.Lifetime / time.Second)
 	}
 
-	var raw json.RawMessage
-	if err := g.API.Post(c.Context(), "/api/v1/approvals", body, &raw); err != nil {
+	reply, err := g.API.PostReply(c.Context(), adminapi.Propose, body)
+	if err != nil {
 		return err
 	}
 
-	var a Proposal
-	if err := json.Unmarshal(raw, &a); err != nil {
-		return fmt.Errorf("reading the server's response: %w", err)
-	}
+	a := &Proposal{Approval: reply.Value}
 
 	p, err := a.check(a.ID)
 	if err != nil {
@@ -129,15 +127,15 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	}
 
 	hint := fmt.Sprintf("%s waits for %d officers, until %s. ", a.ID, a.Quorum, a.Expires.UTC().Format(time.RFC3339)) +
-		votingHint(&g.API, &a) + a.waitNote()
+		votingHint(&g.API, a) + a.waitNote()
 	switch {
 	case a.State != admin.Pending: // chancery dev --approve has voted
-		return g.Await(c, &a)
+		return g.Await(c, a)
 	case g.Wait:
 		fmt.Fprint(c.ErrOrStderr(), hint)
-		return g.Await(c, &a)
+		return g.Await(c, a)
 	case g.JSON:
-		if err := command.PrintJSON(c.OutOrStdout(), raw); err != nil {
+		if err := command.PrintJSON(c.OutOrStdout(), reply.JSON); err != nil {
 			return err
 		}
 	default:
@@ -159,8 +157,8 @@ func (g *Request) sign(
 		return nil, by, exit.With(exit.Auth, err)
 	}
 
-	var list adminapi.ApprovalList
-	if err := g.API.Get(ctx, "/api/v1/approvals?state=pending", &list); err != nil {
+	list, err := g.API.Get(ctx, adminapi.ListApprovals.Where(url.Values{"state": {"pending"}}))
+	if err != nil {
 		return nil, by, err
 	}
 	ledger, err := hex.DecodeString(list.Terms.Ledger)
@@ -187,8 +185,7 @@ func (g *Request) sign(
 
 // withTerms adds the terms that the server derives. It takes nothing else from the server, and no terms that the voters could not read.
 func (g *Request) withTerms(ctx context.Context, action string, canonical []byte) ([]byte, error) {
-	var draft adminapi.Draft
-	err := g.API.Post(command.ChangesNothing(ctx), "/api/v1/approvals/terms", adminapi.Draft{Action: action, Parameters: canonical}, &draft)
+	draft, err := g.API.Post(ctx, adminapi.AddTerms, adminapi.Draft{Action: action, Parameters: canonical})
 	if err != nil {
 		return nil, err
 	}
@@ -278,8 +275,7 @@ func (g *Request) stage(ctx context.Context, a *Proposal) string {
 		return fmt.Sprintf("waits for %d more approvals", max(0, a.Quorum-approvalCount(a.Votes)))
 	}
 
-	var list hsmapi.Ceremonies
-	if err := g.API.Get(ctx, "/api/v1/hsm/ceremonies", &list); err == nil && len(list.Ceremonies) > 0 {
+	if list, err := g.API.Get(ctx, hsmapi.ListCeremonies); err == nil && len(list.Ceremonies) > 0 {
 		return "HSM " + list.Ceremonies[0].Member + " waits for " + client.WaitsFor(list.Ceremonies[0])
 	}
 
@@ -297,8 +293,8 @@ func (g *Request) Resume(cmd *cobra.Command, action string, parameters any) (ask
 		return false, err
 	}
 
-	var list adminapi.ApprovalList
-	if err := g.API.Get(cmd.Context(), "/api/v1/approvals?state=pending", &list); err != nil {
+	list, err := g.API.Get(cmd.Context(), adminapi.ListApprovals.Where(url.Values{"state": {"pending"}}))
+	if err != nil {
 		return false, err
 	}
 

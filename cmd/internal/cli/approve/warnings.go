@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/policy"
+	"chancery/api"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -26,8 +27,7 @@ var cannotPlan = []int{http.StatusForbidden, http.StatusNotFound, http.StatusMet
 
 // PlanPolicies has the server check changes as it would for a request, and prints whom they affect.
 func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []policy.Change) error {
-	var plan adminapi.PolicyPlan
-	err := r.Post(command.ChangesNothing(ctx), "/api/v1/policies/plan", adminapi.PlanRequest{Changes: changes}, &plan)
+	plan, err := r.Post(ctx, adminapi.PlanPolicies, adminapi.PlanRequest{Changes: changes})
 	if answer, ok := errors.AsType[client.StatusError](err); ok && slices.Contains(cannotPlan, answer.Status) {
 		_, err := fmt.Fprintf(w, "The server has not checked these changes: %s\n", plaintext.Visible(err.Error()))
 		return err
@@ -72,13 +72,13 @@ func warnOfWiderLimits(ctx context.Context, w io.Writer, r *client.Remote, p adm
 	say := func(format string, args ...any) {
 		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(fmt.Sprintf(format, args...)))
 	}
-	var h cas.Snapshot
-	if err := r.Get(ctx, "/api/v1/issuers", &h); err != nil {
+	h, err := r.Get(ctx, api.ListIssuers)
+	if err != nil {
 		say("its limits were not compared with those of an earlier certificate: %v", err)
 		return
 	}
 
-	was, parent := h.LastSigned(p.Name)
+	was, parent := (&cas.Snapshot{Issuers: h.Issuers}).LastSigned(p.Name)
 	if parent == "" {
 		return
 	}

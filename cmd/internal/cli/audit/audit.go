@@ -52,18 +52,17 @@ func auditEraseCommand() *cobra.Command {
 				value = strings.TrimRight(string(b), "\r\n")
 			}
 
-			body := map[string]any{"reason": reason, "value": value}
+			body := api.EraseRequest{Reason: reason, Value: value}
 			if c.Flags().Changed("entry") {
-				body = map[string]any{"reason": reason, "entry": entry}
+				body.Entry = &entry
 			}
 
-			r.Slow = true
-			var out api.Erased
-			if err := r.Post(c.Context(), "/api/v1/ledger/erase", body, &out); err != nil {
+			out, err := r.Post(c.Context(), api.ErasePersonalData, body)
+			if err != nil {
 				return err
 			}
 
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%d personal values erased\n", out.Erased)
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%d personal values erased\n", out.Erased)
 			return err
 		},
 	}

@@ -3,7 +3,6 @@ package auth
 import (
 	"fmt"
 	"io"
-	"net/url"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,8 +30,7 @@ func listCommand() *cobra.Command {
 		Example: "  logins list",
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		var list api.LoginList
-		return v.Show(c, "/api/v1/logins", &list, func(w io.Writer) {
+		return v.Show(c, api.ListLogins, func(w io.Writer, list api.LoginList) {
 			fmt.Fprintln(w, "PERSON\tTERMINAL\tADDRESS\tEXPIRES\tID")
 			for _, one := range list.Logins {
 				if one.Current {
@@ -55,7 +53,7 @@ func revokeCommand() *cobra.Command {
 		Example: "  logins revoke 4f2a9c07d1e35b68",
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if err := r.Post(c.Context(), "/api/v1/logins/"+url.PathEscape(args[0])+"/revoke", struct{}{}, &struct{}{}); err != nil {
+		if _, err := r.Post(c.Context(), api.RevokeLogin.For(args[0]), api.Empty{}); err != nil {
 			return err
 		}
 		_, err := fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(args[0]))

@@ -32,7 +32,7 @@ func Command() *cobra.Command {
 }
 
 func writeCommand(use, example string) *cobra.Command {
-	r := client.Remote{Slow: true}
+	var r client.Remote
 	var asked hsmapi.WriteBackup
 	var asJSON bool
 	c := &cobra.Command{
@@ -48,8 +48,7 @@ func writeCommand(use, example string) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			progress := command.ProgressOf(c)
 			progress.Show("writing the backup")
-			var answer hsmapi.BackupSets
-			err := r.Post(c.Context(), "/api/v1/backups", asked, &answer)
+			answer, err := r.Post(c.Context(), hsmapi.CreateBackup, asked)
 			progress.End()
 			if err != nil {
 				return err

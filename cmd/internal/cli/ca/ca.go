@@ -8,10 +8,8 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -26,6 +24,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/oldca"
 	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -72,9 +71,8 @@ func caRequestCommand() *cobra.Command {
 				return err
 			}
 
-			var answer hsmapi.CSR
-			if err := r.Post(c.Context(), "/api/v1/keys/"+url.PathEscape(name)+"/certificate-request", map[string]any{"subject": subject},
-				&answer); err != nil {
+			answer, err := r.Post(c.Context(), hsmapi.CreateCSR.For(name), hsmapi.CSRRequest{Subject: subject})
+			if err != nil {
 				return err
 			}
 
@@ -149,8 +147,8 @@ func caImportCommand() *cobra.Command {
 		Example: "  chancery ca csr inner --out inner.csr\n  chancery ca import inner --cert inner.pem --chain root.pem",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				var h cas.Snapshot
-				if err := a.g.API.Get(c.Context(), "/api/v1/issuers", &h); err != nil {
+				h, err := ceremony.FetchIssuers(c.Context(), &a.g.API)
+				if err != nil {
 					return err
 				}
 
@@ -306,8 +304,7 @@ func caListCommand() *cobra.Command {
 		Example: "  chancery ca list",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var h cas.Snapshot
-			return v.Show(c, "/api/v1/issuers", &h, func(w io.Writer) {
+			return v.Show(c, api.ListIssuers, func(w io.Writer, h api.IssuerList) {
 				fmt.Fprintln(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT")
 				for _, i := range h.Issuers {
 					subject, signedBy := namesOf(&i)
@@ -341,21 +338,21 @@ func caShowCommand() *cobra.Command {
 				return err
 			}
 
-			var answer json.RawMessage
-			if err := v.API.Get(c.Context(), "/api/v1/issuers", &answer); err != nil {
+			reply, err := v.API.GetReply(c.Context(), api.ListIssuers)
+			if err != nil {
 				return err
 			}
 
-			var h cas.Snapshot
+			h := cas.Snapshot{Issuers: reply.Value.Issuers}
 			var raw struct{ Issuers []json.RawMessage }
-			if err := errors.Join(json.Unmarshal(answer, &h), json.Unmarshal(answer, &raw)); err != nil {
+			if err := json.Unmarshal(reply.JSON, &raw); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
 			if at := slices.IndexFunc(h.Issuers, func(i api.Issuer) bool { return i.Name == name }); at >= 0 {
 				if err := writeChain(out, &h, "", name); err != nil {
 					return err
 				}
-				return v.Print(c, raw.Issuers[at], &h.Issuers[at], func(w io.Writer) { printIssuer(w, &h.Issuers[at]) })
+				return v.PrintItem(c, raw.Issuers[at], func(w io.Writer) { printIssuer(w, &h.Issuers[at]) })
 			}
 
 			all := subordinatesNamed(&h, name)
@@ -366,12 +363,7 @@ func caShowCommand() *cobra.Command {
 				return err
 			}
 
-			current, err := json.Marshal(all[0])
-			if err != nil {
-				return err
-			}
-
-			return v.Print(c, current, &all[0], func(w io.Writer) { printSubordinate(w, all) })
+			return v.PrintItem(c, all[0], func(w io.Writer) { printSubordinate(w, all) })
 		},
 	}
 
@@ -381,7 +373,7 @@ func caShowCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-var caNames = client.NamesIn("/api/v1/issuers", func(h cas.Snapshot) (names []string) {
+var caNames = client.NamesIn(api.ListIssuers, func(h api.IssuerList) (names []string) {
 	for _, i := range h.Issuers {
 		names = append(names, i.Name)
 		for _, s := range i.Subordinates {
@@ -483,10 +475,11 @@ func caRevokeCommand() *cobra.Command {
 				p.Serials = append(p.Serials, hex.EncodeToString(n.Octets))
 			}
 
-			var h cas.Snapshot
-			if len(serials) == 0 && g.API.Get(c.Context(), "/api/v1/issuers", &h) == nil { // else the server says what is missing
-				if p.Serials, err = serialsToRevoke(&h, name); err != nil {
-					return err
+			if len(serials) == 0 {
+				if h, err := ceremony.FetchIssuers(c.Context(), &g.API); err == nil { // else the server says what is missing
+					if p.Serials, err = serialsToRevoke(h, name); err != nil {
+						return err
+					}
 				}
 			}
 

@@ -16,6 +16,7 @@ import (
 
 	"chancery/api/rbac"
 	"chancery/ca/oldca"
+	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/oldvault"
@@ -70,8 +71,8 @@ func (v *vaultMove) say(format string, args ...any) {
 
 func (v *vaultMove) run(path string) error {
 	ctx := v.c.Context()
-	var here cas.Snapshot
-	if err := v.r.Get(ctx, "/api/v1/issuers", &here); err != nil {
+	here, err := ceremony.FetchIssuers(ctx, &v.r)
+	if err != nil {
 		return err
 	}
 	if _, exists := here.Issuer(v.issuer); v.issuer != "" && !exists {
@@ -85,7 +86,7 @@ func (v *vaultMove) run(path string) error {
 	if v.mount, err = source.ReadMount(ctx, path); err != nil {
 		return err
 	}
-	if err := v.findAdopted(here); err != nil {
+	if err := v.findAdopted(*here); err != nil {
 		return err
 	}
 

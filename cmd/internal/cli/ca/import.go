@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"strings"
 
@@ -158,9 +157,9 @@ func (im *importer) pass(c *cobra.Command, o oldRecords, source string, dry bool
 			return nil
 		}
 
-		var res api.ForeignResult
-		body := map[string]any{"certificates": batch, "source_sha256": source, "dry_run": dry}
-		if err := im.r.Post(c.Context(), "/api/v1/issuers/"+url.PathEscape(im.issuer)+"/foreign-certificates", body, &res); err != nil {
+		body := api.ForeignRequest{Certificates: batch, Source: source, DryRun: dry}
+		res, err := im.r.Post(c.Context(), api.ImportCertificates.For(im.issuer), body)
+		if err != nil {
 			return err
 		}
 
@@ -252,8 +251,8 @@ func caCertificatesCommand() *cobra.Command {
 			}
 
 			im := importer{r: &r, issuer: args[0], kind: from.kind, path: args[1]}
-			var h cas.Snapshot
-			if err := r.Get(c.Context(), "/api/v1/issuers", &h); err != nil {
+			h, err := r.Get(c.Context(), api.ListIssuers)
+			if err != nil {
 				return err
 			}
 
@@ -333,17 +332,16 @@ func caShadowCommand() *cobra.Command {
 			}
 
 			from.path = args[0]
-			body := map[string]any{"issuer": issuer}
+			body := adminapi.ShadowRequest{Issuer: issuer}
 			if file != "" {
 				doc, err := policies.ReadFile(profileName, file)
 				if err != nil {
 					return err
 				}
-				body["document"] = doc
+				body.Document = doc
 			}
 
-			s := shadowRun{c: c, r: &r, path: "/api/v1/profiles/" + url.PathEscape(profileName) + "/shadow",
-				body: body, json: asJSON, all: all}
+			s := shadowRun{c: c, r: &r, profile: profileName, body: body, json: asJSON, all: all}
 			return s.run(from)
 		},
 	}
@@ -363,8 +361,8 @@ func caShadowCommand() *cobra.Command {
 type shadowRun struct {
 	c         *cobra.Command
 	r         *client.Remote
-	path      string
-	body      map[string]any
+	profile   string
+	body      adminapi.ShadowRequest
 	json, all bool
 
 	batch                          [][]byte
@@ -419,17 +417,17 @@ func (s *shadowRun) flush() error {
 		return nil
 	}
 
-	s.body["certificates"] = s.batch
-	var res struct{ Results []shadowResult }
-	if err := s.r.Post(s.c.Context(), s.path, s.body, &res); err != nil {
+	s.body.Certificates = s.batch
+	res, err := s.r.Post(s.c.Context(), adminapi.ShadowProfile.For(s.profile), s.body)
+	if err != nil {
 		return err
 	}
 	if len(res.Results) != len(s.about) {
 		return errors.New("the server returned the wrong number of results")
 	}
 
-	for i, one := range res.Results {
-		one.Where, one.Serial = s.about[i].Where, s.about[i].Serial
+	for i, one := range s.about {
+		one.ShadowResult = res.Results[i]
 		if err := s.show(one); err != nil {
 			return err
 		}
@@ -469,7 +467,7 @@ func (s *shadowRun) show(one shadowResult) error {
 }
 
 func caImportCRLCommand() *cobra.Command {
-	r := client.Remote{Slow: true}
+	var r client.Remote
 	var dry bool
 	c := &cobra.Command{
 		Use: "import-crl ISSUER FILE...", Short: "Import the last published CRL after restoring an older database",
@@ -514,9 +512,9 @@ func importCRLs(c *cobra.Command, r *client.Remote, issuer, path string, dry boo
 			}
 		}
 
-		var res api.ImportedCRL
-		body := map[string]any{"crl": der, "dry_run": dry}
-		if err := r.Post(c.Context(), "/api/v1/issuers/"+url.PathEscape(issuer)+"/crl", body, &res); err != nil {
+		body := api.CRLRequest{CRL: der, DryRun: dry}
+		res, err := r.Post(c.Context(), api.ImportCRL.For(issuer), body)
+		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 

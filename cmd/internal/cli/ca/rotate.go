@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/url"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -57,8 +56,8 @@ func caRotateCommand() *cobra.Command {
 				return err
 			}
 
-			var now adminapi.PolicyList
-			if err := g.API.Get(c.Context(), "/api/v1/policies", &now); err != nil {
+			now, err := g.API.Get(c.Context(), adminapi.ListPolicies)
+			if err != nil {
 				return err
 			}
 
@@ -70,8 +69,8 @@ func caRotateCommand() *cobra.Command {
 
 			var followed *cas.Compromise
 			if compromised {
-				var state api.Replacement
-				if err := g.API.Get(c.Context(), "/api/v1/issuers/"+url.PathEscape(name)+"/replacement", &state); err != nil {
+				state, err := g.API.Get(c.Context(), api.ShowReplacement.For(name))
+				if err != nil {
 					return err
 				}
 				followed = &cas.Compromise{Left: state.Left, Replaced: state.Replaced}
@@ -182,18 +181,18 @@ type waves struct {
 	every  time.Duration
 }
 
-// body returns what POST /api/v1/renewals takes.
-func (w waves) body(issuer string, now time.Time) map[string]any {
+// body returns the request that tells the clients of an issuer to renew.
+func (w waves) body(issuer string, now time.Time) api.RenewalsRequest {
 	now = now.UTC().Truncate(time.Second)
-	return map[string]any{"issuer": issuer, "start": now, "end": now.Add(time.Duration(max(1, w.number)) * w.every), "waves": w.number}
+	return api.RenewalsRequest{Issuer: issuer, Start: now, End: now.Add(time.Duration(max(1, w.number)) * w.every), Waves: w.number}
 }
 
 func (w waves) begin(c *cobra.Command, g *approve.Request, issuer string) error {
-	var done json.RawMessage
-	if err := g.API.Post(c.Context(), "/api/v1/renewals", w.body(issuer, time.Now()), &done); err != nil {
+	_, err := g.API.Post(c.Context(), api.RenewEarly, w.body(issuer, time.Now()))
+	if err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(c.ErrOrStderr(), "ACME clients of %s are told to renew (waves: %d, each of %s). They poll every few hours.\n",
+	_, err = fmt.Fprintf(c.ErrOrStderr(), "ACME clients of %s are told to renew (waves: %d, each of %s). They poll every few hours.\n",
 		plaintext.Visible(issuer), w.number, w.every)
 	return err
 }
@@ -214,26 +213,27 @@ func caDrillCommand() *cobra.Command {
 				return err
 			}
 
-			v.API.Slow = true
-			var made api.DrillResult
-			if err := v.API.Post(c.Context(), "/api/v1/issuers/"+url.PathEscape(name)+"/reports", map[string]string{"reason": reason},
-				&made); err != nil {
+			made, err := v.API.Post(c.Context(), api.RunDrill.For(name), api.DrillRequest{Reason: reason})
+			if err != nil {
 				return err
 			}
 
-			body, err := v.API.GetText(c.Context(), fmt.Sprintf("/api/v1/reports/%d", made.Entry))
+			body, err := v.API.GetBytes(c.Context(), api.ShowReport.For(fmt.Sprint(made.Entry)))
 			if err != nil {
 				return err
 			}
 
 			if out != "" {
-				if err := safefile.Write(out, []byte(body), 0o644); err != nil {
+				if err := safefile.Write(out, body, 0o644); err != nil {
 					return err
 				}
 			}
 
-			var d drill.Report
-			return v.Print(c, json.RawMessage(body), &d, func(w io.Writer) { printDrill(w, &d, made.Entry) })
+			report, err := client.Decode[drill.Report](body)
+			if err != nil {
+				return err
+			}
+			return v.Print(c, report, func(w io.Writer, d drill.Report) { printDrill(w, &d, made.Entry) })
 		},
 	}
 

@@ -16,6 +16,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/certfile"
@@ -150,8 +151,8 @@ func (s *signing) run(c *cobra.Command, args []string) (err error) {
 		return err
 	}
 
-	var h cas.Snapshot
-	if err := s.g.API.Get(c.Context(), "/api/v1/issuers", &h); err != nil {
+	h, err := ceremony.FetchIssuers(c.Context(), &s.g.API)
+	if err != nil {
 		return err
 	}
 

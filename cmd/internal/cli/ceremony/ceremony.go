@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/admin/adminapi"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
@@ -19,6 +21,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/hsms"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/ops/cas"
@@ -50,14 +53,22 @@ func Command() *cobra.Command {
 
 // FetchHierarchy reads the hierarchy of a server.
 func FetchHierarchy(ctx context.Context, r *client.Remote) (*cas.Snapshot, error) {
-	var h cas.Snapshot
-	if err := r.Get(ctx, "/api/v1/issuers", &h); err != nil {
+	h, err := FetchIssuers(ctx, r)
+	if err != nil {
 		return nil, err
 	}
-	if err := r.Get(ctx, "/api/v1/hsm/members", &h); err != nil {
+	cluster, err := r.Get(ctx, hsmapi.ListHSMs)
+	if err != nil {
 		return nil, err
 	}
-	return &h, r.Get(ctx, "/api/v1/keys", &h)
+	list, err := r.Get(ctx, hsmapi.ListKeys)
+	if err != nil {
+		return nil, err
+	}
+
+	h.Members = cluster.Members
+	h.Keys = list.Keys
+	return h, nil
 }
 
 // fetchFor is [FetchHierarchy] with all that the steps of a ceremony depend on.
@@ -66,7 +77,8 @@ func fetchFor(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*cas.Snap
 	if err != nil || !c.NeedsPolicies() {
 		return h, err
 	}
-	return h, r.Get(ctx, "/api/v1/policies", &h.Policies)
+	h.Policies, err = r.Get(ctx, adminapi.ListPolicies)
+	return h, err
 }
 
 func ceremonyPlanCommand() *cobra.Command {
@@ -231,8 +243,8 @@ func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) 
 				continue
 			}
 			over[m.Name] = true
-			if err := g.API.Post(cmd.Context(), hsms.MemberPath(m.Name)+"/deactivate",
-				map[string]any{"reason": "the ceremony " + c.Title + " is over"}, &struct{}{}); err != nil {
+			if _, err := g.API.Post(cmd.Context(), hsmapi.DeactivateHSM.For(m.Name),
+				api.ReasonRequest{Reason: "the ceremony " + c.Title + " is over"}); err != nil {
 				return err
 			}
 			fmt.Fprintf(cmd.ErrOrStderr(), "offline HSM %s is inactive again\n", plaintext.Visible(m.Name))
@@ -285,4 +297,10 @@ func ceremonyVerifyCommand() *cobra.Command {
 	c.Flags().StringVar(&ledger, "ledger", "", "the audit log ID, 64 hex digits, from a source other than the transcript")
 	replacements.Flag(c)
 	return command.NeedsNone(c, "verifies a file")
+}
+
+// FetchIssuers returns a snapshot that has only the issuers.
+func FetchIssuers(ctx context.Context, r *client.Remote) (*cas.Snapshot, error) {
+	list, err := r.Get(ctx, api.ListIssuers)
+	return &cas.Snapshot{Issuers: list.Issuers}, err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -218,8 +219,8 @@ func signAll(ctx context.Context, r client.Remote, dir string) error {
 	}
 
 	for {
-		var list adminapi.ApprovalList
-		if err := r.Get(ctx, "/api/v1/approvals?state=pending", &list); err != nil && ctx.Err() == nil {
+		list, err := r.Get(ctx, adminapi.ListApprovals.Where(url.Values{"state": {"pending"}}))
+		if err != nil && ctx.Err() == nil {
 			return err
 		}
 
@@ -230,12 +231,8 @@ func signAll(ctx context.Context, r client.Remote, dir string) error {
 					return err
 				}
 
-				var after approve.Proposal
-				if err := r.Post(ctx, "/api/v1/approvals/"+a.ID+"/votes", map[string]any{
-					"officer":   name,
-					"decision":  quorum.Approve.String(),
-					"signature": sig,
-				}, &after); err != nil && ctx.Err() == nil {
+				vote := adminapi.VoteRequest{Officer: name, Decision: quorum.Approve.String(), Signature: sig}
+				if _, err := r.Post(ctx, adminapi.CastVote.For(a.ID), vote); err != nil && ctx.Err() == nil {
 					return fmt.Errorf("officer %s of the rehearsal: %w", name, err)
 				}
 			}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"time"
 
 	"golang.org/x/mod/sumdb/note"
@@ -14,6 +15,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
+	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/ops/cas"
@@ -27,16 +29,17 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*c
 		return nil, err
 	}
 
-	var bundle struct {
+	type genesisBundle struct {
 		Replacement *admin.Replacement `json:"replacement"`
 	}
-	if err := r.Get(ctx, "/ledger/bundle/0", &bundle); err != nil {
+	bundle, err := r.Get(ctx, api.Query[genesisBundle](api.BundleEntry.For("0")))
+	if err != nil {
 		return nil, err
 	}
 	t.Replacement = bundle.Replacement
 
-	var officers adminapi.OfficerList
-	if err := r.Get(ctx, "/api/v1/officers", &officers); err != nil {
+	officers, err := r.Get(ctx, adminapi.ListOfficers)
+	if err != nil {
 		return nil, err
 	}
 	t.Officers = officers.Roster
@@ -47,8 +50,8 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*c
 		}
 	}
 
-	var list adminapi.ApprovalList
-	if err := r.Get(ctx, "/api/v1/approvals?state=done", &list); err != nil {
+	list, err := r.Get(ctx, adminapi.ListApprovals.Where(url.Values{"state": {"done"}}))
+	if err != nil {
 		return nil, err
 	}
 
@@ -111,8 +114,8 @@ func addCertificate(
 			return err
 		}
 
-		var c struct{ Receipt struct{ Index uint64 } }
-		if err := r.Get(ctx, "/api/v1/certificates/"+hex.EncodeToString(cert.SerialNumber.Bytes()), &c); err != nil {
+		c, err := r.Get(ctx, api.ShowCertificate.For(hex.EncodeToString(cert.SerialNumber.Bytes())))
+		if err != nil {
 			return err
 		}
 		entry = c.Receipt.Index
@@ -155,9 +158,9 @@ func fetchProof(ctx context.Context, r *client.Remote, index uint64) (string, er
 	defer cancel()
 
 	for {
-		text, err := r.GetText(ctx, fmt.Sprintf("/ledger/proof/%d", index))
+		text, err := r.GetBytes(ctx, api.ProveEntry.For(fmt.Sprint(index)))
 		if err == nil || ctx.Err() != nil {
-			return text, err
+			return string(text), err
 		}
 		select {
 		case <-ctx.Done():

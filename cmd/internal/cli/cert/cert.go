@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -84,13 +83,12 @@ func certListCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			raw, more, err := v.Pages(c, "/api/v1/certificates", query, "certificates", limit)
+			reply, more, err := v.API.Pages(c.Context(), api.ListCertificates, query, "certificates", limit)
 			if err != nil {
 				return err
 			}
 
-			var list api.CertificatePage
-			err = v.Print(c, raw, &list, func(w io.Writer) { printList(w, list.Certificates) })
+			err = v.Print(c, reply, func(w io.Writer, list api.CertificatePage) { printList(w, list.Certificates) })
 			if err != nil || !more || v.JSON {
 				return err
 			}
@@ -156,16 +154,15 @@ func certShowCommand() *cobra.Command {
 				return err
 			}
 
-			var raw json.RawMessage
-			if err := v.API.Get(c.Context(), "/api/v1/certificates/"+url.PathEscape(which), &raw); err != nil {
+			reply, err := v.API.GetReply(c.Context(), api.ShowCertificate.For(which))
+			if err != nil {
 				return err
 			}
 			if v.JSON {
-				raw = withCertinfo(raw)
+				reply.JSON = withCertinfo(reply.JSON)
 			}
 
-			var f api.CertificateDetail
-			return v.Print(c, raw, &f, func(w io.Writer) {
+			return v.Print(c, reply, func(w io.Writer, f api.CertificateDetail) {
 				receipt, none := cmp.Or(f.Receipt, &api.Receipt{}), new(string)
 				ledger := fmt.Sprintf("entry %d, proof: %s", receipt.Index, receipt.ProofURL)
 				if f.Foreign {
@@ -233,8 +230,14 @@ func subjectIn(text string) string {
 // The formats of an export: of many certificates, and of one.
 var manyFormats, oneFormats = []string{"csv", "jsonl"}, []string{"pem", "der", "p7c"}
 
+// exports has the operation for each format.
+var exports = map[string]api.Query[api.Raw]{
+	"csv": api.ExportCertificatesCSV, "jsonl": api.ExportCertificatesJSONL,
+	"pem": api.CertificatePEM, "der": api.CertificateDER, "p7c": api.CertificatePKCS7,
+}
+
 func certExportCommand() *cobra.Command {
-	r := client.Remote{Slow: true}
+	var r client.Remote
 	var format, out string
 	c := &cobra.Command{
 		Use:   "export [SEARCH…] --format csv|jsonl | export SERIAL|NAME --format pem|der|p7c",
@@ -243,22 +246,22 @@ func certExportCommand() *cobra.Command {
 		Example: "  chancery cert export state:valid --out certificates.csv\n  chancery cert export --format jsonl | jq -r .serial\n" +
 			"  chancery cert export 4f2a9c07d1e35b68 --format p7c --out chain.p7c",
 		RunE: func(c *cobra.Command, args []string) error {
-			var path string
+			op := exports[format]
 			switch {
 			case slices.Contains(manyFormats, format):
-				path = "/api/v1/certificates." + format + "?" + url.Values{"q": {strings.Join(args, " ")}}.Encode()
+				op = op.Where(url.Values{"q": {strings.Join(args, " ")}})
 			case slices.Contains(oneFormats, format):
 				which, err := oneSerial(c, &r, args)
 				if err != nil {
 					return err
 				}
-				path = "/api/v1/certificates/" + url.PathEscape(which) + "/certificate." + format
+				op = op.For(which)
 			default:
 				return exit.Errorf(exit.Usage, "--format %q is unknown; allowed: %s for a list, %s for one certificate",
 					format, strings.Join(manyFormats, ", "), strings.Join(oneFormats, ", "))
 			}
 
-			resp, err := r.Send(c.Context(), http.MethodGet, path, nil)
+			resp, err := r.Send(c.Context(), op.Operation, nil)
 			if err != nil {
 				return err
 			}

@@ -3,6 +3,7 @@ package cert
 import (
 	"cmp"
 	"context"
+	"net/url"
 
 	"github.com/spf13/cobra"
 
@@ -27,8 +28,8 @@ func searchWords(context.Context, *cobra.Command) (out []string) {
 
 // newestSerials returns those of the newest certificates.
 func newestSerials(ctx context.Context, c *cobra.Command) (out []string) {
-	var list api.CertificatePage
-	if !client.FetchForCompletion(ctx, c, "/api/v1/certificates?limit=20", &list) {
+	list, ok := client.FetchForCompletion(ctx, c, api.ListCertificates.Where(url.Values{"limit": {"20"}}))
+	if !ok {
 		return nil
 	}
 	for _, f := range list.Certificates {

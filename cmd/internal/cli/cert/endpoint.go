@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/x509"
 	"encoding/hex"
-	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -98,18 +97,13 @@ func findRecord(c *cobra.Command, v *client.View, x *x509.Certificate) (r endpoi
 	}
 
 	number := fmt.Sprintf("0x%x", x.SerialNumber.Bytes())
-	raw, _, err := v.Pages(c, "/api/v1/certificates", url.Values{"q": {"serial:" + number}}, "certificates", 1)
+	page, _, err := v.API.Pages(c.Context(), api.ListCertificates, url.Values{"q": {"serial:" + number}}, "certificates", 1)
+	if err != nil || len(page.Value.Certificates) == 0 {
+		return r, err
+	}
+
+	known, err := v.API.Get(c.Context(), api.ShowCertificate.For(number))
 	if err != nil {
-		return r, err
-	}
-
-	var page api.CertificatePage
-	if err := json.Unmarshal(raw, &page); err != nil || len(page.Certificates) == 0 {
-		return r, err
-	}
-
-	var known api.CertificateDetail
-	if err := v.API.Get(c.Context(), "/api/v1/certificates/"+number, &known); err != nil {
 		return r, err
 	}
 
@@ -145,12 +139,7 @@ func printFindings(c *cobra.Command, v *client.View, found []endpoint.Finding) e
 		}
 	}
 
-	raw, err := json.Marshal(map[string]any{"endpoints": reports})
-	if err != nil {
-		return err
-	}
-
-	err = v.Print(c, raw, &struct{}{}, func(w io.Writer) {
+	err := v.PrintItem(c, map[string]any{"endpoints": reports}, func(w io.Writer) {
 		fmt.Fprintln(w, "ENDPOINT\tSTATUS\tOURS\tEXPIRES\tPRESENTS")
 		for _, r := range reports {
 			ours, ends, what := "no", r.NotAfter.Format(time.RFC3339), strings.Join(r.Names, " ")+" from "+r.Issuer

@@ -14,7 +14,6 @@ import (
 	"io"
 	"io/fs"
 	"net/http/httptrace"
-	"net/url"
 	"os"
 	"path"
 	"regexp"
@@ -31,6 +30,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/api"
 	"chancery/api/rbac"
+	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
 	"chancery/cmd/internal/cli/client"
@@ -123,7 +123,7 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 
 	var raw json.RawMessage
 	if is.request != "" {
-		err = is.API.Get(c.Context(), "/api/v1/certificate-requests/"+url.PathEscape(client.RequestID(is.request)), &raw)
+		raw, err = is.fetchRequest(c.Context())
 	} else {
 		raw, err = is.submit(c.Context(), names, key, fresh)
 	}
@@ -144,8 +144,7 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 		is.warnOfNoPKCS12(c.Flags().Changed("p12-encryption"))
 	}
 
-	var issued api.CertificateDetail
-	return is.Show(c, "/api/v1/certificates/"+url.PathEscape(serial), &issued, func(w io.Writer) {
+	return is.Show(c, api.ShowCertificate.For(serial), func(w io.Writer, issued api.CertificateDetail) {
 		fmt.Fprintf(w, "serial\t%s\nnames\t%s\nvalid until\t%s\ncertificate\t%s.pem\n",
 			plaintext.Visible(issued.Serial), plaintext.Visible(client.JoinNames(issued.Names)),
 			issued.NotAfter.UTC().Format(time.RFC3339), is.out)
@@ -169,8 +168,7 @@ var spacedWords = regexp.MustCompile(`^\s*[^\s.:@,]+,?\s+\S`)
 // may list several hosts. For a caller who may not read policies, the built-in profile of that name decides.
 func (is *issuance) takesAnyCommonName(ctx context.Context) bool {
 	prof := certprofile.Builtin()[is.ask.Profile]
-	var list adminapi.PolicyList
-	if err := is.API.Get(ctx, "/api/v1/policies/profile/"+url.PathEscape(is.ask.Profile), &list); err == nil {
+	if list, err := is.API.Get(ctx, adminapi.ShowPolicy.For(ca.ProfilePolicy, is.ask.Profile)); err == nil {
 		if at := slices.IndexFunc(list.Policies, func(p adminapi.Policy) bool { return p.State == policy.Active }); at >= 0 {
 			prof, _ = certprofile.Read(is.ask.Profile, list.Policies[at].Document) // a newer server's may be unreadable
 		}
@@ -350,9 +348,9 @@ func (is *issuance) submit(ctx context.Context, names []string, key crypto.Signe
 
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
-	err = is.API.Post(ctx, "/api/v1/certificates", is.ask, &raw)
+	reply, err := is.API.PostReply(ctx, api.IssueCertificate, is.ask)
 	if err == nil {
-		return raw, nil
+		return reply.JSON, nil
 	}
 	if !fresh {
 		return nil, is.withHintOnNames(err)
@@ -397,7 +395,7 @@ func (is *issuance) issuedSerial(c *cobra.Command, raw json.RawMessage) (string,
 	case admin.Done:
 		return path.Base(answer.Certificate), nil
 	case admin.Pending, admin.Approved:
-		if err := is.Print(c, raw, &answer, func(w io.Writer) { fmt.Fprintln(w, id, answer.State) }); err != nil {
+		if err := is.PrintItem(c, raw, func(w io.Writer) { fmt.Fprintln(w, id, answer.State) }); err != nil {
 			return "", err
 		}
 		return "", exit.Errorf(exit.Pending, "the officers must approve it; then repeat this command with --request %s", id)
@@ -408,7 +406,7 @@ func (is *issuance) issuedSerial(c *cobra.Command, raw json.RawMessage) (string,
 }
 
 func (is *issuance) save(ctx context.Context, serial string, key crypto.Signer, password string) error {
-	text, err := is.API.GetText(ctx, "/api/v1/certificates/"+url.PathEscape(serial)+"/certificate.pem")
+	text, err := is.API.GetBytes(ctx, api.CertificatePEM.For(serial))
 	if err != nil {
 		return err
 	}
@@ -441,4 +439,10 @@ func (is *issuance) save(ctx context.Context, serial string, key crypto.Signer, 
 	}
 
 	return safefile.Write(is.out+".p12", archive, 0o600)
+}
+
+// fetchRequest returns the state of the earlier request that --request names.
+func (is *issuance) fetchRequest(ctx context.Context) (json.RawMessage, error) {
+	reply, err := is.API.GetReply(ctx, api.ShowCertificateRequest.For(client.RequestID(is.request)))
+	return reply.JSON, err
 }

@@ -218,8 +218,8 @@ func (v *revoker) preview(c *cobra.Command, args []string) (*api.Recall, error) 
 		return nil, fmt.Errorf("signatures are listed for at most %d certificates at once", certBatch)
 	}
 
-	var found api.Recall
-	if err := v.r.Post(command.ChangesNothing(c.Context()), "/api/v1/revocations/preview", ask, &found); err != nil {
+	found, err := v.r.Post(c.Context(), api.PreviewCompromise, ask)
+	if err != nil {
 		return nil, err
 	}
 	return &found, nil

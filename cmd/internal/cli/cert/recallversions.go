@@ -63,7 +63,7 @@ func (v *revoker) revokeVersion(c *cobra.Command, version api.RecallVersion, sum
 	for _, serial := range version.Serials {
 		serials = append(serials, "0x"+serial)
 	}
-	return v.post(c, map[string]any{"serials": serials, "same_key": true}, sum)
+	return v.post(c, api.BulkRequest{Serials: serials, SameKey: true}, sum)
 }
 
 func printVersions(w io.Writer, versions []api.RecallVersion) {

@@ -209,7 +209,6 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		return err
 	}
 
-	v.r.Slow = true
 	var sum revocationView
 	if v.same && v.reason != ca.KeyCompromise.String() {
 		return exit.Errorf(exit.Usage, "--same-key requires --cause keyCompromise")
@@ -307,31 +306,29 @@ func (v *revoker) revokeSelected(c *cobra.Command, serials []string, sum *revoca
 		if err != nil {
 			return err
 		}
-		return v.post(c, map[string]any{"key": key}, sum)
+		return v.post(c, api.BulkRequest{Key: key}, sum)
 	case v.found != "":
-		return v.post(c, map[string]any{"query": v.found}, sum)
+		return v.post(c, api.BulkRequest{Query: v.found}, sum)
 	}
 
 	stdin := interrupt.Reader(c.Context(), c.InOrStdin())
-	return v.serials(stdin, serials, func(batch []string) error { return v.post(c, map[string]any{"serials": batch}, sum) })
+	return v.serials(stdin, serials, func(batch []string) error { return v.post(c, api.BulkRequest{Serials: batch}, sum) })
 }
 
 // post sends one request for revocations, and adds its outcome to sum.
-func (v *revoker) post(c *cobra.Command, body map[string]any, sum *revocationView) error {
-	var one revocationView
-	body["reason"] = v.reason
-	if v.same {
-		body["same_key"] = true
-	}
-	if v.since != nil {
-		body["since"] = v.since
-	}
-	if err := v.r.Post(c.Context(), "/api/v1/revocations", body, &one); err != nil {
+func (v *revoker) post(c *cobra.Command, body api.BulkRequest, sum *revocationView) error {
+	body.Reason = v.reason
+	body.SameKey = body.SameKey || v.same
+	body.Since = v.since
+
+	// If the officers must decide, the response is their request.
+	op := api.Action[api.BulkRequest, revocationView](api.RevokeCertificates)
+	one, err := v.r.Post(c.Context(), op, body)
+	if err != nil {
 		return err
 	}
 
-	serials, _ := body["serials"].([]string)
-	sum.noteRevoked(serials, one.Failed)
+	sum.noteRevoked(body.Serials, one.Failed)
 	sum.add(one)
 	if len(sum.Failed) >= maxFailures {
 		return errors.New("too many certificates cannot be revoked; stopping")
@@ -466,8 +463,8 @@ func certRelease() *cobra.Command {
 					return err
 				}
 
-				var one api.Summary
-				if err := r.Post(c.Context(), "/api/v1/certificates/"+url.PathEscape(which)+"/release", struct{}{}, &one); err != nil {
+				one, err := r.Post(c.Context(), api.ReleaseCertificate.For(which), api.Empty{})
+				if err != nil {
 					return fmt.Errorf("%s: %w", plaintext.Visible(text), err)
 				}
 
@@ -513,11 +510,11 @@ func certBlockKey() *cobra.Command {
 			"request. A blocked key cannot be certified, and cannot be used to renew or to log in. Its existing\n" +
 			"certificates stay valid for others; chancery cert revoke --of-key revokes those too.",
 	}, func(r *client.Remote, c *cobra.Command, key, reason string) error {
-		var out api.ChangedKey
-		if err := r.Post(c.Context(), "/api/v1/blocked-keys", map[string]string{"key": key, "reason": reason}, &out); err != nil {
+		out, err := r.Post(c.Context(), api.BlockKey, api.BlockRequest{Key: key, Reason: reason})
+		if err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(c.OutOrStdout(), "%s is blocked\n", plaintext.Visible(out.Key))
+		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is blocked\n", plaintext.Visible(out.Key))
 		return err
 	})
 
@@ -535,9 +532,8 @@ func certUnblockKey() *cobra.Command {
 			return err
 		}
 
-		var out api.ChangedKey
-		if err := r.Post(c.Context(), "/api/v1/blocked-keys/"+hex.EncodeToString(hash[:])+"/unblock", map[string]string{"reason": reason},
-			&out); err != nil {
+		out, err := r.Post(c.Context(), api.UnblockKey.For(hex.EncodeToString(hash[:])), api.ReasonRequest{Reason: reason})
+		if err != nil {
 			return err
 		}
 
@@ -554,9 +550,9 @@ func certBlockedKeys() *cobra.Command {
 		Use: "blocked-keys", Short: "List blocked public keys", Args: command.NoArgs,
 		Example: "  chancery cert blocked-keys",
 		RunE: func(c *cobra.Command, _ []string) error {
-			for path := "/api/v1/blocked-keys"; path != ""; {
-				var page api.BlockedPage
-				if err := r.Get(c.Context(), path, &page); err != nil {
+			for query := (url.Values{}); ; {
+				page, err := r.Get(c.Context(), api.ListBlockedKeys.Where(query))
+				if err != nil {
 					return err
 				}
 
@@ -567,13 +563,12 @@ func certBlockedKeys() *cobra.Command {
 					}
 				}
 
-				if _, query, more := strings.Cut(page.Next, "?"); more {
-					path = "/api/v1/blocked-keys?" + query
-				} else {
-					path = ""
+				next, err := url.Parse(page.Next)
+				if err != nil || page.Next == "" {
+					return err
 				}
+				query = next.Query()
 			}
-			return nil
 		},
 	}
 

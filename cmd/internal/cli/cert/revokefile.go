@@ -118,17 +118,10 @@ var refusalsOfOne = []int{http.StatusBadRequest, http.StatusForbidden, http.Stat
 // proves that the CA has signed it.
 func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, sum *revocationView) error {
 	text := pem.EncodeToMemory(&pem.Block{Type: certfile.Certificate, Bytes: cert.Raw})
-	var out api.RevokeResult
 	which := serial.Number{Octets: cert.SerialNumber.Bytes()}.Exact()
-	body := map[string]any{"reason": v.reason, "certificate": string(text)}
-	if v.same {
-		body["same_key"] = true
-	}
-	if v.since != nil {
-		body["since"] = v.since
-	}
+	body := api.RevokeRequest{Reason: v.reason, Certificate: string(text), SameKey: v.same, Since: v.since}
 
-	err := v.r.Post(c.Context(), "/api/v1/certificates/"+which+"/revoke", body, &out)
+	out, err := v.r.Post(c.Context(), api.RevokeCertificate.For(which), body)
 	if answer, ok := errors.AsType[client.StatusError](err); ok && answer.Kind == problem.Unpublished {
 		sum.add(oneRevoked(answer.Already, answer.SameKey, answer.Error()))
 		return nil

@@ -47,7 +47,6 @@ type Remote struct {
 	Officer, OfficerKey *string // the officer who votes or asks; also authenticates if there is no token
 
 	Anonymous      bool              // the routes are public, so no credential is needed or sent
-	Slow           bool              // the response may take minutes, and be long
 	keptTransport  http.RoundTripper // for a command that keeps sending requests, from several goroutines; nil: a new one each time
 	IdempotencyKey string            // the Idempotency-Key, or ""
 }
@@ -58,13 +57,6 @@ const (
 	maxAnswer     = 64 << 20 // a list of requests or versions has each policy in full
 	maxSlowAnswer = 256 << 20
 )
-
-func (r *Remote) longestAnswer() int64 {
-	if r.Slow {
-		return maxSlowAnswer
-	}
-	return maxAnswer
-}
 
 // Flags adds the flags that name the server and the credentials.
 func (r *Remote) Flags(c *cobra.Command) {
@@ -150,56 +142,9 @@ func (r *Remote) useDevDir() error {
 }
 
 // Send is a [login.Sender].
-func Send(ctx context.Context, to connection.Target, method, path string, body []byte) (*http.Response, error) {
+func Send(ctx context.Context, to connection.Target, op api.Operation, body []byte) (*http.Response, error) {
 	r := Remote{Target: to}
-	return r.Send(ctx, method, path, body)
-}
-
-// Post sends JSON to the API and decodes the response. A problem document (RFC 9457) becomes one line.
-func (r *Remote) Post(ctx context.Context, path string, body, into any) error {
-	b, err := json.Marshal(body)
-	if err != nil {
-		return err
-	}
-	return r.call(ctx, http.MethodPost, path, b, into)
-}
-
-// Get queries the API and decodes the response, as post does.
-func (r *Remote) Get(ctx context.Context, path string, into any) error {
-	return r.call(ctx, http.MethodGet, path, nil, into)
-}
-
-// plain is a response that is not JSON.
-type plain string
-
-// GetText queries the API for a response that is not JSON.
-func (r *Remote) GetText(ctx context.Context, path string) (string, error) {
-	var text plain
-	err := r.call(ctx, http.MethodGet, path, nil, &text)
-	return string(text), err
-}
-
-func (r *Remote) call(ctx context.Context, method, path string, body []byte, into any) error {
-	resp, err := r.Send(ctx, method, path, body)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-
-	limit := r.longestAnswer()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, limit+1))
-	if err == nil && int64(len(answer)) > limit {
-		err = fmt.Errorf("the response is longer than %d MiB", limit>>20)
-	}
-	if err != nil {
-		return fmt.Errorf("asking %s: %w", r.Server, err)
-	}
-	if text, ok := into.(*plain); ok {
-		*text = plain(answer)
-		return nil
-	}
-
-	return json.Unmarshal(answer, into)
+	return r.Send(ctx, op, body)
 }
 
 // KeepConnections keeps connections for the requests that follow.
@@ -224,8 +169,8 @@ func (r *Remote) transport() (http.RoundTripper, error) {
 }
 
 // Send sends a request to the API. It returns only successful responses; the caller closes the body.
-func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*http.Response, error) {
-	client, req, err := r.prepare(ctx, method, path, body)
+func (r *Remote) Send(ctx context.Context, op api.Operation, body []byte) (*http.Response, error) {
+	client, req, err := r.prepare(ctx, op, body)
 	if err != nil {
 		return nil, err
 	}
@@ -233,11 +178,11 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 }
 
 // prepare returns an authenticated request, and the client that is to send it.
-func (r *Remote) prepare(ctx context.Context, method, path string, body []byte) (*http.Client, *http.Request, error) {
+func (r *Remote) prepare(ctx context.Context, op api.Operation, body []byte) (*http.Client, *http.Request, error) {
 	if err := r.Resolve(); err != nil {
 		return nil, nil, err
 	}
-	if err := command.Intercept(ctx, method, path, body); err != nil {
+	if err := command.Intercept(ctx, op, body); err != nil {
 		return nil, nil, err
 	}
 
@@ -246,12 +191,12 @@ func (r *Remote) prepare(ctx context.Context, method, path string, body []byte) 
 		return nil, nil, err
 	}
 
-	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(r.Server, "/")+path, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, op.Method, strings.TrimSuffix(r.Server, "/")+op.Path, bytes.NewReader(body))
 	if err != nil {
 		return nil, nil, exit.Errorf(exit.Usage, "--server %q is not a URL", r.Server)
 	}
 
-	if method == http.MethodPost {
+	if op.Method == http.MethodPost {
 		req.Header.Set("Content-Type", "application/json")
 		if r.keptTransport != nil { // the connection may have closed: the request is resent, and still executed only once
 			req.Header.Set("Idempotency-Key", rand.Text())
@@ -266,7 +211,7 @@ func (r *Remote) prepare(ctx context.Context, method, path string, body []byte) 
 	}
 
 	timeout := time.Minute
-	if r.Slow {
+	if op.Has(api.Slow) {
 		timeout = slowTime
 	}
 
@@ -274,7 +219,7 @@ func (r *Remote) prepare(ctx context.Context, method, path string, body []byte) 
 }
 
 // Upload is [Remote.Send] for a POST whose body is too long to be held in memory.
-func (r *Remote) Upload(ctx context.Context, path, contentType string, body io.Reader) (*http.Response, error) {
+func (r *Remote) Upload(ctx context.Context, op api.Operation, contentType string, body io.Reader) (*http.Response, error) {
 	if name, _ := r.Signer(); name != "" {
 		return nil, exit.Errorf(exit.Usage, "a CLI key signs only short requests; to send files, use chancery login or a token")
 	}
@@ -283,7 +228,7 @@ func (r *Remote) Upload(ctx context.Context, path, contentType string, body io.R
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(r.Server, "/")+path, body)
+	req, err := http.NewRequestWithContext(ctx, op.Method, strings.TrimSuffix(r.Server, "/")+op.Path, body)
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "--server %q is not a URL", r.Server)
 	}
@@ -323,7 +268,7 @@ func (r *Remote) do(client *http.Client, req *http.Request) (*http.Response, err
 	}
 	defer resp.Body.Close()
 
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, r.longestAnswer()))
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if err != nil {
 		return nil, fmt.Errorf("asking %s: %w", r.Server, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"chancery/api"
 	"chancery/internal/exit"
 	"chancery/test/kit/expect"
 )
@@ -29,11 +30,10 @@ func TestLongAnswers(t *testing.T) {
 		}
 	}
 
-	var answer string
-	expect.Error(t, "Get", r.Get(t.Context(), "/", &answer), "longer than 64 MiB")
+	_, err := r.Get(t.Context(), api.Get[string]("/", api.Public))
+	expect.Error(t, "Get", err, "longer than 64 MiB")
 
-	r.Slow = true
-	if err := r.Post(t.Context(), "/", nil, &answer); err != nil || len(answer) != maxAnswer {
+	if answer, err := r.Get(t.Context(), api.Get[string]("/", api.Public, api.Slow)); err != nil || len(answer) != maxAnswer {
 		t.Errorf("a slow call gives %d bytes, %v; want %d", len(answer), err, maxAnswer)
 	}
 }

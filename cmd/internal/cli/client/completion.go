@@ -7,14 +7,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin/adminapi"
+	"chancery/api"
 	"chancery/ca"
 	"chancery/cmd/internal/cli/command"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
 )
 
-// FetchForCompletion queries the server with a command's flags. On failure the result is empty.
-func FetchForCompletion(ctx context.Context, c *cobra.Command, path string, into any) bool {
+// FetchForCompletion queries the server with a command's flags.
+func FetchForCompletion[Out any](ctx context.Context, c *cobra.Command, op api.Query[Out]) (response Out, ok bool) {
 	flag := func(name string) string {
 		if f := c.Flags().Lookup(name); f != nil {
 			return f.Value.String()
@@ -22,14 +23,15 @@ func FetchForCompletion(ctx context.Context, c *cobra.Command, path string, into
 		return ""
 	}
 	r := Remote{Dir: flag("dir"), Context: flag("context"), Server: flag("server"), TokenFile: flag("token-file"), Roots: flag("roots")}
-	return r.Get(ctx, path, into) == nil
+	response, err := r.Get(ctx, op)
+	return response, err == nil
 }
 
 // MemberNames returns the members in any of the given states, or all if none is given.
 func MemberNames(states ...hsmstore.State) command.Words {
 	return func(ctx context.Context, c *cobra.Command) (out []string) {
-		var list hsmapi.MemberList
-		if !FetchForCompletion(ctx, c, "/api/v1/hsm/members", &list) {
+		list, ok := FetchForCompletion(ctx, c, hsmapi.ListHSMs)
+		if !ok {
 			return nil
 		}
 
@@ -46,8 +48,8 @@ func MemberNames(states ...hsmstore.State) command.Words {
 // KeyNames are the keys that match a condition; nil: all.
 func KeyNames(which func(hsmapi.Key) bool) command.Words {
 	return func(ctx context.Context, c *cobra.Command) (out []string) {
-		var list hsmapi.KeyList
-		if !FetchForCompletion(ctx, c, "/api/v1/keys", &list) {
+		list, ok := FetchForCompletion(ctx, c, hsmapi.ListKeys)
+		if !ok {
 			return nil
 		}
 
@@ -61,11 +63,11 @@ func KeyNames(which func(hsmapi.Key) bool) command.Words {
 	}
 }
 
-// NamesIn returns the names that a function finds in the response to a path.
-func NamesIn[Response any](path string, names func(Response) []string) command.Words {
+// NamesIn returns the names that a function finds in the response to a query.
+func NamesIn[Response any](op api.Query[Response], names func(Response) []string) command.Words {
 	return func(ctx context.Context, c *cobra.Command) (out []string) {
-		var response Response
-		if !FetchForCompletion(ctx, c, path, &response) {
+		response, ok := FetchForCompletion(ctx, c, op)
+		if !ok {
 			return nil
 		}
 
@@ -78,7 +80,7 @@ func NamesIn[Response any](path string, names func(Response) []string) command.W
 
 // PolicyNames returns the policies of a kind that are in force.
 func PolicyNames(kind string) command.Words {
-	return NamesIn("/api/v1/policies", func(list adminapi.PolicyList) (names []string) {
+	return NamesIn(adminapi.ListPolicies, func(list adminapi.PolicyList) (names []string) {
 		for _, p := range withDefaultProvisioner(list) {
 			if p.Kind == kind {
 				names = append(names, p.Name)

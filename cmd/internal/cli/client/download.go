@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+
+	"chancery/api"
 )
 
 // Download copies a file of any size to w, from an offset on (RFC 9110 §14.2).
-func (r *Remote) Download(ctx context.Context, path string, offset int64, w io.Writer) error {
-	client, req, err := r.prepare(ctx, http.MethodGet, path, nil)
+func (r *Remote) Download(ctx context.Context, op api.Query[api.Raw], offset int64, w io.Writer) error {
+	client, req, err := r.prepare(ctx, op.Operation, nil)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/connection"
 	"chancery/cmd/internal/login"
@@ -20,8 +21,8 @@ func LoginCommands() []*cobra.Command {
 	}
 
 	var r Remote
-	whoami := login.Whoami(func(ctx context.Context, path string) (connection.Target, *http.Response, error) {
-		resp, err := r.Send(ctx, http.MethodGet, path, nil)
+	whoami := login.Whoami(func(ctx context.Context, op api.Operation) (connection.Target, *http.Response, error) {
+		resp, err := r.Send(ctx, op, nil)
 		return r.Target, resp, err
 	})
 	r.Flags(whoami)

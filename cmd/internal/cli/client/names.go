@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
 )
@@ -19,7 +20,7 @@ import (
 // Listing is a list of the API in which things that have IDs are looked up by a name, which several of them may share.
 type Listing[T any] struct {
 	Noun   string // as in "there is no ACME order for www.example"
-	Path   string
+	List   api.Operation
 	Member string // of the response that holds the items
 	Print  func(w io.Writer, items []T)
 }
@@ -38,8 +39,7 @@ func (l Listing[T]) Only(c *cobra.Command, r *Remote, name string, query url.Val
 
 // Find returns the items that match. query narrows what the server sends.
 func (l Listing[T]) Find(c *cobra.Command, r *Remote, query url.Values, matches func(T) bool) ([]T, error) {
-	v := View{API: *r}
-	raw, more, err := v.Pages(c, l.Path, query, l.Member, maxSearched)
+	joined, more, err := r.Pages(c.Context(), api.Query[map[string]json.RawMessage]{Operation: l.List}, query, l.Member, maxSearched)
 	if err != nil {
 		return nil, err
 	}
@@ -47,12 +47,8 @@ func (l Listing[T]) Find(c *cobra.Command, r *Remote, query url.Values, matches 
 		return nil, fmt.Errorf("there are more than %d to search for that name; give the ID or serial of the %s", maxSearched, l.Noun)
 	}
 
-	var page map[string]json.RawMessage
 	var items []T
-	if err := json.Unmarshal(raw, &page); err != nil {
-		return nil, err
-	}
-	if err := json.Unmarshal(page[l.Member], &items); err != nil {
+	if err := json.Unmarshal(joined.Value[l.Member], &items); err != nil {
 		return nil, fmt.Errorf("reading the server's response: %w", err)
 	}
 

@@ -10,8 +10,8 @@ import (
 
 // PoliciesInForce returns the policies that apply now. The API lists the built-in ACME provisioner apart; here it is one of them.
 func (r *Remote) PoliciesInForce(ctx context.Context) ([]adminapi.Policy, error) {
-	var list adminapi.PolicyList
-	if err := r.Get(ctx, "/api/v1/policies", &list); err != nil {
+	list, err := r.Get(ctx, adminapi.ListPolicies)
+	if err != nil {
 		return nil, err
 	}
 	return withDefaultProvisioner(list), nil

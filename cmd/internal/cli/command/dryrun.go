@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/internal/plaintext"
 )
 
@@ -35,11 +36,6 @@ func addDryRun(c *cobra.Command) {
 	}
 }
 
-// ChangesNothing returns a context for a POST that only checks, which a dry run sends too.
-func ChangesNothing(ctx context.Context) context.Context {
-	return context.WithValue(ctx, dryKey{}, nil)
-}
-
 // IsDryRun reports whether [Intercept] would show a request in place of sending it.
 func IsDryRun(ctx context.Context) bool {
 	_, dry := ctx.Value(dryKey{}).(*cobra.Command)
@@ -47,12 +43,12 @@ func IsDryRun(ctx context.Context) bool {
 }
 
 // Intercept shows a request that a dry run does not send.
-func Intercept(ctx context.Context, method, path string, body []byte) error {
+func Intercept(ctx context.Context, op api.Operation, body []byte) error {
 	c, ok := ctx.Value(dryKey{}).(*cobra.Command)
-	if !ok || method == http.MethodGet {
+	if !ok || op.Method == http.MethodGet || op.Has(api.ReadOnly) {
 		return nil
 	}
 	fmt.Fprintf(c.OutOrStdout(), "Would send %s %s\n%s\nNothing was changed. The server may still refuse this request.\n",
-		method, path, plaintext.Visible(string(body)))
+		op.Method, op.Path, plaintext.Visible(string(body)))
 	return errDryRun
 }

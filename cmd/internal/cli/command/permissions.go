@@ -20,8 +20,8 @@ const (
 // Needs declares the permissions that the requests of c need at the server, and returns c. They are listed in its help.
 // If one of them changes something, c gets --dry-run unless it has its own. Call it last, when RunE and the flags are set.
 func Needs(c *cobra.Command, permissions ...rbac.Permission) *cobra.Command {
-	c.Annotations = map[string]string{permissionsKey: JoinPermissions(permissions, " ")}
-	c.Long = cmp.Or(c.Long, c.Short+".") + fmt.Sprintf("\n\nRequired permissions: %s.", JoinPermissions(permissions, ", "))
+	c.Annotations = map[string]string{permissionsKey: rbac.Join(permissions, " ")}
+	c.Long = cmp.Or(c.Long, c.Short+".") + fmt.Sprintf("\n\nRequired permissions: %s.", rbac.Join(permissions, ", "))
 	changes := slices.ContainsFunc(permissions, func(p rbac.Permission) bool { return !strings.HasSuffix(string(p), ".read") })
 	if changes && c.Flags().Lookup("dry-run") == nil {
 		addDryRun(c)
@@ -41,13 +41,4 @@ func Declared(c *cobra.Command) (permissions []rbac.Permission, reason string) {
 		permissions = append(permissions, rbac.Permission(name))
 	}
 	return permissions, c.Annotations[reasonKey]
-}
-
-// JoinPermissions lists permissions with sep between them.
-func JoinPermissions(permissions []rbac.Permission, sep string) string {
-	var names []string
-	for _, p := range permissions {
-		names = append(names, string(p))
-	}
-	return strings.Join(names, sep)
 }

@@ -24,6 +24,7 @@ import (
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
 	"chancery/internal/textfile"
+	"chancery/ops/opsapi"
 )
 
 // encryption is the default use, and the word for the purpose of its keys.
@@ -169,8 +170,8 @@ func (o *connection) ask(c *cobra.Command) error {
 		o.wish.Cluster = string(textfile.Text(text))
 	}
 
-	var p connect.Parameters
-	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", o.wish, &p); err != nil {
+	p, err := o.API.Post(c.Context(), opsapi.PlanConnection, o.wish)
+	if err != nil {
 		return err
 	}
 	if p.TokenDigest != o.wish.TokenDigest {

@@ -21,9 +21,8 @@ import (
 
 // finish prints the lines of a request that is done, and then waits for their first use if that was asked for.
 func (o *connection) finish(c *cobra.Command, id string) error {
-	path := "/api/v1/connections/" + url.PathEscape(id)
 	if !o.JSON { // with it, the request has been printed
-		if err := o.printLines(c, path, id); err != nil {
+		if err := o.printLines(c, id); err != nil {
 			return err
 		}
 	}
@@ -31,16 +30,17 @@ func (o *connection) finish(c *cobra.Command, id string) error {
 	if !o.watch {
 		return nil
 	}
-	return o.awaitArrival(c, path)
+	return o.awaitArrival(c, id)
 }
 
-func (o *connection) printLines(c *cobra.Command, path, id string) error {
+func (o *connection) printLines(c *cobra.Command, id string) error {
+	query := url.Values{}
 	if o.out != "" {
-		path += "?token_file=" + url.QueryEscape(o.out)
+		query.Set("token_file", o.out)
 	}
 
-	var setup opsapi.Connection
-	if err := o.API.Get(c.Context(), path, &setup); err != nil {
+	setup, err := o.API.Get(c.Context(), opsapi.ShowConnection.For(id).Where(query))
+	if err != nil {
 		return err
 	}
 	if len(setup.Recipes) == 0 && !o.watch {
@@ -72,7 +72,7 @@ func (o *connection) printLines(c *cobra.Command, path, id string) error {
 		o.pointFurther(&text, id, setup.Recipes[len(shown):])
 	}
 
-	_, err := fmt.Fprint(c.OutOrStdout(), text.String())
+	_, err = fmt.Fprint(c.OutOrStdout(), text.String())
 	return err
 }
 
@@ -96,14 +96,14 @@ func (o *connection) pointFurther(w io.Writer, id string, others []connect.Recip
 }
 
 // awaitArrival reports each new refusal, until a request has worked. It writes to standard error, so that only the lines go to a file.
-func (o *connection) awaitArrival(c *cobra.Command, path string) error {
+func (o *connection) awaitArrival(c *cobra.Command, id string) error {
 	const every = time.Second
 	fmt.Fprintln(c.ErrOrStderr(), "Waiting for the first request…")
 
 	var reported time.Time
 	for {
-		var setup opsapi.Connection
-		if err := o.API.Get(c.Context(), path+"?first_request=true", &setup); err != nil {
+		setup, err := o.API.Get(c.Context(), opsapi.ShowConnection.For(id).Where(url.Values{"first_request": {"true"}}))
+		if err != nil {
 			return err
 		}
 

@@ -2,7 +2,6 @@
 package devices
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/url"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
@@ -25,16 +25,13 @@ import (
 	"chancery/internal/plaintext"
 )
 
-const invitationsPath = "/api/v1/enrol/invitations"
-
 // Command returns chancery enrol.
 func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use: "enrol", Aliases: []string{"enroll"}, Short: "Enrol devices by EST and SCEP: invite them, and see why one failed",
 	}
 	c.AddCommand(setupCommand(), inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(), showCommand(), retireCommand(),
-		workloads.RefusalsCommand("enrol", "/api/v1/enrol/refusals", "Show why devices were refused, and what to do",
-			rbac.ReadCertificates))
+		workloads.RefusalsCommand("enrol", adminapi.ListDeviceRefusals, "Show why devices were refused, and what to do"))
 	return c
 }
 
@@ -63,14 +60,8 @@ func inviteCommand() *cobra.Command {
 			return exit.Errorf(exit.Usage, "a name has no spaces; for a common name write %s", plaintext.ShellQuote("subject:CN="+args[at]))
 		}
 
-		var raw json.RawMessage
 		body := api.InvitationRequest{Names: namerules.Split(args...), Provisioner: provisioner, Lifetime: int64(lifetime / time.Second)}
-		if err := v.API.Post(c.Context(), invitationsPath, body, &raw); err != nil {
-			return err
-		}
-
-		var i api.Invitation
-		return v.Print(c, raw, &i, func(w io.Writer) {
+		return v.Run(c, api.InviteDevice, body, func(w io.Writer, i api.Invitation) {
 			client.Row(w, "password", i.Password)
 			client.Row(w, "names", strings.Join(i.Names, ", "))
 			client.Row(w, "EST URL", i.ESTURL)
@@ -99,8 +90,7 @@ func invitationsCommand() *cobra.Command {
 		Example: "  chancery enrol invitations",
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		var list api.InvitationList
-		return v.List(c, invitationsPath, url.Values{}, "invitations", limit, &list, func(w io.Writer) {
+		return v.List(c, api.ListInvitations, url.Values{}, "invitations", limit, func(w io.Writer, list api.InvitationList) {
 			printInvitations(w, list.Invitations)
 		})
 	}
@@ -136,7 +126,7 @@ func revokeCommand() *cobra.Command {
 		}
 
 		revoke := func(id string) error {
-			if err := r.Post(c.Context(), invitationsPath+"/"+url.PathEscape(id)+"/revoke", struct{}{}, &struct{}{}); err != nil {
+			if _, err := r.Post(c.Context(), api.RevokeInvitation.For(id), api.Empty{}); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(id))
@@ -158,7 +148,7 @@ func invitationID(c *cobra.Command, r *client.Remote, name string) (string, erro
 	}
 
 	listing := client.Listing[api.Invitation]{
-		Noun: "invitation", Path: invitationsPath, Member: "invitations", Print: printInvitations,
+		Noun: "invitation", List: api.ListInvitations.Operation, Member: "invitations", Print: printInvitations,
 	}
 	invitation, err := listing.Only(c, r, name, url.Values{}, func(i api.Invitation) bool {
 		return slices.ContainsFunc(i.Names, isMeant)
@@ -183,8 +173,7 @@ func listCommand() *cobra.Command {
 		Use: "list", Short: "List the EST and SCEP provisioners, with their URLs", Args: command.NoArgs, Example: "  chancery enrol list",
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		var list api.DeviceProvisionerList
-		return v.Show(c, "/api/v1/enrol", &list, func(w io.Writer) {
+		return v.Show(c, api.ListDeviceProvisioners, func(w io.Writer, list api.DeviceProvisionerList) {
 			client.Row(w, "PROVISIONER", "PROFILE", "NAMES", "EST URL", "SCEP URL")
 			for _, p := range list.Provisioners {
 				client.Row(w, p.Name, p.Profile, strings.Join(p.Names, ", "), p.ESTURL, p.SCEPURL)
@@ -205,8 +194,8 @@ func showCommand() *cobra.Command {
 			return err
 		}
 
-		var list api.DeviceProvisionerList
-		if err := v.API.Get(c.Context(), "/api/v1/enrol", &list); err != nil {
+		list, err := v.API.Get(c.Context(), api.ListDeviceProvisioners)
+		if err != nil {
 			return err
 		}
 

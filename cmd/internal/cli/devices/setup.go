@@ -18,6 +18,7 @@ import (
 	"chancery/feature/connect"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/ops/opsapi"
 )
 
 type setupOptions struct {
@@ -74,8 +75,8 @@ func (o *setupOptions) run(c *cobra.Command, args []string) error {
 		wish.Purpose = audit.PurposeSecret.String()
 	}
 
-	var p connect.Parameters
-	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", wish, &p); err != nil {
+	p, err := o.API.Post(c.Context(), opsapi.PlanConnection, wish)
+	if err != nil {
 		return err
 	}
 	if p.IsFulfilled() {
@@ -109,8 +110,8 @@ func (o *setupOptions) printURLs(c *cobra.Command, p *devices.Provisioner) error
 		return nil
 	}
 
-	var list api.DeviceProvisionerList
-	if err := o.API.Get(c.Context(), "/api/v1/enrol", &list); err != nil {
+	list, err := o.API.Get(c.Context(), api.ListDeviceProvisioners)
+	if err != nil {
 		return err
 	}
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -40,8 +41,7 @@ func Command() *cobra.Command {
 var sealingNames = client.KeyNames(func(k hsmapi.Key) bool { return k.Purpose == "sealing" && !strings.Contains(k.Name, ".v") })
 
 func findSealingKey(ctx context.Context, r *client.Remote, name string) (kms.Description, error) {
-	var list kmsapi.SealingKeys
-	err := r.Get(ctx, "/api/v1/sealing/keys", &list)
+	list, err := r.Get(ctx, kmsapi.ListKeys)
 	for _, k := range list.Keys {
 		if k.Name == name && k.Purpose == "sealing" && len(k.Versions) > 0 {
 			return k, nil
@@ -60,8 +60,7 @@ func sealingListCommand() *cobra.Command {
 		Use: "list", Short: "List the encryption and decryption keys that you may use or read", Args: command.NoArgs,
 		Example: "  chancery encryption list",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list kmsapi.SealingKeys
-			return v.Show(c, "/api/v1/sealing/keys", &list, func(w io.Writer) {
+			return v.Show(c, kmsapi.ListKeys, func(w io.Writer, list kmsapi.SealingKeys) {
 				fmt.Fprintln(w, "NAME\tALGORITHM\tSTATE\tVERSION\tID")
 				for _, k := range list.Keys {
 					version := strconv.Itoa(k.Current)
@@ -96,8 +95,7 @@ func sealingShowCommand() *cobra.Command {
 			return err
 		}
 
-		var k kms.Description
-		return v.Show(c, "/api/v1/sealing/keys/"+url.PathEscape(name), &k, func(w io.Writer) {
+		return v.Show(c, kmsapi.ShowKey.For(name), func(w io.Writer, k kms.Description) {
 			for _, one := range slices.Backward(k.Versions) {
 				fmt.Fprintf(w, "version %d: key %s, %s, since %s\n",
 					one.Number, plaintext.Visible(one.ClusterKey), plaintext.Visible(one.State),
@@ -130,10 +128,11 @@ func actionWord(action string) string {
 
 // printEvents prints all pages of a list; path ends where a parameter can follow. It fails if the server knows the list to be
 // incomplete: an empty one is taken for leave to retire a version.
-func printEvents(c *cobra.Command, v *client.View, path string) (n int, err error) {
+func printEvents(c *cobra.Command, v *client.View, op api.Query[kms.Page], query url.Values) (n int, err error) {
 	for before := uint64(0); ; {
-		var page kms.Page
-		if err := v.API.Get(c.Context(), fmt.Sprint(path, "before=", before), &page); err != nil {
+		query.Set("before", fmt.Sprint(before))
+		page, err := v.API.Get(c.Context(), op.Where(query))
+		if err != nil {
 			return n, err
 		}
 
@@ -193,7 +192,7 @@ func sealingTraceCommand() *cobra.Command {
 		}
 
 		for _, id := range ids {
-			if n, err := printEvents(c, &v, "/api/v1/sealing/ciphertexts/"+id+"?"); err != nil {
+			if n, err := printEvents(c, &v, kmsapi.ShowHistory.For(id), url.Values{}); err != nil {
 				return err
 			} else if n == 0 {
 				fmt.Fprintf(c.ErrOrStderr(), "this audit log has no use of ciphertext %s\n", id)
@@ -217,7 +216,7 @@ func sealingPendingCommand() *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)
 		if err == nil {
-			_, err = printEvents(c, &v, "/api/v1/sealing/keys/"+url.PathEscape(name)+"/pending"+fmt.Sprintf("?version=%d&", version))
+			_, err = printEvents(c, &v, kmsapi.ListPending.For(name), url.Values{"version": {fmt.Sprint(version)}})
 		}
 		return err
 	}

@@ -147,15 +147,13 @@ func (k *clusterSealer) checkOpens(ctx context.Context) error {
 }
 
 func (k *clusterSealer) Encrypt(ctx context.Context, plaintext []byte) ([]byte, string, error) {
-	var r kmsapi.Sealed
-	err := k.server.Post(ctx, "/api/v1/sealing/seal", kmsapi.SealRequest{Key: k.key, Plaintext: plaintext, Context: kubernetesContext}, &r)
+	r, err := k.server.Post(ctx, kmsapi.Encrypt, kmsapi.SealRequest{Key: k.key, Plaintext: plaintext, Context: kubernetesContext})
 	return r.Ciphertext, kubernetesKeyID(r.Key, r.Version, r.VersionEntry), err
 }
 
 // Decrypt names no key, so that what an earlier --key sealed still opens.
 func (k *clusterSealer) Decrypt(ctx context.Context, ciphertext []byte) ([]byte, error) {
-	var r kmsapi.Sealed
-	err := k.server.Post(ctx, "/api/v1/sealing/open", kmsapi.SealRequest{Ciphertext: ciphertext, Context: kubernetesContext}, &r)
+	r, err := k.server.Post(ctx, kmsapi.Decrypt, kmsapi.SealRequest{Ciphertext: ciphertext, Context: kubernetesContext})
 	return r.Plaintext, err
 }
 
@@ -206,9 +204,9 @@ func renewIfDue(ctx context.Context, r *client.Remote) (bool, error) {
 		return false, err
 	}
 
-	var issued struct{ Certificate, Chain string }
 	request := api.RenewRequest{CSR: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))}
-	if err := r.Post(ctx, "/api/v1/renew", request, &issued); err != nil {
+	issued, err := r.Post(ctx, api.RenewCertificate, request)
+	if err != nil {
 		return false, err
 	}
 	if issued.Certificate == "" {

@@ -264,20 +264,16 @@ func (k ownKey) request(ciphertext string, b blob.Binding) kmsapi.SealRequest {
 }
 
 func (k ownKey) Encrypt(ctx context.Context, plaintext []byte, b blob.Binding) (string, error) {
-	var r kmsapi.Sealed
-	err := k.server.Post(ctx,
-		"/api/v1/sealing/seal", kmsapi.SealRequest{Key: k.name, Plaintext: plaintext, Context: b.Context, AAD: b.AAD}, &r)
+	r, err := k.server.Post(ctx, kmsapi.Encrypt, kmsapi.SealRequest{Key: k.name, Plaintext: plaintext, Context: b.Context, AAD: b.AAD})
 	return base64.StdEncoding.EncodeToString(r.Ciphertext), err
 }
 
 func (k ownKey) Decrypt(ctx context.Context, ciphertext string, b blob.Binding) ([]byte, error) {
-	var r kmsapi.Sealed
-	err := k.server.Post(ctx, "/api/v1/sealing/open", k.request(ciphertext, b), &r)
+	r, err := k.server.Post(ctx, kmsapi.Decrypt, k.request(ciphertext, b))
 	return r.Plaintext, err
 }
 
 func (k ownKey) reseal(ctx context.Context, ciphertext string, b blob.Binding) (string, error) {
-	var r kmsapi.Sealed
-	err := k.server.Post(ctx, "/api/v1/sealing/reseal", k.request(ciphertext, b), &r)
+	r, err := k.server.Post(ctx, kmsapi.Reencrypt, k.request(ciphertext, b))
 	return base64.StdEncoding.EncodeToString(r.Ciphertext), err
 }

@@ -173,8 +173,8 @@ func SealCommand() *cobra.Command {
 			}
 
 			return convertFile(c, file, out, func(to io.Writer, from io.Reader) error {
-				var key kmsapi.Sealed
-				if err := r.Post(c.Context(), "/api/v1/sealing/data-key", q, &key); err != nil {
+				key, err := r.Post(c.Context(), kmsapi.GenerateDataKey, q)
+				if err != nil {
 					return err
 				}
 				return envelope.Seal(to, from, envelope.Header{Key: key.Ciphertext, Context: q.Context}, key.Plaintext)
@@ -211,8 +211,7 @@ func OpenCommand() *cobra.Command {
 					if err := requireContext(h.Context, expected); err != nil {
 						return nil, err
 					}
-					var key kmsapi.Sealed
-					err := r.Post(c.Context(), "/api/v1/sealing/open", kmsapi.SealRequest{Ciphertext: h.Key, Context: h.Context}, &key)
+					key, err := r.Post(c.Context(), kmsapi.Decrypt, kmsapi.SealRequest{Ciphertext: h.Key, Context: h.Context})
 					return key.Plaintext, err
 				})
 			})

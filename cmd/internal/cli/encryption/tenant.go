@@ -1,12 +1,12 @@
 package encryption
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"path"
 	"strings"
 	"time"
 
@@ -26,18 +26,16 @@ import (
 	"chancery/kms/tenant"
 )
 
-const tenantsPath = "/api/v1/sealing/tenant-keys"
-
 func tenantCommand() *cobra.Command {
 	c := &cobra.Command{Use: "tenant", Short: "Manage tenant keys, which programs create in a key family without a vote for each"}
 	c.AddCommand(
 		tenantListCommand(),
 		tenantShowCommand(),
 		tenantCreateCommand(),
-		tenantActCommand(kms.RotateAct, "Add a version to a tenant key", &kms.TenantRequest{}),
-		withReason(kms.DisableAct, "Disable a tenant key, so that only a crypto officer can enable it"),
-		withReason(kms.EnableAct, "Enable a tenant key again, and cancel its destruction"),
-		withReason(kms.DestroyAct, "Disable a tenant key now, and destroy it after its family's waiting period"),
+		tenantActCommand(kmsapi.RotateTenantKey, "Add a version to a tenant key", &kms.TenantRequest{}),
+		withReason(kmsapi.DisableTenantKey, "Disable a tenant key, so that only a crypto officer can enable it"),
+		withReason(kmsapi.EnableTenantKey, "Enable a tenant key again, and cancel its destruction"),
+		withReason(kmsapi.DestroyTenantKey, "Disable a tenant key now, and destroy it after its family's waiting period"),
 		tenantRecoverCommand(),
 	)
 
@@ -68,14 +66,15 @@ func tenantListCommand() *cobra.Command {
 		Use: "list", Short: "List the tenant keys that you may use or read", Args: command.NoArgs,
 		Example: "  chancery encryption tenant list --family customers",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list kmsapi.TenantKeys
-			return v.List(c, tenantsPath, url.Values{"family": {family}, "q": {text}}, "keys", limit, &list, func(w io.Writer) {
-				fmt.Fprintln(w, "NAME\tFAMILY\tSTATE\tVERSION\tID")
-				for _, k := range list.Keys {
-					fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n",
-						plaintext.Visible(k.Name), plaintext.Visible(k.Family), tenantState(k), len(k.Versions), plaintext.Visible(k.ID))
-				}
-			})
+			return v.List(c, kmsapi.ListTenantKeys, url.Values{"family": {family}, "q": {text}}, "keys", limit,
+				func(w io.Writer, list kmsapi.TenantKeys) {
+					fmt.Fprintln(w, "NAME\tFAMILY\tSTATE\tVERSION\tID")
+					for _, k := range list.Keys {
+						fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n",
+							plaintext.Visible(k.Name), plaintext.Visible(k.Family), tenantState(k), len(k.Versions),
+							plaintext.Visible(k.ID))
+					}
+				})
 		},
 	}
 
@@ -108,12 +107,12 @@ func tenantShowCommand() *cobra.Command {
 			return exit.Errorf(exit.Usage, "give --csv or --json, not both")
 		}
 
-		var k kms.TenantDescription
-		path := tenantsPath + "/show?" + url.Values{"key": {name}, "period": {period}}.Encode()
+		op := kmsapi.ShowTenantKey.Where(url.Values{"key": {name}, "period": {period}})
 		if !asCSV {
-			return v.Show(c, path, &k, func(w io.Writer) { printTenant(w, k) })
+			return v.Show(c, op, printTenant)
 		}
-		if err := v.API.Get(c.Context(), path, &k); err != nil {
+		k, err := v.API.Get(c.Context(), op)
+		if err != nil {
 			return err
 		}
 
@@ -152,7 +151,8 @@ func printTenant(w io.Writer, k kms.TenantDescription) {
 }
 
 // tenantActCommand makes the command of an act. Its caller binds further flags to the request.
-func tenantActCommand(act kms.TenantAct, short string, request *kms.TenantRequest) *cobra.Command {
+func tenantActCommand(op kmsapi.TenantAction, short string, request *kms.TenantRequest) *cobra.Command {
+	act := kms.TenantAct(path.Base(op.Path))
 	var v client.View
 	c := &cobra.Command{Use: string(act) + " NAME|ID", Short: short, Example: "  chancery encryption tenant " + string(act) + " tenant-42"}
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
@@ -160,13 +160,12 @@ func tenantActCommand(act kms.TenantAct, short string, request *kms.TenantReques
 			return err
 		}
 
-		var raw json.RawMessage
-		if err := v.API.Post(c.Context(), tenantsPath+"/"+string(act), request, &raw); err != nil {
+		reply, err := v.API.PostReply(c.Context(), op, *request)
+		if err != nil {
 			return withWhoMay(act, err)
 		}
 
-		var k kms.TenantDescription
-		return v.Print(c, raw, &k, func(w io.Writer) {
+		return v.Print(c, reply, func(w io.Writer, k kms.TenantDescription) {
 			fmt.Fprintf(w, "tenant key %s (%s): version %d, %s\n",
 				plaintext.Visible(k.Name), plaintext.Visible(k.ID), len(k.Versions), tenantState(k))
 		})
@@ -174,7 +173,7 @@ func tenantActCommand(act kms.TenantAct, short string, request *kms.TenantReques
 
 	v.Flags(c)
 	command.CompleteArg(c, command.NoWords)
-	return command.Needs(c, act.Permission())
+	return command.Needs(c, op.Permission)
 }
 
 // withWhoMay explains the server's refusal of a creator's act to a caller without the role encrypt, such as a crypto officer.
@@ -188,16 +187,16 @@ func withWhoMay(act kms.TenantAct, err error) error {
 		"a crypto officer stops one with chancery encryption tenant disable", err, act)
 }
 
-func withReason(act kms.TenantAct, short string) *cobra.Command {
+func withReason(op kmsapi.TenantAction, short string) *cobra.Command {
 	var request kms.TenantRequest
-	c := tenantActCommand(act, short, &request)
+	c := tenantActCommand(op, short, &request)
 	c.Flags().StringVar(&request.Reason, "reason", "", "the reason, recorded in the audit log")
 	return c
 }
 
 func tenantCreateCommand() *cobra.Command {
 	var request kms.TenantRequest
-	c := tenantActCommand(kms.CreateAct, "Create a tenant key in a family that lists you among its creators", &request)
+	c := tenantActCommand(kmsapi.CreateTenantKey, "Create a tenant key in a family that lists you among its creators", &request)
 	c.Use = "create NAME"
 	familyFlag(c, &request.Family, "the family, if more than one has this name")
 	c.Flags().BoolVar(&request.MACOnly, "hmac", false, "create a key for HMACs instead of encryption")
@@ -207,7 +206,7 @@ func tenantCreateCommand() *cobra.Command {
 func tenantRecoverCommand() *cobra.Command {
 	var request kms.TenantRequest
 	var from string
-	c := tenantActCommand(kms.RecoverAct, "Recover a tenant key that was lost in a restore, from one of its ciphertexts", &request)
+	c := tenantActCommand(kmsapi.RecoverTenantKey, "Recover a tenant key that was lost in a restore, from one of its ciphertexts", &request)
 	c.Use = "recover NAME --family KEY --from FILE"
 	_, permissions, _ := strings.Cut(c.Long, "\n\n") // without the summary, which the help prints itself
 	c.Long = "Only the header of the ciphertext is sent. If another key has the name by now, the recovered key still decrypts under it.\n" +

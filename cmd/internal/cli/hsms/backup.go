@@ -2,13 +2,13 @@ package hsms
 
 import (
 	"fmt"
-	"net/url"
 	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/features"
@@ -62,14 +62,14 @@ type backupRequest struct {
 }
 
 func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) error {
-	ctx, base := c.Context(), "/api/v1/hsm/backups"
+	ctx := c.Context()
 	if b.designate {
-		var p admin.RecipientParameters
-		if err := g.API.Get(ctx, "/api/v1/hsm/backup-candidates/"+url.PathEscape(name), &p); err != nil {
+		p, err := g.API.Get(ctx, hsmapi.ShowBackupCandidate.For(name))
+		if err != nil {
 			return err
 		}
 
-		err := g.Run(c, admin.BackupRecipient, p)
+		err = g.Run(c, admin.BackupRecipient, p)
 		if g.Ledger != (audit.LedgerID{}) {
 			fmt.Fprintf(c.ErrOrStderr(), "ledger   %x\n\nKeep the audit log ID with the officers: a restore from this token asks for it.\n",
 				g.Ledger)
@@ -78,8 +78,8 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 		return err
 	}
 
-	var list hsmapi.BackupRecipients
-	if err := g.API.Get(ctx, base, &list); err != nil {
+	list, err := g.API.Get(ctx, hsmapi.ListBackupHSMs)
+	if err != nil {
 		return err
 	}
 
@@ -111,15 +111,13 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 		}
 	}
 
-	path := base + "/" + url.PathEscape(name)
-	g.API.Slow = true // many keys, big CRLs
 	p := command.ProgressOf(c)
 	defer p.End()
 
 	if b.verify {
-		var checks hsmapi.BackupChecks
 		p.Show("verifying every key on %s", name)
-		if err := g.API.Post(ctx, path+"/verify", struct{}{}, &checks); err != nil {
+		checks, err := g.API.Post(ctx, hsmapi.VerifyBackup.For(name), api.Empty{})
+		if err != nil {
 			return err
 		}
 		if bad := backup.FailedChecks(checks.Keys); len(bad) > 0 {
@@ -127,9 +125,9 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 		}
 	}
 
-	var m hsmapi.BackupManifest
 	p.Show("writing the manifest")
-	if err := g.API.Post(ctx, path+"/manifest", struct{}{}, &m); err != nil {
+	m, err := g.API.Post(ctx, hsmapi.CreateManifest.For(name), api.Empty{})
+	if err != nil {
 		return err
 	}
 

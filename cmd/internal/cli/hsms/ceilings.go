@@ -2,8 +2,6 @@ package hsms
 
 import (
 	"cmp"
-	"encoding/json"
-	jsonv2 "encoding/json/v2"
 	"fmt"
 	"io"
 
@@ -32,19 +30,15 @@ func ceilingsShowCommand() *cobra.Command {
 		Use: "show", Short: "Show the signing limits, and where they differ from what the policies need", Args: command.NoArgs,
 		Example: "  chancery hsm ceilings show",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var answer json.RawMessage
-			if err := r.Get(c.Context(), "/api/v1/hsm/ceilings", &answer); err != nil {
+			reply, err := r.GetReply(c.Context(), adminapi.ShowLimits)
+			if err != nil {
 				return err
 			}
 			if asJSON {
-				return command.PrintJSON(c.OutOrStdout(), answer)
+				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 			}
 
-			var report adminapi.Ceilings
-			if err := jsonv2.Unmarshal(answer, &report); err != nil {
-				return fmt.Errorf("reading the server's response: %w", err)
-			}
-			printCeilings(c.OutOrStdout(), report)
+			printCeilings(c.OutOrStdout(), reply.Value)
 			return nil
 		},
 	}

@@ -13,8 +13,8 @@ import (
 
 // collectingMembers returns the members whose ceremonies wait for shares.
 func collectingMembers(ctx context.Context, c *cobra.Command) (out []string) {
-	var list hsmapi.Ceremonies
-	if !client.FetchForCompletion(ctx, c, "/api/v1/hsm/ceremonies", &list) {
+	list, ok := client.FetchForCompletion(ctx, c, hsmapi.ListCeremonies)
+	if !ok {
 		return nil
 	}
 	for _, one := range list.Ceremonies {
@@ -28,8 +28,8 @@ func collectingMembers(ctx context.Context, c *cobra.Command) (out []string) {
 // recipientNames returns the designated recipients and, with --designate, what the configuration of this machine names
 // besides.
 func recipientNames(ctx context.Context, c *cobra.Command) (out []string) {
-	var list hsmapi.BackupRecipients
-	if !client.FetchForCompletion(ctx, c, "/api/v1/hsm/backups", &list) {
+	list, ok := client.FetchForCompletion(ctx, c, hsmapi.ListBackupHSMs)
+	if !ok {
 		return nil
 	}
 
@@ -56,8 +56,8 @@ func recipientNames(ctx context.Context, c *cobra.Command) (out []string) {
 // candidateMembers are members that the configuration of this machine names and the server
 // does not have.
 func candidateMembers(ctx context.Context, c *cobra.Command) (out []string) {
-	var list hsmapi.MemberList
-	if !client.FetchForCompletion(ctx, c, "/api/v1/hsm/members", &list) {
+	list, ok := client.FetchForCompletion(ctx, c, hsmapi.ListHSMs)
+	if !ok {
 		return nil
 	}
 	for _, m := range command.LocalConfig(c).HSM.Members {

@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -29,15 +29,17 @@ import (
 // Command returns chancery hsm.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "hsm", Short: "Manage the HSMs and their backups"}
-	drain := memberAction("drain", "Take an HSM out of service for maintenance; operations in progress finish first",
+	var force bool
+	drainRequest := func(reason string) hsmapi.DrainRequest { return hsmapi.DrainRequest{Reason: reason, Force: force} }
+	drain := memberAction(hsmapi.DrainHSM, drainRequest, "Take an HSM out of service for maintenance; operations in progress finish first",
 		client.MemberNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Inactive))
-	drain.Flags().Bool("force", false, "even if it is the last HSM that can sign with some key")
+	drain.Flags().BoolVar(&force, "force", false, "even if it is the last HSM that can sign with some key")
 
 	c.AddCommand(hsmListCommand(), hsmInfoCommand(), hsmAddCommand(), drain, hsmRemoveCommand(), hsmActivateCommand(),
-		memberAction("deactivate", "Deactivate an offline HSM now", client.MemberNames(hsmstore.Up)),
-		memberAction("fence", "Stop using an HSM that you no longer trust, immediately",
+		memberAction(hsmapi.DeactivateHSM, client.OnlyReason, "Deactivate an offline HSM now", client.MemberNames(hsmstore.Up)),
+		memberAction(hsmapi.FenceHSM, client.OnlyReason, "Stop using an HSM that you no longer trust, immediately",
 			client.MemberNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Out, hsmstore.Inactive)),
-		memberAction("admit", "Return a drained or fenced HSM to service after verifying each of its keys",
+		memberAction(hsmapi.AdmitHSM, client.OnlyReason, "Return a drained or fenced HSM to service after verifying each of its keys",
 			client.MemberNames(hsmstore.Out, hsmstore.Fenced)),
 		hsmVerifyCommand(), hsmSplitCommand(), hsmShareCommand(), hsmCeremoniesCommand())
 
@@ -46,11 +48,11 @@ func Command() *cobra.Command {
 	return c
 }
 
-func memberAction(act, short string, names command.Words) *cobra.Command {
-	var r client.Remote
-	c := r.ActCommand(act, "NAME", short, "HSM", "/api/v1/hsm/members/", names)
-	c.Example = "  chancery hsm " + act + ` alpha --reason "ticket 4711"`
-	return command.Needs(c, rbac.ManageHSM)
+func memberAction[In any](op api.Action[In, api.Empty], body func(string) In, short string, names command.Words) *cobra.Command {
+	c := new(client.Remote).ActCommand(op, "HSM", short, body)
+	c.Example = "  chancery hsm " + c.Name() + ` alpha --reason "ticket 4711"`
+	command.CompleteArg(c, names)
+	return command.Needs(c, op.Permission)
 }
 
 // activationEnd returns when an offline member becomes inactive again.
@@ -69,9 +71,6 @@ func whyState(m *hsmapi.Member) string {
 	return cmp.Or(m.Why, activationEnd(m))
 }
 
-// MemberPath returns the path of a member in the API.
-func MemberPath(name string) string { return "/api/v1/hsm/members/" + url.PathEscape(name) }
-
 var states = cmdline.States{string(hsmstore.Inactive): "offline", string(hsmstore.Absent): "not configured on this node"}
 
 func hsmListCommand() *cobra.Command {
@@ -82,8 +81,7 @@ func hsmListCommand() *cobra.Command {
 		Example: "  chancery hsm list",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list hsmapi.MemberList
-			return v.Show(c, "/api/v1/hsm/members", &list, func(w io.Writer) {
+			return v.Show(c, hsmapi.ListHSMs, func(w io.Writer, list hsmapi.MemberList) {
 				fmt.Fprintln(w, "NAME\tSTATE\tSESSIONS\tIN FLIGHT\tSIGNATURES\tKEYS\tSINCE\tWHY")
 				for _, m := range list.Members {
 					fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d of %d\t%s\t%s\n",
@@ -111,8 +109,7 @@ func hsmInfoCommand() *cobra.Command {
 				return err
 			}
 
-			var m hsmapi.Member
-			return v.Show(c, MemberPath(name), &m, func(w io.Writer) {
+			return v.Show(c, hsmapi.ShowHSM.For(name), func(w io.Writer, m hsmapi.Member) {
 				for _, line := range [][2]string{
 					{"name", m.Name}, {"state", states.Shown(w, string(m.State))}, {"since", m.Since.Format(time.RFC3339)},
 					{"why", whyState(&m)}, {"token", m.Label}, {"serial number", m.Serial},
@@ -153,8 +150,8 @@ func hsmAddCommand() *cobra.Command {
 				return err
 			}
 
-			var p admin.MemberParameters
-			if err := g.API.Get(c.Context(), "/api/v1/hsm/candidates/"+url.PathEscape(name), &p); err != nil {
+			p, err := g.API.Get(c.Context(), hsmapi.ShowCandidate.For(name))
+			if err != nil {
 				return err
 			}
 			fmt.Fprintf(c.ErrOrStderr(), "token %s, %s %s, firmware %s, label %q\n",
@@ -180,8 +177,8 @@ func hsmRemoveCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var m hsmapi.Member
-			if err := g.API.Get(c.Context(), MemberPath(name), &m); err != nil {
+			m, err := g.API.Get(c.Context(), hsmapi.ShowHSM.For(name))
+			if err != nil {
 				return err
 			}
 			return g.Run(c, admin.RemoveMember, admin.RemoveParameters{Name: name, Serial: m.Serial})
@@ -201,21 +198,17 @@ func hsmVerifyCommand() *cobra.Command {
 		Example: "  chancery hsm verify",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var raw json.RawMessage
 			p := command.ProgressOf(c)
 			p.Show("checking every key on every HSM")
-			err := v.API.Post(c.Context(), "/api/v1/hsm/verify", struct{}{}, &raw)
+			reply, err := v.API.PostReply(c.Context(), hsmapi.VerifyKeys, api.Empty{})
 			p.End()
 			if err != nil {
 				return err
 			}
 
-			var d hsmstore.Drift
-			if err := json.Unmarshal(raw, &d); err != nil {
-				return fmt.Errorf("reading the server's response: %w", err)
-			}
+			d := reply.Value
 
-			err = v.Print(c, raw, &d, func(w io.Writer) {
+			err = v.Print(c, reply, func(w io.Writer, d hsmstore.Drift) {
 				fmt.Fprintf(w, "looked at\t%s\n", plaintext.Visible(strings.Join(d.Asked, ", ")))
 				if len(d.Unasked) > 0 {
 					fmt.Fprintf(w, "not up\t%s\n", plaintext.Visible(strings.Join(d.Unasked, ", ")))
@@ -274,8 +267,7 @@ func hsmCeremoniesCommand() *cobra.Command {
 		Example: "  chancery hsm ceremonies",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list hsmapi.Ceremonies
-			return v.Show(c, "/api/v1/hsm/ceremonies", &list, func(w io.Writer) {
+			return v.Show(c, hsmapi.ListCeremonies, func(w io.Writer, list hsmapi.Ceremonies) {
 				fmt.Fprintln(w, "HSM\tUNTIL\tWAITS FOR")
 				for _, one := range list.Ceremonies {
 					fmt.Fprintf(w, "%s\t%s\t%s\n",
@@ -320,8 +312,8 @@ func hsmShareCommand() *cobra.Command {
 				return err
 			}
 
-			var list hsmapi.Ceremonies
-			if err := r.Get(c.Context(), "/api/v1/hsm/ceremonies", &list); err != nil {
+			list, err := r.Get(c.Context(), hsmapi.ListCeremonies)
+			if err != nil {
 				return err
 			}
 
@@ -341,9 +333,8 @@ func hsmShareCommand() *cobra.Command {
 					if err != nil {
 						return err
 					}
-					var none struct{}
-					if err := r.Post(c.Context(), "/api/v1/hsm/ceremonies/"+url.PathEscape(one.ID)+"/shares",
-						map[string]any{"officer": officer, "set": set.ID, "box": box}, &none); err != nil {
+					_, err = r.Post(c.Context(), hsmapi.GiveShare.For(one.ID), hsmapi.ShareRequest{Officer: officer, Set: set.ID, Box: box})
+					if err != nil {
 						return err
 					}
 				}
@@ -469,9 +460,8 @@ func hsmActivateCommand() *cobra.Command {
 
 // Activate asks for an activation and waits for the officers.
 func Activate(c *cobra.Command, r *client.Remote, name, reason string, lasts time.Duration, wait bool) (m hsmapi.Member, err error) {
-	var one hsmstore.Collection
-	if err := r.Post(c.Context(), MemberPath(name)+"/activate", map[string]any{"reason": reason, "minutes": int(lasts / time.Minute)},
-		&one); err != nil {
+	one, err := r.Post(c.Context(), hsmapi.ActivateHSM.For(name), hsmapi.ActivateRequest{Reason: reason, Minutes: int(lasts / time.Minute)})
+	if err != nil {
 		return m, err
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "member %s waits for %s\n", plaintext.Visible(name), plaintext.Visible(client.WaitsFor(one)))
@@ -480,7 +470,8 @@ func Activate(c *cobra.Command, r *client.Remote, name, reason string, lasts tim
 	}
 
 	for {
-		if err := r.Get(c.Context(), MemberPath(name), &m); err != nil {
+		m, err = r.Get(c.Context(), hsmapi.ShowHSM.For(name))
+		if err != nil {
 			return m, err
 		}
 

@@ -18,6 +18,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/ops/opsapi"
 )
 
 func keyActivityCommand() *cobra.Command {
@@ -50,22 +51,23 @@ func keyActivityCommand() *cobra.Command {
 			}
 		}
 
-		var r activity.Report
-		path := keyPath(name) + "/activity?" + query.Encode()
+		reply, err := v.API.GetReply(c.Context(), opsapi.ShowKeyActivity.For(name).Where(query))
+		if err != nil {
+			return withTenantHint(err)
+		}
+
+		r := reply.Value
 		if asCSV {
-			if err := v.API.Get(c.Context(), path, &r); err != nil {
-				return withTenantHint(err)
-			}
 			err = WriteUses(c.OutOrStdout(), r.Uses)
 		} else {
-			err = v.Show(c, path, &r, func(w io.Writer) { printUses(w, r) })
+			err = v.Print(c, reply, printUses)
 		}
 
 		if r.Uncounted > 0 {
 			return cmp.Or(err, fmt.Errorf("this is incomplete: the server has %d entries of the audit log left to count", r.Uncounted))
 		}
 
-		return withTenantHint(err)
+		return err
 	}
 
 	v.Flags(c)

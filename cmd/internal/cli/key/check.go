@@ -27,8 +27,8 @@ func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm s
 		return nil
 	}
 
-	var policies adminapi.PolicyList
-	if name := purposes().Named(purpose).Profile; name != "" && r.Get(ctx, "/api/v1/policies", &policies) == nil {
+	if name := purposes().Named(purpose).Profile; name != "" {
+		policies, _ := r.Get(ctx, adminapi.ListPolicies) // without them, the server checks
 		for _, p := range policies.Policies {
 			var spec certprofile.Spec
 			if p.Kind != ca.ProfilePolicy || p.Name != name || json.Unmarshal(p.Document, &spec) != nil {
@@ -40,10 +40,10 @@ func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm s
 		}
 	}
 
-	var cluster hsmapi.MemberList
-	if algorithm != keyalg.Ed25519 || len(members) == 1 || r.Get(ctx, "/api/v1/hsm/members", &cluster) != nil {
+	if algorithm != keyalg.Ed25519 || len(members) == 1 {
 		return nil
 	}
+	cluster, _ := r.Get(ctx, hsmapi.ListHSMs) // without it, the server checks
 
 	var holders []string
 	for _, m := range cluster.Members {

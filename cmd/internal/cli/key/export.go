@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
@@ -56,7 +56,8 @@ func keyExportCommand() *cobra.Command {
 
 			if id != "" {
 				a := new(approve.Proposal)
-				if err := g.API.Get(c.Context(), "/api/v1/approvals/"+url.PathEscape(client.RequestID(id)), a); err != nil {
+				a.Approval, err = g.API.Get(c.Context(), adminapi.ShowApproval.For(client.RequestID(id)))
+				if err != nil {
 					return err
 				}
 				if a.State == admin.Pending && !g.Wait {
@@ -80,8 +81,8 @@ func keyExportCommand() *cobra.Command {
 			}
 
 			p.Name = t.version.ClusterKey
-			var k hsmapi.Key
-			if err := g.API.Get(c.Context(), keyPath(p.Name), &k); err != nil {
+			k, err := g.API.Get(c.Context(), hsmapi.ShowKey.For(p.Name))
+			if err != nil {
 				return err
 			}
 

@@ -6,7 +6,6 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -67,16 +66,13 @@ func keyFindCommand() *cobra.Command {
 				f.spki = fmt.Sprintf("%x", sha256.Sum256(spki))
 			}
 
-			var list hsmapi.KeyList
-			if err := v.API.Get(c.Context(), "/api/v1/keys", &list); err != nil {
+			list, err := v.API.Get(c.Context(), hsmapi.ListKeys)
+			if err != nil {
 				return err
 			}
 			list.Keys = slices.DeleteFunc(list.Keys, func(k hsmapi.Key) bool { return !f.matches(k) })
 
-			raw, err := json.Marshal(list)
-			if err == nil {
-				err = v.Print(c, raw, &list, func(w io.Writer) { printKeys(w, list.Keys) })
-			}
+			err = v.PrintItem(c, list, func(w io.Writer) { printKeys(w, list.Keys) })
 			if err == nil && len(list.Keys) == 0 {
 				err = errors.New("no key matches; chancery key list shows them all")
 			}
@@ -139,8 +135,7 @@ func keyAttributesCommand() *cobra.Command {
 				return err
 			}
 
-			var k hsmapi.Key
-			return v.Show(c, keyPath(t.version.ClusterKey), &k, func(w io.Writer) {
+			return v.Show(c, hsmapi.ShowKey.For(t.version.ClusterKey), func(w io.Writer, k hsmapi.Key) {
 				fmt.Fprintln(w, "HSM\tATTRIBUTE\tVALUE")
 				for _, on := range k.Attributes {
 					for _, row := range attributeRows(on) {

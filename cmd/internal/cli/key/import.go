@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
@@ -23,6 +24,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/exit"
@@ -47,7 +49,8 @@ func keyImportSessionCommand() *cobra.Command {
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			closeSession := func() error {
-				return r.Post(c.Context(), "/api/v1/keys/import-sessions/close", struct{}{}, &struct{}{})
+				_, err := r.Post(c.Context(), hsmapi.CloseImport, api.Empty{})
+				return err
 			}
 			if end {
 				return closeSession()
@@ -59,8 +62,8 @@ func keyImportSessionCommand() *cobra.Command {
 				return err
 			}
 
-			var t hsmstore.ImportTerms
-			if err := r.Post(c.Context(), "/api/v1/keys/import-sessions", map[string]string{"member": member}, &t); err != nil {
+			t, err := r.Post(c.Context(), hsmapi.OpenImport, hsmapi.ImportRequest{Member: member})
+			if err != nil {
 				return err
 			}
 
@@ -75,7 +78,7 @@ func keyImportSessionCommand() *cobra.Command {
 				return err
 			}
 
-			_, err := fmt.Fprintf(c.OutOrStdout(),
+			_, err = fmt.Fprintf(c.OutOrStdout(),
 				"session %s until %s\nwrap to %s with %s, OAEP and MGF1 with %s, empty label; then:\n\n"+
 					"  %s key import NAME --session %s --blob FILE --public-key FILE.pem …\n\nSHA-256 of the wrapping key: %x\n",
 				plaintext.Visible(t.Session), t.Expires.Format(time.RFC3339), out, plaintext.Visible(strings.Join(t.Mechanisms, " or ")),

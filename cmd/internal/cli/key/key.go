@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/features"
@@ -42,25 +42,28 @@ func Command() *cobra.Command {
 	c.AddCommand(keyListCommand(), keyShowCommand(), keyCreateCommand(), keyAdoptCommand(), keyImportSessionCommand(), keyImportCommand(),
 		keyDestroyCommand(), keyRepairCommand(), keyFindCommand(), keyAttributesCommand(), keyExportCommand(), keyVerifyCommand(),
 		RotateCommand(), keyRetireCommand(), keyVersionsCommand(), keyActivityCommand(),
-		switchCommand("disable", "Disable a key with all its versions; it can be enabled again",
+		switchCommand(hsmapi.DisableKey, "Disable a key with all its versions; it can be enabled again",
 			client.KeyNames(func(k hsmapi.Key) bool { return k.State == hsmstore.KeyUsable })),
-		switchCommand("enable", "Re-enable a disabled key",
+		switchCommand(hsmapi.EnableKey, "Re-enable a disabled key",
 			client.KeyNames(func(k hsmapi.Key) bool { return k.State == hsmstore.KeyDisabled })),
 		keyDescribeCommand())
 	return c
 }
 
 func keyDescribeCommand() *cobra.Command {
-	c := new(client.Remote).ActCommand("describe", "NAME --reason TEXT", "Set a key's description to TEXT", "key", "/api/v1/keys/",
-		client.KeyNames(nil))
+	c := new(client.Remote).ActCommand(hsmapi.DescribeKey, "key", "Set a key's description to TEXT", client.OnlyReason)
+	c.Use += " --reason TEXT"
+	command.CompleteArg(c, client.KeyNames(nil))
 	c.Example = `  chancery key describe release --reason "signs the installers"`
 	return command.Needs(c, rbac.ManageKeys)
 }
 
 // switchCommand returns key disable or key enable. Afterwards they say whether a key with several versions works.
-func switchCommand(act, short string, names command.Words) *cobra.Command {
+func switchCommand(op api.Action[api.ReasonRequest, api.Empty], short string, names command.Words) *cobra.Command {
 	var r client.Remote
-	c := r.ActCommand(act, "NAME", short, "key", "/api/v1/keys/", names)
+	c := r.ActCommand(op, "key", short, client.OnlyReason)
+	command.CompleteArg(c, names)
+	act := c.Name()
 	c.Example = "  chancery key " + act + ` orders --reason "incident 42"`
 	if act == "disable" {
 		c.Long = "It first lists what uses the key and would stop working. With --dry-run it does nothing else."
@@ -213,8 +216,7 @@ func keyListCommand() *cobra.Command {
 		Example: "  chancery key list",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list hsmapi.KeyList
-			return v.Show(c, "/api/v1/keys", &list, func(w io.Writer) {
+			return v.Show(c, hsmapi.ListKeys, func(w io.Writer, list hsmapi.KeyList) {
 				var current []hsmapi.Key
 				for _, k := range list.Keys {
 					if k.Of.Version == k.Of.Current {
@@ -289,8 +291,7 @@ func keyShowCommand() *cobra.Command {
 				return err
 			}
 
-			var k hsmapi.Key
-			return v.Show(c, keyPath(t.version.ClusterKey), &k, func(w io.Writer) {
+			return v.Show(c, hsmapi.ShowKey.For(t.version.ClusterKey), func(w io.Writer, k hsmapi.Key) {
 				printIdentity(w, t, k)
 				for _, line := range [][2]string{
 					{"SPKI SHA-256", k.SPKI}, {"CKA_ID", k.ID}, {"created on", k.Origin},
@@ -383,8 +384,8 @@ func keyDestroyCommand() *cobra.Command {
 				return err
 			}
 
-			var k hsmapi.Key
-			if err := g.API.Get(c.Context(), keyPath(v.ClusterKey), &k); err != nil {
+			k, err := g.API.Get(c.Context(), hsmapi.ShowKey.For(v.ClusterKey))
+			if err != nil {
 				return err
 			}
 
@@ -454,22 +455,15 @@ func keyAdoptCommand() *cobra.Command {
 				return err
 			}
 
-			var raw json.RawMessage
-			if err := g.API.Post(c.Context(),
-				"/api/v1/keys/inspect", map[string]string{"member": p.Member, "cka_id": p.CKAID, "label": p.Label}, &raw); err != nil {
+			reply, err := g.API.PostReply(c.Context(), hsmapi.InspectKey,
+				hsmapi.InspectRequest{Member: p.Member, CKAID: p.CKAID, Label: p.Label})
+			if err != nil {
 				return err
 			}
 			if dry {
-				return command.PrintJSON(c.OutOrStdout(), raw)
+				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 			}
 
-			var report struct {
-				Object struct{ SPKI []byte }
-				Weak   []string
-			}
-			if err := json.Unmarshal(raw, &report); err != nil {
-				return fmt.Errorf("reading the server's response: %w", err)
-			}
 			if p.Subject, err = subjectOf(subject); err != nil {
 				return err
 			}
@@ -480,7 +474,7 @@ func keyAdoptCommand() *cobra.Command {
 				}
 			}
 
-			hash := sha256.Sum256(report.Object.SPKI)
+			hash := sha256.Sum256(reply.Value.Object.SPKI)
 			p.Name, p.SPKI = name, hex.EncodeToString(hash[:])
 			return g.Run(c, admin.AdoptKey, p)
 		},

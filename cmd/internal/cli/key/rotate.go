@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -27,9 +26,8 @@ import (
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/ops/keys"
+	"chancery/ops/opsapi"
 )
-
-func keyPath(name string) string { return "/api/v1/keys/" + url.PathEscape(name) }
 
 // wholeKey reads the key that the one argument names, with its versions.
 func wholeKey(c *cobra.Command, r *client.Remote, args []string) (k keys.Key, err error) {
@@ -37,8 +35,7 @@ func wholeKey(c *cobra.Command, r *client.Remote, args []string) (k keys.Key, er
 	if err != nil {
 		return k, err
 	}
-	err = r.Get(c.Context(), keyPath(name)+"/versions", &k)
-	return k, err
+	return r.Get(c.Context(), opsapi.ListKeyVersions.For(name))
 }
 
 // asUsage turns the refusal of a plan into the error of a command.
@@ -226,8 +223,8 @@ func encryptionPolicy(ctx context.Context, r *client.Remote, k keys.Key) ([]byte
 		return nil, nil
 	}
 
-	var list adminapi.PolicyList
-	if err := r.Get(ctx, "/api/v1/policies", &list); err != nil {
+	list, err := r.Get(ctx, adminapi.ListPolicies)
+	if err != nil {
 		return nil, err
 	}
 
@@ -251,8 +248,7 @@ func keyVersionsCommand() *cobra.Command {
 			return err
 		}
 
-		var k keys.Key
-		return v.Show(c, keyPath(name)+"/versions", &k, func(w io.Writer) {
+		return v.Show(c, opsapi.ListKeyVersions.For(name), func(w io.Writer, k keys.Key) {
 			fmt.Fprintln(w, "NAME\tVERSION\tSTATE\tSTARTS\tSPKI SHA-256")
 			for _, one := range k.Versions {
 				starts := "-"

@@ -20,6 +20,7 @@ import (
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
 	"chancery/ops/keys"
+	"chancery/ops/opsapi"
 )
 
 // verifyHashes are the hashes that a signature may have been made with. The first two never sign here.
@@ -49,8 +50,8 @@ func keyVerifyCommand() *cobra.Command {
 			}
 			defer signed.Close()
 
-			var whole keys.Key
-			if err := r.Get(c.Context(), keyPath(args[0])+"/versions", &whole); err != nil {
+			whole, err := r.Get(c.Context(), opsapi.ListKeyVersions.For(args[0]))
+			if err != nil {
 				return err
 			}
 
@@ -99,8 +100,8 @@ func reportSigner(w io.Writer, k keys.Key, v keys.Version, used crypto.Hash) err
 
 // verifyWith checks a signature with one version, and returns its hash.
 func verifyWith(c *cobra.Command, r *client.Remote, v keys.Version, hash string, signed *os.File, sig []byte) (crypto.Hash, error) {
-	k := hsmapi.Key{Name: v.ClusterKey}
-	if err := r.Get(c.Context(), keyPath(v.ClusterKey), &k); err != nil {
+	k, err := r.Get(c.Context(), hsmapi.ShowKey.For(v.ClusterKey))
+	if err != nil {
 		return 0, err
 	}
 

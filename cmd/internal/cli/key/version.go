@@ -12,6 +12,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/ops/keys"
+	"chancery/ops/opsapi"
 )
 
 // target is the version that an argument means: NAME.vN is that one, and NAME the current one. For an encryption key NAME is
@@ -32,8 +33,7 @@ func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, erro
 		return target{}, err
 	}
 
-	var k keys.Key
-	err = r.Get(c.Context(), keyPath(name)+"/versions", &k)
+	k, err := r.Get(c.Context(), opsapi.ListKeyVersions.For(name))
 	if err == nil && name == k.Name {
 		if first, ok := k.Version(1); ok && k.Is(audit.PurposeSealing) {
 			return target{key: k, version: first, bare: true}, nil
@@ -44,7 +44,7 @@ func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, erro
 	clusterKey := name
 	if first, ok := strings.CutSuffix(name, ".v1"); ok && client.IsNotFound(err) { // version 1 has the name of its key in the HSMs
 		clusterKey = first
-		err = r.Get(c.Context(), keyPath(first)+"/versions", &k)
+		k, err = r.Get(c.Context(), opsapi.ListKeyVersions.For(first))
 	}
 	if err != nil && !client.IsNotFound(err) {
 		return target{}, err

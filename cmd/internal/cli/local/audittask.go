@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"time"
 
 	"chancery/api"
@@ -17,8 +15,6 @@ import (
 	"chancery/internal/interrupt"
 	"chancery/ops/audittask"
 )
-
-const tasksPath = "/api/v1/ledger/tasks"
 
 // stepsInWords says what the steps of a task are.
 var stepsInWords = map[string]string{
@@ -56,14 +52,15 @@ func runTask(ctx context.Context, server *client.Remote, order api.AuditOrder, w
 	}
 	defer server.CloseIdleConnections()
 
-	t := &remoteTask{server: server, show: showSteps(p)}
-	err := server.Post(ctx, tasksPath, order, &t.AuditTask)
-	if isNotFound(err) {
+	task, err := server.Post(ctx, api.StartAuditTask, order)
+	if client.IsNotFound(err) {
 		return api.AuditResult{}, fmt.Errorf("%w; a server of an earlier version does this only for a command on its own machine", err)
 	}
 	if err != nil {
 		return api.AuditResult{}, err
 	}
+
+	t := &remoteTask{AuditTask: task, server: server, show: showSteps(p)}
 	defer t.discard(ctx)
 
 	if err := t.await(ctx); err != nil {
@@ -80,8 +77,6 @@ func runTask(ctx context.Context, server *client.Remote, order api.AuditOrder, w
 	}
 	return t.AuditResult, t.download(ctx, w)
 }
-
-func (t *remoteTask) path() string { return tasksPath + "/" + url.PathEscape(t.ID) }
 
 func (t *remoteTask) await(ctx context.Context) error {
 	for pause := 20 * time.Millisecond; !t.State.Ended(); pause = min(2*pause, 500*time.Millisecond) {
@@ -101,7 +96,11 @@ func (t *remoteTask) await(ctx context.Context) error {
 		}
 
 		var now api.AuditTask
-		if err := t.onItsNode(func() error { return t.server.Get(ctx, t.path(), &now) }); err != nil {
+		err := t.onItsNode(func() (err error) {
+			now, err = t.server.Get(ctx, api.ShowAuditTask.For(t.ID))
+			return err
+		})
+		if err != nil {
 			return err
 		}
 		t.AuditTask = now
@@ -113,26 +112,20 @@ func (t *remoteTask) await(ctx context.Context) error {
 func (t *remoteTask) onItsNode(send func() error) error {
 	const attempts = 30
 	err := send()
-	for i := 1; i < attempts && isNotFound(err); i++ {
+	for i := 1; i < attempts && client.IsNotFound(err); i++ {
 		t.server.CloseIdleConnections()
 		err = send()
 	}
 	return err
 }
 
-func isNotFound(err error) bool {
-	answer, ok := errors.AsType[client.StatusError](err)
-	return ok && answer.Status == http.StatusNotFound
-}
-
 // download copies the task's file. It continues an interrupted download for as long as each attempt brings more.
 func (t *remoteTask) download(ctx context.Context, w io.Writer) error {
-	t.server.Slow = true
 	to := &downloaded{w: w, of: t.Bytes, show: t.show}
 
 	for to.bytes < t.Bytes {
 		before := to.bytes
-		err := t.onItsNode(func() error { return t.server.Download(ctx, t.path()+"/file", before, to) })
+		err := t.onItsNode(func() error { return t.server.Download(ctx, api.DownloadAuditTask.For(t.ID), before, to) })
 
 		switch {
 		case ctx.Err() != nil:
@@ -165,5 +158,8 @@ func (d *downloaded) Write(b []byte) (n int, err error) {
 func (t *remoteTask) discard(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
-	_ = t.onItsNode(func() error { return t.server.Post(ctx, t.path()+"/discard", struct{}{}, new(struct{})) })
+	_ = t.onItsNode(func() error {
+		_, err := t.server.Post(ctx, api.DiscardAuditTask.For(t.ID), api.Empty{})
+		return err
+	})
 }

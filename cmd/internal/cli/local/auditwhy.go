@@ -61,7 +61,6 @@ func (w *whyFlags) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	if remote != nil {
-		remote.Slow = true
 		return w.print(c, args[0], explain.Explain(ctx, remoteRecords{remote}, subject))
 	}
 
@@ -104,12 +103,10 @@ func (w *whyFlags) print(c *cobra.Command, argument string, result explain.Resul
 // remoteRecords is the [explain.Source] of a running server.
 type remoteRecords struct{ server *client.Remote }
 
-func (r remoteRecords) Find(ctx context.Context, q whyapi.Question) (answer whyapi.Answer, err error) {
-	err = r.server.Post(ctx, whyapi.FindRecords.Path, q, &answer)
-	return answer, err
+func (r remoteRecords) Find(ctx context.Context, q whyapi.Question) (whyapi.Answer, error) {
+	return r.server.Post(ctx, whyapi.FindRecords, q)
 }
 
-func (r remoteRecords) Keys(ctx context.Context) (list whyapi.KeyList, err error) {
-	err = r.server.Get(ctx, whyapi.ListKeys.Path, &list)
-	return list, err
+func (r remoteRecords) Keys(ctx context.Context) (whyapi.KeyList, error) {
+	return r.server.Get(ctx, whyapi.ListKeys)
 }

@@ -3,7 +3,6 @@ package notices
 
 import (
 	"fmt"
-	"net/url"
 
 	"github.com/spf13/cobra"
 
@@ -33,15 +32,15 @@ func noticesTest() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give one TARGET; see chancery notices test --help")
 			}
 
-			var out api.Delivery
-			if err := r.Post(c.Context(), "/api/v1/notices/"+url.PathEscape(args[0])+"/test", struct{}{}, &out); err != nil {
+			out, err := r.Post(c.Context(), api.TestNotification.For(args[0]), api.Empty{})
+			if err != nil {
 				return err
 			}
 			if !out.Delivered {
 				return fmt.Errorf("%s did not get the notification: %s", args[0], out.Problem)
 			}
 
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%s accepted the test notification\n", args[0])
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s accepted the test notification\n", args[0])
 			return err
 		},
 	}

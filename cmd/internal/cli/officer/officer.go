@@ -8,7 +8,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -50,18 +50,15 @@ func officerList() *cobra.Command {
 		Use: "list", Short: "List the users, the quorum and open enrolment links", Args: command.NoArgs,
 		Example: "  chancery people list",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var raw json.RawMessage
-			if err := r.Get(c.Context(), "/api/v1/officers", &raw); err != nil {
+			reply, err := r.GetReply(c.Context(), adminapi.ListOfficers)
+			if err != nil {
 				return err
 			}
 			if asJSON {
-				return command.PrintJSON(c.OutOrStdout(), raw)
+				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 			}
 
-			var v adminapi.OfficerList
-			if err := json.Unmarshal(raw, &v); err != nil {
-				return fmt.Errorf("reading the server's response: %w", err)
-			}
+			v := reply.Value
 
 			return printOfficers(c.OutOrStdout(), &v)
 		},
@@ -121,8 +118,8 @@ func officerShow() *cobra.Command {
 			return err
 		}
 
-		var list adminapi.OfficerList
-		if err := v.API.Get(c.Context(), "/api/v1/officers", &list); err != nil {
+		list, err := v.API.Get(c.Context(), adminapi.ListOfficers)
+		if err != nil {
 			return err
 		}
 		at, err := officerIn(&list.Roster, name)
@@ -180,25 +177,22 @@ func officerInvite() *cobra.Command {
 				return err
 			}
 
-			var raw json.RawMessage
-			if err := r.Post(c.Context(), "/api/v1/enrolments", map[string]any{
-				"name":     args[0],
-				"roles":    roles,
-				"lifetime": int64(lifetime / time.Second),
-			}, &raw); err != nil {
+			reply, err := r.PostReply(c.Context(), adminapi.Invite, adminapi.InviteRequest{
+				Name:     args[0],
+				Roles:    roles,
+				Lifetime: int64(lifetime / time.Second),
+			})
+			if err != nil {
 				return err
 			}
 
 			if asJSON {
-				return command.PrintJSON(c.OutOrStdout(), raw)
+				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 			}
 
-			var e adminapi.Enrolment
-			if err := json.Unmarshal(raw, &e); err != nil {
-				return fmt.Errorf("reading the server's response: %w", err)
-			}
+			e := reply.Value
 
-			_, err := fmt.Fprintf(c.OutOrStdout(),
+			_, err = fmt.Fprintf(c.OutOrStdout(),
 				"Give this link to %s; it works once, until %s:\n\n  %s\n\nRevoke it with: %s people withdraw %s\n",
 				plaintext.Visible(e.Name), e.Expires.UTC().Format(time.RFC3339), plaintext.Visible(e.Link), command.Program(),
 				plaintext.Visible(e.ID))
@@ -242,8 +236,9 @@ func officerWithdraw() *cobra.Command {
 			}
 
 			var e adminapi.Enrolment
-			withdraw := func(id string) error {
-				return r.Post(c.Context(), "/api/v1/enrolments/"+url.PathEscape(id)+"/withdraw", struct{}{}, &e)
+			withdraw := func(id string) (err error) {
+				e, err = r.Post(c.Context(), adminapi.WithdrawEnrolment.For(id), api.Empty{})
+				return err
 			}
 			byName := func() (string, error) { return recentEnrolmentID(c, &r, args[0]) }
 			if err := client.ByIDOrName(args[0], withdraw, byName); err != nil {
@@ -270,7 +265,10 @@ func officerAccept() *cobra.Command {
 			}
 
 			var e adminapi.Enrolment
-			fetch := func(id string) error { return g.API.Get(c.Context(), "/api/v1/enrolments/"+url.PathEscape(id), &e) }
+			fetch := func(id string) (err error) {
+				e, err = g.API.Get(c.Context(), adminapi.ShowEnrolment.For(id))
+				return err
+			}
 			byName := func() (string, error) { return recentEnrolmentID(c, &g.API, args[0]) }
 			if err := client.ByIDOrName(args[0], fetch, byName); err != nil {
 				return err
@@ -298,8 +296,8 @@ func officerAccept() *cobra.Command {
 func recentEnrolmentID(c *cobra.Command, r *client.Remote, name string) (string, error) {
 	const maxAge = 30 * 24 * time.Hour
 
-	var list adminapi.OfficerList
-	if err := r.Get(c.Context(), "/api/v1/officers", &list); err != nil {
+	list, err := r.Get(c.Context(), adminapi.ListOfficers)
+	if err != nil {
 		return "", err
 	}
 
@@ -325,8 +323,8 @@ func printEnrolments(w io.Writer, enrolments []adminapi.Enrolment) {
 
 // changeRoster asks the officers to approve the current roster as modified by edit.
 func changeRoster(c *cobra.Command, g *approve.Request, edit func(next *quorum.Roster) error) error {
-	var v adminapi.OfficerList
-	if err := g.API.Get(c.Context(), "/api/v1/officers", &v); err != nil {
+	v, err := g.API.Get(c.Context(), adminapi.ListOfficers)
+	if err != nil {
 		return err
 	}
 
@@ -353,7 +351,7 @@ func officerIn(r *quorum.Roster, name string) (int, error) {
 	return i, nil
 }
 
-var peopleNames = client.NamesIn("/api/v1/officers", func(list adminapi.OfficerList) (names []string) {
+var peopleNames = client.NamesIn(adminapi.ListOfficers, func(list adminapi.OfficerList) (names []string) {
 	for _, o := range list.Roster.Officers {
 		names = append(names, o.Name)
 	}

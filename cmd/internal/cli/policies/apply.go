@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -62,8 +63,8 @@ func ApplyCommand() *cobra.Command {
 				return exit.With(exit.Usage, err)
 			}
 
-			var now adminapi.PolicyList
-			if err := g.API.Get(c.Context(), "/api/v1/policies", &now); err != nil {
+			now, err := g.API.Get(c.Context(), adminapi.ListPolicies)
+			if err != nil {
 				return err
 			}
 
@@ -342,8 +343,7 @@ const expiryDays = 400
 
 // countValid counts the certificates of an issuer that are neither expired nor revoked.
 func countValid(ctx context.Context, r *client.Remote, issuer string) (n int, err error) {
-	var out api.Expiry
-	err = r.Get(ctx, fmt.Sprintf("/api/v1/certificates/expiry?days=%d", expiryDays), &out)
+	out, err := r.Get(ctx, api.CountExpiry.Where(url.Values{"days": {fmt.Sprint(expiryDays)}}))
 	for _, e := range out.Expiry {
 		if e.Issuer == issuer {
 			n += e.Certificates
@@ -354,8 +354,7 @@ func countValid(ctx context.Context, r *client.Remote, issuer string) (n int, er
 
 // signsDaily returns how many signatures the members make per day, based on their counts since they came up.
 func signsDaily(ctx context.Context, r *client.Remote) (sum float64, err error) {
-	var out hsmapi.MemberList
-	err = r.Get(ctx, "/api/v1/hsm/members", &out)
+	out, err := r.Get(ctx, hsmapi.ListHSMs)
 	for _, m := range out.Members {
 		sum += float64(m.Signatures) / max(time.Since(m.Since), time.Minute).Hours() * 24
 	}

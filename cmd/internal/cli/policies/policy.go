@@ -44,8 +44,7 @@ func policyListCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{Use: "list", Short: "List the policies in force", Example: "  chancery policy list", Args: command.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		var list adminapi.PolicyList
-		return v.Show(c, "/api/v1/policies", &list, func(w io.Writer) {
+		return v.Show(c, adminapi.ListPolicies, func(w io.Writer, list adminapi.PolicyList) {
 			fmt.Fprintln(w, "NAME\tKIND\tVERSION\tAUTHOR")
 			for _, p := range list.Policies {
 				p.Kind = shownKind(p.Kind)

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -53,10 +52,6 @@ func Command() *cobra.Command {
 	return c
 }
 
-func policyPath(kind, name string) string {
-	return "/api/v1/policies/" + url.PathEscape(kind) + "/" + url.PathEscape(name)
-}
-
 func profileListCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
@@ -65,8 +60,7 @@ func profileListCommand() *cobra.Command {
 		Example: "  chancery profile list",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var list adminapi.PolicyList
-			return v.Show(c, "/api/v1/policies", &list, func(w io.Writer) {
+			return v.Show(c, adminapi.ListPolicies, func(w io.Writer, list adminapi.PolicyList) {
 				fmt.Fprintln(w, "NAME\tVERSION\tVALIDITY\tKEYS\tDESCRIPTION")
 				for _, p := range list.Policies {
 					if p.Kind != ca.ProfilePolicy {
@@ -101,8 +95,8 @@ func profileListCommand() *cobra.Command {
 
 // fetchPolicy gets a version of a policy; 0: the one in force, or the newest.
 func fetchPolicy(c *cobra.Command, r *client.Remote, kind, name string, version uint64) (adminapi.Policy, error) {
-	var list adminapi.PolicyList
-	if err := r.Get(c.Context(), policyPath(kind, name), &list); err != nil {
+	list, err := r.Get(c.Context(), adminapi.ShowPolicy.For(kind, name))
+	if err != nil {
 		return adminapi.Policy{}, err
 	}
 
@@ -184,9 +178,8 @@ func profileDraftCommand() *cobra.Command {
 				return err
 			}
 
-			var p adminapi.Policy
-			if err := r.Post(c.Context(), policyPath(ca.ProfilePolicy, name),
-				map[string]any{"document": doc}, &p); err != nil {
+			p, err := r.Post(c.Context(), adminapi.DraftPolicy.For(ca.ProfilePolicy, name), adminapi.DraftRequest{Document: doc})
+			if err != nil {
 				return err
 			}
 
@@ -223,27 +216,24 @@ func profilePreviewCommand() *cobra.Command {
 				return exit.Errorf(exit.Usage, "--csr: %w", err)
 			}
 
-			body := map[string]any{"csr": csr, "issuer": issuer}
+			body := adminapi.PreviewRequest{CSR: csr, Issuer: issuer}
 			if file != "" {
 				doc, err := ReadFile(name, file)
 				if err != nil {
 					return err
 				}
-				body["document"] = doc
+				body.Document = doc
 			}
 
-			var raw json.RawMessage
-			if err := r.Post(c.Context(), "/api/v1/profiles/"+url.PathEscape(name)+"/preview", body, &raw); err != nil {
+			reply, err := r.PostReply(c.Context(), adminapi.PreviewProfile.For(name), body)
+			if err != nil {
 				return err
 			}
 			if asJSON {
-				return command.PrintJSON(c.OutOrStdout(), raw)
+				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 			}
 
-			var p adminapi.Preview
-			if err := json.Unmarshal(raw, &p); err != nil {
-				return fmt.Errorf("reading the server's response: %w", err)
-			}
+			p := reply.Value
 
 			return showCertificate(c, p)
 		},

@@ -4,10 +4,8 @@ package serviceaccounts
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,7 +24,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/textfile"
-	"chancery/kms"
+	"chancery/kms/kmsapi"
 )
 
 // Command returns chancery machine.
@@ -57,39 +55,46 @@ func (m *machineMaker) flags(c *cobra.Command) {
 	c.Flags().BoolVar(&m.json, "json", false, "print the server's response")
 }
 
-func (m *machineMaker) make(c *cobra.Command, name, certificate string) (one adminapi.Machine, raw json.RawMessage, err error) {
+func (m *machineMaker) make(c *cobra.Command, name, certificate string) (none accountReply, _ error) {
 	roles, err := officer.ParseRoles(m.roles)
 	if err != nil {
-		return one, nil, err
+		return none, err
 	}
 	m.warnOfMissingKeys(c, roles)
 	if len(m.roles) == 0 {
-		return one, nil, exit.Errorf(exit.Usage, "give at least one --role")
+		return none, exit.Errorf(exit.Usage, "give at least one --role")
 	}
 
-	body := map[string]any{"name": name, "roles": m.roles, "lifetime": int64(m.lifetime / time.Second)}
-	if m.tokenLife != 0 {
-		body["token_lifetime"] = wholeSeconds(m.tokenLife)
-	}
-	if certificate != "" {
-		body["certificate"] = certificate
+	return m.r.PostReply(c.Context(), adminapi.CreateServiceAccount, adminapi.MachineRequest{
+		Name:          name,
+		Roles:         m.roles,
+		Lifetime:      int64(m.lifetime / time.Second),
+		TokenLifetime: int64(wholeSeconds(m.tokenLife)),
+		Certificate:   certificate,
+	})
+}
+
+type accountReply = client.Reply[adminapi.Machine]
+
+func reportCertificate(c *cobra.Command, reply accountReply, asJSON bool) error {
+	if asJSON {
+		return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 	}
 
-	if err := m.r.Post(c.Context(), "/api/v1/machines", body, &raw); err != nil {
-		return one, nil, err
-	}
-	if err := json.Unmarshal(raw, &one); err != nil {
-		return one, nil, fmt.Errorf("reading the server's response: %w", err)
-	}
-
-	return one, raw, nil
+	one := reply.Value
+	_, err := fmt.Fprintf(c.OutOrStdout(), "%s: certificate of %s, until %s\n",
+		plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
+	return err
 }
 
 // warnOfMissingKeys catches a misspelt key. It refuses nothing, because scripts may create the key later.
 func (m *machineMaker) warnOfMissingKeys(c *cobra.Command, roles []rbac.Assignment) {
-	var list hsmapi.KeyList
 	limited := slices.ContainsFunc(roles, func(a rbac.Assignment) bool { return a.Key != "" })
-	if !limited || m.r.Get(c.Context(), "/api/v1/keys", &list) != nil {
+	if !limited {
+		return
+	}
+	list, err := m.r.Get(c.Context(), hsmapi.ListKeys)
+	if err != nil {
 		return
 	}
 
@@ -118,7 +123,7 @@ func machineNewToken() *cobra.Command {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME; see chancery service-account create --help")
 			}
-			return deliverToken(c, out, m.json, func() (adminapi.Machine, json.RawMessage, error) { return m.make(c, args[0], "") })
+			return deliverToken(c, out, m.json, func() (accountReply, error) { return m.make(c, args[0], "") })
 		},
 	}
 
@@ -146,17 +151,11 @@ func machineAddCertificate() *cobra.Command {
 				return fmt.Errorf("--cert: %w", err)
 			}
 
-			one, raw, err := m.make(c, args[0], string(textfile.Text(b)))
+			reply, err := m.make(c, args[0], string(textfile.Text(b)))
 			if err != nil {
 				return err
 			}
-			if m.json {
-				return command.PrintJSON(c.OutOrStdout(), raw)
-			}
-
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: certificate of %s, until %s\n",
-				plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
-			return err
+			return reportCertificate(c, reply, m.json)
 		},
 	}
 
@@ -172,18 +171,15 @@ func machineList() *cobra.Command {
 		Use: "list", Short: "List API tokens and client certificates", Args: command.NoArgs,
 		Example: "  chancery service-account list",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var raw json.RawMessage
-			if err := r.Get(c.Context(), "/api/v1/machines", &raw); err != nil {
+			reply, err := r.GetReply(c.Context(), adminapi.ListServiceAccounts)
+			if err != nil {
 				return err
 			}
 			if asJSON {
-				return command.PrintJSON(c.OutOrStdout(), raw)
+				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 			}
 
-			var list adminapi.MachineList
-			if err := json.Unmarshal(raw, &list); err != nil {
-				return fmt.Errorf("reading the server's response: %w", err)
-			}
+			list := reply.Value
 
 			w := cmdline.NewTable(c.OutOrStdout())
 			fmt.Fprintln(w, "NAME\tSTATE\tROLES\tKIND\tEXPIRES\tLAST USED\tCREATED BY\tID")
@@ -320,7 +316,7 @@ func machineRevoke() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := r.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(id)+"/revoke", body, &json.RawMessage{}); err != nil {
+			if _, err := r.Post(c.Context(), adminapi.RevokeServiceAccount.For(id), body); err != nil {
 				return err
 			}
 
@@ -355,8 +351,8 @@ func idToRevoke(ctx context.Context, r *client.Remote, word string) (string, err
 
 // findAccount finds a service account by its name or an ID. Of those with that name it takes the active one, or else the newest.
 func findAccount(ctx context.Context, r *client.Remote, word string) (adminapi.Machine, error) {
-	var list adminapi.MachineList
-	if err := r.Get(ctx, "/api/v1/machines", &list); err != nil {
+	list, err := r.Get(ctx, adminapi.ListServiceAccounts)
+	if err != nil {
 		return adminapi.Machine{}, err
 	}
 
@@ -383,7 +379,7 @@ func noAccount(name string) error {
 		fmt.Errorf("there is no service account %s; chancery service-account list shows all", plaintext.Visible(name)))
 }
 
-var accountNames = client.NamesIn("/api/v1/machines", func(list adminapi.MachineList) (names []string) {
+var accountNames = client.NamesIn(adminapi.ListServiceAccounts, func(list adminapi.MachineList) (names []string) {
 	for _, m := range list.Machines {
 		names = append(names, m.Name)
 	}
@@ -408,8 +404,8 @@ func machineAWSKey() *cobra.Command {
 			"token is. A development server works without that key; generating the key there invalidates the access keys that were\n" +
 			"printed before.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var key kms.AccessKey
-			if err := r.Get(c.Context(), "/api/v1/sealing/access-key", &key); err != nil {
+			key, err := r.Get(c.Context(), kmsapi.ShowAccessKey)
+			if err != nil {
 				return err
 			}
 
@@ -419,7 +415,7 @@ func machineAWSKey() *cobra.Command {
 				text = key.StoreFile(store)
 			}
 
-			_, err := c.OutOrStdout().Write(text)
+			_, err = c.OutOrStdout().Write(text)
 			return err
 		},
 	}

@@ -28,8 +28,8 @@ func machineRenew() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give at least one NAME or ID, as chancery service-account list shows them")
 			}
 
-			var list adminapi.MachineList
-			if err := g.API.Get(c.Context(), "/api/v1/machines", &list); err != nil {
+			list, err := g.API.Get(c.Context(), adminapi.ListServiceAccounts)
+			if err != nil {
 				return err
 			}
 

@@ -1,10 +1,8 @@
 package serviceaccounts
 
 import (
-	"encoding/json"
 	"fmt"
 	"math"
-	"net/url"
 	"os"
 	"path/filepath"
 	"time"
@@ -13,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -87,14 +86,8 @@ func (r *rotation) asOwner(c *cobra.Command, account adminapi.Machine) error {
 	body := adminapi.RotationRequest{TokenLifetime: int64(wholeSeconds(r.tokenLife))}
 	body.Overlap = new(int64(wholeSeconds(r.overlap)))
 
-	post := func() (one adminapi.Machine, raw json.RawMessage, err error) {
-		if err := r.g.API.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(accountID(account))+"/rotate", body, &raw); err != nil {
-			return one, nil, err
-		}
-		if err := json.Unmarshal(raw, &one); err != nil {
-			return one, nil, fmt.Errorf("reading the server's response: %w", err)
-		}
-		return one, raw, nil
+	post := func() (accountReply, error) {
+		return r.g.API.PostReply(c.Context(), adminapi.RotateServiceAccount.For(accountID(account)), body)
 	}
 
 	if r.cert == "" {
@@ -109,17 +102,11 @@ func (r *rotation) asOwner(c *cobra.Command, account adminapi.Machine) error {
 		return exit.Errorf(exit.Usage, "--cert: %s is empty", r.cert)
 	}
 
-	one, raw, err := post()
+	reply, err := post()
 	if err != nil {
 		return err
 	}
-	if r.g.JSON {
-		return command.PrintJSON(c.OutOrStdout(), raw)
-	}
-
-	_, err = fmt.Fprintf(c.OutOrStdout(), "%s: certificate of %s, until %s\n",
-		plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
-	return err
+	return reportCertificate(c, reply, r.g.JSON)
 }
 
 func (r *rotation) askOfficers(c *cobra.Command, account adminapi.Machine) error {
@@ -164,9 +151,9 @@ func machineRenewOwn() *cobra.Command {
 				return exit.Errorf(exit.Usage, "--token-file must name a file that can be replaced")
 			}
 
-			var one adminapi.Machine
 			body := adminapi.OwnTokenRequest{Overlap: new(int64(wholeSeconds(overlap)))}
-			if err := r.Post(c.Context(), "/api/v1/token/renew", body, &one); err != nil {
+			one, err := r.Post(c.Context(), adminapi.RenewOwnToken, body)
+			if err != nil {
 				return err
 			}
 			if err := replaceToken(file, one.Token); err != nil {
@@ -174,7 +161,7 @@ func machineRenewOwn() *cobra.Command {
 			}
 
 			// Once the new token is used, the old one can no longer renew.
-			if err := r.Get(c.Context(), "/api/v1/whoami", &json.RawMessage{}); err != nil {
+			if _, err := r.Get(c.Context(), api.ShowCaller); err != nil {
 				return fmt.Errorf("the new token is in %s, but trying it failed: %w", named, err)
 			}
 

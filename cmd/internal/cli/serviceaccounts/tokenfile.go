@@ -1,7 +1,6 @@
 package serviceaccounts
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -25,14 +24,14 @@ func reserve(out string) error {
 }
 
 // deliverToken has a token created, and writes it to a new file, or prints it if out is "".
-func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (adminapi.Machine, json.RawMessage, error)) error {
+func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (accountReply, error)) error {
 	if out != "" {
 		if err := reserve(out); err != nil {
 			return err
 		}
 	}
 
-	one, raw, err := create()
+	reply, err := create()
 	if err != nil {
 		if out != "" {
 			os.Remove(out)
@@ -40,6 +39,7 @@ func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (admi
 		return err
 	}
 
+	one := reply.Value
 	if out != "" {
 		if err := safefile.Write(out, []byte(one.Token+"\n"), 0o600); err != nil {
 			return fmt.Errorf("the token was created, but cannot be written; replace it (chancery service-account rotate %s): %w",
@@ -49,7 +49,7 @@ func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (admi
 	}
 
 	if asJSON {
-		return command.PrintJSON(c.OutOrStdout(), raw)
+		return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 	}
 	if _, err := fmt.Fprintf(c.OutOrStdout(), "%s\n", plaintext.Visible(one.Token)); err != nil {
 		return err

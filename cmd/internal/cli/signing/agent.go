@@ -186,8 +186,8 @@ func agentKeys(ctx context.Context, r *client.Remote, wanted []string) ([]agent.
 
 // digestKeys asks for the keys that sign digests.
 func digestKeys(ctx context.Context, r *client.Remote) (out []agent.Key, err error) {
-	var answer signapi.KeyList
-	if err := r.Get(ctx, "/api/v1/sign/keys", &answer); err != nil {
+	answer, err := r.Get(ctx, signapi.ListKeys)
+	if err != nil {
 		return nil, err
 	}
 

@@ -14,8 +14,7 @@ import (
 
 // decryptionKeys asks for the keys that the agent can decrypt with.
 func decryptionKeys(ctx context.Context, r *client.Remote) (out []agent.Key, err error) {
-	var list kmsapi.SealingKeys
-	err = r.Get(ctx, "/api/v1/sealing/keys", &list)
+	list, err := r.Get(ctx, kmsapi.ListKeys)
 	for _, k := range list.Keys {
 		if public, bad := x509.ParsePKIXPublicKey(k.PublicKey); bad == nil {
 			out = append(out, agent.Key{Name: k.Name, Public: public, Decrypts: true})
@@ -36,8 +35,7 @@ func (d decryptions) Decrypt(ctx context.Context, key string, ciphertext []byte,
 		q.Padding, q.Hash, q.MGFHash, q.Label = "oaep", oaep.Hash.String(), oaep.MGFHash.String(), oaep.Label
 	}
 
-	var r kmsapi.Sealed
-	err := d.server.Post(ctx, "/api/v1/sealing/decrypt", q, &r)
+	r, err := d.server.Post(ctx, kmsapi.DecryptRSA, q)
 	switch exit.Code(err) {
 	case exit.Auth:
 		err = fmt.Errorf("%w: %w", agent.ErrRefused, err)

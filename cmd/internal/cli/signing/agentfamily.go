@@ -10,17 +10,17 @@ import (
 	"slices"
 	"time"
 
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/internal/exit"
 	"chancery/internal/p11object"
 	"chancery/kms"
+	"chancery/kms/kmsapi"
 	"chancery/signing/agent"
 	"chancery/web/problem"
 )
 
 const (
-	objectsPath = "/api/v1/sealing/objects"
-
 	// failoverWait is how long a program waits for a server that is away. A database would rather be slow than fail.
 	failoverWait = 30 * time.Second
 	retryPause   = 200 * time.Millisecond
@@ -38,7 +38,6 @@ func (f *agentFlags) loadFamily(ctx context.Context, r *client.Remote, access *a
 	}
 
 	long := *r
-	long.Slow = true // a list can be long
 	server := &familyServer{server: &long, family: f.family}
 	family := &agent.Family{Name: f.family, Server: server, Heartbeats: f.heartbeats, Log: log}
 	if err := family.Load(ctx); err != nil {
@@ -75,35 +74,40 @@ func (s *familyServer) List(ctx context.Context, label string) ([]p11object.Obje
 	if label != "" {
 		query.Set("label", label)
 	}
-	err := s.retry(ctx, func(ctx context.Context) error { return s.server.Get(ctx, objectsPath+"?"+query.Encode(), &list) })
+	err := s.retry(ctx, func(ctx context.Context) (err error) {
+		list, err = s.server.Get(ctx, kmsapi.ListObjects.Where(query))
+		return err
+	})
 	if s.patience == 0 {
 		s.warnings = list.Warnings
 	}
 	return list.Objects, err
 }
 
-func (s *familyServer) Create(ctx context.Context, in p11object.New) (o p11object.Object, err error) {
-	err = s.post(ctx, objectsPath+"/create", in, &o)
-	return o, err
+func (s *familyServer) Create(ctx context.Context, in p11object.New) (p11object.Object, error) {
+	return s.post(ctx, kmsapi.CreateObject, in)
 }
 
 func (s *familyServer) Destroy(ctx context.Context, key string) error {
-	return s.post(ctx, "/api/v1/sealing/tenant-keys/destroy", kms.TenantRequest{Key: key, Reason: "through PKCS #11"}, &struct{}{})
+	_, err := s.post(ctx, kmsapi.DestroyTenantKey, kms.TenantRequest{Key: key, Reason: "through PKCS #11"})
+	return err
 }
 
 func (s *familyServer) Read(ctx context.Context, key string) ([]byte, error) {
-	var r p11object.Result
-	err := s.post(ctx, objectsPath+"/read", p11object.Read{Key: key}, &r)
+	r, err := s.post(ctx, kmsapi.ReadObject, p11object.Read{Key: key})
 	return r.Data, err
 }
 
-func (s *familyServer) Use(ctx context.Context, in p11object.Use) (r p11object.Result, err error) {
-	err = s.post(ctx, objectsPath+"/use", in, &r)
-	return r, err
+func (s *familyServer) Use(ctx context.Context, in p11object.Use) (p11object.Result, error) {
+	return s.post(ctx, kmsapi.UseObject, in)
 }
 
-func (s *familyServer) post(ctx context.Context, path string, body, answer any) error {
-	return s.retry(ctx, func(ctx context.Context) error { return s.server.Post(ctx, path, body, answer) })
+func (s *familyServer) post[In, Out any](ctx context.Context, op api.Action[In, Out], body In) (response Out, err error) {
+	err = s.retry(ctx, func(ctx context.Context) error {
+		response, err = s.server.Post(ctx, op, body)
+		return err
+	})
+	return response, err
 }
 
 // retry repeats a request until the server has answered it.

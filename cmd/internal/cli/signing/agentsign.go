@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/formats"
 	"chancery/internal/exit"
@@ -41,9 +42,8 @@ func (d *digests) Sign(ctx context.Context, key string, hash crypto.Hash, digest
 	if groups := d.batched[key]; groups != nil {
 		return groups.Sign(ctx, digest)
 	}
-	var answer struct{ Signature []byte }
 	request := signapi.DigestRequest{Key: key, Hash: formats.HashName(hash), Digest: digest, SPKI: d.spki[key]}
-	err := d.post(ctx, "/api/v1/sign/digest", request, &answer)
+	answer, err := d.post(ctx, signapi.SignDigest, request)
 	if err == nil && len(answer.Signature) == 0 { // 202
 		err = fmt.Errorf("%w: officers must approve each signature of key %s, and programs cannot wait for that", agent.ErrRefused, key)
 	}
@@ -51,20 +51,19 @@ func (d *digests) Sign(ctx context.Context, key string, hash crypto.Hash, digest
 }
 
 func (d *digests) signGroup(ctx context.Context, request signapi.BatchRequest) (signatures [][]byte, err error) {
-	var answer signapi.Batch
-	err = d.post(ctx, "/api/v1/sign/batched", request, &answer)
+	answer, err := d.post(ctx, signapi.SignBatch, request)
 	for _, s := range answer.Signatures {
 		signatures = append(signatures, s.Signature)
 	}
 	return signatures, err
 }
 
-func (d *digests) post(ctx context.Context, path string, body, answer any) error {
+func (d *digests) post[In, Out any](ctx context.Context, op api.Action[In, Out], body In) (Out, error) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
-	err := d.server.Post(ctx, path, body, answer)
+	response, err := d.server.Post(ctx, op, body)
 	if exit.Code(err) == exit.Auth {
-		return fmt.Errorf("%w: %w", agent.ErrRefused, err)
+		return response, fmt.Errorf("%w: %w", agent.ErrRefused, err)
 	}
-	return err
+	return response, err
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/cijob"
@@ -32,22 +33,22 @@ type signServer struct {
 }
 
 // Send implements signclient.Server.
-func (s *signServer) Send(ctx context.Context, method, path, id string, body []byte) (*http.Response, error) {
+func (s *signServer) Send(ctx context.Context, op api.Operation, id string, body []byte) (*http.Response, error) {
 	r, err := s.remote(ctx)
 	if err != nil {
 		return nil, err
 	}
 	r.IdempotencyKey = id
-	return r.Send(ctx, method, path, body)
+	return r.Send(ctx, op, body)
 }
 
 // Upload implements signclient.Server.
-func (s *signServer) Upload(ctx context.Context, path, contentType string, body io.Reader) (*http.Response, error) {
+func (s *signServer) Upload(ctx context.Context, op api.Operation, contentType string, body io.Reader) (*http.Response, error) {
 	r, err := s.remote(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return r.Upload(ctx, path, contentType, body)
+	return r.Upload(ctx, op, contentType, body)
 }
 
 // remote returns the server with the credential for the next call.

@@ -15,6 +15,7 @@ import (
 	"chancery/feature/connect"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/ops/opsapi"
 	"chancery/sshca"
 )
 
@@ -57,9 +58,9 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 		return exit.Errorf(exit.Usage, "SSH CA %s: %w", name, err)
 	}
 
-	var p connect.Parameters
 	wish := connect.Wish{Name: name, Use: sshca.Use, Provisioner: document, Algorithm: o.algorithm}
-	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", wish, &p); err != nil {
+	p, err := o.API.Post(c.Context(), opsapi.PlanConnection, wish)
+	if err != nil {
 		return err
 	}
 	if p.IsFulfilled() {

@@ -58,9 +58,9 @@ func importCommand() *cobra.Command {
 		}
 
 		for part := range slices.Chunk(unknown, importedAtOnce) {
-			var done sshapi.Imported
 			body := sshapi.ImportRequest{KRL: krl.Of(part...).Marshal(0), Reason: reason}
-			if err := r.Post(c.Context(), sshapi.ImportKRL.Path, body, &done); err != nil {
+			done, err := r.Post(c.Context(), sshapi.ImportKRL, body)
+			if err != nil {
 				return err
 			}
 			for _, one := range done.Revocations {

@@ -3,7 +3,6 @@ package ssh
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/crypto/ssh"
 
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
@@ -34,8 +34,8 @@ import (
 // Command returns chancery ssh.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "ssh", Short: "Issue and revoke SSH certificates for users and hosts"}
-	refusals := workloads.RefusalsCommand("ssh", "/api/v1/enrol/refusals", "Show why users, hosts and devices were refused, and what to do",
-		rbac.ReadCertificates)
+	refusals := workloads.RefusalsCommand("ssh", adminapi.ListDeviceRefusals,
+		"Show why users, hosts and devices were refused, and what to do")
 
 	const public = "its routes are public"
 	c.AddCommand(
@@ -64,8 +64,7 @@ func rolesCommand() *cobra.Command {
 		Long: "If you cannot read policies, you see only the roles that you can use.",
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		var list sshapi.RoleList
-		return v.Show(c, sshapi.ListRoles.Path, &list, func(w io.Writer) {
+		return v.Show(c, sshapi.ListRoles, func(w io.Writer, list sshapi.RoleList) {
 			client.Row(w, "CA", "TYPE", "ROLE", "PRINCIPALS", "TTL", "REQUESTERS", "KEY")
 			for _, r := range list.Roles {
 				var who []string
@@ -103,13 +102,7 @@ func inviteCommand() *cobra.Command {
 
 		body.Names = sshclient.Split(args)
 		body.Lifetime = int64(lifetime / time.Second)
-		var raw json.RawMessage
-		if err := v.API.Post(c.Context(), sshapi.InviteHost.Path, body, &raw); err != nil {
-			return err
-		}
-
-		var i api.Invitation
-		return v.Print(c, raw, &i, func(w io.Writer) {
+		return v.Run(c, sshapi.InviteHost, body, func(w io.Writer, i api.Invitation) {
 			client.Row(w, "password", i.Password)
 			client.Row(w, "names", strings.Join(i.Names, ", "))
 			client.Row(w, "until", i.Expires.UTC().Format(time.RFC3339))
@@ -147,8 +140,9 @@ func listCommand() *cobra.Command {
 			q.Set("ends_within", strconv.FormatInt(int64(within/time.Second), 10))
 		}
 
-		var list sshapi.CertificateList
-		return v.List(c, sshapi.SignKey.Path, q, "certificates", limit, &list, func(w io.Writer) { printList(w, list.Certificates) })
+		return v.List(c, sshapi.ListCertificates, q, "certificates", limit, func(w io.Writer, list sshapi.CertificateList) {
+			printList(w, list.Certificates)
+		})
 	}
 
 	v.Flags(c)
@@ -187,7 +181,7 @@ func showCommand() *cobra.Command {
 		isSerial := err == nil
 		query := url.Values{"q": {word}, "expired": {strconv.FormatBool(isSerial)}}
 		listing := client.Listing[sshapi.Certificate]{
-			Noun: "SSH certificate", Path: sshapi.SignKey.Path, Member: "certificates", Print: printList,
+			Noun: "SSH certificate", List: sshapi.ListCertificates.Operation, Member: "certificates", Print: printList,
 		}
 
 		found, err := listing.Only(c, &v.API, word, query, func(one sshapi.Certificate) bool {
@@ -258,12 +252,12 @@ func revokeCommand() *cobra.Command {
 }
 
 func revoke(c *cobra.Command, r *client.Remote, body sshapi.RevokeRequest) error {
-	var done sshapi.Revocation
-	if err := r.Post(c.Context(), sshapi.Revoke.Path, body, &done); err != nil {
+	done, err := r.Post(c.Context(), sshapi.Revoke, body)
+	if err != nil {
 		return err
 	}
 
-	printRevoked(c, done)
+	printRevoked(c, *done)
 	if done.Key != "" {
 		fmt.Fprintln(c.ErrOrStderr(), "The key is blocked for X.509 too. If it has such certificates, revoke them: "+
 			"chancery cert revoke --of-key FILE.pub --cause keyCompromise")

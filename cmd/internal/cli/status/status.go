@@ -37,20 +37,16 @@ func Command() *cobra.Command {
 			"it.",
 		Example: "  chancery status\n  chancery status --json",
 		RunE: func(c *cobra.Command, _ []string) error {
-			raw, err := fetch(c.Context(), &v.API)
+			reply, err := fetch(c.Context(), &v.API)
 			if err != nil {
 				return err
 			}
 
-			var s api.Status
-			if err := json.Unmarshal(raw, &s); err != nil {
-				return fmt.Errorf("reading the server's response: %w", err)
-			}
-			if err := v.Print(c, raw, &s, func(w io.Writer) { show(w, s) }); err != nil {
+			if err := v.Print(c, reply, show); err != nil {
 				return err
 			}
 
-			return verdict(s)
+			return verdict(reply.Value)
 		},
 	}
 
@@ -59,27 +55,29 @@ func Command() *cobra.Command {
 }
 
 // fetch asks for the status. A server without its database cannot check most credentials, and then tells what it tells anyone.
-func fetch(ctx context.Context, r *client.Remote) (raw json.RawMessage, err error) {
-	err = r.Get(ctx, "/api/v1/status", &raw)
+func fetch(ctx context.Context, r *client.Remote) (client.Reply[api.Status], error) {
+	reply, err := r.GetReply(ctx, api.ShowStatus)
 	if refused, ok := errors.AsType[client.StatusError](err); !ok || refused.Status != http.StatusServiceUnavailable {
-		return raw, err
+		return reply, err
 	}
 
-	_, readyErr := r.GetText(ctx, "/readyz")
+	_, readyErr := r.GetBytes(ctx, api.Readiness)
 	unready, ok := errors.AsType[client.StatusError](readyErr)
 	if !ok || unready.Status != http.StatusServiceUnavailable {
-		return nil, err
+		return reply, err
 	}
 
 	first := api.Finding{
 		Job: "server", Check: notReady, Severity: broken, Text: unready.Error(),
 		Cure: "Check the database and the disks, then run on the server: chancery doctor",
 	}
-	return json.Marshal(api.Status{
+	reply.Value = api.Status{
 		State: broken, At: time.Now().UTC().Truncate(time.Second), Ends: []api.End{},
 		Jobs:     []api.Job{{Name: "server", State: broken, Summary: "it cannot check credentials, so it tells only what is public"}},
 		Findings: append([]api.Finding{first}, unready.Findings...),
-	})
+	}
+	reply.JSON, err = json.Marshal(reply.Value)
+	return reply, err
 }
 
 func show(w io.Writer, s api.Status) {

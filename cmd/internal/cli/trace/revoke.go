@@ -2,16 +2,14 @@ package trace
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/cmd/features"
@@ -42,7 +40,7 @@ type revocation struct {
 }
 
 // revokeAll revokes what was found, and searches again until nothing new turns up.
-func (t *tracer) revokeAll(c *cobra.Command, path string, found opsapi.Descendants) error {
+func (t *tracer) revokeAll(c *cobra.Command, search api.Query[opsapi.Descendants], found opsapi.Descendants) error {
 	if err := t.confirm(c, len(found.Descendants)); err != nil {
 		return err
 	}
@@ -51,7 +49,7 @@ func (t *tracer) revokeAll(c *cobra.Command, path string, found opsapi.Descendan
 	for _, d := range features.All() {
 		r.endings = append(r.endings, d.Endings...)
 	}
-	err := r.untilNoneIsLeft(c.Context(), path, found)
+	err := r.untilNoneIsLeft(c.Context(), search, found)
 
 	for _, failure := range r.failures {
 		fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(failure.Error()))
@@ -83,7 +81,7 @@ func (t *tracer) confirm(c *cobra.Command, count int) error {
 	return nil
 }
 
-func (r *revocation) untilNoneIsLeft(ctx context.Context, path string, found opsapi.Descendants) error {
+func (r *revocation) untilNoneIsLeft(ctx context.Context, search api.Query[opsapi.Descendants], found opsapi.Descendants) error {
 	for range maxRounds {
 		fresh := r.untried(found.Descendants)
 		if len(fresh) == 0 {
@@ -93,8 +91,9 @@ func (r *revocation) untilNoneIsLeft(ctx context.Context, path string, found ops
 			return err
 		}
 
-		found = opsapi.Descendants{}
-		if err := r.api.Get(ctx, path, &found); err != nil {
+		var err error
+		found, err = r.api.Get(ctx, search)
+		if err != nil {
 			return fmt.Errorf("looking for what was obtained meanwhile: %w", err)
 		}
 	}
@@ -157,12 +156,12 @@ func (r *revocation) count(what string, refused error) {
 }
 
 func (r *revocation) revokeOne(ctx context.Context, d tracing.Descendant) error {
-	id := url.PathEscape(d.ID)
 	switch d.Kind {
 	case tracing.ServiceAccountKind:
-		return r.api.Post(ctx, "/api/v1/machines/"+id+"/revoke", api.ReasonRequest{Reason: r.reason}, new(json.RawMessage))
+		_, err := r.api.Post(ctx, adminapi.RevokeServiceAccount.For(d.ID), adminapi.MachineRevocation{Reason: r.reason})
+		return err
 	case tracing.RequestKind:
-		return r.cancel(ctx, id)
+		return r.cancel(ctx, d.ID)
 	}
 
 	for _, ending := range r.endings {
@@ -170,32 +169,33 @@ func (r *revocation) revokeOne(ctx context.Context, d tracing.Descendant) error 
 			continue
 		}
 
-		var body any = struct{}{}
+		op := api.Action[any, api.Empty]{Operation: ending.Operation}
 		if ending.Body != nil {
-			body = ending.Body(d.ID, r.reason)
+			_, err := r.api.Post(ctx, op, ending.Body(d.ID, r.reason))
+			return err
 		}
-		return r.api.Post(ctx, strings.ReplaceAll(ending.Path, "{id}", id), body, new(json.RawMessage))
+		_, err := r.api.Post(ctx, op.For(d.ID), any(api.Empty{}))
+		return err
 	}
 	return fmt.Errorf("this version of the command cannot revoke a %s", plaintext.Visible(string(d.Kind)))
 }
 
 // cancel ends a request, unless the revocation of its service account has just done so.
 func (r *revocation) cancel(ctx context.Context, id string) error {
-	err := r.api.Post(ctx, "/api/v1/approvals/"+id+"/cancel", struct{}{}, new(json.RawMessage))
+	_, err := r.api.Post(ctx, adminapi.CancelApproval.For(id), api.Empty{})
 	if !isRefusal(err) {
 		return err
 	}
 
-	var request struct{ State admin.State }
-	if r.api.Get(ctx, "/api/v1/approvals/"+id, &request) == nil && request.State == admin.Cancelled {
+	request, showErr := r.api.Get(ctx, adminapi.ShowApproval.For(id))
+	if showErr == nil && request.State == admin.Cancelled {
 		return nil
 	}
 	return err
 }
 
 func (r *revocation) revokeCertificates(ctx context.Context, serials []string) error {
-	var result api.BulkResult
-	err := r.api.Post(ctx, "/api/v1/revocations", api.BulkRequest{Serials: serials, Reason: ca.PrivilegeWithdrawn.String()}, &result)
+	result, err := r.api.Post(ctx, api.RevokeCertificates, api.BulkRequest{Serials: serials, Reason: ca.PrivilegeWithdrawn.String()})
 	if isRefusal(err) {
 		for _, serial := range serials {
 			r.count("certificate "+serial, err)

@@ -92,11 +92,13 @@ func (t *tracer) run(c *cobra.Command, args []string) error {
 		}
 		query.Set("since", since.UTC().Format(time.RFC3339))
 	}
-	path := "/api/v1/descendants?" + query.Encode()
+	search := opsapi.ListDescendants.Where(query)
 
-	t.view.API.Slow = true
 	var found opsapi.Descendants
-	err := t.view.Show(c, path, &found, func(w io.Writer) { printRows(w, found.Descendants) })
+	err := t.view.Show(c, search, func(w io.Writer, response opsapi.Descendants) {
+		found = response
+		printRows(w, found.Descendants)
+	})
 	if err != nil || t.view.JSON {
 		return err
 	}
@@ -105,7 +107,7 @@ func (t *tracer) run(c *cobra.Command, args []string) error {
 	if !t.revoke {
 		return nil
 	}
-	return t.revokeAll(c, path, found)
+	return t.revokeAll(c, search, found)
 }
 
 // parseSince reads a date, a time with its zone, or a duration that is counted back from now.

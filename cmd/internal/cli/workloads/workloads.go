@@ -13,6 +13,7 @@ import (
 
 	"chancery/admin/adminapi"
 	"chancery/admin/workload"
+	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -33,8 +34,7 @@ func Command() *cobra.Command {
 
 // ReleasedCommands returns those that were released below chancery auth.
 func ReleasedCommands() []*cobra.Command {
-	refusals := RefusalsCommand("workload", "/api/v1/auth/refusals", "Show why logins, tokens and requests to PKI mounts were refused",
-		rbac.ReadMachines)
+	refusals := RefusalsCommand("workload", adminapi.ListRefusals, "Show why logins, tokens and requests to PKI mounts were refused")
 	return []*cobra.Command{listCommand(), refusals, revokeCommand(), tokenCommand()}
 }
 
@@ -52,8 +52,7 @@ func listCommand() *cobra.Command {
 		Example: "  chancery workload list",
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		var all adminapi.Auth
-		return v.Show(c, "/api/v1/auth", &all, func(w io.Writer) {
+		return v.Show(c, adminapi.ListAuth, func(w io.Writer, all adminapi.Auth) {
 			client.Row(w, "PATH", "TYPE", "POLICY", "ROLES", "ISSUER")
 			for _, l := range all.Logins {
 				client.Row(w, "auth/"+l.Path, string(l.Method), policyOf("login", l.Name, l.BuiltIn), strings.Join(l.Roles, ", "), l.Issuer)
@@ -80,7 +79,7 @@ func showCommand() *cobra.Command {
 }
 
 // RefusalsCommand returns the command refusals of a group, which reads them at a path of the API.
-func RefusalsCommand(group, path, short string, needs rbac.Permission) *cobra.Command {
+func RefusalsCommand(group string, op api.Query[adminapi.RefusalList], short string) *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
 		Use: "refusals [ID]", Short: short, Args: cobra.MaximumNArgs(1),
@@ -91,11 +90,10 @@ func RefusalsCommand(group, path, short string, needs rbac.Permission) *cobra.Co
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 1 {
-			return showRefusal(c, &v, path, args[0])
+			return showRefusal(c, &v, op, args[0])
 		}
 
-		var list adminapi.RefusalList
-		return v.Show(c, path, &list, func(w io.Writer) {
+		return v.Show(c, op, func(w io.Writer, list adminapi.RefusalList) {
 			client.Row(w, "TIME", "ID", "PATH", "REQUESTER", "ANSWER")
 			for _, r := range list.Refusals {
 				who := cmp.Or(cmdline.RequesterOrNotation(w, r.Requester), r.Address)
@@ -105,12 +103,12 @@ func RefusalsCommand(group, path, short string, needs rbac.Permission) *cobra.Co
 	}
 
 	v.Flags(c)
-	return command.Needs(c, needs)
+	return command.Needs(c, op.Permission)
 }
 
-func showRefusal(c *cobra.Command, v *client.View, path, id string) error {
-	var list adminapi.RefusalList
-	if err := v.API.Get(c.Context(), path, &list); err != nil {
+func showRefusal(c *cobra.Command, v *client.View, op api.Query[adminapi.RefusalList], id string) error {
+	list, err := v.API.Get(c.Context(), op)
+	if err != nil {
 		return err
 	}
 
@@ -147,8 +145,7 @@ func revokeCommand() *cobra.Command {
 		if reason == "" {
 			return exit.Errorf(exit.Usage, "give --reason; it is recorded in the audit log")
 		}
-		if err := r.Post(c.Context(), "/api/v1/auth/revoke", adminapi.RevokeTokens{Scope: args[0], Reason: reason},
-			&struct{}{}); err != nil {
+		if _, err := r.Post(c.Context(), adminapi.RevokeShortTokens, adminapi.RevokeTokens{Scope: args[0], Reason: reason}); err != nil {
 			return err
 		}
 		_, err := fmt.Fprintf(c.OutOrStdout(), "Any tokens of exactly %s are revoked. It can log in again.\n", plaintext.Visible(args[0]))

@@ -1,0 +1,35 @@
+package client
+
+import (
+	"chancery/api"
+	"chancery/cmd/internal/cli/command"
+	"fmt"
+	"github.com/spf13/cobra"
+	"path"
+)
+
+// ActCommand builds the command for an operation on one named resource that needs no approval. The audit log records it with its
+// reason. The command is named after the last part of the operation's path, and body returns the request for a reason.
+func (r *Remote) ActCommand[In any](op api.Action[In, api.Empty], noun, short string, body func(reason string) In) *cobra.Command {
+	var reason string
+	verb := path.Base(op.Path)
+	c := &cobra.Command{Use: verb + " NAME", Short: short, RunE: func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+		if _, err := r.Post(c.Context(), op.For(name), body(reason)); err != nil {
+			return err
+		}
+
+		_, err = fmt.Fprintf(c.OutOrStdout(), "%s %s: %s done\n", noun, name, verb)
+		return err
+	}}
+
+	r.Flags(c)
+	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
+	return c
+}
+
+// OnlyReason is the body of most operations of [Remote.ActCommand].
+func OnlyReason(reason string) api.ReasonRequest { return api.ReasonRequest{Reason: reason} }
