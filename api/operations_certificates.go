@@ -45,9 +45,9 @@ var (
 	// PreviewCompromise lists the certificates and signatures that a key compromise would affect.
 	PreviewCompromise = Post[RecallRequest, Recall]("/api/v1/revocations/preview", rbac.RevokeCertificates, ReadOnly)
 	// ListBlockedKeys lists the blocked public keys, newest first.
-	ListBlockedKeys = Get[BlockedPage]("/api/v1/blocked-keys", rbac.ReadCertificates)
+	ListBlockedKeys = Get[BlockedPage]("/api/v1/blocked-keys", rbac.ReadCertificates, Unscoped)
 	// BlockKey blocks a public key from being certified.
-	BlockKey = Post[BlockRequest, ChangedKey]("/api/v1/blocked-keys", rbac.RevokeCertificates)
+	BlockKey = Post[BlockRequest, ChangedKey]("/api/v1/blocked-keys", rbac.RevokeCertificates, Unscoped)
 	// UnblockKey unblocks a public key.
-	UnblockKey = Post[ReasonRequest, ChangedKey]("/api/v1/blocked-keys/{key}/unblock", rbac.RevokeCertificates)
+	UnblockKey = Post[ReasonRequest, ChangedKey]("/api/v1/blocked-keys/{key}/unblock", rbac.RevokeCertificates, Unscoped)
 )

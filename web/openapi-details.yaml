@@ -104,7 +104,6 @@ paths:
     post:
       tags: [cfssl]
       operationId: cfsslInfo
-      summary: The certificate of an issuer, as cfssl's clients ask for it
       requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false, properties: {label: {type: string, description: Name of the issuer.}, profile: {type: string}}}}}}
       responses:
         '200': {description: Done., content: {application/json: {schema: {$ref: '#/components/schemas/CfsslAnswer'}}}}
@@ -117,7 +116,6 @@ paths:
     post:
       tags: [cfssl]
       operationId: cfsslSign
-      summary: cfssl sign -remote
       description: Fields that the profile controls are refused unless they are empty.
       parameters: [{$ref: '#/components/parameters/IdempotencyKey'}]
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/CfsslSign'}}}}
@@ -132,7 +130,6 @@ paths:
     post:
       tags: [cfssl]
       operationId: cfsslAuthSign
-      summary: cfssl sign -remote with an auth key
       description: Off unless the configuration has cfssl_auth. The key comes from chancery service-account cfssl-key.
       parameters: [{$ref: '#/components/parameters/IdempotencyKey'}]
       requestBody:
@@ -1163,6 +1160,7 @@ paths:
             schema:
               type: object
               additionalProperties: false
+              x-subset: true
               required: [key, hash, digest]
               properties:
                 key: {type: string}

@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/json/v2"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -119,6 +118,6 @@ func requestOf(a *admin.Approval) api.CertificateRequest {
 
 // accepted answers with a request that waits for the officers, and with the URL at which its requester can follow it.
 func accepted(c web.Context, site web.Site, request api.CertificateRequest) error {
-	c.Response().Header().Set("Location", site.Base+"/api/v1/certificate-requests/"+url.PathEscape(request.ID))
+	c.Response().Header().Set("Location", site.Base+api.ShowCertificateRequest.For(request.ID).Path)
 	return web.WriteJSON(c, http.StatusAccepted, request)
 }

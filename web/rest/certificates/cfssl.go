@@ -2,16 +2,18 @@ package certificates
 
 import (
 	"cmp"
+	"context"
 	"encoding/hex"
 	"encoding/json/v2"
 	"errors"
-	"net/http"
 
 	"github.com/cloudflare/cfssl/auth"
 	"github.com/cloudflare/cfssl/info"
 	"github.com/cloudflare/cfssl/signer"
 
 	"chancery/admin"
+	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/web"
@@ -21,6 +23,15 @@ import (
 // The HTTP API of cfssl (its doc/api), as far as clients need it to have certificates signed: cfssl sign -remote works
 // unchanged. Requests and responses use the types that its clients are built with. Errors are problem documents.
 
+var (
+	// cfsslInfo returns the certificate of an issuer, as cfssl's clients ask for it.
+	cfsslInfo = api.Post[info.Req, cfsslAnswer]("/api/v1/cfssl/info", api.Public, api.Cancellable)
+	// cfsslSign issues a certificate for cfssl sign -remote.
+	cfsslSign = api.Post[cfsslSignRequest, cfsslAnswer]("/api/v1/cfssl/sign", rbac.IssueCertificates)
+	// cfsslAuthSign issues a certificate for cfssl sign -remote with an auth key.
+	cfsslAuthSign = api.Post[auth.AuthenticatedRequest, cfsslAnswer]("/api/v1/cfssl/authsign", api.Public)
+)
+
 // cfsslAnswer is the envelope of every response.
 type cfsslAnswer struct {
 	Success  bool     `json:"success"`
@@ -29,28 +40,22 @@ type cfsslAnswer struct {
 	Messages []string `json:"messages"`
 }
 
-func cfsslOK(c web.Context, result any) error {
-	return web.WriteJSON(c, http.StatusOK, cfsslAnswer{Success: true, Result: result, Errors: []string{}, Messages: []string{}})
+func cfsslOK(result any) cfsslAnswer {
+	return cfsslAnswer{Success: true, Result: result, Errors: []string{}, Messages: []string{}}
 }
 
-// cfsslInfo handles POST /api/v1/cfssl/info.
-func (s *Issuance) cfsslInfo(c web.Context) error {
-	var body info.Req // its label is the issuer's name
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-
+func (s *Issuance) cfsslInfo(ctx context.Context, _ web.Context, body info.Req) (none cfsslAnswer, _ error) {
 	der, err := s.Registry.IssuerCertificate(body.Label)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	answer := info.Resp{Certificate: web.PEMText(der)}
-	if p, err := s.Registry.Profile(c.Request().Context(), cmp.Or(body.Profile, cfsslProfile)); err == nil {
+	if p, err := s.Registry.Profile(ctx, cmp.Or(body.Profile, cfsslProfile)); err == nil {
 		answer.Usage, answer.ExpiryString = p.CFSSL()
 	}
 
-	return cfsslOK(c, answer)
+	return cfsslOK(answer), nil
 }
 
 // cfsslProfile is the profile for clients that name none.
@@ -82,24 +87,19 @@ func (r *cfsslSignRequest) memberOfProfile() string {
 	return ""
 }
 
-// cfsslSign handles POST /api/v1/cfssl/sign.
-func (s *Issuance) cfsslSign(c web.Context) error {
-	var body cfsslSignRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
-	return s.cfsslIssue(c, web.Principal(c), body)
+func (s *Issuance) cfsslSign(ctx context.Context, c web.Context, body cfsslSignRequest) (cfsslAnswer, error) {
+	return s.cfsslIssue(ctx, c, web.Principal(c), body)
 }
 
-func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, body cfsslSignRequest) error {
+func (s *Issuance) cfsslIssue(ctx context.Context, c web.Context, who admin.Principal, body cfsslSignRequest) (none cfsslAnswer, _ error) {
 	by := admin.Caller{Principal: who, Address: web.ClientAddress(c)}
-	order, err := s.RA.NewOrder(c.Request().Context(), by, cmp.Or(body.Profile, cfsslProfile), body.Label)
+	order, err := s.RA.NewOrder(ctx, by, cmp.Or(body.Profile, cfsslProfile), body.Label)
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	if m := body.memberOfProfile(); m != "" {
-		return problem.New(problem.BadProfile, "%s is set by the profile here; leave it out, or have the profile changed", m).
+		return none, problem.New(problem.BadProfile, "%s is set by the profile here; leave it out, or have the profile changed", m).
 			At("/"+m, "")
 	}
 
@@ -109,7 +109,7 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, body cfsslSign
 		Evidence:  audit.Evidence{{Name: "request", Value: "cfssl sign by " + who.Actor()}},
 	}
 	if r.CSR, err = web.ReadCSR(body.Request); err != nil {
-		return err
+		return none, err
 	}
 
 	hosts := body.Hosts
@@ -118,27 +118,24 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, body cfsslSign
 	}
 
 	if r.Choices.Names, err = ca.ReadNames(hosts); err != nil {
-		return err
+		return none, err
 	}
 	r.Choices.ReplaceNames = len(hosts) > 0
 
 	key, err := web.IdempotencyKey(c)
 	if err != nil {
-		return err
+		return none, err
 	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
 
 	issued, err := order.Issue(ctx, r, key)
 	if err != nil {
-		return err
+		return none, err
 	}
 
-	return cfsslOK(c, struct { // cfssl's own server makes a map here
+	return cfsslOK(struct { // cfssl's own server makes a map here
 		Certificate string   `json:"certificate"`
 		LeftOut     []string `json:"left_out,omitempty"`
-	}{web.PEMText(issued.DER), issued.LeftOut(r.CSR).Texts()})
+	}{web.PEMText(issued.DER), issued.LeftOut(r.CSR).Texts()}), nil
 }
 
 // cfsslVerifies reports whether a request was authenticated with a key, as cfssl's own server decides.
@@ -147,34 +144,30 @@ func cfsslVerifies(key []byte, r *auth.AuthenticatedRequest) bool {
 	return err == nil && standard.Verify(r)
 }
 
-// cfsslAuthSign handles POST /api/v1/cfssl/authsign: the client's auth_key comes from an API token.
+// cfsslAuthSign handles a request whose auth_key comes from an API token.
 //
 // A captured request can be replayed for as long as its token is valid. It yields a certificate for the same key and names.
-func (s *Issuance) cfsslAuthSign(c web.Context) error {
-	var body auth.AuthenticatedRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+func (s *Issuance) cfsslAuthSign(ctx context.Context, c web.Context, body auth.AuthenticatedRequest) (none cfsslAnswer, _ error) {
 	if !s.CfsslAuth {
-		return problem.New(problem.Unauthorized,
+		return none, problem.New(problem.Unauthorized,
 			"this server does not accept cfssl auth keys: its administrator can set cfssl_auth; "+
 				"programs that can present a client certificate use the admin listener")
 	}
 
-	who, err := s.Machines.ByMACKey(c.Request().Context(), func(key []byte) bool { return cfsslVerifies(key, &body) })
+	who, err := s.Machines.ByMACKey(ctx, func(key []byte) bool { return cfsslVerifies(key, &body) })
 	if errors.Is(err, admin.ErrUnknownMachine) {
-		return problem.New(problem.Unauthorized, "the auth key gives no access here; chancery service-account cfssl-key shows the "+
+		return none, problem.New(problem.Unauthorized, "the auth key gives no access here; chancery service-account cfssl-key shows the "+
 			"key for a token").
 			At("/token", "")
 	}
 	if err != nil {
-		return err
+		return none, err
 	}
 
 	var in cfsslSignRequest
 	if err := json.Unmarshal(body.Request, &in, json.RejectUnknownMembers(true)); err != nil {
-		return web.ExplainJSON(err, &in)
+		return none, web.ExplainJSON(err, &in)
 	}
 
-	return s.cfsslIssue(c, who, in)
+	return s.cfsslIssue(ctx, c, who, in)
 }

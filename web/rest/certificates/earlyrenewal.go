@@ -1,7 +1,7 @@
 package certificates
 
 import (
-	"net/http"
+	"context"
 	"strings"
 	"time"
 
@@ -23,25 +23,19 @@ type EarlyRenewal struct {
 // Routes implements [web.Face].
 func (s *EarlyRenewal) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/api/v1/renewals", rbac.RevokeCertificates, s.renewEarly).EvenIfOff(), // it is a step of every rotation of a CA
+		web.Action(api.RenewEarly, s.renewEarly).EvenIfOff(), // it is a step of every rotation of a CA
 	}
 }
 
-// renewEarly handles POST /api/v1/renewals: it tells ACME clients to renew earlier than usual (RFC 9773 §4.2). It is safe to
+// renewEarly handles [api.RenewEarly]: it tells ACME clients to renew earlier than usual (RFC 9773 §4.2). It is safe to
 // repeat.
-func (s *EarlyRenewal) renewEarly(c web.Context) error {
-	var body api.RenewalsRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+func (s *EarlyRenewal) renewEarly(ctx context.Context, c web.Context, body api.RenewalsRequest) (api.RenewalsResult, error) {
 	body.Query = strings.TrimSpace(body.Query) // otherwise a blank query next to serials would match everything
 
 	if !exactlyOne(len(body.Serials) > 0, body.Query != "", body.Issuer != "") || len(body.Serials) > web.MaxSerials {
-		return problem.New(problem.BadParameter, "give one of serials, 1 to %d, query and issuer", web.MaxSerials).At("/serials", "")
+		return api.RenewalsResult{}, problem.New(problem.BadParameter, "give one of serials, 1 to %d, query and issuer", web.MaxSerials).
+			At("/serials", "")
 	}
-
-	ctx, cancel := web.DetachSlow(c)
-	defer cancel()
 
 	var next ra.Batches
 	var err error
@@ -56,18 +50,19 @@ func (s *EarlyRenewal) renewEarly(c web.Context) error {
 		next, err = s.RA.RenewableBySerial(ctx, web.Principal(c), body.Serials)
 	}
 	if err != nil {
-		return err
+		return api.RenewalsResult{}, err
 	}
 
 	if body.Waves != 0 && body.Issuer == "" {
-		return problem.New(problem.BadParameter, "waves apply to all certificates of an issuer; leave it out, or name the issuer").
+		return api.RenewalsResult{}, problem.New(problem.BadParameter,
+			"waves apply to all certificates of an issuer; leave it out, or name the issuer").
 			At("/waves", "")
 	}
 
 	n, err := s.Office.RenewEarly(ctx, renewal.Window{Start: body.Start, End: body.End, Why: body.Explanation, Waves: body.Waves},
 		web.Requester(c), body.Issuer, next)
 	if err != nil {
-		return err
+		return api.RenewalsResult{}, err
 	}
 
 	out := api.RenewalsResult{}
@@ -75,5 +70,5 @@ func (s *EarlyRenewal) renewEarly(c web.Context) error {
 		out.Certificates = &n
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }

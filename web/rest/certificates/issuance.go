@@ -1,11 +1,10 @@
 package certificates
 
 import (
+	"context"
 	"net/http"
-	"net/url"
 
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ops/ra"
@@ -27,26 +26,21 @@ type Issuance struct {
 func (s *Issuance) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Post("/api/v1/certificates", rbac.IssueCertificates, s.issue),
-		web.Post("/api/v1/renew", api.Public, s.renew).At(web.DoorAdmin),
-		web.Post("/api/v1/cfssl/info", api.Public, s.cfsslInfo),
-		web.Post("/api/v1/cfssl/sign", rbac.IssueCertificates, s.cfsslSign),
-		web.Post("/api/v1/cfssl/authsign", api.Public, s.cfsslAuthSign),
-		web.Get("/api/v1/certificate-requests/{id}", rbac.IssueCertificates, s.certificateRequest),
+		web.CustomResponse(api.IssueCertificate, s.issue),
+		web.CustomResponse(api.RenewCertificate, s.renew).At(web.DoorAdmin),
+		web.Action(cfsslInfo, s.cfsslInfo),
+		web.Action(cfsslSign, s.cfsslSign),
+		web.Action(cfsslAuthSign, s.cfsslAuthSign),
+		web.Query(api.ShowCertificateRequest, s.certificateRequest),
 	}
 }
 
-// issue handles POST /api/v1/certificates.
-func (s *Issuance) issue(c web.Context) error {
-	var body api.IssueRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+func (s *Issuance) issue(ctx context.Context, c web.Context, body api.IssueRequest) error {
 	if body.Profile == "" {
 		return problem.New(problem.BadProfile, "profile is missing; e.g. tls-server; chancery profile list shows all").At("/profile", "")
 	}
 
-	order, err := s.RA.NewOrder(c.Request().Context(), web.Caller(c), body.Profile, body.Issuer)
+	order, err := s.RA.NewOrder(ctx, web.Caller(c), body.Profile, body.Issuer)
 	if err != nil {
 		return err
 	}
@@ -65,9 +59,6 @@ func (s *Issuance) issue(c web.Context) error {
 	if err != nil {
 		return err
 	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
 
 	evidence := audit.Evidence{{Name: "request", Value: "POST /api/v1/certificates by " + web.Requester(c)}}
 	issued, err := order.IssueOrRequest(ctx, ca.Request{
@@ -97,15 +88,15 @@ func (s *Issuance) created(c web.Context, csr []byte, issued *ca.Certificate) er
 	out.LeftOut = left.Texts()
 	out.Warnings = append(out.Warnings, left.Warnings(issued.Profile)...)
 
-	c.Response().Header().Set("Location", s.site.Base+"/api/v1/certificates/"+url.PathEscape(issued.Serial))
+	c.Response().Header().Set("Location", s.site.Base+api.ShowCertificate.For(issued.Serial).Path)
 	return web.WriteJSON(c, http.StatusCreated, out)
 }
 
-// certificateRequest handles GET /api/v1/certificate-requests/{id}, for the requester.
-func (s *Issuance) certificateRequest(c web.Context) error {
-	a, err := s.RA.OwnRequest(c.Request().Context(), web.Principal(c), web.Param(c, "id", ""))
+// certificateRequest handles [api.ShowCertificateRequest], for the requester.
+func (s *Issuance) certificateRequest(ctx context.Context, c web.Context) (api.CertificateRequest, error) {
+	a, err := s.RA.OwnRequest(ctx, web.Principal(c), c.Param("id"))
 	if err != nil {
-		return err
+		return api.CertificateRequest{}, err
 	}
-	return web.WriteJSON(c, http.StatusOK, requestOf(a))
+	return requestOf(a), nil
 }

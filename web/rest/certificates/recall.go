@@ -2,9 +2,9 @@ package certificates
 
 import (
 	"cmp"
+	"context"
 	"encoding/hex"
 	"errors"
-	"net/http"
 	"time"
 
 	"chancery/api"
@@ -31,22 +31,18 @@ func readSince(since *time.Time, reason ca.Reason) (time.Time, error) {
 	return *since, revocation.CheckSince(reason, *since, time.Now())
 }
 
-// preview handles POST /api/v1/revocations/preview, which changes nothing.
-func (s *Revocation) preview(c web.Context) error {
-	var body api.RecallRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+// preview handles [api.PreviewCompromise], which changes nothing.
+func (s *Revocation) preview(ctx context.Context, c web.Context, body api.RecallRequest) (api.Recall, error) {
 	if err := checkSelection(body); err != nil {
-		return err
+		return api.Recall{}, err
 	}
 	if body.Limit < 0 || body.Limit > recall.MaxListed {
-		return problem.New(problem.BadParameter, "limit must be 1 to %d", recall.MaxListed).At("/limit", "")
+		return api.Recall{}, problem.New(problem.BadParameter, "limit must be 1 to %d", recall.MaxListed).At("/limit", "")
 	}
 
 	since, err := readSince(body.Since, ca.KeyCompromise)
 	if err != nil {
-		return err
+		return api.Recall{}, err
 	}
 
 	ctx, stop := web.UntilHangUp(c)
@@ -57,10 +53,10 @@ func (s *Revocation) preview(c web.Context) error {
 		Request: recall.Request{KeyName: body.KeyName, Except: body.Except, Since: since, Limit: cmp.Or(body.Limit, defaultListed)},
 	})
 	if errors.Is(err, recall.ErrName) {
-		return problem.New(problem.BadParameter, "%s", err.Error()).At("/key_name", "")
+		return api.Recall{}, problem.New(problem.BadParameter, "%s", err.Error()).At("/key_name", "")
 	}
 	if err != nil {
-		return err
+		return api.Recall{}, err
 	}
 
 	out := recallOf(found.Preview)
@@ -74,7 +70,7 @@ func (s *Revocation) preview(c web.Context) error {
 			out.OtherVersions = append(out.OtherVersions, versionOf(v))
 		}
 	}
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 // checkSelection checks that a preview names its keys in one way.

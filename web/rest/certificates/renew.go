@@ -1,6 +1,7 @@
 package certificates
 
 import (
+	"context"
 	"errors"
 
 	"chancery/api"
@@ -11,13 +12,9 @@ import (
 	"chancery/web/problem"
 )
 
-// renew handles POST /api/v1/renew, on the admin listener: a client that presents a currently valid certificate from this CA
+// renew handles [api.RenewCertificate], on the admin listener: a client that presents a currently valid certificate from this CA
 // gets another one under the same profile: for the same names, the same subject and at most the same lifetime.
-func (s *Issuance) renew(c web.Context) error {
-	var body api.RenewRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+func (s *Issuance) renew(ctx context.Context, c web.Context, body api.RenewRequest) error {
 	csr, err := web.ReadCSR(body.CSR)
 	if err != nil {
 		return err
@@ -33,9 +30,6 @@ func (s *Issuance) renew(c web.Context) error {
 	if err != nil {
 		return err
 	}
-
-	ctx, cancel := web.Detach(c)
-	defer cancel()
 
 	issued, err := s.RA.Renew(ctx, ra.Renewal{Certificate: cert.Raw, CSR: csr, Address: web.ClientAddress(c), IdempotencyKey: key})
 	if denied, ok := errors.AsType[*credential.Denial](err); ok {

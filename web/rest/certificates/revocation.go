@@ -30,14 +30,14 @@ type Revocation struct {
 func (s *Revocation) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Post("/api/v1/certificates/{serial}/revoke", rbac.RevokeCertificates, s.revoke),
-		web.Post("/api/v1/certificates/{serial}/release", rbac.RevokeCertificates, s.release),
-		web.Post("/api/v1/revocations", rbac.RevokeCertificates, s.revokeMany),
-		web.Post("/api/v1/revocations/preview", rbac.RevokeCertificates, s.preview),
+		web.Custom(api.RevokeCertificate.Operation, s.revoke),
+		web.Custom(api.ReleaseCertificate.Operation, s.release),
+		web.CustomResponse(api.RevokeCertificates, s.revokeMany),
+		web.Action(api.PreviewCompromise, s.preview),
 	}
 }
 
-// revoke handles POST /api/v1/certificates/{serial}/revoke. A second revocation answers with the first one's date and reason,
+// revoke handles [api.RevokeCertificate]. A second revocation answers with the first one's date and reason,
 // so that a client may repeat a request whose response it lost.
 func (s *Revocation) revoke(c web.Context) error {
 	var body api.RevokeRequest
@@ -52,7 +52,7 @@ func (s *Revocation) revoke(c web.Context) error {
 	ctx, cancel := web.Detach(c)
 	defer cancel()
 
-	cert, byFile, err := s.RA.Identify(ctx, web.Principal(c), web.Param(c, "serial", ""), body.Certificate)
+	cert, byFile, err := s.RA.Identify(ctx, web.Principal(c), c.Param("serial"), body.Certificate)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (s *Revocation) revoke(c web.Context) error {
 // certificate, that refusal comes before any complaint about the body.
 func (s *Revocation) readBody(c web.Context, body any) error {
 	if by := web.Principal(c); !by.May(rbac.RevokeCertificates, rbac.Resource{}) {
-		cert, err := s.RA.Find(c.Request().Context(), by, web.Param(c, "serial", ""))
+		cert, err := s.RA.Find(c.Request().Context(), by, c.Param("serial"))
 		identified := err == nil && cert.Unique() == nil && len(cert.DER) > 0
 		if identified && !by.May(rbac.RevokeCertificates, cert.Resource()) {
 			return web.Forbidden(by, rbac.RevokeCertificates)
@@ -99,7 +99,6 @@ func withOutcome(err error, sameKey []api.Summary, already bool) error {
 	return fmt.Errorf("%w: %w", &p, err) // the log and the readiness check need the cause
 }
 
-// release handles POST /api/v1/certificates/{serial}/release.
 func (s *Revocation) release(c web.Context) error {
 	if err := s.readBody(c, &struct{}{}); err != nil {
 		return err
@@ -108,7 +107,7 @@ func (s *Revocation) release(c web.Context) error {
 	ctx, cancel := web.Detach(c)
 	defer cancel()
 
-	cert, err := s.RA.FindToRevoke(ctx, web.Principal(c), web.Param(c, "serial", ""))
+	cert, err := s.RA.FindToRevoke(ctx, web.Principal(c), c.Param("serial"))
 	if err != nil {
 		return err
 	}
@@ -122,12 +121,8 @@ func (s *Revocation) release(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, certificateOf(cert))
 }
 
-// revokeMany handles POST /api/v1/revocations. It is safe to repeat.
-func (s *Revocation) revokeMany(c web.Context) error {
-	var body api.BulkRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
+// revokeMany handles [api.RevokeCertificates]. It is safe to repeat.
+func (s *Revocation) revokeMany(ctx context.Context, c web.Context, body api.BulkRequest) error {
 	if body.Key != "" { // the service checks this too, but the refusal comes before any complaint about the other members
 		if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{}); err != nil {
 			return err
@@ -143,9 +138,6 @@ func (s *Revocation) revokeMany(c web.Context) error {
 	if !exactlyOne(len(body.Serials) > 0, body.Key != "", query != "") || len(body.Serials) > web.MaxSerials {
 		return problem.New(problem.BadParameter, "give one of serials, 1 to %d, key and query", web.MaxSerials).At("/serials", "")
 	}
-
-	ctx, cancel := web.DetachSlow(c) // a key may have many certificates
-	defer cancel()
 
 	var outcome ra.BulkOutcome
 	switch {

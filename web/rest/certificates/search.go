@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
@@ -38,45 +37,40 @@ type Search struct {
 func (s *Search) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Get("/api/v1/certificates", rbac.ReadCertificates, s.list),
-		web.Get("/api/v1/certificates/{serial}", rbac.ReadCertificates, s.show),
-		web.Get("/api/v1/certificates/{serial}/evidence", rbac.ReadCertificates, s.evidence),
-		web.Get("/api/v1/certificates.csv", rbac.ReadCertificates, s.exportCSV),
-		web.Get("/api/v1/certificates.jsonl", rbac.ReadCertificates, s.exportJSONL),
-		web.Get("/api/v1/certificates/expiry", rbac.ReadCertificates, s.expiry),
-		web.Get("/api/v1/certificates/{serial}/certificate.pem", rbac.ReadCertificates,
-			s.download("application/pem-certificate-chain", ".pem", asPEM)),
-		web.Get("/api/v1/certificates/{serial}/certificate.der", rbac.ReadCertificates,
-			s.download("application/pkix-cert", ".cer", asDER)),
-		web.Get("/api/v1/certificates/{serial}/certificate.p7c", rbac.ReadCertificates,
-			s.download("application/pkcs7-mime; smime-type=certs-only", ".p7c", asPKCS7)),
+		web.Query(api.ListCertificates, s.list),
+		web.Query(api.ShowCertificate, s.show),
+		web.Query(api.ShowEvidence, s.evidence),
+		web.Custom(api.ExportCertificatesCSV.Operation, s.exportCSV),
+		web.Custom(api.ExportCertificatesJSONL.Operation, s.exportJSONL),
+		web.Query(api.CountExpiry, s.expiry),
+		web.Custom(api.CertificatePEM.Operation, s.download("application/pem-certificate-chain", ".pem", asPEM)),
+		web.Custom(api.CertificateDER.Operation, s.download("application/pkix-cert", ".cer", asDER)),
+		web.Custom(api.CertificatePKCS7.Operation, s.download("application/pkcs7-mime; smime-type=certs-only", ".p7c", asPKCS7)),
 	}
 }
 
-// show handles GET /api/v1/certificates/{serial}.
-func (s *Search) show(c web.Context) error {
-	found, err := s.RA.Find(c.Request().Context(), web.Principal(c), web.Param(c, "serial", ""))
+func (s *Search) show(ctx context.Context, c web.Context) (api.CertificateDetail, error) {
+	found, err := s.RA.Find(ctx, web.Principal(c), c.Param("serial"))
 	if err != nil {
-		return err
+		return api.CertificateDetail{}, err
 	}
 	out := certificateOf(found)
-	if out.Renewal, err = s.renewal(c.Request().Context(), c, found); err != nil {
-		return err
+	if out.Renewal, err = s.renewal(ctx, c, found); err != nil {
+		return api.CertificateDetail{}, err
 	}
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// evidence handles GET /api/v1/certificates/{serial}/evidence: what the decision to issue is based on.
-func (s *Search) evidence(c web.Context) error {
-	ctx := c.Request().Context()
-	found, err := s.RA.Find(ctx, web.Principal(c), web.Param(c, "serial", ""))
+// evidence handles [api.ShowEvidence]: what the decision to issue is based on.
+func (s *Search) evidence(ctx context.Context, c web.Context) (api.Evidence, error) {
+	found, err := s.RA.Find(ctx, web.Principal(c), c.Param("serial"))
 	if err != nil {
-		return err
+		return api.Evidence{}, err
 	}
 
 	facts, err := s.Inventory.Evidence(ctx, found)
 	if err != nil {
-		return err
+		return api.Evidence{}, err
 	}
 
 	out := api.Evidence{Facts: []api.Fact{}}
@@ -84,18 +78,18 @@ func (s *Search) evidence(c web.Context) error {
 		out.Facts = append(out.Facts, api.Fact{Name: f.Name, Value: f.Value})
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
-// list handles GET /api/v1/certificates: keyset pages, by default newest first (RFC 8288 for the link).
-func (s *Search) list(c web.Context) error {
+// list handles [api.ListCertificates]: keyset pages, by default newest first (RFC 8288 for the link).
+func (s *Search) list(ctx context.Context, c web.Context) (api.CertificatePage, error) {
 	q, search, err := readQuery(c, "limit", "before", "name", "q", "sort")
 	if err != nil {
-		return err
+		return api.CertificatePage{}, err
 	}
-	found, err := s.page(c.Request().Context(), q, catalog.Order(search.Get("sort")))
+	found, err := s.page(ctx, q, catalog.Order(search.Get("sort")))
 	if err != nil {
-		return err
+		return api.CertificatePage{}, err
 	}
 
 	p := api.CertificatePage{Certificates: []api.Summary{}}
@@ -106,11 +100,11 @@ func (s *Search) list(c web.Context) error {
 	if found.Next != 0 {
 		search.Set("limit", strconv.Itoa(q.Limit))
 		search.Set("before", strconv.FormatInt(found.Next, 10))
-		p.Next = s.site.Base + "/api/v1/certificates?" + search.Encode()
+		p.Next = s.site.Base + api.ListCertificates.Where(search).Path
 		c.Response().Header().Set("Link", "<"+p.Next+`>; rel="next"`)
 	}
 
-	return web.WriteJSON(c, http.StatusOK, p)
+	return p, nil
 }
 
 func (s *Search) page(ctx context.Context, q ca.Query, order catalog.Order) (ca.Page, error) {
@@ -208,7 +202,6 @@ func (s *Search) export(c web.Context, kind, file string) (ca.Query, error) {
 	return q, nil
 }
 
-// exportJSONL handles GET /api/v1/certificates.jsonl.
 func (s *Search) exportJSONL(c web.Context) error {
 	q, err := s.export(c, "application/jsonl", "certificates.jsonl")
 	if err != nil || c.Request().Method == http.MethodHead {
@@ -224,7 +217,7 @@ func (s *Search) exportJSONL(c web.Context) error {
 	})
 }
 
-// exportCSV handles GET /api/v1/certificates.csv (RFC 4180).
+// exportCSV handles [api.ExportCertificatesCSV] (RFC 4180).
 func (s *Search) exportCSV(c web.Context) error {
 	q, err := s.export(c, "text/csv; charset=utf-8; header=present", "certificates.csv")
 	if err != nil || c.Request().Method == http.MethodHead {
@@ -240,28 +233,27 @@ func (s *Search) exportCSV(c web.Context) error {
 // maxDays bounds the days that are counted in one response.
 const maxDays = 400
 
-// expiry handles GET /api/v1/certificates/expiry.
-func (s *Search) expiry(c web.Context) error {
+func (s *Search) expiry(ctx context.Context, c web.Context) (api.Expiry, error) {
 	days, by := 90, "week"
 	for key, vs := range c.QueryParams() {
 		var err error
 		switch {
 		case key == "days" && len(vs) == 1:
 			if days, err = strconv.Atoi(vs[0]); err != nil || days < 1 || days > maxDays {
-				return problem.New(problem.BadParameter, "days must be a number from 1 to %d", maxDays).At("", key)
+				return api.Expiry{}, problem.New(problem.BadParameter, "days must be a number from 1 to %d", maxDays).At("", key)
 			}
 		case key == "by" && len(vs) == 1 && (vs[0] == "day" || vs[0] == "week"):
 			by = vs[0]
 		default:
-			return problem.New(problem.BadParameter, "%s cannot be read; allowed, each once: days=1 to %d, by=day or by=week",
+			return api.Expiry{}, problem.New(problem.BadParameter, "%s cannot be read; allowed, each once: days=1 to %d, by=day or by=week",
 				problem.Quote(key), maxDays).At("", refusal.Clip(key))
 		}
 	}
 
 	from := time.Now().UTC().Truncate(24 * time.Hour)
-	counts, err := s.Inventory.Expiry(c.Request().Context(), from, from.AddDate(0, 0, days), ca.Readable(web.Principal(c)))
+	counts, err := s.Inventory.Expiry(ctx, from, from.AddDate(0, 0, days), ca.Readable(web.Principal(c)))
 	if err != nil {
-		return err
+		return api.Expiry{}, err
 	}
 
 	out := api.Expiry{By: by, Expiry: []api.ExpiryRow{}}
@@ -281,13 +273,13 @@ func (s *Search) expiry(c web.Context) error {
 		out.Expiry[i].Renewed += n.Renewed
 	}
 
-	return web.WriteJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 // download sends a certificate as a file in the given format.
 func (s *Search) download(kind, suffix string, make func(*ca.Certificate) ([]byte, error)) web.Handler {
 	return func(c web.Context) error {
-		found, err := s.RA.Find(c.Request().Context(), web.Principal(c), web.Param(c, "serial", ""))
+		found, err := s.RA.Find(c.Request().Context(), web.Principal(c), c.Param("serial"))
 		if err != nil {
 			return err
 		}
