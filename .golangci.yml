@@ -16,6 +16,8 @@ linters:
         # The client has gone, and nobody else is interested.
         - (net/http.ResponseWriter).Write
         - io.WriteString(net/http.ResponseWriter)
+        # As with fmt.Fprintf, a command checks only the output that is its result.
+        - chancery/internal/plaintext.Printf
         # Deferred cleanup that the end of the transaction or process does anyway.
         - (*database/sql.Tx).Rollback
         - (*github.com/miekg/pkcs11.Ctx).Finalize
@@ -23,6 +25,10 @@ linters:
       forbid:
         - pattern: '^http\.(DefaultClient|Get|Head|Post|PostForm)$'
           msg: it never gives up, and tests share its connections. In tests use await.Client
+    govet:
+      settings:
+        printf:
+          funcs: [chancery/internal/plaintext.Printf]
     misspell:
       ignore-rules: [aproval, nmae] # input of the tests of misspelt members
     nolintlint:

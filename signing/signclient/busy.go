@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"chancery/internal/plaintext"
 )
 
 // eraseLine returns to the start of a terminal's line and clears it (EL, ECMA-48 §8.3.41).
@@ -58,11 +60,11 @@ func showLine(c *cobra.Command, line func() string) (end func()) {
 			select {
 			case <-stop:
 				if shown {
-					fmt.Fprint(f, eraseLine)
+					plaintext.Printf(f, "%s", plaintext.Verbatim(eraseLine))
 				}
 				return
 			case <-tick.C:
-				fmt.Fprint(f, eraseLine+line())
+				plaintext.Printf(f, "%s", plaintext.Verbatim(eraseLine+line()))
 			}
 		}
 	}()

@@ -138,7 +138,7 @@ func (k *key) explain(w io.Writer) error {
 	say(len(lines) == 1, "Anyone with the permission may sign; there are no other conditions.")
 
 	for _, line := range lines {
-		if _, err := fmt.Fprintln(w, visible(line)); err != nil {
+		if err := plaintext.Printf(w, "%s\n", line); err != nil {
 			return err
 		}
 	}

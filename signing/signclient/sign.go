@@ -102,8 +102,7 @@ func (s *session) runOne(ctx context.Context) error {
 	}
 
 	r := one.result
-	_, err := fmt.Fprintf(report, "%s (%s), ledger entry %d, proof: %s\n", r.File, r.Format, r.Entry, visible(r.ProofURL))
-	return err
+	return plaintext.Printf(report, "%s (%s), ledger entry %d, proof: %s\n", r.File, r.Format, r.Entry, r.ProofURL)
 }
 
 func (s *session) reportDryRun(one *outcome) error {
@@ -113,9 +112,8 @@ func (s *session) reportDryRun(one *outcome) error {
 		return plaintext.PrintJSON(s.cmd.OutOrStdout(), verdict)
 	}
 
-	_, err := fmt.Fprintf(s.cmd.OutOrStdout(), "Key %s would sign %s as %s, %s. Nothing was signed.\n",
+	return plaintext.Printf(s.cmd.OutOrStdout(), "Key %s would sign %s as %s, %s. Nothing was signed.\n",
 		s.options.key, one.path, one.result.Format, s.key.Policy.condition())
-	return err
 }
 
 // source is an open file that is to be signed.
@@ -315,5 +313,5 @@ func (s *session) warn(format string, args ...any) {
 	if _, ok := terminalOf(s.cmd); ok {
 		line = eraseLine + line
 	}
-	fmt.Fprint(s.cmd.ErrOrStderr(), line)
+	plaintext.Printf(s.cmd.ErrOrStderr(), "%s", plaintext.Verbatim(line))
 }

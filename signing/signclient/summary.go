@@ -77,13 +77,13 @@ func (s *session) report(sum summary) error {
 
 	out := bufio.NewWriter(s.cmd.OutOrStdout())
 	for _, r := range sum.Files {
-		fmt.Fprintln(out, r.line())
+		plaintext.Printf(out, "%s\n", r.line())
 		for _, inner := range r.Inside {
-			fmt.Fprintln(out, "  "+inner.line())
+			plaintext.Printf(out, "  %s\n", inner.line())
 		}
 	}
 
-	fmt.Fprintln(out, sum.totals(s.key.Policy))
+	plaintext.Printf(out, "%s\n", sum.totals(s.key.Policy))
 	return out.Flush()
 }
 

@@ -110,7 +110,7 @@ func (v *verifyOptions) run(c *cobra.Command) error {
 			continue
 		}
 		if s.Foreign {
-			fmt.Fprintf(c.OutOrStdout(), "NOTE: %s is %s\n", v.path, visible(foreignNote(s)))
+			plaintext.Printf(c.OutOrStdout(), "NOTE: %s is %s\n", v.path, foreignNote(s))
 			printNotes(c.OutOrStdout(), s)
 			continue
 		}
@@ -123,7 +123,7 @@ func (v *verifyOptions) run(c *cobra.Command) error {
 			at += ", as " + visible(s.StampedBy) + " says"
 		}
 
-		fmt.Fprintf(c.OutOrStdout(), "OK: %s signed by %s%s\n", v.path, visible(s.Signer), at)
+		plaintext.Printf(c.OutOrStdout(), "OK: %s signed by %s%s\n", v.path, s.Signer, at)
 		printNotes(c.OutOrStdout(), s)
 	}
 
@@ -132,7 +132,7 @@ func (v *verifyOptions) run(c *cobra.Command) error {
 
 func printNotes(w io.Writer, s trust.Verdict) {
 	for _, note := range s.Notes {
-		fmt.Fprintf(w, "    %s\n", visible(note))
+		plaintext.Printf(w, "    %s\n", note)
 	}
 }
 

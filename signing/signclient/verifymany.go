@@ -219,7 +219,7 @@ func (m *manyVerifier) record(file verifiedFile) {
 
 func (f verifiedFile) printLine(w io.Writer) {
 	if !f.Valid {
-		fmt.Fprintf(w, "FAILED: %s: %s\n", visible(f.File), visible(f.Problem))
+		plaintext.Printf(w, "FAILED: %s: %s\n", f.File, f.Problem)
 		return
 	}
 
@@ -237,7 +237,7 @@ func (f verifiedFile) printLine(w io.Writer) {
 	if len(notes) > 0 {
 		line += " (" + strings.Join(notes, "; ") + ")"
 	}
-	fmt.Fprintf(w, "OK: %s\n", visible(line))
+	plaintext.Printf(w, "OK: %s\n", line)
 }
 
 // finish prints the summary, and returns the error that sets the exit code.
@@ -249,7 +249,7 @@ func (m *manyVerifier) finish() error {
 	if m.options.asJSON {
 		err = plaintext.PrintJSON(m.command.OutOrStdout(), sum)
 	} else {
-		_, err = fmt.Fprintf(m.command.OutOrStdout(), "%d verified, %d failed, %d passed over\n",
+		err = plaintext.Printf(m.command.OutOrStdout(), "%d verified, %d failed, %d passed over\n",
 			sum.Verified, sum.Failed, len(sum.PassedOver))
 	}
 

@@ -1,6 +1,7 @@
 package structure_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -19,6 +20,19 @@ func TestCommandsPrintJSONAndCSVWithoutDirectionControls(t *testing.T) {
 		}
 		if strings.Contains(text, "csv.NewWriter(") && !strings.Contains(text, "plaintext.Cell(") {
 			t.Errorf("%s writes CSV without plaintext.Cell", name)
+		}
+	})
+}
+
+// A command prints what requesters wrote, such as names and reasons. plaintext.Printf escapes it, and package fmt does not.
+func TestCommandsPrintThroughOneHelper(t *testing.T) {
+	folders := []string{"cmd/internal/cli", "cmd/internal/login", "cmd/internal/sshclient", "signing/signclient"}
+
+	eachGoFile(t, func(name, text string) {
+		isCommand := slices.ContainsFunc(folders, func(folder string) bool { return within(name, folder) })
+		printsRaw := strings.Contains(text, "fmt.Fprint") || strings.Contains(text, "fmt.Print")
+		if isCommand && printsRaw && !strings.HasSuffix(name, "_test.go") {
+			t.Errorf("%s prints with package fmt, want plaintext.Printf", name)
 		}
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json/v2"
-	"fmt"
 	"net/url"
 	"os"
 	"os/exec"
@@ -58,9 +57,9 @@ func (a *attempt) inBrowser(c *cobra.Command) (string, error) {
 		return "", err
 	}
 
-	fmt.Fprintf(c.ErrOrStderr(), "Open this page, on any device:  %s\nEnter this code:                %s\n\n"+
+	plaintext.Printf(c.ErrOrStderr(), "Open this page, on any device:  %s\nEnter this code:                %s\n\n"+
 		"Waiting up to %d minutes for you to confirm. A program logs in with --token-file instead.\n",
-		plaintext.Visible(shown.URL), plaintext.Visible(shown.Code), shown.ExpiresIn/60)
+		shown.URL, shown.Code, shown.ExpiresIn/60)
 	if !a.noBrowser {
 		openBrowser(shown.URL, a.Server)
 	}

@@ -47,7 +47,7 @@ func (cs Commands) use(c *cobra.Command, args []string) error {
 	if err := stored.Use(); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.OutOrStdout(), "The current context is %s: %s at %s.\n", stored.Name, plaintext.Visible(stored.Identity), stored.Server)
+	plaintext.Printf(c.OutOrStdout(), "The current context is %s: %s at %s.\n", stored.Name, stored.Identity, stored.Server)
 	cs.noteOverrides(c, stored)
 	return nil
 }
@@ -62,8 +62,7 @@ func printOf(what string, part func(*connection.Context) string) func(*cobra.Com
 		if part(stored) == "" {
 			return fmt.Errorf("the context %s has no %s", stored.Name, what)
 		}
-		_, err = fmt.Fprintln(c.OutOrStdout(), part(stored))
-		return err
+		return plaintext.Printf(c.OutOrStdout(), "%s\n", part(stored))
 	}
 }
 
@@ -128,12 +127,12 @@ func listCommand() *cobra.Command {
 			return printJSON(c, map[string][]listed{"contexts": rows})
 		}
 		if len(rows) == 0 {
-			fmt.Fprintf(c.ErrOrStderr(), "There are no contexts; see %s login --help\n", cmdline.Name())
+			plaintext.Printf(c.ErrOrStderr(), "There are no contexts; see %s login --help\n", cmdline.Name())
 			return nil
 		}
 
 		w := cmdline.NewTable(c.OutOrStdout())
-		fmt.Fprintln(w, "NAME\tCURRENT\tSERVER\tLOGGED IN AS\tEXPIRES")
+		plaintext.Printf(w, "NAME\tCURRENT\tSERVER\tLOGGED IN AS\tEXPIRES\n")
 
 		for _, row := range rows {
 			current := ""
@@ -144,7 +143,7 @@ func listCommand() *cobra.Command {
 			if !row.Expires.IsZero() {
 				expires = row.Expires.UTC().Format(time.RFC3339)
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", row.Name, current, row.Server, plaintext.Visible(row.Identity), expires)
+			plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", row.Name, current, row.Server, row.Identity, expires)
 		}
 
 		return w.Flush()

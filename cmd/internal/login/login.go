@@ -135,8 +135,8 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 	}
 
 	if previous != nil && previous.Identity != stored.Identity {
-		fmt.Fprintf(c.ErrOrStderr(), "It replaces the login as %s. To keep several, give each a name with --context.\n",
-			plaintext.Visible(previous.Identity))
+		plaintext.Printf(c.ErrOrStderr(), "It replaces the login as %s. To keep several, give each a name with --context.\n",
+			previous.Identity)
 	}
 	if previous != nil && previous.Token != stored.Token {
 		previous.Pinned = stored.Pinned
@@ -152,7 +152,7 @@ func (a *attempt) announce(c *cobra.Command, stored *connection.Context, who api
 	ofProgram := strings.HasPrefix(who.Requester, "machine:") && !isPersons(stored)
 	current, _ := connection.Current() // one that cannot be read is replaced
 	if ofProgram && c.Flags().Changed("context") && current != nil && isPersons(current) {
-		fmt.Fprintf(c.OutOrStdout(), "%s The current context is still %s.\n"+
+		plaintext.Printf(c.OutOrStdout(), "%s The current context is still %s.\n"+
 			"To use this login, give --context %s, or run: %s context use %[3]s\n",
 			done, current.Name, stored.Name, cmdline.Name())
 		return nil
@@ -162,7 +162,7 @@ func (a *attempt) announce(c *cobra.Command, stored *connection.Context, who api
 		return err
 	}
 
-	fmt.Fprintf(c.OutOrStdout(), "%s The current context is %s.\n", done, stored.Name)
+	plaintext.Printf(c.OutOrStdout(), "%s The current context is %s.\n", done, stored.Name)
 	a.noteOverrides(c, stored)
 	return nil
 }
@@ -203,7 +203,7 @@ func (a *attempt) readTokenVariables(c *cobra.Command, urlGiven bool) error {
 		a.TokenFile = file
 	}
 
-	fmt.Fprintf(c.ErrOrStderr(), "Using the token from %s.\n", name)
+	plaintext.Printf(c.ErrOrStderr(), "Using the token from %s.\n", name)
 	return nil
 }
 
@@ -328,8 +328,8 @@ func readToken(c *cobra.Command) (string, error) {
 			return "", err
 		}
 		defer func() { _ = term.Restore(fd, state) }() // also after Ctrl-C
-		defer fmt.Fprintln(c.ErrOrStderr())
-		fmt.Fprint(c.ErrOrStderr(), "Paste the API token: ")
+		defer plaintext.Printf(c.ErrOrStderr(), "\n")
+		plaintext.Printf(c.ErrOrStderr(), "Paste the API token: ")
 		read = func() ([]byte, error) { return term.ReadPassword(fd) }
 	}
 
@@ -360,7 +360,7 @@ func (cs Commands) noteOverrides(c *cobra.Command, current *connection.Context) 
 	}
 
 	if first != "" {
-		fmt.Fprintf(c.ErrOrStderr(), "Note: here %s comes first. To use this context, set %s=%s or give --context.\n",
+		plaintext.Printf(c.ErrOrStderr(), "Note: here %s comes first. To use this context, set %s=%s or give --context.\n",
 			first, connection.ContextVariable, current.Name)
 	}
 }
@@ -403,9 +403,9 @@ func (cs Commands) Logout() *cobra.Command {
 				return fmt.Errorf("the context is removed, but its login stays valid%s: %w", until(stored.Expires), unrevoked)
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "Logged out of %s. The context %s is removed.\n", stored.Server, stored.Name)
+			err = plaintext.Printf(c.OutOrStdout(), "Logged out of %s. The context %s is removed.\n", stored.Server, stored.Name)
 			if variable := connection.CredentialVariable(); variable != "" {
-				fmt.Fprintf(c.ErrOrStderr(), "Note: %s is still set, and commands use it until you unset it.\n", variable)
+				plaintext.Printf(c.ErrOrStderr(), "Note: %s is still set, and commands use it until you unset it.\n", variable)
 			}
 
 			return err

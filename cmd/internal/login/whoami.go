@@ -70,10 +70,9 @@ func Whoami(get Getter) *cobra.Command {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s\nroles        %s\npermissions  %s\nserver       %s (%s)%s\n",
-				cmdline.RequesterWithNotation(c.OutOrStdout(), who.Requester), plaintext.Visible(plaintext.Roles(who.Roles)),
-				plaintext.Visible(rbac.Join(who.Permissions, " ")), to.Server, to.Source, until(who.Expires))
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%s\nroles        %s\npermissions  %s\nserver       %s (%s)%s\n",
+				cmdline.RequesterWithNotation(c.OutOrStdout(), who.Requester), plaintext.Roles(who.Roles),
+				rbac.Join(who.Permissions, " "), to.Server, to.Source, until(who.Expires))
 		},
 	}
 
@@ -86,6 +85,5 @@ func printJSON(c *cobra.Command, v any) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(c.OutOrStdout(), "%s\n", plaintext.ShowDirections(string(text)))
-	return err
+	return plaintext.Printf(c.OutOrStdout(), "%s\n", plaintext.Verbatim(plaintext.ShowDirections(string(text))))
 }

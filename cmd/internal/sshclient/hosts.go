@@ -17,6 +17,7 @@ import (
 
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 	"chancery/internal/textfile"
 	"chancery/sshca/sshapi"
 )
@@ -80,7 +81,7 @@ func readPassword(c *cobra.Command, file string) (string, error) {
 		defer f.Close()
 		from = f
 	} else if term.IsTerminal(int(os.Stdin.Fd())) {
-		fmt.Fprint(c.ErrOrStderr(), "Password of the invitation: ")
+		plaintext.Printf(c.ErrOrStderr(), "Password of the invitation: ")
 	}
 
 	lines := bufio.NewScanner(textfile.Lines(io.LimitReader(from, 1024)))

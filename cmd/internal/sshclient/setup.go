@@ -192,30 +192,32 @@ func asFile(lines []string) (file []byte) {
 }
 
 func (s *setup) printLines(w io.Writer, trust sshapi.Trust, folder string) {
-	in := func(name string) string { return configWord(filepath.Join(folder, name)) }
+	in := func(name string) plaintext.Verbatim {
+		return plaintext.Verbatim(configWord(filepath.Join(folder, name)))
+	}
 
-	fmt.Fprintf(w, "# Run this on each machine before you add the lines below, and then every few minutes.\n"+
+	plaintext.Printf(w, "# Run this on each machine before you add the lines below, and then every few minutes.\n"+
 		"# While the list of revocations is missing, OpenSSH refuses all keys.\n"+
 		"#   %s ssh setup --ca %s --out %s --quiet --server %s --roots root.pem\n",
-		cmdline.Name(), plaintext.ShellQuote(trust.CA), plaintext.ShellQuote(folder),
-		plaintext.ShellQuote(strings.TrimSuffix(trust.KRLURL, sshapi.DownloadKRL.Path)))
-	fmt.Fprint(w, "\n# On servers, in sshd_config, before any Match:\n")
+		cmdline.Name(), plaintext.Verbatim(plaintext.ShellQuote(trust.CA)), plaintext.Verbatim(plaintext.ShellQuote(folder)),
+		plaintext.Verbatim(plaintext.ShellQuote(strings.TrimSuffix(trust.KRLURL, sshapi.DownloadKRL.Path))))
+	plaintext.Printf(w, "\n# On servers, in sshd_config, before any Match:\n")
 	if len(trust.UserKeys) > 0 {
-		fmt.Fprintf(w, "TrustedUserCAKeys %s\nRevokedKeys %s\n", in(userKeysFile), in(krlFile))
+		plaintext.Printf(w, "TrustedUserCAKeys %s\nRevokedKeys %s\n", in(userKeysFile), in(krlFile))
 	}
 	if len(trust.KnownHosts) > 0 {
-		fmt.Fprintf(w, "HostCertificate %s\n", certificateFile(usualHostKey))
-		fmt.Fprintf(w, "\n# On clients, in ssh_config:\nGlobalKnownHostsFile /etc/ssh/ssh_known_hosts %s\nRevokedHostKeys %s\n",
-			in(knownHostsFile), expandedWord(filepath.Join(folder, krlFile)))
+		plaintext.Printf(w, "HostCertificate %s\n", certificateFile(usualHostKey))
+		plaintext.Printf(w, "\n# On clients, in ssh_config:\nGlobalKnownHostsFile /etc/ssh/ssh_known_hosts %s\nRevokedHostKeys %s\n",
+			in(knownHostsFile), plaintext.Verbatim(expandedWord(filepath.Join(folder, krlFile))))
 		if strings.Contains(folder, "%") {
-			fmt.Fprint(w, "# For OpenSSH before 9.4, undo the doubling of the percent signs in RevokedHostKeys.\n")
+			plaintext.Printf(w, "# For OpenSSH before 9.4, undo the doubling of the percent signs in RevokedHostKeys.\n")
 		}
 	}
 	if len(trust.UserKeys) > 0 {
-		fmt.Fprintf(w, "\n# The CA for users, as %s has it:\n%s", userKeysFile, asFile(trust.UserKeys))
+		plaintext.Printf(w, "\n# The CA for users, as %s has it:\n%s", userKeysFile, plaintext.Verbatim(asFile(trust.UserKeys)))
 	}
 	if len(trust.KnownHosts) > 0 {
-		fmt.Fprintf(w, "\n# The CA for hosts, as %s has it. Without revocations, ~/.ssh/known_hosts can have it instead:\n%s",
-			knownHostsFile, asFile(trust.KnownHosts))
+		plaintext.Printf(w, "\n# The CA for hosts, as %s has it. Without revocations, ~/.ssh/known_hosts can have it instead:\n%s",
+			knownHostsFile, plaintext.Verbatim(asFile(trust.KnownHosts)))
 	}
 }

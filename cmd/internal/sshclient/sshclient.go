@@ -121,7 +121,7 @@ func (o output) write(c *cobra.Command, send Send, op api.Operation, request any
 		return printJSON(c, got.raw)
 	}
 	if !got.due.IsZero() { // scripts reload sshd if standard output has a line
-		fmt.Fprintf(c.ErrOrStderr(), "%s: not due before %s\n", file, got.due.UTC().Format(time.RFC3339))
+		plaintext.Printf(c.ErrOrStderr(), "%s: not due before %s\n", file, got.due)
 		return nil
 	}
 
@@ -156,16 +156,14 @@ func (o output) print(c *cobra.Command, got issued, line string) error {
 	if o.json {
 		return printJSON(c, got.raw)
 	}
-	_, err := fmt.Fprintln(c.OutOrStdout(), line)
-	return err
+	return plaintext.Printf(c.OutOrStdout(), "%s\n", line)
 }
 
 func printJSON(c *cobra.Command, raw jsontext.Value) error {
 	if err := raw.Indent(jsontext.WithIndent("  ")); err != nil {
 		return fmt.Errorf("reading the response: %w", err)
 	}
-	_, err := fmt.Fprintf(c.OutOrStdout(), "%s\n", plaintext.ShowDirections(strings.TrimSpace(string(raw))))
-	return err
+	return plaintext.Printf(c.OutOrStdout(), "%s\n", plaintext.Verbatim(plaintext.ShowDirections(strings.TrimSpace(string(raw)))))
 }
 
 // Read parses a small file.

@@ -92,10 +92,10 @@ func orderList() *cobra.Command {
 }
 
 func printOrders(w io.Writer, orders []acmeapi.Order) {
-	fmt.Fprintln(w, "NAMES\tSTATE\tCREATED\tORDER\tPROBLEM")
+	plaintext.Printf(w, "NAMES\tSTATE\tCREATED\tORDER\tPROBLEM\n")
 	for _, o := range orders {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(client.JoinNames(o.Names)), states.Shown(w, string(o.Status)),
-			o.Created.UTC().Format(time.RFC3339), plaintext.Visible(o.ID), plaintext.Visible(problemText(o.Problem)))
+		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", client.JoinNames(o.Names), states.Shown(w, string(o.Status)),
+			o.Created, o.ID, problemText(o.Problem))
 	}
 }
 
@@ -142,14 +142,12 @@ func showRefused(c *cobra.Command, v *client.View, id string) error {
 
 	return v.Print(c, reply, func(w io.Writer, r acmeapi.Incident) {
 		printIncident(w, &r)
-		fmt.Fprintf(w, "what to do\t%s\n", plaintext.Visible(r.Remedy))
+		plaintext.Printf(w, "what to do\t%s\n", r.Remedy)
 	})
 }
 
 func printIncident(w io.Writer, r *acmeapi.Incident) {
-	fmt.Fprintf(w, "refused\t%s: %s from %s (%s)\n\t%s\n",
-		r.At.UTC().Format(time.RFC3339), plaintext.Visible(r.Path), plaintext.Visible(r.Client), plaintext.Visible(r.Agent),
-		plaintext.Visible(problemText(r.Problem)))
+	plaintext.Printf(w, "refused\t%s: %s from %s (%s)\n\t%s\n", r.At, r.Path, r.Client, r.Agent, problemText(r.Problem))
 }
 
 func printTimeline(w io.Writer, t *acmeapi.Timeline) {
@@ -166,7 +164,7 @@ func printTimeline(w io.Writer, t *acmeapi.Timeline) {
 	lines = append(lines, [2]string{"what to do", t.Remedy})
 	for _, l := range lines {
 		if l[1] != "" {
-			fmt.Fprintf(w, "%s\t%s\n", l[0], plaintext.Visible(l[1]))
+			plaintext.Printf(w, "%s\t%s\n", l[0], l[1])
 		}
 	}
 
@@ -175,19 +173,19 @@ func printTimeline(w io.Writer, t *acmeapi.Timeline) {
 		if a.Approved {
 			how = ", pre-approved"
 		}
-		fmt.Fprintf(w, "\n%s\t%s%s\n", plaintext.Visible(a.Name.Value), states.Shown(w, string(a.Status)), how)
+		plaintext.Printf(w, "\n%s\t%s%s\n", a.Name.Value, states.Shown(w, string(a.Status)), how)
 
 		for _, ch := range a.Challenges {
-			fmt.Fprintf(w, "  %s\t%s  (%s)\n", plaintext.Visible(ch.Type), states.Shown(w, string(ch.Status)), plaintext.Visible(ch.ID))
+			plaintext.Printf(w, "  %s\t%s  (%s)\n", ch.Type, states.Shown(w, string(ch.Status)), ch.ID)
 			if ch.Problem != nil {
-				fmt.Fprintf(w, "\t%s\n", plaintext.Visible(problemText(ch.Problem)))
+				plaintext.Printf(w, "\t%s\n", problemText(ch.Problem))
 			}
 			printTrace(w, ch.Steps)
 		}
 	}
 
 	if len(t.Refused) > 0 {
-		fmt.Fprintln(w)
+		plaintext.Printf(w, "\n")
 	}
 
 	for _, r := range t.Refused {
@@ -198,9 +196,9 @@ func printTimeline(w io.Writer, t *acmeapi.Timeline) {
 func printTrace[S validation.Step | stepView](w io.Writer, steps []S) {
 	for _, step := range steps {
 		s := validation.Step(step)
-		fmt.Fprintf(w, "    %s\t%s %s: %s\n",
-			(time.Duration(s.After) * time.Microsecond).Round(100*time.Microsecond), plaintext.Visible(s.What),
-			plaintext.Visible(s.Target), plaintext.Visible(s.Result))
+		plaintext.Printf(w, "    %s\t%s %s: %s\n",
+			(time.Duration(s.After) * time.Microsecond).Round(100*time.Microsecond), s.What,
+			s.Target, s.Result)
 	}
 }
 
@@ -257,9 +255,9 @@ func testOrder(c *cobra.Command, v *client.View, id string) error {
 				bad++
 				result = one.Problem
 			}
-			fmt.Fprintf(w, "%s %s\t%s\n", plaintext.Visible(one.Name), plaintext.Visible(one.Challenge), plaintext.Visible(result))
+			plaintext.Printf(w, "%s %s\t%s\n", one.Name, one.Challenge, result)
 			if one.Remedy != "" {
-				fmt.Fprintf(w, "  what to do\t%s\n", plaintext.Visible(one.Remedy))
+				plaintext.Printf(w, "  what to do\t%s\n", one.Remedy)
 			}
 			printTrace(w, one.Steps)
 		}
@@ -303,11 +301,10 @@ func accountList() *cobra.Command {
 }
 
 func printAccounts(w io.Writer, accounts []acmeapi.Account) {
-	fmt.Fprintln(w, "CONTACT\tSTATE\tCREATED\tPROVISIONER\tGROUP\tACCOUNT")
+	plaintext.Printf(w, "CONTACT\tSTATE\tCREATED\tPROVISIONER\tGROUP\tACCOUNT\n")
 	for _, a := range accounts {
 		contact := cmp.Or(strings.ReplaceAll(strings.Join(a.Contact, ", "), "mailto:", ""), "-")
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(contact), a.Status, a.Created.UTC().Format(time.RFC3339),
-			plaintext.Visible(a.Provisioner), plaintext.Visible(a.Group), plaintext.Visible(a.ID))
+		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", contact, a.Status, a.Created, a.Provisioner, a.Group, a.ID)
 	}
 }
 
@@ -342,7 +339,7 @@ func printAccount(w io.Writer, a *acmeapi.AccountDetail) {
 		{"key", a.Account.Thumbprint},
 	} {
 		if l[1] != "" {
-			fmt.Fprintf(w, "%s\t%s\n", l[0], plaintext.Visible(l[1]))
+			plaintext.Printf(w, "%s\t%s\n", l[0], l[1])
 		}
 	}
 
@@ -382,8 +379,7 @@ func (e ending) complete(c *cobra.Command) {
 			if _, err := r.Post(c.Context(), e.op.For(id), api.Empty{}); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", plaintext.Visible(id), e.done)
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%s: %s\n", id, e.done)
 		}
 		return client.ByIDOrName(word, end, func() (string, error) { return e.idOf(c, &r, word) })
 	}
@@ -444,19 +440,18 @@ func eabCreate() *cobra.Command {
 
 // printNewKey prints an external account key, and how to use it.
 func printNewKey(w io.Writer, b *acmeapi.Binding) {
-	fmt.Fprintf(w, "kid\t%s\nkey\t%s\nuntil\t%s\n",
-		plaintext.Visible(b.KID), plaintext.Visible(b.Key), b.Expires.UTC().Format(time.RFC3339))
+	plaintext.Printf(w, "kid\t%s\nkey\t%s\nuntil\t%s\n", b.KID, b.Key, b.Expires)
 
 	// The released commands install neither the root nor a timer, so a server that is set up with them alone never renews.
 	if !cmdline.IsTerminal(w) {
 		for _, line := range acme.ClientLines(b.Directory, b.KID, b.Key) {
-			fmt.Fprintf(w, "\n%s\n", plaintext.Visible(line))
+			plaintext.Printf(w, "\n%s\n", line)
 		}
 		return
 	}
 
-	fmt.Fprintf(w, "\nGive both values to an ACME client, with the directory %s\n", plaintext.Visible(b.Directory))
-	fmt.Fprintln(w, "To keep renewing, the client also needs the root certificate and a timer. For each client, see: "+
+	plaintext.Printf(w, "\nGive both values to an ACME client, with the directory %s\n", b.Directory)
+	plaintext.Printf(w, "%s\n", "To keep renewing, the client also needs the root certificate and a timer. For each client, see: "+
 		doclink.Command("docs/clients/README.md"))
 }
 
@@ -478,11 +473,11 @@ func eabList() *cobra.Command {
 }
 
 func printBindings(w io.Writer, bindings []acmeapi.Binding) {
-	fmt.Fprintln(w, "LABEL\tSTATE\tEXPIRES\tPROVISIONER\tGROUP\tACCOUNTS\tKID")
+	plaintext.Printf(w, "LABEL\tSTATE\tEXPIRES\tPROVISIONER\tGROUP\tACCOUNTS\tKID\n")
 	for _, b := range bindings {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n",
-			plaintext.Visible(b.Label), states.Shown(w, bindingState(&b)), b.Expires.UTC().Format(time.RFC3339),
-			plaintext.Visible(b.Provisioner), plaintext.Visible(b.Group), b.Accounts, plaintext.Visible(b.KID))
+		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n",
+			b.Label, states.Shown(w, bindingState(&b)), b.Expires,
+			b.Provisioner, b.Group, b.Accounts, b.KID)
 	}
 }
 
@@ -587,8 +582,8 @@ func renewEarly() *cobra.Command {
 				if out.Certificates != nil {
 					which = fmt.Sprint(*out.Certificates, " certificates")
 				}
-				fmt.Fprintf(w, "%s: to be renewed from %s to %s\n",
-					plaintext.Visible(which), now.Add(after).Format(time.RFC3339), now.Add(within).Format(time.RFC3339))
+				plaintext.Printf(w, "%s: to be renewed from %s to %s\n",
+					which, now.Add(after).Format(time.RFC3339), now.Add(within).Format(time.RFC3339))
 			})
 		},
 	}

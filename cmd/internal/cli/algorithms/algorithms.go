@@ -4,7 +4,6 @@ package algorithms
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"strconv"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
 	"chancery/ops/algorithms"
 	"chancery/ops/opsapi"
@@ -66,7 +66,7 @@ func show(c *cobra.Command, v *client.View, op api.Query[*algorithms.Report]) er
 			return err
 		}
 		if asked == 1 {
-			fmt.Fprintln(c.ErrOrStderr(), "the server is counting certificates")
+			plaintext.Printf(c.ErrOrStderr(), "the server is counting certificates\n")
 		}
 		time.Sleep(time.Second)
 	}
@@ -76,23 +76,24 @@ func show(c *cobra.Command, v *client.View, op api.Query[*algorithms.Report]) er
 const maxAttempts = 300
 
 func tables(w io.Writer, r *algorithms.Report) {
-	fmt.Fprintf(w, "%d of %d valid certificates are quantum-resistant, %d partly\n", r.Resistant, r.Certificates, r.Partly)
+	plaintext.Printf(w, "%d of %d valid certificates are quantum-resistant, %d partly\n", r.Resistant, r.Certificates, r.Partly)
 	if !r.LastClassical.IsZero() {
-		fmt.Fprintf(w, "the last certificate that depends on a classical algorithm expires on %s\n", r.LastClassical.Format(time.DateOnly))
+		plaintext.Printf(w, "the last certificate that depends on a classical algorithm expires on %s\n",
+			r.LastClassical.Format(time.DateOnly))
 	}
 
-	fmt.Fprintln(w, "\nKEY ALGORITHM\tRESISTANT\tCERTIFICATES\tCAS\tHSM KEYS")
+	plaintext.Printf(w, "\nKEY ALGORITHM\tRESISTANT\tCERTIFICATES\tCAS\tHSM KEYS\n")
 	for _, u := range r.Algorithms {
 		client.Row(w, u.Algorithm, string(u.Resistant), strconv.Itoa(u.Certificates), strconv.Itoa(u.CAs), strconv.Itoa(u.Keys))
 	}
 
-	fmt.Fprintln(w, "\nISSUER\tPROFILE\tKEY\tSIGNATURE\tRESISTANT\tCERTIFICATES\tLAST EXPIRES")
+	plaintext.Printf(w, "\nISSUER\tPROFILE\tKEY\tSIGNATURE\tRESISTANT\tCERTIFICATES\tLAST EXPIRES\n")
 	for _, g := range r.Groups {
 		client.Row(w, g.Issuer, g.Profile, g.Key, g.Signature, string(g.Resistant), strconv.Itoa(g.Certificates),
 			g.LastExpiry.Format(time.DateOnly))
 	}
 
-	fmt.Fprintln(w, "\nCA\tKEY\tSIGNATURE\tRESISTANT\tEXPIRES")
+	plaintext.Printf(w, "\nCA\tKEY\tSIGNATURE\tRESISTANT\tEXPIRES\n")
 	for _, c := range r.CAs {
 		client.Row(w, c.Name, c.Key, c.Signature, string(c.Resistant), c.NotAfter.Format(time.DateOnly))
 	}

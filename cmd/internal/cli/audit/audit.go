@@ -2,7 +2,6 @@
 package audit
 
 import (
-	"fmt"
 	"io"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
+	"chancery/internal/plaintext"
 )
 
 // Command returns chancery audit. Package local adds the commands that read the database.
@@ -62,8 +62,7 @@ func auditEraseCommand() *cobra.Command {
 				return err
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%d personal values erased\n", out.Erased)
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%d personal values erased\n", out.Erased)
 		},
 	}
 

@@ -1,9 +1,7 @@
 package auth
 
 import (
-	"fmt"
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -31,13 +29,13 @@ func listCommand() *cobra.Command {
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return v.Show(c, api.ListLogins, func(w io.Writer, list api.LoginList) {
-			fmt.Fprintln(w, "PERSON\tTERMINAL\tADDRESS\tEXPIRES\tID")
+			plaintext.Printf(w, "PERSON\tTERMINAL\tADDRESS\tEXPIRES\tID\n")
 			for _, one := range list.Logins {
 				if one.Current {
 					one.Device += " (this one)"
 				}
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cmdline.Requester(w, one.Requester), plaintext.Visible(one.Device),
-					plaintext.Visible(one.Address), one.Expires.UTC().Format(time.RFC3339), plaintext.Visible(one.ID))
+				plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", cmdline.Requester(w, one.Requester), one.Device,
+					one.Address, one.Expires, one.ID)
 			}
 		})
 	}
@@ -56,8 +54,7 @@ func revokeCommand() *cobra.Command {
 		if _, err := r.Post(c.Context(), api.RevokeLogin.For(args[0]), api.Empty{}); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(args[0]))
-		return err
+		return plaintext.Printf(c.OutOrStdout(), "%s: revoked\n", args[0])
 	}
 
 	r.Flags(c)

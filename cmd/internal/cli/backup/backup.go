@@ -74,14 +74,14 @@ func report(c *cobra.Command, answer hsmapi.BackupSets, asJSON bool) error {
 			failures = append(failures, fmt.Errorf("%s did not get the backup: %s", to, plaintext.Visible(set.Error)))
 			continue
 		}
-		fmt.Fprintf(&text, "%s: %s, %.1f MB\n", to, plaintext.Visible(set.Name), max(float64(set.Bytes)/1e6, 0.1))
+		plaintext.Printf(&text, "%s: %s, %.1f MB\n", to, set.Name, max(float64(set.Bytes)/1e6, 0.1))
 	}
 
 	var err error
 	if asJSON {
 		err = plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(answer)
 	} else {
-		_, err = fmt.Fprint(c.OutOrStdout(), text.String())
+		err = plaintext.Printf(c.OutOrStdout(), "%s", plaintext.Verbatim(text.String()))
 	}
 	return errors.Join(append(failures, err)...)
 }
@@ -115,8 +115,7 @@ func newKeyCommand() *cobra.Command {
 				return err
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "private key %s (keep it off the server), public key %s.pub\n", out, out)
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "private key %s (keep it off the server), public key %s.pub\n", out, out)
 		},
 	}
 

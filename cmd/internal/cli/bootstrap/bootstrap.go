@@ -96,8 +96,8 @@ func (b *bootstrap) run(c *cobra.Command) error {
 	}
 
 	for _, r := range roots {
-		fmt.Fprintf(c.ErrOrStderr(), "%s, valid until %s: the fingerprint matches\n",
-			plaintext.Visible(dn.Text(r.RawSubject)), r.NotAfter.Format(time.DateOnly))
+		plaintext.Printf(c.ErrOrStderr(), "%s, valid until %s: the fingerprint matches\n",
+			dn.Text(r.RawSubject), r.NotAfter.Format(time.DateOnly))
 		if b.out == "" && !b.install {
 			if _, err := c.OutOrStdout().Write(certfile.PEM(r.Raw)); err != nil {
 				return err
@@ -163,8 +163,7 @@ func (b *bootstrap) change(c *cobra.Command, wanted map[[32]byte]bool, roots []*
 		}
 	}
 
-	_, err := fmt.Fprintf(c.ErrOrStderr(), "updated the trust store %s\n", dir)
-	return err
+	return plaintext.Printf(c.ErrOrStderr(), "updated the trust store %s\n", dir)
 }
 
 // adminProgram also looks in /usr/sbin, which is not in root's PATH after a plain su or in cron.

@@ -235,7 +235,7 @@ func (a *adoption) bringCRL(c *cobra.Command, issuer *x509.Certificate) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.ErrOrStderr(), "CRL %d: %d entries, %d of them are new here\n", a.p.CRLNumber, a.p.Revoked, n.revoked)
+	plaintext.Printf(c.ErrOrStderr(), "CRL %d: %d entries, %d of them are new here\n", a.p.CRLNumber, a.p.Revoked, n.revoked)
 	return nil
 }
 
@@ -305,15 +305,15 @@ func caListCommand() *cobra.Command {
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Show(c, api.ListIssuers, func(w io.Writer, h api.IssuerList) {
-				fmt.Fprintln(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT")
+				plaintext.Printf(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT\n")
 				for _, i := range h.Issuers {
 					subject, signedBy := namesOf(&i)
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(i.Name), plaintext.Visible(signedBy),
-						states.Shown(w, issuerState(&i)), cmp.Or(i.ChainEnds, i.NotAfter).Format(time.RFC3339), plaintext.Visible(subject))
+					plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", i.Name, signedBy,
+						states.Shown(w, issuerState(&i)), cmp.Or(i.ChainEnds, i.NotAfter).Format(time.RFC3339), subject)
 					for _, s := range i.Subordinates {
 						if !s.Renewed || time.Now().Before(s.NotAfter) {
-							fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(s.Name), plaintext.Visible(i.Name),
-								subordinateState(s), s.NotAfter.Format(time.RFC3339), plaintext.Visible(s.Subject))
+							plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", s.Name, i.Name,
+								subordinateState(s), s.NotAfter.Format(time.RFC3339), s.Subject)
 						}
 					}
 				}
@@ -423,17 +423,17 @@ func printIssuer(w io.Writer, i *api.Issuer) {
 		{"only names", strings.Join(permit, ", ")}, {"no names", strings.Join(deny, ", ")}, {"OCSP key", i.OCSPKey},
 	} {
 		if line[1] != "" {
-			fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
+			plaintext.Printf(w, "%s\t%s\n", line[0], line[1])
 		}
 	}
 
 	for _, x := range i.Cross {
-		fmt.Fprintf(w, "cross-certificate by\t%s\n", plaintext.Visible(x.By))
+		plaintext.Printf(w, "cross-certificate by\t%s\n", x.By)
 	}
 
 	for _, s := range i.Subordinates {
 		if !s.Renewed {
-			fmt.Fprintf(w, "subordinate CA\t%s, %s\n", plaintext.Visible(s.Name), subordinateState(s))
+			plaintext.Printf(w, "subordinate CA\t%s, %s\n", s.Name, subordinateState(s))
 		}
 	}
 
@@ -442,7 +442,7 @@ func printIssuer(w io.Writer, i *api.Issuer) {
 
 func printPEM(w io.Writer, text string) {
 	for line := range strings.Lines(text) {
-		fmt.Fprintln(w, plaintext.Visible(strings.TrimSpace(line)))
+		plaintext.Printf(w, "%s\n", strings.TrimSpace(line))
 	}
 }
 

@@ -66,7 +66,7 @@ func caFromVaultCommand() *cobra.Command {
 }
 
 func (v *vaultMove) say(format string, args ...any) {
-	fmt.Fprintln(v.c.OutOrStdout(), plaintext.Visible(fmt.Sprintf(format, args...)))
+	plaintext.Printf(v.c.OutOrStdout(), "%s\n", fmt.Sprintf(format, args...))
 }
 
 func (v *vaultMove) run(path string) error {

@@ -145,7 +145,7 @@ func (im *importer) run(c *cobra.Command, dry, lenient bool) (imported, error) {
 func (im *importer) pass(c *cobra.Command, o oldRecords, source string, dry bool) (n imported, err error) {
 	mistake := func(where, what string) {
 		if n.mistakes++; dry && n.mistakes <= maxShown {
-			fmt.Fprintf(c.ErrOrStderr(), "%s: %s\n", plaintext.Visible(where), plaintext.Visible(what))
+			plaintext.Printf(c.ErrOrStderr(), "%s: %s\n", where, what)
 		}
 	}
 
@@ -276,29 +276,27 @@ func caCertificatesCommand() *cobra.Command {
 			}
 
 			if n.undated > 0 {
-				fmt.Fprintf(c.ErrOrStderr(), "%d are revoked without a date: they count as revoked from now on\n", n.undated)
+				plaintext.Printf(c.ErrOrStderr(), "%d are revoked without a date: they count as revoked from now on\n", n.undated)
 			}
 			if n.mayBeDecimal > 0 {
-				fmt.Fprintf(c.ErrOrStderr(), "%d serials have only digits and are read as hexadecimal, as openssl counts; "+
+				plaintext.Printf(c.ErrOrStderr(), "%d serials have only digits and are read as hexadecimal, as openssl counts; "+
 					"if they are decimal, import them with the column named serial_decimal\n", n.mayBeDecimal)
 			}
 
 			if n.bare > 0 {
-				fmt.Fprintf(c.ErrOrStderr(),
+				plaintext.Printf(c.ErrOrStderr(),
 					"%d have only a serial number, without the certificate: they are shown without names, "+
 						"and cert revoke does not find them\n", n.bare)
 			}
 
 			if dry {
-				_, err = fmt.Fprintf(c.OutOrStdout(),
+				return plaintext.Printf(c.OutOrStdout(),
 					"%d records can be imported, %d cannot; %d revocations are new, %d are known; nothing was done\n",
 					n.kept, n.mistakes, n.revoked, n.already)
-				return err
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%d records imported: %d revocations are new, %d were known; %d skipped\n",
+			return plaintext.Printf(c.OutOrStdout(), "%d records imported: %d revocations are new, %d were known; %d skipped\n",
 				n.kept, n.revoked, n.already, n.mistakes)
-			return err
 		},
 	}
 
@@ -378,7 +376,7 @@ func (s *shadowRun) run(from oldRecords) error {
 	err := from.read(s.c.Context(), func(f *oldca.Certificate, m *oldca.Mistake) error {
 		if m != nil || f.DER == nil && f.RevokedAt.IsZero() {
 			if s.mistakes++; m != nil && s.mistakes <= maxShown {
-				fmt.Fprintf(s.c.ErrOrStderr(), "%s\n", plaintext.Visible(m.Error()))
+				plaintext.Printf(s.c.ErrOrStderr(), "%s\n", m.Error())
 			}
 			return nil
 		}
@@ -407,9 +405,9 @@ func (s *shadowRun) run(from oldRecords) error {
 		return err
 	}
 
-	_, err = fmt.Fprintf(s.c.ErrOrStderr(), "%d would be the same, %d would differ, %d would be refused; %d records hold no certificate\n",
+	return plaintext.Printf(s.c.ErrOrStderr(),
+		"%d would be the same, %d would differ, %d would be refused; %d records hold no certificate\n",
 		s.same, s.other, s.refused, s.mistakes)
-	return err
 }
 
 func (s *shadowRun) flush() error {
@@ -461,9 +459,7 @@ func (s *shadowRun) show(one shadowResult) error {
 		return plaintext.NewJSONEncoder(s.c.OutOrStdout()).Encode(one)
 	}
 
-	_, err := fmt.Fprintf(s.c.OutOrStdout(), "%s  %s  %s\n",
-		plaintext.Visible(one.Serial), plaintext.Visible(one.Where), plaintext.Visible(verdict))
-	return err
+	return plaintext.Printf(s.c.OutOrStdout(), "%s  %s  %s\n", one.Serial, one.Where, verdict)
 }
 
 func caImportCRLCommand() *cobra.Command {
@@ -507,7 +503,7 @@ func importCRLs(c *cobra.Command, r *client.Remote, issuer, path string, dry boo
 				own = l.RawIssuer
 			}
 			if !bytes.Equal(l.RawIssuer, own) {
-				fmt.Fprintf(c.ErrOrStderr(), "%s: skipped a CRL of %s\n", plaintext.Visible(path), plaintext.Visible(dn.Text(l.RawIssuer)))
+				plaintext.Printf(c.ErrOrStderr(), "%s: skipped a CRL of %s\n", path, dn.Text(l.RawIssuer))
 				continue
 			}
 		}
@@ -522,8 +518,7 @@ func importCRLs(c *cobra.Command, r *client.Remote, issuer, path string, dry boo
 		if dry {
 			done = "%s: CRL %d has %d entries: %d are not revoked here, %d are; nothing was done\n"
 		}
-		if _, err := fmt.Fprintf(c.OutOrStdout(), done, plaintext.Visible(path), res.Number, res.Entries, res.Revoked,
-			res.Already); err != nil {
+		if err := plaintext.Printf(c.OutOrStdout(), done, path, res.Number, res.Entries, res.Revoked, res.Already); err != nil {
 			return err
 		}
 	}

@@ -149,21 +149,18 @@ func requestNextStep(c *cobra.Command, g *approve.Request, h *cas.Snapshot, w wa
 			return w.begin(c, g, r.Old)
 		}
 		if s.Advice != "" {
-			_, err := fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(s.Advice))
-			return err
+			return plaintext.Printf(c.ErrOrStderr(), "%s\n", s.Advice)
 		}
 
 		if s.Act.Action == "" && s.When == nil {
-			_, err := fmt.Fprintf(c.ErrOrStderr(),
+			return plaintext.Printf(c.ErrOrStderr(),
 				"Clients are renewing. Certificates that are not renewed become invalid when the issuer is revoked: "+
 					"chancery ca revoke %s --cause %s\n",
-				plaintext.Visible(r.Old), ca.CACompromise)
-			return err
+				r.Old, ca.CACompromise)
 		}
 
 		if s.Act.Action == "" {
-			_, err := fmt.Fprintln(c.ErrOrStderr(), "Nothing to do until then.")
-			return err
+			return plaintext.Printf(c.ErrOrStderr(), "Nothing to do until then.\n")
 		}
 
 		g.Remark = g.Reason
@@ -171,8 +168,7 @@ func requestNextStep(c *cobra.Command, g *approve.Request, h *cas.Snapshot, w wa
 		return request(c, g, h, &s.Act)
 	}
 
-	_, err := fmt.Fprintf(c.ErrOrStderr(), "The rotation of %s is done.\n", plaintext.Visible(r.Old))
-	return err
+	return plaintext.Printf(c.ErrOrStderr(), "The rotation of %s is done.\n", r.Old)
 }
 
 // waves are how clients are told to renew.
@@ -192,9 +188,8 @@ func (w waves) begin(c *cobra.Command, g *approve.Request, issuer string) error 
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(c.ErrOrStderr(), "ACME clients of %s are told to renew (waves: %d, each of %s). They poll every few hours.\n",
-		plaintext.Visible(issuer), w.number, w.every)
-	return err
+	return plaintext.Printf(c.ErrOrStderr(), "ACME clients of %s are told to renew (waves: %d, each of %s). They poll every few hours.\n",
+		issuer, w.number, w.every)
 }
 
 func caDrillCommand() *cobra.Command {
@@ -245,22 +240,22 @@ func caDrillCommand() *cobra.Command {
 
 func printDrill(w io.Writer, d *drill.Report, entry uint64) {
 	t := d.Toll
-	fmt.Fprintf(w, "issuer\t%s, to be replaced by %s\n", plaintext.Visible(d.Issuer), plaintext.Visible(d.Successor))
-	fmt.Fprintf(w, "certificates in use\t%d\n", t.Certificates)
-	fmt.Fprintf(w, "renew automatically\t%d\n", t.Renewing)
-	fmt.Fprintf(w, "need somebody\t%d\n", t.Waiting)
+	plaintext.Printf(w, "issuer\t%s, to be replaced by %s\n", d.Issuer, d.Successor)
+	plaintext.Printf(w, "certificates in use\t%d\n", t.Certificates)
+	plaintext.Printf(w, "renew automatically\t%d\n", t.Renewing)
+	plaintext.Printf(w, "need somebody\t%d\n", t.Waiting)
 
 	for _, p := range t.People[:min(len(t.People), 10)] {
-		fmt.Fprintf(w, "\t%d\t%s\n", p.Certificates, plaintext.Visible(p.What))
+		plaintext.Printf(w, "\t%d\t%s\n", p.Certificates, p.What)
 	}
 
-	fmt.Fprintf(w, "would be refused\t%d\n", t.Refused)
+	plaintext.Printf(w, "would be refused\t%d\n", t.Refused)
 	for _, r := range t.Rules[:min(len(t.Rules), 10)] {
-		fmt.Fprintf(w, "\t%d\t%s: %s\n", r.Certificates, plaintext.Visible(r.What), plaintext.Visible(r.Example))
+		plaintext.Printf(w, "\t%d\t%s: %s\n", r.Certificates, r.What, r.Example)
 	}
 	if d.Pace.PerSecond > 0 {
-		fmt.Fprintf(w, "time\t%s to sign at %.1f a second; waves: %d, each of %s\n",
+		plaintext.Printf(w, "time\t%s to sign at %.1f a second; waves: %d, each of %s\n",
 			time.Duration(d.Pace.Signing)*time.Second, d.Pace.PerSecond, d.Pace.Waves, time.Duration(d.Pace.Every)*time.Second)
 	}
-	fmt.Fprintf(w, "ledger entry\t%d\n", entry)
+	plaintext.Printf(w, "ledger entry\t%d\n", entry)
 }

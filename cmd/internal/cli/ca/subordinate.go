@@ -71,13 +71,13 @@ func printSubordinate(w io.Writer, all []subordinate) {
 		{"note", "its key is elsewhere, so what it signs is not in the audit log"},
 	} {
 		if line[1] != "" {
-			fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
+			plaintext.Printf(w, "%s\t%s\n", line[0], line[1])
 		}
 	}
 
 	for _, other := range all[1:] {
-		fmt.Fprintf(w, "other certificate\t%s, %s, until %s\n",
-			plaintext.Visible(other.Serial), subordinateState(other.Subordinate), other.NotAfter.Format(time.RFC3339))
+		plaintext.Printf(w, "other certificate\t%s, %s, until %s\n",
+			other.Serial, subordinateState(other.Subordinate), other.NotAfter.Format(time.RFC3339))
 	}
 
 	printPEM(w, s.Certificate)
@@ -165,7 +165,7 @@ func (s *signing) run(c *cobra.Command, args []string) (err error) {
 
 	err = s.g.Run(c, admin.SignSubordinate, s.p)
 	if !s.g.JSON && (err == nil || exit.Code(err) == exit.Pending) {
-		fmt.Fprintf(c.OutOrStdout(), "Once it is signed: %s ca show %s --out %[2]s.pem\n", command.Program(), plaintext.Visible(s.p.Name))
+		plaintext.Printf(c.OutOrStdout(), "Once it is signed: %s ca show %s --out %[2]s.pem\n", command.Program(), s.p.Name)
 	}
 
 	return err

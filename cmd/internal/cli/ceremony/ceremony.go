@@ -158,8 +158,8 @@ func ceremonyRunCommand() *cobra.Command {
 				return err
 			}
 
-			fmt.Fprintf(c.ErrOrStderr(), "transcript: %s; check and print it with %s ceremony verify %s\n",
-				out, command.Program(), plaintext.ShellQuote(out))
+			plaintext.Printf(c.ErrOrStderr(), "transcript: %s; check and print it with %s ceremony verify %s\n",
+				out, command.Program(), plaintext.Verbatim(plaintext.ShellQuote(out)))
 			return nil
 		},
 	}
@@ -191,12 +191,11 @@ func runCeremony(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) error 
 			return fmt.Errorf("step %d: %w", i+1, err)
 		}
 		if done {
-			fmt.Fprintf(cmd.OutOrStdout(), "step %d of %d, %s: already done %s\n",
-				i+1, len(c.Steps), plaintext.Visible(s.What), plaintext.Visible(result))
+			plaintext.Printf(cmd.OutOrStdout(), "step %d of %d, %s: already done %s\n", i+1, len(c.Steps), s.What, result)
 			continue
 		}
 
-		fmt.Fprintf(cmd.ErrOrStderr(), "step %d of %d, %s\n", i+1, len(c.Steps), plaintext.Visible(s.What))
+		plaintext.Printf(cmd.ErrOrStderr(), "step %d of %d, %s\n", i+1, len(c.Steps), s.What)
 		g.Reason = c.Reason(i)
 		if err := ActivateMembers(cmd, g, h, &s); err != nil {
 			return err
@@ -247,7 +246,7 @@ func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) 
 				api.ReasonRequest{Reason: "the ceremony " + c.Title + " is over"}); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.ErrOrStderr(), "offline HSM %s is inactive again\n", plaintext.Visible(m.Name))
+			plaintext.Printf(cmd.ErrOrStderr(), "offline HSM %s is inactive again\n", m.Name)
 		}
 	}
 

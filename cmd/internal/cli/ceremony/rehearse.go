@@ -23,6 +23,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 	"chancery/ops/cas"
 )
 
@@ -92,7 +93,7 @@ func rehearseCeremony(cmd *cobra.Command, dir string, c *cas.Ceremony) error {
 
 	stage := c.ForRehearsal(h)
 	if c.HasMLDSA() {
-		fmt.Fprintln(cmd.ErrOrStderr(), "note: SoftHSM has no ML-DSA, so P-384 keys stand in; ceremony plan checks your own HSMs")
+		plaintext.Printf(cmd.ErrOrStderr(), "note: SoftHSM has no ML-DSA, so P-384 keys stand in; ceremony plan checks your own HSMs\n")
 	}
 
 	g := approve.Request{API: r, Lifetime: quorum.DefaultLifetime, Wait: true}
@@ -113,8 +114,7 @@ func rehearseCeremony(cmd *cobra.Command, dir string, c *cas.Ceremony) error {
 		return fmt.Errorf("the transcript: %w", err)
 	}
 
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "OK: %d steps rehearsed, their transcript verifies\n", len(c.Steps))
-	return err
+	return plaintext.Printf(cmd.OutOrStdout(), "OK: %d steps rehearsed, their transcript verifies\n", len(c.Steps))
 }
 
 func drained(failed chan error) error {

@@ -93,8 +93,7 @@ func certListCommand() *cobra.Command {
 				return err
 			}
 
-			_, err = fmt.Fprintf(c.ErrOrStderr(), "there are more: --limit, or %s cert export for all\n", command.Program())
-			return err
+			return plaintext.Printf(c.ErrOrStderr(), "there are more: --limit, or %s cert export for all\n", command.Program())
 		},
 	}
 
@@ -108,11 +107,11 @@ func certListCommand() *cobra.Command {
 }
 
 func printList(w io.Writer, certificates []api.Summary) {
-	fmt.Fprintln(w, "NAMES\tSTATE\tEXPIRES\tPROFILE\tSERIAL")
+	plaintext.Printf(w, "NAMES\tSTATE\tEXPIRES\tPROFILE\tSERIAL\n")
 	for _, f := range certificates {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
-			plaintext.Visible(client.Whose(f)), states.Shown(w, certificateState(&api.CertificateDetail{Summary: f})),
-			f.NotAfter.UTC().Format(time.RFC3339), plaintext.Visible(f.Profile), plaintext.Visible(f.Serial))
+		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n",
+			client.Whose(f), states.Shown(w, certificateState(&api.CertificateDetail{Summary: f})),
+			f.NotAfter, f.Profile, f.Serial)
 	}
 }
 
@@ -189,12 +188,12 @@ func certShowCommand() *cobra.Command {
 					{"ledger", ledger},
 				} {
 					if line[1] != "" {
-						fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
+						plaintext.Printf(w, "%s\t%s\n", line[0], line[1])
 					}
 				}
 
 				for line := range strings.Lines(f.Certificate) {
-					fmt.Fprintln(w, plaintext.Visible(strings.TrimSpace(line)))
+					plaintext.Printf(w, "%s\n", strings.TrimSpace(line))
 				}
 			})
 		},

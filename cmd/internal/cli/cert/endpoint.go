@@ -140,7 +140,7 @@ func printFindings(c *cobra.Command, v *client.View, found []endpoint.Finding) e
 	}
 
 	err := v.PrintItem(c, map[string]any{"endpoints": reports}, func(w io.Writer) {
-		fmt.Fprintln(w, "ENDPOINT\tSTATUS\tOURS\tEXPIRES\tPRESENTS")
+		plaintext.Printf(w, "ENDPOINT\tSTATUS\tOURS\tEXPIRES\tPRESENTS\n")
 		for _, r := range reports {
 			ours, ends, what := "no", r.NotAfter.Format(time.RFC3339), strings.Join(r.Names, " ")+" from "+r.Issuer
 			if r.Ours {
@@ -153,7 +153,7 @@ func printFindings(c *cobra.Command, v *client.View, found []endpoint.Finding) e
 				what = strings.Join(r.Names, " ") + ": " + r.Problem
 			}
 
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Endpoint, r.Status, ours, ends, plaintext.Visible(what))
+			plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", r.Endpoint, r.Status, ours, ends, what)
 		}
 	})
 	if err == nil && broken > 0 {

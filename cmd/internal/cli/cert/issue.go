@@ -145,15 +145,15 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 	}
 
 	return is.Show(c, api.ShowCertificate.For(serial), func(w io.Writer, issued api.CertificateDetail) {
-		fmt.Fprintf(w, "serial\t%s\nnames\t%s\nvalid until\t%s\ncertificate\t%s.pem\n",
-			plaintext.Visible(issued.Serial), plaintext.Visible(client.JoinNames(issued.Names)),
-			issued.NotAfter.UTC().Format(time.RFC3339), is.out)
+		plaintext.Printf(w, "serial\t%s\nnames\t%s\nvalid until\t%s\ncertificate\t%s.pem\n",
+			issued.Serial, client.JoinNames(issued.Names),
+			issued.NotAfter, is.out)
 
 		if fresh {
-			fmt.Fprintf(w, "private key\t%s.key\n", is.out)
+			plaintext.Printf(w, "private key\t%s.key\n", is.out)
 		}
 		if password != "" {
-			fmt.Fprintf(w, "PKCS#12\t%s.p12\n", is.out)
+			plaintext.Printf(w, "PKCS#12\t%s.p12\n", is.out)
 		}
 		if is.request != "" { // otherwise the answer to the request had them
 			is.warnings = issued.Warnings
@@ -178,7 +178,7 @@ func (is *issuance) takesAnyCommonName(ctx context.Context) bool {
 
 func (is *issuance) printWarnings(c *cobra.Command) {
 	for _, text := range slices.Concat(is.warnings, is.fileWarnings) {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", plaintext.Visible(text))
+		plaintext.Printf(c.ErrOrStderr(), "warning: %s\n", text)
 	}
 }
 
@@ -395,7 +395,7 @@ func (is *issuance) issuedSerial(c *cobra.Command, raw json.RawMessage) (string,
 	case admin.Done:
 		return path.Base(answer.Certificate), nil
 	case admin.Pending, admin.Approved:
-		if err := is.PrintItem(c, raw, func(w io.Writer) { fmt.Fprintln(w, id, answer.State) }); err != nil {
+		if err := is.PrintItem(c, raw, func(w io.Writer) { plaintext.Printf(w, "%s %s\n", id, answer.State) }); err != nil {
 			return "", err
 		}
 		return "", exit.Errorf(exit.Pending, "the officers must approve it; then repeat this command with --request %s", id)

@@ -2,7 +2,6 @@ package cert
 
 import (
 	"errors"
-	"fmt"
 	"net/url"
 	"regexp"
 	"slices"
@@ -74,7 +73,7 @@ func (s Selection) Serial(c *cobra.Command, r *client.Remote, word string) (stri
 		return "", err
 	}
 
-	fmt.Fprintf(c.ErrOrStderr(), "Certificate %s is for %s.\n", plaintext.Visible(one.Serial), plaintext.Visible(client.Whose(one)))
+	plaintext.Printf(c.ErrOrStderr(), "Certificate %s is for %s.\n", one.Serial, client.Whose(one))
 	return client.PlainSerial("0x" + one.Serial)
 }
 

@@ -149,7 +149,7 @@ func (v *revoker) lookFirst(c *cobra.Command, args []string, sum *revocationView
 	case err != nil && named:
 		return nil, fmt.Errorf("nothing was revoked: %w; a serial or a certificate revokes one version without a listing", err)
 	case err != nil:
-		fmt.Fprintf(c.ErrOrStderr(), "warning: cannot list what the key has signed: %s\n", plaintext.Visible(err.Error()))
+		plaintext.Printf(c.ErrOrStderr(), "warning: cannot list what the key has signed: %s\n", err.Error())
 	case v.asJSON:
 		sum.recalled = found
 	case dated || found.Signed != nil:
@@ -234,8 +234,7 @@ func (v *revoker) showPreview(c *cobra.Command, found *api.Recall) error {
 	printRecall(c.OutOrStdout(), found)
 	warnOfOtherVersions(c.ErrOrStderr(), found.OtherVersions)
 	warnOfEarlierIncident(c.ErrOrStderr(), found)
-	_, err := fmt.Fprintln(c.OutOrStdout(), "Nothing was changed.")
-	return err
+	return plaintext.Printf(c.OutOrStdout(), "Nothing was changed.\n")
 }
 
 // warnOfEarlierIncident warns if the date is later than a revocation for a compromise that has none. That may have been another theft,
@@ -250,9 +249,9 @@ func warnOfEarlierIncident(w io.Writer, r *api.Recall) {
 	}
 
 	c := r.Certificates[i]
-	fmt.Fprintf(w, "warning: certificate %s is compromised without a date, and has been revoked since %s. This later date makes its "+
+	plaintext.Printf(w, "warning: certificate %s is compromised without a date, and has been revoked since %s. This later date makes its "+
 		"signatures from before that revocation valid again; if a thief may have made some, give a date before the first of them\n",
-		plaintext.Visible(c.Serial), c.Revoked.At.UTC().Format(time.RFC3339))
+		c.Serial, c.Revoked.At)
 }
 
 func printRecall(w io.Writer, r *api.Recall) {
@@ -262,21 +261,21 @@ func printRecall(w io.Writer, r *api.Recall) {
 	}
 
 	printVersions(w, r.Versions)
-	fmt.Fprintf(w, "Certificates that the key could use%s: %d\n", when, len(r.Certificates))
+	plaintext.Printf(w, "Certificates that the key could use%s: %d\n", when, len(r.Certificates))
 	table := cmdline.NewTable(w)
 	for _, c := range r.Certificates[:min(len(r.Certificates), listedAsText)] {
 		client.Row(table, "  "+c.Serial, c.Issuer, "until "+c.NotAfter.UTC().Format(time.DateOnly), stateOf(c), client.Whose(c))
 	}
 	table.Flush()
 	if r.MoreCertificates || len(r.Certificates) > listedAsText {
-		fmt.Fprintln(w, "  … and more")
+		plaintext.Printf(w, "  … and more\n")
 	}
 
 	if r.KeysElsewhere > 0 {
-		fmt.Fprintf(w, "Keys that are not in the HSMs, so that their signatures are not known: %d\n", r.KeysElsewhere)
+		plaintext.Printf(w, "Keys that are not in the HSMs, so that their signatures are not known: %d\n", r.KeysElsewhere)
 	}
 	if r.SignedHidden {
-		fmt.Fprintln(w, "Listing the signatures needs the permission ledger.read.")
+		plaintext.Printf(w, "Listing the signatures needs the permission ledger.read.\n")
 	}
 	if r.Signed != nil {
 		printSigned(w, r.Signed, when)
@@ -314,7 +313,7 @@ func printUses(w io.Writer, uses []api.KeyUse) {
 }
 
 func printSigned(w io.Writer, s *api.KeySigned, when string) {
-	fmt.Fprintf(w, "Signatures%s: %d\n", when, s.Total)
+	plaintext.Printf(w, "Signatures%s: %d\n", when, s.Total)
 	table := cmdline.NewTable(w)
 	for _, r := range s.Requesters[:min(len(s.Requesters), listedAsText)] {
 		client.Row(table, "  "+strconv.Itoa(r.Signatures), "for "+cmdline.RequesterOrNotation(w, r.Requester))
@@ -326,9 +325,9 @@ func printSigned(w io.Writer, s *api.KeySigned, when string) {
 	}
 
 	if s.Total > len(s.Newest) {
-		fmt.Fprintf(w, "These are the newest. --dry-run --json lists %d, and the audit log has all.\n", listedAsJSON)
+		plaintext.Printf(w, "These are the newest. --dry-run --json lists %d, and the audit log has all.\n", listedAsJSON)
 	}
 	if s.Unsearched > 0 {
-		fmt.Fprintf(w, "There may be more: the time ran out before the audit log was searched below entry %d.\n", s.Unsearched)
+		plaintext.Printf(w, "There may be more: the time ran out before the audit log was searched below entry %d.\n", s.Unsearched)
 	}
 }

@@ -110,7 +110,7 @@ func warnOfOtherVersions(w io.Writer, others []api.RecallVersion) {
 	}
 
 	for _, key := range keys {
-		fmt.Fprintf(w, "warning: this does not recall what other versions of key %s have signed: %s; --key-name %[1]s covers them\n",
-			plaintext.Visible(key), strings.Join(byKey[key], ", "))
+		plaintext.Printf(w, "warning: this does not recall what other versions of key %s have signed: %s; --key-name %[1]s covers them\n",
+			key, strings.Join(byKey[key], ", "))
 	}
 }

@@ -49,8 +49,7 @@ func (v *revocationView) print(w io.Writer, asJSON bool) error {
 		if v.held {
 			done = "put on hold"
 		}
-		_, err := fmt.Fprintf(w, "%d %s, %d were already, %d could not be\n", v.Revoked, done, v.Already, len(v.Failed)+v.refused)
-		return err
+		return plaintext.Printf(w, "%d %s, %d were already, %d could not be\n", v.Revoked, done, v.Already, len(v.Failed)+v.refused)
 	}
 
 	out := struct {
@@ -241,23 +240,23 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		if v.asJSON {
 			err = sum.print(c.OutOrStdout(), true)
 		} else {
-			_, err = fmt.Fprintf(c.OutOrStdout(),
+			err = plaintext.Printf(c.OutOrStdout(),
 				"%s\nRevoking this many needs the officers' approval. View the request with: chancery approve show %[1]s\n",
-				plaintext.Visible(sum.ID))
+				sum.ID)
 		}
 		if skipped != nil {
 			for line := range strings.SplitSeq(skipped.Error(), "\n") {
-				fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(line))
+				plaintext.Printf(c.ErrOrStderr(), "%s\n", line)
 			}
 		}
 		return errors.Join(err, exit.Errorf(exit.Pending, "%s waits for approval", plaintext.Visible(sum.ID)))
 	}
 
 	for _, f := range sum.Failed {
-		fmt.Fprintf(c.ErrOrStderr(), "%s: %s\n", plaintext.Visible(f.Serial), plaintext.Visible(f.Detail))
+		plaintext.Printf(c.ErrOrStderr(), "%s: %s\n", f.Serial, f.Detail)
 	}
 	for _, why := range sum.Unpublished {
-		fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(why))
+		plaintext.Printf(c.ErrOrStderr(), "%s\n", why)
 	}
 
 	sum.held = strings.EqualFold(v.reason, "certificateHold")
@@ -265,10 +264,10 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		return perr
 	}
 	if v.key != "" && err == nil {
-		fmt.Fprintln(c.ErrOrStderr(), "The key is blocked.")
+		plaintext.Printf(c.ErrOrStderr(), "The key is blocked.\n")
 	}
 	if sum.OtherKinds > 0 {
-		fmt.Fprintf(c.ErrOrStderr(), "SSH certificates with the same key, revoked too: %d\n", sum.OtherKinds)
+		plaintext.Printf(c.ErrOrStderr(), "SSH certificates with the same key, revoked too: %d\n", sum.OtherKinds)
 	}
 
 	if err = errors.Join(err, skipped); err != nil {
@@ -280,7 +279,8 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	}
 
 	if v.found != "" && sum.Revoked+sum.Already+len(sum.Failed) == 0 {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: no certificate matches %q; try the search with %s cert list\n", v.found, command.Program())
+		plaintext.Printf(c.ErrOrStderr(), "warning: no certificate matches %q; try the search with %s cert list\n", v.found,
+			command.Program())
 	}
 
 	if err := v.offerSameKey(c, sum.SameKey); err != nil {
@@ -469,7 +469,7 @@ func certRelease() *cobra.Command {
 				}
 
 				out := c.OutOrStdout()
-				if _, err := fmt.Fprintf(out, "%s is %s again\n", plaintext.Visible(one.Serial), states.Shown(out, "good")); err != nil {
+				if err := plaintext.Printf(out, "%s is %s again\n", one.Serial, states.Shown(out, "good")); err != nil {
 					return err
 				}
 			}
@@ -514,8 +514,7 @@ func certBlockKey() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is blocked\n", plaintext.Visible(out.Key))
-		return err
+		return plaintext.Printf(c.OutOrStdout(), "%s is blocked\n", out.Key)
 	})
 
 	return command.Needs(c, rbac.RevokeCertificates)
@@ -537,8 +536,7 @@ func certUnblockKey() *cobra.Command {
 			return err
 		}
 
-		_, err = fmt.Fprintf(c.OutOrStdout(), "%s may have certificates again\n", plaintext.Visible(out.Key))
-		return err
+		return plaintext.Printf(c.OutOrStdout(), "%s may have certificates again\n", out.Key)
 	})
 
 	return command.Needs(c, rbac.RevokeCertificates)
@@ -557,8 +555,7 @@ func certBlockedKeys() *cobra.Command {
 				}
 
 				for _, k := range slices.Concat(page.Keys, page.OfOtherKinds) {
-					if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  %s  %s\n",
-						plaintext.Visible(k.Key), k.At.UTC().Format(time.RFC3339), plaintext.Visible(k.Reason)); err != nil {
+					if err := plaintext.Printf(c.OutOrStdout(), "%s  %s  %s\n", k.Key, k.At, k.Reason); err != nil {
 						return err
 					}
 				}

@@ -45,11 +45,9 @@ func printSameKey(w io.Writer, list []api.Summary) {
 	if len(list) == 0 {
 		return
 	}
-	fmt.Fprintf(w, "%d other certificates have the same key and are still valid:\n", len(list))
+	plaintext.Printf(w, "%d other certificates have the same key and are still valid:\n", len(list))
 	for _, f := range list {
-		fmt.Fprintf(w, "  %s  %s  until %s  %s\n",
-			plaintext.Visible(f.Serial), plaintext.Visible(f.Issuer), f.NotAfter.UTC().Format(time.DateOnly),
-			plaintext.Visible(client.Whose(f)))
+		plaintext.Printf(w, "  %s  %s  until %s  %s\n", f.Serial, f.Issuer, f.NotAfter.UTC().Format(time.DateOnly), client.Whose(f))
 	}
 }
 
@@ -80,12 +78,10 @@ func (v *revoker) offerSameKey(c *cobra.Command, list []api.Summary) error {
 		return fmt.Errorf("%d certificates with the same key were not revoked: you may not revoke them, or officers must", len(list))
 	}
 	if v.asJSON || !command.AtTerminal(c.InOrStdin()) {
-		_, err := fmt.Fprintf(w, "Revoke them too with --same-key, or: %s\n", again)
-		return err
+		return plaintext.Printf(w, "Revoke them too with --same-key, or: %s\n", again)
 	}
 	if !command.Confirm(c, "Revoke them too?") {
-		_, err := fmt.Fprintf(w, "They stay valid. Later: %s\n", again)
-		return err
+		return plaintext.Printf(w, "They stay valid. Later: %s\n", again)
 	}
 
 	next := *v

@@ -3,7 +3,7 @@ package client
 import (
 	"chancery/api"
 	"chancery/cmd/internal/cli/command"
-	"fmt"
+	"chancery/internal/plaintext"
 	"github.com/spf13/cobra"
 	"path"
 )
@@ -22,8 +22,7 @@ func (r *Remote) ActCommand[In any](op api.Action[In, api.Empty], noun, short st
 			return err
 		}
 
-		_, err = fmt.Fprintf(c.OutOrStdout(), "%s %s: %s done\n", noun, name, verb)
-		return err
+		return plaintext.Printf(c.OutOrStdout(), "%s %s: %s done\n", noun, name, verb)
 	}}
 
 	r.Flags(c)

@@ -37,6 +37,7 @@ import (
 	"chancery/internal/egress"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
+	"chancery/internal/plaintext"
 	"chancery/web/problem"
 )
 
@@ -117,7 +118,7 @@ var noteIgnoredVariable = sync.OnceFunc(func() {
 		name = connection.ServerVariable
 	}
 	if name != "" {
-		fmt.Fprintf(os.Stderr, "Note: using the development folder %s, not %s. To use the variables, give --server URL.\n",
+		plaintext.Printf(os.Stderr, "Note: using the development folder %s, not %s. To use the variables, give --server URL.\n",
 			command.DevDir, name)
 	}
 })

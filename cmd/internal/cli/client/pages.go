@@ -11,6 +11,7 @@ import (
 
 	"chancery/api"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 )
 
 // maxPage is the most items that the server puts on a page.
@@ -84,7 +85,7 @@ func (v *View) List[Page any](
 	}
 
 	if more && !v.JSON {
-		fmt.Fprintln(c.ErrOrStderr(), "there are more: --limit")
+		plaintext.Printf(c.ErrOrStderr(), "there are more: --limit\n")
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"strings"
 
@@ -14,5 +13,5 @@ func Row(w io.Writer, cells ...string) {
 	for i, cell := range cells {
 		cells[i] = cmp.Or(plaintext.Visible(cell), "-")
 	}
-	fmt.Fprintln(w, strings.Join(cells, "\t"))
+	plaintext.Printf(w, "%s\n", plaintext.Verbatim(strings.Join(cells, "\t")))
 }

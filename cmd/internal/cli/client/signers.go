@@ -12,6 +12,7 @@ import (
 	"chancery/cmd/internal/connection"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 )
 
 // Signers checks that a key to which a command encrypts comes from the signer, and not from an intruder in the server. A command
@@ -85,8 +86,8 @@ func (s *Signers) Check(key protocol.OfferedKey, e *protocol.Endorsement) error 
 // a mistyped one replaces nothing.
 func (s *Signers) Done(notes io.Writer) error {
 	if s.unchecked {
-		fmt.Fprintln(notes, "Note: the signer's endorsement of the key was not checked. To check it, get the fingerprint that "+
-			"chancery-hsm status prints from the operator, and give it with --signer.")
+		plaintext.Printf(notes, "Note: the signer's endorsement of the key was not checked. To check it, get the fingerprint that "+
+			"chancery-hsm status prints from the operator, and give it with --signer.\n")
 	}
 	if !s.verified || len(s.flag) == 0 {
 		return nil
@@ -97,7 +98,7 @@ func (s *Signers) Done(notes io.Writer) error {
 		return fmt.Errorf("remembering --signer: %w", err)
 	}
 	if !remembered {
-		fmt.Fprintln(notes, "Note: you have no stored login for this server, so give --signer each time.")
+		plaintext.Printf(notes, "Note: you have no stored login for this server, so give --signer each time.\n")
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package command
 
 import (
 	"bufio"
-	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -10,11 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/internal/interrupt"
+	"chancery/internal/plaintext"
 )
 
 // Confirm asks a question on standard error, and reports whether the answer is yes.
 func Confirm(c *cobra.Command, question string) bool {
-	fmt.Fprintf(c.ErrOrStderr(), "%s [y/N] ", question)
+	plaintext.Printf(c.ErrOrStderr(), "%s [y/N] ", question)
 	line, err := bufio.NewReader(interrupt.Reader(c.Context(), c.InOrStdin())).ReadString('\n')
 	answer := strings.ToLower(strings.TrimSpace(line))
 	return err == nil && (answer == "y" || answer == "yes")

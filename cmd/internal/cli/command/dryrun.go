@@ -3,7 +3,6 @@ package command
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 
 	"github.com/spf13/cobra"
@@ -48,7 +47,7 @@ func Intercept(ctx context.Context, op api.Operation, body []byte) error {
 	if !ok || op.Method == http.MethodGet || op.Has(api.ReadOnly) {
 		return nil
 	}
-	fmt.Fprintf(c.OutOrStdout(), "Would send %s %s\n%s\nNothing was changed. The server may still refuse this request.\n",
-		op.Method, op.Path, plaintext.Visible(string(body)))
+	plaintext.Printf(c.OutOrStdout(), "Would send %s %s\n%s\nNothing was changed. The server may still refuse this request.\n",
+		op.Method, op.Path, string(body))
 	return errDryRun
 }

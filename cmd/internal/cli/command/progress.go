@@ -108,7 +108,7 @@ func (p *Progress) Write(b []byte) (int, error) {
 	return n, err
 }
 
-func (p *Progress) clear() { fmt.Fprint(p.w, "\r\x1b[K") } // EL, ECMA-48 §8.3.41
+func (p *Progress) clear() { plaintext.Printf(p.w, "\r\x1b[K") } // EL, ECMA-48 §8.3.41
 
 func (p *Progress) draw() {
 	took := fmt.Sprintf(" … %s", time.Since(p.began).Truncate(time.Second))
@@ -116,5 +116,5 @@ func (p *Progress) draw() {
 	if room := p.width - len(took); p.width > 0 && len(step) > room { // visible: one byte, one column
 		step = step[:max(0, room)]
 	}
-	fmt.Fprintf(p.w, "\r\x1b[K%s%s", step, took)
+	plaintext.Printf(p.w, "\r\x1b[K%s%s", step, took)
 }

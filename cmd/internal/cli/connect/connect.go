@@ -196,9 +196,9 @@ func (o *connection) ask(c *cobra.Command) error {
 		again := command.Program() + " connect --request " + o.ID
 		if hasToken {
 			again += " --out " + plaintext.ShellQuote(o.out)
-			fmt.Fprintf(c.OutOrStdout(), "The API token is in %s, and works once they have approved. ", o.out)
+			plaintext.Printf(c.OutOrStdout(), "The API token is in %s, and works once they have approved. ", o.out)
 		}
-		fmt.Fprintf(c.OutOrStdout(), "Then this prints the lines to paste:\n\n  %s\n\n", again)
+		plaintext.Printf(c.OutOrStdout(), "Then this prints the lines to paste:\n\n  %s\n\n", again)
 	}
 	return err
 }

@@ -57,7 +57,7 @@ func (o *connection) printLines(c *cobra.Command, id string) error {
 
 	var text strings.Builder
 	for _, r := range shown {
-		fmt.Fprintf(&text, "# %s\n", plaintext.Visible(r.Title))
+		plaintext.Printf(&text, "# %s\n", r.Title)
 		for line := range strings.SplitSeq(r.Lines, "\n") {
 			text.WriteString(plaintext.Visible(line) + "\n")
 		}
@@ -72,8 +72,7 @@ func (o *connection) printLines(c *cobra.Command, id string) error {
 		o.pointFurther(&text, id, setup.Recipes[len(shown):])
 	}
 
-	_, err = fmt.Fprint(c.OutOrStdout(), text.String())
-	return err
+	return plaintext.Printf(c.OutOrStdout(), "%s", plaintext.Verbatim(text.String()))
 }
 
 // pointFurther names the commands for the lines that were left out, and for the first request.
@@ -88,17 +87,17 @@ func (o *connection) pointFurther(w io.Writer, id string, others []connect.Recip
 		titles = append(titles, plaintext.Visible(r.Title))
 	}
 	if titles != nil {
-		fmt.Fprintf(w, "For %s: %s --all\n", strings.Join(titles, ", "), again)
+		plaintext.Printf(w, "For %s: %s --all\n", strings.Join(titles, ", "), again)
 	}
 	if !o.watch {
-		fmt.Fprintf(w, "To see the first request arrive: %s --watch\n", again)
+		plaintext.Printf(w, "To see the first request arrive: %s --watch\n", again)
 	}
 }
 
 // awaitArrival reports each new refusal, until a request has worked. It writes to standard error, so that only the lines go to a file.
 func (o *connection) awaitArrival(c *cobra.Command, id string) error {
 	const every = time.Second
-	fmt.Fprintln(c.ErrOrStderr(), "Waiting for the first request…")
+	plaintext.Printf(c.ErrOrStderr(), "Waiting for the first request…\n")
 
 	var reported time.Time
 	for {
@@ -128,7 +127,7 @@ func (o *connection) awaitArrival(c *cobra.Command, id string) error {
 }
 
 func printArrival(w io.Writer, headline string, a *connect.Arrival) {
-	fmt.Fprintln(w, headline+":")
+	plaintext.Printf(w, "%s\n", headline+":")
 	for _, row := range []struct{ name, value string }{
 		{"from", requesters.InWords(a.Requester).String()},
 		{"names", strings.Join(a.Names, ", ")},
@@ -138,7 +137,7 @@ func printArrival(w io.Writer, headline string, a *connect.Arrival) {
 		{"note", a.Cure},
 	} {
 		if row.value != "" {
-			fmt.Fprintf(w, "  %-9s %s\n", row.name, plaintext.Visible(row.value))
+			plaintext.Printf(w, "  %-9s %s\n", row.name, row.value)
 		}
 	}
 }

@@ -129,8 +129,7 @@ func revokeCommand() *cobra.Command {
 			if _, err := r.Post(c.Context(), api.RevokeInvitation.For(id), api.Empty{}); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(id))
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%s: revoked\n", id)
 		}
 		return client.ByIDOrName(id, revoke, func() (string, error) { return invitationID(c, &r, id) })
 	}

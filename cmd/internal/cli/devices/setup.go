@@ -80,14 +80,14 @@ func (o *setupOptions) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	if p.IsFulfilled() {
-		fmt.Fprintf(c.ErrOrStderr(), "Nothing to do: provisioner %s is in force like this.\n", plaintext.Visible(name))
+		plaintext.Printf(c.ErrOrStderr(), "Nothing to do: provisioner %s is in force like this.\n", name)
 		return o.printURLs(c, provisioner)
 	}
 
 	o.Done = func(*approve.Proposal) error { return o.printURLs(c, provisioner) }
 	err = o.Run(c, admin.ConnectProgram, p)
 	if exit.Code(err) == exit.Pending && !o.JSON {
-		fmt.Fprintf(c.OutOrStdout(), "Once they have approved, this shows the URLs:\n\n  %s enrol list\n\n", command.Program())
+		plaintext.Printf(c.OutOrStdout(), "Once they have approved, this shows the URLs:\n\n  %s enrol list\n\n", command.Program())
 	}
 
 	return err
@@ -125,18 +125,18 @@ func (o *setupOptions) printURLs(c *cobra.Command, p *devices.Provisioner) error
 
 func printNextSteps(w io.Writer, p api.DeviceProvisioner, intune bool) {
 	if p.ESTURL != "" {
-		fmt.Fprintf(w, "EST URL   %s\n", plaintext.Visible(p.ESTURL))
+		plaintext.Printf(w, "EST URL   %s\n", p.ESTURL)
 	}
 	if p.SCEPURL != "" {
-		fmt.Fprintf(w, "SCEP URL  %s\n", plaintext.Visible(p.SCEPURL))
+		plaintext.Printf(w, "SCEP URL  %s\n", p.SCEPURL)
 	}
 
 	if intune {
-		fmt.Fprintln(w, "\nEnter this URL in Intune's SCEP certificate profile.")
-		fmt.Fprintln(w, "Android needs HTTPS: there, enter the same path below the server's public_url.")
+		plaintext.Printf(w, "\nEnter this URL in Intune's SCEP certificate profile.\n")
+		plaintext.Printf(w, "Android needs HTTPS: there, enter the same path below the server's public_url.\n")
 		return
 	}
 
-	fmt.Fprintf(w, "\nThis gives a device its one-time password:\n\n  %s enrol invite NAME --provisioner %s\n",
-		command.Program(), plaintext.ShellQuote(p.Name))
+	plaintext.Printf(w, "\nThis gives a device its one-time password:\n\n  %s enrol invite NAME --provisioner %s\n",
+		command.Program(), plaintext.Verbatim(plaintext.ShellQuote(p.Name)))
 }

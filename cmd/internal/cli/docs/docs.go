@@ -4,7 +4,6 @@ package docs
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -18,6 +17,7 @@ import (
 	"chancery/docs"
 	"chancery/internal/doclink"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 	"chancery/web/manual"
 )
 
@@ -104,6 +104,5 @@ func writeSite(w io.Writer, dir string) error {
 		}
 	}
 
-	_, err = fmt.Fprintln(w, filepath.Join(dir, "index.html"))
-	return err
+	return plaintext.Printf(w, "%s\n", plaintext.Verbatim(filepath.Join(dir, "index.html")))
 }

@@ -2,7 +2,6 @@ package docs
 
 import (
 	"cmp"
-	"fmt"
 	"path"
 	"regexp"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"chancery/docs"
 	"chancery/internal/doclink"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 )
 
 // maxHits is how many sections a search lists.
@@ -33,9 +33,9 @@ func lookUp(topic string) (string, error) {
 func contents() string {
 	var b strings.Builder
 	for _, chapter := range docs.Contents() {
-		fmt.Fprintf(&b, "%s:\n", chapter.Title)
+		plaintext.Printf(&b, "%s:\n", chapter.Title)
 		for _, page := range chapter.Pages {
-			fmt.Fprintf(&b, "  %-36s %s\n", doclink.Topic(page.Name), page.Title)
+			plaintext.Printf(&b, "  %-36s %s\n", doclink.Topic(page.Name), page.Title)
 		}
 		b.WriteString("\n")
 	}
@@ -111,7 +111,7 @@ func search(query string) (string, error) {
 	slices.SortStableFunc(hits, func(a, b hit) int { return cmp.Compare(b.score, a.score) })
 	var b strings.Builder
 	for _, h := range hits[:min(len(hits), maxHits)] {
-		fmt.Fprintf(&b, "%s\n  chancery docs %s\n", h.title, h.topic)
+		plaintext.Printf(&b, "%s\n  chancery docs %s\n", h.title, h.topic)
 	}
 	return b.String(), nil
 }

@@ -61,7 +61,7 @@ func sealingListCommand() *cobra.Command {
 		Example: "  chancery encryption list",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Show(c, kmsapi.ListKeys, func(w io.Writer, list kmsapi.SealingKeys) {
-				fmt.Fprintln(w, "NAME\tALGORITHM\tSTATE\tVERSION\tID")
+				plaintext.Printf(w, "NAME\tALGORITHM\tSTATE\tVERSION\tID\n")
 				for _, k := range list.Keys {
 					version := strconv.Itoa(k.Current)
 					if k.Current == 0 {
@@ -74,8 +74,7 @@ func sealingListCommand() *cobra.Command {
 					if k.Enabled {
 						state = "enabled"
 					}
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
-						plaintext.Visible(k.Name), plaintext.Visible(k.Algorithm), states.Shown(w, state), version, plaintext.Visible(k.ID))
+					plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", k.Name, k.Algorithm, states.Shown(w, state), version, k.ID)
 				}
 			})
 		},
@@ -97,21 +96,21 @@ func sealingShowCommand() *cobra.Command {
 
 		return v.Show(c, kmsapi.ShowKey.For(name), func(w io.Writer, k kms.Description) {
 			for _, one := range slices.Backward(k.Versions) {
-				fmt.Fprintf(w, "version %d: key %s, %s, since %s\n",
-					one.Number, plaintext.Visible(one.ClusterKey), plaintext.Visible(one.State),
+				plaintext.Printf(w, "version %d: key %s, %s, since %s\n",
+					one.Number, one.ClusterKey, one.State,
 					one.Created.Format(time.DateOnly))
 				if !one.Destroyable.IsZero() {
-					fmt.Fprintf(w, "  can be destroyed from %s\n", one.Destroyable.Format(time.RFC3339))
+					plaintext.Printf(w, "  can be destroyed from %s\n", one.Destroyable.Format(time.RFC3339))
 				}
 
 				for _, u := range one.Usage {
-					fmt.Fprintf(w, "  %s\t%d\t%s\tlast at %s\n",
+					plaintext.Printf(w, "  %s\t%d\t%s\tlast at %s\n",
 						actionWord(u.Action), u.Count, cmdline.Requester(w, u.Requester), u.Last.Format(time.RFC3339))
 				}
 			}
 
 			if k.PublicKey != nil {
-				fmt.Fprintf(w, "%s", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.PublicKey}))
+				plaintext.Printf(w, "%s", plaintext.Verbatim(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.PublicKey})))
 			}
 		})
 	}
@@ -144,11 +143,11 @@ func printEvents(c *cobra.Command, v *client.View, op api.Query[kms.Page], query
 				continue
 			}
 
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\tproof %d/%d\t%s\t%s\n",
-				e.Time.Format(time.RFC3339), actionWord(e.Action), plaintext.Visible(e.Outcome),
+			plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\tproof %d/%d\t%s\t%s\n",
+				e.Time.Format(time.RFC3339), actionWord(e.Action), e.Outcome,
 				cmdline.Requester(w, e.Requester),
-				plaintext.Visible(e.ClusterKey), e.Done, e.Position, plaintext.Visible(e.Ciphertext),
-				plaintext.Visible(strings.Join(e.Note, " ")))
+				e.ClusterKey, e.Done, e.Position, e.Ciphertext,
+				strings.Join(e.Note, " "))
 		}
 
 		if err := cmp.Or(err, w.Flush()); err != nil {
@@ -195,7 +194,7 @@ func sealingTraceCommand() *cobra.Command {
 			if n, err := printEvents(c, &v, kmsapi.ShowHistory.For(id), url.Values{}); err != nil {
 				return err
 			} else if n == 0 {
-				fmt.Fprintf(c.ErrOrStderr(), "this audit log has no use of ciphertext %s\n", id)
+				plaintext.Printf(c.ErrOrStderr(), "this audit log has no use of ciphertext %s\n", id)
 			}
 		}
 

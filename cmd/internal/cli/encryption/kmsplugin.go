@@ -50,7 +50,7 @@ func KMSPluginCommand() *cobra.Command {
 			if dry {
 				id, err := k.Status(c.Context())
 				if err == nil {
-					fmt.Fprintln(c.OutOrStdout(), "key ID", plaintext.Visible(id))
+					plaintext.Printf(c.OutOrStdout(), "key ID %s\n", id)
 				}
 				return err
 			}
@@ -90,7 +90,7 @@ func (k *clusterSealer) serve(ctx context.Context, out io.Writer, socket string,
 		go keepCertificate(ctx, &k.server, logger)
 	}
 
-	fmt.Fprintf(out, "Serving unix://%s\n", socket)
+	plaintext.Printf(out, "Serving unix://%s\n", socket)
 	return (&kmsplugin.Plugin{Keys: k, Log: logger}).Serve(ctx, l)
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
+	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
 	"chancery/internal/textfile"
 	"chancery/kms/blob"
@@ -169,8 +170,8 @@ func (m *resealer) resealList(c *cobra.Command, in io.Reader) error {
 		return err
 	}
 	if m.dry {
-		_, err := fmt.Fprintln(c.ErrOrStderr(), "every line has the form of a ciphertext; nothing was sent, and the key was not looked up")
-		return err
+		return plaintext.Printf(c.ErrOrStderr(),
+			"every line has the form of a ciphertext; nothing was sent, and the key was not looked up\n")
 	}
 
 	if _, err := list.Seek(0, io.SeekStart); err != nil {
@@ -232,8 +233,7 @@ func (m *resealer) convertKeepingPart(c *cobra.Command, list io.Reader) error {
 		return err
 	}
 
-	_, err = fmt.Fprintln(c.OutOrStdout(), "wrote", m.out)
-	return err
+	return plaintext.Printf(c.OutOrStdout(), "wrote %s\n", m.out)
 }
 
 // convertList writes the list with new ciphertexts, and counts them. After a failure or a signal it sends no more. Between keys

@@ -20,6 +20,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
+	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
 	"chancery/kms/envelope"
 	"chancery/kms/kmsapi"
@@ -69,8 +70,7 @@ func writeOutput(c *cobra.Command, out string, fill func(io.Writer) error) error
 		return err
 	}
 
-	_, err := fmt.Fprintln(c.OutOrStdout(), "wrote", out)
-	return err
+	return plaintext.Printf(c.OutOrStdout(), "wrote %s\n", out)
 }
 
 // convertFile writes one file from another. A signal ends it at once, and never counts as the end of the input.

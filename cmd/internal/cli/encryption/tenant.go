@@ -68,11 +68,9 @@ func tenantListCommand() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.List(c, kmsapi.ListTenantKeys, url.Values{"family": {family}, "q": {text}}, "keys", limit,
 				func(w io.Writer, list kmsapi.TenantKeys) {
-					fmt.Fprintln(w, "NAME\tFAMILY\tSTATE\tVERSION\tID")
+					plaintext.Printf(w, "NAME\tFAMILY\tSTATE\tVERSION\tID\n")
 					for _, k := range list.Keys {
-						fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n",
-							plaintext.Visible(k.Name), plaintext.Visible(k.Family), tenantState(k), len(k.Versions),
-							plaintext.Visible(k.ID))
+						plaintext.Printf(w, "%s\t%s\t%s\t%d\t%s\n", k.Name, k.Family, tenantState(k), len(k.Versions), k.ID)
 					}
 				})
 		},
@@ -128,12 +126,12 @@ func tenantShowCommand() *cobra.Command {
 }
 
 func printTenant(w io.Writer, k kms.TenantDescription) {
-	fmt.Fprintf(w, "id\t%s\nnames\t%s\nfamily\t%s\nstate\t%s\ncreated by\t%s\n",
-		plaintext.Visible(k.ID), plaintext.Visible(strings.Join(k.Names, " ")), plaintext.Visible(k.Family), tenantState(k),
+	plaintext.Printf(w, "id\t%s\nnames\t%s\nfamily\t%s\nstate\t%s\ncreated by\t%s\n",
+		k.ID, strings.Join(k.Names, " "), k.Family, tenantState(k),
 		cmdline.Requester(w, k.Creator))
 	if o := k.Object; o != nil {
-		fmt.Fprintf(w, "PKCS #11\t%s, %d bytes, label %s, under version %d of the family's key\n",
-			plaintext.Visible(string(o.Kind)), o.Size, plaintext.Visible(o.Label), k.FamilyVersion)
+		plaintext.Printf(w, "PKCS #11\t%s, %d bytes, label %s, under version %d of the family's key\n",
+			o.Kind, o.Size, o.Label, k.FamilyVersion)
 	}
 
 	for i, created := range k.Versions {
@@ -141,12 +139,11 @@ func printTenant(w io.Writer, k kms.TenantDescription) {
 		if i+1 < k.Oldest {
 			retired = ", retired"
 		}
-		fmt.Fprintf(w, "version %d\tsince %s%s\n", i+1, created.Format(time.DateOnly), retired)
+		plaintext.Printf(w, "version %d\tsince %s%s\n", i+1, created.Format(time.DateOnly), retired)
 	}
 
 	for _, u := range k.Uses {
-		fmt.Fprintf(w, "%s\t%d by %s, last at %s\n",
-			plaintext.Visible(u.Action), u.Count, cmdline.Requester(w, u.Requester), u.Last.Format(time.RFC3339))
+		plaintext.Printf(w, "%s\t%d by %s, last at %s\n", u.Action, u.Count, cmdline.Requester(w, u.Requester), u.Last.Format(time.RFC3339))
 	}
 }
 
@@ -166,8 +163,7 @@ func tenantActCommand(op kmsapi.TenantAction, short string, request *kms.TenantR
 		}
 
 		return v.Print(c, reply, func(w io.Writer, k kms.TenantDescription) {
-			fmt.Fprintf(w, "tenant key %s (%s): version %d, %s\n",
-				plaintext.Visible(k.Name), plaintext.Visible(k.ID), len(k.Versions), tenantState(k))
+			plaintext.Printf(w, "tenant key %s (%s): version %d, %s\n", k.Name, k.ID, len(k.Versions), tenantState(k))
 		})
 	}
 

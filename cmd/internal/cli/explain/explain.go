@@ -161,5 +161,5 @@ type table struct {
 }
 
 func (t *table) row(name, format string, args ...any) {
-	fmt.Fprintf(t, "%-12s %s\n", name, plaintext.Visible(fmt.Sprintf(format, args...)))
+	plaintext.Printf(t, "%-12s %s\n", name, fmt.Sprintf(format, args...))
 }

@@ -71,7 +71,8 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 
 		err = g.Run(c, admin.BackupRecipient, p)
 		if g.Ledger != (audit.LedgerID{}) {
-			fmt.Fprintf(c.ErrOrStderr(), "ledger   %x\n\nKeep the audit log ID with the officers: a restore from this token asks for it.\n",
+			plaintext.Printf(c.ErrOrStderr(),
+				"ledger   %x\n\nKeep the audit log ID with the officers: a restore from this token asks for it.\n",
 				g.Ledger)
 		}
 
@@ -105,7 +106,7 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 	}
 
 	if len(rec.Missing) > 0 {
-		fmt.Fprintf(c.ErrOrStderr(), "%s lacks %s\n", plaintext.Visible(name), plaintext.Visible(strings.Join(rec.Missing, ", ")))
+		plaintext.Printf(c.ErrOrStderr(), "%s lacks %s\n", name, strings.Join(rec.Missing, ", "))
 		if err := g.Run(c, admin.Backup, admin.BackupParameters{Recipient: name, Serial: rec.Serial}); err != nil {
 			return err
 		}
@@ -142,7 +143,7 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 		return err
 	}
 
-	_, err = fmt.Fprintf(c.OutOrStdout(),
+	err = plaintext.Printf(c.OutOrStdout(),
 		"manifest %s\n"+
 			"proof    %s\n"+
 			"keys     %d, for token %s only\n"+
@@ -150,7 +151,7 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 			"ledger   %x\n\n"+
 			"Keep the audit log ID separate from these files: a restore asks for it.\n", file,
 		strings.TrimSuffix(file, backup.ManifestSuffix)+
-			backup.ProofSuffix, len(opened.WrappedKeys), plaintext.Visible(opened.Recipient.Serial), opened.Hash, opened.LedgerID)
+			backup.ProofSuffix, len(opened.WrappedKeys), opened.Recipient.Serial, opened.Hash, opened.LedgerID)
 
 	return err
 }

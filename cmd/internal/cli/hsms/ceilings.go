@@ -2,7 +2,6 @@ package hsms
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -51,25 +50,25 @@ func ceilingsShowCommand() *cobra.Command {
 func printCeilings(w io.Writer, report adminapi.Ceilings) {
 	// People compare this line with their signer's, so it must be the digest of what they read below, whatever the server says.
 	digest := report.Approved.Digest()
-	fmt.Fprintf(w, "Ceilings  %s\n", cmp.Or(digest, "none"))
+	plaintext.Printf(w, "Ceilings  %s\n", cmp.Or(digest, "none"))
 	if report.Enforced != digest {
-		fmt.Fprintf(w, "Enforced  %s: this node's signer has not been told yet\n", cmp.Or(plaintext.Visible(report.Enforced), "none"))
+		plaintext.Printf(w, "Enforced  %s: this node's signer has not been told yet\n", cmp.Or(plaintext.Visible(report.Enforced), "none"))
 	}
 	printEntries(w, report.Approved)
 
 	if len(report.Needed) == 0 {
-		fmt.Fprintln(w, "\nThe signing limits allow what the policies need, and no more.")
+		plaintext.Printf(w, "\nThe signing limits allow what the policies need, and no more.\n")
 		return
 	}
-	fmt.Fprintln(w, "\nThe policies need these instead; chancery hsm ceilings propose asks the officers for them:")
+	plaintext.Printf(w, "\nThe policies need these instead; chancery hsm ceilings propose asks the officers for them:\n")
 	printEntries(w, report.Needed)
 }
 
 func printEntries(w io.Writer, entries ceiling.Entries) {
 	for _, entry := range entries.Words() {
-		fmt.Fprintf(w, "\n%s\n", entry.Entry)
+		plaintext.Printf(w, "\n%s\n", entry.Entry)
 		for _, allowance := range entry.Allowances {
-			fmt.Fprintf(w, "  %s\n", allowance)
+			plaintext.Printf(w, "  %s\n", allowance)
 		}
 	}
 }

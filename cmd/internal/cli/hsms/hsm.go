@@ -82,11 +82,11 @@ func hsmListCommand() *cobra.Command {
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Show(c, hsmapi.ListHSMs, func(w io.Writer, list hsmapi.MemberList) {
-				fmt.Fprintln(w, "NAME\tSTATE\tSESSIONS\tIN FLIGHT\tSIGNATURES\tKEYS\tSINCE\tWHY")
+				plaintext.Printf(w, "NAME\tSTATE\tSESSIONS\tIN FLIGHT\tSIGNATURES\tKEYS\tSINCE\tWHY\n")
 				for _, m := range list.Members {
-					fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d of %d\t%s\t%s\n",
-						plaintext.Visible(m.Name), states.Shown(w, string(m.State)), m.Sessions,
-						m.InFlight, m.Signatures, m.Ready, m.Keys, m.Since.Format(time.RFC3339), plaintext.Visible(whyState(&m)))
+					plaintext.Printf(w, "%s\t%s\t%d\t%d\t%d\t%d of %d\t%s\t%s\n",
+						m.Name, states.Shown(w, string(m.State)), m.Sessions,
+						m.InFlight, m.Signatures, m.Ready, m.Keys, m.Since.Format(time.RFC3339), whyState(&m))
 				}
 			})
 		},
@@ -117,15 +117,15 @@ func hsmInfoCommand() *cobra.Command {
 					{"sessions", fmt.Sprint(m.Sessions)}, {"worker starts", fmt.Sprint(m.Starts)}, {"signatures", fmt.Sprint(m.Signatures)},
 					{"keys", fmt.Sprintf("%d held, %d ready", m.Keys, m.Ready)}, {"not usable", strings.Join(m.Bad, "; ")},
 				} {
-					fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
+					plaintext.Printf(w, "%s\t%s\n", line[0], line[1])
 				}
 
 				if m.Replacement != "" {
-					fmt.Fprintf(w, "replaced by\t%s\n", plaintext.Visible(m.Replacement))
+					plaintext.Printf(w, "replaced by\t%s\n", m.Replacement)
 				}
 
 				for _, l := range m.Profile.Lines() {
-					fmt.Fprintf(w, "profile: %s\t%s\n", l.Name, plaintext.Visible(l.Value))
+					plaintext.Printf(w, "profile: %s\t%s\n", l.Name, l.Value)
 				}
 			})
 		},
@@ -154,7 +154,7 @@ func hsmAddCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(c.ErrOrStderr(), "token %s, %s %s, firmware %s, label %q\n",
+			plaintext.Printf(c.ErrOrStderr(), "token %s, %s %s, firmware %s, label %q\n",
 				plaintext.Visible(p.Serial), plaintext.Visible(p.Manufacturer), plaintext.Visible(p.Model),
 				plaintext.Visible(p.Firmware), plaintext.Visible(p.Label))
 			return g.Run(c, admin.AddMember, p)
@@ -209,14 +209,12 @@ func hsmVerifyCommand() *cobra.Command {
 			d := reply.Value
 
 			err = v.Print(c, reply, func(w io.Writer, d hsmstore.Drift) {
-				fmt.Fprintf(w, "looked at\t%s\n", plaintext.Visible(strings.Join(d.Asked, ", ")))
+				plaintext.Printf(w, "looked at\t%s\n", strings.Join(d.Asked, ", "))
 				if len(d.Unasked) > 0 {
-					fmt.Fprintf(w, "not up\t%s\n", plaintext.Visible(strings.Join(d.Unasked, ", ")))
+					plaintext.Printf(w, "not up\t%s\n", strings.Join(d.Unasked, ", "))
 				}
 				for _, f := range d.Findings {
-					fmt.Fprintf(w, "%s\t%s on %s: %s; %s\n",
-						plaintext.Visible(string(f.Kind)), plaintext.Visible(f.Key), plaintext.Visible(f.Member),
-						plaintext.Visible(f.Detail), plaintext.Visible(f.Cure))
+					plaintext.Printf(w, "%s\t%s on %s: %s; %s\n", f.Kind, f.Key, f.Member, f.Detail, f.Cure)
 				}
 			})
 			if err == nil && len(d.Findings) > 0 {
@@ -268,10 +266,9 @@ func hsmCeremoniesCommand() *cobra.Command {
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Show(c, hsmapi.ListCeremonies, func(w io.Writer, list hsmapi.Ceremonies) {
-				fmt.Fprintln(w, "HSM\tUNTIL\tWAITS FOR")
+				plaintext.Printf(w, "HSM\tUNTIL\tWAITS FOR\n")
 				for _, one := range list.Ceremonies {
-					fmt.Fprintf(w, "%s\t%s\t%s\n",
-						plaintext.Visible(one.Member), one.Expires.UTC().Format(time.RFC3339), plaintext.Visible(client.WaitsFor(one)))
+					plaintext.Printf(w, "%s\t%s\t%s\n", one.Member, one.Expires, client.WaitsFor(one))
 				}
 			})
 		},
@@ -327,7 +324,7 @@ func hsmShareCommand() *cobra.Command {
 
 			given := 0
 			for _, one := range waiting {
-				fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(client.WaitsFor(one)))
+				plaintext.Printf(c.ErrOrStderr(), "%s\n", client.WaitsFor(one))
 				for _, set := range one.Sets {
 					box, err := set.OpenFor(k.Name, k, one.Key)
 					if err != nil {
@@ -346,7 +343,7 @@ func hsmShareCommand() *cobra.Command {
 				return fmt.Errorf("no ceremony of HSM %q waits for shares", name)
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "share of officer %s given to %d ceremonies of HSM %s\n", officer, given, name)
+			err = plaintext.Printf(c.OutOrStdout(), "share of officer %s given to %d ceremonies of HSM %s\n", officer, given, name)
 			return errors.Join(err, signers.Done(c.ErrOrStderr()))
 		},
 	}
@@ -444,8 +441,7 @@ func hsmActivateCommand() *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), b)
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "member %s is active until %s\n", plaintext.Visible(m.Name), m.Until.Format(time.RFC3339))
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "member %s is active until %s\n", m.Name, m.Until.Format(time.RFC3339))
 		},
 	}
 
@@ -464,7 +460,7 @@ func Activate(c *cobra.Command, r *client.Remote, name, reason string, lasts tim
 	if err != nil {
 		return m, err
 	}
-	fmt.Fprintf(c.ErrOrStderr(), "member %s waits for %s\n", plaintext.Visible(name), plaintext.Visible(client.WaitsFor(one)))
+	plaintext.Printf(c.ErrOrStderr(), "member %s waits for %s\n", name, client.WaitsFor(one))
 	if !wait {
 		return m, exit.Errorf(exit.Pending, "HSM %s waits for the officers' shares", name)
 	}

@@ -91,13 +91,13 @@ func cells(u activity.Use) []string {
 
 func printUses(w io.Writer, r activity.Report) {
 	if len(r.Uses) > 0 {
-		fmt.Fprintln(w, "REQUESTER\tACTION\tUSES\tFIRST\tLAST")
+		plaintext.Printf(w, "REQUESTER\tACTION\tUSES\tFIRST\tLAST\n")
 	}
 	for _, u := range r.Uses {
 		row := cells(u)
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cmdline.RequesterOrNotation(w, u.Requester), row[1], row[2], row[3], row[4])
+		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", cmdline.RequesterOrNotation(w, u.Requester), row[1], row[2], row[3], row[4])
 	}
-	fmt.Fprintf(w, "Uses from %s to %s: %d\n", r.From, r.To, r.Total)
+	plaintext.Printf(w, "Uses from %s to %s: %d\n", r.From, r.To, r.Total)
 }
 
 // WriteUses prints uses as CSV.

@@ -87,8 +87,8 @@ func keyExportCommand() *cobra.Command {
 			}
 
 			if t.several() {
-				fmt.Fprintf(c.ErrOrStderr(), "note       This request is for version %d of %s (%s)\n",
-					t.version.Number, plaintext.Visible(t.key.Name), plaintext.Visible(string(t.version.State)))
+				plaintext.Printf(c.ErrOrStderr(), "note       This request is for version %d of %s (%s)\n",
+					t.version.Number, t.key.Name, t.version.State)
 			}
 
 			p.SPKI = k.SPKI
@@ -143,10 +143,8 @@ func saveExport(c *cobra.Command, a *approve.Proposal, name, path string) error 
 		return fmt.Errorf("%w; fetch it again with --request %s", err, plaintext.Visible(a.ID))
 	}
 	if number > 1 && name == owner {
-		fmt.Fprintf(c.ErrOrStderr(), "%s has version %d of %s\n", path, number, plaintext.Visible(owner))
+		plaintext.Printf(c.ErrOrStderr(), "%s has version %d of %s\n", path, number, owner)
 	}
 
-	_, err = fmt.Fprintf(c.ErrOrStderr(), "%s: %s, OAEP and MGF1 with %s, empty label\n",
-		path, plaintext.Visible(asked.Mechanism), plaintext.Visible(got.Hash))
-	return err
+	return plaintext.Printf(c.ErrOrStderr(), "%s: %s, OAEP and MGF1 with %s, empty label\n", path, asked.Mechanism, got.Hash)
 }

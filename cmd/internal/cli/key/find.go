@@ -136,10 +136,10 @@ func keyAttributesCommand() *cobra.Command {
 			}
 
 			return v.Show(c, hsmapi.ShowKey.For(t.version.ClusterKey), func(w io.Writer, k hsmapi.Key) {
-				fmt.Fprintln(w, "HSM\tATTRIBUTE\tVALUE")
+				plaintext.Printf(w, "HSM\tATTRIBUTE\tVALUE\n")
 				for _, on := range k.Attributes {
 					for _, row := range attributeRows(on) {
-						fmt.Fprintf(w, "%s\t%s\t%s\n", plaintext.Visible(on.Member), plaintext.Visible(row[0]), plaintext.Visible(row[1]))
+						plaintext.Printf(w, "%s\t%s\t%s\n", on.Member, row[0], row[1])
 					}
 				}
 			})

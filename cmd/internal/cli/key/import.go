@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"encoding/pem"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -78,12 +77,12 @@ func keyImportSessionCommand() *cobra.Command {
 				return err
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(),
+			err = plaintext.Printf(c.OutOrStdout(),
 				"session %s until %s\nwrap to %s with %s, OAEP and MGF1 with %s, empty label; then:\n\n"+
 					"  %s key import NAME --session %s --blob FILE --public-key FILE.pem …\n\nSHA-256 of the wrapping key: %x\n",
-				plaintext.Visible(t.Session), t.Expires.Format(time.RFC3339), out, plaintext.Visible(strings.Join(t.Mechanisms, " or ")),
-				plaintext.Visible(t.Hash),
-				command.Program(), plaintext.Visible(t.Session), sha256.Sum256(t.WrappingKey))
+				t.Session, t.Expires.Format(time.RFC3339), out, strings.Join(t.Mechanisms, " or "),
+				t.Hash,
+				command.Program(), t.Session, sha256.Sum256(t.WrappingKey))
 			return errors.Join(err, signers.Done(c.ErrOrStderr()))
 		},
 	}
@@ -164,7 +163,7 @@ func (f importFiles) read(warnings io.Writer, p *admin.ImportParameters) (err er
 		return err
 	}
 	if !bytes.Equal(certified, p.SPKI) { // as intended where a CA changes its key
-		fmt.Fprintf(warnings, "warning    %s certifies another key, and this one will be bound to its subject for good. "+
+		plaintext.Printf(warnings, "warning    %s certifies another key, and this one will be bound to its subject for good. "+
 			"If that is the wrong file, cancel the request\n", f.certificate)
 	}
 

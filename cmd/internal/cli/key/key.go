@@ -92,11 +92,11 @@ func switchCommand(op api.Action[api.ReasonRequest, api.Empty], short string, na
 		case err != nil:
 		case act == "enable" && args[0] == k.Name: // another node may answer, which learns of it within a second
 		case k.State == keys.Disabled && k.Encrypts():
-			fmt.Fprintf(c.OutOrStdout(), "No version of %s encrypts or decrypts until: chancery key enable %[1]s\n", name)
+			plaintext.Printf(c.OutOrStdout(), "No version of %s encrypts or decrypts until: chancery key enable %[1]s\n", name)
 		case k.State == keys.Disabled && len(k.Versions) > 1:
-			fmt.Fprintf(c.OutOrStdout(), "No version of %s signs until: chancery key enable %[1]s\n", name)
+			plaintext.Printf(c.OutOrStdout(), "No version of %s signs until: chancery key enable %[1]s\n", name)
 		case k.State == keys.Usable && namesRetired: // otherwise another node has answered, which learns of it within a second
-			fmt.Fprintf(c.OutOrStdout(), "That version was retired, so %s still works. To stop it: chancery key disable %[1]s\n", name)
+			plaintext.Printf(c.OutOrStdout(), "That version was retired, so %s still works. To stop it: chancery key disable %[1]s\n", name)
 		}
 
 		return nil
@@ -150,7 +150,7 @@ func keyCreateCommand() *cobra.Command {
 		err := o.run(c, args)
 		isRequested := o.ID != ""
 		if isRequested && !c.Flags().Changed("purpose") && !o.JSON {
-			fmt.Fprintf(c.ErrOrStderr(), "note: without --purpose, this has asked for a key that signs documents (%s). "+
+			plaintext.Printf(c.ErrOrStderr(), "note: without --purpose, this has asked for a key that signs documents (%s). "+
 				"To encrypt, ask with --purpose encryption.\n", o.key.Algorithm)
 		}
 		return err
@@ -236,13 +236,13 @@ func keyListCommand() *cobra.Command {
 var states = cmdline.States{string(hsmstore.KeyUnproved): "not yet verified", "needs-backup": "needs a backup"}
 
 func printKeys(w io.Writer, keys []hsmapi.Key) {
-	fmt.Fprintln(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tVERSION\tREADY\tHSMS\tSPKI SHA-256")
+	plaintext.Printf(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tVERSION\tREADY\tHSMS\tSPKI SHA-256\n")
 	for _, k := range keys {
 		state := states.Shown(w, shownState(k))
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d of %d\t%s\t%s\n",
-			plaintext.Visible(k.Name), plaintext.Visible(cmp.Or(purposeWords[k.Purpose], k.Purpose)), plaintext.Visible(k.Algorithm),
-			state, max(1, k.Of.Version), len(k.Ready), len(k.Members), plaintext.Visible(strings.Join(k.Members, ",")),
-			plaintext.Visible(k.SPKI))
+		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%d\t%d of %d\t%s\t%s\n",
+			k.Name, cmp.Or(purposeWords[k.Purpose], k.Purpose), k.Algorithm,
+			state, max(1, k.Of.Version), len(k.Ready), len(k.Members), strings.Join(k.Members, ","),
+			k.SPKI)
 	}
 }
 
@@ -298,26 +298,25 @@ func keyShowCommand() *cobra.Command {
 					{"created in", fmt.Sprintf("ledger entry %d", k.Birth)}, {"adopted", fmt.Sprint(k.Adopted)},
 					{"description", k.Description},
 				} {
-					fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
+					plaintext.Printf(w, "%s\t%s\n", line[0], line[1])
 				}
 
 				for _, a := range k.Attributes {
 					for _, o := range a.Objects {
-						fmt.Fprintf(w, "on %s\t%s: %s\n",
-							plaintext.Visible(a.Member), plaintext.Visible(o.Label), plaintext.Visible(strings.Join(o.Attributes, " ")))
+						plaintext.Printf(w, "on %s\t%s: %s\n", a.Member, o.Label, strings.Join(o.Attributes, " "))
 					}
 
 					if len(a.GivenUp) > 0 {
-						fmt.Fprintf(w, "given up\t%s\n", plaintext.Visible(strings.Join(a.GivenUp, ", ")))
+						plaintext.Printf(w, "given up\t%s\n", strings.Join(a.GivenUp, ", "))
 					}
 					if a.Err != "" {
-						fmt.Fprintf(w, "on %s\t%s\n", plaintext.Visible(a.Member), plaintext.Visible(a.Err))
+						plaintext.Printf(w, "on %s\t%s\n", a.Member, a.Err)
 					}
 				}
 
-				fmt.Fprintf(w, "public key\t%s\n", base64.StdEncoding.EncodeToString(k.PublicKey))
+				plaintext.Printf(w, "public key\t%s\n", base64.StdEncoding.EncodeToString(k.PublicKey))
 				if check := keyalg.CheckValueIn(k.PublicKey, k.Algorithm); check != nil {
-					fmt.Fprintf(w, "check value\t%x\n", check)
+					plaintext.Printf(w, "check value\t%x\n", check)
 				}
 			})
 		},
@@ -330,7 +329,7 @@ func keyShowCommand() *cobra.Command {
 
 // printIdentity writes the first lines of key show. k is the version of t.
 func printIdentity(w io.Writer, t target, k hsmapi.Key) {
-	line := func(label, text string) { fmt.Fprintf(w, "%s\t%s\n", label, plaintext.Visible(text)) }
+	line := func(label, text string) { plaintext.Printf(w, "%s\t%s\n", label, text) }
 	name, state := k.Name, string(k.State)
 	if t.several() {
 		name = t.key.Name
@@ -391,7 +390,7 @@ func keyDestroyCommand() *cobra.Command {
 
 			name := plaintext.Visible(t.key.Name)
 			if t.several() {
-				fmt.Fprintf(c.ErrOrStderr(), "note       This request is for version %d of %s only\n", v.Number, name)
+				plaintext.Printf(c.ErrOrStderr(), "note       This request is for version %d of %s only\n", v.Number, name)
 			}
 
 			approve.PrintImpact(c.Context(), c.ErrOrStderr(), &g.API, v.ClusterKey, keys.Destroy, 0)
@@ -400,7 +399,7 @@ func keyDestroyCommand() *cobra.Command {
 				return err
 			}
 			if t.several() && !g.JSON {
-				fmt.Fprintf(c.OutOrStdout(), "Version %d of %s is destroyed. Others: chancery key versions %[2]s\n", v.Number, name)
+				plaintext.Printf(c.OutOrStdout(), "Version %d of %s is destroyed. Others: chancery key versions %[2]s\n", v.Number, name)
 			}
 
 			return nil

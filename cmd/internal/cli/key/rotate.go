@@ -104,7 +104,7 @@ func RotateCommand() *cobra.Command {
 		}
 
 		for _, line := range plan.Describe(purposes()) {
-			fmt.Fprintf(c.ErrOrStderr(), "note       %s\n", plaintext.Visible(line))
+			plaintext.Printf(c.ErrOrStderr(), "note       %s\n", line)
 		}
 
 		g.Warned = true
@@ -129,8 +129,7 @@ func RotateCommand() *cobra.Command {
 // reportUnchanged lets a script repeat a schedule.
 func reportUnchanged(w io.Writer, k keys.Key, asJSON bool) error {
 	if !asJSON {
-		_, err := fmt.Fprintf(w, "Nothing to do: key %s already has these settings.\n", plaintext.Visible(k.Name))
-		return err
+		return plaintext.Printf(w, "Nothing to do: key %s already has these settings.\n", k.Name)
 	}
 	raw, err := json.Marshal(k)
 	if err != nil {
@@ -147,13 +146,13 @@ func reportRotation(c *cobra.Command, g *approve.Request, name string) {
 
 	g.Done = func(a *approve.Proposal) error {
 		w := c.OutOrStdout()
-		fmt.Fprintf(w, "%s: done.\n", plaintext.Visible(a.ID))
+		plaintext.Printf(w, "%s: done.\n", a.ID)
 		k, err := wholeKey(c, &g.API, []string{name})
 		if err != nil { // a script must not repeat what was done
-			fmt.Fprintf(c.ErrOrStderr(), "warning    the key could not be read afterwards: %s\n", plaintext.Visible(err.Error()))
+			plaintext.Printf(c.ErrOrStderr(), "warning    the key could not be read afterwards: %s\n", err.Error())
 			return nil
 		}
-		fmt.Fprintf(w, "The current version of %s is %d.\n", plaintext.Visible(k.Name), k.Current)
+		plaintext.Printf(w, "The current version of %s is %d.\n", k.Name, k.Current)
 		printOutlook(w, k)
 		return nil
 	}
@@ -162,10 +161,10 @@ func reportRotation(c *cobra.Command, g *approve.Request, name string) {
 // printOutlook says what the next versions of a key wait for.
 func printOutlook(w io.Writer, k keys.Key) {
 	if advice := k.BackupAdvice(); advice != "" {
-		fmt.Fprintf(w, "%s.\n", plaintext.Visible(advice))
+		plaintext.Printf(w, "%s.\n", advice)
 	}
 	if due, prepared := k.NextRotation(); !due.IsZero() {
-		fmt.Fprintf(w, "%s. Prepared versions: %d.\n", keys.DescribeSchedule(k.Schedule.EveryDays, due), prepared)
+		plaintext.Printf(w, "%s. Prepared versions: %d.\n", keys.DescribeSchedule(k.Schedule.EveryDays, due), prepared)
 	}
 }
 
@@ -202,9 +201,8 @@ func keyRetireCommand() *cobra.Command {
 
 		if !g.JSON {
 			g.Done = func(a *approve.Proposal) error {
-				_, err := fmt.Fprintf(c.OutOrStdout(), "%s: done. Version %d of %s and all earlier ones are retired.\n",
-					plaintext.Visible(a.ID), version, plaintext.Visible(k.Name))
-				return err
+				return plaintext.Printf(c.OutOrStdout(), "%s: done. Version %d of %s and all earlier ones are retired.\n",
+					a.ID, version, k.Name)
 			}
 		}
 
@@ -249,14 +247,14 @@ func keyVersionsCommand() *cobra.Command {
 		}
 
 		return v.Show(c, opsapi.ListKeyVersions.For(name), func(w io.Writer, k keys.Key) {
-			fmt.Fprintln(w, "NAME\tVERSION\tSTATE\tSTARTS\tSPKI SHA-256")
+			plaintext.Printf(w, "NAME\tVERSION\tSTATE\tSTARTS\tSPKI SHA-256\n")
 			for _, one := range k.Versions {
 				starts := "-"
 				if !one.Starts.IsZero() {
 					starts = one.Starts.Format(time.DateOnly)
 				}
-				fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%.16s\n", plaintext.Visible(one.ClusterKey), one.Number,
-					states.Shown(w, string(one.State)), starts, plaintext.Visible(one.SPKI))
+				plaintext.Printf(w, "%s\t%d\t%s\t%s\t%.16s\n", one.ClusterKey, one.Number,
+					states.Shown(w, string(one.State)), starts, one.SPKI)
 			}
 
 			printOutlook(w, k)

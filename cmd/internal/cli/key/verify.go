@@ -94,8 +94,7 @@ func reportSigner(w io.Writer, k keys.Key, v keys.Version, used crypto.Hash) err
 		state = v.State
 	}
 
-	_, err := fmt.Fprintf(w, "valid: key %s (%s), %v\n", name, plaintext.Visible(string(state)), used)
-	return err
+	return plaintext.Printf(w, "valid: key %s (%s), %v\n", name, state, used)
 }
 
 // verifyWith checks a signature with one version, and returns its hash.

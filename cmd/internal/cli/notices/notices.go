@@ -11,6 +11,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 )
 
 // Command returns chancery notices.
@@ -40,8 +41,7 @@ func noticesTest() *cobra.Command {
 				return fmt.Errorf("%s did not get the notification: %s", args[0], out.Problem)
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s accepted the test notification\n", args[0])
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%s accepted the test notification\n", args[0])
 		},
 	}
 

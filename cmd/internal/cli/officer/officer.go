@@ -72,29 +72,27 @@ func officerList() *cobra.Command {
 func printOfficers(out io.Writer, v *adminapi.OfficerList) error {
 	b := cmdline.NewTable(out)
 	if cmdline.IsTerminal(out) {
-		fmt.Fprintf(b, "%d officers must approve a request (version %d, entry %d of the audit log)\n", v.Roster.Quorum, v.Version, v.Entry)
+		plaintext.Printf(b, "%d officers must approve a request (version %d, entry %d of the audit log)\n", v.Roster.Quorum, v.Version,
+			v.Entry)
 	} else {
-		fmt.Fprintf(b, "roster version %d, ledger entry %d, quorum %d\n", v.Version, v.Entry, v.Roster.Quorum)
+		plaintext.Printf(b, "roster version %d, ledger entry %d, quorum %d\n", v.Version, v.Entry, v.Roster.Quorum)
 	}
 	if v.Roster.CLI > 0 {
-		fmt.Fprintf(b, "by CLI keys  %d of the approvals\n", v.Roster.CLI)
+		plaintext.Printf(b, "by CLI keys  %d of the approvals\n", v.Roster.CLI)
 	}
 
 	for _, g := range v.Roster.Groups {
-		fmt.Fprintf(b, "group        %s: %d of %s\n",
-			plaintext.Visible(g.Name), g.Quorum, plaintext.Visible(strings.Join(g.Members, ", ")))
+		plaintext.Printf(b, "group        %s: %d of %s\n", g.Name, g.Quorum, strings.Join(g.Members, ", "))
 	}
 
-	fmt.Fprintln(b, "NAME\tVOTES\tCLI KEY\tPASSKEYS\tROLES")
+	plaintext.Printf(b, "NAME\tVOTES\tCLI KEY\tPASSKEYS\tROLES\n")
 	for _, o := range v.Roster.Officers {
-		fmt.Fprintf(b, "%s\t%s\t%s\t%d\t%s\n", plaintext.Visible(o.Name), yesNo(v.Roster.Votes(o)), yesNo(o.SPKI != nil), len(o.Passkeys),
-			plaintext.Visible(rolesOf(o)))
+		plaintext.Printf(b, "%s\t%s\t%s\t%d\t%s\n", o.Name, yesNo(v.Roster.Votes(o)), yesNo(o.SPKI != nil), len(o.Passkeys), rolesOf(o))
 	}
 
 	for _, e := range v.Enrolments {
 		if e.State == admin.EnrolmentOpen && e.Expires.After(time.Now()) {
-			fmt.Fprintf(b, "enrolment    %s for %s, open until %s\n",
-				plaintext.Visible(e.ID), plaintext.Visible(e.Name), e.Expires.UTC().Format(time.RFC3339))
+			plaintext.Printf(b, "enrolment    %s for %s, open until %s\n", e.ID, e.Name, e.Expires)
 		}
 	}
 
@@ -192,11 +190,10 @@ func officerInvite() *cobra.Command {
 
 			e := reply.Value
 
-			_, err = fmt.Fprintf(c.OutOrStdout(),
+			return plaintext.Printf(c.OutOrStdout(),
 				"Give this link to %s; it works once, until %s:\n\n  %s\n\nRevoke it with: %s people withdraw %s\n",
-				plaintext.Visible(e.Name), e.Expires.UTC().Format(time.RFC3339), plaintext.Visible(e.Link), command.Program(),
-				plaintext.Visible(e.ID))
-			return err
+				e.Name, e.Expires, e.Link, command.Program(),
+				e.ID)
 		},
 	}
 
@@ -245,8 +242,7 @@ func officerWithdraw() *cobra.Command {
 				return err
 			}
 
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", plaintext.Visible(e.ID), plaintext.Visible(e.State))
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%s: %s\n", e.ID, e.State)
 		},
 	}
 
@@ -309,8 +305,8 @@ func recentEnrolmentID(c *cobra.Command, r *client.Remote, name string) (string,
 		return "", err
 	}
 
-	fmt.Fprintf(c.ErrOrStderr(), "That is the link %s, which %s created at %s.\n",
-		plaintext.Visible(e.ID), cmdline.Requester(c.ErrOrStderr(), e.By), e.Created.UTC().Format(time.RFC3339))
+	plaintext.Printf(c.ErrOrStderr(), "That is the link %s, which %s created at %s.\n",
+		e.ID, cmdline.Requester(c.ErrOrStderr(), e.By), e.Created)
 	return e.ID, nil
 }
 
@@ -600,8 +596,7 @@ func officerNew() *cobra.Command {
 				return err
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "private key %s (keep it), public key %s.pub\n", out, out)
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "private key %s (keep it), public key %s.pub\n", out, out)
 		},
 	}
 

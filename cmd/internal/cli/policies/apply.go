@@ -73,8 +73,7 @@ func ApplyCommand() *cobra.Command {
 				return err
 			}
 			if len(changes) == 0 {
-				_, err := fmt.Fprintln(c.OutOrStdout(), "Nothing to do: the files match the policies in force.")
-				return err
+				return plaintext.Printf(c.OutOrStdout(), "Nothing to do: the files match the policies in force.\n")
 			}
 
 			if err := ocspCosts(c.Context(), c.OutOrStdout(), &g.API, changes); err != nil {
@@ -125,7 +124,7 @@ func readPolicies(dir string, w io.Writer) ([]policy.Change, error) {
 		kind, inFolder := folders[strings.ToLower(filepath.Base(filepath.Dir(path)))]
 		if !slices.Contains([]string{".json", ".yaml", ".yml"}, strings.ToLower(filepath.Ext(path))) {
 			if _, likeFolder := folders[d.Name()]; inFolder || likeFolder {
-				fmt.Fprintf(w, "skipping %s: it is not a file that ends in .json, .yaml or .yml\n", plaintext.Visible(path))
+				plaintext.Printf(w, "skipping %s: it is not a file that ends in .json, .yaml or .yml\n", path)
 			}
 			return nil
 		}
@@ -207,9 +206,9 @@ func difference(w io.Writer, wanted []policy.Change, now []adminapi.Policy, prun
 			continue
 		}
 
-		fmt.Fprintf(w, "%s %s %s\n", mark, c.Kind, plaintext.Visible(c.Name))
+		plaintext.Printf(w, "%s %s %s\n", mark, c.Kind, c.Name)
 		for _, l := range lines {
-			fmt.Fprintf(w, "    %s\n", plaintext.Visible(l))
+			plaintext.Printf(w, "    %s\n", l)
 		}
 		changes = append(changes, c)
 	}
@@ -218,7 +217,7 @@ func difference(w io.Writer, wanted []policy.Change, now []adminapi.Policy, prun
 		if has := slices.ContainsFunc(wanted, func(c policy.Change) bool { return c.Kind == have.Kind && c.Name == have.Name }); prune &&
 			have.Kind != versions.PolicyKind &&
 			!has && have.Version > 0 {
-			fmt.Fprintf(w, "- %s %s\n", plaintext.Visible(have.Kind), plaintext.Visible(have.Name))
+			plaintext.Printf(w, "- %s %s\n", have.Kind, have.Name)
 			changes = append(changes, policy.Change{Kind: have.Kind, Name: have.Name})
 		}
 	}
@@ -327,10 +326,10 @@ func ocspCosts(ctx context.Context, w io.Writer, r *client.Remote, changes []pol
 		if s.OCSP.Presign {
 			how = "signed in advance"
 		}
-		fmt.Fprintf(w,
+		plaintext.Printf(w,
 			"    OCSP of %s: %d valid certificates that expire within %d days; %s, about %.0f signatures a day (%.2f a second).\n",
-			plaintext.Visible(c.Name), valid, expiryDays, how, maxDaily, maxDaily/86400)
-		fmt.Fprintf(w,
+			c.Name, valid, expiryDays, how, maxDaily, maxDaily/86400)
+		plaintext.Printf(w,
 			"    The HSMs make about %.0f a day now, in total. Responses with a nonce are additional: at most %d a second.\n",
 			now, s.OCSP.MaxLive())
 	}

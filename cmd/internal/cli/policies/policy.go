@@ -3,7 +3,6 @@ package policies
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"strconv"
 
@@ -45,15 +44,14 @@ func policyListCommand() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "List the policies in force", Example: "  chancery policy list", Args: command.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return v.Show(c, adminapi.ListPolicies, func(w io.Writer, list adminapi.PolicyList) {
-			fmt.Fprintln(w, "NAME\tKIND\tVERSION\tAUTHOR")
+			plaintext.Printf(w, "NAME\tKIND\tVERSION\tAUTHOR\n")
 			for _, p := range list.Policies {
 				p.Kind = shownKind(p.Kind)
 				version := "built in"
 				if p.Version > 0 {
 					version = strconv.FormatUint(p.Version, 10)
 				}
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\n",
-					plaintext.Visible(p.Name), plaintext.Visible(p.Kind), version, cmdline.Requester(w, p.Author))
+				plaintext.Printf(w, "%s\t%s\t%s\t%s\n", p.Name, p.Kind, version, cmdline.Requester(w, p.Author))
 			}
 		})
 	}

@@ -61,7 +61,7 @@ func profileListCommand() *cobra.Command {
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Show(c, adminapi.ListPolicies, func(w io.Writer, list adminapi.PolicyList) {
-				fmt.Fprintln(w, "NAME\tVERSION\tVALIDITY\tKEYS\tDESCRIPTION")
+				plaintext.Printf(w, "NAME\tVERSION\tVALIDITY\tKEYS\tDESCRIPTION\n")
 				for _, p := range list.Policies {
 					if p.Kind != ca.ProfilePolicy {
 						continue
@@ -81,9 +81,7 @@ func profileListCommand() *cobra.Command {
 					if p.Version > 0 {
 						version = fmt.Sprint(p.Version)
 					}
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
-						plaintext.Visible(p.Name), version, s.Validity,
-						plaintext.Visible(strings.Join(keys, ", ")), plaintext.Visible(s.Description))
+					plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", p.Name, version, s.Validity, strings.Join(keys, ", "), s.Description)
 				}
 			})
 		},
@@ -183,9 +181,7 @@ func profileDraftCommand() *cobra.Command {
 				return err
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "profile %s version %d is %s\n",
-				plaintext.Visible(p.Name), p.Version, plaintext.Visible(string(p.State)))
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "profile %s version %d is %s\n", p.Name, p.Version, p.State)
 		},
 	}
 
@@ -284,7 +280,7 @@ func showCertificate(c *cobra.Command, p adminapi.Preview) error {
 		{"CRL", strings.Join(cert.CRLDistributionPoints, " ")}, {"OCSP", strings.Join(cert.OCSPServer, " ")},
 		{"left out", strings.Join(p.LeftOut, ", ")}, {"lint notices", strings.Join(p.Notices, " ")}} {
 		if line[1] != "" {
-			fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
+			plaintext.Printf(w, "%s\t%s\n", line[0], line[1])
 		}
 	}
 
@@ -379,11 +375,11 @@ func profileImportCommand() *cobra.Command {
 				if err := safefile.Write(filepath.Join(dir, p.Name+".json"), p.JSON, 0o644); err != nil {
 					return err
 				}
-				fmt.Fprintf(c.OutOrStdout(), "%s\n", filepath.Join(dir, p.Name+".json"))
+				plaintext.Printf(c.OutOrStdout(), "%s\n", filepath.Join(dir, p.Name+".json"))
 			}
 
 			for _, n := range notes {
-				fmt.Fprintf(c.ErrOrStderr(), "%s\n", plaintext.Visible(n))
+				plaintext.Printf(c.ErrOrStderr(), "%s\n", n)
 			}
 
 			return nil

@@ -82,9 +82,7 @@ func reportCertificate(c *cobra.Command, reply accountReply, asJSON bool) error 
 	}
 
 	one := reply.Value
-	_, err := fmt.Fprintf(c.OutOrStdout(), "%s: certificate of %s, until %s\n",
-		plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
-	return err
+	return plaintext.Printf(c.OutOrStdout(), "%s: certificate of %s, until %s\n", one.ID, one.Name, one.Expires)
 }
 
 // warnOfMissingKeys catches a misspelt key. It refuses nothing, because scripts may create the key later.
@@ -106,7 +104,8 @@ func (m *machineMaker) warnOfMissingKeys(c *cobra.Command, roles []rbac.Assignme
 	for _, a := range roles {
 		if !known[a.Key] {
 			known[a.Key] = true
-			fmt.Fprintf(c.ErrOrStderr(), "warning: there is no key %s yet; check the name, or let chancery connect create both\n", a.Key)
+			plaintext.Printf(c.ErrOrStderr(), "warning: there is no key %s yet; check the name, or let chancery connect create both\n",
+				a.Key)
 		}
 	}
 }
@@ -182,12 +181,12 @@ func machineList() *cobra.Command {
 			list := reply.Value
 
 			w := cmdline.NewTable(c.OutOrStdout())
-			fmt.Fprintln(w, "NAME\tSTATE\tROLES\tKIND\tEXPIRES\tLAST USED\tCREATED BY\tID")
+			plaintext.Printf(w, "NAME\tSTATE\tROLES\tKIND\tEXPIRES\tLAST USED\tCREATED BY\tID\n")
 
 			for _, m := range list.Machines {
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
-					plaintext.Visible(m.Name), states.Shown(w, stateOf(m)), plaintext.Visible(plaintext.Roles(m.Roles)), kindOf(m),
-					m.Expires.UTC().Format(time.RFC3339), lastUseOf(m), creatorOf(w, m), plaintext.Visible(m.ID))
+				plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+					m.Name, states.Shown(w, stateOf(m)), plaintext.Roles(m.Roles), kindOf(m),
+					m.Expires, lastUseOf(m), creatorOf(w, m), m.ID)
 			}
 
 			return w.Flush()
@@ -292,8 +291,7 @@ func machineCfsslKey() *cobra.Command {
 				return exit.With(exit.Usage, err)
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%x\n", key)
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%x\n", key)
 		},
 	}
 
@@ -325,8 +323,7 @@ func machineRevoke() *cobra.Command {
 				done = "its replaced credential is revoked"
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", plaintext.Visible(args[0]), done)
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%s: %s\n", args[0], done)
 		},
 	}
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -51,19 +50,15 @@ func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (acco
 	if asJSON {
 		return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 	}
-	if _, err := fmt.Fprintf(c.OutOrStdout(), "%s\n", plaintext.Visible(one.Token)); err != nil {
+	if err := plaintext.Printf(c.OutOrStdout(), "%s\n", one.Token); err != nil {
 		return err
 	}
 
-	_, err = fmt.Fprintf(c.ErrOrStderr(), "%s: token of %s, shown only now, until %s\n",
-		plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
-	return err
+	return plaintext.Printf(c.ErrOrStderr(), "%s: token of %s, shown only now, until %s\n", one.ID, one.Name, one.Expires)
 }
 
 func reportToken(c *cobra.Command, one adminapi.Machine, file string) error {
-	_, err := fmt.Fprintf(c.OutOrStdout(), "%s: token of %s in %s, until %s\n",
-		plaintext.Visible(one.ID), plaintext.Visible(one.Name), file, one.Expires.UTC().Format(time.RFC3339))
-	return err
+	return plaintext.Printf(c.OutOrStdout(), "%s: token of %s in %s, until %s\n", one.ID, one.Name, file, one.Expires)
 }
 
 // replaceToken keeps the owner, the group and the mode of the file, since the program must still be able to read it.

@@ -24,6 +24,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 	"chancery/signing/agent"
 	"chancery/signing/signapi"
 )
@@ -120,10 +121,10 @@ func (f *agentFlags) run(ctx context.Context, out io.Writer, r *client.Remote, l
 
 	if f.dry {
 		if family != nil {
-			fmt.Fprintf(out, "%s  served: true, as a family\n", family.Name)
+			plaintext.Printf(out, "%s  served: true, as a family\n", family.Name)
 		}
 		for _, k := range keys {
-			fmt.Fprintf(out, "%s  served: %v\n", k.Name, slices.Contains(access.Keys(), k.Name))
+			plaintext.Printf(out, "%s  served: %v\n", k.Name, slices.Contains(access.Keys(), k.Name))
 		}
 		return nil
 	}
@@ -156,8 +157,8 @@ func (f *agentFlags) run(ctx context.Context, out io.Writer, r *client.Remote, l
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "Serving %s\n  %s\nPrograms find it through P11_KIT_SERVER_ADDRESS=unix:path=%[1]s\n",
-		f.socket, strings.Join(who, "\n  "))
+	plaintext.Printf(out, "Serving %s\n  %s\nPrograms find it through P11_KIT_SERVER_ADDRESS=unix:path=%[1]s\n",
+		f.socket, plaintext.Verbatim(strings.Join(who, "\n  ")))
 	a := &agent.Agent{Keys: keys, Access: access, Server: newDigests(r, keys, f.batch), Decrypter: decryptions{r},
 		Family: family, Log: logger}
 	return a.Serve(ctx, l)
@@ -260,7 +261,7 @@ func AgentRelayCommand() *cobra.Command {
 			cmdline.IgnoreHangups() // it ends when its program does, which may take that signal for a reload
 
 			relay := agent.Relay{Dial: func() (io.ReadWriteCloser, error) { return agent.Dial(socket) }, Timeout: agentTimeout,
-				Report: func(err error) { fmt.Fprintf(c.ErrOrStderr(), "chancery agent-relay: %s: %v\n", socket, err) }}
+				Report: func(err error) { plaintext.Printf(c.ErrOrStderr(), "chancery agent-relay: %s: %v\n", socket, err) }}
 			ended := make(chan error, 1)
 			go func() { ended <- relay.Run(c.InOrStdin(), c.OutOrStdout()) }()
 			select {

@@ -2,7 +2,6 @@ package ssh
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -64,14 +63,14 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	if p.IsFulfilled() {
-		fmt.Fprintf(c.ErrOrStderr(), "Nothing to do: SSH CA %s is in force like this.\n", plaintext.Visible(name))
+		plaintext.Printf(c.ErrOrStderr(), "Nothing to do: SSH CA %s is in force like this.\n", name)
 		return nil
 	}
 
 	err = o.Run(c, admin.ConnectProgram, p)
 	if (err == nil || exit.Code(err) == exit.Pending) && !o.JSON {
-		fmt.Fprintf(c.OutOrStdout(), "Once it is in force, this prints the lines for sshd and ssh:\n\n  %s ssh setup --ca %s\n\n",
-			command.Program(), plaintext.ShellQuote(name))
+		plaintext.Printf(c.OutOrStdout(), "Once it is in force, this prints the lines for sshd and ssh:\n\n  %s ssh setup --ca %s\n\n",
+			command.Program(), plaintext.Verbatim(plaintext.ShellQuote(name)))
 	}
 
 	return err

@@ -13,6 +13,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/sshclient"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 	"chancery/sshca/krl"
 	"chancery/sshca/sshapi"
 )
@@ -47,12 +48,11 @@ func importCommand() *cobra.Command {
 		}
 
 		if len(unknown) == 0 {
-			_, err := fmt.Fprintln(c.OutOrStdout(), "This CA has all revocations of the list.")
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "This CA has all revocations of the list.\n")
 		}
 		if plan {
 			for _, e := range unknown {
-				fmt.Fprintf(c.OutOrStdout(), "%s: would be revoked\n", e)
+				plaintext.Printf(c.OutOrStdout(), "%s: would be revoked\n", e)
 			}
 			return nil
 		}

@@ -259,11 +259,11 @@ func revoke(c *cobra.Command, r *client.Remote, body sshapi.RevokeRequest) error
 
 	printRevoked(c, *done)
 	if done.Key != "" {
-		fmt.Fprintln(c.ErrOrStderr(), "The key is blocked for X.509 too. If it has such certificates, revoke them: "+
-			"chancery cert revoke --of-key FILE.pub --cause keyCompromise")
+		plaintext.Printf(c.ErrOrStderr(), "The key is blocked for X.509 too. If it has such certificates, revoke them: "+
+			"chancery cert revoke --of-key FILE.pub --cause keyCompromise\n")
 	}
 	if done.Unknown {
-		fmt.Fprintln(c.ErrOrStderr(), "Warning: no certificate in the list has this key. If one should, check the fingerprint.")
+		plaintext.Printf(c.ErrOrStderr(), "Warning: no certificate in the list has this key. If one should, check the fingerprint.\n")
 	}
 
 	return nil
@@ -271,7 +271,7 @@ func revoke(c *cobra.Command, r *client.Remote, body sshapi.RevokeRequest) error
 
 func printRevoked(c *cobra.Command, r sshapi.Revocation) {
 	what := cmp.Or(r.Serial, r.Key, "host "+r.KeyID+" with all its renewals")
-	fmt.Fprintf(c.OutOrStdout(), "%s: revoked since %s\n", plaintext.Visible(what), r.At.UTC().Format(time.RFC3339))
+	plaintext.Printf(c.OutOrStdout(), "%s: revoked since %s\n", what, r.At)
 }
 
 // revocations reads all arguments before anything is revoked.

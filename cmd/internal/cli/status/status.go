@@ -81,13 +81,7 @@ func fetch(ctx context.Context, r *client.Remote) (client.Reply[api.Status], err
 }
 
 func show(w io.Writer, s api.Status) {
-	line := func(format string, texts ...string) {
-		args := make([]any, len(texts))
-		for i, text := range texts {
-			args[i] = plaintext.Visible(text)
-		}
-		fmt.Fprintf(w, format+"\n", args...)
-	}
+	line := func(format string, args ...any) { plaintext.Printf(w, format+"\n", args...) }
 
 	remedyLabel := "cure" // as released, for scripts
 	if cmdline.IsTerminal(w) {

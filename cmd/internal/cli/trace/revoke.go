@@ -52,9 +52,9 @@ func (t *tracer) revokeAll(c *cobra.Command, search api.Query[opsapi.Descendants
 	err := r.untilNoneIsLeft(c.Context(), search, found)
 
 	for _, failure := range r.failures {
-		fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(failure.Error()))
+		plaintext.Printf(c.ErrOrStderr(), "%s\n", failure.Error())
 	}
-	fmt.Fprintf(c.OutOrStdout(), "%d revoked, %d could not be\n", r.revoked, len(r.failures)+found.HiddenAccounts)
+	plaintext.Printf(c.OutOrStdout(), "%d revoked, %d could not be\n", r.revoked, len(r.failures)+found.HiddenAccounts)
 
 	if err != nil {
 		return fmt.Errorf("%w; completed revocations remain in effect, and the command may be repeated", err)

@@ -2,7 +2,6 @@
 package trace
 
 import (
-	"fmt"
 	"io"
 	"net/url"
 	"slices"
@@ -134,37 +133,37 @@ func printRows(w io.Writer, rows []tracing.Descendant) {
 		return
 	}
 
-	fmt.Fprintln(w, "KIND\tNAMES\tEXPIRES\tTHROUGH\tID")
+	plaintext.Printf(w, "KIND\tNAMES\tEXPIRES\tTHROUGH\tID\n")
 	for _, d := range rows {
 		expires := "never"
 		if !d.Expires.IsZero() {
 			expires = d.Expires.UTC().Format(time.RFC3339)
 		}
 		names := plaintext.Clip(strings.Join(d.Names, ", "), 60)
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
-			plaintext.Visible(string(d.Kind)), plaintext.Visible(names), expires, plaintext.Visible(d.Through), plaintext.Visible(d.ID))
+		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", d.Kind, names, expires, d.Through, d.ID)
 	}
 }
 
 // printNotes says what the table does not show.
 func printNotes(w io.Writer, credential string, found opsapi.Descendants) {
 	if len(found.Descendants) == 0 {
-		fmt.Fprintf(w, "Nothing that still works was found for %s.\n", plaintext.Visible(credential))
+		plaintext.Printf(w, "Nothing that still works was found for %s.\n", credential)
 	}
 	if found.HiddenAccounts > 0 {
-		fmt.Fprintf(w, "Service accounts that descend from it, and that only an administrator can see and revoke: %d\n",
+		plaintext.Printf(w, "Service accounts that descend from it, and that only an administrator can see and revoke: %d\n",
 			found.HiddenAccounts)
 	}
 
 	if len(found.Untraced) > 0 {
-		fmt.Fprintln(w, "--revoke leaves these to you, as they may not descend from it, or a service account depends on them:")
+		plaintext.Printf(w, "--revoke leaves these to you, as they may not descend from it, or a service account depends on them:\n")
 		table := cmdline.NewTable(w)
 		printRows(table, found.Untraced)
 		_ = table.Flush() // nobody can be told that standard error has failed
 
 		if slices.ContainsFunc(found.Untraced, func(d tracing.Descendant) bool { return d.Kind == tracing.CertificateKind }) {
-			fmt.Fprintln(w, "If a certificate's key logs in as an unaffected account, first issue another certificate for the same key,\n"+
-				"or the account is locked out. Then revoke the listed certificate with --cause superseded.")
+			plaintext.Printf(w,
+				"If a certificate's key logs in as an unaffected account, first issue another certificate for the same key,\n"+
+					"or the account is locked out. Then revoke the listed certificate with --cause superseded.\n")
 		}
 	}
 }

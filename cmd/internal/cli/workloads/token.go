@@ -77,8 +77,7 @@ func tokenCommand() *cobra.Command {
 
 		token := answer.Auth.Token
 		if !aws {
-			_, err = fmt.Fprintln(c.OutOrStdout(), token)
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%s\n", token)
 		}
 
 		ends := time.Now().Add(time.Duration(answer.Auth.Seconds) * time.Second).UTC().Truncate(time.Second)

@@ -148,8 +148,7 @@ func revokeCommand() *cobra.Command {
 		if _, err := r.Post(c.Context(), adminapi.RevokeShortTokens, adminapi.RevokeTokens{Scope: args[0], Reason: reason}); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(c.OutOrStdout(), "Any tokens of exactly %s are revoked. It can log in again.\n", plaintext.Visible(args[0]))
-		return err
+		return plaintext.Printf(c.OutOrStdout(), "Any tokens of exactly %s are revoked. It can log in again.\n", args[0])
 	}
 
 	r.Flags(c)
