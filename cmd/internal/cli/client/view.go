@@ -25,12 +25,20 @@ func (v *View) Flags(c *cobra.Command) {
 
 // Show sends a query and prints its response, as JSON or as a table.
 func (v *View) Show[Out any](c *cobra.Command, op api.Query[Out], table func(io.Writer, Out)) error {
-	return v.Show(c, op, table)
+	reply, err := v.API.GetReply(c.Context(), op)
+	if err != nil {
+		return err
+	}
+	return v.Print(c, reply, table)
 }
 
 // Run is [View.Show] for an action.
 func (v *View) Run[In, Out any](c *cobra.Command, op api.Action[In, Out], body In, table func(io.Writer, Out)) error {
-	return v.Run(c, op, body, table)
+	reply, err := v.API.PostReply(c.Context(), op, body)
+	if err != nil {
+		return err
+	}
+	return v.Print(c, reply, table)
 }
 
 // Print prints a response, as JSON or as a table.
