@@ -11,6 +11,9 @@ import (
 	"chancery/ops/successors"
 )
 
+// accessChecks evaluate the credentials and policies with which clients reach the server.
+type accessChecks struct{ *judge }
+
 // What keeps programs out.
 var (
 	// HTTPSEnds reports that the server's own TLS certificate is not being renewed. See docs/operating/troubleshooting.md.
@@ -49,7 +52,7 @@ var (
 )
 
 // https judges the server's own certificate, which is renewed when a third of its lifetime is left.
-func (j *judge) https() {
+func (j accessChecks) https() {
 	c := j.HTTPS
 	if c == nil {
 		return
@@ -94,7 +97,7 @@ func (j *judge) https() {
 
 // credentials warns of programs that will lose access. One that lost it while using it stays a finding until it has access again or
 // is revoked: a database or an API server that has its key in memory notices nothing until its next start fails.
-func (j *judge) credentials() {
+func (j accessChecks) credentials() {
 	accounts := accountsOf(j.Machines)
 
 	valid := 0
@@ -167,17 +170,19 @@ func (a *account) isMeantToEnd(m admin.Machine) bool {
 }
 
 // isRestored reports whether an account came from a backup, which does not say when it was used.
-func (j *judge) isRestored(m admin.Machine) bool { return m.Created.Before(j.Begun.Add(-time.Minute)) }
+func (j accessChecks) isRestored(m admin.Machine) bool {
+	return m.Created.Before(j.Begun.Add(-time.Minute))
+}
 
 // severityOfLoss is Broken unless no program has ever used the account.
-func (j *judge) severityOfLoss(m admin.Machine, a *account) checkup.Severity {
+func (j accessChecks) severityOfLoss(m admin.Machine, a *account) checkup.Severity {
 	if a.used || j.isRestored(m) {
 		return checkup.Broken
 	}
 	return checkup.Warning
 }
 
-func (j *judge) endingCredential(m admin.Machine, a *account) {
+func (j accessChecks) endingCredential(m admin.Machine, a *account) {
 	// No new token helps when the account itself ends.
 	if j.within(min(checkup.Horizon, m.End().Sub(m.Created)/3), m.End()) {
 		m.Expires = m.End()
@@ -197,7 +202,7 @@ func (j *judge) endingCredential(m admin.Machine, a *account) {
 	})
 }
 
-func (j *judge) expiredCredential(m admin.Machine, a *account) {
+func (j accessChecks) expiredCredential(m admin.Machine, a *account) {
 	if a.isMeantToEnd(m) || j.severityOfLoss(m, a) != checkup.Broken {
 		return
 	}
@@ -215,7 +220,7 @@ func revokeCommand(m admin.Machine) string {
 
 // withoutCredential reports, once for the account, that a recovery has repeated the end of its old credential. The new one did not
 // come back, because only the journal vouched for it.
-func (j *judge) withoutCredential(m admin.Machine, a *account) {
+func (j accessChecks) withoutCredential(m admin.Machine, a *account) {
 	if m.ID != a.last.ID || a.isMeantToEnd(m) {
 		return
 	}
@@ -229,7 +234,7 @@ func (j *judge) withoutCredential(m admin.Machine, a *account) {
 }
 
 // restoredToken warns of a program that renews its own token, and has not been seen with the one from the backup.
-func (j *judge) restoredToken(m admin.Machine, a *account) {
+func (j accessChecks) restoredToken(m admin.Machine, a *account) {
 	isFromBackup := j.isRestored(m) && m.Expires.Add(-m.TokenLife).Before(j.Begun)
 	if m.TokenLife == 0 || !isFromBackup || !m.LastUsed.IsZero() || a.outlived {
 		return
@@ -245,7 +250,7 @@ func (j *judge) restoredToken(m admin.Machine, a *account) {
 }
 
 // clientCertificate reports a program that has not renewed its certificate, which no vote can do for it.
-func (j *judge) clientCertificate(m admin.Machine) {
+func (j accessChecks) clientCertificate(m admin.Machine) {
 	if m.Kind != admin.MachineCertificate {
 		return
 	}
@@ -280,7 +285,7 @@ func (j *judge) clientCertificate(m admin.Machine) {
 }
 
 // superseded reports a program that has not taken up its new credential. If nobody gave it one, somebody else has renewed its token.
-func (j *judge) superseded(old, current admin.Machine) {
+func (j accessChecks) superseded(old, current admin.Machine) {
 	// Once the new one has expired too, that is the finding.
 	if !j.Now.Before(current.Expires) {
 		return
@@ -317,7 +322,7 @@ func (j *judge) superseded(old, current admin.Machine) {
 	})
 }
 
-func (j *judge) credentialCure(m admin.Machine) string {
+func (j accessChecks) credentialCure(m admin.Machine) string {
 	if m.Expires.Before(m.End()) { // it has not renewed its own token
 		return "chancery service-account rotate " + m.Name
 	}

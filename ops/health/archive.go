@@ -29,7 +29,7 @@ var (
 	}
 )
 
-func (j *judge) archive() {
+func (j backupChecks) archive() {
 	if err := j.Archive.Unverified; err != nil {
 		j.add(checkup.Finding{
 			Kind: ArchiveUnverified, Severity: checkup.Broken, Subject: "archive",

@@ -36,7 +36,7 @@ func (p *Parts) readCeilings(ctx context.Context, s *Stored) error {
 
 // ceilings advises a request for the ceilings. Neither case is a finding: the ceilings may only lack a built-in profile that nobody
 // uses, and without any, the CRLs have findings of their own.
-func (j *judge) ceilings() {
+func (j serverChecks) ceilings() {
 	const cure = "chancery hsm ceilings propose"
 
 	if j.Ceilings.Lacking {

@@ -20,7 +20,7 @@ var (
 )
 
 // deliveries names each target once. The key of a job begins with its target.
-func (j *judge) deliveries() {
+func (j revocationChecks) deliveries() {
 	seen := map[[2]string]bool{}
 	for _, job := range j.Retried {
 		target, _, _ := strings.Cut(job.Key, "/")

@@ -10,7 +10,7 @@ import (
 // itself works. See docs/certificates/issuing.md.
 var EndpointBroken = &checkup.Kind{Name: "endpoint", Job: checkup.Access, Event: event.EndpointBroken}
 
-func (j *judge) endpoints() {
+func (j accessChecks) endpoints() {
 	for _, e := range j.BrokenEndpoints {
 		f := checkup.Finding{Kind: EndpointBroken, Severity: checkup.Warning, Subject: e.String()}
 		f.Cure = checkup.Say("Install a new certificate there, with its chain")

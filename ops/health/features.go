@@ -12,6 +12,9 @@ import (
 	"chancery/hsmstore"
 )
 
+// featureChecks evaluate what the features declare.
+type featureChecks struct{ *judge }
+
 // Features are the checks that the features of a server declare.
 type Features struct {
 	All         []feature.Running // whether they are on or off
@@ -131,7 +134,7 @@ func (o Off) guards(k *hsmstore.KeyInfo) bool {
 }
 
 // askFeatures lets each feature judge its facts. What they find waits in j.declared for its place in the report.
-func (j *judge) askFeatures() {
+func (j featureChecks) askFeatures() {
 	present := &checkup.Present{
 		Now: j.Now, Keys: j.Keys, Unsynchronized: j.Unsynchronized != nil,
 		Resting: j.resting(), LeftOut: j.LeftOut, BackupCure: j.backupCure(),
@@ -149,7 +152,7 @@ func (j *judge) askFeatures() {
 }
 
 // certificateEnds returns [checkup.Present.CertificateEnds]. A certificate below a revoked CA counts as none.
-func (j *judge) certificateEnds() func(key [32]byte, profile string) time.Time {
+func (j featureChecks) certificateEnds() func(key [32]byte, profile string) time.Time {
 	cut := map[[32]byte]bool{}
 	for n := range j.Issuers {
 		i := &j.Issuers[n]
@@ -183,14 +186,14 @@ func (j *judge) addDeclared(job checkup.Job, severity checkup.Severity) {
 }
 
 // addAllDeclared moves all that is left of the features' verdicts into the report.
-func (j *judge) addAllDeclared() {
+func (j featureChecks) addAllDeclared() {
 	j.report.Findings = append(j.report.Findings, j.declared.Findings...)
 	j.report.Ends = append(j.report.Ends, j.declared.Ends...)
 	j.declared = checkup.Verdict{}
 }
 
 // unusedFeatures notes those that could be turned off. Each answers strangers, and is code that a CA need not expose.
-func (j *judge) unusedFeatures() {
+func (j featureChecks) unusedFeatures() {
 	if len(j.Use.Unused) == 0 {
 		return
 	}

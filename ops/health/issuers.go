@@ -14,6 +14,9 @@ import (
 	"chancery/internal/event"
 )
 
+// issuerChecks evaluate whether the CAs can issue certificates, and when they expire.
+type issuerChecks struct{ *judge }
+
 // What stops certificates, now or later.
 var (
 	// IssuerStopped reports that the issuing CA of a profile or provisioner cannot sign. If its key is unavailable, see
@@ -107,7 +110,7 @@ func (j *judge) certifyingObstacle(key string) *checkup.Obstacle {
 }
 
 // issuance finds the profiles and provisioners that cannot issue. Those that one issuer stops are one finding.
-func (j *judge) issuance() {
+func (j issuerChecks) issuance() {
 	works := map[string]bool{}
 	stopped := map[string][]string{} // by issuer
 	for _, r := range j.Routes {
@@ -187,7 +190,7 @@ func (j *judge) issuance() {
 }
 
 // stoppedByKey reports a route whose own key signs nothing. If that key was disabled, the route was stopped on purpose.
-func (j *judge) stoppedByKey(r checkup.Route, o *checkup.Obstacle) checkup.Finding {
+func (j issuerChecks) stoppedByKey(r checkup.Route, o *checkup.Obstacle) checkup.Finding {
 	f := checkup.Finding{
 		Kind: RouteBroken, Severity: checkup.Warning, Subject: nameOf(r), Cure: o.Cure,
 		Text: checkup.Say("Every request to %s is refused: %s", nameOf(r), o.Why),
@@ -204,7 +207,7 @@ func isExcludedProfile(r checkup.Route) bool {
 	return r.Policy == "" && errors.Is(r.Err, ca.ErrNoNameLeft)
 }
 
-func (j *judge) excludedProfiles() (names []string) {
+func (j issuerChecks) excludedProfiles() (names []string) {
 	for _, r := range j.Routes {
 		if isExcludedProfile(r) {
 			names = append(names, r.Profile)
@@ -214,7 +217,7 @@ func (j *judge) excludedProfiles() (names []string) {
 }
 
 // deviceRootEnds announces the end of the roots that vouch for the devices of a route.
-func (j *judge) deviceRootEnds() {
+func (j issuerChecks) deviceRootEnds() {
 	told := map[string]bool{} // a provisioner has a route for each profile
 	for _, r := range j.Routes {
 		name := nameOf(r)
@@ -244,7 +247,7 @@ func (j *judge) open(i *Issuer) bool {
 }
 
 // reliance returns what needs an issuer, and those of them that get shorter certificates because it ends.
-func (j *judge) reliance(i *Issuer) (all, shortened []string) {
+func (j issuerChecks) reliance(i *Issuer) (all, shortened []string) {
 	note := func(name string, validity time.Duration) {
 		if !slices.Contains(all, name) {
 			all = append(all, name)
@@ -280,12 +283,12 @@ func (j *judge) reliance(i *Issuer) (all, shortened []string) {
 }
 
 // isParent reports whether an issuer has signed others. If none of them is in use, it was replaced, as in the rollover of a root.
-func (j *judge) isParent(i *Issuer) bool {
+func (j issuerChecks) isParent(i *Issuer) bool {
 	return slices.ContainsFunc(j.Issuers, func(below Issuer) bool { return below.Parent == i.Name && below.Name != i.Name })
 }
 
 // issuerEnds announces the end of each issuer twice: when it begins to shorten certificates, and at the horizon.
-func (j *judge) issuerEnds() {
+func (j issuerChecks) issuerEnds() {
 	for n := range j.Issuers {
 		i := &j.Issuers[n]
 		all, shortened := j.reliance(i)
@@ -321,7 +324,7 @@ func (j *judge) issuerEnds() {
 
 // subordinateEnds announces the end of each CA whose key is elsewhere, until it is renewed or revoked. Only its owner can renew it,
 // so one that lasts long is announced 90 days ahead.
-func (j *judge) subordinateEnds() {
+func (j issuerChecks) subordinateEnds() {
 	for n := range j.Issuers {
 		cut := slices.ContainsFunc(j.chainOf(&j.Issuers[n]), func(up *Issuer) bool { return up.Revoked })
 		for _, s := range j.Issuers[n].Subordinates {

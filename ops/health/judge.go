@@ -11,30 +11,37 @@ import (
 	"chancery/hsmstore"
 )
 
-// checks are all that is judged. Findings of one job and severity stay in this order.
-var checks = []func(*judge){
-	(*judge).askFeatures,
-	(*judge).readiness, (*judge).signer, (*judge).alarms, (*judge).damagedTables, (*judge).witnesses,
-	(*judge).clock, (*judge).disks, (*judge).members, (*judge).settings,
-	(*judge).issuance, (*judge).unusableIssuers, (*judge).issuerEnds, (*judge).subordinateEnds, (*judge).successors,
-	(*judge).crls, (*judge).responders, (*judge).deliveries,
-	(*judge).quotas, (*judge).keys, (*judge).addAllDeclared, (*judge).rotations,
-	(*judge).restore, (*judge).archive,
-	(*judge).https, (*judge).credentials, policyMistakes, (*judge).endpoints,
-	(*judge).qualifySummaries, (*judge).unusedFeatures, (*judge).oneUser, (*judge).ceilings, (*judge).protection,
-}
-
 // Judge makes the report for a set of facts.
 func Judge(f *Facts) *Report {
 	j := newJudge(f)
-	for _, check := range checks {
-		check(j)
+	server := serverChecks{j}
+	issuers := issuerChecks{j}
+	revocation := revocationChecks{j}
+	keys := keyChecks{j}
+	backups := backupChecks{j}
+	access := accessChecks{j}
+	features := featureChecks{j}
+
+	// Findings of one job and severity stay in this order.
+	for _, check := range []func(){
+		features.askFeatures,
+		server.readiness, server.signer, server.alarms, server.damagedTables, server.witnesses,
+		server.clock, server.disks, server.members, server.settings,
+		issuers.issuance, issuers.unusableIssuers, issuers.issuerEnds, issuers.subordinateEnds, issuers.successors,
+		revocation.crls, revocation.responders, revocation.deliveries,
+		keys.quotas, keys.keys, features.addAllDeclared, keys.rotations,
+		backups.restore, backups.archive,
+		access.https, access.credentials, access.policyMistakes, access.endpoints,
+		j.qualifySummaries, features.unusedFeatures, server.oneUser, server.ceilings, server.protection,
+	} {
+		check()
 	}
+
 	j.report.sort()
 	return j.report
 }
 
-// judge builds a report from the facts. Each check is a method that reads the facts and adds findings.
+// judge is what all checks share: the facts with their indexes, the report so far, and the questions that several checks ask.
 type judge struct {
 	*Facts
 	report       *Report

@@ -12,6 +12,9 @@ import (
 	"chancery/internal/event"
 )
 
+// keyChecks evaluate the keys, their rotation and their signing limits.
+type keyChecks struct{ *judge }
+
 // What keeps a key from signing or decrypting.
 var (
 	// KeyAway reports that none of the HSMs that hold a key can use it. See docs/operating/hsms.md.
@@ -27,14 +30,14 @@ var (
 
 // keys judges each key by itself. Somebody chose to disable a key, so that is a warning; where it stops another job, the check of
 // that job calls it broken.
-func (j *judge) keys() {
+func (j keyChecks) keys() {
 	elsewhere := map[string]bool{} // keys whose state another check judges
 	ended := map[string]bool{}     // lost keys that nothing relies on
 	for n := range j.Issuers {
 		i := &j.Issuers[n]
 		ended[i.Key] = i.Lost && !j.relied(i)
 		elsewhere[i.Key] = !j.relied(i) || j.keyByName[i.Key] == nil || j.keyByName[i.Key].State != hsmstore.KeyQuarantined
-		if j.relied(i) && unnoticedMLDSA(j, i) {
+		if j.relied(i) && j.unnoticedMLDSA(i) {
 			elsewhere[i.Key] = false
 		}
 	}
@@ -114,7 +117,7 @@ func (j *judge) keys() {
 
 // unnoticedMLDSA reports whether no other check would tell that an issuer's key is away: the node stays ready without ML-DSA keys,
 // and issuance judges only the issuers that profiles lead to.
-func unnoticedMLDSA(j *judge, i *Issuer) bool {
+func (j keyChecks) unnoticedMLDSA(i *Issuer) bool {
 	k := j.keyByName[i.Key]
 	reported := j.hasFinding(IssuerStopped, i.Name)
 	return k != nil && k.State == hsmstore.KeyUsable && keyalg.IsMLDSA(k.Algorithm) && !reported

@@ -55,7 +55,7 @@ func New(node string, sources Sources) *Monitor { return &Monitor{node: node, so
 // Unready returns why this node can sign nothing now, or nil. It writes to the database, but reads nothing from it.
 func (m *Monitor) Unready(ctx context.Context) *checkup.Finding {
 	j := newJudge(&Facts{Probed: m.sources.Probe(ctx), Live: m.sources.Live(false)})
-	j.readiness()
+	serverChecks{j}.readiness()
 	if len(j.report.Findings) == 0 {
 		return nil
 	}

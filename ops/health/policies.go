@@ -47,7 +47,7 @@ func (p *Parts) readPolicyMistakes(ctx context.Context, s *Stored) error {
 	return nil
 }
 
-func policyMistakes(j *judge) {
+func (j accessChecks) policyMistakes() {
 	for _, m := range j.PolicyMistakes {
 		j.add(checkup.Finding{
 			Kind: MatchesNobody, Severity: checkup.Warning, Subject: m.Policy,

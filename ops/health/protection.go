@@ -30,7 +30,7 @@ type Protection struct {
 // reviewTime is how long the administrators are reminded to look through the rows.
 const reviewTime = 14 * 24 * time.Hour
 
-func (j *judge) damagedTables() {
+func (j serverChecks) damagedTables() {
 	finding := checkup.Finding{Kind: DatabaseRows, Severity: checkup.Broken, Subject: "database"}
 	switch p := j.Protection; {
 	case len(p.Damaged) > 0:
@@ -45,7 +45,7 @@ func (j *judge) damagedTables() {
 	j.add(finding)
 }
 
-func (j *judge) protection() {
+func (j serverChecks) protection() {
 	note := api.Note{
 		Check: noteDatabaseUnprotected,
 		Text:  checkup.Say("Anyone who can write to the database can get certificates, signatures and plaintext"),

@@ -45,7 +45,7 @@ func (p *Parts) readQuotas(ctx context.Context, s *Stored, quotas []checkup.Quot
 }
 
 // quotas finds the keys that have used up theirs. A total never frees, and reaching it is how some keys are meant to end.
-func (j *judge) quotas() {
+func (j keyChecks) quotas() {
 	for _, q := range j.Quotas {
 		switch {
 		case q.Total > 0 && q.InAll >= q.Total:
@@ -69,7 +69,7 @@ func (j *judge) quotas() {
 }
 
 // spentRates finds the keys that have reached the rate of their ceilings, unless that is reported already.
-func (j *judge) spentRates() {
+func (j keyChecks) spentRates() {
 	for _, counter := range j.SpentRates {
 		if j.isReportedAsStopped(counter) || j.isOutOfUse(counter) {
 			continue
@@ -84,7 +84,7 @@ func (j *judge) spentRates() {
 }
 
 // isReportedAsStopped reports whether the policy of a key, its issuer or its SSH CA has a finding that says that it signs nothing.
-func (j *judge) isReportedAsStopped(key string) bool {
+func (j keyChecks) isReportedAsStopped(key string) bool {
 	ofPolicy := j.hasFinding(QuotaSpent, key)
 	ofIssuer := slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == key && j.hasFinding(IssuerStopped, i.Name) })
 	ofRoute := slices.ContainsFunc(j.Routes, func(r checkup.Route) bool { return r.Key == key && j.hasFinding(RouteBroken, nameOf(r)) })
@@ -92,7 +92,7 @@ func (j *judge) isReportedAsStopped(key string) bool {
 }
 
 // isOutOfUse reports whether the key of a counter was stopped or replaced, so that its rate holds nobody up.
-func (j *judge) isOutOfUse(counter string) bool {
+func (j keyChecks) isOutOfUse(counter string) bool {
 	k := j.keyByName[counter]
 	if k == nil {
 		return false // it counts CRLs, which go on after a rotation
@@ -109,7 +109,7 @@ func (j *judge) isOutOfUse(counter string) bool {
 	return slices.ContainsFunc(j.Issuers, func(i Issuer) bool { return i.Key == k.Name && i.Closed })
 }
 
-func (j *judge) hasFinding(kind *checkup.Kind, subject string) bool {
+func (j keyChecks) hasFinding(kind *checkup.Kind, subject string) bool {
 	return slices.ContainsFunc(j.report.Findings, func(f checkup.Finding) bool { return f.Kind == kind && f.Subject == subject })
 }
 

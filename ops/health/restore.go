@@ -11,6 +11,9 @@ import (
 	"chancery/ops/backup"
 )
 
+// backupChecks evaluate whether keys, the database and the audit log could be restored.
+type backupChecks struct{ *judge }
+
 // What would go wrong in a restore. All are warnings, because nothing has stopped yet.
 var (
 	// NoBackup reports that there is no backup HSM, so the keys would be lost together with the HSMs. See docs/operating/backup.md.
@@ -87,7 +90,7 @@ func (j *judge) backupCure() string {
 	return "chancery hsm backup " + j.Recipients[0].Name + " --out DIR"
 }
 
-func (j *judge) restore() {
+func (j backupChecks) restore() {
 	if j.LeftOut == nil { // the database has not been read yet
 		return
 	}
@@ -129,7 +132,7 @@ func (j *judge) restore() {
 	j.databaseBackups()
 }
 
-func (j *judge) recipient(r Recipient) {
+func (j backupChecks) recipient(r Recipient) {
 	warn := func(kind *checkup.Kind, text, cure string) {
 		j.add(checkup.Finding{Kind: kind, Severity: checkup.Warning, Subject: r.Name, Text: text, Cure: cure})
 	}

@@ -11,6 +11,9 @@ import (
 	"chancery/internal/event"
 )
 
+// revocationChecks evaluate CRLs and OCSP responders.
+type revocationChecks struct{ *judge }
+
 // What keeps clients from learning whether a certificate is revoked.
 var (
 	// CRLOld reports that a CRL has expired, is in the last quarter of its validity, cannot be renewed, or is waiting for an offline
@@ -27,7 +30,7 @@ func (j *judge) relied(i *Issuer) bool {
 	return !revoked && j.Now.Before(i.NotAfter) && (!i.Closed || j.Now.Before(i.LastEnds)) && !j.abandoned(i)
 }
 
-func (j *judge) crls() {
+func (j revocationChecks) crls() {
 	fresh, total := 0, 0
 	for n := range j.Issuers {
 		i := &j.Issuers[n]
@@ -71,7 +74,7 @@ func (j *judge) crls() {
 }
 
 // keylessCRLs reports the CRLs that nothing can renew since a restore, while an issuer below relies on them. It returns their ends.
-func (j *judge) keylessCRLs() (ends []time.Time) {
+func (j revocationChecks) keylessCRLs() (ends []time.Time) {
 	var above keyless.Issuers
 	below := map[*keyless.Issuer][]string{}
 	for n := range j.Issuers {
@@ -102,7 +105,7 @@ func (j *judge) keylessCRLs() (ends []time.Time) {
 	return ends
 }
 
-func (j *judge) keylessCRL(name string, ends time.Time, below string) {
+func (j revocationChecks) keylessCRL(name string, ends time.Time, below string) {
 	f := checkup.Finding{Kind: CRLOld, Severity: checkup.Warning, Subject: name, Ends: ends}
 	f.Cure = checkup.Say("Replace them with CAs under another root, and close them: %s", "chancery ceremony run FILE")
 	f.Text = checkup.Say("The key that signs the CRL %s was not restored. From %s, clients that check the whole chain reject these CAs: %s",
@@ -119,7 +122,7 @@ func (j *judge) keylessCRL(name string, ends time.Time, below string) {
 	j.add(f)
 }
 
-func (j *judge) crl(i *Issuer, c ca.CRLRecord) {
+func (j revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 	name, ends := ca.CRLPath(i.Name, c.Shard, false), checkup.Date(c.NextUpdate)
 	f := checkup.Finding{Kind: CRLOld, Severity: checkup.Warning, Subject: name, Ends: c.NextUpdate}
 	f.Public = "the CRL " + name + " is not being renewed, and ends at " + ends
@@ -157,7 +160,7 @@ func (j *judge) crl(i *Issuer, c ca.CRLRecord) {
 }
 
 // responders judges OCSP. A responder gets its certificate when it first needs one, so none is no fault while one can be issued.
-func (j *judge) responders() {
+func (j revocationChecks) responders() {
 	for n := range j.Issuers {
 		i := &j.Issuers[n]
 		if i.OCSP == "" || !j.relied(i) {

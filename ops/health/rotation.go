@@ -65,7 +65,7 @@ func (j *judge) resting() map[string]bool {
 }
 
 // rotations reports the schedules that cannot be kept without a vote. The key goes on working meanwhile.
-func (j *judge) rotations() {
+func (j keyChecks) rotations() {
 	for _, r := range j.Rotated {
 		current, last := j.versionsOf(r)
 		k, due := j.keyByName[versions.Name(r.Name, current)], r.Start(max(last+1, r.Next))

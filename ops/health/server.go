@@ -14,6 +14,9 @@ import (
 	"chancery/internal/event"
 )
 
+// serverChecks evaluate the node itself: its parts, clock, disks, HSMs, signer and database.
+type serverChecks struct{ *judge }
+
 // What can be wrong with a node itself.
 var (
 	// LedgerClosed reports that the audit log is inconsistent, and all signing has stopped. The server checks new entries at the
@@ -100,7 +103,7 @@ var (
 
 // readiness finds what should make a load balancer pass this node by, the first cause first. It needs no stored facts, and of
 // the live ones only alarms, CRLAhead and HSMsReady.
-func (j *judge) readiness() {
+func (j serverChecks) readiness() {
 	explained := false // why nothing can be written
 	for _, a := range j.Alarms {
 		f := alarmFinding(a)
@@ -158,7 +161,7 @@ func (j *judge) readiness() {
 	}
 }
 
-func (j *judge) noHSMCure() string {
+func (j serverChecks) noHSMCure() string {
 	if slices.ContainsFunc(j.Members, func(m hsmstore.MemberStatus) bool { return errors.Is(m.Err, protocol.ErrSigner) }) {
 		return checkup.Say("The signer is not available. Start or restart the service chancery-hsm, and read its log")
 	}
@@ -201,7 +204,7 @@ func alarmFinding(a verify.Alarm) checkup.Finding {
 }
 
 // alarms are the sweeper's findings that do not stop signing.
-func (j *judge) alarms() {
+func (j serverChecks) alarms() {
 	for _, a := range j.Alarms {
 		if !a.Closed && a.Promise != "P4" {
 			j.add(alarmFinding(a))
@@ -209,7 +212,7 @@ func (j *judge) alarms() {
 	}
 }
 
-func (j *judge) clock() {
+func (j serverChecks) clock() {
 	for _, what := range j.CRLsReplaced[:min(1, len(j.CRLsReplaced))] { // one cause, however many CRLs
 		j.add(checkup.Finding{
 			Kind: ClockRanAhead, Severity: checkup.Warning, Subject: "clock",
@@ -243,7 +246,7 @@ func (j *judge) clock() {
 // minFree is the room below which a disk of any size is low. A twentieth of a larger one is, too.
 const minFree = 1 << 30
 
-func (j *judge) disks() {
+func (j serverChecks) disks() {
 	for _, d := range j.Disks {
 		if d.Err == nil && d.Size > 0 && d.Free < max(min(minFree, d.Size/2), d.Size/20) {
 			j.add(checkup.Finding{
@@ -255,7 +258,7 @@ func (j *judge) disks() {
 	}
 }
 
-func (j *judge) members() {
+func (j serverChecks) members() {
 	if j.HSMsBusy {
 		j.add(checkup.Finding{
 			Kind: HSMBusy, Severity: checkup.Warning, Subject: "HSMs",
@@ -309,7 +312,7 @@ var (
 )
 
 // settings warns of a mistake that would otherwise show only when the server next starts, perhaps unattended.
-func (j *judge) settings() {
+func (j serverChecks) settings() {
 	if j.Settings == nil {
 		return
 	}

@@ -33,7 +33,7 @@ var (
 const withdrawalsFollow = time.Minute
 
 // databaseBackups judges the backups of the database, and adds the age of the newest to the summary.
-func (j *judge) databaseBackups() {
+func (j backupChecks) databaseBackups() {
 	if j.WantsSets && len(j.Sets) == 0 {
 		j.add(checkup.Finding{
 			Kind: NoSets, Severity: checkup.Warning, Subject: "database",
@@ -58,7 +58,7 @@ func (j *judge) databaseBackups() {
 	}
 }
 
-func (j *judge) destination(st sets.State) {
+func (j backupChecks) destination(st sets.State) {
 	warn := func(kind *checkup.Kind, text, cure string) {
 		j.add(checkup.Finding{Kind: kind, Severity: checkup.Warning, Subject: st.Name, Text: text, Cure: cure})
 	}

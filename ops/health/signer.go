@@ -38,7 +38,7 @@ func readSigner(folder protocol.SignerFolder, dev bool) (s Signer) {
 
 // signer raises the alarm for a refusal, which an honest server never causes. The node stays ready: the refused caller may not be
 // this process, and taking the node away would give them a way to stop the CA.
-func (j *judge) signer() {
+func (j serverChecks) signer() {
 	if j.Signer.Unread != nil {
 		j.add(checkup.Finding{
 			Kind: SignerUnread, Severity: checkup.Warning, Subject: "signer",
@@ -61,7 +61,7 @@ func (j *judge) signer() {
 }
 
 // oneUser notes what a production CA lacks without a signer. It is advice and not a finding, because such a CA works as it always has.
-func (j *judge) oneUser() {
+func (j serverChecks) oneUser() {
 	if !j.Signer.Lacking {
 		return
 	}

@@ -72,7 +72,7 @@ func (j *judge) waitingRequest(matches func(successors.Need) bool) string {
 }
 
 // successors reports the issuers that are in the last third of their lives, and the roots that clients must stop relying on.
-func (j *judge) successors() {
+func (j issuerChecks) successors() {
 	for _, n := range j.Needs {
 		i := j.issuerByName[n.Issuer]
 		if i == nil || i.Successor != "" {
@@ -112,7 +112,7 @@ func (j *judge) successors() {
 }
 
 // unusableIssuers reports those that did not load, or have constraints that cannot be applied.
-func (j *judge) unusableIssuers() {
+func (j issuerChecks) unusableIssuers() {
 	for _, name := range slices.Sorted(maps.Keys(j.Unusable)) {
 		f := checkup.Finding{Kind: IssuerUnusable, Severity: checkup.Broken, Subject: name, Cure: "chancery audit verify"}
 		f.Text = checkup.Say("The issuer %s signs no certificates: %s", name, j.Unusable[name])

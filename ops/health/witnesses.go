@@ -51,7 +51,7 @@ func unwitnessed(k *hsmstore.KeyInfo) *checkup.Obstacle {
 	}
 }
 
-func (j *judge) witnesses() {
+func (j serverChecks) witnesses() {
 	for _, w := range j.Witnesses {
 		switch {
 		case w.Contradiction != nil:
