@@ -18,45 +18,45 @@ type bulkRows struct {
 }
 
 // putInBulk stores a row in one of the database's own tables. Two rows of a transaction must not have the same key.
-func (t *Tx) putInBulk(insert *manyrows.Insert, row ...any) error {
-	if !t.fast {
-		return t.putStored(insert.One(), row...)
+func (pl *pipeline) putInBulk(insert *manyrows.Insert, row ...any) error {
+	if !pl.tx.fast {
+		return pl.tx.putStored(insert.One(), row...)
 	}
 
-	i := slices.IndexFunc(t.bulk, func(b bulkRows) bool { return b.insert == insert })
+	i := slices.IndexFunc(pl.bulk, func(b bulkRows) bool { return b.insert == insert })
 	if i < 0 {
-		i = len(t.bulk)
-		t.bulk = append(t.bulk, bulkRows{insert: insert})
+		i = len(pl.bulk)
+		pl.bulk = append(pl.bulk, bulkRows{insert: insert})
 	}
-	t.bulk[i].rows = append(t.bulk[i].rows, row)
+	pl.bulk[i].rows = append(pl.bulk[i].rows, row)
 	return nil
 }
 
 // waitsForBulk reports whether a statement names a table for which rows are waiting.
-func (t *Tx) waitsForBulk(statement string) bool {
-	return slices.ContainsFunc(t.bulk, func(b bulkRows) bool { return strings.Contains(statement, b.insert.Table) })
+func (pl *pipeline) waitsForBulk(statement string) bool {
+	return slices.ContainsFunc(pl.bulk, func(b bulkRows) bool { return strings.Contains(statement, b.insert.Table) })
 }
 
 // takeBulk returns the rows that wait, which the caller must store.
-func (t *Tx) takeBulk() []bulkRows {
-	waiting := t.bulk
-	t.bulk = nil
+func (pl *pipeline) takeBulk() []bulkRows {
+	waiting := pl.bulk
+	pl.bulk = nil
 	return waiting
 }
 
 // queueBulk adds the rows that wait to the statements for PostgreSQL.
-func (t *Tx) queueBulk() {
-	for _, b := range t.takeBulk() {
+func (pl *pipeline) queueBulk() {
+	for _, b := range pl.takeBulk() {
 		statement, arrays := b.insert.Arrays(b.rows)
-		t.queue(statement, arrays)
+		pl.queue(statement, arrays)
 	}
 }
 
 // storeBulk stores the rows that wait in SQLite.
-func (t *Tx) storeBulk() error {
-	for _, b := range t.takeBulk() {
+func (pl *pipeline) storeBulk() error {
+	for _, b := range pl.takeBulk() {
 		for statement, values := range b.insert.Chunks(b.rows) {
-			if _, err := t.execStored(statement, values...); err != nil {
+			if _, err := pl.tx.execStored(statement, values...); err != nil {
 				return err
 			}
 		}

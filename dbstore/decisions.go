@@ -50,7 +50,7 @@ var upsertDecision = manyrows.New("ledger_lasting",
 
 func putDecisionRecord(t *Tx, p audit.PutDecisionRecord, at *audit.StoredLeaf) error {
 	r := t.linkDecision(int64(at.Index), audit.LeafHash(at.Bytes), p.Rows)
-	return t.putInBulk(upsertDecision, r.index, r.previous, r.leafHash, r.data, r.tag)
+	return t.pipeline.putInBulk(upsertDecision, r.index, r.previous, r.leafHash, r.data, r.tag)
 }
 
 // DecisionRecords implements [audit.DecisionReader].

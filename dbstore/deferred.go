@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/jackc/pgx/v5"
-
 	"chancery/audit"
 )
 
@@ -14,13 +12,10 @@ import (
 // it also collects rows from all items and stores them at the end in one go. If one cannot be stored, the error is
 // audit.ErrTogether and the batch is retried item by item.
 type deferred struct {
-	queued   pgx.Batch
-	failed   error // of a queued statement
 	fast     bool
 	leaves   []audit.StoredLeaf
 	closed   []int64 // intents
 	gathered []gathered
-	bulk     []bulkRows
 }
 
 // gathered are the projections that a writer of [WriteTogether] will store with one statement.

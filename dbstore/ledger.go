@@ -55,13 +55,13 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 		err = t.store()
 	}
 	if err == nil {
-		err = t.finishProtected()
+		err = t.protected.finish()
 	}
 	if err == nil {
-		err = t.flush()
+		err = t.pipeline.flush()
 	}
 	if err != nil {
-		err = errors.Join(err, t.rollback(), t.rollbackProtected())
+		err = errors.Join(err, t.rollback(), t.protected.rollback())
 		if errors.Is(err, audit.ErrUnavailable) {
 			s.dropConnection()
 		}
@@ -69,7 +69,7 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 	}
 
 	_, err = t.Exec("COMMIT")
-	unsettled := t.settleProtected(err)
+	unsettled := t.protected.settle(err)
 	t.updateCaches(err)
 	if unsettled != nil {
 		return fmt.Errorf("%w: keeping the protected tables: %v", audit.ErrDisk, unsettled)
@@ -93,6 +93,9 @@ func (s *Store) beginTx(ctx context.Context) (*Tx, error) {
 	}
 
 	t := &Tx{ctx: context.WithoutCancel(ctx), s: s, deferred: deferred{fast: true}}
+	t.pipeline.tx = t
+	t.protected.tx = t
+
 	if _, err := t.Exec(s.db.begin); err != nil {
 		s.dropConnection()
 		return nil, fmt.Errorf("%w: beginning: %v", audit.ErrUnavailable, err)
@@ -129,6 +132,7 @@ func (t *Tx) commitFailed(err error) error {
 
 func (t *Tx) rollback() error {
 	t.deferred = deferred{}
+	t.pipeline = pipeline{tx: t}
 	if _, err := t.Exec("ROLLBACK"); err != nil {
 		if t.Postgres() {
 			t.s.disconnect() // the end of its session rolls back the transaction
@@ -169,7 +173,7 @@ func (t *Tx) Item(fn func() error) error {
 	if ferr != nil {
 		t.protected.head.State = state
 		t.applied = t.applied[:applied]
-		if err := t.undoChanges(changes); err != nil {
+		if err := t.protected.undoChanges(changes); err != nil {
 			return unavailable(err)
 		}
 		if _, err := t.Exec("ROLLBACK TO item"); err != nil {
@@ -199,7 +203,7 @@ func (t *Tx) Head() (audit.Head, error) {
 		return audit.Head{}, fmt.Errorf("%w: schema %d is from a newer version; run that one on this node too", audit.ErrSchema, needs)
 	}
 
-	if err := t.beginProtected(row, known); err != nil {
+	if err := t.protected.begin(row, known); err != nil {
 		return audit.Head{}, err
 	}
 	return parseHead(row.Size, row.Nodes)
@@ -240,7 +244,7 @@ func (t *Tx) Append(l audit.StoredLeaf) error {
 		return nil
 	}
 
-	if err := t.putInBulk(insertLeaf, int64(l.Index), int64(l.Kind), closes, l.Bytes); err != nil {
+	if err := t.pipeline.putInBulk(insertLeaf, int64(l.Index), int64(l.Kind), closes, l.Bytes); err != nil {
 		if errors.Is(err, audit.ErrExists) {
 			return fmt.Errorf("%w: leaf %d already exists in the table ledger_leaf", audit.ErrTampered, l.Index)
 		}
@@ -281,11 +285,11 @@ func (t *Tx) SetHead(h audit.Head) error {
 
 	t.protected.head.size = h.Size
 	t.protected.nodes = nodes
-	if err := t.writeHead(); err != nil {
+	if err := t.protected.writeHead(); err != nil {
 		return err
 	}
 
-	return t.flush() // the journal is written next, and only for a batch that was stored
+	return t.pipeline.flush() // the journal is written next, and only for a batch that was stored
 }
 
 // Head implements [audit.Reader]. A node with the database secret checks the MAC, so it takes no entry from anybody without it.

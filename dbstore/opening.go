@@ -23,7 +23,7 @@ var upsertOpening = manyrows.New("opening", []string{"idx", "retain_until", "dat
 	"ON CONFLICT (idx) DO UPDATE SET retain_until = excluded.retain_until, data = excluded.data")
 
 func putOpenings(t *Tx, p audit.PutOpenings, at *audit.StoredLeaf) error {
-	return t.putInBulk(upsertOpening, int64(at.Index), p.RetainUntil.Unix(), audit.EncodeOpenings(p.Openings))
+	return t.pipeline.putInBulk(upsertOpening, int64(at.Index), p.RetainUntil.Unix(), audit.EncodeOpenings(p.Openings))
 }
 
 // eraseOpenings removes openings from their rows.

@@ -11,6 +11,14 @@ import (
 	"chancery/audit"
 )
 
+// pipeline holds the statements and rows of a transaction that have not been sent to the database yet.
+type pipeline struct {
+	tx     *Tx
+	queued pgx.Batch
+	failed error // of a queued statement
+	bulk   []bulkRows
+}
+
 // The statements here decide nothing but whether their item fails. While the items of a batch are stored together on
 // PostgreSQL, they are queued and sent in one round trip, before any other statement. Their failure then arrives late, as
 // audit.ErrTogether, and the batch is repeated with each statement sent at once.
@@ -18,18 +26,18 @@ import (
 // pipelined reports whether statements are queued.
 func (t *Tx) pipelined() bool { return t.fast && t.Postgres() }
 
-func (t *Tx) queue(query string, args []any) *pgx.QueuedQuery {
-	if t.waitsForBulk(query) {
-		t.queueBulk()
+func (pl *pipeline) queue(query string, args []any) *pgx.QueuedQuery {
+	if pl.waitsForBulk(query) {
+		pl.queueBulk()
 	}
 
 	AtStatement()
-	return t.queued.Queue(t.s.db.rebind(query), args...)
+	return pl.queued.Queue(pl.tx.s.db.rebind(query), args...)
 }
 
 // Put is [Tx.Exec] for a statement whose number of rows does not matter.
 func (t *Tx) Put(query string, args ...any) error {
-	if !t.inMemory(query) {
+	if !t.protected.inMemory(query) {
 		return t.putStored(query, args...)
 	}
 	_, err := t.Exec(query, args...)
@@ -39,7 +47,7 @@ func (t *Tx) Put(query string, args ...any) error {
 // putStored is [Tx.Put] on the database's own tables.
 func (t *Tx) putStored(query string, args ...any) error {
 	if t.pipelined() {
-		t.queue(query, args)
+		t.pipeline.queue(query, args)
 		return nil
 	}
 	_, err := t.execStored(query, args...)
@@ -48,7 +56,7 @@ func (t *Tx) putStored(query string, args ...any) error {
 
 // Swap is [Tx.CAS] for a caller that fails when it fails.
 func (t *Tx) Swap(query string, args ...any) error {
-	if !t.pipelined() || t.inMemory(query) {
+	if !t.pipelined() || t.protected.inMemory(query) {
 		return t.CAS(query, args...)
 	}
 	t.Expect(1, query, args...)
@@ -57,7 +65,7 @@ func (t *Tx) Swap(query string, args ...any) error {
 
 // Expect queues a statement that must change that many rows. Only a writer of [WriteTogether] can be sure that there is a queue.
 func (t *Tx) Expect(rows int, query string, args ...any) {
-	t.queue(query, args).Exec(func(tag pgconn.CommandTag) error {
+	t.pipeline.queue(query, args).Exec(func(tag pgconn.CommandTag) error {
 		if tag.RowsAffected() != int64(rows) {
 			return audit.ErrConflict
 		}
@@ -75,49 +83,49 @@ func (t *Tx) Require(dest []any, judge func(found bool) error, query string, arg
 		return judge(err == nil)
 	}
 
-	if t.inMemory(query) {
+	if t.protected.inMemory(query) {
 		return verdict(t.Row(dest, query, args...))
 	}
 
 	if !t.pipelined() {
 		// Any statement stores the rows that wait. They are set aside here, or a check before each of them would store them one by one.
-		if !t.waitsForBulk(query) {
-			waiting := t.takeBulk()
-			defer func() { t.bulk = waiting }()
+		if !t.pipeline.waitsForBulk(query) {
+			waiting := t.pipeline.takeBulk()
+			defer func() { t.pipeline.bulk = waiting }()
 		}
 		return verdict(t.Row(dest, query, args...))
 	}
 
-	t.queue(query, args).QueryRow(func(r pgx.Row) error { return verdict(MapError(r.Scan(dest...))) })
+	t.pipeline.queue(query, args).QueryRow(func(r pgx.Row) error { return verdict(MapError(r.Scan(dest...))) })
 	return nil
 }
 
 // flush sends what is queued, and the rows that wait. After a failure it fails for the rest of the transaction. The cause is not wrapped:
 // it belongs to an earlier statement, and the caller must not take it for the result of its own.
-func (t *Tx) flush() error {
-	if t.failed != nil {
-		return t.failed
+func (pl *pipeline) flush() error {
+	if pl.failed != nil {
+		return pl.failed
 	}
 
-	if t.Postgres() {
-		t.failed = t.sendQueued()
+	if pl.tx.Postgres() {
+		pl.failed = pl.sendQueued()
 	} else {
-		t.failed = t.storeBulk()
+		pl.failed = pl.storeBulk()
 	}
 
-	if t.failed != nil && !errors.Is(t.failed, audit.ErrUnavailable) {
-		t.failed = fmt.Errorf("%w: %v", audit.ErrTogether, t.failed)
+	if pl.failed != nil && !errors.Is(pl.failed, audit.ErrUnavailable) {
+		pl.failed = fmt.Errorf("%w: %v", audit.ErrTogether, pl.failed)
 	}
-	return t.failed
+	return pl.failed
 }
 
-func (t *Tx) sendQueued() error {
-	t.queueBulk()
-	if t.queued.Len() == 0 {
+func (pl *pipeline) sendQueued() error {
+	pl.queueBulk()
+	if pl.queued.Len() == 0 {
 		return nil
 	}
 
-	batch := t.queued
-	t.queued = pgx.Batch{}
-	return MapError(t.s.conn.Raw(func(c any) error { return c.(*stdlib.Conn).Conn().SendBatch(t.ctx, &batch).Close() }))
+	batch := pl.queued
+	pl.queued = pgx.Batch{}
+	return MapError(pl.tx.s.conn.Raw(func(c any) error { return c.(*stdlib.Conn).Conn().SendBatch(pl.tx.ctx, &batch).Close() }))
 }

@@ -121,7 +121,7 @@ func (s *Store) loadProtected(ctx context.Context, with Protection) (err error) 
 	}
 
 	if seen.size == 0 && !seen.Protected() {
-		return s.Update(ctx, func(t audit.Tx) error { return t.(*Tx).protectEmpty() })
+		return s.Update(ctx, func(t audit.Tx) error { return t.(*Tx).protected.protectEmpty() })
 	}
 	return nil
 }

@@ -22,21 +22,21 @@ const protectionMigration = 261
 var ErrNodesLackSecret = errors.New("other running nodes are of an older version, or lack this node's database secret")
 
 // protectEmpty protects a database without a ledger. Rows that it has already count for nothing.
-func (t *Tx) protectEmpty() error {
-	head, err := t.Head()
+func (pt *protectedTx) protectEmpty() error {
+	head, err := pt.tx.Head()
 	if err != nil {
 		return err
 	}
-	if head.Size > 0 || t.protected.head.Protected() { // another node was faster
+	if head.Size > 0 || pt.head.Protected() { // another node was faster
 		return nil
 	}
 
-	t.newEpoch()
-	return t.storeEpoch(records{})
+	pt.newEpoch()
+	return pt.storeEpoch(records{})
 }
 
-func (t *Tx) newEpoch() {
-	p := t.s.db.protector
+func (pt *protectedTx) newEpoch() {
+	p := pt.tx.s.db.protector
 
 	// Other nodes may have seen a later epoch than this one's mark.
 	replaced := p.marked
@@ -44,19 +44,20 @@ func (t *Tx) newEpoch() {
 		replaced = p.salvaged.head.Position
 	}
 
-	t.protected.head.State = protection.NewEpoch(replaced)
-	t.protected.head.Receipts = p.salvaged.head.Receipts
-	t.protected.head.key = p.secret.EpochKey(t.protected.head.Position)
+	pt.head.State = protection.NewEpoch(replaced)
+	pt.head.Receipts = p.salvaged.head.Receipts
+	pt.head.key = p.secret.EpochKey(pt.head.Position)
 }
 
-func (t *Tx) storeEpoch(rows records) error {
-	if err := t.restartLog(rows); err != nil {
+func (pt *protectedTx) storeEpoch(rows records) error {
+	if err := pt.restartLog(rows); err != nil {
 		return err
 	}
-	if err := t.Put("UPDATE ledger_head SET needs = ? WHERE id = 1 AND needs < ?", protectionMigration, protectionMigration); err != nil {
+	if err := pt.tx.Put("UPDATE ledger_head SET needs = ? WHERE id = 1 AND needs < ?", protectionMigration,
+		protectionMigration); err != nil {
 		return err
 	}
-	return t.writeHead()
+	return pt.writeHead()
 }
 
 // Adopt takes the rows of a database that is not protected as they are, records that in one entry, and protects them from then on.
@@ -144,41 +145,41 @@ func beginAdoption(t *Tx, p audit.AdoptRows) error {
 }
 
 // adopt begins an epoch with the rows of the database's own tables.
-func (t *Tx) adopt() error {
-	t.newEpoch()
-	t.protected.head.Adopted = time.Now().Unix()
+func (pt *protectedTx) adopt() error {
+	pt.newEpoch()
+	pt.head.Adopted = time.Now().Unix()
 
-	previous := t.s.db.protector.salvaged.previousKey()
-	for _, noun := range t.s.declared.nouns {
+	previous := pt.tx.s.db.protector.salvaged.previousKey()
+	for _, noun := range pt.tx.s.declared.nouns {
 		if noun.Adopt != nil && previous == nil {
-			if err := noun.Adopt(t); err != nil {
+			if err := noun.Adopt(pt.tx); err != nil {
 				return err
 			}
 		}
 		if noun.Tag != nil {
-			if err := noun.Tag(t, previous); err != nil {
+			if err := noun.Tag(pt.tx, previous); err != nil {
 				return err
 			}
 		}
 	}
 
 	var all records
-	for _, table := range t.s.db.protector.schema {
-		if err := t.adoptTable(table, &all); err != nil {
+	for _, table := range pt.tx.s.db.protector.schema {
+		if err := pt.adoptTable(table, &all); err != nil {
 			return fmt.Errorf("taking the table %s as it is: %w", table.Name, err)
 		}
 	}
-	return t.storeEpoch(all)
+	return pt.storeEpoch(all)
 }
 
 // adoptTable adds the rows of a table to the records, and removes their secrets from it.
-func (t *Tx) adoptTable(table *replica.Layout, all *records) error {
-	salvaged := &t.s.db.protector.salvaged
+func (pt *protectedTx) adoptTable(table *replica.Layout, all *records) error {
+	salvaged := &pt.tx.s.db.protector.salvaged
 	unseen := maps.Clone(salvaged.rows[table.Name])
 	var foreign int
 	var redactions []replica.Change
 
-	err := eachRowOf(t.ctx, t.eachStored, table, func(row []any) {
+	err := eachRowOf(pt.tx.ctx, pt.tx.eachStored, table, func(row []any) {
 		if redacted := table.Redacted(row); !replica.Equal(row, redacted) {
 			redactions = append(redactions, replica.Change{Table: table, Old: row, New: redacted})
 		}
@@ -202,7 +203,7 @@ func (t *Tx) adoptTable(table *replica.Layout, all *records) error {
 	}
 
 	for _, c := range redactions {
-		if err := c.Run(t.putStored); err != nil {
+		if err := c.Run(pt.tx.putStored); err != nil {
 			return err
 		}
 	}

@@ -93,8 +93,8 @@ func (r *records) add(c replica.Change) {
 }
 
 // appendRecords adds to the log, and advances the state that the head row will get.
-func (t *Tx) appendRecords(r records) error {
-	state := &t.protected.head
+func (pt *protectedTx) appendRecords(r records) error {
+	state := &pt.head
 	state.Live += r.growth
 
 	for _, changes := range r.all {
@@ -105,7 +105,7 @@ func (t *Tx) appendRecords(r records) error {
 
 		// A row that somebody has put in this place must not block a withdrawal.
 		const insert = "INSERT INTO protected_change (seq, data) VALUES (?, ?) ON CONFLICT (seq) DO UPDATE SET data = excluded.data"
-		if err := t.Put(insert, int64(state.Next), record); err != nil {
+		if err := pt.tx.Put(insert, int64(state.Next), record); err != nil {
 			return err
 		}
 
@@ -116,31 +116,31 @@ func (t *Tx) appendRecords(r records) error {
 }
 
 // restartLog begins the log again, with records that list all rows.
-func (t *Tx) restartLog(r records) error {
-	t.protected.head.State = t.protected.head.Restarted()
-	if err := t.trimLog(); err != nil {
+func (pt *protectedTx) restartLog(r records) error {
+	pt.head.State = pt.head.Restarted()
+	if err := pt.trimLog(); err != nil {
 		return err
 	}
-	return t.appendRecords(r)
+	return pt.appendRecords(r)
 }
 
 // trimLog deletes the records that the state does not name.
-func (t *Tx) trimLog() error {
-	head := t.protected.head
-	return t.Put("DELETE FROM protected_change WHERE seq < ? OR seq >= ?", int64(head.Kept), int64(head.Next))
+func (pt *protectedTx) trimLog() error {
+	head := pt.head
+	return pt.tx.Put("DELETE FROM protected_change WHERE seq < ? OR seq >= ?", int64(head.Kept), int64(head.Next))
 }
 
 // compactLog rewrites the log from memory. That bounds its size, and the time of a start, by the rows that exist.
-func (t *Tx) compactLog() error {
-	p := t.s.db.protector
+func (pt *protectedTx) compactLog() error {
+	p := pt.tx.s.db.protector
 	var all records
 	for _, table := range p.schema {
-		err := eachRowOf(t.ctx, p.working.db.Each, table, func(row []any) { all.add(replica.Change{Table: table, New: row}) })
+		err := eachRowOf(pt.tx.ctx, p.working.db.Each, table, func(row []any) { all.add(replica.Change{Table: table, New: row}) })
 		if err != nil {
 			return err
 		}
 	}
-	return t.restartLog(all)
+	return pt.restartLog(all)
 }
 
 // eachRowOf calls fn for all rows of a table.

@@ -19,7 +19,7 @@ func repairRows(t *Tx, _ audit.RepairRows) error {
 	for _, table := range t.s.db.protector.schema {
 		// A row cannot be deleted while another refers to it, so all that might are deleted first, and written again.
 		rewriteAll := slices.ContainsFunc(table.Parents, func(parent string) bool { return losesRows[parent] })
-		surplus, lacking, err := t.differences(table, rewriteAll)
+		surplus, lacking, err := t.protected.differences(table, rewriteAll)
 		if err != nil {
 			return fmt.Errorf("comparing the table %s: %w", table.Name, err)
 		}
@@ -37,14 +37,14 @@ func repairRows(t *Tx, _ audit.RepairRows) error {
 		}
 	}
 
-	return t.trimLog()
+	return t.protected.trimLog()
 }
 
 // differences returns the deletions and the writes that repair a table. A changed row is deleted too, because it may hold a unique value
 // that another row is about to get back.
-func (t *Tx) differences(table *replica.Layout, rewriteAll bool) (surplus, lacking []replica.Change, err error) {
+func (pt *protectedTx) differences(table *replica.Layout, rewriteAll bool) (surplus, lacking []replica.Change, err error) {
 	wanted := rowsByKey{}
-	err = eachRowOf(t.ctx, t.s.db.protector.working.db.Each, table, func(row []any) {
+	err = eachRowOf(pt.tx.ctx, pt.tx.s.db.protector.working.db.Each, table, func(row []any) {
 		if redacted := table.Redacted(row); redacted != nil {
 			wanted[identify(table, row)] = redacted
 		}
@@ -53,7 +53,7 @@ func (t *Tx) differences(table *replica.Layout, rewriteAll bool) (surplus, lacki
 		return nil, nil, err
 	}
 
-	err = eachRowOf(t.ctx, t.eachStored, table, func(row []any) {
+	err = eachRowOf(pt.tx.ctx, pt.tx.eachStored, table, func(row []any) {
 		id := identify(table, row)
 		if !rewriteAll && replica.Equal(row, wanted[id]) {
 			delete(wanted, id)

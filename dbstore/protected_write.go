@@ -22,6 +22,8 @@ import (
 
 // protectedTx is the part of a transaction that concerns the protection.
 type protectedTx struct {
+	tx *Tx
+
 	began *sighting // the head row as it was locked; nil before that
 	head  sighting  // what it becomes
 	nodes []byte    // of that head
@@ -35,13 +37,13 @@ type protectedTx struct {
 	adopts bool // see [beginAdoption]
 }
 
-// beginProtected checks the head row that the transaction has locked, and brings the working copy up to it.
-func (t *Tx) beginProtected(row protection.Head, known *sighting) error {
-	if t.protected.began != nil {
+// begin checks the head row that the transaction has locked, and brings the working copy up to it.
+func (pt *protectedTx) begin(row protection.Head, known *sighting) error {
+	if pt.began != nil {
 		return nil
 	}
 
-	p := t.s.db.protector
+	p := pt.tx.s.db.protector
 	seen, err := p.accept(row, known)
 	if err != nil {
 		return err
@@ -49,12 +51,12 @@ func (t *Tx) beginProtected(row protection.Head, known *sighting) error {
 	p.unsure.Store(false)
 
 	if seen.Protected() && p.working.at != seen.Position {
-		if err := p.working.follow(t.ctx, t.eachStored, p.schema, seen); err != nil {
+		if err := p.working.follow(pt.tx.ctx, pt.tx.eachStored, p.schema, seen); err != nil {
 			return err
 		}
 	}
 
-	t.protected = protectedTx{began: seen, head: *seen, nodes: row.Nodes}
+	*pt = protectedTx{tx: pt.tx, began: seen, head: *seen, nodes: row.Nodes}
 	return nil
 }
 
@@ -62,12 +64,12 @@ func (t *Tx) beginProtected(row protection.Head, known *sighting) error {
 func (t *Tx) RowKey() *dbkey.Key { return t.protected.head.key }
 
 // inMemory reports whether a statement belongs into the working copy.
-func (t *Tx) inMemory(statement string) bool {
-	if t.protected.began == nil || !t.protected.began.Protected() {
+func (pt *protectedTx) inMemory(statement string) bool {
+	if pt.began == nil || !pt.began.Protected() {
 		return false
 	}
 
-	p := t.s.db.protector
+	p := pt.tx.s.db.protector
 	covered, known := p.covers[statement]
 	if !known {
 		covered = p.schema.Covers(statement)
@@ -77,27 +79,27 @@ func (t *Tx) inMemory(statement string) bool {
 }
 
 // runInMemory has run send one statement to the working copy, and mirrors the rows that it changes.
-func (t *Tx) runInMemory(statement string, run func(working *follower) error) error {
-	working := t.s.db.protector.working
+func (pt *protectedTx) runInMemory(statement string, run func(working *follower) error) error {
+	working := pt.tx.s.db.protector.working
 	if strings.HasPrefix(statement, "SELECT") { // issuing only reads, and is spared a transaction
 		return run(working)
 	}
 
-	if !t.protected.open {
+	if !pt.open {
 		if err := working.Exec("BEGIN"); err != nil {
 			return unavailable(err)
 		}
-		t.protected.open = true
+		pt.open = true
 	}
 
 	changes, err := working.Capture(func() error { return run(working) })
 	if err != nil {
 		return MapError(err)
 	}
-	t.protected.changes = append(t.protected.changes, changes...)
+	pt.changes = append(pt.changes, changes...)
 
 	for _, c := range changes {
-		err := t.mirror(c.Redacted())
+		err := pt.mirror(c.Redacted())
 		if errors.Is(err, audit.ErrUnavailable) {
 			return err
 		}
@@ -109,107 +111,107 @@ func (t *Tx) runInMemory(statement string, run func(working *follower) error) er
 }
 
 // mirror writes a change of a protected table to the database's own table.
-func (t *Tx) mirror(c replica.Change) error {
+func (pt *protectedTx) mirror(c replica.Change) error {
 	isNew := c.Old == nil && c.New != nil
 	if isNew && c.Table.InBulk {
-		return t.putInBulk(c.Table.Upsert, c.Table.Arguments(c.New)...)
+		return pt.tx.pipeline.putInBulk(c.Table.Upsert, c.Table.Arguments(c.New)...)
 	}
-	return c.Run(t.putStored)
+	return c.Run(pt.tx.putStored)
 }
 
 // undoChanges takes back all but the first changes in the working copy.
-func (t *Tx) undoChanges(keep int) error {
-	for _, c := range slices.Backward(t.protected.changes[keep:]) {
-		if err := t.s.db.protector.working.Apply(c.Inverse()); err != nil {
+func (pt *protectedTx) undoChanges(keep int) error {
+	for _, c := range slices.Backward(pt.changes[keep:]) {
+		if err := pt.tx.s.db.protector.working.Apply(c.Inverse()); err != nil {
 			return err
 		}
 	}
-	t.protected.changes = t.protected.changes[:keep]
+	pt.changes = pt.changes[:keep]
 	return nil
 }
 
 // logChanges appends the changes that the log lacks.
-func (t *Tx) logChanges() error {
+func (pt *protectedTx) logChanges() error {
 	var pending records
-	for _, c := range t.protected.changes[t.protected.logged:] {
+	for _, c := range pt.changes[pt.logged:] {
 		pending.add(c)
 	}
-	t.protected.logged = len(t.protected.changes)
+	pt.logged = len(pt.changes)
 
-	if err := t.appendRecords(pending); err != nil {
+	if err := pt.appendRecords(pending); err != nil {
 		return err
 	}
-	if t.protected.head.NeedsCompaction() {
-		return t.compactLog()
+	if pt.head.NeedsCompaction() {
+		return pt.compactLog()
 	}
 	return nil
 }
 
 // writeHead stores the head row, with a MAC over the ledger and the log of changes.
-func (t *Tx) writeHead() error {
-	head := &t.protected.head
+func (pt *protectedTx) writeHead() error {
+	head := &pt.head
 	var authenticated []byte
 	if head.Protected() {
-		if err := t.logChanges(); err != nil {
+		if err := pt.logChanges(); err != nil {
 			return err
 		}
-		t.protected.newReceipts = false
-		authenticated = t.s.db.protector.secret.Authenticate(int64(head.size), t.protected.nodes, head.State)
+		pt.newReceipts = false
+		authenticated = pt.tx.s.db.protector.secret.Authenticate(int64(head.size), pt.nodes, head.State)
 	}
 
-	err := t.Swap("UPDATE ledger_head SET size = ?, nodes = ?, protection = ? WHERE id = 1",
-		int64(head.size), t.protected.nodes, authenticated)
+	err := pt.tx.Swap("UPDATE ledger_head SET size = ?, nodes = ?, protection = ? WHERE id = 1",
+		int64(head.size), pt.nodes, authenticated)
 	if errors.Is(err, audit.ErrConflict) {
 		return fmt.Errorf("%w: the table ledger_head is empty", audit.ErrTampered)
 	}
 	return err
 }
 
-// finishProtected does what must come last in a transaction.
-func (t *Tx) finishProtected() error {
+// finish does what must come last in a transaction.
+func (pt *protectedTx) finish() error {
 	switch {
-	case t.protected.adopts:
-		return t.adopt()
-	case t.protected.logged < len(t.protected.changes), t.protected.newReceipts: // they have no entry
-		return t.writeHead()
+	case pt.adopts:
+		return pt.adopt()
+	case pt.logged < len(pt.changes), pt.newReceipts: // they have no entry
+		return pt.writeHead()
 	}
 	return nil
 }
 
-// rollbackProtected undoes the transaction in the working copy.
-func (t *Tx) rollbackProtected() error {
-	if !t.protected.open {
+// rollback undoes the transaction in the working copy.
+func (pt *protectedTx) rollback() error {
+	if !pt.open {
 		return nil
 	}
-	t.protected.open = false
-	return t.s.db.protector.working.Exec("ROLLBACK")
+	pt.open = false
+	return pt.tx.s.db.protector.working.Exec("ROLLBACK")
 }
 
-// settleProtected is called with the result of COMMIT. If that is unknown, both copies will learn it from the log.
-func (t *Tx) settleProtected(commit error) error {
-	p := t.s.db.protector
+// settle is called with the result of COMMIT. If that is unknown, both copies will learn it from the log.
+func (pt *protectedTx) settle(commit error) error {
+	p := pt.tx.s.db.protector
 	if commit != nil {
 		p.unsure.Store(true)
-		return t.rollbackProtected()
+		return pt.rollback()
 	}
 
-	began, head := t.protected.began, t.protected.head
+	began, head := pt.began, pt.head
 	if began == nil {
 		return nil
 	}
 	if head.Position == began.Position {
 		p.remember(&head)
-		return t.rollbackProtected()
+		return pt.rollback()
 	}
 
-	if t.protected.open {
+	if pt.open {
 		if err := p.working.Exec("COMMIT"); err != nil {
 			return err
 		}
 		p.working.at = head.Position
 	}
 	p.asItIs.Store(false)
-	if err := p.publish(began, &head, t.protected.changes); err != nil {
+	if err := p.publish(began, &head, pt.changes); err != nil {
 		return err
 	}
 

@@ -18,6 +18,7 @@ type Tx struct {
 	ctx context.Context
 	s   *Store
 	deferred
+	pipeline  pipeline
 	protected protectedTx
 
 	// What the caches must learn of after COMMIT.
@@ -33,7 +34,7 @@ func (t *Tx) HasTextIndex() bool { return t.s.db.HasTextIndex() }
 
 // stmt prepares a statement once for the life of the writing connection.
 func (t *Tx) stmt(query string) (*sql.Stmt, error) {
-	if err := t.flush(); err != nil {
+	if err := t.pipeline.flush(); err != nil {
 		return nil, err
 	}
 
@@ -52,12 +53,12 @@ func (t *Tx) stmt(query string) (*sql.Stmt, error) {
 
 // Exec runs a statement and returns the number of rows that it changed. A row that already exists is audit.ErrExists.
 func (t *Tx) Exec(query string, args ...any) (int64, error) {
-	if !t.inMemory(query) {
+	if !t.protected.inMemory(query) {
 		return t.execStored(query, args...)
 	}
 
 	before := len(t.protected.changes)
-	err := t.runInMemory(query, func(working *follower) error { return working.Exec(hideValues(query), args...) })
+	err := t.protected.runInMemory(query, func(working *follower) error { return working.Exec(hideValues(query), args...) })
 	return int64(len(t.protected.changes) - before), err
 }
 
@@ -91,8 +92,8 @@ func (e fromDatabase) Unwrap() []error { return []error{e.error, audit.ErrFromDa
 
 // Row runs a query for one row; no row is audit.ErrNotFound.
 func (t *Tx) Row(dest []any, query string, args ...any) error {
-	if t.inMemory(query) {
-		return t.runInMemory(query, func(working *follower) error { return working.db.One(t.ctx, dest, query, args...) })
+	if t.protected.inMemory(query) {
+		return t.protected.runInMemory(query, func(working *follower) error { return working.db.One(t.ctx, dest, query, args...) })
 	}
 
 	st, err := t.stmt(query)
@@ -104,8 +105,8 @@ func (t *Tx) Row(dest []any, query string, args ...any) error {
 
 // Each calls fn for every row of a query; fn scans it, and must run no statement.
 func (t *Tx) Each(fn func(*sql.Rows) error, query string, args ...any) error {
-	if t.inMemory(query) {
-		return t.runInMemory(query, func(working *follower) error { return working.db.Each(t.ctx, fn, query, args...) })
+	if t.protected.inMemory(query) {
+		return t.protected.runInMemory(query, func(working *follower) error { return working.db.Each(t.ctx, fn, query, args...) })
 	}
 	return t.eachStored(t.ctx, fn, query, args...)
 }
