@@ -14,7 +14,7 @@ import (
 var RunWatch = runWatch
 
 func TestFolderNamedWatchIsVerified(t *testing.T) {
-	export, err := filepath.Abs("internal/check/testdata/small")
+	export, err := filepath.Abs("../../verifier/check/testdata/small")
 	expect.ErrorIs(t, "finding the export", err, nil)
 	t.Chdir(t.TempDir())
 
