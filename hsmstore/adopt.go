@@ -11,7 +11,6 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/hsmstore/adoption"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
 )
@@ -103,9 +102,6 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 	_, err = lc.proveKeys(ctx, grant, []*pendingKey{{spec: KeySpec{Name: spec.Name}, members: []*member{m}, origin: m, rec: rec}})
 	return report, err
 }
-
-// ErrWeak is wrapped by the refusal of a key whose attributes are weaker than the officers have accepted.
-var ErrWeak = adoption.ErrWeak
 
 // checkAdoption checks a spec against what was found, and fills in the act.
 func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {

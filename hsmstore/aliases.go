@@ -1,13 +1,11 @@
 package hsmstore
 
 import (
-	"chancery/hsmstore/adoption"
 	"chancery/hsmstore/drift"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/internal/queue"
 	"chancery/hsmstore/internal/shares"
-	"chancery/hsmstore/internal/stats"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
@@ -34,8 +32,6 @@ type (
 	Class           = queue.Class
 	Drift           = drift.Report
 	Finding         = drift.Finding
-	AdoptReport     = adoption.Report
-	AdoptSpec       = adoption.Spec
 	BackupCheck     = transfer.BackupCheck
 	BackupKey       = keybackup.Key
 	BackupStore     = keybackup.Store
@@ -43,8 +39,6 @@ type (
 	Restoration     = keybackup.Restoration
 	Collection      = shares.Collection
 	ShareStore      = shares.Store
-	MemberStats     = stats.Member
-	Use             = stats.Use
 )
 
 // Values of those types, and the import mechanisms.

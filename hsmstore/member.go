@@ -15,7 +15,6 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/internal/process"
-	"chancery/hsmstore/internal/stats"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
@@ -90,7 +89,7 @@ type member struct {
 	activating   atomic.Bool // officers are activating it
 	deactivateMu sync.Mutex  // held while an activation ends
 	exemptCounts counts
-	stats        stats.Counter
+	stats        signatureCounter
 
 	mu                  sync.Mutex
 	state               State

@@ -2,12 +2,7 @@ package hsmstore
 
 import (
 	"time"
-
-	"chancery/hsmstore/internal/stats"
 )
-
-// Buckets are the upper bounds of the latency histogram of [MemberStats].
-var Buckets = stats.Buckets
 
 // Stats is a snapshot of the cluster's counters since the start of the server.
 type Stats struct {

@@ -1,4 +1,4 @@
-// Package notices tells people and programs what they have to know: a certificate that expires and is not renewed, a CRL that
+// Package status tells people and programs what they have to know: a certificate that expires and is not renewed, a CRL that
 // is stale, an HSM member that is unavailable, a ledger alarm, a certificate for one of their names.
 //
 // Each notice goes to each target as a separate job (package jobs), so it arrives even if processes die, and once

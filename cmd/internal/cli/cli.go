@@ -4,10 +4,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/acme"
-	"chancery/cmd/internal/cli/algorithms"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/audit"
-	"chancery/cmd/internal/cli/auth"
 	"chancery/cmd/internal/cli/backup"
 	"chancery/cmd/internal/cli/bootstrap"
 	"chancery/cmd/internal/cli/ca"
@@ -21,7 +19,6 @@ import (
 	"chancery/cmd/internal/cli/hsms"
 	"chancery/cmd/internal/cli/key"
 	"chancery/cmd/internal/cli/local"
-	"chancery/cmd/internal/cli/notices"
 	"chancery/cmd/internal/cli/officer"
 	"chancery/cmd/internal/cli/policies"
 	"chancery/cmd/internal/cli/serviceaccounts"
@@ -57,13 +54,13 @@ func AddCommands(root *cobra.Command) {
 	cmdline.Lacks(policyGroup, "create", "chancery apply creates and changes policies of every kind")
 	policyGroup.AddCommand(policies.PolicyCommands()...)
 	root.AddCommand(local.Commands()...)
-	root.AddCommand(auth.ShortForms()...)
+	root.AddCommand(officer.ShortForms()...)
 
 	root.AddCommand(
-		officer.Command(), auth.Command(), workloads.Command(), serviceaccounts.Command(), approve.Command(), trace.Command(),
+		officer.Command(), officer.AuthCommand(), workloads.Command(), serviceaccounts.Command(), approve.Command(), trace.Command(),
 		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(), devices.Command(), ssh.Command(),
 		policies.Command(), policies.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
-		status.Command(), algorithms.Command(), notices.Command(), auditGroup, backupGroup, docs.Command(),
+		status.Command(), status.AlgorithmsCommand(), status.NoticesCommand(), auditGroup, backupGroup, docs.Command(),
 		signing.SignCommand(), signing.VerifyCommand(), policyGroup, signing.AgentCommand(), signing.AgentRelayCommand(),
 		encryption.SealCommand(), encryption.OpenCommand(), encryption.ResealCommand(), encryption.Command(), encryption.KMSPluginCommand(),
 		command.NeedsNone(signclient.ManualCommand(), "writes files of this program"),

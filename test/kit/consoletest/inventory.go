@@ -171,7 +171,7 @@ func (f *fakeOffice) ACMERefusals(ctx context.Context, account, _ string, limit 
 	return f.ACMEIncidents(ctx, account, "", limit)
 }
 
-// Walk implements [algorithms.Certificates].
+// Walk implements [status.Certificates].
 func (c fakeCatalog) Walk(_ context.Context, now time.Time, fn func(issuer, profile string, notAfter time.Time, der []byte)) error {
 	for _, one := range c.matching(ca.Query{}) {
 		if one.Revoked == nil && !one.NotAfter.Before(now) {

@@ -1,4 +1,4 @@
-// Package algorithms serves the report of which algorithms are in use.
+// Package status serves the report of which algorithms are in use.
 package algorithms
 
 import (

@@ -1,4 +1,4 @@
-// Package officer is chancery officer: people, their roles and the quorum.
+// Package officer is chancery people and chancery auth: users, their roles and logins, and the quorum.
 package officer
 
 import (

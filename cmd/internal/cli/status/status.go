@@ -1,4 +1,4 @@
-// Package status is chancery status.
+// Package status has the commands that report on the server as a whole: status, algorithms and notices.
 package status
 
 import (

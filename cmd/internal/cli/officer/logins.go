@@ -1,4 +1,4 @@
-package auth
+package officer
 
 import (
 	"io"
@@ -17,11 +17,11 @@ func loginsCommand() *cobra.Command {
 	c := &cobra.Command{Use: "logins", Short: "List and revoke users' command-line logins"}
 	cmdline.Lacks(c, "create", "chancery login creates one")
 	cmdline.Lacks(c, "show", "the list has all that is known of a login")
-	c.AddCommand(listCommand(), revokeCommand())
+	c.AddCommand(listLoginsCommand(), revokeLoginCommand())
 	return c
 }
 
-func listCommand() *cobra.Command {
+func listLoginsCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
 		Use: "list", Short: "List your logins, and everyone's if you may list users", Args: command.NoArgs,
@@ -44,7 +44,7 @@ func listCommand() *cobra.Command {
 	return command.NeedsNone(c, "anyone may see their own logins")
 }
 
-func revokeCommand() *cobra.Command {
+func revokeLoginCommand() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
 		Use: "revoke ID", Short: "Revoke a login immediately: your own, or anyone's if you are an administrator", Args: cobra.ExactArgs(1),

@@ -1,5 +1,4 @@
-// Package stats counts the signatures of a member, their latency and its failures.
-package stats
+package hsmstore
 
 import (
 	"errors"
@@ -11,7 +10,7 @@ import (
 	"chancery/hsmstore/internal/process"
 )
 
-// Buckets are the upper bounds of the latency histogram of [Member].
+// Buckets are the upper bounds of the latency histogram of [MemberStats].
 var Buckets = [...]time.Duration{
 	100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond, time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond,
 	10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond,
@@ -24,8 +23,8 @@ type Use struct {
 	Mechanism string // CKM_…
 }
 
-// Member has the counters of one member since the start of the server.
-type Member struct {
+// MemberStats has the counters of one member since the start of the server.
+type MemberStats struct {
 	Signatures map[Use]uint64
 	Latency    [len(Buckets) + 1]uint64 // signatures by time, request to answer; the last is beyond all Buckets
 	Sum        time.Duration
@@ -34,7 +33,7 @@ type Member struct {
 }
 
 // Count returns how many signatures were verified.
-func (s *Member) Count() (n uint64) {
+func (s *MemberStats) Count() (n uint64) {
 	for _, c := range s.Latency {
 		n += c
 	}
@@ -42,7 +41,7 @@ func (s *Member) Count() (n uint64) {
 }
 
 // After returns what was counted since an earlier snapshot, except for Signatures.
-func (s *Member) After(before *Member) (out Member) {
+func (s *MemberStats) After(before *MemberStats) (out MemberStats) {
 	for i := range s.Latency {
 		out.Latency[i] = s.Latency[i] - before.Latency[i]
 	}
@@ -54,7 +53,7 @@ func (s *Member) After(before *Member) (out Member) {
 
 // Quantile returns the time within which a share of the signatures was made, 0 < share < 1. It is interpolated linearly
 // within a bucket, and capped at the last of [Buckets]. Without signatures it is 0.
-func (s *Member) Quantile(share float64) time.Duration {
+func (s *MemberStats) Quantile(share float64) time.Duration {
 	want := share * float64(s.Count())
 	if want == 0 {
 		return 0
@@ -74,14 +73,14 @@ func (s *Member) Quantile(share float64) time.Duration {
 	return low
 }
 
-// Counter counts for one member. The zero value is ready, and safe for concurrent use.
-type Counter struct {
+// signatureCounter counts for one member. The zero value is ready, and safe for concurrent use.
+type signatureCounter struct {
 	mu    sync.Mutex
-	soFar Member
+	soFar MemberStats
 }
 
 // Signed counts a verified signature that took the time d.
-func (c *Counter) Signed(use Use, d time.Duration) {
+func (c *signatureCounter) Signed(use Use, d time.Duration) {
 	i := 0
 	for i < len(Buckets) && d > Buckets[i] {
 		i++
@@ -99,7 +98,7 @@ func (c *Counter) Signed(use Use, d time.Duration) {
 }
 
 // Failed counts an attempt that gave no signature.
-func (c *Counter) Failed(err error) {
+func (c *signatureCounter) Failed(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.soFar.Failures++
@@ -109,7 +108,7 @@ func (c *Counter) Failed(err error) {
 }
 
 // Snapshot returns a copy of the counters.
-func (c *Counter) Snapshot() Member {
+func (c *signatureCounter) Snapshot() MemberStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out := c.soFar

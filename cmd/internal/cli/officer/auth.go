@@ -1,5 +1,4 @@
-// Package auth is chancery auth: how people log in on the command line. Package workloads is the same for programs.
-package auth
+package officer
 
 import (
 	"slices"
@@ -10,8 +9,8 @@ import (
 	"chancery/cmd/internal/cli/workloads"
 )
 
-// Command returns chancery auth.
-func Command() *cobra.Command {
+// AuthCommand returns chancery auth.
+func AuthCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "auth", Short: "Log in and out, switch between servers, and revoke users' logins",
 		Long: "For the logins of pods and jobs, see chancery workload.",

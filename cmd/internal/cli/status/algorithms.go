@@ -1,5 +1,4 @@
-// Package algorithms is chancery algorithms.
-package algorithms
+package status
 
 import (
 	"bytes"
@@ -21,8 +20,8 @@ import (
 	"chancery/web/problem"
 )
 
-// Command returns chancery algorithms.
-func Command() *cobra.Command {
+// AlgorithmsCommand returns chancery algorithms.
+func AlgorithmsCommand() *cobra.Command {
 	var v client.View
 	var cbom bool
 	var out string
@@ -38,12 +37,12 @@ func Command() *cobra.Command {
 				v.JSON = true
 			}
 			if out == "" {
-				return show(c, &v, op)
+				return showAlgorithms(c, &v, op)
 			}
 
 			var file bytes.Buffer
 			c.SetOut(&file)
-			if err := show(c, &v, op); err != nil {
+			if err := showAlgorithms(c, &v, op); err != nil {
 				return err
 			}
 
@@ -57,10 +56,10 @@ func Command() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-// show asks until the server has finished counting.
-func show(c *cobra.Command, v *client.View, op api.Query[*algorithms.Report]) error {
+// showAlgorithms asks until the server has finished counting.
+func showAlgorithms(c *cobra.Command, v *client.View, op api.Query[*algorithms.Report]) error {
 	for asked := 1; ; asked++ {
-		err := v.Show(c, op, tables)
+		err := v.Show(c, op, printAlgorithms)
 		status, _ := errors.AsType[client.StatusError](err)
 		if status.Kind != problem.Busy || asked == maxAttempts {
 			return err
@@ -75,7 +74,7 @@ func show(c *cobra.Command, v *client.View, op api.Query[*algorithms.Report]) er
 // maxAttempts take about 15 minutes.
 const maxAttempts = 300
 
-func tables(w io.Writer, r *algorithms.Report) {
+func printAlgorithms(w io.Writer, r *algorithms.Report) {
 	plaintext.Printf(w, "%d of %d valid certificates are quantum-resistant, %d partly\n", r.Resistant, r.Certificates, r.Partly)
 	if !r.LastClassical.IsZero() {
 		plaintext.Printf(w, "the last certificate that depends on a classical algorithm expires on %s\n",

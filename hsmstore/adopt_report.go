@@ -1,7 +1,4 @@
-// Package adoption judges a key that another tool has left on a token: which algorithms it fits, and where it is weaker than the
-// keys that are generated here. [Report.Assess] makes the judgement, and [Report.Check] compares it with what the officers have
-// accepted. Package hsmstore carries out the adoption.
-package adoption
+package hsmstore
 
 import (
 	"encoding/hex"
@@ -13,8 +10,8 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// Report describes a key that is a candidate for adoption.
-type Report struct {
+// AdoptReport describes a key that is a candidate for adoption.
+type AdoptReport struct {
 	Member     string               `json:"member"`
 	Object     protocol.TokenObject `json:"object"`
 	Algorithms []string             `json:"algorithms"`      // that the key fits; RSA keys fit two
@@ -24,7 +21,7 @@ type Report struct {
 }
 
 // Assess fills in the report from the object.
-func (r *Report) Assess() {
+func (r *AdoptReport) Assess() {
 	o := r.Object
 	if strings.HasPrefix(o.Label, "chancery:") {
 		r.Never = append(r.Never, fmt.Sprintf("the label %q belongs to Chancery: a key that was generated here cannot be adopted", o.Label))
@@ -85,7 +82,7 @@ const wrapAndDecrypt = "WRAP=true"
 
 // Locator returns how the key is found again. That is by its CKA_ID, which tools change less often than a label. The label is
 // used if there is no CKA_ID, and in addition if the key was named by both.
-func (r Report) Locator(byBoth bool) *protocol.Adopted {
+func (r AdoptReport) Locator(byBoth bool) *protocol.Adopted {
 	id, err := hex.DecodeString(r.Object.CKAID)
 	hasID := err == nil && len(id) > 0
 	if !hasID {

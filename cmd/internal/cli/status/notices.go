@@ -1,5 +1,4 @@
-// Package notices is chancery notices.
-package notices
+package status
 
 import (
 	"fmt"
@@ -14,8 +13,8 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Command returns chancery notices.
-func Command() *cobra.Command {
+// NoticesCommand returns chancery notices.
+func NoticesCommand() *cobra.Command {
 	c := &cobra.Command{Use: "notices", Short: "Test webhook and email notifications about problems and certificates"}
 	c.AddCommand(noticesTest())
 	return c

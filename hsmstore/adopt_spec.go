@@ -1,4 +1,4 @@
-package adoption
+package hsmstore
 
 import (
 	"errors"
@@ -9,9 +9,9 @@ import (
 	"chancery/audit"
 )
 
-// Spec says which key of a token is adopted into the cluster as it is, and for what. A key is found by CKA_ID, by label,
+// AdoptSpec says which key of a token is adopted into the cluster as it is, and for what. A key is found by CKA_ID, by label,
 // or by both.
-type Spec struct {
+type AdoptSpec struct {
 	Name        string
 	Purpose     audit.Purpose
 	Algorithm   string   // one of keyalg.Names; for an RSA key it determines the padding
@@ -39,7 +39,7 @@ func listOr(items []string, none string) string {
 }
 
 // Check refuses a spec that does not fit the key, or that does not accept exactly its weaknesses.
-func (r *Report) Check(spec Spec) error {
+func (r *AdoptReport) Check(spec AdoptSpec) error {
 	withoutHash, _, _ := strings.Cut(spec.Algorithm, "-SHA")
 	switch {
 	case len(spec.Attestation) > maxAttestation:
