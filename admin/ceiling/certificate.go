@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/admin/patterns"
 	"chancery/audit/base"
 )
 
@@ -267,9 +268,9 @@ func (r *certificateRule) allowsAttribute(a attribute) bool {
 		return r.otherAttributes
 	}
 
-	permitted := slices.ContainsFunc(permit, func(pattern string) bool { return matchesPrefix(pattern, a.value) })
+	permitted := patterns.FinalStar.MatchAny(permit, a.value)
 	denied := slices.ContainsFunc(deny, func(pattern string) bool {
-		return matchesPrefix(strings.ToLower(pattern), strings.ToLower(a.value))
+		return patterns.FinalStar.Match(strings.ToLower(pattern), strings.ToLower(a.value))
 	})
 	return a.isText && permitted && !denied
 }

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"chancery/admin/patterns"
 )
 
 // The rules for names mean what they mean in a profile (NameRule of package certprofile). That package cannot be linked into the
@@ -124,7 +126,7 @@ func (r nameRule) holds(n name) bool {
 	case kindIP:
 		return r.network.Contains(n.address)
 	case kindDevice:
-		return matchesPrefix(strings.ToLower(r.value), strings.ToLower(n.value))
+		return patterns.FinalStar.Match(strings.ToLower(r.value), strings.ToLower(n.value))
 	case kindSID:
 		return n.value == r.value || strings.HasPrefix(n.value, r.value+"-")
 	case kindEmail, kindUPN:
@@ -136,7 +138,7 @@ func (r nameRule) holds(n name) bool {
 func (r nameRule) holdsMailbox(n name) bool {
 	if !strings.Contains(r.value, "@") {
 		_, host, _ := strings.Cut(n.value, "@")
-		return matchesHost(r.value, host)
+		return patterns.MatchHost(r.value, host)
 	}
 	if n.kind == kindUPN {
 		return strings.EqualFold(n.value, r.value)
@@ -156,7 +158,7 @@ func (r nameRule) holdsURI(uri string) bool {
 		return strings.Contains(r.value, ":") && strings.HasPrefix(strings.ToLower(uri)+":", prefix)
 	}
 	if !strings.Contains(r.value, "://") {
-		return matchesHost(r.value, strings.ToLower(u.Hostname()))
+		return patterns.MatchHost(r.value, strings.ToLower(u.Hostname()))
 	}
 
 	// A prefix ends where a segment does, and no later segment may lead back out of it.
@@ -183,20 +185,4 @@ func inDomain(host, domain string) bool {
 	above, inside := strings.CutSuffix(host, domain)
 	atLabel := above == "" || strings.HasSuffix(above, ".") || strings.HasPrefix(domain, ".")
 	return inside && atLabel
-}
-
-// matchesHost applies a rule to the host of a mailbox or a URI: with a leading dot it matches those below it, and otherwise itself.
-func matchesHost(rule, host string) bool {
-	if strings.HasPrefix(rule, ".") {
-		return strings.HasSuffix(host, rule)
-	}
-	return host == rule
-}
-
-// matchesPrefix reports whether a text equals the pattern or, if that ends in *, begins with what is before the *.
-func matchesPrefix(pattern, text string) bool {
-	if prefix, open := strings.CutSuffix(pattern, "*"); open {
-		return strings.HasPrefix(text, prefix)
-	}
-	return pattern == text
 }

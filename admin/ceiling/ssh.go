@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin/patterns"
+
 	"golang.org/x/crypto/ssh"
 )
 
@@ -55,28 +57,13 @@ func readPrincipalRules(rules Rules) (*principalRules, error) {
 // allows compares what is denied without regard to case, as Windows and the DNS compare names.
 func (rules *principalRules) allows(principal string) bool {
 	address, _ := netip.ParseAddr(principal) // no network contains the zero value
-	permits := func(r principalRule) bool { return r.network.Contains(address) || matchesGlob(r.pattern, principal) }
+	permits := func(r principalRule) bool {
+		return r.network.Contains(address) || patterns.Glob.Match(r.pattern, principal)
+	}
 	denies := func(r principalRule) bool {
-		return r.network.Contains(address) || matchesGlob(strings.ToLower(r.pattern), strings.ToLower(principal))
+		return r.network.Contains(address) || patterns.Glob.Match(strings.ToLower(r.pattern), strings.ToLower(principal))
 	}
 	return slices.ContainsFunc(rules.permit, permits) && !slices.ContainsFunc(rules.deny, denies)
-}
-
-// matchesGlob reports whether a text matches a pattern in which each * stands for any text.
-func matchesGlob(pattern, text string) bool {
-	literals := strings.Split(pattern, "*")
-	if len(literals) == 1 {
-		return text == pattern
-	}
-
-	last := len(literals) - 1
-	text, matches := strings.CutPrefix(text, literals[0])
-	for _, literal := range literals[1:last] {
-		if matches {
-			_, text, matches = strings.Cut(text, literal)
-		}
-	}
-	return matches && strings.HasSuffix(text, literals[last])
 }
 
 func (r *rule) judgeSSH(cert *ssh.Certificate, clock Clock) misfit {

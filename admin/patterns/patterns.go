@@ -70,6 +70,15 @@ func matchGlob(pattern, value string) bool {
 	return strings.HasSuffix(rest, literals[last])
 }
 
+// MatchHost applies a rule of RFC 5280 §4.2.1.10 to the host of a mailbox or URI. A rule with a leading dot matches the hosts below
+// it, and any other rule only that very host.
+func MatchHost(rule, host string) bool {
+	if strings.HasPrefix(rule, ".") {
+		return strings.HasSuffix(host, rule)
+	}
+	return host == rule
+}
+
 // Mistake is a pattern that nothing can match. It is refused before the vote, but not when a policy is read, because one that an
 // earlier release accepted must stay in force.
 type Mistake struct {

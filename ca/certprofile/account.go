@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/admin/patterns"
 	"chancery/ca/san"
 	"chancery/internal/refusal"
 )
@@ -13,7 +14,7 @@ import (
 // Entitles reports whether the profile lets a requester choose UPNs, SIDs and devices. Such a name lets its holder log on as that
 // account, so the right to request certificates is not enough.
 func (p *Profile) Entitles(requester string) bool {
-	return slices.ContainsFunc(p.Names.Entitled, func(pattern string) bool { return matchesPattern(pattern, requester) })
+	return patterns.FinalStar.MatchAny(p.Names.Entitled, requester)
 }
 
 // allowsKind reports whether certificates may have names of a kind. A profile that copies the SID extension from requests allows

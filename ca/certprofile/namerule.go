@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/admin/patterns"
 	"chancery/ca/san"
 	"chancery/internal/refusal"
 )
@@ -141,12 +142,12 @@ func (r NameRule) Holds(n san.Name) bool {
 	case san.IP:
 		return r.net.Contains(n.Addr())
 	case san.Device:
-		return matchesPattern(strings.ToLower(r.Value), strings.ToLower(n.Value))
+		return patterns.FinalStar.Match(strings.ToLower(r.Value), strings.ToLower(n.Value))
 	case san.SID:
 		return n.Value == r.Value || strings.HasPrefix(n.Value, r.Value+"-")
 	case san.Email, san.UPN:
 		if !strings.Contains(r.Value, "@") {
-			return hostMatches(n.Value[strings.LastIndexByte(n.Value, '@')+1:], r.Value)
+			return patterns.MatchHost(r.Value, n.Value[strings.LastIndexByte(n.Value, '@')+1:])
 		}
 		if n.Kind == san.UPN {
 			return strings.EqualFold(n.Value, r.Value)
@@ -169,7 +170,7 @@ func (r NameRule) Holds(n san.Name) bool {
 	}
 
 	u, err := url.Parse(n.Value)
-	return err == nil && hostMatches(u.Hostname(), r.Value)
+	return err == nil && patterns.MatchHost(r.Value, u.Hostname())
 }
 
 // overlaps reports whether a certificate with the name would be good for any name in the set. It is the test for a rule that
@@ -194,15 +195,6 @@ func (r NameRule) overlaps(n san.Name) bool {
 // one has all.
 func inDomain(name, domain string) bool {
 	return domain == "" || name == domain || strings.HasSuffix(name, "."+strings.TrimPrefix(domain, "."))
-}
-
-// hostMatches applies RFC 5280's rule for the host of a mailbox or URI: a rule with a leading dot matches the hosts below it, and
-// any other only that very host.
-func hostMatches(host, rule string) bool {
-	if strings.HasPrefix(rule, ".") {
-		return strings.HasSuffix(host, rule)
-	}
-	return host == rule
 }
 
 // Constraints limit names. What is in Deny is refused; once Permit has a rule, any name that matches none of its rules is

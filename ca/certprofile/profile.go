@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery/admin/patterns"
 	"chancery/admin/requesters"
 	"chancery/audit"
 	"chancery/ca/san"
@@ -559,8 +560,7 @@ func (p *Profile) Digest() [32]byte { return p.digest }
 
 // MayAsk reports whether the profile admits a requester. One without a list of requesters admits all.
 func (p *Profile) MayAsk(requester string) bool {
-	listsRequester := func(pattern string) bool { return matchesPattern(pattern, requester) }
-	return len(p.Requesters) == 0 || slices.ContainsFunc(p.Requesters, listsRequester)
+	return len(p.Requesters) == 0 || patterns.FinalStar.MatchAny(p.Requesters, requester)
 }
 
 // The characters of the names that the CA gives to things.

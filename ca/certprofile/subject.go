@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/admin/patterns"
 	"chancery/ca/san"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
@@ -270,13 +271,13 @@ func (p *Profile) checkAttribute(a dn.Attribute) error {
 // refusesAttribute returns the rule that refuses an attribute, or "".
 func (p *Profile) refusesAttribute(a dn.Attribute) string {
 	for _, pattern := range p.subject.deny.Values(a.Type) {
-		if matchesPattern(strings.ToLower(pattern), strings.ToLower(a.Value)) {
+		if patterns.FinalStar.Match(strings.ToLower(pattern), strings.ToLower(a.Value)) {
 			return "the rule deny " + (a.Type + "=" + pattern)
 		}
 	}
 
 	permitted := p.subject.permit.Values(a.Type)
-	if len(permitted) > 0 && !slices.ContainsFunc(permitted, func(pattern string) bool { return matchesPattern(pattern, a.Value) }) {
+	if len(permitted) > 0 && !patterns.FinalStar.MatchAny(permitted, a.Value) {
 		return "no rule permits it; permitted: " + refusal.Clip(strings.Join(permitted, ", "))
 	}
 	if a.Type != dn.CN || p.Subject.CommonName != AnyText {
@@ -333,14 +334,6 @@ func (p *Profile) refusesAsHost(cn string) string {
 	}
 
 	return p.Names.Refuses(san.Name{Kind: san.DNS, Value: host})
-}
-
-// matchesPattern reports whether a text equals the pattern or, if that ends in *, begins with what is before the *.
-func matchesPattern(pattern, text string) bool {
-	if prefix, open := strings.CutSuffix(pattern, "*"); open {
-		return strings.HasPrefix(text, prefix)
-	}
-	return pattern == text
 }
 
 // nameRepeatedBy finds the name that a CN repeats.

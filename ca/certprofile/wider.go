@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/admin/patterns"
 	"chancery/ca/san"
 )
 
@@ -20,7 +21,7 @@ func (r NameRule) within(outer NameRule) bool {
 	case outer.Value == "", r.Value == outer.Value:
 		return true
 	}
-	return hostMatches(r.Value[strings.LastIndexByte(r.Value, '@')+1:], outer.Value)
+	return patterns.MatchHost(outer.Value, r.Value[strings.LastIndexByte(r.Value, '@')+1:])
 }
 
 func (r NameRule) withinAny(rules []NameRule) bool { return slices.ContainsFunc(rules, r.within) }
