@@ -261,7 +261,7 @@ func TestAttack_CA_17_AbsurdDates(t *testing.T) {
 			}
 			reason := "unexpected validity"
 			if what == "year 10000" {
-				reason = "as a GeneralizedTime"
+				reason = "as GeneralizedTime"
 			}
 			expect.Error(t, "encoding a wrong validity: "+what, ca.ReencodeForTest(p, change), reason)
 		})

@@ -15,7 +15,6 @@ import (
 
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
-	"chancery/ca/internal/leaftbs"
 	"chancery/ca/internal/tosign"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
@@ -53,7 +52,7 @@ func (p *Prepared) encode() error {
 	if err != nil {
 		return fmt.Errorf("encoding the public key: %w", err)
 	}
-	if p.tbs, err = p.encodeTBS(parent, spki); err != nil {
+	if p.tbs, err = p.encodeTBS(parent); err != nil {
 		return err
 	}
 
@@ -83,20 +82,14 @@ func (p *Prepared) encode() error {
 	return p.lintRefusal(err)
 }
 
-// encodeTBS encodes the TBSCertificate. End entities use package leaftbs, which is much faster than crypto/x509. The certificates
-// of CAs are rare and have many more fields, so they are left to crypto/x509.
-func (p *Prepared) encodeTBS(parent *x509.Certificate, spki []byte) ([]byte, error) {
-	if p.tmpl.IsCA {
-		return p.captureTBS(parent)
+// encodeTBS returns the bytes that crypto/x509 would sign for the template. Nothing is signed.
+func (p *Prepared) encodeTBS(parent *x509.Certificate) ([]byte, error) {
+	if !p.tmpl.IsCA {
+		if err := tosign.CheckIssuerKey(parent, p.issuer.key); err != nil {
+			return nil, err
+		}
 	}
-	if err := tosign.CheckIssuerKey(parent, p.issuer.key); err != nil {
-		return nil, err
-	}
-	return leaftbs.Encode(p.tmpl, parent.RawSubject, spki)
-}
 
-// captureTBS returns the bytes that crypto/x509 would sign for the template. Nothing is signed.
-func (p *Prepared) captureTBS(parent *x509.Certificate) ([]byte, error) {
 	return tosign.Capture(p.issuer.key.Public(), func(s crypto.Signer) error {
 		_, err := x509.CreateCertificate(rand.Reader, p.tmpl, parent, p.pub, s)
 		return err

@@ -1,7 +1,6 @@
 package ca_test
 
 import (
-	"bytes"
 	"crypto/x509"
 	"encoding/asn1"
 	"slices"
@@ -13,25 +12,6 @@ import (
 	"chancery/test/kit/csrtest"
 	"chancery/test/kit/expect"
 )
-
-// Our encoder reads only some fields of a template. This fails if a profile comes to set another.
-func TestProfilesEncodeAsCryptoX509(t *testing.T) {
-	h := catest.Shared(t)
-	compared := 0
-	for _, shipped := range certprofile.Shipped() {
-		for _, p := range hooks(h.Authority).PrepareSamples(t.Context(), shipped.Name) {
-			want, err := ca.X509TBSForTest(p)
-			if err != nil || !bytes.Equal(ca.TBSForTest(p), want) {
-				t.Errorf("profile %s: %x\ncrypto/x509: %x, %v", shipped.Name, ca.TBSForTest(p), want, err)
-			}
-			compared++
-		}
-	}
-
-	if compared < 10 {
-		t.Errorf("only %d certificates were compared", compared)
-	}
-}
 
 // What Issue has kept of its parsing gives the same answer as the bytes.
 func TestLeftOutWithoutParsingAgain(t *testing.T) {

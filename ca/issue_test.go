@@ -189,7 +189,7 @@ func TestLintCatchesBadTemplate(t *testing.T) {
 		"any usage":           {func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageAny} }, usage},
 		"another name":        {func(c *x509.Certificate) { c.DNSNames = append(c.DNSNames, "evil.com") }, names},
 		"e-mail":              {func(c *x509.Certificate) { c.EmailAddresses = []string{"a@b.c"} }, names},
-		"no key id":           {func(c *x509.Certificate) { c.AuthorityKeyId = nil }, lints},
+		"no key id":           {func(c *x509.Certificate) { c.AuthorityKeyId = nil }, "key identifiers"},
 	} {
 		h.Untouched(t, func() {
 			p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})

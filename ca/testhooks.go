@@ -84,6 +84,3 @@ func (a AuthorityHooks) PrepareSamples(ctx context.Context, profile string) (out
 
 	return out
 }
-
-// X509TBSForTest encodes the template again, with crypto/x509.
-func X509TBSForTest(p *Prepared) ([]byte, error) { return p.captureTBS(p.issuer.cert) }
