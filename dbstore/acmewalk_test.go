@@ -1,7 +1,6 @@
 package dbstore_test
 
 import (
-	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -12,7 +11,6 @@ import (
 
 	"chancery/acme"
 	"chancery/audit"
-	acmerows "chancery/dbstore/acme"
 	"chancery/test/kit/tier"
 )
 
@@ -215,32 +213,17 @@ func walkACME(t *testing.T, r *acmeFixture) {
 	all.Wait()
 }
 
-// sameAsStored checks that memory and database give the same answer.
-func sameAsStored[T any](w *walker, read func(*acmerows.Reader) (T, error)) {
-	kept, err := read(w.store.ACME())
-	stored, again := read(acmerows.NewReader(w.store.DB(), acmerows.Cache{}))
-	if a, b := toJSON(kept), toJSON(stored); err != nil || again != nil || a != b {
-		w.t.Errorf("in memory: %s, %v\nstored:    %s, %v", a, err, b, again)
-	}
-}
-
-func toJSON(v any) string {
-	text, err := json.Marshal(v)
-	return fmt.Sprint(string(text), err)
-}
-
 func (w *walker) compare() {
 	for _, m := range w.orders {
-		sameAsStored(w, func(r *acmerows.Reader) (acme.Order, error) { return r.ACMEOrder(w.t.Context(), m.id) })
 		if o, err := w.store.ACME().ACMEOrder(w.t.Context(), m.id); err != nil || string(o.Status) != m.status || o.Serial != m.serial {
 			w.t.Errorf("order is %s with serial %q, not %s with %q; %v", o.Status, o.Serial, m.status, m.serial, err)
 		}
 	}
 
 	for _, m := range w.authzs {
-		sameAsStored(w, func(r *acmerows.Reader) (acme.Authz, error) {
-			return r.ACMEAuthzByChallenge(w.t.Context(), m.real.Challenges[0].ID)
-		})
+		if a, err := w.store.ACME().ACMEAuthzByChallenge(w.t.Context(), m.real.Challenges[0].ID); err != nil || a.ID != m.real.ID {
+			w.t.Errorf("the challenge belongs to authorization %q, not %q; %v", a.ID, m.real.ID, err)
+		}
 
 		list, err := w.store.ACME().ACMEAuthzs(w.t.Context(), m.real.ID)
 		if err != nil || string(list[0].Status) != m.status {

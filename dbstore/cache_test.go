@@ -2,16 +2,12 @@ package dbstore_test
 
 import (
 	"errors"
-	"fmt"
 	"testing"
 	"time"
 
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/ca/san"
-	acmerows "chancery/dbstore/acme"
-	"chancery/dbstore/cache"
 	"chancery/dbstore/tables"
 )
 
@@ -69,34 +65,6 @@ func TestWithdrawnAtOnce(t *testing.T) {
 		r.write(nil, c.change)
 		if holds, err := c.holds(); !holds || err != nil {
 			t.Errorf("%T does not hold at once: %v", c.change, err)
-		}
-	}
-}
-
-// The oldest orders leave, with all that belongs to them. The database has none of them, so what is found was kept in memory.
-func TestOrdersAreBounded(t *testing.T) {
-	kept := acmerows.NewCache()
-	for i := range 10 {
-		id := fmt.Sprint(i)
-		acmerows.Noun(kept).Follow([]audit.Projection{acme.CreateOrder{
-			Order: acme.Order{ID: id, Names: make([]san.Name, cache.Size/3)},
-			New:   []acme.Authz{{ID: id, Challenges: []acme.Challenge{{ID: id}}}},
-		}}, nil)
-	}
-
-	rows := acmerows.NewReader(newACMERoom(t).store.DB(), kept)
-	for i := range 10 {
-		id := fmt.Sprint(i)
-		_, order := rows.ACMEOrder(t.Context(), id)
-		_, authz := rows.ACMEAuthzs(t.Context(), id)
-		_, challenge := rows.ACMEAuthzByChallenge(t.Context(), id)
-		want := audit.ErrNotFound
-		if i >= 7 {
-			want = nil
-		}
-
-		if !errors.Is(order, want) || !errors.Is(authz, want) || !errors.Is(challenge, want) {
-			t.Errorf("reading %d: order %v, authorization %v, challenge %v; want %v", i, order, authz, challenge, want)
 		}
 	}
 }

@@ -70,7 +70,7 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 
 	_, err = t.Exec("COMMIT")
 	unsettled := t.protected.settle(err)
-	t.updateCaches(err)
+	t.updateCaches()
 	if unsettled != nil {
 		return fmt.Errorf("%w: keeping the protected tables: %v", audit.ErrDisk, unsettled)
 	}

@@ -25,9 +25,6 @@ type Noun struct {
 
 	// Caches lists all that the noun keeps in memory. They are emptied after a projection whose effect is not declared.
 	Caches []Cache
-	// Follow may be nil. It is for a cache that is updated rather than invalidated, and so must see a commit as a whole: it gets all
-	// projections of a transaction and the result of its COMMIT, before the effects of the single writers.
-	Follow func(applied []audit.Projection, commit error)
 }
 
 // Cache is a copy of rows in memory.
@@ -72,7 +69,7 @@ func (w WriterOf[P]) Forgets(forget func(P)) WriterOf[P] {
 }
 
 // KeepsCache declares that the projection changes no cached row of any noun, other than those that its statements note with
-// [Tx.AfterCommit] and those that [Noun.Follow] sees to.
+// [Tx.AfterCommit].
 func (w WriterOf[P]) KeepsCache() WriterOf[P] { return w.Forgets(func(P) {}) }
 
 // writer is a [WriterOf] as the core keeps it, among those of other types.
@@ -191,18 +188,13 @@ func (t *Tx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 // several kinds of projections. Where nothing is cached, forget is not called.
 func (t *Tx) AfterCommit(forget func()) { t.afterCommit = append(t.afterCommit, forget) }
 
-// updateCaches is called after COMMIT with its result, before any writer learns of it.
-func (t *Tx) updateCaches(commit error) {
+// updateCaches is called after COMMIT, whatever its result, and before any writer learns of it.
+func (t *Tx) updateCaches() {
 	if !t.s.db.Cacheable() {
 		return
 	}
 	d := t.s.declared
 
-	for _, noun := range d.nouns {
-		if noun.Follow != nil {
-			noun.Follow(t.applied, commit)
-		}
-	}
 	for _, forget := range t.afterCommit {
 		forget()
 	}

@@ -2,7 +2,7 @@
 // renewal windows. No other package names these tables.
 //
 // Each projection is a few statements by primary key, whose WHERE clauses are the compare of its compare-and-swap. The transitions
-// come from the state machine of the ACME server. On SQLite, an order on its way to a certificate is read from memory.
+// come from the state machine of the ACME server.
 //
 // Those clauses keep nodes from racing, but prove nothing against somebody who writes to the database. So readers authenticate each
 // row (tags.go), compare it with what was withdrawn since (withdrawals.go), and check that it is the one that they asked for.
@@ -10,15 +10,12 @@ package acme
 
 import (
 	"chancery/acme"
-	"chancery/audit"
-	"chancery/audit/archive"
 	"chancery/dbstore"
 	"chancery/dbstore/cache"
 )
 
 // Cache is what is kept in memory. The zero value keeps nothing.
 type Cache struct {
-	orders      *liveOrders
 	accounts    *cache.Rows[acme.Account]
 	buckets     *cache.Rows[int64]
 	withdrawals *cache.Rows[string] // by subject, except those about accounts
@@ -28,21 +25,11 @@ type Cache struct {
 // NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same store.
 func NewCache() Cache {
 	return Cache{
-		orders:      newLiveOrders(cache.Size),
 		accounts:    cache.NewRows[acme.Account](cache.Size),
 		buckets:     cache.NewRows[int64](cache.Size),
 		withdrawals: cache.NewRows[string](cache.Size),
 		thumbprints: cache.NewFilter(),
 	}
-}
-
-// follow keeps the orders in step with a commit. If that has failed, its outcome may be unknown.
-func (c Cache) follow(applied []audit.Projection, commit error) {
-	if commit != nil {
-		c.orders.Clear()
-		return
-	}
-	c.orders.Follow(applied)
 }
 
 // writer has the writers that need the cache: to tell it which buckets they change, or to read the era.
@@ -52,8 +39,7 @@ type writer struct{ cache Cache }
 func Noun(c Cache) dbstore.Noun {
 	w := writer{cache: c}
 	return dbstore.Noun{
-		Caches: []dbstore.Cache{c.orders, c.accounts, c.buckets, c.withdrawals, c.thumbprints},
-		Follow: c.follow,
+		Caches: []dbstore.Cache{c.accounts, c.buckets, c.withdrawals, c.thumbprints},
 		Protected: []dbstore.Table{
 			{Name: "acme_binding", Review: "external account keys", Redact: redactBinding},
 			{Name: "acme_withdrawal", Derived: true},
@@ -70,7 +56,6 @@ func Noun(c Cache) dbstore.Noun {
 				c.thumbprints.Add(p.Thumbprint)
 			}),
 
-			// The cached orders follow these.
 			dbstore.Write(w.createOrder).KeepsCache(),
 			dbstore.Write(challengeProcessing).KeepsCache(),
 			dbstore.Write(challengeValid).KeepsCache(),
@@ -88,7 +73,7 @@ func Noun(c Cache) dbstore.Noun {
 			dbstore.Write(w.spend).KeepsCache(),
 			dbstore.Write(setWindow).KeepsCache(),
 
-			dbstore.Write(dropOrders).Forgets(func(archive.DropOrders) { c.orders.Clear() }),
+			dbstore.Write(dropOrders).KeepsCache(),
 			dbstore.WriteAt(giveUpAll),
 		},
 	}

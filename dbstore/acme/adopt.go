@@ -24,7 +24,6 @@ func adopt(t *dbstore.Tx) error {
 // and give nothing.
 func (w writer) tagAll(t *dbstore.Tx, previous *dbkey.Key) error {
 	t.AfterCommit(func() {
-		w.cache.orders.Clear()
 		w.cache.accounts.Clear()
 		w.cache.withdrawals.Clear()
 	})

@@ -218,10 +218,6 @@ func isGoneOrForged(err error) bool {
 
 // ACMEOrder implements [acme.OrderRows].
 func (s *Reader) ACMEOrder(ctx context.Context, id string) (acme.Order, error) {
-	if o, ok := s.cache.orders.ByID(id); ok {
-		return o, nil
-	}
-
 	key := s.db.RowKey()
 	var r orderRow
 	if err := s.db.One(ctx, r.fields(), selectFrom(&r)+"WHERE id = ?", id); err != nil {
@@ -335,19 +331,15 @@ func (s *Reader) ACMEProcessingOrders(ctx context.Context, limit int) ([]acme.Or
 // ACMEAuthzs implements [acme.OrderRows].
 func (s *Reader) ACMEAuthzs(ctx context.Context, ids ...string) ([]acme.Authz, error) {
 	out := make([]acme.Authz, len(ids))
-	var missing []any
-	for i, id := range ids {
-		var ok bool
-		if out[i], ok = s.cache.orders.Authz(id); !ok {
-			missing = append(missing, id)
-		}
-	}
-
-	if len(missing) == 0 {
+	if len(ids) == 0 {
 		return out, nil
 	}
 
-	read, err := s.authzs(ctx, "r.id IN "+placeholders(len(missing)), missing...)
+	args := make([]any, len(ids))
+	for i, id := range ids {
+		args[i] = id
+	}
+	read, err := s.authzs(ctx, "r.id IN "+placeholders(len(ids)), args...)
 	if err != nil {
 		return nil, err
 	}
@@ -356,11 +348,11 @@ func (s *Reader) ACMEAuthzs(ctx context.Context, ids ...string) ([]acme.Authz, e
 	}
 
 	for i, id := range ids {
-		if a, ok := read.believed[id]; ok {
-			out[i] = a
-		} else if out[i].ID == "" {
+		a, found := read.believed[id]
+		if !found {
 			return nil, fmt.Errorf("authorization: %w", audit.ErrNotFound)
 		}
+		out[i] = a
 	}
 
 	return out, nil
@@ -402,10 +394,6 @@ func (s *Reader) authzs(ctx context.Context, where string, args ...any) (readAut
 
 // ACMEAuthzByChallenge implements [acme.OrderRows].
 func (s *Reader) ACMEAuthzByChallenge(ctx context.Context, challenge string) (acme.Authz, error) {
-	if a, ok := s.cache.orders.AuthzOf(challenge); ok {
-		return a, nil
-	}
-
 	read, err := s.authzs(ctx, "r.id = (SELECT authz FROM acme_challenge WHERE id = ?)", challenge)
 	if err != nil {
 		return acme.Authz{}, err

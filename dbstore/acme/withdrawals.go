@@ -82,10 +82,7 @@ func (w writer) withdrawAuthz(t *dbstore.Tx, p acme.DeactivateAuthz) error {
 		return nil
 	}
 
-	t.AfterCommit(func() {
-		w.cache.withdrawals.Clear()
-		w.cache.orders.Clear()
-	})
+	t.AfterCommit(w.cache.withdrawals.Clear)
 	if err := t.Put("DELETE"+withPrefix, own, own); err != nil {
 		return err
 	}
