@@ -23,34 +23,16 @@ const anchorTail = 64 << 10
 
 // appendAnchor makes a note durable in the anchor file.
 func appendAnchor(path, note string) error {
-	f, err := openAppend(path, os.O_RDWR)
+	anchor, err := safefile.OpenLog(path)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer anchor.Close()
 
-	st, err := f.Stat()
-	if err != nil {
+	if err := anchor.Append([]byte(note + "\n")); err != nil {
 		return err
 	}
-
-	// If a crash cut the last note off within a line, end that line, so that readers find the beginning of this note.
-	text := note + "\n"
-	if size := st.Size(); size > 0 {
-		last := make([]byte, 1)
-		if _, err := f.ReadAt(last, size-1); err != nil {
-			return err
-		}
-		if last[0] != '\n' {
-			text = "\n" + text
-		}
-	}
-
-	if _, err := f.WriteString(text); err != nil {
-		return errors.Join(err, f.Truncate(st.Size()))
-	}
-
-	return errors.Join(f.Sync(), f.Close())
+	return errors.Join(anchor.Sync(), anchor.Close())
 }
 
 // ReadAnchor calls fn for each complete note of an origin, without verifying it. r may begin within a note, and notes that a

@@ -219,7 +219,9 @@ func TestAttack_AUD_14_FailedFsync(t *testing.T) {
 		}
 		defer r.Close()
 
-		audit.ReplaceFileForTest(b.journal, w)
+		if err := audit.ReplaceFileForTest(b.journal, w); err != nil {
+			t.Fatal(err)
+		}
 
 		// The batch may be committed; nobody may act upon it.
 		if _, err := b.ledger.Begin(context.Background(), intent(1)); !errors.Is(err, audit.ErrUnavailable) {

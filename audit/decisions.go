@@ -12,6 +12,8 @@ import (
 	"slices"
 	"sort"
 
+	"chancery/internal/safefile"
+
 	"golang.org/x/mod/sumdb/tlog"
 )
 
@@ -68,19 +70,11 @@ func OpenDecisions(j *Journal, ledger Reader, db DecisionReader) (*Decisions, er
 	d := &Decisions{ledger: ledger, db: db}
 	d.name = "decision journal"
 	d.path = j.path + DecisionsSuffix
+
 	var err error
-	if d.f, err = openAppend(d.path, os.O_RDWR); err != nil {
+	if d.log, err = safefile.OpenLog(d.path); err != nil {
 		return nil, fmt.Errorf("opening the decision journal: %w", err)
 	}
-
-	err = d.readSize()
-	if err == nil {
-		err = d.endTornLine()
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("reading the decision journal %s: %w", d.path, err), d.Close())
-	}
-
 	return d, nil
 }
 
@@ -139,7 +133,7 @@ func readDecisionsOf(j *Journal) (Decided, error) {
 // reconcile makes the file agree with a ledger that is known to have lost nothing.
 func (d *Decisions) reconcile(ctx context.Context, l *Ledger) error {
 	size := l.Head().Size
-	if d.size == 0 {
+	if d.log.Size() == 0 {
 		if err := d.appendLines(decisionLine{Since: &size}); err != nil {
 			return err
 		}

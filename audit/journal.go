@@ -13,8 +13,9 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
+
+	"chancery/internal/safefile"
 
 	"golang.org/x/mod/sumdb/tlog"
 )
@@ -86,21 +87,22 @@ const journalWait = 5 * time.Second
 
 // OpenJournal opens or creates the intent journal (mode 0600), and locks it.
 func OpenJournal(path string) (*Journal, error) {
-	f, err := openAppend(path, os.O_RDWR)
+	f, err := safefile.OpenAppend(path)
 	if err != nil {
 		return nil, fmt.Errorf("opening the intent journal (ledger.journal): %w", err)
 	}
-
-	j := newJournal(f)
-	err = errors.Join(j.lock(), j.readTail())
-	if err == nil {
-		err = j.endTornLine()
-	}
-	if err != nil {
+	if err := safefile.LockWithin(f, journalWait); err != nil {
 		f.Close()
+		return nil, fmt.Errorf("locking the intent journal %s: %w; is another server using it?", path, err)
+	}
+
+	j, err := loadJournal(f)
+	if err != nil {
 		return nil, err
 	}
-
+	if err := j.log.EndTornLine(); err != nil {
+		return nil, errors.Join(j.writeError(err), j.Close())
+	}
 	return j, nil
 }
 
@@ -110,45 +112,23 @@ func InspectJournal(path string) (*Journal, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening an intent journal: %w", err)
 	}
-	j := newJournal(f)
-	if err := j.readTail(); err != nil {
-		f.Close()
-		return nil, err
-	}
-	return j, nil
+	return loadJournal(f)
 }
 
-func newJournal(f *os.File) *Journal {
-	return &Journal{journalFile: journalFile{f: f, name: "intent journal", path: f.Name()}}
-}
-
-// lock takes an exclusive flock on the file.
-func (j *Journal) lock() error {
-	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		err := syscall.Flock(int(j.f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		switch {
-		case err == nil && !isAt(j.f, j.path):
-			// The holder trimmed the journal while we waited, so we have locked a file that no longer has a name.
-			return fmt.Errorf("locking the intent journal %s: it was replaced; is another server using it?", j.path)
-		case err == nil:
-			return nil
-		case !errors.Is(err, syscall.EWOULDBLOCK) || time.Since(began) > journalWait:
-			return fmt.Errorf("locking the intent journal %s: %w; is another server using it?", j.path, err)
-		}
-	}
-}
-
-// readTail reads from the last lines the largest committed size, and whether a recovery is unfinished.
-func (j *Journal) readTail() (err error) {
-	if err := j.readSize(); err != nil {
-		return err
+// loadJournal reads from the last lines the largest committed size, and whether a recovery is unfinished. If it fails, it closes f.
+func loadJournal(f *os.File) (*Journal, error) {
+	log, err := safefile.NewLog(f)
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
 	}
 
+	j := &Journal{journalFile: journalFile{log: log, name: "intent journal", path: f.Name()}}
 	onRecovery := func(_ uint64, complete bool) { j.recovering = !complete }
 	if j.base, err = ReadJournal(j.tail(), func(uint64, tlog.Hash) {}, onRecovery); err != nil {
-		return fmt.Errorf("reading the intent journal %s: %w", j.path, err)
+		f.Close()
+		return nil, fmt.Errorf("reading the intent journal %s: %w", j.path, err)
 	}
-	return nil
+	return j, nil
 }
 
 // ReadJournal calls fn, in order, for each entry of the batches that are known to be committed, and returns the largest
@@ -285,9 +265,9 @@ func (j *Journal) write(base uint64, recs []journalRecord) error {
 
 	// A start reads only the tail of the file. A long recovery therefore repeats its mark, so that the tail always shows it.
 	marked := j.lastMarkAt
-	if j.recovering && j.size-marked > journalTail/2 {
+	if j.recovering && j.log.Size()-marked > journalTail/2 {
 		b = append(fmt.Appendf(nil, markLine, base, markRecovering, j.grant), b...)
-		marked = j.size
+		marked = j.log.Size()
 	}
 	if err := j.append(b); err != nil {
 		return err

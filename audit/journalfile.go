@@ -4,120 +4,48 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"sync"
+
+	"chancery/internal/safefile"
 )
 
-// journalFile is an append-only file of lines, as both journals use it.
+// journalFile is the file of either journal. It maps the errors of the file to those of the audit log.
 type journalFile struct {
 	mu   sync.Mutex
-	f    *os.File // nil once it is closed
-	name string   // what error messages call it
+	log  *safefile.Log
+	name string // what error messages call it
 	path string
-	size int64 // of the file
-}
-
-// openAppend opens a file for appending. If it creates the file, it also syncs the folder, so that the name survives a power
-// failure.
-func openAppend(path string, mode int) (*os.File, error) {
-	f, err := os.OpenFile(path, mode|os.O_APPEND, 0o600)
-	if !errors.Is(err, os.ErrNotExist) {
-		return f, err
-	}
-
-	if f, err = os.OpenFile(path, mode|os.O_APPEND|os.O_CREATE, 0o600); err != nil {
-		return nil, err
-	}
-	if err := syncFolder(path); err != nil {
-		f.Close()
-		return nil, err
-	}
-
-	return f, nil
-}
-
-// syncFolder makes the name of a file durable.
-func syncFolder(path string) error {
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return fmt.Errorf("syncing the folder of a new file: %w", err)
-	}
-	return errors.Join(dir.Sync(), dir.Close())
-}
-
-func (j *journalFile) readSize() error {
-	st, err := j.f.Stat()
-	if err != nil {
-		return err
-	}
-	j.size = st.Size()
-	return nil
-}
-
-// endTornLine terminates a last line that a crash cut short, so that it does not spoil the next one.
-func (j *journalFile) endTornLine() error {
-	if j.size == 0 {
-		return nil
-	}
-
-	last := make([]byte, 1)
-	if _, err := j.f.ReadAt(last, j.size-1); err != nil {
-		return err
-	}
-	if last[0] != '\n' {
-		return j.append([]byte{'\n'})
-	}
-
-	return nil
 }
 
 // journalTail is how much of a journal is inspected when it is opened.
 const journalTail = 1 << 20
 
-func (j *journalFile) tail() io.Reader {
-	off := max(j.size-journalTail, 0)
-	return io.NewSectionReader(j.f, off, j.size-off)
-}
+func (j *journalFile) tail() io.Reader { return j.log.From(max(j.log.Size()-journalTail, 0)) }
 
-func (j *journalFile) contents() io.Reader { return io.NewSectionReader(j.f, 0, j.size) }
+func (j *journalFile) contents() io.Reader { return j.log.From(0) }
 
 // append writes whole lines or nothing, without syncing them. The caller must have exclusive use of the file.
-func (j *journalFile) append(b []byte) error {
-	if j.f == nil {
-		return fmt.Errorf("%w: the %s %s is closed", ErrUnavailable, j.name, j.path)
-	}
-
-	if _, err := j.f.Write(b); err != nil {
-		// A partial write on a full disk must not become the start of the next line.
-		if terr := j.f.Truncate(j.size); terr != nil {
-			return errors.Join(j.closeAsFailed(terr), err)
-		}
-		return fmt.Errorf("%w: writing the %s: %w", ErrUnavailable, j.name, err)
-	}
-
-	j.size += int64(len(b))
-	return nil
-}
+func (j *journalFile) append(b []byte) error { return j.writeError(j.log.Append(b)) }
 
 // sync makes the appended lines durable. Every error wraps ErrDisk, and is final.
 func (j *journalFile) sync() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.f == nil {
-		return fmt.Errorf("%w: the %s %s is closed", ErrDisk, j.name, j.path)
-	}
-	if err := j.f.Sync(); err != nil {
-		return j.closeAsFailed(err)
-	}
-	return nil
+	return j.writeError(j.log.Sync())
 }
 
-// closeAsFailed closes the file permanently and returns an error that wraps ErrDisk. After a failed fsync the kernel may have
-// dropped the pages, so a retry would wrongly report success.
-func (j *journalFile) closeAsFailed(err error) error {
-	j.f.Close()
-	j.f = nil
+// writeError wraps ErrDisk if the file can never be written again, and otherwise ErrUnavailable. It returns nil for nil.
+func (j *journalFile) writeError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, safefile.ErrBroken):
+		return j.diskError(err)
+	}
+	return fmt.Errorf("%w: writing the %s: %w", ErrUnavailable, j.name, err)
+}
+
+func (j *journalFile) diskError(err error) error {
 	return fmt.Errorf("%w: %s %s: %w", ErrDisk, j.name, j.path, err)
 }
 
@@ -125,12 +53,7 @@ func (j *journalFile) closeAsFailed(err error) error {
 func (j *journalFile) Close() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.f == nil {
-		return nil
-	}
-	err := j.f.Close()
-	j.f = nil
-	return err
+	return j.log.Close()
 }
 
 // Path returns the journal's file.

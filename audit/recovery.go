@@ -366,7 +366,7 @@ func (j *Journal) EndRecovery(size uint64, grant [32]byte) error {
 // mark durably appends a mark of a recovery. Unlike any other line, it can lower the committed size.
 func (j *Journal) mark(size uint64, what string, grant [32]byte) error {
 	j.mu.Lock()
-	at := j.size
+	at := j.log.Size()
 	err := j.append(fmt.Appendf(nil, markLine, size, what, grant))
 	if err == nil {
 		j.base = size

@@ -4,6 +4,8 @@ import (
 	"context"
 	"os"
 
+	"chancery/internal/safefile"
+
 	"golang.org/x/mod/sumdb/tlog"
 )
 
@@ -11,11 +13,12 @@ import (
 // every package between this one and dbstore again for the test binary. Only tests may use it (TestHooksAreForTestsOnly).
 
 // ReplaceFileForTest makes a journal write to another file, such as a pipe, which cannot be synced.
-func ReplaceFileForTest(j *Journal, f *os.File) {
+func ReplaceFileForTest(j *Journal, f *os.File) (err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.f.Close()
-	j.f = f
+	j.log.Close()
+	j.log, err = safefile.NewLog(f)
+	return err
 }
 
 // RootOfTilesForTest computes the root from the tiles of an edge, and not from its compact range.

@@ -57,9 +57,10 @@ func (j *Journal) Trimmed(path string) os.FileInfo {
 // Trim moves the lines about entries below size out of the journal, and gives them to keep. Writers wait only for the final step.
 func (j *Journal) Trim(size uint64, keep PieceKeeper) error {
 	j.mu.Lock()
-	t := trimming{old: j.f, path: j.path, length: j.size}
+	t := trimming{old: j.log.File(), path: j.path, length: j.log.Size()}
+	closed := j.log.IsClosed()
 	j.mu.Unlock()
-	if t.old == nil {
+	if closed {
 		return nil
 	}
 	defer t.discard()
@@ -102,7 +103,7 @@ func (j *Journal) replace(t *trimming) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
-	if j.f != t.old {
+	if j.log.IsClosed() || j.log.File() != t.old {
 		return fmt.Errorf("%w: the intent journal is closed", ErrUnavailable)
 	}
 
@@ -111,38 +112,30 @@ func (j *Journal) replace(t *trimming) error {
 	if err != nil {
 		return fmt.Errorf("opening the trimmed intent journal: %w", err)
 	}
-	if err := syscall.Flock(int(next.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if err := safefile.TryLock(next); err != nil {
 		return errors.Join(err, next.Close())
 	}
 
 	// commit can fail before or after the rename. If it was before, the old file is still the journal.
 	err = t.commit(j)
-	if !isAt(next, j.path) {
+	if !safefile.IsAt(next, j.path) {
 		return errors.Join(err, next.Close())
 	}
 
 	// If commit failed after the rename, a power failure could bring the old file back, without later lines. So nothing more may
 	// be written.
-	t.old.Close()
-	j.f = next
+	j.log.Close()
+	var trimmed *safefile.Log
 	if err == nil {
-		err = j.readSize()
+		trimmed, err = safefile.NewLog(next)
 	}
 	if err != nil {
-		return j.closeAsFailed(err)
+		next.Close()
+		return j.diskError(err)
 	}
 
+	j.log = trimmed
 	return nil
-}
-
-// isAt reports whether path still names the open file f.
-func isAt(f *os.File, path string) bool {
-	open, err := f.Stat()
-	if err != nil {
-		return false
-	}
-	named, err := os.Stat(path)
-	return err == nil && os.SameFile(open, named)
 }
 
 // TrimAnchor moves the checkpoints below size out of the anchor, and gives them to keep. An append-only anchor (chattr +a) is
@@ -302,7 +295,7 @@ func (t *trimming) commit(j *Journal) error {
 
 	// An error can come before or after the rename.
 	err = safefile.Commit(t.next, t.path, st.Mode().Perm())
-	if !isAt(t.old, t.path) {
+	if !safefile.IsAt(t.old, t.path) {
 		j.trimmed.Store(t.path, next)
 	}
 	return err

@@ -12,13 +12,14 @@ import (
 	"chancery/test/kit/tier"
 )
 
-// TestSecondImplementation checks that chancery-verify shares no code with what it checks: nothing of this module outside its
-// folder, and of others only what reads signed notes, Merkle trees and Unicode's normal form C (which the standard library
+// TestSecondImplementation checks that chancery-verify shares no logic with what it checks. Of this module it uses only the package
+// that writes files, and of others only what reads signed notes, Merkle trees and Unicode's normal form C (which the standard library
 // lacks).
 func TestSecondImplementation(t *testing.T) {
 	tier.Real(t) // it runs the go command
 
 	allowed := map[string]string{
+		"chancery/internal/safefile":           "locks and durable writes for the watch's store; it judges nothing",
 		"golang.org/x/mod/sumdb/note":          "signed notes",
 		"golang.org/x/mod/sumdb/tlog":          "hashes and tiles",
 		"golang.org/x/text/unicode/norm":       "normal form C of texts in leaves",

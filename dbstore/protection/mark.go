@@ -36,21 +36,15 @@ func ReadMark(path string) (Position, error) {
 
 // OpenMark opens or creates the file, and durably writes a position.
 func OpenMark(path string, p Position) (*Mark, error) {
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		if err := safefile.Write(path, p.bytes(), 0o600); err != nil {
-			return nil, err
-		}
+	if err := safefile.WriteInPlace(path, p.bytes()); err != nil {
+		return nil, err
 	}
 
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return nil, err
 	}
-	m := &Mark{file}
-	if err := errors.Join(m.Write(p), m.Sync()); err != nil {
-		return nil, errors.Join(err, m.Close())
-	}
-	return m, nil
+	return &Mark{file}, nil
 }
 
 func (p Position) bytes() []byte {

@@ -7,7 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
+
+	"chancery/internal/safefile"
 )
 
 // Setup is what a child process is told by the process that starts it, before the first frame: which token it serves, and where
@@ -109,15 +110,11 @@ func (f SignerFolder) Create() error {
 
 // Lock waits until no other process of the signer has the lock of that name. The lock is a file that the server cannot open.
 func (f SignerFolder) Lock(name string) (unlock func(), err error) {
-	file, err := os.OpenFile(filepath.Join(f.Private(), name+".lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	lock, err := safefile.LockFile(filepath.Join(f.Private(), name+".lock"))
 	if err != nil {
-		return nil, fmt.Errorf("locking: %w", err)
+		return nil, fmt.Errorf("locking %s: %w", name, err)
 	}
-	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX); err != nil {
-		file.Close()
-		return nil, fmt.Errorf("locking %s: %w", file.Name(), err)
-	}
-	return func() { file.Close() }, nil
+	return func() { lock.Close() }, nil
 }
 
 // Share creates a file of a signer's journals if it is missing, and lets the server read it.

@@ -1,5 +1,3 @@
-// Package safefile writes files so that nobody ever sees half of one, even after a crash:
-// the content goes to a temporary file in the same folder, which is synced and then renamed.
 package safefile
 
 import (
@@ -110,20 +108,26 @@ func commit(f *os.File, path string, mode fs.FileMode, durable bool) error {
 	return SyncFolder(filepath.Dir(path))
 }
 
-// SyncFolder makes a rename durable (fsync(2)) wherever the system can: Windows, some network file systems and
-// folders that may be written but not read cannot.
+// SyncFolder makes the names in a folder durable (fsync(2)) wherever the system can. Some network file systems cannot, nor can a
+// folder that may be written but not read.
 func SyncFolder(path string) error {
+	err := SyncFolderStrictly(path)
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return nil
+	}
+	return err
+}
+
+// SyncFolderStrictly is [SyncFolder] for files that must never be lost: it fails if the folder cannot be synced. On Windows, which has
+// no such operation, it does nothing.
+func SyncFolderStrictly(path string) error {
 	if runtime.GOOS == "windows" {
 		return nil
 	}
 
 	dir, err := os.Open(path)
-	if err == nil {
-		err = errors.Join(dir.Sync(), dir.Close())
+	if err != nil {
+		return err
 	}
-	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
-		return nil
-	}
-
-	return err
+	return errors.Join(dir.Sync(), dir.Close())
 }

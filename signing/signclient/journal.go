@@ -16,6 +16,7 @@ import (
 
 	"chancery/formats"
 	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
 )
 
 // A journal lets a run that was cut off continue without signing twice. It is a file of JSON lines in the user's cache folder, whose
@@ -47,8 +48,8 @@ type journal struct {
 	requests [stageCount]string     // for approval, by stage
 	signed   map[string]journalLine // by an earlier run, by path
 
-	mu   sync.Mutex
-	file *os.File // nil: the run keeps no journal
+	mu  sync.Mutex
+	log *safefile.Log // nil: the run keeps no journal
 }
 
 // openJournal continues the journal of the same command, or begins one. Unless keep, it has no file, and only names the run.
@@ -89,14 +90,12 @@ func (j *journal) open(name string, w options) error {
 	}
 	removeOldJournals(folder)
 
-	file, err := os.OpenFile(filepath.Join(folder, name), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
+	if err := j.openFile(filepath.Join(folder, name)); err != nil {
 		return err
 	}
-	j.file = file
 
 	// A request that is named on the command line has its own time.
-	lines := bufio.NewReader(file)
+	lines := bufio.NewReader(j.log.From(0))
 	first, _ := lines.ReadBytes('\n')
 	var start runStart
 	readable := json.Unmarshal(first, &start) == nil && start.Run != ""
@@ -108,22 +107,31 @@ func (j *journal) open(name string, w options) error {
 	j.runStart = start
 	j.resumed = true
 	j.readLines(lines)
+	return j.log.EndTornLine()
+}
 
-	// This ends a line that a power cut has torn.
-	_, err = file.WriteString("\n")
-	return err
+// openFile does not sync the folder: a journal that is lost only costs time, and a cache may be on any file system.
+func (j *journal) openFile(path string) error {
+	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	if j.log, err = safefile.NewLog(file); err != nil {
+		return errors.Join(err, file.Close())
+	}
+	return nil
 }
 
 // restart empties the journal and writes its first line. Windows cannot truncate a file that is open for appending.
 func (j *journal) restart() error {
-	name := j.file.Name()
-	if err := errors.Join(j.file.Close(), os.Remove(name)); err != nil {
-		j.file = nil
+	path := j.log.File().Name()
+	err := errors.Join(j.log.Close(), os.Remove(path))
+	j.log = nil
+	if err != nil {
 		return err
 	}
 
-	var err error
-	if j.file, err = os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err != nil {
+	if err := j.openFile(path); err != nil {
 		return err
 	}
 	return j.append(j.runStart)
@@ -162,18 +170,23 @@ func removeOldJournals(folder string) {
 
 // append returns once a line is on the disk. Lines are written one at a time, but share their flushes.
 func (j *journal) append(line any) error {
-	if j.file == nil {
+	if j.log == nil {
 		return nil
 	}
 
+	var text bytes.Buffer
+	if err := plaintext.NewJSONEncoder(&text).Encode(line); err != nil {
+		return err
+	}
+
 	j.mu.Lock()
-	err := plaintext.NewJSONEncoder(j.file).Encode(line)
+	err := j.log.Append(text.Bytes())
 	j.mu.Unlock()
 
 	if err != nil {
 		return err
 	}
-	return j.file.Sync()
+	return j.log.Sync()
 }
 
 // noteRequest records the request for approval. If that fails, a resumed run only asks again.
@@ -184,7 +197,7 @@ func (j *journal) noteRequest(stage int, id string) {
 
 // noteSigned records a signed file before it takes its place. A resumed run believes that only if it finds this content there.
 func (j *journal) noteSigned(path string, signed *os.File, r result) error {
-	if j.file == nil {
+	if j.log == nil {
 		return nil
 	}
 
@@ -222,15 +235,15 @@ func (j *journal) recognize(_ context.Context, f *outcome) error {
 }
 
 func (j *journal) close() {
-	if j.file != nil {
-		_ = j.file.Close() // each line was written at once
+	if j.log != nil {
+		_ = j.log.Close() // each line was written at once
 	}
 }
 
 // finish deletes the journal of a run that is complete.
 func (j *journal) finish() {
-	if j.file != nil {
+	if j.log != nil {
 		j.close()
-		_ = os.Remove(j.file.Name()) // one that stays would only spare a later run its work
+		_ = os.Remove(j.log.File().Name()) // one that stays would only spare a later run its work
 	}
 }

@@ -181,7 +181,8 @@ func checkImport(t *testing.T, pkg, imp string) {
 	}
 
 	isVerifier := within(pkg, "verifier") || pkg == "cmd/chancery-verify"
-	if isVerifier && !within(target, "verifier") {
+	storesFiles := pkg == "verifier/watch/store" && target == "internal/safefile" // it judges nothing, and needs only the standard library
+	if isVerifier && !within(target, "verifier") && !storesFiles {
 		t.Errorf("%s imports %s: a verifier that shares code with what it verifies shares its faults", pkg, imp)
 	}
 

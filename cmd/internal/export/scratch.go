@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"chancery/internal/safefile"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -53,7 +55,7 @@ func lockFolder(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+	if err := safefile.TryLock(f); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil

@@ -142,16 +142,15 @@ func (d *DevCA) path(elem ...string) string {
 
 // LockFolder lets one server at a time use a folder.
 func LockFolder(dir string) (unlock func(), err error) {
-	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	lock, err := safefile.TryLockFile(filepath.Join(dir, "lock"))
+	if errors.Is(err, safefile.ErrLocked) {
+		return nil, fmt.Errorf("another chancery is using %s; stop it first or name another folder with --dir", dir)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("folder %s is not writable: %w; make it writable for this user or name another with --dir",
 			dir, exit.RootCause(err))
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		f.Close()
-		return nil, fmt.Errorf("another chancery is using %s; stop it first or name another folder with --dir", dir)
-	}
-	return func() { f.Close() }, nil
+	return func() { lock.Close() }, nil
 }
 
 // writeConfig writes DIR/chancery.yaml on the first start. Later it changes the addresses there that the caller names.

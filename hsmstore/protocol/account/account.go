@@ -1,19 +1,15 @@
 package account
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"chancery/admin/quorum"
 	"chancery/hsmstore/protocol"
+	"chancery/internal/safefile"
 )
 
 // An account has one record on each line:
@@ -94,18 +90,12 @@ func Read(path string) (*Account, error) {
 		used:       map[string]bool{},
 	}
 
-	b, err := os.ReadFile(path)
+	b, err := safefile.ReadShared(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return a, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the .mandates file: %w", err)
-	}
-
-	if len(b) > 0 && !bytes.HasSuffix(b, []byte("\n")) {
-		if b, err = truncateTornLine(path, b); err != nil {
-			return nil, err
-		}
 	}
 
 	if len(b) == 0 {
@@ -184,63 +174,10 @@ func (a *Account) applyShareSet(keyword string, of protocol.PINOf, hash string) 
 	a.Split[of] = sets
 }
 
-// truncateTornLine cuts off an incomplete last line, and returns the rest of the file. A full disk or a power cut leaves one, and
-// then [Account.Append] never reported it as written. A server, which may only read a signer's files, passes over the line in read.
-func truncateTornLine(path string, read []byte) ([]byte, error) {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
-		return read[:bytes.LastIndexByte(read, '\n')+1], nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("reading the .mandates file: %w", err)
-	}
-	defer f.Close() // this also releases the lock
-
-	// The line may be incomplete only because another process is writing it. So the file is read again under the writers' lock.
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
-		return nil, fmt.Errorf("locking the .mandates file: %w", err)
-	}
-
-	b, err := io.ReadAll(f)
-	if err != nil {
-		return nil, fmt.Errorf("reading the .mandates file: %w", err)
-	}
-
-	cut := bytes.LastIndexByte(b, '\n') + 1
-	if cut < len(b) {
-		if err := errors.Join(f.Truncate(int64(cut)), f.Sync()); err != nil {
-			return nil, fmt.Errorf("truncating the incomplete end of the .mandates file: %w", err)
-		}
-	}
-
-	return b[:cut], nil
-}
-
-// Append appends one line and flushes it to disk. It takes a file lock, because the server and several child processes write the
-// file.
+// Append appends one line and flushes it to disk. The server and several child processes write the file.
 func (a *Account) Append(format string, args ...any) error {
-	f, err := os.OpenFile(a.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
+	if err := safefile.AppendShared(a.path, fmt.Appendf(nil, format+"\n", args...)); err != nil {
 		return fmt.Errorf("writing the .mandates file: %w", err)
 	}
-
-	// The directory entry of a new file must be durable too, or a power cut could lose the whole account.
-	if st, serr := f.Stat(); serr == nil && st.Size() == 0 {
-		dir, derr := os.Open(filepath.Dir(a.path))
-		if derr == nil {
-			derr = errors.Join(dir.Sync(), dir.Close())
-		}
-		if derr != nil {
-			return errors.Join(fmt.Errorf("writing the .mandates file: %w", derr), f.Close())
-		}
-	}
-
-	if err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err == nil {
-		_, err = fmt.Fprintf(f, format+"\n", args...)
-	}
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("writing the .mandates file: %w", err)
-	}
-
 	return nil
 }

@@ -161,16 +161,7 @@ func (r Record) Write(journal string) error {
 
 	// The padding overwrites a longer record, and an existing file needs no new block on a full disk.
 	b = append(b, bytes.Repeat([]byte("\n"), max(1, size-len(b)))...)
-	f, err := os.OpenFile(Path(journal), os.O_WRONLY, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return safefile.Write(Path(journal), b, 0o600)
-	}
-	if err != nil {
-		return err
-	}
-
-	_, err = f.Write(b)
-	return errors.Join(err, f.Sync(), f.Close())
+	return safefile.WriteInPlace(Path(journal), b)
 }
 
 // Forget removes the record, which allows another login. It is called when an operator says that the PIN is right.

@@ -131,13 +131,10 @@ func (r Records) write(use terms.Use) error {
 	if err := protocol.Share(path); err != nil {
 		return err
 	}
-	file, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
+	if err := safefile.Overwrite(path, slot[:], use.Index*slotSize); err != nil {
 		return err
 	}
-
-	_, err = file.WriteAt(slot[:], use.Index*slotSize)
-	return errors.Join(err, file.Sync(), file.Close(), syncFolder(r.folder()))
+	return safefile.SyncFolderStrictly(r.folder())
 }
 
 // lock keeps all other writers out, and creates the folder if it is missing.
@@ -164,18 +161,10 @@ func (r Records) createFolder() error {
 	if err := os.MkdirAll(r.folder(), 0o700); err != nil {
 		return err
 	}
-	if err := syncFolder(r.signer.Journals()); err != nil {
+	if err := safefile.SyncFolderStrictly(r.signer.Journals()); err != nil {
 		return err
 	}
 	return os.Chmod(r.folder(), mode)
-}
-
-func syncFolder(path string) error {
-	folder, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(folder.Sync(), folder.Close())
 }
 
 // OwnKey is a [ceiling.OwnKeys]. A record that cannot be read counts as none, and the key's next proof replaces it.

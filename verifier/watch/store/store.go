@@ -11,6 +11,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"chancery/internal/safefile"
 )
 
 // Folder is the state folder. Names of files are relative to it, with slashes. Each file must have one writer.
@@ -19,15 +21,21 @@ type Folder struct {
 	lock io.Closer
 }
 
-var errLocked = errors.New("another chancery-verify watch is using it")
-
 // Open creates the folder if it does not exist, and locks it. Two witnesses with one key and two memories would cosign a fork.
 func Open(path string) (*Folder, error) {
 	if err := makeFolder(filepath.Clean(path)); err != nil {
 		return nil, err
 	}
 
-	lock, err := lockFile(filepath.Join(path, "lock"))
+	// Later writes would accept a file system that cannot sync folders.
+	if err := safefile.SyncFolderStrictly(path); err != nil {
+		return nil, err
+	}
+
+	lock, err := safefile.TryLockFile(filepath.Join(path, "lock"))
+	if errors.Is(err, safefile.ErrLocked) {
+		return nil, fmt.Errorf("%s: another chancery-verify watch is using it", path)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -52,7 +60,7 @@ func makeFolder(path string) error {
 	if err := os.Mkdir(path, 0o700); err != nil {
 		return err
 	}
-	return syncFolder(parent)
+	return safefile.SyncFolderStrictly(parent)
 }
 
 // Close unlocks the folder.
@@ -76,20 +84,7 @@ func (f *Folder) Write(name string, content []byte) error {
 	if err := makeFolder(filepath.Dir(path)); err != nil {
 		return err
 	}
-
-	file, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(content)
-	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
-		return err
-	}
-
-	if err := os.Rename(file.Name(), path); err != nil {
-		return err
-	}
-	return syncFolder(filepath.Dir(path))
+	return safefile.Write(path, content, 0o600)
 }
 
 // ReadJSON decodes a file, and reports whether it exists.
@@ -122,7 +117,7 @@ func (f *Folder) Remove(name string) error {
 	if err != nil {
 		return err
 	}
-	return syncFolder(filepath.Dir(f.Path(name)))
+	return safefile.SyncFolderStrictly(filepath.Dir(f.Path(name)))
 }
 
 // Glob returns the names that match a pattern of [fs.Glob], in order.

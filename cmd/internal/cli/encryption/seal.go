@@ -21,7 +21,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
+	"chancery/internal/safefile/unnamed"
 	"chancery/kms/envelope"
 	"chancery/kms/kmsapi"
 )
@@ -66,7 +66,7 @@ func writeOutput(c *cobra.Command, out string, fill func(io.Writer) error) error
 	if err := refuseExisting(out); err != nil {
 		return err
 	}
-	if err := safefile.StreamSecret(out, fill); err != nil {
+	if err := unnamed.StreamSecret(out, fill); err != nil {
 		return err
 	}
 

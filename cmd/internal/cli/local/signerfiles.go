@@ -156,7 +156,7 @@ func checkUnused(f *os.File) error {
 		return exit.Errorf(exit.Verify, "%s is not a regular file, which Chancery never makes there; find out who did", f.Name())
 	}
 
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB); err != nil {
+	if err := safefile.TryLockShared(f); err != nil {
 		return fmt.Errorf("%s is in use; stop the server first: %w", f.Name(), err)
 	}
 	return nil

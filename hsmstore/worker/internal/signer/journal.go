@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"chancery/hsmstore/journal"
@@ -47,30 +46,13 @@ func openJournal(path, serial string) (*journalWriter, error) {
 
 // lockAndVerify takes the file's lock, repairs what a crash left at its end, verifies its head and tail, and seeks to the end.
 func (j *journalWriter) lockAndVerify(path, serial string) error {
-	// The previous worker may still be exiting, so the lock is tried for five seconds.
-	for i := 0; ; i++ {
-		err := syscall.Flock(int(j.f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if err == nil {
-			break
-		}
-		if i == 500 {
-			return fmt.Errorf("locking worker journal %s: another worker holds it: %w", path, err)
-		}
-		time.Sleep(10 * time.Millisecond)
+	// The previous worker may still be exiting, and may close the file as a part before it does.
+	if err := safefile.LockWithin(j.f, 5*time.Second); err != nil {
+		return fmt.Errorf("locking worker journal %s: %w", path, err)
 	}
-
-	// While this worker waited, the previous one may have closed the file as a part. The lock would then be on the wrong file.
 	st, err := j.f.Stat()
 	if err != nil {
-		return fmt.Errorf("locking worker journal: %w", err)
-	}
-
-	named, err := os.Stat(path)
-	if err != nil {
-		return fmt.Errorf("locking worker journal: %w", err)
-	}
-	if !os.SameFile(st, named) {
-		return fmt.Errorf("locking worker journal %s: another worker has replaced it", path)
+		return fmt.Errorf("reading worker journal: %w", err)
 	}
 
 	j.before = journal.Before(j.f)

@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol/account"
@@ -125,7 +124,7 @@ func (j *journalWriter) nextPart() (*journalWriter, error) {
 	}
 
 	_, err = f.Write(text)
-	err = errors.Join(err, copyMode(f, j.f), syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), f.Sync(), j.f.Sync())
+	err = errors.Join(err, copyMode(f, j.f), safefile.TryLock(f), f.Sync(), j.f.Sync())
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}

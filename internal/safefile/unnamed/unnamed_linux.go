@@ -1,4 +1,6 @@
-package safefile
+// Package unnamed writes files that have no name until they are complete. It is separate from package safefile, which imports only the
+// standard library.
+package unnamed
 
 import (
 	"errors"
@@ -8,15 +10,17 @@ import (
 	"os"
 	"path/filepath"
 
+	"chancery/internal/safefile"
+
 	"golang.org/x/sys/unix"
 )
 
 // StreamSecret writes a new file of mode 0600. Until it is complete the file has no name (O_TMPFILE, open(2)), so not even SIGKILL
-// leaves a part of it behind. On file systems that cannot do that, it is [Stream].
+// leaves a part of it behind. On file systems that cannot do that, it is [safefile.Stream].
 func StreamSecret(path string, fill func(io.Writer) error) error {
 	f, err := os.OpenFile(filepath.Dir(path), os.O_RDWR|unix.O_TMPFILE, 0o600)
 	if err != nil {
-		return Stream(path, 0o600, fill)
+		return safefile.Stream(path, 0o600, fill)
 	}
 	defer f.Close()
 
@@ -32,11 +36,11 @@ func StreamSecret(path string, fill func(io.Writer) error) error {
 		return &fs.PathError{Op: "create", Path: path, Err: err}
 	}
 	if err != nil { // /proc is not mounted
-		return Stream(path, 0o600, func(w io.Writer) error {
+		return safefile.Stream(path, 0o600, func(w io.Writer) error {
 			_, err := io.Copy(w, io.NewSectionReader(f, 0, 1<<62))
 			return err
 		})
 	}
 
-	return SyncFolder(filepath.Dir(path))
+	return safefile.SyncFolder(filepath.Dir(path))
 }

@@ -1,4 +1,4 @@
-package store
+package safefile
 
 import (
 	"errors"
@@ -10,8 +10,8 @@ import (
 // errSharingViolation is ERROR_SHARING_VIOLATION of the Windows API.
 const errSharingViolation = syscall.Errno(32)
 
-// lockFile opens a file without sharing it.
-func lockFile(path string) (io.Closer, error) {
+// TryLockFile opens or creates a lock file without sharing it, or returns [ErrLocked].
+func TryLockFile(path string) (io.Closer, error) {
 	name, err := syscall.UTF16PtrFromString(path)
 	if err != nil {
 		return nil, err
@@ -19,13 +19,10 @@ func lockFile(path string) (io.Closer, error) {
 
 	handle, err := syscall.CreateFile(name, syscall.GENERIC_WRITE, 0, nil, syscall.OPEN_ALWAYS, syscall.FILE_ATTRIBUTE_NORMAL, 0)
 	if errors.Is(err, errSharingViolation) {
-		return nil, errLocked
+		return nil, ErrLocked
 	}
 	if err != nil {
 		return nil, err
 	}
 	return os.NewFile(uintptr(handle), path), nil
 }
-
-// syncFolder does nothing, because Windows cannot sync a folder.
-func syncFolder(string) error { return nil }
