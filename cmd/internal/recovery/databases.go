@@ -1,4 +1,4 @@
-package local
+package recovery
 
 import (
 	"cmp"
@@ -10,23 +10,20 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"chancery/audit"
-	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/selfcheck"
 	"chancery/dbstore"
 	"chancery/internal/exit"
-	"chancery/internal/safefile"
 	"chancery/ops/health"
 )
 
-// leftDatabase is a database that a recovery could continue from.
-type leftDatabase struct {
+// candidateDatabase is a database that a recovery could continue from.
+type candidateDatabase struct {
 	from string // in words
 	file string // of a copy in the work folder; "": it is the database of the settings
 
@@ -37,10 +34,10 @@ type leftDatabase struct {
 	damaged    []string // tables that somebody else has written to, and that a recovery can do without
 }
 
-func (db *leftDatabase) inPlace() bool { return db.file == "" }
+func (db *candidateDatabase) inPlace() bool { return db.file == "" }
 
-// in returns settings that name this database.
-func (db *leftDatabase) in(cfg *config.Config) *config.Config {
+// in returns a configuration that names this database.
+func (db *candidateDatabase) in(cfg *config.Config) *config.Config {
 	changed := *cfg
 	if !db.inPlace() {
 		changed.Database = "sqlite:" + db.file
@@ -52,7 +49,7 @@ func (db *leftDatabase) in(cfg *config.Config) *config.Config {
 var errNoLedger = errors.New("it has no audit log")
 
 // measure reads how far the database goes. It refuses that of another CA.
-func (db *leftDatabase) measure(ctx context.Context, cfg *config.Config, ledger string) error {
+func (db *candidateDatabase) measure(ctx context.Context, cfg *config.Config, ledger string) error {
 	snapshot, err := database.OpenSnapshot(ctx, db.in(cfg))
 	if errors.Is(err, fs.ErrNotExist) && !isPostgres(db.in(cfg)) {
 		return errNoLedger
@@ -92,13 +89,12 @@ var errOtherLedger = errors.New("another audit log")
 func isPostgres(cfg *config.Config) bool { return !strings.HasPrefix(cfg.Database, "sqlite:") }
 
 // verify checks the database on its own. Its journals are expected to be ahead of it.
-func (db *leftDatabase) verify(ctx context.Context, cfg *config.Config) error {
+func (db *candidateDatabase) verify(ctx context.Context, cfg *config.Config) error {
 	alone := db.in(cfg)
 	alone.Ledger.Journal = ""
 	alone.Ledger.Anchors = nil
 
-	command.Stderr.Show("verifying %s", db.from)
-	snapshot, report, unread, err := verifiedRemains(ctx, alone, db.from, db.checkRecoverable)
+	snapshot, report, unread, err := verifiedSnapshot(ctx, alone, db.from, db.checkRecoverable)
 	if err != nil {
 		return err
 	}
@@ -115,22 +111,22 @@ func (db *leftDatabase) verify(ctx context.Context, cfg *config.Config) error {
 	return nil
 }
 
-// databases lists those that have a ledger, the one to prefer first. occupied says that the database of the settings is not empty.
-func (d *disaster) databases(ctx context.Context) (all []*leftDatabase, occupied bool, err error) {
-	var found []*leftDatabase
-	if !d.rehearse {
-		found = append(found, &leftDatabase{from: "the database of the settings"})
+// databases lists the databases that have an audit log, the best first. occupied says that the configured database is not empty.
+func (s *Site) databases(ctx context.Context) (all []*candidateDatabase, occupied bool, err error) {
+	var found []*candidateDatabase
+	if s.scope == nodeAndBackups {
+		found = append(found, &candidateDatabase{from: "the database of the settings"})
 	}
-	if b := d.left.Backup; b != nil {
-		found = append(found, &leftDatabase{from: b.From, file: b.Path})
+	if b := s.inputs.Backup; b != nil {
+		found = append(found, &candidateDatabase{from: b.From, file: b.Path})
 	}
-	for _, c := range d.left.Copies {
-		found = append(found, &leftDatabase{from: c.From, file: c.Path})
+	for _, c := range s.inputs.Copies {
+		found = append(found, &candidateDatabase{from: c.From, file: c.Path})
 	}
 
 	for _, db := range found {
-		err := db.measure(ctx, d.cfg, d.ledger)
-		unreachable := db.inPlace() && isPostgres(d.cfg) && db.size == 0
+		err := db.measure(ctx, s.cfg, s.ledger)
+		unreachable := db.inPlace() && isPostgres(s.cfg) && db.size == 0
 		switch {
 		case err == nil:
 			all = append(all, db)
@@ -141,13 +137,13 @@ func (d *disaster) databases(ctx context.Context) (all []*leftDatabase, occupied
 		case unreachable:
 			return nil, false, fmt.Errorf("%w. If PostgreSQL has lost the database, create an empty one", err)
 		default:
-			d.warnings = append(d.warnings, fmt.Sprintf("%s cannot be read: %v", db.from, err))
+			s.warnings = append(s.warnings, fmt.Sprintf("%s cannot be read: %v", db.from, err))
 		}
 		occupied = occupied || db.inPlace()
 	}
 
 	// A recovery abandons entries, so the database that has gone through more of them is the newer one, even if it is shorter.
-	slices.SortStableFunc(all, func(a, b *leftDatabase) int {
+	slices.SortStableFunc(all, func(a, b *candidateDatabase) int {
 		return cmp.Or(cmp.Compare(len(b.recoveries), len(a.recoveries)), cmp.Compare(b.size, a.size))
 	})
 	return all, occupied, nil
@@ -155,10 +151,10 @@ func (d *disaster) databases(ctx context.Context) (all []*leftDatabase, occupied
 
 // chooseDatabase returns the newest database that verifies, or nil if there is none at all.
 //
-// recordedAt is the index that the entry of the warrant's recovery has; 0 if there is no warrant. A database that has this entry is
+// recordedAt is the index that the entry of the approval's recovery has; 0 if there is no approval. A database that has this entry is
 // taken as it is, because it still has the open intents of the disaster, which only a server closes.
-func (d *disaster) chooseDatabase(ctx context.Context, recordedAt uint64) (*leftDatabase, error) {
-	all, occupied, err := d.databases(ctx)
+func (s *Site) chooseDatabase(ctx context.Context, recordedAt uint64) (*candidateDatabase, error) {
+	all, occupied, err := s.databases(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -172,13 +168,14 @@ func (d *disaster) chooseDatabase(ctx context.Context, recordedAt uint64) (*left
 			return nil, exit.Errorf(exit.Failure, "%d nodes are still running on the database; stop every node", db.running)
 		}
 
-		err := db.verify(ctx, d.cfg)
+		s.env.Progress.Show("verifying %s", db.from)
+		err := db.verify(ctx, s.cfg)
 		if err == nil {
-			d.warnOfDamagedTables(db)
-			return db, d.checkFits(ctx, db, occupied)
+			s.warnOfDamagedTables(db)
+			return db, s.checkFits(ctx, db, occupied)
 		}
 		failure = cmp.Or(failure, err)
-		d.warnings = append(d.warnings, fmt.Sprintf("%s is damaged, and is not used: %v", db.from, err))
+		s.warnings = append(s.warnings, fmt.Sprintf("%s is damaged, and is not used: %v", db.from, err))
 	}
 
 	if failure != nil {
@@ -187,20 +184,20 @@ func (d *disaster) chooseDatabase(ctx context.Context, recordedAt uint64) (*left
 	return nil, ctx.Err()
 }
 
-func (d *disaster) warnOfDamagedTables(db *leftDatabase) {
+func (s *Site) warnOfDamagedTables(db *candidateDatabase) {
 	if len(db.damaged) == 0 {
 		return
 	}
-	d.warnings = append(d.warnings, fmt.Sprintf("somebody else has written to these tables of %s: %s. A recovery repairs only "+
+	s.warnings = append(s.warnings, fmt.Sprintf("somebody else has written to these tables of %s: %s. A recovery repairs only "+
 		"those that grant access; see %s", db.from, strings.Join(db.damaged, ", "), health.ProtectionPage))
 }
 
 // checkFits refuses a copy that could not be put in place after the vote.
-func (d *disaster) checkFits(ctx context.Context, db *leftDatabase, occupied bool) error {
-	if db.inPlace() || d.rehearse {
+func (s *Site) checkFits(ctx context.Context, db *candidateDatabase, occupied bool) error {
+	if db.inPlace() || s.scope == backupsOnly {
 		return nil
 	}
-	if err := d.makeDatabaseFolder(); err != nil {
+	if err := s.makeDatabaseFolder(); err != nil {
 		return err
 	}
 
@@ -208,9 +205,9 @@ func (d *disaster) checkFits(ctx context.Context, db *leftDatabase, occupied boo
 	switch {
 	case err != nil:
 		return err
-	case fromPostgres && !isPostgres(d.cfg):
+	case fromPostgres && !isPostgres(s.cfg):
 		return exit.Errorf(exit.Config, "%s is of a PostgreSQL database; name an empty one in the setting database", db.from)
-	case !fromPostgres && isPostgres(d.cfg):
+	case !fromPostgres && isPostgres(s.cfg):
 		return exit.Errorf(exit.Config, "%s is of a SQLite database; write sqlite:PATH in the setting database", db.from)
 	case fromPostgres && occupied:
 		return exit.Errorf(exit.Config, "the configured PostgreSQL database is damaged or older than %s, "+
@@ -220,8 +217,8 @@ func (d *disaster) checkFits(ctx context.Context, db *leftDatabase, occupied boo
 }
 
 // makeDatabaseFolder sees to it that a SQLite database can be written, so that this does not fail after the vote.
-func (d *disaster) makeDatabaseFolder() error {
-	file, isSQLite := strings.CutPrefix(d.cfg.Database, "sqlite:")
+func (s *Site) makeDatabaseFolder() error {
+	file, isSQLite := strings.CutPrefix(s.cfg.Database, "sqlite:")
 	if !isSQLite {
 		return nil
 	}
@@ -235,61 +232,4 @@ func (d *disaster) makeDatabaseFolder() error {
 		return exit.Errorf(exit.Config, "the database's folder %s cannot be written: %w; create it for the server's user", folder, err)
 	}
 	return nil
-}
-
-// installDatabase puts a copy in the place of the settings, and says what it did.
-func (d *disaster) installDatabase(ctx context.Context, db *leftDatabase) (done []string, err error) {
-	if db.inPlace() {
-		return nil, nil
-	}
-
-	command.Stderr.Show("putting the database in place")
-	done = []string{"The database is that of " + db.from + "."}
-	target, isSQLite := strings.CutPrefix(d.cfg.Database, "sqlite:")
-	if !isSQLite {
-		return done, dbstore.LoadPostgres(ctx, d.cfg.Database, db.file, d.cfg.DatabaseWithout...)
-	}
-
-	fresh, err := safefile.Temp(target)
-	if err != nil {
-		return nil, err
-	}
-	defer os.Remove(fresh.Name())
-	defer fresh.Close()
-	if err := dbstore.Copy(ctx, "sqlite:"+db.file, fresh.Name()); err != nil {
-		return nil, err
-	}
-
-	aside, err := setAsideSQLite(target)
-	if err != nil {
-		return nil, err
-	}
-	if aside != "" {
-		done = append(done, "The previous database is in "+aside+".")
-	}
-	return done, safefile.Commit(fresh, target, 0o600)
-}
-
-// setAsideSQLite takes the write-ahead log too, because SQLite would apply an old one to the next database of that name.
-func setAsideSQLite(file string) (folder string, err error) {
-	return setAside(filepath.Dir(file), file, file+"-wal", file+"-shm")
-}
-
-// setAside moves those of the files that exist into a new folder, and returns that; "" if none did. A recovery deletes nothing.
-func setAside(below string, files ...string) (folder string, err error) {
-	for _, file := range files {
-		if _, err := os.Lstat(file); err != nil {
-			continue
-		}
-
-		if folder == "" {
-			if folder, err = os.MkdirTemp(below, "before-recovery-"+time.Now().UTC().Format("20060102")+"-"); err != nil {
-				return "", err
-			}
-		}
-		if err := os.Rename(file, filepath.Join(folder, filepath.Base(file))); err != nil {
-			return "", err
-		}
-	}
-	return folder, nil
 }

@@ -1,17 +1,13 @@
-package local
+package recovery
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"chancery/audit"
-	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
 	"chancery/dbstore/protection"
@@ -20,18 +16,18 @@ import (
 	"chancery/hsmstore/replace"
 	"chancery/internal/exit"
 	"chancery/ops/backup/sets"
-	"chancery/ops/recovery"
+	replay "chancery/ops/recovery"
 )
 
-// token is an entry of the settings, and what it answers.
+// token is an entry of the configuration, and what it answers.
 type token struct {
 	name   string
 	serial string // "": it does not answer
 	err    error
 }
 
-// askTokens asks each HSM and backup token of the settings for its serial number. Offline HSMs are expected to be away.
-func askTokens(ctx context.Context, cfg *config.Config) (all []token, err error) {
+// probeTokens asks each HSM and backup token of the configuration for its serial number. Offline HSMs are expected to be away.
+func probeTokens(ctx context.Context, cfg *config.Config, progress Progress) (all []token, err error) {
 	configured, err := cfg.Backups()
 	if err != nil {
 		return nil, err
@@ -48,7 +44,7 @@ func askTokens(ctx context.Context, cfg *config.Config) (all []token, err error)
 		if m.Role == hsmstore.RoleOffline {
 			continue
 		}
-		command.Stderr.Show("looking for token %s", m.Name)
+		progress.Show("looking for token %s", m.Name)
 		serial, err := replace.SerialOf(ctx, m)
 		all = append(all, token{name: m.Name, serial: serial, err: err})
 	}
@@ -71,7 +67,7 @@ func workingHSMs(tokens []token, members []hsmstore.MemberRecord) (names []strin
 	return names
 }
 
-// tokenWith returns the name that the settings have for the first of these tokens that answers, or "".
+// tokenWith returns the name that the configuration has for the first of these tokens that answers, or "".
 func tokenWith(tokens []token, serials ...string) string {
 	for _, serial := range serials {
 		if at := slices.IndexFunc(tokens, func(t token) bool { return t.err == nil && t.serial == serial }); at >= 0 {
@@ -81,8 +77,8 @@ func tokenWith(tokens []token, serials ...string) string {
 	return ""
 }
 
-// silent says which tokens do not answer, and why.
-func silent(tokens []token) (lines []string) {
+// unresponsive says which tokens do not answer, and why.
+func unresponsive(tokens []token) (lines []string) {
 	for _, t := range tokens {
 		if t.err != nil {
 			lines = append(lines, fmt.Sprintf("%s does not answer: %v", t.name, t.err))
@@ -93,7 +89,7 @@ func silent(tokens []token) (lines []string) {
 
 func errNoToken(what string, tokens []token) error {
 	cure := what + ". Connect the backup HSM, list it in hsm.backups with its PIN, and run this again"
-	return exit.Errorf(exit.HSM, "%s", strings.Join(append([]string{cure}, silent(tokens)...), "; "))
+	return exit.Errorf(exit.HSM, "%s", strings.Join(append([]string{cure}, unresponsive(tokens)...), "; "))
 }
 
 // backupSerials returns the serial numbers of a CA's backup tokens. Those that still get keys come first.
@@ -111,28 +107,27 @@ func backupSerials(ctx context.Context, db *tables.Store) (serials []string, err
 
 // afterReplay calls read with the database as it will be once the lost entries are back, because those may have brought keys, HSMs and
 // officers. The entries are put into a copy.
-func (d *disaster) afterReplay(
-	ctx context.Context, r *recoverer, lost *recovery.Lost, entries uint64, read func(*tables.Store) error,
+func (s *Site) afterReplay(
+	ctx context.Context, r *session, lost *replay.Lost, entries uint64, read func(*tables.Store) error,
 ) error {
 	if entries == 0 {
 		return read(r.db)
 	}
 
-	folder, err := d.left.NewFolder()
+	folder, err := s.inputs.NewFolder()
 	if err != nil {
 		return err
 	}
-	copied := leftDatabase{file: filepath.Join(folder, sets.Database)}
+	copied := candidateDatabase{file: filepath.Join(folder, sets.Database)}
 	if err := dbstore.Copy(ctx, r.cfg.Database, copied.file); err != nil {
 		return err
 	}
 	cfg := copied.in(r.cfg)
-	if err := d.withoutJournals(cfg); err != nil {
+	if err := s.withoutJournals(cfg); err != nil {
 		return err
 	}
 
-	trial := &recoverer{requestFiles: d.requestFiles}
-	return trial.opened(ctx, cfg, func(ctx context.Context) error {
+	return withSession(ctx, s.env, cfg, func(trial *session) error {
 		if err := trial.openLedger(ctx, false); err != nil {
 			return err
 		}
@@ -154,62 +149,17 @@ func (d *disaster) afterReplay(
 }
 
 // planReplacement proves the keys on a backup token that is to follow a recovery. db is the database after its replay.
-func (d *disaster) planReplacement(ctx context.Context, db *tables.Store, token string, head audit.Head) (*replacer, error) {
-	cfg, err := d.cfg.WithTakeover(token, false)
+func (s *Site) planReplacement(ctx context.Context, db *tables.Store, token string, head audit.Head) (*replacer, error) {
+	cfg, err := s.cfg.WithTakeover(token, false)
 	if err != nil {
 		return nil, exit.With(exit.Config, err)
 	}
 
 	root := head.Root()
-	r := &replacer{requestFiles: d.requestFiles, cfg: cfg, member: token, ledger: d.ledger, withRecovery: true}
+	r := &replacer{env: s.env, cfg: cfg, member: token, ledger: s.ledger, withRecovery: true}
 	r.size = head.Size
 	r.root = fmt.Sprintf("%x", root[:])
 
-	command.Stderr.Show("verifying the keys on the backup HSM")
+	s.env.Progress.Show("verifying the keys on the backup HSM")
 	return r, r.makePlan(ctx, db)
-}
-
-// settingsFile is the file whose section hsm changes when the backup token takes over.
-type settingsFile struct {
-	path string
-	file *os.File // nil if it cannot be written
-}
-
-// open comes before the command leaves root.
-func (s *settingsFile) open() {
-	s.file, _ = os.OpenFile(s.path, os.O_RDWR, 0) // if it is read-only, the operator is told what to change
-}
-
-// takeOver makes the token the only HSM, and says what it did, or what the operator must do instead.
-func (s *settingsFile) takeOver(token string, alone bool) string {
-	if err := s.rewrite(token, alone); err != nil {
-		return fmt.Sprintf("Before you start the server, change the configuration file: delete the lost HSMs from hsm.members, "+
-			"and move %s there from hsm.backups. (%s was not changed: %v.)", token, s.path, err)
-	}
-	return fmt.Sprintf("%s has %s in hsm.members, in the place of the lost HSMs.", s.path, token)
-}
-
-func (s *settingsFile) rewrite(token string, alone bool) error {
-	if s.file == nil {
-		return errors.New("it cannot be written")
-	}
-	defer s.file.Close()
-
-	before, err := io.ReadAll(s.file)
-	if err != nil {
-		return err
-	}
-	after, err := config.RewriteForTakeover(before, token, alone)
-	if err != nil {
-		return err
-	}
-
-	// This user may not make a new file in that folder, so the text is written over the old one.
-	if _, err := s.file.WriteAt(after, 0); err != nil {
-		return err
-	}
-	if err := s.file.Truncate(int64(len(after))); err != nil {
-		return err
-	}
-	return s.file.Sync()
 }

@@ -1,4 +1,4 @@
-package local
+package recovery
 
 import (
 	"context"
@@ -7,21 +7,72 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
+	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/recovery/inputs"
 	"chancery/internal/exit"
-	"chancery/ops/recovery"
+	replay "chancery/ops/recovery"
 	"chancery/ops/requests"
 )
 
+// LossEvidence says what a plan does if the journals know nothing that the database lacks.
+type LossEvidence int
+
+const (
+	// LossMustBeProven refuses to plan a recovery.
+	LossMustBeProven LossEvidence = iota
+	// LossAssumed continues, and warns the officers that nobody knows what was lost.
+	LossAssumed
+	// lossAfterBackup continues without that warning. The journals are from a backup that was kept current, and a caveat says until when.
+	lossAfterBackup
+)
+
+// LedgerOptions are the options of [PlanLedger].
+type LedgerOptions struct {
+	PlanOptions
+	Journals []inputs.Journals // of other nodes
+	Loss     LossEvidence
+
+	caveats []string // what the officers must know besides what the journals show
+}
+
+// LedgerPlan is what continuing the audit log from a database would do.
+type LedgerPlan struct {
+	Size       uint64 // the entries in the database
+	Common     uint64 // the first entry that would be abandoned
+	LossProven bool   // the journals or the anchor know entries that the database lacks
+	Revoked    int    // the certificates that would be revoked
+
+	Back, NotBack []string // the lost changes that would be replayed, and those that would not
+}
+
+// PlanLedger rehearses continuing the audit log from the configured database, and returns the request for exactly that.
+func PlanLedger(ctx context.Context, env Env, cfg *config.Config, options LedgerOptions) (*Plan, error) {
+	var plan Plan
+	err := withSession(ctx, env, cfg, func(r *session) error {
+		planned, err := r.plan(ctx, options)
+		if err != nil {
+			return err
+		}
+
+		plan.Ledger = planned.summary()
+		plan.Request, err = planned.request(options.PlanOptions, nil)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &plan, nil
+}
+
 // plannedRecovery is a recovery that has been rehearsed.
 type plannedRecovery struct {
-	*recovery.Outcome
+	*replay.Outcome
 	loss    audit.Loss // according to all journals
-	lost    *recovery.Lost
+	lost    *replay.Lost
 	notBack []string
 }
 
@@ -30,31 +81,13 @@ func (p plannedRecovery) provesLoss() bool {
 	return p.loss.Known > p.loss.Size || p.loss.Common < p.loss.Size || p.loss.Begun
 }
 
-// writeRequest rehearses the recovery, and writes the request for exactly that.
-func (r *recoverer) writeRequest(ctx context.Context) error {
-	plan, err := r.plan(ctx)
-	if err != nil {
-		return err
-	}
-	w, err := r.draft(plan)
-	if err != nil {
-		return err
-	}
-	if err := r.save(w); err != nil {
-		return err
-	}
-
-	_, err = fmt.Fprintf(r.out, "%s\nRequest %s\n", plan.inWords(), r.howToSign(plan.Rosters.Current()))
-	return err
-}
-
 // unknownLoss is what the officers are told about a database that no journal contradicts.
 const unknownLoss = "WARNING: no journal knows more than the database. If it is a copy, nobody can tell what happened after it was " +
 	"made: repeat later revocations and withdrawals of access before serving"
 
 // plan finds out what is lost, and rehearses putting it back.
-func (r *recoverer) plan(ctx context.Context) (p plannedRecovery, err error) {
-	losses, err := r.allLosses(ctx)
+func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRecovery, err error) {
+	losses, err := r.allLosses(ctx, options.Journals)
 	if err != nil {
 		return p, err
 	}
@@ -64,7 +97,7 @@ func (r *recoverer) plan(ctx context.Context) (p plannedRecovery, err error) {
 		p.loss.Known = max(p.loss.Known, other.Known)
 	}
 
-	if !p.provesLoss() && !r.oldCopy {
+	if !p.provesLoss() && options.Loss == LossMustBeProven {
 		return p, exit.Errorf(exit.Failure, "nothing is lost: the database holds the %d entries known to the intent journal and anchor; "+
 			"start the server. If all of these were restored from a backup, add --old-copy", p.loss.Size)
 	}
@@ -72,39 +105,39 @@ func (r *recoverer) plan(ctx context.Context) (p plannedRecovery, err error) {
 		return p, err
 	}
 
-	p.lost = fates().Gather(losses...)
+	p.lost = policies().Gather(losses...)
 	if p.Outcome, err = r.replayer.Plan(ctx, p.lost, r.findKeys); err != nil {
 		return p, err
 	}
 
-	p.notBack = slices.Concat(r.lacks, blindSpots(p.loss.Common, losses), p.NotBack)
+	p.notBack = slices.Concat(options.caveats, blindSpots(p.loss.Common, losses), p.NotBack)
 	if r.unchecked != "" { // first, as the list may be cut
 		p.notBack = slices.Insert(p.notBack, 0, r.unchecked)
 	}
-	if !p.provesLoss() && !r.followed {
+	if !p.provesLoss() && options.Loss == LossAssumed {
 		p.notBack = append(p.notBack, unknownLoss)
 	}
 	return p, r.checkOfficers(p.loss, p.Outcome)
 }
 
-// draft returns the request for a plan.
-func (r *recoverer) draft(plan plannedRecovery) (w *requests.WarrantFile, err error) {
-	root := plan.Head.Root()
+// request returns the request for the plan. lists describes the revocation lists to import.
+func (p plannedRecovery) request(options PlanOptions, lists []string) (w *requests.WarrantFile, err error) {
+	root := p.Head.Root()
 	decided := admin.RecoverParameters{
-		Size:     plan.Head.Size,
+		Size:     p.Head.Size,
 		Root:     hex.EncodeToString(root[:]),
-		Common:   plan.loss.Common,
-		Known:    plan.loss.Known,
-		Serials:  plan.Revoked,
-		Reason:   audit.Text(r.reason, 500),
-		Replayed: plan.Replayed,
-		Back:     shortened(plan.Back),
-		NotBack:  append(shortened(plan.notBack), fates().GoneInRecovery()...),
-		Lists:    r.lists,
+		Common:   p.loss.Common,
+		Known:    p.loss.Known,
+		Serials:  p.Revoked,
+		Reason:   audit.Text(options.Reason, 500),
+		Replayed: p.Replayed,
+		Back:     shortened(p.Back),
+		NotBack:  append(shortened(p.notBack), policies().GoneInRecovery()...),
+		Lists:    lists,
 	}
 
 	w = &requests.WarrantFile{}
-	if w.Lost, decided.Lost, err = plan.lost.Encode(); err != nil {
+	if w.Lost, decided.Lost, err = p.lost.Encode(); err != nil {
 		return nil, err
 	}
 	text, err := json.Marshal(decided)
@@ -115,33 +148,29 @@ func (r *recoverer) draft(plan plannedRecovery) (w *requests.WarrantFile, err er
 		return nil, err
 	}
 
-	return w, r.propose(w, admin.RecoverLedger, plan.loss.Ledger, plan.Rosters.Current())
+	return w, propose(w, admin.RecoverLedger, p.loss.Ledger, p.Rosters.Current(), options.Lifetime)
 }
 
-// inWords says what would come back, and what would not.
-func (p plannedRecovery) inWords() string {
-	var b strings.Builder
-	if p.provesLoss() {
-		fmt.Fprintf(&b, "The database holds %d entries. From entry %d on, the journals and anchor record other entries, which would be "+
-			"abandoned; %d certificates that they issued or revoked would be revoked.\n", p.loss.Size, p.loss.Common, p.Revoked)
-	} else {
-		fmt.Fprintf(&b, "The database holds %d entries, and the journals record no others.\n", p.loss.Size)
+func (p plannedRecovery) summary() *LedgerPlan {
+	return &LedgerPlan{
+		Size:       p.loss.Size,
+		Common:     p.loss.Common,
+		LossProven: p.provesLoss(),
+		Revoked:    p.Revoked,
+		Back:       p.Back,
+		NotBack:    slices.Concat(p.notBack, policies().GoneInRecovery()),
 	}
-
-	writeList(&b, "Comes back", p.Back)
-	writeList(&b, "Does not come back from the lost time", slices.Concat(p.notBack, fates().GoneInRecovery()))
-	return b.String()
 }
 
 // allLosses returns what this node knows to be lost, and then what the other journals know.
-func (r *recoverer) allLosses(ctx context.Context) ([]audit.Loss, error) {
+func (r *session) allLosses(ctx context.Context, others []inputs.Journals) ([]audit.Loss, error) {
 	own, err := r.loss(ctx, r.journal, r.anchor, 0)
 	if err != nil {
 		return nil, err
 	}
 
 	losses := []audit.Loss{own}
-	for _, other := range r.others {
+	for _, other := range others {
 		j, err := audit.InspectJournal(other.Intents)
 		if err != nil {
 			return nil, exit.With(exit.Usage, err)
@@ -197,21 +226,4 @@ func unjournaled(common uint64, losses []audit.Loss) (n int) {
 		}
 	}
 	return n
-}
-
-// moreLines ends a list that was cut.
-const moreLines = "more, which were printed when the request was written"
-
-// shortened cuts a list so that two fit into the parameters of a request.
-//
-// "audit recover" checks the lists against the entries that it repeats. If a list was cut, it cannot check that nothing was left out.
-func shortened(lines []string) []string {
-	room := 12 << 10
-	for i, line := range lines {
-		room -= len(line) + strings.Count(line, `"`) + strings.Count(line, `\`) + len(`"",`)
-		if room < 0 {
-			return append(lines[:i:i], fmt.Sprintf("and %d %s", len(lines)-i, moreLines))
-		}
-	}
-	return lines
 }

@@ -1,4 +1,4 @@
-package local
+package recovery
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 
 	"chancery/ca/certpath"
 	"chancery/ca/revocation"
-	"chancery/cmd/internal/remains"
+	"chancery/cmd/internal/recovery/inputs"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore/tables"
 	"chancery/internal/certfile"
@@ -19,12 +19,12 @@ import (
 	"chancery/sshca/krl"
 )
 
-func (d *disaster) hasLists() bool { return len(d.left.CRLs)+len(d.left.KRLs) > 0 }
+func (s *Site) hasLists() bool { return len(s.inputs.CRLs)+len(s.inputs.KRLs) > 0 }
 
 // keptLists checks the CRLs and the lists of SSH hosts that the operator has named, and describes them. issuers are the certificates
 // of the CAs, by name.
-func (d *disaster) keptLists(issuers map[string][]byte) (lists server.KeptLists, found []string, err error) {
-	for _, crl := range d.left.CRLs {
+func (s *Site) keptLists(issuers map[string][]byte) (lists server.KeptLists, found []string, err error) {
+	for _, crl := range s.inputs.CRLs {
 		issuer, entries, err := signerOfCRL(crl, issuers)
 		if err != nil {
 			return lists, nil, exit.With(exit.Usage, err)
@@ -33,7 +33,7 @@ func (d *disaster) keptLists(issuers map[string][]byte) (lists server.KeptLists,
 		found = append(found, fmt.Sprintf("a CRL of %s with %d revocations, SHA-256 %x", issuer, entries, sha256.Sum256(crl.Bytes)))
 	}
 
-	for _, file := range d.left.KRLs {
+	for _, file := range s.inputs.KRLs {
 		list, err := krl.Parse(file.Bytes)
 		if err == nil {
 			err = sshca.CheckImportable(list)
@@ -50,9 +50,9 @@ func (d *disaster) keptLists(issuers map[string][]byte) (lists server.KeptLists,
 	return lists, found, nil
 }
 
-// signedLists is [disaster.keptLists] for the lists of a warrant. They must be exactly those that the officers saw.
-func (d *disaster) signedLists(issuers map[string][]byte, signed []string) (server.KeptLists, error) {
-	lists, found, err := d.keptLists(issuers)
+// signedLists is [Site.keptLists] for the lists of an approval. They must be exactly those that the officers saw.
+func (ap *applier) signedLists(issuers map[string][]byte, signed []string) (server.KeptLists, error) {
+	lists, found, err := ap.keptLists(issuers)
 	if err != nil {
 		return lists, err
 	}
@@ -68,12 +68,12 @@ func (d *disaster) signedLists(issuers map[string][]byte, signed []string) (serv
 		}
 	}
 
-	lists.Grant = d.file.Warrant.Grant()
+	lists.Grant = ap.approval.Warrant.Grant()
 	return lists, nil
 }
 
 // signerOfCRL returns the CA that signed a CRL, and the number of its entries. It refuses one that could not be imported.
-func signerOfCRL(crl remains.List, issuers map[string][]byte) (name string, entries int, err error) {
+func signerOfCRL(crl inputs.List, issuers map[string][]byte) (name string, entries int, err error) {
 	list, err := certfile.ParseCRL(crl.Bytes)
 	if err != nil {
 		return "", 0, err
@@ -104,14 +104,14 @@ func issuersIn(ctx context.Context, db *tables.Store) (map[string][]byte, error)
 }
 
 // finish opens the CA once, for the lists and the first checkpoint of a new HSM, and says what it did.
-func (d *disaster) finish(ctx context.Context, lists server.KeptLists) (done []string, err error) {
-	imported, err := server.FinishRecovery(ctx, d.cfg, d.options(), lists)
+func (ap *applier) finish(ctx context.Context, lists server.KeptLists) (done []string, err error) {
+	imported, err := server.FinishRecovery(ctx, ap.cfg, ap.env.serverOptions(), lists)
 	if err != nil {
 		return nil, fmt.Errorf("the CA is recovered, but the last step has failed: %w. Fix that and start the server, "+
 			"which says if lists are still to be imported", err)
 	}
 
-	if d.hasLists() {
+	if ap.hasLists() {
 		outcome := "they are in force again."
 		if imported.Unpublished {
 			outcome = "they are recorded, but not all are on a CRL yet."

@@ -1,9 +1,8 @@
-package local
+package recovery
 
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,13 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/selfcheck"
 	"chancery/cmd/internal/server"
@@ -30,62 +25,66 @@ import (
 	"chancery/ops/requests"
 )
 
-func hsmReplaceCommand() *cobra.Command {
-	var at snapshotFlags
-	r := replacer{requestFiles: &requestFiles{}}
-	c := &cobra.Command{
-		Use:   "replace --hsm NAME --ledger ID [--dir DIR | --config FILE] (--request FILE | --warrant FILE)",
-		Short: "Replace lost HSMs with the backup HSM, and keep the database",
-		Example: "  chancery hsm replace --hsm far --ledger 4f2a… --request replace.json\n" +
-			"  chancery hsm replace --hsm far --ledger 4f2a… --warrant replace.json",
-		Long: "For a CA that has lost every HSM, but not its database. Stop all nodes. In the configuration file, delete the lost HSMs\n" +
-			"and move the backup HSM from hsm.backups to hsm.members. --request FILE verifies the database, verifies the keys on\n" +
-			"the token, generates a checkpoint key there, and writes the request. A quorum of officers signs it with\n" +
-			"chancery approve sign --file FILE --officer NAME --officer-key FILE. Then --warrant FILE unwraps the keys, " +
-			"makes the token an\n" +
-			"HSM of the cluster and removes the lost ones. Keys that the token lacks stay lost. If interrupted, run it again.\n" +
-			"chancery recover does all this too, also if the database is lost or behind its journals.",
-		Args: command.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			r.name = at.name(c)
-			if r.member == "" || r.ledger == "" || (r.request == "") == (r.warrant == "") {
-				return exit.Errorf(exit.Usage, "give --hsm NAME, --ledger ID, and either --request FILE or --warrant FILE")
-			}
-			if err := checkLedgerID(r.ledger); err != nil {
-				return err
-			}
-
-			err := r.onDatabase(c, at, r.run)
-			if errors.Is(err, quorum.ErrNotGranted) {
-				return exit.With(exit.Auth, err)
-			}
-
-			return err
-		},
-	}
-
-	at.flags(c)
-	c.Flags().StringVar(&r.member, "hsm", "", "the backup HSM's name in hsm.members")
-	cmdline.Alias(c.Flags(), "member", "hsm")
-	c.Flags().StringVar(&r.ledger, "ledger", "", ledgerUsage)
-	r.flags(c)
-	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
+// ReplaceOptions are the options of [PlanReplacement] and [ApplyReplacement].
+type ReplaceOptions struct {
+	HSM        string // the backup HSM's name in hsm.members
+	Ledger     string // the audit log's ID from the operator's own records, in hex
+	ConfigName string // for messages
 }
 
-func checkLedgerID(id string) error {
-	if len(id) != 64 || strings.Trim(strings.ToLower(id), "0123456789abcdef") != "" {
-		return exit.Errorf(exit.Usage, "--ledger is the %s", ledgerUsage)
+// ErrAlreadyReplaced means that there is nothing left to apply.
+var ErrAlreadyReplaced = errors.New("the database already records the replacement in this signed approval")
+
+// PlanReplacement verifies the database and the keys on the backup HSM, generates a checkpoint key there, and returns the request.
+func PlanReplacement(ctx context.Context, env Env, cfg *config.Config, options ReplaceOptions, lifetime time.Duration) (*Plan, error) {
+	r := &replacer{env: env, cfg: cfg, member: options.HSM, ledger: options.Ledger}
+	db, err := r.verifyDatabase(ctx, options.ConfigName)
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	if err := r.planAndClose(ctx, db); err != nil {
+		return nil, err
+	}
+
+	request, parameters, err := r.request(ctx, lifetime)
+	if err != nil {
+		return nil, err
+	}
+	return &Plan{Request: request, Replacement: &parameters}, nil
 }
 
-// replacer runs hsm replace; see package replace.
+// ApplyReplacement makes the backup HSM the CA's only HSM. If it is interrupted, it can be called again.
+func ApplyReplacement(
+	ctx context.Context, env Env, cfg *config.Config, options ReplaceOptions, approval Approval,
+) (*admin.ReplaceParameters, error) {
+	r := &replacer{env: env, cfg: cfg, member: options.HSM, ledger: options.Ledger}
+	db, err := r.verifyDatabase(ctx, options.ConfigName)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.checkNotReplaced(ctx, db, approval); err != nil {
+		db.Close()
+		return nil, err
+	}
+	if err := r.planAndClose(ctx, db); err != nil {
+		return nil, err
+	}
+
+	unwrapped, parameters, err := r.unwrap(ctx, approval)
+	if err != nil {
+		return nil, err
+	}
+	if err := server.Replace(ctx, cfg, env.serverOptions(), unwrapped); err != nil {
+		return nil, err
+	}
+	return &parameters, nil
+}
+
+// replacer replaces the lost HSMs with a backup HSM; see package replace.
 type replacer struct {
+	env            Env
+	cfg            *config.Config
 	member, ledger string
-
-	cfg  *config.Config
-	name string // of cfg, for messages
-	*requestFiles
 
 	withRecovery bool // see [admin.ReplaceParameters]
 
@@ -101,38 +100,11 @@ type replacer struct {
 	plan       *replace.Plan
 }
 
-func (r *replacer) run(ctx context.Context, cfg *config.Config) error {
-	r.cfg = cfg
-	if err := os.MkdirAll(filepath.Dir(r.cfg.Ledger.Journal), 0o700); err != nil { // it may have been lost with the HSMs
-		return fmt.Errorf("ledger.journal: %w", err)
-	}
-
-	command.Stderr.Show("verifying the database and the keys of the backup HSM")
-	switch err := r.read(ctx); {
-	case errors.Is(err, errReplaced):
-		command.Stderr.End()
-		_, err = fmt.Fprintln(r.out, "This replacement was already carried out; start the server.")
-		return err
-	case err != nil:
-		return err
-	case r.request != "":
-		return r.writeRequest(ctx)
-	}
-
-	return r.replace(ctx)
-}
-
-var errReplaced = errors.New("the database already records the replacement in this signed approval")
-
-// checkNotReplaced returns errReplaced if the warrant's checkpoint key is in use.
-func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store) error {
-	if r.file == nil {
-		return nil
-	}
-
-	asked, err := admin.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
+// checkNotReplaced returns ErrAlreadyReplaced if the approval's checkpoint key is in use.
+func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store, approval Approval) error {
+	asked, err := admin.DecodeParameters[admin.ReplaceParameters](approval.Parameters)
 	if err != nil {
-		return exit.Errorf(exit.Auth, "signed approval %s: %w", r.warrant, err)
+		return approval.refuse(exit.Auth, err)
 	}
 
 	keys, err := db.Cluster().Keys(ctx)
@@ -142,23 +114,27 @@ func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store) error
 
 	for _, k := range keys {
 		if bytes.Equal(k.SPKI, asked.Checkpoint.SPKI) && slices.Contains(k.Members, r.member) {
-			return errReplaced
+			return ErrAlreadyReplaced
 		}
 	}
 
 	return nil
 }
 
-// read verifies the database and makes the plan.
-func (r *replacer) read(ctx context.Context) error {
-	db, verified, unread, err := verifiedRemains(ctx, r.cfg, r.name, selfcheck.CheckAllTables)
+// verifyDatabase returns a verified snapshot of the database, which the caller must close.
+func (r *replacer) verifyDatabase(ctx context.Context, configName string) (*tables.Store, error) {
+	if err := os.MkdirAll(filepath.Dir(r.cfg.Ledger.Journal), 0o700); err != nil { // it may have been lost with the HSMs
+		return nil, fmt.Errorf("ledger.journal: %w", err)
+	}
+
+	r.env.Progress.Show("verifying the database and the keys of the backup HSM")
+	db, verified, unread, err := verifiedSnapshot(ctx, r.cfg, configName, selfcheck.CheckAllTables)
 	if _, violated := errors.AsType[*audit.Violation](err); violated {
-		return fmt.Errorf("%w. If the database is a copy, it needs a recovery too; chancery recover does both with one vote", err)
+		return nil, fmt.Errorf("%w. If the database is a copy, it needs a recovery too; chancery recover does both with one vote", err)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer db.Close()
 
 	r.size = verified.Size
 	r.root = verified.Root
@@ -166,18 +142,23 @@ func (r *replacer) read(ctx context.Context) error {
 
 	locked, err := db.HasLockedArchive(ctx)
 	if err != nil {
-		return err
+		db.Close()
+		return nil, err
 	}
 	if locked {
 		r.unread = append(r.unread, "the personal data in the archive, because this node lacks the database secret: put it back if you can")
 	}
 
 	if !strings.EqualFold(r.ledger, verified.Ledger) {
-		return exit.Errorf(exit.Verify, "the database holds another audit log than %s; check both against your records", r.ledger)
+		db.Close()
+		return nil, exit.Errorf(exit.Verify, "the database holds another audit log than %s; check both against your records", r.ledger)
 	}
-	if err := r.checkNotReplaced(ctx, db); err != nil {
-		return err
-	}
+	return db, nil
+}
+
+// planAndClose makes the plan from a snapshot that no running node shares, and closes the snapshot.
+func (r *replacer) planAndClose(ctx context.Context, db *tables.Store) error {
+	defer db.Close()
 
 	running, err := db.RunningNodes(ctx)
 	if err != nil {
@@ -269,19 +250,8 @@ func (r *replacer) parameters(checkpoint, probe admin.OwnKey) (p admin.ReplacePa
 	return p, text, err
 }
 
-func (r *replacer) writeRequest(ctx context.Context) error {
-	w, p, err := r.draft(ctx)
-	if err != nil {
-		return err
-	}
-	if err := r.save(w); err != nil {
-		return err
-	}
-	return r.report(p, "would become", "request "+r.howToSign(r.roster))
-}
-
-// draft generates the token's own keys, and returns the request.
-func (r *replacer) draft(ctx context.Context) (w *requests.WarrantFile, p admin.ReplaceParameters, err error) {
+// request generates the token's own keys, and returns the request.
+func (r *replacer) request(ctx context.Context, lifetime time.Duration) (w *requests.WarrantFile, p admin.ReplaceParameters, err error) {
 	if err := r.decisions.Deliver(ctx, r.cfg); err != nil {
 		return nil, p, err
 	}
@@ -295,30 +265,14 @@ func (r *replacer) draft(ctx context.Context) (w *requests.WarrantFile, p admin.
 	if p, w.Parameters, err = r.parameters(checkpoint, probe); err != nil {
 		return nil, p, err
 	}
-	return w, p, r.propose(w, admin.ReplaceHSMs, r.id, r.roster)
+	return w, p, propose(w, admin.ReplaceHSMs, r.id, r.roster, lifetime)
 }
-
-func (r *replacer) replace(ctx context.Context) error {
-	unwrapped, p, err := r.unwrap(ctx, r.file)
-	if err != nil {
-		return err
-	}
-	if err := server.Replace(ctx, r.cfg, server.Options{Build: r.build, Log: r.log}, unwrapped); err != nil {
-		return err
-	}
-	return r.report(p, "is now", afterReplacement)
-}
-
-const afterReplacement = "Keep the checkpoint key with the audit log ID: audits and manifests now need it as --replacement-key. " +
-	"Start the\n" +
-	"server, add HSMs, designate a new backup HSM, and back up the database: until then this token has the only copy\n" +
-	"of the keys."
 
 // unwrap checks a signed request, and stores the keys on the token.
-func (r *replacer) unwrap(ctx context.Context, file *requests.WarrantFile) (*replace.Unwrapped, admin.ReplaceParameters, error) {
-	p, err := r.approved(file)
+func (r *replacer) unwrap(ctx context.Context, approval Approval) (*replace.Unwrapped, admin.ReplaceParameters, error) {
+	p, err := r.checkApproval(approval)
 	if err != nil {
-		return nil, p, exit.Errorf(exit.Auth, "signed approval %s: %w", r.warrant, err)
+		return nil, p, approval.refuse(exit.Auth, err)
 	}
 
 	// For a signer on a new machine, the operator has named the ledger, and the officers have shown with their signatures who they are.
@@ -326,34 +280,22 @@ func (r *replacer) unwrap(ctx context.Context, file *requests.WarrantFile) (*rep
 		return nil, p, err
 	}
 
-	command.Stderr.Show("unwrapping the keys")
+	r.env.Progress.Show("unwrapping the keys")
 	unwrapped, err := r.plan.Unwrap(ctx, replace.Decision{
-		Parameters: p, Warrant: &file.Warrant, Officers: r.officers, Checkpoint: r.checkpoint,
+		Parameters: p, Warrant: &approval.Warrant, Officers: r.officers, Checkpoint: r.checkpoint,
 		Journal: r.cfg.BackupJournal(r.plan.Recipient()),
 	})
 	return unwrapped, p, err
 }
 
-// approved checks that the officers signed exactly what would be done now.
-func (r *replacer) approved(file *requests.WarrantFile) (p admin.ReplaceParameters, err error) {
-	w := &file.Warrant
-	signed, _, err := w.Check(r.id, r.roster.Digest(), time.Now())
+// checkApproval checks that the officers signed exactly what would be done now.
+func (r *replacer) checkApproval(approval Approval) (p admin.ReplaceParameters, err error) {
+	proposal, signed, err := approval.checkVotes(r.id, r.roster)
 	if err != nil {
 		return p, err
 	}
 
-	for i, v := range w.Votes { // the grant is derived from their positions
-		if v.Leaf != uint64(i) {
-			return p, fmt.Errorf("vote %d is at position %d", v.Leaf, i)
-		}
-	}
-
-	proposal, err := quorum.DecodeProposal(w.Proposal)
-	if err != nil {
-		return p, err
-	}
-
-	asked, err := admin.DecodeParameters[admin.ReplaceParameters](file.Parameters)
+	asked, err := admin.DecodeParameters[admin.ReplaceParameters](approval.Parameters)
 	if err != nil {
 		return p, err
 	}
@@ -374,26 +316,4 @@ func (r *replacer) approved(file *requests.WarrantFile) (p admin.ReplaceParamete
 	}
 
 	return p, nil
-}
-
-// report prints a replacement, and what to do next.
-func (r *replacer) report(p admin.ReplaceParameters, becomes, next string) error {
-	command.Stderr.End()
-	_, err := fmt.Fprintf(r.out, "%s\n%s\n", replacementInWords(p, becomes), next)
-	return err
-}
-
-func replacementInWords(p admin.ReplaceParameters, becomes string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "The backup token %s HSM %s with its keys (%d).\n", becomes, p.Member, p.Keys)
-	var lost []string
-	for _, m := range p.Lost {
-		lost = append(lost, fmt.Sprintf("%s (token %s)", m.Name, m.Serial))
-	}
-
-	writeList(&b, "Lost HSMs", lost)
-	writeList(&b, "Lost keys, which can never be used again", p.NotBack)
-	writeList(&b, "Lost history", p.Unread)
-	fmt.Fprintf(&b, "\nCheckpoint key %x\n", sha256.Sum256(p.Checkpoint.SPKI))
-	return b.String()
 }

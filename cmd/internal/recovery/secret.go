@@ -1,4 +1,4 @@
-package local
+package recovery
 
 import (
 	"context"
@@ -12,44 +12,35 @@ import (
 	"chancery/cmd/internal/server"
 	"chancery/dbstore"
 	"chancery/dbstore/protection"
-	"chancery/internal/safefile"
 )
 
 // findSecret takes the database secret from this node, or else from a backup or from journals that the operator has named.
-func (d *disaster) findSecret() (err error) {
+func (s *Site) findSecret() (err error) {
 	var secret []byte
-	if !d.rehearse {
-		if secret, err = d.cfg.DatabaseSecret(); err != nil {
+	if s.scope == nodeAndBackups {
+		if secret, err = s.cfg.DatabaseSecret(); err != nil {
 			return fmt.Errorf("%w. Without that setting and file, the secret comes from the backup", err)
 		}
 	}
 
-	for _, found := range d.left.Journals {
+	for _, found := range s.inputs.Journals {
 		if secret != nil {
 			break
 		}
 		if secret, err = config.DatabaseSecretIn(found.Intents + config.SecretSuffix); err != nil {
 			return err
 		}
-		d.foundSecret = secret
+		s.foundSecret = secret
 	}
 
-	if d.rehearse {
-		d.cfg.Ledger.Secret = ""
+	if s.scope == backupsOnly {
+		s.cfg.Ledger.Secret = ""
 	}
-	d.cfg.HoldDatabaseSecret(secret)
+	s.cfg.HoldDatabaseSecret(secret)
 	return nil
 }
 
-// installSecret gives the secret to a node that has lost it.
-func (d *disaster) installSecret() error {
-	if d.foundSecret == nil {
-		return nil
-	}
-	return safefile.Write(d.cfg.SecretFile(), fmt.Appendf(nil, "%s\n", d.foundSecret), 0o600)
-}
-
-// What the officers are told if a recovery must believe the database.
+// What the officers are told if a recovery must trust the database.
 const (
 	rowsUnchecked = "WARNING: the rows that grant access cannot be checked, and will be taken as they are, because "
 	withoutSecret = rowsUnchecked + "this node lacks their database secret. Put it back if you can; chancery recover takes it from a " +
@@ -58,7 +49,7 @@ const (
 )
 
 // protect has the recovery read only authentic rows, or notes why it cannot.
-func (r *recoverer) protect(ctx context.Context) error {
+func (r *session) protect(ctx context.Context) error {
 	secret, err := r.cfg.DatabaseSecret()
 	if err != nil {
 		return err
@@ -97,9 +88,9 @@ func (r *recoverer) protect(ctx context.Context) error {
 	return nil
 }
 
-// checkToldOfRows refuses to believe the database unless the officers have agreed to that. Otherwise its writer could remove the
+// checkToldOfRows refuses to trust the database unless the officers have agreed to that. Otherwise its writer could remove the
 // protection after their vote.
-func (a *approved) checkToldOfRows() error {
+func (a *approvedRecovery) checkToldOfRows() error {
 	if a.recorded && a.unchecked == withoutSecret {
 		return fmt.Errorf("%w; give it the secret of the other nodes", protection.ErrOtherSecret)
 	}

@@ -1,4 +1,4 @@
-package local
+package recovery
 
 import (
 	"bytes"
@@ -27,25 +27,16 @@ import (
 // server's user has been able to write both. So the names come from the settings, files are opened with that user's rights and
 // never through a link, and the account of the node, which says whom the signer trusts, is not among them.
 
-// takeOverJournals gives a signer that serves no CA yet the files that the server has written with one user.
-func takeOverJournals(out io.Writer, cfg *config.Config) error {
+// TakeOverJournals gives a signer that serves no CA yet the files that the server has written without a separate signer, and counts them.
+func TakeOverJournals(cfg *config.Config) (copied int, err error) {
 	served, err := server.ServedLedger(cfg)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if served != "" {
-		return nil
+		return 0, nil
 	}
-
-	from := cfg.Signer().ServerFolder
-	copied, err := copyTokenFiles(cfg, from)
-	if err != nil {
-		return err
-	}
-	if copied > 0 {
-		fmt.Fprintf(out, "The HSMs' journals were copied from %s to %s.\n", from, cfg.WorkerFolder())
-	}
-	return nil
+	return copyTokenFiles(cfg, cfg.Signer().ServerFolder)
 }
 
 // copyTokenFiles gives the signer those files of a folder that it lacks, and counts them.

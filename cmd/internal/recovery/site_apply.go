@@ -1,36 +1,42 @@
-package local
+package recovery
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore/tables"
 	"chancery/internal/exit"
-	"chancery/internal/plaintext"
 )
 
-// carryOut does what the officers have signed. The file says which procedure that is, and each checks its own warrant.
-func (d *disaster) carryOut(ctx context.Context) error {
-	proposal, err := quorum.DecodeProposal(d.file.Warrant.Proposal)
+// Apply does what the officers have signed. The approval says which procedure that is, and each procedure checks it. If a late step
+// fails, the result describes the earlier ones.
+func (s *Site) Apply(ctx context.Context, approval Approval, files Files) (Result, error) {
+	proposal, err := quorum.DecodeProposal(approval.Warrant.Proposal)
 	if err != nil {
-		return exit.Errorf(exit.Verify, "signed approval %s: %w", d.warrant, err)
+		return Result{}, approval.refuse(exit.Verify, err)
 	}
 
+	a := &applier{Site: s, approval: approval, configFile: configFile{path: files.Config}}
 	switch proposal.Action {
 	case admin.Restore:
-		return d.carryOutRestore(ctx)
+		return a.restore(ctx, files.AdminToken)
 	case admin.RecoverLedger:
-		return d.carryOutRecovery(ctx)
+		return a.recover(ctx)
 	}
-	return exit.Errorf(exit.Usage, "%s is not a request of chancery recover; carry it out with the command that wrote it", d.warrant)
+	return Result{}, exit.Errorf(exit.Usage, "%s is not a request of chancery recover; carry it out with the command that wrote it",
+		approval.Path)
+}
+
+// applier applies one approval to a site.
+type applier struct {
+	*Site
+	approval   Approval
+	configFile configFile
 }
 
 // checkedRecovery is a recovery whose warrants have been checked on the staged database.
@@ -38,170 +44,145 @@ type checkedRecovery struct {
 	lists       server.KeptLists
 	replacement *replacer // nil: there is none, or the ledger has it already
 
-	// begin marks a journal, so that no server starts on it. It is nil if the ledger has the recovery already.
-	begin func(*audit.Journal) error
+	// What marks a journal, so that no server starts on it. A recovery that is recorded needs no mark.
+	recorded bool
+	common   uint64
+	grant    [32]byte
 }
 
-func (d *disaster) carryOutRecovery(ctx context.Context) error {
-	// 1. Find the database again, and the settings that the CA will have.
-	decided, takeover, err := d.readDecision()
+func (ap *applier) recover(ctx context.Context) (Result, error) {
+	// 1. Find the database again, and the configuration that the CA will have.
+	decided, takeover, err := ap.readDecision()
 	if err != nil {
-		return exit.Errorf(exit.Verify, "signed approval %s: %w", d.warrant, err)
+		return Result{}, ap.approval.refuse(exit.Verify, err)
 	}
 	if takeover != nil {
-		d.settings.open()
+		ap.configFile.open()
 	}
-	if err := d.leaveRoot(ctx); err != nil {
-		return err
+	if err := ap.prepareNode(ctx); err != nil {
+		return Result{}, err
 	}
 
-	db, err := d.chooseDatabase(ctx, decided.Size)
+	db, err := ap.chooseDatabase(ctx, decided.Size)
 	if err != nil {
-		return err
+		return Result{}, err
 	}
 	if db == nil {
-		return fmt.Errorf("%w. Name the same backups and files as for the request", d.errNoBackup())
+		return Result{}, fmt.Errorf("%w. Name the same backups and files as for the request", ap.errNoBackup())
 	}
 
-	// 2. Nothing is put in place unless the warrants are for exactly this.
-	if err := server.CheckServes(d.cfg, d.ledger); err != nil {
-		return err
+	// 2. Nothing is installed unless the approval is for exactly this.
+	if err := server.CheckServes(ap.cfg, ap.ledger); err != nil {
+		return Result{}, err
 	}
-	journals := d.chooseJournals(db)
-	checked, err := d.checkStaged(ctx, db, journals, takeover)
+	journals := ap.chooseJournals(db)
+	checked, err := ap.checkStaged(ctx, db, journals, takeover)
 	if err != nil {
-		return err
+		return Result{}, err
 	}
 
-	// 3. The journals come first, with a mark that keeps a server from starting on the copy, should this be interrupted.
-	if err := d.installSecret(); err != nil {
-		return err
-	}
-	done, err := d.installJournals(journals)
+	// 3. The secret, the journals and the database.
+	notes, err := ap.installer().install(ctx, db, journals, checked)
 	if err != nil {
-		return err
-	}
-	if checked.begin != nil && !db.inPlace() {
-		if err := d.markJournal(checked.begin); err != nil {
-			return err
-		}
-	}
-	if err := server.ExpectLists(d.cfg, checked.lists); err != nil {
-		return err
-	}
-	installed, err := d.installDatabase(ctx, db)
-	if err != nil {
-		return err
+		return Result{}, err
 	}
 	audit.Failpoint("recovery-installed")
-	done = append(done, installed...)
 
 	// 4. The recovery, with the replacement in its transaction.
 	if takeover != nil {
-		if d.cfg, err = d.cfg.WithTakeover(takeover.Member, false); err != nil {
-			return exit.With(exit.Config, err)
+		if ap.cfg, err = ap.cfg.WithTakeover(takeover.Member, false); err != nil {
+			return Result{}, exit.With(exit.Config, err)
 		}
 	}
-	report, err := d.record(ctx, checked.replacement)
+	recovered, err := ap.record(ctx, checked.replacement)
 	if err != nil {
-		return err
+		return Result{}, err
 	}
 
-	// 5. The settings, the lists and the first checkpoint.
+	// 5. The configuration file, the lists and the first checkpoint.
 	if takeover != nil {
-		done = append(done, d.settings.takeOver(takeover.Member, false))
-		report += "\n" + replacementInWords(*takeover, "is now") + "\n" + afterReplacement + "\n"
+		notes = append(notes, ap.configFile.takeOver(takeover.Member, false))
 	}
 
 	// A key that needs witnesses can sign its CRLs now, but not in the server until they have accepted the recovery.
-	hasWitnesses := len(d.cfg.Ledger.Witnesses) > 0
+	hasWitnesses := len(ap.cfg.Ledger.Witnesses) > 0
 
 	var finished []string
 	if !checked.lists.IsEmpty() || takeover != nil || hasWitnesses {
-		finished, err = d.finish(ctx, checked.lists)
+		finished, err = ap.finish(ctx, checked.lists)
 	}
 	if hasWitnesses {
 		finished = append(finished, "Witnesses that have seen a lost entry refuse the log from now on; see docs/security/witnesses.md.")
 	}
-	return errors.Join(d.printDone(append(done, finished...), report), err)
-}
-
-func (d *disaster) markJournal(mark func(*audit.Journal) error) error {
-	journal, err := audit.OpenJournal(d.cfg.Ledger.Journal)
-	if err != nil {
-		return err
-	}
-	return errors.Join(mark(journal), journal.Close())
+	return Result{Ledger: recovered, Replacement: takeover, Notes: append(notes, finished...)}, err
 }
 
 // readDecision returns the parameters in the file, which are not verified yet. takeover is nil if the HSMs stay.
-func (d *disaster) readDecision() (decided admin.RecoverParameters, takeover *admin.ReplaceParameters, err error) {
-	if decided, err = admin.DecodeParameters[admin.RecoverParameters](d.file.Parameters); err != nil {
+func (ap *applier) readDecision() (decided admin.RecoverParameters, takeover *admin.ReplaceParameters, err error) {
+	if decided, err = admin.DecodeParameters[admin.RecoverParameters](ap.approval.Parameters); err != nil {
 		return decided, nil, err
 	}
-	if d.file.Replacement == nil {
+	if ap.approval.Replacement == nil {
 		return decided, nil, nil
 	}
 
-	replacement, err := admin.DecodeParameters[admin.ReplaceParameters](d.file.Replacement.Parameters)
+	replacement, err := admin.DecodeParameters[admin.ReplaceParameters](ap.approval.Replacement.Parameters)
 	return decided, &replacement, err
 }
 
-// checkStaged checks the warrants, the lists and the HSMs before anything is put in place.
-func (d *disaster) checkStaged(
-	ctx context.Context, db *leftDatabase, journals leftJournals, takeover *admin.ReplaceParameters,
+// checkStaged checks the approvals, the lists and the HSMs before anything is put in place.
+func (ap *applier) checkStaged(
+	ctx context.Context, db *candidateDatabase, journals chosenJournals, takeover *admin.ReplaceParameters,
 ) (checked checkedRecovery, err error) {
-	staged, err := d.staged(d.cfg, db, journals)
+	staged, err := ap.staged(ap.cfg, db, journals)
 	if err != nil {
 		return checked, err
 	}
-	tokens, err := askTokens(ctx, d.cfg)
+	tokens, err := probeTokens(ctx, ap.cfg, ap.env.Progress)
 	if err != nil {
 		return checked, err
 	}
 
-	r := &recoverer{requestFiles: d.requestFiles}
-	err = r.opened(ctx, staged, func(ctx context.Context) error {
-		a, err := r.checkWarrant(ctx)
-		if err != nil {
-			return err
-		}
-		issuers, err := issuersIn(ctx, r.db)
+	err = withApproved(ctx, ap.env, staged, ap.approval, func(a *approvedRecovery) error {
+		issuers, err := issuersIn(ctx, a.db)
 		if err != nil {
 			return err
 		}
 
 		// Once one node has imported the lists, the others need not have them.
-		imported, err := server.HasImportedLists(ctx, r.db, a.grant)
+		imported, err := server.HasImportedLists(ctx, a.db, a.grant)
 		if err != nil {
 			return err
 		}
-		if !imported || d.hasLists() {
-			if checked.lists, err = d.signedLists(issuers, a.decided.Lists); err != nil {
+		if !imported || ap.hasLists() {
+			if checked.lists, err = ap.signedLists(issuers, a.decided.Lists); err != nil {
 				return err
 			}
 		}
 
+		checked.recorded = a.recorded
 		if a.recorded {
-			return d.checkRecordedTakeover(ctx, a)
+			return ap.checkRecordedTakeover(ctx, a)
 		}
-		checked.begin = func(j *audit.Journal) error { return j.BeginRecovery(a.decided.Common, a.grant) }
-		if err := d.checkHSMsAsPlanned(tokens, a, takeover); err != nil {
+
+		checked.common = a.decided.Common
+		checked.grant = a.grant
+		if err := ap.checkHSMsAsPlanned(tokens, a, takeover); err != nil {
 			return err
 		}
 		if takeover == nil {
 			return nil
 		}
-		checked.replacement, err = d.checkReplacement(ctx, a, takeover.Member)
+		checked.replacement, err = ap.checkReplacement(ctx, a, takeover.Member)
 		return err
 	})
 	return checked, err
 }
 
-// checkRecordedTakeover checks that the replacement in the file is the one that the ledger has. Its parameters decide how the settings
-// are changed, and which checkpoint key the operator is told to keep.
-func (d *disaster) checkRecordedTakeover(ctx context.Context, a *approved) error {
-	w := d.file.Replacement
+// checkRecordedTakeover checks that the replacement in the file is the one that the ledger has. Its parameters decide how the
+// configuration file is changed, and which checkpoint key the operator is told to keep.
+func (ap *applier) checkRecordedTakeover(ctx context.Context, a *approvedRecovery) error {
+	w := ap.approval.Replacement
 	if w == nil {
 		return nil
 	}
@@ -226,13 +207,13 @@ func (d *disaster) checkRecordedTakeover(ctx context.Context, a *approved) error
 	recorded := entry.ReplacesWithRecovery() && grant == w.Warrant.Grant()
 	if !recorded || proposal.Parameters != quorum.ParametersDigest(parameters) {
 		return exit.Errorf(exit.Auth, "signed approval %s: the audit log has its recovery, "+
-			"but not the replacement of HSMs that it names", d.warrant)
+			"but not the replacement of HSMs that it names", ap.approval.Path)
 	}
 	return nil
 }
 
 // checkHSMsAsPlanned refuses if the HSMs have come back or gone since the request.
-func (d *disaster) checkHSMsAsPlanned(tokens []token, a *approved, takeover *admin.ReplaceParameters) error {
+func (ap *applier) checkHSMsAsPlanned(tokens []token, a *approvedRecovery, takeover *admin.ReplaceParameters) error {
 	working := workingHSMs(tokens, a.state.Members)
 	switch {
 	case takeover != nil && len(working) > 0:
@@ -240,48 +221,38 @@ func (d *disaster) checkHSMsAsPlanned(tokens []token, a *approved, takeover *adm
 			strings.Join(working, " and "))
 	case takeover == nil && len(working) == 0:
 		return exit.Errorf(exit.HSM, "no HSM answers, and %s does not replace them: %s. Nothing was changed. Connect them, or make a "+
-			"new request and sign it with this version of chancery", d.warrant, strings.Join(silent(tokens), "; "))
+			"new request and sign it with this version of chancery", ap.approval.Path, strings.Join(unresponsive(tokens), "; "))
 	}
 	return nil
 }
 
-func (d *disaster) checkReplacement(ctx context.Context, a *approved, token string) (r *replacer, err error) {
-	err = d.afterReplay(ctx, a.recoverer, a.signed, a.state.Replayed, func(db *tables.Store) (err error) {
-		r, err = d.planReplacement(ctx, db, token, a.state.Head)
+func (ap *applier) checkReplacement(ctx context.Context, a *approvedRecovery, token string) (r *replacer, err error) {
+	err = ap.afterReplay(ctx, a.session, a.signed, a.state.Replayed, func(db *tables.Store) (err error) {
+		r, err = ap.planReplacement(ctx, db, token, a.state.Head)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	if _, err := r.approved(d.file.Replacement); err != nil {
-		return nil, exit.Errorf(exit.Auth, "signed approval %s: %w", d.warrant, err)
+	if _, err := r.checkApproval(ap.approval.replacement()); err != nil {
+		return nil, ap.approval.refuse(exit.Auth, err)
 	}
 	return r, nil
 }
 
-// record carries the recovery out on the database and the journals of the settings.
-func (d *disaster) record(ctx context.Context, replacement *replacer) (report string, err error) {
-	r := &recoverer{requestFiles: d.requestFiles, doesTheRest: true, namedLedger: d.ledger}
+// record applies the recovery to the configured database and journals.
+func (ap *applier) record(ctx context.Context, replacement *replacer) (result *LedgerResult, err error) {
+	options := applyOptions{confirmedLedger: ap.ledger}
 	if replacement != nil {
-		if r.replacement, _, err = replacement.unwrap(ctx, d.file.Replacement); err != nil {
-			return "", err
+		if options.replacement, _, err = replacement.unwrap(ctx, ap.approval.replacement()); err != nil {
+			return nil, err
 		}
 	}
 
-	err = r.opened(ctx, d.cfg, func(ctx context.Context) (err error) {
-		report, err = r.recover(ctx)
+	err = withApproved(ctx, ap.env, ap.cfg, ap.approval, func(a *approvedRecovery) (err error) {
+		result, err = a.apply(ctx, options)
 		return err
 	})
-	return report, err
-}
-
-func (d *disaster) printDone(done []string, report string) error {
-	command.Stderr.End()
-	var b strings.Builder
-	for _, line := range done {
-		fmt.Fprintln(&b, plaintext.Visible(line))
-	}
-	_, err := io.WriteString(d.out, strings.TrimPrefix(b.String()+report, "\n"))
-	return err
+	return result, err
 }

@@ -1,54 +1,55 @@
-package local
+package recovery
 
 import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
-	"time"
 
-	"chancery/admin/quorum"
-	"chancery/cmd/internal/cli/command"
+	"chancery/admin"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore/tables"
-	"chancery/internal/exit"
-	"chancery/internal/plaintext"
 	"chancery/ops/requests"
 )
 
-// writeRequest says what would happen, and writes the one request for it.
-func (d *disaster) writeRequest(ctx context.Context) error {
-	if err := d.leaveRoot(ctx); err != nil {
-		return err
+// Plan chooses the procedure that recovers the most, rehearses it, and returns the one request for it.
+func (s *Site) Plan(ctx context.Context, options PlanOptions) (*Plan, error) {
+	if err := s.prepareNode(ctx); err != nil {
+		return nil, err
 	}
-	if server.ExpectsLists(d.cfg) && !d.hasLists() {
-		d.warnings = append(d.warnings, "an earlier attempt has not imported its CRLs or SSH lists, and this request names none: "+
+	if server.ExpectsLists(s.cfg) && !s.hasLists() {
+		s.warnings = append(s.warnings, "an earlier attempt has not imported its CRLs or SSH lists, and this request names none: "+
 			"what only they revoke would be valid again")
 	}
 
-	db, err := d.chooseDatabase(ctx, 0)
+	db, err := s.chooseDatabase(ctx, 0)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	tokens, err := askTokens(ctx, d.cfg)
+	tokens, err := probeTokens(ctx, s.cfg, s.env.Progress)
 	if err != nil {
-		return err
+		return nil, err
 	}
+
 	if db == nil {
-		return d.requestRestore(tokens)
+		return s.planRestore(tokens, options.Lifetime)
 	}
+	options.Reason = cmp.Or(options.Reason, "recovery from "+db.from)
+	return s.planRecovery(ctx, db, tokens, options)
+}
 
-	journals := d.chooseJournals(db)
-	staged, err := d.staged(d.cfg, db, journals)
+// planRecovery plans to continue from a database, with a replacement of the HSMs if none of them responds.
+func (s *Site) planRecovery(ctx context.Context, db *candidateDatabase, tokens []token, options PlanOptions) (*Plan, error) {
+	journals := s.chooseJournals(db)
+	staged, err := s.staged(s.cfg, db, journals)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	r := d.newRecoverer(db, journals)
-	return r.opened(ctx, staged, func(ctx context.Context) error {
-		plan, err := r.plan(ctx)
+	var plan Plan
+	err = withSession(ctx, s.env, staged, func(r *session) error {
+		planned, err := r.plan(ctx, s.ledgerOptions(db, journals))
 		if err != nil {
 			return err
 		}
@@ -56,58 +57,51 @@ func (d *disaster) writeRequest(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if _, r.lists, err = d.keptLists(issuers); err != nil {
-			return err
-		}
-
-		w, err := r.draft(plan)
+		_, lists, err := s.keptLists(issuers)
 		if err != nil {
 			return err
 		}
-		working := workingHSMs(tokens, plan.Members)
-		takeover := ""
-		if len(working) == 0 {
-			if w.Replacement, takeover, err = d.draftReplacement(ctx, r, plan, tokens); err != nil {
-				return err
-			}
-		}
-		if err := d.save(w); err != nil {
+
+		plan.Ledger = planned.summary()
+		if plan.Request, err = planned.request(options, lists); err != nil {
 			return err
 		}
 
-		var b strings.Builder
-		writeList(&b, "Found", slices.Concat(d.found(db, journals), hsmsInWords(working, tokens), r.lists))
-		fmt.Fprintf(&b, "\n%s%s", plan.inWords(), takeover)
-
-		hasSecret := d.foundSecret == nil && r.unchecked != withoutSecret
-		nothingLost := db.inPlace() && journals.local && hasSecret && !plan.provesLoss() && takeover == ""
-		if nothingLost && len(d.warnings) == 0 {
-			b.WriteString("\nNothing shows a loss. If the database and the journals are current, just start the server.\n" +
-				"Continue if they were restored from a copy.\n")
+		working := workingHSMs(tokens, planned.Members)
+		if len(working) == 0 {
+			if plan.Request.Replacement, plan.Replacement, err = s.requestReplacement(ctx, r, planned, tokens, options); err != nil {
+				return err
+			}
 		}
-		return d.printRequest(strings.TrimPrefix(b.String(), "\n"), plan.Rosters.Current())
+		plan.Found = slices.Concat(s.found(db, journals), describeHSMs(working, tokens), lists)
+
+		hasSecret := s.foundSecret == nil && r.unchecked != withoutSecret
+		nodeIsIntact := db.inPlace() && journals.local && hasSecret && len(working) > 0
+		plan.NothingLost = nodeIsIntact && !planned.provesLoss() && len(s.warnings) == 0
+		return nil
 	})
-}
-
-// newRecoverer returns one that always continues: the operator has called this a disaster, even if no journal proves it.
-func (d *disaster) newRecoverer(db *leftDatabase, journals leftJournals) *recoverer {
-	r := &recoverer{requestFiles: d.requestFiles, others: journals.others, oldCopy: true}
-	r.reason = cmp.Or(d.reason, "recovery from "+db.from)
-	r.lacks = slices.Concat(d.warningLines(), db.unread, journals.notes)
-	r.followed = journals.followed
-	return r
-}
-
-// warningLines returns the warnings as the officers read them.
-func (d *disaster) warningLines() (lines []string) {
-	for _, warning := range d.warnings {
-		lines = append(lines, "WARNING: "+warning)
+	if err != nil {
+		return nil, err
 	}
-	return lines
+	return &plan, nil
+}
+
+// ledgerOptions returns options that always continue: the operator has called this a disaster, even if no journal proves it.
+func (s *Site) ledgerOptions(db *candidateDatabase, journals chosenJournals) LedgerOptions {
+	options := LedgerOptions{Journals: journals.others, Loss: LossAssumed}
+	if journals.followed {
+		options.Loss = lossAfterBackup
+	}
+
+	for _, warning := range s.warnings {
+		options.caveats = append(options.caveats, "WARNING: "+warning)
+	}
+	options.caveats = slices.Concat(options.caveats, db.unread, journals.notes)
+	return options
 }
 
 // found describes the database and the journals that are used.
-func (d *disaster) found(db *leftDatabase, journals leftJournals) []string {
+func (s *Site) found(db *candidateDatabase, journals chosenJournals) []string {
 	lines := []string{fmt.Sprintf("%s: %d entries, verified", db.from, db.size)}
 	if journals.local {
 		lines = append(lines, "the journals of this node")
@@ -118,152 +112,46 @@ func (d *disaster) found(db *leftDatabase, journals leftJournals) []string {
 	for _, other := range journals.others {
 		lines = append(lines, "the journals in "+other.From)
 	}
-	if d.foundSecret != nil && !d.rehearse {
+	if s.foundSecret != nil && s.scope == nodeAndBackups {
 		lines = append(lines, "the database secret, which this node lacks and will get")
 	}
 	return lines
 }
 
-func hsmsInWords(working []string, tokens []token) []string {
+func describeHSMs(working []string, tokens []token) []string {
 	if len(working) == 0 {
-		return append([]string{"no HSM that answers"}, silent(tokens)...)
+		return append([]string{"no HSM that answers"}, unresponsive(tokens)...)
 	}
-	return append([]string{"HSMs that answer: " + strings.Join(working, ", ")}, silent(tokens)...)
+	return append([]string{"HSMs that answer: " + strings.Join(working, ", ")}, unresponsive(tokens)...)
 }
 
-// draftReplacement returns the request that lets the backup token take over, and what that means.
-func (d *disaster) draftReplacement(
-	ctx context.Context, r *recoverer, plan plannedRecovery, tokens []token,
-) (w *requests.WarrantFile, inWords string, err error) {
-	replacement, err := d.findReplacement(ctx, r, plan, tokens)
+// requestReplacement returns the request that lets the backup HSM take over, and its parameters.
+func (s *Site) requestReplacement(
+	ctx context.Context, r *session, planned plannedRecovery, tokens []token, options PlanOptions,
+) (*requests.WarrantFile, *admin.ReplaceParameters, error) {
+	replacement, err := s.findReplacement(ctx, r, planned, tokens)
 	if err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
 	if replacement == nil {
-		return nil, "", errNoToken("none of the CA's HSMs answers, and none of its backup HSMs does", tokens)
+		return nil, nil, errNoToken("none of the CA's HSMs answers, and none of its backup HSMs does", tokens)
 	}
 
-	w, p, err := replacement.draft(ctx)
-	if err != nil {
-		return nil, "", err
-	}
-	return w, "\n" + replacementInWords(p, "would become") +
-		"\nThe lost HSMs are removed for good. If they are only unreachable, connect them and run this again instead.\n", nil
+	request, parameters, err := replacement.request(ctx, options.Lifetime)
+	return request, &parameters, err
 }
 
 // findReplacement plans the replacement by a backup token that answers. It returns nil if none does.
-func (d *disaster) findReplacement(ctx context.Context, r *recoverer, plan plannedRecovery, tokens []token) (found *replacer, err error) {
-	err = d.afterReplay(ctx, r, plan.lost, plan.Replayed, func(db *tables.Store) error {
+func (s *Site) findReplacement(ctx context.Context, r *session, plan plannedRecovery, tokens []token) (found *replacer, err error) {
+	err = s.afterReplay(ctx, r, plan.lost, plan.Replayed, func(db *tables.Store) error {
 		serials, err := backupSerials(ctx, db)
 		if err != nil {
 			return err
 		}
 		if name := tokenWith(tokens, serials...); name != "" {
-			found, err = d.planReplacement(ctx, db, name, plan.Head)
+			found, err = s.planReplacement(ctx, db, name, plan.Head)
 		}
 		return err
 	})
 	return found, err
-}
-
-func (d *disaster) printRequest(plan string, roster quorum.Roster) error {
-	command.Stderr.End()
-	_, err := fmt.Fprintf(d.out, "%s\nRequest %s\n\n%s", plan, d.howToSign(roster), d.howToCarryOut())
-	return err
-}
-
-func (d *disaster) howToCarryOut() string {
-	return fmt.Sprintf("Then:\n\n  %s --warrant %s\n", d.again, plaintext.ShellQuote(d.request))
-}
-
-// rehearsal goes through a recovery from the newest backup as far as is possible without the officers. It reads neither the database
-// nor the journals of the settings, and asks no HSM.
-func (d *disaster) rehearsal(ctx context.Context) error {
-	d.cfg.LeaveSignerAlone()
-	d.cfg.IgnoreAbsentSigner()
-	if len(d.cfg.HSM.Backups) == 0 {
-		d.cfg.IgnoreSigner()
-	}
-	if err := d.leaveRoot(ctx); err != nil {
-		return err
-	}
-	db, err := d.chooseDatabase(ctx, 0)
-	if err != nil {
-		return err
-	}
-	if db == nil {
-		return d.errNoBackup()
-	}
-
-	withoutHSMs := *d.cfg
-	withoutHSMs.HSM.Members = nil
-	withoutHSMs.NodeID = "rehearsal"
-	tokens, err := askTokens(ctx, &withoutHSMs)
-	if err != nil {
-		return err
-	}
-	journals := d.chooseJournals(db)
-	staged, err := d.staged(&withoutHSMs, db, journals)
-	if err != nil {
-		return err
-	}
-
-	var plan plannedRecovery
-	var replacement *replacer
-	r := d.newRecoverer(db, journals)
-	err = r.opened(ctx, staged, func(ctx context.Context) (err error) {
-		if plan, err = r.plan(ctx); err != nil {
-			return err
-		}
-		replacement, err = d.findReplacement(ctx, r, plan, tokens)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-
-	// If tokens answer and none was chosen, they hold none of the keys, although the operator counts on them.
-	for _, t := range tokens {
-		if t.err == nil && replacement == nil {
-			d.warnings = append(d.warnings, t.name+" is not a backup token of this CA; see chancery hsm backup --designate")
-		}
-	}
-
-	var b strings.Builder
-	writeList(&b, "Found", slices.Concat(d.found(db, journals), silent(tokens)))
-	fmt.Fprintf(&b, "\n%s", plan.inWords())
-	verdict := d.judgeRehearsal(&b, db, replacement)
-
-	command.Stderr.End()
-	if _, err := io.WriteString(d.out, strings.TrimPrefix(b.String(), "\n")); err != nil {
-		return err
-	}
-	return verdict
-}
-
-// judgeRehearsal ends the report, and returns an error if a recovery would lose what the backup should hold.
-func (d *disaster) judgeRehearsal(report *strings.Builder, db *leftDatabase, replacement *replacer) error {
-	keys := "The keys were not tested, because no backup HSM is connected."
-	if replacement != nil {
-		passed, failed := replacement.plan.Proved()
-		writeList(report, "Keys that would be lost with the HSMs", replacement.plan.NotBack())
-		if failed > 0 {
-			return exit.Errorf(exit.Verify, "the backup HSM cannot restore %d of its keys", failed)
-		}
-		keys = fmt.Sprintf("The backup HSM %s has proved its keys (%d).", replacement.member, passed)
-	}
-
-	if b := d.left.Backup; b != nil && d.maxAge > 0 && time.Since(b.Made).Abs() > d.maxAge {
-		return exit.Errorf(exit.Verify, "the newest backup is dated %s, not within --max-age %v; check that backups still arrive",
-			b.Made.Format(time.RFC3339), d.maxAge)
-	}
-	if len(d.warnings) > 0 {
-		return exit.Errorf(exit.Verify, "the CA could be recovered, but not with all that it should: %s", d.warnings[0])
-	}
-
-	if len(db.unread) > 0 {
-		report.WriteString("\nThe archive was not tested in full; use --config with a configuration file that says where it is.")
-	}
-	fmt.Fprintf(report, "\nThe CA could be recovered from this backup. %s\n", keys)
-	return nil
 }

@@ -1,4 +1,4 @@
-package local
+package recovery
 
 import (
 	"context"
@@ -9,26 +9,29 @@ import (
 
 	"chancery/audit/verify"
 	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/selfcheck"
 	"chancery/dbstore/protection"
 	"chancery/dbstore/tables"
 )
 
-// verifiedRemains opens a snapshot of a database after a disaster, and verifies it. It continues without archived history that cannot
+// verifiedSnapshot opens a snapshot of a database after a disaster, and verifies it. It continues without archived history that cannot
 // be read, and names that.
-func verifiedRemains(
+func verifiedSnapshot(
 	ctx context.Context, cfg *config.Config, name string, checkTables selfcheck.TableCheck,
 ) (st *tables.Store, rep verify.Report, unread []string, err error) {
 	whatIsLeft := func(ctx context.Context, src verify.Source, journal io.Reader, anchors ...io.Reader) (verify.Report, error) {
 		rep, stretches, err := verify.WhatIsLeft(ctx, src, journal, anchors...)
-		unread = unreadInWords(stretches)
+		unread = describeUnread(stretches)
 		return rep, err
 	}
-	st, rep, err = nodeOf(cfg, name).VerifiedSnapshot(ctx, whatIsLeft, checkTables)
+	open := func(ctx context.Context) (*tables.Store, error) { return database.OpenSnapshot(ctx, cfg) }
+
+	st, rep, err = selfcheck.Node{Config: cfg, Name: name, Open: open}.VerifiedSnapshot(ctx, whatIsLeft, checkTables)
 	return st, rep, unread, err
 }
 
-func unreadInWords(stretches []verify.Unread) (lines []string) {
+func describeUnread(stretches []verify.Unread) (lines []string) {
 	for _, s := range stretches {
 		lines = append(lines, fmt.Sprintf("the audit log's entries %d to %d, which the archive cannot supply: they are not verified",
 			s.From, s.To-1))
@@ -38,7 +41,9 @@ func unreadInWords(stretches []verify.Unread) (lines []string) {
 
 // checkRecoverable is the [selfcheck.TableCheck] of a recovery. That reads the protected copy of the rows, or tells the officers that it
 // cannot. So damage of other tables is only noted.
-func (db *leftDatabase) checkRecoverable(ctx context.Context, cfg *config.Config, snapshot *tables.Store, _ protection.Position) error {
+func (db *candidateDatabase) checkRecoverable(
+	ctx context.Context, cfg *config.Config, snapshot *tables.Store, _ protection.Position,
+) error {
 	err := selfcheck.CheckAllTables(ctx, cfg, snapshot, protection.Position{})
 	if errors.Is(err, protection.ErrOtherSecret) {
 		return nil

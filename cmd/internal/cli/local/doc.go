@@ -2,5 +2,6 @@
 // serve, config, doctor, export, most of audit, and hsm qualify, rehearse and restore.
 //
 // Access to those files is their authorization; a restore and a recovery also need the officers' warrant. Commands that only
-// read work on a snapshot of the database, so they can run beside the server.
+// read work on a snapshot of the database, so they can run beside the server. The commands that recover a CA only parse
+// and print; package recovery does their work.
 package local

@@ -5,20 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/audit"
-	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/recovery"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -30,11 +27,10 @@ type requestFiles struct {
 	request, warrant, level string
 	lifetime                time.Duration
 
-	out   io.Writer
-	build string
-	log   *slog.Logger
-	file  *requests.WarrantFile // of --warrant
-	into  *os.File              // of --request, where it must be opened before the user changes
+	out      io.Writer
+	env      recovery.Env
+	approval recovery.Approval // of --warrant
+	into     *os.File          // of --request, where it must be opened before the user changes
 }
 
 func (r *requestFiles) flags(c *cobra.Command) {
@@ -49,12 +45,13 @@ func (r *requestFiles) flags(c *cobra.Command) {
 // begin checks the flags, and reads the warrant.
 func (r *requestFiles) begin(c *cobra.Command) (err error) {
 	r.out = c.OutOrStdout()
-	r.build = c.Root().Version
-	if r.log, err = command.NewLog(r.level); err != nil {
+	r.env = recovery.Env{Build: c.Root().Version, Progress: command.Stderr}
+	if r.env.Log, err = command.NewLog(r.level); err != nil {
 		return err
 	}
 	if r.warrant != "" {
-		r.file, err = requests.ReadWarrantFile(r.warrant)
+		r.approval.Path = r.warrant
+		r.approval.WarrantFile, err = requests.ReadWarrantFile(r.warrant)
 		return err
 	}
 	if r.lifetime < time.Second || r.lifetime > quorum.MaxLifetime {
@@ -144,22 +141,6 @@ func openRequest(path string) (*os.File, error) {
 	return f, err
 }
 
-// propose completes a request that has its canonical parameters.
-func (r *requestFiles) propose(w *requests.WarrantFile, action string, ledger audit.LedgerID, roster quorum.Roster) error {
-	list, err := requests.Declared(features.All()).Derive(action, w.Parameters)
-	if err != nil {
-		return err
-	}
-
-	t := admin.Terms{Ledger: ledger, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	proposal, err := t.Draft(action, list, w.Parameters, quorum.AdminToken, time.Now(), r.lifetime).Encode()
-	if err != nil {
-		return err
-	}
-	w.Warrant = quorum.Warrant{Proposal: proposal, Votes: []quorum.VoteRecord{}, Roster: roster}
-	return nil
-}
-
 // save writes the file of --request.
 func (r *requestFiles) save(w *requests.WarrantFile) error {
 	if r.into == nil {
@@ -178,7 +159,14 @@ func (r *requestFiles) save(w *requests.WarrantFile) error {
 }
 
 // howToSign ends the output of a request.
-func (r *requestFiles) howToSign(roster quorum.Roster) string {
+func (r *requestFiles) howToSign(w *requests.WarrantFile) string {
 	return fmt.Sprintf("%s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --officer-key FILE",
-		r.request, roster.Quorum, command.Program(), plaintext.ShellQuote(r.request))
+		r.request, w.Warrant.Roster.Quorum, command.Program(), plaintext.ShellQuote(r.request))
+}
+
+// print removes the progress line, and writes to standard output.
+func (r *requestFiles) print(text string) error {
+	command.Stderr.End()
+	_, err := io.WriteString(r.out, text)
+	return err
 }

@@ -28,15 +28,15 @@ var derive = requests.Declared(features.All()).Derive
 func TestOldManifest(t *testing.T) {
 	m := &backup.Manifest{}
 	m.Made = time.Now().Add(-49 * time.Hour)
-	if err := (&restore{}).checkAge(m, time.Now()); exit.Code(err) != exit.Usage || !strings.Contains(err.Error(), "49h0m0s old") {
+	if err := (&restoreFlags{}).checkAge(m, time.Now()); exit.Code(err) != exit.Usage || !strings.Contains(err.Error(), "49h0m0s old") {
 		t.Errorf("checkAge = %v, want an error of usage that says 49h0m0s old", err)
 	}
-	if err := (&restore{oldOK: true}).checkAge(m, time.Now()); err != nil {
+	if err := (&restoreFlags{oldOK: true}).checkAge(m, time.Now()); err != nil {
 		t.Error(err)
 	}
 
 	m.Made = time.Now().Add(-47 * time.Hour)
-	if err := (&restore{}).checkAge(m, time.Now()); err != nil {
+	if err := (&restoreFlags{}).checkAge(m, time.Now()); err != nil {
 		t.Error(err)
 	}
 }
@@ -69,7 +69,7 @@ func TestSignFile(t *testing.T) {
 		return c.Execute()
 	}
 
-	if err := (&restore{requestFiles: &requestFiles{request: file, lifetime: time.Hour, out: &out}}).writeRequest(m); err != nil {
+	if err := (&restoreFlags{requestFiles: requestFiles{request: file, lifetime: time.Hour, out: &out}}).plan(m); err != nil {
 		t.Fatal(err)
 	}
 	if err := sign("ada"); err != nil {

@@ -15,6 +15,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
+	"chancery/cmd/internal/recovery"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
 )
@@ -75,8 +76,12 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 	}
 
 	// The journals come first. Once the signer serves a ledger it takes nothing more from the server's folder.
-	if err := takeOverJournals(out, cfg); err != nil {
+	copied, err := recovery.TakeOverJournals(cfg)
+	if err != nil {
 		return err
+	}
+	if copied > 0 {
+		fmt.Fprintf(out, "The HSMs' journals were copied from %s to %s.\n", cfg.Signer().ServerFolder, cfg.WorkerFolder())
 	}
 
 	err = decisions.Found(ctx, cfg, t.ledger, decisions.Officers().Digest())

@@ -1,4 +1,4 @@
-package remains
+package inputs
 
 import (
 	"cmp"
@@ -23,7 +23,7 @@ type candidate struct {
 func (c candidate) String() string { return fmt.Sprintf("backup %s in %s", c.Name, c.in) }
 
 // find returns the sets of one place, newest first.
-func (r *Remains) find(ctx context.Context, place sets.Place, in string) (out []candidate, err error) {
+func (r *Set) find(ctx context.Context, place sets.Place, in string) (out []candidate, err error) {
 	found, unread, err := sets.Find(ctx, place)
 	for _, why := range unread {
 		r.noteUnused("a backup in %s cannot be read: %v", in, why)
@@ -35,7 +35,7 @@ func (r *Remains) find(ctx context.Context, place sets.Place, in string) (out []
 }
 
 // openNamed opens backups that the operator has pointed to. So it is an error if none of them can be used.
-func (r *Remains) openNamed(ctx context.Context, s Search, all []candidate) error {
+func (r *Set) openNamed(ctx context.Context, s Search, all []candidate) error {
 	ours := ofLedger(all, s.Ledger)
 	switch {
 	case len(ours) == 0:
@@ -49,7 +49,7 @@ func (r *Remains) openNamed(ctx context.Context, s Search, all []candidate) erro
 
 // AddDestinations opens the backups at the destinations of the settings, unless the operator has named others. They may be lost with
 // the rest, which is not an error.
-func (r *Remains) AddDestinations(ctx context.Context, destinations []sets.Destination) error {
+func (r *Set) AddDestinations(ctx context.Context, destinations []sets.Destination) error {
 	if r.Backup != nil {
 		return nil
 	}
@@ -109,7 +109,7 @@ const otherNodesWithin = 3 * 24 * time.Hour
 
 // open unpacks the newest set that is whole. For their journals it also unpacks the newest of each node in each place, because one place
 // may have missed updates that another has.
-func (r *Remains) open(ctx context.Context, s Search, all []candidate) error {
+func (r *Set) open(ctx context.Context, s Search, all []candidate) error {
 	opened := map[[2]string]bool{} // by place and node
 	var failure error
 	for _, c := range newestFirst(all) {
@@ -141,7 +141,7 @@ func (r *Remains) open(ctx context.Context, s Search, all []candidate) error {
 	return nil
 }
 
-func (r *Remains) unpack(ctx context.Context, s Search, c candidate) error {
+func (r *Set) unpack(ctx context.Context, s Search, c candidate) error {
 	dir, err := r.NewFolder()
 	if err != nil {
 		return err

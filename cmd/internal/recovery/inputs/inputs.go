@@ -1,9 +1,9 @@
-// Package remains collects what is left of a CA after a disaster: backups, copies of the database, journals, manifests, and the lists
+// Package inputs collects what is left of a CA after a disaster: backups, copies of the database, journals, manifests, and the lists
 // of revocations that clients have kept. It recognizes each by its content, and copies it into one work folder.
 //
 // So the originals are never changed, and a command that was started by root can read them all before it becomes the server's user.
 // Nothing here is believed: the recovery verifies what it uses.
-package remains
+package inputs
 
 import (
 	"context"
@@ -28,8 +28,8 @@ type Search struct {
 	Keys   []age.Identity // none if the operator has given no recovery key
 }
 
-// Remains are what was found. All paths are in Dir.
-type Remains struct {
+// Set is what was found. All paths are in Dir.
+type Set struct {
 	Dir string
 
 	Backup    *Backup    // the newest that could be opened; nil: none
@@ -76,21 +76,21 @@ type List struct {
 	Bytes []byte
 }
 
-// Gather takes what the operator has named. The caller must call [Remains.Remove].
-func Gather(ctx context.Context, s Search) (*Remains, error) {
+// Gather takes what the operator has named. The caller must call [Set.Remove].
+func Gather(ctx context.Context, s Search) (*Set, error) {
 	dir, err := os.MkdirTemp("", "chancery-recover-")
 	if err != nil {
 		return nil, fmt.Errorf("making a work folder: %w; TMPDIR names another place", err)
 	}
 
-	r := &Remains{Dir: dir, search: s}
+	r := &Set{Dir: dir, search: s}
 	if err := r.gather(ctx, s); err != nil {
 		return nil, errors.Join(err, r.Remove())
 	}
 	return r, nil
 }
 
-func (r *Remains) gather(ctx context.Context, s Search) error {
+func (r *Set) gather(ctx context.Context, s Search) error {
 	var named []candidate
 	for _, path := range s.Paths {
 		found, err := r.recognize(ctx, path)
@@ -107,22 +107,22 @@ func (r *Remains) gather(ctx context.Context, s Search) error {
 }
 
 // Remove deletes the work folder, which holds the database in clear.
-func (r *Remains) Remove() error { return os.RemoveAll(r.Dir) }
+func (r *Set) Remove() error { return os.RemoveAll(r.Dir) }
 
 // NewFolder makes an empty folder in the work folder.
-func (r *Remains) NewFolder() (string, error) {
+func (r *Set) NewFolder() (string, error) {
 	r.folders++
 	dir := filepath.Join(r.Dir, fmt.Sprint(r.folders))
 	return dir, os.Mkdir(dir, 0o700)
 }
 
-func (r *Remains) noteUnused(format string, args ...any) {
+func (r *Set) noteUnused(format string, args ...any) {
 	r.Unused = append(r.Unused, fmt.Sprintf(format, args...))
 }
 
 // copyFiles copies a file into a new folder, together with those of its companions that exist, and returns the path of the copy.
 // companions maps the paths of these to their names beside the copy.
-func (r *Remains) copyFiles(path, name string, companions map[string]string) (string, error) {
+func (r *Set) copyFiles(path, name string, companions map[string]string) (string, error) {
 	dir, err := r.NewFolder()
 	if err != nil {
 		return "", err

@@ -1,4 +1,4 @@
-package remains
+package inputs
 
 import (
 	"os"
@@ -14,12 +14,12 @@ import (
 func TestFilesAreKnownByTheirContent(t *testing.T) {
 	hash := strings.Repeat("4f", 32)
 	for content, c := range map[string]struct {
-		found  func(*Remains) int
+		found  func(*Set) int
 		reason string
 	}{
-		"SQLite format 3\x00…":     {found: func(r *Remains) int { return len(r.Copies) }},
-		"SSHKRL\n\x00…":            {found: func(r *Remains) int { return len(r.KRLs) }},
-		"0 0 " + hash + " - -\n":   {found: func(r *Remains) int { return len(r.Journals) }},
+		"SQLite format 3\x00…":     {found: func(r *Set) int { return len(r.Copies) }},
+		"SSHKRL\n\x00…":            {found: func(r *Set) int { return len(r.KRLs) }},
+		"0 0 " + hash + " - -\n":   {found: func(r *Set) int { return len(r.Journals) }},
 		"PGDMP\x01":                {reason: "pg_restore"},
 		"# key\nAGE-SECRET-KEY-1X": {reason: "give it as --key"},
 		"\x1f\x8b\x08":             {reason: "unpack it first"},
@@ -71,7 +71,7 @@ func FuzzRecognize(f *testing.F) {
 		file := filepath.Join(dir, "file")
 		expect.Outcome(t, "writing", os.WriteFile(file, content, 0o600), "")
 
-		r := &Remains{Dir: dir}
+		r := &Set{Dir: dir}
 		err := r.recognizeFile(file)
 		if found := len(r.Copies) + len(r.Journals) + len(r.CRLs) + len(r.KRLs); (err == nil) != (found > 0) {
 			t.Errorf("recognizeFile = %v, and has found %d things: a file is either used or refused", err, found)

@@ -1,4 +1,4 @@
-package remains
+package inputs
 
 import (
 	"bytes"
@@ -51,7 +51,7 @@ func kindOf(head []byte) kind {
 }
 
 // recognize takes what the operator has named. It returns the sets there, and keeps everything else.
-func (r *Remains) recognize(ctx context.Context, path string) ([]candidate, error) {
+func (r *Set) recognize(ctx context.Context, path string) ([]candidate, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, exit.With(exit.Usage, err)
@@ -72,7 +72,7 @@ func absolute(path string) string {
 	return cmp.Or(abs, path)
 }
 
-func (r *Remains) recognizeFolder(ctx context.Context, dir string) ([]candidate, error) {
+func (r *Set) recognizeFolder(ctx context.Context, dir string) ([]candidate, error) {
 	dir = absolute(dir)
 
 	// A single set may have been copied under another name.
@@ -111,7 +111,7 @@ const headSize = 1024
 // maxList bounds a CRL or a host's list, as the server's API does.
 const maxList = 256 << 20
 
-func (r *Remains) recognizeFile(path string) error {
+func (r *Set) recognizeFile(path string) error {
 	if strings.HasSuffix(path, backup.ManifestSuffix) {
 		return r.addManifest(path)
 	}
@@ -157,7 +157,7 @@ func readUpTo(path string, limit int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, limit))
 }
 
-func (r *Remains) addCRLs(path string) error {
+func (r *Set) addCRLs(path string) error {
 	text, err := readUpTo(path, maxList)
 	if err != nil {
 		return err
@@ -179,7 +179,7 @@ func (r *Remains) addCRLs(path string) error {
 }
 
 // addJournals takes an intent journal with the decision journal, the database secret and the anchor beside it.
-func (r *Remains) addJournals(intents string) error {
+func (r *Set) addJournals(intents string) error {
 	if _, err := os.Stat(intents); err != nil {
 		return err
 	}
@@ -194,7 +194,7 @@ func (r *Remains) addJournals(intents string) error {
 	return err
 }
 
-func (r *Remains) addManifest(path string) error {
+func (r *Set) addManifest(path string) error {
 	proof := backup.ProofOf(path)
 	copied, err := r.copyFiles(path, filepath.Base(path), map[string]string{proof: filepath.Base(proof)})
 	r.Manifests = append(r.Manifests, Copy{Path: copied, From: path})
@@ -202,7 +202,7 @@ func (r *Remains) addManifest(path string) error {
 }
 
 // AddManifestsIn takes the newest manifest of each backup token.
-func (r *Remains) AddManifestsIn(dir string) error {
+func (r *Set) AddManifestsIn(dir string) error {
 	newest, err := backup.NewestOfEach(dir)
 	if err != nil {
 		return err

@@ -1,0 +1,180 @@
+package local
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+
+	"chancery/admin"
+	"chancery/cmd/internal/recovery"
+	"chancery/cmd/internal/server"
+	"chancery/feature"
+	"chancery/internal/plaintext"
+)
+
+// This file formats the plans and results of package recovery.
+
+func formatSitePlan(p *recovery.Plan, howToSign string) string {
+	var b strings.Builder
+	writeList(&b, "Found", p.Found)
+
+	if p.Restore != nil {
+		writeList(&b, "Warnings", p.Restore.Warnings)
+		fmt.Fprintf(&b, "\nNo database is left, so the manifest would be restored into a new installation, with a new audit log and\n"+
+			"%s as its only HSM. If you have a backup or a copy of the database, name it instead: much more can be recovered.\n\n",
+			p.Restore.HSM)
+		b.WriteString(formatRestorePlan(p.Restore, howToSign))
+		return strings.TrimPrefix(b.String(), "\n")
+	}
+
+	b.WriteString("\n" + formatLedgerPlan(p.Ledger))
+	if p.Replacement != nil {
+		b.WriteString("\n" + formatReplacement(p.Replacement, "would become"))
+		b.WriteString("\nThe lost HSMs are removed for good. If they are only unreachable, connect them and run this again instead.\n")
+	}
+	if p.NothingLost {
+		b.WriteString("\nNothing shows a loss. If the database and the journals are current, just start the server.\n" +
+			"Continue if they were restored from a copy.\n")
+	}
+	fmt.Fprintf(&b, "\nRequest %s\n", howToSign)
+	return strings.TrimPrefix(b.String(), "\n")
+}
+
+func formatSiteResult(r recovery.Result) string {
+	var b strings.Builder
+	if r.Restored != nil {
+		b.WriteString(formatRestored(r.Restored))
+	}
+	for _, note := range r.Notes {
+		fmt.Fprintln(&b, plaintext.Visible(note))
+	}
+
+	if r.Ledger != nil {
+		b.WriteString(formatLedgerResult(r.Ledger, ""))
+	}
+	if r.Replacement != nil {
+		b.WriteString("\n" + formatReplaced(r.Replacement))
+	}
+	return strings.TrimPrefix(b.String(), "\n")
+}
+
+func formatRehearsal(r *recovery.Rehearsal) string {
+	var b strings.Builder
+	writeList(&b, "Found", r.Found)
+	b.WriteString("\n" + formatLedgerPlan(r.Ledger))
+
+	keys := "The keys were not tested, because no backup HSM is connected."
+	if r.Keys != nil {
+		writeList(&b, "Keys that would be lost with the HSMs", r.Keys.NotBack)
+		keys = fmt.Sprintf("The backup HSM %s has proved its keys (%d).", r.Keys.HSM, r.Keys.Passed)
+	}
+
+	if r.Failure == nil {
+		if r.ArchiveUntested {
+			b.WriteString("\nThe archive was not tested in full; use --config with a configuration file that says where it is.")
+		}
+		fmt.Fprintf(&b, "\nThe CA could be recovered from this backup. %s\n", keys)
+	}
+	return strings.TrimPrefix(b.String(), "\n")
+}
+
+func formatLedgerPlan(p *recovery.LedgerPlan) string {
+	var b strings.Builder
+	if p.LossProven {
+		fmt.Fprintf(&b, "The database holds %d entries. From entry %d on, the journals and anchor record other entries, which would be "+
+			"abandoned; %d certificates that they issued or revoked would be revoked.\n", p.Size, p.Common, p.Revoked)
+	} else {
+		fmt.Fprintf(&b, "The database holds %d entries, and the journals record no others.\n", p.Size)
+	}
+
+	writeList(&b, "Comes back", p.Back)
+	writeList(&b, "Does not come back from the lost time", p.NotBack)
+	return b.String()
+}
+
+// formatLedgerResult puts the note before the closing instructions.
+func formatLedgerResult(r *recovery.LedgerResult, note string) string {
+	if r.AlreadyApplied {
+		return "This recovery was already carried out here; the HSMs were told again.\n"
+	}
+
+	var b strings.Builder
+	writeList(&b, "Came back", r.Back)
+	writeList(&b, "Did not come back from the lost time", r.NotBack)
+	writeList(&b, "Came back from this node's journal", r.LocalBack)
+	writeList(&b, "Did not come back from this node's journal", r.LocalNotBack)
+
+	fmt.Fprintf(&b, "\nThe audit log continues after entry %d: that is on record, with the officers' signatures. "+
+		"%d serials were revoked.\n", r.LastEntry, r.Revoked)
+	if r.WithoutIssuer > 0 {
+		fmt.Fprintf(&b, "%d serials belong to issuers that did not come back: they cannot be revoked here.\n", r.WithoutIssuer)
+	}
+	if aside := r.SetAside; aside.Checkpoints > 0 {
+		fmt.Fprintf(&b, "This node knew %d entries, the request %d. The audit log does not explain %d checkpoints between these "+
+			"sizes; they are now only in %s. Keep that file for your auditors.\n", aside.NodeKnew, aside.RequestKnew, aside.Checkpoints,
+			aside.File)
+	}
+
+	b.WriteString(note)
+	b.WriteString("\nOn other nodes run it with the same signed approval, then start the servers. Tell your auditors: " +
+		"checkpoints that cover lost entries are no longer a prefix of the audit log.\n")
+	return b.String()
+}
+
+func formatReplacement(p *admin.ReplaceParameters, becomes string) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "The backup token %s HSM %s with its keys (%d).\n", becomes, p.Member, p.Keys)
+	var lost []string
+	for _, m := range p.Lost {
+		lost = append(lost, fmt.Sprintf("%s (token %s)", m.Name, m.Serial))
+	}
+
+	writeList(&b, "Lost HSMs", lost)
+	writeList(&b, "Lost keys, which can never be used again", p.NotBack)
+	writeList(&b, "Lost history", p.Unread)
+	fmt.Fprintf(&b, "\nCheckpoint key %x\n", sha256.Sum256(p.Checkpoint.SPKI))
+	return b.String()
+}
+
+func formatReplaced(p *admin.ReplaceParameters) string {
+	return formatReplacement(p, "is now") + `
+Keep the checkpoint key with the audit log ID: audits and manifests now need it as --replacement-key. Start the
+server, add HSMs, designate a new backup HSM, and back up the database: until then this token has the only copy
+of the keys.
+`
+}
+
+func formatRestorePlan(p *recovery.RestorePlan, howToSign string) string {
+	m := p.Manifest
+
+	var b strings.Builder
+	fmt.Fprintf(&b, "The backup holds %d keys, %d CAs, %d revocations, %d policies, %d service accounts and %d ACME accounts.\n",
+		len(m.WrappedKeys), len(m.RestoredIssuers), m.Revoked, len(m.Policies), len(m.Machines), m.Count(feature.ACME))
+	writeList(&b, "Does not come back", p.NotBack)
+	fmt.Fprintf(&b, "\nrequest %s\n", howToSign)
+	return b.String()
+}
+
+func formatRestored(r *recovery.Restored) string {
+	m := r.Manifest
+
+	var b strings.Builder
+	fmt.Fprintf(&b, "The CA has been restored.\n\n  Ledger        %s\n  Predecessor   %s\n  Keys          %d\n  Policies      %d\n"+
+		"  Accounts      %d service accounts, %d ACME accounts\n  Root SHA-256  %s\n  Admin token   %s\n",
+		r.Origin, m.Origin, len(m.WrappedKeys), len(m.Policies), len(m.Machines), m.Count(feature.ACME),
+		server.Fingerprint(r.Root), r.AdminTokenFile)
+	writeList(&b, "Did not come back", r.NotBack)
+	b.WriteString("\nNow start it. Retire the old cluster if it can still run, and designate a new backup recipient.\n")
+	return b.String()
+}
+
+// writeList writes a heading and its lines, unless there are none.
+func writeList(b *strings.Builder, heading string, lines []string) {
+	if len(lines) == 0 {
+		return
+	}
+	fmt.Fprintf(b, "\n%s:\n", heading)
+	for _, line := range lines {
+		fmt.Fprintf(b, "  - %s\n", plaintext.Visible(line))
+	}
+}

@@ -1,0 +1,165 @@
+package recovery
+
+import (
+	"context"
+	"encoding/hex"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/audit"
+	"chancery/cmd/internal/config"
+	"chancery/dbstore"
+	"chancery/dbstore/tables"
+	"chancery/internal/exit"
+	"chancery/ops/requests"
+	"chancery/test/kit/expect"
+	_ "chancery/test/kit/nocloud"
+	"chancery/test/kit/readydb"
+)
+
+var (
+	testEnv     = Env{Build: "test", Log: slog.New(slog.DiscardHandler), Progress: noProgress{}}
+	testOptions = PlanOptions{Reason: "a test", Lifetime: time.Hour}
+)
+
+type noProgress struct{}
+
+func (noProgress) Show(string, ...any) {}
+func (noProgress) End()                {}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func expectExit(t *testing.T, what string, err error, code int, reason string) {
+	t.Helper()
+	expect.Error(t, what, err, reason)
+	expect.Equal(t, "the exit code of "+what, exit.Code(err), code)
+}
+
+// officers are two officers who must both sign.
+type officers struct {
+	keys   []*admin.OfficerKey
+	roster quorum.Roster
+}
+
+func newOfficers() officers {
+	o := officers{roster: quorum.Roster{Quorum: 2}}
+	for _, name := range []string{"ada", "bob"} {
+		key := must(admin.NewOfficerKey(name))
+		o.keys = append(o.keys, key)
+		o.roster.Officers = append(o.roster.Officers, must(key.Officer()))
+	}
+	return o
+}
+
+// approve returns a copy of a request with the votes of all officers.
+func (o officers) approve(request *requests.WarrantFile) Approval {
+	signed, _ := requests.ParseWarrantFile(must(request.Text()))
+	for i, key := range o.keys {
+		officer := o.roster.Officers[i]
+		signed.Warrant.Votes = append(signed.Warrant.Votes, quorum.VoteRecord{
+			Officer:   officer.Name,
+			SPKI:      officer.SPKI,
+			Decision:  quorum.Approve,
+			Signature: must(key.SignVote(quorum.Approve, signed.Warrant.Proposal)),
+			Leaf:      uint64(i),
+		})
+	}
+	return Approval{WarrantFile: signed, Path: "request.json"}
+}
+
+// node is a stopped node with a SQLite database and journals. It has no HSMs.
+type node struct {
+	officers
+	t        *testing.T
+	cfg      *config.Config
+	database string
+	ledger   string
+}
+
+func newNode(t *testing.T) *node {
+	dir := t.TempDir()
+	n := &node{officers: newOfficers(), t: t, database: filepath.Join(dir, "chancery.db")}
+	n.cfg = &config.Config{NodeID: "node", Database: readydb.SQLite(t, n.database)}
+	n.cfg.Ledger.Journal = filepath.Join(dir, "intents")
+
+	check(t, n.serve(func(ledger *audit.Ledger) {
+		genesis := audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Roster: n.roster.Digest(), Acts: []string{"x"}}
+		check(t, ledger.Genesis(t.Context(), genesis))
+		check(t, ledger.Write(t.Context(), admin.PutRoster{History: admin.History{Base: n.roster}}))
+
+		id := ledger.ID()
+		n.ledger = hex.EncodeToString(id[:])
+	}))
+	return n
+}
+
+// serve calls work with the running audit log. It returns the error with which a server would refuse to start.
+func (n *node) serve(work func(*audit.Ledger)) error {
+	db := must(tables.Open(n.t.Context(), n.cfg.Database))
+	defer db.Close()
+	journal := must(audit.OpenJournal(n.cfg.Ledger.Journal))
+	defer journal.Close()
+
+	ledger, err := audit.Open(n.t.Context(), db, audit.Options{Node: n.cfg.NodeID, Journal: journal, Log: testEnv.Log})
+	if err != nil {
+		return err
+	}
+
+	ctx, stop := context.WithCancel(n.t.Context())
+	done := make(chan error, 1)
+	go func() { done <- ledger.Run(ctx) }()
+
+	work(ledger)
+	stop()
+	return <-done
+}
+
+func (n *node) start() error { return n.serve(func(*audit.Ledger) {}) }
+
+func (n *node) appendEntries(count int) {
+	check(n.t, n.serve(func(ledger *audit.Ledger) {
+		for range count {
+			must(ledger.Append(n.t.Context(), audit.RepairRows{Tables: []string{"machine"}}.Entry(n.cfg.NodeID)))
+		}
+	}))
+}
+
+// copyDatabase returns the path of a copy.
+func (n *node) copyDatabase() string {
+	path := filepath.Join(n.t.TempDir(), "copy.db")
+	check(n.t, dbstore.Copy(n.t.Context(), n.cfg.Database, path))
+	return path
+}
+
+// loseEntries appends entries, and then rolls the database back.
+func (n *node) loseEntries(count int) {
+	older := n.copyDatabase()
+	n.appendEntries(count)
+	must(setAsideSQLite(n.database))
+	check(n.t, os.Rename(older, n.database))
+}
+
+func (n *node) planLedger(loss LossEvidence) (*Plan, error) {
+	return PlanLedger(n.t.Context(), testEnv, n.cfg, LedgerOptions{PlanOptions: testOptions, Loss: loss})
+}
+
+func (n *node) applyLedger(approval Approval) (*LedgerResult, error) {
+	return ApplyLedger(n.t.Context(), testEnv, n.cfg, approval)
+}

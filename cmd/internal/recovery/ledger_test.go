@@ -1,0 +1,106 @@
+package recovery
+
+import (
+	"bytes"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/audit"
+	"chancery/internal/exit"
+	"chancery/ops/requests"
+	"chancery/test/kit/expect"
+)
+
+func TestRecoveryLetsARolledBackNodeStart(t *testing.T) {
+	n := newNode(t)
+	n.loseEntries(3)
+	expect.ErrorIs(t, "starting on the older database", n.start(), audit.ErrTampered)
+
+	plan := must(n.planLedger(LossMustBeProven))
+	expect.Equal(t, "LossProven", plan.Ledger.LossProven, true)
+	expect.Equal(t, "the first abandoned entry", plan.Ledger.Common, plan.Ledger.Size)
+	expect.ErrorIs(t, "starting after the plan", n.start(), audit.ErrTampered)
+
+	approval := n.approve(plan.Request)
+	result := must(n.applyLedger(approval))
+	expect.Equal(t, "LastEntry", result.LastEntry, plan.Ledger.Size-1)
+	expect.Equal(t, "AlreadyApplied", result.AlreadyApplied, false)
+	check(t, n.start())
+
+	expect.Equal(t, "AlreadyApplied the second time", must(n.applyLedger(approval)).AlreadyApplied, true)
+}
+
+func TestRecoveryWithoutAProvenLoss(t *testing.T) {
+	n := newNode(t)
+	_, err := n.planLedger(LossMustBeProven)
+	expectExit(t, "PlanLedger", err, exit.Failure, "nothing is lost")
+
+	warns := func(loss LossEvidence) bool {
+		return slices.Contains(must(n.planLedger(loss)).Ledger.NotBack, unknownLoss)
+	}
+	expect.Equal(t, "a warning for an assumed loss", warns(LossAssumed), true)
+	expect.Equal(t, "a warning for a backup that was kept current", warns(lossAfterBackup), false)
+}
+
+func TestApprovalIsCheckedBeforeAnyChange(t *testing.T) {
+	n := newNode(t)
+	n.loseEntries(3)
+	request := must(n.planLedger(LossMustBeProven)).Request
+	journal := must(os.ReadFile(n.cfg.Ledger.Journal))
+
+	for what, c := range map[string]struct {
+		change func(*Approval)
+		code   int
+		reason string
+	}{
+		"too few votes":   {func(a *Approval) { a.Warrant.Votes = a.Warrant.Votes[:1] }, exit.Auth, "signed approval request.json"},
+		"other officers":  {func(a *Approval) { *a = newOfficers().approve(request) }, exit.Auth, "signed approval request.json"},
+		"a moved vote":    {func(a *Approval) { a.Warrant.Votes[1].Leaf = 7 }, exit.Auth, "vote 7 is at position 1"},
+		"other lost data": {func(a *Approval) { a.Lost = append(a.Lost, ' ') }, exit.Verify, "signed approval request.json"},
+		"a replacement":   {func(a *Approval) { a.Replacement = &requests.WarrantFile{} }, exit.Usage, "with chancery recover"},
+		"another reason": {
+			func(a *Approval) { a.Parameters = bytes.Replace(a.Parameters, []byte("a test"), []byte("a fire"), 1) },
+			exit.Auth, "with other parameters",
+		},
+	} {
+		approval := n.approve(request)
+		c.change(&approval)
+
+		_, err := n.applyLedger(approval)
+		expectExit(t, "an approval with "+what, err, c.code, c.reason)
+		expect.Equal(t, "the journal after "+what, must(os.ReadFile(n.cfg.Ledger.Journal)), journal)
+	}
+}
+
+func TestApprovalIsForOneStateOfTheDatabase(t *testing.T) {
+	n := newNode(t)
+	approval := n.approve(must(n.planLedger(LossAssumed)).Request)
+	n.appendEntries(1)
+
+	_, err := n.applyLedger(approval)
+	expectExit(t, "ApplyLedger", err, exit.Auth, "the database has changed")
+}
+
+func TestApprovalDoesNotCoverASecondLoss(t *testing.T) {
+	n := newNode(t)
+	n.loseEntries(3)
+	older := n.copyDatabase()
+	approval := n.approve(must(n.planLedger(LossMustBeProven)).Request)
+	must(n.applyLedger(approval))
+
+	must(setAsideSQLite(n.database))
+	check(t, os.Rename(older, n.database))
+	_, err := n.applyLedger(approval)
+	expectExit(t, "ApplyLedger", err, exit.Auth, "already used")
+}
+
+func TestOnlyACutListMayOmitLines(t *testing.T) {
+	lines := slices.Repeat([]string{strings.Repeat("x", 1000)}, 20)
+	cut := shortened(lines)
+	expect.Equal(t, "the last line", cut[len(cut)-1], "and 8 "+moreLines)
+
+	expect.Equal(t, "what a cut list omits", len(notIn(cut, []string{"y"})), 0)
+	expect.Equal(t, "what a whole list omits", notIn(lines, []string{lines[0], "y"}), []string{"y"})
+}
