@@ -63,24 +63,3 @@ func (a AuthorityHooks) Set(issuer string, s IssuerSettings) {
 	}
 	is.settingsInForce.Store(&s)
 }
-
-// PrepareSamples returns those samples of a profile that the default issuer would sign.
-func (a AuthorityHooks) PrepareSamples(ctx context.Context, profile string) (out []*Prepared) {
-	prof, err := a.Registry.profileFor(ctx, profile, certprofile.Requests)
-	if err != nil {
-		return nil
-	}
-	is, err := a.Registry.issuerFor(prof, "")
-	if err != nil {
-		return nil
-	}
-
-	samples, _ := prof.Samples()
-	for _, sample := range samples {
-		if p, err := a.decideOn(ctx, prof, is, sample, Request{}); err == nil {
-			out = append(out, p)
-		}
-	}
-
-	return out
-}
