@@ -109,16 +109,12 @@ func orderShow() *cobra.Command {
 			"too. NAME is a name that was ordered. If several orders have that name, they are listed.",
 		Example: "  chancery acme order show www.lab.example\n  chancery acme order show 4bX0yJ1mQ2uF8sT7wZk3dA\n" +
 			"  chancery acme order show https://ca.example/console/acme/problems/4bX0yJ1mQ2uF8sT7wZk3dA",
-		RunE: func(c *cobra.Command, args []string) error {
-			id, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
+		RunE: command.WithName(func(c *cobra.Command, id string) error {
 			if _, problem, ok := strings.Cut(id, "/acme/problems/"); ok {
 				return showRefused(c, &v, problem)
 			}
 			return withOrder(c, &v, id, showOrder)
-		},
+		}),
 	}
 
 	v.Flags(c)
@@ -210,13 +206,9 @@ func orderTest() *cobra.Command {
 			"and the client must create a\nnew one. Retries the challenges already attempted, or all if none was. " +
 			"The client's responses must be in place.",
 		Example: "  chancery acme order test 4bX0yJ1mQ2uF8sT7wZk3dA",
-		RunE: func(c *cobra.Command, args []string) error {
-			id, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
+		RunE: command.WithName(func(c *cobra.Command, id string) error {
 			return withOrder(c, &v, id, testOrder)
-		},
+		}),
 	}
 
 	v.Flags(c)
@@ -314,17 +306,12 @@ func accountShow() *cobra.Command {
 		Use:     "show ACCOUNT|CONTACT",
 		Short:   "Show an account and its refused requests",
 		Example: "  chancery acme account show 4bX0yJ1mQ2uF8sT7wZk3dA",
-		RunE: func(c *cobra.Command, args []string) error {
-			id, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-
+		RunE: command.WithName(func(c *cobra.Command, id string) error {
 			show := func(id string) error {
 				return v.Show(c, acmeapi.ShowAccount.For(id), func(w io.Writer, a acmeapi.AccountDetail) { printAccount(w, &a) })
 			}
 			return client.ByIDOrName(id, show, func() (string, error) { return accountID(c, &v.API, id) })
-		},
+		}),
 	}
 
 	v.Flags(c)
@@ -369,12 +356,7 @@ type ending struct {
 // complete gives a command its flags and its work.
 func (e ending) complete(c *cobra.Command) {
 	var r client.Remote
-	c.RunE = func(c *cobra.Command, args []string) error {
-		word, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
-
+	c.RunE = command.WithName(func(c *cobra.Command, word string) error {
 		end := func(id string) error {
 			if _, err := r.Post(c.Context(), e.op.For(id), api.Empty{}); err != nil {
 				return err
@@ -382,7 +364,7 @@ func (e ending) complete(c *cobra.Command) {
 			return plaintext.Printf(c.OutOrStdout(), "%s: %s\n", id, e.done)
 		}
 		return client.ByIDOrName(word, end, func() (string, error) { return e.idOf(c, &r, word) })
-	}
+	})
 
 	r.Flags(c)
 }
@@ -413,12 +395,7 @@ func eabCreate() *cobra.Command {
 			"(docs/certificates/acme.md). LABEL says whom it is for. To set up a client with the key, see docs/clients/README.md.",
 		Example: "  chancery acme eab create web-team\n  chancery acme eab create ansible --provisioner internal --group servers " +
 			"--reusable --valid-for 720h",
-		RunE: func(c *cobra.Command, args []string) error {
-			label, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-
+		RunE: command.WithName(func(c *cobra.Command, label string) error {
 			return v.Run(c, acmeapi.CreateBinding, acmeapi.BindingRequest{
 				Label:       label,
 				Provisioner: provisioner,
@@ -426,7 +403,7 @@ func eabCreate() *cobra.Command {
 				Reusable:    reusable,
 				Lifetime:    int64(lifetime / time.Second),
 			}, func(w io.Writer, b acmeapi.Binding) { printNewKey(w, &b) })
-		},
+		}),
 	}
 
 	v.Flags(c)
@@ -486,18 +463,13 @@ func eabShow() *cobra.Command {
 	c := &cobra.Command{
 		Use: "show KID|LABEL", Short: "Show an external account key, without its secret", Example: "  chancery acme eab show web-team",
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		word, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
-
+	c.RunE = command.WithName(func(c *cobra.Command, word string) error {
 		b, err := bindings.Only(c, &v.API, word, url.Values{}, func(b acmeapi.Binding) bool { return b.KID == word || b.Label == word })
 		if err != nil {
 			return err
 		}
 		return v.PrintItem(c, b, func(w io.Writer) { printBinding(w, b) })
-	}
+	})
 
 	v.Flags(c)
 	return command.Needs(c, rbac.ReadCertificates)

@@ -65,12 +65,7 @@ func caRequestCommand() *cobra.Command {
 		Short: "Create a CSR for another CA to sign",
 		Example: "  chancery ca csr inner --out inner.csr\n" +
 			"  chancery ca csr release --subject \"O=Corp,CN=Corp Releases\" --out release.csr",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			answer, err := r.Post(c.Context(), hsmapi.CreateCSR.For(name), hsmapi.CSRRequest{Subject: subject})
 			if err != nil {
 				return err
@@ -83,7 +78,7 @@ func caRequestCommand() *cobra.Command {
 			}
 
 			return safefile.Write(out, text, 0o644)
-		},
+		}),
 	}
 
 	r.Flags(c)
@@ -297,32 +292,26 @@ func issuerState(i *api.Issuer) string {
 }
 
 func caListCommand() *cobra.Command {
-	var v client.View
 	c := &cobra.Command{
 		Use:     "list",
 		Short:   "List the CAs that this server signs with",
 		Example: "  chancery ca list",
-		Args:    command.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Show(c, api.ListIssuers, func(w io.Writer, h api.IssuerList) {
-				plaintext.Printf(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT\n")
-				for _, i := range h.Issuers {
-					subject, signedBy := namesOf(&i)
-					plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", i.Name, signedBy,
-						states.Shown(w, issuerState(&i)), cmp.Or(i.ChainEnds, i.NotAfter).Format(time.RFC3339), subject)
-					for _, s := range i.Subordinates {
-						if !s.Renewed || time.Now().Before(s.NotAfter) {
-							plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", s.Name, i.Name,
-								subordinateState(s), s.NotAfter.Format(time.RFC3339), s.Subject)
-						}
-					}
-				}
-			})
-		},
 	}
 
-	v.Flags(c)
-	return command.Needs(c, rbac.ReadCertificates)
+	return client.ListCommand(c, api.ListIssuers, func(w io.Writer, h api.IssuerList) {
+		plaintext.Printf(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT\n")
+		for _, i := range h.Issuers {
+			subject, signedBy := namesOf(&i)
+			plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", i.Name, signedBy,
+				states.Shown(w, issuerState(&i)), cmp.Or(i.ChainEnds, i.NotAfter).Format(time.RFC3339), subject)
+			for _, s := range i.Subordinates {
+				if !s.Renewed || time.Now().Before(s.NotAfter) {
+					plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", s.Name, i.Name,
+						subordinateState(s), s.NotAfter.Format(time.RFC3339), s.Subject)
+				}
+			}
+		}
+	})
 }
 
 func caShowCommand() *cobra.Command {
@@ -332,12 +321,7 @@ func caShowCommand() *cobra.Command {
 		Use:     "show NAME",
 		Short:   "Show a CA and its certificate",
 		Example: "  chancery ca show issuing\n  chancery ca show issuing --json\n  chancery ca show mesh --out mesh.pem",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			reply, err := v.API.GetReply(c.Context(), api.ListIssuers)
 			if err != nil {
 				return err
@@ -364,7 +348,7 @@ func caShowCommand() *cobra.Command {
 			}
 
 			return v.PrintItem(c, all[0], func(w io.Writer) { printSubordinate(w, all) })
-		},
+		}),
 	}
 
 	v.Flags(c)
@@ -456,11 +440,7 @@ func caRevokeCommand() *cobra.Command {
 			"CA must sign a new CRL. If the parent's key is on an offline HSM, the officers must activate that HSM (chancery hsm\n" +
 			"activate).",
 		Example: "  chancery ca revoke issuing --cause cACompromise --reason \"key found in a backup\"",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			if cause == "" {
 				return exit.Errorf(exit.Usage, "--cause is needed, such as cACompromise or cessationOfOperation; see %s --help",
 					c.CommandPath())
@@ -484,7 +464,7 @@ func caRevokeCommand() *cobra.Command {
 			}
 
 			return g.Run(c, admin.RevokeIssuer, p)
-		},
+		}),
 	}
 
 	g.Flags(c)

@@ -45,12 +45,7 @@ func caRotateCommand() *cobra.Command {
 		Example: "  chancery ca rotate issuing --plan\n  chancery ca rotate issuing\n" +
 			"  chancery ca rotate issuing --to issuing-2027 --common-name \"Lab Issuing 2027\"\n" +
 			"  chancery ca rotate issuing --compromised --waves 6 --every 1h",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			h, err := ceremony.FetchHierarchy(c.Context(), &g.API)
 			if err != nil {
 				return err
@@ -101,7 +96,7 @@ func caRotateCommand() *cobra.Command {
 			}
 
 			return requestNextStep(c, &g, h, w, r)
-		},
+		}),
 	}
 
 	g.Flags(c)
@@ -202,12 +197,7 @@ func caDrillCommand() *cobra.Command {
 			"by which rule, and how long it takes. Its hash is recorded in the audit log: chancery-verify PROOF.json FILE verifies\n" +
 			"it. During a real replacement (chancery ca rotate --compromised) the report is the evidence of what was done.",
 		Example: "  chancery ca drill issuing --out drill.json\n  chancery ca drill issuing --reason \"yearly exercise\" --json",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			made, err := v.API.Post(c.Context(), api.RunDrill.For(name), api.DrillRequest{Reason: reason})
 			if err != nil {
 				return err
@@ -229,7 +219,7 @@ func caDrillCommand() *cobra.Command {
 				return err
 			}
 			return v.Print(c, report, func(w io.Writer, d drill.Report) { printDrill(w, &d, made.Entry) })
-		},
+		}),
 	}
 
 	v.Flags(c)

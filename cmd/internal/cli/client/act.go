@@ -13,17 +13,13 @@ import (
 func (r *Remote) ActCommand[In any](op api.Action[In, api.Empty], noun, short string, body func(reason string) In) *cobra.Command {
 	var reason string
 	verb := path.Base(op.Path)
-	c := &cobra.Command{Use: verb + " NAME", Short: short, RunE: func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
+	c := &cobra.Command{Use: verb + " NAME", Short: short, RunE: command.WithName(func(c *cobra.Command, name string) error {
 		if _, err := r.Post(c.Context(), op.For(name), body(reason)); err != nil {
 			return err
 		}
 
 		return plaintext.Printf(c.OutOrStdout(), "%s %s: %s done\n", noun, name, verb)
-	}}
+	})}
 
 	r.Flags(c)
 	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")

@@ -60,3 +60,23 @@ func (v *View) PrintItem(c *cobra.Command, item any, table func(io.Writer)) erro
 	}
 	return v.Print(c, Reply[any]{JSON: text}, func(w io.Writer, _ any) { table(w) })
 }
+
+// ListCommand completes a command that takes no argument and prints the response to a query.
+func ListCommand[Out any](c *cobra.Command, op api.Query[Out], table func(io.Writer, Out)) *cobra.Command {
+	var v View
+	c.Args = command.NoArgs
+	c.RunE = func(c *cobra.Command, _ []string) error { return v.Show(c, op, table) }
+
+	v.Flags(c)
+	return command.Needs(c, op.Permission)
+}
+
+// ShowCommand completes a command that takes the name of a resource and prints the response to a query for it.
+func ShowCommand[Out any](c *cobra.Command, op api.Query[Out], names command.Words, table func(io.Writer, Out)) *cobra.Command {
+	var v View
+	c.RunE = command.WithName(func(c *cobra.Command, name string) error { return v.Show(c, op.For(name), table) })
+
+	v.Flags(c)
+	command.CompleteArg(c, names)
+	return command.Needs(c, op.Permission)
+}

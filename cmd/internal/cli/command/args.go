@@ -21,3 +21,17 @@ func OneFile(c *cobra.Command, args []string) (string, error) {
 	}
 	return args[0], nil
 }
+
+// Run is what a command does.
+type Run = func(c *cobra.Command, args []string) error
+
+// WithName runs a command that takes exactly one NAME.
+func WithName(run func(c *cobra.Command, name string) error) Run {
+	return func(c *cobra.Command, args []string) error {
+		name, err := OneName(c, args)
+		if err != nil {
+			return err
+		}
+		return run(c, name)
+	}
+}

@@ -116,11 +116,7 @@ func revokeCommand() *cobra.Command {
 		Use: "revoke ID|NAME", Short: "Revoke an invitation that is not used yet",
 		Example: "  chancery enrol revoke printer-7.print.example.internal\n  chancery enrol revoke 4f2a9c07d1e35b68",
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		id, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
+	c.RunE = command.WithName(func(c *cobra.Command, id string) error {
 		if devices.IsPassword(id) { // it would be in the server's log
 			return exit.Errorf(exit.Usage, "that is a password; %s enrol invitations lists the IDs", command.Program())
 		}
@@ -132,7 +128,7 @@ func revokeCommand() *cobra.Command {
 			return plaintext.Printf(c.OutOrStdout(), "%s: revoked\n", id)
 		}
 		return client.ByIDOrName(id, revoke, func() (string, error) { return invitationID(c, &r, id) })
-	}
+	})
 
 	r.Flags(c)
 	return command.Needs(c, rbac.IssueCertificates)
@@ -167,32 +163,22 @@ func retireCommand() *cobra.Command {
 }
 
 func listCommand() *cobra.Command {
-	var v client.View
 	c := &cobra.Command{
-		Use: "list", Short: "List the EST and SCEP provisioners, with their URLs", Args: command.NoArgs, Example: "  chancery enrol list",
-	}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return v.Show(c, api.ListDeviceProvisioners, func(w io.Writer, list api.DeviceProvisionerList) {
-			client.Row(w, "PROVISIONER", "PROFILE", "NAMES", "EST URL", "SCEP URL")
-			for _, p := range list.Provisioners {
-				client.Row(w, p.Name, p.Profile, strings.Join(p.Names, ", "), p.ESTURL, p.SCEPURL)
-			}
-		})
+		Use: "list", Short: "List the EST and SCEP provisioners, with their URLs", Example: "  chancery enrol list",
 	}
 
-	v.Flags(c)
-	return command.Needs(c, rbac.ReadPolicies)
+	return client.ListCommand(c, api.ListDeviceProvisioners, func(w io.Writer, list api.DeviceProvisionerList) {
+		client.Row(w, "PROVISIONER", "PROFILE", "NAMES", "EST URL", "SCEP URL")
+		for _, p := range list.Provisioners {
+			client.Row(w, p.Name, p.Profile, strings.Join(p.Names, ", "), p.ESTURL, p.SCEPURL)
+		}
+	})
 }
 
 func showCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{Use: "show NAME", Short: "Show an EST or SCEP provisioner", Example: "  chancery enrol show network"}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
-
+	c.RunE = command.WithName(func(c *cobra.Command, name string) error {
 		list, err := v.API.Get(c.Context(), api.ListDeviceProvisioners)
 		if err != nil {
 			return err
@@ -203,7 +189,7 @@ func showCommand() *cobra.Command {
 			return cmdline.UnknownName(fmt.Errorf("there is no provisioner %s; chancery enrol list shows all", plaintext.Visible(name)))
 		}
 		return v.PrintItem(c, list.Provisioners[at], func(w io.Writer) { printProvisioner(w, list.Provisioners[at]) })
-	}
+	})
 
 	v.Flags(c)
 	command.CompleteArg(c, client.PolicyNames(devices.PolicyKind))

@@ -85,39 +85,28 @@ func sealingListCommand() *cobra.Command {
 }
 
 func sealingShowCommand() *cobra.Command {
-	var v client.View
 	c := &cobra.Command{Use: "show NAME", Short: "Show the versions of a key and who uses them",
 		Example: "  chancery encryption show orders"}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
+
+	return client.ShowCommand(c, kmsapi.ShowKey, sealingNames, func(w io.Writer, k kms.Description) {
+		for _, one := range slices.Backward(k.Versions) {
+			plaintext.Printf(w, "version %d: key %s, %s, since %s\n",
+				one.Number, one.ClusterKey, one.State,
+				one.Created.Format(time.DateOnly))
+			if !one.Destroyable.IsZero() {
+				plaintext.Printf(w, "  can be destroyed from %s\n", one.Destroyable.Format(time.RFC3339))
+			}
+
+			for _, u := range one.Usage {
+				plaintext.Printf(w, "  %s\t%d\t%s\tlast at %s\n",
+					actionWord(u.Action), u.Count, cmdline.Requester(w, u.Requester), u.Last.Format(time.RFC3339))
+			}
 		}
 
-		return v.Show(c, kmsapi.ShowKey.For(name), func(w io.Writer, k kms.Description) {
-			for _, one := range slices.Backward(k.Versions) {
-				plaintext.Printf(w, "version %d: key %s, %s, since %s\n",
-					one.Number, one.ClusterKey, one.State,
-					one.Created.Format(time.DateOnly))
-				if !one.Destroyable.IsZero() {
-					plaintext.Printf(w, "  can be destroyed from %s\n", one.Destroyable.Format(time.RFC3339))
-				}
-
-				for _, u := range one.Usage {
-					plaintext.Printf(w, "  %s\t%d\t%s\tlast at %s\n",
-						actionWord(u.Action), u.Count, cmdline.Requester(w, u.Requester), u.Last.Format(time.RFC3339))
-				}
-			}
-
-			if k.PublicKey != nil {
-				plaintext.Printf(w, "%s", plaintext.Verbatim(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.PublicKey})))
-			}
-		})
-	}
-
-	v.Flags(c)
-	command.CompleteArg(c, sealingNames)
-	return command.Needs(c, rbac.ReadKeys)
+		if k.PublicKey != nil {
+			plaintext.Printf(w, "%s", plaintext.Verbatim(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.PublicKey})))
+		}
+	})
 }
 
 // actionWord returns the word that people see for a recorded action.

@@ -96,11 +96,7 @@ func tenantShowCommand() *cobra.Command {
 
 	c := &cobra.Command{Use: "show NAME|ID", Short: "Show a tenant key, its versions and who used it",
 		Example: "  chancery encryption tenant show tenant-42 --period last-month"}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
+	c.RunE = command.WithName(func(c *cobra.Command, name string) error {
 		if asCSV && v.JSON {
 			return exit.Errorf(exit.Usage, "give --csv or --json, not both")
 		}
@@ -115,7 +111,7 @@ func tenantShowCommand() *cobra.Command {
 		}
 
 		return key.WriteUses(c.OutOrStdout(), k.Uses)
-	}
+	})
 
 	v.Flags(c)
 	c.Flags().StringVar(&period, "period", "", "the period to show uses for: today, 90d, last-month, 2026-Q4 or all; default 30d")

@@ -34,16 +34,12 @@ func hsmBackupCommand() *cobra.Command {
 			"Without --designate, the command asks the officers to wrap the keys that are not backed up yet (exit code 5 while they\n" +
 			"decide). If all keys are backed up, it writes the manifest and its proof to --out. Only that backup HSM can use these\n" +
 			"two files, so copy them to its site.",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			if b.designate && b.remove || (b.designate || b.remove) && (b.verify || c.Flags().Changed("out")) {
 				return exit.Errorf(exit.Usage, "--designate and --remove cannot be combined with other flags")
 			}
 			return b.run(c, &g, name)
-		},
+		}),
 	}
 
 	g.Flags(c)

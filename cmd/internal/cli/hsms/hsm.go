@@ -74,66 +74,49 @@ func whyState(m *hsmapi.Member) string {
 var states = cmdline.States{string(hsmstore.Inactive): "offline", string(hsmstore.Absent): "not configured on this node"}
 
 func hsmListCommand() *cobra.Command {
-	var v client.View
 	c := &cobra.Command{
 		Use:     "list",
 		Short:   "List the HSMs and their states",
 		Example: "  chancery hsm list",
-		Args:    command.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Show(c, hsmapi.ListHSMs, func(w io.Writer, list hsmapi.MemberList) {
-				plaintext.Printf(w, "NAME\tSTATE\tSESSIONS\tIN FLIGHT\tSIGNATURES\tKEYS\tSINCE\tWHY\n")
-				for _, m := range list.Members {
-					plaintext.Printf(w, "%s\t%s\t%d\t%d\t%d\t%d of %d\t%s\t%s\n",
-						m.Name, states.Shown(w, string(m.State)), m.Sessions,
-						m.InFlight, m.Signatures, m.Ready, m.Keys, m.Since.Format(time.RFC3339), whyState(&m))
-				}
-			})
-		},
 	}
 
-	v.Flags(c)
-	return command.Needs(c, rbac.ReadHSM)
+	return client.ListCommand(c, hsmapi.ListHSMs, func(w io.Writer, list hsmapi.MemberList) {
+		plaintext.Printf(w, "NAME\tSTATE\tSESSIONS\tIN FLIGHT\tSIGNATURES\tKEYS\tSINCE\tWHY\n")
+		for _, m := range list.Members {
+			plaintext.Printf(w, "%s\t%s\t%d\t%d\t%d\t%d of %d\t%s\t%s\n",
+				m.Name, states.Shown(w, string(m.State)), m.Sessions,
+				m.InFlight, m.Signatures, m.Ready, m.Keys, m.Since.Format(time.RFC3339), whyState(&m))
+		}
+	})
 }
 
 func hsmInfoCommand() *cobra.Command {
-	var v client.View
 	c := &cobra.Command{
 		Use:     "show NAME",
 		Aliases: []string{"info"},
 		Short:   "Show an HSM's token, worker and keys",
 		Example: "  chancery hsm show alpha",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-
-			return v.Show(c, hsmapi.ShowHSM.For(name), func(w io.Writer, m hsmapi.Member) {
-				for _, line := range [][2]string{
-					{"name", m.Name}, {"state", states.Shown(w, string(m.State))}, {"since", m.Since.Format(time.RFC3339)},
-					{"why", whyState(&m)}, {"token", m.Label}, {"serial number", m.Serial},
-					{"replication", string(m.Replication)}, {"role", cmp.Or(string(m.Role), "keys of all purposes")},
-					{"sessions", fmt.Sprint(m.Sessions)}, {"worker starts", fmt.Sprint(m.Starts)}, {"signatures", fmt.Sprint(m.Signatures)},
-					{"keys", fmt.Sprintf("%d held, %d ready", m.Keys, m.Ready)}, {"not usable", strings.Join(m.Bad, "; ")},
-				} {
-					plaintext.Printf(w, "%s\t%s\n", line[0], line[1])
-				}
-
-				if m.Replacement != "" {
-					plaintext.Printf(w, "replaced by\t%s\n", m.Replacement)
-				}
-
-				for _, l := range m.Profile.Lines() {
-					plaintext.Printf(w, "profile: %s\t%s\n", l.Name, l.Value)
-				}
-			})
-		},
 	}
 
-	v.Flags(c)
-	command.CompleteArg(c, client.MemberNames())
-	return command.Needs(c, rbac.ReadHSM)
+	return client.ShowCommand(c, hsmapi.ShowHSM, client.MemberNames(), func(w io.Writer, m hsmapi.Member) {
+		for _, line := range [][2]string{
+			{"name", m.Name}, {"state", states.Shown(w, string(m.State))}, {"since", m.Since.Format(time.RFC3339)},
+			{"why", whyState(&m)}, {"token", m.Label}, {"serial number", m.Serial},
+			{"replication", string(m.Replication)}, {"role", cmp.Or(string(m.Role), "keys of all purposes")},
+			{"sessions", fmt.Sprint(m.Sessions)}, {"worker starts", fmt.Sprint(m.Starts)}, {"signatures", fmt.Sprint(m.Signatures)},
+			{"keys", fmt.Sprintf("%d held, %d ready", m.Keys, m.Ready)}, {"not usable", strings.Join(m.Bad, "; ")},
+		} {
+			plaintext.Printf(w, "%s\t%s\n", line[0], line[1])
+		}
+
+		if m.Replacement != "" {
+			plaintext.Printf(w, "replaced by\t%s\n", m.Replacement)
+		}
+
+		for _, l := range m.Profile.Lines() {
+			plaintext.Printf(w, "profile: %s\t%s\n", l.Name, l.Value)
+		}
+	})
 }
 
 func hsmAddCommand() *cobra.Command {
@@ -144,12 +127,7 @@ func hsmAddCommand() *cobra.Command {
 		Long: "Add the HSM to hsm.members in the configuration file first; no restart is needed. The server inspects\n" +
 			"its token, and its serial number is part of what the officers sign. When enough officers have approved, the HSM\n" +
 			"joins while the others keep signing.",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			p, err := g.API.Get(c.Context(), hsmapi.ShowCandidate.For(name))
 			if err != nil {
 				return err
@@ -158,7 +136,7 @@ func hsmAddCommand() *cobra.Command {
 				plaintext.Visible(p.Serial), plaintext.Visible(p.Manufacturer), plaintext.Visible(p.Model),
 				plaintext.Visible(p.Firmware), plaintext.Visible(p.Label))
 			return g.Run(c, admin.AddMember, p)
-		},
+		}),
 	}
 
 	g.Flags(c)
@@ -172,17 +150,13 @@ func hsmRemoveCommand() *cobra.Command {
 		Use:     "remove NAME",
 		Short:   "Ask the officers to remove a drained or fenced HSM permanently",
 		Example: "  chancery hsm remove beta --reason \"returned to the vendor\"",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			m, err := g.API.Get(c.Context(), hsmapi.ShowHSM.For(name))
 			if err != nil {
 				return err
 			}
 			return g.Run(c, admin.RemoveMember, admin.RemoveParameters{Name: name, Serial: m.Serial})
-		},
+		}),
 	}
 
 	g.Flags(c)
@@ -241,13 +215,9 @@ func hsmSplitCommand() *cobra.Command {
 		Example: "  chancery hsm split-so-pin alpha --threshold 2",
 		Long: "The ceremony generates a new SO PIN that nobody sees and splits it among the officers. Afterwards write\n" +
 			"so_pin: \"shares:\" for the HSM and remove its SO PIN file.",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			return g.Run(c, admin.SplitSOPIN, admin.SplitParameters{Member: name, Threshold: threshold})
-		},
+		}),
 	}
 
 	g.Flags(c)
@@ -258,24 +228,18 @@ func hsmSplitCommand() *cobra.Command {
 }
 
 func hsmCeremoniesCommand() *cobra.Command {
-	var v client.View
 	c := &cobra.Command{
 		Use:     "ceremonies",
 		Short:   "List ceremonies that are waiting for SO PIN shares or for action at the device",
 		Example: "  chancery hsm ceremonies",
-		Args:    command.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Show(c, hsmapi.ListCeremonies, func(w io.Writer, list hsmapi.Ceremonies) {
-				plaintext.Printf(w, "HSM\tUNTIL\tWAITS FOR\n")
-				for _, one := range list.Ceremonies {
-					plaintext.Printf(w, "%s\t%s\t%s\n", one.Member, one.Expires, client.WaitsFor(one))
-				}
-			})
-		},
 	}
 
-	v.Flags(c)
-	return command.Needs(c, rbac.ReadHSM)
+	return client.ListCommand(c, hsmapi.ListCeremonies, func(w io.Writer, list hsmapi.Ceremonies) {
+		plaintext.Printf(w, "HSM\tUNTIL\tWAITS FOR\n")
+		for _, one := range list.Ceremonies {
+			plaintext.Printf(w, "%s\t%s\t%s\n", one.Member, one.Expires, client.WaitsFor(one))
+		}
+	})
 }
 
 func hsmShareCommand() *cobra.Command {
@@ -290,12 +254,7 @@ func hsmShareCommand() *cobra.Command {
 		Long: "Decrypts the share on this machine with the officer's key, encrypts it for the ceremony, and sends it. The server\n" +
 			"never has the officer's key. chancery hsm ceremonies shows what is waiting for the share, for how long and why.\n" +
 			"With --signer, the share goes only to a key that the signer has endorsed for this HSM, this PIN and this duration.",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			approve.FindKey(&r, &officer, &key)
 			if officer == "" || key == "" {
 				return exit.Errorf(exit.Usage, "give --officer NAME and --officer-key FILE")
@@ -345,7 +304,7 @@ func hsmShareCommand() *cobra.Command {
 
 			err = plaintext.Printf(c.OutOrStdout(), "share of officer %s given to %d ceremonies of HSM %s\n", officer, given, name)
 			return errors.Join(err, signers.Done(c.ErrOrStderr()))
-		},
+		}),
 	}
 
 	r.Flags(c)
@@ -419,11 +378,7 @@ func hsmActivateCommand() *cobra.Command {
 			"the time is up, until chancery hsm deactivate, or until the server stops. CRLs that are due are signed automatically.",
 		Example: "  chancery hsm activate vault --for 30m --reason \"new issuing CA\"\n" +
 			"  chancery hsm share vault --officer ada --officer-key ada.pem",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			if lasts < time.Minute || lasts > hsmstore.MaxActivation {
 				return exit.Errorf(exit.Usage, "--for %v: must be 1m to %v", lasts, hsmstore.MaxActivation)
 			}
@@ -442,7 +397,7 @@ func hsmActivateCommand() *cobra.Command {
 			}
 
 			return plaintext.Printf(c.OutOrStdout(), "member %s is active until %s\n", m.Name, m.Until.Format(time.RFC3339))
-		},
+		}),
 	}
 
 	r.Flags(c)

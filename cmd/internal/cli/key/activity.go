@@ -32,11 +32,7 @@ func keyActivityCommand() *cobra.Command {
 			"  chancery key activity issuing --from 2026-01-01 --to 2026-03-31 --csv > q1.csv",
 	}
 
-	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
+	c.RunE = command.WithName(func(c *cobra.Command, name string) error {
 		if asCSV && v.JSON {
 			return exit.Errorf(exit.Usage, "give --csv or --json, not both")
 		}
@@ -68,7 +64,7 @@ func keyActivityCommand() *cobra.Command {
 		}
 
 		return err
-	}
+	})
 
 	v.Flags(c)
 	f := c.Flags()

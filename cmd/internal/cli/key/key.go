@@ -208,29 +208,23 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 }
 
 func keyListCommand() *cobra.Command {
-	var v client.View
 	c := &cobra.Command{
 		Use:     "list",
 		Short:   "List the keys",
 		Long:    "Each key has one row, which shows its current version. --json lists every version.",
 		Example: "  chancery key list",
-		Args:    command.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Show(c, hsmapi.ListKeys, func(w io.Writer, list hsmapi.KeyList) {
-				var current []hsmapi.Key
-				for _, k := range list.Keys {
-					if k.Of.Version == k.Of.Current {
-						k.Name = cmp.Or(k.Of.Key, k.Name)
-						current = append(current, k)
-					}
-				}
-				printKeys(w, current)
-			})
-		},
 	}
 
-	v.Flags(c)
-	return command.Needs(c, rbac.ReadKeys)
+	return client.ListCommand(c, hsmapi.ListKeys, func(w io.Writer, list hsmapi.KeyList) {
+		var current []hsmapi.Key
+		for _, k := range list.Keys {
+			if k.Of.Version == k.Of.Current {
+				k.Name = cmp.Or(k.Of.Key, k.Name)
+				current = append(current, k)
+			}
+		}
+		printKeys(w, current)
+	})
 }
 
 var states = cmdline.States{string(hsmstore.KeyUnproved): "not yet verified", "needs-backup": "needs a backup"}
@@ -419,13 +413,9 @@ func keyRepairCommand() *cobra.Command {
 		Use:     "repair NAME --hsm HSM",
 		Short:   "Ask the officers to copy a key again to an HSM that lost it",
 		Example: "  chancery key repair release --hsm beta",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			return g.Run(c, admin.RepairKey, admin.RepairParameters{Name: name, Member: member})
-		},
+		}),
 	}
 
 	g.Flags(c)
@@ -448,12 +438,7 @@ func keyAdoptCommand() *cobra.Command {
 		Long: "Start with --dry-run, which shows the key and where it is weaker than a key generated here. " +
 			"Each weakness must be accepted\nby name (--accept DECRYPT=true) and is part of what the officers sign. " +
 			"Attributes that would expose the key are\nnever accepted.",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			reply, err := g.API.PostReply(c.Context(), hsmapi.InspectKey,
 				hsmapi.InspectRequest{Member: p.Member, CKAID: p.CKAID, Label: p.Label})
 			if err != nil {
@@ -476,7 +461,7 @@ func keyAdoptCommand() *cobra.Command {
 			hash := sha256.Sum256(reply.Value.Object.SPKI)
 			p.Name, p.SPKI = name, hex.EncodeToString(hash[:])
 			return g.Run(c, admin.AdoptKey, p)
-		},
+		}),
 	}
 
 	g.Flags(c)

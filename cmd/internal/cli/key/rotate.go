@@ -236,32 +236,21 @@ func encryptionPolicy(ctx context.Context, r *client.Remote, k keys.Key) ([]byte
 }
 
 func keyVersionsCommand() *cobra.Command {
-	var v client.View
 	c := &cobra.Command{
 		Use: "versions NAME", Short: "List the versions of a key, with its schedule", Example: "  chancery key versions orders",
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
+
+	return client.ShowCommand(c, opsapi.ListKeyVersions, client.KeyNames(nil), func(w io.Writer, k keys.Key) {
+		plaintext.Printf(w, "NAME\tVERSION\tSTATE\tSTARTS\tSPKI SHA-256\n")
+		for _, one := range k.Versions {
+			starts := "-"
+			if !one.Starts.IsZero() {
+				starts = one.Starts.Format(time.DateOnly)
+			}
+			plaintext.Printf(w, "%s\t%d\t%s\t%s\t%.16s\n", one.ClusterKey, one.Number,
+				states.Shown(w, string(one.State)), starts, one.SPKI)
 		}
 
-		return v.Show(c, opsapi.ListKeyVersions.For(name), func(w io.Writer, k keys.Key) {
-			plaintext.Printf(w, "NAME\tVERSION\tSTATE\tSTARTS\tSPKI SHA-256\n")
-			for _, one := range k.Versions {
-				starts := "-"
-				if !one.Starts.IsZero() {
-					starts = one.Starts.Format(time.DateOnly)
-				}
-				plaintext.Printf(w, "%s\t%d\t%s\t%s\t%.16s\n", one.ClusterKey, one.Number,
-					states.Shown(w, string(one.State)), starts, one.SPKI)
-			}
-
-			printOutlook(w, k)
-		})
-	}
-
-	v.Flags(c)
-	command.CompleteArg(c, client.KeyNames(nil))
-	return command.Needs(c, rbac.ReadKeys)
+		printOutlook(w, k)
+	})
 }

@@ -110,12 +110,7 @@ func rolesOf(o quorum.Officer) string {
 func officerShow() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{Use: "show NAME", Short: "Show a user's roles, keys and groups", Example: "  chancery people show ada"}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
-
+	c.RunE = command.WithName(func(c *cobra.Command, name string) error {
 		list, err := v.API.Get(c.Context(), adminapi.ListOfficers)
 		if err != nil {
 			return err
@@ -127,7 +122,7 @@ func officerShow() *cobra.Command {
 
 		person := list.Roster.Officers[at]
 		return v.PrintItem(c, person, func(w io.Writer) { printPerson(w, list.Roster, person) })
-	}
+	})
 
 	v.Flags(c)
 	command.CompleteArg(c, peopleNames)

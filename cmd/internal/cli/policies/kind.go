@@ -38,12 +38,7 @@ func (k Kind) InForce(ctx context.Context, r *client.Remote) ([]adminapi.Policy,
 // Show makes c the command that prints a policy in force as JSON.
 func (k Kind) Show(c *cobra.Command) *cobra.Command {
 	var r client.Remote
-	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
-
+	c.RunE = command.WithName(func(c *cobra.Command, name string) error {
 		inForce, err := k.InForce(c.Context(), &r)
 		if err != nil {
 			return err
@@ -55,7 +50,7 @@ func (k Kind) Show(c *cobra.Command) *cobra.Command {
 				fmt.Errorf("there is no %s %s; %s list shows all", k.Noun, plaintext.Visible(name), c.Parent().CommandPath()))
 		}
 		return command.PrintJSON(c.OutOrStdout(), inForce[at].Document)
-	}
+	})
 
 	r.Flags(c)
 	command.CompleteArg(c, client.PolicyNames(k.Name))
@@ -65,13 +60,9 @@ func (k Kind) Show(c *cobra.Command) *cobra.Command {
 // Retire makes c the command that asks the officers to deactivate a policy.
 func (k Kind) Retire(c *cobra.Command) *cobra.Command {
 	var g approve.Request
-	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
+	c.RunE = command.WithName(func(c *cobra.Command, name string) error {
 		return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: k.Name, Name: name}}})
-	}
+	})
 
 	g.Flags(c)
 	command.CompleteArg(c, client.PolicyNames(k.Name))

@@ -40,24 +40,19 @@ func storedKind(shown string) string {
 }
 
 func policyListCommand() *cobra.Command {
-	var v client.View
 	c := &cobra.Command{Use: "list", Short: "List the policies in force", Example: "  chancery policy list", Args: command.NoArgs}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return v.Show(c, adminapi.ListPolicies, func(w io.Writer, list adminapi.PolicyList) {
-			plaintext.Printf(w, "NAME\tKIND\tVERSION\tAUTHOR\n")
-			for _, p := range list.Policies {
-				p.Kind = shownKind(p.Kind)
-				version := "built in"
-				if p.Version > 0 {
-					version = strconv.FormatUint(p.Version, 10)
-				}
-				plaintext.Printf(w, "%s\t%s\t%s\t%s\n", p.Name, p.Kind, version, cmdline.Requester(w, p.Author))
-			}
-		})
-	}
 
-	v.Flags(c)
-	return command.Needs(c, rbac.ReadPolicies)
+	return client.ListCommand(c, adminapi.ListPolicies, func(w io.Writer, list adminapi.PolicyList) {
+		plaintext.Printf(w, "NAME\tKIND\tVERSION\tAUTHOR\n")
+		for _, p := range list.Policies {
+			p.Kind = shownKind(p.Kind)
+			version := "built in"
+			if p.Version > 0 {
+				version = strconv.FormatUint(p.Version, 10)
+			}
+			plaintext.Printf(w, "%s\t%s\t%s\t%s\n", p.Name, p.Kind, version, cmdline.Requester(w, p.Author))
+		}
+	})
 }
 
 func policyShowCommand() *cobra.Command {

@@ -53,42 +53,36 @@ func Command() *cobra.Command {
 }
 
 func profileListCommand() *cobra.Command {
-	var v client.View
 	c := &cobra.Command{
 		Use:     "list",
 		Short:   "List the active profiles",
 		Example: "  chancery profile list",
-		Args:    command.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Show(c, adminapi.ListPolicies, func(w io.Writer, list adminapi.PolicyList) {
-				plaintext.Printf(w, "NAME\tVERSION\tVALIDITY\tKEYS\tDESCRIPTION\n")
-				for _, p := range list.Policies {
-					if p.Kind != ca.ProfilePolicy {
-						continue
-					}
-
-					var s certprofile.Spec
-					if err := json.Unmarshal(p.Document, &s); err != nil {
-						continue // from a newer version
-					}
-
-					var keys []string
-					for _, k := range s.Keys {
-						keys = append(keys, string(k))
-					}
-
-					version := "built in"
-					if p.Version > 0 {
-						version = fmt.Sprint(p.Version)
-					}
-					plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", p.Name, version, s.Validity, strings.Join(keys, ", "), s.Description)
-				}
-			})
-		},
 	}
 
-	v.Flags(c)
-	return command.Needs(c, rbac.ReadPolicies)
+	return client.ListCommand(c, adminapi.ListPolicies, func(w io.Writer, list adminapi.PolicyList) {
+		plaintext.Printf(w, "NAME\tVERSION\tVALIDITY\tKEYS\tDESCRIPTION\n")
+		for _, p := range list.Policies {
+			if p.Kind != ca.ProfilePolicy {
+				continue
+			}
+
+			var s certprofile.Spec
+			if err := json.Unmarshal(p.Document, &s); err != nil {
+				continue // from a newer version
+			}
+
+			var keys []string
+			for _, k := range s.Keys {
+				keys = append(keys, string(k))
+			}
+
+			version := "built in"
+			if p.Version > 0 {
+				version = fmt.Sprint(p.Version)
+			}
+			plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", p.Name, version, s.Validity, strings.Join(keys, ", "), s.Description)
+		}
+	})
 }
 
 // fetchPolicy gets a version of a policy; 0: the one in force, or the newest.
@@ -116,17 +110,13 @@ func profileShowCommand() *cobra.Command {
 	var version uint64
 	c := &cobra.Command{Use: "show NAME", Short: "Print a profile as JSON",
 		Example: "  chancery profile show tls-server > web.json",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			p, err := fetchPolicy(c, &r, ca.ProfilePolicy, name, version)
 			if err != nil {
 				return err
 			}
 			return command.PrintJSON(c.OutOrStdout(), p.Document)
-		}}
+		})}
 
 	r.Flags(c)
 	c.Flags().Uint64Var(&version, "version", 0, "an older version or a draft; default: the one in force")
@@ -166,11 +156,7 @@ func profileDraftCommand() *cobra.Command {
 		Use:     "draft NAME --file FILE",
 		Short:   "Save a draft on the server without activating it",
 		Example: "  chancery profile draft web --file web.json",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			doc, err := ReadFile(name, file)
 			if err != nil {
 				return err
@@ -182,7 +168,7 @@ func profileDraftCommand() *cobra.Command {
 			}
 
 			return plaintext.Printf(c.OutOrStdout(), "profile %s version %d is %s\n", p.Name, p.Version, p.State)
-		},
+		}),
 	}
 
 	r.Flags(c)
@@ -198,11 +184,7 @@ func profilePreviewCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "preview NAME --csr FILE", Short: "Preview the certificate for a CSR; nothing is signed or stored",
 		Example: "  chancery profile preview web --file web.json --csr request.pem",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			if csrFile == "" {
 				return exit.Errorf(exit.Usage, "--csr is missing: give the file with the request to preview")
 			}
@@ -232,7 +214,7 @@ func profilePreviewCommand() *cobra.Command {
 			p := reply.Value
 
 			return showCertificate(c, p)
-		},
+		}),
 	}
 
 	r.Flags(c)
@@ -299,14 +281,10 @@ func profileActivateCommand() *cobra.Command {
 		Use: "activate NAME", Short: "Ask the officers to activate a profile",
 		Example: "  chancery profile activate web --file web.json --wait",
 		Long:    "The officers sign the exact text of the profile. Existing certificates are not affected.",
-		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
-			if err != nil {
-				return err
-			}
-
+		RunE: command.WithName(func(c *cobra.Command, name string) error {
 			var doc jsontext.Value
 			if file != "" {
+				var err error
 				if doc, err = ReadFile(name, file); err != nil {
 					return err
 				}
@@ -327,7 +305,7 @@ func profileActivateCommand() *cobra.Command {
 
 			return g.Run(c, admin.ChangePolicy,
 				policy.Parameters{Changes: []policy.Change{{Kind: ca.ProfilePolicy, Name: name, Document: doc}}})
-		},
+		}),
 	}
 
 	g.Flags(c)

@@ -201,18 +201,13 @@ func machineList() *cobra.Command {
 func machineShow() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{Use: "show NAME|ID", Short: "Show a service account", Example: "  chancery service-account show shop"}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		word, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
-
+	c.RunE = command.WithName(func(c *cobra.Command, word string) error {
 		m, err := findAccount(c.Context(), &v.API, word)
 		if err != nil {
 			return err
 		}
 		return v.PrintItem(c, m, func(w io.Writer) { printAccount(w, m) })
-	}
+	})
 
 	v.Flags(c)
 	command.CompleteArg(c, accountNames)

@@ -171,13 +171,8 @@ func showCommand() *cobra.Command {
 		Long:    "If several certificates that have not expired are for the principal, they are listed. chancery ssh roles shows the CAs.",
 		Example: "  chancery ssh show web1.example.internal\n  chancery ssh show 7342980114563029541",
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		word, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
-
-		_, err = sshca.ParseSerial(word)
+	c.RunE = command.WithName(func(c *cobra.Command, word string) error {
+		_, err := sshca.ParseSerial(word)
 		isSerial := err == nil
 		query := url.Values{"q": {word}, "expired": {strconv.FormatBool(isSerial)}}
 		listing := client.Listing[sshapi.Certificate]{
@@ -191,7 +186,7 @@ func showCommand() *cobra.Command {
 			return err
 		}
 		return v.PrintItem(c, found, func(w io.Writer) { printCertificate(w, found) })
-	}
+	})
 
 	v.Flags(c)
 	return command.Needs(c, rbac.ReadCertificates)

@@ -46,29 +46,24 @@ func policyOf(kind, name string, builtIn bool) string {
 }
 
 func listCommand() *cobra.Command {
-	var v client.View
 	c := &cobra.Command{
-		Use: "list", Short: "List the logins of programs and the mounts of Vault's API", Args: command.NoArgs,
+		Use: "list", Short: "List the logins of programs and the mounts of Vault's API",
 		Example: "  chancery workload list",
 	}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return v.Show(c, adminapi.ListAuth, func(w io.Writer, all adminapi.Auth) {
-			client.Row(w, "PATH", "TYPE", "POLICY", "ROLES", "ISSUER")
-			for _, l := range all.Logins {
-				client.Row(w, "auth/"+l.Path, string(l.Method), policyOf("login", l.Name, l.BuiltIn), strings.Join(l.Roles, ", "), l.Issuer)
-			}
 
-			for _, m := range all.Mounts {
-				if m.Intermediate {
-					m.Roles = append(m.Roles, "(intermediate)")
-				}
-				client.Row(w, m.Path, m.Type, policyOf("mount", m.Name, m.BuiltIn), strings.Join(m.Roles, ", "), m.Issuer)
-			}
-		})
-	}
+	return client.ListCommand(c, adminapi.ListAuth, func(w io.Writer, all adminapi.Auth) {
+		client.Row(w, "PATH", "TYPE", "POLICY", "ROLES", "ISSUER")
+		for _, l := range all.Logins {
+			client.Row(w, "auth/"+l.Path, string(l.Method), policyOf("login", l.Name, l.BuiltIn), strings.Join(l.Roles, ", "), l.Issuer)
+		}
 
-	v.Flags(c)
-	return command.Needs(c, rbac.ReadPolicies)
+		for _, m := range all.Mounts {
+			if m.Intermediate {
+				m.Roles = append(m.Roles, "(intermediate)")
+			}
+			client.Row(w, m.Path, m.Type, policyOf("mount", m.Name, m.BuiltIn), strings.Join(m.Roles, ", "), m.Issuer)
+		}
+	})
 }
 
 func showCommand() *cobra.Command {
