@@ -1,0 +1,183 @@
+package ra_test
+
+import (
+	"errors"
+	"reflect"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/api/rbac"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/revocation"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
+	"chancery/ops/ra"
+	"chancery/test/kit/expect"
+)
+
+var (
+	superseded = ra.Revocation{Reason: ca.Superseded}
+	wholeKey   = ra.Revocation{Reason: ca.KeyCompromise, SameKey: true}
+)
+
+func TestUnreadableCertificateSeemsNotToExist(t *testing.T) {
+	f := newFixture()
+	serial := f.add("other", false).Serial
+
+	_, err := f.Find(t.Context(), limited.Principal, serial)
+	wantRefusal(t, err, refusal.NotFound)
+
+	_, err = f.FindToRevoke(t.Context(), reader.Principal, serial)
+	wantForbidden(t, err, rbac.RevokeCertificates)
+}
+
+func TestRevocationRecordsTheCaller(t *testing.T) {
+	f := newFixture()
+	cert := f.add("issuing", false)
+	must(f.Revoke(t.Context(), officer, cert, superseded))
+
+	want := revocation.Request{Issuer: "issuing", Serial: cert.Serial, Reason: ca.Superseded, Requester: "officer:dan", Client: "192.0.2.7"}
+	if !reflect.DeepEqual(f.revoked, []revocation.Request{want}) {
+		t.Errorf("revoked %+v, want %+v", f.revoked, want)
+	}
+}
+
+func TestRoleMustCoverTheCertificate(t *testing.T) {
+	f := newFixture()
+	cert := f.add("other", false)
+
+	_, err := f.Revoke(t.Context(), reader, cert, superseded)
+	wantForbidden(t, err, rbac.RevokeCertificates)
+	wantForbidden(t, f.Release(t.Context(), reader, cert), rbac.RevokeCertificates)
+	_, err = f.FindByFile(t.Context(), reader.Principal, string(certfile.PEM(cert.DER)))
+	wantForbidden(t, err, rbac.RevokeCertificates)
+
+	expect.Equal(t, "changes", len(f.revoked)+len(f.released), 0)
+}
+
+func TestOnlyOfficersRevokeACA(t *testing.T) {
+	f := newFixture()
+	cert := f.add("issuing", true)
+	_, err := f.Revoke(t.Context(), caller(admin.ByAdminToken), cert, superseded)
+	wantRefusal(t, err, refusal.NeedsApproval)
+
+	cert.Profile = ca.BriefCAProfile
+	cert.Requester = "machine:mesh"
+	if err := ra.MayRevoke(limited.Principal, cert); err != nil {
+		t.Errorf("MayRevoke(short-lived CA) = %v, want nil", err)
+	}
+}
+
+func TestSerialAloneCannotBeRevoked(t *testing.T) {
+	wantRefusal(t, ra.MayRevoke(limited.Principal, &ca.Certificate{Serial: "01", Issuer: "issuing"}), refusal.NotFound)
+}
+
+func TestAmbiguousSerialNeedsTheMatchingCertificate(t *testing.T) {
+	f := newFixture()
+	cert := f.add("issuing", false)
+	cert.Namesakes = []string{"other"}
+	another := f.add("issuing", false)
+
+	_, err := f.FindToRevoke(t.Context(), limited.Principal, cert.Serial)
+	wantRefusal(t, err, refusal.BadSerial)
+	_, _, err = f.Identify(t.Context(), limited.Principal, cert.Serial, "")
+	wantRefusal(t, err, refusal.BadSerial)
+	_, _, err = f.Identify(t.Context(), limited.Principal, cert.Serial, string(certfile.PEM(another.DER)))
+	wantRefusal(t, err, refusal.Invalid)
+
+	found, byFile, err := f.Identify(t.Context(), limited.Principal, cert.Serial, string(certfile.PEM(cert.DER)))
+	if found != cert || !byFile || err != nil {
+		t.Errorf("Identify(with the certificate) = %v, %t, %v; want it found by its file", found, byFile, err)
+	}
+}
+
+func TestOnlyACompromiseExtendsToTheKey(t *testing.T) {
+	for why, extends := range map[ra.Revocation]bool{
+		{Reason: ca.KeyCompromise}:                    false,
+		{Reason: ca.Superseded, SameKey: true}:        false,
+		{Reason: ca.KeyCompromise, SameKey: true}:     true,
+		{Reason: ca.KeyCompromise, Since: time.Now()}: true,
+	} {
+		f := newFixture()
+		must(f.Revoke(t.Context(), limited, f.add("issuing", false), why))
+		if got := f.revoked[0].Others != nil; got != extends {
+			t.Errorf("%+v extends to the key: %t, want %t", why, got, extends)
+		}
+	}
+}
+
+func TestSameKeyReachesOnlyWhatTheCallerMayRevoke(t *testing.T) {
+	f := newFixture()
+	cert := f.add("issuing", false)
+	own := f.twin(cert, "issuing")
+	foreign := f.twin(cert, "other")
+
+	revoked := must(f.Revoke(t.Context(), limited, cert, wholeKey))
+	expect.Equal(t, "the check of the caller's own twin", f.revoked[0].Others(own), nil)
+	wantRefusal(t, f.revoked[0].Others(foreign), refusal.NotFound)
+	expect.Equal(t, "certificates that are reported as valid", len(revoked.StillValid), 1)
+
+	expect.Equal(t, "twins that a reader may revoke", len(must(f.RevocableWithKey(t.Context(), reader.Principal, cert))), 1)
+}
+
+func TestRepeatedRevocationSucceeds(t *testing.T) {
+	f := newFixture()
+	f.revokeErr = refusal.New(refusal.AlreadyRevoked, "serial", "already")
+	expect.Equal(t, "Already", must(f.Revoke(t.Context(), limited, f.add("issuing", false), superseded)).Already, true)
+}
+
+func TestInterruptedRevocationNamesWhatStaysValid(t *testing.T) {
+	f := newFixture()
+	cert := f.add("issuing", false)
+	f.twin(cert, "issuing")
+	f.revokeErr = audit.ErrUnavailable
+
+	revoked, err := f.Revoke(t.Context(), limited, cert, wholeKey)
+	if !errors.Is(err, audit.ErrUnavailable) || len(revoked.StillValid) != 1 {
+		t.Errorf("Revoke = %+v, %v; want the twin and ErrUnavailable", revoked, err)
+	}
+}
+
+func TestPreviewNeedsThePermissionsOfTheRevocation(t *testing.T) {
+	f := newFixture()
+	preview := func(by admin.Caller, c ra.Compromise) error {
+		_, err := f.PreviewCompromise(t.Context(), by.Principal, c)
+		return err
+	}
+	var byName ra.Compromise
+	byName.KeyName = "release"
+
+	wantForbidden(t, preview(reader, byName), rbac.RevokeCertificates)
+	wantForbidden(t, preview(unlimited, byName), rbac.ReadLedger)
+	wantForbidden(t, preview(reader, ra.Compromise{PublicKeys: []string{someKey}}), rbac.RevokeCertificates)
+	wantForbidden(t, preview(reader, ra.Compromise{Serials: []string{f.add("other", false).Serial}}), rbac.RevokeCertificates)
+	wantRefusal(t, preview(reader, ra.Compromise{Serials: []string{f.add("issuing", true).Serial}}), refusal.NeedsApproval)
+	expect.Equal(t, "previews", len(f.previewed), 0)
+}
+
+func TestPreviewHidesWhatTheCallerMayNotRead(t *testing.T) {
+	f := newFixture()
+	preview := must(f.PreviewCompromise(t.Context(), limited.Principal, ra.Compromise{Serials: []string{f.add("issuing", false).Serial}}))
+
+	expect.Equal(t, "SignaturesHidden", preview.SignaturesHidden, true)
+	expect.Equal(t, "signatures are searched", f.previewed[0].Signatures, false)
+	expect.Equal(t, "another issuer is shown", f.previewed[0].MaySee(f.add("other", false)), false)
+	expect.Equal(t, "versions without the audit log", len(must(f.OtherVersions(t.Context(), limited.Principal, [32]byte{}))), 0)
+	expect.Equal(t, "versions with the audit log", len(must(f.OtherVersions(t.Context(), reader.Principal, [32]byte{}))), 1)
+}
+
+func TestEarlyRenewalNeedsThePermissionToRevoke(t *testing.T) {
+	f := newFixture()
+	own := f.add("issuing", false)
+	foreign := f.add("other", false)
+
+	_, err := f.RenewableBySerial(t.Context(), reader.Principal, []string{own.Serial, foreign.Serial})
+	wantForbidden(t, err, rbac.RevokeCertificates)
+
+	next := must(f.RenewableBySearch(reader.Principal, "example", time.Now()))
+	if batch := must(next(t.Context())); !reflect.DeepEqual(batch, []string{own.Serial}) {
+		t.Errorf("the search yields %v, want only %s", batch, own.Serial)
+	}
+}
