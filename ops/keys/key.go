@@ -10,9 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -142,18 +140,6 @@ func (s Service) Find(ctx context.Context, name string) (Key, error) {
 	// An encryption key that lacks its first version can share its name with a key of another purpose.
 	at := slices.IndexFunc(found, func(k Key) bool { return k.Versions[0].ClusterKey == name })
 	return found[max(0, at)], nil
-}
-
-// FindFor is Find for a principal who may read the key.
-func (s Service) FindFor(ctx context.Context, p admin.Principal, name string) (Key, error) {
-	k, err := s.Find(ctx, name)
-	if err != nil {
-		return Key{}, err
-	}
-	if !p.May(rbac.ReadKeys, rbac.Resource{Key: k.Name}) {
-		return Key{}, errNoKey(name)
-	}
-	return k, nil
 }
 
 func errNoKey(name string) error {

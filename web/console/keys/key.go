@@ -25,15 +25,12 @@ var errNoKey = kit.Failure{Status: http.StatusNotFound, Text: "error.noKey"}
 // findKey finds the key that the path names, and the version of that name, if the user has one of some permissions on the key.
 func (pg *Pages) findKey(r *kit.Request, anyOf ...rbac.Permission) (keys.Key, keys.Version, error) {
 	name := r.PathValue("name")
-	k, err := pg.Life.Find(r.Context(), name)
+	k, err := pg.Life.FindWith(r.Context(), r.Session.Principal, name, anyOf...)
 	if refusal.Is(err, refusal.NoSuchItem) {
 		err = errNoKey
 	}
 	if err != nil {
 		return keys.Key{}, keys.Version{}, err
-	}
-	if !slices.ContainsFunc(anyOf, func(p rbac.Permission) bool { return r.Session.Principal.May(p, rbac.Resource{Key: k.Name}) }) {
-		return keys.Key{}, keys.Version{}, errNoKey
 	}
 
 	version, ok := k.Named(name)
@@ -103,7 +100,7 @@ func (pg *Pages) tab(name string, content tabContent) kit.Handler {
 }
 
 func may(v *kit.View, p rbac.Permission, k keys.Key) bool {
-	return v.MayOn(p, rbac.Resource{Key: k.Name})
+	return k.Allows(v.Session.Principal, p)
 }
 
 func signsFiles(k keys.Key) bool {
@@ -308,7 +305,7 @@ func (pg *Pages) publicKey(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	if !hasPublicKey(k) || !signsFiles(k) && !r.Session.Principal.May(rbac.ReadKeys, rbac.Resource{Key: k.Name}) {
+	if !hasPublicKey(k) || !signsFiles(k) && !k.Allows(r.Session.Principal, rbac.ReadKeys) {
 		return errNoKey
 	}
 	block := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: version.Info.SPKI})

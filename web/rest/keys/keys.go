@@ -55,14 +55,13 @@ func (s *Face) Routes(site web.Site) []web.Route {
 				return s.Lifecycle.Enable(ctx, name, reason)
 			}))),
 		web.Post("/api/v1/keys/{name}/describe", rbac.ManageKeys, s.withExistingKey(s.describeKey)),
-		web.Post("/api/v1/keys/{name}/certificate-request", rbac.ManageKeys, s.certificateRequest),
+		web.Post("/api/v1/keys/{name}/certificate-request", rbac.ManageKeys, s.withExistingKey(s.certificateRequest)),
 	}
 }
 
 // Cluster reports the current state of the HSM cluster.
 type Cluster interface {
 	Members() []hsmstore.MemberStatus
-	Keys() []hsmstore.KeyInfo
 }
 
 // Lifecycle is what can be done to a key without the officers.
@@ -89,21 +88,18 @@ type Authority interface {
 // listKeys handles GET /api/v1/keys.
 func (s *Face) listKeys(c web.Context) error {
 	out := hsmapi.KeyList{Keys: []hsmapi.Key{}}
-	who := web.Principal(c)
 	all, err := s.Life.List(c.Request().Context())
 	if err != nil {
 		return err
 	}
 
 	for _, k := range all {
-		for _, v := range k.Versions {
-			if who.May(rbac.ReadKeys, rbac.Resource{Key: k.Name}) || who.May(rbac.ReadKeys, rbac.Resource{Key: v.ClusterKey}) {
-				one := keyOf(v.Info)
-				one.Of = hsmapi.KeyVersion{
-					Key: k.Name, KeyState: string(k.State), Version: v.Number, State: string(v.State), Current: k.Current,
-				}
-				out.Keys = append(out.Keys, one)
+		for _, v := range k.ReadableVersions(web.Principal(c)) {
+			one := keyOf(v.Info)
+			one.Of = hsmapi.KeyVersion{
+				Key: k.Name, KeyState: string(k.State), Version: v.Number, State: string(v.State), Current: k.Current,
 			}
+			out.Keys = append(out.Keys, one)
 		}
 	}
 
@@ -208,14 +204,6 @@ func (s *Face) closeImport(c web.Context) error {
 
 // certificateRequest handles POST /api/v1/keys/{name}/certificate-request.
 func (s *Face) certificateRequest(c web.Context) error {
-	name := web.Param(c, "name", "")
-	if _, err := s.key(c, name); err != nil {
-		return err
-	}
-	if err := web.Require(c, rbac.ManageKeys, rbac.Resource{Key: name}); err != nil {
-		return err
-	}
-
 	var body hsmapi.CSRRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
@@ -224,6 +212,7 @@ func (s *Face) certificateRequest(c web.Context) error {
 	ctx, cancel := web.Detach(c)
 	defer cancel()
 
+	name := web.Param(c, "name", "")
 	k, err := s.Life.Find(ctx, name)
 	if err != nil {
 		return err
@@ -255,11 +244,8 @@ func (s *Face) requireMember(member string) error {
 
 // key returns the key of that name, or a not-found problem, also for a caller who may not see it.
 func (s *Face) key(c web.Context, name string) (hsmstore.KeyInfo, error) {
-	who := web.Principal(c)
-	for _, k := range s.Cluster.Keys() {
-		if k.Name == name && (who.May(rbac.ReadKeys, rbac.Resource{Key: name}) || who.May(rbac.ManageKeys, rbac.Resource{Key: name})) {
-			return k, nil
-		}
+	if k, ok := s.Life.ClusterKey(web.Principal(c), name); ok {
+		return k, nil
 	}
 	return hsmstore.KeyInfo{}, problem.New(problem.NotFound, "there is no key %s; chancery key list shows them", problem.Quote(name)).
 		At("", "name")
