@@ -131,6 +131,12 @@ func refusesChangeByAuditor(t *testing.T, f family) {
 	auditor.Assignments = []rbac.Assignment{{Role: rbac.Auditor}}
 
 	expect.Error(t, "Disable", errOf(f.Tenants.Disable(t.Context(), auditor, key, "")), "creators")
+
+	// In the API and the console, not even a creator who may read the key disables it.
+	creator := maker
+	creator.Assignments = append(auditor.Assignments, maker.Assignments...)
+	expect.Error(t, "Do", errOf(f.Tenants.Do(t.Context(), creator, kms.DisableAct, kms.TenantRequest{Key: key})), string(rbac.ManageKeys))
+
 	f.succeeds(errOf(f.Tenants.Disable(t.Context(), cryptoOfficer, key, "")))
 }
 

@@ -122,11 +122,34 @@ type TenantRequest struct {
 
 // Do does an act, and describes the key afterwards.
 func (ts Tenants) Do(ctx context.Context, c Caller, act TenantAct, in TenantRequest) (TenantDescription, error) {
+	if err := ts.requireOfficer(ctx, c.Principal, act, in); err != nil {
+		return TenantDescription{}, err
+	}
+
 	k, err := ts.act(ctx, c, act, in)
 	if err != nil {
 		return TenantDescription{}, err
 	}
 	return k.describeTenant(), nil
+}
+
+// requireOfficer checks the permission for a crypto officer's act on the family that it concerns. The protocols of other products do
+// not come this way: there the creators of a family may disable and enable its keys too.
+func (ts Tenants) requireOfficer(ctx context.Context, by admin.Principal, act TenantAct, in TenantRequest) error {
+	if act.Permission() != rbac.ManageKeys {
+		return nil
+	}
+
+	family := in.Family
+	if act != RecoverAct {
+		key, err := ts.Show(ctx, by, in.Key, activity.Period{})
+		if err != nil {
+			return err
+		}
+		family = key.Family
+	}
+
+	return by.Require(rbac.ManageKeys, rbac.Resource{Key: family})
 }
 
 func (ts Tenants) act(ctx context.Context, c Caller, act TenantAct, in TenantRequest) (*Key, error) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api/rbac"
 	"chancery/audit/activity"
 	"chancery/internal/p11object"
 	"chancery/kms"
@@ -38,8 +39,11 @@ func (s Tenants) Show(context.Context, admin.Principal, string, activity.Period)
 	return s.tenant(), nil
 }
 
-// Do succeeds.
-func (s Tenants) Do(context.Context, kms.Caller, kms.TenantAct, kms.TenantRequest) (kms.TenantDescription, error) {
+// Do succeeds, unless the act is a crypto officer's and the caller's role does not cover the family.
+func (s Tenants) Do(_ context.Context, c kms.Caller, act kms.TenantAct, _ kms.TenantRequest) (kms.TenantDescription, error) {
+	if act.Permission() == rbac.ManageKeys {
+		return s.tenant(), c.Require(rbac.ManageKeys, rbac.Resource{Key: s.tenant().Family})
+	}
 	return s.tenant(), nil
 }
 

@@ -2,6 +2,7 @@ package encryption
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -134,7 +135,8 @@ func (pg *Pages) switchTenant(w http.ResponseWriter, r *kit.Request) error {
 
 	in := kms.TenantRequest{Key: r.PathValue("id"), Reason: r.Fields.Get("reason")}
 	k, err := pg.Tenants.Do(ctx, kms.Caller{Principal: r.Session.Principal}, act, in)
-	if refusal.As(err) != nil { // the page offers the form only where it works
+	_, forbidden := errors.AsType[*admin.PermissionError](err)
+	if forbidden || refusal.As(err) != nil { // the page offers the form only where it works
 		return kit.ErrNotFound
 	}
 	if err != nil {

@@ -82,27 +82,6 @@ func (s *Face) showTenant(ctx context.Context, c web.Context) (none kms.TenantDe
 
 func (s *Face) tenantRoute(op kmsapi.TenantAction, act kms.TenantAct) web.Route {
 	return web.Action(op, func(ctx context.Context, c web.Context, in kms.TenantRequest) (kms.TenantDescription, error) {
-		if err := s.requireOfficer(c, act, in); err != nil {
-			return kms.TenantDescription{}, err
-		}
 		return s.Tenants.Do(ctx, callerOf(c), act, in)
 	})
-}
-
-// requireOfficer checks the permission of a crypto officer's act on the family that it concerns.
-func (s *Face) requireOfficer(c web.Context, act kms.TenantAct, in kms.TenantRequest) error {
-	if act.Permission() != rbac.ManageKeys {
-		return nil
-	}
-
-	family := in.Family
-	if act != kms.RecoverAct {
-		key, err := s.Tenants.Show(c.Request().Context(), web.Principal(c), in.Key, activity.Period{})
-		if err != nil {
-			return err
-		}
-		family = key.Family
-	}
-
-	return web.Require(c, rbac.ManageKeys, rbac.Resource{Key: family})
 }
