@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/api/rbac"
 	"chancery/test/kit/expect"
 )
 
@@ -135,4 +136,15 @@ func FuzzPolicy(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestRoleIsVisibleToItsRequestersAndToReadersOfPolicies(t *testing.T) {
+	role := &Role{Requesters: []string{"machine:ci"}}
+	visible := func(name string, roles ...rbac.Assignment) bool {
+		return role.VisibleTo(Caller{Principal: admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: roles}})
+	}
+
+	expect.Equal(t, "visible to its requester", visible("ci"), true)
+	expect.Equal(t, "visible to an auditor", visible("other", rbac.Assignment{Role: rbac.Auditor}), true)
+	expect.Equal(t, "visible to another account", visible("other"), false)
 }

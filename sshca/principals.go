@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/patterns"
 	"chancery/admin/workload"
+	"chancery/api/rbac"
 	"chancery/ca/san"
 	"chancery/enrol/namerules"
 	"chancery/internal/refusal"
@@ -69,6 +70,11 @@ func (r *Role) nobodyHas(sign string) bool {
 func (r *Role) Lists(c Caller) bool {
 	inGroup := func(group string) bool { return slices.Contains(r.Requesters, groupPrefix+group) }
 	return workload.Matches(r.Requesters, c.Requester()) || slices.ContainsFunc(c.Groups, inGroup)
+}
+
+// VisibleTo reports whether a caller may see a role. Anyone who cannot read policies sees the roles that list them.
+func (r *Role) VisibleTo(c Caller) bool {
+	return c.May(rbac.ReadPolicies, rbac.Resource{}) || r.Lists(c)
 }
 
 const (

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"chancery/api/rbac"
 	"chancery/enrol/mounts"
 	"chancery/feature"
 	"chancery/internal/refusal"
@@ -178,10 +177,6 @@ func (c sshCall) currentKey(ctx context.Context) (any, error) {
 	return sshKeyAnswer{Key: string(ssh.MarshalAuthorizedKey(key))}, nil
 }
 
-func (c sshCall) maySee(r *sshca.Role) bool {
-	return c.call.caller.May(rbac.ReadPolicies, rbac.Resource{}) || r.Lists(c.requester())
-}
-
 type sshRoleKind struct {
 	KeyType string `json:"key_type"`
 }
@@ -197,7 +192,7 @@ type sshRolesAnswer struct {
 func (c sshCall) listRoles(context.Context) (any, error) {
 	out := sshRolesAnswer{Info: map[string]sshRoleKind{}}
 	for _, r := range c.signer.SortedRoles() {
-		if c.maySee(r) {
+		if r.VisibleTo(c.requester()) {
 			out.Keys = append(out.Keys, r.Name)
 			out.Info[r.Name] = signsKeys
 		}
@@ -225,7 +220,7 @@ type sshRoleAnswer struct {
 
 func (c sshCall) describeRole(context.Context) (any, error) {
 	r := c.signer.Roles[c.call.key]
-	if r == nil || !c.maySee(r) {
+	if r == nil || !r.VisibleTo(c.requester()) {
 		return nothing, nil
 	}
 	return sshRoleAnswer{

@@ -39,11 +39,12 @@ func (s *Face) roles(ctx context.Context, c web.Context) (sshapi.RoleList, error
 				}
 				if caller.May(rbac.ReadPolicies, rbac.Resource{}) {
 					one.Requesters = r.Requesters
-				} else if !r.Lists(caller) && (signer.Type != sshca.Host || !caller.May(rbac.IssueCertificates, r.Resource())) {
-					continue
 				}
 
-				out.Roles = append(out.Roles, one)
+				invitesHosts := signer.Type == sshca.Host && caller.May(rbac.IssueCertificates, r.Resource())
+				if r.VisibleTo(caller) || invitesHosts {
+					out.Roles = append(out.Roles, one)
+				}
 			}
 		}
 	}
