@@ -35,7 +35,10 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 
 	faces := func(parts *consoleParts) ([]web.Face, []console.Face) {
 		api := []web.Face{
-			&signingrest.Signing{Board: s.board, Keys: s.files, Signer: s.files, Releases: s.releases, Refused: s.ledger.Refused},
+			&signingrest.Signing{
+				Board: s.board, Keys: s.files, Signer: s.files, Releases: s.releases, Refused: s.ledger.Refused,
+				Requests: signing.Requests{Board: s.board, Signatures: s.files},
+			},
 			&signingrest.Verification{Spool: s.files, Examiner: s.examiner()},
 			&signingrest.Timestamps{
 				TSA: tsa, Earlier: earlierStampPolicies(s.cfg.Signing.TSAPolicy, s.ledger.ID()), TSARate: s.cfg.Signing.StampsPerSecond(),

@@ -20,6 +20,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/ops/algorithms"
 	"chancery/ops/ra"
+	"chancery/signing"
 	"chancery/signing/examine"
 	"chancery/test/fake/fakelogins"
 	"chancery/test/fake/fakeprograms"
@@ -188,7 +189,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Lifecycle: role[keys.Lifecycle](p.HSM),
 			Imports:   role[keys.Imports](p.HSM),
 			Cluster:   role[keys.Cluster](p.HSM),
-			Life:      fakesealing.Life(func() []hsmstore.KeyInfo { return role[keys.Cluster](p.HSM).Keys() }),
+			Life:      fakesealing.Life(func() []hsmstore.KeyInfo { return role[hsms.Cluster](p.HSM).Keys() }),
 		},
 		&cas.Face{Registry: role[cas.Registry](p.CA), Importer: role[cas.Importer](p.CA), Archive: p.Drills, Drills: p.Drills},
 		&descendants.Face{Find: fakeDescendants},
@@ -199,6 +200,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Keys:     role[signingrest.Keys](p.Files),
 			Signer:   role[signingrest.Signer](p.Files),
 			Releases: role[signingrest.Releases](p.Files),
+			Requests: signing.Requests{Board: p.Approvals, Signatures: role[signing.SignatureFinder](p.Files)},
 			Refused:  p.Refused,
 		},
 		&signingrest.Verification{
@@ -267,6 +269,6 @@ func algorithmsOf(p Parts) *algorithms.Service {
 	return &algorithms.Service{
 		Certificates: oneLeaf{}, Now: time.Now,
 		Issuers: func(ctx context.Context) ([]ca.IssuerInfo, error) { return role[cas.Registry](p.CA).Issuers(ctx) },
-		Keys:    fakesealing.Life(func() []hsmstore.KeyInfo { return role[keys.Cluster](p.HSM).Keys() }).List,
+		Keys:    fakesealing.Life(func() []hsmstore.KeyInfo { return role[hsms.Cluster](p.HSM).Keys() }).List,
 	}
 }

@@ -89,8 +89,10 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	key, name := string(form.Parts["key"]), form.File.Name
-	if !r.Session.Principal.May(rbac.SignDocuments, rbac.Resource{Key: key}) {
-		return r.Forbidden(rbac.SignDocuments)
+	_, stamp := form.Parts["timestamp"]
+	order, err := signing.Order{Key: key, Stamp: stamp}.For(r.Caller())
+	if err != nil {
+		return err
 	}
 
 	refuse := func(why string) error {
@@ -111,9 +113,6 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), kit.UploadTime)
 	defer cancel()
 
-	_, stamp := form.Parts["timestamp"]
-	order := signing.Order{Key: key, Stamp: stamp, Requester: r.Session.Principal.Requester(), Client: r.ClientAddr()}
-	order.Name = signing.NameOf(r.Session.Principal)
 	upload := signing.FileOrder{Order: order}
 	upload.Fields, upload.Attachments = appearanceIn(form)
 	if _, detached := form.Parts["detached"]; detached {

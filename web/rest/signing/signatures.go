@@ -1,6 +1,6 @@
 // Package signing serves the routes that sign files, verify signatures and issue time-stamps.
 //
-// The permission to sign can be limited to keys, so every signing handler checks it again with the key.
+// The permission to sign can be limited to keys, so every signing handler gets its order from [signing.Order.For].
 package signing
 
 import (
@@ -35,8 +35,6 @@ type Keys interface {
 
 // Board is where officers decide. Access to a route decides nothing: only their signatures count.
 type Board interface {
-	// Propose returns once the proposal is durable and in the ledger.
-	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
 	Show(ctx context.Context, id string) (*admin.Approval, error)
 }
 
@@ -57,7 +55,6 @@ type Signer interface {
 	Validation(ctx context.Context, of []*x509.Certificate) (*pdf.Validation, error)
 	// StampDocument returns a time-stamp over a document with signatures of a key. Errors: as for Sign.
 	StampDocument(ctx context.Context, o signing.Order, over timestamp.Imprint) ([]byte, error)
-	Find(ctx context.Context, id [32]byte) (*signing.Signature, error)
 	// Newest lists signatures below an entry, newest first; next is where to continue, 0 at the end.
 	Newest(ctx context.Context, before uint64, limit int, may func(key string) bool) (out []signing.Made, next uint64, err error)
 }

@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -29,6 +30,7 @@ type Signing struct {
 	Keys     Keys
 	Signer   Signer
 	Releases Releases
+	Requests signing.Requests
 	// Refused counts for the ledger what was refused. It neither waits nor fails.
 	Refused func(audit.Refusal)
 
@@ -136,15 +138,12 @@ func (s *Signing) signCMS(ctx context.Context, c web.Context, body signapi.CMSRe
 
 // order adds the requester, and the id by which the request can be repeated.
 func (s *Signing) order(c web.Context, o signing.Order) (signing.Order, error) {
-	if o.Key == "" {
-		o.Key = defaultKey
-	}
-	if err := web.Require(c, rbac.SignDocuments, rbac.Resource{Key: o.Key}); err != nil {
+	o.Key = cmp.Or(o.Key, defaultKey)
+	o, err := o.For(web.Caller(c))
+	if err != nil {
 		return o, err
 	}
 
-	o.Requester, o.Client, o.Claims = web.Requester(c), web.ClientAddress(c), web.Principal(c).Claims
-	o.Name = signing.NameOf(web.Principal(c))
 	key, err := web.IdempotencyKey(c)
 	if key != "" {
 		o.ID = sha256.Sum256([]byte("sign\n" + o.Requester + "\n" + key))
@@ -155,7 +154,6 @@ func (s *Signing) order(c web.Context, o signing.Order) (signing.Order, error) {
 
 // sign answers with the signature, or with 202 and where to ask for it once officers have approved it.
 func (s *Signing) sign(ctx context.Context, c web.Context, o signing.Order, reason string) error {
-
 	sig, err := s.Signer.Sign(ctx, o)
 	if refusal.Is(err, refusal.NeedsVotes) {
 		return s.askToSign(ctx, c, o, reason)
@@ -186,35 +184,7 @@ func (s *Signing) refusedToSign(c web.Context, o signing.Order, err error) error
 
 // askToSign has the officers decide on an order that has passed every other check.
 func (s *Signing) askToSign(ctx context.Context, c web.Context, o signing.Order, reason string) error {
-	if err := web.RequireRequester(c); err != nil {
-		return err
-	}
-
-	statement, err := json.Marshal(o.Statement)
-	if err != nil {
-		return fmt.Errorf("encoding the request for the officers: %w", err)
-	}
-
-	var named []byte // two proposals for one request then lead to one signature
-	if o.ID != ([32]byte{}) {
-		named = o.ID[:]
-	}
-
-	j, err := json.Marshal(admin.SignParameters{
-		Why:       admin.Why{Reason: reason},
-		Key:       o.Key,
-		Statement: statement,
-		Timestamp: o.Stamp,
-		Requester: o.Requester,
-		Claims:    o.Claims,
-		Request:   named,
-	})
-	if err != nil {
-		return fmt.Errorf("encoding the request for the officers: %w", err)
-	}
-
-	ask := admin.Ask{Action: admin.SignFile, Parameters: j, Requester: web.Principal(c).VouchedProposer(), Vouched: true}
-	a, err := s.Board.Propose(ctx, ask)
+	a, err := s.Requests.Ask(ctx, web.Principal(c), o, reason)
 	if err != nil {
 		return err
 	}
@@ -225,53 +195,21 @@ func (s *Signing) askToSign(ctx context.Context, c web.Context, o signing.Order,
 // signingRequest handles [signapi.ShowRequest], for the requester.
 func (s *Signing) signingRequest(ctx context.Context, c web.Context) (none signapi.Pending, _ error) {
 	id := c.Param("id")
-	missing := problem.New(problem.NotFound, "you have no signing request %s", problem.Quote(id)).At("", "id")
-	if raw, err := hex.DecodeString(id); err == nil && len(raw) == 32 {
-		sig, err := s.Signer.Find(ctx, [32]byte(raw))
-		if errors.Is(err, audit.ErrNotFound) {
-			return none, missing
-		}
-		if err != nil {
-			return none, err
-		}
-
-		// Anyone who knows the Idempotency-Key of someone else knows the id too.
-		if sig.Requester != audit.Text(web.Requester(c), 1024) || !web.Principal(c).May(rbac.SignDocuments, rbac.Resource{Key: sig.Key}) {
-			return none, missing
-		}
-
-		out := signatureOf(sig)
-		return signapi.Pending{ID: id, State: string(admin.Done), Signature: &out}, nil
+	outcome, err := s.Requests.Find(ctx, web.Principal(c), id)
+	if errors.Is(err, signing.ErrNoRequest) {
+		return none, problem.New(problem.NotFound, "you have no signing request %s", problem.Quote(id)).At("", "id")
 	}
-
-	a, err := s.Board.Show(ctx, id)
 	if err != nil {
 		return none, err
 	}
-	isForSignatures := a.Asked.Action == admin.SignFile || a.Asked.Action == admin.SignRelease
-	if !isForSignatures || a.Asked.Requester != web.Principal(c).VouchedProposer() {
-		return none, missing
+
+	out := signapi.Pending{ID: id, State: string(admin.Done)}
+	if outcome.Request != nil {
+		out = pendingOf(outcome.Request)
 	}
-
-	out := pendingOf(a)
-	if a.State == admin.Done && !out.Release {
-		var result struct{ ID []byte }
-		if err := json.Unmarshal(a.Result, &result, json.MatchCaseInsensitiveNames(true)); err != nil || len(result.ID) != 32 {
-			return none, fmt.Errorf("reading the outcome of request %s: %w", a.ID, err)
-		}
-
-		sig, err := s.Signer.Find(ctx, [32]byte(result.ID))
-		if err != nil {
-			return none, err
-		}
-		if !web.Principal(c).May(rbac.SignDocuments, rbac.Resource{Key: sig.Key}) { // any more
-			return none, missing
-		}
-
-		made := signatureOf(sig)
-		out.Signature = &made
+	if outcome.Signature != nil {
+		out.Signature = new(signatureOf(outcome.Signature))
 	}
-
 	return out, nil
 }
 
