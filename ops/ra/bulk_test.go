@@ -90,7 +90,7 @@ func TestManyCertificatesNeedApproval(t *testing.T) {
 		outcome := must(must(f.Select(t.Context(), limited, search(false))).Revoke(t.Context(), ca.Superseded))
 
 		if requested := outcome.Request != nil; requested != needsApproval || (len(f.bulk) == 0) != needsApproval {
-			t.Errorf("with a limit of %d: requested %t with %d revocations, want requested: %t", alone, requested, len(f.bulk), needsApproval)
+			t.Errorf("limit %d: requested %t, %d revocations; want requested: %t", alone, requested, len(f.bulk), needsApproval)
 		}
 	}
 }
