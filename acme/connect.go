@@ -25,7 +25,8 @@ const accountKeyDays = 7
 // it.
 func offer() connect.Offer {
 	return connect.Offer{
-		Use: "acme", Place: 5, Gives: connect.Secret, PolicyKind: PolicyKind, Example: "web", SecretAct: accountKeyAct, Brief: offerBrief,
+		Use: "acme", Place: 5, Gives: connect.Secret, PolicyKind: PolicyKind, Example: "web", SecretAct: accountKeyAct,
+		Describe:    describeOffer,
 		DefaultName: defaultName,
 	}
 }
@@ -41,10 +42,10 @@ func defaultName(w connect.Wish) string {
 	return "servers"
 }
 
-func offerBrief(p connect.Parameters) officers.Brief {
-	wish := phrase.Of("let the ACME clients of %s get certificates", p.Name)
+func describeOffer(p connect.Parameters) officers.Description {
+	title := phrase.Of("let the ACME clients of %s get certificates", p.Name)
 	if len(p.Domains) > 0 {
-		wish = phrase.Of("let the ACME clients of %s get certificates for %s", p.Name, phrase.List(p.Domains))
+		title = phrase.Of("let the ACME clients of %s get certificates for %s", p.Name, phrase.List(p.Domains))
 	}
 
 	registers := phrase.Of("The requester gets a key with which a client registers. Its certificates need no further vote.")
@@ -57,7 +58,7 @@ func offerBrief(p connect.Parameters) officers.Brief {
 	if p.Default != nil {
 		others = phrase.Of("The default directory then refuses these names, also to clients that renew there.")
 	}
-	return officers.Wishes(wish, registers, others)
+	return officers.Reversible(title, registers, others)
 }
 
 func accountKeyAct(p connect.Parameters) string {

@@ -291,3 +291,25 @@ func (h *Hierarchy) checkSubordinateKey(ctx context.Context, name string, spki [
 
 	return nil
 }
+
+// SubordinatesNamed returns the certificates that some CAs have signed for one external CA, in the order in which they expire.
+func SubordinatesNamed(issuers []IssuerInfo, name string) (found []Subordinate) {
+	for _, i := range issuers {
+		found = append(found, i.Subordinates...)
+	}
+	found = slices.DeleteFunc(found, func(s Subordinate) bool { return s.Name != name })
+	slices.SortStableFunc(found, func(a, b Subordinate) int { return a.Cert.NotAfter.Compare(b.Cert.NotAfter) })
+	return found
+}
+
+// LastSigned returns the newest certificate, if possible one that is not revoked. A renewal starts from its limits.
+func LastSigned(all []Subordinate) Subordinate {
+	last := all[0]
+	for _, s := range all {
+		newer := (s.Revoked == nil) == (last.Revoked == nil) && !s.Cert.NotBefore.Before(last.Cert.NotBefore)
+		if newer || last.Revoked != nil && s.Revoked == nil {
+			last = s
+		}
+	}
+	return last
+}

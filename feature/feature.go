@@ -67,6 +67,8 @@ type Running struct {
 	Policies Reviewer
 	// Actions carry out the requests of its declaration, by their names.
 	Actions map[string]admin.Action
+	// Assessors add what only the server knows to the descriptions of these requests.
+	Assessors map[string]request.Assessor
 	// Connect plans the uses that it offers.
 	Connect connect.Handler
 	// Tracer finds what descends from a leaked credential, also while the feature is off.

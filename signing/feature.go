@@ -32,7 +32,8 @@ func (s *Signer) Running() feature.Running {
 				Recheck: s.recheckRelease, Terms: s.releaseTerms, Execute: acceptRelease,
 			}),
 		},
-		Connect:  connect.Handler{Plan: s.planConnection},
-		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: warnOfPolicies},
+		Assessors: Assessors(s),
+		Connect:   connect.Handler{Plan: s.planConnection},
+		Policies:  feature.Reviewer{Check: s.checkPolicies, Warn: warnOfPolicies},
 	}
 }

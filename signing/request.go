@@ -8,23 +8,13 @@ import (
 	"fmt"
 
 	"chancery/admin"
-	"chancery/audit"
 	"chancery/feature/request"
 	"chancery/hsmstore"
-	"chancery/internal/phrase"
 )
 
 // SignFile is the request for a signature by a key whose policy needs approval.
 var SignFile = request.Request[Order]{
-	Name: admin.SignFile, Read: readOrder, Acts: orderActs, Brief: orderBrief, Describe: describeOrder, CheckTerms: checkOrderTerms,
-}
-
-func orderBrief(o Order) request.Brief {
-	return request.Wishes(phrase.Of("sign a file with the key %s", o.Key), signatureIsTrusted(o.Key))
-}
-
-func signatureIsTrusted(key string) phrase.Phrase {
-	return phrase.Of("Everybody who trusts %s will accept what is signed. A signature cannot be taken back.", key)
+	Name: admin.SignFile, Read: readOrder, Acts: orderActs, Describe: describeOrder, CheckTerms: checkOrderTerms,
 }
 
 func readOrder(parameters []byte) (o Order, err error) {
@@ -50,16 +40,6 @@ func orderActs(o Order) ([]string, error) {
 	return []string{act}, err
 }
 
-// describeOrder tells what is signed from what the requester only states.
-func describeOrder(o Order) []request.Line {
-	s := o.Statement
-	return []request.Line{
-		request.Linef("signs", "the %s digest %x, as the format %s", s.Hash, s.Digest, s.Format),
-		request.Linef("warning", "the requester states that this is a file of %d bytes with the SHA-256 %x.", s.Size, s.Artefact),
-		{Text: "The server has not seen the file. The signature may be for another one, even if sha256sum agrees."},
-	}
-}
-
 // signGranted makes a signature that officers approved. The policy is checked again: it may have changed.
 func (s *Signer) signGranted(ctx context.Context, g *admin.Grant, o Order) (any, error) {
 	o.Grant = g
@@ -72,31 +52,11 @@ func (s *Signer) signGranted(ctx context.Context, g *admin.Grant, o Order) (any,
 
 // SignRelease is the request for the signatures of a list of files.
 var SignRelease = request.Request[admin.ReleaseParameters]{
-	Name: admin.SignRelease, Acts: releaseActs, Brief: releaseBrief, Describe: describeRelease,
-}
-
-func releaseBrief(p admin.ReleaseParameters) request.Brief {
-	return request.Wishes(phrase.Of("sign a release with the key %s", p.Key),
-		phrase.Count(p.Signatures, "That allows %s signature.", "That allows %s signatures."), signatureIsTrusted(p.Key))
+	Name: admin.SignRelease, Acts: releaseActs, Describe: describeRelease,
 }
 
 func releaseActs(p admin.ReleaseParameters) ([]string, error) {
 	return []string{admin.SignReleaseAct(p)}, nil
-}
-
-// describeRelease says what is known about the files. Whatever shows the request lists them beside it.
-func describeRelease(p admin.ReleaseParameters) []request.Line {
-	switch p.CheckedBy {
-	case audit.CheckedByServer:
-		return []request.Line{{Label: "checked", Text: "by the server, which has seen each file. Compare the SHA-256 with sha256sum."}}
-	case audit.CheckedByApprovers:
-		return []request.Line{{Label: "checked", Text: "by each approver: approve with --file and your own copy of the files."}}
-	}
-
-	return []request.Line{
-		{Label: "warning", Text: "the requester states the SHA-256 of each file, and the server has not seen the files."},
-		{Text: "The signatures may be for others, even if sha256sum agrees. Approve with --file to check them."},
-	}
 }
 
 // recheckRelease tells approvers that their votes would be in vain, because the key or its policy has changed. A build that waits gives

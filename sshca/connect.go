@@ -6,7 +6,6 @@ import (
 	"encoding/json/v2"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"chancery/admin"
@@ -24,7 +23,7 @@ const Use connect.Use = "ssh"
 func offer() connect.Offer {
 	return connect.Offer{
 		Use: Use, Place: 8, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "SSH", Command: "ssh create",
-		Brief: offerBrief, Advise: advise, NewKey: keyToGenerate, Outline: outline, Lines: setupLines,
+		Describe: describeOffer, NewKey: keyToGenerate, Outline: outline, Lines: setupLines,
 		Traces: func(connect.Parameters) connect.Traces { return connect.Traces{Paths: []string{"/ssh/"}} },
 	}
 }
@@ -56,9 +55,53 @@ func (s *Service) arrival(ctx context.Context, p connect.Parameters, since conne
 	return nil, nil
 }
 
-func offerBrief(p connect.Parameters) request.Brief {
-	return request.Wishes(phrase.Of("set up the SSH CA %s", p.Name),
+// describeOffer tells the officers who gets what from an SSH CA.
+func describeOffer(p connect.Parameters) request.Description {
+	d := request.Reversible(phrase.Of("set up the SSH CA %s", p.Name),
 		phrase.Of("Those whom its rules name get SSH certificates without a further vote."))
+	d.Heading = phrase.Of("Who gets what from SSH CA %s", p.Name)
+
+	c, err := Read(p.Name, p.Provisioner)
+	if err != nil {
+		d.Notes = []request.Row{request.Warning("this version cannot read the SSH CA: %s", phrase.Message(err.Error()))}
+		return d
+	}
+
+	for _, s := range c.Signers() {
+		d.Notes = append(d.Notes, describeSigner(s, p)...)
+	}
+	if p.ReplacesProvisioner() {
+		d.Notes = append(d.Notes, request.Warning("it replaces SSH CA %s of entry %s, whose roles end unless they are listed above",
+			p.Name, p.Replaces))
+		d.Notes = append(d.Notes, request.Warnings(c.Lacks()...)...)
+	}
+
+	d.Notes = append(d.Notes, request.Warnings(c.Warnings()...)...)
+	return d
+}
+
+// describeSigner returns a row for each role, and one for the key.
+func describeSigner(s *Signer, p connect.Parameters) (rows []request.Row) {
+	label := phrase.Form("Users")
+	if s.Type == Host {
+		label = phrase.Form("Hosts")
+	}
+
+	for _, r := range s.SortedRoles() {
+		role := phrase.Of("%s", phrase.Message(r.Describe()))
+		for _, limit := range r.Limits() {
+			role = phrase.Of("%s; %s", role, limit)
+		}
+		rows = append(rows, request.Fact(label, role).Piped("means"))
+	}
+
+	if slices.Contains(p.Generate, s.Key) {
+		return append(rows, request.Fact("Key", phrase.Of("key %s is generated", s.Key)).Piped("means"),
+			request.Fact("Algorithm", cmp.Or(p.Algorithm, KeyAlgorithm)))
+	}
+
+	existing := phrase.Of("it signs with the existing key %s, so every machine that trusts this key accepts its certificates", s.Key)
+	return append(rows, request.Fact("Key", existing).Piped("means"))
 }
 
 // keyToGenerate gives a key the purpose of the signer that names it.
@@ -135,31 +178,4 @@ func (s *Service) planConnection(ctx context.Context, p *connect.Plan) error {
 		return err
 	}
 	return p.CheckPolicy(ctx, "provisioner")
-}
-
-// advise says in words what a request for an SSH CA does.
-func advise(p connect.Parameters) (lines []request.Line) {
-	c, err := Read(p.Name, p.Provisioner)
-	if err != nil {
-		return []request.Line{request.Linef("warning", "this version cannot read the SSH CA: %v", err)}
-	}
-
-	say := func(label, format string, args ...any) { lines = append(lines, request.Linef(label, format, args...)) }
-	for _, s := range c.Signers() {
-		for _, r := range s.SortedRoles() {
-			say("means", "%s", strings.Join(append([]string{r.Describe()}, r.Limits()...), "; "))
-		}
-		if slices.Contains(p.Generate, s.Key) {
-			say("means", "key %s is generated", s.Key)
-		} else {
-			say("means", "it signs with the existing key %s, so every machine that trusts this key accepts its certificates", s.Key)
-		}
-	}
-	if p.ReplacesProvisioner() {
-		say("warning", "it replaces SSH CA %s of entry %d, whose roles end unless they are listed above", p.Name, p.Replaces)
-		for _, lack := range c.Lacks() {
-			say("warning", "%s", lack)
-		}
-	}
-	return append(lines, request.Lines("warning", c.Warnings())...)
 }

@@ -55,6 +55,16 @@ type Brief struct {
 	Consequences []string `json:"consequences"`
 	Figures      []string `json:"figures,omitempty"` // how much a pending request would affect now
 	Final        bool     `json:"final"`             // it cannot be undone
+
+	// These need the state of the server. Servers of earlier versions send neither.
+	Warnings []string   `json:"warnings"`       // what and whom a pending request would stop or change
+	Rows     []BriefRow `json:"rows,omitempty"` // what the parameters refer to
+}
+
+// BriefRow is a labelled value.
+type BriefRow struct {
+	Label string `json:"label"`
+	Value string `json:"value"`
 }
 
 // Vote is one vote of an approval.

@@ -72,7 +72,7 @@ var finalActions = []string{
 	admin.Restore, admin.RecoverLedger, admin.ReplaceHSMs,
 }
 
-func checkConsequences(t *testing.T, of string, b request.Brief) {
+func checkConsequences(t *testing.T, of string, b request.Description) {
 	t.Helper()
 	if len(b.Consequences) == 0 {
 		t.Errorf("%s has no consequence", of)
@@ -89,11 +89,11 @@ func TestEveryRequestHasASentenceAndAConsequence(t *testing.T) {
 	for _, action := range declared.Actions() {
 		example, listed := wishes[action]
 		if !listed {
-			t.Errorf("%s has no example here; give its declaration a Brief, and add one", action)
+			t.Errorf("%s has no example here; give its declaration a description, and add one", action)
 			continue
 		}
 
-		b := declared.Brief(action, []byte(example.parameters))
+		b := declared.Describe(action, []byte(example.parameters))
 		if got, want := b.Sentence("ada").String(), "ada wants to "+example.wish+"."; got != want {
 			t.Errorf("%s is told as %q, want %q", action, got, want)
 		}
@@ -108,8 +108,8 @@ func TestEveryOfferHasASentenceAndAConsequence(t *testing.T) {
 	declared := requests.Declared(features.All())
 	for _, offer := range features.All().Offers() {
 		parameters := fmt.Sprintf(`{"name":"shop","repository":"shop","key":"k","use":%q}`, offer.Use)
-		b := declared.Brief(admin.ConnectProgram, []byte(parameters))
-		if wish := b.Wish.String(); !strings.Contains(wish, " shop") {
+		b := declared.Describe(admin.ConnectProgram, []byte(parameters))
+		if wish := b.Title.String(); !strings.Contains(wish, " shop") {
 			t.Errorf("the use %s is told as %q, want its name in it", offer.Use, wish)
 		}
 		checkConsequences(t, string(offer.Use), b)
@@ -127,7 +127,7 @@ func TestEveryKindOfPolicyHasAName(t *testing.T) {
 func TestARequestOfAnotherVersionClaimsNothing(t *testing.T) {
 	declared := requests.Declared(features.All())
 	for action, parameters := range map[string]string{"fly": `{}`, admin.DestroyKey: `{"name":"k","and":"all others"}`} {
-		if got, want := declared.Brief(action, []byte(parameters)).Wish.String(), "carry out "+action; got != want {
+		if got, want := declared.Describe(action, []byte(parameters)).Title.String(), "carry out "+action; got != want {
 			t.Errorf("%s %s is told as %q, want %q", action, parameters, got, want)
 		}
 	}

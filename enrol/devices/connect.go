@@ -24,7 +24,7 @@ const Use connect.Use = "devices"
 func offer() connect.Offer {
 	return connect.Offer{
 		Use: Use, Place: 7, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "devices", Command: "enrol setup",
-		Brief: offerBrief, Advise: advise, Outline: outline, Lines: invitationLines,
+		Describe: describeOffer, Outline: outline, Lines: invitationLines,
 		Traces: func(p connect.Parameters) connect.Traces {
 			return connect.Traces{
 				Requesters: []string{"est:" + p.Name + "/", "scep:" + p.Name + "/"},
@@ -47,9 +47,63 @@ func invitationLines(s connect.Site, w connect.Wish, _ connect.Credential) []con
 	return []connect.Recipe{connect.NewRecipe("invitation", "chancery", "# SHA-256 of the root: "+s.RootSHA256, invite)}
 }
 
-func offerBrief(p connect.Parameters) request.Brief {
-	return request.Wishes(phrase.Of("let devices enrol at the provisioner %s", p.Name),
+// describeOffer tells the officers what devices get from a provisioner.
+func describeOffer(p connect.Parameters) request.Description {
+	d := request.Reversible(phrase.Of("let devices enrol at the provisioner %s", p.Name),
 		phrase.Of("The devices that it admits get certificates without a further vote."))
+	d.Heading = phrase.Of("What devices get from %s", p.Name)
+
+	provisioner, err := Read(p.Name, p.Provisioner)
+	if err != nil {
+		d.Notes = []request.Row{request.Warning("this version cannot read the provisioner: %s", phrase.Message(err.Error()))}
+		return d
+	}
+
+	d.Notes = slices.Concat(describeEnrolment(provisioner), describeKey(p))
+	if p.ReplacesProvisioner() {
+		d.Notes = append(d.Notes,
+			request.Warning("it replaces provisioner %s of entry %s, of which no setting is kept", p.Name, p.Replaces))
+	}
+
+	d.Notes = append(d.Notes, request.Warnings(provisioner.Warnings()...)...)
+	return d
+}
+
+// describeEnrolment says which certificates devices get, and who needs no invitation.
+func describeEnrolment(p *Provisioner) []request.Row {
+	names := phrase.Of("%s", strings.Join(p.Names, ", "))
+	if slices.Equal(p.Names, []string{"*"}) {
+		names = phrase.Of("any name that the profile allows")
+	}
+
+	certificates := phrase.Of("devices get certificates of profile %s by %s for %s", p.Profile, phrase.List(p.protocolNames()), names)
+	rows := []request.Row{request.Fact("Certificates", certificates).Piped("means"), request.Fact("Issuing CA", p.Issuer)}
+
+	if p.ServiceAccounts != nil {
+		accounts := phrase.Of("%s enrol without an invitation", strings.Join(p.ServiceAccounts.Requesters, ", "))
+		rows = append(rows, request.Fact("Enrolment", accounts).Piped("means"))
+	}
+	if len(p.Manufacturers) > 0 {
+		devices := phrase.Of("devices with a certificate of their manufacturer enrol without an invitation")
+		rows = append(rows, request.Fact("Enrolment", devices).Piped("means"))
+	}
+	return rows
+}
+
+// describeKey names the key that SCEP needs, if there is one.
+func describeKey(p connect.Parameters) (rows []request.Row) {
+	if len(p.Generate) > 0 {
+		rows = append(rows, request.Fact("Key", phrase.Of("key %s is generated for SCEP", p.Key)).Piped("means"),
+			request.Fact("Algorithm", p.Algorithm))
+	} else if p.Key != "" {
+		rows = append(rows, request.Fact("Key", phrase.Of("%s, an existing key (%s), with all that it protects", p.Key, p.Algorithm)))
+	}
+
+	if p.Purpose == audit.PurposeSecret.String() {
+		rows = append(rows,
+			request.Warning("the key that opens SCEP requests is in the server's memory; key %s only encrypts it for storage", p.Key))
+	}
+	return rows
 }
 
 // Outline is a provisioner of devices as a form or flags give it.
@@ -139,40 +193,12 @@ func useSCEPKey(provisioner *Provisioner, key hsmstore.KeyInfo, p *connect.Plan)
 
 // ProtocolNames lists the protocols of a provisioner as people write them.
 func (p *Provisioner) ProtocolNames(separator string) string {
-	var names []string
+	return strings.Join(p.protocolNames(), separator)
+}
+
+func (p *Provisioner) protocolNames() (names []string) {
 	for _, protocol := range p.Protocols {
 		names = append(names, strings.ToUpper(string(protocol)))
 	}
-	return strings.Join(names, separator)
-}
-
-// advise says in words what a request for a provisioner does.
-func advise(p connect.Parameters) (lines []request.Line) {
-	d, err := Read(p.Name, p.Provisioner)
-	if err != nil {
-		return []request.Line{request.Linef("warning", "this version cannot read the provisioner: %v", err)}
-	}
-
-	say := func(label, format string, args ...any) { lines = append(lines, request.Linef(label, format, args...)) }
-	names := strings.Join(d.Names, ", ")
-	if slices.Equal(d.Names, []string{"*"}) {
-		names = "any name that the profile allows"
-	}
-	say("means", "devices get certificates of profile %s by %s for %s", d.Profile, d.ProtocolNames(" and "), names)
-	if d.ServiceAccounts != nil {
-		say("means", "%s enrol without an invitation", strings.Join(d.ServiceAccounts.Requesters, ", "))
-	}
-	if len(d.Manufacturers) > 0 {
-		say("means", "devices with a certificate of their manufacturer enrol without an invitation")
-	}
-	if len(p.Generate) > 0 {
-		say("means", "key %s is generated for SCEP", p.Key)
-	}
-	if p.Purpose == audit.PurposeSecret.String() {
-		say("warning", "the key that opens SCEP requests is in the server's memory; key %s only encrypts it for storage", p.Key)
-	}
-	if p.ReplacesProvisioner() {
-		say("warning", "it replaces provisioner %s of entry %d, of which no setting is kept", p.Name, p.Replaces)
-	}
-	return append(lines, request.Lines("warning", d.Warnings())...)
+	return names
 }

@@ -36,7 +36,7 @@ var dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 func offer() connect.Offer {
 	return connect.Offer{
 		Use: "kubernetes", Place: 6, Gives: connect.PodLogin, PolicyKind: PolicyKind, Example: "k8s",
-		Brief: offerBrief, Lines: issuerLines,
+		Describe: describeOffer, Lines: issuerLines,
 		Traces: func(p connect.Parameters) connect.Traces {
 			return connect.Traces{Requesters: []string{podsOf(p.Wish)}, Paths: []string{"/auth/" + p.Name + "/login/"}}
 		},
@@ -52,13 +52,13 @@ func namesOf(w connect.Wish) []string {
 	return append(own, namerules.Typed(w.Domains...)...)
 }
 
-func offerBrief(p connect.Parameters) request.Brief {
+func describeOffer(p connect.Parameters) request.Description {
 	names := []phrase.Phrase{phrase.Of("the services in %s", p.Namespace)}
 	for _, domain := range p.Domains {
 		names = append(names, phrase.Of("every host in %s", domain))
 	}
 
-	b := request.Wishes(phrase.Of("let the namespace %s of the cluster %s get certificates", p.Namespace, p.Name),
+	b := request.Reversible(phrase.Of("let the namespace %s of the cluster %s get certificates", p.Namespace, p.Name),
 		phrase.Of("Its cert-manager gets them for %s, without a further vote.", phrase.List(names)),
 		phrase.Of("So can anyone who administers that namespace or the cluster."))
 	if described, err := readCluster(p.Cluster); err == nil {

@@ -40,8 +40,8 @@ type Offer struct {
 	// Traces is for a use that is not for one key. It may be nil if its [Handler] finds the arrival.
 	Traces func(Parameters) Traces
 
-	// Brief puts the request into words, for a use that is not for one key.
-	Brief func(Parameters) request.Brief
+	// Describe puts the request into words, for a use that is not for one key.
+	Describe func(Parameters) request.Description
 
 	// SecretAct is what officers sign for the credential of a use that gives a [Secret].
 	SecretAct func(Parameters) string
@@ -50,7 +50,6 @@ type Offer struct {
 	Title, Command string
 	// Outline returns the provisioner for a wish that has only domains or users.
 	Outline func(Wish) ([]byte, error)
-	Advise  func(Parameters) []request.Line
 	// NewKey returns a key of Generate. If it is nil, that has the purpose and the algorithm of the wish.
 	NewKey func(p Parameters, name string) (admin.KeyParameters, error)
 }

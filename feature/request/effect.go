@@ -28,10 +28,8 @@ type Issuer struct {
 
 // Effect returns that of an action. It reports false for one that has none, and for parameters that the action refuses.
 func (l List) Effect(action string, parameters []byte) (Effect, bool) {
-	for _, r := range l {
-		if r.name() == action {
-			return r.effect(parameters)
-		}
+	if r := l.find(action); r != nil {
+		return r.effect(parameters)
 	}
 	return Effect{}, false
 }

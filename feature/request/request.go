@@ -20,34 +20,12 @@ type Request[P any] struct {
 	Read func(parameters []byte) (P, error)
 	// Acts returns what officers sign.
 	Acts func(P) ([]string, error)
-	// Brief says what it is for, and what follows from it. A test fails for a request without one.
-	Brief func(P) Brief
-	// Describe explains the parameters wherever they are shown, and Advise says what follows from them to officers who have yet to
-	// vote. Either may be nil.
-	Describe, Advise func(P) []Line
+	// Describe says what the request is for, and what follows from it. A test fails for a request without a description.
+	Describe func(P) Description
 	// Effect is needed by a request that changes policies, or brings keys or CAs, so that it changes their ceilings too.
 	Effect func(P) (Effect, error)
 	// CheckTerms refuses terms that approve something else than the parameters ask for. It may be nil.
 	CheckTerms func(P, terms.Terms) error
-}
-
-// Line is one line about a request at the command line. Its text may quote the requester.
-type Line struct {
-	Label string // such as "means" or "warning"; "": it continues the line before
-	Text  string
-}
-
-// Linef formats a line.
-func Linef(label, format string, args ...any) Line {
-	return Line{Label: label, Text: fmt.Sprintf(format, args...)}
-}
-
-// Lines gives several texts the same label.
-func Lines(label string, texts []string) (lines []Line) {
-	for _, text := range texts {
-		lines = append(lines, Line{Label: label, Text: text})
-	}
-	return lines
 }
 
 // Decode reads parameters, without their terms.
@@ -61,67 +39,64 @@ func (r Request[P]) Decode(parameters []byte) (P, error) {
 // Declared is a [Request] with any parameters.
 type Declared interface {
 	name() string
-	mean(parameters []byte) (Meaning, error)
-	brief(parameters []byte) (Brief, bool)
+	derive(parameters []byte) ([]string, error)
+	describe(parameters []byte) Description
 	hasEffect() bool
 	effect(parameters []byte) (Effect, bool)
 }
 
-// Meaning is all that follows from the parameters of a request alone.
-type Meaning struct {
-	Acts                []string
-	Description, Advice []Line
-	Terms               []terms.Line
-}
-
 func (r Request[P]) name() string { return r.Name }
 
-func (r Request[P]) mean(parameters []byte) (Meaning, error) {
+func (r Request[P]) derive(parameters []byte) ([]string, error) {
 	p, err := r.Decode(parameters)
 	if err != nil {
-		return Meaning{}, err
+		return nil, err
 	}
 	acts, err := r.Acts(p)
 	if err != nil {
-		return Meaning{}, err
+		return nil, err
 	}
 
 	// Officers sign the terms too, so those that cannot be shown make the request unreadable.
 	t, err := terms.Of(r.Name, parameters)
 	if err != nil {
-		return Meaning{}, err
+		return nil, err
 	}
 	if r.CheckTerms != nil {
 		if err := r.CheckTerms(p, t); err != nil {
-			return Meaning{}, err
+			return nil, err
 		}
 	}
 
-	m := Meaning{Acts: acts, Terms: t.Words()}
-	if r.Describe != nil {
-		m.Description = r.Describe(p)
-	}
-	if r.Advise != nil {
-		m.Advice = r.Advise(p)
-	}
-	return m, nil
+	return acts, nil
 }
 
 // List is the requests that a program knows.
 type List []Declared
 
-// Meaning reads the parameters of an action.
-func (l List) Meaning(action string, parameters []byte) (Meaning, error) {
+// find returns nil for an unknown action.
+func (l List) find(action string) Declared {
 	for _, r := range l {
 		if r.name() == action {
-			return r.mean(parameters)
+			return r
 		}
 	}
-	return Meaning{}, fmt.Errorf("this chancery does not know the action %q; use the same version as the server", audit.Text(action, 64))
+	return nil
+}
+
+// Actions lists the names of all requests.
+func (l List) Actions() (actions []string) {
+	for _, r := range l {
+		actions = append(actions, r.name())
+	}
+	return actions
 }
 
 // Derive returns the acts that follow from the parameters of an action.
 func (l List) Derive(action string, parameters []byte) ([]string, error) {
-	m, err := l.Meaning(action, parameters)
-	return m.Acts, err
+	r := l.find(action)
+	if r == nil {
+		return nil, fmt.Errorf("this chancery does not know the action %q; use the same version as the server", audit.Text(action, 64))
+	}
+	return r.derive(parameters)
 }

@@ -7,6 +7,7 @@ package phrase
 import (
 	"fmt"
 	"strconv"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -14,10 +15,27 @@ import (
 // Form is an English wording, with a %s for each value.
 type Form string
 
-// Phrase is a form with its values. Each is a name as a string, a number as an int, or another Phrase.
+// Phrase is a form with its values. Each is a name as a string, a number as an int, a [time.Time], a [Term], a [Message] or another Phrase.
 type Phrase struct {
 	form   Form
 	values []any
+}
+
+// Term is a code from a fixed set, such as the purpose of a key. The console shows its text with the key Set+Code.
+type Term struct{ Set, Code string }
+
+func (t Term) String() string { return t.Code }
+
+// Message is finished English from a source that has no phrase, such as an error or a stored text. The console translates it by
+// matching its wording.
+type Message string
+
+// Messages returns a phrase for each finished text.
+func Messages(texts ...string) (phrases []Phrase) {
+	for _, text := range texts {
+		phrases = append(phrases, Of("%s", Message(text)))
+	}
+	return phrases
 }
 
 // Of fills a form with values.
@@ -68,21 +86,28 @@ func (p Phrase) IsZero() bool { return p.form == "" }
 
 // String returns the phrase in English. Its names are as they came, and so as untrusted.
 func (p Phrase) String() string {
-	unchanged := func(text string) string { return text }
-	return p.Render(unchanged, unchanged)
+	english := func(form string) string { return form }
+	return p.Render(english, plainValue)
 }
 
-// Render returns the phrase with each form translated, and each name made harmless.
-func (p Phrase) Render(translate, sanitize func(string) string) string {
+func plainValue(value any) string {
+	if t, isTime := value.(time.Time); isTime {
+		return t.UTC().Format(time.RFC3339)
+	}
+	return fmt.Sprint(value)
+}
+
+// Render returns the phrase with each form translated. format writes the values that are neither numbers nor phrases.
+func (p Phrase) Render(translate func(form string) string, format func(value any) string) string {
 	texts := make([]any, len(p.values))
 	for i, value := range p.values {
 		switch value := value.(type) {
 		case Phrase:
-			texts[i] = value.Render(translate, sanitize)
+			texts[i] = value.Render(translate, format)
 		case int:
 			texts[i] = Thousands(uint64(max(0, value)))
 		default:
-			texts[i] = sanitize(fmt.Sprint(value))
+			texts[i] = format(value)
 		}
 	}
 	return fmt.Sprintf(translate(string(p.form)), texts...)

@@ -28,7 +28,8 @@ func TestANameIsNeverTranslated(t *testing.T) {
 	translate := strings.NewReplacer("none", "keine", "remove", "entferne").Replace
 	p := phrase.Of("remove %s, %s", "none", phrase.List([]string{}))
 
-	if got, want := p.Render(translate, strings.ToUpper), "entferne NONE, keine"; got != want {
+	upper := func(name any) string { return strings.ToUpper(name.(string)) }
+	if got, want := p.Render(translate, upper), "entferne NONE, keine"; got != want {
 		t.Errorf("Render = %q, want %q", got, want)
 	}
 }

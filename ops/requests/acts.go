@@ -8,7 +8,7 @@ import (
 	"chancery/feature"
 )
 
-// Group is the actions on one kind of thing, by the names that proposals use.
+// Group is a set of actions, by the names that proposals use.
 type Group interface {
 	Actions() map[string]admin.Action
 }
@@ -22,6 +22,30 @@ func Table(groups ...Group) map[string]admin.Action {
 			action.Recheck = recheckOf(action)
 			all[name] = action
 		}
+	}
+	return all
+}
+
+// Services is the group of the requests that every CA has, with all that their handlers need.
+type Services struct {
+	Features     feature.List
+	Accounts     *admin.Machines
+	Backups      Backups
+	Ceilings     Ceilings
+	Certificates Certificates
+	Issuers      Issuers
+	KeyRotations KeyRotations
+	Keys         Keys
+	Members      Members
+	Policies     Policies
+	Rotations    Rotations
+}
+
+// Actions implements [Group].
+func (s Services) Actions() map[string]admin.Action {
+	all := map[string]admin.Action{}
+	for _, k := range kinds(s.Features) {
+		k.addAction(all, s)
 	}
 	return all
 }

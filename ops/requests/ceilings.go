@@ -14,30 +14,33 @@ import (
 	"chancery/feature"
 	"chancery/feature/request"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 )
 
-// setCeilings has no parameters but its reason and its terms.
-var setCeilings = request.Request[admin.Why]{
-	Name:  admin.SetCeilings,
-	Acts:  func(admin.Why) ([]string, error) { return []string{quorum.SetCeilingsAct()}, nil },
-	Brief: ceilingsBrief,
-	Advise: func(admin.Why) []request.Line {
-		return request.Lines("note", []string{"From the grant on, whatever the ceilings do not allow is refused"})
+// setCeilings sets the signing limits. It has no parameters but its reason and its terms.
+var setCeilings = kind[admin.Why]{
+	Name:     admin.SetCeilings,
+	Acts:     oneAct(func(admin.Why) string { return quorum.SetCeilingsAct() }),
+	Describe: describeCeilings,
+	handle: func(s Services) request.Handler[admin.Why] {
+		return request.Handler[admin.Why]{Check: s.Ceilings.check, Execute: s.Ceilings.set}
 	},
 }
 
-// Ceilings derives the ceilings from the policies. It is the board's [admin.SignerTerms], and the [Group] of the request that sets them.
+func describeCeilings(admin.Why) request.Description {
+	d := request.Reversible(phrase.Of("set the ceilings to what the policies need"),
+		phrase.Of("From then on, whatever the ceilings do not allow is refused."))
+	d.Notes = []request.Row{{PipedLabel: "note", Value: phrase.Of("From the grant on, whatever the ceilings do not allow is refused")}}
+	return d
+}
+
+// Ceilings derives the ceilings from the policies. It is the board's [admin.SignerTerms], and handles the request that sets them.
 type Ceilings struct {
 	HSM      *hsmstore.Store
 	Book     *policy.Book
 	Issuers  func() []ca.IssuerFacts
 	Features feature.List
 	Dev      bool
-}
-
-// Actions implements [Group].
-func (a Ceilings) Actions() map[string]admin.Action {
-	return map[string]admin.Action{admin.SetCeilings: setCeilings.Bind(request.Handler[admin.Why]{Check: a.check, Execute: a.set})}
 }
 
 func (a Ceilings) check(ctx context.Context, _ admin.Why) error {

@@ -1,11 +1,17 @@
 package requests
 
 import (
+	"slices"
+	"strings"
+
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/feature/connect"
 	"chancery/feature/request"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 	"chancery/ops/keys"
 )
 
@@ -21,21 +27,12 @@ func Connect(features feature.List) request.Request[connect.Parameters] {
 		}
 		return connectActs(purposes, offer, p)
 	}
-	brief := func(p connect.Parameters) request.Brief {
+	describe := func(p connect.Parameters) request.Description {
 		offer, err := offers.Find(p.Use)
 		if err != nil {
-			return request.Brief{}
+			return request.Description{}
 		}
-		if offer.IsForKey() {
-			return connectionBrief(offer, p)
-		}
-		return offer.Brief(p)
-	}
-	advise := func(p connect.Parameters) []request.Line {
-		if offer, _ := offers.Find(p.Use); offer.Advise != nil {
-			return offer.Advise(p)
-		}
-		return nil
+		return describeConnection(offer, p)
 	}
 	effect := func(p connect.Parameters) (request.Effect, error) {
 		offer, err := offers.Find(p.Use)
@@ -46,7 +43,7 @@ func Connect(features feature.List) request.Request[connect.Parameters] {
 		return request.Effect{Policies: offer.Changes(p), Keys: keysOf(specs)}, err
 	}
 
-	return request.Request[connect.Parameters]{Name: admin.ConnectProgram, Acts: acts, Brief: brief, Advise: advise, Effect: effect}
+	return request.Request[connect.Parameters]{Name: admin.ConnectProgram, Acts: acts, Describe: describe, Effect: effect}
 }
 
 // connectActs returns those of the keys, the policy and the credential.
@@ -88,4 +85,118 @@ func KeysToConnect(purposes feature.Purposes, offer connect.Offer, p connect.Par
 	}
 
 	return specs, nil
+}
+
+// describeConnection tells the officers what the program gets. An offer that gives no credential has its own rows.
+func describeConnection(offer connect.Offer, p connect.Parameters) (d request.Description) {
+	if offer.IsForKey() {
+		d = describeKeyAccess(offer, p)
+	} else {
+		d = offer.Describe(p)
+	}
+
+	d.Policies = offer.Changes(p)
+	if offer.Gives != connect.NoCredential {
+		d.Heading = phrase.Of("What %s gets", p.Name)
+		d.Rows = slices.Concat(scopeRows(p), connectedKeyRows(offer, p), []request.Row{credentialRow(offer, p)})
+	}
+	return d
+}
+
+// describeKeyAccess describes an offer that lets a program or the jobs of a repository use a key.
+func describeKeyAccess(offer connect.Offer, p connect.Parameters) request.Description {
+	use := useOfKey(offer.Roles, p.Key)
+	d := request.Reversible(phrase.Of("let the program %s %s", p.Name, use),
+		phrase.Count(p.Days, "Anyone with its API token can do that, for %s day.", "Anyone with its API token can do that, for %s days."))
+	if offer.GivesLogin() {
+		d = request.Reversible(phrase.Of("let the jobs of %s %s", p.Repository, use),
+			phrase.Of("Anyone to whom %s gives an ID token for such a job can do that, without a stored secret.", p.Issuer))
+	}
+
+	if len(p.Approvers) > 0 {
+		d.Consequences = append(d.Consequences,
+			phrase.Of("Each signature by the key then needs the approval of one of these people, and not of the officers: %s.",
+				phrase.List(p.Approvers)))
+	} else if p.Approval {
+		d.Consequences = append(d.Consequences, phrase.Of("Each signature waits for approval."))
+	}
+	if len(p.Generate) > 0 {
+		d.Consequences = append(d.Consequences, phrase.Of("Keys that are created for it: %s.", phrase.List(p.Generate)))
+	}
+	return d
+}
+
+func useOfKey(roles []rbac.Role, key string) phrase.Phrase {
+	encrypts := slices.Contains(roles, rbac.Sealer)
+	decrypts := slices.Contains(roles, rbac.Opener)
+
+	switch {
+	case encrypts && decrypts:
+		return phrase.Of("encrypt and decrypt with the key %s", key)
+	case encrypts:
+		return phrase.Of("encrypt with the key %s", key)
+	case decrypts:
+		return phrase.Of("decrypt with the key %s", key)
+	}
+	return phrase.Of("sign with the key %s", key)
+}
+
+func scopeRows(p connect.Parameters) []request.Row {
+	return []request.Row{
+		request.Fact("Allowed to", phrase.Term{Set: "connect.use.", Code: string(p.Use)}),
+		request.Fact("Domains and networks", strings.Join(p.Domains, ", ")),
+		request.Fact("Namespace", p.Namespace),
+		request.Fact("Repository", p.Repository),
+		request.Fact("Tags whose jobs may sign", strings.Join(p.Tags, ", ")),
+		request.Fact("Branches whose jobs may sign", strings.Join(p.Branches, ", ")),
+	}
+}
+
+func connectedKeyRows(offer connect.Offer, p connect.Parameters) (rows []request.Row) {
+	if offer.IsForKey() {
+		key := phrase.Of("%s, an existing key (%s), with all that it protects", p.Key, p.Algorithm)
+		if slices.Contains(p.Generate, p.Key) {
+			key = phrase.Of("%s, a new key (%s)", p.Key, p.Algorithm)
+		}
+		rows = append(rows, request.Fact("Key", key))
+	}
+
+	for _, name := range p.Generate {
+		switch {
+		case name == p.Key:
+		case offer.GivesLogin():
+			rows = append(rows, request.Fact("Also generated", phrase.Of("%s, which makes timestamps", name)))
+		default:
+			rows = append(rows, request.Fact("Also generated", phrase.Of("aws-access, from which all AWS access keys are derived")))
+		}
+	}
+
+	if p.Approval {
+		rows = append(rows, request.Fact("Approval", phrase.Of("Each release with this key waits for approval, and its files are checked")))
+	}
+	if p.VendorBackup {
+		rows = append(rows, request.Fact("Backups", phrase.Of("The HSM's vendor backs this key up")))
+	}
+	return rows
+}
+
+func credentialRow(offer connect.Offer, p connect.Parameters) request.Row {
+	owner := strings.TrimPrefix(p.Owner, quorum.OfficerRequester(""))
+
+	var credential phrase.Phrase
+	switch {
+	case offer.GivesPodLogin():
+		return request.Row{}
+	case offer.GivesLogin():
+		credential = phrase.Of("The login %s, by an ID token from %s. Anyone who can start those jobs can ask for signatures",
+			p.Name, p.Issuer)
+	case p.Many:
+		credential = phrase.Of("An external account key for any number of accounts, to be used within %s days, which %s sees",
+			p.Days, owner)
+	case offer.GivesSecret():
+		credential = phrase.Of("An external account key for one account, to be used within %s days, which %s sees", p.Days, owner)
+	default:
+		credential = phrase.Of("An API token for %s days, which %s sees", p.Days, owner)
+	}
+	return request.Fact("Credential", credential)
 }

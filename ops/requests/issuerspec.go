@@ -4,13 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/ca/adopt"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmconfig"
@@ -61,31 +59,6 @@ func IssuerAct(i ca.IssuerSpec) string {
 		return quorum.SignRootAct(i.Name)
 	}
 	return quorum.SignCAAct(i.Parent, i.Name)
-}
-
-func issuerActs(p admin.IssuerParameters) ([]string, error) {
-	key, spec, err := issuerPlan(p)
-	if err != nil {
-		return nil, err
-	}
-	if p.KeyThere {
-		return []string{IssuerAct(spec)}, nil
-	}
-	return []string{key.Act(), IssuerAct(spec)}, nil
-}
-
-func adoptedIssuer(p admin.AdoptIssuerParameters) adopt.Issuer {
-	return adopt.Issuer{
-		Name:      p.Name,
-		KeyName:   p.Key,
-		DER:       p.Certificate,
-		Above:     p.Chain,
-		Points:    p.CRLURLs,
-		CRLNumber: p.CRLNumber,
-		CRLThis:   p.CRLTime.Truncate(time.Second),
-		Revoked:   p.Revoked,
-		Renews:    p.Renews,
-	}
 }
 
 // CheckFirstIssuer refuses an algorithm that the built-in profiles of issuers do not certify.

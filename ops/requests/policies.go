@@ -3,7 +3,6 @@ package requests
 import (
 	"context"
 	jsonv1 "encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -15,7 +14,6 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/feature"
-	"chancery/feature/request"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 )
@@ -47,15 +45,6 @@ type Policies struct {
 	WithTerms func(ctx context.Context, action string, parameters []byte) ([]byte, error)
 	// Requests lists the newest requests in a state.
 	Requests func(ctx context.Context, state admin.State, limit int) ([]admin.Record, error)
-}
-
-// Actions implements [Group].
-func (a Policies) Actions() map[string]admin.Action {
-	return map[string]admin.Action{
-		admin.ChangePolicy: changePolicy.Bind(request.Handler[policy.Parameters]{
-			Permit: a.permit, Check: a.Check, Execute: a.changePolicy, Overtaken: a.overtaken,
-		}),
-	}
 }
 
 // Plan refuses changes as a request for them would be refused, and otherwise says whom they affect. It stores nothing.
@@ -159,37 +148,4 @@ func defaultsToMLDSA(r *feature.Review) []string {
 	}
 	return []string{fmt.Sprintf("clients without ML-DSA cannot check the certificates of %s, which every profile without issuers "+
 		"would get, those for signing keys too", after.Issuer)}
-}
-
-func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, p policy.Parameters) (any, error) {
-	done := []string{}
-	for _, c := range p.Changes {
-		done = append(done, c.Kind+" "+c.Name)
-	}
-
-	before, err := a.Book.InForce(ctx)
-	if err != nil {
-		return nil, err
-	}
-	err = a.Book.Activate(ctx, g, p.Changes, "officers")
-	return map[string]any{"changed": done}, errors.Join(err, a.activated(ctx, before)) // some may be in force despite an error
-}
-
-// activated ends what the policies no longer allow, compared with an earlier set.
-func (a Policies) activated(ctx context.Context, before *policy.Set) error {
-	now, err := a.Book.InForce(ctx)
-	if err != nil {
-		return err
-	}
-
-	var rows []audit.Projection
-	for _, kind := range a.Kinds {
-		if kind.Activated != nil {
-			rows = append(rows, kind.Activated(before, now)...)
-		}
-	}
-	if rows == nil {
-		return nil
-	}
-	return a.Write(ctx, rows...)
 }

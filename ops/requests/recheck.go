@@ -1,10 +1,8 @@
 package requests
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"chancery/admin"
@@ -39,41 +37,4 @@ func mayPass(err error) bool {
 		hsmstore.ErrUnavailable, hsmstore.ErrNoWrapper, audit.ErrUnavailable, audit.ErrBusy, context.Canceled, context.DeadlineExceeded,
 	}
 	return slices.ContainsFunc(passing, func(target error) bool { return errors.Is(err, target) })
-}
-
-func (a Keys) recheckImport(_ context.Context, p admin.ImportParameters) error {
-	return cmp.Or(nameFree(a.HSM, p.Name), a.HSM.Imports.CheckSession(p.Session))
-}
-
-func (a Keys) recheckExport(ctx context.Context, p admin.ExportParameters) error {
-	return cmp.Or(a.notDestroyed(p.Name), a.mayLeave(ctx, p.Name), a.HSM.Lifecycle.MayExport(p))
-}
-
-// recheckDestroy leaves out the waiting time, which takes a search of the ledger.
-func (a Keys) recheckDestroy(_ context.Context, p admin.DestroyParameters) error {
-	return a.notDestroyed(p.Name)
-}
-
-func (a Keys) notDestroyed(name string) error {
-	if slices.ContainsFunc(a.HSM.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == name && k.State == hsmstore.KeyDestroyed }) {
-		return fmt.Errorf("%w: key %q is already destroyed", hsmstore.ErrNoKey, name)
-	}
-	return nil
-}
-
-func (a Keys) recheckAdopt(_ context.Context, p admin.AdoptParameters) error {
-	return nameFree(a.HSM, p.Name)
-}
-
-func (a Members) recheckAdd(ctx context.Context, p admin.MemberParameters) error {
-	for _, m := range a.HSM.Members() {
-		if m.Name == p.Name && m.State != hsmstore.Out {
-			return fmt.Errorf("HSM %s is already in the cluster and is %s", m.Name, m.State)
-		}
-	}
-	return a.HSM.Backups.NotRecipient(ctx, p.Serial)
-}
-
-func (a Backups) recheckDesignate(ctx context.Context, p admin.RecipientParameters) error {
-	return a.HSM.Backups.MayDesignate(ctx, p.Name, p.Serial)
 }

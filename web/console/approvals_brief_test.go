@@ -11,6 +11,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
+	"chancery/feature/request"
 	. "chancery/test/kit/consoletest"
 )
 
@@ -115,7 +116,8 @@ func TestFiguresAreOnlyForThoseWhoMayReadRequests(t *testing.T) {
 
 	for role, want := range map[rbac.Role]int{rbac.CryptoOfficer: 2, rbac.Signer: 0} {
 		reader := admin.Principal{Kind: admin.ByOfficer, Name: "zoe", Assignments: []rbac.Assignment{{Role: role}}}
-		if figures := f.Briefer().Figures(t.Context(), reader, quorum.ChangeRoster, []byte(`{}`)); len(figures) != want {
+		figures := f.Describer().Assess(t.Context(), request.Viewer{Principal: reader}, quorum.ChangeRoster, []byte(`{}`)).Figures
+		if len(figures) != want {
 			t.Errorf("a %s is told %q, want %d figures", role, figures, want)
 		}
 	}

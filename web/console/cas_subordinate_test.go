@@ -33,7 +33,7 @@ func TestSigningAnotherCA(t *testing.T) {
 		}
 	}
 
-	if !strings.Contains(page, "wider limits than") {
+	if !strings.Contains(page, "wider than the last certificate of mesh: path length 1 instead of") {
 		t.Error("the draft does not warn of the greater path length")
 	}
 

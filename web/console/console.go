@@ -50,7 +50,7 @@ var bundle = kit.NewBundle(files)
 type Config struct {
 	Sessions  *kit.Sessions
 	Bodies    *bodies.Budget
-	Briefer   request.Briefer
+	Describer request.Describer
 	PublicURL string           // https://ca.example:8443, without a path
 	Shell     kit.Shell        // for lines to paste; its URLs default to PublicURL
 	Dev       bool             // marks every page
@@ -91,7 +91,7 @@ func New(cfg Config, faces ...Face) (*Console, error) {
 	}
 	c.site = &kit.Site{PublicURL: cfg.PublicURL, Dev: cfg.Dev, Log: cmp.Or(cfg.Log, slog.Default()), Now: cfg.Now, Refresh: c.Refresh}
 	c.site.Features = cfg.Features
-	c.site.Briefer = cfg.Briefer
+	c.site.Describer = cfg.Describer
 	c.site.Shell = cfg.Shell
 	c.site.Shell.URL, c.site.Shell.HTTPURL = cmp.Or(cfg.Shell.URL, cfg.PublicURL), cmp.Or(cfg.Shell.HTTPURL, cfg.PublicURL)
 	c.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { c.run(w, r, notFound) })

@@ -114,7 +114,7 @@ func TestSetupDraftsOneRequestInWords(t *testing.T) {
 	nameless := ada.Post(setup, "form_token", form, "name", "", "names", "lan.example", "protocols", "est")
 	Has(t, nameless, 422, `id="name-error"`, "lan.example")
 	w := ada.Post(setup, "form_token", form, "name", "lan", "names", "net.example", "protocols", "est,scep", "software_key", "yes")
-	Has(t, w, 200, "Let devices enrol at the provisioner lan", "EST, SCEP", "dns:**.net.example", "in the server’s memory")
+	Has(t, w, 200, "Let devices enrol at the provisioner lan", "EST and SCEP", "dns:**.net.example", "in the server&#39;s memory")
 }
 
 func TestOfficersReadTheWarningsOfAProvisioner(t *testing.T) {
@@ -122,8 +122,8 @@ func TestOfficersReadTheWarningsOfAProvisioner(t *testing.T) {
 	request := f.Board.Put("officer:bob", admin.ConnectProgram, `{"name":"lan","use":"devices","owner":"officer:bob","replaces":3,`+
 		`"provisioner":{"protocols":["scep"],"names":["*"],"scep":{"allow_des":true}}}`, "an act")
 	ada := f.As(t, "ada")
-	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "bob wants to let devices enrol", "Any that the profile allows",
-		"It replaces the provisioner lan", "accepts single DES")
+	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "bob wants to let devices enrol", "any name that the profile allows",
+		"it replaces provisioner lan", "accepts single DES")
 	ada.Lang = "ja"
 	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "プロビジョナー lan はシングル DES")
 }

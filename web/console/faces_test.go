@@ -23,7 +23,7 @@ import (
 func TestFaces(t *testing.T) {
 	f := NewFixture(t)
 	cfg := console.Config{Sessions: &kit.Sessions{Store: f.Sessions, Rosters: f.Board.Rosters}, PublicURL: f.Backend.PublicURL,
-		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Now: f.Clock, Briefer: f.Briefer()}
+		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Now: f.Clock, Describer: f.Describer()}
 	drafts := &approvals.Drafts{Board: f.Board, Acts: requests.Declared(features.All()).Derive}
 	offers := features.All().Offers()
 	accounts := &serviceaccounts.Pages{Machines: f.Machines, Keys: f.Cluster.Keys, Scopes: f.Scopes(), Drafts: drafts, Offers: offers}

@@ -171,8 +171,8 @@ func TestOfficersReadTheWarningsOfACA(t *testing.T) {
 		`"generate":["ssh-lab-user"],`+
 		`"provisioner":{"users":{"roles":{"ops":{"requesters":["group:ops"],"principals":["root"]}}}}}`, "an act")
 	ada := f.As(t, "ada")
-	page := Has(t, ada.Get("/console/approvals/"+request.ID), 200, "bob wants to set up the SSH CA lab", "ssh-lab-user, a new key (P-256)",
-		"It replaces the SSH CA lab", "no host gets", "lets group:ops log in as root")
+	page := Has(t, ada.Get("/console/approvals/"+request.ID), 200, "bob wants to set up the SSH CA lab", "key ssh-lab-user is generated",
+		"P-256", "it replaces SSH CA lab", "no host gets", "lets group:ops log in as root")
 	Lacks(t, page, "API token")
 	ada.Lang = "ja"
 	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "root でログインできます", "証明書を group:ops に発行します")

@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"time"
 
+	"maps"
+
 	"chancery/admin"
 	"chancery/admin/logins"
 	"chancery/admin/quorum"
@@ -16,6 +18,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/features"
+	"chancery/feature/request"
 	"chancery/ops/notices"
 	"chancery/ops/requests"
 	"chancery/signing"
@@ -91,27 +94,36 @@ func (s *servingCA) actions() map[string]admin.Action {
 	}
 	s.connections = s.newConnections(keys)
 
-	actions := requests.Table(
-		keys,
-		s.connections,
-		requests.KeyRotations{Keys: keys, Book: s.policies, Certify: s.files.Certify, Log: s.log},
-		requests.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.People().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
-		requests.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
-		issuers,
-		requests.Rotations{Issuers: issuers, Policies: s.policyActs(), HandOver: s.planner.HandOver},
-		requests.Machines{Service: s.machines},
-		requests.Certificates{Authority: s.authority, Revoker: s.revoker, PublicURL: s.cfg.PublicURL},
-		s.policyActs(),
-		s.ceilings(),
-		requests.Features{All: s.allFeatures(), On: s.on},
-	)
+	members := requests.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.People().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log}
+	central := requests.Services{
+		Features:     features.All(),
+		Accounts:     s.machines,
+		Backups:      requests.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
+		Ceilings:     s.ceilings(),
+		Certificates: requests.Certificates{Authority: s.authority, Revoker: s.revoker, PublicURL: s.cfg.PublicURL},
+		Issuers:      issuers,
+		KeyRotations: requests.KeyRotations{Keys: keys, Book: s.policies, Certify: s.files.Certify, Log: s.log},
+		Keys:         keys,
+		Members:      members,
+		Policies:     s.policyActs(),
+		Rotations:    requests.Rotations{Issuers: issuers, Policies: s.policyActs(), HandOver: s.planner.HandOver},
+	}
+
+	actions := requests.Table(central, s.connections, requests.Features{All: s.allFeatures(), On: s.on})
 	return requests.WithManifests(actions, s.hsm, s.saveManifests)
 }
 
-// briefer puts requests into words, for the console and the API.
-func (s *servingCA) briefer() *requests.Briefer {
-	return &requests.Briefer{
-		Declared: requests.Declared(features.All()), Rosters: s.board.Rosters, Requests: s.board.List,
+// describer puts requests into words, for the console and the API.
+func (s *servingCA) describer() *requests.Describer {
+	ofFeatures := map[string]request.Assessor{}
+	for _, f := range s.allFeatures() {
+		maps.Copy(ofFeatures, f.Assessors)
+	}
+
+	return requests.NewDescriber(requests.Sources{
+		Features: features.All(), OfFeatures: ofFeatures, Keys: s.keyLife(), Plan: s.policyActs().Plan,
+		Certificate: s.authority.Inventory.Certificate, Report: s.authority.Archive.Report,
+		Accounts: s.machines.List, Rosters: s.board.Rosters, Requests: s.board.List,
 		Issuers: s.authority.Registry.Issuers, InUse: s.drill.InUse, Members: s.hsm.Members, Recipients: s.hsm.Backups.Recipients,
 		Log: s.log,
 		Approvers: func(ctx context.Context) (map[string][]string, error) {
@@ -121,7 +133,7 @@ func (s *servingCA) briefer() *requests.Briefer {
 			}
 			return signing.KeysOfApprovers(set), nil
 		},
-	}
+	})
 }
 
 func (s *servingCA) policyActs() requests.Policies {
@@ -216,8 +228,8 @@ func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason strin
 	r.State = string(to)
 	r.URL = s.cfg.PublicURL + signapi.ShowRequest.For(r.ID).Path
 
-	brief := requests.Declared(features.All()).Brief(p.Action, terms.Without(rec.Parameters))
-	sentence := brief.Sentence(requesters.InWords(r.Requester).String())
+	description := requests.Declared(features.All()).Describe(p.Action, terms.Without(rec.Parameters))
+	sentence := description.Sentence(requesters.InWords(r.Requester).String())
 	return s.outbound.notices.SigningDecided(r, sentence.String(), reason)
 }
 

@@ -68,7 +68,7 @@ func (s *servingCA) newConsole(ctx context.Context, ofFeatures []console.Face) (
 
 	cfg := console.Config{
 		Sessions: sessions, Bodies: s.bodies, PublicURL: s.cfg.PublicURL, Shell: s.shell(s.landing), Dev: s.dev, Log: s.log,
-		Features: s.on, Briefer: s.briefer(),
+		Features: s.on, Describer: s.describer(),
 	}
 	faces := slices.Concat(s.consoleFaces(store), ofFeatures, []console.Face{entrance})
 	if s.shortcuts != nil {
@@ -154,7 +154,7 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 			Configured: s.tokens().backupNames, Candidate: s.tokens().recipientParameters,
 		},
 		&policies.Pages{
-			Policies: s.policies, Preview: s.authority.Preview, Plan: s.policyActs().Plan, Drafts: drafts,
+			Policies: s.policies, Preview: s.authority.Preview, Plan: s.policyActs().Plan, Signers: s.describer(), Drafts: drafts,
 			Issuers: s.authority.Registry.Issuers, Keys: s.hsm.Keys, Machines: s.machines.List,
 			Kinds: policyKinds(), Withheld: features.All().WithheldProfiles(s.on),
 		},

@@ -104,7 +104,7 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 		s.feed(),
 		&audittasks.Face{Tasks: s.auditTasks},
 		&approvals.Face{
-			Board: s.board, Briefer: s.briefer(), Key: s.keyLife().Find, Purposes: s.keyLife().Purposes, Ceilings: s.ceilings().Report,
+			Board: s.board, Describer: s.describer(), Key: s.keyLife().Find, Purposes: s.keyLife().Purposes, Ceilings: s.ceilings().Report,
 		},
 		&connect.Face{Service: s.connections, Offers: features.All().Offers(), Site: s.shell(s.landing).Site(), Request: s.board.Show},
 		&officers.Face{Board: s.board, Enrolments: s.enrolments},

@@ -155,7 +155,7 @@ func TestKeyLostByTheDatabaseAlone(t *testing.T) {
 
 // On a single node, a request to import is obsolete once its name is taken or its session has ended.
 func TestRecheckOfAnImport(t *testing.T) {
-	recheck := requests.Table(requests.Keys{HSM: startDev(t).hsm})[admin.ImportKey].Recheck
+	recheck := requests.Table(requests.Services{Keys: requests.Keys{HSM: startDev(t).hsm}})[admin.ImportKey].Recheck
 	for name, want := range map[string]string{"imported": "there is no import session", "issuing": "already exists"} {
 		err := recheck(t.Context(), []byte(`{"name":"`+name+`","purpose":"code","session":"ended"}`))
 		if err == nil || !strings.Contains(err.Error(), want) {

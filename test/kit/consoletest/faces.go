@@ -20,6 +20,8 @@ import (
 	"chancery/ops/notices"
 	"chancery/ops/ra"
 	"chancery/ops/requests"
+	filesigning "chancery/signing"
+	"chancery/signing/release"
 	"chancery/test/fake/fakeprograms"
 	"chancery/test/fake/fakesealing"
 	"chancery/test/fake/faketasks"
@@ -167,7 +169,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		},
 		sealingPages(f.keyLife()),
 		&policies.Pages{
-			Policies: f.Policies, Preview: f.CA.Preview, Plan: fakesealing.Service{}.Plan, Drafts: drafts,
+			Policies: f.Policies, Preview: f.CA.Preview, Plan: fakesealing.Service{}.Plan, Signers: f.describer(b), Drafts: drafts,
 			Issuers: fakeHierarchy{}.Issuers, Keys: f.Cluster.Keys, Machines: b.Machines.List,
 			Kinds: requests.PolicyKinds(features.All()), Withheld: features.All().WithheldProfiles(b.Features),
 		},
@@ -234,10 +236,22 @@ func sealingPages(life opskeys.Service) *encryption.Pages {
 // CertificatesInUse is how many certificates each CA of the fixture has.
 const CertificatesInUse = 2831
 
-// Briefer puts requests into words, with the figures of the fakes.
-func (f *Fixture) Briefer() *requests.Briefer {
-	return &requests.Briefer{
-		Declared: requests.Declared(features.All()), Rosters: f.Board.Rosters, Requests: f.Board.List,
+// Describer puts requests into words, with the figures of the fakes.
+func (f *Fixture) Describer() *requests.Describer { return f.describer(f.Backend) }
+
+// fakeRequestSource has the keys of the fixture, and the same files for every release.
+type fakeRequestSource struct{ signing.Signer }
+
+func (fakeRequestSource) ReleaseFiles(ctx context.Context, _ string) (*release.List, error) {
+	_, list, err := fakeReleases{}.Files(ctx, nil)
+	return list, err
+}
+
+func (f *Fixture) describer(b Backend) *requests.Describer {
+	return requests.NewDescriber(requests.Sources{
+		Features: features.All(), OfFeatures: filesigning.Assessors(fakeRequestSource{f.Signer}),
+		Keys: f.keyLife(), Plan: fakesealing.Service{}.Plan, Certificate: b.Certificates.Certificate, Report: b.Drills.Report,
+		Accounts: b.Machines.List, Rosters: f.Board.Rosters, Requests: f.Board.List,
 		Issuers: fakeHierarchy{}.Issuers, Members: f.Cluster.Members,
 		InUse:      func(context.Context, string) (int, error) { return CertificatesInUse, nil },
 		Recipients: func(context.Context) ([]hsmstore.RecipientRecord, error) { return nil, nil },
@@ -245,5 +259,5 @@ func (f *Fixture) Briefer() *requests.Briefer {
 		Approvers: func(context.Context) (map[string][]string, error) {
 			return map[string][]string{"eve": {"release"}, "gone": {"tools"}}, nil
 		},
-	}
+	})
 }

@@ -461,7 +461,7 @@ func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 	shell := kit.Shell{HTTPURL: cfg.PublicHTTPURL, RootSHA256: cfg.RootSHA256, CertbotLine: cfg.CertbotLine, HTTP01Port: cfg.HTTP01Port}
 	c, err := console.New(console.Config{
 		Sessions: open, Shell: shell, PublicURL: cfg.PublicURL, Dev: cfg.Dev, Log: log, Now: cfg.Now,
-		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Features: cfg.Features, Briefer: f.Briefer(),
+		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Features: cfg.Features, Describer: f.describer(cfg),
 	}, f.Faces(cfg, open)...)
 	if err != nil {
 		t.Fatal(err)

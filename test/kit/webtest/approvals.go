@@ -174,13 +174,18 @@ func (b *FakeBoard) List(_ context.Context, s admin.State) ([]*admin.Approval, e
 	return []*admin.Approval{a}, err
 }
 
-// fakeBriefer has the same words for every request.
-type fakeBriefer struct{}
+// fakeDescriber has the same words for every request.
+type fakeDescriber struct{}
 
-func (fakeBriefer) Brief(context.Context, string, []byte) request.Brief {
-	return request.Wishes(phrase.Of("do it"), phrase.Of("It is done."))
+func (fakeDescriber) Describe(context.Context, string, []byte) request.Description {
+	return request.Reversible(phrase.Of("do it"), phrase.Of("It is done."))
 }
 
-func (fakeBriefer) Figures(context.Context, admin.Principal, string, []byte) []phrase.Phrase {
-	return []phrase.Phrase{phrase.Of("That affects %s things.", 2)}
+func (fakeDescriber) Assess(_ context.Context, v request.Viewer, _ string, _ []byte) request.Assessment {
+	a := request.Assessment{Rows: []request.Row{request.Fact("Version", 2)}}
+	if !v.Decided {
+		a.Figures = []phrase.Phrase{phrase.Of("That affects %s things.", 2)}
+		a.Warnings = []phrase.Phrase{phrase.Of("That stops a program.")}
+	}
+	return a
 }

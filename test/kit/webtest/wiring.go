@@ -233,7 +233,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&audittasks.Face{Tasks: faketasks.Queue{}},
 		&approvals.Face{
 			Board: p.Approvals, Key: fakesealing.AnyKey, Purposes: fakesealing.Life(nil).Purposes, Ceilings: fakeCeilings,
-			Briefer: fakeBriefer{},
+			Describer: fakeDescriber{},
 		},
 		&connect.Face{Service: fakesealing.Planner{}, Offers: features.All().Offers(), Request: fakesealing.Connection},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},

@@ -3,16 +3,21 @@ package approvals
 import (
 	"context"
 
+	"slices"
+
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/admin/terms"
+	"chancery/feature/request"
+	"chancery/internal/phrase"
 	"chancery/web/console/kit"
 )
 
 // brief is what the person who decides reads first.
 type brief struct {
-	Title string
-	Wish  []kit.Piece
+	Title    string
+	Sentence []kit.Piece
+	Warnings []kit.Verbatim
 	// These are empty once the request is decided, because they speak of what would happen now.
 	Figures, Consequences []string
 	Final                 bool
@@ -29,37 +34,63 @@ func (d proposalData) Table(rows []kit.Change) changeTable {
 	return changeTable{Rows: rows, Applied: d.Applied}
 }
 
-// explain puts a request into words, from its one sentence down to its parameters.
-func (d *proposalData) explain(ctx context.Context, v *kit.View, action string, parameters []byte) (err error) {
-	if d.Words, err = v.Explain(ctx, action, parameters); err != nil {
-		return err
-	}
-	if err := d.explainTerms(v, action, parameters); err != nil {
+// describe renders the description of a request and the server's assessment, from its one sentence down to its parameters.
+func (d *proposalData) describe(ctx context.Context, v *kit.View, action string, parameters []byte) error {
+	description := v.Site.Describer.Describe(ctx, action, parameters)
+	assessment := v.Site.Describer.Assess(ctx, v.Viewer(), action, parameters)
+	policies, err := v.ComparePolicies(ctx, description.Policies)
+	if err != nil {
 		return err
 	}
 
-	// An explanation may know better than the parameters what the request is for.
-	told := v.Site.Briefer.Brief(ctx, action, parameters)
-	if len(d.Words) == 1 && !d.Words[0].Wish.IsZero() {
-		told.Wish = d.Words[0].Wish
+	d.addRows(v, description.Heading, slices.Concat(description.Rows, description.Notes, assessment.Rows))
+	d.Words = append(d.Words, policies...)
+	for _, warning := range assessment.Warnings {
+		d.Warnings = append(d.Warnings, v.SayInFull(warning))
 	}
 
-	d.Title = v.Headline(told.Wish)
-	d.Wish = v.SayInPieces(told.Sentence(v.Requester(string(d.Requester)).String()))
+	// The server may know better than the parameters what the request is for.
+	if !assessment.Title.IsZero() {
+		description.Title = assessment.Title
+	} else if len(d.Words) == 1 && !d.Words[0].RequestTitle.IsZero() {
+		description.Title = d.Words[0].RequestTitle
+	}
+
+	d.Title = v.Headline(description.Title)
+	d.Sentence = v.SayInPieces(description.Sentence(v.Requester(string(d.Requester)).String()))
 	if v.DecidedAt == 0 {
-		d.Figures = v.SayEach(v.Site.Briefer.Figures(ctx, v.Session.Principal, action, parameters))
-		d.Consequences = v.SayEach(told.Consequences)
-		d.Final = told.Final
+		d.Figures = v.SayEach(assessment.Figures)
+		d.Consequences = v.SayEach(description.Consequences)
+		d.Final = description.Final
 	}
 
+	if err := d.describeTerms(v, action, parameters); err != nil {
+		return err
+	}
 	if action != quorum.ChangeRoster { // the table of its changes takes their place
 		d.Parameters = d.sortParameters(readParameters(v, action, parameters))
 	}
 	return nil
 }
 
-// explainTerms adds what the request tells the signer. A request whose terms cannot be shown gets no page, and so no vote.
-func (d *proposalData) explainTerms(v *kit.View, action string, parameters []byte) error {
+// addRows puts warnings beside the buttons, and the other rows into a list under a heading.
+func (d *proposalData) addRows(v *kit.View, heading phrase.Phrase, rows []request.Row) {
+	facts := kit.Explanation{Title: v.Say(heading)}
+	for _, row := range rows {
+		if row.IsWarning {
+			d.Warnings = append(d.Warnings, v.SayInFull(row.Value))
+		} else if !row.Label.IsZero() {
+			facts.Rows = append(facts.Rows, kit.Row{Name: v.Say(row.Label), Value: v.SayInFull(row.Value)})
+		}
+	}
+
+	if facts.Rows != nil {
+		d.Words = append(d.Words, facts)
+	}
+}
+
+// describeTerms adds what the request tells the signer. A request whose terms cannot be shown gets no page, and so no vote.
+func (d *proposalData) describeTerms(v *kit.View, action string, parameters []byte) error {
 	t, err := terms.Of(action, parameters)
 	if err != nil {
 		return kit.InvalidRequest(err)

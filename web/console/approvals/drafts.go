@@ -90,7 +90,7 @@ func (dr *Drafts) ShowEncoded(w http.ResponseWriter, r *kit.Request, page, actio
 
 	v := r.View(page, "ask.title", nil)
 	d := describeProposal(v, h, p, raw, parameters)
-	if err := d.explain(ctx, v, action, parameters); err != nil {
+	if err := d.describe(ctx, v, action, parameters); err != nil {
 		return err
 	}
 	v.Data = askData{d, action, cmp.Or(dr.to, urls.Approvals.Submit(action))}

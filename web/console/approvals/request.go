@@ -218,7 +218,7 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 
 	d.Problem = problem
 	d.Decided = v.Timestamp(decided)
-	if err := d.explain(ctx, v, a.Asked.Action, a.Parameters); err != nil {
+	if err := d.describe(ctx, v, a.Asked.Action, a.Parameters); err != nil {
 		return err
 	}
 

@@ -7,7 +7,6 @@ import (
 	"embed"
 	"time"
 
-	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -101,9 +100,8 @@ func (pg *Pages) Table() kit.Table {
 			Page: "cas", Text: "nav.cas", Icon: "tree", Shortcut: "i",
 			AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.CAs.List(),
 		}},
-		Topics:     []kit.Topic{{Name: "drills", Permission: rbac.ReadCertificates, State: pg.drillsState}},
-		Explainers: map[string]kit.Explainer{admin.AdoptIssuer: explainAdoption, admin.SignSubordinate: pg.explainSubordinate},
-		English:    phrases,
+		Topics:  []kit.Topic{{Name: "drills", Permission: rbac.ReadCertificates, State: pg.drillsState}},
+		English: phrases,
 		PolicyHomes: map[string]kit.PolicyHome{
 			ca.IssuerPolicy: {Page: "cas", Text: "nav.cas", Permission: rbac.ReadCertificates, To: urls.CAs.List()},
 			ca.ServerPolicy: {Page: "cas", Text: "nav.cas", Permission: rbac.ReadCertificates, To: urls.CAs.List()},

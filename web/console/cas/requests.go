@@ -90,7 +90,8 @@ func (pg *Pages) revokeCAPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	d.Figures = v.SayEach(v.Site.Briefer.Figures(r.Context(), v.Session.Principal, admin.RevokeIssuer, parameters))
+	impact := v.Site.Describer.Assess(r.Context(), v.Viewer(), admin.RevokeIssuer, parameters)
+	d.Figures = v.SayEach(append(impact.Figures, impact.Warnings...))
 
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "revokeca", v)

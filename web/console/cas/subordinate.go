@@ -2,12 +2,8 @@ package cas
 
 import (
 	"cmp"
-	"context"
-	"crypto/sha256"
-	"encoding/json/v2"
 	"errors"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -73,29 +69,8 @@ func subordinateRows(v *kit.View, all []ca.Subordinate) (rows []subordinateRow) 
 
 // findSubordinate returns the certificates of the CA, whose key is elsewhere, that the path names: those that end first at the front.
 func (pg *Pages) findSubordinate(r *kit.Request) ([]ca.Subordinate, error) {
-	return pg.subordinatesNamed(r.Context(), r.PathValue("name"))
-}
-
-// lastSigned returns the newest certificate, if possible one that is not revoked. A renewal starts from its limits.
-func lastSigned(all []ca.Subordinate) ca.Subordinate {
-	last := all[0]
-	for _, s := range all {
-		newer := (s.Revoked == nil) == (last.Revoked == nil) && !s.Cert.NotBefore.Before(last.Cert.NotBefore)
-		if newer || last.Revoked != nil && s.Revoked == nil {
-			last = s
-		}
-	}
-	return last
-}
-
-func (pg *Pages) subordinatesNamed(ctx context.Context, name string) (found []ca.Subordinate, err error) {
-	all, err := pg.Issuers(ctx)
-	for _, i := range all {
-		found = append(found, i.Subordinates...)
-	}
-	found = slices.DeleteFunc(found, func(s ca.Subordinate) bool { return s.Name != name })
-	slices.SortStableFunc(found, func(a, b ca.Subordinate) int { return a.Cert.NotAfter.Compare(b.Cert.NotAfter) })
-	return found, err
+	issuers, err := pg.Issuers(r.Context())
+	return ca.SubordinatesNamed(issuers, r.PathValue("name")), err
 }
 
 var signFields = []string{"name", "parent", "profile", "csr", "path_len", "validity", "permit", "deny", "reason"}
@@ -115,7 +90,7 @@ func (pg *Pages) renewPage(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Failure{Status: http.StatusNotFound, Text: "error.noCA"}
 	}
 
-	was := lastSigned(all)
+	was := ca.LastSigned(all)
 	permit, deny := certprofile.WithoutImplied(certpath.Rules(was.Cert))
 	return pg.showSign(w, r, map[string]string{
 		"name": was.Name, "parent": was.Parent, "path_len": strconv.Itoa(was.Cert.MaxPathLen),
@@ -177,54 +152,4 @@ func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, values map[stri
 	}
 
 	return bundle.Show(w, status, "sign", v.With(d))
-}
-
-func (pg *Pages) explainSubordinate(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
-	var p admin.SubordinateParameters
-	if json.Unmarshal(parameters, &p) != nil {
-		return nil, nil
-	}
-
-	asked, _ := certprofile.RequestedNames(p.CSR) // the server has refused a request that cannot be read
-	e := kit.Explanation{Title: v.Lang.Text("subordinate.outside")}
-	v.AddRows(&e, "col.name", p.Name, "certificate.subject", strings.Join(asked, "; "), "certificate.issuer", p.Issuer,
-		"col.profile", p.Profile, "subordinate.validity", p.Validity, "ca.pathLen", strconv.Itoa(p.PathLen),
-		"ca.permitted", cmp.Or(strings.Join(p.Permit, ", "), v.Lang.Text("subordinate.anyName")), "ca.excluded", strings.Join(p.Deny, ", "))
-	if r, err := certfile.ParseRequest(p.CSR); err == nil {
-		sum := sha256.Sum256(r.RawSubjectPublicKeyInfo)
-		v.AddRows(&e, "certificate.key", kit.KeyType(r.PublicKey)+", SHA-256 "+kit.Fingerprint(sum[:]))
-	}
-
-	all, err := pg.subordinatesNamed(ctx, p.Name)
-	if err != nil {
-		return nil, err
-	}
-	if len(all) == 0 {
-		return []kit.Explanation{e}, nil
-	}
-
-	return append(explainWidening(v, p, lastSigned(all)), e), nil
-}
-
-// explainWidening tells what a renewal allows beyond the last certificate, if anything.
-func explainWidening(v *kit.View, p admin.SubordinateParameters, was ca.Subordinate) []kit.Explanation {
-	permit, deny := certprofile.WithoutImplied(certpath.Rules(was.Cert))
-	asked := certprofile.Limits{PathLen: p.PathLen, Permit: p.Permit, Deny: p.Deny}
-	wider := asked.Beyond(certprofile.Limits{PathLen: was.Cert.MaxPathLen, Permit: permit, Deny: deny})
-	e := kit.Explanation{Title: v.Lang.Text("subordinate.wider")}
-	if wider.AnyName {
-		v.AddRows(&e, "subordinate.unlimited", strings.Join(permit, ", "))
-	}
-	if len(wider.Names) > 0 {
-		v.AddRows(&e, "subordinate.moreNames", strings.Join(wider.Names, ", "))
-	}
-	if wider.Levels {
-		v.AddRows(&e, "ca.pathLen", strconv.Itoa(was.Cert.MaxPathLen)+" → "+strconv.Itoa(p.PathLen))
-	}
-
-	if len(e.Rows) == 0 {
-		return nil
-	}
-
-	return []kit.Explanation{e}
 }

@@ -119,7 +119,7 @@ func newCertificateData(v *kit.View, c *ca.Certificate) (certificateData, error)
 		Row:       newRow(v, c),
 		Subject:   kit.Untrusted(dn.Text(x.RawSubject)),
 		NotBefore: v.Timestamp(c.NotBefore),
-		Key:       kit.KeyType(x.PublicKey),
+		Key:       certfile.KeyType(x.PublicKey),
 		Signature: x.SignatureAlgorithm.String(),
 		SHA256:    kit.Fingerprint(sum[:]),
 		SPKI:      hex.EncodeToString(spki[:]),

@@ -8,7 +8,6 @@ import (
 	"embed"
 	"time"
 
-	"chancery/admin"
 	"chancery/admin/sessions"
 	"chancery/api/rbac"
 	"chancery/audit"
@@ -134,6 +133,5 @@ func (pg *Pages) Table() kit.Table {
 			AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.Certificates.List(),
 		}},
 		FindByName: pg.findByName,
-		Explainers: map[string]kit.Explainer{admin.RevokeMany: pg.explainRevocation, admin.IssueCertificate: explainIssuance},
 	}
 }

@@ -2,16 +2,13 @@ package connect
 
 import (
 	"cmp"
-	"context"
 	"encoding/hex"
-	"encoding/json/v2"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/feature"
@@ -242,81 +239,4 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	return kit.Redirect(w, urls.Connect.Show(a.ID))
-}
-
-// explain tells the officers what the program gets.
-func (pg *Pages) explain(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
-	p, err := admin.DecodeParameters[connect.Parameters](parameters)
-	if err != nil {
-		return nil, nil
-	}
-
-	offer := pg.offer(p.Use)
-	var e kit.Explanation
-	if own, declared := v.Site.Setup(p.Use); declared {
-		e = own.Explain(v, p)
-	} else {
-		e = explainProgram(v, offer, p)
-	}
-
-	changes := offer.Changes(p)
-	if changes == nil {
-		return []kit.Explanation{e}, nil
-	}
-	change, err := json.Marshal(policy.Parameters{Changes: changes})
-	if err != nil {
-		return nil, err
-	}
-	more, err := v.Explain(ctx, admin.RotateIssuer, change) // the change alone: a warning would be that the key does not exist yet
-	return append([]kit.Explanation{e}, more...), err
-}
-
-func explainProgram(v *kit.View, offer connect.Offer, p connect.Parameters) kit.Explanation {
-	e := kit.Explanation{Title: v.Lang.Text("connect.gets", kit.Sanitize(p.Name, 64))}
-	v.AddRows(&e, "connect.may", v.Label("connect.use.", string(p.Use)), "connect.domains", strings.Join(p.Domains, ", "))
-
-	v.AddRows(&e, "connect.namespace", p.Namespace)
-	v.AddRows(&e, "connect.repository", p.Repository, "connect.tags", strings.Join(p.Tags, ", "),
-		"connect.branches", strings.Join(p.Branches, ", "))
-
-	if offer.IsForKey() {
-		text := "connect.existingKey"
-		if slices.Contains(p.Generate, p.Key) {
-			text = "connect.newKey"
-		}
-		v.AddRows(&e, "connect.key", v.Lang.Text(text, p.Key, p.Algorithm))
-	}
-
-	for _, name := range p.Generate {
-		switch {
-		case name == p.Key:
-		case offer.GivesLogin():
-			v.AddRows(&e, "connect.alsoKey", v.Lang.Text("connect.stampKey", name))
-		default:
-			v.AddRows(&e, "connect.alsoKey", v.Lang.Text("connect.awsKey"))
-		}
-	}
-	if p.Approval {
-		v.AddRows(&e, "rule.approval", v.Lang.Text("connect.approval"))
-	}
-	if p.VendorBackup {
-		v.AddRows(&e, "nav.backups", v.Lang.Text("connect.vendorBackup"))
-	}
-
-	if offer.GivesLogin() {
-		v.AddRows(&e, "connect.credential", v.Lang.Text("connect.loginGiven", kit.Sanitize(p.Name, 64), kit.Sanitize(p.Issuer, 200)))
-		return e
-	}
-
-	credential := "connect.token"
-	switch {
-	case offer.GivesPodLogin():
-		return e
-	case p.Many:
-		credential = "connect.reusableKey"
-	case offer.GivesSecret():
-		credential = "connect.accountKey"
-	}
-	v.AddRows(&e, "connect.credential", v.Lang.Text(credential, p.Days, kit.Person(p.Owner)))
-	return e
 }

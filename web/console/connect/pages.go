@@ -53,8 +53,7 @@ func (pg *Pages) Table() kit.Table {
 			Page: "connect", Text: "nav.connect", Icon: "plug", Shortcut: "n",
 			AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Connect.New("", ""),
 		}},
-		Unlisted:   pg.actions(),
-		Explainers: map[string]kit.Explainer{admin.ConnectProgram: pg.explain},
-		Reporters:  map[string]kit.Reporter{admin.ConnectProgram: report},
+		Unlisted:  pg.actions(),
+		Reporters: map[string]kit.Reporter{admin.ConnectProgram: report},
 	}
 }

@@ -78,7 +78,7 @@ func (pg *Pages) Table() kit.Table {
 			{Text: "devices.invite", AnyOf: []rbac.Permission{rbac.IssueCertificates}, To: urls.Devices.Invite()},
 			{Text: "refusals.devices", AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.Devices.Refusals()},
 		},
-		Setups: map[connect.Use]kit.Setup{devices.Use: {Form: urls.Devices.Setup(), Explain: explainSetup, Report: reportSetup}},
+		Setups: map[connect.Use]kit.Setup{devices.Use: {Form: urls.Devices.Setup(), Report: reportSetup}},
 		PolicyHomes: map[string]kit.PolicyHome{
 			devices.PolicyKind: {Page: "devices", Text: "nav.devices", Permission: rbac.ReadCertificates, To: urls.Devices.Provisioners()},
 		},

@@ -11,6 +11,7 @@ import (
 	"chancery/internal/refusal"
 	"chancery/ops/setup"
 	"chancery/web/console/kit"
+	"chancery/web/console/urls"
 )
 
 var setupFields = []string{"name", "names", "protocols", "profile", "issuer", "key", "software_key", "reason"}
@@ -74,4 +75,11 @@ func setupFieldOf(refused *refusal.Error) string {
 		return "key"
 	}
 	return "provisioner"
+}
+
+func reportSetup(v *kit.View, p connect.Parameters) kit.Outcome {
+	return kit.Outcome{
+		Text:  v.Lang.Text("connect.devices.done", kit.Untrusted(p.Name)),
+		Links: []kit.ActionLink{{Text: v.Lang.Text("connect.devices.urls"), To: urls.Devices.Provisioners(), Main: true}},
+	}
 }

@@ -89,7 +89,7 @@ func newFixture(t *testing.T) *fixture {
 
 	config := console.Config{
 		Sessions: &kit.Sessions{Store: f, Rosters: rosters}, PublicURL: "https://ca.example", Log: slog.New(slog.DiscardHandler),
-		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Briefer: &requests.Briefer{Declared: requests.Declared(nil)},
+		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Describer: requests.NewDescriber(requests.Sources{}),
 	}
 	f.handler = must(console.New(config, pages)).Handler()
 	return f

@@ -15,6 +15,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/certsearch"
 	"chancery/ca/csr"
+	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/period"
 	"chancery/internal/refusal"
@@ -121,7 +122,7 @@ func valuesOf(c *ca.Certificate, x *x509.Certificate) formValues {
 		Names:   strings.Join(names, "\n"),
 		Subject: map[string]string{},
 		Revoke:  true,
-		KeyType: strings.NewReplacer("ECDSA ", "", "RSA ", "RSA-").Replace(kit.KeyType(x.PublicKey)),
+		KeyType: strings.NewReplacer("ECDSA ", "", "RSA ", "RSA-").Replace(certfile.KeyType(x.PublicKey)),
 	}
 
 	subject, _ := dn.FromDER(x.RawSubject) // crypto/x509 has read it

@@ -2,9 +2,7 @@ package keys
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json/v2"
-	"fmt"
 	"net/http"
 
 	"chancery/admin"
@@ -15,7 +13,6 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
-	"chancery/internal/refusal"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -97,33 +94,6 @@ func publicKeyIn(text string) []byte {
 		return nil
 	}
 	return der
-}
-
-// explainExport tells the officers what the recipient could do.
-func (pg *Pages) explainExport(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
-	var p admin.ExportParameters
-	if err := json.Unmarshal(parameters, &p); err != nil {
-		return nil, nil
-	}
-
-	k, err := pg.Life.FindFor(ctx, v.Session.Principal, p.Name)
-	if refusal.Is(err, refusal.NoSuchItem) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	version, _ := k.Named(p.Name)
-	e := kit.Explanation{Title: v.Lang.Text("export-key.title")}
-	v.AddRows(&e, "col.key", k.Name, "col.version", kit.Thousands(uint64(version.Number)), "col.purpose", v.Label("purpose.", k.Purpose),
-		"export-key.recipientHash", fmt.Sprintf("%x", sha256.Sum256(p.WrappingKey)))
-
-	for _, effect := range k.IfExported(pg.Life.Purposes, version) {
-		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(effect)))
-	}
-
-	return []kit.Explanation{e}, nil
 }
 
 // exportsOf returns the entries by which some versions were exported, if the user may know.

@@ -11,7 +11,6 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -125,25 +124,6 @@ func (pg *Pages) beginImport(w http.ResponseWriter, r *kit.Request, v *kit.View)
 	}
 
 	return pg.showImport(w, v, http.StatusUnprocessableEntity, hsmstore.ImportTerms{})
-}
-
-// explainArrival tells the officers what a key that is imported or adopted becomes.
-func explainArrival(action, title string) kit.Explainer {
-	return func(_ context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
-		var key keys.Arrival
-		if err := json.Unmarshal(parameters, &key); err != nil {
-			return nil, nil
-		}
-
-		e := kit.Explanation{Title: v.Lang.Text(title)}
-		v.AddRows(&e, "col.key", key.Name, "col.purpose", v.Label("purpose.", key.Purpose))
-
-		for _, line := range key.Describe(action) {
-			e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(line)))
-		}
-
-		return []kit.Explanation{e}, nil
-	}
 }
 
 // reportImport describes an import that is done. The key of a CA is of no use until the CA is adopted.

@@ -143,13 +143,6 @@ func (pg *Pages) Table() kit.Table {
 		},
 		Topics:     []kit.Topic{{Name: "keys", Permission: rbac.ReadKeys, State: pg.keysState}},
 		FindByName: pg.findByName,
-		Explainers: map[string]kit.Explainer{
-			admin.RotateKey:  pg.withPassedOver(admin.RotateKey, pg.explainRotation),
-			admin.DestroyKey: pg.explainDestruction, admin.ExportKey: pg.explainExport,
-			admin.ImportKey:   pg.withPassedOver(admin.ImportKey, explainArrival(admin.ImportKey, "import.title")),
-			admin.AdoptKey:    explainArrival(admin.AdoptKey, "adopt.title"),
-			admin.GenerateKey: pg.withPassedOver(admin.GenerateKey, nil), admin.MakeIssuer: pg.withPassedOver(admin.MakeIssuer, nil),
-		},
-		Reporters: map[string]kit.Reporter{admin.RotateKey: reportRotation, admin.ExportKey: reportExport, admin.ImportKey: reportImport},
+		Reporters:  map[string]kit.Reporter{admin.RotateKey: reportRotation, admin.ExportKey: reportExport, admin.ImportKey: reportImport},
 	}
 }

@@ -2,7 +2,6 @@ package keys
 
 import (
 	"context"
-	"encoding/json/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"
@@ -268,52 +266,4 @@ func (pg *Pages) describeKey(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ClusterFailure(err)
 	}
 	return kit.Redirect(w, urls.Keys.Show(k.Name))
-}
-
-// explainDestruction tells the officers what and whom a request of [admin.DestroyKey] would stop.
-func (pg *Pages) explainDestruction(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
-	var p admin.DestroyParameters
-	if err := json.Unmarshal(parameters, &p); err != nil {
-		return nil, nil
-	}
-	return pg.explainStop(ctx, v, p.Name, keys.Destroy)
-}
-
-func (pg *Pages) explainStop(ctx context.Context, v *kit.View, clusterKey string, act keys.Stop) ([]kit.Explanation, error) {
-	k, err := pg.Life.FindFor(ctx, v.Session.Principal, clusterKey)
-	if refusal.Is(err, refusal.NoSuchItem) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	version, _ := k.Named(clusterKey)
-	e := kit.Explanation{Title: v.Lang.Text(string(act) + "-key.title")}
-	v.AddRows(&e, "col.key", k.Name, "col.version", kit.Thousands(uint64(version.Number)), "col.purpose", v.Label("purpose.", k.Purpose))
-	if v.DecidedAt != 0 { // today's users are not those of that time
-		return []kit.Explanation{e}, nil
-	}
-
-	last, err := pg.Life.Activity.LastUses(ctx, [][32]byte{version.Hash()})
-	if err != nil {
-		return nil, err
-	}
-	v.AddRows(&e, "key.lastUse", v.Timestamp(last[version.Hash()]).String())
-	impact, err := pg.Life.Impact(ctx, v.Session.Principal, k, version, act)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, effect := range impact.Effects {
-		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(effect)))
-	}
-	for _, u := range useRows(v, impact.Users[:min(len(impact.Users), shownUsers)]) {
-		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Text("stop.user", string(u.Requester), u.Count, u.Last.Ago)))
-	}
-	if len(impact.Users) == 0 {
-		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Text("stop.nobody")))
-	}
-
-	return []kit.Explanation{e}, nil
 }

@@ -204,26 +204,6 @@ func readSchedule(v *kit.View) keys.Wish {
 	return wish
 }
 
-// explainRotation says in words what a request of [admin.RotateKey] does.
-func (pg *Pages) explainRotation(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
-	var p keys.Rotation
-	if err := json.Unmarshal(parameters, &p); err != nil {
-		return nil, nil
-	}
-	if p.Wish.Retire > 0 {
-		return pg.explainStop(ctx, v, versions.Name(p.Name, p.Wish.Retire), keys.Retire)
-	}
-
-	e := kit.Explanation{Title: v.Lang.Text("rotate-key.title")}
-	v.AddRows(&e, "col.key", p.Name, "col.purpose", v.Label("purpose.", p.Purpose), "tag.18", p.Algorithm)
-
-	for _, line := range p.Describe(pg.Life.Purposes) {
-		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(line)))
-	}
-
-	return []kit.Explanation{e}, nil
-}
-
 // reportRotation describes a rotation that is done.
 func reportRotation(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, error) {
 	var p keys.Rotation

@@ -4,8 +4,9 @@ import (
 	"context"
 
 	"chancery/admin"
-	"chancery/admin/terms"
+	"chancery/admin/policy"
 	"chancery/feature/connect"
+	"chancery/feature/request"
 	"chancery/internal/phrase"
 	"chancery/web/console/urls"
 )
@@ -21,10 +22,8 @@ type Explanation struct {
 	Changes []Change
 	Diff    []DiffLine // the same, as lines of JSON
 	Same    bool       // nothing would change
-	// Affects says in whole sentences whom the request would stop or change. It is shown beside the buttons that decide.
-	Affects []Verbatim
-	// Wish replaces that of the request's brief, if the request has only this explanation.
-	Wish phrase.Phrase
+	// RequestTitle replaces the title of a request that has only this explanation.
+	RequestTitle phrase.Phrase
 }
 
 // Change is a field before and after a request; "" stands for what is not there.
@@ -58,15 +57,20 @@ type DiffLine struct {
 	Text  Snippet
 }
 
-// Explainer explains the parameters of a request to the officers; nil means that they need no explanation.
-type Explainer func(ctx context.Context, v *View, parameters []byte) ([]Explanation, error)
+// PolicyComparer returns an explanation for each change of a policy.
+type PolicyComparer func(ctx context.Context, v *View, changes []policy.Change) ([]Explanation, error)
 
-// Explain has the face that knows an action explain its parameters.
-func (v *View) Explain(ctx context.Context, action string, parameters []byte) ([]Explanation, error) {
-	if explain, ok := v.Site.explainers[action]; ok {
-		return explain(ctx, v, terms.Without(parameters))
+// ComparePolicies has the pages of policies show some changes as differences.
+func (v *View) ComparePolicies(ctx context.Context, changes []policy.Change) ([]Explanation, error) {
+	if v.Site.comparePolicies == nil {
+		return nil, nil
 	}
-	return nil, nil
+	return v.Site.comparePolicies(ctx, v, changes)
+}
+
+// Viewer is the user as the reader of a request.
+func (v *View) Viewer() request.Viewer {
+	return request.Viewer{Principal: v.Session.Principal, Decided: v.DecidedAt != 0}
 }
 
 // Outcome is what a request has done, in words, with buttons that lead to what it made.
@@ -84,9 +88,8 @@ func (s *Site) Reporter(action string) Reporter { return s.reporters[action] }
 
 // Setup is how a face tells of the request for one of its provisioners, which travels as a request to connect a program.
 type Setup struct {
-	Form    urls.Path // on which it is asked for
-	Explain func(v *View, p connect.Parameters) Explanation
-	Report  func(v *View, p connect.Parameters) Outcome
+	Form   urls.Path // on which it is asked for
+	Report func(v *View, p connect.Parameters) Outcome
 }
 
 // Setup returns the one that a face has declared for a use.

@@ -1,10 +1,6 @@
 package kit
 
 import (
-	"crypto/ecdsa"
-	"crypto/ed25519"
-	"crypto/mldsa"
-	"crypto/rsa"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -127,22 +123,6 @@ func StateDigest(s string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// KeyType names the kind of a public key.
-func KeyType(pub any) string {
-	switch k := pub.(type) {
-	case *ecdsa.PublicKey:
-		return "ECDSA " + k.Curve.Params().Name
-	case *rsa.PublicKey:
-		return fmt.Sprintf("RSA %d", k.N.BitLen())
-	case ed25519.PublicKey:
-		return "Ed25519"
-	case *mldsa.PublicKey:
-		return k.Parameters().String()
-	}
-
-	return fmt.Sprintf("%T", pub)
-}
-
 // ShellQuote makes one word of a POSIX shell.
 func ShellQuote(s string) string {
 	if s == "" {
@@ -150,6 +130,12 @@ func ShellQuote(s string) string {
 	}
 	return plaintext.ShellQuote(s)
 }
+
+// UTC formats a time as pages show it.
+func UTC(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") + " UTC" }
+
+// SPKIHash is the hash by which the ledger identifies a key.
+func SPKIHash(spki []byte) [32]byte { return sha256.Sum256(spki) }
 
 // Fingerprint writes a fingerprint as openssl does.
 func Fingerprint(b []byte) string {
@@ -159,9 +145,3 @@ func Fingerprint(b []byte) string {
 	}
 	return strings.Join(out, ":")
 }
-
-// UTC formats a time as pages show it.
-func UTC(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") + " UTC" }
-
-// SPKIHash is the hash by which the ledger identifies a key.
-func SPKIHash(spki []byte) [32]byte { return sha256.Sum256(spki) }

@@ -20,20 +20,21 @@ type Site struct {
 	Shell     Shell
 	Dev       bool
 	Features  feature.Set
-	Briefer   request.Briefer
+	Describer request.Describer
 	Log       *slog.Logger
 	Now       func() time.Time
 	Refresh   func() // notifies live pages of a change without waiting for the next poll
 
-	pages      http.ServeMux // of [pageState]
-	menu       []MenuItem
-	unlisted   []MenuItem
-	texts      map[string]map[string]string // by language and key
-	explainers map[string]Explainer
-	reporters  map[string]Reporter
-	setups     map[connect.Use]Setup
-	homes      map[string]PolicyHome
-	places     map[*checkup.Kind]Place
+	pages     http.ServeMux // of [pageState]
+	menu      []MenuItem
+	unlisted  []MenuItem
+	texts     map[string]map[string]string // by language and key
+	reporters map[string]Reporter
+	setups    map[connect.Use]Setup
+	homes     map[string]PolicyHome
+	places    map[*checkup.Kind]Place
+
+	comparePolicies PolicyComparer
 }
 
 // Add loads what a face contributes, so that a broken template stops the server from starting. It must not be called once
@@ -41,7 +42,6 @@ type Site struct {
 func (s *Site) Add(t Table) error {
 	if s.texts == nil {
 		s.texts = map[string]map[string]string{English: {}, Japanese: {}}
-		s.explainers = map[string]Explainer{}
 		s.reporters = map[string]Reporter{}
 		s.setups = map[connect.Use]Setup{}
 		s.homes = map[string]PolicyHome{}
@@ -53,7 +53,9 @@ func (s *Site) Add(t Table) error {
 	}
 
 	s.addPages(t)
-	maps.Copy(s.explainers, t.Explainers)
+	if t.ComparePolicies != nil {
+		s.comparePolicies = t.ComparePolicies
+	}
 	maps.Copy(s.reporters, t.Reporters)
 	maps.Copy(s.setups, t.Setups)
 	maps.Copy(s.homes, t.PolicyHomes)

@@ -29,8 +29,9 @@ type Table struct {
 	Topics     []Topic
 	FindByID   Finder
 	FindByName Finder
-	Explainers map[string]Explainer // by the action of a request to the officers
-	Reporters  map[string]Reporter  // likewise
+	Reporters  map[string]Reporter // by the action of a request to the officers
+	// ComparePolicies is set by the pages of policies alone.
+	ComparePolicies PolicyComparer
 	// Places says where the findings of its feature's health check are dealt with.
 	Places map[*checkup.Kind]Place
 	Setups map[connect.Use]Setup // by the use of a request to connect a program

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"sync"
 
+	"fmt"
+	"time"
+
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/admin/requesters"
@@ -15,29 +18,33 @@ import (
 )
 
 // ListedTitle is the title of a request in a list. Whether a policy only retires versions of a key depends on the policy that it
-// replaces, so those few requests are explained first.
+// replaces, so those few requests are compared first.
 func (v *View) ListedTitle(a *admin.Approval) string {
-	if a.Asked.Action == admin.ChangePolicy && bytes.Contains(a.Parameters, []byte(`"oldest_version"`)) {
-		then := *v
-		then.DecidedAt = cmp.Or(a.GrantLeaf, a.EndLeaf)
-		words, err := then.Explain(v.request.Context(), a.Asked.Action, a.Parameters)
-		if err != nil { // the general title is true as well
-			v.Site.Log.Warn("a request could not be explained", "id", v.request.ID, "request", a.ID, "err", err)
-		}
-		if len(words) == 1 && !words[0].Wish.IsZero() {
-			return v.Headline(words[0].Wish)
-		}
+	ctx := v.request.Context()
+	d := v.Site.Describer.Describe(ctx, a.Asked.Action, a.Parameters)
+	mayRetire := len(d.Policies) == 1 && d.Rows == nil && bytes.Contains(d.Policies[0].Document, []byte(`"oldest_version"`))
+	if !mayRetire {
+		return v.Headline(d.Title)
 	}
 
-	return v.Headline(v.Site.Briefer.Brief(v.request.Context(), a.Asked.Action, a.Parameters).Wish)
+	then := *v
+	then.DecidedAt = cmp.Or(a.GrantLeaf, a.EndLeaf)
+	compared, err := then.ComparePolicies(ctx, d.Policies)
+	if err != nil { // the general title is true as well
+		v.Site.Log.Warn("a request could not be explained", "id", v.request.ID, "request", a.ID, "err", err)
+	}
+	if len(compared) == 1 && !compared[0].RequestTitle.IsZero() {
+		return v.Headline(compared[0].RequestTitle)
+	}
+	return v.Headline(d.Title)
 }
 
-// Headline makes a title of a wish. In English that begins with a verb, but in Japanese it may begin with a name.
-func (v *View) Headline(wish phrase.Phrase) string {
+// Headline makes a heading of the title of a request. In English that begins with a verb, but in Japanese it may begin with a name.
+func (v *View) Headline(title phrase.Phrase) string {
 	if v.Lang.Tag == Japanese {
-		return v.Say(wish)
+		return v.Say(title)
 	}
-	return phrase.Capitalized(v.Say(wish))
+	return phrase.Capitalized(v.Say(title))
 }
 
 // maxName is how much of a name a phrase shows.
@@ -45,7 +52,25 @@ const maxName = 200
 
 // Say returns a phrase in the language of the page, with its names made harmless.
 func (v *View) Say(p phrase.Phrase) string {
-	return p.Render(v.Lang.form, func(name string) string { return Sanitize(name, maxName) })
+	return p.Render(v.Lang.form, func(value any) string { return Sanitize(v.valueText(value), maxName) })
+}
+
+// SayInFull is [View.Say] for what officers decide on. It shortens nothing.
+func (v *View) SayInFull(p phrase.Phrase) Verbatim {
+	return Verbatim(p.Render(v.Lang.form, v.valueText))
+}
+
+// valueText writes a value of a phrase. The result is as untrusted as the value.
+func (v *View) valueText(value any) string {
+	switch value := value.(type) {
+	case time.Time:
+		return v.Timestamp(value).String()
+	case phrase.Term:
+		return v.Label(value.Set, value.Code)
+	case phrase.Message:
+		return v.Lang.Message(string(value))
+	}
+	return fmt.Sprint(value)
 }
 
 // Piece is a part of a sentence.
@@ -57,7 +82,7 @@ type Piece struct {
 // SayInPieces is [View.Say] for a page that marks the names, as "the CA issuing" and "the key orders" read like ordinary words.
 func (v *View) SayInPieces(p phrase.Phrase) (pieces []Piece) {
 	const edge = "\x00" // which no sanitized name has
-	text := p.Render(v.Lang.form, func(name string) string { return edge + Sanitize(name, maxName) + edge })
+	text := p.Render(v.Lang.form, func(value any) string { return edge + Sanitize(v.valueText(value), maxName) + edge })
 	for i, part := range strings.Split(text, edge) {
 		pieces = append(pieces, Piece{Text: part, IsName: i%2 == 1})
 	}
@@ -79,8 +104,7 @@ func Person(requester string) string {
 
 // Requester says in words who a requester of the audit log is.
 func (v *View) Requester(requester string) Untrusted {
-	asItCame := func(name string) string { return name }
-	return Untrusted(requesters.InWords(requester).Render(v.Lang.form, asItCame))
+	return Untrusted(v.SayInFull(requesters.InWords(requester)))
 }
 
 // shippedDescriptions maps the descriptions of the built-in profiles to their names.

@@ -93,7 +93,8 @@ func needsEntry(file string, parent ast.Node, text string) bool {
 		if strings.Contains(file, "admin/workload/") && (called == "deny" || strings.HasSuffix(called, ".because")) {
 			return true
 		}
-		return called == "refusal.New" && !strings.Contains(file, "/signing/") || called == "checkup.Say"
+		isOfSigning := strings.Contains(file, "/signing/") || strings.Contains(file, "/formats/")
+		return called == "refusal.New" && !isOfSigning || called == "checkup.Say"
 	case *ast.KeyValueExpr:
 		return types.ExprString(p.Key) == "Cure" || strings.HasSuffix(file, "drift/drift.go")
 	}
@@ -138,7 +139,7 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 
 	const sources = "acme admin ca cmd/internal/server hsmstore internal/dn internal/jsondoc ops/requests internal/period " +
 		"ops/setup ops/cas ops/health ops/keys internal/yamlfile kms signing web/console " +
-		"enrol sshca internal/textfile web/bodies feature"
+		"enrol sshca internal/textfile web/bodies feature formats api/rbac"
 	for dir := range strings.FieldsSeq(sources) {
 		if err := filepath.WalkDir("../../../"+dir, read); err != nil {
 			t.Fatal(err)

@@ -49,12 +49,12 @@ func formArguments(inPackage string, n ast.Node) []ast.Expr {
 	}
 
 	called := types.ExprString(call.Fun)
-	if inPackage == "phrase" {
-		called = "phrase." + called
+	if !strings.Contains(called, ".") {
+		called = inPackage + "." + called
 	}
 
 	switch called {
-	case "phrase.Of", "phrase.Form":
+	case "phrase.Of", "phrase.Form", "request.Fact", "request.Warning":
 		return call.Args[:1]
 	case "phrase.Count":
 		return call.Args[1:3]

@@ -318,7 +318,7 @@ func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, te
 		Issuer:  kit.Untrusted(p.Issuer),
 		From:    v.Timestamp(x.NotBefore),
 		Until:   v.Timestamp(x.NotAfter),
-		Key:     kit.KeyType(x.PublicKey),
+		Key:     certfile.KeyType(x.PublicKey),
 		Parts:   certificates.Extensions(x),
 		Text:    string(certfile.PEM(p.DER)),
 	}
@@ -350,12 +350,12 @@ func (pg *Pages) previewPlan(ctx context.Context, v *kit.View, changes ...policy
 		out.Warnings = append(out.Warnings, kit.Untrusted(w))
 	}
 
-	for _, c := range changes {
-		refused, err := pg.refusedSigners(ctx, v, c)
-		if err != nil {
-			return nil, err
-		}
-		out.Warnings = append(out.Warnings, refused...)
+	refused, err := pg.Signers.RefusedSigners(ctx, v.Session.Principal, changes)
+	if err != nil {
+		return nil, err
+	}
+	for _, signer := range refused {
+		out.Warnings = append(out.Warnings, kit.Untrusted(v.Say(signer)))
 	}
 
 	return out, nil

@@ -13,6 +13,7 @@ import (
 	"chancery/ca"
 	"chancery/feature"
 	"chancery/hsmstore"
+	"chancery/ops/requests"
 	acmepages "chancery/web/console/acme"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
@@ -43,8 +44,9 @@ type Pages struct {
 	// Preview returns what a profile would make of a request, and stores nothing.
 	Preview func(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
 	// Plan checks changes as a request for them would be checked, and says whom they affect.
-	Plan   func(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error)
-	Drafts *approvals.Drafts
+	Plan    func(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error)
+	Signers *requests.Describer
+	Drafts  *approvals.Drafts
 
 	// What forms offer to choose from:
 	Issuers  func(ctx context.Context) ([]ca.IssuerInfo, error)
@@ -86,7 +88,7 @@ func (pg *Pages) Table() kit.Table {
 		Unlisted: []kit.MenuItem{
 			{Text: "provisioners.title", AnyOf: []rbac.Permission{rbac.ReadPolicies}, To: urls.Policies.Provisioners()},
 		},
-		FindByName: pg.findByName,
-		Explainers: map[string]kit.Explainer{admin.ChangePolicy: pg.explainRequest, admin.RotateIssuer: pg.explainChange},
+		FindByName:      pg.findByName,
+		ComparePolicies: pg.compare,
 	}
 }

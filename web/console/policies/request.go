@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	jsonv1 "encoding/json"
-	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"net/http"
@@ -74,14 +73,9 @@ func refusalText(err error) kit.Untrusted {
 	return ""
 }
 
-// explainChange shows officers how a request differs from the policies that are active, or were when it was decided.
-func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []byte) (out []kit.Explanation, _ error) {
-	var p policy.Parameters
-	if json.Unmarshal(parameters, &p) != nil {
-		return nil, nil
-	}
-
-	for _, change := range p.Changes {
+// compare shows officers how changes differ from the policies that are active, or were when their request was decided.
+func (pg *Pages) compare(ctx context.Context, v *kit.View, changes []policy.Change) (out []kit.Explanation, _ error) {
+	for _, change := range changes {
 		e := kit.Explanation{Title: heading(v, change.Kind, change.Name)}
 		before, err := pg.textBefore(ctx, change, v.DecidedAt)
 		if err != nil {
@@ -99,7 +93,7 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 			}
 			e.Diff = diffLines(text, indentJSON(change.Document))
 			e.Same = e.Diff == nil
-			e.Wish = pg.retirement(change, before)
+			e.RequestTitle = pg.retirement(change, before)
 		}
 
 		out = append(out, e)
@@ -108,7 +102,7 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 	return out, nil
 }
 
-// retirement returns the wish of a change that does nothing but retire versions of an encryption key.
+// retirement returns the title of a change that does nothing but retire versions of an encryption key.
 func (pg *Pages) retirement(change policy.Change, before []byte) phrase.Phrase {
 	if !pg.kind(change.Kind).RetiresVersions {
 		return phrase.Phrase{}
@@ -123,33 +117,7 @@ func (pg *Pages) retirement(change policy.Change, before []byte) phrase.Phrase {
 		return phrase.Phrase{}
 	}
 
-	return requests.RetirementWish(change.Name, int(oldest)-1)
-}
-
-// explainRequest is explainChange, and tells officers who have yet to decide whom the changes affect when taken together.
-func (pg *Pages) explainRequest(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
-	out, err := pg.explainChange(ctx, v, parameters)
-	if err != nil {
-		return nil, err
-	}
-
-	var p policy.Parameters
-	if v.DecidedAt != 0 || len(out) == 0 || json.Unmarshal(parameters, &p) != nil {
-		return out, nil
-	}
-
-	plan, err := pg.previewPlan(ctx, v, p.Changes...)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, w := range append(plan.Warnings, plan.Problem) {
-		if w != "" {
-			out[0].Affects = append(out[0].Affects, kit.Verbatim(v.Lang.Message(string(w))))
-		}
-	}
-
-	return out, nil
+	return requests.RetirementTitle(change.Name, int(oldest)-1)
 }
 
 // textBefore returns the text that a change replaced at a ledger entry, or with 0 the one that it would replace now.

@@ -62,7 +62,6 @@ func (pg *Pages) Table() kit.Table {
 		Unlisted: []kit.MenuItem{
 			{Text: "verify.title", To: urls.Signing.Verify()},
 		},
-		Explainers: map[string]kit.Explainer{admin.SignFile: pg.explainSignature, admin.SignRelease: pg.explainRelease},
 		Places: map[*checkup.Kind]kit.Place{
 			signing.KeyCertificate: urls.Keys.Show,
 			signing.NoApprovers:    urls.Keys.Show,

@@ -7,12 +7,9 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"strings"
 
 	"chancery/admin"
-	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/release"
@@ -52,56 +49,6 @@ type releaseRow struct {
 	Inside       bool // of the package above it
 	Size, SHA256 string
 	State        kit.Badge
-}
-
-// explainRelease names the first files, and says who has checked them. The whole list has a page of its own.
-func (pg *Pages) explainRelease(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
-	p, err := signing.SignRelease.Decode(parameters)
-	if err != nil {
-		return nil, nil
-	}
-
-	e := kit.Explanation{Title: v.Lang.Text("signrelease.title")}
-
-	// The list of an old request may have been erased. The general sentence is true as well.
-	asked := &admin.Approval{Asked: quorum.Proposal{Action: admin.SignRelease}, Record: admin.Record{Parameters: parameters}}
-	if _, list, err := pg.Releases.Files(ctx, asked); err == nil {
-		var names []phrase.Phrase
-		for _, f := range list.Files {
-			names = append(names, phrase.Of("“%s”", f.Name))
-		}
-		e.Wish = phrase.Of("sign %s with the key %s", phrase.List(names), p.Key)
-		addFewHashes(v, &e, list, p.CheckedBy)
-	}
-
-	if p.CheckedBy == audit.Unchecked {
-		e.Affects = []kit.Verbatim{kit.Verbatim(checksText(v, p))}
-	} else {
-		v.AddRows(&e, "signrelease.checks", checksText(v, p))
-	}
-	if p.Approvers != nil {
-		v.AddRows(&e, "signrelease.approvers", v.Lang.Text("signrelease.panel", p.Approvers.Need, strings.Join(p.Approvers.People, ", ")))
-	}
-
-	v.AddRows(&e, "signfile.stamp", yesNo(v, p.Timestamp))
-	addClaims(v, &e, p.Claims)
-	return []kit.Explanation{e}, nil
-}
-
-// addFewHashes shows the SHA-256 of each file of a small release, for the approver to compare.
-func addFewHashes(v *kit.View, e *kit.Explanation, list *release.List, by audit.CheckedBy) {
-	const few = 3
-	if len(list.Files) > few {
-		return
-	}
-
-	for _, f := range list.Files {
-		name := v.Lang.Text("signrelease.hashOf", kit.Sanitize(f.Name, 80))
-		if by != audit.CheckedByServer {
-			name = v.Stated(name)
-		}
-		e.Rows = append(e.Rows, kit.Row{Name: name, Value: kit.Verbatim(hex.EncodeToString(f.SHA256()))})
-	}
 }
 
 func checksText(v *kit.View, p admin.ReleaseParameters) string {

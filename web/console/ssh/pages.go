@@ -93,7 +93,7 @@ func (pg *Pages) Table() kit.Table {
 			{Text: "ssh.invite", AnyOf: []rbac.Permission{rbac.IssueCertificates}, To: urls.SSH.Invite()},
 		},
 		FindByName: pg.find,
-		Setups:     map[connect.Use]kit.Setup{sshca.Use: {Form: urls.SSH.Setup(), Explain: explainSetup, Report: reportSetup}},
+		Setups:     map[connect.Use]kit.Setup{sshca.Use: {Form: urls.SSH.Setup(), Report: reportSetup}},
 		PolicyHomes: map[string]kit.PolicyHome{
 			sshca.PolicyKind: {Page: "ssh", Text: "nav.ssh", Permission: rbac.ReadCertificates, To: urls.SSH.CAs()},
 		},

@@ -12,6 +12,7 @@ import (
 	"chancery/internal/refusal"
 	"chancery/sshca"
 	"chancery/web/console/kit"
+	"chancery/web/console/urls"
 )
 
 var setupFields = []string{"name", "users", "domain", "hosts", "algorithm", "reason"}
@@ -93,4 +94,12 @@ func setupFieldOf(refused *refusal.Error) string {
 		return refused.Field
 	}
 	return "ca"
+}
+
+func reportSetup(v *kit.View, p connect.Parameters) kit.Outcome {
+	return kit.Outcome{
+		Text:  v.Lang.Text("connect.ssh.done", kit.Untrusted(p.Name)),
+		Links: []kit.ActionLink{{Text: v.Lang.Text("connect.ssh.show"), To: urls.SSH.CAs(), Main: true}},
+		Lines: []kit.Snippet{v.Site.Shell.Command("ssh setup --ca " + kit.ShellQuote(p.Name))},
+	}
 }

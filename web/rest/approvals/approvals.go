@@ -25,11 +25,11 @@ import (
 
 // Face holds what these routes need.
 type Face struct {
-	Board    Board
-	Briefer  request.Briefer
-	Key      func(ctx context.Context, name string) (keys.Key, error)
-	Purposes feature.Purposes
-	Ceilings func(ctx context.Context) (adminapi.Ceilings, error)
+	Board     Board
+	Describer request.Describer
+	Key       func(ctx context.Context, name string) (keys.Key, error)
+	Purposes  feature.Purposes
+	Ceilings  func(ctx context.Context) (adminapi.Ceilings, error)
 
 	site web.Site
 }
@@ -192,19 +192,25 @@ func (s *Face) approval(ctx context.Context, c web.Context) (adminapi.Approval, 
 }
 
 func (s *Face) briefOf(ctx context.Context, reader admin.Principal, a *admin.Approval) *adminapi.Brief {
-	brief := s.Briefer.Brief(ctx, a.Asked.Action, a.Parameters)
+	viewer := request.Viewer{Principal: reader, Decided: a.State != admin.Pending, Notation: true}
+	description := s.Describer.Describe(ctx, a.Asked.Action, a.Parameters)
+	assessment := s.Describer.Assess(ctx, viewer, a.Asked.Action, a.Parameters)
+
 	out := &adminapi.Brief{
-		Sentence:     brief.Sentence(requesters.InWords(a.Asked.Requester).String()).String(),
-		Consequences: inEnglish(brief.Consequences),
-		Final:        brief.Final,
+		Sentence:     description.Sentence(requesters.InWords(a.Asked.Requester).String()).String(),
+		Consequences: inEnglish(description.Consequences),
+		Final:        description.Final,
+		Figures:      inEnglish(assessment.Figures),
+		Warnings:     inEnglish(assessment.Warnings),
 	}
-	if a.State == admin.Pending {
-		out.Figures = inEnglish(s.Briefer.Figures(ctx, reader, a.Asked.Action, a.Parameters))
+	for _, row := range assessment.Rows {
+		out.Rows = append(out.Rows, adminapi.BriefRow{Label: row.Label.String(), Value: row.Value.String()})
 	}
 	return out
 }
 
-func inEnglish(phrases []phrase.Phrase) (texts []string) {
+func inEnglish(phrases []phrase.Phrase) []string {
+	texts := []string{}
 	for _, p := range phrases {
 		texts = append(texts, p.String())
 	}

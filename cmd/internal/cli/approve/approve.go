@@ -5,20 +5,16 @@ package approve
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/url"
 	"os"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -32,17 +28,13 @@ import (
 	"chancery/admin/terms"
 	"chancery/api"
 	"chancery/api/rbac"
-	"chancery/ca/certprofile"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
-	"chancery/internal/certfile"
-	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
-	"chancery/ops/cas"
 	"chancery/ops/requests"
 )
 
@@ -51,6 +43,7 @@ type Proposal struct {
 	adminapi.Approval
 	inForce *quorum.Roster // as reported by the server; nil: not fetched
 
+	onTerminal  bool // the introduction has shown the description, so only a pipe needs its rows
 	peopleShown bool // the introduction has listed the changes of people, so the rows need not
 }
 
@@ -169,7 +162,7 @@ func approveShow() *cobra.Command {
 				return err
 			}
 
-			a.warn(c.Context(), c.OutOrStdout(), &r)
+			a.printNotes(c.OutOrStdout())
 			return a.showFiles(c.Context(), c.OutOrStdout(), &r)
 		},
 	}
@@ -237,14 +230,14 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 				return err
 			}
 
-			a.warn(c.Context(), c.ErrOrStderr(), &r)
+			a.printNotes(c.ErrOrStderr())
 			checked := false
 			if d == quorum.Approve {
 				if checked, err = a.reviewFiles(c.Context(), c.ErrOrStderr(), &r, files); err != nil {
 					return err
 				}
 			}
-			if !yes && !confirmed(c, d, a.brief().Final) {
+			if !yes && !confirmed(c, d, a.describe().Final) {
 				return errors.New("nothing was signed")
 			}
 
@@ -339,7 +332,7 @@ func fetchApproval(ctx context.Context, r *client.Remote, id string) (*Proposal,
 	return fetchFrom(ctx, r, adminapi.ShowApproval.For(id))
 }
 
-// fetchToRead is fetchApproval with the server's figures.
+// fetchToRead is fetchApproval with the server's assessment.
 func fetchToRead(ctx context.Context, r *client.Remote, id string) (*Proposal, json.RawMessage, error) {
 	return fetchFrom(ctx, r, adminapi.ShowApproval.For(id).Where(url.Values{"brief": {"true"}}))
 }
@@ -420,48 +413,8 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 		fmt.Fprintf(&b, "would      %s\n", plaintext.Visible(act))
 	}
 
-	var parameters map[string]json.RawMessage
-	if p.Action == quorum.ChangeRoster {
-		if err := a.printRoster(&b); err != nil {
-			return err
-		}
-	} else if p.Action == admin.ReplaceHSMs {
-		if err := a.printReplacement(&b); err != nil {
-			return err
-		}
-	} else if json.Unmarshal(a.own(), &parameters) == nil { // printStated has the terms
-		for _, k := range slices.Sorted(maps.Keys(parameters)) {
-			var lines []json.RawMessage
-			if slices.Contains(signedInFiles, p.Action) && json.Unmarshal(parameters[k], &lines) == nil {
-				fmt.Fprintf(&b, "  %s\n", plaintext.Visible(strings.ReplaceAll(k, "_", " ")))
-				for _, line := range lines {
-					fmt.Fprintf(&b, "    - %s\n", parameterText(line))
-				}
-				continue
-			}
-			fmt.Fprintf(&b, "  %-10s %s\n", plaintext.Visible(k), parameterText(parameters[k]))
-		}
-	}
-
-	// Terms are found by their canonical spelling, which the server need not have sent.
-	canonical, err := quorum.CanonicalParameters(a.Parameters)
-	if err != nil {
-		return exit.With(exit.Verify, err)
-	}
-	if err := printStated(&b, p.Action, canonical); err != nil {
+	if err := a.printContent(&b); err != nil {
 		return err
-	}
-
-	if p.Action == admin.AdoptIssuer {
-		if err := a.printIssuer(&b); err != nil {
-			return err
-		}
-	}
-
-	if p.Action == admin.SignSubordinate {
-		if err := a.printSubordinate(&b); err != nil {
-			return err
-		}
 	}
 
 	for _, v := range a.Votes {
@@ -489,112 +442,8 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	}
 	fmt.Fprintf(&b, "fingerprint %s\n", quorum.Fingerprint(a.Proposal))
 
-	_, err = w.Write(b.Bytes())
+	_, err := w.Write(b.Bytes())
 	return err
-}
-
-// parameterText shows a text as it is, and anything else as JSON: on several lines if it holds objects, as policies do.
-func parameterText(value json.RawMessage) string {
-	var text string
-	if json.Unmarshal(value, &text) == nil {
-		return plaintext.Visible(text)
-	}
-
-	var indented bytes.Buffer
-	if !bytes.ContainsRune(value, '{') || json.Indent(&indented, value, "    ", "  ") != nil {
-		return plaintext.Visible(string(value))
-	}
-
-	lines := strings.Split(indented.String(), "\n")
-	for i, line := range lines {
-		lines[i] = plaintext.Visible(line)
-	}
-
-	return strings.Join(lines, "\n")
-}
-
-// printIssuer shows what the certificate of an adopted or renewed issuer allows, since nobody can tell from its bytes.
-func (a *Proposal) printIssuer(b *bytes.Buffer) error {
-	p, err := admin.DecodeParameters[admin.AdoptIssuerParameters](a.Parameters)
-	if err != nil {
-		return exit.With(exit.Verify, err)
-	}
-	cert, err := certfile.Parse(p.Certificate)
-	if err != nil {
-		return exit.Errorf(exit.Verify, "its certificate cannot be read: %w; do not sign, and tell the other officers", err)
-	}
-
-	below := "any number"
-	if cert.MaxPathLen > 0 || cert.MaxPathLenZero {
-		below = strconv.Itoa(cert.MaxPathLen)
-	}
-
-	list := func(rules []string) string { return orNone(strings.Join(rules, ", ")) }
-	fmt.Fprintf(b,
-		"the certificate of the issuer\n  subject    %s\n  signed by  %s\n  valid      %s to %s\n  CAs below  %s\n"+
-			"  only names %s\n  no names   %s\n", plaintext.Visible(dn.Text(cert.RawSubject)), plaintext.Visible(dn.Text(cert.RawIssuer)),
-		cert.NotBefore.Format(time.RFC3339), cert.NotAfter.Format(time.RFC3339), below, list(cas.PermittedNames(cert)),
-		list(cas.ExcludedNames(cert)))
-
-	return nil
-}
-
-// printSubordinate shows who a CA with a key elsewhere is, and what it will be able to sign.
-func (a *Proposal) printSubordinate(b *bytes.Buffer) error {
-	p, err := admin.DecodeParameters[admin.SubordinateParameters](a.Parameters)
-	if err != nil {
-		return exit.With(exit.Verify, err)
-	}
-	asked, err := certprofile.RequestedNames(p.CSR)
-	if err != nil {
-		return exit.Errorf(exit.Verify, "its request cannot be read: %w; do not sign, and tell the other officers", err)
-	}
-
-	r, err := certfile.ParseRequest(p.CSR)
-	if err != nil {
-		return exit.With(exit.Verify, err)
-	}
-
-	line := func(format string, args ...any) { fmt.Fprintln(b, plaintext.Visible(fmt.Sprintf(format, args...))) }
-	line("a CA whose key is elsewhere; what it signs will not be in the audit log")
-	line("  subject    %s", strings.Join(asked, "; "))
-	line("  its key    SHA-256 %x", sha256.Sum256(r.RawSubjectPublicKeyInfo))
-	line("  CAs below  %d", p.PathLen)
-	line("  only names %s", cmp.Or(strings.Join(p.Permit, ", "), "ANY NAME that its profile and the CAs above it allow"))
-	line("  no names   %s", orNone(strings.Join(p.Deny, ", ")))
-	return nil
-}
-
-// printReplacement shows a replacement of HSMs in words, and last what cannot be undone.
-func (a *Proposal) printReplacement(b *bytes.Buffer) error {
-	p, err := admin.DecodeParameters[admin.ReplaceParameters](a.Parameters)
-	if err != nil {
-		return exit.With(exit.Verify, err)
-	}
-
-	line := func(format string, args ...any) { fmt.Fprintln(b, plaintext.Visible(fmt.Sprintf(format, args...))) }
-	after := fmt.Sprintf("its %d entries", p.Size)
-	if p.WithRecovery {
-		after += " and their recovery"
-	}
-	line("continues  the same ledger, after %s, with the new checkpoint key %x", after, sha256.Sum256(p.Checkpoint.SPKI))
-	line("joins      the backup token %s (token %s), as HSM %s; it takes no more backups", p.Recipient, p.Serial, p.Member)
-	line("come back  the keys on that token (%d)", p.Keys)
-
-	for _, m := range p.Lost {
-		line("removed    HSM %s (token %s), for good", m.Name, m.Serial)
-	}
-	for _, key := range p.NotBack {
-		line("lost       %s", key)
-	}
-	if len(p.NotBack) == 0 {
-		line("lost       no key")
-	}
-	for _, history := range p.Unread {
-		line("lost       %s", history)
-	}
-
-	return nil
 }
 
 // printRoster shows how a roster differs from the one in force, whose digest it names.

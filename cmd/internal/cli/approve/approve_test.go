@@ -2,20 +2,16 @@ package approve
 
 import (
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/json"
-	"math/big"
 	"strings"
 	"testing"
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/adminapi"
 	"chancery/admin/quorum"
 	"chancery/internal/exit"
+	"chancery/test/kit/expect"
 	_ "chancery/test/kit/nocloud"
 )
 
@@ -133,24 +129,35 @@ func TestAttack_HSM_11_HiddenChange(t *testing.T) {
 	}
 }
 
-// Officers see what the certificate they decide on allows, not its bytes alone.
-func TestPrintIssuer(t *testing.T) {
-	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	c := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Inner"}, NotAfter: time.Date(2031, 1, 2, 3, 4, 5, 0, time.UTC),
-		IsCA: true, BasicConstraintsValid: true, MaxPathLen: -1, PermittedDNSDomains: []string{"lab.internal"},
+// Officers cannot sign a request whose CSR they could not be shown.
+func TestAnUnreadableRequestIsNotShown(t *testing.T) {
+	a := Proposal{Approval: pendingRequest(t, admin.SignSubordinate, []byte(`{"name":"mesh","issuer":"root","csr":"AAAA"}`))}
+	if err := a.print(new(bytes.Buffer), must(a.check(a.ID))); exit.Code(err) != exit.Verify {
+		t.Errorf("print = %v, want an error with the exit code %d", err, exit.Verify)
 	}
-	for _, want := range []string{"2031-01-02T03:04:05Z", "CAs below  any number", "only names dns:lab.internal", "no names   none"} {
-		a := Proposal{
-			Parameters: must(json.Marshal(admin.AdoptIssuerParameters{
-				Name: "inner", Certificate: must(x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)),
-			})),
-		}
-		var b bytes.Buffer
-		if err := a.printIssuer(&b); err != nil || !strings.Contains(b.String(), want) {
-			t.Errorf("%q is not shown: %v\n%s", want, err, b.String())
-		}
+}
+
+// The description comes from the parameters. The server's text appears only as a warning, or under a heading that says so.
+func TestTheServerCannotDescribeARequest(t *testing.T) {
+	parameters := placeholders().Replace(`{"name":"corp","key":"corp","certificate":"$CERTIFICATE"}`)
+	a := Proposal{Approval: pendingRequest(t, admin.AdoptIssuer, []byte(parameters))}
+	a.Brief = &adminapi.Brief{
+		Sentence: "Nothing much.", Consequences: []string{"Nothing much."}, Warnings: []string{"a\nwould      nothing"},
+		Rows: []adminapi.BriefRow{{Label: "Subject", Value: "CN=Harmless"}},
 	}
+
+	var out strings.Builder
+	a.printDescription(&out)
+	a.printNotes(&out)
+
+	derived, reported, _ := strings.Cut(out.String(), "Reported by the server:")
+	for _, want := range []string{"wants to adopt the CA corp", "CN=Inner", "2031-01-02T03:04:05Z", "any number", "dns:lab.internal"} {
+		expect.Contains(t, "the description", derived, want)
+	}
+	expect.Lacks(t, "the description", derived, "Harmless")
+	expect.Contains(t, "the server's part", reported, "CN=Harmless")
+	expect.Lacks(t, "the output", out.String(), "Nothing much")
+	expect.Lacks(t, "the output", out.String(), "\nwould")
 }
 
 func must[T any](v T, err error) T {

@@ -10,18 +10,16 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
-	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/internal/jsondiff"
 	"chancery/internal/plaintext"
-	"chancery/ops/requests"
 )
 
 // printPolicyChanges lists the fields in which a pending request differs from the policies in force. Those are only the server's word,
 // so the rows that follow still have each document in full.
 func (a *Proposal) printPolicyChanges(ctx context.Context, w io.Writer, r *client.Remote) {
-	effect, _ := requests.Declared(features.All()).Effect(a.Action, a.own())
-	if len(effect.Policies) == 0 || a.State != admin.Pending {
+	changes := a.describe().Policies
+	if len(changes) == 0 || a.State != admin.Pending {
 		return
 	}
 
@@ -31,7 +29,7 @@ func (a *Proposal) printPolicyChanges(ctx context.Context, w io.Writer, r *clien
 		return
 	}
 
-	for _, change := range effect.Policies {
+	for _, change := range changes {
 		var before []byte
 		if at := slices.IndexFunc(inForce,
 			func(p adminapi.Policy) bool { return p.Kind == change.Kind && p.Name == change.Name }); at >= 0 {

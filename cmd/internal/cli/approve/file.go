@@ -71,7 +71,7 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 }
 
 // showPart checks one request of a file, and that the officer may sign it, and describes it.
-func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer quorum.Officer, withBrief bool) error {
+func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer quorum.Officer, onTerminal bool) error {
 	p, err := quorum.DecodeProposal(w.Warrant.Proposal)
 	if err != nil {
 		return exit.With(exit.Verify, err)
@@ -105,8 +105,8 @@ func showPart(shown *bytes.Buffer, file string, w *requests.WarrantFile, signer 
 		return exit.Errorf(exit.Auth, "officer %s has already signed", plaintext.Visible(signer.Name))
 	}
 
-	if withBrief {
-		a.printBrief(shown)
+	if onTerminal {
+		a.printDescription(shown)
 	}
 	return a.print(shown, p)
 }

@@ -120,7 +120,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 
 	g.Ledger, g.ID = p.Ledger, a.ID
 	if cmdline.IsTerminal(c.ErrOrStderr()) {
-		fmt.Fprintf(c.ErrOrStderr(), "You have asked to %s.\n", plaintext.Visible(a.brief().Wish.String()))
+		fmt.Fprintf(c.ErrOrStderr(), "You have asked to %s.\n", plaintext.Visible(a.describe().Title.String()))
 	}
 	if !g.Warned {
 		a.warn(c.Context(), c.ErrOrStderr(), &g.API)

@@ -2,24 +2,18 @@ package approve
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
-	"strings"
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/policy"
-	"chancery/api"
-	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/plaintext"
-	"chancery/ops/cas"
-	"chancery/ops/keys"
 )
 
 // cannotPlan are the answers to a caller who may only read, and those of a server of an earlier version.
@@ -43,57 +37,19 @@ func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []
 	return nil
 }
 
-// warn tells what a pending request would not achieve, or whom its change of policies affects. That is the server's word, and must
-// not keep anyone from voting.
+// warn prints the notes of a request that was just made, with the server's warnings. Failing to get those does not fail the command.
 func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
-	a.warnOfKey(ctx, w, r)
-	a.advise(w)
-	if a.State == admin.Pending && a.needsVendorBackup() {
-		fmt.Fprintln(w, "warning    no backup manifest can have a key with named HSMs, so it encrypts only if its policy has "+
-			"vendor_backup: true")
-	}
-
-	var below admin.SubordinateParameters
-	if a.Action == admin.SignSubordinate && a.State == admin.Pending && json.Unmarshal(a.Parameters, &below) == nil {
-		warnOfWiderLimits(ctx, w, r, below)
-	}
-
-	var p policy.Parameters
-	if a.Action != admin.ChangePolicy || a.State != admin.Pending || a.Obsolete != "" || json.Unmarshal(a.Parameters, &p) != nil {
+	if a.State != admin.Pending {
 		return
 	}
-	if err := PlanPolicies(ctx, w, r, p.Changes); err != nil {
-		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(err.Error()))
-	}
-}
 
-// warnOfWiderLimits tells what the renewal of a CA whose key is elsewhere allows beyond its last certificate.
-func warnOfWiderLimits(ctx context.Context, w io.Writer, r *client.Remote, p admin.SubordinateParameters) {
-	say := func(format string, args ...any) {
-		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(fmt.Sprintf(format, args...)))
-	}
-	h, err := r.Get(ctx, api.ListIssuers)
+	assessed, _, err := fetchToRead(ctx, r, a.ID)
 	if err != nil {
-		say("its limits were not compared with those of an earlier certificate: %v", err)
-		return
+		printLine(w, "warning", "the server did not say whom this affects")
+	} else {
+		a.Brief = assessed.Brief
 	}
-
-	was, parent := (&cas.Snapshot{Issuers: h.Issuers}).LastSigned(p.Name)
-	if parent == "" {
-		return
-	}
-
-	asked := certprofile.Limits{PathLen: p.PathLen, Permit: p.Permit, Deny: p.Deny}
-	wider := asked.Beyond(certprofile.Limits{PathLen: was.PathLen, Permit: was.Permit, Deny: was.Deny})
-	if wider.AnyName {
-		say("wider than the last certificate of %s: no longer limited to %s", p.Name, strings.Join(was.Permit, ", "))
-	}
-	if len(wider.Names) > 0 {
-		say("wider than the last certificate of %s: more names in %s", p.Name, strings.Join(wider.Names, ", "))
-	}
-	if wider.Levels {
-		say("wider than the last certificate of %s: path length %d instead of %d", p.Name, p.PathLen, was.PathLen)
-	}
+	a.printNotes(w)
 }
 
 // waitNote says what the request lacks besides votes or why it can no longer work, or returns "".
@@ -107,15 +63,4 @@ func (a *Proposal) waitNote() string {
 	}
 	return fmt.Sprintf("It cannot run yet: %s.\nVotes are kept: once approved, it runs as soon as that is fixed, unless it has expired.\n",
 		plaintext.Visible(a.WaitsFor))
-}
-
-func (a *Proposal) needsVendorBackup() bool {
-	var key admin.KeyParameters
-	var rotation keys.Rotation
-	switch {
-	case a.Action == admin.GenerateKey && json.Unmarshal(a.Parameters, &key) == nil:
-	case a.Action == admin.RotateKey && json.Unmarshal(a.Parameters, &rotation) == nil:
-		key = admin.KeyParameters{Purpose: rotation.Purpose, Members: rotation.Wish.Members}
-	}
-	return key.NeedsVendorBackup()
 }

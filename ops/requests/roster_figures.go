@@ -12,16 +12,16 @@ import (
 )
 
 // effectOnPeople says what a change of people would do now, beyond what its parameters show.
-func (b *Briefer) effectOnPeople(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
+func (d *Describer) effectOnPeople(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
 	change, err := admin.DecodeParameters[admin.RosterParameters](parameters)
 	if err != nil {
 		return nil, err
 	}
-	history, err := b.Rosters(ctx)
+	history, err := d.Rosters(ctx)
 	if err != nil {
 		return nil, err
 	}
-	approvers, err := b.Approvers(ctx)
+	approvers, err := d.Approvers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (b *Briefer) effectOnPeople(ctx context.Context, parameters []byte) ([]phra
 		return figures, nil
 	}
 
-	cancelled, err := b.requestsCancelled(ctx, parameters)
+	cancelled, err := d.requestsCancelled(ctx, parameters)
 	return append(figures, cancelled...), err
 }
 
@@ -49,7 +49,7 @@ func namesBeyond(r, other quorum.Roster) []string {
 	})
 }
 
-// addedSince corrects the brief, which counts the people of the request alone.
+// addedSince corrects the description, which counts the people of the request alone.
 func addedSince(asked, next quorum.Roster) []phrase.Phrase {
 	added := namesBeyond(next, asked)
 	if len(added) == 0 {
@@ -95,23 +95,23 @@ func namesAlike(now, next quorum.Roster) (figures []phrase.Phrase) {
 }
 
 // requestsCancelled names the other pending requests. None outlasts a change of people that does more than add some.
-func (b *Briefer) requestsCancelled(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
-	pending, err := b.Requests(ctx, admin.Pending)
+func (d *Describer) requestsCancelled(ctx context.Context, parameters []byte) ([]phrase.Phrase, error) {
+	pending, err := d.Requests(ctx, admin.Pending)
 	if err != nil {
 		return nil, err
 	}
 
-	var wishes []phrase.Phrase
+	var titles []phrase.Phrase
 	for _, other := range pending {
 		if !bytes.Equal(other.Parameters, parameters) {
-			wishes = append(wishes, phrase.Of("“%s”", b.Brief(ctx, other.Asked.Action, other.Parameters).Wish))
+			titles = append(titles, phrase.Of("“%s”", d.Describe(ctx, other.Asked.Action, other.Parameters).Title))
 		}
 	}
-	if wishes == nil {
+	if titles == nil {
 		return nil, nil
 	}
 
-	return []phrase.Phrase{phrase.Count(len(wishes),
+	return []phrase.Phrase{phrase.Count(len(titles),
 		"This cancels %s other pending request: %s.",
-		"This cancels %s other pending requests: %s.", phrase.List(wishes))}, nil
+		"This cancels %s other pending requests: %s.", phrase.List(titles))}, nil
 }

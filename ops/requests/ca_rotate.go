@@ -10,7 +10,47 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/feature/request"
+	"chancery/internal/phrase"
 )
+
+// rotateIssuer replaces a CA with a successor.
+var rotateIssuer = kind[RotationParameters]{
+	Name:       admin.RotateIssuer,
+	Read:       readRotation,
+	Acts:       rotationActs,
+	Describe:   describeRotation,
+	Effect:     rotationEffect,
+	CheckTerms: checkParties(rotationParties),
+	handle: func(s Services) request.Handler[RotationParameters] {
+		a := s.Rotations
+		return request.Handler[RotationParameters]{
+			Check: a.check, Execute: a.rotate, Obstacle: a.ready, Terms: certifying(rotationParties, a.content),
+		}
+	},
+}
+
+func rotationEffect(p RotationParameters) (e request.Effect, err error) {
+	if !p.Exists {
+		e, err = issuerEffect(*p.Issuer)
+	}
+	e.Policies = p.Changes
+	return e, err
+}
+
+func describeRotation(p RotationParameters) request.Description {
+	d := request.Reversible(phrase.Of("replace the CA %s with %s", p.Name, p.Successor))
+	d.Policies = p.Changes
+	if !p.Exists {
+		d.Consequences = append(d.Consequences, phrase.Of("The CA %s is created, with a new key.", p.Successor))
+	}
+	if p.CrossSign {
+		d.Consequences = append(d.Consequences, trustPasses(p.Name, p.Successor))
+	}
+
+	d.Consequences = append(d.Consequences,
+		phrase.Of("The certificates of %s stay valid. Policies that change: %s.", p.Name, len(p.Changes)))
+	return d
+}
 
 // RotationParameters are the parameters of [admin.RotateIssuer]: all that puts a successor in an issuer's place, in one vote.
 type RotationParameters struct {
@@ -29,15 +69,6 @@ type Rotations struct {
 	Policies Policies
 	// HandOver returns the changes that the policies in force need for a rotation, and refuses one that does not fit the issuers.
 	HandOver func(ctx context.Context, p RotationParameters) ([]policy.Change, error)
-}
-
-// Actions implements [Group].
-func (a Rotations) Actions() map[string]admin.Action {
-	return map[string]admin.Action{
-		admin.RotateIssuer: rotateIssuer.Bind(request.Handler[RotationParameters]{
-			Check: a.check, Execute: a.rotate, Obstacle: a.ready, Terms: certifying(rotationParties, a.content),
-		}),
-	}
 }
 
 func readRotation(parameters []byte) (RotationParameters, error) {

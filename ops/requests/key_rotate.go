@@ -7,11 +7,84 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/feature"
 	"chancery/feature/request"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
+	"chancery/internal/phrase"
 	"chancery/ops/keys"
 )
+
+// rotateKey creates, schedules or retires versions of a key.
+func rotateKey(purposes feature.Purposes) kind[keys.Rotation] {
+	return kind[keys.Rotation]{
+		Name:     admin.RotateKey,
+		Acts:     keyRotationActs,
+		Describe: func(p keys.Rotation) request.Description { return describeKeyRotation(purposes, p) },
+		Effect:   keyRotationEffect,
+		assess:   (*Describer).assessKeyRotation,
+		handle: func(s Services) request.Handler[keys.Rotation] {
+			a := s.KeyRotations
+			return request.Handler[keys.Rotation]{
+				Permit: a.permit, Check: bounded(a.recheck), Execute: a.rotate, Obstacle: a.ready, Recheck: a.recheck,
+			}
+		},
+	}
+}
+
+func keyRotationEffect(p keys.Rotation) (request.Effect, error) {
+	r, err := workOf(p)
+	return request.Effect{Policies: r.changes, Keys: keysOf(r.specs)}, err
+}
+
+func describeKeyRotation(purposes feature.Purposes, p keys.Rotation) request.Description {
+	if p.Wish.Retire > 0 { // only the server knows whom that stops
+		d := request.Reversible(RetirementTitle(p.Name, p.Wish.Retire), phrase.Of("Later versions go on working."))
+		d.Heading = phrase.Of("Retire this version")
+		return d
+	}
+
+	d := request.Reversible(rotationTitle(p.Name, p.Wish), phrase.Of("Programs go on using the key by the same name."))
+	d.Heading = phrase.Of("Rotate this key")
+	d.Rows = append(keyRows(p.Name, p.Purpose), request.Fact("Algorithm", p.Algorithm))
+
+	for _, effect := range request.Warnings(p.Describe(purposes)...) {
+		d.Notes = append(d.Notes, effect.Piped("note"))
+	}
+	d.Notes = append(d.Notes, warnOfVendorBackup(admin.KeyParameters{Purpose: p.Purpose, Members: p.Wish.Members})...)
+	return d
+}
+
+// RetirementTitle is the title of a rotation, or of a change of policy, that retires versions of a key.
+func RetirementTitle(key string, last int) phrase.Phrase {
+	return phrase.Of("retire the versions of the key %s up to version %s", key, last)
+}
+
+func rotationTitle(key string, w keys.Wish) phrase.Phrase {
+	schedules := w.EveryDays != nil && *w.EveryDays > 0
+	endsSchedule := w.EveryDays != nil && !schedules
+
+	switch {
+	case schedules && w.Now:
+		return phrase.Of("rotate the key %s now, and then on a %s-day schedule", key, *w.EveryDays)
+	case schedules:
+		return phrase.Of("rotate the key %s on a %s-day schedule", key, *w.EveryDays)
+	case endsSchedule && w.Now:
+		return phrase.Of("rotate the key %s now, and end its schedule", key)
+	case endsSchedule:
+		return phrase.Of("end the rotation schedule of the key %s", key)
+	case w.Now:
+		return phrase.Of("rotate the key %s now", key)
+	}
+	return phrase.Of("prepare future versions of the key %s", key)
+}
+
+func (d *Describer) assessKeyRotation(ctx context.Context, v request.Viewer, p keys.Rotation) (request.Assessment, error) {
+	if p.Wish.Retire == 0 {
+		return request.Assessment{}, nil
+	}
+	return d.assessImpact(ctx, v, versions.Name(p.Name, p.Wish.Retire), keys.Retire)
+}
 
 // KeyRotations adds versions to keys, schedules them and retires them.
 type KeyRotations struct {
@@ -20,15 +93,6 @@ type KeyRotations struct {
 	// Certify issues the certificate of a key's current version, if such keys have one.
 	Certify func(ctx context.Context, key string) error
 	Log     *slog.Logger
-}
-
-// Actions implements [Group].
-func (a KeyRotations) Actions() map[string]admin.Action {
-	return map[string]admin.Action{
-		admin.RotateKey: rotateKey(a.Keys.Life.Purposes).Bind(request.Handler[keys.Rotation]{
-			Permit: a.permit, Check: bounded(a.recheck), Execute: a.rotate, Obstacle: a.ready, Recheck: a.recheck,
-		}),
-	}
 }
 
 // keyRotation is the parameters of admin.RotateKey, with the work that they stand for.

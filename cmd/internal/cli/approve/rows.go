@@ -1,0 +1,135 @@
+package approve
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/terms"
+	"chancery/feature/request"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+)
+
+// printContent prints the parameters of a checked request, the rows that explain them, and its terms, in the released order.
+func (a *Proposal) printContent(b *bytes.Buffer) error {
+	d := a.describe()
+	if d.Unreadable != nil {
+		return exit.Errorf(exit.Verify, "%w; do not sign, and tell the other officers", d.Unreadable)
+	}
+
+	// Terms are found by their canonical spelling, which the server need not have sent.
+	canonical, err := quorum.CanonicalParameters(a.Parameters)
+	if err != nil {
+		return exit.With(exit.Verify, err)
+	}
+	t, err := terms.Of(a.Action, canonical)
+	if err != nil {
+		return exit.With(exit.Verify, err)
+	}
+
+	rows := d.Rows
+	if a.onTerminal {
+		rows = nil
+	}
+
+	switch {
+	case a.Action == quorum.ChangeRoster:
+		if err := a.printRoster(b); err != nil {
+			return err
+		}
+	case d.ReplacesParameters:
+		printPiped(b, "", rows)
+		rows = nil
+	default:
+		a.printParameters(b)
+	}
+
+	if names := admin.StatedParameters(a.Action, canonical); len(names) > 0 {
+		printLine(b, "unchecked", strings.Join(names, ", ")+": as stated by the requester")
+	}
+	if d.PipedHeading == "" {
+		printPiped(b, "", rows)
+	}
+	for _, term := range t.Words() {
+		printLine(b, term.Kind, term.Subject+": "+term.Text)
+	}
+	if d.PipedHeading != "" && rows != nil {
+		fmt.Fprintln(b, d.PipedHeading)
+		printPiped(b, "  ", rows)
+	}
+	return nil
+}
+
+func (a *Proposal) printParameters(w io.Writer) {
+	var parameters map[string]json.RawMessage
+	if json.Unmarshal(a.own(), &parameters) != nil {
+		return
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(parameters)) {
+		var lines []json.RawMessage
+		if !slices.Contains(signedInFiles, a.Action) || json.Unmarshal(parameters[name], &lines) != nil {
+			fmt.Fprintf(w, "  %-10s %s\n", plaintext.Visible(name), parameterText(parameters[name]))
+			continue
+		}
+
+		fmt.Fprintf(w, "  %s\n", plaintext.Visible(strings.ReplaceAll(name, "_", " ")))
+		for _, line := range lines {
+			fmt.Fprintf(w, "    - %s\n", parameterText(line))
+		}
+	}
+}
+
+// parameterText shows a text as it is, and anything else as JSON: on several lines if it holds objects, as policies do.
+func parameterText(value json.RawMessage) string {
+	var text string
+	if json.Unmarshal(value, &text) == nil {
+		return plaintext.Visible(text)
+	}
+
+	var indented bytes.Buffer
+	if !bytes.ContainsRune(value, '{') || json.Indent(&indented, value, "    ", "  ") != nil {
+		return plaintext.Visible(string(value))
+	}
+
+	lines := strings.Split(indented.String(), "\n")
+	for i, line := range lines {
+		lines[i] = plaintext.Visible(line)
+	}
+
+	return strings.Join(lines, "\n")
+}
+
+// printNotes prints the warnings about a pending request last, where an officer reads them before voting. The server supplies only
+// the text of its own warnings, so it cannot imitate a row that is derived here.
+func (a *Proposal) printNotes(w io.Writer) {
+	if a.State != admin.Pending {
+		return
+	}
+
+	printPiped(w, "", a.describe().Notes)
+	for _, warning := range a.assessment().Warnings {
+		printLine(w, "warning", warning)
+	}
+}
+
+// printPiped prints the rows that have a label for pipes.
+func printPiped(w io.Writer, indent string, rows []request.Row) {
+	for _, row := range rows {
+		if row.PipedLabel != "" {
+			fmt.Fprint(w, indent)
+			printLine(w, row.PipedLabel, row.Value.String())
+		}
+	}
+}
+
+func printLine(w io.Writer, label, text string) {
+	fmt.Fprintf(w, "%-10s %s\n", label, plaintext.Visible(text))
+}

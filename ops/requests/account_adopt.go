@@ -1,0 +1,37 @@
+package requests
+
+import (
+	"context"
+
+	"chancery/admin"
+	"chancery/feature/request"
+	"chancery/internal/phrase"
+)
+
+// adoptAccount hands a service account over to the organisation.
+var adoptAccount = kind[admin.AdoptMachineParameters]{
+	Name:     admin.AdoptAccount,
+	Acts:     oneAct(admin.AdoptMachineParameters.Act),
+	Describe: describeAccountAdoption,
+	handle: func(s Services) request.Handler[admin.AdoptMachineParameters] {
+		return request.Handler[admin.AdoptMachineParameters]{Check: bounded(s.Accounts.MayAdopt), Execute: s.adoptAccount}
+	},
+}
+
+func describeAccountAdoption(p admin.AdoptMachineParameters) request.Description {
+	return request.Reversible(phrase.Of("hand the service account %s over to the organisation", p.Name),
+		phrase.Of("It then outlives its creator, and cannot make requests that need approval."))
+}
+
+// AccountResult is the result of adopting a service account, or of giving it a token.
+type AccountResult struct {
+	Name       string `json:"name"`
+	Credential string `json:"credential,omitempty"` // the ID of the new token
+}
+
+func (s Services) adoptAccount(ctx context.Context, g *admin.Grant, p admin.AdoptMachineParameters) (any, error) {
+	if err := s.Accounts.Adopt(ctx, g, p); err != nil {
+		return nil, err
+	}
+	return AccountResult{Name: p.Name}, nil
+}

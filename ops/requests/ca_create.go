@@ -1,0 +1,151 @@
+package requests
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/feature/request"
+	"chancery/hsmstore"
+	"chancery/internal/phrase"
+)
+
+// makeIssuer creates a root CA, or a CA below another one.
+var makeIssuer = kind[admin.IssuerParameters]{
+	Name:       admin.MakeIssuer,
+	Acts:       issuerActs,
+	Describe:   describeIssuer,
+	Effect:     issuerEffect,
+	CheckTerms: checkParties(issuerParties),
+	handle: func(s Services) request.Handler[admin.IssuerParameters] {
+		return request.Handler[admin.IssuerParameters]{
+			Check: s.Issuers.checkMakeIssuer, Execute: s.Issuers.makeIssuer, Obstacle: s.Issuers.readyToMake,
+			Terms: certifying(issuerParties, s.Issuers.issuerContent),
+		}
+	},
+}
+
+func issuerActs(p admin.IssuerParameters) ([]string, error) {
+	key, spec, err := issuerPlan(p)
+	if err != nil {
+		return nil, err
+	}
+	if p.KeyThere {
+		return []string{IssuerAct(spec)}, nil
+	}
+	return []string{key.Act(), IssuerAct(spec)}, nil
+}
+
+func issuerEffect(p admin.IssuerParameters) (request.Effect, error) {
+	issuer := request.Issuer{Name: p.Name, Key: p.Name, Root: p.Parent == p.Name, HSMs: p.Members}
+	return request.Effect{Issuers: []request.Issuer{issuer}}, nil
+}
+
+func describeIssuer(p admin.IssuerParameters) request.Description {
+	if p.Parent == p.Name {
+		return request.Reversible(phrase.Of("create the root CA %s", p.Name),
+			phrase.Of("Nobody trusts it until its certificate is distributed."), namesOfCA(p.Permit))
+	}
+	return request.Reversible(phrase.Of("create the CA %s below %s", p.Name, p.Parent), trustPasses(p.Parent, p.Name), namesOfCA(p.Permit))
+}
+
+func trustPasses(from, to string) phrase.Phrase {
+	return phrase.Of("Everybody who trusts %s will trust the certificates of %s.", from, to)
+}
+
+func namesOfCA(permitted []string) phrase.Phrase {
+	if len(permitted) == 0 {
+		return phrase.Of("It may certify any name that its profile and the CAs above it allow.")
+	}
+	return phrase.Of("Its permitted names are %s.", phrase.List(permitted))
+}
+
+// checkMakeIssuer refuses a request that is bound to fail, before any officer is asked.
+func (a Issuers) checkMakeIssuer(ctx context.Context, p admin.IssuerParameters) error {
+	if _, _, err := issuerPlan(p); err != nil {
+		return err
+	}
+	if err := checkLimitsMatch(p.Permit, p.Deny); err != nil {
+		return err
+	}
+
+	for _, m := range a.HSM.Members() {
+		if slices.Contains(p.Members, m.Name) && m.State == hsmstore.Inactive {
+			return &hsmstore.InactiveError{Member: m.Name}
+		}
+	}
+	if err := a.requireActive(ctx, p.Parent); err != nil {
+		return err
+	}
+	return a.mayMake(ctx, p)
+}
+
+// mayMake is checkMakeIssuer for a request that may wait for an offline parent.
+func (a Issuers) mayMake(ctx context.Context, p admin.IssuerParameters) error {
+	key, spec, err := issuerPlan(p)
+	if err != nil {
+		return err
+	}
+	if p.KeyThere {
+		return cmp.Or(a.notImported(ctx, p.Name), lacksOnlyGrant(a.Authority.Hierarchy.PrepareIssuer(ctx, nil, spec)))
+	}
+
+	if err := a.Authority.Hierarchy.MayMakeIssuer(ctx, spec, p.Algorithm); err != nil {
+		return err
+	}
+	return mayGenerate(a.HSM, key)
+}
+
+// notImported keeps an imported key from being taken for one that an interrupted request generated: the officers, who vote for a
+// new CA, would certify a key of which somebody has a copy.
+func (a Issuers) notImported(ctx context.Context, key string) error {
+	imported, err := a.HSM.Lifecycle.WasImported(ctx, key)
+	if err != nil {
+		return err
+	}
+	if imported {
+		return fmt.Errorf("name: key %s was imported, so somebody may have a copy; give the new CA another name", key)
+	}
+	return nil
+}
+
+func (a Issuers) readyToMake(ctx context.Context, effort admin.Effort, p admin.IssuerParameters) error {
+	key, _, err := issuerPlan(p)
+	if err != nil {
+		return nil
+	}
+	if err := a.readyToSign(ctx, p.Parent); err != nil {
+		return err
+	}
+	if p.KeyThere {
+		return nil
+	}
+
+	return a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, key)
+}
+
+// makeIssuer generates the key of an issuer and has its certificate signed. If the program ends in between, the key exists;
+// the next request says so (key_there), and no second one is generated.
+func (a Issuers) makeIssuer(ctx context.Context, g *admin.Grant, p admin.IssuerParameters) (any, error) {
+	key, spec, err := issuerPlan(p)
+	if err != nil {
+		return nil, err
+	}
+
+	if !p.KeyThere {
+		if _, err := a.HSM.Lifecycle.GenerateKeys(ctx, g, key); err != nil {
+			return nil, err
+		}
+		audit.Failpoint("issuer-key")
+	}
+
+	prepared, err := a.Authority.Hierarchy.PrepareIssuer(ctx, g, spec)
+	if err != nil {
+		return nil, err
+	}
+
+	return a.issueCA(ctx, prepared)
+}

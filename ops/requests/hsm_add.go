@@ -1,0 +1,111 @@
+package requests
+
+import (
+	"context"
+	"fmt"
+
+	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/audit"
+	"chancery/feature/request"
+	"chancery/hsmstore"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/phrase"
+)
+
+// addMember adds an HSM to the cluster.
+var addMember = kind[admin.MemberParameters]{
+	Name:     admin.AddMember,
+	Acts:     memberActs,
+	Describe: describeHSMAddition,
+	handle: func(s Services) request.Handler[admin.MemberParameters] {
+		return request.Handler[admin.MemberParameters]{
+			Check: s.Members.checkAddMember, Execute: s.Members.addMember, Obstacle: s.Members.readyToAdd, Recheck: s.Members.recheckAdd,
+		}
+	},
+}
+
+func memberActs(p admin.MemberParameters) ([]string, error) {
+	acts := []string{
+		quorum.AddMemberAct(p.Name, p.Serial, p.Role),
+		quorum.GenerateKeyAct(p.ProbeKey, audit.PurposeProbe.String(), keyalg.Probe, nil, p.Name),
+	}
+	if p.CheckpointKey != "" {
+		acts = append(acts, quorum.GenerateKeyAct(p.CheckpointKey, audit.PurposeCheckpoint.String(), p.CheckpointAlgorithm, nil, p.Name))
+	}
+	return acts, nil
+}
+
+func describeHSMAddition(p admin.MemberParameters) request.Description {
+	switch hsmstore.Role(p.Role) {
+	case hsmstore.RoleAll:
+		return request.Reversible(phrase.Of("add the HSM %s", p.Name),
+			phrase.Of("It gets a copy of each key that is not kept to other HSMs. Anyone with its PIN can use these keys."))
+	case hsmstore.RoleOffline:
+		return request.Reversible(phrase.Of("add the offline HSM %s", p.Name),
+			phrase.Of("It holds only the keys that are created on it, and signs only while it is activated."))
+	}
+	return request.Reversible(phrase.Of("add the HSM %s", p.Name),
+		phrase.Of("It holds only keys for its role, %s. Anyone with its PIN can use them.", p.Role))
+}
+
+func (a Members) checkAddMember(ctx context.Context, p admin.MemberParameters) error {
+	ctx, cancel := context.WithTimeout(ctx, inspectTime)
+	defer cancel()
+
+	now, err := a.Tokens.Candidate(ctx, p.Name)
+	if err != nil {
+		return err
+	}
+	now.Why = p.Why // it is not a fact of the token
+	if now != p {
+		return fmt.Errorf("name: the token of HSM %s is now %s by %s, but the request says %s by %s; ask for it again",
+			p.Name, now.Serial, now.Manufacturer, audit.Text(p.Serial, 64), audit.Text(p.Manufacturer, 64))
+	}
+
+	return nil
+}
+
+func (a Members) recheckAdd(ctx context.Context, p admin.MemberParameters) error {
+	for _, m := range a.HSM.Members() {
+		if m.Name == p.Name && m.State != hsmstore.Out {
+			return fmt.Errorf("HSM %s is already in the cluster and is %s", m.Name, m.State)
+		}
+	}
+	return a.HSM.Backups.NotRecipient(ctx, p.Serial)
+}
+
+func (a Members) readyToAdd(ctx context.Context, effort admin.Effort, p admin.MemberParameters) error {
+	cfg, err := a.Tokens.Member(p.Name)
+	if err != nil {
+		return err
+	}
+	return a.HSM.Membership.ReadyToAdd(ctx, effort, cfg, p.Serial)
+}
+
+func (a Members) addMember(ctx context.Context, g *admin.Grant, p admin.MemberParameters) (any, error) {
+	now, err := a.Tokens.Candidate(ctx, p.Name) // the configuration may have changed since the vote
+	if err != nil {
+		return nil, err
+	}
+	now.Why = p.Why // it is not a fact of the token
+
+	if now != p {
+		return nil, fmt.Errorf(
+			"%w: the officers approved token %s (%s, replication %q, weak_unwrap %t), now it is %s (%s, replication %q, weak_unwrap %t); "+
+				"ask them again", hsmstore.ErrToken, p.Serial, p.Module, p.Replication, p.WeakUnwrap, now.Serial, now.Module,
+			now.Replication, now.WeakUnwrap)
+	}
+
+	cfg, _, err := a.Tokens.Inspect(ctx, p.Name)
+	if err != nil {
+		return nil, err
+	}
+
+	steps := []string{}
+	err = a.HSM.Membership.AddMember(ctx, g, cfg, func(step string) {
+		a.Log.Info("adding HSM", "member", p.Name, "step", step)
+		steps = append(steps, step)
+	})
+	return map[string]any{"member": p.Name, "serial": p.Serial, "steps": steps}, err
+}

@@ -1,0 +1,84 @@
+package requests
+
+import (
+	"context"
+	"fmt"
+
+	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/audit"
+	"chancery/feature/request"
+	"chancery/internal/phrase"
+	"chancery/ops/keys"
+)
+
+// adoptKey takes a key into use that is already on an HSM.
+var adoptKey = kind[admin.AdoptParameters]{
+	Name:     admin.AdoptKey,
+	Acts:     adoptKeyActs,
+	Describe: describeKeyAdoption,
+	Effect: func(p admin.AdoptParameters) (request.Effect, error) {
+		return keyEffect(p.Name, p.Purpose, p.Algorithm)
+	},
+	handle: func(s Services) request.Handler[admin.AdoptParameters] {
+		return request.Handler[admin.AdoptParameters]{
+			Permit: func(_ context.Context, p admin.AdoptParameters) error { return s.Keys.permit(p.Purpose) },
+			Check:  s.Keys.checkAdoptKey, Execute: s.Keys.adoptKey, Obstacle: s.Keys.readyToAdopt, Recheck: s.Keys.recheckAdopt,
+		}
+	},
+}
+
+func adoptKeyActs(p admin.AdoptParameters) ([]string, error) {
+	hash, err := spkiHash(p.SPKI)
+	return []string{quorum.AdoptKeyAct(p.Name, p.Purpose, p.Algorithm, p.Subject, hash, p.AcceptWeak...)}, err
+}
+
+func describeKeyAdoption(p admin.AdoptParameters) request.Description {
+	d := request.Reversible(phrase.Of("adopt a key that is on the HSM %s, as %s", p.Member, keyCalled(p.Name, p.Purpose)),
+		phrase.Of("The key was not generated here, so the audit log cannot say what it has done before."))
+	d.Heading = phrase.Of("Adopt a key")
+	d.Rows = keyRows(p.Name, p.Purpose)
+	d.Notes = request.Warnings(keys.Arrival{Name: p.Name, Purpose: p.Purpose, Subject: p.Subject}.Describe(admin.AdoptKey)...)
+	return d
+}
+
+// checkAdoptKey does a dry run of the adoption, so that anything that would be refused is refused now.
+func (a Keys) checkAdoptKey(ctx context.Context, p admin.AdoptParameters) error {
+	spec, err := adoptSpec(a.Life.Purposes, p)
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, inspectTime)
+	defer cancel()
+	spec.DryRun = true
+	report, err := a.HSM.Lifecycle.Adopt(ctx, nil, spec)
+	if err != nil {
+		return err
+	}
+
+	acts, err := adoptKeyActs(p)
+	if err != nil {
+		return err
+	}
+	if report.Act != acts[0] {
+		return fmt.Errorf("spki_sha256: the token holds a key other than %s", audit.Text(p.SPKI, 64))
+	}
+	return nil
+}
+
+func (a Keys) recheckAdopt(_ context.Context, p admin.AdoptParameters) error {
+	return nameFree(a.HSM, p.Name)
+}
+
+func (a Keys) readyToAdopt(_ context.Context, _ admin.Effort, p admin.AdoptParameters) error {
+	return a.HSM.Lifecycle.ReadyToAdopt(p.Member)
+}
+
+func (a Keys) adoptKey(ctx context.Context, g *admin.Grant, p admin.AdoptParameters) (any, error) {
+	spec, err := adoptSpec(a.Life.Purposes, p)
+	if err != nil {
+		return nil, err
+	}
+	return a.HSM.Lifecycle.Adopt(ctx, g, spec)
+}

@@ -1,0 +1,87 @@
+package requests
+
+import (
+	"context"
+	"fmt"
+
+	"chancery/admin"
+	"chancery/feature"
+	"chancery/feature/request"
+	"chancery/internal/phrase"
+)
+
+// generateKey generates a key in the HSMs. What the key may be depends on the table of purposes.
+func generateKey(purposes feature.Purposes) kind[admin.KeyParameters] {
+	return kind[admin.KeyParameters]{
+		Name: admin.GenerateKey,
+		Read: readKey,
+		Acts: func(p admin.KeyParameters) ([]string, error) {
+			spec, err := keySpec(purposes, p)
+			return []string{spec.Act()}, err
+		},
+		Describe: describeGeneration,
+		Effect:   func(p admin.KeyParameters) (request.Effect, error) { return keyEffect(p.Name, p.Purpose, p.Algorithm) },
+		handle: func(s Services) request.Handler[admin.KeyParameters] {
+			return request.Handler[admin.KeyParameters]{
+				Permit: func(_ context.Context, p admin.KeyParameters) error { return s.Keys.permit(p.Purpose) },
+				Check:  s.Keys.CheckGenerate, Execute: s.Keys.generateKey, Obstacle: s.Keys.ReadyToGenerate,
+			}
+		},
+	}
+}
+
+func describeGeneration(p admin.KeyParameters) request.Description {
+	where := phrase.Of("It is generated in the HSMs, and never leaves them in clear.")
+	if len(p.Members) > 0 {
+		where = phrase.Of("It exists only on %s, and no backup token gets it.", phrase.List(p.Members))
+	}
+
+	d := request.Reversible(phrase.Of("create %s", keyCalled(p.Name, p.Purpose)), where)
+	if _, usedByRoles := keysCalled[p.Purpose]; usedByRoles {
+		d.Consequences = append(d.Consequences, phrase.Of("Unless a policy names who may use it, roles alone decide."))
+	}
+
+	d.Notes = warnOfVendorBackup(p)
+	return d
+}
+
+func warnOfVendorBackup(p admin.KeyParameters) []request.Row {
+	if !p.NeedsVendorBackup() {
+		return nil
+	}
+	return []request.Row{
+		request.Warning("no backup manifest can have a key with named HSMs, so it encrypts only if its policy has vendor_backup: true"),
+	}
+}
+
+// CheckGenerate refuses a key that could not be generated, before any officer is asked.
+func (a Keys) CheckGenerate(ctx context.Context, p admin.KeyParameters) error {
+	spec, err := keySpec(a.Life.Purposes, p)
+	if err != nil {
+		return err
+	}
+	return a.mayCreate(ctx, spec.Name, spec)
+}
+
+// ReadyToGenerate returns what the generation of a key waits for.
+func (a Keys) ReadyToGenerate(ctx context.Context, effort admin.Effort, p admin.KeyParameters) error {
+	spec, err := keySpec(a.Life.Purposes, p)
+	if err != nil {
+		return nil
+	}
+	return a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, spec)
+}
+
+// generateKey carries out admin.GenerateKey.
+func (a Keys) generateKey(ctx context.Context, g *admin.Grant, p admin.KeyParameters) (any, error) {
+	spec, err := keySpec(a.Life.Purposes, p)
+	if err != nil {
+		return nil, err
+	}
+	k, err := a.HSM.Lifecycle.GenerateKey(ctx, g, spec)
+	if err != nil {
+		return nil, err
+	}
+	hash := k.SPKIHash()
+	return map[string]string{"key": spec.Name, "spki_sha256": fmt.Sprintf("%x", hash)}, nil
+}

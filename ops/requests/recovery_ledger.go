@@ -1,0 +1,32 @@
+package requests
+
+import (
+	"fmt"
+
+	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/audit"
+	"chancery/feature/request"
+	"chancery/internal/phrase"
+)
+
+// recoverLedger continues the audit log from an older database. Officers decide it while no server runs.
+var recoverLedger = kind[admin.RecoverParameters]{
+	Name:     admin.RecoverLedger,
+	Acts:     recoverActs,
+	Describe: describeRecovery,
+}
+
+func recoverActs(p admin.RecoverParameters) ([]string, error) {
+	root, ok := quorum.ParseHash(p.Root)
+	if !ok {
+		return nil, fmt.Errorf("root %q must be 64 hex digits", audit.Text(p.Root, 80))
+	}
+	return []string{quorum.RecoverAct(p.Size, root, p.Common, p.Known)}, nil
+}
+
+func describeRecovery(p admin.RecoverParameters) request.Description {
+	return request.Irreversible(phrase.Of("continue the audit log from an older database"),
+		phrase.Of("Entries that are given up: %s. Certificates that are revoked because their entries are lost: %s.",
+			int(p.Known-min(p.Known, p.Common)), p.Serials))
+}

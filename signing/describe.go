@@ -1,0 +1,160 @@
+package signing
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/admin/requesters"
+	"chancery/audit"
+	"chancery/feature/request"
+	"chancery/internal/phrase"
+	"chancery/signing/release"
+)
+
+// describeOrder tells what is signed from what the requester only states.
+func describeOrder(o Order) request.Description {
+	s := o.Statement
+	format := phrase.Term{Set: "format.", Code: s.Format}
+	signed := phrase.Of("the %s digest %s, as the format %s", s.Hash, hex.EncodeToString(s.Digest), format)
+	fileHash := hex.EncodeToString(s.Artefact)
+
+	d := request.Reversible(phrase.Of("sign a file with the key %s", o.Key), signatureIsTrusted(o.Key))
+	d.Heading = phrase.Of("File to be signed")
+	d.Rows = []request.Row{
+		request.Fact("Digest that is signed", signed).Piped("signs"),
+		request.Fact("Signing key", o.Key),
+		request.Fact("Requested by", requesters.InWords(o.Requester)),
+		request.Fact("SHA-256 of the file", fileHash).Stated(),
+		request.Fact("Size", phrase.Of("%s bytes", int(s.Size))).Stated(),
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
+		d.Rows = append(d.Rows, request.Row{Label: phrase.Of("%s", name), Value: phrase.Of("%s", s.Fields[name])}.Stated())
+	}
+
+	d.Rows = append(d.Rows, claimRows(o.Claims)...)
+	d.Rows = append(d.Rows,
+		request.Warning("the requester states that this is a file of %s bytes with the SHA-256 %s.", fmt.Sprint(s.Size), fileHash),
+		request.Warning("The server has not seen the file. The signature may be for another one, even if sha256sum agrees.").Piped(" "))
+	return d
+}
+
+// describeRelease says what is known about the files. Whatever shows the request lists them beside it.
+func describeRelease(p admin.ReleaseParameters) request.Description {
+	d := request.Reversible(phrase.Of("sign a release with the key %s", p.Key),
+		phrase.Count(p.Signatures, "That allows %s signature.", "That allows %s signatures."), signatureIsTrusted(p.Key))
+	d.Heading = phrase.Of("Files of the release")
+
+	d.Rows = checkRows(p.CheckedBy)
+	if p.Approvers != nil {
+		panel := phrase.Of("%s of %s", p.Approvers.Need, strings.Join(p.Approvers.People, ", "))
+		d.Rows = append(d.Rows, request.Fact("Approvers", panel))
+	}
+
+	d.Rows = append(d.Rows, timestampRow(p.Timestamp))
+	d.Rows = append(d.Rows, claimRows(p.Claims)...)
+	return d
+}
+
+// checkRows say who compares the files with their hashes.
+func checkRows(by audit.CheckedBy) []request.Row {
+	switch by {
+	case audit.CheckedByServer:
+		byServer := phrase.Of("by the server, which has seen each file. Compare the SHA-256 with sha256sum.")
+		return []request.Row{request.Fact("Checked", byServer).Piped("checked")}
+
+	case audit.CheckedByApprovers:
+		byApprovers := phrase.Of("by each approver: approve with --file and your own copy of the files.")
+		return []request.Row{request.Fact("Checked", byApprovers).Piped("checked")}
+	}
+
+	return []request.Row{
+		request.Warning("the requester states the SHA-256 of each file, and the server has not seen the files."),
+		request.Warning("The signatures may be for others, even if sha256sum agrees. Approve with --file to check them.").Piped(" "),
+	}
+}
+
+func signatureIsTrusted(key string) phrase.Phrase {
+	return phrase.Of("Everybody who trusts %s will accept what is signed. A signature cannot be taken back.", key)
+}
+
+func timestampRow(hasTimestamp bool) request.Row {
+	if hasTimestamp {
+		return request.Fact("Timestamp", phrase.Of("Yes"))
+	}
+	return request.Fact("Timestamp", phrase.Of("No"))
+}
+
+// claimRows has the claims of a requester's token, for which its issuer vouches.
+func claimRows(claims map[string]string) (rows []request.Row) {
+	for _, name := range slices.Sorted(maps.Keys(claims)) {
+		rows = append(rows, request.Row{Label: phrase.Of("Claim %s", name), Value: phrase.Of("%s", claims[name])})
+	}
+	return rows
+}
+
+// RequestSource has the keys and files to which requests refer; *Signer is one.
+type RequestSource interface {
+	List(ctx context.Context) ([]KeyView, error)
+	ReleaseFiles(ctx context.Context, listHash string) (*release.List, error)
+}
+
+// ReleaseFiles returns the list of files that has a hash, in hex.
+func (s *Signer) ReleaseFiles(ctx context.Context, listHash string) (*release.List, error) {
+	list, err := s.loadList(ctx, listHash)
+	if err != nil {
+		return nil, err
+	}
+	return list.List, nil
+}
+
+// Assessors returns what a server adds to the descriptions of requests for signatures.
+func Assessors(source RequestSource) map[string]request.Assessor {
+	a := assessor{source}
+	return map[string]request.Assessor{SignFile.Name: SignFile.Assessor(a.order), SignRelease.Name: SignRelease.Assessor(a.release)}
+}
+
+type assessor struct{ RequestSource }
+
+// order says whether the signature gets a timestamp, which the policy of the key can require whatever the request says.
+func (a assessor) order(ctx context.Context, _ request.Viewer, o Order) (request.Assessment, error) {
+	keys, err := a.List(ctx)
+	if err != nil {
+		return request.Assessment{}, err
+	}
+
+	isRequired := slices.ContainsFunc(keys, func(k KeyView) bool { return k.Name == o.Key && k.Policy.Stamp == "always" })
+	return request.Assessment{Rows: []request.Row{timestampRow(o.Stamp || isRequired)}}, nil
+}
+
+// release names the first files, and gives the SHA-256 of each file of a small release, for the approver to compare.
+func (a assessor) release(ctx context.Context, _ request.Viewer, p admin.ReleaseParameters) (out request.Assessment, _ error) {
+	const maxHashes = 3
+
+	list, err := a.ReleaseFiles(ctx, p.List)
+	if err != nil { // the list of an old request may have been erased, and the general title is true as well
+		return out, nil
+	}
+
+	var names []phrase.Phrase
+	for _, f := range list.Files {
+		names = append(names, phrase.Of("“%s”", f.Name))
+	}
+	out.Title = phrase.Of("sign %s with the key %s", phrase.List(names), p.Key)
+	if len(list.Files) > maxHashes {
+		return out, nil
+	}
+
+	for _, f := range list.Files {
+		row := request.Row{Label: phrase.Of("SHA-256 of %s", f.Name), Value: phrase.Of("%s", hex.EncodeToString(f.SHA256()))}
+		if p.CheckedBy != audit.CheckedByServer {
+			row = row.Stated()
+		}
+		out.Rows = append(out.Rows, row)
+	}
+	return out, nil
+}
