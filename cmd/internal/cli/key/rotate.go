@@ -247,8 +247,7 @@ func keyVersionsCommand() *cobra.Command {
 			if !one.Starts.IsZero() {
 				starts = one.Starts.Format(time.DateOnly)
 			}
-			plaintext.Printf(w, "%s\t%d\t%s\t%s\t%.16s\n", one.ClusterKey, one.Number,
-				states.Shown(w, string(one.State)), starts, one.SPKI)
+			plaintext.Printf(w, "%s\t%d\t%s\t%s\t%.16s\n", one.ClusterKey, one.Number, states.Shown(w, string(one.State)), starts, one.SPKI)
 		}
 
 		printOutlook(w, k)

@@ -2,7 +2,6 @@ package local
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"time"
@@ -118,20 +117,20 @@ func writeEvidence(c *cobra.Command, at *sourceFlags, order api.AuditOrder, out 
 var errNoSummary = errors.New("the server's answer has no summary")
 
 func showEvidence(w io.Writer, file string, order api.AuditOrder, e *api.EvidenceSummary) error {
-	fmt.Fprintf(w, "period       %s to %s\n", order.From, order.To)
-	fmt.Fprintf(w, "signatures   %s\n", visible(e.Verdict))
+	plaintext.Printf(w, "period       %s to %s\n", order.From, order.To)
+	plaintext.Printf(w, "signatures   %s\n", e.Verdict)
 	for _, k := range e.Keys {
 		for _, gap := range k.Gaps {
-			fmt.Fprintf(w, "             %s: %s\n", visible(k.Name), visible(gap.Text))
+			plaintext.Printf(w, "             %s: %s\n", k.Name, gap.Text)
 		}
 	}
 
-	fmt.Fprintf(w, "certificates %d issued, %d revoked (SSH included); %d linted again, %d with findings\n",
+	plaintext.Printf(w, "certificates %d issued, %d revoked (SSH included); %d linted again, %d with findings\n",
 		e.Certificates, e.Revocations, e.Sampled, e.Findings)
 	if e.Misdated > 0 {
-		fmt.Fprintf(w, "note         %d entries are counted whose dates are outside the period, as when a clock was wrong\n", e.Misdated)
+		plaintext.Printf(w, "note         %d entries are counted whose dates are outside the period, as when a clock was wrong\n",
+			e.Misdated)
 	}
 
-	_, err := fmt.Fprintf(w, "written      %s; verify it with chancery-verify, and begin with report.html in it\n", file)
-	return err
+	return plaintext.Printf(w, "written      %s; verify it with chancery-verify, and begin with report.html in it\n", file)
 }

@@ -54,8 +54,7 @@ func auditKeysCommand() *cobra.Command {
 			}
 
 			for _, k := range list {
-				if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  %s, %s, entry %d\n",
-					visible(k.Verifier), visible(k.Name), visible(k.State), k.Entry); err != nil {
+				if err := plaintext.Printf(c.OutOrStdout(), "%s  %s, %s, entry %d\n", k.Verifier, k.Name, k.State, k.Entry); err != nil {
 					return err
 				}
 			}

@@ -81,9 +81,9 @@ func auditOpenCommand() *cobra.Command {
 
 func printPersonal(w io.Writer, entry uint64, l audit.Leaf, values []explain.Personal) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "entry   %d, %s of %s, %s\n", entry, l.Kind, l.Op, l.Time.Format(export.TimeFormat))
+	plaintext.Printf(&b, "entry   %d, %s of %s, %s\n", entry, l.Kind, l.Op, l.Time.Format(export.TimeFormat))
 	for _, p := range values {
-		fmt.Fprintf(&b, "%-7s %s\n", p.Name, visible(p.String()))
+		plaintext.Printf(&b, "%-7s %s\n", p.Name, p.String())
 	}
 	if len(values) == 0 {
 		b.WriteString("it commits to nothing personal\n")

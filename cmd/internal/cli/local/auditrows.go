@@ -3,7 +3,6 @@ package local
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,6 +14,7 @@ import (
 	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 	"chancery/ops/health"
 )
 
@@ -38,15 +38,14 @@ func auditRepairCommand() *cobra.Command {
 			}
 
 			if len(repaired) > 0 {
-				fmt.Fprintf(c.OutOrStdout(), "Repaired these tables: %s\n", strings.Join(repaired, ", "))
+				plaintext.Printf(c.OutOrStdout(), "Repaired these tables: %s\n", strings.Join(repaired, ", "))
 			}
 			if len(left) > 0 {
 				return exit.Errorf(exit.Verify, "these tables cannot be repaired: %s; see %s",
 					strings.Join(left, ", "), health.ProtectionPage)
 			}
-			_, err = fmt.Fprintln(c.OutOrStdout(), "The tables that grant access are as the servers wrote them.\n"+
-				"This has not checked the audit log's own tables: run chancery audit verify.")
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "The tables that grant access are as the servers wrote them.\n"+
+				"This has not checked the audit log's own tables: run chancery audit verify.\n")
 		},
 	}
 
@@ -100,8 +99,7 @@ func auditAdoptCommand() *cobra.Command {
 				b.WriteString("Their secrets could not be read: " + server.LostWithSecret + ".\n")
 			}
 			writeList(&b, "Look through", adopted.ToReview)
-			_, err = fmt.Fprint(c.OutOrStdout(), b.String())
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%s", plaintext.Verbatim(b.String()))
 		},
 	}
 

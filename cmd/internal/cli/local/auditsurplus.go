@@ -1,7 +1,6 @@
 package local
 
 import (
-	"fmt"
 	"io"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 )
 
 func auditSurplusCommand() *cobra.Command {
@@ -60,7 +60,8 @@ counted between the two is compared. Signatures in flight when a counter was rea
 				var reset []verify.SignatureCount
 				counts, reset = verify.CountsBetween(read[0], read[1])
 				for _, r := range reset {
-					fmt.Fprintf(c.OutOrStdout(), "note: %s line %d: the counter was reset since %s, or is not the same; not compared\n",
+					plaintext.Printf(c.OutOrStdout(),
+						"note: %s line %d: the counter was reset since %s, or is not the same; not compared\n",
 						files[1], r.Line, files[0])
 				}
 			}
@@ -109,11 +110,11 @@ func showSurplus(out io.Writer, tally *verify.Tally, counts []verify.SignatureCo
 			word = "note"
 		}
 
-		fmt.Fprintf(out, "%s: %s\n", word, found)
+		plaintext.Printf(out, "%s: %s\n", word, found)
 	}
 
 	for _, missing := range tally.Uncounted(counts) {
-		fmt.Fprintf(out, "note: key %s (%x) on token %s has no count; the audit log shows that it was used\n",
+		plaintext.Printf(out, "note: key %s (%x) on token %s has no count; the audit log shows that it was used\n",
 			missing.Name, missing.Key, missing.Token)
 	}
 

@@ -13,6 +13,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
+	"chancery/internal/plaintext"
 	"chancery/ops/audittask"
 )
 
@@ -69,9 +70,9 @@ func runTask(ctx context.Context, server *client.Remote, order api.AuditOrder, w
 
 	switch {
 	case t.State == api.AuditViolated:
-		return api.AuditResult{}, exit.Errorf(exit.Verify, "%s", visible(t.Error))
+		return api.AuditResult{}, exit.Errorf(exit.Verify, "%s", plaintext.Visible(t.Error))
 	case t.State != api.AuditDone:
-		return api.AuditResult{}, errors.New(visible(t.Error))
+		return api.AuditResult{}, errors.New(plaintext.Visible(t.Error))
 	case w == nil:
 		return t.AuditResult, nil
 	}

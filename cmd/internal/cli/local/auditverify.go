@@ -41,7 +41,8 @@ func auditVerifyCommand() *cobra.Command {
 				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(rep)
 			}
 			if !rep.TablesChecked {
-				fmt.Fprintln(c.ErrOrStderr(), "note: the rows that grant access were not checked, because that needs the database secret")
+				plaintext.Printf(c.ErrOrStderr(),
+					"note: the rows that grant access were not checked, because that needs the database secret\n")
 			}
 
 			showVerified(c.OutOrStdout(), rep)
@@ -86,8 +87,8 @@ func verifyOnServer(c *cobra.Command, server *client.Remote) (selfcheck.Report, 
 		return selfcheck.Report{}, fmt.Errorf("the server's report: %w", err)
 	}
 
-	fmt.Fprintln(c.ErrOrStderr(), "note: the server has verified itself; chancery-verify checks evidence or an export "+
-		"without trusting the server")
+	plaintext.Printf(c.ErrOrStderr(), "note: the server has verified itself; chancery-verify checks evidence or an export "+
+		"without trusting the server\n")
 	return rep, nil
 }
 
@@ -98,7 +99,7 @@ func nodeOf(cfg *config.Config, name string) selfcheck.Node {
 }
 
 func showVerified(w io.Writer, rep selfcheck.Report) {
-	fmt.Fprintf(w, `ledger       %s
+	plaintext.Printf(w, `ledger       %s
 id           %s
 entries      %d, root %s
 intents      %d: %d done, %d failed, %d orphaned, %d in flight
@@ -107,45 +108,41 @@ grants       %d by officers, each with their signatures
 personal     %d values open their commitments, %d were erased
 checkpoints  %d, the newest covers %d entries
 witnesses    %d entries of the intent journal and %d anchored checkpoints agree
-`, visible(rep.Origin), visible(rep.Ledger), rep.Size, visible(rep.Root),
+`, rep.Origin, rep.Ledger, rep.Size, rep.Root,
 		rep.Intents, rep.Done, rep.Failed, rep.Orphans, rep.Open, rep.Certificates, rep.Revocations,
 		rep.Grants, rep.Opened, rep.Erased, rep.Checkpoints, rep.Signed, rep.Journaled, rep.Anchored)
 
 	if hashes := rep.Hashes; hashes.Checked+hashes.Stated > 0 {
-		fmt.Fprintf(w, "file hashes  %d checked by somebody besides the requester, %d only stated\n",
-			hashes.Checked, hashes.Stated)
+		plaintext.Printf(w, "file hashes  %d checked by somebody besides the requester, %d only stated\n", hashes.Checked, hashes.Stated)
 	}
-	fmt.Fprintln(w, "OK")
+	plaintext.Printf(w, "OK\n")
 
 	if rep.Uses > 0 {
-		fmt.Fprintf(w, "batched      %d uses of keys, each under the root of its intent\n", rep.Uses)
+		plaintext.Printf(w, "batched      %d uses of keys, each under the root of its intent\n", rep.Uses)
 	}
 	if rep.Archived > 0 {
-		fmt.Fprintf(w, "archived     %d entries were read from the archive\n", rep.Archived)
+		plaintext.Printf(w, "archived     %d entries were read from the archive\n", rep.Archived)
 	}
 	if rep.Succeeds != "" {
-		fmt.Fprintf(w, "succeeds     ledger %s: compare with what you know of it\n", visible(rep.Succeeds))
+		plaintext.Printf(w, "succeeds     ledger %s: compare with what you know of it\n", rep.Succeeds)
 	}
 
 	if rep.Recovered > 0 {
-		fmt.Fprintf(w, "recovered    %d times the officers let the ledger continue from an older database\n",
-			rep.Recovered)
+		plaintext.Printf(w, "recovered    %d times the officers let the ledger continue from an older database\n", rep.Recovered)
 	}
 	if rep.Replaced > 0 {
-		fmt.Fprintf(w, "replaced     %d times the officers replaced lost HSMs and named a new checkpoint key\n",
-			rep.Replaced)
+		plaintext.Printf(w, "replaced     %d times the officers replaced lost HSMs and named a new checkpoint key\n", rep.Replaced)
 	}
 
 	for _, x := range rep.Exported {
-		fmt.Fprintf(w, "exported     key %s at entry %d: the ledger does not see what that copy does\n",
-			visible(x.Key), x.Entry)
+		plaintext.Printf(w, "exported     key %s at entry %d: the ledger does not see what that copy does\n", x.Key, x.Entry)
 	}
 
 	if rep.Keyless > 0 {
-		fmt.Fprintf(w, "note: the personal data of %d archived entries was not checked: it needs a database secret "+
+		plaintext.Printf(w, "note: the personal data of %d archived entries was not checked: it needs a database secret "+
 			"that is not here, or was lost\n", rep.Keyless)
 	}
 	if rep.Backward > 0 {
-		fmt.Fprintf(w, "note: the clock went back %d times; the order of entries is their index\n", rep.Backward)
+		plaintext.Printf(w, "note: the clock went back %d times; the order of entries is their index\n", rep.Backward)
 	}
 }

@@ -91,7 +91,7 @@ func (w *whyFlags) print(c *cobra.Command, argument string, result explain.Resul
 	const longestName = 200 // the argument can be a whole ciphertext
 	name := plaintext.Clip(argument, longestName)
 	for _, note := range result.Notes {
-		fmt.Fprintf(c.ErrOrStderr(), "Note: %s: %s\n", visible(name), note)
+		plaintext.Printf(c.ErrOrStderr(), "Note: %s: %s\n", name, note)
 	}
 
 	if result.Err != nil {

@@ -2,7 +2,6 @@ package local
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -10,6 +9,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
+	"chancery/internal/plaintext"
 )
 
 func configCommand() *cobra.Command {
@@ -46,7 +46,7 @@ func configShow() *cobra.Command {
 
 			w := cmdline.NewTable(c.OutOrStdout())
 			for _, v := range values {
-				fmt.Fprintf(w, "%s\t%s\t%s\n", visible(v.Key), visible(v.Value), visible(v.Source))
+				plaintext.Printf(w, "%s\t%s\t%s\n", v.Key, v.Value, v.Source)
 			}
 
 			return w.Flush()
@@ -80,12 +80,11 @@ func configCheck() *cobra.Command {
 
 			for _, risk := range slices.Concat(cfg.Backup.Risks(), []string{cfg.Archive.Risk()}, cfg.SignerRisks()) {
 				if risk != "" {
-					fmt.Fprintln(c.ErrOrStderr(), "warning:", risk)
+					plaintext.Printf(c.ErrOrStderr(), "warning: %s\n", risk)
 				}
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is good\n", file)
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%s is good\n", file)
 		},
 	}
 

@@ -172,13 +172,13 @@ func enrolment(ctx context.Context, cfg *config.Config) ([]hsmstore.KeyRecord, [
 // printDiagnoses writes a result in human-readable form.
 func printDiagnoses(w io.Writer, d diagnoses) {
 	for _, n := range d.Notes {
-		fmt.Fprintf(w, "note: %s\n", visible(n))
+		plaintext.Printf(w, "note: %s\n", n)
 	}
 	for _, m := range d.Members {
-		fmt.Fprintf(w, "HSM %s\n", m.Member)
+		plaintext.Printf(w, "HSM %s\n", m.Member)
 		printSteps(w, m.Steps)
 		if m.OK { // a running server may have fenced it before the cause was fixed
-			fmt.Fprintf(w, "  if chancery hsm list still shows it as fenced: chancery hsm admit %s\n", visible(m.Member))
+			plaintext.Printf(w, "  if chancery hsm list still shows it as fenced: chancery hsm admit %s\n", m.Member)
 		}
 	}
 }
@@ -191,12 +191,12 @@ func printSteps(w io.Writer, steps []protocol.Step) {
 
 		switch {
 		case s.Skipped:
-			fmt.Fprintf(w, "  - %-16s skipped: %s\n", visible(s.Name), visible(s.Detail))
+			plaintext.Printf(w, "  - %-16s skipped: %s\n", s.Name, s.Detail)
 		case s.OK:
-			fmt.Fprintf(w, "  ✓ %-16s %s\n", visible(s.Name), visible(s.Detail))
+			plaintext.Printf(w, "  ✓ %-16s %s\n", s.Name, s.Detail)
 		default:
-			fmt.Fprintf(w, "  ✗ %-16s %s\n", visible(s.Name), visible(strings.Join(strings.Fields(s.Call+" "+s.Code), ": ")+": "+s.Detail))
-			fmt.Fprintf(w, "      cause:         %s\n      next:          %s\n", visible(s.Cause), visible(s.Next))
+			plaintext.Printf(w, "  ✗ %-16s %s\n", s.Name, strings.Join(strings.Fields(s.Call+" "+s.Code), ": ")+": "+s.Detail)
+			plaintext.Printf(w, "      cause:         %s\n      next:          %s\n", s.Cause, s.Next)
 		}
 	}
 }

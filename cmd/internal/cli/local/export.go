@@ -17,6 +17,7 @@ import (
 	"chancery/cmd/internal/export"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
 )
 
@@ -62,9 +63,7 @@ func auditExportCommand() *cobra.Command {
 			}
 
 			noteWhatIsMissing(c, e)
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d entries of %s, %d certificates\n",
-				out, e.Entries, visible(e.Origin), e.Certificates)
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%s: %d entries of %s, %d certificates\n", out, e.Entries, e.Origin, e.Certificates)
 		},
 	}
 
@@ -173,10 +172,10 @@ func fetchExport(
 // noteWhatIsMissing says on standard error what an export lacks.
 func noteWhatIsMissing(c *cobra.Command, e *api.ExportSummary) {
 	for _, left := range e.LeftOut {
-		fmt.Fprintf(c.ErrOrStderr(), "left out, as it is newer than the checkpoint: %s\n", visible(left))
+		plaintext.Printf(c.ErrOrStderr(), "left out, as it is newer than the checkpoint: %s\n", left)
 	}
 	if n := e.LacksCosignatures; n > 0 {
-		fmt.Fprintf(c.ErrOrStderr(), "witnesses that have not cosigned the checkpoint: %d; chancery status says why\n", n)
+		plaintext.Printf(c.ErrOrStderr(), "witnesses that have not cosigned the checkpoint: %d; chancery status says why\n", n)
 	}
 }
 
@@ -214,9 +213,8 @@ func exportCommand() *cobra.Command {
 			}
 
 			p.End()
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d certificates of %d issuers, %d from elsewhere; begin with README.txt\n",
+			return plaintext.Printf(c.OutOrStdout(), "%s: %d certificates of %d issuers, %d from elsewhere; begin with README.txt\n",
 				out, n.Certificates, n.Issuers, n.Foreign)
-			return err
 		},
 	}
 

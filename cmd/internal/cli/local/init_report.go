@@ -17,13 +17,13 @@ import (
 func (in *initCA) report(cfg *config.Config, made server.Created) {
 	var parts strings.Builder
 	for _, k := range slices.Backward(made.Keys) {
-		fmt.Fprintf(&parts, "  Key %-9s %s on %s\n", k.Name, k.Algorithm, strings.Join(k.Members, ", "))
+		plaintext.Printf(&parts, "  Key %-9s %s on %s\n", k.Name, k.Algorithm, strings.Join(k.Members, ", "))
 	}
 	for _, r := range made.Recipients {
-		fmt.Fprintf(&parts, "  Backup token  %s, which has proved %d keys\n", r.Name, r.Keys)
+		plaintext.Printf(&parts, "  Backup token  %s, which has proved %d keys\n", r.Name, r.Keys)
 	}
 	for _, where := range made.Backups {
-		fmt.Fprintf(&parts, "  First backup  %s\n", visible(where))
+		plaintext.Printf(&parts, "  First backup  %s\n", where)
 	}
 
 	start := "run: chancery serve --config " + plaintext.ShellQuote(in.file)
@@ -31,14 +31,15 @@ func (in *initCA) report(cfg *config.Config, made server.Created) {
 		start = "start the services chancery-hsm and chancery."
 	}
 
-	fmt.Fprintf(in.out,
+	plaintext.Printf(in.out,
 		"The CA has been created.\n\n  Root SHA-256  %s\n  Ledger ID     %x\n  Admin token   %s\n%s\n"+
 			"Remove the SO PINs from this machine, then %s\n\n%s",
-		server.Fingerprint(made.Root), made.Ledger[:], in.tokenFile, &parts, start, certfile.PEM(made.Root))
+		server.Fingerprint(made.Root), made.Ledger[:], in.tokenFile, plaintext.Verbatim(parts.String()), plaintext.Verbatim(start),
+		plaintext.Verbatim(certfile.PEM(made.Root)))
 
 	for i, link := range made.Links {
-		fmt.Fprintf(in.out, "\n%s can create passkeys with this link; it works once, within a day, while the server runs:\n\n  %s\n",
-			visible(in.administrators[i]), link)
+		plaintext.Printf(in.out, "\n%s can create passkeys with this link; it works once, within a day, while the server runs:\n\n  %s\n",
+			in.administrators[i], link)
 	}
 }
 
@@ -68,7 +69,7 @@ func (in *initCA) reportLacks(cfg *config.Config, roster quorum.Roster, made ser
 	}
 
 	if len(lacks) > 0 {
-		fmt.Fprintf(in.errs, "\nThis CA still lacks:\n  - %s\n", strings.Join(lacks, "\n  - "))
+		plaintext.Printf(in.errs, "\nThis CA still lacks:\n  - %s\n", plaintext.Verbatim(strings.Join(lacks, "\n  - ")))
 	}
 }
 

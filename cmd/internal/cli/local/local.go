@@ -17,7 +17,6 @@ import (
 	"chancery/cmd/internal/export"
 	"chancery/dbstore/tables"
 	"chancery/internal/exit"
-	"chancery/internal/plaintext"
 )
 
 // Commands returns those at the top of the tree.
@@ -106,6 +105,3 @@ func (s *snapshotFlags) export(c *cobra.Command, p *command.Progress, format str
 	}
 	return e, nil
 }
-
-// visible escapes untrusted text before it reaches a terminal.
-func visible(s string) string { return plaintext.Visible(s) }

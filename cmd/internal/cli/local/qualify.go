@@ -207,7 +207,7 @@ func (q *qualify) profileIsReport() bool {
 // writeProfile replaces the profile's file, if a profile was asked for and the device answered.
 func (q *qualify) writeProfile(r doctor.Qualification) error {
 	if r.NoProfile != "" {
-		return exit.Errorf(exit.HSM, "no profile was written: %s", visible(r.NoProfile))
+		return exit.Errorf(exit.HSM, "no profile was written: %s", plaintext.Visible(r.NoProfile))
 	}
 	if r.Profile == nil {
 		return nil
@@ -265,7 +265,7 @@ func (q *qualify) run(c *cobra.Command) (err error) {
 		}
 	} else {
 		printSteps(c.OutOrStdout(), r.Diagnosis.Steps)
-		fmt.Fprintln(c.OutOrStdout(), "encryption keys:", r.EncryptionKeys())
+		plaintext.Printf(c.OutOrStdout(), "encryption keys: %s\n", r.EncryptionKeys())
 		summary := fmt.Sprintf("%s; %d weaknesses", r.Verdict, len(r.Weaknesses))
 		if q.out != "" {
 			summary += "; report in " + q.out
@@ -273,14 +273,14 @@ func (q *qualify) run(c *cobra.Command) (err error) {
 		if r.Profile != nil {
 			summary += "; profile in " + q.profile
 		}
-		fmt.Fprintln(c.OutOrStdout(), summary)
+		plaintext.Printf(c.OutOrStdout(), "%s\n", summary)
 	}
 
 	if err := q.writeProfile(r); err != nil {
 		return err
 	}
 	if r.Verdict == doctor.VerdictNone {
-		return exit.Errorf(exit.HSM, "the HSM is not usable: %s", visible(strings.Join(r.Why, "; ")))
+		return exit.Errorf(exit.HSM, "the HSM is not usable: %s", plaintext.Visible(strings.Join(r.Why, "; ")))
 	}
 
 	return nil

@@ -20,7 +20,7 @@ func formatSitePlan(p *recovery.Plan, howToSign string) string {
 
 	if p.Restore != nil {
 		writeList(&b, "Warnings", p.Restore.Warnings)
-		fmt.Fprintf(&b, "\nNo database is left, so the manifest would be restored into a new installation, with a new audit log and\n"+
+		plaintext.Printf(&b, "\nNo database is left, so the manifest would be restored into a new installation, with a new audit log and\n"+
 			"%s as its only HSM. If you have a backup or a copy of the database, name it instead: much more can be recovered.\n\n",
 			p.Restore.HSM)
 		b.WriteString(formatRestorePlan(p.Restore, howToSign))
@@ -36,7 +36,7 @@ func formatSitePlan(p *recovery.Plan, howToSign string) string {
 		b.WriteString("\nNothing shows a loss. If the database and the journals are current, just start the server.\n" +
 			"Continue if they were restored from a copy.\n")
 	}
-	fmt.Fprintf(&b, "\nRequest %s\n", howToSign)
+	plaintext.Printf(&b, "\nRequest %s\n", plaintext.Verbatim(howToSign))
 	return strings.TrimPrefix(b.String(), "\n")
 }
 
@@ -46,7 +46,7 @@ func formatSiteResult(r recovery.Result) string {
 		b.WriteString(formatRestored(r.Restored))
 	}
 	for _, note := range r.Notes {
-		fmt.Fprintln(&b, plaintext.Visible(note))
+		plaintext.Printf(&b, "%s\n", note)
 	}
 
 	if r.Ledger != nil {
@@ -73,7 +73,7 @@ func formatRehearsal(r *recovery.Rehearsal) string {
 		if r.ArchiveUntested {
 			b.WriteString("\nThe archive was not tested in full; use --config with a configuration file that says where it is.")
 		}
-		fmt.Fprintf(&b, "\nThe CA could be recovered from this backup. %s\n", keys)
+		plaintext.Printf(&b, "\nThe CA could be recovered from this backup. %s\n", keys)
 	}
 	return strings.TrimPrefix(b.String(), "\n")
 }
@@ -81,10 +81,11 @@ func formatRehearsal(r *recovery.Rehearsal) string {
 func formatLedgerPlan(p *recovery.LedgerPlan) string {
 	var b strings.Builder
 	if p.LossProven {
-		fmt.Fprintf(&b, "The database holds %d entries. From entry %d on, the journals and anchor record other entries, which would be "+
-			"abandoned; %d certificates that they issued or revoked would be revoked.\n", p.Size, p.Common, p.Revoked)
+		plaintext.Printf(&b,
+			"The database holds %d entries. From entry %d on, the journals and anchor record other entries, which would be "+
+				"abandoned; %d certificates that they issued or revoked would be revoked.\n", p.Size, p.Common, p.Revoked)
 	} else {
-		fmt.Fprintf(&b, "The database holds %d entries, and the journals record no others.\n", p.Size)
+		plaintext.Printf(&b, "The database holds %d entries, and the journals record no others.\n", p.Size)
 	}
 
 	writeList(&b, "Comes back", p.Back)
@@ -104,13 +105,13 @@ func formatLedgerResult(r *recovery.LedgerResult, note string) string {
 	writeList(&b, "Came back from this node's journal", r.LocalBack)
 	writeList(&b, "Did not come back from this node's journal", r.LocalNotBack)
 
-	fmt.Fprintf(&b, "\nThe audit log continues after entry %d: that is on record, with the officers' signatures. "+
+	plaintext.Printf(&b, "\nThe audit log continues after entry %d: that is on record, with the officers' signatures. "+
 		"%d serials were revoked.\n", r.LastEntry, r.Revoked)
 	if r.WithoutIssuer > 0 {
-		fmt.Fprintf(&b, "%d serials belong to issuers that did not come back: they cannot be revoked here.\n", r.WithoutIssuer)
+		plaintext.Printf(&b, "%d serials belong to issuers that did not come back: they cannot be revoked here.\n", r.WithoutIssuer)
 	}
 	if aside := r.SetAside; aside.Checkpoints > 0 {
-		fmt.Fprintf(&b, "This node knew %d entries, the request %d. The audit log does not explain %d checkpoints between these "+
+		plaintext.Printf(&b, "This node knew %d entries, the request %d. The audit log does not explain %d checkpoints between these "+
 			"sizes; they are now only in %s. Keep that file for your auditors.\n", aside.NodeKnew, aside.RequestKnew, aside.Checkpoints,
 			aside.File)
 	}
@@ -123,7 +124,7 @@ func formatLedgerResult(r *recovery.LedgerResult, note string) string {
 
 func formatReplacement(p *admin.ReplaceParameters, becomes string) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "The backup token %s HSM %s with its keys (%d).\n", becomes, p.Member, p.Keys)
+	plaintext.Printf(&b, "The backup token %s HSM %s with its keys (%d).\n", becomes, p.Member, p.Keys)
 	var lost []string
 	for _, m := range p.Lost {
 		lost = append(lost, fmt.Sprintf("%s (token %s)", m.Name, m.Serial))
@@ -132,7 +133,7 @@ func formatReplacement(p *admin.ReplaceParameters, becomes string) string {
 	writeList(&b, "Lost HSMs", lost)
 	writeList(&b, "Lost keys, which can never be used again", p.NotBack)
 	writeList(&b, "Lost history", p.Unread)
-	fmt.Fprintf(&b, "\nCheckpoint key %x\n", sha256.Sum256(p.Checkpoint.SPKI))
+	plaintext.Printf(&b, "\nCheckpoint key %x\n", sha256.Sum256(p.Checkpoint.SPKI))
 	return b.String()
 }
 
@@ -148,10 +149,10 @@ func formatRestorePlan(p *recovery.RestorePlan, howToSign string) string {
 	m := p.Manifest
 
 	var b strings.Builder
-	fmt.Fprintf(&b, "The backup holds %d keys, %d CAs, %d revocations, %d policies, %d service accounts and %d ACME accounts.\n",
+	plaintext.Printf(&b, "The backup holds %d keys, %d CAs, %d revocations, %d policies, %d service accounts and %d ACME accounts.\n",
 		len(m.WrappedKeys), len(m.RestoredIssuers), m.Revoked, len(m.Policies), len(m.Machines), m.Count(feature.ACME))
 	writeList(&b, "Does not come back", p.NotBack)
-	fmt.Fprintf(&b, "\nrequest %s\n", howToSign)
+	plaintext.Printf(&b, "\nrequest %s\n", plaintext.Verbatim(howToSign))
 	return b.String()
 }
 
@@ -159,7 +160,7 @@ func formatRestored(r *recovery.Restored) string {
 	m := r.Manifest
 
 	var b strings.Builder
-	fmt.Fprintf(&b, "The CA has been restored.\n\n  Ledger        %s\n  Predecessor   %s\n  Keys          %d\n  Policies      %d\n"+
+	plaintext.Printf(&b, "The CA has been restored.\n\n  Ledger        %s\n  Predecessor   %s\n  Keys          %d\n  Policies      %d\n"+
 		"  Accounts      %d service accounts, %d ACME accounts\n  Root SHA-256  %s\n  Admin token   %s\n",
 		r.Origin, m.Origin, len(m.WrappedKeys), len(m.Policies), len(m.Machines), m.Count(feature.ACME),
 		server.Fingerprint(r.Root), r.AdminTokenFile)
@@ -173,8 +174,8 @@ func writeList(b *strings.Builder, heading string, lines []string) {
 	if len(lines) == 0 {
 		return
 	}
-	fmt.Fprintf(b, "\n%s:\n", heading)
+	plaintext.Printf(b, "\n%s:\n", heading)
 	for _, line := range lines {
-		fmt.Fprintf(b, "  - %s\n", plaintext.Visible(line))
+		plaintext.Printf(b, "  - %s\n", line)
 	}
 }

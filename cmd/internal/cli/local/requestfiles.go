@@ -85,8 +85,7 @@ func makeRoom(path string, notes io.Writer) error {
 		return fmt.Errorf("--request: keeping the request that officers have signed: %w", err)
 	}
 
-	_, err = fmt.Fprintf(notes, "warning: officers have signed %s; it is now %s, which --warrant takes too\n", path, kept)
-	return err
+	return plaintext.Printf(notes, "warning: officers have signed %s; it is now %s, which --warrant takes too\n", path, kept)
 }
 
 // onDatabase begins, and calls run as the service user with a checked configuration, while no server uses the folder.

@@ -1,7 +1,6 @@
 package local
 
 import (
-	"fmt"
 	"io"
 	"slices"
 
@@ -12,6 +11,7 @@ import (
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol/pintries"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 )
 
 func hsmRetryPINCommand() *cobra.Command {
@@ -65,10 +65,9 @@ func journalsNamed(cfg *config.Config, name string) (journals []string) {
 func retryPIN(out io.Writer, signer *hsmconfig.Signer, name string, journals []string) error {
 	failed := slices.DeleteFunc(slices.Clone(journals), func(journal string) bool { return !hasFailedLogin(signer, journal) })
 	if len(failed) == 0 {
-		_, err := fmt.Fprintf(out, "No rejected PIN is recorded in %s.\n"+
+		return plaintext.Printf(out, "No rejected PIN is recorded in %s.\n"+
 			"If a server withholds the PIN of %s, run this on its machine, or with its journal's volume.\n",
 			pintries.Path(journals[0]), name)
-		return err
 	}
 
 	for _, journal := range failed {
@@ -78,11 +77,9 @@ func retryPIN(out io.Writer, signer *hsmconfig.Signer, name string, journals []s
 	}
 
 	if signer != nil {
-		_, err := fmt.Fprintf(out, "The signer tries each PIN of %s once more. If the HSM is fenced: chancery hsm admit %[1]s\n", name)
-		return err
+		return plaintext.Printf(out, "The signer tries each PIN of %s once more. If the HSM is fenced: chancery hsm admit %[1]s\n", name)
 	}
-	_, err := fmt.Fprintf(out, "The next start tries the PIN of %s once.\n", name)
-	return err
+	return plaintext.Printf(out, "The next start tries the PIN of %s once.\n", name)
 }
 
 // hasFailedLogin reports whether a failed login of a token's user or SO is recorded. Those of a signer are for its own user to read.

@@ -18,6 +18,7 @@ import (
 	"chancery/cmd/internal/recovery"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 )
 
 func hsmTrustCommand() *cobra.Command {
@@ -81,7 +82,7 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	if copied > 0 {
-		fmt.Fprintf(out, "The HSMs' journals were copied from %s to %s.\n", cfg.Signer().ServerFolder, cfg.WorkerFolder())
+		plaintext.Printf(out, "The HSMs' journals were copied from %s to %s.\n", cfg.Signer().ServerFolder, cfg.WorkerFolder())
 	}
 
 	err = decisions.Found(ctx, cfg, t.ledger, decisions.Officers().Digest())
@@ -92,8 +93,7 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 
-	_, err = fmt.Fprintf(out, "The signer serves this CA.\n\n  Ledger ID  %s\n  Officers   %s\n", t.ledger, t.officers)
-	return err
+	return plaintext.Printf(out, "The signer serves this CA.\n\n  Ledger ID  %s\n  Officers   %s\n", t.ledger, t.officers)
 }
 
 func (t *trust) checkFlags() error {
@@ -153,7 +153,7 @@ func (t *trust) checkOfficers(out io.Writer, roster quorum.Roster) error {
 	if err := printOfficers(out, roster); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, `
+	plaintext.Printf(out, `
   Officers   %s
 
 Compare this line with chancery-hsm status on another node. If there is none, check that these are today's officers, and have each
@@ -168,20 +168,20 @@ compare the SHA-256 of their CLI key:
 
 // printOfficers lists the people who vote, with all their keys.
 func printOfficers(out io.Writer, roster quorum.Roster) error {
-	fmt.Fprintf(out, "The database has these officers, of whom %d must approve a request:\n\n", roster.Quorum)
+	plaintext.Printf(out, "The database has these officers, of whom %d must approve a request:\n\n", roster.Quorum)
 
 	table := cmdline.NewTable(out)
-	fmt.Fprintln(table, "NAME\tKEY\tSHA-256")
+	plaintext.Printf(table, "NAME\tKEY\tSHA-256\n")
 	for _, o := range roster.Officers {
 		if !roster.Votes(o) {
 			continue
 		}
 
 		if o.SPKI != nil {
-			fmt.Fprintf(table, "%s\tCLI key\t%x\n", visible(o.Name), sha256.Sum256(o.SPKI))
+			plaintext.Printf(table, "%s\tCLI key\t%x\n", o.Name, sha256.Sum256(o.SPKI))
 		}
 		for _, passkey := range o.Passkeys {
-			fmt.Fprintf(table, "%s\tpasskey\t%x\n", visible(o.Name), sha256.Sum256(passkey.SPKI))
+			plaintext.Printf(table, "%s\tpasskey\t%x\n", o.Name, sha256.Sum256(passkey.SPKI))
 		}
 	}
 
