@@ -6,7 +6,7 @@ import (
 )
 
 // trees are the top-level folders whose checks are disabled.
-var trees = []string{"hsmstore", "ca", "audit", "admin", "acme", "signing", "formats", "kms", "sshca", "enrol"}
+var trees = []string{"hsmstore", "ca", "audit", "admin", "api/rbac", "acme", "signing", "formats", "kms", "sshca", "enrol"}
 
 // denials are the names of the codes and errors that deny access, or reject a key, certificate or signature. Those for malformed
 // input, invalid configuration, missing items and outages are not among them.

@@ -3,7 +3,6 @@ package structure_test
 import (
 	"io/fs"
 	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 
@@ -22,11 +21,10 @@ var featureFolders = map[feature.Name]string{
 	feature.Vault:      "enrol/mounts",
 }
 
-// central lists the packages that import no feature, as patterns of the go command, and why.
+// central lists the packages that depend on no feature, as patterns of the go command, and why.
 var central = []struct{ packages, why string }{
-	{"feature/...", "the vocabulary is the same for all features"},
+	{"api/... feature/...", "the vocabulary is the same for all features"},
 	{"ops/...", "what spans features loops over their declarations, so that it cannot forget one"},
-	{"cmd/internal/export", "each feature lists its own files"},
 	{"dbstore", "a feature's SQL is in its noun"},
 	{"web web/problem", "the edge treats the routes and errors of all features alike"},
 	{"web/console/kit web/console/urls", "the frame of the console is the same for all pages"},
@@ -36,16 +34,10 @@ var central = []struct{ packages, why string }{
 	},
 }
 
-// Only direct imports count: package api has the wire types of all features, and most of these packages use it.
-func TestCentralPackagesImportNoFeature(t *testing.T) {
-	var featureRooms []string
-	for _, folder := range featureFolders {
-		room, _ := roomOf(folder)
-		featureRooms = append(featureRooms, room)
-	}
-
+// Indirect imports count too, so that an edit of a feature does not recompile these packages.
+func TestCentralPackagesDependOnNoFeature(t *testing.T) {
 	for _, c := range central {
-		args := []string{"list", "-buildvcs=false", "-f", `{{.ImportPath}}|{{join .Imports " "}}`}
+		args := []string{"list", "-buildvcs=false", "-f", `{{.ImportPath}}|{{join .Deps " "}}`}
 		for pattern := range strings.FieldsSeq(c.packages) {
 			args = append(args, module+pattern)
 		}
@@ -57,9 +49,8 @@ func TestCentralPackagesImportNoFeature(t *testing.T) {
 		for line := range strings.Lines(string(out)) {
 			pkg, imports, _ := strings.Cut(line, "|")
 			for imported := range strings.FieldsSeq(imports) {
-				target, ours := strings.CutPrefix(imported, module)
-				if room, _ := roomOf(target); ours && slices.Contains(featureRooms, room) {
-					t.Errorf("%s imports %s: %s", pkg, imported, c.why)
+				if isFeature(imported) {
+					t.Errorf("%s depends on %s: %s", pkg, imported, c.why)
 				}
 			}
 		}
@@ -79,4 +70,29 @@ func TestEachFeatureDeclaresItself(t *testing.T) {
 			t.Errorf("%s/feature.go does not declare the feature %s (%v)", folder, declared.Name, err)
 		}
 	}
+}
+
+// The export reads every feature's rows through dbstore/tables, so only its own imports count.
+func TestExportImportsNoFeature(t *testing.T) {
+	out, err := exec.Command("go", "list", "-buildvcs=false", "-f", `{{join .Imports " "}}`, module+"cmd/internal/export").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for imported := range strings.FieldsSeq(string(out)) {
+		if isFeature(imported) {
+			t.Errorf("cmd/internal/export imports %s: each feature lists its own files", imported)
+		}
+	}
+}
+
+// isFeature reports whether an import path is in the top-level folder of a feature.
+func isFeature(importPath string) bool {
+	for _, folder := range featureFolders {
+		top, _, _ := strings.Cut(folder, "/")
+		if within(importPath, module+top) {
+			return true
+		}
+	}
+	return false
 }

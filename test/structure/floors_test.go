@@ -16,7 +16,7 @@ import (
 // It imports only from lower floors, so no arrow points up and no circle can form.
 var floors = [][]string{
 	{"docs", "internal", "migrations", "templates"},
-	{"formats", "verifier"},
+	{"api", "formats", "verifier"},
 	{"audit"},
 	{"admin"},
 	{"hsmstore"},
@@ -24,7 +24,6 @@ var floors = [][]string{
 	{"feature"},
 	{"acme", "enrol", "kms", "signing"},
 	{"sshca"}, // hosts join by the invitations of enrol
-	{"api"},
 	{"ops"},
 	{"dbstore", "web"},
 	{"cmd"},
@@ -34,7 +33,7 @@ var floors = [][]string{
 var folders = map[string]string{
 	"acme":       "enrolment by ACME",
 	"admin":      "people, roles, policies and sessions",
-	"api":        "the types of the REST API",
+	"api":        "the operations and types of the REST API, and the permissions that they need",
 	"audit":      "the ledger",
 	"ca":         "certificates, CRLs and OCSP",
 	"cmd":        "the four programs and their wiring",
