@@ -155,7 +155,9 @@ func (pg *Pages) newOrder(ctx context.Context, r *kit.Request, asked ca.Request)
 	}
 
 	draft, err := order.Draft(ctx, asked)
-	if _, needsPasskey := errors.AsType[*admin.PermissionError](err); needsPasskey { // the form does not offer this profile
+	_, needsPasskey := errors.AsType[*admin.PermissionError](err)
+	notAdmitted := refusal.Is(err, refusal.BadProfile) && refusal.As(err).Field == "profile"
+	if needsPasskey || notAdmitted { // the form does not offer this profile
 		err = refusal.New(refusal.BadProfile, "", "%s", r.Lang.Text("issue.badProfile"))
 	}
 	return order, draft, err

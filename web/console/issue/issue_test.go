@@ -57,6 +57,10 @@ func TestIssuerOutsideTheRoleIsForbidden(t *testing.T) {
 	newFixture(t).post(newPath, "profile", "mtls", "issuer", "root", "csr", requestPEM).has(403)
 }
 
+func TestProfileThatIsNotOfferedIsRefused(t *testing.T) {
+	newFixture(t).post(newPath, "profile", "unknown", "csr", requestPEM).has(422, "Choose one of the profiles shown")
+}
+
 func TestPastedRequestIsNotAKeyOfTheBrowser(t *testing.T) {
 	f := newFixture(t)
 	f.post(newPath, "profile", "mtls", "csr", requestPEM).leadsTo(afterIssuePath)
