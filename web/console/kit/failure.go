@@ -92,22 +92,9 @@ func AsFailure(err error) Failure {
 	return Failure{Status: http.StatusInternalServerError, Text: "error.internal"}
 }
 
-// Forbidden says which role would allow what was asked for.
+// Forbidden is the error for a user who lacks a permission.
 func (r *Request) Forbidden(p rbac.Permission) error {
-	if r.Session != nil && r.Session.Principal.NeedsPasskey(p) {
-		return Failure{Status: http.StatusForbidden, Text: "error.needsPasskey"}
-	}
-
-	var roles []string
-	for _, role := range RolesWith(p) {
-		roles = append(roles, r.Lang.Text("role."+string(role)))
-	}
-
-	return Failure{
-		Status: http.StatusForbidden,
-		Text:   "error.forbidden",
-		Detail: Untrusted(r.Lang.Text("forbidden.roles", strings.Join(roles, ", "))),
-	}
+	return &admin.PermissionError{Principal: r.Session.Principal, Needs: p}
 }
 
 // errorData is what the error page shows.
@@ -121,11 +108,15 @@ type errorData struct {
 // Fail answers with a page that says what went wrong and what to do. It never shows
 // the text of an error that is not made for people.
 func Fail(w http.ResponseWriter, r *Request, err error) {
-	if denied, ok := errors.AsType[*admin.PermissionError](err); ok {
-		err = r.Forbidden(denied.Needs) // adds the roles that would help, in the user's language
+	f := AsFailure(err)
+	if denied, ok := errors.AsType[*admin.PermissionError](err); ok && !denied.Principal.NeedsPasskey(denied.Needs) {
+		var roles []string
+		for _, role := range RolesWith(denied.Needs) {
+			roles = append(roles, r.Lang.Text("role."+string(role)))
+		}
+		f.Detail = Untrusted(r.Lang.Text("forbidden.roles", strings.Join(roles, ", ")))
 	}
 
-	f := AsFailure(err)
 	if f.Status >= 500 {
 		r.Site.Log.Error("console request failed", "id", r.ID, "method", r.Method, "status", f.Status, "err", err)
 	}
