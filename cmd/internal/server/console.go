@@ -128,7 +128,7 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 			ACMEDirectory: s.cfg.PublicURL + "/acme/directory", First: s.firstUses(),
 		},
 		&certificates.Pages{
-			RA: s.ra(), Inventory: s.authority.Inventory, Report: s.authority.Archive.Report, SavedViews: views,
+			RA: s.ra(), Inventory: s.authority.Inventory, SavedViews: views,
 			Ledger: entries, Drafts: drafts, Catalog: catalog,
 		},
 		&issue.Pages{RA: s.ra(), Registry: s.authority.Registry, Catalog: catalog, Drafts: drafts},

@@ -123,7 +123,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			ACMEDirectory: b.ACMEDirectory, First: &overview.FirstUses{Signed: yes, Encrypted: yes},
 		},
 		&certificates.Pages{
-			RA: authority, Inventory: b.Certificates, Report: b.Drills.Report, SavedViews: b.Sessions, Ledger: b.Ledger, Drafts: drafts,
+			RA: authority, Inventory: b.Certificates, SavedViews: b.Sessions, Ledger: b.Ledger, Drafts: drafts,
 			Catalog: catalog,
 		},
 		&issue.Pages{RA: authority, Registry: fakeHierarchy{}, Catalog: catalog, Drafts: drafts},

@@ -54,11 +54,9 @@ type SavedViews interface {
 
 // Pages is this face of the console.
 type Pages struct {
-	Inventory Inventory
-	Catalog   *catalog.Catalog
-	RA        *ra.Service
-	// Report finds the report of a ledger entry.
-	Report     func(ctx context.Context, entry uint64) (*ca.ReportRecord, error)
+	Inventory  Inventory
+	Catalog    *catalog.Catalog
+	RA         *ra.Service
 	SavedViews SavedViews
 	Ledger     *ledger.Reader
 	Drafts     *approvals.Drafts
