@@ -4053,6 +4053,11 @@ components:
             consequences: {type: array, items: {type: string}}
             figures: {type: array, items: {type: string}, description: How much a pending request would affect if it ran now.}
             final: {type: boolean, description: It cannot be undone.}
+            warnings: {type: array, items: {type: string}, description: What and whom a pending request would stop or change.}
+            rows:
+              type: array
+              description: What the parameters refer to, such as the version and last use of a key.
+              items: {type: object, required: [label, value], properties: {label: {type: string}, value: {type: string}}}
         approve: {type: string, description: The command by which an officer approves it.}
     ACMEProblemDocument: {type: object, description: 'RFC 8555 §6.7.', required: [type, detail], properties: {type: {type: string}, detail: {type: string}}}
     ACMEOrder:

@@ -90,7 +90,7 @@ func (l Lang) Message(english string) string {
 	return tradeWords.Replace(english)
 }
 
-// tradeWords gives today's terms to messages that keep the released ones, because they are stored or come from an older node.
+// tradeWords gives today's terms to stored messages, which keep the released ones. Do not extend it: reword other messages at their source.
 var tradeWords = strings.NewReplacer(
 	"HSM member", "HSM", "this member", "this HSM", "of member ", "of HSM ", "the member then", "the HSM then",
 	"remove the member", "remove the HSM", "fence the member", "fence the HSM",

@@ -16,11 +16,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
+
+	"cmp"
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
@@ -88,13 +89,13 @@ func approveList() *cobra.Command {
 			list := reply.Value
 
 			w := cmdline.NewTable(c.OutOrStdout())
-			fmt.Fprintln(w, "REQUEST\tSTATE\tAPPROVALS\tEXPIRES\tREQUESTED BY\tID")
+			plaintext.Printf(w, "REQUEST\tSTATE\tAPPROVALS\tEXPIRES\tREQUESTED BY\tID\n")
 
 			for _, a := range list.Approvals {
 				listed := Proposal{Approval: a, inForce: &list.Terms.Roster}
-				fmt.Fprintf(w, "%s\t%s\t%d of %d\t%s\t%s\t%s\n",
-					plaintext.Visible(listed.title(c.OutOrStdout())), plaintext.Visible(string(a.State)), approvalCount(a.Votes), a.Quorum,
-					a.Expires.UTC().Format(time.RFC3339), cmdline.Requester(w, a.Requester), plaintext.Visible(a.ID))
+				plaintext.Printf(w, "%s\t%s\t%d of %d\t%s\t%s\t%s\n",
+					listed.title(c.OutOrStdout()), a.State, approvalCount(a.Votes), a.Quorum,
+					a.Expires, cmdline.Requester(w, a.Requester), a.ID)
 			}
 
 			if err := w.Flush(); err != nil {
@@ -103,7 +104,7 @@ func approveList() *cobra.Command {
 
 			for _, a := range list.Approvals {
 				if a.WaitsFor != "" {
-					fmt.Fprintf(c.OutOrStdout(), "%s cannot run yet: %s\n", plaintext.Visible(a.ID), plaintext.Visible(a.WaitsFor))
+					plaintext.Printf(c.OutOrStdout(), "%s cannot run yet: %s\n", a.ID, a.WaitsFor)
 				}
 			}
 
@@ -257,7 +258,7 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 
 			after := Proposal{Approval: reply.Value}
 			if wait && after.State != admin.Done { // one that has ended in another way is a failure, with its reason
-				fmt.Fprint(c.ErrOrStderr(), after.waitNote())
+				plaintext.Printf(c.ErrOrStderr(), "%s", plaintext.Verbatim(after.waitNote()))
 				follower := Request{API: r, JSON: asJSON}
 				return follower.Await(c, &after)
 			}
@@ -265,9 +266,8 @@ func approveVote(use string, d quorum.Decision) *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s, %d of %d approvals\n%s",
-				id, plaintext.Visible(string(after.State)), approvalCount(after.Votes), after.Quorum, after.waitNote())
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%s: %s, %d of %d approvals\n%s",
+				id, after.State, approvalCount(after.Votes), after.Quorum, plaintext.Verbatim(after.waitNote()))
 		},
 	}
 
@@ -306,8 +306,7 @@ func approveCancel() *cobra.Command {
 				return err
 			}
 
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", id, plaintext.Visible(string(after.State)))
-			return err
+			return plaintext.Printf(c.OutOrStdout(), "%s: %s\n", id, after.State)
 		},
 	}
 
@@ -403,14 +402,14 @@ func (a *Proposal) own() []byte {
 // print shows a checked proposal to a person.
 func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "request    %s, %s\naction     %s\n", a.ID, plaintext.Visible(string(a.State)), plaintext.Visible(p.Action))
+	plaintext.Printf(&b, "request    %s, %s\naction     %s\n", a.ID, a.State, p.Action)
 	if !slices.Contains(signedInFiles, p.Action) { // nobody authenticates to write a file
-		fmt.Fprintf(&b, "asked by   %s\n", plaintext.Visible(p.Requester))
+		plaintext.Printf(&b, "asked by   %s\n", p.Requester)
 	}
-	fmt.Fprintf(&b, "valid      %s to %s\nledger     %x\n", p.NotBefore.Format(time.RFC3339), p.Expires.Format(time.RFC3339), p.Ledger)
+	plaintext.Printf(&b, "valid      %s to %s\nledger     %x\n", p.NotBefore, p.Expires, p.Ledger)
 
 	for _, act := range p.Acts {
-		fmt.Fprintf(&b, "would      %s\n", plaintext.Visible(act))
+		plaintext.Printf(&b, "would      %s\n", act)
 	}
 
 	if err := a.printContent(&b); err != nil {
@@ -418,29 +417,29 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	}
 
 	for _, v := range a.Votes {
-		fmt.Fprintf(&b, "vote       %s by %s, ledger entry %d\n", plaintext.Visible(v.Decision), plaintext.Visible(v.Officer), v.Leaf)
+		plaintext.Printf(&b, "vote       %s by %s, ledger entry %d\n", v.Decision, v.Officer, v.Leaf)
 		if v.Reason != "" {
-			fmt.Fprintf(&b, "           because: %s\n", plaintext.Visible(v.Reason))
+			plaintext.Printf(&b, "           because: %s\n", v.Reason)
 		}
 	}
 
-	fmt.Fprintf(&b, "approvals  %d of %d\n", approvalCount(a.Votes), a.Quorum)
+	plaintext.Printf(&b, "approvals  %d of %d\n", approvalCount(a.Votes), a.Quorum)
 	if a.Obsolete != "" {
-		fmt.Fprintf(&b, "warning    %s", a.waitNote())
+		plaintext.Printf(&b, "warning    %s", plaintext.Verbatim(a.waitNote()))
 	} else if a.WaitsFor != "" {
-		fmt.Fprintf(&b, "lacks      %s\n", plaintext.Visible(a.WaitsFor))
+		plaintext.Printf(&b, "lacks      %s\n", a.WaitsFor)
 	}
 
 	if a.Grant != "" {
-		fmt.Fprintf(&b, "grant      %s\n", plaintext.Visible(a.Grant))
+		plaintext.Printf(&b, "grant      %s\n", a.Grant)
 	}
 	if len(a.Result) > 0 {
-		fmt.Fprintf(&b, "result     %s\n", plaintext.Visible(string(a.Result)))
+		plaintext.Printf(&b, "result     %s\n", string(a.Result))
 	}
 	if a.Reason != "" {
-		fmt.Fprintf(&b, "reason     %s\n", plaintext.Visible(a.Reason))
+		plaintext.Printf(&b, "reason     %s\n", a.Reason)
 	}
-	fmt.Fprintf(&b, "fingerprint %s\n", quorum.Fingerprint(a.Proposal))
+	plaintext.Printf(&b, "fingerprint %s\n", quorum.Fingerprint(a.Proposal))
 
 	_, err := w.Write(b.Bytes())
 	return err
@@ -453,11 +452,11 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 		return exit.With(exit.Verify, err)
 	}
 	if next.Reason != "" {
-		fmt.Fprintf(b, "  reason     %s\n", plaintext.Visible(next.Reason))
+		plaintext.Printf(b, "  reason     %s\n", next.Reason)
 	}
 
 	if a.inForce == nil {
-		fmt.Fprintf(b, "  the whole roster: %s\n", plaintext.Visible(string(a.Parameters)))
+		plaintext.Printf(b, "  the whole roster: %s\n", string(a.Parameters))
 		return nil
 	}
 	if err := a.inForce.Check(); err != nil { // its digest does not cover everything that the server could add
@@ -467,10 +466,10 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 
 	if !a.changesRosterInForce(next) {
 		// the server may lie about the one in force
-		fmt.Fprintf(b,
+		plaintext.Printf(b,
 			"  it is based on a list of users other than the current one: it is obsolete, or was already carried out\n"+
 				"  the whole roster: %s\n",
-			plaintext.Visible(string(a.Parameters)))
+			string(a.Parameters))
 		return nil
 	}
 
@@ -479,7 +478,7 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 	}
 
 	for _, d := range admin.Differences(*a.inForce, next.Roster) {
-		fmt.Fprintf(b, "  %s: %s → %s\n", plaintext.Visible(d.What), orNone(d.Before), orNone(d.After))
+		plaintext.Printf(b, "  %s: %s → %s\n", d.What, cmp.Or(d.Before, "none"), cmp.Or(d.After, "none"))
 	}
 
 	return nil
@@ -493,13 +492,6 @@ func (a *Proposal) changesRosterInForce(next admin.RosterParameters) bool {
 	}
 	digest := a.inForce.Digest()
 	return hex.EncodeToString(digest[:]) == next.Before
-}
-
-func orNone(s string) string {
-	if s == "" {
-		return "none"
-	}
-	return plaintext.Visible(s)
 }
 
 // confirmed asks on a terminal; without one, running the command counts as confirmation.
@@ -518,7 +510,7 @@ func confirmed(c *cobra.Command, d quorum.Decision, isFinal bool) bool {
 	if needsWholeYes {
 		prompt = "Sign to %s this? It cannot be undone. Type yes: "
 	}
-	fmt.Fprintf(c.ErrOrStderr(), prompt, d)
+	plaintext.Printf(c.ErrOrStderr(), prompt, d)
 	var answer string
 	_, err := fmt.Fscanln(interrupt.Reader(c.Context(), in), &answer)
 	answer = strings.ToLower(answer)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"cmp"
+
 	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/cmd/internal/cli/client"
@@ -25,7 +27,7 @@ func (a *Proposal) printPolicyChanges(ctx context.Context, w io.Writer, r *clien
 
 	inForce, err := r.PoliciesInForce(ctx)
 	if err != nil {
-		fmt.Fprintf(w, "It was not compared with the policies in force: %s\n\n", plaintext.Visible(err.Error()))
+		plaintext.Printf(w, "It was not compared with the policies in force: %s\n\n", err)
 		return
 	}
 
@@ -75,23 +77,18 @@ func inPeopleWords(d admin.Difference) admin.Difference {
 
 // printFields prints each value before and after. It shortens nothing, since officers decide on it.
 func printFields(w io.Writer, title string, fields []admin.Difference) {
-	fmt.Fprintf(w, "%s:\n", plaintext.Visible(title))
+	plaintext.Printf(w, "%s:\n", title)
 	if len(fields) == 0 {
-		fmt.Fprintln(w, "  no field differs")
+		plaintext.Printf(w, "  no field differs\n")
 	}
 
 	columns := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	for _, f := range fields {
-		fmt.Fprintf(columns, "  %s\t%s → %s\n", plaintext.Visible(f.What), orNotSet(f.Before), orNotSet(f.After))
+		plaintext.Printf(columns, "  %s\t%s → %s\n", f.What, orNotSet(f.Before), orNotSet(f.After))
 	}
 	columns.Flush()
-	fmt.Fprintln(w)
+	plaintext.Printf(w, "\n")
 }
 
 // orNotSet does not say "none", because a limit that is not set admits everything.
-func orNotSet(value string) string {
-	if value == "" {
-		return "(not set)"
-	}
-	return plaintext.Visible(value)
-}
+func orNotSet(value string) string { return cmp.Or(value, "(not set)") }

@@ -2,7 +2,6 @@ package approve
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"slices"
 
@@ -57,23 +56,23 @@ func (a *Proposal) introduce(ctx context.Context, w io.Writer, r *client.Remote)
 func (a *Proposal) printDescription(w io.Writer) {
 	d := a.describe()
 	if slices.Contains(signedInFiles, a.Action) { // it has no requester
-		fmt.Fprintf(w, "%s.\n", plaintext.Visible(phrase.Capitalized(d.Title.String())))
+		plaintext.Printf(w, "%s.\n", phrase.Capitalized(d.Title.String()))
 	} else {
-		fmt.Fprintln(w, plaintext.Visible(d.Sentence(requesters.InWords(a.Requester).String()).String()))
+		plaintext.Printf(w, "%s\n", d.Sentence(requesters.InWords(a.Requester).String()))
 	}
 
 	if a.State == admin.Pending {
 		for _, figure := range a.assessment().Figures {
-			fmt.Fprintf(w, "  ! %s\n", plaintext.Visible(figure))
+			plaintext.Printf(w, "  ! %s\n", figure)
 		}
 		if a.Brief != nil && a.Brief.Warnings == nil {
-			fmt.Fprintln(w, "  ! The server is of an earlier version, and shows whom a request affects only in the console.")
+			plaintext.Printf(w, "  ! The server is of an earlier version, and shows whom a request affects only in the console.\n")
 		}
 		for _, consequence := range d.Consequences {
-			fmt.Fprintf(w, "  - %s\n", plaintext.Visible(consequence.String()))
+			plaintext.Printf(w, "  - %s\n", consequence)
 		}
 	}
-	fmt.Fprintln(w)
+	plaintext.Printf(w, "\n")
 
 	printTable(w, d.Heading.String(), tableRows(d))
 	printTable(w, "Reported by the server", a.assessment().Rows)
@@ -98,13 +97,13 @@ func printTable(w io.Writer, heading string, rows []adminapi.BriefRow) {
 		return
 	}
 
-	fmt.Fprintf(w, "%s:\n", plaintext.Visible(cmp.Or(heading, "Details")))
+	plaintext.Printf(w, "%s:\n", cmp.Or(heading, "Details"))
 	columns := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	for _, row := range rows {
-		fmt.Fprintf(columns, "  %s\t%s\n", plaintext.Visible(row.Label), plaintext.Visible(row.Value))
+		plaintext.Printf(columns, "  %s\t%s\n", row.Label, row.Value)
 	}
 	columns.Flush()
-	fmt.Fprintln(w)
+	plaintext.Printf(w, "\n")
 }
 
 // assessment is only the server's word. A server of an earlier version sends less, or nothing.

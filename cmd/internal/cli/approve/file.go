@@ -3,7 +3,6 @@ package approve
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -66,8 +65,7 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 		return err
 	}
 
-	_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d of %d approvals\n", file, len(w.Warrant.Votes), w.Warrant.Roster.Quorum)
-	return err
+	return plaintext.Printf(c.OutOrStdout(), "%s: %d of %d approvals\n", file, len(w.Warrant.Votes), w.Warrant.Roster.Quorum)
 }
 
 // showPart checks one request of a file, and that the officer may sign it, and describes it.

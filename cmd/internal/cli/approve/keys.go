@@ -9,9 +9,10 @@ import (
 
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cmdline"
+	"chancery/internal/plaintext"
 	"chancery/ops/keys"
-	"chancery/ops/requests"
 	"chancery/ops/opsapi"
+	"chancery/ops/requests"
 )
 
 // PrintImpact tells what and whom it would stop to take a key out of use. version 0 is the one that has the name. In an emergency
@@ -27,7 +28,7 @@ func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string
 
 	impact, err := r.Get(ctx, opsapi.ShowKeyImpact.For(name).Where(query))
 	if err != nil {
-		fmt.Fprintln(w, "warning    the server did not say whom this affects")
+		plaintext.Printf(w, "warning    the server did not say whom this affects\n")
 		return
 	}
 

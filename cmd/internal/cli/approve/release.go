@@ -86,8 +86,7 @@ func (a *Proposal) showFiles(ctx context.Context, w io.Writer, r *client.Remote)
 
 	list, err := a.fetchList(ctx, r)
 	if err != nil && a.State != admin.Pending && exit.Code(err) != exit.Verify {
-		_, err = fmt.Fprintf(w, "files      %s\n", plaintext.Visible(err.Error()))
-		return err
+		return plaintext.Printf(w, "files      %s\n", err)
 	}
 	if err != nil {
 		return err
@@ -103,13 +102,13 @@ func printList(w io.Writer, list *release.List, most int) error {
 	var b bytes.Buffer
 	line := func(indent string, f release.File) {
 		format := cmp.Or(f.Format(), "content only")
-		fmt.Fprintf(&b, "%s%x  %s (%s, %d bytes)\n", indent, f.SHA256(), plaintext.Visible(f.Name), plaintext.Visible(format), f.Size())
+		plaintext.Printf(&b, "%s%x  %s (%s, %d bytes)\n", indent, f.SHA256(), f.Name, format, f.Size())
 		if details := f.Details(); details != "" {
-			fmt.Fprintf(&b, "%s  its signature says: %s\n", indent, plaintext.Visible(details))
+			plaintext.Printf(&b, "%s  its signature says: %s\n", indent, details)
 		}
 	}
 
-	fmt.Fprintf(&b, "files      %d, named by the requester:\n", len(list.Files))
+	plaintext.Printf(&b, "files      %d, named by the requester:\n", len(list.Files))
 	for _, f := range list.Files[:min(most, len(list.Files))] {
 		line("  ", f)
 		for _, inner := range f.Inside() {
@@ -117,7 +116,7 @@ func printList(w io.Writer, list *release.List, most int) error {
 		}
 	}
 	if hidden := len(list.Files) - most; hidden > 0 {
-		fmt.Fprintf(&b, "  and %d more, which chancery approve show lists\n", hidden)
+		plaintext.Printf(&b, "  and %d more, which chancery approve show lists\n", hidden)
 	}
 
 	var counts []string
@@ -125,10 +124,10 @@ func printList(w io.Writer, list *release.List, most int) error {
 	for _, name := range slices.Sorted(maps.Keys(formats)) {
 		counts = append(counts, fmt.Sprintf("%d %s", formats[name], plaintext.Visible(name)))
 	}
-	fmt.Fprintf(&b, "formats    %s\n", strings.Join(counts, ", "))
+	plaintext.Printf(&b, "formats    %s\n", strings.Join(counts, ", "))
 
 	for _, choice := range list.Recipe.Choices() {
-		fmt.Fprintf(&b, "signed with %s\n", plaintext.Visible(choice))
+		plaintext.Printf(&b, "signed with %s\n", choice)
 	}
 
 	_, err := w.Write(b.Bytes())
@@ -164,7 +163,7 @@ func (a *Proposal) reviewFiles(ctx context.Context, w io.Writer, r *client.Remot
 		return false, fmt.Errorf("%w; nothing was signed", err)
 	}
 
-	fmt.Fprintf(w, "checked    here: all that would be signed follows from your files\n")
+	plaintext.Printf(w, "checked    here: all that would be signed follows from your files\n")
 	return a.Action == admin.SignRelease, nil
 }
 
@@ -185,8 +184,8 @@ func (a *Proposal) printMismatches(ctx context.Context, w io.Writer, r *client.R
 	}
 
 	for _, m := range all.Mismatches {
-		fmt.Fprintf(w, "warning    %s DIFFERS from the copy of %s; do not approve\n",
-			plaintext.Visible(m.Name), plaintext.Visible(m.Approver))
+		plaintext.Printf(w, "warning    %s DIFFERS from the copy of %s; do not approve\n",
+			m.Name, m.Approver)
 	}
 	return err
 }

@@ -120,7 +120,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 
 	g.Ledger, g.ID = p.Ledger, a.ID
 	if cmdline.IsTerminal(c.ErrOrStderr()) {
-		fmt.Fprintf(c.ErrOrStderr(), "You have asked to %s.\n", plaintext.Visible(a.describe().Title.String()))
+		plaintext.Printf(c.ErrOrStderr(), "You have asked to %s.\n", a.describe().Title)
 	}
 	if !g.Warned {
 		a.warn(c.Context(), c.ErrOrStderr(), &g.API)
@@ -132,14 +132,14 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	case a.State != admin.Pending: // chancery dev --approve has voted
 		return g.Await(c, a)
 	case g.Wait:
-		fmt.Fprint(c.ErrOrStderr(), hint)
+		plaintext.Printf(c.ErrOrStderr(), "%s", plaintext.Verbatim(hint))
 		return g.Await(c, a)
 	case g.JSON:
 		if err := command.PrintJSON(c.OutOrStdout(), reply.JSON); err != nil {
 			return err
 		}
 	default:
-		fmt.Fprint(c.OutOrStdout(), hint)
+		plaintext.Printf(c.OutOrStdout(), "%s", plaintext.Verbatim(hint))
 	}
 
 	return exit.Errorf(exit.Pending, "%s waits for approval", a.ID)
@@ -257,7 +257,7 @@ func (g *Request) Await(c *cobra.Command, a *Proposal) error {
 	}
 
 	if !g.JSON {
-		fmt.Fprintf(c.OutOrStdout(), "%s: done, %s\n", id, plaintext.Visible(string(a.Result)))
+		plaintext.Printf(c.OutOrStdout(), "%s: done, %s\n", id, string(a.Result))
 	}
 
 	return nil
@@ -315,12 +315,12 @@ func (g *Request) Resume(cmd *cobra.Command, action string, parameters any) (ask
 			return true, err
 		}
 		if p.Action != action || !bytes.Equal(a.own(), ours) {
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s has the same reason and asks for something else; it is left alone\n",
-				plaintext.Visible(a.ID))
+			plaintext.Printf(cmd.ErrOrStderr(), "%s has the same reason and asks for something else; it is left alone\n",
+				a.ID)
 			continue
 		}
 
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s is already waiting for the officers\n", plaintext.Visible(a.ID))
+		plaintext.Printf(cmd.ErrOrStderr(), "%s is already waiting for the officers\n", a.ID)
 		if !g.Wait {
 			return true, exit.Errorf(exit.Pending, "%s waits for approval", plaintext.Visible(a.ID))
 		}

@@ -3,7 +3,6 @@ package approve
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -61,7 +60,7 @@ func (a *Proposal) printContent(b *bytes.Buffer) error {
 		printLine(b, term.Kind, term.Subject+": "+term.Text)
 	}
 	if d.PipedHeading != "" && rows != nil {
-		fmt.Fprintln(b, d.PipedHeading)
+		plaintext.Printf(b, "%s\n", d.PipedHeading)
 		printPiped(b, "  ", rows)
 	}
 	return nil
@@ -76,13 +75,13 @@ func (a *Proposal) printParameters(w io.Writer) {
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		var lines []json.RawMessage
 		if !slices.Contains(signedInFiles, a.Action) || json.Unmarshal(parameters[name], &lines) != nil {
-			fmt.Fprintf(w, "  %-10s %s\n", plaintext.Visible(name), parameterText(parameters[name]))
+			plaintext.Printf(w, "  %-10s %s\n", name, plaintext.Verbatim(parameterText(parameters[name])))
 			continue
 		}
 
-		fmt.Fprintf(w, "  %s\n", plaintext.Visible(strings.ReplaceAll(name, "_", " ")))
+		plaintext.Printf(w, "  %s\n", strings.ReplaceAll(name, "_", " "))
 		for _, line := range lines {
-			fmt.Fprintf(w, "    - %s\n", parameterText(line))
+			plaintext.Printf(w, "    - %s\n", plaintext.Verbatim(parameterText(line)))
 		}
 	}
 }
@@ -124,12 +123,12 @@ func (a *Proposal) printNotes(w io.Writer) {
 func printPiped(w io.Writer, indent string, rows []request.Row) {
 	for _, row := range rows {
 		if row.PipedLabel != "" {
-			fmt.Fprint(w, indent)
+			plaintext.Printf(w, "%s", indent)
 			printLine(w, row.PipedLabel, row.Value.String())
 		}
 	}
 }
 
 func printLine(w io.Writer, label, text string) {
-	fmt.Fprintf(w, "%-10s %s\n", label, plaintext.Visible(text))
+	plaintext.Printf(w, "%-10s %s\n", label, text)
 }

@@ -23,15 +23,14 @@ var cannotPlan = []int{http.StatusForbidden, http.StatusNotFound, http.StatusMet
 func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []policy.Change) error {
 	plan, err := r.Post(ctx, adminapi.PlanPolicies, adminapi.PlanRequest{Changes: changes})
 	if answer, ok := errors.AsType[client.StatusError](err); ok && slices.Contains(cannotPlan, answer.Status) {
-		_, err := fmt.Fprintf(w, "The server has not checked these changes: %s\n", plaintext.Visible(err.Error()))
-		return err
+		return plaintext.Printf(w, "The server has not checked these changes: %s\n", err)
 	}
 	if err != nil {
 		return err
 	}
 
 	for _, warning := range plan.Warnings {
-		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(warning))
+		plaintext.Printf(w, "warning    %s\n", warning)
 	}
 
 	return nil
