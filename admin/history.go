@@ -211,6 +211,11 @@ func (f inForce) terms(ledger audit.LedgerID) Terms {
 	return Terms{Ledger: ledger, Roster: f.roster, RosterDigest: f.digest, PolicyDigest: f.roster.PolicyDigest()}
 }
 
+// RosterSource returns all rosters up to the one in force. [Board] and its storage implement it.
+type RosterSource interface {
+	Rosters(ctx context.Context) (History, error)
+}
+
 // Rosters returns all rosters up to the one in force. Errors: those of the storage, and audit.ErrTampered for a roster that
 // the officers did not approve.
 func (b *Board) Rosters(ctx context.Context) (History, error) {

@@ -220,3 +220,6 @@ func (l Leaf) IsGenesisOf(id LedgerID) bool {
 	_, _, _, err = OpenGenesis(encoded)
 	return err == nil && l.Ledger == id
 }
+
+// ErrProofPending means that no checkpoint covers the entry yet; one will within seconds.
+var ErrProofPending = errors.New("no checkpoint covers the entry yet")

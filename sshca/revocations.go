@@ -15,6 +15,7 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/sync/semaphore"
 
+	"chancery/api"
 	"chancery/audit"
 	"chancery/sshca/krl"
 )
@@ -374,4 +375,19 @@ func listOf(all []Revocation) (list *krl.List, newest uint64, err error) {
 		newest = uint64(r.At.Unix())
 	}
 	return list, newest, nil
+}
+
+// BlockedKeys lists the keys that were revoked by their SSH fingerprint, newest first.
+func (v *Revocations) BlockedKeys(ctx context.Context) (keys []api.BlockedKey, err error) {
+	all, err := v.All(ctx, time.Now())
+	if err != nil {
+		return nil, err
+	}
+
+	for _, revoked := range slices.Backward(all) {
+		if revoked.Key != "" {
+			keys = append(keys, api.BlockedKey{Key: revoked.Key, Reason: revoked.AsBlockedKey().Reason, At: revoked.At})
+		}
+	}
+	return keys, nil
 }

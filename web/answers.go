@@ -15,7 +15,6 @@ import (
 	"chancery/api/rbac"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
-	"chancery/web/problem"
 )
 
 // ServeBytes answers with bytes that have a strong ETag, including 304 and HEAD (RFC 9110
@@ -44,14 +43,6 @@ func ServeTagged(c Context, contentType string, body []byte, sum [32]byte, modif
 
 	http.ServeContent(c.Response(), r, "", modified, bytes.NewReader(body))
 	return nil
-}
-
-// Done answers an act that has no result to return.
-func Done(c Context, err error) error {
-	if err != nil {
-		return problem.ForHSM(err)
-	}
-	return WriteJSON(c, http.StatusOK, struct{}{})
 }
 
 // Stream answers with the bytes that write writes. If that fails half-way the connection is cut, so that nobody mistakes a

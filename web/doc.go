@@ -10,8 +10,8 @@
 // checks the one permission that the route names (access.go). A route that names none stops the start, and one that
 // openapi.yaml does not describe fails a test.
 //
-// The routes themselves are in the packages below this one, one per noun. Each has a [Face] with its own route table and
-// small interfaces for what it needs; [New] takes the list of faces. Handlers decide nothing about certificates. They read
+// The routes themselves are in the packages below this one: package rest has those of every CA, and each feature has a package. Each
+// provides a [Face], and [New] takes the list. Handlers decide nothing about certificates. They read
 // bodies strictly ([ReadJSON]) and return errors, which become problem documents in one place (failure.go, package problem).
 // ACME and the console answer their own errors and set their own limits; they are only mounted here.
 //

@@ -13,7 +13,7 @@ import (
 	"chancery/feature"
 )
 
-// Face is the routes of one noun. It is a pointer to a struct whose exported fields are what its handlers need.
+// Face is a group of routes. It is a pointer to a struct whose exported fields are what its handlers need.
 type Face interface {
 	// Routes is called once, before any request.
 	Routes(site Site) []Route

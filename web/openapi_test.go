@@ -61,7 +61,7 @@ func TestEveryRouteIsServedWhereTheTableSays(t *testing.T) {
 	f := NewFixture(t)
 	fill := strings.NewReplacer("/sign/keys/{name}", "/sign/keys/document", "/sign/requests/{id}", "/sign/requests/"+SignatureID,
 		"/certificate-requests/{id}", "/certificate-requests/"+RequestID, "/members/{name}", "/members/alpha", "{serial}", f.Leaf,
-		"/ssh/{name}", "/ssh/default", "/tasks/{id}", "/tasks/done",
+		"/ssh/{name}", "/ssh/default", "/tasks/{id}", "/tasks/done", "/connections/{id}", "/connections/"+ConnectionID,
 		"/docs/{path}", "/docs/index.html",
 		"{issuer}", "issuing", "{slug}", "bad-csr", "/tile/{path}", "/tile/0/000", "{path}", "directory", "{index}", "7", "{entry}", "7",
 		"{file}", "all.pem", "{key}", strings.Repeat("ab", 32), "{id}", ApprovalID, "{name}", "issuing", "{target}", "ops", "{use}", "0")
@@ -633,7 +633,7 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"end of no login", Call{Method: post, Path: "/api/v1/logins/00/revoke", Body: `{}`}, nil, 404, "not-found"},
 		{"plan a connection", Call{Method: post, Path: "/api/v1/connections/plan", Body: `{"name": "shop"}`}, nil, 200, ""},
 		{"plan for nobody", Call{Method: post, Path: "/api/v1/connections/plan", Body: `{"name": ""}`}, nil, 400, "bad-proposal"},
-		{"lines of a connection", Call{Path: "/api/v1/connections/" + ApprovalID}, nil, 200, ""},
+		{"lines of a connection", Call{Path: "/api/v1/connections/" + ConnectionID}, nil, 200, ""},
 		{"machines", Call{Path: "/api/v1/machines"}, nil, 200, ""},
 		{"machines by a signer", Call{Path: "/api/v1/machines", Header: map[string]string{"Authorization": "Bearer role:signer"}}, nil,
 			403, "forbidden"},

@@ -1,14 +1,12 @@
 package web
 
 import (
-	"context"
 	"errors"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 
-	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
@@ -132,17 +130,4 @@ func ReasonOf(c Context, reason string) string {
 		return Requester(c)
 	}
 	return Requester(c) + ": " + reason
-}
-
-// WithReason is a handler of an act that has nothing but a reason.
-func WithReason(do func(ctx context.Context, name, reason string) error) Handler {
-	return func(c Context) error {
-		var body api.ReasonRequest
-		if err := ReadJSON(c, &body); err != nil {
-			return err
-		}
-		ctx, cancel := Detach(c)
-		defer cancel()
-		return Done(c, do(ctx, Param(c, "name", ""), ReasonOf(c, body.Reason)))
-	}
 }

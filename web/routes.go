@@ -65,6 +65,18 @@ func (r Route) WithBasic() Route {
 	return r
 }
 
+// Requiring runs check before the request's body is read, and answers with its error if it returns one.
+func (r Route) Requiring(check func(Context) error) Route {
+	handle := r.handle
+	r.handle = func(c Context) error {
+		if err := check(c); err != nil {
+			return err
+		}
+		return handle(c)
+	}
+	return r
+}
+
 // Of makes the route one of a feature, in a face that every CA has.
 func (r Route) Of(name feature.Name) Route {
 	r.feature = name
@@ -123,13 +135,6 @@ type RouteInfo struct {
 	Feature   feature.Name // that it belongs to, or ""
 	EvenIfOff bool         // it is served while its feature is off
 	Public    bool
-}
-
-// Routes lists the routes that an edge with these faces would have. The faces may be empty values.
-func Routes(faces ...Face) []RouteInfo {
-	s := &Server{}
-	s.routes = s.routeTable(faces)
-	return s.Routes()
 }
 
 // Routes lists every route that the listeners serve.

@@ -75,7 +75,7 @@ func TestAttack_CFG_04_WeakTLS(t *testing.T) {
 func TestRunDrains(t *testing.T) {
 	began, finish := make(chan struct{}), make(chan struct{})
 	r := run(t, func(c *Parts) {
-		c.Checkpoint = func(ctx context.Context) (string, error) {
+		c.AuditLog.OnCheckpoint = func(ctx context.Context) (string, error) {
 			close(began)
 			<-finish
 			return "note", ctx.Err()

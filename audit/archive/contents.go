@@ -272,3 +272,10 @@ func intentsIn(index []byte, subject int64) (intents []uint64) {
 	}
 	return intents
 }
+
+// Span is what an export has beside some consecutive entries, each list in their order.
+type Span struct {
+	Certificates []Indexed // by their done entries
+	Evidence     []Indexed // by their intents
+	Checkpoints  []string  // the signed notes whose last entry is one of them
+}

@@ -35,30 +35,8 @@ import (
 	"chancery/ops/requests"
 	"chancery/sshca/krl"
 	"chancery/sshca/sshapi"
+	"chancery/test/kit/webtest"
 	"chancery/web"
-	"chancery/web/landing"
-	"chancery/web/repository"
-	acmerest "chancery/web/rest/acme"
-	"chancery/web/rest/algorithms"
-	"chancery/web/rest/approvals"
-	"chancery/web/rest/audittasks"
-	"chancery/web/rest/auth"
-	"chancery/web/rest/backups"
-	"chancery/web/rest/cas"
-	"chancery/web/rest/certificates"
-	"chancery/web/rest/connect"
-	"chancery/web/rest/descendants"
-	"chancery/web/rest/devices"
-	encryptionrest "chancery/web/rest/encryption"
-	"chancery/web/rest/hsms"
-	"chancery/web/rest/keys"
-	"chancery/web/rest/ledger"
-	"chancery/web/rest/officers"
-	"chancery/web/rest/policies"
-	"chancery/web/rest/serviceaccounts"
-	"chancery/web/rest/settings"
-	signingrest "chancery/web/rest/signing"
-	"chancery/web/rest/ssh"
 )
 
 var derive = requests.Declared(features.All()).Derive
@@ -347,6 +325,7 @@ func TestEveryCommandDeclaresItsPermissions(t *testing.T) {
 
 // The permissions that a command declares are those of the routes that it calls.
 func TestEveryCommandNamesItsPermission(t *testing.T) {
+	routes := webtest.NewFixture(t).Routes()
 	server := newRecordingServer(t)
 	eachCommand(t, root(), func(t *testing.T, path string, c *cobra.Command) {
 		permissions, reason := command.Declared(c)
@@ -367,7 +346,7 @@ func TestEveryCommandNamesItsPermission(t *testing.T) {
 
 		left := slices.DeleteFunc(slices.Clone(permissions), func(p rbac.Permission) bool { return slices.Contains(notAsked[path], p) })
 		for _, a := range all {
-			p, ok := permissionOf(a)
+			p, ok := permissionOf(routes, a)
 			if p == rbac.ReviewApprovals && slices.Contains(permissions, rbac.ReadApprovals) { // which includes it
 				p = rbac.ReadApprovals
 			}
@@ -413,18 +392,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 	})
 }
 
-var routes = web.Routes(
-	&certificates.Issuance{}, &certificates.Search{}, &certificates.Revocation{}, &certificates.BlockedKeys{},
-	&certificates.EarlyRenewal{}, &acmerest.Face{}, &hsms.Face{}, &keys.Face{}, &algorithms.Face{},
-	&audittasks.Face{},
-	&descendants.Face{},
-	&cas.Face{}, &backups.Face{}, &signingrest.Signing{}, &signingrest.Verification{},
-	&signingrest.Timestamps{}, &policies.Face{}, &ledger.Face{}, &approvals.Face{},
-	&officers.Face{}, &serviceaccounts.Face{}, &auth.Face{}, &connect.Face{}, &settings.Face{}, &repository.Face{},
-	&landing.Face{}, &encryptionrest.Face{}, &devices.Face{}, &ssh.Face{},
-)
-
-func permissionOf(asked string) (rbac.Permission, bool) {
+func permissionOf(routes []web.RouteInfo, asked string) (rbac.Permission, bool) {
 	for _, r := range routes {
 		if slices.EqualFunc(strings.Split(r.Method+" "+r.Path, "/"), strings.Split(asked, "/"), fitsSegment) {
 			if r.Public {

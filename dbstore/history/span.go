@@ -9,33 +9,26 @@ import (
 	"chancery/audit/archive"
 )
 
-// Span is what an export has beside some consecutive entries, each list in their order.
-type Span struct {
-	Certificates []archive.Indexed // by their done entries
-	Evidence     []archive.Indexed // by their intents
-	Checkpoints  []string          // the signed notes whose last entry is one of them
-}
-
 // Span returns the records of the entries from..to-1. It reads only the stretches that have these entries.
-func (r *Reader) Span(ctx context.Context, from, to uint64) (Span, error) {
+func (r *Reader) Span(ctx context.Context, from, to uint64) (archive.Span, error) {
 	for {
 		archived, err := r.Size(ctx)
 		if err != nil {
-			return Span{}, err
+			return archive.Span{}, err
 		}
 
-		var span Span
+		var span archive.Span
 		if err := r.addArchived(ctx, &span, from, min(to, archived)); err != nil {
-			return Span{}, err
+			return archive.Span{}, err
 		}
 		if err := r.addStored(ctx, &span, max(from, archived), to); err != nil {
-			return Span{}, err
+			return archive.Span{}, err
 		}
 
 		// Rows that have left for the archive meanwhile would be missing, and a verifier takes that for hiding them.
 		now, err := r.Size(ctx)
 		if err != nil {
-			return Span{}, err
+			return archive.Span{}, err
 		}
 		if now == archived {
 			return span, nil
@@ -43,7 +36,7 @@ func (r *Reader) Span(ctx context.Context, from, to uint64) (Span, error) {
 	}
 }
 
-func (r *Reader) addStored(ctx context.Context, span *Span, from, to uint64) error {
+func (r *Reader) addStored(ctx context.Context, span *archive.Span, from, to uint64) error {
 	err := r.eachIndexed(ctx, func(done uint64, der []byte) error {
 		span.Certificates = append(span.Certificates, archive.Indexed{Index: done, Value: der})
 		return nil
@@ -72,7 +65,7 @@ func (r *Reader) addStored(ctx context.Context, span *Span, from, to uint64) err
 	}, "SELECT size, note FROM ledger_checkpoint WHERE size > ? AND size <= ? AND note <> '' ORDER BY size", from, to)
 }
 
-func (r *Reader) addArchived(ctx context.Context, span *Span, from, to uint64) error {
+func (r *Reader) addArchived(ctx context.Context, span *archive.Span, from, to uint64) error {
 	for from < to {
 		s, err := r.StretchAt(ctx, from)
 		if err != nil {
@@ -86,7 +79,7 @@ func (r *Reader) addArchived(ctx context.Context, span *Span, from, to uint64) e
 	return nil
 }
 
-func (r *Reader) addStretch(ctx context.Context, span *Span, s archive.Record, from, to uint64) error {
+func (r *Reader) addStretch(ctx context.Context, span *archive.Span, s archive.Record, from, to uint64) error {
 	wanted := func(index uint64) bool { return from <= index && index < to }
 
 	certificates, err := r.db.Archive().Certificates(ctx, s)

@@ -114,7 +114,7 @@ func TestQuickTakesTheNearestTests(t *testing.T) {
 		{path: module + "ca/san"},
 		{path: module + "web", imports: []string{module + "api"}},
 		{path: module + "web/rest"},
-		{path: module + "web/rest/ledger"},
+		{path: module + "web/rest/signing"},
 		{path: structure},
 	}
 
@@ -123,8 +123,8 @@ func TestQuickTakesTheNearestTests(t *testing.T) {
 		"ca/san/testdata/a.pem": "ca/san",
 		"api/keys.go":           "web",
 		"docs/README.md":        "test/structure",
-		"go.mod":                "ca ca/san web web/rest web/rest/ledger test/structure",
-		"web/rest/ledger/a.go":  "web/rest web/rest/ledger",
+		"go.mod":                "ca ca/san web web/rest web/rest/signing test/structure",
+		"web/rest/signing/a.go": "web/rest web/rest/signing",
 	} {
 		got := strings.ReplaceAll(strings.Join(paths(changedPackages(all, []string{file})), " "), module, "")
 		if got != want {

@@ -5,7 +5,6 @@
 package problem
 
 import (
-	"errors"
 	"fmt"
 
 	"chancery/api"
@@ -42,9 +41,6 @@ func (p *Problem) At(field, parameter string) *Problem {
 func New(s Slug, format string, args ...any) *Problem {
 	return &Problem{Slug: s, Detail: fmt.Sprintf(format, args...)}
 }
-
-// ErrProofPending means that no checkpoint covers the entry yet; one will within seconds.
-var ErrProofPending = errors.New("no checkpoint covers the entry yet")
 
 // NotReadyError says which part of the server cannot do its work. Its text is public.
 type NotReadyError struct {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/audit"
 	"chancery/ca/answer"
 	"chancery/ca/certsearch"
 	"chancery/feature"
@@ -93,7 +94,7 @@ func For(err error) *Problem {
 		p := New(NotReady, "%s", ready.Error())
 		p.Part = ready.Part
 		return p
-	case errors.Is(err, ErrProofPending):
+	case errors.Is(err, audit.ErrProofPending):
 		return New(proofPending, "the next checkpoint, due within seconds, will cover this certificate; ask again")
 	}
 

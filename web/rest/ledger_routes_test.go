@@ -48,7 +48,7 @@ func TestTiles(t *testing.T) {
 
 func TestNoCheckpointYet(t *testing.T) {
 	f := NewFixture(t, func(c *Parts) {
-		c.Checkpoint = func(context.Context) (string, error) { return "", audit.ErrNotFound }
+		c.AuditLog.OnCheckpoint = func(context.Context) (string, error) { return "", audit.ErrNotFound }
 	})
 	WantProblem(t, f.Do(Call{Path: "/ledger/checkpoint", NoToken: true}), 404, "not-found")
 }

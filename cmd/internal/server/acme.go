@@ -16,7 +16,6 @@ import (
 	"chancery/web/console"
 	acmepages "chancery/web/console/acme"
 	acmerest "chancery/web/rest/acme"
-	"chancery/web/rest/certificates"
 )
 
 func (s *servingCA) buildACME(ctx context.Context) (_ servedFeature, err error) {
@@ -25,10 +24,7 @@ func (s *servingCA) buildACME(ctx context.Context) (_ servedFeature, err error) 
 	}
 
 	faces := func(*consoleParts) ([]web.Face, []console.Face) {
-		api := []web.Face{
-			&acmerest.Face{Records: s.db.ACME(), Office: s.acme.Office},
-			&certificates.EarlyRenewal{RA: s.ra(), Registry: s.authority.Registry, Office: s.acme.Office},
-		}
+		api := []web.Face{&acmerest.Face{Records: s.db.ACME(), Office: s.acme.Office}}
 		return api, []console.Face{&acmepages.Pages{Records: s.db.ACME(), Office: s.acme.Office, Policies: s.policies.InForce}}
 	}
 	return servedFeature{Running: s.acme.Running(), faces: faces}, nil
@@ -37,14 +33,6 @@ func (s *servingCA) buildACME(ctx context.Context) (_ servedFeature, err error) 
 // acmeNames returns the names that the default provisioner allows until officers define it.
 func (n *node) acmeNames() acme.Names {
 	return acme.Names{Permit: n.cfg.ACME.Names.Permit, Deny: n.cfg.ACME.Names.Deny}
-}
-
-// impliedProvisioner returns the default provisioner while officers have not defined it, and nil if ACME is off.
-func (n *node) impliedProvisioner(set *policy.Set) ([]byte, error) {
-	if !n.on.Has(feature.ACME) {
-		return nil, nil
-	}
-	return n.acmeNames().ImpliedProvisioner(set)
 }
 
 func (s *servingCA) newACME(ctx context.Context) (*acme.Server, error) {

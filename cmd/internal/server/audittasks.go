@@ -41,7 +41,7 @@ func (s *servingCA) readLog(ctx context.Context, order api.AuditOrder, w io.Writ
 	// Lines carry no checkpoint, so they need not wait for its cosignatures.
 	var witnesses []*witness.Key
 	if order.Kind == api.AuditEvidence || order.Kind == api.AuditExport {
-		witnesses = s.cosigned.notes.Keys
+		witnesses = s.auditLog.Cosigned.Keys
 	}
 
 	e, err := export.Open(ctx, snapshot, witnesses, p)

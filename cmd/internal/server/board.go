@@ -141,7 +141,7 @@ func (s *servingCA) policyActs() requests.Policies {
 		Book: s.policies, Kinds: policyKinds(), Features: s.allFeatures(), On: s.on, Withheld: features.All().WithheldProfiles(s.on),
 		HasIssuer: s.authority.Registry.HasIssuer, Route: s.authority.Registry.Route, Try: s.authority.TryProfile,
 		Keys: s.hsm.Keys, Write: s.ledger.Write, Requests: s.db.People().Proposals,
-		HasCeilings: s.hsm.HasCeilings, OwnNames: s.ownNames(), Witnesses: s.cosigned.notes.Keys,
+		HasCeilings: s.hsm.HasCeilings, OwnNames: s.ownNames(), Witnesses: s.auditLog.Cosigned.Keys,
 		Certificates: s.authority.Inventory.Certificates,
 		WithTerms: func(ctx context.Context, action string, parameters []byte) ([]byte, error) { // the board is created later
 			return s.board.WithTerms(ctx, action, parameters)

@@ -103,8 +103,8 @@ type consoleParts struct {
 
 func (s *servingCA) consoleParts() *consoleParts {
 	entries := &ledger.Reader{
-		Head: s.ledger.Head, Entries: s.db.Leaves, Checkpoint: s.cosigned.latest, Proof: s.cosigned.proof,
-		Find: s.ledgerView().findQuickly, Closing: s.db.Uses().Closing, Accounts: s.machines.List, Keys: s.hsm.Keys,
+		Head: s.ledger.Head, Entries: s.db.Leaves, Checkpoint: s.auditLog.Checkpoint, Proof: s.auditLog.CosignedProof,
+		Find: s.auditLog.FindQuickly, Closing: s.db.Uses().Closing, Accounts: s.machines.List, Keys: s.hsm.Keys,
 		Certificate: s.authority.Inventory.Certificate, SSHCertificate: s.db.SSHCertificates().BySerial,
 		Rosters: s.board.Rosters, Request: s.board.Show, RequestOfGrant: s.db.People().ProposalOfGrant, Enrolments: s.enrolments.List,
 	}
@@ -151,14 +151,14 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 		},
 		&backups.Pages{
 			Backups: s.hsm.Backups, Health: s.health.Report, Manifest: s.backups().Manifest, Ledger: entries, Drafts: drafts,
-			Configured: s.tokens().backupNames, Candidate: s.tokens().recipientParameters,
+			Configured: s.tokens().backupNames, Candidate: s.tokens().BackupCandidate,
 		},
 		&policies.Pages{
 			Policies: s.policies, Preview: s.authority.Preview, Plan: s.policyActs().Plan, Signers: s.describer(), Drafts: drafts,
 			Issuers: s.authority.Registry.Issuers, Keys: s.hsm.Keys, Machines: s.machines.List,
 			Kinds: policyKinds(), Withheld: features.All().WithheldProfiles(s.on),
 		},
-		&ledger.Pages{Ledger: entries, Keys: s.keyLife().List, Members: s.hsm.Members, Replacement: s.ledgerView().replacement},
+		&ledger.Pages{Ledger: entries, Keys: s.keyLife().List, Members: s.hsm.Members, Replacement: s.auditLog.Replacement},
 		&evidence.Pages{Tasks: s.auditTasks},
 		&approvals.Pages{
 			Board: s.board, Expiring: s.db.People().ProposalsExpiring, Drafts: drafts, Ledger: entries,

@@ -115,7 +115,7 @@ func (d *devShortcuts) backUp(ctx context.Context) error {
 	}
 
 	if !slices.ContainsFunc(recipients, func(r hsmstore.RecipientRecord) bool { return r.Name == devBackupToken }) {
-		token, err := d.ca.tokens().recipientParameters(ctx, devBackupToken)
+		token, err := d.ca.tokens().BackupCandidate(ctx, devBackupToken)
 		if err != nil {
 			return err
 		}

@@ -7,10 +7,8 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/ca/adopt"
 	"chancery/ca/catalog"
 	"chancery/ca/recall"
-	"chancery/ca/revocation"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/why"
 	"chancery/ops/descent"
@@ -19,22 +17,7 @@ import (
 	"chancery/web/landing"
 	"chancery/web/manual"
 	"chancery/web/repository"
-	"chancery/web/rest/algorithms"
-	"chancery/web/rest/approvals"
-	"chancery/web/rest/audittasks"
-	"chancery/web/rest/backups"
-	"chancery/web/rest/cas"
-	"chancery/web/rest/certificates"
-	"chancery/web/rest/connect"
-	"chancery/web/rest/descendants"
-	"chancery/web/rest/hsms"
-	"chancery/web/rest/keys"
-	"chancery/web/rest/ledger"
-	"chancery/web/rest/logins"
-	"chancery/web/rest/officers"
-	"chancery/web/rest/policies"
-	"chancery/web/rest/serviceaccounts"
-	"chancery/web/rest/settings"
+	"chancery/web/rest"
 )
 
 // buildEdge builds the HTTP edge from the faces that every CA has, and those of the features.
@@ -52,7 +35,14 @@ func (s *servingCA) buildEdge(ctx context.Context, pages http.Handler, ofFeature
 		Refused:   s.ledger.Refused,
 		PublicURL: s.cfg.PublicURL, PublicHTTPURL: s.cfg.PublicHTTPURL, Dev: s.dev, Log: s.log, GetCertificate: s.own.get,
 	}
-	s.edge, err = web.New(cfg, append(s.apiFaces(pages), ofFeatures...)...)
+	faces := []web.Face{
+		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},
+		s.restAPI(),
+		&repository.Face{Registry: s.authority.Registry, Publisher: s.crls, Responder: s.ocsp, Keyless: s.keyless},
+		&landing.Face{Landing: s.landing},
+		&manual.Face{},
+	}
+	s.edge, err = web.New(cfg, append(faces, ofFeatures...)...)
 	return err
 }
 
@@ -65,56 +55,23 @@ func (s *servingCA) ra() *ra.Service {
 	}
 }
 
-// apiFaces lists the parts of the edge that belong to no feature.
-func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
-	sorted := &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe}
-	tokens := s.tokens()
-	view := s.ledgerView()
+func (s *servingCA) restAPI() *rest.API {
+	return &rest.API{
+		RA: s.ra(), Authority: s.authority, Registry: s.authority.Registry, Inventory: s.authority.Inventory,
+		Catalog: &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe},
+		Revoker: s.revoker, SSHRevocations: s.otherKinds.revoked, Importer: s.adoptions, Drills: s.drills, Algorithms: s.algorithms,
+		Office: s.acme.Office, ACMENames: s.acmeNames(),
 
-	return []web.Face{
-		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},
-		&certificates.Issuance{RA: s.ra(), Registry: s.authority.Registry, Machines: s.machines, CfsslAuth: s.cfg.CfsslAuth},
-		&certificates.Search{RA: s.ra(), Inventory: s.authority.Inventory, Sorted: sorted.Sorted},
-		&certificates.Revocation{RA: s.ra()},
-		&certificates.BlockedKeys{Blocklist: s.revoker, OfOtherKinds: s.otherKinds.blockedKeys},
-		&hsms.Face{
-			Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift,
-			Cluster: s.hsm, Tokens: tokens, Candidate: tokens.Candidate,
-		},
-		&keys.Face{
-			Purposes:  features.All().Purposes(),
-			Authority: s.authority, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, Cluster: s.hsm, Life: s.keyLife(),
-		},
-		&cas.Face{
-			Registry: s.authority.Registry, Importer: importer{s.adoptions, s.revoker}, Archive: s.authority.Archive,
-			Drills: s.drills,
-		},
-		&algorithms.Face{Report: s.algorithms.Report},
-		&backups.Face{Backups: s.backups(), BackupCandidate: tokens.recipientParameters, WriteSets: s.writeSets},
-		&policies.Face{
-			Authority: s.authority, Book: s.policies, Plan: s.policyActs().Plan,
-			Withheld: features.All().WithheldProfiles(s.on), DefaultProvisioner: s.impliedProvisioner,
-		},
-		&ledger.Face{
-			Checkpoint: s.cosigned.latest, Proof: view.proof, LeafProof: view.leafProof,
-			Tile: s.checkpoint.PublishedTile, Entries: s.checkpoint.PublishedEntries, Find: view.find,
-			Bundle: view.bundle, PublicBundle: view.publicBundle, UseBundle: view.useBundle, Erase: s.ledger.Erase,
-			Why: why.In(s.db),
-		},
-		s.feed(),
-		&audittasks.Face{Tasks: s.auditTasks},
-		&approvals.Face{
-			Board: s.board, Describer: s.describer(), Key: s.keyLife().Find, Purposes: s.keyLife().Purposes, Ceilings: s.ceilings().Report,
-		},
-		&connect.Face{Service: s.connections, Offers: features.All().Offers(), Site: s.shell(s.landing).Site(), Request: s.board.Show},
-		&officers.Face{Board: s.board, Enrolments: s.enrolments},
-		&serviceaccounts.Face{Inventory: s.authority.Inventory, Machines: s.machines, Rotations: s.machines, Workloads: s.workloads},
-		&descendants.Face{Find: s.newDescent().Find},
-		&logins.Face{Logins: s.logins},
-		&settings.Face{TestNotice: s.outbound.notices.Try, Settings: s.service().Settings, Status: s.health.status},
-		&repository.Face{Registry: s.authority.Registry, Publisher: s.crls, Responder: s.ocsp, Keyless: s.keyless},
-		&landing.Face{Landing: s.landing},
-		&manual.Face{},
+		Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),
+		Keys: s.keyLife(), Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, Backups: s.backups(), BackupSets: s.sets,
+
+		Board: s.board, Describer: s.describer(), Limits: s.ceilings(), Policies: s.policies, PolicyPlanner: s.policyActs(),
+		Connections: s.connections, Enrolments: s.enrolments, Logins: s.logins, Machines: s.machines, Workloads: s.workloads,
+		Lineage: s.newDescent(),
+
+		AuditLog: s.auditLog, AuditTasks: s.auditTasks, Why: why.In(s.db), Node: s.service(), Health: s.health,
+
+		Features: features.All(), ConnectSite: s.shell(s.landing).Site(), CfsslAuth: s.cfg.CfsslAuth,
 	}
 }
 
@@ -122,7 +79,7 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 func (s *servingCA) recalls() *recall.Service {
 	return &recall.Service{
 		Exposed: s.revoker.Exposed, PurposeOf: s.hsm.PurposeOf, Keys: s.hsm.Keys, Policies: s.policies.InForce,
-		Find: s.ledgerView().find, FileName: s.uploadName,
+		Find: s.auditLog.Find, FileName: s.uploadName,
 	}
 }
 
@@ -141,10 +98,4 @@ func (s *servingCA) newDescent() *descent.Service {
 		Now:          time.Now,
 		Features:     s.allFeatures(),
 	}
-}
-
-// importer takes the certificates of other CAs to one part, and lost CRLs to another.
-type importer struct {
-	*adopt.Service
-	*revocation.Revoker
 }

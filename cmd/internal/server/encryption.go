@@ -11,7 +11,6 @@ import (
 	"chancery/web/compat/xks"
 	"chancery/web/console"
 	encryptionpages "chancery/web/console/encryption"
-	"chancery/web/rest/contentkeys"
 	encryptionrest "chancery/web/rest/encryption"
 )
 
@@ -46,14 +45,15 @@ func (s *servingCA) buildEncryption(context.Context) (servedFeature, error) {
 	faces := func(*consoleParts) ([]web.Face, []console.Face) {
 		backend := s.gateway()
 		api := []web.Face{
-			&encryptionrest.Face{Service: s.sealer, Tenants: s.sealer.Tenants, Objects: s.sealer.Objects},
-			&contentkeys.Face{Service: kms.Media{Service: s.sealer}},
+			&encryptionrest.Face{
+				Service: s.sealer, Tenants: s.sealer.Tenants, Objects: s.sealer.Objects, Media: kms.Media{Service: s.sealer},
+			},
 			&gateway.Root{Handler: aws.Handler(backend)},
 			&web.Mount{Prefix: xks.Prefix, Handler: xks.Handler(backend, s.hsm.Members)},
 		}
 
 		pages := &encryptionpages.Pages{
-			Life: s.keyLife(), Service: s.sealer, Tenants: s.sealer.Tenants, Proof: s.ledgerView().freshUseBundle,
+			Life: s.keyLife(), Service: s.sealer, Tenants: s.sealer.Tenants, Proof: s.auditLog.FreshUseBundle,
 			NewToken: s.machines.NewToken,
 		}
 		return api, []console.Face{pages}

@@ -130,7 +130,7 @@ func (s *openCA) firstBackup(ctx context.Context, made *Created) (err error) {
 		return err
 	}
 
-	written, err := s.writeBackup(ctx)
+	written, err := s.sets.Backup(ctx)
 	for _, set := range written {
 		made.Backups = append(made.Backups, set.To+": "+set.Name)
 	}

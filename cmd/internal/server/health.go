@@ -80,7 +80,7 @@ func (h healthViews) ready(ctx context.Context) error {
 	}
 }
 
-func (h healthViews) status(ctx context.Context) api.Status {
+func (h healthViews) Status(ctx context.Context) api.Status {
 	status := h.Report(ctx).Status()
 	for i, finding := range status.Findings {
 		status.Findings[i].Help = health.HelpURL(h.publicURL, finding.Check)

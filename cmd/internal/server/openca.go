@@ -22,6 +22,7 @@ import (
 	"chancery/feature"
 	"chancery/kms"
 	"chancery/ops/archiver"
+	"chancery/ops/auditlog"
 	"chancery/ops/backup/sets"
 	"chancery/ops/cas"
 	"chancery/ops/requests"
@@ -35,7 +36,7 @@ type openCA struct {
 
 	checkpoint *audit.Checkpointer
 	witnesses  *witness.Submitter
-	cosigned   cosignedCheckpoints
+	auditLog   *auditlog.Service
 	sweeper    *verify.Sweeper
 	archiver   *archiver.Archiver
 	sets       *sets.Keeper

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -13,7 +12,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chancery/dbstore"
-	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol"
 	"chancery/ops/backup"
 	"chancery/ops/backup/sets"
@@ -100,33 +98,6 @@ func (s *openCA) filesOfSet(ctx context.Context) map[string]string {
 		add(sets.Manifests, backup.ProofOf(file))
 	}
 	return files
-}
-
-// writeSets writes a set to each destination now, and says for each how it went.
-func (s *openCA) writeSets(ctx context.Context, startOver bool) (out []hsmapi.BackupSet) {
-	for _, st := range s.sets.WriteNow(ctx, startOver) {
-		if errors.Is(st.Err, sets.ErrPutBack) {
-			st.Err = fmt.Errorf("%w. Stop the server and run chancery recover; --start-over would give that history up", st.Err)
-		}
-		if st.Err != nil {
-			out = append(out, hsmapi.BackupSet{To: st.Name, Error: st.Err.Error()})
-			continue
-		}
-		out = append(out, hsmapi.BackupSet{To: st.Name, Name: st.Set, Made: st.Made, Bytes: st.Size})
-	}
-	return out
-}
-
-// writeBackup is [openCA.writeSets] with the failures as an error. Without backup.to it does nothing.
-func (s *openCA) writeBackup(ctx context.Context) (written []hsmapi.BackupSet, err error) {
-	for _, set := range s.writeSets(ctx, false) {
-		if set.Error != "" {
-			err = errors.Join(err, fmt.Errorf("backup to %s: %s", set.To, set.Error))
-			continue
-		}
-		written = append(written, set)
-	}
-	return written, err
 }
 
 // setMetrics show how old the backups are.

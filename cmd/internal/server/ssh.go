@@ -2,10 +2,8 @@ package server
 
 import (
 	"context"
-	"slices"
 	"time"
 
-	"chancery/api"
 	"chancery/dbstore/tables"
 	"chancery/feature"
 	"chancery/sshca"
@@ -63,19 +61,4 @@ func (o *otherKinds) revokeWithKeys(ctx context.Context, keys map[[32]byte]bool,
 		return 0, nil
 	}
 	return o.service.RevokeWithKeys(ctx, keys, requester, reason)
-}
-
-// blockedKeys lists the keys that were revoked by their SSH fingerprint, newest first.
-func (o *otherKinds) blockedKeys(ctx context.Context) (keys []api.BlockedKey, err error) {
-	all, err := o.revoked.All(ctx, time.Now())
-	if err != nil {
-		return nil, err
-	}
-
-	for _, r := range slices.Backward(all) {
-		if r.Key != "" {
-			keys = append(keys, api.BlockedKey{Key: r.Key, Reason: r.AsBlockedKey().Reason, At: r.At})
-		}
-	}
-	return keys, nil
 }

@@ -249,7 +249,7 @@ func (t hsmTokens) RecipientCandidate(
 	return cfg, admin.RecipientParameters{Name: name, Serial: cand.Serial}, err
 }
 
-func (t hsmTokens) recipientParameters(ctx context.Context, name string) (admin.RecipientParameters, error) {
+func (t hsmTokens) BackupCandidate(ctx context.Context, name string) (admin.RecipientParameters, error) {
 	_, p, err := t.RecipientCandidate(ctx, name)
 	return p, err
 }

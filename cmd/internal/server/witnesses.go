@@ -9,6 +9,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/witness"
 	"chancery/cmd/internal/config"
+	"chancery/ops/auditlog"
 )
 
 // buildWitnesses builds what has checkpoints cosigned. Only a serving CA runs it, so no command or rehearsal tells a witness of a log
@@ -26,9 +27,11 @@ func (s *openCA) buildWitnesses() error {
 	log := witnessedLedger{Ledger: s.ledger, stored: s.db, checkpoints: s.checkpoint}
 	s.witnesses = witness.NewSubmitter(log, witnesses, guard.Client(witness.Timeout), s.log)
 	s.checkpoint.OnSigned = s.witnesses.Wake
-	s.cosigned = cosignedCheckpoints{
-		checkpoints: s.checkpoint,
-		notes:       witness.Notes{Storage: s.db.Witnesses(), Origin: s.ledger.Origin(), Keys: witness.Keys(witnesses)},
+	s.auditLog = &auditlog.Service{
+		Ledger: s.ledger, Search: s.db.Searched(), Inventory: s.authority.Inventory,
+		Rosters: s.db.People(), Issuers: s.db.CA(), History: s.db.History(),
+		Checkpoints: s.checkpoint,
+		Cosigned:    witness.Notes{Storage: s.db.Witnesses(), Origin: s.ledger.Origin(), Keys: witness.Keys(witnesses)},
 	}
 	return nil
 }
@@ -90,39 +93,4 @@ func (l witnessedLedger) RecoveryOf(ctx context.Context, size uint64) (entry uin
 		return 0, err
 	}
 	return recovery.From, nil
-}
-
-// cosignedCheckpoints gives clients the checkpoints with the most cosignatures.
-type cosignedCheckpoints struct {
-	checkpoints *audit.Checkpointer
-	notes       witness.Notes
-}
-
-// latest returns the note of the newest checkpoint, with the cosignatures that it has so far.
-func (c cosignedCheckpoints) latest(ctx context.Context) (string, error) {
-	newest, err := c.checkpoints.Newest(ctx)
-	if err != nil {
-		return "", err
-	}
-
-	best, err := c.notes.Best(ctx, newest.Size)
-	if err != nil {
-		return "", err
-	}
-	if best.Size != newest.Size {
-		return newest.Note, nil
-	}
-	return best.Note, nil
-}
-
-// proof is [audit.Checkpointer.ProofText] in a cosigned checkpoint, if one covers the entry.
-func (c cosignedCheckpoints) proof(ctx context.Context, index uint64) ([]byte, error) {
-	best, err := c.notes.Best(ctx, index+1)
-	if err != nil {
-		return nil, err
-	}
-	if best.Cosignatures == 0 {
-		return c.checkpoints.ProofText(ctx, index)
-	}
-	return c.checkpoints.ProofIn(ctx, best.Note, index)
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"filippo.io/age"
+
+	"chancery/hsmstore/hsmapi"
 )
 
 const (
@@ -318,4 +320,31 @@ func (k *Keeper) prune(ctx context.Context, folder Folder, now time.Time) error 
 		}
 	}
 	return nil
+}
+
+// WriteAll writes a set to each destination now, and says for each how it went.
+func (k *Keeper) WriteAll(ctx context.Context, startOver bool) (out []hsmapi.BackupSet) {
+	for _, st := range k.WriteNow(ctx, startOver) {
+		if errors.Is(st.Err, ErrPutBack) {
+			st.Err = fmt.Errorf("%w. Stop the server and run chancery recover; --start-over would give that history up", st.Err)
+		}
+		if st.Err != nil {
+			out = append(out, hsmapi.BackupSet{To: st.Name, Error: st.Err.Error()})
+			continue
+		}
+		out = append(out, hsmapi.BackupSet{To: st.Name, Name: st.Set, Made: st.Made, Bytes: st.Size})
+	}
+	return out
+}
+
+// Backup is [Keeper.WriteAll] with the failures as an error. Without backup.to it does nothing.
+func (k *Keeper) Backup(ctx context.Context) (written []hsmapi.BackupSet, err error) {
+	for _, set := range k.WriteAll(ctx, false) {
+		if set.Error != "" {
+			err = errors.Join(err, fmt.Errorf("backup to %s: %s", set.To, set.Error))
+			continue
+		}
+		written = append(written, set)
+	}
+	return written, err
 }

@@ -29,14 +29,6 @@ func Life(list func() []hsmstore.KeyInfo) keys.Service {
 	}
 }
 
-// AnyKey finds an encryption key with one version under every name.
-func AnyKey(_ context.Context, name string) (keys.Key, error) {
-	return keys.Key{
-		Name: name, Purpose: "sealing", Algorithm: "HMAC-256", State: keys.Usable, Current: 1, At: when,
-		Versions: []keys.Version{{Number: 1, ClusterKey: name, State: keys.Current}},
-	}, nil
-}
-
 // Report has uses on the last day of every period.
 func (s Service) Report(_ context.Context, _ [][32]byte, p activity.Period) (activity.Report, error) {
 	at := p.To.Time()

@@ -140,8 +140,10 @@ func (m FakeMachines) RenewOwnToken(context.Context, string, time.Duration) (str
 	return "chy_next", fakeMachine(), *m.fail
 }
 
-// fakeDescendants finds a service account and a certificate for the one person that it knows.
-func fakeDescendants(_ context.Context, credential string, _ time.Time) (opsapi.Descendants, error) {
+// fakeLineage finds a service account and a certificate for the one person that it knows.
+type fakeLineage struct{}
+
+func (fakeLineage) Find(_ context.Context, credential string, _ time.Time) (opsapi.Descendants, error) {
 	if credential != "officer:ada" {
 		return opsapi.Descendants{}, refusal.New(refusal.NotFound, "of", "there is no such credential")
 	}

@@ -14,6 +14,7 @@ import (
 	"chancery/feature/request"
 	"chancery/internal/phrase"
 	"chancery/internal/refusal"
+	"chancery/test/fake/fakesealing"
 )
 
 // ApprovalID is the proposal that the fake board knows.
@@ -59,8 +60,10 @@ func (b *FakeBoard) WithTerms(_ context.Context, _ string, parameters []byte) ([
 	return parameters, *b.fail
 }
 
-// fakeCeilings are those of a CA with one key.
-func fakeCeilings(context.Context) (adminapi.Ceilings, error) {
+// fakeLimits are those of a CA with one key.
+type fakeLimits struct{}
+
+func (fakeLimits) Report(context.Context) (adminapi.Ceilings, error) {
 	allowance := ceiling.Allowance{Keys: []string{"orders"}, PerHour: ceiling.BulkRate, Use: ceiling.Encryption}
 	entries := ceiling.Entries{"encryption orders": {Version: 1, Allowances: []ceiling.Allowance{allowance}}}
 	return adminapi.Ceilings{Digest: entries.Digest(), Enforced: entries.Digest(), Approved: entries}, nil
@@ -134,6 +137,9 @@ func (b *FakeBoard) Propose(_ context.Context, a admin.Ask) (*admin.Approval, er
 // RequestID is that of a certificate that officers decided on, asked for by the admin token.
 const RequestID = "00000000000000ce"
 
+// ConnectionID is the ID of a request to connect a program.
+const ConnectionID = "00000000000000d0"
+
 // RevocationID is that of certificates that officers had revoked, asked for by the admin token.
 const RevocationID = "00000000000000cf"
 
@@ -154,9 +160,12 @@ func (b *FakeBoard) Vote(_ context.Context, id string, v admin.Ballot) (*admin.A
 
 func (b *FakeBoard) Cancel(_ context.Context, id string) (*admin.Approval, error) { return b.one(id) }
 
-func (b *FakeBoard) Show(_ context.Context, id string) (*admin.Approval, error) {
+func (b *FakeBoard) Show(ctx context.Context, id string) (*admin.Approval, error) {
 	if id == RequestID && *b.fail == nil {
 		return fakeRequest(), nil
+	}
+	if id == ConnectionID {
+		return fakesealing.Connection(ctx, id)
 	}
 	if id == RevocationID {
 		a := fakeRequest()

@@ -33,7 +33,6 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
-	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
@@ -50,12 +49,10 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
-	"chancery/ops/health"
 	"chancery/signing"
 	"chancery/signing/release"
 	"chancery/web"
 	"chancery/web/landing"
-	"chancery/web/problem"
 )
 
 // The admin token and the addresses of every fixture.
@@ -537,66 +534,15 @@ func NewFixture(t testing.TB, edit ...func(*Parts)) *Fixture {
 			w.Header().Set("Content-Type", "text/html; charset=utf-8")
 			io.WriteString(w, "<p>console</p>")
 		}),
-		Checkpoint: func(context.Context) (string, error) { return "ca.example/ledger/00\n31\nhash\n\n— sig\n", nil },
-		Proof: func(_ context.Context, serial string) ([]byte, error) {
-			switch serial {
-			case f.Leaf:
-				return []byte("c2sp.org/tlog-proof@v1\nindex 30\n"), nil
-			case "4f2b":
-				return nil, problem.ErrProofPending
-			}
-			return nil, f.CA.Missing(serial)
-		},
-		LeafProof: func(_ context.Context, index uint64) ([]byte, error) {
-			switch {
-			case index < 30:
-				return []byte("c2sp.org/tlog-proof@v1\nindex 7\n"), nil
-			case index < 40:
-				return nil, problem.ErrProofPending
-			}
-			return nil, audit.ErrNotFound
-		},
-		Tile: func(_ context.Context, level int, n, w uint64) ([]byte, error) {
-			if level > 0 || n > 1234 {
-				return nil, audit.ErrNotFound
-			}
-			return make([]byte, 32*w), nil
-		},
-		Tokens: fakeTokens{fail: &f.CA.Fail},
-		Find: func(_ context.Context, below uint64, flt audit.Filter, limit int) (audit.FoundPage, error) {
-			l := audit.Leaf{
-				Kind: audit.KindIntent, Op: audit.OpCertificate, Time: time.Unix(1, 0), Closes: audit.NoIndex,
-				Fields: []audit.Field{{Tag: audit.TagRequester, Value: []byte("acme:1")}},
-			}
-			return audit.FoundPage{
-				Found: []audit.Found{{Index: 7, Leaf: l, Raw: Must(l.Encode()), End: 8, Ended: audit.KindDone}}, Next: 5, Looked: 3,
-			}, f.CA.Fail
-		},
-		Bundle: func(_ context.Context, index uint64) ([]byte, error) {
-			if index >= 30 {
-				return nil, problem.ErrProofPending
-			}
-			return audit.Bundle{Genesis: []byte("leaf 0"), Proof: "proof"}.Encode()
-		},
-		Entries: func(_ context.Context, n, w uint64) ([]byte, error) {
-			return []byte(fmt.Sprint(n, " ", w)), nil
-		},
-		Files: FakeFiles{f.CA}, TSA: fakeTSA{f.CA}, TSARate: 5,
-		Office:          &FakeOffice{fail: &f.CA.Fail},
-		Approvals:       &FakeBoard{fail: &f.CA.Fail},
-		HSM:             fakeHSM{&f.CA.Fail, f.CA},
-		Drills:          fakeDrills{fail: &f.CA.Fail},
-		Policies:        fakePolicies{fail: &f.CA.Fail},
-		Backup:          fakeBackup{fail: &f.CA.Fail},
-		BackupCandidate: fakeBackup{fail: &f.CA.Fail}.Candidate,
-		Candidate: func(_ context.Context, name string) (admin.MemberParameters, error) {
-			if f.CA.Fail != nil {
-				return admin.MemberParameters{}, f.CA.Fail
-			}
-			return admin.MemberParameters{
-				Name: name, Serial: "5e71a1", ProbeKey: "probe-" + name, Module: "/usr/lib/vendor.so", Replication: "wrap",
-			}, nil
-		},
+		AuditLog: FakeAuditLog{ca: f.CA},
+		Tokens:   fakeTokens{fail: &f.CA.Fail},
+		Files:    FakeFiles{f.CA}, TSA: fakeTSA{f.CA}, TSARate: 5,
+		Office:     &FakeOffice{fail: &f.CA.Fail},
+		Approvals:  &FakeBoard{fail: &f.CA.Fail},
+		HSM:        fakeHSM{&f.CA.Fail, f.CA},
+		Drills:     fakeDrills{fail: &f.CA.Fail},
+		Policies:   fakePolicies{fail: &f.CA.Fail},
+		Backup:     fakeBackup{fail: &f.CA.Fail},
 		Ready:      func(context.Context) error { return nil },
 		AdminToken: func(s string) bool { return s == Token },
 		TokenOver:  func(context.Context) (bool, error) { return false, nil },
@@ -604,29 +550,7 @@ func NewFixture(t testing.TB, edit ...func(*Parts)) *Fixture {
 		Workloads:  fakeWorkloads{},
 		Officers:   fakeOfficers{fail: &f.CA.Fail},
 		Refused:    f.CA.note,
-		Status: func(context.Context) api.Status {
-			now := time.Unix(1790000000, 0)
-			return health.Judge(&health.Facts{Now: now, Node: "n", Live: health.Live{HTTPS: &x509.Certificate{NotAfter: now}}}).Status()
-		},
-		Settings: func() api.Settings {
-			return api.Settings{
-				Version: "1", Node: "n", Started: time.Unix(1790000000, 0).UTC(),
-				Values: []api.Setting{{Key: "node_id", Value: "n", Source: "chancery.yaml, line 3"}}, Notices: []string{"ops"},
-			}
-		},
-		TestNotice: func(_ context.Context, target string) (bool, error) {
-			if target == "away" {
-				return true, errors.New("no route to host")
-			}
-			return target == "ops", nil
-		},
-		Erase: func(_ context.Context, _ audit.Selection, reason, _, _ string) (int, error) {
-			if reason == "nothing there" {
-				return 0, nil
-			}
-			return 2, f.CA.Fail
-		},
-		PublicURL: PublicURL, PublicHTTPURL: PublicHTTP,
+		PublicURL:  PublicURL, PublicHTTPURL: PublicHTTP,
 		Landing: landing.Page{
 			Name: "Example CA", RootFingerprint: "AB:CD", CertbotLine: "certbot certonly --server " + PublicURL + "/acme/directory",
 			Issuers: []string{"issuing"},
@@ -987,8 +911,21 @@ func (t fakeTokens) Doctor(_ context.Context, name string) (doctor.Diagnosis, er
 	return doctor.Diagnosis{Member: name, OK: true, Steps: []protocol.Step{{Name: "login", OK: true, Call: "C_Login"}}}, *t.fail
 }
 
-// writeSets has one destination that works, and one that does not.
-func writeSets(context.Context, bool) []hsmapi.BackupSet {
+func (t fakeTokens) Candidate(_ context.Context, name string) (admin.MemberParameters, error) {
+	if *t.fail != nil {
+		return admin.MemberParameters{}, *t.fail
+	}
+	return admin.MemberParameters{
+		Name: name, Serial: "5e71a1", ProbeKey: "probe-" + name, Module: "/usr/lib/vendor.so", Replication: "wrap",
+	}, nil
+}
+
+func (t fakeTokens) BackupCandidate(_ context.Context, name string) (admin.RecipientParameters, error) {
+	return admin.RecipientParameters{Name: name, Serial: "5e71a1"}, *t.fail
+}
+
+// WriteAll has one destination that works, and one that does not.
+func (fakeBackup) WriteAll(context.Context, bool) []hsmapi.BackupSet {
 	return []hsmapi.BackupSet{
 		{To: "osaka", Name: "000001-20260102T030405Z-9f3a", Made: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Bytes: 4096},
 		{To: "share", Error: "the folder does not exist"},
@@ -1000,10 +937,6 @@ type fakeBackup struct{ fail *error }
 
 func (b fakeBackup) Recipients(context.Context) ([]hsmapi.BackupRecipient, error) {
 	return []hsmapi.BackupRecipient{{Name: "far", Serial: "5e71a1", Missing: []string{}}}, *b.fail
-}
-
-func (b fakeBackup) Candidate(_ context.Context, name string) (admin.RecipientParameters, error) {
-	return admin.RecipientParameters{Name: name, Serial: "5e71a1"}, *b.fail
 }
 
 func (b fakeBackup) Manifest(context.Context, string) (hsmapi.BackupManifest, error) {

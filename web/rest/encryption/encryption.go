@@ -41,6 +41,7 @@ type Face struct {
 	Service Service
 	Tenants Tenants
 	Objects Objects
+	Media   Media
 }
 
 // Routes implements [web.Face].
@@ -56,6 +57,7 @@ func (s *Face) Routes(web.Site) []web.Route {
 		web.Query(kmsapi.ShowKey, s.show),
 		web.Query(kmsapi.ListPending, s.pending),
 		web.Query(kmsapi.ShowHistory, s.history),
+		web.Custom(kmsapi.ContentKeys.Operation, s.contentKeys).WithBasic(), // SPEKE has packagers outside AWS use Basic or Digest
 	}, s.tenantRoutes(), s.objectRoutes())
 }
 

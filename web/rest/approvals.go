@@ -1,0 +1,250 @@
+package rest
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json/v2"
+	"fmt"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/adminapi"
+	"chancery/admin/quorum"
+	"chancery/admin/requesters"
+	"chancery/api"
+	"chancery/api/rbac"
+	"chancery/feature/request"
+	"chancery/hsmstore/hsmapi"
+	"chancery/internal/phrase"
+	"chancery/ops/keys"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Limits reports the signing limits that the officers approved and those that the signer enforces.
+type Limits interface {
+	Report(ctx context.Context) (adminapi.Ceilings, error)
+}
+
+func (s *API) approvalRoutes() []web.Route {
+	return []web.Route{
+		web.Action(hsmapi.ProposeKey, s.proposeKey),
+		web.Action(hsmapi.ProposeRotation, s.proposeRotation),
+		web.Query(adminapi.ListApprovals, s.approvals),
+		web.Action(adminapi.Propose, s.proposeAction),
+		web.Action(adminapi.AddTerms, s.addTerms),
+		web.Query(adminapi.ShowLimits, s.ceilings),
+		web.Query(adminapi.ShowApproval, s.approval),
+		web.Action(adminapi.CastVote, s.vote),
+		web.Action(adminapi.CancelApproval, s.cancelApproval),
+	}
+}
+
+// proposeKey handles [hsmapi.ProposeKey]: a key is generated when officers have approved.
+func (s *API) proposeKey(ctx context.Context, c web.Context, body hsmapi.KeyRequest) (none adminapi.Approval, _ error) {
+	return s.propose(ctx, c, admin.GenerateKey,
+		admin.KeyParameters{Name: body.Name, Purpose: body.Purpose, Algorithm: body.Algorithm, Members: body.Members}, body.AskedBy)
+}
+
+func (s *API) proposeRotation(ctx context.Context, c web.Context, body hsmapi.RotateRequest) (none adminapi.Approval, _ error) {
+	k, err := s.Keys.Find(ctx, c.Param("name"))
+	if err != nil {
+		return none, err
+	}
+
+	now := body.Now || body.EveryDays == nil && body.Ahead == nil
+	wish := keys.Wish{Now: now, EveryDays: body.EveryDays, Ahead: body.Ahead, Members: body.Members, AllHSMs: body.AllHSMs}
+	plan, err := k.Plan(s.Keys.Purposes, wish)
+	if err != nil {
+		return none, err
+	}
+	plan.Reason = body.Reason
+	return s.propose(ctx, c, admin.RotateKey, plan, adminapi.AskedBy{Lifetime: body.Lifetime})
+}
+
+// propose has an act decided by the officers: every route for a sensitive act ends here. The response is 202 with the
+// proposal and how to approve it.
+func (s *API) propose(
+	ctx context.Context, c web.Context, action string, parameters any, by adminapi.AskedBy,
+) (none adminapi.Approval, _ error) {
+	if limit := int64(quorum.MaxLifetime / time.Second); by.Lifetime < 0 || by.Lifetime > limit {
+		return none, problem.New(problem.BadProposal, "lifetime must be a number of seconds from 1 to %d", limit).At("/lifetime", "")
+	}
+
+	j, err := json.Marshal(parameters)
+	if err != nil {
+		return none, fmt.Errorf("encoding the parameters of %s: %w", action, err)
+	}
+
+	a, err := s.Board.Propose(ctx, admin.Ask{Action: action, Parameters: j, Lifetime: time.Duration(by.Lifetime) * time.Second,
+		Officer: by.Officer, Proposal: by.Proposal, Signature: by.Signature, Requester: web.Principal(c).Proposer()})
+	if err != nil {
+		return none, err
+	}
+	c.Response().Header().Set("Location", s.site.Base+adminapi.ShowApproval.For(a.ID).Path)
+	return approvalOf(a), nil
+}
+
+func approvalOf(a *admin.Approval) adminapi.Approval {
+	out := adminapi.Approval{
+		ID:         a.ID,
+		State:      a.State,
+		Action:     a.Asked.Action,
+		Acts:       a.Asked.Acts,
+		Requester:  a.Asked.Requester,
+		Parameters: a.Parameters,
+		Proposal:   a.Proposal,
+		NotBefore:  a.Asked.NotBefore,
+		Expires:    a.Asked.Expires,
+		Quorum:     a.Quorum,
+		Votes:      []adminapi.Vote{},
+		Leaf:       a.Leaf,
+		Result:     a.Result,
+		Reason:     a.Reason,
+		WaitsFor:   a.WaitsFor,
+		Obsolete:   a.Obsolete,
+		Approve:    "chancery approve sign " + a.ID + " --officer NAME --officer-key FILE",
+	}
+
+	for _, v := range a.Votes {
+		out.Votes = append(out.Votes, adminapi.Vote{
+			Officer: v.Officer, Decision: v.Decision.String(), Signature: v.Signature, Leaf: v.Leaf, Reason: a.Objections[v.Officer],
+		})
+	}
+
+	if a.Grant != ([32]byte{}) {
+		out.Grant = hex.EncodeToString(a.Grant[:])
+	}
+
+	return out
+}
+
+func (s *API) approvals(ctx context.Context, c web.Context) (none adminapi.ApprovalList, _ error) {
+	values, err := web.ReadQuery(c, "state")
+	if err != nil {
+		return none, err
+	}
+
+	found, err := s.Board.List(ctx, admin.State(values.Get("state")))
+	if err != nil {
+		return none, err
+	}
+
+	t, err := s.Board.Terms(ctx)
+	if err != nil {
+		return none, err
+	}
+	if !web.Principal(c).May(rbac.ReadApprovals, rbac.Resource{}) { // an approver makes no proposals, and need not know all people
+		t.Roster = quorum.Roster{}
+	}
+
+	out := adminapi.ApprovalList{Approvals: []adminapi.Approval{},
+		Terms: adminapi.Terms{Ledger: hex.EncodeToString(t.Ledger[:]), Roster: t.Roster,
+			RosterDigest: hex.EncodeToString(t.RosterDigest[:]), PolicyDigest: hex.EncodeToString(t.PolicyDigest[:]),
+			ForSigner: t.ForSigner}}
+	for _, a := range found {
+		if web.Principal(c).MayReview(a) {
+			out.Approvals = append(out.Approvals, approvalOf(a))
+		}
+	}
+
+	return out, nil
+}
+
+func (s *API) approval(ctx context.Context, c web.Context) (adminapi.Approval, error) {
+	a, err := s.reviewed(c)
+	if err != nil {
+		return adminapi.Approval{}, err
+	}
+
+	// Clients that wait for a request ask twice a second, and need no words.
+	out := approvalOf(a)
+	if c.Request().URL.Query().Get("brief") == "true" {
+		out.Brief = s.briefOf(ctx, web.Principal(c), a)
+	}
+	return out, nil
+}
+
+func (s *API) briefOf(ctx context.Context, reader admin.Principal, a *admin.Approval) *adminapi.Brief {
+	viewer := request.Viewer{Principal: reader, Decided: a.State != admin.Pending, Notation: true}
+	description := s.Describer.Describe(ctx, a.Asked.Action, a.Parameters)
+	assessment := s.Describer.Assess(ctx, viewer, a.Asked.Action, a.Parameters)
+
+	out := &adminapi.Brief{
+		Sentence:     description.Sentence(requesters.InWords(a.Asked.Requester).String()).String(),
+		Consequences: inEnglish(description.Consequences),
+		Final:        description.Final,
+		Figures:      inEnglish(assessment.Figures),
+		Warnings:     inEnglish(assessment.Warnings),
+	}
+	for _, row := range assessment.Rows {
+		out.Rows = append(out.Rows, adminapi.BriefRow{Label: row.Label.String(), Value: row.Value.String()})
+	}
+	return out
+}
+
+func inEnglish(phrases []phrase.Phrase) []string {
+	texts := []string{}
+	for _, p := range phrases {
+		texts = append(texts, p.String())
+	}
+	return texts
+}
+
+// reviewed returns the request in the path, if the caller may see it.
+func (s *API) reviewed(c web.Context) (*admin.Approval, error) {
+	a, err := s.Board.Show(c.Request().Context(), c.Param("id"))
+	if err != nil {
+		return nil, err
+	}
+	if !web.Principal(c).MayReview(a) {
+		return nil, admin.ErrNoRequest
+	}
+	return a, nil
+}
+
+func (s *API) vote(ctx context.Context, c web.Context, body adminapi.VoteRequest) (none adminapi.Approval, _ error) {
+	d, err := quorum.ParseVote(body.Decision)
+	if err != nil {
+		return none, problem.New(problem.BadProposal, "%v", err).At("/decision", "")
+	}
+	if !web.Principal(c).May(rbac.ReadApprovals, rbac.Resource{}) {
+		if _, err := s.reviewed(c); err != nil {
+			return none, err
+		}
+	}
+
+	ballot := admin.Ballot{Officer: body.Officer, Decision: d, Signature: body.Signature, Reason: body.Reason, Checked: body.Checked}
+	a, err := s.Board.Vote(ctx, c.Param("id"), ballot)
+	if err != nil {
+		return none, err
+	}
+
+	return approvalOf(a), nil
+}
+
+func (s *API) cancelApproval(ctx context.Context, c web.Context, _ api.Empty) (adminapi.Approval, error) {
+	a, err := s.Board.Cancel(ctx, c.Param("id"))
+	if err != nil {
+		return adminapi.Approval{}, err
+	}
+	return approvalOf(a), nil
+}
+
+// addTerms handles [adminapi.AddTerms]. It stores nothing.
+func (s *API) addTerms(ctx context.Context, _ web.Context, draft adminapi.Draft) (adminapi.Draft, error) {
+	parameters, err := s.Board.WithTerms(ctx, draft.Action, draft.Parameters)
+	if err != nil {
+		return adminapi.Draft{}, err
+	}
+	return adminapi.Draft{Action: draft.Action, Parameters: parameters}, nil
+}
+
+func (s *API) ceilings(ctx context.Context, _ web.Context) (adminapi.Ceilings, error) {
+	return s.Limits.Report(ctx)
+}
+
+// proposeAction handles [adminapi.Propose]: any act that officers decide on.
+func (s *API) proposeAction(ctx context.Context, c web.Context, body adminapi.ProposalRequest) (none adminapi.Approval, _ error) {
+	return s.propose(ctx, c, body.Action, body.Parameters, body.AskedBy)
+}

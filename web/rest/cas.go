@@ -1,0 +1,222 @@
+package rest
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/http"
+	"time"
+
+	"chancery/api"
+	"chancery/api/rbac"
+	"chancery/ca"
+	"chancery/ca/adopt"
+	"chancery/ca/certpath"
+	"chancery/ca/certprofile"
+	"chancery/ca/revocation"
+	"chancery/internal/certfile"
+	"chancery/internal/dn"
+	"chancery/internal/serial"
+	"chancery/ops/cas"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+func (s *API) caRoutes() []web.Route {
+	return []web.Route{
+		web.Query(api.ListIssuers, s.issuers),
+		web.Query(api.ShowReplacement, s.replacement),
+		web.Custom(api.RunDrill.Operation, s.drill),
+		web.Custom(api.ShowReport.Operation, s.report),
+		web.Custom(api.ImportCertificates.Operation, s.importCertificates),
+		web.Custom(api.ImportCRL.Operation, s.importCRL),
+	}
+}
+
+// Drills plans and rehearses the replacement of a compromised issuer.
+type Drills interface {
+	Replacement(ctx context.Context, issuer string) (*cas.Replacement, error)
+	// Drill signs nothing, records its report, and may take minutes.
+	Drill(ctx context.Context, r cas.DrillRequest) (*ca.ReportRecord, error)
+}
+
+// Importer records what an issuer issued and revoked elsewhere.
+type Importer interface {
+	// ImportCertificates imports certificates that another CA issued with an issuer's key. It is safe to repeat.
+	ImportCertificates(ctx context.Context, r adopt.ImportRequest) (adopt.ImportResult, error)
+}
+
+func (s *API) issuers(ctx context.Context, c web.Context) (none api.IssuerList, _ error) {
+	found, err := s.Registry.Issuers(ctx)
+	if err != nil {
+		return none, err
+	}
+
+	out := api.IssuerList{Issuers: []api.Issuer{}}
+	who := web.Principal(c)
+	for _, i := range found {
+		if !who.May(rbac.ReadCertificates, rbac.Resource{Issuer: i.Name}) {
+			continue
+		}
+
+		cert, err := certfile.Parse(i.DER)
+		if err != nil {
+			return none, fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
+		}
+
+		sum := sha256.Sum256(i.DER)
+		one := api.Issuer{
+			Name:        i.Name,
+			Parent:      i.Parent,
+			Key:         i.Key,
+			Subject:     cert.Subject.String(),
+			Serial:      hex.EncodeToString(cert.SerialNumber.Bytes()),
+			SHA256:      hex.EncodeToString(sum[:]),
+			NotBefore:   cert.NotBefore.UTC(),
+			NotAfter:    cert.NotAfter.UTC(),
+			ChainEnds:   i.Ends.UTC(),
+			Entry:       i.Entry,
+			Default:     i.Default,
+			Revoked:     i.Revoked,
+			Halted:      i.Halted,
+			Lost:        i.Lost,
+			Closed:      i.Closed,
+			LastEnds:    i.LastEnds,
+			Profile:     i.Profile,
+			Successor:   i.Successor,
+			Last:        i.Last,
+			Unusable:    i.Unusable,
+			OCSPKey:     i.OCSP,
+			Certificate: web.PEMText(i.DER),
+			Cross:       []api.CrossCertificate{},
+		}
+
+		one.ExternalParent = i.ExternalParent
+		one.ExternalChain = string(certfile.PEM(i.Above...))
+
+		for _, below := range i.Subordinates {
+			one.Subordinates = append(one.Subordinates, subordinateOf(below))
+		}
+
+		for _, x := range i.Cross {
+			by := x.By
+			if by == "" { // an external CA
+				cert, err := certfile.Parse(x.DER)
+				if err != nil {
+					return none, fmt.Errorf("reading a certificate of issuer %s: %w", i.Name, err)
+				}
+				by = cert.Issuer.String()
+			}
+			one.Cross = append(one.Cross, api.CrossCertificate{By: by, Certificate: web.PEMText(x.DER)})
+		}
+
+		out.Issuers = append(out.Issuers, one)
+	}
+
+	return out, nil
+}
+
+func subordinateOf(s ca.Subordinate) api.Subordinate {
+	permit, deny := certprofile.WithoutImplied(certpath.Rules(s.Cert))
+	return api.Subordinate{
+		Name:        s.Name,
+		Subject:     dn.Text(s.Cert.RawSubject),
+		Serial:      s.Serial(),
+		NotBefore:   s.Cert.NotBefore.UTC(),
+		NotAfter:    s.Cert.NotAfter.UTC(),
+		PathLen:     s.Cert.MaxPathLen,
+		Permit:      permit,
+		Deny:        deny,
+		Revoked:     s.Revoked != nil,
+		Renewed:     s.Renewed,
+		Certificate: web.PEMText(s.Cert.Raw),
+	}
+}
+
+// importCertificates handles [api.ImportCertificates]. It is safe to repeat.
+func (s *API) importCertificates(c web.Context) error {
+	name := c.Param("name")
+	if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{Issuer: name}); err != nil {
+		return err
+	}
+
+	body, err := web.Body(c, api.ImportCertificates)
+	if err != nil {
+		return err
+	}
+
+	source, err := hex.DecodeString(body.Source)
+	if err != nil || len(source) != 32 {
+		return problem.New(problem.BadParameter,
+			"source_sha256 must be the SHA-256 of the file that lists the certificates, 64 hex digits").
+			At("/source_sha256", "")
+	}
+	if n := len(body.Certificates); n == 0 || n > web.MaxSerials {
+		return problem.New(problem.BadParameter, "give 1 to %d certificates", web.MaxSerials).At("/certificates", "")
+	}
+
+	r := adopt.ImportRequest{
+		Issuer:    name,
+		Evidence:  [32]byte(source),
+		DryRun:    body.DryRun,
+		Requester: web.Requester(c),
+		Client:    web.ClientAddress(c),
+	}
+
+	for i, f := range body.Certificates {
+		one := ca.ForeignCertificate{DER: f.Certificate}
+		if n, err := serial.Parse(f.Serial); err == nil {
+			one.Serial = n.Octets
+		} else if f.Serial != "" || len(f.Certificate) == 0 {
+			return problem.New(problem.BadParameter, "%s", err).At(fmt.Sprintf("/certificates/%d/serial", i), "")
+		}
+
+		if f.NotAfter != nil {
+			one.NotAfter = f.NotAfter.UTC().Truncate(time.Second)
+		}
+		if f.RevokedAt != nil {
+			one.Revoked = &ca.Revocation{Reason: ca.Reason(f.Reason), At: f.RevokedAt.UTC().Truncate(time.Second)}
+		}
+		r.Certificates = append(r.Certificates, one)
+	}
+
+	ctx, cancel := web.DetachSlow(c)
+	defer cancel()
+
+	res, err := s.Importer.ImportCertificates(ctx, r)
+	if err != nil {
+		return err
+	}
+
+	out := api.ForeignResult{Kept: res.Kept, Revoked: res.Revoked, Already: res.Already, Refused: []api.ForeignRefusal{}}
+	for _, f := range res.Refused {
+		out.Refused = append(out.Refused, api.ForeignRefusal{Place: f.Place, Detail: problem.For(f.Why).Detail})
+	}
+
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// importCRL handles [api.ImportCRL]. It is safe to repeat.
+func (s *API) importCRL(c web.Context) error {
+	name := c.Param("name")
+	if err := web.Require(c, rbac.RevokeCertificates, rbac.Resource{Issuer: name}); err != nil {
+		return err
+	}
+
+	body, err := web.Body(c, api.ImportCRL)
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel := web.DetachSlow(c)
+	defer cancel()
+
+	res, err := s.Revoker.ImportCRL(ctx,
+		revocation.CRLRequest{Issuer: name, DER: body.CRL, DryRun: body.DryRun, Requester: web.Requester(c), Client: web.ClientAddress(c)})
+	if err != nil {
+		return err
+	}
+
+	return web.WriteJSON(c, http.StatusOK, api.ImportedCRL(res))
+}

@@ -1,0 +1,61 @@
+package rest
+
+import (
+	"cmp"
+	"context"
+
+	"chancery/feature/connect"
+	"chancery/ops/opsapi"
+	"chancery/ops/setup"
+	"chancery/web"
+)
+
+func (s *API) connectionRoutes() []web.Route {
+	return []web.Route{
+		web.Action(opsapi.PlanConnection, s.planConnection),
+		web.Query(opsapi.ShowConnection, s.showConnection),
+	}
+}
+
+// planConnection handles [opsapi.PlanConnection]. It stores nothing.
+func (s *API) planConnection(ctx context.Context, c web.Context, wish connect.Wish) (connect.Parameters, error) {
+	return s.Connections.Plan(ctx, web.Principal(c).Requester(), wish)
+}
+
+// showConnection handles [opsapi.ShowConnection], for the requester.
+func (s *API) showConnection(ctx context.Context, c web.Context) (none opsapi.Connection, _ error) {
+	values, err := web.ReadQuery(c, "token_file", "first_request")
+	if err != nil {
+		return none, err
+	}
+	a, err := s.Board.Show(ctx, c.Param("id"))
+	if err != nil {
+		return none, err
+	}
+	asked, err := setup.Read(s.Features.Offers(), a, web.Principal(c).Requester())
+	if err != nil {
+		return none, err
+	}
+
+	out := opsapi.Connection{Recipes: []connect.Recipe{}}
+	if asked.Offer.Lines != nil {
+		credential := connect.Credential{File: cmp.Or(values.Get("token_file"), asked.Name+".token")}
+		out.Recipes = s.Features.Offers().Lines(s.ConnectSite, asked.Wish, credential)
+	}
+	withSecret, err := s.Connections.Collect(ctx, s.ConnectSite, asked.Parameters, asked.Result)
+	if err != nil {
+		return none, err
+	}
+	if withSecret != nil {
+		out.Recipes = withSecret
+	}
+
+	if values.Get("first_request") == "true" {
+		if out.FirstRequest, err = s.Connections.Arrival(ctx, asked); err != nil {
+			return none, err
+		}
+	}
+
+	c.Response().Header().Set("Cache-Control", "no-store")
+	return out, nil
+}

@@ -1,0 +1,108 @@
+package rest
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"chancery/api"
+	"chancery/api/rbac"
+	"chancery/ops/cas"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// issuerNamed returns the issuer of the path, if the caller may do that with it.
+func (s *API) issuerNamed(c web.Context, may rbac.Permission) (string, error) {
+	name := c.Param("name")
+	if err := web.Require(c, may, rbac.Resource{Issuer: name}); err != nil {
+		return "", err
+	}
+	_, err := s.Registry.IssuerCertificate(name)
+	return name, err
+}
+
+func (s *API) replacement(ctx context.Context, c web.Context) (api.Replacement, error) {
+	name, err := s.issuerNamed(c, rbac.ReadCertificates)
+	if err != nil {
+		return api.Replacement{}, err
+	}
+	r, err := s.Drills.Replacement(ctx, name)
+	if err != nil {
+		return api.Replacement{}, err
+	}
+
+	out := api.Replacement{
+		Issuer:    name,
+		Successor: r.Successor,
+		Left:      r.Left,
+		Replaced:  r.Replaced,
+		Steps:     []api.ReplacementStep{},
+		Reports:   append([]uint64{}, r.Reports...),
+	}
+	if w := r.Window; !w.End.IsZero() {
+		out.Window = &api.RenewalWindow{Start: w.Start.UTC(), End: w.End.UTC(), Waves: max(1, w.Waves), Explanation: w.Why}
+	}
+
+	for _, step := range r.Steps {
+		out.Steps = append(out.Steps, api.ReplacementStep{What: step.What, State: step.State})
+	}
+
+	return out, nil
+}
+
+// drill handles [api.RunDrill]: it signs nothing, and may take minutes.
+func (s *API) drill(c web.Context) error {
+	name, err := s.issuerNamed(c, rbac.RevokeCertificates)
+	if err != nil {
+		return err
+	}
+
+	body, err := web.Body(c, api.RunDrill)
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel := web.UntilHangUp(c)
+	defer cancel()
+
+	r, err := s.Drills.Drill(ctx,
+		cas.DrillRequest{Issuer: name, By: web.Requester(c), Reason: body.Reason, Client: web.ClientAddress(c)})
+	if err != nil {
+		return err
+	}
+
+	sum := sha256.Sum256(r.Body)
+	entry := strconv.FormatUint(r.Entry, 10)
+	url := s.site.Base + api.ShowReport.For(entry).Path
+	c.Response().Header().Set("Location", url)
+	return web.WriteJSON(c, http.StatusCreated, api.DrillResult{
+		Entry:  r.Entry,
+		SHA256: hex.EncodeToString(sum[:]),
+		Report: url,
+		Proof:  s.site.Base + api.BundleEntry.For(entry).Path,
+	})
+}
+
+// report handles [api.ShowReport]: the bytes whose hash the ledger has.
+func (s *API) report(c web.Context) error {
+	entry, err := strconv.ParseUint(c.Param("entry"), 10, 62)
+	if err != nil {
+		return problem.New(problem.BadParameter, "the path must give the number of a report's audit log entry").At("", "entry")
+	}
+
+	r, err := s.RA.Archive.Report(c.Request().Context(), entry)
+	if err != nil {
+		return err
+	}
+	if err := web.Require(c, rbac.ReadCertificates, rbac.Resource{Issuer: r.Issuer}); err != nil {
+		return err
+	}
+
+	c.Response().Header().Set("Content-Disposition", fmt.Sprintf(`attachment; filename="report-%d.json"`, entry))
+	c.Response().Header().Set("Cache-Control", "no-store")
+	return c.Blob(http.StatusOK, "application/json", r.Body)
+}

@@ -1,0 +1,67 @@
+package rest
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"chancery/api"
+	"chancery/api/rbac"
+	"chancery/ca/renewal"
+	"chancery/feature"
+	"chancery/ops/ra"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+func (s *API) earlyRenewalRoutes() []web.Route {
+	return []web.Route{
+		web.Action(api.RenewEarly, s.renewEarly).Of(feature.ACME).EvenIfOff(), // it is a step of every rotation of a CA
+	}
+}
+
+// renewEarly handles [api.RenewEarly]: it tells ACME clients to renew earlier than usual (RFC 9773 §4.2). It is safe to
+// repeat.
+func (s *API) renewEarly(ctx context.Context, c web.Context, body api.RenewalsRequest) (api.RenewalsResult, error) {
+	body.Query = strings.TrimSpace(body.Query) // otherwise a blank query next to serials would match everything
+
+	if !exactlyOne(len(body.Serials) > 0, body.Query != "", body.Issuer != "") || len(body.Serials) > web.MaxSerials {
+		return api.RenewalsResult{}, problem.New(problem.BadParameter, "give one of serials, 1 to %d, query and issuer", web.MaxSerials).
+			At("/serials", "")
+	}
+
+	var next ra.Batches
+	var err error
+	switch {
+	case body.Issuer != "":
+		if err = web.Require(c, rbac.RevokeCertificates, rbac.Resource{Issuer: body.Issuer}); err == nil {
+			_, err = s.Registry.IssuerCertificate(body.Issuer)
+		}
+	case body.Query != "":
+		next, err = s.RA.RenewableBySearch(web.Principal(c), body.Query, time.Now())
+	default:
+		next, err = s.RA.RenewableBySerial(ctx, web.Principal(c), body.Serials)
+	}
+	if err != nil {
+		return api.RenewalsResult{}, err
+	}
+
+	if body.Waves != 0 && body.Issuer == "" {
+		return api.RenewalsResult{}, problem.New(problem.BadParameter,
+			"waves apply to all certificates of an issuer; leave it out, or name the issuer").
+			At("/waves", "")
+	}
+
+	n, err := s.Office.RenewEarly(ctx, renewal.Window{Start: body.Start, End: body.End, Why: body.Explanation, Waves: body.Waves},
+		web.Requester(c), body.Issuer, next)
+	if err != nil {
+		return api.RenewalsResult{}, err
+	}
+
+	out := api.RenewalsResult{}
+	if next != nil {
+		out.Certificates = &n
+	}
+
+	return out, nil
+}

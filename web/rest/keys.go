@@ -1,0 +1,223 @@
+package rest
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"slices"
+
+	"chancery/api"
+	"chancery/api/rbac"
+	"chancery/hsmstore"
+	"chancery/hsmstore/hsmapi"
+	"chancery/internal/plaintext"
+	"chancery/ops/opsapi"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+func (s *API) keyRoutes() []web.Route {
+	return []web.Route{
+		web.Query(hsmapi.ListKeys, s.listKeys),
+		web.Action(hsmapi.InspectKey, s.inspectKey),
+		web.Action(hsmapi.OpenImport, s.openImport),
+		web.Command(hsmapi.CloseImport, s.closeImport),
+		web.Query(hsmapi.ShowKey, s.showKey),
+		web.Query(opsapi.ListKeyVersions, s.keyInPath),
+		web.Query(opsapi.ShowKeyActivity, s.keyActivity),
+		web.Query(opsapi.ShowKeyImpact, s.keyImpact),
+		web.Command(hsmapi.DisableKey, s.disableKey).Requiring(s.mayManageKey),
+		web.Command(hsmapi.EnableKey, s.enableKey).Requiring(s.mayManageKey),
+		web.Command(hsmapi.DescribeKey, s.describeKey).Requiring(s.mayManageKey),
+		web.Action(hsmapi.CreateCSR, s.createCSR).Requiring(s.mayManageKey),
+	}
+}
+
+// Lifecycle is what can be done to a key without the officers.
+type Lifecycle interface {
+	Attributes(ctx context.Context, name string) ([]hsmstore.MemberAttributes, error)
+	Disable(ctx context.Context, name, reason string) error
+	Enable(ctx context.Context, name, reason string) error
+	Describe(ctx context.Context, name, text string) error
+	InspectKey(ctx context.Context, member string, ckaID []byte, label string) (hsmstore.AdoptReport, error)
+}
+
+// Imports opens and closes the session in which a wrapped key is imported.
+type Imports interface {
+	OpenImport(ctx context.Context, member string) (hsmstore.ImportTerms, error)
+	CloseImport() error
+}
+
+// listKeys handles [hsmapi.ListKeys].
+func (s *API) listKeys(ctx context.Context, c web.Context) (hsmapi.KeyList, error) {
+	out := hsmapi.KeyList{Keys: []hsmapi.Key{}}
+	all, err := s.Keys.List(ctx)
+	if err != nil {
+		return hsmapi.KeyList{}, err
+	}
+
+	for _, k := range all {
+		for _, v := range k.ReadableVersions(web.Principal(c)) {
+			one := keyOf(v.Info)
+			one.Of = hsmapi.KeyVersion{
+				Key: k.Name, KeyState: string(k.State), Version: v.Number, State: string(v.State), Current: k.Current,
+			}
+			out.Keys = append(out.Keys, one)
+		}
+	}
+
+	slices.SortFunc(out.Keys, func(a, b hsmapi.Key) int { return cmp.Compare(a.Name, b.Name) })
+	return out, nil
+}
+
+// showKey handles [hsmapi.ShowKey].
+func (s *API) showKey(ctx context.Context, c web.Context) (hsmapi.Key, error) {
+	k, err := s.key(c, web.Param(c, "name", ""))
+	if err != nil {
+		return hsmapi.Key{}, err
+	}
+	out := keyOf(k)
+	out.PublicKey = k.SPKI
+	if out.Attributes, err = s.Lifecycle.Attributes(ctx, k.Name); err != nil {
+		return hsmapi.Key{}, problem.ForHSM(err)
+	}
+	return out, nil
+}
+
+func (s *API) disableKey(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+	return problem.ForHSM(s.Lifecycle.Disable(ctx, web.Param(c, "name", ""), web.ReasonOf(c, body.Reason)))
+}
+
+func (s *API) enableKey(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+	return problem.ForHSM(s.Lifecycle.Enable(ctx, web.Param(c, "name", ""), web.ReasonOf(c, body.Reason)))
+}
+
+// describeKey handles [hsmapi.DescribeKey]. The text is a human-readable note and is not recorded in the audit log.
+func (s *API) describeKey(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+	return problem.ForHSM(s.Lifecycle.Describe(ctx, web.Param(c, "name", ""), body.Reason))
+}
+
+// mayManageKey returns an error unless the key in the path exists and the caller may manage it.
+func (s *API) mayManageKey(c web.Context) error {
+	name := web.Param(c, "name", "")
+	if _, err := s.key(c, name); err != nil {
+		return err
+	}
+	return web.Require(c, rbac.ManageKeys, rbac.Resource{Key: name})
+}
+
+// inspectKey handles [hsmapi.InspectKey]: a key generated elsewhere, before it is adopted.
+func (s *API) inspectKey(ctx context.Context, _ web.Context, body hsmapi.InspectRequest) (hsmstore.AdoptReport, error) {
+	id, err := hex.DecodeString(body.CKAID)
+	if err != nil {
+		return hsmstore.AdoptReport{}, problem.New(problem.BadProposal, "cka_id must be hex digits").At("/cka_id", "")
+	}
+	if len(id) == 0 && body.Label == "" {
+		return hsmstore.AdoptReport{}, problem.New(problem.BadProposal, "cka_id and label are both missing; give one of them, or both").
+			At("/cka_id", "")
+	}
+	if err := s.requireMember(body.Member); err != nil {
+		return hsmstore.AdoptReport{}, err
+	}
+
+	r, err := s.Lifecycle.InspectKey(ctx, body.Member, id, body.Label)
+	if errors.Is(err, hsmstore.ErrNoKey) {
+		return hsmstore.AdoptReport{}, problem.New(problem.NotFound, "%s", plaintext.Clip(err.Error(), 500))
+	}
+	if err != nil {
+		return hsmstore.AdoptReport{}, problem.ForHSM(err)
+	}
+
+	return r, nil
+}
+
+// openImport handles [hsmapi.OpenImport]: a one-time key to wrap a private key to. The officers decide on the
+// import itself.
+func (s *API) openImport(ctx context.Context, _ web.Context, body hsmapi.ImportRequest) (hsmstore.ImportTerms, error) {
+	if err := s.requireMember(body.Member); err != nil {
+		return hsmstore.ImportTerms{}, err
+	}
+
+	terms, err := s.Imports.OpenImport(ctx, body.Member)
+	if err != nil {
+		return hsmstore.ImportTerms{}, problem.ForHSM(err)
+	}
+
+	return terms, nil
+}
+
+// closeImport handles [hsmapi.CloseImport].
+func (s *API) closeImport(context.Context, web.Context, api.Empty) error {
+	return problem.ForHSM(s.Imports.CloseImport())
+}
+
+// createCSR handles [hsmapi.CreateCSR].
+func (s *API) createCSR(ctx context.Context, c web.Context, body hsmapi.CSRRequest) (hsmapi.CSR, error) {
+	name := web.Param(c, "name", "")
+	k, err := s.Keys.Find(ctx, name)
+	if err != nil {
+		return hsmapi.CSR{}, err
+	}
+	if err := s.site.Features.Require(s.Features.Purposes().Named(k.Purpose).Feature); err != nil { // the key signs the request
+		return hsmapi.CSR{}, err
+	}
+
+	if k.Name == name { // the certificate must fit the version that signs
+		name = k.InUse().ClusterKey
+	}
+
+	der, err := s.Authority.CreateCSR(ctx, name, body.Subject, web.Requester(c))
+	if err != nil {
+		return hsmapi.CSR{}, err
+	}
+
+	return hsmapi.CSR{CSR: der}, nil
+}
+
+// requireMember returns a problem if a body names no member of the cluster, or nil.
+func (s *API) requireMember(member string) error {
+	if slices.ContainsFunc(s.Cluster.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == member }) {
+		return nil
+	}
+	return problem.New(problem.BadProposal, "member: HSM %s does not exist; chancery hsm list shows the HSMs", problem.Quote(member)).
+		At("/member", "")
+}
+
+// key returns the key of that name, or a not-found problem, also for a caller who may not see it.
+func (s *API) key(c web.Context, name string) (hsmstore.KeyInfo, error) {
+	if k, ok := s.Keys.ClusterKey(web.Principal(c), name); ok {
+		return k, nil
+	}
+	return hsmstore.KeyInfo{}, problem.New(problem.NotFound, "there is no key %s; chancery key list shows them", problem.Quote(name)).
+		At("", "name")
+}
+
+func keyOf(k hsmstore.KeyInfo) hsmapi.Key {
+	hash := sha256.Sum256(k.SPKI)
+	return hsmapi.Key{
+		Name:        k.Name,
+		ID:          hex.EncodeToString(k.ID[:]),
+		Purpose:     k.Purpose.String(),
+		Algorithm:   k.Algorithm,
+		State:       k.ShownState(),
+		SPKI:        hex.EncodeToString(hash[:]),
+		Origin:      k.Origin,
+		Members:     append([]string{}, k.Members...),
+		Ready:       append([]string{}, k.Ready...),
+		Birth:       k.CreationEntry,
+		Adopted:     k.Adopted != nil,
+		Description: k.Description,
+		Uses:        k.Uses,
+		LastUse:     k.LastUse,
+		Witnesses:   witnessesOf(k),
+	}
+}
+
+func witnessesOf(k hsmstore.KeyInfo) hsmapi.KeyWitnesses {
+	if k.Witnesses == nil {
+		return hsmapi.KeyWitnesses{}
+	}
+	return hsmapi.KeyWitnesses{Keys: k.Witnesses.Names(), Quorum: k.Witnesses.Need}
+}

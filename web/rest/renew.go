@@ -1,0 +1,46 @@
+package rest
+
+import (
+	"context"
+	"errors"
+
+	"chancery/api"
+	"chancery/ca/credential"
+	"chancery/internal/refusal"
+	"chancery/ops/ra"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// renew handles [api.RenewCertificate], on the admin listener: a client that presents a currently valid certificate from this CA
+// gets another one under the same profile: for the same names, the same subject and at most the same lifetime.
+func (s *API) renew(ctx context.Context, c web.Context, body api.RenewRequest) error {
+	csr, err := web.ReadCSR(body.CSR)
+	if err != nil {
+		return err
+	}
+
+	cert := web.Presented(c)
+	if cert == nil {
+		return problem.New(problem.Unauthorized,
+			"renewal needs the certificate itself as client certificate: it must be from this CA and currently valid, and neither it "+
+				"nor its issuer may be revoked")
+	}
+	key, err := web.IdempotencyKey(c)
+	if err != nil {
+		return err
+	}
+
+	issued, err := s.RA.Renew(ctx, ra.Renewal{Certificate: cert.Raw, CSR: csr, Address: web.ClientAddress(c), IdempotencyKey: key})
+	if denied, ok := errors.AsType[*credential.Denial](err); ok {
+		return problem.New(problem.Unauthorized, "this certificate does not renew itself: %s", denied.Why)
+	}
+	if refusal.Is(err, refusal.Denied) {
+		return problem.New(problem.Unauthorized, "%s", refusal.As(err).Detail)
+	}
+	if err != nil {
+		return err
+	}
+
+	return s.created(c, csr, issued)
+}

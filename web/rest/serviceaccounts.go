@@ -1,0 +1,153 @@
+package rest
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/adminapi"
+	"chancery/admin/workload"
+	"chancery/api"
+	"chancery/feature"
+	"chancery/internal/certfile"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+func (s *API) serviceAccountRoutes() []web.Route {
+	return []web.Route{
+		web.Custom(api.ExchangeToken.Operation, s.token).Of(feature.Signing),
+		web.Query(adminapi.ListServiceAccounts, s.machines),
+		web.Action(adminapi.CreateServiceAccount, s.makeMachine),
+		web.Command(adminapi.RevokeServiceAccount, s.revokeMachine),
+		web.Action(adminapi.RotateServiceAccount, s.rotate),
+		web.Action(adminapi.RenewOwnToken, s.renewOwnToken),
+	}
+}
+
+// Workloads are builds that get access because their CI system vouches for them.
+type Workloads interface {
+	// Exchange takes the ID token of a build and returns a token of ours. Errors: *workload.Denial, *oidc.TokenError, oidc.ErrAway.
+	Exchange(ctx context.Context, idToken, login string) (*workload.Token, error)
+	// Record keeps a refusal for administrators, and reports whether it did.
+	Record(ctx context.Context, r workload.Refusal) (bool, error)
+}
+
+func (s *API) machines(ctx context.Context, _ web.Context) (adminapi.MachineList, error) {
+	all, err := s.Machines.List(ctx)
+	if err != nil {
+		return adminapi.MachineList{}, err
+	}
+	out := adminapi.MachineList{Machines: []adminapi.Machine{}}
+	for _, m := range all {
+		out.Machines = append(out.Machines, machineOf(m))
+	}
+	return out, nil
+}
+
+func (s *API) makeMachine(ctx context.Context, c web.Context, body adminapi.MachineRequest) (none adminapi.Machine, _ error) {
+	if body.Lifetime < 0 || body.Lifetime > web.MaxSeconds {
+		return none, problem.New(problem.BadProposal,
+			"a service account's access must last 1m to %dh; in the API, lifetime is 60 to %d seconds",
+			admin.MaxMachineLife/time.Hour, admin.MaxMachineLife/time.Second).At("/lifetime", "")
+	}
+
+	roles, err := web.ReadRoles(body.Roles)
+	if err != nil {
+		return none, err
+	}
+
+	lifetime := time.Duration(body.Lifetime) * time.Second
+	if body.Certificate == "" {
+		token, m, err := s.Machines.NewRenewableToken(ctx, web.Principal(c), body.Name, roles, lifetime, seconds(body.TokenLifetime))
+		if err != nil {
+			return none, err
+		}
+		return withToken(m, token), nil
+	}
+
+	if body.TokenLifetime != 0 {
+		return none, admin.ErrTokenLifeOfCertificate
+	}
+
+	issuer, spki, err := s.clientKey(ctx, body.Certificate)
+	if err != nil {
+		return none, err
+	}
+	m, err := s.Machines.AddCertificate(ctx, web.Principal(c), body.Name, issuer, spki, roles, lifetime)
+	if err != nil {
+		return none, err
+	}
+
+	return machineOf(m), nil
+}
+
+// clientKey reads a client certificate of this CA: SHA-256 of its issuer's SPKI and of its own.
+func (s *API) clientKey(ctx context.Context, text string) (issuer, spki [32]byte, err error) {
+	der, err := web.ReadCertificate(text)
+	if err != nil {
+		return issuer, spki, err
+	}
+	found, err := s.RA.Inventory.CertificateByDER(ctx, der)
+	if err != nil {
+		return issuer, spki, err
+	}
+
+	cert, err := certfile.Parse(found.DER)
+	if err != nil {
+		return issuer, spki, fmt.Errorf("reading stored certificate %s: %w", found.Serial, err)
+	}
+	if !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) || found.Revoked != nil || cert.IsCA || len(found.Chain) == 0 {
+		return issuer, spki, problem.New(problem.BadParameter,
+			"the certificate is not for TLS clients, or is revoked; the profile tls-client issues one").At("/certificate", "")
+	}
+
+	over, err := certfile.Parse(found.Chain[0])
+	if err != nil {
+		return issuer, spki, fmt.Errorf("reading the issuer of certificate %s: %w", found.Serial, err)
+	}
+
+	return sha256.Sum256(over.RawSubjectPublicKeyInfo), sha256.Sum256(cert.RawSubjectPublicKeyInfo), nil
+}
+
+func (s *API) revokeMachine(ctx context.Context, c web.Context, body adminapi.MachineRevocation) error {
+	revoke := s.Machines.Revoke
+	if body.Replaced {
+		revoke = s.Machines.EndOverlap
+	}
+	return revoke(ctx, web.Principal(c), c.Param("id"), body.Reason)
+}
+
+func machineOf(m admin.Machine) adminapi.Machine {
+	out := adminapi.Machine{
+		ID:      m.ID,
+		Name:    m.Name,
+		Kind:    m.Kind,
+		Roles:   web.RoleTexts(m.Roles),
+		Owner:   m.Owner,
+		Created: m.Created,
+		Expires: m.Expires,
+
+		Account:       m.AccountID(),
+		AccountEnds:   m.End(),
+		TokenLifetime: int64(m.TokenLife / time.Second),
+		Organisation:  m.OfOrganisation(),
+		KeyProblem:    m.KeyProblem,
+	}
+
+	if !m.Replaced.IsZero() {
+		out.Replaced = &m.Replaced
+	}
+	if !m.LastUsed.IsZero() {
+		out.LastUsed = &m.LastUsed
+	}
+	if !m.Revoked.IsZero() {
+		out.Revoked = &m.Revoked
+	}
+
+	return out
+}

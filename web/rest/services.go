@@ -1,0 +1,83 @@
+package rest
+
+import (
+	"context"
+	"time"
+
+	"chancery/admin"
+	"chancery/api/rbac"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/ca/revocation"
+	"chancery/internal/dn"
+)
+
+// The interfaces in this file are used by several topics. The others are beside their handlers.
+
+// Authority signs with the keys of the CAs, and previews what a profile would issue.
+type Authority interface {
+	// Preview decides as Prepare does, even under a profile that is not in force, and stores nothing.
+	Preview(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
+	// Shadow reports what a profile would make of a request for a certificate of another CA.
+	Shadow(ctx context.Context, profile string, json []byte, issuer string, der []byte) (ca.Shadow, error)
+	// CreateCSR creates the DER CSR with which an issuer's key asks another CA for a certificate.
+	CreateCSR(ctx context.Context, key string, subject dn.Name, requester string) ([]byte, error)
+}
+
+// Registry knows the CAs and the profiles.
+type Registry interface {
+	// Profile returns the active request profile of that name. Errors: *refusal.Error.
+	Profile(ctx context.Context, name string) (*certprofile.Profile, error)
+	// IssuerCertificate returns the certificate of an issuer, DER.
+	IssuerCertificate(name string) ([]byte, error)
+	// Issuers lists all issuers by name.
+	Issuers(ctx context.Context) ([]ca.IssuerInfo, error)
+}
+
+// Revoker blocks keys and imports CRLs. Certificates are revoked through [ra.Service].
+type Revoker interface {
+	// BlockKey and UnblockKey decide whether a public key gets certificates; BlockedKeys lists
+	// those that do not, newest first.
+	BlockKey(ctx context.Context, c revocation.KeyChange) error
+	UnblockKey(ctx context.Context, c revocation.KeyChange) error
+	BlockedKeys(ctx context.Context, before uint64, limit int) ([]ca.BlockedKey, error)
+	// ImportCRL revokes what a CRL of an issuer lists and is not revoked here. It is safe to repeat.
+	ImportCRL(ctx context.Context, r revocation.CRLRequest) (revocation.CRLResult, error)
+}
+
+// Board holds the requests for approval, and the users who decide them.
+type Board interface {
+	Terms(ctx context.Context) (admin.Terms, error)
+	// WithTerms returns the parameters that an officer who asks must sign.
+	WithTerms(ctx context.Context, action string, parameters []byte) ([]byte, error)
+	// Propose returns once the proposal is durable and in the ledger.
+	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
+	// Vote returns once the vote is durable and in the ledger; the last one that was needed starts the act, which continues
+	// after the response.
+	Vote(ctx context.Context, id string, v admin.Ballot) (*admin.Approval, error)
+	Cancel(ctx context.Context, id string) (*admin.Approval, error)
+	Show(ctx context.Context, id string) (*admin.Approval, error)
+	// List returns the newest proposals in a state, or in all ("").
+	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
+	// Rosters returns all rosters up to the one in force.
+	Rosters(ctx context.Context) (admin.History, error)
+}
+
+// Machines manages the service accounts.
+type Machines interface {
+	List(ctx context.Context) ([]admin.Machine, error)
+	// NewRenewableToken returns the token, which is shown only now.
+	NewRenewableToken(
+		ctx context.Context, by admin.Principal, name string, roles []rbac.Assignment, lifetime, tokenLife time.Duration,
+	) (token string, m admin.Machine, err error)
+	AddCertificate(
+		ctx context.Context, by admin.Principal, name string, issuer, spki [32]byte, roles []rbac.Assignment, lifetime time.Duration,
+	) (admin.Machine, error)
+	Revoke(ctx context.Context, by admin.Principal, id, reason string) error
+	EndOverlap(ctx context.Context, by admin.Principal, id, reason string) error
+	RotateToken(ctx context.Context, by admin.Principal, id string, how admin.Rotation) (token string, m admin.Machine, err error)
+	RotateCertificate(ctx context.Context, by admin.Principal, id string, issuer, spki [32]byte, how admin.Rotation) (admin.Machine, error)
+	RenewOwnToken(ctx context.Context, token string, overlap time.Duration) (next string, m admin.Machine, err error)
+	// ByMACKey is for clients that authenticate a request with admin.MACKey of their token.
+	ByMACKey(ctx context.Context, made func(key []byte) bool) (admin.Principal, error)
+}
