@@ -6,18 +6,8 @@ import (
 	"strings"
 
 	"chancery/ca"
-	"chancery/ca/certprofile"
 	"chancery/internal/refusal"
 )
-
-// Admission says who may ask for a profile, before there is a CSR. Accounts, orders and validations cost storage and connections, so a
-// provisioner that can issue nothing must not let strangers start them.
-type Admission struct {
-	// Profile is [ca.Registry.Profile].
-	Profile func(ctx context.Context, name string) (*certprofile.Profile, error)
-	// Admit is [ca.Authority.Admit].
-	Admit func(ctx context.Context, r ca.Request) (*certprofile.Profile, error)
-}
 
 // admitAccount refuses an account to which none of the profiles would give a certificate.
 func (s *Server) admitAccount(ctx context.Context, profiles []string, account string) error {
@@ -31,7 +21,7 @@ func (s *Server) admitAccount(ctx context.Context, profiles []string, account st
 // some accounts by their IDs lets others register: they need an ID before officers can add it.
 func (s *Server) admitNewAccount(ctx context.Context, profiles []string) error {
 	return s.anyAdmits(profiles, func(name string) error {
-		profile, err := s.cfg.Admission.Profile(ctx, name)
+		profile, err := s.cfg.Admission.Registry.Profile(ctx, name)
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature/connect"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/expect"
 )
 
@@ -24,13 +25,13 @@ func TestBindingNeedsACreatorWhoMayStillIssue(t *testing.T) {
 	t.Parallel()
 	roles := map[string]rbac.Role{"officer:ada": rbac.RegistrationOfficer, "officer:demoted": rbac.Auditor}
 	h := newHouse(t, func(cfg *acme.Config) {
-		cfg.Creator = func(_ context.Context, c admin.Creator) (admin.Principal, error) {
+		cfg.Creators = stub.Creators(func(_ context.Context, c admin.Creator) (admin.Principal, error) {
 			role, listed := roles[c.Requester]
 			if !listed {
 				return admin.Principal{}, admin.ErrAccessEnded
 			}
 			return admin.Principal{Kind: admin.ByOfficer, Assignments: []rbac.Assignment{{Role: role}}}, nil
-		}
+		})
 	})
 	createdBy := func(creator string) acme.Binding { return h.binding(func(b *acme.Binding) { b.Creator = creator }) }
 

@@ -38,6 +38,7 @@ import (
 	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/test/fake/nameserver"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/await"
 	"chancery/test/kit/readydb"
 )
@@ -103,9 +104,9 @@ func newHouse(t testing.TB, change ...func(*acme.Config)) *fixture {
 		PublicURL: h.url, Authority: h.ca, Ledger: h.ledger, Storage: store.ACME().Storage(), NonceKey: key[:], Now: h.clock.now,
 		Log:      slog.New(slog.DiscardHandler),
 		CheckKey: func(context.Context, [32]byte, crypto.PublicKey) error { return nil },
-		Creator: func(context.Context, admin.Creator) (admin.Principal, error) {
+		Creators: stub.Creators(func(context.Context, admin.Creator) (admin.Principal, error) {
 			return admin.Principal{Kind: admin.ByAdminToken}, nil
-		},
+		}),
 		Validation: validation.Config{HTTPPort: h.web.port, Resolvers: []string{h.dns.Addr}, LocalhostToLoopback: true,
 			AllowNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},
 	}

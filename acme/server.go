@@ -30,12 +30,12 @@ type Config struct {
 	Storage     Storage
 	NonceKey    []byte // 32 random bytes, the same on all nodes and after restarts
 
-	// Admission refuses accounts and orders early. If it is nil, a profile refuses only when an order is finalized.
-	Admission *Admission
+	// Admission refuses accounts and orders before there is a CSR. They cost storage and connections, so a provisioner that can issue
+	// nothing must not let strangers start them. If it is nil, a profile refuses only when an order is finalized.
+	Admission *ca.Authority
 	// CheckKey is [credential.Checker.CheckKey].
 	CheckKey func(ctx context.Context, spki [32]byte, key crypto.PublicKey) error
-	// Creator returns the creator of an external account key with the roles that it has now, or admin.ErrAccessEnded.
-	Creator func(context.Context, admin.Creator) (admin.Principal, error)
+	Creators admin.Creators
 
 	// Names limits the default provisioner until officers define it.
 	Names Names

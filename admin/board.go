@@ -73,6 +73,12 @@ const (
 	Probe
 )
 
+// Nodes knows which versions the running nodes have. The database implements it.
+type Nodes interface {
+	// NodesBefore040 counts the running nodes that are older than 0.4.0.
+	NodesBefore040(ctx context.Context) (int, error)
+}
+
 // Config configures a [Board]. Every field without a comment must be set.
 type Config struct {
 	Ledger  Ledger
@@ -91,8 +97,7 @@ type Config struct {
 	RequesterWithdrawn func(ctx context.Context, p quorum.Proposal) (bool, error)
 	// CheckOlderNodes refuses a request that a running node of an older version would take and fail; it may be nil.
 	CheckOlderNodes func(ctx context.Context, action string, parameters []byte) error
-	// OlderNodes counts the running nodes of an older version; it may be nil.
-	OlderNodes func(ctx context.Context) (int, error)
+	Nodes           Nodes // may be nil
 	// HoldStoppedNode reports whether a node is not running, and then keeps it from writing until release; it may be nil.
 	HoldStoppedNode func(ctx context.Context, node string) (release func(), stopped bool, err error)
 	// SignerTerms adds to requests what a signer must know; nil: no request has terms.
@@ -136,9 +141,6 @@ func NewBoard(cfg Config) (*Board, error) {
 	}
 	if cfg.CheckOlderNodes == nil {
 		cfg.CheckOlderNodes = func(context.Context, string, []byte) error { return nil }
-	}
-	if cfg.OlderNodes == nil {
-		cfg.OlderNodes = func(context.Context) (int, error) { return 0, nil }
 	}
 	if cfg.SignerTerms == nil {
 		cfg.SignerTerms = noTerms{}

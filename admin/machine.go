@@ -103,6 +103,11 @@ func (RevokeMachine) Projection() {}
 func (TouchMachine) Projection()  {}
 func (LearnSecret) Projection()   {}
 
+// LiveMachines lists the service accounts that have access at a time. The database implements it.
+type LiveMachines interface {
+	LiveMachines(ctx context.Context, at time.Time) ([]Machine, error)
+}
+
 // MachineStorage reads what the projections wrote. Package dbstore implements it.
 type MachineStorage interface {
 	// Machine finds one by its ID, or returns audit.ErrNotFound.

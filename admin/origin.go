@@ -64,6 +64,11 @@ func ParseOrigin(text string) (o Origin, err error) {
 	return o, nil
 }
 
+// Creators finds the creator of a credential, with the roles that the creator has now. Errors: [ErrAccessEnded].
+type Creators interface {
+	Creator(ctx context.Context, c Creator) (Principal, error)
+}
+
 // Creator is who created something, and when.
 type Creator struct {
 	Requester string

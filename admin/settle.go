@@ -87,12 +87,14 @@ func (b *Board) whyOutdated(ctx context.Context, f inForce, p quorum.Proposal, p
 	}
 
 	// A node of an earlier version could not read the entry of the grant.
-	older, err := b.cfg.OlderNodes(ctx)
-	if err != nil {
-		return "", fmt.Errorf("looking for nodes of an earlier version: %w", err)
-	}
-	if older > 0 {
-		return changed, nil
+	if b.cfg.Nodes != nil {
+		older, err := b.cfg.Nodes.NodesBefore040(ctx)
+		if err != nil {
+			return "", fmt.Errorf("looking for nodes of an earlier version: %w", err)
+		}
+		if older > 0 {
+			return changed, nil
+		}
 	}
 
 	if p.Action == quorum.ChangeRoster {

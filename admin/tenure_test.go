@@ -10,6 +10,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/internal/refusal"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/expect"
 )
 
@@ -77,9 +78,9 @@ func TestRequestsDoNotOutlastAnAdditionBesideAnOlderNode(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.board = must(admin.NewBoard(admin.Config{
 		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
-		Now:        func() time.Time { return time.Unix(r.now.Load(), 0) },
-		Actions:    map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute}},
-		OlderNodes: func(context.Context) (int, error) { return 1, nil },
+		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
+		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute}},
+		Nodes:   stub.Nodes(func(context.Context) (int, error) { return 1, nil }),
 	}))
 	r.run()
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca/keyless"
 	"chancery/hsmstore"
@@ -61,8 +62,7 @@ type Config struct {
 	// RevokeOtherKinds revokes such certificates of some keys (SHA-256 of the SPKI), and returns how many it revoked.
 	RevokeOtherKinds func(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error)
 
-	// OlderNodes counts the running nodes of an earlier version. It may be nil.
-	OlderNodes func(ctx context.Context) (int, error)
+	Nodes admin.Nodes // may be nil
 
 	// CommitWith returns the projections that must commit in one transaction with a [PutCertificate] or [PutCRL], so that a
 	// crash cannot leave one without the other. It runs on the request path, and may be nil.

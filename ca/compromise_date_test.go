@@ -10,6 +10,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/dbstore/certificates"
 	"chancery/internal/refusal"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/expect"
 )
@@ -42,7 +43,7 @@ func TestImportedCompromiseDateWaitsForOlderNodes(t *testing.T) {
 
 	for older, reason := range []string{"", "an older version"} {
 		cfg := h.Config("issuing", h.Now, revocationsLost{h.DB.CA()})
-		cfg.OlderNodes = func(context.Context) (int, error) { return older, nil }
+		cfg.Nodes = stub.Nodes(func(context.Context) (int, error) { return older, nil })
 		a := must(catest.NewNode(t.Context(), cfg))
 
 		_, err := a.Revoker.ImportCRL(t.Context(), revocation.CRLRequest{Issuer: c.Issuer, DER: crl.DER, DryRun: true})

@@ -22,6 +22,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/internal/crlentry"
 	"chancery/internal/refusal"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/csrtest"
 	"chancery/test/kit/expect"
@@ -168,7 +169,7 @@ func TestCompromiseDateIsChecked(t *testing.T) {
 	}, refusal.Invalid)
 
 	cfg := h.Config("parted", h.Now, h.DB.CA())
-	cfg.OlderNodes = func(context.Context) (int, error) { return 1, nil }
+	cfg.Nodes = stub.Nodes(func(context.Context) (int, error) { return 1, nil })
 	mixed := must(catest.NewNode(t.Context(), cfg))
 	h.Refuses(t, "a date beside an older node", func() error { return compromise(t, mixed, c, h.ago(time.Hour)) }, refusal.WrongState)
 	expect.Outcome(t, "no date beside an older node", compromise(t, mixed, c, time.Time{}), "")

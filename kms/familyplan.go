@@ -43,11 +43,11 @@ func (ts Tenants) checkNames(ctx context.Context, now, then *Key) error {
 
 // checkNodes refuses what nodes of an earlier version would harm.
 func (ts Tenants) checkNodes(ctx context.Context, harm string) error {
-	if ts.service.cfg.OlderNodes == nil {
+	if ts.service.cfg.Nodes == nil {
 		return nil
 	}
 
-	older, err := ts.service.cfg.OlderNodes(ctx)
+	older, err := ts.service.cfg.Nodes.NodesBefore040(ctx)
 	if err != nil {
 		return err
 	}

@@ -178,7 +178,7 @@ type catalogue struct {
 }
 
 func (s *Service) catalogue(ctx context.Context) (*catalogue, error) {
-	policies, err := s.cfg.Policies(ctx)
+	policies, err := s.cfg.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}

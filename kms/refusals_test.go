@@ -20,6 +20,7 @@ import (
 	"chancery/kms"
 	"chancery/kms/blob"
 	"chancery/kms/tenant"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/kmstest"
 )
@@ -223,7 +224,7 @@ func refusesObjects(t *testing.T, f family) {
 	}
 
 	config := f.Config
-	config.OlderNodes = func(context.Context) (int, error) { return 1, nil }
+	config.Nodes = stub.Nodes(func(context.Context) (int, error) { return 1, nil })
 	expect.Error(t, "an older node", errOf(kms.New(config).Objects.Create(ctx, maker, note)), "earlier version")
 
 	f.SetPolicies(kmstest.Policy("customers", strings.Replace(refusalPolicy, "{", `{"sealers": ["nobody"],`, 1)))

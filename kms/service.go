@@ -44,7 +44,7 @@ type Config struct {
 	Entries  audit.FindStorage
 	Events   tenant.Events // unlike those of Entries, it does not wait its turn among searches
 	Storage  Storage
-	Policies func(context.Context) (*policy.Set, error)
+	Policies policy.Source
 	// Decisions shows whether Entries has withheld a change of a key.
 	Decisions audit.DecisionReader
 	// Recipients lists the backup tokens. A development server without any seals without a backup.
@@ -52,8 +52,7 @@ type Config struct {
 	// Recoveries lists the entries at which the ledger went on from an older database, oldest first.
 	Recoveries func(context.Context) ([]uint64, error)
 	Dev        bool
-	// OlderNodes counts the running nodes of an earlier version; it may be nil.
-	OlderNodes func(context.Context) (int, error)
+	Nodes      admin.Nodes // may be nil
 	Now        func() time.Time
 }
 

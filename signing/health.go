@@ -45,11 +45,11 @@ type health struct {
 	keys    Keys
 	storage Storage
 	blocked BlockedKeys
-	rosters func(context.Context) (admin.History, error)
+	users   admin.RosterSource
 }
 
 func (s *Signer) healthCheck() checkup.Check {
-	h := health{keys: s.cfg.Keys, storage: s.cfg.Storage, blocked: s.cfg.Blocked, rosters: s.cfg.Rosters}
+	h := health{keys: s.cfg.Keys, storage: s.cfg.Storage, blocked: s.cfg.Blocked, users: s.cfg.Users}
 	return checkup.Check{
 		Gather: h.gather,
 		Used:   h.hasSigned,
@@ -126,7 +126,7 @@ func (h health) lacksApprovers(ctx context.Context, panel *quorum.Panel) (bool, 
 	if panel == nil {
 		return false, nil
 	}
-	rosters, err := h.rosters(ctx)
+	rosters, err := h.users.Rosters(ctx)
 	if err != nil {
 		return false, fmt.Errorf("reading the users: %w", err)
 	}

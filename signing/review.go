@@ -136,7 +136,7 @@ func (s *Signer) checkApprovers(ctx context.Context, r *feature.Review) error {
 			continue
 		}
 
-		rosters, err := s.cfg.Rosters(ctx)
+		rosters, err := s.cfg.Users.Rosters(ctx)
 		if err != nil {
 			return err
 		}

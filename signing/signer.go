@@ -87,7 +87,7 @@ type Config struct {
 	Ledger    *audit.Ledger
 	Storage   Storage
 	Policy    func(ctx context.Context, key string) (*Policy, error) // in force; nil: none is
-	Rosters   func(ctx context.Context) (admin.History, error)       // of the people whom a policy may name as approvers
+	Users     admin.RosterSource                                     // whom a policy may name as approvers
 	Blocked   BlockedKeys                                            // nil: no key is
 	Schedules Schedules
 	Stamps    Stamps

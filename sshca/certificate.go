@@ -183,7 +183,7 @@ func (s *Service) page(ctx context.Context, q Query) (list []Certificate, next u
 }
 
 func (s *Service) addStates(ctx context.Context, list []Certificate) error {
-	set, err := s.cfg.Policies(ctx)
+	set, err := s.cfg.Policies.InForce(ctx)
 	if err != nil {
 		return err
 	}

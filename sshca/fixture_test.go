@@ -26,6 +26,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/hsmstore/worker"
 	"chancery/sshca"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/await"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/expect"
@@ -113,11 +114,11 @@ func newFixture(t *testing.T) *fixture {
 	f.policy = policy.Document{Kind: sshca.PolicyKind, Name: "default", JSON: []byte(caPolicy)}
 
 	now := func() time.Time { return f.now }
-	policies := func(context.Context) (*policy.Set, error) { return policy.NewSet(f.policy, f.rotation), nil }
+	policies := stub.Policies(func(context.Context) (*policy.Set, error) { return policy.NewSet(f.policy, f.rotation), nil })
 	invitations := devices.New(devices.Config{
-		Ledger: f.ledger, Storage: f.db.Invitations(), Policies: policies, Now: now, OlderNodes: f.db.OlderNodes,
-		Since:       func(context.Context, string, string) (uint64, error) { return f.policy.Leaf, nil },
-		Creator:     func(context.Context, admin.Creator) (admin.Principal, error) { return registrar, nil },
+		Ledger: f.ledger, Storage: f.db.Invitations(), Now: now, Nodes: stub.Nodes(f.db.OlderNodes),
+		Policies:    stub.Book{Policies: policies, Entry: &f.policy.Leaf},
+		Creators:    stub.Creators(func(context.Context, admin.Creator) (admin.Principal, error) { return registrar, nil }),
 		SSHResource: func(ctx context.Context, name string) rbac.Resource { return f.InvitationResource(ctx, name) },
 	})
 

@@ -118,7 +118,7 @@ func (s *Service) checkNotKeyInUse(ctx context.Context, fingerprint string) erro
 		return nil
 	}
 
-	set, err := s.cfg.Policies(ctx)
+	set, err := s.cfg.Policies.InForce(ctx)
 	if err != nil {
 		return err
 	}

@@ -40,11 +40,10 @@ type Config struct {
 	Storage     Storage
 	Revocations *Revocations
 	Invitations *devices.Service
-	Policies    func(context.Context) (*policy.Set, error)
+	Policies    policy.Source
 	// BlockedKey returns audit.ErrNotFound for a key that the X.509 CAs have not blocked.
 	BlockedKey func(ctx context.Context, spki [32]byte) (*ca.BlockedKey, error)
-	// Record keeps a refusal for administrators.
-	Record func(context.Context, workload.Refusal) (bool, error)
+	Workloads  *workload.Service // keeps refusals for administrators
 	// Generate creates a key of the built-in CA if there is none; nil outside development.
 	Generate func(context.Context, admin.KeyParameters) error
 
@@ -71,7 +70,7 @@ func New(cfg Config) *Service { return &Service{cfg: cfg} }
 
 // CAs lists those in force. Callers do not change them.
 func (s *Service) CAs(ctx context.Context) ([]*CA, error) {
-	set, err := s.cfg.Policies(ctx)
+	set, err := s.cfg.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +156,7 @@ func (s *Signer) CurrentKey(keys versions.Cluster, set *policy.Set, now time.Tim
 
 // Check returns the name of the key with which a signer signs now, or of the one whose state stops it. err is any other obstacle.
 func (s *Service) Check(ctx context.Context, signer *Signer) (key string, err error) {
-	set, err := s.cfg.Policies(ctx)
+	set, err := s.cfg.Policies.InForce(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -195,7 +194,7 @@ func (s *Service) policiesFor(ctx context.Context, signer *Signer) (*policy.Set,
 			return nil, fmt.Errorf("generating key %s: %w", signer.Key, err)
 		}
 	}
-	return s.cfg.Policies(ctx)
+	return s.cfg.Policies.InForce(ctx)
 }
 
 // Current returns the public key with which a signer signs now.
@@ -284,7 +283,7 @@ func (s *Service) Report(ctx context.Context, kept workload.Refusal, err error) 
 	}
 	kept.Told = refused.Detail
 	s.cfg.Ledger.Refused(audit.Refusal{Kind: "ssh:" + string(refused.Code), Detail: refused.Field, Client: kept.Address})
-	if _, failure := s.cfg.Record(ctx, kept); failure != nil {
+	if _, failure := s.cfg.Workloads.Record(ctx, kept); failure != nil {
 		s.cfg.Log.Warn("a refusal was not recorded", "id", kept.ID, "err", failure)
 	}
 	return err

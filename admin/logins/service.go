@@ -19,7 +19,7 @@ import (
 type Service struct {
 	Ledger  admin.EnrolmentLedger
 	Storage Storage
-	Rosters func(ctx context.Context) (admin.History, error)
+	Users   admin.RosterSource
 	// Provider is the OpenID provider, if there is one. Logins that were confirmed under other settings have ended.
 	Provider interface{ Fingerprint() [32]byte } `optional:"true"`
 	Now      func() time.Time
@@ -83,7 +83,7 @@ func (s *Service) Waiting(ctx context.Context, typed string) (Login, error) {
 func (s *Service) Confirm(ctx context.Context, one Login, by sessions.Session) error {
 	one.Person = Person{Kind: by.Kind, Subject: by.Subject, Entry: by.Entry, Roles: by.Roles}
 	if by.Kind == sessions.Officer {
-		history, err := s.Rosters(ctx)
+		history, err := s.Users.Rosters(ctx)
 		if err != nil {
 			return err
 		}
@@ -167,7 +167,7 @@ func (s *Service) principal(ctx context.Context, one Login) (admin.Principal, er
 }
 
 func (s *Service) officer(ctx context.Context, p Person) (admin.Principal, error) {
-	history, err := s.Rosters(ctx)
+	history, err := s.Users.Rosters(ctx)
 	if err != nil {
 		return admin.Principal{}, err
 	}

@@ -102,6 +102,11 @@ type Ledger interface {
 // Check reads a document of a kind and refuses what could not be used; its error is meant for the author.
 type Check func(name string, json []byte) error
 
+// Source returns the policies in force. [Book] implements it.
+type Source interface {
+	InForce(ctx context.Context) (*Set, error)
+}
+
 // Book is where documents are written, put into force and found.
 type Book struct {
 	ledger Ledger

@@ -38,7 +38,7 @@ func (s *Service) creator(ctx context.Context, creator admin.Creator) (admin.Pri
 		return s.holderOfRole(ctx, name)
 	}
 	if token == nil {
-		return s.cfg.LongLivedCreator(ctx, creator)
+		return s.cfg.Machines.Creator(ctx, creator)
 	}
 
 	// These are the checks of a token in use, without its expiry and its own revocation.
@@ -61,7 +61,7 @@ func (s *Service) creator(ctx context.Context, creator admin.Creator) (admin.Pri
 	if c.Kind == admin.ByLogin {
 		return c.programPrincipal()
 	}
-	return s.cfg.LongLivedCreator(ctx, creator)
+	return s.cfg.Machines.Creator(ctx, creator)
 }
 
 // holderOfRole returns a pod or job that is known only by its name, LOGIN/ROLE/SUBJECT, with what that role grants now.

@@ -367,7 +367,7 @@ func LoginsOf(set *policy.Set) (all []*Login) {
 
 // Logins lists the logins in force. Callers do not change them.
 func (s *Service) Logins(ctx context.Context) ([]*Login, error) {
-	set, err := s.cfg.Policies(ctx)
+	set, err := s.cfg.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}

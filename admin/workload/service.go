@@ -44,6 +44,8 @@ type Storage interface {
 type Machines interface {
 	ByToken(ctx context.Context, token string) (admin.Principal, error)
 	ByID(ctx context.Context, id string) (admin.Principal, error)
+	List(ctx context.Context) ([]admin.Machine, error)
+	admin.Creators // of those that did not present a short token
 }
 
 // Config is what a [Service] works with.
@@ -51,15 +53,12 @@ type Config struct {
 	Ledger   Ledger
 	Storage  Storage
 	Machines Machines
-	Accounts func(context.Context) ([]admin.Machine, error) // lists them
 	Lineage  admin.Lineage
-	Policies func(context.Context) (*policy.Set, error)
+	Policies policy.Source
 	Secret   func(context.Context) (Secret, error)
 	// AdminToken compares a token with the admin token; TokenOver reports whether that is refused by now.
 	AdminToken func(token string) bool
 	TokenOver  func(context.Context) (bool, error)
-	// LongLivedCreator finds a creator that did not present a short token; it is [admin.Machines.Creator].
-	LongLivedCreator func(context.Context, admin.Creator) (admin.Principal, error)
 	// Trusted reports whether a certificate of this CA is still good for a login.
 	Trusted func(ctx context.Context, der []byte) (bool, error)
 

@@ -155,7 +155,7 @@ func (s *Service) checkScope(ctx context.Context, scope string) error {
 	namesBuild := kind == "oidc" && rest != ""
 	known := alwaysExists || namesBuild
 	if kind == "machine" {
-		accounts, err := s.cfg.Accounts(ctx)
+		accounts, err := s.cfg.Machines.List(ctx)
 		if err != nil {
 			return err
 		}

@@ -30,18 +30,28 @@ const (
 	findPage        = 4096
 )
 
+// Revoker is a [revocation.Revoker].
+type Revoker interface {
+	Exposed(ctx context.Context, key [32]byte, since time.Time) iter.Seq2[*ca.Certificate, error]
+}
+
+// HSM is the cluster. PurposeOf returns 0 for a key that is not in it.
+type HSM interface {
+	PurposeOf(key [32]byte) audit.Purpose
+	Keys() []hsmstore.KeyInfo
+}
+
+// AuditLog searches as [audit.Find] does.
+type AuditLog interface {
+	Find(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error)
+}
+
 // Service makes previews.
 type Service struct {
-	// Exposed is revocation.Revoker.Exposed.
-	Exposed func(ctx context.Context, key [32]byte, since time.Time) iter.Seq2[*ca.Certificate, error]
-	// PurposeOf returns what a key of the cluster is for, and 0 for a key of somebody else.
-	PurposeOf func(key [32]byte) audit.Purpose
-	// Keys lists the keys of the cluster, in any state.
-	Keys func() []hsmstore.KeyInfo
-	// Policies returns the policies in force, which say what is a version of which key.
-	Policies func(context.Context) (*policy.Set, error)
-	// Find is [audit.Find] on this ledger.
-	Find func(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error)
+	Revoker  Revoker
+	HSM      HSM
+	Policies policy.Source
+	AuditLog AuditLog
 	// FileName finds the name of the file that a done entry signed, or "".
 	FileName func(ctx context.Context, done uint64) (string, error)
 }
@@ -95,7 +105,7 @@ type Signature struct {
 func (s *Service) Preview(ctx context.Context, r Request) (*Preview, error) {
 	out := &Preview{}
 	for _, key := range r.Keys {
-		if s.PurposeOf(key) == 0 {
+		if s.HSM.PurposeOf(key) == 0 {
 			out.KeysElsewhere++
 		}
 	}
@@ -157,7 +167,7 @@ func (s *Service) addSignatures(ctx context.Context, out *Preview, r Request) (e
 }
 
 func (s *Service) addCertificates(ctx context.Context, out *Preview, r Request, key [32]byte) error {
-	for c, err := range s.Exposed(ctx, key, r.Since) {
+	for c, err := range s.Revoker.Exposed(ctx, key, r.Since) {
 		if err != nil {
 			return err
 		}
@@ -187,7 +197,7 @@ func (s *Service) signed(ctx context.Context, r Request, all []Version, within t
 	deadline := time.Now().Add(within)
 
 	for below := uint64(math.MaxUint64); below > 0 && time.Now().Before(deadline); below = out.Unsearched {
-		page, err := s.Find(ctx, below, filter, findPage)
+		page, err := s.AuditLog.Find(ctx, below, filter, findPage)
 		if err != nil {
 			return nil, err
 		}

@@ -14,21 +14,27 @@ import (
 	"chancery/test/kit/expect"
 )
 
+type noKeys struct{ recall.HSM }
+
+func (noKeys) PurposeOf([32]byte) audit.Purpose { return 0 }
+
+// exposedBy lists the same certificates for every key.
+type exposedBy []*ca.Certificate
+
+func (exposed exposedBy) Exposed(context.Context, [32]byte, time.Time) iter.Seq2[*ca.Certificate, error] {
+	return func(yield func(*ca.Certificate, error) bool) {
+		for _, c := range exposed {
+			if !yield(c, nil) {
+				return
+			}
+		}
+	}
+}
+
 // preview lists the certificates of a key that has some exposed ones, for a request that names others.
 func preview(t *testing.T, exposed []*ca.Certificate, named ...*ca.Certificate) *recall.Preview {
 	t.Helper()
-	s := recall.Service{
-		PurposeOf: func([32]byte) audit.Purpose { return 0 },
-		Exposed: func(context.Context, [32]byte, time.Time) iter.Seq2[*ca.Certificate, error] {
-			return func(yield func(*ca.Certificate, error) bool) {
-				for _, c := range exposed {
-					if !yield(c, nil) {
-						return
-					}
-				}
-			}
-		},
-	}
+	s := recall.Service{HSM: noKeys{}, Revoker: exposedBy(exposed)}
 
 	found, err := s.Preview(t.Context(), recall.Request{
 		Keys:   [][32]byte{{1}},

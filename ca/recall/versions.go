@@ -59,14 +59,14 @@ func (s *Service) OtherVersions(ctx context.Context, key [32]byte) ([]Version, e
 
 // versionsOf returns all versions of the keys of a request, oldest first, in any state. Those that it asks for are Covered.
 func (s *Service) versionsOf(ctx context.Context, r Request) ([]Version, error) {
-	set, err := s.Policies(ctx)
+	set, err := s.Policies.InForce(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("reading the versions of the keys: %w", err)
 	}
 
 	var all []Version
 	wanted := map[string]bool{}
-	for _, k := range s.Keys() {
+	for _, k := range s.HSM.Keys() {
 		if !slices.Contains(recallable, k.Purpose) {
 			continue
 		}
@@ -103,7 +103,7 @@ func (s *Service) versionsOf(ctx context.Context, r Request) ([]Version, error) 
 // again. One that was revoked before it belongs to an earlier incident, and the date would make that thief's signatures valid.
 func (s *Service) settle(ctx context.Context, v *Version, r Request) error {
 	compromised := false
-	for c, err := range s.Exposed(ctx, v.Key, r.Since) {
+	for c, err := range s.Revoker.Exposed(ctx, v.Key, r.Since) {
 		if err != nil {
 			return err
 		}

@@ -34,11 +34,11 @@ func (rev *Revoker) mayDate(ctx context.Context, reason ca.Reason, since time.Ti
 	if err := CheckSince(reason, since, rev.cfg.Now()); err != nil {
 		return err
 	}
-	if since.IsZero() || rev.cfg.OlderNodes == nil {
+	if since.IsZero() || rev.cfg.Nodes == nil {
 		return nil
 	}
 
-	older, err := rev.cfg.OlderNodes(ctx)
+	older, err := rev.cfg.Nodes.NodesBefore040(ctx)
 	if err != nil {
 		return fmt.Errorf("looking for nodes of an older version: %w", err)
 	}

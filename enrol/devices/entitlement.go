@@ -51,7 +51,7 @@ func (s *Service) ByAccount(ctx context.Context, p *Provisioner, token string) (
 
 // account returns the holder of an API token, if its role allows it and a part of the provisioner lists it.
 func (s *Service) account(ctx context.Context, p *Provisioner, token, part string, requesters []string) (admin.Principal, error) {
-	who, err := s.cfg.Account(ctx, strings.TrimSpace(token))
+	who, err := s.cfg.Accounts.ByToken(ctx, strings.TrimSpace(token))
 	if errors.Is(err, admin.ErrUnknownMachine) {
 		return who, refusal.New(refusal.Denied, "", "the password is neither that of an invitation nor a valid API token")
 	}

@@ -15,6 +15,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/workload"
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/credential"
@@ -22,6 +23,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/hsmstore/worker"
 	"chancery/test/fake/device"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/expect"
 )
@@ -79,22 +81,29 @@ func newFixture(t *testing.T) *fixture {
 	now := func() time.Time { return f.now }
 	f.config = devices.Config{
 		CA: f.ca.Authority.Authority, Revoker: f.ca.Authority.Revoker, Ledger: f.ca.Ledger, Storage: f.ca.DB.Invitations(),
-		Account: f.account, Now: now, Log: slog.New(slog.DiscardHandler),
+		Accounts: accounts{f: f}, Now: now, Log: slog.New(slog.DiscardHandler),
 		Credentials: &credential.Checker{Inventory: f.ca.Authority.Inventory, Now: now},
-		Policies:    func(context.Context) (*policy.Set, error) { return policy.NewSet(f.policy), nil },
-		Since:       func(context.Context, string, string) (uint64, error) { return f.policy.Leaf, nil },
-		Creator:     func(context.Context, admin.Creator) (admin.Principal, error) { return f.caller, f.callerErr },
-		OlderNodes:  func(context.Context) (int, error) { return f.olderNodes, nil },
+		Policies:    stub.Book{Policies: f.inForce, Entry: &f.policy.Leaf},
+		Creators:    stub.Creators(func(context.Context, admin.Creator) (admin.Principal, error) { return f.caller, f.callerErr }),
+		Nodes:       stub.Nodes(func(context.Context) (int, error) { return f.olderNodes, nil }),
 	}
 	f.Service = devices.New(f.config)
 	return f
 }
 
-func (f *fixture) account(_ context.Context, token string) (admin.Principal, error) {
+func (f *fixture) inForce(context.Context) (*policy.Set, error) { return policy.NewSet(f.policy), nil }
+
+// accounts has one service account, which is the fixture's caller.
+type accounts struct {
+	workload.Machines
+	f *fixture
+}
+
+func (a accounts) ByToken(_ context.Context, token string) (admin.Principal, error) {
 	if token != apiToken {
 		return admin.Principal{}, admin.ErrUnknownMachine
 	}
-	return f.caller, nil
+	return a.f.caller, nil
 }
 
 func (f *fixture) editPolicy(from, to string) {

@@ -118,7 +118,7 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 		s.cfg.Log.Log(r.Context(), answer.For(err).LogLevel(), "a device was not enrolled", "id", f.ID, "err", err)
 	}
 
-	if _, err := s.cfg.Record(r.Context(), kept); err != nil {
+	if _, err := s.cfg.Workloads.Record(r.Context(), kept); err != nil {
 		s.cfg.Log.Warn("a refusal was not recorded", "id", f.ID, "err", err)
 	}
 

@@ -291,7 +291,7 @@ func (s *Service) Create(
 
 // CheckUpgraded refuses while nodes run that would not know a new kind of entry.
 func (s *Service) CheckUpgraded(ctx context.Context) error {
-	older, err := s.cfg.OlderNodes(ctx)
+	older, err := s.cfg.Nodes.NodesBefore040(ctx)
 	if err != nil {
 		return err
 	}
@@ -365,7 +365,7 @@ func (s *Service) Invitations(
 
 // isOrphaned reports whether the creator of an invitation has lost the access with which it was created.
 func (s *Service) isOrphaned(ctx context.Context, i Invitation) (bool, error) {
-	creator, err := s.cfg.Creator(ctx, admin.Creator{Requester: i.Inviter, Origin: i.Origin, At: i.Created})
+	creator, err := s.cfg.Creators.Creator(ctx, admin.Creator{Requester: i.Inviter, Origin: i.Origin, At: i.Created})
 	if errors.Is(err, admin.ErrAccessEnded) {
 		return true, nil
 	}

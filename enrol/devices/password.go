@@ -46,14 +46,14 @@ func (s *Service) Lookup(ctx context.Context, password string) (Invitation, erro
 
 // retiredSince reports whether the policy of a name was retired after an entry, and is in force again.
 func (s *Service) retiredSince(ctx context.Context, entry uint64, kind, name string) (bool, error) {
-	set, err := s.cfg.Policies(ctx)
+	set, err := s.cfg.Policies.InForce(ctx)
 	if err != nil {
 		return false, err
 	}
 	if d, _ := set.Find(kind, name); d.Leaf < entry {
 		return false, nil
 	}
-	since, err := s.cfg.Since(ctx, kind, name)
+	since, err := s.cfg.Policies.Since(ctx, kind, name)
 	return entry < since, err
 }
 

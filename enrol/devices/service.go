@@ -27,6 +27,12 @@ import (
 	"chancery/internal/refusal"
 )
 
+// Policies is the part of [policy.Book] that the service uses.
+type Policies interface {
+	policy.Source
+	Since(ctx context.Context, kind, name string) (uint64, error)
+}
+
 // Config is what a [Service] works with.
 type Config struct {
 	CA          *ca.Authority
@@ -34,19 +40,13 @@ type Config struct {
 	Credentials *credential.Checker
 	Ledger      *audit.Ledger
 	Storage     Storage
-	Policies    func(context.Context) (*policy.Set, error)
-	// Since is [policy.Book.Since].
-	Since func(ctx context.Context, kind, name string) (uint64, error)
+	Policies    Policies
 	// SSHResource returns what a role must cover for the invitations of SSH hosts that have a provisioner.
 	SSHResource func(ctx context.Context, provisioner string) rbac.Resource
-	// Account returns the holder of an API token, or admin.ErrUnknownMachine.
-	Account func(ctx context.Context, token string) (admin.Principal, error)
-	// Creator returns the creator of an invitation with the roles that it has now, or admin.ErrAccessEnded.
-	Creator func(ctx context.Context, c admin.Creator) (admin.Principal, error)
-	// Record keeps a refusal for administrators.
-	Record func(context.Context, workload.Refusal) (bool, error)
-	// OlderNodes counts the running nodes that do not know the entry of an invitation.
-	OlderNodes func(context.Context) (int, error)
+	Accounts    workload.Machines
+	Creators    admin.Creators
+	Workloads   *workload.Service // keeps refusals for administrators
+	Nodes       admin.Nodes
 	// PrepareSCEP creates the key of the built-in provisioner if there is none; nil outside development.
 	PrepareSCEP func(context.Context) error
 	Intune      *intune.Client
@@ -76,7 +76,7 @@ func New(cfg Config) *Service { return &Service{cfg: cfg} }
 
 // Provisioners lists those in force. Callers do not change them.
 func (s *Service) Provisioners(ctx context.Context) ([]*Provisioner, error) {
-	set, err := s.cfg.Policies(ctx)
+	set, err := s.cfg.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"chancery/ca/credential"
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/expect"
 )
 
@@ -30,7 +31,7 @@ func TestServerRefuses(t *testing.T) {
 		policy.Document{Kind: devices.PolicyKind, Name: "phones", JSON: []byte(`{"protocols": ["scep"], "names": ["*"]}`)},
 	)
 	s := &Server{Devices: devices.New(devices.Config{
-		Policies:    func(context.Context) (*policy.Set, error) { return policies, nil },
+		Policies:    stub.Book{Policies: func(context.Context) (*policy.Set, error) { return policies, nil }},
 		Credentials: &credential.Checker{Inventory: emptyInventory{}},
 	})}
 	foreign := &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{}}}

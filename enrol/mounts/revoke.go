@@ -111,7 +111,7 @@ func (s *Service) checkEndsNoOtherAccount(ctx context.Context, c Caller, found *
 		return nil
 	}
 
-	accounts, err := s.cfg.Accounts(ctx, s.cfg.Now())
+	accounts, err := s.cfg.Accounts.LiveMachines(ctx, s.cfg.Now())
 	if err != nil {
 		return fmt.Errorf("listing service accounts: %w", err)
 	}

@@ -25,9 +25,8 @@ type Config struct {
 	CA        *ca.Authority
 	Revoker   *revocation.Revoker
 	Publisher *revocation.Publisher
-	Policies  func(context.Context) (*policy.Set, error)
-	// Accounts lists the service accounts that have access at a time.
-	Accounts func(ctx context.Context, at time.Time) ([]admin.Machine, error)
+	Policies  policy.Source
+	Accounts  admin.LiveMachines
 	// KeyAt returns the name of the key that Vault's API serves at a path, or "".
 	KeyAt func(ctx context.Context, path string) string
 	Dev   bool
@@ -53,7 +52,7 @@ func New(cfg Config) *Service {
 
 // Mounts lists the mounts in force. Callers do not change them.
 func (s *Service) Mounts(ctx context.Context) ([]*Mount, error) {
-	set, err := s.cfg.Policies(ctx)
+	set, err := s.cfg.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}

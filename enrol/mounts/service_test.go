@@ -21,6 +21,7 @@ import (
 	"chancery/enrol/mounts"
 	"chancery/hsmstore/worker"
 	"chancery/test/fake/device"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/expect"
 )
@@ -64,7 +65,7 @@ func newFixture(t *testing.T) *fixture {
 
 	f.Service = mounts.New(mounts.Config{
 		CA: f.ca.Authority.Authority, Revoker: f.ca.Authority.Revoker, Now: f.ca.Now,
-		Accounts: func(context.Context, time.Time) ([]admin.Machine, error) { return f.accounts, nil },
+		Accounts: stub.LiveMachines(func(context.Context, time.Time) ([]admin.Machine, error) { return f.accounts, nil }),
 	})
 	return f
 }

@@ -111,7 +111,7 @@ func (s *Service) Replacement(ctx context.Context) ([]byte, error) {
 	if r.Entry, err = leaf.Encode(); err != nil {
 		return nil, err
 	}
-	if r.Officers, err = s.Rosters.Rosters(ctx); err != nil {
+	if r.Officers, err = s.Users.Rosters(ctx); err != nil {
 		return nil, err
 	}
 

@@ -49,7 +49,7 @@ func asRecords(all []archive.Indexed) (records []Record) {
 
 // Authorities returns the CAs and the users of all time.
 func (s *Service) Authorities(ctx context.Context) (Authorities, error) {
-	rosters, err := s.Rosters.Rosters(ctx)
+	rosters, err := s.Users.Rosters(ctx)
 	if err != nil {
 		return Authorities{}, err
 	}

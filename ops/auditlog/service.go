@@ -18,7 +18,7 @@ type Service struct {
 	Cosigned    witness.Notes
 	Search      audit.FindStorage
 	Inventory   *ca.Inventory
-	Rosters     admin.RosterSource
+	Users       admin.RosterSource
 	Issuers     interface {
 		Issuers(ctx context.Context) ([]ca.IssuerRecord, error)
 	}

@@ -25,8 +25,8 @@ import (
 
 // Access reads who may do what, so that programs go on after a restore.
 type Access struct {
-	Policies func(context.Context) (*policy.Set, error)
-	Machines func(ctx context.Context, at time.Time) ([]admin.Machine, error)
+	Policies policy.Source
+	Machines admin.LiveMachines
 	Pepper   Pepper
 }
 
@@ -70,7 +70,7 @@ type manifestMachine struct {
 }
 
 func (a Access) write(ctx context.Context, into *Document) error {
-	set, err := a.Policies(ctx)
+	set, err := a.Policies.InForce(ctx)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (a Access) write(ctx context.Context, into *Document) error {
 }
 
 func (a Access) machines(ctx context.Context, at time.Time) (out []manifestMachine, err error) {
-	live, err := a.Machines(ctx, at)
+	live, err := a.Machines.LiveMachines(ctx, at)
 	if err != nil {
 		return nil, err
 	}

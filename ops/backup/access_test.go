@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/expect"
 )
 
@@ -28,7 +29,7 @@ func TestHashOfTokenIsNeverReadable(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			live := func(context.Context, time.Time) ([]admin.Machine, error) { return []admin.Machine{app}, nil }
-			written, err := Access{Machines: live, Pepper: c.then}.machines(t.Context(), time.Now())
+			written, err := Access{Machines: stub.LiveMachines(live), Pepper: c.then}.machines(t.Context(), time.Now())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -43,8 +43,8 @@ type Service struct {
 // Rows reads the part of a manifest that needs no HSM.
 type Rows struct {
 	Storage Storage
-	Leaves  func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
-	Rosters func(context.Context) (admin.History, error)
+	Entries audit.Reader
+	Users   admin.RosterSource
 	Access  Access
 }
 
@@ -169,7 +169,7 @@ func (s *Service) Manifest(ctx context.Context, name string) (out hsmapi.BackupM
 	}
 
 	if at := s.Ledger.Replaced(); at > 0 {
-		err := s.Rows.Leaves(ctx, at, at+1, func(_ uint64, b []byte) error { m.Replacement = bytes.Clone(b); return nil })
+		err := s.Rows.Entries.Leaves(ctx, at, at+1, func(_ uint64, b []byte) error { m.Replacement = bytes.Clone(b); return nil })
 		if err != nil {
 			return out, err
 		}
@@ -239,10 +239,10 @@ func (m *Document) addKey(k hsmstore.BackupKey) {
 }
 
 func (s Rows) write(ctx context.Context, m *Document) (err error) {
-	if err := s.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error { m.Genesis = bytes.Clone(b); return nil }); err != nil {
+	if err := s.Entries.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error { m.Genesis = bytes.Clone(b); return nil }); err != nil {
 		return err
 	}
-	if m.Rosters, err = s.Rosters(ctx); err != nil {
+	if m.Rosters, err = s.Users.Rosters(ctx); err != nil {
 		return err
 	}
 	if m.Issuers, err = s.manifestIssuers(ctx); err != nil {

@@ -42,11 +42,13 @@ type drillState struct {
 
 // Records is where a drill reads what has happened so far.
 type Records struct {
-	Head   func() audit.Head
-	Search audit.FindStorage
-	Leaves func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
-	// Window returns the period in which clients were told to renew, or audit.ErrNotFound.
-	Window func(ctx context.Context, serial, issuer string, since time.Time) (renewal.Window, error)
+	Ledger  *audit.Ledger
+	Search  audit.FindStorage
+	Entries audit.Reader
+	Windows interface {
+		// ACMEWindow returns the period in which clients were told to renew, or audit.ErrNotFound.
+		ACMEWindow(ctx context.Context, serial, issuer string, since time.Time) (renewal.Window, error)
+	}
 }
 
 // NewDrills returns the drills of one node. Background drills start once Run is called.
@@ -156,7 +158,7 @@ func (d *Drills) plan(ctx context.Context, issuer string) (*Snapshot, *Rotation,
 		if err != nil {
 			return nil, nil, nil, err
 		}
-		w, err := d.records.Window(ctx, "", issuer, cert.NotBefore)
+		w, err := d.records.Windows.ACMEWindow(ctx, "", issuer, cert.NotBefore)
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
 			return nil, nil, nil, err
 		}
@@ -298,8 +300,9 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 	}
 
 	f := audit.Filter{Events: true, Since: cert.NotBefore.Add(-time.Hour)}
-	for below, end := d.records.Head().Size, time.Now().Add(entriesTime); below > 0 && len(out) < maxEntries && time.Now().Before(end); {
-		page, err := audit.Find(ctx, d.records.Search, d.records.Head().Size, below, f, 200, time.Second)
+	for below, end := d.records.Ledger.Head().Size, time.Now().Add(entriesTime); below > 0 && len(out) < maxEntries &&
+		time.Now().Before(end); {
+		page, err := audit.Find(ctx, d.records.Search, d.records.Ledger.Head().Size, below, f, 200, time.Second)
 		if err != nil {
 			return nil, fmt.Errorf("reading the audit log: %w", err)
 		}
@@ -314,7 +317,7 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 	}
 
 	if next.Entry > 0 {
-		err = d.records.Leaves(ctx, next.Entry, next.Entry+1, func(index uint64, raw []byte) error {
+		err = d.records.Entries.Leaves(ctx, next.Entry, next.Entry+1, func(index uint64, raw []byte) error {
 			leaf, err := audit.DecodeLeaf(raw)
 			if err == nil {
 				add(audit.Found{Index: index, Leaf: leaf})

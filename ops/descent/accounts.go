@@ -2,6 +2,7 @@ package descent
 
 import (
 	"context"
+	"math"
 	"slices"
 
 	"chancery/admin"
@@ -12,7 +13,7 @@ import (
 // findServiceAccounts adds those of a person, and notes the keys that may have leaked. Accounts that have ended are followed too, as
 // their certificates have not.
 func (f *search) findServiceAccounts(ctx context.Context) error {
-	all, err := f.Accounts(ctx)
+	all, err := f.Accounts.Machines(ctx, math.MaxInt32)
 	if err != nil {
 		return err
 	}

@@ -91,7 +91,19 @@ func (r *records) Certificates(_ context.Context, q ca.Query) (page ca.Page, err
 	return page, nil
 }
 
-func (r *records) origin(_ context.Context, renewal *ca.Certificate) (credential.Origin, error) {
+func (r *records) Machines(context.Context, int) ([]admin.Machine, error) { return r.accounts, nil }
+
+func (r *records) Rosters(context.Context) (admin.History, error) { return r.history, nil }
+
+func (r *records) List(context.Context, admin.State) ([]*admin.Approval, error) {
+	return r.requests, nil
+}
+
+func (r *records) Leaf(_ context.Context, n uint64) (audit.Leaf, error) {
+	return audit.Leaf{Time: hour(int(n))}, nil
+}
+
+func (r *records) OriginOf(_ context.Context, renewal *ca.Certificate) (credential.Origin, error) {
 	serial := strings.TrimPrefix(renewal.Requester, credential.RenewalPrefix)
 	first := r.certificates[slices.IndexFunc(r.certificates, func(c *ca.Certificate) bool { return c.Serial == serial })]
 	return credential.Origin{Requester: first.Requester, Serial: first.Serial, Entry: first.Done}, nil
@@ -100,15 +112,7 @@ func (r *records) origin(_ context.Context, renewal *ca.Certificate) (credential
 // finds checks the accounts, requests and certificates that are listed for revocation, and apart. Both are sorted IDs.
 func (r *records) finds(requester string, since time.Time, wantRevoked, wantApart string) {
 	r.t.Helper()
-	s := &Service{
-		Accounts:     func(context.Context) ([]admin.Machine, error) { return r.accounts, nil },
-		Rosters:      func(context.Context) (admin.History, error) { return r.history, nil },
-		Requests:     func(context.Context, admin.State) ([]*admin.Approval, error) { return r.requests, nil },
-		Certificates: r,
-		Origin:       r.origin,
-		Entry:        func(_ context.Context, n uint64) (audit.Leaf, error) { return audit.Leaf{Time: hour(int(n))}, nil },
-		Now:          func() time.Time { return hour(100) },
-	}
+	s := &Service{Accounts: r, Board: r, Certificates: r, Credentials: r, Ledger: r, Now: func() time.Time { return hour(100) }}
 	f := s.newSearch(tracing.Start{Requester: requester}, since)
 	r.check(f.findServiceAccounts(r.t.Context()))
 	r.check(f.findRequests(r.t.Context()))

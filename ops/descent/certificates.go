@@ -185,7 +185,7 @@ func (f *search) accountOf(c *ca.Certificate) string {
 func (f *search) originOf(ctx context.Context, c *ca.Certificate) (credential.Origin, error) {
 	isIndirect := func(pattern string) bool { return strings.HasPrefix(c.Requester, strings.TrimSuffix(pattern, "*")) }
 	if slices.ContainsFunc(f.indirect, isIndirect) {
-		return f.Origin(ctx, c)
+		return f.Credentials.OriginOf(ctx, c)
 	}
 	return credential.Origin{Requester: c.Requester, Serial: c.Serial, Entry: c.Done}, nil
 }
@@ -244,7 +244,7 @@ func (f *search) timeOf(ctx context.Context, entry uint64) (time.Time, error) {
 	if entry == 0 {
 		return time.Time{}, nil
 	}
-	leaf, err := f.Entry(ctx, entry)
+	leaf, err := f.Ledger.Leaf(ctx, entry)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("reading the time of entry %d: %w", entry, err)
 	}

@@ -2,6 +2,7 @@ package descent
 
 import (
 	"context"
+	"math"
 	"slices"
 	"strings"
 
@@ -89,7 +90,7 @@ func (s *Service) read(ctx context.Context, text string) (tracing.Start, error) 
 // checkLoginExists refuses the name of a login or role that is not in force. It is for a search that has found nothing, since one that was
 // removed can still have descendants.
 func (s *Service) checkLoginExists(ctx context.Context, name string) error {
-	all, err := s.Logins(ctx)
+	all, err := s.Workloads.Logins(ctx)
 	if err != nil {
 		return err
 	}
@@ -106,12 +107,12 @@ func (s *Service) checkLoginExists(ctx context.Context, name string) error {
 }
 
 func (s *Service) hasAccount(ctx context.Context, requester string) (bool, error) {
-	all, err := s.Accounts(ctx)
+	all, err := s.Accounts.Machines(ctx, math.MaxInt32)
 	return slices.ContainsFunc(all, func(m admin.Machine) bool { return covers(requester, m.Requester()) }), err
 }
 
 func (s *Service) hasPerson(ctx context.Context, name string) (bool, error) {
-	history, err := s.Rosters(ctx)
+	history, err := s.Board.Rosters(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -133,7 +134,7 @@ func (s *Service) lineOf(ctx context.Context, serial string) (from tracing.Start
 		return from, false, err
 	}
 
-	origin, err := s.Origin(ctx, c)
+	origin, err := s.Credentials.OriginOf(ctx, c)
 	if err != nil {
 		return from, false, err
 	}

@@ -29,15 +29,31 @@ type Inventory interface {
 	Certificates(ctx context.Context, q ca.Query) (ca.Page, error)
 }
 
+// The parts of other services that a search uses.
+type (
+	Accounts interface {
+		Machines(ctx context.Context, limit int) ([]admin.Machine, error)
+	}
+	Board interface {
+		admin.RosterSource
+		List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
+	}
+	Credentials interface {
+		OriginOf(ctx context.Context, c *ca.Certificate) (credential.Origin, error)
+	}
+	Ledger interface {
+		Leaf(ctx context.Context, index uint64) (audit.Leaf, error)
+	}
+)
+
 // Service has what a search reads.
 type Service struct {
-	Accounts     func(context.Context) ([]admin.Machine, error) // all that ever existed
-	Logins       func(context.Context) ([]*workload.Login, error)
-	Rosters      func(context.Context) (admin.History, error)
-	Requests     func(context.Context, admin.State) ([]*admin.Approval, error)
+	Accounts     Accounts
+	Workloads    *workload.Service
+	Board        Board
 	Certificates Inventory
-	Origin       func(context.Context, *ca.Certificate) (credential.Origin, error)
-	Entry        func(ctx context.Context, index uint64) (audit.Leaf, error)
+	Credentials  Credentials
+	Ledger       Ledger
 	Now          func() time.Time
 	Features     []feature.Running // all, since what one has issued works while it is off
 }
@@ -168,7 +184,7 @@ func (f *search) descends(requester string) bool {
 // findRequests adds those that wait for the officers, who cannot know that a thief made them. A request does not record which
 // credential of an account made it, so those of a replacement are among them.
 func (f *search) findRequests(ctx context.Context) error {
-	pending, err := f.Requests(ctx, admin.Pending)
+	pending, err := f.Board.List(ctx, admin.Pending)
 	if err != nil {
 		return err
 	}

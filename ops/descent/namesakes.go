@@ -42,7 +42,7 @@ func (f *search) noteNamesakes(ctx context.Context, all []admin.Machine) error {
 
 	givenAgain := f.accountCreatedAgain(all)
 	if person, isPerson := strings.CutPrefix(f.Requester, quorum.OfficerRequester("")); isPerson {
-		history, err := f.Rosters(ctx)
+		history, err := f.Board.Rosters(ctx)
 		if err != nil {
 			return err
 		}

@@ -110,7 +110,7 @@ func (k Key) Hashes() (out [][32]byte) {
 type Service struct {
 	Purposes feature.Purposes
 	Keys     func() []hsmstore.KeyInfo
-	Policies func(context.Context) (*policy.Set, error)
+	Policies policy.Source
 	// Standings are those of the versions of encryption keys, by their names in the cluster.
 	Standings func(context.Context) (map[string]feature.Standing, error)
 	Activity  Activity
@@ -147,7 +147,7 @@ func errNoKey(name string) error {
 }
 
 func (s Service) describe(ctx context.Context, wanted func(Key) bool) ([]Key, error) {
-	set, err := s.Policies(ctx)
+	set, err := s.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -135,7 +135,7 @@ func (a Rotations) ready(ctx context.Context, effort admin.Effort, p RotationPar
 // checkCurrent refuses a rotation that was planned for another state. It carries whole policies, and would undo what officers
 // have decided since.
 func (a Rotations) checkCurrent(ctx context.Context, p RotationParameters) error {
-	if p.Exists != a.Policies.HasIssuer(p.Successor) {
+	if p.Exists != a.Policies.CA.Registry.HasIssuer(p.Successor) {
 		return fmt.Errorf("the issuers have changed since the rotation was planned; ask again: chancery ca rotate %s", p.Name)
 	}
 

@@ -40,7 +40,7 @@ func (a Keys) mayCreate(ctx context.Context, key string, spec hsmstore.KeySpec) 
 		return err
 	}
 
-	inForce, err := a.Life.Policies(ctx)
+	inForce, err := a.Life.Policies.InForce(ctx)
 	if err != nil {
 		return err
 	}

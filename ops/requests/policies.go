@@ -22,25 +22,20 @@ import (
 //
 // Two requests for the same policy can both run if they are approved at the same moment on two nodes. The later one wins.
 type Policies struct {
-	Book  *policy.Book
-	Kinds feature.PolicyKinds
+	Book   *policy.Book
+	CA     *ca.Authority
+	HSM    *hsmstore.Store
+	Ledger *audit.Ledger
+	Kinds  feature.PolicyKinds
 
 	Features []feature.Running // also those that are off
 	On       feature.Set
 	Withheld map[string]error // see [feature.List.WithheldProfiles]
 
-	// These are for the limits of names, and for the witnesses of keys. HasCeilings may be nil, which stands for false.
-	HasCeilings func(ctx context.Context) bool
-	OwnNames    []san.Name    // of the server's HTTPS certificate
-	Witnesses   []*cosign.Key // in the settings
+	// These are for the limits of names, and for the witnesses of keys.
+	OwnNames  []san.Name    // of the server's HTTPS certificate
+	Witnesses []*cosign.Key // in the settings
 
-	HasIssuer func(name string) bool
-	Route     ca.RouteFinder
-	Try       func(ctx context.Context, p *certprofile.Profile) error // see [ca.Authority.TryProfile]
-	Keys      func() []hsmstore.KeyInfo
-	Write     func(ctx context.Context, rows ...audit.Projection) error
-	// Certificates is [ca.Inventory.Certificates].
-	Certificates func(ctx context.Context, q ca.Query) (ca.Page, error)
 	// WithTerms is [admin.Board.WithTerms].
 	WithTerms func(ctx context.Context, action string, parameters []byte) ([]byte, error)
 	// Requests lists the newest requests in a state.
@@ -83,8 +78,8 @@ func (a Policies) review(ctx context.Context, changes []policy.Change) (*feature
 	}
 
 	r := feature.NewReview(now, changes...)
-	r.Route = a.Route
-	r.Certificates = a.Certificates
+	r.Route = a.CA.Registry.Route
+	r.Certificates = a.CA.Inventory.Certificates
 	r.Key = a.KeyNamed
 	r.Withheld = a.Withheld
 	r.On = a.On
@@ -93,7 +88,7 @@ func (a Policies) review(ctx context.Context, changes []policy.Change) (*feature
 
 // KeyNamed finds a key whose ceremony was finished.
 func (a Policies) KeyNamed(name string) (key hsmstore.KeyInfo, exists bool) {
-	all := a.Keys()
+	all := a.HSM.Keys()
 	at := slices.IndexFunc(all, func(k hsmstore.KeyInfo) bool { return k.Name == name && k.State != hsmstore.KeyUnproved })
 	if at < 0 {
 		return key, false

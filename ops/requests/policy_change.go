@@ -111,7 +111,7 @@ func (d *Describer) RefusedSigners(ctx context.Context, reader admin.Principal, 
 		return nil, nil
 	}
 
-	inForce, err := d.Keys.Policies(ctx)
+	inForce, err := d.Keys.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -191,5 +191,5 @@ func (a Policies) activated(ctx context.Context, before *policy.Set) error {
 	if rows == nil {
 		return nil
 	}
-	return a.Write(ctx, rows...)
+	return a.Ledger.Write(ctx, rows...)
 }

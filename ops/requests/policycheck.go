@@ -63,7 +63,7 @@ func (a Policies) checkNameLimits(ctx context.Context, r *feature.Review) error 
 		return nil
 	}
 
-	if a.HasCeilings == nil || !a.HasCeilings(ctx) {
+	if a.HSM == nil || !a.HSM.HasCeilings(ctx) {
 		return errors.New("the list needs signing limits, and this CA has none yet; ask for them with chancery hsm ceilings propose")
 	}
 	if own, has := limits.Outside(a.OwnNames); has {
@@ -204,7 +204,7 @@ func (a Policies) checkReferences(r *feature.Review) error {
 
 func (a Policies) checkExist(named feature.References, set *policy.Set) error {
 	for _, name := range named.Issuers {
-		if !a.HasIssuer(name) {
+		if !a.CA.Registry.HasIssuer(name) {
 			return fmt.Errorf("there is no issuer %q; create it first", refusal.Clip(name))
 		}
 	}
@@ -227,5 +227,5 @@ func (a Policies) tryProfile(ctx context.Context, c policy.Change) error {
 	if err != nil {
 		return err
 	}
-	return feature.WithoutCode(a.Try(ctx, profile))
+	return feature.WithoutCode(a.CA.TryProfile(ctx, profile))
 }

@@ -34,7 +34,7 @@ func (a Policies) checkWitnessed(ctx context.Context, r *feature.Review) error {
 			continue
 		}
 
-		if a.HasCeilings == nil || !a.HasCeilings(ctx) {
+		if a.HSM == nil || !a.HSM.HasCeilings(ctx) {
 			return errors.New("witnesses need signing limits, and this CA has none yet; ask for them with chancery hsm ceilings propose")
 		}
 		if err := a.checkWitnessesOf(name, after[name]); err != nil {
@@ -45,7 +45,7 @@ func (a Policies) checkWitnessed(ctx context.Context, r *feature.Review) error {
 }
 
 func (a Policies) checkWitnessesOf(name string, w ceiling.Witnessed) error {
-	keys := slices.DeleteFunc(a.Keys(), func(k hsmstore.KeyInfo) bool {
+	keys := slices.DeleteFunc(a.HSM.Keys(), func(k hsmstore.KeyInfo) bool {
 		owner, _ := versions.Split(k.Name)
 		return owner != name
 	})

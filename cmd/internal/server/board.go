@@ -36,7 +36,7 @@ func (s *servingCA) buildBoard(ctx context.Context) error {
 	cfg.Ended = s.proposalEnded
 	cfg.RequesterWithdrawn = s.machines.RequesterWithdrawn
 	cfg.HoldStoppedNode = s.db.HoldStoppedNode
-	cfg.OlderNodes = s.db.NodesBefore040
+	cfg.Nodes = s.db
 	cfg.CheckOlderNodes = func(ctx context.Context, action string, parameters []byte) error {
 		return requests.CheckOlderNodes(ctx, s.db, action, parameters)
 	}
@@ -56,7 +56,7 @@ func (s *servingCA) buildBoard(ctx context.Context) error {
 	}
 
 	s.enrolments = s.newEnrolments(s.board)
-	s.logins = &logins.Service{Ledger: s.ledger, Storage: s.db.Logins(), Rosters: s.board.Rosters, Now: time.Now}
+	s.logins = &logins.Service{Ledger: s.ledger, Storage: s.db.Logins(), Users: s.board, Now: time.Now}
 	return nil
 }
 
@@ -139,10 +139,8 @@ func (s *servingCA) describer() *requests.Describer {
 func (s *servingCA) policyActs() requests.Policies {
 	return requests.Policies{
 		Book: s.policies, Kinds: policyKinds(), Features: s.allFeatures(), On: s.on, Withheld: features.All().WithheldProfiles(s.on),
-		HasIssuer: s.authority.Registry.HasIssuer, Route: s.authority.Registry.Route, Try: s.authority.TryProfile,
-		Keys: s.hsm.Keys, Write: s.ledger.Write, Requests: s.db.People().Proposals,
-		HasCeilings: s.hsm.HasCeilings, OwnNames: s.ownNames(), Witnesses: s.auditLog.Cosigned.Keys,
-		Certificates: s.authority.Inventory.Certificates,
+		CA: s.authority, HSM: s.hsm, Ledger: s.ledger, Requests: s.db.People().Proposals,
+		OwnNames: s.ownNames(), Witnesses: s.auditLog.Cosigned.Keys,
 		WithTerms: func(ctx context.Context, action string, parameters []byte) ([]byte, error) { // the board is created later
 			return s.board.WithTerms(ctx, action, parameters)
 		},

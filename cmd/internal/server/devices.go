@@ -23,13 +23,12 @@ import (
 
 func (s *servingCA) buildDevices(context.Context) (servedFeature, error) {
 	cfg := devices.Config{
-		Since: s.policies.Since,
 		SSHResource: func(ctx context.Context, provisioner string) rbac.Resource { // hosts join by the same invitations
 			return s.ssh.InvitationResource(ctx, provisioner)
 		},
-		CA: s.authority, Revoker: s.revoker, Ledger: s.ledger, Storage: s.db.Invitations(), Policies: s.policies.InForce,
-		Credentials: s.credentials, Creator: s.workloads.Creator,
-		Account: s.machines.ByToken, Record: s.workloads.Record, OlderNodes: s.db.NodesBefore040, Intune: s.outbound.intune,
+		CA: s.authority, Revoker: s.revoker, Ledger: s.ledger, Storage: s.db.Invitations(), Policies: s.policies,
+		Credentials: s.credentials, Creators: s.workloads,
+		Accounts: s.machines, Workloads: s.workloads, Nodes: s.db, Intune: s.outbound.intune,
 		ESTBase: strings.TrimSuffix(s.estBase(), "/"), SCEPBase: strings.TrimSuffix(s.cfg.PublicHTTPURL, "/"),
 		ESTListener: s.hasESTListener(), Dev: s.dev, Now: time.Now, Log: s.log,
 	}

@@ -2,11 +2,9 @@ package server
 
 import (
 	"context"
-	"math"
 	"net/http"
 	"time"
 
-	"chancery/admin"
 	"chancery/ca/catalog"
 	"chancery/ca/recall"
 	"chancery/cmd/features"
@@ -77,25 +75,13 @@ func (s *servingCA) restAPI() *rest.API {
 
 // recalls returns what shows the reach of a compromise.
 func (s *servingCA) recalls() *recall.Service {
-	return &recall.Service{
-		Exposed: s.revoker.Exposed, PurposeOf: s.hsm.PurposeOf, Keys: s.hsm.Keys, Policies: s.policies.InForce,
-		Find: s.auditLog.Find, FileName: s.uploadName,
-	}
+	return &recall.Service{Revoker: s.revoker, HSM: s.hsm, Policies: s.policies, AuditLog: s.auditLog, FileName: s.uploadName}
 }
 
 // newDescent returns what finds the descendants of a credential.
 func (s *servingCA) newDescent() *descent.Service {
 	return &descent.Service{
-		Accounts: func(ctx context.Context) ([]admin.Machine, error) {
-			return s.db.ServiceAccounts().Machines(ctx, math.MaxInt32)
-		},
-		Logins:       s.workloads.Logins,
-		Requests:     s.board.List,
-		Rosters:      s.board.Rosters,
-		Certificates: s.authority.Inventory,
-		Origin:       s.credentials.OriginOf,
-		Entry:        s.ledger.Leaf,
-		Now:          time.Now,
-		Features:     s.allFeatures(),
+		Accounts: s.db.ServiceAccounts(), Workloads: s.workloads, Board: s.board, Certificates: s.authority.Inventory,
+		Credentials: s.credentials, Ledger: s.ledger, Now: time.Now, Features: s.allFeatures(),
 	}
 }

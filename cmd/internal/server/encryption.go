@@ -22,12 +22,12 @@ func (s *openCA) newSealing() *kms.Service {
 		Events:     s.db.Events,
 		Storage:    s.db.Encryption(),
 		Decisions:  s.db,
-		Policies:   s.policies.InForce,
+		Policies:   s.policies,
 		Recipients: s.hsm.Backups.Recipients,
 		Recoveries: s.db.Recoveries,
 		Dev:        s.dev,
 		Now:        time.Now,
-		OlderNodes: s.db.NodesBefore040,
+		Nodes:      s.db,
 	})
 }
 

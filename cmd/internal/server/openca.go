@@ -118,7 +118,7 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 		Issuer:      config.IssuingName,
 		Predecessor: origin,
 		Keyless:     s.keyless,
-		OlderNodes:  s.db.NodesBefore040,
+		Nodes:       s.db,
 		Log:         s.log,
 		HasAccount: func(ctx context.Context, key crypto.PublicKey) (bool, error) {
 			return acme.HasAccount(ctx, s.db.ACME(), key)

@@ -83,8 +83,7 @@ func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error)
 
 	out, err := workload.New(workload.Config{
 		Ledger: s.ledger, Storage: s.db.Logins(), Machines: s.machines, Lineage: s.authority.Registry,
-		Accounts: s.machines.List, LongLivedCreator: s.machines.Creator,
-		Policies: s.policies.InForce, AdminToken: adminToken, TokenOver: s.adminTokenRefused,
+		Policies: s.policies, AdminToken: adminToken, TokenOver: s.adminTokenRefused,
 		Trusted: s.trusted,
 		Secret:  func(ctx context.Context) (workload.Secret, error) { return s.tokenSecret(ctx, stored) },
 		Builds:  builds, Audiences: append([]string{s.cfg.PublicURL}, s.cfg.EarlierURLs...),

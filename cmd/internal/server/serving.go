@@ -137,7 +137,7 @@ func (s *openCA) newServing(ctx context.Context, l listeners, page landing.Page,
 func (s *servingCA) buildWatchers(ctx context.Context) {
 	s.ocsp = responder.New(responder.Config{CA: s.authority, Keys: s.hsm, Ledger: s.ledger, Storage: s.db.CA(), Log: s.log})
 
-	records := cas.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
+	records := cas.Records{Ledger: s.ledger, Search: s.db.Searched(), Entries: s.db, Windows: s.db.ACME()}
 	s.drills = cas.NewDrills(s.planner, s.drill, records, s.log)
 	s.auditTasks = s.newAuditTasks()
 	s.algorithms = &algorithms.Service{

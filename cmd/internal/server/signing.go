@@ -28,7 +28,7 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 	}
 	s.files = signing.New(signing.Config{
 		Keys: s.hsm, CA: s.authority, Validator: s.crls, Ledger: s.ledger, Storage: s.db.Signing(),
-		Policy: s.signingPolicy, Schedules: s.policies.InForce, Rosters: s.db.People().Rosters, Blocked: s.authority.Inventory.BlockedKey,
+		Policy: s.signingPolicy, Schedules: s.policies.InForce, Users: s.db.People(), Blocked: s.authority.Inventory.BlockedKey,
 		Stamps: stamps, CheckClock: tsa.CheckClock,
 		Spool: signing.NewSpool(s.cfg.Signing.Spool, s.cfg.Signing.MaxFileBytes()), API: s.cfg.PublicURL,
 	})

@@ -16,7 +16,7 @@ import (
 func (s *servingCA) buildSSH(context.Context) (servedFeature, error) {
 	cfg := sshca.Config{
 		Keys: s.hsm, Ledger: s.ledger, Storage: s.db.SSHCertificates(), Revocations: s.otherKinds.revoked, Invitations: s.devices,
-		Policies: s.policies.InForce, BlockedKey: s.db.CA().BlockedKey, Record: s.workloads.Record,
+		Policies: s.policies, BlockedKey: s.db.CA().BlockedKey, Workloads: s.workloads,
 		Dev: s.dev, Now: time.Now, Log: s.log,
 	}
 	if s.shortcuts != nil {

@@ -21,7 +21,7 @@ import (
 func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
 	s.mounts = mounts.New(mounts.Config{
 		CA: s.authority, Revoker: s.revoker, Publisher: s.crls,
-		Policies: s.policies.InForce, Accounts: s.db.ServiceAccounts().LiveMachines, KeyAt: s.keyAt, Dev: s.dev, Now: time.Now,
+		Policies: s.policies, Accounts: s.db.ServiceAccounts(), KeyAt: s.keyAt, Dev: s.dev, Now: time.Now,
 	})
 
 	faces := func(*consoleParts) ([]web.Face, []console.Face) {

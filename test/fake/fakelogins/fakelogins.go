@@ -11,12 +11,13 @@ import (
 	"chancery/admin/logins"
 	"chancery/admin/sessions"
 	"chancery/audit"
+	"chancery/test/fake/stub"
 )
 
 // New returns the real service on an empty store.
 func New(rosters func(context.Context) (admin.History, error), now func() time.Time) *logins.Service {
 	s := &store{}
-	return &logins.Service{Ledger: s, Storage: s, Rosters: rosters, Now: now}
+	return &logins.Service{Ledger: s, Storage: s, Users: stub.Rosters(rosters), Now: now}
 }
 
 // Fill adds a login that waits with the code BCDF-GHJK, and one with the given ID that a user of single sign-on confirmed.

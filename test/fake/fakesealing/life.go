@@ -12,6 +12,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/kms"
 	"chancery/ops/keys"
+	"chancery/test/fake/stub"
 )
 
 // Life describes some keys, none of which has a schedule. The same two programs use them all.
@@ -24,7 +25,7 @@ func Life(list func() []hsmstore.KeyInfo) keys.Service {
 	return keys.Service{
 		Keys: list, Standings: standings, Activity: Service{}, Now: func() time.Time { return when },
 		Purposes:   keys.Purposes(features.All()),
-		Policies:   func(context.Context) (*policy.Set, error) { return policy.NewSet(), nil },
+		Policies:   stub.Policies(func(context.Context) (*policy.Set, error) { return policy.NewSet(), nil }),
 		IfDisabled: func(context.Context, string) []string { return nil },
 	}
 }

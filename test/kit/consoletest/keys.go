@@ -11,7 +11,7 @@ import (
 
 func (f *Fixture) keyLife() keys.Service {
 	life := fakesealing.Life(f.Cluster.Keys)
-	life.Policies = f.Policies.InForce
+	life.Policies = f.Policies
 	life.Now = f.Clock
 	life.IfDisabled = func(ctx context.Context, key string) []string { return fakeHealth{f}.Report(ctx).StopsWith(key) }
 	return life

@@ -26,6 +26,7 @@ import (
 	"chancery/enrol/mounts"
 	"chancery/hsmstore"
 	"chancery/signing"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/await"
 	"chancery/web/bodies"
 	"chancery/web/compat/gateway"
@@ -57,7 +58,7 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 
 	g.SetPolicies(policies...)
 	tokens, err := workload.New(workload.Config{
-		Ledger: g.ledger, Storage: g.db.Logins(), Machines: machines{}, Policies: g.inForce, Now: time.Now,
+		Ledger: g.ledger, Storage: g.db.Logins(), Machines: machines{}, Policies: stub.Policies(g.inForce), Now: time.Now,
 		Secret:     func(context.Context) (workload.Secret, error) { return workload.Secret{Key: make([]byte, 32)}, nil },
 		AdminToken: func(string) bool { return false },
 	})
@@ -66,7 +67,7 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 	g.Backend = &gateway.Backend{
 		Tokens:  tokens,
 		Bodies:  bodies.New(bodies.DefaultLimits(1 << 30)),
-		Mounts:  mounts.New(mounts.Config{Policies: g.inForce}),
+		Mounts:  mounts.New(mounts.Config{Policies: stub.Policies(g.inForce)}),
 		Sealing: g.Service,
 		Signer: signing.New(signing.Config{
 			Keys: g.HSM, Ledger: g.ledger, Storage: g.db.Signing(), Policy: g.signingPolicy, Schedules: g.inForce,
@@ -90,7 +91,7 @@ func (g *Gateway) signingPolicy(context.Context, string) (*signing.Policy, error
 
 const secret = "secret"
 
-type machines struct{}
+type machines struct{ workload.Machines }
 
 func (machines) ByToken(_ context.Context, name string) (admin.Principal, error) {
 	p := admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: []rbac.Assignment{{Role: rbac.Sealer}}}

@@ -19,6 +19,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
 	"chancery/kms"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/await"
 	"chancery/test/kit/tier"
 )
@@ -102,7 +103,7 @@ func New(t testing.TB, keys ...hsmstore.KeySpec) *Fixture {
 		Cluster: f.HSM, Ledger: f.ledger, Entries: f.db.Searched(), Storage: f.db.Encryption(), Recoveries: f.db.Recoveries,
 		Events:    f.db.Events,
 		Decisions: f.db,
-		Policies:  f.inForce,
+		Policies:  stub.Policies(f.inForce),
 		Now:       func() time.Time { return cmp.Or(f.Frozen, time.Now().Add(f.Ahead)) },
 	}
 	f.Service = kms.New(f.Config)

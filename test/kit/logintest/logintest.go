@@ -3,6 +3,7 @@ package logintest
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/dbstore/tables"
+	"chancery/test/fake/stub"
 )
 
 // Audience is that of logins which name none.
@@ -48,6 +50,14 @@ func (a Accounts) ByID(ctx context.Context, id string) (admin.Principal, error) 
 	return a.ByToken(ctx, id)
 }
 
+// List is not supported.
+func (Accounts) List(context.Context) ([]admin.Machine, error) { return nil, errors.ErrUnsupported }
+
+// Creator is not supported.
+func (Accounts) Creator(context.Context, admin.Creator) (admin.Principal, error) {
+	return admin.Principal{}, errors.ErrUnsupported
+}
+
 func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
@@ -76,7 +86,7 @@ func New(t testing.TB, builds ...workload.Build) *Fixture {
 	start := time.Now()
 	f.Config = workload.Config{
 		Ledger: ledger, Storage: db.Logins(), Machines: f.Accounts, Builds: builds, Audiences: []string{Audience},
-		Policies: func(context.Context) (*policy.Set, error) { return f.policies, nil },
+		Policies: stub.Policies(func(context.Context) (*policy.Set, error) { return f.policies, nil }),
 		Secret:   func(context.Context) (workload.Secret, error) { return f.Secret, nil },
 		Now:      func() time.Time { return start.Add(f.Ahead) },
 		Loopback: true, AdminToken: func(string) bool { return false },

@@ -7,6 +7,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/enrol/mounts"
 	"chancery/sshca"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/kmstest"
 )
 
@@ -18,7 +19,7 @@ func inForce(documents ...policy.Document) func(context.Context) (*policy.Set, e
 }
 
 func (c *client) setSSHCAs(documents ...policy.Document) {
-	c.Backend.SSH = sshca.New(sshca.Config{Policies: inForce(documents...)})
+	c.Backend.SSH = sshca.New(sshca.Config{Policies: stub.Policies(inForce(documents...))})
 }
 
 var sshCA = policy.Document{Kind: sshca.PolicyKind, Name: "default", JSON: []byte(`{
@@ -58,7 +59,7 @@ func TestEncryptionKeysAndMountsKeepThePathOfAnSSHSigner(t *testing.T) {
 	c.read("sys/mounts/ssh/tune").Has(200, "options.version", "2")
 
 	mount := policy.Document{Kind: mounts.PolicyKind, Name: "ssh", JSON: []byte(`{"type": "transit"}`)}
-	c.Backend.Mounts = mounts.New(mounts.Config{Policies: inForce(mount)})
+	c.Backend.Mounts = mounts.New(mounts.Config{Policies: stub.Policies(inForce(mount))})
 	c.read("sys/mounts").Has(200, "data.ssh/.type", "transit")
 	c.send("PUT", "ssh/encrypt/ssh", `{"plaintext": "aGk="}`).Is(200, ciphertext)
 }

@@ -48,7 +48,7 @@ type rules struct {
 }
 
 func (pg *Pages) rulesOf(ctx context.Context, k keys.Key) (r rules, err error) {
-	set, err := pg.Life.Policies(ctx)
+	set, err := pg.Life.Policies.InForce(ctx)
 	if err != nil {
 		return r, err
 	}
@@ -175,7 +175,7 @@ func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Princ
 
 	logins := v.MayOn(rbac.ReadPolicies, rbac.Resource{})
 	if logins && v.Site.Features.Has(feature.Logins) {
-		set, err := pg.Life.Policies(ctx)
+		set, err := pg.Life.Policies.InForce(ctx)
 		if err != nil {
 			return nil, false, err
 		}

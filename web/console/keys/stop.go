@@ -244,7 +244,7 @@ func (pg *Pages) askToStop(act keys.Stop) kit.Handler {
 }
 
 func (pg *Pages) draftRetirement(w http.ResponseWriter, r *kit.Request, k keys.Key, version keys.Version) error {
-	set, err := pg.Life.Policies(r.Context())
+	set, err := pg.Life.Policies.InForce(r.Context())
 	if err != nil {
 		return err
 	}

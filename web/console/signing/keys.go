@@ -41,7 +41,7 @@ func (pg *Pages) signingKeyRows(ctx context.Context, v *kit.View) (out []signing
 		return nil, err
 	}
 
-	set, err := pg.Life.Policies(ctx)
+	set, err := pg.Life.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,47 @@
+// Package stub turns functions into the small interfaces that the services share.
+package stub
+
+import (
+	"context"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+)
+
+// Policies implements [policy.Source].
+type Policies func(ctx context.Context) (*policy.Set, error)
+
+func (f Policies) InForce(ctx context.Context) (*policy.Set, error) { return f(ctx) }
+
+// Rosters implements [admin.RosterSource].
+type Rosters func(ctx context.Context) (admin.History, error)
+
+func (f Rosters) Rosters(ctx context.Context) (admin.History, error) { return f(ctx) }
+
+// Nodes implements [admin.Nodes].
+type Nodes func(ctx context.Context) (int, error)
+
+func (f Nodes) NodesBefore040(ctx context.Context) (int, error) { return f(ctx) }
+
+// Creators implements [admin.Creators].
+type Creators func(ctx context.Context, c admin.Creator) (admin.Principal, error)
+
+func (f Creators) Creator(ctx context.Context, c admin.Creator) (admin.Principal, error) {
+	return f(ctx, c)
+}
+
+// LiveMachines implements [admin.LiveMachines].
+type LiveMachines func(ctx context.Context, at time.Time) ([]admin.Machine, error)
+
+func (f LiveMachines) LiveMachines(ctx context.Context, at time.Time) ([]admin.Machine, error) {
+	return f(ctx, at)
+}
+
+// Book is Policies for a service that also asks since which entry a policy is in force.
+type Book struct {
+	Policies
+	Entry *uint64 // of every policy
+}
+
+func (b Book) Since(context.Context, string, string) (uint64, error) { return *b.Entry, nil }
