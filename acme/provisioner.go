@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"sync"
 
 	"chancery/acme/validation"
+	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/internal/jsondoc"
 )
@@ -140,4 +142,35 @@ func (ds *directories) provisioner(ctx context.Context, name string) (*Provision
 	p := *set
 	p.Profile = ds.cfg.Profile
 	return &p, nil
+}
+
+// ProvisionersIn returns a function that finds the provisioner that officers have put into force under a name, or nil. Each
+// version is parsed once.
+func ProvisionersIn(policies policy.Source) func(context.Context, string) (*Provisioner, error) {
+	type parsed struct {
+		in *policy.Set
+		*Provisioner
+	}
+	var known sync.Map // parsed, by name
+	return func(ctx context.Context, name string) (*Provisioner, error) {
+		set, err := policies.InForce(ctx)
+		if err != nil {
+			return nil, err
+		}
+
+		d, ok := set.Find(PolicyKind, name)
+		if !ok {
+			return nil, nil
+		}
+		if p, ok := known.Load(name); ok && p.(parsed).in == set {
+			return p.(parsed).Provisioner, nil
+		}
+
+		p, err := ReadProvisioner(d.Name, d.JSON)
+		if err == nil {
+			known.Store(d.Name, parsed{set, p})
+		}
+
+		return p, err
+	}
 }

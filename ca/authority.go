@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/ca/keyless"
 	"chancery/hsmstore"
@@ -30,10 +31,10 @@ type Config struct {
 	Keys     Keys
 	Ledger   *audit.Ledger
 	Storage  Storage
-	URL      string   // base of the plain-HTTP URLs in certificates (AIA, CDP), e.g. http://ca.example:8080
-	API      string   // base of the HTTPS URLs in receipts
-	Issuer   string   // name of the issuer for requests that name none
-	Policies Policies // if nil, only the built-in profiles apply
+	URL      string        // base of the plain-HTTP URLs in certificates (AIA, CDP), e.g. http://ca.example:8080
+	API      string        // base of the HTTPS URLs in receipts
+	Issuer   string        // name of the issuer for requests that name none
+	Policies policy.Source // if nil, only the built-in profiles apply
 	Log      *slog.Logger
 	Now      func() time.Time // time.Now if nil
 

@@ -24,11 +24,6 @@ const (
 	ServerPolicy  = "server"  // the [ServerSettings] under the name "server", and the documents [NamesDocument] and [WitnessedDocument]
 )
 
-// Policies are what officers have put into force; *policy.Book is one.
-type Policies interface {
-	InForce(ctx context.Context) (*policy.Set, error)
-}
-
 // ServerSettings are the settings of the whole CA.
 type ServerSettings struct {
 	// Issuer is the default CA, which signs requests that name no issuer.

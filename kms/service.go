@@ -98,3 +98,12 @@ func Refuse(code refusal.Code, format string, args ...any) error {
 
 // ErrDryRun ends a dry run that found nothing wrong.
 var ErrDryRun = Refuse(refusal.DryRun, "the request is allowed, but it was a dry run")
+
+// KeyAt returns the name of the encryption key that a path of Vault's API leads to, or "".
+func (s *Service) KeyAt(ctx context.Context, path string) string {
+	key, _ := s.Inventory().Key(ctx, path)
+	if key == nil {
+		return ""
+	}
+	return key.Name
+}

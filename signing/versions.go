@@ -137,3 +137,16 @@ func (s *Signer) requested(ctx context.Context, p *plan) (*ca.Certificate, error
 
 	return nil, audit.ErrNotFound
 }
+
+// Policy returns the signing policy that officers have put into force for a key, or nil.
+func (read Schedules) Policy(ctx context.Context, key string) (*Policy, error) {
+	set, err := read.inForce(ctx)
+	if err != nil {
+		return nil, err
+	}
+	d, ok := set.Find(PolicyKind, key)
+	if !ok {
+		return nil, nil
+	}
+	return ReadPolicy(d.JSON)
+}

@@ -38,12 +38,6 @@ type Machines interface {
 	ByCertificate(ctx context.Context, issuer, spki [32]byte) (admin.Principal, error)
 }
 
-// Board is where officers decide. Access to a route decides nothing: only their signatures count.
-type Board interface {
-	// Rosters returns all rosters up to the one in force.
-	Rosters(ctx context.Context) (admin.History, error)
-}
-
 // Credentials decides whether a certificate still proves anything; *credential.Checker is one.
 type Credentials interface {
 	// Check refuses with a *credential.Denial.

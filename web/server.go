@@ -28,7 +28,7 @@ type Config struct {
 	Registry    Registry
 	Lineage     admin.Lineage // nil: no issuer has a successor
 	Credentials Credentials
-	Board       Board
+	Board       admin.RosterSource // access to a route decides nothing: only the officers' signatures count
 	Machines    Machines
 	Workloads   Workloads
 	Logins      Logins

@@ -323,3 +323,12 @@ func (c *Checker) CountRenewal(proof *Proof) (undo func(), err error) {
 	}
 	return undo, nil
 }
+
+// MayLogIn reports whether the certificate with which a program has logged in would still let it in.
+func (c *Checker) MayLogIn(ctx context.Context, der []byte) (bool, error) {
+	_, err := c.Check(ctx, LogIn, der)
+	if _, denied := errors.AsType[*Denial](err); denied {
+		return false, nil
+	}
+	return err == nil, err
+}

@@ -300,8 +300,8 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 	}
 
 	f := audit.Filter{Events: true, Since: cert.NotBefore.Add(-time.Hour)}
-	for below, end := d.records.Ledger.Head().Size, time.Now().Add(entriesTime); below > 0 && len(out) < maxEntries &&
-		time.Now().Before(end); {
+	deadline := time.Now().Add(entriesTime)
+	for below := d.records.Ledger.Head().Size; below > 0 && len(out) < maxEntries && time.Now().Before(deadline); {
 		page, err := audit.Find(ctx, d.records.Search, d.records.Ledger.Head().Size, below, f, 200, time.Second)
 		if err != nil {
 			return nil, fmt.Errorf("reading the audit log: %w", err)

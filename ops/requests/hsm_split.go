@@ -31,7 +31,7 @@ func describeSplit(p admin.SplitParameters) request.Description {
 }
 
 func (a Members) checkSplit(ctx context.Context, p admin.SplitParameters) error {
-	rosters, err := a.Rosters(ctx)
+	rosters, err := a.Users.Rosters(ctx)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 type Members struct {
 	HSM      *hsmstore.Store
 	Tokens   MemberTokens
-	Rosters  func(context.Context) (admin.History, error)
+	Users    admin.RosterSource
 	DeviceSO func(member string) bool // whether the vendor's quorum takes the place of its SO PIN
 	Log      *slog.Logger
 }

@@ -17,3 +17,10 @@ func TestReleasedRefusalsOfKeyChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestAKeyIsCheckedBeforeTheBodyIsRead(t *testing.T) {
+	f := NewFixture(t)
+	for _, action := range []string{"disable", "enable", "describe", "certificate-request"} {
+		WantProblem(t, f.Do(Call{Method: "POST", Path: "/api/v1/keys/missing/" + action, Body: "{"}), 404, "not-found")
+	}
+}

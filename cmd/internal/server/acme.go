@@ -3,11 +3,9 @@ package server
 import (
 	"context"
 	"errors"
-	"sync"
 
 	"chancery/acme"
 	"chancery/acme/validation"
-	"chancery/admin/policy"
 	"chancery/cmd/internal/config"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -68,7 +66,7 @@ func (s *servingCA) newACME(ctx context.Context) (*acme.Server, error) {
 		CheckKey:    s.credentials.CheckKey,
 		Creators:    s.workloads,
 		Log:         s.log,
-		Provisioner: s.provisioners(),
+		Provisioner: acme.ProvisionersIn(s.policies),
 		Names:       s.acmeNames(),
 		Validation: validation.Config{
 			HTTPPort:            uint16(v.HTTPPort),
@@ -105,35 +103,4 @@ func (s *storage) nonceKey(ctx context.Context) ([]byte, error) {
 	}
 
 	return s.setting(ctx, "nonce-key", func() ([]byte, error) { return random(32), nil })
-}
-
-// provisioners returns a function that finds the provisioner that officers have put into force under a name, or nil. Each
-// version is parsed once.
-func (s *openCA) provisioners() func(context.Context, string) (*acme.Provisioner, error) {
-	type parsed struct {
-		in *policy.Set
-		*acme.Provisioner
-	}
-	var known sync.Map // parsed, by name
-	return func(ctx context.Context, name string) (*acme.Provisioner, error) {
-		set, err := s.policies.InForce(ctx)
-		if err != nil {
-			return nil, err
-		}
-
-		d, ok := set.Find(acme.PolicyKind, name)
-		if !ok {
-			return nil, nil
-		}
-		if p, ok := known.Load(name); ok && p.(parsed).in == set {
-			return p.(parsed).Provisioner, nil
-		}
-
-		p, err := acme.ReadProvisioner(d.Name, d.JSON)
-		if err == nil {
-			known.Store(d.Name, parsed{set, p})
-		}
-
-		return p, err
-	}
 }

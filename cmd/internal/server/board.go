@@ -94,7 +94,7 @@ func (s *servingCA) actions() map[string]admin.Action {
 	}
 	s.connections = s.newConnections(keys)
 
-	members := requests.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.People().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log}
+	members := requests.Members{HSM: s.hsm, Tokens: s.tokens(), Users: s.db.People(), DeviceSO: s.cfg.DeviceSO, Log: s.log}
 	central := requests.Services{
 		Features:     features.All(),
 		Accounts:     s.machines,

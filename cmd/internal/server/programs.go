@@ -84,7 +84,7 @@ func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error)
 	out, err := workload.New(workload.Config{
 		Ledger: s.ledger, Storage: s.db.Logins(), Machines: s.machines, Lineage: s.authority.Registry,
 		Policies: s.policies, AdminToken: adminToken, TokenOver: s.adminTokenRefused,
-		Trusted: s.trusted,
+		Trusted: s.credentials.MayLogIn,
 		Secret:  func(ctx context.Context) (workload.Secret, error) { return s.tokenSecret(ctx, stored) },
 		Builds:  builds, Audiences: append([]string{s.cfg.PublicURL}, s.cfg.EarlierURLs...),
 		Client:   s.outbound.issuerClient,
@@ -110,15 +110,6 @@ func (s *openCA) tokenSecret(ctx context.Context, stored []byte) (workload.Secre
 	h := hmac.New(sha256.New, stored)
 	h.Write(pepper)
 	return workload.Secret{Key: h.Sum(nil)}, nil
-}
-
-// trusted reports whether the certificate with which a program has logged in would still let it in.
-func (s *openCA) trusted(ctx context.Context, der []byte) (bool, error) {
-	_, err := s.credentials.Check(ctx, credential.LogIn, der)
-	if _, denied := errors.AsType[*credential.Denial](err); denied {
-		return false, nil
-	}
-	return err == nil, err
 }
 
 // checkAccountKey implements [admin.Machines.CheckKey].

@@ -2,10 +2,8 @@ package server
 
 import (
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"math/big"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -26,9 +24,10 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 	if err != nil {
 		return servedFeature{}, err
 	}
+	schedules := signing.Schedules(s.policies.InForce)
 	s.files = signing.New(signing.Config{
 		Keys: s.hsm, CA: s.authority, Validator: s.crls, Ledger: s.ledger, Storage: s.db.Signing(),
-		Policy: s.signingPolicy, Schedules: s.policies.InForce, Users: s.db.People(), Blocked: s.authority.Inventory.BlockedKey,
+		Policy: schedules.Policy, Schedules: schedules, Users: s.db.People(), Blocked: s.authority.Inventory.BlockedKey,
 		Stamps: stamps, CheckClock: tsa.CheckClock,
 		Spool: signing.NewSpool(s.cfg.Signing.Spool, s.cfg.Signing.MaxFileBytes()), API: s.cfg.PublicURL,
 	})
@@ -41,7 +40,8 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 			},
 			&signingrest.Verification{Spool: s.files, Examiner: s.examiner()},
 			&signingrest.Timestamps{
-				TSA: tsa, Earlier: earlierStampPolicies(s.cfg.Signing.TSAPolicy, s.ledger.ID()), TSARate: s.cfg.Signing.StampsPerSecond(),
+				TSA: tsa, Earlier: signing.EarlierTimestampPolicies(s.cfg.Signing.TSAPolicy, s.ledger.ID()),
+				TSARate: s.cfg.Signing.StampsPerSecond(),
 			},
 		}
 
@@ -56,7 +56,7 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 
 // stamping returns the source of time-stamps for signatures, ours or external.
 func (s *openCA) stamping() (*signing.Authority, signing.Stamping, error) {
-	policy, err := s.stampPolicy()
+	policy, err := signing.TimestampPolicy(s.cfg.Signing.TSAPolicy, s.ledger.ID())
 	if err != nil {
 		return nil, signing.Stamping{}, err
 	}
@@ -74,34 +74,6 @@ func (s *openCA) stamping() (*signing.Authority, signing.Stamping, error) {
 	return own, signing.Stamping{Own: own, Client: s.outbound.stamps.Client(20 * time.Second)}, nil
 }
 
-// stampPolicy returns the configured policy, or else the ledger's UUID below the arc that Microsoft keeps for self-made
-// identifiers (learn.microsoft.com, "Obtaining an Object Identifier from Microsoft"). It is cut into small numbers, as
-// readers need not take an arc above 2^28 (RFC 5280 appendix B), and Go's take none above 2^31.
-func (s *openCA) stampPolicy() (x509.OID, error) {
-	if text := s.cfg.Signing.TSAPolicy; text != "" {
-		return x509.ParseOID(text)
-	}
-	arcs, rest := []uint64{1, 2, 840, 113556, 1, 8000, 2554}, uuidOf(s.ledger.ID())
-	for _, octets := range []int{2, 2, 2, 2, 2, 3, 3} {
-		arcs, rest = append(arcs, new(big.Int).SetBytes(rest[:octets]).Uint64()), rest[octets:]
-	}
-	return x509.OIDFromInts(arcs)
-}
-
-// earlierStampPolicies returns the default of release 0.2.0, for clients that ask for it: the UUID below 2.25 (ITU-T X.667 §7).
-func earlierStampPolicies(configured string, ledger [32]byte) []x509.OID {
-	policy, err := x509.ParseOID("2.25." + new(big.Int).SetBytes(uuidOf(ledger)).String())
-	if err != nil || configured != "" {
-		return nil
-	}
-	return []x509.OID{policy}
-}
-
-func uuidOf(id [32]byte) []byte {
-	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80 // version 8, RFC 9562 §5.8
-	return id[:16]
-}
-
 // synchronized asks the kernel whether a time service is synchronizing the clock (adjtimex(2)).
 func synchronized() error {
 	var t unix.Timex
@@ -114,19 +86,6 @@ func synchronized() error {
 		return errors.New("no time service is synchronizing it: see chronyc tracking or timedatectl")
 	}
 	return nil
-}
-
-// signingPolicy returns the one that officers have put into force for a key, or nil.
-func (s *openCA) signingPolicy(ctx context.Context, key string) (*signing.Policy, error) {
-	set, err := s.policies.InForce(ctx)
-	if err != nil {
-		return nil, err
-	}
-	d, ok := set.Find(signing.PolicyKind, key)
-	if !ok {
-		return nil, nil
-	}
-	return signing.ReadPolicy(d.JSON)
 }
 
 func (s *servingCA) examiner() *examine.Examiner {

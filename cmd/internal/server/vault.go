@@ -21,7 +21,7 @@ import (
 func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
 	s.mounts = mounts.New(mounts.Config{
 		CA: s.authority, Revoker: s.revoker, Publisher: s.crls,
-		Policies: s.policies, Accounts: s.db.ServiceAccounts(), KeyAt: s.keyAt, Dev: s.dev, Now: time.Now,
+		Policies: s.policies, Accounts: s.db.ServiceAccounts(), KeyAt: s.sealer.KeyAt, Dev: s.dev, Now: time.Now,
 	})
 
 	faces := func(*consoleParts) ([]web.Face, []console.Face) {
@@ -40,15 +40,6 @@ func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
 		},
 	}
 	return servedFeature{Running: s.mounts.Running(besides), faces: faces}, nil
-}
-
-// keyAt returns the name of the encryption key that a path of Vault's API leads to, or "".
-func (s *openCA) keyAt(ctx context.Context, path string) string {
-	key, _ := s.sealer.Inventory().Key(ctx, path)
-	if key == nil {
-		return ""
-	}
-	return key.Name
 }
 
 // gateway returns what the protocols of other products work with. They are part of the edge, and ask it only when a request comes.

@@ -81,7 +81,6 @@ type (
 		ra.Board
 		signingrest.Board
 		rest.Board
-		web.Board
 	}
 	Machines interface {
 		rest.Machines
