@@ -52,9 +52,9 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte
 	return report, nil
 }
 
-// Adopt takes a key that another program has generated into the cluster. The key stays where it is, on one member, and its SPKI
-// is pinned. Its purpose is bound by the act of the grant, by the ledger entry, and by the worker's own journal. It is usable
-// once it has signed a proof.
+// Adopt takes a key that another program has generated into the cluster. The key stays where it is, on one HSM, and its SPKI is pinned. Its
+// purpose is bound by the act of the grant, by the audit log entry, and by the worker's own journal. It is usable once it has signed a
+// proof.
 //
 // The report is complete even with an error. Errors wrap quorum.ErrNotGranted, audit.ErrExists, ErrNoKey, ErrUnavailable, ErrWeak.
 //
@@ -77,8 +77,8 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 		return report, nil
 	}
 
-	// The act names the public key and the weaknesses that were found just now, so the grant fits only if the key is still
-	// the one that the officers saw.
+	// The act names the public key and the weaknesses that were found just now, so the grant fits only if the key is still the key that the
+	// officers saw.
 	if err := grant.Spend(report.Act); err != nil {
 		return report, fmt.Errorf("key %q: %w", spec.Name, err)
 	}

@@ -14,10 +14,10 @@ import (
 type AdoptReport struct {
 	Member     string               `json:"member"`
 	Object     protocol.TokenObject `json:"object"`
-	Algorithms []string             `json:"algorithms"`      // that the key fits; RSA keys fit two
+	Algorithms []string             `json:"algorithms"`      // the algorithms that the key fits; RSA keys fit two
 	Weak       []string             `json:"weak,omitempty"`  // weaker than our own keys; officers may accept each by name
 	Never      []string             `json:"never,omitempty"` // why the key cannot be adopted at all
-	Act        string               `json:"act,omitempty"`   // that a grant must list for the adoption; with a spec only
+	Act        string               `json:"act,omitempty"`   // the act that a grant must list for the adoption; with a spec only
 }
 
 // Assess fills in the report from the object.
@@ -47,7 +47,7 @@ func (r *AdoptReport) Assess() {
 				continue
 			}
 
-			// Variants that differ only in their hash are not listed; Check accepts them by the name of the common one.
+			// Variants that differ only in their hash are not listed; Check accepts them by the name of the common variant.
 			if a.Matches(pub) && a.Hash == a.Common().Hash {
 				r.Algorithms = append(r.Algorithms, a.Name)
 			}

@@ -16,11 +16,11 @@ type AdoptSpec struct {
 	Purpose     audit.Purpose
 	Algorithm   string   // one of keyalg.Names; for an RSA key it determines the padding
 	Subject     []byte   // issuer keys: the subject Name DER of the CA's certificate
-	Member      string   // the only member that holds the key
+	Member      string   // the only HSM that holds the key
 	CKAID       []byte   // PKCS#11 CKA_ID
 	Label       string   // PKCS#11 CKA_LABEL
 	AcceptWeak  []string // must match Report.Weak exactly
-	Attestation []byte   // the vendor's evidence for the key, as it is, at most 32 KiB; kept in the ledger
+	Attestation []byte   // the vendor's evidence for the key, as it is, at most 32 KiB; kept in the audit log
 	DryRun      bool     // only check
 }
 

@@ -15,7 +15,7 @@ import (
 // ErrNoRecipient means that no backup recipient has that name.
 var ErrNoRecipient = keybackup.ErrNoRecipient
 
-// ErrTokenAway means that a backup token or its PIN is not on this machine.
+// ErrTokenAway means that a backup HSM or its PIN is not on this machine.
 var ErrTokenAway = keybackup.ErrTokenAway
 
 // Backups wraps keys to recipients, which are tokens outside the cluster, and verifies that they can be restored there.
@@ -43,8 +43,8 @@ func Rehearse(ctx context.Context, cfg MemberConfig, rec RecipientRecord, ledger
 	return keybackup.Rehearse(ctx, cfg, rec, ledger, keys)
 }
 
-// backedUp reports whether a key is wrapped to the backup recipients when it is created. That leaves out the keys that belong to
-// this ledger or are confined to named members, and Ed25519 keys, which no module wraps.
+// backedUp reports whether a key is wrapped to the backup recipients when it is created. That leaves out the keys that belong to this audit
+// log or are confined to named HSMs, and Ed25519 keys, which no module wraps.
 func (p KeySpec) backedUp() bool {
 	if isMembersOwn(p.Purpose) || p.Members != nil {
 		return false

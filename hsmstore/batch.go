@@ -25,8 +25,8 @@ const (
 	macPartTime = 16 * time.Millisecond
 )
 
-// notePace records how long one signature takes on a member, as its worker measured it. A time measured in the server would
-// include the wait behind other parts, and so make the parts ever smaller under load.
+// notePace records how long one signature takes on an HSM, as its worker measured it. A time measured in the server would include the wait
+// behind other parts, and so make the parts ever smaller under load.
 func (k *Key) notePace(m *member, pace time.Duration) {
 	// One slow signature can at most halve the size of the parts.
 	if before, ok := k.paces.Load(m); ok {
@@ -35,7 +35,7 @@ func (k *Key) notePace(m *member, pace time.Duration) {
 	k.paces.Store(m, max(pace, time.Microsecond))
 }
 
-// partSize divides n messages evenly into parts that suit the slowest member that may get one.
+// partSize divides n messages evenly into parts that suit the slowest HSM that may get a part.
 func (k *Key) partSize(n int) int {
 	maxSize := n
 	budget := partTime
@@ -67,8 +67,8 @@ const (
 // BeginBatch is Begin for several messages under one intent, which names them by the root of their Merkle tree. req.Message stays
 // empty, and [Operation.SignAll] signs them.
 //
-// The intent does not list the messages. That is allowed for OCSP responses only, because no caller waits for one of these, and
-// each says little.
+// The intent does not list the messages. That is allowed for OCSP responses only, because no caller waits for such a response, and each
+// response says little.
 func (k *Key) BeginBatch(ctx context.Context, req SignRequest, messages [][]byte) (*Operation, error) {
 	sizeAllowed := len(messages) > 0 && len(messages) <= MaxBatch
 	onlyOCSP := req.Op == audit.OpOCSP && req.Message == nil
@@ -114,7 +114,7 @@ func (k *Key) BeginUses(ctx context.Context, req SignRequest, messages [][]byte,
 	return k.Begin(ctx, req)
 }
 
-// messages returns what the intent of a request is for.
+// messages returns the messages that the intent of a request covers.
 func (r SignRequest) messages() [][]byte {
 	if r.batch != nil {
 		return r.batch
@@ -176,7 +176,7 @@ func (op *Operation) SignAll() ([][]byte, error) {
 		}
 		parts = append(parts, part)
 		g.Go(func() error {
-			// Once one part has failed nothing is released, so this one would be wasted.
+			// Once one part has failed nothing is released, so this part would be wasted.
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}

@@ -20,14 +20,14 @@ import (
 	"chancery/internal/refusal"
 )
 
-// ErrRate means that a key has been used as often as its ceiling allows in this hour. No intent was written.
+// ErrRate means that a key has been used as often as its signing limit allows in this hour. No intent was written.
 var ErrRate = errors.New("the key has reached its hourly signing limit")
 
-// ceilings is the server's side of the ceilings. It reads those that the officers have approved, delivers them to the signer, and
-// applies the signer's check before each intent, so that the signer never has to refuse.
+// ceilings is the server's side of the signing limits. It reads the limits that the officers have approved, delivers them to the signer,
+// and applies the signer's check before each intent, so that the signer never has to refuse.
 type ceilings struct {
 	cluster  *cluster
-	atSigner *account.Ceilings // nil in an installation with one user
+	atSigner *account.Ceilings // nil without a separate signer
 
 	inGenesis atomic.Bool // this process has begun or resumed one
 
@@ -35,14 +35,14 @@ type ceilings struct {
 	approved  atomic.Pointer[ceiling.Set]                    // by entry 0 and the granted requests in the database
 
 	// There may be news while these differ.
-	grants atomic.Uint64 // that this node has heard of, and one for all before its start
+	grants atomic.Uint64 // the grants that this node has heard of, plus one for all grants before its start
 	known  atomic.Uint64 // how many of them it has read and delivered
 	// retryAt is when a signature next waits for another attempt to catch up, in Unix nanoseconds.
 	retryAt atomic.Int64
 
 	reading   *semaphore.Weighted // guards the next two; not a mutex, so that waiting ends with the context
 	read      int                 // resolutions that are in approved
-	delivered int                 // of these, those that the signer has
+	delivered int                 // how many of these resolutions the signer has
 
 	mu     sync.Mutex // guards the rest
 	hour   uint64
@@ -58,8 +58,8 @@ func newCeilings(cl *cluster, readFirst func(context.Context) (ceiling.Entries, 
 	return c
 }
 
-// Ceilings returns those that the officers have approved, and those that this node enforces. The two differ while the signer has not
-// been told of a change. Both are empty in an installation without ceilings.
+// Ceilings returns the signing limits that the officers have approved, and the limits that this node enforces. The two differ while the
+// signer has not been told of a change. Both are empty in an installation without limits.
 //
 // A signer keeps what a recovery has lost from the database. That counts as approved, so that the next change has higher versions.
 func (s *Store) Ceilings(ctx context.Context) (approved, enforced ceiling.Entries, err error) {
@@ -84,7 +84,7 @@ func (s *Store) HasCeilings(ctx context.Context) bool {
 	return set != nil || c.approved.Load() != nil
 }
 
-// NoteGrant brings the ceilings of a request that this node has granted into force, before it is carried out.
+// NoteGrant brings the signing limits of a request that this node has granted into force, before it is carried out.
 func (s *Store) NoteGrant(ctx context.Context) {
 	c := s.door.ceilings
 	c.noteGrant()
@@ -96,7 +96,8 @@ func (c *ceilings) noteGrant() {
 	c.retryAt.Store(0)
 }
 
-// onForeignEntry follows the grants of other nodes. A node that signs nothing must tell its signer too, or a lower ceiling would wait.
+// onForeignEntry follows the grants of other nodes. A node that signs nothing must tell its signer too, or a lower signing limit would
+// wait.
 func (c *ceilings) onForeignEntry(_ uint64, leaf audit.Leaf) {
 	if leaf.Op == audit.OpGrant {
 		c.noteGrant()
@@ -107,7 +108,7 @@ func (c *ceilings) onForeignEntry(_ uint64, leaf audit.Leaf) {
 // retryCeilingsAfter keeps a lasting failure from slowing down every signature.
 const retryCeilingsAfter = 10 * time.Second
 
-// catchUpIfBehind only logs a failure: the keys must go on working within the ceilings that are known.
+// catchUpIfBehind only logs a failure: the keys must go on working within the signing limits that are known.
 func (c *ceilings) catchUpIfBehind(ctx context.Context) {
 	if c.grants.Load() == c.known.Load() || time.Now().UnixNano() < c.retryAt.Load() {
 		return
@@ -125,7 +126,7 @@ func (c *ceilings) retryLater(failure string, err error) {
 	c.retryAt.Store(time.Now().Add(retryCeilingsAfter).UnixNano())
 }
 
-// catchUp reads the requests that were granted since the last time, and delivers them. A signer that is away is only logged.
+// catchUp reads the requests that were granted since the last time, and delivers them. A signer that is unavailable is only logged.
 func (c *ceilings) catchUp(ctx context.Context) error {
 	if err := c.reading.Acquire(ctx, 1); err != nil {
 		return fmt.Errorf("waiting for the signing limits: %w", err)
@@ -160,8 +161,8 @@ func (c *ceilings) catchUp(ctx context.Context) error {
 	return nil
 }
 
-// addFirst reads the ceilings that entry 0 names, before those of any resolution. A signer has its own, so their loss must not keep it
-// from hearing of changes.
+// addFirst reads the signing limits that entry 0 names, before the limits of any resolution. A signer has its own copy, so their loss must
+// not keep it from learning of changes.
 func (c *ceilings) addFirst(ctx context.Context) error {
 	if c.readFirst == nil || c.read > 0 || c.approved.Load() != nil {
 		return nil
@@ -204,7 +205,7 @@ func (c *ceilings) add(r quorum.Resolution) error {
 	return nil
 }
 
-// enforced returns the ceilings that a message must fit. Behind a signer these are the signer's own, whatever the database says.
+// enforced returns the signing limits that a message must fit. Behind a signer these are the signer's own, whatever the database says.
 func (c *ceilings) enforced() (*ceiling.Set, error) {
 	if c.atSigner == nil {
 		return c.approved.Load(), nil
@@ -218,12 +219,12 @@ func (c *ceilings) ofOperator() bool {
 	return c.atSigner != nil && !c.cluster.mandates.Signer.IsRemote()
 }
 
-// errOperatorCertifies keeps what an intruder has left in the database from being signed by a worker that is not guarded.
+// errOperatorCertifies keeps data that an intruder has left in the database from being signed by a worker that is not guarded.
 var errOperatorCertifies = fmt.Errorf(
 	"%w: with a separate signer, a command run by root can sign certificates only while it creates the CA", ErrRefused)
 
-// MayCertify reports whether this process can have certificates signed. An operator's command behind a signer can only in a genesis,
-// until that has given the signer its ceilings.
+// MayCertify reports whether this process can have certificates signed. An operator's command behind a signer can do so only in a genesis,
+// until the genesis has given the signer its signing limits.
 func (s *Store) MayCertify() bool { return s.door.ceilings.mayCertify() }
 
 func (c *ceilings) mayCertify() bool {
@@ -235,7 +236,7 @@ func (c *ceilings) mayCertify() bool {
 	return c.inGenesis.Load() && set == ceiling.Nothing
 }
 
-// check refuses a request that is above the key's ceiling. [door.checkWarrants] goes on with the verdict.
+// check refuses a request that is above the key's signing limit. [door.checkWarrants] goes on with the verdict.
 func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (ceiling.Verdict, error) {
 	form := opKinds[req.Op].Form()
 	if form == ceiling.Fixed {
@@ -252,7 +253,7 @@ func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (ceiling.
 		return ceiling.Verdict{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 
-	// A genesis and a restore come before the first ceilings. So does the recovery of a CA that had none, which needs its CRLs.
+	// A genesis and a restore come before the first signing limits. So does the recovery of a CA that had no limits, which needs its CRLs.
 	if set == ceiling.Nothing && c.ofOperator() {
 		return ceiling.Verdict{}, nil
 	}
@@ -265,7 +266,7 @@ func (c *ceilings) check(ctx context.Context, k *Key, req SignRequest) (ceiling.
 	return v, nil
 }
 
-// refusalAbove explains a message that is above its ceiling. The usual cause for a certificate is a template.
+// refusalAbove explains a message that is above its signing limit. The usual cause for a certificate is a template.
 func refusalAbove(form ceiling.Form, err error) error {
 	if form == ceiling.OfCertificate {
 		return refusal.New(refusalCodes[form], "profile",
@@ -294,7 +295,7 @@ var refusalCodes = map[ceiling.Form]refusal.Code{
 	ceiling.OfEncryption:  refusal.Denied,
 }
 
-// take counts n messages, and returns the function that takes them back if no intent comes of them.
+// take counts n messages, and returns the function that undoes the count if no intent is written for them.
 func (c *ceilings) take(v ceiling.Verdict, n int) (giveBack func(), err error) {
 	if v.PerHour == 0 {
 		return func() {}, nil
@@ -361,7 +362,7 @@ func (c *ceilings) countsAtSigner() (all []rates.Snapshot) {
 }
 
 // SpentRates returns, sorted, the counters for which this node would refuse any request with [ErrRate]. A counter has the name of its key.
-// That of an issuer's CRLs says so after the name.
+// The counter of an issuer's CRLs has a suffix after the name.
 func (s *Store) SpentRates() (spent []string) {
 	c := s.door.ceilings
 	set, _ := c.enforced() // the check of a message reports the error
@@ -384,7 +385,7 @@ func (s *Store) SpentRates() (spent []string) {
 	return spent
 }
 
-// contentsToSend returns the contents of a request as its workers get them: only a guarded one has a use for them.
+// contentsToSend returns the contents of a request as its workers get them: only a guarded worker needs them.
 func (c *ceilings) contentsToSend(req SignRequest) [][]byte {
 	if signer := c.cluster.mandates.Signer; signer == nil || !signer.IsRemote() {
 		return nil

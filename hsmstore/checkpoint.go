@@ -13,18 +13,17 @@ import (
 	"chancery/hsmstore/protocol/keyuse"
 )
 
-// CheckpointKeyName returns the name of the checkpoint key of a member.
+// CheckpointKeyName returns the name of the checkpoint key of an HSM.
 func CheckpointKeyName(member string) string { return "checkpoint-" + member }
 
-// staysOnMember reports whether the key is generated non-extractable and stays on the one member of its spec.
+// staysOnMember reports whether the key is generated non-extractable and stays on the one HSM of its spec.
 func (p KeySpec) staysOnMember() bool {
-	// Older ledgers have one checkpoint key without named members, which all members share.
+	// Older audit logs have one checkpoint key without named HSMs, which all HSMs share.
 	ownCheckpointKey := p.Purpose == audit.PurposeCheckpoint && p.Members != nil
 	return p.Purpose == audit.PurposeProbe || ownCheckpointKey
 }
 
-// getsCheckpointKey reports whether a member of a role gets a checkpoint key: if any members have the role checkpoint, only
-// they do.
+// getsCheckpointKey reports whether an HSM of a role gets a checkpoint key: if any HSMs have the role checkpoint, only they do.
 func (cl *cluster) getsCheckpointKey(r Role) bool {
 	if r == RoleAll {
 		return !slices.ContainsFunc(cl.list(), func(m *member) bool { return m.cfg.Role == RoleCheckpoint })
@@ -40,13 +39,13 @@ func (ms *Membership) isTrustRoot(k *Key) bool {
 	return k.creationEntry == 0 || ofReplacement
 }
 
-// othersCanSignCheckpoints reports whether a member other than m can sign a checkpoint at this moment.
+// othersCanSignCheckpoints reports whether an HSM other than m can sign a checkpoint at this moment.
 func (ms *Membership) othersCanSignCheckpoints(m *member) bool {
 	return slices.ContainsFunc(ms.keys.checkpointKeys(), func(k *Key) bool { return ms.cluster.anotherCanSign(k, m) })
 }
 
-// hasSuccessor reports whether a member other than m holds a checkpoint key that can take the place of the one that ends.
-// Only a trust root can take the place of a trust root.
+// hasSuccessor reports whether an HSM other than m holds a checkpoint key that can replace the key that is being retired. Only a trust root
+// can replace a trust root.
 func (ms *Membership) hasSuccessor(ending *Key, m *member) bool {
 	needsTrustRoot := ms.isTrustRoot(ending)
 	return slices.ContainsFunc(ms.keys.checkpointKeys(), func(k *Key) bool {
@@ -63,13 +62,13 @@ type checkpointSigner struct {
 	last *lastCheckpoints
 }
 
-// CheckpointSigner returns what signs the ledger's checkpoints, with every usable checkpoint key. Each member has its own; in
-// older ledgers all members share one, which signs once. A checkpoint needs no intent, and every attempt is counted instead.
+// CheckpointSigner returns the signer of the audit log's checkpoints, with every usable checkpoint key. Each HSM has its own key; in older
+// logs all HSMs share one key, which signs once. A checkpoint needs no intent, and every attempt is counted instead.
 func (s *Store) CheckpointSigner() audit.CheckpointSigner {
 	return checkpointSigner{door: s.door, last: &lastCheckpoints{signed: map[keyOnMember]signedBy{}}}
 }
 
-// SignCheckpoint implements [audit.CheckpointSigner]. A member that is not up is skipped; it waits only if all are down.
+// SignCheckpoint implements [audit.CheckpointSigner]. An HSM that is not up is skipped; it waits only if all are down.
 func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]audit.CheckpointLine, error) {
 	keys := c.door.keys.checkpointKeys()
 	if len(keys) == 0 {
@@ -92,7 +91,7 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 			continue
 		}
 
-		// While another key can sign, the checkpoint does not wait for the restart of a member that dies while signing.
+		// While another key can sign, the checkpoint does not wait for the restart of an HSM that dies while signing.
 		attempts := uint8(defaultAttempts)
 		if len(up) > 1 && len(k.Members()) == 1 {
 			attempts = 1
@@ -102,7 +101,7 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 
 	wg.Wait()
 
-	// One signature is enough. But one worker that has seen a different history fails the checkpoint, whatever the others did.
+	// One signature is enough. But one worker that has seen a different history fails the checkpoint, whatever the other workers did.
 	var errs []error
 	signed := false
 	for _, l := range lines {
@@ -147,8 +146,8 @@ func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempt
 		checkpoints: last,
 	})
 
-	// The form was checked above. So a worker that refuses has signed a tree that this one does not continue: the ledger was
-	// rolled back or forked.
+	// The form was checked above. So a worker that refuses has signed a tree that this tree does not continue: the audit log was rolled
+	// back or forked.
 	if errors.Is(err, ErrRefused) {
 		err = fmt.Errorf("%w: %w", audit.ErrTampered, err)
 	}

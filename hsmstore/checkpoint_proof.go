@@ -17,18 +17,18 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// A worker signs a checkpoint only with a proof that it continues the last one which that key has signed there. The server asks a new
-// worker which one that was, and from then on remembers what it has had signed.
+// A worker signs a checkpoint only with a proof that it continues the last checkpoint that the key has signed there. The server asks a new
+// worker for that checkpoint, and from then on remembers what it has had signed.
 
-// errNoProof means that the server could not make a proof, so that no worker was asked. It says nothing against the HSM or the ledger.
+// errNoProof means that the server could not make a proof, so that no worker was asked. It says nothing against the HSM or the audit log.
 var errNoProof = errors.New("the proof for a checkpoint cannot be made")
 
-// lastCheckpoints remembers what each key has signed last on each member.
+// lastCheckpoints remembers the last checkpoint that each key has signed on each HSM.
 //
-// An HSM that has missed recent checkpoints would sign one for a shortened log, and an HSM with an empty journal signs any first
-// checkpoint. The anchor then shows the rollback. An HSM that has seen the later checkpoints refuses, even after the log has grown
-// again, which stops all signing. Each node has its own journals, so a compromised server can show different logs to the signers of
-// different nodes.
+// An HSM that has missed recent checkpoints would sign a checkpoint for a shortened log, and an HSM with an empty journal signs any first
+// checkpoint. The anchor then shows the rollback. An HSM that has seen the later checkpoints refuses, even after the log has grown again,
+// which stops all signing. Each node has its own journals, so a compromised server can show different logs to the signers of different
+// nodes.
 //
 // An HSM that was not told of a recovery accepts it from the server once, with the officers' signed approval, if its last checkpoint
 // has a size that they gave up. Until the log has outgrown those sizes, an HSM that joined later can be rolled back to that recovery
@@ -49,7 +49,8 @@ type signedBy struct {
 	last   protocol.LastCheckpoint
 }
 
-// take returns what a worker has signed last, and forgets it: after an attempt that fails, nobody knows.
+// take returns the last checkpoint that a worker has signed, and forgets it: after a failed attempt, the worker's last checkpoint is
+// unknown.
 func (c *lastCheckpoints) take(at keyOnMember, worker *process.Link) (last protocol.LastCheckpoint, known bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -107,8 +108,9 @@ func (dr *door) attemptCheckpoint(ctx context.Context, m *member, l *process.Lin
 	return sig, nil
 }
 
-// addProof gives the job its proof from a worker's last checkpoint. If that is not of this ledger, the worker may have missed a
-// recovery, and is told. Otherwise it is asked to sign all the same, so that its refusal raises the alarm at the signer too.
+// addProof gives the job its proof from a worker's last checkpoint. If that checkpoint does not belong to this audit log, the worker may
+// have missed a recovery, and is told. Otherwise the worker is asked to sign anyway, so that its refusal raises the alarm at the signer
+// too.
 func (a checkpointAttempt) addProof(ctx context.Context, last protocol.LastCheckpoint) error {
 	continues, err := a.proveFrom(ctx, last)
 	if err != nil {
@@ -137,7 +139,7 @@ func (a checkpointAttempt) addProof(ctx context.Context, last protocol.LastCheck
 	return err
 }
 
-// proveFrom sets the job's proof, and reports whether the new checkpoint continues the last one.
+// proveFrom sets the job's proof, and reports whether the new checkpoint continues the last checkpoint.
 func (a checkpointAttempt) proveFrom(ctx context.Context, last protocol.LastCheckpoint) (continues bool, err error) {
 	proof := &protocol.Continuation{Size: last.Size}
 	a.job.proof = proof
@@ -153,7 +155,7 @@ func (a checkpointAttempt) proveFrom(ctx context.Context, last protocol.LastChec
 		return false, a.noProof(last, err)
 	}
 
-	// Tiles that a failover has lost, or that somebody has changed, are for the sequencer and the sweeper to name.
+	// Tiles that a failover has lost, or that somebody has changed, are for the sequencer and the sweeper to report.
 	if err := tlog.CheckTree(proof.Proof, int64(a.tree.Size), a.tree.Root, int64(last.Size), proof.Root); err != nil {
 		return false, a.noProof(last, err)
 	}
@@ -161,12 +163,12 @@ func (a checkpointAttempt) proveFrom(ctx context.Context, last protocol.LastChec
 	return last.HasRoot(a.tree.Origin, proof.Root), nil
 }
 
-// noProof only quotes its cause, because damage in the archive must not close the ledger.
+// noProof only quotes its cause, because damage in the archive must not close the audit log.
 func (a checkpointAttempt) noProof(last protocol.LastCheckpoint, cause error) error {
 	return fmt.Errorf("%w: HSM %s last signed a checkpoint of %d entries: %v", errNoProof, a.member.cfg.Name, last.Size, cause)
 }
 
-// askLast asks the worker from which tree to prove. recovery is the act of one that it may have missed, or "".
+// askLast asks the worker from which tree to prove. recovery is the act of a recovery that the worker may have missed, or "".
 func (a checkpointAttempt) askLast(recovery string) (last protocol.LastCheckpoint, err error) {
 	name := a.member.cfg.Name
 	q, err := json.Marshal(protocol.AskCheckpoint{Key: a.job.key.id, Recovery: recovery})

@@ -23,7 +23,7 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// cluster is the list of members. It keeps their workers running and informed about keys and officers.
+// cluster is the list of HSMs. It keeps their workers running and informed about keys and officers.
 type cluster struct {
 	ledger   *audit.Ledger
 	log      *slog.Logger
@@ -43,18 +43,18 @@ type cluster struct {
 	members      atomic.Pointer[[]*member] // replaced as a whole, so signing takes no lock
 	queue        queue.Queue
 	retired      atomic.Bool   // the officers retired this cluster
-	syncRequests chan struct{} // another node may have changed keys or members
+	syncRequests chan struct{} // another node may have changed keys or HSMs
 
-	running context.Context // of all workers; ended by [Store.Close]
+	running context.Context // of all workers; cancelled by [Store.Close]
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
 	upMu sync.RWMutex
-	up   chan struct{} // closed and replaced when a member comes up
+	up   chan struct{} // closed and replaced when an HSM comes up
 }
 
-// enrolledMembers creates the members that the database has enrolled. On an empty database, where records is nil, it creates the
-// configured ones for genesis. Otherwise a member that is only configured waits for [Membership.AddMember].
+// enrolledMembers creates the HSMs that the database has enrolled. On an empty database, where records is nil, it creates the configured
+// HSMs for genesis. Otherwise an HSM that is only configured waits for [Membership.AddMember].
 func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 	var out []*member
 	for _, c := range cl.configured {
@@ -77,7 +77,7 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 		out = append(out, m)
 	}
 
-	// The advice to run hsm add helps only if the server can start, for which it needs an enrolled member that is online.
+	// The advice to run hsm add helps only if the server can start, for which it needs an enrolled HSM that is online.
 	if records != nil && slices.ContainsFunc(out, func(m *member) bool { return m.state != Absent && m.cfg.Role != RoleOffline }) {
 		for _, c := range cl.configured {
 			if findMember(out, c.Name) == nil {
@@ -89,7 +89,7 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 	return out, nil
 }
 
-// memberFromRecord creates a member from its database record and its configured connection.
+// memberFromRecord creates an HSM from its database record and its configured connection.
 func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 	var c MemberConfig
 	i := slices.IndexFunc(cl.configured, func(c MemberConfig) bool { return c.Name == r.Name })
@@ -98,12 +98,12 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 		c = cl.configured[i]
 	}
 
-	// The enrolment decides which token a member is, and below which role it has. The configuration cannot change either.
+	// The enrolment decides which token an HSM is, and below (further below) which role it has. The configuration cannot change either.
 	if c.TokenSerial != "" && c.TokenSerial != r.Serial {
 		return nil, fmt.Errorf("%w: HSM %s: token %s is enrolled, the configuration names %s", ErrToken, r.Name, r.Serial, c.TokenSerial)
 	}
 
-	// The recorded standing decides the first state, so a member that was drained or fenced gets no worker after a restart.
+	// The recorded standing decides the first state, so an HSM that was drained or fenced gets no worker after a restart.
 	state := Starting
 	switch {
 	case r.Standing == StandingRetired:
@@ -150,7 +150,7 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 	return m, nil
 }
 
-// newMember creates a member without a worker, and tells its launcher where to get the PINs that the configuration lacks.
+// newMember creates an HSM without a worker, and tells its launcher where to get the PINs that the configuration lacks.
 func (cl *cluster) newMember(cfg MemberConfig, state State) *member {
 	c := process.Launcher{Member: cfg, Reread: cl.reread}
 	if cl.shares.HasStore() {
@@ -176,7 +176,7 @@ func (cl *cluster) newMember(cfg MemberConfig, state State) *member {
 	return m
 }
 
-// list returns the current members. The slice is copy-on-write, so it can be read without a lock and must not be changed.
+// list returns the current HSMs. The slice is copy-on-write, so it can be read without a lock and must not be changed.
 func (cl *cluster) list() []*member {
 	if l := cl.members.Load(); l != nil {
 		return *l
@@ -184,13 +184,13 @@ func (cl *cluster) list() []*member {
 	return nil
 }
 
-// setList replaces the members.
+// setList replaces the HSMs.
 func (cl *cluster) setList(members []*member) {
 	cl.members.Store(&members)
 	cl.resizeQueue()
 }
 
-// drop takes a member out of the list and stops its worker.
+// drop takes an HSM out of the list and stops its worker.
 func (cl *cluster) drop(m *member) {
 	cl.setList(slices.DeleteFunc(slices.Clone(cl.list()), func(x *member) bool { return x == m }))
 	m.halt()
@@ -214,7 +214,7 @@ func (cl *cluster) names() (out []string) {
 	return out
 }
 
-// memberInState returns a member if it is in one of the states. Errors wrap ErrNoMember or ErrStanding.
+// memberInState returns an HSM if it is in one of the states. Errors wrap ErrNoMember or ErrStanding.
 func (cl *cluster) memberInState(name string, states ...State) (*member, error) {
 	m := cl.member(name)
 	if m == nil {
@@ -226,7 +226,7 @@ func (cl *cluster) memberInState(name string, states ...State) (*member, error) 
 	return m, nil
 }
 
-// otherSerials returns the enrolled serial numbers of all members but one.
+// otherSerials returns the enrolled serial numbers of all HSMs but one.
 func (cl *cluster) otherSerials(but *member) (out []string) {
 	for _, m := range cl.list() {
 		if m != but {
@@ -236,7 +236,7 @@ func (cl *cluster) otherSerials(but *member) (out []string) {
 	return out
 }
 
-// wrappingSource returns a member that is up, holds the key, and can export it wrapped.
+// wrappingSource returns an HSM that is up, holds the key, and can export it wrapped.
 func (cl *cluster) wrappingSource(k *Key) *member {
 	for _, m := range cl.list() {
 		if m.canSign(k) && m.canWrap() {
@@ -246,7 +246,7 @@ func (cl *cluster) wrappingSource(k *Key) *member {
 	return nil
 }
 
-// bringUp launches a member and waits for the outcome of its first start. People have asked for that, so a PIN that was rejected
+// bringUp launches an HSM and waits for the outcome of its first start. An operator has requested the start, so a PIN that was rejected
 // gets another try. A signer grants that only to an operator on its machine.
 func (cl *cluster) bringUp(ctx context.Context, m *member) error {
 	if !m.cfg.Signer.IsRemote() {
@@ -275,8 +275,8 @@ func (cl *cluster) bringUp(ctx context.Context, m *member) error {
 	return nil
 }
 
-// awaitToken waits for members that seem to have a different token, as long as no member is up. A token that is still coming back
-// can look like that, so each gets the time to come up or be fenced.
+// awaitToken waits for HSMs that seem to have a different token, as long as no HSM is up. A token that is still coming back can look like
+// that, so each HSM gets the time to come up or be fenced.
 func (cl *cluster) awaitToken(ctx context.Context) {
 	for {
 		woken := cl.upSignal()
@@ -302,8 +302,8 @@ func (cl *cluster) background(do func(context.Context)) {
 	cl.wg.Go(func() { do(cl.running) })
 }
 
-// resizeQueue fits the number of signatures in progress to what the members can do: twice
-// their sessions, so that the next request is there when one ends.
+// resizeQueue fits the number of signatures in progress to what the HSMs can do: twice their sessions, so that the next request is ready
+// when a signature completes.
 func (cl *cluster) resizeQueue() {
 	var places, least int
 	for _, m := range cl.list() {
@@ -316,8 +316,8 @@ func (cl *cluster) resizeQueue() {
 	cl.queue.Resize(places, least)
 }
 
-// bulkSlots returns how many bulk signatures may be in progress beside more urgent ones. Only slow members count, because they
-// are taken to be remote, where bulk work does not use the server's CPU. The queue always allows one.
+// bulkSlots returns how many bulk signatures may be in progress beside more urgent signatures. Only slow HSMs count, because they are
+// assumed to be remote, where bulk work does not use the server's CPU. The queue always allows one bulk signature.
 func (cl *cluster) bulkSlots() (n int) {
 	for _, m := range cl.list() {
 		if m.live.Load() != nil && time.Duration(m.latency.Load()) >= protocol.SlowSignature {
@@ -327,7 +327,7 @@ func (cl *cluster) bulkSlots() (n int) {
 	return n
 }
 
-// slots returns how many signatures a member can have in progress.
+// slots returns how many signatures an HSM can have in progress.
 func (cl *cluster) slots(m *member) int64 {
 	if cl.concurrency > 0 {
 		return int64(cl.concurrency)
@@ -339,17 +339,17 @@ func (cl *cluster) anyUp() bool {
 	return slices.ContainsFunc(cl.list(), func(m *member) bool { return m.status().State == Up })
 }
 
-// canSign reports whether some member can sign with the key now.
+// canSign reports whether some HSM can sign with the key now.
 func (cl *cluster) canSign(k *Key) bool {
 	return slices.ContainsFunc(cl.list(), func(m *member) bool { return m.canSign(k) })
 }
 
-// anotherCanSign reports whether a member other than except can sign with the key now.
+// anotherCanSign reports whether an HSM other than except can sign with the key now.
 func (cl *cluster) anotherCanSign(k *Key, except *member) bool {
 	return slices.ContainsFunc(cl.list(), func(m *member) bool { return m != except && m.canSign(k) })
 }
 
-// signalUp wakes the callers that are waiting for a member.
+// signalUp wakes the callers that are waiting for an HSM.
 func (cl *cluster) signalUp() {
 	cl.upMu.Lock()
 	defer cl.upMu.Unlock()
@@ -357,14 +357,14 @@ func (cl *cluster) signalUp() {
 	cl.up = make(chan struct{})
 }
 
-// upSignal returns a channel that is closed when the next member comes up.
+// upSignal returns a channel that is closed when the next HSM comes up.
 func (cl *cluster) upSignal() <-chan struct{} {
 	cl.upMu.RLock()
 	defer cl.upMu.RUnlock()
 	return cl.up
 }
 
-// loadRequest builds the message that tells a member's worker which ledger it serves and which keys it holds.
+// loadRequest builds the message that tells an HSM's worker which audit log it serves and which keys it holds.
 func (cl *cluster) loadRequest(member string) protocol.LoadRequest {
 	var req protocol.LoadRequest
 	if id := cl.ledger.ID(); id != (audit.LedgerID{}) {
@@ -391,8 +391,8 @@ func (cl *cluster) loadRequest(member string) protocol.LoadRequest {
 	return req
 }
 
-// reloadKeys makes new keys, and the ledger after its genesis, known to all running workers. A worker that starts later gets
-// them anyway.
+// reloadKeys makes new keys, and the audit log after its genesis, known to all running workers. A worker that starts later gets them
+// anyway.
 func (cl *cluster) reloadKeys(ctx context.Context) error {
 	cl.tellSigner(ctx)
 
@@ -412,7 +412,7 @@ func (cl *cluster) reloadKeys(ctx context.Context) error {
 	return nil
 }
 
-// recordMember records that a member is enrolled, with its role and its first standing.
+// recordMember records that an HSM is enrolled, with its role and its first standing.
 func (cl *cluster) recordMember(ctx context.Context, grant *admin.Grant, st MemberStatus, as Standing) error {
 	var f audit.Fields
 	f.Text(audit.TagMember, st.Name)
@@ -443,7 +443,7 @@ func (cl *cluster) recordMember(ctx context.Context, grant *admin.Grant, st Memb
 	return nil
 }
 
-// recordStanding records what was decided about a member. It completes even if ctx ends, and logs a failure.
+// recordStanding records what was decided about an HSM. It completes even if ctx is done, and logs a failure.
 func (cl *cluster) recordStanding(ctx context.Context, m *member, to Standing, reason string) error {
 	var f audit.Fields
 	f.Text(audit.TagReason, audit.Text(reason, 500))

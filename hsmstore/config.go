@@ -17,20 +17,20 @@ type Config struct {
 	Members []MemberConfig
 	Ledger  *audit.Ledger // required
 	Keys    []KeyRecord   // what the database holds
-	// Enrolled are the members in the database, or nil before genesis. A configured member that is not among them waits to be added.
+	// Enrolled lists the HSMs in the database, or is nil before genesis. A configured HSM that is not among them waits to be added.
 	Enrolled []MemberRecord
 	Shares   ShareStore // nil: no SO PIN is split
 	// Rosters reads the current and past officers. If it is nil they never change, and nobody holds shares.
 	Rosters     func(context.Context) (admin.History, error)
 	Resolutions ResolutionReader // for a signer; nil: there are none
-	// Ceilings reads those that entry 0 names. If it is nil, there are none.
+	// Ceilings reads the signing limits that entry 0 names. If it is nil, there are none.
 	Ceilings func(context.Context) (ceiling.Entries, error)
 
 	Log         *slog.Logger  // nil: slog.Default
-	SignTimeout time.Duration // of one attempt on one member; 0: 5 s
-	// Settle is how long a token that seems to be a different one is rechecked before its member is fenced; 0: 30 s.
+	SignTimeout time.Duration // of one attempt on one HSM; 0: 5 s
+	// Settle is how long a token that seems to be a different token is rechecked before its HSM is fenced; 0: 30 s.
 	Settle      time.Duration
-	Concurrency int // signatures in flight per member; 0: twice its sessions
+	Concurrency int // signatures in flight per HSM; 0: twice its sessions
 	Queue       int // operations begun and not yet signed; 0: 4,096
 	// ExportCAKeys lets the officers export the keys of issuers, OCSP responders and timestamps.
 	ExportCAKeys bool
@@ -39,7 +39,7 @@ type Config struct {
 	Backups      func(key KeyID) []string                // recipients that hold a backup of a key; nil: none
 	Backup       BackupStore                             // nil: there are no backup recipients
 	BackupToken  func(name string) (MemberConfig, error) // where a recipient's token is now; with Backup
-	Reread       func(name string) (MemberConfig, error) // a member as the configuration file has it now; nil: it never changes
+	Reread       func(name string) (MemberConfig, error) // an HSM as the configuration file has it now; nil: it never changes
 	Nodes        *Nodes                                  // nil: no other node uses the database
 	CeremonyOnly func(key string) bool                   // keys that sign in ceremonies only, such as a root's: no regular proof; nil: none
 }

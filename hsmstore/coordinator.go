@@ -13,7 +13,7 @@ import (
 	"chancery/audit"
 )
 
-// coordinator lets one act on keys or members run at a time across all nodes, and applies other nodes' changes between acts.
+// coordinator lets one operation on keys or HSMs run at a time across all nodes, and applies other nodes' changes between operations.
 type coordinator struct {
 	log     *slog.Logger
 	keys    *keyring
@@ -21,17 +21,17 @@ type coordinator struct {
 	door    *door
 
 	nodes *Nodes     // nil: this is the only node
-	actMu sync.Mutex // held during an act and during a sync
+	actMu sync.Mutex // held during an operation and during a sync
 }
 
-// shortLockTimeout is how long an act waits for the ceremony before it.
+// shortLockTimeout is how long an operation waits for the ceremony before it.
 const shortLockTimeout = 10 * time.Second
 
-// approvedLockTimeout is how long an act that officers have approved waits: it must not be lost because the keys are being
-// checked, or another act waits for shares.
+// approvedLockTimeout is how long an operation that officers have approved waits: it must not be lost because the keys are being checked,
+// or another operation waits for shares.
 const approvedLockTimeout = 45 * time.Minute
 
-// lockTimeout returns how long an act under this grant waits for the act before it. The grant may be nil.
+// lockTimeout returns how long an operation under this grant waits for the previous operation. The grant may be nil.
 func lockTimeout(grant *admin.Grant) time.Duration {
 	if _, approved := grant.Warrant(); approved {
 		return approvedLockTimeout
@@ -39,7 +39,7 @@ func lockTimeout(grant *admin.Grant) time.Duration {
 	return shortLockTimeout
 }
 
-// lock takes the lock on acts, so that one act on keys or members runs at a time across all nodes. The act before it may be
+// lock takes the lock on operations, so that one operation on keys or HSMs runs at a time across all nodes. The previous operation may be
 // waiting for officers' shares, so the wait is bounded and ends with ErrBusy.
 func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock func(), err error) {
 	end := time.Now().Add(timeout)
@@ -70,7 +70,7 @@ func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock 
 		}
 	}
 
-	// The previous act may have run on another node, and this one must start from its result.
+	// The previous operation may have run on another node, and this operation must start from its result.
 	if co.nodes != nil {
 		if err := co.syncLocked(ctx); err != nil {
 			co.log.Error("changes to keys and HSMs made by other nodes could not be loaded yet", "err", err)
@@ -80,7 +80,7 @@ func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock 
 	return func() { co.actMu.Unlock(); release() }, nil
 }
 
-// lockPollInterval is how often an act checks whether the one before it has ended.
+// lockPollInterval is how often an operation checks whether the previous operation has finished.
 const lockPollInterval = 20 * time.Millisecond
 
 func sleep(ctx context.Context, d time.Duration) error {
@@ -92,28 +92,28 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Other nodes use the same keys and members through workers of their own. What they decide is recorded in the ledger; this
-// node learns of it before it writes anything after it, so that no intent of its own follows the entry that forbids it.
+// Other nodes use the same keys and HSMs through workers of their own. What they decide is recorded in the audit log; this node learns of
+// it before it writes anything after it, so that no intent of its own follows the entry that forbids it.
 
 // Nodes is what a store needs where other nodes run on the same database.
 type Nodes struct {
-	// Rows reads keys and members again.
+	// Rows reads keys and HSMs again.
 	Rows func(context.Context) ([]KeyRecord, []MemberRecord, error)
 	// Exclusive takes a named lock across all nodes until release is called, waiting as long as ctx allows.
 	Exclusive func(ctx context.Context, work string) (release func(), err error)
 }
 
-// actLockName is the name of the lock on acts among all nodes.
+// actLockName is the name of the lock on operations among all nodes.
 const actLockName = "acts on keys or members"
 
-// keyOps are the operations that change keys, members or the roster.
+// keyOps are the operations that change keys, HSMs or the user list.
 var keyOps = []audit.Op{
 	audit.OpKeyGenerate, audit.OpKeyReplicate, audit.OpKeyDestroy, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpKeyProof, audit.OpKeyState,
 	audit.OpMemberAdd, audit.OpMemberState, audit.OpRoster,
 }
 
-// onForeignEntry is called by the ledger's sequencer for each entry of another node. Anything that forbids an intent takes effect
-// at once, so that the precondition of the next intent sees it. All else is left to a sync.
+// onForeignEntry is called by the audit log's sequencer for each entry of another node. Anything that forbids an intent takes effect at
+// once, so that the precondition of the next intent sees it. All else is left to a sync.
 func (co *coordinator) onForeignEntry(_ uint64, l audit.Leaf) {
 	if l.Kind == audit.KindIntent || !slices.Contains(keyOps, l.Op) {
 		return
@@ -136,7 +136,7 @@ func (co *coordinator) onForeignEntry(_ uint64, l audit.Leaf) {
 	co.cluster.requestSync()
 }
 
-// requestSync schedules a reload of keys and members from the database. It never blocks, and pending requests are merged.
+// requestSync schedules a reload of keys and HSMs from the database. It never blocks, and pending requests are merged.
 func (cl *cluster) requestSync() {
 	select {
 	case cl.syncRequests <- struct{}{}:
@@ -144,8 +144,8 @@ func (cl *cluster) requestSync() {
 	}
 }
 
-// applyForeignState applies a state that another node has recorded, by a compare-and-swap that never overwrites a quarantine. A
-// key that becomes usable is left to the sync, which also reads its members.
+// applyForeignState applies a state that another node has recorded, by a compare-and-swap that never overwrites a quarantine. A key that
+// becomes usable is left to the sync, which also reads its HSMs.
 func (k *Key) applyForeignState(to KeyState) {
 	for to != KeyUsable {
 		if old := k.state.Load(); *old == KeyQuarantined || k.state.CompareAndSwap(old, &to) {
@@ -178,8 +178,8 @@ func (co *coordinator) followNodes(ctx context.Context) {
 	}
 }
 
-// sync reloads keys and members from the database. It waits for an act that is in progress on this node, during which no other
-// node can run one.
+// sync reloads keys and HSMs from the database. It waits for an operation that is in progress on this node, during which no other node can
+// run an operation.
 func (co *coordinator) sync(ctx context.Context) error {
 	for !co.actMu.TryLock() {
 		if err := sleep(ctx, lockPollInterval); err != nil {
@@ -198,7 +198,7 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 		return fmt.Errorf("reading keys and HSMs: %w", err)
 	}
 
-	// As at startup, a key that cannot be loaded does not hold up the other keys and the members.
+	// As at startup, a key that cannot be loaded does not hold up the other keys and the HSMs.
 	for _, r := range keys {
 		if err := co.syncKey(r, was.keys[r.Name]); err != nil {
 			co.log.Error(unloadableKey, "key", r.Name, "err", err)
@@ -279,8 +279,8 @@ func (co *coordinator) syncKey(r KeyRecord, was *KeyState) error {
 	return nil
 }
 
-// syncMember follows a decision about a member that another node has recorded. It acts only if the standing has changed, so an
-// old row does not undo what this node has found out itself, such as that the member must be fenced.
+// syncMember follows a decision about an HSM that another node has recorded. It acts only if the standing has changed, so an old row does
+// not undo what this node has found out itself, such as that the HSM must be fenced.
 func (co *coordinator) syncMember(ctx context.Context, r MemberRecord, decisions uint64) error {
 	m := co.cluster.member(r.Name)
 	if m == nil {
@@ -337,7 +337,7 @@ func (co *coordinator) syncMember(ctx context.Context, r MemberRecord, decisions
 	return nil
 }
 
-// syncNewMember adds a member that has joined on another node.
+// syncNewMember adds an HSM that has joined on another node.
 func (co *coordinator) syncNewMember(r MemberRecord) error {
 	if r.Standing == StandingRemoved {
 		return nil

@@ -12,7 +12,7 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// Custody manages the PINs that officers hold in shares: split SO PINs, and the user PINs that activate offline members.
+// Custody manages the PINs that officers hold in shares: split SO PINs, and the user PINs that activate offline HSMs.
 //
 // The officers' shares of a PIN go only to the node that asked for them.
 //
@@ -26,17 +26,17 @@ type Custody struct {
 	shares      *shares.Collector
 }
 
-// Collecting lists the ceremonies that are waiting for people.
+// Collecting lists the ceremonies that are waiting for officers.
 func (cu *Custody) Collecting() []Collection { return cu.shares.Collecting() }
 
-// GiveShare hands an officer's share, sealed by [ShareSet.OpenFor], to the ceremony that waits for it. A share that does not
-// match its commitment is refused and costs no PIN attempt.
+// GiveShare hands an officer's share, encrypted by [ShareSet.OpenFor], to the ceremony that waits for it. A share that does not match its
+// commitment is refused and costs no PIN attempt.
 func (cu *Custody) GiveShare(ctx context.Context, id, officer, set string, box []byte) error {
 	return cu.shares.Give(ctx, id, officer, set, box)
 }
 
-// SplitSOPIN changes the SO PIN of a member to one that M of the officers hold in shares. It needs the current PIN, or the
-// current shares. The act is quorum.RotateSOPINAct.
+// SplitSOPIN changes the SO PIN of an HSM to one that M of the officers hold in shares. It needs the current PIN, or the current shares.
+// The act is quorum.RotateSOPINAct.
 func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name string, threshold int) error {
 	unlock, err := cu.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
@@ -60,7 +60,7 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 		return fmt.Errorf("HSM %s: %w", name, err)
 	}
 
-	// Nobody has the user PIN of an inactive member, and the SO does not need it.
+	// Nobody has the user PIN of an inactive HSM, and the SO does not need it.
 	cfg := m.cfg
 	if m.errIfInactive() != nil {
 		cfg.WithKeeper = nil
@@ -72,7 +72,7 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 	}
 	defer p.End()
 
-	// The PIN changes, so earlier logins no longer show that the configured one is right.
+	// The PIN changes, so earlier logins no longer show that the configured PIN is right.
 	defer cu.cluster.logins.Forget()
 
 	return cu.shares.RotatePIN(ctx, name, p, PINOfSO, threshold)

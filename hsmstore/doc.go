@@ -1,7 +1,6 @@
-// Package hsmstore is the only way to use the CA's keys. It ensures that every use of a key is first recorded in the
-// ledger (promise P1), that what is signed is what was checked (P2), and that one HSM can fail unnoticed by clients (P6).
-// It runs in the server and imports no PKCS#11 library. The vendors' code runs in child processes, where a crash or a
-// hang costs only that process:
+// Package hsmstore is the only way to use the CA's keys. It ensures that every use of a key is first recorded in the audit log (promise
+// P1), that what is signed is what was checked (P2), and that one HSM can fail unnoticed by clients (P6). It runs in the server and imports
+// no PKCS#11 library. The vendors' code runs in child processes, where a crash or a hang costs only that process:
 //
 //	server ─┬─ socket pair ── worker alpha ── vendor module ── HSM    uses keys, and cannot create or copy any
 //	        ├─ socket pair ── worker beta  ── vendor module ── HSM
@@ -11,12 +10,12 @@
 //
 // # Terms
 //
-// A member is one HSM token of the cluster, and a node is one server. The door is the one code path to a signature, apart from
-// some tests of keys, such as the proof of a backup; door.go lists them. An intent is a write-ahead record in the ledger that
-// says what will be signed. A projection is a change of database rows, which commits with an entry, or without one through
-// audit.Ledger.Write. A proof is a signature of a random challenge by one copy of a key, which shows that the copy works and
-// matches the pinned public key, the one that was recorded when the key was created. A token's account is not a login, and is
-// not on the token: it is the local file JOURNAL.mandates, beside the worker's journal (protocol/account).
+// An HSM of the cluster (a member in Go names) is one PKCS #11 token, and a node is one server. The signing path is the one code path to a
+// signature, apart from some tests of keys, such as the proof of a backup; door.go lists them. An intent is a write-ahead record in the
+// audit log that says what will be signed. A row change (audit.Projection) is a change of database rows, which commits with an entry, or
+// without an entry through audit.Ledger.Write. A proof is a signature of a random challenge by one copy of a key, which shows that the copy
+// works and matches the pinned public key, the key that was recorded when the key was created. The signer's state log for a token is not
+// stored on the token: it is the local file JOURNAL.mandates, beside the worker's journal (protocol/account).
 //
 // # A signature
 //
@@ -24,54 +23,54 @@
 //
 //  1. [Key.Begin] checks the message against the key's purpose, and commits the intent. A crash before that leaves nothing.
 //  2. [Operation.SignMessage] sends the message to a worker, which checks it again, writes it to its own journal and calls
-//     the HSM. If that member fails or is slow, another signs the same bytes under the same intent. The server verifies
+//     the HSM. If that HSM fails or is slow, another HSM signs the same bytes under the same intent. The server verifies
 //     the signature with the pinned key. A crash here leaves an open intent, and perhaps a signature that nobody has seen.
 //  3. [Operation.Commit] closes the intent as done, in one transaction with the caller's rows. Only then may the
 //     signature leave the process, so a later crash loses nothing that a client was told.
 //
-// [Operation.Close] closes an intent that was not committed: as failed if no HSM can have signed, and otherwise as an
-// orphan, whose serial number is revoked. After a crash, [Store.Reconcile] closes the open intents as orphans, except those
-// of a new issuer's own certificate, which [Store.Resume] signs again.
+// [Operation.Close] closes an intent that was not committed: as failed if no HSM can have signed, and otherwise as an orphan, whose serial
+// number is revoked. After a crash, [Store.Reconcile] closes the open intents as orphans, except the intents of a new issuer's own
+// certificate, which [Store.Resume] signs again.
 //
-// One intent can also cover a batch ([Key.BeginBatch], [Key.BeginUses]). Checkpoints of the ledger and probes, the test
-// signatures of a member, have no intent and are counted instead. A hash of the ECDSA nonce of every released signature is kept
-// permanently, and a key that repeats one is quarantined: a broken random source reveals the key, and no PKCS#11 call reports it.
+// One intent can also cover a batch ([Key.BeginBatch], [Key.BeginUses]). Checkpoints of the audit log and probes, the test signatures of an
+// HSM, have no intent and are counted instead. A hash of the ECDSA nonce of every released signature is kept permanently, and a key that
+// repeats a nonce is quarantined: a broken random source reveals the key, and no PKCS#11 call reports it.
 //
 // # A new key
 //
-// The officers' approval arrives as an admin.Grant, which lists acts that can each be spent once. A ceremony process does
-// not take the server's word for it. It gets a mandate with the officers' signatures (the warrant), and checks it against
-// the token's account, which a writer of the database cannot change. One act runs at a time across all nodes.
-// [Lifecycle.GenerateKeys] takes these steps, which have the same numbers in generate.go:
+// The officers' approval arrives as an admin.Grant, which lists acts that can each be spent once. A ceremony process does not take the
+// server's word for it. It gets a protocol.Mandate with the officers' signed approval, and checks it against the token's state log, which a
+// writer of the database cannot change. One operation runs at a time across all nodes. [Lifecycle.GenerateKeys] takes these steps, which
+// have the same numbers in generate.go:
 //
 //  1. It logs in on the backup recipients, checks the request, and spends the act.
-//  2. It generates the key on one member. A crash leaves an object on that token that the database does not know. It signs
+//  2. It generates the key on one HSM. A crash leaves an object on that token that the database does not know. It signs
 //     nothing, and [DriftChecker] reports it. Another attempt generates a second object with the same label, except for an
 //     encryption key (the purposes sealing and decrypt), whose name is then refused.
 //  3. It records the key as unproved. From here on, another attempt continues with the same key.
-//  4. It copies the key, wrapped, to the other members and to the backup recipients, and records each copy.
-//  5. Each member's copy signs a proof through the door. The key becomes usable in the transaction of the last proof.
+//  4. It copies the key, wrapped, to the other HSMs and to the backup recipients, and records each copy.
+//  5. Each HSM's copy signs a proof through the signing path. The key becomes usable in the transaction of the last proof.
 //
 // The server never makes another attempt automatically: the officers must approve a new request.
 //
-// Import, adoption, repair and the joining of a member also end with proofs. [Bootstrap] starts a ledger, with new keys
-// (genesis) or with those of a predecessor's backup (restore).
+// Import, adoption, repair and the joining of an HSM also end with proofs. [Bootstrap] starts an audit log, with new keys (genesis) or with
+// the keys of a predecessor's backup (restore).
 //
-// # Members
+// # HSMs
 //
-// A member has a [State], which is what its worker is doing, and a [Standing], which is what people or wrong signatures
-// decided. The standing is in the ledger and survives restarts. A worker that fails or hangs is killed and started again,
-// and gets no requests until it has signed a probe. Faults that a retry cannot cure fence the member until an operator admits
-// it: a rejected PIN, another token, a broken random source, or two signatures that do not verify. A rejected PIN at startup
-// stops the server, because restarts would lock the token ([NeedsPerson]).
+// An HSM has a [State], which is what its worker is doing, and a [Standing], which is what operators or wrong signatures decided. The
+// standing is in the audit log and survives restarts. A worker that fails or hangs is killed and started again, and gets no requests until
+// it has signed a probe. Faults that a retry cannot fix fence the HSM until an operator admits it: a rejected PIN, another token, a broken
+// random source, or two signatures that do not verify. A rejected PIN at startup stops the server, because restarts would lock the token
+// ([NeedsPerson]).
 //
-// An offline member has no worker until officers activate it with their shares of its PIN; offline.go explains that.
+// An offline HSM has no worker until officers activate it with their shares of its PIN; offline.go explains that.
 //
 // # Limits
 //
-// The door guards against accidents, and against callers who have too little access. It does not stop an intruder who
-// controls the server's process: that has the user PINs, and a worker checks only the form of what it signs. Such an intruder
-// can also steal the keys of a ceremony while it runs. docs/security/model.md has the whole list.
+// The signing path guards against accidents, and against callers who have too little access. It does not stop an intruder who controls the
+// server's process: that process has the user PINs, and a worker checks only the form of what it signs. Such an intruder can also steal the
+// keys of a ceremony while it runs. docs/security/model.md has the whole list.
 //
 // # Where to read
 //

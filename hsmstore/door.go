@@ -22,18 +22,18 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// door is the one code path to a signature, apart from the tests of keys below. It commits the intent, finds a member that signs,
-// and ensures that every intent is closed by exactly one entry (promise P1: every use of a key is recorded first).
+// door is the one code path to a signature, apart from the tests of keys below. It commits the intent, finds an HSM that signs, and ensures
+// that every intent is closed by exactly one entry (promise P1: every use of a key is recorded first).
 //
-// These tests use a key without the door, and are in no worker's journal. None signs a message that a client chose:
+// These tests use a key without the signing path, and are in no worker's journal. None signs a message that a client chose:
 //
 //   - The proof of a backup is signed in a ceremony process on the recipient. proveBackups, in internal/keybackup/verify.go,
 //     writes and closes its intents itself.
-//   - [Rehearse] makes the same proofs without a ledger, and so without intents.
+//   - [Rehearse] makes the same proofs without an audit log, and so without intents.
 //   - To identify a key, as at an import, a child process has a secret key compute its check value, or a throwaway copy of an
 //     EC key sign a fixed text. That has no intent either.
 //
-// The self-test before a copy, and the diagnosis of a device, also sign without the door, but only with throwaway keys.
+// The self-test before a copy, and the diagnosis of a device, also sign without the signing path, but only with throwaway keys.
 type door struct {
 	ledger  *audit.Ledger
 	log     *slog.Logger
@@ -63,9 +63,9 @@ type SignRequest struct {
 	Op          audit.Op
 	Message     []byte   // the whole message; Begin takes a copy, which alone is signed
 	Issuer      [32]byte // SHA-256 of the issuer's SPKI; zero for an issuer key: its own
-	Serial      []byte   // of the certificate: big-endian, no leading zero; must be the one in Message
+	Serial      []byte   // the certificate's serial number: big-endian, no leading zero; must match Message
 	Shard       uint64   // the CRL shard to which the serial belongs
-	SSHSerial   uint64   // of an SSH certificate; must be the one in Message
+	SSHSerial   uint64   // an SSH certificate's serial number; must match Message
 	Profile     [32]byte
 	Evidence    [32]byte
 	Checked     audit.CheckedBy // of a file, whose hash is the Evidence
@@ -76,9 +76,10 @@ type SignRequest struct {
 	MaxAttempts uint8 // 0: 3
 	Projections []audit.Projection
 	Private     []audit.Private
-	// Contents has the TSTInfo of each message that is a timestamp, so that its time can be checked against the ceiling.
+	// Contents has the TSTInfo of each message that is a timestamp, so that its time can be checked against the signing limit.
 	Contents [][]byte
-	// Warrant is the approval of Message. Under ceilings, the certificate of a CA needs one, and so does all that a policy has approved.
+	// Warrant is the approval of Message. Under signing limits, the certificate of a CA needs an approval, and so does everything that a
+	// policy has approved.
 	Warrant *terms.Warrant
 
 	batch      [][]byte     // set by BeginBatch and BeginUses, in place of Message
@@ -88,13 +89,12 @@ type SignRequest struct {
 
 const defaultAttempts = 3
 
-// Begin checks the request, makes sure that a member can sign, commits the intent
-// with req.Projections in one transaction, and returns the one Operation that may
-// sign req.Message once. The operation must be closed.
+// Begin checks the request, makes sure that an HSM can sign, commits the intent with req.Projections in one transaction, and returns the
+// one Operation that may sign req.Message once. The operation must be closed.
 //
-// Errors before the intent: ErrRefused (key, op and message do not match), a *refusal.Error (it is above the key's ceiling, or lacks
-// its warrant), ErrRate, ErrUnavailable, ErrBusy. An error of the ledger (audit.ErrUnavailable, audit.ErrConflict …) means that no intent
-// can be acted upon.
+// Errors before the intent: ErrRefused (key, op and message do not match), a *refusal.Error (the message is above the key's signing limit,
+// or lacks its signed approval), ErrRate, ErrUnavailable, ErrBusy. An error of the audit log (audit.ErrUnavailable, audit.ErrConflict …)
+// means that no intent can be acted upon.
 func (k *Key) Begin(ctx context.Context, req SignRequest) (*Operation, error) {
 	if st := k.ShownState(); st != KeyUsable {
 		return nil, stateError{k.name, st}
@@ -102,8 +102,8 @@ func (k *Key) Begin(ctx context.Context, req SignRequest) (*Operation, error) {
 	return k.begin(ctx, req, nil)
 }
 
-// begin is Begin without its check that the key is usable. If onlyOn is set, no other member signs. That is for key proofs, which
-// also run on keys that are unproved or disabled.
+// begin is Begin without its check that the key is usable. If onlyOn is set, no other HSM signs. That is for key proofs, which also run on
+// keys that are unproved or disabled.
 func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Operation, error) {
 	dr := k.door
 	stateAtStart := k.State()
@@ -139,8 +139,8 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 		req.Issuer = k.spkiHash
 	}
 
-	// Overload and an outage are refused here, before the intent, so that they leave nothing in the ledger to close.
-	// Less urgent classes get a smaller part of the limit, which keeps room for CRLs and OCSP.
+	// Overload and an outage are refused here, before the intent, so that they leave nothing in the audit log to close. Less urgent classes
+	// get a smaller part of the limit, which reserves capacity for CRLs and OCSP.
 	limit := dr.maxBegun * req.Class.Quarters() / 4
 	if dr.begun.Add(1) > int64(max(1, limit)) {
 		dr.begun.Add(-1)
@@ -190,8 +190,8 @@ func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Oper
 		in.MaxAttempts *= 2
 	}
 
-	// The ledger calls this at commit time, after it has told the store of all earlier entries of other nodes. So no intent can
-	// follow the entry with which another node disabled the key or retired the cluster.
+	// The audit log calls this at commit time, after it has told the store of all earlier entries of other nodes. So no intent can follow
+	// the entry with which another node disabled the key or retired the cluster.
 	in.Precondition = func() error {
 		if dr.cluster.retired.Load() {
 			return protocol.ErrRetired
@@ -244,7 +244,7 @@ func (k *Key) Check(op audit.Op, message []byte) error {
 	return k.countRefusal(op, k.checkRequest(SignRequest{Op: op, Message: message}))
 }
 
-// countRefusal adds a refusal to the ledger's summary of refused requests, and returns err unchanged.
+// countRefusal adds a refusal to the audit log's summary of refused requests, and returns err unchanged.
 func (k *Key) countRefusal(op audit.Op, err error) error {
 	if err != nil {
 		k.door.ledger.Refused(audit.Refusal{Kind: "hsm:door", Detail: fmt.Sprintf("%s with a key for %s", op, k.purpose)})
@@ -299,8 +299,8 @@ func (k *Key) checkMessage(b *keyuse.Binding, req SignRequest, want keyuse.Kind,
 	return nil
 }
 
-// opFitsPurpose separates the operations whose messages have the same form, so that parsing cannot tell them apart: code
-// from documents, and SSH certificates of users from those of hosts.
+// opFitsPurpose separates the operations whose messages have the same form, so that parsing cannot tell them apart: code from documents,
+// and SSH certificates of users from SSH certificates of hosts.
 func opFitsPurpose(op audit.Op, purpose audit.Purpose, kind keyuse.Kind) bool {
 	signsDocument := op == audit.OpCMS || op == audit.OpXML
 	switch {
@@ -314,22 +314,22 @@ func opFitsPurpose(op audit.Op, purpose audit.Purpose, kind keyuse.Kind) bool {
 	return true
 }
 
-// Operation is one use of a key whose intent is in the ledger. It is a crypto.MessageSigner for exactly the message of its
-// request, once. It keeps the context of Begin, because crypto.MessageSigner has none.
+// Operation is one use of a key whose intent is in the audit log. It is a crypto.MessageSigner for exactly the message of its request,
+// once. It keeps the context of Begin, because crypto.MessageSigner has none.
 type Operation struct {
 	ctx    context.Context
 	key    *Key
 	req    SignRequest
 	opened audit.Opened
 
-	witnesses *cosign.Quorum // that must see the intent first; nil: none
+	witnesses *cosign.Quorum // the witnesses that must see the intent first; nil: none
 
 	mu              sync.Mutex
 	job             signJob
 	signed          bool     // a verified signature exists, so Commit is allowed
 	resultHash      [32]byte // the hash of the result, for the done entry
 	used            bool     // signing was tried, and cannot be tried again
-	queued          bool     // it is counted in door.begun
+	queued          bool     // the operation is counted in door.begun
 	closed          bool
 	commitUncertain bool // a Commit failed, and may have been stored all the same
 }
@@ -345,7 +345,7 @@ var (
 // Public returns the pinned public key.
 func (op *Operation) Public() crypto.PublicKey { return op.key.pub }
 
-// Index returns the ledger index of the intent.
+// Index returns the audit log index of the intent.
 func (op *Operation) Index() uint64 { return op.opened.Index }
 
 // Message returns the message of the intent. It must not be changed.
@@ -367,10 +367,9 @@ func (op *Operation) Sign(rand io.Reader, digest []byte, opts crypto.SignerOpts)
 	return op.SignMessage(rand, op.req.Message, opts)
 }
 
-// SignMessage signs the intent's message on whatever member is up, verifies the
-// signature with the pinned key, and returns it: ECDSA as ASN.1 DER, RSA as
-// PKCS #1 v1.5. The rand is not used. The signature must not leave the process
-// before Commit has returned nil. If the key has witnesses, it first waits for them.
+// SignMessage signs the intent's message on whatever HSM is up, verifies the signature with the pinned key, and returns it: ECDSA as ASN.1
+// DER, RSA as PKCS #1 v1.5. The rand is not used. The signature must not leave the process before Commit has returned nil. If the key has
+// witnesses, it first waits for them.
 //
 // Errors: ErrOtherMessage, ErrUsed, ErrRefused (by the worker), ErrUnavailable.
 func (op *Operation) SignMessage(_ io.Reader, message []byte, opts crypto.SignerOpts) ([]byte, error) {
@@ -440,7 +439,7 @@ func (op *Operation) signAndCheckNonces(job *signJob) error {
 	return nil
 }
 
-// leaveQueue takes the operation out of the door's count of begun operations. A second call does nothing.
+// leaveQueue takes the operation out of the signing path's count of begun operations. A second call does nothing.
 func (op *Operation) leaveQueue() {
 	if op.queued {
 		op.queued = false
@@ -448,17 +447,17 @@ func (op *Operation) leaveQueue() {
 	}
 }
 
-// Commit closes the intent as done together with the rows p, in one transaction. Signature and Attempts of done are filled in
-// here. It completes even if ctx ends meanwhile.
+// Commit closes the intent as done together with the rows p, in one transaction. Signature and Attempts of done are filled in here. It
+// completes even if ctx is done meanwhile.
 //
 // An ECDSA signature whose nonce the key has used before is not committed: the key
 // is quarantined.
 //
 // With an error nothing may be released. audit.ErrConflict and audit.ErrExists come from p.
 //
-// The door treats the outcome as unknown after any audit.ErrUnavailable. That is more cautious than [audit.Ledger.Append], by
-// which the entry can have been stored only if the error also wraps audit.ErrDisk or audit.ErrTampered. Close tries to close the
-// intent in either case, and the ledger refuses a second closing entry.
+// The signing path treats the outcome as unknown after any audit.ErrUnavailable. That is more cautious than [audit.Ledger.Append], by which
+// the entry can have been stored only if the error also wraps audit.ErrDisk or audit.ErrTampered. Close tries to close the intent in either
+// case, and the audit log refuses a second closing entry.
 func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Projection) (audit.Appended, error) {
 	op.mu.Lock()
 	defer op.mu.Unlock()
@@ -470,7 +469,7 @@ func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Pro
 		return audit.Appended{}, fmt.Errorf("intent %d has no signature to commit", op.opened.Index)
 	}
 
-	// The door fills these in itself, so a caller cannot misreport what was signed or how often an HSM was asked.
+	// The signing path fills these in itself, so a caller cannot misreport what was signed or how often an HSM was asked.
 	done.Signature = op.resultHash
 	done.Attempts = op.job.tries
 	if op.req.Op.ListsUses() {
@@ -482,8 +481,8 @@ func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Pro
 		return audit.Appended{}, nonceError(op.key, op.opened.Index)
 	}
 
-	// The nonces commit with the done entry, so a repeated one fails the whole transaction. Clip keeps append from writing into
-	// the caller's array.
+	// The nonces commit with the done entry, so a repeated nonce fails the whole transaction. Clip keeps append from writing into the
+	// caller's array.
 	p = slices.Clip(p)
 	for _, n := range op.job.nonces {
 		p = append(p, n)
@@ -513,8 +512,8 @@ func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Pro
 // orphan. An orphan with a serial number carries [record.Orphaned], which revokes it. Close after Commit, and a second Close, do
 // nothing.
 //
-// If the ledger does not accept the entry, the intent stays open and that is logged. [Store.Run] closes it later, or
-// [Store.Reconcile] at the next start.
+// If the audit log does not accept the entry, the intent stays open and that is logged. [Store.Run] closes it later, or [Store.Reconcile]
+// at the next start.
 func (op *Operation) Close() error {
 	op.mu.Lock()
 	defer op.mu.Unlock()
@@ -525,7 +524,7 @@ func (op *Operation) Close() error {
 
 	dr := op.key.door
 
-	// Close is often called because the caller's context has ended, and the intent must be closed all the same.
+	// Close is often called because the caller's context is done, and the intent must be closed anyway.
 	ctx := context.WithoutCancel(op.ctx)
 	err := retryWhileBusy(func() (err error) {
 		if !op.job.maybeSigned {
@@ -556,15 +555,15 @@ func (op *Operation) Close() error {
 	return nil
 }
 
-// markClosed ends the operation in memory. If its intent is still open, [door.sweep] may close it from now on.
+// markClosed ends the operation in memory. If its intent is still open, [door.sweep] may close the intent from now on.
 func (op *Operation) markClosed() {
 	op.closed = true
 	op.leaveQueue()
 	op.key.door.ownIntents.Delete(op.opened.Index)
 }
 
-// retryWhileBusy repeats a write for about ten seconds while the ledger's queue is full. Unlike an intent, a closing entry cannot
-// be refused for overload.
+// retryWhileBusy repeats a write for about ten seconds while the audit log's queue is full. Unlike an intent, a closing entry cannot be
+// refused for overload.
 func retryWhileBusy(write func() error) error {
 	for i := 0; ; i++ {
 		if err := write(); !errors.Is(err, audit.ErrBusy) || i == 1000 {
@@ -574,7 +573,7 @@ func retryWhileBusy(write func() error) error {
 	}
 }
 
-// orphanRows returns the projection that revokes the serial number of an orphaned intent, if it named one.
+// orphanRows returns the row change that revokes the serial number of an orphaned intent, if it named one.
 func orphanRows(o audit.Opened) []audit.Projection {
 	serial, ok := o.Leaf.Get(audit.TagSerial)
 	if !ok {

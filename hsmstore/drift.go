@@ -19,7 +19,7 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// DriftChecker compares the tokens with the database and the ledger. [Store.Run] calls it every hour.
+// DriftChecker compares the tokens with the database and the audit log. [Store.Run] calls it every hour.
 type DriftChecker struct {
 	ledger      *audit.Ledger
 	log         *slog.Logger
@@ -32,8 +32,8 @@ type DriftChecker struct {
 	checkedVersion atomic.Uint64             // the [Store.KeysVersion] of the last check
 	lastProof      map[keyOnWorker]time.Time // when each copy last passed a proof; guarded by the coordinator's lock
 
-	// unclearLogins names the members whose last login failed for another reason than the PIN. A module may have a code of its own for a
-	// wrong PIN, and would lock if that were tried every hour. So only hsm verify tries these again.
+	// unclearLogins names the HSMs whose last login failed for another reason than the PIN. A module may have a code of its own for a wrong
+	// PIN, and would lock if that were tried every hour. So only hsm verify tries these HSMs again.
 	unclearLogins sync.Map
 }
 
@@ -54,16 +54,16 @@ type keyOnWorker struct {
 // LastDrift returns the result of the last [DriftChecker.Verify]; ok is false before the first.
 func (dc *DriftChecker) LastDrift() (d Drift, ok bool) { return dc.latest.Get() }
 
-// Verify compares every key with the ledger and with the tokens of the members that are up:
+// Verify compares every key with the audit log and with the tokens of the HSMs that are up:
 //
-//   - The ledger must record the key's creation.
+//   - The audit log must record the key's creation.
 //   - Each copy must be present, with the pinned public key and the right attributes and binding.
 //   - Each copy must sign a proof, unless the key signs in ceremonies only.
 //   - No other object on a token may have one of our labels, or be able to extract keys.
 //   - Each token must still accept its user PIN.
 //
-// A key that differs on a member is not used there until it is repaired or a later Verify finds it intact. The findings are in
-// the result, and are recorded in the ledger when they change. An error means that the check could not be made.
+// A key that differs on an HSM is not used there until it is repaired or a later Verify finds it intact. The findings are in the result,
+// and are recorded in the audit log when they change. An error means that the check could not be made.
 func (dc *DriftChecker) Verify(ctx context.Context) (Drift, error) { return dc.verify(ctx, 0) }
 
 // verify is Verify, but skips the proof of an intact copy that has passed one within the given time.
@@ -72,7 +72,7 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 		return Drift{}, fmt.Errorf("%w: there is no audit log yet", ErrUnavailable)
 	}
 
-	// The lock keeps ceremonies away, whose half-finished keys would look like drift.
+	// The lock excludes ceremonies, whose half-finished keys would look like drift.
 	unlock, err := dc.coordinator.lock(ctx, shortLockTimeout)
 	if err != nil {
 		return Drift{}, err
@@ -102,7 +102,7 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 		}
 
 		if err := dc.verifyMember(ctx, m, l, recorded, &d); err != nil {
-			// A worker that ends during the check does not keep the other members from being checked.
+			// A worker that exits during the check does not keep the other HSMs from being checked.
 			workerEnded := m.worker() != l
 			if ctx.Err() != nil || !workerEnded {
 				return d, fmt.Errorf("checking the keys of HSM %s: %w", m.cfg.Name, err)
@@ -191,7 +191,7 @@ func (dc *DriftChecker) verifyOrigins(ctx context.Context, d *Drift) (recorded m
 	return recorded, nil
 }
 
-// verifyMember adds the findings about one member to d. recorded is the result of verifyOrigins.
+// verifyMember adds the findings about one HSM to d. recorded is the result of verifyOrigins.
 func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.Link, recorded map[KeyID]bool, d *Drift) error {
 	ask, cancel := context.WithTimeout(ctx, process.StartTimeout)
 	defer cancel()
@@ -267,7 +267,7 @@ func (dc *DriftChecker) outdated() bool {
 		slices.ContainsFunc(last.Findings, func(f Finding) bool { return f.Kind == drift.Unknown })
 }
 
-// verifyAndLog is Verify for [Store.Run], unless one is in progress.
+// verifyAndLog is Verify for [Store.Run], unless a check is in progress.
 func (dc *DriftChecker) verifyAndLog(ctx context.Context) {
 	if dc.ledger.ID() == (audit.LedgerID{}) {
 		return // genesis is in progress
@@ -277,7 +277,7 @@ func (dc *DriftChecker) verifyAndLog(ctx context.Context) {
 	}
 }
 
-// markDrift takes a key out of use on this member. Unlike the worker's own verdicts, the mark survives a reload of the keys.
+// markDrift takes a key out of use on this HSM. Unlike the worker's own verdicts, the mark survives a reload of the keys.
 func (m *member) markDrift(k *Key, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -321,7 +321,7 @@ func (m *member) restoreDrift(old map[KeyID]string) {
 	m.publishUnusable()
 }
 
-// clearDrift clears the mark of one key. It stays out of use until the next load, in which the worker judges it again.
+// clearDrift clears the mark of one key. The key stays out of use until the next load, in which the worker evaluates it again.
 func (m *member) clearDrift(k *Key) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

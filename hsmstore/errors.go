@@ -20,7 +20,7 @@ var (
 	ErrNoKey = errors.New("no such key")
 	// ErrNonceReused is returned by the database for a [record.SeenNonce] that it has seen with another message.
 	ErrNonceReused = nonce.ErrReused
-	// ErrNoMember means that there is no member of that name.
+	// ErrNoMember means that there is no HSM of that name.
 	ErrNoMember = record.ErrNoMember
 	// ErrClosed means that the store was closed.
 	ErrClosed = errors.New("HSM store is closed")
@@ -78,7 +78,7 @@ func StateIn(err error) (name string, state KeyState) {
 	return e.name, e.state
 }
 
-// InactiveError names the offline member that officers must activate first. Nothing was started.
+// InactiveError names the offline HSM that officers must activate first. Nothing was started.
 type InactiveError struct{ Member string }
 
 func (e *InactiveError) Error() string {

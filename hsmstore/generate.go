@@ -25,10 +25,10 @@ type KeySpec struct {
 	Purpose   audit.Purpose
 	Algorithm string // see [KeyRecord]
 	Subject   []byte // issuer Name DER (RFC 5280 §4.1.2.4): issuer keys sign under no other name
-	// Members that are to hold it; nil: all whose role allows it, and for ML-DSA those of them that have it. A key on a member
-	// with native replication, and a checkpoint key, is non-extractable and lives only there.
+	// Members lists the HSMs that are to hold the key; nil: all HSMs whose role allows it, and for ML-DSA only those that support ML-DSA. A
+	// key on an HSM with native replication, and a checkpoint key, is non-extractable and lives only there.
 	Members    []string
-	SkipNative bool // without Members: only those to which keys can be copied
+	SkipNative bool // without Members: only the HSMs to which keys can be copied
 }
 
 // Act returns the act that a grant must list for the key.
@@ -64,12 +64,12 @@ func (p KeySpec) validate() error {
 type pendingKey struct {
 	spec       KeySpec
 	members    []*member
-	origin     *member // where it is generated
+	origin     *member // where the key is generated
 	object     protocol.KeyObject
 	rec        KeyRecord
 	created    protocol.CreatedKey
-	fresh      bool     // it is generated in this ceremony, and not left by one that was interrupted
-	backup     bool     // it is wrapped to the backup recipients
+	fresh      bool     // the key is generated in this ceremony, and not left by a ceremony that was interrupted
+	backup     bool     // the key is wrapped to the backup recipients
 	finalState KeyState // its state after the last proof; "": usable
 }
 
@@ -82,15 +82,15 @@ func (lc *Lifecycle) GenerateKey(ctx context.Context, grant *admin.Grant, spec K
 	return keys[0], nil
 }
 
-// GenerateKeys generates keys in one ceremony: it spends the act of each, generates them on one member, copies them to the
-// others of their specs, wraps them to the backup recipients, and proves each copy through the door; each step is recorded in
-// the ledger. Only then are they usable.
+// GenerateKeys generates keys in one ceremony: it spends the act of each key, generates them on one HSM, copies them to the other HSMs in
+// their specs, wraps them to the backup recipients, and proves each copy through the signing path; each step is recorded in the audit log.
+// Only then are they usable.
 //
-// A key that an interrupted ceremony left unproved stays so until the officers approve a new request for it. The call with that
-// grant continues where the first one stopped.
+// A key that an interrupted ceremony left unproved stays so until the officers approve a new request for it. The call with that grant
+// continues where the first call stopped.
 //
-// All members of the specs must be up. On a member with native replication a key is non-extractable and can have no other
-// member; a key that no module can wrap (Ed25519) lives on one member too.
+// All HSMs of the specs must be up. On an HSM with native replication a key is non-extractable and can have no other HSM; a key that no
+// module can wrap (Ed25519) lives on one HSM too.
 //
 // Errors wrap quorum.ErrNotGranted, ErrUnavailable, ErrPIN, audit.ErrExists for a name
 // that is taken.
@@ -122,9 +122,9 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 		wanted = append(wanted, p.Act())
 	}
 
-	// 1. Check what can be checked before a key exists, and spend the acts. That includes logging in on the backup recipients,
-	// because a key must not become usable without its backup. So a recipient's ceremony process verifies the warrant, records it
-	// as spent in its token's account and logs in the SO, all before Grant.Spend. No key or KEK is created until after that.
+	// 1. Check what can be checked before a key exists, and spend the acts. That includes logging in on the backup recipients, because a
+	// key must not become usable without its backup. So a recipient's ceremony process verifies the signed approval, records it as spent in
+	// its token's state log and logs in the SO, all before Grant.Spend. No key or KEK is created until after that.
 	recipients, err := lc.backups.hooks.Open(ctx, auth.For(wanted...), slices.ContainsFunc(specs, KeySpec.backedUp))
 	if err != nil {
 		return nil, err
@@ -157,9 +157,9 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	// key, a temporary RSA key pair to which each target wraps its key-encryption key (internal/transfer/copy.go). The sources
 	// start first, so that they generate those meanwhile.
 	//
-	// A crash before step 3 leaves objects on a token that the database does not know, which the drift check reports. Another
-	// attempt leaves them there, and generates new ones with the same labels and other CKA_IDs; workers find keys by CKA_ID.
-	// Only for an encryption key does checkNameUnused refuse that.
+	// A crash before step 3 leaves objects on a token that the database does not know, which the drift check reports. Another attempt
+	// leaves them there, and generates new objects with the same labels and other CKA_IDs; workers find keys by CKA_ID. Only for an
+	// encryption key does checkNameUnused refuse that.
 	auth = auth.For(acts...)
 	sources, err := openSources(ctx, auth, pending)
 	defer sources.end()
@@ -172,8 +172,8 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	}
 	defer generators.end()
 
-	// 3. Record the keys as unproved. From here on, another attempt continues with them and generates no new ones. Those that the
-	// ledger does not take are removed, so that no token keeps a key that the ledger lacks.
+	// 3. Record the keys as unproved. From here on, another attempt continues with them and generates no new keys. Keys that the audit log
+	// does not accept are removed, so that no token keeps a key that the log lacks.
 	for i, pk := range pending {
 		if !pk.fresh {
 			continue
@@ -190,7 +190,7 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	}
 	generators.end()
 
-	// 4. Copy them to the other members and to the backup recipients. Each copy is recorded as soon as it exists.
+	// 4. Copy them to the other HSMs and to the backup recipients. Each copy is recorded as soon as it exists.
 	err = lc.copyToMembers(ctx, sources, auth, pending, func(c keyCopy, pk *pendingKey) error {
 		return lc.recordCopy(ctx, grant, c, pk, record.KeyCopied{ID: pk.rec.ID, Member: c.member.cfg.Name})
 	})
@@ -205,8 +205,8 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	return lc.proveKeys(ctx, grant, pending)
 }
 
-// keepUnfinished puts a recorded key into the keyring if its generation ended before the proof. A restart would load it too.
-// Another attempt then finishes this key, and does not generate a second one.
+// keepUnfinished puts a recorded key into the keyring if its generation ended before the proof. A restart would load it too. Another
+// attempt then finishes this key, and does not generate a second key.
 func (lc *Lifecycle) keepUnfinished(pk *pendingKey) {
 	if lc.keys.lookup(pk.rec.Name) != nil {
 		return
@@ -219,8 +219,8 @@ func (lc *Lifecycle) keepUnfinished(pk *pendingKey) {
 	lc.keys.put(k)
 }
 
-// planAndSpend decides where each key is generated and which members hold it. Only when all specs have passed does it spend their
-// acts, which it returns. It touches no token.
+// planAndSpend decides where each key is generated and which HSMs hold it. Only when all specs have passed does it spend their acts, which
+// it returns. It touches no token.
 func (lc *Lifecycle) planAndSpend(grant *admin.Grant, specs []KeySpec) ([]*pendingKey, []string, error) {
 	var out []*pendingKey
 	var acts []string
@@ -256,7 +256,7 @@ func (lc *Lifecycle) planAndSpend(grant *admin.Grant, specs []KeySpec) ([]*pendi
 			}
 		}
 
-		// A key that is being finished is copied from the member where it was generated.
+		// A key that is being finished is copied from the HSM where it was generated.
 		if pk.fresh && len(pk.members) > 0 {
 			pk.origin = originAmong(pk.members)
 		} else if pk.origin = lc.cluster.member(pk.rec.Origin); pk.origin == nil {
@@ -276,13 +276,13 @@ func (lc *Lifecycle) planAndSpend(grant *admin.Grant, specs []KeySpec) ([]*pendi
 	return out, acts, nil
 }
 
-// originAmong chooses the member that generates a key: the first that can copy it to the others, or else the first.
+// originAmong chooses the HSM that generates a key: the first that can copy it to the others, or else the first.
 func originAmong(members []*member) *member {
 	return members[max(0, slices.IndexFunc(members, func(m *member) bool { return !m.cfg.WeakUnwrap }))]
 }
 
-// checkNameUnused refuses the name of an encryption key that a token holds and the database has lost. Ciphertexts name their
-// key, so those of the lost key would be reported as damaged.
+// checkNameUnused refuses the name of an encryption key that a token holds and the database has lost. Ciphertexts name their key, so the
+// ciphertexts of the lost key would be reported as damaged.
 func (lc *Lifecycle) checkNameUnused(ctx context.Context, pk *pendingKey) error {
 	purpose := pk.spec.Purpose
 	forEncryption := purpose == audit.PurposeSealing || purpose == audit.PurposeDecrypt
@@ -305,7 +305,7 @@ func (lc *Lifecycle) checkNameUnused(ctx context.Context, pk *pendingKey) error 
 	return nil
 }
 
-// membersFor returns the members that are to hold a key, whatever their state is now.
+// membersFor returns the HSMs that are to hold a key, whatever their state is now.
 func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
 	var without []string
 	for _, m := range lc.cluster.list() {
@@ -340,7 +340,7 @@ func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
 	return all, checkCopyable(spec, all)
 }
 
-// goesByDefaultTo reports whether a member gets the key although the spec names no members.
+// goesByDefaultTo reports whether an HSM gets the key although the spec names no HSMs.
 func (p KeySpec) goesByDefaultTo(m *member) bool {
 	if p.Members != nil {
 		return false
@@ -351,8 +351,8 @@ func (p KeySpec) goesByDefaultTo(m *member) bool {
 	return m.replicates() && m.mayHold(p.Purpose)
 }
 
-// MayGenerate reports what would always keep a key from being generated in this cluster, so that officers are not asked for
-// it in vain. It does not check that members are up: they may be by the time the officers have decided.
+// MayGenerate reports what would always keep a key from being generated in this cluster, so that officers are not asked for it in vain. It
+// does not check that HSMs are up: they may be by the time the officers have decided.
 func (lc *Lifecycle) MayGenerate(spec KeySpec) error {
 	if err := spec.validate(); err != nil {
 		return err
@@ -364,7 +364,7 @@ func (lc *Lifecycle) MayGenerate(spec KeySpec) error {
 	return err
 }
 
-// checkCopyable refuses a key that its members cannot share, before it is generated.
+// checkCopyable refuses a key that its HSMs cannot share, before it is generated.
 func checkCopyable(spec KeySpec, members []*member) error {
 	if len(members) < 2 {
 		return nil
@@ -397,8 +397,8 @@ func checkCopyable(spec KeySpec, members []*member) error {
 	return nil
 }
 
-// generateAtOrigins generates the fresh keys, with one ceremony process for each origin, and fills in their objects and records.
-// It writes nothing to the ledger. The caller must end the result. If one origin fails, the keys of the others are removed again.
+// generateAtOrigins generates the fresh keys, with one ceremony process for each origin, and fills in their objects and records. It writes
+// nothing to the audit log. The caller must end the result. If one origin fails, the keys of the other origins are removed again.
 func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) (_ generators, err error) {
 	open := generators{}
 	defer func() {
@@ -441,7 +441,7 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 			return nil, err
 		}
 
-		// A process that fails to generate one key removes the others itself, and ends.
+		// A process that fails to generate one key removes the others itself, and exits.
 		var created []protocol.CreatedKey
 		if err := c.Do(ctx, protocol.CmdGenerate, objects, &created); err != nil {
 			c.End()
@@ -508,7 +508,7 @@ func creationFields(grant *admin.Grant, pk *pendingKey, m *member, attributes []
 	return f, nil
 }
 
-// keyFields returns the fields common to all entries about a key on a member.
+// keyFields returns the fields common to all entries about a key on an HSM.
 func keyFields(grant *admin.Grant, pk *pendingKey, m *member, attributes []string) audit.Fields {
 	var f audit.Fields
 	f.Hash(audit.TagKey, sha256.Sum256(pk.rec.SPKI))

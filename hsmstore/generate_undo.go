@@ -10,11 +10,11 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// generators are the ceremony processes that have generated keys, by member. They stay open until the keys are recorded, because
-// only the process that generated a key may remove it again without an act of its own.
+// generators are the ceremony processes that have generated keys, by HSM. They stay open until the keys are recorded, because only the
+// process that generated a key may remove it again without an act of its own.
 type generators map[*member]*process.Ceremony
 
-// end ends the processes. A second call does nothing.
+// end stops the processes. A second call does nothing.
 func (gs generators) end() {
 	for m, c := range gs {
 		c.End()
@@ -22,7 +22,7 @@ func (gs generators) end() {
 	}
 }
 
-// undo removes the fresh ones of these keys from the tokens where they were generated. The ledger must not know them.
+// undo removes the fresh keys among these from the tokens where they were generated. The audit log must not know them.
 func (gs generators) undo(ctx context.Context, unrecorded []*pendingKey) error {
 	var failures []error
 	for m, c := range gs {
@@ -49,7 +49,7 @@ func errKeysLeft(m *member, keys []protocol.KeyObject, cause error) error {
 		"remove the objects with the CKA_ID %s, and no others: %v", m.cfg.Name, idsOf(keys), cause)
 }
 
-// mayHaveCommitted reports whether an entry may be in the ledger although [audit.Ledger.Append] has failed with err.
+// mayHaveCommitted reports whether an entry may be in the audit log although [audit.Ledger.Append] has failed with err.
 func mayHaveCommitted(err error) bool {
 	return errors.Is(err, audit.ErrDisk) || errors.Is(err, audit.ErrTampered)
 }

@@ -21,7 +21,7 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// Bootstrap starts a ledger: with new keys (genesis), or with the keys of a predecessor's backup (restore).
+// Bootstrap starts an audit log: with new keys (genesis), or with the keys of a predecessor's backup (restore).
 type Bootstrap struct {
 	ledger      *audit.Ledger
 	log         *slog.Logger
@@ -33,8 +33,8 @@ type Bootstrap struct {
 	restore *keybackup.Restore // set by Restore
 }
 
-// GenesisActs lists the acts of [Bootstrap.Genesis] and those that generate further keys, to which the caller adds its own
-// (roots to be signed).
+// GenesisActs lists the acts of [Bootstrap.Genesis] and the acts that generate further keys, to which the caller adds its own acts (roots
+// to be signed).
 func (bs *Bootstrap) GenesisActs(more ...KeySpec) []string {
 	var acts []string
 	for _, p := range bs.checkpointSpecs() {
@@ -51,11 +51,11 @@ func (bs *Bootstrap) GenesisActs(more ...KeySpec) []string {
 	return acts
 }
 
-// Genesis starts a ledger. It generates each member's checkpoint key and probe key, and generates and copies the further keys
-// that the caller wants. Then it writes entry 0 with the public checkpoint keys, records the keys and the members, and proves the
-// keys like any others. g.CheckpointKeys is filled in here. g.Acts must list all acts of the grant; see [Bootstrap.GenesisActs].
+// Genesis starts an audit log. It generates each HSM's checkpoint key and probe key, and generates and copies the further keys that the
+// caller wants. Then it writes entry 0 with the public checkpoint keys, records the keys and the HSMs, and proves the keys like any others.
+// g.CheckpointKeys is filled in here. g.Acts must list all acts of the grant; see [Bootstrap.GenesisActs].
 //
-// If generating or copying fails, the new keys are destroyed again. A crash before entry 0 leaves them on the tokens, where no ledger
+// If generating or copying fails, the new keys are destroyed again. A crash before entry 0 leaves them on the tokens, where no audit log
 // knows them, so start again with empty tokens. After entry 0, admin.ResumeGenesis and [Bootstrap.ResumeGenesis] continue.
 func (bs *Bootstrap) Genesis(ctx context.Context, grant *admin.Grant, g audit.Genesis, more ...KeySpec) error {
 	if head := bs.ledger.Head(); head.Size != 0 {
@@ -81,7 +81,7 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 	bs.coordinator.actMu.Lock()
 	defer bs.coordinator.actMu.Unlock()
 
-	// 1. Generate and copy the keys. This must come before the ledger, because entry 0 names the checkpoint keys.
+	// 1. Generate and copy the keys. This must come before the audit log, because entry 0 names the checkpoint keys.
 	for _, m := range bs.cluster.list() {
 		specs = append(specs, bs.keys.probeSpec(m.cfg.Name))
 	}
@@ -91,7 +91,7 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 		return err
 	}
 
-	// The mandate has no warrant. A ceremony process accepts that until SealGenesis, and learns the first roster from it.
+	// The Mandate has no signed approval. A ceremony process accepts that until SealGenesis, and learns the first user list from it.
 	auth := protocol.Mandate{Acts: acts, RosterChain: protocol.RosterChain{Roster: hex.EncodeToString(g.Roster[:])}}
 	if err := checkTargets(ctx, pending); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 		return errors.Join(err, bs.discard(context.WithoutCancel(ctx), auth, pending))
 	}
 
-	// 2. Write entry 0, and then the entries for what was done before there was a ledger.
+	// 2. Write entry 0, and then the entries for what was done before there was an audit log.
 	err = bs.startLedger(ctx, grant, g, pending, func(pk *pendingKey) error {
 		for _, c := range copies[pk] {
 			if err := bs.lifecycle.recordCopy(ctx, grant, c, pk); err != nil {
@@ -145,9 +145,9 @@ func (bs *Bootstrap) generateAndCopy(ctx context.Context, auth protocol.Mandate,
 	return copies, err
 }
 
-// discard destroys the keys that a genesis has generated before it failed, on every member that was to hold them: a copy may exist
-// that was never reported. They are found by the random CKA_ID of this attempt, and checked by label and public key, so no other key
-// is touched, not even one of the same name. It must not be called once entry 0 may exist.
+// discard destroys the keys that a genesis has generated before it failed, on every HSM that was to hold them: a copy may exist that was
+// never reported. They are found by the random CKA_ID of this attempt, and checked by label and public key, so no other key is touched, not
+// even a key of the same name. It must not be called once entry 0 may exist.
 func (bs *Bootstrap) discard(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) error {
 	var failures []error
 	for _, m := range bs.cluster.list() {
@@ -180,7 +180,7 @@ func idsOf(keys []protocol.KeyObject) string {
 	return strings.Join(ids, ", ")
 }
 
-// destroyUnrecorded destroys keys on a member under the mandate of a genesis, which needs no warrant.
+// destroyUnrecorded destroys keys on an HSM under the Mandate of a genesis, which needs no signed approval.
 func destroyUnrecorded(ctx context.Context, m *member, auth protocol.Mandate, keys []protocol.KeyObject) error {
 	auth.Acts = nil
 	for _, o := range keys {
@@ -202,14 +202,14 @@ func destroyUnrecorded(ctx context.Context, m *member, auth protocol.Mandate, ke
 	return nil
 }
 
-// checkTargets logs the SO in on each member that is to receive copies, so that a wrong PIN shows before any key is generated.
-// That needs no mandate, and so binds no account to the officers of an attempt that ends here.
+// checkTargets logs the SO in on each HSM that is to receive copies, so that a wrong PIN shows before any key is generated. That needs no
+// Mandate, and so binds no state log to the officers of an attempt that ends here.
 func checkTargets(ctx context.Context, pending []*pendingKey) error {
 	checked := map[*member]bool{}
 	for _, pk := range pending {
 		for _, m := range pk.targets() {
-			// A weak_unwrap member receives keys without its SO. A login at the device is not rehearsed, so that people are
-			// asked to come only once.
+			// A weak_unwrap HSM receives keys without its SO. A login at the device is not rehearsed, so that officers are asked to come
+			// only once.
 			noPINToCheck := m.cfg.WeakUnwrap || m.cfg.DeviceSO
 			if checked[m] || noPINToCheck {
 				continue
@@ -226,8 +226,8 @@ func checkTargets(ctx context.Context, pending []*pendingKey) error {
 	return nil
 }
 
-// startLedger writes entry 0 together with the rows of the checkpoint keys, which gives the ledger its ID and origin. Then it
-// records the generation of each key, and calls recorded for it.
+// startLedger writes entry 0 together with the rows of the checkpoint keys, which gives the audit log its ID and origin. Then it records
+// the generation of each key, and calls recorded for it.
 func (bs *Bootstrap) startLedger(
 	ctx context.Context, grant *admin.Grant, g audit.Genesis, pending []*pendingKey, recorded func(*pendingKey) error,
 ) error {
@@ -284,7 +284,7 @@ func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) erro
 		known = true
 		if k.State() == KeyUnproved {
 			spec := KeySpec{Name: k.name, Purpose: k.purpose, Algorithm: k.alg.Name}
-			if k.confined { // an older genesis made one unconfined key for all members
+			if k.confined { // an older genesis made one unconfined key for all HSMs
 				spec.Members = k.Members()
 			}
 			unproved = append(unproved, spec)
@@ -332,7 +332,7 @@ func (bs *Bootstrap) ActDone(act string) bool {
 	return false
 }
 
-// enrol records the members; those whose act is spent were enrolled before a crash.
+// enrol records the HSMs; HSMs whose act is spent were enrolled before a crash.
 func (bs *Bootstrap) enrol(ctx context.Context, grant *admin.Grant) error {
 	for _, m := range bs.cluster.list() {
 		err := grant.Spend(quorum.AddMemberAct(m.cfg.Name, m.status().Serial, string(m.cfg.Role)))
@@ -348,10 +348,10 @@ func (bs *Bootstrap) enrol(ctx context.Context, grant *admin.Grant) error {
 	return nil
 }
 
-// SealGenesis tells every member that genesis is over: its ceremonies require the officers' warrant from now on. Call it when
-// the CA is complete; a second call does nothing.
+// SealGenesis tells every HSM that genesis is over: its ceremonies require the officers' signed approval from now on. Call it when the CA
+// is complete; a second call does nothing.
 func (bs *Bootstrap) SealGenesis(ctx context.Context) error {
-	// A signer serves the server only once an operator's command has founded its account.
+	// A signer serves the server only once an operator's command has founded its state log.
 	if err := bs.cluster.mandates.Deliver(ctx); err != nil {
 		return fmt.Errorf("sending the officers to the signer: %w", err)
 	}
@@ -365,7 +365,7 @@ func (bs *Bootstrap) SealGenesis(ctx context.Context) error {
 			continue
 		}
 
-		// A member without a worker is sealed when the server next calls this, at its next start, or by its first warrant.
+		// An HSM without a worker is told when the server next calls this, at its next start, or by its first signed approval.
 		l := m.worker()
 		if l == nil {
 			continue

@@ -12,9 +12,9 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// TryRecipient checks that a genesis could designate a token as a backup recipient: it logs in with both PINs, and sends throwaway
-// keys there. Nothing stays on any token. Call it before entry 0 is written, because a genesis cannot end without the recipients
-// that entry 0 lists. The caller adds the acts of the result to those of the genesis.
+// TryRecipient checks that a genesis could designate a token as a backup recipient: it logs in with both PINs, and sends throwaway keys
+// there. Nothing stays on any token. Call it before entry 0 is written, because a genesis cannot end without the recipients that entry 0
+// lists. The caller adds the acts of the result to the acts of the genesis.
 func (bs *Bootstrap) TryRecipient(ctx context.Context, cfg MemberConfig) (Candidate, error) {
 	if head := bs.ledger.Head(); head.Size != 0 {
 		return Candidate{}, fmt.Errorf("%w: the audit log already exists; ask the officers to designate %s", quorum.ErrNotGranted, cfg.Name)
@@ -26,7 +26,7 @@ func (bs *Bootstrap) TryRecipient(ctx context.Context, cfg MemberConfig) (Candid
 		return Candidate{}, err
 	}
 
-	// The mandate names no roster, so that the tokens' accounts are not bound to the officers of an attempt that ends here.
+	// The Mandate names no user list, so that the tokens' state logs are not bound to the officers of an attempt that ends here.
 	return cand, backups.hooks.Try(ctx, cfg, cand.asRecipient(), protocol.Mandate{Acts: cand.Acts})
 }
 
@@ -133,7 +133,7 @@ func (bs *Bootstrap) wrapToRecipients(ctx context.Context, grant *admin.Grant, s
 	return backUpNewKeys(ctx, grant, recipients, sources, pending)
 }
 
-// sealRecipient makes the ceremonies on a recipient's token require the officers' warrant from now on. A recipient has no worker
+// sealRecipient makes the ceremonies on a recipient's token require the officers' signed approval from now on. A recipient has no worker
 // that could record that.
 func sealRecipient(cfg MemberConfig) error {
 	a, err := account.Read(cfg.JournalPath + protocol.AccountSuffix)

@@ -44,7 +44,7 @@ type ImportSpec struct {
 	SPKI      []byte   // public half, DER (AES-256: [CheckInfo]); it is in the act, so the officers see which key is imported
 	Mechanism string   // ImportRSAAES or ImportRSAOAEP
 	Blob      []byte   // wrapped private key
-	Members   []string // that are to hold the key, the session's among them; nil: all
+	Members   []string // the HSMs that are to hold the key, the session's HSM among them; nil: all
 }
 
 // Act returns the act that a grant must list for the import.
@@ -52,9 +52,8 @@ func (p ImportSpec) Act() string {
 	return quorum.ImportKeyAct(p.Name, p.Purpose.String(), p.Algorithm, p.Subject, sha256.Sum256(p.SPKI))
 }
 
-// ImportSession holds a one-time wrapping key on one member. The key lives in the
-// memory of one ceremony process and ends with it: after one blob, with Close, or
-// after 15 minutes.
+// ImportSession holds a one-time wrapping key on one HSM. The key lives in the memory of one ceremony process and is destroyed with it:
+// after one blob, with Close, or after 15 minutes.
 type ImportSession struct {
 	imports *Imports
 	member  *member
@@ -68,10 +67,9 @@ type ImportSession struct {
 	closed bool
 }
 
-// BeginImport generates the wrapping key of an import on one member. There is one session at a time; it must be closed.
+// BeginImport generates the wrapping key of an import on one HSM. There is one session at a time; it must be closed.
 //
-// Errors wrap ErrUnavailable (the member is not up), ErrPIN, ErrModule (its module
-// cannot unwrap), ErrImportOpen.
+// Errors wrap ErrUnavailable (the HSM is not up), ErrPIN, ErrModule (its module cannot unwrap), ErrImportOpen.
 func (im *Imports) BeginImport(ctx context.Context, memberName string) (*ImportSession, error) {
 	m := im.cluster.member(memberName)
 	if m == nil || m.worker() == nil {
@@ -105,11 +103,11 @@ func (sess *ImportSession) start(ctx context.Context) (err error) {
 // WrappingKey returns the public key to wrap to, SPKI DER.
 func (sess *ImportSession) WrappingKey() []byte { return slices.Clone(sess.pair.SPKI) }
 
-// Hash is that of RSA-OAEP and of its MGF1, with an empty label: "SHA-256", or "SHA-1" where the module supports no other.
+// Hash is the hash function of RSA-OAEP and of its MGF1, with an empty label: "SHA-256", or "SHA-1" where the module supports no other.
 // OAEP does not rely on the collision resistance of its hash (RFC 8017 §B.1).
 func (sess *ImportSession) Hash() string { return sess.pair.Hash }
 
-// Mechanisms are those that the member's module can unwrap.
+// Mechanisms are the mechanisms that the HSM's module can unwrap.
 func (sess *ImportSession) Mechanisms() []string { return slices.Clone(sess.pair.Mechanisms) }
 
 // Expires is when the session expires.
@@ -136,9 +134,9 @@ func (sess *ImportSession) Close() error {
 	return nil
 }
 
-// Finish imports a key. It unwraps the blob inside the token under the template of all our keys, and records the import. The
-// entry shows LOCAL=false, because the key has been outside an HSM. Then it proves the key against spec.SPKI, copies it to the
-// other members and the backup recipients, and makes it usable.
+// Finish imports a key. It unwraps the blob inside the token under the template of all our keys, and records the import. The entry shows
+// LOCAL=false, because the key has been outside an HSM. Then it proves the key against spec.SPKI, copies it to the other HSMs and the
+// backup recipients, and makes it usable.
 //
 // A spec that is refused leaves the session open; everything else ends it. The error is ErrImport for whatever is wrong with the
 // blob. Others wrap quorum.ErrNotGranted, audit.ErrExists, ErrUnavailable, or ErrUsed if the session is over.
@@ -163,7 +161,7 @@ func (sess *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec 
 	}
 	defer recipients.End()
 
-	// A key on a native member gets no backup, so it does not matter what the recipients could hold.
+	// A key on a native HSM gets no backup, so it does not matter what the recipients could hold.
 	if err := recipients.CanHold(spec.Name, spec.Algorithm); err != nil && !sess.member.native() {
 		return nil, err
 	}
@@ -253,13 +251,13 @@ func (im *Imports) resume(ctx context.Context, grant *admin.Grant, k *Key, membe
 	return &pendingKey{spec: KeySpec{Name: k.name}, members: members, origin: origin, object: object, rec: rec}, nil
 }
 
-// unwrapAndProve turns the blob into a recorded key that has passed its proof on the session's member.
+// unwrapAndProve turns the blob into a recorded key that has passed its proof on the session's HSM.
 func (sess *ImportSession) unwrapAndProve(
 	ctx context.Context, grant *admin.Grant, auth protocol.Mandate, spec ImportSpec, members []*member,
 ) (_ *pendingKey, err error) {
 	im := sess.imports
 
-	// 1. Unwrap it into the token. The session's process was started before the vote, so the mandate comes with the command.
+	// 1. Unwrap it into the token. The session's process was started before the vote, so the Mandate comes with the command.
 	o := protocol.KeyObject{
 		Name:       spec.Name,
 		Purpose:    spec.Purpose,
@@ -279,8 +277,8 @@ func (sess *ImportSession) unwrapAndProve(
 		return nil, fmt.Errorf("key %q: %w", spec.Name, ErrImport)
 	}
 
-	// 2. Record it as unproved. If that fails the object is removed, so that the token keeps no key that the ledger lacks. It stays
-	// if the entry may have been committed after all, because a repeated import then expects it.
+	// 2. Record it as unproved. If that fails the object is removed, so that the token keeps no key that the audit log lacks. It stays if
+	// the entry may have been committed after all, because a repeated import then expects it.
 	pk := &pendingKey{spec: KeySpec{Name: spec.Name}, members: members, origin: sess.member, object: o, created: got.Created,
 		rec: KeyRecord{ID: o.ID, Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, SPKI: spec.SPKI, Subject: spec.Subject,
 			Origin: sess.member.cfg.Name, Members: []string{sess.member.cfg.Name}, Confined: spec.Members != nil, State: KeyUnproved}}
@@ -310,7 +308,7 @@ func (sess *ImportSession) command(ctx context.Context, op byte, q, a any) error
 	return sess.proc.Do(ctx, op, q, a)
 }
 
-// mayImport checks all that can be known before the token sees the blob, and returns the members that are to hold the key.
+// mayImport checks everything that can be known before the token sees the blob, and returns the HSMs that are to hold the key.
 func (sess *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 	im := sess.imports
 	k := KeySpec{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, Subject: spec.Subject, Members: spec.Members}
@@ -348,7 +346,7 @@ func (sess *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 			continue
 		}
 
-		// A member without ML-DSA is passed over, unless the request names it or the session is on it.
+		// An HSM without ML-DSA is skipped, unless the request names it or the session is on it.
 		if m.skippedFor(spec.Algorithm) {
 			if spec.Members == nil && m != sess.member {
 				continue
@@ -382,8 +380,8 @@ func (sess *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 	return members, sess.tryDevice(spec)
 }
 
-// tryDevice has the session's member import a throwaway key of the same kind. A device that cannot would otherwise fail only after
-// the vote, and with ErrImport, which blames the blob.
+// tryDevice has the session's HSM import a throwaway key of the same kind. A device that cannot would otherwise fail only after the vote,
+// and with ErrImport, which blames the blob.
 func (sess *ImportSession) tryDevice(spec ImportSpec) error {
 	trial := protocol.ImportTrial{
 		Algorithm: spec.Algorithm, Mechanism: spec.Mechanism, BlobLength: len(spec.Blob), Replicable: !sess.member.native(),
@@ -421,7 +419,7 @@ func (im *Imports) recordImport(ctx context.Context, grant *admin.Grant, pk *pen
 	return a.Index, nil
 }
 
-// proveImport has the imported key sign its challenge. One that does not match its public key is destroyed.
+// proveImport has the imported key sign its challenge. A key that does not match its public key is destroyed.
 func (sess *ImportSession) proveImport(ctx context.Context, grant *admin.Grant, pk *pendingKey) error {
 	im := sess.imports
 	k, err := newKey(im.door, pk.rec)
@@ -446,7 +444,7 @@ func (sess *ImportSession) proveImport(ctx context.Context, grant *admin.Grant, 
 
 	im.log.Warn("imported key failed its key proof", "key", k.name, "err", err)
 
-	// The object is removed before the ledger says so. The record stays, as destroyed, and its name cannot be used again.
+	// The object is removed before the audit log says so. The record stays, as destroyed, and its name cannot be used again.
 	if err := sess.undo(ctx); err != nil {
 		return fmt.Errorf("key %q: %w; removing it: %w", k.name, ErrImport, err)
 	}
@@ -469,7 +467,7 @@ func (sess *ImportSession) undo(ctx context.Context) error {
 	return sess.command(context.WithoutCancel(ctx), protocol.CmdImportUndo, struct{}{}, &json.RawMessage{})
 }
 
-// copyAndBackUp copies an imported key to its other members and to backup recipients.
+// copyAndBackUp copies an imported key to its other HSMs and to backup recipients.
 func (im *Imports) copyAndBackUp(
 	ctx context.Context, grant *admin.Grant, pk *pendingKey, auth protocol.Mandate, to keybackup.OpenRecipients,
 ) error {

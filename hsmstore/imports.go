@@ -73,7 +73,7 @@ func (im *Imports) OpenImport(ctx context.Context, member string) (ImportTerms, 
 	}, nil
 }
 
-// CloseImport ends the session that [Imports.OpenImport] began; without one it does nothing.
+// CloseImport ends the session that [Imports.OpenImport] began; without a session it does nothing.
 func (im *Imports) CloseImport() error {
 	im.opened.mu.Lock()
 	sess := im.opened.session
@@ -113,8 +113,7 @@ func noImport(id string) error {
 		ErrNoKey, audit.Text(id, 40))
 }
 
-// FinishImport imports a session's blob and ends the session, whether or not it succeeds. Errors are those of
-// [ImportSession.Finish].
+// FinishImport imports a session's blob and ends the session, whether or not it succeeds. It returns the errors of [ImportSession.Finish].
 //
 // The key is used once before it is recorded, to check that the blob holds the key that was named. A secret key computes its check
 // value, and a throwaway copy of an EC key signs the same fixed text. That signature never leaves the ceremony process, and has no

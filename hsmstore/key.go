@@ -17,8 +17,8 @@ import (
 	"chancery/hsmstore/protocol/keyuse"
 )
 
-// Key is a key of the cluster. It cannot sign: only an [Operation] can, and [Key.Begin] makes one after the intent is in the
-// ledger.
+// Key is a key of the cluster. It cannot sign: only an [Operation] can, and [Key.Begin] creates an Operation after the intent is in the
+// audit log.
 type Key struct {
 	door          *door
 	id            KeyID
@@ -29,10 +29,10 @@ type Key struct {
 	spkiHash      [32]byte
 	pub           crypto.PublicKey
 	subject       []byte
-	origin        string // the member on which it was created
+	origin        string // the HSM on which the key was created
 	creationEntry uint64
 	adopted       *Adopted                 // how to find an adopted key on its token; nil for any other
-	confined      bool                     // its members were named, so members that join later get no copy
+	confined      bool                     // its HSMs were named, so HSMs that join later get no copy
 	members       atomic.Pointer[[]string] // changed by the current ceremony only
 	state         atomic.Pointer[KeyState]
 	nonces        nonce.Recent
@@ -67,7 +67,7 @@ func (k *Key) State() KeyState { return *k.state.Load() }
 
 func (k *Key) usable() bool { return k.State() == KeyUsable }
 
-// isUnprovedAs reports whether the key is one that an interrupted attempt with these attributes could have left.
+// isUnprovedAs reports whether an interrupted attempt with these attributes could have left the key.
 func (k *Key) isUnprovedAs(purpose audit.Purpose, algorithm string, subject []byte) bool {
 	if k.State() != KeyUnproved {
 		return false
@@ -76,7 +76,7 @@ func (k *Key) isUnprovedAs(purpose audit.Purpose, algorithm string, subject []by
 	return sameKind && bytes.Equal(k.subject, subject)
 }
 
-// isMembersOwn reports whether a purpose is that of the keys which each member gets when it joins: probe and checkpoint.
+// isMembersOwn reports whether a purpose belongs to the keys that each HSM gets when it joins: probe and checkpoint.
 func isMembersOwn(p audit.Purpose) bool {
 	return p == audit.PurposeProbe || p == audit.PurposeCheckpoint
 }
@@ -86,7 +86,7 @@ func (k *Key) setMembers(names []string) {
 	k.members.Store(&names)
 }
 
-// Members returns the names of the members that hold the key.
+// Members returns the names of the HSMs that hold the key.
 func (k *Key) Members() []string { return slices.Clone(*k.members.Load()) }
 
 // Lost is [KeyRecord.Lost].
@@ -97,7 +97,7 @@ func (k *Key) ShownState() KeyState {
 	return KeyRecord{Members: *k.members.Load(), State: k.State()}.ShownState()
 }
 
-// pinnedKey returns what a worker must find on its token, and what it may sign with it.
+// pinnedKey describes the key that a worker must find on its token, and what the worker may sign with that key.
 func (k *Key) pinnedKey() protocol.PinnedKey {
 	return protocol.PinnedKey{
 		ID: k.id, Name: k.name, SPKI: k.spki, Algorithm: k.alg.Name, Adopted: k.adopted, Purpose: k.purpose, Subject: k.subject,
@@ -133,7 +133,7 @@ func (k *Key) Public() crypto.PublicKey { return k.pub }
 // SPKI returns the pinned public key, DER (RFC 5280 §4.1.2.7).
 func (k *Key) SPKI() []byte { return bytes.Clone(k.spki) }
 
-// SPKIHash is SHA-256 of SPKI: the key's name in the ledger.
+// SPKIHash is SHA-256 of SPKI: the key's name in the audit log.
 func (k *Key) SPKIHash() [32]byte { return k.spkiHash }
 
 // Subject returns the issuer Name, DER, that the key is bound to; nil for other purposes.
@@ -157,10 +157,10 @@ func (k *Key) record() KeyRecord {
 	}
 }
 
-// Description is free text for people; it binds nothing.
+// Description is free text for users; it binds nothing.
 func (k *Key) Description() string { return *k.description.Load() }
 
-// isOn reports whether a member holds the key.
+// isOn reports whether an HSM holds the key.
 func (k *Key) isOn(m *member) bool { return slices.Contains(*k.members.Load(), m.cfg.Name) }
 
 // binding returns the rules for what the key may sign. The worker builds the same for itself, and checks again.

@@ -9,16 +9,16 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// MemberAttributes holds a key's current attributes on one member.
+// MemberAttributes holds a key's current attributes on one HSM.
 type MemberAttributes struct {
 	Member  string        `json:"member"`
-	Objects []TokenObject `json:"objects,omitempty"`  // one, if all is well
-	Err     string        `json:"error,omitempty"`    // why the member could not be asked
+	Objects []TokenObject `json:"objects,omitempty"`  // one object, if all is well
+	Err     string        `json:"error,omitempty"`    // why the HSM could not be asked
 	GivenUp []string      `json:"given_up,omitempty"` // protections that the device refused when the key was created
 }
 
-// Attributes asks every member that should hold a key for its attributes. A member that cannot be asked is in the result with
-// the reason. Errors: ErrNoKey.
+// Attributes asks every HSM that should hold a key for its attributes. An HSM that cannot be asked is in the result with the reason.
+// Errors: ErrNoKey.
 func (lc *Lifecycle) Attributes(ctx context.Context, name string) ([]MemberAttributes, error) {
 	k, err := lc.keys.require(name)
 	if err != nil {
@@ -54,7 +54,7 @@ func (k *Key) objectsRequest() protocol.ObjectsRequest {
 	return protocol.ObjectsRequest{CKAID: k.id[:], Secret: k.alg.Symmetric()}
 }
 
-// objectsOn asks the worker of a member for the objects on its token that match a query.
+// objectsOn asks the worker of an HSM for the objects on its token that match a query.
 func (cl *cluster) objectsOn(ctx context.Context, member string, q protocol.ObjectsRequest) ([]TokenObject, error) {
 	m := cl.member(member)
 	if m == nil {

@@ -18,17 +18,17 @@ import (
 // DestroyReport is the result of destroying a key.
 type DestroyReport struct {
 	Copies  []string `json:"copies"`            // destroyed now: "member NAME token SERIAL"
-	Left    []string `json:"left,omitempty"`    // members with a copy that could not be destroyed
+	Left    []string `json:"left,omitempty"`    // HSMs with a copy that could not be destroyed
 	Backups []string `json:"backups,omitempty"` // recipients whose backups still hold the key, wrapped
 }
 
-// Destroy destroys a key: it spends the act, disables the key, destroys the private and public object on every member, and
-// records that with every copy and every backup recipient. Backups are not touched: anyone who can restore one has the key
-// again, and [DriftChecker.Verify] then raises an alarm.
+// Destroy destroys a key: it spends the act, disables the key, destroys the private and public object on every HSM, and records that with
+// every copy and every backup recipient. Backups are not touched: anyone who can restore a backup has the key again, and
+// [DriftChecker.Verify] then raises an alarm.
 //
-// If a copy cannot be destroyed the key stays disabled, the report and the error name the member, and Destroy may be called
-// again with a new grant. Errors wrap ErrNoKey, quorum.ErrNotGranted, ErrUnavailable; a key that Config.InUse says is needed,
-// and checkpoint and probe keys, which end with their member, are refused.
+// If a copy cannot be destroyed the key stays disabled, the report and the error name the HSM, and Destroy may be called again with a new
+// grant. Errors wrap ErrNoKey, quorum.ErrNotGranted, ErrUnavailable; a key that Config.InUse says is needed, and checkpoint and probe keys,
+// which are retired with their HSM, are refused.
 func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name string) (DestroyReport, error) {
 	unlock, err := lc.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
@@ -55,8 +55,8 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 	}
 	auth := lc.mandates.ForGrant(ctx, grant)
 
-	// 1. Disable the key, so that no new operation starts. Those in progress fail or finish. A lost key is left as it is,
-	// because disabling one version of a key stops the other versions.
+	// 1. Disable the key, so that no new operation starts. Operations in progress fail or finish. A lost key is left as it is, because
+	// disabling one version of a key stops the other versions.
 	if k.State() == KeyUsable && !k.Lost() {
 		if err := lc.changeState(ctx, k, KeyUsable, KeyDisabled, "to be destroyed"); err != nil {
 			return report, err
@@ -67,7 +67,7 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 		report.Backups = lc.recipientsOf(k.id)
 	}
 
-	// 2. Destroy the copies, one member after the other. A crash leaves the key disabled.
+	// 2. Destroy the copies, one HSM after the other. A crash leaves the key disabled.
 	if err := lc.destroyUnrecordedCopies(ctx, auth.For(act), k); err != nil {
 		return report, err
 	}
@@ -136,8 +136,8 @@ func (lc *Lifecycle) checkDestroy(k *Key) error {
 	return nil
 }
 
-// destroyUnrecordedCopies removes an unfinished key from the members that are not known to hold it. Its generation or import may
-// have failed between making a copy and recording it. On a member that is not up, the drift check reports such a copy later.
+// destroyUnrecordedCopies removes an unfinished key from the HSMs that are not known to hold it. Its generation or import may have failed
+// between making a copy and recording it. On an HSM that is not up, the drift check reports such a copy later.
 func (lc *Lifecycle) destroyUnrecordedCopies(ctx context.Context, auth protocol.Mandate, k *Key) error {
 	if k.State() != KeyUnproved || k.adopted != nil {
 		return nil
@@ -157,7 +157,7 @@ func (lc *Lifecycle) destroyUnrecordedCopies(ctx context.Context, auth protocol.
 	return nil
 }
 
-// destroyOn destroys a key's objects on one member.
+// destroyOn destroys a key's objects on one HSM.
 func (lc *Lifecycle) destroyOn(ctx context.Context, m *member, auth protocol.Mandate, k *Key) error {
 	c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, auth, false)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// ErrNoWrapper refuses an export because no member can wrap the key. Unlike other refusals, it may end when an HSM is back.
+// ErrNoWrapper refuses an export because no HSM can wrap the key. Unlike other refusals, this refusal may clear when an HSM is available
+// again.
 var ErrNoWrapper = errors.New("no HSM that is up can wrap it")
 
 // MayExport reports why a key cannot be exported like this, before the officers are asked.
@@ -21,7 +22,7 @@ func (lc *Lifecycle) MayExport(p admin.ExportParameters) error {
 	return err
 }
 
-// planExport checks that a key may leave the cluster, and returns the command for it and the member that will wrap it.
+// planExport checks that a key may leave the cluster, and returns the command for it and the HSM that will wrap it.
 func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, from *member, err error) {
 	k, err := lc.keys.require(p.Name)
 	if err != nil {
@@ -52,9 +53,9 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 	return q, from, err
 }
 
-// Export wraps a key to a public key outside the cluster, and returns the blob once the ledger has recorded it. The key stays
-// usable here. It needs the SO of one member, whose shares can take minutes to come; so all conditions, and the caller's own in
-// allowed, are checked before and after the ceremony.
+// Export wraps a key to a public key outside the cluster, and returns the blob once the audit log has recorded it. The key stays usable
+// here. It needs the SO of one HSM, whose shares can take minutes to arrive; so all conditions, and the caller's conditions in allowed, are
+// checked before and after the ceremony.
 //
 // The audit log cannot see what the exported copy does. The configuration keeps the keys of CAs, OCSP responders and timestamp
 // authorities from being exported, but without a separate signer a compromised server can ignore it, so officers must read which key a
@@ -90,8 +91,8 @@ func (lc *Lifecycle) Export(
 		return nil, err
 	}
 
-	// The key may have been disabled while the ceremony waited (TOCTOU). That no member can wrap it any more does not matter,
-	// because the blob exists.
+	// The key may have been disabled while the ceremony waited (TOCTOU). That no HSM can wrap it any more does not matter, because the blob
+	// exists.
 	if err := lc.MayExport(p); err != nil && !errors.Is(err, ErrNoWrapper) {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// proveKeys loads pending keys into the workers, and has every copy sign a proof through the door. A key's new state commits with
+// proveKeys loads pending keys into the workers, and has every copy sign a proof through the signing path. A key's new state commits with
 // the done entry of its last proof, so no crash leaves a usable key with an unproved copy.
 func (lc *Lifecycle) proveKeys(ctx context.Context, grant *admin.Grant, pending []*pendingKey) ([]*Key, error) {
 	keys := make([]*Key, len(pending))
@@ -69,8 +69,8 @@ const (
 	nativeProofs = 3
 )
 
-// proveNative proves a new key on a vendor's cluster, whose nodes learn of it one by one. It repeats the proof until nativeProofs
-// in a row have passed. The rows p commit with the last one.
+// proveNative proves a new key on a vendor's cluster, whose nodes learn of it one by one. It repeats the proof until nativeProofs in a row
+// have passed. The rows p commit with the last proof.
 func (dr *door) proveNative(ctx context.Context, grant *admin.Grant, k *Key, m *member, p ...audit.Projection) error {
 	ctx, cancel := context.WithTimeout(ctx, protocol.NativeTimeout)
 	defer cancel()
@@ -108,8 +108,8 @@ func (dr *door) proveNative(ctx context.Context, grant *admin.Grant, k *Key, m *
 	}
 }
 
-// proveOn has one member sign a random challenge with a key. It goes through the door like any signature, which verifies the
-// result with the pinned public key. The rows p commit with the done entry. grant may be nil.
+// proveOn has one HSM sign a random challenge with a key. It goes through the signing path like any signature, which verifies the result
+// with the pinned public key. The rows p commit with the done entry. grant may be nil.
 func (dr *door) proveOn(ctx context.Context, grant *admin.Grant, k *Key, m *member, p ...audit.Projection) error {
 	m.mu.Lock()
 	why := m.unusable[k.id]
@@ -118,7 +118,7 @@ func (dr *door) proveOn(ctx context.Context, grant *admin.Grant, k *Key, m *memb
 		return fmt.Errorf("%w: %s", errUnusable, why)
 	}
 
-	// The challenge names the ledger, the key and the token, and is random. So no other signature can pass for this proof.
+	// The challenge names the audit log, the key and the token, and is random. So no other signature can pass for this proof.
 	var nonce [32]byte
 	rand.Read(nonce[:])
 	text := keyuse.ProofText(dr.ledger.ID(), k.spkiHash, m.status().Serial, nonce)
@@ -138,8 +138,8 @@ func (dr *door) proveOn(ctx context.Context, grant *admin.Grant, k *Key, m *memb
 	return err
 }
 
-// provedRegularly reports whether routine checks have a key sign a proof. They leave out probe keys, which sign all the time, and
-// keys that sign only in ceremonies, such as a root's or an offline member's.
+// provedRegularly reports whether routine checks have a key sign a proof. They leave out probe keys, which sign all the time, and keys that
+// sign only in ceremonies, such as a root's or an offline HSM's.
 func (dr *door) provedRegularly(k *Key) bool {
 	if !k.usable() || k.purpose == audit.PurposeProbe {
 		return false

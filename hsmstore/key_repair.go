@@ -13,12 +13,10 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// Repair recreates the copy of a key on one member: what the token has under the key's CKA_ID is destroyed, the key is copied
-// from a member with a good copy in the usual way, proved, and used there again. Other members keep signing with it
-// meanwhile.
+// Repair recreates the copy of a key on one HSM: what the token has under the key's CKA_ID is destroyed, the key is copied from an HSM with
+// a good copy in the usual way, proved, and used there again. Other HSMs keep signing with it meanwhile.
 //
-// Errors wrap ErrNoKey, quorum.ErrNotGranted, ErrUnavailable (no other member has a
-// good copy, or this one is not up), ErrPIN.
+// Errors wrap ErrNoKey, quorum.ErrNotGranted, ErrUnavailable (no other HSM has a good copy, or this HSM is not up), ErrPIN.
 func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, memberName string) error {
 	unlock, err := lc.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
@@ -45,7 +43,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 	}
 	defer src.End()
 
-	// 2. Destroy the damaged copy. A crash from here on leaves the member without the key, which the drift check reports.
+	// 2. Destroy the damaged copy. A crash from here on leaves the HSM without the key, which the drift check reports.
 	if err := clearOn(ctx, m, auth.For(act), k); err != nil {
 		return err
 	}
@@ -74,7 +72,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 	return nil
 }
 
-// planRepair finds the key, the member, and a source member.
+// planRepair finds the key, the HSM, and a source HSM.
 func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member, error) {
 	k, err := lc.keys.require(name)
 	if err != nil {
@@ -111,7 +109,7 @@ func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member
 		ErrUnavailable, name)
 }
 
-// clearOn destroys what a member has under a key's CKA_ID.
+// clearOn destroys an HSM's objects under a key's CKA_ID.
 func clearOn(ctx context.Context, m *member, auth protocol.Mandate, k *Key) error {
 	c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, auth, false)
 	if err != nil {

@@ -10,11 +10,11 @@ import (
 	"chancery/hsmstore/protocol/keyuse"
 )
 
-// Secret derives 32 bytes from a key of purpose secret. The same label (1 to 100 of a-z, 0-9, '.', '/', '_', '-') always gives
-// the same bytes, so the server's own encryption keys need not be stored in any file or database. It takes two MACs, each of
-// which is recorded in the ledger.
+// Secret derives 32 bytes from a key of purpose secret. The same label (1 to 100 of a-z, 0-9, '.', '/', '_', '-') always gives the same
+// bytes, so the server's own encryption keys need not be stored in any file or database. It takes two MACs, each of which is recorded in
+// the audit log.
 //
-// Errors are those of [Key.Begin] and [Operation.SignMessage].
+// It returns the errors of [Key.Begin] and [Operation.SignMessage].
 func (k *Key) Secret(ctx context.Context, label, requester string) (secret [32]byte, err error) {
 	if k.purpose != audit.PurposeSecret || !keyuse.SecretLabel.MatchString(label) {
 		return secret, fmt.Errorf(

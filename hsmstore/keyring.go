@@ -18,7 +18,7 @@ type keyring struct {
 	puts   atomic.Uint64 // counts the calls of put; see [Store.KeysVersion]
 }
 
-// checkpointSpec returns the checkpoint key that a member gets: Ed25519 where the module has it (edwards), else P-256.
+// checkpointSpec returns the checkpoint key that an HSM gets: Ed25519 where the module has it (edwards), else P-256.
 func (kr *keyring) checkpointSpec(member string, edwards bool) KeySpec {
 	spec := KeySpec{Name: CheckpointKeyName(member), Purpose: audit.PurposeCheckpoint, Algorithm: "P-256", Members: []string{member}}
 	if edwards {
@@ -27,9 +27,9 @@ func (kr *keyring) checkpointSpec(member string, edwards bool) KeySpec {
 	return kr.unusedName(spec)
 }
 
-// unusedName appends -2, -3 and so on to the name of a spec while that belongs to a destroyed key or to one of another purpose,
-// because names are never reused. If a live key of the same purpose has the name, an earlier attempt made it, and the spec takes
-// over its algorithm.
+// unusedName appends -2, -3 and so on to the name of a spec while the name belongs to a destroyed key or to a key of another purpose,
+// because names are never reused. If a live key of the same purpose has the name, an earlier attempt made it, and the spec takes over its
+// algorithm.
 func (kr *keyring) unusedName(spec KeySpec) KeySpec {
 	kr.mu.RLock()
 	defer kr.mu.RUnlock()
@@ -71,8 +71,7 @@ func (kr *keyring) all() []*Key {
 	return out
 }
 
-// probeSpec returns the probe key that a member gets. A member that left and comes back gets another one: key names are never
-// reused.
+// probeSpec returns the probe key that an HSM gets. An HSM that left and comes back gets a new probe key: key names are never reused.
 func (kr *keyring) probeSpec(member string) KeySpec {
 	return kr.unusedName(KeySpec{
 		Name:      ProbeKeyName(member),
@@ -106,7 +105,7 @@ func (kr *keyring) require(name string) (*Key, error) {
 	return nil, fmt.Errorf("%w: %q", ErrNoKey, name)
 }
 
-// put adds a key, or replaces the one that an interrupted ceremony left under its name.
+// put adds a key, or replaces the key that an interrupted ceremony left under its name.
 func (kr *keyring) put(k *Key) {
 	kr.mu.Lock()
 	defer kr.mu.Unlock()
@@ -155,7 +154,7 @@ func (kr *keyring) withSPKIHash(hash [32]byte) *Key {
 	return nil
 }
 
-// probeKey returns the probe key of a member, or nil.
+// probeKey returns the probe key of an HSM, or nil.
 func (kr *keyring) probeKey(member string) *Key {
 	kr.mu.RLock()
 	defer kr.mu.RUnlock()
@@ -168,7 +167,7 @@ func (kr *keyring) probeKey(member string) *Key {
 	return nil
 }
 
-// usableProbeKey returns the probe key of a member once it is proved, and otherwise nil.
+// usableProbeKey returns the probe key of an HSM once it is proved, and otherwise nil.
 func (kr *keyring) usableProbeKey(member string) *Key {
 	k := kr.probeKey(member)
 	if k == nil || !k.usable() {

@@ -7,9 +7,8 @@ import (
 	"chancery/audit"
 )
 
-// KeySet summarizes the keys that a member has and can use, by how many there are and a digest over their public halves:
-// members with the same keys give the same value on every node. Keys that belong to one member, such as its probe key, do not
-// count.
+// KeySet summarizes the keys that an HSM has and can use, by their number and a digest over their public halves: HSMs with the same keys
+// give the same value on every node. Keys that belong to one HSM, such as its probe key, do not count.
 func (m *MemberStatus) KeySet(keys []KeyInfo) (n int, digest [32]byte) {
 	var all [][]byte
 	for _, k := range keys {

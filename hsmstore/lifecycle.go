@@ -56,11 +56,11 @@ func (lc *Lifecycle) Refresh(ctx context.Context) error {
 	return nil
 }
 
-// Disable takes a key out of use until [Lifecycle.Enable]: operations in progress may finish, but no new one starts. It is
-// recorded in the ledger before it takes effect. The key of the ledger's checkpoints and the probe keys cannot be disabled:
-// the server depends on them.
+// Disable takes a key out of use until [Lifecycle.Enable]: operations in progress may finish, but no new operation starts. It is recorded
+// in the audit log before it takes effect. The key of the log's checkpoints and the probe keys cannot be disabled: the server depends on
+// them.
 //
-// Errors: ErrNoKey (also if the key is not usable now), those of the ledger.
+// Errors: ErrNoKey (also if the key is not usable now), and the errors of the audit log.
 func (lc *Lifecycle) Disable(ctx context.Context, name, reason string) error {
 	k, err := lc.keys.require(name)
 	if err != nil {
@@ -72,8 +72,8 @@ func (lc *Lifecycle) Disable(ctx context.Context, name, reason string) error {
 	return lc.changeState(ctx, k, KeyUsable, KeyDisabled, reason)
 }
 
-// Enable puts a key that was disabled into use again. Errors are those of
-// [Lifecycle.Disable]; a key with copies that were destroyed stays disabled.
+// Enable puts a key that was disabled into use again. It returns the errors of [Lifecycle.Disable]; a key with copies that were destroyed
+// stays disabled.
 func (lc *Lifecycle) Enable(ctx context.Context, name, reason string) error {
 	k, err := lc.keys.require(name)
 	if err != nil {
@@ -92,7 +92,7 @@ type wrongStateError struct{ error }
 
 func (wrongStateError) Unwrap() error { return ErrNoKey }
 
-// changeState moves a key from one state to another, first in the ledger and then in memory.
+// changeState moves a key from one state to another, first in the audit log and then in memory.
 func (lc *Lifecycle) changeState(ctx context.Context, k *Key, from, to KeyState, reason string, p ...audit.Projection) error {
 	old := k.state.Load()
 	if *old != from {
@@ -124,8 +124,8 @@ func (k *Key) stateFields(to KeyState, reason string) audit.Fields {
 // maxDescription bounds a description, in bytes.
 const maxDescription = 500
 
-// Describe sets a key's description. That binds nothing and has no entry in the ledger. What a key is for appears in its
-// CKA_LABEL, which never changes.
+// Describe sets a key's description. That binds nothing and has no entry in the audit log. What a key is for appears in its CKA_LABEL,
+// which never changes.
 func (lc *Lifecycle) Describe(ctx context.Context, name, text string) error {
 	k, err := lc.keys.require(name)
 	if err != nil {

@@ -10,12 +10,13 @@ import (
 	"chancery/internal/gate"
 )
 
-// ledgerGates bound the intents that clients can put into the ledger's queue. That queue has no priorities, so a revocation or the intent
-// of a CRL waits for all that is in it. Each kind of work has its own gate, so that a flood of one does not starve the others.
+// ledgerGates bound the intents that clients can put into the audit log's queue. That queue has no priorities, so a revocation or the
+// intent of a CRL waits for everything that is in it. Each kind of work has its own gate, so that a flood of one kind does not starve the
+// others.
 type ledgerGates struct{ certificates, bulk, other *gate.Gate }
 
 func newLedgerGates() ledgerGates {
-	// These are enough to share the cost of a commit. There is one sequencer, however many cores there are.
+	// These slots are enough to share the cost of a commit. There is one sequencer, however many cores there are.
 	const slotsPerCore, mostSlots = 32, 256
 	slots := min(slotsPerCore*runtime.GOMAXPROCS(0), mostSlots)
 	return ledgerGates{certificates: gate.New(slots), bulk: gate.New(slots), other: gate.New(slots)}
@@ -35,13 +36,13 @@ func (k *Key) ledgerGate(c Class) *gate.Gate {
 	return nil
 }
 
-// enterLedger waits until the ledger has room for an intent of a class, and keeps that room until leave is called.
+// enterLedger waits until the audit log has capacity for an intent of a class, and reserves that capacity until leave is called.
 func (k *Key) enterLedger(ctx context.Context, c Class) (leave func(), err error) {
 	g := k.ledgerGate(c)
 	if g == nil {
 		return func() {}, nil
 	}
-	if err := ctx.Err(); err != nil { // the ledger is not to blame
+	if err := ctx.Err(); err != nil { // the audit log is not to blame
 		return nil, err
 	}
 	if err := g.Enter(ctx); err != nil {
@@ -62,8 +63,8 @@ func (k *Key) commitIntent(ctx context.Context, in audit.Intent, req SignRequest
 	return k.door.ledger.Begin(ctx, in, req.Projections...)
 }
 
-// AwaitLedger waits while the ledger is behind with the intents of a class. Whoever prepared further messages meanwhile would take the
-// processor from the ledger, and put it further behind.
+// AwaitLedger waits while the audit log is behind with the intents of a class. A caller that prepared further messages meanwhile would take
+// CPU time from the log, and put it further behind.
 func (k *Key) AwaitLedger(ctx context.Context, c Class) error {
 	leave, err := k.enterLedger(ctx, c)
 	if err != nil {
@@ -73,9 +74,9 @@ func (k *Key) AwaitLedger(ctx context.Context, c Class) error {
 	return nil
 }
 
-// CheckLoad returns ErrBusy if more work of a class is asked of the HSMs than they can do, and audit.ErrBusy if it is more than the ledger
-// can record. It is asked where a client's request begins, before that has spent anything. [Key.Begin] does not ask, because it also
-// serves the later steps of a request, such as a timestamp.
+// CheckLoad returns ErrBusy if more work of a class is asked of the HSMs than they can do, and audit.ErrBusy if it is more than the audit
+// log can record. It is asked where a client's request begins, before the request has spent anything. [Key.Begin] does not ask, because it
+// also serves the later steps of a request, such as a timestamp.
 func (k *Key) CheckLoad(c Class) error {
 	if k.door.cluster.queue.Overloaded(c) {
 		k.door.lastOverload.Store(new(time.Now()))

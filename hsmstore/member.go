@@ -20,15 +20,15 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// State is the state of one member.
+// State is the state of one HSM.
 type State string
 
-// The states. Only an up member gets requests.
+// The states. Only an up HSM gets requests.
 const (
 	Starting State = "starting" // its worker opens the token
 	Up       State = "up"
 	Suspect  State = "suspect"  // missed a deadline or failed a probe; its worker is being killed
-	Down     State = "down"     // its worker ended; it stays down until a new one is up
+	Down     State = "down"     // its worker exited; the HSM stays down until a new worker is up
 	Fenced   State = "fenced"   // needs an operator: PIN, foreign token, wrong signatures
 	Out      State = "drained"  // taken out by an operator; its worker is stopped
 	Joining  State = "joining"  // up, but gets no requests before all its copies are proved
@@ -36,29 +36,29 @@ const (
 	Inactive State = "inactive" // offline: it has no worker until officers activate it
 )
 
-// MemberStatus is what is known about one member.
+// MemberStatus is what is known about one HSM.
 type MemberStatus struct {
 	Name        string           `json:"name"`
 	State       State            `json:"state"`
 	Since       time.Time        `json:"since"`
-	Err         error            `json:"-"` // why it is not up, or was not lately
+	Err         error            `json:"-"` // why the HSM is not up, or recently was not
 	Serial      string           `json:"serial"`
 	Label       string           `json:"label"`
-	Standing    Standing         `json:"standing"`        // what people or wrong signatures decided
+	Standing    Standing         `json:"standing"`        // what operators or wrong signatures decided
 	Model       string           `json:"model,omitempty"` // of the token: manufacturer, model, firmware; as its last worker saw it
 	Starts      uint64           `json:"starts"`          // worker processes started so far
 	Pid         int              `json:"pid"`             // of the running worker; 0: none
 	Calls       uint64           `json:"calls"`           // signatures asked for, retries included
 	Outstanding int64            `json:"outstanding"`
-	Sessions    int64            `json:"sessions"` // that sign at the same time
+	Sessions    int64            `json:"sessions"` // the sessions that sign at the same time
 	Replication Replication      `json:"replication"`
 	Role        Role             `json:"role,omitempty"`
-	Until       time.Time        `json:"until,omitzero"` // when the activation of an offline member ends
+	Until       time.Time        `json:"until,omitzero"` // when the activation of an offline HSM expires
 	Bad         map[KeyID]string `json:"-"`              // keys that cannot be used here, and why
 	JournalSeq  uint64           `json:"journal_seq"`
 	JournalHead [32]byte         `json:"-"`
 
-	Cure        string         `json:"cure,omitempty"`        // of a member that is down
+	Cure        string         `json:"cure,omitempty"`        // the remedy for an HSM that is down
 	Profile     device.Profile `json:"profile,omitzero"`      // as its last worker saw it
 	Replacement string         `json:"replacement,omitempty"` // serial number of the device that stands in for the enrolled one
 }
@@ -78,14 +78,14 @@ type member struct {
 	log     *slog.Logger
 
 	outstanding  atomic.Int64
-	overdueCalls atomic.Int64 // unanswered requests that were given to other members; see [cluster.roundTrip]
+	overdueCalls atomic.Int64 // unanswered requests that were given to other HSMs; see [cluster.roundTrip]
 	sessions     atomic.Int64
 	calls        atomic.Uint64
 	lastUse      atomic.Int64 // unix nanoseconds of the last good answer
 	latency      atomic.Int64 // nanoseconds that a signature takes; a moving average
 	endedAt      atomic.Int64 // unix nanoseconds of the end of the last worker that was up
 	live         atomic.Pointer[live]
-	proofsOnly   atomic.Bool // it is joining or being admitted, and gets no requests from callers yet
+	proofsOnly   atomic.Bool // the HSM is joining or being admitted, and gets no requests from callers yet
 	activating   atomic.Bool // officers are activating it
 	deactivateMu sync.Mutex  // held while an activation ends
 	exemptCounts counts
@@ -104,19 +104,19 @@ type member struct {
 	link                *process.Link // nil unless up or suspect
 	workerStatus        protocol.WorkerStatus
 	unusable            map[KeyID]string // keys that this token cannot use
-	drift               map[KeyID]string // those of them that the server has marked, and not the worker; see markDrift
+	drift               map[KeyID]string // the unusable keys that the server has marked, and not the worker; see markDrift
 	run                 *supervision     // the current supervision; nil: none
 	decisions           uint64           // how often this node has recorded its standing; see [syncSnapshot]
-	activation          *activation      // of an offline member; nil: none
+	activation          *activation      // of an offline HSM; nil: none
 }
 
-// live is an immutable snapshot of what signing needs of a member that is up. It lets signing work without the member's lock.
+// live is an immutable snapshot of what signing needs of an HSM that is up. It lets signing work without the HSM's lock.
 type live struct {
 	link     *process.Link
 	unusable map[KeyID]string
 }
 
-// supervision is one run of the goroutine that keeps a member's worker alive, from launch to halt.
+// supervision is one run of the goroutine that keeps an HSM's worker alive, from launch to halt.
 type supervision struct {
 	cancel  context.CancelFunc
 	settled chan struct{} // closed when the first start has succeeded or failed
@@ -128,10 +128,10 @@ func (run *supervision) markSettled() { run.settle.Do(func() { close(run.settled
 
 const (
 	backoffMin = 10 * time.Millisecond
-	backoffMax = 500 * time.Millisecond // a member is back soon after the cause is gone
+	backoffMax = 500 * time.Millisecond // an HSM is back soon after the cause is gone
 )
 
-// launch starts the supervisor of a member that has none.
+// launch starts the supervisor of an HSM that has no supervisor.
 func (m *member) launch(ctx context.Context) *supervision {
 	ctx, cancel := context.WithCancel(ctx)
 	run := &supervision{cancel: cancel, settled: make(chan struct{}), ended: make(chan struct{})}
@@ -161,7 +161,7 @@ func (m *member) halt() {
 	}
 }
 
-// supervise keeps a worker running, with exponential backoff, until ctx ends or the member is fenced or inactive.
+// supervise keeps a worker running, with exponential backoff, until ctx is done or the HSM is fenced or inactive.
 func (m *member) supervise(ctx context.Context, run *supervision) {
 	defer run.markSettled()
 
@@ -175,7 +175,7 @@ func (m *member) supervise(ctx context.Context, run *supervision) {
 			began := time.Now()
 			err = m.serve(ctx, l, run)
 
-			// Only a worker that has lasted resets the backoff, so one that dies right after each start is not restarted at full
+			// Only a worker that has lasted resets the backoff, so a worker that dies right after each start is not restarted at full
 			// speed.
 			if time.Since(began) > 10*time.Second {
 				wait = backoffMin
@@ -186,8 +186,8 @@ func (m *member) supervise(ctx context.Context, run *supervision) {
 			return
 		}
 
-		// A token whose files or network are coming back can look like an empty or a different one. So that fault fences
-		// the member only once it has lasted for Config.Settle.
+		// A token whose files or network are coming back can look like an empty or a different token. So that fault fences the HSM only
+		// once it has lasted for Config.Settle.
 		switch {
 		case !errors.Is(err, ErrForeign):
 			foreignSince = time.Time{}
@@ -202,7 +202,7 @@ func (m *member) supervise(ctx context.Context, run *supervision) {
 			return
 		}
 
-		// Wrong signatures or an operator may have fenced the member while its worker ran.
+		// Wrong signatures or an operator may have fenced the HSM while its worker ran.
 		if m.status().State == Fenced {
 			return
 		}
@@ -215,7 +215,7 @@ func (m *member) supervise(ctx context.Context, run *supervision) {
 			continue
 		}
 
-		// A failed start also settles the supervision, so Open does not wait for a member that is down.
+		// A failed start also settles the supervision, so Open does not wait for an HSM that is down.
 		m.setState(Down, err)
 		run.markSettled()
 
@@ -229,8 +229,8 @@ func (m *member) supervise(ctx context.Context, run *supervision) {
 	}
 }
 
-// mustFence reports whether a worker has ended for a reason that a restart cannot cure. With a wrong PIN, restarts would even
-// lock the token.
+// mustFence reports whether a worker has exited for a reason that a restart cannot fix. With a wrong PIN, restarts would even lock the
+// token.
 func mustFence(err error) bool {
 	var f *protocol.Fault
 	if !errors.As(err, &f) {
@@ -314,8 +314,8 @@ func (m *member) firstProbe(l *process.Link) error {
 	return nil
 }
 
-// recordReplacement writes to the ledger that another device stands in for the enrolled one, before it signs anything but its
-// probe. That signature is the evidence: only the vendor's own tools can move the probe key.
+// recordReplacement writes to the audit log that another device stands in for the enrolled device, before it signs anything but its probe.
+// That signature is the evidence: only the vendor's own tools can move the probe key.
 func (m *member) recordReplacement(ctx context.Context) error {
 	st := m.status()
 	if st.Replacement == m.recordedReplacement {
@@ -384,15 +384,15 @@ func (m *member) sendLoad(ctx context.Context, l *process.Link, req protocol.Loa
 	return nil
 }
 
-// setSessions notes how many signatures a member can make at the same time.
+// setSessions notes how many signatures an HSM can make at the same time.
 func (m *member) setSessions(n int) {
 	m.sessions.Store(int64(n))
 	m.cluster.resizeQueue()
 }
 
-// serve marks the member as up, so that requests reach its worker. It returns when the worker has ended, with the reason.
+// serve marks the HSM as up, so that requests reach its worker. It returns when the worker has exited, with the reason.
 func (m *member) serve(ctx context.Context, l *process.Link, run *supervision) error {
-	// The officers may have changed while the member was down. Its account learns that before it gets requests.
+	// The officers may have changed while the HSM was down. Its state log learns that before it gets requests.
 	if err := m.cluster.sendRostersAtStart(ctx, m, l); err != nil {
 		m.log.Error("the list of users could not be sent to the worker; it will get it at the next ceremony, or refuse that ceremony",
 			"err", err)
@@ -402,7 +402,7 @@ func (m *member) serve(ctx context.Context, l *process.Link, run *supervision) e
 	m.link = l
 	m.setStateLocked(Up, nil)
 
-	if m.state == Up { // it may have been fenced while its worker started
+	if m.state == Up { // the HSM may have been fenced while its worker started
 		m.live.Store(&live{l, maps.Clone(m.unusable)})
 	}
 	m.mu.Unlock()
@@ -422,7 +422,7 @@ func (m *member) serve(ctx context.Context, l *process.Link, run *supervision) e
 	m.mu.Unlock()
 	m.cluster.resizeQueue()
 
-	// If the member is being halted, the worker is still alive and gets the chance to exit cleanly.
+	// If the HSM is being halted, the worker is still alive and gets the chance to exit cleanly.
 	if ctx.Err() != nil {
 		l.Proc.Stop()
 		return ctx.Err()
@@ -477,23 +477,21 @@ func (m *member) setStateLocked(s State, err error) {
 		m.state, m.since = s, time.Now()
 	}
 
-	// The last error is kept while the worker restarts, so that the status still says why the member went down.
+	// The last error is kept while the worker restarts, so that the status still says why the HSM went down.
 	recovered := s == Up || s == Inactive
 	if recovered || err != nil {
 		m.err = err
 	}
 }
 
-// resetForStartLocked forgets the member's faults, and with them a fence, because an operator has let it in. The caller
-// holds m.mu.
+// resetForStartLocked forgets the HSM's faults, and with them a fence, because an operator has admitted it. The caller holds m.mu.
 func (m *member) resetForStartLocked() {
 	m.state = Starting
 	m.err = nil
 	m.badSigs = 0
 }
 
-// markSuspect takes the member out of rotation and kills its worker, whose later replies are ignored. The supervisor then starts
-// a new one.
+// markSuspect takes the HSM out of rotation and kills its worker, whose later replies are ignored. The supervisor then starts a new worker.
 func (m *member) markSuspect(l *process.Link, why error) {
 	m.mu.Lock()
 	if m.link == l {
@@ -503,7 +501,7 @@ func (m *member) markSuspect(l *process.Link, why error) {
 	l.FailWith(why)
 }
 
-// noteWrongSignature counts a signature that did not verify. The second one fences the member, and that is recorded.
+// noteWrongSignature counts a signature that did not verify. The second wrong signature fences the HSM, and that is recorded.
 func (m *member) noteWrongSignature(l *process.Link) {
 	m.mu.Lock()
 	m.badSigs++
@@ -511,7 +509,7 @@ func (m *member) noteWrongSignature(l *process.Link) {
 	m.mu.Unlock()
 	m.log.Error("HSM made a signature that does not verify", "count", n)
 
-	// Only the caller that counts the second one acts, so concurrent wrong signatures do not record the fence again.
+	// Only the caller that counts the second wrong signature acts, so concurrent wrong signatures do not record the fence again.
 	if n == 2 {
 		m.setState(Fenced, m.withHintOnMLDSA(fmt.Errorf("%w: %d times; the key or the HSM is damaged", errBadSig, n)))
 		l.FailWith(errBadSig)
@@ -521,7 +519,7 @@ func (m *member) noteWrongSignature(l *process.Link) {
 	}
 }
 
-// withHintOnMLDSA adds a likely cause to a failure to sign, if the member's settings have a vendor's numbers for ML-DSA.
+// withHintOnMLDSA adds a likely cause to a failure to sign, if the HSM's configuration has a vendor's numbers for ML-DSA.
 func (m *member) withHintOnMLDSA(err error) error {
 	if m.cfg.MLDSA == nil {
 		return err
@@ -529,7 +527,7 @@ func (m *member) withHintOnMLDSA(err error) error {
 	return fmt.Errorf("%w; for an ML-DSA key, the setting mldsa may be wrong: chancery hsm qualify tries it", err)
 }
 
-// publicStatus is like status, but does not show a joining member as up.
+// publicStatus is like status, but does not show a joining HSM as up.
 func (m *member) publicStatus() MemberStatus {
 	s := m.status()
 	if s.State == Up && m.proofsOnly.Load() {
@@ -538,7 +536,7 @@ func (m *member) publicStatus() MemberStatus {
 	return s
 }
 
-// status returns a copy of the member's status.
+// status returns a copy of the HSM's status.
 func (m *member) status() MemberStatus {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -587,7 +585,7 @@ func (m *member) restarting() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	// Up counts too, because the supervisor may not have noticed yet that the worker has ended.
+	// Up counts too, because the supervisor may not have noticed yet that the worker has exited.
 	switch m.state {
 	case Starting, Down, Suspect, Up:
 		return true
@@ -595,11 +593,11 @@ func (m *member) restarting() bool {
 	return false
 }
 
-// canSign reports whether the member holds the key, is up, and can use its copy.
+// canSign reports whether the HSM holds the key, is up, and can use its copy.
 func (m *member) canSign(k *Key) bool { return k.isOn(m) && m.linkFor(k.id) != nil }
 
-// linkForCallers returns the link of a member that may be given callers' requests for the key, and otherwise nil. Unlike
-// canSign it excludes a member that is up only for its proofs.
+// linkForCallers returns the link of an HSM that may be given callers' requests for the key, and otherwise nil. Unlike canSign it excludes
+// an HSM that is up only for its proofs.
 func (m *member) linkForCallers(k *Key) *process.Link {
 	if m.proofsOnly.Load() || !k.isOn(m) {
 		return nil
@@ -607,7 +605,7 @@ func (m *member) linkForCallers(k *Key) *process.Link {
 	return m.linkFor(k.id)
 }
 
-// linkFor returns the link of a member that is up and can use the key.
+// linkFor returns the link of an HSM that is up and can use the key.
 func (m *member) linkFor(id KeyID) *process.Link {
 	l := m.live.Load()
 	if l == nil || l.link.Ended() {
@@ -639,10 +637,10 @@ func (m *member) refreshStatus(ctx context.Context) {
 // native reports whether the vendor's cluster behind the module copies its keys itself.
 func (m *member) native() bool { return m.cfg.Replication == ReplicateNative }
 
-// canWrap reports whether the member can be the source of a copy, a backup or an export.
+// canWrap reports whether the HSM can be the source of a copy, a backup or an export.
 func (m *member) canWrap() bool { return !m.native() && !m.cfg.WeakUnwrap }
 
-// workerEnded notes when a worker that was up went away, so that requests wait briefly for its successor.
+// workerEnded notes when a worker that was up exited, so that requests wait briefly for its successor.
 func (m *member) workerEnded(l *process.Link) {
 	if up := m.live.Load(); up != nil && up.link == l {
 		m.endedAt.Store(time.Now().UnixNano())
@@ -656,7 +654,7 @@ func (m *member) worker() *process.Link {
 	return m.link
 }
 
-// awaitIdle waits until nothing is in progress on the member.
+// awaitIdle waits until nothing is in progress on the HSM.
 func (m *member) awaitIdle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, m.cluster.signTimeout)
 	defer cancel()
@@ -672,13 +670,13 @@ func (m *member) awaitIdle(ctx context.Context) error {
 
 func (m *member) mayHold(p audit.Purpose) bool { return m.cfg.Role.MayHold(p) }
 
-// skippedFor reports whether the member is passed over for keys of an algorithm that it lacks. That applies to ML-DSA only, which
-// devices gain one by one. If a member lacks any other algorithm, the key is refused.
+// skippedFor reports whether the HSM is skipped for keys of an algorithm that it lacks. That applies to ML-DSA only, which devices gain one
+// by one. If an HSM lacks any other algorithm, the key is refused.
 func (m *member) skippedFor(algorithm string) bool {
 	return keyalg.IsMLDSA(algorithm) && !m.status().Profile.Has(algorithm)
 }
 
-// assumeProfile gives a member without a worker the profile that an inspection found.
+// assumeProfile gives an HSM without a worker the profile that an inspection found.
 func (m *member) assumeProfile(p device.Profile) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -26,13 +26,13 @@ type Candidate struct {
 	Firmware     string    `json:"firmware"`
 	Mechanisms   []uint    `json:"mechanisms"` // CKM_ numbers
 	Role         Role      `json:"role,omitempty"`
-	Own          []KeySpec `json:"-"`    // keys that are generated with it: probe key, perhaps a checkpoint key
-	Acts         []string  `json:"acts"` // that a grant for [Membership.AddMember] must list
+	Own          []KeySpec `json:"-"`    // keys that are generated with the HSM: probe key, perhaps a checkpoint key
+	Acts         []string  `json:"acts"` // the acts that a grant for [Membership.AddMember] must list
 
 	profile device.Profile
 }
 
-// Inspect inspects the token of a member that is to join, so that the officers see which one it is.
+// Inspect inspects the token of an HSM that is to join, so that the officers see which token it is.
 func (ms *Membership) Inspect(ctx context.Context, cfg MemberConfig) (Candidate, error) {
 	cand, err := ms.cluster.inspect(ctx, protocol.Mandate{}, cfg)
 	if err = cmp.Or(err, cfg.CheckNew()); err != nil {
@@ -56,7 +56,7 @@ func (ms *Membership) Inspect(ctx context.Context, cfg MemberConfig) (Candidate,
 	return cand, nil
 }
 
-// inspect reads a token that is not a member yet and works out the acts under which it would join.
+// inspect reads a token that is not in the cluster yet and works out the acts under which it would join.
 func (cl *cluster) inspect(ctx context.Context, auth protocol.Mandate, cfg MemberConfig) (Candidate, error) {
 	if err := cfg.Validate(); err != nil {
 		return Candidate{}, err
@@ -85,7 +85,7 @@ func (cl *cluster) inspect(ctx context.Context, auth protocol.Mandate, cfg Membe
 	}, nil
 }
 
-// ownSpecs returns the keys that are generated for a member when it joins: its probe key, and perhaps a checkpoint key.
+// ownSpecs returns the keys that are generated for an HSM when it joins: its probe key, and perhaps a checkpoint key.
 func (cl *cluster) ownSpecs(cfg MemberConfig, t protocol.TokenInfo) []KeySpec {
 	specs := []KeySpec{cl.keys.probeSpec(cfg.Name)}
 	if cl.getsCheckpointKey(cfg.Role) {
@@ -95,7 +95,7 @@ func (cl *cluster) ownSpecs(cfg MemberConfig, t protocol.TokenInfo) []KeySpec {
 	return specs
 }
 
-// joinActs returns the acts under which a member joins: first its enrolment, then the generation of each of its own keys.
+// joinActs returns the acts under which an HSM joins: first its enrolment, then the generation of each of its own keys.
 func joinActs(name, serial string, role Role, own []KeySpec) []string {
 	acts := []string{quorum.AddMemberAct(name, serial, string(role))}
 	for _, p := range own {
@@ -104,10 +104,10 @@ func joinActs(name, serial string, role Role, own []KeySpec) []string {
 	return acts
 }
 
-// AddMember lets a token join while the others continue signing. It starts a worker, enrols the member (drained at first),
-// generates its probe and checkpoint keys, finds a copy method using throwaway keys, copies every key that is not confined to
-// other members and that its role allows, proves each copy, and only then sends it requests. progress, if not nil, is called
-// for each step. If interrupted, it can be called again with a new grant and resumes where it stopped.
+// AddMember lets a token join while the others continue signing. It starts a worker, enrols the HSM (drained at first), generates its probe
+// and checkpoint keys, finds a copy method using throwaway keys, copies every key that is not confined to other HSMs and that its role
+// allows, proves each copy, and only then sends it requests. progress, if not nil, is called for each step. If interrupted, it can be
+// called again with a new grant and resumes where it stopped.
 //
 // The grant must list the acts of [Membership.Inspect]. Errors wrap quorum.ErrNotGranted,
 // audit.ErrExists, ErrToken, ErrPIN, ErrModule, ErrUnavailable.
@@ -142,7 +142,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 		return fmt.Errorf("HSM %s: %w", cfg.Name, err)
 	}
 
-	// 2. Start the sources now, so that they generate their transport keys while the new member's worker starts.
+	// 2. Start the sources now, so that they generate their transport keys while the new HSM's worker starts.
 	sources, keys, err := ms.openSourcesFor(ctx, auth, m)
 	defer sources.end()
 	if err != nil {
@@ -157,7 +157,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 		progress("a new random user PIN is split among the officers")
 	}
 
-	// 3. Enrol the member as drained. A failure or crash from here on leaves it so, and another AddMember continues.
+	// 3. Enrol the HSM as drained. A failure or crash from here on leaves it so, and another AddMember continues.
 	if err := ms.startJoining(ctx, grant, m); err != nil {
 		return err
 	}
@@ -174,8 +174,8 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 
 	progress("worker is up, HSM is enrolled and still drained")
 
-	// 4. Generate its own keys, and copy the others to it. These copies are recorded without a row: the member counts as a holder
-	// of a key only from the proof on.
+	// 4. Generate its own keys, and copy the other keys to it. These copies are recorded without a row: the HSM counts as a holder of a key
+	// only from the proof on.
 	if specs := ms.keys.stillToGenerate(cand.Own); len(specs) > 0 {
 		if _, err := ms.lifecycle.generate(ctx, grant, auth, specs); err != nil {
 			return fmt.Errorf("HSM %s: its own keys: %w", cfg.Name, err)
@@ -194,7 +194,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 		}
 	}
 
-	// 5. Prove every copy. Only then is the member recorded as active, and given requests.
+	// 5. Prove every copy. Only then is the HSM recorded as active, and given requests.
 	if err := ms.proveCopies(ctx, grant, m, progress); err != nil {
 		return err
 	}
@@ -214,12 +214,12 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	return nil
 }
 
-// joiningMember creates the member that is to join, or finds the one that an interrupted AddMember left.
+// joiningMember creates the HSM that is to join, or finds the HSM that an interrupted AddMember left.
 func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, error) {
 	for _, m := range ms.cluster.list() {
 		st := m.status()
 
-		// A drained member's device may have gained ML-DSA since it was last seen. It then lacks those keys, and can get them.
+		// A drained HSM's device may have gained ML-DSA since it was last seen. It then lacks those keys, and can get them.
 		sameTokenDrained := st.State == Out && st.Serial == cand.Serial
 		if sameTokenDrained {
 			m.assumeProfile(cand.profile)
@@ -260,7 +260,7 @@ func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, 
 	return m, nil
 }
 
-// hasAllKeys reports whether a member holds all keys that it should hold.
+// hasAllKeys reports whether an HSM holds all keys that it should hold.
 func (ms *Membership) hasAllKeys(m *member) bool {
 	if ms.keys.usableProbeKey(m.cfg.Name) == nil || len(ms.missingOn(m)) > 0 {
 		return false
@@ -268,7 +268,7 @@ func (ms *Membership) hasAllKeys(m *member) bool {
 	return !slices.ContainsFunc(ms.keys.all(), func(k *Key) bool { return k.isOn(m) && k.State() == KeyUnproved })
 }
 
-// missingOn returns the keys that a member should hold and does not, oldest first.
+// missingOn returns the keys that an HSM should hold and does not, oldest first.
 func (ms *Membership) missingOn(m *member) (out []*Key) {
 	for _, k := range ms.keys.all() {
 		switch {
@@ -279,11 +279,11 @@ func (ms *Membership) missingOn(m *member) (out []*Key) {
 		case len(k.Members()) == 0:
 		// The key was lost with its HSMs.
 		case !m.replicates(), !m.mayHold(k.purpose), m.skippedFor(k.alg.Name):
-		// The member's role or device excludes the key.
+		// The HSM's role or device excludes the key.
 		case keyalg.IsMLDSA(k.alg.Name) && m.status().Profile.Version == 0:
-		// The member has been drained since the server started, so it is not known whether it has ML-DSA.
+		// The HSM has been drained since the server started, so it is not known whether it has ML-DSA.
 		case m.native(), k.alg.Scheme == keyalg.SchemeEdDSA, ms.nativeOnly(k):
-		// The key cannot be wrapped where it is, or not be unwrapped on this member.
+		// The key cannot be wrapped where it is, or not be unwrapped on this HSM.
 		default:
 			out = append(out, k)
 		}
@@ -306,7 +306,7 @@ func (ms *Membership) nativeOnly(k *Key) bool {
 	return native
 }
 
-// openSourcesFor starts the sending sides for all keys that the member lacks.
+// openSourcesFor starts the sending sides for all keys that the HSM lacks.
 func (ms *Membership) openSourcesFor(
 	ctx context.Context, auth protocol.Mandate, m *member,
 ) (sources, map[*member][]protocol.KeyObject, error) {
@@ -332,7 +332,7 @@ func (ms *Membership) openSourcesFor(
 	return out, keys, nil
 }
 
-// startJoining puts the member into the list, starts its worker and enrols it.
+// startJoining puts the HSM into the list, starts its worker and enrols it.
 func (ms *Membership) startJoining(ctx context.Context, grant *admin.Grant, m *member) error {
 	known := ms.cluster.member(m.cfg.Name) == m
 	if !known {
@@ -349,7 +349,7 @@ func (ms *Membership) startJoining(ctx context.Context, grant *admin.Grant, m *m
 		return nil
 	}
 
-	// The member is enrolled only after its worker has come up, so a wrong PIN or module leaves no entry.
+	// The HSM is enrolled only after its worker has come up, so a wrong PIN or module leaves no entry.
 	if err := ms.cluster.recordMember(ctx, grant, m.status(), StandingDrained); err != nil {
 		ms.cluster.drop(m)
 		return err
@@ -358,12 +358,11 @@ func (ms *Membership) startJoining(ctx context.Context, grant *admin.Grant, m *m
 	return nil
 }
 
-// proveCopies proves each key that was copied to a joining member. The row that makes the member a holder of the key commits with
-// the proof.
+// proveCopies proves each key that was copied to a joining HSM. The row that makes the HSM a holder of the key commits with the proof.
 func (ms *Membership) proveCopies(ctx context.Context, grant *admin.Grant, m *member, progress func(string)) error {
 	missing := ms.missingOn(m)
 
-	// The member is not listed as a holder yet, so the usual load request leaves these keys out.
+	// The HSM is not listed as a holder yet, so the usual load request leaves these keys out.
 	load := ms.cluster.loadRequest(m.cfg.Name)
 	for _, k := range missing {
 		load.Keys = append(load.Keys, k.pinnedKey())

@@ -15,7 +15,7 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// Membership adds, drains, fences, admits and removes members while the others keep signing.
+// Membership adds, drains, fences, admits and removes HSMs while the others keep signing.
 type Membership struct {
 	ledger      *audit.Ledger
 	keys        *keyring
@@ -30,8 +30,7 @@ type Membership struct {
 	inspected sync.Map // profiles of the tokens that [Membership.Inspect] has seen, by serial number
 }
 
-// recordActive records that a member is active. If it was fenced concurrently, it records that again, so that the last entry
-// says fenced.
+// recordActive records that an HSM is active. If it was fenced concurrently, it records that again, so that the last entry says fenced.
 func (ms *Membership) recordActive(ctx context.Context, m *member, reason string) error {
 	if err := ms.cluster.recordStanding(ctx, m, StandingActive, reason); err != nil {
 		return err
@@ -43,10 +42,10 @@ func (ms *Membership) recordActive(ctx context.Context, m *member, reason string
 	return errors.Join(err, ms.cluster.recordStanding(ctx, m, StandingFenced, "fenced while it was let in"))
 }
 
-// Drain takes a member out: it gets no new requests, those in progress finish, then its worker is stopped. It stays out after
-// a restart, until [Membership.Admit].
+// Drain takes an HSM out: it gets no new requests, requests in progress finish, then its worker is stopped. It stays out after a restart,
+// until [Membership.Admit].
 //
-// With force, even the last member that can sign with some key is taken out.
+// With force, even the last HSM that can sign with some key is taken out.
 //
 // Draining or fencing takes a second or two to reach the other nodes. Disabling a key and retiring the cluster apply everywhere at
 // once.
@@ -65,7 +64,7 @@ func (ms *Membership) Drain(ctx context.Context, name, reason string, force bool
 		return err
 	}
 
-	// The decision is recorded before it takes effect, so a crash in between leaves the member drained.
+	// The decision is recorded before it takes effect, so a crash in between leaves the HSM drained.
 	if err := ms.cluster.recordStanding(ctx, m, StandingDrained, reason); err != nil {
 		return err
 	}
@@ -83,14 +82,14 @@ func (ms *Membership) Drain(ctx context.Context, name, reason string, force bool
 	return nil
 }
 
-// checkNotLast refuses to take out the only member that can sign with some key.
+// checkNotLast refuses to take out the only HSM that can sign with some key.
 func (ms *Membership) checkNotLast(m *member) error {
 	for _, k := range ms.keys.all() {
 		if !k.usable() || !k.isOn(m) {
 			continue
 		}
 
-		// Nobody relies on an offline member being up, or on a probe key. Any checkpoint key can sign in place of another.
+		// Nobody relies on an offline HSM being up, or on a probe key. Any checkpoint key can sign in place of another.
 		if !m.replicates() || k.purpose == audit.PurposeProbe {
 			continue
 		}
@@ -107,8 +106,8 @@ func (ms *Membership) checkNotLast(m *member) error {
 	return nil
 }
 
-// Fence takes a member out at once because it is not to be trusted: its worker is killed, and requests in progress are
-// retried elsewhere. It stays fenced after a restart, until [Membership.Admit].
+// Fence takes an HSM out at once because it is not to be trusted: its worker is killed, and requests in progress are retried elsewhere. It
+// stays fenced after a restart, until [Membership.Admit].
 func (ms *Membership) Fence(ctx context.Context, name, reason string) error {
 	m, err := ms.cluster.memberInState(name, Up, Starting, Suspect, Down, Out, Inactive)
 	if err != nil {
@@ -121,16 +120,16 @@ func (ms *Membership) Fence(ctx context.Context, name, reason string) error {
 		ms.cluster.resizeQueue()
 	}
 
-	// The fence takes effect before it is recorded, so it holds even if the ledger is down. Fence takes no lock on acts, so
-	// an Admit may run meanwhile; the second call undoes that.
+	// The fence takes effect before it is recorded, so it holds even if the audit log is down. Fence takes no lock on operations, so an
+	// Admit may run meanwhile; the second call undoes that.
 	fence()
 	err = ms.cluster.recordStanding(ctx, m, StandingFenced, reason)
 	fence()
 	return err
 }
 
-// Admit readmits a drained or fenced member: its worker is started, which checks the token's serial number, its probe key and
-// every other key, and only if it comes up and each of its keys is proved is the member active again.
+// Admit readmits a drained or fenced HSM: its worker is started, which checks the token's serial number, its probe key and every other key,
+// and only if it comes up and each of its keys is proved is the HSM active again.
 func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 	unlock, err := ms.coordinator.lock(ctx, shortLockTimeout)
 	if err != nil {
@@ -147,17 +146,17 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 		return err
 	}
 
-	// An offline member has no worker to start. Its token is checked when officers activate it.
+	// An offline HSM has no worker to start. Its token is checked when officers activate it.
 	if m.cfg.Role == RoleOffline {
 		err := ms.cluster.recordStanding(ctx, m, StandingActive, reason)
 		if err == nil {
-			m.setState(Out, nil) // the one way out of fenced
+			m.setState(Out, nil) // the only way out of the state fenced
 			m.goInactive()
 		}
 		return err
 	}
 
-	// The member gets no requests from callers until its keys are proved and the decision is recorded.
+	// The HSM gets no requests from callers until its keys are proved and the decision is recorded.
 	was := m.status()
 	m.halt()
 	m.proofsOnly.Store(true)
@@ -170,7 +169,7 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 		err = ms.recordActive(ctx, m, reason)
 	}
 	if err != nil {
-		// The member goes back to its earlier state. That is set directly, because bringUp has reset it.
+		// The HSM goes back to its earlier state. That is set directly, because bringUp has reset it.
 		m.halt()
 		m.mu.Lock()
 		if m.state != Fenced { // bad signatures or an operator may have fenced it meanwhile
@@ -188,7 +187,7 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 	return nil
 }
 
-// proveKeysOn proves a member's keys on that member, except those that sign in ceremonies only.
+// proveKeysOn proves an HSM's keys on that HSM, except keys that sign in ceremonies only.
 func (ms *Membership) proveKeysOn(ctx context.Context, m *member) error {
 	var held []*Key
 	for _, k := range ms.keys.all() {
@@ -210,9 +209,9 @@ func (ms *Membership) proveKeysOn(ctx context.Context, m *member) error {
 	return nil
 }
 
-// RemoveMember removes a member from the cluster permanently. It must be drained or fenced. The keys on its token are not
-// touched: destroy them with the vendor's tools, or wipe the token. Its probe and checkpoint keys count as destroyed from
-// then on; the last member with a checkpoint key of entry 0 cannot leave. The act is quorum.RemoveMemberAct.
+// RemoveMember removes an HSM from the cluster permanently. It must be drained or fenced. The keys on its token are not touched: destroy
+// them with the vendor's tools, or wipe the token. Its probe and checkpoint keys count as destroyed from then on; the last HSM with a
+// checkpoint key of entry 0 cannot leave. The act is quorum.RemoveMemberAct.
 //
 // Only the server checks the grant, and "audit verify" does later. A dead HSM that has the only copy of a key cannot be removed, and
 // that key cannot be destroyed; fence the HSM and disable the key instead.
@@ -236,14 +235,14 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 		return fmt.Errorf("HSM %s: %w", name, err)
 	}
 
-	// The checkpoint keys end first, so that a crash in between leaves a member whose removal can be repeated.
+	// The checkpoint keys are retired first, so that a crash in between leaves an HSM whose removal can be repeated.
 	for _, k := range ends {
 		if err := ms.endCheckpointKey(ctx, grant, k); err != nil {
 			return err
 		}
 	}
 
-	// The removal and the loss of the member's copies commit in one transaction. Memory follows only after that.
+	// The removal and the loss of the HSM's copies commit in one transaction. Memory follows only after that.
 	rows := []audit.Projection{record.SetStanding{Member: name, To: StandingRemoved}}
 	for _, k := range held {
 		rows = append(rows, record.KeyGone{ID: k.id, Member: name})
@@ -276,7 +275,7 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 	return nil
 }
 
-// endCheckpointKey records that a key signs no checkpoint from here on: its member leaves.
+// endCheckpointKey records that a key signs no checkpoint from here on: its HSM leaves.
 func (ms *Membership) endCheckpointKey(ctx context.Context, grant *admin.Grant, k *Key) error {
 	f := k.stateFields(KeyDestroyed, "its member leaves")
 	f.Hash(audit.TagGrant, grant.Hash())

@@ -12,9 +12,9 @@ const (
 	awaitNodesInterval = 100 * time.Millisecond
 )
 
-// AwaitOtherNodes waits until every key has the state on this node that it has in the database. It is for callers that are about
-// to judge or report on a key which another node may just have changed. It gives up silently after five seconds, because the sync
-// logs its own errors.
+// AwaitOtherNodes waits until every key has the state on this node that it has in the database. It is for callers that are about to
+// evaluate or report on a key which another node may just have changed. It gives up silently after five seconds, because the sync logs its
+// own errors.
 func (s *Store) AwaitOtherNodes(ctx context.Context) {
 	co := s.coordinator
 	if co.nodes == nil {

@@ -15,7 +15,7 @@ func (k *Key) nonceOf(sig []byte, message [32]byte) (record.SeenNonce, bool) {
 	return nonce.Of(k.alg, k.purpose, k.spkiHash, sig, message)
 }
 
-// quarantine ends the use of a key that repeated a nonce, and records that in the ledger.
+// quarantine stops the use of a key that repeated a nonce, and records that in the audit log.
 func (dr *door) quarantine(ctx context.Context, k *Key) {
 	if k.State() == KeyQuarantined {
 		return

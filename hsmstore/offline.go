@@ -13,17 +13,16 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// An offline member signs only while a quorum of officers has activated it. Its keys are generated on it, are
-// non-extractable, and stay there. Its user PIN was generated in the ceremony in which it joined, is stored nowhere, and is
-// split among the officers by Shamir's scheme, like an SO PIN (package shares).
+// An offline HSM signs only while a quorum of officers has activated it. Its keys are generated on it, are non-extractable, and stay there.
+// Its user PIN was generated in the ceremony in which it joined, is stored nowhere, and is split among the officers by Shamir's scheme,
+// like an SO PIN (package shares).
 //
-// To activate the member, each officer gives a share to a ceremony process. That combines them, changes the PIN, splits the
-// new one, and stays alive as its keeper. No warrant is needed, because the shares are the officers' consent. The keeper checks
-// against the token's account who may get the new shares.
+// To activate the HSM, each officer gives a share to a ceremony process. That process combines them, changes the PIN, splits the new PIN,
+// and stays alive as its keeper. No signed approval is needed, because the shares are the officers' consent. The keeper checks against the
+// token's state log who may get the new shares.
 //
-// When a worker or another process starts for the member, the server or the signer passes that process's pipe for secrets to the
-// keeper, which writes the PIN there. So the server never has the PIN, a worker that dies can be restarted, and the activation
-// ends with the keeper.
+// When a worker or another process starts for the HSM, the server or the signer passes that process's pipe for secrets to the keeper, which
+// writes the PIN there. So the server never has the PIN, a worker that dies can be restarted, and the activation ends with the keeper.
 
 // How long an activation may last.
 const (
@@ -33,17 +32,17 @@ const (
 	endInterval = time.Second // how often to check whether an activation has expired
 )
 
-// activation is the time in which an offline member can sign.
+// activation is the time in which an offline HSM can sign.
 type activation struct {
-	until  time.Time // zero while the member joins
+	until  time.Time // zero while the HSM joins
 	ended  chan struct{}
 	keeper *process.Ceremony
 }
 
-// replicates reports whether keys are copied to a member and from it.
+// replicates reports whether keys are copied to an HSM and from it.
 func (m *member) replicates() bool { return m.cfg.Role != RoleOffline }
 
-// offlineHolder returns the offline member that holds a key, nil if there is none.
+// offlineHolder returns the offline HSM that holds a key, nil if there is none.
 func (cl *cluster) offlineHolder(k *Key) *member {
 	for _, m := range cl.list() {
 		if m.cfg.Role == RoleOffline && k.isOn(m) {
@@ -53,7 +52,7 @@ func (cl *cluster) offlineHolder(k *Key) *member {
 	return nil
 }
 
-// errIfInactive is nil unless officers must activate the member first.
+// errIfInactive returns nil unless officers must activate the HSM first.
 func (m *member) errIfInactive() error {
 	if m.status().State != Inactive {
 		return nil
@@ -61,8 +60,7 @@ func (m *member) errIfInactive() error {
 	return &InactiveError{m.cfg.Name}
 }
 
-// Offline names the offline member that holds the key, or is "". The error is an
-// [InactiveError] unless the key can be used now.
+// Offline names the offline HSM that holds the key, or is "". The error is an [InactiveError] unless the key can be used now.
 func (k *Key) Offline() (member string, inactive error) {
 	m := k.door.cluster.offlineHolder(k)
 	if m == nil {
@@ -71,12 +69,11 @@ func (k *Key) Offline() (member string, inactive error) {
 	return m.cfg.Name, m.errIfInactive()
 }
 
-// Activate starts to activate an offline member, and returns as soon as officers can give their shares with [Custody.GiveShare].
-// With the last share the member comes up, and stays so for lasts (0: DefaultActivation). Errors wrap ErrNoMember, ErrStanding,
-// ErrPIN, ErrToken, ErrModule.
+// Activate starts to activate an offline HSM, and returns as soon as officers can give their shares with [Custody.GiveShare]. With the last
+// share the HSM comes up, and stays so for lasts (0: DefaultActivation). Errors wrap ErrNoMember, ErrStanding, ErrPIN, ErrToken, ErrModule.
 //
-// While the HSM is active, it and its user PIN are as exposed as any other. The PIN changes only at the next activation, so after the
-// last one it must be changed with the vendor's tools. The HSM's SO PIN should be split into shares too.
+// While the HSM is active, it and its user PIN are as exposed as any other HSM and PIN. The PIN changes only at the next activation, so
+// after the last activation the PIN must be changed with the vendor's tools. The HSM's SO PIN should be split into shares too.
 func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time.Duration) (Collection, error) {
 	m := cu.cluster.member(name)
 	switch {
@@ -142,7 +139,7 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 	}
 }
 
-// activate waits for the officers and brings the member up.
+// activate waits for the officers and brings the HSM up.
 func (cu *Custody) activate(ctx context.Context, m *member, wanted *shares.Activation) error {
 	cu.cluster.tellSigner(ctx)
 	chain, err := cu.mandates.RosterChain(ctx)
@@ -163,8 +160,8 @@ func (cu *Custody) activate(ctx context.Context, m *member, wanted *shares.Activ
 		return err
 	}
 
-	// The lock is taken only now, so that other acts could run while the officers gave their shares. One of those may have
-	// drained, fenced or removed the member, so its state is checked again.
+	// The lock is taken only now, so that other operations could run while the officers gave their shares. One of those operations may have
+	// drained, fenced or removed the HSM, so its state is checked again.
 	unlock, err := cu.coordinator.lock(ctx, approvedLockTimeout)
 	if err != nil {
 		p.End()
@@ -186,7 +183,7 @@ func (cu *Custody) activate(ctx context.Context, m *member, wanted *shares.Activ
 		return err
 	}
 
-	// Record it in the ledger before any key can be used.
+	// Record it in the audit log before any key can be used.
 	if err = cu.cluster.recordActivation(ctx, m, audit.OpActivate, wanted.Reason, until); err == nil {
 		err = cu.cluster.bringUp(ctx, m)
 	}
@@ -200,7 +197,7 @@ func (cu *Custody) activate(ctx context.Context, m *member, wanted *shares.Activ
 	return nil
 }
 
-// deactivateAt deactivates a member when its activation expires.
+// deactivateAt deactivates an HSM when its activation expires.
 func (cu *Custody) deactivateAt(ctx context.Context, m *member, until time.Time) {
 	m.mu.Lock()
 	a := m.activation
@@ -227,8 +224,8 @@ func (cu *Custody) deactivateAt(ctx context.Context, m *member, until time.Time)
 	}
 }
 
-// Deactivate stops the worker of an offline member, and the process that keeps its PIN. Requests in progress finish first.
-// Errors wrap ErrNoMember, ErrStanding; the member is inactive even if the ledger did not accept the entry.
+// Deactivate stops the worker of an offline HSM, and the process that keeps its PIN. Requests in progress finish first. Errors wrap
+// ErrNoMember, ErrStanding; the HSM is inactive even if the audit log did not accept the entry.
 func (cu *Custody) Deactivate(ctx context.Context, name, reason string) error {
 	m, err := cu.cluster.memberInState(name, Up, Starting, Suspect, Down)
 	if err != nil {
@@ -241,17 +238,17 @@ func (cu *Custody) Deactivate(ctx context.Context, name, reason string) error {
 }
 
 func (cl *cluster) deactivate(ctx context.Context, m *member, reason string) error {
-	m.deactivateMu.Lock() // a second caller waits until the member is inactive
+	m.deactivateMu.Lock() // a second caller waits until the HSM is inactive
 	defer m.deactivateMu.Unlock()
 
 	m.mu.Lock()
 	a := m.activation
 	m.mu.Unlock()
 	if a == nil {
-		return nil // it is inactive already
+		return nil // the HSM is inactive already
 	}
 
-	// No new request reaches the worker from here on, and those in progress get time to finish.
+	// No new request reaches the worker from here on, and requests in progress get time to finish.
 	m.live.Store(nil)
 	if err := m.awaitIdle(ctx); err != nil {
 		m.log.Warn("deactivated with requests in progress", "err", err)
@@ -269,8 +266,8 @@ func (cu *Custody) deactivateAll(ctx context.Context, reason string) {
 	}
 }
 
-// recordActivation records that a member was activated or deactivated, in the ledger and in the member's account. If the server
-// is killed, the account tells the next start that the end of an activation is missing in the ledger.
+// recordActivation records that an HSM was activated or deactivated, in the audit log and in the HSM's state log. If the server is killed,
+// the state log tells the next start that the end of an activation is missing in the audit log.
 func (cl *cluster) recordActivation(ctx context.Context, m *member, op audit.Op, reason string, until time.Time) error {
 	var f audit.Fields
 	f.Text(audit.TagReason, audit.Text(reason, 500))
@@ -285,8 +282,8 @@ func (cl *cluster) recordActivation(ctx context.Context, m *member, op audit.Op,
 		return err
 	}
 
-	// The account says "active" before the ledger does and "inactive" after it, so a crash in between cannot leave an
-	// activation in the ledger that the next start overlooks.
+	// The state log says "active" before the audit log does and "inactive" after it, so a crash in between cannot leave an activation in
+	// the audit log that the next start overlooks.
 	if op == audit.OpActivate {
 		if err := a.Append("active"); err != nil {
 			return err
@@ -320,8 +317,8 @@ func (cu *Custody) recordCrashedActivations(ctx context.Context) {
 	}
 }
 
-// generateUserPIN gives the token of a joining offline member a new user PIN, and splits it among the officers. The ceremony
-// process stays as its keeper for the rest of the joining. It needs the SO PIN.
+// generateUserPIN gives the token of a joining offline HSM a new user PIN, and splits it among the officers. The ceremony process stays as
+// its keeper for the rest of the joining. It needs the SO PIN.
 func (cu *Custody) generateUserPIN(ctx context.Context, auth protocol.Mandate, m *member, cand Candidate) error {
 	if !cu.shares.HasStore() || cu.mandates.History == nil {
 		return fmt.Errorf("%w: there are no officers to split the PIN of HSM %s among", ErrStanding, m.cfg.Name)
@@ -366,7 +363,7 @@ func (m *member) setKeeper(ctx context.Context, p *process.Ceremony, until time.
 	return nil
 }
 
-// endKeeper ends the process that keeps the PIN.
+// endKeeper stops the process that keeps the PIN.
 func (m *member) endKeeper() {
 	m.mu.Lock()
 	a := m.activation
@@ -378,7 +375,7 @@ func (m *member) endKeeper() {
 	}
 }
 
-// goInactive ends the keeper and the worker of an offline member. It records nothing.
+// goInactive stops the keeper and the worker of an offline HSM. It records nothing.
 func (m *member) goInactive() {
 	m.endKeeper()
 	m.halt()

@@ -7,7 +7,7 @@ import (
 	"chancery/audit"
 )
 
-// ignoreUnavailable drops ErrUnavailable, because a member that is down now may be back when the officers have decided.
+// ignoreUnavailable drops ErrUnavailable, because an HSM that is down now may be back when the officers have decided.
 func ignoreUnavailable(err error) error {
 	if errors.Is(err, ErrUnavailable) {
 		return nil
@@ -15,7 +15,7 @@ func ignoreUnavailable(err error) error {
 	return err
 }
 
-// MayDestroy reports why [Lifecycle.Destroy] would refuse even with a grant and all members up.
+// MayDestroy reports why [Lifecycle.Destroy] would refuse even with a grant and all HSMs up.
 func (lc *Lifecycle) MayDestroy(name string) error {
 	k, err := lc.keys.require(name)
 	if err != nil {
@@ -39,7 +39,7 @@ func (ms *Membership) MayRemove(name string) error {
 	return err
 }
 
-// planRemoval returns the keys that a member holds, and the checkpoint keys that end with it.
+// planRemoval returns the keys that an HSM holds, and the checkpoint keys that are retired with it.
 func (ms *Membership) planRemoval(m *member, name string) (held, ends []*Key, err error) {
 	for _, k := range ms.keys.all() {
 		if k.isOn(m) {
@@ -51,7 +51,7 @@ func (ms *Membership) planRemoval(m *member, name string) (held, ends []*Key, er
 		onlyCopy := len(k.Members()) == 1 && k.State() != KeyDestroyed
 		switch {
 		case !onlyCopy, k.purpose == audit.PurposeProbe:
-		// Another member has the key, or it is a probe key, which nothing else needs.
+		// Another HSM has the key, or it is a probe key, which nothing else needs.
 		case k.purpose != audit.PurposeCheckpoint:
 			return nil, nil, fmt.Errorf("%w: HSM %s holds the only copy of key %s; destroy that key or copy it first",
 				ErrStanding, name, k.name)

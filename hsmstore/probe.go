@@ -16,10 +16,10 @@ const (
 	countsInterval = time.Hour
 )
 
-// ProbeKeyName returns the name of the probe key of a member.
+// ProbeKeyName returns the name of the probe key of an HSM.
 func ProbeKeyName(member string) string { return "probe-" + member }
 
-// counts counts the signatures of a member that have no intent of their own.
+// counts counts the signatures of an HSM that have no intent of their own.
 type counts struct{ probes, checkpoints atomic.Uint64 }
 
 func (c *counts) add(k keyuse.Kind) {
@@ -31,8 +31,8 @@ func (c *counts) add(k keyuse.Kind) {
 	}
 }
 
-// Counts are the signatures without an intent that one member has made since the last [Store.TakeCounts]. Attempts are counted,
-// so a number is never below what the HSM has made.
+// Counts are the signatures without an intent that one HSM has made since the last [Store.TakeCounts]. Attempts are counted, so a number is
+// never below what the HSM has made.
 type Counts struct {
 	Member      string
 	Probes      uint64
@@ -40,7 +40,7 @@ type Counts struct {
 	JournalHead [32]byte // chain of the worker's journal
 }
 
-// TakeCounts returns the counts of all members and resets them.
+// TakeCounts returns the counts of all HSMs and resets them.
 func (s *Store) TakeCounts() []Counts {
 	out := make([]Counts, 0, len(s.cluster.list()))
 	for _, m := range s.cluster.list() {
@@ -56,14 +56,14 @@ func (s *Store) TakeCounts() []Counts {
 	return out
 }
 
-// HourlyCounts records the counts as one OpCounts entry. They account for the signatures that are exempt from promise P1, that
-// every use of a key is recorded first. If the ledger does not accept the entry, the counts are kept for the next time.
+// HourlyCounts records the counts as one OpCounts entry. They account for the signatures that are exempt from promise P1, that every use of
+// a key is recorded first. If the audit log does not accept the entry, the counts are kept for the next time.
 func (s *Store) HourlyCounts(ctx context.Context) {
 	if s.ledger.ID() == (audit.LedgerID{}) {
 		return
 	}
 
-	// The entry also has the head of each worker's journal, which ties that hash chain to the ledger.
+	// The entry also has the head of each worker's journal, which ties that hash chain to the audit log.
 	for _, m := range s.cluster.list() {
 		ask, cancel := context.WithTimeout(ctx, time.Second)
 		m.refreshStatus(ask)
@@ -91,8 +91,8 @@ func (s *Store) HourlyCounts(ctx context.Context) {
 	}
 }
 
-// probeIdle has every member that has not signed lately sign its probe text. Only a signature shows that an HSM works; an open
-// session does not.
+// probeIdle has every HSM that has not signed lately sign its probe text. Only a signature shows that an HSM works; an open session does
+// not.
 func (s *Store) probeIdle(ctx context.Context) {
 	for _, m := range s.cluster.list() {
 		if time.Since(time.Unix(0, m.lastUse.Load())) < probeInterval {
@@ -119,7 +119,7 @@ func (s *Store) probeIdle(ctx context.Context) {
 	}
 }
 
-// probeJob returns the request to sign the member's probe text with its probe key k.
+// probeJob returns the request to sign the HSM's probe text with its probe key k.
 func (m *member) probeJob(k *Key) *signJob {
 	text := keyuse.ProbeText(m.status().Serial)
 	return &signJob{

@@ -12,11 +12,11 @@ import (
 	"chancery/hsmstore/internal/process"
 )
 
-// The Ready methods report what a ceremony lacks now and an operator can supply: a PIN, a token, or a member that is up. An approved
-// request waits for that, so that the votes are not spent. They return nil for a request that is wrong in itself: it is refused
-// when it is made, and fails if it has become wrong since.
+// The Ready methods report what a ceremony lacks now and an operator can supply: a PIN, a token, or an HSM that is up. An approved request
+// waits for that, so that the votes are not spent. They return nil for a request that is wrong in itself: it is refused when it is made,
+// and fails if it has become wrong since.
 
-// checkSOs reports why a ceremony could not log in as the SO on these members.
+// checkSOs reports why a ceremony could not log in as the SO on these HSMs.
 func (cl *cluster) checkSOs(ctx context.Context, effort admin.Effort, members ...*member) error {
 	var tokens []pincheck.Token
 	for _, m := range members {
@@ -44,7 +44,7 @@ func (lc *Lifecycle) ReadyToGenerate(ctx context.Context, effort admin.Effort, s
 	return lc.readyToCopy(ctx, effort, spec, originAmong(members), members)
 }
 
-// readyToCopy checks the logins with which a new key gets from its origin to its other members and to the backup recipients.
+// readyToCopy checks the logins with which a new key gets from its origin to its other HSMs and to the backup recipients.
 func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec KeySpec, origin *member, members []*member) error {
 	var recipients []RecipientRecord
 	if spec.backedUp() {
@@ -65,7 +65,7 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec 
 		}
 	}
 
-	// SO PINs are needed only if the key leaves its origin. A weak_unwrap member receives keys without its SO.
+	// SO PINs are needed only if the key leaves its origin. A weak_unwrap HSM receives keys without its SO.
 	var needed []*member
 	getsBackup := len(recipients) > 0 && origin.canWrap()
 	if len(members) > 1 || getsBackup {
@@ -79,7 +79,7 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec 
 func (im *Imports) ReadyToImport(ctx context.Context, effort admin.Effort, id string, spec ImportSpec) error {
 	session := im.session(id)
 
-	// Any node may pick up an approved request. One without the session must leave it to the node that has it.
+	// Any node may pick up an approved request. A node without the session must leave it to the node that has it.
 	if session == nil && im.lifecycle.coordinator.nodes != nil {
 		return errors.New("its import session is not on this node, and only the node that has it can run the request; " +
 			"if the session is closed or has expired, cancel the request")
@@ -97,7 +97,7 @@ func (im *Imports) ReadyToImport(ctx context.Context, effort admin.Effort, id st
 	return im.lifecycle.readyToCopy(ctx, effort, key, session.member, members)
 }
 
-// onlyUnavailable keeps only ErrUnavailable, the one refusal that waiting can end. It is the counterpart of [ignoreUnavailable].
+// onlyUnavailable keeps only ErrUnavailable, the one refusal that waiting can resolve. It is the counterpart of [ignoreUnavailable].
 func onlyUnavailable(err error) error {
 	if errors.Is(err, ErrUnavailable) {
 		return err
@@ -166,7 +166,7 @@ func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg M
 		}
 	}
 
-	// The new token's SO is needed to set the user PIN of an offline member, or to receive copies.
+	// The new token's SO is needed to set the user PIN of an offline HSM, or to receive copies.
 	token := pincheck.Token{Launcher: joining.cfg, Serial: serial, Outside: true}
 	receivesWithSO := len(sources) > 0 && !cfg.WeakUnwrap
 	token.SO = cfg.Role == RoleOffline || receivesWithSO

@@ -15,9 +15,9 @@ import (
 // Call it at startup, once the node holds its lock and before any key is handed to a caller. The intents in keep stay open,
 // because their messages are known and [Store.Resume] will sign them.
 //
-// It is not safe beside operations that are just beginning: one whose intent has committed, and is not yet in door.ownIntents,
-// looks as if a crash had left it. And until it is called, [door.sweep] would close the intents that are to be kept. So
-// [Store.Run] refuses to start before it.
+// It is not safe beside operations that are just beginning: an operation whose intent has committed, and is not yet in door.ownIntents,
+// looks as if a crash had left it. And until it is called, [door.sweep] would close the intents that are to be kept. So [Store.Run] refuses
+// to start before it.
 func (s *Store) Reconcile(ctx context.Context, keep ...uint64) (int, error) {
 	for _, intent := range keep {
 		s.door.ownIntents.Store(intent, struct{}{})
@@ -64,9 +64,9 @@ const (
 	sweepAge = 30 * time.Second
 )
 
-// sweep closes the intents whose closing entry the ledger rejected at the time, as when the disk was full, and those of dead
-// nodes. [Store.Run] calls it every sweepInterval. It is unrelated to the sweep of pending requests in package admin, and to the
-// sweeper of package audit/verify, which verifies the ledger.
+// sweep closes the intents whose closing entry the audit log rejected at the time, as when the disk was full, and the intents of dead
+// nodes. [Store.Run] calls it every sweepInterval. It is unrelated to the sweep of pending requests in package admin, and to the sweeper of
+// package audit/verify, which verifies the log.
 func (dr *door) sweep(ctx context.Context, age time.Duration) {
 	n, err := dr.orphanOpenIntents(ctx, "left open when the ledger could not be written; a signature may exist", age)
 	if err != nil && ctx.Err() == nil {

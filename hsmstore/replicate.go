@@ -11,7 +11,7 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// keyCopy is a copy of a key that was made on a member.
+// keyCopy is a copy of a key that was made on an HSM.
 type keyCopy struct {
 	key       protocol.KeyObject
 	member    *member
@@ -19,8 +19,8 @@ type keyCopy struct {
 	created   protocol.CreatedKey
 }
 
-// replicate copies keys from one member to others, one target after the other; package transfer explains how. It calls report for
-// each copy as soon as that exists.
+// replicate copies keys from one HSM to others, one target after the other; package transfer explains how. It calls report for each copy as
+// soon as the copy exists.
 func (lc *Lifecycle) replicate(
 	ctx context.Context, from *member, src *transfer.Source, auth protocol.Mandate, keys map[*member][]protocol.KeyObject,
 	report func(keyCopy) error,
@@ -44,16 +44,15 @@ func (lc *Lifecycle) replicate(
 	return nil
 }
 
-// openSource starts the sending side of a ceremony on the member.
+// openSource starts the sending side of a ceremony on the HSM.
 func (m *member) openSource(ctx context.Context, auth protocol.Mandate) (*transfer.Source, error) {
 	return transfer.OpenSource(ctx, m.cfg, m.status().Serial, auth)
 }
 
-// sources are the sending sides of a ceremony, by source member.
+// sources are the sending sides of a ceremony, by source HSM.
 type sources map[*member]*transfer.Source
 
-// openSources starts a source on every member that has keys to be copied or backed up. The caller must end the result even after
-// an error.
+// openSources starts a source on every HSM that has keys to be copied or backed up. The caller must end the result even after an error.
 func openSources(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) (sources, error) {
 	out := sources{}
 	for _, pk := range pending {
@@ -77,7 +76,7 @@ func (ss sources) end() {
 	}
 }
 
-// targets returns the members that should hold the key and do not.
+// targets returns the HSMs that should hold the key and do not.
 func (pk *pendingKey) targets() (out []*member) {
 	for _, m := range pk.members {
 		if m != pk.origin && !slices.Contains(pk.rec.Members, m.cfg.Name) {
@@ -87,7 +86,7 @@ func (pk *pendingKey) targets() (out []*member) {
 	return out
 }
 
-// copyToMembers copies keys to those of their members that do not hold them yet, and calls record for each copy.
+// copyToMembers copies each key to its HSMs that do not hold it yet, and calls record for each copy.
 func (lc *Lifecycle) copyToMembers(
 	ctx context.Context, from sources, auth protocol.Mandate, pending []*pendingKey, record func(keyCopy, *pendingKey) error,
 ) error {

@@ -14,12 +14,12 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// Restore starts a new ledger with the keys of a predecessor's backup. It is a genesis whose only member is the backup's
-// recipient; others join later. The checkpoint key and the probe key are new, and the other keys are unwrapped into the token.
+// Restore starts a new audit log with the keys of a predecessor's backup. It is a genesis whose only HSM is the backup's recipient; others
+// join later. The checkpoint key and the probe key are new, and the other keys are unwrapped into the token.
 //
-// The warrant of the predecessor's officers is checked here, and again in the ceremony process. It is recorded with every
-// signature and with the predecessor's entry 0, so a verifier needs only the predecessor's ID. g.Previous must be the
-// predecessor's last checkpoint, g.Roster its roster, and g.Acts must list the acts of [Bootstrap.RestoreActs].
+// The signed approval of the predecessor's officers is checked here, and again in the ceremony process. It is recorded with every signature
+// and with the predecessor's entry 0, so a verifier needs only the predecessor's ID. g.Previous must be the predecessor's last checkpoint,
+// g.Roster its user list, and g.Acts must list the acts of [Bootstrap.RestoreActs].
 //
 // The CA cannot start before [Bootstrap.FinishRestore]. After a crash, begin again with an empty database and journal; keys that
 // are on the token by then are taken as they are. Errors wrap quorum.ErrNotGranted, ErrToken, audit.ErrExists.
@@ -46,8 +46,8 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 	bs.coordinator.actMu.Lock()
 	defer bs.coordinator.actMu.Unlock()
 
-	// 1. Generate this ledger's own keys. That must come first: it has no warrant, and once the token has seen one in step
-	// 2, it allows nothing without.
+	// 1. Generate this audit log's own keys. That must come first: it has no signed approval, and once the token has seen an approval in
+	// step 2, it allows nothing without one.
 	pending, own, err := bs.lifecycle.planAndSpend(grant, append(bs.checkpointSpecs(), bs.keys.probeSpec(m.cfg.Name)))
 	if err != nil {
 		return err
@@ -58,8 +58,8 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 	}
 	defer generators.end()
 
-	// 2. Unwrap the predecessor's keys under its officers' warrant. The next attempt would generate other keys of its own, so these
-	// must not stay if that fails.
+	// 2. Unwrap the predecessor's keys under its officers' signed approval. The next attempt would generate other keys of its own, so these
+	// keys must not stay if that fails.
 	created, err := restore.Unwrap(ctx)
 	if err != nil {
 		return errors.Join(err, generators.undo(ctx, pending))
@@ -71,7 +71,7 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 		restored = append(restored, restoredKey(m, k.KeyRecord, created[i]))
 	}
 
-	// 3. Write entry 0, which names the predecessor's last checkpoint. Then record the warrant, the keys and the member.
+	// 3. Write entry 0, which names the predecessor's last checkpoint. Then record the signed approval, the keys and the HSM.
 	if err := bs.startLedger(ctx, grant, g, pending, func(*pendingKey) error { return nil }); err != nil {
 		return err
 	}
@@ -98,11 +98,11 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 	return nil
 }
 
-// FinishRestore completes a restore, once the caller has restored issuers and revocations too. carried is the number of
-// revocations, and the rows done commit with the last entry. Without that entry, audit verify does not accept the ledger.
+// FinishRestore completes a restore, once the caller has restored issuers and revocations too. carried is the number of revocations, and
+// the rows done commit with the last entry. Without that entry, audit verify does not accept the audit log.
 //
-// The token records that the warrant was used before the entry is written. A crash in between costs a new warrant. In the other
-// order, it would leave a working CA and a warrant that could start a second one.
+// The token records that the signed approval was used before the entry is written. A crash in between costs a new approval. In the other
+// order, it would leave a working CA and an approval that could start a second CA.
 func (bs *Bootstrap) FinishRestore(ctx context.Context, carried uint64, done ...audit.Projection) error {
 	if bs.restore == nil {
 		return errors.New("no restore was started here")
@@ -115,13 +115,13 @@ func (bs *Bootstrap) RestoreActs(manifest [32]byte) []string {
 	return append(bs.GenesisActs(), quorum.RestoreAct(manifest))
 }
 
-// restoreMember returns the recipient as the only member of the new cluster.
+// restoreMember returns the recipient as the only HSM of the new cluster.
 func (bs *Bootstrap) restoreMember(r Restoration) (*member, error) {
 	list := bs.cluster.list()
 	if len(list) != 1 || list[0].status().Serial != r.Recipient.Serial {
 		var have []string
 		for _, m := range list {
-			// If the only member has never opened its token, the reason for that helps more than a list of tokens.
+			// If the only HSM has never opened its token, the reason for that helps more than a list of tokens.
 			st := m.status()
 			neverOpened := st.Serial == "" && st.Err != nil
 			if len(list) == 1 && neverOpened {

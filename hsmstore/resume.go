@@ -37,7 +37,7 @@ func (s *Store) Resume(ctx context.Context, intent uint64, message []byte) (*Ope
 }
 
 func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Operation, error) {
-	// The message comes from the database, so it must be the one that the intent names (promise P2: what is signed is what was
+	// The message comes from the database, so it must be the message that the intent names (promise P2: what is signed is what was
 	// checked).
 	hash := sha256.Sum256(message)
 	if want, _ := o.Leaf.Hash(audit.TagTBSHash); want != hash {
@@ -112,7 +112,7 @@ func (dr *door) checkResumed(ctx context.Context, k *Key, req SignRequest, o aud
 	return dr.checkWarrants(ctx, k, req, verdict)
 }
 
-// journalledAttempts counts by the members' journals how often a key was used under an intent.
+// journalledAttempts counts by the HSMs' journals how often a key was used under an intent.
 func (dr *door) journalledAttempts(spki [32]byte, intent uint64) (tries []audit.Attempt, sum uint64, err error) {
 	for _, m := range dr.cluster.list() {
 		uses := journal.NewUses(m.cfg.JournalPath)
@@ -122,7 +122,7 @@ func (dr *door) journalledAttempts(spki [32]byte, intent uint64) (tries []audit.
 
 		n, known := uses.Under(m.status().Serial, spki, intent)
 
-		// A part of the journal is no longer here or was lost in a power cut, so the member may have been tried.
+		// A part of the journal is no longer here or was lost in a power cut, so the HSM may have been tried.
 		if !known {
 			n++
 		}

@@ -31,9 +31,8 @@ func (dr *door) awaitIdle(ctx context.Context) {
 	}
 }
 
-// Retire permanently ends the use of every key here, because another cluster continues with them. The act is quorum.RetireAct.
-// last, if not nil, is called when the entries are written and the members can still sign, to make the checkpoint that covers
-// them.
+// Retire permanently ends the use of every key here, because another cluster continues with them. The act is quorum.RetireAct. last, if not
+// nil, is called when the entries are written and the HSMs can still sign, to make the checkpoint that covers them.
 //
 // The keys stay on the tokens. Destroy them with the vendor's tools when the other cluster has proved itself.
 func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, last func(context.Context) error) error {
@@ -47,12 +46,13 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 		return err
 	}
 
-	// 1. Let no new intent begin, neither at the door nor for the verification of a backup, and wait for those that have.
+	// 1. Let no new intent begin, neither on the signing path nor for the verification of a backup, and wait for the intents that have
+	// begun.
 	s.cluster.retired.Store(true)
 	s.Backups.hooks.EndVerification()
 	s.door.awaitIdle(ctx)
 
-	// 2. Record each member as retired. One such row is enough to keep the store from opening after a crash.
+	// 2. Record each HSM as retired. One such row is enough to keep the store from opening after a crash.
 	for _, m := range s.cluster.list() {
 		var f audit.Fields
 		f.Text(audit.TagReason, audit.Text(reason, 500))
@@ -66,14 +66,14 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 		}
 	}
 
-	// The members can still sign the last checkpoint, because that needs no intent.
+	// The HSMs can still sign the last checkpoint, because that needs no intent.
 	if last != nil {
 		if err := last(ctx); err != nil {
 			s.log.Warn("last checkpoint of a retired cluster not signed", "err", err)
 		}
 	}
 
-	// 3. Have each worker note the retirement in its token's account, where it holds even if an older database is put back.
+	// 3. Have each worker note the retirement in its token's state log, where it holds even if an older database is restored.
 	for _, m := range s.cluster.list() {
 		s.cluster.retireMember(ctx, m)
 	}
@@ -83,14 +83,14 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 	return nil
 }
 
-// retireMember retires a member permanently, here and in its worker's own account.
+// retireMember retires an HSM permanently, here and in its worker's own state log.
 func (cl *cluster) retireMember(ctx context.Context, m *member) {
 	if err := m.awaitIdle(ctx); err != nil {
 		m.log.Warn("retired with requests in progress", "err", err)
 	}
 	cl.tellSigner(ctx)
 	if l := m.worker(); l != nil && !cl.signerWouldRefuse(quorum.RetireAct()) {
-		// The worker ends at once, which may overtake its answer. Its account tells.
+		// The worker exits at once, which may overtake its answer. Its state log shows the outcome.
 		err := l.Control(ctx, protocol.OpRetire, struct{}{}, &struct{}{})
 		if err != nil && !m.accountIsRetired() {
 			m.log.Error("a worker could not record its retirement; after a restart only the database will show it", "err", err)

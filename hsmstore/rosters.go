@@ -13,11 +13,11 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// RosterChanged sends the roster that has come into force to all running workers. From then on, no ceremony on their tokens
-// accepts a warrant of earlier officers, whatever the database says.
+// RosterChanged sends the user list that has come into force to all running workers. From then on, no ceremony on their tokens accepts a
+// signed approval of earlier officers, whatever the database says.
 //
-// The error names the members that could not be told. They learn of the roster at their next ceremony, or when this is called
-// again. It wraps audit.ErrTampered if the history does not start at entry 0, or if a member knows a later roster.
+// The error names the HSMs that could not be told. They learn of the user list at their next ceremony, or when this is called again. It
+// wraps audit.ErrTampered if the history does not start at entry 0, or if an HSM knows a later user list.
 func (ms *Membership) RosterChanged(ctx context.Context, h admin.History) error {
 	genesis, err := ms.ledger.Leaf(ctx, 0)
 	if err != nil {
@@ -84,7 +84,7 @@ func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterCh
 	for _, m := range cl.list() {
 		err := mandate.SendRosters(ctx, m.cfg.Member, m.worker(), chain)
 		if errors.Is(err, mandate.ErrNotTold) && m.errIfInactive() != nil {
-			continue // it learns when it is activated
+			continue // the HSM learns when it is activated
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("sending the list of users to HSM %s: %w", m.cfg.Name, err))
@@ -94,18 +94,18 @@ func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterCh
 	return errors.Join(errs...)
 }
 
-// sendRostersAtStart sends the rosters to a starting worker. A member that was down when they changed learns of them before
-// it signs again.
+// sendRostersAtStart sends the user lists to a starting worker. An HSM that was down when they changed learns of them before it signs
+// again.
 func (cl *cluster) sendRostersAtStart(ctx context.Context, m *member, l *process.Link) error {
 	if cl.mandates.Signer != nil {
-		return nil // it was told before the worker started
+		return nil // the HSM was told before the worker started
 	}
 
 	chain, err := cl.mandates.RosterChain(ctx)
 	if err != nil {
 		return err
 	}
-	if chain.Roster == "" { // there is no ledger yet
+	if chain.Roster == "" { // there is no audit log yet
 		return nil
 	}
 	return mandate.SendRosters(ctx, m.cfg.Member, l, chain)

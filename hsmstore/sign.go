@@ -16,37 +16,37 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// signJob is one request to the cluster: the same bytes under the same intent, however many members have to be tried.
+// signJob is one request to the cluster: the same bytes under the same intent, however many HSMs have to be tried.
 type signJob struct {
 	key         *Key
 	intent      uint64 // audit.NoIndex for checkpoints and probes
 	message     []byte
 	digest      []byte    // of message, by the key's hash
 	batchPart   [][]byte  // instead of message and digest: a part of a batch, sent as one request
-	contents    [][]byte  // that travel with the messages, in their order; see [keyuse.Enclose]
-	warrant     []byte    // that travels with message; nil: none
-	evidence    []byte    // that the key's witnesses have seen the intent; nil: it has none
-	checked     time.Time // when it passed the server's check of the ceilings; zero unless a signer checks it again
-	onlyOn      *member   // the member that must sign; nil: any that holds the key
+	contents    [][]byte  // the contents that travel with the messages, in their order; see [keyuse.Enclose]
+	warrant     []byte    // the signed approval that travels with message; nil: none
+	evidence    []byte    // evidence that the key's witnesses have seen the intent; nil: the key has no witnesses
+	checked     time.Time // when the job passed the server's check of the signing limits; zero unless a signer checks it again
+	onlyOn      *member   // the HSM that must sign; nil: any HSM that holds the key
 	maxAttempts uint8
 	exempt      keyuse.Kind // keyuse.KindCheckpoint or keyuse.KindProbe, which need no intent; otherwise 0
 
 	checkpoints *lastCheckpoints       // set for a checkpoint, each attempt at which gets its own proof
 	proof       *protocol.Continuation // of the present attempt
 
-	tries       []audit.Attempt // what was tried so far, by member
+	tries       []audit.Attempt // what was tried so far, by HSM
 	maybeSigned bool            // an HSM may have signed, so an unfinished intent is an orphan and not a failure
 
-	results [][]byte // verified, one for each message
+	results [][]byte // the verified signatures, one for each message
 	nonces  []record.SeenNonce
 	fastest time.Duration // of the signatures of a batch part, as the worker measured it
 }
 
-// countAttempt notes that a member is being asked to sign the job's messages.
+// countAttempt notes that an HSM is being asked to sign the job's messages.
 func (job *signJob) countAttempt(member string) {
 	n := uint32(len(job.messages()))
 	if job.batchPart != nil && job.key.alg.Symmetric() {
-		n++ // the check value, so that the ledger agrees with the HSM's own count
+		n++ // the check value, so that the audit log agrees with the HSM's own count
 	}
 	job.addAttempt(audit.Attempt{Member: member, Count: n})
 }
@@ -113,9 +113,9 @@ func (job *signJob) addAttempt(a audit.Attempt) {
 // server time to notice that, and the survivors time to answer.
 const retryPause = 2 * time.Millisecond
 
-// sign gets one verified signature from the cluster. If a member fails, another is given the same bytes. A member that is merely
-// slow keeps its request, but its late answer is discarded, so at most one signature comes back. The error wraps ErrRefused if
-// the worker would not sign the message, and otherwise ErrUnavailable.
+// sign gets one verified signature from the cluster. If an HSM fails, another HSM is given the same bytes. An HSM that is merely slow keeps
+// its request, but its late answer is discarded, so at most one signature comes back. The error wraps ErrRefused if the worker would not
+// sign the message, and otherwise ErrUnavailable.
 func (dr *door) sign(ctx context.Context, job *signJob) ([]byte, error) {
 	var last *member
 	var err error
@@ -135,12 +135,12 @@ func (dr *door) sign(ctx context.Context, job *signJob) ([]byte, error) {
 		}
 		last = m
 
-		// The signer would judge the message's dates by another time, and take the server for an intruder.
+		// The signer would evaluate the message's dates by another time, and mistake the server for an intruder.
 		if !job.checked.IsZero() && ceiling.ClockWasSet(job.checked, time.Now()) {
 			return nil, fmt.Errorf("%w: the clock was set after the request had begun; try again", ErrUnavailable)
 		}
 
-		// No other member is asked after the last attempt, so there a late answer is better than none.
+		// No other HSM is asked after the last attempt, so there a late answer is better than none.
 		timeout := dr.attemptTimeout(job, m)
 		if i == job.maxAttempts-1 {
 			timeout = dr.cluster.signTimeout
@@ -156,14 +156,14 @@ func (dr *door) sign(ctx context.Context, job *signJob) ([]byte, error) {
 			return sig, nil
 		}
 
-		// A refusal is the worker's verdict on the message and not a fault of the member, so no other member is asked.
+		// A refusal is the worker's verdict on the message and not a fault of the HSM, so no other HSM is asked.
 		if errors.Is(err, ErrRefused) || errors.Is(err, errNoProof) {
 			return nil, err
 		}
 
 		dr.failovers.Add(1)
 
-		// The part of a batch may have been too large for this member. Without a known pace, the next parts have one message.
+		// The part of a batch may have been too large for this HSM. Without a known pace, the next parts have one message.
 		job.key.paces.Delete(m)
 		m.log.Warn("signature attempt failed", "key", job.key.name, "intent", job.intent, "err", err)
 	}
@@ -171,8 +171,8 @@ func (dr *door) sign(ctx context.Context, job *signJob) ([]byte, error) {
 	return nil, dr.withDiskFull(fmt.Errorf("%w: %d attempts with key %s: %w", ErrUnavailable, job.maxAttempts, job.key.name, err))
 }
 
-// withDiskFull adds audit.ErrDiskFull to ErrUnavailable if a worker has ended because there is no room for its journal. The
-// operator must then look at the disk and not at the HSMs.
+// withDiskFull adds audit.ErrDiskFull to ErrUnavailable if a worker has exited because there is no disk space for its journal. The operator
+// must then look at the disk and not at the HSMs.
 func (dr *door) withDiskFull(err error) error {
 	if !errors.Is(err, ErrUnavailable) {
 		return err
@@ -185,12 +185,12 @@ func (dr *door) withDiskFull(err error) error {
 	return err
 }
 
-// failoverAfter is how long a member may keep a request while another could sign it. It is longer than the pauses of a machine
-// under load, and short enough that a client does not notice it.
+// failoverAfter is how long an HSM may keep a request while another could sign it. It is longer than the pauses of a machine under load,
+// and short enough that a client does not notice it.
 const failoverAfter = 600 * time.Millisecond
 
-// attemptTimeout returns how long m gets for a signature. That is the full Config.SignTimeout unless another member is ready to
-// take over. Then it is failoverAfter, or four times m's usual latency if that is longer.
+// attemptTimeout returns how long m gets for a signature. That is the full Config.SignTimeout unless another HSM is ready to take over.
+// Then it is failoverAfter, or four times m's usual latency if that is longer.
 func (dr *door) attemptTimeout(job *signJob, m *member) time.Duration {
 	if job.onlyOn != nil {
 		return dr.cluster.signTimeout
@@ -206,10 +206,10 @@ func (dr *door) attemptTimeout(job *signJob, m *member) time.Duration {
 	return dr.cluster.signTimeout
 }
 
-// roundTrip sends one request to a member and waits for its answer, at most for the timeout.
+// roundTrip sends one request to an HSM and waits for its answer, at most for the timeout.
 //
-// If the timeout was shorter than Config.SignTimeout, the caller moves on while the member gets the rest of that time in the
-// background. Until it answers, other members are preferred. A worker that has not answered after the full time is killed.
+// If the timeout was shorter than Config.SignTimeout, the caller moves on while the HSM gets the rest of that time in the background. Until
+// it answers, other HSMs are preferred. A worker that has not answered after the full time is killed.
 func (cl *cluster) roundTrip(m *member, l *process.Link, request func(id uint64) []byte, timeout time.Duration) (protocol.Frame, error) {
 	m.outstanding.Add(1)
 	deadline := time.NewTimer(timeout)
@@ -238,8 +238,8 @@ func (cl *cluster) roundTrip(m *member, l *process.Link, request func(id uint64)
 		rest := time.NewTimer(cl.signTimeout - timeout)
 		defer rest.Stop()
 
-		// The answer is discarded, because another member signs instead. If the request could not even be sent, ch is nil and
-		// this waits for the deadline or the end of the worker.
+		// The answer is discarded, because another HSM signs instead. If the request could not even be sent, ch is nil and this waits for
+		// the deadline or the worker's exit.
 		if _, err := l.Await(ch, rest.C); errors.Is(err, process.ErrDeadline) && ctx.Err() == nil {
 			m.markSuspect(l, err)
 		}
@@ -248,9 +248,9 @@ func (cl *cluster) roundTrip(m *member, l *process.Link, request func(id uint64)
 	return protocol.Frame{}, fmt.Errorf("%w within %v", errLate, timeout)
 }
 
-// attempt asks one member once, and verifies its answer.
+// attempt asks one HSM once, and verifies its answer.
 func (cl *cluster) attempt(m *member, l *process.Link, job *signJob, timeout time.Duration) ([]byte, error) {
-	// The attempt is counted before it is sent, so that the ledger's count is never below the HSM's own.
+	// The attempt is counted before it is sent, so that the audit log's count is never below the HSM's own.
 	m.calls.Add(1)
 	m.exemptCounts.add(job.exempt)
 	job.countAttempt(m.cfg.Name)
@@ -283,8 +283,8 @@ func (cl *cluster) attempt(m *member, l *process.Link, job *signJob, timeout tim
 
 	job.maybeSigned = true
 	if !job.verifyAnswer(f.Payload) {
-		// A wrong signature counts against the member, except in a key's first proof. There the key may be at fault, such as
-		// an imported one that does not match its public key.
+		// A wrong signature counts against the HSM, except in a key's first proof. There the key may be at fault, such as an imported key
+		// that does not match its public key.
 		if job.key.State() != KeyUnproved {
 			m.noteWrongSignature(l)
 		}
@@ -309,8 +309,8 @@ func (cl *cluster) attempt(m *member, l *process.Link, job *signJob, timeout tim
 	return f.Payload, nil
 }
 
-// chooseOrWait is [door.choose], but falls back to the member to avoid if there is no other. If none is up, it waits for one for
-// at most Config.SignTimeout.
+// chooseOrWait is [door.choose], but falls back to the HSM to avoid if there is no other HSM. If no HSM is up, it waits for at most
+// Config.SignTimeout.
 func (dr *door) chooseOrWait(ctx context.Context, job *signJob, avoid *member) (*member, *process.Link, error) {
 	if m, l := dr.choose(job, avoid); m != nil {
 		return m, l, nil
@@ -320,7 +320,7 @@ func (dr *door) chooseOrWait(ctx context.Context, job *signJob, avoid *member) (
 	defer deadline.Stop()
 
 	for {
-		// The signal is taken before looking, so that a member that comes up in between is not missed.
+		// The signal is taken before looking, so that an HSM that comes up in between is not missed.
 		woken := dr.cluster.upSignal()
 		if m, l := dr.choose(job, avoid); m != nil {
 			return m, l, nil
@@ -342,12 +342,12 @@ func (dr *door) chooseOrWait(ctx context.Context, job *signJob, avoid *member) (
 	}
 }
 
-// restartGrace is how long Begin waits for a member that has just gone away. Callers then see no error when a worker is
-// restarted, or a vendor's cluster moves to another node.
+// restartGrace is how long Begin waits for an HSM that has just become unavailable. Callers then see no error when a worker is restarted,
+// or a vendor's cluster moves to another node.
 const restartGrace = 2 * time.Second
 
-// awaitMember makes sure, before an intent is written, that a member can sign with the
-// key. It waits only for one that was there a moment ago.
+// awaitMember makes sure, before an intent is written, that an HSM can sign with the key. It waits only for an HSM that was available a
+// moment ago.
 func (dr *door) awaitMember(ctx context.Context, job *signJob) error {
 	for {
 		woken := dr.cluster.upSignal()
@@ -355,7 +355,7 @@ func (dr *door) awaitMember(ctx context.Context, job *signJob) error {
 			return nil
 		}
 
-		// With no restart to wait for, the caller is refused at once, and told if officers must activate an offline member.
+		// With no restart to wait for, the caller is refused at once, and told if officers must activate an offline HSM.
 		left := dr.graceLeft(job)
 		if left <= 0 {
 			if m := dr.cluster.offlineHolder(job.key); m != nil && m.errIfInactive() != nil {
@@ -381,7 +381,7 @@ func (dr *door) awaitMember(ctx context.Context, job *signJob) error {
 	}
 }
 
-// graceLeft returns how much longer it is worth waiting for a restarting member that could sign the job.
+// graceLeft returns how much longer it is worth waiting for a restarting HSM that could sign the job.
 func (dr *door) graceLeft(job *signJob) time.Duration {
 	left := time.Duration(0)
 	for _, m := range dr.cluster.list() {
@@ -404,17 +404,17 @@ func (dr *door) graceLeft(job *signJob) time.Duration {
 	return left
 }
 
-// Penalties that choose adds to a member's load. Each outweighs all smaller differences.
+// Penalties that choose adds to an HSM's load. Each outweighs all smaller differences.
 const (
 	saturatedPenalty = 1 << 32 // all its slots are in use
-	overduePenalty   = 1 << 62 // it owes a late answer, and may hang
+	overduePenalty   = 1 << 62 // the HSM owes a late answer, and may hang
 )
 
-// choose balances by least outstanding requests, at random among equals: a faster member has fewer, and so gets more. It
-// returns nil if no member can sign now.
+// choose balances by least outstanding requests, at random among equals: a faster HSM has fewer, and so gets more. It returns nil if no HSM
+// can sign now.
 //
-// avoid is the member that has just failed, or nil. After a failure, the member that has answered most recently is chosen
-// instead, because the same cause may have hit others without their having noticed yet.
+// avoid is the HSM that has just failed, or nil. After a failure, the HSM that has answered most recently is chosen instead, because the
+// same cause may have hit others without their having noticed yet.
 func (dr *door) choose(job *signJob, avoid *member) (best *member, link *process.Link) {
 	if job.onlyOn != nil {
 		if job.onlyOn == avoid {
@@ -449,7 +449,7 @@ func (dr *door) choose(job *signJob, avoid *member) (best *member, link *process
 			load += overduePenalty
 		}
 
-		// Ties are broken by reservoir sampling: the nth equal member replaces the choice with probability 1/n.
+		// Ties are broken by reservoir sampling: the nth equal HSM replaces the choice with probability 1/n.
 		switch {
 		case best == nil || load < least:
 			equals = 1

@@ -16,20 +16,20 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// ResolutionReader reads the approved requests that a signer keeps, up to the roster in force of a history.
+// ResolutionReader reads the approved requests that a signer keeps, up to the user list in force of a history.
 type ResolutionReader func(context.Context, admin.History) ([]quorum.Resolution, error)
 
-// Trust is a ledger that an operator has named to a signer.
+// Trust is an audit log that an operator has named to a signer.
 type Trust struct {
 	Ledger      audit.LedgerID
-	Genesis     audit.Leaf // entry 0; the caller has checked that the ledger's ID is its hash
+	Genesis     audit.Leaf // entry 0; the caller has checked that the ledger ID is its hash
 	Rosters     admin.History
 	Resolutions ResolutionReader
-	Ceilings    ceiling.Entries // those that entry 0 names
+	Ceilings    ceiling.Entries // the signing limits that entry 0 names
 }
 
-// FoundSigner tells a signer which ledger it serves, and has it verify and record what the officers have decided since entry 0. Only
-// an operator's command can. A store that such a command opens does the same, so this is for a signer whose CA exists already.
+// FoundSigner tells a signer which audit log it serves, and has it verify and record what the officers have decided since entry 0. Only an
+// operator's command can do so. A store that such a command opens does the same, so this is for a signer whose CA exists already.
 func FoundSigner(ctx context.Context, signer *hsmconfig.Signer, t Trust) error {
 	if signer == nil || signer.IsRemote() {
 		return errors.New("only root can tell the signer which CA it serves, and only where hsm.signer is set")
@@ -40,7 +40,7 @@ func FoundSigner(ctx context.Context, signer *hsmconfig.Signer, t Trust) error {
 	return source.Found(ctx, t.Ledger, t.Genesis, t.Ceilings)
 }
 
-// DropJournalPart deletes a closed part of a member's journal, once it is in the archive. A signer keeps its own for a time that the
+// DropJournalPart deletes a closed part of an HSM's journal, once it is in the archive. A signer keeps its own parts for a time that the
 // server cannot shorten, and dropped is false until then.
 func DropJournalPart(m MemberConfig, part string) (dropped bool, err error) {
 	if !m.Signer.IsRemote() {

@@ -13,7 +13,7 @@ type Stats struct {
 	Findings  int           // of the last check of keys; see [Drift]
 }
 
-// MemberSnapshot is a member with its counters.
+// MemberSnapshot is an HSM with its counters.
 type MemberSnapshot struct {
 	MemberStatus
 	MemberStats

@@ -17,19 +17,19 @@ var Buckets = [...]time.Duration{
 	500 * time.Millisecond, time.Second, 5 * time.Second,
 }
 
-// Use is one kind of use of a member.
+// Use is one kind of use of an HSM.
 type Use struct {
 	Purpose   audit.Purpose
 	Mechanism string // CKM_…
 }
 
-// MemberStats has the counters of one member since the start of the server.
+// MemberStats has the counters of one HSM since the start of the server.
 type MemberStats struct {
 	Signatures map[Use]uint64
 	Latency    [len(Buckets) + 1]uint64 // signatures by time, request to answer; the last is beyond all Buckets
 	Sum        time.Duration
 	Failures   uint64 // attempts that gave no signature
-	Deadlines  uint64 // of those: timeouts
+	Deadlines  uint64 // how many of these failures were timeouts
 }
 
 // Count returns how many signatures were verified.
@@ -73,7 +73,7 @@ func (s *MemberStats) Quantile(share float64) time.Duration {
 	return low
 }
 
-// signatureCounter counts for one member. The zero value is ready, and safe for concurrent use.
+// signatureCounter counts for one HSM. The zero value is ready, and safe for concurrent use.
 type signatureCounter struct {
 	mu    sync.Mutex
 	soFar MemberStats

@@ -22,8 +22,8 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// Store is the cluster of HSM members with the keys that they hold. It hands out keys and reports status;
-// administration is in the exported fields, which [Open] sets. All of it is safe for concurrent use.
+// Store is the cluster of HSMs with the keys that they hold. It hands out keys and reports status; administration is in the exported
+// fields, which [Open] sets. All of it is safe for concurrent use.
 type Store struct {
 	Membership *Membership
 	Custody    *Custody
@@ -51,7 +51,7 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	s.keys = &keyring{byName: map[string]*Key{}}
 	mandates := &mandate.Source{Ledger: s.ledger, History: cfg.Rosters, Resolutions: cfg.Resolutions}
 	if len(cfg.Members) > 0 {
-		mandates.Signer = cfg.Members[0].Signer // all members of a node have the same
+		mandates.Signer = cfg.Members[0].Signer // all HSMs of a node have the same signer
 	}
 	collector := shares.NewCollector(s.ledger, s.log, mandates, cfg.Shares)
 	s.cluster = &cluster{
@@ -102,9 +102,9 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	return s
 }
 
-// Open starts one worker per member and waits until each is up or has failed. It fails if no member comes up; the error then
-// wraps ErrUnavailable and each member's error. A member that fails while another works is logged and shows in [Store.Members].
-// Members are supervised until [Store.Close].
+// Open starts one worker per HSM and waits until each is up or has failed. It fails if no HSM comes up; the error then wraps ErrUnavailable
+// and each HSM's error. An HSM that fails while another works is logged and shows in [Store.Members]. HSMs are supervised until
+// [Store.Close].
 //
 // The caller must then call [Store.Reconcile] before it uses any key, and after that keep [Store.Run] running.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
@@ -129,7 +129,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		return nil, err
 	}
 
-	// A retired cluster starts no worker, because another one is using its keys.
+	// A retired cluster starts no worker, because another cluster is using its keys.
 	if s.cluster.retired.Load() {
 		s.cluster.cancel()
 		return nil, fmt.Errorf("opening the HSM store: %w", protocol.ErrRetired)
@@ -163,7 +163,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		}
 	}
 
-	// One member is enough to start with. The supervisors of the others keep trying.
+	// One HSM is enough to start with. The supervisors of the other HSMs keep trying.
 	s.cluster.awaitToken(ctx)
 	if s.cluster.anyUp() {
 		if cfg.Nodes != nil {
@@ -198,7 +198,7 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// Members returns the state of every member, in the order of the configuration.
+// Members returns the state of every HSM, in the order of the configuration.
 func (s *Store) Members() []MemberStatus {
 	out := make([]MemberStatus, 0, len(s.cluster.list()))
 	for _, m := range s.cluster.list() {
@@ -207,9 +207,9 @@ func (s *Store) Members() []MemberStatus {
 	return out
 }
 
-// Ready reports whether certificates can be signed: with each issuer's key, and with one of the checkpoint keys, on
-// at least one member. Keys of offline members do not count. Nor do ML-DSA keys while another issuer's can sign: few members
-// may have them, and their loss must not take a node away from all other clients. Other keys are in [Store.Idle].
+// Ready reports whether certificates can be signed: with each issuer's key, and with one of the checkpoint keys, on at least one HSM. Keys
+// of offline HSMs do not count. Nor do ML-DSA keys while another issuer's key can sign: few HSMs may have them, and their loss must not
+// take a node away from all other clients. Other keys are in [Store.Idle].
 func (s *Store) Ready() bool {
 	if s.cluster.retired.Load() || !s.cluster.anyUp() {
 		return false
@@ -239,8 +239,8 @@ func (s *Store) Ready() bool {
 	return someIssuer || !missesMLDSA
 }
 
-// Idle returns the names of the usable keys with which no member can sign at the moment. It leaves out the keys that
-// [Store.Ready] judges, probe keys, and the keys of offline members.
+// Idle returns the names of the usable keys with which no HSM can sign at the moment. It leaves out the keys that [Store.Ready] evaluates,
+// probe keys, and the keys of offline HSMs.
 func (s *Store) Idle() (out []string) {
 	for _, k := range s.keys.all() {
 		switch k.purpose {
@@ -275,7 +275,7 @@ func (s *Store) KeyInAnyState(name string) (*Key, error) {
 	return nil, fmt.Errorf("%w: %q", ErrNoKey, name)
 }
 
-// Keys lists all keys by name, including those that are not usable yet.
+// Keys lists all keys by name, including keys that are not usable yet.
 func (s *Store) Keys() []KeyInfo {
 	ceilings, _ := s.door.ceilings.enforced() // the check of a message reports the error
 
@@ -311,20 +311,20 @@ func (s *Store) PurposeOf(spki [32]byte) audit.Purpose {
 // KeyInfo is a key's current state.
 type KeyInfo struct {
 	KeyRecord
-	Ready []string // members where it can sign at this moment
+	Ready []string // HSMs where the key can sign at this moment
 
-	Witnesses   *cosign.Quorum // that must have seen what it signs; nil: none
-	Unwitnessed error          // why they would not cosign now
+	Witnesses   *cosign.Quorum // the witnesses that must have seen what the key signs; nil: none
+	Unwitnessed error          // why the witnesses would not cosign now
 
 	Uses    uint64    // signatures by this node since its start, probes included
 	LastUse time.Time // of these; zero: there was none
 }
 
-// Run does the store's periodic work until ctx ends. It probes idle members, closes intents that were left open, checks the
-// tokens for drift, and records how many signatures were made without an intent.
+// Run does the store's periodic work until ctx is done. It probes idle HSMs, closes intents that were left open, checks the tokens for
+// drift, and records how many signatures were made without an intent.
 //
-// When ctx ends, it deactivates offline members and records the last counts. The ledger must still be running then, or those
-// counts are only logged.
+// When ctx is done, it deactivates offline HSMs and records the last counts. The audit log must still be running then, or those counts are
+// only logged.
 func (s *Store) Run(ctx context.Context) error {
 	if !s.reconciled.Load() {
 		return errors.New("the HSM store cannot run before it is reconciled")
@@ -355,7 +355,7 @@ func (s *Store) Run(ctx context.Context) error {
 		case <-sweep.C:
 			s.door.sweep(ctx, sweepAge)
 		case <-hour.C:
-			// An idle node skips every second entry of counts. The ledger's sweeper allows 135 minutes between two.
+			// An idle node skips every second entry of counts. The audit log's sweeper allows 135 minutes between two such entries.
 			skipped = !s.door.usedSinceCounts.Swap(false) && !skipped
 			if !skipped {
 				s.HourlyCounts(ctx)

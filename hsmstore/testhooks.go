@@ -38,7 +38,7 @@ func (s StoreHooks) SignExempt(ctx context.Context, k *Key, message []byte) ([]b
 		&signJob{key: k, intent: audit.NoIndex, message: message, digest: k.alg.Digest(message), maxAttempts: 3, exempt: exempt})
 }
 
-// SignOn is SignRaw on one member.
+// SignOn is SignRaw on one HSM.
 func (s StoreHooks) SignOn(ctx context.Context, k *Key, member string, intent uint64, message []byte) ([]byte, error) {
 	return s.door.sign(ctx,
 		&signJob{key: k, intent: intent, message: message, digest: k.alg.Digest(message), maxAttempts: 1, onlyOn: s.cluster.member(member)})
@@ -68,7 +68,7 @@ func (s StoreHooks) AnyKey(name string) *Key {
 	return s.keys.lookup(name)
 }
 
-// ProbeNow probes idle members at once.
+// ProbeNow probes idle HSMs at once.
 func (s StoreHooks) ProbeNow(ctx context.Context) {
 	for _, m := range s.cluster.list() {
 		m.lastUse.Store(0)
@@ -77,11 +77,10 @@ func (s StoreHooks) ProbeNow(ctx context.Context) {
 	s.probing.Wait()
 }
 
-// ProbeSpec returns the probe key that a member gets when it joins; its name is a new one if a member of that name has left
-// before.
+// ProbeSpec returns the probe key that an HSM gets when it joins; its name is new if an HSM of that name has left before.
 func (s StoreHooks) ProbeSpec(member string) KeySpec { return s.keys.probeSpec(member) }
 
-// CheckPINHourly is the periodic check of the PIN of a member that logged in long ago.
+// CheckPINHourly is the periodic check of the PIN of an HSM that logged in long ago.
 func (s StoreHooks) CheckPINHourly(ctx context.Context, member string) error {
 	m := s.cluster.member(member)
 	m.mu.Lock()
@@ -90,7 +89,7 @@ func (s StoreHooks) CheckPINHourly(ctx context.Context, member string) error {
 	return s.Drift.checkPIN(ctx, m, true)
 }
 
-// WorkerProcess returns the process of a member's worker.
+// WorkerProcess returns the process of an HSM's worker.
 func (s StoreHooks) WorkerProcess(member string) *os.Process {
 	m := s.cluster.member(member)
 	m.mu.Lock()
@@ -102,7 +101,7 @@ func (s StoreHooks) WorkerProcess(member string) *os.Process {
 	return p
 }
 
-// SupervisionEnded returns a channel that is closed when nothing starts workers for a member any more.
+// SupervisionEnded returns a channel that is closed when nothing starts workers for an HSM any more.
 func (s StoreHooks) SupervisionEnded(member string) <-chan struct{} {
 	m := s.cluster.member(member)
 	m.mu.Lock()
@@ -119,7 +118,7 @@ func (s StoreHooks) Waiting() (begun int64, running int) {
 	return s.door.begun.Load(), running
 }
 
-// GenesisOfOld is a genesis as it was before members generated checkpoint keys of their own: one key for all of them.
+// GenesisOfOld is a genesis as it was before HSMs generated checkpoint keys of their own: one key for all of them.
 func (s StoreHooks) GenesisOfOld(ctx context.Context, grant *admin.Grant, g audit.Genesis, checkpoint KeySpec, more ...KeySpec) error {
 	return s.Bootstrap.genesis(ctx, grant, g, append([]KeySpec{checkpoint}, more...))
 }
@@ -127,7 +126,7 @@ func (s StoreHooks) GenesisOfOld(ctx context.Context, grant *admin.Grant, g audi
 // SetRole changes the role of an HSM in the store, and not on its token.
 func (s StoreHooks) SetRole(member string, r Role) { s.cluster.member(member).cfg.Role = r }
 
-// MarkDrift takes a key out of use on a member, as the drift check does when its proof fails.
+// MarkDrift takes a key out of use on an HSM, as the drift check does when its proof fails.
 func (s StoreHooks) MarkDrift(member, key, why string) {
 	s.cluster.member(member).markDrift(s.keys.lookup(key), why)
 }

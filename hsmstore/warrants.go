@@ -16,10 +16,11 @@ import (
 	"chancery/internal/refusal"
 )
 
-// This file is the server's side of the warrants. Like the ceilings, they are checked before the intent, with the signer's own code.
+// This file is the server's side of the signed approvals. Like the signing limits, they are checked before the intent, with the signer's
+// own code.
 
-// checkWarrants refuses a request that lacks a warrant which its verdict demands, and makes sure that a signer would accept it. It
-// returns the warrant as a guarded worker gets it, or nil if none is to be sent.
+// checkWarrants refuses a request that lacks a signed approval which its verdict demands, and makes sure that a signer would accept the
+// request. It returns the approval as a guarded worker gets it, or nil if none is to be sent.
 func (dr *door) checkWarrants(ctx context.Context, k *Key, req SignRequest, v ceiling.Verdict) ([]byte, error) {
 	if len(v.Warrants) == 0 {
 		return nil, nil
@@ -30,7 +31,7 @@ func (dr *door) checkWarrants(ctx context.Context, k *Key, req SignRequest, v ce
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 
-	// The judge asks for a key only where a certificate depends on its being the signer's.
+	// The evaluation asks for a key only where a certificate depends on its being the signer's.
 	var certified []*Key
 	ownKeys := func(spki [32]byte) (ceiling.OwnKey, bool) {
 		own := dr.keys.withSPKIHash(spki)
@@ -43,10 +44,11 @@ func (dr *door) checkWarrants(ctx context.Context, k *Key, req SignRequest, v ce
 
 	judge := terms.Judge{Ceilings: set, Clock: ceiling.ServerClock(time.Now()), Ledger: dr.ledger.ID(), OwnKeys: ownKeys}
 	if req.Warrant != nil {
-		judge.Tenure = quorum.TenureOf(req.Warrant.Votes.Roster.Digest()) // the board has checked that its requests still count
+		// the approvals service has checked that the user list's requests still count
+		judge.Tenure = quorum.TenureOf(req.Warrant.Votes.Roster.Digest())
 	}
 
-	// A request with a warrant has one message, and so at most one use.
+	// A request with a signed approval has one message, and so at most one use.
 	var use *terms.Use
 	for _, need := range v.Warrants {
 		if use, err = judge.Check(k.name, need, req.messages()[need.Message], req.Warrant); err != nil {
@@ -93,7 +95,7 @@ func (dr *door) proveToSigner(ctx context.Context, k *Key) error {
 	return dr.proveOn(ctx, nil, k, m)
 }
 
-// readyWarrant encodes the warrant of a request, unless the signer would refuse it for what only the signer knows.
+// readyWarrant encodes the signed approval of a request, unless the signer would refuse it for a reason that only the signer knows.
 func (dr *door) readyWarrant(ctx context.Context, req SignRequest, use terms.Use) ([]byte, error) {
 	err := dr.signersRecords().CheckUnspent(use)
 	if errors.Is(err, warrants.ErrSpent) {
@@ -118,7 +120,8 @@ func (dr *door) readyWarrant(ctx context.Context, req SignRequest, use terms.Use
 	return encoded, nil
 }
 
-// signerHasRoster reports whether the votes of a roster count at the signer, once that has been told of any change that it has missed.
+// signerHasRoster reports whether the votes of a user list count at the signer, once the signer has been told of any change that it has
+// missed.
 func (dr *door) signerHasRoster(ctx context.Context, roster [32]byte) (bool, error) {
 	path := dr.cluster.mandates.Signer.Folder.Authority()
 	a, err := account.Read(path)
@@ -138,8 +141,8 @@ func (dr *door) signerHasRoster(ctx context.Context, roster [32]byte) (bool, err
 	return a.Tenure.Includes(roster), nil
 }
 
-// warrantOfGrant finds the warrant of a request that brings a new CA, by the hash of its grant. It returns nil if there is none. Such a
-// request changes the ceilings, so it is among the resolutions.
+// warrantOfGrant finds the signed approval of a request that brings a new CA, by the hash of its grant. It returns nil if there is none.
+// Such a request changes the signing limits, so it is among the resolutions.
 func (dr *door) warrantOfGrant(ctx context.Context, grant [32]byte) (*terms.Warrant, error) {
 	resolutions, err := dr.cluster.mandates.AllResolutions(ctx)
 	if err != nil {
@@ -154,8 +157,8 @@ func (dr *door) warrantOfGrant(ctx context.Context, grant [32]byte) (*terms.Warr
 	return nil, nil
 }
 
-// ClaimedTime returns the time of signing in the message on which the signer has spent the warrant of a signature. A signature that
-// has failed can be tried again only with the same bytes, and so with that time. It is zero if any time will do, or if w is nil.
+// ClaimedTime returns the time of signing in the message on which the signer has spent the signed approval of a signature. A signature that
+// has failed can be tried again only with the same bytes, and so with that time. The time is zero if any time will do, or if w is nil.
 func (k *Key) ClaimedTime(w *terms.Warrant) (time.Time, error) {
 	if w == nil || !k.door.cluster.mandates.Signer.IsRemote() {
 		return time.Time{}, nil

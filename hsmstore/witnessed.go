@@ -13,8 +13,8 @@ import (
 	"chancery/hsmstore/protocol/witnessed"
 )
 
-// This file is the server's side of the keys that sign only what witnesses have seen. Between the intent and the signature, the door
-// waits for their cosignatures, and checks them with the signer's own code.
+// This file is the server's side of the keys that sign only what witnesses have seen. Between the intent and the signature, the signing
+// path waits for their cosignatures, and checks them with the signer's own code.
 
 // ErrUnwitnessed means that too few of a key's witnesses cosign. Nothing was signed. It comes together with [ErrUnavailable].
 var ErrUnwitnessed = errors.New("it signs only what its witnesses have seen")
@@ -31,7 +31,7 @@ func (e unwitnessedError) Error() string {
 
 func (e unwitnessedError) Unwrap() []error { return []error{ErrUnwitnessed, ErrUnavailable} }
 
-// Witnesses gets the cosignatures; witness.Waiter is one. Its errors name the witnesses that are missing.
+// Witnesses gets the cosignatures; witness.Waiter implements it. Its errors name the witnesses that are missing.
 type Witnesses interface {
 	// Ready returns why a quorum would not cosign now, or nil.
 	Ready(q *cosign.Quorum) error
@@ -57,8 +57,8 @@ func (dr *door) whyUnwitnessed(q *cosign.Quorum) error {
 	return (*witnesses).Ready(q)
 }
 
-// witnessesFor returns those for which an operation must wait, or nil. If they are known to be away, it refuses before the intent, so
-// that nothing is left in the ledger to close.
+// witnessesFor returns the witnesses for which an operation must wait, or nil. If they are known to be unavailable, it refuses before the
+// intent, so that nothing is left in the audit log to close.
 func (dr *door) witnessesFor(k *Key, op audit.Op, v ceiling.Verdict) (*cosign.Quorum, error) {
 	err := dr.whyUnwitnessed(v.Witnesses)
 
@@ -83,7 +83,7 @@ func (k *Key) ReadyForWitnesses() error {
 	return nil
 }
 
-// witnessesOf returns those of a key, or nil.
+// witnessesOf returns the witnesses of a key, or nil.
 func (c *ceilings) witnessesOf(key string) *cosign.Quorum {
 	set, _ := c.enforced() // the check of a message reports the error
 	return set.Witnesses(key)

@@ -21,10 +21,10 @@ import (
 // restartAfter is how long a vendor's cluster gets before its worker is restarted.
 const restartAfter = 2 * time.Second
 
-// errRestartWanted is the reason with which a worker is ended on purpose. Its supervisor starts the next one without a pause.
+// errRestartWanted is the reason with which a worker is stopped on purpose. Its supervisor starts the next worker without a pause.
 var errRestartWanted = errors.New("a new worker is to read the token again")
 
-// awaitKeysVisible waits until the workers of new keys' members see them.
+// awaitKeysVisible waits until the workers of new keys' HSMs see them.
 func (cl *cluster) awaitKeysVisible(ctx context.Context, pending []*pendingKey) error {
 	for _, m := range cl.list() {
 		var ids []KeyID
@@ -41,8 +41,7 @@ func (cl *cluster) awaitKeysVisible(ctx context.Context, pending []*pendingKey) 
 	return nil
 }
 
-// awaitKeysOn restarts the worker of a member that does not see keys. If that does not help either, their proofs say what is
-// wrong.
+// awaitKeysOn restarts the worker of an HSM that does not see keys. If that does not help either, their proofs say what is wrong.
 func (cl *cluster) awaitKeysOn(ctx context.Context, m *member, ids []KeyID) error {
 	began := time.Now()
 	for m.lacksAny(ids) {
@@ -65,14 +64,14 @@ func (cl *cluster) awaitKeysOn(ctx context.Context, m *member, ids []KeyID) erro
 	return nil
 }
 
-// lacksAny reports whether the member's worker found one of the keys nowhere on its token.
+// lacksAny reports whether the HSM's worker found one of the keys nowhere on its token.
 func (m *member) lacksAny(ids []KeyID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.ContainsFunc(ids, func(id KeyID) bool { return strings.HasPrefix(m.unusable[id], protocol.ErrAbsent.Error()) })
 }
 
-// restartWorker stops the worker of a member and waits for the next one. Its pending requests are retried.
+// restartWorker stops the worker of an HSM and waits for the next worker. Its pending requests are retried.
 func (cl *cluster) restartWorker(ctx context.Context, m *member) error {
 	old := m.worker()
 	if old == nil {

@@ -8,9 +8,9 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// MLDSA is the numbers by which a module has ML-DSA. A module that is older than PKCS#11 3.2 may have numbers of its vendor's, as
-// CloudHSM's does. Those are never built in or guessed: they may mean something else in another module, and AWS publishes them only in
-// the header that comes with its library. The operator copies them into the settings of the one member.
+// MLDSA holds the numbers under which a module implements ML-DSA. A module that is older than PKCS#11 3.2 may use vendor-defined numbers,
+// as CloudHSM's does. Those numbers are never built in or guessed: they may mean something else in another module, and AWS publishes them
+// only in the header that comes with its library. The operator copies them into that HSM's entry in the configuration file.
 //
 // Wrong numbers can only make keys fail, because every signature is verified with the pinned public key before it is released.
 type MLDSA struct {

@@ -20,7 +20,7 @@ import (
 	"chancery/internal/textfile"
 )
 
-// Version is that of the profiles that this program writes and reads.
+// Version is the version of the profiles that this program writes and reads.
 const Version = 1
 
 // Profile is what is known about a device. A zero value means that it is unknown, or that there is no limit.
@@ -38,7 +38,7 @@ type Profile struct {
 
 	RefusesPrivate []string `json:"refuses_private,omitempty"` // attributes of [OptionalPrivate] that a template must not have
 	RefusesPublic  []string `json:"refuses_public,omitempty"`  // the same of [OptionalPublic]
-	Ignores        []string `json:"ignores,omitempty"`         // attributes that it accepts and does not keep
+	Ignores        []string `json:"ignores,omitempty"`         // attributes that the device accepts and does not keep
 	Lacks          []string `json:"lacks,omitempty"`           // algorithms whose keys it cannot generate or use
 	NoCopies       string   `json:"no_copies,omitempty"`       // why keys cannot be copied by wrapping
 
@@ -54,7 +54,7 @@ type Profile struct {
 	IVs              string     `json:"ivs,omitempty"`    // who chooses the IV of AES-GCM: caller, device
 }
 
-// Visibility says when a running process sees a key that another one has generated.
+// Visibility says when a running process sees a key that another process has generated.
 type Visibility string
 
 // The visibilities.
@@ -153,7 +153,7 @@ func (p Profile) SigningSessions() int {
 // Line is one fact of a profile, under the name that it has in the file.
 type Line struct{ Name, Value string }
 
-// Lines lists what is known, for people.
+// Lines lists what is known, in human-readable form.
 func (p Profile) Lines() []Line {
 	list := func(items []string) string { return strings.Join(items, ", ") }
 	qualified := ""

@@ -14,8 +14,8 @@ type Vendor struct {
 	Service string  // the daemon without which the module does not start
 	NoRSA   string  // what to do if RSA keys cannot be generated
 	NoMLDSA string  // what to do if the standard's mechanisms for ML-DSA are missing
-	// AESWraps are the vendor's own mechanisms by which an AES key wraps another key, and KWP is the one of them that is RFC 5649.
-	// A vendor's number means nothing in another vendor's module.
+	// AESWraps are the vendor's own mechanisms by which an AES key wraps another key, and KWP is the mechanism among them that implements
+	// RFC 5649. A vendor's number means nothing in another vendor's module.
 	AESWraps []Mechanism
 	KWP      uint
 	// PairsPerProcess is set for a module that keeps even destroyed keys loaded until it is finalized.
@@ -135,7 +135,7 @@ var known = []Vendor{
 	{words: []string{"softhsm"}, Hints: Profile{Kind: "SoftHSM"}},
 }
 
-// VendorOf returns what is documented about a device; nothing for an unknown one. Manufacturer and model may be empty.
+// VendorOf returns what is documented about a device; nothing for an unknown device. Manufacturer and model may be empty.
 func VendorOf(module, manufacturer, model string) Vendor {
 	text := strings.ToLower(filepath.Base(module) + "\n" + manufacturer + "\n" + model)
 	for _, h := range known {

@@ -20,7 +20,7 @@ import (
 // The doctor checks one HSM from its module file to a signature. Each call into vendor code is made by a child process, which
 // announces it first. So if the module crashes or hangs, the parent can name the call.
 
-// Diagnosis is what was found out about a member.
+// Diagnosis is what was found out about an HSM.
 type Diagnosis struct {
 	Member string          `json:"member"`
 	OK     bool            `json:"ok"`
@@ -38,14 +38,14 @@ func (d Diagnosis) Trouble() (s protocol.Step, ok bool) {
 
 // Options say how far a check goes.
 type Options struct {
-	Keys       []record.KeyRecord // enrolled keys; those of the member are looked for. nil: objects with our labels are listed
-	Others     []string           // serial numbers of the other members, which one module may show too
+	Keys       []record.KeyRecord // enrolled keys; the HSM's keys are looked for. nil: objects with our labels are listed
+	Others     []string           // serial numbers of the other HSMs, which one module may show too
 	Labels     bool               // each of Keys must have the label that it was generated with
 	NoLogin    bool               // the PIN is not used
 	ForceLogin bool               // even when one more wrong PIN would lock the token
 	Timeout    time.Duration      // of one call; 0: 10 s
 
-	Algorithms []string // that [Qualify] tries besides P-256 and HMAC-256; none: the common ones
+	Algorithms []string // the algorithms that [Qualify] tries besides P-256 and HMAC-256; none: the common algorithms
 	Survey     bool     // [Qualify] also makes a profile, for which it stores throwaway keys on the token
 
 	Progress func(what string) // called before each call into the module; may be nil
@@ -62,8 +62,8 @@ const (
 	slowFactor    = 12 // RSA-4096 in a small HSM takes a minute
 )
 
-// Diagnose inspects one member. It changes nothing, and may run alongside a running server. The PIN is tried once at most.
-// Problems are reported in the result, never as an error.
+// Diagnose inspects one HSM. It changes nothing, and may run alongside a running server. The PIN is tried once at most. Problems are
+// reported in the result, never as an error.
 func Diagnose(ctx context.Context, m hsmconfig.Member, o Options) Diagnosis {
 	d, _ := examine(ctx, m, o, false)
 	if err := journal.Check(m.JournalPath); errors.Is(err, journal.ErrDamaged) {

@@ -13,7 +13,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// importKinds has one algorithm for each kind of key. A device unwraps the others of a kind in the same way.
+// importKinds has one algorithm for each kind of key. A device unwraps the other algorithms of a kind in the same way.
 var importKinds = []string{keyalg.Probe, "RSA-2048", keyalg.MLDSA65, keyalg.AES256, keyalg.HMAC256}
 
 // testImports imports a throwaway key of each kind that the device was seen to have, and adds a weakness for each that fails.

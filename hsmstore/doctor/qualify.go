@@ -84,9 +84,9 @@ type Journey struct {
 
 func (j Journey) failedOrWeak() bool { return j.Way == "" || j.Weak }
 
-// Qualify tests everything that we would need of an HSM against one that is not a member yet. It creates session objects
-// only, and destroys them. Copying by wrapping is tested end to end if m.SOPIN or m.DeviceSO is set. Like [Diagnose] it
-// reports trouble in its result.
+// Qualify tests everything that we would need of an HSM against a device that is not in the cluster yet. It creates session objects only,
+// and destroys them. Copying by wrapping is tested end to end if m.SOPIN or m.DeviceSO is set. Like [Diagnose] it reports trouble in its
+// result.
 func Qualify(ctx context.Context, m hsmconfig.Member, o Options) Qualification {
 	q := Qualification{At: time.Now().UTC().Truncate(time.Second), Module: m.Module}
 
@@ -211,7 +211,7 @@ func (q *Qualification) refuted(name string) bool {
 	return q.testedWithResult(name, false)
 }
 
-// testedWithResult reports whether a protection was tested, with that result. An untested one has neither.
+// testedWithResult reports whether a protection was tested, with that result. An untested protection has neither result.
 func (q *Qualification) testedWithResult(name string, honoured bool) bool {
 	return slices.ContainsFunc(q.Facts.Checks, func(c protocol.Check) bool {
 		tested := c.Name == name && c.Known

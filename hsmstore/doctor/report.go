@@ -95,7 +95,7 @@ func (q *Qualification) Markdown() string {
 	return b.String()
 }
 
-// EncryptionKeys says whether the device can hold the keys of the purpose sealing.
+// EncryptionKeys says whether the device can hold encryption keys (the purpose "sealing").
 func (q *Qualification) EncryptionKeys() string {
 	for _, a := range q.Facts.Algorithms {
 		switch {

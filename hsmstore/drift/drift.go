@@ -1,24 +1,24 @@
-// Package drift finds differences between what the tokens hold, what the database says and what the ledger has recorded, and
-// gives the remedy for each. judge.go has the rules. hsmstore.DriftChecker collects the facts, and takes keys out of use.
+// Package drift finds differences between what the tokens hold, what the database says and what the audit log has recorded, and gives the
+// remedy for each. judge.go has the rules. hsmstore.DriftChecker collects the facts, and takes keys out of use.
 package drift
 
 import "time"
 
-// Report is what differs between tokens, database and ledger.
+// Report is what differs between tokens, database and audit log.
 type Report struct {
 	At       time.Time `json:"at"`
-	Findings []Finding `json:"findings"`          // by kind, key, member; empty: nothing differs
-	Asked    []string  `json:"asked"`             // members that were inspected
-	Unasked  []string  `json:"unasked,omitempty"` // members that are not up
-	// Unreachable are those of Unasked that nobody has taken out of service.
+	Findings []Finding `json:"findings"`          // by kind, key, HSM; empty: nothing differs
+	Asked    []string  `json:"asked"`             // HSMs that were inspected
+	Unasked  []string  `json:"unasked,omitempty"` // HSMs that are not up
+	// Unreachable are the HSMs in Unasked that nobody has taken out of service.
 	Unreachable []string `json:"unreachable,omitempty"`
 }
 
-// Finding is one difference. With [Absent], [Changed] and [Unproved] the key is out of use on that member, and with [NoOrigin] on
-// every member that was checked.
+// Finding is one difference. With [Absent], [Changed] and [Unproved] the key is out of use on that HSM, and with [NoOrigin] on every HSM
+// that was checked.
 //
-// The other kinds are only reported. In particular, a member with a [Wrapping] key keeps signing until somebody fences it. A
-// [Duplicate] stops a key only if the worker's search for it finds both objects, and then there is a finding of Changed too.
+// The other kinds are only reported. In particular, an HSM with a [Wrapping] key keeps signing until somebody fences it. A [Duplicate]
+// stops a key only if the worker's search for it finds both objects, and then there is a finding of Changed too.
 type Finding struct {
 	Kind   Kind   `json:"kind"`
 	Key    string `json:"key,omitempty"` // name
@@ -48,16 +48,16 @@ const (
 	Absent    Kind = "absent"    // the token does not hold the key
 	Changed   Kind = "changed"   // attributes, public half or binding are not what they should be
 	Unproved  Kind = "unproved"  // a copy of a usable key failed its proof; not the state record.KeyUnproved of a new key
-	NoOrigin  Kind = "no-birth"  // the ledger has no entry for its generation, adoption or import
+	NoOrigin  Kind = "no-birth"  // the audit log has no entry for its generation, adoption or import
 	Returned  Kind = "returned"  // a destroyed key is on the token again
-	Misplaced Kind = "misplaced" // a copy on a member that should have none
+	Misplaced Kind = "misplaced" // a copy on an HSM that should have none
 	Unknown   Kind = "unknown"   // an object with a label of ours that no key explains
 	Duplicate Kind = "duplicate" // one CKA_ID for several private keys
 	Wrapping  Kind = "wrapping"  // a stored key that could extract others: TRUSTED, or wrapping and decrypting
-	PIN       Kind = "pin"       // the worker is logged in, but the next one could not
+	PIN       Kind = "pin"       // the worker is logged in, but the next worker could not
 )
 
-// Cures gives the remedy for each kind of finding. None advises destroying a key unless officers have: it may hold data.
+// Cures gives the remedy for each kind of finding. None advises destroying a key unless officers have destroyed it: it may hold data.
 var Cures = map[Kind]string{
 	Absent:   "repair the key on this HSM",
 	Changed:  "find out who changed it, then repair the key on this HSM",

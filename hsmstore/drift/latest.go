@@ -17,7 +17,7 @@ const maxFindings = 100
 type Latest struct {
 	mu       sync.Mutex
 	last     *Report
-	recorded string // the findings as the ledger has them
+	recorded string // the findings as the audit log has them
 }
 
 // Get returns the last report; false before the first.

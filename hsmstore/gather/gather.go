@@ -1,14 +1,14 @@
-// Package gather is a group commit for the uses of a key: it takes the requests of many callers through the door together, under
-// one intent. They share two ledger entries, two commits and the trip to the worker.
+// Package gather is a group commit for the uses of a key: it takes the requests of many callers through the signing path together, under
+// one intent. They share two audit log entries, two commits and the trip to the worker.
 //
 // Every use is still recorded first (promise P1). The intent lists each use and is durable before the HSM is called, and no
 // result is released before the done entry is durable.
 //
-// A caller who is alone never waits. Uses that arrive while a batch runs form the next one, which then waits briefly for as many
-// uses as were in progress when the previous one ended. A fixed number of callers is soon complete again, so they lose little
-// time. A steady stream of independent callers makes each batch larger than the last, which saves disk when it matters.
+// A caller who is alone never waits. Uses that arrive while a batch runs form the next batch, which then waits briefly for as many uses as
+// were in progress when the previous batch ended. A fixed number of callers is soon complete again, so they lose little time. A steady
+// stream of independent callers makes each batch larger than the last, which saves disk when it matters.
 //
-// Begin with [Gatherer.Do]. queue.go forms the batches, and run.go takes one through the door.
+// Begin with [Gatherer.Do]. queue.go forms the batches, and run.go takes a batch through the signing path.
 package gather
 
 import (
@@ -28,7 +28,7 @@ var ErrQuota = errors.New("the quota of the key is spent")
 // Lane is what the uses of one batch have in common.
 type Lane struct {
 	Key    *hsmstore.Key
-	Op     audit.Op // one that lists uses
+	Op     audit.Op // an operation that lists uses
 	Issuer [32]byte
 	Class  hsmstore.Class
 	Quota  Quota
@@ -89,10 +89,10 @@ type call struct {
 	err       error
 }
 
-// Do returns when the use is done and recorded, or ctx ends. A use whose batch has begun by then is still carried out and
-// recorded. Errors: ErrQuota, those of Finish, of ctx and of the door.
+// Do returns when the use is done and recorded, or ctx is done. A use whose batch has begun by then is still carried out and recorded.
+// Errors: ErrQuota, and the errors of Finish, of ctx and of the signing path.
 func (g *Gatherer) Do(ctx context.Context, lane Lane, use Use) (Result, error) {
-	// The door would refuse a whole batch for one bad message, so each is checked before it joins one.
+	// The signing path would refuse a whole batch for one bad message, so each message is checked before it joins a batch.
 	if err := lane.Key.Check(lane.Op, use.Message); err != nil {
 		return Result{}, err
 	}

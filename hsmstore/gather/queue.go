@@ -21,7 +21,7 @@ const (
 type pacing struct {
 	enough    int // a larger batch saves little more, so nobody waits for one
 	maxLinger time.Duration
-	// A batch that takes this long, as on a distant or hanging member, no longer holds up the next.
+	// A batch that takes this long, as on a distant or hanging HSM, no longer holds up the next.
 	overtakeAfter time.Duration
 }
 
@@ -39,7 +39,7 @@ type queue struct {
 	pacing
 	waiting  []*call
 	expected int           // the next batch starts when this many wait
-	complete chan struct{} // signals that they do
+	complete chan struct{} // signals that this many uses are waiting
 }
 
 func (q *queue) add(c *call) {
@@ -59,7 +59,7 @@ func (q *queue) stopExpecting() {
 	}
 }
 
-// takeBatch removes as many of the oldest uses as fit into one entry, and returns those whose callers still wait.
+// takeBatch removes as many of the oldest uses as fit into one entry, and returns the uses whose callers still wait.
 func (q *queue) takeBatch() []*call {
 	var batch []*call
 	var taken, callerBytes, noteBytes int
@@ -129,7 +129,7 @@ func (g *Gatherer) dispatch(lane Lane, q *queue) {
 			runWithinQuota(lane, batch)
 			<-running
 
-			// The callers are counted before they are woken, because those that come back at once would count twice.
+			// The callers are counted before they are woken, because callers that come back at once would count twice.
 			g.mu.Lock()
 			inProgress <- len(batch) + len(q.waiting)
 			g.mu.Unlock()
@@ -138,8 +138,8 @@ func (g *Gatherer) dispatch(lane Lane, q *queue) {
 			}
 		}()
 
-		// The next batch normally starts when this one has ended and its callers had a moment to come back. It does not wait for
-		// a slow one.
+		// The next batch normally starts when this batch has finished and its callers had a moment to come back. It does not wait for a
+		// slow batch.
 		timer.Reset(q.overtakeAfter)
 		select {
 		case n := <-inProgress:

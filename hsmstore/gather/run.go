@@ -13,8 +13,8 @@ import (
 
 const batchTimeout = 30 * time.Second
 
-// runWithinQuota gives each call its outcome. A batch that exceeds the quota, or the rate of the key's ceiling, is halved, so that these
-// are used up exactly.
+// runWithinQuota gives each call its outcome. A batch that exceeds the quota, or the rate of the key's signing limit, is halved, so that
+// these limits are used up exactly.
 func runWithinQuota(lane Lane, batch []*call) {
 	err := run(lane, batch)
 	if err == nil {
@@ -48,8 +48,7 @@ func fail(batch []*call, err error) {
 	}
 }
 
-// run takes one batch through the door. It belongs to no caller, so none can cancel it. After an error no result may be
-// released.
+// run takes one batch through the signing path. It belongs to no caller, so none can cancel it. After an error no result may be released.
 func run(lane Lane, batch []*call) error {
 	ctx, cancel := context.WithTimeout(context.Background(), batchTimeout)
 	defer cancel()
@@ -123,7 +122,7 @@ func begin(ctx context.Context, lane Lane, batch []*call) (*hsmstore.Operation, 
 	return op, err
 }
 
-// runAlone takes a use through the door under its own intent, [Use.Alone].
+// runAlone takes a use through the signing path under its own intent, [Use.Alone].
 func runAlone(ctx context.Context, key *hsmstore.Key, c *call) error {
 	req := *c.Alone
 	req.Message = c.Message

@@ -8,9 +8,9 @@ import (
 // MaxTogether is how many uses one caller may bring at once. With the longest requester they still fit into one entry.
 const MaxTogether = 32
 
-// DoTogether is Do for a caller who has gathered uses itself. They form a batch of their own, which waits for nobody. If the
-// quota or the rate runs out among them, it returns the results of the first ones together with the error of that limit.
-// Any other failure, of whichever use, is returned without results.
+// DoTogether is Do for a caller who has collected uses itself. They form a batch of their own, which waits for nobody. If the quota or the
+// rate runs out among them, it returns the results of the first uses together with the error of that limit. Any other failure, of whichever
+// use, is returned without results.
 func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) ([]Result, error) {
 	if len(uses) == 0 || len(uses) > MaxTogether {
 		return nil, fmt.Errorf("%d uses at once; must be 1 to %d", len(uses), MaxTogether)
@@ -34,7 +34,7 @@ func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) ([]Res
 
 	runWithinQuota(lane, batch)
 
-	// A limit is spent in the order of the uses, so those that succeeded come first.
+	// A limit is spent in the order of the uses, so the uses that succeeded come first.
 	var results []Result
 	for _, c := range batch {
 		if isAboveLimit(c.err) {

@@ -28,9 +28,9 @@ type BackupRecipient struct {
 	Name    string            `json:"name"`
 	Serial  string            `json:"serial"`
 	Label   string            `json:"label"`
-	Removed bool              `json:"removed"`  // it gets no more keys
-	Keys    int               `json:"keys"`     // that it has
-	Missing []string          `json:"missing"`  // keys that it should have but lacks
+	Removed bool              `json:"removed"`  // the recipient gets no more keys
+	Keys    int               `json:"keys"`     // the number of keys that the recipient has
+	Missing []string          `json:"missing"`  // keys that the recipient should have but lacks
 	LeftOut map[string]string `json:"left_out"` // keys that no backup holds, and why
 }
 

@@ -44,10 +44,10 @@ type Key struct {
 	Algorithm   string                      `json:"algorithm"`
 	State       hsmstore.KeyState           `json:"state"`
 	SPKI        string                      `json:"spki_sha256"` // hex
-	Origin      string                      `json:"origin"`      // member
+	Origin      string                      `json:"origin"`      // HSM
 	Members     []string                    `json:"members"`
 	Ready       []string                    `json:"ready"`
-	Birth       uint64                      `json:"birth"` // ledger entry
+	Birth       uint64                      `json:"birth"` // audit log entry
 	Adopted     bool                        `json:"adopted"`
 	Description string                      `json:"description"`
 	Uses        uint64                      `json:"uses"`                 // by this node since its start
@@ -58,7 +58,7 @@ type Key struct {
 	Witnesses   KeyWitnesses                `json:"witnesses,omitzero"`
 }
 
-// KeyWitnesses are those that must have seen the intent before a key signs.
+// KeyWitnesses are the witnesses that must have seen the intent before a key signs.
 type KeyWitnesses struct {
 	Keys   []string `json:"keys"` // as NAME+ID
 	Quorum int      `json:"quorum"`
@@ -92,9 +92,9 @@ type KeyList struct {
 // KeyRequest is the body of POST /api/v1/keys.
 type KeyRequest struct {
 	Name      string   `json:"name"`
-	Purpose   string   `json:"purpose"`   // as in the ledger: code, document, …
+	Purpose   string   `json:"purpose"`   // as in the audit log: code, document, …
 	Algorithm string   `json:"algorithm"` // e.g. P-256
-	Members   []string `json:"members"`   // that should hold the key; absent: all
+	Members   []string `json:"members"`   // the HSMs that should hold the key; absent: all
 	adminapi.AskedBy
 }
 

@@ -44,13 +44,13 @@ var (
 	GiveShare = api.Post[ShareRequest, api.Empty]("/api/v1/hsm/ceremonies/{id}/shares", rbac.Vote, api.Cancellable)
 )
 
-// Member is a member in responses.
+// Member describes an HSM in responses.
 type Member struct {
 	Name        string               `json:"name"`
 	State       hsmstore.State       `json:"state"`
 	Since       time.Time            `json:"since"`
-	Until       time.Time            `json:"until,omitzero"` // when the activation of an offline member ends
-	Why         string               `json:"why,omitempty"`  // why it is not up, or recently was not
+	Until       time.Time            `json:"until,omitzero"` // when the activation of an offline HSM expires
+	Why         string               `json:"why,omitempty"`  // why the HSM is not up, or recently was not
 	Serial      string               `json:"serial"`
 	Label       string               `json:"label"`
 	Replication hsmstore.Replication `json:"replication"`
@@ -59,18 +59,18 @@ type Member struct {
 	InFlight    int64                `json:"in_flight"`
 	Signatures  uint64               `json:"signatures"` // asked for since the start, repeats included
 	Starts      uint64               `json:"starts"`
-	Keys        int                  `json:"keys"`  // that it holds
-	Ready       int                  `json:"ready"` // of those: that can sign there now
+	Keys        int                  `json:"keys"`  // the number of keys that the HSM holds
+	Ready       int                  `json:"ready"` // how many of these keys can sign there now
 	Bad         []string             `json:"bad"`   // why others cannot
 	Standing    hsmstore.Standing    `json:"standing,omitempty"`
 	Model       string               `json:"model,omitempty"` // manufacturer, model, firmware
-	KeySet      string               `json:"key_set"`         // equal for members that hold the same shared keys
+	KeySet      string               `json:"key_set"`         // equal for HSMs that hold the same shared keys
 	Failures    uint64               `json:"failures"`        // attempts without a signature, since the start
-	Deadlines   uint64               `json:"deadlines"`       // of those: timed out
+	Deadlines   uint64               `json:"deadlines"`       // how many of these timed out
 	P50         float64              `json:"p50_ms"`          // of signatures since the start
 	P99         float64              `json:"p99_ms"`
 
-	Cure        string         `json:"cure,omitempty"`               // of a member that is down
+	Cure        string         `json:"cure,omitempty"`               // the remedy for an HSM that is down
 	Replacement string         `json:"replacement_serial,omitempty"` // of the device that stands in for the enrolled one
 	Profile     device.Profile `json:"profile,omitzero"`
 }
@@ -83,13 +83,13 @@ type MemberList struct {
 // DrainRequest is the body of POST /api/v1/hsm/members/{name}/drain.
 type DrainRequest struct {
 	Reason string `json:"reason"`
-	Force  bool   `json:"force,omitzero"` // even if it is the last member that can sign with some key
+	Force  bool   `json:"force,omitzero"` // even if it is the last HSM that can sign with some key
 }
 
 // ActivateRequest is the body of POST /api/v1/hsm/members/{name}/activate.
 type ActivateRequest struct {
 	Reason  string `json:"reason"`
-	Minutes int    `json:"minutes"` // that the member can be used; 0: 60, at most 1,440
+	Minutes int    `json:"minutes"` // how long the HSM can be used; 0: 60, at most 1,440
 }
 
 // Ceremonies is the response to GET /api/v1/hsm/ceremonies.
@@ -100,11 +100,12 @@ type Ceremonies struct {
 // ShareRequest is the body of POST /api/v1/hsm/ceremonies/{id}/shares.
 type ShareRequest struct {
 	Officer string `json:"officer"`
-	Set     string `json:"set"` // that the share belongs to
-	Box     []byte `json:"box"` // the share, sealed to the ceremony
+	Set     string `json:"set"` // the set that the share belongs to
+	Box     []byte `json:"box"` // the share, encrypted to the ceremony
 }
 
-// Without names the HSMs that lack an ML-DSA algorithm and would otherwise hold a new key of it. named are those of its request.
+// Without names the HSMs that lack an ML-DSA algorithm and would otherwise hold a new key of that algorithm. named lists the HSMs in the
+// key's request.
 func (l MemberList) Without(algorithm string, named []string) (out []string) {
 	for _, m := range l.Members {
 		wanted := slices.Contains(named, m.Name) || len(named) == 0 && m.Role == hsmstore.RoleAll

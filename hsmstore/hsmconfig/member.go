@@ -9,7 +9,7 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// Member says where one HSM member is.
+// Member says where one HSM of the cluster is.
 type Member struct {
 	Name        string
 	Module      string   // path of the vendor's PKCS#11 library; owned by root or by us
@@ -17,16 +17,15 @@ type Member struct {
 	TokenSerial string   // the enrolled serial number: any other token is fenced
 	PIN         Secret   // user PIN; nil if the role is offline: officers hold it in shares
 	SOPIN       Secret   // SO PIN, for ceremonies only; nil outside them
-	Env         []string // KEY=value, set on the member's processes only (e.g. SOFTHSM2_CONF)
+	Env         []string // KEY=value, set on the HSM's processes only (e.g. SOFTHSM2_CONF)
 	JournalPath string   // the worker's own journal
 	// maximum sessions that sign at the same time; 0: 64. It starts with 4 and grows while latency, not CPU, is the limit
 	Sessions    int
 	Reserved    string // pReserved of C_Initialize, for modules that expect settings there (NSS); else ""
 	Replication Replication
 	Role        protocol.Role
-	// WeakUnwrap accepts a module that ignores CKA_UNWRAP_TEMPLATE (NSS): anyone with this member's PIN during a ceremony
-	// could extract the keys that it is given. Its copies cannot be modified in ways that SENSITIVE forbids, but can be in
-	// others.
+	// WeakUnwrap accepts a module that ignores CKA_UNWRAP_TEMPLATE (NSS): anyone with this HSM's PIN during a ceremony could extract the
+	// keys that it is given. The copies on this HSM cannot be modified in ways that SENSITIVE forbids, but can be modified in other ways.
 	WeakUnwrap bool
 	SplitSO    bool // the SO PIN is held by officers in shares
 	// DeviceSO has the vendor's own quorum open the SO role at the device; there is no
@@ -39,12 +38,12 @@ type Member struct {
 	PINSource   func() protocol.PINSource
 	SOPINSource func() protocol.PINSource
 
-	Backup bool    // it is a backup token, and not a member
-	Signer *Signer // nil in an installation with one user
+	Backup bool    // the token is a backup HSM, and not in the cluster
+	Signer *Signer // nil without a separate signer
 	protocol.DeviceSettings
 }
 
-// Replication is how keys get to a member.
+// Replication is how keys get to an HSM.
 type Replication string
 
 // The replication methods.
@@ -111,7 +110,7 @@ func (c Member) ValidateMLDSA() error {
 	return nil
 }
 
-// CheckNew reports why a member that is not enrolled yet could not be, as far as its profile tells.
+// CheckNew reports why an HSM that is not enrolled yet could not be enrolled, as far as its profile tells.
 func (c Member) CheckNew() error {
 	p := c.Profile
 	if p == nil || p.NoCopies == "" {
@@ -128,7 +127,7 @@ func (c Member) CheckNew() error {
 
 var nameShape = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
-// CheckName validates key and member names: they appear in labels, file names, log lines and acts.
+// CheckName validates key and HSM names: they appear in labels, file names, log lines and acts.
 func CheckName(what, name string) error {
 	if !nameShape.MatchString(name) {
 		return fmt.Errorf("%s name %q: must be 1 to 63 of a-z, 0-9, '.', '_', '-', starting with a letter or digit", what, name)

@@ -14,7 +14,7 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// Settings are one token as the configuration file has it. The server and the signer each read them from there.
+// Settings describe one token in the configuration file. The server and the signer each read them from there.
 type Settings struct {
 	// Name is the name by which commands and the console know this HSM.
 	Name string `yaml:"name"`
@@ -77,7 +77,7 @@ type Settings struct {
 	MLDSA *device.MLDSA `yaml:"mldsa,omitempty"`
 }
 
-// applyProfile reads the member's profile, which supplies the replication method unless the settings do.
+// applyProfile reads the HSM's profile, which supplies the replication method unless the configuration file specifies it.
 func (s Settings) applyProfile(to *Member) error {
 	if s.Profile == "" {
 		return nil
@@ -105,7 +105,7 @@ const SharesPIN = "shares:"
 // opens the SO role.
 const DevicePIN = "device"
 
-// Member returns the typed form of the settings, without the path of the journal.
+// Member returns the typed form of Settings, without the path of the journal.
 func (s Settings) Member(pins PINSources) (Member, error) {
 	m := Member{
 		Name:        s.Name,
@@ -143,8 +143,8 @@ func (s Settings) Member(pins PINSources) (Member, error) {
 	return m, err
 }
 
-// applyURI takes the module and the token from the URI, if there is one. An attribute may be in its path, where semicolons separate
-// them, or in its query (RFC 7512 §2.3).
+// applyURI takes the module and the token from the URI, if a URI is given. An attribute may be in its path, where semicolons separate them,
+// or in its query (RFC 7512 §2.3).
 func (s Settings) applyURI(to *Member) error {
 	if s.URI == "" {
 		return nil

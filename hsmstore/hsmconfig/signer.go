@@ -15,7 +15,8 @@ const InstalledFile = "/etc/chancery/chancery.yaml"
 // DefaultSignerFolder is where the package has the signer keep its state.
 const DefaultSignerFolder protocol.SignerFolder = "/var/lib/chancery-hsm"
 
-// Signer says how a process reaches the HSMs of an installation that has a signer. A nil Signer is an installation with one user.
+// Signer says how a process reaches the HSMs of an installation that has a signer. A nil Signer is an installation without a separate
+// signer.
 type Signer struct {
 	Folder protocol.SignerFolder
 
@@ -42,8 +43,8 @@ func (s *Signer) AsItsUser(do func() error) error {
 	return s.Run(do)
 }
 
-// JournalName returns the name of the file to which the worker of a member writes its uses of keys. A backup token has no worker,
-// but its account is named after such a file.
+// JournalName returns the name of the file to which the worker of an HSM writes its uses of keys. A backup HSM has no worker, but its state
+// log is named after such a file.
 func JournalName(token string, backup bool) string {
 	if backup {
 		token = "backup-" + token
@@ -59,7 +60,7 @@ func (c Member) NotesPath() string {
 	return filepath.Join(c.Signer.ServerFolder, filepath.Base(c.JournalPath))
 }
 
-// Setup returns what a child process for the member is told, apart from its PINs.
+// Setup returns what a child process for the HSM is told, apart from its PINs.
 func (c Member) Setup() protocol.Setup {
 	setup := protocol.Setup{
 		Member:         c.Name,
@@ -82,7 +83,7 @@ func (c Member) Setup() protocol.Setup {
 	return setup
 }
 
-// ReadPIN reads one of the token's PINs, and says where it is from. It returns "" for one that the settings do not have.
+// ReadPIN reads one of the token's PINs, and says where it is from. It returns "" for a PIN that the configuration file does not specify.
 func (c Member) ReadPIN(of protocol.PINOf) (pin string, source protocol.PINSource, err error) {
 	read, describe := c.PIN, c.PINSource
 	if of == protocol.PINOfSO {

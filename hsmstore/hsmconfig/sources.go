@@ -19,7 +19,7 @@ const (
 	SignerCredentials Credentials = "/etc/chancery/pins"
 )
 
-// PINSources resolves the values of pin and so_pin. [Credentials] is one.
+// PINSources resolves the values of pin and so_pin. [Credentials] implements it.
 type PINSources interface {
 	Secret(source string) (Secret, error)
 	Written(source string) time.Time

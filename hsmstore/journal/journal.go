@@ -2,8 +2,8 @@
 // use of a key before it calls the HSM. It is a witness outside the database, which shows a rollback and counts the signatures
 // that have no intent. Only the worker writes it.
 //
-// The journals are kept with the ledger's other outside witnesses and not with the tokens, so that one folder on a different disk
-// from the database holds them all. journal.go has the format, uses.go the counting, and parts.go the rotation of full files.
+// The journals are kept with the audit log's other outside witnesses and not with the tokens, so that one folder on a different disk from
+// the database holds them all. journal.go has the format, uses.go the counting, and parts.go the rotation of full files.
 package journal
 
 import (
@@ -27,9 +27,9 @@ import (
 // Record 0 is the head: seq 0, kind 0, key = the text "chancery/worker-journal/v1\n",
 // sha256 = SHA-256(token serial), and a chain that starts from 32 zeros.
 //
-// Checkpoints and probes are counted nowhere else, so their records are flushed before the HSM is called. A use under an intent
-// costs one write(2) and no fsync, and a power cut can lose its record. The next worker then finds no [KindEnded], and says so
-// with [KindInterrupted]. For the intents up to there, the ledger alone is the authority.
+// Checkpoints and probes are counted nowhere else, so their records are flushed before the HSM is called. A use under an intent costs one
+// write(2) and no fsync, and a power cut can lose its record. The next worker then finds no [KindEnded], and says so with
+// [KindInterrupted]. For the intents up to there, the audit log alone is the authority.
 
 // RecordSize is the size of every record in bytes.
 const (
@@ -45,15 +45,15 @@ const (
 	KindIntent     Kind = 1 // number is the index of the intent
 	KindCheckpoint Kind = 2 // number is the tree size signed
 	KindProbe      Kind = 3 // number is audit.NoIndex; the further uses are probes that may follow
-	KindRandom     Kind = 4 // sha256 is that of random bytes of the token, seen at a start
+	KindRandom     Kind = 4 // sha256 is the hash of random bytes of the token, seen at a start
 	KindBinding    Kind = 5 // sha256 is the digest of what an adopted key is bound to
-	KindContinues  Kind = 6 // number is that of the records in earlier parts, sha256 the chain of the last of them
+	KindContinues  Kind = 6 // number is the count of the records in earlier parts, sha256 the chain of the last of them
 	KindReached    Kind = 7 // number is the [Reach] of the earlier parts
 	KindCounted    Kind = 8 // number is how often they say that the key signed checkpoints and probes
 
 	KindStarted     Kind = 9  // a worker has started; it is flushed, so that a KindEnded before it is never the last record again
-	KindEnded       Kind = 10 // that worker has ended, and all its records are before this one
-	KindInterrupted Kind = 11 // a worker has ended without saying so, and its last records may be lost
+	KindEnded       Kind = 10 // that worker has exited, and all its records are before this one
+	KindInterrupted Kind = 11 // a worker has exited without saying so, and its last records may be lost
 )
 
 // Record is one use of a key.
@@ -162,8 +162,8 @@ func Unwritten(path string) int64 {
 const Cure = "stop the server, move the file away with all .part- files of that journal and keep them as evidence, " +
 	"but leave the .mandates file; the next start begins a new journal"
 
-// Check verifies the chain of a journal and of its closed parts. A missing one is empty. Errors wrap [ErrDamaged] or are those of
-// the file.
+// Check verifies the chain of a journal and of its closed parts. A missing journal is empty. Errors wrap [ErrDamaged] or come from the file
+// system.
 func Check(path string) error {
 	// The files are read newest first, because the worker may close a part meanwhile, and the oldest may leave for the archive.
 	later := NewUses(path)
@@ -192,8 +192,8 @@ func Check(path string) error {
 	return nil
 }
 
-// Read reads a whole journal and verifies its chain from the head on, as far as it was [Written]. Errors wrap [ErrDamaged] or are
-// those of the file.
+// Read reads a whole journal and verifies its chain from the head on, as far as it was [Written]. Errors wrap [ErrDamaged] or come from the
+// file system.
 func Read(path string) ([]Record, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {

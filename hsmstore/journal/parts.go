@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Where history is archived, a worker closes its journal when it is full, and continues in a new file under the same name. After
-// its head, the new file has a [KindContinues] record, and then all that the worker and the readers need of the earlier ones.
+// Where history is archived, a worker closes its journal when it is full, and continues in a new file under the same name. After its head,
+// the new file has a [KindContinues] record, and then everything that the worker and the readers need of the earlier records.
 
 // PartRecords is how many records fill a file: 3.9 MB.
 const PartRecords = 32768
@@ -88,16 +88,16 @@ func Position(path string) (uint64, error) {
 	return Before(f) + uint64(max(n-1, 0)), err
 }
 
-// Reach returns the size of the smallest ledger that has all entries which a file is about. It verifies the chain.
+// Reach returns the size of the smallest audit log that has all entries which a file is about. It verifies the chain.
 func Reach(path string) (uint64, error) {
 	u := NewUses(path)
 	err := u.Read(nil)
 	return u.reach, err
 }
 
-// Carry returns the records with which the file after this one begins: a summary of all that the worker and the readers need of
-// the earlier parts. If a recovery has given up the checkpoints up to the position givenUp, size is the size from which the
-// ledger continued, and takes their place.
+// Carry returns the records with which the next file begins: a summary of everything that the worker and the readers need of the earlier
+// parts. If a recovery has given up the checkpoints up to the position givenUp, size is the size from which the audit log continued, and
+// takes their place.
 func Carry(path string, givenUp, size uint64) ([]Record, error) {
 	const randoms = 64 // the random bytes of this many starts are carried over
 	var random []Record

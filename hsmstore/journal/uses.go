@@ -9,14 +9,14 @@ import (
 	"os"
 )
 
-// Uses counts the uses of keys in a worker's journal, and verifies its chain on the way. It counts all checkpoints and probes,
-// and the uses under selected intents. Each Read continues where the last one stopped.
+// Uses counts the uses of keys in a worker's journal, and verifies its chain on the way. It counts all checkpoints and probes, and the uses
+// under selected intents. Each Read continues where the last Read stopped.
 //
-// A power cut can lose the last records of a journal, though never that of a checkpoint or a probe. The journal notes this, or that its
-// worker was killed, when the HSM is next up. Each signature that a crash has interrupted until then counts with all its allowed
+// A power cut can lose the last records of a journal, though never the record of a checkpoint or a probe. The journal notes this, or that
+// its worker was killed, when the HSM is next up. Each signature that a crash has interrupted until then counts with all its allowed
 // attempts, so compare counts only afterwards. Probes are counted in advance, up to 1,024 too many for each start; only the probe key,
-// which signs nothing else, could be used that often unnoticed. Somebody who has the user PIN and can write the journal can hide
-// signatures by the checkpoint and probe keys. Nothing reports a journal that root has removed.
+// which signs nothing else, could be used that often unnoticed. Somebody who has the user PIN and can write the journal can hide signatures
+// by the checkpoint and probe keys. Nothing reports a journal that root has removed.
 type Uses struct {
 	path   string
 	next   uint64                 // record to be read next
@@ -42,8 +42,8 @@ type underIntent struct {
 // NewUses returns an empty counter.
 func NewUses(path string) *Uses { return &Uses{path: path} }
 
-// Read reads new records. Uses under an intent are counted only for the intents in lost, also in the closed parts that are still
-// here. A missing journal is empty; one that became shorter, or breaks its chain, wraps [ErrDamaged].
+// Read reads new records. Uses under an intent are counted only for the intents in lost, also in the closed parts that are still here. A
+// missing journal is empty; a journal that became shorter, or breaks its chain, wraps [ErrDamaged].
 func (u *Uses) Read(lost map[uint64]bool) error {
 	f, err := os.Open(u.path)
 	if errors.Is(err, fs.ErrNotExist) && u.next == 0 {
@@ -72,7 +72,7 @@ func (u *Uses) Read(lost map[uint64]bool) error {
 // readPart reads a closed part, unless the counter is past it or it begins at the position end or later.
 func (u *Uses) readPart(part string, end uint64, lost map[uint64]bool) error {
 	f, err := os.Open(part)
-	if errors.Is(err, fs.ErrNotExist) { // it was archived meanwhile
+	if errors.Is(err, fs.ErrNotExist) { // the part was archived meanwhile
 		return nil
 	}
 	if err != nil {
@@ -108,14 +108,14 @@ func (u *Uses) readFile(f *os.File, lost map[uint64]bool) error {
 		return err
 	}
 
-	// The worker may have closed the file that was read last, so that this is a later one.
+	// The worker may have closed the file that was read last, so that this is a later file.
 	first := continuation(f)
 	followsWhatWasRead := u.next > 0 && first.Number >= u.before+u.next-1
 	if followsWhatWasRead && first.Number > u.before {
 		u.beginPart(first)
 	}
 
-	// A journal only grows, so one that is shorter than what was read before has lost records.
+	// A journal only grows, so a journal that is shorter than what was read before has lost records.
 	size := written * RecordSize
 	if size < int64(u.next)*RecordSize {
 		return fmt.Errorf("%w: %s was truncated to %d records, there were %d", ErrDamaged, f.Name(), size/RecordSize, u.next)
@@ -176,7 +176,7 @@ func (u *Uses) add(raw []byte, lost map[uint64]bool) bool {
 		u.reach = max(u.reach, r.Number+1)
 	}
 
-	// A power cut also ends the server, so the first intent after it is later than all whose records were lost.
+	// A power cut also stops the server, so the first intent after it is later than all intents whose records were lost.
 	if r.Kind == KindIntent && u.interrupted {
 		u.unreadBelow = max(u.unreadBelow, r.Number)
 		u.interrupted = false
@@ -190,7 +190,7 @@ func (u *Uses) add(raw []byte, lost map[uint64]bool) bool {
 	return true
 }
 
-// Exempt reports how often a key was used for checkpoints and probes; known is false if the journal is not that of the token.
+// Exempt reports how often a key was used for checkpoints and probes; known is false if the journal does not belong to the token.
 func (u *Uses) Exempt(token string, key [32]byte) (n uint64, known bool) {
 	if u.exempt == nil || u.token != sha256.Sum256([]byte(token)) {
 		return 0, false

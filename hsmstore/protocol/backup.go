@@ -48,7 +48,7 @@ type BackupVerdict struct {
 type ProveBackup struct {
 	Ledger string       `json:"ledger"` // hex; appears in the challenge
 	Keys   []WrappedKey `json:"keys"`
-	Nonces [][]byte     `json:"nonces"` // one of 32 bytes for each key's challenge
+	Nonces [][]byte     `json:"nonces"` // one nonce of 32 bytes for each key's challenge
 }
 
 // BackupProof is the result of proving one wrapped key.
@@ -68,5 +68,5 @@ type RestoreKeys struct {
 // RestoreMark is a token's record of a completed restore.
 type RestoreMark struct {
 	Manifest string `json:"manifest"` // hex of its SHA-256
-	Ledger   string `json:"ledger"`   // hex of the id of the new ledger
+	Ledger   string `json:"ledger"`   // hex of the id of the new audit log
 }

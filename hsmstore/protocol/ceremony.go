@@ -8,9 +8,9 @@ import (
 	"chancery/hsmstore/device"
 )
 
-// A ceremony is a dialogue with one short-lived process per member: one JSON command, one JSON reply. The first command brings
-// the mandate, and the process generates, copies or destroys a key of the cluster only under one of its acts. It signs only
-// proofs: with the throwaway keys of tests, and with the keys in a backup.
+// A ceremony is a dialogue with one short-lived process per HSM: one JSON command, one JSON reply. The first command brings the Mandate,
+// and the process generates, copies or destroys a key of the cluster only under one of its acts. It signs only proofs: with the throwaway
+// keys of tests, and with the keys in a backup.
 
 // Commands of a ceremony, in the op of their frame. Each comment gives the request and the reply.
 const (
@@ -28,7 +28,7 @@ const (
 	CmdHopImport  byte = 27 // []Hop -> nothing
 )
 
-// OpenCeremony is the first command: which token, and under which mandate.
+// OpenCeremony is the first command: which token, and under which Mandate.
 type OpenCeremony struct {
 	Serial string `json:"serial"` // as enrolled; "" for a token that is not
 	SO     bool   `json:"so"`     // log in as SO now
@@ -84,12 +84,12 @@ type CreatedKey struct {
 	SPKI       []byte   `json:"spki"`
 	Attributes []string `json:"attributes"`
 
-	// Unbound is set if the key's object lacks the issuer name or can be modified, so that the token's account must record
-	// what the key is for.
+	// Unbound is set if the key's object lacks the issuer name or can be modified, so that the token's state log must record what the key
+	// is for.
 	Unbound bool `json:"-"`
 }
 
-// DeviceWait tells the server that a ceremony process begins or stops waiting for people to log the SO in at the device.
+// DeviceWait tells the server that a ceremony process begins or stops waiting for officers to log the SO in at the device.
 type DeviceWait struct {
 	Token   string `json:"token"` // label and serial number
 	Waiting bool   `json:"waiting"`
@@ -121,11 +121,11 @@ type ClearKey struct {
 	ID     KeyID  `json:"id"`
 }
 
-// CmdRecover takes a [Recovery] and returns nothing. After a recovery of the ledger, it lets the worker sign checkpoints again
-// from an earlier size on.
+// CmdRecover takes a [Recovery] and returns nothing. After a recovery of the audit log, it lets the worker sign checkpoints again from an
+// earlier size on.
 const CmdRecover byte = 80
 
-// Recovery names the approved act of a ledger's recovery, and the tree size from which the ledger continues.
+// Recovery names the approved act of an audit log's recovery, and the tree size from which the log continues.
 type Recovery struct {
 	Act  string `json:"act"`
 	Size uint64 `json:"size"`

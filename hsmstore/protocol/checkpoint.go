@@ -9,7 +9,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// A worker is a witness of the ledger: it signs a checkpoint only with a proof that it continues the last one of that key.
+// A worker is a witness of the audit log: it signs a checkpoint only with a proof that it continues the last checkpoint of that key.
 const (
 	OpLastCheckpoint byte = 90 // payload: JSON AskCheckpoint; reply: JSON LastCheckpoint
 	OpSignCheckpoint byte = 91 // payload: see SignCheckpointFrame; reply: as for OpSign
@@ -32,7 +32,7 @@ type LastCheckpoint struct {
 // IsOpen reports whether any larger tree may follow, without a proof.
 func (l LastCheckpoint) IsOpen() bool { return l.Size == 0 || l == LastCheckpoint{Size: l.Size} }
 
-// HasRoot reports whether this is the tree with that root, in the ledger of that origin.
+// HasRoot reports whether this is the tree with that root, in the audit log of that origin.
 func (l LastCheckpoint) HasRoot(origin string, root tlog.Hash) bool {
 	switch {
 	case l.IsOpen():

@@ -7,16 +7,16 @@ import (
 	"chancery/hsmstore/device"
 )
 
-// DeviceSettings are what the configuration says about the device behind a member. Every child process gets them.
+// DeviceSettings are what the configuration says about the device behind an HSM. Every child process gets them.
 type DeviceSettings struct {
 	Profile *device.Profile `json:"profile,omitempty"` // as chancery hsm qualify wrote it
-	// Replacement is the serial number of a device to which the vendor's tools have moved the enrolled token's keys, or
-	// [AnySerial]. Ledger, journal and signed texts keep using the enrolled number.
+	// Replacement is the serial number of a device to which the vendor's tools have moved the enrolled token's keys, or [AnySerial]. Audit
+	// log, journal and signed texts keep using the enrolled number.
 	Replacement string        `json:"replacement,omitempty"`
-	MLDSA       *device.MLDSA `json:"mldsa,omitempty"` // the vendor's own numbers for it; nil: those of the standard
+	MLDSA       *device.MLDSA `json:"mldsa,omitempty"` // the vendor's own numbers for ML-DSA; nil: the standard numbers
 }
 
-// AnySerial as a replacement accepts any token with the member's label. It is for vendors' clusters whose serial number changes.
+// AnySerial as a replacement accepts any token with the HSM's label. It is for vendors' clusters whose serial number changes.
 const AnySerial = "any"
 
 // SharedSerial returns the identifier of a token whose serial number is the same on all tokens of its kind.
@@ -32,7 +32,7 @@ const (
 type Marker struct {
 	Name   [8]byte `json:"name"`
 	Store  bool    `json:"store,omitempty"`
-	Remove bool    `json:"remove,omitempty"` // the one that this process stored
+	Remove bool    `json:"remove,omitempty"` // the key that this process stored
 }
 
 // leftOutPrefix begins the item in a key's list of attributes that names the protections which its device did not accept.
@@ -46,7 +46,7 @@ func LeftOut(without []string) []string {
 	return []string{leftOutPrefix + strings.Join(without, ", ")}
 }
 
-// Cure says what to do about the error that keeps a member down.
+// Cure says what to do about the error that keeps an HSM down.
 func Cure(member string, err error) string {
 	what := "check the HSM, its network and its client service"
 	switch {

@@ -30,11 +30,11 @@ type ExamineRequest struct {
 	Weak     bool       `json:"weak,omitempty"`
 	Native   bool       `json:"native,omitempty"`
 	Device   bool       `json:"device,omitempty"` // the SO logs in at the device
-	Enrolled bool       `json:"enrolled"`         // Keys is what the database has
+	Enrolled bool       `json:"enrolled"`         // Keys lists the keys in the database
 	Keys     []NamedKey `json:"keys,omitempty"`
 	Qualify  bool       `json:"qualify,omitempty"`
 
-	Algorithms []string `json:"algorithms,omitempty"` // which ones a qualification tries; by default the common ones
+	Algorithms []string `json:"algorithms,omitempty"` // the algorithms that a qualification tries; by default the common algorithms
 }
 
 // NamedKey is an enrolled key that the diagnosis looks for on the token.
@@ -42,7 +42,7 @@ type NamedKey struct {
 	Name     string       `json:"name"`
 	Purpose  base.Purpose `json:"purpose"`
 	Pin      PinnedKey    `json:"pin"`
-	Labelled bool         `json:"labelled,omitempty"` // its label must be that of this name and purpose
+	Labelled bool         `json:"labelled,omitempty"` // its label must match this name and purpose
 }
 
 // Announcement is sent before each call into the module, so that the parent knows which call crashed or hung.
@@ -52,7 +52,7 @@ type Announcement struct {
 	Slow bool   `json:"slow,omitempty"` // key generation and the like
 }
 
-// Step is one thing that was inspected.
+// Step is one item that was inspected.
 type Step struct {
 	Name    string `json:"name"`
 	Call    string `json:"call,omitempty"` // PKCS#11 function that was called last
@@ -78,7 +78,7 @@ const (
 	NextCopy   = "chancery hsm qualify shows what this HSM offers; choose another algorithm or replication method for it"
 )
 
-// ShellWord quotes a word so that a shell reads it as one.
+// ShellWord quotes a word so that a shell reads it as a single word.
 func ShellWord(s string) string {
 	plain := func(r rune) bool {
 		lower := r >= 'a' && r <= 'z'

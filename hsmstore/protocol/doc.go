@@ -30,9 +30,9 @@
 //
 // # What is durable
 //
-// Frames are not stored, and a crash of either side loses those in transit. The server therefore cannot tell whether an
-// unanswered request was carried out. Packages account and pintries each keep a file beside the worker's journal, and flush a
-// record before the step that it guards; their comments say what a crash leaves.
+// Frames are not stored, and a crash of either side loses the frames in transit. The server therefore cannot tell whether an unanswered
+// request was carried out. Packages account and pintries each keep a file beside the worker's journal, and flush a record before the step
+// that it guards; their comments say what a crash leaves.
 //
 // Server, signer and child are always of the same [Build], so messages may change between releases. What is also stored or served may not:
 // the order and names of [Ways], key labels, and the JSON of [ShareSet], [BackupKEK], [Adopted], [TokenObject], [Step] and

@@ -12,15 +12,15 @@ import (
 	"chancery/audit/base"
 )
 
-// People encrypt their shares of a PIN, and keys that they import, to a public key that a ceremony process has made. The server
-// relays it, and an intruder there would put in a key of their own. So the signer endorses it with its identity key, whose
-// fingerprint people get from the operator.
+// Users encrypt their shares of a PIN, and keys that they import, to a public key that a ceremony process has made. The server relays it,
+// and an intruder there would substitute a key of their own. So the signer endorses the public key with its identity key, whose fingerprint
+// users get from the operator.
 
-// OfferedKey is a public key to which people are asked to encrypt, with what it is for.
+// OfferedKey is a public key to which users are asked to encrypt, with its use.
 type OfferedKey struct {
 	Use     string // UseForImport, or [UseForShares]
 	Member  string
-	Minutes int    // of an activation: how long the shares let the member sign
+	Minutes int    // of an activation: how long the shares let the HSM sign
 	SPKI    []byte // DER
 }
 
@@ -42,7 +42,7 @@ type Endorsement struct {
 	Signature []byte `json:"signature"` // ECDSA, DER
 }
 
-// SignerFingerprint returns the name by which people know an identity key: the SHA-256 of its SPKI, in hex.
+// SignerFingerprint returns the name by which users know an identity key: the SHA-256 of its SPKI, in hex.
 func SignerFingerprint(spki []byte) string { return fmt.Sprintf("%x", sha256.Sum256(spki)) }
 
 // Endorse signs a key with the identity key. Without a guard there is none, and it returns nil.

@@ -7,8 +7,8 @@ import (
 	"chancery/admin/quorum"
 )
 
-// ErrUnavailable means that no member that holds the key can sign now, and that the caller may try later. If hsmstore.Key.Begin
-// returns it, no intent was written.
+// ErrUnavailable means that no HSM that holds the key can sign now, and that the caller may try later. If hsmstore.Key.Begin returns it, no
+// intent was written.
 var ErrUnavailable = errors.New("no HSM is available")
 
 // ErrRefused means that the key may not be used for this. A retry will be refused as well.
@@ -39,7 +39,7 @@ var ErrForeign = fmt.Errorf("%w", ErrToken)
 // ErrRandom means that the token's random source is broken.
 var ErrRandom = errors.New("random source of the HSM is broken")
 
-// ErrDied means that a child process ended for a reason that has no error of its own.
+// ErrDied means that a child process exited for a reason that has no error of its own.
 var ErrDied = errors.New("worker ended")
 
 // Forbidden marks an error as the refusal of something that an honest server does not ask for, so that a signer reports it. The
@@ -56,10 +56,10 @@ var ErrUnreadPIN = errors.New("the signer has not been given it")
 // ErrSigner means that the signer's service does not answer, or cannot start a process now.
 var ErrSigner = errors.New("the signer is not available")
 
-// ErrNoKeeper means that the process which kept an offline member's PIN has ended.
+// ErrNoKeeper means that the process which kept an offline HSM's PIN has exited.
 var ErrNoKeeper = errors.New("the process that kept its PIN has exited")
 
-// ErrStanding means that the request is not allowed in the current state of the member or key.
+// ErrStanding means that the request is not allowed in the current state of the HSM or key.
 var ErrStanding = errors.New("not allowed in the current state")
 
 // ErrRetired means that the keys have moved to another cluster.
@@ -69,7 +69,7 @@ var ErrRetired = fmt.Errorf(
 // ErrAbsent means that the token holds no such object.
 var ErrAbsent = errors.New("the token has no such object")
 
-// DeviceSOError refuses to change or split the SO PIN of a member whose SO logs in at the device, and so has no PIN.
+// DeviceSOError refuses to change or split the SO PIN of an HSM whose SO logs in at the device, and so has no PIN.
 func DeviceSOError(member string) error {
 	return fmt.Errorf(
 		"%w: HSM %s: its SO logs in through the vendor's quorum at the device (so_pin: device), so there is no SO PIN to change or "+

@@ -31,8 +31,8 @@ type Exported struct {
 	Hash string `json:"hash"` // of OAEP and MGF1
 }
 
-// userPurposes are the purposes of keys that belong to the CA's users, which officers may export. The checkpoint keys are neither
-// among these nor among those of [IsCAPurpose], and so never leave: they make changes to the ledger detectable (promise P9).
+// userPurposes are the purposes of keys that belong to the CA's users, which officers may export. The checkpoint keys are neither among
+// these purposes nor among the purposes of [IsCAPurpose], and so never leave: they make changes to the audit log detectable (promise P9).
 var userPurposes = []base.Purpose{
 	base.PurposeDocument, base.PurposeCode, base.PurposeOpenPGP, base.PurposeDigest, base.PurposeSecret, base.PurposeSealing,
 	base.PurposeDecrypt,

@@ -39,14 +39,14 @@ const (
 const (
 	StatusOK       byte = 0 // payload: the signature, or JSON
 	StatusRefused  byte = 1 // payload: why; the caller's fault, nothing was signed
-	StatusKeyFault byte = 2 // payload: why; the token lacks or refuses this key; other members may work
+	StatusKeyFault byte = 2 // payload: why; the token lacks or refuses this key; other HSMs may work
 	StatusSessions byte = 4 // id 0, payload u16: the current number of signing sessions
 	StatusBusy     byte = 5 // payload: why; the HSM says "later"
 	StatusFatal    byte = 3 // payload: exit class u8 ‖ why; the worker is about to exit
 )
 
-// signHeader is the length of what precedes the message in a signing request, which is key id 16 ‖ intent u64 ‖ message. The
-// intent is the index of the ledger entry that announced the signature, or base.NoIndex for checkpoints and probes.
+// signHeader is the length of the header that precedes the message in a signing request, which is key id 16 ‖ intent u64 ‖ message. The
+// intent is the index of the audit log entry that announced the signature, or base.NoIndex for checkpoints and probes.
 const signHeader = 16 + 8
 
 // NewFrame allocates a frame with its header; [FinishFrame] sets its length.
@@ -160,7 +160,7 @@ func SignSeveralFrame(id uint64, key KeyID, intent uint64, messages [][]byte) []
 // an OpSign.
 const OpSignWarranted byte = 92
 
-// SignWarrantedFrame adds a warrant to a [SignFrame].
+// SignWarrantedFrame adds a signed approval to a [SignFrame].
 func SignWarrantedFrame(id uint64, warrant, signFrame []byte) []byte {
 	payload := JoinItems([][]byte{warrant, signFrame[frameHeader:]})
 	return FinishFrame(append(NewFrame(id, OpSignWarranted, len(payload)), payload...))

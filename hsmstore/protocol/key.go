@@ -13,7 +13,7 @@ import (
 	"chancery/audit/base"
 )
 
-// KeyID is the CKA_ID of a key: 16 bytes, the same on every member.
+// KeyID is the CKA_ID of a key: 16 bytes, the same on every HSM.
 type KeyID = [16]byte
 
 // Adopted describes a key that another program generated on the token: how it is found, and which of its weaknesses the officers
@@ -24,8 +24,8 @@ type Adopted struct {
 	Weak  []string `json:"weak,omitempty"`   // attributes that are weaker than ours and were accepted by name
 }
 
-// PinnedKey identifies a key and its public half, as the database has them. The signing worker uses Purpose and Subject only
-// where the token cannot bind the key to them, and then checks them against the token's account.
+// PinnedKey identifies a key and its public half, as the database has them. The signing worker uses Purpose and Subject only where the
+// token cannot bind the key to them, and then checks them against the token's state log.
 type PinnedKey struct {
 	ID        KeyID        `json:"id"`
 	Name      string       `json:"name,omitempty"`
@@ -36,9 +36,9 @@ type PinnedKey struct {
 	Subject   []byte       `json:"subject,omitempty"`
 }
 
-// AcceptedWeaknesses lists the attributes in which this key may be weaker than our own. The officers accept them for an adopted
-// key, and the operator for a module without protections (weak). A vendor's cluster (native) may insist on keys whose label can
-// be changed; the token's account then records what they are for.
+// AcceptedWeaknesses lists the attributes in which this key may be weaker than our own. The officers accept them for an adopted key, and
+// the operator for a module without protections (weak). A vendor's cluster (native) may insist on keys whose label can be changed; the
+// token's state log then records what they are for.
 func (p PinnedKey) AcceptedWeaknesses(weak, native bool) []string {
 	switch {
 	case p.Adopted != nil:
@@ -51,8 +51,8 @@ func (p PinnedKey) AcceptedWeaknesses(weak, native bool) []string {
 	return nil
 }
 
-// BindingDigest returns the hash of a key's purpose, subject and accepted weaknesses. The token's account records it once for a
-// key whose object does not bind it, so that a later change in the database is noticed.
+// BindingDigest returns the hash of a key's purpose, subject and accepted weaknesses. The token's state log records it once for a key whose
+// object does not bind it, so that a later change in the database is noticed.
 func (p PinnedKey) BindingDigest() [32]byte {
 	b := []byte{byte(p.Purpose)}
 	bound := []string{string(p.Subject)}
@@ -75,8 +75,8 @@ const Modifiable = "MODIFIABLE=true"
 // misuse the key, but none exposes it on its own.
 var AcceptableWeaknesses = []string{"MODIFIABLE=true", "DECRYPT=true", "UNWRAP=true", "DERIVE=true"}
 
-// Weaknesses lists the attributes in which a key is weaker than our own keys, except those that were accepted by name. snapshot
-// has the key's attributes in the form SENSITIVE=true.
+// Weaknesses lists the attributes in which a key is weaker than our own keys, except attributes that were accepted by name. snapshot has
+// the key's attributes in the form SENSITIVE=true.
 func Weaknesses(snapshot, accepted []string) (out []string) {
 	has := func(s string) bool { return slices.Contains(snapshot, s) }
 

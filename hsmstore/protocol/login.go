@@ -11,7 +11,7 @@ type Account struct {
 	SO bool `json:"so"`
 }
 
-// PINCount is what a token says about wrong PINs of an account (PKCS#11 v2.40 §3.2, CK_TOKEN_INFO). Some tokens say nothing.
+// PINCount is what a token says about wrong PINs of a login account (PKCS#11 v2.40 §3.2, CK_TOKEN_INFO). Some tokens say nothing.
 type PINCount struct {
 	Low   bool `json:"low"`   // a wrong PIN was tried since the last login
 	Final bool `json:"final"` // the next wrong PIN locks the account, or it is locked

@@ -8,31 +8,31 @@ import (
 	"chancery/audit/base"
 )
 
-// Mandate is the authority under which a ceremony process works: the acts that it is asked to perform, the officers' signed
-// approval of them (the warrant), and the chain of rosters that shows who the officers are. account.Accept checks it.
+// Mandate is the authority under which a ceremony process works: the acts that it is asked to perform, the officers' signed approval of
+// them (a Warrant), and the chain of user lists that shows who the officers are. account.Accept checks it.
 type Mandate struct {
 	Acts    []string        `json:"acts"`
 	Warrant *quorum.Warrant `json:"warrant,omitempty"` // none at genesis
-	Session string          `json:"session,omitempty"` // random; shared by all processes of one use of the warrant
+	Session string          `json:"session,omitempty"` // random; shared by all processes of one use of the signed approval
 	RosterChain
 
-	Err error `json:"-"` // why the server could not read the rosters; no ceremony starts with such a mandate
+	Err error `json:"-"` // why the server could not read the user lists; no ceremony starts with such a Mandate
 }
 
-// For returns a copy of the mandate that asks for these acts and no others.
+// For returns a copy of the Mandate that asks for these acts and no others.
 func (m Mandate) For(acts ...string) Mandate {
 	m.Acts = acts
 	return m
 }
 
-// AccountSuffix turns the path of a worker's journal into the path of its account.
+// AccountSuffix turns the path of a worker's journal into the path of its state log.
 const AccountSuffix = ".mandates"
 
-// RosterChain is the history of the officers as the server presents it: the first roster, and each approved change since.
+// RosterChain is the history of the officers as the server presents it: the first user list, and each approved change since.
 type RosterChain struct {
-	Ledger  string                `json:"ledger,omitempty"`  // hex; the changes must belong to this ledger
-	Roster  string                `json:"roster,omitempty"`  // hex; digest of the roster in entry 0, or in the genesis to come
-	Changes []quorum.RosterChange `json:"changes,omitempty"` // after that, up to the one in force
+	Ledger  string                `json:"ledger,omitempty"`  // hex; the changes must belong to this audit log
+	Roster  string                `json:"roster,omitempty"`  // hex; digest of the user list in entry 0, or in the genesis to come
+	Changes []quorum.RosterChange `json:"changes,omitempty"` // the later changes, up to the user list in force
 }
 
 // Delivery is what the officers have decided, as the server presents it to a signer. account.Account.Receive checks it.
@@ -42,15 +42,15 @@ type Delivery struct {
 
 	// No officer has signed these two, so they count only from an operator, and are never sent.
 	Genesis       []string        `json:"-"` // the acts of entry 0
-	FirstCeilings ceiling.Entries `json:"-"` // those that one of these acts names
+	FirstCeilings ceiling.Entries `json:"-"` // the signing limits that one of these acts names
 }
 
-// NewRosterChain starts at the roster of entry 0, whose digest is first.
+// NewRosterChain starts at the user list of entry 0, whose digest is first.
 func NewRosterChain(ledger base.LedgerID, first [32]byte, changes []quorum.RosterChange) RosterChain {
 	return RosterChain{Ledger: hex.EncodeToString(ledger[:]), Roster: hex.EncodeToString(first[:]), Changes: changes}
 }
 
-// Current returns the digest of the roster in force, hex; "" if the server shows none.
+// Current returns the digest of the user list in force, hex; "" if the server shows none.
 func (c RosterChain) Current() string {
 	if n := len(c.Changes); n > 0 {
 		d := c.Changes[n-1].Roster.Digest()

@@ -71,8 +71,8 @@ func checkFolders(dir string) error {
 	}
 }
 
-// CheckProtected refuses a file that a user other than root and this one could change or replace. It is stricter than [CheckModule],
-// because a signer has an opponent on its own machine: the server's user may own a folder, or be in its group.
+// CheckProtected refuses a file that a user other than root and the current user could change or replace. It is stricter than
+// [CheckModule], because a signer has an opponent on its own machine: the server's user may own a folder, or be in its group.
 func CheckProtected(path string) error {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -91,7 +91,7 @@ func CheckProtected(path string) error {
 
 // checkOneProtected checks one element of a path, and all of its target if it is a link.
 func checkOneProtected(path string) error {
-	if _, err := os.Stat(path); err != nil { // this also ends a circle of links
+	if _, err := os.Stat(path); err != nil { // this also stops a loop of symbolic links
 		return err
 	}
 	st, err := os.Lstat(path)

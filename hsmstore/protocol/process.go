@@ -39,7 +39,7 @@ const (
 	ExitRandom   = 77 // ErrRandom
 	ExitGrant    = 78 // quorum.ErrNotGranted
 	ExitDamaged  = 79 // journal.ErrDamaged
-	ExitDiskFull = 80 // ExitJournal, for lack of room
+	ExitDiskFull = 80 // ExitJournal, for lack of disk space
 	ExitSigner   = 81 // ErrSigner; no process was started
 	ExitKeeper   = 82 // ErrNoKeeper; no process was started
 	ExitUnread   = 83 // ErrUnreadPIN; no process was started

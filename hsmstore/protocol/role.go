@@ -2,21 +2,21 @@ package protocol
 
 import "chancery/audit/base"
 
-// Role restricts which keys a member may hold. The token's account records it, so that it cannot be lifted by a change of
-// settings.
+// Role restricts which keys an HSM may hold. The token's state log records it, so that it cannot be lifted by a change of the configuration
+// file.
 type Role string
 
 // The roles.
 const (
 	// RoleAll holds keys of all purposes.
 	RoleAll Role = ""
-	// RoleCheckpoint holds only its own checkpoint and probe keys, so that the ledger's signer has another PIN than the CA's keys.
+	// RoleCheckpoint holds only its own checkpoint and probe keys, so that the audit log's signer has another PIN than the CA's keys.
 	RoleCheckpoint Role = "checkpoint"
 	// RoleOffline holds keys of issuers that are generated there and never leave. It signs only while officers have activated it.
 	RoleOffline Role = "offline"
 )
 
-// MayHold reports whether a member of the role may have keys of a purpose.
+// MayHold reports whether an HSM of the role may have keys of a purpose.
 func (r Role) MayHold(p base.Purpose) bool {
 	switch r {
 	case RoleAll:

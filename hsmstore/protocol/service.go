@@ -17,9 +17,9 @@ var Build string
 // Requests to the signer's service. The server opens a connection for each, and sends one frame with a [ServiceRequest]. The reply
 // is [StatusOK] with JSON, or [StatusFatal] with a [Fault].
 const (
-	// OpLaunch starts a child process, and is answered with [Launched]. The server then sends one byte, and receives its end of
-	// the child's socket (unix(7), SCM_RIGHTS). When the child has ended, a last frame has its [Exit]. The child is killed if
-	// the server sends another byte, and is asked to end if the connection closes.
+	// OpLaunch starts a child process, and is answered with [Launched]. The server then sends one byte, and receives its end of the child's
+	// socket (unix(7), SCM_RIGHTS). When the child has exited, a last frame has its [Exit]. The child is killed if the server sends another
+	// byte, and is asked to exit if the connection closes.
 	OpLaunch   byte = 100
 	OpNamePIN  byte = 101 // -> the [PINSource.Value] of one PIN, if the signer can read it
 	OpDeliver  byte = 102 // -> nothing: the signer verifies and records a [Delivery]
@@ -51,7 +51,7 @@ func Ping(socket string) error {
 type ServiceRequest struct {
 	Build  string `json:"build"`
 	Member string `json:"member,omitempty"`
-	Backup bool   `json:"backup,omitempty"` // the token is a backup token, and not a member
+	Backup bool   `json:"backup,omitempty"` // the token is a backup HSM, and not in the cluster
 
 	Command  string    `json:"command,omitempty"`  // of OpLaunch: WorkerCommand or CeremonyCommand
 	PINs     PINs      `json:"pins,omitzero"`      // of OpLaunch and OpNamePIN
@@ -65,13 +65,13 @@ type Launched struct {
 	Pid int `json:"pid"`
 }
 
-// Exit says how a child process has ended.
+// Exit says how a child process has exited.
 type Exit struct {
 	Code int    `json:"code"` // -1 if a signal ended it, or if it is not known
 	How  string `json:"how"`  // in words
 }
 
-// PINs selects the PINs from the settings that a new process gets.
+// PINs selects the PINs from the configuration file that a new process gets.
 type PINs struct {
 	User bool `json:"user,omitzero"`
 	SO   bool `json:"so,omitzero"`

@@ -11,14 +11,14 @@ import (
 	"chancery/internal/safefile"
 )
 
-// Setup is what a child process is told by the process that starts it, before the first frame: which token it serves, and where
-// its files are. Behind a signer, the signer takes all of it from its own settings, and no message of the server can change it.
+// Setup is what a child process is told by the process that starts it, before the first frame: which token it serves, and where its files
+// are. Behind a signer, the signer takes all of it from its own configuration file, and no message of the server can change it.
 type Setup struct {
 	Member   string `json:"member"`
 	Module   string `json:"module"`
 	Reserved string `json:"reserved,omitempty"`
 	Label    string `json:"label,omitempty"`
-	Serial   string `json:"serial,omitempty"` // if the settings name one
+	Serial   string `json:"serial,omitempty"` // if the configuration file names a serial number
 	Sessions int    `json:"sessions,omitempty"`
 	Role     Role   `json:"role,omitempty"`
 	DeviceSettings
@@ -33,26 +33,26 @@ type Setup struct {
 	UserPIN PINSource `json:"user_pin,omitzero"`
 	SOPIN   PINSource `json:"so_pin,omitzero"`
 
-	Folder SignerFolder `json:"folder,omitempty"` // "" in an installation with one user
+	Folder SignerFolder `json:"folder,omitempty"` // "" without a separate signer
 	Guard  *Guard       `json:"guard,omitempty"`  // nil unless the signer's service has started the process
 }
 
-// Guard is given to a process whose peer is the server of an installation with a signer. Such a process is "guarded": it takes
-// that peer for an intruder. The processes of an installation with one user, and those of an operator's command, are not.
+// Guard is given to a process whose peer is the server of an installation with a signer. Such a process is "guarded": it treats that peer
+// as an intruder. The processes of an installation without a separate signer, and the processes of an operator's command, are not.
 type Guard struct {
 	Secret       []byte `json:"secret"`   // with which the ceremonies of one run of the signer vouch for what they send each other
-	Identity     []byte `json:"identity"` // PKCS #8 of the key with which the signer endorses keys for people
+	Identity     []byte `json:"identity"` // PKCS #8 of the key with which the signer endorses keys for users
 	ExportCAKeys bool   `json:"export_ca_keys,omitempty"`
 }
 
 // Guarded reports whether the process takes its peer for an intruder.
 func (s Setup) Guarded() bool { return s.Guard != nil }
 
-// Account returns the path of the token's account.
+// Account returns the path of the token's state log.
 func (s Setup) Account() string { return s.Journal + AccountSuffix }
 
-// Authority returns the path of the account that knows the officers and the warrants that were spent. A signer keeps one for the
-// whole node, so that a token which is new there does not have to believe the first roster that it is shown.
+// Authority returns the path of the state log that knows the officers and the signed approvals that were spent. A signer keeps one state
+// log for the whole node, so that a token which is new there does not have to trust the first user list that it is shown.
 func (s Setup) Authority() string {
 	if s.Folder == "" {
 		return s.Account()
@@ -60,8 +60,9 @@ func (s Setup) Authority() string {
 	return s.Folder.Authority()
 }
 
-// EnrolledSerial returns the serial number that the token must have, given the one that the peer has enrolled. If the signer's settings
-// name no serial number, the token must also have their label, so an intruder cannot have the PIN tried on another one.
+// EnrolledSerial returns the serial number that the token must have, given the number that the peer has enrolled. If the signer's
+// configuration file names no serial number, the token must also have the configured label, so an intruder cannot have the PIN tried on
+// another token.
 func (s Setup) EnrolledSerial(claimed string) (string, error) {
 	if !s.Guarded() {
 		return claimed, nil
@@ -80,13 +81,13 @@ type SignerFolder string
 // SharedMode is the mode of the files in [SignerFolder.Journals]. The server is in their group, so it can read and not change them.
 const SharedMode os.FileMode = 0o640
 
-// Journals returns the folder of the journals and accounts.
+// Journals returns the folder of the journals and state logs.
 func (f SignerFolder) Journals() string { return filepath.Join(string(f), "journals") }
 
 // Private returns the folder that only the signer's user can enter.
 func (f SignerFolder) Private() string { return filepath.Join(string(f), "private") }
 
-// Authority returns the path of the node's account.
+// Authority returns the path of the node's state log.
 func (f SignerFolder) Authority() string {
 	return filepath.Join(f.Journals(), "hsm-signer"+AccountSuffix)
 }

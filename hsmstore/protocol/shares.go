@@ -9,11 +9,11 @@ import (
 	"chancery/admin/quorum"
 )
 
-// A member's SO PIN, and the user PIN of an offline member, can be split among officers, M of N (Shamir's scheme over the
-// scalars of P-256, with Feldman's commitments). Nobody ever sees the PIN: it is generated in a ceremony process, which gives
-// each officer a share that only that officer's key decrypts. For a later ceremony, M officers decrypt their shares and encrypt
-// them to the new ceremony process. That checks each against the commitments before it tries any C_Login, combines them, logs
-// in, and changes the PIN at once, so that shares which were used are worthless.
+// An HSM's SO PIN, and the user PIN of an offline HSM, can be split among officers, M of N (Shamir's scheme over the scalars of P-256, with
+// Feldman's commitments). Nobody ever sees the PIN: it is generated in a ceremony process, which gives each officer a share that only that
+// officer's key decrypts. For a later ceremony, M officers decrypt their shares and encrypt them to the new ceremony process. That process
+// checks each share against the commitments before it tries any C_Login, combines them, logs in, and changes the PIN at once, so that
+// shares which were used are worthless.
 
 // PINOf says whose PIN is split.
 type PINOf string
@@ -21,7 +21,7 @@ type PINOf string
 // The PINs of a token.
 const (
 	PINOfSO   PINOf = ""     // its security officer's
-	PINOfUser PINOf = "user" // that of an offline member, which signs with it
+	PINOfUser PINOf = "user" // the user PIN of an offline HSM, which signs with it
 )
 
 // String names the PIN for messages.
@@ -48,10 +48,10 @@ type ShareSet struct {
 	Serial      string            `json:"serial"` // of the token
 	Threshold   int               `json:"threshold"`
 	Commitments [][]byte          `json:"commitments"` // to the coefficients, compressed points of P-256
-	Boxes       map[string][]byte `json:"boxes"`       // by officer: the share, sealed to the officer's key
+	Boxes       map[string][]byte `json:"boxes"`       // by officer: the share, encrypted to the officer's key
 }
 
-// Hash returns the hex SHA-256 of the set's JSON, which is deterministic. The token's account knows a set by this hash.
+// Hash returns the hex SHA-256 of the set's JSON, which is deterministic. The token's state log knows a set by this hash.
 func (s ShareSet) Hash() (string, error) {
 	b, err := json.Marshal(s)
 	if err != nil {
@@ -60,7 +60,7 @@ func (s ShareSet) Hash() (string, error) {
 	return fmt.Sprintf("%x", sha256.Sum256(b)), nil
 }
 
-// OfficerInfo returns the context under which a share is encrypted to an officer. It ties the share to this member and this set.
+// OfficerInfo returns the context under which a share is encrypted to an officer. It ties the share to this HSM and this set.
 func (s ShareSet) OfficerInfo() string {
 	return "chancery/" + s.Of.Label() + "-share/v1 officer " + s.Member + " " + s.ID
 }
@@ -70,7 +70,7 @@ func (s ShareSet) CeremonyInfo() string {
 	return "chancery/" + s.Of.Label() + "-share/v1 ceremony " + s.Member + " " + s.ID
 }
 
-// Unsealer is an officer's CLI key, which opens what [quorum.SealTo] has encrypted to it.
+// Unsealer is an officer's CLI key, which decrypts what [quorum.SealTo] has encrypted to it.
 type Unsealer interface {
 	Unseal(info string, box []byte) ([]byte, error)
 }
@@ -90,32 +90,32 @@ func (s ShareSet) OpenFor(officer string, key Unsealer, ceremony []byte) ([]byte
 	return quorum.SealTo(ceremony, s.CeremonyInfo(), plain)
 }
 
-// MinShares returns how many officers it takes to activate an offline member: the quorum, or all who can hold a share.
+// MinShares returns how many officers it takes to activate an offline HSM: the quorum, or all officers who can hold a share.
 func MinShares(r quorum.Roster) int { return min(r.Quorum, len(r.ShareHolders())) }
 
-// Commands that join and split PINs.
+// Commands that combine and split PINs.
 const (
 	CmdShareKey  byte = 60 // AskShares -> OpenedForShares
 	CmdShare     byte = 61 // GivenShare -> ShareVerdict
 	CmdJoin      byte = 62 // nothing -> Joined: combines the shares, and logs in with the PIN
 	CmdNewShares byte = 63 // NewShares -> ShareSet
-	CmdRotate    byte = 64 // nothing -> nothing: changes the token's PIN to that of the new set
+	CmdRotate    byte = 64 // nothing -> nothing: changes the token's PIN to the PIN of the new set
 )
 
-// CmdKeep takes and returns nothing. It makes a ceremony process the keeper of an offline member's PIN while the member is active.
-// The keeper closes the token, takes no further command, and writes the PIN to each pipe that it receives at [ChildLending].
+// CmdKeep takes and returns nothing. It makes a ceremony process the keeper of an offline HSM's PIN while the HSM is active. The keeper
+// closes the token, takes no further command, and writes the PIN to each pipe that it receives at [ChildLending].
 const CmdKeep byte = 65
 
-// MaxActivation is how long the activation of an offline member may last.
+// MaxActivation is how long the activation of an offline HSM may last.
 const MaxActivation = 24 * time.Hour
 
 // AskShares prepares a ceremony process for the shares of one PIN.
 type AskShares struct {
-	Sets    []ShareSet `json:"sets"`             // that may be in force: one, or two after a crash
+	Sets    []ShareSet `json:"sets"`             // the sets that may be in force: one, or two after a crash
 	Minutes int        `json:"minutes,omitzero"` // of an activation
 }
 
-// GivenShare is an officer's share, sealed to the ceremony process.
+// GivenShare is an officer's share, encrypted to the ceremony process.
 type GivenShare struct {
 	Set string `json:"set"`
 	Box []byte `json:"box"`
@@ -133,7 +133,7 @@ type NewShares struct {
 	Member    string           `json:"member"`
 	Officers  []quorum.Officer `json:"officers"`
 	Threshold int              `json:"threshold"`
-	Roster    quorum.Roster    `json:"roster"` // the current one; used only if there is no warrant
+	Roster    quorum.Roster    `json:"roster"` // the current user list; used only if there is no signed approval
 }
 
 // Joined names the set of shares that the current PIN belongs to.
@@ -149,8 +149,8 @@ type OpenedForShares struct {
 	Endorsement *Endorsement `json:"endorsement,omitempty"` // of Key, if there is a signer
 }
 
-// Expired reports whether a deadline has passed by either clock: the monotonic one stops while the machine is suspended, and
-// the wall clock can be set back.
+// Expired reports whether a deadline has passed by either clock: the monotonic clock stops while the machine is suspended, and the wall
+// clock can be set back.
 func Expired(until, now time.Time) bool {
 	return !now.Before(until) || !now.Round(0).Before(until.Round(0)) // Round strips the monotonic reading
 }

@@ -6,26 +6,26 @@ import (
 	"chancery/hsmstore/device"
 )
 
-// LoadRequest is the first frame that a signing worker gets. It is sent again when there are new keys, and after genesis, when
-// the ledger's ID is known. Of a later one the worker reads only Ledger, Origin, Keys and Probe.
+// LoadRequest is the first frame that a signing worker gets. It is sent again when there are new keys, and after genesis, when the ledger
+// ID is known. Of a later request the worker reads only Ledger, Origin, Keys and Probe.
 type LoadRequest struct {
 	Serial       string   `json:"serial,omitempty"`        // enrolled serial; "" before enrolment
-	Others       []string `json:"others,omitempty"`        // serials of the other members, which one module may show too
+	Others       []string `json:"others,omitempty"`        // serials of the other HSMs, which one module may show too
 	RetryMillis  int      `json:"patience,omitempty"`      // milliseconds for which the refusals of a vendor's cluster are retried
 	SeveralNodes bool     `json:"several_nodes,omitempty"` // other servers may log in on this token
 
 	Ledger string      `json:"ledger,omitempty"` // hex; pinned by the first load that has it
 	Origin string      `json:"origin,omitempty"`
 	Keys   []PinnedKey `json:"keys,omitempty"`
-	Probe  KeyID       `json:"probe,omitempty"` // the member's probe key: a token without it is another token
+	Probe  KeyID       `json:"probe,omitempty"` // the HSM's probe key: a token without it is another token
 }
 
 // PINSource says where a PIN was read from, and nothing about the PIN.
 type PINSource struct {
-	Name    string    `json:"name"`             // as in the settings; "" if people give the PIN, and logins are not recorded
+	Name    string    `json:"name"`             // as in the configuration file; "" if officers give the PIN, and logins are not recorded
 	Written time.Time `json:"written,omitzero"` // when its file was written; zero: unknown
 
-	// Value is a random name for the PIN itself. It stays the same until the PIN changes, or the process that has read it ends.
+	// Value is a random name for the PIN itself. It stays the same until the PIN changes, or the process that has read it exits.
 	Value string `json:"value,omitempty"`
 }
 

@@ -14,8 +14,8 @@ const shortestWrapped = 256
 // ErrNotWrapped means that a file was given in place of the wrapped key that it was made from.
 var ErrNotWrapped = errors.New("this is not a wrapped key, and may be the key itself; give the file that contains the wrapped key")
 
-// CheckWrapped returns [ErrNotWrapped] for what looks like a private key in the clear. It guards against a mistake: a request is
-// stored permanently and shown to many people, so such a file must not get into one.
+// CheckWrapped returns [ErrNotWrapped] for what looks like a private key in the clear. It guards against a mistake: a request is stored
+// permanently and shown to many users, so such a file must not get into a request.
 func CheckWrapped(blob []byte) error {
 	if len(blob) < shortestWrapped || bytes.Contains(blob, []byte("-----BEGIN")) {
 		return ErrNotWrapped

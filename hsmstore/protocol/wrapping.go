@@ -32,16 +32,15 @@ var OAEPHashes = []OAEPHash{
 	{"SHA-1", crypto.SHA1, 0x220, 1},     // CKM_SHA_1, CKG_MGF1_SHA1
 }
 
-// Way is a method by which a wrapped key gets from one module into another. Numbers alone are not enough: 0x210A is RFC 5649
-// in SoftHSM and something else in NSS, whose RFC 5649 is 0x210B. Which way works between two members is determined with a
-// throwaway key ([TestKey]).
+// Way is a method by which a wrapped key gets from one module into another. Numbers alone are not enough: 0x210A is RFC 5649 in SoftHSM and
+// something else in NSS, whose RFC 5649 is 0x210B. Which way works between two HSMs is determined with a throwaway key ([TestKey]).
 type Way struct {
 	Wrap, Unwrap uint
 	Hop          *OAEPHash // if set, RSA_AES_KEY_WRAP wraps straight to the target's transport key, without a KEK
-	Name         string    // as the ledger records it
+	Name         string    // as the audit log records it
 }
 
-// Ways are all ways of wrapping. Backups store the index, so new ones go at the end.
+// Ways are all ways of wrapping. Backups store the index, so new ways go at the end.
 var Ways = []Way{
 	{MechAESKeyWrapPad, MechAESKeyWrapPad, nil, "reverse-KEK, RSA-4096 OAEP, AES-256 KWP (RFC 5649)"},
 	{MechAESKeyWrapKWP, MechAESKeyWrapKWP, nil, "reverse-KEK, RSA-4096 OAEP, AES-256 KWP (RFC 5649, 0x210B)"},
@@ -109,7 +108,7 @@ type WrappedKEK struct {
 	Voucher *Voucher `json:"voucher,omitempty"`
 }
 
-// WrappedKey is a key in transit to the member of that name and token.
+// WrappedKey is a key in transit to the HSM of that name and token.
 type WrappedKey struct {
 	Key    KeyObject  `json:"key"`
 	Way    int        `json:"way"`

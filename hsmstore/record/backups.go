@@ -7,7 +7,7 @@ type RecipientRecord struct {
 	Name    string
 	Serial  string // token serial number (PKCS#11 CK_TOKEN_INFO)
 	Label   string // token label
-	Leaf    uint64 // index of the entry of its designation; as a projection: 0, meaning the entry it commits with
+	Leaf    uint64 // index of the entry of its designation; as a row change: 0, meaning the entry it commits with
 	Removed bool   // new keys are not wrapped to it any more; what it has stays
 }
 
@@ -19,16 +19,15 @@ type BackupRecord struct {
 	Key       protocol.KeyID
 	Recipient string
 	Way       int                // index into the ways of wrapping; kept in manifests, so never renumbered
-	KEK       protocol.BackupKEK // that unwraps it, on the recipient's token
+	KEK       protocol.BackupKEK // the KEK that unwraps the key, on the recipient's token
 	Blob      []byte             // opens only inside the recipient's token
 }
 
-// PutRecipient stores a recipient with the OpBackup entry of its designation. What it had
-// before, if it was designated and removed, stays. audit.ErrExists if the name is that of
-// another token.
+// PutRecipient stores a recipient with the OpBackup entry of its designation. What it had before, if it was designated and removed, stays.
+// audit.ErrExists if the name belongs to another token.
 type PutRecipient struct{ RecipientRecord }
 
-// RecipientRemoved ends a designation, with its entry. audit.ErrConflict if there is none.
+// RecipientRemoved ends a designation, with its entry. audit.ErrConflict if there is no designation.
 type RecipientRemoved struct{ Name string }
 
 // PutBackup stores a wrapped key with its OpBackup entry. audit.ErrExists if the

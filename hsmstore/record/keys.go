@@ -1,6 +1,5 @@
-// Package record declares what the database holds about keys, members, backups and shares, and the projections
-// that change it. Package hsmstore commits each projection with its ledger entry, and package dbstore carries it
-// out.
+// Package record declares what the database holds about keys, HSMs, backups and shares, and the row changes that update it. Package
+// hsmstore commits each row change with its audit log entry, and package dbstore carries it out.
 package record
 
 import (
@@ -21,7 +20,7 @@ type KeyState string
 // [KeyUnproved] has three names: the code says "unproved", the database and the API "born", and the console "Not yet verified".
 // The finding drift.Unproved is something else: a copy of a usable key that has failed a later proof.
 const (
-	KeyUnproved    KeyState = "born"        // not yet proved on every member
+	KeyUnproved    KeyState = "born"        // not yet proved on every HSM
 	KeyUsable      KeyState = "usable"      // every copy has passed its proof
 	KeyDisabled    KeyState = "disabled"    // by an administrator; may be enabled again
 	KeyQuarantined KeyState = "quarantined" // one ECDSA nonce served two messages: the private key may be known
@@ -37,20 +36,20 @@ type KeyRecord struct {
 	Algorithm     string   // one of keyalg.Names
 	SPKI          []byte   // DER; the pinned public key
 	Subject       []byte   // Name DER that an issuer key is bound to, else nil
-	Origin        string   // member where it was generated
-	Members       []string // members that hold it
-	Confined      bool     // its members were named at generation: members that join later do not get it
-	CreationEntry uint64   // index of the entry of its generation or adoption; as a projection: 0, meaning the entry it commits with
+	Origin        string   // HSM where it was generated
+	Members       []string // HSMs that hold the key
+	Confined      bool     // its HSMs were named at generation: HSMs that join later do not get it
+	CreationEntry uint64   // index of the entry of its generation or adoption; as a row change: 0, meaning the entry it commits with
 	State         KeyState
 	Adopted       *protocol.Adopted // nil: generated here
 
-	Description string // free text for people
+	Description string // free text for users
 }
 
-// Lost reports whether the key is gone with its HSMs: no member holds it, and nobody destroyed it.
+// Lost reports whether the key is gone with its HSMs: no HSM holds it, and nobody destroyed it.
 func (k KeyRecord) Lost() bool { return len(k.Members) == 0 && k.State != KeyDestroyed }
 
-// ShownState returns the state that people and clients are told.
+// ShownState returns the state that users and clients are told.
 func (k KeyRecord) ShownState() KeyState {
 	if k.Lost() {
 		return KeyLost
@@ -58,7 +57,7 @@ func (k KeyRecord) ShownState() KeyState {
 	return k.State
 }
 
-// MemberRecord is what the server's database knows about an HSM member.
+// MemberRecord is what the server's database knows about an HSM of the cluster.
 type MemberRecord struct {
 	Name        string
 	Serial      string // token serial number (PKCS#11 CK_TOKEN_INFO)
@@ -68,7 +67,7 @@ type MemberRecord struct {
 	Standing    Standing
 }
 
-// Standing is what people have decided about a member; it survives restarts.
+// Standing is what operators have decided about an HSM; it survives restarts.
 type Standing string
 
 // The standings.
@@ -84,13 +83,13 @@ const (
 // CreationEntry. A key of that name or ID that is already there is audit.ErrExists.
 type PutKey struct{ KeyRecord }
 
-// KeyCopied adds a member to KeyRecord.Members, with the entry of the copy.
+// KeyCopied adds an HSM to KeyRecord.Members, with the entry of the copy.
 type KeyCopied struct {
 	ID     protocol.KeyID
 	Member string
 }
 
-// KeyGone takes a member out of KeyRecord.Members, with the entry that says why.
+// KeyGone takes an HSM out of KeyRecord.Members, with the entry that says why.
 type KeyGone struct {
 	ID     protocol.KeyID
 	Member string
@@ -104,7 +103,7 @@ type SetKeyState struct {
 	To   KeyState
 }
 
-// PutMember stores an HSM member with its OpMemberAdd entry.
+// PutMember stores an HSM of the cluster with its OpMemberAdd entry.
 type PutMember struct{ MemberRecord }
 
 // KeyDescribed changes KeyRecord.Description; it has no entry.
@@ -113,7 +112,7 @@ type KeyDescribed struct {
 	Description string
 }
 
-// SetStanding records what was decided about a member, with its entry.
+// SetStanding records what was decided about an HSM, with its entry.
 type SetStanding struct {
 	Member string
 	To     Standing
@@ -148,7 +147,7 @@ func (SeenNonce) Projection()    {}
 func (PutMember) Projection()    {}
 func (Orphaned) Projection()     {}
 
-// ErrNoMember means that there is no member of that name.
+// ErrNoMember means that there is no HSM of that name.
 var ErrNoMember = errors.New("no such HSM")
 
 // Object returns the key as tokens hold it, for a copy or a backup.

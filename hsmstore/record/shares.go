@@ -2,12 +2,11 @@ package record
 
 import "chancery/hsmstore/protocol"
 
-// PutShares stores a set: first as the next one, before the PIN is changed, then as the current one, which replaces the
-// previous one.
+// PutShares stores a set: first as the next set, before the PIN is changed, then as the current set, which replaces the previous set.
 type PutShares struct {
 	Set     protocol.ShareSet
 	Current bool
 }
 
-// Projection marks it as audit.Projection.
+// Projection marks the type as audit.Projection.
 func (PutShares) Projection() {}

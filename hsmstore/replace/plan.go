@@ -1,11 +1,11 @@
-// Package replace lets a backup token take the place of HSMs that are all lost, in the same ledger. No server runs meanwhile.
+// Package replace lets a backup HSM take the place of HSMs that are all lost, in the same audit log. No server runs meanwhile.
 //
 // No key is left that could vouch for a new checkpoint key. So that key is generated first, and the officers sign it together
 // with the tree that it continues. Until then it has no authority. The steps are:
 //
 //  1. [NewPlan] finds out which keys the token can bring back.
-//  2. [Plan.Generate] generates the new member's own keys, and [Plan.Parameters] gives the officers what they sign.
-//  3. [Plan.Unwrap] has a ceremony process check their warrant and unwrap the keys.
+//  2. [Plan.Generate] generates the new HSM's own keys, and [Plan.Parameters] gives the officers what they sign.
+//  3. [Plan.Unwrap] has a ceremony process check their signed approval and unwrap the keys.
 //  4. [Unwrapped.Record] commits all entries in one transaction, so an interrupted replacement leaves the database as it was.
 //
 // The officers cannot tell from the request that the new checkpoint key was generated on the token, so they should watch while the
@@ -48,8 +48,8 @@ type Plan struct {
 	notBack   []string           // the keys that do not come back, each with the reason
 }
 
-// NewPlan inspects the configured member of that name, which must be a backup token, and proves the keys that it holds. Every
-// enrolled member but the offline ones counts as lost. It changes nothing.
+// NewPlan inspects the configured HSM of that name, which must be a backup HSM, and proves the keys that it holds. Every enrolled HSM
+// except the offline HSMs counts as lost. It changes nothing.
 func NewPlan(ctx context.Context, ledger audit.LedgerID, rows Rows, configured []hsmconfig.Member, name string) (*Plan, error) {
 	at := slices.IndexFunc(configured, func(m hsmconfig.Member) bool { return m.Name == name })
 	if at < 0 {
@@ -71,19 +71,19 @@ func NewPlan(ctx context.Context, ledger audit.LedgerID, rows Rows, configured [
 	return p, p.proveKeys(ctx, ledger, rows)
 }
 
-// Recipient returns the token's name as a backup token.
+// Recipient returns the token's name as a backup HSM.
 func (p *Plan) Recipient() string { return p.recipient.Name }
 
 // NotBack names the keys that are lost, and why.
 func (p *Plan) NotBack() []string { return slices.Clone(p.notBack) }
 
-// Proved counts the keys that have signed a proof on the token, and those that the token should have had and failed it.
+// Proved counts the keys that have signed a proof on the token, and the keys that the token should have had and that failed the proof.
 func (p *Plan) Proved() (passed, failed int) { return len(p.backed), p.failed }
 
 // Label returns the token's label.
 func (p *Plan) Label() string { return p.token.Label }
 
-// findLost lists the members that count as lost. It refuses while one of them is still configured, and so may work.
+// findLost lists the HSMs that count as lost. It refuses while one of them is still configured, and so may work.
 func (p *Plan) findLost(ctx context.Context, rows Rows, configured []hsmconfig.Member) error {
 	members, err := rows.Members(ctx)
 	if err != nil {
@@ -140,7 +140,7 @@ func (p *Plan) findRecipient(ctx context.Context, rows Rows) error {
 	return nil
 }
 
-// proveKeys sorts the keys into those that come back and those that do not.
+// proveKeys sorts the keys into the keys that can be recovered and the keys that cannot.
 func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) (err error) {
 	if p.keys, err = rows.Keys(ctx); err != nil {
 		return err
@@ -192,14 +192,14 @@ func ownedByMember(k record.KeyRecord) bool {
 	return k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint
 }
 
-// losesAllCopies reports whether every member that holds a key is lost.
+// losesAllCopies reports whether every HSM that holds a key is lost.
 func (p *Plan) losesAllCopies(k record.KeyRecord) bool {
 	return !slices.ContainsFunc(k.Members, func(name string) bool {
 		return !slices.ContainsFunc(p.lost, func(m record.MemberRecord) bool { return m.Name == name })
 	})
 }
 
-// digest returns the hash by which the officers' act names the wrapped keys, with all that they are bound to.
+// digest returns the hash by which the officers' act names the wrapped keys, with everything that they are bound to.
 func (p *Plan) digest() ([32]byte, error) {
 	b, err := json.Marshal(p.backed, json.Deterministic(true))
 	return audit.Digest("replacement", b), err

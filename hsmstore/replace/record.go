@@ -23,16 +23,16 @@ type event struct {
 	rows   []audit.Projection
 }
 
-// Record writes the replacement into the ledger, whose sequencer must not be running. The error wraps quorum.ErrNotGranted if the
-// ledger is not the one that the officers signed.
+// Record writes the replacement into the audit log, whose sequencer must not be running. The error wraps quorum.ErrNotGranted if the audit
+// log is not the log that the officers signed.
 func (u *Unwrapped) Record(ledger *audit.Ledger) error {
 	return ledger.Replay(func(tx *audit.Replay) error { return u.Append(tx, ledger.ID(), tx.Head()) })
 }
 
-// Append is [Unwrapped.Record] within a transaction. signed is the tree that the officers must have signed: the transaction's, or the
-// one before the recovery that it has just appended.
+// Append is [Unwrapped.Record] within a transaction. signed is the tree that the officers must have signed: the transaction's tree, or the
+// tree before the recovery that it has just appended.
 func (u *Unwrapped) Append(tx *audit.Replay, ledger audit.LedgerID, signed audit.Head) error {
-	// The officers signed one size and root of the ledger. That is checked inside the transaction, so no entry can slip in between.
+	// The officers signed one size and root of the audit log. That is checked inside the transaction, so no entry can slip in between.
 	p := u.decided.Parameters
 	root := signed.Root()
 	sameTree := signed.Size == p.Size && hex.EncodeToString(root[:]) == p.Root
@@ -71,8 +71,8 @@ func (u *Unwrapped) warrantEvent() event {
 	return event{op: audit.OpReplace, fields: f}
 }
 
-// generationEvents records the member's own keys. The checkpoint key comes first, because [audit.Ledger.Replaced] expects it
-// right after the warrant.
+// generationEvents records the HSM's own keys. The checkpoint key comes first, because [audit.Ledger.Replaced] expects it right after the
+// signed approval.
 func (u *Unwrapped) generationEvents() (out []event, err error) {
 	for _, k := range u.own {
 		alg, err := keyalg.ByName(k.Algorithm)
@@ -89,7 +89,7 @@ func (u *Unwrapped) generationEvents() (out []event, err error) {
 	return out, nil
 }
 
-// joinEvents turns the backup token into a member that holds the keys.
+// joinEvents turns the backup HSM into a cluster HSM that holds the keys.
 func (u *Unwrapped) joinEvents() (out []event) {
 	p := u.plan
 	if !p.recipient.Removed {
@@ -115,7 +115,7 @@ func (u *Unwrapped) joinEvents() (out []event) {
 	return out
 }
 
-// lostKeyEvents records the lost members' own keys as destroyed, and disables the other keys that no member is left to hold.
+// lostKeyEvents records the lost HSMs' own keys as destroyed, and disables the other keys that no HSM is left to hold.
 func (u *Unwrapped) lostKeyEvents() (out []event) {
 	for _, k := range u.plan.keys {
 		backed := slices.ContainsFunc(u.plan.backed, func(b keybackup.Key) bool { return b.ID == k.ID })
@@ -140,7 +140,7 @@ func (u *Unwrapped) lostKeyEvents() (out []event) {
 	return out
 }
 
-// removalEvents removes the lost members, and takes them off the keys that they held.
+// removalEvents removes the lost HSMs, and takes them off the keys that they held.
 func (u *Unwrapped) removalEvents() (out []event) {
 	for _, m := range u.plan.lost {
 		rows := []audit.Projection{record.SetStanding{Member: m.Name, To: record.StandingRemoved}}

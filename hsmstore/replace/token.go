@@ -18,7 +18,7 @@ import (
 	"chancery/hsmstore/rollback"
 )
 
-// Generate generates the member's checkpoint key and probe key. As at genesis this needs no warrant: the member is new.
+// Generate generates the HSM's checkpoint key and probe key. As at genesis this needs no signed approval: the HSM is new.
 func (p *Plan) Generate(ctx context.Context, officers protocol.RosterChain) (checkpoint, probe admin.OwnKey, err error) {
 	algorithm := "P-256"
 	if keyalg.HasEdwards(p.token.Mechanisms, false) && p.token.Profile.Has(keyalg.Ed25519) {
@@ -50,7 +50,7 @@ func (p *Plan) Generate(ctx context.Context, officers protocol.RosterChain) (che
 	return own(objects[0], created[0]), own(objects[1], created[1]), nil
 }
 
-// newObject describes a key of the member, under a name that no key had.
+// newObject describes a key of the HSM, under a name that no key had.
 func (p *Plan) newObject(purpose audit.Purpose, algorithm string) protocol.KeyObject {
 	base := purpose.String() + "-" + p.member.Name
 	o := protocol.KeyObject{ID: protocol.NewCandidateID(), Name: base, Purpose: purpose, Algorithm: algorithm}
@@ -82,9 +82,9 @@ type Decision struct {
 	Parameters admin.ReplaceParameters
 	Warrant    *quorum.Warrant
 	Officers   protocol.RosterChain
-	// Journal is the token's journal path as a backup token. The account beside it, if it is left, knows the officers.
+	// Journal is the token's journal path as a backup HSM. The state log beside it, if it is left, knows the officers.
 	Journal string
-	// Checkpoint is the newest one that a key of entry 0 signed.
+	// Checkpoint is the newest checkpoint that a key of entry 0 signed.
 	Checkpoint string
 }
 
@@ -101,7 +101,7 @@ type ownKey struct {
 	attributes []string
 }
 
-// Unwrap stores the keys on the token. It can be repeated for two hours with the same warrant.
+// Unwrap stores the keys on the token. It can be repeated for two hours with the same signed approval.
 func (p *Plan) Unwrap(ctx context.Context, d Decision) (*Unwrapped, error) {
 	checkpoint, err := p.findOwn(ctx, d.Parameters.Checkpoint, audit.PurposeCheckpoint)
 	if err != nil {
@@ -118,7 +118,7 @@ func (p *Plan) Unwrap(ctx context.Context, d Decision) (*Unwrapped, error) {
 		return nil, err
 	}
 
-	// The session is derived from the warrant, so that the token takes a repetition for the same use of it.
+	// The session is derived from the signed approval, so that the token treats a repetition as the same use of the approval.
 	grant := d.Warrant.Grant()
 	auth := protocol.Mandate{
 		Acts: []string{quorum.RestoreAct(digest)}, Warrant: d.Warrant, Session: hex.EncodeToString(grant[:]), RosterChain: d.Officers,

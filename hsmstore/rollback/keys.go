@@ -16,18 +16,18 @@ type Presence uint8
 
 // The answers, from the weakest to the strongest.
 const (
-	Unasked Presence = iota // none of its members could be asked
-	Absent                  // those that were asked do not have it with this name and public half
-	Present                 // one has it
+	Unasked Presence = iota // none of its HSMs could be asked
+	Absent                  // the HSMs that were asked do not have the key with this name and public half
+	Present                 // an HSM has the key
 )
 
-// FindKeys looks for keys on their members, and returns the answers by name. It changes nothing.
+// FindKeys looks for keys on their HSMs, and returns the answers by name. It changes nothing.
 //
-// It ends at a wrong PIN. That HSM is not away, and every further attempt would bring its token closer to being locked.
+// It stops at a wrong PIN. That HSM is not unavailable, and every further attempt would bring its token closer to being locked.
 func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.KeyRecord) (map[string]Presence, error) {
 	found := map[string]Presence{}
 
-	// A member that lacks a key's algorithm says nothing about the others. The key is absent only if all its members lack it.
+	// An HSM that lacks a key's algorithm says nothing about the other HSMs. The key is absent only if all its HSMs lack it.
 	unable := map[string]int{}
 	for _, m := range members {
 		o := doctor.Options{Labels: true, Keys: slices.DeleteFunc(slices.Clone(keys), func(k record.KeyRecord) bool {
@@ -48,8 +48,7 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 			return nil, fmt.Errorf("HSM %s: %w, which used one try; put the right one in place", m.Name, protocol.ErrPIN)
 		}
 
-		// The diagnosis has a step for each key that it got to. A key without a step stays as it was, because the member could
-		// not be asked.
+		// The diagnosis has a step for each key that it got to. A key without a step stays as it was, because the HSM could not be asked.
 		for _, k := range o.Keys {
 			i := slices.IndexFunc(steps, func(s protocol.Step) bool { return s.Name == "key "+k.Name })
 			switch {
@@ -69,7 +68,7 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 	return found, ctx.Err()
 }
 
-// isWrongPIN leaves out a PIN that is locked or has expired, because another one would not help.
+// isWrongPIN leaves out a PIN that is locked or has expired, because another PIN would not help.
 func isWrongPIN(s protocol.Step) bool {
 	return slices.Contains([]string{"CKR_PIN_INCORRECT", "CKR_PIN_INVALID", "CKR_PIN_LEN_RANGE"}, s.Code)
 }

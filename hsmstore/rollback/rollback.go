@@ -1,6 +1,6 @@
-// Package rollback prepares the members for a ledger that continues from an older database. Workers refuse to sign checkpoints
-// for a ledger that has shrunk, and [Record] tells them that the officers have allowed it. [FindKeys] looks on the tokens for
-// keys that the database has lost. No server runs meanwhile.
+// Package rollback prepares the HSMs for an audit log that continues from an older database. Workers refuse to sign checkpoints for a log
+// that has shrunk, and [Record] tells them that the officers have allowed it. [FindKeys] looks on the tokens for keys that the database has
+// lost. No server runs meanwhile.
 package rollback
 
 import (
@@ -19,21 +19,21 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// Decision says, in the name of the officers, that a ledger continues from an older database.
+// Decision says, in the name of the officers, that an audit log continues from an older database.
 type Decision struct {
 	Ledger  audit.LedgerID
-	First   [32]byte // digest of the roster in entry 0
+	First   [32]byte // digest of the user list in entry 0
 	Rosters admin.History
 	Size    uint64 // entries that are left
 	Act     string // quorum.RecoverAct
 	Warrant *quorum.Warrant
 }
 
-// Record writes a recovery into the account of each member. A worker refuses checkpoints of a size that it has signed before,
-// unless its own account says that the officers gave those entries up.
+// Record writes a recovery into the state log of each HSM. A worker refuses checkpoints of a size that it has signed before, unless its own
+// state log says that the officers gave those entries up.
 //
-// No worker may run. Record may be called again within two hours. A member that cannot be reached is named in the error. Its
-// worker learns of the recovery from the server, if its last checkpoint is among those that the officers gave up.
+// No worker may run. Record may be called again within two hours. An HSM that cannot be reached is named in the error. Its worker learns of
+// the recovery from the server, if its last checkpoint is among the checkpoints that the officers gave up.
 func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
 	p, err := quorum.DecodeProposal(r.Warrant.Proposal)
 	if err != nil {
@@ -45,7 +45,7 @@ func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
 		return err
 	}
 
-	// The session is derived from the warrant, so that the tokens take a repeated call for the same use of it.
+	// The session is derived from the signed approval, so that the tokens treat a repeated call as the same use of the approval.
 	auth := protocol.Mandate{
 		Warrant:     r.Warrant,
 		Session:     "recover-" + hex.EncodeToString(p.Nonce[:]),
@@ -67,8 +67,8 @@ func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
 	return errors.Join(errs...)
 }
 
-// CheckRosters checks the rosters of a database that no server uses against what the members of this node know of them. An
-// error that wraps quorum.ErrNotGranted means that a member knows later officers, who alone have authority over its token.
+// CheckRosters checks the user lists of a database that no server uses against what the HSMs of this node know of them. An error that wraps
+// quorum.ErrNotGranted means that an HSM knows later officers, who alone have authority over its token.
 func CheckRosters(members []hsmconfig.Member, ledger audit.LedgerID, first [32]byte, h admin.History) error {
 	changes, err := h.CheckChain(first)
 	if err != nil {

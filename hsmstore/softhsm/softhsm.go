@@ -84,8 +84,8 @@ func writeNew(path, text string) error {
 	return safefile.Write(path, []byte(text), 0o600)
 }
 
-// InitToken creates a token with that label in the first empty slot of the member's module, with the SO PIN and user PIN of
-// cfg. It is for dev and tests; a token of that label is left alone. The directories of cfg.Env must exist.
+// InitToken creates a token with that label in the first empty slot of the HSM's module, with the SO PIN and user PIN of cfg. It is for dev
+// and tests; a token of that label is left alone. The directories of cfg.Env must exist.
 func InitToken(ctx context.Context, cfg hsmconfig.Member, label string) error {
 	if cfg.PIN == nil || cfg.SOPIN == nil {
 		return fmt.Errorf("%w: HSM %s: creating a token needs both PINs", protocol.ErrPIN, cfg.Name)

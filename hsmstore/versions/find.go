@@ -8,7 +8,7 @@ import (
 	"chancery/hsmstore"
 )
 
-// Cluster has the keys; *hsmstore.Store is one.
+// Cluster has the keys; *hsmstore.Store implements it.
 type Cluster interface {
 	Key(name string) (*hsmstore.Key, error)
 	KeyInAnyState(name string) (*hsmstore.Key, error)
@@ -17,16 +17,16 @@ type Cluster interface {
 // Signing holds the versions of a signing key whose current version is usable.
 type Signing struct {
 	Current  *hsmstore.Key
-	Earlier  []*hsmstore.Key // that are not retired, oldest first
+	Earlier  []*hsmstore.Key // the versions that are not retired, oldest first
 	Prepared []*hsmstore.Key // whose turn has not come
-	// Counter identifies the key in quotas, which all its versions share. It is the SPKI hash of the first one.
+	// Counter identifies the key in quotas, which all its versions share. It is the SPKI hash of the first version.
 	Counter [32]byte
 }
 
-// Find returns the versions of a key that signs. Disabling any version that is not retired stops the key, and no earlier version
-// stands in for one that cannot sign. The name of a later version is refused: roles and policies are those of the key.
+// Find returns the versions of a key that signs. Disabling any version that is not retired stops the key, and no earlier version stands in
+// for a version that cannot sign. The name of a later version is refused: roles and policies belong to the key.
 //
-// Errors: those of [hsmstore.Store.Key].
+// Errors: the errors of [hsmstore.Store.Key].
 func Find(c Cluster, set *policy.Set, name string, now time.Time) (Signing, error) {
 	s, err := InForce(set, name)
 	if err != nil {

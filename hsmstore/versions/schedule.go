@@ -1,7 +1,7 @@
 // Package versions says which keys of the cluster are versions of one key, and which of them is in use.
 //
-// The versions of NAME are the keys NAME, NAME.v2, NAME.v3. For an encryption key the name is enough. Any other key of such a name
-// may be an unrelated one with its own roles and policy, so it is a version only if the [Schedule] of NAME says so.
+// The versions of NAME are the keys NAME, NAME.v2, NAME.v3. For an encryption key the name is enough. Any other key of such a name may be
+// an unrelated key with its own roles and policy, so it is a version only if the [Schedule] of NAME says so.
 //
 // A schedule is a policy, so officers sign it, all nodes see it, and recoveries, restores and exports carry it. Nothing is written
 // when a prepared version starts: that follows from the clock. If the clock jumps ahead and back, so does the current version, and
@@ -48,14 +48,14 @@ func Split(name string) (key string, version int) {
 	return name, 1
 }
 
-// Schedule lists the versions of a key, and says when the prepared ones start. The zero value is that of a key without one.
+// Schedule lists the versions of a key, and says when the prepared versions start. The zero value describes a key without a schedule.
 type Schedule struct {
 	Purpose   string    `json:"purpose"`
 	Algorithm string    `json:"algorithm"`
 	Versions  int       `json:"versions"`                // the highest number that belongs to the key
-	Oldest    int       `json:"oldest_version,omitzero"` // earlier ones are retired
+	Oldest    int       `json:"oldest_version,omitzero"` // earlier versions are retired
 	Next      int       `json:"next_version,omitzero"`   // the first that waits for its turn; 0: none does
-	NextAt    time.Time `json:"next_at,omitzero"`        // when it starts; zero: at the next rotation by hand
+	NextAt    time.Time `json:"next_at,omitzero"`        // when the next version starts; zero: at the next manual rotation
 	EveryDays int       `json:"every_days,omitzero"`     // between the starts of the following ones
 }
 
@@ -105,7 +105,7 @@ func (s Schedule) Start(version int) time.Time {
 	return s.NextAt.AddDate(0, 0, (version-s.Next)*s.EveryDays)
 }
 
-// Waits reports whether a version is prepared, and its turn has not come. A version never waits if all earlier ones are retired.
+// Waits reports whether a version is prepared, and its turn has not come. A version never waits if all earlier versions are retired.
 func (s Schedule) Waits(version int, now time.Time) bool {
 	if s.Next == 0 || version <= s.Oldest {
 		return false

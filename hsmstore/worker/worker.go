@@ -1,6 +1,6 @@
-// Package worker is the entry point of the processes that hold a PIN and load a vendor's PKCS#11 module. Each is the program
-// chancery-hsm, or else a chancery that was copied alone. The signer's service (package service) starts them for the server; in an
-// installation with one user, the server does that itself.
+// Package worker is the entry point of the processes that hold a PIN and load a vendor's PKCS#11 module. Each is the program chancery-hsm,
+// or else a chancery that was copied alone. The signer's service (package service) starts them for the server; without a separate signer,
+// the server does that itself.
 //
 //	hsm-worker     internal/signer      signs; runs as long as its member is up
 //	hsm-ceremony   internal/ceremony    generates, copies and destroys keys under a mandate, and then ends
@@ -15,27 +15,25 @@
 //
 // # What they check
 //
-// The server gets its facts from the database, and these processes do not rely on them. They refuse a module that another user
-// could have replaced, and give the PIN only to the enrolled token, or to the replacement that the settings name. A signing
-// worker reads from the token what each key is for, and parses every message. A ceremony process verifies the officers'
-// signatures.
+// The server gets its facts from the database, and these processes do not rely on them. They refuse a module that another user could have
+// replaced, and give the PIN only to the enrolled token, or to the replacement that the configuration file names. A signing worker reads
+// from the token what each key is for, and parses every message. A ceremony process verifies the officers' signatures.
 //
-// That stops a faulty server, and keeps somebody who can write to the database from forging an approval or changing a key's
-// purpose. With one user it does not stop an intruder in the server's process, who has the user PINs and tells the children where
-// their files are. Behind a signer they are guarded, and the files guard.go have what they then refuse besides. See
-// docs/security/model.md.
+// That stops a faulty server, and keeps somebody who can write to the database from forging an approval or changing a key's purpose.
+// Without a separate signer it does not stop an intruder in the server's process, who has the user PINs and tells the children where their
+// files are. Behind a signer they are guarded, and the files guard.go have what they then refuse besides. See docs/security/model.md.
 //
 // # What they write
 //
-// They keep three write-ahead records for each member, in files outside the database:
+// The processes keep three write-ahead records for each HSM, in files outside the database:
 //
 //	JOURNAL            hsmstore/journal    every use of a key, before the HSM is called; flushed unless it has an intent
 //	JOURNAL.mandates   protocol/account    the token's account: a warrant is spent before it is used; flushed
 //	JOURNAL.logins     protocol/pintries   a worker's login, before the PIN is first tried; flushed
 //
-// So a crash can leave a record of a signature, a ceremony or a first login that never happened, but not the reverse. The
-// exception is a power cut, which can lose the journal's last uses under intents; the ledger is then the authority. A child exits
-// when its socket closes, and so ends with the server.
+// So a crash can leave a record of a signature, a ceremony or a first login that never happened, but not the reverse. The exception is a
+// power cut, which can lose the journal's last uses under intents; the audit log is then the authority. A child exits when its socket
+// closes, and so stops with the server.
 //
 // Read internal/child first, then internal/signer, then internal/ceremony with internal/keyops.
 package worker

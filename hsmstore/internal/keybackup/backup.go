@@ -40,9 +40,9 @@ func (s *Service) MissingBackups(ctx context.Context, name string) ([]string, er
 	return out, nil
 }
 
-// Backup wraps every key that a recipient should have and does not, and returns their names. Each blob passes a key proof on
-// the recipient before it counts. The act is quorum.BackupAct; members that hold the keys and the recipient must be up, with
-// the SO PINs of both. Errors wrap ErrNoRecipient, quorum.ErrNotGranted, ErrUnavailable, ErrPIN.
+// Backup wraps every key that a recipient should have and does not, and returns their names. Each blob passes a key proof on the recipient
+// before it counts. The act is quorum.BackupAct; HSMs that hold the keys and the recipient must be up, with the SO PINs of both. Errors
+// wrap ErrNoRecipient, quorum.ErrNotGranted, ErrUnavailable, ErrPIN.
 func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) ([]string, error) {
 	unlock, err := s.cfg.Cluster.Lock(ctx, grant)
 	if err != nil {
@@ -67,7 +67,7 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 	}
 	defer r.Proc.End()
 
-	// A source is found for every key before any is wrapped, so a member that is down stops the backup before it begins.
+	// A source is found for every key before any is wrapped, so an HSM that is down stops the backup before it begins.
 	sources := map[string]Member{}
 	keys := map[string][]protocol.KeyObject{} // by source
 	names := []string{}
@@ -100,8 +100,8 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 	return names, nil
 }
 
-// wrapTo wraps keys to a recipient, proves each blob there, and only then records it. So the ledger shows no backup that could
-// not be restored.
+// wrapTo wraps keys to a recipient, proves each blob there, and only then records it. So the audit log shows no backup that could not be
+// restored.
 func (s *Service) wrapTo(
 	ctx context.Context, grant *admin.Grant, src *transfer.Source, r *transfer.Recipient, keys []protocol.KeyObject,
 ) (err error) {
@@ -185,8 +185,8 @@ func (s *Service) BackupKeys(ctx context.Context, name string) (out []Key, err e
 // RecipientStatus is a recipient with the state of its backups.
 type RecipientStatus struct {
 	record.RecipientRecord
-	Keys    int      // that it has
-	Missing []string // keys that it should have and lacks
+	Keys    int      // the number of keys that the recipient has
+	Missing []string // keys that the recipient should have and lacks
 	Failure string   // why its last verification on this node failed; "": it did not
 }
 

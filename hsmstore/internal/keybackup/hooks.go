@@ -12,16 +12,16 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// Hooks are the steps of backups within other acts of the store. Their caller holds the lock and spends the grant.
+// Hooks are the steps of backups within other operations of the store. Their caller holds the lock and spends the grant.
 type Hooks struct{ service *Service }
 
-// EndVerification waits for a verification that is in progress, and lets no other one begin.
+// EndVerification waits for a verification that is in progress, and lets no other verification begin.
 func (h Hooks) EndVerification() {
 	// The lock is never released, because the cluster is being retired.
 	h.service.verifying.Lock()
 }
 
-// Try is the test of [Service.Designate]. A genesis makes it before there is a ledger.
+// Try is the test of [Service.Designate]. A genesis runs it before there is an audit log.
 func (h Hooks) Try(ctx context.Context, cfg hsmconfig.Member, rec record.RecipientRecord, auth protocol.Mandate) error {
 	return h.service.tryRecipient(ctx, cfg, rec, auth)
 }
@@ -85,7 +85,7 @@ func (o OpenRecipients) End() {
 	}
 }
 
-// Wrap wraps new keys of one member to each recipient that does not have them yet.
+// Wrap wraps new keys of one HSM to each recipient that does not have them yet.
 func (o OpenRecipients) Wrap(ctx context.Context, grant *admin.Grant, src *transfer.Source, keys []protocol.KeyObject) error {
 	for _, r := range o.list {
 		missing := slices.DeleteFunc(slices.Clone(keys), func(k protocol.KeyObject) bool { return r.Has[k.ID] })

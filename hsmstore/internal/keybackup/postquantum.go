@@ -11,8 +11,8 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// A restore begins with one recipient as the only member, so each recipient must be able to hold every key. Unlike members,
-// recipients without ML-DSA are therefore not passed over.
+// A restore begins with one recipient as the only HSM, so each recipient must be able to hold every key. Unlike the HSMs of the cluster,
+// recipients without ML-DSA are therefore not skipped.
 
 func checkHolds(recipient string, p device.Profile, key, algorithm string) error {
 	if !keyalg.IsMLDSA(algorithm) || p.Has(algorithm) {

@@ -25,7 +25,7 @@ const (
 	stateRemoved    = "removed"
 )
 
-// Recipients lists the backup recipients by name, including those that were removed.
+// Recipients lists the backup recipients by name, including recipients that were removed.
 func (s *Service) Recipients(ctx context.Context) ([]record.RecipientRecord, error) {
 	if s.cfg.Stored == nil {
 		return nil, nil
@@ -50,8 +50,8 @@ func (s *Service) recipient(ctx context.Context, name string) (record.RecipientR
 		ErrNoRecipient, audit.Text(name, 64))
 }
 
-// checkDesignation requires the ledger entry that designated a recipient. A row alone is not enough, because anyone who can write
-// to the database could then have keys wrapped to a token of their own.
+// checkDesignation requires the audit log entry that designated a recipient. A row alone is not enough, because anyone who can write to the
+// database could then have keys wrapped to a token of their own.
 func (s *Service) checkDesignation(ctx context.Context, rec record.RecipientRecord) error {
 	l, err := s.cfg.Ledger.Leaf(ctx, rec.Leaf)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
@@ -139,8 +139,7 @@ func (s *Service) Designate(ctx context.Context, grant *admin.Grant, cfg hsmconf
 	auth := s.cfg.Mandates.ForGrant(ctx, grant)
 	rec := record.RecipientRecord{Name: cfg.Name, Serial: token.Serial, Label: token.Label}
 
-	// The token is tested before it is recorded, because a recipient that cannot take keys would block the generation of new
-	// ones.
+	// The token is tested before it is recorded, because a recipient that cannot take keys would block the generation of new keys.
 	if err := s.tryRecipient(ctx, cfg, rec, auth.For(act)); err != nil {
 		return rec, err
 	}
@@ -159,7 +158,7 @@ func (s *Service) recordDesignation(ctx context.Context, grant *admin.Grant, rec
 	return rec, nil
 }
 
-// testSource returns the member that sends the throwaway keys.
+// testSource returns the HSM that sends the throwaway keys.
 func (s *Service) testSource() (Member, bool) {
 	for _, m := range s.cfg.Cluster.Members() {
 		if m.Running && m.Wraps {
@@ -169,7 +168,7 @@ func (s *Service) testSource() (Member, bool) {
 	return Member{}, false
 }
 
-// tryRecipient sends throwaway keys from some member to a token that is to become a recipient. Nothing stays there.
+// tryRecipient sends throwaway keys from some HSM to a token that is to become a recipient. Nothing stays there.
 func (s *Service) tryRecipient(ctx context.Context, cfg hsmconfig.Member, rec record.RecipientRecord, auth protocol.Mandate) error {
 	from, ok := s.testSource()
 	if !ok {
@@ -200,7 +199,7 @@ func recipientFields(rec record.RecipientRecord, grant *admin.Grant, state strin
 	return f
 }
 
-// MayDesignate refuses a token that is a member or another recipient, and a name that another token has. The error wraps
+// MayDesignate refuses a token that is in the cluster or is another recipient, and a name that another token has. The error wraps
 // audit.ErrExists.
 func (s *Service) MayDesignate(ctx context.Context, name, serial string) error {
 	for _, m := range s.cfg.Cluster.Members() {

@@ -17,20 +17,19 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// Restoration is what a new ledger takes over from a predecessor. Its caller has
-// verified the manifest.
+// Restoration is what a new audit log takes over from a predecessor. Its caller has verified the manifest.
 type Restoration struct {
 	Manifest  [32]byte       // its SHA-256
 	Ledger    audit.LedgerID // of the predecessor
 	Origin    string         // of the predecessor
 	Genesis   []byte         // its entry 0
-	Rosters   admin.History  // of the predecessor, up to the one that the new ledger begins with
+	Rosters   admin.History  // the predecessor's user lists, up to the user list that the new audit log begins with
 	Recipient record.RecipientRecord
 	Keys      []Key
 	Warrant   *quorum.Warrant // of the predecessor's officers, for quorum.RestoreAct
 }
 
-// Restore is a restore that the predecessor's officers have approved. The store takes its steps between those of a genesis.
+// Restore is a restore that the predecessor's officers have approved. The store takes its steps between the steps of a genesis.
 //
 // The user PIN of the backup HSM is enough to clear the token's record that an approval was used, and so to use that approval again for
 // the at most seven days of its validity.
@@ -43,8 +42,8 @@ type Restore struct {
 	auth   protocol.Mandate
 }
 
-// NewRestore checks that the keys can be restored, and that the officers of the roster with which the new ledger begins have
-// signed for it. m is the recipient, now the only member. Errors wrap quorum.ErrNotGranted.
+// NewRestore checks that the keys can be restored, and that the officers of the user list with which the new audit log begins have signed
+// for it. m is the recipient, now the only HSM. Errors wrap quorum.ErrNotGranted.
 func NewRestore(ledger *audit.Ledger, log *slog.Logger, grant *admin.Grant, m Member, roster [32]byte, r Restoration) (*Restore, error) {
 	for _, k := range r.Keys {
 		if !slices.Contains([]record.KeyState{record.KeyUsable, record.KeyDisabled, record.KeyQuarantined}, k.State) {
@@ -71,8 +70,8 @@ func NewRestore(ledger *audit.Ledger, log *slog.Logger, grant *admin.Grant, m Me
 	return &Restore{ledger: ledger, log: log, grant: grant, member: m, from: r, auth: auth}, nil
 }
 
-// rosterChain returns the rosters of the predecessor, from its entry 0 to the one with which this ledger
-// begins: the recipient's token may know an earlier one.
+// rosterChain returns the user lists of the predecessor, from its entry 0 to the user list with which this audit log begins: the
+// recipient's token may know an earlier user list.
 func rosterChain(r Restoration, now [32]byte) (protocol.RosterChain, error) {
 	genesis, _, _, err := audit.OpenGenesis(r.Genesis)
 	if err != nil {
@@ -92,7 +91,7 @@ func rosterChain(r Restoration, now [32]byte) (protocol.RosterChain, error) {
 	return protocol.NewRosterChain(r.Ledger, first, changes), nil
 }
 
-// Rosters returns the rosters of the predecessor.
+// Rosters returns the user lists of the predecessor.
 func (rs *Restore) Rosters() protocol.RosterChain { return rs.auth.RosterChain }
 
 // Unwrap spends the act and unwraps the keys into the token. It returns them in the order of the restoration.
@@ -103,7 +102,7 @@ func (rs *Restore) Unwrap(ctx context.Context) ([]protocol.CreatedKey, error) {
 	return Unwrap(ctx, rs.member.Launcher, rs.from.Recipient, rs.auth, rs.from.Manifest, rs.from.Keys)
 }
 
-// Unwrap has a ceremony process store keys on their recipient's token. The mandate needs the quorum.RestoreAct of digest.
+// Unwrap has a ceremony process store keys on their recipient's token. The Mandate needs the quorum.RestoreAct of digest.
 func Unwrap(
 	ctx context.Context, token process.Launcher, rec record.RecipientRecord, auth protocol.Mandate, digest [32]byte, keys []Key,
 ) ([]protocol.CreatedKey, error) {
@@ -146,7 +145,7 @@ func (rs *Restore) RecordWarrant(ctx context.Context) error {
 	return nil
 }
 
-// Complete has the token record that the warrant was used, and then the ledger that the restore is complete. carried is the
+// Complete has the token record that the signed approval was used, and then the audit log that the restore is complete. carried is the
 // number of revocations; done commits with the entry.
 func (rs *Restore) Complete(ctx context.Context, carried uint64, done []audit.Projection) error {
 	id := rs.ledger.ID()

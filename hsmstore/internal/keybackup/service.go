@@ -2,11 +2,11 @@
 // restore. It sees the store through [Cluster] only, which cannot sign.
 //
 // A backup counts only after its key has signed a challenge on the recipient, under an intent. A database row alone designates no
-// recipient: the ledger entry is checked each time. A rehearsal at another site ([Rehearse]) has no ledger for an intent. There
-// the ceremony process signs only key proofs, which it composes itself apart from the nonce, and the report records them.
+// recipient: the audit log entry is checked each time. A rehearsal at another site ([Rehearse]) has no log for an intent. There the
+// ceremony process signs only key proofs, which it composes itself apart from the nonce, and the report records them.
 //
-// Package hsmstore hands out the [Service]. [Hooks] and [Restore] take mandates and ceremony processes, and stay inside hsmstore.
-// Read recipients.go, backup.go, verify.go and restore.go, in that order.
+// Package hsmstore hands out the [Service]. [Hooks] and [Restore] take Mandates and ceremony processes, and stay inside hsmstore. Read
+// recipients.go, backup.go, verify.go and restore.go, in that order.
 package keybackup
 
 import (
@@ -28,12 +28,12 @@ import (
 
 // Cluster is what backups need of the store.
 type Cluster interface {
-	// Lock waits until no other act on keys or members runs, on any node.
+	// Lock waits until no other operation on keys or HSMs runs, on any node.
 	Lock(ctx context.Context, grant *admin.Grant) (unlock func(), err error)
 	Retired() bool
 	Keys() []record.KeyRecord
 	Members() []Member
-	// WrappingSource returns a member that is up and can wrap the key.
+	// WrappingSource returns an HSM that is up and can wrap the key.
 	WrappingSource(key string) (Member, bool)
 	// Identify looks at a token without its PIN.
 	Identify(ctx context.Context, cfg hsmconfig.Member) (Token, error)
@@ -48,11 +48,11 @@ type Token struct {
 	Profile       device.Profile
 }
 
-// Member is a member of the cluster at one moment.
+// Member is an HSM of the cluster at one moment.
 type Member struct {
 	process.Launcher
 	Serial  string
-	Running bool // it has a worker
+	Running bool // the HSM has a worker
 	Wraps   bool // keys can leave it wrapped
 }
 
@@ -60,9 +60,9 @@ func (m Member) openSource(ctx context.Context, auth protocol.Mandate) (*transfe
 	return transfer.OpenSource(ctx, m.Launcher, m.Serial, auth)
 }
 
-// Store reads what these projections have committed.
+// Store reads what these row changes have committed.
 type Store interface {
-	// Recipients returns all recipients by name, including those that were removed.
+	// Recipients returns all recipients by name, including recipients that were removed.
 	Recipients(ctx context.Context) ([]record.RecipientRecord, error)
 	// Backups returns the keys that a recipient has, in no order.
 	Backups(ctx context.Context, recipient string) ([]record.BackupRecord, error)
@@ -88,7 +88,7 @@ type Service struct {
 	profiles  sync.Map   // the device.Profile of recipients, by serial number; see [Service.ReadyToHold]
 }
 
-// New returns the service, and the hooks into it for the store's own acts.
+// New returns the service, and the hooks into it for the store's own operations.
 func New(cfg Config) (*Service, Hooks) {
 	s := &Service{cfg: cfg}
 	return s, Hooks{s}

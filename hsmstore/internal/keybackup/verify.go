@@ -19,9 +19,9 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// VerifyBackup runs a key proof on the recipient for every key that it has: unwrapped as a session object, it signs a
-// challenge and is destroyed again. Each proof is recorded in the ledger. Errors mean that the check could not be made; they
-// wrap ErrNoRecipient, ErrModule, ErrToken, ErrPIN.
+// VerifyBackup runs a key proof on the recipient for every key that it has: unwrapped as a session object, it signs a challenge and is
+// destroyed again. Each proof is recorded in the audit log. Errors mean that the check could not be made; they wrap ErrNoRecipient,
+// ErrModule, ErrToken, ErrPIN.
 //
 // The proof is in no worker's journal and needs no witness. Its text is fixed, so it is useless as any other signature.
 func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.BackupCheck, error) {
@@ -29,7 +29,7 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 		return nil, protocol.ErrRetired
 	}
 
-	// This does not take the lock on acts, because ceremonies must not wait for the proofs of many keys.
+	// This does not take the lock on operations, because ceremonies must not wait for the proofs of many keys.
 	if !s.verifying.TryLock() {
 		return nil, fmt.Errorf("%w: a backup is already being verified", queue.ErrBusy)
 	}
@@ -51,7 +51,7 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 	case ctx.Err() != nil:
 		// A caller who gave up has learned nothing about the token.
 	case isAway(err):
-		// Nor has one who asked while it was in its safe.
+		// Nor has a caller who asked while the token was in its safe.
 		return nil, awayError{err}
 	case err != nil:
 		s.failures.Store(rec.Leaf, err.Error())
@@ -64,7 +64,7 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 	return checks, err
 }
 
-// ErrTokenAway means that a backup token or its PIN is not on this machine.
+// ErrTokenAway means that a backup HSM or its PIN is not on this machine.
 var ErrTokenAway = errors.New("the backup token is not connected")
 
 // awayError is an [ErrTokenAway] with the words of its cause.
@@ -72,8 +72,8 @@ type awayError struct{ error }
 
 func (e awayError) Unwrap() []error { return []error{ErrTokenAway, e.error} }
 
-// isAway reports whether a verification failed only because the token, its PIN or its entry in the settings is absent. Another token
-// in its place is a fault.
+// isAway reports whether a verification failed only because the token, its PIN or its entry in the configuration file is absent. Another
+// token in its place is a fault.
 func isAway(err error) bool {
 	noToken := errors.Is(err, protocol.ErrToken) && !errors.Is(err, protocol.ErrForeign)
 	return noToken || errors.Is(err, ErrNoRecipient) || errors.Is(err, fs.ErrNotExist)
@@ -88,10 +88,10 @@ func (s *Service) verifyKeys(ctx context.Context, rec record.RecipientRecord, ke
 	return s.proveBackups(ctx, r, wrappedKeys(rec, keys))
 }
 
-// proveBackups has the key in each blob sign a proof on the recipient. That is a use of the key, but a recipient has no worker
-// and so is not behind the door. This function therefore takes the door's steps itself: intent, signature, closing entry.
+// proveBackups has the key in each blob sign a proof on the recipient. That is a use of the key, but a recipient has no worker and so does
+// not use the signing path. This function therefore takes the signing path's steps itself: intent, signature, closing entry.
 //
-// Its intents name no grant, even within an approved act. There the entry that then records the backup names it.
+// Its intents name no grant, even within an approved operation. There the entry that then records the backup names the grant.
 func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys []protocol.WrappedKey) ([]transfer.BackupCheck, error) {
 	serial := r.Proc.Token.Serial
 	ask := transfer.NewProof(s.cfg.Ledger.ID(), keys)
@@ -186,9 +186,8 @@ func (s *Service) closeProof(ctx context.Context, o audit.Opened, why string) {
 	s.cfg.Cluster.ReleaseIntent(o.Index)
 }
 
-// Rehearse proves the keys of a backup on their recipient without a server, a database or a ledger: nothing is signed but the
-// challenges, which name the ledger that the backup comes from, and nothing stays on the token. Errors mean that it could not
-// be tried.
+// Rehearse proves the keys of a backup on their recipient without a server, a database or an audit log: nothing is signed but the
+// challenges, which name the log that the backup comes from, and nothing stays on the token. Errors mean that it could not be tried.
 func Rehearse(
 	ctx context.Context, cfg hsmconfig.Member, rec record.RecipientRecord, ledger audit.LedgerID, keys []Key,
 ) ([]transfer.BackupCheck, error) {

@@ -13,8 +13,8 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// Deliver tells the signer of the rosters and resolutions that it does not know yet. It does nothing in an installation with one
-// user, and before there is a ledger.
+// Deliver tells the signer of the user lists and resolutions that it does not know yet. It does nothing without a separate signer, and
+// before there is an audit log.
 func (s *Source) Deliver(ctx context.Context) error {
 	if s.Signer == nil || s.Ledger.Head().Size == 0 {
 		return nil
@@ -37,8 +37,8 @@ func (s *Source) Deliver(ctx context.Context) error {
 	return deliver(s.Signer, d)
 }
 
-// Found is [Source.Deliver] for an operator's command that need not have opened the ledger. It also delivers the ceilings that entry 0
-// names. id must be the hash of genesis.
+// Found is [Source.Deliver] for an operator's command that need not have opened the audit log. It also delivers the signing limits that
+// entry 0 names. id must be the hash of genesis.
 func (s *Source) Found(ctx context.Context, id audit.LedgerID, genesis audit.Leaf, first ceiling.Entries) error {
 	d, err := s.delivery(ctx, id, genesis)
 	if err != nil {
@@ -78,7 +78,7 @@ func deliver(signer *hsmconfig.Signer, d protocol.Delivery) error {
 		return signer.AsItsUser(func() error { return account.Deliver(signer.Folder, d, (*account.Account).Found) })
 	}
 
-	// The server can read the signer's account, and so sends only what is news there.
+	// The server can read the signer's state log, and so sends only what is new there.
 	a, err := account.Read(signer.Folder.Authority())
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func deliver(signer *hsmconfig.Signer, d protocol.Delivery) error {
 	return process.AskService(signer, protocol.OpDeliver, protocol.ServiceRequest{Delivery: &d}, &struct{}{})
 }
 
-// AllResolutions reads what the officers have decided, in the order of the grants. Before there is a ledger there is nothing.
+// AllResolutions reads what the officers have decided, in the order of the grants. Before there is an audit log there is nothing.
 func (s *Source) AllResolutions(ctx context.Context) ([]quorum.Resolution, error) {
 	if s.History == nil || s.Resolutions == nil || s.Ledger.Head().Size == 0 {
 		return nil, nil

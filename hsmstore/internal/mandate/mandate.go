@@ -1,5 +1,5 @@
-// Package mandate turns a grant into the evidence that a ceremony process checks for itself: the officers' signed warrant, and
-// the chain of rosters that shows who the officers are. Package account has the checking side.
+// Package mandate turns a grant into the evidence that a ceremony process checks for itself: the officers' signed approval, and the chain
+// of user lists that shows who the officers are. Package account has the checking side.
 package mandate
 
 import (
@@ -14,7 +14,7 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// Source reads what mandates are made of.
+// Source reads the data from which a Mandate is built.
 type Source struct {
 	Ledger  *audit.Ledger
 	History func(context.Context) (admin.History, error) // nil: the officers never change
@@ -24,15 +24,15 @@ type Source struct {
 	Resolutions func(context.Context, admin.History) ([]quorum.Resolution, error)
 }
 
-// ForGrant returns the mandate for one use of a grant. All ceremonies of an act must share it,
-// because a ceremony process refuses a warrant that it has seen in another session.
+// ForGrant returns the Mandate for one use of a grant. All ceremonies of an operation must share it, because a ceremony process refuses a
+// signed approval that it has seen in another session.
 func (s *Source) ForGrant(ctx context.Context, grant *admin.Grant) protocol.Mandate {
 	var m protocol.Mandate
 	if w, ok := grant.Warrant(); ok {
 		m = protocol.Mandate{Warrant: w, Session: rand.Text()}
 	}
 
-	// An error travels inside the mandate, and keeps any ceremony from starting with it.
+	// An error travels inside the Mandate, and keeps any ceremony from starting with it.
 	m.RosterChain, m.Err = s.RosterChain(ctx)
 	if m.Err == nil {
 		m.Err = s.Deliver(ctx)
@@ -40,7 +40,7 @@ func (s *Source) ForGrant(ctx context.Context, grant *admin.Grant) protocol.Mand
 	return m
 }
 
-// RosterChain returns the rosters from entry 0 to the one in force, as the database has them. Before genesis there are none.
+// RosterChain returns the user lists from entry 0 to the user list in force, as the database has them. Before genesis there are none.
 func (s *Source) RosterChain(ctx context.Context) (protocol.RosterChain, error) {
 	if s.Ledger.Head().Size == 0 {
 		return protocol.RosterChain{}, nil
@@ -55,7 +55,7 @@ func (s *Source) RosterChain(ctx context.Context) (protocol.RosterChain, error) 
 	return chain, err
 }
 
-// chainFrom reads the rosters, and returns them as a chain from the one that entry 0 names, and as they are stored.
+// chainFrom reads the user lists, and returns them as a chain from the user list that entry 0 names, and as they are stored.
 func (s *Source) chainFrom(
 	ctx context.Context, id audit.LedgerID, genesis audit.Leaf,
 ) (chain protocol.RosterChain, h admin.History, err error) {

@@ -13,10 +13,10 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// ErrNotTold means that a member needs the rosters and has no worker.
+// ErrNotTold means that an HSM needs the user lists and has no worker.
 var ErrNotTold = errors.New("its worker is not running; it gets the list of users at its next ceremony")
 
-// SendRosters sends a member's worker the rosters, if its account does not know the current one yet. l is nil if no worker runs.
+// SendRosters sends an HSM's worker the user lists, if its state log does not know the current user list yet. l is nil if no worker runs.
 func SendRosters(ctx context.Context, m hsmconfig.Member, l *process.Link, c protocol.RosterChain) error {
 	a, err := account.Read(m.JournalPath + protocol.AccountSuffix)
 	if err != nil {
@@ -29,7 +29,7 @@ func SendRosters(ctx context.Context, m hsmconfig.Member, l *process.Link, c pro
 		return nil
 	}
 
-	// A chain that does not continue from the roster in the account comes from an older or a forged database.
+	// A chain that does not continue from the user list in the state log comes from an older or a forged database.
 	if _, err := a.NewRosters(c); err != nil {
 		return fmt.Errorf("%w: %w", audit.ErrTampered, err)
 	}

@@ -1,9 +1,8 @@
 // Package nonce finds ECDSA signatures that repeat a nonce.
 //
-// An ECDSA key that uses one nonce for two messages is exposed to anyone who sees both signatures (SEC 1 §4.1.3). The same nonce
-// gives the same r, so every r is compared with the earlier ones, twice. [Recent] has the last ones of this process, and is asked
-// as soon as a signature arrives. The database has those of all nodes and all times, and is asked in the transaction of the done
-// entry.
+// An ECDSA key that uses one nonce for two messages is exposed to anyone who sees both signatures (SEC 1 §4.1.3). The same nonce gives the
+// same r, so every r is compared with the earlier values, twice. [Recent] has the latest values of this process, and is asked as soon as a
+// signature arrives. The database has the values of all nodes and all times, and is asked in the transaction of the done entry.
 package nonce
 
 import (

@@ -1,4 +1,4 @@
-// Package officertest makes officers, warrants and roster changes for tests.
+// Package officertest makes officers, signed approvals and user list changes for tests.
 package officertest
 
 import (
@@ -11,7 +11,7 @@ import (
 	"chancery/audit"
 )
 
-// Officers are a roster with its private keys.
+// Officers are a user list with its private keys.
 type Officers struct {
 	Keys   []*admin.OfficerKey
 	Roster quorum.Roster
@@ -34,7 +34,7 @@ func New(t *testing.T) *Officers {
 	return c
 }
 
-// Warrant returns a warrant for the acts, signed by two officers.
+// Warrant returns an approval for the acts, signed by two officers.
 func (c *Officers) Warrant(t *testing.T, nonce byte, acts ...string) *quorum.Warrant {
 	t.Helper()
 	return c.warrantTo(t, "generate-key", nonce, acts...)
@@ -57,7 +57,7 @@ func (c *Officers) warrantTo(t *testing.T, action string, nonce byte, acts ...st
 	})
 }
 
-// Signed returns the warrant for a proposal, by the first two officers.
+// Signed returns the signed approval for a proposal, by the first two officers.
 func (c *Officers) Signed(t *testing.T, p quorum.Proposal) *quorum.Warrant {
 	t.Helper()
 
@@ -76,7 +76,7 @@ func (c *Officers) Signed(t *testing.T, p quorum.Proposal) *quorum.Warrant {
 	return w
 }
 
-// Successor has the first two officers approve another roster.
+// Successor has the first two officers approve another user list.
 func (c *Officers) Successor(t *testing.T, nonce byte, edit func(*quorum.Roster)) quorum.RosterChange {
 	t.Helper()
 	next := c.Roster.Successor()
@@ -87,7 +87,7 @@ func (c *Officers) Successor(t *testing.T, nonce byte, edit func(*quorum.Roster)
 	}
 }
 
-// Succeed returns the officers' approval of a new roster, and the new officers.
+// Succeed returns the officers' approval of a new user list, and the new officers.
 func (c *Officers) Succeed(t *testing.T, nonce byte, change func(*quorum.Roster)) (quorum.RosterChange, *Officers) {
 	t.Helper()
 

@@ -1,11 +1,11 @@
 // Package pincheck finds out before a ceremony whether its tokens are there and accept their PINs.
 //
-// Tokens lock or erase themselves after a few wrong PINs. So a PIN whose login failed is never tried again, and the last attempt
-// that a token allows is left to people. Only memory holds which PINs failed, because the hash of a mistyped PIN helps to guess the
-// right one. Other nodes and later processes learn of a failure from the token's flags; see also mark.go.
+// Tokens lock or erase themselves after a few wrong PINs. So a PIN whose login failed is never tried again, and the last attempt that a
+// token allows is left to operators. Only memory holds which PINs failed, because the hash of a mistyped PIN helps to guess the right PIN.
+// Other nodes and later processes learn of a failure from the token's flags; see also mark.go.
 //
-// Each login has a process of its own, which gets that one PIN and no mandate. Login state belongs to an application (PKCS#11 v2.40
-// §5.6), so the member's worker keeps signing.
+// Each login has a process of its own, which gets that one PIN and no Mandate. Login state belongs to an application (PKCS#11 v2.40 §5.6),
+// so the HSM's worker keeps signing.
 package pincheck
 
 import (
@@ -53,7 +53,7 @@ type Checker struct {
 	failed map[attempt]error
 }
 
-// New returns a checker that has asked no token yet. lock keeps ceremonies and other checks away, on all nodes.
+// New returns a checker that has asked no token yet. lock excludes ceremonies and other checks, on all nodes.
 func New(lock func(context.Context) (unlock func(), err error)) *Checker {
 	return &Checker{lock: lock, timeout: checkTimeout, states: map[account]state{}, failed: map[attempt]error{}}
 }
@@ -77,20 +77,20 @@ type state struct {
 	unreachable error     // why the token did not answer
 	hung        time.Time // when the token last failed to answer after a long wait
 	withheld    error     // why the PIN was not tried
-	// suspect is the PIN that the token's count of wrong PINs may be due to. One that was supplied later is taken for its correction.
+	// suspect is the PIN that the token's count of wrong PINs may be due to. A PIN that was supplied later is assumed to be its correction.
 	suspect attempt
 }
 
 const (
 	// passedFor spares tokens a login at each sweep while a request waits for something else.
 	passedFor = time.Minute
-	// hungFor leaves a token that hangs alone, because each check holds up all other acts on keys or members.
+	// hungFor leaves a token that hangs alone, because each check holds up all other operations on keys or HSMs.
 	hungFor      = time.Minute
 	checkTimeout = 20 * time.Second
 )
 
-// Check reports why a ceremony could not log in on the tokens. It logs in only with the effort admin.Probe, and otherwise answers
-// from what it remembers. Shares and the vendor's quorum are not checked, because people give them once the ceremony runs.
+// Check reports why a ceremony could not log in on the tokens. It logs in only with the effort admin.Probe, and otherwise answers from what
+// it remembers. Shares and the vendor's quorum are not checked, because officers give them once the ceremony runs.
 func (c *Checker) Check(ctx context.Context, effort admin.Effort, tokens ...Token) error {
 	// Once the lock could not be had, no further token is asked, because the waits for it would add up.
 	var busy error
@@ -155,7 +155,7 @@ func (c *Checker) Forget() {
 // checkToken reports what is wrong with the logins that a ceremony needs on one token. ask may bring the state of each up to
 // date.
 func (c *Checker) checkToken(t Token, ask func(login)) error {
-	// If the configuration names another token, its PINs are that token's, and would count as wrong ones here.
+	// If the configuration names another token, its PINs are that token's, and would count as wrong PINs here.
 	namesOtherToken := t.TokenSerial != "" && t.TokenSerial != t.Serial
 	if t.Outside && namesOtherToken {
 		return fmt.Errorf("%s must be token %s, and the configuration names %s", t.Name, t.Serial, t.TokenSerial)
@@ -251,7 +251,7 @@ func soLogin(t Token) login {
 	return l
 }
 
-// recall returns the last state of an attempt's account, and the error with which that very PIN has failed, if it has.
+// recall returns the last state of an attempt's account, and the error with which that very PIN has failed, if it has failed.
 func (c *Checker) recall(a attempt) (s state, failure error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -2,9 +2,9 @@ package pincheck
 
 import "os"
 
-// A mark is one byte of the hash of a PIN that a token rejected, in a file beside the token's journal. With it, a node that was
-// restarted tells a corrected PIN from the one that the token has counted. One byte is too little to identify a PIN. Without a
-// mark, and for one correction in 256, the PIN is withheld; so errors of the file are safe to ignore.
+// A mark is one byte of the hash of a PIN that a token rejected, in a file beside the token's journal. With it, a node that was restarted
+// tells a corrected PIN from the PIN that the token has counted. One byte is too little to identify a PIN. Without a mark, and for one
+// correction in 256, the PIN is withheld; so errors of the file are safe to ignore.
 
 func (l login) markFile() string {
 	if l.so {

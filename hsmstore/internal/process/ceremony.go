@@ -21,19 +21,19 @@ type Ceremony struct {
 
 	atDevice func(token string) (done func()) // called when the SO's login waits at the device; may be nil
 	waiting  bool                             // a login is waiting now
-	endWait  func()                           // ends what atDevice began
+	endWait  func()                           // ends the wait that atDevice began
 }
 
 // ceremonyTimeout bounds one command; RSA-4096 key generation is the longest.
 const ceremonyTimeout = 2 * time.Minute
 
-// DeviceTimeout is how long people may take for the quorum of one login: cards are kept in safes. Nobody but the ceremony
-// waits meanwhile.
+// DeviceTimeout is how long officers may take for the quorum of one login: cards are kept in safes. Nobody but the ceremony waits
+// meanwhile.
 const DeviceTimeout = 5 * time.Minute
 
-// StartCeremony starts a ceremony process, which checks the mandate and opens the token. If so is set, the SO is logged in when
-// this returns, so that logins happen one after the other: SoftHSM writes to the token at a login, and fails with
-// CKR_GENERAL_ERROR if two processes do so at the same moment.
+// StartCeremony starts a ceremony process, which checks the Mandate and opens the token. If so is set, the SO is logged in when this
+// returns, so that logins happen one after the other: SoftHSM writes to the token at a login, and fails with CKR_GENERAL_ERROR if two
+// processes do so at the same moment.
 func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protocol.Mandate, so bool) (*Ceremony, error) {
 	if err := cfg.CheckModule(); err != nil {
 		return nil, fmt.Errorf("HSM %s: %w", cfg.Name, err)
@@ -70,7 +70,7 @@ func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protoc
 	return c, nil
 }
 
-// OpenCeremony starts a ceremony process with some of the member's PINs, and sends its first command. See [StartCeremony].
+// OpenCeremony starts a ceremony process with some of the HSM's PINs, and sends its first command. See [StartCeremony].
 func OpenCeremony(ctx context.Context, cfg Launcher, pins protocol.PINs, open protocol.OpenCeremony) (*Ceremony, error) {
 	p, err := Start(protocol.CeremonyCommand, cfg, pins)
 	if err != nil {
@@ -151,8 +151,8 @@ func (c *Ceremony) withModuleOutput(err error) error {
 	return err
 }
 
-// onDeviceWait handles the process's status messages while a command runs, and moves the command's deadline: while it waits
-// for people, their longer timeout applies.
+// onDeviceWait handles the process's status messages while a command runs, and moves the command's deadline: while it waits for officers,
+// their longer timeout applies.
 func (c *Ceremony) onDeviceWait(payload []byte) {
 	var w protocol.DeviceWait
 	if json.Unmarshal(payload, &w) != nil {
@@ -176,7 +176,7 @@ func (c *Ceremony) onDeviceWait(payload []byte) {
 	}
 }
 
-// stopWaiting takes the wait off the list, if there is one.
+// stopWaiting takes the wait off the list, if it is listed.
 func (c *Ceremony) stopWaiting() {
 	if c.endWait != nil {
 		c.endWait()

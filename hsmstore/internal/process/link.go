@@ -24,8 +24,8 @@ type Link struct {
 	onEnd      func(*Link) // called once, before anyone sees that the link has ended
 	out        chan []byte
 	dead       chan struct{} // closed when no more replies will arrive
-	// ended is set before dead is closed. A member that has just failed has no outstanding calls, so the balancer would
-	// otherwise prefer it for the retries.
+	// ended is set before dead is closed. An HSM that has just failed has no outstanding calls, so the balancer would otherwise prefer it
+	// for the retries.
 	ended atomic.Bool
 
 	mu      sync.Mutex
@@ -84,7 +84,7 @@ func (l *Link) read() {
 	}
 }
 
-// FailWith ends the link once: the process is killed and waiting callers are notified.
+// FailWith closes the link once: the process is killed and waiting callers are notified.
 func (l *Link) FailWith(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,7 +101,7 @@ func (l *Link) FailWith(err error) {
 	close(l.dead)
 }
 
-// Kill ends the link and its worker.
+// Kill closes the link and kills its worker.
 func (l *Link) Kill() { l.FailWith(protocol.ErrDied) }
 
 // Cause waits for the process to exit and refines err, the reason why the link failed. If the worker's final message did not get
@@ -169,8 +169,8 @@ func (l *Link) Await(ch <-chan protocol.Frame, deadline <-chan time.Time) (proto
 	}
 }
 
-// Control makes an infrequent request with JSON both ways. A worker that does not answer within StartTimeout ends the link; a
-// caller who gives up does not.
+// Control makes an infrequent request with JSON both ways. A worker that does not answer within StartTimeout closes the link; a caller who
+// gives up does not.
 func (l *Link) Control(ctx context.Context, op byte, req, reply any) error {
 	b, err := json.Marshal(req)
 	if err != nil {

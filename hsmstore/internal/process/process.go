@@ -1,6 +1,6 @@
 // Package process starts the HSM child processes, or has the signer start them, and talks to them: a [Link] to a signing worker, a
-// [Ceremony] to a ceremony process. Begin with [Start]. It is internal because a link signs without asking the ledger. Only the
-// door may hold one, or a key could be used without being recorded (promise P1).
+// [Ceremony] to a ceremony process. Begin with [Start]. It is internal because a link signs without asking the audit log. Only the signing
+// path may hold a link, or a key could be used without being recorded (promise P1).
 package process
 
 import (
@@ -18,19 +18,19 @@ import (
 	"chancery/hsmstore/protocol/spawn"
 )
 
-// Launcher is what it takes to start a process for a member: its configuration, and where
-// the PINs come from that are not in the configuration. Each function may be nil.
+// Launcher holds what is needed to start a process for an HSM: its configuration, and where the PINs come from that are not in the
+// configuration. Each function may be nil.
 type Launcher struct {
 	hsmconfig.Member
 
 	CollectShares func(context.Context, hsmconfig.Member, *Ceremony) error // logs the SO in with the officers' shares
-	WithKeeper    func(start func(keeper *Ceremony) error) error           // calls start with the keeper of an offline member's PIN
-	AtDevice      func(member, token string) (done func())                 // reports that a login waits for people at the device
-	Reread        func(member string) (hsmconfig.Member, error)            // the member as the configuration file has it now
+	WithKeeper    func(start func(keeper *Ceremony) error) error           // calls start with the keeper of an offline HSM's PIN
+	AtDevice      func(member, token string) (done func())                 // reports that a login waits for officers at the device
+	Reread        func(member string) (hsmconfig.Member, error)            // the HSM as the configuration file has it now
 }
 
-// Current returns the launcher with the settings that may change while the server runs: an SO PIN that was given for a
-// ceremony, the profile and a replacement. If the file cannot be read, those of the start remain.
+// Current returns the launcher with the options that may change while the server runs: an SO PIN that was given for a ceremony, the profile
+// and a replacement. If the file cannot be read, the values read at startup remain.
 func (c Launcher) Current() Launcher {
 	if c.Reread == nil {
 		return c
@@ -87,14 +87,14 @@ type Process struct {
 	Stderr *Tail // stays empty behind a signer, which keeps what a module prints in its own log: it may contain a PIN
 }
 
-// child is a process that this one has started, or that the signer's service has started for it.
+// child is a process that this process has started, or that the signer's service has started for it.
 type child interface {
 	Pid() int
 	Kill()
 	Wait() protocol.Exit
 }
 
-// Start starts a child process for a member, with those of its PINs that are wanted.
+// Start starts a child process for an HSM, with the PINs that are requested.
 func Start(command string, m Launcher, pins protocol.PINs) (p *Process, err error) {
 	if m.WithKeeper == nil || !pins.User {
 		return start(command, m, pins, nil)

@@ -7,7 +7,7 @@ import (
 	"chancery/internal/gate"
 )
 
-// line has those who wait for a slot, in the order of their arrival. The queue's lock guards it.
+// line holds the callers that wait for a slot, in the order of their arrival. The queue's lock guards it.
 type line []waiter
 
 type waiter struct {

@@ -29,12 +29,12 @@ const (
 //
 // The line of ClassAPI may never end, so two kinds of work pass it: bulk signing that has waited for some time, and batches of uses.
 //
-// No priority overtakes what the HSMs have already been given. HSMs that slow down abruptly can therefore miss their five seconds and
-// have their workers restarted, and while one hangs at full load, encryptions can time out until its worker has been ended. Clients
-// that ask for the same class of work share one queue, so a client that floods it gets the others refused too.
+// No priority overtakes what the HSMs have already been given. HSMs that slow down abruptly can therefore miss their five seconds and have
+// their workers restarted, and while one hangs at full load, encryptions can time out until its worker has been killed. Clients that ask
+// for the same class of work share one queue, so a client that floods it gets the other clients refused too.
 type Queue struct {
 	mu         sync.Mutex
-	slots      int // how many may run; changes with the members and their sessions
+	slots      int // how many may run; changes with the HSMs and their sessions
 	least      int // how many of them need not be earned; see [Queue.usable]
 	pace       pace
 	BulkLimit  func() int // how many bulk signatures may run beside others; nil: one
@@ -47,7 +47,7 @@ type Queue struct {
 	batchWasLast bool
 }
 
-// Overloaded reports whether new work of a class should be refused. That for CRLs and OCSP never should.
+// Overloaded reports whether new work of a class should be refused. Work for CRLs and OCSP should never be refused.
 func (q *Queue) Overloaded(c Class) bool {
 	if c != ClassAPI && c != ClassBulk {
 		return false
@@ -71,7 +71,7 @@ func (q *Queue) Resize(places, least int) {
 // Sessions are never closed, so their number may come from a time when the HSMs were much faster.
 func (q *Queue) usable() int { return min(q.slots, max(q.least, q.pace.recent())) }
 
-// Acquire waits for a slot until ctx ends.
+// Acquire waits for a slot until ctx is done.
 func (q *Queue) Acquire(ctx context.Context, c Class) error {
 	c = min(c, ClassBulk)
 	return q.acquire(ctx, c, &q.waiting[c], c != ClassBulk)
@@ -135,8 +135,8 @@ func (q *Queue) mayRun(c Class) bool {
 	return c != ClassBulk || q.bulk < q.bulkSlots()
 }
 
-// Quarters returns how many quarters of the limit on begun operations a class may fill. Urgent requests then still find room
-// under heavy load.
+// Quarters returns how many quarters of the limit on begun operations a class may fill. Urgent requests then still find capacity under
+// heavy load.
 func (c Class) Quarters() int {
 	switch c {
 	case ClassBulk:

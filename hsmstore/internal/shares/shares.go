@@ -1,8 +1,8 @@
-// Package shares is the server's part in PINs that are split among the officers by Shamir's scheme. It relays their encrypted
-// shares to a ceremony process, and stores the new ones. It can decrypt none of them, and never sees the PIN.
+// Package shares is the server's part in PINs that are split among the officers by Shamir's scheme. It relays their encrypted shares to a
+// ceremony process, and stores the new shares. It can decrypt none of them, and never sees the PIN.
 //
-// Each use changes the PIN and splits the new one, so shares that were handed in cannot be used again. Begin with
-// [Collector.Collect]; [Collector.RotatePIN] has the order of the durable steps.
+// Each use changes the PIN and splits the new PIN, so shares that were handed in cannot be used again. Begin with [Collector.Collect];
+// [Collector.RotatePIN] has the order of the durable steps.
 package shares
 
 import (
@@ -25,7 +25,7 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// Collector keeps the list of ceremonies that wait for people, and passes their shares on.
+// Collector keeps the list of ceremonies that wait for officers, and passes their shares on.
 type Collector struct {
 	ledger   *audit.Ledger
 	log      *slog.Logger
@@ -43,12 +43,12 @@ func NewCollector(ledger *audit.Ledger, log *slog.Logger, mandates *mandate.Sour
 // HasStore reports whether shares can be stored.
 func (sc *Collector) HasStore() bool { return sc.stored != nil }
 
-// Store reads the sets of a member. next is one whose PIN may have come into force just before a crash. Both may be nil.
+// Store reads the sets of an HSM. next is a set whose PIN may have come into force just before a crash. Both may be nil.
 type Store interface {
 	Shares(ctx context.Context, member string, of protocol.PINOf) (current, next *protocol.ShareSet, err error)
 }
 
-// Collection is a ceremony that waits for people: for shares, or for the vendor's quorum at the device.
+// Collection is a ceremony that waits for officers: for shares, or for the vendor's quorum at the device.
 type Collection struct {
 	ID      string              `json:"id"`
 	Member  string              `json:"member"`
@@ -56,15 +56,15 @@ type Collection struct {
 	Sets    []protocol.ShareSet `json:"sets"`
 	Have    []string            `json:"have"` // officers whose shares have arrived
 	Expires time.Time           `json:"expires"`
-	Device  bool                `json:"device,omitempty"` // it waits at the device, not for shares
+	Device  bool                `json:"device,omitempty"` // the ceremony waits at the device, not for shares
 	Token   string              `json:"token,omitempty"`  // which device: label and serial number
-	Minutes int                 `json:"minutes,omitzero"` // of an activation: how long the member can be used
+	Minutes int                 `json:"minutes,omitzero"` // of an activation: how long the HSM can be used
 	Reason  string              `json:"reason,omitempty"` // … and why
 
 	Endorsement *protocol.Endorsement `json:"endorsement,omitempty"` // of Key, if there is a signer
 }
 
-// Lasts returns how long the shares let an offline member sign; 0: they are for something else.
+// Lasts returns how long the shares let an offline HSM sign; 0: the shares are for something else.
 func (c Collection) Lasts() time.Duration { return time.Duration(c.Minutes) * time.Minute }
 
 // Activation is what officers give the shares of a user PIN for.
@@ -91,7 +91,7 @@ type collection struct {
 	proc     *process.Ceremony
 	full     chan struct{} // closed when enough shares have arrived
 	fullOnce sync.Once
-	dead     chan struct{} // closed when the process has ended
+	dead     chan struct{} // closed when the process has exited
 	deadOnce sync.Once
 	mu       sync.Mutex // one share at a time
 	combined bool       // the shares have been combined; guarded by mu
@@ -105,7 +105,7 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 		of = protocol.PINOfUser
 	}
 
-	// After a crash during a change of the PIN there are two sets of shares, and either may be the one in force.
+	// After a crash during a change of the PIN there are two sets of shares, and either may be in force.
 	current, next, err := sc.stored.Shares(ctx, cfg.Name, of)
 	if err != nil {
 		return err
@@ -177,8 +177,8 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 	}
 
 	if next != nil && in.Set == next.ID {
-		// A crash occurred after the PIN was changed. Before another one is generated and replaces the next set, record this
-		// one as the one in force.
+		// A crash occurred after the PIN was changed. Before another PIN is generated and replaces the next set, record this set as the set
+		// in force.
 		if err := sc.recordShares(ctx, cfg.Name, *next); err != nil {
 			return err
 		}
@@ -196,7 +196,7 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 	return sc.RotatePIN(context.WithoutCancel(ctx), cfg.Name, p, of, threshold)
 }
 
-// RotatePIN gives the member a new PIN, split among the current officers.
+// RotatePIN gives the HSM a new PIN, split among the current officers.
 func (sc *Collector) RotatePIN(ctx context.Context, member string, p *process.Ceremony, of protocol.PINOf, threshold int) error {
 	rosters, err := sc.mandates.History(ctx)
 	if err != nil {
@@ -265,13 +265,13 @@ func (c *collections) remove(one *collection) {
 	delete(c.open, one.ID)
 }
 
-// A vendor can keep the SO's login for itself: M of N cards or keys are given at the device (Luna's PED, operator cards of a
-// Security World), and no PIN exists that we could hold. Such a token shows CKF_PROTECTED_AUTHENTICATION_PATH (PKCS#11 v2.40
-// §3.2, CK_TOKEN_INFO). A member with so_pin: device has its SO logged in that way, in ceremonies only; the ceremony process
-// tells the store when it starts and stops waiting.
+// A vendor can keep the SO's login for itself: M of N cards or keys are given at the device (Luna's PED, operator cards of a Security
+// World), and no PIN exists that we could hold. Such a token shows CKF_PROTECTED_AUTHENTICATION_PATH (PKCS#11 v2.40 §3.2, CK_TOKEN_INFO).
+// An HSM with so_pin: device has its SO logged in that way, in ceremonies only; the ceremony process tells the store when it starts and
+// stops waiting.
 
-// WaitAtDevice puts a ceremony that waits for the vendor's quorum on the list of [Collector.Collecting] and notifies people.
-// done takes it off again.
+// WaitAtDevice puts a ceremony that waits for the vendor's quorum on the list of [Collector.Collecting] and notifies the officers. done
+// removes it from the list.
 func (sc *Collector) WaitAtDevice(member, token string) (done func()) {
 	sc.log.Warn("HSM "+member+" waits for the vendor's quorum at the device (token "+token+")", "member", member,
 		"at_most", process.DeviceTimeout)
@@ -293,7 +293,7 @@ func (sc *Collector) WaitAtDevice(member, token string) (done func()) {
 	return func() { sc.collections.remove(one) }
 }
 
-// Collecting lists the ceremonies that are waiting for people.
+// Collecting lists the ceremonies that are waiting for officers.
 func (sc *Collector) Collecting() []Collection {
 	sc.collections.mu.Lock()
 	defer sc.collections.mu.Unlock()
@@ -307,9 +307,8 @@ func (sc *Collector) Collecting() []Collection {
 	return out
 }
 
-// Give hands an officer's share, sealed by [protocol.ShareSet.OpenFor], to the ceremony that waits for it. A share that does not
-// match its commitment is refused and costs no PIN attempt. A caller who disconnects does not end the ceremony for the
-// others.
+// Give hands an officer's share, encrypted by [protocol.ShareSet.OpenFor], to the ceremony that waits for it. A share that does not match
+// its commitment is refused and costs no PIN attempt. A caller who disconnects does not end the ceremony for the others.
 func (sc *Collector) Give(ctx context.Context, id, officer, set string, box []byte) error {
 	sc.collections.mu.Lock()
 	c := sc.collections.open[id]
@@ -336,7 +335,7 @@ func (sc *Collector) Give(ctx context.Context, id, officer, set string, box []by
 
 	sc.collections.mu.Lock()
 
-	// The list of officers is only shown to people. The ceremony process decides when it has enough shares.
+	// The list of officers is only shown to users. The ceremony process decides when it has enough shares.
 	holds := slices.ContainsFunc(c.Sets, func(set protocol.ShareSet) bool { return set.Boxes[officer] != nil })
 	if holds && !slices.Contains(c.Have, officer) {
 		c.Have = append(c.Have, officer)

@@ -10,7 +10,7 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// WithBackups returns a cluster whose configuration names backup tokens; a test may change the map.
+// WithBackups returns a cluster whose configuration names backup HSMs; a test may change the map.
 func WithBackups(t *testing.T, names ...string) (c *Cluster, tokens map[string]hsmstore.MemberConfig) {
 	t.Helper()
 

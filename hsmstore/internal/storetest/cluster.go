@@ -1,5 +1,5 @@
-// Package storetest gives tests a store on SoftHSM tokens, with a ledger in memory. Their TestMain calls worker.RunIfWorker
-// first, and [RemoveTemplate] last.
+// Package storetest gives tests a store on SoftHSM tokens, with an audit log in memory. Their TestMain calls worker.RunIfWorker first, and
+// [RemoveTemplate] last.
 package storetest
 
 import (
@@ -24,7 +24,7 @@ var templateDir string // of the template cluster, if a test made it
 // RemoveTemplate is for the end of TestMain.
 func RemoveTemplate() { _ = os.RemoveAll(templateDir) }
 
-// Cluster is a store with two SoftHSM members, a ledger and the keys of a small CA.
+// Cluster is a store with two SoftHSM tokens, an audit log and the keys of a small CA.
 type Cluster struct {
 	Dir     string
 	Members []hsmstore.MemberConfig
@@ -34,7 +34,7 @@ type Cluster struct {
 	Log     *LogBuffer
 }
 
-// Empty returns a cluster without members or entries.
+// Empty returns a cluster without HSMs or entries.
 func Empty(dir string) *Cluster { return &Cluster{Dir: dir, DB: newMemory(), Log: &LogBuffer{}} }
 
 // The keys of the template.
@@ -97,7 +97,7 @@ var template = sync.OnceValues(func() (*Cluster, error) {
 	return c, nil
 })
 
-// Open opens ledger and store on what c has.
+// Open opens audit log and store on what c has.
 func (c *Cluster) Open(ctx context.Context, change ...func(*hsmstore.Config)) (stop func(), err error) {
 	log := slog.New(slog.NewTextHandler(c.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	c.Ledger, err = audit.Open(ctx, c.DB, audit.Options{Node: "n1", Build: "test", Log: log})
@@ -181,7 +181,7 @@ func Copy(t testing.TB) *Cluster {
 	return c
 }
 
-// Layout returns the configuration of a member that is laid out already.
+// Layout returns the configuration of an HSM that is laid out already.
 func Layout(dir, member string) hsmstore.MemberConfig {
 	m, err := softhsm.WriteConfig(dir, member)
 	must(err)
@@ -198,7 +198,7 @@ func (c *Cluster) Key(t testing.TB, name string) *hsmstore.Key {
 	return k
 }
 
-// NewToken makes a member with an empty token.
+// NewToken makes an HSM with an empty token.
 func (c *Cluster) NewToken(t testing.TB, name string) hsmstore.MemberConfig {
 	t.Helper()
 	m := Layout(c.Dir, name)

@@ -13,9 +13,8 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// Memory is an audit.Storage that forgets at exit and fails on command: the tests
-// of the store look at what the store hands to the ledger and at what happens
-// when the ledger fails. TestOnDatabase runs the same journey on the real one.
+// Memory is an audit.Storage that forgets at exit and fails on command: the tests of the store look at what the store hands to the audit
+// log and at what happens when the log fails. TestOnDatabase runs the same journey on the real storage.
 type Memory struct {
 	Mu               sync.Mutex // guards all fields
 	StoredHead       audit.Head
@@ -23,8 +22,8 @@ type Memory struct {
 	Applied          []audit.Projection
 	ForgedRecipients []hsmstore.RecipientRecord   // if not nil: what the database was made to say
 	Lose             bool                         // the next Update is committed and reported as failed
-	Refuse           func(audit.Projection) error // if not nil: asked about each projection
-	TilesErr         error                        // if not nil: why no tile can be read, as when the archive is away
+	Refuse           func(audit.Projection) error // if not nil: asked about each row change
+	TilesErr         error                        // if not nil: why no tile can be read, as when the archive is unavailable
 
 	open   map[uint64]audit.StoredLeaf
 	closed map[uint64]audit.Kind
@@ -169,7 +168,7 @@ func (t *memoryTx) Item(fn func() error) error {
 	return err
 }
 
-// Members returns the member records as a database would hold them.
+// Members returns the HSM records as a database would hold them.
 func (m *Memory) Members() (out []hsmstore.MemberRecord) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
@@ -191,13 +190,13 @@ func (m *Memory) Members() (out []hsmstore.MemberRecord) {
 	return out
 }
 
-// Conflict is a projection that never fits.
+// Conflict is a row change that never fits.
 type Conflict struct{}
 
 // Projection implements [audit.Projection].
 func (Conflict) Projection() {}
 
-// Note is a projection of a caller.
+// Note is a row change of a caller.
 type Note struct{ Text string }
 
 // Projection implements [audit.Projection].
@@ -323,14 +322,14 @@ func (m *Memory) Keys() (out []hsmstore.KeyRecord) {
 	return out
 }
 
-// FailWith makes every Update fail with the error; nil ends that.
+// FailWith makes every Update fail with the error; nil stops the failures.
 func (m *Memory) FailWith(fail error) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	m.fail = fail
 }
 
-// Orphans returns the Orphaned projections so far.
+// Orphans returns the Orphaned row changes so far.
 func (m *Memory) Orphans() (out []record.Orphaned) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()

@@ -133,8 +133,8 @@ func (r *Recipient) DestroyKEKs(log *slog.Logger) {
 	}
 }
 
-// backupWay sends a throwaway key to a recipient and checks that it cannot be unwrapped there with weaker attributes. Unlike
-// between members, this is tested every time, because the KEK stays on the token long-term.
+// backupWay sends a throwaway key to a recipient and checks that it cannot be unwrapped there with weaker attributes. Unlike between HSMs,
+// this is tested every time, because the KEK stays on the token long-term.
 func backupWay(ctx context.Context, src *process.Ceremony, r *Recipient, keyType uint) (int, error) {
 	alg := protocol.TestAlgorithm(keyType, src.Token.Profile, r.Proc.Token.Profile)
 	if alg == "" {

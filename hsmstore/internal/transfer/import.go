@@ -21,7 +21,7 @@ type ImportPair struct {
 	modulus int // bytes
 }
 
-// NewImportPair has the ceremony process of a member generate the wrapping key.
+// NewImportPair has the ceremony process of an HSM generate the wrapping key.
 func NewImportPair(ctx context.Context, proc *process.Ceremony, member string) (ImportPair, error) {
 	var pair protocol.ImportPair
 	if err := proc.Do(ctx, protocol.CmdImportPair, struct{}{}, &pair); err != nil {
@@ -41,7 +41,7 @@ func NewImportPair(ctx context.Context, proc *process.Ceremony, member string) (
 	return ImportPair{ImportPair: pair, member: member, modulus: key.Size()}, nil
 }
 
-// CheckBlob refuses a mechanism that the member lacks or that does not suit the key, and a blob of the wrong length.
+// CheckBlob refuses a mechanism that the HSM lacks or that does not suit the key, and a blob of the wrong length.
 func (p ImportPair) CheckBlob(key, algorithm string, pub crypto.PublicKey, mechanism string, blob []byte) error {
 	if !slices.Contains(p.Mechanisms, mechanism) {
 		return fmt.Errorf("key %q: mechanism %q cannot be unwrapped on HSM %s; allowed: %s",

@@ -12,7 +12,7 @@ import (
 	"chancery/internal/safefile"
 )
 
-// An account has one record on each line:
+// A state log has one record on each line:
 //
 //	roster <64 hex>                     the officers in force: from genesis or the first warrant, then each that
 //	                                    the previous officers approved; see rosters.go
@@ -31,7 +31,7 @@ import (
 //	                                    worker's journal has up to record seq cover entries that were given up
 //	recovered … <root> <known>          the same with more of the officers' act; earlier versions wrote the short form
 //
-// Only a signer writes these. The first four are in the account of the node, and the last is in that of a token:
+// Only a signer writes these records. The first four are in the state log of the node, and the last is in the state log of a token:
 //
 //	ledger <64 hex>                     the ledger that the operator has named; see delivery.go
 //	ceilings                            the file of the ceilings exists; see ceilings.go
@@ -39,25 +39,25 @@ import (
 //	approved <64 hex>                   SHA-256 of an act of it that lasts
 //	used <64 hex>                       an act of a warrant was carried out; see [Account.UseOnce]
 
-// Account is the state that a token's account had when it was read. [Account.Append] does not update it.
+// Account is the state that a token's state log had when it was read. [Account.Append] does not update it.
 type Account struct {
 	path         string
-	Roster       string                       // hex digest of the newest roster that it knows
-	Tenure       quorum.Tenure                // that roster, with the earlier ones whose requests still count
-	rosters      [][32]byte                   // all that it knows, oldest first
+	Roster       string                       // hex digest of the newest user list that the state log knows
+	Tenure       quorum.Tenure                // that user list, with the earlier user lists whose requests still count
+	rosters      [][32]byte                   // all user lists that the state log knows, oldest first
 	Sealed       bool                         // genesis is over
 	Retired      bool                         // the officers have retired the cluster
 	Split        map[protocol.PINOf]ShareSets // the sets of shares of each PIN
-	Active       bool                         // officers have activated the offline member, and the end is not recorded
-	spent        map[string]warrantUse        // by the warrant's nonce
+	Active       bool                         // officers have activated the offline HSM, and the end is not recorded
+	spent        map[string]warrantUse        // by the signed approval's nonce
 	Random       map[string]bool              // SHA-256 of what the token's random source gave at each start
 	LastRecovery Recovery
 	Recoveries   map[string]bool   // nonces of all recoveries
 	Role         string            // the role that the token is bound to, or ""
 	Bound        map[string]string // the digest of each key's binding, by SHA-256 of its SPKI
 
-	Ledger      string          // of a signer's account: the ID of its ledger, in hex
-	HasCeilings bool            // of a signer's account: it has been given some, even if their file is lost
+	Ledger      string          // in a signer's state log: the ID of its audit log, in hex
+	HasCeilings bool            // in a signer's state log: the signer has been given signing limits, even if their file is lost
 	resolved    map[string]bool // by the resolution's nonce
 	approved    map[string]bool
 	used        map[string]bool
@@ -67,8 +67,8 @@ type Account struct {
 
 // ShareSets are the sets of shares of a PIN that were made here, each by its hash.
 type ShareSets struct {
-	Current string   // the one in force; "" if there never was one
-	Drawn   []string // those generated after it; after a crash, one of them may be in force instead
+	Current string   // the set in force; "" if there never was a set
+	Drawn   []string // the sets generated after it; after a crash, one of them may be in force instead
 }
 
 type warrantUse struct {
@@ -76,7 +76,7 @@ type warrantUse struct {
 	at      time.Time
 }
 
-// Read reads an account. A missing file is an empty account, and a torn last line is cut off.
+// Read reads a state log. A missing file is an empty state log, and a torn last line is cut off.
 func Read(path string) (*Account, error) {
 	a := &Account{
 		path:       path,
@@ -102,7 +102,7 @@ func Read(path string) (*Account, error) {
 		return a, nil
 	}
 
-	// A line that cannot be read is not skipped, because it may have sealed the account or spent a warrant.
+	// A line that cannot be read is not skipped, because it may have marked the state log as "sealed" or spent a signed approval.
 	for n, line := range strings.Split(strings.TrimSuffix(string(b), "\n"), "\n") {
 		if ok := a.applyRecord(strings.Fields(line)); !ok {
 			return nil, fmt.Errorf("the file %s: line %d is damaged; restore the file, never delete it", path, n+1)
@@ -112,7 +112,7 @@ func Read(path string) (*Account, error) {
 	return a, nil
 }
 
-// applyRecord adds the fields of one line to the account, and reports whether they are a well-formed record.
+// applyRecord adds the fields of one line to the state log, and reports whether they are a well-formed record.
 func (a *Account) applyRecord(f []string) bool {
 	is := func(keyword string, fields int) bool { return len(f) == fields && f[0] == keyword }
 	switch {
@@ -162,7 +162,7 @@ func (a *Account) applyRecord(f []string) bool {
 	return true
 }
 
-// applyShareSet applies a record "drawn", which adds a set that may come into force, or "split", which ends all other sets.
+// applyShareSet applies a record "drawn", which adds a set that may come into force, or "split", which invalidates all other sets.
 func (a *Account) applyShareSet(keyword string, of protocol.PINOf, hash string) {
 	if keyword == "split" {
 		a.Split[of] = ShareSets{Current: hash}

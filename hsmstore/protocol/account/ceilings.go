@@ -19,11 +19,11 @@ import (
 	"chancery/internal/safefile"
 )
 
-// ceilingsFile has the ceilings of a signer's node, beside its account. It is replaced as a whole, so a reader sees all of a change
-// or none of it. Its name begins like those of all files that belong to one ledger, which a restore sets aside.
+// ceilingsFile has the signing limits of a signer's node, beside its state log. It is replaced as a whole, so a reader sees all of a change
+// or none of it. Its name begins like the names of all files that belong to one audit log, which a restore sets aside.
 const ceilingsFile = "hsm-signer.ceilings"
 
-// recordCeilings records those in the terms of a verified resolution.
+// recordCeilings records the signing limits in the terms of a verified resolution.
 func (a *Account) recordCeilings(action string, parameters []byte) error {
 	t, err := terms.Of(action, parameters)
 	if err != nil {
@@ -32,7 +32,7 @@ func (a *Account) recordCeilings(action string, parameters []byte) error {
 	return a.changeCeilings(t.Ceilings)
 }
 
-// recordFirstCeilings records those of a delivery, if it has any. Entry 0 must name them.
+// recordFirstCeilings records the signing limits of a delivery, if it has any. Entry 0 must name them.
 func (a *Account) recordFirstCeilings(d protocol.Delivery) error {
 	if len(d.FirstCeilings) > 0 && !slices.Contains(d.Genesis, quorum.FirstCeilingsAct(d.FirstCeilings.Digest())) {
 		return fmt.Errorf("%w: entry 0 does not name these signing limits", quorum.ErrNotGranted)
@@ -54,7 +54,7 @@ func (a *Account) changeCeilings(change ceiling.Entries) error {
 		return err
 	}
 
-	// A new file would have the first ceilings or this change, and none of the changes between them.
+	// A new file would have the first signing limits or this change, and none of the changes between them.
 	if now == ceiling.Nothing && a.HasCeilings {
 		return fmt.Errorf("%w: %s is lost; stop the signer, move only %s away, and run chancery hsm trust",
 			protocol.ErrSigner, c.path, a.path)
@@ -75,23 +75,23 @@ func (a *Account) changeCeilings(change ceiling.Entries) error {
 	return a.Append("ceilings")
 }
 
-// Ceilings follows those of a signer. It is safe for concurrent use.
+// Ceilings follows the signing limits of a signer. It is safe for concurrent use.
 type Ceilings struct {
 	path string
 
 	mu sync.Mutex
-	// The file that was read stays open. So no later one can get its inode, and pass for it.
+	// The file that was read stays open. So no later file can get its inode, and pass for it.
 	file *os.File
 	info fs.FileInfo
 	set  *ceiling.Set
 }
 
-// CeilingsOf returns the ceilings in a signer's folder.
+// CeilingsOf returns the signing limits in a signer's folder.
 func CeilingsOf(folder protocol.SignerFolder) *Ceilings {
 	return &Ceilings{path: filepath.Join(folder.Journals(), ceilingsFile)}
 }
 
-// Current returns the ceilings that are in force at this moment, and since when. Until there are any, nothing is allowed.
+// Current returns the signing limits that are in force at this moment, and since when. Until there are any, nothing is allowed.
 func (c *Ceilings) Current() (set *ceiling.Set, since time.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -124,7 +124,7 @@ func (c *Ceilings) read() error {
 		return errors.Join(fmt.Errorf("%s: %w", c.path, err), file.Close())
 	}
 
-	c.file.Close() // it is nil at first
+	c.file.Close() // the file is nil at first
 	c.file = file
 	c.info = info
 	c.set = set

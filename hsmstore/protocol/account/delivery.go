@@ -12,10 +12,10 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// NoLedger is what people are told about a signer to which no operator has named a ledger.
+// NoLedger is what users are told about a signer to which no operator has named an audit log.
 const NoLedger = "it serves no CA yet; create one with chancery init, or name yours with chancery hsm trust"
 
-// Deliver hands a delivery to the account of a signer's node, by [Account.Found] or [Account.Receive]. It keeps the service and an
+// Deliver hands a delivery to the state log of a signer's node, by [Account.Found] or [Account.Receive]. It keeps the service and an
 // operator's command from doing so at the same time.
 func Deliver(folder protocol.SignerFolder, d protocol.Delivery, by func(*Account, protocol.Delivery) error) error {
 	unlock, err := folder.Lock("deliveries")
@@ -34,11 +34,11 @@ func Deliver(folder protocol.SignerFolder, d protocol.Delivery, by func(*Account
 	return by(a, d)
 }
 
-// Found makes a signer's account that of a ledger, with all that its officers have decided since entry 0. The first roster and the
-// acts of genesis cannot be verified, so only an operator's command calls it. An account that has its ledger only receives, and takes
-// the first ceilings, which a genesis delivers at its end.
+// Found binds a signer's state log to an audit log, with everything that its officers have decided since entry 0. The first user list and
+// the acts of genesis cannot be verified, so only an operator's command calls it. A state log that already has its audit log only receives
+// the delivery, and takes the first signing limits, which a genesis delivers at its end.
 //
-// The ledger is recorded last. Until then the signer starts no process for the server, so a crash leaves nothing half trusted.
+// The audit log is recorded last. Until then the signer starts no process for the server, so a crash leaves nothing half trusted.
 func (a *Account) Found(d protocol.Delivery) error {
 	if a.Ledger != "" {
 		if err := a.Receive(d); err != nil {
@@ -47,7 +47,7 @@ func (a *Account) Found(d protocol.Delivery) error {
 		return a.recordFirstCeilings(d)
 	}
 
-	// The operator's ceremonies may have taught the account a later roster than the first, and it must not go back.
+	// The operator's ceremonies may have taught the state log a later user list than the first, and it must not go back.
 	learn, err := a.NewRosters(d.RosterChain)
 	if err != nil {
 		return err
@@ -76,8 +76,8 @@ func (a *Account) Found(d protocol.Delivery) error {
 	return a.Append("ledger %s", d.Ledger)
 }
 
-// Receive verifies and records the rosters and resolutions that a signer's account does not know yet. A resolution counts only
-// during the tenure of its roster here, so officers who were replaced can decide nothing more, whatever date they write.
+// Receive verifies and records the user lists and resolutions that a signer's state log does not know yet. A resolution counts only during
+// the tenure of its user list here, so officers who were replaced can decide nothing more, whatever date they write.
 func (a *Account) Receive(d protocol.Delivery) error {
 	if err := a.CheckLedger(d.Ledger); err != nil {
 		return err
@@ -87,7 +87,7 @@ func (a *Account) Receive(d protocol.Delivery) error {
 		return err
 	}
 
-	// The resolutions of a tenure are recorded together, as they were not granted in the order of the rosters that they name.
+	// The resolutions of a tenure are recorded together, as they were not granted in the order of the user lists that they name.
 	for _, next := range learn {
 		if endsTenure := !next.Includes(a.Tenure.InForce()); endsTenure {
 			if err := a.recordResolutions(d, a.Tenure); err != nil {
@@ -101,7 +101,7 @@ func (a *Account) Receive(d protocol.Delivery) error {
 	return a.recordResolutions(d, a.Tenure)
 }
 
-// whole leaves out each tenure that the next one continues.
+// whole leaves out each tenure that the next tenure continues.
 func whole(tenures []quorum.Tenure) (ends []quorum.Tenure) {
 	for i, tenure := range tenures {
 		continues := i+1 < len(tenures) && tenures[i+1].Includes(tenure.InForce())
@@ -129,12 +129,12 @@ func (a *Account) Unknown(d protocol.Delivery) ([]quorum.Resolution, error) {
 // unknownOf returns the resolutions that the officers of one tenure have made, and that are not recorded yet.
 func (a *Account) unknownOf(d protocol.Delivery, tenure quorum.Tenure) []quorum.Resolution {
 	return slices.DeleteFunc(slices.Clone(d.Resolutions), func(r quorum.Resolution) bool {
-		p, _ := quorum.DecodeProposal(r.Warrant.Proposal) // one that cannot be read belongs to no roster
+		p, _ := quorum.DecodeProposal(r.Warrant.Proposal) // a proposal that cannot be read belongs to no user list
 		return !tenure.Includes(p.Roster) || a.resolved[hex.EncodeToString(p.Nonce[:])]
 	})
 }
 
-// CheckLedger refuses any ledger but the one that a signer's account was founded with.
+// CheckLedger refuses any audit log but the audit log that a signer's state log was founded with.
 func (a *Account) CheckLedger(id string) error {
 	if a.Ledger == "" {
 		return fmt.Errorf("%w: %s", protocol.ErrSigner, NoLedger)
@@ -158,7 +158,7 @@ func (a *Account) recordResolutions(d protocol.Delivery, tenure quorum.Tenure) e
 			return err
 		}
 		nonce := hex.EncodeToString(p.Nonce[:])
-		if a.resolved[nonce] { // the delivery lists it twice
+		if a.resolved[nonce] { // the delivery lists the resolution twice
 			continue
 		}
 
@@ -176,7 +176,7 @@ func (a *Account) recordResolutions(d protocol.Delivery, tenure quorum.Tenure) e
 	return nil
 }
 
-// recordActs records those of the approved acts that the workers of every node must know: adoptions, recoveries and the retirement.
+// recordActs records the approved acts that the workers of every node must know: adoptions, recoveries and the retirement.
 func (a *Account) recordActs(acts []string) error {
 	for _, act := range acts {
 		lasts := strings.HasPrefix(act, "adopt-key ") || strings.HasPrefix(act, "recover-ledger ") || act == quorum.RetireAct()

@@ -13,16 +13,16 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// warrantLifetime is how long after its first use a warrant opens further ceremonies
-// of the same act: one act takes several processes, some of which wait for officers' shares.
+// warrantLifetime is how long after its first use a signed approval opens further ceremonies of the same operation: one operation takes
+// several processes, some of which wait for officers' shares.
 const warrantLifetime = 2 * time.Hour
 
-// Accept checks a mandate against the accounts of a process, and records its warrant as spent. It returns what the process may rely
-// on. A mandate without acts allows nothing, so its warrant is not verified, and is left out of the result.
+// Accept checks a Mandate against the state logs of a process, and records its signed approval as spent. It returns what the process may
+// rely on. A Mandate without acts allows nothing, so its approval is not verified, and is left out of the result.
 //
-// A spent warrant is accepted again in the same session, for warrantLifetime.
+// A spent approval is accepted again in the same session, for warrantLifetime.
 func Accept(s protocol.Setup, m protocol.Mandate, now time.Time) (protocol.Mandate, error) {
-	// The rosters of an intruder are not even looked at. A signer learns of them with the resolutions, and so in their order.
+	// The user lists of an intruder are not even looked at. A signer learns of user lists with the resolutions, and so in their order.
 	if s.Guarded() {
 		m.RosterChain = protocol.RosterChain{Ledger: m.Ledger}
 	}
@@ -37,7 +37,7 @@ func Accept(s protocol.Setup, m protocol.Mandate, now time.Time) (protocol.Manda
 }
 
 func accept(s protocol.Setup, m protocol.Mandate, now time.Time) error {
-	// In an installation with one user, these two are the same file.
+	// Without a separate signer, these two are the same file.
 	token, err := Read(s.Account())
 	if err != nil {
 		return err
@@ -61,8 +61,8 @@ func accept(s protocol.Setup, m protocol.Mandate, now time.Time) error {
 		return err
 	}
 
-	// The officers' changes are recorded even if the warrant is then refused, so that a replaced roster never counts again. An
-	// empty account waits until the mandate is accepted, because it cannot verify its first roster.
+	// The officers' changes are recorded even if the signed approval is then refused, so that a replaced user list never counts again. An
+	// empty state log waits until the Mandate is accepted, because it cannot verify its first user list.
 	if a.Roster != "" {
 		if err := a.RecordRosters(learn); err != nil {
 			return err
@@ -70,7 +70,7 @@ func accept(s protocol.Setup, m protocol.Mandate, now time.Time) error {
 		learn = nil
 	}
 
-	// Genesis needs no warrant, because there are no officers in a ledger yet. Behind a signer it is the operator's alone.
+	// Genesis needs no signed approval, because there are no officers in an audit log yet. Behind a signer it is the operator's alone.
 	if m.Warrant == nil {
 		if token.Sealed || s.Guarded() {
 			return fmt.Errorf("%w: genesis is over; a ceremony needs the officers' signed approval", quorum.ErrNotGranted)
@@ -86,21 +86,21 @@ func accept(s protocol.Setup, m protocol.Mandate, now time.Time) error {
 		return err
 	}
 
-	// A valid warrant shows that genesis is over, even if the worker was never told.
+	// A valid signed approval shows that genesis is over, even if the worker was never told.
 	if !token.Sealed {
 		if err := token.Append("sealed"); err != nil {
 			return err
 		}
 	}
 
-	// checkWarrant lets a spent warrant pass only for another process of the same session.
+	// checkWarrant lets a spent approval pass only for another process of the same session.
 	if _, used := a.spent[nonce]; used {
 		return nil
 	}
 	return a.Append("spent %s %s %d", nonce, m.Session, now.Unix())
 }
 
-// UseOnce records in a token's account that an act of a warrant is carried out there, and refuses a second time. The caller keeps
+// UseOnce records in a token's state log that an act of a signed approval is carried out there, and refuses a second time. The caller keeps
 // other processes from doing the same meanwhile.
 func (a *Account) UseOnce(w *quorum.Warrant, act string) error {
 	use := hashOf(quorum.HexHash(quorum.ProposalHash(w.Proposal)) + " " + act)
@@ -110,9 +110,9 @@ func (a *Account) UseOnce(w *quorum.Warrant, act string) error {
 	return a.Append("used %s", use)
 }
 
-// checkWarrant verifies the warrant's signatures, roster, validity and acts, refuses a replay, and returns the warrant's nonce.
+// checkWarrant verifies the signed approval's signatures, user list, validity and acts, refuses a replay, and returns the approval's nonce.
 func checkWarrant(m protocol.Mandate, a *Account, unrecorded []quorum.Tenure, now time.Time) (string, error) {
-	// The server's word for the rosters counts only if the account knows none.
+	// The server's word for the user lists counts only if the state log knows no user list.
 	tenure := a.Tenure
 	if n := len(unrecorded); n > 0 {
 		tenure = unrecorded[n-1]
@@ -121,13 +121,13 @@ func checkWarrant(m protocol.Mandate, a *Account, unrecorded []quorum.Tenure, no
 	ledger, ledgerErr := parseDigest(m.Ledger)
 	digestsValid := tenure.InForce() != [32]byte{} && ledgerErr == nil
 
-	// The session becomes a field of the account, so it must not be able to add fields or lines.
+	// The session becomes a field of the state log, so it must not be able to add fields or lines.
 	sessionValid := m.Session != "" && len(m.Session) <= 128 && !strings.ContainsFunc(m.Session, unicode.IsSpace)
 	if !digestsValid || !sessionValid {
 		return "", protocol.Faultf(protocol.ExitProtocol, "signed approval is malformed")
 	}
 
-	// An act may outlast its proposal. So the later processes of a session check the validity at the time of its first one.
+	// An operation may outlast its proposal. So the later processes of a session check the validity at the time of its first process.
 	begun := now
 	if p, err := quorum.DecodeProposal(m.Warrant.Proposal); err == nil {
 		if old, used := a.spent[hex.EncodeToString(p.Nonce[:])]; used && old.session == m.Session {
@@ -140,7 +140,7 @@ func checkWarrant(m protocol.Mandate, a *Account, unrecorded []quorum.Tenure, no
 		return "", err
 	}
 
-	// The signatures of a replayed warrant are still valid. Only its nonce gives it away.
+	// The signatures of a replayed approval are still valid. Only its nonce reveals the replay.
 	nonce := hex.EncodeToString(n[:])
 	if old, used := a.spent[nonce]; used {
 		switch {
@@ -153,7 +153,7 @@ func checkWarrant(m protocol.Mandate, a *Account, unrecorded []quorum.Tenure, no
 		}
 	}
 
-	// From here on the process relies on the mandate's list of acts, so each must be one that the officers signed.
+	// From here on the process relies on the Mandate's list of acts, so the officers must have signed each act.
 	for _, act := range m.Acts {
 		if !slices.Contains(acts, act) {
 			return "", fmt.Errorf("%w: the officers did not sign %q", quorum.ErrNotGranted, act)

@@ -8,17 +8,17 @@ import (
 	"chancery/admin/quorum"
 )
 
-// Recovery records that the ledger continues from the tree of Size entries. The checkpoints in the worker's journal up to record Seq
+// Recovery records that the audit log continues from the tree of Size entries. The checkpoints in the worker's journal up to record Seq
 // cover entries that were given up.
 type Recovery struct {
 	Size, Seq uint64
 
-	// These are from the officers' act too. Earlier versions have not recorded them, and then both are zero.
+	// These fields are from the officers' act too. Earlier versions have not recorded them, and then both are zero.
 	Root  [32]byte
 	Known uint64
 }
 
-// applyRecovery adds a record "recovered" to the account, and reports whether it is well-formed.
+// applyRecovery adds a record "recovered" to the state log, and reports whether it is well-formed.
 func (a *Account) applyRecovery(f []string) (ok bool) {
 	var r Recovery
 	if _, err := fmt.Sscan(strings.Join(f[1:3], " "), &r.Size, &r.Seq); err != nil {
@@ -40,12 +40,12 @@ func (a *Account) applyRecovery(f []string) (ok bool) {
 	return true
 }
 
-// RecordRecovery gives up the checkpoints in the worker's journal up to record seq. nonce is that of the warrant, or "-".
+// RecordRecovery gives up the checkpoints in the worker's journal up to record seq. nonce is the signed approval's nonce, or "-".
 func (a *Account) RecordRecovery(r quorum.Recovery, seq uint64, nonce string) error {
 	return a.Append("recovered %d %d %s %x %d", r.Size, seq, nonce, r.Root, r.Known)
 }
 
-// KnowsRecovery reports whether the account has recorded a recovery. A record of an earlier version stands for any from its size.
+// KnowsRecovery reports whether the state log has recorded a recovery. A record of an earlier version stands for any from its size.
 func (a *Account) KnowsRecovery(r quorum.Recovery) bool {
 	return slices.ContainsFunc(a.recovered, func(old Recovery) bool {
 		hasOnlySize := old.Known == 0

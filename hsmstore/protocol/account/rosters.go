@@ -10,13 +10,13 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// The officers change, and a ceremony process follows them independently: the server presents the rosters that followed one
-// another, each with the decision of the previous officers, and the account continues from the one that it knows. A roster
-// that was replaced has no authority, whatever the database says, unless people were only added to it; see [quorum.Tenure].
+// The officers change, and a ceremony process follows them independently: the server presents the user lists that followed one another,
+// each with the decision of the previous officers, and the state log continues from the user list that it knows. A user list that was
+// replaced has no authority, whatever the database says, unless users were only added to it; see [quorum.Tenure].
 
-// NewRosters returns the rosters that the account does not know yet, oldest first, each with its tenure. It verifies that the
-// officers of each roster approved the next one, in this ledger. It refuses a chain that lacks the roster which the account
-// knows, because such a chain is older or unrelated. It records nothing.
+// NewRosters returns the user lists that the state log does not know yet, oldest first, each with its tenure. It verifies that the officers
+// of each user list approved the next user list, in this audit log. It refuses a chain that lacks the user list which the state log knows,
+// because such a chain is older or unrelated. It records nothing.
 func (a *Account) NewRosters(c protocol.RosterChain) (learn []quorum.Tenure, err error) {
 	if c.Roster == "" {
 		return nil, nil
@@ -27,14 +27,14 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []quorum.Tenure, err
 		return nil, err
 	}
 
-	// An empty account takes the first roster on trust.
+	// An empty state log takes the first user list on trust.
 	known := a.Roster
 	if known == "" {
 		known = c.Roster
 		learn = append(learn, quorum.TenureOf(first))
 	}
 
-	// at becomes the index of the first change that follows the known roster.
+	// at becomes the index of the first change that follows the known user list.
 	at := -1
 	if known == c.Roster {
 		at = 0
@@ -53,7 +53,7 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []quorum.Tenure, err
 			quorum.ErrNotGranted, known)
 	}
 
-	// The ledger's ID is needed only to check a change. A chain for the genesis to come has none.
+	// The ledger ID is needed only to check a change. A chain for the genesis to come has no changes.
 	if at == len(c.Changes) {
 		return learn, nil
 	}
@@ -83,8 +83,8 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []quorum.Tenure, err
 	return learn, nil
 }
 
-// retrace finds the tenure at the end of the part of a chain that the account knows. The account has only digests, so it takes the
-// people from the chain. A tenure does not reach back over a step that the account has not recorded.
+// retrace finds the tenure at the end of the part of a chain that the state log knows. The state log has only digests, so it takes the
+// users from the chain. A tenure does not reach back over a step that the state log has not recorded.
 func (a *Account) retrace(first [32]byte, changes []quorum.RosterChange) quorum.Tenure {
 	tenure := quorum.TenureOf(first)
 	for _, change := range changes {
@@ -117,7 +117,7 @@ func (a *Account) RecordRosters(rosters []quorum.Tenure) error {
 	return nil
 }
 
-// applyRoster puts a roster into force, in the tenure that began with first.
+// applyRoster puts a user list into force, in the tenure that began with first.
 func (a *Account) applyRoster(roster, first string) {
 	digest, _ := quorum.ParseHash(roster) // no proposal matches the zeros of a damaged one
 	a.Roster = roster

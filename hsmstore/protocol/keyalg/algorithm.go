@@ -256,14 +256,14 @@ func (a *Algorithm) MechanismName() string {
 	}[a.Scheme]
 }
 
-// digestInfos are what precedes a digest under PKCS #1 v1.5 (RFC 8017 §9.2).
+// digestInfos are the prefixes that precede a digest under PKCS #1 v1.5 (RFC 8017 §9.2).
 var digestInfos = map[crypto.Hash][]byte{
 	crypto.SHA256: mustHex("3031300d060960864801650304020105000420"),
 	crypto.SHA384: mustHex("3041300d060960864801650304020205000430"),
 	crypto.SHA512: mustHex("3051300d060960864801650304020305000440"),
 }
 
-// SignInput returns what C_Sign gets for a digest.
+// SignInput returns the input of C_Sign for a digest.
 func (a *Algorithm) SignInput(digest []byte) []byte {
 	switch {
 	case a.Scheme == SchemeRawRSA:
@@ -394,7 +394,7 @@ func ECPoint(pub crypto.PublicKey) ([]byte, error) {
 	return nil, fmt.Errorf("a %T has no point", pub)
 }
 
-// PublicExponent is 65537, the only one that is accepted.
+// PublicExponent is 65537, the only exponent that is accepted.
 var PublicExponent = []byte{1, 0, 1}
 
 func mustHex(s string) []byte {
@@ -426,7 +426,7 @@ func KeyTypeOf(pub crypto.PublicKey) uint {
 	return KeyTypeEC
 }
 
-// HasEdwards reports whether a module lists what Ed25519 keys need. One that needs weak_unwrap is not relied on for them.
+// HasEdwards reports whether a module lists what Ed25519 keys need. A module that needs weak_unwrap is not relied on for such keys.
 func HasEdwards(mechanisms []uint, weak bool) bool {
 	listed := slices.Contains(mechanisms, MechEdDSA) && slices.Contains(mechanisms, MechEdwardsKeyPairGen)
 	return listed && !weak

@@ -12,9 +12,8 @@ import (
 // and does nothing else: it neither encrypts nor wraps, so that nobody who has a PIN can
 // turn it against other keys. Secrets of the server come from it: see hsmstore.Key.Secret.
 //
-// It has no public half. Instead it has its check value, the CMAC of a fixed text, which is pinned when it is generated. Each
-// CMAC comes with the check value made by the same object, so that another key's is noticed: "signature" = CMAC(message) ‖
-// check value.
+// The key has no public half. Instead it has its check value, the CMAC of a fixed text, which is pinned when it is generated. Each CMAC
+// comes with the check value made by the same object, so that another key's CMAC is noticed: "signature" = CMAC(message) ‖ check value.
 
 // AES256 is the name of the algorithm of those keys.
 const AES256 = "AES-256"
@@ -34,7 +33,7 @@ func (v CheckValue) Equal(o crypto.PublicKey) bool { w, ok := o.(CheckValue); re
 // oidAES is NIST's arc of AES; it has no OID of its own for CMAC keys (CSOR 2.16.840.1.101.3.4.1).
 var oidAES = asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 1}
 
-// identAES is recorded in the ledger as the AlgorithmIdentifier of CMACs.
+// identAES is recorded in the audit log as the AlgorithmIdentifier of CMACs.
 var identAES = mustHex("300a06086086480165030401")
 
 // checkInfo has the shape of a SubjectPublicKeyInfo (RFC 5280 §4.1.2.7).

@@ -14,7 +14,7 @@ const (
 	MLDSA87 = "ML-DSA-87"
 )
 
-// MLDSA lists them, weakest first. It must not be changed.
+// MLDSA lists the ML-DSA algorithms, weakest first. It must not be changed.
 //
 // Their public keys have 1,312, 1,952 and 2,592 bytes, and their signatures 2,420, 3,309 and 4,627 bytes (FIPS 204, Table 2).
 var MLDSA = []string{MLDSA44, MLDSA65, MLDSA87}
@@ -50,7 +50,7 @@ func ParseMLDSA(value []byte) (*mldsa.PublicKey, error) {
 	return nil, fmt.Errorf("an ML-DSA public key of %d bytes fits no parameter set", len(value))
 }
 
-// mldsaPurposes are those whose formats have a final standard for ML-DSA: RFC 9881 for X.509, RFC 9882 for CMS.
+// mldsaPurposes are the purposes whose formats have a final standard for ML-DSA: RFC 9881 for X.509, RFC 9882 for CMS.
 var mldsaPurposes = []string{"issuer", "ocsp", "code", "document", "timestamp"}
 
 func checkMLDSAPurpose(name, purpose string) error {

@@ -40,7 +40,8 @@ var Special = []*Algorithm{
 
 var identOAEP = mustHex("300d06092a864886f70d0101073000") // RFC 4055 §4.1
 
-// CheckPurpose refuses a special algorithm or ML-DSA for another purpose than its own, and any other one for sealing and decryption.
+// CheckPurpose refuses a special algorithm or ML-DSA for another purpose than its own, and any other algorithm for the purposes "sealing"
+// and "decryption".
 func CheckPurpose(name, purpose string) error {
 	var fitting []string
 	for _, a := range Special {
@@ -52,7 +53,7 @@ func CheckPurpose(name, purpose string) error {
 			return fmt.Errorf("algorithm %s is only for the purpose %s", name, a.Purpose)
 		}
 
-		// secp256k1 is only one choice for the purpose digest. The purposes of the other special algorithms allow no common one.
+		// secp256k1 is only one choice for the purpose digest. The purposes of the other special algorithms allow no common algorithm.
 		if serves && a.Scheme != SchemeECDSA {
 			fitting = append(fitting, a.Name)
 		}

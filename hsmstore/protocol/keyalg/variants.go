@@ -73,17 +73,17 @@ var identifiers = map[Scheme]map[crypto.Hash][]byte{
 	},
 }
 
-// Common returns the algorithm of [All] that this one is or varies: the same scheme, with the same curve or the largest
+// Common returns the algorithm of [All] that this algorithm is, or is a variant of: the same scheme, with the same curve or the largest
 // common size that is not larger.
 func (a *Algorithm) Common() *Algorithm { return cmp.Or(a.base, a) }
 
-// Among reports whether the named algorithm is in a list of common ones, or varies one that is.
+// Among reports whether the named algorithm is in a list of common algorithms, or is a variant of a listed algorithm.
 func Among(common []string, name string) bool {
 	a, err := ByName(name)
 	return err == nil && slices.Contains(common, a.Common().Name)
 }
 
-// HasOtherHash reports whether the named algorithm's hash is not the one that its public key implies.
+// HasOtherHash reports whether the named algorithm's hash is not the hash that its public key implies.
 func HasOtherHash(name string) bool {
 	a, err := ByName(name)
 	return err == nil && a.Hash != a.Common().Hash

@@ -4,8 +4,8 @@
 // database gives a key another use. That does not stop an intruder in the server's process, who has the user PINs and needs no
 // worker (see package worker).
 //
-// Only the form of a message is checked. An issuer key signs any well-formed certificate that has its own issuer name; what a
-// certificate may say is decided by the server, within the ceilings (package ceiling).
+// Only the form of a message is checked. An issuer key signs any well-formed certificate that has its own issuer name; what a certificate
+// may say is decided by the server, within the signing limits (package ceiling).
 //
 // Begin with [Binding.Parse] and the table of parsers above it. pkix.go has X.509, OCSP and CMS.
 package keyuse
@@ -23,8 +23,8 @@ import (
 	"chancery/internal/pgptrailer"
 )
 
-// Binding is what a message is checked against: the key's algorithm, the purpose and issuer name that were fixed at its
-// generation (as CKA_LABEL and CKA_SUBJECT of an object that cannot be modified), and the ledger and token that it belongs to.
+// Binding is what a message is checked against: the key's algorithm, the purpose and issuer name that were fixed at its generation (as
+// CKA_LABEL and CKA_SUBJECT of an object that cannot be modified), and the audit log and token that it belongs to.
 type Binding struct {
 	Purpose    base.Purpose
 	Identifier []byte // AlgorithmIdentifier DER of its signatures
@@ -33,7 +33,7 @@ type Binding struct {
 	SPKIHash   [32]byte
 	Origin     string // checkpoint origin; checkpoint keys only
 	Ledger     base.LedgerID
-	Serial     string // of the token; "" in the server's own check, which comes before a member is chosen
+	Serial     string // of the token; "" in the server's own check, which comes before an HSM is chosen
 }
 
 // Kind is the kind of a message, as determined from its bytes alone.

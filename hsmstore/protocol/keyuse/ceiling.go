@@ -10,7 +10,7 @@ import (
 	"chancery/audit/base"
 )
 
-// forms says how ceilings judge each kind of message. One that is not listed is above every ceiling.
+// forms says how signing limits evaluate each kind of message. A kind that is not listed is above every limit.
 var forms = map[Kind]ceiling.Form{
 	KindCertificate: ceiling.OfCertificate,
 	KindCRL:         ceiling.OfCRL,
@@ -34,7 +34,7 @@ var forms = map[Kind]ceiling.Form{
 	KindEnvelope:   ceiling.Fixed,
 }
 
-// Form returns how ceilings judge messages of the kind.
+// Form returns how signing limits evaluate messages of the kind.
 func (k Kind) Form() ceiling.Form { return forms[k] }
 
 // Enclose returns messages as they travel to a guarded worker. The signed attributes of a timestamp have only a hash of its time, so

@@ -12,7 +12,7 @@ import (
 	"chancery/audit/base"
 )
 
-// A key of the purpose envelope is that of a SCEP server (RFC 8894 §2.1.2). It decrypts content keys and signs replies.
+// A key of the purpose envelope belongs to a SCEP server (RFC 8894 §2.1.2). It decrypts content keys and signs replies.
 
 const envelopeMagic = "chancery/envelope/v1\n"
 

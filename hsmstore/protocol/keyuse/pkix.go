@@ -133,7 +133,8 @@ func parseRequest(b *Binding, s cryptobyte.String) (Parsed, error) {
 	return Parsed{Kind: KindRequest}, nil
 }
 
-// isBoundName reports whether a Name in DER is, byte for byte, the one that the key is bound to. A key without one matches none.
+// isBoundName reports whether a Name in DER is, byte for byte, the name that the key is bound to. A key without a bound name matches no
+// name.
 func (b *Binding) isBoundName(name []byte) bool {
 	return len(b.Subject) > 0 && bytes.Equal(name, b.Subject)
 }
@@ -285,7 +286,7 @@ func parseAttributes(b *Binding, message []byte, contents ...[]byte) (Parsed, er
 			return Parsed{}, fmt.Errorf("signed attributes: an Attribute is an OID and a SET of values")
 		}
 
-		// With a second contentType or messageDigest, a verifier might read another one than was checked here.
+		// With a second contentType or messageDigest, a verifier might read a different attribute from the one that was checked here.
 		switch {
 		case bytes.Equal(oid, oidContentType):
 			if content != nil || !readSingleValue(values, cbasn1.OBJECT_IDENTIFIER, &content) {
@@ -331,7 +332,7 @@ func splitAttribute(element cryptobyte.String) (oid, values cryptobyte.String, o
 	return oid, values, !values.Empty()
 }
 
-// readSingleValue reads an attribute's value into out, and reports whether it has this tag and is the only one.
+// readSingleValue reads an attribute's value into out, and reports whether it has this tag and is the only value.
 func readSingleValue(values cryptobyte.String, tag cbasn1.Tag, out *[]byte) bool {
 	return values.ReadASN1Bytes(out, tag) && values.Empty()
 }

@@ -9,7 +9,7 @@ import (
 	"chancery/audit/base"
 )
 
-// A sealing key computes one thing: the key of one message, as a single round of the counter mode of NIST SP 800-108r1 §4.1:
+// An encryption key computes one thing: the key of one message, as a single round of the counter mode of NIST SP 800-108r1 §4.1:
 //
 //	counter 1 u32 ‖ label ‖ 0x00 ‖ context ‖ length 256 u32          context = domain u8 ‖ nonce
 const (
@@ -17,10 +17,10 @@ const (
 	sealTail = "\x00\x00\x01\x00"
 )
 
-// SealNonce tells apart the keys that one sealing key derives.
+// SealNonce tells apart the keys that one encryption key derives.
 type SealNonce [20]byte
 
-// SealDomain separates the derived keys that stay in the server from those that are handed out.
+// SealDomain separates the derived keys that stay in the server from the keys that are handed out.
 type SealDomain byte
 
 // The domains.
@@ -29,7 +29,7 @@ const (
 	DomainNamed   SealDomain = 2 // is given to the caller
 )
 
-// SealMessage returns the input from which a sealing key derives a key.
+// SealMessage returns the input from which an encryption key derives a key.
 func SealMessage(d SealDomain, nonce SealNonce) []byte {
 	b := make([]byte, 0, len(sealHead)+1+len(nonce)+len(sealTail))
 	return append(append(append(append(b, sealHead...), byte(d)), nonce[:]...), sealTail...)
@@ -54,9 +54,8 @@ func isSealContext(b []byte) bool {
 	return domain == DomainMessage || domain == DomainNamed
 }
 
-// Subject returns the identifier of a message within a batch, which is its SHA-256. For sealing it is shorter: the first 4 bytes
-// of the nonce, which are a time and keep the index of uses in order, and 12 bytes of the hash, which tell apart the ciphertexts
-// of that second.
+// Subject returns the identifier of a message within a batch, which is its SHA-256. For encryption it is shorter: the first 4 bytes of the
+// nonce, which are a time and keep the index of uses in order, and 12 bytes of the hash, which tell apart the ciphertexts of that second.
 func Subject(purpose base.Purpose, message []byte) []byte {
 	sum := sha256.Sum256(message)
 	if at := len(sealHead) + 1; purpose == base.PurposeSealing && len(message) >= at+4 {

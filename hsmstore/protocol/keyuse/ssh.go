@@ -63,7 +63,7 @@ func couldMatchSeveral(principal string) bool {
 	return principal == "" || hasSigns || principal != strings.Trim(principal, " ")
 }
 
-// isOwnKey reports whether an SSH public key is that of the signing key.
+// isOwnKey reports whether an SSH public key belongs to the signing key.
 func (b *Binding) isOwnKey(key ssh.PublicKey) bool {
 	plain, ok := key.(ssh.CryptoPublicKey)
 	if !ok {

@@ -12,8 +12,8 @@ import (
 	"chancery/audit/base"
 )
 
-// parseCheckpoint accepts the body of a checkpoint of this ledger without extension lines (C2SP tlog-checkpoint): origin,
-// decimal size, base64 of 32 bytes. The worker, which knows what it has signed, checks that sizes only grow.
+// parseCheckpoint accepts the body of a checkpoint of this audit log without extension lines (C2SP tlog-checkpoint): origin, decimal size,
+// base64 of 32 bytes. The worker, which knows what it has signed, checks that sizes only grow.
 func parseCheckpoint(b *Binding, message []byte) (Parsed, error) {
 	lines := strings.Split(string(message), "\n")
 	if len(lines) != 4 || lines[3] != "" {
@@ -59,7 +59,7 @@ func ProofText(ledger base.LedgerID, spkiHash [32]byte, serial string, nonce [32
 	return fmt.Appendf(nil, "%s%x\n%x\n%s\n%x\n", proofMagic, ledger[:], spkiHash[:], serial, nonce[:])
 }
 
-// parseProof accepts a [ProofText] for this ledger, this key and this token. The caller chooses nothing in it but the nonce.
+// parseProof accepts a [ProofText] for this audit log, this key and this token. The caller chooses nothing in it but the nonce.
 func parseProof(b *Binding, message []byte) (Parsed, error) {
 	lines := strings.Split(string(message), "\n")
 	if len(lines) != 6 || lines[5] != "" {
@@ -72,7 +72,7 @@ func parseProof(b *Binding, message []byte) (Parsed, error) {
 		return Parsed{}, fmt.Errorf("key proof: nonce is not the hex of 32 bytes")
 	}
 
-	// The server checks a message before it chooses a member, and so accepts any token. The worker insists on its own.
+	// The server checks a message before it chooses an HSM, and so accepts any token. The worker insists on its own token.
 	serial := b.Serial
 	if serial == "" {
 		serial = lines[3]

@@ -1,9 +1,9 @@
-// Package pintries keeps a member's failed logins in a file beside its worker's journal, so that a server which is started again
-// and again does not lock the token. The worker writes the file; the server and the command line only remove it.
+// Package pintries keeps an HSM's failed logins in a file beside its worker's journal, so that a server which is started again and again
+// does not lock the token. The worker writes the file; the server and the command line only remove it.
 //
-// Nothing in the file is derived from a PIN. Whatever could tell a corrected PIN from the rejected one would also let its reader
-// test guesses, and a rejected PIN is often close to the right one, or is the right one of another token. So the file says where
-// the PIN came from, and a PIN counts as corrected when it comes from somewhere else or its file was written again.
+// Nothing in the file is derived from a PIN. Whatever could tell a corrected PIN from the rejected PIN would also let its reader test
+// guesses, and a rejected PIN is often close to the right PIN, or is the right PIN of another token. So the file says where the PIN came
+// from, and a PIN counts as corrected when it comes from somewhere else or its file was written again.
 //
 // Only the last source is remembered, so returning to an earlier name, as helm rollback may, tries that PIN again. A container whose
 // journal volume is not persistent remembers nothing. A module that neither blames the PIN nor sets the token's flags looks like an
@@ -28,7 +28,7 @@ const (
 	maxRejected = 2
 	// maxUnanswered allows for a power cut or an outage of the HSM during a login, on a token that reports no wrong PIN.
 	maxUnanswered = 3
-	// size is that of a disk sector. The file is overwritten in place, so that a server can start on a full disk.
+	// size is the size of a disk sector. The file is overwritten in place, so that a server can start on a full disk.
 	size = 512
 )
 
@@ -46,7 +46,7 @@ type Record struct {
 // Path returns the file that belongs to a worker's journal.
 func Path(journal string) string { return journal + ".logins" }
 
-// OfSO returns what takes the place of a journal's path for the logins of its token's SO. Only a signer records those.
+// OfSO returns what takes the place of a journal's path for the logins of its token's SO. Only a signer records those logins.
 func OfSO(journal string) string { return journal + ".so" }
 
 // Read returns the record beside a worker's journal. If that is about another token or another source, it returns a clean one.
@@ -114,7 +114,7 @@ func (r Record) Withheld(member string, pin protocol.PINSource, count protocol.P
 
 // Try calls login, and records its outcome. A failure that wraps [protocol.ErrPIN] counts as a rejection.
 func (r Record) Try(journal string, pin protocol.PINSource, login func() error) error {
-	// A PIN that people give is gone after a restart, so it needs no record.
+	// A PIN that officers give is gone after a restart, so it needs no record.
 	if pin.Name == "" {
 		return login()
 	}

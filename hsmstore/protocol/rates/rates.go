@@ -1,5 +1,5 @@
 // Package rates counts how often a signer has used each key in the current hour of the clock, so that it can enforce the rates of the
-// ceilings. Each HSM has a file among the signer's journals, which its worker writes and the server can read.
+// signing limits. Each HSM has a file among the signer's journals, which its worker writes and the server can read.
 //
 // A count is written before the HSM is called, so killing a worker resets nothing. It is not flushed: a power cut can lose the counts of
 // the last seconds.
@@ -35,7 +35,7 @@ func Hour(t time.Time) uint64 { return uint64(t.Unix() / 3600) }
 // ErrSpent means that a key has reached its rate.
 var ErrSpent = errors.New("above its signing limit")
 
-// Counts are those of one HSM, for its one worker. They are safe for concurrent use.
+// Counts are the counters of one HSM, for its one worker. They are safe for concurrent use.
 type Counts struct {
 	mu      sync.Mutex
 	file    *os.File
@@ -63,7 +63,7 @@ func Open(folder protocol.SignerFolder, member string) (*Counts, error) {
 	return &Counts{file: file, records: parse(data)}, nil
 }
 
-// parse passes over a torn last record, which the next new one overwrites.
+// parse skips a torn last record, which the next new record overwrites.
 func parse(data []byte) map[[sha256.Size]byte]record {
 	records := map[[sha256.Size]byte]record{}
 	for at := 0; at+recordSize <= len(data); at += recordSize {

@@ -31,7 +31,7 @@ type Record struct {
 	Listed []Refusal `json:"listed"` // the first of each reason, oldest first; the others are only counted
 }
 
-// Refusal is one thing that the signer did not do.
+// Refusal is one request that the signer did not carry out.
 type Refusal struct {
 	Time   time.Time `json:"time"`
 	Member string    `json:"member,omitempty"`
@@ -83,8 +83,8 @@ func readListed(folder protocol.SignerFolder) (r Record, err error) {
 	return r, nil
 }
 
-// Report records a refusal, and writes it to standard error, which is the signer's log. One that is only counted is logged at every
-// power of two, so that a flood cannot push the others out of the log.
+// Report records a refusal, and writes it to standard error, which is the signer's log. A refusal that is only counted is logged at every
+// power of two, so that a flood cannot push the other messages out of the log.
 func Report(folder protocol.SignerFolder, member, reason string) {
 	one := Refusal{Time: time.Now().UTC(), Member: plaintext.Normalize(member, 64), Reason: plaintext.Normalize(reason, maxReason)}
 	count, listed, err := add(folder, one)
@@ -123,7 +123,7 @@ func add(folder protocol.SignerFolder, one Refusal) (count uint64, listed bool, 
 	return r.Count, listed, safefile.Write(path(folder), text, protocol.SharedMode)
 }
 
-// Acknowledge empties the record, and returns what it had.
+// Acknowledge empties the record, and returns its entries.
 func Acknowledge(folder protocol.SignerFolder) (Record, error) {
 	unlock, err := folder.Lock("refusals")
 	if err != nil {

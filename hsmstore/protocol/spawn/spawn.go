@@ -1,5 +1,5 @@
-// Package spawn starts the processes that hold a PIN. The signer's service does that for the server. In an installation with one
-// user the server does it itself, and so does an operator's command. Begin with [Start].
+// Package spawn starts the processes that hold a PIN. The signer's service does that for the server. Without a separate signer the server
+// does it itself, and so does an operator's command. Begin with [Start].
 package spawn
 
 import (
@@ -26,7 +26,7 @@ type Order struct {
 	Command string // protocol.WorkerCommand, CeremonyCommand or DoctorCommand
 	Member  hsmconfig.Member
 	PINs    protocol.PINs
-	Keeper  *Child          // lends the user PIN of an offline member; may be nil
+	Keeper  *Child          // lends the user PIN of an offline HSM; may be nil
 	Guard   *protocol.Guard // nil unless the process is for the server of an installation with a signer
 	Stderr  io.Writer
 }
@@ -120,7 +120,7 @@ func secretsPipe(o Order) (*os.File, error) {
 	}
 	defer w.Close()
 
-	// The PIN of an offline member must not enter this process, so its keeper appends it.
+	// The PIN of an offline HSM must not enter this process, so its keeper appends it.
 	items := [][]byte{text, []byte(soPIN)}
 	if o.Keeper == nil {
 		items = append(items, []byte(userPIN))
@@ -219,7 +219,7 @@ func (c *Child) closeLending() {
 // Pid returns the ID of the process.
 func (c *Child) Pid() int { return c.cmd.Process.Pid }
 
-// Kill kills the process, unless it has ended. It can still exist for a moment when this returns.
+// Kill kills the process, unless it has exited. It can still exist for a moment when this returns.
 func (c *Child) Kill() { _ = c.member.Signer.AsItsUser(c.cmd.Process.Kill) }
 
 // Terminate asks a guarded process to end, as if its socket had closed.

@@ -1,7 +1,8 @@
-// Package warrants keeps what a signer must remember in order to judge warrants: which of them are spent, and which keys are its own.
+// Package warrants keeps what a signer must remember in order to evaluate signed approvals: which of them are spent, and which keys are its
+// own.
 //
-// Both are kept for the whole node, because the workers of all HSMs must know them. They are files in a folder that the workers write
-// and the server can read. They are not lines of the node's account, since that is read as a whole, and one release can have ten
+// Both are kept for the whole node, because the workers of all HSMs must know them. They are files in a folder that the workers write and
+// the server can read. They are not lines of the node's state log, since the state log is read as a whole, and one release can have ten
 // thousand signatures.
 //
 // A record must not be deleted until it is eight days old, because its approval may be valid until then.
@@ -42,13 +43,13 @@ import (
 // ErrSpent means that a certificate or a signature of a request was made with other bytes.
 var ErrSpent = errors.New("the signed approval was already used for another message")
 
-// Records are those of one signer. They are safe for concurrent use, also by several processes.
+// Records are the records of one signer. They are safe for concurrent use, also by several processes.
 type Records struct{ signer protocol.SignerFolder }
 
 // Of returns the records in a signer's folder.
 func Of(folder protocol.SignerFolder) Records { return Records{folder} }
 
-// folder has a name like those of all files that belong to one ledger, which a restore sets aside.
+// folder has a name like the names of all files that belong to one audit log, which a restore sets aside.
 func (r Records) folder() string { return filepath.Join(r.signer.Journals(), "hsm-signer.warrants") }
 
 func (r Records) path(kind string, hash [32]byte) string {
@@ -167,7 +168,7 @@ func (r Records) createFolder() error {
 	return os.Chmod(r.folder(), mode)
 }
 
-// OwnKey is a [ceiling.OwnKeys]. A record that cannot be read counts as none, and the key's next proof replaces it.
+// OwnKey is a [ceiling.OwnKeys]. A record that cannot be read counts as absent, and the key's next proof replaces it.
 func (r Records) OwnKey(spki [32]byte) (ceiling.OwnKey, bool) {
 	text, err := os.ReadFile(r.path("key", spki))
 	if err != nil {

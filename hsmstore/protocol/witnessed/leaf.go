@@ -12,7 +12,7 @@ import (
 )
 
 // The signer does not link package audit, so this file reads the little that it needs of a leaf (docs/reference/encodings.md). Tests
-// compare it with the ledger's own reader.
+// compare it with the audit log's own reader.
 
 const (
 	leafMagic  = "CHL1"
@@ -65,7 +65,7 @@ func readLeaf(encoded []byte) (leaf, error) {
 	return l, nil
 }
 
-// originOf returns the name under which witnesses know a ledger. The server's word for it is not enough, because a witness may also
+// originOf returns the name under which witnesses know an audit log. The server's word for it is not enough, because a witness may also
 // serve a log of the intruder's.
 func originOf(id base.LedgerID, genesis []byte) (string, error) {
 	l, err := readLeaf(genesis)
@@ -94,8 +94,8 @@ func (l leaf) messageHashes() [][32]byte {
 	return [][32]byte{[32]byte(hash)}
 }
 
-// subjectsOf reads a list of uses. Each begins with flags, which say whether its caller and the first bytes of its subject follow, or
-// are those of the previous use.
+// subjectsOf reads a list of uses. Each use begins with flags, which say whether its caller and the first bytes of its subject follow, or
+// are the same as in the previous use.
 func subjectsOf(list cryptobyte.String) (subjects [][32]byte) {
 	const newCaller, newPrefix, prefixSize = 1, 2, 4
 

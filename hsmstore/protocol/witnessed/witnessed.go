@@ -1,9 +1,9 @@
-// Package witnessed checks that witnesses have seen the intent of a signature, for the keys whose ceilings demand that. The server asks
-// before it sends a request, and a guarded worker asks again.
+// Package witnessed checks that witnesses have seen the intent of a signature, for the keys whose signing limits demand that. The server
+// asks before it sends a request, and a guarded worker asks again.
 //
-// The worker believes nothing of the [Evidence]. From its own files it has the witnesses' keys and the ledger's ID. The ID is the hash of
-// entry 0, and entry 0 has the log's origin. A witness cosigns only one history of an origin, so the intent is in the log that auditors
-// get, or the witness refuses that log from then on.
+// The worker trusts nothing in the [Evidence]. From its own files it has the witnesses' keys and the ledger ID. The ID is the hash of entry
+// 0, and entry 0 has the log's origin. A witness cosigns only one history of an origin, so the intent is in the log that auditors get, or
+// the witness refuses that log from then on.
 //
 // An intent is not spent, because failover signs the same bytes again. It names its messages, so it is of no use for others, and it
 // counts only for a short time, so that the log also shows when they were signed.

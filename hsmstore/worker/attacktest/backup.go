@@ -228,7 +228,7 @@ func refused(t *testing.T, what string, err error, want ...pkcs11.Error) {
 	}
 }
 
-// weakPrivate returns a template that a KEK accepts, with the attributes in change replaced. One without a value is left out.
+// weakPrivate returns a template that a KEK accepts, with the attributes in change replaced. An attribute without a value is left out.
 func weakPrivate(typ uint, change ...*pkcs11.Attribute) []*pkcs11.Attribute {
 	base := []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_PRIVATE_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, typ), token.Attr(pkcs11.CKA_TOKEN, false),

@@ -15,8 +15,8 @@ import (
 	"chancery/internal/safefile"
 )
 
-// Identity returns the key with which a signer endorses keys for people (protocol.Endorsement), in PKCS #8. It generates one at the
-// first call. The key is in no backup, because those pass through the server, so a signer on a new machine has a new fingerprint.
+// Identity returns the key with which a signer endorses keys for users (protocol.Endorsement), in PKCS #8. It generates the key at the
+// first call. The key is in no backup, because backups pass through the server, so a signer on a new machine has a new fingerprint.
 func Identity(folder protocol.SignerFolder) ([]byte, error) {
 	path := filepath.Join(folder.Private(), "identity.key")
 	der, err := os.ReadFile(path)
@@ -32,7 +32,7 @@ func Identity(folder protocol.SignerFolder) ([]byte, error) {
 		return nil, fmt.Errorf("encoding the signer's identity key: %w", err)
 	}
 
-	// If another process was faster, its key is the one.
+	// If another process was faster, its key is used.
 	if err := safefile.WriteNew(path, der, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("storing the signer's identity key: %w", err)
 	}

@@ -23,7 +23,7 @@ type running struct {
 	ended   chan struct{}
 }
 
-// launch starts a process for the server, and returns when that has ended.
+// launch starts a process for the server, and returns when the process has exited.
 func (s *service) launch(ctx context.Context, conn *net.UnixConn, q protocol.ServiceRequest) error {
 	order, keeper, err := s.orderFor(q)
 	if err != nil {
@@ -61,7 +61,7 @@ func (s *service) launch(ctx context.Context, conn *net.UnixConn, q protocol.Ser
 	return protocol.WriteJSON(conn, 2, protocol.StatusOK, exit)
 }
 
-// orderFor checks a request for a process. keeper is the one that is to lend its PIN, or nil.
+// orderFor checks a request for a process. keeper is the process that is to lend its PIN, or nil.
 func (s *service) orderFor(q protocol.ServiceRequest) (order spawn.Order, keeper *running, err error) {
 	isWorker := q.Command == protocol.WorkerCommand
 	switch {
@@ -92,7 +92,7 @@ func (s *service) orderFor(q protocol.ServiceRequest) (order spawn.Order, keeper
 	guard := &protocol.Guard{Secret: s.secret, Identity: s.identity, ExportCAKeys: settings.exportCAKeys}
 	order = spawn.Order{Command: q.Command, Member: m, PINs: q.PINs, Guard: guard, Stderr: os.Stderr}
 
-	// Without a keeper, the worker of an offline member would try an empty PIN.
+	// Without a keeper, the worker of an offline HSM would try an empty PIN.
 	if q.Keeper == 0 && isWorker && m.PIN == nil {
 		return order, nil, refusal("the worker of an offline HSM needs the keeper of its PIN")
 	}
@@ -107,7 +107,7 @@ func (s *service) orderFor(q protocol.ServiceRequest) (order spawn.Order, keeper
 	return order, keeper, nil
 }
 
-// keeperOf finds a running process of the same token, so that no PIN is lent to another one.
+// keeperOf finds a running process of the same token, so that no PIN is lent to another token.
 func (s *service) keeperOf(pid int, journal string) (*running, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,7 +136,7 @@ func handOver(conn *net.UnixConn, child *spawn.Child, peer *os.File) error {
 	return conn.SetDeadline(time.Time{})
 }
 
-// supervise ends the process when the server says so or goes away, when the keeper of its PIN has ended, or when the service stops.
+// supervise stops the process when the server says so or disconnects, when the keeper of its PIN has exited, or when the service stops.
 func (r *running) supervise(ctx context.Context, conn *net.UnixConn, keeper *running) {
 	told := make(chan error, 1)
 	go func() {
@@ -161,7 +161,7 @@ func (r *running) supervise(ctx context.Context, conn *net.UnixConn, keeper *run
 	case <-ctx.Done():
 	}
 
-	// A worker that ends by itself says so in its journal, which shows that no record was lost.
+	// A worker that exits by itself says so in its journal, which shows that no record was lost.
 	r.child.Terminate()
 	select {
 	case <-r.ended:

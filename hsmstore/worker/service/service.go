@@ -53,7 +53,7 @@ type service struct {
 	running  map[int]*running // by the ID of the process
 }
 
-// Serve answers the server until ctx ends, and then ends the processes that it has started. ready is called when it listens.
+// Serve answers the server until ctx is done, and then stops the processes that it has started. ready is called when it listens.
 func Serve(ctx context.Context, settings *Settings, log *slog.Logger, ready func()) error {
 	if err := settings.Folder.Create(); err != nil {
 		return err
@@ -88,7 +88,7 @@ func Serve(ctx context.Context, settings *Settings, log *slog.Logger, ready func
 	return s.acceptAll(ctx, listener)
 }
 
-// listen replaces the socket that a crash has left, but not that of a running signer.
+// listen replaces the socket that a crash has left, but not the socket of a running signer.
 func listen(path string) (*net.UnixListener, error) {
 	if conn, err := net.DialTimeout("unix", path, requestTimeout); err == nil {
 		conn.Close()
@@ -252,8 +252,8 @@ func (s *service) dropPart(q protocol.ServiceRequest) (dropped bool, err error) 
 	return true, os.Remove(parts[at])
 }
 
-// current returns the settings as the file has them now, so that a new HSM or an SO PIN needs no restart. While the file has a
-// mistake, the last good settings remain.
+// current returns the configuration as the file has them now, so that a new HSM or an SO PIN needs no restart. While the file has a
+// mistake, the last good configuration remains.
 func (s *service) current() *Settings {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -27,7 +27,7 @@ type Settings struct {
 	keepParts    time.Duration // how long the closed parts of a journal stay
 }
 
-// listedSettings are the members of the file that concern the signer. The server refuses a file with an unknown one.
+// listedSettings are the members of the file that concern the signer. The server refuses a file with an unknown member.
 type listedSettings struct {
 	HSM struct {
 		Signer       string               `yaml:"signer"`
@@ -41,7 +41,7 @@ type listedSettings struct {
 	} `yaml:"archive"`
 }
 
-// Load reads the settings, and refuses a file that another user could have written.
+// Load reads the configuration file, and refuses a file that another user could have written.
 func Load(file string) (*Settings, error) {
 	if err := protocol.CheckProtected(file); err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func (s *Settings) Check() error {
 	return nil
 }
 
-// token returns a member or a backup token by its name.
+// token returns an HSM or a backup HSM by its name.
 func (s *Settings) token(name string, backup bool) (hsmconfig.Member, error) {
 	list := s.listed.HSM.Members
 	if backup {

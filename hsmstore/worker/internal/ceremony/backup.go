@@ -41,7 +41,7 @@ func (wr *wrapper) findKEKs(q []protocol.BackupKEK) (none struct{}, err error) {
 	return none, nil
 }
 
-// unwrappingKey returns the key that unwraps an incoming key: a backup's KEK, or the one generated for this copy.
+// unwrappingKey returns the key that unwraps an incoming key: a backup's KEK, or the key generated for this copy.
 func (wr *wrapper) unwrappingKey(t *keyops.Token, w protocol.WrappedKey, keyType uint) (pkcs11.ObjectHandle, error) {
 	if w.KEK == nil {
 		h, ok := wr.wrappingKey(w.Way, keyType)

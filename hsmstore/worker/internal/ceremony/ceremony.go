@@ -22,7 +22,7 @@ type ceremony struct {
 	address  token.Address
 	end      atomic.Pointer[time.Time] // of a guarded process
 	opened   bool                      // the first command has come
-	keeping  bool                      // it is the keeper of a PIN, and takes no further command
+	keeping  bool                      // the process is the keeper of a PIN, and takes no further command
 	open     protocol.OpenCeremony     // the first command; account.Accept has verified its acts
 	conn     net.Conn                  // to the server
 	pin      string                    // the user PIN
@@ -169,7 +169,7 @@ func (c *ceremony) openToken() (*keyops.Token, error) {
 	return c.tok, nil
 }
 
-// loginAs opens the token and logs the user or the SO in. It does not use the token's last attempt, which is left to people.
+// loginAs opens the token and logs the user or the SO in. It does not use the token's last attempt, which is left to operators.
 func (c *ceremony) loginAs(user uint) (*keyops.Token, error) { return c.login(user, true) }
 
 // login is loginAs for a caller that decides whether to spare the last attempt.
@@ -239,7 +239,7 @@ func (c *ceremony) initToken(q protocol.InitToken) (struct{}, error) {
 	}
 
 	for _, s := range slots {
-		// C_InitToken wipes a token, so only one that is known to be empty is used.
+		// C_InitToken wipes a token, so only a token that is known to be empty is used.
 		info, err := m.GetTokenInfo(s)
 		empty := err == nil && info.Flags&pkcs11.CKF_TOKEN_INITIALIZED == 0
 		if !empty {
@@ -295,7 +295,7 @@ func (c *ceremony) loginAtDevice(t *keyops.Token) error {
 	return c.reportWait(protocol.DeviceWait{Token: name})
 }
 
-// reportWait tells the server, between a command and its reply, that a wait for people at the device begins or ends.
+// reportWait tells the server, between a command and its reply, that a wait for officers at the device begins or ends.
 func (c *ceremony) reportWait(w protocol.DeviceWait) error {
 	return protocol.WriteJSON(c.conn, 0, protocol.StatusWaits, w)
 }

@@ -11,8 +11,8 @@ import (
 	"chancery/hsmstore/worker/internal/keyops"
 )
 
-// export wraps one key to the public key that the officers approved. Purpose and name are those of the key's label on the
-// token, so the server cannot pass off another key as the approved one.
+// export wraps one key to the public key that the officers approved. Purpose and name come from the key's label on the token, so the server
+// cannot pass off another key as the approved key.
 func (c *ceremony) export(q protocol.Export) (out protocol.Exported, err error) {
 	if err := c.checkGranted(q.Act()); err != nil {
 		return out, err

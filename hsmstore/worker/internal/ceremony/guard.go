@@ -20,12 +20,12 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// A guarded ceremony takes the server that sends and relays its commands for an intruder. This file has what it does beyond the
-// checks of permission.go. A ceremony that is not guarded leaves all of it out, because its peer has the PINs.
+// A guarded ceremony treats the server that sends and relays its commands as an intruder. This file has what it does beyond the checks of
+// permission.go. A ceremony that is not guarded leaves all of it out, because its peer has the PINs.
 
-// The commands that the server may give. Any other is an operator's alone, and so is a new one until it is listed here.
+// The commands that the server may give. Any other command is for operators only, and so is a new command until it is listed here.
 var (
-	// These try a PIN, prepare an import, prove a backup, or activate an offline member by the officers' shares.
+	// These commands try a PIN, prepare an import, prove a backup, or activate an offline HSM by the officers' shares.
 	withoutWarrant = []byte{
 		protocol.CmdPINCount, protocol.CmdLogin,
 		protocol.CmdImportPair, protocol.CmdImportTrial, protocol.CmdImport,
@@ -33,7 +33,7 @@ var (
 		protocol.CmdShareKey, protocol.CmdShare, protocol.CmdJoin, protocol.CmdNewShares, protocol.CmdRotate, protocol.CmdKeep,
 	}
 
-	// Those of these that change a key of the cluster also need their own act.
+	// Commands in this list that change a key of the cluster also need their own act.
 	withWarrant = []byte{
 		protocol.CmdGenerate, protocol.CmdGenerateUndo, protocol.CmdImportUndo,
 		protocol.CmdTransport, protocol.CmdNewKEKs, protocol.CmdImportKEKs, protocol.CmdHopPair, protocol.CmdHopImport,
@@ -70,7 +70,7 @@ func (d dispatcher) checkOffered(command byte) error {
 	return nil
 }
 
-// checkRoster ends a warrant with the officers who gave it, even in a process that has already accepted it.
+// checkRoster makes a signed approval expire when the officers who gave it are replaced, even in a process that has already accepted it.
 func (c *ceremony) checkRoster() error {
 	if c.open.Warrant == nil {
 		return nil
@@ -86,8 +86,8 @@ func (c *ceremony) checkRoster() error {
 	return nil
 }
 
-// guardedLifetime is how long a guarded ceremony may last, unless it becomes the keeper of an activation. An intruder could
-// otherwise hold it open, and use its warrant and its SO PIN or undo its keys months later.
+// guardedLifetime is how long a guarded ceremony may last, unless it becomes the keeper of an activation. An intruder could otherwise hold
+// it open, and use its signed approval and its SO PIN or undo its keys months later.
 const guardedLifetime = 2 * time.Hour
 
 // endInTime closes the socket, which ends the process, when c.end has passed.
@@ -100,11 +100,11 @@ func (c *ceremony) endInTime() {
 	}
 }
 
-// endAt sets the time at which a guarded process ends.
+// endAt sets the time at which a guarded process exits.
 func (c *ceremony) endAt(end time.Time) { c.end.Store(&end) }
 
-// checkNewKey checks what the act of a generation leaves to the server. The key must be generated on an HSM that the act names, and
-// one that is to stay there must not be extractable.
+// checkNewKey checks what the act of a generation leaves to the server. The key must be generated on an HSM that the act names, and a key
+// that is to stay there must not be extractable.
 func (c *ceremony) checkNewKey(o protocol.KeyObject) error {
 	if !c.setup.Guarded() {
 		return nil
@@ -123,7 +123,7 @@ func (c *ceremony) checkNewKey(o protocol.KeyObject) error {
 
 var errMustStay = fmt.Errorf("%w: such a key must not be able to leave its HSM", quorum.ErrNotGranted)
 
-// checkNewObject refuses a generated or imported key that could leave an HSM with native replication, or whose CKA_ID could be that of
+// checkNewObject refuses a generated or imported key that could leave an HSM with native replication, or whose CKA_ID could belong to
 // another key.
 func (c *ceremony) checkNewObject(o protocol.KeyObject) error {
 	if !c.setup.Guarded() {
@@ -139,7 +139,7 @@ func (c *ceremony) checkNewObject(o protocol.KeyObject) error {
 	return nil
 }
 
-// checkOwnName refuses an act about another HSM than the one that the signer has started this process for.
+// checkOwnName refuses an act about any HSM except the HSM that the signer has started this process for.
 func (c *ceremony) checkOwnName(member string) error {
 	if c.setup.Guarded() && member != c.setup.Member {
 		return fmt.Errorf("%w: this is HSM %s, and not %.64q", quorum.ErrNotGranted, c.setup.Member, member)
@@ -147,8 +147,8 @@ func (c *ceremony) checkOwnName(member string) error {
 	return nil
 }
 
-// useOnce refuses an act that was already carried out on this token under the same warrant. It is for acts whose repetition would
-// make another key, destroy a copy again, or open an offline HSM again. Repeating the others can only leave more copies on the token.
+// useOnce refuses an act that was already carried out on this token under the same signed approval. It is for acts whose repetition would
+// make another key, destroy a copy again, or open an offline HSM again. Repeating the other acts can only leave more copies on the token.
 //
 // The count is kept for each HSM of each node, and starts again behind a signer that "hsm trust" has just set up. Generating a key,
 // clearing a copy and splitting the first user PIN work once there. Other acts can be repeated for two hours, in which a compromised
@@ -171,8 +171,8 @@ func (c *ceremony) useOnce(act string) error {
 	return a.UseOnce(c.open.Warrant, act)
 }
 
-// recordedLogin makes a login under the protection of package pintries, as a worker does. So however often the server asks, a wrong
-// PIN in the signer's settings does not lock the token. info is what the token has reported just before.
+// recordedLogin makes a login under the protection of package pintries, as a worker does. So however often the server asks, a wrong PIN in
+// the signer's configuration file does not lock the token. info is what the token has reported just before.
 func (c *ceremony) recordedLogin(user uint, info pkcs11.TokenInfo, login func() error) error {
 	if !c.setup.Guarded() {
 		return login()

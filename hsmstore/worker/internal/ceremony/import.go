@@ -34,7 +34,7 @@ type importer struct {
 // importState is the wrapping pair of an import, and what has been done with it.
 type importState struct {
 	private      pkcs11.ObjectHandle // of the wrapping pair
-	public       *rsa.PublicKey      // its size is that of the part of a blob that RSA encrypts
+	public       *rsa.PublicKey      // its size equals the size of the part of a blob that RSA encrypts
 	oaep         protocol.OAEPHash
 	hasRSAAES    bool                  // the module has RSA_AES_KEY_WRAP
 	kwp          uint                  // its RFC 5649 mechanism, or 0
@@ -101,11 +101,11 @@ func (imp *importer) newImportPair(struct{}) (protocol.ImportPair, error) {
 // importKey unwraps the blob into a key of the cluster, and checks that it is the key which the officers approved. Whatever is
 // wrong with the blob, the answer is only Failed.
 func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) {
-	// The process was opened without a mandate, because the blob must exist before the officers can vote. So it is checked now.
+	// The process was opened without a Mandate, because the blob must exist before the officers can vote. So the Mandate is checked now.
 	if q.Act != quorum.ImportKeyAct(q.Key.Name, q.Key.Purpose.String(), q.Key.Algorithm, q.Key.Subject, sha256.Sum256(q.Key.SPKI)) {
 		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol, "act %q is not about key %s", q.Act, q.Key.Name)
 	}
-	// A process has one warrant, so that nothing which was begun under one is finished under another.
+	// A process has one signed approval, so that nothing which was begun under one approval is finished under another.
 	if imp.ceremony.open.Warrant != nil {
 		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol, "an import takes one blob, in a process of its own")
 	}
@@ -234,10 +234,10 @@ func (imp *importer) complete(
 	return created, nil
 }
 
-// holdsAnotherKey reports whether a blob has another EC or ML-DSA key than the approved one. Such private keys do not show their
-// public half. The proof after the import would come too late, because by then the ledger has permanently assigned the name to
-// the public key. So a throwaway copy, which is not a key of the cluster, signs the check text. On a device that cannot do this,
-// only that later proof remains.
+// holdsAnotherKey reports whether a blob has an EC or ML-DSA key other than the approved key. Such private keys do not show their public
+// half. The proof after the import would come too late, because by then the audit log has permanently assigned the name to the public key.
+// So a throwaway copy, which is not a key of the cluster, signs the check text. On a device that cannot do this, only that later proof
+// remains.
 func (im *importState) holdsAnotherKey(t *keyops.Token, q protocol.ImportKey, alg *keyalg.Algorithm, pub crypto.PublicKey) bool {
 	h, _, err := im.unwrap(t, q, keyops.SimplePrivate(
 		token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_PRIVATE_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub)),
@@ -304,7 +304,7 @@ func (im *importState) unwrap(
 		return 0, "", err
 	}
 
-	// If the AES key cannot be destroyed, it ends with the session. An error for that would leave the imported key unaccounted for.
+	// If the AES key cannot be destroyed, it disappears with the session. An error for that would leave the imported key unaccounted for.
 	defer t.Module.DestroyObject(t.Session, aes)
 
 	h, err = t.Module.UnwrapKey(t.Session, token.Mechanism(im.kwp, nil), aes, body, template)

@@ -16,8 +16,8 @@ import (
 // keepingGrace lets the server end an activation first, so that its last requests finish.
 const keepingGrace = 15 * time.Second
 
-// keepPIN makes this process the keeper of an offline member's user PIN. It closes the token and forgets the SO PIN. From then on
-// it lends the user PIN to the member's other processes, so that the server never has it.
+// keepPIN makes this process the keeper of an offline HSM's user PIN. It closes the token and forgets the SO PIN. From then on it lends the
+// user PIN to the HSM's other processes, so that the server never has it.
 func (ps *pinShares) keepPIN(struct{}) (none struct{}, err error) {
 	c := ps.ceremony
 	if !ps.newUserPIN {
@@ -44,7 +44,8 @@ func (ps *pinShares) keepPIN(struct{}) (none struct{}, err error) {
 	c.keeping = true
 	go lend(lending, c.pin)
 
-	// The officers have agreed to a duration from their shares on. When the keeper ends, a signer ends those that borrowed the PIN.
+	// The officers have agreed to a duration that starts when they give their shares. When the keeper exits, a signer stops the processes
+	// that borrowed the PIN.
 	if ps.lasts > 0 {
 		c.endAt(ps.joinedAt.Add(ps.lasts + keepingGrace))
 	}

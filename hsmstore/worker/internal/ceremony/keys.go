@@ -19,8 +19,8 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// generate generates each key under its act, and returns the results in the order of the request. If one fails, the server hears of
-// none, so those before it are destroyed again.
+// generate generates each key under its act, and returns the results in the order of the request. If one key fails, the server learns of no
+// key, so the keys before it are destroyed again.
 func (c *ceremony) generate(keys []protocol.KeyObject) ([]protocol.CreatedKey, error) {
 	out := make([]protocol.CreatedKey, len(keys))
 
@@ -56,8 +56,8 @@ func (c *ceremony) generate(keys []protocol.KeyObject) ([]protocol.CreatedKey, e
 	return out, nil
 }
 
-// undoGenerate destroys keys that the ledger could not record. It needs no act of its own, because it passes over every key that
-// this process has not generated.
+// undoGenerate destroys keys that the audit log could not record. It needs no act of its own, because it skips every key that this process
+// has not generated.
 func (c *ceremony) undoGenerate(ids []protocol.KeyID) (struct{}, error) {
 	chosen := slices.DeleteFunc(slices.Clone(c.generated), func(o protocol.KeyObject) bool { return !slices.Contains(ids, o.ID) })
 	return struct{}{}, c.discard(chosen)
@@ -138,7 +138,8 @@ func (c *ceremony) generateWithCrypto11(o protocol.KeyObject, alg *keyalg.Algori
 		return protocol.CreatedKey{}, fmt.Errorf("encoding the new public key: %w", err)
 	}
 
-	// A module may accept a template and ignore it, so the attributes are read back. One that it does not know shows as false.
+	// A module may accept a template and ignore it, so the attributes are read back. An attribute that the module does not know shows as
+	// false.
 	for _, a := range token.SnapshotAttributes {
 		var value []byte
 		v, err := ctx.GetAttribute(k, a.ID)
@@ -172,8 +173,8 @@ func attributeSet(as []*pkcs11.Attribute) crypto11.AttributeSet {
 	return set
 }
 
-// destroy destroys the private and the public objects of a key. It first checks that what it found is that key: the label,
-// and the public half where the token shows one. Missing objects are not an error.
+// destroy destroys the private and the public objects of a key. It first checks that what it found is that key: the label, and the public
+// half where the token shows it. Missing objects are not an error.
 func (c *ceremony) destroy(q protocol.DestroyKey) (struct{}, error) {
 	var none struct{}
 	if err := c.checkGranted(quorum.DestroyKeyAct(q.Name, sha256.Sum256(q.Pin.SPKI))); err != nil {
@@ -252,7 +253,7 @@ func (c *ceremony) clearCopy(q protocol.ClearKey) (struct{}, error) {
 			other := fmt.Errorf("CKA_ID %x is key %s on the token, not %s; nothing was destroyed", q.ID, name, q.Name)
 			return none, protocol.Forbidden(other)
 		}
-		if !ours && c.setup.Guarded() { // it could be an adopted key
+		if !ours && c.setup.Guarded() { // the object could be an adopted key
 			return none, fmt.Errorf("another program's object has the CKA_ID %x; remove it with the vendor's tools", q.ID)
 		}
 	}
@@ -266,8 +267,8 @@ func (c *ceremony) clearCopy(q protocol.ClearKey) (struct{}, error) {
 	return none, nil
 }
 
-// recordBinding records a new key's purpose and issuer name in the token's account, as the officers approved them. It is for a
-// key whose object lacks them or can be modified; the signing worker then relies on the account.
+// recordBinding records a new key's purpose and issuer name in the token's state log, as the officers approved them. It is for a key whose
+// object lacks them or can be modified; the signing worker then relies on the state log.
 func (c *ceremony) recordBinding(created protocol.CreatedKey, o protocol.KeyObject) error {
 	a, err := account.Read(c.setup.Account())
 	if err != nil {

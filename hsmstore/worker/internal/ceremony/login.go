@@ -7,7 +7,7 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// pinCount returns what the token's flags say about wrong PINs, without trying one.
+// pinCount returns what the token's flags say about wrong PINs, without trying a PIN.
 func (c *ceremony) pinCount(a protocol.Account) (protocol.PINCount, error) {
 	t, err := c.openToken()
 	if err != nil {

@@ -155,7 +155,7 @@ func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 	return nil, protocol.Faultf(protocol.ExitProtocol, "unknown ceremony command %d", f.Op)
 }
 
-// begin carries out the first command. The warrant is verified and spent before the module is loaded, and later commands only look
+// begin carries out the first command. The signed approval is verified and spent before the module is loaded, and later commands only look
 // their act up in c.open.Acts.
 func (c *ceremony) begin(q protocol.OpenCeremony) (info protocol.TokenInfo, err error) {
 	if err := protocol.CheckModule(c.setup.Module); err != nil {

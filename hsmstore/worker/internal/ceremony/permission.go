@@ -12,8 +12,8 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// checkGranted checks that an act is among those of the mandate, whose signatures account.Accept has verified. It does not use the
-// act up. The server sees to it that an act is carried out once, by admin.Grant.Spend, and a guarded process by [ceremony.useOnce].
+// checkGranted checks that an act is among the acts of the Mandate, whose signatures account.Accept has verified. It does not use the act
+// up. The server ensures that an act is carried out once, by admin.Grant.Spend, and a guarded process by [ceremony.useOnce].
 func (c *ceremony) checkGranted(act string) error {
 	if !slices.Contains(c.open.Acts, act) {
 		return fmt.Errorf("%w: %q is not in the grant of this ceremony", quorum.ErrNotGranted, act)
@@ -23,7 +23,7 @@ func (c *ceremony) checkGranted(act string) error {
 
 // mayGenerate checks the grant for key generation: the act is granted and is about this exact key.
 func (c *ceremony) mayGenerate(o protocol.KeyObject) error {
-	// The act may end with "on" and a list of members, which mayCopy and checkNewKey check.
+	// The act may end with "on" and a list of HSMs, which mayCopy and checkNewKey check.
 	onAll := quorum.GenerateKeyAct(o.Name, o.Purpose.String(), o.Algorithm, o.Subject)
 	aboutThisKey := o.Act == onAll || strings.HasPrefix(o.Act, onAll+" on ")
 	if !aboutThisKey {
@@ -32,13 +32,13 @@ func (c *ceremony) mayGenerate(o protocol.KeyObject) error {
 	return c.checkGranted(o.Act)
 }
 
-// mayCopy checks the grant for a copy of a key. Source and target both call it. No key goes to an offline member, or leaves it.
+// mayCopy checks the grant for a copy of a key. Source and target both call it. No key goes to an offline HSM, or leaves it.
 func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 	if err := c.checkNotOffline(); err != nil {
 		return err
 	}
 
-	// The generation of a key covers its copies and backups, unless the act lists the members that may hold it.
+	// The generation of a key covers its copies and backups, unless the act lists the HSMs that may hold it.
 	if c.mayGenerate(w.Key) == nil {
 		if _, on, named := strings.Cut(w.Key.Act, " on "); named && !slices.Contains(strings.Split(on, ","), w.Target) {
 			return fmt.Errorf("%w: key %s belongs on %s, not on %s", quorum.ErrNotGranted, w.Key.Name, on, w.Target)
@@ -46,8 +46,8 @@ func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 		return nil
 	}
 
-	// So does its import. A member that joins and a backup recipient may get every key, and a repair covers one key on one
-	// member.
+	// The import of a key covers them too. An HSM that joins and a backup recipient may get every key, and a repair covers one key on one
+	// HSM.
 	for _, act := range []string{
 		quorum.ImportKeyAct(w.Key.Name, w.Key.Purpose.String(), w.Key.Algorithm, w.Key.Subject, sha256.Sum256(w.Key.SPKI)),
 		quorum.AddMemberAct(w.Target, w.Serial, ""), quorum.RepairKeyAct(w.Key.Name, w.Target), quorum.BackupAct(w.Target, w.Serial),
@@ -72,8 +72,8 @@ func (c *ceremony) mayHold(p base.Purpose) error {
 	return nil
 }
 
-// role returns the role in the token's account. The first worker records it there, and an intruder could leave that out, so a
-// guarded process also goes by the signer's settings.
+// role returns the role in the token's state log. The first worker records it there, and an intruder could leave that out, so a guarded
+// process also goes by the signer's settings.
 func (c *ceremony) role() (protocol.Role, error) {
 	a, err := account.Read(c.setup.Account())
 	if err != nil {
@@ -106,7 +106,7 @@ func firstWord(act string) string {
 	return w
 }
 
-// checkNotOffline refuses the token of an offline member, whose keys never move.
+// checkNotOffline refuses the token of an offline HSM, whose keys never move.
 func (c *ceremony) checkNotOffline() error {
 	role, err := c.role()
 	if err != nil {

@@ -13,10 +13,10 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// recordRecovery lifts, once, the signing worker's refusal to sign a smaller checkpoint. It records in the account the tree from
-// which the ledger continues, and the position of the worker's journal: the checkpoints up to there cover entries that were given up.
+// recordRecovery lifts, once, the signing worker's refusal to sign a smaller checkpoint. It records in the state log the tree from which
+// the audit log continues, and the position of the worker's journal: the checkpoints up to there cover entries that were given up.
 func (c *ceremony) recordRecovery(r protocol.Recovery) (struct{}, error) {
-	// Unlike other acts, this one needs a warrant even during genesis.
+	// Unlike other acts, this act needs a signed approval even during genesis.
 	granted := slices.Contains(c.open.Acts, r.Act)
 	recovery, isRecovery := quorum.ParseRecoverAct(r.Act)
 	forThisSize := isRecovery && recovery.Size == r.Size

@@ -106,8 +106,8 @@ func (wr *wrapper) newKEKs(q protocol.NewKEKs) ([]protocol.WrappedKEK, error) {
 	return out, nil
 }
 
-// importKEKs unwraps the target's KEKs at the source, as trusted keys. It first destroys those of a previous target, which would
-// survive a logout.
+// importKEKs unwraps the target's KEKs at the source, as trusted keys. It first destroys the KEKs of a previous target, which would survive
+// a logout.
 func (wr *wrapper) importKEKs(q []protocol.WrappedKEK) (struct{}, error) {
 	var none struct{}
 	if err := wr.dropKEKs(); err != nil {
@@ -224,7 +224,7 @@ func (wr *wrapper) wrap(keys []protocol.WrappedKey) ([]protocol.WrappedKey, erro
 		// The act names the key, and the CKA_ID is only the server's claim. So the label on the token must have that name.
 		h, err := t.FindLabelled(w.Key)
 		if errors.Is(err, protocol.ErrAbsent) {
-			// This process may have started before another one generated the key.
+			// This process may have started before another process generated the key.
 			return nil, fmt.Errorf(
 				"key %s: %w; the module seems to read its token only at startup: nShield needs CKNFAST_ASSUME_SINGLE_PROCESS: "+
 					"\"0\" in env: of the HSM", w.Key.Name, err)
@@ -247,8 +247,8 @@ func (wr *wrapper) wrap(keys []protocol.WrappedKey) ([]protocol.WrappedKey, erro
 	return keys, wr.dropKEKs()
 }
 
-// checkBeforeVouching checks for a guarded process what the server says of a copy. The wrapping key must be that of the token which
-// the act names. And the target stores the key with the public half and the issuer name of the message, so they must be the key's.
+// checkBeforeVouching checks for a guarded process what the server says of a copy. The wrapping key must belong to the token which the act
+// names. And the target stores the key with the public half and the issuer name of the message, so they must be the key's.
 func (wr *wrapper) checkBeforeVouching(t *keyops.Token, w protocol.WrappedKey, by, key pkcs11.ObjectHandle) error {
 	if !wr.ceremony.setup.Guarded() {
 		return nil
@@ -385,7 +385,7 @@ func (wr *wrapper) completePublic(t *keyops.Token, o protocol.KeyObject) error {
 	return err
 }
 
-// copyTemplate returns what a copy is unwrapped into.
+// copyTemplate returns the template into which a copy is unwrapped.
 func (wr *wrapper) copyTemplate(
 	alg *keyalg.Algorithm, id protocol.KeyID, label string, subject []byte, pub crypto.PublicKey,
 ) []*pkcs11.Attribute {

@@ -14,8 +14,8 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// restoredLabel is the label of the data objects in which a token records which warrants it has served: hex of the warrant's
-// nonce, a space, hex of the ledger's id.
+// restoredLabel is the label of the data objects in which a token records which signed approvals it has served: hex of the approval's
+// nonce, a space, hex of the ledger ID.
 const restoredLabel = "chancery:restored"
 
 // noDataObjects are the return codes with which a module without data objects answers a search for them.
@@ -50,8 +50,7 @@ func (wr *wrapper) restoreKeys(q protocol.RestoreKeys) ([]protocol.CreatedKey, e
 		}
 	}
 
-	// A restore may run on a new machine, whose account is empty and cannot detect a replay. So the token itself keeps that
-	// record.
+	// A restore may run on a new machine, whose state log is empty and cannot detect a replay. So the token itself keeps that record.
 	if err := wr.checkWarrantUnused(t); err != nil {
 		return nil, err
 	}
@@ -59,7 +58,7 @@ func (wr *wrapper) restoreKeys(q protocol.RestoreKeys) ([]protocol.CreatedKey, e
 	return wr.storeCopies(t, q.Keys)
 }
 
-// warrantNonce returns the nonce of the ceremony's warrant, in hex.
+// warrantNonce returns the nonce of the ceremony's signed approval, in hex.
 func (wr *wrapper) warrantNonce() (string, error) {
 	if wr.ceremony.open.Warrant == nil {
 		return "", protocol.Faultf(protocol.ExitGrant, "%w: a restore needs the officers' signed approval", quorum.ErrNotGranted)
@@ -68,8 +67,8 @@ func (wr *wrapper) warrantNonce() (string, error) {
 	return hex.EncodeToString(p.Nonce[:]), err
 }
 
-// checkWarrantUnused refuses a warrant that has already restored a ledger from this token. An interrupted restore leaves no mark,
-// and so can be repeated.
+// checkWarrantUnused refuses a signed approval that has already restored an audit log from this token. An interrupted restore leaves no
+// mark, and so can be repeated.
 func (wr *wrapper) checkWarrantUnused(t *keyops.Token) error {
 	nonce, err := wr.warrantNonce()
 	if err != nil {
@@ -100,7 +99,7 @@ func (wr *wrapper) checkWarrantUnused(t *keyops.Token) error {
 	return nil
 }
 
-// markRestored records on the token that the warrant was used.
+// markRestored records on the token that the signed approval was used.
 func (wr *wrapper) markRestored(q protocol.RestoreMark) (none struct{}, err error) {
 	if err := wr.ceremony.mayRestore(q.Manifest); err != nil {
 		return none, err

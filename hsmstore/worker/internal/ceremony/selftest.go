@@ -15,10 +15,10 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// Before a key of the cluster is copied between two members, a throwaway key tests the way. It is generated at the source as a
-// session object with the template of the real keys, is wrapped and unwrapped, and must sign at the target. Then the same blob is
-// unwrapped with each attribute of the unwrap template inverted or left out, which must not yield a weaker key. A module that
-// allows one ignores its CKA_UNWRAP_TEMPLATE, and anyone with its user PIN could read the keys that it is given.
+// Before a key of the cluster is copied between two HSMs, a throwaway key tests the way. It is generated at the source as a session object
+// with the template of the real keys, is wrapped and unwrapped, and must sign at the target. Then the same blob is unwrapped with each
+// attribute of the unwrap template inverted or left out, which must not yield a weaker key. A module that allows a weaker key ignores its
+// CKA_UNWRAP_TEMPLATE, and anyone with its user PIN could read the keys that it is given.
 
 // wrapTest generates a throwaway key and wraps it in every way that is asked for.
 func (wr *wrapper) wrapTest(q protocol.WrapTest) (out protocol.TestKey, err error) {
@@ -97,7 +97,7 @@ func (wr *wrapper) wrapEach(t *keyops.Token, key pkcs11.ObjectHandle, keyType ui
 		}
 	}
 
-	// The ledger records the name of the way that is chosen, so one whose name is true is preferred.
+	// The audit log records the name of the way that is chosen, so a way whose name is accurate is preferred.
 	out.Misnamed = t.Misnamed(out.Ways())
 	return nil
 }

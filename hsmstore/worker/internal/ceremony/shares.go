@@ -35,12 +35,12 @@ type pinShares struct {
 	joined  *protocol.ShareSet      // the set whose PIN the token accepted
 
 	lasts      time.Duration // of the activation that the shares were asked for
-	joinedAt   time.Time     // when they were combined
+	joinedAt   time.Time     // when the shares were combined
 	mustRotate bool          // shares were combined, and their PIN is still in force
 	newUserPIN bool          // this process has given the token a user PIN that nobody has seen
 }
 
-// newShareKey generates the key to which officers encrypt their shares, which ends with this process. It also picks the sets for
+// newShareKey generates the key to which officers encrypt their shares, which is destroyed with this process. It also picks the sets for
 // which it accepts shares.
 func (ps *pinShares) newShareKey(q protocol.AskShares) (out protocol.OpenedForShares, err error) {
 	setup := ps.ceremony.setup
@@ -53,9 +53,9 @@ func (ps *pinShares) newShareKey(q protocol.AskShares) (out protocol.OpenedForSh
 		return out, err
 	}
 
-	// Only sets that the account knows are accepted. Anyone who can write to the database could have split a PIN of their own,
-	// and would then use up the token's attempts. If the account knows no set, another node has split the PIN, and all are
-	// accepted, except by a guarded process.
+	// Only sets that the state log knows are accepted. Anyone who can write to the database could have split a PIN of their own, and would
+	// then use up the token's attempts. If the state log knows no set, another node has split the PIN, and all are accepted, except by a
+	// guarded process.
 	var ours []protocol.ShareSet
 	for _, set := range q.Sets {
 		hash, err := set.Hash()
@@ -106,7 +106,7 @@ func (ps *pinShares) checkAsk(q protocol.AskShares) error {
 		return protocol.Faultf(protocol.ExitProtocol, "a ceremony asks for shares once")
 	}
 
-	// Each set costs the token an attempt, unless it is the one in force.
+	// Each set costs the token an attempt, unless it is the set in force.
 	twice := len(q.Sets) == 2 && q.Sets[0].ID == q.Sets[1].ID
 	if len(q.Sets) > 2 || twice {
 		return protocol.Faultf(protocol.ExitProtocol, "a PIN has one set of shares, or two after a crash")
@@ -200,7 +200,7 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 		// Behind a signer it must be known to be in force, because an intruder can have a set drawn that never is.
 		spareLast := len(ps.sets) > 1 || ps.isOnlyDrawn(set)
 		if _, err = ps.ceremony.login(user, spareLast); err == nil {
-			// The login shows which set is in force, which a crash may have kept from the account.
+			// The login shows which set is in force, which a crash may have kept from the state log.
 			out.Set = set.ID
 			ps.joined = &set
 			ps.joinedAt = time.Now()
@@ -219,7 +219,7 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 	return out, err
 }
 
-// isOnlyDrawn reports whether a guarded process cannot tell from the account that a set is in force.
+// isOnlyDrawn reports whether a guarded process cannot tell from the state log that a set is in force.
 func (ps *pinShares) isOnlyDrawn(set protocol.ShareSet) bool {
 	if !ps.ceremony.setup.Guarded() {
 		return false
@@ -246,12 +246,12 @@ func (ps *pinShares) newShares(q protocol.NewShares) (set protocol.ShareSet, err
 		return set, err
 	}
 
-	// The account must know the set before its PIN can come into force, or newShareKey would refuse it after a crash.
+	// The state log must know the set before its PIN can come into force, or newShareKey would refuse it after a crash.
 	ps.nextSet = set
 	return set, ps.recordSet("drawn", set)
 }
 
-// recordSet records in the account that a set was generated (what is "drawn"), or that it is in force ("split").
+// recordSet records in the state log that a set was generated (what is "drawn"), or that it is in force ("split").
 func (ps *pinShares) recordSet(what string, set protocol.ShareSet) error {
 	hash, err := set.Hash()
 	if err != nil {
@@ -288,7 +288,7 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 		return protocol.DeviceSOError(q.Member)
 	}
 
-	// The first user PIN of an offline member opens it without any shares, so its act is good for one.
+	// The first user PIN of an offline HSM opens it without any shares, so its act is valid only once.
 	if q.Of == protocol.PINOfUser && ps.ceremony.checkGranted(act) == nil {
 		if err := ps.ceremony.useOnce(act); err != nil {
 			return err
@@ -308,7 +308,7 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 		}
 	}
 
-	// The officers are those in force. Without a warrant they are the server's claim, which must match the account.
+	// The shares go to the officers in force. Without a signed approval they are the server's claim, which must match the state log.
 	roster := q.Roster
 	if w := ps.ceremony.open.Warrant; w != nil {
 		var err error
@@ -325,7 +325,7 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 		}
 	}
 
-	// The shares of a user PIN activate an offline member without a vote, so it must take as many officers as a vote does.
+	// The shares of a user PIN activate an offline HSM without a vote, so it must take as many officers as a vote does.
 	if least := protocol.MinShares(roster); q.Of == protocol.PINOfUser && q.Threshold < least {
 		return protocol.Faultf(protocol.ExitGrant, "%w: %d shares would be enough for the new %s, the officers' quorum is %d",
 			quorum.ErrNotGranted, q.Threshold, q.Of, least)
@@ -351,14 +351,15 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 	return nil
 }
 
-// rosterInForce returns the roster of the warrant, or the server's if people were added since and the account confirms that.
+// rosterInForce returns the user list of the signed approval, or the server's user list if users were added since and the state log
+// confirms that.
 func (ps *pinShares) rosterInForce(ofWarrant, claimed quorum.Roster) (quorum.Roster, error) {
 	a, err := account.Read(ps.ceremony.setup.Authority())
 	if err != nil {
 		return quorum.Roster{}, err
 	}
 
-	if a.Roster == "" { // it knows of no other
+	if a.Roster == "" { // the state log knows no other user list
 		return ofWarrant, nil
 	}
 
@@ -371,8 +372,8 @@ func (ps *pinShares) rosterInForce(ofWarrant, claimed quorum.Roster) (quorum.Ros
 		quorum.ErrNotGranted)
 }
 
-// checkRosterInForce checks the roster of an activation, which has no warrant, against the account. The account first verifies
-// and records the rosters that followed the one that it knows. sealed is false during genesis, when nothing is checked.
+// checkRosterInForce checks the user list of an activation, which has no signed approval, against the state log. The state log first
+// verifies and records the user lists that followed the user list that it knows. sealed is false during genesis, when nothing is checked.
 func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err error) {
 	setup := ps.ceremony.setup
 	ofToken, err := account.Read(setup.Account())
@@ -383,7 +384,7 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 		return false, nil
 	}
 
-	// A process that was opened without acts gets this far without a warrant.
+	// A process that was opened without acts gets this far without a signed approval.
 	if q.Of != protocol.PINOfUser {
 		return true, protocol.Faultf(protocol.ExitGrant, "%w: genesis is over; a new SO PIN needs the officers' signed approval",
 			quorum.ErrNotGranted)
@@ -401,7 +402,7 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 		return true, err
 	}
 
-	// The digest covers only 16 bits of the quorum, so the roster must be a valid one too.
+	// The digest covers only 16 bits of the quorum, so the user list must be valid too.
 	if d := q.Roster.Digest(); hex.EncodeToString(d[:]) != a.Roster || q.Roster.Check() != nil {
 		return true, protocol.Faultf(protocol.ExitGrant, "%w: the officers who are to get shares are not those in force",
 			quorum.ErrNotGranted)
@@ -410,13 +411,13 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 	return true, nil
 }
 
-// rotate changes the token's PIN to the new one (PKCS#11 §5.5, C_SetPIN).
+// rotate changes the token's PIN to the new PIN (PKCS#11 §5.5, C_SetPIN).
 func (ps *pinShares) rotate(struct{}) (none struct{}, err error) {
 	if ps.nextPIN == "" {
 		return none, protocol.Faultf(protocol.ExitProtocol, "no new PIN was generated")
 	}
 
-	// The first user PIN of an offline member replaces none that this process knows, so the SO sets it (C_InitPIN).
+	// The first user PIN of an offline HSM replaces no PIN that this process knows, so the SO sets it (C_InitPIN).
 	pin, user := ps.ceremony.pinOf(ps.nextSet.Of)
 	joinedUserPIN := ps.joined != nil && ps.joined.Of == protocol.PINOfUser
 	first := ps.nextSet.Of == protocol.PINOfUser && !joinedUserPIN

@@ -28,7 +28,7 @@ type softKey struct {
 	form    string           // begins the reason for a refusal, where the key could be written in other forms
 }
 
-// newSoftKey generates a key. wrappedLength is that of the real key under AES key wrap, which shows the form of an ML-DSA key.
+// newSoftKey generates a key. wrappedLength is the length of the real key under AES key wrap, which shows the form of an ML-DSA key.
 func newSoftKey(alg *keyalg.Algorithm, wrappedLength int) (softKey, error) {
 	var key crypto.Signer
 	var err error
@@ -126,7 +126,7 @@ func newSoftMLDSA(alg *keyalg.Algorithm, wrappedLength int) (softKey, error) {
 		return softKey{}, err
 	}
 
-	// The forms go from the longest to the shortest, and the first that the real key has room for is taken.
+	// The forms go from the longest to the shortest, and the first form that the real key has room for is taken.
 	for _, form := range []struct {
 		name string
 		key  any

@@ -53,7 +53,8 @@ func (c *Process) LockLogins() (unlock func(), err error) {
 	return unlock, nil
 }
 
-// Address returns where the token is. serial is the one that the peer has enrolled, and others are those of the other members.
+// Address returns where the token is. serial is the serial number that the peer has enrolled, and others are the serial numbers of the
+// other HSMs.
 func (c *Process) Address(serial string, others ...string) (token.Address, error) {
 	serial, err := c.Setup.EnrolledSerial(serial)
 	if err != nil {
@@ -127,14 +128,14 @@ func (c *Process) endOnSIGTERM() {
 	}()
 }
 
-// isRefusal reports whether a process ends because of what it was asked, and not because of its token or its disk.
+// isRefusal reports whether a process exits because of what it was asked, and not because of its token or its disk.
 func isRefusal(err error) bool {
 	f, isFault := errors.AsType[*protocol.Fault](err)
 	malformed := isFault && f.Code == protocol.ExitProtocol
 	return malformed || errors.Is(err, quorum.ErrNotGranted)
 }
 
-// shareAccounts creates a signer's accounts so that the server can read them. The umask would leave them to this user alone.
+// shareAccounts creates a signer's state logs so that the server can read them. The umask would leave them to this user alone.
 func (c *Process) shareAccounts() error {
 	if c.Setup.Folder == "" {
 		return nil

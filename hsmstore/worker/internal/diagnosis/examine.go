@@ -60,7 +60,7 @@ func Main(c *child.Process) error {
 	e.pin = c.UserPIN
 	c.UserPIN = ""
 
-	// The process ends when the parent closes the socket, even if the module hangs.
+	// The process exits when the parent closes the socket, even if the module hangs.
 	go func() {
 		_, _ = io.Copy(io.Discard, c.Reader)
 		os.Exit(protocol.ExitOK)
@@ -81,7 +81,7 @@ func (e *examiner) send(op byte, v any) {
 	}
 }
 
-// begin announces a call into the module. The next one may be of the same step.
+// begin announces a call into the module. The next call may belong to the same step.
 func (e *examiner) begin(step, call string, slow ...bool) {
 	e.announced = protocol.Announcement{Step: step, Call: call, Slow: len(slow) > 0}
 	e.send(protocol.OpBegin, e.announced)
@@ -333,7 +333,7 @@ func (e *examiner) findToken() bool {
 	return false
 }
 
-// tokenFlags are those that people should know of (PKCS#11 v2.40 §3.2, CK_TOKEN_INFO).
+// tokenFlags are the flags that operators should know of (PKCS#11 v2.40 §3.2, CK_TOKEN_INFO).
 var tokenFlags = []struct {
 	flag uint
 	name string
@@ -436,7 +436,7 @@ func (e *examiner) login(may bool) bool {
 		return false
 	}
 
-	// A qualification generates many keys, and may need the PIN again to restart a module that runs out of room.
+	// A qualification generates many keys, and may need the PIN again to restart a module that runs out of memory.
 	before := e.info.Flags
 	err := e.m.Login(e.tok.Session, pkcs11.CKU_USER, e.pin)
 	if err == nil && e.req.Qualify {
@@ -495,7 +495,7 @@ var needed = []struct {
 	mech  uint
 	name  string
 	means string
-	must  bool // every member needs it
+	must  bool // every HSM needs the mechanism
 }{
 	{pkcs11.CKM_EC_KEY_PAIR_GEN, "CKM_EC_KEY_PAIR_GEN", "no EC keys can be generated here, not even the HSM's probe key", true},
 	{pkcs11.CKM_ECDSA, "CKM_ECDSA", "no EC key signs here, not even the HSM's probe key", true},
@@ -744,7 +744,7 @@ func (e *examiner) checkSignature() {
 	e.ok("with a throwaway key, verified outside the HSM")
 }
 
-// describeFile describes a file for people.
+// describeFile describes a file in human-readable form.
 func describeFile(path string) string {
 	st, err := os.Stat(path)
 	if err != nil {

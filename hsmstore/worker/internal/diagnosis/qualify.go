@@ -109,7 +109,7 @@ func (q *qualifier) testAlgorithms() {
 		}
 
 		q.testAlgorithm(alg)
-		q.send(protocol.OpFacts, q.facts) // the next one may crash the module
+		q.send(protocol.OpFacts, q.facts) // the next algorithm may crash the module
 	}
 }
 
@@ -541,7 +541,7 @@ const maxSessions = 256
 func (q *qualifier) countSessions() {
 	q.begin("sessions", "C_OpenSession")
 	var open []pkcs11.SessionHandle
-	for len(open) < maxSessions-1 { // one is open all the time
+	for len(open) < maxSessions-1 { // one session is open all the time
 		s, err := q.m.OpenSession(q.slot, pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
 		if err != nil {
 			q.facts.Sessions.Limit = explainError(err)

@@ -78,7 +78,7 @@ func accessAdvice(path string, err error) string {
 		closed = filepath.Dir(closed)
 	}
 
-	// If a group other than root's may read it, joining that group is the cure.
+	// If a group other than root's may read it, joining that group is the remedy.
 	if st, err := os.Stat(closed); err == nil && st.Mode().Perm()&0o040 != 0 {
 		if sys, ok := st.Sys().(*syscall.Stat_t); ok && sys.Gid != 0 {
 			if g, err := user.LookupGroupId(strconv.Itoa(int(sys.Gid))); err == nil {

@@ -41,8 +41,8 @@ func (t *Token) newPair(alg *keyalg.Algorithm, params []*pkcs11.Attribute, k Tem
 	return p, err
 }
 
-// inOwnNumbers translates the template of a private ML-DSA key for a module with its vendor's numbers. The parameter set goes into it
-// too, as in AWS's samples, although the standard has it only in the public one.
+// inOwnNumbers translates the template of a private ML-DSA key for a module with its vendor's numbers. The parameter set goes into it too,
+// as in AWS's samples, although the standard has it only in the public key's template.
 func inOwnNumbers(numbers *device.MLDSA, params, private []*pkcs11.Attribute) []*pkcs11.Attribute {
 	out := slices.Concat(params, private)
 	for i, a := range out {
@@ -81,8 +81,8 @@ func fromCatalogue(c *device.Catalogue, alg *keyalg.Algorithm, k Templates) (Tem
 }
 
 // NotKept names the protections that a new non-extractable key was asked to have, lacks, and can do without. It can do without
-// MODIFIABLE=false, because the token's account then records what the key is for. It can do without PRIVATE in a module with a
-// catalogue, which ignores the PIN and leaves access control to its service.
+// MODIFIABLE=false, because the token's state log then records what the key is for. It can do without PRIVATE in a module with a catalogue,
+// which ignores the PIN and leaves access control to its service.
 func (t *Token) NotKept(snapshot []string) (out []string) {
 	if slices.Contains(snapshot, protocol.Modifiable) {
 		out = append(out, "MODIFIABLE")

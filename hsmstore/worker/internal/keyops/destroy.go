@@ -20,7 +20,7 @@ func (t *Token) DestroyKey(q protocol.DestroyKey) error {
 		return err
 	}
 
-	// All objects are checked before any is destroyed. The public object is often the only one that shows which key this is.
+	// All objects are checked before any is destroyed. The public object is often the only object that shows which key this is.
 	var doomed []pkcs11.ObjectHandle
 	for _, class := range []uint{token.PinnedClass(q.Pin), pkcs11.CKO_PUBLIC_KEY} {
 		template, what := token.SearchTemplate(q.Pin, class)

@@ -67,7 +67,7 @@ type Forms struct {
 	t       *Token
 	form    int  // index in the ladder of the first form that the device accepts, as far as is known
 	probed  bool // probeForms has run
-	hasForm bool // it found a form that the device accepts
+	hasForm bool // a form was found that the device accepts
 }
 
 // Forms returns the token's Forms.
@@ -143,15 +143,15 @@ func (f form) apply(strict Templates) (lean Templates, without []string) {
 	return lean, without
 }
 
-// extractable reports whether the templates are those of a key that may be copied by wrapping.
+// extractable reports whether the templates are for a key that may be copied by wrapping.
 func (t Templates) extractable() bool {
 	return slices.ContainsFunc(t.Private, func(a *pkcs11.Attribute) bool {
 		return a.Type == pkcs11.CKA_EXTRACTABLE && slices.Equal(a.Value, []byte{1})
 	})
 }
 
-// cipherUses are what CloudHSM refuses in the template of an HMAC key, even as false (User Guide, "PKCS #11 library attributes
-// tables for Client SDK 5", column Generic Secret).
+// cipherUses are the attributes that CloudHSM refuses in the template of an HMAC key, even as false (User Guide, "PKCS #11 library
+// attributes tables for Client SDK 5", column Generic Secret).
 var cipherUses = []uint{pkcs11.CKA_ENCRYPT, pkcs11.CKA_DECRYPT, pkcs11.CKA_WRAP, pkcs11.CKA_UNWRAP}
 
 // signsOnly is the form for a kind of key that has no attributes for other uses than signing: ML-DSA in CloudHSM (the same page).
@@ -194,8 +194,8 @@ func RefusesTemplate(err error) bool {
 	return false
 }
 
-// WithStrictestForm calls create with each form of the templates until the device accepts one, and returns what that form leaves
-// out of the private key. If none works, the error is the device's answer to the strictest.
+// WithStrictestForm calls create with each form of the templates until the device accepts a form, and returns what that form leaves out of
+// the private key. If none works, the error is the device's answer to the strictest form.
 func (fs *Forms) WithStrictestForm(strict Templates, create func(Templates) error) (without []string, err error) {
 	tried := map[string]bool{}
 	for _, f := range fs.ladderFor(strict) {
@@ -236,9 +236,9 @@ func (fs *Forms) WithStrictestForm(strict Templates, create func(Templates) erro
 	return nil, err
 }
 
-// probeForms finds the first form that the device accepts, using throwaway keys, and reports whether there is one. It is for
-// devices that refuse a template with CKR_GENERAL_ERROR, which can mean anything: each form is tried again after a moment,
-// and the strictest one once more when another was accepted, so that a transient fault weakens no key.
+// probeForms finds the first form that the device accepts, using throwaway keys, and reports whether there is one. It is for devices that
+// refuse a template with CKR_GENERAL_ERROR, which can mean anything: each form is tried again after a moment, and the strictest form once
+// more when another was accepted, so that a transient fault weakens no key.
 func (fs *Forms) probeForms() bool {
 	if fs.probed {
 		return fs.hasForm

@@ -9,9 +9,9 @@
 // A backup is the same with a KEK that stays on the recipient. SoftHSM keeps and enforces its unwrap template across processes,
 // which a test checks.
 //
-// Devices differ in what a template may say (device.go). A key is first requested with every protection, and then with leaner
-// templates, called forms, until the device accepts one. A refusal that could be a transient fault is tested with throwaway keys.
-// What a form leaves out is recorded in the ledger with the key.
+// Devices differ in what a template may say (device.go). A key is first requested with every protection, and then with leaner templates,
+// called forms, until the device accepts one. A refusal that could be a transient fault is tested with throwaway keys. What a form leaves
+// out is recorded in the audit log with the key.
 //
 // Begin with template.go, and then read generate.go and replicate.go.
 package keyops

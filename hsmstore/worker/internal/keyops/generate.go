@@ -100,7 +100,7 @@ func (t *Token) GeneratePair(
 	return created, nil
 }
 
-// explainGenerationFailure adds the likely cause and cure to a module's refusal to generate a key pair.
+// explainGenerationFailure adds the likely cause and remedy to a module's refusal to generate a key pair.
 func (t *Token) explainGenerationFailure(err error, o protocol.KeyObject, alg *keyalg.Algorithm, mech uint) error {
 	if errors.Is(err, pkcs11.Error(pkcs11.CKR_MECHANISM_INVALID)) {
 		cure := "use P-256, or another HSM"
@@ -145,7 +145,7 @@ func (t *Token) readBack(
 		return created, err
 	}
 
-	// A key that has lost its issuer name, or whose label can be changed, needs its binding in the token's account.
+	// A key that has lost its issuer name, or whose label can be changed, needs its binding in the token's state log.
 	noSubject := len(o.Subject) > 0 && !bytes.Equal(v[pkcs11.CKA_SUBJECT], o.Subject)
 	created.Unbound = noSubject || slices.Contains(created.Attributes, protocol.Modifiable)
 	if weak {
@@ -164,7 +164,7 @@ func (t *Token) readBack(
 	return created, err
 }
 
-// publicOfNew reads a new pair's public key, and refuses one of another kind or size than was asked for.
+// publicOfNew reads a new pair's public key, and refuses a key of another kind or size than was asked for.
 func (t *Token) publicOfNew(pair *Pair, alg *keyalg.Algorithm) (crypto.PublicKey, error) {
 	key, err := t.PublicKey(pair.public)
 	if err != nil {

@@ -82,7 +82,7 @@ func ImportTemplates(bits int) (public, private []*pkcs11.Attribute) {
 	return public, private
 }
 
-// ImportAES returns what the AES key of a blob becomes: a session object that only unwraps.
+// ImportAES returns the template for the AES key of a blob: a session object that only unwraps.
 func ImportAES() []*pkcs11.Attribute {
 	return []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_AES),

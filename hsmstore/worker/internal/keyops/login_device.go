@@ -26,8 +26,8 @@ static unsigned long login_without_pin(struct function_list *list, unsigned long
 */
 import "C"
 
-// LoginAtDevice logs the SO in without a PIN: C_Login with NULL lets the token ask people at the device itself (PKCS#11 v2.40
-// §5.6.7), and blocks until they have met the vendor's quorum, or refused. miekg/pkcs11 cannot pass NULL.
+// LoginAtDevice logs the SO in without a PIN: C_Login with NULL lets the token ask officers at the device itself (PKCS#11 v2.40 §5.6.7),
+// and blocks until they have met the vendor's quorum, or refused. miekg/pkcs11 cannot pass NULL.
 func LoginAtDevice(t *Token) error {
 	if t.User != token.NoUser {
 		if err := t.Module.Logout(t.Session); err != nil {
@@ -50,5 +50,5 @@ func LoginAtDevice(t *Token) error {
 	return nil
 }
 
-// quorumRefused are what modules answer when people decline or do not respond.
+// quorumRefused are the codes that modules return when officers decline or do not respond.
 var quorumRefused = []pkcs11.Error{pkcs11.CKR_CANCEL, pkcs11.CKR_FUNCTION_CANCELED, pkcs11.CKR_FUNCTION_REJECTED}

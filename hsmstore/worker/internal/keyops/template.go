@@ -177,9 +177,9 @@ func weakKEKTemplate() []*pkcs11.Attribute {
 // ckaNSSDB is how NSS is given the public point of an EC key that it unwraps.
 const ckaNSSDB = 0xD5A0DB00
 
-// WeakCopyTemplate returns the template of a key in such a module. It asks that the key never leaves, but NSS does not enforce
-// that: anyone with its PIN can extract keys. It has no CKA_SUBJECT, which NSS does not accept together with a CKA_LABEL, so the
-// token's account records what the key is bound to.
+// WeakCopyTemplate returns the template of a key in such a module. It asks that the key never leaves, but NSS does not enforce that: anyone
+// with its PIN can extract keys. It has no CKA_SUBJECT, which NSS does not accept together with a CKA_LABEL, so the token's state log
+// records what the key is bound to.
 func WeakCopyTemplate(id protocol.KeyID, label string, pub crypto.PublicKey) []*pkcs11.Attribute {
 	t := []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, true), token.Attr(pkcs11.CKA_PRIVATE, true), token.Attr(pkcs11.CKA_SENSITIVE, true),
@@ -265,12 +265,12 @@ func WithMechanism(template []*pkcs11.Attribute, alg *keyalg.Algorithm) []*pkcs1
 	return slices.Insert(slices.Clone(template), len(template)-1, token.Attr(pkcs11.CKA_ALLOWED_MECHANISMS, value))
 }
 
-// SessionObject returns a template for an object that ends with the session.
+// SessionObject returns a template for an object that is destroyed with the session.
 func SessionObject(template []*pkcs11.Attribute) []*pkcs11.Attribute {
 	return withTokenAttribute(template, false)
 }
 
-// withTokenAttribute returns a copy of a template with CKA_TOKEN set: for an object that stays, or for one that ends with the
+// withTokenAttribute returns a copy of a template with CKA_TOKEN set: for an object that stays, or for an object that is destroyed with the
 // session.
 func withTokenAttribute(template []*pkcs11.Attribute, stays bool) []*pkcs11.Attribute {
 	out := make([]*pkcs11.Attribute, len(template))

@@ -49,7 +49,7 @@ func (t *Token) ThrowAwayKey(alg *keyalg.Algorithm, private []*pkcs11.Attribute)
 		return p, nil
 	}
 
-	// A token object would outlast a crash. So it is tried only if the refusal may have been one of session objects as such.
+	// A token object would outlast a crash. So it is tried only if the refusal may have applied to session objects as such.
 	refused := RefusesTemplate(err) || errors.Is(err, pkcs11.Error(pkcs11.CKR_GENERAL_ERROR))
 	if t.sessionObjects || !refused {
 		return p, err
@@ -116,15 +116,15 @@ func (t *Token) SignsWith(h pkcs11.ObjectHandle, alg *keyalg.Algorithm, pub any,
 	return err == nil && alg.Verify(pub, digest, sig), nil
 }
 
-// MayRestart allows the module to be initialized again before a key pair is generated, if it would otherwise run out of room. A
-// restart invalidates all handles, so this is for callers that generate many throwaway keys and hold none in between. pin is
-// needed to log in again, and the token must already have accepted it.
+// MayRestart allows the module to be initialized again before a key pair is generated, if it would otherwise run out of memory. A restart
+// invalidates all handles, so this is for callers that generate many throwaway keys and hold none in between. pin is needed to log in
+// again, and the token must already have accepted it.
 func (t *Token) MayRestart(pin string) { t.restartPIN = pin }
 
 // canRestart reports whether the module keeps destroyed keys loaded, and may be initialized again to get rid of them.
 func (t *Token) canRestart() bool { return t.restartPIN != "" && t.Vendor.PairsPerProcess != 0 }
 
-// restartIfFull counts a key pair that is about to be generated, and restarts a module that has no room for it.
+// restartIfFull counts a key pair that is about to be generated, and restarts a module that has no memory for it.
 func (t *Token) restartIfFull() error {
 	t.pairs++
 	if !t.canRestart() || t.pairs <= t.Vendor.PairsPerProcess {

@@ -15,8 +15,8 @@ func copyAttributes(keyType uint) []*pkcs11.Attribute {
 	return append(requiredOfCopy(keyType), token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_EXTRACTABLE, true))
 }
 
-// weakerTemplates returns templates that would expose a key, directly or indirectly, by the name of the attribute at fault. Those
-// in refused invert it, and a KEK must refuse them. Those in bare leave it out, and a KEK must refuse them or add it.
+// weakerTemplates returns templates that would expose a key, directly or indirectly, by the name of the attribute at fault. The templates
+// in refused invert it, and a KEK must refuse them. The templates in bare leave it out, and a KEK must refuse them or add it.
 func weakerTemplates(keyType uint) (refused, bare map[string][]*pkcs11.Attribute) {
 	refused = map[string][]*pkcs11.Attribute{}
 	bare = map[string][]*pkcs11.Attribute{}
@@ -45,7 +45,7 @@ func weakerTemplates(keyType uint) (refused, bare map[string][]*pkcs11.Attribute
 		at := slices.IndexFunc(t, func(b *pkcs11.Attribute) bool { return b.Type == a.Type })
 		t[at] = a
 		if name == "CLASS" {
-			// A generic secret can hold any bytes, also those of a private key. The key type is the second attribute.
+			// A generic secret can hold any bytes, including the bytes of a private key. The key type is the second attribute.
 			t[1] = token.Attr(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_GENERIC_SECRET)
 		} else {
 			bare[name] = slices.Delete(slices.Clone(base), at, at+1)

@@ -95,8 +95,8 @@ func (w *WrapTrial) Close() {
 	(&Pair{Private: w.key}).Destroy(w.exporter.t)
 }
 
-// Misnamed returns those of the ways in which the module wraps otherwise than the way's name says. A copy may work all the same,
-// between two modules that deviate alike. A way that cannot be tried is not among them. The user is logged in.
+// Misnamed returns the ways in which the module wraps differently from what the way's name says. A copy may work anyway, between two
+// modules that deviate alike. A way that cannot be tried is not among them. The user is logged in.
 func (t *Token) Misnamed(ways []int) (out []int) {
 	var hops []int
 	for _, i := range ways {

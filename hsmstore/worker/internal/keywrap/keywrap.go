@@ -1,6 +1,6 @@
-// Package keywrap is AES key wrap with padding (RFC 5649) in software. It is the yardstick for what a module does under that name,
-// and sees throwaway keys only: a key of the cluster is wrapped and unwrapped inside its HSM. The standard library has no key wrap,
-// and that of go-jose cannot take the initial value of RFC 5649.
+// Package keywrap is AES key wrap with padding (RFC 5649) in software. It is the reference for what a module does under that name, and sees
+// throwaway keys only: a key of the cluster is wrapped and unwrapped inside its HSM. The standard library has no key wrap, and go-jose's
+// key wrap cannot take the initial value of RFC 5649.
 package keywrap
 
 import (

@@ -15,7 +15,7 @@ import (
 	"chancery/hsmstore/protocol/witnessed"
 )
 
-// ceilingGuard is what a guarded worker needs to enforce the ceilings.
+// ceilingGuard is what a guarded worker needs to enforce the signing limits.
 type ceilingGuard struct {
 	inForce  *account.Ceilings
 	counts   *rates.Counts
@@ -26,7 +26,7 @@ type ceilingGuard struct {
 	latest, previous *ceiling.Set // as this worker has seen them
 }
 
-// guardCeilings makes a guarded worker enforce the ceilings. The journal is open, so no other worker of the HSM is counting.
+// guardCeilings makes a guarded worker enforce the signing limits. The journal is open, so no other worker of the HSM is counting.
 func (w *worker) guardCeilings() (err error) {
 	setup := w.child.Setup
 	if !setup.Guarded() {
@@ -54,10 +54,10 @@ func (w *worker) watchClock() {
 	}
 }
 
-// inFlight is how long after a change of the ceilings or the clock an honest server can still send what it has checked before.
+// inFlight is how long after a change of the signing limits or the clock an honest server can still send what it has checked before.
 const inFlight = 30 * time.Second
 
-// current returns the ceilings in force, and those under which an honest server may have begun a request.
+// current returns the signing limits in force, and the limits under which an honest server may have begun a request.
 func (g *ceilingGuard) current(now time.Time) (set, begunUnder *ceiling.Set, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -85,8 +85,8 @@ func (w *worker) unpack(b *keyuse.Binding, enclosed [][]byte) (messages, content
 	return keyuse.Unpack(b.Purpose, enclosed)
 }
 
-// admit reports whether a request is within the ceilings, and has the warrant and the witnesses that it needs. If so, it has counted the
-// request and spent the warrant. Otherwise it has answered the request. kind is that of its last message.
+// admit reports whether a request is within the signing limits, and has the signed approval and the witnesses that it needs. If so, it has
+// counted the request and spent the approval. Otherwise it has answered the request. kind is the kind of its last message.
 func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind, intent uint64, messages, contents [][]byte) bool {
 	if w.ceilings == nil {
 		return true
@@ -116,7 +116,8 @@ func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind,
 		return false
 	}
 	if err != nil {
-		// It is refused either way. But a request that a change of the ceilings or the clock has overtaken is no sign of an intruder.
+		// The request is refused either way. But a request that a change of the signing limits or the clock has overtaken is no sign of an
+		// intruder.
 		fitted := func(set *ceiling.Set, at time.Time) bool {
 			_, _, err := w.checkUnder(set, ceiling.SignerClock(at), q, f)
 			return err == nil
@@ -129,11 +130,11 @@ func (w *worker) admit(f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind,
 		return false
 	}
 
-	// The warrant is spent last, so that no other refusal wastes it.
+	// The signed approval is spent last, so that no other refusal wastes it.
 	return w.count(f.ID, verdict, len(messages), now, begunUnder != set) && w.spend(f.ID, uses)
 }
 
-// checkUnder judges a request by some ceilings, and changes nothing.
+// checkUnder evaluates a request against a set of signing limits, and changes nothing.
 func (w *worker) checkUnder(set *ceiling.Set, clock ceiling.Clock, q witnessed.Request, f job) (ceiling.Verdict, []terms.Use, error) {
 	verdict, err := set.Check(q.Request, clock)
 	if err != nil {
@@ -147,7 +148,7 @@ func (w *worker) checkUnder(set *ceiling.Set, clock ceiling.Clock, q witnessed.R
 	return verdict, uses, err
 }
 
-// checkOneKind keeps a message from being judged as the kind of another one in its request.
+// checkOneKind keeps a message from being evaluated as the kind of another message in its request.
 func checkOneKind(b *keyuse.Binding, kind keyuse.Kind, messages [][]byte) error {
 	for _, m := range messages[:len(messages)-1] {
 		p, err := b.Parse(m)
@@ -161,8 +162,8 @@ func checkOneKind(b *keyuse.Binding, kind keyuse.Kind, messages [][]byte) error 
 	return nil
 }
 
-// count reports whether a key is still below its rate with n more messages. Otherwise it has answered the request. If the
-// ceilings have just changed, an honest server may have counted against a higher rate, so there is no alarm.
+// count reports whether a key is still below its rate with n more messages. Otherwise it has answered the request. If the signing limits
+// have just changed, an honest server may have counted against a higher rate, so there is no alarm.
 func (w *worker) count(id uint64, v ceiling.Verdict, n int, now time.Time, justChanged bool) bool {
 	if v.PerHour == 0 {
 		return true

@@ -17,7 +17,7 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// witness is what the checkpoint keys of a worker have vouched for. It goes by their public halves, so that loading a key again, or
+// witness records what the checkpoint keys of a worker have vouched for. It goes by their public halves, so that loading a key again, or
 // under another ID, cannot give it a second history.
 type witness struct {
 	mu      sync.Mutex // held from the check of a checkpoint until its reply, so that the journal has them in that order
@@ -25,17 +25,17 @@ type witness struct {
 	arrived time.Time // of the newest request that was accepted
 }
 
-// errOvertaken is no refusal. A request that the server has given up waiting for can come after the next one, or change the tree from
-// which that had to continue.
+// errOvertaken is not a refusal. A request that the server has given up waiting for can come after the next request, or change the tree
+// from which the next request had to continue.
 var errOvertaken = errors.New("another checkpoint was signed in the meantime; fetch the latest checkpoint again")
 
-// checkpointJob unwraps an [protocol.OpSignCheckpoint]. A malformed one becomes an empty request, which ends the worker.
+// checkpointJob unwraps an [protocol.OpSignCheckpoint]. A malformed frame becomes an empty request, which ends the worker.
 func checkpointJob(f protocol.Frame) job {
 	proof, request, _ := protocol.ParseSignCheckpoint(f.Payload)
 	return job{Frame: protocol.Frame{ID: f.ID, Op: protocol.OpSign, Payload: request}, arrived: time.Now(), proof: &proof}
 }
 
-// admitCheckpoint makes a body the last one of a key, or answers the request and returns false. keyuse has checked the body's form.
+// admitCheckpoint makes a body the last checkpoint of a key, or answers the request and returns false. keyuse has checked the body's form.
 // w.witness.mu is held.
 func (w *worker) admitCheckpoint(f job, key [32]byte, origin string, size uint64, body []byte) bool {
 	last, err := w.lastCheckpoint(key)
@@ -66,7 +66,7 @@ func (w *worker) admitCheckpoint(f job, key [32]byte, origin string, size uint64
 	return err == nil
 }
 
-// checkContinues refuses a tree whose signature would vouch for a rollback or a fork of the ledger. The last one may be signed again.
+// checkContinues refuses a tree whose signature would vouch for a rollback or a fork of the audit log. The last tree may be signed again.
 func checkContinues(last protocol.LastCheckpoint, origin string, tree tlog.Tree, proof *protocol.Continuation) error {
 	size := uint64(tree.N)
 	switch {
@@ -99,8 +99,8 @@ func (w *worker) loadLastCheckpoint(k *workerKey) error {
 	return err
 }
 
-// lastCheckpoint returns the tree from which a key continues. It comes from the journal and the account, so that a restart does not
-// allow a rollback. w.witness.mu is held.
+// lastCheckpoint returns the tree from which a key continues. It comes from the journal and the state log, so that a restart does not allow
+// a rollback. w.witness.mu is held.
 func (w *worker) lastCheckpoint(key [32]byte) (protocol.LastCheckpoint, error) {
 	if last, known := w.witness.last[key]; known {
 		return last, nil
@@ -169,15 +169,16 @@ func (w *worker) tellLastCheckpoint(f protocol.Frame) {
 	}
 }
 
-// learnRecovery records a recovery for which this HSM or this node was away. A recovery counts once, and only against a checkpoint
-// that it may have abandoned, so that an old one cannot be used for a fork. w.witness.mu is held.
+// learnRecovery records a recovery for which this HSM or this node was unavailable. A recovery counts once, and only against a checkpoint
+// that it may have abandoned, so that an old recovery cannot be used for a fork. w.witness.mu is held.
 func (w *worker) learnRecovery(act string, last protocol.LastCheckpoint) error {
 	recovery, ok := quorum.ParseRecoverAct(act)
 	if !ok {
 		return fmt.Errorf("%w: %.200q is not a recovery", quorum.ErrNotGranted, act)
 	}
 
-	// The signer's service has verified the officers' signatures. With one user the server has, which can write the account anyway.
+	// The signer's service has verified the officers' signatures. Without a separate signer the server has verified them, and it can write
+	// the state log anyway.
 	if w.child.Setup.Guarded() {
 		authority, err := account.Read(w.child.Setup.Authority())
 		if err != nil {

@@ -11,8 +11,8 @@ import (
 type clockWatch struct {
 	mu      sync.Mutex
 	latest  time.Time // the last reading
-	earlier time.Time // the last one before the clock was set; zero: it never was
-	noticed time.Time // the first one after that
+	earlier time.Time // the last reading before the clock was set; zero: the clock was never set
+	noticed time.Time // the first reading after the clock was set
 }
 
 // read returns the time, and the time by which an honest server may have begun a request. The two differ only for [inFlight] after the
@@ -28,7 +28,7 @@ func (c *clockWatch) read() (now, begunBy time.Time) {
 	}
 	c.latest = now
 
-	// These differences are those of the monotonic clock.
+	// These differences are measured on the monotonic clock.
 	if c.earlier.IsZero() || now.Sub(c.noticed) >= inFlight {
 		return now, now
 	}

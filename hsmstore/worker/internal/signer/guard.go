@@ -9,10 +9,10 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// These are the checks of a guarded worker on what the server says about ledger, keys and cluster. A worker that is not guarded
-// leaves them out, because its peer has the PIN and can write the accounts.
+// These are the checks of a guarded worker on what the server says about audit log, keys and cluster. A worker that is not guarded leaves
+// them out, because its peer has the PIN and can write the state logs.
 
-// checkLedger refuses any ledger but the one that the operator has named to the signer.
+// checkLedger refuses any audit log but the log that the operator has named to the signer.
 func (w *worker) checkLedger(id string) error {
 	if !w.child.Setup.Guarded() {
 		return nil

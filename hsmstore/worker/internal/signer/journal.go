@@ -23,7 +23,7 @@ type journalWriter struct {
 
 	path    string
 	before  uint64                   // records in closed parts
-	account string                   // path of the token's account if the journal is kept in parts, else ""
+	account string                   // path of the token's state log if the journal is kept in parts, else ""
 	fullAt  uint64                   // the Seq at which this file is closed as a part
 	probes  map[[32]byte]probeCredit // by key; see appendProbe
 	stopped error                    // why nothing more may be appended
@@ -102,7 +102,7 @@ func (j *journalWriter) seekToEnd() error {
 	return nil
 }
 
-// checkTail verifies the chain of the newest of the file's n records, and remembers the last. journal.Check verifies a whole
+// checkTail verifies the chain of the newest of the file's n records, and remembers the last record. journal.Check verifies a whole
 // journal.
 func (j *journalWriter) checkTail(path string, n int64) error {
 	from := max(0, n-journalTail)
@@ -168,7 +168,7 @@ func (j *journalWriter) append(r journal.Record) error {
 // flush makes the records of a journal's file durable. It needs no lock, so other signatures do not wait for the disk.
 func flush(f *os.File) error {
 	err := f.Sync()
-	closedAsPart := errors.Is(err, os.ErrClosed) // it was flushed then
+	closedAsPart := errors.Is(err, os.ErrClosed) // the file was flushed then
 	if err != nil && !closedAsPart {
 		return fmt.Errorf("flushing worker journal: %w", err)
 	}
@@ -216,7 +216,7 @@ func (j *journalWriter) recordRandom(b []byte) (seen bool, err error) {
 	return false, j.append(r)
 }
 
-// bindOnce records the digest of what a key is bound to, unless the journal has one. It reports whether the two agree.
+// bindOnce records the digest of what a key is bound to, unless the journal already has a digest. It reports whether the two agree.
 func (j *journalWriter) bindOnce(key, binding [32]byte) (agrees bool, err error) {
 	old, ok, err := j.newest(journal.KindBinding, key)
 	if err != nil {

@@ -41,7 +41,7 @@ func (j *journalWriter) replaceFile() (*journalWriter, error) {
 		return nil, err
 	}
 
-	// All that can be prepared is durable under a temporary name before the journal itself is touched.
+	// Everything that can be prepared is durable under a temporary name before the journal itself is touched.
 	next, err := j.nextPart()
 	if err != nil {
 		return nil, err
@@ -60,9 +60,9 @@ func (j *journalWriter) replaceFile() (*journalWriter, error) {
 	return next, nil
 }
 
-// freePartName makes the name of the next closed part available, by removing the hard link that a crash may have left there. It
-// never removes evidence: another file of that name, and any part beside a journal that has closed none, belong to a journal that
-// was moved away, and stay until they are archived.
+// freePartName makes the name of the next closed part available, by removing the hard link that a crash may have left there. It never
+// removes evidence: another file of that name, and any part beside a journal that has closed no part, belong to a journal that was moved
+// away, and stay until they are archived.
 func (j *journalWriter) freePartName(part string) error {
 	parts, err := journal.Parts(j.path)
 	if err != nil {
@@ -91,8 +91,8 @@ func (j *journalWriter) freePartName(part string) error {
 	return os.Remove(part)
 }
 
-// nextPart writes the beginning of the next file under a temporary name: the same head, and a summary of the earlier records. The
-// file is locked and flushed, as is the old one, before the caller renames it.
+// nextPart writes the beginning of the next file under a temporary name: the same head, and a summary of the earlier records. The file is
+// locked and flushed, as is the old file, before the caller renames it.
 func (j *journalWriter) nextPart() (*journalWriter, error) {
 	a, err := account.Read(j.account)
 	if err != nil {

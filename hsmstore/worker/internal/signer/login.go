@@ -8,9 +8,9 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// login logs the user in, unless that risks locking the token. The first attempt with a PIN is on disk before the token sees it,
-// so no crash can hide it. soleNodeInService is false during init, a restore and the joining of a new member, and where other
-// servers log in on the token too.
+// login logs the user in, unless that risks locking the token. The first attempt with a PIN is on disk before the token sees it, so no
+// crash can hide it. soleNodeInService is false during init, a restore and the joining of a new HSM, and where other servers log in on the
+// token too.
 func (w *worker) login(soleNodeInService bool) error {
 	setup := w.child.Setup
 	unlock, err := w.child.LockLogins()
@@ -39,8 +39,8 @@ func (w *worker) login(soleNodeInService bool) error {
 		return err
 	}
 
-	// A CA in service must be able to start with its right PIN, whatever others have typed, so it may use the token's last
-	// attempt. That is too risky with several nodes: each has its own tries, and sees those of the others only in the token's count.
+	// A CA in service must be able to start with its right PIN, whatever others have typed, so it may use the token's last attempt. That is
+	// too risky with several nodes: each has its own tries, and sees the tries of the other nodes only in the token's count.
 	mayUseLastAttempt := soleNodeInService && record.Clean()
 	if !mayUseLastAttempt {
 		if err := token.SpareLastAttempt(info, pkcs11.CKU_USER); err != nil {

@@ -42,7 +42,7 @@ func (w *worker) testRandom() error {
 	return w.rememberRandom(all[0])
 }
 
-// rememberRandom records the hash of one output in the journal and the account, and refuses one that is already in either. That
+// rememberRandom records the hash of one output in the journal and the state log, and refuses a hash that is already in either. That
 // detects a source which begins in the same state at each start.
 func (w *worker) rememberRandom(b []byte) error {
 	a, err := account.Read(w.account)
@@ -56,7 +56,7 @@ func (w *worker) rememberRandom(b []byte) error {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
 
-	// Only the journal's tail is searched, but the account has the output of every start.
+	// Only the journal's tail is searched, but the state log has the output of every start.
 	if seen || a.Random[hash] {
 		return protocol.Faultf(protocol.ExitRandom,
 			"%w: C_GenerateRandom of token %s returned the same bytes as at an earlier start. Contact the vendor",

@@ -45,7 +45,7 @@ func (p *pool) size() int {
 	return p.n
 }
 
-// enter counts a request that goes into the module until leave is called, and reports whether it is the only one there.
+// enter counts a request that goes into the module until leave is called, and reports whether it is the only request there.
 func (p *pool) enter() (first bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -68,8 +68,8 @@ func (p *pool) observe(k *workerKey, d time.Duration, first bool) {
 		k.bestLatency = d
 	}
 
-	// The best latency drifts slowly towards the current one, so that one lucky signature does not count forever. A signature that
-	// waited for no other says much more: the HSM itself is further away, as after a failover, and must not pass for saturated.
+	// The best latency drifts slowly towards the current latency, so that one lucky signature does not count forever. A signature that
+	// waited for no other signature says much more: the HSM itself is further away, as after a failover, and must not pass for saturated.
 	if first {
 		k.bestLatency += (d - k.bestLatency) / 8
 	} else {
@@ -115,7 +115,7 @@ func (p *pool) unreserve() {
 	p.mu.Unlock()
 }
 
-// cpuTime returns what this process has used so far.
+// cpuTime returns the CPU time that this process has used so far.
 func cpuTime() time.Duration {
 	var u unix.Rusage
 	if unix.Getrusage(unix.RUSAGE_SELF, &u) != nil {

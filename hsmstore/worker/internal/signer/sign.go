@@ -28,7 +28,7 @@ type workerKey struct {
 	*token.SigningKey
 	binding keyuse.Binding
 	public  crypto.PublicKey
-	name    string // as ceilings name it: from its label, or else from the act of its adoption
+	name    string // the key's name in the signing limits: from its label, or else from the act of its adoption
 
 	bestLatency time.Duration // shortest time a signature took; guarded by the pool
 }
@@ -98,9 +98,9 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 	return k, nil
 }
 
-// resolveBinding sets a key's purpose and issuer name. Our own keys have them in attributes that cannot be changed. Where the
-// token cannot vouch for them, the server's claim is used, but only if it agrees with the token's account. That has what the
-// ceremony recorded when it generated the key, or else the first claim that a worker was given (trust on first use).
+// resolveBinding sets a key's purpose and issuer name. Our own keys have them in attributes that cannot be changed. Where the token cannot
+// vouch for them, the server's claim is used, but only if it agrees with the token's state log. The state log has what the ceremony
+// recorded when it generated the key, or else the first claim that a worker was given (trust on first use).
 func (w *worker) resolveBinding(k *workerKey, p protocol.PinnedKey, changeable bool) error {
 	ask := []uint{pkcs11.CKA_LABEL}
 	if !k.Alg.Symmetric() { // secret keys have no CKA_SUBJECT
@@ -112,8 +112,8 @@ func (w *worker) resolveBinding(k *workerKey, p protocol.PinnedKey, changeable b
 		return err
 	}
 
-	// A key with one of our labels is never an adopted one. Otherwise the database could give a key another purpose just by
-	// calling it adopted.
+	// A key with one of our labels is never an adopted key. Otherwise the database could give a key another purpose just by calling it
+	// adopted.
 	labelled, labelErr := protocol.LabelPurpose(string(v[pkcs11.CKA_LABEL]))
 	k.name = p.Name
 	if labelErr == nil {
@@ -150,7 +150,7 @@ func (w *worker) resolveBinding(k *workerKey, p protocol.PinnedKey, changeable b
 		return nil
 	}
 
-	// Only the label is left to say what the key is for, so a key without one of ours is refused.
+	// Only the label is left to say what the key is for, so a key without one of our labels is refused.
 	if labelErr != nil {
 		return labelErr
 	}
@@ -160,8 +160,7 @@ func (w *worker) resolveBinding(k *workerKey, p protocol.PinnedKey, changeable b
 	return nil
 }
 
-// recordBinding reports whether a binding agrees with the first one that was recorded for the key, and records it if it is the
-// first.
+// recordBinding reports whether a binding agrees with the first binding that was recorded for the key, and records it if it is the first.
 func (w *worker) recordBinding(key, binding [32]byte) (agrees bool, err error) {
 	a, err := account.Read(w.account)
 	if err != nil {
@@ -171,7 +170,7 @@ func (w *worker) recordBinding(key, binding [32]byte) (agrees bool, err error) {
 		return was == fmt.Sprintf("%x", binding), nil
 	}
 
-	// Earlier versions recorded bindings only in the journal. It is long, so a binding is also put into the account.
+	// Earlier versions recorded bindings only in the journal. It is long, so a binding is also put into the state log.
 	agrees, err = w.journal.bindOnce(key, binding)
 	if err != nil {
 		return false, err
@@ -198,7 +197,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		return
 	}
 
-	// The binding is copied, and completed with the ledger, which may have been pinned after the key was loaded.
+	// The binding is copied, and completed with the audit log, which may have been pinned after the key was loaded.
 	w.mu.RLock()
 	k := w.keys[id]
 	b := keyuse.Binding{}
@@ -246,7 +245,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		}
 	}
 
-	// The record is written ahead of the signature. A worker that cannot write its journal ends without signing.
+	// The record is written ahead of the signature. A worker that cannot write its journal exits without signing.
 	if err := w.recordUse(rec); err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
 		return
@@ -278,8 +277,8 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 	}
 }
 
-// recordUse writes a use of a key to the journal. One without an intent is flushed, because nothing else counts it: if a power cut
-// lost its record, the HSM's own count would show a signature that nobody accounts for.
+// recordUse writes a use of a key to the journal. A use without an intent is flushed, because nothing else counts it: if a power cut lost
+// its record, the HSM's own count would show a signature that nobody can explain.
 func (w *worker) recordUse(rec journal.Record) error {
 	w.journalMu.Lock()
 	if rec.Kind == journal.KindProbe && rec.More == 0 {
@@ -300,10 +299,10 @@ func (w *worker) recordUse(rec journal.Record) error {
 	return flush(file)
 }
 
-// keyFaults are the return codes that concern only one key, so that the worker can continue with the others.
+// keyFaults are the return codes that concern only one key, so that the worker can continue with the other keys.
 var keyFaults = []pkcs11.Error{pkcs11.CKR_KEY_FUNCTION_NOT_PERMITTED, pkcs11.CKR_KEY_TYPE_INCONSISTENT, pkcs11.CKR_KEY_SIZE_RANGE}
 
-// parseAll checks every message of a request, and returns what the last one is.
+// parseAll checks every message of a request, and returns the kind of the last message.
 func parseAll(b *keyuse.Binding, messages [][]byte, intent uint64) (p keyuse.Parsed, err error) {
 	for _, m := range messages {
 		if p, err = b.Parse(m); err != nil {
@@ -358,7 +357,7 @@ func (w *worker) signAll(
 	for i := range sigs {
 		fastest = min(fastest, signed[i].Took)
 		if sigs[i], err = k.Alg.EncodeSignature(append(signed[i].Value, check...)); err != nil {
-			sigs[i] = nil // it has an impossible length, and the server counts nil as a wrong signature
+			sigs[i] = nil // the signature has an impossible length, and the server counts nil as a wrong signature
 		}
 		if w.isOfOtherSecret(k, inputs[i], sigs[i]) {
 			sigs[i] = nil

@@ -48,7 +48,7 @@ type worker struct {
 	origin string
 	keys   map[protocol.KeyID]*workerKey
 
-	account   string     // path of the token's account
+	account   string     // path of the token's state log
 	journalMu sync.Mutex // guards journal
 	journal   *journalWriter
 
@@ -111,7 +111,7 @@ func Main(c *child.Process) error {
 		}
 	}()
 
-	// Control requests share one PKCS#11 session, so one goroutine handles them in order. The first one loads the keys.
+	// Control requests share one PKCS#11 session, so one goroutine handles them in order. The first request loads the keys.
 	control := make(chan protocol.Frame, 16)
 	go func() {
 		w.handleControl(first)
@@ -183,12 +183,12 @@ func (w *worker) open(load protocol.LoadRequest) error {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
 
-	// A sealed account means that the member is in service.
+	// A state log that says "sealed" means that the HSM is in service.
 	if err := w.login(a.Sealed && !load.SeveralNodes); err != nil {
 		return err
 	}
 
-	// The account outlives any database, so restoring an old one does not revive a retired cluster.
+	// The state log outlives any database, so restoring an old database does not revive a retired cluster.
 	if a.Retired {
 		return &protocol.Fault{Code: protocol.ExitGrant, Err: protocol.ErrRetired}
 	}
@@ -288,7 +288,7 @@ func (w *worker) handleControl(f protocol.Frame) {
 	}
 }
 
-// seal records in the token's account that genesis is over. From then on, every act of a ceremony needs a warrant.
+// seal records in the token's state log that genesis is over. From then on, every act of a ceremony needs a signed approval.
 func (w *worker) seal() error {
 	a, err := account.Read(w.account)
 	if err != nil {
@@ -300,7 +300,7 @@ func (w *worker) seal() error {
 	return a.Append("sealed")
 }
 
-// retire records in the token's account that the officers have retired the cluster.
+// retire records in the token's state log that the officers have retired the cluster.
 func (w *worker) retire() error {
 	a, err := account.Read(w.account)
 	if err != nil {
@@ -350,8 +350,8 @@ func (w *worker) status() protocol.WorkerStatus {
 	}
 }
 
-// load pins the ledger, and finds and checks each key of the request. A key that fails its checks is dropped and reported, and
-// the others remain usable.
+// load pins the audit log, and finds and checks each key of the request. A key that fails its checks is dropped and reported, and the other
+// keys remain usable.
 func (w *worker) load(id uint64, req protocol.LoadRequest) {
 	if err := w.pinLedger(req); err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitProtocol, Err: err})
@@ -414,7 +414,7 @@ func (w *worker) checkNoAlias(id protocol.KeyID, k *workerKey) error {
 	return nil
 }
 
-// bindRole checks the configured role against the token's account, and records it there permanently if it is new.
+// bindRole checks the configured role against the token's state log, and records it there permanently if it is new.
 func (w *worker) bindRole(a *account.Account, role protocol.Role) error {
 	if a.Role != "" && protocol.Role(a.Role) != role {
 		return protocol.Faultf(protocol.ExitForeign,
@@ -427,7 +427,7 @@ func (w *worker) bindRole(a *account.Account, role protocol.Role) error {
 		return nil
 	}
 
-	// A token with a role is dedicated to it. One that holds any other key, ours or not, is refused.
+	// A token with a role is dedicated to it. A token that holds any other key, ours or not, is refused.
 	for _, class := range []uint{pkcs11.CKO_PRIVATE_KEY, pkcs11.CKO_SECRET_KEY} {
 		hs, err := w.token.FindAll([]*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, class), token.Attr(pkcs11.CKA_TOKEN, true)})
 		if err != nil {
@@ -459,8 +459,8 @@ func (w *worker) bindRole(a *account.Account, role protocol.Role) error {
 	return nil
 }
 
-// pinLedger takes the ledger's ID and origin from the first request that has them, and refuses a later change. Checkpoints and
-// key proofs are signed for that ledger only.
+// pinLedger takes the ledger ID and origin from the first request that has them, and refuses a later change. Checkpoints and key proofs are
+// signed for that audit log only.
 func (w *worker) pinLedger(req protocol.LoadRequest) error {
 	if req.Ledger == "" {
 		return nil
@@ -504,9 +504,8 @@ func (w *worker) listObjects(f protocol.Frame) {
 	w.replyJSON(f.ID, out)
 }
 
-// learnRosters verifies the changes of the officers that the server presents, and records them in the token's account. So a
-// replaced roster loses its authority now, and not only at the next ceremony. A chain that does not verify is refused, and the
-// worker continues.
+// learnRosters verifies the changes of the officers that the server presents, and records them in the token's state log. So a replaced user
+// list loses its authority now, and not only at the next ceremony. A chain that does not verify is refused, and the worker continues.
 func (w *worker) learnRosters(f protocol.Frame) {
 	if w.child.Setup.Folder != "" {
 		w.refuse(f.ID, fmt.Errorf("%w: a signer learns of the officers from its service", quorum.ErrNotGranted))

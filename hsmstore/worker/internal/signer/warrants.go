@@ -17,28 +17,28 @@ import (
 	"chancery/hsmstore/protocol/warrants"
 )
 
-// warrantedJob unwraps an [protocol.OpSignWarranted]. A malformed one becomes an empty request, which ends the worker.
+// warrantedJob unwraps an [protocol.OpSignWarranted]. A malformed frame becomes an empty request, which ends the worker.
 func warrantedJob(f protocol.Frame) job {
 	warrant, request := protocol.ParseSignWarranted(f.Payload)
 	return job{Frame: protocol.Frame{ID: f.ID, Op: protocol.OpSign, Payload: request}, arrived: time.Now(), warrant: warrant}
 }
 
-// judge returns one that knows only what the signer has verified itself.
+// judge returns an evaluator that knows only what the signer has verified itself.
 func (w *worker) judge(set *ceiling.Set, clock ceiling.Clock) (terms.Judge, error) {
 	a, err := account.Read(w.child.Setup.Authority())
 	if err != nil {
 		return terms.Judge{}, err
 	}
 
-	// No proposal matches the zeros of an account that lacks it.
+	// No proposal matches the zeros of a state log that lacks it.
 	ledger, _ := quorum.ParseHash(a.Ledger)
 	return terms.Judge{
 		Ceilings: set, Clock: clock, Ledger: base.LedgerID(ledger), Tenure: a.Tenure, OwnKeys: w.ceilings.warrants.OwnKey,
 	}, nil
 }
 
-// checkWarrants returns what the messages of a request would spend. encoded is the request's warrant, or empty. An error that is not a
-// [protocol.Fault] is a refusal.
+// checkWarrants returns what the messages of a request would spend. encoded is the request's signed approval, or empty. An error that is
+// not a [protocol.Fault] is a refusal.
 func (w *worker) checkWarrants(
 	set *ceiling.Set, clock ceiling.Clock, q ceiling.Request, needs []ceiling.NeededWarrant, encoded []byte,
 ) (uses []terms.Use, err error) {

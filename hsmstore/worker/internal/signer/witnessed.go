@@ -10,7 +10,7 @@ import (
 	"chancery/hsmstore/protocol/witnessed"
 )
 
-// witnessedJob unwraps an [protocol.OpSignWitnessed]. A malformed one becomes an empty request, which ends the worker.
+// witnessedJob unwraps an [protocol.OpSignWitnessed]. A malformed frame becomes an empty request, which ends the worker.
 func witnessedJob(f protocol.Frame) job {
 	evidence, inner := protocol.ParseSignWitnessed(f)
 

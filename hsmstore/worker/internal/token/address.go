@@ -19,7 +19,7 @@ import (
 type Address struct {
 	Module, Reserved string
 	Label, Serial    string   // see [FindSlot]
-	Others           []string // serial numbers of the other members
+	Others           []string // serial numbers of the other HSMs
 	Native           bool
 	LabelDecides     bool // Serial is only the server's claim, so it does not find a token with another label
 	protocol.DeviceSettings
@@ -44,7 +44,7 @@ func (a Address) Open() (*Token, pkcs11.TokenInfo, error) {
 }
 
 // Find returns the token without a session, and with the profile of its device. If the enrolled token is missing, it returns the
-// replacement that the settings name.
+// replacement that the configuration file names.
 func (a Address) Find(m *pkcs11.Ctx) (*Token, pkcs11.TokenInfo, error) {
 	t := &Token{Module: m, User: NoUser, Native: a.Native, OwnMLDSA: a.MLDSA}
 	slot, info, err := FindSlot(m, a.Label, a.Serial, a.Others...)
@@ -54,7 +54,7 @@ func (a Address) Find(m *pkcs11.Ctx) (*Token, pkcs11.TokenInfo, error) {
 			serial = ""
 		}
 
-		// Another member's token is never taken for the replacement.
+		// Another HSM's token is never taken for the replacement.
 		otherSlot, otherInfo, otherErr := FindSlot(m, a.Label, serial)
 		if otherErr == nil && !hasAnySerial(otherInfo, a.Others) {
 			slot, info = otherSlot, otherInfo
@@ -151,8 +151,8 @@ func (t *Token) statedProfile(info pkcs11.TokenInfo) device.Profile {
 	return p
 }
 
-// Release closes the sessions of a process that is about to end, if the device has few: a YubiHSM keeps those of a process
-// that just exits for 30 seconds. It does not wait for a module that hangs. t may be nil.
+// Release closes the sessions of a process that is about to exit, if the device has few: a YubiHSM keeps the sessions of a process that
+// just exits for 30 seconds. It does not wait for a module that hangs. t may be nil.
 func (t *Token) Release() {
 	if t == nil {
 		return

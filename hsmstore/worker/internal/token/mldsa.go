@@ -15,7 +15,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// MLDSA returns the numbers by which the module has ML-DSA, if it has it.
+// MLDSA returns the numbers under which the module implements ML-DSA, if it does.
 func (t *Token) MLDSA() *device.MLDSA { return cmp.Or(t.OwnMLDSA, device.StandardMLDSA) }
 
 // unlistedMLDSA returns the parameter sets of ML-DSA that the module does not offer. Most modules offer none, and older profiles do
@@ -29,7 +29,7 @@ func (t *Token) unlistedMLDSA() (out []string) {
 		return keyalg.MLDSA
 	}
 
-	// Sizes are those of the public key in bytes (PKCS#11 v3.2 §6.67.4); other numbers are in another unit and say nothing.
+	// Sizes are public key sizes in bytes (PKCS#11 v3.2 §6.67.4); other numbers are in another unit and say nothing.
 	sizes := []uint{mldsa.MLDSA44PublicKeySize, mldsa.MLDSA65PublicKeySize, mldsa.MLDSA87PublicKeySize}
 	info, err := t.Module.GetMechanismInfo(t.Slot, Mechanism(t.MLDSA().Generate, nil))
 	if err != nil {
@@ -48,7 +48,7 @@ func (t *Token) unlistedMLDSA() (out []string) {
 	return out
 }
 
-// standardKeyType returns an object's CKA_KEY_TYPE, and that of the standard for an ML-DSA key of a vendor's. Such a key is known by
+// standardKeyType returns an object's CKA_KEY_TYPE, or the standard type for an ML-DSA key with a vendor's numbers. Such a key is known by
 // its parameter set, which no other key has, so the vendor's number for the type is not needed.
 func (t *Token) standardKeyType(h pkcs11.ObjectHandle, value []byte) (uint, error) {
 	keyType := nativeUint(value)

@@ -13,8 +13,8 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// reservedPins pins the memory of the settings that are passed to C_Initialize. It is global because the garbage collector panics
-// when it frees a Pinner that still pins something.
+// reservedPins pins the memory of the arguments that are passed to C_Initialize. It is global because the garbage collector panics when it
+// frees a Pinner that still pins something.
 var reservedPins runtime.Pinner
 
 // LoadModule checks a PKCS#11 library with [protocol.CheckModule], and only then loads and initializes it. reserved is passed as
@@ -33,7 +33,7 @@ func LoadModule(module, reserved string) (*pkcs11.Ctx, error) {
 	var options []pkcs11.InitializeOption
 	if reserved != "" {
 		b := append([]byte(reserved), 0)
-		reservedPins.Pin(&b[0]) // it is never unpinned, because a library may keep the pointer
+		reservedPins.Pin(&b[0]) // the memory is never unpinned, because a library may keep the pointer
 		options = append(options, pkcs11.InitializeWithReserved(unsafe.Pointer(&b[0])))
 	}
 
@@ -48,8 +48,8 @@ func LoadModule(module, reserved string) (*pkcs11.Ctx, error) {
 // ErrAmbiguousLabel means that several tokens have a label.
 var ErrAmbiguousLabel = errors.New("name one by its serial number")
 
-// FindSlot finds the one token with that label and serial number; "" matches any. An enrolled token is known by its serial number
-// alone, because anyone who reinitializes a token can give it any label. others are the serial numbers of the other members.
+// FindSlot finds the one token with that label and serial number; "" matches any. An enrolled token is known by its serial number alone,
+// because anyone who reinitializes a token can give it any label. others are the serial numbers of the other HSMs.
 //
 // If the enrolled token is missing and another seems to have taken its place, the error wraps [protocol.ErrForeign].
 func FindSlot(m *pkcs11.Ctx, label, serial string, others ...string) (uint, pkcs11.TokenInfo, error) {
@@ -63,11 +63,11 @@ func FindSlot(m *pkcs11.Ctx, label, serial string, others ...string) (uint, pkcs
 		info pkcs11.TokenInfo
 	}
 	var found []candidate
-	var strangers []pkcs11.TokenInfo // the tokens that belong to no member
+	var strangers []pkcs11.TokenInfo // the tokens that belong to no HSM
 
 	seen := 0
 	for _, s := range slots {
-		// A slot that cannot be read must not hide the token in another one.
+		// A slot that cannot be read must not hide the token in another slot.
 		ti, err := m.GetTokenInfo(s)
 		if err != nil {
 			continue
@@ -134,7 +134,7 @@ func SerialOf(info pkcs11.TokenInfo) string {
 	return s
 }
 
-// hasSerial reports whether a token is the one enrolled under that number. Earlier versions enrolled the zeros alone.
+// hasSerial reports whether a token is the token enrolled under that number. Earlier versions enrolled the zeros alone.
 func hasSerial(info pkcs11.TokenInfo, serial string) bool {
 	if serial == "" {
 		return false
@@ -186,7 +186,7 @@ func Classify(doing string, err error) *protocol.Fault {
 	return protocol.Faultf(protocol.ExitDevice, "%s: %w", doing, err)
 }
 
-// ReturnCode returns the code of a module in an error, if one is there.
+// ReturnCode returns the code of a module in an error, if the error has a code.
 func ReturnCode(err error) (pkcs11.Error, bool) {
 	var rv pkcs11.Error
 	found := errors.As(err, &rv)

@@ -174,7 +174,7 @@ func keyBits(pub crypto.PublicKey) int {
 // publicHalf is what the token has of the public half of a private key.
 type publicHalf struct {
 	key           crypto.PublicKey // nil: it has none
-	found         string           // where it was found
+	found         string           // where the public half was found
 	trusted, wrap bool             // marks of the public key object
 }
 
@@ -208,7 +208,7 @@ func (t *Token) findPublicHalf(private pkcs11.ObjectHandle, id []byte, label str
 		return out, err
 	}
 
-	// Any certificate will do, because a renewed one beside the old one has the same key.
+	// Any certificate will do, because a renewed certificate beside the old certificate has the same key.
 	for _, h := range hs {
 		v, err := t.Attributes(h, pkcs11.CKA_VALUE)
 		if err != nil {

@@ -50,10 +50,10 @@ func (t *Token) getAttributeValue(h pkcs11.ObjectHandle, types ...uint) (as []*p
 	return as, err
 }
 
-// Attributes reads attributes of an object. One that the module does not know, or does not reveal, is missing in the result.
+// Attributes reads attributes of an object. An attribute that the module does not know, or does not reveal, is missing in the result.
 //
-// One such attribute fails a whole call (PKCS#11 v2.40 §5.7), and each call may cross a network. So those that were missing
-// before are read apart from the rest; they are still read, because another kind of key may have them.
+// One such attribute fails a whole call (PKCS#11 v2.40 §5.7), and each call may cross a network. So attributes that were missing before are
+// read apart from the rest; they are still read, because another kind of key may have them.
 func (t *Token) Attributes(h pkcs11.ObjectHandle, types ...uint) (map[uint][]byte, error) {
 	var together, apart []uint
 	for _, a := range types {
@@ -66,7 +66,7 @@ func (t *Token) Attributes(h pkcs11.ObjectHandle, types ...uint) (map[uint][]byt
 
 	var all []*pkcs11.Attribute
 	if len(together) > 1 {
-		// If this fails, each attribute is read separately below, which finds the one at fault.
+		// If this fails, each attribute is read separately below, which finds the attribute at fault.
 		all, _ = t.getAttributeValue(h, together...)
 	}
 	if all == nil {
@@ -160,7 +160,7 @@ func (t *Token) search(template []*pkcs11.Attribute, limit int) (out []pkcs11.Ob
 		}
 	}
 
-	// The search is ended even after an error, because a session can have only one at a time.
+	// The search is ended even after an error, because a session can have only one search at a time.
 	if err = cmp.Or(err, t.Module.FindObjectsFinal(t.Session)); err != nil {
 		return nil, Classify("C_FindObjects", err)
 	}

@@ -8,8 +8,8 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// What the return codes of PKCS#11 mean for the people who run an HSM (v2.40 §5.1, v3.0 §5.1). MODULE, TOKEN and MEMBER in a
-// command are placeholders.
+// What the return codes of PKCS#11 mean for the operators who run an HSM (v2.40 §5.1, v3.0 §5.1). MODULE, TOKEN and MEMBER in a command are
+// placeholders.
 
 // Explanation is a return code in words.
 type Explanation struct {

@@ -70,8 +70,8 @@ static unsigned long sign_series(struct sign_functions *f, unsigned long session
 */
 import "C"
 
-// Series signs many inputs in one call from Go to C. miekg/pkcs11 takes two long calls for each, and during every one of them
-// Go's scheduler wakes other threads, which costs about as much as an HMAC.
+// Series signs many inputs in one call from Go to C. miekg/pkcs11 takes two long calls for each input, and during each call Go's scheduler
+// wakes other threads, which costs about as much as an HMAC.
 type Series struct{ functions *C.struct_sign_functions }
 
 // SeriesOf returns a Series that calls an initialized module.

@@ -57,7 +57,7 @@ func (t *Token) NewSigningKey(h pkcs11.ObjectHandle, alg *keyalg.Algorithm, pub 
 	return k
 }
 
-// Input returns what C_Sign gets for a digest.
+// Input returns the input of C_Sign for a digest.
 func (k *SigningKey) Input(digest []byte) []byte {
 	if k.muOf != nil {
 		return externalMu(k.muOf, digest)

@@ -30,12 +30,12 @@ type Token struct {
 	Slot    uint
 	User    uint // the CKU_ type that is logged in, or NoUser
 
-	Serial      string // the enrolled serial number; for a new token, that of SerialOf
+	Serial      string // the enrolled serial number; for a new token, the result of SerialOf
 	Replacement string // the serial number that it shows, if it replaces the enrolled token
 	Native      bool   // a vendor's cluster may be behind the module
 	Vendor      device.Vendor
 	Profile     device.Profile
-	OwnMLDSA    *device.MLDSA // the vendor's numbers for it, if the settings have them
+	OwnMLDSA    *device.MLDSA // the vendor's numbers for ML-DSA, if the configuration file has them
 
 	missing sync.Map // types of attributes that some object did not show
 }
@@ -43,7 +43,7 @@ type Token struct {
 // NoUser is the User of a token on which nobody is logged in.
 const NoUser = ^uint(0)
 
-// Login logs a user in, after logging the other one out. It tries the PIN once, and not at all if that user is already logged in.
+// Login logs a user in, after logging the other user out. It tries the PIN once, and not at all if that user is already logged in.
 func (t *Token) Login(user uint, secret string) error {
 	if t.User == user {
 		return nil
@@ -146,7 +146,7 @@ func (t *Token) CheckPublicKey(private pkcs11.ObjectHandle, p protocol.PinnedKey
 		return err
 	}
 
-	// Without exactly one public object, the private one is asked.
+	// Without exactly one public object, the private object is asked.
 	from := private
 	if len(hs) == 1 {
 		from = hs[0]
@@ -245,7 +245,7 @@ func nativeUint(b []byte) uint {
 	return n
 }
 
-// SnapshotAttributes are what the ledger keeps of a key's generation or copy.
+// SnapshotAttributes are the attributes that the audit log keeps of a key's generation or copy.
 var SnapshotAttributes = []struct {
 	ID   uint
 	Name string
@@ -258,7 +258,7 @@ var SnapshotAttributes = []struct {
 	{pkcs11.CKA_UNWRAP, "UNWRAP"}, {pkcs11.CKA_DERIVE, "DERIVE"},
 }
 
-// SnapshotLine formats a boolean attribute as the ledger records it, such as SENSITIVE=true.
+// SnapshotLine formats a boolean attribute as the audit log records it, such as SENSITIVE=true.
 func SnapshotLine(name string, value []byte) string {
 	return fmt.Sprintf("%s=%t", name, len(value) == 1 && value[0] == 1)
 }

@@ -18,9 +18,9 @@ func (t *Token) BlamePIN(user uint, before protocol.PINCount, failure error) err
 	return failure
 }
 
-// countedAsWrong reports whether a failure that does not blame the PIN may have used up an attempt: vendors have codes of their own
-// for a wrong PIN. The flags do not show a further wrong PIN, so once they are set, a code that names no other cause is enough.
-// That holds for a PIN that was accepted before too: it may have been changed, and a fenced HSM is easier to mend than a locked one.
+// countedAsWrong reports whether a failure that does not blame the PIN may have used up an attempt: vendors have codes of their own for a
+// wrong PIN. The flags do not show a further wrong PIN, so once they are set, a code that names no other cause is enough. That holds for a
+// PIN that was accepted before too: it may have been changed, and a fenced HSM is easier to fix than a locked HSM.
 func (t *Token) countedAsWrong(user uint, before protocol.PINCount, failure error) bool {
 	info, err := t.Module.GetTokenInfo(t.Slot)
 	if err != nil {
