@@ -5,7 +5,7 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Package base declares and documents what the HSM processes share with the ledger. These are the same names for all other code.
+// Package base declares and documents what the HSM processes share with the audit log. These are the same names for all other code.
 
 // The types of package base.
 type (

@@ -18,7 +18,7 @@ import (
 // An anchor is a file outside the database that keeps every signed checkpoint, each followed by an empty line. Anyone who rewrites
 // or truncates the database must change the anchor as well, or the server does not start.
 
-// anchorTail is how much of the anchor is inspected when the ledger is opened.
+// anchorTail is how much of the anchor is inspected when the audit log is opened.
 const anchorTail = 64 << 10
 
 // appendAnchor makes a note durable in the anchor file.
@@ -44,7 +44,7 @@ func ReadAnchor(r io.Reader, origin string, fn func(note string) error) error {
 	for sc.Scan() {
 		line := sc.Text()
 
-		// A note begins with the origin. Its first empty line separates the text from the signatures, and the second ends it.
+		// A note begins with the origin. Its first empty line separates the text from the signatures, and the second ends the note.
 		switch {
 		case line == origin:
 			note.Reset()
@@ -68,8 +68,8 @@ func ReadAnchor(r io.Reader, origin string, fn func(note string) error) error {
 	return sc.Err()
 }
 
-// compareAnchor refuses a ledger that does not continue from the newest anchored checkpoint: one that was truncated, rolled
-// back or rewritten. It returns the size of that checkpoint.
+// compareAnchor refuses an audit log that does not continue from the newest anchored checkpoint: a log that was truncated, rolled back or
+// rewritten. It returns the size of that checkpoint.
 func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 	if l.opt.Anchor == "" {
 		return 0, nil
@@ -165,9 +165,8 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 	return newest.Size, nil
 }
 
-// SetAsideAnchors removes from an anchor the checkpoints of more than size entries that are not a prefix of the ledger. It is for
-// a node that knew more entries than the officers' recovery abandons: nothing excuses those checkpoints, so the node could not
-// start.
+// SetAsideAnchors removes from an anchor the checkpoints of more than size entries that are not a prefix of the audit log. It is for a node
+// that knew more entries than the officers' recovery abandons: nothing excuses those checkpoints, so the node could not start.
 func (l *Ledger) SetAsideAnchors(ctx context.Context, path, aside string, size uint64) (moved int, err error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/mod/sumdb/note"
 )
 
-// CheckpointStorage keeps the checkpoints, in the same database as the ledger.
+// CheckpointStorage keeps the checkpoints, in the same database as the audit log.
 type CheckpointStorage interface {
 	// PutCheckpoint is called twice for a checkpoint: with the note "" before the body is signed, and with the signed note
 	// afterwards. A size has only one body ever, so another body for a stored size is ErrTampered.
@@ -30,15 +30,15 @@ type CheckpointStorage interface {
 	LastCheckpoint(ctx context.Context) (note string, err error)
 }
 
-// CheckpointSigner signs checkpoints with HSM keys that do nothing else. Each member of the HSM cluster has its own, except in
-// older ledgers, where all members hold the same one. Package hsmstore implements it.
+// CheckpointSigner signs checkpoints with HSM keys that do nothing else. Each HSM of the cluster has its own key, except in older audit
+// logs, where all HSMs hold the same key. Package hsmstore implements it.
 type CheckpointSigner interface {
 	// SignCheckpoint has all checkpoint keys sign the body of a checkpoint (C2SP tlog-checkpoint) at the same time. It returns
 	// a line for each key, in order of generation. The line of a key that could not sign says why; that is not an error as long
 	// as another key has signed.
 	//
-	// An HSM's worker process refuses another origin, and any tree that does not continue the last one which it has signed.
-	// Such a refusal is ErrTampered, because the ledger is no longer what the worker saw.
+	// An HSM's worker process refuses another origin, and any tree that does not continue the last tree that it has signed. Such a refusal
+	// is ErrTampered, because the audit log is no longer what the worker saw.
 	SignCheckpoint(ctx context.Context, body []byte) ([]CheckpointLine, error)
 }
 
@@ -71,9 +71,8 @@ type noteVerifier struct {
 	encode []byte // signature type ‖ key, as verifier keys have it
 }
 
-// NoteVerifier makes a verifier for package note from a checkpoint key (SPKI DER). The key
-// ID of Ed25519 is SHA-256(name ‖ "\n" ‖ 0x01 ‖ key)[:4], that of ECDSA P-256
-// SHA-256(SPKI DER)[:4] (C2SP signed-note).
+// NoteVerifier makes a verifier for package note from a checkpoint key (SPKI DER). The key ID of Ed25519 is SHA-256(name ‖ "\n" ‖ 0x01 ‖
+// key)[:4], and the key ID of ECDSA P-256 is SHA-256(SPKI DER)[:4] (C2SP signed-note).
 func NoteVerifier(origin string, spki []byte) (note.Verifier, error) {
 	return newNoteVerifier(origin, spki)
 }
@@ -135,8 +134,8 @@ func (v *noteVerifier) line(sig []byte) string {
 	return "\u2014 " + v.name + " " + base64.StdEncoding.EncodeToString(append(binary.BigEndian.AppendUint32(nil, v.hash), sig...)) + "\n"
 }
 
-// OpenCheckpoint verifies a signed note with the checkpoint keys (SPKI DER) of its ledger, and returns the checkpoint. At least
-// one of the keys must have signed it, and none of them may have an invalid signature. Signatures of other keys are ignored.
+// OpenCheckpoint verifies a signed note with the checkpoint keys (SPKI DER) of its audit log, and returns the checkpoint. At least one of
+// the keys must have signed it, and none of them may have an invalid signature. Signatures of other keys are ignored.
 func OpenCheckpoint(signed, origin string, keys [][]byte) (Checkpoint, error) {
 	c, _, err := OpenNote(signed, origin, keys)
 	return c, err
@@ -163,7 +162,7 @@ func OpenNote(signed, origin string, keys [][]byte) (Checkpoint, *note.Note, err
 	return c, n, err
 }
 
-// ParseCheckpointOf is ParseCheckpoint for the checkpoints of one ledger.
+// ParseCheckpointOf is ParseCheckpoint for the checkpoints of one audit log.
 func ParseCheckpointOf(text, origin string) (Checkpoint, error) {
 	c, err := ParseCheckpoint(text)
 	if err != nil {
@@ -205,11 +204,11 @@ func NewCheckpointer(l *Ledger, st CheckpointStorage, s CheckpointSigner, anchor
 	return &Checkpointer{ledger: l, stored: st, signer: s, anchor: anchor, logs: logs, log: l.opt.Log}
 }
 
-// Run signs checkpoints until ctx is done, and then a final one. When the ledger is closed nothing is signed any more; if
-// that is because a disk failed, Run returns the error, as only a restart helps.
+// Run signs checkpoints until ctx is done, and then a final checkpoint. When the audit log is closed nothing is signed any more; if that is
+// because a disk failed, Run returns the error, as only a restart helps.
 func (c *Checkpointer) Run(ctx context.Context) error {
 	for {
-		// A closed ledger gets no more checkpoints, because a signature would vouch for a tree that may have been tampered with.
+		// A closed audit log gets no more checkpoints, because a signature would vouch for a tree that may have been tampered with.
 		if err := c.ledger.Broken(); errors.Is(err, ErrDisk) {
 			return err
 		} else if err != nil {
@@ -242,7 +241,7 @@ func (c *Checkpointer) Run(ctx context.Context) error {
 	}
 }
 
-// retry makes Run sign again even if the ledger does not grow.
+// retry makes Run sign again even if the audit log does not grow.
 func (c *Checkpointer) retry() {
 	select {
 	case c.ledger.changed <- struct{}{}:
@@ -250,8 +249,7 @@ func (c *Checkpointer) retry() {
 	}
 }
 
-// Sign signs the present head unless its size is already signed. A head that contradicts what was signed before closes the
-// ledger.
+// Sign signs the present head unless its size is already signed. A head that contradicts what was signed before closes the audit log.
 func (c *Checkpointer) Sign(ctx context.Context) error {
 	signed, err := c.signAndAnchor(ctx)
 	if err != nil {
@@ -276,11 +274,11 @@ func (c *Checkpointer) Sign(ctx context.Context) error {
 	return nil
 }
 
-// closeLedgerFor closes the ledger if a checkpoint failed because entries were lost or changed, or because a disk failed.
+// closeLedgerFor closes the audit log if a checkpoint failed because entries were lost or changed, or because a disk failed.
 func (c *Checkpointer) closeLedgerFor(err error) {
 	switch {
 	case c.ledger.Broken() != nil:
-	// It is closed already, and whatever closed it has decided whether the server stays up.
+	// The audit log is closed already, and whatever closed it has decided whether the server stays up.
 	case errors.Is(err, ErrLost) && c.ledger.opt.Shared:
 		// The sequencer finds the same loss when it next polls the head, and stops the server.
 	case errors.Is(err, ErrLost), errors.Is(err, ErrDisk):
@@ -375,8 +373,8 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 
 	c.logMissing(lines)
 
-	// A new key counts only after an older one has signed a checkpoint that covers its generation. Until then, a note of new
-	// keys alone would be a violation, and must not be stored.
+	// A new key counts only after an older key has signed a checkpoint that covers its generation. Until then, a note of new keys alone
+	// would be a violation, and must not be stored.
 	vouched, err := c.hasTrustedSigner(ctx, head.Size, lines)
 	if err != nil {
 		return none, err
@@ -408,8 +406,8 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 	return opened, nil
 }
 
-// hasTrustedSigner reports whether one of the lines is by a key that verifiers already trust: a key of genesis or of a
-// replacement, or one whose generation a smaller signed checkpoint covers. Package verify explains the rule.
+// hasTrustedSigner reports whether one of the lines is by a key that verifiers already trust: a key of genesis or of a replacement, or a
+// key whose generation a smaller signed checkpoint covers. Package verify explains the rule.
 func (c *Checkpointer) hasTrustedSigner(ctx context.Context, size uint64, lines []CheckpointLine) (bool, error) {
 	eldest := uint64(NoIndex)
 	for _, l := range lines {
@@ -563,7 +561,7 @@ func (c *Checkpointer) ProofText(ctx context.Context, index uint64) ([]byte, err
 	return c.ProofIn(ctx, signed, index)
 }
 
-// ProofIn is [Checkpointer.ProofText] for any signed checkpoint of the ledger.
+// ProofIn is [Checkpointer.ProofText] for any signed checkpoint of the audit log.
 func (c *Checkpointer) ProofIn(ctx context.Context, signed string, index uint64) ([]byte, error) {
 	size, err := noteSize(signed)
 	if err != nil {

@@ -100,7 +100,7 @@ func generatedCheckpointKey(leaf Leaf, genesis [32]byte) []byte {
 	return spki
 }
 
-// CheckpointKeys returns the keys (SPKI DER) that sign a ledger's checkpoints: those of entry 0, then those that the entries at
+// CheckpointKeys returns the keys (SPKI DER) that sign an audit log's checkpoints: the keys of entry 0, then the keys that the entries at
 // keyEntries generated under grants of the officers. It trusts the stored entries, which package verify does not.
 //
 // One stolen checkpoint key and write access to the database are enough to fork the log. The key of a removed HSM can fork only the

@@ -9,7 +9,7 @@ import (
 // RanAhead explains a date that lies in the future. It reports true if the date came from a clock that had run ahead, and false
 // if it is the present clock that is behind. The entry with that date is at or after the index from.
 //
-// The ledger shows which is the case. A clock that jumped ahead left a gap between the past entries and the future ones, while a
+// The audit log shows which is the case. A clock that jumped ahead left a gap between the past entries and the future entries, while a
 // clock that is behind finds entries spread over the whole interval.
 func (l *Ledger) RanAhead(ctx context.Context, from uint64, now, dated time.Time) (bool, error) {
 	var failed error

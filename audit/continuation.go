@@ -8,9 +8,9 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// ProveContinuation returns the root of the first old entries, and the consistency proof from there to the tree of the given size
-// (RFC 6962 §2.1.2). Every checkpoint needs one, so the right edge of the tree comes from memory, and no tile is read twice. Only a
-// proof from a size that is archived reads the archive.
+// ProveContinuation returns the root of the first old entries, and the consistency proof from there to the tree of the given size (RFC 6962
+// §2.1.2). Every checkpoint needs such a proof, so the right edge of the tree comes from memory, and no tile is read twice. Only a proof
+// from a size that is archived reads the archive.
 func (l *Ledger) ProveContinuation(ctx context.Context, old, size uint64) (oldRoot tlog.Hash, proof tlog.TreeProof, err error) {
 	l.mu.RLock()
 	edge := l.edge
@@ -26,7 +26,7 @@ func (l *Ledger) ProveContinuation(ctx context.Context, old, size uint64) (oldRo
 	return oldRoot, proof, err
 }
 
-// tileCache reads the tiles of one proof. Unlike the database, it also has those that are not full.
+// tileCache reads the tiles of one proof. Unlike the database, it also has the tiles that are not full.
 type tileCache struct {
 	Reader
 	edge *Edge // committed; later edges only append to the arrays that they share with it
@@ -56,8 +56,8 @@ func (c *tileCache) Tile(ctx context.Context, level int, n uint64) (data []byte,
 	return data, nil
 }
 
-// RecoveryOf returns the newest recovery that may have abandoned a checkpoint of this size, with the root of the tree from which the
-// ledger continued. The officers' signatures are verified. found is false if there is none.
+// RecoveryOf returns the newest recovery that may have abandoned a checkpoint of this size, with the root of the tree from which the audit
+// log continued. The officers' signatures are verified. found is false if there is none.
 func (l *Ledger) RecoveryOf(ctx context.Context, size uint64) (r Recovered, root tlog.Hash, found bool, err error) {
 	places, err := l.st.Recoveries(ctx)
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// DecisionRecord is an entry that must survive the loss of the database, such as a new key, a decision of the officers or a
-// withdrawal of access. It comes with the rows that a recovery needs to repeat it.
+// DecisionRecord is an entry that must survive the loss of the database, such as a new key, a decision of the officers or a revocation of
+// access. It comes with the rows that a recovery needs to repeat it.
 type DecisionRecord struct {
 	Index uint64         `json:"index"`
 	Leaf  []byte         `json:"leaf"`
@@ -54,7 +54,7 @@ type Decisions struct {
 	ledger Reader
 	db     DecisionReader
 	next   uint64 // the file has every decision record below this index
-	dirty  bool   // it has lines that are not durable yet
+	dirty  bool   // the file has lines that are not durable yet
 }
 
 // decisionLine is a line of the decision journal, in JSON. One member is set.
@@ -81,9 +81,9 @@ func OpenDecisions(j *Journal, ledger Reader, db DecisionReader) (*Decisions, er
 // Decided is the content of a decision journal.
 type Decided struct {
 	Since   uint64             // the journal was started at this index; NoIndex if it does not say
-	Entries []DecisionRecord   // those that are not void, in order
+	Entries []DecisionRecord   // the records that are not void, in order
 	Seen    map[tlog.Hash]bool // leaf hashes of all entries, void or not
-	Damaged int                // lines that cannot be read; a crash can leave one
+	Damaged int                // lines that cannot be read; a crash can leave such a line
 }
 
 // ReadDecisions reads a decision journal. It may begin within a line.
@@ -130,7 +130,7 @@ func readDecisionsOf(j *Journal) (Decided, error) {
 	return ReadDecisions(f)
 }
 
-// reconcile makes the file agree with a ledger that is known to have lost nothing.
+// reconcile makes the file agree with an audit log that is known to have lost nothing.
 func (d *Decisions) reconcile(ctx context.Context, l *Ledger) error {
 	size := l.Head().Size
 	if d.log.Size() == 0 {
@@ -265,8 +265,8 @@ func (d *Decisions) flush() error {
 	return d.sync()
 }
 
-// void withdraws the records of a batch that was not committed, so that no recovery repeats what its callers were refused. first
-// is the index at which the batch began.
+// void cancels the records of a batch that was not committed, so that no recovery repeats what its callers were refused. first is the index
+// at which the batch began.
 func (d *Decisions) void(first uint64) error {
 	d.next = first
 	if err := d.appendLines(decisionLine{Cut: &first}); err != nil {

@@ -1,21 +1,20 @@
-// Package audit is Chancery's ledger, which users know as the audit log: an append-only Merkle tree (RFC 6962 §2.1) that
-// records every use of a private key and every decision about one. It guards against anyone who can write to the database
-// or put an old copy of it back, including the CA's own administrators. It cannot prevent such a change, but it makes it
-// visible, and then nothing more is signed. Package verify does the checking. The storage authenticates the head, so that only
-// the nodes can append.
+// Package audit is Chancery's audit log: an append-only Merkle tree (RFC 6962 §2.1) that records every use of a private key and every
+// decision about such a key. It guards against anyone who can write to the database or restore an old copy of it, including the CA's own
+// administrators. It cannot prevent such a change, but it makes it visible, and then nothing more is signed. Package verify does the
+// checking. The storage authenticates the head, so that only the nodes can append.
 //
 // The package knows nothing of SQL, HTTP or PKCS #11: dbstore implements [Storage], and hsmstore [CheckpointSigner]. Its
 // encodings (docs/reference/encodings.md) can never change, and the vectors under testdata pin them.
 //
 // # Entries
 //
-// An [Entry] is one record, and a [Leaf] is its encoding in the tree. Entry 0 is the genesis, whose hash is the ledger's ID.
-// The use of a key takes two entries. The intent is a write-ahead record: it says what will be signed, and is durable before
-// the HSM is called. Exactly one closing entry follows: done, failed (no signature was made) or orphan (one may exist, but
-// none was released). Everything else, such as a vote or a revocation, is a single entry called an event.
+// An [Entry] is one record, and a [Leaf] is its encoding in the tree. Entry 0 is the genesis, whose hash is the ledger ID. The use of a key
+// takes two entries. The intent is a write-ahead record: it says what will be signed, and is durable before the HSM is called. Exactly one
+// closing entry follows: done, failed (no signature was made) or orphan (a signature may exist, but none was released). Everything else,
+// such as a vote or a revocation, is a single entry called an event.
 //
-// A [Projection] is a change to the database's rows that commits in the same transaction as its entry. So a certificate is
-// stored if and only if its done entry is. [Ledger.Write] commits projections that have no entry, such as an ACME order.
+// A [Projection] is a change to the database's rows that commits in the same transaction as its entry. So a certificate is stored if and
+// only if its done entry is. [Ledger.Write] commits row changes that have no entry, such as an ACME order.
 //
 // Clients' addresses, the names that they ask for and the notes on their uses enter a leaf only as salted hashes, and can be
 // erased ([Private]). The requester's name is in the clear, and stays.
@@ -26,7 +25,7 @@
 //
 //   - The intent journal ([Journal]) has the hash of every entry, and the serial numbers that were assigned or revoked.
 //   - The decision journal ([Decisions]) has a full copy of the few entries that must survive the loss of the database: new
-//     keys, the officers' decisions and withdrawals of access.
+//     keys, the officers' decisions and revocations of access.
 //   - The anchor has the checkpoints. Each is the tree's size and root, signed by HSM keys that serve nothing else. Checkpoints
 //     can also go to another machine ([Syslog]), and be cosigned there (package witness).
 //
@@ -46,31 +45,31 @@
 //     the journal's next line.
 //  5. It answers the callers. Only now may the HSM be called for an intent, or the result of a done entry be released.
 //
-// A crash between an intent and its closing entry leaves the intent open. The next start closes it as an orphan, and revokes
-// its serial number if it has one (hsmstore has one exception). A crash after the done entry loses nothing.
+// A crash between an intent and its closing entry leaves the intent open. The next start closes it as an orphan, and revokes its serial
+// number if it has a serial number (hsmstore has one exception). A crash after the done entry loses nothing.
 //
-// With several nodes, an open intent does not have to wait for a restart: the other nodes close those of a dead node.
+// With several nodes, an open intent does not have to wait for a restart: the other nodes close the intents of a dead node.
 //
-// The [Checkpointer] follows within about a second. It stores the text of a checkpoint, has the HSMs sign it, stores the
-// signed note, and appends that to the anchor. A crash in between leaves an unsigned or unanchored checkpoint, and the next
-// one covers the same entries.
+// The [Checkpointer] follows within about a second. It stores the text of a checkpoint, has the HSMs sign it, stores the signed note, and
+// appends the note to the anchor. A crash in between leaves an unsigned or unanchored checkpoint, and the next checkpoint covers the same
+// entries.
 //
 // # Several nodes
 //
-// Nodes take turns under the lock on the head. One that finds the head ahead of its own first reads the entries in between,
-// checks them, and copies them to its journals. So every entry is written by a node that knows all earlier ones.
+// Nodes take turns under the lock on the head. A node that finds the head ahead of its own first reads the entries in between, checks them,
+// and copies them to its journals. So every entry is written by a node that knows all earlier entries.
 //
 // # Recovery
 //
-// If the database has lost entries, the officers can let the ledger continue from the older copy. [FindLoss] finds out what
-// is missing, and a [Replay] puts the decisions back. A recovery entry then carries the officers' signatures over the size
-// and root from which the ledger continues. Verifiers excuse the checkpoints of the abandoned range of sizes, and no others.
+// If the database has lost entries, the officers can let the audit log continue from the older copy. [FindLoss] finds out what is missing,
+// and a [Replay] restores the decisions. A recovery entry then carries the officers' signatures over the size and root from which the log
+// continues. Verifiers excuse the checkpoints of the abandoned range of sizes, and no others.
 //
 // # What it does not defend against
 //
-// If the database, the journals and the anchor are rolled back together, only a checkpoint kept elsewhere shows it. A stolen
-// checkpoint key and access to the database are enough to sign a second history, which only the witnesses expose. The ledger
-// does not see an HSM that is used with the vendor's tools. It proves what a requester said, not that it was true.
+// If the database, the journals and the anchor are rolled back together, only a checkpoint kept elsewhere shows it. A stolen checkpoint key
+// and access to the database are enough to sign a second history, which only the witnesses expose. The audit log does not see an HSM that
+// is used with the vendor's tools. It proves what a requester said, not that it was true.
 // docs/security/model.md#what-the-audit-log-cannot-prove has the full list.
 //
 // # Where to begin

@@ -5,32 +5,32 @@ import (
 	"slices"
 )
 
-// RosterRow is a roster as the database holds it.
+// RosterRow is a user list as the database holds it.
 type RosterRow struct {
 	Electorate
 	Version uint64
-	Leaf    uint64   // index of its OpRoster entry; 0 for the first roster, and for those of an earlier ledger
-	Ledger  LedgerID // in which it was decided; zero for the first one
-	Grant   [32]byte // of the warrant that is stored with it
-	// Verify returns an error unless the officers approved this roster to follow the one before it. The first has none.
+	Leaf    uint64   // index of its OpRoster entry; 0 for the first user list, and for the user lists of an earlier audit log
+	Ledger  LedgerID // the audit log in which the user list was decided; zero for the first user list
+	Grant   [32]byte // the grant of the signed approval that is stored with the user list
+	// Verify returns an error unless the officers approved this user list to follow the previous user list. The first user list has none.
 	Verify func() error
-	// InTenure reports whether a digest is that of this roster, or of an earlier one to which people were only added since.
+	// InTenure reports whether a digest belongs to this user list, or to an earlier user list to which users were only added since.
 	InTenure func(digest [32]byte) bool
 }
 
-// rosterReader reads the rosters, oldest first.
+// rosterReader reads the user lists, oldest first.
 type rosterReader interface {
 	RosterRows(ctx context.Context) ([]RosterRow, error)
 }
 
-// Electorates are the rosters of a database, checked against each other and against entry 0.
+// Electorates are the user lists of a database, checked against each other and against entry 0.
 type Electorates struct {
 	Rows  []RosterRow
-	first int // position in Rows of the roster that entry 0 names
+	first int // position in Rows of the user list that entry 0 names
 }
 
-// ReadElectorates reads the rosters and checks their chain of trust: each must have been approved by the officers of the one
-// before, and one of them must have the digest leaf0, from entry 0. A ledger without officers has no rosters.
+// ReadElectorates reads the user lists and checks their chain of trust: each must have been approved by the officers of the previous user
+// list, and one of them must have the digest leaf0, from entry 0. An audit log without officers has no user lists.
 func ReadElectorates(ctx context.Context, src rosterReader, leaf0 [32]byte) (e Electorates, err error) {
 	if e.Rows, err = src.RosterRows(ctx); err != nil {
 		return e, err
@@ -61,7 +61,7 @@ func ReadElectorates(ctx context.Context, src rosterReader, leaf0 [32]byte) (e E
 	return e, nil
 }
 
-// WithDigest finds a roster by its digest.
+// WithDigest finds a user list by its digest.
 func (e Electorates) WithDigest(digest []byte) (Electorate, bool) {
 	for _, r := range e.Rows {
 		if d := r.Digest(); string(d[:]) == string(digest) {
@@ -71,12 +71,12 @@ func (e Electorates) WithDigest(digest []byte) (Electorate, bool) {
 	return nil, false
 }
 
-// InTenure reports whether the requests of a roster still count while another is in force.
+// InTenure reports whether the requests of a user list still count while another user list is in force.
 func (e Electorates) InTenure(asked, inForce [32]byte) bool {
 	return slices.ContainsFunc(e.Rows, func(r RosterRow) bool { return r.Digest() == inForce && r.InTenure(asked) })
 }
 
-// Changes returns the rosters that came into force on this ledger.
+// Changes returns the user lists that came into force on this audit log.
 func (e Electorates) Changes() []RosterRow {
 	if len(e.Rows) == 0 {
 		return nil
@@ -84,7 +84,7 @@ func (e Electorates) Changes() []RosterRow {
 	return e.Rows[e.first+1:]
 }
 
-// Inherited returns the rosters of earlier ledgers, up to that of entry 0.
+// Inherited returns the user lists of earlier audit logs, up to the user list of entry 0.
 func (e Electorates) Inherited() []RosterRow {
 	if len(e.Rows) == 0 {
 		return nil
@@ -92,15 +92,15 @@ func (e Electorates) Inherited() []RosterRow {
 	return e.Rows[:e.first+1]
 }
 
-// FollowsPredecessor is for a ledger that was restored from a predecessor. It reports whether its first roster descends from the
-// predecessor's first, which has the given digest, through changes that were all decided in the predecessor.
+// FollowsPredecessor is for an audit log that was restored from a predecessor. It reports whether its first user list descends from the
+// predecessor's first user list, which has the given digest, through changes that were all decided in the predecessor.
 func (e Electorates) FollowsPredecessor(digest [32]byte, predecessor LedgerID) bool {
 	before := e.Inherited()
 	at := slices.IndexFunc(before, func(r RosterRow) bool { return r.Digest() == digest })
 	return at >= 0 && !slices.ContainsFunc(before[at+1:], func(r RosterRow) bool { return r.Ledger != predecessor })
 }
 
-// InForceAt returns the roster in force at an index.
+// InForceAt returns the user list in force at an index.
 func (e Electorates) InForceAt(index uint64) (found Electorate, ok bool) {
 	for i, r := range e.Rows {
 		if i <= e.first || r.Leaf < index {

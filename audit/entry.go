@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// Entry is what a caller asks the ledger to record. [Ledger.Append] adds the ledger's ID and the time, which makes it a [Leaf].
+// Entry is what a caller asks the audit log to record. [Ledger.Append] adds the ledger ID and the time, which makes it a [Leaf].
 type Entry struct {
 	Kind   Kind
 	Op     Op
-	ID     OpID   // if zero, a new one is generated
+	ID     OpID   // if zero, a new ID is generated
 	Closes uint64 // index of the intent that it closes, or NoIndex
 	Fields Fields
 
 	precondition func() error // see Intent.Precondition
-	Private      []Private    // the ledger adds their commitments to Fields
+	Private      []Private    // the audit log adds their commitments to Fields
 
 	retainUntil time.Time // when the Private values are to be erased; if zero, Options.Retain decides
 }
@@ -28,11 +28,11 @@ func Event(op Op, f Fields) Entry { return Entry{Kind: KindEvent, Op: op, Closes
 // [Ledger.Write]. It is a plain value whose type says what is to happen, so the CA can commit an ACME order together with a
 // certificate without knowing what an order is.
 //
-// Packages such as ca, acme, signing and hsmstore declare projections. Package dbstore applies them, and returns [ErrConflict] if
-// it does not find the state that one expects.
+// Packages such as ca, acme, signing and hsmstore declare row changes. Package dbstore applies them, and returns [ErrConflict] if it does
+// not find the state that a row change expects.
 type Projection interface{ Projection() }
 
-// Committed is a projection that is notified once it is durable. The sequencer calls the method, so it must not block.
+// Committed is a row change that is notified once it is durable. The sequencer calls the method, so it must not block.
 type Committed interface {
 	Projection
 	Committed()
@@ -63,8 +63,8 @@ type Intent struct {
 	Member      string    // for OpKeyProof: token serial number
 	Private     []Private
 
-	// Precondition is called at commit time, when all earlier entries are known, including those of other nodes; an error keeps the
-	// intent out of the ledger. It must not block, and may be nil.
+	// Precondition is called at commit time, when all earlier entries are known, including the entries of other nodes; an error keeps the
+	// intent out of the audit log. It must not block, and may be nil.
 	Precondition func() error
 }
 
@@ -72,7 +72,7 @@ type Intent struct {
 type CRLScope struct {
 	Number     uint64
 	ThisUpdate time.Time
-	Covers     uint64 // the CRL lists every unexpired revocation of its shard below this ledger size
+	Covers     uint64 // the CRL lists every unexpired revocation of its shard below this audit log size
 	Shard      uint64
 	Base       *CRLBase // set for a delta CRL, nil for a complete one
 }
@@ -80,7 +80,7 @@ type CRLScope struct {
 // CRLBase is the complete CRL that a delta CRL continues from (RFC 5280 §5.2.4).
 type CRLBase struct {
 	Number uint64
-	Covers uint64 // the delta CRL contains every change from this ledger size on
+	Covers uint64 // the delta CRL contains every change from this audit log size on
 }
 
 // Shard sets the shard field. Shard 0 is omitted, as it was in entries that were written before there were shards.
@@ -136,7 +136,7 @@ func (in Intent) entry(node, build string) Entry {
 	return Entry{Kind: KindIntent, Op: in.Op, Closes: NoIndex, Fields: f, Private: in.Private, precondition: in.Precondition}
 }
 
-// Attempt counts how often one member of the HSM cluster was asked to sign under an intent.
+// Attempt counts how often one HSM of the cluster was asked to sign under an intent.
 type Attempt struct {
 	Member string
 	Count  uint32
@@ -195,8 +195,7 @@ type Appended struct {
 	Leaf  Leaf
 }
 
-// Receipt tells a client where its entry is in the ledger. The inclusion proof exists within 2 s, once a checkpoint covers the
-// entry.
+// Receipt tells a client where its entry is in the audit log. The inclusion proof exists within 2 s, once a checkpoint covers the entry.
 type Receipt struct {
 	Origin   string `json:"origin"`
 	Index    uint64 `json:"index"`
@@ -230,8 +229,8 @@ func (l *Ledger) Session(ctx context.Context, s Session) error {
 	return err
 }
 
-// ParseAttempts reads the value of TagAttempts, in which the names of members alternate with their counts. It returns nil for a
-// malformed list.
+// ParseAttempts reads the value of TagAttempts, in which the names of HSMs alternate with their counts. It returns nil for a malformed
+// list.
 func ParseAttempts(list []byte) (out []Attempt) {
 	items, err := ParseList(list)
 	if err != nil {

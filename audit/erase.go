@@ -27,8 +27,8 @@ func EntryOpenings(index uint64) Selection {
 	return Selection{query: OpeningsAt(index)}
 }
 
-// OpeningsOf selects the openings, in any entry, that contain a value; see [Opening.Is]. Of the notes of a batch it selects only
-// those that contain it.
+// OpeningsOf selects the openings, in any entry, that contain a value; see [Opening.Is]. Of the notes of a batch it selects only the notes
+// that contain the value.
 func OpeningsOf(value string) Selection {
 	return Selection{query: OpeningQuery{To: AllEntries}, value: &value}
 }
@@ -46,7 +46,7 @@ const erasePage = 512
 // that names its openings and says why. So a verifier can match every commitment with either an opening or an erasure. What was
 // erased before an error stays erased, and if nothing matches, nothing is written.
 //
-// The reason is recorded in the ledger forever, and must not repeat what is erased. client is the requester's address, or "".
+// The reason is recorded in the audit log forever, and must not repeat what is erased. client is the requester's address, or "".
 func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, client string) (erased int, err error) {
 	// The erasure's own entry commits to the requester's address, which must not bring back the value that is being erased.
 	if which.value != nil && hasValue(TagAddress, []string{client}, *which.value) {
@@ -79,7 +79,7 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 		return e
 	}
 
-	// One unreadable stretch of the archive must not keep the values of all later ones from being erased, so its error waits.
+	// One unreadable segment of the archive must not keep the values of all later segments from being erased, so its error waits.
 	var unreadable error
 	which.query.Unreadable = func(err error) { unreadable = cmp.Or(unreadable, err) }
 

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Evidence is what the decision to use a key relied on, such as what entitled the requester. It is an ordered list of facts, in
-// which a name may occur more than once. It holds nothing personal, because it is kept and exported like the entry. People appear
-// as a pseudonym, a digest, or a position in the entry's commitment TagAsked.
+// Evidence is what the decision to use a key relied on, such as what entitled the requester. It is an ordered list of facts, in which a
+// name may occur more than once. It holds nothing personal, because it is kept and exported like the entry. Users appear as a pseudonym, a
+// digest, or a position in the entry's commitment TagAsked.
 //
 // Its record is text: the line evidenceMagic, and then one line "name value" for each fact. The intent has only the record's
 // digest, as TagEvidence. The record itself is stored in the row of the serial number.

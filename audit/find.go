@@ -15,7 +15,7 @@ type Filter struct {
 	Events  bool       // only events, and so no uses of a private key
 	Outcome Kind       // KindDone, KindFailed or KindOrphan: only operations with that outcome
 	Keys    [][32]byte // any of them: SHA-256 of the SPKI, DER
-	Member  string     // HSM member that it is about
+	Member  string     // the HSM that the operation concerns
 	Serial  []byte     // of a certificate
 	Actor   string     // substring of the requester
 	// ActedIn reports whether Actor took part in an entry that has no requester field, such as a vote; it may be nil.
@@ -121,9 +121,9 @@ func (f *Filter) matches(l *Leaf) bool {
 // findChunk is how many entries are read at once.
 const findChunk = 512
 
-// Find searches the entries before the index below, newest first, in a ledger that has size entries. It stops when it has found
-// limit operations, when the timeout has passed, or when no older entry can match. The ledger is indexed only by position, and
-// for events. So finding a rare, old entry takes several calls, each from the Next of the one before.
+// Find searches the entries before the index below, newest first, in an audit log that has size entries. It stops when it has found limit
+// operations, when the timeout has passed, or when no older entry can match. The log is indexed only by position, and for events. So
+// finding a rare, old entry takes several calls, each from the Next of the previous call.
 func Find(ctx context.Context, st FindStorage, size, below uint64, f Filter, limit int, timeout time.Duration) (FoundPage, error) {
 	s := search{st: st, size: size, filter: f, limit: limit, end: time.Now().Add(timeout), closed: map[uint64]Found{}}
 	below = min(below, size)

@@ -12,7 +12,7 @@ import (
 // chancery-verify declines it, and does not take for a forgery what it does not know.
 type Format int
 
-// The formats, each with the oldest release that reads it. The constant newestFormat of cmd/chancery-verify follows the last one.
+// The formats, each with the oldest release that reads it. The constant newestFormat of cmd/chancery-verify follows the last format.
 const (
 	Format1 Format = 1 // 0.2.0
 	Format2 Format = 2 // 0.3.0

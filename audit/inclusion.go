@@ -42,7 +42,7 @@ func (l *Ledger) storedLeaf(ctx context.Context, index uint64) (stored []byte, e
 	return stored, err
 }
 
-// CheckIncluded checks that the ledger has a leaf at an index. The storage authenticates only the head, so an entry that was read from
+// CheckIncluded checks that the audit log has a leaf at an index. The storage authenticates only the head, so an entry that was read from
 // it needs this before anything is decided by it. An entry that stays in the database is proved without the archive. The error wraps
 // [ErrTampered], unless something cannot be read.
 func (l *Ledger) CheckIncluded(ctx context.Context, index uint64, leaf tlog.Hash) error {
@@ -76,7 +76,7 @@ func (l *Ledger) leafHash(ctx context.Context, index uint64) (tlog.Hash, error) 
 		return hash, nil
 	}
 
-	// Damage to a stretch may concern only other entries, so the tiles then decide.
+	// Damage to an archive segment may concern only other entries, so the tiles then decide.
 	hashes, err := l.st.KeptHashes(ctx, index)
 	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrTampered) {
 		hashes = map[uint64]tlog.Hash{}
@@ -90,7 +90,7 @@ func (l *Ledger) leafHash(ctx context.Context, index uint64) (tlog.Hash, error) 
 	return hashes[index], nil
 }
 
-// hashInTile returns a hash of a level of tiles. Each full tile is checked by the one above it, up to a partial tile, which is in memory.
+// hashInTile returns a hash of a level of tiles. Each full tile is checked by the tile above it, up to a partial tile, which is in memory.
 func hashInTile(ctx context.Context, r Reader, edge *Edge, level int, index uint64) (tlog.Hash, error) {
 	n := index / TileWidth
 	if n == (edge.Size()>>(8*level))/TileWidth {
@@ -113,7 +113,7 @@ func hashInTile(ctx context.Context, r Reader, edge *Edge, level int, index uint
 	return hashes[index%TileWidth], nil
 }
 
-// hashBeyond returns the hash of an entry that the sequencer has yet to learn of, as one that another node has just written.
+// hashBeyond returns the hash of an entry that the sequencer has yet to learn of, such as an entry that another node has just written.
 func hashBeyond(ctx context.Context, r Reader, edge *Edge, index uint64) (hash tlog.Hash, err error) {
 	head, err := r.Head(ctx)
 	if err != nil {
@@ -147,7 +147,7 @@ func Includes(ctx context.Context, r Reader, head Head, index uint64, leaf tlog.
 // LeafFunc gets one leaf with its index and its hash.
 type LeafFunc func(index uint64, leaf []byte, hash tlog.Hash)
 
-// EachProvedLeaf calls fn for every leaf from an index up to a head. They are that head's only if it returns nil.
+// EachProvedLeaf calls fn for every leaf from an index up to a head. The leaves belong to that head only if EachProvedLeaf returns nil.
 func EachProvedLeaf(ctx context.Context, r Reader, head Head, from uint64, fn LeafFunc) error {
 	// The hashes before the index need no proof of their own, because false ones cannot lead to the head either.
 	before := Head{Size: from}
@@ -167,7 +167,7 @@ func EachProvedLeaf(ctx context.Context, r Reader, head Head, from uint64, fn Le
 	return eachLeafAfter(ctx, r, before, head, fn)
 }
 
-// eachLeafAfter calls fn for the leaves between two heads, and then checks that they lead from the one to the other.
+// eachLeafAfter calls fn for the leaves between two heads, and then checks that they lead from the first head to the second.
 func eachLeafAfter(ctx context.Context, r Reader, before, head Head, fn LeafFunc) error {
 	rng := slices.Clone(before.Range)
 	err := r.Leaves(ctx, before.Size, head.Size, func(i uint64, leaf []byte) error {
@@ -187,7 +187,8 @@ func eachLeafAfter(ctx context.Context, r Reader, before, head Head, fn LeafFunc
 	return nil
 }
 
-// provedLeaves caches leaf hashes by index, because the same few entries are read again and again: those of keys, policies and grants.
+// provedLeaves caches leaf hashes by index, because the same few entries are read again and again: the entries of keys, policies and
+// grants.
 type provedLeaves struct {
 	mu     sync.Mutex
 	hashes map[uint64]tlog.Hash

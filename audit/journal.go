@@ -140,7 +140,7 @@ func ReadJournal(
 	r io.Reader, fn func(index uint64, hash tlog.Hash), onRecovery func(size uint64, complete bool),
 ) (committed uint64, err error) {
 	var batch []journalRecord // the last lines, whose commit no later line has confirmed yet
-	var began uint64          // size of the ledger before them
+	var began uint64          // size of the audit log before the batch
 
 	sc := bufio.NewScanner(r)
 	for sc.Scan() {
@@ -156,7 +156,7 @@ func ReadJournal(
 		}
 		followsBatch := size == began+uint64(len(batch))
 
-		// A recovery is the only thing that lowers the committed size. A long one repeats its mark after a committed batch.
+		// A recovery is the only thing that lowers the committed size. A long recovery repeats its mark after a committed batch.
 		if f[1] == markRecovering {
 			if followsBatch {
 				for _, r := range batch {
@@ -192,7 +192,7 @@ func ReadJournal(
 			onRecovery(size, true)
 		}
 
-		// An index that occurs again means that the batch was rolled back, and that another one takes its place.
+		// An index that occurs again means that the batch was rolled back, and that another batch takes its place.
 		sameBatch := isEntry && size == began
 		repeatsIndex := len(batch) > 0 && index <= batch[len(batch)-1].index
 		if !sameBatch || repeatsIndex {
@@ -227,7 +227,7 @@ func (j *Journal) compareSize(h Head) error {
 	return nil
 }
 
-// compareLeaves refuses a database whose newest entries differ from those in the journal's tail. That finds a database which was
+// compareLeaves refuses a database whose newest entries differ from the entries in the journal's tail. That finds a database which was
 // rolled back and has grown again, so that its size no longer shows it. Entries below skip are not read.
 func (j *Journal) compareLeaves(ctx context.Context, r Reader, h Head, skip uint64) error {
 	j.mu.Lock()
@@ -303,7 +303,7 @@ func (j *Journal) confirm(size uint64, decided ...DecisionRecord) error {
 	return j.sync()
 }
 
-// Base returns the largest committed ledger size that the journal knows.
+// Base returns the largest committed audit log size that the journal knows.
 func (j *Journal) Base() uint64 {
 	j.mu.Lock()
 	defer j.mu.Unlock()

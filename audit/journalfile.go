@@ -9,7 +9,7 @@ import (
 	"chancery/internal/safefile"
 )
 
-// journalFile is the file of either journal. It maps the errors of the file to those of the audit log.
+// journalFile is the file of either journal. It maps the errors of the file to the errors of the audit log.
 type journalFile struct {
 	mu   sync.Mutex
 	log  *safefile.Log

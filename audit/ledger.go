@@ -15,12 +15,12 @@ type Options struct {
 	Node    string // node_id, in every intent
 	Build   string // version of the program, in every intent
 	Journal *Journal
-	// DecisionRows chooses the entries that go into the decision journal. For such an entry it returns, as JSON, the rows that a
-	// recovery needs to repeat it, and for any other nil. leaf is nil for [Ledger.Write]. An error refuses the write. If
-	// DecisionRows is nil, no entry is chosen.
+	// DecisionRows chooses the entries that go into the decision journal. For such an entry it returns, as JSON, the rows that a recovery
+	// needs to repeat it, and nil for any other entry. leaf is nil for [Ledger.Write]. An error refuses the write. If DecisionRows is nil,
+	// no entry is chosen.
 	DecisionRows func(leaf *Leaf, p []Projection) ([]byte, error)
 	Decisions    *Decisions // the decision journal; it needs Journal, and is nil during a recovery
-	Anchor       string     // path of the anchor file, against which Open checks the ledger; "" for none
+	Anchor       string     // path of the anchor file, against which Open checks the audit log; "" for none
 	// CheckpointKeyEntries are the indexes of the entries that generated checkpoint keys after genesis, according to the database.
 	// Open needs these keys, because an anchored checkpoint may be signed by one of them alone.
 	CheckpointKeyEntries []uint64
@@ -37,7 +37,7 @@ type Options struct {
 	Retain  time.Duration    // how long personal values are kept; default: DefaultRetain
 }
 
-// Ledger appends entries to the tree. A process has one, and all its writes go through that one's queue. It is safe for
+// Ledger appends entries to the tree. A process has one Ledger, and all its writes go through that Ledger's queue. It is safe for
 // concurrent use.
 type Ledger struct {
 	st    Storage
@@ -49,11 +49,11 @@ type Ledger struct {
 	mu           sync.RWMutex
 	id           LedgerID
 	origin       string
-	keys         [][]byte // checkpoint keys, SPKI DER: those of entry 0, then those generated later
+	keys         [][]byte // checkpoint keys, SPKI DER: the keys of entry 0, then the keys generated later
 	genesisGrant [32]byte // the grant of genesis, for which no officer voted
 	replaced     uint64   // see [Ledger.Replaced]
 	head         Head     // the newest that this process knows to be committed
-	broken       error    // why the ledger is closed; see [Ledger.Broken]
+	broken       error    // why the audit log is closed; see [Ledger.Broken]
 	halted       bool     // see [Ledger.Halt]
 
 	onForeign []func(uint64, Leaf) // see [Ledger.OnForeign]
@@ -68,9 +68,9 @@ type Ledger struct {
 	proved  provedLeaves
 }
 
-// Open loads the ledger in st, and checks it against the intent journal and the anchor. A database that was rolled back or
-// rewritten gives an error that wraps [ErrTampered]. Nothing can be appended until [Ledger.Run] runs. An empty ledger has a zero
-// [Ledger.ID] until [Ledger.Genesis].
+// Open loads the audit log in st, and checks it against the intent journal and the anchor. A database that was rolled back or rewritten
+// gives an error that wraps [ErrTampered]. Nothing can be appended until [Ledger.Run] runs. An empty log has a zero [Ledger.ID] until
+// [Ledger.Genesis].
 func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 	if opt.Now == nil {
 		opt.Now = time.Now
@@ -140,8 +140,8 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 	return l, nil
 }
 
-// compareWitnesses checks the ledger against the intent journal and the anchor, and returns an error that wraps [ErrTampered] if
-// it is older than they are or differs from them.
+// compareWitnesses checks the audit log against the intent journal and the anchor, and returns an error that wraps [ErrTampered] if it is
+// older than they are or differs from them.
 func compareWitnesses(ctx context.Context, l *Ledger) error {
 	j := l.opt.Journal
 	if j == nil {
@@ -166,7 +166,7 @@ func compareWitnesses(ctx context.Context, l *Ledger) error {
 	return anchorErr
 }
 
-// readGenesis loads the ledger's ID, origin and first checkpoint keys from entry 0.
+// readGenesis loads the ledger ID, origin and first checkpoint keys from entry 0.
 func (l *Ledger) readGenesis(ctx context.Context) error {
 	g, err := l.Leaf(ctx, 0)
 	if err != nil {
@@ -201,10 +201,10 @@ func (l *Ledger) readGenesis(ctx context.Context) error {
 	return nil
 }
 
-// Append makes an entry durable together with its projections, or does nothing. It returns once the database and the journals are
-// on disk. Errors wrap [ErrUnavailable], [ErrBusy] or [ErrLeaf], or come from a projection or from the entry's precondition. Only
-// after an error that also wraps [ErrDisk] or [ErrTampered] may the entry have been committed. Package hsmstore is more cautious,
-// and treats the outcome of a done entry as unknown after any ErrUnavailable.
+// Append makes an entry durable together with its row changes, or does nothing. It returns once the database and the journals are on disk.
+// Errors wrap [ErrUnavailable], [ErrBusy] or [ErrLeaf], or come from a row change or from the entry's precondition. Only after an error
+// that also wraps [ErrDisk] or [ErrTampered] may the entry have been committed. Package hsmstore is more cautious, and treats the outcome
+// of a done entry as unknown after any ErrUnavailable.
 func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended, error) {
 	leaf := Leaf{Kind: e.Kind, Op: e.Op, Ledger: l.ID(), ID: e.ID, Time: l.opt.Now().UTC().Truncate(time.Microsecond), Closes: e.Closes}
 	switch {
@@ -218,7 +218,7 @@ func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended
 		leaf.ID = NewOpID()
 	}
 
-	// Personal values enter the leaf as commitments, and their openings commit with it as one more projection.
+	// Personal values enter the leaf as commitments, and their openings commit with it as one more row change.
 	p = append(p[:len(p):len(p)], l.addCommitments(&e.Fields, leaf, e.Private, e.retainUntil)...)
 	leaf.Fields = e.Fields.Sorted()
 
@@ -261,8 +261,8 @@ func (l *Ledger) newItem(leaf Leaf, p []Projection) (*item, error) {
 	return it, nil
 }
 
-// Write durably stores projections that have no entry, such as an ACME account or order: all of them or none. They go through the
-// same queue as entries, so that SQLite has a single writer and never answers "busy".
+// Write durably stores row changes that have no entry, such as an ACME account or order: all of them or none. They go through the same
+// queue as entries, so that SQLite has a single writer and never answers "busy".
 func (l *Ledger) Write(ctx context.Context, p ...Projection) error {
 	// Without an entry nothing reaches the decision journal, so a row that must survive the loss of the database is refused.
 	if l.opt.DecisionRows != nil {
@@ -283,7 +283,7 @@ func (l *Ledger) Begin(ctx context.Context, in Intent, p ...Projection) (Opened,
 	return Opened{Index: a.Index, Hash: LeafHash(a.Bytes), Leaf: a.Leaf}, nil
 }
 
-// Done closes an intent whose signature was made. The projections store the result in the same transaction.
+// Done closes an intent whose signature was made. The row changes store the result in the same transaction.
 func (l *Ledger) Done(ctx context.Context, o Opened, d Done, p ...Projection) (Appended, error) {
 	return l.Append(ctx, o.closing(KindDone, d.fields(o.Hash)), p...)
 }
@@ -307,7 +307,7 @@ func failureFields(o Opened, reason string, as []Attempt) Fields {
 	return f
 }
 
-// OpenIntents returns this node's intents that have no closing entry. At startup these are the ones that a crash left open.
+// OpenIntents returns this node's intents that have no closing entry. At startup these are the intents that a crash left open.
 func (l *Ledger) OpenIntents(ctx context.Context) ([]Opened, error) {
 	return l.openIntents(ctx, l.opt.Node)
 }
@@ -339,7 +339,7 @@ func (l *Ledger) openIntents(ctx context.Context, node string) ([]Opened, error)
 	return out, nil
 }
 
-// ID returns the ledger's ID, which is zero before genesis.
+// ID returns the ledger ID, which is zero before genesis.
 func (l *Ledger) ID() LedgerID {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -353,7 +353,7 @@ func (l *Ledger) Head() Head {
 	return l.head
 }
 
-// Options returns the options that the ledger was opened with, defaults filled in.
+// Options returns the options that the audit log was opened with, defaults filled in.
 func (l *Ledger) Options() Options { return l.opt }
 
 // Node returns the node_id of this process.
@@ -366,20 +366,20 @@ func (l *Ledger) Origin() string {
 	return l.origin
 }
 
-// Broken returns why the ledger is closed and refuses every write, or nil.
+// Broken returns why the audit log is closed and refuses every write, or nil.
 func (l *Ledger) Broken() error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.broken
 }
 
-// Genesis is the content of entry 0. The ledger's ID is a hash over it, so an auditor who knows the ID also knows the first
-// checkpoint keys and officers.
+// Genesis is the content of entry 0. The ledger ID is a hash over it, so an auditor who knows the ID also knows the first checkpoint keys
+// and officers.
 type Genesis struct {
 	Random         [32]byte
 	Dev            bool
 	Domain         string   // operator domain
-	Previous       string   // last checkpoint of a predecessor ledger, or ""
+	Previous       string   // last checkpoint of a predecessor audit log, or ""
 	CheckpointKeys [][]byte // SPKI DER
 	Roster         [32]byte
 	Acts           []string // what may be done without officers until genesis ends
@@ -387,11 +387,11 @@ type Genesis struct {
 
 // The values of [TagMode].
 const (
-	ModeDev        = 1 // chancery dev started the ledger
+	ModeDev        = 1 // chancery dev started the audit log
 	ModeProduction = 2 // chancery init did
 )
 
-// Leaf returns entry 0. Its field Ledger is the ID of the new ledger.
+// Leaf returns entry 0. Its field Ledger is the ID of the new audit log.
 func (g Genesis) Leaf(now time.Time) (Leaf, error) {
 	var f Fields
 	f.Hash(TagRandom, g.Random)
@@ -422,7 +422,7 @@ func (g Genesis) Leaf(now time.Time) (Leaf, error) {
 	return leaf, nil
 }
 
-// Genesis writes entry 0 of an empty ledger.
+// Genesis writes entry 0 of an empty audit log.
 func (l *Ledger) Genesis(ctx context.Context, g Genesis, p ...Projection) error {
 	leaf, err := g.Leaf(l.opt.Now())
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// tagNames are the field names shown to people and log systems. They do not change: dashboards depend on them.
+// tagNames are the field names shown to users and log systems. They do not change: dashboards depend on them.
 var tagNames = map[Tag]string{
 	TagRandom:         "random",
 	TagMode:           "mode",

@@ -10,16 +10,16 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// Several nodes can write one ledger in one PostgreSQL database. The lock on the head row orders them. A node that gets the lock
-// and finds the head ahead of its own first loads what the others have written, checks it against the head, copies it to its own
-// journals, and notifies subscribers ([Ledger.OnForeign]). So each entry is written by a node that knows all earlier ones.
+// Several nodes can write one audit log in one PostgreSQL database. The lock on the head row orders them. A node that gets the lock and
+// finds the head ahead of its own first loads what the other nodes have written, checks it against the head, copies it to its own journals,
+// and notifies subscribers ([Ledger.OnForeign]). So each entry is written by a node that knows all earlier entries.
 
 // followInterval is how often a node that writes nothing looks for what others wrote.
 const followInterval = time.Second
 
-// OnForeign registers fn to be called for each entry that another node wrote, in order, before this node writes anything after
-// it. The sequencer calls fn, so it must neither block nor write to the ledger. Several may be registered; each sees only the
-// entries after its registration.
+// OnForeign registers fn to be called for each entry that another node wrote, in order, before this node writes anything after it. The
+// sequencer calls fn, so it must neither block nor write to the audit log. Several functions may be registered; each sees only the entries
+// after its registration.
 func (l *Ledger) OnForeign(fn func(index uint64, leaf Leaf)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -36,8 +36,8 @@ func Lost(has, known uint64) error {
 	return fmt.Errorf("%w: %w", otherHead(has, known), ErrLost)
 }
 
-// otherHead returns the error for a stored head that is not the one that a process knows. Like the sweeper's, it names the table: which
-// of the two meets the damage first is a matter of chance.
+// otherHead returns the error for a stored head that is not the head that a process knows. Like the sweeper's error, it names the table:
+// which of the two finds the damage first is a matter of chance.
 func otherHead(has, known uint64) error {
 	return fmt.Errorf("%w: the head in the table ledger_head has size %d, this process knows %d", ErrTampered, has, known)
 }
@@ -62,7 +62,7 @@ func CheckHeadStored(ctx context.Context, r Reader, head Head) error {
 		return nil
 	}
 
-	// The trees differ. A failover leaves a database that is consistent in itself, so one that is not was tampered with.
+	// The trees differ. A failover leaves a database that is consistent in itself, so an inconsistent database was tampered with.
 	storedRoot, err := tlog.TreeHash(int64(now.Size), stored)
 	if err != nil {
 		return fmt.Errorf("computing the tree of %d entries: %w", now.Size, err)
@@ -76,7 +76,7 @@ func CheckHeadStored(ctx context.Context, r Reader, head Head) error {
 
 // catchUp loads what other nodes have written, up to head, which differs from this node's own. Only the sequencer calls it.
 func (l *Ledger) catchUp(ctx context.Context, head Head) error {
-	// The only innocent reason for another head is that other nodes have appended to an existing ledger.
+	// The only innocent reason for another head is that other nodes have appended to an existing audit log.
 	unexpected := otherHead(head.Size, l.edge.Size())
 	switch {
 	case !l.opt.Shared:
@@ -92,7 +92,7 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 	subscribers := l.onForeign
 	l.mu.RUnlock()
 
-	// Appending the new entries to our own tree must give the stored head. That also proves that the earlier ones are ours.
+	// Appending the new entries to our own tree must give the stored head. That also proves that the earlier entries are ours.
 	next := l.edge.clone()
 	var recs []journalRecord
 	var leaves []Leaf
@@ -149,7 +149,8 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 	return nil
 }
 
-// noteFailedGrant remembers a grant that another node has ended as failed. It may be one of this node, which the other took for dead.
+// noteFailedGrant remembers a grant that another node has ended as failed. It may be a grant of this node, which the other node presumed
+// dead.
 func (l *Ledger) noteFailedGrant(leaf Leaf) {
 	outcome, _ := leaf.Get(TagOutcome)
 	grant, named := leaf.Hash(TagGrant)
@@ -163,7 +164,7 @@ func (l *Ledger) noteFailedGrant(leaf Leaf) {
 	l.failedGrants[grant] = true
 }
 
-// checkGrantNotFailed refuses an act or a signature under such a grant.
+// checkGrantNotFailed refuses an operation or a signature under such a grant.
 func (l *Ledger) checkGrantNotFailed(leaf Leaf) error {
 	grant, _ := leaf.Hash(TagGrant)
 

@@ -25,8 +25,8 @@ import (
 // To erase one note the seed has to go, because with it the note could be guessed. The erasure's entry then keeps the other notes
 // with their salts, and the bare hash of the erased one; see docs/reference/encodings.md.
 
-// Note holds the personal details of a use, such as address and encryption context, as lines of name=value. The ledger only
-// commits to it, so it can be erased.
+// Note holds the personal details of a use, such as address and encryption context, as lines of name=value. The audit log only commits to
+// it, so it can be erased.
 type Note string
 
 // With returns the note with one more line. A name or value that is not plain text is quoted.
@@ -87,7 +87,7 @@ func noteSalt(seed string, position int) [32]byte {
 	return Digest("note-salt", append([]byte(seed), byte(position)))
 }
 
-// Notes are those of a batch, by position.
+// Notes are the notes of a batch, by position.
 type Notes []SaltedNote
 
 func (ns Notes) hashes() []tlog.Hash {

@@ -23,7 +23,7 @@ func paceAfter(items int, took time.Duration) pacing {
 	return pacing{items, time.Now().Add(min(2*took, maxPause))}
 }
 
-// collectBatch takes the next batch from the queue, beginning with first. It leaves out items that their callers have withdrawn.
+// collectBatch takes the next batch from the queue, beginning with first. It leaves out items that their callers have cancelled.
 func (l *Ledger) collectBatch(first *item, pace pacing) (batch []*item) {
 	var over <-chan time.Time
 	for it := first; ; {

@@ -15,11 +15,11 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Private is a personal value of an entry, such as a client's address. Entries can never change, so the leaf has only a
-// commitment to the value, which is a salted hash. The value and its salt, together called the opening, are stored beside the
-// ledger in the same transaction. They can be erased (see [Ledger.Erase]) while every hash and proof stays valid.
+// Private is a personal value of an entry, such as a client's address. Entries can never change, so the leaf has only a commitment to the
+// value, which is a salted hash. The value and its salt, together called the opening, are stored beside the audit log in the same
+// transaction. They can be erased (see [Ledger.Erase]) while every hash and proof stays valid.
 type Private struct {
-	Tag   Tag    // one that is [Tag.Committed]
+	Tag   Tag    // a tag that is [Tag.Committed]
 	Value string // if empty, the entry gets no commitment
 }
 
@@ -93,7 +93,7 @@ func hasValue(tag Tag, lines []string, text string) bool {
 		if same(line) {
 			return true
 		}
-		if tag == TagAddress { // it has no name, and the colons of IPv6 separate nothing
+		if tag == TagAddress { // an address has no name, and the colons of IPv6 separate nothing
 			continue
 		}
 
@@ -187,8 +187,8 @@ func DecodeOpenings(b []byte) (out []Opening, err error) {
 // 411-1 §6.4.5 requires for certificate records.
 const DefaultRetain = 7 * 365 * 24 * time.Hour
 
-// addCommitments salts the personal values and adds their commitments to f. It returns the projection that stores their openings,
-// if there are any.
+// addCommitments salts the personal values and adds their commitments to f. It returns the row change that stores their openings, if there
+// are any.
 func (l *Ledger) addCommitments(f *Fields, leaf Leaf, private []Private, until time.Time) (p []Projection) {
 	if len(private) == 0 {
 		return nil

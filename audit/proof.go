@@ -73,8 +73,8 @@ func ParseProof(proof []byte) (p ProofParts, err error) {
 	return p, nil
 }
 
-// OpenProof verifies a C2SP tlog-proof as [Checkpointer.ProofText] writes it, from its
-// bytes alone. keys are the checkpoint keys (SPKI DER) of the ledger of that origin.
+// OpenProof verifies a C2SP tlog-proof as [Checkpointer.ProofText] writes it, from its bytes alone. keys are the checkpoint keys (SPKI DER)
+// of the audit log of that origin.
 func OpenProof(proof []byte, origin string, keys [][]byte) (p Proven, err error) {
 	parts, err := ParseProof(proof)
 	if err != nil {
@@ -145,8 +145,8 @@ func (p *ProofParts) Path(size uint64) ([]PathStep, error) {
 	return steps, nil
 }
 
-// Bundle is a tlog-proof together with entry 0, which names the ledger's checkpoint keys. It is all that chancery-verify needs to
-// check one entry on its own.
+// Bundle is a tlog-proof together with entry 0, which names the audit log's checkpoint keys. It is all that chancery-verify needs to check
+// one entry on its own.
 type Bundle struct {
 	Genesis     []byte          `json:"genesis"` // bytes of entry 0
 	Proof       string          `json:"proof"`
@@ -163,7 +163,7 @@ func (b Bundle) Encode() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// version returns 1, the only version that the verifiers up to [Format2] read, unless an entry of the bundle needs a later one.
+// version returns 1, the only version that the verifiers up to [Format2] read, unless an entry of the bundle needs a later version.
 func (b Bundle) version() int {
 	entries := [][]byte{b.Genesis}
 	if parts, err := ParseProof([]byte(b.Proof)); err == nil {
@@ -187,9 +187,9 @@ func (b Bundle) version() int {
 	return version
 }
 
-// OpenGenesis decodes an entry 0, and checks that the ledger ID in it is its own hash. It returns the entry with the origin and
-// the checkpoint keys (SPKI DER) of its ledger. Whether that is the expected ledger is for the caller to check.
-// These also accompany an error that wraps [ErrNewer].
+// OpenGenesis decodes an entry 0, and checks that the ledger ID in it is its own hash. It returns the entry with the origin and the
+// checkpoint keys (SPKI DER) of its audit log. Whether that is the expected log is for the caller to check. These results also accompany an
+// error that wraps [ErrNewer].
 func OpenGenesis(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 	l, unknown := DecodeLeaf(b)
 	if unknown != nil && !errors.Is(unknown, ErrNewer) {
@@ -210,7 +210,7 @@ func OpenGenesis(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 	return l, Origin(string(domain), l.Ledger), keys, cmp.Or(err, unknown)
 }
 
-// IsGenesisOf reports whether an entry is entry 0 of a ledger, whose ID is its hash.
+// IsGenesisOf reports whether an entry is entry 0 of an audit log, whose ID is its hash.
 func (l Leaf) IsGenesisOf(id LedgerID) bool {
 	encoded, err := l.Encode()
 	if err != nil {

@@ -16,9 +16,9 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// A recovery lets the ledger continue from a database that has lost its newest entries, such as an old backup or a lagging
-// standby. The officers must approve it, because it abandons entries under which keys have signed. Starting a new ledger instead
-// would mean taking over every row. The price of continuing is that the checkpoints of the lost entries belong to another tree.
+// A recovery lets the audit log continue from a database that has lost its newest entries, such as an old backup or a lagging standby. The
+// officers must approve it, because it abandons entries under which keys have signed. Starting a new log instead would mean taking over
+// every row. The price of continuing is that the checkpoints of the lost entries belong to another tree.
 //
 // `chancery audit recover` takes these steps:
 //
@@ -53,7 +53,7 @@ type LostSerial struct {
 	Reason    string    `json:"reason,omitzero"`     // of its revocation
 	At        time.Time `json:"at,omitzero"`         // of its revocation
 	Since     time.Time `json:"since,omitzero"`      // of the compromise of its key
-	IfUnknown bool      `json:"if_unknown,omitzero"` // it was assigned, and stays valid if its certificate was put back
+	IfUnknown bool      `json:"if_unknown,omitzero"` // the serial number was assigned, and stays valid if its certificate was restored
 }
 
 // Loss describes the entries that the witnesses (the journals and the anchor) know and the database lacks.
@@ -63,19 +63,19 @@ type Loss struct {
 	Size       uint64       // number of entries that the database still has
 	Root       tlog.Hash    // root of their tree
 	Common     uint64       // how many of them match the witnesses; the rest were written after the loss by a node that missed it
-	Known      uint64       // size of the ledger according to the witnesses
+	Known      uint64       // size of the audit log according to the witnesses
 	Checkpoint string       // the newest anchored checkpoint that does not match the database, or ""
-	Serials    []LostSerial // from the intent journal, without those of entries that the decision journal has
+	Serials    []LostSerial // from the intent journal, without the serial numbers of entries that the decision journal has
 	Decided    Decided      // the decision journal, with only the records from Common on
 	Begun      bool         // an earlier recovery is unfinished, and what it had found lost is included
 
-	// Answered maps the leaf hashes of decision records that the intent journal confirms as committed to the size of the ledger
-	// after their batch. A decision journal that lacks one from Common on is incomplete.
+	// Answered maps the leaf hashes of decision records that the intent journal confirms as committed to the size of the audit log after
+	// their batch. A decision journal that lacks such a record from Common on is incomplete.
 	Answered  map[tlog.Hash]uint64
 	Recovered map[[32]byte]bool // grants of the recoveries that were completed with this journal
 }
 
-// RecoveryReader reads a ledger and which recoveries it has gone through.
+// RecoveryReader reads an audit log and which recoveries it has gone through.
 type RecoveryReader interface {
 	Reader
 	Recoveries(ctx context.Context) ([]uint64, error)
@@ -86,7 +86,7 @@ var ErrNoLedger = fmt.Errorf("%w: the database is empty: there is no audit log t
 
 // FindLoss compares a database that no server is using with the journals and the anchor file ("" for none). It changes nothing.
 //
-// at is the size from which the recovery continues: 0 for that of the head, or the size of an unfinished recovery to resume it.
+// at is the size from which the recovery continues: 0 for the size of the head, or the size of an unfinished recovery to resume it.
 // keyEntries are the indexes of the entries that generated checkpoint keys.
 func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, at uint64, keyEntries []uint64) (Loss, error) {
 	head, err := r.Head(ctx)
@@ -358,7 +358,7 @@ func (j *Journal) BeginRecovery(common uint64, grant [32]byte) error {
 	return j.mark(common, markRecovering, grant)
 }
 
-// EndRecovery notes that a recovery is complete, with the ledger's current size.
+// EndRecovery notes that a recovery is complete, with the audit log's current size.
 func (j *Journal) EndRecovery(size uint64, grant [32]byte) error {
 	return j.mark(size, markRecovered, grant)
 }
@@ -382,15 +382,15 @@ func (j *Journal) mark(size uint64, what string, grant [32]byte) error {
 	return j.sync()
 }
 
-// Recovered is a recovery that is recorded in the ledger.
+// Recovered is a recovery that is recorded in the audit log.
 type Recovered struct {
-	From   uint64 // index of its entry, and so the size from which the ledger continued
+	From   uint64 // index of its entry, and so the size from which the audit log continued
 	Common uint64 // the entries below this index were not abandoned
-	Known  uint64 // size that the ledger had reached before the loss
+	Known  uint64 // size that the audit log had reached before the loss
 }
 
-// GaveUp reports whether a checkpoint of this size may belong to a tree that one of the recoveries abandoned. Such a checkpoint
-// is excused if it does not match the ledger.
+// GaveUp reports whether a checkpoint of this size may belong to a tree that one of the recoveries abandoned. Such a checkpoint is excused
+// if it does not match the audit log.
 func GaveUp(recs []Recovered, size uint64) bool {
 	for _, r := range recs {
 		if size > r.Common && size <= r.Known {
@@ -435,7 +435,7 @@ func (l *Ledger) verifiedRecoveries(ctx context.Context, head Head, at []uint64)
 		return nil, err
 	}
 
-	// The rosters come from the database too, so they must form a chain of approvals from the one that entry 0 names.
+	// The user lists come from the database too, so they must form a chain of approvals from the user list that entry 0 names.
 	genesis, err := l.Leaf(ctx, 0)
 	if err != nil {
 		return nil, err
@@ -453,7 +453,7 @@ func (l *Ledger) verifiedRecoveries(ctx context.Context, head Head, at []uint64)
 			return nil, err
 		}
 
-		// The root is computed from this database, so a warrant that was signed for any other state of the ledger fails.
+		// The root is computed from this database, so an approval that was signed for any other state of the audit log fails.
 		root, err := tlog.TreeHash(int64(r.From), hashReader(ctx, l.st, head.Size))
 		if err != nil {
 			return nil, fmt.Errorf("computing the tree of %d entries: %w", r.From, err)

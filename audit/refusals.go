@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Refusal is a request that policy or authentication turned down. Kind and Detail go into the ledger, so they must come from
-// fixed sets, and never from the request.
+// Refusal is a request that policy or authentication turned down. Kind and Detail go into the audit log, so they must come from fixed sets,
+// and never from the request.
 type Refusal struct {
 	Kind   string // who refused and why, from a fixed set: "acme:unauthorized"
 	Detail string // where: a field, an endpoint; never what was sent
@@ -65,7 +65,7 @@ func (s *refusals) add(r Refusal, n uint64, at time.Time) {
 		s.counts[r.Kind] = c
 	}
 
-	if at.Before(c.since) { // an older count is being put back
+	if at.Before(c.since) { // an older count is being restored
 		c.since = at
 	}
 	c.n += n
@@ -82,8 +82,7 @@ func (s *refusals) add(r Refusal, n uint64, at time.Time) {
 	}
 }
 
-// RunRefusals writes one entry per kind of refusal a minute, if there were any, until ctx
-// is done, and then the last ones.
+// RunRefusals writes one entry per kind of refusal a minute, if there were any, until ctx is done, and then the last entries.
 func (l *Ledger) RunRefusals(ctx context.Context) error {
 	window := time.NewTimer(0)
 	<-window.C
@@ -123,7 +122,7 @@ func (l *Ledger) flushRefusals(ctx context.Context) error {
 	s := l.refused
 	s.mu.Lock()
 
-	// Take the counts away, so that Refused never waits for the database.
+	// Swap the counts out, so that Refused never waits for the database.
 	counts := s.counts
 	s.counts = map[string]*refusalCount{}
 	s.mu.Unlock()

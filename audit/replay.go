@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Replay is one transaction that puts lost entries back into a ledger. They keep their ID and time, so the same entries on the
-// same ledger always give the same tree, whose root the officers can sign beforehand.
+// Replay is one transaction that restores lost entries to an audit log. They keep their ID and time, so the same entries on the same log
+// always give the same tree, whose root the officers can sign beforehand.
 type Replay struct {
 	ledger *Ledger
 	tx     Tx
@@ -69,7 +69,7 @@ func (r *Replay) Append(leaf Leaf, admit func(index uint64, leaf Leaf) error, p 
 		return Opened{}, err
 	}
 
-	// An intent stays that of the node which first wrote it, whichever node replays it.
+	// An intent still belongs to the node that first wrote it, whichever node replays it.
 	if node, ok := leaf.Get(TagNode); ok && leaf.Kind == KindIntent {
 		it.leaf.Node = string(node)
 	}

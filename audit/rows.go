@@ -1,6 +1,6 @@
 package audit
 
-// AdoptRows has the storage take the rows that grant and withdraw access as they are, and authenticate them from then on.
+// AdoptRows has the storage take the rows that grant and revoke access as they are, and authenticate them from then on.
 type AdoptRows struct {
 	Counts []string // for each kind of row, its name and how many there are
 	Digest [32]byte // of these rows
@@ -9,7 +9,7 @@ type AdoptRows struct {
 // Projection implements [Projection].
 func (AdoptRows) Projection() {}
 
-// Entry returns the event that the projection commits with.
+// Entry returns the event that the row change commits with.
 func (a AdoptRows) Entry(node, reason string) Entry {
 	f := rowFields("rows-adopted", node, a.Counts)
 	f.Hash(TagSubject, a.Digest)
@@ -23,7 +23,7 @@ type RepairRows struct{ Tables []string }
 // Projection implements [Projection].
 func (RepairRows) Projection() {}
 
-// Entry returns the event that the projection commits with.
+// Entry returns the event that the row change commits with.
 func (r RepairRows) Entry(node string) Entry {
 	return Event(OpConfig, rowFields("rows-repaired", node, r.Tables))
 }

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// This file is the ledger's group commit. The sequencer is the only goroutine that writes: it takes the queued items as a batch,
-// stores the batch in one transaction, and reports the outcome to each caller. Read submit, Run, commit and transact, in that
-// order. The package comment says what a crash leaves at each step.
+// This file is the audit log's group commit. The sequencer is the only goroutine that writes: it takes the queued items as a batch, stores
+// the batch in one transaction, and reports the outcome to each caller. Read submit, Run, commit and transact, in that order. The package
+// comment says what a crash leaves at each step.
 
-// item is a queued write: an entry with its projections, or projections alone.
+// item is a queued write: an entry with its row changes, or row changes alone.
 type item struct {
-	leaf         *StoredLeaf // nil if there are only projections
+	leaf         *StoredLeaf // nil if there are only row changes
 	content      Leaf        // leaf, decoded
 	proj         []Projection
 	precondition func() error // see Intent.Precondition
@@ -26,12 +26,12 @@ type item struct {
 	taken        atomic.Bool // see claim
 }
 
-// claim is a compare-and-swap that settles the race between the sequencer, which wants to write the item, and a caller that wants
-// to withdraw it. It returns true to exactly one of them.
+// claim is a compare-and-swap that settles the race between the sequencer, which wants to write the item, and a caller that wants to cancel
+// it. It returns true to exactly one of them.
 func (it *item) claim() bool { return it.taken.CompareAndSwap(false, true) }
 
-// Run is the sequencer. It returns nil when ctx is done and everything that was queued before is committed. It returns an error
-// when the ledger was tampered with or a disk can no longer be trusted; only a restart lets the ledger continue after that.
+// Run is the sequencer. It returns nil when ctx is done and everything that was queued before is committed. It returns an error when the
+// audit log was tampered with or a disk can no longer be trusted; only a restart lets the log continue after that.
 func (l *Ledger) Run(ctx context.Context) error {
 	defer func() {
 		l.ended.Store(true)
@@ -74,7 +74,7 @@ func (l *Ledger) Run(ctx context.Context) error {
 			}
 
 		case <-ctx.Done():
-			// Refuse new items, but commit those that wait: they may close intents.
+			// Refuse new items, but commit the items that wait: they may close intents.
 			l.ended.Store(true)
 			for {
 				select {
@@ -99,7 +99,7 @@ func (l *Ledger) confirmLastBatch() error {
 	return l.opt.Journal.confirm(l.Head().Size)
 }
 
-// notifyCommitted notifies the item's projections if it was stored.
+// notifyCommitted notifies the item's row changes if it was stored.
 func (it *item) notifyCommitted() {
 	for _, p := range it.proj {
 		if c, ok := p.(Committed); ok && it.err == nil {
@@ -110,8 +110,8 @@ func (it *item) notifyCommitted() {
 
 func (it *item) fail(err error) { it.err = err; close(it.finished) }
 
-// commit makes one batch durable and answers its callers. They learn the outcome only after both the database and the intent
-// journal are on disk. The error of a batch goes to its callers; commit itself returns one only if the sequencer must end.
+// commit makes one batch durable and answers its callers. They learn the outcome only after both the database and the intent journal are on
+// disk. The error of a batch goes to its callers; commit itself returns an error only if the sequencer must stop.
 func (l *Ledger) commit(batch []*item) error {
 	if len(batch) == 0 {
 		return nil
@@ -123,8 +123,8 @@ func (l *Ledger) commit(batch []*item) error {
 		return nil
 	}
 
-	// Tampering and a failed disk close the ledger and end the sequencer. A schema of another version closes it too, but leaves
-	// the server up to say why. Any other error fails only this batch.
+	// Tampering and a failed disk close the audit log and stop the sequencer. A schema of another version closes it too, but leaves the
+	// server up to say why. Any other error fails only this batch.
 	next, err := l.storeBatch(batch)
 	switch {
 	case err == nil:
@@ -151,7 +151,7 @@ func (l *Ledger) commit(batch []*item) error {
 		close(it.finished)
 	}
 
-	// The ledger may have been halted while the batch was written. The sequencer then keeps running, and refuses later batches.
+	// The audit log may have been halted while the batch was written. The sequencer then keeps running, and refuses later batches.
 	if l.isHalted() {
 		return nil
 	}
@@ -175,8 +175,8 @@ func (l *Ledger) storeBatch(batch []*item) (next *Edge, err error) {
 		return nil
 	}
 
-	// Almost every batch succeeds as a whole, so the first attempt does without savepoints. If an item fails, the batch is
-	// repeated with them, so that it fails alone.
+	// Almost every batch succeeds as a whole, so the first attempt does without savepoints. If an item fails, the batch is repeated with
+	// savepoints, so that the item fails alone.
 	next, err = l.transact(false, fill)
 	if errors.Is(err, ErrTogether) {
 		next, err = l.transact(true, fill)
@@ -185,12 +185,12 @@ func (l *Ledger) storeBatch(batch []*item) (next *Edge, err error) {
 	return next, err
 }
 
-// pendingBatch is what a transaction has added to the ledger so far. It takes effect in memory only after the commit.
+// pendingBatch is what a transaction has added to the audit log so far. It takes effect in memory only after the commit.
 type pendingBatch struct {
-	from      uint64           // size of the ledger before the batch
+	from      uint64           // size of the audit log before the batch
 	next      *Edge            // the tree with the batch
 	first     []byte           // the first leaf of the batch; see resolveCommit
-	tiles     []Tile           // that the batch has filled
+	tiles     []Tile           // the tiles that the batch has filled
 	recs      []journalRecord  // for the intent journal
 	decisions []DecisionRecord // for the decision journal
 }
@@ -292,7 +292,7 @@ func (l *Ledger) writeDecisions(w *pendingBatch) (wrote bool, err error) {
 		return false, nil
 	}
 
-	// The journal is in the order of the ledger, so the records of other nodes that it still lacks come first.
+	// The journal is in the order of the audit log, so the records of other nodes that it still lacks come first.
 	if l.opt.Shared {
 		if err := d.copyMissing(context.Background(), w.from); err != nil {
 			return false, err
@@ -308,8 +308,8 @@ func (l *Ledger) writeDecisions(w *pendingBatch) (wrote bool, err error) {
 func (l *Ledger) settleDecisions(w *pendingBatch, outcome error) error {
 	switch {
 	case outcome == nil:
-		// Confirm the batch before its callers are answered. Otherwise a database that was rolled back by just this batch would
-		// look like a crash before COMMIT, and the next start would void a withdrawal of access that had been reported as done.
+		// Confirm the batch before its callers are answered. Otherwise a database that was rolled back by just this batch would look like a
+		// crash before COMMIT, and the next start would void a revocation of access that had been reported as done.
 		err := l.opt.Journal.confirm(w.next.Size(), w.decisions...)
 		if errors.Is(err, ErrDisk) {
 			return err
@@ -328,15 +328,15 @@ func (l *Ledger) settleDecisions(w *pendingBatch, outcome error) error {
 	return errors.Join(outcome, l.opt.Decisions.void(w.from))
 }
 
-// addToBatch stores an item in tx and adds its entry to the pending tree. An error that concerns only this item is left in
-// it.err. The errors that it returns end the whole transaction.
+// addToBatch stores an item in tx and adds its entry to the pending tree. An error that concerns only this item is left in it.err. The
+// errors that it returns abort the whole transaction.
 func (l *Ledger) addToBatch(tx Tx, w *pendingBatch, it *item) error {
 	if it.leaf != nil {
 		it.leaf.Index = w.next.Size()
 	}
 
-	// The precondition runs under the lock on the head. So no entry, such as one that disables the key, can come between the
-	// check and the intent.
+	// The precondition runs under the lock on the head. So no entry, such as an entry that disables the key, can come between the check and
+	// the intent.
 	it.err = l.checkGrantNotFailed(it.content)
 	if it.err == nil && it.precondition != nil {
 		it.err = it.precondition()
@@ -409,7 +409,7 @@ func (l *Ledger) resolveCommit(w *pendingBatch, cause error) error {
 	}
 }
 
-// advance makes a committed edge the current one, and wakes the checkpointer if the tree has grown.
+// advance makes a committed edge the current edge, and wakes the checkpointer if the tree has grown.
 func (l *Ledger) advance(next *Edge) {
 	l.mu.Lock()
 	grew := next.Size() > l.head.Size
@@ -423,7 +423,7 @@ func (l *Ledger) advance(next *Edge) {
 	}
 }
 
-// fence closes the ledger: nothing is written, and so nothing is signed, until a restart. The first cause is kept.
+// fence closes the audit log: nothing is written, and so nothing is signed, until a restart. The first cause is kept.
 func (l *Ledger) fence(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -439,8 +439,8 @@ func (l *Ledger) fence(err error) {
 	}
 }
 
-// Halt closes the ledger because of a fault that a restart alone would not fix. The sequencer keeps running and rejects every
-// write, so that the server stays up to show why.
+// Halt closes the audit log because of a fault that a restart alone would not fix. The sequencer keeps running and rejects every write, so
+// that the server stays up to show why.
 func (l *Ledger) Halt(err error) {
 	l.mu.Lock()
 	l.halted = true
@@ -454,7 +454,7 @@ func (l *Ledger) isHalted() bool {
 	return l.halted
 }
 
-// store carries out the item's projections and appends its entry. A projection that panics fails only its own item, like one that
+// store carries out the item's row changes and appends its entry. A row change that panics fails only its own item, like a row change that
 // cannot be stored.
 func (it *item) store(tx Tx) (err error) {
 	var p Projection
@@ -488,9 +488,8 @@ func (it *item) store(tx Tx) (err error) {
 	return tx.Append(*it.leaf)
 }
 
-// submit queues an item and waits for its outcome. If ctx ends while the item is still queued, as behind a database that hangs,
-// it is withdrawn. Once the sequencer has claimed it, submit waits regardless of ctx, because the caller must learn whether it
-// was written.
+// submit queues an item and waits for its outcome. If ctx is done while the item is still queued, as behind a database that hangs, it is
+// cancelled. Once the sequencer has claimed it, submit waits regardless of ctx, because the caller must learn whether it was written.
 func (l *Ledger) submit(ctx context.Context, it *item) error {
 	if broken := l.Broken(); broken != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, broken)

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// An issuer may divide its certificates into shards, each with a CRL of its own. The ledger records the shard of every certificate,
+// An issuer may divide its certificates into shards, each with a CRL of its own. The audit log records the shard of every certificate,
 // revocation and CRL, and verifiers compare that with what the signed object itself says.
 
 // shardOfURL returns the shard that a CRL distribution point stands for: …/crl/ISSUER.crl is 0, and …/crl/ISSUER/N.crl is N.
@@ -27,8 +27,8 @@ func shardOfURL(url string) (shard uint64, ok bool) {
 	return n, err == nil && strconv.FormatUint(n, 10) == number
 }
 
-// ShardOf reads which shard of its issuer a certificate is in: its CRL distribution points
-// say so (RFC 5280 §4.2.1.13). One without any is in shard 0.
+// ShardOf reads which shard of its issuer a certificate is in: its CRL distribution points say so (RFC 5280 §4.2.1.13). A certificate
+// without distribution points is in shard 0.
 func ShardOf(c *x509.Certificate) uint64 {
 	for _, url := range c.CRLDistributionPoints {
 		if n, ok := shardOfURL(url); ok {
@@ -41,8 +41,8 @@ func ShardOf(c *x509.Certificate) uint64 {
 // oidIssuingDistributionPoint identifies that CRL extension (RFC 5280 §5.2.5).
 var oidIssuingDistributionPoint = asn1.ObjectIdentifier{2, 5, 29, 28}
 
-// ShardOfCRL reads which shard a CRL covers from its issuingDistributionPoint (RFC 5280 §5.2.5); named is false if it has
-// none, as when its issuer has one shard only.
+// ShardOfCRL reads which shard a CRL covers from its issuingDistributionPoint (RFC 5280 §5.2.5); named is false if the CRL has no such
+// extension, as when its issuer has one shard only.
 func ShardOfCRL(l *x509.RevocationList) (shard uint64, named bool) {
 	for _, e := range l.Extensions {
 		if !e.Id.Equal(oidIssuingDistributionPoint) {

@@ -27,8 +27,8 @@ func (l Leaf) Checked() CheckedBy {
 	return CheckedBy(by)
 }
 
-// Stated reports whether a field of an entry is only the requester's claim. The ledger proves that the claim was made, not that
-// it is true. The hash of a signed file is such a claim, unless the entry says who has checked it.
+// Stated reports whether a field of an entry is only the requester's claim. The audit log proves that the claim was made, not that it is
+// true. The hash of a signed file is such a claim, unless the entry says who has checked it.
 func (l Leaf) Stated(t Tag) bool {
 	return t == TagEvidence && l.SignsFile() && l.Checked() == Unchecked
 }

@@ -12,26 +12,26 @@ import (
 
 // Errors that callers branch on with [errors.Is]. The errors of this package and of its storage wrap them.
 var (
-	// ErrUnavailable means that the ledger cannot be written now; try later. Nothing was changed, unless the error also wraps
-	// [ErrDisk] or [ErrTampered], or the COMMIT of a [Ledger.Write] gave no clear answer.
+	// ErrUnavailable means that the audit log cannot be written now; try later. Nothing was changed, unless the error also wraps [ErrDisk]
+	// or [ErrTampered], or the COMMIT of a [Ledger.Write] gave no clear answer.
 	ErrUnavailable = errors.New("audit log unavailable")
-	// ErrDiskFull says why something is unavailable: the disk of a journal or of the database has no room.
+	// ErrDiskFull says why something is unavailable: the disk of a journal or of the database has no free space.
 	ErrDiskFull = base.ErrDiskFull
-	// ErrBusy means that the ledger's queue is full. Nothing was changed; try later.
+	// ErrBusy means that the audit log's queue is full. Nothing was changed; try later.
 	ErrBusy = errors.New("audit log queue is full")
-	// ErrConflict means that a projection found a state other than the one it expects.
+	// ErrConflict means that a row change found a state other than the state that it expects.
 	ErrConflict = errors.New("state changed concurrently")
-	// ErrIntentClosed is the [ErrConflict] of an entry that closes an intent a second time. Other nodes close the intents of one
-	// that seems dead, so it is not the requester's fault; try again.
+	// ErrIntentClosed is the [ErrConflict] of an entry that closes an intent a second time. Other nodes close the intents of a node that
+	// seems dead, so it is not the requester's fault; try again.
 	ErrIntentClosed = fmt.Errorf("%w: the intent is not open", ErrConflict)
-	// ErrExists means that a projection would create something that already exists.
+	// ErrExists means that a row change would create something that already exists.
 	ErrExists = errors.New("already exists")
 	// ErrNotFound means that there is no such row, leaf or tile.
 	ErrNotFound = errors.New("not found")
 	// ErrTampered means that what is stored contradicts itself or what this process has seen.
 	ErrTampered = errors.New("audit log was changed outside the server")
 	// ErrFromDatabase is also wrapped by an error that a protected database has raised itself, such as [ErrExists] for a unique index.
-	// Anybody who can write to the database can cause that with a trigger, so it is no reason to give up a withdrawal of access.
+	// Anybody who can write to the database can cause that with a trigger, so it is no reason to give up a revocation of access.
 	ErrFromDatabase = errors.New("the database has refused a statement")
 	// ErrUncertain means that COMMIT gave no clear answer, as when the connection is lost. The head shows whether it succeeded.
 	ErrUncertain = errors.New("outcome of a commit is not known")
@@ -77,7 +77,7 @@ type Reader interface {
 	Tile(ctx context.Context, level int, n uint64) ([]byte, error)
 }
 
-// Storage keeps the ledger. Package dbstore implements it on SQL.
+// Storage keeps the audit log. Package dbstore implements it on SQL.
 type Storage interface {
 	Reader
 	// Update runs fn in a write transaction that holds the lock on the head row, and commits if fn returns nil. When Update
@@ -89,12 +89,12 @@ type Storage interface {
 	EachDeadNode(ctx context.Context, self string, fn func(node string) error) error
 	// OpenIntents returns a node's intents that have no closing entry yet.
 	OpenIntents(ctx context.Context, node string) ([]StoredLeaf, error)
-	// KeptHashes returns the authentic leaf hashes of an archived entry that stays in the database, and of the others of its stretch,
-	// by index. It does not read the archive. For any other entry the error wraps ErrNotFound.
+	// KeptHashes returns the authentic leaf hashes of an archived entry that stays in the database, and of the other entries of its
+	// segment, by index. It does not read the archive. For any other entry the error wraps ErrNotFound.
 	KeptHashes(ctx context.Context, index uint64) (map[uint64]tlog.Hash, error)
 	// Recoveries returns the indexes of the OpRecovery entries that [PutRecovery] noted.
 	Recoveries(ctx context.Context) ([]uint64, error)
-	// RosterRows returns every roster that was ever in force, oldest first.
+	// RosterRows returns every user list that was ever in force, oldest first.
 	RosterRows(ctx context.Context) ([]RosterRow, error)
 	// Openings calls fn for the openings of each entry that a query selects, in the order of entries. An error from fn stops
 	// it and is returned.
@@ -112,7 +112,7 @@ type Tx interface {
 	Item(fn func() error) error
 	// Apart demands real savepoints, so that items fail individually. It must be the first call of the transaction.
 	Apart()
-	// Apply carries out a projection. at is the entry that it commits with, or nil.
+	// Apply carries out a row change. at is the entry that it commits with, or nil.
 	Apply(p Projection, at *StoredLeaf) error
 	// Append stores an entry and maintains the list of open intents. It refuses to close an intent twice (ErrIntentClosed).
 	Append(leaf StoredLeaf) error

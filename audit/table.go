@@ -2,9 +2,9 @@ package audit
 
 import "fmt"
 
-// The numbers in this file are part of the leaves' encoding. New ones may be added, but none ever changes its meaning.
-// make docs writes docs/reference/encoding-tables.md from their comments, and cmd/chancery-verify has its own copy. A new one also
-// needs a line in [laterForms].
+// The numbers in this file are part of the leaves' encoding. New numbers may be added, but none ever changes its meaning. make docs writes
+// docs/reference/encoding-tables.md from their comments, and cmd/chancery-verify has its own copy. A new number also needs a line in
+// [laterForms].
 
 // Kind is the role of an entry in the ledger.
 type Kind uint8

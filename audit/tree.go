@@ -29,7 +29,7 @@ func (e *Edge) Size() uint64 { return e.n }
 // Head returns the present state of the tree.
 func (e *Edge) Head() Head { return Head{Size: e.n, Range: append([]tlog.Hash(nil), e.rng...)} }
 
-// Equal reports whether the edge is that of the head.
+// Equal reports whether the edge matches the head.
 func (e *Edge) Equal(h Head) bool {
 	if h.Size != e.n || len(h.Range) != len(e.rng) {
 		return false
@@ -165,8 +165,8 @@ func loadEdge(ctx context.Context, r Reader, head Head) (*Edge, error) {
 	return e, nil
 }
 
-// rootOfTiles computes the root from the partial tiles alone. Their compact ranges, from the highest level down, together are
-// that of the whole tree.
+// rootOfTiles computes the root from the partial tiles alone. Their compact ranges, from the highest level down, together form the compact
+// range of the whole tree.
 func (e *Edge) rootOfTiles() (tlog.Hash, error) {
 	var rng []tlog.Hash
 	for level := len(e.tiles) - 1; level >= 0; level-- {
@@ -210,13 +210,13 @@ func hashReader(ctx context.Context, r Reader, size uint64) tlog.HashReaderFunc 
 	}
 }
 
-// RootAt returns the root over the first n entries of a ledger that has size entries.
+// RootAt returns the root over the first n entries of an audit log that has size entries.
 func RootAt(ctx context.Context, r Reader, size, n uint64) (tlog.Hash, error) {
 	return tlog.TreeHash(int64(n), hashReader(ctx, r, size))
 }
 
-// TileRoot returns the root of the n-th tile of level 0, in a ledger that has size entries. It takes the hash from the tile above
-// if that is full, so it also works where the tiles of level 0 have moved to the archive.
+// TileRoot returns the root of the n-th tile of level 0, in an audit log that has size entries. It takes the hash from the tile above if
+// that is full, so it also works where the tiles of level 0 have moved to the archive.
 func TileRoot(ctx context.Context, r Reader, size, n uint64) (tlog.Hash, error) {
 	return nodeHash(ctx, r, size, 8, n)
 }
@@ -224,8 +224,8 @@ func TileRoot(ctx context.Context, r Reader, size, n uint64) (tlog.Hash, error) 
 // Root returns the hash over a full tile.
 func (t Tile) Root() tlog.Hash { return rootOf(unflatten(t.Data)) }
 
-// Continues reports whether a checkpoint is an earlier state of a ledger that has size entries. It does not verify the
-// checkpoint's signatures.
+// Continues reports whether a checkpoint is an earlier state of an audit log that has size entries. It does not verify the checkpoint's
+// signatures.
 func Continues(ctx context.Context, r Reader, size uint64, origin, signed string) (bool, error) {
 	body, _, _ := strings.Cut(signed, "\n\n")
 	c, err := ParseCheckpoint(body + "\n")

@@ -18,9 +18,9 @@ import (
 	"chancery/internal/safefile"
 )
 
-// Once entries are archived, the lines about them are trimmed from the intent journal and the anchor. The beginning of the file
-// goes to the archive, the rest is copied to a new file, and a rename puts that in place. A crash before the rename leaves the old
-// file complete. A file is trimmed only when at least half of it can go, so each byte is copied once on average.
+// Once entries are archived, the lines about them are trimmed from the intent journal and the anchor. The beginning of the file goes to the
+// archive, the rest is copied to a new file, and a rename puts the new file in place. A crash before the rename leaves the old file
+// complete. A file is trimmed only when at least half of it can go, so each byte is copied once on average.
 
 // PieceKeeper stores a piece of a journal durably, under its SHA-256.
 type PieceKeeper func(piece []byte) error
@@ -260,7 +260,7 @@ func (t *trimming) eachPiece(fn func([]byte) error) error {
 	return nil
 }
 
-// copyRest writes first, and then the part after the cut, to the new file. Writers may keep appending to the old one.
+// copyRest writes first, and then the part after the cut, to the new file. Writers may keep appending to the old file.
 func (t *trimming) copyRest(first []byte) (err error) {
 	t.next, err = os.OpenFile(t.path+".trimmed", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -274,8 +274,8 @@ func (t *trimming) copyRest(first []byte) (err error) {
 	return t.next.Sync()
 }
 
-// commit copies what has been appended meanwhile, and renames the new file over the old one. The caller must keep writers out.
-// The sweeper learns of the new file from j.
+// commit copies what has been appended meanwhile, and renames the new file over the old file. The caller must keep writers out. The sweeper
+// learns of the new file from j.
 func (t *trimming) commit(j *Journal) error {
 	if _, err := io.Copy(t.next, io.NewSectionReader(t.old, t.length, AllEntries-t.length)); err != nil {
 		return fmt.Errorf("copying the newest lines: %w", err)

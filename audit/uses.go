@@ -25,7 +25,7 @@ import (
 // MaxUses is how many uses one intent can list: a position is one byte.
 const MaxUses = 256
 
-// batchOps maps each operation whose intents list uses to the operation for one such use alone, if there is one.
+// batchOps maps each operation whose intents list uses to the operation for one such use alone, if such an operation exists.
 var batchOps = map[Op]Op{
 	OpSeal: 0, OpDecrypt: 0, OpEnvelope: 0, OpDigestBatch: OpDigest, OpTimestampBatch: OpTimestamp, OpOCSPBatch: OpOCSP,
 }
@@ -72,7 +72,7 @@ const (
 	newCaller = 1
 	newPrefix = 2
 
-	prefixSize = 4 // of a subject; for sealing, the second in which the ciphertext was made
+	prefixSize = 4 // the prefix of a subject; for encryption, the second in which the ciphertext was made
 )
 
 // Encode returns the fields that list 1 to MaxUses uses in their intent, and the personal value that holds their notes. It also
@@ -125,7 +125,7 @@ func (l Leaf) eachUse(visit func(caller byte, prefix, rest []byte)) (n int) {
 	for restSize := l.Op.SubjectSize() - prefixSize; len(list) > 0; n++ {
 		flags := int(list[0])
 		unknownFlags := flags > newCaller|newPrefix
-		firstIsPartial := n == 0 && flags != newCaller|newPrefix // it has no previous use to inherit from
+		firstIsPartial := n == 0 && flags != newCaller|newPrefix // the first use has no previous use to inherit from
 		if unknownFlags || firstIsPartial {
 			return 0
 		}
@@ -187,7 +187,7 @@ func (l Leaf) Uses() (u Uses, err error) {
 	return u, nil
 }
 
-// OpenNotes fills in the notes from an opening of TagNotes, and reports whether they are those of the uses.
+// OpenNotes fills in the notes from an opening of TagNotes, and reports whether they belong to the uses.
 func (u *Uses) OpenNotes(opening []byte) bool {
 	notes, err := ReadNotes(opening)
 	if err != nil {

@@ -2,7 +2,7 @@ package audit
 
 import "fmt"
 
-// Violation is a finding that the stored ledger breaks one of Chancery's promises.
+// Violation is a finding that the stored audit log breaks one of Chancery's promises.
 type Violation struct {
 	Index   uint64 // the first entry that is affected
 	What    string

@@ -9,18 +9,17 @@ import (
 	"time"
 )
 
-// Warrant is a proposal together with the officers' signatures on it. It approves what must be done while no server runs to
-// collect votes: a restore, which the predecessor's officers sign, or a recovery or a replacement of HSMs, which this ledger's
-// officers sign.
+// Warrant is a proposal together with the officers' signatures on it. It approves what must be done while no server runs to collect votes:
+// a restore, which the predecessor's officers sign, or a recovery or a replacement of HSMs, which this audit log's officers sign.
 type Warrant struct {
 	Leaf        uint64    // index of the entry that carries it
-	At          time.Time // of that entry
+	At          time.Time // the time of that entry
 	Predecessor []byte    // for a restore, entry 0 of the predecessor
 	Proposal    []byte
 	Votes       [][]byte // each is the SHA-256 of an officer's SPKI ‖ signature
 }
 
-// UsedInTime reports whether the warrant was used within its validity period.
+// UsedInTime reports whether the signed approval was used within its validity period.
 func (w *Warrant) UsedInTime() bool {
 	seconds := func(tag uint16) int64 {
 		if b := ProposalField(w.Proposal, tag); len(b) == 8 {
@@ -68,12 +67,12 @@ func (w *Warrant) CheckVotes(e Electorate) error {
 	return nil
 }
 
-// warrantSlack is how long after its expiry a warrant may still be recorded: it is checked when the restore begins.
+// warrantSlack is how long after its expiry a signed approval may still be recorded: it is checked when the restore begins.
 const warrantSlack = time.Hour
 
-// RecoveryWarrant reads the warrant in the entry l of a recovery. It checks that the warrant is for this ledger and roster, and
-// for continuing from exactly the entries before index, whose tree has the given root. The caller must still call
-// [Warrant.CheckVotes]. An error is a [*Violation].
+// RecoveryWarrant reads the signed approval in the entry l of a recovery. It checks that the approval is for this audit log and user list,
+// and for continuing from exactly the entries before index, whose tree has the given root. The caller must still call [Warrant.CheckVotes].
+// An error is a [*Violation].
 func RecoveryWarrant(index uint64, l Leaf, ledger LedgerID, root, roster [32]byte) (*Warrant, error) {
 	known, _ := l.Uint(TagKnown)
 	common, _ := l.Uint(TagCommon)
@@ -101,8 +100,8 @@ func (l Leaf) ReplacesWithRecovery() bool {
 	return l.Op == OpReplace && string(state) == StateWithRecovery
 }
 
-// readWarrant reads the warrant in an entry, and checks everything but its signatures. The proposal must be for action, and
-// contain the act that consists of action and words.
+// readWarrant reads the signed approval in an entry, and checks everything but its signatures. The proposal must be for action, and contain
+// the act that consists of action and words.
 func readWarrant(index uint64, l Leaf, ledger LedgerID, roster [32]byte, action, words string) (*Warrant, error) {
 	list, _ := l.Get(TagWarrant)
 	items, err := ParseList(list)
@@ -149,11 +148,11 @@ func GenesisGrant(acts []byte) [32]byte {
 
 // The tags of those fields of a proposal that verifiers read. Package admin encodes proposals; see docs/reference/encodings.md.
 const (
-	ProposalLedger     = 1 // the ledger's ID
+	ProposalLedger     = 1 // the ledger ID
 	ProposalAction     = 2
 	ProposalParameters = 3 // digest of the parameters
 	ProposalActs       = 4 // list of the acts that it would allow
-	ProposalRoster     = 6 // digest of the roster that decides
+	ProposalRoster     = 6 // digest of the user list that decides
 	ProposalRequester  = 7
 	ProposalNotBefore  = 9  // u64: seconds since 1970
 	ProposalExpires    = 10 // u64: seconds since 1970

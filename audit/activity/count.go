@@ -1,8 +1,8 @@
 // Package activity answers who used a key, for what, how often and when.
 //
-// A [Counter] follows the ledger and keeps one row for each key, day (UTC), action and requester. The rows are derived data: no
-// signature waits for them, and a ledger that predates them is counted from its beginning. A report adds the few entries that are
-// not counted yet, so it is exact. Only operations with a done entry count, and a key's self-tests do not.
+// A [Counter] follows the audit log and keeps one row for each key, day (UTC), action and requester. The rows are derived data: no
+// signature waits for them, and a log that predates them is counted from its beginning. A report adds the few entries that are not counted
+// yet, so it is exact. Only operations with a done entry count, and a key's self-tests do not.
 //
 // Begin with count.go, which writes the rows. report.go reads them, and period.go parses the periods that users type.
 package activity
@@ -75,7 +75,7 @@ type Storage interface {
 // Counter keeps the counts, and reads them.
 type Counter struct {
 	Storage Storage
-	Size    func() uint64 // of the ledger
+	Size    func() uint64 // the size of the audit log
 	Leaves  func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
 	Write   func(ctx context.Context, p ...audit.Projection) error
 	Log     *slog.Logger

@@ -100,7 +100,7 @@ func parsePreset(preset string, today Day) (Period, error) {
 	}
 
 	if m := recent.FindStringSubmatch(preset); m != nil {
-		n, _ := strconv.Atoi(m[1]) // it has at most four digits
+		n, _ := strconv.Atoi(m[1]) // the number has at most four digits
 		from := map[string]Day{
 			"d": today + 1 - Day(n), "w": today + 1 - Day(7*n),
 			"m": DayOf(month.AddDate(0, 1-n, 0)), "y": DayOf(today.Time().AddDate(-n, 0, 1)),
@@ -109,7 +109,7 @@ func parsePreset(preset string, today Day) (Period, error) {
 	}
 
 	if m := quarter.FindStringSubmatch(preset); m != nil {
-		start, _ := time.Parse("2006", m[1]) // it has four digits
+		start, _ := time.Parse("2006", m[1]) // the year has four digits
 		return months(start.AddDate(0, 3*int(m[2][0]-'1'), 0), 3), nil
 	}
 
@@ -128,7 +128,7 @@ var (
 	quarter = regexp.MustCompile(`^(2\d{3})-?q([1-4])$`)
 )
 
-// months returns whole months from the first day of one.
+// months returns whole months from the first day of a month.
 func months(start time.Time, n int) Period {
 	return Period{DayOf(start), DayOf(start.AddDate(0, n, 0)) - 1}
 }

@@ -13,8 +13,8 @@ type Report struct {
 	Period
 	Total uint64     `json:"total"`
 	Uses  []Use      `json:"uses"` // the most frequent first
-	Days  []DayCount `json:"days"` // that had any, oldest first
-	// Uncounted is how many of the newest entries of the ledger are left out, as after an upgrade.
+	Days  []DayCount `json:"days"` // the days that had any uses, oldest first
+	// Uncounted is how many of the newest entries of the audit log are left out, as after an upgrade.
 	Uncounted uint64 `json:"uncounted_entries,omitzero"`
 }
 

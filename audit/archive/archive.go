@@ -19,8 +19,8 @@ import (
 	"chancery/audit"
 )
 
-// Archive writes stretches to a store, and reads them. It returns only content that matches the stretch's record. A file that
-// cannot be read gives a [*FileError].
+// Archive writes segments to a store, and reads them. It returns only content that matches the segment's record. A file that cannot be read
+// gives a [*FileError].
 type Archive struct {
 	store Store
 	turns chan struct{} // a semaphore that limits concurrent reads
@@ -51,7 +51,7 @@ func New(s Store) *Archive { return &Archive{store: s, turns: make(chan struct{}
 // folderName matches [Record.Folder].
 var folderName = regexp.MustCompile(`^[0-9a-f]{16}/[0-9]{12,20}-[0-9a-f]{16}$`)
 
-// Write stores the files of a stretch and returns its record, without horizon and summary. They are not read back yet.
+// Write stores the files of a segment and returns its record, without horizon and summary. They are not read back yet.
 func (a *Archive) Write(ctx context.Context, ledger audit.LedgerID, c *Contents) (Record, error) {
 	files, err := c.files()
 	if err != nil {
@@ -105,8 +105,7 @@ func (a *Archive) putVerified(ctx context.Context, f file, data []byte) error {
 
 const labelFile = "ledger.txt"
 
-// Label writes the ledger's name to the store, unless it is there already. That shows that the store works before anything is
-// due.
+// Label writes the audit log's name to the store, unless the name is there already. That shows that the store works before anything is due.
 func (a *Archive) Label(ctx context.Context, ledger audit.LedgerID, origin string) error {
 	f := labelOf(ledger)
 	text := fmt.Appendf(nil, "%s\n%x\n", origin, ledger[:])
@@ -136,7 +135,7 @@ func (r Record) file(name string) file { return file{r.Folder + "/" + name, r.St
 
 func (f file) fails(cause error) *FileError { return &FileError{f.name, f.holds, f.from, cause} }
 
-// noteDamage remembers a missing or altered file of a stretch for [Archive.TakeSuspects], and returns its error.
+// noteDamage remembers a missing or altered file of a segment for [Archive.TakeSuspects], and returns its error.
 func (a *Archive) noteDamage(e *FileError) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -146,7 +145,7 @@ func (a *Archive) noteDamage(e *FileError) error {
 	return e
 }
 
-// TakeSuspects returns the files of stretches that readers have found missing or altered since the last call.
+// TakeSuspects returns the files of segments that readers have found missing or altered since the last call.
 func (a *Archive) TakeSuspects() []*FileError {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -194,7 +193,7 @@ func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error
 	return content, nil
 }
 
-// whyMissing distinguishes the loss of one file from a store that has nothing of this ledger, such as an empty mount point.
+// whyMissing distinguishes the loss of one file from a store that has nothing of this audit log, such as an empty mount point.
 func (a *Archive) whyMissing(ctx context.Context, f file) error {
 	ledger, _, _ := strings.Cut(f.name, "/")
 	if _, err := a.store.Get(ctx, ledger+"/"+labelFile); errors.Is(err, fs.ErrNotExist) {

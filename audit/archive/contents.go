@@ -15,17 +15,17 @@ import (
 	"chancery/audit"
 )
 
-// Contents is all that a stretch holds, except personal values.
+// Contents is all that a segment holds, except personal values.
 type Contents struct {
 	From         uint64
 	Leaves       [][]byte
 	Certificates []Certificate // by done entry
 	Evidence     []Indexed     // by intent
 	Checkpoints  []string      // signed, of sizes above From up to To, ascending
-	Orders       []Order       // those that had ended when it was archived, whenever they began
+	Orders       []Order       // the orders that had ended when the segment was archived, whenever they began
 }
 
-// To returns the first entry after the stretch.
+// To returns the first entry after the segment.
 func (c *Contents) To() uint64 { return c.From + uint64(len(c.Leaves)) }
 
 // Certificate is a certificate with what the database knew of it.
@@ -51,7 +51,7 @@ type Order struct {
 	Authorizations []Authorization `json:"authorizations"`
 }
 
-// Authorization is one name of an order, and the challenge that proved it if one was needed.
+// Authorization is one name of an order, and the challenge that proved it if a challenge was needed.
 type Authorization struct {
 	ID        string    `json:"id"`
 	Name      string    `json:"name"`
@@ -71,7 +71,7 @@ type IndexRow struct {
 	Intent  uint64
 }
 
-// The files of a stretch besides its tiles. docs/reference/encodings.md#export-format describes them.
+// The files of a segment besides its tiles. docs/reference/encodings.md#export-format describes them.
 const (
 	sumsFile         = "SHA256SUMS"
 	certificatesFile = "chancery/certificates.bin"

@@ -12,7 +12,7 @@ import (
 	"chancery/audit"
 )
 
-// Place says where the openings of a stretch are. The database stores the numbers.
+// Place says where the openings of a segment are. The database stores the numbers.
 type Place uint8
 
 // The places, in the order in which openings move.
@@ -22,10 +22,10 @@ const (
 	InArchive  Place = 2
 )
 
-// Key encrypts the openings of one stretch with AES-256-GCM. The zero value means that the stretch has none.
+// Key encrypts the openings of one segment with AES-256-GCM. The zero value means that the segment has none.
 type Key [32]byte
 
-// KeyState says whether the [Key] of a stretch could be read. The database keeps it encrypted under its secret.
+// KeyState says whether the [Key] of a segment could be read. The database keeps it encrypted under its secret.
 type KeyState uint8
 
 // The states of a key. Unless it is known, it is zero.
@@ -35,13 +35,13 @@ const (
 	KeyLost            // the database has continued without the secret, so the openings are gone for good
 )
 
-// Personal is the state of the openings of a stretch.
+// Personal is the state of the openings of a segment.
 type Personal struct {
 	Place    Place
-	Key      Key // unless they are InDatabase
+	Key      Key // unless the openings are InDatabase
 	KeyState KeyState
-	Until    time.Time // when the first retention in the copy ends
-	Revision int64     // counts the erasures in the stretch
+	Until    time.Time // when the first retention in the copy expires
+	Revision int64     // counts the erasures in the segment
 }
 
 // file returns the file that the key encrypts. Its name is derived from the key, so a new key never overwrites an older copy.
@@ -58,7 +58,7 @@ func (k Key) aead() (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-// WritePersonal stores the openings of a stretch under a new key, and reads them back.
+// WritePersonal stores the openings of a segment under a new key, and reads them back.
 func (a *Archive) WritePersonal(ctx context.Context, s Stretch, all []audit.StoredOpenings) (Personal, error) {
 	p := Personal{Place: InBoth, Revision: s.Personal.Revision}
 	if len(all) == 0 {
@@ -82,12 +82,12 @@ func (a *Archive) WritePersonal(ctx context.Context, s Stretch, all []audit.Stor
 		return Personal{}, err
 	}
 
-	// The folder is the associated data, which binds the ciphertext to this stretch.
+	// The folder is the associated data, which binds the ciphertext to this segment.
 	encrypted := aead.Seal(nil, nil, encodeIndexed(values), []byte(s.Folder))
 	return p, a.putVerified(ctx, p.Key.file(s.Record), encrypted)
 }
 
-// Personal returns the openings of a stretch that are not InDatabase, by entry.
+// Personal returns the openings of a segment that are not InDatabase, by entry.
 func (a *Archive) Personal(ctx context.Context, s Stretch) ([]audit.StoredOpenings, error) {
 	if s.Personal.KeyState == KeyLocked {
 		return nil, s.file("personal-*.bin").fails(ErrLocked)

@@ -12,13 +12,13 @@ import (
 	"chancery/audit"
 )
 
-// Present checks that the store has the stretch, by its list of files alone.
+// Present checks that the store has the segment, by its list of files alone.
 func (a *Archive) Present(ctx context.Context, r Record) error {
 	_, err := a.fetch(ctx, r.file(sumsFile), hasDigest(r.Sums))
 	return err
 }
 
-// digestOf returns the digest that a stretch lists for a file.
+// digestOf returns the digest that a segment lists for a file.
 func (a *Archive) digestOf(ctx context.Context, r Record, name string) (h Hash, err error) {
 	sums, err := a.fetchCached(ctx, r.file(sumsFile), hasDigest(r.Sums))
 	if err != nil {
@@ -38,7 +38,7 @@ func malformed(r Record, name string, why error) error {
 	return r.file(name).fails(fmt.Errorf("%w: %w", audit.ErrTampered, why))
 }
 
-// readListed returns a file of a stretch, checked against the digest that SHA256SUMS lists for it.
+// readListed returns a file of a segment, checked against the digest that SHA256SUMS lists for it.
 func (a *Archive) readListed(ctx context.Context, r Record, name string) ([]byte, error) {
 	digest, err := a.digestOf(ctx, r, name)
 	if err != nil {
@@ -60,7 +60,7 @@ func readDecoded[T any](ctx context.Context, a *Archive, r Record, name string, 
 	return values, nil
 }
 
-// Bundle returns the entries of the n-th tile of the ledger.
+// Bundle returns the entries of the n-th tile of the audit log.
 func (a *Archive) Bundle(ctx context.Context, r Record, n uint64) ([][]byte, error) {
 	return readDecoded(ctx, a, r, audit.TilePath("entries", n, audit.TileWidth), decodeBundle)
 }
@@ -102,9 +102,9 @@ func (a *Archive) Checkpoints(ctx context.Context, r Record) ([]string, error) {
 	return readDecoded(ctx, a, r, checkpointsFile, decodeNotes)
 }
 
-// IntentsOf returns the intents of a stretch that may list a subject, ascending.
+// IntentsOf returns the intents of a segment that may list a subject, in ascending order.
 func (a *Archive) IntentsOf(ctx context.Context, r Record, subject int64) ([]uint64, error) {
-	// The summary has the range of the stretch's subjects, which can save reading its index.
+	// The summary has the range of the segment's subjects, which can save reading its index.
 	span := r.Summary.Subjects
 	if len(span) != 2 {
 		return nil, nil
@@ -119,8 +119,8 @@ func (a *Archive) IntentsOf(ctx context.Context, r Record, subject int64) ([]uin
 	return intentsIn(index, subject), nil
 }
 
-// Read reads every file of a stretch from the store, except its personal values. It also checks the files that can be computed
-// from the entries against them.
+// Read reads every file of a segment from the store, except its personal values. It also checks the files that can be computed from the
+// entries against them.
 func (a *Archive) Read(ctx context.Context, r Record) (c *Contents, err error) {
 	// Bypass the cache, because the point is to see what the store has now.
 	a = a.Fresh()

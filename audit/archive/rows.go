@@ -2,14 +2,14 @@ package archive
 
 import "time"
 
-// The projections by which history leaves the database. Only [Put] commits with an entry; the others have none, and can be repeated.
+// The row changes by which history leaves the database. Only [Put] commits with an entry; the others have no entry, and can be repeated.
 type (
-	// Claim takes a lease that makes a node the only one to archive; audit.ErrConflict if another node holds it.
+	// Claim takes a lease that makes a node the only node to archive; audit.ErrConflict if another node holds it.
 	Claim struct {
 		Node       string
 		Now, Until time.Time
 	}
-	// Put adds a stretch; audit.ErrConflict unless it begins where the archive ends.
+	// Put adds a segment; audit.ErrConflict unless it begins where the archive ends.
 	Put struct {
 		From, To uint64
 		Raw      []byte
@@ -32,16 +32,16 @@ type (
 		IDs    []string
 		Before time.Time
 	}
-	// Cleared notes that all of the above is done for a stretch. With the last stretch of a block, its tiles of level 0 are deleted.
+	// Cleared notes that all of the above is done for a segment. With the last segment of a block, its tiles of level 0 are deleted.
 	Cleared struct{ From, To uint64 }
-	// DropCertificates deletes certificates of one stretch by their done entries, unless they are revoked.
+	// DropCertificates deletes certificates of one segment by their done entries, unless they are revoked.
 	DropCertificates struct {
 		Stretch uint64 // its first entry
 		Done    []uint64
-		Before  time.Time // those that CRLs could still list at this time stay
+		Before  time.Time // certificates that CRLs could still list at this time stay
 	}
-	// PutPersonal makes the encrypted copy the one that counts. It is a compare-and-swap on Revision: audit.ErrConflict if
-	// something was erased since the copy was made, which the copy would bring back.
+	// PutPersonal makes the encrypted copy authoritative. It is a compare-and-swap on Revision: audit.ErrConflict if something was erased
+	// since the copy was made, which the copy would bring back.
 	PutPersonal struct {
 		Stretch uint64
 		Personal

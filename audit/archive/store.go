@@ -113,7 +113,7 @@ var (
 type FileError struct {
 	Name  string
 	Holds string // what the file contains, in words
-	From  uint64 // the first entry of its stretch; audit.NoIndex if it belongs to none
+	From  uint64 // the first entry of its segment; audit.NoIndex if it belongs to no segment
 	Cause error
 }
 

@@ -11,7 +11,7 @@ import (
 	"chancery/audit"
 )
 
-// Block is the number of entries below one full tile of level 1. A stretch never crosses the boundary between two blocks.
+// Block is the number of entries below one full tile of level 1. A segment never crosses the boundary between two blocks.
 const Block = audit.TileWidth * audit.TileWidth
 
 // Hash is a SHA-256 value, in JSON as hex.
@@ -29,8 +29,7 @@ func (h *Hash) UnmarshalText(text []byte) error {
 	return err
 }
 
-// Record describes a stretch. The stretch's entry in the ledger commits to it, and through Sums to every file but the personal
-// values.
+// Record describes a segment. The segment's entry in the audit log commits to it, and through Sums to every file but the personal values.
 type Record struct {
 	Version int    `json:"version"`
 	From    uint64 `json:"from"`
@@ -43,17 +42,17 @@ type Record struct {
 	Summary Summary   `json:"summary"`
 }
 
-// Version is that of the records that this program writes and reads.
+// Version is the version of the records that this program writes and reads.
 const Version = 1
 
-// Summary is what the sweeper needs to know of a stretch. It follows from the stretch's contents alone.
+// Summary is what the sweeper needs to know of a segment. It follows from the segment's contents alone.
 type Summary struct {
 	Last     time.Time  `json:"last"`      // date of the last entry
 	Kept     []uint64   `json:"kept"`      // entries that stay in the database, ascending
 	KeptHash Hash       `json:"kept_hash"` // over their indexes and leaf hashes
 	Expiring []Expiring `json:"expiring"`  // the certificates of the entries that leave, by ascending day
 	Attempts []Attempts `json:"attempts"`  // of the entries that leave
-	Nodes    []string   `json:"nodes"`     // that wrote intents
+	Nodes    []string   `json:"nodes"`     // the nodes that wrote intents
 	Vouching []string   `json:"vouching"`  // signed checkpoints that may be the first to cover a new checkpoint key
 	Subjects []int64    `json:"subjects"`  // the smallest and the largest number in the index of uses, if it has any
 }
@@ -76,7 +75,7 @@ func (k *KeptHasher) Add(index uint64, leaf []byte) {
 // Sum returns the hash over the entries so far.
 func (k *KeptHasher) Sum() Hash { return audit.Digest("archive-kept", k.items) }
 
-// Expiring stands for the certificates of a stretch that expire on one day.
+// Expiring stands for the certificates of a segment that expire on one day.
 type Expiring struct {
 	Day  int64 `json:"day"` // see [Day]
 	Hash Hash  `json:"hash"`
@@ -98,7 +97,7 @@ type Attempts struct {
 	Count  uint64 `json:"count"`
 }
 
-// Stretch is an archived part of the ledger, as the database has it.
+// Stretch is an archived part of the audit log, as the database has it.
 type Stretch struct {
 	Record
 	Raw      []byte // the record as its entry commits to it
@@ -125,7 +124,7 @@ func ParseRecord(raw []byte) (Record, error) {
 	return r, nil
 }
 
-// hasValidRange reports whether the stretch consists of one or more whole tiles within one block.
+// hasValidRange reports whether the segment consists of one or more whole tiles within one block.
 func (r Record) hasValidRange() bool {
 	if r.From >= r.To || r.To >= audit.AllEntries {
 		return false
@@ -138,7 +137,7 @@ func (r Record) hasValidRange() bool {
 
 func (r Record) String() string { return fmt.Sprintf("entries %d to %d", r.From, r.To-1) }
 
-// Announce returns the entry that makes a stretch exist, and the row that commits with it.
+// Announce returns the entry that makes a segment exist, and the row that commits with it.
 func (r Record) Announce() (audit.Entry, Put, error) {
 	raw, err := json.Marshal(r)
 	if err != nil {
@@ -152,14 +151,14 @@ func (r Record) Announce() (audit.Entry, Put, error) {
 	return audit.Event(audit.OpArchive, f), Put{From: r.From, To: r.To, Raw: raw}, nil
 }
 
-// Announced returns the first entry of the stretch that an entry of [audit.OpArchive] names, and the first after it.
+// Announced returns the first entry of the segment that an entry of [audit.OpArchive] names, and the first entry after it.
 func Announced(l audit.Leaf) (from, to uint64) {
 	to, _ = l.Uint(audit.TagCovers)
 	count, _ := l.Uint(audit.TagCount)
 	return to - count, to
 }
 
-// AnnouncedBy reports whether an entry commits to the stretch.
+// AnnouncedBy reports whether an entry commits to the segment.
 func (s Stretch) AnnouncedBy(l audit.Leaf) bool {
 	if from, to := Announced(l); from != s.From || to != s.To {
 		return false

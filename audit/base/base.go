@@ -1,6 +1,6 @@
-// Package base has the few types and encodings of the ledger that the HSM processes need too: the purposes of keys, the ledger's
-// ID, and the hashes, texts and lists of docs/reference/encodings.md. It lies below package audit so that no code for storing
-// entries is linked into a program that holds a PIN. All other code uses the same names in package audit.
+// Package base has the few types and encodings of the audit log that the HSM processes need too: the purposes of keys, the ledger ID, and
+// the hashes, texts and lists of docs/reference/encodings.md. It lies below package audit so that no code for storing entries is linked
+// into a program that holds a PIN. All other code uses the same names in package audit.
 package base
 
 import (
@@ -13,7 +13,7 @@ import (
 // NoIndex stands for no entry at all, as in the field Closes of an entry that closes nothing.
 const NoIndex = math.MaxUint64
 
-// LedgerID identifies a ledger. It is H("ledger", entry 0 with a zero ID); see [Digest] for H.
+// LedgerID identifies an audit log. It is H("ledger", entry 0 with a zero ID); see [Digest] for H.
 type LedgerID [32]byte
 
 // Digest returns the domain-separated hash of docs/reference/encodings.md:
@@ -30,7 +30,7 @@ func Digest(name string, x []byte) [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-// ErrDiskFull says why something is unavailable: the disk of a journal or of the database has no room.
+// ErrDiskFull says why something is unavailable: the disk of a journal or of the database has no free space.
 var ErrDiskFull = errors.New("the disk is full")
 
 // IsDiskFull reports whether an error is [ErrDiskFull], or the same from the kernel.

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// Origin returns the first line of every checkpoint of a ledger (C2SP tlog-checkpoint).
+// Origin returns the first line of every checkpoint of an audit log (C2SP tlog-checkpoint).
 func Origin(domain string, id LedgerID) string { return fmt.Sprintf("%s/ledger/%x", domain, id[:8]) }
 
 // Checkpoint is a verified checkpoint.

@@ -1,9 +1,9 @@
 package base
 
-// Electorate is a roster of officers with its quorum, as far as checking their votes needs it. Package quorum implements it, and
+// Electorate is the officers of a user list with their quorum, as far as checking their votes needs it. Package quorum implements it, and
 // cmd/chancery-verify has an independent implementation of the same rules.
 type Electorate interface {
-	// Digest returns the hash by which entry 0, proposals and OpRoster entries refer to the roster.
+	// Digest returns the hash by which entry 0, proposals and OpRoster entries refer to the user list.
 	Digest() [32]byte
 	// Signer verifies the signature of a decision about a proposal, by the key whose SPKI has the given SHA-256. It returns the
 	// officer who has that key, and whether it is a CLI key rather than a passkey. It fails if no officer's key made the signature.
@@ -12,6 +12,6 @@ type Electorate interface {
 	Enough(officers []string, cli int) error
 	// Asked reports whether a requester is this officer, who then has no vote.
 	Asked(requester, officer string) bool
-	// OfPanel returns the electorate in which only these people of the roster vote, and need of them must approve.
+	// OfPanel returns the electorate in which only these officers of the user list vote, and need of them must approve.
 	OfPanel(people []string, need int) Electorate
 }

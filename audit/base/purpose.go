@@ -2,8 +2,8 @@ package base
 
 import "fmt"
 
-// Purpose is the one thing that a key is for. It is bound when the key is generated and enforced in the worker process that
-// alone can reach the key.
+// Purpose is the single use of a key. It is bound when the key is generated and enforced in the worker process that alone can reach the
+// key.
 type Purpose uint8
 
 // The purposes. Append-only. The zero value is not a purpose and signs nothing.

@@ -23,7 +23,7 @@ const (
 	typeMLDSA44 = 6
 )
 
-// lastTime is the end of the year 9999. Verifiers cannot print a later one, which is most likely in milliseconds.
+// lastTime is the end of the year 9999. Verifiers cannot print a later time, which is most likely in milliseconds.
 const lastTime = 253_402_300_799
 
 // Key verifies the cosignatures of one witness. It is a verifier for package note.
@@ -114,10 +114,10 @@ func (k *Key) KeyHash() uint32 { return k.id }
 // String returns NAME+ID, which tells two keys of one witness apart.
 func (k *Key) String() string { return fmt.Sprintf("%s+%08x", k.name, k.id) }
 
-// SamePublicKey reports whether two keys are one, perhaps under different names.
+// SamePublicKey reports whether two keys are the same key, perhaps under different names.
 func (k *Key) SamePublicKey(other *Key) bool { return bytes.Equal(k.public, other.public) }
 
-// Equal reports whether two keys are one under the same name.
+// Equal reports whether two keys are the same key under the same name.
 func (k *Key) Equal(other *Key) bool { return k.name == other.name && k.SamePublicKey(other) }
 
 // Verify checks a cosignature, which begins with its time, over the text of a checkpoint. C2SP tlog-witness forbids the time 0.

@@ -69,8 +69,8 @@ type Sighting struct {
 	Proof tlog.RecordProof `json:"proof"` // of the entry's inclusion (RFC 6962 §2.1.1)
 }
 
-// Check refuses unless enough witnesses have cosigned a checkpoint with an entry, at or after a time. Each may have cosigned another
-// one, as they do while the log grows faster than they answer.
+// Check refuses unless enough witnesses have cosigned a checkpoint with an entry, at or after a time. Each witness may have cosigned a
+// different checkpoint, as they do while the log grows faster than they answer.
 func (q *Quorum) Check(sightings []Sighting, e Entry, since time.Time) error {
 	if len(sightings) > len(q.Keys) {
 		return errors.New("there are more checkpoints than witnesses")
@@ -93,7 +93,7 @@ func (q *Quorum) Check(sightings []Sighting, e Entry, since time.Time) error {
 	return nil
 }
 
-// SeenBy returns the witnesses of the quorum that a sighting has, if it is one of the entry.
+// SeenBy returns the witnesses of the quorum that a sighting has, if it is a sighting of the entry.
 //
 // The log's own signatures are not checked. A witness has done that, and has made sure that the checkpoint continues all others of that
 // origin which it has cosigned.

@@ -12,11 +12,11 @@ import (
 
 // mandate is what a grant allows, and how much of that has been used.
 //
-// An act is a line of words, as package admin writes it into the proposal that the officers sign. The first word says what is done
-// and the next ones to what, as in "generate-key NAME PURPOSE …".
+// An act is a line of words, as package admin writes it into the proposal that the officers sign. The first word says what is done and the
+// next words to what, as in "generate-key NAME PURPOSE …".
 type mandate struct {
 	acts  []string
-	used  map[string]bool // those acts that can be carried out only once, and have been
+	used  map[string]bool // the acts that can be carried out only once, and have been
 	ended bool            // the grant's result is recorded, so it allows nothing more
 }
 
@@ -29,7 +29,7 @@ func newMandate(list []byte) *mandate {
 	return m
 }
 
-// spend uses up an act, and reports whether the grant had exactly this one left.
+// spend uses up an act, and reports whether the grant had exactly this act left.
 func (m *mandate) spend(act string) bool {
 	if m.used[act] || !slices.Contains(m.acts, act) {
 		return false
@@ -38,7 +38,7 @@ func (m *mandate) spend(act string) bool {
 	return true
 }
 
-// rosterChangeFrom returns the act that changes the roster with a digest, or "".
+// rosterChangeFrom returns the act that changes the user list with a digest, or "".
 func (m *mandate) rosterChangeFrom(before [32]byte) string {
 	for _, act := range m.acts {
 		words := strings.Fields(act)
@@ -76,10 +76,10 @@ func (m *mandate) find(how actMatch, words []string) bool {
 	return i >= 0
 }
 
-// allows reports whether an event carries out an act of the grant, and uses the act up if it counts only once. Details that
-// entries lack, such as the members that get a new key, are not compared: they are the further words of an act.
+// allows reports whether an event carries out an act of the grant, and uses the act up if it counts only once. Details that entries lack,
+// such as the HSMs that get a new key, are not compared: they are the further words of an act.
 //
-// For a renewal of service accounts, the verifiers check how many accounts the officers approved, but not which ones or for how long.
+// For a renewal of service accounts, the verifiers check how many accounts the officers approved, but not which accounts or for how long.
 func (m *mandate) allows(l audit.Leaf) bool {
 	if m.ended {
 		return false
@@ -101,7 +101,7 @@ func (m *mandate) allows(l audit.Leaf) bool {
 	spendExactly := func(words ...string) bool { return m.find(actMatch{exact: true, once: true}, words) }
 	createsKey := func() bool { return has("generate-key", name) || has("import-key", name) }
 
-	// This act is matched exactly, because adding a member with a role is a different one.
+	// This act is matched exactly, because adding an HSM with a role is a different act.
 	joins := []string{"add-member", member, serial}
 	if role := text(audit.TagRole); l.Op == audit.OpMemberAdd && role != "" {
 		joins = append(joins, role)
@@ -116,7 +116,7 @@ func (m *mandate) allows(l audit.Leaf) bool {
 		return spend("import-key", name, purposeName)
 
 	case audit.OpKeyReplicate:
-		// A key is copied when it is new, when a member has lost it, and when a member joins.
+		// A key is copied when it is new, when an HSM has lost it, and when an HSM joins.
 		if createsKey() {
 			return true
 		}
@@ -164,7 +164,7 @@ func (m *mandate) allows(l audit.Leaf) bool {
 		return spendExactly("renew-issuer", text(audit.TagIssuerName), hex.EncodeToString(issuer[:]), hex.EncodeToString(cert[:]))
 
 	case audit.OpMachine:
-		// The entry names the machine only by a digest, so just the number of renewals is compared.
+		// The entry names the service account only by a digest, so just the number of renewals is compared.
 		return spend("renew-machine")
 
 	case audit.OpRecovery:
@@ -187,7 +187,7 @@ func (m *mandate) allows(l audit.Leaf) bool {
 		return has("restore", hex.EncodeToString(manifest[:]))
 	}
 
-	// What remains needs no grant, so it may name any that has not ended.
+	// What remains needs no grant, so it may name any grant that has not ended.
 	return true
 }
 
@@ -206,8 +206,7 @@ func signsCACertificate(act string) bool {
 	})
 }
 
-// checkCAGrant checks that the intent for a CA certificate names a grant with such an act (P7: sensitive operations need several
-// people).
+// checkCAGrant checks that the intent for a CA certificate names a grant with such an act (P7: sensitive operations need several officers).
 func (a *approvals) checkCAGrant(index uint64, intent audit.Leaf) error {
 	g, ok := intent.Hash(audit.TagGrant)
 	m := a.grants[g]

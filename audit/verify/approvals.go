@@ -14,20 +14,20 @@ import (
 	"chancery/audit"
 )
 
-// approvals follows the officers' decisions through the entries (P7: sensitive operations need several people).
+// approvals follows the officers' decisions through the entries (P7: sensitive operations need several officers).
 //
-// A proposal lists acts. Each vote is an entry with an officer's signature over the proposal. A grant entry names the approving
-// votes, and every entry that carries out an act names that grant. A result entry ends it. The order of these is checked as the
-// entries are read. The signatures and the quorum are checked at the end, by finish, when the stored rosters have been verified.
+// A proposal lists acts. Each vote is an entry with an officer's signature over the proposal. A grant entry names the approving votes, and
+// every entry that carries out an act names that grant. A result entry ends the grant. The order of these entries is checked as the entries
+// are read. The signatures and the quorum are checked at the end, by finish, when the stored user lists have been verified.
 type approvals struct {
 	proposals    map[[32]byte]*proposalSeen // by hash
 	votes        map[uint64]voteSeen        // by index; an officer's signed request counts as one
 	grants       map[[32]byte]*mandate      // of genesis and of the officers
 	genesisGrant [32]byte                   // the grant of genesis
-	roster       [32]byte                   // digest of the roster in entry 0
-	inForce      [32]byte                   // digest of the roster in force
+	roster       [32]byte                   // digest of the user list in entry 0
+	inForce      [32]byte                   // digest of the user list in force
 	changes      []rosterSeen               // the audit.OpRoster entries
-	outlasted    []outlasted                // the grants of requests that were made under an earlier roster
+	outlasted    []outlasted                // the grants of requests that were made under an earlier user list
 	grantCount   uint64                     // number of grants by the officers
 	exported     []Export
 	ledger       audit.LedgerID
@@ -43,7 +43,7 @@ type approvals struct {
 	root          [32]byte // of the entries before the current recovery or replacement
 	recoveredRoot [32]byte // of the entries before the last recovery
 
-	succeeds string // hex of the predecessor's ID, once its warrant is verified
+	succeeds string // hex of the predecessor's ID, once its signed approval is verified
 }
 
 // proposalSeen is what the entries so far say about a proposal.
@@ -52,26 +52,26 @@ type proposalSeen struct {
 	state                    string
 	raw                      []byte   // the encoded proposal, which the officers sign
 	votes                    []uint64 // indexes of all its votes
-	counted                  []uint64 // those that its grant relies on
+	counted                  []uint64 // the votes that its grant relies on
 	grant                    [32]byte
 	result                   [32]byte // digest of the stored result
 	panel                    *panel   // who decides in place of the officers' quorum, or nil
 }
 
-// outlasted is a grant that claims that people were only added since its request was made.
+// outlasted is a grant that claims that users were only added since its request was made.
 type outlasted struct {
 	leaf           uint64
-	asked, inForce [32]byte // digests of the rosters
+	asked, inForce [32]byte // digests of the user lists
 }
 
-// rosterSeen is an entry that put a roster into force.
+// rosterSeen is an entry that put a user list into force.
 type rosterSeen struct {
 	leaf, version uint64
 	digest        [32]byte
-	mergedGrant   [32]byte // its grant, if people were added between the request and the change; otherwise zero
+	mergedGrant   [32]byte // its grant, if users were added between the request and the change; otherwise zero
 }
 
-// matches reports whether a stored roster is the one that the entry put into force.
+// matches reports whether a stored user list is the user list that the entry put into force.
 func (c rosterSeen) matches(r audit.RosterRow) bool {
 	sameEntry := r.Leaf == c.leaf && r.Version == c.version
 	sameGrant := c.mergedGrant == [32]byte{} || c.mergedGrant == r.Grant
@@ -96,7 +96,7 @@ func newApprovals() approvals {
 	}
 }
 
-// genesis notes the first roster, and the grant of entry 0. That grant allows the acts that entry 0 lists, without any votes.
+// genesis notes the first user list, and the grant of entry 0. That grant allows the acts that entry 0 lists, without any votes.
 func (a *approvals) genesis(l audit.Leaf) {
 	a.roster, _ = l.Hash(audit.TagRoster)
 	a.inForce = a.roster
@@ -107,7 +107,7 @@ func (a *approvals) genesis(l audit.Leaf) {
 	a.ledger = l.Ledger
 }
 
-// event follows proposals, votes and grants, and requires a grant for every act that needs one.
+// event follows proposals, votes and grants, and requires a grant for every act that needs a grant.
 func (a *approvals) event(index uint64, l audit.Leaf) error {
 	hash, named := l.Hash(audit.TagProposalHash)
 	p := a.proposals[hash]
@@ -169,7 +169,7 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 		return a.replacement(index, l)
 
 	case audit.OpBackup:
-		// Wrapping a key and changing the recipients need a grant. A manifest alone gives nothing away.
+		// Wrapping a key and changing the recipients need a grant. A manifest alone reveals nothing.
 		_, wrapsKey := l.Get(audit.TagKey)
 		_, changesRecipient := l.Get(audit.TagState)
 		needsGrant := wrapsKey || changesRecipient
@@ -197,8 +197,8 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 	return a.endProposal(index, l, p)
 }
 
-// exceedsGenesis reports whether an entry wraps a key under the grant of genesis, to a token that entry 0 does not designate. That
-// grant never ends and no officer signed it, so it must not reach the recipients of later years.
+// exceedsGenesis reports whether an entry wraps a key under the grant of genesis, to a token that entry 0 does not designate. That grant
+// never expires and no officer signed it, so it must not reach the recipients of later years.
 func (a *approvals) exceedsGenesis(l audit.Leaf) bool {
 	if grant, _ := l.Hash(audit.TagGrant); grant != a.genesisGrant {
 		return false
@@ -209,11 +209,11 @@ func (a *approvals) exceedsGenesis(l audit.Leaf) bool {
 	return !a.grants[a.genesisGrant].find(actMatch{}, []string{"backup-recipient", string(recipient), string(serial)})
 }
 
-// grantedStates are the changes of state that need a grant. The other changes of a member only protect, and those of a machine
+// grantedStates are the changes of state that need a grant. The other changes of an HSM only protect, and the changes of a service account
 // are made by one person.
 var grantedStates = map[audit.Op][]string{audit.OpMemberState: {"removed", "retired"}, audit.OpMachine: {"renewed"}}
 
-// changeRoster applies a change of the roster. The officers in force must have approved exactly this successor.
+// changeRoster applies a change of the user list. The officers in force must have approved exactly this successor.
 func (a *approvals) changeRoster(index uint64, l audit.Leaf) error {
 	g, hasGrant := l.Hash(audit.TagGrant)
 	digest, hasDigest := l.Hash(audit.TagRoster)
@@ -223,8 +223,9 @@ func (a *approvals) changeRoster(index uint64, l audit.Leaf) error {
 		return violate(index, "it changes the list of users without a grant, or without naming the new list")
 	}
 
-	// The act names both rosters, so an approval cannot be applied on top of any other. If people were added since, it names neither
-	// the one in force nor the result. checkRosters then finds this grant's warrant beside the stored roster, which is verified by it.
+	// The act names both user lists, so an approval cannot be applied on top of any other user list. If users were added since, it names
+	// neither the user list in force nor the result. checkRosters then finds this grant's signed approval beside the stored user list,
+	// which is verified by it.
 	m := a.grants[g]
 	grantIsOpen := m != nil && !m.ended
 	act := fmt.Sprintf("change-roster %d %x %x", version, a.inForce, digest)
@@ -242,8 +243,8 @@ func (a *approvals) changeRoster(index uint64, l audit.Leaf) error {
 	return nil
 }
 
-// checkNamedGrant checks the grant that an entry names, if it names one. The grant must exist, and for an event it must allow
-// that act. Whether the entry needs a grant is for the caller to check.
+// checkNamedGrant checks the grant that an entry names, if it names any. The grant must exist, and for an event it must allow that act.
+// Whether the entry needs a grant is for the caller to check.
 func (a *approvals) checkNamedGrant(index uint64, l audit.Leaf) error {
 	g, ok := l.Hash(audit.TagGrant)
 	m := a.grants[g]
@@ -333,8 +334,8 @@ func (p *proposalSeen) inForce(at time.Time) bool {
 
 // grant checks the entry that turns a proposal into a grant, and makes its acts available to later entries.
 func (a *approvals) grant(index uint64, l audit.Leaf, p *proposalSeen, hash [32]byte) error {
-	// The proposal must name the roster that is in force now, so that former officers decide nothing. If the entry claims that
-	// people were only added since, checkRosters checks that.
+	// The proposal must name the user list that is in force now, so that former officers decide nothing. If the entry claims that users
+	// were only added since, checkRosters checks that.
 	asked, isEarlier := l.Hash(audit.TagEarlierRoster)
 	if isEarlier {
 		a.outlasted = append(a.outlasted, outlasted{leaf: index, asked: asked, inForce: a.inForce})
@@ -404,14 +405,14 @@ func (a *approvals) endProposal(index uint64, l audit.Leaf, p *proposalSeen) err
 	return nil
 }
 
-// finish verifies the stored rosters, then every signature and quorum against them, and last the rows of proposals and votes.
+// finish verifies the stored user lists, then every signature and quorum against them, and last the rows of proposals and votes.
 func (a *approvals) finish(ctx context.Context, src Source) error {
 	e, err := audit.ReadElectorates(ctx, src.Approvals, a.roster)
 	if err != nil {
 		return err
 	}
 
-	// A ledger may have no officers, but then nothing in it can have been decided by them.
+	// An audit log may have no officers, but then nothing in it can have been decided by them.
 	hasDecisions := len(a.proposals) > 0 || len(a.recoveries) > 0
 	needsOfficers := hasDecisions || a.restoring.previous != ""
 	if needsOfficers && len(e.Rows) == 0 {
@@ -421,7 +422,7 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 		return err
 	}
 
-	// Verify each vote against the roster that its proposal names.
+	// Verify each vote against the user list that its proposal names.
 	names := map[uint64]string{} // voters' names, by the index of the vote
 	cli := map[uint64]bool{}
 	for index, v := range a.votes {
@@ -456,7 +457,7 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 		return err
 	}
 
-	// Recoveries and replacements have no vote entries. Their signatures are in their warrants.
+	// Recoveries and replacements have no vote entries. Their signatures are in their signed approvals.
 	for _, w := range slices.AppendSeq(slices.Clone(a.replacements), maps.Values(a.recoveries)) {
 		electorate, ok := e.WithDigest(audit.ProposalField(w.Proposal, audit.ProposalRoster))
 		if !ok {
@@ -505,7 +506,7 @@ func (p *proposalSeen) checkQuorum(e audit.Electorates, names map[uint64]string,
 	return nil
 }
 
-// checkRosters checks the stored rosters against the entries that put them into force.
+// checkRosters checks the stored user lists against the entries that put them into force.
 func (a *approvals) checkRosters(e audit.Electorates) error {
 	stored := e.Changes()
 	for _, r := range e.Inherited() {
@@ -534,9 +535,9 @@ func (a *approvals) checkRosters(e audit.Electorates) error {
 	return nil
 }
 
-// checkRostersKept checks that the database still has every roster that an entry put into force. If the newest were deleted,
-// former officers could vote again, so the sweeper calls this far more often than [approvals.finish]. The database may have newer
-// rosters than the pass has read.
+// checkRostersKept checks that the database still has every user list that an entry put into force. If the newest were deleted, former
+// officers could vote again, so the sweeper calls this far more often than [approvals.finish]. The database may have newer user lists than
+// the pass has read.
 func (a *approvals) checkRostersKept(ctx context.Context, src Source) error {
 	if len(a.changes) == 0 {
 		return nil
@@ -574,8 +575,8 @@ func (v voteSeen) matches(r VoteRow, officer string) bool {
 	return sameVoter && sameDecision && bytes.Equal(r.Signature, v.signature)
 }
 
-// checkRows checks that the stored proposals and votes are exactly those of the entries. names are the voters, by the index of
-// their vote.
+// checkRows checks that the stored proposals and votes are exactly the proposals and votes of the entries. names are the voters, by the
+// index of their vote.
 func (a *approvals) checkRows(ctx context.Context, src Source, names map[uint64]string) error {
 	stored := 0
 	err := src.Approvals.ProposalRows(ctx, func(r ProposalRow) error {

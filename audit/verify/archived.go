@@ -15,11 +15,11 @@ import (
 	"chancery/audit/archive"
 )
 
-// errOvertaken means that a pass is in the middle of a stretch that has been archived since it began there.
+// errOvertaken means that a pass is in the middle of a segment that has been archived since it began there.
 var errOvertaken = errors.New("the entries that were being read have been archived")
 
-// archivedAt returns the stretch that begins with the next entry, if that entry is archived. The record of a stretch is only a
-// row, which anyone who can write to the database could invent, so it is checked against the entry that announces it.
+// archivedAt returns the segment that begins with the next entry, if that entry is archived. The record of a segment is only a row, which
+// anyone who can write to the database could invent, so it is checked against the entry that announces it.
 func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived bool, err error) {
 	next := v.edge.Size()
 	s, err = v.src.Archive.StretchAt(ctx, next)
@@ -59,7 +59,7 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 		return s, false, violate(s.Entry, "the record of the archived %s is not the one that it commits to", s)
 	}
 
-	// Certificates that expired before the horizon may leave the database. So it advances only as far as the entries' dates.
+	// Certificates that expired before the horizon may leave the database. So the horizon advances only as far as the entries' dates.
 	goesBack := s.Horizon.Before(v.horizon)
 	advancesTooFar := s.Horizon.After(v.horizon) && s.Horizon.After(s.Summary.Last)
 	if goesBack || advancesTooFar {
@@ -70,11 +70,11 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 	return s, true, nil
 }
 
-// checkNoOverlap checks that no other stretch begins inside s. A pass would step over it, and yet readers would use it.
+// checkNoOverlap checks that no other archive segment begins inside s. A pass would step over it, and yet readers would use it.
 func (v *verifier) checkNoOverlap(ctx context.Context, s archive.Stretch) error {
 	last, err := v.src.Archive.StretchAt(ctx, s.To-1)
 	switch {
-	case errors.Is(err, audit.ErrNotFound), errors.Is(err, audit.ErrTampered): // the other one ends earlier, or is malformed
+	case errors.Is(err, audit.ErrNotFound), errors.Is(err, audit.ErrTampered): // the other archive segment ends earlier, or is malformed
 	case err != nil:
 		return err
 	case last.From == s.From:
@@ -83,8 +83,8 @@ func (v *verifier) checkNoOverlap(ctx context.Context, s archive.Stretch) error 
 	return violate(s.From, "the database has a second record for some of the archived %s", s)
 }
 
-// checkAnnouncement checks that each audit.OpArchive entry continues where the last one ended, so that no entry is archived
-// twice. A node compares a stretch with the archive only once, and would believe a second record of it.
+// checkAnnouncement checks that each audit.OpArchive entry continues where the previous such entry ended, so that no entry is archived
+// twice. A node compares a segment with the archive only once, and would trust a second record of it.
 func (v *verifier) checkAnnouncement(index uint64, l audit.Leaf) error {
 	if l.Op != audit.OpArchive {
 		return nil
@@ -97,7 +97,7 @@ func (v *verifier) checkAnnouncement(index uint64, l audit.Leaf) error {
 	return nil
 }
 
-// checkArchiveEnds checks that no stretch follows the entries that are not archived. No pass would reach such a one, and yet its
+// checkArchiveEnds checks that no segment follows the entries that are not archived. No pass would reach such a segment, and yet its
 // horizon would count.
 func (v *verifier) checkArchiveEnds(ctx context.Context) error {
 	newest, err := v.src.Archive.Newest(ctx)
@@ -145,8 +145,8 @@ func (v *verifier) checkLeftovers(ctx context.Context, hashes map[uint64]tlog.Ha
 	return nil
 }
 
-// readKept checks what the database still has of a stretch against its summary. It returns the entries that stay in the database,
-// and all the stretch's certificates that are still there.
+// readKept checks what the database still has of an archive segment against its summary. It returns the entries that stay in the database,
+// and all the segment's certificates that are still there.
 func (v *verifier) readKept(ctx context.Context, s archive.Stretch) (kept []audit.StoredLeaf, arts map[uint64]Artefact, err error) {
 	var hash archive.KeptHasher
 	leftovers := map[uint64]tlog.Hash{}
@@ -181,7 +181,7 @@ func (v *verifier) readKept(ctx context.Context, s archive.Stretch) (kept []audi
 		return nil, nil, err
 	}
 
-	// Only the newest stretch can still be waiting for its rows to be deleted.
+	// Only the newest archive segment can still be waiting for its rows to be deleted.
 	if !s.Cleared && s.To != newest.To {
 		return nil, nil, violate(s.From, "the archived %s are marked as still in the database, although later ones are archived", s)
 	}
@@ -189,7 +189,7 @@ func (v *verifier) readKept(ctx context.Context, s archive.Stretch) (kept []audi
 		return nil, nil, err
 	}
 
-	// A certificate outlives its entries in the database until it expires. The summary has a hash over those of each day of
+	// A certificate outlives its entries in the database until it expires. The summary has a hash over the certificates of each day of
 	// expiry.
 	arts = map[uint64]Artefact{}
 	days := expiringHashes{}
@@ -222,8 +222,8 @@ func unexpired(days []archive.Expiring, horizon time.Time) []archive.Expiring {
 	return slices.DeleteFunc(slices.Clone(days), func(e archive.Expiring) bool { return e.Day < archive.Day(horizon) })
 }
 
-// passBySummary passes an archived stretch without reading the archive: the entries that stay and the summary stand in for it.
-// Each node checks once that the summary is true, with [CheckCopy].
+// passBySummary passes an archived segment without reading the archive: the entries that stay and the summary stand in for it. Each node
+// checks once that the summary is true, with [CheckCopy].
 //
 // The sweeper trusts a segment's summary until this node has read the segment once. Missing files raise the alarm archive-unverified
 // and fail "audit verify", but signing continues. The sweeper also skips the rows of certificates that had expired by the date of the
@@ -242,7 +242,7 @@ func (v *verifier) passBySummary(ctx context.Context, s archive.Stretch) error {
 		return err
 	}
 
-	// The stretch's index of uses is in the archive. v.src need not be restored, because the next step brings its own.
+	// The segment's index of uses is in the archive. v.src need not be restored, because the next step brings its own source.
 	tokens := v.tally.tokens()
 	v.rows.gaps = true
 	v.src.Uses = archivedIndex{}
@@ -268,7 +268,8 @@ func (v *verifier) passBySummary(ctx context.Context, s archive.Stretch) error {
 
 	v.tally.addArchived(s.Summary, tokens)
 
-	// The stretch's checkpoints have left too. The summary keeps those that a later checkpoint key may need in order to count.
+	// The archive segment's checkpoints have left too. The summary keeps the checkpoints that a later checkpoint key may need in order to
+	// count.
 	for _, note := range s.Summary.Vouching {
 		if _, err := v.signers.add(note); err != nil {
 			return violate(s.From, "a checkpoint of the archived %s is not signed by the audit log's key: %v", s, err)
@@ -280,7 +281,7 @@ func (v *verifier) passBySummary(ctx context.Context, s archive.Stretch) error {
 	return withPromise("P9", v.signers.checkNotes())
 }
 
-// skipTiles adds the tiles of a stretch to the tree. The checkpoints after it show whether they are right.
+// skipTiles adds the tiles of an archive segment to the tree. The checkpoints after it show whether they are right.
 func (v *verifier) skipTiles(ctx context.Context, s archive.Stretch) error {
 	for n := s.From / audit.TileWidth; n < s.To/audit.TileWidth; n++ {
 		root, err := audit.TileRoot(ctx, v.src.Ledger, v.head.Size, n)
@@ -301,7 +302,7 @@ func (v *verifier) skipTiles(ctx context.Context, s archive.Stretch) error {
 	return nil
 }
 
-// readArchived checks an archived stretch like any other entries, reading them from the archive.
+// readArchived checks an archived segment like any other entries, reading them from the archive.
 func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
 	c, err := v.src.Archive.Contents(ctx, s.Record)
 	if err != nil {
@@ -344,7 +345,7 @@ func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
 	return nil
 }
 
-// checkKeptRows checks what the database still has of a stretch, as the sweeper does, and the expired certificates too.
+// checkKeptRows checks what the database still has of an archive segment, as the sweeper does, and the expired certificates too.
 func (v *verifier) checkKeptRows(ctx context.Context, s archive.Stretch, c *archive.Contents) error {
 	_, arts, err := v.readKept(ctx, s)
 	if err != nil {
@@ -367,7 +368,7 @@ func (v *verifier) checkKeptRows(ctx context.Context, s archive.Stretch, c *arch
 	return checkReserved(ctx, v.src, s.From, s.To)
 }
 
-// copySource serves entries and certificates from the copy of a stretch.
+// copySource serves entries and certificates from the copy of an archive segment.
 type copySource struct {
 	LedgerReader
 	CertificateReader
@@ -398,7 +399,7 @@ func (s copySource) Artefacts(_ context.Context, _, _ uint64, fn func(Artefact) 
 	return nil
 }
 
-// archivedIndex stands in for the index of uses of a stretch, and reports every subject as indexed. [archive.Archive.Read]
+// archivedIndex stands in for the index of uses of an archive segment, and reports every subject as indexed. [archive.Archive.Read]
 // compares the real index with the entries.
 type archivedIndex struct{}
 

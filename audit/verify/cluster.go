@@ -8,13 +8,13 @@ import (
 	"chancery/audit"
 )
 
-// cluster follows what the entries say about keys, the members of the HSM cluster, and backups.
+// cluster follows what the entries say about keys, the HSMs of the cluster, and backups.
 type cluster struct {
 	keys         map[[32]byte]keyOrigin // by SHA-256 of the SPKI
 	states       map[[32]byte]string    // of keys, as the last entry about each says
 	members      map[string]bool        // every name and token serial that ever joined, separated by a line feed
 	joined       map[string]string      // by name: serial of the token that joined last
-	standings    map[string]string      // by name; absent if no entry has changed it since the member joined
+	standings    map[string]string      // by name; absent if no entry has changed it since the HSM joined
 	roles        map[string]string      // by token serial
 	hasOtherKeys map[string]bool        // serials of the tokens that have keys other than for checkpoints and probes
 	retired      bool                   // the officers have retired the whole cluster
@@ -61,7 +61,7 @@ func (c *cluster) intent(index uint64, l audit.Leaf) error {
 	return nil
 }
 
-// event follows origins and states of keys, members, and backups.
+// event follows origins and states of keys, HSMs, and backups.
 func (c *cluster) event(index uint64, l audit.Leaf) error {
 	text := func(t audit.Tag) string { b, _ := l.Get(t); return string(b) }
 	key, named := l.Hash(audit.TagKey)
@@ -96,7 +96,7 @@ func (c *cluster) event(index uint64, l audit.Leaf) error {
 		delete(c.standings, text(audit.TagMember))
 
 	case audit.OpMemberState:
-		// An entry without a state records that the member's SO PIN was split into shares.
+		// An entry without a state records that the HSM's SO PIN was split into shares.
 		if state := text(audit.TagState); state != "" {
 			was := c.standings[text(audit.TagMember)]
 			final := was == "removed" || was == "retired"
@@ -139,8 +139,8 @@ func validKeyTransition(was, now string) bool {
 	return true
 }
 
-// checkRole enforces the roles of members. A token with the role checkpoint has only checkpoint and probe keys, before it joins and
-// after. One with the role offline may also have issuer keys that were generated or adopted there, and none is copied from it.
+// checkRole enforces the roles of HSMs. A token with the role checkpoint has only checkpoint and probe keys, before it joins and after. A
+// token with the role offline may also have issuer keys that were generated or adopted there, and no key is copied from it.
 func (c *cluster) checkRole(index uint64, l audit.Leaf) error {
 	text := func(t audit.Tag) string { b, _ := l.Get(t); return string(b) }
 	serial := text(audit.TagSerialNumber)
@@ -184,8 +184,8 @@ func (c *cluster) checkRole(index uint64, l audit.Leaf) error {
 	return nil
 }
 
-// matchesLastState reports whether the state in a row is the one that the last entry about it gave, or, if no entry gave one, one
-// of the initial states.
+// matchesLastState reports whether the state in a row is the state that the last entry about the row gave, or, if no entry gave a state,
+// one of the initial states.
 func matchesLastState[K comparable](states map[K]string, id K, stored string, initial ...string) bool {
 	if last, ok := states[id]; ok {
 		return stored == last
@@ -193,7 +193,7 @@ func matchesLastState[K comparable](states map[K]string, id K, stored string, in
 	return slices.Contains(initial, stored)
 }
 
-// finish checks the rows of keys, members and backups against the entries, in both directions.
+// finish checks the rows of keys, HSMs and backups against the entries, in both directions.
 func (c *cluster) finish(ctx context.Context, src Source, checkpointKeys [][]byte) error {
 	stored := map[[32]byte]bool{}
 	err := src.Cluster.KeyRows(ctx, func(k KeyRow) error {
@@ -208,7 +208,7 @@ func (c *cluster) finish(ctx context.Context, src Source, checkpointKeys [][]byt
 			return violate(0, "no entry records the origin of key %q for %s", k.Name, k.Purpose)
 		}
 
-		// The state of a probe key is not compared, because the key is removed together with its member.
+		// The state of a probe key is not compared, because the key is removed together with its HSM.
 		if k.Purpose != audit.PurposeProbe && !matchesLastState(c.states, hash, k.State, "born", "usable") {
 			return violate(0, "key %q is %q in the database, which does not match the entries", k.Name, k.State)
 		}
@@ -245,7 +245,7 @@ func (c *cluster) finish(ctx context.Context, src Source, checkpointKeys [][]byt
 		return err
 	}
 
-	// The row of a removed member may be gone: it is deleted when its token rejoins under another name.
+	// The row of a removed HSM may be gone: it is deleted when its token rejoins under another name.
 	for name := range c.joined {
 		if !there[name] && c.standings[name] != "removed" {
 			return violate(0, "HSM %q is not in the database", name)

@@ -54,7 +54,7 @@ func ReadCounts(r io.Reader) ([]SignatureCount, error) {
 			}
 		}
 
-		// A row with several of the names is meant as the header. One with fewer is taken for a title above the table.
+		// A row with several of the names is meant as the header. A row with fewer names is treated as a title above the table.
 		if found > 1 && found < len(countColumns) {
 			return true, fmt.Errorf("a column is missing; needed: %s", strings.Join(countColumns, ", "))
 		}
@@ -129,9 +129,9 @@ func parseCount(get func(column string) string) (c SignatureCount, err error) {
 	return c, nil
 }
 
-// CountsBetween returns what was counted between an earlier and a later reading of the same counters. A counter that began after
-// the earlier reading is returned as it is. One that does not continue its earlier reading, as after a reset, is returned in
-// reset instead.
+// CountsBetween returns what was counted between an earlier and a later reading of the same counters. A counter that began after the
+// earlier reading is returned as it is. A counter that does not continue its earlier reading, as after a reset, is returned in reset
+// instead.
 func CountsBetween(earlier, later []SignatureCount) (between []SignatureCount, reset []SignatureCount) {
 	before := map[keyOnToken]SignatureCount{}
 	for _, c := range earlier {

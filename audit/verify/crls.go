@@ -49,7 +49,7 @@ func (r *rows) checkCRLRows(ctx context.Context, src Source) error {
 	return nil
 }
 
-// checkStoredCRL checks that a stored CRL is the one that its done entry records, and that it lists what it must.
+// checkStoredCRL checks that a stored CRL is the CRL that its done entry records, and that it lists what it must.
 func (r *rows) checkStoredCRL(ctx context.Context, src Source, row CRLRow, recorded recordedCRL) error {
 	k := row.key()
 	der, err := src.Revocations.CRLBytes(ctx, k.issuer, k.shard, k.delta)
@@ -72,13 +72,13 @@ func (r *rows) checkStoredCRL(ctx context.Context, src Source, row CRLRow, recor
 	return err
 }
 
-// compareCRL checks a CRL against the stored revocations of its shard. wrong is the first contradiction; its text has no subject,
-// because the caller puts the CRL's name before it. missing are the revocations that came after the part of the ledger that the
-// CRL covers, which only the next CRL must list.
+// compareCRL checks a CRL against the stored revocations of its shard. wrong is the first contradiction; its text has no subject, because
+// the caller puts the CRL's name before it. missing are the revocations that came after the part of the audit log that the CRL covers,
+// which only the next CRL must list.
 func (r *rows) compareCRL(
 	ctx context.Context, src Source, k crlKey, l *x509.RevocationList, c recordedCRL,
 ) (wrong *audit.Violation, missing []RevocationRow, err error) {
-	// Without its scope, the CRL of one shard would pass for that of all the issuer's certificates.
+	// Without its scope, the CRL of one shard would pass for the CRL of all the issuer's certificates.
 	shard, named := audit.ShardOfCRL(l)
 	wrongScope := named && shard != k.shard
 	lacksScope := !named && r.sharded[k.issuer]
@@ -146,7 +146,7 @@ func (r *rows) compareCRL(
 	return wrong, missing, err
 }
 
-// showsCompromise reports whether a CRL entry has the date of a compromise if and only if the row has one. Both dates of the entry
+// showsCompromise reports whether a CRL entry has the date of a compromise if and only if the row has such a date. Both dates of the entry
 // must then be the same, and no later than the row's.
 func showsCompromise(e x509.RevocationListEntry, isDated bool, row RevocationRow) bool {
 	if !isDated || row.Since.IsZero() {

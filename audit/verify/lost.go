@@ -12,9 +12,9 @@ import (
 // Unread is a run of archived entries, From to To-1, that the archive could not supply.
 type Unread struct{ From, To uint64 }
 
-// WhatIsLeft is [Ledger] for a disaster, in which the archive may be lost too. It passes a stretch that cannot be read as the sweeper
-// does: by the entries that stay in the database, and by the summary to which the ledger commits. It returns these stretches, so that
-// the officers can accept their loss.
+// WhatIsLeft is [Ledger] for a disaster, in which the archive may be lost too. It passes a segment that cannot be read as the sweeper does:
+// by the entries that stay in the database, and by the summary to which the audit log commits. It returns these segments, so that the
+// officers can accept their loss.
 func WhatIsLeft(ctx context.Context, src Source, journal io.Reader, anchors ...io.Reader) (Report, []Unread, error) {
 	v := newVerifier(src)
 	v.mayLackHistory = true
@@ -22,7 +22,7 @@ func WhatIsLeft(ctx context.Context, src Source, journal io.Reader, anchors ...i
 	return report, v.unread, err
 }
 
-// Servable is [WhatIsLeft] for a stopped CA, and passes what its server mends at the next start: intents that a crash has left open, and
+// Servable is [WhatIsLeft] for a stopped CA, and passes what its server fixes at the next start: intents that a crash has left open, and
 // stored CRLs that are not the newest.
 func Servable(ctx context.Context, src Source) (Report, error) {
 	v := newVerifier(src)
@@ -32,7 +32,7 @@ func Servable(ctx context.Context, src Source) (Report, error) {
 	return v.verifyAll(ctx, nil, nil)
 }
 
-// passUnread passes a stretch whose files could not be read, if this pass allows that. Otherwise it returns the cause.
+// passUnread passes an archive segment whose files could not be read, if this pass allows that. Otherwise it returns the cause.
 func (v *verifier) passUnread(ctx context.Context, s archive.Stretch, cause error) error {
 	if !v.mayLackHistory || !errors.Is(cause, archive.ErrUnreadable) || ctx.Err() != nil {
 		return cause
@@ -44,10 +44,10 @@ func (v *verifier) passUnread(ctx context.Context, s archive.Stretch, cause erro
 		v.unread = append(v.unread, Unread{s.From, s.To})
 	}
 
-	// The tree is not computed at the sizes inside the stretch. The checkpoints after it cover the same entries.
+	// The tree is not computed at the sizes inside the archive segment. The checkpoints after it cover the same entries.
 	v.pending = slices.DeleteFunc(v.pending, func(c pendingCheckpoint) bool { return c.Size <= s.To })
 
-	// An erasure may name entries of any stretch, so erasures and missing personal values can no longer be matched.
+	// An erasure may name entries of any archive segment, so erasures and missing personal values can no longer be matched.
 	v.openings = openings{}
 
 	live := v.src

@@ -9,11 +9,11 @@ import (
 	"chancery/audit"
 )
 
-// declineIfNewer returns the error with which a pass of [Ledger] has ended, unless that is a violation at an entry that this
-// version does not know. Such an entry is what a later version writes, but a forger would like to be told "newer" too. So the
-// whole tree must still agree with the journal, the head and the checkpoints, which are all those of the pass.
+// declineIfNewer returns the error with which a pass of [Ledger] has ended, unless that is a violation at an entry that this version does
+// not know. Such an entry is what a later version writes, but a forger would like to be told "newer" too. So the whole tree must still
+// agree with the journal, the head and the checkpoints, which are all the checkpoints of the pass.
 //
-// The sweeper makes no such exception: it closes the ledger rather than sign on top of what it cannot read.
+// The sweeper makes no such exception: it closes the audit log rather than sign on top of what it cannot read.
 func (v *verifier) declineIfNewer(ctx context.Context, ended error, checkpoints []pendingCheckpoint) error {
 	violation, ok := errors.AsType[*audit.Violation](ended)
 	if !ok || violation.Index >= v.head.Size {
@@ -64,7 +64,7 @@ func (v *verifier) checkTreeAlone(ctx context.Context, checkpoints []pendingChec
 	return v.checkHead()
 }
 
-// dropNotesAfterFirstOver keeps only the notes up to the smallest one that covers the entry.
+// dropNotesAfterFirstOver keeps only the notes up to the smallest note that covers the entry.
 func (s *signers) dropNotesAfterFirstOver(index uint64) {
 	first := uint64(audit.NoIndex)
 	for _, n := range s.notes {

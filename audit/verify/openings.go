@@ -13,13 +13,12 @@ import (
 // openings checks personal values against their commitments. Each stored opening must match its entry, and each missing one must
 // be named by a later erasure.
 //
-// Only [Ledger] makes this check. The sweeper reads a new snapshot at each step, and an opening may be erased between two of
-// them.
+// Only [Ledger] makes this check. The sweeper reads a new snapshot at each step, and an opening may be erased between two steps.
 type openings struct {
 	page    map[uint64][]audit.Opening    // of the current page of entries, by index
 	missing map[audit.OpeningRef]struct{} // commitments that still need an erasure; nil turns the check off
 
-	keyless []Unread // stretches whose key cannot be read, in order; nothing is demanded of their openings
+	keyless []Unread // archive segments whose key cannot be read, in order; nothing is demanded of their openings
 
 	opened, erased uint64
 }
@@ -45,8 +44,8 @@ func (o *openings) read(ctx context.Context, src Source, from, to uint64) error 
 	})
 }
 
-// checkEntry checks an entry's openings, and notes those that are missing. If the entry is an erasure, it accounts for earlier
-// ones.
+// checkEntry checks an entry's openings, and notes the openings that are missing. If the entry is an erasure, it accounts for earlier
+// missing openings.
 func (o *openings) checkEntry(index uint64, l audit.Leaf) error {
 	if o.missing == nil {
 		return nil
@@ -59,7 +58,7 @@ func (o *openings) checkEntry(index uint64, l audit.Leaf) error {
 		}
 	}
 
-	// A commitment without an opening is not a violation yet, because its erasure comes later in the ledger.
+	// A commitment without an opening is not a violation yet, because its erasure comes later in the audit log.
 	o.opened += uint64(len(stored))
 	for _, f := range l.Fields {
 		expected := f.Tag.Committed() && !o.lacksKey(index)
@@ -92,7 +91,7 @@ func (o *openings) checkEntry(index uint64, l audit.Leaf) error {
 	return nil
 }
 
-// finish checks that no opening lies beyond the ledger, and that every missing one was erased.
+// finish checks that no opening lies beyond the audit log, and that every missing opening was erased.
 func (o *openings) finish(ctx context.Context, src Source, size uint64) error {
 	if o.missing == nil {
 		return nil

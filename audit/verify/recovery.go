@@ -10,8 +10,8 @@ import (
 // was lost.
 const stateLost = "lost"
 
-// warrantNamesRoot reports whether an encoded leaf records a recovery or a replacement, whose warrant names the root of the
-// entries before it. It reads the operation from the header, without decoding the leaf.
+// warrantNamesRoot reports whether an encoded leaf records a recovery or a replacement, whose signed approval names the root of the entries
+// before it. It reads the operation from the header, without decoding the leaf.
 func warrantNamesRoot(leaf []byte) bool {
 	if len(leaf) <= 7 {
 		return false
@@ -20,7 +20,7 @@ func warrantNamesRoot(leaf []byte) bool {
 	return op == audit.OpRecovery || op == audit.OpReplace
 }
 
-// recovery checks the warrant in the entry of a recovery. The officers' signatures are verified at the end, when the rosters are
+// recovery checks the signed approval in the entry of a recovery. The officers' signatures are verified at the end, when the user lists are
 // known.
 //
 // Checkpoints from the lost period are excused by their size alone, so the verifiers accept any conflicting checkpoint whose size lies
@@ -56,7 +56,7 @@ func (a *approvals) replacement(index uint64, l audit.Leaf) error {
 	return nil
 }
 
-// grantByWarrant makes the acts of an entry's warrant available to later entries, as a grant entry would.
+// grantByWarrant makes the acts of an entry's signed approval available to later entries, as a grant entry would.
 func (a *approvals) grantByWarrant(l audit.Leaf) {
 	list, _ := l.Get(audit.TagWarrant)
 	grant, _ := l.Hash(audit.TagGrant)

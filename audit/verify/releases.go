@@ -57,7 +57,7 @@ func checkRelease(index uint64, l audit.Leaf, m *mandate) error {
 	return nil
 }
 
-// panel is the member "approvers" of a signing key's policy.
+// panel is the JSON member "approvers" of a signing key's policy.
 type panel struct {
 	People []string `json:"people"`
 	Need   int      `json:"need"`
@@ -94,7 +94,7 @@ func (a *approvals) panelOf(index uint64, l audit.Leaf, proposal []byte) (*panel
 	return policy.Approvers, nil
 }
 
-// electorate returns those who decide the proposal, if the database has its roster.
+// electorate returns the officers who decide the proposal, if the database has its user list.
 func (p *proposalSeen) electorate(all audit.Electorates) (audit.Electorate, bool) {
 	e, known := all.WithDigest(audit.ProposalField(p.raw, audit.ProposalRoster))
 	if known && p.panel != nil {
@@ -106,7 +106,7 @@ func (p *proposalSeen) electorate(all audit.Electorates) (audit.Electorate, bool
 // Hashes counts the signatures of files by what is known about the hash of the file that each intent records.
 type Hashes struct {
 	Checked uint64 `json:"checked"` // somebody besides the requester derived the signed digest from that file
-	Stated  uint64 `json:"stated"`  // it is only the requester's statement
+	Stated  uint64 `json:"stated"`  // the file is only the requester's statement
 }
 
 // count adds the intent of a signature that was made.

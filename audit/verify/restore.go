@@ -9,13 +9,13 @@ import (
 	"chancery/audit"
 )
 
-// restoring follows the restore with which a ledger may begin. A restore builds a new CA from the backup manifest of an old one,
-// the predecessor, whose officers sign a warrant for that manifest.
+// restoring follows the restore with which an audit log may begin. A restore builds a new CA from the backup manifest of an old CA, the
+// predecessor, whose officers sign an approval for that manifest.
 type restoring struct {
-	previous string   // last checkpoint of the predecessor, from entry 0; "" if the ledger has no predecessor
+	previous string   // last checkpoint of the predecessor, from entry 0; "" if the audit log has no predecessor
 	origin   string   // of the predecessor
-	roster   [32]byte // digest of the roster in entry 0
-	manifest [32]byte // the one that the officers approved
+	roster   [32]byte // digest of the user list in entry 0
+	manifest [32]byte // the manifest that the officers approved
 	warrant  *audit.Warrant
 	carried  uint64 // number of revocations carried over
 	ended    bool
@@ -31,7 +31,7 @@ func (r *restoring) genesis(l audit.Leaf) {
 	r.roster, _ = l.Hash(audit.TagRoster)
 }
 
-// event checks an entry of the restore. The warrant comes first, then keys and issuers, all from the one manifest, and then the
+// event checks an entry of the restore. The signed approval comes first, then keys and issuers, all from the one manifest, and then the
 // end.
 func (r *restoring) event(index uint64, l audit.Leaf) error {
 	if r.previous == "" {
@@ -111,8 +111,8 @@ func (r *restoring) revocation(index uint64, l audit.Leaf) (ends uint64, err err
 	return 0, nil
 }
 
-// finish verifies the signatures of the warrant: a quorum of distinct officers of the predecessor approved exactly this
-// manifest. It returns the predecessor's id in hex, or "".
+// finish verifies the signatures of the signed approval: a quorum of distinct officers of the predecessor approved exactly this manifest.
+// It returns the predecessor's id in hex, or "".
 func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 	if r.previous == "" {
 		return "", nil
@@ -123,7 +123,8 @@ func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 		return "", violate(0, "it names a predecessor, but the restore was never finished")
 	}
 
-	// The warrant's entry carries entry 0 of the predecessor, which gives that ledger's ID, checkpoint keys and first roster.
+	// The signed approval's entry carries entry 0 of the predecessor, which gives the predecessor's ledger ID, checkpoint keys and first
+	// user list.
 	leaf0, origin, spkis, err := audit.OpenGenesis(w.Predecessor)
 	if err != nil {
 		return "", violate(w.Leaf, "leaf 0 of the predecessor: %v", err)

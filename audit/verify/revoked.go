@@ -29,7 +29,7 @@ type rowEvent struct {
 	shard           uint64
 	reason          string
 	at              uint64 // seconds since 1970; 0: the entry does not say
-	issuedElsewhere bool   // this ledger does not record the certificate's issuance
+	issuedElsewhere bool   // this audit log does not record the certificate's issuance
 	ends            uint64 // seconds since 1970; if carried: when the certificate expires; 0: the entry does not say
 	since           uint64 // seconds since 1970: when the key was compromised; 0: the entry does not say
 	listedUntil     uint64 // seconds since 1970: CRLs must list it until then; 0: until it expires
@@ -49,7 +49,7 @@ const (
 )
 
 // mayReplace reports whether a certificate that is revoked may be revoked again. A hold may become any final revocation, and a final
-// one may only be raised to key compromise. A compromise may get a date, or an earlier one.
+// revocation may only be raised to key compromise. A compromise may get a date, or an earlier date.
 func (e rowEvent) mayReplace(before rowEvent) bool {
 	switch {
 	case e.reason == reasonHold:
@@ -159,7 +159,7 @@ func (p *revocationHistory) checkRevocation(ctx context.Context, src Source, e r
 	before, again := p.earlier[e.key()]
 	delete(p.earlier, e.key())
 	if again && e.what == rowOrphaned {
-		p.earlier[e.key()] = before // it was already revoked, and is unchanged
+		p.earlier[e.key()] = before // the certificate was already revoked, and is unchanged
 		return nil
 	}
 
@@ -184,7 +184,7 @@ func (p *revocationHistory) checkRevocation(ctx context.Context, src Source, e r
 		return p.compare(row, want, again)
 	}
 
-	// No row names this entry. That is right only if the row names a later one, which must then continue from this revocation.
+	// No row names this entry. That is right only if the row names a later entry, which must then continue from this revocation.
 	later, err := changedAfter(ctx, src, e)
 	if err != nil {
 		return err
@@ -224,7 +224,7 @@ func (p *revocationHistory) compare(row RevocationRow, want rowEvent, again bool
 	mayHaveMissedFirst := p.moving && !again
 	raisedMeanwhile := mayHaveMissedFirst && want.reason == reasonKeyCompromise
 
-	// For a certificate that was issued elsewhere, the expiry comes from the entry, or else is that of its issuer.
+	// For a certificate that was issued elsewhere, the expiry comes from the entry, or else is the expiry of its issuer.
 	expires := row.Expires
 	switch {
 	case want.ends != 0:
@@ -298,7 +298,7 @@ func checkBlock(ctx context.Context, src Source, e rowEvent, rows rowsOfPage) er
 		return err
 	}
 
-	// The row may name a later entry. It may also name an earlier one, because blocking a key again leaves its row unchanged.
+	// The row may name a later entry. It may also name an earlier entry, because blocking a key again leaves its row unchanged.
 	if err == nil {
 		changedLater := row.Leaf > e.index
 		blockedEarlier := row.Leaf < e.index && row.Blocked

@@ -44,13 +44,13 @@ type rows struct {
 	issuers     map[[32]byte]bool           // by SHA-256 of a stored issuer certificate: whether an entry has recorded it
 	cluster     cluster
 	approvals   approvals
-	// gaps is set while only those entries of an archived stretch are read that stay in the database. CRLs are missing between
-	// them, so the checks that compare a CRL with the previous one are relaxed.
+	// gaps is set while only those entries of an archived segment are read that stay in the database. CRLs are missing between them, so the
+	// checks that compare a CRL with the previous CRL are relaxed.
 	gaps bool
 }
 
-// reserved is what an intent says about its serial number and its evidence. There is one for every certificate, so the digests
-// are truncated to 16 bytes.
+// reserved is what an intent says about its serial number and its evidence. There is one value for every certificate, so the digests are
+// truncated to 16 bytes.
 type reserved struct {
 	serial, evidence [16]byte
 	shard            uint64
@@ -64,7 +64,7 @@ type recordedCRL struct {
 	hash   [32]byte
 	number uint64
 	covers uint64
-	from   uint64 // for a delta CRL, the ledger size from which it lists the changes
+	from   uint64 // for a delta CRL, the audit log size from which it lists the changes
 }
 
 func newRows() rows {
@@ -154,8 +154,8 @@ func scopeOf(l audit.Leaf) (s audit.CRLScope, ok bool) {
 	return s, ok
 }
 
-// crlIntent checks that a CRL continues the earlier ones (P4: revocation status is true). Numbers increase across all CRLs of an
-// issuer. Within a shard, thisUpdate increases too, and the covered part of the ledger never shrinks.
+// crlIntent checks that a CRL continues the earlier CRLs (P4: revocation status is true). Numbers increase across all CRLs of an issuer.
+// Within a shard, thisUpdate increases too, and the covered part of the audit log never shrinks.
 func (r *rows) crlIntent(index uint64, issuer [32]byte, l audit.Leaf) error {
 	s, ok := scopeOf(l)
 	if !ok {
@@ -221,7 +221,7 @@ func (r *rows) event(index uint64, l audit.Leaf) error {
 			return violate(index, "it has the date of a compromise, and revokes for another reason or with no time")
 		}
 
-		// There are three ways to revoke a certificate whose issuance this ledger does not record.
+		// There are three ways to revoke a certificate whose issuance this audit log does not record.
 		if text(audit.TagState) == stateLost {
 			// Its entry was abandoned by a recovery.
 			if _, granted := l.Hash(audit.TagGrant); !granted {
@@ -234,7 +234,7 @@ func (r *rows) event(index uint64, l audit.Leaf) error {
 				return violate(index, "it does not say when the revoked certificate expires")
 			}
 		} else if _, now.issuedElsewhere = l.Get(audit.TagSource); now.issuedElsewhere {
-			// The predecessor from which this ledger was restored issued it.
+			// The predecessor from which this audit log was restored issued the certificate.
 			var err error
 			if now.ends, err = r.approvals.restoring.revocation(index, l); err != nil {
 				return withPromise("P4", err)
@@ -313,8 +313,8 @@ func (r *rows) renewIssuer(l audit.Leaf) {
 	}
 }
 
-// raiseCRLNumber applies a recovery's entry for an issuer. CRLs that were published in the lost time are not in the ledger, so
-// the numbers continue above the given one, and the dates of all shards after the given time.
+// raiseCRLNumber applies a recovery's entry for an issuer. CRLs that were published in the lost time are not in the audit log, so the
+// numbers continue above the given number, and the dates of all shards after the given time.
 func (r *rows) raiseCRLNumber(index uint64, issuer [32]byte, number uint64, this time.Time) error {
 	if last := r.numbers[issuer]; number <= last.Number || this.Before(last.ThisUpdate) {
 		return violate(index, "CRL numbers go back below %d", last.Number)

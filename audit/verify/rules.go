@@ -2,22 +2,22 @@ package verify
 
 import "chancery/audit"
 
-// Rules applies what [Ledger] demands of grants, keys and members to one entry at a time. A recovery uses it so that it replays
-// nothing that a verifier would refuse. It checks no signatures.
+// Rules applies what [Ledger] demands of grants, keys and HSMs to one entry at a time. A recovery uses it so that it replays nothing that a
+// verifier would refuse. It checks no signatures.
 type Rules struct {
 	approvals approvals
 	cluster   cluster
 }
 
-// NewRules returns the rules of a ledger that has only its entry 0.
+// NewRules returns the rules of an audit log that has only its entry 0.
 func NewRules(genesis audit.Leaf) *Rules {
 	r := &Rules{approvals: newApprovals(), cluster: newCluster()}
 	r.approvals.genesis(genesis)
 	return r
 }
 
-// Admit applies the next entry, or returns an [*audit.Violation]. Revocations and recoveries are not judged, and may be left out.
-// A replacement is not judged either, but must be given, because the entries after it need its grant.
+// Admit applies the next entry, or returns an [*audit.Violation]. Revocations and recoveries are not evaluated, and may be left out. A
+// replacement is not evaluated either, but must be given, because the entries after it need its grant.
 func (r *Rules) Admit(index uint64, l audit.Leaf) error {
 	switch {
 	case l.Kind == audit.KindIntent:

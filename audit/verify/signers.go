@@ -13,16 +13,16 @@ import (
 	"chancery/audit"
 )
 
-// signers follows which keys may sign checkpoints, and collects the signed notes until they can be judged.
+// signers follows which keys may sign checkpoints, and collects the signed notes until they can be evaluated.
 //
-// A key of entry 0 is bound to the ledger's ID. A later key counts only from the first checkpoint that covers its generation and
-// is signed by a key that already counted; the package comment says why. The key of a replacement counts at once, because the
-// officers signed the key itself, and the tree that it continues.
+// A key of entry 0 is bound to the ledger ID. A later key counts only from the first checkpoint that covers its generation and is signed by
+// a key that already counted; the package comment says why. The key of a replacement counts at once, because the officers signed the key
+// itself, and the tree that it continues.
 type signers struct {
 	origin string
-	keys   []signerKey         // those of entry 0 first
+	keys   []signerKey         // the keys of entry 0 first
 	ended  map[[32]byte]uint64 // by SHA-256 of the SPKI: index of the entry that destroyed or quarantined the key
-	notes  []seenNote          // not judged yet
+	notes  []seenNote          // not evaluated yet
 	lost   map[lostNote]bool   // notes about entries that a recovery abandoned, which vouch for no key
 }
 
@@ -37,8 +37,8 @@ type signerKey struct {
 	vouchedAt   uint64 // size of the first trusted checkpoint that covers that entry; 0 if there is none yet
 }
 
-// seenNote is a signed note that waits to be judged. by are the IDs of the keys whose signatures have been verified. text is kept
-// only if the note has signatures of keys that are not known yet.
+// seenNote is a signed note that waits to be evaluated. by are the IDs of the keys whose signatures have been verified. text is kept only
+// if the note has signatures of keys that are not known yet.
 type seenNote struct {
 	size uint64
 	root tlog.Hash
@@ -79,7 +79,7 @@ func (s *signers) add(text string) (audit.Checkpoint, error) {
 
 	seen := seenNote{size: c.Size, root: c.Root, by: verifiedBy(n)}
 
-	// An unknown signature in this ledger's name may be by a key that a later entry generates.
+	// An unknown signature in this audit log's name may be by a key that a later entry generates.
 	if slices.ContainsFunc(n.UnverifiedSigs, func(sig note.Signature) bool { return sig.Name == s.origin }) {
 		seen.text = text
 	} else if unsigned != nil {
@@ -126,7 +126,7 @@ func (s *signers) event(index uint64, l audit.Leaf, genesis [32]byte) error {
 			return nil // entry 0 or a replacement has named it already
 		}
 
-		// No officer signed the grant of genesis, so it cannot introduce a key that the ledger's ID does not cover.
+		// No officer signed the grant of genesis, so it cannot introduce a key that the ledger ID does not cover.
 		grant, _ := l.Hash(audit.TagGrant)
 		if grant == genesis {
 			return violate(index, "genesis generated a checkpoint key that leaf 0 does not name")
@@ -143,8 +143,8 @@ func (s *signers) event(index uint64, l audit.Leaf, genesis [32]byte) error {
 	return nil
 }
 
-// checkNotes judges the notes that were added since the last call. Each must have a signature by a key that counts, and no
-// invalid one by a known key. All entries that the notes cover must have been read.
+// checkNotes evaluates the notes that were added since the last call. Each must have a signature by a key that counts, and no invalid
+// signature by a known key. All entries that the notes cover must have been read.
 func (s *signers) checkNotes() error {
 	if len(s.lost) > 0 {
 		s.notes = slices.DeleteFunc(s.notes, func(n seenNote) bool { return s.lost[lostNote{n.size, n.root}] })

@@ -8,7 +8,7 @@ import (
 	"chancery/audit/archive"
 )
 
-// Source is one snapshot of a stored ledger and of the rows that its entries produced.
+// Source is one snapshot of a stored audit log and of the rows that its entries produced.
 type Source struct {
 	Ledger       LedgerReader
 	Certificates CertificateReader
@@ -22,7 +22,7 @@ type Source struct {
 
 // ArchiveReader reads what has been archived. StretchAt and Newest return an error that wraps audit.ErrNotFound if there is none.
 type ArchiveReader interface {
-	// StretchAt returns the stretch that contains the entry at index.
+	// StretchAt returns the archive segment that contains the entry at index.
 	StretchAt(ctx context.Context, index uint64) (archive.Stretch, error)
 	Newest(ctx context.Context) (archive.Stretch, error)
 	// Contents is [archive.Archive.Read]. The sweeper never calls it.
@@ -83,7 +83,7 @@ type RevocationReader interface {
 	CRLBytes(ctx context.Context, issuer [32]byte, shard uint64, delta bool) ([]byte, error)
 }
 
-// ClusterReader reads keys, HSM members and backups.
+// ClusterReader reads keys, HSMs and backups.
 type ClusterReader interface {
 	KeyRows(ctx context.Context, fn func(KeyRow) error) error
 	MemberRows(ctx context.Context, fn func(MemberRow) error) error
@@ -93,7 +93,7 @@ type ClusterReader interface {
 
 // ApprovalReader reads the officers and what they decided.
 type ApprovalReader interface {
-	// RosterRows returns every roster that was ever in force, oldest first.
+	// RosterRows returns every user list that was ever in force, oldest first.
 	RosterRows(ctx context.Context) ([]audit.RosterRow, error)
 	ProposalRows(ctx context.Context, fn func(ProposalRow) error) error
 	VoteRows(ctx context.Context, fn func(VoteRow) error) error
@@ -183,7 +183,7 @@ type CRLRow struct {
 	Issuer [32]byte
 	Shard  uint64
 	Delta  bool
-	Begun  time.Time // thisUpdate of the last one intended
+	Begun  time.Time // thisUpdate of the last CRL intended
 	Number uint64    // 0: there is none yet
 	Covers uint64
 }
@@ -196,11 +196,11 @@ type KeyRow struct {
 	State   string // "born", "usable", "disabled", "quarantined" or "destroyed"
 }
 
-// MemberRow is an HSM member as stored in its row.
+// MemberRow is an HSM as stored in its row.
 type MemberRow struct {
 	Name     string
 	Serial   string // of its token
-	Role     string // what it is for; "": keys of all purposes
+	Role     string // the HSM's role; "": keys of all purposes
 	Standing string // active, drained, fenced, removed, retired
 }
 
@@ -247,5 +247,5 @@ type VoteRow struct {
 type PolicyRow struct {
 	Kind, Name string
 	Digest     [32]byte // of kind, name and document
-	Leaf       uint64   // entry that put it into force
+	Leaf       uint64   // entry that put the policy into force
 }

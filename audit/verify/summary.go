@@ -19,9 +19,9 @@ import (
 	"chancery/internal/certfile"
 )
 
-// The summary of a stretch is part of the format: every later version must compute the same from the same contents.
+// The summary of an archive segment is part of the format: every later version must compute the same from the same contents.
 
-// stretch is the decoded contents of a stretch.
+// stretch is the decoded contents of an archive segment.
 type stretch struct {
 	*archive.Contents
 	leaves []audit.Leaf
@@ -32,8 +32,8 @@ type stretch struct {
 
 func (s *stretch) leaf(index uint64) audit.Leaf { return s.leaves[index-s.From] }
 
-// Summarize checks that the certificates and the evidence of a stretch are those that its entries record, and returns its
-// summary. It needs no other entries. A contradiction is a [*audit.Violation].
+// Summarize checks that the certificates and the evidence of an archive segment match what its entries record, and returns its summary. It
+// needs no other entries. A contradiction is a [*audit.Violation].
 func Summarize(c *archive.Contents) (archive.Summary, error) {
 	s, err := decodeStretch(c)
 	if err != nil {
@@ -69,7 +69,7 @@ func Summarize(c *archive.Contents) (archive.Summary, error) {
 	return sum, err
 }
 
-// decodeStretch decodes the entries of a stretch, and pairs them with their intents and certificates.
+// decodeStretch decodes the entries of an archive segment, and pairs them with their intents and certificates.
 func decodeStretch(c *archive.Contents) (*stretch, error) {
 	s := &stretch{Contents: c, closer: map[uint64]uint64{}, certs: map[uint64]Artefact{}, kept: map[uint64]bool{}}
 	for i, raw := range c.Leaves {
@@ -98,7 +98,7 @@ func decodeStretch(c *archive.Contents) (*stretch, error) {
 	return s, nil
 }
 
-// mayClose reports whether the entry at index can be the closing entry of intent, as far as this stretch shows.
+// mayClose reports whether the entry at index can be the closing entry of intent, as far as this archive segment shows.
 func (s *stretch) mayClose(index, intent uint64) bool {
 	_, closedAlready := s.closer[intent]
 	if closedAlready || intent >= index {
@@ -159,7 +159,7 @@ func (s *stretch) checkRecorded() error {
 		}
 
 		delete(unclaimed, index)
-		if l.Closes < s.From { // its intent is in an earlier stretch
+		if l.Closes < s.From { // its intent is in an earlier archive segment
 			continue
 		}
 		if err := checkArtefact(index, l, s.leaf(l.Closes), a); err != nil {
@@ -189,7 +189,7 @@ func (s *stretch) chooseKept() {
 	for i, l := range s.leaves {
 		index := s.From + uint64(i)
 
-		// Genesis and the events stay, except for counts. So does an entry that closes an intent of an earlier stretch.
+		// Genesis and the events stay, except for counts. So does an entry that closes an intent of an earlier archive segment.
 		if l.Kind != audit.KindIntent {
 			housekeeping := l.Op == audit.OpCounts || l.Op == audit.OpRefusals
 			changesState := l.Closes == audit.NoIndex && !housekeeping
@@ -219,8 +219,8 @@ func (s *stretch) chooseKept() {
 		}
 	}
 
-	// Opening the ledger reads the entry before the generation of each checkpoint key, and must not need the archive. The last
-	// entry of a stretch stays too, because the next stretch may begin with such a generation.
+	// Opening the audit log reads the entry before the generation of each checkpoint key, and must not need the archive. The last entry of
+	// a segment stays too, because the next segment may begin with such a generation.
 	for index := s.From; index < s.To(); index++ {
 		if index+1 < s.To() && !generatesCheckpointKey(s.leaf(index+1)) {
 			continue
@@ -232,7 +232,7 @@ func (s *stretch) chooseKept() {
 		}
 	}
 
-	// Later CRLs are checked against the last ones of each shard.
+	// Later CRLs are checked against the last CRLs of each shard.
 	for _, intent := range lastBegun {
 		keep(intent)
 	}
@@ -279,8 +279,8 @@ func generatesCheckpointKey(l audit.Leaf) bool {
 	return l.Op == audit.OpKeyGenerate && audit.Purpose(purpose) == audit.PurposeCheckpoint
 }
 
-// vouching returns the checkpoints that may be needed for a checkpoint key to count: the first after each generation of such a
-// key, and the first of the stretch, in case an earlier stretch ended with one.
+// vouching returns the checkpoints that may be needed for a checkpoint key to count: the first after each generation of such a key, and the
+// first of the archive segment, in case an earlier segment ended with such a generation.
 func (s *stretch) vouching() (notes []string) {
 	next := s.From
 	wanted := true
@@ -318,8 +318,8 @@ func (e expiringHashes) sums() (out []archive.Expiring) {
 	return out
 }
 
-// CheckCopy checks a stretch that was read from the archive. Its entries must hash to the tree of a ledger that has size entries,
-// and its record must have the summary that follows from its contents.
+// CheckCopy checks a segment that was read from the archive. Its entries must hash to the tree of an audit log that has size entries, and
+// its record must have the summary that follows from its contents.
 func CheckCopy(ctx context.Context, tree audit.Reader, size uint64, r archive.Record, c *archive.Contents) error {
 	for _, t := range c.Tiles() {
 		root, err := audit.TileRoot(ctx, tree, size, t.N)

@@ -13,11 +13,11 @@ import (
 	"chancery/audit/archive"
 )
 
-// An HSM that has signed more often than the ledger records was used outside the server; the difference is called a surplus. Each
-// intent stands for between zero and max_attempts signatures, and its closing entry says how often each member was asked. So the
-// ledger gives a lower and an upper bound on the signatures of each key on each token in any span of time.
+// An HSM that has signed more often than the audit log records was used outside the server; the difference is called a surplus. Each intent
+// stands for between zero and max_attempts signatures, and its closing entry says how often each HSM was asked. So the log gives a lower
+// and an upper bound on the signatures of each key on each token in any span of time.
 
-// keyOnToken is what an HSM counts signatures for. The token "" stands for any that may have the key.
+// keyOnToken is what an HSM counts signatures for. The token "" stands for any token that may have the key.
 type keyOnToken struct {
 	token string
 	key   [32]byte
@@ -74,22 +74,22 @@ type useTimelines struct {
 	surelyBegun, surelyClosed timeline // how many there must be
 }
 
-// Tally adds up what the ledger says about the uses of all keys.
+// Tally adds up what the audit log says about the uses of all keys.
 type Tally struct {
 	keep       time.Duration         // how long exact times are kept; 0: forever
 	now        func() time.Time      // needed only with keep
 	open       map[uint64]audit.Leaf // intents, by index
 	uses       map[keyOnToken]*useTimelines
-	token      map[string]string // serial of the token of each member or backup recipient, by name
+	token      map[string]string // serial of the token of each HSM or backup recipient, by name
 	names      map[[32]byte]string
 	purposes   map[[32]byte]audit.Purpose
-	usedBefore map[[32]byte]bool  // keys that may have been used before this ledger knew them
-	nodes      map[string]bool    // that have written intents
+	usedBefore map[[32]byte]bool  // keys that may have been used before this audit log knew them
+	nodes      map[string]bool    // the nodes that have written intents
 	lost       map[uint64]lostUse // by index of the intent
 	exact      time.Time          // the tally has no exact times before this one
 }
 
-// lostUse is an intent that a crash left open: the ledger does not know how often it was tried.
+// lostUse is an intent that a crash left open: the audit log does not know how often it was tried.
 type lostUse struct {
 	key           [32]byte
 	token         string // "": any
@@ -188,7 +188,7 @@ func (t *Tally) add(index uint64, l audit.Leaf) {
 			}
 		}
 
-		// A ceremony recognizes a sealing key by computing its check value, which the HSM counts as a use.
+		// A ceremony recognizes an encryption key by computing its check value, which the HSM counts as a use.
 		if key, _ := l.Hash(audit.TagKey); t.purposes[key] == audit.PurposeSealing {
 			t.usesOf("", key).begun.add(l.Time, 1)
 			t.usesOf("", key).closed.add(l.Time, 1)
@@ -196,7 +196,7 @@ func (t *Tally) add(index uint64, l audit.Leaf) {
 	}
 }
 
-// tokens returns the tokens of the members as they are now. The tally may be nil.
+// tokens returns the tokens of the HSMs as they are now. The tally may be nil.
 func (t *Tally) tokens() map[string]string {
 	if t == nil {
 		return nil
@@ -204,8 +204,8 @@ func (t *Tally) tokens() map[string]string {
 	return maps.Clone(t.token)
 }
 
-// addArchived counts the entries that have left the database with a stretch. It is called after those that stay have been added.
-// before are the members' tokens at the beginning of the stretch.
+// addArchived counts the entries that have left the database with an archive segment. It is called after the entries that stay have been
+// added. before are the HSMs' tokens at the beginning of the segment.
 func (t *Tally) addArchived(s archive.Summary, before map[string]string) {
 	if t == nil {
 		return
@@ -214,7 +214,7 @@ func (t *Tally) addArchived(s archive.Summary, before map[string]string) {
 	for _, a := range s.Attempts {
 		token := t.token[a.Member]
 		if earlier, known := before[a.Member]; known && earlier != token {
-			token = "" // the member changed its token within the stretch, so it may have been either
+			token = "" // the HSM changed its token within the archive segment, so it may have been either token
 		}
 		u := t.usesOf(cmp.Or(a.Token, token), a.Key)
 		u.begun.base += a.Count
@@ -261,7 +261,7 @@ func (t *Tally) usesOf(token string, key [32]byte) *useTimelines {
 	return u
 }
 
-// perAttempt returns how many HSM operations an attempt stands for. A sealing key also computes its check value, which only the
+// perAttempt returns how many HSM operations an attempt stands for. An encryption key also computes its check value, which only the
 // attempts of a batch include.
 func perAttempt(in audit.Leaf) uint64 {
 	if purpose, _ := in.Uint(audit.TagPurpose); audit.Purpose(purpose) == audit.PurposeSealing && in.Op != audit.OpSeal {
@@ -280,7 +280,7 @@ func (t *Tally) addClosed(in, l audit.Leaf) {
 	list, _ := l.Get(audit.TagAttempts)
 	as := audit.ParseAttempts(list)
 
-	// An orphan without attempts was closed after a crash, so the ledger does not know how often the HSM was asked.
+	// An orphan without attempts was closed after a crash, so the audit log does not know how often the HSM was asked.
 	if len(as) == 0 && l.Kind == audit.KindOrphan {
 		n := maxAttempts(in) * perAttempt(in)
 		pinned, _ := in.Get(audit.TagMember) // token serial number
@@ -295,14 +295,14 @@ func (t *Tally) addClosed(in, l audit.Leaf) {
 			known = true
 		}
 		if !known {
-			token = "" // the member has not joined yet, so it may be any token
+			token = "" // the HSM has not joined yet, so it may be any token
 		}
 
 		u := t.usesOf(token, key)
 		u.begun.add(in.Time, uint64(a.Count)*perAttempt(in))
 		u.closed.add(l.Time, uint64(a.Count)*perAttempt(in))
 
-		// A signature is certain to be this token's only if the operation succeeded and no other member was asked.
+		// A signature is certain to be this token's only if the operation succeeded and no other HSM was asked.
 		if l.Kind == audit.KindDone && len(as) == 1 {
 			u.surelyBegun.add(in.Time, in.Messages())
 			u.surelyClosed.add(l.Time, in.Messages())
@@ -324,8 +324,8 @@ func (t *Tally) sumBefore(c SignatureCount, skew time.Duration) (e beforeSpan) {
 	return e
 }
 
-// bounds returns the least and the most signatures that the ledger accounts for in the span of a count. The HSM's clock may be
-// off by skew, so the span is widened for the upper bound and narrowed for the lower.
+// bounds returns the least and the most signatures that the audit log accounts for in the span of a count. The HSM's clock may be off by
+// skew, so the span is widened for the upper bound and narrowed for the lower.
 func (t *Tally) bounds(c SignatureCount, e beforeSpan, w Witness, skew time.Duration) (least, most uint64) {
 	for _, token := range []string{c.Token, ""} {
 		if u := t.uses[keyOnToken{token, c.Key}]; u != nil {
@@ -348,7 +348,7 @@ func (t *Tally) bounds(c SignatureCount, e beforeSpan, w Witness, skew time.Dura
 	least -= min(least, e.surelyBegun)
 	most -= min(most, e.closed)
 
-	// So may one that a crash left open, unless the workers' journals of all nodes are here and say how many it really used.
+	// So may an intent that a crash left open, unless the workers' journals of all nodes are here and say how many it really used.
 	_, journals := w.Exempt(c.Token, c.Key)
 	for i, x := range t.lost {
 		if !x.mayFallInto(c, skew) {
@@ -370,7 +370,7 @@ func (t *Tally) bounds(c SignatureCount, e beforeSpan, w Witness, skew time.Dura
 // coversAllNodes reports whether this number of journals for a token covers all nodes.
 func (t *Tally) coversAllNodes(journals int) bool { return journals >= max(1, len(t.nodes)) }
 
-// Lost returns the intents whose number of attempts the ledger does not know.
+// Lost returns the intents whose number of attempts the audit log does not know.
 func (t *Tally) Lost() map[uint64]bool {
 	out := make(map[uint64]bool, len(t.lost))
 	for i := range t.lost {
@@ -389,13 +389,13 @@ type Witness interface {
 	Under(token string, key [32]byte, intent uint64) (n uint64, known bool)
 }
 
-// Comparison is a count checked against the ledger.
+// Comparison is a count checked against the audit log.
 type Comparison struct {
 	SignatureCount
-	Name        string // of the key, "" if the ledger does not know it
-	Least, Most uint64 // signatures that the ledger accounts for
+	Name        string // the name of the key, "" if the audit log does not know it
+	Least, Most uint64 // signatures that the audit log accounts for
 	Surplus     bool   // the HSM made more
-	Note        string // why it was not compared, or what is odd; "" if nothing
+	Note        string // why the count was not compared, or what is odd; "" if nothing
 }
 
 func (c Comparison) String() string {
@@ -420,7 +420,7 @@ func (c Comparison) String() string {
 	return s + ", all accounted for"
 }
 
-// Compare checks a count against the ledger. skew is how far the HSM's clock may be off.
+// Compare checks a count against the audit log. skew is how far the HSM's clock may be off.
 func (t *Tally) Compare(c SignatureCount, w Witness, skew time.Duration) Comparison {
 	return t.compare(c, t.sumBefore(c, skew), w, skew)
 }
@@ -471,8 +471,7 @@ func (t *Tally) compare(c SignatureCount, e beforeSpan, w Witness, skew time.Dur
 	return out
 }
 
-// Uncounted returns the keys that the ledger knows to be used on tokens for which counts are given, without a count of their
-// own.
+// Uncounted returns the keys that the audit log knows to be used on tokens for which counts are given, without a count of their own.
 func (t *Tally) Uncounted(counts []SignatureCount) (out []Comparison) {
 	given := map[keyOnToken]bool{}
 	tokens := map[string]bool{}
@@ -500,8 +499,8 @@ type CountsReading struct {
 	Witness Witness
 }
 
-// surplusWatch compares counts with the ledger while the server runs. A surplus that was found stays: the ledger had recorded
-// every legitimate signature before the HSM made it, so no later entry can explain it.
+// surplusWatch compares counts with the audit log while the server runs. A surplus that was found stays: the log had recorded every
+// legitimate signature before the HSM made it, so no later entry can explain it.
 type surplusWatch struct {
 	bases map[keyOnToken]countBase
 	worst map[keyOnToken]Comparison // the largest surplus so far
@@ -542,7 +541,7 @@ func (w *surplusWatch) alarms(t *Tally, r CountsReading) []Alarm {
 
 		w.at[u] = c.To
 
-		// A counter that began with its key is compared as a whole. Any other is compared from its first reading on.
+		// A counter that began with its key is compared as a whole. Any other counter is compared from its first reading on.
 		span := c
 		var e beforeSpan
 		if !c.From.IsZero() {
@@ -571,7 +570,7 @@ func (w *surplusWatch) alarms(t *Tally, r CountsReading) []Alarm {
 		}
 	}
 
-	// When there are very many counters, forget those that this reading lacks.
+	// When there are very many counters, forget the counters that this reading lacks.
 	for u := range w.at {
 		if len(w.at) > maxCounters && !given[u] {
 			delete(w.at, u)
@@ -587,7 +586,7 @@ func (w *surplusWatch) setBase(t *Tally, c SignatureCount) {
 	u := keyOnToken{c.Token, c.Key}
 	delete(w.bases, u)
 
-	// If the reading is too old to tell what the ledger had by then, the next one becomes the first.
+	// If the reading is too old to tell what the audit log had by then, the next reading becomes the first.
 	if c.To.Add(-watchSkew).Before(t.exact) {
 		return
 	}

@@ -21,7 +21,7 @@ import (
 // everything again from entry 0, so an old entry that somebody changed is found within a day. When the round reaches the head,
 // it checks the rows of the database against the entries, and the next round begins.
 
-// LiveLedger is the running ledger that the sweeper watches, and halts when it finds a violation. An [audit.Ledger] is one.
+// LiveLedger is the running audit log that the sweeper watches, and halts when it finds a violation. An [audit.Ledger] implements it.
 type LiveLedger interface {
 	Head() audit.Head
 	Node() string
@@ -59,7 +59,7 @@ type Alarm struct {
 	Index   uint64 // audit.NoIndex if it is not about one entry
 	What    string
 	Since   time.Time
-	Closed  bool // the ledger is closed because of it
+	Closed  bool // the audit log is closed because of this finding
 }
 
 func (a Alarm) String() string {
@@ -92,13 +92,13 @@ type Sweeper struct {
 	reached      bool      // the front has been at the head
 	tally        *Tally    // of the front
 	archived     uint64    // number of entries that a pass has found in the archive
-	stretches    uint64    // number of stretches that they are in
+	stretches    uint64    // number of archive segments that these entries are in
 	seen         map[crlKey]crlSeen
 	turn         int                  // position of the next CRLs to be read again
 	overdue      map[uint64]time.Time // open intents that are too old, and when each was first noticed
 	outages      [sweepJobs]outage    // since when each job has been unable to read
 	roundTime    roundTime            // how long the end of a round has been awaited
-	unlisted     map[string]time.Time // faults that the next CRL should cure, and when each was first noticed
+	unlisted     map[string]time.Time // faults that the next CRL should fix, and when each was first noticed
 	surplus      *surplusWatch
 	witnesses    []*witnessFile
 	countsError  string // the last error from reading the counts
@@ -156,7 +156,7 @@ func NewSweeper(l LiveLedger, src Snapshotter, opt SweepOptions) *Sweeper {
 		s.witnesses = append(s.witnesses, &witnessFile{name: "the checkpoint anchor", path: l.Options().Anchor})
 	}
 
-	// Look at the files now, so that one that is removed before the first check does not pass for one that has yet to be created.
+	// Look at the files now, so that a file that is removed before the first check does not pass for a file that has yet to be created.
 	for _, k := range s.witnesses {
 		k.isIntact(l.Options().Journal)
 	}
@@ -172,7 +172,7 @@ func (s *Sweeper) State() Sweep {
 	out := s.state
 	out.Alarms = slices.Clone(out.Alarms)
 
-	// Something other than the sweeper may have closed the ledger, and that is an alarm too.
+	// Something other than the sweeper may have closed the audit log, and that is an alarm too.
 	if err := s.ledger.Broken(); err != nil && !s.hasClosed() {
 		promise := "P1" // nothing can be recorded
 		if errors.Is(err, audit.ErrTampered) {
@@ -227,8 +227,8 @@ func (s *Sweeper) Run(ctx context.Context) error {
 				pause = s.opt.Every
 			}
 		case !now.Before(nextCheck) && !nextStep.Before(nextCheck):
-			// If a step of the round is due too, the one that has waited longer goes first. Otherwise checks that take longer than
-			// their interval would follow each other for ever, and no old entry would be read again.
+			// If a step of the round is due too, the job that has waited longer goes first. Otherwise checks that take longer than their
+			// interval would follow each other for ever, and no old entry would be read again.
 			s.checkCurrent(ctx)
 			nextCheck = now.Add(s.opt.Every)
 		case !now.Before(nextStep):
@@ -250,11 +250,11 @@ func (s *Sweeper) Run(ctx context.Context) error {
 	}
 }
 
-// Between two checks, the front follows a busy ledger in short steps.
+// Between two checks, the front follows a busy audit log in short steps.
 const (
 	followStep  = 128 // entries
 	followPause = 500 * time.Millisecond
-	followShare = 8 // it takes at most an eighth of the time
+	followShare = 8 // following takes at most an eighth of the time
 )
 
 // follow moves the front by a short step if it is further behind than that, and returns how long to wait before the next. Reading all
@@ -283,20 +283,20 @@ func (s *Sweeper) follow(ctx context.Context) time.Duration {
 	return (followShare - 1) * time.Since(began)
 }
 
-// pace returns the time between two steps of the round. A small ledger is reread quickly; a large one, where every step is a
-// full one, more slowly, so that an idle server stays idle.
+// pace returns the time between two steps of the round. A small audit log is reread quickly; a large log, where every step is full, more
+// slowly, so that an idle server stays idle.
 func (s *Sweeper) pace() time.Duration {
 	size := s.ledger.Head().Size
-	size = size - min(size, s.archived) + s.stretches*s.opt.Chunk // a stretch takes one step
+	size = size - min(size, s.archived) + s.stretches*s.opt.Chunk // an archive segment takes one step
 	round := s.opt.Round
-	if s.archived > 0 { // the live part may be only a day's entries, and the round must outrun the new ones
+	if s.archived > 0 { // the live part may be only a day's entries, and the round must outrun the new entries
 		round /= 4
 	}
 	return min(s.opt.Every*time.Duration(min(1+size/10_000, 6)), round/time.Duration(size/s.opt.Chunk+1))
 }
 
-// newPass returns a pass of the sweeper, positioned before entry 0. To save memory it keeps no serial numbers, and asks the
-// database for those that are not reserved. It checks no rows of revocations either, unless the round turns that on.
+// newPass returns a pass of the sweeper, positioned before entry 0. To save memory it keeps no serial numbers, and asks the database for
+// the serial numbers that are not reserved. It checks no rows of revocations either, unless the round turns that on.
 func newPass() *verifier {
 	v := &verifier{open: map[uint64]openIntent{}, rows: newRows()}
 	v.rows.serials = nil
@@ -340,7 +340,7 @@ func (v *verifier) checkNext(ctx context.Context, src Source, limit uint64) (atH
 		return false, v.passBySummary(ctx, stretch)
 	}
 
-	// Load the checkpoints of this step. Those that are not signed yet are read again in later steps.
+	// Load the checkpoints of this step. Checkpoints that are not signed yet are read again in later steps.
 	v.pending = v.pending[:0]
 	if err := v.loadLateNotes(ctx, src); err != nil {
 		return false, err
@@ -410,8 +410,8 @@ type unsignedRow struct {
 // signedLate is how many entries a checkpoint may lie behind the head, and still be expected to get its signature.
 const signedLate = 4096
 
-// loadLateNotes loads the notes of checkpoints that have been signed since a step read their rows. One of them may be the first
-// that covers the generation of a key, without which that key's later notes would be taken for forgeries.
+// loadLateNotes loads the notes of checkpoints that have been signed since a step read their rows. One of them may be the first that covers
+// the generation of a key, without which that key's later notes would be mistaken for forgeries.
 func (v *verifier) loadLateNotes(ctx context.Context, src Source) error {
 	all := v.unsigned
 	wait := all
@@ -522,13 +522,13 @@ func (s *Sweeper) step(ctx context.Context, job sweepJob, limit uint64, atHead f
 	return reached
 }
 
-// hasClosed reports whether a finding of the sweeper has closed the ledger. Only the sweeper's own goroutine may call it without s.mu.
+// hasClosed reports whether a finding of the sweeper has closed the audit log. Only the sweeper's own goroutine may call it without s.mu.
 func (s *Sweeper) hasClosed() bool {
 	return slices.ContainsFunc(s.state.Alarms, func(a Alarm) bool { return a.Closed })
 }
 
-// hasFinished reports whether there is nothing left to find out about the entries. Others that notice a change, such as the
-// checkpointer, close the ledger without knowing which entry it is in, so the sweeper reads on until it can name it.
+// hasFinished reports whether there is nothing left to find out about the entries. Other components that notice a change, such as the
+// checkpointer, close the audit log without knowing which entry it is in, so the sweeper reads on until it can name it.
 func (s *Sweeper) hasFinished() bool {
 	err := s.ledger.Broken()
 	if errors.Is(err, audit.ErrTampered) && !errors.Is(err, audit.ErrLost) {
@@ -633,8 +633,8 @@ func (s *Sweeper) advanceRound(ctx context.Context) {
 	}
 }
 
-// checkCurrent is the periodic check. It reads the new entries, and then checks what must hold now: that intents get closed, the
-// rosters and the witnesses are intact, the CRLs are current, and no HSM has signed more than is recorded.
+// checkCurrent is the periodic check. It reads the new entries, and then checks what must hold now: that intents get closed, the user lists
+// and the witnesses are intact, the CRLs are current, and no HSM has signed more than is recorded.
 func (s *Sweeper) checkCurrent(ctx context.Context) {
 	// Read the HSMs' counts before the entries. An intent precedes its signature, so the entries then cover all that was counted.
 	var counts CountsReading
@@ -739,8 +739,8 @@ func (s *Sweeper) checkOpenIntents() {
 	s.replaceAlarms("P1", bad)
 }
 
-// checkWitnesses raises alarms for P9 (changes to the ledger can be detected): if a file outside the database is no longer
-// intact, or if new entries get no signed checkpoint.
+// checkWitnesses raises alarms for P9 (changes to the audit log can be detected): if a file outside the database is no longer intact, or if
+// new entries get no signed checkpoint.
 func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
 	covered, err := signedSize(ctx, src)
 	if err != nil {
@@ -777,7 +777,7 @@ func (s *Sweeper) checkpointIsLate(covered, size uint64) bool {
 	return s.now().Sub(s.awaitedAt) >= lateFor
 }
 
-// checkCounts checks the HSMs' signature counts against the ledger.
+// checkCounts checks the HSMs' signature counts against the audit log.
 func (s *Sweeper) checkCounts(r CountsReading, err error) {
 	// If the counts cannot be read, earlier findings remain. The error may name paths, and alarms are public, so it is only logged.
 	if err != nil {
@@ -794,8 +794,8 @@ func (s *Sweeper) checkCounts(r CountsReading, err error) {
 	s.replaceAlarms("surplus", s.surplus.alarms(s.tally, r))
 }
 
-// handleViolation raises an alarm and closes the ledger, so that nothing is signed on top of entries that have changed. It
-// reports whether it did.
+// handleViolation raises an alarm and closes the audit log, so that nothing is signed on top of entries that have changed. It reports
+// whether it did.
 //
 // The stop is kept in memory only. After a restart the server signs again until the sweeper has found the violation again, which takes
 // seconds in a log of a million entries. OCSP responses that were signed earlier are still served during the stop. Until the sweeper
@@ -821,8 +821,7 @@ func (s *Sweeper) handleViolation(ctx context.Context, job sweepJob, v *audit.Vi
 	return true
 }
 
-// replaceAlarms replaces the alarms of a promise that did not close the ledger by those that
-// are found now.
+// replaceAlarms replaces the alarms of a promise that did not close the audit log with the alarms that are found now.
 func (s *Sweeper) replaceAlarms(promise string, now []Alarm) {
 	keep := map[string]bool{}
 	for _, a := range now {
@@ -858,8 +857,8 @@ func (s *Sweeper) raise(a Alarm) {
 	s.log.Error("ALARM: "+a.String(), "promise", a.Promise, "closed", a.Closed)
 }
 
-// RunRound is an alternative to Run that measures the sweeper: it makes the first round without pauses,
-// until the round ends or raises an alarm. It returns the reason if the ledger is closed.
+// RunRound is an alternative to Run that measures the sweeper: it makes the first round without pauses, until the round ends or raises an
+// alarm. It returns the reason if the audit log is closed.
 func (s *Sweeper) RunRound(ctx context.Context) error {
 	for ctx.Err() == nil {
 		ended := !s.state.Whole.IsZero()

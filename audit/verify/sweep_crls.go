@@ -14,9 +14,9 @@ import (
 // replaced them.
 const rereadCRLs = 32
 
-// checkRevocations checks that each CRL that is served is current and lists what it must (P4: revocation status is true). renew
-// reports that one is not, and must be reissued; until then its issuer signs no certificates. Only the CRLs of shards that have
-// changed are read, plus a few others in turn.
+// checkRevocations checks that each CRL that is served is current and lists what it must (P4: revocation status is true). renew reports
+// that a CRL is not, and must be reissued; until then its issuer signs no certificates. Only the CRLs of shards that have changed are read,
+// plus a few others in turn.
 func (s *Sweeper) checkRevocations(ctx context.Context, src Source) (renew bool, err error) {
 	var rows []CRLRow
 	if err := src.Revocations.CRLRows(ctx, func(r CRLRow) error { rows = append(rows, r); return nil }); err != nil {
@@ -81,8 +81,8 @@ func (s *Sweeper) recordCRLResult(bad []Alarm, k crlKey, issuer, what string) []
 	return bad
 }
 
-// checkCRL says what is wrong with a served CRL, or "". turn makes it read the CRL even if nothing seems to have changed. noticed
-// collects the faults that the next CRL should cure, with the time when each was first seen.
+// checkCRL says what is wrong with a served CRL, or "". turn makes it read the CRL even if nothing seems to have changed. noticed collects
+// the faults that the next CRL should fix, with the time when each was first seen.
 func (s *Sweeper) checkCRL(ctx context.Context, src Source, row CRLRow, turn bool, noticed map[string]time.Time) (what string, err error) {
 	k := row.key()
 	now := s.now()
@@ -148,8 +148,8 @@ func (s *Sweeper) issuerWaits(issuer [32]byte) bool {
 	return s.opt.CRLs != nil && s.opt.CRLs.Waits(issuer)
 }
 
-// judgeCRL says what is wrong with a served CRL. wrong is a fault that counts at once, and soon is one that counts only if it
-// persists; both are "" for a good CRL. next is when to check again even if nothing changes.
+// judgeCRL says what is wrong with a served CRL. wrong is a fault that counts at once, and soon is a fault that counts only if it persists;
+// both are "" for a good CRL. next is when to check again even if nothing changes.
 func (r *rows) judgeCRL(
 	ctx context.Context, src Source, row CRLRow, der []byte, recorded recordedCRL, now time.Time,
 ) (next time.Time, wrong, soon string, err error) {
@@ -182,10 +182,10 @@ func (r *rows) judgeCRL(
 		return next, "", "", err
 	case bad != nil:
 		return next, bad.What, "", nil
-	case k.delta: // it is issued with the complete CRL, whose check covers its age
+	case k.delta: // a delta CRL is issued with the complete CRL, whose check covers its age
 		return l.NextUpdate, "", "", nil
 	case now.After(l.NextUpdate):
-		// A shard needs no further CRL if all its certificates had expired before the last one.
+		// A shard needs no further CRL if all its certificates had expired before the last CRL.
 		ends, err := src.Revocations.ShardEnds(ctx, k.issuer, k.shard)
 		if err == nil && ends.Before(l.ThisUpdate) {
 			return now.Add(time.Hour), "", "", nil

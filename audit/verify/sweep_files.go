@@ -15,8 +15,8 @@ type witnessFile struct {
 	trimmed    os.FileInfo // [audit.Journal.Trimmed] at the last check
 }
 
-// isIntact reports whether the file is unchanged apart from appends, and from the ledger's own trimming. A loss is remembered
-// until a restart. journal may be nil.
+// isIntact reports whether the file is unchanged apart from appends, and from the audit log's own trimming. A loss is remembered until a
+// restart. journal may be nil.
 func (k *witnessFile) isIntact(journal *audit.Journal) bool {
 	// This reads a seqlock. If a trim was in progress during the Stat, its result means nothing.
 	before := journal.Trims()
@@ -33,7 +33,7 @@ func (k *witnessFile) isIntact(journal *audit.Journal) bool {
 	}
 
 	if err != nil {
-		k.gone = k.seen != nil // otherwise it is not there yet
+		k.gone = k.seen != nil // otherwise the file is not there yet
 		return !k.gone
 	}
 	if k.seen == nil {

@@ -34,7 +34,7 @@ type outage struct {
 
 func (o outage) isTooLong() bool { return o.last.Sub(o.first) >= unreadFor }
 
-// noteUnreadable logs that a job cannot read the ledger, and raises an alarm once that has lasted too long.
+// noteUnreadable logs that a job cannot read the audit log, and raises an alarm once that has lasted too long.
 func (s *Sweeper) noteUnreadable(job sweepJob, err error) {
 	o := &s.outages[job]
 	o.last = s.now()
@@ -47,7 +47,7 @@ func (s *Sweeper) noteUnreadable(job sweepJob, err error) {
 	s.reportOwnTrouble()
 }
 
-// noteReadable ends the outage of a job, and leaves those of the others.
+// noteReadable ends the outage of a job, and leaves the outages of the other jobs.
 func (s *Sweeper) noteReadable(job sweepJob) {
 	s.outages[job] = outage{}
 	s.reportOwnTrouble()
@@ -59,8 +59,8 @@ type roundTime struct {
 	until time.Time // when spent was last brought up to date
 }
 
-// lateAfterRounds is the multiple of [SweepOptions.Round] at which a round is late. One that is paced properly can take twice that time,
-// if the ledger grows quickly under it.
+// lateAfterRounds is the multiple of [SweepOptions.Round] at which a round is late. A round that is paced properly can take twice that
+// time, if the audit log grows quickly under it.
 const lateAfterRounds = 3
 
 // timeRound counts the time since its last call towards the present round. No reading need fail for a round to be late: the periodic

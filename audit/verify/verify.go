@@ -27,11 +27,11 @@ func violate(index uint64, format string, args ...any) *audit.Violation {
 // promises are, in short:
 //
 //   - P1: every use of a key is recorded first, and its intent is closed once
-//   - P3: the stored certificates match the ledger
+//   - P3: the stored certificates match the audit log
 //   - P4: serial numbers are unique, and revocation status is true
 //   - P7: sensitive operations need a quorum of officers
 //   - P8: a key serves one purpose
-//   - P9: changes to the ledger can be detected
+//   - P9: changes to the audit log can be detected
 func withPromise(promise string, err error) error {
 	var v *audit.Violation
 	if errors.As(err, &v) && v.Promise == "" {
@@ -64,15 +64,15 @@ type Report struct {
 	Backward     uint64    `json:"backward"`    // entries dated more than 2 s before their predecessor
 	Last         time.Time `json:"last"`
 	Ledger       string    `json:"ledger"`              // id, hex
-	Recovered    int       `json:"recovered,omitempty"` // times that the officers let the ledger continue from an older database
+	Recovered    int       `json:"recovered,omitempty"` // times that the officers let the audit log continue from an older database
 	Replaced     int       `json:"replaced,omitempty"`  // times that the officers replaced lost HSMs
-	Succeeds     string    `json:"succeeds,omitempty"`  // id of the ledger that this one was restored from
+	Succeeds     string    `json:"succeeds,omitempty"`  // id of the audit log that this log was restored from
 	Exported     []Export  `json:"exported,omitempty"`
 	Archived     uint64    `json:"archived,omitempty"` // entries that were read from the archive
 	Hashes       Hashes    `json:"file_hashes,omitzero"`
 }
 
-// Export is the entry by which a key left the HSMs. From then on, the ledger may lack uses of that key.
+// Export is the entry by which a key left the HSMs. From then on, the audit log may lack uses of that key.
 type Export struct {
 	Entry uint64 `json:"entry"`
 	Key   string `json:"key"`
@@ -84,7 +84,7 @@ const closeWithin = time.Minute
 // verifyPage is how many entries are read at a time.
 const verifyPage = 4096
 
-// verifier is one pass over the entries, from entry 0 on. [Ledger] makes one, and the sweeper has two.
+// verifier is one pass over the entries, from entry 0 on. [Ledger] makes one pass, and the sweeper has two.
 type verifier struct {
 	src       Source
 	report    Report
@@ -106,7 +106,7 @@ type verifier struct {
 	openings openings
 
 	archived  uint64    // entries below this one were in the archive
-	stretches uint64    // number of archived stretches passed
+	stretches uint64    // number of archived segments passed
 	horizon   time.Time // [archive.Record.Horizon] of the last of them
 	announced uint64    // where the archive ends according to the entries so far
 
@@ -117,7 +117,7 @@ type verifier struct {
 	unsigned  []unsignedRow     // for the sweeper: recent checkpoints that were not signed yet
 	recovered []audit.Recovered // as the database lists them; checkRows confirms them against the entries
 
-	knownOnly bool // an unknown operation or purpose ends the pass; the sweeper passes over those of newer nodes
+	knownOnly bool // an unknown operation or purpose ends the pass; the sweeper skips the operations and purposes of newer nodes
 }
 
 // pendingCheckpoint is a checkpoint whose root the tree must have when it reaches that size.
@@ -131,18 +131,18 @@ type openIntent struct {
 	leaf audit.Leaf
 }
 
-// Ledger verifies a whole ledger. It checks that:
+// Ledger verifies a whole audit log. It checks that:
 //
 //   - the entries hash to the stored tiles, the head and the signed checkpoints;
 //   - every intent is closed at most once, and in time;
-//   - the rows of the database (certificates, serials, revocations, CRLs, keys, members, the officers' decisions) are what the
+//   - the rows of the database (certificates, serials, revocations, CRLs, keys, HSMs, the officers' decisions) are what the
 //     entries say, no more and no less;
 //   - stored evidence has the digest that its intent names;
 //   - every commitment has its opening, or an entry that erased it.
 //
-// journal and anchors are the witnesses outside the database, and either may be absent. Only they can expose a ledger that was
-// truncated, or rewritten together with all its rows. A broken promise is a [*audit.Violation]. A ledger that a later version has
-// written to gives an error that wraps [audit.ErrNewer].
+// journal and anchors are the witnesses outside the database, and either may be absent. Only they can expose an audit log that was
+// truncated, or rewritten together with all its rows. A broken promise is a [*audit.Violation]. A log that a later version has written to
+// gives an error that wraps [audit.ErrNewer].
 func Ledger(ctx context.Context, src Source, journal io.Reader, anchors ...io.Reader) (Report, error) {
 	return newVerifier(src).verifyAll(ctx, journal, anchors)
 }
@@ -205,7 +205,7 @@ func (v *verifier) verifyAll(ctx context.Context, journal io.Reader, anchors []i
 	return v.report, v.finish(ctx)
 }
 
-// advance checks the next stretch of the archive, or the next page of the database.
+// advance checks the next segment of the archive, or the next page of the database.
 func (v *verifier) advance(ctx context.Context) error {
 	s, archived, err := v.archivedAt(ctx)
 	if err != nil {
@@ -217,7 +217,7 @@ func (v *verifier) advance(ctx context.Context) error {
 	return v.checkPage(ctx, v.edge.Size(), min(v.edge.Size()+verifyPage, v.head.Size))
 }
 
-// readGenesis takes the ledger's ID, origin and first checkpoint keys from entry 0.
+// readGenesis takes the ledger ID, origin and first checkpoint keys from entry 0.
 func (v *verifier) readGenesis(ctx context.Context) error {
 	return v.src.Ledger.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error {
 		// The pass itself stops at a genesis that is newer.
@@ -380,7 +380,7 @@ func (v *verifier) checkPage(ctx context.Context, from, to uint64) error {
 		}
 	}
 
-	// Each done entry has taken its certificate out of the map. One that is left has no entry.
+	// Each done entry has taken its certificate out of the map. A certificate that is left has no entry.
 	for done := range arts {
 		return withPromise("P3", violate(done, "a certificate names it as its done leaf, which it is not").In("certificate"))
 	}
@@ -397,7 +397,7 @@ func (v *verifier) checkLeaf(ctx context.Context, s audit.StoredLeaf, arts map[u
 		return err
 	}
 
-	// A warrant names the root of the entries before its own, so that root is saved before the tree grows.
+	// A signed approval names the root of the entries before its own, so that root is saved before the tree grows.
 	if warrantNamesRoot(s.Bytes) {
 		v.rows.approvals.root = v.edge.Head().Root()
 	}
@@ -415,7 +415,7 @@ func (v *verifier) checkLeaf(ctx context.Context, s audit.StoredLeaf, arts map[u
 	return v.checkReached(index)
 }
 
-// checkJournaled compares the leaf hash of an entry with the intent journal, if that has one.
+// checkJournaled compares the leaf hash of an entry with the intent journal, if the journal has a hash for it.
 func (v *verifier) checkJournaled(index uint64, h tlog.Hash) error {
 	if index >= uint64(len(v.journaled)) || v.journaled[index] == (tlog.Hash{}) {
 		return nil
@@ -506,7 +506,7 @@ func (v *verifier) checkTile(ctx context.Context, t audit.Tile) error {
 		return nil
 	}
 
-	// A tile of level 0 has the hash of each entry, so it shows which one differs.
+	// A tile of level 0 has the hash of each entry, so it shows which entry differs.
 	at := v.lastOK
 	if t.Level == 0 && len(stored) == len(t.Data) {
 		for i := 0; i < audit.TileWidth; i++ {
@@ -644,7 +644,7 @@ func (v *verifier) finish(ctx context.Context) error {
 		return err
 	}
 
-	// A running server always has some intents in flight. Only one that the ledger has left far behind is a violation.
+	// A running server always has some intents in flight. Only an intent that the audit log has left far behind is a violation.
 	for i, in := range v.open {
 		if v.report.Last.Sub(in.leaf.Time) > closeWithin && !v.mayHaveCrashed {
 			return withPromise("P1", violate(i, "the intent was never closed"))
@@ -696,7 +696,7 @@ func (v *verifier) checkRows(ctx context.Context) error {
 		return err
 	}
 
-	// The listed recoveries have excused checkpoints. Each must be one whose warrant has just been verified.
+	// The listed recoveries have excused checkpoints. Each must be a recovery whose signed approval has just been verified.
 	for _, r := range v.recovered {
 		if _, ok := v.rows.approvals.recoveries[r.From]; !ok {
 			return violate(r.From, "the database lists it as a recovery, which it is not")

@@ -20,7 +20,7 @@ import (
 // Key verifies the cosignatures of one witness.
 type Key = cosign.Key
 
-// Witness is one of the settings.
+// Witness is a witness from the configuration file.
 type Witness struct {
 	Key *Key
 	URL *url.URL // the submission prefix
@@ -90,12 +90,12 @@ func (w Witness) readAnswer(status int, answer, signed string) (line string, err
 	return "", fmt.Errorf("it answers with status %d", status)
 }
 
-// cosignatureIn returns the line of the witness's key. Those of other keys are dropped.
+// cosignatureIn returns the line of the witness's key. Lines of other keys are dropped.
 func (w Witness) cosignatureIn(lines, signed string) (string, error) {
 	text, _, _ := strings.Cut(signed, "\n\n")
 	text += "\n"
 
-	// Lines that contain an empty one would make a note with another text.
+	// Lines that contain an empty line would make a note with another text.
 	opened, err := note.Open([]byte(text+"\n"+lines), note.VerifierList(w.Key))
 	if err != nil || opened.Text != text {
 		return "", errors.New("its answer has no valid cosignature of the key in the configuration file")

@@ -8,14 +8,14 @@ import (
 	"chancery/audit/cosign"
 )
 
-// Storage has one cosigned note for each witness. Nothing in it is believed without the cosignatures.
+// Storage has one cosigned note for each witness. Nothing in it is trusted without the cosignatures.
 type Storage interface {
-	// CosignedNotes returns them by [Key.String].
+	// CosignedNotes returns the notes by [Key.String].
 	CosignedNotes(ctx context.Context) (map[string]string, error)
 }
 
-// PutCosigned stores a note with its cosignatures as the last one of each of their witnesses. So the last checkpoint that several
-// witnesses have in common stays while one of them is away.
+// PutCosigned stores a note with its cosignatures as the last note of each of their witnesses. So the last checkpoint that several
+// witnesses have in common stays while one of them is unavailable.
 type PutCosigned struct {
 	Witnesses []string // see [Key.String]
 	Note      string
@@ -24,21 +24,21 @@ type PutCosigned struct {
 // Projection implements [audit.Projection].
 func (PutCosigned) Projection() {}
 
-// Cosigned is a checkpoint whose note has cosignatures. Only those are verified, and not the ledger's own signatures.
+// Cosigned is a checkpoint whose note has cosignatures. Only the cosignatures are verified, and not the audit log's own signatures.
 type Cosigned struct {
 	audit.Checkpoint
 	Cosignatures int
 }
 
-// Notes are the stored checkpoints of one ledger that some witnesses have cosigned.
+// Notes are the stored checkpoints of one audit log that some witnesses have cosigned.
 type Notes struct {
 	Storage Storage
 	Origin  string
 	Keys    []*Key
 }
 
-// Best returns the checkpoint that most of the keys have cosigned, among those with at least a number of entries, and of equal
-// ones the largest. It returns the zero value if there is none.
+// Best returns the checkpoint that most of the keys have cosigned, among the checkpoints with at least a number of entries, and the largest
+// checkpoint in case of a tie. It returns the zero value if there is none.
 func (n Notes) Best(ctx context.Context, entries uint64) (best Cosigned, err error) {
 	if len(n.Keys) == 0 {
 		return Cosigned{}, nil
@@ -49,7 +49,7 @@ func (n Notes) Best(ctx context.Context, entries uint64) (best Cosigned, err err
 		return Cosigned{}, fmt.Errorf("reading the cosigned checkpoints: %w", err)
 	}
 
-	// Only the rows of these witnesses are read, because a false one is then overwritten by the next cosignature.
+	// Only the rows of these witnesses are read, because a false row is then overwritten by the next cosignature.
 	tried := map[string]bool{}
 	for _, key := range n.Keys {
 		signed := notes[key.String()]

@@ -1,12 +1,12 @@
-// Package witness has the ledger's checkpoints cosigned by other people's machines (C2SP tlog-witness). A witness remembers the last
-// checkpoint of a log, and cosigns another only with a proof that it continues that one. So even somebody who has all machines of the CA
-// cannot get a rewritten history cosigned.
+// Package witness has the audit log's checkpoints cosigned by third parties' machines (C2SP tlog-witness). A witness remembers the last
+// checkpoint of a log, and cosigns another checkpoint only with a proof that it continues the last checkpoint. So even somebody who has all
+// machines of the CA cannot get a rewritten history cosigned.
 //
-// A witness is believed in nothing but its signature. It can refuse or stay away, which [Submitter.States] shows, but it stops nothing:
-// the answers that raise an alarm are not signed, so anybody on the way could forge them. The exception is a key for which officers
-// have demanded witnesses, and whose signatures a [Waiter] holds back.
+// A witness is trusted for nothing but its signature. It can refuse or be unavailable, which [Submitter.States] shows, but it stops
+// nothing: the answers that raise an alarm are not signed, so anybody on the way could forge them. The exception is a key for which
+// officers have demanded witnesses, and whose signatures a [Waiter] holds back.
 //
-// # What changes of the ledger mean to a witness
+// # What changes of the audit log mean to a witness
 //
 //   - A recovery that gives up entries forks the log. A witness that has seen one of them refuses from then on, as it must. Its operator
 //     decides whether to begin again, and the server only says which recovery explains the refusal.

@@ -22,7 +22,7 @@ const Timeout = 10 * time.Second
 
 const (
 	// refreshEvery is how often an unchanged checkpoint is submitted again. The time in its cosignatures then shows that it is still the
-	// newest, and a witness that has gone away is noticed in an idle CA too.
+	// newest, and a witness that has become unavailable is noticed in an idle CA too.
 	refreshEvery = time.Minute
 
 	// retryAfter is the pause after a failure.
@@ -51,7 +51,7 @@ type Ledger interface {
 // Contradiction says that a witness has seen a log which this one does not continue.
 type Contradiction struct {
 	Size     uint64 // of the witness's last checkpoint
-	Later    bool   // that is more than the ledger has; otherwise the entries differ
+	Later    bool   // Size is more than the audit log has; otherwise the entries differ
 	Recovery uint64 // the entry of the officers' recovery that may explain it; 0: there is none
 }
 
@@ -62,13 +62,13 @@ func (c *Contradiction) Error() string {
 // State is what this node knows of a witness.
 type State struct {
 	Name    string
-	Failure error // of the last attempt; nil if that has succeeded, or none has ended yet
+	Failure error // the error of the last attempt; nil if it has succeeded, or no attempt has finished yet
 
 	// Contradiction stays until the witness cosigns again, so that it is not forgotten when the witness becomes unreachable.
 	Contradiction *Contradiction
 }
 
-// Submitter sends the newest checkpoint to each witness. Every node has one, and no witness waits for another.
+// Submitter sends the newest checkpoint to each witness. Every node has a Submitter, and no witness waits for another.
 type Submitter struct {
 	ledger Ledger
 	client *http.Client
@@ -88,14 +88,14 @@ type peer struct {
 
 	// Only the peer's own goroutine uses these.
 	size     uint64    // of its last checkpoint, as far as this node knows
-	cosigned time.Time // when it last did, or when the node started
+	cosigned time.Time // when the witness last cosigned, or when the node started
 }
 
-// round collects the cosignatures of one note, because a verifier needs those of its quorum on the same checkpoint.
+// round collects the cosignatures of one note, because a verifier needs the cosignatures of its quorum on the same checkpoint.
 type round struct {
 	note string
 
-	mu    sync.Mutex        // held while the note is stored, so that one with fewer lines is never stored later
+	mu    sync.Mutex        // held while the note is stored, so that a note with fewer lines is never stored later
 	lines map[string]string // by [Key.String]
 }
 
@@ -118,7 +118,7 @@ func (s *Submitter) Wake() {
 	}
 }
 
-// States returns those of all witnesses, in the order of the settings.
+// States returns the states of all witnesses, in the order of the configuration file.
 func (s *Submitter) States() []State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -258,7 +258,8 @@ func (s *Submitter) request(ctx context.Context, p *peer, checkpoint audit.Check
 	return "", conflict
 }
 
-// judgeAhead tells a witness that has a newer checkpoint from another node from one that knows entries which the ledger has lost.
+// judgeAhead distinguishes a witness that has a newer checkpoint from another node from a witness that knows entries which the audit log
+// has lost.
 func (s *Submitter) judgeAhead(ctx context.Context, conflict conflictError) error {
 	size, err := s.ledger.Size(ctx)
 	if err != nil {
@@ -299,7 +300,7 @@ func (s *Submitter) record(p *peer, result error) {
 	close(s.answered)
 	s.answered = make(chan struct{})
 
-	// The witness's size is not signed, so a later one must not make an alarm look like the result of a recovery.
+	// The witness's size is not signed, so a later size must not make an alarm look like the result of a recovery.
 	unexplained := p.state.Contradiction != nil && p.state.Contradiction.Recovery == 0
 	if contradicts && unexplained && contradiction.Recovery > 0 {
 		return

@@ -42,7 +42,7 @@ type Waiter struct {
 	Prove func(ctx context.Context, index, size uint64) (tlog.RecordProof, error)
 }
 
-// Ready returns why a quorum would not cosign now, with the names of the witnesses that are away, or nil.
+// Ready returns why a quorum would not cosign now, with the names of the witnesses that are unavailable, or nil.
 func (w Waiter) Ready(q *cosign.Quorum) error { return w.checkReachable(q, nil) }
 
 // checkReachable is [Waiter.Ready] for an entry that some witnesses have seen already.
@@ -97,7 +97,7 @@ type sightings struct {
 	tried map[string]bool // notes
 }
 
-// collect adds the stored notes that cover an entry. A false one is passed over, and the witness's next cosignature replaces it.
+// collect adds the stored notes that cover an entry. A false note is skipped, and the witness's next cosignature replaces it.
 func (w Waiter) collect(ctx context.Context, q *cosign.Quorum, e cosign.Entry, found *sightings) error {
 	notes, err := w.Storage.CosignedNotes(ctx)
 	if err != nil {
